@@ -128,11 +128,11 @@ static void follow_keys(struct access *access)
 {
 	if (access->keys == NULL)
 		return;
-	const struct replica_keys *keys = replica_get_keys(access->replica);
+	const struct replica_keys *keys = replica_get_keys(access->member->replicator);
 	if (member_keys_follow(access->keys, keys->accepted, keys->generation) && access->clients->transport != NULL)
 		transport_set_keys(access->clients->transport, &access->keys->zmq);
 	access->keys_are_current =
-		access->keys->generation == keys->generation && replica_keys_are_current(access->replica);
+		access->keys->generation == keys->generation && replica_keys_are_current(access->member->replicator);
 }
 
 int access_open(struct access *access, char message[REPLICATOR_MESSAGE_MAX])
@@ -145,8 +145,7 @@ int access_open(struct access *access, char message[REPLICATOR_MESSAGE_MAX])
 	int r = member_keys_new(&files, member->config, member->own->id, CLIENT_ROLES, &access->keys, message);
 	if (r != 0)
 		return r == -ENOKEY ? REPLICATOR_E_CONFIG : r;
-	access->replica = replicator_replica(member->replicator);
-	replica_keep_keys_in_log(access->replica);
+	replica_keep_keys_in_log(access->member->replicator);
 	follow_keys(access);
 	if (member->own->also_client[0] != '\0')
 		options.also_listen = member->own->also_client;
@@ -169,7 +168,7 @@ const char *access_explain_reload(const struct access *access)
 {
 	if (access->keys == NULL)
 		return "nothing has changed";
-	return is_in_log(replica_get_keys(access->replica))
+	return is_in_log(replica_get_keys(access->member->replicator))
 		       ? "nothing has changed. The list of access keys is in the cluster's log: 'raftctl key' changes "
 			 "it"
 		       : "authorized_keys was read again; nothing else has changed";
@@ -181,7 +180,7 @@ bool access_reload(const struct access *access, char message[REPLICATOR_MESSAGE_
 {
 	if (access->keys == NULL)
 		return true;
-	const struct replica_keys *keys = replica_get_keys(access->replica);
+	const struct replica_keys *keys = replica_get_keys(access->member->replicator);
 	uint64_t before = keys->file_digest;
 	if (replicator_reload_keys(access->member->replicator, message) != 0)
 		return false;
@@ -198,7 +197,7 @@ bool access_reload(const struct access *access, char message[REPLICATOR_MESSAGE_
 
 static void answer_view(const struct access *access, struct client *client, uint64_t id)
 {
-	const struct replica_keys *keys = replica_get_keys(access->replica);
+	const struct replica_keys *keys = replica_get_keys(access->member->replicator);
 	struct key_view view = {.member_key = keys->own.member,
 				.cluster_key = keys->own.cluster,
 				.started_s = (uint64_t)time(NULL) -
@@ -221,9 +220,9 @@ void access_add_cluster_keys(const struct access *access, struct kv_membership *
 {
 	struct key cluster_keys[KEYRING_CLUSTER_KEYS_MAX];
 	_Static_assert(sizeof(cluster_keys) == sizeof(membership->cluster_keys), "the same keys");
-	if (access->keys == NULL || !is_in_log(replica_get_keys(access->replica)))
+	if (access->keys == NULL || !is_in_log(replica_get_keys(access->member->replicator)))
 		return;
-	unsigned n = keyring_cluster_keys(replica_get_keys(access->replica)->list, cluster_keys);
+	unsigned n = keyring_cluster_keys(replica_get_keys(access->member->replicator)->list, cluster_keys);
 	membership->n_cluster_keys = (uint8_t)n;
 	memcpy(membership->cluster_keys, cluster_keys, n * sizeof(cluster_keys[0]));
 }
@@ -234,7 +233,7 @@ void access_answer_keys(const struct access *access, struct client *client, cons
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
 	else if (access->keys == NULL)
 		client_refuse(client, item->id, "this member has no access keys");
-	else if (key_view_size(replica_get_keys(access->replica)->list) > KV_PAGE_SIZE_MAX)
+	else if (key_view_size(replica_get_keys(access->member->replicator)->list) > KV_PAGE_SIZE_MAX)
 		client_refuse(client, item->id, "the list of access keys is too long for an answer");
 	else
 		answer_view(access, client, item->id);
@@ -261,7 +260,7 @@ static int change_keys(const struct access *access, const struct keyring *next, 
 		(void)snprintf(why, KEY_WHY_SIZE, "this needs the key of an operator, or of a member of the cluster");
 		return REPLICATOR_E_MEMBERSHIP;
 	}
-	int r = replica_change_keys(access->replica, next, clock_us(CLOCK_BOOTTIME), clock_ms(CLOCK_REALTIME), why);
+	int r = replica_change_keys(access->member->replicator, next, why);
 	if (r == 0)
 		service_log(5, "keys-changed", "a request from %s changes the list of access keys; its key: %s %s",
 			    access->caller_address, line != NULL ? key_role_name(line->role) : "none",

@@ -14,7 +14,6 @@
 struct access {
 	const struct member *member;
 	struct clients *clients;
-	struct replica *replica;  /* keeps the list of access keys in the log */
 	struct member_keys *keys; /* this member's access keys; NULL if none of its ports uses keys */
 	/* False while this member's list of access keys may be outdated: the cluster may have removed keys while the member was offline. */
 	bool keys_are_current;

@@ -4,13 +4,52 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/timerfd.h>
 
 #define REPEATED_US 500000u
 #define CLAIM_KEPT_US 5000000u /* what another member claims is forgotten unless it is repeated within this time */
 #define GREET_US 1000000u
 #define LOG_TEXT_MAX 1024u
 
-bool replica_is_due(const struct replica *replica, uint64_t *last_us, uint64_t interval_us)
+unsigned replica_n_forks;
+
+int replica_enter(struct replicator *replica, bool needs_wall_clock)
+{
+	int r = replica_check_caller(replica);
+	if (r != 0)
+		return r;
+	replica->now_us = replica_read_clock_us(replica, CLOCK_BOOTTIME);
+	if (needs_wall_clock)
+		replica->wall_ms = replica_read_clock_us(replica, CLOCK_REALTIME) / 1000u;
+	return replica->failed;
+}
+
+/* Setting a timer is expensive, above all on a virtual machine. A timer that fires too early only costs a turn, so it is moved only if
+ * that would be soon. A timer that has fired stays readable while each turn leaves work for the next. */
+void replica_arm_timer(struct replicator *replica, uint64_t deadline_us)
+{
+	uint64_t now_us = replica->now_us;
+	bool fired = replica->armed_us <= now_us;
+	bool fires_too_early = !fired && replica->armed_us - now_us < (deadline_us - now_us) / 4;
+	if (replica->timer_fd < 0 ||
+	    (fired ? deadline_us <= now_us : deadline_us >= replica->armed_us && !fires_too_early))
+		return;
+	if (deadline_us == 0)
+		deadline_us = 1; /* in the past: fires at once; zero would disarm */
+	struct itimerspec when = {
+		.it_value = {(time_t)(deadline_us / 1000000u), (long)(deadline_us % 1000000u) * 1000}};
+	int r = timerfd_settime(replica->timer_fd, TFD_TIMER_ABSTIME, &when, NULL);
+	raft_assert(r == 0);		 /* it fails only for a bad descriptor */
+	replica->armed_us = deadline_us; /* setting the timer has cleared its earlier expiry */
+}
+
+void replica_wake(struct replicator *replica)
+{
+	replica->work_left = true;
+	replica_arm_timer(replica, 0);
+}
+
+bool replica_is_due(const struct replicator *replica, uint64_t *last_us, uint64_t interval_us)
 {
 	if (*last_us != 0 && replica->now_us < *last_us + interval_us)
 		return false;
@@ -18,8 +57,8 @@ bool replica_is_due(const struct replica *replica, uint64_t *last_us, uint64_t i
 	return true;
 }
 
-bool replica_note_claim(const struct replica *replica, struct replica_claim *claim, uint64_t from, uint64_t certain_us,
-			uint64_t kept_us)
+bool replica_note_claim(const struct replicator *replica, struct replica_claim *claim, uint64_t from,
+			uint64_t certain_us, uint64_t kept_us)
 {
 	if (replica->now_us >= claim->until_us)
 		*claim = (struct replica_claim){.first_us = replica->now_us};
@@ -31,12 +70,12 @@ bool replica_note_claim(const struct replica *replica, struct replica_claim *cla
 	return true;
 }
 
-bool replica_believes(const struct replica *replica, const struct replica_claim *claim)
+bool replica_believes(const struct replicator *replica, const struct replica_claim *claim)
 {
 	return claim->is_certain && replica->now_us < claim->until_us;
 }
 
-bool replica_is_repeated(const struct replica *replica, struct replica_claim *claim, uint64_t from)
+bool replica_is_repeated(const struct replicator *replica, struct replica_claim *claim, uint64_t from)
 {
 	if (claim->from != from)
 		claim->until_us = 0;
@@ -45,14 +84,14 @@ bool replica_is_repeated(const struct replica *replica, struct replica_claim *cl
 
 /* The configuration ----------------------------------------------------------------------------------- */
 
-const struct raft_config *replica_config(const struct replica *replica)
+const struct raft_config *replica_config(const struct replicator *replica)
 {
 	uint64_t index;
 	const struct raft_config *config = raft_config_in_force(replica->core, &index);
 	return config != NULL && config->n_members > 0 ? config : NULL;
 }
 
-const struct raft_config *replica_config_or_file(const struct replica *replica)
+const struct raft_config *replica_config_or_file(const struct replicator *replica)
 {
 	const struct raft_config *config = replica_config(replica);
 	return config != NULL ? config : &replica->options.founders;
@@ -60,7 +99,7 @@ const struct raft_config *replica_config_or_file(const struct replica *replica)
 
 /* A leader appends a configuration only after the previous configuration is committed. So all but the newest are committed, even if the
  * local commit index is lower. */
-const struct raft_config *replica_committed_config(const struct replica *replica, uint64_t *ret_index)
+const struct raft_config *replica_committed_config(const struct replicator *replica, uint64_t *ret_index)
 {
 	uint64_t newest_index = replica->status.config_index;
 
@@ -72,7 +111,7 @@ const struct raft_config *replica_committed_config(const struct replica *replica
 	return raft_config_at(replica->core, newest_index - 1, ret_index);
 }
 
-const struct raft_config_member *replica_find_member(const struct replica *replica, uint64_t id)
+const struct raft_config_member *replica_find_member(const struct replicator *replica, uint64_t id)
 {
 	const struct raft_config *config = replica_config(replica);
 	return config != NULL ? raft_config_find(config, id) : NULL;
@@ -80,7 +119,7 @@ const struct raft_config_member *replica_find_member(const struct replica *repli
 
 /* A directory with a snapshot is never blank, even if the snapshot is damaged, was refused, or is not installed yet. If a cluster were
  * founded there, the next start might load the old snapshot and treat the new log as its continuation. */
-bool replica_is_blank(const struct replica *replica)
+bool replica_is_blank(const struct replicator *replica)
 {
 	struct storage_snapshot_progress received;
 
@@ -90,13 +129,13 @@ bool replica_is_blank(const struct replica *replica)
 	return received.phase != STORAGE_SNAPSHOT_FINISHING && !storage_snapshot_any(replica->storage);
 }
 
-bool replica_is_first_founder(const struct replica *replica)
+bool replica_is_first_founder(const struct replicator *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
 	return founders->n_members > 0 && founders->members[0].id == replica->options.raft.id;
 }
 
-unsigned replica_agreed_level(const struct replica *replica)
+unsigned replica_agreed_level(const struct replicator *replica)
 {
 	unsigned limit = replica->options.level_limit;
 
@@ -105,12 +144,12 @@ unsigned replica_agreed_level(const struct replica *replica)
 	return (unsigned)max_u64(limit, max_u64(replica->level, replica->heard_level));
 }
 
-bool replica_is_former(const struct replica *replica)
+bool replica_is_former(const struct replicator *replica)
 {
 	return replica_believes(replica, &replica->successor);
 }
 
-bool replica_yields(const struct replica *replica)
+bool replica_yields(const struct replicator *replica)
 {
 	return replica_is_former(replica) || (replica_believes(replica, &replica->other_founding) &&
 					      2 * replica->status.n_voters <= replica->options.founders.n_members);
@@ -118,7 +157,7 @@ bool replica_yields(const struct replica *replica)
 
 /* Peers, and frames to them --------------------------------------------------------------------------- */
 
-struct replica_peer *replica_find_peer(const struct replica *replica, uint64_t id)
+struct replica_peer *replica_find_peer(const struct replicator *replica, uint64_t id)
 {
 	for (unsigned k = 0; k < REPLICA_PEERS_MAX; k++)
 		if (replica->peers[k].id == id)
@@ -126,7 +165,7 @@ struct replica_peer *replica_find_peer(const struct replica *replica, uint64_t i
 	return NULL;
 }
 
-bool replica_knows_level(const struct replica *replica, uint64_t id)
+bool replica_knows_level(const struct replicator *replica, uint64_t id)
 {
 	const struct replica_peer *peer = replica_find_peer(replica, id);
 
@@ -140,7 +179,7 @@ bool replica_knows_level(const struct replica *replica, uint64_t id)
 
 /* A frame to an older program omits the cluster identity, because that program would drop the frame. Older programs must still receive
  * endpoint announcements and "not a member" frames. */
-struct wire_message replica_wire_message(const struct replica *replica, uint8_t type, uint64_t to)
+struct wire_message replica_wire_message(const struct replicator *replica, uint8_t type, uint64_t to)
 {
 	bool has_identity = replica->identity != 0 && type != WIRE_HELLO && replica_knows_level(replica, to);
 
@@ -154,7 +193,7 @@ struct wire_message replica_wire_message(const struct replica *replica, uint8_t 
 	};
 }
 
-void replica_send_wire(struct replica *replica, const struct wire_message *wire)
+void replica_send_wire(struct replicator *replica, const struct wire_message *wire)
 {
 	size_t size = wire_encoded_size(wire);
 	raft_assert(size > 0);
@@ -166,7 +205,7 @@ void replica_send_wire(struct replica *replica, const struct wire_message *wire)
 	(void)replica->transport->ops->send(replica->transport, wire->to);
 }
 
-void replica_send_hello(struct replica *replica, uint64_t to)
+void replica_send_hello(struct replicator *replica, uint64_t to)
 {
 	struct wire_message wire = replica_wire_message(replica, WIRE_HELLO, to);
 	const struct replica_peer *peer = replica_find_peer(replica, to);
@@ -181,7 +220,7 @@ void replica_send_hello(struct replica *replica, uint64_t to)
 	replica_send_wire(replica, &wire);
 }
 
-void replica_greet(struct replica *replica, struct replica_peer *peer)
+void replica_greet(struct replicator *replica, struct replica_peer *peer)
 {
 	if (peer != NULL && replica_is_due(replica, &peer->greeted_us, GREET_US))
 		replica_send_hello(replica, peer->id);
@@ -189,8 +228,8 @@ void replica_greet(struct replica *replica, struct replica_peer *peer)
 
 /* The journal ----------------------------------------------------------------------------------------- */
 
-void replica_log_event(const struct replica *replica, struct replica_about about, bool lasts, int level,
-		       const char *name, const char *format, ...)
+void replica_log_event(struct replicator *replica, struct replica_about about, bool lasts, int level, const char *name,
+		       const char *format, ...)
 {
 	char text[LOG_TEXT_MAX];
 	va_list arguments;
@@ -207,8 +246,12 @@ void replica_log_event(const struct replica *replica, struct replica_about about
 	va_start(arguments, format);
 	(void)vsnprintf(text, sizeof text, format, arguments); /* a long text is truncated */
 	va_end(arguments);
-	if (replica->options.log_0_1 != NULL)
-		replica->options.log_0_1(replica->machine_arg, level, name, text);
+	bool was_in_call = replica->is_in_call;
+	replica->is_in_call = true;
+	if (replica->machine.size == REPLICA_MACHINE_SIZE_0_1)
+		((void (*)(void *, int, const char *, const char *))(void (*)(void))replica->machine.log)(
+			replica->machine_arg, level, name, text);
 	else
-		replica->machine->log(replica->machine_arg, &event);
+		replica->machine.log(replica->machine_arg, &event);
+	replica->is_in_call = was_in_call;
 }

@@ -15,6 +15,8 @@
 #define REPLICA_PEERS_MAX (2u * RAFT_MEMBERS_MAX + 1u)
 #define REPLICA_RUNS_MAX                                                                                               \
 	(RAFT_MEMBERS_MAX + 1u) /* one more than members, so that only runs that have ended are evicted */
+/* The table as it was in release 0.1. Its log has other parameters. Its restore_begin lacks the last one, which does no harm in a call. */
+#define REPLICA_MACHINE_SIZE_0_1 (offsetof(struct replicator_machine, state_hash) + sizeof(void *))
 #define REPLICA_CHECKPOINTS 64u /* enough for several heartbeat intervals under the heaviest load */
 
 /* The kind of a frame's sender. README.md, "The door", says who each is. */
@@ -179,7 +181,7 @@ struct replica_room {
 	uint64_t refused_us;
 	uint64_t written_bytes; /* the disk's total at that time */
 
-	unsigned n_served, n_lost; /* as passed to replica_set_clients */
+	unsigned n_served, n_lost; /* the clients that the program has counted */
 	uint64_t counted_us, next_check_us;
 };
 
@@ -323,7 +325,8 @@ struct replica_door {
 	struct replica_claim contradiction; /* a leader of this cluster contradicts committed entries */
 };
 
-struct replica {
+/* One replica of the state machine. */
+struct replicator {
 	struct replica_options options;
 	struct raft *core;
 	struct raft_status status; /* a copy of the core's current status, without `peers` */
@@ -331,7 +334,7 @@ struct replica {
 	struct storage *storage;
 	struct disk *disk; /* owned and freed by `storage` */
 	struct transport *transport;
-	const struct replicator_machine *machine;
+	struct replicator_machine machine; /* functions that the program does not know are NULL */
 	void *machine_arg;
 	struct observer observer;
 
@@ -360,9 +363,16 @@ struct replica {
 	} log_size;
 	uint64_t snapshot_moved_us; /* when a snapshot last made progress, or entries began to wait for one */
 
-	uint64_t now_us, wall_ms; /* as passed to the current call into the replica */
+	uint64_t now_us, wall_ms; /* the clocks at the beginning of the current call into the replica */
 	bool work_left;		  /* the event loop must call the replica again without waiting */
 	int failed;		  /* the error that stops the member; 0: none. See replica_process. */
+
+	bool is_in_call;	       /* a call that finds this set comes from a function of the machine */
+	unsigned forks;		       /* replica_n_forks when this replica was made */
+	int epoll_fd, timer_fd;	       /* -1 in the simulator */
+	uint64_t armed_us;	       /* when the timer fires or has fired; UINT64_MAX: it is not armed */
+	uint64_t reminder_us;	       /* the timer fires then at the latest, if that is in the future: see remind() */
+	struct member_keys *port_keys; /* NULL: no port uses keys */
 
 	struct raft_entry *entries; /* two scratch arrays with WIRE_ENTRIES_MAX elements */
 	uint32_t *sizes;
@@ -390,27 +400,41 @@ struct replica {
 	struct replica_warnings *warnings;
 };
 
-/* Begins a call from outside. Returns false if the member has failed. */
-static inline bool replica_enter(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
+/* Neither the threads of a replica nor its ZeroMQ sockets are there after a fork, and libzmq would wait for ever. */
+extern unsigned replica_n_forks;
+
+/* Returns -ECHILD or -EDEADLK if the program must not ask this replica for anything now, and otherwise 0. */
+static inline int replica_check_caller(const struct replicator *replica)
 {
-	replica->now_us = now_us;
-	replica->wall_ms = wall_ms;
-	return replica->failed == 0;
+	return replica->forks != replica_n_forks ? -ECHILD : replica->is_in_call ? -EDEADLK : 0;
 }
 
+static inline uint64_t replica_read_clock_us(const struct replicator *replica, clockid_t clock)
+{
+	const struct replica_options *options = &replica->options;
+	return options->read_clock_us != NULL ? options->read_clock_us(replica->machine_arg, clock) : clock_us(clock);
+}
+
+/* Begins a call of the program, and reads the clocks that it needs. Returns 0, or the result with which the call must end. */
+int replica_enter(struct replicator *replica, bool needs_wall_clock) __attribute__((warn_unused_result));
+/* Makes the descriptor readable at deadline_us at the latest; 0: at once. */
+void replica_arm_timer(struct replicator *replica, uint64_t deadline_us);
+/* Asks for the next turn at once. */
+void replica_wake(struct replicator *replica);
+
 /* Stops the member if `result` is a negative errno. */
-static inline void replica_stop_on_error(struct replica *replica, int result)
+static inline void replica_stop_on_error(struct replicator *replica, int result)
 {
 	if (result < 0)
 		replica->failed = result;
 }
 
-static inline bool replica_leads(const struct replica *replica)
+static inline bool replica_leads(const struct replicator *replica)
 {
 	return replica->status.role == RAFT_LEADER;
 }
 
-static inline uint64_t replica_term(const struct replica *replica)
+static inline uint64_t replica_term(const struct replicator *replica)
 {
 	return replica->status.hard_state.term;
 }
@@ -422,45 +446,45 @@ static inline uint64_t span_us(uint64_t from_us, uint64_t to_us)
 }
 
 /* A rate limit. Returns true and sets *last_us to now if the interval has passed, or if *last_us is 0. */
-bool replica_is_due(const struct replica *replica, uint64_t *last_us, uint64_t interval_us);
+bool replica_is_due(const struct replicator *replica, uint64_t *last_us, uint64_t interval_us);
 /* Records a frame that makes the claim. Returns true once, when such frames have kept arriving for certain_us. */
-bool replica_note_claim(const struct replica *replica, struct replica_claim *claim, uint64_t from, uint64_t certain_us,
-			uint64_t kept_us);
-bool replica_believes(const struct replica *replica, const struct replica_claim *claim);
+bool replica_note_claim(const struct replicator *replica, struct replica_claim *claim, uint64_t from,
+			uint64_t certain_us, uint64_t kept_us);
+bool replica_believes(const struct replicator *replica, const struct replica_claim *claim);
 /* Records a claim that one sender must repeat for half a second. Returns true if it has. */
-bool replica_is_repeated(const struct replica *replica, struct replica_claim *claim, uint64_t from);
+bool replica_is_repeated(const struct replicator *replica, struct replica_claim *claim, uint64_t from);
 
 /* The configuration ----------------------------------------------------------------------------------- */
 
 /* The newest configuration in the log, at status.config_index. Returns NULL if there is none. */
-const struct raft_config *replica_config(const struct replica *replica);
-const struct raft_config *replica_config_or_file(const struct replica *replica);
+const struct raft_config *replica_config(const struct replicator *replica);
+const struct raft_config *replica_config_or_file(const struct replicator *replica);
 /* The newest configuration that is known to be committed, or NULL. */
-const struct raft_config *replica_committed_config(const struct replica *replica, uint64_t *ret_index);
-const struct raft_config_member *replica_find_member(const struct replica *replica, uint64_t id);
+const struct raft_config *replica_committed_config(const struct replicator *replica, uint64_t *ret_index);
+const struct raft_config_member *replica_find_member(const struct replicator *replica, uint64_t id);
 /* True if this member's data directory never belonged to a cluster, and has no term, entries or snapshot. */
-bool replica_is_blank(const struct replica *replica);
-bool replica_is_first_founder(const struct replica *replica);
+bool replica_is_blank(const struct replicator *replica);
+bool replica_is_first_founder(const struct replicator *replica);
 /* The highest feature level that this member accepts for the cluster. */
-unsigned replica_agreed_level(const struct replica *replica);
+unsigned replica_agreed_level(const struct replicator *replica);
 
 /* True if this member has data from before a recovery or a restore. Such a member serves no requests. */
-bool replica_is_former(const struct replica *replica);
+bool replica_is_former(const struct replicator *replica);
 /* True if this member must refuse reads and writes (README.md, "Several clusters with one name"). */
-bool replica_yields(const struct replica *replica);
+bool replica_yields(const struct replicator *replica);
 
 /* Peers, and frames to them --------------------------------------------------------------------------- */
 
 /* Returns this member's state for the peer `id`, or NULL if there is none. The result is always NULL for this member's own id. */
-struct replica_peer *replica_find_peer(const struct replica *replica, uint64_t id);
+struct replica_peer *replica_find_peer(const struct replicator *replica, uint64_t id);
 /* True if the member is known to support the cluster's level. Others are sent no entries, snapshots or identity. */
-bool replica_knows_level(const struct replica *replica, uint64_t id);
+bool replica_knows_level(const struct replicator *replica, uint64_t id);
 /* Fills in the header. The term stays 0, because only the core knows when a term is durable and may be sent. */
-struct wire_message replica_wire_message(const struct replica *replica, uint8_t type, uint64_t to);
-void replica_send_wire(struct replica *replica, const struct wire_message *wire);
-void replica_send_hello(struct replica *replica, uint64_t to);
+struct wire_message replica_wire_message(const struct replicator *replica, uint8_t type, uint64_t to);
+void replica_send_wire(struct replicator *replica, const struct wire_message *wire);
+void replica_send_hello(struct replicator *replica, uint64_t to);
 /* Sends a hello, at most once a second. The peer replies with its own. */
-void replica_greet(struct replica *replica, struct replica_peer *peer);
+void replica_greet(struct replicator *replica, struct replica_peer *peer);
 
 /* The journal. The embedding program writes the lines -------------------------------------------------- */
 
@@ -474,8 +498,8 @@ struct replica_about {
 #define ABOUT_NOTHING ABOUT(0, 0)
 
 /* `level` is a syslog(3) priority, and `name` is from raft.catalog. The embedding program limits the rate of lines that last. */
-void replica_log_event(const struct replica *replica, struct replica_about about, bool lasts, int level,
-		       const char *name, const char *format, ...) __attribute__((format(printf, 6, 7)));
+void replica_log_event(struct replicator *replica, struct replica_about about, bool lasts, int level, const char *name,
+		       const char *format, ...) __attribute__((format(printf, 6, 7)));
 #define replica_log(replica, ...) replica_log_event(replica, ABOUT_NOTHING, false, __VA_ARGS__)
 #define replica_log_about(replica, about, ...) replica_log_event(replica, about, false, __VA_ARGS__)
 #define replica_log_lasting(replica, about, ...) replica_log_event(replica, about, true, __VA_ARGS__)

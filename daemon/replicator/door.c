@@ -36,7 +36,7 @@ static const enum verdict verdicts[][PURPOSES] = {
 };
 /* clang-format on */
 
-static enum replica_sender name_by_config(const struct replica *replica, const struct wire_message *wire)
+static enum replica_sender name_by_config(const struct replicator *replica, const struct wire_message *wire)
 {
 	const struct raft_config_member *member = replica_find_member(replica, wire->from);
 
@@ -48,7 +48,7 @@ static enum replica_sender name_by_config(const struct replica *replica, const s
 	return member->incarnation == wire->from_incarnation ? SENDER_MEMBER : SENDER_OTHER_DIRECTORY;
 }
 
-static void name_sender(const struct replica *replica, struct replica_frame *frame)
+static void name_sender(const struct replicator *replica, struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	uint64_t generation = raft_identity_generation(wire->identity),
@@ -70,7 +70,7 @@ static void name_sender(const struct replica *replica, struct replica_frame *fra
 /* Frames that no correct member sends ----------------------------------------------------------------- */
 
 /* Logs the reason and returns false if the frame is damaged, is misaddressed, or came with another member's key. */
-static bool decode(struct replica *replica, const struct transport_event *arrived, struct wire_message *ret_wire)
+static bool decode(struct replicator *replica, const struct transport_event *arrived, struct wire_message *ret_wire)
 {
 	int r = wire_decode(arrived->data, arrived->len, replica->entries, WIRE_ENTRIES_MAX, ret_wire);
 	struct replica_about about = {.peer = r == WIRE_OK ? ret_wire->from : 0};
@@ -105,7 +105,7 @@ static bool decode(struct replica *replica, const struct transport_event *arrive
 }
 
 /* True if the frame has numbers that no correct member sends. The core checks its own messages (../raft/check.c). */
-static bool is_impossible(const struct replica *replica, const struct wire_message *wire)
+static bool is_impossible(const struct replicator *replica, const struct wire_message *wire)
 {
 	switch (wire->type) {
 	case WIRE_HELLO:
@@ -137,15 +137,15 @@ static bool is_impossible(const struct replica *replica, const struct wire_messa
 	}
 }
 
-static void log_impossible(const struct replica *replica, uint64_t from)
+static void log_impossible(struct replicator *replica, uint64_t from)
 {
 	replica_log_lasting(replica, ABOUT_PEER(from), 4, "bad-message",
 			    "ignored an impossible message from member %ju", from);
 }
 
 /* Handles a message that the core has refused as impossible, or because its term is too far ahead. */
-static void note_refusal(struct replica *replica, const struct replica_frame *frame, const struct raft_message *message,
-			 int result)
+static void note_refusal(struct replicator *replica, const struct replica_frame *frame,
+			 const struct raft_message *message, int result)
 {
 	const struct wire_message *wire = &frame->wire;
 
@@ -173,7 +173,7 @@ static void note_refusal(struct replica *replica, const struct replica_frame *fr
 
 /* A blank member has no term to compare with. It accepts a very high term once the leader has repeated it, because clusters of older
  * releases have really reached such terms. */
-static bool doubts_term(struct replica *replica, const struct wire_message *append)
+static bool doubts_term(struct replicator *replica, const struct wire_message *append)
 {
 	return append->term > RAFT_TERMS_AHEAD_MAX && replica_is_blank(replica) &&
 	       !replica_is_repeated(replica, &replica->door.far_term, append->from);
@@ -181,7 +181,7 @@ static bool doubts_term(struct replica *replica, const struct wire_message *appe
 
 /* Passes a Raft message to the core. If the disk has no room for the resulting write, the message is dropped and the sender retries.
  * Heartbeats cause no write, so a member with a full disk still hears its leader. */
-static void take_message(struct replica *replica, const struct replica_frame *frame)
+static void take_message(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	bool is_append = wire->type == WIRE_APPEND, has_entries = is_append && wire->append.n_entries > 0;
@@ -208,7 +208,7 @@ static void take_message(struct replica *replica, const struct replica_frame *fr
 	replica_stop_on_error(replica, r);
 }
 
-static void take_endpoint(struct replica *replica, const struct replica_frame *frame)
+static void take_endpoint(struct replicator *replica, const struct replica_frame *frame)
 {
 	replica_note_unheard(replica, &frame->wire);
 	replica_on_endpoint(replica, frame);
@@ -216,7 +216,7 @@ static void take_endpoint(struct replica *replica, const struct replica_frame *f
 
 static const struct {
 	enum purpose purpose;
-	void (*take)(struct replica *replica, const struct replica_frame *frame);
+	void (*take)(struct replicator *replica, const struct replica_frame *frame);
 } types[] = {
 	[WIRE_HELLO] = {GREETING, replica_on_hello},
 	[WIRE_ENDPOINT] = {GREETING, take_endpoint},
@@ -241,7 +241,7 @@ static const struct {
 };
 _Static_assert(sizeof types / sizeof *types == WIRE_TYPES, "the newest type of frame has a row");
 
-static void admit(struct replica *replica, const struct transport_event *arrived)
+static void admit(struct replicator *replica, const struct transport_event *arrived)
 {
 	struct replica_frame frame;
 	const struct wire_message *wire = &frame.wire;
@@ -277,16 +277,7 @@ static void admit(struct replica *replica, const struct transport_event *arrived
 
 /* Connection events ----------------------------------------------------------------------------------- */
 
-void replica_note_stranger(const struct replica *replica, const struct key_refused *refused)
-{
-	char text[KEY_TEXT_SIZE];
-
-	replica_log(replica, 4, "refused-key", "refused a connection from %s to the members' port: key %s %s",
-		    refused->address, key_format(&refused->key, text),
-		    refused->has_line ? "is not a member's" : "is not in the list of access keys");
-}
-
-static void take_news(struct replica *replica, const struct transport_event *news)
+static void take_news(struct replicator *replica, const struct transport_event *news)
 {
 	const struct raft_event down = {.type = RAFT_EVENT_PEER_DOWN, .now_us = replica->now_us, .peer = news->peer};
 	const struct replica_about about = {.peer = news->peer};
@@ -337,7 +328,7 @@ static void take_news(struct replica *replica, const struct transport_event *new
 	}
 }
 
-void replica_receive(struct replica *replica)
+void replica_receive(struct replicator *replica)
 {
 	struct transport_event arrived;
 

@@ -7,22 +7,22 @@
 
 #include <errno.h>
 
-struct storage *replica_storage(struct replica *replica)
+struct storage *replica_storage(struct replicator *replica)
 {
 	return replica->storage;
 }
 
-struct raft *replica_core(struct replica *replica)
+struct raft *replica_core(struct replicator *replica)
 {
 	return replica->core;
 }
 
-static void process_disk(struct replica *replica)
+static void process_disk(struct replicator *replica)
 {
 	replica->failed = storage_process(replica->storage, replica->now_us);
 }
 
-static void flush(struct replica *replica)
+static void flush(struct replicator *replica)
 {
 	process_disk(replica);
 	/* That call has consumed the signal of writes that ended meanwhile. So the next turn must come at once. */
@@ -31,7 +31,7 @@ static void flush(struct replica *replica)
 }
 
 /* One turn. A part that meets a fatal error sets replica->failed, and no part follows it, in this turn or a later one. */
-static void (*const turn[])(struct replica *replica) = {
+static void (*const turn[])(struct replicator *replica) = {
 	process_disk,
 	replica_note_durable,
 	replica_receive,
@@ -59,26 +59,24 @@ static void (*const turn[])(struct replica *replica) = {
 	replica_tell_leader_news,
 };
 
-int replica_process(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
+int replica_process(struct replicator *replica, uint64_t now_us, uint64_t wall_ms)
 {
-	(void)replica_enter(replica, now_us, wall_ms);
+	replica->now_us = now_us;
+	replica->wall_ms = wall_ms;
+	replica->is_in_call = true;
 	replica->work_left = false;
 	replica->requests.n_applied_in_turn = 0;
 #pragma GCC unroll 32 /* makes the calls direct */
 	for (size_t k = 0; k < sizeof turn / sizeof *turn; k++)
 		if (replica->failed == 0)
 			turn[k](replica);
+	replica->is_in_call = false;
 	if (replica->failed == 0 && replica->is_removed)
 		replica->failed = REPLICATOR_E_REMOVED;
 	return replica->failed;
 }
 
-void replica_settle(struct replica *replica, uint64_t now_us)
-{
-	raft_settle_promise(replica->core, now_us);
-}
-
-uint64_t replica_deadline_us(const struct replica *replica)
+uint64_t replica_deadline_us(const struct replicator *replica)
 {
 	uint64_t deadline = min_u64(replica_tick_deadline_us(replica), storage_deadline_us(replica->storage));
 	if (replica->work_left || replica->transport->ops->pending(replica->transport))

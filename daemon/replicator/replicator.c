@@ -1,12 +1,9 @@
-/* The library's interface: configuration, descriptors, clocks and callers in a real process around a replica. */
+/* A replica in a real process: its configuration, keys and descriptors. The other functions of replicator.h are beside their subjects. */
 #include "daemon/base/assert.h"
-#include "daemon/base/clock.h"
 #include "daemon/base/hash.h"
-#include "daemon/replicator/members/access_keys.h"
-#include "daemon/replicator/replica.h"
+#include "daemon/replicator/members/members.h"
 #include "daemon/transport/curve.h"
 #include "daemon/transport/endpoint.h"
-#include "daemon/transport/wire.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -23,16 +20,6 @@
 #define BATCH_BYTES_MAX (512u * 1024u)
 #define WINDOW_BYTES_MAX (8u * 1024u * 1024u)
 #define UNCOMMITTED_BYTES_MAX (64u * 1024u * 1024u)
-#define REMINDER_US 50000u
-
-/* The table as it was in release 0.1. Its log has other parameters. Its restore_begin lacks the last one, which does no harm in a call. */
-#define MACHINE_SIZE_0_1 (offsetof(struct replicator_machine, state_hash) + sizeof(void *))
-
-/* In all releases the fields before `blank` are the same. */
-#define COMMON_SIZE offsetof(struct replicator_status, blank)
-
-/* Release 0.2 has leased_reads, its last field, where late_vote_us is today. */
-#define LEASED_READS_0_2 offsetof(struct replicator_status, late_vote_us)
 
 _Static_assert(CONFIG_ENDPOINT_MAX <= RAFT_ENDPOINT_MAX && RAFT_ENDPOINT_MAX <= REPLICATOR_ENDPOINT_MAX &&
 		       RAFT_ENDPOINT_MAX <= TRANSPORT_ENDPOINT_MAX,
@@ -42,30 +29,12 @@ _Static_assert(REPLICATOR_COMMANDS_MAX == WIRE_ENTRIES_MAX, "commands of one cal
 _Static_assert(REPLICATOR_MESSAGE_MAX == CONFIG_MESSAGE_SIZE, "mistakes are collected in the message");
 _Static_assert(REPLICATOR_KEY_SIZE == KEY_TEXT_SIZE, "a key is the same text as in files");
 
-struct replicator {
-	struct replica *replica;
-	struct transport *transport;	   /* the replica's */
-	struct member_keys *keys;	   /* NULL: no port uses keys */
-	struct replicator_machine machine; /* the functions that the program knows; the others are NULL */
-	unsigned forks;			   /* n_forks when this replicator was made */
-	int epoll_fd;
-	int timer_fd;
-	uint64_t armed_us;    /* when the timer fires or has fired; UINT64_MAX: it is not armed */
-	uint64_t patience_us; /* the longest election timeout */
-	uint64_t reminder_us; /* the timer fires then at the latest, if that is in the future: see end_request */
-	uint64_t now_us;      /* when the present call began */
-	bool is_in_call;      /* a call that finds this set comes from a function of the machine */
-};
-
-/* Neither the threads of a replicator nor its ZeroMQ sockets are there after a fork, and libzmq would wait for ever. */
-static unsigned n_forks;
-
 static void count_fork(void)
 {
-	n_forks++;
+	replica_n_forks++;
 }
 
-static void watch_forks(void)
+__attribute__((constructor)) static void watch_forks(void)
 {
 	raft_assert(pthread_atfork(NULL, NULL, count_fork) == 0); /* there is memory for the first handlers */
 }
@@ -295,58 +264,22 @@ static int open_disk(const struct config_member *member, struct disk **ret_disk,
 	return r;
 }
 
-static int open_transport(struct replicator *replicator, const struct config *config, uint64_t id, char *message)
+static int open_descriptors(struct replicator *replica)
 {
-	struct transport_peer peers[RAFT_MEMBERS_MAX];
-	const struct config_member *member = config_find_member(config, id);
-	struct transport_options options = {.listen = member->peer};
-	unsigned n = 0;
-	for (unsigned k = 0; k < config->n_members; k++)
-		if (config->members[k].id != id)
-			peers[n++] = (struct transport_peer){config->members[k].id, config->members[k].peer};
-	if (member->also_peer[0] != '\0')
-		options.also_listen = member->also_peer;
-	if (replicator->keys != NULL)
-		member_keys_fill(replicator->keys, &options);
-	return transport_open(&options, peers, n, &replicator->transport, message);
-}
-
-static int open_descriptors(struct replicator *replicator)
-{
-	replicator->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
-	if (replicator->epoll_fd < 0)
+	replica->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+	if (replica->epoll_fd < 0)
 		return -errno;
-	replicator->timer_fd = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK);
-	if (replicator->timer_fd < 0)
+	replica->timer_fd = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK);
+	if (replica->timer_fd < 0)
 		return -errno;
-	const int fds[] = {replicator->timer_fd, replicator->transport->ops->fd(replicator->transport),
-			   storage_fd(replica_storage(replicator->replica))};
+	const int fds[] = {replica->timer_fd, replica->transport->ops->fd(replica->transport),
+			   storage_fd(replica->storage)};
 	for (size_t k = 0; k < sizeof fds / sizeof *fds; k++) {
 		struct epoll_event event = {.events = EPOLLIN, .data = {.fd = fds[k]}};
-		if (epoll_ctl(replicator->epoll_fd, EPOLL_CTL_ADD, fds[k], &event) < 0)
+		if (epoll_ctl(replica->epoll_fd, EPOLL_CTL_ADD, fds[k], &event) < 0)
 			return -errno;
 	}
 	return 0;
-}
-
-/* Makes the descriptor readable at deadline_us at the latest; 0: at once.
- *
- * Setting a timer is expensive, above all on a virtual machine. A timer that fires too early only costs a turn, so it is moved only if
- * that would be soon. A timer that has fired stays readable while each turn leaves work for the next. */
-static void arm_timer(struct replicator *replicator, uint64_t deadline_us)
-{
-	uint64_t now_us = replicator->now_us;
-	bool fired = replicator->armed_us <= now_us;
-	bool fires_too_early = !fired && replicator->armed_us - now_us < (deadline_us - now_us) / 4;
-	if (fired ? deadline_us <= now_us : deadline_us >= replicator->armed_us && !fires_too_early)
-		return;
-	if (deadline_us == 0)
-		deadline_us = 1; /* in the past: fires at once; zero would disarm */
-	struct itimerspec when = {
-		.it_value = {(time_t)(deadline_us / 1000000u), (long)(deadline_us % 1000000u) * 1000}};
-	int r = timerfd_settime(replicator->timer_fd, TFD_TIMER_ABSTIME, &when, NULL);
-	raft_assert(r == 0);		    /* it fails only for a bad descriptor */
-	replicator->armed_us = deadline_us; /* setting the timer has cleared its earlier expiry */
 }
 
 /* Copies the table. Returns what is wrong with it, or NULL.
@@ -355,7 +288,7 @@ static void arm_timer(struct replicator *replicator, uint64_t deadline_us)
  * unknown functions to be called. A machine may load snapshots without writing any. */
 static const char *copy_machine(struct replicator_machine *machine, const struct replicator_machine *given)
 {
-	if (given->size < MACHINE_SIZE_0_1 || given->size > sizeof *machine)
+	if (given->size < REPLICA_MACHINE_SIZE_0_1 || given->size > sizeof *machine)
 		return "the state machine's size is none of this library: set it to sizeof(struct "
 		       "replicator_machine), and use a library that is not older than the header";
 	memcpy(machine, given, given->size);
@@ -373,51 +306,57 @@ static const char *copy_machine(struct replicator_machine *machine, const struct
 	return NULL;
 }
 
-static void follow_keys(struct replicator *replicator)
+static void follow_keys(struct replicator *replica)
 {
-	const struct replica_keys *keys = replica_get_keys(replicator->replica);
-	if (replicator->keys != NULL && member_keys_follow(replicator->keys, keys->accepted, keys->generation))
-		transport_set_keys(replicator->transport, &replicator->keys->zmq);
+	struct member_keys *port_keys = replica->port_keys;
+	if (port_keys != NULL && member_keys_follow(port_keys, replica->keys.accepted, replica->keys.generation))
+		transport_set_keys(replica->transport, &port_keys->zmq);
 }
 
 /* `file` is the list of keys from authorized_keys; NULL: there was no memory for that list. */
-static int set_keys(struct replicator *replicator, struct keyring *file)
+static int set_keys(struct replicator *replica, struct keyring *file)
 {
-	int r = file != NULL ? replica_set_keys(replicator->replica, file, &replicator->keys->own) : -ENOMEM;
+	int r = file != NULL ? replica_set_keys(replica, file, &replica->port_keys->own) : -ENOMEM;
 	if (r == 0)
-		follow_keys(replicator);
+		follow_keys(replica);
 	return r;
 }
 
-static int open_replica(struct replicator *replicator, const struct config *config, uint64_t id, void *arg,
+/* If *ret_replica is set, it owns `keys`, and must be freed whatever the result. */
+static int open_replica(const struct config *config, uint64_t id, struct member_keys *keys,
+			const struct replicator_machine *machine, void *arg, struct replicator **ret_replica,
 			char *message)
 {
+	const struct config_member *member = config_find_member(config, id);
+	struct transport_options port = {.listen = member->peer};
 	struct replica_options options;
+	struct transport *transport;
 	struct disk *disk = NULL;
 
 	make_options(config, id, &options);
-	if (replicator->machine.size == MACHINE_SIZE_0_1)
-		memcpy((void *)&options.log_0_1, (const void *)&replicator->machine.log, sizeof options.log_0_1);
-	replicator->patience_us = options.raft.election_timeout_max_us;
-	int r = open_disk(config_find_member(config, id), &disk, message);
+	if (member->also_peer[0] != '\0')
+		port.also_listen = member->also_peer;
+	if (keys != NULL)
+		member_keys_fill(keys, &port);
+	int r = open_disk(member, &disk, message);
 	if (r < 0)
 		return r;
-	r = open_transport(replicator, config, id, message);
+	r = transport_open(&port, NULL, 0, &transport, message); /* the replica adds the peers */
 	if (r < 0) {
 		disk->ops->close(disk);
 		return r;
 	}
-	disk_posix_watch_reads(disk, replicator->machine.starting, arg);
-	r = replica_open(&options, disk, replicator->transport, &replicator->machine, arg, clock_us(CLOCK_BOOTTIME),
-			 &replicator->replica, message);
+	disk_posix_watch_reads(disk, machine->starting, arg);
+	r = replica_open(&options, disk, transport, machine, arg, ret_replica, message);
 	if (r != 0)
 		return r;
 	disk_posix_watch_reads(disk, NULL, NULL);
-	r = open_descriptors(replicator);
-	if (r == 0 && replicator->keys != NULL)
-		r = set_keys(replicator, keyring_copy(key_guard_ring(replicator->keys->guard)));
+	(*ret_replica)->port_keys = keys;
+	r = open_descriptors(*ret_replica);
+	if (r == 0 && keys != NULL)
+		r = set_keys(*ret_replica, keyring_copy(key_guard_ring(keys->guard)));
 	if (r == 0)
-		arm_timer(replicator, 0);
+		replica_arm_timer(*ret_replica, 0);
 	else
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot set up descriptors: %s", strerror(-r));
 	return r;
@@ -425,39 +364,35 @@ static int open_replica(struct replicator *replicator, const struct config *conf
 
 /* The configuration is `given`, or if that is NULL in the file. */
 static int create(uint64_t id, const char *config_path, const struct replicator_config *given,
-		  const struct replicator_machine *machine, void *arg, struct replicator **ret_replicator,
+		  const struct replicator_machine *given_machine, void *arg, struct replicator **ret_replicator,
 		  char *message)
 {
-	static pthread_once_t once = PTHREAD_ONCE_INIT;
-	struct replicator *replicator = malloc(sizeof *replicator);
+	struct replicator_machine machine = {0};
+	struct replicator *replica = NULL;
+	struct member_keys *keys = NULL;
 	struct config *config = calloc(1, sizeof *config);
 
-	if (config == NULL || replicator == NULL) {
-		free(config);
-		free(replicator);
-		return fail_with(-ENOMEM, strerror(ENOMEM), message);
-	}
-	(void)pthread_once(&once, watch_forks);
-	*replicator = (struct replicator){.forks = n_forks, .epoll_fd = -1, .timer_fd = -1, .armed_us = UINT64_MAX};
 	message[0] = '\0';
-	const char *mistake = copy_machine(&replicator->machine, machine);
-	int r = mistake != NULL ? fail_with(-EINVAL, mistake, message) : 0;
+	const char *mistake = copy_machine(&machine, given_machine);
+	int r = mistake != NULL ? fail_with(-EINVAL, mistake, message) : config == NULL ? -ENOMEM : 0;
 	if (r == 0)
 		r = given != NULL ? read_struct(given, config, message) : read_file(config_path, id, config, message);
 	if (r == 0) {
 		struct member_key_source source = key_source(config_path, given != NULL ? given->keys : NULL);
-		r = member_keys_new(&source, config, id, 1u << KEY_MEMBER, &replicator->keys, message);
+		r = member_keys_new(&source, config, id, 1u << KEY_MEMBER, &keys, message);
 		r = r == -ENOKEY ? REPLICATOR_E_CONFIG : r;
 	}
 	if (r == 0)
-		r = open_replica(replicator, config, id, arg, message);
+		r = open_replica(config, id, keys, &machine, arg, &replica, message);
 	if (r == -EACCES || r == -EPERM)
 		(void)disk_posix_explain_owner(config_find_member(config, id)->data, message, REPLICATOR_MESSAGE_MAX);
 	free(config);
 	if (r == 0)
-		*ret_replicator = replicator;
+		*ret_replicator = replica;
+	else if (replica != NULL)
+		replicator_free(replica);
 	else
-		replicator_free(replicator);
+		member_keys_free(keys);
 	return r != 0 && message[0] == '\0' ? fail_with(r, replicator_result_name(r), message) : r;
 }
 
@@ -473,176 +408,75 @@ int replicator_open(const struct replicator_config *config, const struct replica
 	return create(config->id, NULL, config, machine, arg, ret_replicator, message);
 }
 
-struct replicator *replicator_free(struct replicator *replicator)
+struct replicator *replicator_free(struct replicator *replica)
 {
-	if (replicator == NULL || replicator->is_in_call)
-		return replicator;
-	replicator->is_in_call = true; /* snapshot_free may be called */
-	if (replicator->epoll_fd >= 0)
-		(void)close(replicator->epoll_fd); /* nothing was written to it */
-	if (replicator->timer_fd >= 0)
-		(void)close(replicator->timer_fd);
-	if (replicator->forks == n_forks) { /* after a fork the replica belongs to the parent process */
-		if (replicator->replica != NULL)
-			replica_end_promises(replicator->replica, clock_us(CLOCK_BOOTTIME));
-		replica_free(replicator->replica);
-		member_keys_free(replicator->keys);
-	}
-	free(replicator);
+	if (replica == NULL || replica->is_in_call)
+		return replica;
+	struct member_keys *keys = replica->port_keys;
+	replica->is_in_call = true; /* snapshot_free may be called */
+	if (replica->epoll_fd >= 0)
+		(void)close(replica->epoll_fd); /* nothing was written to it */
+	if (replica->timer_fd >= 0)
+		(void)close(replica->timer_fd);
+	if (replica->forks != replica_n_forks)
+		return NULL; /* after a fork the replica belongs to the parent process */
+	replica_end_promises(replica, clock_us(CLOCK_BOOTTIME));
+	replica_free(replica);
+	member_keys_free(keys);
 	return NULL;
 }
 
-int replicator_fd(const struct replicator *replicator)
+int replicator_fd(const struct replicator *replica)
 {
-	return replicator->epoll_fd;
+	return replica->epoll_fd;
 }
 
-struct replica *replicator_replica(const struct replicator *replicator)
+/* A turn ---------------------------------------------------------------------------------------------- */
+
+static void report_slow_turn(struct replicator *replica, uint64_t took_us)
 {
-	return replicator->replica;
+	static const char advice[] = "Other members hear nothing meanwhile, and may elect another leader";
+	uint64_t tenths = (took_us + 50000) / 100000, last = replica->applied;
+	if (replica->requests.n_applied_in_turn > 0)
+		replica_log_lasting(replica, ABOUT_ENTRY(last), 4, "slow-turn",
+				    "apply took %ju.%ju s for entries %ju to %ju, together with the rest of one call "
+				    "of replicator_process. %s",
+				    tenths / 10, tenths % 10, last - replica->requests.n_applied_in_turn + 1, last,
+				    advice);
+	else
+		replica_log_lasting(replica, ABOUT_NOTHING, 4, "slow-turn",
+				    "one call of replicator_process took %ju.%ju s, and applied nothing. %s",
+				    tenths / 10, tenths % 10, advice);
 }
 
-/* Calls ----------------------------------------------------------------------------------------------- */
-
-/* Begins a call that asks the member for something. If this returns 0, one of the end_ functions must follow. */
-static int begin_call(struct replicator *replicator)
-{
-	if (replicator->forks != n_forks)
-		return -ECHILD;
-	if (replicator->is_in_call)
-		return -EDEADLK;
-	replicator->is_in_call = true;
-	replicator->now_us = clock_us(CLOCK_BOOTTIME);
-	return 0;
-}
-
-static int end_call(struct replicator *replicator, int result)
-{
-	replicator->is_in_call = false;
-	return result;
-}
-
-/* Ends a call whose work is done in the next turn. */
-static int end_and_wake(struct replicator *replicator, int result)
-{
-	if (result == 0)
-		arm_timer(replicator, 0);
-	return end_call(replicator, result);
-}
-
-/* The program may forget to call replicator_process after a request. With other members the next heartbeat wakes it. A member that is
- * alone gets a reminder. Later turns leave that in place, so a busy program does not pay for a timer with each request. */
-static int end_request(struct replicator *replicator, int result)
-{
-	if (result == 0 && replicator->armed_us > replicator->now_us + replicator->patience_us) {
-		replicator->reminder_us = replicator->now_us + REMINDER_US;
-		arm_timer(replicator, replicator->reminder_us);
-	}
-	return end_call(replicator, result);
-}
-
-static int take_turn(struct replicator *replicator)
+int replicator_process(struct replicator *replica)
 {
 	struct key_refused refused;
-	uint64_t now = replicator->now_us;
-	if (replicator->keys != NULL && key_guard_take_refused(replicator->keys->guard, now, &refused))
-		replica_note_stranger(replicator->replica, &refused);
-	int r = replica_process(replicator->replica, now, clock_ms(CLOCK_REALTIME));
+	char text[KEY_TEXT_SIZE];
+	int r = replica_enter(replica, true);
 	if (r != 0)
 		return r;
-	follow_keys(replicator);
+	uint64_t now = replica->now_us;
+	if (replica->port_keys != NULL && key_guard_take_refused(replica->port_keys->guard, now, &refused))
+		replica_log(replica, 4, "refused-key", "refused a connection from %s to the members' port: key %s %s",
+			    refused.address, key_format(&refused.key, text),
+			    refused.has_line ? "is not a member's" : "is not in the list of access keys");
+	r = replica_process(replica, now, replica->wall_ms);
+	if (r != 0)
+		return r;
+	follow_keys(replica);
 	uint64_t end = clock_us(CLOCK_BOOTTIME);
-	replica_settle(replicator->replica, end);
-	if (end - now > replicator->patience_us)
-		replica_note_slow_turn(replicator->replica, end - now);
-	uint64_t deadline = replica_deadline_us(replicator->replica);
-	if (replicator->reminder_us > now && replicator->reminder_us < deadline)
-		deadline = replicator->reminder_us;
-	arm_timer(replicator, deadline);
+	raft_settle_promise(replica->core, end);
+	if (end - now > replica->options.raft.election_timeout_max_us)
+		report_slow_turn(replica, end - now);
+	uint64_t deadline = replica_deadline_us(replica);
+	if (replica->reminder_us > now && replica->reminder_us < deadline)
+		deadline = replica->reminder_us;
+	replica_arm_timer(replica, deadline);
 	return 0;
 }
 
-int replicator_process(struct replicator *replicator)
-{
-	int r = begin_call(replicator);
-	return r != 0 ? r : end_call(replicator, take_turn(replicator));
-}
-
-/* Ticket 0 stands for "none" in apply. */
-static bool has_tickets(uint32_t n, uint64_t first_ticket)
-{
-	return n == 0 || (first_ticket != 0 && first_ticket <= UINT64_MAX - (n - 1));
-}
-
-int replicator_submit(struct replicator *replicator, const struct replicator_command *commands, uint32_t n,
-		      uint64_t first_ticket)
-{
-	int r = has_tickets(n, first_ticket) ? begin_call(replicator) : -EINVAL;
-	if (r != 0)
-		return r;
-	r = n > 0 ? replica_submit(replicator->replica, commands, n, first_ticket, replicator->now_us) : 0;
-	return end_and_wake(replicator, r);
-}
-
-int replicator_submit_read(struct replicator *replicator, uint64_t ticket)
-{
-	int r = begin_call(replicator);
-	return r != 0 ? r
-		      : end_and_wake(replicator, replica_submit_read(replicator->replica, ticket, replicator->now_us));
-}
-
-void replicator_set_submit_timeout(struct replicator *replicator, uint32_t timeout_ms)
-{
-	replica_set_submit_timeout(replicator->replica, (uint64_t)timeout_ms * 1000u);
-	arm_timer(replicator, 0);
-}
-
-int replicator_compare_every_entry(struct replicator *replicator)
-{
-	int r = begin_call(replicator);
-	return r != 0 ? r : end_call(replicator, replica_compare_every_entry(replicator->replica));
-}
-
-int replicator_propose(struct replicator *replicator, const struct replicator_command *commands, uint32_t n,
-		       uint64_t first_ticket)
-{
-	if (n == 0)
-		return 0;
-	int r = has_tickets(n, first_ticket) ? begin_call(replicator) : -EINVAL;
-	if (r != 0)
-		return r;
-	r = replica_propose(replicator->replica, commands, n, first_ticket, replicator->now_us,
-			    clock_ms(CLOCK_REALTIME));
-	return end_request(replicator, r);
-}
-
-int replicator_step_time(struct replicator *replicator, int64_t step_ms, const struct replicator_command *command,
-			 uint64_t ticket)
-{
-	int r = has_tickets(1, ticket) ? begin_call(replicator) : -EINVAL;
-	if (r != 0)
-		return r;
-	r = replica_step_time(replicator->replica, step_ms, command, ticket, replicator->now_us,
-			      clock_ms(CLOCK_REALTIME));
-	return end_request(replicator, r);
-}
-
-uint64_t replicator_time_ms(struct replicator *replicator)
-{
-	return replica_time_ms(replicator->replica, clock_us(CLOCK_BOOTTIME), clock_ms(CLOCK_REALTIME));
-}
-
-int replicator_read(struct replicator *replicator, uint64_t ticket)
-{
-	int r = begin_call(replicator);
-	return r != 0 ? r : end_request(replicator, replica_read(replicator->replica, ticket, replicator->now_us));
-}
-
-int replicator_transfer(struct replicator *replicator, uint64_t target)
-{
-	int r = begin_call(replicator);
-	return r != 0 ? r : end_request(replicator, replica_transfer(replicator->replica, target, replicator->now_us));
-}
+/* Calls that need raft.conf's rules, or keys ---------------------------------------------------------- */
 
 /* Ids and endpoints follow the rules of raft.conf. The endpoint for clients may be empty. */
 static bool is_possible(const struct replicator_change *change)
@@ -655,76 +489,60 @@ static bool is_possible(const struct replicator_change *change)
 	       (change->client[0] == '\0' || config_parse_endpoint(change->client, &why));
 }
 
-int replicator_change(struct replicator *replicator, const struct replicator_change *change, uint64_t *ret_index)
+int replicator_change(struct replicator *replica, const struct replicator_change *change, uint64_t *ret_index)
 {
-	int r = is_possible(change) ? begin_call(replicator) : -EINVAL;
-	if (r != 0)
-		return r;
-	r = replica_change(replicator->replica, change, replicator->now_us, clock_ms(CLOCK_REALTIME), ret_index);
-	return end_request(replicator, r);
+	return is_possible(change) ? replica_change(replica, change, ret_index) : -EINVAL;
 }
 
-int replicator_bootstrap(struct replicator *replicator)
-{
-	int r = begin_call(replicator);
-	if (r != 0)
-		return r;
-	r = replica_bootstrap(replicator->replica, replicator->now_us, clock_ms(CLOCK_REALTIME));
-	return end_request(replicator, r);
-}
-
-int replicator_snapshot(struct replicator *replicator)
-{
-	int r = begin_call(replicator);
-	return r != 0 ? r : end_and_wake(replicator, replica_snapshot(replicator->replica));
-}
-
-static int reload_members(struct replicator *replicator, const char *config_path)
+int replicator_reload_members(struct replicator *replica, const char *config_path)
 {
 	char ignored[CONFIG_MESSAGE_SIZE] = "";
 	struct raft_config founders;
+	uint64_t id = replica->options.raft.id;
+	int r = replica_enter(replica, false);
+	if (r != 0)
+		return r;
 	struct config *config = calloc(1, sizeof *config);
 	if (config == NULL)
 		return -ENOMEM;
-	int r = config_read(config_path, config, config_collect, ignored) == 0 ? 0 : REPLICATOR_E_CONFIG;
+	r = replica_is_blank(replica) ? read_file(config_path, id, config, ignored) : REPLICATOR_E_MEMBERSHIP;
 	make_founders(config, &founders);
 	free(config);
-	return r != 0 ? r : replica_set_founders(replicator->replica, &founders, replicator->now_us);
+	if (r != 0)
+		return r;
+	/* Keep this member's present endpoints, because it listens there until it is restarted. */
+	bool set = raft_config_set(&founders, raft_config_find(&replica->options.founders, id));
+	raft_assert(set);
+	replica->options.founders = founders;
+	replica_connect_members(replica, &founders, ENDPOINT_FILE);
+	replica->membership.hello_us = 0;
+	replica_wake(replica);
+	return 0;
 }
 
-int replicator_reload_members(struct replicator *replicator, const char *config_path)
+/* `keys` is NULL for keys in files. */
+int replicator_set_keys(struct replicator *replica, const struct replicator_keys *keys, char *message)
 {
-	int r = begin_call(replicator);
-	return r != 0 ? r : end_and_wake(replicator, reload_members(replicator, config_path));
-}
-
-/* `texts` is NULL for keys in files. */
-static int replace_keys(struct replicator *replicator, const struct replicator_keys *texts, char *message)
-{
-	struct member_keys *keys = replicator->keys;
+	struct member_keys *port_keys = replica->port_keys;
 	struct keyring *ring;
 
-	if (texts != NULL && (keys == NULL || keys->config_path != NULL))
+	message[0] = '\0';
+	int r = replica_check_caller(replica);
+	if (r != 0 || (keys == NULL && (port_keys == NULL || port_keys->config_path == NULL)))
+		return r;
+	if (keys != NULL && (port_keys == NULL || port_keys->config_path != NULL))
 		return fail_with(-EINVAL, "this member did not get its keys from replicator_open", message);
-	if (texts == NULL && (keys == NULL || keys->config_path == NULL))
-		return 0;
-	struct member_key_source source = key_source(keys->config_path, texts);
-	int r = member_keys_read(keys, &source, &ring, message);
+	struct member_key_source source = key_source(port_keys->config_path, keys);
+	r = member_keys_read(port_keys, &source, &ring, message);
 	if (r != 0)
 		return r == -ENOKEY ? REPLICATOR_E_CONFIG : r;
-	return set_keys(replicator, ring);
+	replica_wake(replica);
+	return set_keys(replica, ring);
 }
 
-int replicator_set_keys(struct replicator *replicator, const struct replicator_keys *keys, char *message)
+int replicator_reload_keys(struct replicator *replica, char *message)
 {
-	message[0] = '\0';
-	int r = begin_call(replicator);
-	return r != 0 ? r : end_and_wake(replicator, replace_keys(replicator, keys, message));
-}
-
-int replicator_reload_keys(struct replicator *replicator, char *message)
-{
-	return replicator_set_keys(replicator, NULL, message);
+	return replicator_set_keys(replica, NULL, message);
 }
 
 int replicator_make_key(char ret_private[REPLICATOR_KEY_SIZE], char ret_public[REPLICATOR_KEY_SIZE])
@@ -737,108 +555,4 @@ int replicator_make_key(char ret_private[REPLICATOR_KEY_SIZE], char ret_public[R
 	}
 	explicit_bzero(&private_key, sizeof private_key);
 	return r;
-}
-
-void replicator_set_snapshot_limits(struct replicator *replicator, uint64_t log_bytes, uint32_t log_percent)
-{
-	replica_set_snapshot_limits(replicator->replica, log_bytes, log_percent);
-}
-
-void replicator_set_feature_level_max(struct replicator *replicator, unsigned level)
-{
-	replica_set_level_limit(replicator->replica, level);
-}
-
-void replicator_set_clients(struct replicator *replicator, unsigned n_reaching, unsigned n_lost)
-{
-	replica_set_clients(replicator->replica, n_reaching, n_lost, clock_us(CLOCK_BOOTTIME));
-}
-
-/* Status ---------------------------------------------------------------------------------------------- */
-
-void replicator_get_membership(const struct replicator *replicator, struct replicator_membership *ret_membership)
-{
-	replica_get_membership(replicator->replica, ret_membership);
-}
-
-/* Copies a struct into the caller's, which may be older and smaller, or newer and larger. */
-static void copy_known(void *to, size_t to_size, const void *from, size_t from_size)
-{
-	size_t known = to_size < from_size ? to_size : from_size;
-	memcpy(to, from, known);
-	memset((char *)to + known, 0, to_size - known);
-}
-
-/* Fields were inserted twice where they should have been appended, and programs of releases 0.1 and 0.2 still run with this library. */
-struct status_0_1 {
-	uint64_t common[COMMON_SIZE / sizeof(uint64_t)];
-	bool blank;
-	unsigned n_peers;
-	struct {
-		uint64_t id;
-		bool voter, connected;
-		uint64_t match, dropped_frames;
-	} peers[RAFT_MEMBERS_MAX];
-};
-
-static void fill_0_1(const struct replicator_status *status, void *ret_old)
-{
-	struct status_0_1 old;
-	memset(&old, 0, sizeof old);
-	memcpy(&old, status, COMMON_SIZE);
-	old.blank = status->blank;
-	old.n_peers = status->n_peers;
-	for (unsigned k = 0; k < status->n_peers; k++) {
-		old.peers[k].id = status->peers[k].id;
-		old.peers[k].voter = status->peers[k].voter;
-		old.peers[k].connected = status->peers[k].connected;
-		old.peers[k].match = status->peers[k].match;
-		old.peers[k].dropped_frames = status->peers[k].dropped_frames;
-	}
-	memcpy(ret_old, &old, sizeof old);
-}
-
-void replicator_get_status(const struct replicator *replicator, struct replicator_status *ret_status, size_t size)
-{
-	struct replicator_status status;
-	replica_get_status(replicator->replica, &status);
-	if (size == LEASED_READS_0_2 + sizeof status.leased_reads)
-		status.late_vote_us = status.leased_reads;
-	if (size == sizeof(struct status_0_1))
-		fill_0_1(&status, ret_status);
-	else
-		copy_known(ret_status, size, &status, sizeof status);
-}
-
-unsigned replicator_get_beats(const struct replicator *replicator, uint64_t after, struct replicator_beat *ret_beats,
-			      unsigned max)
-{
-	return replica_get_beats(replicator->replica, clock_us(CLOCK_BOOTTIME), after, ret_beats, max);
-}
-
-void replicator_get_metrics(const struct replicator *replicator, struct replicator_metrics *ret_metrics, size_t size)
-{
-	struct replicator_metrics metrics;
-	replica_get_metrics(replicator->replica, clock_us(CLOCK_BOOTTIME), &metrics);
-	copy_known(ret_metrics, size, &metrics, sizeof metrics);
-}
-
-int replicator_read_log(struct replicator *replicator, uint64_t first_index, struct raft_entry *ret_entries,
-			uint32_t max_entries, uint64_t bytes_max, uint32_t *ret_n)
-{
-	int r = begin_call(replicator); /* the entries that are being applied may lie in the same buffer */
-	if (r != 0)
-		return r;
-	r = replica_read_log(replicator->replica, first_index, ret_entries, max_entries, bytes_max, ret_n);
-	return end_call(replicator, r);
-}
-
-uint64_t replicator_failed_checks(const struct replicator *replicator)
-{
-	return replica_failed_checks(replicator->replica);
-}
-
-uint64_t replicator_oldest_write_age_us(const struct replicator *replicator)
-{
-	return storage_oldest_write_age_us(replica_storage(replicator->replica));
 }

@@ -22,7 +22,7 @@ _Static_assert(STORAGE_MESSAGE_MAX <= REPLICATOR_MESSAGE_MAX, "the storage write
 	"it ever had"
 
 /* A program that knows no leases ignores the file. That is safe, because no leader counts on its promises (../raft/lease.c). */
-static int begin_promises(struct replica *replica, char *message)
+static int begin_promises(struct replicator *replica, char *message)
 {
 	struct raft_options *options = &replica->options.raft;
 	if (replica->options.level_max < RAFT_LEVEL_LEASES)
@@ -43,7 +43,7 @@ static int begin_promises(struct replica *replica, char *message)
 	return r;
 }
 
-void replica_end_promises(struct replica *replica, uint64_t now_us)
+void replica_end_promises(struct replicator *replica, uint64_t now_us)
 {
 	if (replica->promises_end_us != 0 && now_us >= replica->promises_end_us)
 		(void)promise_end(replica->disk, replica->options.raft.promise_us);
@@ -53,7 +53,7 @@ void replica_end_promises(struct replica *replica, uint64_t now_us)
  * and only a person may decide. If no configuration can be read, the configuration file counts. */
 static bool may_give_up(void *arg, const uint8_t *bytes, uint32_t size, bool in_snapshot)
 {
-	const struct replica *replica = arg;
+	const struct replicator *replica = arg;
 	struct raft_config config = replica->options.founders;
 	uint64_t time_ms;
 	if (bytes != NULL && in_snapshot && !snapshot_meta_decode(bytes, size, &time_ms, &config))
@@ -83,7 +83,7 @@ static int result_from_storage(int r)
 }
 
 /* Returns 0, -ENOMEM, STORAGE_E_VERSION, or another positive result: the log is damaged. */
-static int recover_entry(struct replica *replica, uint64_t index, const struct raft_entry *entry)
+static int recover_entry(struct replicator *replica, uint64_t index, const struct raft_entry *entry)
 {
 	struct raft_config config;
 	int r = raft_recover_entries(replica->core, entry->term, &entry->size, 1);
@@ -96,7 +96,7 @@ static int recover_entry(struct replica *replica, uint64_t index, const struct r
 }
 
 /* Tells the core every entry's term and size, and the configurations among them. */
-static int recover_entries(struct replica *replica, const struct storage_state *state, char *message)
+static int recover_entries(struct replicator *replica, const struct storage_state *state, char *message)
 {
 	uint64_t index = state->base_index + 1;
 	while (index <= state->last_index) {
@@ -118,7 +118,7 @@ static int recover_entries(struct replica *replica, const struct storage_state *
 	return 0;
 }
 
-static void log_healed(const struct replica *replica, const struct storage_state *state)
+static void log_healed(struct replicator *replica, const struct storage_state *state)
 {
 	if (state->healed[0] != '\0')
 		replica_log(replica, 2, "damaged", "%s%s", state->healed,
@@ -128,7 +128,7 @@ static void log_healed(const struct replica *replica, const struct storage_state
 }
 
 /* Repairs are reported at once, because the next opening does not find them again. */
-static void log_repairs(const struct replica *replica, const struct storage_state *state)
+static void log_repairs(struct replicator *replica, const struct storage_state *state)
 {
 	if (state->torn_bytes > 0)
 		replica_log(replica, 4, "torn-tail", "cut off %ju bytes of an incomplete write: %s", state->torn_bytes,
@@ -136,7 +136,7 @@ static void log_repairs(const struct replica *replica, const struct storage_stat
 	log_healed(replica, state);
 }
 
-static void log_recovery(const struct replica *replica, const struct storage_state *state)
+static void log_recovery(struct replicator *replica, const struct storage_state *state)
 {
 	log_repairs(replica, state);
 	if (state->snapshot_damage[0] != '\0')
@@ -152,7 +152,7 @@ static void log_recovery(const struct replica *replica, const struct storage_sta
 }
 
 /* Loading the newest snapshot applies all entries before it, so the core's log begins after it. */
-static int recover_snapshot(struct replica *replica, struct storage_state *state, struct raft_recovered *recovered,
+static int recover_snapshot(struct replicator *replica, struct storage_state *state, struct raft_recovered *recovered,
 			    char *message)
 {
 	if (state->snapshot_index == 0)
@@ -183,8 +183,8 @@ static int recover_snapshot(struct replica *replica, struct storage_state *state
 /* The newest snapshot is verified while it is loaded. If it is damaged, the directory is opened again, and verified completely first. If
  * the state machine refuses it, the directory is opened again without it. A snapshot that could not be read does not count as refused: it
  * may be readable in the next attempt. */
-static int recover_state(struct replica *replica, struct storage_state *ret_state, struct raft_recovered *ret_recovered,
-			 char *message)
+static int recover_state(struct replicator *replica, struct storage_state *ret_state,
+			 struct raft_recovered *ret_recovered, char *message)
 {
 	struct storage_options options = replica->options.storage;
 	const struct storage_heal heal = {.may_give_up = may_give_up, .arg = replica};
@@ -215,7 +215,7 @@ static int recover_state(struct replica *replica, struct storage_state *ret_stat
 	}
 }
 
-static int start_core(struct replica *replica, struct storage_state *state, struct raft_recovered *recovered,
+static int start_core(struct replicator *replica, struct storage_state *state, struct raft_recovered *recovered,
 		      char *message)
 {
 	recovered->hard_state = (struct raft_hard_state){.term = state->term, .vote = state->vote};
@@ -239,7 +239,7 @@ static int start_core(struct replica *replica, struct storage_state *state, stru
 	return 0;
 }
 
-static int start(struct replica *replica, char *message)
+static int start(struct replicator *replica, char *message)
 {
 	struct storage_state state;
 	struct raft_recovered recovered;
@@ -258,7 +258,7 @@ static int start(struct replica *replica, char *message)
 	if (r != 0)
 		return r;
 	log_recovery(replica, &state);
-	if (replica->machine->restore_begin != NULL)
+	if (replica->machine.restore_begin != NULL)
 		storage_watch_received(replica->storage, replica_on_received_block, replica);
 	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);
 	replica->steps.own_role = self != NULL ? (unsigned)self->role : 0;
@@ -267,10 +267,9 @@ static int start(struct replica *replica, char *message)
 }
 
 int replica_open(const struct replica_options *options, struct disk *disk, struct transport *transport,
-		 const struct replicator_machine *machine, void *arg, uint64_t now_us, struct replica **ret_replica,
-		 char *message)
+		 const struct replicator_machine *machine, void *arg, struct replicator **ret_replica, char *message)
 {
-	struct replica *replica = calloc(1, sizeof *replica);
+	struct replicator *replica = calloc(1, sizeof *replica);
 
 	message[0] = '\0';
 	if (replica == NULL) {
@@ -278,7 +277,6 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 		transport->ops->close(transport);
 		return -ENOMEM;
 	}
-	replica->now_us = now_us;
 	replica->options = *options;
 	if (replica->options.level_max == 0)
 		replica->options.level_max = RAFT_LEVEL_MAX;
@@ -287,8 +285,12 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 	replica->level = RAFT_LEVEL_MIN;
 	replica->disk = disk;
 	replica->transport = transport;
-	replica->machine = machine;
+	replica->machine = *machine;
 	replica->machine_arg = arg;
+	replica->now_us = replica_read_clock_us(replica, CLOCK_BOOTTIME);
+	replica->forks = replica_n_forks;
+	replica->epoll_fd = replica->timer_fd = -1;
+	replica->armed_us = UINT64_MAX;
 	replica->keys.due_us = UINT64_MAX;
 	replica->requests.runs.element_size = sizeof(struct pending_run);
 	replica->requests.reads.element_size = sizeof(struct pending_read);
@@ -301,7 +303,7 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 	return r;
 }
 
-struct replica *replica_free(struct replica *replica)
+struct replicator *replica_free(struct replicator *replica)
 {
 	if (replica == NULL)
 		return NULL;

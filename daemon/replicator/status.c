@@ -13,12 +13,18 @@
 /* Entries committed and not applied. One turn of the loop applies up to 8192: more than two turns' worth is a lasting delay. */
 #define LAG_MAX 16384u
 
+/* In all releases the fields before `blank` are the same. */
+#define COMMON_SIZE offsetof(struct replicator_status, blank)
+
+/* Release 0.2 has leased_reads, its last field, where late_vote_us is today. */
+#define LEASED_READS_0_2 offsetof(struct replicator_status, late_vote_us)
+
 static uint64_t silence_us(const struct raft_progress *progress, uint64_t now_us)
 {
 	return progress->last_contact_us != 0 ? span_us(progress->last_contact_us, now_us) : UINT64_MAX;
 }
 
-static struct replicator_peer_status peer_status(const struct replica *replica, const struct raft_progress *progress)
+static struct replicator_peer_status peer_status(const struct replicator *replica, const struct raft_progress *progress)
 {
 	struct transport_peer_stats stats = {0};
 	(void)replica->transport->ops->peer_stats(replica->transport, progress->id, &stats); /* unknown: all zero */
@@ -37,7 +43,7 @@ static bool is_blank(const struct raft_status *core)
 	return core->config_index == 0 && core->n_peers == 0 && !core->member;
 }
 
-static void describe_time(const struct replica *replica, struct replicator_status *status)
+static void describe_time(const struct replicator *replica, struct replicator_status *status)
 {
 	uint64_t majority_ms = replica_poll_majority_ms(replica);
 
@@ -52,7 +58,7 @@ static void describe_time(const struct replica *replica, struct replicator_statu
 		status->majority_ahead_ms = (int64_t)(majority_ms - status->time_ms);
 }
 
-void replica_get_status(const struct replica *replica, struct replicator_status *ret_status)
+static void describe(const struct replicator *replica, struct replicator_status *ret_status)
 {
 	struct raft_status core;
 	struct storage_stats disk;
@@ -121,7 +127,61 @@ void replica_get_status(const struct replica *replica, struct replicator_status 
 	}
 }
 
-uint64_t replica_failed_checks(const struct replica *replica)
+/* Copies a struct into the caller's, which may be older and smaller, or newer and larger. */
+static void copy_known(void *to, size_t to_size, const void *from, size_t from_size)
+{
+	size_t known = to_size < from_size ? to_size : from_size;
+	memcpy(to, from, known);
+	memset((char *)to + known, 0, to_size - known);
+}
+
+/* Fields were inserted twice where they should have been appended, and programs of releases 0.1 and 0.2 still run with this library. */
+struct status_0_1 {
+	uint64_t common[COMMON_SIZE / sizeof(uint64_t)];
+	bool blank;
+	unsigned n_peers;
+	struct {
+		uint64_t id;
+		bool voter, connected;
+		uint64_t match, dropped_frames;
+	} peers[RAFT_MEMBERS_MAX];
+};
+
+static void fill_0_1(const struct replicator_status *status, void *ret_old)
+{
+	struct status_0_1 old;
+	memset(&old, 0, sizeof old);
+	memcpy(&old, status, COMMON_SIZE);
+	old.blank = status->blank;
+	old.n_peers = status->n_peers;
+	for (unsigned k = 0; k < status->n_peers; k++) {
+		old.peers[k].id = status->peers[k].id;
+		old.peers[k].voter = status->peers[k].voter;
+		old.peers[k].connected = status->peers[k].connected;
+		old.peers[k].match = status->peers[k].match;
+		old.peers[k].dropped_frames = status->peers[k].dropped_frames;
+	}
+	memcpy(ret_old, &old, sizeof old);
+}
+
+void replicator_get_status(const struct replicator *replica, struct replicator_status *ret_status, size_t size)
+{
+	struct replicator_status status;
+	describe(replica, &status);
+	if (size == LEASED_READS_0_2 + sizeof status.leased_reads)
+		status.late_vote_us = status.leased_reads;
+	if (size == sizeof(struct status_0_1))
+		fill_0_1(&status, ret_status);
+	else
+		copy_known(ret_status, size, &status, sizeof status);
+}
+
+uint64_t replicator_oldest_write_age_us(const struct replicator *replica)
+{
+	return storage_oldest_write_age_us(replica->storage);
+}
+
+uint64_t replicator_failed_checks(const struct replicator *replica)
 {
 	uint64_t failed = 0;
 
@@ -148,8 +208,8 @@ uint64_t replica_failed_checks(const struct replica *replica)
 _Static_assert(REPLICATOR_SYNC_BUCKETS == sizeof((struct storage_stats *)NULL)->sync_histogram / sizeof(uint64_t),
 	       "all of the storage's buckets");
 
-static void replica_peer_metrics(const struct replica *replica, const struct raft_progress *progress, uint64_t now_us,
-				 struct replicator_peer_metrics *ret)
+static void replica_peer_metrics(const struct replicator *replica, const struct raft_progress *progress,
+				 uint64_t now_us, struct replicator_peer_metrics *ret)
 {
 	struct transport_peer_stats stats = {0};
 	(void)replica->transport->ops->peer_stats(replica->transport, progress->id, &stats); /* unknown: all zero */
@@ -165,14 +225,15 @@ static void replica_peer_metrics(const struct replica *replica, const struct raf
 	};
 }
 
-void replica_get_metrics(const struct replica *replica, uint64_t now_us, struct replicator_metrics *ret_metrics)
+void replicator_get_metrics(const struct replicator *replica, struct replicator_metrics *ret_metrics, size_t size)
 {
+	uint64_t now_us = replica_read_clock_us(replica, CLOCK_BOOTTIME);
 	struct raft_status core;
 	struct storage_stats disk;
 
 	raft_get_status(replica->core, &core);
 	storage_get_stats(replica->storage, &disk);
-	*ret_metrics = (struct replicator_metrics){
+	struct replicator_metrics metrics = {
 		.n_voters = core.n_voters,
 		.beat = replica->observer.newest_beat,
 		.leader_changes = replica->steps.n_leader_changes,
@@ -198,36 +259,38 @@ void replica_get_metrics(const struct replica *replica, uint64_t now_us, struct 
 		.submitted_reads = replica->submitted.reads.count,
 		.submitted_reads_max = REPLICA_SUBMITTED_READS_MAX,
 	};
-	memcpy(ret_metrics->sync_buckets, disk.sync_histogram, sizeof disk.sync_histogram);
+	memcpy(metrics.sync_buckets, disk.sync_histogram, sizeof disk.sync_histogram);
 	for (unsigned k = 0; k < core.n_peers; k++)
-		replica_peer_metrics(replica, &core.peers[k], now_us, &ret_metrics->peers[k]);
+		replica_peer_metrics(replica, &core.peers[k], now_us, &metrics.peers[k]);
 	for (unsigned k = 0; k < core.n_peers && core.role == RAFT_LEADER; k++)
-		ret_metrics->followers[k] = replica_see_follower(replica, &core.peers[k], now_us);
+		metrics.followers[k] = replica_see_follower(replica, &core.peers[k], now_us);
+	copy_known(ret_metrics, size, &metrics, sizeof metrics);
 }
 
-unsigned replica_get_beats(const struct replica *replica, uint64_t now_us, uint64_t after,
-			   struct replicator_beat *ret_beats, unsigned max)
+unsigned replicator_get_beats(const struct replicator *replica, uint64_t after, struct replicator_beat *ret_beats,
+			      unsigned max)
 {
-	return observer_get_beats(&replica->observer, now_us, after, ret_beats, max);
+	return observer_get_beats(&replica->observer, replica_read_clock_us(replica, CLOCK_BOOTTIME), after, ret_beats,
+				  max);
 }
 
-int replica_read_log(struct replica *replica, uint64_t first_index, struct raft_entry *ret_entries,
-		     uint32_t max_entries, uint64_t bytes_max, uint32_t *ret_n)
+int replicator_read_log(struct replicator *replica, uint64_t first_index, struct raft_entry *ret_entries,
+			uint32_t max_entries, uint64_t bytes_max, uint32_t *ret_n)
 {
-	if (first_index > replica->status.last_index || max_entries == 0) {
-		*ret_n = 0;
-		return 0;
-	}
+	int r = replica_check_caller(replica); /* the entries that are being applied may lie in the same buffer */
+	*ret_n = 0;
+	if (r != 0 || first_index > replica->status.last_index || max_entries == 0)
+		return r;
 	if (first_index <= replica->status.base_index)
 		first_index = replica->status.base_index + 1;
-	int r = storage_read(replica->storage, first_index, max_entries, bytes_max, ret_entries, ret_n);
+	r = storage_read(replica->storage, first_index, max_entries, bytes_max, ret_entries, ret_n);
 	for (uint32_t k = 0; r == 0 && k < *ret_n; k++)
 		if (ret_entries[k].type == RAFT_ENTRY_SUBMITTED)
 			ret_entries[k] = raft_entry_untagged(ret_entries[k]);
 	return r > 0 ? -EIO : r;
 }
 
-void replica_get_membership(const struct replica *replica, struct replicator_membership *ret_membership)
+void replicator_get_membership(const struct replicator *replica, struct replicator_membership *ret_membership)
 {
 	const struct raft_config *config = replica_config(replica);
 	*ret_membership = (struct replicator_membership){

@@ -4,20 +4,20 @@
 
 #include "daemon/replicator/common.h"
 
-void replica_receive(struct replica *replica);
+void replica_receive(struct replicator *replica);
 
 /* warnings.c. Its state is private, and only status.c asks for its findings --------------------------- */
 
 struct replica_warnings *replica_warnings_new(void); /* the caller frees the result; NULL: no memory */
-void replica_tend_warnings(struct replica *replica);
-void replica_note_unheard(struct replica *replica, const struct wire_message *announcement);
-void replica_note_connection(struct replica *replica, const struct replica_peer *peer,
+void replica_tend_warnings(struct replicator *replica);
+void replica_note_unheard(struct replicator *replica, const struct wire_message *announcement);
+void replica_note_connection(struct replicator *replica, const struct replica_peer *peer,
 			     const struct transport_event *arrived);
-struct replicator_follower replica_see_follower(const struct replica *replica, const struct raft_progress *progress,
+struct replicator_follower replica_see_follower(const struct replicator *replica, const struct raft_progress *progress,
 						uint64_t now_us);
 /* True if the leader gets no answers from this member. */
-bool replica_is_unheard(const struct replica *replica);
+bool replica_is_unheard(const struct replicator *replica);
 /* The id of a member that runs as two processes, or 0. */
-uint64_t replica_duplicate(const struct replica *replica);
+uint64_t replica_duplicate(const struct replicator *replica);
 
 #endif

@@ -73,8 +73,7 @@ void replicator_advise_timeouts(uint64_t round_trip_us, char ret_text[REPLICATOR
 }
 
 /* An election takes several round trips. If one takes most of the timeout, no new leader may ever be elected. */
-static void report_distance(const struct replica *replica, const struct raft_progress *progress,
-			    struct follower *follower)
+static void report_distance(struct replicator *replica, const struct raft_progress *progress, struct follower *follower)
 {
 	uint64_t timeout_us = replica->options.raft.election_timeout_min_us;
 	char advice[REPLICATOR_ADVICE_MAX];
@@ -93,7 +92,7 @@ static void report_distance(const struct replica *replica, const struct raft_pro
 
 /* Followers that are silent or behind. README.md has the rules ------------------------------------------ */
 
-static struct follower *find_follower(const struct replica *replica, uint64_t id)
+static struct follower *find_follower(const struct replicator *replica, uint64_t id)
 {
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
 		if (replica->warnings->followers[k].id == id)
@@ -101,7 +100,7 @@ static struct follower *find_follower(const struct replica *replica, uint64_t id
 	return NULL;
 }
 
-struct replicator_follower replica_see_follower(const struct replica *replica, const struct raft_progress *progress,
+struct replicator_follower replica_see_follower(const struct replicator *replica, const struct raft_progress *progress,
 						uint64_t now_us)
 {
 	const struct follower *follower = find_follower(replica, progress->id);
@@ -120,7 +119,7 @@ struct replicator_follower replica_see_follower(const struct replica *replica, c
 }
 
 /* Returns a sentence for the journal that says whether the cluster can lose another voter. */
-static const char *describe_margin(const struct replica *replica, const struct raft_status *status)
+static const char *describe_margin(const struct replicator *replica, const struct raft_status *status)
 {
 	unsigned current = status->self_voter;
 	for (unsigned k = 0; k < status->n_peers; k++)
@@ -133,7 +132,7 @@ static const char *describe_margin(const struct replica *replica, const struct r
 						  : "The loss of another voter stops the cluster";
 }
 
-static void report_follower(const struct replica *replica, const struct raft_status *status,
+static void report_follower(struct replicator *replica, const struct raft_status *status,
 			    const struct raft_progress *progress, struct follower *follower)
 {
 	const struct replica_about about = {.peer = progress->id};
@@ -158,7 +157,7 @@ static void report_follower(const struct replica *replica, const struct raft_sta
 	}
 }
 
-static void forget_removed(struct replica *replica, const struct raft_status *status)
+static void forget_removed(struct replicator *replica, const struct raft_status *status)
 {
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
 		struct follower *follower = &replica->warnings->followers[k];
@@ -175,7 +174,7 @@ static void forget_removed(struct replica *replica, const struct raft_status *st
 	}
 }
 
-static void look_at_followers(struct replica *replica)
+static void look_at_followers(struct replicator *replica)
 {
 	struct replica_warnings *warnings = replica->warnings;
 	struct raft_status status;
@@ -205,7 +204,7 @@ static void look_at_followers(struct replica *replica)
 
 /* Records that the leader has announced its endpoint, which a leader does only to members that it does not hear. One announcement is
  * normal after a start or an election. Two in a row mean that this member's replies get lost. */
-void replica_note_unheard(struct replica *replica, const struct wire_message *announcement)
+void replica_note_unheard(struct replicator *replica, const struct wire_message *announcement)
 {
 	struct replica_warnings *warnings = replica->warnings;
 	uint64_t leader = announcement->from;
@@ -224,7 +223,7 @@ void replica_note_unheard(struct replica *replica, const struct wire_message *an
 				    leader);
 }
 
-bool replica_is_unheard(const struct replica *replica)
+bool replica_is_unheard(const struct replicator *replica)
 {
 	const struct replica_warnings *warnings = replica->warnings;
 	uint64_t within_us = ANNOUNCED_US + replica->options.raft.election_timeout_max_us;
@@ -242,7 +241,7 @@ static bool are_both_in_use(const struct connection *a, const struct connection 
 	       now_us < seen_us + CLOSED_US;
 }
 
-void replica_note_connection(struct replica *replica, const struct replica_peer *peer,
+void replica_note_connection(struct replicator *replica, const struct replica_peer *peer,
 			     const struct transport_event *arrived)
 {
 	struct replica_warnings *warnings = replica->warnings;
@@ -272,7 +271,7 @@ void replica_note_connection(struct replica *replica, const struct replica_peer 
 	}
 }
 
-uint64_t replica_duplicate(const struct replica *replica)
+uint64_t replica_duplicate(const struct replicator *replica)
 {
 	return replica->now_us < replica->warnings->duplicate_logged_us + CLOSED_US ? replica->warnings->duplicate : 0;
 }
@@ -281,7 +280,7 @@ uint64_t replica_duplicate(const struct replica *replica)
 
 /* Warns if this member's endpoints in the configuration file differ from those in the log. The member listens at the file's endpoints,
  * because the log may name an address that the host lacks. */
-static void report_own_difference(struct replica *replica, const struct raft_config_member *member,
+static void report_own_difference(struct replicator *replica, const struct raft_config_member *member,
 				  const struct raft_config_member *listed)
 {
 	if (strcmp(listed->peer_endpoint, member->peer_endpoint) == 0 &&
@@ -297,7 +296,7 @@ static void report_own_difference(struct replica *replica, const struct raft_con
 		member->id, member->id, listed->peer_endpoint, listed->client_endpoint);
 }
 
-static void report_difference(struct replica *replica, const struct raft_config *config)
+static void report_difference(struct replicator *replica, const struct raft_config *config)
 {
 	const struct raft_config *file = &replica->options.founders;
 	for (unsigned k = 0; k < config->n_members; k++) {
@@ -320,7 +319,7 @@ static void report_difference(struct replica *replica, const struct raft_config 
 				    file->members[k].id);
 }
 
-void replica_tend_warnings(struct replica *replica)
+void replica_tend_warnings(struct replicator *replica)
 {
 	struct replica_warnings *warnings = replica->warnings;
 

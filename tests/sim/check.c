@@ -116,7 +116,7 @@ static bool follow_log(struct sim *sim, unsigned number, const struct raft_statu
 {
 	struct sim_checks *checks = sim->checks;
 	struct sim_watch *watch = &checks->members[number];
-	struct replica *replica = sim->members[number].replica;
+	struct replicator *replica = sim->members[number].replica;
 	const struct raft *core = replica_core(replica);
 	bool led = watch->before.role == RAFT_LEADER && status->role == RAFT_LEADER &&
 		   watch->before.hard_state.term == status->hard_state.term;
@@ -328,7 +328,7 @@ void sim_check_calm(struct sim *sim)
 			continue;
 		if (!sim->members[k].up)
 			sim_fail(sim, "liveness: member %u is down after the calm", k + 1);
-		replica_get_status(sim->members[k].replica, &status);
+		replicator_get_status(sim->members[k].replica, &status, sizeof status);
 		sim_check_store(sim, k);
 		sim_check_disk(sim, k);
 		if (!sim_platter_has_reserve(sim->members[k].disk_files))

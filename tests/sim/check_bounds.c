@@ -94,7 +94,7 @@ static void check_log_size(struct sim *sim, unsigned number, const struct raft_o
 			   const struct storage_stats *stats)
 {
 	struct storage_snapshot_info newest = {0};
-	struct replica *replica = sim->members[number].replica;
+	struct replicator *replica = sim->members[number].replica;
 	(void)storage_snapshot_newest(replica_storage(replica), &newest); /* none: all of the log counts */
 	uint64_t share = log_share(sim, &newest);
 	uint64_t turn = 2 * (options->uncommitted_bytes_max + SIM_PROPOSAL_MAX) + 2 * options->window_bytes_max;
@@ -205,7 +205,7 @@ void sim_check_store(struct sim *sim, unsigned number)
 	struct kv_stats stats;
 	kv_store_check(store);
 	kv_store_stats(store, &stats);
-	replica_get_status(sim->members[number].replica, &status);
+	replicator_get_status(sim->members[number].replica, &status, sizeof status);
 	if (stats.applied > status.applied || status.applied > status.commit)
 		sim_fail(sim, "member %u: store at %" PRIu64 ", applied %" PRIu64 ", commit %" PRIu64, number + 1,
 			 stats.applied, status.applied, status.commit);

@@ -143,7 +143,7 @@ static bool has_asked(struct sim *sim, unsigned leader)
 	struct replicator_status status;
 	if (member->replica == NULL)
 		return true;
-	replica_get_status(member->replica, &status);
+	replicator_get_status(member->replica, &status, sizeof status);
 	bool has_started = status.time_steps != member->time.n_steps;
 	member->time.n_steps = status.time_steps;
 	return status.level_max >= RAFT_LEVEL_MAJORITY_TIME && status.level_held == 0 &&
@@ -226,7 +226,7 @@ static void check_late_heartbeat(struct sim *sim, unsigned number, const struct 
 	    after->leader == RAFT_NO_MEMBER || before->level < RAFT_LEVEL_CLOCK ||
 	    before->hard_state.term != after->hard_state.term || before->commit != after->last_index)
 		return;
-	replica_get_status(member->replica, &status);
+	replicator_get_status(member->replica, &status, sizeof status);
 	if (taken.term == after->hard_state.term && taken.index == after->last_index && status.time_ms != 0 &&
 	    status.time_ms < taken.ms)
 		sim_fail(sim, "member %u sets its time back to %" PRIu64 ", and its leader has told it %" PRIu64,

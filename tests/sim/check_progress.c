@@ -93,7 +93,7 @@ static void check_tickets(struct sim *sim, unsigned number, const struct raft_st
 	struct replicator_status replicator;
 	if (progress->open == 0 || status->role == RAFT_LEADER || !sim->members[number].goes_on)
 		return;
-	replica_get_status(sim->members[number].replica, &replicator);
+	replicator_get_status(sim->members[number].replica, &replicator, sizeof replicator);
 	if (replicator.applied == status->commit)
 		sim_fail(sim, "member %u leads no more and %" PRIu64 " requests that it took were not answered",
 			 number + 1, progress->open);

@@ -195,7 +195,7 @@ void sim_reads_answered(struct sim *sim, unsigned number, uint64_t ticket)
 	struct read read = take(sim, number, ticket);
 	struct read *answered = &sim->reads->members[number].answered;
 	struct replicator_status status;
-	replica_get_status(sim->members[number].replica, &status);
+	replicator_get_status(sim->members[number].replica, &status, sizeof status);
 	if (status.applied < read.committed)
 		sim_fail(sim,
 			 "member %u answers a read after entry %" PRIu64 ", entry %" PRIu64

@@ -17,18 +17,18 @@ static void check_answer(const struct sim *sim, unsigned number, const char *wha
 
 static void check_refusals(const struct sim *sim, unsigned number, int why)
 {
-	struct replica *replica = sim->members[number].replica;
+	struct replicator *replica = sim->members[number].replica;
 	const uint8_t byte = 0;
 	const struct replicator_command command = {.data = &byte, .size = 1};
 	const struct replicator_change change = {.type = REPLICATOR_REMOVE, .id = number + 1};
 	uint64_t now_us = sim_clock_us(sim, number), wall_ms = sim_clock_wall_ms(sim, number), index = 0;
 	check_answer(sim, number, "a turn", replica_process(replica, now_us, wall_ms), why);
-	check_answer(sim, number, "a write", replica_propose(replica, &command, 1, 1, now_us, wall_ms), why);
-	check_answer(sim, number, "a read", replica_read(replica, 1, now_us), why);
-	check_answer(sim, number, "a hand-over", replica_transfer(replica, 0, now_us), why);
-	check_answer(sim, number, "a change", replica_change(replica, &change, now_us, wall_ms, &index), why);
-	check_answer(sim, number, "a cluster", replica_bootstrap(replica, now_us, wall_ms), why);
-	check_answer(sim, number, "a snapshot", replica_snapshot(replica), why);
+	check_answer(sim, number, "a write", replicator_propose(replica, &command, 1, 1), why);
+	check_answer(sim, number, "a read", replicator_read(replica, 1), why);
+	check_answer(sim, number, "a hand-over", replicator_transfer(replica, 0), why);
+	check_answer(sim, number, "a change", replica_change(replica, &change, &index), why);
+	check_answer(sim, number, "a cluster", replicator_bootstrap(replica), why);
+	check_answer(sim, number, "a snapshot", replicator_snapshot(replica), why);
 }
 
 static void check_log(const struct sim *sim, unsigned number)

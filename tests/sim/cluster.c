@@ -108,7 +108,7 @@ uint64_t sim_members_apply_us(const struct sim *sim)
 		struct replicator_status status;
 		if (!sim->members[k].up || !sim_member_belongs(sim, k))
 			continue;
-		replica_get_status(sim->members[k].replica, &status);
+		replicator_get_status(sim->members[k].replica, &status, sizeof status);
 		if (status.commit > status.applied && status.commit - status.applied > most)
 			most = status.commit - status.applied;
 	}
@@ -123,7 +123,7 @@ uint64_t sim_members_behind(const struct sim *sim)
 		for (unsigned k = 0; k < sim_members(sim); k++) {
 			if (!sim->members[k].up || !sim_member_belongs(sim, k))
 				continue;
-			replica_get_status(sim->members[k].replica, &status);
+			replicator_get_status(sim->members[k].replica, &status, sizeof status);
 			if (pass == 0 && status.last_index > last)
 				last = status.last_index;
 			else if (pass == 1)
@@ -235,10 +235,10 @@ static void diverge(struct sim *sim, unsigned number)
 /* A leader that has refused a write for want of room must call itself full, even if smaller writes still fit. Only then does it hand over. */
 static void check_room(struct sim *sim, unsigned number)
 {
-	const struct replica *replica = sim->members[number].replica;
+	const struct replicator *replica = sim->members[number].replica;
 	struct storage_stats stats;
 	storage_get_stats(replica_storage(sim->members[number].replica), &stats);
-	if (stats.full && (replica_failed_checks(replica) & REPLICATOR_CHECK_ROOM) == 0)
+	if (stats.full && (replicator_failed_checks(replica) & REPLICATOR_CHECK_ROOM) == 0)
 		sim_fail(sim, "member %u has refused a write for want of room, and does not call itself full", number + 1);
 }
 
@@ -282,7 +282,7 @@ static uint64_t expiry_due(const struct sim_member *member)
 	struct replicator_status status;
 	if (kv_store_next_deadline(member->store, 0) == UINT64_MAX && kv_store_lease_due(member->store) == UINT64_MAX)
 		return EXPIRY_NEVER;
-	replica_get_status(member->replica, &status);
+	replicator_get_status(member->replica, &status, sizeof status);
 	return expiry_due_ms(&member->expiry, &status, member->store);
 }
 
@@ -295,7 +295,7 @@ static bool step_time(struct sim *sim, unsigned number)
 	raft_get_own_status(replica_core(member->replica), &core);
 	if (core.role != RAFT_LEADER || core.level < RAFT_LEVEL_MAJORITY_TIME)
 		return false;
-	replica_get_status(member->replica, &status);
+	replicator_get_status(member->replica, &status, sizeof status);
 	int64_t step_ms = expiry_step_ms(&member->expiry, &status, member->store);
 	if (step_ms != 0)
 		(void)sim_member_step_time(sim, number, step_ms, true); /* a refusal is tried again */
@@ -311,15 +311,15 @@ static void propose_expiry(struct sim *sim, unsigned number)
 	uint64_t due_ms = expiry_due(member);
 	if (due_ms == EXPIRY_NEVER)
 		return;
-	uint64_t now_us = sim_clock_us(sim, number), wall_ms = sim_clock_wall_ms(sim, number);
-	uint64_t time_ms = replica_time_ms(member->replica, now_us, wall_ms);
+	uint64_t now_us = sim_clock_us(sim, number);
+	uint64_t time_ms = replicator_time_ms(member->replica);
 	if (due_ms > time_ms) {
 		uint64_t wait_ms = due_ms - time_ms < WAIT_MAX_MS ? due_ms - time_ms : WAIT_MAX_MS;
 		wake_at(sim, number, now_us + wait_ms * 1000);
 		return;
 	}
 	expiry_encode(0, bytes);
-	int r = replica_propose(member->replica, &command, 1, sim_ticket_expiry(), now_us, wall_ms);
+	int r = replicator_propose(member->replica, &command, 1, sim_ticket_expiry());
 	expiry_proposed(&member->expiry, r, time_ms);
 	if (r == 0)
 		sim_check_write_taken(sim, number);
@@ -350,7 +350,7 @@ static bool take_turn(struct sim *sim, unsigned number)
 	unsigned life = member->life;
 	member->effort = kv_store_effort(member->store);
 	int r = replica_process(member->replica, read_us, sim_clock_wall_ms(sim, number));
-	replica_settle(member->replica, now_us);
+	raft_settle_promise(replica_core(member->replica), now_us);
 	charge_turn(sim, member);
 	member->goes_on = r == 0;
 	end_turn(sim, number, r);
@@ -431,10 +431,18 @@ static void refuse_start(struct sim *sim, unsigned number, int why, const char *
 		sim_fault_restart(sim, number, 100000 + sim_random_below(&sim->random_member, 1000000));
 }
 
+static uint64_t read_clock_us(void *arg, clockid_t clock)
+{
+	const struct machine *machine = arg;
+	return clock == CLOCK_REALTIME ? sim_clock_wall_ms(machine->sim, machine->member) * 1000
+				       : sim_clock_us(machine->sim, machine->member);
+}
+
 static int open_replica(struct sim *sim, unsigned number, char *message)
 {
 	struct sim_member *member = &sim->members[number];
 	struct replica_options options = sim_member_options(sim, number);
+	options.read_clock_us = read_clock_us;
 	options.seed = sim_random_u64(&sim->random_member);
 	options.storage.incarnation = sim_random_u64(&sim->random_member) | 1;
 	sim_promises_choose(sim, number, &options.raft);
@@ -447,8 +455,8 @@ static int open_replica(struct sim *sim, unsigned number, char *message)
 	struct disk *disk = sim_platter_open(member->disk_files);
 	if (sim_member_is_whole(sim, number) || sim_member_is_warned(sim, number))
 		sim_platter_tidy_up(disk);
-	return replica_open(&options, disk, member->transport, &sim_machine_table, member->machine,
-			    sim_clock_us(sim, number), &member->replica, message);
+	return replica_open(&options, disk, member->transport, &sim_machine_table, member->machine, &member->replica,
+			    message);
 }
 
 void sim_member_start(struct sim *sim, unsigned number)
@@ -480,7 +488,7 @@ void sim_member_start(struct sim *sim, unsigned number)
 		sim->counts.set_aside++;
 		sim_durable_restart(sim, number);
 	}
-	replica_get_status(member->replica, &status);
+	replicator_get_status(member->replica, &status, sizeof status);
 	member->incarnation = status.incarnation;
 	member->up = true;
 	sim->members[number].refused_for_room = false;

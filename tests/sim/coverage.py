@@ -118,16 +118,15 @@ REASONS += [
     (NONSENSE, "daemon/replicator/snapshots/install.c", "restoring_open", "EBADMSG|E_VERSION"),
     (NONSENSE, "daemon/replicator/start.c", "may_give_up|recover_entry", "return (false|STORAGE_E_VERSION|r);"),
     ("damage that could cost the cluster its data is not drawn", "daemon/replicator/start.c", "may_give_up", "return false"),
-    ("a state machine that has no snapshots", "daemon/replicator/", "replica_snapshot|replica_load_snapshot|replica_tend_taking", "EOPNOTSUPP|cannot load |\"snapshots\"|snprintf|return;"),
+    ("a state machine that has no snapshots", "daemon/replicator/", "replicator_snapshot|replica_load_snapshot|replica_tend_taking", "EOPNOTSUPP|cannot load |\"snapshots\"|snprintf|return;"),
     ("the simulator's transport takes every endpoint", "daemon/replicator/members/connections.c", "connect_at", "unreachable|cannot connect|endpoint"),
-    ("no frame holds an endpoint that is too long", "daemon/replicator/members/membership.c", "set_endpoints|change_config", "return (false|-EINVAL)"),
     (ALL_ALIKE, "daemon/replicator/entries/compare.c", "on_question", "other checkpoints"),
     (NEVER_BROKEN, "daemon/replicator/entries/requests.c", "propose_at", "EINVAL"),  # of its size
     (NEVER_BROKEN, "daemon/replicator/door.c", "take_message|admit|take_news", "return;"),
     (SELDOM, "daemon/replicator/entries/step.c", "replica_step", "return result;"),  # the disk fails between two writes
     (SELDOM, "daemon/replicator/", "replica_note_durable|replica_release_reads|replica_receive", "once there is room|read.failed = true|return replica->failed"),
     (SELDOM, "daemon/replicator/entries/hand_over.c", "replica_tick", "tick_held_us"),  # a full disk when an election is due
-    (SELDOM, "daemon/replicator/members/founding.c", "found|replica_bootstrap", r"DISK_FULL|return found"),  # told before it is founded
+    (SELDOM, "daemon/replicator/members/founding.c", "found|replicator_bootstrap", r"DISK_FULL|return found"),  # told before it is founded
     (SELDOM, "daemon/replicator/entries/requests.c", "replica_request", "DISK_FULL"),
     (SELDOM, "daemon/replicator/snapshots/install.c", "ask_ahead|is_here|replica_on_snapshot_offer", "requested = wanted|newest.term|install"),
     (SELDOM, "daemon/replicator/snapshots/install.c", "install|replica_on_snapshot_chunk", "replica_fail_level|return replica->failed"),  # an older program meets a newer snapshot

@@ -153,7 +153,7 @@ static void serve_beside(struct process *survivor)
 			sim_fail(world->sim,
 				 "recovered member %" PRIu64 " does not take writes beside former members: %d",
 				 survivor->id, r);
-		if (replica_failed_checks(survivor->replica) != 0)
+		if (replicator_failed_checks(survivor->replica) != 0)
 			sim_fail(world->sim, "recovered member %" PRIu64 " is not ready beside former members",
 				 survivor->id);
 	}
@@ -331,7 +331,7 @@ static void move_while_away(struct world *world)
 		moved = replace(moved, false);
 		leader = await_leader(world, 0, "after a moved member has got a new directory");
 	}
-	if (leader != moved && replica_transfer(leader->replica, moved->id, world->now_us) == 0)
+	if (leader != moved && replicator_transfer(leader->replica, moved->id) == 0)
 		world_run(world, SECOND);
 	process_start(away);
 	(void)await_leader(world, LASTING_US, "after a member has returned to a leader that has moved");
@@ -346,7 +346,7 @@ static bool find_members(const struct sim *sim, struct raft_config *ret)
 		uint64_t index;
 		if (!sim->members[k].up)
 			continue;
-		replica_get_status(sim->members[k].replica, &status);
+		replicator_get_status(sim->members[k].replica, &status, sizeof status);
 		const struct raft_config *config = raft_config_in_force(replica_core(sim->members[k].replica), &index);
 		if (status.role != RAFT_LEADER || config == NULL)
 			continue;

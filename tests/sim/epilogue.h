@@ -21,7 +21,7 @@ struct process {
 	uint64_t id;
 	struct raft_config file; /* its configuration file; the process listens at its own endpoint in there */
 	struct copy directory;
-	struct replica *replica; /* NULL while the process is down */
+	struct replicator *replica; /* NULL while the process is down */
 	bool is_former;		 /* it is left over from before a recovery or a restore */
 	bool is_mute;		 /* all frames that it sends are lost */
 	struct process_link links[SIM_MEMBERS_MAX];

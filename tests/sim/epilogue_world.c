@@ -259,10 +259,17 @@ struct process *world_add_process(struct world *world, uint64_t id)
 	return process;
 }
 
+static uint64_t read_clock_us(void *arg, clockid_t clock)
+{
+	(void)clock;
+	return ((const struct process *)arg)->world->now_us;
+}
+
 static struct replica_options options_of(struct process *process)
 {
 	struct world *world = process->world;
 	struct replica_options options = sim_member_options(world->sim, (unsigned)process->id - 1);
+	options.read_clock_us = read_clock_us;
 	options.founders = process->file;
 	options.level_max = SIM_LEVEL_MAX;
 	options.seed = sim_random_u64(&world->random);
@@ -280,8 +287,8 @@ void process_start(struct process *process)
 	char message[REPLICATOR_MESSAGE_MAX];
 	raft_assert(process->replica == NULL && find_listener(world, endpoint) == NULL);
 	sim_note(world->sim, "epilogue at %" PRIu64 ": %" PRIu64 " starts at %s", world->now_us, process->id, endpoint);
-	int r = replica_open(&options, &process->directory.base, &process->base, &machine, process, world->now_us,
-			     &process->replica, message);
+	int r = replica_open(&options, &process->directory.base, &process->base, &machine, process, &process->replica,
+			     message);
 	if (r != 0)
 		sim_fail(world->sim, "epilogue: member %" PRIu64 " does not start: %d %s", process->id, r, message);
 }
@@ -333,7 +340,7 @@ void world_run(struct world *world, uint64_t span_us)
 struct replicator_status process_status(const struct process *process)
 {
 	struct replicator_status status;
-	replica_get_status(process->replica, &status);
+	replicator_get_status(process->replica, &status, sizeof status);
 	return status;
 }
 
@@ -342,7 +349,7 @@ int process_propose(struct process *process)
 	static const uint8_t bytes[COMMAND_BYTES];
 	const struct replicator_command command = {.data = bytes, .size = sizeof bytes};
 	struct world *world = process->world;
-	int r = replica_propose(process->replica, &command, 1, ++world->ticket, world->now_us, world->now_us / 1000);
+	int r = replicator_propose(process->replica, &command, 1, ++world->ticket);
 	turn(process);
 	return r;
 }
@@ -354,7 +361,7 @@ int process_change(struct process *process, enum replicator_change_type type, ui
 	const struct replicator_change change = {
 		.type = type, .id = id, .peer = member->peer_endpoint, .client = member->client_endpoint};
 	uint64_t index;
-	int r = replica_change(process->replica, &change, world->now_us, world->now_us / 1000, &index);
+	int r = replica_change(process->replica, &change, &index);
 	turn(process);
 	return r;
 }

@@ -146,7 +146,7 @@ unsigned sim_fault_leader(const struct sim *sim)
 		struct replicator_status status;
 		if (!sim->members[k].up || sim->members[k].paused)
 			continue;
-		replica_get_status(sim->members[k].replica, &status);
+		replicator_get_status(sim->members[k].replica, &status, sizeof status);
 		if (status.role != RAFT_LEADER || status.term <= term)
 			continue;
 		leader = k;
@@ -384,7 +384,7 @@ int sim_fault_step_time(struct sim *sim, const struct sim_fault *fault)
 	uint64_t bit = (uint64_t)1 << leader, life_us = sim_fault_span(fault->a, 1, 40 * MILLISECOND);
 	if (leader == sim_members(sim) || !sim_member_listens(sim, leader))
 		return 0;
-	replica_get_status(sim->members[leader].replica, &status);
+	replicator_get_status(sim->members[leader].replica, &status, sizeof status);
 	if (status.time_ms <= DAY_MS || status.level < RAFT_LEVEL_MAJORITY_TIME)
 		return 0;
 	if (fault->a % 3 == 1) {

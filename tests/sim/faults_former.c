@@ -102,7 +102,7 @@ static const struct sim_view *leaders_view(const struct sim *sim, unsigned *ret_
 	*ret_leader = sim_fault_leader(sim);
 	if (*ret_leader == sim_members(sim))
 		return NULL;
-	replica_get_status(sim->members[*ret_leader].replica, &status);
+	replicator_get_status(sim->members[*ret_leader].replica, &status, sizeof status);
 	*ret_term = status.term;
 	return &sim->members[*ret_leader].view;
 }

@@ -187,7 +187,7 @@ static void usurped(struct sim *sim, unsigned leader, uint64_t seed)
 		if (k == leader || !sim->members[k].up)
 			continue;
 		/* Those that have not heard it for long are the ones that would be elected: they go on. */
-		replica_get_status(sim->members[k].replica, &status);
+		replicator_get_status(sim->members[k].replica, &status, sizeof status);
 		if (status.leader != sim->members[leader].id)
 			continue;
 		sim_member_crash(sim, k, SIM_KILL);

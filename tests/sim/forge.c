@@ -328,7 +328,7 @@ static const char *forge(struct forger *forger, struct wire_message *message)
 static uint64_t bad_frames(const struct sim *sim, unsigned member)
 {
 	struct replicator_status status;
-	replica_get_status(sim->members[member].replica, &status);
+	replicator_get_status(sim->members[member].replica, &status, sizeof status);
 	return status.bad_frames;
 }
 

@@ -325,7 +325,7 @@ static void tell_about_itself(struct host *host, unsigned member, const struct r
 				 &(struct kv_member_status){.id = member + 1, .role = status->role});
 		answer.size = KV_STATUS_SIZE;
 	} else {
-		replica_get_membership(host->sim->members[member].replica, &from);
+		replicator_get_membership(host->sim->members[member].replica, &from);
 		answers_membership(&from, &membership);
 		for (unsigned k = 0; k < membership.count; k++)
 			memcpy(membership.members[k].client, "sim", sizeof "sim");
@@ -368,7 +368,7 @@ static void take_request(struct host *host, unsigned member, struct work *work, 
 			 const uint8_t *body)
 {
 	struct replicator_status status;
-	replica_get_status(host->sim->members[member].replica, &status);
+	replicator_get_status(host->sim->members[member].replica, &status, sizeof status);
 	if (request->size == 0 || request->type == KV_REQUEST_MEMBERS) {
 		tell_about_itself(host, member, &status, request);
 	} else if (is_unknown(host->sim, member, &status, request)) {

@@ -236,8 +236,7 @@ static void ask_leader(struct sim *sim, unsigned leader)
 {
 	struct sim_keys *keys = sim->keys;
 	char why[KEY_WHY_SIZE];
-	int r = replica_change_keys(sim->members[leader].replica, keys->wanted, sim_clock_us(sim, leader),
-				    sim_clock_wall_ms(sim, leader), why);
+	int r = replica_change_keys(sim->members[leader].replica, keys->wanted, why);
 	sim_note(sim, "leader %u is to change the keys: %d %s", leader + 1, r, why);
 	sim->counts.key_changes_refused += r == REPLICATOR_E_MEMBERSHIP;
 	if (r != REPLICATOR_E_NOT_READY || ++keys->attempts == ATTEMPTS)

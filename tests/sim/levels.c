@@ -113,7 +113,7 @@ void sim_levels_calm(struct sim *sim)
 	for (unsigned k = 0; k < sim_members(sim); k++) {
 		struct sim_member *member = &sim->members[k];
 		if (member->up)
-			replica_set_level_limit(member->replica, sim_level_held(sim, k));
+			replicator_set_feature_level_max(member->replica, sim_level_held(sim, k));
 		if (member->older_level > 0 && member->up) {
 			sim_member_crash(sim, k, SIM_KILL);
 			sim_fault_restart(sim, k, 0);

@@ -9,7 +9,7 @@
 
 void sim_member_transfer(struct sim *sim, unsigned number, uint64_t target)
 {
-	int r = replica_transfer(sim->members[number].replica, target, sim_clock_us(sim, number));
+	int r = replicator_transfer(sim->members[number].replica, target);
 	sim_note(sim, "%u is asked to hand over: %s", number + 1, replicator_result_name(r));
 	sim_member_go_on(sim, number, r);
 }
@@ -18,8 +18,7 @@ int sim_member_change(struct sim *sim, unsigned number, const struct replicator_
 {
 	static const char *const names[] = {"", "add", "remove", "promote", "move"};
 	uint64_t index = 0;
-	int r = replica_change(sim->members[number].replica, change, sim_clock_us(sim, number),
-			       sim_clock_wall_ms(sim, number), &index);
+	int r = replica_change(sim->members[number].replica, change, &index);
 	sim_note(sim, "%u is asked to %s member %llu: %s, entry %llu", number + 1, names[change->type],
 		 (unsigned long long)change->id, replicator_result_name(r), (unsigned long long)index);
 	if (r == 0)
@@ -31,10 +30,9 @@ int sim_member_change(struct sim *sim, unsigned number, const struct replicator_
 int sim_member_bootstrap(struct sim *sim, unsigned number)
 {
 	bool had_bootstrapped = sim->checks->has_bootstrapped;
-	/* set before replica_bootstrap is called, because the simulator's checks see the new entry during that call */
+	/* set before replicator_bootstrap is called, because the simulator's checks see the new entry during that call */
 	sim->checks->has_bootstrapped = true;
-	int r = replica_bootstrap(sim->members[number].replica, sim_clock_us(sim, number),
-				  sim_clock_wall_ms(sim, number));
+	int r = replicator_bootstrap(sim->members[number].replica);
 	sim->checks->has_bootstrapped = had_bootstrapped || r == 0;
 	sim_note(sim, "%u is told to found the cluster: %s", number + 1, replicator_result_name(r));
 	sim_member_go_on(sim, number, r);
@@ -48,13 +46,12 @@ int sim_member_step_time(struct sim *sim, unsigned number, int64_t step_ms, bool
 	struct sim_member *member = &sim->members[number];
 	uint8_t bytes[EXPIRY_COMMAND_SIZE];
 	const struct replicator_command command = {bytes, sizeof bytes};
-	uint64_t now_us = sim_clock_us(sim, number), wall_ms = sim_clock_wall_ms(sim, number);
-	uint64_t time_ms = replica_time_ms(member->replica, now_us, wall_ms);
+	uint64_t time_ms = replicator_time_ms(member->replica);
 	uint64_t *stepped_ms = &sim->checks->stepped_ms[sim->counts.time_steps++ % SIM_STEPS_KEPT];
-	/* record the new time before replica_step_time is called, because the simulator's checks see the new entry during that call */
+	/* record the new time before replicator_step_time is called, because the simulator's checks see the new entry during that call */
 	*stepped_ms = time_ms + (uint64_t)step_ms;
 	expiry_encode(moves_deadlines ? step_ms : 0, bytes);
-	int r = replica_step_time(member->replica, step_ms, &command, sim_ticket_expiry(), now_us, wall_ms);
+	int r = replicator_step_time(member->replica, step_ms, &command, sim_ticket_expiry());
 	sim_note(sim, "%u steps the time by %lld ms: %s", number + 1, (long long)step_ms, replicator_result_name(r));
 	expiry_proposed(&member->expiry, r, time_ms);
 	if (r == 0) {
@@ -69,7 +66,7 @@ int sim_member_step_time(struct sim *sim, unsigned number, int64_t step_ms, bool
 
 void sim_member_snapshot(struct sim *sim, unsigned number)
 {
-	int r = replica_snapshot(sim->members[number].replica);
+	int r = replicator_snapshot(sim->members[number].replica);
 	sim_note(sim, "%u is asked for a snapshot: %s", number + 1, replicator_result_name(r));
 	sim_member_go_on(sim, number, r);
 }
@@ -106,7 +103,7 @@ static uint32_t count_admitted(struct sim *sim, unsigned number, const struct re
 	struct kv_command command;
 	if (sim->plan.store_bytes == 0 || sim->calm)
 		return n;
-	replica_get_status(member->replica, &status);
+	replicator_get_status(member->replica, &status, sizeof status);
 	if (status.role != RAFT_LEADER)
 		return n;
 	struct admission_limit limit = limit_of(sim, member->store);
@@ -141,7 +138,7 @@ static bool needs_level(const struct sim_member *member, const struct replicator
 			needed = kv_command_level(&command);
 	if (needed == RAFT_LEVEL_MIN)
 		return false;
-	replica_get_status(member->replica, &status);
+	replicator_get_status(member->replica, &status, sizeof status);
 	return status.level < needed;
 }
 
@@ -174,8 +171,7 @@ void sim_member_write(struct sim *sim, unsigned number, uint64_t first_ticket,
 		return;
 	}
 	if (admitted > 0)
-		r = replica_propose(member->replica, commands, admitted, first_ticket, sim_clock_us(sim, number),
-				    sim_clock_wall_ms(sim, number));
+		r = replicator_propose(member->replica, commands, admitted, first_ticket);
 	if (r == 0 && admitted > 0) {
 		sim_check_write_taken(sim, number);
 		sim_progress_asked(sim, number, first_ticket, admitted);
@@ -197,7 +193,7 @@ void sim_member_read(struct sim *sim, unsigned number, uint64_t ticket)
 		member->held_reads[member->n_held_reads++] = ticket;
 	if (!sim_member_listens(sim, number))
 		return;
-	int r = replica_read(member->replica, ticket, sim_clock_us(sim, number));
+	int r = replicator_read(member->replica, ticket);
 	if (r == 0) {
 		sim_progress_asked(sim, number, ticket, 1);
 		sim_reads_asked(sim, number, ticket);

@@ -80,7 +80,7 @@ static int impossible(struct sim *sim, unsigned member, const struct kv_change *
 static void take_endpoint(struct sim *sim, unsigned member, struct kv_change change, uint64_t seed)
 {
 	struct replicator_membership membership;
-	replica_get_membership(sim->members[member].replica, &membership);
+	replicator_get_membership(sim->members[member].replica, &membership);
 	for (unsigned k = 0; k < membership.n_members; k++) {
 		const struct replicator_member *other = &membership.members[k];
 		if (other->id == change.id)

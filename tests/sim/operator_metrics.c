@@ -33,7 +33,7 @@ static void check_peers(const struct sim *sim, unsigned number, const struct rep
 			uint64_t age_us)
 {
 	struct replicator_status status;
-	replica_get_status(sim->members[number].replica, &status);
+	replicator_get_status(sim->members[number].replica, &status, sizeof status);
 	for (unsigned k = 0; k < metrics->n_peers; k++) {
 		const struct replicator_peer_metrics *peer = &metrics->peers[k];
 		bool leads = status.role == RAFT_LEADER;
@@ -59,7 +59,7 @@ static void check_disk(const struct sim *sim, unsigned number, const struct repl
 	const struct sim_member *member = &sim->members[number];
 	struct replicator_status status;
 	uint64_t flushes = 0;
-	replica_get_status(member->replica, &status);
+	replicator_get_status(member->replica, &status, sizeof status);
 	for (unsigned k = 0; k < REPLICATOR_SYNC_BUCKETS; k++)
 		flushes += metrics->sync_buckets[k];
 	if (flushes != status.flushes)
@@ -80,11 +80,10 @@ static void look_at_metrics(const struct sim *sim, unsigned number)
 	const struct sim_member *member = &sim->members[number];
 	struct replicator_metrics metrics;
 	struct raft_status core;
-	uint64_t now_us = sim_clock_us(sim, number);
-	replica_get_metrics(member->replica, now_us, &metrics);
+	replicator_get_metrics(member->replica, &metrics, sizeof metrics);
 	raft_get_status(replica_core(member->replica), &core);
 	check_membership(sim, number, &metrics);
-	check_peers(sim, number, &metrics, now_us - member->started_us);
+	check_peers(sim, number, &metrics, sim_clock_us(sim, number) - member->started_us);
 	check_disk(sim, number, &metrics);
 	if (metrics.transferring && core.role != RAFT_LEADER)
 		sim_fail(sim, "member %u says that it hands over, and leads nobody", number + 1);
@@ -102,13 +101,13 @@ static void look_at_metrics(const struct sim *sim, unsigned number)
 /* From before its beginning: what is there begins where the status says. Behind its end there is nothing. */
 static void look_before_log(const struct sim *sim, unsigned number, struct sim_random *random)
 {
-	struct replica *replica = sim->members[number].replica;
+	struct replicator *replica = sim->members[number].replica;
 	struct raft_entry entries[LOG_ENTRIES];
 	struct replicator_status status;
 	uint32_t n = 0;
-	replica_get_status(replica, &status);
+	replicator_get_status(replica, &status, sizeof status);
 	uint64_t first = sim_random_below(random, status.first_index + 1);
-	if (replica_read_log(replica, first, entries, LOG_ENTRIES, SIM_PAGE_BYTES, &n) != 0)
+	if (replicator_read_log(replica, first, entries, LOG_ENTRIES, SIM_PAGE_BYTES, &n) != 0)
 		return; /* its disk fails */
 	uint32_t entry = n == 0 ? 0 : sim_entry_find(sim->checks, status.first_index, entries[0].term);
 	if ((n == 0) != (status.last_index < status.first_index) ||
@@ -135,8 +134,8 @@ int sim_operator_reload(struct sim *sim, unsigned number, uint64_t seed)
 	member->snapshot_log_bytes =
 		sim->plan.snapshot_log_bytes / 4 + sim_random_below(&random, sim->plan.snapshot_log_bytes * 3 / 4);
 	sim_note(sim, "%u takes snapshots after %" PRIu64 " bytes", number + 1, member->snapshot_log_bytes);
-	replica_set_snapshot_limits(member->replica, member->snapshot_log_bytes,
-				    (uint32_t)sim_random_below(&random, 101));
+	replicator_set_snapshot_limits(member->replica, member->snapshot_log_bytes,
+				       (uint32_t)sim_random_below(&random, 101));
 	sim_member_turn(sim, number); /* until then it goes by the limit that it had */
 	return 1;
 }

@@ -51,7 +51,7 @@ static uint8_t *answer_data(const struct question *question, size_t size)
 static uint64_t failed_checks(const struct question *question, const struct replicator_status *status)
 {
 	const struct storage *storage = replica_storage(question->member->replica);
-	return replica_failed_checks(question->member->replica) |
+	return replicator_failed_checks(question->member->replica) |
 	       (storage_oldest_write_age_us(storage) >= DISK_ALIVE_US ? KV_CHECK_DISK : 0) |
 	       (sim_member_loads(question->sim, question->number) ? KV_CHECK_RECOVERED : 0) |
 	       (status->blank ? KV_CHECK_MEMBER : 0) | (status->leader == 0 ? KV_CHECK_LEADER : 0) |
@@ -77,8 +77,8 @@ static void answer_status(const struct question *question)
 	struct replicator_status status;
 	struct replicator_metrics metrics;
 	struct kv_member_status answer;
-	replica_get_status(question->member->replica, &status);
-	replica_get_metrics(question->member->replica, sim_clock_us(question->sim, question->number), &metrics);
+	replicator_get_status(question->member->replica, &status, sizeof status);
+	replicator_get_metrics(question->member->replica, &metrics, sizeof metrics);
 	answers_status(&status, &metrics, question->member->store, &answer);
 	sim_level_version(question->sim, question->number, version);
 	answer.version = kv_version_number(version);
@@ -91,14 +91,14 @@ static void answer_members(const struct question *question)
 {
 	struct replicator_membership from;
 	struct kv_membership to;
-	replica_get_membership(question->member->replica, &from);
+	replicator_get_membership(question->member->replica, &from);
 	answers_membership(&from, &to);
 	kv_membership_encode(answer_data(question, kv_membership_size(&to)), &to);
 }
 
 static void answer_beats(const struct question *question)
 {
-	struct replica *replica = question->member->replica;
+	struct replicator *replica = question->member->replica;
 	struct replicator_beat beats[KV_BEATS_MAX];
 	struct raft_status status;
 	uint64_t after;
@@ -107,7 +107,7 @@ static void answer_beats(const struct question *question)
 		return;
 	}
 	struct replicator_metrics metrics;
-	replica_get_metrics(replica, sim_clock_us(question->sim, question->number), &metrics);
+	replicator_get_metrics(replica, &metrics, sizeof metrics);
 	raft_get_status(replica_core(replica), &status);
 	struct kv_beats answer = {.id = question->number + 1,
 				  .role = status.role,
@@ -116,8 +116,7 @@ static void answer_beats(const struct question *question)
 				  .heartbeat_us = question->sim->plan.heartbeat_us,
 				  .voters = status.n_voters,
 				  .newest = metrics.beat};
-	unsigned n =
-		replica_get_beats(replica, sim_clock_us(question->sim, question->number), after, beats, KV_BEATS_MAX);
+	unsigned n = replicator_get_beats(replica, after, beats, KV_BEATS_MAX);
 	answers_beats(beats, n, &answer);
 	kv_beats_encode(answer_data(question, kv_beats_size(&answer)), &answer);
 }
@@ -157,12 +156,12 @@ static void answer_log(const struct question *question)
 		answer_plain(question, KV_ANSWER_BAD_REQUEST);
 		return;
 	}
-	replica_get_status(question->member->replica, &status);
+	replicator_get_status(question->member->replica, &status, sizeof status);
 	if (first < status.first_index)
 		first = status.first_index;
 	if (most > LOG_ENTRIES_MAX)
 		most = LOG_ENTRIES_MAX;
-	if (replica_read_log(question->member->replica, first, entries, most, SIM_PAGE_BYTES, &n) != 0) {
+	if (replicator_read_log(question->member->replica, first, entries, most, SIM_PAGE_BYTES, &n) != 0) {
 		answer_plain(question, KV_ANSWER_BUSY); /* its disk fails */
 		return;
 	}

@@ -223,7 +223,7 @@ static void run_time(struct sim *sim, size_t *fault)
 		unsigned leader = sim_fault_leader(sim);
 		if (leader == sim_members(sim))
 			return; /* other checks say so */
-		replica_get_status(sim->members[leader].replica, &status);
+		replicator_get_status(sim->members[leader].replica, &status, sizeof status);
 		if (status.level < RAFT_LEVEL_MAJORITY_TIME ||
 		    (!status.majority_heard && !is_majority_of_any_file(sim)))
 			return;

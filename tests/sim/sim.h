@@ -152,7 +152,7 @@ struct sim_member {
 	struct sim_elsewhere elsewhere;
 	unsigned life;
 	struct disk *disk_files; /* survives lives: the simulated platter */
-	struct replica *replica;
+	struct replicator *replica;
 	struct kv_store *store;
 	struct transport *transport;
 	struct machine *machine;    /* owned; what the state machine's functions get */

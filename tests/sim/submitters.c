@@ -1,5 +1,5 @@
 /*
- * Simulated programs that call replica_submit() and replica_submit_read() on any member. Their commands bypass the store and its
+ * Simulated programs that call replicator_submit() and replicator_submit_read() on any member. Their commands bypass the store and its
  * sessions, which would hide duplicates. Each command carries a unique number, by which it is recognised when applied.
  *
  * The checks are:
@@ -24,7 +24,7 @@
 /* The top byte of the tickets of submitted requests. It cannot clash with a simulated client's tickets, because no client has the id
  * 0xff. */
 #define TICKETS ((uint64_t)0xff << 56)
-#define COMMANDS_MAX 4u		       /* maximum number of commands per replica_submit() call */
+#define COMMANDS_MAX 4u /* maximum number of commands per replicator_submit() call */
 #define SIZE_MAX_BYTES 300u
 #define OPEN_MAX 80u /* maximum number of unanswered commands per process; their total size stays below SIM_PROPOSAL_MAX */
 
@@ -69,7 +69,7 @@ void sim_submitters_free(struct sim *sim)
 static struct replicator_status get_status(const struct sim *sim, unsigned member)
 {
 	struct replicator_status status;
-	replica_get_status(sim->members[member].replica, &status);
+	replicator_get_status(sim->members[member].replica, &status, sizeof status);
 	return status;
 }
 
@@ -83,7 +83,7 @@ static struct process *find_process(struct sim *sim, unsigned member, struct sim
 		*process = (struct process){.life = sim->members[member].life,
 					    .timeout_us = timeouts_us[sim_random_below(random, 5)]};
 		sim->submitters->n_processes++;
-		replica_set_submit_timeout(sim->members[member].replica, process->timeout_us);
+		replicator_set_submit_timeout(sim->members[member].replica, (uint32_t)(process->timeout_us / 1000));
 	}
 	return process;
 }
@@ -113,7 +113,7 @@ static int submit_commands(struct sim *sim, unsigned member, struct sim_random *
 		commands[k] = (struct replicator_command){bytes[k],
 							  8 + (uint32_t)sim_random_below(random, SIZE_MAX_BYTES - 8)};
 	}
-	int r = replica_submit(sim->members[member].replica, commands, n, TICKETS | first, sim_clock_us(sim, member));
+	int r = replicator_submit(sim->members[member].replica, commands, n, TICKETS | first);
 	sim_note(sim, "%u is given commands %u to %u: %s", member + 1, first, first + n - 1, replicator_result_name(r));
 	for (uint32_t k = 0; r == 0 && k < n; k++)
 		add_request(sim, member, false);
@@ -123,7 +123,7 @@ static int submit_commands(struct sim *sim, unsigned member, struct sim_random *
 static int submit_read(struct sim *sim, unsigned member)
 {
 	uint64_t number = sim->submitters->n + 1;
-	int r = replica_submit_read(sim->members[member].replica, TICKETS | number, sim_clock_us(sim, member));
+	int r = replicator_submit_read(sim->members[member].replica, TICKETS | number);
 	sim_note(sim, "%u is given read %" PRIu64 ": %s", member + 1, number, replicator_result_name(r));
 	if (r == 0)
 		add_request(sim, member, true);

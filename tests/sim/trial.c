@@ -198,7 +198,7 @@ static uint64_t last_index(const struct sim *sim, unsigned member)
 {
 	struct replicator_status status = {0};
 	if (member < sim_members(sim) && sim->members[member].up)
-		replica_get_status(sim->members[member].replica, &status);
+		replicator_get_status(sim->members[member].replica, &status, sizeof status);
 	return status.last_index;
 }
 

@@ -118,7 +118,7 @@ static void take_refusal(struct sim *sim, unsigned member, struct watcher *watch
 {
 	const struct sim_member *from = &sim->members[member];
 	struct replicator_status status;
-	replica_get_status(from->replica, &status);
+	replicator_get_status(from->replica, &status, sizeof status);
 	if (page->begin > status.applied ||
 	    (kv_changes_begin(from->store) < page->begin && status.first_index <= page->begin))
 		sim_fail(sim, "member %u says that its history begins at %" PRIu64, member + 1, page->begin);
@@ -152,13 +152,13 @@ static void take_page(struct sim *sim, unsigned member, struct watcher *watcher,
 static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
 		    uint64_t bytes_max, uint32_t *ret_n)
 {
-	return replica_read_log(arg, first_index, ret_entries, max_entries, bytes_max, ret_n);
+	return replicator_read_log(arg, first_index, ret_entries, max_entries, bytes_max, ret_n);
 }
 
 struct changes_source sim_changes_source(const struct sim_member *member)
 {
 	struct replicator_status status;
-	replica_get_status(member->replica, &status);
+	replicator_get_status(member->replica, &status, sizeof status);
 	return (struct changes_source){.store = member->store,
 				       .first_index = status.first_index,
 				       .applied = status.applied,
@@ -205,7 +205,7 @@ static void ask_from_begin(struct sim *sim, unsigned number, const struct watche
 static bool leads(const struct sim_member *member)
 {
 	struct replicator_status status;
-	replica_get_status(member->replica, &status);
+	replicator_get_status(member->replica, &status, sizeof status);
 	return status.role == RAFT_LEADER;
 }
 

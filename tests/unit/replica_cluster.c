@@ -19,6 +19,12 @@ static uint64_t wall_ms(const struct node *node)
 	return cluster_right_ms(node->cluster) + (uint64_t)node->wall_offset_ms;
 }
 
+static uint64_t read_clock_us(void *arg, clockid_t clock)
+{
+	const struct node *node = arg;
+	return clock == CLOCK_REALTIME ? wall_ms(node) * 1000 : node->cluster->now_us;
+}
+
 /* The state machine ------------------------------------------------------------------------------------ */
 
 static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size,
@@ -334,6 +340,7 @@ struct replica_cluster *cluster_new(unsigned n)
 		.cluster = CLUSTER_ID,
 		.snapshot_log_bytes = UINT64_MAX,
 		.snapshot_log_percent = 100,
+		.read_clock_us = read_clock_us,
 		.raft = {.heartbeat_us = 50000,
 			 .election_timeout_min_us = 150000,
 			 .election_timeout_max_us = 300000,
@@ -387,7 +394,7 @@ int cluster_start(struct replica_cluster *cluster, unsigned id)
 		if (!(node->file >> k & 1))
 			assert_true(raft_config_remove(&options.founders, k));
 	node->result = replica_open(&options, memory_disk_open(node->disk), &transport->base, &machine, node,
-				    cluster->now_us, &node->replica, node->message);
+				    &node->replica, node->message);
 	if (node->result != 0)
 		node->replica = NULL;
 	return node->result;
@@ -439,7 +446,7 @@ void cluster_run_ms(struct replica_cluster *cluster, unsigned ms)
 struct replicator_status cluster_status(struct replica_cluster *cluster, unsigned id)
 {
 	struct replicator_status status;
-	replica_get_status(cluster_node(cluster, id)->replica, &status);
+	replicator_get_status(cluster_node(cluster, id)->replica, &status, sizeof status);
 	return status;
 }
 
@@ -500,7 +507,7 @@ int cluster_propose(struct replica_cluster *cluster, unsigned id, unsigned n, ui
 	for (unsigned k = 0; k < n; k++)
 		commands[k] = (struct replicator_command){.data = data, .size = size};
 	struct node *node = cluster_node(cluster, id);
-	int r = replica_propose(node->replica, commands, n, cluster->next_ticket, cluster->now_us, wall_ms(node));
+	int r = replicator_propose(node->replica, commands, n, cluster->next_ticket);
 	if (r == 0)
 		cluster->next_ticket += n;
 	free(data);
@@ -563,14 +570,13 @@ void cluster_change(struct replica_cluster *cluster, unsigned leader, enum repli
 	(void)snprintf(endpoint, sizeof endpoint, "%s:%u", type == REPLICATOR_MOVE ? "moved" : "test", id);
 	if (type != REPLICATOR_REMOVE)
 		change.peer = endpoint;
-	assert_int_equal(replica_change(cluster_node(cluster, leader)->replica, &change, cluster->now_us, 0, &index),
-			 0);
+	assert_int_equal(replica_change(cluster_node(cluster, leader)->replica, &change, &index), 0);
 }
 
 void cluster_expect_voter(struct replica_cluster *cluster, unsigned leader, unsigned id, uint64_t incarnation)
 {
 	struct replicator_membership membership;
-	replica_get_membership(cluster_node(cluster, leader)->replica, &membership);
+	replicator_get_membership(cluster_node(cluster, leader)->replica, &membership);
 	assert_true(membership.members[id - 1].incarnation == incarnation);
 	assert_int_equal(membership.members[id - 1].role, REPLICATOR_VOTER);
 }

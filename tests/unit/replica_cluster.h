@@ -32,7 +32,7 @@ struct node {
 	struct replica_cluster *cluster;
 	unsigned id; /* from 1 */
 	struct memory_disk *disk;
-	struct replica *replica; /* NULL: down */
+	struct replicator *replica; /* NULL: down */
 	int result;		 /* of its last turn, or of its start */
 	char message[REPLICATOR_MESSAGE_MAX];
 	char journal[64 * 1024]; /* "event text" lines, since the test began */
@@ -119,7 +119,7 @@ void cluster_run_ms(struct replica_cluster *cluster, unsigned ms);
 /* Runs until one leads and all others that are up follow it, at most some seconds. Returns its id; 0: none does. */
 unsigned cluster_elect(struct replica_cluster *cluster);
 unsigned cluster_leader(struct replica_cluster *cluster); /* 0: none, or two */
-/* Proposes n commands of so many bytes at member id. Returns replica_propose's result. */
+/* Proposes n commands of so many bytes at member id. Returns replicator_propose's result. */
 int cluster_propose(struct replica_cluster *cluster, unsigned id, unsigned n, uint32_t size);
 /* The same, and runs until all that are up have applied them; fails the test when that takes seconds. */
 void cluster_write(struct replica_cluster *cluster, unsigned id, unsigned n, uint32_t size);

@@ -9,7 +9,7 @@ static void write_snapshots(struct replica_cluster *cluster)
 	for (unsigned k = 0; k < 2; k++) {
 		for (unsigned n = 0; n < 100; n++) /* fills more than a log segment */
 			cluster_write(cluster, 1, 4, 500);
-		assert_int_equal(replica_snapshot(cluster_node(cluster, 1)->replica), 0);
+		assert_int_equal(replicator_snapshot(cluster_node(cluster, 1)->replica), 0);
 		cluster_run_ms(cluster, 3000);
 	}
 }
@@ -67,7 +67,7 @@ static void log_is_applied_instead(void **state)
 	struct node *node = cluster_node(cluster, 3);
 	(void)state;
 	run_to_the_middle(cluster);
-	assert_int_equal(replica_transfer(cluster_node(cluster, 1)->replica, 2, cluster->now_us), 0);
+	assert_int_equal(replicator_transfer(cluster_node(cluster, 1)->replica, 2), 0);
 	cluster_run_ms(cluster, 10000);
 	assert_int_equal(cluster_leader(cluster), 2);
 	assert_int_equal(node->n_restored, 0);

@@ -294,8 +294,7 @@ static void the_time_follows_a_majority_by_a_thousandth(void **state)
 static int step(struct replica_cluster *cluster, unsigned id, int64_t step_ms)
 {
 	const struct replicator_command command = {(const uint8_t *)"step", 4};
-	return replica_step_time(cluster_node(cluster, id)->replica, step_ms, &command, cluster->next_ticket++,
-				 cluster->now_us, cluster_right_ms(cluster));
+	return replicator_step_time(cluster_node(cluster, id)->replica, step_ms, &command, cluster->next_ticket++);
 }
 
 /* After 20 s without entries, the leader sets the cluster's time back by only 10 s, so the log's timestamps still increase. The leader

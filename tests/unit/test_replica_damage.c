@@ -193,7 +193,7 @@ static void damaged_member_rejoins(void **state)
 		cluster_write(cluster, leader, 1, 10);
 		assert_true(cluster_status(cluster, id).incarnation != before);
 		struct replicator_membership membership;
-		replica_get_membership(cluster_node(cluster, leader)->replica, &membership);
+		replicator_get_membership(cluster_node(cluster, leader)->replica, &membership);
 		assert_int_equal(membership.members[id - 1].role, REPLICATOR_VOTER);
 		assert_true(membership.members[id - 1].incarnation == cluster_status(cluster, id).incarnation);
 	}
@@ -224,7 +224,7 @@ static void all_damaged_found_nothing(void **state)
 static void leave_snapshot_only(struct replica_cluster *cluster, unsigned id, char name[64])
 {
 	uint64_t size = 0;
-	assert_int_equal(replica_snapshot(cluster_node(cluster, id)->replica), 0);
+	assert_int_equal(replicator_snapshot(cluster_node(cluster, id)->replica), 0);
 	cluster_run_ms(cluster, 1000);
 	(void)snprintf(name, 64, "snapshot-%016llx", (unsigned long long)cluster_status(cluster, id).snapshot_index);
 	cluster_kill(cluster, id);
@@ -336,7 +336,7 @@ static void rotten_newest_snapshot_is_passed_over(void **state)
 	cluster->filling = 2u << 20;
 	for (unsigned k = 0; k < 2; k++) {
 		cluster_write(cluster, 1, 4, 500);
-		assert_int_equal(replica_snapshot(node->replica), 0);
+		assert_int_equal(replicator_snapshot(node->replica), 0);
 		cluster_run_ms(cluster, 1000);
 	}
 	uint64_t hash = node->hash;
@@ -363,7 +363,7 @@ static void damage_before_a_snapshot_is_set_aside(void **state)
 	assert_int_equal(cluster_elect(cluster), 1);
 	for (unsigned k = 0; k < 100; k++) /* into the second segment */
 		cluster_write(cluster, 1, 4, 500);
-	assert_int_equal(replica_snapshot(cluster_node(cluster, 1)->replica), 0);
+	assert_int_equal(replicator_snapshot(cluster_node(cluster, 1)->replica), 0);
 	cluster_run_ms(cluster, 1000);
 	cluster_write(cluster, 1, 1, 10);
 	uint64_t before = cluster_status(cluster, 1).incarnation;
@@ -387,7 +387,7 @@ static void heal_snapshot(uint64_t offset, bool unreadable)
 	char name[64];
 	struct replica_cluster *cluster = one_lags(&leader, &lagging);
 	for (unsigned k = 0; k < 2; k++) { /* with two of them the log before the older one goes */
-		assert_int_equal(replica_snapshot(cluster_node(cluster, leader)->replica), 0);
+		assert_int_equal(replicator_snapshot(cluster_node(cluster, leader)->replica), 0);
 		cluster_run_ms(cluster, 1000);
 		cluster_write(cluster, leader, 1, 10);
 	}
@@ -444,14 +444,14 @@ static void give_snapshot_up(bool leads)
 	struct replica_cluster *cluster = one_lags(&first, &leader);
 	struct node *node = cluster_node(cluster, leader), *blank = cluster_node(cluster, 6 - first - leader);
 	for (unsigned k = 0; k < 2; k++) {
-		assert_int_equal(replica_snapshot(cluster_node(cluster, first)->replica), 0);
+		assert_int_equal(replicator_snapshot(cluster_node(cluster, first)->replica), 0);
 		cluster_run_ms(cluster, 1000);
 		cluster_write(cluster, first, 1, 10);
 	}
 	assert_int_equal(cluster_start(cluster, leader), 0);
 	cluster_run_ms(cluster, 5000);
 	assert_int_equal(cluster_status(cluster, leader).installed, 1); /* the only one that it has */
-	assert_int_equal(replica_transfer(cluster_node(cluster, first)->replica, leader, cluster->now_us), 0);
+	assert_int_equal(replicator_transfer(cluster_node(cluster, first)->replica, leader), 0);
 	cluster_run_ms(cluster, 1000);
 	assert_int_equal(cluster_leader(cluster), leader);
 	(void)snprintf(name, sizeof name, "snapshot-%016llx",
@@ -465,7 +465,7 @@ static void give_snapshot_up(bool leads)
 	cluster_run_ms(cluster, 3000);
 	assert_true(cluster_journal_has(cluster, leader, "writes a new snapshot"));
 	if (!leads) {
-		assert_int_equal(replica_transfer(node->replica, first, cluster->now_us), 0);
+		assert_int_equal(replicator_transfer(node->replica, first), 0);
 		cluster_run_ms(cluster, 1000);
 		assert_int_equal(cluster_leader(cluster), first);
 	}
@@ -498,7 +498,7 @@ static struct replica_cluster *one_receives(unsigned *ret_leader, unsigned *ret_
 	struct node *node = cluster_node(cluster, *ret_lagging);
 	uint64_t size = 0;
 	for (unsigned k = 0; k < 2; k++) {
-		assert_int_equal(replica_snapshot(cluster_node(cluster, *ret_leader)->replica), 0);
+		assert_int_equal(replicator_snapshot(cluster_node(cluster, *ret_leader)->replica), 0);
 		cluster_run_ms(cluster, 1000);
 		cluster_write(cluster, *ret_leader, 1, 10);
 	}
@@ -537,7 +537,7 @@ static void snapshot_of_the_next_leader_may_be_longer(void **state)
 	struct replica_cluster *cluster = one_lags(&leader, &lagging);
 	(void)state;
 	for (unsigned k = 0; k < 2; k++) {
-		assert_int_equal(replica_snapshot(cluster_node(cluster, leader)->replica), 0);
+		assert_int_equal(replicator_snapshot(cluster_node(cluster, leader)->replica), 0);
 		cluster_run_ms(cluster, 1000);
 		cluster_write(cluster, leader, 1, 10);
 	}

@@ -15,7 +15,7 @@ static struct replicator_follower seen_by(struct replica_cluster *cluster, unsig
 {
 	struct replicator_metrics metrics;
 	unsigned k = 0;
-	replica_get_metrics(cluster_node(cluster, leader)->replica, cluster->now_us, &metrics);
+	replicator_get_metrics(cluster_node(cluster, leader)->replica, &metrics, sizeof metrics);
 	while (k < metrics.n_peers && metrics.peers[k].id != id)
 		k++;
 	assert_true(k < metrics.n_peers);
@@ -24,7 +24,7 @@ static struct replicator_follower seen_by(struct replica_cluster *cluster, unsig
 
 static uint64_t failed_checks(struct replica_cluster *cluster, unsigned id)
 {
-	return replica_failed_checks(cluster_node(cluster, id)->replica);
+	return replicator_failed_checks(cluster_node(cluster, id)->replica);
 }
 
 static void lost_answers_are_noticed_on_both_sides(void **state)

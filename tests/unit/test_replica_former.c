@@ -92,12 +92,12 @@ static struct replica_cluster *recovered_while_others_were_away(void)
 
 static void expect_former(struct replica_cluster *cluster, unsigned id)
 {
-	struct replica *replica = cluster_node(cluster, id)->replica;
+	struct replicator *replica = cluster_node(cluster, id)->replica;
 	assert_true(cluster_status(cluster, id).former);
-	assert_true((replica_failed_checks(replica) & REPLICATOR_CHECK_FOUNDING) != 0);
+	assert_true((replicator_failed_checks(replica) & REPLICATOR_CHECK_FOUNDING) != 0);
 	assert_true(cluster_journal_has(cluster, id, "2 former-data the cluster was recovered without this member"));
 	assert_int_equal(cluster_propose(cluster, id, 1, 1), REPLICATOR_E_NOT_LEADER);
-	assert_int_equal(replica_read(replica, 1, cluster->now_us), REPLICATOR_E_NOT_LEADER);
+	assert_int_equal(replicator_read(replica, 1), REPLICATOR_E_NOT_LEADER);
 }
 
 /* The recovered cluster keeps accepting writes although the old majority is reachable again. */
@@ -109,7 +109,7 @@ static void recovered_cluster_serves_beside_the_majority(void **state)
 	for (unsigned k = 0; k < 60; k++) {
 		cluster_run_ms(cluster, 500);
 		assert_int_equal(cluster_status(cluster, 1).role, RAFT_LEADER);
-		assert_int_equal(replica_failed_checks(cluster_node(cluster, 1)->replica), 0);
+		assert_int_equal(replicator_failed_checks(cluster_node(cluster, 1)->replica), 0);
 		assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
 	}
 	cluster_run_ms(cluster, 100);
@@ -184,7 +184,7 @@ static void former_members_join_with_empty_directories(void **state)
 	assert_int_equal(cluster_status(cluster, 1).n_voters, 3);
 	cluster_write(cluster, 1, 5, 10);
 	for (unsigned id = 1; id <= 3; id++)
-		assert_int_equal(replica_failed_checks(cluster_node(cluster, id)->replica), 0);
+		assert_int_equal(replicator_failed_checks(cluster_node(cluster, id)->replica), 0);
 	cluster_free(cluster);
 }
 
@@ -201,7 +201,7 @@ static void former_member_that_is_added_with_its_data(void **state)
 	cluster_start_empty(cluster, 2);
 	cluster_run_ms(cluster, 5000);
 	assert_int_equal(cluster_status(cluster, 1).n_voters, 2);
-	assert_int_equal(replica_failed_checks(cluster_node(cluster, 2)->replica), 0);
+	assert_int_equal(replicator_failed_checks(cluster_node(cluster, 2)->replica), 0);
 	cluster_free(cluster);
 }
 

@@ -11,7 +11,7 @@ static void old_hellos_found_no_second_cluster(void **state)
 	assert_int_equal(cluster_start(cluster, 2), 0);
 	assert_int_equal(cluster_start(cluster, 3), 0);
 	cluster_run_ms(cluster, 1000);
-	assert_int_equal(replica_bootstrap(cluster_node(cluster, 2)->replica, cluster->now_us, 1), 0);
+	assert_int_equal(replicator_bootstrap(cluster_node(cluster, 2)->replica), 0);
 	assert_int_equal(cluster_elect(cluster), 2);
 	cluster_write(cluster, 2, 5, 10);
 	cluster_node(cluster, 1)->cut = true;
@@ -44,7 +44,7 @@ static struct snapshot_file make_snapshot(bool spoilt)
 	assert_int_equal(cluster_elect(cluster), 1);
 	cluster_write(cluster, 1, 5, 10);
 	cluster_node(cluster, 1)->spoils = spoilt;
-	assert_int_equal(replica_snapshot(cluster_node(cluster, 1)->replica), 0);
+	assert_int_equal(replicator_snapshot(cluster_node(cluster, 1)->replica), 0);
 	cluster_run_ms(cluster, 1000);
 	file.index = cluster_status(cluster, 1).snapshot_index;
 	file.term = cluster_status(cluster, 1).term;
@@ -104,8 +104,7 @@ static void a_received_snapshot_is_not_blank(void **state)
 		struct replica_cluster *cluster = cluster_new(3);
 		assert_int_equal(cluster_start(cluster, to), 0);
 		receive_all_but_the_name(cluster, to, &file);
-		assert_int_equal(replica_bootstrap(cluster_node(cluster, to)->replica, cluster->now_us, 1),
-				 REPLICATOR_E_MEMBERSHIP);
+		assert_int_equal(replicator_bootstrap(cluster_node(cluster, to)->replica), REPLICATOR_E_MEMBERSHIP);
 		for (unsigned id = 1; id <= 3; id++)
 			if (id != to)
 				assert_int_equal(cluster_start(cluster, id), 0);
@@ -132,8 +131,8 @@ static void a_refused_snapshot_is_not_blank(void **state)
 	cluster_run_ms(cluster, 1000);
 	assert_true(cluster_journal_has(cluster, 3, "restart that member"));
 	for (unsigned k = 0; k < 2; k++) {
-		struct replica *replica = cluster_node(cluster, 3)->replica;
-		assert_int_equal(replica_bootstrap(replica, cluster->now_us, 1), REPLICATOR_E_MEMBERSHIP);
+		struct replicator *replica = cluster_node(cluster, 3)->replica;
+		assert_int_equal(replicator_bootstrap(replica), REPLICATOR_E_MEMBERSHIP);
 		cluster_kill(cluster, 3);
 		assert_int_equal(cluster_start(cluster, 3), 0);
 		assert_true(cluster_journal_has(cluster, 3, "skipped an unusable snapshot"));
@@ -168,10 +167,10 @@ static void a_rotten_snapshot_is_not_blank(void **state)
 		assert_true(memory_disk_step(node->disk, DISK_LANE_BACKGROUND));
 		cluster_run_ms(cluster, 1);
 	}
-	assert_int_equal(replica_bootstrap(node->replica, cluster->now_us, 1), REPLICATOR_E_MEMBERSHIP);
+	assert_int_equal(replicator_bootstrap(node->replica), REPLICATOR_E_MEMBERSHIP);
 	node->background_hangs = false;
 	cluster_run_ms(cluster, 1000);
-	assert_int_equal(replica_bootstrap(node->replica, cluster->now_us, 1), 0);
+	assert_int_equal(replicator_bootstrap(node->replica), 0);
 	cluster_free(cluster);
 	free(file.bytes);
 }

@@ -5,7 +5,7 @@ static void found_apart(struct replica_cluster *cluster, unsigned id, unsigned n
 {
 	cluster_node(cluster, id)->cut = true;
 	assert_int_equal(cluster_start(cluster, id), 0);
-	assert_int_equal(replica_bootstrap(cluster_node(cluster, id)->replica, cluster->now_us, 1), 0);
+	assert_int_equal(replicator_bootstrap(cluster_node(cluster, id)->replica), 0);
 	cluster_run_ms(cluster, 1000);
 	assert_int_equal(cluster_propose(cluster, id, n_writes, 100), 0);
 	cluster_run_ms(cluster, 100);
@@ -21,14 +21,14 @@ static void connect_all(struct replica_cluster *cluster)
 static void expect_all_yield(struct replica_cluster *cluster)
 {
 	for (unsigned id = 1; id <= cluster->n; id++) {
-		struct replica *replica = cluster_node(cluster, id)->replica;
+		struct replicator *replica = cluster_node(cluster, id)->replica;
 		uint64_t applied = cluster_status(cluster, id).applied;
 		assert_true(cluster_status(cluster, id).yields);
 		assert_true(cluster_status(cluster, id).other_founding != id);
 		assert_true(cluster_status(cluster, id).other_founding != 0);
 		assert_true(cluster_journal_has(cluster, id, "2 other-founding member "));
 		assert_int_not_equal(cluster_propose(cluster, id, 1, 1), 0);
-		assert_int_not_equal(replica_read(replica, 1, cluster->now_us), 0);
+		assert_int_not_equal(replicator_read(replica, 1), 0);
 		assert_true(cluster_status(cluster, id).applied == applied);
 	}
 }
@@ -137,7 +137,7 @@ static void contradictions_count_only_without_an_identity(void **state)
 	assert_int_equal(cluster_journal_has(cluster, 1, "2 bad-message member 2 leads this cluster"), identity != 0);
 	assert_int_equal(cluster_status(cluster, 1).bad_frames, 10);
 	/* The commit index of a refused append does not make this member look behind. */
-	assert_int_equal(replica_failed_checks(cluster_node(cluster, 1)->replica), 0);
+	assert_int_equal(replicator_failed_checks(cluster_node(cluster, 1)->replica), 0);
 	cluster_free(cluster);
 }
 

@@ -152,7 +152,7 @@ static void learners_count(void **state)
 	uint64_t index;
 	const struct replicator_change add = {
 		.type = REPLICATOR_ADD, .id = 4, .stay_learner = true, .peer = "test:4", .client = ""};
-	assert_int_equal(replica_change(cluster_node(cluster, leader)->replica, &add, cluster->now_us, 0, &index), 0);
+	assert_int_equal(replica_change(cluster_node(cluster, leader)->replica, &add, &index), 0);
 	cluster_run_ms(cluster, 2000);
 	for (unsigned id = 1; id <= 3; id++)
 		assert_int_equal(replace(cluster, id, 2), 0);
@@ -178,7 +178,7 @@ static void new_member_that_is_too_old_is_told_so_and_gets_nothing(void **state)
 	unsigned leader = cluster_leader(cluster);
 	uint64_t index;
 	const struct replicator_change add = {.type = REPLICATOR_ADD, .id = 4, .peer = "test:4", .client = ""};
-	assert_int_equal(replica_change(cluster_node(cluster, leader)->replica, &add, cluster->now_us, 0, &index), 0);
+	assert_int_equal(replica_change(cluster_node(cluster, leader)->replica, &add, &index), 0);
 	cluster_run_ms(cluster, 2000);
 	assert_int_equal(cluster_node(cluster, 4)->result, REPLICATOR_E_LEVEL);
 	assert_true(cluster_journal_has(cluster, 4, "the cluster is at feature level 2"));
@@ -278,7 +278,7 @@ static void snapshots_carry_the_level(void **state)
 		for (unsigned k = 0; k < 6; k++)
 			cluster_write(cluster, cluster_leader(cluster), 50, 1000);
 		for (unsigned id = 1; id <= 3; id++)
-			assert_int_equal(replica_snapshot(cluster_node(cluster, id)->replica), 0);
+			assert_int_equal(replicator_snapshot(cluster_node(cluster, id)->replica), 0);
 		cluster_run_ms(cluster, 2000);
 	}
 	assert_true(cluster_status(cluster, 1).first_index > 2);
@@ -353,7 +353,7 @@ static void one_member_holds_the_level_back(void **state)
 		settle(cluster);
 		struct node *former = cluster_node(cluster, cluster_leader(cluster));
 		if (former->id != leader)
-			assert_int_equal(replica_transfer(former->replica, leader, cluster->now_us), 0);
+			assert_int_equal(replicator_transfer(former->replica, leader), 0);
 		settle(cluster);
 		assert_int_equal(cluster_leader(cluster), leader);
 		check_level(cluster, 2);
@@ -366,7 +366,7 @@ static void one_member_holds_the_level_back(void **state)
 	assert_int_equal(replace(cluster, 1, 3), 0);
 	settle(cluster);
 	check_level(cluster, 2);
-	replica_set_level_limit(cluster_node(cluster, 2)->replica, 0);
+	replicator_set_feature_level_max(cluster_node(cluster, 2)->replica, 0);
 	settle(cluster);
 	check_level(cluster, 3);
 	assert_int_equal(cluster_status(cluster, 2).level_held, 0);
@@ -384,7 +384,7 @@ static void cluster_is_founded_at_the_level_at_which_it_is_held(void **state)
 	check_level(cluster, 2);
 	for (unsigned id = 1; id <= 3; id++) {
 		check_level(cluster, 2);
-		replica_set_level_limit(cluster_node(cluster, id)->replica, 0);
+		replicator_set_feature_level_max(cluster_node(cluster, id)->replica, 0);
 		settle(cluster);
 	}
 	check_level(cluster, RAFT_LEVEL_MAX);
@@ -428,7 +428,7 @@ static void level_that_has_risen_cannot_be_held(void **state)
 static unsigned role(struct replica_cluster *cluster, unsigned leader, unsigned id)
 {
 	struct replicator_membership membership;
-	replica_get_membership(cluster_node(cluster, leader)->replica, &membership);
+	replicator_get_membership(cluster_node(cluster, leader)->replica, &membership);
 	return membership.members[id - 1].role;
 }
 
@@ -446,10 +446,10 @@ static void first_is_another_one_elsewhere(struct replica_cluster *cluster)
 	cluster_run_ms(cluster, 10000);
 	struct node *leader = cluster_node(cluster, cluster_elect(cluster));
 	assert_int_equal(role(cluster, leader->id, 1), REPLICATOR_VOTER);
-	assert_int_equal(replica_change(leader->replica, &move, cluster->now_us, 0, &index), 0);
+	assert_int_equal(replica_change(leader->replica, &move, &index), 0);
 	cluster_run_ms(cluster, 1000);
 	first->moved = true;
-	assert_int_equal(replica_transfer(leader->replica, 1, cluster->now_us), 0);
+	assert_int_equal(replicator_transfer(leader->replica, 1), 0);
 	cluster_run_ms(cluster, 100);
 	assert_int_equal(cluster_elect(cluster), 1);
 }
@@ -494,17 +494,17 @@ static void new_member_tells_whoever_leads_what_it_knows(void **state)
 	assert_int_equal(cluster_leader(cluster), 1);
 	cluster_node(cluster, 2)->cut = true;
 	assert_int_equal(cluster_start(cluster, 4), 0);
-	assert_int_equal(replica_change(cluster_node(cluster, 1)->replica, &change, cluster->now_us, 0, &index), 0);
+	assert_int_equal(replica_change(cluster_node(cluster, 1)->replica, &change, &index), 0);
 	settle(cluster);
 	cluster_node(cluster, 2)->cut = false;
 	settle(cluster);
-	assert_int_equal(replica_transfer(cluster_node(cluster, 1)->replica, 2, cluster->now_us), 0);
+	assert_int_equal(replicator_transfer(cluster_node(cluster, 1)->replica, 2), 0);
 	cluster_run_ms(cluster, 100);
 	assert_int_equal(cluster_leader(cluster), 2);
 	check_level(cluster, 1);
 	cluster_kill(cluster, 3); /* else it would ask everybody when it leaves */
 	change = (struct replicator_change){.type = REPLICATOR_REMOVE, .id = 3, .peer = "", .client = ""};
-	assert_int_equal(replica_change(cluster_node(cluster, 2)->replica, &change, cluster->now_us, 0, &index), 0);
+	assert_int_equal(replica_change(cluster_node(cluster, 2)->replica, &change, &index), 0);
 	settle(cluster);
 	assert_int_equal(level(cluster, 2), 2);
 	cluster_free(cluster);

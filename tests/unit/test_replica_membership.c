@@ -40,7 +40,7 @@ static void old_frames_do_not_cost_the_vote(void **state)
 
 static void hand_over(struct replica_cluster *cluster, unsigned from, unsigned to)
 {
-	assert_int_equal(replica_transfer(cluster_node(cluster, from)->replica, to, cluster->now_us), 0);
+	assert_int_equal(replicator_transfer(cluster_node(cluster, from)->replica, to), 0);
 	cluster_run_ms(cluster, 1000);
 	assert_int_equal(cluster_elect(cluster), to);
 }
@@ -287,7 +287,7 @@ static struct replica_cluster *cluster_with_later_member(bool stay_learner)
 	assert_int_equal(cluster_elect(cluster), 1);
 	cluster_run_ms(cluster, 2000);
 	assert_int_equal(cluster_start(cluster, 4), 0);
-	assert_int_equal(replica_change(cluster_node(cluster, 1)->replica, &change, cluster->now_us, 1, &index), 0);
+	assert_int_equal(replica_change(cluster_node(cluster, 1)->replica, &change, &index), 0);
 	cluster_run_ms(cluster, 5000);
 	return cluster;
 }
@@ -347,12 +347,12 @@ static void change_during_a_hand_over_belongs_to_the_next_leader(void **state)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);
 	const struct replicator_change remove = {.type = REPLICATOR_REMOVE, .id = 3, .peer = "", .client = ""};
-	struct replica *replica = cluster_node(cluster, 1)->replica;
+	struct replicator *replica = cluster_node(cluster, 1)->replica;
 	uint64_t index;
 	(void)state;
 	cluster_node(cluster, 2)->deaf = true;
-	assert_int_equal(replica_transfer(replica, 2, cluster->now_us), 0);
-	assert_int_equal(replica_change(replica, &remove, cluster->now_us, 0, &index), REPLICATOR_E_NOT_LEADER);
+	assert_int_equal(replicator_transfer(replica, 2), 0);
+	assert_int_equal(replica_change(replica, &remove, &index), REPLICATOR_E_NOT_LEADER);
 	cluster_node(cluster, 2)->deaf = false;
 	cluster_run_ms(cluster, 1000);
 	cluster_change(cluster, cluster_elect(cluster), REPLICATOR_REMOVE, 3);
@@ -363,7 +363,7 @@ static void change_during_a_hand_over_belongs_to_the_next_leader(void **state)
 static void no_two_members_have_the_same_endpoint(void **state)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);
-	struct replica *replica = cluster_node(cluster, 1)->replica;
+	struct replicator *replica = cluster_node(cluster, 1)->replica;
 	uint64_t index;
 	(void)state;
 	const struct replicator_change taken[] = {
@@ -372,11 +372,10 @@ static void no_two_members_have_the_same_endpoint(void **state)
 		{.type = REPLICATOR_ADD, .id = 4, .peer = "test:2", .client = ""},
 	};
 	for (size_t k = 0; k < sizeof taken / sizeof taken[0]; k++)
-		assert_int_equal(replica_change(replica, &taken[k], cluster->now_us, 0, &index),
-				 REPLICATOR_E_MEMBERSHIP);
+		assert_int_equal(replica_change(replica, &taken[k], &index), REPLICATOR_E_MEMBERSHIP);
 	const struct replicator_change same = {
 		.type = REPLICATOR_MOVE, .id = 3, .peer = "test:3", .client = "client:3"};
-	assert_int_equal(replica_change(replica, &same, cluster->now_us, 0, &index), 0);
+	assert_int_equal(replica_change(replica, &same, &index), 0);
 	cluster_free(cluster);
 }
 

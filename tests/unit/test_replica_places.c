@@ -14,7 +14,7 @@ static struct replica_cluster *third_is_wiped_and_does_not_know_its_leader(void)
 	assert_int_equal(cluster_elect(cluster), 1);
 	cluster_run_ms(cluster, 2000);
 	cluster_write(cluster, 1, 5, 10);
-	assert_int_equal(replica_transfer(cluster_node(cluster, 1)->replica, 2, cluster->now_us), 0);
+	assert_int_equal(replicator_transfer(cluster_node(cluster, 1)->replica, 2), 0);
 	cluster_run_ms(cluster, 100);
 	assert_int_equal(cluster_elect(cluster), 2);
 	cluster_start_empty(cluster, 3);
@@ -30,7 +30,7 @@ static void wiped_member_finds_a_leader_that_its_file_does_not_name(void **state
 	assert_int_equal(cluster_leader(cluster), 2);
 	cluster_write(cluster, 2, 1, 10);
 	struct replicator_membership membership;
-	replica_get_membership(cluster_node(cluster, 2)->replica, &membership);
+	replicator_get_membership(cluster_node(cluster, 2)->replica, &membership);
 	assert_int_equal(membership.members[2].role, REPLICATOR_VOTER);
 	assert_true(membership.members[2].incarnation == cluster_status(cluster, 3).incarnation);
 	assert_true(cluster_node(cluster, 3)->hash == cluster_node(cluster, 2)->hash);
@@ -52,7 +52,7 @@ static struct replica_cluster *fourth_joins_while_third_is_down(void)
 	cluster_write(cluster, 1, 5, 10);
 	cluster_kill(cluster, 3);
 	assert_int_equal(cluster_start(cluster, 4), 0);
-	assert_int_equal(replica_change(cluster_node(cluster, 1)->replica, &add, cluster->now_us, 0, &index), 0);
+	assert_int_equal(replica_change(cluster_node(cluster, 1)->replica, &add, &index), 0);
 	cluster_run_ms(cluster, 5000);
 	cluster_expect_voter(cluster, 1, 4, cluster_status(cluster, 4).incarnation);
 	return cluster;
@@ -64,12 +64,12 @@ static void member_that_was_away_finds_a_leader_that_it_does_not_know(void **sta
 {
 	struct replica_cluster *cluster = fourth_joins_while_third_is_down();
 	(void)state;
-	assert_int_equal(replica_transfer(cluster_node(cluster, 1)->replica, 4, cluster->now_us), 0);
+	assert_int_equal(replicator_transfer(cluster_node(cluster, 1)->replica, 4), 0);
 	cluster_run_ms(cluster, 100);
 	assert_int_equal(cluster_elect(cluster), 4);
 	for (unsigned k = 0; k < 3; k++) { /* the log is kept back to the snapshot before the last */
 		cluster_write(cluster, 4, 5, 10);
-		assert_int_equal(replica_snapshot(cluster_node(cluster, 4)->replica), 0);
+		assert_int_equal(replicator_snapshot(cluster_node(cluster, 4)->replica), 0);
 		cluster_run_ms(cluster, 1000);
 	}
 	assert_int_equal(cluster_start(cluster, 3), 0);
@@ -220,7 +220,7 @@ static struct replica_cluster *first_has_another_directory_and_place(void)
 	cluster_change(cluster, leader, REPLICATOR_MOVE, 1);
 	cluster_run_ms(cluster, 1000);
 	cluster_node(cluster, 1)->moved = true;
-	assert_int_equal(replica_transfer(cluster_node(cluster, leader)->replica, 1, cluster->now_us), 0);
+	assert_int_equal(replicator_transfer(cluster_node(cluster, leader)->replica, 1), 0);
 	cluster_run_ms(cluster, 100);
 	assert_int_equal(cluster_elect(cluster), 1);
 	return cluster;
@@ -475,7 +475,7 @@ static void members_that_all_moved_find_each_other_by_their_files(void **state)
 	cluster_write(cluster, leader, 1, 10);
 	for (unsigned id = 1; id <= 3; id++) {
 		struct replicator_membership membership;
-		replica_get_membership(cluster_node(cluster, id)->replica, &membership);
+		replicator_get_membership(cluster_node(cluster, id)->replica, &membership);
 		for (unsigned k = 0; k < 3; k++)
 			assert_memory_equal(membership.members[k].peer, "moved:", strlen("moved:"));
 	}
@@ -540,8 +540,7 @@ static void count_clients(struct replica_cluster *cluster, const unsigned *n_ser
 {
 	for (unsigned passed = 0; passed < ms; passed += 500) {
 		for (unsigned id = 1; id <= 3; id++)
-			replica_set_clients(cluster_node(cluster, id)->replica, n_served[id - 1], n_lost[id - 1],
-					    cluster->now_us);
+			replicator_set_clients(cluster_node(cluster, id)->replica, n_served[id - 1], n_lost[id - 1]);
 		cluster_run_ms(cluster, 500);
 	}
 }

@@ -13,7 +13,7 @@ static void take_two(struct replica_cluster *cluster, unsigned id, bool first_sp
 	struct node *node = cluster_node(cluster, id);
 	for (unsigned k = 0; k < 2; k++) {
 		node->spoils = k == 0 ? first_spoilt : second_spoilt;
-		assert_int_equal(replica_snapshot(node->replica), 0);
+		assert_int_equal(replicator_snapshot(node->replica), 0);
 		cluster_run_ms(cluster, 1000);
 		if (cluster_leader(cluster) == id)
 			cluster_write(cluster, id, 4, 500);
@@ -110,9 +110,9 @@ static void snapshot_of_another_leader_is_taken(void **state)
 	assert_int_equal(cluster_start(cluster, lagging), 0);
 	cluster_run_ms(cluster, 20000);
 	assert_int_equal(cluster_status(cluster, lagging).installed, 0);
-	assert_int_equal(replica_snapshot(cluster_node(cluster, other)->replica), 0);
+	assert_int_equal(replicator_snapshot(cluster_node(cluster, other)->replica), 0);
 	cluster_run_ms(cluster, 1000);
-	assert_int_equal(replica_transfer(cluster_node(cluster, leader)->replica, other, cluster->now_us), 0);
+	assert_int_equal(replicator_transfer(cluster_node(cluster, leader)->replica, other), 0);
 	cluster_run_ms(cluster, 5000);
 	assert_int_equal(cluster_leader(cluster), other);
 	all_equal(cluster);
@@ -128,7 +128,7 @@ static void next_snapshot_is_taken(void **state)
 	assert_int_equal(cluster_start(cluster, lagging), 0);
 	cluster_run_ms(cluster, 20000);
 	assert_int_equal(cluster_status(cluster, lagging).installed, 0);
-	assert_int_equal(replica_snapshot(cluster_node(cluster, leader)->replica), 0);
+	assert_int_equal(replicator_snapshot(cluster_node(cluster, leader)->replica), 0);
 	cluster_run_ms(cluster, 3000);
 	assert_int_equal(cluster_status(cluster, lagging).installed, 1);
 	assert_int_equal(cluster_node(cluster, lagging)->n_restored, 1);
@@ -228,9 +228,7 @@ static void remove_member(struct replica_cluster *cluster, unsigned leader, unsi
 {
 	const struct replicator_change change = {.type = REPLICATOR_REMOVE, .id = id};
 	uint64_t index = 0;
-	assert_int_equal(replica_change(cluster_node(cluster, leader)->replica, &change, cluster->now_us,
-					cluster->now_us / 1000, &index),
-			 0);
+	assert_int_equal(replica_change(cluster_node(cluster, leader)->replica, &change, &index), 0);
 	cluster_run_ms(cluster, 1000);
 	cluster_kill(cluster, id);
 }
@@ -338,7 +336,7 @@ static void older_offer_brings_the_newer_one_that_is_here(void **state)
 	const unsigned writers[] = {other, other, leader};
 	(void)state;
 	for (unsigned k = 0; k < 3; k++) {
-		assert_int_equal(replica_snapshot(cluster_node(cluster, writers[k])->replica), 0);
+		assert_int_equal(replicator_snapshot(cluster_node(cluster, writers[k])->replica), 0);
 		cluster_run_ms(cluster, 1000);
 		cluster_write(cluster, leader, 1, 10);
 	}
@@ -389,7 +387,7 @@ static void log_that_catches_up_is_applied(void **state)
 	unsigned other = 6 - leader - lagging;
 	(void)state;
 	cluster->filling = 40u << 20;
-	assert_int_equal(replica_snapshot(cluster_node(cluster, leader)->replica), 0);
+	assert_int_equal(replicator_snapshot(cluster_node(cluster, leader)->replica), 0);
 	cluster_run_ms(cluster, 3000);
 	assert_int_equal(cluster_start(cluster, lagging), 0);
 	uint64_t last = cluster_status(cluster, lagging).last_index;
@@ -398,7 +396,7 @@ static void log_that_catches_up_is_applied(void **state)
 	assert_int_equal(node->n_loads, 1);
 	assert_int_equal(cluster_status(cluster, lagging).last_index, last); /* its log is as it was */
 	cluster->turn_by_turn = true;
-	assert_int_equal(replica_transfer(cluster_node(cluster, leader)->replica, other, cluster->now_us), 0);
+	assert_int_equal(replicator_transfer(cluster_node(cluster, leader)->replica, other), 0);
 	cluster_run_ms(cluster, 100);
 	assert_true(cluster_status(cluster, lagging).last_index > last);
 	cluster->turn_by_turn = false;
@@ -426,20 +424,20 @@ static void snapshot_that_nobody_loaded_replaces_no_log(void **state)
 	(void)state;
 	cluster->filling = 40u << 20;
 	cluster_node(cluster, leader)->spoils = true;
-	assert_int_equal(replica_snapshot(cluster_node(cluster, leader)->replica), 0);
+	assert_int_equal(replicator_snapshot(cluster_node(cluster, leader)->replica), 0);
 	cluster_run_ms(cluster, 3000);
 	assert_int_equal(cluster_start(cluster, lagging), 0);
 	for (unsigned ms = 0; ms < 10000 && node->n_loads == 0; ms++)
 		cluster_run_ms(cluster, 1);
 	cluster->turn_by_turn = true;
-	assert_int_equal(replica_transfer(cluster_node(cluster, leader)->replica, other, cluster->now_us), 0);
+	assert_int_equal(replicator_transfer(cluster_node(cluster, leader)->replica, other), 0);
 	cluster_run_ms(cluster, 100);
 	cluster->turn_by_turn = false;
 	cluster->filling = 0;
 	all_equal(cluster);
 	assert_int_equal(node->n_restored, 0);
 	assert_false(cluster_journal_has(cluster, lagging, "snapshot-refused"));
-	assert_int_equal(replica_snapshot(node->replica), 0);
+	assert_int_equal(replicator_snapshot(node->replica), 0);
 	cluster_run_ms(cluster, 3000);
 	assert_true(cluster_journal_has(cluster, lagging, "snapshot-durable"));
 	(void)snprintf(name, sizeof name, "snapshot-%016llx",
@@ -478,7 +476,7 @@ static void snapshot_that_the_log_outran_keeps_none_back(void **state)
 	assert_int_equal(count(node, "snapshot-receive"), 1);
 	cluster_write(cluster, leader, 1, 10);
 	assert_int_equal(cluster_status(cluster, behind).applied, status.last_index + 1);
-	assert_int_equal(replica_snapshot(node->replica), 0);
+	assert_int_equal(replicator_snapshot(node->replica), 0);
 	cluster_run_ms(cluster, 5000);
 	assert_int_equal(count(node, "snapshot-durable"), 1);
 	assert_int_equal(count(node, "snapshot-refused"), 0);
@@ -494,12 +492,12 @@ static void newer_snapshot_does_not_end_the_one_that_arrives(void **state)
 	struct node *node = cluster_node(cluster, lagging);
 	(void)state;
 	cluster->filling = 40u << 20;
-	assert_int_equal(replica_snapshot(cluster_node(cluster, leader)->replica), 0);
+	assert_int_equal(replicator_snapshot(cluster_node(cluster, leader)->replica), 0);
 	cluster_run_ms(cluster, 3000);
 	assert_int_equal(cluster_propose(cluster, leader, 1, 10), 0);
 	cluster_run_ms(cluster, 10);
 	cluster->turn_by_turn = true;
-	assert_int_equal(replica_snapshot(cluster_node(cluster, leader)->replica), 0);
+	assert_int_equal(replicator_snapshot(cluster_node(cluster, leader)->replica), 0);
 	cluster_run_ms(cluster, 100);
 	assert_int_equal(cluster_start(cluster, lagging), 0);
 	cluster_run_ms(cluster, 5000);
@@ -545,13 +543,13 @@ static void snapshot_of_the_next_leader_may_be_shorter(void **state)
 	struct node *node = cluster_node(cluster, lagging);
 	unsigned other = 6 - leader - lagging;
 	(void)state;
-	assert_int_equal(replica_snapshot(cluster_node(cluster, other)->replica), 0);
+	assert_int_equal(replicator_snapshot(cluster_node(cluster, other)->replica), 0);
 	cluster_run_ms(cluster, 1000);
 	cluster_write(cluster, leader, 1, 10);
-	assert_int_equal(replica_snapshot(cluster_node(cluster, other)->replica), 0);
+	assert_int_equal(replicator_snapshot(cluster_node(cluster, other)->replica), 0);
 	cluster_run_ms(cluster, 1000);
 	cluster->filling = 40u << 20;
-	assert_int_equal(replica_snapshot(cluster_node(cluster, leader)->replica), 0);
+	assert_int_equal(replicator_snapshot(cluster_node(cluster, leader)->replica), 0);
 	cluster_run_ms(cluster, 1000);
 	cluster->filling = 0;
 	assert_int_equal(cluster_status(cluster, other).snapshot_index, cluster_status(cluster, leader).snapshot_index);

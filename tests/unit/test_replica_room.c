@@ -71,7 +71,7 @@ static void elects_and_reads_with_all_disks_full(void **state)
 			assert_int_not_equal(leader, 0);
 			struct node *node = cluster_node(cluster, leader);
 			uint64_t before = node->n_readable;
-			assert_int_equal(replica_read(node->replica, 1, cluster->now_us), 0);
+			assert_int_equal(replicator_read(node->replica, 1), 0);
 			cluster_run_ms(cluster, 300);
 			assert_int_equal(node->n_readable, before + 1);
 		}
@@ -127,8 +127,7 @@ static void full_follower_names_the_leader(void **state)
 	write_until_full(cluster, follower);
 	assert_int_equal(cluster_propose(cluster, follower, 1, 10), REPLICATOR_E_NOT_LEADER);
 	const struct replicator_change change = {.type = REPLICATOR_REMOVE, .id = leader};
-	assert_int_equal(replica_change(cluster_node(cluster, follower)->replica, &change, cluster->now_us,
-					cluster->now_us / 1000, &index),
+	assert_int_equal(replica_change(cluster_node(cluster, follower)->replica, &change, &index),
 			 REPLICATOR_E_NOT_LEADER);
 	cluster_free(cluster);
 }
@@ -167,25 +166,25 @@ static void full_follower_is_not_ready(void **state)
 {
 	struct replica_cluster *cluster = founded(3);
 	unsigned leader = cluster_leader(cluster), follower = leader % 3 + 1;
-	const struct replica *replica = cluster_node(cluster, follower)->replica;
+	const struct replicator *replica = cluster_node(cluster, follower)->replica;
 	(void)state;
 	cluster_run_ms(cluster, 1000);
-	assert_int_equal(replica_failed_checks(replica), 0);
+	assert_int_equal(replicator_failed_checks(replica), 0);
 	fill(cluster, follower);
 	write_until_full(cluster, follower);
 	cluster_run_ms(cluster, 100);
-	assert_int_equal(replica_failed_checks(replica), REPLICATOR_CHECK_ROOM);
-	assert_int_equal(replica_failed_checks(cluster_node(cluster, leader)->replica), 0);
+	assert_int_equal(replicator_failed_checks(replica), REPLICATOR_CHECK_ROOM);
+	assert_int_equal(replicator_failed_checks(cluster_node(cluster, leader)->replica), 0);
 	/* It does not store these entries, and hears that they are committed. */
 	for (unsigned k = 0; k < 300; k++) {
 		assert_int_equal(cluster_propose(cluster, leader, 64, 1), 0);
 		cluster_run_ms(cluster, 10);
 	}
 	cluster_run_ms(cluster, 100);
-	assert_int_equal(replica_failed_checks(replica), REPLICATOR_CHECK_ROOM | REPLICATOR_CHECK_APPLIED);
+	assert_int_equal(replicator_failed_checks(replica), REPLICATOR_CHECK_ROOM | REPLICATOR_CHECK_APPLIED);
 	make_room(cluster, follower);
 	cluster_write(cluster, leader, 1, 10);
-	assert_int_equal(replica_failed_checks(replica), 0);
+	assert_int_equal(replicator_failed_checks(replica), 0);
 	cluster_free(cluster);
 }
 
@@ -302,7 +301,7 @@ static void follower_does_not_ask_for_what_it_cannot_take(void **state)
 		cluster_kill(cluster, away);
 		for (unsigned k = 0; k < 3; k++) { /* the log is kept back to the snapshot before the last */
 			cluster_write(cluster, leader, 5, 10);
-			assert_int_equal(replica_snapshot(cluster_node(cluster, leader)->replica), 0);
+			assert_int_equal(replicator_snapshot(cluster_node(cluster, leader)->replica), 0);
 			cluster_run_ms(cluster, 1000);
 		}
 		node->background_hangs = full == 0;
@@ -421,7 +420,7 @@ static void more_than_a_frame_is_refused_on_a_full_disk(void **state)
 static bool lacks_room_for_snapshot(struct replica_cluster *cluster, unsigned id)
 {
 	struct replicator_metrics metrics;
-	replica_get_metrics(cluster_node(cluster, id)->replica, cluster->now_us, &metrics);
+	replicator_get_metrics(cluster_node(cluster, id)->replica, &metrics, sizeof metrics);
 	return metrics.snapshot_no_room;
 }
 
@@ -432,7 +431,7 @@ static void snapshot_that_was_asked_for_waits_for_room(void **state)
 	(void)state;
 	cluster_write(cluster, 1, 1, 10);
 	fill(cluster, 1);
-	assert_int_equal(replica_snapshot(cluster_node(cluster, 1)->replica), 0);
+	assert_int_equal(replicator_snapshot(cluster_node(cluster, 1)->replica), 0);
 	cluster_run_ms(cluster, 3000);
 	assert_true(cluster_journal_has(cluster, 1, "snapshot-no-room"));
 	assert_true(lacks_room_for_snapshot(cluster, 1));
@@ -462,7 +461,7 @@ static void log_goes_though_every_snapshot_is_followed_by_a_start(void **state)
 		assert_int_equal(cluster_elect(cluster), 1);
 		for (unsigned n = 0; n < 20; n++)
 			cluster_write(cluster, 1, 4, 500);
-		assert_int_equal(replica_snapshot(cluster_node(cluster, 1)->replica), 0);
+		assert_int_equal(replicator_snapshot(cluster_node(cluster, 1)->replica), 0);
 		cluster_run_ms(cluster, 1000);
 		cluster_kill(cluster, 1);
 		assert_int_equal(cluster_start(cluster, 1), 0);
@@ -516,7 +515,7 @@ static void the_older_snapshot_makes_room_for_the_next(void **state)
 	assert_int_equal(cluster_elect(cluster), 1);
 	for (unsigned k = 0; k < 2; k++) {
 		cluster_write(cluster, 1, 4, 10);
-		assert_int_equal(replica_snapshot(node->replica), 0);
+		assert_int_equal(replicator_snapshot(node->replica), 0);
 		cluster_run_ms(cluster, 200);
 	}
 	for (unsigned k = 0; k < 8000 && n_taken < 10 * SEGMENT / 4000; k++) {

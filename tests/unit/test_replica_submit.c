@@ -16,7 +16,7 @@ static int submit_bytes(struct replica_cluster *cluster, unsigned id, uint32_t s
 {
 	static const uint8_t bytes[RAFT_ENTRY_SIZE_MAX];
 	const struct replicator_command command = {bytes, size};
-	return replica_submit(cluster_node(cluster, id)->replica, &command, 1, cluster->next_ticket++, cluster->now_us);
+	return replicator_submit(cluster_node(cluster, id)->replica, &command, 1, cluster->next_ticket++);
 }
 
 /* Submits a small command and returns its ticket. */
@@ -52,7 +52,7 @@ static void a_follower_does_not_wait_for_a_heartbeat(void **state)
 			assert_int_equal(node->last_ticket, ticket);
 			assert_int_equal(cluster_propose(cluster, leader, 1, 10), 0);
 			cluster_run_ms(cluster, 7);
-			assert_int_equal(replica_submit_read(node->replica, 1, cluster->now_us), 0);
+			assert_int_equal(replicator_submit_read(node->replica, 1), 0);
 			cluster_run_ms(cluster, 10);
 			assert_int_equal(node->n_readable, k + 1);
 			assert_int_equal(node->n_applied, 2 * (k + 1));
@@ -74,7 +74,7 @@ static void a_read_outside_the_quorum_does_not_wait_for_a_heartbeat(void **state
 		for (unsigned k = 0; k < 20; k++) {
 			assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
 			cluster_run_ms(cluster, 7);
-			assert_int_equal(replica_submit_read(node->replica, 1, cluster->now_us), 0);
+			assert_int_equal(replicator_submit_read(node->replica, 1), 0);
 			cluster_run_ms(cluster, 10);
 			assert_int_equal(node->n_readable, k + 1);
 		}
@@ -132,7 +132,7 @@ static void a_member_that_is_behind_sends_nothing_yet(void **state)
 	cluster_kill(cluster, 2);
 	for (unsigned k = 0; k < 3; k++) {
 		cluster_write(cluster, 1, 1, 10);
-		assert_int_equal(replica_snapshot(cluster_node(cluster, 1)->replica), 0);
+		assert_int_equal(replicator_snapshot(cluster_node(cluster, 1)->replica), 0);
 		cluster_run_ms(cluster, 500);
 	}
 	assert_int_equal(cluster_start(cluster, 2), 0);
@@ -185,7 +185,7 @@ static void a_frame_for_an_earlier_term_adds_nothing(void **state)
 	(void)state;
 	arrives(cluster, before.term, 7, before.applied);
 	for (unsigned from = 1; from <= 2; from++) {
-		assert_int_equal(replica_transfer(cluster_node(cluster, from)->replica, 3 - from, cluster->now_us), 0);
+		assert_int_equal(replicator_transfer(cluster_node(cluster, from)->replica, 3 - from), 0);
 		cluster_run_ms(cluster, 1000);
 		assert_int_equal(cluster_leader(cluster), 3 - from);
 	}
@@ -198,7 +198,7 @@ static void a_frame_for_an_earlier_term_adds_nothing(void **state)
 /* Member 2 submits two commands and is cut off, so that only the first reaches the leader. Returns the second ticket. */
 static uint64_t submit_two_and_cut(struct replica_cluster *cluster)
 {
-	replica_set_submit_timeout(cluster_node(cluster, 2)->replica, 0);
+	replicator_set_submit_timeout(cluster_node(cluster, 2)->replica, 0);
 	submit(cluster, 2);
 	cluster_run_ms(cluster, 1);
 	cluster_node(cluster, 2)->cut = true;
@@ -211,8 +211,8 @@ static void compact_others(struct replica_cluster *cluster)
 	for (unsigned k = 0; k < 3; k++) {
 		assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
 		cluster_run_ms(cluster, 200);
-		assert_int_equal(replica_snapshot(cluster_node(cluster, 1)->replica), 0);
-		assert_int_equal(replica_snapshot(cluster_node(cluster, 3)->replica), 0);
+		assert_int_equal(replicator_snapshot(cluster_node(cluster, 1)->replica), 0);
+		assert_int_equal(replicator_snapshot(cluster_node(cluster, 3)->replica), 0);
 		cluster_run_ms(cluster, 200);
 	}
 }
@@ -232,8 +232,7 @@ static void a_snapshot_says_which_commands_are_applied(void **state)
 			}
 			cluster_run_ms(cluster, 3000);
 			if (cluster_leader(cluster) == 3)
-				assert_int_equal(
-					replica_transfer(cluster_node(cluster, 3)->replica, 1, cluster->now_us), 0);
+				assert_int_equal(replicator_transfer(cluster_node(cluster, 3)->replica, 1), 0);
 			cluster_run_ms(cluster, 1000);
 			compact_others(cluster);
 		}
@@ -341,7 +340,7 @@ static void a_full_leader_refuses(void **state)
 	cluster_run_ms(cluster, 1000);
 	assert_int_equal(cluster_propose(cluster, 1, 1, 10), REPLICATOR_E_DISK_FULL);
 	uint64_t n = node->n_applied;
-	replica_set_submit_timeout(node->replica, 500000);
+	replicator_set_submit_timeout(node->replica, 500);
 	submit(cluster, 2);
 	cluster_run_ms(cluster, 600);
 	assert_int_equal(node->last_dropped, REPLICATOR_E_TIMEOUT);
@@ -367,7 +366,7 @@ static void requests_wait_for_the_feature_level(void **state)
 	assert_int_equal(node->last_dropped, REPLICATOR_E_TIMEOUT);
 	assert_true(cluster_journal_has(cluster, 2, "submit-level"));
 	uint64_t ticket = submit(cluster, 2);
-	replica_set_level_limit(node->replica, 0);
+	replicator_set_feature_level_max(node->replica, 0);
 	cluster_run_ms(cluster, 4000);
 	assert_int_equal(node->last_ticket, ticket);
 	expect_applied(cluster, 1);
@@ -377,7 +376,7 @@ static void requests_wait_for_the_feature_level(void **state)
 static void what_waits_is_bounded(void **state)
 {
 	struct replica_cluster *cluster = founded();
-	struct replica *replica = cluster_node(cluster, 2)->replica;
+	struct replicator *replica = cluster_node(cluster, 2)->replica;
 	struct replicator_metrics metrics;
 	unsigned n = 0;
 	(void)state;
@@ -385,14 +384,14 @@ static void what_waits_is_bounded(void **state)
 	while (n < 1000 && submit_bytes(cluster, 2, 10000) == 0)
 		n++;
 	assert_int_equal(submit_bytes(cluster, 2, 10000), REPLICATOR_E_BUSY);
-	for (unsigned k = 0; k < 100000 && replica_submit_read(replica, 1, cluster->now_us) == 0; k++)
+	for (unsigned k = 0; k < 100000 && replicator_submit_read(replica, 1) == 0; k++)
 		continue;
-	replica_get_metrics(replica, cluster->now_us, &metrics);
+	replicator_get_metrics(replica, &metrics, sizeof metrics);
 	assert_in_range(metrics.submitted_bytes, n * 10000, metrics.submitted_bytes_max);
 	assert_int_equal(metrics.submitted_reads, metrics.submitted_reads_max);
 	cluster_run_ms(cluster, 100);
 	expect_applied(cluster, n);
-	replica_get_metrics(replica, cluster->now_us, &metrics);
+	replicator_get_metrics(replica, &metrics, sizeof metrics);
 	assert_int_equal(metrics.submitted_bytes + metrics.submitted_reads, 0);
 	cluster_free(cluster);
 }
@@ -406,7 +405,7 @@ static void the_log_shows_a_plain_command(void **state)
 	submit(cluster, 1);
 	cluster_run_ms(cluster, 200);
 	struct node *node = cluster_node(cluster, 3);
-	assert_int_equal(replica_read_log(node->replica, node->last_applied, &entry, 1, 1000, &n), 0);
+	assert_int_equal(replicator_read_log(node->replica, node->last_applied, &entry, 1, 1000, &n), 0);
 	assert_int_equal(entry.type, RAFT_ENTRY_COMMAND);
 	assert_int_equal(entry.size, 10);
 	cluster_free(cluster);
@@ -439,7 +438,7 @@ static void comparing_every_entry_names_the_first_difference(void **state)
 	char text[64];
 	(void)state;
 	for (unsigned id = 1; id <= 3; id++)
-		assert_int_equal(replica_compare_every_entry(cluster_node(cluster, id)->replica), 0);
+		assert_int_equal(replicator_compare_every_entry(cluster_node(cluster, id)->replica), 0);
 	for (unsigned k = 0; k < 1100; k++) { /* Propose enough entries to wrap the ring buffer of state hashes. */
 		assert_int_equal(cluster_propose(cluster, 1, 64, 1), 0);
 		cluster_run_ms(cluster, 2);

@@ -18,30 +18,30 @@
 #define AGREEMENT_MS 1000u
 #define PLAUSIBLE_MS 1000000000000u /* the year 2001; an earlier date comes from a clock that was never set */
 
-static uint64_t running_ms(const struct replica *replica, struct replica_running_time time)
+static uint64_t running_ms(const struct replicator *replica, struct replica_running_time time)
 {
 	return time.ms + (replica->now_us - time.at_us) / 1000u;
 }
 
-static bool has_steps(const struct replica *replica)
+static bool has_steps(const struct replicator *replica)
 {
 	return replica->level >= RAFT_LEVEL_MAJORITY_TIME;
 }
 
 /* The part of the gradual correction (slew) that has been applied so far. */
-static int64_t slewed_ms(const struct replica *replica)
+static int64_t slewed_ms(const struct replicator *replica)
 {
 	const struct replica_clock *clock = &replica->clock;
 	int64_t most = (int64_t)((replica->now_us - clock->time.at_us) / 1000u / SLEW_DIVISOR);
 	return clock->slew_ms > most ? most : clock->slew_ms < -most ? -most : clock->slew_ms;
 }
 
-static uint64_t counted_ms(const struct replica *replica)
+static uint64_t counted_ms(const struct replicator *replica)
 {
 	return running_ms(replica, replica->clock.time) + (uint64_t)slewed_ms(replica);
 }
 
-uint64_t replica_clock_now_ms(const struct replica *replica)
+uint64_t replica_clock_now_ms(const struct replicator *replica)
 {
 	const struct replica_clock *clock = &replica->clock;
 	if (!clock->shared)
@@ -49,12 +49,12 @@ uint64_t replica_clock_now_ms(const struct replica *replica)
 	return clock->state != REPLICA_TIME_UNKNOWN ? max_u64(counted_ms(replica), clock->last_ms) : clock->last_ms;
 }
 
-bool replica_clock_is_waiting(const struct replica *replica)
+bool replica_clock_is_waiting(const struct replicator *replica)
 {
 	return replica->clock.shared && replica->clock.state == REPLICA_TIME_UNKNOWN;
 }
 
-static void set(struct replica *replica, uint64_t time_ms)
+static void set(struct replicator *replica, uint64_t time_ms)
 {
 	replica->clock.time = (struct replica_running_time){.ms = time_ms, .at_us = replica->now_us};
 	replica->clock.slew_ms = 0;
@@ -74,7 +74,8 @@ static bool raises(const struct replica_clock *clock, const struct raft_entry *e
 	       raft_config_level(entry->data, entry->size) >= RAFT_LEVEL_CLOCK;
 }
 
-void replica_clock_entries(struct replica *replica, uint64_t first_index, const struct raft_entry *entries, uint32_t n)
+void replica_clock_entries(struct replicator *replica, uint64_t first_index, const struct raft_entry *entries,
+			   uint32_t n)
 {
 	struct replica_clock *clock = &replica->clock;
 	uint64_t own_ms = has_steps(replica) && clock->state != REPLICA_TIME_UNKNOWN ? counted_ms(replica) : 0;
@@ -92,7 +93,7 @@ void replica_clock_entries(struct replica *replica, uint64_t first_index, const 
 	}
 }
 
-void replica_clock_truncate(struct replica *replica, uint64_t from)
+void replica_clock_truncate(struct replicator *replica, uint64_t from)
 {
 	struct replica_clock *clock = &replica->clock;
 
@@ -105,7 +106,7 @@ void replica_clock_truncate(struct replica *replica, uint64_t from)
 	clock->set_index = 0;
 }
 
-void replica_clock_restore(struct replica *replica, uint64_t time_ms, unsigned level)
+void replica_clock_restore(struct replicator *replica, uint64_t time_ms, unsigned level)
 {
 	replica->clock.shared = level >= RAFT_LEVEL_CLOCK;
 	replica->clock.set_index = 0;
@@ -116,7 +117,7 @@ void replica_clock_restore(struct replica *replica, uint64_t time_ms, unsigned l
 
 /* Takes the cluster time only from the leader's newest append. A late or repeated append would set this member's clock back, or undo a
  * deliberate change of the cluster time. Without a leader, nothing would correct that error. */
-void replica_clock_hear(struct replica *replica, const struct wire_message *append)
+void replica_clock_hear(struct replicator *replica, const struct wire_message *append)
 {
 	struct replica_clock *clock = &replica->clock;
 	uint64_t round = append->append.round, time_ms = append->append.time_ms;
@@ -159,13 +160,13 @@ static void insert_sorted(uint64_t *times, unsigned n, uint64_t time_ms)
 	times[n] = time_ms;
 }
 
-static bool is_fresh(const struct replica *replica, uint64_t since_us)
+static bool is_fresh(const struct replicator *replica, uint64_t since_us)
 {
 	return since_us != 0 && replica->now_us - since_us < READING_US;
 }
 
 /* Returns false if there is no fresh reading of the member's clock. */
-static bool read_member(const struct replica *replica, uint64_t id, struct tally *tally, uint64_t *ret_wall_ms)
+static bool read_member(const struct replicator *replica, uint64_t id, struct tally *tally, uint64_t *ret_wall_ms)
 {
 	const struct replica_peer *peer = replica_find_peer(replica, id);
 
@@ -184,7 +185,7 @@ static bool read_member(const struct replica *replica, uint64_t id, struct tally
 /* Normally only the voters' clocks count. But after a founding, restore or recovery there is only one voter, whose clock must not decide
  * alone. So while the configuration file has more members than there are voters, all members' clocks count, and a majority of the file's
  * members must answer. */
-static struct tally count_clocks(const struct replica *replica)
+static struct tally count_clocks(const struct replicator *replica)
 {
 	const struct raft_config *config = replica_config_or_file(replica);
 	unsigned n_file = replica->options.founders.n_members, n_counted = 0, n_heard = 0;
@@ -210,7 +211,7 @@ static struct tally count_clocks(const struct replica *replica)
 }
 
 /* True if the clock readings suffice to start the cluster's time. */
-static bool is_decided(struct replica *replica, const struct tally *tally)
+static bool is_decided(struct replicator *replica, const struct tally *tally)
 {
 	struct replica_poll *poll = &replica->poll;
 
@@ -221,7 +222,7 @@ static bool is_decided(struct replica *replica, const struct tally *tally)
 	return tally->has_majority && (tally->is_clear || replica->now_us - poll->majority_us >= PATIENCE_US);
 }
 
-uint64_t replica_poll_majority_ms(const struct replica *replica)
+uint64_t replica_poll_majority_ms(const struct replicator *replica)
 {
 	return is_fresh(replica, replica->poll.majority.at_us) ? running_ms(replica, replica->poll.majority) : 0;
 }
@@ -229,7 +230,7 @@ uint64_t replica_poll_majority_ms(const struct replica *replica)
 /* Asking for wall clocks, and answering --------------------------------------------------------------- */
 
 /* Until the cluster reaches RAFT_LEVEL_MAJORITY_TIME, only members that support that level are asked for their clocks. */
-static void ask(struct replica *replica)
+static void ask(struct replicator *replica)
 {
 	const struct raft_config *config = replica_config_or_file(replica);
 
@@ -250,7 +251,7 @@ static void ask(struct replica *replica)
 	}
 }
 
-void replica_on_clock_question(struct replica *replica, const struct replica_frame *frame)
+void replica_on_clock_question(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_poll *poll = &replica->poll;
@@ -269,7 +270,7 @@ void replica_on_clock_question(struct replica *replica, const struct replica_fra
 	replica_send_wire(replica, &answer);
 }
 
-void replica_on_clock_answer(struct replica *replica, const struct replica_frame *frame)
+void replica_on_clock_answer(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_peer *peer = frame->peer;
@@ -287,7 +288,7 @@ void replica_on_clock_answer(struct replica *replica, const struct replica_frame
 		replica->level_look_us = replica->now_us; /* raising the level may have waited for this reading */
 }
 
-bool replica_poll_allows_level(struct replica *replica, unsigned level)
+bool replica_poll_allows_level(struct replicator *replica, unsigned level)
 {
 	if (replica->clock.shared || level < RAFT_LEVEL_MAJORITY_TIME)
 		return true;
@@ -303,7 +304,7 @@ bool replica_poll_allows_level(struct replica *replica, unsigned level)
 
 /* Leading --------------------------------------------------------------------------------------------- */
 
-uint64_t replica_clock_tell(const struct replica *replica, uint64_t commit)
+uint64_t replica_clock_tell(const struct replicator *replica, uint64_t commit)
 {
 	if (replica->level < RAFT_LEVEL_CLOCK || replica_clock_is_waiting(replica) ||
 	    commit < replica->clock.tell_index)
@@ -312,7 +313,7 @@ uint64_t replica_clock_tell(const struct replica *replica, uint64_t commit)
 }
 
 /* Starts the leader's clock at time_ms, or at the timestamp of the last log entry if that timestamp is later. */
-static void start(struct replica *replica, enum replica_time_state state, uint64_t time_ms)
+static void start(struct replicator *replica, enum replica_time_state state, uint64_t time_ms)
 {
 	replica->clock.state = state;
 	replica->clock.n_steps++;
@@ -320,7 +321,7 @@ static void start(struct replica *replica, enum replica_time_state state, uint64
 }
 
 /* Called for the first entry of this leader's term. */
-static void begin_term(struct replica *replica, uint64_t index)
+static void begin_term(struct replicator *replica, uint64_t index)
 {
 	struct replica_clock *clock = &replica->clock;
 
@@ -333,7 +334,7 @@ static void begin_term(struct replica *replica, uint64_t index)
 		start(replica, REPLICA_TIME_KNOWN, replica->wall_ms); /* the level is too low for polls */
 }
 
-uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const struct raft_entry *entry)
+uint64_t replica_clock_stamp(struct replicator *replica, uint64_t index, const struct raft_entry *entry)
 {
 	if (entry->type == RAFT_ENTRY_NOOP)
 		begin_term(replica, index);
@@ -348,7 +349,7 @@ uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const stru
 }
 
 /* Makes the leader's time approach target_ms at a rate of 0.1 %. */
-static void slew(struct replica *replica, uint64_t target_ms)
+static void slew(struct replicator *replica, uint64_t target_ms)
 {
 	struct replica_clock *clock = &replica->clock;
 	/* Only whole seconds count, because the correction for part of a second would be rounded away. */
@@ -359,7 +360,7 @@ static void slew(struct replica *replica, uint64_t target_ms)
 	clock->slew_ms = (int64_t)(target_ms - running_ms(replica, clock->time));
 }
 
-void replica_clock_step(struct replica *replica, int64_t step_ms)
+void replica_clock_step(struct replicator *replica, int64_t step_ms)
 {
 	replica_log(replica, 5, "time-stepped", "stepped the cluster's time %s by %lld s",
 		    step_ms < 0 ? "back" : "forward", llabs(step_ms) / 1000);
@@ -369,7 +370,7 @@ void replica_clock_step(struct replica *replica, int64_t step_ms)
 
 /* Starts the leader's clock from the cluster time that another member reports. If no member knows that time, all members were down, and
  * the wall clocks are used because only they have measured the downtime. */
-static void start_time(struct replica *replica, const struct tally *tally)
+static void start_time(struct replicator *replica, const struct tally *tally)
 {
 	const struct replica_clock *clock = &replica->clock;
 	uint64_t own_ms = replica_clock_now_ms(replica);
@@ -386,7 +387,7 @@ static void start_time(struct replica *replica, const struct tally *tally)
 	replica->poll.due_us = replica->now_us; /* the next poll tells the followers the new time */
 }
 
-static void find_time(struct replica *replica, const struct tally *tally)
+static void find_time(struct replicator *replica, const struct tally *tally)
 {
 	const struct replica_poll *poll = &replica->poll;
 	bool has_waited = replica->status.n_voters == 1 || replica->now_us - poll->began_us >= PATIENCE_US;
@@ -402,7 +403,7 @@ static void find_time(struct replica *replica, const struct tally *tally)
 		start(replica, REPLICA_TIME_PROVISIONAL, own_ms);
 }
 
-static void follow_majority(struct replica *replica, const struct tally *tally)
+static void follow_majority(struct replicator *replica, const struct tally *tally)
 {
 	uint64_t time_ms = replica_clock_now_ms(replica);
 
@@ -415,7 +416,7 @@ static void follow_majority(struct replica *replica, const struct tally *tally)
 
 /* The leader polls clocks only after its first entry is committed. A majority then has the same log as the leader, so the cluster times
  * that those members report are usable. */
-static bool is_polling(const struct replica *replica)
+static bool is_polling(const struct replicator *replica)
 {
 	if (!replica_leads(replica) || !replica->clock.shared)
 		return false;
@@ -424,7 +425,7 @@ static bool is_polling(const struct replica *replica)
 	return replica->status.term_committed || replica->status.n_voters == 1;
 }
 
-void replica_tend_poll(struct replica *replica)
+void replica_tend_poll(struct replicator *replica)
 {
 	struct replica_poll *poll = &replica->poll;
 

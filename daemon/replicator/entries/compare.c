@@ -18,20 +18,20 @@ struct replica_every_entry {
 	uint8_t hashes[HASHES_KEPT][8]; /* little-endian, as in frames */
 };
 
-static size_t slot_of(const struct replica *replica, uint64_t index)
+static size_t slot_of(const struct replicator *replica, uint64_t index)
 {
 	return index / replica->options.checkpoint_entries % REPLICA_CHECKPOINTS;
 }
 
 /* The hash as of that entry; NULL: it is no longer, or not yet, known. */
-static const uint64_t *recall(const struct replica *replica, uint64_t index)
+static const uint64_t *recall(const struct replicator *replica, uint64_t index)
 {
 	const struct replica_checkpoint *checkpoint = &replica->divergence.ring[slot_of(replica, index)];
 	return index != 0 && checkpoint->index == index ? &checkpoint->hash : NULL;
 }
 
 /* `term` is the leader's term. */
-static void send_checkpoint(struct replica *replica, uint64_t to, uint64_t term, uint64_t index, uint64_t hash)
+static void send_checkpoint(struct replicator *replica, uint64_t to, uint64_t term, uint64_t index, uint64_t hash)
 {
 	struct wire_message wire = replica_wire_message(replica, WIRE_CHECKPOINT, to);
 	wire.term = term;
@@ -43,7 +43,7 @@ static void send_checkpoint(struct replica *replica, uint64_t to, uint64_t term,
 /* Members ---------------------------------------------------------------------------------------------- */
 
 /* Answers the leader's question once its entry is applied. */
-static void answer(struct replica *replica)
+static void answer(struct replicator *replica)
 {
 	struct replica_divergence *divergence = &replica->divergence;
 	if (replica->applied < divergence->wanted)
@@ -54,7 +54,7 @@ static void answer(struct replica *replica)
 	divergence->wanted = 0;
 }
 
-static void note_hash(struct replica *replica)
+static void note_hash(struct replicator *replica)
 {
 	struct replica_every_entry *kept = replica->every_entry;
 	uint64_t index = replica->applied;
@@ -63,23 +63,23 @@ static void note_hash(struct replica *replica)
 	kept->end = index + 1;
 	if (kept->end - kept->first > HASHES_KEPT)
 		kept->first++;
-	put_le64(kept->hashes[index % HASHES_KEPT], replica->machine->state_hash(replica->machine_arg));
+	put_le64(kept->hashes[index % HASHES_KEPT], replica->machine.state_hash(replica->machine_arg));
 }
 
-void replica_note_checkpoint(struct replica *replica)
+void replica_note_checkpoint(struct replicator *replica)
 {
 	uint64_t index = replica->applied;
 	if (replica->every_entry != NULL)
 		note_hash(replica);
-	if (index % replica->options.checkpoint_entries != 0 || replica->machine->state_hash == NULL)
+	if (index % replica->options.checkpoint_entries != 0 || replica->machine.state_hash == NULL)
 		return;
 	replica->divergence.ring[slot_of(replica, index)] =
-		(struct replica_checkpoint){index, replica->machine->state_hash(replica->machine_arg)};
+		(struct replica_checkpoint){index, replica->machine.state_hash(replica->machine_arg)};
 	replica->divergence.newest = index;
 	answer(replica);
 }
 
-static void on_verdict(struct replica *replica, const struct wire_message *wire)
+static void on_verdict(struct replicator *replica, const struct wire_message *wire)
 {
 	const uint64_t *hash = recall(replica, wire->checkpoint.index);
 	if (hash == NULL || *hash == wire->checkpoint.hash)
@@ -91,7 +91,7 @@ static void on_verdict(struct replica *replica, const struct wire_message *wire)
 	replica->failed = REPLICATOR_E_DIVERGED;
 }
 
-static void on_question(struct replica *replica, const struct wire_message *wire)
+static void on_question(struct replicator *replica, const struct wire_message *wire)
 {
 	struct replica_divergence *divergence = &replica->divergence;
 	if (wire->checkpoint.index % replica->options.checkpoint_entries != 0)
@@ -110,14 +110,14 @@ static void on_question(struct replica *replica, const struct wire_message *wire
 /* The leader ------------------------------------------------------------------------------------------- */
 
 /* The answer of a member in this round; NULL: none yet. */
-static const uint64_t *answer_of(struct replica *replica, uint64_t id)
+static const uint64_t *answer_of(struct replicator *replica, uint64_t id)
 {
 	const struct replica_peer *peer = replica_find_peer(replica, id);
 	return peer != NULL && peer->checkpoint.index == replica->divergence.asked ? &peer->checkpoint.hash : NULL;
 }
 
 /* The number of voters that have answered with this hash; with NULL, with any hash. */
-static unsigned count(struct replica *replica, const struct raft_status *status, const uint64_t *hash)
+static unsigned count(struct replicator *replica, const struct raft_status *status, const uint64_t *hash)
 {
 	unsigned n = status->self_voter && (hash == NULL || *hash == replica->divergence.asked_hash);
 	for (unsigned k = 0; k < status->n_peers; k++) {
@@ -127,7 +127,7 @@ static unsigned count(struct replica *replica, const struct raft_status *status,
 	return n;
 }
 
-static void tell(struct replica *replica, const struct raft_status *status, uint64_t right_hash, bool majority)
+static void tell(struct replicator *replica, const struct raft_status *status, uint64_t right_hash, bool majority)
 {
 	struct replica_divergence *divergence = &replica->divergence;
 	for (unsigned k = 0; k < status->n_peers; k++) {
@@ -151,7 +151,7 @@ static void tell(struct replica *replica, const struct raft_status *status, uint
 
 /* Tells members with a wrong hash, and stops this leader if its own is wrong or no hash has a majority. Returns true if every member has
  * answered with the leader's hash. */
-static bool judge(struct replica *replica, const struct raft_status *status)
+static bool judge(struct replicator *replica, const struct raft_status *status)
 {
 	struct replica_divergence *divergence = &replica->divergence;
 	uint64_t own = divergence->asked_hash, most = own;
@@ -180,7 +180,7 @@ static bool judge(struct replica *replica, const struct raft_status *status)
 	return false;
 }
 
-static void begin_round(struct replica *replica)
+static void begin_round(struct replicator *replica)
 {
 	struct replica_divergence *divergence = &replica->divergence;
 	divergence->asked = divergence->newest;
@@ -193,7 +193,7 @@ static void begin_round(struct replica *replica)
 		replica->peers[k].checkpoint = (struct replica_checkpoint){0};
 }
 
-void replica_tend_divergence(struct replica *replica)
+void replica_tend_divergence(struct replicator *replica)
 {
 	struct replica_divergence *divergence = &replica->divergence;
 	struct raft_status status;
@@ -214,7 +214,7 @@ void replica_tend_divergence(struct replica *replica)
 					divergence->asked_hash);
 }
 
-static void on_answer(struct replica *replica, struct replica_peer *peer, const struct wire_message *wire)
+static void on_answer(struct replicator *replica, struct replica_peer *peer, const struct wire_message *wire)
 {
 	struct raft_status status;
 	if (peer == NULL || !replica->divergence.open || wire->checkpoint.index != replica->divergence.asked ||
@@ -225,7 +225,7 @@ static void on_answer(struct replica *replica, struct replica_peer *peer, const 
 	(void)judge(replica, &status); /* the next heartbeat ends the round */
 }
 
-void replica_on_checkpoint(struct replica *replica, const struct replica_frame *frame)
+void replica_on_checkpoint(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	uint64_t leader = replica->status.leader;
@@ -246,16 +246,19 @@ void replica_on_checkpoint(struct replica *replica, const struct replica_frame *
 /* For tests of programs: finds the command whose effect differs. Each member sends its hashes to all others. Of two members, the one that
  * applies an entry first has its own hash when the other's arrives. It stops if they differ, whoever is right. */
 
-int replica_compare_every_entry(struct replica *replica)
+int replicator_compare_every_entry(struct replicator *replica)
 {
-	if (replica->machine->state_hash == NULL)
+	int r = replica_check_caller(replica);
+	if (r != 0)
+		return r;
+	if (replica->machine.state_hash == NULL)
 		return -EOPNOTSUPP;
 	if (replica->every_entry == NULL)
 		replica->every_entry = calloc(1, sizeof *replica->every_entry);
 	return replica->every_entry != NULL ? 0 : -ENOMEM;
 }
 
-void replica_send_hashes(struct replica *replica)
+void replica_send_hashes(struct replicator *replica)
 {
 	struct replica_every_entry *kept = replica->every_entry;
 	if (kept == NULL || replica->level < RAFT_LEVEL_SUBMIT)
@@ -277,7 +280,7 @@ void replica_send_hashes(struct replica *replica)
 	}
 }
 
-void replica_on_hashes(struct replica *replica, const struct replica_frame *frame)
+void replica_on_hashes(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	const struct replica_every_entry *kept = replica->every_entry;

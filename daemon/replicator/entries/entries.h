@@ -7,17 +7,17 @@
 /* step.c ---------------------------------------------------------------------------------------------- */
 
 /* Updates the feature level and the cluster identity from the core's configurations. */
-void replica_follow_configs(struct replica *replica);
+void replica_follow_configs(struct replicator *replica);
 /* Passes one event to the core and carries out the result. `entries` are the event's new entries, or NULL. Returns the core's
  * result or a negative errno. A disk error also stops the member. */
-int replica_step(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries)
+int replica_step(struct replicator *replica, const struct raft_event *event, const struct raft_entry *entries)
 	__attribute__((warn_unused_result));
 /* A step without entries, for which no caller waits. A refusal is ignored, and an error stops the member. */
-void replica_tell_core(struct replica *replica, const struct raft_event *event);
+void replica_tell_core(struct replicator *replica, const struct raft_event *event);
 /* Handles an error of storage_read. Unless this stops the member, the caller retries later. */
-void replica_on_unreadable(struct replica *replica, uint64_t index, int error);
-void replica_note_durable(struct replica *replica);
-void replica_watch_disk(struct replica *replica);
+void replica_on_unreadable(struct replicator *replica, uint64_t index, int error);
+void replica_note_durable(struct replicator *replica);
+void replica_watch_disk(struct replicator *replica);
 /* Converts a frame of one of the five types that carry Raft messages. */
 struct raft_message replica_message_of(const struct wire_message *wire);
 
@@ -41,89 +41,95 @@ struct pending_read {
 };
 
 /* Passes a caller's request to the core, unless the disk has no room for it. Returns an enum replicator_result. */
-int replica_request(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries)
+int replica_request(struct replicator *replica, const struct raft_event *event, const struct raft_entry *entries)
 	__attribute__((warn_unused_result));
+/* True if one call may have n commands, at least one, with these tickets. Ticket 0 stands for "none" in apply. */
+static inline bool replica_are_tickets(uint32_t n, uint64_t first_ticket)
+{
+	return n <= REPLICATOR_COMMANDS_MAX && first_ticket != 0 && first_ticket <= UINT64_MAX - (n - 1);
+}
 /* Returns 0 if this member leads and accepts commands, and otherwise the error for the client. */
-int replica_admit(const struct replica *replica) __attribute__((warn_unused_result));
+int replica_admit(const struct replicator *replica) __attribute__((warn_unused_result));
 /* Appends commands after replica_admit. The caller sets their term and time, and puts their sizes in replica->sizes. */
-int replica_append_commands(struct replica *replica, const struct raft_entry *entries, uint32_t n)
+int replica_append_commands(struct replicator *replica, const struct raft_entry *entries, uint32_t n)
 	__attribute__((warn_unused_result));
 /* Asks the core to confirm leadership for a read, of which the caller sets ticket, asker and run. */
-int replica_start_read(struct replica *replica, struct pending_read read) __attribute__((warn_unused_result));
-void replica_drop_proposals(struct replica *replica);
-void replica_mark_reads(struct replica *replica, const struct raft_update *update);
-void replica_release_reads(struct replica *replica);
-void replica_apply(struct replica *replica);
-void replica_tell_leader_news(struct replica *replica);
+int replica_start_read(struct replicator *replica, struct pending_read read) __attribute__((warn_unused_result));
+void replica_drop_proposals(struct replicator *replica);
+void replica_mark_reads(struct replicator *replica, const struct raft_update *update);
+void replica_release_reads(struct replicator *replica);
+void replica_apply(struct replicator *replica);
+void replica_tell_leader_news(struct replicator *replica);
 
 /* submit.c -------------------------------------------------------------------------------------------- */
 
 #define REPLICA_SUBMITTED_READS_MAX 65536u
 
-void replica_submitted_start(struct replica *replica);
-void replica_submitted_fini(struct replica *replica);
-void replica_pass_on_submitted(struct replica *replica);
+void replica_submitted_start(struct replicator *replica);
+void replica_submitted_fini(struct replicator *replica);
+void replica_pass_on_submitted(struct replicator *replica);
 /* Records that a submitted command is about to be applied. Returns its ticket, or 0 if nobody here waits for it. */
-uint64_t replica_take_submitted_ticket(struct replica *replica, uint64_t index, const struct raft_entry *entry);
+uint64_t replica_take_submitted_ticket(struct replicator *replica, uint64_t index, const struct raft_entry *entry);
 /* Answers the submitted commands that a newly installed snapshot contains. */
-void replica_answer_installed(struct replica *replica, uint64_t applied_before);
-void replica_answer_submitted(struct replica *replica);
-uint64_t replica_submitted_deadline_us(const struct replica *replica);
+void replica_answer_installed(struct replicator *replica, uint64_t applied_before);
+void replica_answer_submitted(struct replicator *replica);
+uint64_t replica_submitted_deadline_us(const struct replicator *replica);
 /* True if the entries of a WIRE_SUBMIT are commands of one run, with consecutive numbers. */
 bool replica_is_submission(const struct wire_message *wire);
-void replica_on_submission(struct replica *replica, const struct replica_frame *frame);
-void replica_on_submit_refusal(struct replica *replica, const struct replica_frame *frame);
-void replica_on_read_reply(struct replica *replica, const struct replica_frame *frame);
-void replica_reply_to_read(struct replica *replica, const struct pending_read *read);
-void replica_tell_submitters(struct replica *replica);
+void replica_on_submission(struct replicator *replica, const struct replica_frame *frame);
+void replica_on_submit_refusal(struct replicator *replica, const struct replica_frame *frame);
+void replica_on_read_reply(struct replicator *replica, const struct replica_frame *frame);
+void replica_reply_to_read(struct replicator *replica, const struct pending_read *read);
+void replica_tell_submitters(struct replicator *replica);
 
 /* hand_over.c ----------------------------------------------------------------------------------------- */
 
-uint64_t replica_lost_clients(const struct replica *replica);
-void replica_tend_reach(struct replica *replica);
+uint64_t replica_lost_clients(const struct replicator *replica);
+void replica_tend_reach(struct replicator *replica);
 /* Returns false if the disk may lack room for the write that this event causes. */
-bool replica_has_room(struct replica *replica, const struct raft_event *event);
-uint64_t replica_tick_deadline_us(const struct replica *replica);
-void replica_tick(struct replica *replica);
-void replica_tend_room(struct replica *replica);
+bool replica_has_room(struct replicator *replica, const struct raft_event *event);
+uint64_t replica_tick_deadline_us(const struct replicator *replica);
+void replica_tick(struct replicator *replica);
+void replica_tend_room(struct replicator *replica);
 /* Records that the core refused a proposal as "busy", and starts watching the disk for progress. */
-void replica_note_refusal(struct replica *replica);
+void replica_note_refusal(struct replicator *replica);
 
 /* compare.c ------------------------------------------------------------------------------------------- */
 
 /* Records the state's hash if it is to be compared. Call this after each applied entry. */
-void replica_note_checkpoint(struct replica *replica);
-void replica_on_checkpoint(struct replica *replica, const struct replica_frame *frame);
-void replica_tend_divergence(struct replica *replica);
-void replica_send_hashes(struct replica *replica);
-void replica_on_hashes(struct replica *replica, const struct replica_frame *frame);
+void replica_note_checkpoint(struct replicator *replica);
+void replica_on_checkpoint(struct replicator *replica, const struct replica_frame *frame);
+void replica_tend_divergence(struct replicator *replica);
+void replica_send_hashes(struct replicator *replica);
+void replica_on_hashes(struct replicator *replica, const struct replica_frame *frame);
 
 /* clock.c --------------------------------------------------------------------------------------------- */
 
 #define REPLICA_TIME_MAX_MS 253402300800000u /* the year 10000 */
 
 /* These three follow the log: entries that were appended or read at the start, a truncation, and a loaded snapshot. */
-void replica_clock_entries(struct replica *replica, uint64_t first_index, const struct raft_entry *entries, uint32_t n);
-void replica_clock_truncate(struct replica *replica, uint64_t from);
-void replica_clock_restore(struct replica *replica, uint64_t time_ms, unsigned level);
+void replica_clock_entries(struct replicator *replica, uint64_t first_index, const struct raft_entry *entries,
+			   uint32_t n);
+void replica_clock_truncate(struct replicator *replica, uint64_t from);
+void replica_clock_restore(struct replicator *replica, uint64_t time_ms, unsigned level);
 /* Takes the leader's time from an append that the core has accepted. */
-void replica_clock_hear(struct replica *replica, const struct wire_message *append);
+void replica_clock_hear(struct replicator *replica, const struct wire_message *append);
 /* The cluster's time now, as far as this member knows it. */
-uint64_t replica_clock_now_ms(const struct replica *replica);
+uint64_t replica_clock_now_ms(const struct replicator *replica);
 /* True while a leader does not know the time, and so cannot accept commands. */
-bool replica_clock_is_waiting(const struct replica *replica);
+bool replica_clock_is_waiting(const struct replicator *replica);
 /* The time for an append with this commit index; 0: it must carry none. */
-uint64_t replica_clock_tell(const struct replica *replica, uint64_t commit);
+uint64_t replica_clock_tell(const struct replicator *replica, uint64_t commit);
 /* The time for the leader's no-op or configuration entry at `index`. */
-uint64_t replica_clock_stamp(struct replica *replica, uint64_t index, const struct raft_entry *entry);
+uint64_t replica_clock_stamp(struct replicator *replica, uint64_t index, const struct raft_entry *entry);
 /* Moves the leader's clock after it has appended an entry that steps the time. */
-void replica_clock_step(struct replica *replica, int64_t step_ms);
-void replica_tend_poll(struct replica *replica);
-void replica_on_clock_question(struct replica *replica, const struct replica_frame *frame);
-void replica_on_clock_answer(struct replica *replica, const struct replica_frame *frame);
+void replica_clock_step(struct replicator *replica, int64_t step_ms);
+void replica_tend_poll(struct replicator *replica);
+void replica_on_clock_question(struct replicator *replica, const struct replica_frame *frame);
+void replica_on_clock_answer(struct replicator *replica, const struct replica_frame *frame);
 /* The time in the majority's range that is nearest to the cluster's time; 0: too few clocks were heard recently. */
-uint64_t replica_poll_majority_ms(const struct replica *replica);
+uint64_t replica_poll_majority_ms(const struct replicator *replica);
 /* False while a level that starts the cluster's clock waits for a majority's wall clocks. They are being polled then. */
-bool replica_poll_allows_level(struct replica *replica, unsigned level);
+bool replica_poll_allows_level(struct replicator *replica, unsigned level);
 
 #endif

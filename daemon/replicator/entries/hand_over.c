@@ -12,18 +12,18 @@
 #define LOOK_US 500000u
 #define AGAIN_US 30000000u /* between transfers for the sake of lost clients */
 
-static bool disk_is_full(const struct replica *replica)
+static bool disk_is_full(const struct replicator *replica)
 {
 	return !storage_takes(replica->storage, 0, MORE_THAN_ANY, false);
 }
 
 /* False if the disk is full for clients' entries, even if only large ones were refused. */
-static bool takes_entries(const struct replica *replica)
+static bool takes_entries(const struct replicator *replica)
 {
 	return storage_has_room(replica->storage) && !replica->room.refused_entries;
 }
 
-bool replica_has_room(struct replica *replica, const struct raft_event *event)
+bool replica_has_room(struct replicator *replica, const struct raft_event *event)
 {
 	if (!disk_is_full(replica))
 		return true;
@@ -36,7 +36,7 @@ bool replica_has_room(struct replica *replica, const struct raft_event *event)
 	return false;
 }
 
-uint64_t replica_tick_deadline_us(const struct replica *replica)
+uint64_t replica_tick_deadline_us(const struct replicator *replica)
 {
 	uint64_t deadline = replica->core_deadline_us;
 	if (deadline == UINT64_MAX || takes_entries(replica) || replica_leads(replica))
@@ -44,7 +44,7 @@ uint64_t replica_tick_deadline_us(const struct replica *replica)
 	return max_u64(deadline + PATIENCE * replica->options.raft.election_timeout_max_us, replica->room.tick_held_us);
 }
 
-void replica_tick(struct replica *replica)
+void replica_tick(struct replicator *replica)
 {
 	struct raft_event event = {.type = RAFT_EVENT_TICK, .now_us = replica->now_us};
 	if (replica->now_us < replica_tick_deadline_us(replica))
@@ -57,7 +57,7 @@ void replica_tick(struct replica *replica)
 
 /* Returns the next voter to offer leadership to, or RAFT_NO_MEMBER after all voters were tried. Only voters that have answered recently
  * are chosen, and voters with all committed entries come first. */
-static uint64_t next_target(const struct replica *replica)
+static uint64_t next_target(const struct replicator *replica)
 {
 	struct raft_status status;
 	raft_get_status(replica->core, &status);
@@ -71,20 +71,20 @@ static uint64_t next_target(const struct replica *replica)
 	return RAFT_NO_MEMBER;
 }
 
-static void hand_over(struct replica *replica, uint64_t target)
+static void hand_over(struct replicator *replica, uint64_t target)
 {
 	struct raft_event event = {.type = RAFT_EVENT_TRANSFER, .now_us = replica->now_us, .transfer_target = target};
 	replica_tell_core(replica, &event);
 }
 
-static uint64_t written_bytes(const struct replica *replica)
+static uint64_t written_bytes(const struct replicator *replica)
 {
 	struct storage_stats stats;
 	storage_get_stats(replica->storage, &stats);
 	return stats.flushed_bytes;
 }
 
-void replica_note_refusal(struct replica *replica)
+void replica_note_refusal(struct replicator *replica)
 {
 	struct replica_room *room = &replica->room;
 	if (room->refused)
@@ -96,7 +96,7 @@ void replica_note_refusal(struct replica *replica)
 
 /* True if the disk has written nothing for an election timeout since a proposal was refused. Any written log record counts as progress,
  * because a large write consists of many records and may take long to complete. */
-static bool queue_waits_in_vain(struct replica *replica)
+static bool queue_waits_in_vain(struct replicator *replica)
 {
 	struct replica_room *room = &replica->room;
 	if (!room->refused)
@@ -107,7 +107,7 @@ static bool queue_waits_in_vain(struct replica *replica)
 	return room->refused && replica->now_us - room->refused_us > replica->options.raft.election_timeout_max_us;
 }
 
-void replica_tend_room(struct replica *replica)
+void replica_tend_room(struct replicator *replica)
 {
 	struct replica_room *room = &replica->room;
 	if (!disk_is_full(replica))
@@ -138,20 +138,20 @@ void replica_tend_room(struct replica *replica)
 /* A client that keeps asking a follower for the leader, although it got an answer, evidently cannot reach the leader. The embedding
  * program counts such clients, and each follower reports its count to the leader. */
 
-void replica_set_clients(struct replica *replica, unsigned n_served, unsigned n_lost, uint64_t now_us)
+void replicator_set_clients(struct replicator *replica, unsigned n_reaching, unsigned n_lost)
 {
-	replica->room.n_served = n_served;
+	replica->room.n_served = n_reaching;
 	replica->room.n_lost = n_lost;
-	replica->room.counted_us = now_us;
+	replica->room.counted_us = replica_read_clock_us(replica, CLOCK_BOOTTIME);
 }
 
-uint64_t replica_lost_clients(const struct replica *replica)
+uint64_t replica_lost_clients(const struct replicator *replica)
 {
 	return replica->now_us < replica->room.counted_us + LOST_KEPT_US ? replica->room.n_lost : 0;
 }
 
 /* The recently heard voter with the most lost clients, or NULL. */
-static const struct replica_peer *most_asked(struct replica *replica)
+static const struct replica_peer *most_asked(struct replicator *replica)
 {
 	const struct replica_peer *best = NULL;
 	struct raft_status status;
@@ -167,7 +167,7 @@ static const struct replica_peer *most_asked(struct replica *replica)
 	return best;
 }
 
-void replica_tend_reach(struct replica *replica)
+void replica_tend_reach(struct replicator *replica)
 {
 	struct replica_room *room = &replica->room;
 	if (replica->now_us < room->next_check_us)

@@ -16,8 +16,19 @@
 #define APPLY_ENTRIES_MAX 1024u
 #define APPLY_BYTES_MAX (2u * 1024u * 1024u)
 #define APPLY_ROUNDS_MAX 8u
+#define REMINDER_US 50000u
 
-static int ask_core(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries)
+/* The program may forget to call replicator_process after a request. With other members the next heartbeat wakes it. A member that is
+ * alone gets a reminder. Later turns leave that in place, so a busy program does not pay for a timer with each request. */
+static void remind(struct replicator *replica)
+{
+	if (replica->is_in_call || replica->armed_us <= replica->now_us + replica->options.raft.election_timeout_max_us)
+		return;
+	replica->reminder_us = replica->now_us + REMINDER_US;
+	replica_arm_timer(replica, replica->reminder_us);
+}
+
+int replica_request(struct replicator *replica, const struct raft_event *event, const struct raft_entry *entries)
 {
 	static const int results[] = {
 		[RAFT_E_NOT_LEADER] = REPLICATOR_E_NOT_LEADER,	[RAFT_E_BUSY] = REPLICATOR_E_BUSY,
@@ -25,7 +36,11 @@ static int ask_core(struct replica *replica, const struct raft_event *event, con
 		[RAFT_E_CONFIG_PENDING] = REPLICATOR_E_PENDING, [RAFT_E_STALE] = REPLICATOR_E_STALE,
 		[RAFT_E_NO_QUORUM] = REPLICATOR_E_BUSY,
 	};
+	if (!replica_has_room(replica, event))
+		return REPLICATOR_E_DISK_FULL;
 	int r = replica_step(replica, event, entries);
+	if (r == 0)
+		remind(replica);
 	if (r <= 0)
 		return r;
 	if (r == RAFT_E_BUSY && event->type == RAFT_EVENT_CONFIG)
@@ -33,12 +48,7 @@ static int ask_core(struct replica *replica, const struct raft_event *event, con
 	return (size_t)r < sizeof results / sizeof *results && results[r] != 0 ? results[r] : REPLICATOR_E_MEMBERSHIP;
 }
 
-int replica_request(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries)
-{
-	return replica_has_room(replica, event) ? ask_core(replica, event, entries) : REPLICATOR_E_DISK_FULL;
-}
-
-int replica_admit(const struct replica *replica)
+int replica_admit(const struct replicator *replica)
 {
 	/* The role comes first, because a client that is answered "disk full" or "busy" would not look for the leader. */
 	if (!replica_leads(replica) || replica_is_former(replica))
@@ -54,7 +64,7 @@ int replica_admit(const struct replica *replica)
 	return 0;
 }
 
-int replica_append_commands(struct replica *replica, const struct raft_entry *entries, uint32_t n)
+int replica_append_commands(struct replicator *replica, const struct raft_entry *entries, uint32_t n)
 {
 	struct raft_event event = {.type = RAFT_EVENT_PROPOSE,
 				   .now_us = replica->now_us,
@@ -67,13 +77,10 @@ int replica_append_commands(struct replica *replica, const struct raft_entry *en
 	return r;
 }
 
-static int propose_at(struct replica *replica, const struct replicator_command *commands, uint32_t n,
+static int propose_at(struct replicator *replica, const struct replicator_command *commands, uint32_t n,
 		      uint64_t first_ticket, uint64_t time_ms)
 {
-	raft_assert(n > 0 && first_ticket > 0);
-	if (replica->failed != 0)
-		return replica->failed;
-	if (n > WIRE_ENTRIES_MAX)
+	if (!replica_are_tickets(n, first_ticket))
 		return -EINVAL;
 	int r = replica_admit(replica);
 	if (r != 0)
@@ -100,16 +107,20 @@ static int propose_at(struct replica *replica, const struct replicator_command *
 	return r;
 }
 
-int replica_propose(struct replica *replica, const struct replicator_command *commands, uint32_t n,
-		    uint64_t first_ticket, uint64_t now_us, uint64_t wall_ms)
+int replicator_propose(struct replicator *replica, const struct replicator_command *commands, uint32_t n,
+		       uint64_t first_ticket)
 {
-	return propose_at(replica, commands, n, first_ticket, replica_time_ms(replica, now_us, wall_ms));
+	int r = replica_enter(replica, true);
+	return r != 0 || n == 0 ? r : propose_at(replica, commands, n, first_ticket, replica_clock_now_ms(replica));
 }
 
-int replica_step_time(struct replica *replica, int64_t step_ms, const struct replicator_command *command,
-		      uint64_t ticket, uint64_t now_us, uint64_t wall_ms)
+int replicator_step_time(struct replicator *replica, int64_t step_ms, const struct replicator_command *command,
+			 uint64_t ticket)
 {
-	uint64_t time_ms = replica_time_ms(replica, now_us, wall_ms) + (uint64_t)step_ms;
+	int r = replica_enter(replica, true);
+	if (r != 0)
+		return r;
+	uint64_t time_ms = replica_clock_now_ms(replica) + (uint64_t)step_ms;
 	if (replica_leads(replica) && replica->level < RAFT_LEVEL_MAJORITY_TIME)
 		return REPLICATOR_E_LEVEL;
 	if (replica_leads(replica) && (time_ms == 0 || time_ms > REPLICA_TIME_MAX_MS))
@@ -117,7 +128,7 @@ int replica_step_time(struct replica *replica, int64_t step_ms, const struct rep
 	/* tell_index is set first, so that the append with this proposal does not carry the old time. */
 	uint64_t tell_index = replica->clock.tell_index;
 	replica->clock.tell_index = replica->status.last_index + 1;
-	int r = propose_at(replica, command, 1, ticket, time_ms);
+	r = propose_at(replica, command, 1, ticket, time_ms);
 	if (r == 0)
 		replica_clock_step(replica, step_ms);
 	else
@@ -125,13 +136,14 @@ int replica_step_time(struct replica *replica, int64_t step_ms, const struct rep
 	return r;
 }
 
-uint64_t replica_time_ms(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
+uint64_t replicator_time_ms(struct replicator *replica)
 {
-	(void)replica_enter(replica, now_us, wall_ms);
+	replica->now_us = replica_read_clock_us(replica, CLOCK_BOOTTIME);
+	replica->wall_ms = replica_read_clock_us(replica, CLOCK_REALTIME) / 1000u;
 	return replica_clock_now_ms(replica);
 }
 
-int replica_start_read(struct replica *replica, struct pending_read read)
+int replica_start_read(struct replicator *replica, struct pending_read read)
 {
 	struct replica_requests *requests = &replica->requests;
 	if (replica_yields(replica))
@@ -141,7 +153,7 @@ int replica_start_read(struct replica *replica, struct pending_read read)
 	if (pending_push(&requests->reads, &read) != 0)
 		return -ENOMEM;
 	struct raft_event event = {.type = RAFT_EVENT_READ, .now_us = replica->now_us, .read_id = read.read_id};
-	int r = ask_core(replica, &event, NULL);
+	int r = replica_request(replica, &event, NULL);
 	if (r == 0)
 		requests->last_read_id++;
 	else
@@ -149,23 +161,23 @@ int replica_start_read(struct replica *replica, struct pending_read read)
 	return r;
 }
 
-int replica_read(struct replica *replica, uint64_t ticket, uint64_t now_us)
+int replicator_read(struct replicator *replica, uint64_t ticket)
 {
-	if (!replica_enter(replica, now_us, replica->wall_ms))
-		return replica->failed;
-	return replica_start_read(replica, (struct pending_read){.ticket = ticket});
+	int r = replica_enter(replica, false);
+	return r != 0 ? r : replica_start_read(replica, (struct pending_read){.ticket = ticket});
 }
 
-int replica_transfer(struct replica *replica, uint64_t target, uint64_t now_us)
+int replicator_transfer(struct replicator *replica, uint64_t target)
 {
-	struct raft_event event = {.type = RAFT_EVENT_TRANSFER, .now_us = now_us, .transfer_target = target};
-	return replica_enter(replica, now_us, replica->wall_ms) ? ask_core(replica, &event, NULL) : replica->failed;
+	int r = replica_enter(replica, false);
+	struct raft_event event = {.type = RAFT_EVENT_TRANSFER, .now_us = replica->now_us, .transfer_target = target};
+	return r != 0 ? r : replica_request(replica, &event, NULL);
 }
 
 /* Answers ---------------------------------------------------------------------------------------------- */
 
 /* A member that has lost its leadership cannot know whether its pending proposals will be committed. */
-void replica_drop_proposals(struct replica *replica)
+void replica_drop_proposals(struct replicator *replica)
 {
 	const struct pending_run *run;
 	while ((run = pending_front(&replica->requests.runs)) != NULL) {
@@ -174,12 +186,12 @@ void replica_drop_proposals(struct replica *replica)
 		struct pending_run dropped = *run;
 		pending_pop(&replica->requests.runs);
 		for (uint64_t k = 0; k < dropped.n; k++)
-			replica->machine->dropped(replica->machine_arg, dropped.first_ticket + k, REPLICATOR_E_UNKNOWN);
+			replica->machine.dropped(replica->machine_arg, dropped.first_ticket + k, REPLICATOR_E_UNKNOWN);
 	}
 }
 
 /* Removes and returns the entry's ticket. Returns 0 if another member proposed the entry. */
-static uint64_t replica_take_ticket(struct replica *replica, uint64_t index, uint64_t term)
+static uint64_t replica_take_ticket(struct replicator *replica, uint64_t index, uint64_t term)
 {
 	struct pending_run *run = pending_front(&replica->requests.runs);
 	if (run == NULL || run->first_index != index)
@@ -194,7 +206,7 @@ static uint64_t replica_take_ticket(struct replica *replica, uint64_t index, uin
 	return ticket;
 }
 
-void replica_release_reads(struct replica *replica)
+void replica_release_reads(struct replicator *replica)
 {
 	const struct pending_read *front;
 	while ((front = pending_front(&replica->requests.reads)) != NULL) {
@@ -210,19 +222,19 @@ void replica_release_reads(struct replica *replica)
 		if (read.asker != 0)
 			replica_reply_to_read(replica, &read);
 		else if (read.failed)
-			replica->machine->unreadable(replica->machine_arg, read.ticket, REPLICATOR_E_LOST);
+			replica->machine.unreadable(replica->machine_arg, read.ticket, REPLICATOR_E_LOST);
 		else
-			replica->machine->readable(replica->machine_arg, read.ticket);
+			replica->machine.readable(replica->machine_arg, read.ticket);
 	}
 }
 
-static struct pending_read *find_read(struct replica *replica, uint64_t read_id)
+static struct pending_read *find_read(struct replicator *replica, uint64_t read_id)
 {
 	const struct pending_read *front = pending_at(&replica->requests.reads, 0);
 	return pending_at(&replica->requests.reads, (size_t)(read_id - front->read_id));
 }
 
-void replica_mark_reads(struct replica *replica, const struct raft_update *update)
+void replica_mark_reads(struct replicator *replica, const struct raft_update *update)
 {
 	for (size_t k = 0; k < update->n_reads_ready; k++) {
 		struct pending_read *read = find_read(replica, update->reads_ready[k].read_id);
@@ -235,11 +247,11 @@ void replica_mark_reads(struct replica *replica, const struct raft_update *updat
 
 /* Applying -------------------------------------------------------------------------------------------- */
 
-static void replica_look_ahead(const struct replica *replica, const struct raft_entry *entries, uint32_t n)
+static void replica_look_ahead(const struct replicator *replica, const struct raft_entry *entries, uint32_t n)
 {
 	struct replicator_command commands[REPLICATOR_AHEAD_MAX];
 	uint32_t n_commands = 0;
-	if (replica->machine->ahead == NULL || n < 2)
+	if (replica->machine.ahead == NULL || n < 2)
 		return; /* looking ahead helps only with several commands */
 	for (uint32_t k = 0; k < n && k < REPLICATOR_AHEAD_MAX; k++) {
 		struct raft_entry entry = raft_entry_untagged(entries[k]);
@@ -247,11 +259,11 @@ static void replica_look_ahead(const struct replica *replica, const struct raft_
 			commands[n_commands++] = (struct replicator_command){entry.data, entry.size};
 	}
 	if (n_commands > 0)
-		replica->machine->ahead(replica->machine_arg, commands, n_commands);
+		replica->machine.ahead(replica->machine_arg, commands, n_commands);
 }
 
 /* Applies one batch of committed entries. Returns false if applying must pause until a later turn. */
-static bool apply_some(struct replica *replica, uint64_t stop)
+static bool apply_some(struct replicator *replica, uint64_t stop)
 {
 	uint64_t left = stop - replica->applied;
 	uint32_t wanted = left < APPLY_ENTRIES_MAX ? (uint32_t)left : APPLY_ENTRIES_MAX;
@@ -273,18 +285,18 @@ static bool apply_some(struct replica *replica, uint64_t stop)
 		if (command.type == RAFT_ENTRY_COMMAND && entry->type == RAFT_ENTRY_SUBMITTED)
 			ticket = replica_take_submitted_ticket(replica, index, entry);
 		if (command.type == RAFT_ENTRY_COMMAND)
-			replica->machine->apply(replica->machine_arg, index, command.time_ms, command.data,
-						command.size, ticket);
+			replica->machine.apply(replica->machine_arg, index, command.time_ms, command.data, command.size,
+					       ticket);
 		replica->applied = index;
 		replica->applied_ms = entry->time_ms;
 		replica_note_checkpoint(replica);
-		if (replica->machine->turn_over != NULL && replica->machine->turn_over(replica->machine_arg))
+		if (replica->machine.turn_over != NULL && replica->machine.turn_over(replica->machine_arg))
 			return false;
 	}
 	return true;
 }
 
-void replica_apply(struct replica *replica)
+void replica_apply(struct replicator *replica)
 {
 	uint64_t before = replica->applied, most = replica->options.apply_entries_max;
 	uint64_t stop = most > 0 ? min_u64(before + most, replica->status.commit) : replica->status.commit;
@@ -296,27 +308,11 @@ void replica_apply(struct replica *replica)
 		replica->work_left = true;
 }
 
-void replica_note_slow_turn(const struct replica *replica, uint64_t took_us)
-{
-	static const char advice[] = "Other members hear nothing meanwhile, and may elect another leader";
-	uint64_t tenths = (took_us + 50000) / 100000, last = replica->applied;
-	if (replica->requests.n_applied_in_turn > 0)
-		replica_log_lasting(replica, ABOUT_ENTRY(last), 4, "slow-turn",
-				    "apply took %ju.%ju s for entries %ju to %ju, together with the rest of one call "
-				    "of replicator_process. %s",
-				    tenths / 10, tenths % 10, last - replica->requests.n_applied_in_turn + 1, last,
-				    advice);
-	else
-		replica_log_lasting(replica, ABOUT_NOTHING, 4, "slow-turn",
-				    "one call of replicator_process took %ju.%ju s, and applied nothing. %s",
-				    tenths / 10, tenths % 10, advice);
-}
-
-void replica_tell_leader_news(struct replica *replica)
+void replica_tell_leader_news(struct replicator *replica)
 {
 	static const struct raft_config_member unnamed;
 	struct replicator_member *told = &replica->requests.told_leader;
-	if (replica->machine->leader_changed == NULL)
+	if (replica->machine.leader_changed == NULL)
 		return;
 	const struct raft_config_member *leader = replica_find_member(replica, replica->status.leader);
 	if (leader == NULL)
@@ -328,5 +324,5 @@ void replica_tell_leader_news(struct replica *replica)
 		.id = replica->status.leader, .role = REPLICATOR_VOTER, .incarnation = leader->incarnation};
 	memcpy(told->peer, leader->peer_endpoint, sizeof leader->peer_endpoint);
 	memcpy(told->client, leader->client_endpoint, sizeof leader->client_endpoint);
-	replica->machine->leader_changed(replica->machine_arg, replica->status.leader != RAFT_NO_MEMBER ? told : NULL);
+	replica->machine.leader_changed(replica->machine_arg, replica->status.leader != RAFT_NO_MEMBER ? told : NULL);
 }

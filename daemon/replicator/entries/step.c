@@ -12,7 +12,7 @@
 /* Writes ---------------------------------------------------------------------------------------------- */
 
 /* The entries to write. A no-op or configuration entry of the core is built in *own. */
-static const struct raft_entry *update_entries(struct replica *replica, const struct raft_update *update,
+static const struct raft_entry *update_entries(struct replicator *replica, const struct raft_update *update,
 					       const struct raft_entry *entries, struct raft_entry *own)
 {
 	if (!update->write.noop && update->write.config == NULL) {
@@ -30,7 +30,7 @@ static const struct raft_entry *update_entries(struct replica *replica, const st
 	return own;
 }
 
-static int replica_write(struct replica *replica, const struct raft_update *update, const struct raft_entry *entries)
+static int replica_write(struct replicator *replica, const struct raft_update *update, const struct raft_entry *entries)
 {
 	struct raft_entry own;
 	struct storage_write write = {
@@ -59,7 +59,7 @@ static int replica_write(struct replica *replica, const struct raft_update *upda
 	return r;
 }
 
-void replica_note_durable(struct replica *replica)
+void replica_note_durable(struct replicator *replica)
 {
 	struct replica_steps *steps = &replica->steps;
 	uint64_t durable = storage_durable_seq(replica->storage);
@@ -77,7 +77,7 @@ void replica_note_durable(struct replica *replica)
 
 /* Tells the Raft core when a disk write takes longer than an election timeout. A leader must then step down, because its heartbeats
  * would otherwise keep the followers from electing a leader that can write. */
-void replica_watch_disk(struct replica *replica)
+void replica_watch_disk(struct replicator *replica)
 {
 	uint64_t age = storage_oldest_write_age_us(replica->storage);
 	if (age <= replica->options.raft.election_timeout_max_us || replica->steps.is_stall_reported)
@@ -93,14 +93,14 @@ void replica_watch_disk(struct replica *replica)
 /* A snapshot replaces damaged entries that are applied (daemon/README.md, rule 4). It is taken at once, because a follower may need those
  * entries before it can help form a quorum. Later entries may be damaged too, so a second snapshot is taken once the present log is
  * applied. */
-void replica_on_unreadable(struct replica *replica, uint64_t index, int error)
+void replica_on_unreadable(struct replicator *replica, uint64_t index, int error)
 {
 	if (error != STORAGE_E_CORRUPT && error != -EIO) {
 		replica_log_lasting(replica, ABOUT_NOTHING, 3, "log-unreadable", "cannot read entry %ju: %s; retrying",
 				    index, error > 0 ? storage_result_name(error) : strerror(-error));
 		return; /* the entry is not damaged (memory may have been short), so the caller retries the read */
 	}
-	if (index > replica->applied || replica->machine->snapshot_take == NULL) {
+	if (index > replica->applied || replica->machine.snapshot_take == NULL) {
 		replica_log(replica, 2, "damaged",
 			    "cannot read entry %ju, which is not applied yet: %s. This member stops; after a restart "
 			    "it gets the lost entries from the other members",
@@ -132,7 +132,7 @@ struct raft_message replica_message_of(const struct wire_message *wire)
 
 /* Sends the entries of one append message. They may take several frames, because one read of the log returns only entries that are
  * stored together, in memory or in one file. */
-static void replica_send_entries(struct replica *replica, struct wire_message *wire, uint32_t n_entries)
+static void replica_send_entries(struct replicator *replica, struct wire_message *wire, uint32_t n_entries)
 {
 	while (n_entries > 0) {
 		uint32_t wanted = (uint32_t)min_u64(n_entries, WIRE_ENTRIES_MAX);
@@ -154,7 +154,7 @@ static void replica_send_entries(struct replica *replica, struct wire_message *w
 	}
 }
 
-static void replica_send(struct replica *replica, const struct raft_message *message)
+static void replica_send(struct replicator *replica, const struct raft_message *message)
 {
 	bool is_append = message->type == RAFT_MESSAGE_APPEND;
 
@@ -173,7 +173,7 @@ static void replica_send(struct replica *replica, const struct raft_message *mes
 		replica_send_wire(replica, &wire);
 }
 
-static void replica_offer_snapshots(struct replica *replica, const uint64_t *peers, size_t n_peers)
+static void replica_offer_snapshots(struct replicator *replica, const uint64_t *peers, size_t n_peers)
 {
 	struct storage_snapshot_info newest;
 	/* If the snapshot that precedes the log is damaged, nothing is offered until a new one exists. */
@@ -197,7 +197,7 @@ static void replica_offer_snapshots(struct replica *replica, const uint64_t *pee
 
 /* Journal lines for the core's events ----------------------------------------------------------------- */
 
-static void trace_config(struct replica *replica, uint64_t index, uint64_t n_voters)
+static void trace_config(struct replicator *replica, uint64_t index, uint64_t n_voters)
 {
 	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);
 	unsigned role = self != NULL ? (unsigned)self->role : 0;
@@ -214,7 +214,7 @@ static void trace_config(struct replica *replica, uint64_t index, uint64_t n_vot
 }
 
 /* Writes the journal line for one event of the Raft core. The meaning of `a` and `b` depends on `type` (see raft.h). */
-static void trace(struct replica *replica, enum raft_trace_type type, uint64_t a, uint64_t b)
+static void trace(struct replicator *replica, enum raft_trace_type type, uint64_t a, uint64_t b)
 {
 	struct replica_about entry = {.index = a}, member = {.peer = b}, both = {a, b};
 
@@ -302,7 +302,7 @@ static void trace(struct replica *replica, enum raft_trace_type type, uint64_t a
 
 /* One step -------------------------------------------------------------------------------------------- */
 
-void replica_follow_configs(struct replica *replica)
+void replica_follow_configs(struct replicator *replica)
 {
 	uint64_t index;
 
@@ -319,7 +319,7 @@ void replica_follow_configs(struct replica *replica)
 	replica->identity = committed != NULL ? committed->identity : 0;
 }
 
-int replica_step(struct replica *replica, const struct raft_event *event, const struct raft_entry *entries)
+int replica_step(struct replicator *replica, const struct raft_event *event, const struct raft_entry *entries)
 {
 	struct raft_update update;
 	struct raft_event told = *event;
@@ -349,7 +349,7 @@ int replica_step(struct replica *replica, const struct raft_event *event, const 
 	return RAFT_OK;
 }
 
-void replica_tell_core(struct replica *replica, const struct raft_event *event)
+void replica_tell_core(struct replicator *replica, const struct raft_event *event)
 {
 	replica_stop_on_error(replica, replica_step(replica, event, NULL));
 }

@@ -1,6 +1,5 @@
 /* Accepts commands and reads on any member, and forwards them to the leader. ../README.md, "Requests on any member", has the rules, and
  * explains tags and runs. */
-#include "daemon/base/assert.h"
 #include "daemon/base/bytes.h"
 #include "daemon/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
@@ -41,7 +40,7 @@ static struct submit_tag submit_tag_read(const struct raft_entry *entry)
 	return (struct submit_tag){get_le64(entry->data), get_le64(entry->data + 8)};
 }
 
-void replica_submitted_start(struct replica *replica)
+void replica_submitted_start(struct replicator *replica)
 {
 	replica->submitted = (struct replica_submitted){.run = replica->options.seed,
 							.timeout_us = TIMEOUT_US,
@@ -66,16 +65,17 @@ static void keep_commands(struct replica_submitted *submitted, size_t n)
 	}
 }
 
-void replica_submitted_fini(struct replica *replica)
+void replica_submitted_fini(struct replicator *replica)
 {
 	keep_commands(&replica->submitted, 0);
 	pending_free(&replica->submitted.commands);
 	pending_free(&replica->submitted.reads);
 }
 
-void replica_set_submit_timeout(struct replica *replica, uint64_t timeout_us)
+void replicator_set_submit_timeout(struct replicator *replica, uint32_t timeout_ms)
 {
-	replica->submitted.timeout_us = timeout_us;
+	replica->submitted.timeout_us = (uint64_t)timeout_ms * 1000u;
+	replica_arm_timer(replica, 0);
 }
 
 /* Accepting requests ---------------------------------------------------------------------------------- */
@@ -96,16 +96,16 @@ static int add_command(struct replica_submitted *submitted, const struct replica
 	return 0;
 }
 
-int replica_submit(struct replica *replica, const struct replicator_command *commands, uint32_t n,
-		   uint64_t first_ticket, uint64_t now_us)
+int replicator_submit(struct replicator *replica, const struct replicator_command *commands, uint32_t n,
+		      uint64_t first_ticket)
 {
 	struct replica_submitted *submitted = &replica->submitted;
 	size_t n_before = submitted->commands.count;
 	uint64_t bytes = submitted->bytes;
-	raft_assert(n > 0 && first_ticket > 0);
-	if (replica->failed != 0)
-		return replica->failed;
-	if (n > REPLICATOR_COMMANDS_MAX)
+	int r = replica_enter(replica, false);
+	if (r != 0 || n == 0)
+		return r;
+	if (!replica_are_tickets(n, first_ticket))
 		return -EINVAL;
 	for (uint32_t k = 0; k < n; k++) {
 		if (commands[k].size > REPLICATOR_SUBMIT_SIZE_MAX)
@@ -117,24 +117,25 @@ int replica_submit(struct replica *replica, const struct replicator_command *com
 	if (n_before > 0 && bytes > replica->options.raft.uncommitted_bytes_max)
 		return REPLICATOR_E_BUSY;
 	for (uint32_t k = 0; k < n; k++) {
-		if (add_command(submitted, &commands[k], first_ticket + k, now_us) < 0) {
+		if (add_command(submitted, &commands[k], first_ticket + k, replica->now_us) < 0) {
 			keep_commands(submitted, n_before);
 			return -ENOMEM;
 		}
 	}
-	replica->work_left = true;
+	replica_wake(replica);
 	return 0;
 }
 
-int replica_submit_read(struct replica *replica, uint64_t ticket, uint64_t now_us)
+int replicator_submit_read(struct replicator *replica, uint64_t ticket)
 {
-	const struct read read = {.ticket = ticket, .submitted_us = now_us};
-	if (replica->failed != 0)
-		return replica->failed;
+	int r = replica_enter(replica, false);
+	if (r != 0)
+		return r;
 	if (replica->submitted.reads.count == REPLICA_SUBMITTED_READS_MAX)
 		return REPLICATOR_E_BUSY;
-	replica->work_left = true;
-	return pending_push(&replica->submitted.reads, &read);
+	replica_wake(replica);
+	return pending_push(&replica->submitted.reads,
+			    &(struct read){.ticket = ticket, .submitted_us = replica->now_us});
 }
 
 /* Learning the outcomes of requests ------------------------------------------------------------------- */
@@ -156,10 +157,10 @@ static uint64_t pop_command(struct replica_submitted *submitted)
 	return command.ticket;
 }
 
-static void drop_command(struct replica *replica)
+static void drop_command(struct replicator *replica)
 {
 	int why = replica->submitted.n_exposed > 0 ? REPLICATOR_E_UNKNOWN : REPLICATOR_E_TIMEOUT;
-	replica->machine->dropped(replica->machine_arg, pop_command(&replica->submitted), why);
+	replica->machine.dropped(replica->machine_arg, pop_command(&replica->submitted), why);
 }
 
 static uint64_t pop_read(struct replica_submitted *submitted)
@@ -174,7 +175,7 @@ static uint64_t pop_read(struct replica_submitted *submitted)
 	return ticket;
 }
 
-static uint64_t retry_time_us(const struct replica *replica, unsigned n_retries)
+static uint64_t retry_time_us(const struct replicator *replica, unsigned n_retries)
 {
 	return replica->now_us + (replica->options.raft.election_timeout_min_us << min_u64(n_retries, RETRY_DOUBLINGS));
 }
@@ -200,7 +201,7 @@ static void note_applied(struct snapshot_runs *runs, struct submit_tag tag, uint
 	runs->at[0] = (struct snapshot_run){.run = tag.run, .number = tag.number, .index = index};
 }
 
-uint64_t replica_take_submitted_ticket(struct replica *replica, uint64_t index, const struct raft_entry *entry)
+uint64_t replica_take_submitted_ticket(struct replicator *replica, uint64_t index, const struct raft_entry *entry)
 {
 	struct replica_submitted *submitted = &replica->submitted;
 	struct submit_tag tag = submit_tag_read(entry);
@@ -213,21 +214,21 @@ uint64_t replica_take_submitted_ticket(struct replica *replica, uint64_t index, 
 }
 
 /* A leader appends a run's commands in order. So a snapshot contains exactly those up to the number that it names. */
-void replica_answer_installed(struct replica *replica, uint64_t applied_before)
+void replica_answer_installed(struct replicator *replica, uint64_t applied_before)
 {
 	struct replica_submitted *submitted = &replica->submitted;
 	const struct snapshot_runs *runs = &submitted->applied_runs;
 	uint32_t k = find_run(runs, submitted->run);
 	uint64_t newest = k < runs->n ? runs->at[k].number : 0;
 	while (submitted->n_exposed > 0 && submitted->first_command <= newest)
-		replica->machine->dropped(replica->machine_arg, pop_command(submitted), REPLICATOR_E_APPLIED);
+		replica->machine.dropped(replica->machine_arg, pop_command(submitted), REPLICATOR_E_APPLIED);
 	bool may_be_forgotten = k == SNAPSHOT_RUNS_MAX && runs->at[k - 1].index > applied_before;
 	while (may_be_forgotten && submitted->n_exposed > 0)
 		drop_command(replica);
 }
 
 /* The leader will also refuse the frames that are still in flight, because they carry the old count of refusals. */
-void replica_on_submit_refusal(struct replica *replica, const struct replica_frame *frame)
+void replica_on_submit_refusal(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_submitted *submitted = &replica->submitted;
@@ -241,7 +242,7 @@ void replica_on_submit_refusal(struct replica *replica, const struct replica_fra
 }
 
 /* Once an entry of a later term is applied, the pending commands can never be committed. So they count as unsent. */
-static void follow_state(struct replica *replica)
+static void follow_state(struct replicator *replica)
 {
 	struct replica_submitted *submitted = &replica->submitted;
 	uint64_t term = raft_term_at(replica->core, replica->applied);
@@ -260,7 +261,7 @@ static uint64_t end_us(const struct replica_submitted *submitted, uint64_t submi
 	return submitted->timeout_us != 0 ? submitted_us + submitted->timeout_us : UINT64_MAX;
 }
 
-void replica_answer_submitted(struct replica *replica)
+void replica_answer_submitted(struct replicator *replica)
 {
 	struct replica_submitted *submitted = &replica->submitted;
 	const struct command *command;
@@ -276,9 +277,9 @@ void replica_answer_submitted(struct replica *replica)
 	}
 	while ((read = pending_front(&submitted->reads)) != NULL) {
 		if (submitted->n_confirmed > 0 && read->index <= replica->applied) {
-			replica->machine->readable(replica->machine_arg, pop_read(submitted));
+			replica->machine.readable(replica->machine_arg, pop_read(submitted));
 		} else if (replica->now_us >= end_us(submitted, read->submitted_us)) {
-			replica->machine->unreadable(replica->machine_arg, pop_read(submitted), REPLICATOR_E_TIMEOUT);
+			replica->machine.unreadable(replica->machine_arg, pop_read(submitted), REPLICATOR_E_TIMEOUT);
 			timed_out = true;
 		} else {
 			break;
@@ -296,7 +297,7 @@ void replica_answer_submitted(struct replica *replica)
 }
 
 /* A reply confirms every read that was submitted before its request, even if the leader has changed since. */
-void replica_on_read_reply(struct replica *replica, const struct replica_frame *frame)
+void replica_on_read_reply(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_submitted *submitted = &replica->submitted;
@@ -338,19 +339,19 @@ static struct replica_run *find_slot(struct replica_submitters *submitters, uint
 	return oldest;
 }
 
-static uint64_t *refusals_of(struct replica *replica, uint64_t member)
+static uint64_t *refusals_of(struct replicator *replica, uint64_t member)
 {
 	return &replica->submitters.refusals[member % REPLICA_RUNS_MAX];
 }
 
 /* True if the frame was sent before its sender learned of a refusal. The leader's own commands are never in flight. */
-static bool is_refused(struct replica *replica, const struct wire_message *wire)
+static bool is_refused(struct replicator *replica, const struct wire_message *wire)
 {
 	return wire->from != wire->to && wire->submit.refusals != *refusals_of(replica, wire->from);
 }
 
 /* Returns `why`. The sender's later frames are refused too, until they show that it has seen this refusal. */
-static int refuse(struct replica *replica, const struct wire_message *wire, uint64_t next, int why)
+static int refuse(struct replicator *replica, const struct wire_message *wire, uint64_t next, int why)
 {
 	if (wire->from == wire->to)
 		return why;
@@ -365,7 +366,7 @@ static int refuse(struct replica *replica, const struct wire_message *wire, uint
 	return why;
 }
 
-static int append_submitted(struct replica *replica, const struct wire_message *wire)
+static int append_submitted(struct replicator *replica, const struct wire_message *wire)
 {
 	struct replica_submitters *submitters = &replica->submitters;
 	struct submit_tag first = submit_tag_read(&wire->submit.entries[0]);
@@ -417,7 +418,7 @@ static int append_submitted(struct replica *replica, const struct wire_message *
 /* The leader confirms reads and reports commits ------------------------------------------------------- */
 
 /* Serves a WIRE_SUBMIT, whose entries are in replica->entries, or a WIRE_READ_REQUEST. Returns 0 if it was accepted now or earlier. */
-static int serve(struct replica *replica, const struct wire_message *wire)
+static int serve(struct replicator *replica, const struct wire_message *wire)
 {
 	if (replica->level < RAFT_LEVEL_SUBMIT)
 		return REPLICATOR_E_NOT_READY;
@@ -429,12 +430,12 @@ static int serve(struct replica *replica, const struct wire_message *wire)
 	return r;
 }
 
-void replica_on_submission(struct replica *replica, const struct replica_frame *frame)
+void replica_on_submission(struct replicator *replica, const struct replica_frame *frame)
 {
 	(void)serve(replica, &frame->wire); /* the sender retries a refused request */
 }
 
-static void add_reader(struct replica *replica, uint64_t member)
+static void add_reader(struct replicator *replica, uint64_t member)
 {
 	struct replica_submitters *submitters = &replica->submitters;
 	for (uint32_t k = 0; k < submitters->n_readers; k++)
@@ -445,7 +446,7 @@ static void add_reader(struct replica *replica, uint64_t member)
 	submitters->some_wait = replica->work_left = true;
 }
 
-void replica_reply_to_read(struct replica *replica, const struct pending_read *read)
+void replica_reply_to_read(struct replicator *replica, const struct pending_read *read)
 {
 	replica->submitters.n_reads--;
 	if (read->failed)
@@ -463,7 +464,7 @@ void replica_reply_to_read(struct replica *replica, const struct pending_read *r
 }
 
 /* Sends the commit index to waiting members at once, instead of with the next heartbeat. */
-void replica_tell_submitters(struct replica *replica)
+void replica_tell_submitters(struct replicator *replica)
 {
 	struct replica_submitters *submitters = &replica->submitters;
 	const struct raft_event tick = {.type = RAFT_EVENT_TICK, .now_us = replica->now_us};
@@ -495,7 +496,7 @@ void replica_tell_submitters(struct replica *replica)
 /* Sending requests to the leader ---------------------------------------------------------------------- */
 
 /* The member to send requests to. Returns RAFT_NO_MEMBER if the requests must wait. */
-static uint64_t find_leader(const struct replica *replica)
+static uint64_t find_leader(const struct replicator *replica)
 {
 	if (replica_term(replica) != replica->submitted.term || replica->level < RAFT_LEVEL_SUBMIT)
 		return RAFT_NO_MEMBER;
@@ -506,7 +507,7 @@ static uint64_t find_leader(const struct replica *replica)
 }
 
 /* Returns 0 if the leader may have received the request. Otherwise this member leads, and has refused it. */
-static int deliver(struct replica *replica, const struct wire_message *wire)
+static int deliver(struct replicator *replica, const struct wire_message *wire)
 {
 	if (wire->to == wire->from)
 		return serve(replica, wire);
@@ -515,7 +516,7 @@ static int deliver(struct replica *replica, const struct wire_message *wire)
 }
 
 /* Copies the next batch of unsent commands, at least one, into replica->entries. Returns their count. */
-static uint32_t collect_batch(struct replica *replica, uint64_t *ret_bytes)
+static uint32_t collect_batch(struct replicator *replica, uint64_t *ret_bytes)
 {
 	const struct replica_submitted *submitted = &replica->submitted;
 	uint32_t n = 0;
@@ -533,7 +534,7 @@ static uint32_t collect_batch(struct replica *replica, uint64_t *ret_bytes)
 	return n;
 }
 
-static void send_commands(struct replica *replica, uint64_t leader)
+static void send_commands(struct replicator *replica, uint64_t leader)
 {
 	struct replica_submitted *submitted = &replica->submitted;
 	uint64_t window = (uint64_t)WINDOW_BATCHES * replica->options.raft.batch_bytes_max;
@@ -559,7 +560,7 @@ static void send_commands(struct replica *replica, uint64_t leader)
 }
 
 /* Sends one request that covers all reads submitted so far. */
-static void ask_for_reads(struct replica *replica, uint64_t leader)
+static void ask_for_reads(struct replicator *replica, uint64_t leader)
 {
 	struct replica_submitted *submitted = &replica->submitted;
 	if (submitted->n_asked == submitted->reads.count)
@@ -573,7 +574,7 @@ static void ask_for_reads(struct replica *replica, uint64_t leader)
 	}
 }
 
-void replica_pass_on_submitted(struct replica *replica)
+void replica_pass_on_submitted(struct replicator *replica)
 {
 	struct replica_submitted *submitted = &replica->submitted;
 	if (is_idle(submitted))
@@ -594,7 +595,7 @@ void replica_pass_on_submitted(struct replica *replica)
 		ask_for_reads(replica, leader);
 }
 
-uint64_t replica_submitted_deadline_us(const struct replica *replica)
+uint64_t replica_submitted_deadline_us(const struct replicator *replica)
 {
 	const struct replica_submitted *submitted = &replica->submitted;
 	const struct command *command = pending_front(&submitted->commands);

@@ -60,7 +60,7 @@ static struct keyring *make_accepted(const struct keyring *list, const struct ke
 	return accepted;
 }
 
-static void report_list(const struct replica *replica, const struct keyring *list)
+static void report_list(struct replicator *replica, const struct keyring *list)
 {
 	const struct keyring *before = replica->keys.list;
 	if (before == NULL || version_of(list) == 0 || version_of(list) == version_of(before))
@@ -70,7 +70,7 @@ static void report_list(const struct replica *replica, const struct keyring *lis
 		    version_of(before) == 0 ? ". The list is in the cluster's log, and 'raftctl key' changes it" : "");
 }
 
-static int put_in_force(struct replica *replica, const struct keyring *committed, const struct keyring *newest,
+static int put_in_force(struct replicator *replica, const struct keyring *committed, const struct keyring *newest,
 			uint64_t identity)
 {
 	struct replica_keys *keys = &replica->keys;
@@ -95,7 +95,7 @@ static int put_in_force(struct replica *replica, const struct keyring *committed
 
 /* True if this member knows of every committed entry. Only a commit index at an entry of the leader's own term is sure to include all
  * commits of earlier terms. */
-static bool has_all_committed(const struct replica *replica)
+static bool has_all_committed(const struct replicator *replica)
 {
 	return replica->status.leader != RAFT_NO_MEMBER && !replica_is_former(replica) &&
 	       raft_term_at(replica->core, replica->status.commit) == replica_term(replica) &&
@@ -103,7 +103,7 @@ static bool has_all_committed(const struct replica *replica)
 }
 
 /* Forgets the lists of a former cluster. If the present one is below level 5, no leader would ever confirm them. */
-static void forget_former_lists(struct replica *replica)
+static void forget_former_lists(struct replicator *replica)
 {
 	struct replica_keys *keys = &replica->keys;
 	const struct raft_config *config = replica_config(replica);
@@ -117,7 +117,7 @@ static void forget_former_lists(struct replica *replica)
 }
 
 /* Updates the accepted keys from the log. This is cheap while the configurations are unchanged. Returns 0 or -ENOMEM. */
-static int follow_log(struct replica *replica)
+static int follow_log(struct replicator *replica)
 {
 	struct replica_keys *keys = &replica->keys;
 	struct keyring *committed_list = NULL, *newest_list = NULL;
@@ -143,13 +143,13 @@ static int follow_log(struct replica *replica)
 	return r;
 }
 
-bool replica_keys_are_current(const struct replica *replica)
+bool replica_keys_are_current(const struct replicator *replica)
 {
 	const struct replica_keys *keys = &replica->keys;
 	return keys->confirmed || (replica->level < RAFT_LEVEL_KEYS && version_of(keys->list) == 0);
 }
 
-int replica_set_keys(struct replica *replica, struct keyring *file, const struct member_public_keys *own)
+int replica_set_keys(struct replicator *replica, struct keyring *file, const struct member_public_keys *own)
 {
 	struct replica_keys *keys = &replica->keys;
 	(void)keyring_free(keys->file);
@@ -161,17 +161,17 @@ int replica_set_keys(struct replica *replica, struct keyring *file, const struct
 	return follow_log(replica);
 }
 
-void replica_keep_keys_in_log(struct replica *replica)
+void replica_keep_keys_in_log(struct replicator *replica)
 {
 	replica->keys.uses_log = true;
 }
 
-const struct replica_keys *replica_get_keys(const struct replica *replica)
+const struct replica_keys *replica_get_keys(const struct replicator *replica)
 {
 	return &replica->keys;
 }
 
-void replica_keys_fini(struct replica *replica)
+void replica_keys_fini(struct replicator *replica)
 {
 	(void)keyring_free(replica->keys.file);
 	(void)keyring_free(replica->keys.heard);
@@ -181,7 +181,7 @@ void replica_keys_fini(struct replica *replica)
 
 /* Frames ----------------------------------------------------------------------------------------------- */
 
-static struct wire_message keys_message(const struct replica *replica, uint64_t to)
+static struct wire_message keys_message(const struct replicator *replica, uint64_t to)
 {
 	struct wire_message wire = replica_wire_message(replica, WIRE_KEYS, to);
 	wire.keys.file_digest = replica->keys.file_digest;
@@ -190,7 +190,7 @@ static struct wire_message keys_message(const struct replica *replica, uint64_t 
 	return wire;
 }
 
-static void add_committed_list(const struct replica *replica, struct wire_message *wire)
+static void add_committed_list(const struct replicator *replica, struct wire_message *wire)
 {
 	uint64_t index = 0;
 	const struct raft_config *committed = replica_committed_config(replica, &index);
@@ -201,7 +201,7 @@ static void add_committed_list(const struct replica *replica, struct wire_messag
 }
 
 /* Sends the committed key list to a peer that was away. The peer may lack the leader's key, and then cannot get the list from the log. */
-void replica_offer_keys(struct replica *replica, struct replica_peer *peer)
+void replica_offer_keys(struct replicator *replica, struct replica_peer *peer)
 {
 	if (replica->keys.file == NULL || peer->level < RAFT_LEVEL_KEYS || replica->now_us < peer->next_keys_offer_us ||
 	    replica_is_former(replica))
@@ -215,13 +215,13 @@ void replica_offer_keys(struct replica *replica, struct replica_peer *peer)
 }
 
 /* A question's number is never 0, and differs after each restart. Count 0 asks the leader for its list. */
-static uint64_t question_number(const struct replica *replica, uint64_t count)
+static uint64_t question_number(const struct replicator *replica, uint64_t count)
 {
 	return (replica->options.seed + 2 * count) | 1;
 }
 
 /* An append does not prove that this member's list is current, because it may be older than this member's start. */
-static void confirm_list(struct replica *replica)
+static void confirm_list(struct replicator *replica)
 {
 	struct replica_keys *keys = &replica->keys;
 	if (replica->level < RAFT_LEVEL_KEYS || !has_all_committed(replica))
@@ -238,7 +238,7 @@ static void confirm_list(struct replica *replica)
 	keys->due_us = keys->confirm_us;
 }
 
-static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size)
+static void hear_list(struct replicator *replica, const uint8_t *bytes, size_t size)
 {
 	struct replica_keys *keys = &replica->keys;
 	struct key_stamp stamp = keyring_decode_stamp(bytes, size), known = keyring_stamp(keys->list);
@@ -260,7 +260,7 @@ static void hear_list(struct replica *replica, const uint8_t *bytes, size_t size
 }
 
 /* Even a member without keys answers (with digest 0), because it may lead while keys are introduced on the others. */
-void replica_on_keys(struct replica *replica, const struct replica_frame *frame)
+void replica_on_keys(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_keys *keys = &replica->keys;
@@ -290,13 +290,13 @@ void replica_on_keys(struct replica *replica, const struct replica_frame *frame)
 
 /* Asking the members which keys they use --------------------------------------------------------------- */
 
-static uint64_t answers_due_us(const struct replica *replica)
+static uint64_t answers_due_us(const struct replicator *replica)
 {
 	return replica->keys.asked_us + replica->options.raft.election_timeout_max_us;
 }
 
 /* Asks all members which keys they use. Old answers are useless, because a restart can change a member's keys. */
-static void ask(struct replica *replica, const struct raft_config *config)
+static void ask(struct replicator *replica, const struct raft_config *config)
 {
 	struct replica_keys *keys = &replica->keys;
 	if (keys->question != 0 && replica->now_us < answers_due_us(replica) + ANSWERS_US)
@@ -312,7 +312,7 @@ static void ask(struct replica *replica, const struct raft_config *config)
 }
 
 /* Returns false if the member has not answered the current question about its keys. */
-static bool find_answer(const struct replica *replica, uint64_t id, struct replica_peer_keys *ret)
+static bool find_answer(const struct replicator *replica, uint64_t id, struct replica_peer_keys *ret)
 {
 	const struct replica_keys *keys = &replica->keys;
 	const struct replica_peer *peer = replica_find_peer(replica, id);
@@ -346,7 +346,7 @@ static bool concerns(const struct keyring *list, const struct keyring *next, uin
 }
 
 /* Refuses a change that would lock out member `id`, because committing its reversal may need that member. */
-static int check_member(struct replica *replica, const struct raft_config *config, const struct keyring *next,
+static int check_member(struct replicator *replica, const struct raft_config *config, const struct keyring *next,
 			uint64_t id, char why[KEY_WHY_SIZE])
 {
 	const struct keyring *list = replica->keys.list;
@@ -371,7 +371,7 @@ static int check_member(struct replica *replica, const struct raft_config *confi
 }
 
 /* Appends a configuration entry that holds `next` as the next version of the list of access keys. */
-static int propose_list(struct replica *replica, const struct keyring *next)
+static int propose_list(struct replicator *replica, const struct keyring *next)
 {
 	struct raft_config config = *replica_config(replica);
 	struct key_stamp stamp = {config.identity, keyring_decode_stamp(config.keys, config.keys_size).version + 1};
@@ -390,7 +390,7 @@ static int propose_list(struct replica *replica, const struct keyring *next)
 	return r;
 }
 
-static int check_change(struct replica *replica, const struct raft_config *config, const struct keyring *next,
+static int check_change(struct replicator *replica, const struct raft_config *config, const struct keyring *next,
 			char why[KEY_WHY_SIZE])
 {
 	struct key_stamp base = keyring_stamp(next), now = keyring_stamp(replica->keys.list);
@@ -412,27 +412,27 @@ static int check_change(struct replica *replica, const struct raft_config *confi
 	return r;
 }
 
-int replica_change_keys(struct replica *replica, const struct keyring *next, uint64_t now_us, uint64_t wall_ms,
-			char why[KEY_WHY_SIZE])
+int replica_change_keys(struct replicator *replica, const struct keyring *next, char why[KEY_WHY_SIZE])
 {
 	const struct raft_config *config = replica_config(replica);
 	why[0] = '\0';
-	if (!replica_enter(replica, now_us, wall_ms))
-		return replica->failed;
+	int r = replica_enter(replica, true);
+	if (r != 0)
+		return r;
 	if (!replica_leads(replica) || config == NULL || replica_is_former(replica))
 		return REPLICATOR_E_NOT_LEADER;
 	if (replica->status.config_pending)
 		return REPLICATOR_E_PENDING;
 	if (follow_log(replica) != 0)
 		return REPLICATOR_E_NOT_READY;
-	int r = check_change(replica, config, next, why);
+	r = check_change(replica, config, next, why);
 	return r == 0 ? propose_list(replica, next) : r;
 }
 
 /* The first list --------------------------------------------------------------------------------------- */
 
 /* Joining members are skipped, so in a new or restored cluster only the founder's file matters. */
-static bool files_agree(struct replica *replica, const struct raft_config *config)
+static bool files_agree(struct replicator *replica, const struct raft_config *config)
 {
 	bool agree = true;
 	for (unsigned k = 0; k < config->n_members; k++) {
@@ -452,7 +452,7 @@ static bool files_agree(struct replica *replica, const struct raft_config *confi
 	return agree;
 }
 
-static void adopt_file(struct replica *replica, const struct raft_config *config)
+static void adopt_file(struct replicator *replica, const struct raft_config *config)
 {
 	struct replica_keys *keys = &replica->keys;
 	size_t size = keyring_encoded_size(keys->file);
@@ -469,7 +469,7 @@ static void adopt_file(struct replica *replica, const struct raft_config *config
 		replica_stop_on_error(replica, propose_list(replica, keys->file)); /* a refused proposal is tried again */
 }
 
-void replica_tend_keys(struct replica *replica)
+void replica_tend_keys(struct replicator *replica)
 {
 	struct replica_keys *keys = &replica->keys;
 	keys->due_us = UINT64_MAX;

@@ -6,7 +6,6 @@
 
 #define RAFT_LEVEL_KEYS 5u /* the first feature level whose configurations can have a list of access keys */
 
-struct replica;
 struct replicator;
 
 struct replica_keys {
@@ -34,21 +33,19 @@ struct replica_keys {
 	uint64_t due_us; /* when replica_tend_keys next has work; UINT64_MAX: never */
 };
 
-/* Only raftd needs the replica itself. Other programs cannot edit a list in the log, and so keep using authorized_keys. */
-struct replica *replicator_replica(const struct replicator *replicator);
-
 /* Call this after the start and after rereading authorized_keys. Takes ownership of `file`. Returns 0 or -ENOMEM. */
-int replica_set_keys(struct replica *replica, struct keyring *file, const struct member_public_keys *own)
+int replica_set_keys(struct replicator *replica, struct keyring *file, const struct member_public_keys *own)
 	__attribute__((warn_unused_result));
-void replica_keep_keys_in_log(struct replica *replica);
-const struct replica_keys *replica_get_keys(const struct replica *replica);
+/* Only raftd calls this. Other programs cannot edit a list in the log, and so keep using authorized_keys. */
+void replica_keep_keys_in_log(struct replicator *replica);
+const struct replica_keys *replica_get_keys(const struct replicator *replica);
 /* False until a leader has confirmed this member's list. Until then this member may accept keys that the cluster has removed. */
-bool replica_keys_are_current(const struct replica *replica);
+bool replica_keys_are_current(const struct replicator *replica);
 
 /* Replaces the list. `next` must carry the stamp of the list that it was derived from, with version 0 while the log has no list. Results
  * are as for replicator_change. With REPLICATOR_E_MEMBERSHIP, `why` has the reason. After REPLICATOR_E_NOT_READY the members are being
  * asked which keys they use, and the caller should retry soon. */
-int replica_change_keys(struct replica *replica, const struct keyring *next, uint64_t now_us, uint64_t wall_ms,
-			char why[KEY_WHY_SIZE]) __attribute__((warn_unused_result));
+int replica_change_keys(struct replicator *replica, const struct keyring *next, char why[KEY_WHY_SIZE])
+	__attribute__((warn_unused_result));
 
 #endif

@@ -16,31 +16,31 @@ _Static_assert(REPLICA_PEERS_MAX <= TRANSPORT_PEERS_MAX, "each peer can have a c
 
 /* Peers ----------------------------------------------------------------------------------------------- */
 
-bool replica_is_connected(const struct replica *replica, uint64_t id)
+bool replica_is_connected(const struct replicator *replica, uint64_t id)
 {
 	struct transport_peer_stats stats;
 	return replica->transport->ops->peer_stats(replica->transport, id, &stats) && stats.connected;
 }
 
-static bool is_known(const struct replica *replica, uint64_t id)
+static bool is_known(const struct replicator *replica, uint64_t id)
 {
 	return replica_find_member(replica, id) != NULL || raft_config_find(&replica->options.founders, id) != NULL;
 }
 
 /* A removed peer that the file still lists stays connected, so that it can be told "not a member" when it returns. */
-static bool has_left(const struct replica *replica, const struct replica_peer *peer)
+static bool has_left(const struct replicator *replica, const struct replica_peer *peer)
 {
 	return peer->id != 0 && peer->id != replica->connections.guest && !is_known(replica, peer->id);
 }
 
-static void disconnect(struct replica *replica, struct replica_peer *peer)
+static void disconnect(struct replicator *replica, struct replica_peer *peer)
 {
 	replica->transport->ops->remove_peer(replica->transport, peer->id);
 	*peer = (struct replica_peer){0};
 }
 
 /* Finds or creates the slot of a known member or of the guest. If none is free, a removed member is disconnected early. */
-static struct replica_peer *make_peer(struct replica *replica, uint64_t id)
+static struct replica_peer *make_peer(struct replicator *replica, uint64_t id)
 {
 	struct replica_peer *peer = replica_find_peer(replica, id);
 
@@ -54,7 +54,7 @@ static struct replica_peer *make_peer(struct replica *replica, uint64_t id)
 	return peer;
 }
 
-static void connect_at(struct replica *replica, struct replica_peer *peer, enum replica_endpoint_source source)
+static void connect_at(struct replicator *replica, struct replica_peer *peer, enum replica_endpoint_source source)
 {
 	struct replica_connections *connections = &replica->connections;
 	const char *endpoint = peer->endpoints[source];
@@ -73,7 +73,7 @@ static void connect_at(struct replica *replica, struct replica_peer *peer, enum 
 }
 
 /* A peer is reconnected only if its endpoint has changed, because a member that was down replays many old configurations. */
-void replica_connect_members(struct replica *replica, const struct raft_config *config,
+void replica_connect_members(struct replicator *replica, const struct raft_config *config,
 			     enum replica_endpoint_source source)
 {
 	/* Removed members are disconnected after a delay, because the leader must still send them the entry that removes them. */
@@ -95,7 +95,7 @@ void replica_connect_members(struct replica *replica, const struct raft_config *
 }
 
 /* Removed peers go first, because connecting to the others may have failed for lack of slots or memory. */
-static void review_peers(struct replica *replica)
+static void review_peers(struct replicator *replica)
 {
 	struct replica_peer *const end = replica->peers + REPLICA_PEERS_MAX;
 
@@ -110,7 +110,7 @@ static void review_peers(struct replica *replica)
 
 /* The guest ------------------------------------------------------------------------------------------- */
 
-static void dismiss_guest(struct replica *replica)
+static void dismiss_guest(struct replicator *replica)
 {
 	struct replica_peer *guest = replica_find_peer(replica, replica->connections.guest);
 
@@ -121,7 +121,7 @@ static void dismiss_guest(struct replica *replica)
 
 /* A guest is a new leader or candidate, or a removed or former member. Guests take turns at one slot, so that forged ids cannot use up the
  * members' slots. Returns true if it is the turn of `id`. */
-static bool admit_guest(struct replica *replica, uint64_t id)
+static bool admit_guest(struct replicator *replica, uint64_t id)
 {
 	struct replica_connections *connections = &replica->connections;
 	uint64_t guest = connections->guest, leader = replica->status.leader;
@@ -140,7 +140,7 @@ static bool admit_guest(struct replica *replica, uint64_t id)
 
 /* Which endpoint is tried next ------------------------------------------------------------------------ */
 
-static bool belongs(const struct replica *replica)
+static bool belongs(const struct replicator *replica)
 {
 	return replica->status.member || replica->status.role != RAFT_LEARNER;
 }
@@ -152,7 +152,7 @@ static bool file_differs(const struct replica_peer *peer)
 }
 
 /* True if some configuration in the log has the file's endpoint. The file is then older than the log. */
-static bool was_file_logged(const struct replica *replica, const struct replica_peer *peer)
+static bool was_file_logged(const struct replicator *replica, const struct replica_peer *peer)
 {
 	for (uint64_t index = replica->status.last_index + 1; index > replica->status.base_index;) {
 		const struct raft_config *config = raft_config_at(replica->core, index - 1, &index);
@@ -166,7 +166,7 @@ static bool was_file_logged(const struct replica *replica, const struct replica_
 }
 
 /* A new leader returns even from an endpoint that works, because an operator may be moving the peer to the log's. */
-static void return_to_log(struct replica *replica, struct replica_peer *peer)
+static void return_to_log(struct replicator *replica, struct replica_peer *peer)
 {
 	bool answers_at_file = strcmp(peer->endpoints[peer->source], peer->endpoints[ENDPOINT_FILE]) == 0 &&
 			       replica_is_connected(replica, peer->id);
@@ -177,7 +177,7 @@ static void return_to_log(struct replica *replica, struct replica_peer *peer)
 
 /* Decides whether the file's endpoints are tried, too. An ex-leader that lost its quorum by leaving the file's endpoint does not wait. It
  * would be elected again each time, and never be without a leader for long enough. */
-static void consider_file(struct replica *replica, const struct replica_peer *peer)
+static void consider_file(struct replicator *replica, const struct replica_peer *peer)
 {
 	struct replica_connections *connections = &replica->connections;
 	bool has_waited = peer->answered_at_file || replica->now_us >= connections->settled_us + TRY_US;
@@ -191,7 +191,7 @@ static void consider_file(struct replica *replica, const struct replica_peer *pe
 		    "configuration file as well");
 }
 
-static enum replica_endpoint_source next_source(const struct replica *replica, const struct replica_peer *peer)
+static enum replica_endpoint_source next_source(const struct replicator *replica, const struct replica_peer *peer)
 {
 	for (unsigned k = 1; k < ENDPOINT_SOURCES; k++) {
 		enum replica_endpoint_source source = (peer->source + k) % ENDPOINT_SOURCES;
@@ -205,7 +205,8 @@ static enum replica_endpoint_source next_source(const struct replica *replica, c
 }
 
 /* The one rule. `announcement` is NULL, or the frame that a peer sends when it hears nothing from this member. */
-static void choose_endpoint(struct replica *replica, struct replica_peer *peer, const struct wire_message *announcement)
+static void choose_endpoint(struct replicator *replica, struct replica_peer *peer,
+			    const struct wire_message *announcement)
 {
 	struct replica_connections *connections = &replica->connections;
 	uint64_t leader = replica->status.leader;
@@ -237,7 +238,7 @@ static void choose_endpoint(struct replica *replica, struct replica_peer *peer, 
 
 /* True if the sender merely has a member's id, and must not take over that member's connection. A backup that was restored on another
  * host would replace the data of each member that answers it. So only the configuration file can lead a former member to that host. */
-static bool has_only_the_id(const struct replica *replica, const struct replica_frame *frame)
+static bool has_only_the_id(const struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	bool is_in_file =
@@ -251,7 +252,7 @@ static bool has_only_the_id(const struct replica *replica, const struct replica_
 	       (replica_is_former(replica) || rivals_leader);
 }
 
-void replica_on_endpoint(struct replica *replica, const struct replica_frame *frame)
+void replica_on_endpoint(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_peer *peer = frame->peer;
@@ -275,7 +276,7 @@ void replica_on_endpoint(struct replica *replica, const struct replica_frame *fr
 /* Announcing and correcting endpoints ----------------------------------------------------------------- */
 
 /* Returns the member's entry in the configuration file if its endpoints differ from the log's. Otherwise returns NULL. */
-static const struct raft_config_member *find_listed(const struct replica *replica,
+static const struct raft_config_member *find_listed(const struct replicator *replica,
 						    const struct raft_config_member *member)
 {
 	const struct raft_config_member *listed = raft_config_find(&replica->options.founders, member->id);
@@ -285,7 +286,7 @@ static const struct raft_config_member *find_listed(const struct replica *replic
 }
 
 /* Members that are not heard may lack this member's endpoint, and so be unable to answer. */
-static void announce_endpoint(struct replica *replica)
+static void announce_endpoint(struct replicator *replica)
 {
 	struct raft_status status;
 	uint64_t index;
@@ -312,7 +313,7 @@ static void announce_endpoint(struct replica *replica)
 /* Corrects the log after all members have changed addresses while they were down. For each member that answers at its endpoint from the
  * configuration file, the leader writes that endpoint into the log. Once all members are reached, the log takes precedence again,
  * because later differences come from an operator's changes. */
-static void correct_log(struct replica *replica)
+static void correct_log(struct replicator *replica)
 {
 	struct raft_config config = *replica_config(replica);
 	unsigned n_found = 0, n_unsure = 0;
@@ -339,7 +340,7 @@ static void correct_log(struct replica *replica)
 				  index, n_found);
 }
 
-static void choose_endpoints(struct replica *replica)
+static void choose_endpoints(struct replicator *replica)
 {
 	const struct raft_config *config = replica_config_or_file(replica);
 
@@ -353,7 +354,7 @@ static void choose_endpoints(struct replica *replica)
 	}
 }
 
-void replica_tend_connections(struct replica *replica)
+void replica_tend_connections(struct replicator *replica)
 {
 	struct replica_connections *connections = &replica->connections;
 	uint64_t leader = replica->status.leader;

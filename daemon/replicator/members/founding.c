@@ -2,7 +2,6 @@
  * Founds a cluster, and detects other clusters with the same name. ../README.md, "Founding" and "Several clusters with one name", has the
  * rules. At most one of those clusters serves requests, so that no acknowledged write is lost when the operator chooses among them.
  */
-#include "daemon/base/assert.h"
 #include "daemon/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
@@ -19,7 +18,7 @@
 /* Founding -------------------------------------------------------------------------------------------- */
 
 /* The founder is the only voter. The others are joining, with the incarnation of their hello, or 0. */
-static void founding_config(const struct replica *replica, struct raft_config *ret)
+static void founding_config(const struct replicator *replica, struct raft_config *ret)
 {
 	*ret = replica->options.founders;
 	for (unsigned k = 0; k < ret->n_members; k++) {
@@ -32,7 +31,7 @@ static void founding_config(const struct replica *replica, struct raft_config *r
 	raft_config_identify(ret, replica->incarnation, 1);
 }
 
-static int found(struct replica *replica, const struct raft_config *config)
+static int found(struct replicator *replica, const struct raft_config *config)
 {
 	struct raft_event event = {.type = RAFT_EVENT_BOOTSTRAP, .now_us = replica->now_us, .bootstrap = config};
 	int r = replica_request(replica, &event, NULL);
@@ -43,7 +42,7 @@ static int found(struct replica *replica, const struct raft_config *config)
 }
 
 /* Only the lowest id founds, and only when all others are blank. So a founder that loses its disk founds no second cluster. */
-static bool may_found(const struct replica *replica)
+static bool may_found(const struct replicator *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
 	if (!replica_is_first_founder(replica))
@@ -57,12 +56,13 @@ static bool may_found(const struct replica *replica)
 	return true;
 }
 
-int replica_bootstrap(struct replica *replica, uint64_t now_us, uint64_t wall_ms)
+int replicator_bootstrap(struct replicator *replica)
 {
 	struct raft_config config;
 
-	if (!replica_enter(replica, now_us, wall_ms))
-		return replica->failed;
+	int r = replica_enter(replica, true);
+	if (r != 0)
+		return r;
 	if (!replica_is_blank(replica) ||
 	    raft_config_find(&replica->options.founders, replica->options.raft.id) == NULL)
 		return REPLICATOR_E_MEMBERSHIP;
@@ -70,33 +70,13 @@ int replica_bootstrap(struct replica *replica, uint64_t now_us, uint64_t wall_ms
 	return found(replica, &config);
 }
 
-int replica_set_founders(struct replica *replica, const struct raft_config *founders, uint64_t now_us)
-{
-	struct raft_config config = *founders;
-	uint64_t id = replica->options.raft.id;
-	const struct raft_config_member *own = raft_config_find(&replica->options.founders, id);
-	if (!replica_enter(replica, now_us, replica->wall_ms))
-		return replica->failed;
-	if (!replica_is_blank(replica))
-		return REPLICATOR_E_MEMBERSHIP;
-	if (own == NULL || raft_config_find(&config, id) == NULL)
-		return REPLICATOR_E_CONFIG;
-	/* Keep this member's present endpoints, because it listens there until it is restarted. */
-	bool set = raft_config_set(&config, own);
-	raft_assert(set);
-	replica->options.founders = config;
-	replica_connect_members(replica, &config, ENDPOINT_FILE);
-	replica->membership.hello_us = 0;
-	return 0;
-}
-
-static bool is_missing(const struct replica *replica, uint64_t id)
+static bool is_missing(const struct replicator *replica, uint64_t id)
 {
 	const struct replica_peer *peer = replica_find_peer(replica, id);
 	return peer != NULL && (peer->hello.heard_us == 0 || replica->now_us >= peer->hello.heard_us + MISSING_US);
 }
 
-uint64_t replica_missing_founder(const struct replica *replica)
+uint64_t replica_missing_founder(const struct replicator *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
 	if (!replica_is_blank(replica))
@@ -107,7 +87,7 @@ uint64_t replica_missing_founder(const struct replica *replica)
 	return 0;
 }
 
-static void name_missing(struct replica *replica)
+static void name_missing(struct replicator *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
 	bool begins_to_wait = replica->membership.missing_logged_us == 0;
@@ -123,7 +103,7 @@ static void name_missing(struct replica *replica)
 					    member->id, member->peer_endpoint);
 }
 
-void replica_tend_founding(struct replica *replica)
+void replica_tend_founding(struct replicator *replica)
 {
 	struct raft_config config;
 
@@ -140,7 +120,7 @@ void replica_tend_founding(struct replica *replica)
 /* Other clusters with this name ----------------------------------------------------------------------- */
 
 /* Above 0 for a cluster that was recovered or restored. */
-static uint64_t own_generation(const struct replica *replica)
+static uint64_t own_generation(const struct replicator *replica)
 {
 	return replica->identity != 0 ? raft_identity_generation(replica->identity) : replica_infer_generation(replica);
 }
@@ -148,7 +128,7 @@ static uint64_t own_generation(const struct replica *replica)
 /* After `raftctl restore` the configuration names members before they are heard. Such a member may still run with its old data, and may
  * not know the restored leader's endpoint. It is sent "not a member", or the old cluster would go on serving. The index in that frame is
  * rounded down to a multiple of the gap, so that a member of this cluster that is being added again does not take it for its removal. */
-static void tell_unheard(struct replica *replica, const struct raft_config_member *member)
+static void tell_unheard(struct replicator *replica, const struct raft_config_member *member)
 {
 	const struct replica_frame unasked = {.wire.from = member->id, .peer = replica_find_peer(replica, member->id)};
 	uint64_t index = own_generation(replica) * RAFT_RECOVERY_GAP;
@@ -159,7 +139,7 @@ static void tell_unheard(struct replica *replica, const struct raft_config_membe
 }
 
 /* Greets members that are only in the file. Two clusters without a common member would otherwise never exchange a frame. */
-void replica_look_for_other_clusters(struct replica *replica)
+void replica_look_for_other_clusters(struct replicator *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
 
@@ -180,7 +160,7 @@ void replica_look_for_other_clusters(struct replica *replica)
 	}
 }
 
-void replica_meet_other_cluster(struct replica *replica, const struct replica_frame *frame)
+void replica_meet_other_cluster(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct replica_about about = {.peer = frame->wire.from};
 	/* Wait out an election before believing in another cluster, because members of one cluster can briefly follow different leaders. */
@@ -214,7 +194,7 @@ void replica_meet_other_cluster(struct replica *replica, const struct replica_fr
 		replica_tell_outsider(replica, frame, needs_index ? replica_index_for_former(replica, frame) : 0);
 }
 
-bool replica_lets_others_ask(const struct replica *replica)
+bool replica_lets_others_ask(const struct replicator *replica)
 {
 	return replica_is_former(replica) && replica->now_us + SUCCESSOR_KEPT_US / 2 < replica->successor.until_us;
 }

@@ -24,25 +24,25 @@ static bool is_far_behind(uint64_t index, uint64_t other)
 	return other >= FAR && index <= other - FAR;
 }
 
-uint64_t replica_infer_generation(const struct replica *replica)
+uint64_t replica_infer_generation(const struct replicator *replica)
 {
 	return replica->status.config_index / RAFT_RECOVERY_GAP;
 }
 
-void replica_note_leader_directory(struct replica *replica, const struct wire_message *append)
+void replica_note_leader_directory(struct replicator *replica, const struct wire_message *append)
 {
 	if (replica->status.leader == append->from && replica_term(replica) == append->term)
 		replica->membership.leader_incarnation = append->from_incarnation;
 }
 
-uint64_t replica_leader_directory(const struct replica *replica)
+uint64_t replica_leader_directory(const struct replicator *replica)
 {
 	if (replica->status.leader == RAFT_NO_MEMBER)
 		return 0;
 	return replica_leads(replica) ? replica->incarnation : replica->membership.leader_incarnation;
 }
 
-static enum replica_sender infer_from_not_a_member(const struct replica *replica, const struct replica_frame *frame)
+static enum replica_sender infer_from_not_a_member(const struct replicator *replica, const struct replica_frame *frame)
 {
 	uint64_t index = frame->wire.not_a_member.config_index;
 	uint64_t leader = frame->wire.term, own_leader = replica_leader_directory(replica);
@@ -64,14 +64,14 @@ static uint64_t last_known(const struct wire_message *wire)
 }
 
 /* An append of a newer program, or with an impossible term, is refused for that reason, and shows no other cluster. */
-static bool contradicts(const struct replica *replica, const struct wire_message *wire)
+static bool contradicts(const struct replicator *replica, const struct wire_message *wire)
 {
 	struct raft_message message = replica_message_of(wire);
 	return raft_contradicts(replica->core, &message) && !raft_is_far_term(replica->core, wire->term, true) &&
 	       replica_entries_level(wire) <= replica->options.level_max;
 }
 
-enum replica_sender replica_infer_sender(const struct replica *replica, const struct replica_frame *frame)
+enum replica_sender replica_infer_sender(const struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 
@@ -94,7 +94,7 @@ enum replica_sender replica_infer_sender(const struct replica *replica, const st
  * If a current member has the same id, the frame may reach the current member instead. An index newer than its configuration would make
  * it stop as removed. So in that case the returned index lies in the range that the recovery skipped, but still far ahead of the former
  * member's log. */
-uint64_t replica_index_for_former(const struct replica *replica, const struct replica_frame *request)
+uint64_t replica_index_for_former(const struct replicator *replica, const struct replica_frame *request)
 {
 	if (request->by_config >= SENDER_LISTED)
 		return replica->status.config_index;

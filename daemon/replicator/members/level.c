@@ -11,7 +11,7 @@
 
 /* The journal ----------------------------------------------------------------------------------------- */
 
-static void report_limit(const struct replica *replica, unsigned level)
+static void report_limit(struct replicator *replica, unsigned level)
 {
 	unsigned limit = replica->options.level_limit;
 	if (limit == 0 || limit >= replica->options.level_max)
@@ -28,7 +28,7 @@ static void report_limit(const struct replica *replica, unsigned level)
 			    limit, level);
 }
 
-void replica_set_level_limit(struct replica *replica, unsigned level)
+void replicator_set_feature_level_max(struct replicator *replica, unsigned level)
 {
 	if (replica->options.level_limit == level)
 		return;
@@ -38,7 +38,7 @@ void replica_set_level_limit(struct replica *replica, unsigned level)
 		report_limit(replica, replica->membership.logged_level);
 }
 
-static void report_level(struct replica *replica)
+static void report_level(struct replicator *replica)
 {
 	if (replica->status.config_pending || replica->status.config_index == 0 ||
 	    replica->membership.logged_level == replica->level)
@@ -54,12 +54,12 @@ static void report_level(struct replica *replica)
 /* Members with other levels --------------------------------------------------------------------------- */
 
 /* A member without a configuration believes every sender, because it has no data to lose. */
-static bool is_believed(const struct replica *replica, const struct replica_frame *frame)
+static bool is_believed(const struct replicator *replica, const struct replica_frame *frame)
 {
 	return frame->sender == SENDER_MEMBER || replica->status.config_index == 0;
 }
 
-void replica_fail_level(struct replica *replica, unsigned level)
+void replica_fail_level(struct replicator *replica, unsigned level)
 {
 	char of_cluster[24] = "a newer level";
 	if (level != 0)
@@ -83,7 +83,7 @@ unsigned replica_entries_level(const struct wire_message *append)
 	return highest;
 }
 
-bool replica_may_take(struct replica *replica, const struct replica_frame *append)
+bool replica_may_take(struct replicator *replica, const struct replica_frame *append)
 {
 	unsigned level = replica_entries_level(&append->wire);
 	uint64_t from = append->wire.from;
@@ -104,7 +104,7 @@ bool replica_may_take(struct replica *replica, const struct replica_frame *appen
 	return false;
 }
 
-bool replica_note_level(struct replica *replica, const struct replica_frame *hello)
+bool replica_note_level(struct replicator *replica, const struct replica_frame *hello)
 {
 	const struct wire_message *wire = &hello->wire;
 
@@ -134,7 +134,7 @@ bool replica_note_level(struct replica *replica, const struct replica_frame *hel
 
 /* Raising --------------------------------------------------------------------------------------------- */
 
-unsigned replica_level_of_all(const struct replica *replica, const struct raft_config *config)
+unsigned replica_level_of_all(const struct replicator *replica, const struct raft_config *config)
 {
 	unsigned lowest = replica_agreed_level(replica);
 	for (unsigned k = 0; k < config->n_members; k++) {
@@ -151,7 +151,7 @@ unsigned replica_level_of_all(const struct replica *replica, const struct raft_c
 	return lowest;
 }
 
-static void raise_level(struct replica *replica)
+static void raise_level(struct replicator *replica)
 {
 	struct raft_config raised = *replica_config(replica);
 
@@ -167,7 +167,7 @@ static void raise_level(struct replica *replica)
 }
 
 /* True if some member seems not to support the cluster's level. A leader asks it again, because its hello may be old. */
-static bool ask_again(struct replica *replica)
+static bool ask_again(struct replicator *replica)
 {
 	struct raft_status status;
 	bool any = false;
@@ -183,7 +183,7 @@ static bool ask_again(struct replica *replica)
 	return any;
 }
 
-void replica_tend_level(struct replica *replica)
+void replica_tend_level(struct replicator *replica)
 {
 	report_level(replica);
 	if (replica->now_us < replica->level_look_us)

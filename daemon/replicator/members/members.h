@@ -6,73 +6,73 @@
 
 /* membership.c ---------------------------------------------------------------------------------------- */
 
-void replica_membership_start(struct replica *replica);
-void replica_tend_membership(struct replica *replica);
-void replica_on_hello(struct replica *replica, const struct replica_frame *frame);
+void replica_membership_start(struct replicator *replica);
+void replica_tend_membership(struct replicator *replica);
+void replica_on_hello(struct replicator *replica, const struct replica_frame *frame);
 /* Handles a reply from a data directory that is not in the configuration. The reply may prove that the member has a new directory. */
-void replica_probe_directory(struct replica *replica, const struct replica_frame *frame);
+void replica_probe_directory(struct replicator *replica, const struct replica_frame *frame);
 /* Sends "not a member" with config_index to the sender of the frame, at most once a second. */
-void replica_tell_outsider(struct replica *replica, const struct replica_frame *frame, uint64_t config_index);
-void replica_on_not_a_member(struct replica *replica, const struct replica_frame *frame);
+void replica_tell_outsider(struct replicator *replica, const struct replica_frame *frame, uint64_t config_index);
+void replica_on_not_a_member(struct replicator *replica, const struct replica_frame *frame);
 /* Sends "not a member" to a peer that the committed configuration lacks. Does nothing for members, or without a leader. */
-void replica_tell_unasked(struct replica *replica, uint64_t id);
+void replica_tell_unasked(struct replicator *replica, uint64_t id);
 /* This member in the newest configuration that has its id, and that configuration's index; NULL: none has it. */
-const struct raft_config_member *replica_find_self(const struct replica *replica, uint64_t *ret_index);
+const struct raft_config_member *replica_find_self(const struct replicator *replica, uint64_t *ret_index);
 /* Proposes the next configuration. Results are as for replicator_change. */
-int replica_propose_config(struct replica *replica, const struct raft_config *config)
+int replica_propose_config(struct replicator *replica, const struct raft_config *config)
 	__attribute__((warn_unused_result));
 /* Proposes a change that the leader makes by itself, and tries again later after false. An error stops the member. */
-bool replica_try_config(struct replica *replica, const struct raft_config *config);
+bool replica_try_config(struct replicator *replica, const struct raft_config *config);
 
 /* founding.c ------------------------------------------------------------------------------------------ */
 
-void replica_tend_founding(struct replica *replica);
+void replica_tend_founding(struct replicator *replica);
 /* While this member is blank, a member of the file that was not heard recently; 0: none. */
-uint64_t replica_missing_founder(const struct replica *replica);
-void replica_look_for_other_clusters(struct replica *replica);
+uint64_t replica_missing_founder(const struct replicator *replica);
+void replica_look_for_other_clusters(struct replicator *replica);
 /* Handles a frame from SENDER_FORMER, SENDER_SUCCESSOR or SENDER_OTHER_FOUNDING. */
-void replica_meet_other_cluster(struct replica *replica, const struct replica_frame *frame);
+void replica_meet_other_cluster(struct replicator *replica, const struct replica_frame *frame);
 /* True if a successor has recently rejected this member. It then announces nothing, because the successor has one guest slot. */
-bool replica_lets_others_ask(const struct replica *replica);
+bool replica_lets_others_ask(const struct replicator *replica);
 
 /* inference.c: for frames without an identity, and for members without one ---------------------------- */
 
 /* Returns frame->by_config, unless the frame's contents show that it comes from another cluster. */
-enum replica_sender replica_infer_sender(const struct replica *replica, const struct replica_frame *frame);
-uint64_t replica_infer_generation(const struct replica *replica);
-uint64_t replica_index_for_former(const struct replica *replica, const struct replica_frame *request);
+enum replica_sender replica_infer_sender(const struct replicator *replica, const struct replica_frame *frame);
+uint64_t replica_infer_generation(const struct replicator *replica);
+uint64_t replica_index_for_former(const struct replicator *replica, const struct replica_frame *request);
 /* Call this after the core has accepted the append. */
-void replica_note_leader_directory(struct replica *replica, const struct wire_message *append);
+void replica_note_leader_directory(struct replicator *replica, const struct wire_message *append);
 /* The incarnation of the leader's data directory; 0: no leader is known. */
-uint64_t replica_leader_directory(const struct replica *replica);
+uint64_t replica_leader_directory(const struct replicator *replica);
 
 /* connections.c --------------------------------------------------------------------------------------- */
 
-void replica_connect_members(struct replica *replica, const struct raft_config *config,
+void replica_connect_members(struct replicator *replica, const struct raft_config *config,
 			     enum replica_endpoint_source source);
-bool replica_is_connected(const struct replica *replica, uint64_t id);
-void replica_on_endpoint(struct replica *replica, const struct replica_frame *frame);
-void replica_tend_connections(struct replica *replica);
+bool replica_is_connected(const struct replicator *replica, uint64_t id);
+void replica_on_endpoint(struct replicator *replica, const struct replica_frame *frame);
+void replica_tend_connections(struct replicator *replica);
 
 /* level.c --------------------------------------------------------------------------------------------- */
 
 /* The highest feature level of the configurations in an append. */
 unsigned replica_entries_level(const struct wire_message *append);
 /* Returns false if the append needs a newer program and must be ignored. May stop the member. */
-bool replica_may_take(struct replica *replica, const struct replica_frame *append);
+bool replica_may_take(struct replicator *replica, const struct replica_frame *append);
 /* Stops the member because this program is too old for the cluster. `level` is 0 if the cluster's exact level is unknown. */
-void replica_fail_level(struct replica *replica, unsigned level);
+void replica_fail_level(struct replicator *replica, unsigned level);
 /* Records the feature levels in a hello. Returns false if the sender and this member are incompatible. */
-bool replica_note_level(struct replica *replica, const struct replica_frame *hello);
+bool replica_note_level(struct replicator *replica, const struct replica_frame *hello);
 /* The highest feature level that all members accept. Only hellos from the data directories in `config` count. */
-unsigned replica_level_of_all(const struct replica *replica, const struct raft_config *config);
-void replica_tend_level(struct replica *replica);
+unsigned replica_level_of_all(const struct replicator *replica, const struct raft_config *config);
+void replica_tend_level(struct replicator *replica);
 
 /* access_keys.c --------------------------------------------------------------------------------------- */
 
-void replica_tend_keys(struct replica *replica);
-void replica_offer_keys(struct replica *replica, struct replica_peer *peer);
-void replica_on_keys(struct replica *replica, const struct replica_frame *frame);
-void replica_keys_fini(struct replica *replica);
+void replica_tend_keys(struct replicator *replica);
+void replica_offer_keys(struct replicator *replica, struct replica_peer *peer);
+void replica_on_keys(struct replicator *replica, const struct replica_frame *frame);
+void replica_keys_fini(struct replicator *replica);
 
 #endif

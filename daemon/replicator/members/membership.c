@@ -8,7 +8,6 @@
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 
-#include <errno.h>
 #include <string.h>
 
 #define HELLO_US 200000u	     /* interval between hellos while no configuration records this member's data directory */
@@ -18,7 +17,7 @@
 
 /* Changes --------------------------------------------------------------------------------------------- */
 
-int replica_propose_config(struct replica *replica, const struct raft_config *config)
+int replica_propose_config(struct replicator *replica, const struct raft_config *config)
 {
 	struct raft_event event = {.type = RAFT_EVENT_CONFIG,
 				   .now_us = replica->now_us,
@@ -27,20 +26,11 @@ int replica_propose_config(struct replica *replica, const struct raft_config *co
 	return storage_has_room(replica->storage) ? replica_request(replica, &event, NULL) : REPLICATOR_E_DISK_FULL;
 }
 
-bool replica_try_config(struct replica *replica, const struct raft_config *config)
+bool replica_try_config(struct replicator *replica, const struct raft_config *config)
 {
 	int r = replica_propose_config(replica, config);
 	replica_stop_on_error(replica, r);
 	return r == 0;
-}
-
-static bool set_endpoints(struct raft_config_member *member, const struct replicator_change *change)
-{
-	if (strlen(change->peer) > RAFT_ENDPOINT_MAX || strlen(change->client) > RAFT_ENDPOINT_MAX)
-		return false;
-	strncpy(member->peer_endpoint, change->peer, RAFT_ENDPOINT_MAX); /* fills the rest with zeros */
-	strncpy(member->client_endpoint, change->client, RAFT_ENDPOINT_MAX);
-	return true;
 }
 
 static bool uses(const struct raft_config_member *member, const char *endpoint)
@@ -61,7 +51,7 @@ static bool endpoint_is_taken(const struct raft_config *config, const struct raf
 	return false;
 }
 
-/* Applies the change to *config. Returns 0, REPLICATOR_E_MEMBERSHIP or -EINVAL. */
+/* Applies the change to *config. Returns 0 or REPLICATOR_E_MEMBERSHIP. */
 static int change_config(struct raft_config *config, const struct replicator_change *change)
 {
 	const struct raft_config_member *known = raft_config_find(config, change->id);
@@ -81,8 +71,8 @@ static int change_config(struct raft_config *config, const struct replicator_cha
 		break;
 	case REPLICATOR_ADD:
 	case REPLICATOR_MOVE:
-		if (!set_endpoints(&member, change))
-			return -EINVAL;
+		strncpy(member.peer_endpoint, change->peer, RAFT_ENDPOINT_MAX); /* fills the rest with zeros */
+		strncpy(member.client_endpoint, change->client, RAFT_ENDPOINT_MAX);
 		if (endpoint_is_taken(config, &member))
 			return REPLICATOR_E_MEMBERSHIP;
 		break;
@@ -90,22 +80,22 @@ static int change_config(struct raft_config *config, const struct replicator_cha
 	return raft_config_set(config, &member) ? 0 : REPLICATOR_E_MEMBERSHIP;
 }
 
-int replica_change(struct replica *replica, const struct replicator_change *change, uint64_t now_us, uint64_t wall_ms,
-		   uint64_t *ret_index)
+int replica_change(struct replicator *replica, const struct replicator_change *change, uint64_t *ret_index)
 {
 	static const char *const outcomes[] = {[REPLICATOR_ADD] = "added",
 					       [REPLICATOR_REMOVE] = "removed",
 					       [REPLICATOR_PROMOTE] = "a voter once it has caught up",
 					       [REPLICATOR_MOVE] = "moved"};
 
-	if (!replica_enter(replica, now_us, wall_ms))
-		return replica->failed;
+	int r = replica_enter(replica, true);
+	if (r != 0)
+		return r;
 	if (!replica_leads(replica) || replica_is_former(replica))
 		return REPLICATOR_E_NOT_LEADER;
 	if (change->if_index != 0 && change->if_index != replica->status.config_index)
 		return REPLICATOR_E_STALE;
 	struct raft_config config = *replica_config(replica);
-	int r = change_config(&config, change);
+	r = change_config(&config, change);
 	if (r == 0)
 		r = replica_propose_config(replica, &config);
 	if (r != 0)
@@ -120,7 +110,7 @@ int replica_change(struct replica *replica, const struct replicator_change *chan
 /* A member with a new directory. ../README.md has the conditions and their reasons -------------------- */
 
 /* Records the sender's new data directory, which never inherits a vote (../../raft/README.md, "Incarnations"). */
-static void take_incarnation(struct replica *replica, const struct wire_message *wire)
+static void take_incarnation(struct replicator *replica, const struct wire_message *wire)
 {
 	struct raft_config config = *replica_config(replica);
 	struct raft_config_member member = *raft_config_find(&config, wire->from);
@@ -138,7 +128,7 @@ static void take_incarnation(struct replica *replica, const struct wire_message 
 }
 
 /* Begins a new round of appends. Only an answer to that round proves that the peer now uses the data directory `incarnation`. */
-static void expect_answer(struct replica *replica, struct replica_peer *peer, uint64_t incarnation)
+static void expect_answer(struct replicator *replica, struct replica_peer *peer, uint64_t incarnation)
 {
 	peer->returned = (struct replica_returned){.incarnation = incarnation,
 						   .term = replica_term(replica),
@@ -158,7 +148,7 @@ static bool is_expected(const struct replica_peer *peer, const struct wire_messa
 	       wire->append_reply.round >= peer->returned.round;
 }
 
-void replica_probe_directory(struct replica *replica, const struct replica_frame *frame)
+void replica_probe_directory(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_peer *peer = frame->peer;
@@ -183,7 +173,7 @@ void replica_probe_directory(struct replica *replica, const struct replica_frame
 
 /* Removed members ------------------------------------------------------------------------------------- */
 
-void replica_tell_outsider(struct replica *replica, const struct replica_frame *frame, uint64_t config_index)
+void replica_tell_outsider(struct replicator *replica, const struct replica_frame *frame, uint64_t config_index)
 {
 	struct wire_message wire = replica_wire_message(replica, WIRE_NOT_A_MEMBER, frame->wire.from);
 
@@ -196,7 +186,7 @@ void replica_tell_outsider(struct replica *replica, const struct replica_frame *
 	replica_send_wire(replica, &wire);
 }
 
-void replica_tell_unasked(struct replica *replica, uint64_t id)
+void replica_tell_unasked(struct replicator *replica, uint64_t id)
 {
 	const struct replica_frame unasked = {.wire.from = id, .peer = replica_find_peer(replica, id)};
 	const struct raft_status *status = &replica->status;
@@ -206,7 +196,7 @@ void replica_tell_unasked(struct replica *replica, uint64_t id)
 		replica_tell_outsider(replica, &unasked, status->config_index);
 }
 
-const struct raft_config_member *replica_find_self(const struct replica *replica, uint64_t *ret_index)
+const struct raft_config_member *replica_find_self(const struct replicator *replica, uint64_t *ret_index)
 {
 	const struct raft_config_member *self = NULL;
 
@@ -222,7 +212,7 @@ const struct raft_config_member *replica_find_self(const struct replica *replica
 
 /* This member was removed if the sender's configuration is newer than the last one with this member's directory. A directory that none
  * names may be about to join. A member with a leader learns of its removal from the log. */
-void replica_on_not_a_member(struct replica *replica, const struct replica_frame *frame)
+void replica_on_not_a_member(struct replicator *replica, const struct replica_frame *frame)
 {
 	uint64_t named_index;
 	const struct raft_config_member *self = replica_find_self(replica, &named_index);
@@ -239,7 +229,7 @@ void replica_on_not_a_member(struct replica *replica, const struct replica_frame
 
 /* Hellos ---------------------------------------------------------------------------------------------- */
 
-void replica_on_hello(struct replica *replica, const struct replica_frame *frame)
+void replica_on_hello(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_peer *peer = frame->peer;
@@ -273,7 +263,7 @@ void replica_on_hello(struct replica *replica, const struct replica_frame *frame
 		expect_answer(replica, peer, wire->from_incarnation);
 }
 
-static void follow_config(struct replica *replica)
+static void follow_config(struct replicator *replica)
 {
 	if (replica->followed_config_index == replica->status.config_index || replica_config(replica) == NULL)
 		return;
@@ -284,7 +274,7 @@ static void follow_config(struct replica *replica)
 		replica->level_look_us = replica->now_us; /* the leader may have to ask a new member for its levels */
 }
 
-void replica_membership_start(struct replica *replica)
+void replica_membership_start(struct replicator *replica)
 {
 	replica->followed_config_index = UINT64_MAX;
 	replica->founding_number = replica->options.seed | 1;
@@ -296,7 +286,7 @@ void replica_membership_start(struct replica *replica)
 	replica->connections.doubts_log = replica->status.member && replica_config(replica)->n_members == 1;
 }
 
-void replica_tend_membership(struct replica *replica)
+void replica_tend_membership(struct replicator *replica)
 {
 	struct replica_membership *membership = &replica->membership;
 

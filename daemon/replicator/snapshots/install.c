@@ -24,28 +24,28 @@
  * the whole file, but feeds only the remaining blocks. */
 
 /* Abandons loading a snapshot that is still being received. The state machine keeps its present state. */
-static void drop_ahead(struct replica *replica)
+static void drop_ahead(struct replicator *replica)
 {
 	struct replica_ahead *ahead = &replica->installing.ahead;
 	if (ahead->index != 0)
-		(void)replica->machine->restore_end(replica->machine_arg, false);
+		(void)replica->machine.restore_end(replica->machine_arg, false);
 	ahead->index = 0;
 }
 
 void replica_on_received_block(void *arg, const struct storage_received_block *block)
 {
-	struct replica *replica = arg;
+	struct replicator *replica = arg;
 	struct replica_ahead *ahead = &replica->installing.ahead;
 	if (block->is_first) {
 		drop_ahead(replica);
 		if (replica->applied > 0 || replica_is_restoring(replica) ||
-		    replica->machine->restore_begin(replica->machine_arg, block->index) != 0)
+		    replica->machine.restore_begin(replica->machine_arg, block->index) != 0)
 			return;
 		*ahead = (struct replica_ahead){.index = block->index, .term = block->term, .until = block->begin};
 	}
 	if (ahead->index != block->index || ahead->term != block->term || ahead->until != block->begin)
 		return;
-	if (replica->machine->restore_feed(replica->machine_arg, block->payload, block->size) != 0) {
+	if (replica->machine.restore_feed(replica->machine_arg, block->payload, block->size) != 0) {
 		drop_ahead(replica); /* the error is not logged here, because installing the complete snapshot will hit it again */
 		return;
 	}
@@ -53,7 +53,7 @@ void replica_on_received_block(void *arg, const struct storage_received_block *b
 	ahead->checksum = block->checksum;
 }
 
-void replica_apply_unless_restoring(struct replica *replica)
+void replica_apply_unless_restoring(struct replicator *replica)
 {
 	if (replica_is_restoring(replica) || replica->applied >= replica->status.commit)
 		return;
@@ -63,13 +63,13 @@ void replica_apply_unless_restoring(struct replica *replica)
 
 /* Receiving ------------------------------------------------------------------------------------------- */
 
-static void expect_piece(struct replica *replica)
+static void expect_piece(struct replicator *replica)
 {
 	replica->installing.receiving.again_us = replica->now_us + 2 * replica->options.raft.election_timeout_max_us;
 }
 
 /* Requests as many pieces as fit the receive buffer, but at least one. Further pieces would have to be sent again. */
-static void ask_ahead(struct replica *replica)
+static void ask_ahead(struct replicator *replica)
 {
 	struct replica_receiving *receiving = &replica->installing.receiving;
 	struct storage_snapshot_progress progress;
@@ -89,13 +89,13 @@ static void ask_ahead(struct replica *replica)
 	}
 }
 
-static void receiving_end(struct replica *replica)
+static void receiving_end(struct replicator *replica)
 {
 	replica->installing.receiving = (struct replica_receiving){0};
 	drop_ahead(replica);
 }
 
-void replica_on_snapshot_chunk(struct replica *replica, const struct replica_frame *frame)
+void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_receiving *receiving = &replica->installing.receiving;
@@ -146,23 +146,23 @@ static const char *load_result_name(int r)
 	return r > 0 ? storage_result_name(r) : strerror(-r);
 }
 
-static void restoring_close(struct replica *replica)
+static void restoring_close(struct replicator *replica)
 {
 	replica->installing.restoring.reader = snapshot_reader_free(replica->installing.restoring.reader);
 }
 
 /* Abandons loading a snapshot. The state machine keeps its present state. */
-static void restoring_drop(struct replica *replica)
+static void restoring_drop(struct replicator *replica)
 {
-	(void)replica->machine->restore_end(replica->machine_arg, false);
+	(void)replica->machine.restore_end(replica->machine_arg, false);
 	restoring_close(replica);
 }
 
 /* Finishes loading a snapshot after its last block. On success the state machine holds the snapshot's state. */
-static int restoring_end(struct replica *replica)
+static int restoring_end(struct replicator *replica)
 {
 	const struct replica_restoring *restoring = &replica->installing.restoring;
-	int r = machine_result(replica->machine->restore_end(replica->machine_arg, true));
+	int r = machine_result(replica->machine.restore_end(replica->machine_arg, true));
 	restoring_close(replica);
 	if (r == 0) {
 		replica_clock_restore(replica, restoring->time_ms, restoring->config.level);
@@ -189,7 +189,7 @@ static int read_block(struct replica_restoring *restoring, const uint8_t **ret_b
 }
 
 /* Feeds up to `limit` bytes of the snapshot to the state machine. Sets *ret_done, which begins as false, at the file's end. */
-static int restoring_feed(struct replica *replica, size_t limit, bool *ret_done)
+static int restoring_feed(struct replicator *replica, size_t limit, bool *ret_done)
 {
 	struct replica_restoring *restoring = &replica->installing.restoring;
 	for (size_t fed = 0; fed < limit && !*ret_done;) {
@@ -199,7 +199,7 @@ static int restoring_feed(struct replica *replica, size_t limit, bool *ret_done)
 		int r = read_block(restoring, &buf, &len, &has_it);
 		*ret_done = r == 0 && len == 0;
 		if (r == 0 && len > 0 && !has_it)
-			r = machine_result(replica->machine->restore_feed(replica->machine_arg, buf, len));
+			r = machine_result(replica->machine.restore_feed(replica->machine_arg, buf, len));
 		if (r != 0)
 			return r;
 		fed += has_it ? len / VERIFIED_FASTER : len;
@@ -222,7 +222,7 @@ static int keep_keys(struct replica_installing *installing)
 }
 
 /* Opens the snapshot of entry `index`, and reads its metadata. The caller closes it, whatever the result. */
-static int restoring_open(struct replica *replica, uint64_t index)
+static int restoring_open(struct replicator *replica, uint64_t index)
 {
 	struct replica_restoring *restoring = &replica->installing.restoring;
 	const uint8_t *meta;
@@ -238,10 +238,10 @@ static int restoring_open(struct replica *replica, uint64_t index)
 								    : keep_keys(&replica->installing);
 }
 
-int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_recovered *recovered, char *message)
+int replica_load_snapshot(struct replicator *replica, uint64_t index, struct raft_recovered *recovered, char *message)
 {
 	bool done = false;
-	if (replica->machine->restore_begin == NULL) {
+	if (replica->machine.restore_begin == NULL) {
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX,
 			       "the data directory holds a snapshot, but the state machine of this program cannot load "
 			       "snapshots");
@@ -249,7 +249,7 @@ int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_r
 	}
 	int r = restoring_open(replica, index);
 	if (r == 0)
-		r = machine_result(replica->machine->restore_begin(replica->machine_arg, index));
+		r = machine_result(replica->machine.restore_begin(replica->machine_arg, index));
 	if (r == 0) {
 		r = restoring_feed(replica, SIZE_MAX, &done);
 		if (r == 0)
@@ -268,7 +268,7 @@ int replica_load_snapshot(struct replica *replica, uint64_t index, struct raft_r
 
 /* Installing ------------------------------------------------------------------------------------------ */
 
-static struct raft_event installed_event(const struct replica *replica)
+static struct raft_event installed_event(const struct replicator *replica)
 {
 	const struct replica_restoring *restoring = &replica->installing.restoring;
 	return (struct raft_event){
@@ -283,14 +283,14 @@ static struct raft_event installed_event(const struct replica *replica)
 }
 
 /* Returns false if the snapshot is stale, or if the log already has all its entries. */
-static bool is_to_be_loaded(const struct replica *replica, const struct raft_event *event)
+static bool is_to_be_loaded(const struct replicator *replica, const struct raft_event *event)
 {
 	return raft_snapshot_check(replica->core, event) == RAFT_OK &&
 	       raft_term_at(replica->core, event->snapshot.index) != event->snapshot.term;
 }
 
 /* Reports a snapshot to the core without loading it, so that the core learns that the snapshot's entries are committed. */
-static void tell_core(struct replica *replica, const struct raft_event *event)
+static void tell_core(struct replicator *replica, const struct raft_event *event)
 {
 	replica->installing.unloaded_index = event->snapshot.index;
 	if (raft_snapshot_check(replica->core, event) == RAFT_OK && replica_has_room(replica, event))
@@ -298,7 +298,7 @@ static void tell_core(struct replica *replica, const struct raft_event *event)
 }
 
 /* Ignores offers of this snapshot for a while, and twice as long each time that it fails again. */
-static void wait_after(struct replica *replica, const struct replica_receiving *received)
+static void wait_after(struct replicator *replica, const struct replica_receiving *received)
 {
 	struct replica_refused *refused = &replica->installing.refused;
 	bool again = refused->index == received->index && refused->from == received->from;
@@ -313,7 +313,7 @@ static void wait_after(struct replica *replica, const struct replica_receiving *
 }
 
 /* Handles a snapshot that the state machine has rejected. The log and the state are unchanged. */
-static void refuse(struct replica *replica, const struct replica_receiving *received)
+static void refuse(struct replicator *replica, const struct replica_receiving *received)
 {
 	uint64_t from = received->from;
 	wait_after(replica, received);
@@ -327,7 +327,7 @@ static void refuse(struct replica *replica, const struct replica_receiving *rece
 }
 
 /* Handles a snapshot that could not be opened or loaded, and is already closed. */
-static void give_up(struct replica *replica, int r)
+static void give_up(struct replicator *replica, int r)
 {
 	struct replica_restoring *restoring = &replica->installing.restoring;
 	const struct replica_receiving received = restoring->received;
@@ -352,14 +352,14 @@ static void give_up(struct replica *replica, int r)
 }
 
 /* The state machine continues with what it has loaded during the transfer, or begins anew. */
-static int begin_loading(struct replica *replica)
+static int begin_loading(struct replicator *replica)
 {
 	struct replica_installing *installing = &replica->installing;
 	struct replica_restoring *restoring = &installing->restoring;
 	storage_snapshot_abort(replica->storage); /* a snapshot of this member's own, older state */
 	if (installing->ahead.index != restoring->index || installing->ahead.term != restoring->info.term) {
 		drop_ahead(replica);
-		return machine_result(replica->machine->restore_begin(replica->machine_arg, restoring->index));
+		return machine_result(replica->machine.restore_begin(replica->machine_arg, restoring->index));
 	}
 	restoring->ahead = installing->ahead;
 	installing->ahead.index = 0;
@@ -367,7 +367,7 @@ static int begin_loading(struct replica *replica)
 }
 
 /* Begins to load a snapshot whose file is durable here. Without room on the disk, the leader's next offer retries. */
-static void install(struct replica *replica, struct replica_receiving received)
+static void install(struct replicator *replica, struct replica_receiving received)
 {
 	replica->installing.receiving = (struct replica_receiving){0};
 	int r = restoring_open(replica, received.index);
@@ -392,7 +392,7 @@ static void install(struct replica *replica, struct replica_receiving received)
 }
 
 /* If the state machine rejects the snapshot, nothing changes. Otherwise the core must accept it, too. */
-static void finish(struct replica *replica, const struct raft_event *event)
+static void finish(struct replicator *replica, const struct raft_event *event)
 {
 	uint64_t index = event->snapshot.index, applied_before = replica->applied;
 	int r = restoring_end(replica);
@@ -415,7 +415,7 @@ static void finish(struct replica *replica, const struct raft_event *event)
 }
 
 /* Loads the next slice. Abandons the snapshot if the log has caught up meanwhile, or if this member leads. */
-static void restoring_go_on(struct replica *replica)
+static void restoring_go_on(struct replicator *replica)
 {
 	struct raft_event event = installed_event(replica);
 	bool done = false, is_needed = is_to_be_loaded(replica, &event);
@@ -436,7 +436,7 @@ static void restoring_go_on(struct replica *replica)
 
 /* True if the offered snapshot is already on the disk, but not installed. If the disk has an even newer snapshot, *offered is changed to
  * that one, because the leader may have nothing newer to offer until this member catches up. */
-static bool is_here(const struct replica *replica, struct replica_receiving *offered)
+static bool is_here(const struct replicator *replica, struct replica_receiving *offered)
 {
 	const struct replica_receiving *last = &replica->installing.restoring.received;
 	struct storage_snapshot_info newest;
@@ -452,7 +452,7 @@ static bool is_here(const struct replica *replica, struct replica_receiving *off
 
 /* True if this snapshot from this sender failed to load recently. A new term ends the pause, because a restarted sender may have written
  * a good snapshot of the same entry. */
-static bool is_refused(const struct replica *replica, const struct replica_receiving *offered)
+static bool is_refused(const struct replicator *replica, const struct replica_receiving *offered)
 {
 	const struct replica_refused *refused = &replica->installing.refused;
 	return refused->index == offered->index && refused->from == offered->from &&
@@ -460,7 +460,7 @@ static bool is_refused(const struct replica *replica, const struct replica_recei
 }
 
 /* A leader sends a requested piece within an election timeout, but sends nothing if it has deleted the file. */
-static bool arrives(const struct replica *replica)
+static bool arrives(const struct replicator *replica)
 {
 	const struct replica_receiving *receiving = &replica->installing.receiving;
 	return !receiving->in_vain &&
@@ -468,7 +468,7 @@ static bool arrives(const struct replica *replica)
 		replica->now_us < receiving->first_us + replica->options.raft.election_timeout_min_us);
 }
 
-void replica_on_snapshot_offer(struct replica *replica, const struct replica_frame *frame)
+void replica_on_snapshot_offer(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_receiving *receiving = &replica->installing.receiving;
@@ -478,7 +478,7 @@ void replica_on_snapshot_offer(struct replica *replica, const struct replica_fra
 					    .from = wire->from,
 					    .leader_term = wire->term};
 	uint64_t wanted = 0;
-	if (replica->machine->restore_begin == NULL || replica_is_restoring(replica) ||
+	if (replica->machine.restore_begin == NULL || replica_is_restoring(replica) ||
 	    wire->term < replica_term(replica) || replica_leads(replica) || offered.index <= replica->status.commit)
 		return;
 	if (receiving->index == offered.index && receiving->term == offered.term) {
@@ -514,7 +514,7 @@ void replica_on_snapshot_offer(struct replica *replica, const struct replica_fra
 	ask_ahead(replica);
 }
 
-void replica_tend_installing(struct replica *replica)
+void replica_tend_installing(struct replicator *replica)
 {
 	struct replica_receiving *receiving = &replica->installing.receiving;
 	struct storage_snapshot_progress progress;
@@ -544,7 +544,7 @@ void replica_tend_installing(struct replica *replica)
 
 /* Aborts receiving a snapshot whose entries this member has already applied. The transfer would never end, because the leader stops
  * offering such a snapshot. The partial file would also block a local snapshot of the same entry. */
-void replica_drop_outrun(struct replica *replica)
+void replica_drop_outrun(struct replicator *replica)
 {
 	struct storage_snapshot_progress progress;
 	storage_received(replica->storage, &progress);
@@ -556,7 +556,7 @@ void replica_drop_outrun(struct replica *replica)
 
 /* Deletes a received snapshot that was never loaded, because its state may be invalid. The snapshot is kept while it contains entries
  * that are not durable in the log, or while no other snapshot reaches the start of the log. */
-void replica_drop_unloaded(struct replica *replica)
+void replica_drop_unloaded(struct replicator *replica)
 {
 	struct replica_installing *installing = &replica->installing;
 	uint64_t older = 0, term;

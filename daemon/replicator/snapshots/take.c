@@ -19,40 +19,41 @@
 /* Blocks verified for each piece sent. A piece holds fewer, so the verification catches up if the receiver skips ahead. */
 #define BLOCKS_PER_PIECE 2u
 
-static void taking_end(struct replica *replica)
+static void taking_end(struct replicator *replica)
 {
 	struct replica_taking *taking = &replica->taking;
 	if (taking->snapshot != NULL)
-		replica->machine->snapshot_free(replica->machine_arg, taking->snapshot);
+		replica->machine.snapshot_free(replica->machine_arg, taking->snapshot);
 	free(taking->buf);
 	taking->snapshot = NULL;
 	taking->buf = NULL;
 }
 
-static uint64_t log_bytes(const struct replica *replica)
+static uint64_t log_bytes(const struct replicator *replica)
 {
 	struct storage_stats stats;
 	storage_get_stats(replica->storage, &stats);
 	return stats.log_bytes_since_snapshot + stats.queued_bytes;
 }
 
-void replica_set_snapshot_limits(struct replica *replica, uint64_t log_bytes, uint32_t log_percent)
+void replicator_set_snapshot_limits(struct replicator *replica, uint64_t log_bytes, uint32_t log_percent)
 {
 	replica->options.snapshot_log_bytes = log_bytes;
 	replica->options.snapshot_log_percent = log_percent;
 }
 
-static void replica_want_snapshot(struct replica *replica)
+static void replica_want_snapshot(struct replicator *replica)
 {
 	replica->taking.wanted = true;
-	replica->work_left = true;
+	replica_wake(replica);
 }
 
-int replica_snapshot(struct replica *replica)
+int replicator_snapshot(struct replicator *replica)
 {
-	if (replica->failed != 0)
-		return replica->failed;
-	if (replica->machine->snapshot_take == NULL)
+	int r = replica_enter(replica, false);
+	if (r != 0)
+		return r;
+	if (replica->machine.snapshot_take == NULL)
 		return -EOPNOTSUPP;
 	if (!storage_has_room(replica->storage))
 		return REPLICATOR_E_DISK_FULL;
@@ -60,7 +61,7 @@ int replica_snapshot(struct replica *replica)
 	return 0;
 }
 
-struct storage_snapshot_info replica_newest_snapshot(const struct replica *replica)
+struct storage_snapshot_info replica_newest_snapshot(const struct replicator *replica)
 {
 	struct storage_snapshot_info newest = {0};
 	(void)storage_snapshot_newest(replica->storage, &newest);
@@ -68,13 +69,13 @@ struct storage_snapshot_info replica_newest_snapshot(const struct replica *repli
 }
 
 /* The size of the log at which a snapshot is due. It grows with the state, so that the directory stays within a multiple of that. */
-uint64_t replica_snapshot_due_bytes(const struct replica *replica, uint64_t newest_bytes)
+uint64_t replica_snapshot_due_bytes(const struct replicator *replica, uint64_t newest_bytes)
 {
 	uint64_t share = newest_bytes / 100 * replica->options.snapshot_log_percent;
 	return max_u64(share, replica->options.snapshot_log_bytes);
 }
 
-static bool is_due(const struct replica *replica)
+static bool is_due(const struct replicator *replica)
 {
 	struct storage_snapshot_info newest = replica_newest_snapshot(replica);
 	if (replica->applied <= newest.index)
@@ -91,7 +92,7 @@ static bool is_due(const struct replica *replica)
 
 /* A leader refuses proposals at twice the due size. Followers allow a little more, so that the leader stops first. The log always fits if
  * no new snapshot could shorten it; the limit for uncommitted entries then bounds it. */
-static enum replica_log_size measure_log(const struct replica *replica)
+static enum replica_log_size measure_log(const struct replicator *replica)
 {
 	struct storage_snapshot_info newest = replica_newest_snapshot(replica);
 	if (replica->applied <= newest.index)
@@ -102,7 +103,7 @@ static enum replica_log_size measure_log(const struct replica *replica)
 	return bytes / 2 >= share ? REPLICA_LOG_LONG : REPLICA_LOG_FITS;
 }
 
-static void tend_log_size(struct replica *replica)
+static void tend_log_size(struct replicator *replica)
 {
 	enum replica_log_size before = replica->log_size;
 	replica->log_size = measure_log(replica);
@@ -119,7 +120,7 @@ _Static_assert(SNAPSHOT_META_SIZE_MAX + sizeof(struct snapshot_runs) + RAFT_CONF
 	       "the buffer for a slice holds the meta data");
 
 /* Begins a snapshot. If memory or room is short, or a received snapshot is being removed, it is retried a second later. */
-static void taking_begin(struct replica *replica)
+static void taking_begin(struct replicator *replica)
 {
 	struct replica_taking *taking = &replica->taking;
 	uint64_t index = replica->applied;
@@ -135,7 +136,7 @@ static void taking_begin(struct replica *replica)
 	if (taking->buf != NULL)
 		begin.config_size = snapshot_meta_encode_with_runs(
 			replica->applied_ms, &replica->submitted.applied_runs, config, taking->buf);
-	taking->snapshot = taking->buf != NULL ? replica->machine->snapshot_take(replica->machine_arg) : NULL;
+	taking->snapshot = taking->buf != NULL ? replica->machine.snapshot_take(replica->machine_arg) : NULL;
 	int r = taking->snapshot != NULL ? storage_snapshot_begin(replica->storage, &begin) : -ENOMEM;
 	if (r != 0) {
 		taking_end(replica);
@@ -155,7 +156,7 @@ static bool needs_slice(const struct replica_taking *taking)
 	return taking->snapshot != NULL && taking->taken == taking->filled && !taking->read_all;
 }
 
-uint64_t replica_taking_deadline_us(const struct replica *replica)
+uint64_t replica_taking_deadline_us(const struct replicator *replica)
 {
 	const struct replica_taking *taking = &replica->taking;
 	if (needs_slice(taking))
@@ -164,11 +165,11 @@ uint64_t replica_taking_deadline_us(const struct replica *replica)
 	return taking->no_room && taking->retry_us > replica->now_us ? taking->retry_us : UINT64_MAX;
 }
 
-static bool produce_slice(struct replica *replica)
+static bool produce_slice(struct replicator *replica)
 {
 	struct replica_taking *taking = &replica->taking;
-	taking->filled = replica->machine->snapshot_read(replica->machine_arg, taking->snapshot, taking->buf,
-							 REPLICA_SNAPSHOT_SLICE);
+	taking->filled = replica->machine.snapshot_read(replica->machine_arg, taking->snapshot, taking->buf,
+							REPLICA_SNAPSHOT_SLICE);
 	if (taking->filled > (size_t)REPLICA_SNAPSHOT_SLICE) {
 		replica_log(
 			replica, 2, "bad-machine",
@@ -184,7 +185,7 @@ static bool produce_slice(struct replica *replica)
 }
 
 /* Passes the current slice of the snapshot to the storage. Produces the next slice once the storage has taken the whole current slice. */
-static void taking_feed(struct replica *replica)
+static void taking_feed(struct replicator *replica)
 {
 	struct replica_taking *taking = &replica->taking;
 	size_t n = 0;
@@ -211,7 +212,7 @@ static void taking_feed(struct replica *replica)
 
 /* Finds the entry up to which the log can be compacted. Usually that is the last entry of the older of the two stored snapshots. The
  * newer snapshot is used if the log between the two snapshots is damaged, or if disk space is short. */
-static bool is_superfluous(struct replica *replica, uint64_t *ret_index, uint64_t *ret_term)
+static bool is_superfluous(struct replicator *replica, uint64_t *ret_index, uint64_t *ret_term)
 {
 	struct storage_snapshot_info newest = replica_newest_snapshot(replica);
 	bool skips_damage = replica->steps.damaged_until != 0 && newest.index >= replica->steps.damaged_at;
@@ -224,7 +225,7 @@ static bool is_superfluous(struct replica *replica, uint64_t *ret_index, uint64_
 	return true;
 }
 
-static void compact(struct replica *replica)
+static void compact(struct replicator *replica)
 {
 	uint64_t index, term;
 	if (!is_superfluous(replica, &index, &term))
@@ -246,7 +247,7 @@ static void compact(struct replica *replica)
 			  index);
 }
 
-static void note_given_up(struct replica *replica, const struct storage_snapshot_progress *progress)
+static void note_given_up(struct replicator *replica, const struct storage_snapshot_progress *progress)
 {
 	if (progress->result != STORAGE_E_FULL)
 		return; /* this member's snapshot was given up because the leader sent a newer snapshot, so no retry is needed */
@@ -258,7 +259,7 @@ static void note_given_up(struct replica *replica, const struct storage_snapshot
 	replica->taking.no_room = replica->taking.wanted = true;
 }
 
-static void note_finished(struct replica *replica, const struct storage_snapshot_progress *progress)
+static void note_finished(struct replicator *replica, const struct storage_snapshot_progress *progress)
 {
 	struct storage_snapshot_info newest;
 	if (!replica->taking.finishing || progress->phase != STORAGE_SNAPSHOT_IDLE)
@@ -277,10 +278,10 @@ static void note_finished(struct replica *replica, const struct storage_snapshot
 			  "wrote the snapshot of entry %ju, %ju bytes", newest.index, newest.file_bytes);
 }
 
-void replica_tend_taking(struct replica *replica)
+void replica_tend_taking(struct replicator *replica)
 {
 	struct storage_snapshot_progress progress;
-	if (replica->machine->snapshot_take == NULL)
+	if (replica->machine.snapshot_take == NULL)
 		return;
 	storage_snapshot_written(replica->storage, &progress);
 	if (replica->taking.snapshot != NULL && progress.phase != STORAGE_SNAPSHOT_WRITING) {
@@ -306,7 +307,7 @@ void replica_tend_taking(struct replica *replica)
  * sender also verifies that file and replaces it with a new snapshot if it is damaged, because the receiver would refuse a damaged file
  * forever. */
 
-static void sending_end(struct replica *replica)
+static void sending_end(struct replicator *replica)
 {
 	replica->sending.reader = snapshot_reader_free(replica->sending.reader);
 	free(replica->sending.buf);
@@ -319,7 +320,7 @@ static bool is_damage(int r)
 	return r == STORAGE_E_CORRUPT || r == -EIO;
 }
 
-static void replace_damaged(struct replica *replica, uint64_t index)
+static void replace_damaged(struct replicator *replica, uint64_t index)
 {
 	const struct snapshot_reader *reader = replica->sending.reader;
 	uint64_t offset = reader != NULL ? snapshot_reader_offset(reader) : 0;
@@ -335,7 +336,7 @@ static void replace_damaged(struct replica *replica, uint64_t index)
 
 /* Opens the requested snapshot. A request for offset 0 reopens it, because the receiver may have refused a file that was damaged
  * meanwhile. Returns false if the snapshot is gone. */
-static bool sending_open(struct replica *replica, uint64_t index, uint64_t term, uint64_t offset)
+static bool sending_open(struct replicator *replica, uint64_t index, uint64_t term, uint64_t offset)
 {
 	struct replica_sending *sending = &replica->sending;
 	const uint8_t *config;
@@ -372,7 +373,7 @@ static int verify_piece(struct snapshot_reader *reader, uint64_t end)
 	return 0;
 }
 
-void replica_on_snapshot_request(struct replica *replica, const struct replica_frame *frame)
+void replica_on_snapshot_request(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_sending *sending = &replica->sending;
@@ -406,13 +407,13 @@ void replica_on_snapshot_request(struct replica *replica, const struct replica_f
 	replica_send_wire(replica, &chunk);
 }
 
-void replica_tend_sending(struct replica *replica)
+void replica_tend_sending(struct replicator *replica)
 {
 	if (replica->sending.reader != NULL && replica->now_us >= replica->sending.used_us + SENDING_KEEP_US)
 		sending_end(replica);
 }
 
-void replica_taking_fini(struct replica *replica)
+void replica_taking_fini(struct replicator *replica)
 {
 	taking_end(replica);
 	sending_end(replica);
