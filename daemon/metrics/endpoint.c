@@ -3,8 +3,8 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/base/clock.h"
+#include "daemon/base/minmax.h"
 #include "daemon/base/unix_socket.h"
-#include "daemon/metrics/process.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -214,64 +214,48 @@ static void on_forget(evutil_socket_t fd, short what, void *arg)
 	endpoint->metrics = endpoint->state = (struct rendering){0};
 }
 
-/* Takes over the buffer of the text. False: no memory, or more than fits. */
-static bool keep(struct metrics_endpoint *endpoint, const struct metrics_text *text, struct rendering *rendering)
+/* Renders endpoint->metrics or endpoint->state, unless it is cached. Returns 0, -EAGAIN while the state is being asked for, or -ENOMEM
+ * if there is no memory or the text does not fit. */
+static int render(struct metrics_endpoint *endpoint, struct rendering *rendering)
 {
 	static const struct timeval life = {.tv_usec = METRICS_CACHE_MS * 1000};
-	raft_assert(rendering->text == NULL);
-	if (text->overflow || event_add(endpoint->forget, &life) < 0) {
-		free(text->buf);
-		return false;
-	}
-	*rendering = (struct rendering){text->buf, text->len};
-	return true;
-}
+	uint64_t begin_us = clock_us(CLOCK_MONOTONIC);
+	bool waits = false;
 
-static bool render(struct metrics_endpoint *endpoint)
-{
-	uint64_t begin = clock_us(CLOCK_MONOTONIC);
+	if (rendering->text != NULL)
+		return 0;
 	char *buf = malloc(METRICS_TEXT_MAX);
-
 	if (buf == NULL)
-		return false;
+		return -ENOMEM;
 	struct metrics_text text = metrics_text(buf, METRICS_TEXT_MAX);
-	endpoint->options.render(endpoint->options.arg, &text);
-	if (!keep(endpoint, &text, &endpoint->metrics))
-		return false;
-	uint64_t us = clock_us(CLOCK_MONOTONIC) - begin;
-	if (us > endpoint->stats.render_us_max)
-		endpoint->stats.render_us_max = us;
-	return true;
+	if (rendering == &endpoint->metrics) {
+		endpoint->options.render(endpoint->options.arg, &text);
+		endpoint->stats.render_us_max =
+			max_u64(endpoint->stats.render_us_max, clock_us(CLOCK_MONOTONIC) - begin_us);
+	} else {
+		waits = !endpoint->options.state(endpoint->options.arg, &text);
+	}
+	if (waits || text.overflow || event_add(endpoint->forget, &life) < 0) {
+		free(buf);
+		return waits ? -EAGAIN : -ENOMEM;
+	}
+	*rendering = (struct rendering){buf, text.len};
+	return 0;
 }
 
 static void answer_metrics(struct metrics_endpoint *endpoint, struct evhttp_request *request)
 {
-	if (endpoint->metrics.text == NULL && !render(endpoint))
+	if (render(endpoint, &endpoint->metrics) < 0)
 		send_text(request, HTTP_INTERNAL, "Internal Server Error", "the metrics do not fit into memory\n");
 	else
 		send_answer(request, HTTP_OK, "OK", "text/plain; version=0.0.4; charset=utf-8", endpoint->metrics.text,
 			    endpoint->metrics.len);
 }
 
-/* 0; -EAGAIN: it is being asked for; -ENOMEM: no memory, or more than fits. */
-static int render_state(struct metrics_endpoint *endpoint)
-{
-	char *buf = malloc(METRICS_TEXT_MAX);
-
-	if (buf == NULL)
-		return -ENOMEM;
-	struct metrics_text text = metrics_text(buf, METRICS_TEXT_MAX);
-	if (!endpoint->options.state(endpoint->options.arg, &text)) {
-		free(buf);
-		return -EAGAIN;
-	}
-	return keep(endpoint, &text, &endpoint->state) ? 0 : -ENOMEM;
-}
-
 /* False: the request has to wait. */
 static bool answer_state(struct metrics_endpoint *endpoint, struct evhttp_request *request)
 {
-	int r = endpoint->state.text == NULL ? render_state(endpoint) : 0;
+	int r = render(endpoint, &endpoint->state);
 
 	if (r == -EAGAIN)
 		return false;
