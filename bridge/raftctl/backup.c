@@ -432,7 +432,7 @@ static void print_age(struct json *json, bool any, uint64_t age_s, bool fresh)
 	if (json != NULL) {
 		json_begin_object(json, "backups");
 		json_bool(json, "fresh", fresh);
-		ctl_json_number(json, "age_seconds", any, age_s);
+		json_u64_or_null(json, "age_seconds", any, age_s);
 		json_end_object(json);
 		return;
 	}

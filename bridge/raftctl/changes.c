@@ -50,10 +50,10 @@ static bool print_json(char *text)
 	struct json json = ctl_json_begin();
 	json_string(&json, "event", event);
 	if (line.n_words > 2)
-		ctl_json_bytes(&json, "key", line.words[2].data, line.words[2].size);
+		json_bytes(&json, "key", line.words[2].data, line.words[2].size);
 	json_u64(&json, "revision", revision);
 	if (line.n_words > 3)
-		ctl_json_bytes(&json, "value", line.words[3].data, line.words[3].size);
+		json_bytes(&json, "value", line.words[3].data, line.words[3].size);
 	else if (line.n_words > 2)
 		json_null(&json, "value");
 	ctl_json_end(&json);

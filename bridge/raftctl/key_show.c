@@ -106,8 +106,8 @@ static void write_line(const struct key_list *list, struct json *json, const str
 	json_string(json, "may", describe_rights(list, line));
 	json_string(json, "host", find_host(line));
 	uint64_t last_used_s = find_use(list, line).last_used_s;
-	ctl_json_number(json, "added", line->added_s != 0, line->added_s);
-	ctl_json_number(json, "last_used", last_used_s != 0, last_used_s);
+	json_u64_or_null(json, "added", line->added_s != 0, line->added_s);
+	json_u64_or_null(json, "last_used", last_used_s != 0, last_used_s);
 	json_end_object(json);
 }
 

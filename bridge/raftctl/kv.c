@@ -133,7 +133,7 @@ static bool controls_terminal(const uint8_t *data, size_t size)
 static void begin_item(struct json *json, const char *name, const struct kv_item *item)
 {
 	json_begin_object(json, name);
-	ctl_json_bytes(json, "key", item->key, item->key_size);
+	json_bytes(json, "key", item->key, item->key_size);
 	json_u64(json, "revision", item->revision);
 }
 
@@ -143,7 +143,7 @@ static void print_item(struct client *client, const char *tag, const struct kv_i
 	if (client->ctl->options.json) {
 		begin_item(&client->json, NULL, item);
 		if (item->value != NULL)
-			ctl_json_bytes(&client->json, "value", item->value, item->value_size);
+			json_bytes(&client->json, "value", item->value, item->value_size);
 		else if (!client->ctl->options.keys)
 			json_null(&client->json, "value");
 		json_end_object(&client->json);
@@ -178,7 +178,7 @@ static void print_ttl(const struct ctl *ctl, uint64_t revision, bool has_deadlin
 	if (ctl->options.json) {
 		struct json json = ctl_json_begin();
 		json_u64(&json, "revision", revision);
-		ctl_json_number(&json, "ttl_ms", has_deadline, left_ms);
+		json_u64_or_null(&json, "ttl_ms", has_deadline, left_ms);
 		ctl_json_end(&json);
 	} else if (has_deadline) {
 		printf("%" PRIu64 "ms\n", left_ms); /* `raftctl expire` accepts a duration in this format. */

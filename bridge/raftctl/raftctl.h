@@ -104,10 +104,6 @@ struct json;
  * `size` is at most KV_VALUE_SIZE_MAX. */
 void ctl_print_word(FILE *file, const uint8_t *data, size_t size);
 void ctl_add_word(FILE *file, const void *data, size_t size); /* writes a space, and then the word */
-/* Adds the bytes as a string to the open JSON object. If the bytes are not valid UTF-8, a second field NAME_base64 holds them exactly. */
-void ctl_json_bytes(struct json *json, const char *name, const uint8_t *data, size_t size);
-/* Adds the number, or null if it is not known. */
-void ctl_json_number(struct json *json, const char *name, bool is_known, uint64_t number);
 /* These two functions enclose a JSON object that is one line on stdout. */
 struct json ctl_json_begin(void);
 void ctl_json_end(struct json *json);

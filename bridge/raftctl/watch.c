@@ -112,7 +112,7 @@ static void show_beat_json(const struct kv_beats *beats, const struct kv_beat *b
 	json_u64(&json, "leader", beats->id);
 	json_u64(&json, "term", beat->term);
 	json_u64(&json, "number", beat->number);
-	ctl_json_number(&json, "quorum_us", beat->quorum != 0, beat->quorum_us);
+	json_u64_or_null(&json, "quorum_us", beat->quorum != 0, beat->quorum_us);
 	json_begin_array(&json, "answers");
 	for (uint64_t k = 0; k < beat->n_answers; k++) {
 		json_begin_object(&json, NULL);
@@ -203,7 +203,7 @@ static void show_event_json(const struct kv_story_event *event, const struct cat
 	struct json json = begin_event("happened", at_ms);
 	json_string(&json, "name", event->name);
 	json_u64(&json, "level", event->level);
-	ctl_json_number(&json, "member", event->member != 0, event->member);
+	json_u64_or_null(&json, "member", event->member != 0, event->member);
 	json_string(&json, "title", entry->title);
 	json_string(&json, "text", event->text);
 	json_string(&json, "advice", entry->advice);

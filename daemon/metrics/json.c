@@ -7,44 +7,41 @@
 #include <string.h>
 
 /* Bytes of the UTF-8 sequence at text, 0 if it is none (overlong forms and surrogates included). */
-static unsigned utf8_length(const unsigned char *text)
+static unsigned utf8_length(const uint8_t *text, size_t size)
 {
-	unsigned char c = text[0];
+	uint8_t c = text[0];
 	if (c < 0x80)
 		return 1;
 	unsigned n = c >= 0xc2 && c <= 0xdf ? 2 : (c & 0xf0) == 0xe0 ? 3 : c >= 0xf0 && c <= 0xf4 ? 4 : 0;
 	for (unsigned k = 1; k < n; k++)
-		if ((text[k] & 0xc0) != 0x80)
-			return 0; /* also at the end of the text */
+		if (k == size || (text[k] & 0xc0) != 0x80)
+			return 0;
 	if ((c == 0xe0 && text[1] < 0xa0) || (c == 0xed && text[1] > 0x9f) || (c == 0xf0 && text[1] < 0x90) ||
 	    (c == 0xf4 && text[1] > 0x8f))
 		return 0;
 	return n;
 }
 
-/* A NUL byte follows the text. */
-static void write_bytes(FILE *file, const unsigned char *text, size_t size)
+/* Returns false if a byte was replaced. */
+static bool write_string(FILE *file, const uint8_t *text, size_t size)
 {
-	const unsigned char *end = text + size;
+	bool is_exact = true;
 	(void)fputc('"', file);
-	while (text < end) {
-		unsigned n = utf8_length(text);
+	for (size_t at = 0; at < size;) {
+		unsigned n = utf8_length(text + at, size - at);
 		if (n == 0)
 			(void)fputs("\\ufffd", file);
-		else if (*text == '"' || *text == '\\')
-			(void)fprintf(file, "\\%c", *text);
-		else if (*text < 0x20 || *text == 0x7f)
-			(void)fprintf(file, "\\u%04x", *text);
+		else if (text[at] == '"' || text[at] == '\\')
+			(void)fprintf(file, "\\%c", text[at]);
+		else if (text[at] < 0x20 || text[at] == 0x7f)
+			(void)fprintf(file, "\\u%04x", text[at]);
 		else
-			(void)fwrite(text, 1, n, file);
-		text += n == 0 ? 1 : n;
+			(void)fwrite(text + at, 1, n, file);
+		is_exact &= n > 0;
+		at += n == 0 ? 1 : n;
 	}
 	(void)fputc('"', file);
-}
-
-static void write_string(FILE *file, const char *text)
-{
-	write_bytes(file, (const unsigned char *)text, strlen(text));
+	return is_exact;
 }
 
 static void begin_element(struct json *json, const char *key)
@@ -54,7 +51,7 @@ static void begin_element(struct json *json, const char *key)
 	json->comma = true;
 	if (key == NULL)
 		return;
-	write_string(json->file, key);
+	(void)write_string(json->file, (const uint8_t *)key, strlen(key));
 	(void)fputc(':', json->file);
 }
 
@@ -114,6 +111,14 @@ void json_null(struct json *json, const char *key)
 	(void)fputs("null", json->file);
 }
 
+void json_u64_or_null(struct json *json, const char *key, bool is_known, uint64_t value)
+{
+	if (is_known)
+		json_u64(json, key, value);
+	else
+		json_null(json, key);
+}
+
 void json_hex(struct json *json, const char *key, uint64_t value)
 {
 	begin_element(json, key);
@@ -123,31 +128,16 @@ void json_hex(struct json *json, const char *key, uint64_t value)
 void json_string(struct json *json, const char *key, const char *text)
 {
 	begin_element(json, key);
-	write_string(json->file, text);
+	(void)write_string(json->file, (const uint8_t *)text, strlen(text));
 }
 
-void json_bytes(struct json *json, const char *key, const uint8_t *text, size_t size)
-{
-	begin_element(json, key);
-	write_bytes(json->file, text, size);
-}
-
-bool json_is_exact(const uint8_t *text, size_t size)
-{
-	for (size_t at = 0; at < size;) {
-		unsigned n = utf8_length(text + at);
-		if (n == 0)
-			return false;
-		at += n;
-	}
-	return true;
-}
-
-void json_base64(struct json *json, const char *key, const uint8_t *data, size_t size)
+void json_bytes(struct json *json, const char *key, const uint8_t *data, size_t size)
 {
 	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 	begin_element(json, key);
-	(void)fputc('"', json->file);
+	if (write_string(json->file, data, size))
+		return;
+	(void)fprintf(json->file, ",\"%s_base64\":\"", key);
 	for (size_t at = 0; at < size; at += 3) {
 		size_t n = size - at < 3 ? size - at : 3;
 		unsigned bits = (unsigned)data[at] << 16 | (n > 1 ? (unsigned)data[at + 1] << 8 : 0) |

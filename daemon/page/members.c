@@ -97,14 +97,6 @@ void page_format_version(char text[PAGE_VERSION_SIZE], uint64_t version)
 
 /* JSON output ----------------------------------------------------------------------------------------- */
 
-static void write_or_null(struct json *json, const char *key, bool known, uint64_t value)
-{
-	if (known)
-		json_u64(json, key, value);
-	else
-		json_null(json, key);
-}
-
 /* Writes the status fields that need no special formatting. A field is null if the member's version does not report it. */
 static void write_facts(struct json *json, const struct kv_member_status *status)
 {
@@ -154,8 +146,8 @@ static void write_status(struct json *json, const struct page_member *member, co
 	page_format_version(version, status->version);
 	json_string(json, "version", version);
 	json_string(json, "role", raft_role_name(status->role));
-	write_or_null(json, "follows", status->leader != 0, status->leader);
-	write_or_null(json, "lag", leader != NULL, leader != NULL ? page_lag(status, leader) : 0);
+	json_u64_or_null(json, "follows", status->leader != 0, status->leader);
+	json_u64_or_null(json, "lag", leader != NULL, leader != NULL ? page_lag(status, leader) : 0);
 	json_string(json, "read_mode", status->lease != 0 ? "lease" : "index");
 	json_u64(json, "feature_level", page_level(status));
 	json_u64(json, "feature_level_known", page_level_known(status));
@@ -179,7 +171,7 @@ static void write_member(struct json *json, const struct page_member *member, co
 	} else {
 		json_null(json, "role");
 		if (member->reachable)
-			write_or_null(json, "lag", member->lag != PAGE_LAG_UNKNOWN, member->lag);
+			json_u64_or_null(json, "lag", member->lag != PAGE_LAG_UNKNOWN, member->lag);
 	}
 	write_replication(json, member->replication);
 	json_end_object(json);
@@ -190,9 +182,9 @@ void page_write_members(struct json *json, const char *cluster, const struct pag
 	const struct kv_member_status *leader = page_leader(members, n);
 	enum page_copies copies = page_compare_copies(members, n);
 	json_string(json, "cluster", cluster);
-	write_or_null(json, "leader", leader != NULL, leader != NULL ? leader->id : 0);
+	json_u64_or_null(json, "leader", leader != NULL, leader != NULL ? leader->id : 0);
 	json_u64(json, "term", page_term(members, n));
-	write_or_null(json, "feature_level", leader != NULL, leader != NULL ? page_level(leader) : 0);
+	json_u64_or_null(json, "feature_level", leader != NULL, leader != NULL ? page_level(leader) : 0);
 	if (copies == PAGE_COPIES_INCOMPARABLE)
 		json_null(json, "copies_agree");
 	else
@@ -213,10 +205,7 @@ void page_write_applications(struct json *json, const struct kv_applications *ap
 		json_string(json, "prefix", row->prefix);
 		json_u64(json, "keys", row->keys);
 		json_u64(json, "bytes", row->bytes);
-		if (row->max != 0)
-			json_u64(json, "max_bytes", row->max);
-		else
-			json_null(json, "max_bytes");
+		json_u64_or_null(json, "max_bytes", row->max != 0, row->max);
 		json_u64(json, "connections", row->connections);
 		json_u64(json, "requests_per_second", row->requests_per_s);
 		json_end_object(json);

@@ -7,14 +7,6 @@
 #include <stdio.h>
 #include <string.h>
 
-static void write_number(struct json *json, const char *key, uint64_t value)
-{
-	if (value != 0)
-		json_u64(json, key, value);
-	else
-		json_null(json, key);
-}
-
 /* Returns the status of the current leader. If that is missing, returns the status of one of its followers, or else NULL. */
 static const struct kv_member_status *find_informed(const struct page_state *state)
 {
@@ -115,10 +107,10 @@ static void write_event(struct json *json, const struct kv_story_event *event, u
 	json_string(json, "event", event->name);
 	json_u64(json, "level", event->level);
 	json_u64(json, "number", event->number);
-	write_number(json, "member", event->member);
-	write_number(json, "term", event->term);
-	write_number(json, "leader", event->leader);
-	write_number(json, "peer", event->peer);
+	json_u64_or_null(json, "member", event->member != 0, event->member);
+	json_u64_or_null(json, "term", event->term != 0, event->term);
+	json_u64_or_null(json, "leader", event->leader != 0, event->leader);
+	json_u64_or_null(json, "peer", event->peer != 0, event->peer);
 	json_string(json, "title", entry.title);
 	json_string(json, "text", event->text);
 	json_string(json, "advice", entry.advice);
@@ -131,7 +123,7 @@ static void write_state(struct json *json, const struct page_state *state)
 	json_begin_object(json, NULL);
 	json_milli(json, "time", time_ms);
 	json_string(json, "version", RAFT_KV_VERSION);
-	write_number(json, "seen_by", state->member);
+	json_u64_or_null(json, "seen_by", state->member != 0, state->member);
 	write_led_by(json, state, time_ms);
 	page_write_members(json, state->cluster, state->members, state->n_members);
 	page_write_applications(json, state->applications);
