@@ -48,13 +48,18 @@ static bool read_role(struct reading *reading, struct key_span word, enum key_ro
 	return false;
 }
 
+static bool parse_number(struct key_span word, uint64_t min, uint64_t max, uint64_t *ret)
+{
+	char digits[24] = "";
+
+	if (word.len < sizeof(digits))
+		memcpy(digits, word.at, word.len);
+	return config_parse_u64(digits, min, max, ret);
+}
+
 static bool read_id(struct reading *reading, struct key_span word, uint64_t *ret)
 {
-	char text[24] = "";
-
-	if (word.len < sizeof(text))
-		memcpy(text, word.at, word.len);
-	if (config_parse_u64(text, 1, INT64_MAX, ret))
+	if (parse_number(word, 1, INT64_MAX, ret))
 		return true;
 	mistake(reading, "the member's id is missing; wanted is: member 1 KEY", word);
 	return false;
@@ -78,16 +83,14 @@ static bool read_key(struct reading *reading, struct key_span word, struct key *
 /* Copies the text after the key, without surrounding blanks and without a leading '#'. */
 static void read_comment(struct key_span rest, char ret[KEY_COMMENT_MAX + 1])
 {
-	struct key_span at = rest;
-	struct key_span word = key_next_word(&at);
+	struct key_span word = key_next_word(&rest);
 	size_t len = 0;
 
 	if (word.len > 0 && word.at[0] == '#') {
-		rest = (struct key_span){word.at + 1, rest.len - (size_t)(word.at + 1 - rest.at)};
-		at = rest;
-		word = key_next_word(&at);
+		rest = (struct key_span){word.at + 1, word.len - 1 + rest.len};
+		word = key_next_word(&rest);
 	}
-	for (; word.len > 0; word = key_next_word(&at)) {
+	for (; word.len > 0; word = key_next_word(&rest)) {
 		if (len > 0 && len < KEY_COMMENT_MAX)
 			ret[len++] = ' ';
 		for (size_t k = 0; k < word.len && len < KEY_COMMENT_MAX; k++) {
@@ -119,28 +122,20 @@ static bool is_word(struct key_span word, const char *text)
 	return word.len == strlen(text) && memcmp(word.at, text, word.len) == 0;
 }
 
-static bool next_number(struct key_span *text, uint64_t *ret)
-{
-	struct key_span word = key_next_word(text);
-	char digits[24] = "";
-
-	if (word.len < sizeof(digits))
-		memcpy(digits, word.at, word.len);
-	return config_parse_u64(digits, 0, UINT64_MAX, ret);
-}
-
 /* Parses the "#:copy" and "#:added" comments that raftctl writes into authorized_keys. Older releases skip these comments. A malformed
  * one is treated as an ordinary comment. */
 static void read_note(struct reading *reading, struct key_span first, struct key_span rest)
 {
 	struct key_stamp stamp;
 
-	if (is_word(first, "#:copy") && next_number(&rest, &stamp.identity) && next_number(&rest, &stamp.version))
+	if (is_word(first, "#:copy") && parse_number(key_next_word(&rest), 0, UINT64_MAX, &stamp.identity) &&
+	    parse_number(key_next_word(&rest), 0, UINT64_MAX, &stamp.version))
 		keyring_set_stamp(reading->ring, stamp);
 	if (!is_word(first, "#:added"))
 		return;
 	reading->noted_prefix = key_next_word(&rest);
-	if (reading->noted_prefix.len == KEY_PREFIX_LEN && next_number(&rest, &reading->noted.added_s)) {
+	if (reading->noted_prefix.len == KEY_PREFIX_LEN &&
+	    parse_number(key_next_word(&rest), 0, UINT64_MAX, &reading->noted.added_s)) {
 		reading->noted.line = reading->line;
 		read_comment(rest, reading->noted.host);
 	}

@@ -9,18 +9,6 @@
 
 static const char alphabet[64] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-/* Returns the value of a base64 character, or -1. */
-static int digit(char c)
-{
-	if (c >= 'A' && c <= 'Z')
-		return c - 'A';
-	if (c >= 'a' && c <= 'z')
-		return c - 'a' + 26;
-	if (c >= '0' && c <= '9')
-		return c - '0' + 52;
-	return c == '+' ? 62 : c == '/' ? 63 : -1;
-}
-
 const char *key_decode(const char *text, size_t len, struct key *ret)
 {
 	struct key key;
@@ -34,10 +22,10 @@ const char *key_decode(const char *text, size_t len, struct key *ret)
 	if (len != KEY_TEXT_LEN - 1)
 		return "a key has 44 characters";
 	for (size_t k = 0; k < len; k++) {
-		int value = digit(text[k]);
-		if (value < 0)
+		const char *digit = memchr(alphabet, text[k], sizeof(alphabet));
+		if (digit == NULL)
 			return "a key holds only letters, digits, '+' and '/', and ends in '='";
-		bits = bits << 6 | (uint32_t)value;
+		bits = bits << 6 | (uint32_t)(digit - alphabet);
 		n_bits += 6;
 		if (n_bits >= 8) {
 			n_bits -= 8;
