@@ -4,7 +4,7 @@
  * iniparser parses; everything it is known to get wrong is caught before or after it: a
  * pre-scan finds unknown, duplicate and malformed lines with their numbers, and numbers, durations, sizes and
  * endpoints are parsed here. Every mistake is reported as `file:line: [section] key: what is wrong, what is
- * allowed`, all of them and not only the first.
+ * allowed`, all of them and not only the first. schema.c has the settings with their limits and defaults.
  *
  * What this must not know: Raft, ZeroMQ, how the values are used. Includes nothing else of this project but
  * entry.h for the limit on members.
@@ -25,57 +25,10 @@
 #define CONFIG_SOCKETS_MAX 64u
 #define CONFIG_PREFIX_MAX 255u
 
-/*
- * [cluster]
- * name = example                 ; letters, digits, '-', '_', '.'
- * keyed_ports = 7411 7511-7515   ; all, none, ports. Default: all if there is a file authorized_keys beside raft.conf, else none
- * [member 1]                     ; one section a member, ids 1 … 2^63-1
- * peer = tcp://127.0.0.1:7401    ; where the other members reach it
- * client = tcp://127.0.0.1:7501  ; where bridges and raftctl reach it
- * also_peer = …                  ; optional: second endpoints where the member listens, too
- * also_client = …
- * data = /var/lib/raft/1         ; optional, default <data_root>/<id>
- * metrics_listen = …             ; optional, default that of [raft]
- * [raft]                         ; optional, as is every key in it
- * data_root = /var/lib/raft
- * heartbeat_ms = 50              ; 1 … 10000
- * election_timeout_min_ms = 150  ; > heartbeat_ms
- * election_timeout_max_ms = 300  ; > election_timeout_min_ms
- * read_mode = index              ; index, lease
- * clock_drift_percent = 10       ; 1 … 25; with read_mode = lease heartbeat_ms must be less than the lease that remains of
- *                                ; election_timeout_min_ms: * (100 - drift) / (100 + drift)
- * segment_size = 16MiB           ; 4MiB … 1GiB, multiple of 4096
- * log_cache_size = 16MiB         ; 1MiB … 64GiB
- * store_max = 4GiB               ; 1MiB … 64TiB; by default a share of the memory
- * snapshot_log_size = 64MiB      ; 64KiB … 64GiB
- * snapshot_log_percent = 100     ; 10 … 10000
- * feature_level_max = 2          ; 1 … the newest that this version knows; by default none
- * log_level = info               ; error, warning, notice, info, debug
- * metrics_listen = off           ; off, /run/raft/%i/metrics.sock, tcp://127.0.0.1:760%i; %i is the member's id. An address
- *                                ; of the network only as: open-to-network tcp://10.0.0.1:7601
- * local_sockets = off            ; off, or a directory; without effect
- * [bridge]                       ; optional
- * socket = /run/raft/kv.sock
- * socket_mode = 0660             ; octal
- * request_timeout_ms = 5000      ; 10 … 3600000
- * connections_max = 16384        ; 1 … 1000000
- * metrics_listen = off           ; as above, without %i
- * redis_flush = no               ; yes, no
- * [socket billing]               ; optional: a socket of one application, at most 64
- * prefix = billing/              ; the keys that it reaches, which the application names without the prefix; *: all keys
- * access = write                 ; read, write
- * max = 64MiB                    ; of the keys with the prefix; 64KiB … 64TiB; by default no limit
- * connections_max = 16384        ; of those of [bridge]; 1 … 1000000
- * path = /run/raft/billing.sock  ; without systemd. By default the name follows from the section
- * mode = 0660                    ; octal, without systemd
- * redis_flush = no               ; yes, no; by default as in [bridge]
- */
-
 /* Where metrics and health are served: a Unix socket, an address, or (both empty) nowhere. */
-#define CONFIG_LISTEN_PATH_MAX CONFIG_SOCKET_PATH_MAX
 #define CONFIG_LISTEN_HOST_MAX 45u
 struct config_listen {
-	char path[CONFIG_LISTEN_PATH_MAX + 1];
+	char path[CONFIG_SOCKET_PATH_MAX + 1];
 	char host[CONFIG_LISTEN_HOST_MAX + 1]; /* a numeric address */
 	uint16_t port;
 };

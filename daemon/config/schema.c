@@ -1,5 +1,5 @@
 /*
- * See schema.h. A new key is one line in the table, its default in schema_set_defaults, and its line in config.h.
+ * See schema.h. A new key is one line in the table, its default in schema_set_defaults, and its field in config.h.
  */
 #include "daemon/config/schema.h"
 

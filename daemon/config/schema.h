@@ -44,7 +44,7 @@ bool schema_set(const struct schema_field *field, const char *value, struct conf
 void schema_compare(enum schema_section section, const void *a, const void *b,
 		    void (*report)(void *arg, const char *key), void *arg);
 
-/* What config.h documents for keys that are not given. */
+/* The values of keys that are not given. */
 void schema_set_defaults(struct config *config);
 void schema_set_socket_defaults(struct config_socket *socket, const char *name);
 

@@ -1,5 +1,5 @@
 /*
- * The strict reader of raft.conf: every way in which iniparser 4.1 is known to crash or to lie, and every rule of config.h.
+ * The strict reader of raft.conf: every way in which iniparser 4.1 is known to crash or to lie, and every rule of raft.conf(5).
  * Each case says which line it expects and what the message must hold.
  */
 #include "tests/unit/config_text.h"

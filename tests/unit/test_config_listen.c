@@ -106,12 +106,12 @@ static void test_anything_else_is_refused(void **state)
 	char text[1000];
 	memset(text, 'a', sizeof text);
 	text[0] = '/';
-	text[CONFIG_LISTEN_PATH_MAX] = '\0';
+	text[CONFIG_SOCKET_PATH_MAX] = '\0';
 	assert_string_equal(expect_taken(text, 1).path, text);
-	text[CONFIG_LISTEN_PATH_MAX] = 'a';
-	text[CONFIG_LISTEN_PATH_MAX + 1] = '\0';
+	text[CONFIG_SOCKET_PATH_MAX] = 'a';
+	text[CONFIG_SOCKET_PATH_MAX + 1] = '\0';
 	expect_refused(text, 1, "107");
-	text[CONFIG_LISTEN_PATH_MAX + 1] = 'a';
+	text[CONFIG_SOCKET_PATH_MAX + 1] = 'a';
 	text[sizeof text - 1] = '\0';
 	expect_refused(text, 1, "too long");
 }
