@@ -33,10 +33,7 @@ struct refresh {
 /* Returns N for the section [member N], and 0 for any other section. */
 static uint64_t member_of(const char *section)
 {
-	enum schema_section kind;
-	uint64_t id = 0;
-	const char *why;
-	return section != NULL && schema_find_section(section, &kind, &id, &why) && kind == SCHEMA_MEMBER ? id : 0;
+	return section != NULL ? schema_read_heading(section).id : 0;
 }
 
 static const struct kv_member *find_member(struct refresh *refresh, uint64_t id)
@@ -189,11 +186,11 @@ int conf_edit_members(const char *path, const struct kv_membership *membership, 
 
 #define SHIFT_STEP 10u
 
-static void note_ports(const struct config *config, bool used[PORT_MAX + 1])
+static void note_ports(const struct config *config, bool used[CONFIG_PORT_MAX + 1])
 {
 	for (unsigned k = 0; k < config->n_members; k++) {
-		used[port_of(config->members[k].peer)] = true;
-		used[port_of(config->members[k].client)] = true;
+		used[config_port_of(config->members[k].peer)] = true;
+		used[config_port_of(config->members[k].client)] = true;
 		used[config->members[k].metrics.port] = true;
 	}
 	used[config->bridge_metrics.port] = true;
@@ -201,14 +198,15 @@ static void note_ports(const struct config *config, bool used[PORT_MAX + 1])
 
 unsigned conf_edit_find_shift(const struct config *config)
 {
-	static bool used[PORT_MAX + 1];
+	static bool used[CONFIG_PORT_MAX + 1];
 	note_ports(config, used);
-	for (unsigned shift = SHIFT_STEP; shift < PORT_MAX; shift += SHIFT_STEP) {
+	for (unsigned shift = SHIFT_STEP; shift < CONFIG_PORT_MAX; shift += SHIFT_STEP) {
 		bool free = true;
 		for (unsigned k = 0; k < config->n_members; k++) {
-			unsigned peer = port_of(config->members[k].peer), client = port_of(config->members[k].client);
-			free = free && (peer == 0 || (peer + shift <= PORT_MAX && !used[peer + shift])) &&
-			       (client == 0 || (client + shift <= PORT_MAX && !used[client + shift]));
+			unsigned peer = config_port_of(config->members[k].peer),
+				 client = config_port_of(config->members[k].client);
+			free = free && (peer == 0 || (peer + shift <= CONFIG_PORT_MAX && !used[peer + shift])) &&
+			       (client == 0 || (client + shift <= CONFIG_PORT_MAX && !used[client + shift]));
 		}
 		if (free)
 			return shift;
@@ -218,10 +216,10 @@ unsigned conf_edit_find_shift(const struct config *config)
 
 bool conf_edit_shift(const char *endpoint, unsigned shift, char ret[CONFIG_ENDPOINT_MAX + 1])
 {
-	unsigned port = port_of(endpoint);
+	unsigned port = config_port_of(endpoint);
 	if (port == 0)
 		return false;
-	raft_assert(port + shift <= PORT_MAX);
+	raft_assert(port + shift <= CONFIG_PORT_MAX);
 	int host = (int)(strrchr(endpoint, ':') - endpoint);
 	int len = snprintf(ret, CONFIG_ENDPOINT_MAX + 1, "%.*s:%u", host, endpoint, port + shift);
 	return len > 0 && (size_t)len <= CONFIG_ENDPOINT_MAX;
@@ -232,7 +230,7 @@ static void print_keyed_ports(FILE *file, const struct config *config, unsigned 
 {
 	static struct ports keyed;
 	for (unsigned k = 0; k < config->n_members; k++) {
-		unsigned ports[] = {port_of(config->members[k].peer), port_of(config->members[k].client)};
+		unsigned ports[] = {config_port_of(config->members[k].peer), config_port_of(config->members[k].client)};
 		for (unsigned j = 0; j < 2; j++)
 			if (ports[j] != 0)
 				keyed.has[ports[j] + shift] = true;

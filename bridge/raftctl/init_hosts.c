@@ -187,7 +187,7 @@ static unsigned lowest_port(const struct config *config, bool client)
 		const struct config_member *member = &config->members[k];
 		const char *endpoint = client ? keyed_endpoint(member->client, member->also_client)
 					      : keyed_endpoint(member->peer, member->also_peer);
-		unsigned port = port_of(endpoint);
+		unsigned port = config_port_of(endpoint);
 		if (port != 0 && config_is_keyed(config, endpoint) && (lowest == 0 || port < lowest))
 			lowest = port;
 	}
@@ -205,7 +205,8 @@ static int choose_endpoints(const struct ctl *ctl, const char *host, struct kv_m
 	if (peer == 0 || client == 0)
 		return ctl_fail(CTL_FAILED, "no member has a port with access keys. Compare keyed_ports in %s",
 				ctl->options.config_path);
-	for (unsigned shift = 0; shift < SHIFT_MAX && peer + shift <= PORT_MAX && client + shift <= PORT_MAX; shift++) {
+	for (unsigned shift = 0;
+	     shift < SHIFT_MAX && peer + shift <= CONFIG_PORT_MAX && client + shift <= CONFIG_PORT_MAX; shift++) {
 		(void)snprintf(ret->peer, CONFIG_ENDPOINT_MAX + 1, format, host, peer + shift);
 		(void)snprintf(ret->client, CONFIG_ENDPOINT_MAX + 1, format, host, client + shift);
 		if (!config_parse_endpoint(ret->peer, &why))

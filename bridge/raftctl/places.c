@@ -63,26 +63,17 @@ struct path places_target(const char *host)
 
 /* Ports ----------------------------------------------------------------------------------------------- */
 
-unsigned port_of(const char *endpoint)
-{
-	const char *colon = strrchr(endpoint, ':');
-	uint64_t port = 0;
-	if (strncmp(endpoint, "tcp://", strlen("tcp://")) != 0 || !config_parse_u64(colon + 1, 1, PORT_MAX, &port))
-		return 0;
-	return (unsigned)port;
-}
-
 unsigned port_of_clients(const struct config *config)
 {
 	for (unsigned k = 0; k < config->n_members; k++)
-		if (port_of(config->members[k].client) != 0)
-			return port_of(config->members[k].client);
+		if (config_port_of(config->members[k].client) != 0)
+			return config_port_of(config->members[k].client);
 	return 7501;
 }
 
 void ports_add(struct ports *ports, const char *endpoint)
 {
-	unsigned port = port_of(endpoint);
+	unsigned port = config_port_of(endpoint);
 	if (port != 0)
 		ports->has[port] = true;
 }
@@ -98,14 +89,14 @@ static unsigned end_of(const struct ports *ports, unsigned port)
 /* Returns the first port in the set at or above `port`, or 0 if there is no such port. */
 static unsigned next_of(const struct ports *ports, unsigned port)
 {
-	while (port <= PORT_MAX && !ports->has[port])
+	while (port <= CONFIG_PORT_MAX && !ports->has[port])
 		port++;
-	return port <= PORT_MAX ? port : 0;
+	return port <= CONFIG_PORT_MAX ? port : 0;
 }
 
 void ports_write(const struct ports *ports, const char *between, const char *before_last, FILE *file)
 {
-	raft_assert(!ports->has[PORT_MAX + 1]);
+	raft_assert(!ports->has[CONFIG_PORT_MAX + 1]);
 	for (unsigned first = next_of(ports, 1); first != 0;) {
 		unsigned last = end_of(ports, first);
 		unsigned next = next_of(ports, last + 1);

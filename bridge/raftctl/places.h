@@ -42,14 +42,10 @@ bool places_is_here(const char *endpoint);
 /* Returns root@HOST for an scp command, with brackets around an IPv6 address. */
 struct path places_target(const char *host);
 
-#define PORT_MAX 65535u
-
 struct ports {
-	bool has[PORT_MAX + 2]; /* The last element is always false, so that a search for the end of a range stops there. */
+	/* The last element is always false, so that a search for the end of a range stops there. */
+	bool has[CONFIG_PORT_MAX + 2];
 };
-
-/* Returns the TCP port of a valid endpoint, or 0 if the endpoint has no port. */
-unsigned port_of(const char *endpoint);
 
 /* Returns a client port of the members, to show in an example command. */
 unsigned port_of_clients(const struct config *config);

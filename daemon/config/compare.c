@@ -1,7 +1,6 @@
 /*
  * In what two configurations differ, key by key: for a process that reads its file again while it runs.
  */
-#include "daemon/base/assert.h"
 #include "daemon/config/config.h"
 #include "daemon/config/schema.h"
 
@@ -9,48 +8,18 @@
 #include <stdio.h>
 #include <string.h>
 
-#define NAME_MAX_SIZE 96u
-
 struct comparison {
+	const struct config *a, *b;
 	void (*report)(void *arg, const char *name);
 	void *arg;
-	char section[NAME_MAX_SIZE];
 };
 
-static void report_key(void *arg, const char *key)
+static void compare_member(const struct comparison *comparison, uint64_t id)
 {
-	const struct comparison *comparison = arg;
-	char name[2 * NAME_MAX_SIZE];
-	int n = snprintf(name, sizeof name, "[%s] %s", comparison->section, key);
-	raft_assert(n > 0 && (size_t)n < sizeof name);
-	comparison->report(comparison->arg, name);
-}
-
-static void set_section(struct comparison *comparison, const char *name, uint64_t id)
-{
-	if (id == 0)
-		(void)snprintf(comparison->section, sizeof comparison->section, "%s", name);
-	else
-		(void)snprintf(comparison->section, sizeof comparison->section, "%s %" PRIu64, name, id);
-}
-
-static void compare_section(struct comparison *comparison, const char *name, const struct config *a,
-			    const struct config *b)
-{
-	enum schema_section section;
-	uint64_t id = 0;
-	const char *why;
-	bool known = schema_find_section(name, &section, &id, &why);
-	raft_assert(known);
-	set_section(comparison, name, 0);
-	schema_compare(section, a, b, report_key, comparison);
-}
-
-static void report_section(struct comparison *comparison)
-{
-	char name[2 * NAME_MAX_SIZE];
-	(void)snprintf(name, sizeof name, "[%s]", comparison->section);
-	comparison->report(comparison->arg, name);
+	char section[32];
+	(void)snprintf(section, sizeof section, "member %" PRIu64, id);
+	schema_compare(section, config_find_member(comparison->a, id), config_find_member(comparison->b, id),
+		       comparison->report, comparison->arg);
 }
 
 static const struct config_socket *find_socket(const struct config *config, const char *name)
@@ -61,49 +30,29 @@ static const struct config_socket *find_socket(const struct config *config, cons
 	return NULL;
 }
 
-static void set_socket_section(struct comparison *comparison, const struct config_socket *socket)
+static void compare_socket(const struct comparison *comparison, const char *name)
 {
-	(void)snprintf(comparison->section, sizeof comparison->section, SCHEMA_SOCKET_START "%s", socket->name);
-}
-
-static void compare_sockets(struct comparison *comparison, const struct config *a, const struct config *b)
-{
-	for (unsigned k = 0; k < a->n_sockets; k++) {
-		const struct config_socket *other = find_socket(b, a->sockets[k].name);
-		set_socket_section(comparison, &a->sockets[k]);
-		if (other != NULL)
-			schema_compare(SCHEMA_SOCKET, &a->sockets[k], other, report_key, comparison);
-		else
-			report_section(comparison);
-	}
-	for (unsigned k = 0; k < b->n_sockets; k++) {
-		if (find_socket(a, b->sockets[k].name) != NULL)
-			continue;
-		set_socket_section(comparison, &b->sockets[k]);
-		report_section(comparison);
-	}
+	char section[sizeof SCHEMA_SOCKET_START + CONFIG_NAME_MAX];
+	(void)snprintf(section, sizeof section, SCHEMA_SOCKET_START "%s", name);
+	schema_compare(section, find_socket(comparison->a, name), find_socket(comparison->b, name), comparison->report,
+		       comparison->arg);
 }
 
 void config_compare(const struct config *a, const struct config *b, void (*report)(void *arg, const char *name),
 		    void *arg)
 {
-	struct comparison comparison = {.report = report, .arg = arg};
-	compare_section(&comparison, "cluster", a, b);
-	for (unsigned k = 0; k < a->n_members; k++) {
-		const struct config_member *other = config_find_member(b, a->members[k].id);
-		set_section(&comparison, "member", a->members[k].id);
-		if (other != NULL)
-			schema_compare(SCHEMA_MEMBER, &a->members[k], other, report_key, &comparison);
-		else
-			report_section(&comparison);
-	}
-	for (unsigned k = 0; k < b->n_members; k++) {
-		if (config_find_member(a, b->members[k].id) != NULL)
-			continue;
-		set_section(&comparison, "member", b->members[k].id);
-		report_section(&comparison);
-	}
-	compare_section(&comparison, "raft", a, b);
-	compare_section(&comparison, "bridge", a, b);
-	compare_sockets(&comparison, a, b);
+	const struct comparison comparison = {a, b, report, arg};
+	schema_compare("cluster", a, b, report, arg);
+	for (unsigned k = 0; k < a->n_members; k++)
+		compare_member(&comparison, a->members[k].id);
+	for (unsigned k = 0; k < b->n_members; k++)
+		if (config_find_member(a, b->members[k].id) == NULL)
+			compare_member(&comparison, b->members[k].id);
+	schema_compare("raft", a, b, report, arg);
+	schema_compare("bridge", a, b, report, arg);
+	for (unsigned k = 0; k < a->n_sockets; k++)
+		compare_socket(&comparison, a->sockets[k].name);
+	for (unsigned k = 0; k < b->n_sockets; k++)
+		if (find_socket(a, b->sockets[k].name) == NULL)
+			compare_socket(&comparison, b->sockets[k].name);
 }

@@ -19,7 +19,6 @@
 #include <iniparser.h> /* Fedora */
 #endif
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -37,30 +36,20 @@ struct reading {
 	bool needs_clients;
 };
 
-static struct config_member *find_draft_member(struct config *config, uint64_t id)
+/* Returns the struct of a [member N] or a [socket NAME]. Returns NULL for another section, or if there were too many. */
+static void *find_part(struct config *config, const char *section)
 {
-	for (unsigned i = 0; i < config->n_members; i++) {
-		if (config->members[i].id == id)
+	struct schema_heading heading = schema_read_heading(section);
+
+	for (unsigned i = 0; heading.section == SCHEMA_MEMBER && i < config->n_members; i++) {
+		if (config->members[i].id == heading.id)
 			return &config->members[i];
 	}
-	return NULL;
-}
-
-static struct config_socket *find_draft_socket(struct config *config, const char *section)
-{
-	for (unsigned i = 0; i < config->n_sockets; i++) {
+	for (unsigned i = 0; heading.section == SCHEMA_SOCKET && i < config->n_sockets; i++) {
 		if (strcmp(config->sockets[i].name, section + strlen(SCHEMA_SOCKET_START)) == 0)
 			return &config->sockets[i];
 	}
 	return NULL;
-}
-
-/* Of a section that stands for a member or a socket. NULL: of another one, or there are too many. */
-static void *find_part(struct config *config, enum schema_section section, uint64_t id, const char *name)
-{
-	if (section == SCHEMA_MEMBER)
-		return find_draft_member(config, id);
-	return section == SCHEMA_SOCKET ? find_draft_socket(config, name) : NULL;
 }
 
 /* The first item before `end` with this section and key (NULL: the section itself). */
@@ -114,16 +103,14 @@ static bool add_part(struct reading *reading, const struct scan_item *item, enum
 static void check_section(struct reading *reading, size_t index)
 {
 	struct scan_item *item = &reading->scan.items[index];
-	enum schema_section section;
-	uint64_t id = 0;
-	const char *why;
 	char quoted[CONFIG_QUOTED_MAX];
 
 	raft_assert(item->key == NULL && item->section != NULL);
 	(void)config_quote(item->section, quoted);
 	item->dropped = true;
-	if (!schema_find_section(item->section, &section, &id, &why)) {
-		config_mistake(&reading->mistakes, item->line, quoted, NULL, "%s", why);
+	struct schema_heading heading = schema_read_heading(item->section);
+	if (heading.mistake != NULL) {
+		config_mistake(&reading->mistakes, item->line, quoted, NULL, "%s", heading.mistake);
 		return;
 	}
 	const struct scan_item *first = find_item(&reading->scan, index, item->section, NULL);
@@ -133,15 +120,12 @@ static void check_section(struct reading *reading, size_t index)
 		item->dropped = false; /* its keys are still those of the section */
 		return;
 	}
-	item->dropped = !add_part(reading, item, section, id);
+	item->dropped = !add_part(reading, item, heading.section, heading.id);
 }
 
 static void check_key(struct reading *reading, size_t index)
 {
 	struct scan_item *item = &reading->scan.items[index];
-	enum schema_section section;
-	uint64_t id;
-	const char *why;
 	char quoted[CONFIG_QUOTED_MAX], list[512];
 
 	raft_assert(item->key != NULL);
@@ -155,10 +139,12 @@ static void check_key(struct reading *reading, size_t index)
 			"or [socket NAME] must come first");
 		return;
 	}
-	if (!schema_find_section(item->section, &section, &id, &why))
+	struct schema_heading heading = schema_read_heading(item->section);
+	enum schema_section section = heading.section;
+	if (heading.mistake != NULL)
 		return; /* reported at the section */
 	if ((section == SCHEMA_MEMBER || section == SCHEMA_SOCKET) &&
-	    find_part(&reading->config, section, id, item->section) == NULL)
+	    find_part(&reading->config, item->section) == NULL)
 		return; /* one too many, likewise */
 	if (schema_find_field(section, item->key) == NULL) {
 		config_mistake(&reading->mistakes, item->line, item->section, quoted,
@@ -202,26 +188,23 @@ static int ignore_complaint(const char *format, ...)
 	return 0;
 }
 
-/* Hands iniparser exactly the bytes that were scanned, not the file again, which may have changed meanwhile. */
-static dictionary *load(const char *text, size_t len)
+/* Hands iniparser the accepted lines in their plainest form, not the file again, which may have changed meanwhile. */
+static dictionary *load(const struct scan *scan)
 {
 	char path[64];
 	dictionary *loaded = NULL;
-	size_t done = 0;
+	int fd = memfd_create("raft.conf", MFD_CLOEXEC), written = 0;
 
-	raft_assert(text != NULL || len == 0);
-	int fd = memfd_create("raft.conf", MFD_CLOEXEC);
 	if (fd < 0)
 		return NULL;
-	while (done < len) {
-		ssize_t n = write(fd, text + done, len - done);
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n <= 0)
-			break;
-		done += (size_t)n;
+	for (size_t i = 0; i < scan->n_items && written >= 0; i++) {
+		const struct scan_item *item = &scan->items[i];
+		/* In double quotes iniparser takes a value as it is; the scan made sure that it holds none itself. */
+		if (!item->dropped)
+			written = item->key == NULL ? dprintf(fd, "[%s]\n", item->section)
+						    : dprintf(fd, "%s = \"%s\"\n", item->key, item->value);
 	}
-	if (done == len) {
+	if (written >= 0) {
 		(void)snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
 		iniparser_set_error_callback(ignore_complaint);
 		loaded = iniparser_load(path);
@@ -233,13 +216,9 @@ static dictionary *load(const char *text, size_t len)
 
 static void set_value(struct reading *reading, struct scan_item *item)
 {
-	enum schema_section section = SCHEMA_CLUSTER;
-	uint64_t id = 0;
-	const char *no_why;
 	char name[128], why[SCHEMA_WHY_MAX];
 
-	bool known = schema_find_section(item->section, &section, &id, &no_why);
-	raft_assert(known && item->value != NULL);
+	raft_assert(item->value != NULL);
 	int len = snprintf(name, sizeof(name), "%s:%s", item->section, item->key);
 	raft_assert(len > 0 && (size_t)len < sizeof(name));
 	const char *value = iniparser_getstring(reading->dictionary, name, NULL);
@@ -249,10 +228,8 @@ static void set_value(struct reading *reading, struct scan_item *item)
 			"iniparser reads this value differently; write it in double quotes, with no other quote in it");
 		return;
 	}
-	void *part = find_part(&reading->config, section, id, item->section);
-	const struct schema_field *field = schema_find_field(section, item->key);
-	raft_assert(field != NULL);
-	if (schema_set(field, value, &reading->config, part, why))
+	const struct schema_field *field = schema_find_field(schema_read_heading(item->section).section, item->key);
+	if (schema_set(field, value, &reading->config, find_part(&reading->config, item->section), why))
 		return;
 	config_mistake(&reading->mistakes, item->line, item->section, item->key, "%s", why);
 	item->dropped = true;
@@ -260,11 +237,7 @@ static void set_value(struct reading *reading, struct scan_item *item)
 
 static void set_values(struct reading *reading)
 {
-	size_t len = 0;
-	char *text = scan_text(&reading->scan, &len);
-
-	reading->dictionary = text != NULL ? load(text, len) : NULL;
-	free(text);
+	reading->dictionary = load(&reading->scan);
 	if (reading->dictionary == NULL) {
 		config_mistake(&reading->mistakes, 0, NULL, NULL,
 			       "iniparser cannot load it: memory, or /proc, is missing");
@@ -305,12 +278,12 @@ static void set_data(struct reading *reading, struct config_member *member, cons
 static void set_metrics(struct reading *reading, struct config_member *member, const char *section)
 {
 	const struct scan_item *item = find_item(&reading->scan, reading->scan.n_items, "raft", "metrics_listen");
-	const char *why = NULL;
 	char quoted[CONFIG_QUOTED_MAX];
 
 	if (line_of(reading, section, "metrics_listen") != 0 || item == NULL || item->value == NULL || item->dropped)
 		return;
-	if (config_parse_listen(item->value, member->id, &member->metrics, &why))
+	const char *why = config_parse_listen(item->value, member->id, &member->metrics);
+	if (why == NULL)
 		return;
 	(void)config_quote(item->value, quoted);
 	config_mistake(&reading->mistakes, item->line, "raft", "metrics_listen", "'%s', for member %llu: %s", quoted,

@@ -35,7 +35,7 @@ struct config_listen {
 
 /* The TCP ports whose connections use keys. */
 #define CONFIG_PORT_RANGES_MAX 32u
-#define CONFIG_PORTS_TEXT_MAX 1000u /* bytes of a line */
+#define CONFIG_PORT_MAX 65535u
 struct config_port_range {
 	uint16_t first, last;
 };
@@ -131,6 +131,9 @@ void config_compare(const struct config *a, const struct config *b, void (*repor
 
 /* The member with this id, or NULL. */
 const struct config_member *config_find_member(const struct config *config, uint64_t id);
+
+/* Returns the TCP port of an endpoint, or 0 if the endpoint has no port. */
+unsigned config_port_of(const char *endpoint);
 
 /* Connections to this endpoint use keys, on both sides. Never for ipc, whose file mode says who may connect. */
 bool config_is_keyed(const struct config *config, const char *endpoint);

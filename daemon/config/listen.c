@@ -6,8 +6,6 @@
  */
 #include "daemon/config/parse.h"
 
-#include "daemon/base/assert.h"
-
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <string.h>
@@ -16,34 +14,25 @@
 #define TCP_PREFIX "tcp://"
 #define TEXT_MAX 256u
 
-/* Replaces each %i. False: too long, or another character after the %. */
-static bool expand(const char *text, uint64_t id, char ret[TEXT_MAX], const char **ret_why)
+/* Replaces each %i. Returns NULL, or what is wrong. */
+static const char *expand(const char *text, uint64_t id, char ret[TEXT_MAX])
 {
 	size_t len = 0;
 
 	for (const char *at = text; *at != '\0'; at++) {
-		int n;
-		if (*at != '%') {
-			n = snprintf(ret + len, TEXT_MAX - len, "%c", *at);
-		} else if (at[1] != 'i') {
-			*ret_why = "after '%' only 'i' may follow: it stands for the member's id";
-			return false;
-		} else if (id == 0) {
-			*ret_why = "'%i' stands for a member's id, and there is none here";
-			return false;
-		} else {
-			at++;
-			n = snprintf(ret + len, TEXT_MAX - len, "%llu", (unsigned long long)id);
-		}
-		raft_assert(n > 0);
-		len += (size_t)n;
-		if (len >= TEXT_MAX) {
-			*ret_why = "it is too long";
-			return false;
-		}
+		if (*at != '%')
+			ret[len++] = *at;
+		else if (*++at != 'i')
+			return "after '%' only 'i' may follow: it stands for the member's id";
+		else if (id == 0)
+			return "'%i' stands for a member's id, and there is none here";
+		else
+			len += (size_t)snprintf(ret + len, TEXT_MAX - len, "%llu", (unsigned long long)id);
+		if (len >= TEXT_MAX)
+			return "it is too long";
 	}
 	ret[len] = '\0';
-	return true;
+	return NULL;
 }
 
 /* Takes host and port apart; the host is a numeric address. */
@@ -95,26 +84,22 @@ static const char *take_tcp(char *text, bool open, struct config_listen *listen)
 
 static const char *take_path(const char *text, struct config_listen *listen)
 {
-	const char *why = NULL;
+	const char *why = config_check_socket_path(text);
 
-	if (!config_parse_path(text, CONFIG_SOCKET_PATH_MAX, &why))
-		return why;
-	if (text[1] == '\0')
-		return "'/' is a directory, not the path of a socket";
-	memcpy(listen->path, text, strlen(text) + 1);
-	return NULL;
+	if (why == NULL)
+		memcpy(listen->path, text, strlen(text) + 1);
+	return why;
 }
 
-bool config_parse_listen(const char *text, uint64_t id, struct config_listen *ret, const char **ret_why)
+const char *config_parse_listen(const char *text, uint64_t id, struct config_listen *ret)
 {
-	raft_assert(text != NULL && ret != NULL && ret_why != NULL);
 	struct config_listen listen = {0};
 	char expanded[TEXT_MAX];
 	char *rest = expanded;
-	const char *why = NULL;
+	const char *why = expand(text, id, expanded);
 
-	if (!expand(text, id, expanded, ret_why))
-		return false;
+	if (why != NULL)
+		return why;
 	bool open = strncmp(rest, OPEN_PREFIX, strlen(OPEN_PREFIX)) == 0;
 	if (open)
 		rest += strlen(OPEN_PREFIX);
@@ -124,29 +109,25 @@ bool config_parse_listen(const char *text, uint64_t id, struct config_listen *re
 		why = take_path(rest, &listen);
 	else if (open || strcmp(rest, "off") != 0)
 		why = "allowed is off, the absolute path of a socket, or tcp://127.0.0.1:port";
-	if (why == NULL) {
+	if (why == NULL)
 		*ret = listen;
-		return true;
-	}
-	*ret_why = why;
-	return false;
+	return why;
 }
 
-bool config_parse_local_sockets(const char *text, char ret[CONFIG_SOCKET_PATH_MAX + 1], const char **ret_why)
+const char *config_parse_local_sockets(const char *text, char ret[CONFIG_SOCKET_PATH_MAX + 1])
 {
 	char expanded[TEXT_MAX];
 
-	raft_assert(text != NULL && ret != NULL && ret_why != NULL);
 	if (strcmp(text, "off") == 0) {
 		ret[0] = '\0';
-		return true;
+		return NULL;
 	}
-	if (text[0] != '/') {
-		*ret_why = "allowed is off, or the absolute path of a directory";
-		return false;
-	}
-	if (!config_parse_path(text, CONFIG_SOCKET_PATH_MAX, ret_why) || !expand(text, 1, expanded, ret_why))
-		return false;
-	memcpy(ret, text, strlen(text) + 1);
-	return true;
+	if (text[0] != '/')
+		return "allowed is off, or the absolute path of a directory";
+	const char *why = config_check_path(text, CONFIG_SOCKET_PATH_MAX);
+	if (why == NULL)
+		why = expand(text, 1, expanded);
+	if (why == NULL)
+		memcpy(ret, text, strlen(text) + 1);
+	return why;
 }

@@ -44,21 +44,14 @@ void config_mistake(struct config_mistakes *mistakes, unsigned line, const char 
 
 const char *config_quote(const char *text, char ret[CONFIG_QUOTED_MAX])
 {
-	const char ellipsis[] = "...";
-	size_t len = 0;
+	const size_t shown_max = CONFIG_QUOTED_MAX - sizeof("...");
 
-	raft_assert(text != NULL && ret != NULL);
-	while (text[len] != '\0' && len + sizeof(ellipsis) < CONFIG_QUOTED_MAX) {
-		unsigned char c = (unsigned char)text[len];
-		/* Bytes from 0x80 on are left alone: names and paths may be UTF-8, and one cut in half does no harm. */
-		ret[len++] = (char)(c < 0x20 || c == 0x7f ? '?' : c);
+	(void)snprintf(ret, CONFIG_QUOTED_MAX, "%.*s%s", (int)shown_max, text, strlen(text) > shown_max ? "..." : "");
+	/* Bytes from 0x80 on are left alone: names and paths may be UTF-8, and one cut in half does no harm. */
+	for (char *c = ret; *c != '\0'; c++) {
+		if ((unsigned char)*c < 0x20 || *c == 0x7f)
+			*c = '?';
 	}
-	if (text[len] != '\0') {
-		for (size_t i = 0; ellipsis[i] != '\0'; i++)
-			ret[len++] = ellipsis[i];
-	}
-	raft_assert(len < CONFIG_QUOTED_MAX);
-	ret[len] = '\0';
 	return ret;
 }
 

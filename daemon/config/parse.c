@@ -143,50 +143,48 @@ static bool is_utf8(const char *text)
 	return true;
 }
 
-bool config_parse_prefix(const char *text, char ret[CONFIG_PREFIX_MAX + 1], const char **ret_why)
+const char *config_parse_prefix(const char *text, char ret[CONFIG_PREFIX_MAX + 1])
 {
 	size_t len = strlen(text);
 
-	raft_assert(len > 0 && ret_why != NULL);
+	raft_assert(len > 0);
 	if (strcmp(text, "*") == 0) {
 		ret[0] = '\0';
-		return true;
+		return NULL;
 	}
-	if (text[len - 1] == '*') {
-		*ret_why = "a prefix is written without '*' at its end; '*' alone stands for all keys";
-		return false;
-	}
-	if (!is_utf8(text)) {
-		*ret_why = "it has letters of another encoding: save the file as UTF-8";
-		return false;
-	}
-	if (len > CONFIG_PREFIX_MAX) {
-		*ret_why = "a prefix has at most 255 bytes";
-		return false;
-	}
+	if (text[len - 1] == '*')
+		return "a prefix is written without '*' at its end; '*' alone stands for all keys";
+	if (!is_utf8(text))
+		return "it has letters of another encoding: save the file as UTF-8";
+	if (len > CONFIG_PREFIX_MAX)
+		return "a prefix has at most 255 bytes";
 	_Static_assert(CONFIG_PREFIX_MAX == 255, "the text above names the limit");
 	memcpy(ret, text, len + 1);
-	return true;
+	return NULL;
 }
 
-bool config_parse_path(const char *text, uint32_t max, const char **ret_why)
+const char *config_check_path(const char *text, uint32_t max)
 {
 	size_t len = strlen(text);
 
-	raft_assert(ret_why != NULL);
-	*ret_why = NULL;
 	if (text[0] != '/')
-		*ret_why = "the path must be absolute: it begins with '/'";
-	else if (len > max)
-		*ret_why = max == CONFIG_SOCKET_PATH_MAX ? "the path of a socket has at most 107 bytes"
-							 : "the path is too long";
-	else if (len > 1 && text[len - 1] == '/')
-		*ret_why = "the path must not end in '/'";
-	for (size_t i = 0; i < len && *ret_why == NULL; i++) {
+		return "the path must be absolute: it begins with '/'";
+	if (len > max)
+		return max == CONFIG_SOCKET_PATH_MAX ? "the path of a socket has at most 107 bytes"
+						     : "the path is too long";
+	if (len > 1 && text[len - 1] == '/')
+		return "the path must not end in '/'";
+	for (size_t i = 0; i < len; i++) {
 		if (is_control(text[i]))
-			*ret_why = "the path must not hold control characters";
+			return "the path must not hold control characters";
 	}
-	return *ret_why == NULL;
+	return NULL;
+}
+
+const char *config_check_socket_path(const char *text)
+{
+	return strcmp(text, "/") == 0 ? "'/' is a directory, not the path of a socket"
+				      : config_check_path(text, CONFIG_SOCKET_PATH_MAX);
 }
 
 /* Endpoints ------------------------------------------------------------------------------------------- */
@@ -284,23 +282,15 @@ static const char *check_tcp(const char *rest)
 	return config_parse_u64(port, 1, 65535, &number) ? NULL : "the port must be a number 1 ... 65535";
 }
 
-static const char *check_ipc(const char *path)
-{
-	const char *why;
-
-	if (path[0] != '/')
-		return "an ipc endpoint is ipc:// and an absolute path: ipc:///run/raft/1/peer";
-	(void)config_parse_path(path, CONFIG_SOCKET_PATH_MAX, &why);
-	return why == NULL && path[1] == '\0' ? "'/' is a directory, not the path of a socket" : why;
-}
-
 bool config_parse_endpoint(const char *text, const char **ret_why)
 {
 	raft_assert(text != NULL && ret_why != NULL);
 	const char *why;
 
-	if (strncmp(text, "ipc://", 6) == 0)
-		why = check_ipc(text + 6);
+	if (strncmp(text, "ipc:///", 7) == 0)
+		why = config_check_socket_path(text + 6);
+	else if (strncmp(text, "ipc://", 6) == 0)
+		why = "an ipc endpoint is ipc:// and an absolute path: ipc:///run/raft/1/peer";
 	else if (strlen(text) > CONFIG_ENDPOINT_MAX)
 		why = "an endpoint has at most 200 bytes";
 	else if (strncmp(text, "tcp://", 6) == 0)

@@ -4,6 +4,7 @@
 #include "daemon/config/parse.h"
 
 #include "daemon/base/assert.h"
+#include "daemon/config/scan.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -11,10 +12,6 @@
 #include <string.h>
 #include <strings.h>
 #include <sys/stat.h>
-
-#define PORT_MAX 65535u
-
-static const struct config_port_range all_ports = {.first = 1, .last = PORT_MAX};
 
 /* Parses "7401" or "7401-7405". */
 static bool parse_range(char *word, struct config_port_range *ret)
@@ -24,61 +21,49 @@ static bool parse_range(char *word, struct config_port_range *ret)
 
 	if (dash != NULL)
 		*dash = '\0';
-	if (!config_parse_u64(word, 1, PORT_MAX, &first))
+	if (!config_parse_u64(word, 1, CONFIG_PORT_MAX, &first))
 		return false;
 	last = first;
-	if (dash != NULL && !config_parse_u64(dash + 1, first, PORT_MAX, &last))
+	if (dash != NULL && !config_parse_u64(dash + 1, first, CONFIG_PORT_MAX, &last))
 		return false;
 	*ret = (struct config_port_range){.first = (uint16_t)first, .last = (uint16_t)last};
 	return true;
 }
 
-bool config_parse_ports(const char *text, struct config_ports *ret, const char **ret_why)
+const char *config_parse_ports(const char *text, struct config_ports *ret)
 {
-	raft_assert(text != NULL && ret != NULL && ret_why != NULL);
+	static const char allowed[] =
+		"allowed is all, none, or ports and ranges of ports with spaces between, like 7411 7511-7515";
 	struct config_ports ports = {.is_given = true};
-	char copy[CONFIG_PORTS_TEXT_MAX + 1], *rest = NULL;
+	char copy[CONFIG_LINE_MAX + 1], *rest = NULL;
 
-	*ret_why = "allowed is all, none, or ports and ranges of ports with spaces between, like 7411 7511-7515";
-	if (strlen(text) > CONFIG_PORTS_TEXT_MAX)
-		return false;
 	if (strcasecmp(text, "none") == 0) {
 		*ret = ports;
-		return true;
+		return NULL;
 	}
-	if (strcasecmp(text, "all") == 0) {
-		ports.ranges[ports.n_ranges++] = all_ports;
-		*ret = ports;
-		return true;
-	}
-	memcpy(copy, text, strlen(text) + 1);
+	(void)snprintf(copy, sizeof(copy), "%s", strcasecmp(text, "all") == 0 ? "1-65535" : text);
 	for (char *word = strtok_r(copy, " \t", &rest); word != NULL; word = strtok_r(NULL, " \t", &rest)) {
-		if (ports.n_ranges == CONFIG_PORT_RANGES_MAX) {
-			*ret_why = "there are more than 32 ports and ranges; write neighbours as one range";
-			return false;
-		}
+		if (ports.n_ranges == CONFIG_PORT_RANGES_MAX)
+			return "there are more than 32 ports and ranges; write neighbours as one range";
 		if (!parse_range(word, &ports.ranges[ports.n_ranges++]))
-			return false;
+			return allowed;
 	}
 	if (ports.n_ranges == 0)
-		return false;
+		return allowed;
 	*ret = ports;
-	return true;
+	return NULL;
 }
 
 /* Returns true if authorized_keys exists next to raft.conf, or if that cannot be determined. */
 static bool has_authorized_keys(const char *config_path)
 {
-	static const char name[] = "authorized_keys";
 	const char *slash = strrchr(config_path, '/');
-	size_t folder = slash != NULL ? (size_t)(slash - config_path) + 1 : 0;
-	char *path = malloc(folder + sizeof(name));
+	int folder = slash != NULL ? (int)(slash - config_path) + 1 : 0;
+	char *path;
 	struct stat st;
 
-	if (path == NULL)
+	if (asprintf(&path, "%.*sauthorized_keys", folder, config_path) < 0)
 		return true; /* Fail closed: running out of memory must not turn off authentication. */
-	memcpy(path, config_path, folder);
-	memcpy(path + folder, name, sizeof(name));
 	/* Access keys are turned off only if authorized_keys is certainly absent. A dangling symlink counts as present, because it means
 	 * that the file existed and was lost. */
 	bool absent = lstat(path, &st) != 0 && (errno == ENOENT || errno == ENOTDIR);
@@ -92,17 +77,23 @@ void config_set_default_ports(const char *config_path, struct config_ports *port
 	if (ports->is_given || !has_authorized_keys(config_path))
 		return;
 	ports->n_ranges = 1;
-	ports->ranges[0] = all_ports;
+	ports->ranges[0] = (struct config_port_range){.first = 1, .last = CONFIG_PORT_MAX};
+}
+
+unsigned config_port_of(const char *endpoint)
+{
+	uint64_t port;
+
+	if (strncmp(endpoint, "tcp://", 6) != 0 ||
+	    !config_parse_u64(strrchr(endpoint, ':') + 1, 1, CONFIG_PORT_MAX, &port))
+		return 0;
+	return (unsigned)port;
 }
 
 bool config_is_keyed(const struct config *config, const char *endpoint)
 {
-	raft_assert(config != NULL && endpoint != NULL);
-	const char *colon = strrchr(endpoint, ':');
-	uint64_t port;
+	unsigned port = config_port_of(endpoint);
 
-	if (strncmp(endpoint, "tcp://", 6) != 0 || !config_parse_u64(colon + 1, 1, PORT_MAX, &port))
-		return false;
 	for (unsigned k = 0; k < config->keyed_ports.n_ranges; k++)
 		if (port >= config->keyed_ports.ranges[k].first && port <= config->keyed_ports.ranges[k].last)
 			return true;

@@ -8,12 +8,9 @@
 
 static void check_item(struct config_mistakes *mistakes, const struct scan_item *item, unsigned release)
 {
-	enum schema_section section;
+	struct schema_heading heading = schema_read_heading(item->section != NULL ? item->section : "");
+	unsigned since = heading.mistake == NULL ? schema_first_release(heading.section, item->key) : 0;
 	uint64_t number;
-	const char *why;
-	if (item->section == NULL || !schema_find_section(item->section, &section, &number, &why))
-		return;
-	unsigned since = schema_first_release(section, item->key);
 	if (since > release)
 		config_mistake(mistakes, item->line, item->section, item->key, "unknown before version 0.%u", since);
 	else if (since != 0 && item->key != NULL && item->value != NULL &&

@@ -8,7 +8,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -346,35 +345,6 @@ int scan_bytes(struct config_mistakes *mistakes, const char *bytes, size_t len, 
 	}
 	*ret_scan = scanner.scan;
 	return 0;
-}
-
-char *scan_text(const struct scan *scan, size_t *ret_len)
-{
-	char *text = NULL;
-	size_t len = 0;
-
-	raft_assert(scan != NULL && ret_len != NULL);
-	FILE *stream = open_memstream(&text, &len);
-	if (stream == NULL)
-		return NULL;
-	for (size_t i = 0; i < scan->n_items; i++) {
-		const struct scan_item *item = &scan->items[i];
-		raft_assert(item->dropped || item->key == NULL || item->value != NULL);
-		if (item->dropped)
-			continue;
-		/* In double quotes iniparser takes a value as it is; the scan made sure that it holds none itself. */
-		if (item->key == NULL)
-			(void)fprintf(stream, "[%s]\n", item->section); /* errors show when it is closed */
-		else
-			(void)fprintf(stream, "%s = \"%s\"\n", item->key, item->value);
-	}
-	bool failed = ferror(stream) != 0;
-	if (fclose(stream) != 0 || failed) {
-		free(text);
-		return NULL;
-	}
-	*ret_len = len;
-	return text;
 }
 
 void scan_fini(struct scan *scan)

@@ -2,7 +2,7 @@
  * The pre-scan: reads the whole file once, says which lines are not well formed, and keeps the rest with line numbers.
  *
  * iniparser cannot tell line numbers, forgets which key came twice, and misreads some lines in silence. So this
- * scan goes first, and iniparser is given only what scan_text writes: the accepted lines, in their plainest form.
+ * scan goes first, and iniparser is given only the accepted lines, in their plainest form.
  *
  * The grammar, line by line (README.md has it in words):
  *     blank | comment | [section] comment? | key = value comment? | key = "value" comment?
@@ -26,7 +26,7 @@ struct scan_item {
 	const char *section; /* NULL for a key before any section */
 	const char *key;
 	const char *value; /* NULL: malformed, and reported as such */
-	bool dropped;	   /* set by the owner: not for scan_text */
+	bool dropped;	   /* set by the owner: iniparser does not get this line */
 };
 
 struct scan {
@@ -42,9 +42,6 @@ int scan_file(struct config_mistakes *mistakes, struct scan *ret_scan) __attribu
 /* The same for bytes in memory. */
 int scan_bytes(struct config_mistakes *mistakes, const char *bytes, size_t len, struct scan *ret_scan)
 	__attribute__((warn_unused_result));
-
-/* What iniparser is to read: a line for every item that was not dropped. To be freed; NULL when memory is short. */
-char *scan_text(const struct scan *scan, size_t *ret_len);
 
 void scan_fini(struct scan *scan);
 

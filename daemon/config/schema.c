@@ -30,6 +30,8 @@ enum field_kind {
 	FIELD_LOCAL_SOCKETS,
 };
 
+_Static_assert(sizeof(enum config_log_level) == sizeof(uint32_t), "enums are stored and compared as uint32_t");
+
 struct schema_field {
 	enum schema_section section;
 	const char *key;
@@ -86,7 +88,7 @@ static const struct schema_field fields[] = {
 	{SCHEMA_RAFT, "log_level", 1, FIELD_LEVEL, IN_CONFIG(log_level), 0, 0, "error, warning, notice, info or debug"},
 	{SCHEMA_RAFT, "metrics_listen", 1, FIELD_LISTEN, 0, 0, 0, NULL}, /* config.c gives it to the members */
 	{SCHEMA_RAFT, "local_sockets", 4, FIELD_LOCAL_SOCKETS, IN_CONFIG(local_sockets), 0, 0, NULL},
-	{SCHEMA_BRIDGE, "socket", 1, FIELD_SOCKET_PATH, IN_CONFIG(bridge_socket), 0, CONFIG_SOCKET_PATH_MAX, NULL},
+	{SCHEMA_BRIDGE, "socket", 1, FIELD_SOCKET_PATH, IN_CONFIG(bridge_socket), 0, 0, NULL},
 	{SCHEMA_BRIDGE, "socket_mode", 1, FIELD_OCTAL, IN_CONFIG(bridge_socket_mode), 0, 0777,
 	 "an octal number from 0 to 0777, like 0660"},
 	{SCHEMA_BRIDGE, "request_timeout_ms", 1, FIELD_NUMBER, IN_CONFIG(request_timeout_ms), 10, 3600000,
@@ -102,7 +104,7 @@ static const struct schema_field fields[] = {
 	 "a size from 64KiB to 65536GiB, written like 65536, 64MiB or 4GiB"},
 	{SCHEMA_SOCKET, "connections_max", 3, FIELD_NUMBER, IN_SOCKET(connections_max), 1, 1000000,
 	 "a whole number from 1 to 1000000"},
-	{SCHEMA_SOCKET, "path", 3, FIELD_SOCKET_PATH, IN_SOCKET(path), 0, CONFIG_SOCKET_PATH_MAX, NULL},
+	{SCHEMA_SOCKET, "path", 3, FIELD_SOCKET_PATH, IN_SOCKET(path), 0, 0, NULL},
 	{SCHEMA_SOCKET, "mode", 3, FIELD_OCTAL, IN_SOCKET(mode), 0, 0777, "an octal number from 0 to 0777, like 0660"},
 	{SCHEMA_SOCKET, "redis_flush", 4, FIELD_SWITCH, IN_SOCKET(redis_flush), 0, 0, "yes or no"},
 };
@@ -112,36 +114,29 @@ static bool is_part(enum schema_section section)
 	return section == SCHEMA_MEMBER || section == SCHEMA_SOCKET;
 }
 
-bool schema_find_section(const char *name, enum schema_section *ret_section, uint64_t *ret_id, const char **ret_why)
+struct schema_heading schema_read_heading(const char *name)
 {
-	raft_assert(name != NULL && ret_section != NULL && ret_id != NULL && ret_why != NULL);
-	if (strcmp(name, "cluster") == 0) {
-		*ret_section = SCHEMA_CLUSTER;
-	} else if (strcmp(name, "raft") == 0) {
-		*ret_section = SCHEMA_RAFT;
+	struct schema_heading heading = {.section = SCHEMA_CLUSTER};
+
+	if (strcmp(name, "raft") == 0) {
+		heading.section = SCHEMA_RAFT;
 	} else if (strcmp(name, "bridge") == 0) {
-		*ret_section = SCHEMA_BRIDGE;
+		heading.section = SCHEMA_BRIDGE;
 	} else if (strncmp(name, "member", 6) == 0) {
-		if (name[6] != ' ' || !config_parse_u64(name + 7, 1, INT64_MAX, ret_id)) {
-			*ret_why = "a member's section is [member N], one blank, N from 1 to 9223372036854775807 "
-				   "without sign and leading zeros";
-			return false;
-		}
-		*ret_section = SCHEMA_MEMBER;
+		heading.section = SCHEMA_MEMBER;
+		if (name[6] != ' ' || !config_parse_u64(name + 7, 1, INT64_MAX, &heading.id))
+			heading.mistake = "a member's section is [member N], one blank, N from 1 to "
+					  "9223372036854775807 without sign and leading zeros";
 	} else if (strncmp(name, SCHEMA_SOCKET_START, 6) == 0) {
-		if (name[6] != ' ' || !config_parse_name(name + 7)) {
-			*ret_why = "a socket's section is [socket NAME], one blank, NAME of 1 to 64 letters, digits, "
-				   "'-', '_' "
-				   "or '.'";
-			return false;
-		}
-		*ret_section = SCHEMA_SOCKET;
-	} else {
-		*ret_why = "there is no such section; allowed are [cluster], [member N], [raft], [bridge] and [socket "
-			   "NAME]";
-		return false;
+		heading.section = SCHEMA_SOCKET;
+		if (name[6] != ' ' || !config_parse_name(name + 7))
+			heading.mistake = "a socket's section is [socket NAME], one blank, NAME of 1 to 64 letters, "
+					  "digits, '-', '_' or '.'";
+	} else if (strcmp(name, "cluster") != 0) {
+		heading.mistake = "there is no such section; allowed are [cluster], [member N], [raft], [bridge] and "
+				  "[socket NAME]";
 	}
-	return true;
+	return heading;
 }
 
 const struct schema_field *schema_find_field(enum schema_section section, const char *key)
@@ -218,85 +213,82 @@ static bool is_word(const char *a, const char *b)
 	return *a == *b;
 }
 
-static bool set_level(const char *value, enum config_log_level *ret_level)
+/* The target is an enum. Its constants count up from `first`, in the order of `words`, which ends with NULL. */
+static bool set_word(const char *value, const char *const *words, uint32_t first, void *target)
 {
-	static const struct {
-		const char *name;
-		enum config_log_level level;
-	} levels[] = {{"error", CONFIG_LOG_ERROR},
-		      {"warning", CONFIG_LOG_WARNING},
-		      {"notice", CONFIG_LOG_NOTICE},
-		      {"info", CONFIG_LOG_INFO},
-		      {"debug", CONFIG_LOG_DEBUG}};
-
-	for (size_t i = 0; i < sizeof(levels) / sizeof(levels[0]); i++) {
-		if (is_word(value, levels[i].name)) {
-			*ret_level = levels[i].level;
+	for (uint32_t number = first; *words != NULL; words++, number++) {
+		if (is_word(value, *words)) {
+			memcpy(target, &number, sizeof(number));
 			return true;
 		}
 	}
 	return false;
 }
 
-static bool set_read_mode(const char *value, enum config_read_mode *ret_mode)
+/* Copies the value unless its check has found a mistake. Returns the mistake. */
+static const char *set_text(const char *value, const char *mistake, char *target)
 {
-	bool lease = is_word(value, "lease");
-
-	if (!lease && !is_word(value, "index"))
-		return false;
-	*ret_mode = lease ? CONFIG_READ_LEASE : CONFIG_READ_INDEX;
-	return true;
-}
-
-static bool set_access(const char *value, enum config_access *ret_access)
-{
-	bool write = is_word(value, "write");
-
-	if (!write && !is_word(value, "read"))
-		return false;
-	*ret_access = write ? CONFIG_ACCESS_WRITE : CONFIG_ACCESS_READ;
-	return true;
-}
-
-/* The default root and every member's directory are put together in config.c; data_root itself is only checked here. */
-static bool set_path(const struct schema_field *field, const char *value, char *target, const char **ret_why)
-{
-	if (!config_parse_path(value, (uint32_t)field->max, ret_why))
-		return false;
-	if (field->kind == FIELD_SOCKET_PATH && value[1] == '\0') {
-		*ret_why = "'/' is a directory, not the path of a socket";
-		return false;
-	}
-	if (field->section != SCHEMA_RAFT)
+	if (mistake == NULL)
 		memcpy(target, value, strlen(value) + 1);
-	return true;
+	return mistake;
 }
 
 /* A bridge has no number to put for %i. In [raft] it depends on the member: config.c checks the value for each. */
-static bool set_switch(const char *value, uint32_t *target)
+static const char *set_listen(const struct schema_field *field, const char *value, const struct config_member *member,
+			      struct config_listen *target)
 {
-	bool on = strcmp(value, "yes") == 0;
-
-	if (!on && strcmp(value, "no") != 0)
-		return false;
-	*target = on;
-	return true;
+	if (field->section == SCHEMA_RAFT)
+		return NULL;
+	const char *why = config_parse_listen(value, field->section == SCHEMA_MEMBER ? member->id : 0, target);
+	if (why == NULL && field->max == ADDRESS_ONLY && target->path[0] != '\0')
+		return "it must be an address, like tcp://127.0.0.1:6380; Redis clients can also use the bridge's own "
+		       "socket";
+	return why;
 }
 
-static bool set_listen(const struct schema_field *field, const char *value, const struct config_member *member,
-		       struct config_listen *target, const char **ret_why)
+/* Returns NULL, field->allowed, or what the parser has found wrong. */
+static const char *set_field(const struct schema_field *field, const char *value, const void *part, void *target)
 {
-	uint64_t id = field->section == SCHEMA_MEMBER ? member->id : 0;
+	static const char *const levels[] = {"error", "warning", "notice", "info", "debug", NULL};
+	static const char *const read_modes[] = {"index", "lease", NULL}, *const accesses[] = {"read", "write", NULL};
+	const char *why = NULL;
 
-	if (field->section == SCHEMA_RAFT)
-		return true;
-	if (!config_parse_listen(value, id, target, ret_why))
-		return false;
-	if (field->max == ADDRESS_ONLY && target->path[0] != '\0')
-		*ret_why =
-			"it must be an address, like tcp://127.0.0.1:6380; Redis clients can also use the bridge's own "
-			"socket";
-	return *ret_why == NULL;
+	switch (field->kind) {
+	case FIELD_NAME:
+		return set_text(value, config_parse_name(value) ? NULL : field->allowed, target);
+	case FIELD_ENDPOINT:
+		return set_text(value, config_parse_endpoint(value, &why) ? NULL : why, target);
+	case FIELD_PATH: /* data_root is only checked here. config.c makes the members' directories from it. */
+		why = config_check_path(value, (uint32_t)field->max);
+		return field->section == SCHEMA_RAFT ? why : set_text(value, why, target);
+	case FIELD_SOCKET_PATH:
+		return set_text(value, config_check_socket_path(value), target);
+	case FIELD_NUMBER:
+	case FIELD_OCTAL:
+	case FIELD_SIZE32:
+	case FIELD_SIZE64:
+		return set_number(field, value, target) ? NULL : field->allowed;
+	case FIELD_LEVEL:
+		return set_word(value, levels, CONFIG_LOG_ERROR, target) ? NULL : field->allowed;
+	case FIELD_READ_MODE:
+		return set_word(value, read_modes, CONFIG_READ_INDEX, target) ? NULL : field->allowed;
+	case FIELD_ACCESS:
+		return set_word(value, accesses, CONFIG_ACCESS_READ, target) ? NULL : field->allowed;
+	case FIELD_SWITCH:
+		if (strcmp(value, "yes") != 0 && strcmp(value, "no") != 0)
+			return field->allowed;
+		*(uint32_t *)target = strcmp(value, "yes") == 0;
+		return NULL;
+	case FIELD_LISTEN:
+		return set_listen(field, value, part, target);
+	case FIELD_PORTS:
+		return config_parse_ports(value, target);
+	case FIELD_PREFIX:
+		return config_parse_prefix(value, target);
+	case FIELD_LOCAL_SOCKETS:
+		break;
+	}
+	return config_parse_local_sockets(value, target);
 }
 
 bool schema_set(const struct schema_field *field, const char *value, struct config *config, void *part,
@@ -305,64 +297,14 @@ bool schema_set(const struct schema_field *field, const char *value, struct conf
 	raft_assert(field != NULL && value != NULL && config != NULL);
 	raft_assert(!is_part(field->section) || part != NULL);
 	void *target = (char *)(is_part(field->section) ? part : config) + field->offset;
-	const char *why = NULL;
+	const char *why = set_field(field, value, part, target);
 	char quoted[CONFIG_QUOTED_MAX];
-	bool valid = false;
 
-	switch (field->kind) {
-	case FIELD_NAME:
-		valid = config_parse_name(value);
-		if (valid)
-			memcpy(target, value, strlen(value) + 1);
-		break;
-	case FIELD_ENDPOINT:
-		valid = config_parse_endpoint(value, &why);
-		if (valid)
-			memcpy(target, value, strlen(value) + 1);
-		break;
-	case FIELD_PATH:
-	case FIELD_SOCKET_PATH:
-		valid = set_path(field, value, target, &why);
-		break;
-	case FIELD_NUMBER:
-	case FIELD_OCTAL:
-	case FIELD_SIZE32:
-	case FIELD_SIZE64:
-		valid = set_number(field, value, target);
-		break;
-	case FIELD_LEVEL:
-		valid = set_level(value, target);
-		break;
-	case FIELD_LISTEN:
-		valid = set_listen(field, value, part, target, &why);
-		break;
-	case FIELD_READ_MODE:
-		valid = set_read_mode(value, target);
-		break;
-	case FIELD_PORTS:
-		valid = config_parse_ports(value, target, &why);
-		break;
-	case FIELD_PREFIX:
-		valid = config_parse_prefix(value, target, &why);
-		break;
-	case FIELD_ACCESS:
-		valid = set_access(value, target);
-		break;
-	case FIELD_SWITCH:
-		valid = set_switch(value, target);
-		break;
-	case FIELD_LOCAL_SOCKETS:
-		valid = config_parse_local_sockets(value, target, &why);
-		break;
-	}
-	if (valid)
-		return true;
-	(void)config_quote(value, quoted);
 	if (why != NULL)
-		(void)snprintf(ret_why, SCHEMA_WHY_MAX, "'%s': %s", quoted, why);
-	else
-		(void)snprintf(ret_why, SCHEMA_WHY_MAX, "'%s' is not allowed; allowed is %s", quoted, field->allowed);
-	return false;
+		(void)snprintf(ret_why, SCHEMA_WHY_MAX,
+			       field->allowed != NULL ? "'%s' is not allowed; allowed is %s" : "'%s': %s",
+			       config_quote(value, quoted), why);
+	return why == NULL;
 }
 
 /* They have no place of their own: the members' keys follow from them. */
@@ -389,15 +331,12 @@ static bool is_same(const struct schema_field *field, const void *a, const void 
 	case FIELD_OCTAL:
 	case FIELD_SIZE32:
 	case FIELD_SWITCH:
+	case FIELD_LEVEL:
+	case FIELD_READ_MODE:
+	case FIELD_ACCESS:
 		return memcmp(a, b, sizeof(uint32_t)) == 0;
 	case FIELD_SIZE64:
 		return memcmp(a, b, sizeof(uint64_t)) == 0;
-	case FIELD_LEVEL:
-		return memcmp(a, b, sizeof(enum config_log_level)) == 0;
-	case FIELD_READ_MODE:
-		return memcmp(a, b, sizeof(enum config_read_mode)) == 0;
-	case FIELD_ACCESS:
-		return memcmp(a, b, sizeof(enum config_access)) == 0;
 	case FIELD_LISTEN:
 		return is_same_listen(a, b);
 	case FIELD_PORTS:
@@ -413,14 +352,23 @@ static bool is_same(const struct schema_field *field, const void *a, const void 
 	return strcmp(a, b) == 0;
 }
 
-void schema_compare(enum schema_section section, const void *a, const void *b,
-		    void (*report)(void *arg, const char *key), void *arg)
+void schema_compare(const char *name, const void *a, const void *b, void (*report)(void *arg, const char *name),
+		    void *arg)
 {
-	for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
-		const struct schema_field *field = &fields[i];
-		if (field->section == section && !is_derived(field) &&
-		    !is_same(field, (const char *)a + field->offset, (const char *)b + field->offset))
-			report(arg, field->key);
+	enum schema_section section = schema_read_heading(name).section;
+	char text[2 * CONFIG_NAME_MAX];
+
+	if (a == NULL || b == NULL) {
+		(void)snprintf(text, sizeof(text), "[%s]", name);
+		report(arg, text);
+		return;
+	}
+	for (const struct schema_field *field = fields; field < fields + sizeof(fields) / sizeof(fields[0]); field++) {
+		if (field->section != section || is_derived(field) ||
+		    is_same(field, (const char *)a + field->offset, (const char *)b + field->offset))
+			continue;
+		(void)snprintf(text, sizeof(text), "[%s] %s", name, field->key);
+		report(arg, text);
 	}
 }
 

@@ -22,8 +22,13 @@ struct schema_field;
 /* The section of a socket begins with this. */
 #define SCHEMA_SOCKET_START "socket "
 
-/* What a section's name stands for. *ret_id: of a member. False: *ret_why, a static text, says what is allowed. */
-bool schema_find_section(const char *name, enum schema_section *ret_section, uint64_t *ret_id, const char **ret_why);
+/* What the name of a section stands for. */
+struct schema_heading {
+	enum schema_section section;
+	uint64_t id;	     /* N for [member N], otherwise 0 */
+	const char *mistake; /* NULL, or a static text that says which names are allowed */
+};
+struct schema_heading schema_read_heading(const char *name);
 
 /* The field of this name, or NULL. */
 const struct schema_field *schema_find_field(enum schema_section section, const char *key);
@@ -39,10 +44,10 @@ const char *schema_list_keys(enum schema_section section, char *ret, size_t ret_
 bool schema_set(const struct schema_field *field, const char *value, struct config *config, void *part,
 		char ret_why[SCHEMA_WHY_MAX]);
 
-/* Calls report for every key of the section whose value differs. a, b: two struct config_member for SCHEMA_MEMBER, two
- * struct config_socket for SCHEMA_SOCKET, otherwise two struct config. */
-void schema_compare(enum schema_section section, const void *a, const void *b,
-		    void (*report)(void *arg, const char *key), void *arg);
+/* Reports "[name] key" for every key of the section whose value differs, or "[name]" if a or b is NULL. a, b: two struct config_member
+ * for [member N], two struct config_socket for [socket NAME], otherwise two struct config. */
+void schema_compare(const char *name, const void *a, const void *b, void (*report)(void *arg, const char *name),
+		    void *arg);
 
 /* The values of keys that are not given. */
 void schema_set_defaults(struct config *config);

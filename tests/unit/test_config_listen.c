@@ -19,9 +19,9 @@
 static void expect_refused(const char *text, uint64_t id, const char *words)
 {
 	struct config_listen listen = {.port = 99};
-	const char *why = NULL;
+	const char *why = config_parse_listen(text, id, &listen);
 
-	assert_false(config_parse_listen(text, id, &listen, &why));
+	assert_non_null(why);
 	assert_int_equal(listen.port, 99);
 	if (strstr(why, words) == NULL)
 		fail_msg("'%s' is refused with '%s', not '%s'", text, why, words);
@@ -30,9 +30,9 @@ static void expect_refused(const char *text, uint64_t id, const char *words)
 static struct config_listen expect_taken(const char *text, uint64_t id)
 {
 	struct config_listen listen = {.port = 99};
-	const char *why = NULL;
+	const char *why = config_parse_listen(text, id, &listen);
 
-	if (!config_parse_listen(text, id, &listen, &why))
+	if (why != NULL)
 		fail_msg("'%s' is refused: %s", text, why);
 	return listen;
 }
