@@ -1,6 +1,7 @@
 /* Prometheus' text format: escaping, numbers, histograms, what happens at the end of the buffer, and that equal input gives
  * equal bytes. */
 #include "daemon/base/clock.h"
+#include "daemon/metrics/json.h"
 #include "daemon/metrics/process.h"
 #include "daemon/metrics/text.h"
 
@@ -181,6 +182,17 @@ static void test_a_process_starts_once(void **state)
 	}
 }
 
+static void test_json_reads_no_byte_after_a_value(void **state)
+{
+	(void)state;
+	char buf[64] = "";
+	struct json json = {.file = fmemopen(buf, sizeof buf, "w")};
+
+	json_bytes(&json, "value", (const uint8_t *)"\xc3\xa9", 1);
+	assert_int_equal(fclose(json.file), 0);
+	assert_string_equal(buf, "\"value\":\"\\ufffd\",\"value_base64\":\"ww==\"");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -192,6 +204,7 @@ int main(void)
 		cmocka_unit_test(test_a_line_has_a_limit),
 		cmocka_unit_test(test_the_same_state_gives_the_same_bytes),
 		cmocka_unit_test(test_a_process_starts_once),
+		cmocka_unit_test(test_json_reads_no_byte_after_a_value),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
