@@ -161,7 +161,7 @@ struct replica_peer *replica_find_peer(const struct replicator *replica, uint64_
 {
 	for (unsigned k = 0; k < REPLICA_PEERS_MAX; k++)
 		if (replica->peers[k].id == id)
-			return &replica->peers[k];
+			return (struct replica_peer *)&replica->peers[k];
 	return NULL;
 }
 

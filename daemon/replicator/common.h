@@ -17,6 +17,8 @@
 	(RAFT_MEMBERS_MAX + 1u) /* one more than members, so that only runs that have ended are evicted */
 /* The table as it was in release 0.1. Its log has other parameters. Its restore_begin lacks the last one, which does no harm in a call. */
 #define REPLICA_MACHINE_SIZE_0_1 (offsetof(struct replicator_machine, state_hash) + sizeof(void *))
+/* Bytes of a snapshot that are produced or loaded in one turn. This bounds the delay of heartbeats. */
+#define REPLICA_SNAPSHOT_SLICE (256u * 1024u)
 #define REPLICA_CHECKPOINTS 64u /* enough for several heartbeat intervals under the heaviest load */
 
 /* The kind of a frame's sender. README.md, "The door", says who each is. */
@@ -255,12 +257,11 @@ struct replica_sending {
 	struct snapshot_reader *reader; /* NULL: none */
 	struct storage_snapshot_info info;
 	uint64_t used_us;
-	uint8_t *buf; /* WIRE_CHUNK_BYTES_MAX */
+	uint8_t buf[WIRE_CHUNK_BYTES_MAX];
 };
 
 struct replica_taking {
 	void *snapshot; /* the state machine's handle; NULL: no snapshot is being taken */
-	uint8_t *buf;	/* REPLICA_SNAPSHOT_SLICE bytes, allocated while a snapshot is being taken */
 	size_t filled, taken;
 	uint64_t next_us; /* when the next slice may be produced */
 	bool read_all;
@@ -271,6 +272,7 @@ struct replica_taking {
 	uint64_t n_taken;
 	uint64_t index;	      /* of the last snapshot that was begun */
 	uint64_t known_index; /* of the last snapshot that this process wrote or loaded */
+	uint8_t buf[REPLICA_SNAPSHOT_SLICE];
 };
 
 /* A snapshot that is being received from the leader. */
@@ -279,33 +281,29 @@ struct replica_receiving {
 	uint64_t from, leader_term;
 	uint64_t requested; /* the bytes up to this offset were requested */
 	uint64_t again_us;  /* when the request for pieces is retried */
-	bool in_vain;	    /* the last request got no answer */
-	uint64_t first_us;  /* when bytes were first requested; 0 once some have arrived */
+	uint64_t stalled_us; /* from this time on the transfer gives way to a newer snapshot; UINT64_MAX: pieces arrive */
 };
 
-/* The part of a snapshot that the state machine has loaded while the rest is still arriving. */
-struct replica_ahead {
-	uint64_t index, term;	  /* index 0: none */
-	uint64_t until, checksum; /* the offset in the file, and its chained checksum there */
+/* The snapshot that the state machine is loading, between its restore_begin and restore_end. */
+struct replica_load {
+	uint64_t index, term;		  /* index 0: none */
+	uint64_t fed_until, fed_checksum; /* the machine got the file up to this offset during the transfer; the file's checksum there */
 };
 
-/* A snapshot that is being loaded from the disk into the state machine. */
+/* The snapshot file that is open for loading. */
 struct replica_restoring {
 	struct snapshot_reader *reader; /* NULL: none */
-	uint64_t index;
 	struct storage_snapshot_info info;
-	uint64_t time_ms; /* of the snapshot's last entry */
+	uint64_t time_ms; /* the time of the snapshot's last entry */
 	struct snapshot_runs runs;
-	struct raft_config config;
-	struct replica_receiving received; /* the transfer that brought the file; all zero at the start */
-	struct replica_ahead ahead;
+	struct raft_config config;	   /* its access keys belong to the reader */
+	struct replica_receiving received; /* the transfer that brought the file; at the start only the index is set */
 };
 
 struct replica_installing {
 	struct replica_receiving receiving;
-	struct replica_ahead ahead;
+	struct replica_load load;
 	struct replica_restoring restoring;
-	uint8_t *keys; /* of restoring.config; the core needs them after the reader is closed */
 	/* The last offer whose snapshot failed to load, `times` times in a row. The same offer is ignored until after_us. */
 	struct replica_refused {
 		uint64_t index, from, term, after_us;
@@ -347,7 +345,7 @@ struct replicator {
 	uint64_t followed_config_index; /* the configuration that the connections match; UINT64_MAX: they need an update */
 	uint64_t founding_number;	/* the nonce in a founder's hellos; a reply that echoes it is fresh */
 	struct replica_claim successor, other_founding;
-	struct replica_peer *peers; /* REPLICA_PEERS_MAX */
+	struct replica_peer peers[REPLICA_PEERS_MAX];
 
 	unsigned level;		/* the feature level of the configuration in force */
 	unsigned heard_level;	/* the cluster's feature level, as reported by a member with a newer log */
@@ -374,9 +372,6 @@ struct replicator {
 	uint64_t reminder_us;	       /* the timer fires then at the latest, if that is in the future: see remind() */
 	struct member_keys *port_keys; /* NULL: no port uses keys */
 
-	struct raft_entry *entries; /* two scratch arrays with WIRE_ENTRIES_MAX elements */
-	uint32_t *sizes;
-
 	/* The state of the group "entries" */
 	struct replica_clock clock;
 	struct replica_divergence divergence;
@@ -398,6 +393,10 @@ struct replicator {
 	/* The state of the group "turn" */
 	struct replica_door door;
 	struct replica_warnings *warnings;
+
+	/* Scratch arrays. Like the buffers for snapshots, they take memory only where they were written. */
+	struct raft_entry entries[WIRE_ENTRIES_MAX];
+	uint32_t sizes[WIRE_ENTRIES_MAX];
 };
 
 /* Neither the threads of a replica nor its ZeroMQ sockets are there after a fork, and libzmq would wait for ever. */

@@ -209,6 +209,7 @@ static int recover_state(struct replicator *replica, struct storage_state *ret_s
 			options.unusable_until = max_u64(options.unusable_until, index);
 		}
 		log_repairs(replica, ret_state);
+		replica_close_snapshot(replica);
 		struct disk *disk = storage_give_back(replica->storage);
 		raft_assert(disk == replica->disk);
 		replica->storage = NULL;
@@ -225,6 +226,7 @@ static int start_core(struct replicator *replica, struct storage_state *state, s
 	replica->options.raft.seed = replica->options.seed;
 	replica->options.raft.incarnation = replica->incarnation = state->incarnation;
 	replica->core = raft_new(&replica->options.raft, recovered, replica->now_us);
+	replica_close_snapshot(replica);
 	if (replica->core == NULL)
 		return -ENOMEM;
 	int r = recover_entries(replica, state, message);
@@ -244,11 +246,8 @@ static int start(struct replicator *replica, char *message)
 	struct storage_state state;
 	struct raft_recovered recovered;
 
-	replica->entries = malloc(WIRE_ENTRIES_MAX * sizeof *replica->entries);
-	replica->sizes = malloc(WIRE_ENTRIES_MAX * sizeof *replica->sizes);
-	replica->peers = calloc(REPLICA_PEERS_MAX, sizeof *replica->peers);
 	replica->warnings = replica_warnings_new();
-	if (replica->entries == NULL || replica->sizes == NULL || replica->peers == NULL || replica->warnings == NULL)
+	if (replica->warnings == NULL)
 		return -ENOMEM;
 	int r = begin_promises(replica, message);
 	if (r == 0)
@@ -312,7 +311,6 @@ struct replicator *replica_free(struct replicator *replica)
 	replica->transport->ops->close(replica->transport);
 	replica_keys_fini(replica);
 	replica_taking_fini(replica);
-	free(replica->installing.keys);
 	(void)snapshot_reader_free(replica->installing.restoring.reader);
 	storage_free(replica->storage);
 	raft_free(replica->core);
@@ -321,9 +319,6 @@ struct replicator *replica_free(struct replicator *replica)
 	replica_submitted_fini(replica);
 	free(replica->every_entry);
 	free(replica->warnings);
-	free(replica->entries);
-	free(replica->sizes);
-	free(replica->peers);
 	free(replica);
 	return NULL;
 }

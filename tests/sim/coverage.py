@@ -136,7 +136,6 @@ REASONS += [
     ("a simulated directory holds nothing but files", "daemon/storage/", "visit_file|refuse_no_file|recovery_run|storage_check", "no_file|FILE_TEMPORARY|is no regular file"),
     (NONSENSE, "daemon/raft/config_codec.c", "raft_config_decode", "E_FORMAT"),  # bytes behind the last member
     (NO_MEMORY, "daemon/storage/flush.c", "flush_submit", "retry_memory_us"),
-    (NO_MEMORY, "daemon/replicator/snapshots/install.c", "replica_load_snapshot", "restoring_drop"),
     (NO_MEMORY, "daemon/replicator/snapshots/install.c", "give_up", "wait_after"),
     (NO_MEMORY, "daemon/replicator/replica.c", "replica_deadline_us", "apply_retry_us"),
     (READ_FAILS, "daemon/storage/", "see|find_configs_in|find_later_configs", "return r;"),

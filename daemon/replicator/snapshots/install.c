@@ -12,52 +12,64 @@
 
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #define VERIFIED_FASTER 4u   /* blocks that are only verified, not loaded, are read 4 times faster */
 #define REFUSED_DOUBLINGS 6u /* the pause before retrying a refused snapshot doubles up to 6 times */
 
-/* Loading while receiving ----------------------------------------------------------------------------- */
+/* The state machine's load ---------------------------------------------------------------------------- */
+
+static int machine_result(int r)
+{
+	if (r == -EPROTONOSUPPORT)
+		return STORAGE_E_VERSION;
+	return r < 0 && r != -ENOMEM ? REPLICA_E_REFUSED : r;
+}
+
+/* Abandons the load, if there is one. The state machine keeps its present state. */
+static void drop_load(struct replicator *replica)
+{
+	if (replica->installing.load.index != 0)
+		(void)replica->machine.restore_end(replica->machine_arg, false);
+	replica->installing.load.index = 0;
+}
+
+/* The state machine continues with what it has loaded of this snapshot, or begins anew. */
+static int begin_load(struct replicator *replica, uint64_t index, uint64_t term)
+{
+	struct replica_load *load = &replica->installing.load;
+	if (load->index == index && load->term == term)
+		return 0;
+	drop_load(replica);
+	int r = machine_result(replica->machine.restore_begin(replica->machine_arg, index));
+	*load = (struct replica_load){.index = r == 0 ? index : 0, .term = term};
+	return r;
+}
 
 /* A member without a state joins sooner if each verified block goes to the state machine as it arrives. The installation later verifies
  * the whole file, but feeds only the remaining blocks. */
-
-/* Abandons loading a snapshot that is still being received. The state machine keeps its present state. */
-static void drop_ahead(struct replicator *replica)
-{
-	struct replica_ahead *ahead = &replica->installing.ahead;
-	if (ahead->index != 0)
-		(void)replica->machine.restore_end(replica->machine_arg, false);
-	ahead->index = 0;
-}
-
 void replica_on_received_block(void *arg, const struct storage_received_block *block)
 {
 	struct replicator *replica = arg;
-	struct replica_ahead *ahead = &replica->installing.ahead;
+	struct replica_load *load = &replica->installing.load;
 	if (block->is_first) {
-		drop_ahead(replica);
-		if (replica->applied > 0 || replica_is_restoring(replica) ||
-		    replica->machine.restore_begin(replica->machine_arg, block->index) != 0)
+		drop_load(replica);
+		if (replica->applied > 0 || begin_load(replica, block->index, block->term) != 0)
 			return;
-		*ahead = (struct replica_ahead){.index = block->index, .term = block->term, .until = block->begin};
-	}
-	if (ahead->index != block->index || ahead->term != block->term || ahead->until != block->begin)
-		return;
-	if (replica->machine.restore_feed(replica->machine_arg, block->payload, block->size) != 0) {
-		drop_ahead(replica); /* the error is not logged here, because installing the complete snapshot will hit it again */
+	} else if (load->index != block->index || load->term != block->term || load->fed_until != block->begin) {
 		return;
 	}
-	ahead->until = block->end;
-	ahead->checksum = block->checksum;
+	load->fed_until = block->end;
+	load->fed_checksum = block->checksum;
+	if (replica->machine.restore_feed(replica->machine_arg, block->payload, block->size) != 0)
+		drop_load(replica); /* the error is not logged here, because installing the complete snapshot will hit it again */
 }
 
 void replica_apply_unless_restoring(struct replicator *replica)
 {
 	if (replica_is_restoring(replica) || replica->applied >= replica->status.commit)
 		return;
-	drop_ahead(replica);
+	drop_load(replica);
 	replica_apply(replica);
 }
 
@@ -92,7 +104,7 @@ static void ask_ahead(struct replicator *replica)
 static void receiving_end(struct replicator *replica)
 {
 	replica->installing.receiving = (struct replica_receiving){0};
-	drop_ahead(replica);
+	drop_load(replica);
 }
 
 void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_frame *frame)
@@ -110,9 +122,8 @@ void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_
 	int r = storage_receive_write(replica->storage, wire->snapshot_chunk.offset, wire->snapshot_chunk.data,
 				      wire->snapshot_chunk.size, &taken);
 	if (r == 0) {
-		receiving->in_vain = false;
+		receiving->stalled_us = UINT64_MAX;
 		expect_piece(replica);
-		receiving->first_us = 0;
 		/* If the disk took only part of the snapshot piece, the rest is requested again when the disk has caught up. */
 		if (taken < wire->snapshot_chunk.size)
 			receiving->requested = wire->snapshot_chunk.offset + taken;
@@ -132,13 +143,6 @@ void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_
 
 /* Loading --------------------------------------------------------------------------------------------- */
 
-static int machine_result(int r)
-{
-	if (r == -EPROTONOSUPPORT)
-		return STORAGE_E_VERSION;
-	return r < 0 && r != -ENOMEM ? REPLICA_E_REFUSED : r;
-}
-
 static const char *load_result_name(int r)
 {
 	if (r == REPLICA_E_REFUSED)
@@ -146,16 +150,10 @@ static const char *load_result_name(int r)
 	return r > 0 ? storage_result_name(r) : strerror(-r);
 }
 
-static void restoring_close(struct replicator *replica)
+void replica_close_snapshot(struct replicator *replica)
 {
+	drop_load(replica);
 	replica->installing.restoring.reader = snapshot_reader_free(replica->installing.restoring.reader);
-}
-
-/* Abandons loading a snapshot. The state machine keeps its present state. */
-static void restoring_drop(struct replicator *replica)
-{
-	(void)replica->machine.restore_end(replica->machine_arg, false);
-	restoring_close(replica);
 }
 
 /* Finishes loading a snapshot after its last block. On success the state machine holds the snapshot's state. */
@@ -163,79 +161,54 @@ static int restoring_end(struct replicator *replica)
 {
 	const struct replica_restoring *restoring = &replica->installing.restoring;
 	int r = machine_result(replica->machine.restore_end(replica->machine_arg, true));
-	restoring_close(replica);
+	replica->installing.load.index = 0;
 	if (r == 0) {
 		replica_clock_restore(replica, restoring->time_ms, restoring->config.level);
 		replica->applied_ms = restoring->time_ms;
 		replica->submitted.applied_runs = restoring->runs;
-		replica->taking.known_index = restoring->index;
+		replica->taking.known_index = restoring->info.index;
 	}
 	return r;
-}
-
-/* Reads the next block of the snapshot. Sets *ret_fed if the state machine already got the block during the transfer. */
-static int read_block(struct replica_restoring *restoring, const uint8_t **ret_buf, size_t *ret_len, bool *ret_fed)
-{
-	const struct replica_ahead *ahead = &restoring->ahead;
-	*ret_fed = snapshot_reader_offset(restoring->reader) < ahead->until;
-	int r = snapshot_reader_next(restoring->reader, ret_buf, ret_len);
-	if (r != 0 || !*ret_fed)
-		return r;
-	/* The checksum shows whether the file on the disk has the blocks that the machine got during the transfer. */
-	uint64_t offset = snapshot_reader_offset(restoring->reader);
-	bool is_other = offset > ahead->until ||
-			(offset == ahead->until && snapshot_reader_checksum(restoring->reader) != ahead->checksum);
-	return is_other ? STORAGE_E_CORRUPT : 0;
 }
 
 /* Feeds up to `limit` bytes of the snapshot to the state machine. Sets *ret_done, which begins as false, at the file's end. */
 static int restoring_feed(struct replicator *replica, size_t limit, bool *ret_done)
 {
-	struct replica_restoring *restoring = &replica->installing.restoring;
+	struct snapshot_reader *reader = replica->installing.restoring.reader;
+	const struct replica_load *load = &replica->installing.load;
 	for (size_t fed = 0; fed < limit && !*ret_done;) {
 		const uint8_t *buf;
 		size_t len;
-		bool has_it;
-		int r = read_block(restoring, &buf, &len, &has_it);
-		*ret_done = r == 0 && len == 0;
+		bool has_it = snapshot_reader_offset(reader) < load->fed_until;
+		int r = snapshot_reader_next(reader, &buf, &len);
 		if (r == 0 && len > 0 && !has_it)
 			r = machine_result(replica->machine.restore_feed(replica->machine_arg, buf, len));
 		if (r != 0)
 			return r;
+		/* The checksum shows whether the file on the disk has the blocks that the machine got during the transfer. */
+		if (has_it && snapshot_reader_offset(reader) >= load->fed_until &&
+		    snapshot_reader_checksum(reader) != load->fed_checksum)
+			return STORAGE_E_CORRUPT;
+		*ret_done = len == 0;
 		fed += has_it ? len / VERIFIED_FASTER : len;
 	}
 	return 0;
 }
 
-/* Copies the snapshot's key list out of the reader's buffer. Returns 0 or -ENOMEM. */
-static int keep_keys(struct replica_installing *installing)
-{
-	struct raft_config *config = &installing->restoring.config;
-	if (config->keys_size == 0)
-		return 0;
-	uint8_t *keys = realloc(installing->keys, config->keys_size);
-	if (keys == NULL)
-		return -ENOMEM;
-	config->keys = memcpy(keys, config->keys, config->keys_size);
-	installing->keys = keys;
-	return 0;
-}
-
-/* Opens the snapshot of entry `index`, and reads its metadata. The caller closes it, whatever the result. */
-static int restoring_open(struct replicator *replica, uint64_t index)
+/* Opens a snapshot, and reads its metadata. The caller closes it, whatever the result. */
+static int restoring_open(struct replicator *replica, struct replica_receiving received)
 {
 	struct replica_restoring *restoring = &replica->installing.restoring;
 	const uint8_t *meta;
-	*restoring = (struct replica_restoring){.index = index};
-	int r = snapshot_reader_new(replica->storage, index, &restoring->reader, &restoring->info, &meta);
+	*restoring = (struct replica_restoring){.received = received};
+	int r = snapshot_reader_new(replica->storage, received.index, &restoring->reader, &restoring->info, &meta);
 	if (r != 0)
 		return r;
 	if (!snapshot_meta_decode_with_runs(meta, restoring->info.config_size, &restoring->time_ms, &restoring->runs,
 					    &restoring->config))
 		return REPLICA_E_REFUSED;
 	/* The configuration may need a higher level than the file's header says. */
-	return restoring->config.level > replica->options.level_max ? STORAGE_E_VERSION
-								    : keep_keys(&replica->installing);
+	return restoring->config.level > replica->options.level_max ? STORAGE_E_VERSION : 0;
 }
 
 int replica_load_snapshot(struct replicator *replica, uint64_t index, struct raft_recovered *recovered, char *message)
@@ -247,20 +220,18 @@ int replica_load_snapshot(struct replicator *replica, uint64_t index, struct raf
 			       "snapshots");
 		return -EOPNOTSUPP;
 	}
-	int r = restoring_open(replica, index);
+	int r = restoring_open(replica, (struct replica_receiving){.index = index});
 	if (r == 0)
-		r = machine_result(replica->machine.restore_begin(replica->machine_arg, index));
-	if (r == 0) {
+		r = begin_load(replica, index, replica->installing.restoring.info.term);
+	if (r == 0)
 		r = restoring_feed(replica, SIZE_MAX, &done);
-		if (r == 0)
-			r = restoring_end(replica);
-		else
-			restoring_drop(replica);
-	}
-	restoring_close(replica);
-	if (r != 0)
+	if (r == 0)
+		r = restoring_end(replica);
+	if (r != 0) {
+		replica_close_snapshot(replica);
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot load the snapshot of entry %ju: %s", index,
 			       load_result_name(r));
+	}
 	recovered->config = replica->installing.restoring.config;
 	recovered->config_index = replica->installing.restoring.info.config_index;
 	return r;
@@ -274,7 +245,7 @@ static struct raft_event installed_event(const struct replicator *replica)
 	return (struct raft_event){
 		.type = RAFT_EVENT_SNAPSHOT_INSTALLED,
 		.now_us = replica->now_us,
-		.snapshot = {.index = restoring->index,
+		.snapshot = {.index = restoring->received.index,
 			     .term = restoring->received.term,
 			     .leader_term = restoring->received.leader_term,
 			     .config_index = restoring->info.config_index,
@@ -287,14 +258,6 @@ static bool is_to_be_loaded(const struct replicator *replica, const struct raft_
 {
 	return raft_snapshot_check(replica->core, event) == RAFT_OK &&
 	       raft_term_at(replica->core, event->snapshot.index) != event->snapshot.term;
-}
-
-/* Reports a snapshot to the core without loading it, so that the core learns that the snapshot's entries are committed. */
-static void tell_core(struct replicator *replica, const struct raft_event *event)
-{
-	replica->installing.unloaded_index = event->snapshot.index;
-	if (raft_snapshot_check(replica->core, event) == RAFT_OK && replica_has_room(replica, event))
-		replica_tell_core(replica, event);
 }
 
 /* Ignores offers of this snapshot for a while, and twice as long each time that it fails again. */
@@ -351,58 +314,49 @@ static void give_up(struct replicator *replica, int r)
 	}
 }
 
-/* The state machine continues with what it has loaded during the transfer, or begins anew. */
-static int begin_loading(struct replicator *replica)
+/* Ends an installation, whatever became of it. Without room on the disk nothing happens, and the leader's next offer retries. */
+static void conclude(struct replicator *replica, const struct raft_event *event, bool is_needed, int r)
 {
-	struct replica_installing *installing = &replica->installing;
-	struct replica_restoring *restoring = &installing->restoring;
-	storage_snapshot_abort(replica->storage); /* a snapshot of this member's own, older state */
-	if (installing->ahead.index != restoring->index || installing->ahead.term != restoring->info.term) {
-		drop_ahead(replica);
-		return machine_result(replica->machine.restore_begin(replica->machine_arg, restoring->index));
+	if (r == 0 && !is_needed) {
+		/* The snapshot is not loaded, but the core learns from it that its entries are committed. */
+		replica->installing.unloaded_index = event->snapshot.index;
+		if (raft_snapshot_check(replica->core, event) == RAFT_OK && replica_has_room(replica, event))
+			replica_tell_core(replica, event);
 	}
-	restoring->ahead = installing->ahead;
-	installing->ahead.index = 0;
-	return 0;
+	replica_close_snapshot(replica);
+	if (r != 0 && r != -ENOENT) /* the storage may have deleted the file in favour of a newer one */
+		give_up(replica, r);
 }
 
-/* Begins to load a snapshot whose file is durable here. Without room on the disk, the leader's next offer retries. */
+/* Begins to load a snapshot whose file is durable here. */
 static void install(struct replicator *replica, struct replica_receiving received)
 {
 	replica->installing.receiving = (struct replica_receiving){0};
-	int r = restoring_open(replica, received.index);
-	replica->installing.restoring.received = received;
+	int r = restoring_open(replica, received);
 	struct raft_event event = installed_event(replica);
 	if (r == 0 && raft_snapshot_check(replica->core, &event) == RAFT_E_INVALID)
 		r = REPLICA_E_REFUSED;
 	bool is_needed = r == 0 && is_to_be_loaded(replica, &event);
 	bool begins = is_needed && replica_has_room(replica, &event);
-	if (begins)
-		r = begin_loading(replica);
-	if (begins && r == 0) {
-		replica->work_left = true;
-		return;
+	if (begins) {
+		storage_snapshot_abort(replica->storage); /* a snapshot of this member's own, older state */
+		r = begin_load(replica, received.index, replica->installing.restoring.info.term);
 	}
-	restoring_close(replica);
-	if (r == 0 && !is_needed)
-		tell_core(replica, &event);
-	else if (r != 0 && r != -ENOENT) /* the storage may have deleted the file in favour of a newer one */
-		give_up(replica, r);
-	drop_ahead(replica);
+	if (begins && r == 0)
+		replica->work_left = true;
+	else
+		conclude(replica, &event, is_needed, r);
 }
 
 /* If the state machine rejects the snapshot, nothing changes. Otherwise the core must accept it, too. */
-static void finish(struct replicator *replica, const struct raft_event *event)
+static int finish(struct replicator *replica, const struct raft_event *event)
 {
 	uint64_t index = event->snapshot.index, applied_before = replica->applied;
 	int r = restoring_end(replica);
-	if (r != 0) {
-		give_up(replica, r);
-		return;
-	}
-	replica_tell_core(replica, event);
-	if (replica->failed != 0)
-		return;
+	if (r == 0)
+		replica_tell_core(replica, event);
+	if (r != 0 || replica->failed != 0)
+		return r;
 	raft_assert(replica->status.base_index == index && replica->applied < index);
 	replica->applied = index;
 	replica->installing.refused = (struct replica_refused){0};
@@ -412,6 +366,7 @@ static void finish(struct replicator *replica, const struct raft_event *event)
 	replica_log_about(replica, ABOUT_ENTRY(index), 5, "snapshot-installed",
 			  "installed the snapshot of entry %ju, term %ju", index, event->snapshot.term);
 	replica_answer_installed(replica, applied_before);
+	return 0;
 }
 
 /* Loads the next slice. Abandons the snapshot if the log has caught up meanwhile, or if this member leads. */
@@ -423,15 +378,9 @@ static void restoring_go_on(struct replicator *replica)
 	replica->work_left = true;
 	if (is_needed && r == 0 && !done)
 		return;
-	if (done && replica_has_room(replica, &event)) {
-		finish(replica, &event);
-		return;
-	}
-	restoring_drop(replica); /* without room on the disk, the leader's next offer restarts the installation */
-	if (!is_needed)
-		tell_core(replica, &event);
-	else if (r != 0)
-		give_up(replica, r);
+	if (done && replica_has_room(replica, &event))
+		r = finish(replica, &event);
+	conclude(replica, &event, is_needed, r);
 }
 
 /* True if the offered snapshot is already on the disk, but not installed. If the disk has an even newer snapshot, *offered is changed to
@@ -459,15 +408,6 @@ static bool is_refused(const struct replicator *replica, const struct replica_re
 	       refused->term == offered->leader_term && replica->now_us < refused->after_us;
 }
 
-/* A leader sends a requested piece within an election timeout, but sends nothing if it has deleted the file. */
-static bool arrives(const struct replicator *replica)
-{
-	const struct replica_receiving *receiving = &replica->installing.receiving;
-	return !receiving->in_vain &&
-	       (receiving->first_us == 0 ||
-		replica->now_us < receiving->first_us + replica->options.raft.election_timeout_min_us);
-}
-
 void replica_on_snapshot_offer(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
@@ -488,7 +428,8 @@ void replica_on_snapshot_offer(struct replicator *replica, const struct replica_
 		receiving->total = offered.total;
 		return; /* the offered snapshot is already being received, and lost pieces are requested again */
 	}
-	if (receiving->index > replica->status.commit && receiving->index < offered.index && arrives(replica))
+	if (receiving->index > replica->status.commit && receiving->index < offered.index &&
+	    replica->now_us < receiving->stalled_us)
 		return; /* frequent new snapshots must not keep restarting the transfer */
 	bool here = is_here(replica, &offered);
 	if (is_refused(replica, &offered))
@@ -506,7 +447,8 @@ void replica_on_snapshot_offer(struct replicator *replica, const struct replica_
 	if (r != 0)
 		return; /* a busy or full storage is not fatal, because the leader repeats its offer */
 	offered.requested = wanted;
-	offered.first_us = wanted == 0 ? replica->now_us : 0;
+	/* A leader sends a requested piece within an election timeout, but sends nothing if it has deleted the file. */
+	offered.stalled_us = wanted == 0 ? replica->now_us + replica->options.raft.election_timeout_min_us : UINT64_MAX;
 	*receiving = offered;
 	replica_log_about(replica, ABOUT(receiving->index, receiving->from), 6, "snapshot-receive",
 			  "receiving the snapshot of entry %ju, %ju bytes, from member %ju, starting at byte %ju",
@@ -535,9 +477,10 @@ void replica_tend_installing(struct replicator *replica)
 		storage_receive_abort(replica->storage); /* this sender's file is shorter than what an earlier one has sent */
 		receiving_end(replica);
 	} else {
-		receiving->in_vain |= replica->now_us >= receiving->again_us;
-		if (replica->now_us >= receiving->again_us)
+		if (replica->now_us >= receiving->again_us) {
 			receiving->requested = progress.offset;
+			receiving->stalled_us = replica->now_us;
+		}
 		ask_ahead(replica);
 	}
 }

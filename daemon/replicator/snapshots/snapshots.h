@@ -4,9 +4,6 @@
 
 #include "daemon/replicator/common.h"
 
-/* Bytes of a snapshot that are produced or loaded in one turn. This bounds the delay of heartbeats. */
-#define REPLICA_SNAPSHOT_SLICE (256u * 1024u)
-
 /* take.c ---------------------------------------------------------------------------------------------- */
 
 /* The newest durable snapshot; all zero if there is none. */
@@ -33,9 +30,11 @@ void replica_apply_unless_restoring(struct replicator *replica);
 void replica_on_snapshot_offer(struct replicator *replica, const struct replica_frame *frame);
 void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_frame *frame);
 void replica_on_received_block(void *arg, const struct storage_received_block *block);
-/* Loads a whole snapshot at the start. Returns a result of the storage, or REPLICA_E_REFUSED. */
+/* Loads a whole snapshot at the start. Returns a result of the storage, or REPLICA_E_REFUSED. After 0, recovered->config is valid until
+ * replica_close_snapshot. */
 int replica_load_snapshot(struct replicator *replica, uint64_t index, struct raft_recovered *recovered, char *message)
 	__attribute__((warn_unused_result));
+void replica_close_snapshot(struct replicator *replica);
 void replica_tend_installing(struct replicator *replica);
 void replica_drop_outrun(struct replicator *replica);
 /* Call this before a new snapshot allows the log to be compacted. */

@@ -9,7 +9,6 @@
 #include "daemon/replicator/snapshots/snapshots.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 /* The pause between two slices limits the writing to 320 MiB/s, which leaves CPU and disk time for clients. */
@@ -21,12 +20,9 @@
 
 static void taking_end(struct replicator *replica)
 {
-	struct replica_taking *taking = &replica->taking;
-	if (taking->snapshot != NULL)
-		replica->machine.snapshot_free(replica->machine_arg, taking->snapshot);
-	free(taking->buf);
-	taking->snapshot = NULL;
-	taking->buf = NULL;
+	if (replica->taking.snapshot != NULL)
+		replica->machine.snapshot_free(replica->machine_arg, replica->taking.snapshot);
+	replica->taking.snapshot = NULL;
 }
 
 static uint64_t log_bytes(const struct replicator *replica)
@@ -130,13 +126,11 @@ static void taking_begin(struct replicator *replica)
 	raft_assert(begin.term > 0);
 	taking->retry_us = replica->now_us + REPLICA_RETRY_US;
 	replica_drop_outrun(replica);
-	taking->buf = malloc(REPLICA_SNAPSHOT_SLICE);
 	/* The snapshot's metadata is encoded into the slice buffer, which is still unused. The storage copies the metadata. */
 	begin.config = taking->buf;
-	if (taking->buf != NULL)
-		begin.config_size = snapshot_meta_encode_with_runs(
-			replica->applied_ms, &replica->submitted.applied_runs, config, taking->buf);
-	taking->snapshot = taking->buf != NULL ? replica->machine.snapshot_take(replica->machine_arg) : NULL;
+	begin.config_size = snapshot_meta_encode_with_runs(replica->applied_ms, &replica->submitted.applied_runs,
+							   config, taking->buf);
+	taking->snapshot = replica->machine.snapshot_take(replica->machine_arg);
 	int r = taking->snapshot != NULL ? storage_snapshot_begin(replica->storage, &begin) : -ENOMEM;
 	if (r != 0) {
 		taking_end(replica);
@@ -310,8 +304,6 @@ void replica_tend_taking(struct replicator *replica)
 static void sending_end(struct replicator *replica)
 {
 	replica->sending.reader = snapshot_reader_free(replica->sending.reader);
-	free(replica->sending.buf);
-	replica->sending.buf = NULL;
 }
 
 /* Disks and checksumming file systems report damage as EIO. */
@@ -343,21 +335,13 @@ static bool sending_open(struct replicator *replica, uint64_t index, uint64_t te
 	if (sending->reader != NULL && sending->info.index == index && offset > 0)
 		return sending->info.term == term;
 	sending_end(replica);
-	sending->buf = malloc(WIRE_CHUNK_BYTES_MAX);
-	if (sending->buf == NULL)
-		return false;
 	int r = snapshot_reader_new(replica->storage, index, &sending->reader, &sending->info, &config);
-	if (is_damage(r)) {
+	if (is_damage(r))
 		replace_damaged(replica, index);
-		return false;
-	}
-	if (r != 0) {
-		sending_end(replica);
+	else if (r != 0)
 		replica_log(replica, 6, "snapshot-gone", "cannot send the snapshot of entry %ju: %s", index,
 			    r > 0 ? storage_result_name(r) : strerror(-r));
-		return false;
-	}
-	return sending->info.term == term;
+	return r == 0 && sending->info.term == term;
 }
 
 /* Verifies the file, at most up to `end`. A resumed transfer may send unverified pieces, but the receiver verifies them, too. */
