@@ -5,7 +5,6 @@
 #include "daemon/base/pending.h"
 #include "daemon/raft/snapshot_meta.h"
 #include "daemon/replicator/members/access_keys.h"
-#include "daemon/replicator/observer.h"
 #include "daemon/replicator/replica.h"
 #include "daemon/storage/snapshots.h"
 #include "daemon/transport/wire.h"
@@ -19,6 +18,8 @@
 #define REPLICA_MACHINE_SIZE_0_1 (offsetof(struct replicator_machine, state_hash) + sizeof(void *))
 /* Bytes of a snapshot that are produced or loaded in one turn. This bounds the delay of heartbeats. */
 #define REPLICA_SNAPSHOT_SLICE (256u * 1024u)
+#define REPLICA_INCOMING_MAX 4u /* incoming connections remembered for each peer */
+#define REPLICA_BEATS_KEPT 64u
 #define REPLICA_CHECKPOINTS 64u /* enough for several heartbeat intervals under the heaviest load */
 
 /* The kind of a frame's sender. README.md, "The door", says who each is. */
@@ -89,6 +90,18 @@ struct replica_peer {
 	enum replica_endpoint_source source; /* of the endpoint in use */
 	uint64_t tried_us;		     /* when that endpoint was chosen or last checked */
 	bool answered_at_file;		     /* the file's endpoint is newer and worked, but this leader has returned to the log's */
+
+	/* What warnings.c has seen of the peer as a follower, and of the connections over which the peer sends to this member. */
+	struct replica_follower {
+		uint64_t due_term, due_index, due_us; /* in due_term the follower lags from due_us on, until it has this committed entry */
+		uint64_t warned_term;		      /* the term of the warning that it is silent or behind; 0: none stands */
+		bool far_logged;
+	} follower;
+	struct replica_incoming {
+		uint64_t number; /* the transport's number for the connection; 0: this slot holds no connection */
+		uint64_t since_us, seen_us;
+		char address[48];
+	} incoming[REPLICA_INCOMING_MAX];
 };
 
 /* A received frame whose sender door.c has named. */
@@ -185,6 +198,18 @@ struct replica_room {
 
 	unsigned n_served, n_lost; /* the clients that the program has counted */
 	uint64_t counted_us, next_check_us;
+};
+
+struct replica_observer {
+	uint64_t newest_beat; /* the number of the latest round of heartbeats; 0: this member has never led */
+	struct replica_beat {
+		struct replicator_beat shown; /* the heartbeat round as operators see it, without age_us */
+		uint64_t began_us;
+	} beats[REPLICA_BEATS_KEPT];
+
+	uint64_t campaign_term;
+	uint64_t votes_asked_us;
+	uint64_t late_vote_us; /* round trip of a vote that arrived after the election timeout; 0 while there is a leader */
 };
 
 struct replica_divergence {
@@ -323,6 +348,15 @@ struct replica_door {
 	struct replica_claim contradiction; /* a leader of this cluster contradicts committed entries */
 };
 
+struct replica_warnings {
+	uint64_t looked_us;
+	/* when the leader last announced its endpoint to this member, and the time before that; 0: never */
+	uint64_t unheard_us, unheard_before_us;
+	uint64_t duplicate, duplicate_logged_us;
+	uint64_t config_index, config_since_us;
+	bool file_compared;
+};
+
 /* One replica of the state machine. */
 struct replicator {
 	struct replica_options options;
@@ -334,7 +368,6 @@ struct replicator {
 	struct transport *transport;
 	struct replicator_machine machine; /* functions that the program does not know are NULL */
 	void *machine_arg;
-	struct observer observer;
 
 	uint64_t incarnation;
 	bool has_set_aside;	  /* damaged files were set aside, so this member must not found a cluster */
@@ -376,6 +409,7 @@ struct replicator {
 	struct replica_clock clock;
 	struct replica_divergence divergence;
 	struct replica_every_entry *every_entry; /* NULL unless the members compare their states after every entry */
+	struct replica_observer observer;
 	struct replica_poll poll;
 	struct replica_requests requests;
 	struct replica_room room;
@@ -392,7 +426,7 @@ struct replicator {
 	struct replica_taking taking;
 	/* The state of the group "turn" */
 	struct replica_door door;
-	struct replica_warnings *warnings;
+	struct replica_warnings warnings;
 
 	/* Scratch arrays. Like the buffers for snapshots, they take memory only where they were written. */
 	struct raft_entry entries[WIRE_ENTRIES_MAX];

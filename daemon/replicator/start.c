@@ -246,9 +246,6 @@ static int start(struct replicator *replica, char *message)
 	struct storage_state state;
 	struct raft_recovered recovered;
 
-	replica->warnings = replica_warnings_new();
-	if (replica->warnings == NULL)
-		return -ENOMEM;
 	int r = begin_promises(replica, message);
 	if (r == 0)
 		r = recover_state(replica, &state, &recovered, message);
@@ -318,7 +315,6 @@ struct replicator *replica_free(struct replicator *replica)
 	pending_free(&replica->requests.reads);
 	replica_submitted_fini(replica);
 	free(replica->every_entry);
-	free(replica->warnings);
 	free(replica);
 	return NULL;
 }

@@ -267,13 +267,6 @@ void replicator_get_metrics(const struct replicator *replica, struct replicator_
 	copy_known(ret_metrics, size, &metrics, sizeof metrics);
 }
 
-unsigned replicator_get_beats(const struct replicator *replica, uint64_t after, struct replicator_beat *ret_beats,
-			      unsigned max)
-{
-	return observer_get_beats(&replica->observer, replica_read_clock_us(replica, CLOCK_BOOTTIME), after, ret_beats,
-				  max);
-}
-
 int replicator_read_log(struct replicator *replica, uint64_t first_index, struct raft_entry *ret_entries,
 			uint32_t max_entries, uint64_t bytes_max, uint32_t *ret_n)
 {

@@ -6,12 +6,11 @@
 
 void replica_receive(struct replicator *replica);
 
-/* warnings.c. Its state is private, and only status.c asks for its findings --------------------------- */
+/* warnings.c. Only status.c asks for its findings ------------------------------------------------------ */
 
-struct replica_warnings *replica_warnings_new(void); /* the caller frees the result; NULL: no memory */
 void replica_tend_warnings(struct replicator *replica);
 void replica_note_unheard(struct replicator *replica, const struct wire_message *announcement);
-void replica_note_connection(struct replicator *replica, const struct replica_peer *peer,
+void replica_note_connection(struct replicator *replica, struct replica_peer *peer,
 			     const struct transport_event *arrived);
 struct replicator_follower replica_see_follower(const struct replicator *replica, const struct raft_progress *progress,
 						uint64_t now_us);

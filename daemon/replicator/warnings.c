@@ -3,10 +3,10 @@
  * from the log. The findings go to the journal and to status.c. No decision depends on them.
  */
 #include "daemon/base/minmax.h"
+#include "daemon/replicator/members/members.h"
 #include "daemon/replicator/turn.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #define LOOK_US 250000u
@@ -16,45 +16,10 @@
 #define TOGETHER_US 500000u   /* announcements that arrive within this time have waited in a queue, and count as one */
 #define ROUND_MS 50u	      /* suggested timeouts are multiples of this */
 #define TRIP_US_MIN 10000u    /* suggested timeouts assume at least this round trip */
-#define CONNECTIONS_MAX 4u    /* incoming connections remembered for each peer */
 #define OVERLAP_US 5000000u   /* a shorter overlap of two connections may come from the queued frames of a closed one */
 #define CLOSED_US 10000000u   /* a connection without a frame for this time is closed, or its process has stopped */
 #define DUPLICATE_LOG_US 1000000u
 #define DIFFERENCE_US 5000000u /* a younger configuration may be an old one that a joining member passes through */
-
-struct follower {
-	uint64_t id;		    /* 0: this slot is free */
-	uint64_t due_index, due_us; /* the follower lags from due_us on, until it has this committed entry */
-	uint64_t warned_term;	    /* the term of the warning that it is silent or behind; 0: none stands */
-	bool far_logged;
-};
-
-/* A connection over which a peer sends to this member. */
-struct connection {
-	uint64_t number; /* the transport's number for the connection; 0: this slot holds no connection */
-	uint64_t from;
-	uint64_t since_us, seen_us;
-	char address[48];
-};
-
-struct replica_warnings {
-	uint64_t looked_us;
-	uint64_t term; /* this member's term when the followers were last checked */
-	struct follower followers[RAFT_MEMBERS_MAX];
-	/* when the leader last announced its endpoint to this member, and the time before that; 0: never */
-	uint64_t unheard_us, unheard_before_us;
-
-	struct connection connections[REPLICA_PEERS_MAX][CONNECTIONS_MAX]; /* indexed by the peer's slot */
-	uint64_t duplicate, duplicate_logged_us;
-
-	uint64_t config_index, config_since_us;
-	bool file_compared;
-};
-
-struct replica_warnings *replica_warnings_new(void)
-{
-	return calloc(1, sizeof(struct replica_warnings));
-}
 
 /* Members that are too far apart for the election timeouts -------------------------------------------- */
 
@@ -73,7 +38,8 @@ void replicator_advise_timeouts(uint64_t round_trip_us, char ret_text[REPLICATOR
 }
 
 /* An election takes several round trips. If one takes most of the timeout, no new leader may ever be elected. */
-static void report_distance(struct replicator *replica, const struct raft_progress *progress, struct follower *follower)
+static void report_distance(struct replicator *replica, const struct raft_progress *progress,
+			    struct replica_follower *follower)
 {
 	uint64_t timeout_us = replica->options.raft.election_timeout_min_us;
 	char advice[REPLICATOR_ADVICE_MAX];
@@ -92,21 +58,19 @@ static void report_distance(struct replicator *replica, const struct raft_progre
 
 /* Followers that are silent or behind. README.md has the rules ------------------------------------------ */
 
-static struct follower *find_follower(const struct replicator *replica, uint64_t id)
+static bool lacks_due_entry(const struct replicator *replica, const struct raft_progress *progress,
+			    const struct replica_follower *follower)
 {
-	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
-		if (replica->warnings->followers[k].id == id)
-			return &replica->warnings->followers[k];
-	return NULL;
+	return follower->due_term == replica_term(replica) && progress->match < follower->due_index;
 }
 
 struct replicator_follower replica_see_follower(const struct replicator *replica, const struct raft_progress *progress,
 						uint64_t now_us)
 {
-	const struct follower *follower = find_follower(replica, progress->id);
+	const struct replica_peer *peer = replica_find_peer(replica, progress->id);
 	struct replicator_follower seen = {.silence_us = span_us(progress->last_ack_us, now_us)};
-	if (follower != NULL && progress->match < follower->due_index)
-		seen.lag_us = span_us(follower->due_us, now_us);
+	if (peer != NULL && lacks_due_entry(replica, progress, &peer->follower))
+		seen.lag_us = span_us(peer->follower.due_us, now_us);
 	if (seen.silence_us > SILENT_US + replica->options.raft.election_timeout_max_us)
 		seen.state = REPLICATOR_FOLLOWER_SILENT;
 	else if (progress->snapshot)
@@ -133,7 +97,7 @@ static const char *describe_margin(const struct replicator *replica, const struc
 }
 
 static void report_follower(struct replicator *replica, const struct raft_status *status,
-			    const struct raft_progress *progress, struct follower *follower)
+			    const struct raft_progress *progress, struct replica_follower *follower)
 {
 	const struct replica_about about = {.peer = progress->id};
 	struct replicator_follower seen = replica_see_follower(replica, progress, replica->now_us);
@@ -150,55 +114,39 @@ static void report_follower(struct replicator *replica, const struct raft_status
 				  describe_margin(replica, status));
 	}
 	if (follower->warned_term != 0 && seen.state == REPLICATOR_FOLLOWER_CURRENT &&
-	    progress->match >= follower->due_index && progress->match > 0) {
+	    !lacks_due_entry(replica, progress, follower) && progress->match > 0) {
 		follower->warned_term = 0;
 		replica_log_about(replica, about, 4, "follower-back", "member %ju answers and is up to date again. %s",
 				  progress->id, describe_margin(replica, status));
 	}
 }
 
-static void forget_removed(struct replicator *replica, const struct raft_status *status)
-{
-	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
-		struct follower *follower = &replica->warnings->followers[k];
-		bool is_member = false;
-		for (unsigned j = 0; j < status->n_peers; j++)
-			is_member |= status->peers[j].id == follower->id;
-		if (is_member)
-			continue;
-		if (follower->warned_term != 0)
-			replica_log_about(replica, ABOUT_PEER(follower->id), 4, "follower-back",
-					  "member %ju, which was missing, was removed. %s", follower->id,
-					  describe_margin(replica, status));
-		*follower = (struct follower){0};
-	}
-}
-
 static void look_at_followers(struct replicator *replica)
 {
-	struct replica_warnings *warnings = replica->warnings;
 	struct raft_status status;
 
 	raft_get_status(replica->core, &status);
-	bool is_new_term = warnings->term != status.hard_state.term;
-	for (unsigned k = 0; k < RAFT_MEMBERS_MAX && (is_new_term || status.role != RAFT_LEADER); k++)
-		warnings->followers[k].due_index = 0;
-	warnings->term = status.hard_state.term;
-	if (status.role != RAFT_LEADER)
-		return;
-	forget_removed(replica, &status);
-	for (unsigned k = 0; k < status.n_peers; k++) {
-		const struct raft_progress *progress = &status.peers[k];
-		struct follower *follower = find_follower(replica, progress->id);
-		if (follower == NULL)
-			follower = find_follower(replica, 0); /* a free slot exists, because there is one for every possible peer */
-		follower->id = progress->id;
-		report_follower(replica, &status, progress, follower);
-		report_distance(replica, progress, follower);
-		if (progress->match < follower->due_index)
+	for (struct replica_peer *peer = replica->peers; peer < replica->peers + REPLICA_PEERS_MAX; peer++) {
+		if (replica_find_member(replica, peer->id) != NULL)
 			continue;
-		follower->due_index = status.commit;
-		follower->due_us = replica->now_us;
+		if (peer->follower.warned_term != 0)
+			replica_log_about(replica, ABOUT_PEER(peer->id), 4, "follower-back",
+					  "member %ju, which was missing, was removed. %s", peer->id,
+					  describe_margin(replica, &status));
+		peer->follower = (struct replica_follower){0};
+	}
+	for (const struct raft_progress *progress = status.peers; progress < status.peers + status.n_peers;
+	     progress++) {
+		struct replica_peer *peer = replica_find_peer(replica, progress->id);
+		if (peer == NULL)
+			continue;
+		report_follower(replica, &status, progress, &peer->follower);
+		report_distance(replica, progress, &peer->follower);
+		if (lacks_due_entry(replica, progress, &peer->follower))
+			continue;
+		peer->follower.due_term = replica_term(replica);
+		peer->follower.due_index = status.commit;
+		peer->follower.due_us = replica->now_us;
 	}
 }
 
@@ -206,7 +154,7 @@ static void look_at_followers(struct replicator *replica)
  * normal after a start or an election. Two in a row mean that this member's replies get lost. */
 void replica_note_unheard(struct replicator *replica, const struct wire_message *announcement)
 {
-	struct replica_warnings *warnings = replica->warnings;
+	struct replica_warnings *warnings = &replica->warnings;
 	uint64_t leader = announcement->from;
 
 	if (replica->status.leader != leader || announcement->term != replica_term(replica))
@@ -225,7 +173,7 @@ void replica_note_unheard(struct replicator *replica, const struct wire_message 
 
 bool replica_is_unheard(const struct replicator *replica)
 {
-	const struct replica_warnings *warnings = replica->warnings;
+	const struct replica_warnings *warnings = &replica->warnings;
 	uint64_t within_us = ANNOUNCED_US + replica->options.raft.election_timeout_max_us;
 	return warnings->unheard_before_us != 0 && warnings->unheard_us < warnings->unheard_before_us + within_us &&
 	       replica->now_us < warnings->unheard_us + within_us;
@@ -234,57 +182,54 @@ bool replica_is_unheard(const struct replicator *replica)
 /* Two processes as one member ------------------------------------------------------------------------- */
 
 /* One process closes its old connection before it opens a new one. Two processes both vote, and can elect two leaders in a term. */
-static bool are_both_in_use(const struct connection *a, const struct connection *b, uint64_t now_us)
+static bool are_both_in_use(const struct replica_incoming *a, const struct replica_incoming *b, uint64_t now_us)
 {
 	uint64_t seen_us = min_u64(a->seen_us, b->seen_us);
-	return a != b && a->from == b->from && seen_us >= max_u64(a->since_us, b->since_us) + OVERLAP_US &&
-	       now_us < seen_us + CLOSED_US;
+	return a != b && seen_us >= max_u64(a->since_us, b->since_us) + OVERLAP_US && now_us < seen_us + CLOSED_US;
 }
 
-void replica_note_connection(struct replicator *replica, const struct replica_peer *peer,
+void replica_note_connection(struct replicator *replica, struct replica_peer *peer,
 			     const struct transport_event *arrived)
 {
-	struct replica_warnings *warnings = replica->warnings;
+	struct replica_warnings *warnings = &replica->warnings;
 
 	if (peer == NULL || arrived->connection == 0)
 		return;
-	uint64_t from = peer->id;
 	/* Finds the slot of this connection, or else the least recently used slot. */
-	struct connection *all = warnings->connections[peer - replica->peers], *used = all;
-	for (unsigned k = 0; k < CONNECTIONS_MAX && used->number != arrived->connection; k++)
+	struct replica_incoming *all = peer->incoming, *used = all;
+	for (unsigned k = 0; k < REPLICA_INCOMING_MAX && used->number != arrived->connection; k++)
 		if (all[k].number == arrived->connection || all[k].seen_us < used->seen_us)
 			used = &all[k];
 	if (used->number != arrived->connection) {
-		*used = (struct connection){.number = arrived->connection, .from = from, .since_us = replica->now_us};
+		*used = (struct replica_incoming){.number = arrived->connection, .since_us = replica->now_us};
 		(void)snprintf(used->address, sizeof used->address, "%s", arrived->address);
 	}
 	used->seen_us = replica->now_us;
-	for (unsigned k = 0; k < CONNECTIONS_MAX; k++) {
+	for (unsigned k = 0; k < REPLICA_INCOMING_MAX; k++) {
 		if (!are_both_in_use(used, &all[k], replica->now_us) ||
 		    !replica_is_due(replica, &warnings->duplicate_logged_us, DUPLICATE_LOG_US))
 			continue;
-		warnings->duplicate = from;
-		replica_log_lasting(replica, ABOUT_PEER(from), 2, "duplicate-member",
+		warnings->duplicate = peer->id;
+		replica_log_lasting(replica, ABOUT_PEER(peer->id), 2, "duplicate-member",
 				    "two processes run as member %ju, at %s and %s. Stop one of them at once: writes "
 				    "can be lost. A copied machine needs an id of its own and an empty data directory",
-				    from, all[k].address, used->address);
+				    peer->id, all[k].address, used->address);
 	}
 }
 
 uint64_t replica_duplicate(const struct replicator *replica)
 {
-	return replica->now_us < replica->warnings->duplicate_logged_us + CLOSED_US ? replica->warnings->duplicate : 0;
+	return replica->now_us < replica->warnings.duplicate_logged_us + CLOSED_US ? replica->warnings.duplicate : 0;
 }
 
 /* A configuration file that differs from the log. The log wins, but the operator should know ----------- */
 
 /* Warns if this member's endpoints in the configuration file differ from those in the log. The member listens at the file's endpoints,
  * because the log may name an address that the host lacks. */
-static void report_own_difference(struct replicator *replica, const struct raft_config_member *member,
-				  const struct raft_config_member *listed)
+static void report_own_difference(struct replicator *replica, const struct raft_config_member *member)
 {
-	if (strcmp(listed->peer_endpoint, member->peer_endpoint) == 0 &&
-	    strcmp(listed->client_endpoint, member->client_endpoint) == 0)
+	const struct raft_config_member *listed = replica_find_listed(replica, member);
+	if (listed == NULL)
 		return;
 	replica_log(
 		replica, 4, "configuration-differs",
@@ -303,7 +248,7 @@ static void report_difference(struct replicator *replica, const struct raft_conf
 		const struct raft_config_member *member = &config->members[k];
 		const struct raft_config_member *other = raft_config_find(file, member->id);
 		if (member->id == replica->options.raft.id && other != NULL)
-			report_own_difference(replica, member, other);
+			report_own_difference(replica, member);
 		else if (other == NULL || strcmp(other->peer_endpoint, member->peer_endpoint) != 0)
 			replica_log(replica, 5, "configuration-differs",
 				    "the cluster has member %ju at %s, the configuration file has it at %s: the "
@@ -321,11 +266,12 @@ static void report_difference(struct replicator *replica, const struct raft_conf
 
 void replica_tend_warnings(struct replicator *replica)
 {
-	struct replica_warnings *warnings = replica->warnings;
+	struct replica_warnings *warnings = &replica->warnings;
 
 	if (!replica_is_due(replica, &warnings->looked_us, LOOK_US))
 		return;
-	look_at_followers(replica);
+	if (replica_leads(replica))
+		look_at_followers(replica);
 	if (warnings->config_index != replica->status.config_index) {
 		warnings->config_index = replica->status.config_index;
 		warnings->config_since_us = replica->now_us;

@@ -1,5 +1,5 @@
 /* The observer beside real cores: when a beat begins, which answers count for it, and how many beats are kept. */
-#include "daemon/replicator/observer.h"
+#include "daemon/replicator/entries/entries.h"
 #include "tests/unit/raft_cluster.h"
 
 #include <setjmp.h>
@@ -9,14 +9,25 @@
 #include <cmocka.h>
 
 static struct rc_cluster c;
-static struct observer observers[RC_NODES_MAX + 1];
+static struct replicator replicas[RC_NODES_MAX + 1]; /* only what the observer uses is filled in */
+
+static uint64_t read_clock_us(void *arg, clockid_t clock)
+{
+	(void)arg, (void)clock;
+	return c.now_us;
+}
 
 static void observe(const struct rc_node *node, const struct raft_event *event)
 {
-	const struct raft_options options = {.heartbeat_us = RC_HEARTBEAT_US,
-					     .election_timeout_min_us = RC_TIMEOUT_MIN_US};
+	struct replicator *replica = &replicas[node->id];
 
-	observer_note_step(&observers[node->id], node->core, &options, event, &node->last);
+	replica->options.read_clock_us = read_clock_us;
+	replica->options.raft.heartbeat_us = RC_HEARTBEAT_US;
+	replica->options.raft.election_timeout_min_us = RC_TIMEOUT_MIN_US;
+	replica->core = node->core;
+	replica->now_us = event->now_us;
+	raft_get_own_status(node->core, &replica->status);
+	replica_observe(replica, event, &node->last);
 }
 
 static void begin(unsigned n_nodes, unsigned n_learners)
@@ -24,7 +35,7 @@ static void begin(unsigned n_nodes, unsigned n_learners)
 	struct rc_options options = {.n_nodes = n_nodes, .n_learners = n_learners, .seed = 23};
 
 	rc_init(&c, &options);
-	memset(observers, 0, sizeof observers);
+	memset(replicas, 0, sizeof replicas);
 	c.after_step = observe;
 }
 
@@ -40,12 +51,12 @@ static const struct replicator_beat *beat_after(uint64_t id, uint64_t number)
 {
 	static struct replicator_beat beat;
 
-	return observer_get_beats(&observers[id], c.now_us, number, &beat, 1) == 1 ? &beat : NULL;
+	return replicator_get_beats(&replicas[id], number, &beat, 1) == 1 ? &beat : NULL;
 }
 
 static const struct replicator_beat *newest(uint64_t id)
 {
-	return beat_after(id, observers[id].newest_beat - 1);
+	return beat_after(id, replicas[id].observer.newest_beat - 1);
 }
 
 /* The member answers the oldest append that member 1 has sent to it. */
@@ -96,7 +107,7 @@ static void test_a_dead_member_begins_no_beat_of_its_own(void **state)
 	rc_run_us(&c, 20 * RC_CALM_US);
 	assert_in_range(newest(leader)->number - first, 19, 41);
 	for (const struct replicator_beat *beat = beat_after(leader, first);
-	     beat->number < observers[leader].newest_beat; beat = beat_after(leader, beat->number))
+	     beat->number < replicas[leader].observer.newest_beat; beat = beat_after(leader, beat->number))
 		assert_true(beat->quorum && beat->n_answers == 1);
 }
 
@@ -175,10 +186,10 @@ static void test_the_newest_are_kept(void **state)
 	rc_start_all(&c);
 	assert_true(rc_run_until_leader(&c, 5000 * RC_MS));
 	uint64_t leader = rc_leader(&c);
-	rc_run_us(&c, (OBSERVER_BEATS_KEPT + 20) * RC_CALM_US);
+	rc_run_us(&c, (REPLICA_BEATS_KEPT + 20) * RC_CALM_US);
 	uint64_t last = newest(leader)->number;
-	assert_true(last > OBSERVER_BEATS_KEPT);
-	assert_int_equal(beat_after(leader, 0)->number, last - OBSERVER_BEATS_KEPT + 1);
+	assert_true(last > REPLICA_BEATS_KEPT);
+	assert_int_equal(beat_after(leader, 0)->number, last - REPLICA_BEATS_KEPT + 1);
 	assert_int_equal(beat_after(leader, last - 1)->number, last);
 	assert_null(beat_after(leader, last));
 	assert_null(beat_after(leader, UINT64_MAX));

@@ -94,6 +94,11 @@ void replica_tend_room(struct replicator *replica);
 /* Records that the core refused a proposal as "busy", and starts watching the disk for progress. */
 void replica_note_refusal(struct replicator *replica);
 
+/* observer.c ------------------------------------------------------------------------------------------ */
+
+/* Call this after each step that the core has accepted. */
+void replica_observe(struct replicator *replica, const struct raft_event *event, const struct raft_update *update);
+
 /* compare.c ------------------------------------------------------------------------------------------- */
 
 /* Records the state's hash if it is to be compared. Call this after each applied entry. */

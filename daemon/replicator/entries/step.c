@@ -220,6 +220,7 @@ static void trace(struct replicator *replica, enum raft_trace_type type, uint64_
 
 	if (type == RAFT_TRACE_LEADER || type == RAFT_TRACE_FOLLOWER) {
 		replica->steps.n_leader_changes++;
+		replica->observer.late_vote_us = 0;
 		replica->steps.leaderless_logged = false;
 	}
 	switch (type) {
@@ -331,7 +332,7 @@ int replica_step(struct replicator *replica, const struct raft_event *event, con
 	raft_get_own_status(replica->core, &replica->status);
 	if (result != RAFT_OK)
 		return result;
-	observer_note_step(&replica->observer, replica->core, &replica->options.raft, event, &update);
+	replica_observe(replica, event, &update);
 	replica_follow_configs(replica);
 	result = update.write.needed ? replica_write(replica, &update, entries) : 0;
 	replica_stop_on_error(replica, result);

@@ -275,9 +275,8 @@ void replica_on_endpoint(struct replicator *replica, const struct replica_frame 
 
 /* Announcing and correcting endpoints ----------------------------------------------------------------- */
 
-/* Returns the member's entry in the configuration file if its endpoints differ from the log's. Otherwise returns NULL. */
-static const struct raft_config_member *find_listed(const struct replicator *replica,
-						    const struct raft_config_member *member)
+const struct raft_config_member *replica_find_listed(const struct replicator *replica,
+						     const struct raft_config_member *member)
 {
 	const struct raft_config_member *listed = raft_config_find(&replica->options.founders, member->id);
 	bool is_same = listed != NULL && strcmp(listed->peer_endpoint, member->peer_endpoint) == 0 &&
@@ -296,7 +295,7 @@ static void announce_endpoint(struct replicator *replica)
 	if ((!replica_leads(replica) && status.leader != RAFT_NO_MEMBER) || self == NULL ||
 	    self->peer_endpoint[0] == '\0')
 		return;
-	const struct raft_config_member *listed = find_listed(replica, self);
+	const struct raft_config_member *listed = replica_find_listed(replica, self);
 	if (replica->connections.doubts_log && listed != NULL)
 		self = listed; /* announce the endpoint from the configuration file, because this member listens there */
 	for (unsigned k = 0; k < status.n_peers; k++) {
@@ -319,7 +318,7 @@ static void correct_log(struct replicator *replica)
 	unsigned n_found = 0, n_unsure = 0;
 
 	for (struct raft_config_member *member = config.members; member < config.members + config.n_members; member++) {
-		const struct raft_config_member *listed = find_listed(replica, member);
+		const struct raft_config_member *listed = replica_find_listed(replica, member);
 		const struct replica_peer *peer = replica_find_peer(replica, member->id);
 		if (listed == NULL)
 			continue;

@@ -51,6 +51,9 @@ uint64_t replica_leader_directory(const struct replicator *replica);
 void replica_connect_members(struct replicator *replica, const struct raft_config *config,
 			     enum replica_endpoint_source source);
 bool replica_is_connected(const struct replicator *replica, uint64_t id);
+/* Returns the member's entry in the configuration file if its endpoints differ from the log's. Otherwise returns NULL. */
+const struct raft_config_member *replica_find_listed(const struct replicator *replica,
+						     const struct raft_config_member *member);
 void replica_on_endpoint(struct replicator *replica, const struct replica_frame *frame);
 void replica_tend_connections(struct replicator *replica);
 
