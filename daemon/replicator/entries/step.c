@@ -197,14 +197,46 @@ static void replica_offer_snapshots(struct replicator *replica, const uint64_t *
 
 /* Journal lines for the core's events ----------------------------------------------------------------- */
 
-static void trace_config(struct replicator *replica, uint64_t index, uint64_t n_voters)
+/* The journal line for each event of the Raft core. raft.h says what an event's numbers `a` and `b` mean. */
+static const struct trace_line {
+	int level;
+	const char *name;
+	enum { NONE, A, B } entry, peer; /* which of the two numbers is the entry, and which the member, that the line is about */
+	const char *format;		 /* gets `a` and `b` */
+} trace_lines[] = {
+	[RAFT_TRACE_TERM] = {7, "term", NONE, B, "saw term %ju from member %ju"},
+	[RAFT_TRACE_PRE_CANDIDATE] = {6, "pre-candidate", NONE, NONE, "no leader; starting pre-vote for term %ju"},
+	[RAFT_TRACE_CANDIDATE] = {6, "candidate", NONE, NONE, "became a candidate in term %ju"},
+	[RAFT_TRACE_LEADER] = {5, "leader", NONE, NONE, "became leader of term %ju, votes: %ju"},
+	[RAFT_TRACE_FOLLOWER] = {6, "follower", NONE, B, "follows member %2$ju in term %1$ju"},
+	[RAFT_TRACE_STEP_DOWN] = {5, "step-down", NONE, NONE, "stepped down as leader of term %ju: saw term %ju"},
+	[RAFT_TRACE_VOTE_GRANTED] = {6, "vote-granted", NONE, B, "voted for member %2$ju in term %1$ju"},
+	[RAFT_TRACE_VOTE_REFUSED] = {7, "vote-refused", NONE, B, "refused to vote for member %2$ju in term %1$ju"},
+	[RAFT_TRACE_TRUNCATE] = {6, "truncate", A, NONE,
+				 "truncated entries %ju to %ju: they conflict with the leader's log"},
+	[RAFT_TRACE_TRANSFER] = {5, "transfer", NONE, B, "transferring leadership to member %2$ju in term %1$ju"},
+	[RAFT_TRACE_TRANSFER_ABORTED] =
+		{4, "transfer-aborted", NONE, B,
+		 "leadership transfer to member %2$ju timed out; this member still leads term %1$ju"},
+	[RAFT_TRACE_CONFIG] = {7, "membership", A, NONE, "using the membership from entry %ju, voters: %ju"},
+	[RAFT_TRACE_PROMOTE] = {5, "promoted", A, B, "member %2$ju has caught up and becomes a voter with entry %1$ju"},
+	[RAFT_TRACE_REMOVED] = {4, "removed", A, NONE, "entry %ju removed this member from the cluster"},
+	[RAFT_TRACE_SNAPSHOT_NEEDED] = {6, "snapshot-needed", B, A,
+					"sending a snapshot to member %ju: it needs entries that were compacted; the "
+					"log begins after entry %ju"},
+	[RAFT_TRACE_LOST] = {3, "lost-entries", A, B,
+			     "member %2$ju has lost entry %1$ju, which it had acknowledged. Sending it the entries "
+			     "again; check its disk"},
+	[RAFT_TRACE_RESET] = {5, "log-reset", A, NONE,
+			      "discarded the log; it continues after the snapshot of entry %ju, term %ju"},
+};
+
+static void report_role(struct replicator *replica, uint64_t index, uint64_t n_voters)
 {
 	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);
 	unsigned role = self != NULL ? (unsigned)self->role : 0;
 	struct replica_about about = {.index = index};
 
-	replica_log_about(replica, about, 7, "membership", "using the membership from entry %ju, voters: %ju", index,
-			  n_voters);
 	if (role != replica->steps.own_role && role == REPLICATOR_VOTER && n_voters > 1)
 		replica_log_about(replica, about, 5, "voter", "became a voter with entry %ju", index);
 	else if (role != replica->steps.own_role && role == REPLICATOR_LEARNER)
@@ -213,92 +245,31 @@ static void trace_config(struct replicator *replica, uint64_t index, uint64_t n_
 	replica->steps.own_role = role;
 }
 
-/* Writes the journal line for one event of the Raft core. The meaning of `a` and `b` depends on `type` (see raft.h). */
 static void trace(struct replicator *replica, enum raft_trace_type type, uint64_t a, uint64_t b)
 {
-	struct replica_about entry = {.index = a}, member = {.peer = b}, both = {a, b};
+	raft_assert(type < sizeof trace_lines / sizeof *trace_lines && trace_lines[type].name != NULL);
+	const uint64_t numbers[] = {[A] = a, [B] = b};
+	struct trace_line line = trace_lines[type];
 
 	if (type == RAFT_TRACE_LEADER || type == RAFT_TRACE_FOLLOWER) {
 		replica->steps.n_leader_changes++;
 		replica->observer.late_vote_us = 0;
 		replica->steps.leaderless_logged = false;
-	}
-	switch (type) {
-	case RAFT_TRACE_TERM:
-		replica_log_about(replica, member, 7, "term", "saw term %ju from member %ju", a, b);
-		break;
-	/* An isolated member repeats pre-votes, so later ones are logged for debugging only. */
-	case RAFT_TRACE_PRE_CANDIDATE:
-		replica_log(replica, replica->steps.leaderless_logged ? 7 : 6, "pre-candidate",
-			    "no leader; starting pre-vote for term %ju", a);
+	} else if (type == RAFT_TRACE_PRE_CANDIDATE) {
+		/* An isolated member repeats pre-votes, so later ones are logged for debugging only. */
+		line.level = replica->steps.leaderless_logged ? 7 : line.level;
 		replica->steps.leaderless_logged = true;
-		break;
-	case RAFT_TRACE_CANDIDATE:
+	} else if (type == RAFT_TRACE_CANDIDATE) {
 		replica->steps.n_elections++;
-		replica_log(replica, 6, "candidate", "became a candidate in term %ju", a);
-		break;
-	case RAFT_TRACE_LEADER:
-		replica_log(replica, 5, "leader", "became leader of term %ju, votes: %ju", a, b);
-		break;
-	case RAFT_TRACE_FOLLOWER:
-		replica_log_about(replica, member, 6, "follower", "follows member %ju in term %ju", b, a);
-		break;
-	case RAFT_TRACE_STEP_DOWN:
-		if (a == b)
-			replica_log(replica, 4, "step-down",
-				    "stepped down as leader of term %ju: no quorum answers, the disk hangs, or this "
-				    "member is no longer a voter",
-				    a);
-		else
-			replica_log(replica, 5, "step-down", "stepped down as leader of term %ju: saw term %ju", a, b);
-		break;
-	case RAFT_TRACE_VOTE_GRANTED:
-		replica_log_about(replica, member, 6, "vote-granted", "voted for member %ju in term %ju", b, a);
-		break;
-	case RAFT_TRACE_VOTE_REFUSED:
-		replica_log_about(replica, member, 7, "vote-refused", "refused to vote for member %ju in term %ju", b,
-				  a);
-		break;
-	case RAFT_TRACE_TRANSFER:
-		replica_log_about(replica, member, 5, "transfer", "transferring leadership to member %ju in term %ju",
-				  b, a);
-		break;
-	case RAFT_TRACE_TRANSFER_ABORTED:
-		replica_log_about(replica, member, 4, "transfer-aborted",
-				  "leadership transfer to member %ju timed out; this member still leads term %ju", b,
-				  a);
-		break;
-	case RAFT_TRACE_TRUNCATE:
-		replica_log_about(replica, entry, 6, "truncate",
-				  "truncated entries %ju to %ju: they conflict with the leader's log", a, b);
-		break;
-	case RAFT_TRACE_CONFIG:
-		trace_config(replica, a, b);
-		break;
-	case RAFT_TRACE_PROMOTE:
-		replica_log_about(replica, both, 5, "promoted",
-				  "member %ju has caught up and becomes a voter with entry %ju", b, a);
-		break;
-	case RAFT_TRACE_REMOVED:
-		replica_log_about(replica, entry, 4, "removed", "entry %ju removed this member from the cluster", a);
-		break;
-	case RAFT_TRACE_SNAPSHOT_NEEDED:
-		replica_log_about(replica, ABOUT(b, a), 6, "snapshot-needed",
-				  "sending a snapshot to member %ju: it needs entries that were compacted; the log "
-				  "begins after entry %ju",
-				  a, b);
-		break;
-	case RAFT_TRACE_LOST:
-		replica_log_about(replica, both, 3, "lost-entries",
-				  "member %ju has lost entry %ju, which it had acknowledged. Sending it the entries "
-				  "again; check its disk",
-				  b, a);
-		break;
-	case RAFT_TRACE_RESET:
-		replica_log_about(replica, entry, 5, "log-reset",
-				  "discarded the log; it continues after the snapshot of entry %ju, term %ju", a, b);
-		break;
+	} else if (type == RAFT_TRACE_STEP_DOWN && a == b) {
+		line.level = 4;
+		line.format = "stepped down as leader of term %ju: no quorum answers, the disk hangs, or this member "
+			      "is no longer a voter";
 	}
+	replica_log_about(replica, ABOUT(numbers[line.entry], numbers[line.peer]), line.level, line.name, line.format,
+			  a, b);
+	if (type == RAFT_TRACE_CONFIG)
+		report_role(replica, a, b);
 }
 
 /* One step -------------------------------------------------------------------------------------------- */
