@@ -137,35 +137,31 @@ struct replica_steps {
 
 struct replica_requests {
 	struct pending_queue runs;  /* struct pending_run */
-	struct pending_queue reads; /* struct pending_read, with consecutive read ids */
-	uint64_t last_read_id;
+	struct pending_queue reads; /* struct pending_read */
+	uint64_t n_released_reads;  /* the oldest waiting read has the next number as its id in the core */
 	uint64_t n_proposed, n_leased_reads;
 	uint64_t n_applied_in_turn;
 	uint64_t apply_retry_us;	      /* when applying resumes after an entry could not be read */
 	struct replicator_member told_leader; /* as last passed to leader_changed; id 0: none */
 };
 
-/* The commands and reads that were submitted on this member. The n_ fields count from the front of their queue. */
+/* The commands, or the reads, that were submitted on this member and have no outcome yet. The n_ fields count from the front. */
+struct replica_queue {
+	struct pending_queue requests;
+	uint64_t first_number;
+	size_t n_sent;	    /* requests sent since the last retry began, including refused ones */
+	size_t n_at_leader; /* commands that may be in the leader's log, or reads that a leader has confirmed */
+	uint64_t bytes, sent_bytes;
+	uint64_t retry_us;
+};
+
 struct replica_submitted {
 	uint64_t run;
 	uint64_t timeout_us; /* 0: none */
 	uint64_t term;	     /* the term of the last applied entry; requests go only to that term's leader */
 	uint64_t refusals;   /* the count in that leader's newest refusal */
-
-	struct pending_queue commands;
-	uint64_t first_command; /* the number of the oldest queued command */
-	uint64_t bytes;
-	size_t n_exposed; /* commands that may be in the leader's log, because they were sent in this term and not refused */
-	size_t n_sent;	  /* commands sent since the last retry began, including refused ones */
-	uint64_t sent_bytes;
-	uint64_t commands_retry_us;
-	unsigned n_retries; /* since a command was last applied */
-
-	struct pending_queue reads;
-	uint64_t first_read; /* the number of the oldest queued read */
-	size_t n_asked, n_confirmed;
-	uint64_t reads_retry_us;
-
+	unsigned n_retries;  /* retries since a command was last applied */
+	struct replica_queue commands, reads;
 	struct snapshot_runs applied_runs; /* the newest applied command of each run; a snapshot replaces this table */
 };
 

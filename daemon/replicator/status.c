@@ -254,9 +254,9 @@ void replicator_get_metrics(const struct replicator *replica, struct replicator_
 		.write_age_us = storage_oldest_write_age_us(replica->storage),
 		.n_peers = core.n_peers,
 		.snapshot_no_room = replica->taking.no_room,
-		.submitted_bytes = replica->submitted.bytes,
+		.submitted_bytes = replica->submitted.commands.bytes,
 		.submitted_bytes_max = replica->options.raft.uncommitted_bytes_max,
-		.submitted_reads = replica->submitted.reads.count,
+		.submitted_reads = replica->submitted.reads.requests.count,
 		.submitted_reads_max = REPLICA_SUBMITTED_READS_MAX,
 	};
 	memcpy(metrics.sync_buckets, disk.sync_histogram, sizeof disk.sync_histogram);

@@ -32,7 +32,6 @@ struct pending_run {
 };
 
 struct pending_read {
-	uint64_t read_id;
 	uint64_t read_index; /* UINT64_MAX while leadership is not confirmed */
 	uint64_t ticket;     /* of a submitted read: its number in the asker's run */
 	uint64_t asker, run; /* of a submitted read; otherwise 0 */

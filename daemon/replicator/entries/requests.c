@@ -148,15 +148,14 @@ int replica_start_read(struct replicator *replica, struct pending_read read)
 	struct replica_requests *requests = &replica->requests;
 	if (replica_yields(replica))
 		return replica_is_former(replica) ? REPLICATOR_E_NOT_LEADER : REPLICATOR_E_NOT_READY;
-	read.read_id = requests->last_read_id + 1;
 	read.read_index = UINT64_MAX;
 	if (pending_push(&requests->reads, &read) != 0)
 		return -ENOMEM;
-	struct raft_event event = {.type = RAFT_EVENT_READ, .now_us = replica->now_us, .read_id = read.read_id};
+	struct raft_event event = {.type = RAFT_EVENT_READ,
+				   .now_us = replica->now_us,
+				   .read_id = requests->n_released_reads + requests->reads.count};
 	int r = replica_request(replica, &event, NULL);
-	if (r == 0)
-		requests->last_read_id++;
-	else
+	if (r != 0)
 		requests->reads.count--;
 	return r;
 }
@@ -219,6 +218,7 @@ void replica_release_reads(struct replicator *replica)
 			read.failed = true;
 		replica->requests.n_leased_reads += read.leased && !read.failed;
 		pending_pop(&replica->requests.reads);
+		replica->requests.n_released_reads++;
 		if (read.asker != 0)
 			replica_reply_to_read(replica, &read);
 		else if (read.failed)
@@ -230,8 +230,7 @@ void replica_release_reads(struct replicator *replica)
 
 static struct pending_read *find_read(struct replicator *replica, uint64_t read_id)
 {
-	const struct pending_read *front = pending_at(&replica->requests.reads, 0);
-	return pending_at(&replica->requests.reads, (size_t)(read_id - front->read_id));
+	return pending_at(&replica->requests.reads, (size_t)(read_id - replica->requests.n_released_reads - 1));
 }
 
 void replica_mark_reads(struct replicator *replica, const struct raft_update *update)

@@ -16,17 +16,12 @@
 /* The leader ignores further read requests while this number waits. Their senders retry. */
 #define ASKERS_MAX 16384u
 
-struct command {
+struct request {
 	uint64_t ticket;
 	uint64_t submitted_us;
-	uint8_t *bytes; /* tag and data */
+	uint8_t *bytes; /* a command's tag and data; NULL in a read */
 	uint32_t size;
-};
-
-struct read {
-	uint64_t ticket;
-	uint64_t submitted_us;
-	uint64_t index; /* Once the leader has confirmed the read, it is answered when the log entry at this index is applied. */
+	uint64_t index; /* Once the leader has confirmed a read, it is answered when the log entry at this index is applied. */
 };
 
 /* The first RAFT_ENTRY_TAG_SIZE bytes of a submitted entry. */
@@ -42,34 +37,31 @@ static struct submit_tag submit_tag_read(const struct raft_entry *entry)
 
 void replica_submitted_start(struct replicator *replica)
 {
-	replica->submitted = (struct replica_submitted){.run = replica->options.seed,
-							.timeout_us = TIMEOUT_US,
-							.commands.element_size = sizeof(struct command),
-							.first_command = 1,
-							.reads.element_size = sizeof(struct read),
-							.first_read = 1};
+	const struct replica_queue empty = {.requests.element_size = sizeof(struct request), .first_number = 1};
+	replica->submitted = (struct replica_submitted){
+		.run = replica->options.seed, .timeout_us = TIMEOUT_US, .commands = empty, .reads = empty};
 }
 
 static bool is_idle(const struct replica_submitted *submitted)
 {
-	return submitted->commands.count == 0 && submitted->reads.count == 0;
+	return submitted->commands.requests.count == 0 && submitted->reads.requests.count == 0;
 }
 
 /* Removes the newest commands until n are left. */
-static void keep_commands(struct replica_submitted *submitted, size_t n)
+static void keep_commands(struct replica_queue *commands, size_t n)
 {
-	for (; submitted->commands.count > n; submitted->commands.count--) {
-		struct command *command = pending_at(&submitted->commands, submitted->commands.count - 1);
-		submitted->bytes -= command->size + COMMAND_OVERHEAD;
+	for (; commands->requests.count > n; commands->requests.count--) {
+		struct request *command = pending_at(&commands->requests, commands->requests.count - 1);
+		commands->bytes -= command->size + COMMAND_OVERHEAD;
 		free(command->bytes);
 	}
 }
 
 void replica_submitted_fini(struct replicator *replica)
 {
-	keep_commands(&replica->submitted, 0);
-	pending_free(&replica->submitted.commands);
-	pending_free(&replica->submitted.reads);
+	keep_commands(&replica->submitted.commands, 0);
+	pending_free(&replica->submitted.commands.requests);
+	pending_free(&replica->submitted.reads.requests);
 }
 
 void replicator_set_submit_timeout(struct replicator *replica, uint32_t timeout_ms)
@@ -80,28 +72,27 @@ void replicator_set_submit_timeout(struct replicator *replica, uint32_t timeout_
 
 /* Accepting requests ---------------------------------------------------------------------------------- */
 
-static int add_command(struct replica_submitted *submitted, const struct replicator_command *given, uint64_t ticket,
-		       uint64_t now_us)
+static int add_command(struct replicator *replica, const struct replicator_command *given, uint64_t ticket)
 {
-	struct command command = {.ticket = ticket, .submitted_us = now_us, .size = RAFT_ENTRY_TAG_SIZE + given->size};
+	struct replica_queue *commands = &replica->submitted.commands;
+	struct request command = {ticket, replica->now_us, .size = RAFT_ENTRY_TAG_SIZE + given->size};
 	command.bytes = malloc(command.size);
-	if (command.bytes == NULL || pending_push(&submitted->commands, &command) < 0) {
+	if (command.bytes == NULL || pending_push(&commands->requests, &command) < 0) {
 		free(command.bytes);
 		return -ENOMEM;
 	}
-	put_le64(command.bytes, submitted->run);
-	put_le64(command.bytes + 8, submitted->first_command + submitted->commands.count - 1);
+	put_le64(command.bytes, replica->submitted.run);
+	put_le64(command.bytes + 8, commands->first_number + commands->requests.count - 1);
 	put_bytes(command.bytes + RAFT_ENTRY_TAG_SIZE, given->data, given->size);
-	submitted->bytes += command.size + COMMAND_OVERHEAD;
+	commands->bytes += command.size + COMMAND_OVERHEAD;
 	return 0;
 }
 
 int replicator_submit(struct replicator *replica, const struct replicator_command *commands, uint32_t n,
 		      uint64_t first_ticket)
 {
-	struct replica_submitted *submitted = &replica->submitted;
-	size_t n_before = submitted->commands.count;
-	uint64_t bytes = submitted->bytes;
+	size_t n_before = replica->submitted.commands.requests.count;
+	uint64_t bytes = replica->submitted.commands.bytes;
 	int r = replica_enter(replica, false);
 	if (r != 0 || n == 0)
 		return r;
@@ -117,8 +108,8 @@ int replicator_submit(struct replicator *replica, const struct replicator_comman
 	if (n_before > 0 && bytes > replica->options.raft.uncommitted_bytes_max)
 		return REPLICATOR_E_BUSY;
 	for (uint32_t k = 0; k < n; k++) {
-		if (add_command(submitted, &commands[k], first_ticket + k, replica->now_us) < 0) {
-			keep_commands(submitted, n_before);
+		if (add_command(replica, &commands[k], first_ticket + k) < 0) {
+			keep_commands(&replica->submitted.commands, n_before);
 			return -ENOMEM;
 		}
 	}
@@ -131,48 +122,37 @@ int replicator_submit_read(struct replicator *replica, uint64_t ticket)
 	int r = replica_enter(replica, false);
 	if (r != 0)
 		return r;
-	if (replica->submitted.reads.count == REPLICA_SUBMITTED_READS_MAX)
+	if (replica->submitted.reads.requests.count == REPLICA_SUBMITTED_READS_MAX)
 		return REPLICATOR_E_BUSY;
 	replica_wake(replica);
-	return pending_push(&replica->submitted.reads,
-			    &(struct read){.ticket = ticket, .submitted_us = replica->now_us});
+	return pending_push(&replica->submitted.reads.requests,
+			    &(struct request){.ticket = ticket, .submitted_us = replica->now_us});
 }
 
 /* Learning the outcomes of requests ------------------------------------------------------------------- */
 
-/* Removes the oldest command and returns its ticket. */
-static uint64_t pop_command(struct replica_submitted *submitted)
+/* Removes the oldest request and returns its ticket. */
+static uint64_t pop(struct replica_queue *queue)
 {
-	struct command command = *(struct command *)pending_at(&submitted->commands, 0);
-	pending_pop(&submitted->commands);
-	free(command.bytes);
-	submitted->first_command++;
-	submitted->bytes -= command.size + COMMAND_OVERHEAD;
-	if (submitted->n_exposed > 0)
-		submitted->n_exposed--;
-	if (submitted->n_sent > 0) {
-		submitted->n_sent--;
-		submitted->sent_bytes -= command.size + COMMAND_OVERHEAD;
+	struct request request = *(struct request *)pending_at(&queue->requests, 0);
+	uint64_t bytes = request.bytes != NULL ? request.size + COMMAND_OVERHEAD : 0;
+	pending_pop(&queue->requests);
+	free(request.bytes);
+	queue->first_number++;
+	queue->bytes -= bytes;
+	if (queue->n_at_leader > 0)
+		queue->n_at_leader--;
+	if (queue->n_sent > 0) {
+		queue->n_sent--;
+		queue->sent_bytes -= bytes;
 	}
-	return command.ticket;
+	return request.ticket;
 }
 
 static void drop_command(struct replicator *replica)
 {
-	int why = replica->submitted.n_exposed > 0 ? REPLICATOR_E_UNKNOWN : REPLICATOR_E_TIMEOUT;
-	replica->machine.dropped(replica->machine_arg, pop_command(&replica->submitted), why);
-}
-
-static uint64_t pop_read(struct replica_submitted *submitted)
-{
-	uint64_t ticket = ((struct read *)pending_at(&submitted->reads, 0))->ticket;
-	pending_pop(&submitted->reads);
-	submitted->first_read++;
-	if (submitted->n_asked > 0)
-		submitted->n_asked--;
-	if (submitted->n_confirmed > 0)
-		submitted->n_confirmed--;
-	return ticket;
+	int why = replica->submitted.commands.n_at_leader > 0 ? REPLICATOR_E_UNKNOWN : REPLICATOR_E_TIMEOUT;
+	replica->machine.dropped(replica->machine_arg, pop(&replica->submitted.commands), why);
 }
 
 static uint64_t retry_time_us(const struct replicator *replica, unsigned n_retries)
@@ -206,11 +186,12 @@ uint64_t replica_take_submitted_ticket(struct replicator *replica, uint64_t inde
 	struct replica_submitted *submitted = &replica->submitted;
 	struct submit_tag tag = submit_tag_read(entry);
 	note_applied(&submitted->applied_runs, tag, index);
-	if (submitted->n_exposed == 0 || tag.run != submitted->run || tag.number != submitted->first_command)
+	if (submitted->commands.n_at_leader == 0 || tag.run != submitted->run ||
+	    tag.number != submitted->commands.first_number)
 		return 0;
 	submitted->n_retries = 0;
-	submitted->commands_retry_us = retry_time_us(replica, 0);
-	return pop_command(submitted);
+	submitted->commands.retry_us = retry_time_us(replica, 0);
+	return pop(&submitted->commands);
 }
 
 /* A leader appends a run's commands in order. So a snapshot contains exactly those up to the number that it names. */
@@ -220,10 +201,10 @@ void replica_answer_installed(struct replicator *replica, uint64_t applied_befor
 	const struct snapshot_runs *runs = &submitted->applied_runs;
 	uint32_t k = find_run(runs, submitted->run);
 	uint64_t newest = k < runs->n ? runs->at[k].number : 0;
-	while (submitted->n_exposed > 0 && submitted->first_command <= newest)
-		replica->machine.dropped(replica->machine_arg, pop_command(submitted), REPLICATOR_E_APPLIED);
+	while (submitted->commands.n_at_leader > 0 && submitted->commands.first_number <= newest)
+		replica->machine.dropped(replica->machine_arg, pop(&submitted->commands), REPLICATOR_E_APPLIED);
 	bool may_be_forgotten = k == SNAPSHOT_RUNS_MAX && runs->at[k - 1].index > applied_before;
-	while (may_be_forgotten && submitted->n_exposed > 0)
+	while (may_be_forgotten && submitted->commands.n_at_leader > 0)
 		drop_command(replica);
 }
 
@@ -237,8 +218,8 @@ void replica_on_submit_refusal(struct replicator *replica, const struct replica_
 	    wire->term != submitted->term || wire->submit_refusal.refusals <= submitted->refusals)
 		return;
 	submitted->refusals = wire->submit_refusal.refusals;
-	uint64_t n_appended = next > submitted->first_command ? next - submitted->first_command : 0;
-	submitted->n_exposed = (size_t)min_u64(submitted->n_exposed, n_appended);
+	uint64_t n_appended = next > submitted->commands.first_number ? next - submitted->commands.first_number : 0;
+	submitted->commands.n_at_leader = (size_t)min_u64(submitted->commands.n_at_leader, n_appended);
 }
 
 /* Once an entry of a later term is applied, the pending commands can never be committed. So they count as unsent. */
@@ -250,36 +231,36 @@ static void follow_state(struct replicator *replica)
 		return;
 	submitted->term = term;
 	submitted->refusals = 0;
-	submitted->n_exposed = submitted->n_sent = 0;
-	submitted->sent_bytes = 0;
+	submitted->commands.n_at_leader = submitted->commands.n_sent = 0;
+	submitted->commands.sent_bytes = 0;
 	submitted->n_retries = 0;
-	submitted->n_asked = submitted->n_confirmed;
+	submitted->reads.n_sent = submitted->reads.n_at_leader;
 }
 
-static uint64_t end_us(const struct replica_submitted *submitted, uint64_t submitted_us)
+/* When the oldest request of the queue times out. */
+static uint64_t end_us(const struct replica_submitted *submitted, const struct replica_queue *queue)
 {
-	return submitted->timeout_us != 0 ? submitted_us + submitted->timeout_us : UINT64_MAX;
+	const struct request *oldest = pending_front(&queue->requests);
+	return oldest != NULL && submitted->timeout_us != 0 ? oldest->submitted_us + submitted->timeout_us : UINT64_MAX;
 }
 
 void replica_answer_submitted(struct replicator *replica)
 {
 	struct replica_submitted *submitted = &replica->submitted;
-	const struct command *command;
-	const struct read *read;
+	const struct request *read;
 	bool timed_out = false;
 	if (is_idle(submitted))
 		return;
 	follow_state(replica);
-	while ((command = pending_front(&submitted->commands)) != NULL &&
-	       replica->now_us >= end_us(submitted, command->submitted_us)) {
+	while (replica->now_us >= end_us(submitted, &submitted->commands)) {
 		drop_command(replica);
 		timed_out = true;
 	}
-	while ((read = pending_front(&submitted->reads)) != NULL) {
-		if (submitted->n_confirmed > 0 && read->index <= replica->applied) {
-			replica->machine.readable(replica->machine_arg, pop_read(submitted));
-		} else if (replica->now_us >= end_us(submitted, read->submitted_us)) {
-			replica->machine.unreadable(replica->machine_arg, pop_read(submitted), REPLICATOR_E_TIMEOUT);
+	while ((read = pending_front(&submitted->reads.requests)) != NULL) {
+		if (submitted->reads.n_at_leader > 0 && read->index <= replica->applied) {
+			replica->machine.readable(replica->machine_arg, pop(&submitted->reads));
+		} else if (replica->now_us >= end_us(submitted, &submitted->reads)) {
+			replica->machine.unreadable(replica->machine_arg, pop(&submitted->reads), REPLICATOR_E_TIMEOUT);
 			timed_out = true;
 		} else {
 			break;
@@ -292,7 +273,8 @@ void replica_answer_submitted(struct replicator *replica)
 				    RAFT_LEVEL_SUBMIT, replica->level);
 	/* Unsent requests may be sendable now, because the send window has room again or an entry of the new leader's term was applied. */
 	if ((timed_out || replica->requests.n_applied_in_turn > 0) &&
-	    (submitted->n_sent < submitted->commands.count || submitted->n_asked < submitted->reads.count))
+	    (submitted->commands.n_sent < submitted->commands.requests.count ||
+	     submitted->reads.n_sent < submitted->reads.requests.count))
 		replica->work_left = true;
 }
 
@@ -300,13 +282,13 @@ void replica_answer_submitted(struct replicator *replica)
 void replica_on_read_reply(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
-	struct replica_submitted *submitted = &replica->submitted;
-	if (wire->read.run != submitted->run || wire->from != replica->status.leader)
+	struct replica_queue *reads = &replica->submitted.reads;
+	if (wire->read.run != replica->submitted.run || wire->from != replica->status.leader)
 		return;
-	while (submitted->n_confirmed < submitted->reads.count &&
-	       submitted->first_read + submitted->n_confirmed <= wire->read.number)
-		((struct read *)pending_at(&submitted->reads, submitted->n_confirmed++))->index = wire->read.index;
-	submitted->n_asked = (size_t)max_u64(submitted->n_asked, submitted->n_confirmed);
+	while (reads->n_at_leader < reads->requests.count &&
+	       reads->first_number + reads->n_at_leader <= wire->read.number)
+		((struct request *)pending_at(&reads->requests, reads->n_at_leader++))->index = wire->read.index;
+	reads->n_sent = (size_t)max_u64(reads->n_sent, reads->n_at_leader);
 }
 
 /* The leader appends commands ------------------------------------------------------------------------- */
@@ -314,15 +296,13 @@ void replica_on_read_reply(struct replicator *replica, const struct replica_fram
 bool replica_is_submission(const struct wire_message *wire)
 {
 	const struct raft_entry *entries = wire->submit.entries;
-	for (uint32_t k = 0; k < wire->submit.n_entries; k++)
-		if (entries[k].type != RAFT_ENTRY_SUBMITTED)
-			return false;
+	if (entries[0].type != RAFT_ENTRY_SUBMITTED)
+		return false;
 	struct submit_tag first = submit_tag_read(&entries[0]);
-	for (uint32_t k = 1; k < wire->submit.n_entries; k++) {
-		struct submit_tag tag = submit_tag_read(&entries[k]);
-		if (tag.run != first.run || tag.number != first.number + k)
+	for (uint32_t k = 1; k < wire->submit.n_entries; k++)
+		if (entries[k].type != RAFT_ENTRY_SUBMITTED || submit_tag_read(&entries[k]).run != first.run ||
+		    submit_tag_read(&entries[k]).number != first.number + k)
 			return false;
-	}
 	return wire->submit.oldest <= first.number && first.number <= RAFT_INDEX_MAX;
 }
 
@@ -518,15 +498,15 @@ static int deliver(struct replicator *replica, const struct wire_message *wire)
 /* Copies the next batch of unsent commands, at least one, into replica->entries. Returns their count. */
 static uint32_t collect_batch(struct replicator *replica, uint64_t *ret_bytes)
 {
-	const struct replica_submitted *submitted = &replica->submitted;
+	const struct replica_queue *commands = &replica->submitted.commands;
 	uint32_t n = 0;
 	*ret_bytes = 0;
-	for (; n < WIRE_ENTRIES_MAX && submitted->n_sent + n < submitted->commands.count; n++) {
-		const struct command *command = pending_at(&submitted->commands, submitted->n_sent + n);
+	for (; n < WIRE_ENTRIES_MAX && commands->n_sent + n < commands->requests.count; n++) {
+		const struct request *command = pending_at(&commands->requests, commands->n_sent + n);
 		if (n > 0 && *ret_bytes + command->size + COMMAND_OVERHEAD > replica->options.raft.batch_bytes_max)
 			break;
 		*ret_bytes += command->size + COMMAND_OVERHEAD;
-		replica->entries[n] = (struct raft_entry){.term = submitted->term,
+		replica->entries[n] = (struct raft_entry){.term = replica->submitted.term,
 							  .type = RAFT_ENTRY_SUBMITTED,
 							  .size = command->size,
 							  .data = command->bytes};
@@ -536,41 +516,41 @@ static uint32_t collect_batch(struct replicator *replica, uint64_t *ret_bytes)
 
 static void send_commands(struct replicator *replica, uint64_t leader)
 {
-	struct replica_submitted *submitted = &replica->submitted;
+	struct replica_queue *commands = &replica->submitted.commands;
 	uint64_t window = (uint64_t)WINDOW_BATCHES * replica->options.raft.batch_bytes_max;
-	if (submitted->n_sent > submitted->n_exposed)
+	if (commands->n_sent > commands->n_at_leader)
 		return; /* the leader refused the commands; the next retry sends them again */
-	while (submitted->n_sent < submitted->commands.count && submitted->sent_bytes < window) {
+	while (commands->n_sent < commands->requests.count && commands->sent_bytes < window) {
 		struct wire_message wire = replica_wire_message(replica, WIRE_SUBMIT, leader);
 		uint64_t bytes;
-		wire.term = submitted->term;
-		wire.submit.oldest = submitted->first_command;
+		wire.term = replica->submitted.term;
+		wire.submit.oldest = commands->first_number;
 		wire.submit.applied = replica->applied;
-		wire.submit.refusals = submitted->refusals;
+		wire.submit.refusals = replica->submitted.refusals;
 		wire.submit.n_entries = collect_batch(replica, &bytes);
 		wire.submit.entries = replica->entries;
 		if (deliver(replica, &wire) != 0)
 			break;
-		if (submitted->n_sent == 0)
-			submitted->commands_retry_us = retry_time_us(replica, submitted->n_retries);
-		submitted->n_sent += wire.submit.n_entries;
-		submitted->sent_bytes += bytes;
-		submitted->n_exposed = (size_t)max_u64(submitted->n_exposed, submitted->n_sent);
+		if (commands->n_sent == 0)
+			commands->retry_us = retry_time_us(replica, replica->submitted.n_retries);
+		commands->n_sent += wire.submit.n_entries;
+		commands->sent_bytes += bytes;
+		commands->n_at_leader = (size_t)max_u64(commands->n_at_leader, commands->n_sent);
 	}
 }
 
 /* Sends one request that covers all reads submitted so far. */
 static void ask_for_reads(struct replicator *replica, uint64_t leader)
 {
-	struct replica_submitted *submitted = &replica->submitted;
-	if (submitted->n_asked == submitted->reads.count)
+	struct replica_queue *reads = &replica->submitted.reads;
+	if (reads->n_sent == reads->requests.count)
 		return;
 	struct wire_message wire = replica_wire_message(replica, WIRE_READ_REQUEST, leader);
-	wire.read.run = submitted->run;
-	wire.read.number = submitted->first_read + submitted->reads.count - 1;
+	wire.read.run = replica->submitted.run;
+	wire.read.number = reads->first_number + reads->requests.count - 1;
 	if (deliver(replica, &wire) == 0) {
-		submitted->n_asked = submitted->reads.count;
-		submitted->reads_retry_us = retry_time_us(replica, 0);
+		reads->n_sent = reads->requests.count;
+		reads->retry_us = retry_time_us(replica, 0);
 	}
 }
 
@@ -580,13 +560,13 @@ void replica_pass_on_submitted(struct replicator *replica)
 	if (is_idle(submitted))
 		return;
 	follow_state(replica);
-	if (submitted->n_sent > 0 && replica->now_us >= submitted->commands_retry_us) {
-		submitted->n_sent = 0;
-		submitted->sent_bytes = 0;
+	if (submitted->commands.n_sent > 0 && replica->now_us >= submitted->commands.retry_us) {
+		submitted->commands.n_sent = 0;
+		submitted->commands.sent_bytes = 0;
 		submitted->n_retries++;
 	}
-	if (replica->now_us >= submitted->reads_retry_us)
-		submitted->n_asked = submitted->n_confirmed;
+	if (replica->now_us >= submitted->reads.retry_us)
+		submitted->reads.n_sent = submitted->reads.n_at_leader;
 	uint64_t leader = find_leader(replica);
 	if (leader == RAFT_NO_MEMBER)
 		return;
@@ -598,14 +578,10 @@ void replica_pass_on_submitted(struct replicator *replica)
 uint64_t replica_submitted_deadline_us(const struct replicator *replica)
 {
 	const struct replica_submitted *submitted = &replica->submitted;
-	const struct command *command = pending_front(&submitted->commands);
-	const struct read *read = pending_front(&submitted->reads);
-	uint64_t deadline = command != NULL ? end_us(submitted, command->submitted_us) : UINT64_MAX;
-	if (read != NULL)
-		deadline = min_u64(deadline, end_us(submitted, read->submitted_us));
-	if (submitted->n_sent > 0)
-		deadline = min_u64(deadline, submitted->commands_retry_us);
-	if (submitted->n_asked > submitted->n_confirmed)
-		deadline = min_u64(deadline, submitted->reads_retry_us);
+	uint64_t deadline = min_u64(end_us(submitted, &submitted->commands), end_us(submitted, &submitted->reads));
+	if (submitted->commands.n_sent > 0)
+		deadline = min_u64(deadline, submitted->commands.retry_us);
+	if (submitted->reads.n_sent > submitted->reads.n_at_leader)
+		deadline = min_u64(deadline, submitted->reads.retry_us);
 	return deadline;
 }
