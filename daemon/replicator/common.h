@@ -226,9 +226,7 @@ enum replica_time_state {
 };
 
 struct replica_clock {
-	uint64_t last_ms;   /* the time of the newest log entry */
-	bool shared;	    /* the members share one clock, because the feature level is at least RAFT_LEVEL_CLOCK */
-	uint64_t set_index; /* the entry that enabled the shared clock, kept to detect its truncation; 0: none */
+	uint64_t last_ms; /* the time of the newest log entry */
 
 	enum replica_time_state state;
 	struct replica_running_time time;

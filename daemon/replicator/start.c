@@ -112,7 +112,8 @@ static int recover_entries(struct replicator *replica, const struct storage_stat
 			return r > 0 && r != STORAGE_E_VERSION ? REPLICATOR_E_DAMAGED : result_from_storage(r);
 		}
 		raft_assert(n > 0);
-		replica_clock_entries(replica, index, replica->entries, n);
+		replica_follow_core(replica);
+		replica_clock_entries(replica, replica->entries, n);
 		index += n;
 	}
 	return 0;
@@ -233,8 +234,7 @@ static int start_core(struct replicator *replica, struct storage_state *state, s
 	if (r != 0)
 		return r;
 	raft_start(replica->core, replica->now_us);
-	raft_get_own_status(replica->core, &replica->status);
-	replica_follow_configs(replica);
+	replica_follow_core(replica);
 	replica->has_set_aside = state->aside;
 	replica->applied = state->base_index;
 	replica->core_deadline_us = replica->now_us; /* the first tick brings the real deadline */

@@ -44,14 +44,14 @@ static uint64_t counted_ms(const struct replicator *replica)
 uint64_t replica_clock_now_ms(const struct replicator *replica)
 {
 	const struct replica_clock *clock = &replica->clock;
-	if (!clock->shared)
+	if (replica->level < RAFT_LEVEL_CLOCK)
 		return max_u64(replica->wall_ms, clock->last_ms);
 	return clock->state != REPLICA_TIME_UNKNOWN ? max_u64(counted_ms(replica), clock->last_ms) : clock->last_ms;
 }
 
 bool replica_clock_is_waiting(const struct replicator *replica)
 {
-	return replica->clock.shared && replica->clock.state == REPLICA_TIME_UNKNOWN;
+	return replica->level >= RAFT_LEVEL_CLOCK && replica->clock.state == REPLICA_TIME_UNKNOWN;
 }
 
 static void set(struct replicator *replica, uint64_t time_ms)
@@ -68,48 +68,30 @@ static void forget(struct replica_clock *clock)
 
 /* Following the log ----------------------------------------------------------------------------------- */
 
-static bool raises(const struct replica_clock *clock, const struct raft_entry *entry)
-{
-	return !clock->shared && entry->type == RAFT_ENTRY_CONFIG &&
-	       raft_config_level(entry->data, entry->size) >= RAFT_LEVEL_CLOCK;
-}
-
-void replica_clock_entries(struct replicator *replica, uint64_t first_index, const struct raft_entry *entries,
-			   uint32_t n)
+void replica_clock_entries(struct replicator *replica, const struct raft_entry *entries, uint32_t n)
 {
 	struct replica_clock *clock = &replica->clock;
 	uint64_t own_ms = has_steps(replica) && clock->state != REPLICA_TIME_UNKNOWN ? counted_ms(replica) : 0;
 
-	for (uint32_t k = 0; k < n; k++) {
-		const struct raft_entry *entry = &entries[k];
-		if (raises(clock, entry)) {
-			clock->shared = true;
-			clock->set_index = first_index + k;
-		}
-		if (clock->shared || entry->time_ms > clock->last_ms)
+	for (const struct raft_entry *entry = entries; entry < entries + n; entry++) {
+		if (replica->level >= RAFT_LEVEL_CLOCK || entry->time_ms > clock->last_ms)
 			clock->last_ms = entry->time_ms;
 		if (entry->type == RAFT_ENTRY_COMMAND && entry->time_ms + STEP_BACK_MS < own_ms)
 			forget(clock);
 	}
 }
 
-void replica_clock_truncate(struct replicator *replica, uint64_t from)
+void replica_clock_truncate(struct replicator *replica)
 {
 	struct replica_clock *clock = &replica->clock;
 
 	clock->last_ms = 0; /* the entries that replace the truncated ones set it again */
 	if (clock->has_led)
 		forget(clock); /* this member may have stepped the time with a truncated entry */
-	if (clock->set_index == 0 || from > clock->set_index)
-		return;
-	clock->shared = false;
-	clock->set_index = 0;
 }
 
 void replica_clock_restore(struct replicator *replica, uint64_t time_ms, unsigned level)
 {
-	replica->clock.shared = level >= RAFT_LEVEL_CLOCK;
-	replica->clock.set_index = 0;
 	replica->clock.last_ms = time_ms;
 	if (level >= RAFT_LEVEL_MAJORITY_TIME)
 		forget(&replica->clock);
@@ -265,7 +247,7 @@ void replica_on_clock_question(struct replicator *replica, const struct replica_
 	answer.clock_answer.number = wire->clock_question.number;
 	answer.clock_answer.wall_ms = min_u64(replica->wall_ms, REPLICA_TIME_MAX_MS);
 	answer.clock_answer.log_ms = replica->clock.last_ms;
-	if (replica->clock.shared && replica->clock.state == REPLICA_TIME_KNOWN)
+	if (replica->level >= RAFT_LEVEL_CLOCK && replica->clock.state == REPLICA_TIME_KNOWN)
 		answer.clock_answer.time_ms = replica_clock_now_ms(replica);
 	replica_send_wire(replica, &answer);
 }
@@ -284,13 +266,13 @@ void replica_on_clock_answer(struct replicator *replica, const struct replica_fr
 						 .wall = {wire->clock_answer.wall_ms, replica->now_us},
 						 .time = {time_ms, replica->now_us}};
 	replica->poll.has_news = true;
-	if (!replica->clock.shared)
+	if (replica->level < RAFT_LEVEL_CLOCK)
 		replica->level_look_us = replica->now_us; /* raising the level may have waited for this reading */
 }
 
 bool replica_poll_allows_level(struct replicator *replica, unsigned level)
 {
-	if (replica->clock.shared || level < RAFT_LEVEL_MAJORITY_TIME)
+	if (replica->level >= RAFT_LEVEL_CLOCK || level < RAFT_LEVEL_MAJORITY_TIME)
 		return true;
 	struct tally tally = count_clocks(replica);
 	/* Waiting is useless if the cluster has too few members for a majority of the file's. */
@@ -330,21 +312,23 @@ static void begin_term(struct replicator *replica, uint64_t index)
 	clock->tell_index = has_steps(replica) ? index : 0;
 	if (clock->state != REPLICA_TIME_UNKNOWN)
 		set(replica, replica_clock_now_ms(replica));
-	else if (clock->shared && replica_agreed_level(replica) < RAFT_LEVEL_MAJORITY_TIME)
+	else if (replica->level >= RAFT_LEVEL_CLOCK && replica_agreed_level(replica) < RAFT_LEVEL_MAJORITY_TIME)
 		start(replica, REPLICA_TIME_KNOWN, replica->wall_ms); /* the level is too low for polls */
 }
 
 uint64_t replica_clock_stamp(struct replicator *replica, uint64_t index, const struct raft_entry *entry)
 {
+	uint64_t before_index;
+	const struct raft_config *before = raft_config_at(replica->core, index - 1, &before_index);
+
 	if (entry->type == RAFT_ENTRY_NOOP)
 		begin_term(replica, index);
-	if (!raises(&replica->clock, entry))
+	if (replica->level < RAFT_LEVEL_CLOCK || (before != NULL && before->level >= RAFT_LEVEL_CLOCK))
 		return replica_clock_now_ms(replica);
 	/* This entry starts the shared clock. The time may jump back here, which is harmless because no key has a deadline yet. */
 	replica->clock.state = REPLICA_TIME_KNOWN;
-	bool has_asked = raft_config_level(entry->data, entry->size) >= RAFT_LEVEL_MAJORITY_TIME;
 	struct tally tally = count_clocks(replica);
-	set(replica, has_asked && tally.has_majority ? tally.earliest_ms : replica->wall_ms);
+	set(replica, has_steps(replica) && tally.has_majority ? tally.earliest_ms : replica->wall_ms);
 	return replica->clock.time.ms;
 }
 
@@ -418,7 +402,7 @@ static void follow_majority(struct replicator *replica, const struct tally *tall
  * that those members report are usable. */
 static bool is_polling(const struct replicator *replica)
 {
-	if (!replica_leads(replica) || !replica->clock.shared)
+	if (!replica_leads(replica) || replica->level < RAFT_LEVEL_CLOCK)
 		return false;
 	if (replica->clock.state == REPLICA_TIME_KNOWN && replica->level < RAFT_LEVEL_MAJORITY_TIME)
 		return false;

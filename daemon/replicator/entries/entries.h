@@ -6,8 +6,8 @@
 
 /* step.c ---------------------------------------------------------------------------------------------- */
 
-/* Updates the feature level and the cluster identity from the core's configurations. */
-void replica_follow_configs(struct replicator *replica);
+/* Copies the status, the feature level and the cluster identity from the core. */
+void replica_follow_core(struct replicator *replica);
 /* Passes one event to the core and carries out the result. `entries` are the event's new entries, or NULL. Returns the core's
  * result or a negative errno. A disk error also stops the member. */
 int replica_step(struct replicator *replica, const struct raft_event *event, const struct raft_entry *entries)
@@ -111,10 +111,10 @@ void replica_on_hashes(struct replicator *replica, const struct replica_frame *f
 
 #define REPLICA_TIME_MAX_MS 253402300800000u /* the year 10000 */
 
-/* These three follow the log: entries that were appended or read at the start, a truncation, and a loaded snapshot. */
-void replica_clock_entries(struct replicator *replica, uint64_t first_index, const struct raft_entry *entries,
-			   uint32_t n);
-void replica_clock_truncate(struct replicator *replica, uint64_t from);
+/* These three follow the log: entries that were appended or read at the start, a truncation, and a loaded snapshot. The first
+ * one needs replica->level as it is after those entries. */
+void replica_clock_entries(struct replicator *replica, const struct raft_entry *entries, uint32_t n);
+void replica_clock_truncate(struct replicator *replica);
 void replica_clock_restore(struct replicator *replica, uint64_t time_ms, unsigned level);
 /* Takes the leader's time from an append that the core has accepted. */
 void replica_clock_hear(struct replicator *replica, const struct wire_message *append);

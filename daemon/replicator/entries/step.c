@@ -45,14 +45,14 @@ static int replica_write(struct replicator *replica, const struct raft_update *u
 	};
 
 	if (update->write.truncate_from > 0)
-		replica_clock_truncate(replica, update->write.truncate_from);
+		replica_clock_truncate(replica);
 	if (update->write.first_index > 0) {
 		raft_assert(update->write.last_index >= update->write.first_index);
 		raft_assert(update->write.reset_index == 0);
 		write.first_index = update->write.first_index;
 		write.n_entries = (uint32_t)(update->write.last_index - update->write.first_index + 1);
 		write.entries = update_entries(replica, update, entries, &own);
-		replica_clock_entries(replica, write.first_index, write.entries, write.n_entries);
+		replica_clock_entries(replica, write.entries, write.n_entries);
 	}
 	int r = storage_append(replica->storage, &write);
 	raft_assert(r <= 0); /* replica_has_room was asked before the step */
@@ -274,10 +274,11 @@ static void trace(struct replicator *replica, enum raft_trace_type type, uint64_
 
 /* One step -------------------------------------------------------------------------------------------- */
 
-void replica_follow_configs(struct replicator *replica)
+void replica_follow_core(struct replicator *replica)
 {
 	uint64_t index;
 
+	raft_get_own_status(replica->core, &replica->status);
 	if (replica->level != replica->status.level) {
 		/* replica_may_take and the storage refuse entries and files of a higher level. */
 		raft_assert(replica->status.level <= replica->options.level_max);
@@ -300,11 +301,10 @@ int replica_step(struct replicator *replica, const struct raft_event *event, con
 	int result = raft_step(replica->core, &told, &update);
 
 	replica->core_deadline_us = update.deadline_us;
-	raft_get_own_status(replica->core, &replica->status);
+	replica_follow_core(replica);
 	if (result != RAFT_OK)
 		return result;
 	replica_observe(replica, event, &update);
-	replica_follow_configs(replica);
 	result = update.write.needed ? replica_write(replica, &update, entries) : 0;
 	replica_stop_on_error(replica, result);
 	if (result != 0)
