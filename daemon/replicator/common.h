@@ -130,7 +130,6 @@ struct replica_steps {
 	bool is_stall_reported; /* the core has been told that the disk does not answer */
 	uint64_t damaged_at;	/* an applied entry that cannot be read; 0: none */
 	uint64_t damaged_until; /* the last entry of the log when the damage was found; 0: none */
-	uint64_t n_elections, n_leader_changes;
 	unsigned own_role; /* enum replicator_member_role, as last logged */
 	bool leaderless_logged;
 };
@@ -139,7 +138,6 @@ struct replica_requests {
 	struct pending_queue runs;  /* struct pending_run */
 	struct pending_queue reads; /* struct pending_read */
 	uint64_t n_released_reads;  /* the oldest waiting read has the next number as its id in the core */
-	uint64_t n_proposed, n_leased_reads;
 	uint64_t n_applied_in_turn;
 	uint64_t apply_retry_us;	      /* when applying resumes after an entry could not be read */
 	struct replicator_member told_leader; /* as last passed to leader_changed; id 0: none */
@@ -205,7 +203,6 @@ struct replica_observer {
 
 	uint64_t campaign_term;
 	uint64_t votes_asked_us;
-	uint64_t late_vote_us; /* round trip of a vote that arrived after the election timeout; 0 while there is a leader */
 };
 
 struct replica_divergence {
@@ -231,7 +228,6 @@ struct replica_clock {
 	enum replica_time_state state;
 	struct replica_running_time time;
 	int64_t slew_ms; /* the correction that the leader still has to apply gradually */
-	uint64_t n_steps;
 
 	bool has_led;				    /* this member has led since it last heard another leader's time */
 	uint64_t tell_index;			    /* appends carry the time only after this entry is committed */
@@ -288,7 +284,6 @@ struct replica_taking {
 	uint64_t retry_us;
 	bool no_room; /* the last snapshot failed for lack of room, and that was logged */
 	bool wanted;  /* a snapshot is due, whatever the size of the log */
-	uint64_t n_taken;
 	uint64_t index;	      /* of the last snapshot that was begun */
 	uint64_t known_index; /* of the last snapshot that this process wrote or loaded */
 	uint8_t buf[REPLICA_SNAPSHOT_SLICE];
@@ -330,13 +325,9 @@ struct replica_installing {
 	} refused;
 	uint64_t receive_after_us; /* the end of a pause after a full disk, a failed load or an installation */
 	uint64_t unloaded_index;   /* a received snapshot that was not loaded because the log caught up; 0: none */
-	uint64_t n_installed;
 };
 
 struct replica_door {
-	uint64_t n_received, received_bytes;
-	uint64_t n_bad;		       /* frames that no correct member would send */
-	uint64_t n_stale;	       /* frames that their sender is not entitled to send */
 	struct replica_claim far_term; /* a leader sends a very high term to this member, which has no data */
 	uint64_t far_term_logged_us;
 	struct replica_claim contradiction; /* a leader of this cluster contradicts committed entries */
@@ -391,6 +382,10 @@ struct replicator {
 	uint64_t now_us, wall_ms; /* the clocks at the beginning of the current call into the replica */
 	bool work_left;		  /* the event loop must call the replica again without waiting */
 	int failed;		  /* the error that stops the member; 0: none. See replica_process. */
+
+	/* The counters of status and metrics, and late_vote_us. status.c fills in the other fields when it is asked. */
+	struct replicator_status counted;
+	struct replicator_metrics measured;
 
 	bool is_in_call;	       /* a call that finds this set comes from a function of the machine */
 	unsigned forks;		       /* replica_n_forks when this replica was made */

@@ -100,7 +100,7 @@ static bool decode(struct replicator *replica, const struct transport_event *arr
 				  arrived->address, from, arrived->sender);
 	else
 		return true;
-	replica->door.n_bad++;
+	replica->counted.bad_frames++;
 	return false;
 }
 
@@ -149,7 +149,7 @@ static void note_refusal(struct replicator *replica, const struct replica_frame 
 {
 	const struct wire_message *wire = &frame->wire;
 
-	replica->door.n_bad++;
+	replica->counted.bad_frames++;
 	if (frame->sender >= SENDER_FORMER)
 		replica_meet_other_cluster(replica, frame);
 	else if (result == RAFT_E_INVALID && raft_contradicts(replica->core, message) &&
@@ -246,14 +246,14 @@ static void admit(struct replicator *replica, const struct transport_event *arri
 	struct replica_frame frame;
 	const struct wire_message *wire = &frame.wire;
 
-	replica->door.n_received++;
-	replica->door.received_bytes += arrived->len;
+	replica->measured.received_frames++;
+	replica->measured.received_bytes += arrived->len;
 	if (!decode(replica, arrived, &frame.wire))
 		return;
 	frame.peer = replica_find_peer(replica, wire->from);
 	replica_note_connection(replica, frame.peer, arrived);
 	if (is_impossible(replica, wire)) {
-		replica->door.n_bad++;
+		replica->counted.bad_frames++;
 		log_impossible(replica, wire->from);
 		return;
 	}
@@ -266,9 +266,9 @@ static void admit(struct replicator *replica, const struct transport_event *arri
 		return;
 	}
 	if (frame.is_inferred && frame.sender == SENDER_OTHER_FOUNDING && wire->type == WIRE_APPEND)
-		replica->door.n_bad++; /* a contradiction is an impossible message, with or without an identity */
+		replica->counted.bad_frames++; /* a contradiction is an impossible message, with or without an identity */
 	else
-		replica->door.n_stale++;
+		replica->measured.stale_frames++;
 	if (verdict == REFUSE)
 		replica_meet_other_cluster(replica, &frame);
 	if (verdict == PROBE)

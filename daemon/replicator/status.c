@@ -47,7 +47,6 @@ static void describe_time(const struct replicator *replica, struct replicator_st
 {
 	uint64_t majority_ms = replica_poll_majority_ms(replica);
 
-	status->time_steps = replica->clock.n_steps;
 	if (replica_clock_is_waiting(replica))
 		return;
 	status->time_ms = replica_clock_now_ms(replica);
@@ -69,56 +68,48 @@ static void describe(const struct replicator *replica, struct replicator_status 
 	storage_get_stats(replica->storage, &disk);
 	if (replica->installing.receiving.index != 0)
 		storage_received(replica->storage, &received);
-	*ret_status = (struct replicator_status){
-		.id = core.id,
-		.cluster = replica->options.cluster,
-		.identity = replica->identity,
-		.incarnation = replica->incarnation,
-		.role = (unsigned)core.role,
-		.leader = core.leader,
-		.term = core.hard_state.term,
-		.first_index = core.base_index + 1,
-		.last_index = core.last_index,
-		.durable_index = core.durable_index,
-		.commit = core.commit,
-		.applied = replica->applied,
-		.elections = replica->steps.n_elections,
-		.proposals = replica->requests.n_proposed,
-		.lease = replica->options.raft.lease,
-		.lease_us = span_us(replica->now_us, core.lease_us),
-		.promise_us = span_us(replica->now_us, core.promise_us),
-		.late_vote_us = replica->observer.late_vote_us,
-		.leased_reads = replica->requests.n_leased_reads,
-		.bad_frames = replica->door.n_bad,
-		.flushes = disk.flushes,
-		.flushed_entries = disk.flushed_entries,
-		.flushed_bytes = disk.flushed_bytes,
-		.sync_us_total = disk.sync_us_total,
-		.sync_us_max = disk.sync_us_max,
-		.disk_bytes = disk.disk_bytes,
-		.log_cache_bytes = disk.cache_bytes,
-		.snapshot_bytes = newest.file_bytes,
-		.snapshot_index = newest.index,
-		.snapshots = replica->taking.n_taken,
-		.installed = replica->installing.n_installed,
-		.snapshotting = replica->taking.snapshot != NULL,
-		.transfer_bytes = received.offset,
-		.transfer_total = replica->installing.receiving.total,
-		.level = core.level,
-		.level_max = replica->options.level_max,
-		.blank = is_blank(&core),
-		.voter = core.self_voter,
-		.n_voters = core.n_voters,
-		.n_peers = core.n_peers,
-		.other_founding =
-			replica_believes(replica, &replica->other_founding) ? replica->other_founding.from : 0,
-		.yields = replica_yields(replica),
-		.missing = replica_missing_founder(replica),
-		.duplicate = replica_duplicate(replica),
-		.former = replica_is_former(replica),
-		.level_held =
-			replica_agreed_level(replica) < replica->options.level_max ? replica_agreed_level(replica) : 0,
-	};
+	*ret_status = replica->counted;
+	ret_status->id = core.id;
+	ret_status->cluster = replica->options.cluster;
+	ret_status->identity = replica->identity;
+	ret_status->incarnation = replica->incarnation;
+	ret_status->role = (unsigned)core.role;
+	ret_status->leader = core.leader;
+	ret_status->term = core.hard_state.term;
+	ret_status->first_index = core.base_index + 1;
+	ret_status->last_index = core.last_index;
+	ret_status->durable_index = core.durable_index;
+	ret_status->commit = core.commit;
+	ret_status->applied = replica->applied;
+	ret_status->lease = replica->options.raft.lease;
+	ret_status->lease_us = span_us(replica->now_us, core.lease_us);
+	ret_status->promise_us = span_us(replica->now_us, core.promise_us);
+	ret_status->flushes = disk.flushes;
+	ret_status->flushed_entries = disk.flushed_entries;
+	ret_status->flushed_bytes = disk.flushed_bytes;
+	ret_status->sync_us_total = disk.sync_us_total;
+	ret_status->sync_us_max = disk.sync_us_max;
+	ret_status->disk_bytes = disk.disk_bytes;
+	ret_status->log_cache_bytes = disk.cache_bytes;
+	ret_status->snapshot_bytes = newest.file_bytes;
+	ret_status->snapshot_index = newest.index;
+	ret_status->snapshotting = replica->taking.snapshot != NULL;
+	ret_status->transfer_bytes = received.offset;
+	ret_status->transfer_total = replica->installing.receiving.total;
+	ret_status->level = core.level;
+	ret_status->level_max = replica->options.level_max;
+	ret_status->blank = is_blank(&core);
+	ret_status->voter = core.self_voter;
+	ret_status->n_voters = core.n_voters;
+	ret_status->n_peers = core.n_peers;
+	ret_status->other_founding =
+		replica_believes(replica, &replica->other_founding) ? replica->other_founding.from : 0;
+	ret_status->yields = replica_yields(replica);
+	ret_status->missing = replica_missing_founder(replica);
+	ret_status->duplicate = replica_duplicate(replica);
+	ret_status->former = replica_is_former(replica);
+	ret_status->level_held =
+		replica_agreed_level(replica) < replica->options.level_max ? replica_agreed_level(replica) : 0;
 	describe_time(replica, ret_status);
 	for (unsigned k = 0; k < core.n_peers; k++) {
 		ret_status->peers[k] = peer_status(replica, &core.peers[k]);
@@ -140,11 +131,7 @@ struct status_0_1 {
 	uint64_t common[COMMON_SIZE / sizeof(uint64_t)];
 	bool blank;
 	unsigned n_peers;
-	struct {
-		uint64_t id;
-		bool voter, connected;
-		uint64_t match, dropped_frames;
-	} peers[RAFT_MEMBERS_MAX];
+	uint64_t peers[RAFT_MEMBERS_MAX][offsetof(struct replicator_peer_status, silent_us) / sizeof(uint64_t)];
 };
 
 static void fill_0_1(const struct replicator_status *status, void *ret_old)
@@ -154,13 +141,8 @@ static void fill_0_1(const struct replicator_status *status, void *ret_old)
 	memcpy(&old, status, COMMON_SIZE);
 	old.blank = status->blank;
 	old.n_peers = status->n_peers;
-	for (unsigned k = 0; k < status->n_peers; k++) {
-		old.peers[k].id = status->peers[k].id;
-		old.peers[k].voter = status->peers[k].voter;
-		old.peers[k].connected = status->peers[k].connected;
-		old.peers[k].match = status->peers[k].match;
-		old.peers[k].dropped_frames = status->peers[k].dropped_frames;
-	}
+	for (unsigned k = 0; k < status->n_peers; k++)
+		memcpy(old.peers[k], &status->peers[k], sizeof old.peers[k]);
 	memcpy(ret_old, &old, sizeof old);
 }
 
@@ -233,32 +215,27 @@ void replicator_get_metrics(const struct replicator *replica, struct replicator_
 
 	raft_get_status(replica->core, &core);
 	storage_get_stats(replica->storage, &disk);
-	struct replicator_metrics metrics = {
-		.n_voters = core.n_voters,
-		.beat = replica->observer.newest_beat,
-		.leader_changes = replica->steps.n_leader_changes,
-		.transferring = core.transferring,
-		.disk_full = disk.full,
-		.received_frames = replica->door.n_received,
-		.received_bytes = replica->door.received_bytes,
-		.stale_frames = replica->door.n_stale,
-		.uncommitted_bytes = core.uncommitted_bytes,
-		.uncommitted_bytes_max = replica->options.raft.uncommitted_bytes_max,
-		.window_bytes_max = replica->options.raft.window_bytes_max,
-		.write_queue_bytes = disk.queued_bytes,
-		.log_cache_bytes_max = replica->options.storage.cache_bytes_max,
-		.log_segments = disk.segments,
-		.log_bytes_since_snapshot = disk.log_bytes_since_snapshot,
-		.snapshot_due_bytes = replica_snapshot_due_bytes(replica, replica_newest_snapshot(replica).file_bytes),
-		.reads_waiting = replica->requests.reads.count,
-		.write_age_us = storage_oldest_write_age_us(replica->storage),
-		.n_peers = core.n_peers,
-		.snapshot_no_room = replica->taking.no_room,
-		.submitted_bytes = replica->submitted.commands.bytes,
-		.submitted_bytes_max = replica->options.raft.uncommitted_bytes_max,
-		.submitted_reads = replica->submitted.reads.requests.count,
-		.submitted_reads_max = REPLICA_SUBMITTED_READS_MAX,
-	};
+	struct replicator_metrics metrics = replica->measured;
+	metrics.n_voters = core.n_voters;
+	metrics.beat = replica->observer.newest_beat;
+	metrics.transferring = core.transferring;
+	metrics.disk_full = disk.full;
+	metrics.uncommitted_bytes = core.uncommitted_bytes;
+	metrics.uncommitted_bytes_max = replica->options.raft.uncommitted_bytes_max;
+	metrics.window_bytes_max = replica->options.raft.window_bytes_max;
+	metrics.write_queue_bytes = disk.queued_bytes;
+	metrics.log_cache_bytes_max = replica->options.storage.cache_bytes_max;
+	metrics.log_segments = disk.segments;
+	metrics.log_bytes_since_snapshot = disk.log_bytes_since_snapshot;
+	metrics.snapshot_due_bytes = replica_snapshot_due_bytes(replica, replica_newest_snapshot(replica).file_bytes);
+	metrics.reads_waiting = replica->requests.reads.count;
+	metrics.write_age_us = storage_oldest_write_age_us(replica->storage);
+	metrics.n_peers = core.n_peers;
+	metrics.snapshot_no_room = replica->taking.no_room;
+	metrics.submitted_bytes = replica->submitted.commands.bytes;
+	metrics.submitted_bytes_max = replica->options.raft.uncommitted_bytes_max;
+	metrics.submitted_reads = replica->submitted.reads.requests.count;
+	metrics.submitted_reads_max = REPLICA_SUBMITTED_READS_MAX;
 	memcpy(metrics.sync_buckets, disk.sync_histogram, sizeof disk.sync_histogram);
 	for (unsigned k = 0; k < core.n_peers; k++)
 		replica_peer_metrics(replica, &core.peers[k], now_us, &metrics.peers[k]);

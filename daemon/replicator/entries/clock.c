@@ -298,7 +298,7 @@ uint64_t replica_clock_tell(const struct replicator *replica, uint64_t commit)
 static void start(struct replicator *replica, enum replica_time_state state, uint64_t time_ms)
 {
 	replica->clock.state = state;
-	replica->clock.n_steps++;
+	replica->counted.time_steps++;
 	set(replica, max_u64(time_ms, replica->clock.last_ms));
 }
 

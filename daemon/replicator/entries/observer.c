@@ -72,7 +72,7 @@ static void note_vote(struct replicator *replica, const struct raft_vote_reply *
 	uint64_t trip_us = replica->now_us - replica->observer.votes_asked_us;
 	if (!vote->pre_vote && vote->request_term == replica->observer.campaign_term &&
 	    replica->status.leader == RAFT_NO_MEMBER && trip_us > replica->options.raft.election_timeout_min_us)
-		replica->observer.late_vote_us = trip_us;
+		replica->counted.late_vote_us = trip_us;
 }
 
 void replica_observe(struct replicator *replica, const struct raft_event *event, const struct raft_update *update)

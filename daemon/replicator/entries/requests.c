@@ -73,7 +73,7 @@ int replica_append_commands(struct replicator *replica, const struct raft_entry 
 	if (r == REPLICATOR_E_BUSY)
 		replica_note_refusal(replica);
 	if (r == 0)
-		replica->requests.n_proposed += n;
+		replica->counted.proposals += n;
 	return r;
 }
 
@@ -216,7 +216,7 @@ void replica_release_reads(struct replicator *replica)
 		 * this process. Safety does not require this, but the client should then ask a possible new leader. */
 		if (read.leased && !raft_lease_holds(replica->core, replica->now_us))
 			read.failed = true;
-		replica->requests.n_leased_reads += read.leased && !read.failed;
+		replica->counted.leased_reads += read.leased && !read.failed;
 		pending_pop(&replica->requests.reads);
 		replica->requests.n_released_reads++;
 		if (read.asker != 0)

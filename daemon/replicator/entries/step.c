@@ -252,15 +252,15 @@ static void trace(struct replicator *replica, enum raft_trace_type type, uint64_
 	struct trace_line line = trace_lines[type];
 
 	if (type == RAFT_TRACE_LEADER || type == RAFT_TRACE_FOLLOWER) {
-		replica->steps.n_leader_changes++;
-		replica->observer.late_vote_us = 0;
+		replica->measured.leader_changes++;
+		replica->counted.late_vote_us = 0;
 		replica->steps.leaderless_logged = false;
 	} else if (type == RAFT_TRACE_PRE_CANDIDATE) {
 		/* An isolated member repeats pre-votes, so later ones are logged for debugging only. */
 		line.level = replica->steps.leaderless_logged ? 7 : line.level;
 		replica->steps.leaderless_logged = true;
 	} else if (type == RAFT_TRACE_CANDIDATE) {
-		replica->steps.n_elections++;
+		replica->counted.elections++;
 	} else if (type == RAFT_TRACE_STEP_DOWN && a == b) {
 		line.level = 4;
 		line.format = "stepped down as leader of term %ju: no quorum answers, the disk hangs, or this member "

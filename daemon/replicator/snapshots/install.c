@@ -360,7 +360,7 @@ static int finish(struct replicator *replica, const struct raft_event *event)
 	raft_assert(replica->status.base_index == index && replica->applied < index);
 	replica->applied = index;
 	replica->installing.refused = (struct replica_refused){0};
-	replica->installing.n_installed++;
+	replica->counted.installed++;
 	/* The leader does not know of the installation yet, and may needlessly offer a newer snapshot. */
 	replica->installing.receive_after_us = replica->now_us + replica->options.raft.election_timeout_min_us;
 	replica_log_about(replica, ABOUT_ENTRY(index), 5, "snapshot-installed",

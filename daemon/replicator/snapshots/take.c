@@ -263,7 +263,7 @@ static void note_finished(struct replicator *replica, const struct storage_snaps
 		note_given_up(replica, progress);
 		return;
 	}
-	replica->taking.n_taken++;
+	replica->counted.snapshots++;
 	replica->taking.known_index = replica->taking.index;
 	replica->taking.no_room = false;
 	/* The next snapshot may begin as soon as the log is large enough. */
