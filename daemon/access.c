@@ -145,7 +145,7 @@ int access_open(struct access *access, char message[REPLICATOR_MESSAGE_MAX])
 	int r = member_keys_new(&files, member->config, member->own->id, CLIENT_ROLES, &access->keys, message);
 	if (r != 0)
 		return r == -ENOKEY ? REPLICATOR_E_CONFIG : r;
-	replica_keep_keys_in_log(access->member->replicator);
+	replica_get_keys(access->member->replicator)->uses_log = true;
 	follow_keys(access);
 	if (member->own->also_client[0] != '\0')
 		options.also_listen = member->own->also_client;

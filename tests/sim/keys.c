@@ -110,7 +110,7 @@ void sim_keys_started(struct sim *sim, unsigned member)
 	host->generation = 0;
 	host->current = false;
 	read_files(sim, member);
-	replica_keep_keys_in_log(sim->members[member].replica);
+	replica_get_keys(sim->members[member].replica)->uses_log = true;
 	sim_stale_heartbeats(sim, member); /* replays old heartbeats, whose commit index may predate a key change */
 }
 

@@ -161,12 +161,7 @@ int replica_set_keys(struct replicator *replica, struct keyring *file, const str
 	return follow_log(replica);
 }
 
-void replica_keep_keys_in_log(struct replicator *replica)
-{
-	replica->keys.uses_log = true;
-}
-
-const struct replica_keys *replica_get_keys(const struct replicator *replica)
+struct replica_keys *replica_get_keys(struct replicator *replica)
 {
 	return &replica->keys;
 }

@@ -12,7 +12,7 @@ struct replica_keys {
 	struct keyring *file; /* authorized_keys; NULL: this member has no keys, and the other fields are unused */
 	uint64_t file_digest;
 	struct member_public_keys own;
-	bool uses_log;
+	bool uses_log; /* Only raftd sets this. Other programs cannot edit a list in the log, and so keep using authorized_keys. */
 
 	struct keyring *heard;	  /* the newest committed list that another member has sent; NULL: none */
 	struct keyring *list;	  /* the newest committed list; with version 0, a copy of authorized_keys */
@@ -36,9 +36,7 @@ struct replica_keys {
 /* Call this after the start and after rereading authorized_keys. Takes ownership of `file`. Returns 0 or -ENOMEM. */
 int replica_set_keys(struct replicator *replica, struct keyring *file, const struct member_public_keys *own)
 	__attribute__((warn_unused_result));
-/* Only raftd calls this. Other programs cannot edit a list in the log, and so keep using authorized_keys. */
-void replica_keep_keys_in_log(struct replicator *replica);
-const struct replica_keys *replica_get_keys(const struct replicator *replica);
+struct replica_keys *replica_get_keys(struct replicator *replica);
 /* False until a leader has confirmed this member's list. Until then this member may accept keys that the cluster has removed. */
 bool replica_keys_are_current(const struct replicator *replica);
 

@@ -154,14 +154,12 @@ static bool file_differs(const struct replica_peer *peer)
 /* True if some configuration in the log has the file's endpoint. The file is then older than the log. */
 static bool was_file_logged(const struct replicator *replica, const struct replica_peer *peer)
 {
-	for (uint64_t index = replica->status.last_index + 1; index > replica->status.base_index;) {
-		const struct raft_config *config = raft_config_at(replica->core, index - 1, &index);
-		if (config == NULL)
-			break;
-		const struct raft_config_member *member = raft_config_find(config, peer->id);
-		if (member != NULL && strcmp(member->peer_endpoint, peer->endpoints[ENDPOINT_FILE]) == 0)
+	const struct raft_config_member *member;
+
+	for (uint64_t index = replica->status.last_index + 1;
+	     (member = replica_find_earlier(replica, peer->id, &index)) != NULL;)
+		if (strcmp(member->peer_endpoint, peer->endpoints[ENDPOINT_FILE]) == 0)
 			return true;
-	}
 	return false;
 }
 
@@ -288,8 +286,8 @@ const struct raft_config_member *replica_find_listed(const struct replicator *re
 static void announce_endpoint(struct replicator *replica)
 {
 	struct raft_status status;
-	uint64_t index;
-	const struct raft_config_member *self = replica_find_self(replica, &index);
+	uint64_t index = replica->status.last_index + 1;
+	const struct raft_config_member *self = replica_find_earlier(replica, replica->options.raft.id, &index);
 
 	raft_get_status(replica->core, &status);
 	if ((!replica_leads(replica) && status.leader != RAFT_NO_MEMBER) || self == NULL ||

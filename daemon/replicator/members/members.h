@@ -16,8 +16,8 @@ void replica_tell_outsider(struct replicator *replica, const struct replica_fram
 void replica_on_not_a_member(struct replicator *replica, const struct replica_frame *frame);
 /* Sends "not a member" to a peer that the committed configuration lacks. Does nothing for members, or without a leader. */
 void replica_tell_unasked(struct replicator *replica, uint64_t id);
-/* This member in the newest configuration that has its id, and that configuration's index; NULL: none has it. */
-const struct raft_config_member *replica_find_self(const struct replicator *replica, uint64_t *ret_index);
+/* The member in the newest configuration before *index that has it; NULL: none has. Sets *index to that configuration's index. */
+const struct raft_config_member *replica_find_earlier(const struct replicator *replica, uint64_t id, uint64_t *index);
 /* Proposes the next configuration. Results are as for replicator_change. */
 int replica_propose_config(struct replicator *replica, const struct raft_config *config)
 	__attribute__((warn_unused_result));

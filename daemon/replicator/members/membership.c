@@ -196,26 +196,25 @@ void replica_tell_unasked(struct replicator *replica, uint64_t id)
 		replica_tell_outsider(replica, &unasked, status->config_index);
 }
 
-const struct raft_config_member *replica_find_self(const struct replicator *replica, uint64_t *ret_index)
+const struct raft_config_member *replica_find_earlier(const struct replicator *replica, uint64_t id, uint64_t *index)
 {
-	const struct raft_config_member *self = NULL;
+	const struct raft_config_member *member = NULL;
 
-	*ret_index = replica->status.last_index + 1;
-	while (self == NULL && *ret_index > replica->status.base_index) {
-		const struct raft_config *config = raft_config_at(replica->core, *ret_index - 1, ret_index);
+	while (member == NULL && *index > replica->status.base_index) {
+		const struct raft_config *config = raft_config_at(replica->core, *index - 1, index);
 		if (config == NULL)
 			return NULL;
-		self = raft_config_find(config, replica->options.raft.id);
+		member = raft_config_find(config, id);
 	}
-	return self;
+	return member;
 }
 
 /* This member was removed if the sender's configuration is newer than the last one with this member's directory. A directory that none
  * names may be about to join. A member with a leader learns of its removal from the log. */
 void replica_on_not_a_member(struct replicator *replica, const struct replica_frame *frame)
 {
-	uint64_t named_index;
-	const struct raft_config_member *self = replica_find_self(replica, &named_index);
+	uint64_t named_index = replica->status.last_index + 1;
+	const struct raft_config_member *self = replica_find_earlier(replica, replica->options.raft.id, &named_index);
 
 	if (replica_config(replica) == NULL)
 		replica_log_lasting(replica, ABOUT_PEER(frame->wire.from), 4, "not-a-member",
