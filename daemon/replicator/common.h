@@ -186,8 +186,7 @@ struct replica_room {
 	uint64_t tried;	       /* the last voter to which leadership was offered */
 	uint64_t again_us;     /* no other voter is tried before this time */
 
-	bool refused; /* a proposal was answered "busy", and the disk has written nothing since */
-	uint64_t refused_us;
+	uint64_t refused_us;	/* when a proposal was answered "busy", if the disk has written nothing since; otherwise 0 */
 	uint64_t written_bytes; /* the disk's total at that time */
 
 	unsigned n_served, n_lost; /* the clients that the program has counted */
@@ -199,6 +198,7 @@ struct replica_observer {
 	struct replica_beat {
 		struct replicator_beat shown; /* the heartbeat round as operators see it, without age_us */
 		uint64_t began_us;
+		unsigned n_voters; /* voters among the members that have answered */
 	} beats[REPLICA_BEATS_KEPT];
 
 	uint64_t campaign_term;

@@ -208,18 +208,12 @@ static void take_message(struct replicator *replica, const struct replica_frame 
 	replica_stop_on_error(replica, r);
 }
 
-static void take_endpoint(struct replicator *replica, const struct replica_frame *frame)
-{
-	replica_note_unheard(replica, &frame->wire);
-	replica_on_endpoint(replica, frame);
-}
-
 static const struct {
 	enum purpose purpose;
 	void (*take)(struct replicator *replica, const struct replica_frame *frame);
 } types[] = {
 	[WIRE_HELLO] = {GREETING, replica_on_hello},
-	[WIRE_ENDPOINT] = {GREETING, take_endpoint},
+	[WIRE_ENDPOINT] = {GREETING, replica_on_endpoint},
 	[WIRE_NOT_A_MEMBER] = {REJECTION, replica_on_not_a_member},
 	[WIRE_VOTE_REQUEST] = {REQUEST, take_message},
 	[WIRE_APPEND] = {REQUEST, take_message},
@@ -262,6 +256,8 @@ static void admit(struct replicator *replica, const struct transport_event *arri
 	/* A new directory with a higher term cannot follow this leader, so it can rejoin only if this leader steps down. */
 	bool unseats = wire->type == WIRE_APPEND_REPLY && replica_leads(replica) && wire->term > replica_term(replica);
 	if (verdict == TAKE || (verdict == PROBE && unseats)) {
+		if (wire->type == WIRE_ENDPOINT)
+			replica_note_unheard(replica, wire);
 		types[wire->type].take(replica, &frame);
 		return;
 	}

@@ -190,12 +190,10 @@ static struct member_key_source key_source(const char *config_path, const struct
 
 static uint64_t random_u64(void)
 {
-	uint64_t value = 0;
-	while (value == 0) {
-		ssize_t n = getrandom(&value, sizeof value, 0);
-		raft_assert(n == (ssize_t)sizeof value || (n < 0 && errno == EINTR));
-	}
-	return value;
+	uint64_t value;
+	int r = getentropy(&value, sizeof value);
+	raft_assert(r == 0);
+	return value != 0 ? value : 1;
 }
 
 static void make_founders(const struct config *config, struct raft_config *ret)

@@ -87,9 +87,8 @@ static uint64_t written_bytes(const struct replicator *replica)
 void replica_note_refusal(struct replicator *replica)
 {
 	struct replica_room *room = &replica->room;
-	if (room->refused)
+	if (room->refused_us != 0)
 		return;
-	room->refused = true;
 	room->refused_us = replica->now_us;
 	room->written_bytes = written_bytes(replica);
 }
@@ -99,12 +98,13 @@ void replica_note_refusal(struct replicator *replica)
 static bool queue_waits_in_vain(struct replicator *replica)
 {
 	struct replica_room *room = &replica->room;
-	if (!room->refused)
+	if (room->refused_us == 0)
 		return false;
 	if (written_bytes(replica) != room->written_bytes ||
 	    replica->status.durable_index == replica->status.last_index)
-		room->refused = false;
-	return room->refused && replica->now_us - room->refused_us > replica->options.raft.election_timeout_max_us;
+		room->refused_us = 0;
+	return room->refused_us != 0 &&
+	       replica->now_us - room->refused_us > replica->options.raft.election_timeout_max_us;
 }
 
 void replica_tend_room(struct replicator *replica)

@@ -20,19 +20,6 @@ static bool has_answered(const struct replicator_beat *beat, uint64_t member)
 	return false;
 }
 
-static bool has_quorum(const struct replicator_beat *beat, const struct raft_config *config, uint64_t leader)
-{
-	unsigned n_voters = 0, n_answered = 0;
-	for (unsigned k = 0; k < config->n_members; k++) {
-		const struct raft_config_member *member = &config->members[k];
-		if (member->role != RAFT_MEMBER_VOTER)
-			continue;
-		n_voters++;
-		n_answered += member->id == leader || has_answered(beat, member->id);
-	}
-	return n_answered > n_voters / 2;
-}
-
 /* Starts recording a new heartbeat round (a "beat") if `append` begins one. An idle leader sends heartbeats twice as often to a silent
  * member as to the others (../raft/calm.c). These extra heartbeats start no round, because the healthy members would seem to have missed
  * that round. */
@@ -44,7 +31,7 @@ static void note_append(struct replicator *replica, const struct raft_message *a
 	if (beat->shown.term == append->term && replica->now_us - beat->began_us < lasts_us)
 		return;
 	uint64_t number = ++replica->observer.newest_beat;
-	*newest(replica) = (struct replica_beat){{.number = number, .term = append->term}, replica->now_us};
+	*newest(replica) = (struct replica_beat){{.number = number, .term = append->term}, .began_us = replica->now_us};
 }
 
 static void note_append_reply(struct replicator *replica, const struct raft_message *reply)
@@ -54,14 +41,15 @@ static void note_append_reply(struct replicator *replica, const struct raft_mess
 	if (reply->term != beat->term || only_tells_term || has_answered(beat, reply->from) ||
 	    beat->n_answers == RAFT_MEMBERS_MAX)
 		return;
-	if (!replica_leads(replica) || replica_term(replica) != beat->term ||
-	    replica_find_member(replica, reply->from) == NULL)
+	const struct raft_config_member *member = replica_find_member(replica, reply->from);
+	if (!replica_leads(replica) || replica_term(replica) != beat->term || member == NULL)
 		return;
 	uint64_t after_us = replica->now_us - newest(replica)->began_us;
 	beat->answers[beat->n_answers].id = reply->from;
 	beat->answers[beat->n_answers].after_us = after_us;
 	beat->n_answers++;
-	if (!beat->quorum && has_quorum(beat, replica_config(replica), replica->status.id)) {
+	newest(replica)->n_voters += member->role == RAFT_MEMBER_VOTER;
+	if (!beat->quorum && newest(replica)->n_voters + replica->status.self_voter > replica->status.n_voters / 2) {
 		beat->quorum = true;
 		beat->quorum_us = after_us;
 	}
