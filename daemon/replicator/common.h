@@ -2,10 +2,12 @@
 #ifndef RAFT_KV_DAEMON_REPLICATOR_COMMON_H
 #define RAFT_KV_DAEMON_REPLICATOR_COMMON_H
 
+#include "daemon/base/clock.h"
 #include "daemon/base/pending.h"
+#include "daemon/raft/raft.h"
 #include "daemon/raft/snapshot_meta.h"
 #include "daemon/replicator/members/access_keys.h"
-#include "daemon/replicator/replica.h"
+#include "daemon/replicator/replicator.h"
 #include "daemon/storage/snapshots.h"
 #include "daemon/transport/wire.h"
 
@@ -21,6 +23,23 @@
 #define REPLICA_INCOMING_MAX 4u /* incoming connections remembered for each peer */
 #define REPLICA_BEATS_KEPT 64u
 #define REPLICA_CHECKPOINTS 64u /* enough for several heartbeat intervals under the heaviest load */
+
+struct replica_options {
+	uint64_t cluster;
+	uint64_t seed;
+	struct raft_config founders;   /* the members of the configuration file; their roles do not matter */
+	uint64_t snapshot_log_bytes;   /* a snapshot is due when the log since the last one is larger than this */
+	uint32_t snapshot_log_percent; /* and larger than this share of the last snapshot */
+	uint64_t checkpoint_entries;   /* states are compared at its multiples; equal on all members; 0: 1024 */
+	uint32_t apply_entries_max;    /* in one call of replica_process; 0: the usual */
+	unsigned level_max;	       /* newest feature level that this member knows; 0: RAFT_LEVEL_MAX */
+	unsigned level_limit;	       /* this member lets the cluster rise no further; 0: as far as it knows */
+	/* Reads CLOCK_BOOTTIME or CLOCK_REALTIME. `arg` is the state machine's. NULL: the system's clocks are read. */
+	uint64_t (*read_clock_us)(void *arg, clockid_t clock);
+	bool heal;		  /* a damaged data directory is set aside, and the member rejoins as a new one (README.md says when) */
+	struct raft_options raft; /* but for its seed, and promised_us, which is in the directory */
+	struct storage_options storage;
+};
 
 /* The kind of a frame's sender. README.md, "The door", says who each is. */
 enum replica_sender {

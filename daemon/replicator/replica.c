@@ -5,18 +5,6 @@
 #include "daemon/replicator/snapshots/snapshots.h"
 #include "daemon/replicator/turn.h"
 
-#include <errno.h>
-
-struct storage *replica_storage(struct replicator *replica)
-{
-	return replica->storage;
-}
-
-struct raft *replica_core(struct replicator *replica)
-{
-	return replica->core;
-}
-
 static void process_disk(struct replicator *replica)
 {
 	replica->failed = storage_process(replica->storage, replica->now_us);

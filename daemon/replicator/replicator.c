@@ -2,6 +2,7 @@
 #include "daemon/base/assert.h"
 #include "daemon/base/hash.h"
 #include "daemon/replicator/members/members.h"
+#include "daemon/replicator/turn.h"
 #include "daemon/transport/curve.h"
 #include "daemon/transport/endpoint.h"
 

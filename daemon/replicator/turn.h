@@ -1,9 +1,21 @@
-/* The group "turn": the files that run one turn of a replica. replica.h has their public interface. */
+/* The group "turn": a replica as a deterministic machine. replicator.c runs it in a real process. The simulator runs the same object code,
+ * and hands in disk, transport, clocks and randomness. */
 #ifndef RAFT_KV_DAEMON_REPLICATOR_TURN_H
 #define RAFT_KV_DAEMON_REPLICATOR_TURN_H
 
 #include "daemon/replicator/common.h"
 
+/* Takes over disk and transport, whatever the result. Results as replicator_new. */
+int replica_open(const struct replica_options *options, struct disk *disk, struct transport *transport,
+		 const struct replicator_machine *machine, void *arg, struct replicator **ret_replica, char *message)
+	__attribute__((warn_unused_result));
+struct replicator *replica_free(struct replicator *replica);
+/* Called before the member stops. If the promises from before its start are over, the directory forgets them. */
+void replica_end_promises(struct replicator *replica, uint64_t now_us);
+/* Does all that is due at now_us. wall_ms: the wall clock, for the time in entries. Results as replicator_process. */
+int replica_process(struct replicator *replica, uint64_t now_us, uint64_t wall_ms) __attribute__((warn_unused_result));
+/* When replica_process must be called next at the latest; now or earlier: there is work left. */
+uint64_t replica_deadline_us(const struct replicator *replica);
 void replica_receive(struct replicator *replica);
 
 /* warnings.c. Only status.c asks for its findings ------------------------------------------------------ */

@@ -117,7 +117,7 @@ static bool follow_log(struct sim *sim, unsigned number, const struct raft_statu
 	struct sim_checks *checks = sim->checks;
 	struct sim_watch *watch = &checks->members[number];
 	struct replicator *replica = sim->members[number].replica;
-	const struct raft *core = replica_core(replica);
+	const struct raft *core = replica->core;
 	bool led = watch->before.role == RAFT_LEADER && status->role == RAFT_LEADER &&
 		   watch->before.hard_state.term == status->hard_state.term;
 	char where[32];
@@ -135,8 +135,7 @@ static bool follow_log(struct sim *sim, unsigned number, const struct raft_statu
 	while (watch->log.last < status->last_index) {
 		struct raft_entry entries[READ_ENTRIES];
 		uint32_t n = 0;
-		int r = storage_read(replica_storage(replica), watch->log.last + 1, READ_ENTRIES, UINT32_MAX, entries,
-				     &n);
+		int r = storage_read(replica->storage, watch->log.last + 1, READ_ENTRIES, UINT32_MAX, entries, &n);
 		if (r == -EINVAL)
 			return false;
 		if (r != 0)
@@ -206,7 +205,7 @@ static void check_monotonic(struct sim *sim, unsigned number, const struct raft_
 void sim_check_turn(struct sim *sim, unsigned number)
 {
 	struct sim_watch *watch = &sim->checks->members[number];
-	const struct raft *core = replica_core(sim->members[number].replica);
+	const struct raft *core = sim->members[number].replica->core;
 	struct raft_status status;
 	if (watch->retired)
 		return;
@@ -264,7 +263,7 @@ static void check_recovered(struct sim *sim, unsigned number, const struct raft_
 	const struct sim_checks *checks = sim->checks;
 	struct sim_watch *watch = &sim->checks->members[number];
 	struct sim_shadow *shadow = &watch->shadow;
-	const struct raft *core = replica_core(sim->members[number].replica);
+	const struct raft *core = sim->members[number].replica->core;
 	uint64_t term = shadow->term, vote = shadow->vote;
 	uint64_t base_term = raft_term_at(core, status->base_index);
 	if (shadow->shrunk)
@@ -299,7 +298,7 @@ void sim_check_started(struct sim *sim, unsigned number)
 	struct raft_status status;
 	if (watch->retired)
 		return;
-	raft_get_status(replica_core(sim->members[number].replica), &status);
+	raft_get_status(sim->members[number].replica->core, &status);
 	check_recovered(sim, number, &status);
 	check_faith(sim, number, &status);
 	watch->before = (struct raft_status){.id = status.id, .hard_state = status.hard_state};

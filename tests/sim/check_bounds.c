@@ -95,7 +95,7 @@ static void check_log_size(struct sim *sim, unsigned number, const struct raft_o
 {
 	struct storage_snapshot_info newest = {0};
 	struct replicator *replica = sim->members[number].replica;
-	(void)storage_snapshot_newest(replica_storage(replica), &newest); /* none: all of the log counts */
+	(void)storage_snapshot_newest(replica->storage, &newest); /* none: all of the log counts */
 	uint64_t share = log_share(sim, &newest);
 	uint64_t turn = 2 * (options->uncommitted_bytes_max + SIM_PROPOSAL_MAX) + 2 * options->window_bytes_max;
 	struct sim_watch *watch = &sim->checks->members[number];
@@ -119,7 +119,7 @@ void sim_check_write_taken(struct sim *sim, unsigned number)
 	struct storage_snapshot_info newest = {0};
 	struct storage_stats stats;
 	struct sim_watch *watch = &sim->checks->members[number];
-	const struct storage *storage = replica_storage(sim->members[number].replica);
+	const struct storage *storage = sim->members[number].replica->storage;
 	storage_get_stats(storage, &stats);
 	(void)storage_snapshot_newest(storage, &newest);
 	uint64_t share = log_share(sim, &newest);
@@ -163,7 +163,7 @@ void sim_check_asks(struct sim *sim, unsigned from, const struct wire_message *m
 void sim_check_bounds_started(struct sim *sim, unsigned number)
 {
 	struct storage_stats stats;
-	storage_get_stats(replica_storage(sim->members[number].replica), &stats);
+	storage_get_stats(sim->members[number].replica->storage, &stats);
 	sim->checks->members[number].log_found = stats.log_bytes_since_snapshot;
 	sim->checks->members[number].log_limit = 0;
 	sim->checks->members[number].log_long.turn = 0;
@@ -182,7 +182,7 @@ void sim_check_bounds(struct sim *sim, unsigned number, const struct raft_status
 {
 	const struct raft_options options = sim_raft_options(sim, number);
 	struct storage_stats stats;
-	storage_get_stats(replica_storage(sim->members[number].replica), &stats);
+	storage_get_stats(sim->members[number].replica->storage, &stats);
 	uint64_t queue = queue_limit(&options);
 	if (stats.queued_bytes > queue)
 		sim_fail(sim, "member %u has %" PRIu64 " bytes queued for its disk, above %" PRIu64, number + 1,
@@ -221,7 +221,7 @@ void sim_check_disk(struct sim *sim, unsigned number)
 {
 	struct replica_options options = sim_member_options(sim, number);
 	struct storage_stats stats;
-	storage_get_stats(replica_storage(sim->members[number].replica), &stats);
+	storage_get_stats(sim->members[number].replica->storage, &stats);
 	uint64_t log =
 		options.snapshot_log_bytes > stats.snapshot_bytes ? options.snapshot_log_bytes : stats.snapshot_bytes;
 	/* A snapshot is due when entries are applied: what waits to be committed comes on top, behind each of the two. */

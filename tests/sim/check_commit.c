@@ -140,7 +140,7 @@ void sim_check_commit_now(struct sim *sim, unsigned number, uint64_t index)
 	struct raft_status status;
 	if (index <= checks->committed_last)
 		return;
-	raft_get_status(replica_core(sim->members[number].replica), &status);
+	raft_get_status(sim->members[number].replica->core, &status);
 	if (status.commit < index)
 		sim_fail(sim, "member %u speaks of entry %" PRIu64 " as committed, its commit index is %" PRIu64,
 			 number + 1, index, status.commit);

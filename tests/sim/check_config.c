@@ -83,7 +83,7 @@ static void check_changed_by(struct sim *sim, unsigned number, const struct sim_
 	const struct sim_watch *watch = &checks->members[number];
 	const struct sim_term *slot = sim_check_term(sim, config->term);
 	struct raft_status status;
-	raft_get_own_status(replica_core(sim->members[number].replica), &status);
+	raft_get_own_status(sim->members[number].replica->core, &status);
 	if (slot->leader != number + 1 || !sim_entry_known(checks, slot->first_entry))
 		return;
 	uint64_t first = sim_entry(checks, slot->first_entry)->index;
@@ -170,7 +170,7 @@ bool sim_config_holds(const struct sim *sim, const struct sim_config *config, ui
 /* From its log, which may be ahead of what the checks have followed: a turn that changes the configuration can commit by it. */
 bool sim_config_ahead_holds(const struct sim *sim, unsigned number, uint32_t entry)
 {
-	struct storage *storage = replica_storage(sim->members[number].replica);
+	struct storage *storage = sim->members[number].replica->storage;
 	struct raft_entry entries[READ_ENTRIES];
 	uint64_t index = sim->checks->members[number].log.last + 1;
 	uint32_t n = 0;

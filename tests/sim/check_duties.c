@@ -73,7 +73,7 @@ static bool may_say_its_term(const struct sim *sim, unsigned number, const struc
 {
 	const struct sim_shadow *shadow = &sim->checks->members[number].shadow;
 	struct storage_stats stats;
-	storage_get_stats(replica_storage(sim->members[number].replica), &stats);
+	storage_get_stats(sim->members[number].replica->storage, &stats);
 	return !shadow->rests_on_snapshot && shadow->term == status->hard_state.term &&
 	       shadow->vote == status->hard_state.vote && stats.queued_bytes == 0 &&
 	       !sim_platter_writes_log(sim->members[number].disk_files);
@@ -85,7 +85,7 @@ static void hear_heartbeat(struct sim *sim, unsigned number, const struct wire_m
 	if (message->term >= sim->checks->members[number].before.hard_state.term || !is_plain_heartbeat(message) ||
 	    !sim_progress_believes(sim, number, message))
 		return;
-	raft_get_own_status(replica_core(sim->members[number].replica), &status);
+	raft_get_own_status(sim->members[number].replica->core, &status);
 	if (may_say_its_term(sim, number, &status))
 		sim->duties->members[number].deposed |= 1u << (message->from - 1);
 }
@@ -117,7 +117,7 @@ static const struct raft_progress *find_peer(const struct raft_status *status, u
 static void hear_refusal(struct sim *sim, unsigned number, const struct wire_message *message)
 {
 	struct raft_status status;
-	raft_get_status(replica_core(sim->members[number].replica), &status);
+	raft_get_status(sim->members[number].replica->core, &status);
 	const struct raft_progress *peer = find_peer(&status, message->from);
 	if (status.role != RAFT_LEADER || status.hard_state.term != message->term || peer == NULL ||
 	    !sim_progress_believes(sim, number, message) || message->append_reply.prev_index > peer->match)

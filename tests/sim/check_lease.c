@@ -324,7 +324,7 @@ static void check_alone(const struct sim *sim, unsigned number, const struct raf
 	for (unsigned k = 0; k < sim_members(sim); k++) {
 		if (k == number || !sim->members[k].up)
 			continue;
-		raft_get_own_status(replica_core(sim->members[k].replica), &other);
+		raft_get_own_status(sim->members[k].replica->core, &other);
 		if (other.hard_state.term < leader->hard_state.term &&
 		    other.lease_us > sim_clock_us(sim, k) + SIM_ROUNDING_US)
 			sim_fail(sim,
@@ -340,7 +340,7 @@ void sim_leases_turn(struct sim *sim, unsigned number)
 	struct raft_status status;
 	if (sim->leases == NULL || !sim->members[number].up)
 		return;
-	raft_get_own_status(replica_core(sim->members[number].replica), &status);
+	raft_get_own_status(sim->members[number].replica->core, &status);
 	if (status.role != RAFT_LEADER)
 		return;
 	check_covered(sim, number, &status);

@@ -12,7 +12,7 @@
 void sim_places_turn(struct sim *sim, unsigned number)
 {
 	struct sim_member *member = &sim->members[number];
-	const struct raft *core = replica_core(member->replica);
+	const struct raft *core = member->replica->core;
 	struct raft_status status;
 	uint64_t index = 0;
 	if (!member->goes_on || member->dying || member->stopped_us != 0 || sim->checks->members[number].retired ||

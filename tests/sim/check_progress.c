@@ -110,7 +110,7 @@ static unsigned voters(const struct sim *sim, unsigned number)
 /* By the configuration that it has now: in this very turn another one may have come, which names another directory. */
 static bool is_named(const struct sim *sim, unsigned number, const struct wire_message *message)
 {
-	const struct raft *core = replica_core(sim->members[number].replica);
+	const struct raft *core = sim->members[number].replica->core;
 	struct raft_status status;
 	uint64_t index = 0;
 	raft_get_own_status(core, &status);
@@ -126,7 +126,7 @@ bool sim_progress_believes(const struct sim *sim, unsigned number, const struct 
 	return member->view.index > 0 && message->from >= 1 && message->from <= sim_members(sim) &&
 	       message->to == member->id && message->from_incarnation != 0 &&
 	       member->view.incarnations[message->from - 1] == message->from_incarnation &&
-	       is_named(sim, number, message) && storage_has_room(replica_storage(member->replica));
+	       is_named(sim, number, message) && storage_has_room(member->replica->storage);
 }
 
 static void hear_append(struct sim *sim, unsigned number, const struct wire_message *message)
@@ -148,8 +148,7 @@ static bool is_far(const struct sim *sim, unsigned number, const struct wire_mes
 {
 	if (message->type == WIRE_HELLO)
 		return message->hello.version_min > RAFT_LEVEL_LIMIT;
-	return raft_is_far_term(replica_core(sim->members[number].replica), message->term,
-				message->type == WIRE_APPEND);
+	return raft_is_far_term(sim->members[number].replica->core, message->term, message->type == WIRE_APPEND);
 }
 
 void sim_progress_heard(struct sim *sim, unsigned number, const uint8_t *frame, size_t len, bool forged)
@@ -195,7 +194,7 @@ static void note_snapshots(struct sim *sim, unsigned number)
 {
 	struct member_progress *progress = &sim->progress->members[number];
 	const struct sim_shadow *shadow = &sim->checks->members[number].shadow;
-	const struct raft *core = replica_core(sim->members[number].replica);
+	const struct raft *core = sim->members[number].replica->core;
 	for (unsigned k = 0; k < shadow->n_snapshots; k++)
 		if (shadow->snapshots[k].index > progress->snapshot &&
 		    raft_term_at(core, shadow->snapshots[k].index) == shadow->snapshots[k].term)
@@ -252,7 +251,7 @@ static void check_disk(struct sim *sim, unsigned number, const struct raft_statu
 	struct member_progress *progress = &sim->progress->members[number];
 	const struct raft_options options = sim_raft_options(sim, number);
 	struct disk *disk = sim->members[number].disk_files;
-	struct storage *storage = replica_storage(sim->members[number].replica);
+	struct storage *storage = sim->members[number].replica->storage;
 	struct storage_stats stats;
 	uint64_t limit_us = options.election_timeout_max_us + 2 * options.heartbeat_us;
 	uint64_t durable_seq = storage_durable_seq(storage);

@@ -12,7 +12,7 @@
 static bool may_write(struct sim *sim, unsigned number)
 {
 	const struct sim_member *member = &sim->members[number];
-	const struct storage *storage = replica_storage(member->replica);
+	const struct storage *storage = member->replica->storage;
 	struct storage_stats stats;
 	storage_get_stats(storage, &stats);
 	return sim_member_listens(sim, number) && !member->dying && storage_has_room(storage) &&

@@ -64,7 +64,7 @@ void sim_reads_asked(struct sim *sim, unsigned number, uint64_t ticket)
 {
 	struct reader *reader = &sim->reads->members[number];
 	struct raft_status status;
-	raft_get_own_status(replica_core(sim->members[number].replica), &status);
+	raft_get_own_status(sim->members[number].replica->core, &status);
 	if (reader->term != status.hard_state.term)
 		memset(reader->followed, 0, sizeof reader->followed);
 	reader->term = status.hard_state.term;
@@ -137,7 +137,7 @@ static void confirm_by_dropped(struct sim *sim, unsigned number, const struct si
 {
 	const struct raft_status *before = &sim->checks->members[number].before;
 	struct raft_status now;
-	raft_get_own_status(replica_core(sim->members[number].replica), &now);
+	raft_get_own_status(sim->members[number].replica->core, &now);
 	if (before->role != RAFT_LEADER || now.hard_state.term == before->hard_state.term)
 		return;
 	for (unsigned k = 0; k < SIM_MEMBERS_MAX; k++) {

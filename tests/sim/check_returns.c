@@ -104,7 +104,7 @@ static uint64_t named(const struct sim *sim, unsigned number, const struct raft_
 {
 	uint64_t index = 0;
 	const struct raft_config *config =
-		raft_config_at(replica_core(sim->members[number].replica), status->last_index, &index);
+		raft_config_at(sim->members[number].replica->core, status->last_index, &index);
 	const struct raft_config_member *member = config != NULL ? raft_config_find(config, id) : NULL;
 	return member != NULL ? member->incarnation : 0;
 }
@@ -113,7 +113,7 @@ static void hear_hello(struct sim *sim, unsigned number, const struct wire_messa
 {
 	struct raft_status status;
 	unsigned member = (unsigned)message->from - 1;
-	raft_get_own_status(replica_core(sim->members[number].replica), &status);
+	raft_get_own_status(sim->members[number].replica->core, &status);
 	if (status.role != RAFT_LEADER || message->from_incarnation == 0 ||
 	    named(sim, number, &status, message->from) == message->from_incarnation)
 		return;
@@ -128,10 +128,10 @@ static void hear_named(struct sim *sim, unsigned number, const struct wire_messa
 {
 	struct led *led = &sim->returns->led[number];
 	struct raft_status status;
-	raft_get_own_status(replica_core(sim->members[number].replica), &status);
+	raft_get_own_status(sim->members[number].replica->core, &status);
 	if (status.role != RAFT_LEADER || status.hard_state.term != led->term ||
 	    named(sim, number, &status, message->from) != message->from_incarnation ||
-	    !storage_has_room(replica_storage(sim->members[number].replica)))
+	    !storage_has_room(sim->members[number].replica->storage))
 		return;
 	for (unsigned k = 0; k < HEARD_MAX; k++) {
 		led->of[message->from - 1].heard[k].round = led->round;
@@ -152,14 +152,14 @@ static void hear_answer(struct sim *sim, unsigned number, const struct wire_mess
 {
 	struct owed *owed = &sim->returns->owed[number];
 	struct raft_status status;
-	raft_get_own_status(replica_core(sim->members[number].replica), &status);
+	raft_get_own_status(sim->members[number].replica->core, &status);
 	uint64_t incarnation = named(sim, number, &status, message->from);
 	if (status.role != RAFT_LEADER || incarnation == 0 || incarnation == message->from_incarnation)
 		return;
 	if (message->term == status.hard_state.term)
 		owed->answers |= 1u << (message->from - 1);
 	if (message->term > status.hard_state.term && message->term > owed->told_term &&
-	    storage_has_room(replica_storage(sim->members[number].replica)))
+	    storage_has_room(sim->members[number].replica->storage))
 		owed->told_term = message->term;
 }
 

@@ -65,7 +65,7 @@ unsigned sim_members_wrong(const struct sim *sim)
 		if (!member->up || !member->wrong_state || !sim_member_belongs(sim, k) ||
 		    sim->committed.voters == 1u << k || (sim->committed.voters & ~there) != 0)
 			continue;
-		raft_get_status(replica_core(member->replica), &status);
+		raft_get_status(member->replica->core, &status);
 		if (status.commit > member->wrong_since + 4 * sim->plan.checkpoint_entries)
 			return k;
 	}

@@ -33,7 +33,7 @@ static void check_refusals(const struct sim *sim, unsigned number, int why)
 
 static void check_log(const struct sim *sim, unsigned number)
 {
-	struct storage *storage = replica_storage(sim->members[number].replica);
+	struct storage *storage = sim->members[number].replica->storage;
 	const struct storage_write write = {.seq = UINT64_MAX, .term = 1};
 	const struct storage_snapshot_begin begin = {.index = UINT64_MAX, .term = 1};
 	const uint8_t byte = 0;

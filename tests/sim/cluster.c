@@ -237,7 +237,7 @@ static void check_room(struct sim *sim, unsigned number)
 {
 	const struct replicator *replica = sim->members[number].replica;
 	struct storage_stats stats;
-	storage_get_stats(replica_storage(sim->members[number].replica), &stats);
+	storage_get_stats(sim->members[number].replica->storage, &stats);
 	if (stats.full && (replicator_failed_checks(replica) & REPLICATOR_CHECK_ROOM) == 0)
 		sim_fail(sim, "member %u has refused a write for want of room, and does not call itself full", number + 1);
 }
@@ -292,7 +292,7 @@ static bool step_time(struct sim *sim, unsigned number)
 	struct sim_member *member = &sim->members[number];
 	struct replicator_status status;
 	struct raft_status core;
-	raft_get_own_status(replica_core(member->replica), &core);
+	raft_get_own_status(member->replica->core, &core);
 	if (core.role != RAFT_LEADER || core.level < RAFT_LEVEL_MAJORITY_TIME)
 		return false;
 	replicator_get_status(member->replica, &status, sizeof status);
@@ -350,7 +350,7 @@ static bool take_turn(struct sim *sim, unsigned number)
 	unsigned life = member->life;
 	member->effort = kv_store_effort(member->store);
 	int r = replica_process(member->replica, read_us, sim_clock_wall_ms(sim, number));
-	raft_settle_promise(replica_core(member->replica), now_us);
+	raft_settle_promise(member->replica->core, now_us);
 	charge_turn(sim, member);
 	member->goes_on = r == 0;
 	end_turn(sim, number, r);

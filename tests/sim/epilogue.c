@@ -347,7 +347,7 @@ static bool find_members(const struct sim *sim, struct raft_config *ret)
 		if (!sim->members[k].up)
 			continue;
 		replicator_get_status(sim->members[k].replica, &status, sizeof status);
-		const struct raft_config *config = raft_config_in_force(replica_core(sim->members[k].replica), &index);
+		const struct raft_config *config = raft_config_in_force(sim->members[k].replica->core, &index);
 		if (status.role != RAFT_LEADER || config == NULL)
 			continue;
 		*ret = *config;

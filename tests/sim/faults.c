@@ -531,7 +531,7 @@ static void calm_state(struct sim *sim, unsigned number)
 	struct raft_status status;
 	if (!member->up || !member->wrong_state)
 		return;
-	raft_get_status(replica_core(member->replica), &status);
+	raft_get_status(member->replica->core, &status);
 	member->wrong_since = status.commit;
 	if (sim->plan.trial != 0)
 		sim_member_crash(sim, number, SIM_KILL);

@@ -74,7 +74,7 @@ static uint64_t voters_left(const struct sim *sim, unsigned leader)
 {
 	struct raft_status status;
 	uint64_t left = (uint64_t)1 << leader;
-	raft_get_status(replica_core(sim->members[leader].replica), &status);
+	raft_get_status(sim->members[leader].replica->core, &status);
 	for (unsigned k = 0; k < status.n_peers; k++) {
 		const struct raft_progress *peer = &status.peers[k];
 		if (peer->voter && (peer->match > 0 || sim->members[peer->id - 1].up))

@@ -73,9 +73,8 @@ static bool is_known(const struct sim *sim, unsigned number)
 		uint64_t index = 0;
 		if (!sim->members[k].up)
 			continue;
-		raft_get_own_status(replica_core(sim->members[k].replica), &status);
-		const struct raft_config *config =
-			raft_config_at(replica_core(sim->members[k].replica), status.commit, &index);
+		raft_get_own_status(sim->members[k].replica->core, &status);
+		const struct raft_config *config = raft_config_at(sim->members[k].replica->core, status.commit, &index);
 		const struct raft_config_member *member = config != NULL ? raft_config_find(config, number + 1) : NULL;
 		if (config == NULL || index < newest)
 			continue; /* one and the same, where it is as new: it is committed */

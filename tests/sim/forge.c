@@ -106,7 +106,7 @@ static const char *wrong_append(struct forger *forger, struct wire_message *mess
 static const char *wrong_base(struct forger *forger, struct wire_message *message)
 {
 	uint64_t base = forger->status.base_index;
-	uint64_t base_term = raft_term_at(replica_core(forger->sim->members[forger->to].replica), base);
+	uint64_t base_term = raft_term_at(forger->sim->members[forger->to].replica->core, base);
 	uint64_t term = base_term > 1 && sim_random_below(&forger->random, 2) == 0 ? 1 : base_term + 1;
 	message->append.prev_index = base - 1;
 	message->append.prev_term = 1;
@@ -126,7 +126,7 @@ static const char *wrong_leader(struct forger *forger, struct wire_message *mess
 	if (commit <= base || commit < 2)
 		return NULL;
 	uint64_t at = base + 1 + sim_random_below(&forger->random, commit - base);
-	uint64_t before = raft_term_at(replica_core(forger->sim->members[forger->to].replica), at - 1);
+	uint64_t before = raft_term_at(forger->sim->members[forger->to].replica->core, at - 1);
 	message->append.prev_index = at - 1;
 	message->append.prev_term = before;
 	message->append.commit = commit;
@@ -143,7 +143,7 @@ static const char *wrong_leader(struct forger *forger, struct wire_message *mess
 static const char *wrong_config(struct forger *forger, struct wire_message *message)
 {
 	uint64_t index = 0;
-	const struct raft *core = replica_core(forger->sim->members[forger->to].replica);
+	const struct raft *core = forger->sim->members[forger->to].replica->core;
 	const struct raft_config *known = raft_config_at(core, forger->status.last_index, &index);
 	if (known == NULL || known->n_members == 0 || forger->status.last_index == 0)
 		return NULL;
@@ -336,7 +336,7 @@ static uint64_t bad_frames(const struct sim *sim, unsigned member)
  * not take. */
 static bool looks(const struct sim *sim, unsigned member)
 {
-	const struct storage *storage = replica_storage(sim->members[member].replica);
+	const struct storage *storage = sim->members[member].replica->storage;
 	struct storage_stats stats;
 	storage_get_stats(storage, &stats);
 	return storage_takes(storage, 1, WIRE_FRAME_SIZE_MAX, false) &&
@@ -349,7 +349,7 @@ int sim_forge(struct sim *sim, unsigned from, unsigned to, uint64_t seed)
 	const struct sim_member *member = &sim->members[to];
 	if (from == to || !sim_member_listens(sim, to))
 		return 0;
-	raft_get_status(replica_core(member->replica), &forger.status);
+	raft_get_status(member->replica->core, &forger.status);
 	struct wire_message message = {.cluster = SIM_CLUSTER,
 				       .from = from + 1,
 				       .from_incarnation = sim->members[from].incarnation,
@@ -381,7 +381,7 @@ int sim_fault_hollow_refusal(struct sim *sim, const struct sim_fault *fault)
 	unsigned leader = sim_fault_leader(sim);
 	if (leader == sim_members(sim) || !sim_member_listens(sim, leader))
 		return 0;
-	raft_get_status(replica_core(sim->members[leader].replica), &status);
+	raft_get_status(sim->members[leader].replica->core, &status);
 	if (status.n_peers == 0)
 		return 0;
 	const struct raft_progress *peer = &status.peers[fault->a % status.n_peers];
@@ -414,7 +414,7 @@ int sim_fault_hollow_refusal(struct sim *sim, const struct sim_fault *fault)
 static void draw_stranger(struct sim *sim, struct sim_random *random, unsigned to, struct wire_message *message)
 {
 	struct raft_status status;
-	raft_get_status(replica_core(sim->members[to].replica), &status);
+	raft_get_status(sim->members[to].replica->core, &status);
 	*message = (struct wire_message){.cluster = SIM_CLUSTER,
 					 .from = SIM_MEMBERS_MAX + 1 + sim_random_below(random, STRANGERS),
 					 .from_incarnation = sim_random_u64(random) | 1,
@@ -435,7 +435,7 @@ int sim_fault_strangers(struct sim *sim, const struct sim_fault *fault)
 	uint64_t n = 1 + sim_random_below(&random, 2 * STRANGERS);
 	if (!sim_member_listens(sim, to))
 		return 0;
-	raft_get_status(replica_core(sim->members[to].replica), &status);
+	raft_get_status(sim->members[to].replica->core, &status);
 	if (status.hard_state.term < 2)
 		return 0;
 	sim_note(sim, "%u hears of %" PRIu64 " strangers", to + 1, n);

@@ -181,7 +181,7 @@ static void reply(struct host *host, unsigned member, struct host_item *request,
 	struct host_link *link = &host->links[member];
 	struct kv_frame frame = {0};
 	struct raft_status status;
-	raft_get_own_status(replica_core(host->sim->members[member].replica), &status);
+	raft_get_own_status(host->sim->members[member].replica->core, &status);
 	answer.term = status.hard_state.term;
 	bool pace = request->type == KV_REQUEST_COMMAND && host_mishap(host, answer.answer == KV_ANSWER_BUSY ? 2 : 300);
 	uint8_t *body = kv_frame_add(&frame, request->id, pace ? KV_REPLY_PACE : 0, KV_REPLY_BODY_SIZE(answer.size));
@@ -442,7 +442,7 @@ void host_links_serve(struct host *host)
 		}
 		if (TAILQ_EMPTY(&link->taken) || !serves(host, k) || sim_member_loads(host->sim, k))
 			continue;
-		raft_get_own_status(replica_core(host->sim->members[k].replica), &status);
+		raft_get_own_status(host->sim->members[k].replica->core, &status);
 		execute_reads(host, k, status.role == RAFT_LEADER);
 	}
 }

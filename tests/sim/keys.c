@@ -157,7 +157,7 @@ static void equip_outsider(struct sim *sim, unsigned member)
 static uint64_t term_of(const struct sim *sim, unsigned member)
 {
 	struct raft_status status;
-	raft_get_own_status(replica_core(sim->members[member].replica), &status);
+	raft_get_own_status(sim->members[member].replica->core, &status);
 	return status.hard_state.term;
 }
 
@@ -165,7 +165,7 @@ static void note_committed(struct sim *sim, unsigned member, const struct keyrin
 {
 	struct sim_keys *keys = sim->keys;
 	uint64_t index = 0;
-	const struct raft_config *config = raft_config_in_force(replica_core(sim->members[member].replica), &index);
+	const struct raft_config *config = raft_config_in_force(sim->members[member].replica->core, &index);
 	(void)keyring_free(keys->committed);
 	keys->committed = copy(list);
 	keys->committed_term = term_of(sim, member);

@@ -188,7 +188,7 @@ void sim_level_sent(struct sim *sim, unsigned from, unsigned to, uint32_t entry)
  * member. */
 static bool has_committed_config(const struct sim *sim, unsigned number)
 {
-	uint64_t term = raft_term_at(replica_core(sim->members[number].replica), sim->committed.index);
+	uint64_t term = raft_term_at(sim->members[number].replica->core, sim->committed.index);
 	raft_assert(sim->committed.term != 0); /* who sees first that it is committed has it still */
 	return term == 0 || term == sim->committed.term;
 }

@@ -31,7 +31,7 @@ static void answer(struct sim *sim, unsigned member, const struct sim_answer *re
 void sim_machine_refuse(struct sim *sim, unsigned member, uint64_t ticket, int result)
 {
 	struct raft_status status;
-	raft_get_status(replica_core(sim->members[member].replica), &status);
+	raft_get_status(sim->members[member].replica->core, &status);
 	answer(sim, member, &(struct sim_answer){.ticket = ticket, .result = result, .leader = (unsigned)status.leader},
 	       NULL);
 }
@@ -60,7 +60,7 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 	uint64_t memory_before = kv_store_memory(member->store);
 	struct kv_reply reply = kv_store_apply(member->store, index, time_ms, data, size);
 	check_growth(machine, memory_before, data, size);
-	struct raft_entry entry = {.term = raft_term_at(replica_core(member->replica), index),
+	struct raft_entry entry = {.term = raft_term_at(member->replica->core, index),
 				   .time_ms = time_ms,
 				   .type = RAFT_ENTRY_COMMAND,
 				   .data = data,

@@ -117,7 +117,7 @@ static uint32_t count_admitted(struct sim *sim, unsigned number, const struct re
 		if (*ret_verdict != ADMISSION_ACCEPT)
 			return k;
 		if (status.applied < status.last_index &&
-		    raft_term_at(replica_core(member->replica), status.applied + 1) != status.term &&
+		    raft_term_at(member->replica->core, status.applied + 1) != status.term &&
 		    kv_command_growth(NULL, &command, NULL, 0).bytes > 0)
 			sim_fail(sim, "member %u gives away room before it knows what the entries of earlier terms take",
 				 number + 1);
@@ -146,7 +146,7 @@ static bool needs_level(const struct sim_member *member, const struct replicator
 static void check_refusal(struct sim *sim, unsigned number, int why)
 {
 	struct raft_status status;
-	raft_get_own_status(replica_core(sim->members[number].replica), &status);
+	raft_get_own_status(sim->members[number].replica->core, &status);
 	if ((why == REPLICATOR_E_DISK_FULL || why == REPLICATOR_E_BUSY) && status.role != RAFT_LEADER)
 		sim_fail(sim, "member %u does not lead, and refuses a write with: %s", number + 1,
 			 replicator_result_name(why));

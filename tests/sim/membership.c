@@ -30,7 +30,7 @@ static void start_those_added(struct sim *sim)
 /* Records the member's latest configuration, and updates the cluster's committed configuration if the member knows a newer version. */
 void sim_membership_update(struct sim *sim, unsigned number)
 {
-	const struct raft *core = replica_core(sim->members[number].replica);
+	const struct raft *core = sim->members[number].replica->core;
 	struct sim_view *view = &sim->members[number].view;
 	struct raft_status status;
 	uint64_t index = 0;

@@ -137,7 +137,7 @@ int sim_operator_bootstrap(struct sim *sim, unsigned member)
 	struct raft_status status;
 	if (!sim_member_listens(sim, member))
 		return 0;
-	raft_get_status(replica_core(sim->members[member].replica), &status);
+	raft_get_status(sim->members[member].replica->core, &status);
 	bool blank = status.config_index == 0 && status.last_index == 0 && status.hard_state.term == 0;
 	if (blank && (member > 0 || sim->committed.index > 0))
 		return 0;

@@ -277,7 +277,7 @@ static void compare_start(const struct sim *sim, unsigned number, const struct s
 			  const struct before *before)
 {
 	struct raft_status status;
-	raft_get_status(replica_core(sim->members[number].replica), &status);
+	raft_get_status(sim->members[number].replica->core, &status);
 	bool all_refused = are_all_refused(sim, before);
 	if (status.base_index < check->base_index && (sim->counts.read_errors > before->read_errors || all_refused))
 		return;

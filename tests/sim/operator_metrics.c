@@ -81,7 +81,7 @@ static void look_at_metrics(const struct sim *sim, unsigned number)
 	struct replicator_metrics metrics;
 	struct raft_status core;
 	replicator_get_metrics(member->replica, &metrics, sizeof metrics);
-	raft_get_status(replica_core(member->replica), &core);
+	raft_get_status(member->replica->core, &core);
 	check_membership(sim, number, &metrics);
 	check_peers(sim, number, &metrics, sim_clock_us(sim, number) - member->started_us);
 	check_disk(sim, number, &metrics);

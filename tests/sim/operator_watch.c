@@ -113,7 +113,7 @@ static void check_beats(struct sim *sim, unsigned member, uint64_t after, const 
 			const struct kv_beats *before)
 {
 	struct raft_status status;
-	raft_get_status(replica_core(sim->members[member].replica), &status);
+	raft_get_status(sim->members[member].replica->core, &status);
 	uint64_t last = beats->count > 0 ? beats->beats[beats->count - 1].number : after;
 	if (beats->id != member + 1 || beats->role != status.role || beats->term != status.hard_state.term ||
 	    beats->leader != status.leader || beats->heartbeat_us != sim->plan.heartbeat_us ||

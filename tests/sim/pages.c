@@ -50,7 +50,7 @@ static uint8_t *answer_data(const struct question *question, size_t size)
 /* As raftd says, and the same with less patience. */
 static uint64_t failed_checks(const struct question *question, const struct replicator_status *status)
 {
-	const struct storage *storage = replica_storage(question->member->replica);
+	const struct storage *storage = question->member->replica->storage;
 	return replicator_failed_checks(question->member->replica) |
 	       (storage_oldest_write_age_us(storage) >= DISK_ALIVE_US ? KV_CHECK_DISK : 0) |
 	       (sim_member_loads(question->sim, question->number) ? KV_CHECK_RECOVERED : 0) |
@@ -61,7 +61,7 @@ static uint64_t failed_checks(const struct question *question, const struct repl
 
 static uint64_t alarms(const struct question *question)
 {
-	const struct storage *storage = replica_storage(question->member->replica);
+	const struct storage *storage = question->member->replica->storage;
 	const struct sim_plan *plan = &question->sim->plan;
 	struct storage_stats stats;
 	storage_get_stats(storage, &stats);
@@ -108,7 +108,7 @@ static void answer_beats(const struct question *question)
 	}
 	struct replicator_metrics metrics;
 	replicator_get_metrics(replica, &metrics, sizeof metrics);
-	raft_get_status(replica_core(replica), &status);
+	raft_get_status(replica->core, &status);
 	struct kv_beats answer = {.id = question->number + 1,
 				  .role = status.role,
 				  .term = status.hard_state.term,

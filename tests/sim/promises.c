@@ -40,7 +40,7 @@ void sim_promises_started(struct sim *sim, unsigned number)
 		return;
 	if (sim_platter_promise_rotten(member->disk_files))
 		sim_fail(sim, "member %u starts, and cannot know what it has promised", number + 1);
-	raft_get_status(replica_core(member->replica), &status);
+	raft_get_status(member->replica->core, &status);
 	member->promised_before_us = member->promised_us;
 	if (status.hard_state.term > 0 && status.promise_us < member->started_us + member->promised_us)
 		sim_fail(sim,

@@ -266,8 +266,8 @@ static bool is_full(const struct sim *sim, unsigned member)
 {
 	struct storage_stats stats;
 	struct raft_status status;
-	storage_get_stats(replica_storage(sim->members[member].replica), &stats);
-	raft_get_own_status(replica_core(sim->members[member].replica), &status);
+	storage_get_stats(sim->members[member].replica->storage, &stats);
+	raft_get_own_status(sim->members[member].replica->core, &status);
 	return stats.full && sim->members[member].full_term == status.hard_state.term;
 }
 

@@ -7,7 +7,8 @@
 #ifndef RAFT_KV_TESTS_REPLICA_CLUSTER_H
 #define RAFT_KV_TESTS_REPLICA_CLUSTER_H
 
-#include "daemon/replicator/replica.h"
+#include "daemon/replicator/members/members.h"
+#include "daemon/replicator/turn.h"
 #include "daemon/transport/wire.h"
 #include "tests/unit/memory_disk.h"
 

@@ -35,7 +35,7 @@ static void run_to_the_middle(struct replica_cluster *cluster)
 		cluster_run_ms(cluster, 1);
 	assert_int_equal(node->n_loads, before + 1);
 	assert_in_range(node->restore.at, FILLING / 4, FILLING - 1);
-	assert_false(storage_snapshot_any(replica_storage(node->replica)));
+	assert_false(storage_snapshot_any(node->replica->storage));
 }
 
 static void expect_installed(struct replica_cluster *cluster, unsigned leader)

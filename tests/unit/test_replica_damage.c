@@ -340,7 +340,7 @@ static void rotten_newest_snapshot_is_passed_over(void **state)
 		cluster_run_ms(cluster, 1000);
 	}
 	uint64_t hash = node->hash;
-	assert_true(storage_snapshot_newest(replica_storage(node->replica), &newest));
+	assert_true(storage_snapshot_newest(node->replica->storage, &newest));
 	cluster_kill(cluster, 1);
 	(void)snprintf(name, sizeof name, "snapshot-%016llx", (unsigned long long)newest.index);
 	memory_disk_contents(node->disk, name, &size)[size / 2] ^= 1;
@@ -469,7 +469,7 @@ static void give_snapshot_up(bool leads)
 		cluster_run_ms(cluster, 1000);
 		assert_int_equal(cluster_leader(cluster), first);
 	}
-	storage_snapshot_abort(replica_storage(node->replica)); /* as installing does */
+	storage_snapshot_abort(node->replica->storage); /* as installing does */
 	node->background_hangs = false;
 	cluster_run_ms(cluster, 10000);
 	assert_true(cluster_status(cluster, leader).snapshot_index >= cluster_status(cluster, leader).first_index - 1);

@@ -1,5 +1,4 @@
 /* Tests that two processes with the same member id are reported, and that a reconnecting member is not. */
-#include "daemon/replicator/turn.h"
 #include "tests/unit/replica_cluster.h"
 
 /* For `ms` milliseconds, member 1 gets a frame from member 2 on each of these connections every 100 ms. */

@@ -202,8 +202,7 @@ static void entries_of_a_newer_level_from_a_stranger_are_named(void **state)
 	uint64_t index = 0;
 	(void)state;
 	struct replicator_status before = cluster_status(cluster, 3);
-	struct raft_config config =
-		*raft_config_at(replica_core(cluster_node(cluster, 3)->replica), before.last_index, &index);
+	struct raft_config config = *raft_config_at(cluster_node(cluster, 3)->replica->core, before.last_index, &index);
 	config.level = 3;
 	struct raft_entry entry = {.term = before.term + 1,
 				   .type = RAFT_ENTRY_CONFIG,
@@ -241,7 +240,7 @@ static void one_claim_of_a_newer_level_stops_nobody(void **state)
 	unsigned leader = cluster_elect(cluster), other = leader % 3 + 1;
 	struct replicator_status before = cluster_status(cluster, other);
 	struct raft_config config =
-		*raft_config_at(replica_core(cluster_node(cluster, other)->replica), before.last_index, &index);
+		*raft_config_at(cluster_node(cluster, other)->replica->core, before.last_index, &index);
 	config.level = 3;
 	struct raft_entry entry = {.term = before.term,
 				   .type = RAFT_ENTRY_CONFIG,

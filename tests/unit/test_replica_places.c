@@ -104,7 +104,7 @@ static void member_that_was_away_votes_for_one_that_it_does_not_know(void **stat
 static void change_arrives(struct replica_cluster *cluster, unsigned from, uint64_t term, uint64_t prev,
 			   uint64_t prev_term, unsigned added)
 {
-	struct raft *core = replica_core(cluster_node(cluster, 3)->replica);
+	struct raft *core = cluster_node(cluster, 3)->replica->core;
 	struct raft_config_member member = {.id = added, .role = RAFT_MEMBER_LEARNER};
 	struct raft_entry entries[2] = {{.term = term, .type = RAFT_ENTRY_NOOP},
 					{.term = term, .type = RAFT_ENTRY_CONFIG}};

@@ -49,7 +49,7 @@ static uint64_t near(struct rogue *rogue, uint64_t number)
 static bool draw_config(struct rogue *rogue, unsigned to, struct raft_entry *entry)
 {
 	uint64_t index = 0;
-	const struct raft *core = replica_core(cluster_node(rogue->cluster, to)->replica);
+	const struct raft *core = cluster_node(rogue->cluster, to)->replica->core;
 	const struct raft_config *known = raft_config_at(core, cluster_status(rogue->cluster, to).last_index, &index);
 	if (known == NULL || known->n_members < 3)
 		return false;

@@ -31,7 +31,7 @@ static void nobody_stopped(struct replica_cluster *cluster)
 
 static bool has_room(struct replica_cluster *cluster, unsigned id)
 {
-	return storage_has_room(replica_storage(cluster_node(cluster, id)->replica));
+	return storage_has_room(cluster_node(cluster, id)->replica->storage);
 }
 
 /* Writes at whoever leads until the disk of member id is full. */
@@ -209,7 +209,7 @@ static void full_leader_finds_the_one_with_room(void **state)
 static uint64_t queued_bytes(struct replica_cluster *cluster, unsigned id)
 {
 	struct storage_stats stats;
-	storage_get_stats(replica_storage(cluster_node(cluster, id)->replica), &stats);
+	storage_get_stats(cluster_node(cluster, id)->replica->storage, &stats);
 	return stats.queued_bytes;
 }
 
@@ -408,7 +408,7 @@ static void more_than_a_frame_is_refused_on_a_full_disk(void **state)
 		cluster_write(cluster, 1, 6, 1024 * 1024);
 	cluster_run_ms(cluster, 1000);
 	struct storage_stats stats;
-	storage_get_stats(replica_storage(cluster_node(cluster, 1)->replica), &stats);
+	storage_get_stats(cluster_node(cluster, 1)->replica->storage, &stats);
 	assert_int_equal(stats.segments, 2);
 	assert_true(stats.full && has_room(cluster, 1));
 	assert_int_equal(cluster_propose(cluster, 1, 60, 1024 * 1024), REPLICATOR_E_DISK_FULL);
@@ -467,7 +467,7 @@ static void log_goes_though_every_snapshot_is_followed_by_a_start(void **state)
 		assert_int_equal(cluster_start(cluster, 1), 0);
 	}
 	cluster_run_ms(cluster, 1000);
-	storage_get_stats(replica_storage(cluster_node(cluster, 1)->replica), &stats);
+	storage_get_stats(cluster_node(cluster, 1)->replica->storage, &stats);
 	assert_in_range(stats.segments, 1, 10); /* two snapshots' worth, of ten */
 	cluster_free(cluster);
 }

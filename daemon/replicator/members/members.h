@@ -18,6 +18,9 @@ void replica_on_not_a_member(struct replicator *replica, const struct replica_fr
 void replica_tell_unasked(struct replicator *replica, uint64_t id);
 /* The member in the newest configuration before *index that has it; NULL: none has. Sets *index to that configuration's index. */
 const struct raft_config_member *replica_find_earlier(const struct replicator *replica, uint64_t id, uint64_t *index);
+/* As replicator_change, but any text that fits a configuration is an endpoint. */
+int replica_change(struct replicator *replica, const struct replicator_change *change, uint64_t *ret_index)
+	__attribute__((warn_unused_result));
 /* Proposes the next configuration. Results are as for replicator_change. */
 int replica_propose_config(struct replicator *replica, const struct raft_config *config)
 	__attribute__((warn_unused_result));
