@@ -186,7 +186,7 @@ static void take_message(struct replicator *replica, const struct replica_frame 
 	const struct wire_message *wire = &frame->wire;
 	bool is_append = wire->type == WIRE_APPEND, has_entries = is_append && wire->append.n_entries > 0;
 	struct raft_message message = replica_message_of(wire);
-	struct raft_event event = {.type = RAFT_EVENT_MESSAGE, .now_us = replica->now_us, .message = &message};
+	struct raft_event event = {.type = RAFT_EVENT_MESSAGE, .message = &message};
 
 	if (is_append && (!replica_may_take(replica, frame) || doubts_term(replica, wire)))
 		return;
@@ -275,7 +275,7 @@ static void admit(struct replicator *replica, const struct transport_event *arri
 
 static void take_news(struct replicator *replica, const struct transport_event *news)
 {
-	const struct raft_event down = {.type = RAFT_EVENT_PEER_DOWN, .now_us = replica->now_us, .peer = news->peer};
+	const struct raft_event down = {.type = RAFT_EVENT_PEER_DOWN, .peer = news->peer};
 	const struct replica_about about = {.peer = news->peer};
 	struct replica_peer *peer = replica_find_peer(replica, news->peer);
 	uint64_t id = news->peer;

@@ -8,8 +8,8 @@
 
 /* Copies the status, the feature level and the cluster identity from the core. */
 void replica_follow_core(struct replicator *replica);
-/* Passes one event to the core and carries out the result. `entries` are the event's new entries, or NULL. Returns the core's
- * result or a negative errno. A disk error also stops the member. */
+/* Passes one event to the core with the present time, and carries out the result. `entries` are the event's new entries, or NULL. Returns
+ * the core's result or a negative errno. A disk error also stops the member. */
 int replica_step(struct replicator *replica, const struct raft_event *event, const struct raft_entry *entries)
 	__attribute__((warn_unused_result));
 /* A step without entries, for which no caller waits. A refusal is ignored, and an error stops the member. */

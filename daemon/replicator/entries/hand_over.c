@@ -46,7 +46,7 @@ uint64_t replica_tick_deadline_us(const struct replicator *replica)
 
 void replica_tick(struct replicator *replica)
 {
-	struct raft_event event = {.type = RAFT_EVENT_TICK, .now_us = replica->now_us};
+	struct raft_event event = {.type = RAFT_EVENT_TICK};
 	if (replica->now_us < replica_tick_deadline_us(replica))
 		return;
 	if (replica_has_room(replica, &event))
@@ -73,7 +73,7 @@ static uint64_t next_target(const struct replicator *replica)
 
 static void hand_over(struct replicator *replica, uint64_t target)
 {
-	struct raft_event event = {.type = RAFT_EVENT_TRANSFER, .now_us = replica->now_us, .transfer_target = target};
+	struct raft_event event = {.type = RAFT_EVENT_TRANSFER, .transfer_target = target};
 	replica_tell_core(replica, &event);
 }
 

@@ -66,9 +66,7 @@ int replica_admit(const struct replicator *replica)
 
 int replica_append_commands(struct replicator *replica, const struct raft_entry *entries, uint32_t n)
 {
-	struct raft_event event = {.type = RAFT_EVENT_PROPOSE,
-				   .now_us = replica->now_us,
-				   .propose = {.sizes = replica->sizes, .n_entries = n}};
+	struct raft_event event = {.type = RAFT_EVENT_PROPOSE, .propose = {.sizes = replica->sizes, .n_entries = n}};
 	int r = replica_request(replica, &event, entries);
 	if (r == REPLICATOR_E_BUSY)
 		replica_note_refusal(replica);
@@ -152,7 +150,6 @@ int replica_start_read(struct replicator *replica, struct pending_read read)
 	if (pending_push(&requests->reads, &read) != 0)
 		return -ENOMEM;
 	struct raft_event event = {.type = RAFT_EVENT_READ,
-				   .now_us = replica->now_us,
 				   .read_id = requests->n_released_reads + requests->reads.count};
 	int r = replica_request(replica, &event, NULL);
 	if (r != 0)
@@ -169,7 +166,7 @@ int replicator_read(struct replicator *replica, uint64_t ticket)
 int replicator_transfer(struct replicator *replica, uint64_t target)
 {
 	int r = replica_enter(replica, false);
-	struct raft_event event = {.type = RAFT_EVENT_TRANSFER, .now_us = replica->now_us, .transfer_target = target};
+	struct raft_event event = {.type = RAFT_EVENT_TRANSFER, .transfer_target = target};
 	return r != 0 ? r : replica_request(replica, &event, NULL);
 }
 

@@ -63,7 +63,7 @@ void replica_note_durable(struct replicator *replica)
 {
 	struct replica_steps *steps = &replica->steps;
 	uint64_t durable = storage_durable_seq(replica->storage);
-	struct raft_event event = {.type = RAFT_EVENT_PERSISTED, .now_us = replica->now_us, .persisted_seq = durable};
+	struct raft_event event = {.type = RAFT_EVENT_PERSISTED, .persisted_seq = durable};
 	if (durable == steps->durable_seq)
 		return;
 	raft_assert(durable > steps->durable_seq);
@@ -84,7 +84,7 @@ void replica_watch_disk(struct replicator *replica)
 		return;
 	replica->steps.is_stall_reported = true;
 	replica_log(replica, 4, "disk-stalled", "the disk has not answered for %ju ms", age / 1000);
-	struct raft_event stalled = {.type = RAFT_EVENT_DISK_STALLED, .now_us = replica->now_us};
+	struct raft_event stalled = {.type = RAFT_EVENT_DISK_STALLED};
 	replica_tell_core(replica, &stalled);
 }
 
@@ -297,6 +297,7 @@ int replica_step(struct replicator *replica, const struct raft_event *event, con
 	struct raft_update update;
 	struct raft_event told = *event;
 
+	told.now_us = replica->now_us;
 	told.no_room = !storage_takes(replica->storage, 1, raft_own_config_size_max(replica->core), true);
 	int result = raft_step(replica->core, &told, &update);
 

@@ -447,7 +447,7 @@ void replica_reply_to_read(struct replicator *replica, const struct pending_read
 void replica_tell_submitters(struct replicator *replica)
 {
 	struct replica_submitters *submitters = &replica->submitters;
-	const struct raft_event tick = {.type = RAFT_EVENT_TICK, .now_us = replica->now_us};
+	const struct raft_event tick = {.type = RAFT_EVENT_TICK};
 	uint32_t n_readers = submitters->n_readers;
 	bool any = n_readers > 0;
 	if (!submitters->some_wait)

@@ -33,7 +33,7 @@ static void founding_config(const struct replicator *replica, struct raft_config
 
 static int found(struct replicator *replica, const struct raft_config *config)
 {
-	struct raft_event event = {.type = RAFT_EVENT_BOOTSTRAP, .now_us = replica->now_us, .bootstrap = config};
+	struct raft_event event = {.type = RAFT_EVENT_BOOTSTRAP, .bootstrap = config};
 	int r = replica_request(replica, &event, NULL);
 
 	if (r == 0)

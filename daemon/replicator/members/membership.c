@@ -20,7 +20,6 @@
 int replica_propose_config(struct replicator *replica, const struct raft_config *config)
 {
 	struct raft_event event = {.type = RAFT_EVENT_CONFIG,
-				   .now_us = replica->now_us,
 				   .config = {.config = config, .previous_index = replica->status.config_index}};
 
 	return storage_has_room(replica->storage) ? replica_request(replica, &event, NULL) : REPLICATOR_E_DISK_FULL;

@@ -244,7 +244,6 @@ static struct raft_event installed_event(const struct replicator *replica)
 	const struct replica_restoring *restoring = &replica->installing.restoring;
 	return (struct raft_event){
 		.type = RAFT_EVENT_SNAPSHOT_INSTALLED,
-		.now_us = replica->now_us,
 		.snapshot = {.index = restoring->received.index,
 			     .term = restoring->received.term,
 			     .leader_term = restoring->received.leader_term,
