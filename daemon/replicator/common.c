@@ -185,7 +185,7 @@ struct wire_message replica_wire_message(const struct replicator *replica, uint8
 
 	return (struct wire_message){
 		.type = type,
-		.cluster = replica->options.cluster,
+		.cluster = replica->options.storage.cluster_id,
 		.identity = has_identity ? replica->identity : 0,
 		.from = replica->options.raft.id,
 		.from_incarnation = replica->incarnation,

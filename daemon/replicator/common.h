@@ -25,8 +25,6 @@
 #define REPLICA_CHECKPOINTS 64u /* enough for several heartbeat intervals under the heaviest load */
 
 struct replica_options {
-	uint64_t cluster;
-	uint64_t seed;
 	struct raft_config founders;   /* the members of the configuration file; their roles do not matter */
 	uint64_t snapshot_log_bytes;   /* a snapshot is due when the log since the last one is larger than this */
 	uint32_t snapshot_log_percent; /* and larger than this share of the last snapshot */
@@ -37,7 +35,7 @@ struct replica_options {
 	/* Reads CLOCK_BOOTTIME or CLOCK_REALTIME. `arg` is the state machine's. NULL: the system's clocks are read. */
 	uint64_t (*read_clock_us)(void *arg, clockid_t clock);
 	bool heal;		  /* a damaged data directory is set aside, and the member rejoins as a new one (README.md says when) */
-	struct raft_options raft; /* but for its seed, and promised_us, which is in the directory */
+	struct raft_options raft; /* its incarnation and promised_us are read from the directory at the start */
 	struct storage_options storage;
 };
 
@@ -298,7 +296,6 @@ struct replica_taking {
 	void *snapshot; /* the state machine's handle; NULL: no snapshot is being taken */
 	size_t filled, taken;
 	uint64_t next_us; /* when the next slice may be produced */
-	bool read_all;
 	bool finishing; /* the storage has all bytes, and is making them durable */
 	uint64_t retry_us;
 	bool no_room; /* the last snapshot failed for lack of room, and that was logged */

@@ -79,7 +79,7 @@ static bool decode(struct replicator *replica, const struct transport_event *arr
 	if (r != WIRE_OK)
 		replica_log_lasting(replica, about, 4, "bad-frame", "ignored a frame of %zu bytes: %s", arrived->len,
 				    wire_result_name(r));
-	else if (ret_wire->cluster != replica->options.cluster)
+	else if (ret_wire->cluster != replica->options.storage.cluster_id)
 		replica_log_lasting(
 			replica, about, 4, "bad-frame",
 			"ignored member %ju of another cluster: its raft.conf has the address of this member", from);

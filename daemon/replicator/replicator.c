@@ -213,8 +213,6 @@ static void make_options(const struct config *config, uint64_t id, struct replic
 {
 	uint64_t cluster = hash_bytes(config->cluster_name, strlen(config->cluster_name));
 	*ret = (struct replica_options){
-		.cluster = cluster != 0 ? cluster : 1,
-		.seed = random_u64(),
 		.snapshot_log_bytes = config->snapshot_log_size,
 		.snapshot_log_percent = config->snapshot_log_percent,
 		.level_limit = config->feature_level_max,
@@ -223,6 +221,7 @@ static void make_options(const struct config *config, uint64_t id, struct replic
 	make_founders(config, &ret->founders);
 	ret->raft = (struct raft_options){
 		.id = id,
+		.seed = random_u64(),
 		.heartbeat_us = (uint64_t)config->heartbeat_ms * 1000u,
 		.election_timeout_min_us = (uint64_t)config->election_timeout_min_ms * 1000u,
 		.election_timeout_max_us = (uint64_t)config->election_timeout_max_ms * 1000u,
@@ -235,7 +234,7 @@ static void make_options(const struct config *config, uint64_t id, struct replic
 	};
 	ret->raft.promise_us = ret->raft.lease ? ret->raft.election_timeout_min_us : 0;
 	ret->storage = (struct storage_options){
-		.cluster_id = ret->cluster,
+		.cluster_id = cluster != 0 ? cluster : 1,
 		.member_id = id,
 		.incarnation = random_u64(),
 		.segment_size = config->segment_size,

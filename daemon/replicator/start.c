@@ -224,7 +224,6 @@ static int start_core(struct replicator *replica, struct storage_state *state, s
 	recovered->base_index = state->base_index;
 	recovered->base_term = state->base_term;
 	recovered->commit = state->commit;
-	replica->options.raft.seed = replica->options.seed;
 	replica->options.raft.incarnation = replica->incarnation = state->incarnation;
 	replica->core = raft_new(&replica->options.raft, recovered, replica->now_us);
 	replica_close_snapshot(replica);

@@ -38,11 +38,6 @@ static struct replicator_peer_status peer_status(const struct replicator *replic
 	};
 }
 
-static bool is_blank(const struct raft_status *core)
-{
-	return core->config_index == 0 && core->n_peers == 0 && !core->member;
-}
-
 static void describe_time(const struct replicator *replica, struct replicator_status *status)
 {
 	uint64_t majority_ms = replica_poll_majority_ms(replica);
@@ -70,7 +65,7 @@ static void describe(const struct replicator *replica, struct replicator_status 
 		storage_received(replica->storage, &received);
 	*ret_status = replica->counted;
 	ret_status->id = core.id;
-	ret_status->cluster = replica->options.cluster;
+	ret_status->cluster = replica->options.storage.cluster_id;
 	ret_status->identity = replica->identity;
 	ret_status->incarnation = replica->incarnation;
 	ret_status->role = (unsigned)core.role;
@@ -98,7 +93,7 @@ static void describe(const struct replicator *replica, struct replicator_status 
 	ret_status->transfer_total = replica->installing.receiving.total;
 	ret_status->level = core.level;
 	ret_status->level_max = replica->options.level_max;
-	ret_status->blank = is_blank(&core);
+	ret_status->blank = replica_config(replica) == NULL;
 	ret_status->voter = core.self_voter;
 	ret_status->n_voters = core.n_voters;
 	ret_status->n_peers = core.n_peers;
@@ -172,7 +167,7 @@ uint64_t replicator_failed_checks(const struct replicator *replica)
 		failed |= REPLICATOR_CHECK_DISK;
 	if (replica_is_restoring(replica))
 		failed |= REPLICATOR_CHECK_RECOVERED;
-	if (is_blank(&replica->status))
+	if (replica_config(replica) == NULL)
 		failed |= REPLICATOR_CHECK_MEMBER;
 	if (replica->status.leader == RAFT_NO_MEMBER)
 		failed |= REPLICATOR_CHECK_LEADER;

@@ -55,7 +55,7 @@ struct storage_options sim_storage_options(const struct sim *sim, unsigned membe
 
 struct replica_options sim_member_options(const struct sim *sim, unsigned member)
 {
-	struct replica_options options = {.cluster = SIM_CLUSTER};
+	struct replica_options options = {0};
 	/* Most operators keep the file up to date: later it names the spares, too. Others add the member itself, no more. */
 	bool all = sim->founded && sim->plan.old_files == 0;
 	for (unsigned k = 0; k < sim_members(sim); k++)
@@ -443,7 +443,7 @@ static int open_replica(struct sim *sim, unsigned number, char *message)
 	struct sim_member *member = &sim->members[number];
 	struct replica_options options = sim_member_options(sim, number);
 	options.read_clock_us = read_clock_us;
-	options.seed = sim_random_u64(&sim->random_member);
+	options.raft.seed = sim_random_u64(&sim->random_member);
 	options.storage.incarnation = sim_random_u64(&sim->random_member) | 1;
 	sim_promises_choose(sim, number, &options.raft);
 	member->snapshot_log_bytes = options.snapshot_log_bytes;

@@ -272,7 +272,7 @@ static struct replica_options options_of(struct process *process)
 	options.read_clock_us = read_clock_us;
 	options.founders = process->file;
 	options.level_max = SIM_LEVEL_MAX;
-	options.seed = sim_random_u64(&world->random);
+	options.raft.seed = sim_random_u64(&world->random);
 	options.storage.incarnation = sim_random_u64(&world->random) | 1;
 	options.raft.lease = false;
 	options.raft.promise_us = 0;

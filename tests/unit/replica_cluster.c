@@ -337,7 +337,6 @@ struct replica_cluster *cluster_new(unsigned n)
 	cluster->now_us = 1000000;
 	cluster->next_ticket = 1;
 	cluster->options = (struct replica_options){
-		.cluster = CLUSTER_ID,
 		.snapshot_log_bytes = UINT64_MAX,
 		.snapshot_log_percent = 100,
 		.read_clock_us = read_clock_us,
@@ -381,7 +380,7 @@ int cluster_start(struct replica_cluster *cluster, unsigned id)
 	assert_non_null(transport);
 	assert_null(node->replica);
 	*transport = (struct queue_transport){.base = {&queue_ops}, .node = node};
-	options.seed = ++cluster->starts * 7919 + id;
+	options.raft.seed = ++cluster->starts * 7919 + id;
 	options.raft.id = id;
 	options.level_max = node->level_max;
 	options.level_limit = node->level_limit;

@@ -109,32 +109,34 @@ static void on_question(struct replicator *replica, const struct wire_message *w
 
 /* The leader ------------------------------------------------------------------------------------------- */
 
-/* The answer of a member in this round; NULL: none yet. */
-static const uint64_t *answer_of(struct replicator *replica, uint64_t id)
+/* The answer of a member in this round; NULL: none yet. The leader's own hash counts as its answer. */
+static const uint64_t *answer_of(const struct replicator *replica, uint64_t id)
 {
 	const struct replica_peer *peer = replica_find_peer(replica, id);
+	if (id == replica->status.id)
+		return &replica->divergence.asked_hash;
 	return peer != NULL && peer->checkpoint.index == replica->divergence.asked ? &peer->checkpoint.hash : NULL;
 }
 
 /* The number of voters that have answered with this hash; with NULL, with any hash. */
-static unsigned count(struct replicator *replica, const struct raft_status *status, const uint64_t *hash)
+static unsigned count(struct replicator *replica, const struct raft_config *config, const uint64_t *hash)
 {
-	unsigned n = status->self_voter && (hash == NULL || *hash == replica->divergence.asked_hash);
-	for (unsigned k = 0; k < status->n_peers; k++) {
-		const uint64_t *other = answer_of(replica, status->peers[k].id);
-		n += status->peers[k].voter && other != NULL && (hash == NULL || *hash == *other);
+	unsigned n = 0;
+	for (unsigned k = 0; k < config->n_members; k++) {
+		const uint64_t *other = answer_of(replica, config->members[k].id);
+		n += config->members[k].role == RAFT_MEMBER_VOTER && other != NULL && (hash == NULL || *hash == *other);
 	}
 	return n;
 }
 
-static void tell(struct replicator *replica, const struct raft_status *status, uint64_t right_hash, bool majority)
+static void tell(struct replicator *replica, const struct raft_config *config, uint64_t right_hash, bool majority)
 {
 	struct replica_divergence *divergence = &replica->divergence;
-	for (unsigned k = 0; k < status->n_peers; k++) {
-		const uint64_t *hash = answer_of(replica, status->peers[k].id);
-		if (hash == NULL || *hash == right_hash)
+	for (unsigned k = 0; k < config->n_members; k++) {
+		const uint64_t *hash = answer_of(replica, config->members[k].id);
+		if (hash == NULL || *hash == right_hash || config->members[k].id == replica->status.id)
 			continue;
-		struct wire_message wire = replica_wire_message(replica, WIRE_CHECKPOINT, status->peers[k].id);
+		struct wire_message wire = replica_wire_message(replica, WIRE_CHECKPOINT, config->members[k].id);
 		wire.term = divergence->asked_term;
 		wire.checkpoint.index = divergence->asked;
 		wire.checkpoint.hash = right_hash;
@@ -151,24 +153,24 @@ static void tell(struct replicator *replica, const struct raft_status *status, u
 
 /* Tells members with a wrong hash, and stops this leader if its own is wrong or no hash has a majority. Returns true if every member has
  * answered with the leader's hash. */
-static bool judge(struct replicator *replica, const struct raft_status *status)
+static bool judge(struct replicator *replica, const struct raft_config *config)
 {
 	struct replica_divergence *divergence = &replica->divergence;
 	uint64_t own = divergence->asked_hash, most = own;
 	bool all_answered = true, differs = false;
-	for (unsigned k = 0; k < status->n_peers; k++) {
-		const uint64_t *hash = answer_of(replica, status->peers[k].id);
+	for (unsigned k = 0; k < config->n_members; k++) {
+		const uint64_t *hash = answer_of(replica, config->members[k].id);
 		all_answered &= hash != NULL;
 		differs |= hash != NULL && *hash != own;
-		if (hash != NULL && count(replica, status, hash) > count(replica, status, &most))
+		if (hash != NULL && count(replica, config, hash) > count(replica, config, &most))
 			most = *hash;
 	}
-	bool majority = count(replica, status, &most) > status->n_voters / 2;
-	bool last =
-		count(replica, status, NULL) == status->n_voters || replica->now_us >= divergence->asked_us + ROUND_US;
+	bool majority = count(replica, config, &most) > replica->status.n_voters / 2;
+	bool last = count(replica, config, NULL) == replica->status.n_voters ||
+		    replica->now_us >= divergence->asked_us + ROUND_US;
 	if (!differs || (!majority && !last))
 		return all_answered && !differs;
-	tell(replica, status, majority ? most : own, majority);
+	tell(replica, config, majority ? most : own, majority);
 	if (majority && most == own)
 		return false;
 	replica_log(replica, 2, "diverged", "this leader's state after entry %ju has hash %016jx; %s%016jx. " REMEDY,
@@ -196,7 +198,6 @@ static void begin_round(struct replicator *replica)
 void replica_tend_divergence(struct replicator *replica)
 {
 	struct replica_divergence *divergence = &replica->divergence;
-	struct raft_status status;
 	if (replica->now_us < divergence->again_us || divergence->newest == 0)
 		return;
 	divergence->again_us = replica->now_us + replica->options.raft.heartbeat_us;
@@ -205,24 +206,22 @@ void replica_tend_divergence(struct replicator *replica)
 	if (divergence->asked_term != replica_term(replica) ||
 	    (!divergence->open && divergence->newest > divergence->asked))
 		begin_round(replica);
-	raft_get_status(replica->core, &status);
-	if (divergence->open && (judge(replica, &status) || replica->now_us >= divergence->asked_us + ROUND_US))
+	const struct raft_config *config = replica_config(replica);
+	if (divergence->open && (judge(replica, config) || replica->now_us >= divergence->asked_us + ROUND_US))
 		divergence->open = false;
-	for (unsigned k = 0; divergence->open && k < status.n_peers; k++)
-		if (answer_of(replica, status.peers[k].id) == NULL)
-			send_checkpoint(replica, status.peers[k].id, divergence->asked_term, divergence->asked,
+	for (unsigned k = 0; divergence->open && k < config->n_members; k++)
+		if (answer_of(replica, config->members[k].id) == NULL)
+			send_checkpoint(replica, config->members[k].id, divergence->asked_term, divergence->asked,
 					divergence->asked_hash);
 }
 
 static void on_answer(struct replicator *replica, struct replica_peer *peer, const struct wire_message *wire)
 {
-	struct raft_status status;
 	if (peer == NULL || !replica->divergence.open || wire->checkpoint.index != replica->divergence.asked ||
 	    replica->divergence.asked_term != wire->term)
 		return;
 	peer->checkpoint = (struct replica_checkpoint){wire->checkpoint.index, wire->checkpoint.hash};
-	raft_get_status(replica->core, &status);
-	(void)judge(replica, &status); /* the next heartbeat ends the round */
+	(void)judge(replica, replica_config(replica)); /* the next heartbeat ends the round */
 }
 
 void replica_on_checkpoint(struct replicator *replica, const struct replica_frame *frame)

@@ -154,11 +154,10 @@ uint64_t replica_lost_clients(const struct replicator *replica)
 static const struct replica_peer *most_asked(struct replicator *replica)
 {
 	const struct replica_peer *best = NULL;
-	struct raft_status status;
-	raft_get_status(replica->core, &status);
-	for (unsigned k = 0; k < status.n_peers; k++) {
-		const struct replica_peer *peer = replica_find_peer(replica, status.peers[k].id);
-		if (!status.peers[k].voter || peer == NULL || peer->lost_clients == 0 ||
+	const struct raft_config *config = replica_config_or_file(replica);
+	for (unsigned k = 0; k < config->n_members; k++) {
+		const struct replica_peer *peer = replica_find_peer(replica, config->members[k].id);
+		if (config->members[k].role != RAFT_MEMBER_VOTER || peer == NULL || peer->lost_clients == 0 ||
 		    replica->now_us >= peer->named_us + replica->options.raft.election_timeout_max_us)
 			continue;
 		if (best == NULL || peer->lost_clients > best->lost_clients)

@@ -39,7 +39,7 @@ void replica_submitted_start(struct replicator *replica)
 {
 	const struct replica_queue empty = {.requests.element_size = sizeof(struct request), .first_number = 1};
 	replica->submitted = (struct replica_submitted){
-		.run = replica->options.seed, .timeout_us = TIMEOUT_US, .commands = empty, .reads = empty};
+		.run = replica->options.raft.seed, .timeout_us = TIMEOUT_US, .commands = empty, .reads = empty};
 }
 
 static bool is_idle(const struct replica_submitted *submitted)

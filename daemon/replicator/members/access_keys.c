@@ -212,7 +212,7 @@ void replica_offer_keys(struct replicator *replica, struct replica_peer *peer)
 /* A question's number is never 0, and differs after each restart. Count 0 asks the leader for its list. */
 static uint64_t question_number(const struct replicator *replica, uint64_t count)
 {
-	return (replica->options.seed + 2 * count) | 1;
+	return (replica->options.raft.seed + 2 * count) | 1;
 }
 
 /* An append does not prove that this member's list is current, because it may be older than this member's start. */

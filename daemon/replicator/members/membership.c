@@ -275,7 +275,7 @@ static void follow_config(struct replicator *replica)
 void replica_membership_start(struct replicator *replica)
 {
 	replica->followed_config_index = UINT64_MAX;
-	replica->founding_number = replica->options.seed | 1;
+	replica->founding_number = replica->options.raft.seed | 1;
 	replica->connections.review_us = UINT64_MAX;
 	replica->connections.settled_us = replica->now_us;
 	replica_connect_members(replica, &replica->options.founders, ENDPOINT_FILE);

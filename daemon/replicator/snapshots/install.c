@@ -274,43 +274,37 @@ static void wait_after(struct replicator *replica, const struct replica_receivin
 	replica->installing.receive_after_us = replica->now_us + REPLICA_RETRY_US;
 }
 
-/* Handles a snapshot that the state machine has rejected. The log and the state are unchanged. */
-static void refuse(struct replicator *replica, const struct replica_receiving *received)
-{
-	uint64_t from = received->from;
-	wait_after(replica, received);
-	(void)storage_snapshot_distrust(replica->storage, received->index); /* else the next retry loads it again */
-	replica_log_lasting(
-		replica, ABOUT(received->index, from), 2, "snapshot-refused",
-		"the snapshot of entry %ju from member %ju arrived intact, but the state machine rejects the state "
-		"in it. This member's data is unchanged, and it requests a snapshot again in %ju s. Member %ju may "
-		"have faulty memory: restart that member, and test its memory if this happens again",
-		received->index, from, (replica->installing.refused.after_us - replica->now_us) / 1000000u, from);
-}
-
-/* Handles a snapshot that could not be opened or loaded, and is already closed. */
+/* Handles a snapshot that could not be opened or loaded, and is already closed. The log and the state are unchanged. */
 static void give_up(struct replicator *replica, int r)
 {
-	struct replica_restoring *restoring = &replica->installing.restoring;
-	const struct replica_receiving received = restoring->received;
-	unsigned level = restoring->config.level;
+	const struct replica_receiving *received = &replica->installing.restoring.received;
+	struct replica_refused *refused = &replica->installing.refused;
+	uint64_t index = received->index, from = received->from;
+	unsigned level = replica->installing.restoring.config.level;
+	bool is_damaged = r == STORAGE_E_CORRUPT || r == -EIO;
+	if (r == REPLICA_E_REFUSED || r == -ENOMEM || is_damaged)
+		wait_after(replica, received);
 	if (r == REPLICA_E_REFUSED) {
-		refuse(replica, &received);
+		(void)storage_snapshot_distrust(replica->storage, index); /* else the next retry loads it again */
+		replica_log_lasting(
+			replica, ABOUT(index, from), 2, "snapshot-refused",
+			"the snapshot of entry %ju from member %ju arrived intact, but the state machine rejects the "
+			"state "
+			"in it. This member's data is unchanged, and it requests a snapshot again in %ju s. Member %ju "
+			"may "
+			"have faulty memory: restart that member, and test its memory if this happens again",
+			index, from, (refused->after_us - replica->now_us) / 1000000u, from);
 		return;
 	}
-	replica_log_lasting(replica, ABOUT(received.index, received.from), 4, "snapshot-refused",
-			    "cannot install the snapshot of entry %ju: %s", received.index, load_result_name(r));
-	if (r == -ENOMEM)
-		wait_after(replica, &received);
+	replica_log_lasting(replica, ABOUT(index, from), 4, "snapshot-refused",
+			    "cannot install the snapshot of entry %ju: %s", index, load_result_name(r));
 	if (r == STORAGE_E_VERSION)
 		replica_fail_level(replica, level > replica->options.level_max ? level : 0);
-	if (r == STORAGE_E_CORRUPT || r == -EIO) { /* the local copy is damaged, so it is received again */
-		(void)storage_snapshot_drop(replica->storage, received.index);
-		wait_after(replica, &received);
-		/* Only the first damaged copy of a snapshot is replaced without a pause, because the disk may keep failing. */
-		if (replica->installing.refused.times == 1)
-			replica->installing.refused.after_us = replica->installing.receive_after_us = replica->now_us;
-	}
+	if (is_damaged) /* the local copy is received again */
+		(void)storage_snapshot_drop(replica->storage, index);
+	/* Only the first damaged copy of a snapshot is replaced without a pause, because the disk may keep failing. */
+	if (is_damaged && refused->times == 1)
+		refused->after_us = replica->installing.receive_after_us = replica->now_us;
 }
 
 /* Ends an installation, whatever became of it. Without room on the disk nothing happens, and the leader's next offer retries. */

@@ -140,14 +140,14 @@ static void taking_begin(struct replicator *replica)
 	taking->index = index;
 	taking->filled = taking->taken = 0;
 	taking->next_us = replica->now_us;
-	taking->read_all = taking->wanted = false;
+	taking->wanted = false;
 	replica_log_about(replica, ABOUT_ENTRY(begin.index), taking->no_room ? 7 : 6, "snapshot",
 			  "writing a snapshot of the state after entry %ju", begin.index);
 }
 
 static bool needs_slice(const struct replica_taking *taking)
 {
-	return taking->snapshot != NULL && taking->taken == taking->filled && !taking->read_all;
+	return taking->snapshot != NULL && taking->taken == taking->filled;
 }
 
 uint64_t replica_taking_deadline_us(const struct replicator *replica)
@@ -173,7 +173,6 @@ static bool produce_slice(struct replicator *replica)
 		return false;
 	}
 	taking->taken = 0;
-	taking->read_all = taking->filled == 0;
 	taking->next_us = replica->now_us + (replica->log_size == REPLICA_LOG_FITS ? PACE_US : 0);
 	return true;
 }
