@@ -132,7 +132,7 @@ static size_t snapshot_read(void *arg, void *opaque, uint8_t *buf, size_t capaci
 	return kv_snapshot_stream_read(((struct taken_snapshot *)opaque)->stream, buf, capacity);
 }
 
-/* Starts loading a snapshot. Its state must include all applied entries, and no entry after `index`. */
+/* Starts loading a snapshot. Its state must include no entry after `index`, and all applied entries unless the cluster was restored. */
 static int restore_begin(void *arg, uint64_t index)
 {
 	struct machine *machine = arg;

@@ -9,6 +9,7 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/base/bytes.h"
+#include "daemon/base/entry.h"
 #include "daemon/base/hash.h"
 #include "kv/store/snapshot_format.h"
 #include "kv/store/state.h"
@@ -472,7 +473,9 @@ struct kv_store_loader *kv_store_load_new(void)
 void kv_store_load_between(struct kv_store_loader *loader, uint64_t applied_min, uint64_t applied_max)
 {
 	raft_assert(loader->offset == 0 && loader->have == 0);
-	loader->applied_min = applied_min;
+	/* `raftctl restore` and `recover` skip indexes, and go back to an older state on purpose. The old cluster may have gone on since. */
+	bool skips = applied_max < KV_REVISION_MAX && applied_max > applied_min + RAFT_RECOVERY_GAP / 2;
+	loader->applied_min = skips ? 0 : applied_min;
 	loader->applied_max = applied_max;
 }
 

@@ -50,7 +50,8 @@ struct kv_store_loader;
 
 struct kv_store_loader *kv_store_load_new(void); /* NULL: no memory */
 /* Before the first byte: the state's last applied entry is one of these. What was applied, and what the snapshot is said to be of,
- * is known to the caller only; a state from before or beyond that would break the order in which entries are applied. */
+ * is known to the caller only; a state from before or beyond that would break the order in which entries are applied. But the
+ * state of a recovered or restored cluster may be older. */
 void kv_store_load_between(struct kv_store_loader *loader, uint64_t applied_min, uint64_t applied_max);
 /* When the state needs more memory than this, or an allocation fails, the loader drops its keys and only measures the rest. It then ends with
  * KV_LOAD_MEMORY. */

@@ -265,6 +265,31 @@ def test_members_with_old_data_do_not_take_over_a_restored_cluster(env):
             assert [client.ask("get", key)[0] for key in (b"after", b"later")] == [b"VALUE"] * 2
 
 
+def test_running_members_go_back_to_a_restored_backup(env):
+    """Two members run with their old data, and have writes from after the backup. They take the restored state without a restart."""
+    with Cluster(env, n_members=3) as cluster:
+        fill(cluster, 10)
+        file = f"{cluster.dir}/backup"
+        done(cluster.raftctl("backup", file))
+        for k in cluster.ids:
+            cluster.members[k].stop()
+        shutil.rmtree(cluster.data(1))
+        os.mkdir(cluster.data(1), 0o700)
+        done(cluster.raftctl("--id", 1, "restore", "--data", cluster.data(1), file))
+        for k in (2, 3):
+            cluster.members[k].start(wait=False)
+        cluster.wait_leader()
+        with cluster.connect() as client:
+            words_ok(client.ask("put", b"after", b"1"))
+        cluster.members[1].start()
+
+        def restored():
+            members = json.loads(cluster.raftctl("status", "--json").stdout)["members"]
+            return all(member.get("applied", 0) > 10**12 for member in members)
+
+        wait_for(restored, 30, "the restored state on all members")
+
+
 def test_a_backup_that_was_restored_on_two_members(env):
     """They notice it, also when one of them was ahead: nobody votes for entries that it does not have."""
     with Cluster(env, n_members=1) as cluster:

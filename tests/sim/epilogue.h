@@ -26,7 +26,9 @@ struct process {
 	bool is_mute;		 /* all frames that it sends are lost */
 	struct process_link links[SIM_MEMBERS_MAX];
 	struct parcel *inbox, *arrived, *outgoing;
-	bool snapshot_read;
+	struct kv_store *store;
+	struct kv_snapshot *snapshot; /* the one that is being written */
+	struct kv_store_loader *loader;
 };
 
 struct world {

@@ -4,6 +4,7 @@
 #include "daemon/base/assert.h"
 #include "daemon/raft/snapshot_meta.h"
 #include "daemon/storage/snapshots.h"
+#include "kv/store/snapshot_stream.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -21,11 +22,12 @@ struct parcel {
 	uint8_t bytes[];
 };
 
-/* A stateless state machine. The main run has already checked the contents of snapshots. -------------------- */
+/* The state machine: a store whose snapshots are loaded as raftd loads them. The main run has already checked its contents. */
 
 static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size, uint64_t ticket)
 {
-	(void)arg, (void)index, (void)time_ms, (void)data, (void)size, (void)ticket;
+	(void)ticket;
+	(void)kv_store_apply(((struct process *)arg)->store, index, time_ms, data, size);
 }
 
 static void answer_not(void *arg, uint64_t ticket, int why)
@@ -47,42 +49,56 @@ static void report(void *arg, const struct replicator_event *event)
 
 static void *take(void *arg)
 {
-	((struct process *)arg)->snapshot_read = false;
-	return arg;
-}
-
-static size_t read_state(void *arg, void *snapshot, uint8_t *buf, size_t capacity)
-{
 	struct process *process = arg;
-	(void)snapshot;
-	bool all = process->snapshot_read || capacity == 0;
-	process->snapshot_read = true;
-	if (!all)
-		buf[0] = 1;
-	return all ? 0 : 1;
+	process->snapshot = kv_store_snapshot(process->store);
+	raft_assert(process->snapshot != NULL);
+	return kv_snapshot_stream_new(process->snapshot);
 }
 
-static void release(void *arg, void *snapshot)
+static size_t read_state(void *arg, void *stream, uint8_t *buf, size_t capacity)
 {
-	(void)arg, (void)snapshot;
+	(void)arg;
+	return kv_snapshot_stream_read(stream, buf, capacity);
+}
+
+static void release(void *arg, void *stream)
+{
+	kv_snapshot_stream_free(stream);
+	kv_snapshot_free(((struct process *)arg)->snapshot);
 }
 
 static int begin_state(void *arg, uint64_t index)
 {
-	(void)arg, (void)index;
+	struct process *process = arg;
+	struct kv_stats stats;
+	process->loader = kv_store_load_new();
+	raft_assert(process->loader != NULL);
+	kv_store_stats(process->store, &stats);
+	kv_store_load_between(process->loader, stats.applied, index);
 	return 0;
 }
 
 static int feed_state(void *arg, const uint8_t *buf, size_t len)
 {
-	(void)arg, (void)buf, (void)len;
-	return 0;
+	struct process *process = arg;
+	int r = kv_store_load_feed(process->loader, buf, len);
+	if (r != KV_LOAD_OK && process->world->sim->counts.spoilt_states == 0)
+		sim_fail(process->world->sim, "epilogue: member %" PRIu64 " refuses a snapshot: %s", process->id,
+			 kv_load_result_name(r));
+	return r == KV_LOAD_OK ? 0 : -EBADMSG;
 }
 
 static int end_state(void *arg, bool success)
 {
-	(void)arg, (void)success;
-	return 0;
+	struct process *process = arg;
+	struct kv_store *store = NULL;
+	int r = success ? kv_store_load_finish(process->loader, &store) : KV_LOAD_OK;
+	process->loader = kv_store_load_free(process->loader);
+	if (store != NULL) {
+		kv_store_free(process->store);
+		process->store = store;
+	}
+	return r == KV_LOAD_OK ? 0 : -EBADMSG;
 }
 
 static const struct replicator_machine machine = {
@@ -287,6 +303,8 @@ void process_start(struct process *process)
 	char message[REPLICATOR_MESSAGE_MAX];
 	raft_assert(process->replica == NULL && find_listener(world, endpoint) == NULL);
 	sim_note(world->sim, "epilogue at %" PRIu64 ": %" PRIu64 " starts at %s", world->now_us, process->id, endpoint);
+	process->store = kv_store_new();
+	raft_assert(process->store != NULL);
 	int r = replica_open(&options, &process->directory.base, &process->base, &machine, process, &process->replica,
 			     message);
 	if (r != 0)
@@ -296,6 +314,8 @@ void process_start(struct process *process)
 void process_stop(struct process *process)
 {
 	process->replica = replica_free(process->replica);
+	process->loader = kv_store_load_free(process->loader);
+	process->store = kv_store_free(process->store);
 	process->directory.n_done = 0;
 }
 
@@ -391,15 +411,20 @@ static void finish(struct storage *storage, const struct storage_write *write)
 	raft_assert(progress.result == 0);
 }
 
+/* Writes the state of an empty store, which is older than that of every member. */
 static void write_snapshot(struct storage *storage, const struct storage_snapshot_begin *begin)
 {
 	struct storage_snapshot_progress progress;
-	static const uint8_t state[1] = {1};
-	size_t taken = 0;
+	struct process empty = {.store = kv_store_new()};
+	void *stream = take(&empty);
+	uint8_t state[1024];
+	size_t size = read_state(&empty, stream, state, sizeof state), taken = 0;
+	release(&empty, stream);
+	kv_store_free(empty.store);
 	int r = storage_snapshot_begin(storage, begin);
-	r = r == 0 ? storage_snapshot_write(storage, state, sizeof state, &taken) : r;
+	r = r == 0 ? storage_snapshot_write(storage, state, size, &taken) : r;
 	r = r == 0 ? storage_snapshot_finish(storage) : r;
-	raft_assert(r == 0 && taken == sizeof state);
+	raft_assert(r == 0 && taken == size);
 	do {
 		r = storage_process(storage, 1);
 		raft_assert(r == 0);

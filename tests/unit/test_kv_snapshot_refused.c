@@ -222,6 +222,8 @@ static void state_of_another_entry_is_refused(void **state)
 		{0, 0, KV_LOAD_APPLIED},
 		{6, 6, KV_LOAD_APPLIED},
 		{6, UINT64_MAX, KV_LOAD_APPLIED},
+		{6, 1000000, KV_LOAD_APPLIED},
+		{6, 5 + 1000000000, KV_LOAD_OK}, /* after a recovery */
 	};
 
 	(void)state;
