@@ -14,28 +14,28 @@
 #define REPLICA_RETRY_US 1000000u /* retry delay after ENOSPC or ENOMEM */
 /* Enough slots for the current configuration, the configuration file, and one guest (a sender that is in neither). */
 #define REPLICA_PEERS_MAX (2u * RAFT_MEMBERS_MAX + 1u)
-#define REPLICA_RUNS_MAX                                                                                               \
-	(RAFT_MEMBERS_MAX + 1u) /* one more than members, so that only runs that have ended are evicted */
-/* The table as it was in release 0.1. Its log has other parameters. Its restore_begin lacks the last one, which does no harm in a call. */
+/* The leader remembers one run more than there are members, so that it evicts only runs that have ended. */
+#define REPLICA_RUNS_MAX (RAFT_MEMBERS_MAX + 1u)
+/* struct replicator_machine of release 0.1. Its log has other parameters. Its restore_begin lacks the last one, which harms no call. */
 #define REPLICA_MACHINE_SIZE_0_1 (offsetof(struct replicator_machine, state_hash) + sizeof(void *))
 /* Bytes of a snapshot that are produced or loaded in one turn. This bounds the delay of heartbeats. */
 #define REPLICA_SNAPSHOT_SLICE (256u * 1024u)
 #define REPLICA_INCOMING_MAX 4u /* incoming connections remembered for each peer */
 #define REPLICA_BEATS_KEPT 64u
-#define REPLICA_CHECKPOINTS 64u /* enough for several heartbeat intervals under the heaviest load */
+#define REPLICA_CHECKPOINTS 64u /* the kept hashes last for several heartbeats under the heaviest load */
 
 struct replica_options {
 	struct raft_config founders;   /* the members of the configuration file; their roles do not matter */
 	uint64_t snapshot_log_bytes;   /* a snapshot is due when the log since the last one is larger than this */
-	uint32_t snapshot_log_percent; /* and larger than this share of the last snapshot */
-	uint64_t checkpoint_entries;   /* states are compared at its multiples; equal on all members; 0: 1024 */
-	uint32_t apply_entries_max;    /* in one call of replica_process; 0: the usual */
+	uint32_t snapshot_log_percent; /* a snapshot is due only when the log is also larger than this share of the last one */
+	uint64_t checkpoint_entries;   /* states are compared at multiples of this index, which all members share; 0: 1024 */
+	uint32_t apply_entries_max;    /* one turn applies at most this number of entries; 0: the usual limit */
 	unsigned level_max;	       /* newest feature level that this member knows; 0: RAFT_LEVEL_MAX */
 	unsigned level_limit;	       /* this member lets the cluster rise no further; 0: as far as it knows */
 	/* Reads CLOCK_BOOTTIME or CLOCK_REALTIME. `arg` is the state machine's. NULL: the system's clocks are read. */
 	uint64_t (*read_clock_us)(void *arg, clockid_t clock);
 	bool heal;		  /* a damaged data directory is set aside, and the member rejoins as a new one (README.md says when) */
-	struct raft_options raft; /* its incarnation and promised_us are read from the directory at the start */
+	struct raft_options raft; /* the start reads raft.incarnation and raft.promised_us from the directory */
 	struct storage_options storage;
 };
 
@@ -67,7 +67,7 @@ enum replica_endpoint_source { ENDPOINT_ANNOUNCED, ENDPOINT_LOG, ENDPOINT_FILE, 
 struct replica_peer {
 	uint64_t id;	   /* 0: this slot is free */
 	unsigned level;	   /* the highest feature level that the peer accepts; 0: no hello has come on this connection */
-	uint64_t named_us; /* the last Raft message from the data directory that the configuration names */
+	uint64_t named_us; /* when the data directory that the configuration names last sent a Raft message */
 	uint64_t greeted_us;
 	uint64_t told_us; /* when the peer was last told that it is no member */
 	uint64_t snapshot_offered_us;
@@ -89,7 +89,7 @@ struct replica_peer {
 
 	/* The peer's latest answer to a clock poll. */
 	struct replica_reading {
-		uint64_t asked_us; /* when that poll was sent; 0: no answer yet */
+		uint64_t asked_us; /* when the answered poll was sent; 0: no answer yet */
 		struct replica_running_time wall;
 		struct replica_running_time time; /* the cluster's time; ms is 0 if the peer does not know it */
 	} reading;
@@ -104,8 +104,8 @@ struct replica_peer {
 	struct replica_checkpoint checkpoint; /* the peer's answer in the current comparison of states */
 
 	char endpoints[ENDPOINT_SOURCES][RAFT_ENDPOINT_MAX + 1];
-	enum replica_endpoint_source source; /* of the endpoint in use */
-	uint64_t tried_us;		     /* when that endpoint was chosen or last checked */
+	enum replica_endpoint_source source; /* the endpoint in use is endpoints[source] */
+	uint64_t tried_us;		     /* when the endpoint in use was chosen or last checked */
 	bool answered_at_file;		     /* the file's endpoint is newer and worked, but this leader has returned to the log's */
 
 	/* What warnings.c has seen of the peer as a follower, and of the connections over which the peer sends to this member. */
@@ -143,11 +143,11 @@ struct replica_claim {
 
 struct replica_steps {
 	uint64_t durable_seq;	/* the newest write that the core knows to be durable */
-	bool is_durable_held;	/* a newer one is kept from the core, because its reaction would find no room */
+	bool is_durable_held;	/* a newer durable write is kept from the core, whose reaction would find no room */
 	bool is_stall_reported; /* the core has been told that the disk does not answer */
 	uint64_t damaged_at;	/* an applied entry that cannot be read; 0: none */
 	uint64_t damaged_until; /* the last entry of the log when the damage was found; 0: none */
-	unsigned own_role; /* enum replicator_member_role, as last logged */
+	unsigned logged_role;	/* this member's enum replicator_member_role; 0: none */
 	bool leaderless_logged;
 };
 
@@ -157,7 +157,7 @@ struct replica_requests {
 	uint64_t n_released_reads;  /* the oldest waiting read has the next number as its id in the core */
 	uint64_t n_applied_in_turn;
 	uint64_t apply_retry_us;	      /* when applying resumes after an entry could not be read */
-	struct replicator_member told_leader; /* as last passed to leader_changed; id 0: none */
+	struct replicator_member told_leader; /* the leader that leader_changed last reported; id 0: none */
 };
 
 /* The commands, or the reads, that were submitted on this member and have no outcome yet. The n_ fields count from the front. */
@@ -182,18 +182,17 @@ struct replica_submitted {
 
 /* The leader's state for the members that submit. */
 struct replica_submitters {
-	uint64_t term; /* in which `runs` and `refusals` were filled */
+	uint64_t term; /* `runs` and `refusals` are valid only in this term */
 	struct replica_run {
 		uint64_t run, member;
 		uint64_t next;	     /* commands with a lower number are not appended */
-		uint64_t last_index; /* of the run's newest command; 0: this slot is free */
+		uint64_t last_index; /* the index of the run's newest command; 0: this slot is free */
 		uint64_t told_index; /* the member needs no notice of commits up to this index */
 	} runs[REPLICA_RUNS_MAX];
 	uint64_t refusals[REPLICA_RUNS_MAX]; /* a count for each member id modulo REPLICA_RUNS_MAX */
 	uint32_t n_reads;		     /* submitted reads in replica_requests.reads */
 	bool some_wait;			     /* a member waits to learn a new commit index */
-	uint32_t n_readers;
-	uint64_t readers[RAFT_MEMBERS_MAX]; /* members that may not know yet that their read index is committed */
+	uint32_t readers;		     /* bit k: peers[k] may not know yet that its read index is committed */
 };
 
 struct replica_room {
@@ -203,8 +202,8 @@ struct replica_room {
 	uint64_t tried;	       /* the last voter to which leadership was offered */
 	uint64_t again_us;     /* no other voter is tried before this time */
 
-	uint64_t refused_us;	/* when a proposal was answered "busy", if the disk has written nothing since; otherwise 0 */
-	uint64_t written_bytes; /* the disk's total at that time */
+	uint64_t refused_us;	     /* when a proposal was answered "busy", if the disk has written nothing since; otherwise 0 */
+	uint64_t written_at_refusal; /* the bytes that the disk had written by refused_us */
 
 	unsigned n_served, n_lost; /* the clients that the program has counted */
 	uint64_t counted_us, next_check_us;
@@ -255,10 +254,10 @@ struct replica_clock {
 struct replica_poll {
 	uint64_t term; /* 0: this member is not polling */
 	uint64_t began_us, asked_us, due_us;
-	uint64_t majority_us; /* since when a majority's readings are there; 0: there are too few */
+	uint64_t majority_us; /* when the readings first made a majority; 0: there are too few */
 	bool has_news;	      /* an answer has come since the clocks were last counted */
 
-	struct replica_running_time majority; /* the result, which followers copy from the question; at_us 0: none */
+	struct replica_running_time majority; /* the majority's time, which followers copy from the question; at_us 0: none */
 	bool is_provisional;
 };
 
@@ -266,7 +265,7 @@ struct replica_membership {
 	uint64_t hello_us;    /* when the next hellos are due; UINT64_MAX: none are needed */
 	uint64_t numbered_us; /* when replica->founding_number last changed */
 	uint64_t unlisted_greeted_us;
-	uint64_t leader_incarnation; /* of the last leader, for inference.c */
+	uint64_t leader_incarnation; /* the data directory of the last leader that this member followed */
 	unsigned logged_level;
 	struct replica_claim newer; /* a peer says that the cluster's level is too high for this program */
 	uint64_t missing_logged_us, former_logged_us, too_old_logged_us, too_new_logged_us;
@@ -296,12 +295,12 @@ struct replica_taking {
 	void *snapshot; /* the state machine's handle; NULL: no snapshot is being taken */
 	size_t filled, taken;
 	uint64_t next_us; /* when the next slice may be produced */
-	bool finishing; /* the storage has all bytes, and is making them durable */
+	bool finishing;	  /* the storage has all bytes, and is making them durable */
 	uint64_t retry_us;
 	bool no_room; /* the last snapshot failed for lack of room, and that was logged */
 	bool wanted;  /* a snapshot is due, whatever the size of the log */
-	uint64_t index;	      /* of the last snapshot that was begun */
-	uint64_t known_index; /* of the last snapshot that this process wrote or loaded */
+	uint64_t begun_index;
+	uint64_t known_index; /* this process has written or loaded the snapshot of this entry, so it is intact */
 	uint8_t buf[REPLICA_SNAPSHOT_SLICE];
 };
 
@@ -309,8 +308,8 @@ struct replica_taking {
 struct replica_receiving {
 	uint64_t index, term, total; /* index 0: none */
 	uint64_t from, leader_term;
-	uint64_t requested; /* the bytes up to this offset were requested */
-	uint64_t again_us;  /* when the request for pieces is retried */
+	uint64_t requested;  /* the bytes up to this offset were requested */
+	uint64_t again_us;   /* when the request for pieces is retried */
 	uint64_t stalled_us; /* from this time on the transfer gives way to a newer snapshot; UINT64_MAX: pieces arrive */
 };
 
@@ -326,7 +325,7 @@ struct replica_restoring {
 	struct storage_snapshot_info info;
 	uint64_t time_ms; /* the time of the snapshot's last entry */
 	struct snapshot_runs runs;
-	struct raft_config config;	   /* its access keys belong to the reader */
+	struct raft_config config;	   /* config.keys points into the reader */
 	struct replica_receiving received; /* the transfer that brought the file; at the start only the index is set */
 };
 
@@ -365,7 +364,7 @@ struct replicator {
 	struct raft_status status; /* a copy of the core's current status, without `peers` */
 	uint64_t core_deadline_us; /* when the core wants its next tick */
 	struct storage *storage;
-	struct disk *disk; /* owned and freed by `storage` */
+	struct disk *disk; /* `storage` owns and frees the disk */
 	struct transport *transport;
 	struct replicator_machine machine; /* functions that the program does not know are NULL */
 	void *machine_arg;
@@ -374,7 +373,7 @@ struct replicator {
 	bool has_set_aside;	  /* damaged files were set aside, so this member must not found a cluster */
 	uint64_t promises_end_us; /* when the longer promises from before this start expire; 0: there are none */
 
-	uint64_t identity; /* the cluster's; 0 until a configuration with it is known to be committed */
+	uint64_t identity; /* the cluster's identity; 0 until a configuration with it is known to be committed */
 	bool is_removed;
 	uint64_t followed_config_index; /* the configuration that the connections match; UINT64_MAX: they need an update */
 	uint64_t founding_number;	/* the nonce in a founder's hellos; a reply that echoes it is fresh */
@@ -405,9 +404,9 @@ struct replicator {
 
 	bool is_in_call;	       /* a call that finds this set comes from a function of the machine */
 	unsigned forks;		       /* replica_n_forks when this replica was made */
-	int epoll_fd, timer_fd;	       /* -1 in the simulator */
+	int epoll_fd, timer_fd;	       /* both descriptors are -1 in the simulator */
 	uint64_t armed_us;	       /* when the timer fires or has fired; UINT64_MAX: it is not armed */
-	uint64_t reminder_us;	       /* the timer fires then at the latest, if that is in the future: see remind() */
+	uint64_t reminder_us;	       /* the timer fires at this time at the latest, unless it has passed */
 	struct member_keys *port_keys; /* NULL: no port uses keys */
 
 	/* The state of the group "entries" */

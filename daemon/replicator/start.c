@@ -256,7 +256,7 @@ static int start(struct replicator *replica, char *message)
 	if (replica->machine.restore_begin != NULL)
 		storage_watch_received(replica->storage, replica_on_received_block, replica);
 	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);
-	replica->steps.own_role = self != NULL ? (unsigned)self->role : 0;
+	replica->steps.logged_role = self != NULL ? (unsigned)self->role : 0;
 	replica_membership_start(replica);
 	return 0;
 }

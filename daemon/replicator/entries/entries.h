@@ -33,20 +33,22 @@ struct pending_run {
 
 struct pending_read {
 	uint64_t read_index; /* UINT64_MAX while leadership is not confirmed */
-	uint64_t ticket;     /* of a submitted read: its number in the asker's run */
-	uint64_t asker, run; /* of a submitted read; otherwise 0 */
-	bool failed;	     /* leadership was lost first */
+	uint64_t ticket;     /* a submitted read has its number in the asker's run here */
+	uint64_t asker, run; /* the member and the run that have submitted the read; both 0 for replicator_read */
+	bool failed;	     /* leadership was lost before the read was confirmed */
 	bool leased;	     /* a lease has confirmed the read, not a round */
 };
 
 /* Passes a caller's request to the core, unless the disk has no room for it. Returns an enum replicator_result. */
 int replica_request(struct replicator *replica, const struct raft_event *event, const struct raft_entry *entries)
 	__attribute__((warn_unused_result));
+
 /* True if one call may have n commands, at least one, with these tickets. Ticket 0 stands for "none" in apply. */
 static inline bool replica_are_tickets(uint32_t n, uint64_t first_ticket)
 {
 	return n <= REPLICATOR_COMMANDS_MAX && first_ticket != 0 && first_ticket <= UINT64_MAX - (n - 1);
 }
+
 /* Returns 0 if this member leads and accepts commands, and otherwise the error for the client. */
 int replica_admit(const struct replicator *replica) __attribute__((warn_unused_result));
 /* Appends commands after replica_admit. The caller sets their term and time, and puts their sizes in replica->sizes. */
@@ -111,8 +113,8 @@ void replica_on_hashes(struct replicator *replica, const struct replica_frame *f
 
 #define REPLICA_TIME_MAX_MS 253402300800000u /* the year 10000 */
 
-/* These three follow the log: entries that were appended or read at the start, a truncation, and a loaded snapshot. The first
- * one needs replica->level as it is after those entries. */
+/* The next three functions follow the log: entries that were appended or read at the start, a truncation, and a loaded snapshot.
+ * replica_clock_entries needs replica->level as it is after its entries. */
 void replica_clock_entries(struct replicator *replica, const struct raft_entry *entries, uint32_t n);
 void replica_clock_truncate(struct replicator *replica);
 void replica_clock_restore(struct replicator *replica, uint64_t time_ms, unsigned level);

@@ -90,7 +90,7 @@ void replica_note_refusal(struct replicator *replica)
 	if (room->refused_us != 0)
 		return;
 	room->refused_us = replica->now_us;
-	room->written_bytes = written_bytes(replica);
+	room->written_at_refusal = written_bytes(replica);
 }
 
 /* True if the disk has written nothing for an election timeout since a proposal was refused. Any written log record counts as progress,
@@ -100,7 +100,7 @@ static bool queue_waits_in_vain(struct replicator *replica)
 	struct replica_room *room = &replica->room;
 	if (room->refused_us == 0)
 		return false;
-	if (written_bytes(replica) != room->written_bytes ||
+	if (written_bytes(replica) != room->written_at_refusal ||
 	    replica->status.durable_index == replica->status.last_index)
 		room->refused_us = 0;
 	return room->refused_us != 0 &&

@@ -237,12 +237,12 @@ static void report_role(struct replicator *replica, uint64_t index, uint64_t n_v
 	unsigned role = self != NULL ? (unsigned)self->role : 0;
 	struct replica_about about = {.index = index};
 
-	if (role != replica->steps.own_role && role == REPLICATOR_VOTER && n_voters > 1)
+	if (role != replica->steps.logged_role && role == REPLICATOR_VOTER && n_voters > 1)
 		replica_log_about(replica, about, 5, "voter", "became a voter with entry %ju", index);
-	else if (role != replica->steps.own_role && role == REPLICATOR_LEARNER)
+	else if (role != replica->steps.logged_role && role == REPLICATOR_LEARNER)
 		replica_log_about(replica, about, 5, "learner", "became a learner, which has no vote, with entry %ju",
 				  index);
-	replica->steps.own_role = role;
+	replica->steps.logged_role = role;
 }
 
 static void trace(struct replicator *replica, enum raft_trace_type type, uint64_t a, uint64_t b)

@@ -415,17 +415,6 @@ void replica_on_submission(struct replicator *replica, const struct replica_fram
 	(void)serve(replica, &frame->wire); /* the sender retries a refused request */
 }
 
-static void add_reader(struct replicator *replica, uint64_t member)
-{
-	struct replica_submitters *submitters = &replica->submitters;
-	for (uint32_t k = 0; k < submitters->n_readers; k++)
-		if (submitters->readers[k] == member)
-			return;
-	if (submitters->n_readers < RAFT_MEMBERS_MAX)
-		submitters->readers[submitters->n_readers++] = member;
-	submitters->some_wait = replica->work_left = true;
-}
-
 void replica_reply_to_read(struct replicator *replica, const struct pending_read *read)
 {
 	replica->submitters.n_reads--;
@@ -440,7 +429,10 @@ void replica_reply_to_read(struct replicator *replica, const struct pending_read
 		return;
 	}
 	replica_send_wire(replica, &reply.wire);
-	add_reader(replica, read->asker);
+	const struct replica_peer *peer = replica_find_peer(replica, read->asker);
+	if (peer != NULL)
+		replica->submitters.readers |= 1u << (peer - replica->peers);
+	replica->submitters.some_wait = replica->work_left = true;
 }
 
 /* Sends the commit index to waiting members at once, instead of with the next heartbeat. */
@@ -448,16 +440,16 @@ void replica_tell_submitters(struct replicator *replica)
 {
 	struct replica_submitters *submitters = &replica->submitters;
 	const struct raft_event tick = {.type = RAFT_EVENT_TICK};
-	uint32_t n_readers = submitters->n_readers;
-	bool any = n_readers > 0;
+	uint32_t readers = submitters->readers;
+	bool any = readers != 0;
 	if (!submitters->some_wait)
 		return;
 	submitters->some_wait = false;
-	submitters->n_readers = 0;
+	submitters->readers = 0;
 	if (!replica_leads(replica) || !replica_has_room(replica, &tick))
 		return;
-	for (uint32_t k = 0; k < n_readers; k++)
-		raft_hurry_append(replica->core, submitters->readers[k]);
+	for (; readers != 0; readers &= readers - 1)
+		raft_hurry_append(replica->core, replica->peers[__builtin_ctz(readers)].id);
 	for (struct replica_run *slot = submitters->runs; slot < submitters->runs + REPLICA_RUNS_MAX; slot++) {
 		if (submitters->term != replica_term(replica) || slot->member == replica->status.id ||
 		    slot->told_index >= slot->last_index)

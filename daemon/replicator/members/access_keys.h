@@ -12,14 +12,14 @@ struct replica_keys {
 	struct keyring *file; /* authorized_keys; NULL: this member has no keys, and the other fields are unused */
 	uint64_t file_digest;
 	struct member_public_keys own;
-	bool uses_log; /* Only raftd sets this. Other programs cannot edit a list in the log, and so keep using authorized_keys. */
+	bool uses_log; /* only raftd sets this, because other programs cannot edit a list in the log */
 
 	struct keyring *heard;	  /* the newest committed list that another member has sent; NULL: none */
 	struct keyring *list;	  /* the newest committed list; with version 0, a copy of authorized_keys */
 	struct keyring *accepted; /* `list`, and the keys that an uncommitted change adds */
 	uint64_t generation;	  /* counts the computations of `accepted` */
 	bool log_has_list;	  /* the newest configuration has a valid list, not older than this member's keys */
-	uint64_t fitting_version; /* of the oldest list with one of this member's keys; 0: none was seen */
+	uint64_t fitting_version; /* the oldest version of the list that has a key of this member; 0: none was seen */
 
 	bool confirmed; /* `list` has every change that was committed when this member started */
 	bool leader_answered;

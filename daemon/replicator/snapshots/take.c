@@ -137,7 +137,7 @@ static void taking_begin(struct replicator *replica)
 		replica_stop_on_error(replica, r != -ENOMEM ? r : 0);
 		return;
 	}
-	taking->index = index;
+	taking->begun_index = index;
 	taking->filled = taking->taken = 0;
 	taking->next_us = replica->now_us;
 	taking->wanted = false;
@@ -263,7 +263,7 @@ static void note_finished(struct replicator *replica, const struct storage_snaps
 		return;
 	}
 	replica->counted.snapshots++;
-	replica->taking.known_index = replica->taking.index;
+	replica->taking.known_index = replica->taking.begun_index;
 	replica->taking.no_room = false;
 	/* The next snapshot may begin as soon as the log is large enough. */
 	replica->taking.retry_us = replica->now_us;
