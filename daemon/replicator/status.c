@@ -144,12 +144,12 @@ static void fill_0_1(const struct replicator_status *status, void *ret_old)
 void replicator_get_status(const struct replicator *replica, struct replicator_status *ret_status, size_t size)
 {
 	struct replicator_status status;
-	describe(replica, &status);
+	describe(replica, size == sizeof status ? ret_status : &status); /* raftd asks in every turn, so it gets no copy */
 	if (size == LEASED_READS_0_2 + sizeof status.leased_reads)
 		status.late_vote_us = status.leased_reads;
 	if (size == sizeof(struct status_0_1))
 		fill_0_1(&status, ret_status);
-	else
+	else if (size != sizeof status)
 		copy_known(ret_status, size, &status, sizeof status);
 }
 
