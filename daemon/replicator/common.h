@@ -288,12 +288,11 @@ struct replica_sending {
 	struct snapshot_reader *reader; /* NULL: none */
 	struct storage_snapshot_info info;
 	uint64_t used_us;
-	uint8_t buf[WIRE_CHUNK_BYTES_MAX];
 };
 
 struct replica_taking {
 	void *snapshot; /* the state machine's handle; NULL: no snapshot is being taken */
-	size_t filled, taken;
+	size_t filled, taken; /* the bytes in replica->slice, and those of them that the storage has taken */
 	uint64_t next_us; /* when the next slice may be produced */
 	bool finishing;	  /* the storage has all bytes, and is making them durable */
 	uint64_t retry_us;
@@ -301,7 +300,6 @@ struct replica_taking {
 	bool wanted;  /* a snapshot is due, whatever the size of the log */
 	uint64_t begun_index;
 	uint64_t known_index; /* this process has written or loaded the snapshot of this entry, so it is intact */
-	uint8_t buf[REPLICA_SNAPSHOT_SLICE];
 };
 
 /* A snapshot that is being received from the leader. */
@@ -432,9 +430,11 @@ struct replicator {
 	struct replica_door door;
 	struct replica_warnings warnings;
 
-	/* Scratch arrays. Like the buffers for snapshots, they take memory only where they were written. */
+	/* Buffers. They come last and are not zeroed, so that they take memory only where they are used. */
 	struct raft_entry entries[WIRE_ENTRIES_MAX];
 	uint32_t sizes[WIRE_ENTRIES_MAX];
+	uint8_t piece_to_send[WIRE_CHUNK_BYTES_MAX];
+	uint8_t slice[REPLICA_SNAPSHOT_SLICE];
 };
 
 /* Neither the threads of a replica nor its ZeroMQ sockets are there after a fork, and libzmq would wait for ever. */

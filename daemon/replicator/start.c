@@ -264,7 +264,7 @@ static int start(struct replicator *replica, char *message)
 int replica_open(const struct replica_options *options, struct disk *disk, struct transport *transport,
 		 const struct replicator_machine *machine, void *arg, struct replicator **ret_replica, char *message)
 {
-	struct replicator *replica = calloc(1, sizeof *replica);
+	struct replicator *replica = malloc(sizeof *replica);
 
 	message[0] = '\0';
 	if (replica == NULL) {
@@ -272,6 +272,7 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 		transport->ops->close(transport);
 		return -ENOMEM;
 	}
+	memset(replica, 0, offsetof(struct replicator, entries));
 	replica->options = *options;
 	if (replica->options.level_max == 0)
 		replica->options.level_max = RAFT_LEVEL_MAX;

@@ -112,9 +112,9 @@ static void on_question(struct replicator *replica, const struct wire_message *w
 /* The answer of a member in this round; NULL: none yet. The leader's own hash counts as its answer. */
 static const uint64_t *answer_of(const struct replicator *replica, uint64_t id)
 {
-	const struct replica_peer *peer = replica_find_peer(replica, id);
 	if (id == replica->status.id)
 		return &replica->divergence.asked_hash;
+	const struct replica_peer *peer = replica_find_peer(replica, id);
 	return peer != NULL && peer->checkpoint.index == replica->divergence.asked ? &peer->checkpoint.hash : NULL;
 }
 

@@ -127,9 +127,9 @@ static void taking_begin(struct replicator *replica)
 	taking->retry_us = replica->now_us + REPLICA_RETRY_US;
 	replica_drop_outrun(replica);
 	/* The snapshot's metadata is encoded into the slice buffer, which is still unused. The storage copies the metadata. */
-	begin.config = taking->buf;
+	begin.config = replica->slice;
 	begin.config_size = snapshot_meta_encode_with_runs(replica->applied_ms, &replica->submitted.applied_runs,
-							   config, taking->buf);
+							   config, replica->slice);
 	taking->snapshot = replica->machine.snapshot_take(replica->machine_arg);
 	int r = taking->snapshot != NULL ? storage_snapshot_begin(replica->storage, &begin) : -ENOMEM;
 	if (r != 0) {
@@ -162,7 +162,7 @@ uint64_t replica_taking_deadline_us(const struct replicator *replica)
 static bool produce_slice(struct replicator *replica)
 {
 	struct replica_taking *taking = &replica->taking;
-	taking->filled = replica->machine.snapshot_read(replica->machine_arg, taking->snapshot, taking->buf,
+	taking->filled = replica->machine.snapshot_read(replica->machine_arg, taking->snapshot, replica->slice,
 							REPLICA_SNAPSHOT_SLICE);
 	if (taking->filled > (size_t)REPLICA_SNAPSHOT_SLICE) {
 		replica_log(
@@ -186,7 +186,7 @@ static void taking_feed(struct replicator *replica)
 	if (needs_slice(taking) && (replica->now_us < taking->next_us || !produce_slice(replica)))
 		return;
 	if (taking->taken < taking->filled) {
-		r = storage_snapshot_write(replica->storage, taking->buf + taking->taken,
+		r = storage_snapshot_write(replica->storage, replica->slice + taking->taken,
 					   taking->filled - taking->taken, &n);
 		taking->taken += n;
 		if (n > 0)
@@ -367,7 +367,7 @@ void replica_on_snapshot_request(struct replicator *replica, const struct replic
 		return;
 	sending->used_us = replica->now_us;
 	uint32_t wanted = (uint32_t)min_u64(wire->snapshot_request.size, sending->info.file_bytes - offset);
-	int r = snapshot_reader_raw(sending->reader, offset, sending->buf, wanted, &n);
+	int r = snapshot_reader_raw(sending->reader, offset, replica->piece_to_send, wanted, &n);
 	if (r == 0)
 		r = verify_piece(sending->reader, offset + n);
 	if (is_damage(r)) {
@@ -386,7 +386,7 @@ void replica_on_snapshot_request(struct replicator *replica, const struct replic
 	chunk.snapshot_chunk.offset = offset;
 	chunk.snapshot_chunk.total = sending->info.file_bytes;
 	chunk.snapshot_chunk.size = (uint32_t)n;
-	chunk.snapshot_chunk.data = sending->buf;
+	chunk.snapshot_chunk.data = replica->piece_to_send;
 	replica_send_wire(replica, &chunk);
 }
 
