@@ -108,7 +108,7 @@ static int propose_at(struct replicator *replica, const struct replicator_comman
 int replicator_propose(struct replicator *replica, const struct replicator_command *commands, uint32_t n,
 		       uint64_t first_ticket)
 {
-	int r = replica_enter(replica, true);
+	int r = n > 0 ? replica_enter(replica, true) : 0;
 	return r != 0 || n == 0 ? r : propose_at(replica, commands, n, first_ticket, replica_clock_now_ms(replica));
 }
 
