@@ -18,8 +18,7 @@ static void drop(struct kv_pins *pins, struct kv_pin *pin)
 
 static bool is_too_old(const struct kv_pin *pin, uint64_t applied)
 {
-	raft_assert(applied >= pin->asked_at);
-	return applied - pin->asked_at > KV_PIN_IDLE_ENTRIES_MAX ||
+	return applied < pin->asked_at || applied - pin->asked_at > KV_PIN_IDLE_ENTRIES_MAX ||
 	       applied - kv_snapshot_applied(pin->snapshot) > KV_PIN_ENTRIES_MAX;
 }
 

@@ -12,7 +12,7 @@
  * that the client sends back; when this finds nothing, the answer says so and the client begins anew. After applying
  * entries: kv_pins_tend. A backup is made likewise, of the snapshot's bytes: kv_pins_take, then kv_pins_read with the
  * number and an offset; the pin keeps its place in the stream. When a snapshot from the leader replaces the store, pins may stay: they are of states of
- * the same log.
+ * the same log. The snapshot of a restored cluster may hold an older state: then the pins go.
  */
 #ifndef KV_PINS_H
 #define KV_PINS_H

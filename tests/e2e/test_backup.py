@@ -20,6 +20,7 @@ from cluster import Cluster, Skip, slow, wait_for, words_ok
 from load import Counting
 from steps import Steps
 from test_membership import Unstarted, done, fill, refused, verify
+from test_watch import Watcher
 
 MANUAL = pathlib.Path(__file__).resolve().parents[2] / "packaging/man/raft-kv.7"
 HINT_S = 7  # a member without a leader says so after 5 s
@@ -279,15 +280,20 @@ def test_running_members_go_back_to_a_restored_backup(env):
         for k in (2, 3):
             cluster.members[k].start(wait=False)
         cluster.wait_leader()
-        with cluster.connect() as client:
-            words_ok(client.ask("put", b"after", b"1"))
-        cluster.members[1].start()
 
         def restored():
-            members = json.loads(cluster.raftctl("status", "--json").stdout)["members"]
-            return all(member.get("applied", 0) > 10**12 for member in members)
+            return all(member.get("applied", 0) > 10**12 for member in cluster.status()["members"])
 
-        wait_for(restored, 30, "the restored state on all members")
+        with cluster.connect() as client, Watcher(cluster.socket, "watch", b"after") as watcher:
+            watcher.wait_at()
+            words_ok(client.ask("put", b"after", b"1"))
+            assert watcher.texts(1) == ["PUT after 1"]
+            done(cluster.raftctl("backup", f"{cluster.dir}/newer"))  # a member keeps that state for two seconds
+            cluster.members[1].start()
+            wait_for(restored, 30, "the restored state on all members")
+            assert next(words for words in iter(watcher.line, None) if words[0] != b"AT")[:2] == [b"ERR", b"compacted"]
+            assert client.ask("get", b"after")[0] != b"VALUE"
+            assert int(words_ok(client.ask("put", b"later", b"1"))) > 10**12
 
 
 def test_a_backup_that_was_restored_on_two_members(env):

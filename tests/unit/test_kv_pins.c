@@ -114,6 +114,23 @@ static void pin_that_is_always_asked_for_goes_at_last(void **state)
 	end(&world, &pins);
 }
 
+/* The snapshot of a restored cluster replaces the store with an older state. */
+static void pin_goes_when_the_store_goes_back(void **state)
+{
+	static struct world world, restored;
+	struct kv_pins pins;
+
+	(void)state;
+	begin(&restored, &pins);
+	begin(&world, &pins);
+	put(&world);
+	assert_non_null(kv_pins_take(&pins, world.stores[0]));
+	assert_null(kv_pins_find(&pins, restored.stores[0], 2));
+	assert_false(kv_pins_any(&pins));
+	end(&world, &pins);
+	world_end(&restored);
+}
+
 static void stream_is_read_in_pieces_of_any_size_and_again(void **state)
 {
 	static struct world world;
@@ -232,6 +249,7 @@ int main(void)
 		cmocka_unit_test(one_too_many_drops_the_one_asked_for_the_longest_ago),
 		cmocka_unit_test(pin_that_nobody_asks_for_goes),
 		cmocka_unit_test(pin_that_is_always_asked_for_goes_at_last),
+		cmocka_unit_test(pin_goes_when_the_store_goes_back),
 		cmocka_unit_test(stream_is_read_in_pieces_of_any_size_and_again),
 		cmocka_unit_test(far_jump_takes_several_calls),
 	};
