@@ -108,8 +108,10 @@ static int propose_at(struct replicator *replica, const struct replicator_comman
 int replicator_propose(struct replicator *replica, const struct replicator_command *commands, uint32_t n,
 		       uint64_t first_ticket)
 {
-	int r = n > 0 ? replica_enter(replica, true) : 0;
-	return r != 0 || n == 0 ? r : propose_at(replica, commands, n, first_ticket, replica_clock_now_ms(replica));
+	if (n == 0)
+		return 0;
+	int r = replica_enter(replica, true);
+	return r != 0 ? r : propose_at(replica, commands, n, first_ticket, replica_clock_now_ms(replica));
 }
 
 int replicator_step_time(struct replicator *replica, int64_t step_ms, const struct replicator_command *command,

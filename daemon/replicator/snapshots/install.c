@@ -289,10 +289,9 @@ static void give_up(struct replicator *replica, int r)
 		replica_log_lasting(
 			replica, ABOUT(index, from), 2, "snapshot-refused",
 			"the snapshot of entry %ju from member %ju arrived intact, but the state machine rejects the "
-			"state "
-			"in it. This member's data is unchanged, and it requests a snapshot again in %ju s. Member %ju "
-			"may "
-			"have faulty memory: restart that member, and test its memory if this happens again",
+			"state in it. This member's data is unchanged, and it requests a snapshot again in %ju s. "
+			"Member %ju may have faulty memory: restart that member, and test its memory if this happens "
+			"again",
 			index, from, (refused->after_us - replica->now_us) / 1000000u, from);
 		return;
 	}
