@@ -7,6 +7,7 @@
 #include "daemon/base/bytes.h"
 #include "daemon/base/hash.h"
 #include "kv/store/limits.h"
+#include "kv/store/prefix.h"
 #include "kv/store/reference.h"
 
 #include <stdlib.h>
@@ -273,11 +274,30 @@ struct kv_sum kv_node_sum(const struct kv_node *node, unsigned begin, unsigned e
 	return sum;
 }
 
+size_t kv_node_common(const struct kv_node *node)
+{
+	const struct kv_record *last = node->records[node->count - 1];
+
+	return kv_record_common(node->records[0], kv_record_key(last), kv_record_key_size(last), SIZE_MAX);
+}
+
+void kv_node_reset_prefixes(struct kv_node *node)
+{
+	for (unsigned i = 0; i < node->count; i++)
+		__builtin_prefetch(node->records[i]);
+	node->skip = (uint16_t)kv_node_common(node);
+	for (unsigned i = 0; i < node->count; i++)
+		node->prefixes[i] = kv_record_prefix(node->records[i], node->skip);
+}
+
 void kv_node_set_record(struct kv_node *node, unsigned slot, struct kv_record *record)
 {
-	raft_assert(slot < KV_NODE_SLOTS);
+	raft_assert(slot < node->count);
 	node->records[slot] = record;
-	node->prefixes[slot] = kv_prefix(kv_record_key(record), kv_record_key_size(record), node->skip);
+	node->prefixes[slot] = kv_record_prefix(record, node->skip);
+	/* A key between two others has all bytes that those have in common. */
+	if ((slot == 0 || slot + 1 == node->count) && kv_node_common(node) < node->skip)
+		kv_node_reset_prefixes(node);
 }
 
 /* Copies within and between nodes: n slots. */
@@ -333,15 +353,4 @@ void kv_node_shift_left(struct kv_node *left, struct kv_node *right, unsigned n)
 	move_slots(right, 0, right, n, right->count - n);
 	left->count = (uint16_t)(left->count + n);
 	right->count = (uint16_t)(right->count - n);
-}
-
-void kv_node_set_skip(struct kv_node *node, size_t skip)
-{
-	raft_assert(skip <= RECORD_KEY_SIZE_MAX);
-	raft_assert(node->count <= KV_NODE_SLOTS);
-	node->skip = (uint16_t)skip;
-	for (unsigned i = 0; i < node->count; i++)
-		__builtin_prefetch(node->records[i]);
-	for (unsigned i = 0; i < node->count; i++)
-		kv_node_set_record(node, i, node->records[i]);
 }

@@ -123,8 +123,7 @@ struct kv_sum {
  *
  * prefixes[i] are eight bytes of the key of records[i], big-endian, so that comparing them as numbers is comparing
  * bytes, padded with zeros: mostly they decide, and the record, which is a cache miss away, is not looked at. They begin
- * after `skip` bytes, which all keys that may ever come to this node have in common, as the separators around it in the
- * nodes above say. */
+ * after `skip` bytes, which all of the node's records have in common. A search must compare those with one record. */
 struct kv_node {
 	_Atomic uint32_t references;
 	uint16_t count; /* slots in use */
@@ -159,30 +158,7 @@ static inline size_t kv_node_memory(const struct kv_node *node)
 struct kv_sum kv_node_sum(const struct kv_node *node, unsigned begin, unsigned end);
 void kv_node_move_sum(struct kv_node *to, struct kv_node *from, struct kv_sum sum);
 
-/* The eight bytes of a key after `skip`, as in kv_node.prefixes. */
-static inline uint64_t kv_prefix(const uint8_t *key, size_t key_size, size_t skip)
-{
-	size_t size;
-	uint64_t number = 0;
-
-	if (key_size <= skip)
-		return 0;
-	size = key_size - skip;
-	if (size >= sizeof(number)) {
-		memcpy(&number, key + skip, sizeof(number));
-		return be64toh(number);
-	}
-	if (key_size >= sizeof(number)) {
-		/* The last eight bytes hold them: shift the others out. */
-		memcpy(&number, key + key_size - sizeof(number), sizeof(number));
-		return be64toh(number) << (8 * (sizeof(number) - size));
-	}
-	for (size_t i = 0; i < size; i++)
-		number |= (uint64_t)key[skip + i] << (56 - 8 * i);
-	return number;
-}
-
-/* Sets prefix and record of a slot. */
+/* Sets prefix and record of a slot, and lowers the node's skip if the record needs that. */
 void kv_node_set_record(struct kv_node *node, unsigned slot, struct kv_record *record);
 /* Makes room for one slot / closes the gap of one. The references are the caller's business. */
 void kv_node_open_slot(struct kv_node *node, unsigned slot);
@@ -191,7 +167,9 @@ void kv_node_close_slot(struct kv_node *node, unsigned slot);
  * Prefixes are moved as they are. The sums of both nodes follow. */
 void kv_node_shift_right(struct kv_node *left, struct kv_node *right, unsigned n);
 void kv_node_shift_left(struct kv_node *left, struct kv_node *right, unsigned n);
-/* Computes all prefixes anew. */
-void kv_node_set_skip(struct kv_node *node, size_t skip);
+/* The number of bytes with which all records of the node begin. */
+size_t kv_node_common(const struct kv_node *node);
+/* Sets skip to kv_node_common, and computes all prefixes anew. */
+void kv_node_reset_prefixes(struct kv_node *node);
 
 #endif

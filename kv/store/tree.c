@@ -8,6 +8,7 @@
 
 #include "daemon/base/assert.h"
 #include "daemon/base/bytes.h"
+#include "kv/store/prefix.h"
 
 /* Prefixes are computed anew for a longer skip only when it gains so many bytes: it means looking at every record. */
 #define SKIP_GAIN_MIN 4u
@@ -16,6 +17,7 @@
 #define MERGE_SLOTS_MAX (KV_NODE_SLOTS * 7 / 8)
 
 #define CACHE_LINE_SIZE 64u
+#define RECORD_LINES 6u /* prefetched lines of a record; the processor fetches those of a longer one by itself */
 
 /* Searching ------------------------------------------------------------------------------------------- */
 
@@ -39,11 +41,6 @@ static unsigned first_above(const uint64_t *prefixes, unsigned slot, unsigned en
 	return prefix == UINT64_MAX ? end : first_not_below(prefixes, slot, end, prefix + 1);
 }
 
-static uint64_t record_prefix(const struct kv_record *record, size_t skip)
-{
-	return kv_prefix(kv_record_key(record), kv_record_key_size(record), skip);
-}
-
 /* The first slot in [begin, count) whose record is not below the key. */
 static unsigned slot_of(const struct kv_node *node, unsigned begin, const uint8_t *key, size_t key_size,
 			bool *ret_found)
@@ -51,7 +48,13 @@ static unsigned slot_of(const struct kv_node *node, unsigned begin, const uint8_
 	uint64_t prefix = kv_prefix(key, key_size, node->skip);
 	unsigned slot = first_not_below(node->prefixes, begin, node->count, prefix);
 	unsigned end = slot;
+	/* Any record shows the skipped bytes. This one is the most likely to be in the cache, or to be needed next. */
+	const struct kv_record *sample = node->records[node->level == 0 && slot < node->count ? slot : 0];
+	size_t common = kv_record_common(sample, key, key_size, node->skip);
 
+	*ret_found = false;
+	if (common < node->skip)
+		return common == key_size || key[common] < kv_record_key(sample)[common] ? begin : node->count;
 	if (slot < node->count && node->prefixes[slot] == prefix) {
 		end = slot + 1;
 		if (end < node->count && node->prefixes[end] == prefix)
@@ -65,10 +68,10 @@ static unsigned slot_of(const struct kv_node *node, unsigned begin, const uint8_
 		for (unsigned n = end - slot; n > 0;) {
 			unsigned half = (n + 1) / 2;
 
-			slot += record_prefix(node->records[slot + half - 1], skip) < next ? half : 0;
+			slot += kv_record_prefix(node->records[slot + half - 1], skip) < next ? half : 0;
 			n -= half;
 		}
-		if (slot < end && record_prefix(node->records[slot], skip) > next)
+		if (slot < end && kv_record_prefix(node->records[slot], skip) > next)
 			end = slot;
 	}
 	while (slot < end) {
@@ -84,7 +87,6 @@ static unsigned slot_of(const struct kv_node *node, unsigned begin, const uint8_
 		else
 			end = middle;
 	}
-	*ret_found = false;
 	return slot;
 }
 
@@ -112,7 +114,7 @@ static void prefetch_record(const struct kv_record *record)
 {
 	const uint8_t *bytes = (const uint8_t *)record;
 
-	for (size_t at = 0; at < 4 * CACHE_LINE_SIZE; at += CACHE_LINE_SIZE)
+	for (size_t at = 0; at < RECORD_LINES * CACHE_LINE_SIZE; at += CACHE_LINE_SIZE)
 		__builtin_prefetch(bytes + at, 1);
 }
 
@@ -132,28 +134,48 @@ const struct kv_record *kv_tree_find(const struct kv_node *root, const uint8_t *
 	return found ? node->records[slot] : NULL;
 }
 
+/* For each key, finds the last slot of its node whose prefix is not above the key's. The searches take each step together, so that their
+ * cache misses overlap. The skipped bytes are not compared, because a wrong guess only prefetches in vain. */
+static void guess_slots(const struct kv_node *const *nodes, const struct kv_expected *keys, unsigned n,
+			unsigned *ret_slots)
+{
+	uint64_t prefixes[KV_EXPECTED_MAX];
+
+	for (unsigned i = 0; i < n; i++) {
+		prefixes[i] = kv_prefix(keys[i].bytes, keys[i].size, nodes[i]->skip);
+		ret_slots[i] = 0;
+	}
+	for (unsigned step = KV_NODE_SLOTS / 2; step > 0; step /= 2)
+		for (unsigned i = 0; i < n; i++) {
+			unsigned next = (unsigned)min_u64(ret_slots[i] + step, nodes[i]->count - 1U);
+
+			ret_slots[i] += (next - ret_slots[i]) & -(unsigned)(nodes[i]->prefixes[next] <= prefixes[i]);
+		}
+	for (unsigned i = 0; i < n; i++)
+		if (nodes[i]->level > 0 && nodes[i]->prefixes[ret_slots[i]] == prefixes[i])
+			ret_slots[i] = child_slot_of(nodes[i], keys[i].bytes, keys[i].size);
+}
+
 void kv_tree_prefetch(const struct kv_node *root, const struct kv_expected *keys, unsigned n)
 {
 	const struct kv_node *nodes[KV_EXPECTED_MAX];
+	unsigned slots[KV_EXPECTED_MAX];
 
 	raft_assert(n <= KV_EXPECTED_MAX);
-	if (root == NULL)
+	if (root == NULL || n == 0)
 		return;
 	for (unsigned i = 0; i < n; i++)
 		nodes[i] = root;
-	for (unsigned level = root->level; level > 0; level--)
+	for (unsigned level = root->level; level > 0; level--) {
+		guess_slots(nodes, keys, n, slots);
 		for (unsigned i = 0; i < n; i++) {
-			nodes[i] = nodes[i]->children[child_slot_of(nodes[i], keys[i].bytes, keys[i].size)];
-			prefetch_node(nodes[i]);
+			__builtin_prefetch(nodes[i]->records[0]);
+			nodes[i] = nodes[i]->children[slots[i]];
 		}
-	for (unsigned i = 0; i < n; i++) {
-		uint64_t prefix = kv_prefix(keys[i].bytes, keys[i].size, nodes[i]->skip);
-
-		unsigned slot = first_not_below(nodes[i]->prefixes, 0, nodes[i]->count, prefix);
-
-		if (slot < nodes[i]->count)
-			prefetch_record(nodes[i]->records[slot]);
 	}
+	guess_slots(nodes, keys, n, slots);
+	for (unsigned i = 0; i < n; i++)
+		prefetch_record(nodes[i]->records[slots[i]]);
 }
 
 void kv_tree_seek(struct kv_node *root, const uint8_t *key, size_t key_size, struct kv_path *ret_path)
@@ -275,46 +297,6 @@ void kv_path_note_record(const struct kv_path *path, struct kv_record *record)
 		kv_node_set_record(path->steps[depth - 2].node, path->steps[depth - 2].slot, record);
 }
 
-const struct kv_record *kv_path_bound_below(const struct kv_path *path, unsigned depth)
-{
-	while (depth-- > 0)
-		if (path->steps[depth].slot > 0)
-			return path->steps[depth].node->records[path->steps[depth].slot];
-	return NULL;
-}
-
-const struct kv_record *kv_path_bound_above(const struct kv_path *path, unsigned depth)
-{
-	while (depth-- > 0)
-		if (path->steps[depth].slot + 1 < path->steps[depth].node->count)
-			return path->steps[depth].node->records[path->steps[depth].slot + 1];
-	return NULL;
-}
-
-size_t kv_bounds_common(const struct kv_record *below, const struct kv_record *above)
-{
-	size_t end, common = 0;
-
-	if (below == NULL || above == NULL)
-		return 0;
-	end = kv_record_key_size(below);
-	if (kv_record_key_size(above) < end)
-		end = kv_record_key_size(above);
-	while (common < end && kv_record_key(below)[common] == kv_record_key(above)[common])
-		common++;
-	return common;
-}
-
-/* After the bounds of a node came closer together. */
-static void narrow(struct kv_node *node, const struct kv_record *below, const struct kv_record *above)
-{
-	size_t common = kv_bounds_common(below, above);
-
-	raft_assert(common >= node->skip);
-	if (common >= (size_t)node->skip + SKIP_GAIN_MIN)
-		kv_node_set_skip(node, common);
-}
-
 /* Inserting -------------------------------------------------------------------------------------------- */
 
 static void fill_slot(struct kv_node *node, unsigned slot, struct kv_record *record, struct kv_node *child)
@@ -337,6 +319,12 @@ static unsigned split_point(unsigned slot)
 	return KV_NODE_SLOTS / 2;
 }
 
+static void raise_skip(struct kv_node *node)
+{
+	if (kv_node_common(node) >= (size_t)node->skip + SKIP_GAIN_MIN)
+		kv_node_reset_prefixes(node);
+}
+
 /* Splits the full node steps[depth] while inserting into it. Returns the new right half. */
 static struct kv_node *split_and_fill(struct kv_tree *tree, const struct kv_path *path, unsigned depth,
 				      struct kv_record *record, struct kv_node *child)
@@ -356,8 +344,8 @@ static struct kv_node *split_and_fill(struct kv_tree *tree, const struct kv_path
 		fill_slot(right, slot - kept, record, child);
 		kv_node_move_sum(right, left, kv_node_sum(right, slot - kept, slot - kept + 1));
 	}
-	narrow(left, kv_path_bound_below(path, depth), right->records[0]);
-	narrow(right, right->records[0], kv_path_bound_above(path, depth));
+	raise_skip(left);
+	raise_skip(right);
 	return right;
 }
 
@@ -384,6 +372,7 @@ static void insert(struct kv_tree *tree, const struct kv_path *path, struct kv_r
 	} else {
 		fill_slot(root, 0, record, NULL);
 	}
+	kv_node_reset_prefixes(root);
 	root->sum = kv_node_sum(root, 0, root->count);
 	tree->root = root;
 }
@@ -416,12 +405,11 @@ const struct kv_record *kv_tree_put(struct kv_tree *tree, struct kv_path *path, 
 
 /* Removing --------------------------------------------------------------------------------------------- */
 
-/* Two neighbours below one node, and what bounds them. */
+/* Two neighbours below one node. */
 struct pair {
 	struct kv_node *parent;
 	unsigned slot; /* of left in the parent; right is the next */
 	struct kv_node *left, *right;
-	const struct kv_record *below, *above;
 };
 
 /* The node at steps[depth] and a neighbour, both made the tree's own. */
@@ -435,8 +423,6 @@ static struct pair pair_of(const struct kv_path *path, unsigned depth)
 	raft_assert(slot + 1 < parent->count);
 	pair.left = parent->children[slot] = kv_node_own(parent->children[slot]);
 	pair.right = parent->children[slot + 1] = kv_node_own(parent->children[slot + 1]);
-	pair.below = slot > 0 ? parent->records[slot] : kv_path_bound_below(path, depth - 1);
-	pair.above = slot + 2 < parent->count ? parent->records[slot + 2] : kv_path_bound_above(path, depth - 1);
 	return pair;
 }
 
@@ -446,7 +432,7 @@ static void merge(struct kv_tree *tree, const struct pair *pair)
 	kv_node_shift_left(pair->left, pair->right, pair->right->count);
 	kv_node_close_slot(pair->parent, pair->slot + 1);
 	node_drop(tree, pair->right);
-	kv_node_set_skip(pair->left, kv_bounds_common(pair->below, pair->above));
+	kv_node_reset_prefixes(pair->left);
 }
 
 static void even_out(const struct pair *pair)
@@ -458,8 +444,8 @@ static void even_out(const struct pair *pair)
 	else
 		kv_node_shift_right(left, right, (left->count - right->count) / 2u);
 	kv_node_set_record(pair->parent, pair->slot + 1, right->records[0]);
-	kv_node_set_skip(left, kv_bounds_common(pair->below, right->records[0]));
-	kv_node_set_skip(right, kv_bounds_common(right->records[0], pair->above));
+	kv_node_reset_prefixes(left);
+	kv_node_reset_prefixes(right);
 	raft_assert(left->count >= KV_NODE_SLOTS_MIN && right->count >= KV_NODE_SLOTS_MIN);
 }
 
@@ -475,27 +461,6 @@ static void lower_root(struct kv_tree *tree)
 	node_drop(tree, root);
 }
 
-/* Prepares the removal of a leaf's first record. Its successor becomes the separator, so the nodes to the left of the leaf get a wider
- * range, whose keys may have fewer bytes in common. */
-static void widen_left(const struct kv_path *path)
-{
-	unsigned depth = path->height - 1;
-	const struct kv_node *leaf = path->steps[depth].node;
-
-	while (depth > 0 && path->steps[depth].slot == 0)
-		depth--;
-	if (path->steps[depth].slot == 0)
-		return;
-	size_t common = kv_bounds_common(leaf->records[0], leaf->records[1]);
-	struct kv_node *node = path->steps[depth].node;
-	for (unsigned slot = path->steps[depth].slot - 1; node->level > 0; slot = node->count - 1U) {
-		node->children[slot] = kv_node_own(node->children[slot]);
-		node = node->children[slot];
-		if (node->skip > common)
-			kv_node_set_skip(node, common);
-	}
-}
-
 void kv_tree_remove(struct kv_tree *tree, struct kv_path *path)
 {
 	struct kv_node *leaf;
@@ -507,10 +472,8 @@ void kv_tree_remove(struct kv_tree *tree, struct kv_path *path)
 	leaf = path->steps[path->height - 1].node;
 	slot = path->steps[path->height - 1].slot;
 	add_to_sums(path, -UINT64_C(1), -(uint64_t)kv_record_memory(leaf->records[slot]));
-	if (slot == 0 && path->height > 1) {
-		widen_left(path);
+	if (slot == 0 && path->height > 1)
 		kv_path_note_record(path, leaf->records[1]);
-	}
 	kv_record_unref(leaf->records[slot]);
 	kv_node_close_slot(leaf, slot);
 	for (unsigned depth = path->height - 1; depth > 0; depth--) {

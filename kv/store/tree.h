@@ -57,12 +57,6 @@ bool kv_path_settle(struct kv_path *path);
 /* The sum of all records before the place of the path. Reads one node of each level, and the slots before the path in it. */
 struct kv_sum kv_path_sum_before(const struct kv_path *path);
 
-/* The separators around the node at steps[depth], in whichever node above they are; NULL: no bound. */
-const struct kv_record *kv_path_bound_below(const struct kv_path *path, unsigned depth);
-const struct kv_record *kv_path_bound_above(const struct kv_path *path, unsigned depth);
-/* How many bytes all keys between the two have in common: the most that a node's skip can be. */
-size_t kv_bounds_common(const struct kv_record *below, const struct kv_record *above);
-
 /* Call this when `record` is put into the path's slot. If that slot is the first of its leaf, this points the inner nodes to the record.
  * No node of the path may be shared. */
 void kv_path_note_record(const struct kv_path *path, struct kv_record *record);

@@ -52,17 +52,16 @@ static bool is_full(const struct kv_tree_builder *builder, unsigned level)
 	return builder->levels[level].node->count == builder->levels[level].slots;
 }
 
-static void close_node(struct kv_tree_builder *builder, unsigned level, const struct kv_record *above)
+static void close_node(struct kv_tree_builder *builder, unsigned level)
 {
 	struct kv_node *node = builder->levels[level].node;
-	const struct kv_record *below = node->records[0] != builder->tree.root->records[0] ? node->records[0] : NULL;
 
 	raft_assert(is_full(builder, level));
-	kv_node_set_skip(node, kv_bounds_common(below, above));
+	kv_node_reset_prefixes(node);
 	node->sum = kv_node_sum(node, 0, node->count); /* the nodes below were closed first */
 }
 
-/* The prefixes of a node are computed when it is closed: only then its bounds are known. */
+/* The prefixes of a node are computed when it is closed, because they depend on its last record. */
 static void append_slot(struct kv_node *node, struct kv_record *record, struct kv_node *child)
 {
 	raft_assert(node->count < KV_NODE_SLOTS);
@@ -91,7 +90,7 @@ static bool open_branch(struct kv_tree_builder *builder, struct kv_record *first
 	} while (is_empty ? top < builder->height : is_full(builder, top));
 	for (unsigned i = 0; i < top; i++) {
 		if (!is_empty)
-			close_node(builder, i, first);
+			close_node(builder, i);
 		builder->levels[i].node = nodes[i];
 		builder->levels[i].slots = next_share(builder, i);
 		builder->tree.node_bytes += kv_node_memory(nodes[i]);
@@ -119,7 +118,7 @@ struct kv_tree kv_tree_builder_finish(struct kv_tree_builder *builder)
 
 	raft_assert(builder->keys == 0);
 	for (unsigned i = 0; i < builder->height; i++)
-		close_node(builder, i, NULL);
+		close_node(builder, i);
 	builder->tree = (struct kv_tree){.root = NULL};
 	return tree;
 }

@@ -6,6 +6,7 @@
 #include "kv/store/tree.h"
 
 #include "daemon/base/assert.h"
+#include "kv/store/prefix.h"
 
 /* above > below, where NULL is no bound. */
 static void check_order(const struct kv_record *below, const struct kv_record *above)
@@ -23,18 +24,25 @@ static void check_records(const struct kv_node *node, const struct kv_record *ab
 
 		raft_assert(atomic_load(&record->references) > 0);
 		raft_assert(node->level == 0 || record == node->children[i]->records[0]);
-		raft_assert(node->prefixes[i] ==
-			    kv_prefix(kv_record_key(record), kv_record_key_size(record), node->skip));
+		raft_assert(node->prefixes[i] == kv_record_prefix(record, node->skip));
 		check_order(previous, record);
 		previous = record;
 	}
 	check_order(previous, above);
 }
 
+/* The first record after the node at steps[depth], or NULL. */
+static const struct kv_record *separator_after(const struct kv_path *path, unsigned depth)
+{
+	while (depth-- > 0)
+		if (path->steps[depth].slot + 1 < path->steps[depth].node->count)
+			return path->steps[depth].node->records[path->steps[depth].slot + 1];
+	return NULL;
+}
+
 static void check_node(const struct kv_path *path, unsigned depth)
 {
 	const struct kv_node *node = path->steps[depth].node;
-	const struct kv_record *below = kv_path_bound_below(path, depth), *above = kv_path_bound_above(path, depth);
 	struct kv_sum sum = kv_node_sum(node, 0, node->count);
 
 	raft_assert(sum.keys == node->sum.keys && sum.bytes == node->sum.bytes);
@@ -46,8 +54,8 @@ static void check_node(const struct kv_path *path, unsigned depth)
 	} else {
 		raft_assert(node->count >= (node->level > 0 ? 2 : 1));
 	}
-	raft_assert(node->skip <= kv_bounds_common(below, above));
-	check_records(node, above);
+	raft_assert(node->skip <= kv_node_common(node));
+	check_records(node, separator_after(path, depth));
 }
 
 void kv_tree_check(const struct kv_tree *tree)
