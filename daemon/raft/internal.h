@@ -184,7 +184,8 @@ struct raft {
 	bool own_vote;		/* candidate: the vote for itself is durable and counted */
 	bool campaign_transfer; /* candidate: the leader asked for it */
 	bool disk_stalled;
-	uint64_t term_start; /* leader: index of the no-op of its term */
+	uint64_t term_start;   /* leader: index of the no-op of its term */
+	uint64_t committed_us; /* leader: when the commit index last rose */
 
 	struct raft_following following;
 	struct raft_reads reads;

@@ -7,12 +7,15 @@
  * heartbeats included, does not fit: the peer refuses it, and is probed again from where it says. A peer that
  * needs what is compacted away gets heartbeats only, until it has a snapshot (snapshot.c).
  *
- * A commit needs only a quorum. Voters outside the last quorum therefore get new entries together, at most once in spare_pause_us, which
- * saves frames and syncs. When a voter of the quorum fails, one commit waits for that pause, and a spare voter takes the failed voter's place.
+ * A commit needs only a quorum. Voters outside the last quorum therefore get new entries together, which saves frames and syncs: with a
+ * heartbeat, as a full batch, or when commits pause for spare_pause_us. When a voter of the quorum fails, one commit waits for that pause,
+ * and a spare voter takes the failed voter's place.
  *
  * Must not know: how a follower stores entries, and what is in them.
  */
 #include "daemon/raft/internal.h"
+
+#include "daemon/base/minmax.h"
 
 void raft_append_own(struct raft *core, const uint32_t *sizes, uint32_t n)
 {
@@ -112,6 +115,7 @@ void raft_advance_commit(struct raft *core)
 	if (index <= core->commit || raft_log_term_at(&core->log, index) != core->hard.term)
 		return;
 	core->commit = index;
+	core->committed_us = core->now_us;
 	for (unsigned i = 0; i < core->n_peers; i++)
 		core->peers[i].is_spare = core->peers[i].voter && core->peers[i].match < index;
 }
@@ -300,11 +304,16 @@ static uint32_t next_batch(const struct raft *core, const struct raft_peer *peer
 	return (uint32_t)(last - peer->next + 1);
 }
 
+static uint64_t spare_deadline(const struct raft *core, const struct raft_peer *peer)
+{
+	return max_u64(peer->last_sent_us, core->committed_us) + core->options.spare_pause_us;
+}
+
 /* Whether the peer's next entries wait for more. Full batches never wait, so a peer that is behind catches up at full speed. */
 static bool gathers_entries(const struct raft *core, const struct raft_peer *peer)
 {
-	return peer->is_spare && core->now_us < peer->last_sent_us + core->options.spare_pause_us &&
-	       !peer->heartbeat_due && !peer->probing && !peer->snapshot && peer->next <= core->log.last_index &&
+	return peer->is_spare && core->now_us < spare_deadline(core, peer) && !peer->heartbeat_due &&
+	       !peer->probing && !peer->snapshot && peer->next <= core->log.last_index &&
 	       raft_log_bytes(&core->log, peer->next - 1, core->log.last_index) < core->options.batch_bytes_max;
 }
 
@@ -372,9 +381,10 @@ uint64_t raft_leader_deadline(const struct raft *core)
 		deadline = raft_reads_deadline(core);
 	for (unsigned i = 0; i < core->n_peers; i++) {
 		const struct raft_peer *peer = &core->peers[i];
-		uint64_t due = gathers_entries(core, peer) ? peer->last_sent_us + core->options.spare_pause_us
-							   : heartbeat_deadline(core, peer);
+		uint64_t due = heartbeat_deadline(core, peer);
 
+		if (gathers_entries(core, peer))
+			due = min_u64(due, spare_deadline(core, peer));
 		if (raft_peer_replicates(peer) && due < deadline)
 			deadline = due;
 	}

@@ -84,7 +84,7 @@ struct raft_options {
 	uint64_t election_timeout_max_us; /* > election_timeout_min_us */
 	uint32_t batch_bytes_max;	  /* entries in one message, in bytes; one entry always fits */
 	uint32_t window_bytes_max;	  /* unacknowledged entries on their way to one follower */
-	uint64_t spare_pause_us; /* the pause between appends to a voter that the last commit did not need; < heartbeat_us */
+	uint64_t spare_pause_us; /* after so long without a commit, voters that the last one did not need get entries; < heartbeat_us */
 	uint64_t uncommitted_bytes_max;	  /* a leader's entries that are not committed yet, or not durable with it:
 					   * above, RAFT_E_BUSY */
 

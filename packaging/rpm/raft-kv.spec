@@ -222,7 +222,7 @@ exit 0
 - A request waits at most request_timeout_ms for room in an overloaded bridge.
   Messages to many subscribers no longer hold up other clients. A host has at
   most 16 monitors, and PUBSUB CHANNELS lists at most 25 MB
-- Voters that a commit does not need get their entries every 2 ms. The default
+- Voters that a commit does not need get their entries in batches. The default
   of snapshot_log_size is 64MiB, so a small store takes more room on the disk
 - A restored cluster tells members that still run with their old data to stop
   serving, and no longer follows them

@@ -473,7 +473,7 @@ static void test_streaming_is_bounded_by_batch_and_window(void **state)
 static void begin_with_spare_member_3(void)
 {
 	struct rc_options options = {
-		.n_nodes = 3, .batch_bytes_max = 1000, .spare_pause_us = SPARE_PAUSE_US, .seed = 1};
+		.n_nodes = 3, .batch_bytes_max = 4000, .spare_pause_us = SPARE_PAUSE_US, .seed = 1};
 
 	begin_with(&options);
 	rc_elect(&c, 1);
@@ -507,11 +507,25 @@ static void test_a_spare_voter_gets_entries_together(void **state)
 	assert_int_equal(m.append.n_entries, 5);
 }
 
+static void test_while_commits_go_on_a_spare_voter_gets_entries_with_its_heartbeat(void **state)
+{
+	(void)state;
+	begin_with_spare_member_3();
+	uint64_t began_us = c.now_us;
+	while (c.nodes[3].status.last_index == 2) {
+		assert_true(c.now_us - began_us <= RC_HEARTBEAT_US);
+		assert_int_equal(rc_propose(&c, 1, 1, 10), RAFT_OK);
+		rc_settle(&c);
+		rc_run_us(&c, SPARE_PAUSE_US - 1);
+	}
+	assert_in_range(c.now_us - began_us, RC_HEARTBEAT_US, RC_HEARTBEAT_US + SPARE_PAUSE_US);
+}
+
 static void test_a_spare_voter_gets_a_full_batch_at_once(void **state)
 {
 	(void)state;
 	begin_with_spare_member_3();
-	assert_int_equal(rc_propose(&c, 1, 1, 1000), RAFT_OK);
+	assert_int_equal(rc_propose(&c, 1, 1, 4000), RAFT_OK);
 	assert_int_equal(rc_count(&c, 1, 3, RAFT_MESSAGE_APPEND), 1);
 }
 
@@ -853,6 +867,7 @@ int main(void)
 		cmocka_unit_test_teardown(test_what_waits_for_the_own_disk_is_bounded_although_the_others_commit, end),
 		cmocka_unit_test_teardown(test_streaming_is_bounded_by_batch_and_window, end),
 		cmocka_unit_test_teardown(test_a_spare_voter_gets_entries_together, end),
+		cmocka_unit_test_teardown(test_while_commits_go_on_a_spare_voter_gets_entries_with_its_heartbeat, end),
 		cmocka_unit_test_teardown(test_a_spare_voter_gets_a_full_batch_at_once, end),
 		cmocka_unit_test_teardown(test_only_one_commit_waits_when_a_voter_of_the_quorum_fails, end),
 		cmocka_unit_test_teardown(test_entry_larger_than_batch_and_window_still_goes, end),
