@@ -139,6 +139,12 @@ static int write_out(int fd, uint64_t offset, uint64_t size)
 	return errno == ENOSYS || errno == EOPNOTSUPP || errno == EINVAL || errno == ESPIPE ? 0 : -errno;
 }
 
+/* Drops written pages that nobody is about to read. The next piece then reuses them, which costs far less than fresh memory. */
+static void drop_cached(int fd, uint64_t end)
+{
+	(void)posix_fadvise(fd, 0, (off_t)end, POSIX_FADV_DONTNEED); /* only advice */
+}
+
 static int fill_with_zeros(struct posix_disk *disk, int fd, uint64_t size)
 {
 	/* Reserves all of it at once: in one piece if possible, and a full disk is noticed before anything is
@@ -155,6 +161,7 @@ static int fill_with_zeros(struct posix_disk *disk, int fd, uint64_t size)
 		r = is_stopping(disk) ? -ECANCELED : write_all(fd, zeros, n, offset);
 		if (r == 0)
 			r = write_out(fd, offset, n);
+		drop_cached(fd, offset + n);
 	}
 	(void)munmap(zeros, ZERO_BYTES);
 	if (r == 0 && fsync(fd) < 0)
@@ -196,7 +203,10 @@ static int write_behind(int fd, const struct disk_job *job)
 	uint64_t until = end > job->unwritten_max ? end - job->unwritten_max : 0;
 	if (job->unwritten_max > 0) /* an error is reported to who waits for these bytes */
 		(void)sync_file_range(fd, (off64_t)job->offset, (off64_t)job->size, SYNC_FILE_RANGE_WRITE);
-	return until > from ? write_out(fd, from, until - from) : 0;
+	int r = until > from ? write_out(fd, from, until - from) : 0;
+	if (job->drops_cache)
+		drop_cached(fd, end);
+	return r;
 }
 
 /* Adds a piece to a growing file. A sync of the log that has to commit the file system's journal waits for what is still unwritten. */

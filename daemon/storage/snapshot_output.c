@@ -96,11 +96,13 @@ static void submit_part(struct storage *storage, struct snapshot_output *output)
 		give_up(output, STORAGE_E_FULL);
 		return;
 	}
+	bool received = is_received(storage, output);
 	struct disk_job job = {.type = DISK_JOB_STREAM,
 			       .offset = output->parser.chain.offset - size,
 			       .size = size,
 			       .buf = output->buffers[b].data,
-			       .unwritten_max = is_received(storage, output) ? SNAPSHOT_RECEIVED_UNWRITTEN_MAX : 0};
+			       .unwritten_max = received ? SNAPSHOT_RECEIVED_UNWRITTEN_MAX : 0,
+			       .drops_cache = !received && output->parser.chain.offset <= SNAPSHOT_UNCACHED_MAX};
 	if (!submit(storage, output, &job, b))
 		return; /* the disk's error is kept, and final */
 	output->buffers[b].busy = true;
