@@ -151,7 +151,7 @@ int access_open(struct access *access, char message[REPLICATOR_MESSAGE_MAX])
 		options.also_listen = member->own->also_client;
 	if (access->keys != NULL)
 		member_keys_fill(access->keys, &options);
-	return transport_open(&options, NULL, 0, &access->clients->transport, message);
+	return transport_open(&options, &access->clients->transport, message);
 }
 
 void access_fini(struct access *access)

@@ -78,7 +78,7 @@ int wires_new(const struct wires_options *options, struct wires **ret_wires)
 	const struct transport_options transport = {
 		.use = TRANSPORT_CLIENT, .is_keyed = is_keyed, .arg = options->config, .keys = &options->access->keys};
 	struct wires *wires = memory_zero(1, sizeof *wires);
-	int r = wires != NULL ? transport_open(&transport, NULL, 0, &wires->transport, message) : -ENOMEM;
+	int r = wires != NULL ? transport_open(&transport, &wires->transport, message) : -ENOMEM;
 	if (r < 0) {
 		memory_free(wires);
 		return r;

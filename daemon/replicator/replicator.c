@@ -339,7 +339,7 @@ static int open_replica(const struct config *config, uint64_t id, struct member_
 	int r = open_disk(member, &disk, message);
 	if (r < 0)
 		return r;
-	r = transport_open(&port, NULL, 0, &transport, message); /* the replica adds the peers */
+	r = transport_open(&port, &transport, message); /* the replica adds the peers */
 	if (r < 0) {
 		disk->ops->close(disk);
 		return r;

@@ -70,7 +70,7 @@ struct transport_ops {
 	/* True when receive would return an event although fd may not become readable. Ask after the last use, before sleeping. */
 	bool (*pending)(struct transport *transport);
 	bool (*peer_stats)(struct transport *transport, uint64_t peer, struct transport_peer_stats *ret);
-	/* The membership changed. set_peer: from now on there is this peer at this endpoint (copied); one that is there
+	/* set_peer: from now on there is this peer at this endpoint (tcp:// or ipc:///; copied); one that is there
 	 * already with the same endpoint is left alone, one with another is connected anew. remove_peer: frames to it are
 	 * dropped from now on; an unknown one is fine. No events about it follow. Not between prepare and send. 0 or
 	 * negative errno (-EINVAL, -EPROTONOSUPPORT: no endpoint; -E2BIG: more than TRANSPORT_PEERS_MAX). */
@@ -88,11 +88,6 @@ struct transport {
 /* Peers at a time: the members by the log, those of a configuration file that may name none of these, and one that only said itself
  * where it is. */
 #define TRANSPORT_PEERS_MAX (2u * RAFT_MEMBERS_MAX + 1u)
-
-struct transport_peer {
-	uint64_t id;
-	const char *endpoint; /* tcp://host:port, tcp://[v6]:port or ipc:///path */
-};
 
 struct key_guard;
 
@@ -131,10 +126,10 @@ struct transport_options {
 	struct key_guard *guard;	   /* whose keys are accepted; lives longer than the transport */
 };
 
-/* Opens a transport over ZeroMQ. Copies all strings. 0 or negative errno; ret_message (TRANSPORT_MESSAGE_SIZE bytes) then says what went
+/* Opens a transport without peers. Copies all strings. 0 or negative errno; ret_message (TRANSPORT_MESSAGE_SIZE bytes) then says what went
  * wrong, and with which endpoint. The functions after this one are for such transports only. */
-int transport_open(const struct transport_options *options, const struct transport_peer *peers, unsigned n_peers,
-		   struct transport **ret_transport, char *ret_message) __attribute__((warn_unused_result));
+int transport_open(const struct transport_options *options, struct transport **ret_transport, char *ret_message)
+	__attribute__((warn_unused_result));
 /* The keys after their files were read again, for the next connections. Copies them. The guard is for the owner to change. */
 void transport_set_keys(struct transport *transport, const struct transport_keys *keys);
 /* As prepare, but with the caller's bytes, which are not copied. Any thread sets *returned when they are no longer needed: also when the frame

@@ -28,7 +28,7 @@ static const struct {
 	struct zmq_socket_options router, dealer;
 } uses[] = {
 	[TRANSPORT_MEMBER] = {.router = {.send_queue_frames = 1,
-					 .receive_queue_frames = TRANSPORT_RECEIVED_FRAMES,
+					 .receive_queue_frames = 64,
 					 .frame_size_max = WIRE_FRAME_SIZE_MAX},
 			      .dealer = {.send_queue_frames = 256, .receive_queue_frames = 1, .frame_size_max = 4096}},
 	[TRANSPORT_SERVER] = {.router = {.send_queue_frames = 32,
@@ -507,8 +507,7 @@ static const struct transport_ops zmq_transport_ops = {
 	.connect_now = transport_connect_now,
 };
 
-static int open_all(struct zmq_transport *transport, const struct transport_options *options,
-		    const struct transport_peer *peers, unsigned n_peers, char *ret_message)
+static int open_all(struct zmq_transport *transport, const struct transport_options *options, char *ret_message)
 {
 	transport->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	int r = transport->epoll_fd < 0 ? -errno : zmq_context_new(&transport->context);
@@ -526,23 +525,14 @@ static int open_all(struct zmq_transport *transport, const struct transport_opti
 		r = zmq_socket_bind(transport->router, options->also_listen, is_keyed(transport, options->also_listen));
 	if (r < 0)
 		return fail(ret_message, r, "listen on", options->also_listen);
-	for (unsigned k = 0; k < n_peers; k++) {
-		r = find_peer(transport, peers[k].id) != NULL ? -ENOTUNIQ
-							      : open_peer(transport, peers[k].id, peers[k].endpoint);
-		if (r < 0)
-			return fail(ret_message, r, "connect to", peers[k].endpoint);
-	}
 	return 0;
 }
 
-int transport_open(const struct transport_options *options, const struct transport_peer *peers, unsigned n_peers,
-		   struct transport **ret_transport, char *ret_message)
+int transport_open(const struct transport_options *options, struct transport **ret_transport, char *ret_message)
 {
-	raft_assert((options->listen == NULL) == (options->use == TRANSPORT_CLIENT) && (peers != NULL || n_peers == 0));
+	raft_assert((options->listen == NULL) == (options->use == TRANSPORT_CLIENT));
 	raft_assert(ret_transport != NULL && ret_message != NULL);
 
-	if (n_peers > TRANSPORT_PEERS_MAX)
-		return fail(ret_message, -E2BIG, "connect to", peers[TRANSPORT_PEERS_MAX].endpoint);
 	struct zmq_transport *transport = calloc(1, sizeof(*transport));
 	if (transport == NULL)
 		return fail(ret_message, -ENOMEM, "start", "ZeroMQ");
@@ -552,7 +542,7 @@ int transport_open(const struct transport_options *options, const struct transpo
 	transport->is_keyed = options->is_keyed;
 	transport->arg = options->arg;
 	transport->guard = options->guard;
-	int r = open_all(transport, options, peers, n_peers, ret_message);
+	int r = open_all(transport, options, ret_message);
 	if (r < 0) {
 		transport_close(&transport->base);
 		return r;

@@ -43,14 +43,13 @@ static void member_init(struct member *member, uint64_t id)
 /* Listens as members[self] and connects to the others. */
 static int member_open(struct member *members, unsigned n, unsigned self)
 {
-	struct transport_peer peers[RAFT_MEMBERS_MAX];
 	char message[MESSAGE_SIZE];
-	unsigned n_peers = 0;
-	for (unsigned k = 0; k < n; k++)
+	struct transport **transport = &members[self].transport;
+	int r = transport_open(&(struct transport_options){.listen = members[self].endpoint}, transport, message);
+	for (unsigned k = 0; r == 0 && k < n; k++)
 		if (k != self)
-			peers[n_peers++] = (struct transport_peer){members[k].id, members[k].endpoint};
-	return transport_open(&(struct transport_options){.listen = members[self].endpoint}, peers, n_peers,
-				  &members[self].transport, message);
+			r = (*transport)->ops->set_peer(*transport, members[k].id, members[k].endpoint);
+	return r;
 }
 
 static void member_close(struct member *member)
@@ -564,7 +563,7 @@ static void test_a_stalled_reader_survives_a_dying_stranger_with_heartbeats(void
 	struct transport_event event;
 	unsigned frames = 0;
 	bool alive = false;
-	while (!alive || frames < 16) { /* as many as wait for the reader */
+	while (!alive || frames < 64) { /* as many as wait for the reader */
 		assert_true(next_event(members[0].transport, &event));
 		assert_int_equal(event.type, TRANSPORT_FRAME);
 		alive = alive || event.len == 5;
@@ -594,13 +593,12 @@ static void test_zeromq_heartbeats_are_off_on_every_socket(void **state)
 
 /* Clients ---------------------------------------------------------------------------------------------- */
 
-static struct transport *open_as(enum transport_use use, const char *listen, const struct transport_peer *peers,
-				 unsigned n_peers)
+static struct transport *open_as(enum transport_use use, const char *listen)
 {
 	struct transport *transport = NULL;
 	char message[MESSAGE_SIZE];
 	const struct transport_options options = {.use = use, .listen = listen};
-	assert_int_equal(transport_open(&options, peers, n_peers, &transport, message), 0);
+	assert_int_equal(transport_open(&options, &transport, message), 0);
 	return transport;
 }
 
@@ -613,14 +611,13 @@ static int reply_bytes(struct transport *server, uint64_t connection, const void
 /* Two servers, and a client that is connected to both. */
 static struct transport *open_client_and_servers(struct member servers[2])
 {
-	struct transport_peer peers[2];
+	struct transport *client = open_as(TRANSPORT_CLIENT, NULL);
 	struct transport_event event;
 	for (unsigned k = 0; k < 2; k++) {
 		member_init(&servers[k], k + 1);
-		servers[k].transport = open_as(TRANSPORT_SERVER, servers[k].endpoint, NULL, 0);
-		peers[k] = (struct transport_peer){servers[k].id, servers[k].endpoint};
+		servers[k].transport = open_as(TRANSPORT_SERVER, servers[k].endpoint);
+		assert_int_equal(client->ops->set_peer(client, servers[k].id, servers[k].endpoint), 0);
 	}
-	struct transport *client = open_as(TRANSPORT_CLIENT, NULL, peers, 2);
 	for (unsigned k = 0; k < 2; k++) {
 		assert_true(next_event(client, &event));
 		assert_int_equal(event.type, TRANSPORT_PEER_UP);
@@ -685,15 +682,12 @@ static void test_a_send_hides_no_frame_that_has_arrived(void **state)
 
 /* Opening ---------------------------------------------------------------------------------------------- */
 
-static void assert_open_fails(const char *listen, const struct transport_peer *peers, unsigned n, int expected,
-			      const char *named)
+static void assert_open_fails(const char *listen, int expected, const char *named)
 {
 	struct transport *transport = NULL;
 	char message[MESSAGE_SIZE];
 	memset(message, 'x', sizeof(message));
-	assert_int_equal(
-		transport_open(&(struct transport_options){.listen = listen}, peers, n, &transport, message),
-		expected);
+	assert_int_equal(transport_open(&(struct transport_options){.listen = listen}, &transport, message), expected);
 	assert_null(transport);
 	assert_non_null(memchr(message, 0, sizeof(message)));
 	if (strstr(message, named) == NULL)
@@ -705,19 +699,12 @@ static void test_a_failure_names_the_endpoint(void **state)
 	(void)state;
 	struct member members[2];
 	open_mesh(members, 2);
-	char fresh[64], longest[400] = "tcp://";
-	snprintf(fresh, sizeof(fresh), "tcp://127.0.0.1:%u", free_port(AF_INET));
+	char longest[400] = "tcp://";
 	memset(longest + 6, 'h', sizeof(longest) - 7);
-	const struct transport_peer bad = {2, "tcp://nobody"}, ok = {3, members[1].endpoint}, twice[2] = {ok, ok};
-	struct transport_peer many[TRANSPORT_PEERS_MAX + 1];
-	for (unsigned k = 0; k <= TRANSPORT_PEERS_MAX; k++)
-		many[k] = (struct transport_peer){k + 1, members[1].endpoint};
-	assert_open_fails(members[0].endpoint, NULL, 0, -EADDRINUSE, members[0].endpoint);
-	assert_open_fails("udp://x:1", NULL, 0, -EPROTONOSUPPORT, "udp://x:1");
-	assert_open_fails(longest, NULL, 0, -EINVAL, "tcp://hhh");
-	assert_open_fails(fresh, &bad, 1, -EINVAL, "tcp://nobody");
-	assert_open_fails(fresh, twice, 2, -ENOTUNIQ, members[1].endpoint);
-	assert_open_fails(fresh, many, TRANSPORT_PEERS_MAX + 1, -E2BIG, members[1].endpoint);
+	assert_open_fails(members[0].endpoint, -EADDRINUSE, members[0].endpoint);
+	assert_open_fails("udp://x:1", -EPROTONOSUPPORT, "udp://x:1");
+	assert_open_fails(longest, -EINVAL, "tcp://hhh");
+	assert_int_equal(members[0].transport->ops->set_peer(members[0].transport, 3, "tcp://nobody"), -EINVAL);
 	close_mesh(members, 2);
 }
 
