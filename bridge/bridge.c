@@ -4,6 +4,7 @@
  *
  * One thread, one loop. A turn: take what the descriptors have (lines from clients are parsed and submitted, answers of
  * members go to their requests), then let those go on that waited, then send to the members, then write to the clients.
+ * While turns follow each other without a pause, a few of them send together (`gather` in front/client.c).
  */
 #include "bridge/front/client.h"
 #include "bridge/common/membership.h"

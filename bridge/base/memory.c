@@ -77,6 +77,7 @@ void *pool_get(struct pool *pool, size_t size, size_t *ret_capacity)
 	if (item != NULL) {
 		pool->classes[k].items = item->next;
 		pool->classes[k].bytes -= capacity;
+		__builtin_prefetch(item->next, 1);
 	} else if ((item = memory_get(capacity)) == NULL) {
 		return NULL;
 	}

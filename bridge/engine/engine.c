@@ -736,7 +736,7 @@ void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame
 /* Sends the queue's reads to the member in as few frames as possible. The leader gets the writes first. */
 static void send_to(struct engine *engine, int member, struct read_queue *queue)
 {
-	for (bool is_all = member == MEMBERS_NONE; !is_all && engine->send_again_ms == 0;) {
+	for (bool is_all = member == MEMBERS_NONE; !is_all && engine->send_again_ms == 0 && !engine->gathers;) {
 		unsigned k = (unsigned)member;
 		uint64_t first_write = engine->session.window.next, read_counter = engine->read_counter;
 		is_all = (queue == &engine->stale || session_add(engine, k)) && reads_add(engine, queue, k);
@@ -777,6 +777,11 @@ void engine_turn(struct engine *engine, uint64_t now_ms)
 	if (engine->stale.cursor != NULL)
 		send_to(engine, members_any(engine), &engine->stale);
 	members_turn(engine, wants_leader(engine));
+}
+
+void engine_gather(struct engine *engine, bool gathers)
+{
+	engine->gathers = gathers;
 }
 
 uint64_t engine_due_ms(struct engine *engine, uint64_t now_ms)

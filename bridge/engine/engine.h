@@ -105,6 +105,8 @@ void engine_link(struct engine *engine, unsigned member, enum engine_link link, 
 /* The frames of one connection must arrive in the order in which the member sent them. Frames may be lost. */
 void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame, size_t size, uint64_t now_ms);
 void engine_turn(struct engine *engine, uint64_t now_ms);
+/* While `gathers` is set, engine_turn sends no writes and reads, so that one frame can carry those of several turns. */
+void engine_gather(struct engine *engine, bool gathers);
 uint64_t engine_due_ms(struct engine *engine, uint64_t now_ms);
 
 /* Streams: the requests of one connection. engine.c has the rules of their order --------------------------- */

@@ -179,6 +179,7 @@ struct engine {
 	size_t kept_bytes;
 	uint32_t estimate;	/* the expected size of a value that is read, estimated from the reads of all streams */
 	uint64_t send_again_ms; /* when to retry after a frame could not be sent; 0: no retry is due */
+	bool gathers;		/* see engine_gather */
 
 	struct lane lanes[REQUEST_STALE + 1]; /* by enum request_kind */
 	struct read_queue reads, stale;

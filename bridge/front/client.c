@@ -803,10 +803,25 @@ struct clients_stats clients_get_stats(const struct clients *clients)
 
 /* Turns ------------------------------------------------------------------------------------------------ */
 
+#define GATHER_TURN_WORK 32u /* each gathering turn counts so much more, which bounds their number */
+
+/* A frame wakes a dozen threads on its way, however few requests it has. So after a turn that did some `work` for clients, the bridge looks
+ * for more requests before it sends. It never waits: it sends in the first turn without work, or when the turns have spent a sixteenth
+ * of one turn's budget, which is about 500 small requests with their answers. A single connection has nobody to share a frame with. */
+static void gather(struct clients *clients, uint32_t work)
+{
+	uint32_t most = clients->options.turn_work / 16;
+	clients->gathered_work += work + GATHER_TURN_WORK;
+	if (work == 0 || clients->gathered_work >= most || clients->n < 2 || clients->stopping)
+		clients->gathered_work = 0;
+	engine_gather(clients->options.engine, clients->gathered_work > 0);
+}
+
 void clients_resume(struct clients *clients, uint64_t now_ms)
 {
 	struct client_queue ready = TAILQ_HEAD_INITIALIZER(ready);
 	struct client *client;
+	uint32_t input_work = clients->work;
 	/* Only the connections that are ready now are resumed, so that no connection can monopolise a turn of the event loop. They get a
 	 * fresh work budget, because they would starve if new input used up the budget in every turn. */
 	TAILQ_CONCAT(&ready, &clients->ready, ready);
@@ -820,6 +835,7 @@ void clients_resume(struct clients *clients, uint64_t now_ms)
 	TAILQ_CONCAT(&ready, &clients->ready, ready);
 	TAILQ_CONCAT(&clients->ready, &ready, ready);
 	client_notify_turn(clients, now_ms);
+	gather(clients, input_work + clients->work);
 }
 
 void clients_flush(struct clients *clients)
@@ -837,6 +853,8 @@ void clients_flush(struct clients *clients)
 		STAILQ_REMOVE(&clients->dirty, client, client, dirty);
 		client->is_dirty = false;
 	}
+	if (clients->gathered_work > 0)
+		clients->gathered_work += clients->work; /* the engine has handed out answers since gather() */
 	clients->leaving_bytes = clients->work = 0;
 	clients_limit_memory(clients);
 	clients_let_run_ahead(clients);
@@ -844,5 +862,6 @@ void clients_flush(struct clients *clients)
 
 bool clients_pending(const struct clients *clients)
 {
-	return !TAILQ_EMPTY(&clients->ready) || !STAILQ_EMPTY(&clients->dirty) || client_notify_pending(clients);
+	return !TAILQ_EMPTY(&clients->ready) || !STAILQ_EMPTY(&clients->dirty) || client_notify_pending(clients) ||
+	       clients->gathered_work > 0;
 }

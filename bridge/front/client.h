@@ -103,7 +103,7 @@ void clients_list_applications(const struct clients *clients, struct kv_applicat
 void clients_resume(struct clients *clients, uint64_t now_ms);
 /* Writes each connection's pending output, and closes the finished connections. Call it at the end of a turn. */
 void clients_flush(struct clients *clients);
-/* True when clients_resume or clients_flush has something to do at once. */
+/* True when the next turn must come at once, even if no socket is ready. */
 bool clients_pending(const struct clients *clients);
 
 /* clients_stop stops accepting connections and input. Requests that were already sent are served, and each connection is closed after

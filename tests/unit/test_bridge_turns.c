@@ -843,9 +843,42 @@ static void no_turn_takes_much_more_than_its_budget(void **state)
 	check_costs();
 }
 
+/* Gives the bridge one request in each turn until it sends a frame. Returns the number of requests. */
+static unsigned request_until_sent(unsigned most)
+{
+	unsigned n = 0;
+	for (; world.frame.len == 0 && n < most; n++) {
+		output_add(&(struct output){&world.pool, &world.input}, "put k v\n", 8);
+		(void)turn();
+	}
+	return n;
+}
+
+static void requests_of_a_few_busy_turns_share_a_frame(void **state)
+{
+	(void)state;
+	start();
+	world.now_ms += 100; /* the key that start() has held is released meanwhile */
+	settle();
+	world.clients->options.turn_work = CLIENTS_TURN_WORK;
+	connect_client();
+	uint64_t index = world.index;
+	assert_int_equal(request_until_sent(3), 3);
+	assert_int_equal(world.frame.len, 0);
+	assert_true(clients_pending(world.clients));
+	uint64_t frames = engine_get_stats(world.engine).counters.frames;
+	(void)turn();
+	assert_int_equal(engine_get_stats(world.engine).counters.frames, frames + 1);
+	serve();
+	assert_int_equal(world.index, index + 3);
+	settle();
+	assert_in_range(request_until_sent(1000), 4, 32);
+}
+
 int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(no_turn_takes_much_more_than_its_budget)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(no_turn_takes_much_more_than_its_budget),
+					   cmocka_unit_test(requests_of_a_few_busy_turns_share_a_frame)};
 	program = argv[0];
 	if (argc == 1)
 		return cmocka_run_group_tests(tests, NULL, NULL);
