@@ -317,6 +317,14 @@ static bool gathers_entries(const struct raft *core, const struct raft_peer *pee
 	       raft_log_bytes(&core->log, peer->next - 1, core->log.last_index) < core->options.batch_bytes_max;
 }
 
+bool raft_holds_back(const struct raft *core, uint64_t index)
+{
+	for (unsigned i = 0; core->role == RAFT_LEADER && i < core->n_peers; i++)
+		if (core->peers[i].next <= index && gathers_entries(core, &core->peers[i]))
+			return true;
+	return false;
+}
+
 static void replicate(struct raft *core, struct raft_peer *peer)
 {
 	if (gathers_entries(core, peer))

@@ -84,7 +84,7 @@ struct raft_options {
 	uint64_t election_timeout_max_us; /* > election_timeout_min_us */
 	uint32_t batch_bytes_max;	  /* entries in one message, in bytes; one entry always fits */
 	uint32_t window_bytes_max;	  /* unacknowledged entries on their way to one follower */
-	uint64_t spare_pause_us; /* after so long without a commit, voters that the last one did not need get entries; < heartbeat_us */
+	uint64_t spare_pause_us; /* the pause in commits after which spare voters get their entries (leader.c); < heartbeat_us */
 	uint64_t uncommitted_bytes_max;	  /* a leader's entries that are not committed yet, or not durable with it:
 					   * above, RAFT_E_BUSY */
 
@@ -329,6 +329,10 @@ uint64_t raft_number_appends(struct raft *core);
 
 /* Of a leader. The next step sends that member an append, and with it the commit index: somebody there waits for it. */
 void raft_hurry_append(struct raft *core, uint64_t member);
+
+/* True while a leader holds this entry back for a spare voter's next batch, at most until that voter's next heartbeat. Compacting the
+ * entry away meanwhile would make a healthy voter need a snapshot. */
+bool raft_holds_back(const struct raft *core, uint64_t index);
 
 /* The log may forget entries up to index (committed, durable here, in a durable snapshot).  Peers that still need one
  * of them are listed in the next update. */

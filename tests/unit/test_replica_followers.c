@@ -112,6 +112,25 @@ static void restarts_pauses_and_steady_writes_warn_nobody(void **state)
 	cluster_free(cluster);
 }
 
+static void a_spare_voter_needs_no_snapshot_although_the_log_is_short(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = cluster_new(3);
+	cluster->options.raft.spare_pause_us = 10000;
+	cluster->options.snapshot_log_bytes = 8192;
+	cluster_start_all(cluster);
+	assert_int_equal(cluster_elect(cluster), 1);
+	cluster_run_ms(cluster, 2000);
+	for (unsigned k = 0; k < 300; k++) {
+		assert_int_equal(cluster_propose(cluster, 1, 1, 500), 0);
+		cluster_run_ms(cluster, 1);
+	}
+	cluster_run_ms(cluster, 100);
+	assert_true(cluster_status(cluster, 1).first_index > 200);
+	assert_int_equal(cluster_node(cluster, 2)->n_loads + cluster_node(cluster, 3)->n_loads, 0);
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -119,6 +138,7 @@ int main(void)
 		cmocka_unit_test(the_next_leader_warns_again_until_the_member_is_removed),
 		cmocka_unit_test(a_follower_that_answers_and_confirms_nothing_is_behind),
 		cmocka_unit_test(restarts_pauses_and_steady_writes_warn_nobody),
+		cmocka_unit_test(a_spare_voter_needs_no_snapshot_although_the_log_is_short),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
