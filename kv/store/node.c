@@ -290,14 +290,30 @@ void kv_node_reset_prefixes(struct kv_node *node)
 		node->prefixes[i] = kv_record_prefix(node->records[i], node->skip);
 }
 
+/* Shifts bytes that were skipped into all prefixes. It reads only `sample`, so chosen keys cannot make each put read the whole node. */
+static void lower_skip(struct kv_node *node, size_t skip, const struct kv_record *sample)
+{
+	size_t bits = 8 * (node->skip - skip);
+	uint64_t shared = kv_record_prefix(sample, skip);
+
+	for (unsigned i = 0; i < node->count; i++)
+		node->prefixes[i] = bits < 64 ? (shared & ~(UINT64_MAX >> bits)) | node->prefixes[i] >> bits : shared;
+	node->skip = (uint16_t)skip;
+}
+
 void kv_node_set_record(struct kv_node *node, unsigned slot, struct kv_record *record)
 {
 	raft_assert(slot < node->count);
 	node->records[slot] = record;
+	/* Only a new first or last key can lower the skip, because the keys between two keys share their common prefix. */
+	if (slot == 0 || slot + 1 == node->count) {
+		const struct kv_record *far_end = node->records[node->count - 1 - slot];
+		size_t skip = kv_record_common(far_end, kv_record_key(record), kv_record_key_size(record), node->skip);
+
+		if (skip < node->skip)
+			lower_skip(node, skip, far_end);
+	}
 	node->prefixes[slot] = kv_record_prefix(record, node->skip);
-	/* A key between two others has all bytes that those have in common. */
-	if ((slot == 0 || slot + 1 == node->count) && kv_node_common(node) < node->skip)
-		kv_node_reset_prefixes(node);
 }
 
 /* Copies within and between nodes: n slots. */

@@ -123,7 +123,7 @@ struct kv_sum {
  *
  * prefixes[i] are eight bytes of the key of records[i], big-endian, so that comparing them as numbers is comparing
  * bytes, padded with zeros: mostly they decide, and the record, which is a cache miss away, is not looked at. They begin
- * after `skip` bytes, which all of the node's records have in common. A search must compare those with one record. */
+ * after `skip` bytes, which all of the node's records have in common. A search must compare the skipped bytes with one record. */
 struct kv_node {
 	_Atomic uint32_t references;
 	uint16_t count; /* slots in use */
@@ -167,7 +167,7 @@ void kv_node_close_slot(struct kv_node *node, unsigned slot);
  * Prefixes are moved as they are. The sums of both nodes follow. */
 void kv_node_shift_right(struct kv_node *left, struct kv_node *right, unsigned n);
 void kv_node_shift_left(struct kv_node *left, struct kv_node *right, unsigned n);
-/* The number of bytes with which all records of the node begin. */
+/* The length of the longest prefix that all keys of the node share. The node must not be empty. */
 size_t kv_node_common(const struct kv_node *node);
 /* Sets skip to kv_node_common, and computes all prefixes anew. */
 void kv_node_reset_prefixes(struct kv_node *node);

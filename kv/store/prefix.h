@@ -33,7 +33,7 @@ static inline uint64_t kv_record_prefix(const struct kv_record *record, size_t s
 	return kv_prefix(kv_record_key(record), kv_record_key_size(record), skip);
 }
 
-/* The number of bytes, up to `most`, with which both the record's key and the other key begin. */
+/* The length of the common prefix of `key` and the record's key, up to `most`. */
 static inline size_t kv_record_common(const struct kv_record *record, const uint8_t *key, size_t key_size, size_t most)
 {
 	const uint8_t *own = kv_record_key(record);

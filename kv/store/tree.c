@@ -48,7 +48,7 @@ static unsigned slot_of(const struct kv_node *node, unsigned begin, const uint8_
 	uint64_t prefix = kv_prefix(key, key_size, node->skip);
 	unsigned slot = first_not_below(node->prefixes, begin, node->count, prefix);
 	unsigned end = slot;
-	/* Any record shows the skipped bytes. This one is the most likely to be in the cache, or to be needed next. */
+	/* Every record has the skipped bytes. A leaf's candidate is read next anyway, and a first record is often cached. */
 	const struct kv_record *sample = node->records[node->level == 0 && slot < node->count ? slot : 0];
 	size_t common = kv_record_common(sample, key, key_size, node->skip);
 

@@ -340,6 +340,29 @@ static void count_tables(void)
 	bench_free(&trial.bench);
 }
 
+/* Each put adds a first key that is shorter than the previous one, so every node on its path must lower its skip. */
+static void count_shrinking_keys(void)
+{
+	static struct trial trial;
+	static struct kv_step steps[STEPS];
+	char key[KV_KEY_SIZE_MAX + 1];
+	size_t size;
+
+	trial = (struct trial){.bench = bench_new(), .shape = LONG_KEYS};
+	trial.session = bench_apply(&trial.bench, &(struct kv_command){.operation = KV_REGISTER}).revision;
+	for (unsigned k = 0; k < KEYS; k++)
+		put(&trial.bench, name_key(&trial, k, key), "1");
+	for (unsigned k = 0; k < STEPS; k++) {
+		memset(trial.keys[k], '0', STEPS - k / 2);
+		steps[k] = STEP(k % 2 == 0 ? KV_STEP_PUT : KV_STEP_DELETE, trial.keys[k]);
+	}
+	uint8_t *bytes = encode_steps(steps, STEPS, &size);
+	count_command(&trial, "shrinking-keys",
+		      (struct kv_command){.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size});
+	free(bytes);
+	bench_free(&trial.bench);
+}
+
 /* Judging ---------------------------------------------------------------------------------------------- */
 
 static const char *program;
@@ -425,5 +448,6 @@ int main(int argc, char **argv)
 	for (unsigned shape = 0; shape < SHAPES; shape++)
 		count_shape((enum shape)shape);
 	count_tables();
+	count_shrinking_keys();
 	return 0;
 }

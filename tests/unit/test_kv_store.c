@@ -4,6 +4,7 @@
  * The random comparison prints its seed; KV_TEST_SEED in the environment repeats one. test_kv_store_small.c compiles
  * this file once more over small nodes, so that the same keys make a high tree.
  */
+#include "kv/store/state.h"
 #include "tests/unit/kv_model.h"
 
 #include <pthread.h>
@@ -652,6 +653,23 @@ static void expected_commands_change_nothing(void **state)
 	log_free(&log);
 }
 
+static void leaves_skip_the_common_prefix_although_the_first_key_lacks_it(void **state)
+{
+	struct log log = log_new();
+	struct kv_path path;
+	char key[32];
+
+	(void)state;
+	assert_int_equal(put_text(&log, "a", "1").status, KV_OK);
+	for (unsigned i = 0; i < 4 * KV_NODE_SLOTS; i++) {
+		(void)snprintf(key, sizeof key, "user:profile:%06u", i);
+		assert_int_equal(put_text(&log, key, "1").status, KV_OK);
+	}
+	kv_tree_seek(log.store->tree.root, (const uint8_t *)key, strlen(key), &path);
+	assert_true(path.steps[path.height - 1].node->skip >= strlen("user:profile:"));
+	log_free(&log);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -666,6 +684,7 @@ int main(void)
 		cmocka_unit_test(a_key_of_16_and_256_bytes_costs_at_most_a_third_more),
 		cmocka_unit_test(store_and_snapshots_equal_a_sorted_array),
 		cmocka_unit_test(keys_in_order_go_in_and_out_from_either_end),
+		cmocka_unit_test(leaves_skip_the_common_prefix_although_the_first_key_lacks_it),
 		cmocka_unit_test(snapshot_of_an_empty_store_is_empty),
 		cmocka_unit_test(expected_commands_change_nothing),
 		cmocka_unit_test(writing_without_snapshots_copies_no_value),
