@@ -803,11 +803,12 @@ struct clients_stats clients_get_stats(const struct clients *clients)
 
 /* Turns ------------------------------------------------------------------------------------------------ */
 
-#define GATHER_TURN_WORK 32u /* each gathering turn counts so much more, which bounds their number */
+#define GATHER_TURN_WORK 32u /* added to the work of each gathering turn, to bound the number of these turns */
 
 /* A frame wakes a dozen threads on its way, however few requests it has. So after a turn that did some `work` for clients, the bridge looks
  * for more requests before it sends. It never waits: it sends in the first turn without work, or when the turns have spent a sixteenth
- * of one turn's budget, which is about 500 small requests with their answers. A single connection has nobody to share a frame with. */
+ * of one turn's budget. That sixteenth is about 500 small requests with their answers. A single connection shares no frame, so its
+ * requests are sent at once. */
 static void gather(struct clients *clients, uint32_t work)
 {
 	uint32_t most = clients->options.turn_work / 16;

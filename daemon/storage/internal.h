@@ -33,7 +33,8 @@
 #define SNAPSHOT_BUFFERS 8u
 /* The log of a member that receives a snapshot waits for that, and not for the disk. */
 #define SNAPSHOT_RECEIVED_UNWRITTEN_MAX (4u * 1024u * 1024u)
-/* So much of an own snapshot leaves the page cache at once. Small snapshots are frequent, and quickly read again. */
+/* A member's own snapshot leaves the page cache up to this offset. Small snapshots are written often, and cost little to read from the
+ * disk. The rest of a large snapshot stays cached, which speeds up its transfer. */
 #define SNAPSHOT_UNCACHED_MAX (64u * 1024u * 1024u)
 #define SNAPSHOT_REMOVALS_MAX 1u
 #define BACKGROUND_JOBS_MAX (SEGMENT_JOBS_MAX + SNAPSHOT_BUFFERS_WRITTEN + SNAPSHOT_BUFFERS + SNAPSHOT_REMOVALS_MAX)

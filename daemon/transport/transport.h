@@ -110,7 +110,7 @@ enum transport_use {
 #define TRANSPORT_CONNECTION_BYTES (UINT64_C(96) * 1024) /* libzmq's buffers and empty queues for one connection */
 /* A server refuses connections while the process has this many descriptors, so that a quarter of memory_max is left for frames. */
 #define TRANSPORT_DESCRIPTORS_MAX(memory_max) ((memory_max) / 4 * 3 / TRANSPORT_CONNECTION_BYTES)
-#define TRANSPORT_RECEIVED_FRAMES 16U /* libzmq queues this many frames of a connection, and reads one more before it pauses */
+#define TRANSPORT_RECEIVED_FRAMES 16U /* libzmq's receive queue at both ends of a client's connection; it reads one frame more */
 #define TRANSPORT_MESSAGE_SIZE 256u
 
 /* The keys are all zero for a transport without keys. */
