@@ -176,7 +176,7 @@ static struct read_item batch_item(const struct batch *batch, size_t *at)
 }
 
 /* Lets the store prefetch the keys of the batch's next gets. */
-static void expect_keys(const struct kv_store *store, const struct batch *batch)
+static void expect_keys(struct kv_store *store, const struct batch *batch)
 {
 	struct kv_expected keys[KV_EXPECTED_MAX];
 	unsigned n = 0;

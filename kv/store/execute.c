@@ -506,7 +506,8 @@ static bool find_next(struct operation *operation)
 {
 	const struct kv_step *step = operation->step;
 
-	kv_tree_seek(operation->run->store->tree.root, step->key, step->key_size, &operation->path);
+	kv_tree_seek_guessed(operation->run->store->tree.root, &operation->run->store->guesses, step->key,
+			     step->key_size, &operation->path);
 	if (!kv_path_settle(&operation->path))
 		return false;
 	operation->path.found = true;

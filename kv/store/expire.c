@@ -24,9 +24,9 @@ static unsigned remove_keys(struct removal *removal, const struct kv_due_key *ke
 	for (unsigned i = 0; i < n; i++)
 		wanted[i] = (struct kv_expected){.bytes = keys[i].bytes, .size = keys[i].size};
 	if (n > 0)
-		kv_tree_prefetch(store->tree.root, wanted, n);
+		kv_tree_guess(store->tree.root, wanted, n, &store->guesses);
 	for (; removed < n && removal->keys_left > 0 && removal->bytes < KV_REMOVED_SIZE_MAX; removed++) {
-		kv_tree_seek(store->tree.root, keys[removed].bytes, keys[removed].size, &path);
+		kv_tree_seek_guessed(store->tree.root, &store->guesses, keys[removed].bytes, keys[removed].size, &path);
 		raft_assert(path.found);
 		removal->keys_left--;
 		removal->bytes += kv_record_value_size(kv_path_record(&path));

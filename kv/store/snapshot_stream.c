@@ -223,6 +223,7 @@ static void write_lease(struct kv_snapshot_stream *stream)
 
 static void write_record(struct kv_snapshot_stream *stream)
 {
+	kv_path_prefetch_ahead(&stream->path);
 	stream->span = kv_record_image(kv_path_record(&stream->path), &stream->span_size);
 	stream->next = kv_path_next(&stream->path) ? KV_SNAPSHOT_RECORD : KV_SNAPSHOT_END;
 }

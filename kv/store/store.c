@@ -131,7 +131,7 @@ static struct kv_reply apply_put(struct kv_store *store, uint64_t index, const s
 {
 	struct kv_path path;
 
-	kv_tree_seek(store->tree.root, command->key, command->key_size, &path);
+	kv_tree_seek_guessed(store->tree.root, &store->guesses, command->key, command->key_size, &path);
 	if (command->operation == KV_CAS) {
 		uint64_t current = path.found ? kv_record_revision(kv_path_record(&path)) : 0;
 
@@ -150,7 +150,7 @@ static struct kv_reply apply_delete(struct kv_store *store, uint64_t index, cons
 {
 	struct kv_path path;
 
-	kv_tree_seek(store->tree.root, command->key, command->key_size, &path);
+	kv_tree_seek_guessed(store->tree.root, &store->guesses, command->key, command->key_size, &path);
 	if (!path.found) {
 		kv_changes_note_nothing(&store->changes, index);
 		return (struct kv_reply){.status = KV_NOT_FOUND};
@@ -230,13 +230,13 @@ struct kv_reply kv_store_apply(struct kv_store *store, uint64_t index, uint64_t 
 /* Prefetching pays off only for trees above this size, because smaller trees fit into the CPU cache. */
 #define TREE_TO_FETCH_MIN ((uint64_t)6 * 1024 * 1024)
 
-void kv_store_expect_keys(const struct kv_store *store, const struct kv_expected *keys, unsigned n)
+void kv_store_expect_keys(struct kv_store *store, const struct kv_expected *keys, unsigned n)
 {
 	if (kv_tree_heap(&store->tree) >= TREE_TO_FETCH_MIN)
-		kv_tree_prefetch(store->tree.root, keys, n);
+		kv_tree_guess(store->tree.root, keys, n, &store->guesses);
 }
 
-void kv_store_expect(const struct kv_store *store, const struct kv_expected *commands, unsigned n)
+void kv_store_expect(struct kv_store *store, const struct kv_expected *commands, unsigned n)
 {
 	struct kv_expected keys[KV_EXPECTED_MAX];
 	unsigned n_keys = 0;
@@ -250,17 +250,19 @@ void kv_store_expect(const struct kv_store *store, const struct kv_expected *com
 			continue;
 		keys[n_keys++].size = size;
 	}
-	kv_tree_prefetch(store->tree.root, keys, n_keys);
+	kv_tree_guess(store->tree.root, keys, n_keys, &store->guesses);
 }
 
 /* Reading ---------------------------------------------------------------------------------------------- */
 
 bool kv_store_get(const struct kv_store *store, const uint8_t *key, size_t key_size, struct kv_value *ret_value)
 {
-	const struct kv_record *record = kv_tree_find(store->tree.root, key, key_size);
+	struct kv_path path;
 
-	if (record == NULL)
+	kv_tree_seek_guessed(store->tree.root, &store->guesses, key, key_size, &path);
+	if (!path.found)
 		return false;
+	const struct kv_record *record = kv_path_record(&path);
 	*ret_value = (struct kv_value){
 		.data = kv_record_value(record),
 		.size = kv_record_value_size(record),

@@ -60,14 +60,14 @@ struct kv_reply kv_store_apply(struct kv_store *store, uint64_t index, uint64_t 
 			       size_t size);
 
 /* Announces up to KV_EXPECTED_MAX commands that are applied next, or keys that are read next. Their memory is fetched at once, not one
- * cache miss after another. These calls change nothing, and may be left out. */
+ * cache miss after another. These calls do not change the state, and may be left out. */
 #define KV_EXPECTED_MAX 16u
 struct kv_expected {
 	const uint8_t *bytes;
 	size_t size;
 };
-void kv_store_expect_keys(const struct kv_store *store, const struct kv_expected *keys, unsigned n);
-void kv_store_expect(const struct kv_store *store, const struct kv_expected *commands, unsigned n);
+void kv_store_expect_keys(struct kv_store *store, const struct kv_expected *keys, unsigned n);
+void kv_store_expect(struct kv_store *store, const struct kv_expected *commands, unsigned n);
 
 /* Runs the steps of a transaction that writes nothing, on the state as it is. The store changes only the memory of the results, which are
  * valid until the next call or kv_store_apply. KV_BAD_COMMAND: these are no steps, or one of them writes. */

@@ -156,7 +156,7 @@ static void guess_slots(const struct kv_node *const *nodes, const struct kv_expe
 			ret_slots[i] = child_slot_of(nodes[i], keys[i].bytes, keys[i].size);
 }
 
-void kv_tree_prefetch(const struct kv_node *root, const struct kv_expected *keys, unsigned n)
+void kv_tree_guess(const struct kv_node *root, const struct kv_expected *keys, unsigned n, struct kv_guesses *guesses)
 {
 	const struct kv_node *nodes[KV_EXPECTED_MAX];
 	unsigned slots[KV_EXPECTED_MAX];
@@ -164,18 +164,51 @@ void kv_tree_prefetch(const struct kv_node *root, const struct kv_expected *keys
 	raft_assert(n <= KV_EXPECTED_MAX);
 	if (root == NULL || n == 0)
 		return;
-	for (unsigned i = 0; i < n; i++)
+	for (unsigned i = 0; i < n; i++) {
 		nodes[i] = root;
+		guesses->addresses[i] = (uintptr_t)keys[i].bytes;
+	}
 	for (unsigned level = root->level; level > 0; level--) {
 		guess_slots(nodes, keys, n, slots);
 		for (unsigned i = 0; i < n; i++) {
+			guesses->slots[i][level] = (uint8_t)slots[i];
 			__builtin_prefetch(nodes[i]->records[0]);
 			nodes[i] = nodes[i]->children[slots[i]];
 		}
 	}
 	guess_slots(nodes, keys, n, slots);
-	for (unsigned i = 0; i < n; i++)
+	for (unsigned i = 0; i < n; i++) {
+		guesses->slots[i][0] = (uint8_t)slots[i];
 		prefetch_record(nodes[i]->records[slots[i]]);
+	}
+}
+
+/* Returns true if the slots lead to the key's record. */
+static bool follow(struct kv_node *node, const uint8_t *slots, const uint8_t *key, size_t key_size,
+		   struct kv_path *ret_path)
+{
+	for (ret_path->height = 0; node != NULL && slots[node->level] < node->count;) {
+		unsigned slot = slots[node->level];
+
+		ret_path->steps[ret_path->height].node = node;
+		ret_path->steps[ret_path->height++].slot = slot;
+		if (node->level == 0)
+			return kv_record_compare(node->records[slot], key, key_size, 0) == 0;
+		node = node->children[slot];
+	}
+	return false;
+}
+
+void kv_tree_seek_guessed(struct kv_node *root, const struct kv_guesses *guesses, const uint8_t *key, size_t key_size,
+			  struct kv_path *ret_path)
+{
+	unsigned i = 0;
+
+	while (i < KV_EXPECTED_MAX && guesses->addresses[i] != (uintptr_t)key)
+		i++;
+	ret_path->found = i < KV_EXPECTED_MAX && follow(root, guesses->slots[i], key, key_size, ret_path);
+	if (!ret_path->found)
+		kv_tree_seek(root, key, key_size, ret_path);
 }
 
 void kv_tree_seek(struct kv_node *root, const uint8_t *key, size_t key_size, struct kv_path *ret_path)
@@ -215,6 +248,15 @@ bool kv_path_next(struct kv_path *path)
 	raft_assert(path->height > 0);
 	path->steps[path->height - 1].slot++;
 	return kv_path_settle(path);
+}
+
+void kv_path_prefetch_ahead(const struct kv_path *path)
+{
+	const struct kv_node *leaf = path->steps[path->height - 1].node;
+	unsigned slot = path->steps[path->height - 1].slot + 4;
+
+	if (slot < leaf->count)
+		prefetch_record(leaf->records[slot]);
 }
 
 bool kv_path_settle(struct kv_path *path)

@@ -43,14 +43,25 @@ struct kv_path {
 /* The record with this key, or NULL. */
 const struct kv_record *kv_tree_find(const struct kv_node *root, const uint8_t *key, size_t key_size);
 
+/* Where some keys were a moment ago. A wrong or outdated guess only costs a little time. */
+struct kv_guesses {
+	uintptr_t addresses[KV_EXPECTED_MAX];	       /* of the keys; they only help to find a key's guess */
+	uint8_t slots[KV_EXPECTED_MAX][KV_LEVELS_MAX]; /* by the node's level */
+};
+
 /* Some keys to be looked for soon: what the searches will read is fetched for all of them at once, not one cache miss after another. */
-void kv_tree_prefetch(const struct kv_node *root, const struct kv_expected *keys, unsigned n);
+void kv_tree_guess(const struct kv_node *root, const struct kv_expected *keys, unsigned n, struct kv_guesses *guesses);
+/* Like kv_tree_seek, but saves the search if the key is where it was guessed. */
+void kv_tree_seek_guessed(struct kv_node *root, const struct kv_guesses *guesses, const uint8_t *key, size_t key_size,
+			  struct kv_path *ret_path);
 
 void kv_tree_seek(struct kv_node *root, const uint8_t *key, size_t key_size, struct kv_path *ret_path);
 /* The record at the path, or NULL past the end of a leaf. */
 struct kv_record *kv_path_record(const struct kv_path *path);
 /* Moves to the next record: from a path past the end of a leaf, or from a record to its successor. False: no more. */
 bool kv_path_next(struct kv_path *path);
+/* Prefetches a record that one of the next calls of kv_path_next will reach. */
+void kv_path_prefetch_ahead(const struct kv_path *path);
 /* Moves onto a record if the path is past the end of a leaf. False: there is none up to the end of the tree. */
 bool kv_path_settle(struct kv_path *path);
 

@@ -670,6 +670,40 @@ static void leaves_skip_the_common_prefix_although_the_first_key_lacks_it(void *
 	log_free(&log);
 }
 
+/* Between the announcement and the read, the tree grows or shrinks, and the buffers get other keys. */
+static void outdated_guesses_change_no_result(void **state)
+{
+	static char value[512 * 1024];
+	char keys[KV_EXPECTED_MAX][8], key[8];
+	struct kv_expected expected[KV_EXPECTED_MAX];
+	struct kv_value found;
+	struct log log = log_new();
+
+	(void)state;
+	for (unsigned i = 0; i < 20; i++) /* the store guesses only when it is large */
+		assert_int_equal(put(&log, &(char){(char)('a' + i)}, 1, value, sizeof value).status, KV_OK);
+	for (unsigned step = 0; step < 8000; step++) {
+		unsigned n_keys = step < 4000 ? step + 1 : 7999 - step; /* after the step: 9999, 9998 and so on */
+
+		for (unsigned i = 0; i < KV_EXPECTED_MAX; i++) {
+			(void)snprintf(keys[i], sizeof keys[i], "%04u", 9999 - (step * 7 + i * 331) % 4100);
+			expected[i] = (struct kv_expected){(const uint8_t *)keys[i], 4};
+		}
+		if (step % 5 < 3)
+			kv_store_expect_keys(log.store, expected, KV_EXPECTED_MAX - step % 3);
+		(void)snprintf(key, sizeof key, "%04u", 9999 - (step < 4000 ? step : n_keys));
+		assert_int_equal((step < 4000 ? put_text(&log, key, key) : remove_key(&log, key, 4)).status, KV_OK);
+		for (unsigned i = 0; i < KV_EXPECTED_MAX; i++) {
+			bool exists = (step * 7 + i * 331) % 4100 < n_keys;
+
+			assert_int_equal(kv_store_get(log.store, expected[i].bytes, 4, &found), exists);
+			if (exists)
+				assert_memory_equal(found.data, keys[i], 4);
+		}
+	}
+	log_free(&log);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -687,6 +721,7 @@ int main(void)
 		cmocka_unit_test(leaves_skip_the_common_prefix_although_the_first_key_lacks_it),
 		cmocka_unit_test(snapshot_of_an_empty_store_is_empty),
 		cmocka_unit_test(expected_commands_change_nothing),
+		cmocka_unit_test(outdated_guesses_change_no_result),
 		cmocka_unit_test(writing_without_snapshots_copies_no_value),
 		cmocka_unit_test(snapshot_is_walked_and_dropped_on_another_thread),
 	};
