@@ -225,7 +225,10 @@ exit 0
 - Voters that a commit does not need get their entries in batches. The default
   of snapshot_log_size is 64MiB, so a small store takes more room on the disk
 - A restored cluster tells members that still run with their old data to stop
-  serving, and no longer follows them
+  serving, and no longer follows them. Those that it keeps take the restored
+  state without a restart
+- Faster under load: a bridge sends fewer and larger frames, the store finds
+  keys sooner, and small snapshots leave the page cache
 - raftctl status says what to do while a cluster has not formed
 - raftctl lock exits with 4 if the user may not open the socket
 

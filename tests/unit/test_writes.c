@@ -81,8 +81,8 @@ static void take_transaction(struct writes *writes, struct client *client, uint6
 static void expect_busy(struct client *client, uint64_t first_id, uint64_t last_id)
 {
 	struct kv_frame_reader reader;
-	struct kv_frame_item item;
-	struct kv_answer_body answer;
+	struct kv_frame_item item = {0};
+	struct kv_answer_body answer = {0};
 	assert_true(client->frame.len > 0);
 	kv_frame_finish(&client->frame, KV_FRAME_REPLIES, 1);
 	assert_int_equal(kv_frame_read(client->frame.buf, client->frame.len, KV_FRAME_REPLIES, 1, &reader), KV_FRAME_OK);
