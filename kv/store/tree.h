@@ -7,8 +7,8 @@
  *
  * Knows nothing of commands, sessions and hashes.
  */
-#ifndef KV_TREE_H
-#define KV_TREE_H
+#ifndef RAFT_KV_KV_STORE_TREE_H
+#define RAFT_KV_KV_STORE_TREE_H
 
 #include "kv/store/node.h"
 #include "kv/store/store.h"
