@@ -213,7 +213,7 @@ static bool is_word(const char *a, const char *b)
 	return *a == *b;
 }
 
-/* The target is an enum. Its constants count up from `first`, in the order of `words`, which ends with NULL. */
+/* Parses a setting that is one of `words` (ended by NULL). Stores `first` plus the word's position in the enum at `target`. */
 static bool set_word(const char *value, const char *const *words, uint32_t first, void *target)
 {
 	for (uint32_t number = first; *words != NULL; words++, number++) {

@@ -19,7 +19,7 @@ struct metrics_text metrics_text(char *buf, size_t capacity)
 
 void metrics_line(struct metrics_text *text, const char *format, ...)
 {
-	size_t room = min_u64(text->capacity - text->len, LINE_MAX_BYTES + 1); /* for the line, its newline and a NUL */
+	size_t room = min_u64(text->capacity - text->len, LINE_MAX_BYTES + 1); /* the room includes a newline and a NUL */
 	va_list arguments;
 
 	va_start(arguments, format);

@@ -110,8 +110,8 @@ struct replica_peer {
 
 	/* What warnings.c has seen of the peer as a follower, and of the connections over which the peer sends to this member. */
 	struct replica_follower {
-		uint64_t due_term, due_index, due_us; /* in due_term the follower lags from due_us on, until it has this committed entry */
-		uint64_t warned_term;		      /* the term of the warning that it is silent or behind; 0: none stands */
+		uint64_t due_term, due_index, due_us; /* a follower that lacks entry due_index at due_us, in due_term, is behind */
+		uint64_t warned_term;		      /* the term in which the leader warned that this follower is silent or behind; 0: no warning */
 		bool far_logged;
 	} follower;
 	struct replica_incoming {
@@ -154,7 +154,7 @@ struct replica_steps {
 struct replica_requests {
 	struct pending_queue runs;  /* struct pending_run */
 	struct pending_queue reads; /* struct pending_read */
-	uint64_t n_released_reads;  /* the oldest waiting read has the next number as its id in the core */
+	uint64_t n_released_reads;  /* reads that were answered or failed; the oldest waiting read has this count plus one as its id */
 	uint64_t n_applied_in_turn;
 	uint64_t apply_retry_us;	      /* when applying resumes after an entry could not be read */
 	struct replicator_member told_leader; /* the leader that leader_changed last reported; id 0: none */
@@ -165,7 +165,7 @@ struct replica_queue {
 	struct pending_queue requests;
 	uint64_t first_number;
 	size_t n_sent;	    /* requests sent since the last retry began, including refused ones */
-	size_t n_at_leader; /* commands that may be in the leader's log, or reads that a leader has confirmed */
+	size_t n_at_leader; /* the number of commands that may be in the leader's log, or of reads that a leader has confirmed */
 	uint64_t bytes, sent_bytes;
 	uint64_t retry_us;
 };
@@ -254,10 +254,10 @@ struct replica_clock {
 struct replica_poll {
 	uint64_t term; /* 0: this member is not polling */
 	uint64_t began_us, asked_us, due_us;
-	uint64_t majority_us; /* when the readings first made a majority; 0: there are too few */
+	uint64_t majority_us; /* when a majority of the members had first told their clocks; 0: not yet */
 	bool has_news;	      /* an answer has come since the clocks were last counted */
 
-	struct replica_running_time majority; /* the majority's time, which followers copy from the question; at_us 0: none */
+	struct replica_running_time majority; /* the majority's time; followers copy it from the leader's poll; at_us 0: none */
 	bool is_provisional;
 };
 
@@ -306,7 +306,7 @@ struct replica_taking {
 struct replica_receiving {
 	uint64_t index, term, total; /* index 0: none */
 	uint64_t from, leader_term;
-	uint64_t requested;  /* the bytes up to this offset were requested */
+	uint64_t requested;  /* the snapshot file was requested up to this offset */
 	uint64_t again_us;   /* when the request for pieces is retried */
 	uint64_t stalled_us; /* from this time on the transfer gives way to a newer snapshot; UINT64_MAX: pieces arrive */
 };
@@ -454,7 +454,7 @@ static inline uint64_t replica_read_clock_us(const struct replicator *replica, c
 
 /* Begins a call of the program, and reads the clocks that it needs. Returns 0, or the result with which the call must end. */
 int replica_enter(struct replicator *replica, bool needs_wall_clock) __attribute__((warn_unused_result));
-/* Makes the descriptor readable at deadline_us at the latest; 0: at once. */
+/* Sets the timer so that replicator_fd becomes readable at deadline_us at the latest; 0: at once. */
 void replica_arm_timer(struct replicator *replica, uint64_t deadline_us);
 /* Asks for the next turn at once. */
 void replica_wake(struct replicator *replica);

@@ -142,7 +142,7 @@ static int write_out(int fd, uint64_t offset, uint64_t size)
 /* Drops written pages that nobody is about to read. The next piece then reuses them, which costs far less than fresh memory. */
 static void drop_cached(int fd, uint64_t end)
 {
-	(void)posix_fadvise(fd, 0, (off_t)end, POSIX_FADV_DONTNEED); /* only advice */
+	(void)posix_fadvise(fd, 0, (off_t)end, POSIX_FADV_DONTNEED); /* a failure only leaves the pages cached */
 }
 
 static int fill_with_zeros(struct posix_disk *disk, int fd, uint64_t size)

@@ -1,4 +1,4 @@
-/* The parts of keys that a search compares: the bytes that a node skips, and the eight bytes after them. */
+/* Compares keys piece by piece for the tree's search: first the bytes that all keys of a node share, then the next eight bytes. */
 #ifndef RAFT_KV_KV_STORE_PREFIX_H
 #define RAFT_KV_KV_STORE_PREFIX_H
 

@@ -35,7 +35,7 @@ struct kv_store {
 	uint64_t replaced;
 	uint64_t expired, transactions; /* statistics since this process started; not replicated */
 	struct kv_changes changes;	/* change history for watchers; not replicated */
-	struct kv_guesses guesses;	/* for the keys that were announced last; not replicated */
+	struct kv_guesses guesses;	/* the places of the keys that were last prefetched; not replicated */
 };
 
 struct kv_snapshot {

@@ -43,13 +43,13 @@ struct kv_path {
 /* The record with this key, or NULL. */
 const struct kv_record *kv_tree_find(const struct kv_node *root, const uint8_t *key, size_t key_size);
 
-/* Where some keys were a moment ago. A wrong or outdated guess only costs a little time. */
+/* The places in the tree at which kv_tree_guess has found some keys. A wrong or outdated guess only costs a little time. */
 struct kv_guesses {
-	uintptr_t addresses[KV_EXPECTED_MAX];	       /* of the keys; they only help to find a key's guess */
-	uint8_t slots[KV_EXPECTED_MAX][KV_LEVELS_MAX]; /* by the node's level */
+	uintptr_t addresses[KV_EXPECTED_MAX];	       /* the keys' addresses, by which a search finds its guess */
+	uint8_t slots[KV_EXPECTED_MAX][KV_LEVELS_MAX]; /* for each key, its slot in the node of each level */
 };
 
-/* Some keys to be looked for soon: what the searches will read is fetched for all of them at once, not one cache miss after another. */
+/* Guesses the places of keys that will be searched soon, and prefetches their nodes and records, so that the cache misses overlap. */
 void kv_tree_guess(const struct kv_node *root, const struct kv_expected *keys, unsigned n, struct kv_guesses *guesses);
 /* Like kv_tree_seek, but saves the search if the key is where it was guessed. */
 void kv_tree_seek_guessed(struct kv_node *root, const struct kv_guesses *guesses, const uint8_t *key, size_t key_size,

@@ -33,7 +33,7 @@ struct pending_run {
 
 struct pending_read {
 	uint64_t read_index; /* UINT64_MAX while leadership is not confirmed */
-	uint64_t ticket;     /* a submitted read has its number in the asker's run here */
+	uint64_t ticket;     /* the caller's ticket; for a submitted read, the number that the asking member gave it */
 	uint64_t asker, run; /* the member and the run that have submitted the read; both 0 for replicator_read */
 	bool failed;	     /* leadership was lost before the read was confirmed */
 	bool leased;	     /* a lease has confirmed the read, not a round */

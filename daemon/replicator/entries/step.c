@@ -202,7 +202,7 @@ static const struct trace_line {
 	int level;
 	const char *name;
 	enum { NONE, A, B } entry, peer; /* which of the two numbers is the entry, and which the member, that the line is about */
-	const char *format;		 /* gets `a` and `b` */
+	const char *format;		 /* a printf format for the event's two numbers, `a` and `b` */
 } trace_lines[] = {
 	[RAFT_TRACE_TERM] = {7, "term", NONE, B, "saw term %ju from member %ju"},
 	[RAFT_TRACE_PRE_CANDIDATE] = {6, "pre-candidate", NONE, NONE, "no leader; starting pre-vote for term %ju"},

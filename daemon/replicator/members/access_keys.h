@@ -19,7 +19,7 @@ struct replica_keys {
 	struct keyring *accepted; /* `list`, and the keys that an uncommitted change adds */
 	uint64_t generation;	  /* counts the computations of `accepted` */
 	bool log_has_list;	  /* the newest configuration has a valid list, not older than this member's keys */
-	uint64_t fitting_version; /* the oldest version of the list that has a key of this member; 0: none was seen */
+	uint64_t fitting_version; /* the oldest version of the access keys that includes a key of this member; 0: none was seen */
 
 	bool confirmed; /* `list` has every change that was committed when this member started */
 	bool leader_answered;

@@ -26,7 +26,7 @@ static int machine_result(int r)
 	return r < 0 && r != -ENOMEM ? REPLICA_E_REFUSED : r;
 }
 
-/* Abandons the load, if there is one. The state machine keeps its present state. */
+/* Stops loading a snapshot into the state machine, if one is being loaded. The machine keeps its present state. */
 static void drop_load(struct replicator *replica)
 {
 	if (replica->installing.load.index != 0)
