@@ -235,6 +235,18 @@ def test_a_restored_cluster_takes_all_requests_before_the_others_start(env):
             assert b"\nfeature level 3" in b"\n" + held.raftctl("status").stdout
 
 
+def restore_only_member_1(cluster):
+    """Writes some keys, stops all members, and restores a backup on member 1. The others keep their old data."""
+    fill(cluster, 10)
+    file = f"{cluster.dir}/backup"
+    done(cluster.raftctl("backup", file))
+    for k in cluster.ids:
+        cluster.members[k].stop()
+    shutil.rmtree(cluster.data(1))
+    os.mkdir(cluster.data(1), 0o700)
+    done(cluster.raftctl("--id", 1, "restore", "--data", cluster.data(1), file))
+
+
 def test_members_with_old_data_do_not_take_over_a_restored_cluster(env):
     """Nobody put their directories away, and they come back together: what was written since the restore is there."""
     with Cluster(env, n_members=3) as cluster:
@@ -243,14 +255,7 @@ def test_members_with_old_data_do_not_take_over_a_restored_cluster(env):
             cluster.members[leader].kill()
             cluster.wait_leader(other_than=leader)
             cluster.members[leader].start()
-        fill(cluster, 10)
-        file = f"{cluster.dir}/backup"
-        done(cluster.raftctl("backup", file))
-        for k in cluster.ids:
-            cluster.members[k].stop()
-        shutil.rmtree(cluster.data(1))
-        os.mkdir(cluster.data(1), 0o700)
-        done(cluster.raftctl("--id", 1, "restore", "--data", cluster.data(1), file))
+        restore_only_member_1(cluster)
         cluster.members[1].start()
         with cluster.connect() as client:
             words_ok(client.ask("put", b"after", b"1"))
@@ -269,14 +274,7 @@ def test_members_with_old_data_do_not_take_over_a_restored_cluster(env):
 def test_running_members_go_back_to_a_restored_backup(env):
     """Two members run with their old data, and have writes from after the backup. They take the restored state without a restart."""
     with Cluster(env, n_members=3) as cluster:
-        fill(cluster, 10)
-        file = f"{cluster.dir}/backup"
-        done(cluster.raftctl("backup", file))
-        for k in cluster.ids:
-            cluster.members[k].stop()
-        shutil.rmtree(cluster.data(1))
-        os.mkdir(cluster.data(1), 0o700)
-        done(cluster.raftctl("--id", 1, "restore", "--data", cluster.data(1), file))
+        restore_only_member_1(cluster)
         for k in (2, 3):
             cluster.members[k].start(wait=False)
         cluster.wait_leader()
