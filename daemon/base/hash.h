@@ -17,14 +17,32 @@ extern __typeof__(XXH3_64bits) XXH3_64bits_dispatch __attribute__((weak));
 extern __typeof__(XXH3_64bits_withSeed) XXH3_64bits_withSeed_dispatch __attribute__((weak));
 extern __typeof__(XXH3_64bits_update) XXH3_64bits_update_dispatch __attribute__((weak));
 
+#ifdef __x86_64__
+__attribute__((target("avx"))) static inline void hash_clear_avx(void)
+{
+	__builtin_ia32_vzeroupper();
+}
+#endif
+
+/* The *_dispatch functions of libxxhash 0.8.1 leave the upper halves of the AVX registers in use. The next SSE instruction then stalls
+ * for 100 ns on some processors, which is six times as long as hashing a record takes. */
+static inline uint64_t hash_finish(uint64_t hash)
+{
+#ifdef __x86_64__
+	if (__builtin_cpu_supports("avx"))
+		hash_clear_avx();
+#endif
+	return hash;
+}
+
 static inline uint64_t hash_bytes(const void *bytes, size_t size)
 {
-	return XXH3_64bits_dispatch != NULL ? XXH3_64bits_dispatch(bytes, size) : XXH3_64bits(bytes, size);
+	return XXH3_64bits_dispatch != NULL ? hash_finish(XXH3_64bits_dispatch(bytes, size)) : XXH3_64bits(bytes, size);
 }
 
 static inline uint64_t hash_seeded(const void *bytes, size_t size, uint64_t seed)
 {
-	return XXH3_64bits_withSeed_dispatch != NULL ? XXH3_64bits_withSeed_dispatch(bytes, size, seed)
+	return XXH3_64bits_withSeed_dispatch != NULL ? hash_finish(XXH3_64bits_withSeed_dispatch(bytes, size, seed))
 						     : XXH3_64bits_withSeed(bytes, size, seed);
 }
 
@@ -32,7 +50,7 @@ static inline uint64_t hash_seeded(const void *bytes, size_t size, uint64_t seed
 static inline void hash_add(XXH3_state_t *state, const void *bytes, size_t size)
 {
 	/* The update functions fail only for a null pointer. */
-	(void)(XXH3_64bits_update_dispatch != NULL ? XXH3_64bits_update_dispatch(state, bytes, size)
+	(void)(XXH3_64bits_update_dispatch != NULL ? hash_finish(XXH3_64bits_update_dispatch(state, bytes, size))
 						   : XXH3_64bits_update(state, bytes, size));
 }
 
