@@ -139,9 +139,13 @@ static int write_out(int fd, uint64_t offset, uint64_t size)
 	return errno == ENOSYS || errno == EOPNOTSUPP || errno == EINVAL || errno == ESPIPE ? 0 : -errno;
 }
 
-/* Drops written pages that nobody is about to read. The next piece then reuses them, which costs far less than fresh memory. */
+/* Drops written pages that nobody is about to read. The next piece then reuses them, which costs far less than fresh memory. A partly
+ * filled page stays, because the next piece would have to read it from the disk. */
 static void drop_cached(int fd, uint64_t end)
 {
+	end -= end % (uint64_t)getpagesize();
+	if (end == 0)
+		return; /* a length of 0 would mean the whole file */
 	(void)posix_fadvise(fd, 0, (off_t)end, POSIX_FADV_DONTNEED); /* a failure only leaves the pages cached */
 }
 

@@ -7,15 +7,18 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <poll.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/vfs.h>
 #include <sys/wait.h>
 #include <signal.h>
 #include <unistd.h>
@@ -241,6 +244,32 @@ static void streamed_file_grows_and_is_cut(void **state)
 	assert_int_equal(f->disk->ops->read(f->disk, "s", 0, back, sizeof(back)), 3);
 	assert_int_equal(stream(f, "s", 0, NULL, 0), 0); /* begun again */
 	assert_int_equal(f->disk->ops->read(f->disk, "s", 0, back, sizeof(back)), 0);
+}
+
+static void streamed_file_leaves_the_cache_except_for_its_unfinished_page(void **state)
+{
+	struct fixture *f = *state;
+	static const uint8_t bytes[4 * 1024 * 1024 + 16]; /* the kernel caches pages in groups of up to 2 MiB */
+	unsigned char cached[sizeof(bytes) / 4096 + 1];
+	char path[300];
+	struct statfs info;
+	assert_int_equal(statfs(f->directory, &info), 0);
+	if (info.f_type != EXT4_SUPER_MAGIC)
+		skip(); /* other file systems may ignore the advice */
+	struct disk_job job = make_job(DISK_JOB_STREAM, DISK_LANE_BACKGROUND, "s");
+	job.buf = bytes;
+	job.size = sizeof(bytes);
+	job.drops_cache = true;
+	assert_int_equal(f->disk->ops->run(f->disk, &job), 0);
+
+	(void)snprintf(path, sizeof(path), "%s/s", f->directory);
+	int fd = open(path, O_RDONLY);
+	void *mapped = mmap(NULL, sizeof(bytes), PROT_READ, MAP_SHARED, fd, 0);
+	assert_int_equal(mincore(mapped, sizeof(bytes), cached), 0);
+	assert_false(cached[0] & 1);
+	assert_true(cached[sizeof(bytes) / (size_t)getpagesize()] & 1);
+	assert_int_equal(munmap(mapped, sizeof(bytes)), 0);
+	assert_int_equal(close(fd), 0);
 }
 
 static int stream_refused(struct fixture *f)
@@ -706,6 +735,7 @@ int main(void)
 		TEST(lane_executes_in_order_and_reads_see_it),
 		TEST(names_are_followed_after_a_rename),
 		TEST(streamed_file_grows_and_is_cut),
+		TEST(streamed_file_leaves_the_cache_except_for_its_unfinished_page),
 		TEST(piece_without_the_one_before_finds_no_room),
 		TEST(removed_file_gives_its_room_back),
 		TEST(large_file_is_removed_bit_by_bit),
