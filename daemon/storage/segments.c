@@ -206,6 +206,14 @@ static unsigned spares_expected(const struct storage *storage)
 	return n;
 }
 
+/* The log will grow by about its present length before the next compaction. Keeping that many spares saves filling new files with zeros,
+ * which would double the bytes written. A snapshot's need for room comes first. */
+static bool wants_spare(struct storage *storage)
+{
+	unsigned n = spares_expected(storage);
+	return n < SPARES_FEW || (n < SPARES_MAX && n <= storage->n_segments && !is_tight(storage));
+}
+
 /* Recycles or removes the oldest retired segment. In order: a crash must not leave a gap in the sequence. */
 static bool tend_retired(struct storage *storage)
 {
@@ -213,7 +221,7 @@ static bool tend_retired(struct storage *storage)
 	struct storage_background background = {.kind = BACKGROUND_REMOVE, .size = retired.size};
 	struct disk_job job = {.type = DISK_JOB_REMOVE};
 	segments_name(job.name, retired.sequence);
-	if (retired.size == storage->options.segment_size && spares_expected(storage) < SPARES_MAX) {
+	if (retired.size == storage->options.segment_size && wants_spare(storage)) {
 		background.kind = BACKGROUND_RECYCLE;
 		background.spare = storage->next_spare;
 		job.type = DISK_JOB_RENAME;

@@ -349,6 +349,38 @@ static void compaction_recycles_whole_segments(void **state)
 	check(f);
 }
 
+/* Fills 24 segments and compacts the older half. Returns the number of spare files. */
+static uint64_t compact_half_of_a_long_log(struct fixture *f, bool is_disk_tight)
+{
+	fill_segments(f, 13);
+	uint64_t half = f->model.last;
+	fill_segments(f, 24);
+	assert_int_equal(log_fixture_snapshot(f->storage, f->disk, half, 3), 0);
+	if (is_disk_tight)
+		memory_disk_set_capacity(f->disk, stats(f).disk_bytes);
+	assert_int_equal(storage_compact(f->storage, half, 3), 0);
+	drain(f);
+	assert_int_equal(stats(f).segments, 12);
+	return (stats(f).disk_bytes - stats(f).snapshot_bytes) / SMALL_SEGMENT - stats(f).segments;
+}
+
+static void long_log_keeps_spares_until_it_is_short_again(void **state)
+{
+	struct fixture *f = *state;
+	assert_int_equal(compact_half_of_a_long_log(f, false), 13);
+	for (unsigned round = 0; round < 10; round++) {
+		assert_int_equal(log_fixture_compact(f->storage, f->disk, f->model.last, 3), 0);
+		drain(f);
+		fill_segments(f, stats(f).segments + 1);
+	}
+	assert_true(stats(f).disk_bytes - stats(f).snapshot_bytes <= 8 * SMALL_SEGMENT);
+}
+
+static void spares_leave_room_for_a_snapshot(void **state)
+{
+	assert_true(compact_half_of_a_long_log(*state, true) < 13);
+}
+
 static void compaction_bounds_the_disk(void **state)
 {
 	struct fixture *f = *state;
@@ -632,6 +664,8 @@ int main(void)
 		TEST(damage_is_noticed_when_an_entry_is_read_back),
 		TEST(log_runs_through_many_segments),
 		TEST(compaction_recycles_whole_segments),
+		TEST(long_log_keeps_spares_until_it_is_short_again),
+		TEST(spares_leave_room_for_a_snapshot),
 		TEST(compaction_bounds_the_disk),
 		TEST(compaction_after_a_cut_across_segments_loses_nothing),
 		TEST(segment_is_kept_until_the_next_one_has_its_name),
