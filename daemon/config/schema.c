@@ -386,7 +386,7 @@ void schema_set_defaults(struct config *config)
 	config->clock_drift_percent = 10;
 	config->segment_size = 16 * MIB;
 	config->log_cache_size = 16 * MIB;
-	config->snapshot_log_size = 64 * MIB;
+	config->snapshot_log_size = 128 * MIB;
 	config->snapshot_log_percent = 100;
 	config->log_level = CONFIG_LOG_INFO;
 	memcpy(config->bridge_socket, socket, sizeof(socket));

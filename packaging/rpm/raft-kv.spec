@@ -223,7 +223,8 @@ exit 0
   Messages to many subscribers no longer hold up other clients. A host has at
   most 16 monitors, and PUBSUB CHANNELS lists at most 25 MB
 - Voters that a commit does not need get their entries in batches. The default
-  of snapshot_log_size is 64MiB, so a small store takes more room on the disk
+  of snapshot_log_size is 128MiB, so a small store takes more room on the disk:
+  plan for eight times the data plus 640 MiB
 - A restored cluster tells members that still run with their old data to stop
   serving, and no longer follows them. Those that it keeps take the restored
   state without a restart

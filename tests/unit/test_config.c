@@ -78,7 +78,7 @@ static void test_smallest_file_gets_documented_defaults(void **state)
 	assert_int_equal(config->election_timeout_max_ms, 300);
 	assert_int_equal(config->segment_size, 16 << 20);
 	assert_int_equal(config->log_cache_size, 16 << 20);
-	assert_int_equal(config->snapshot_log_size, 64 << 20);
+	assert_int_equal(config->snapshot_log_size, 128 << 20);
 	assert_int_equal(config->snapshot_log_percent, 100);
 	assert_true(config->store_max == 0);
 	assert_int_equal(config->feature_level_max, 0);
