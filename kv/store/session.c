@@ -32,11 +32,25 @@ static uint64_t session_hash(const struct kv_session *session)
 	return hash_seeded(bytes, session->nonce != 0 ? 40 : 32, HASH_SEED);
 }
 
-static void update_hash(struct kv_sessions *sessions, struct kv_session *session)
+/* Only the most recently used session changes, so its hash is computed on demand and not for each command. */
+uint64_t kv_sessions_hash(const struct kv_sessions *sessions)
 {
-	sessions->hash -= session->hash;
-	session->hash = session_hash(session);
-	sessions->hash += session->hash;
+	const struct kv_session *newest = TAILQ_FIRST(&sessions->by_use);
+
+	return sessions->older_hash + (newest != NULL ? session_hash(newest) : 0);
+}
+
+static void make_newest(struct kv_sessions *sessions, struct kv_session *session)
+{
+	sessions->older_hash = kv_sessions_hash(sessions);
+	TAILQ_INSERT_HEAD(&sessions->by_use, session, link);
+}
+
+static void unlink_older(struct kv_sessions *sessions, struct kv_session *session)
+{
+	raft_assert(session != TAILQ_FIRST(&sessions->by_use));
+	sessions->older_hash -= session_hash(session);
+	TAILQ_REMOVE(&sessions->by_use, session, link);
 }
 
 /* Kept replies ------------------------------------------------------------------------------------------- */
@@ -180,8 +194,7 @@ static void expire(struct kv_sessions *sessions, struct kv_session *session)
 	sessions->effort += sessions->count / SLOTS_PER_EFFORT;
 	memmove(sessions->slots + slot, sessions->slots + slot + 1,
 		(sessions->count - slot) * sizeof(sessions->slots[0]));
-	sessions->hash -= session->hash;
-	TAILQ_REMOVE(&sessions->by_use, session, link);
+	unlink_older(sessions, session);
 	release_results(sessions, session, session->last + 1);
 	session_free(sessions, session);
 }
@@ -241,15 +254,13 @@ bool kv_sessions_restore(struct kv_sessions *sessions, const struct kv_session *
 	if (session == NULL)
 		return false;
 	*session = *copy;
-	session->hash = 0;
 	sessions->replies += kv_session_kept(session);
 	sessions->memory += sizeof(*session) + KV_BLOCK_OVERHEAD + kv_ring_memory(session->ring);
 	memmove(sessions->slots + slot + 1, sessions->slots + slot,
 		(sessions->count - slot) * sizeof(sessions->slots[0]));
 	sessions->slots[slot] = (struct kv_session_slot){.id = session->id, .session = session};
 	sessions->count++;
-	TAILQ_INSERT_HEAD(&sessions->by_use, session, link);
-	update_hash(sessions, session);
+	make_newest(sessions, session);
 	return true;
 }
 
@@ -288,13 +299,12 @@ bool kv_sessions_admit(struct kv_sessions *sessions, uint64_t index, const struc
 		*ret_reply = (struct kv_reply){.status = KV_NO_SESSION};
 		return false;
 	}
-	session->used = index;
 	if (session != TAILQ_FIRST(&sessions->by_use)) {
-		TAILQ_REMOVE(&sessions->by_use, session, link);
-		TAILQ_INSERT_HEAD(&sessions->by_use, session, link);
+		unlink_older(sessions, session);
+		make_newest(sessions, session);
 	}
+	session->used = index;
 	release_replies(sessions, session, command->acknowledged);
-	update_hash(sessions, session);
 
 	if (command->sequence < session->acknowledged) {
 		*ret_reply = (struct kv_reply){.status = KV_ALREADY_ACKNOWLEDGED};
@@ -316,7 +326,6 @@ void kv_sessions_complete(struct kv_sessions *sessions, struct kv_session *sessi
 	raft_assert(kv_session_kept(session) < KV_SESSION_WINDOW);
 	raft_assert(kv_is_kept_status(reply->status));
 	keep_reply(sessions, session, reply);
-	update_hash(sessions, session);
 }
 
 /* How many results the session's kept replies refer to, and how many of those replies there are. */
@@ -369,7 +378,7 @@ void kv_sessions_check(const struct kv_sessions *sessions)
 	for (const struct kv_session *i = TAILQ_FIRST(&sessions->by_use); i != NULL; i = TAILQ_NEXT(i, link), by_use++)
 		raft_assert(TAILQ_NEXT(i, link) == NULL || TAILQ_NEXT(i, link)->used < i->used);
 	raft_assert(by_use == sessions->count && sessions->count <= KV_SESSIONS_MAX);
-	raft_assert(hash == sessions->hash);
+	raft_assert(hash == kv_sessions_hash(sessions));
 	raft_assert(memory == sessions->memory && replies == sessions->replies);
 	kv_tree_check(&sessions->results.tree);
 	raft_assert(kv_sessions_need_results(sessions));

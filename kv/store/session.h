@@ -22,7 +22,6 @@ struct kv_session {
 	uint64_t acknowledged;		  /* replies from here to `last` are kept; at most last + 1 */
 	uint64_t used;			  /* index of the last entry that named this session */
 	uint64_t nonce;			  /* that its commands must carry; 0: none */
-	uint64_t hash;			  /* this session's part of kv_sessions.hash */
 	uint32_t transactions;		  /* among the kept replies */
 	struct kv_ring *ring;		  /* the kept replies; NULL: none was kept yet */
 	TAILQ_ENTRY(kv_session) link;	  /* in kv_sessions.by_use; invalid in a snapshot's copy */
@@ -42,7 +41,7 @@ struct kv_sessions {
 	uint32_t count;
 	uint32_t capacity;
 	TAILQ_HEAD(kv_session_list, kv_session) by_use; /* the most recently used first */
-	uint64_t hash;			    /* sum over the sessions */
+	uint64_t older_hash;		    /* sum of the hashes of all sessions except the most recently used one */
 	uint64_t replies;		    /* the number of replies that all sessions keep */
 	uint64_t effort;		    /* the sessions' part of kv_store_effort */
 	uint64_t memory;		    /* bytes of the heap, without the kept results */
@@ -76,6 +75,7 @@ bool kv_sessions_restore(struct kv_sessions *sessions, const struct kv_session *
 /* Whether a kept reply refers to each of the kept results. */
 bool kv_sessions_need_results(const struct kv_sessions *sessions);
 
+uint64_t kv_sessions_hash(const struct kv_sessions *sessions); /* the sum of the hashes of all sessions */
 /* Aborts when the order, the counts or the hash are wrong. For tests. */
 void kv_sessions_check(const struct kv_sessions *sessions);
 

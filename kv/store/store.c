@@ -273,7 +273,7 @@ bool kv_store_get(const struct kv_store *store, const uint8_t *key, size_t key_s
 
 uint64_t kv_store_hash(const struct kv_store *store)
 {
-	uint64_t hash = store->hash + store->sessions.hash + kv_leases_hash(&store->leases);
+	uint64_t hash = store->hash + kv_sessions_hash(&store->sessions) + kv_leases_hash(&store->leases);
 	uint8_t shift[8];
 
 	put_le64(shift, (uint64_t)store->deadlines.shift.ms);
