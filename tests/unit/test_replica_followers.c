@@ -131,6 +131,24 @@ static void a_spare_voter_needs_no_snapshot_although_the_log_is_short(void **sta
 	cluster_free(cluster);
 }
 
+static void members_write_their_snapshots_at_different_times(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = cluster_new(3);
+	cluster->options.snapshot_log_bytes = 400000;
+	cluster_start_all(cluster);
+	assert_int_equal(cluster_elect(cluster), 1);
+	cluster_run_ms(cluster, 2000);
+	for (unsigned k = 0; k < 110; k++)
+		cluster_write(cluster, 1, 1, 5000);
+	for (unsigned id = 1; id <= 3; id++) {
+		assert_int_equal(cluster_status(cluster, id).snapshots, 1);
+		assert_true(id == 1 || cluster_status(cluster, id).snapshot_index >
+					       cluster_status(cluster, id - 1).snapshot_index + 2);
+	}
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -139,6 +157,7 @@ int main(void)
 		cmocka_unit_test(a_follower_that_answers_and_confirms_nothing_is_behind),
 		cmocka_unit_test(restarts_pauses_and_steady_writes_warn_nobody),
 		cmocka_unit_test(a_spare_voter_needs_no_snapshot_although_the_log_is_short),
+		cmocka_unit_test(members_write_their_snapshots_at_different_times),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -64,11 +64,17 @@ struct storage_snapshot_info replica_newest_snapshot(const struct replicator *re
 	return newest;
 }
 
-/* The size of the log at which a snapshot is due. It grows with the state, so that the directory stays within a multiple of that. */
+/* The log's share of the disk. It grows with the state, so that the directory stays within a multiple of that. */
+static uint64_t log_share(const struct replicator *replica, uint64_t newest_bytes)
+{
+	return max_u64(newest_bytes / 100 * replica->options.snapshot_log_percent, replica->options.snapshot_log_bytes);
+}
+
+/* A snapshot is due up to a quarter beyond the share, depending on the member's id. So members seldom write theirs at the same time. */
 uint64_t replica_snapshot_due_bytes(const struct replicator *replica, uint64_t newest_bytes)
 {
-	uint64_t share = newest_bytes / 100 * replica->options.snapshot_log_percent;
-	return max_u64(share, replica->options.snapshot_log_bytes);
+	uint64_t share = log_share(replica, newest_bytes);
+	return share + (share / 16 * (replica->options.raft.id % 5));
 }
 
 static bool is_due(const struct replicator *replica)
@@ -86,14 +92,14 @@ static bool is_due(const struct replicator *replica)
 	return log_bytes(replica) >= replica_snapshot_due_bytes(replica, newest.file_bytes);
 }
 
-/* A leader refuses proposals at twice the due size. Followers allow a little more, so that the leader stops first. The log always fits if
+/* A leader refuses proposals at twice the share. Followers allow a little more, so that the leader stops first. The log always fits if
  * no new snapshot could shorten it; the limit for uncommitted entries then bounds it. */
 static enum replica_log_size measure_log(const struct replicator *replica)
 {
 	struct storage_snapshot_info newest = replica_newest_snapshot(replica);
 	if (replica->applied <= newest.index)
 		return REPLICA_LOG_FITS;
-	uint64_t share = replica_snapshot_due_bytes(replica, newest.file_bytes), bytes = log_bytes(replica);
+	uint64_t share = log_share(replica, newest.file_bytes), bytes = log_bytes(replica);
 	if (bytes / 5 >= share / 2)
 		return REPLICA_LOG_LIMIT;
 	return bytes / 2 >= share ? REPLICA_LOG_LONG : REPLICA_LOG_FITS;
