@@ -30,7 +30,14 @@ ALL_CPPFLAGS = -I. -I$(OUT)/generated -D_GNU_SOURCE -DRAFT_KV_VERSION='"$(VERSIO
 # Tests count instructions with valgrind, which on Debian 12 cannot read clang's DWARF 5.
 DEBUG_INFO   = -g$(if $(findstring clang,$(CC)), -gdwarf-4)
 ALL_CFLAGS   = -std=gnu11 -O2 $(DEBUG_INFO) -fPIC -fvisibility=hidden '-ffile-prefix-map=$(CURDIR)=.' $(WARN) $(SANFLAGS) $(CFLAGS)
-ALL_LDFLAGS  = $(SANFLAGS) $(LDFLAGS)
+ALL_LDFLAGS  = $(SANFLAGS) $(if $(LTO),$(LTO_LINK)) $(LDFLAGS)
+# With gcc, raftd and raft-bridge are optimised across files when they are linked. Their objects also hold ordinary code, which all
+# other programs link, because that is much quicker. LTO= turns this off.
+ifeq ($(origin LTO),undefined)
+LTO         := $(if $(SAN),,$(shell LC_ALL=C $(CC) -v 2>&1 | grep -q '^gcc version' && echo yes))
+endif
+LTO_COMPILE  = $(if $(and $(LTO),$(filter-out tests/%,$<)),-flto -ffat-lto-objects)
+LTO_LINK     = $(if $(filter %/raftd %/raft-bridge,$@),-flto=auto '-ffile-prefix-map=$(CURDIR)=.',-fno-lto)
 
 # Asked for once a run and only when something is compiled.
 PKG_CFLAGS = $(eval PKG_CFLAGS := $$(or $$(shell $(PKGCONF) --cflags $(PKGS) && echo ' '),$$(error \
@@ -97,7 +104,7 @@ programs: $(PROGRAMS) $(OUT)/$(SONAME)
 $(OUT)/obj/%.o: %.c Makefile
 	@mkdir -p $(@D)
 	$(call say,CC $<)
-	$(Q)$(CC) $(ALL_CPPFLAGS) $(ALL_CFLAGS) -MMD -MP -c $< -o $@
+	$(Q)$(CC) $(ALL_CPPFLAGS) $(LTO_COMPILE) $(ALL_CFLAGS) -MMD -MP -c $< -o $@
 
 # Texts that are parts of the programs, as C strings: the sample configuration, which raftctl init writes; the page for browsers; what the
 # events in the journal mean.
@@ -370,5 +377,5 @@ mutants-check:
 	@python3 tests/sim/mutants/run.py --build $(OUT)/mutants --check --jobs 2
 # Objects of their own, without optimisation: a line of the report is a line of the source.
 coverage:
-	+$(MAKE) BUILD=$(BUILD)/coverage CC=gcc CFLAGS='-O0 --coverage' LDFLAGS=--coverage $(BUILD)/coverage/raft-sim
+	+$(MAKE) BUILD=$(BUILD)/coverage CC=gcc LTO= CFLAGS='-O0 --coverage' LDFLAGS=--coverage $(BUILD)/coverage/raft-sim
 	python3 tests/sim/coverage.py --build $(BUILD)/coverage $(COVERAGE_OPTIONS)
