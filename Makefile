@@ -34,7 +34,7 @@ ALL_LDFLAGS  = $(SANFLAGS) $(if $(LTO),$(LTO_LINK)) $(LDFLAGS)
 # With gcc, raftd and raft-bridge are optimised across files when they are linked. Their objects also hold ordinary code, which all
 # other programs link, because that is much quicker. LTO= turns this off.
 ifeq ($(origin LTO),undefined)
-LTO         := $(if $(SAN),,$(shell LC_ALL=C $(CC) -v 2>&1 | grep -q '^gcc version' && echo yes))
+LTO         := $(if $(SAN)$(filter -flto%,$(CFLAGS)),,$(shell LC_ALL=C $(CC) -v 2>&1 | grep -q '^gcc version' && echo yes))
 endif
 LTO_COMPILE  = $(if $(and $(LTO),$(filter-out tests/%,$<)),-flto -ffat-lto-objects)
 LTO_LINK     = $(if $(filter %/raftd %/raft-bridge,$@),-flto=auto '-ffile-prefix-map=$(CURDIR)=.',-fno-lto)

@@ -325,7 +325,7 @@ static void render_process(const struct view *view, const struct metrics_endpoin
 		  endpoint.render_us_max);
 }
 
-static void render(void *arg, struct metrics_text *text)
+static void render_metrics(void *arg, struct metrics_text *text)
 {
 	const struct monitor *monitor = arg;
 	struct health *health = monitor->health;
@@ -436,7 +436,7 @@ static void open_endpoint(evutil_socket_t fd, short what, void *arg)
 						   .host = listen->host,
 						   .port = listen->port,
 						   .priority = 1,
-						   .render = render,
+						   .render = render_metrics,
 						   .check = check,
 						   .state = write_state,
 						   .files = page_files,

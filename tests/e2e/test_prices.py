@@ -196,8 +196,8 @@ def test_every_request_keeps_its_price_and_the_budget_of_a_turn(env):
     cluster = Cluster(env, n_members=1, raft=raft)
     # Without glibc's `rep movsb` and `rep stosb`, which valgrind counts as an instruction for each byte.
     tunables = "GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=0x10000000:glibc.cpu.x86_rep_stosb_threshold=0x10000000"
-    # Link-time optimisation adds suffixes to names. raftd calls getrusage once whenever it computes its metrics.
-    counting = ["--tool=callgrind", f"--callgrind-out-file={cluster.dir}/instructions", "--toggle-collect=on_turn*", "--dump-before=getrusage"]
+    # Link-time optimisation adds suffixes to names, and may inline any function that is not called through a pointer.
+    counting = ["--tool=callgrind", f"--callgrind-out-file={cluster.dir}/instructions", "--toggle-collect=on_turn*", "--dump-before=render_metrics"]
     cluster.members[1].command[:0] = ["env", "LD_BIND_NOW=1", tunables, "valgrind", "-q", "--fair-sched=yes", *counting]
     per_unit, lines, too_long, seen = {}, [], [], set()
     with cluster:
