@@ -285,6 +285,7 @@ void snapshots_add(struct storage *storage,
 		   const struct storage_snapshot *snapshot);			  /* replaces one at the same index */
 struct storage_snapshot *snapshots_find(struct storage *storage, uint64_t index); /* a good one, or NULL */
 /* Removes what is no longer needed. */
+bool snapshots_lack_room(const struct storage *storage); /* the last attempt to write or receive one found the disk full */
 void snapshots_tend(struct storage *storage);
 void snapshots_removed(struct storage *storage, int error);
 

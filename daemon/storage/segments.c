@@ -206,12 +206,26 @@ static unsigned spares_expected(const struct storage *storage)
 	return n;
 }
 
+static bool lacks_room(const struct storage *storage)
+{
+	return storage->short_of_room || snapshots_lack_room(storage);
+}
+
 /* The log will grow by about its present length before the next compaction. Keeping that many spares saves filling new files with zeros,
  * which would double the bytes written. A snapshot's need for room comes first. */
 static bool wants_spare(struct storage *storage)
 {
 	unsigned n = spares_expected(storage);
-	return n < SPARES_FEW || (n < SPARES_MAX && n <= storage->n_segments && !is_tight(storage));
+	return n < SPARES_FEW ||
+	       (n < SPARES_MAX && n <= storage->n_segments && !lacks_room(storage) && !is_tight(storage));
+}
+
+static bool remove_spare(struct storage *storage)
+{
+	struct storage_background background = {.kind = BACKGROUND_REMOVE, .size = storage->options.segment_size};
+	struct disk_job job = {.type = DISK_JOB_REMOVE};
+	segments_spare_name(job.name, storage->spares[--storage->n_spares]);
+	return add_background(storage, &background, &job);
 }
 
 /* Recycles or removes the oldest retired segment. In order: a crash must not leave a gap in the sequence. */
@@ -240,6 +254,10 @@ void segments_tend(struct storage *storage)
 		return;
 	while (storage->error == 0 && storage->n_segment_jobs < SEGMENT_JOBS_MAX && storage->n_retired > 0)
 		if (!tend_retired(storage))
+			return;
+	while (storage->error == 0 && storage->n_segment_jobs < SEGMENT_JOBS_MAX && storage->n_spares > SPARES_FEW &&
+	       lacks_room(storage))
+		if (!remove_spare(storage))
 			return;
 	if (storage->error < 0 || storage->n_segment_jobs == SEGMENT_JOBS_MAX || reserve_tend(storage))
 		return;

@@ -144,18 +144,17 @@ static bool can_start(const struct storage *storage)
 	return newest.index >= storage->base_index;
 }
 
-/* Damaged ones are kept to be looked at: not while there is no room for the next. */
-static bool lacks_room(const struct storage *storage)
+bool snapshots_lack_room(const struct storage *storage)
 {
 	return storage->outputs[SNAPSHOT_WRITTEN].result == STORAGE_E_FULL ||
 	       storage->outputs[SNAPSHOT_RECEIVED].result == STORAGE_E_FULL;
 }
 
-/* The oldest that may go, or n_snapshots. */
+/* The oldest that may go, or n_snapshots. Damaged ones are kept to be looked at, unless there is no room for the next. */
 static size_t find_superfluous(const struct storage *storage)
 {
 	size_t found = storage->n_snapshots;
-	bool no_room = lacks_room(storage), dispensable = can_start(storage);
+	bool no_room = snapshots_lack_room(storage), dispensable = can_start(storage);
 	unsigned newer = 0;	       /* good ones */
 	bool newer_distrusted = false; /* one of these is enough: a peer may send any number of them */
 	for (size_t i = 0; i < storage->n_snapshots; i++) {

@@ -381,6 +381,16 @@ static void spares_leave_room_for_a_snapshot(void **state)
 	assert_true(compact_half_of_a_long_log(*state, true) < 13);
 }
 
+static void spares_make_room_for_a_snapshot_that_found_none(void **state)
+{
+	struct fixture *f = *state;
+	assert_int_equal(compact_half_of_a_long_log(f, false), 13);
+	memory_disk_set_capacity(f->disk, stats(f).disk_bytes);
+	assert_int_equal(log_fixture_snapshot(f->storage, f->disk, f->model.last, 3), STORAGE_E_FULL);
+	drain(f);
+	assert_int_equal(log_fixture_snapshot(f->storage, f->disk, f->model.last, 3), 0);
+}
+
 static void compaction_bounds_the_disk(void **state)
 {
 	struct fixture *f = *state;
@@ -666,6 +676,7 @@ int main(void)
 		TEST(compaction_recycles_whole_segments),
 		TEST(long_log_keeps_spares_until_it_is_short_again),
 		TEST(spares_leave_room_for_a_snapshot),
+		TEST(spares_make_room_for_a_snapshot_that_found_none),
 		TEST(compaction_bounds_the_disk),
 		TEST(compaction_after_a_cut_across_segments_loses_nothing),
 		TEST(segment_is_kept_until_the_next_one_has_its_name),
