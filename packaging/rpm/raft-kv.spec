@@ -229,7 +229,8 @@ exit 0
   serving, and no longer follows them. Those that it keeps take the restored
   state without a restart
 - Faster under load: a bridge sends fewer and larger frames, the store finds
-  keys sooner, and small snapshots leave the page cache
+  keys sooner, and small snapshots leave the page cache. Members take turns in
+  writing snapshots, and recycle more files of the log
 - raftctl status says what to do while a cluster has not formed
 - raftctl lock exits with 4 if the user may not open the socket
 
