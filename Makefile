@@ -31,13 +31,13 @@ ALL_CPPFLAGS = -I. -I$(OUT)/generated -D_GNU_SOURCE -DRAFT_KV_VERSION='"$(VERSIO
 DEBUG_INFO   = -g$(if $(findstring clang,$(CC)), -gdwarf-4)
 ALL_CFLAGS   = -std=gnu11 -O2 $(DEBUG_INFO) -fPIC -fvisibility=hidden '-ffile-prefix-map=$(CURDIR)=.' $(WARN) $(SANFLAGS) $(CFLAGS)
 ALL_LDFLAGS  = $(SANFLAGS) $(if $(LTO),$(LTO_LINK)) $(LDFLAGS)
-# With gcc, raftd and raft-bridge are optimised across files when they are linked. Their objects also hold ordinary code, which all
-# other programs link, because that is much quicker. LTO= turns this off.
+# With gcc, what is installed is optimised across files when it is linked. The objects also hold ordinary code, which tests link. That is
+# much quicker, but not reproducible in another directory. LTO= turns this off.
 ifeq ($(origin LTO),undefined)
 LTO         := $(if $(SAN)$(filter -flto%,$(CFLAGS)),,$(shell LC_ALL=C $(CC) -v 2>&1 | grep -q '^gcc version' && echo yes))
 endif
 LTO_COMPILE  = $(if $(and $(LTO),$(filter-out tests/%,$<)),-flto -ffat-lto-objects)
-LTO_LINK     = $(if $(filter %/raftd %/raft-bridge,$@),-flto=auto '-ffile-prefix-map=$(CURDIR)=.',-fno-lto)
+LTO_LINK     = $(if $(filter $(PROGRAMS) $(OUT)/$(SONAME),$@),-flto=auto '-ffile-prefix-map=$(CURDIR)=.',-fno-lto)
 
 # Asked for once a run and only when something is compiled.
 PKG_CFLAGS = $(eval PKG_CFLAGS := $$(or $$(shell $(PKGCONF) --cflags $(PKGS) && echo ' '),$$(error \
