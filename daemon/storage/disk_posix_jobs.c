@@ -145,7 +145,7 @@ static void drop_cached(int fd, uint64_t end)
 {
 	end -= end % (uint64_t)getpagesize();
 	if (end == 0)
-		return; /* a length of 0 would mean the whole file */
+		return; /* posix_fadvise takes a length of 0 for the whole file */
 	(void)posix_fadvise(fd, 0, (off_t)end, POSIX_FADV_DONTNEED); /* a failure only leaves the pages cached */
 }
 

@@ -25,8 +25,8 @@
 #include "daemon/storage/snapshots.h"
 
 #define SEGMENT_SIZE_LEAST 16384u /* what the format can live with; configurations keep to STORAGE_SEGMENT_SIZE_MIN */
-#define SPARES_FEW 6u		  /* files that are always kept for reuse */
-#define SPARES_MAX 64u		  /* files that are kept for reuse while the log is long */
+#define SPARES_FEW 6u		  /* so many spare segment files are kept even if the log is short */
+#define SPARES_MAX 64u		  /* the most spare segment files that a long log keeps */
 #define RECORDS_UNDER_WAY_MAX 2u  /* one that the disk works on, one that waits behind it */
 #define SEGMENT_JOBS_MAX 2u	  /* in the background */
 /* Of a snapshot on its way to the disk. A received one has more: pieces are under way from the other member, too. */
