@@ -18,6 +18,9 @@
 
 #define CACHE_LINE_SIZE 64u
 #define RECORD_LINES 6u /* prefetched lines of a record; the processor fetches those of a longer one by itself */
+/* A guess prefetches only the first line of each record, so that the processor looks all their pages up at once. The other lines are
+ * prefetched this many searches before they are needed. */
+#define RECORDS_AHEAD 2u
 
 /* Searching ------------------------------------------------------------------------------------------- */
 
@@ -150,6 +153,8 @@ static void guess_slots(const struct kv_node *const *nodes, const struct kv_expe
 			unsigned next = (unsigned)min_u64(ret_slots[i] + step, nodes[i]->count - 1U);
 
 			ret_slots[i] += (next - ret_slots[i]) & -(unsigned)(nodes[i]->prefixes[next] <= prefixes[i]);
+			if (step == CACHE_LINE_SIZE / sizeof(void *) / 2)
+				__builtin_prefetch(nodes[i]->records + ret_slots[i]);
 		}
 	for (unsigned i = 0; i < n; i++)
 		if (nodes[i]->level > 0 && nodes[i]->prefixes[ret_slots[i]] == prefixes[i])
@@ -174,13 +179,18 @@ void kv_tree_guess(const struct kv_node *root, const struct kv_expected *keys, u
 			guesses->slots[i][level] = (uint8_t)slots[i];
 			__builtin_prefetch(nodes[i]->records[0]);
 			nodes[i] = nodes[i]->children[slots[i]];
+			__builtin_prefetch(nodes[i]);
+			__builtin_prefetch(nodes[i]->prefixes + (KV_NODE_SLOTS / 2));
 		}
 	}
 	guess_slots(nodes, keys, n, slots);
 	for (unsigned i = 0; i < n; i++) {
 		guesses->slots[i][0] = (uint8_t)slots[i];
-		prefetch_record(nodes[i]->records[slots[i]]);
+		guesses->records[i] = nodes[i]->records[slots[i]];
+		__builtin_prefetch(guesses->records[i]);
 	}
+	for (unsigned i = 0; i < n && i < RECORDS_AHEAD; i++)
+		prefetch_record(guesses->records[i]);
 }
 
 /* Returns true if the slots lead to the key's record. */
@@ -206,6 +216,8 @@ void kv_tree_seek_guessed(struct kv_node *root, const struct kv_guesses *guesses
 
 	while (i < KV_EXPECTED_MAX && guesses->addresses[i] != (uintptr_t)key)
 		i++;
+	if (i + RECORDS_AHEAD < KV_EXPECTED_MAX)
+		prefetch_record(guesses->records[i + RECORDS_AHEAD]);
 	ret_path->found = i < KV_EXPECTED_MAX && follow(root, guesses->slots[i], key, key_size, ret_path);
 	if (!ret_path->found)
 		kv_tree_seek(root, key, key_size, ret_path);
