@@ -2,7 +2,7 @@
  * Searching and changing the tree. See tree.h; its self-check is in tree_check.c.
  *
  * Reading order: slot_of (one node), kv_tree_seek (all the way down), kv_tree_put with insert and split,
- * kv_tree_remove with rebalance and merge.
+ * kv_tree_remove with share and merge.
  */
 #include "kv/store/tree.h"
 
@@ -13,8 +13,10 @@
 /* Prefixes are computed anew for a longer skip only when it gains so many bytes: it means looking at every record. */
 #define SKIP_GAIN_MIN 4u
 
-/* Two neighbours become one when together they fill no more than this, so that the next key does not split them. */
-#define MERGE_SLOTS_MAX (KV_NODE_SLOTS * 7 / 8)
+/* A node takes slots from its neighbour only up to this count, so that the next key does not split it. */
+#define FILLED_SLOTS_MAX (KV_NODE_SLOTS * 7 / 8)
+/* Only a leaf with at most this count is filled, because moving slots means looking at every record of both leaves. */
+#define ROOMY_SLOTS_MAX (KV_NODE_SLOTS * 5 / 8)
 
 #define CACHE_LINE_SIZE 64u
 #define RECORD_LINES 6u /* prefetched lines of a record; the processor fetches those of a longer one by itself */
@@ -351,6 +353,37 @@ void kv_path_note_record(const struct kv_path *path, struct kv_record *record)
 		kv_node_set_record(path->steps[depth - 2].node, path->steps[depth - 2].slot, record);
 }
 
+/* Two neighbours below one node. */
+struct pair {
+	struct kv_node *parent;
+	unsigned slot; /* of left in the parent; right is the next */
+	struct kv_node *left, *right;
+};
+
+/* The child at `slot` and the next one, both made the tree's own. */
+static struct pair pair_at(struct kv_node *parent, unsigned slot)
+{
+	struct pair pair = {.parent = parent, .slot = slot};
+
+	raft_assert(slot + 1 < parent->count);
+	pair.left = parent->children[slot] = kv_node_own(parent->children[slot]);
+	pair.right = parent->children[slot + 1] = kv_node_own(parent->children[slot + 1]);
+	return pair;
+}
+
+/* Moves slots between the two nodes, so that the left one has `left_count`. */
+static void share(struct pair pair, unsigned left_count)
+{
+	if (pair.left->count < left_count)
+		kv_node_shift_left(pair.left, pair.right, left_count - pair.left->count);
+	else
+		kv_node_shift_right(pair.left, pair.right, pair.left->count - left_count);
+	kv_node_set_record(pair.parent, pair.slot + 1, pair.right->records[0]);
+	kv_node_reset_prefixes(pair.left);
+	kv_node_reset_prefixes(pair.right);
+	raft_assert(pair.left->count >= KV_NODE_SLOTS_MIN && pair.right->count >= KV_NODE_SLOTS_MIN);
+}
+
 /* Inserting -------------------------------------------------------------------------------------------- */
 
 static void fill_slot(struct kv_node *node, unsigned slot, struct kv_record *record, struct kv_node *child)
@@ -360,17 +393,6 @@ static void fill_slot(struct kv_node *node, unsigned slot, struct kv_record *rec
 	kv_node_set_record(node, slot, record);
 	if (child != NULL)
 		node->children[slot] = child;
-}
-
-/* How many slots stay in the left half. If keys come in order, the half that gets the next keys has only the minimum,
- * so that the other half stays as full as possible. */
-static unsigned split_point(unsigned slot)
-{
-	if (slot == KV_NODE_SLOTS)
-		return KV_NODE_SLOTS - KV_NODE_SLOTS_MIN;
-	if (slot == 0)
-		return KV_NODE_SLOTS_MIN;
-	return KV_NODE_SLOTS / 2;
 }
 
 static void raise_skip(struct kv_node *node)
@@ -386,7 +408,7 @@ static struct kv_node *split_and_fill(struct kv_tree *tree, const struct kv_path
 	struct kv_node *left = path->steps[depth].node;
 	/* In an inner node the new child goes to the right of the one that was split. */
 	unsigned slot = path->steps[depth].slot + (child != NULL);
-	unsigned kept = split_point(slot);
+	const unsigned kept = KV_NODE_SLOTS / 2;
 	struct kv_node *right = node_new(tree, left->level, left->skip);
 
 	raft_assert(left->count == KV_NODE_SLOTS);
@@ -431,6 +453,24 @@ static void insert(struct kv_tree *tree, const struct kv_path *path, struct kv_r
 	tree->root = root;
 }
 
+/* A full leaf fills a neighbour that has much room, and need not be split then. Without this, keys that arrive roughly in order would
+ * leave every leaf half empty. Returns true if records have moved. */
+static bool fill_neighbour(const struct kv_path *path)
+{
+	if (path->height < 2 || path->steps[path->height - 1].node->count < KV_NODE_SLOTS)
+		return false;
+	struct kv_node *parent = path->steps[path->height - 2].node;
+	unsigned slot = path->steps[path->height - 2].slot;
+
+	if (slot > 0 && parent->children[slot - 1]->count <= ROOMY_SLOTS_MAX)
+		share(pair_at(parent, slot - 1), FILLED_SLOTS_MAX);
+	else if (slot + 1 < parent->count && parent->children[slot + 1]->count <= ROOMY_SLOTS_MAX)
+		share(pair_at(parent, slot), KV_NODE_SLOTS + parent->children[slot + 1]->count - FILLED_SLOTS_MAX);
+	else
+		return false;
+	return true;
+}
+
 const struct kv_record *kv_tree_put(struct kv_tree *tree, struct kv_path *path, const uint8_t *key, size_t key_size,
 				    const struct kv_content *content)
 {
@@ -442,6 +482,8 @@ const struct kv_record *kv_tree_put(struct kv_tree *tree, struct kv_path *path, 
 	old = path->found ? kv_path_record(path) : NULL;
 	if (old != NULL && kv_record_overwrite(old, content))
 		return old; /* which takes as much memory as before */
+	if (old == NULL && fill_neighbour(path))
+		kv_tree_seek(tree->root, key, key_size, path);
 	record = kv_record_new(key, key_size, content);
 	kv_path_note_record(path, record);
 	if (old == NULL) {
@@ -459,27 +501,6 @@ const struct kv_record *kv_tree_put(struct kv_tree *tree, struct kv_path *path, 
 
 /* Removing --------------------------------------------------------------------------------------------- */
 
-/* Two neighbours below one node. */
-struct pair {
-	struct kv_node *parent;
-	unsigned slot; /* of left in the parent; right is the next */
-	struct kv_node *left, *right;
-};
-
-/* The node at steps[depth] and a neighbour, both made the tree's own. */
-static struct pair pair_of(const struct kv_path *path, unsigned depth)
-{
-	struct kv_node *parent = path->steps[depth - 1].node;
-	unsigned own = path->steps[depth - 1].slot;
-	unsigned slot = own > 0 ? own - 1 : own;
-	struct pair pair = {.parent = parent, .slot = slot};
-
-	raft_assert(slot + 1 < parent->count);
-	pair.left = parent->children[slot] = kv_node_own(parent->children[slot]);
-	pair.right = parent->children[slot + 1] = kv_node_own(parent->children[slot + 1]);
-	return pair;
-}
-
 static void merge(struct kv_tree *tree, const struct pair *pair)
 {
 	raft_assert(pair->left->count + pair->right->count <= KV_NODE_SLOTS);
@@ -487,20 +508,6 @@ static void merge(struct kv_tree *tree, const struct pair *pair)
 	kv_node_close_slot(pair->parent, pair->slot + 1);
 	node_drop(tree, pair->right);
 	kv_node_reset_prefixes(pair->left);
-}
-
-static void even_out(const struct pair *pair)
-{
-	struct kv_node *left = pair->left, *right = pair->right;
-
-	if (left->count < right->count)
-		kv_node_shift_left(left, right, (right->count - left->count) / 2u);
-	else
-		kv_node_shift_right(left, right, (left->count - right->count) / 2u);
-	kv_node_set_record(pair->parent, pair->slot + 1, right->records[0]);
-	kv_node_reset_prefixes(left);
-	kv_node_reset_prefixes(right);
-	raft_assert(left->count >= KV_NODE_SLOTS_MIN && right->count >= KV_NODE_SLOTS_MIN);
 }
 
 /* An inner root with a single child is one level too many; an empty leaf is an empty tree. */
@@ -531,15 +538,16 @@ void kv_tree_remove(struct kv_tree *tree, struct kv_path *path)
 	kv_record_unref(leaf->records[slot]);
 	kv_node_close_slot(leaf, slot);
 	for (unsigned depth = path->height - 1; depth > 0; depth--) {
-		struct pair pair;
-
 		if (path->steps[depth].node->count >= KV_NODE_SLOTS_MIN)
 			break;
-		pair = pair_of(path, depth);
-		if (pair.left->count + pair.right->count <= MERGE_SLOTS_MAX)
+		slot = path->steps[depth - 1].slot;
+		struct pair pair = pair_at(path->steps[depth - 1].node, slot > 0 ? slot - 1 : 0);
+		unsigned both = (unsigned)pair.left->count + pair.right->count;
+
+		if (both <= FILLED_SLOTS_MAX)
 			merge(tree, &pair);
 		else
-			even_out(&pair);
+			share(pair, both / 2);
 	}
 	lower_root(tree);
 }

@@ -343,10 +343,10 @@ static void copies_of_small_values_do_not_wait(void **state)
 	bench_free(&leader.bench);
 }
 
-/* Every leaf of the tree is full, and one transaction puts a key into each leaf. */
+/* Every leaf of the tree is full, and one transaction puts a key into every second leaf, so that no neighbour has room. */
 static void nodes_that_split_stay_within_the_limit(void **state)
 {
-	enum { LEAVES = 200, IN_ORDER = KV_NODE_SLOTS - KV_NODE_SLOTS_MIN };
+	enum { LEAVES = 200, IN_ORDER = KV_NODE_SLOTS * 7 / 8 };
 	static char keys[LEAVES][16];
 	struct kv_step steps[LEAVES];
 	struct bench bench = bench_new();
@@ -354,14 +354,14 @@ static void nodes_that_split_stay_within_the_limit(void **state)
 
 	(void)state;
 	for (unsigned pass = 0; pass < 2; pass++)
-		for (unsigned k = 0; k < LEAVES * IN_ORDER; k++) {
-			if (pass == 1 && k % IN_ORDER >= KV_NODE_SLOTS_MIN)
+		for (unsigned k = 0; k < 2 * LEAVES * IN_ORDER; k++) {
+			if (pass == 1 && k % IN_ORDER >= KV_NODE_SLOTS - IN_ORDER)
 				continue;
 			(void)snprintf(keys[0], sizeof keys[0], "%06u%s", k, pass == 0 ? "" : "a");
 			put(&bench, keys[0], "");
 		}
 	for (unsigned k = 0; k < LEAVES; k++) {
-		(void)snprintf(keys[k], sizeof keys[k], "%06ub", (k * IN_ORDER) + 7);
+		(void)snprintf(keys[k], sizeof keys[k], "%06ub", (2 * k * IN_ORDER) + 7);
 		steps[k] = STEP(KV_STEP_PUT, keys[k]);
 	}
 	struct kv_command command = command_of(steps, LEAVES);

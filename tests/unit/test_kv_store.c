@@ -283,6 +283,35 @@ static void a_key_of_16_and_256_bytes_costs_at_most_a_third_more(void **state)
 	log_free(&log);
 }
 
+/* Ascending, descending, and ascending as several connections deliver them: in runs of 16 that overtake each other. */
+static void keys_in_order_fill_their_leaves(void **state)
+{
+	enum { KEYS = 16384 };
+	const unsigned orders[] = {0, KEYS - 1, 16};
+	char key[8];
+
+	(void)state;
+	for (unsigned order = 0; order < 3; order++) {
+		struct kv_tree tree = {.root = NULL};
+		struct kv_path path;
+		unsigned leaves = 0;
+
+		for (unsigned i = 0; i < KEYS; i++) {
+			(void)snprintf(key, sizeof(key), "%05u", i ^ orders[order]);
+			kv_tree_seek(tree.root, (const uint8_t *)key, 5, &path);
+			(void)kv_tree_put(&tree, &path, (const uint8_t *)key, 5,
+					  &(struct kv_content){.value = (const uint8_t *)key, .revision = 1});
+		}
+		kv_tree_check(&tree);
+		kv_tree_seek(tree.root, (const uint8_t *)"0", 1, &path);
+		do
+			leaves += path.steps[path.height - 1].slot == 0;
+		while (kv_path_next(&path));
+		assert_in_range(KEYS / leaves, KV_NODE_SLOTS * 3 / 4, KV_NODE_SLOTS);
+		kv_node_unref(tree.root);
+	}
+}
+
 /* The random comparison ----------------------------------------------------------------------------------------- */
 
 #define SNAPSHOTS_MAX 4u
@@ -510,7 +539,7 @@ static void keys_in_order_go_in_and_out_from_either_end(void **state)
 		}
 		kv_store_stats(log.store, &stats);
 		assert_int_equal(stats.keys, 0);
-		assert_true(kv_store_heap(log.store) < KV_KEY_SIZE_MAX); /* no node is left */
+		assert_int_equal(kv_store_heap(log.store), sizeof(struct kv_store)); /* no node is left */
 		log_free(&log);
 	}
 }
@@ -715,6 +744,7 @@ int main(void)
 		cmocka_unit_test(hash_covers_key_value_revision_and_where_one_ends),
 		cmocka_unit_test(hash_of_a_known_state_never_changes),
 		cmocka_unit_test(empty_store_is_tiny_and_statistics_follow),
+		cmocka_unit_test(keys_in_order_fill_their_leaves),
 		cmocka_unit_test(a_key_of_16_and_256_bytes_costs_at_most_a_third_more),
 		cmocka_unit_test(store_and_snapshots_equal_a_sorted_array),
 		cmocka_unit_test(keys_in_order_go_in_and_out_from_either_end),
