@@ -41,7 +41,7 @@ static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *da
 }
 
 /* No write waits for a follower's store, but writes do wait for its log and network threads, which may need the same core. So a follower
- * offers its core while it applies many entries. It stops for a while if another program takes the core and keeps it. */
+ * offers its core while it applies many entries. It stops offering for a while if another program takes the core and keeps it. */
 static void offer_core(struct machine *machine)
 {
 	uint64_t began_us = clock_us(CLOCK_MONOTONIC);

@@ -15,7 +15,7 @@
 
 /* A node takes slots from its neighbour only up to this count, so that the next key does not split it. */
 #define FILLED_SLOTS_MAX (KV_NODE_SLOTS * 7 / 8)
-/* Only a leaf with at most this count is filled, because moving slots means looking at every record of both leaves. */
+/* Only a leaf with at most this count is filled. A move reads every record of both leaves, so it must free many slots. */
 #define ROOMY_SLOTS_MAX (KV_NODE_SLOTS * 5 / 8)
 
 #define CACHE_LINE_SIZE 64u
@@ -155,7 +155,7 @@ static void guess_slots(const struct kv_node *const *nodes, const struct kv_expe
 			unsigned next = (unsigned)min_u64(ret_slots[i] + step, nodes[i]->count - 1U);
 
 			ret_slots[i] += (next - ret_slots[i]) & -(unsigned)(nodes[i]->prefixes[next] <= prefixes[i]);
-			if (step == CACHE_LINE_SIZE / sizeof(void *) / 2)
+			if (step == CACHE_LINE_SIZE / sizeof(void *) / 2) /* the slot's cache line is known by now */
 				__builtin_prefetch(nodes[i]->records + ret_slots[i]);
 		}
 	for (unsigned i = 0; i < n; i++)
@@ -171,6 +171,7 @@ void kv_tree_guess(const struct kv_node *root, const struct kv_expected *keys, u
 	raft_assert(n <= KV_EXPECTED_MAX);
 	if (root == NULL || n == 0)
 		return;
+	guesses->n = n;
 	for (unsigned i = 0; i < n; i++) {
 		nodes[i] = root;
 		guesses->addresses[i] = (uintptr_t)keys[i].bytes;
@@ -218,7 +219,7 @@ void kv_tree_seek_guessed(struct kv_node *root, const struct kv_guesses *guesses
 
 	while (i < KV_EXPECTED_MAX && guesses->addresses[i] != (uintptr_t)key)
 		i++;
-	if (i + RECORDS_AHEAD < KV_EXPECTED_MAX)
+	if (i + RECORDS_AHEAD < guesses->n)
 		prefetch_record(guesses->records[i + RECORDS_AHEAD]);
 	ret_path->found = i < KV_EXPECTED_MAX && follow(root, guesses->slots[i], key, key_size, ret_path);
 	if (!ret_path->found)

@@ -71,7 +71,6 @@ REASONS += [
     (RARE, "daemon/raft/membership.c", "adopt_role", "raft_become_follower"),  # a snapshot takes a candidate's vote
     (RARE, "daemon/raft/snapshot.c", "raft_on_snapshot", "core->commit = index"),  # the log had all of it
     (RARE, "daemon/raft/transfer.c", "raft_on_timeout_now", "return"),  # whoever is to lead has a disk that stalls
-    (RARE, "kv/store/tree.c", "even_out", r"right->records\[0\]"),  # restarts build trees anew before inner nodes differ so much
     ("loading a state takes no simulated time: nobody can look meanwhile", "kv/protocol/facts.c", "kv_check_text", "RECOVERED|state: "),
     ("a founding entry is committed when it comes", "daemon/raft/membership.c", "raft_adopt_config", "become_stranger"),
     ("all members of a run have the same timeouts: tests/unit", "daemon/raft/lease.c", "raft_lease_on_reply", "promise_us ="),
