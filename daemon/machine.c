@@ -10,7 +10,7 @@
 #include <string.h>
 
 #define YIELD_EVERY_US 50u
-#define YIELD_SLOW_US 2000u /* about the time slice of a program that never sleeps */
+#define YIELD_SLOW_US 2000u /* a yield this long means that a busy program took the core for a whole time slice */
 #define YIELD_PAUSE_US 100000u
 
 /* Records the state hash each time the log index reaches a multiple of KV_MARK_ENTRIES, so that members can be compared. The hash is
@@ -47,7 +47,7 @@ static void offer_core(struct machine *machine)
 	uint64_t began_us = clock_us(CLOCK_MONOTONIC);
 	if (began_us < machine->next_yield_us)
 		return;
-	(void)sched_yield(); /* never fails on Linux */
+	(void)sched_yield(); /* sched_yield never fails on Linux */
 	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
 	machine->next_yield_us = now_us + (now_us - began_us < YIELD_SLOW_US ? YIELD_EVERY_US : YIELD_PAUSE_US);
 }

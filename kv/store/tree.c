@@ -13,9 +13,9 @@
 /* Prefixes are computed anew for a longer skip only when it gains so many bytes: it means looking at every record. */
 #define SKIP_GAIN_MIN 4u
 
-/* A node takes slots from its neighbour only up to this count, so that the next key does not split it. */
+/* The most slots in use in a node that was merged, or filled by its neighbour. The free slots keep the next key from splitting it. */
 #define FILLED_SLOTS_MAX (KV_NODE_SLOTS * 7 / 8)
-/* Only a leaf with at most this count is filled. A move reads every record of both leaves, so it must free many slots. */
+/* A full leaf moves records only to a neighbour with at most this many. A move reads every record of both, so it must free many slots. */
 #define ROOMY_SLOTS_MAX (KV_NODE_SLOTS * 5 / 8)
 
 #define CACHE_LINE_SIZE 64u
@@ -354,14 +354,14 @@ void kv_path_note_record(const struct kv_path *path, struct kv_record *record)
 		kv_node_set_record(path->steps[depth - 2].node, path->steps[depth - 2].slot, record);
 }
 
-/* Two neighbours below one node. */
+/* Two neighbouring children of one parent node. */
 struct pair {
 	struct kv_node *parent;
-	unsigned slot; /* of left in the parent; right is the next */
+	unsigned slot; /* the parent's slot that holds `left`; the next slot holds `right` */
 	struct kv_node *left, *right;
 };
 
-/* The child at `slot` and the next one, both made the tree's own. */
+/* Returns the parent's children at `slot` and `slot + 1`. Copies each of them that a snapshot shares, so that both may be changed. */
 static struct pair pair_at(struct kv_node *parent, unsigned slot)
 {
 	struct pair pair = {.parent = parent, .slot = slot};
@@ -372,7 +372,7 @@ static struct pair pair_at(struct kv_node *parent, unsigned slot)
 	return pair;
 }
 
-/* Moves slots between the two nodes, so that the left one has `left_count`. */
+/* Moves slots between the pair's nodes until the left node has `left_count` slots in use. */
 static void share(struct pair pair, unsigned left_count)
 {
 	if (pair.left->count < left_count)

@@ -45,10 +45,10 @@ const struct kv_record *kv_tree_find(const struct kv_node *root, const uint8_t *
 
 /* The places in the tree at which kv_tree_guess has found some keys. A wrong or outdated guess only costs a little time. */
 struct kv_guesses {
-	unsigned n;
+	unsigned n;				       /* the number of keys that were guessed */
 	uintptr_t addresses[KV_EXPECTED_MAX];	       /* the keys' addresses, by which a search finds its guess */
 	uint8_t slots[KV_EXPECTED_MAX][KV_LEVELS_MAX]; /* for each key, its slot in the node of each level */
-	const struct kv_record *records[KV_EXPECTED_MAX]; /* only for prefetching: they may have been freed */
+	const struct kv_record *records[KV_EXPECTED_MAX]; /* each key's record, perhaps freed by now: prefetch it, never read it */
 };
 
 /* Guesses the places of keys that will be searched soon, and prefetches their nodes and records, so that the cache misses overlap. */

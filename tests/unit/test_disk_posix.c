@@ -249,7 +249,8 @@ static void streamed_file_grows_and_is_cut(void **state)
 static void streamed_file_leaves_the_cache_except_for_its_unfinished_page(void **state)
 {
 	struct fixture *f = *state;
-	static const uint8_t bytes[4 * 1024 * 1024 + 16]; /* larger than the groups in which the kernel drops pages */
+	/* The write is 4 MiB long, because the kernel drops cached pages only in whole groups, which are smaller than that. */
+	static const uint8_t bytes[4 * 1024 * 1024 + 16];
 	unsigned char cached[sizeof(bytes) / 4096 + 1];
 	char path[300];
 	struct statfs info;

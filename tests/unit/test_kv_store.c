@@ -283,7 +283,7 @@ static void a_key_of_16_and_256_bytes_costs_at_most_a_third_more(void **state)
 	log_free(&log);
 }
 
-/* Ascending, descending, and ascending as several connections deliver them: in runs of 16 that overtake each other. */
+/* Inserts keys in three orders: ascending, descending, and in ascending runs of 16 that overtake each other, as from several connections. */
 static void keys_in_order_fill_their_leaves(void **state)
 {
 	enum { KEYS = 16384 };
@@ -539,7 +539,7 @@ static void keys_in_order_go_in_and_out_from_either_end(void **state)
 		}
 		kv_store_stats(log.store, &stats);
 		assert_int_equal(stats.keys, 0);
-		assert_int_equal(kv_store_heap(log.store), sizeof(struct kv_store)); /* no node is left */
+		assert_int_equal(kv_store_heap(log.store), sizeof(struct kv_store)); /* the tree has freed all its nodes */
 		log_free(&log);
 	}
 }
