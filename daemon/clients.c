@@ -205,7 +205,7 @@ static uint8_t *client_try_add(struct client *client, uint64_t id, struct kv_ans
 		KV_FRAME_HEADER_SIZE + KV_ITEM_HEADER_SIZE + KV_REPLY_BODY_SIZE(size) + sizeof(uint64_t); /* an upper bound, with padding */
 	raft_assert(client->all != NULL);
 	/* A full frame is sent first. A blocked client is retried only once per turn, because an attempt may checksum the whole frame. */
-	if (frame->len + item_size > KV_FRAME_SIZE_MAX && (client->blocked || !client_send(client)))
+	if (frame->len + item_size > KV_FRAME_FILL_MAX && (client->blocked || !client_send(client)))
 		return NULL;
 	if (frame->len + item_size > frame->capacity && !client_grow(client, frame->len + item_size))
 		return NULL;

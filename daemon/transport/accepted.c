@@ -42,7 +42,6 @@
 /* memory_max has this many parts. One is kept for ended connections, and one for bytes that arrive between two counts. */
 #define MARGIN_PARTS 16U
 
-#define CURVE_BYTES 33U	 /* what CURVE adds to each frame */
 #define READ_BYTES 8192U /* libzmq reads into buffers of this size, and a small frame keeps its whole buffer */
 #define DESCRIPTOR_SLOTS 8192U
 

@@ -113,10 +113,14 @@ int zmq_set_options(void *handle, const struct zmq_socket_options *options)
 		if (r == 0 && zmq_setsockopt(handle, ZMQ_ZAP_DOMAIN, ZAP_DOMAIN, strlen(ZAP_DOMAIN)) < 0)
 			r = zmq_error();
 	}
-	if (r == 0 &&
-	    zmq_setsockopt(handle, ZMQ_MAXMSGSIZE, &options->frame_size_max, sizeof(options->frame_size_max)) < 0)
-		r = zmq_error();
-	return r;
+	return r == 0 ? zmq_set_frame_limit(handle, options->frame_size_max, options->keyed) : r;
+}
+
+int zmq_set_frame_limit(void *handle, int64_t frame_size_max, bool keyed)
+{
+	int64_t on_the_wire = frame_size_max + (keyed ? CURVE_BYTES : 0);
+
+	return zmq_setsockopt(handle, ZMQ_MAXMSGSIZE, &on_the_wire, sizeof(on_the_wire)) < 0 ? zmq_error() : 0;
 }
 
 /* Keys ------------------------------------------------------------------------------------------------- */

@@ -28,6 +28,11 @@ int zmq_set_int(void *handle, int name, int value);
 /* Applies all of a socket's settings except its keys. */
 int zmq_set_options(void *handle, const struct zmq_socket_options *options);
 
+#define CURVE_BYTES 33U /* what CURVE adds to each frame */
+/* Limits the plaintext of received frames, for the endpoints that the socket uses from now on. libzmq checks the size before it
+ * decrypts, so an encrypted endpoint must allow CURVE_BYTES more. */
+int zmq_set_frame_limit(void *handle, int64_t frame_size_max, bool keyed);
+
 /* Makes a ROUTER use keys on the endpoints that it binds from now on. Returns -ENOKEY if the context has no keys for a ROUTER. */
 int zmq_set_server_keys(void *handle, const struct zmq_context *context);
 /* Makes a DEALER use keys for its next connection. *cluster_key is an index into the cluster's keys, and wraps around. Returns -ENOKEY

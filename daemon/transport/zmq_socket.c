@@ -49,6 +49,7 @@ struct zmq_socket {
 	struct accepted *accepted; /* of a ROUTER */
 	int fd;
 	int monitor_fd;
+	int64_t frame_size_max;
 	struct lookup *lookup; /* of the name in a DEALER's endpoint, or NULL */
 	bool link_up;
 	bool link_lost;			   /* and zmq_socket_connect_now() was not called since */
@@ -94,6 +95,8 @@ int zmq_socket_bind(struct zmq_socket *socket, const char *endpoint, bool keyed)
 	raft_assert(socket->kind == ZMQ_SOCKET_ROUTER);
 	if (r == 0)
 		r = set_server_keys(socket, keyed);
+	if (r == 0)
+		r = zmq_set_frame_limit(socket->handle, socket->frame_size_max, keyed);
 	if (r == 0)
 		r = endpoint_resolve_local(endpoint, &addresses);
 	for (unsigned k = 0; r == 0 && k < addresses.n; k++)
@@ -159,6 +162,7 @@ int zmq_socket_open(struct zmq_context *context, const struct zmq_socket_options
 		return -ENOMEM;
 	socket->kind = options->kind;
 	socket->context = context;
+	socket->frame_size_max = options->frame_size_max;
 	socket->keyed = options->keyed && options->kind == ZMQ_SOCKET_DEALER;
 	socket->fd = -1;
 	socket->monitor_fd = -1;

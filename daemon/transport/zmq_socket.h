@@ -39,7 +39,7 @@ struct zmq_socket_options {
 	enum zmq_socket_kind kind;
 	int send_queue_frames;	  /* ZMQ_SNDHWM per connection */
 	int receive_queue_frames; /* ZMQ_RCVHWM per connection */
-	int64_t frame_size_max;	  /* ZMQ_MAXMSGSIZE */
+	int64_t frame_size_max;	  /* of a received frame, after decryption */
 	bool immediate;		  /* queue only to established connections */
 	bool monitor;		  /* DEALER only: report when the connection is ready for use, and when it is lost */
 	bool keyed;		  /* connections to the endpoint are encrypted, and both ends prove their keys */

@@ -37,9 +37,9 @@ enum {
 	ITEM_OFFSET_SIZE = 12,
 };
 _Static_assert(ITEM_OFFSET_SIZE + 4 == KV_ITEM_HEADER_SIZE, "the size ends the item's header");
-_Static_assert(KV_FRAME_SIZE_MAX >= KV_FRAME_HEADER_SIZE + KV_ITEM_HEADER_SIZE + KV_COMMAND_SIZE_MAX,
+_Static_assert(KV_FRAME_FILL_MAX >= KV_FRAME_HEADER_SIZE + KV_ITEM_HEADER_SIZE + KV_COMMAND_SIZE_MAX,
 	       "the biggest command fits a frame");
-_Static_assert(KV_FRAME_SIZE_MAX >= KV_FRAME_HEADER_SIZE + KV_ITEM_HEADER_SIZE + KV_REPLY_HEADER_SIZE +
+_Static_assert(KV_FRAME_FILL_MAX >= KV_FRAME_HEADER_SIZE + KV_ITEM_HEADER_SIZE + KV_REPLY_HEADER_SIZE +
 					    KV_PAGE_SIZE_MAX + KV_COMMAND_SIZE_MAX,
 	       "the biggest page fits a frame, one of a single item included");
 
@@ -103,7 +103,7 @@ uint8_t *kv_frame_add(struct kv_frame *frame, uint64_t id, uint8_t type, uint32_
 	uint8_t *item;
 
 	raft_assert(start % ITEM_ALIGNMENT == 0);
-	if (end > KV_FRAME_SIZE_MAX || !reserve(frame, end))
+	if (end > KV_FRAME_FILL_MAX || !reserve(frame, end))
 		return NULL;
 	item = frame->buf + start;
 	put_le64(item + ITEM_OFFSET_ID, id);

@@ -32,7 +32,10 @@
 #define KV_FRAME_VERSION 1u
 #define KV_FRAME_HEADER_SIZE 32u
 #define KV_ITEM_HEADER_SIZE 16u
-#define KV_FRAME_SIZE_MAX (4u * 1024u * 1024u)
+#define KV_FRAME_SIZE_MAX (4u * 1024u * 1024u) /* the largest frame that is accepted */
+/* The largest frame that is sent. Releases up to 0.5 count the 33 bytes of encryption against KV_FRAME_SIZE_MAX, and close the
+ * connection of a sender that exceeds it. */
+#define KV_FRAME_FILL_MAX (KV_FRAME_SIZE_MAX - 40u)
 
 enum kv_request_type {
 	KV_REQUEST_COMMAND = 1, /* body: an encoded kv_command; goes through the log */
@@ -113,7 +116,7 @@ struct kv_frame {
 void kv_frame_begin(struct kv_frame *frame); /* empties it, keeps the buffer */
 void kv_frame_free(struct kv_frame *frame);
 /* Adds an item and returns its body (size bytes, uninitialised but for padding) to be filled; NULL when the frame would be over
- * KV_FRAME_SIZE_MAX (send it and begin anew) or memory is short. The pointer is valid until the next call. */
+ * KV_FRAME_FILL_MAX (send it and begin anew) or memory is short. The pointer is valid until the next call. */
 uint8_t *kv_frame_add(struct kv_frame *frame, uint64_t id, uint8_t type, uint32_t size);
 /* Completes header and checksum; frame->buf, frame->len are then to be sent. */
 void kv_frame_finish(struct kv_frame *frame, uint8_t kind, uint64_t cluster);

@@ -212,7 +212,7 @@ static void random_frames_under_a_valid_checksum_stay_within_their_bytes(void **
 
 static void frame_is_full_exactly_at_its_limit(void **state)
 {
-	uint32_t most = KV_FRAME_SIZE_MAX - KV_FRAME_HEADER_SIZE - KV_ITEM_HEADER_SIZE;
+	uint32_t most = KV_FRAME_FILL_MAX - KV_FRAME_HEADER_SIZE - KV_ITEM_HEADER_SIZE;
 	struct kv_frame frame = {.len = 0};
 	uint8_t *body;
 
@@ -225,7 +225,8 @@ static void frame_is_full_exactly_at_its_limit(void **state)
 	memset(body, 1, most);
 	assert_null(kv_frame_add(&frame, 2, 1, 0));
 	kv_frame_finish(&frame, KV_FRAME_REPLIES, CLUSTER);
-	assert_int_equal(frame.len, KV_FRAME_SIZE_MAX);
+	assert_int_equal(frame.len, KV_FRAME_FILL_MAX);
+	assert_true(frame.len + 33 <= KV_FRAME_SIZE_MAX); /* once encrypted, it still passes the limit of 0.5 */
 	assert_int_equal(read_copy(frame.buf, frame.len, KV_FRAME_REPLIES, CLUSTER), KV_FRAME_OK);
 	kv_frame_begin(&frame);
 	assert_non_null(kv_frame_add(&frame, 3, 1, 5));

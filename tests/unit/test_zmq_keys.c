@@ -142,6 +142,36 @@ static void test_a_message_comes_with_the_key_of_its_sender(void **state)
 	server_close(&server);
 }
 
+/* libzmq applies its size limit before it decrypts, but the socket's limit is on the plaintext. */
+static void test_the_frame_limit_excludes_the_overhead_of_encryption(void **state)
+{
+	(void)state;
+	struct server server;
+	struct client client;
+	struct zmq_identity from;
+	const uint8_t *data;
+	size_t len;
+	uint8_t *frame = calloc(1, FRAME_SIZE_MAX + 1);
+	assert_non_null(frame);
+	client_new(&client);
+	server_open(&server, client.line);
+	client_connect(&client, &server, true);
+	wait_up(client.dealer);
+	for (size_t size = FRAME_SIZE_MAX - 1; size <= FRAME_SIZE_MAX; size++) {
+		assert_int_equal(zmq_socket_send(client.dealer, NULL, frame, size), 0);
+		assert_true(take(server.router, &from, &data, &len));
+		assert_int_equal(len, size);
+		assert_int_equal(zmq_socket_send(server.router, &from, frame, size), 0);
+		assert_true(take(client.dealer, &from, &data, &len));
+		assert_int_equal(len, size);
+	}
+	assert_int_equal(zmq_socket_send(client.dealer, NULL, frame, FRAME_SIZE_MAX + 1), 0);
+	assert_int_equal(wait_link(client.dealer), ZMQ_LINK_DOWN);
+	free(frame);
+	client_close(&client);
+	server_close(&server);
+}
+
 static void test_an_unknown_key_is_refused_until_it_is_added(void **state)
 {
 	(void)state;
@@ -425,6 +455,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_message_comes_with_the_key_of_its_sender),
+		cmocka_unit_test(test_the_frame_limit_excludes_the_overhead_of_encryption),
 		cmocka_unit_test(test_an_unknown_key_is_refused_until_it_is_added),
 		cmocka_unit_test(test_a_key_of_another_role_is_refused),
 		cmocka_unit_test(test_a_removed_key_loses_its_connection),
