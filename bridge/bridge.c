@@ -7,14 +7,14 @@
  * While turns follow each other without a pause, a few of them send together (`gather` in front/client.c).
  */
 #include "bridge/front/client.h"
-#include "bridge/common/membership.h"
-#include "bridge/common/wires.h"
+#include "kv/client/links/membership.h"
+#include "kv/client/links/member_connections.h"
 #include "bridge/monitor.h"
-#include "bridge/remember.h"
-#include "daemon/base/minmax.h"
-#include "daemon/config/config.h"
-#include "daemon/config/watch.h"
-#include "daemon/service/service.h"
+#include "bridge/state_directory.h"
+#include "common/base/minmax.h"
+#include "common/config/config.h"
+#include "common/config/watch.h"
+#include "common/service/service.h"
 
 #include <errno.h>
 #include <event2/event.h>

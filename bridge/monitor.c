@@ -1,14 +1,14 @@
-/* See monitor.h. daemon/metrics/README.md lists the names; a test compares the two. */
+/* See monitor.h. common/metrics/README.md lists the names; a test compares the two. */
 #include "bridge/monitor.h"
 
-#include "bridge/common/wires.h"
-#include "daemon/base/clock.h"
-#include "daemon/base/minmax.h"
-#include "daemon/config/config.h"
-#include "daemon/metrics/endpoint.h"
-#include "daemon/metrics/process.h"
-#include "daemon/page/page.h"
-#include "daemon/service/service.h"
+#include "kv/client/links/member_connections.h"
+#include "common/base/clock.h"
+#include "common/base/minmax.h"
+#include "common/config/config.h"
+#include "common/metrics/endpoint.h"
+#include "common/metrics/process.h"
+#include "kv/dashboard/page.h"
+#include "common/service/service.h"
 
 #include <event2/event.h>
 #include <event2/event_struct.h>

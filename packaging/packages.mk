@@ -70,8 +70,8 @@ install-library: $(OUT)/$(SONAME) $(OUT)/libreplicator.pc
 	ln -sf $(SONAME) $(DESTDIR)$(LIBDIR)/libreplicator.so
 	$(INSTALL_DATA) $(OUT)/libreplicator.pc $(DESTDIR)$(LIBDIR)/pkgconfig/libreplicator.pc
 	$(INSTALL_DATA) daemon/replicator/replicator.h $(DESTDIR)$(INCLUDEDIR)/raft-kv/replicator/replicator.h
-	$(INSTALL_DATA) daemon/base/entry.h $(DESTDIR)$(INCLUDEDIR)/raft-kv/entry.h
-	sed -i 's|"../base/entry.h"|"../entry.h"|' $(DESTDIR)$(INCLUDEDIR)/raft-kv/replicator/replicator.h
+	$(INSTALL_DATA) common/base/entry.h $(DESTDIR)$(INCLUDEDIR)/raft-kv/entry.h
+	sed -i 's|"../../common/base/entry.h"|"../entry.h"|' $(DESTDIR)$(INCLUDEDIR)/raft-kv/replicator/replicator.h
 	$(INSTALL_DATA) packaging/examples/counter/counter.c $(DESTDIR)$(DOCDIR)/libreplicator-dev/examples/counter.c
 	$(INSTALL_DATA) packaging/examples/bank/bank.c $(DESTDIR)$(DOCDIR)/libreplicator-dev/examples/bank.c
 	$(INSTALL_DATA) packaging/examples/bank/bank.py $(DESTDIR)$(DOCDIR)/libreplicator-dev/examples/bank.py

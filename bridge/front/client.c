@@ -1,10 +1,10 @@
 /* Takes a connection's bytes to the engine and its answers back, and limits the memory of all connections. */
 #include "bridge/front/internal.h"
 
-#include "bridge/base/memory.h"
-#include "daemon/base/assert.h"
-#include "daemon/base/minmax.h"
-#include "daemon/service/service.h"
+#include "kv/client/base/memory.h"
+#include "common/base/assert.h"
+#include "common/base/minmax.h"
+#include "common/service/service.h"
 
 #include <errno.h>
 #include <string.h>

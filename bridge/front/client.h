@@ -7,10 +7,10 @@
 #ifndef RAFT_KV_BRIDGE_FRONT_CLIENT_H
 #define RAFT_KV_BRIDGE_FRONT_CLIENT_H
 
-#include "bridge/base/key_space.h"
-#include "bridge/engine/engine.h"
+#include "kv/client/base/key_space.h"
+#include "kv/client/engine/engine.h"
 #include "bridge/resp/resp.h"
-#include "daemon/config/config.h"
+#include "common/config/config.h"
 #include "kv/protocol/applications.h"
 
 #include <event2/event.h>

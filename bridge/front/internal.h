@@ -5,8 +5,8 @@
 #define RAFT_KV_BRIDGE_FRONT_INTERNAL_H
 
 #include "bridge/front/client.h"
-#include "bridge/line/line_protocol.h"
-#include "daemon/keys/reports.h"
+#include "kv/client/line/line_protocol.h"
+#include "common/keys/reports.h"
 
 #include <sys/queue.h>
 

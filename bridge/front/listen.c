@@ -1,10 +1,10 @@
 /* The sockets at which clients connect, and accepting their connections. */
 #include "bridge/front/internal.h"
 
-#include "daemon/base/assert.h"
-#include "daemon/base/unix_socket.h"
-#include "daemon/keys/keys.h"
-#include "daemon/service/service.h"
+#include "common/base/assert.h"
+#include "common/base/unix_socket.h"
+#include "common/keys/keys.h"
+#include "common/service/service.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

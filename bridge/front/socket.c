@@ -1,8 +1,8 @@
 /* The clocks, the system calls on connections, and closing the connections when the bridge stops. The simulator replaces this file. */
 #include "bridge/front/internal.h"
 
-#include "daemon/base/clock.h"
-#include "daemon/service/service.h"
+#include "common/base/clock.h"
+#include "common/service/service.h"
 
 #include <errno.h>
 #include <netdb.h>

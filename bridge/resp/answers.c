@@ -1,7 +1,7 @@
 /* Translates the cluster's answers into Redis replies. The request's enum resp_form selects the format. */
 #include "bridge/resp/internal.h"
 
-#include "daemon/base/hash.h"
+#include "common/base/hash.h"
 
 #define EMBEDDED_SIZE_MAX 44u /* Redis reports values up to this size as "embstr" */
 #define RECORD_OVERHEAD 50u   /* approximate bytes per key, besides name and value */

@@ -4,7 +4,7 @@
  */
 #include "bridge/resp/internal.h"
 
-#include "daemon/base/minmax.h"
+#include "common/base/minmax.h"
 
 #define PART_TOKENS_MAX 64u /* the maximum number of tokens (characters, '?' or classes) between two '*' of a glob pattern */
 

@@ -4,14 +4,14 @@
 #ifndef RAFT_KV_BRIDGE_RESP_INTERNAL_H
 #define RAFT_KV_BRIDGE_RESP_INTERNAL_H
 
-#include "bridge/base/key_space.h"
+#include "kv/client/base/key_space.h"
 #include "bridge/resp/protocol.h"
 #include "bridge/resp/resp.h"
-#include "bridge/resp/subscriptions.h"
-#include "daemon/base/assert.h"
-#include "daemon/base/bytes.h"
+#include "bridge/resp/pubsub/subscriptions.h"
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
 #include "kv/protocol/request.h"
-#include "kv/store/number.h"
+#include "kv/store/commands/number.h"
 
 #include <stdio.h>
 
@@ -438,7 +438,7 @@ void resp_write_answer(struct speaker *speaker, const struct answer *answer, str
 
 /* Declares the handler of every command in commands.def. */
 #define COMMAND(name, run, ...) void run(struct resp_call *call);
-#include "bridge/resp/commands.def"
+#include "bridge/resp/commands/commands.def"
 #undef COMMAND
 
 #endif

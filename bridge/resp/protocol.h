@@ -6,8 +6,8 @@
 #ifndef RAFT_KV_BRIDGE_RESP_PROTOCOL_H
 #define RAFT_KV_BRIDGE_RESP_PROTOCOL_H
 
-#include "bridge/base/memory.h"
-#include "bridge/common/line.h"
+#include "kv/client/base/memory.h"
+#include "kv/client/base/line.h"
 
 #include <stdarg.h>
 

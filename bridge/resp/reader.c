@@ -1,9 +1,9 @@
 /* Parses RESP requests. The error texts match Redis 7.0. */
 #include "bridge/resp/protocol.h"
 
-#include "bridge/base/memory.h"
-#include "daemon/base/assert.h"
-#include "kv/store/number.h"
+#include "kv/client/base/memory.h"
+#include "common/base/assert.h"
+#include "kv/store/commands/number.h"
 
 #include <string.h>
 

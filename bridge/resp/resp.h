@@ -7,7 +7,7 @@
 #ifndef RAFT_KV_BRIDGE_RESP_RESP_H
 #define RAFT_KV_BRIDGE_RESP_RESP_H
 
-#include "bridge/base/codec.h"
+#include "kv/client/base/codec.h"
 
 #include <stdint.h>
 

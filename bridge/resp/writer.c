@@ -1,8 +1,8 @@
 /* Writes the elements of RESP2 and RESP3 replies. */
 #include "bridge/resp/protocol.h"
 
-#include "daemon/base/assert.h"
-#include "kv/store/number.h"
+#include "common/base/assert.h"
+#include "kv/store/commands/number.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -2,9 +2,9 @@
  * Configurations as values and as bytes; see config_codec.h.
  */
 #include "daemon/raft/config_codec.h"
-#include "daemon/base/assert.h"
-#include "daemon/base/bytes.h"
-#include "daemon/base/minmax.h"
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "common/base/minmax.h"
 
 #include <string.h>
 

@@ -10,7 +10,7 @@
 #ifndef RAFT_KV_CONFIG_CODEC_H
 #define RAFT_KV_CONFIG_CODEC_H
 
-#include "daemon/base/entry.h"
+#include "common/base/entry.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -10,7 +10,7 @@
 #include "daemon/raft/log.h"
 #include "daemon/raft/raft.h"
 
-#include "daemon/base/assert.h"
+#include "common/base/assert.h"
 
 #define RAFT_WRITES_MAX 64u		       /* writes told apart while under way; more are merged */
 #define RAFT_APPENDS_PER_STEP 8u	       /* messages with entries to one peer in one step */

@@ -15,7 +15,7 @@
  */
 #include "daemon/raft/internal.h"
 
-#include "daemon/base/minmax.h"
+#include "common/base/minmax.h"
 
 void raft_append_own(struct raft *core, const uint32_t *sizes, uint32_t n)
 {

@@ -2,7 +2,7 @@
  * Term runs and running totals of sizes; see log.h. Knows nothing of who appends and why.
  */
 #include "daemon/raft/log.h"
-#include "daemon/base/assert.h"
+#include "common/base/assert.h"
 
 #include <errno.h>
 #include <string.h>

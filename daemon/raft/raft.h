@@ -39,8 +39,8 @@
 #ifndef RAFT_KV_RAFT_H
 #define RAFT_KV_RAFT_H
 
-#include "daemon/base/message.h"
-#include "daemon/base/role.h"
+#include "daemon/raft/message.h"
+#include "common/base/role.h"
 #include "daemon/raft/config_codec.h"
 
 #include <stdbool.h>

@@ -1,7 +1,7 @@
 /* See snapshot_meta.h. */
 #include "daemon/raft/snapshot_meta.h"
 
-#include "daemon/base/bytes.h"
+#include "common/base/bytes.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
-#include "daemon/base/assert.h"
-#include "daemon/base/minmax.h"
+#include "common/base/assert.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/common.h"
 
 #include <stdarg.h>

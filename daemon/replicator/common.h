@@ -2,14 +2,14 @@
 #ifndef RAFT_KV_DAEMON_REPLICATOR_COMMON_H
 #define RAFT_KV_DAEMON_REPLICATOR_COMMON_H
 
-#include "daemon/base/clock.h"
-#include "daemon/base/pending.h"
+#include "common/base/clock.h"
+#include "common/base/pending.h"
 #include "daemon/raft/raft.h"
 #include "daemon/raft/snapshot_meta.h"
 #include "daemon/replicator/members/access_keys.h"
 #include "daemon/replicator/replicator.h"
-#include "daemon/storage/snapshots.h"
-#include "daemon/transport/wire.h"
+#include "daemon/storage/snapshots/snapshots.h"
+#include "daemon/replicator/wire.h"
 
 #define REPLICA_RETRY_US 1000000u /* retry delay after ENOSPC or ENOMEM */
 /* Enough slots for the current configuration, the configuration file, and one guest (a sender that is in neither). */

@@ -1,5 +1,5 @@
 /* One turn of a replica's loop, and when the next is due. */
-#include "daemon/base/minmax.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 #include "daemon/replicator/snapshots/snapshots.h"

@@ -1,10 +1,10 @@
 /* A replica in a real process: its configuration, keys and descriptors. The other functions of replicator.h are beside their subjects. */
-#include "daemon/base/assert.h"
-#include "daemon/base/hash.h"
+#include "common/base/assert.h"
+#include "common/base/hash.h"
 #include "daemon/replicator/members/members.h"
 #include "daemon/replicator/turn.h"
-#include "daemon/transport/curve.h"
-#include "daemon/transport/endpoint.h"
+#include "common/transport/curve.h"
+#include "common/transport/endpoint.h"
 
 #include <errno.h>
 #include <pthread.h>

@@ -26,7 +26,7 @@
 #ifndef RAFT_KV_REPLICATOR_H
 #define RAFT_KV_REPLICATOR_H
 
-#include "../base/entry.h"
+#include "../../common/base/entry.h"
 
 #include <stdbool.h>
 #include <stddef.h>

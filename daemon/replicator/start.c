@@ -1,6 +1,6 @@
 /* Opens and closes a replica. Before its first step the snapshot is loaded, and the core is told every later entry. */
-#include "daemon/base/assert.h"
-#include "daemon/base/minmax.h"
+#include "common/base/assert.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 #include "daemon/replicator/snapshots/snapshots.h"

@@ -1,6 +1,6 @@
 /* What a replica tells about itself: status, membership, entries of its log. It changes nothing. */
-#include "daemon/base/minmax.h"
-#include "daemon/base/untagged.h"
+#include "common/base/minmax.h"
+#include "daemon/replicator/untagged.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 #include "daemon/replicator/snapshots/snapshots.h"

@@ -2,7 +2,7 @@
  * Warnings about followers that are silent, behind or far away, about duplicate members, and about a configuration file that differs
  * from the log. The findings go to the journal and to status.c. No decision depends on them.
  */
-#include "daemon/base/minmax.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/members/members.h"
 #include "daemon/replicator/turn.h"
 

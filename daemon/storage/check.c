@@ -5,9 +5,9 @@
  */
 #include "daemon/storage/check.h"
 
-#include "daemon/storage/recovery.h"
+#include "daemon/storage/recovery/recovery.h"
 
-#include "daemon/base/assert.h"
+#include "common/base/assert.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -4,9 +4,9 @@
  */
 #include "daemon/storage/format.h"
 
-#include "daemon/base/assert.h"
-#include "daemon/base/bytes.h"
-#include "daemon/base/hash.h"
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "common/base/hash.h"
 
 #include <string.h>
 

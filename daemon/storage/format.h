@@ -8,7 +8,7 @@
 #ifndef RAFT_KV_STORAGE_FORMAT_H
 #define RAFT_KV_STORAGE_FORMAT_H
 
-#include "daemon/base/entry.h"
+#include "common/base/entry.h"
 #include "daemon/storage/storage.h"
 
 #include <stdbool.h>

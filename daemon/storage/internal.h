@@ -17,12 +17,12 @@
 #ifndef RAFT_KV_STORAGE_INTERNAL_H
 #define RAFT_KV_STORAGE_INTERNAL_H
 
-#include "daemon/storage/disk.h"
+#include "daemon/storage/disk/disk.h"
 #include "daemon/storage/format.h"
-#include "daemon/storage/log_cache.h"
-#include "daemon/storage/log_index.h"
-#include "daemon/storage/snapshot.h"
-#include "daemon/storage/snapshots.h"
+#include "daemon/storage/log/log_cache.h"
+#include "daemon/storage/log/log_index.h"
+#include "daemon/storage/snapshots/snapshot.h"
+#include "daemon/storage/snapshots/snapshots.h"
 
 #define SEGMENT_SIZE_LEAST 16384u /* what the format can live with; configurations keep to STORAGE_SEGMENT_SIZE_MIN */
 #define SPARES_FEW 6u		  /* so many spare segment files are kept even if the log is short */

@@ -1,7 +1,7 @@
 #include "daemon/storage/promise.h"
 
-#include "daemon/base/bytes.h"
-#include "daemon/base/hash.h"
+#include "common/base/bytes.h"
+#include "common/base/hash.h"
 
 #include <errno.h>
 

@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_STORAGE_PROMISE_H
 #define RAFT_KV_DAEMON_STORAGE_PROMISE_H
 
-#include "daemon/storage/disk.h"
+#include "daemon/storage/disk/disk.h"
 
 #define PROMISE_FILE "promise"
 

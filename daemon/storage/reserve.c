@@ -7,7 +7,7 @@
  */
 #include "daemon/storage/internal.h"
 
-#include "daemon/base/assert.h"
+#include "common/base/assert.h"
 
 #include <errno.h>
 #include <stdio.h>

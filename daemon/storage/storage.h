@@ -14,8 +14,8 @@
 #ifndef RAFT_KV_STORAGE_H
 #define RAFT_KV_STORAGE_H
 
-#include "daemon/base/entry.h"
-#include "daemon/storage/disk.h"
+#include "common/base/entry.h"
+#include "daemon/storage/disk/disk.h"
 
 #include <stdbool.h>
 #include <stddef.h>

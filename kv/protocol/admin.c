@@ -1,8 +1,8 @@
 /* See admin.h. */
 #include "kv/protocol/admin.h"
 
-#include "daemon/base/assert.h"
-#include "daemon/base/bytes.h"
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
 
 #include <string.h>
 

@@ -1,8 +1,8 @@
 /* See backup.h. */
 #include "kv/protocol/backup.h"
 
-#include "daemon/base/bytes.h"
-#include "daemon/base/hash.h"
+#include "common/base/bytes.h"
+#include "common/base/hash.h"
 
 #define MAGIC "RKVB"
 

@@ -1,7 +1,7 @@
 #include "kv/protocol/facts.h"
 
-#include "daemon/base/assert.h"
-#include "daemon/base/bytes.h"
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
 
 #include <string.h>
 

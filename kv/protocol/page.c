@@ -6,9 +6,9 @@
  */
 #include "kv/protocol/request.h"
 
-#include "daemon/base/assert.h"
-#include "daemon/base/bytes.h"
-#include "daemon/base/entry.h"
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "common/base/entry.h"
 
 enum {
 	DUMP_OFFSET_APPLIED = 0,

@@ -1,7 +1,7 @@
 #include "kv/protocol/replication.h"
 
-#include "daemon/base/assert.h"
-#include "daemon/base/bytes.h"
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
 
 #define HEADER_SIZE 16u
 #define ROW_NUMBERS 6u

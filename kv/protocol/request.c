@@ -5,10 +5,10 @@
  */
 #include "kv/protocol/request.h"
 
-#include "daemon/base/assert.h"
-#include "daemon/base/bytes.h"
-#include "daemon/base/hash.h"
-#include "kv/store/transaction.h"
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "common/base/hash.h"
+#include "kv/store/commands/transaction.h"
 
 enum {
 	GET_OFFSET_FLAGS = 0,

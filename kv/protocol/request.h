@@ -20,9 +20,9 @@
 #ifndef KV_REQUEST_H
 #define KV_REQUEST_H
 
-#include "kv/store/command.h"
+#include "kv/store/commands/command.h"
 #include "kv/protocol/facts.h"
-#include "kv/store/range.h"
+#include "kv/store/commands/range.h"
 #include "kv/store/store.h"
 
 #include <stdbool.h>
@@ -68,7 +68,7 @@ enum kv_request_type {
 	KV_REQUEST_STORY = 19,	     /* body and reply: story.h */
 	KV_REQUEST_REPLICATION = 20, /* body: empty. Reply: KV_ANSWER_OK as in replication.h, or KV_ANSWER_NOT_LEADER */
 	KV_REQUEST_STEP_TIME = 21, /* body: an encoded kv_time_step (admin.h). KV_ANSWER_OK when it is applied, or _REFUSED */
-	KV_REQUEST_KEYS = 24,  /* body: empty. Reply: KV_ANSWER_OK with an encoded key_view (daemon/keys/view.h) */
+	KV_REQUEST_KEYS = 24,  /* body: empty. Reply: KV_ANSWER_OK with an encoded key_view (common/keys/view.h) */
 	KV_REQUEST_CHANGE_KEYS = 25, /* body: an encoded list of access keys, with the stamp of the list that it was made from.
 				      * KV_ANSWER_OK: appended; _NOT_FOUND: that list was replaced; _REFUSED with a text */
 	KV_REQUEST_USAGE = 28, /* body: the applications of a bridge (applications.h). Reply: KV_ANSWER_OK */

@@ -8,9 +8,9 @@
  */
 #include "kv/store/changes.h"
 
-#include "daemon/base/assert.h"
-#include "daemon/base/bytes.h"
-#include "kv/store/command.h"
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "kv/store/commands/command.h"
 #include "kv/store/state.h"
 
 #include <stdlib.h>

@@ -3,10 +3,10 @@
  */
 #include "kv/store/deadlines.h"
 
-#include "daemon/base/assert.h"
-#include "daemon/base/bytes.h"
-#include "kv/store/transaction.h"
-#include "kv/store/tree_build.h"
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "kv/store/commands/transaction.h"
+#include "kv/store/tree/tree_build.h"
 
 #include <stdlib.h>
 

@@ -10,7 +10,7 @@
 #define RAFT_KV_KV_STORE_DEADLINES_H
 
 #include "kv/store/limits.h"
-#include "kv/store/tree.h"
+#include "kv/store/tree/tree.h"
 
 /* An offset that is added to all stored deadlines, so that moving them all takes constant time. It is reset when the last deadline is
  * removed. */

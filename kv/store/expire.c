@@ -1,7 +1,7 @@
 /* Executes KV_EXPIRE, which removes a limited number of keys whose deadline has passed or whose lease has ended. */
 #include "kv/store/state.h"
 
-#include "daemon/base/assert.h"
+#include "common/base/assert.h"
 
 #define LEASES_PER_EFFORT 256u /* reading or moving this number of leases is one unit of work */
 

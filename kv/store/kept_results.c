@@ -3,7 +3,7 @@
  */
 #include "kv/store/kept_results.h"
 
-#include "daemon/base/assert.h"
+#include "common/base/assert.h"
 
 #include <string.h>
 

@@ -8,7 +8,7 @@
 #define RAFT_KV_KV_STORE_KEPT_RESULTS_H
 
 #include "kv/store/limits.h"
-#include "kv/store/tree.h"
+#include "kv/store/tree/tree.h"
 
 /* Each stored result counts as this many extra bytes towards the size limit. This approximates the overhead of the tree that stores it. */
 #define KV_KEPT_RESULTS_OVERHEAD 64u

@@ -3,7 +3,7 @@
  *
  * Leases expire by "lease time". It advances with the timestamps of log entries, but by at most one second per entry. So an outage costs
  * a lease only one second, and no member's clock decides when a lease ends. While a lease exists, the leader writes at least one entry
- * per second (daemon/expiry.h). KV_EXPIRE ends the expired leases, and removes their keys in batches.
+ * per second (daemon/raftd/requests/expiry.h). KV_EXPIRE ends the expired leases, and removes their keys in batches.
  *
  * Without leases there is no lease time, so hashes and snapshots stay compatible with versions that lack leases.
  *

@@ -3,7 +3,7 @@
  */
 #include "kv/store/ring.h"
 
-#include "kv/store/node.h"
+#include "kv/store/tree/node.h"
 
 #include <stdlib.h>
 

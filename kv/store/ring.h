@@ -8,7 +8,7 @@
 #define KV_RING_H
 
 #include "kv/store/limits.h"
-#include "kv/store/reference.h"
+#include "kv/store/tree/reference.h"
 #include "kv/store/store.h"
 
 #define KV_RING_CAPACITY_MIN 16u

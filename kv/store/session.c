@@ -5,9 +5,9 @@
  */
 #include "kv/store/session.h"
 
-#include "daemon/base/assert.h"
-#include "daemon/base/bytes.h"
-#include "daemon/base/hash.h"
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "common/base/hash.h"
 
 #include <stdlib.h>
 

@@ -5,10 +5,10 @@
  */
 #include "kv/store/store.h"
 
-#include "daemon/base/assert.h"
-#include "daemon/base/bytes.h"
-#include "daemon/base/hash.h"
-#include "daemon/base/minmax.h"
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "common/base/hash.h"
+#include "common/base/minmax.h"
 #include "kv/store/state.h"
 
 #include <stdlib.h>

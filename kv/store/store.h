@@ -15,7 +15,7 @@
 #ifndef RAFT_KV_KV_STORE_STORE_H
 #define RAFT_KV_KV_STORE_STORE_H
 
-#include "kv/store/command.h"
+#include "kv/store/commands/command.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -120,7 +120,7 @@ uint64_t kv_store_heap(const struct kv_store *store);
 /* All other memory of the store: the replies and results of sessions, leases, the change history, and scratch buffers. */
 uint64_t kv_store_kept_memory(const struct kv_store *store);
 /* The number of replies that all sessions keep. From KV_KEPT_REPLIES_MAX on, the leader lets each session keep only
- * KV_RING_CAPACITY_MIN replies (daemon/admission.c). */
+ * KV_RING_CAPACITY_MIN replies (daemon/raftd/limits/admission.c). */
 uint64_t kv_store_kept_replies(const struct kv_store *store);
 #define KV_KEPT_REPLIES_MAX (UINT64_C(4) << 20)
 /* No member's kv_store_kept_memory passes this sum of limits:

@@ -15,7 +15,7 @@ import tarfile
 import types
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "e2e"))
+sys.path.insert(0, str(HERE.parent / "e2e/lib"))
 
 from cluster import Cluster, wait_for  # noqa: E402
 from kvclient import Connection  # noqa: E402

@@ -19,13 +19,15 @@ import subprocess
 import sys
 import types
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "lib"))
+
 from cluster import Cluster, wait_for
 from test_raftctl_user import User
 from test_rolling import Systemd
 
 KEY = (rb"[A-Za-z0-9+/]{43}=|#:added \S+ \d+|#:copy .*", b"KEY")
 NUMBERS = (rb"(?<=hash)\W+[0-9a-f]{16}| *-?\d+(\.\d+)?( [KM]?i?B)?", b"N")
-SOURCE = pathlib.Path(__file__).resolve().parents[2] / "bridge/raftctl"
+SOURCE = pathlib.Path(__file__).resolve().parents[2] / "daemon/raftctl"
 
 
 class Comparison:
@@ -98,7 +100,7 @@ class Comparison:
 
     def unprinted(self):
         """Yields, for each message in the source, its longest literal part, and whether a case has printed it."""
-        for path in sorted(SOURCE.glob("*.c")):
+        for path in sorted(SOURCE.rglob("*.c")):
             text = re.sub(r'(?<!\\)"\s*(PRI\w+\s*)?"', lambda found: "u" if found[1] else "", path.read_text(encoding="utf-8"))
             for message in re.findall(r'ctl_(?:fail|note)\([^";]*"((?:\\.|[^"\\])*)"', text):
                 part = max(re.split(r"%[-.*\d]*[lz]*[a-z]?|\\.", message), key=len)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the end-to-end tests: every function test_* of every file test_*.py here, several side by side, one line a test.
+"""Runs the end-to-end tests: every function test_* of every file test_*.py in the folders here, several side by side, one line a test.
 
     run.py --bin DIR [--jobs N] [--quick | --slow] [--san-bin DIR] [--full] [--hostile N] [--keep] [--list] [NAME ...]
 
@@ -10,7 +10,7 @@ line is `N passed, N failed`.
 import argparse
 import collections
 import dataclasses
-import importlib
+import importlib.util
 import json
 import os
 import pathlib
@@ -22,7 +22,8 @@ import threading
 import time
 import traceback
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE / "lib"))
 sys.dont_write_bytecode = True
 
 from cluster import Skip, raise_file_limit, share_ports  # noqa: E402 (the path must be set first)
@@ -94,11 +95,19 @@ class Test:
     alone: bool
 
 
+def load_module(path):
+    """Loads a file of tests by its path. Its folder is not in sys.path, so tests can share code only through lib/."""
+    spec = importlib.util.spec_from_file_location(path.stem, path)
+    module = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return module
+
+
 def find_tests(arguments):
     """{name: Test} of the selected tests, in the order of files and of lines in them."""
     tests = {}
-    for path in sorted(pathlib.Path(__file__).resolve().parent.glob("test_*.py")):
-        module = importlib.import_module(path.stem)
+    for path in sorted(HERE.glob("*/test_*.py"), key=lambda path: path.name):
+        module = load_module(path)
         functions = [item for name, item in vars(module).items() if name.startswith("test_") and callable(item)]
         for function in functions:
             if function.__module__ != module.__name__:

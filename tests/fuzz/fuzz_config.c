@@ -2,8 +2,8 @@
  * The reader of raft.conf against any bytes: it never crashes, and it either fills a configuration that keeps its own promises
  * or reports as many well-formed lines as it says. The scan and iniparser must never disagree about a value.
  */
-#include "daemon/config/config.h"
-#include "daemon/config/mistake.h"
+#include "common/config/config.h"
+#include "common/config/mistake.h"
 
 #include <errno.h>
 #include <stdint.h>

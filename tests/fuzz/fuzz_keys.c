@@ -3,9 +3,9 @@
  * If the input is accepted, every key in it must be found by a lookup. Otherwise the parser must print a well-formed line for each
  * mistake that it counts, up to its limit for messages.
  */
-#include "daemon/keys/view.h"
+#include "common/keys/view.h"
 
-#include "daemon/config/mistake.h"
+#include "common/config/mistake.h"
 
 #include <stdio.h>
 #include <stdlib.h>

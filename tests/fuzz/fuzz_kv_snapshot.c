@@ -1,13 +1,13 @@
 /*
- * Fuzzes the reader of snapshots (kv/store/snapshot_stream.h): no bytes may crash it, and a store that it makes is sound and
+ * Fuzzes the reader of snapshots (kv/store/snapshots/snapshot_stream.h): no bytes may crash it, and a store that it makes is sound and
  * writes the very bytes that it was made of.
  *
  * The first byte of an input says in how large blocks the rest is fed, and whether checksum and hash are made to fit,
  * which random bytes never do.
  */
-#include "daemon/base/assert.h"
-#include "daemon/base/bytes.h"
-#include "kv/store/snapshot_stream.h"
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "kv/store/snapshots/snapshot_stream.h"
 
 #include <stdlib.h>
 #include <string.h>

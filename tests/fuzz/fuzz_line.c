@@ -1,7 +1,7 @@
 /* Arbitrary bytes as a line: no crash, and every word that is read survives being written and read again. */
-#include "bridge/line/line_protocol.h"
+#include "kv/client/line/line_protocol.h"
 
-#include "daemon/base/assert.h"
+#include "common/base/assert.h"
 
 #include <stdlib.h>
 #include <string.h>

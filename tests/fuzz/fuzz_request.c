@@ -1,18 +1,18 @@
 /*
- * Fuzzes what members and clients say to one another (kv/protocol/request.h, kv/store/command.h): no bytes may crash a decoder, and
+ * Fuzzes what members and clients say to one another (kv/protocol/request.h, kv/store/commands/command.h): no bytes may crash a decoder, and
  * what one accepts lies within what it was given.
  *
  * The first byte of an input chooses what the rest is: a frame as it is, a frame whose header is made to fit (a checksum
  * keeps random bytes out otherwise), or the bare body of one of the decoders.
  */
-#include "daemon/base/assert.h"
+#include "common/base/assert.h"
 #include "kv/protocol/admin.h"
 #include "kv/protocol/replication.h"
 #include "kv/protocol/backup.h"
-#include "kv/store/command.h"
-#include "kv/store/range.h"
+#include "kv/store/commands/command.h"
+#include "kv/store/commands/range.h"
 #include "kv/protocol/request.h"
-#include "kv/protocol/story.h"
+#include "kv/protocol/event_log.h"
 #include "kv/protocol/watch.h"
 
 #include <stdlib.h>

@@ -3,10 +3,10 @@
  * A store executes the commands, so that the encoding of replies is fuzzed too. Depending on the piece size, the connection is marked as
  * busy, or incomplete requests are skipped.
  */
-#include "tests/unit/resp_world.h"
+#include "tests/unit/bridge/resp/resp_world.h"
 
 #include "bridge/resp/protocol.h"
-#include "daemon/base/assert.h"
+#include "common/base/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

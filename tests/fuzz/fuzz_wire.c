@@ -1,12 +1,12 @@
 /*
- * Fuzzes the codec between members (daemon/transport/wire.h): no bytes may crash it, and what it accepts must encode to
+ * Fuzzes the codec between members (daemon/replicator/wire.h): no bytes may crash it, and what it accepts must encode to
  * the same bytes again.
  *
  * A checksum keeps random bytes out, so each input is tried twice: as it is, and with the header's magic, version, size
  * and checksum made to fit.
  */
-#include "daemon/base/assert.h"
-#include "daemon/transport/wire.h"
+#include "common/base/assert.h"
+#include "daemon/replicator/wire.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -4,7 +4,7 @@
  * Exit status: 0 all are linearizable, 1 one is not, 2 one cannot be read, 3 one was too hard. With several files
  * a violation counts before a file that cannot be read, and that before one that was too hard.
  */
-#include "tests/linearizability/history_file.h"
+#include "tests/linearizability/formats/history_file.h"
 
 #include <errno.h>
 #include <getopt.h>

@@ -20,7 +20,7 @@ import time
 import types
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE), str(HERE.parent / "e2e")]
+sys.path[:0] = [str(HERE), str(HERE.parent / "e2e/lib")]
 sys.dont_write_bytecode = True
 
 from cluster import Cluster  # noqa: E402 (the path must be set first)

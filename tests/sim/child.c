@@ -1,7 +1,7 @@
 /* See child.h. The result lies in shared memory, what the process says on its standard channels in a file without a name. */
 #include "tests/sim/child.h"
 
-#include "daemon/base/assert.h"
+#include "common/base/assert.h"
 
 #include <ctype.h>
 #include <inttypes.h>

@@ -13,11 +13,11 @@ import re
 import subprocess
 import sys
 
-FOLDERS = ["daemon/raft", "daemon/storage", "daemon/replicator", "kv"]
+FOLDERS = ["daemon/raft", "daemon/storage", "daemon/replicator", "kv/store", "kv/protocol"]
 EXCLUDED = {
-    "daemon/storage/disk_posix.c": "drives a real disk; the simulator brings its own (tests/unit covers it)",
-    "daemon/storage/disk_posix_jobs.c": "the same: what its threads do (tests/unit)",
-    "daemon/storage/disk_posix_graves.c": "the same: how large files go (tests/unit)",
+    "daemon/storage/disk/disk_posix.c": "drives a real disk; the simulator brings its own (tests/unit covers it)",
+    "daemon/storage/disk/disk_posix_jobs.c": "the same: what its threads do (tests/unit)",
+    "daemon/storage/disk/disk_posix_graves.c": "the same: how large files go (tests/unit)",
     "daemon/replicator/replicator.c": "opens real sockets and files around a replica (tests/e2e)",
     "daemon/replicator/setup.c": "the same",
 }
@@ -45,12 +45,12 @@ REASONS += [
     (NO_MEMORY, "kv/", "kv_(store_load|snapshot_stream)_new", r"return|free\("),
     (NO_MEMORY, "kv/protocol/frame.c", "reserve|kv_frame_add", "return (false|NULL)"),  # nor is a frame full
     (NO_MEMORY, "kv/store/session.c", "grow_slots|kv_sessions_restore", "return false"),
-    (NO_MEMORY, "kv/store/snapshot_load.c", "complete_session|take_session|take_record|take_record_bytes", "KV_LOAD_MEMORY"),
-    (NO_MEMORY, "kv/store/tree_build.c", "open_branch|kv_tree_builder_append", "return false|unref"),
-    (NO_MEMORY, "kv/store/pins.c", "seek", "KV_PINS_MEMORY"),
+    (NO_MEMORY, "kv/store/snapshots/snapshot_load.c", "complete_session|take_session|take_record|take_record_bytes", "KV_LOAD_MEMORY"),
+    (NO_MEMORY, "kv/store/tree/tree_build.c", "open_branch|kv_tree_builder_append", "return false|unref"),
+    (NO_MEMORY, "kv/store/snapshots/pins.c", "seek", "KV_PINS_MEMORY"),
     (TOO_MUCH, "kv/store/session.c", "kv_sessions_admit", "KV_WINDOW_FULL"),  # 65536 requests in one session
-    (TOO_MUCH, "kv/store/pins.c", "kv_pins_expire", "drop"),  # 100000 entries
-    (TOO_MUCH, "kv/store/pins.c", "kv_pins_read", "return r"),  # 4 MiB passed over
+    (TOO_MUCH, "kv/store/snapshots/pins.c", "kv_pins_expire", "drop"),  # 100000 entries
+    (TOO_MUCH, "kv/store/snapshots/pins.c", "kv_pins_read", "return r"),  # 4 MiB passed over
     (TOO_MUCH, "daemon/raft/log.c", "raft_log_fit", "n_max"),  # 8192 entries in a message
     (TOO_MUCH, "daemon/raft/config_codec.c", "raft_config_set", "return false"),  # 15 members
     (NOT_ASKED, "daemon/raft/change.c", "new_voter_is_ready", "return false"),
@@ -88,31 +88,31 @@ NEVER_BROKEN = "the caller has made sure that it does not come to that"
 REASONS += [
     (NO_MEMORY, "daemon/storage/", "chunk_new|reserve_buffers|begin|storage_snapshot_begin|storage_receive_begin", r"return (NULL|r)|release\("),
     (NO_MEMORY, "daemon/storage/storage.c", "append_reset|storage_append", r"return r;"),
-    (NO_MEMORY, "daemon/storage/flush.c", "submit_record", r"return r;"),
-    (NO_MEMORY, "daemon/storage/recovery.c", "visit_file", "return"),
-    (NO_MEMORY, "daemon/storage/recovery_heal.c", "recovery_note_config", "an older one remains"),
-    (NO_MEMORY, "daemon/storage/segments.c", "segments_retire", "until the next compaction"),
+    (NO_MEMORY, "daemon/storage/log/flush.c", "submit_record", r"return r;"),
+    (NO_MEMORY, "daemon/storage/recovery/recovery.c", "visit_file", "return"),
+    (NO_MEMORY, "daemon/storage/recovery/recovery_heal.c", "recovery_note_config", "an older one remains"),
+    (NO_MEMORY, "daemon/storage/log/segments.c", "segments_retire", "until the next compaction"),
     (NO_MEMORY, "daemon/storage/check.c", "walk_records|walk_segment|check_snapshot", "return (r|verdict.result);"),
     (NO_MEMORY, "daemon/replicator/", "pending_push|propose_at|replica_start_read", "return r;"),
     (NO_MEMORY, "daemon/replicator/entries/step.c", "replica_on_unreadable", "log-unreadable|storage_result_name"),
-    (TOO_MUCH_HERE, "daemon/storage/flush.c", "flush_release_buffers", ""),  # records of more than 256 KiB
-    (TOO_MUCH_HERE, "daemon/storage/log_cache.c", "log_cache_shrink", "reserve"),  # chunks of 256 KiB
+    (TOO_MUCH_HERE, "daemon/storage/log/flush.c", "flush_release_buffers", ""),  # records of more than 256 KiB
+    (TOO_MUCH_HERE, "daemon/storage/log/log_cache.c", "log_cache_shrink", "reserve"),  # chunks of 256 KiB
     (TOO_MUCH_HERE, "daemon/storage/storage.c", "relax", "markers"),  # 1024 writes under way
-    (TOO_MUCH_HERE, "daemon/storage/recovery_heal.c", "set_aside", "ENAMETOOLONG"),  # a name of 60 characters
-    (TOO_MUCH_HERE, "daemon/storage/recovery_repair.c", "adopt_spare", "return false"),  # spare files, or numbers of them
-    (TOO_MUCH_HERE, "daemon/replicator/door.c", "replica_receive", r"work_left = true|return;"),  # 256 frames in one turn
+    (TOO_MUCH_HERE, "daemon/storage/recovery/recovery_heal.c", "set_aside", "ENAMETOOLONG"),  # a name of 60 characters
+    (TOO_MUCH_HERE, "daemon/storage/recovery/recovery_repair.c", "adopt_spare", "return false"),  # spare files, or numbers of them
+    (TOO_MUCH_HERE, "daemon/replicator/inbound.c", "replica_receive", r"work_left = true|return;"),  # 256 frames in one turn
     ("the simulated disk finishes writes between turns", "daemon/replicator/replica.c", "flush", "work_left = true"),
     (NOT_ASKED_OF_LOG, "daemon/storage/storage.c", "storage_open|check_write|append_reset|storage_read|storage_compact", r"EINVAL|impossible options|E_COMPACTED|return 0;|append.cut = write->truncate_from"),
     (NOT_ASKED_OF_LOG, "daemon/storage/storage.c", "append_reset|storage_append", "E_FULL"),  # it asks for room first
-    (NOT_ASKED_OF_LOG, "daemon/storage/snapshot_output.c", "check_begin|check_filling|storage_snapshot_begin|storage_receive_write", "EINVAL|E_BUSY"),
+    (NOT_ASKED_OF_LOG, "daemon/storage/snapshots/snapshot_output.c", "check_begin|check_filling|storage_snapshot_begin|storage_receive_write", "EINVAL|E_BUSY"),
     ("raftctl reads a stopped member's log", "daemon/storage/storage.c", "storage_process", "return 0;"),
-    ("what no member sends", "daemon/storage/snapshot_output.c", "look_at_part|storage_receive_write", "SNAPSHOT_BAD"),
+    ("what no member sends", "daemon/storage/snapshots/snapshot_output.c", "look_at_part|storage_receive_write", "SNAPSHOT_BAD"),
     (LOCKED, "daemon/storage/", "", "became shorter while it was read|another file since it was verified"),
     (READ_FAILS, "daemon/storage/", "is_covered|may_give_up|recovery_rewrite_tail|recovery_adopt_files|next_record|reader_read|snapshot_reader_raw", r"return (r|e|\(int\)got);"),
     (READ_FAILS, "daemon/storage/", "snapshots_removed|segments_roll|tend_retired|segments_tend", r"error = error|free\(header\)|return( r| false)?;"),
     (READ_FAILS, "daemon/replicator/snapshots/install.c", "restoring_feed|replica_load_snapshot|restoring_begin|install", "snapshot-unreadable|restoring->index|snapshot_reader_free|result_from_storage|at the next offer"),
     (READ_FAILS, "daemon/replicator/snapshots/take.c", "sending_open|replica_on_snapshot_request", "return|snapshot-unreadable|sending->index"),
-    (NONSENSE, "daemon/storage/snapshot.c", "parse_header|parse_block|snapshot_parse", "SNAPSHOT_BAD"),
+    (NONSENSE, "daemon/storage/snapshots/snapshot.c", "parse_header|parse_block|snapshot_parse", "SNAPSHOT_BAD"),
     (NONSENSE, "daemon/raft/snapshot_meta.c", "snapshot_meta_decode_with_runs|take_runs", "return false"),
     (NONSENSE, "daemon/replicator/snapshots/install.c", "restoring_open", "EBADMSG|E_VERSION"),
     (NONSENSE, "daemon/replicator/start.c", "may_give_up|recover_entry", "return (false|STORAGE_E_VERSION|r);"),
@@ -121,7 +121,7 @@ REASONS += [
     ("the simulator's transport takes every endpoint", "daemon/replicator/members/connections.c", "connect_at", "unreachable|cannot connect|endpoint"),
     (ALL_ALIKE, "daemon/replicator/entries/compare.c", "on_question", "other checkpoints"),
     (NEVER_BROKEN, "daemon/replicator/entries/requests.c", "propose_at", "EINVAL"),  # of its size
-    (NEVER_BROKEN, "daemon/replicator/door.c", "take_message|admit|take_news", "return;"),
+    (NEVER_BROKEN, "daemon/replicator/inbound.c", "take_message|admit|take_news", "return;"),
     (SELDOM, "daemon/replicator/entries/step.c", "replica_step", "return result;"),  # the disk fails between two writes
     (SELDOM, "daemon/replicator/", "replica_note_durable|replica_release_reads|replica_receive", "once there is room|read.failed = true|return replica->failed"),
     (SELDOM, "daemon/replicator/entries/hand_over.c", "replica_tick", "tick_held_us"),  # a full disk when an election is due
@@ -129,19 +129,19 @@ REASONS += [
     (SELDOM, "daemon/replicator/entries/requests.c", "replica_request", "DISK_FULL"),
     (SELDOM, "daemon/replicator/snapshots/install.c", "ask_ahead|is_here|replica_on_snapshot_offer", "requested = wanted|newest.term|install"),
     (SELDOM, "daemon/replicator/snapshots/install.c", "install|replica_on_snapshot_chunk", "replica_fail_level|return replica->failed"),  # an older program meets a newer snapshot
-    (SELDOM, "daemon/storage/flush.c", "plan", "return 0;"),  # no spare file, and the record just fits
-    (SELDOM, "daemon/storage/recovery_repair.c", "adopt_part", "return 0;"),  # a part that does not begin like one
+    (SELDOM, "daemon/storage/log/flush.c", "plan", "return 0;"),  # no spare file, and the record just fits
+    (SELDOM, "daemon/storage/recovery/recovery_repair.c", "adopt_part", "return 0;"),  # a part that does not begin like one
     (SELDOM, "daemon/storage/check.c", "check_snapshot", "belongs to another cluster"),
     ("a simulated directory holds nothing but files", "daemon/storage/", "visit_file|refuse_no_file|recovery_run|storage_check", "no_file|FILE_TEMPORARY|is no regular file"),
     (NONSENSE, "daemon/raft/config_codec.c", "raft_config_decode", "E_FORMAT"),  # bytes behind the last member
-    (NO_MEMORY, "daemon/storage/flush.c", "flush_submit", "retry_memory_us"),
+    (NO_MEMORY, "daemon/storage/log/flush.c", "flush_submit", "retry_memory_us"),
     (NO_MEMORY, "daemon/replicator/snapshots/install.c", "give_up", "wait_after"),
     (NO_MEMORY, "daemon/replicator/replica.c", "replica_deadline_us", "apply_retry_us"),
     (READ_FAILS, "daemon/storage/", "see|find_configs_in|find_later_configs", "return r;"),
-    (LOCKED, "daemon/storage/recovery_repair.c", "rewrite_part", "recovery_refuse_error"),
+    (LOCKED, "daemon/storage/recovery/recovery_repair.c", "rewrite_part", "recovery_refuse_error"),
     ("no program sends what a newer one alone knows: tests/unit", "daemon/replicator/members/level.c", "replica_may_take", ""),
     (NONSENSE, "daemon/replicator/snapshots/install.c", "restoring_open", "REPLICA_E_REFUSED"),
-    (SELDOM, "daemon/storage/snapshot_list.c", "storage_snapshot_distrust|storage_snapshot_drop", "return false"),  # it is being read
+    (SELDOM, "daemon/storage/snapshots/snapshot_list.c", "storage_snapshot_distrust|storage_snapshot_drop", "return false"),  # it is being read
     (SELDOM, "daemon/replicator/snapshots/take.c", "replace_damaged", "is being read"),
     (SELDOM, "daemon/replicator/snapshots/install.c", "is_here", r"newest.index|struct replica_receiving"),  # unit: older_offer_brings_…
     (SELDOM, "daemon/replicator/snapshots/install.c", "replica_tend_installing", "storage_receive_abort|receiving_end"),  # unit: …_may_be_shorter

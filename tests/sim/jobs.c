@@ -4,7 +4,7 @@
 #include "tests/sim/child.h"
 #include "tests/sim/shrink.h"
 
-#include "daemon/base/assert.h"
+#include "common/base/assert.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /* raft-sim: options. One run happens in this process, so that a debugger sees it; many runs each in a process of its own. */
 #include "tests/sim/jobs.h"
 
-#include "daemon/config/config.h"
-#include "tests/sim/history.h"
+#include "common/config/config.h"
+#include "tests/sim/model/history.h"
 
 #include <getopt.h>
 #include <inttypes.h>

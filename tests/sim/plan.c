@@ -1,8 +1,8 @@
 /* Drawing, copying, writing and reading plans. Knows nothing of the world in which a plan is carried out. */
 #include "tests/sim/plan.h"
 
-#include "daemon/base/assert.h"
-#include "daemon/config/config.h"
+#include "common/base/assert.h"
+#include "common/config/config.h"
 #include "tests/sim/sim.h"
 
 #include <inttypes.h>

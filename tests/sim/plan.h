@@ -8,7 +8,7 @@
 #ifndef RAFT_KV_SIM_PLAN_H
 #define RAFT_KV_SIM_PLAN_H
 
-#include "tests/sim/faults.h"
+#include "tests/sim/faults/faults.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,16 +1,16 @@
 /* One run: the world begins, events and faults happen in the order of their times, a calm follows, the world ends. */
-#include "tests/sim/check.h"
-#include "tests/sim/fault_steps.h"
-#include "tests/sim/history.h"
-#include "tests/sim/hosts.h"
-#include "tests/sim/keys.h"
-#include "tests/sim/rogue.h"
+#include "tests/sim/checks/check.h"
+#include "tests/sim/faults/fault_steps.h"
+#include "tests/sim/model/history.h"
+#include "tests/sim/clients/hosts.h"
+#include "tests/sim/members/keys.h"
+#include "tests/sim/faults/rogue.h"
 #include "tests/sim/sim.h"
-#include "tests/sim/submitters.h"
-#include "tests/sim/transactions.h"
-#include "tests/sim/watchers.h"
+#include "tests/sim/clients/submitters.h"
+#include "tests/sim/clients/transactions.h"
+#include "tests/sim/clients/watchers.h"
 
-#include "daemon/base/assert.h"
+#include "common/base/assert.h"
 #include "kv/protocol/admin.h"
 
 #include <inttypes.h>

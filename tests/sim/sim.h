@@ -44,15 +44,15 @@
 #ifndef RAFT_KV_SIM_H
 #define RAFT_KV_SIM_H
 
-#include "daemon/admission.h"
-#include "daemon/changes.h"
-#include "daemon/expiry.h"
+#include "daemon/raftd/limits/admission.h"
+#include "daemon/raftd/requests/watches.h"
+#include "daemon/raftd/requests/expiry.h"
 #include "daemon/replicator/members/members.h"
 #include "daemon/replicator/turn.h"
-#include "kv/store/command.h"
-#include "kv/store/pins.h"
+#include "kv/store/commands/command.h"
+#include "kv/store/snapshots/pins.h"
 #include "kv/store/store.h"
-#include "tests/sim/durable.h"
+#include "tests/sim/model/durable.h"
 #include "tests/sim/plan.h"
 
 #include <stdbool.h>

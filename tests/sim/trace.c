@@ -1,8 +1,8 @@
 /* Every event becomes part of the history's hash, a frame with its bytes; as text only when somebody reads along. */
 #include "tests/sim/sim.h"
 
-#include "daemon/base/assert.h"
-#include "daemon/transport/wire.h"
+#include "common/base/assert.h"
+#include "daemon/replicator/wire.h"
 
 #include <inttypes.h>
 #include <stdio.h>

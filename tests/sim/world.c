@@ -1,7 +1,7 @@
 /* Virtual time, randomness, the queue of events, and the history's hash. */
 #include "tests/sim/sim.h"
 
-#include "daemon/base/assert.h"
+#include "common/base/assert.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

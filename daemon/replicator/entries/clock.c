@@ -2,7 +2,7 @@
  * The time in log entries: milliseconds since 1970, from one clock for the whole cluster. A new leader continues from the last time that it
  * heard, by its monotonic clock. ../README.md, "The time of entries", has the rules.
  */
-#include "daemon/base/minmax.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Compares the states of the members (daemon/README.md, rule 6). ../README.md, "Comparing states", has the rules. */
-#include "daemon/base/bytes.h"
-#include "daemon/base/minmax.h"
+#include "common/base/bytes.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* Handles a full disk, and automatic leadership transfers. ../README.md, "A full disk", has the rules. */
-#include "daemon/base/minmax.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 
 #define MORE_THAN_ANY ((uint64_t)1 << 40) /* a write size that is too large for the free room of any log segment */

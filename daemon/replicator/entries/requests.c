@@ -4,9 +4,9 @@
  * A proposal, a read or a leadership transfer becomes one step of the core. Every proposal has a ticket, and ends in exactly one call of
  * `apply` or `dropped`. After `dropped` the entry may still be applied, but `apply` then gets no ticket.
  */
-#include "daemon/base/assert.h"
-#include "daemon/base/minmax.h"
-#include "daemon/base/untagged.h"
+#include "common/base/assert.h"
+#include "common/base/minmax.h"
+#include "daemon/replicator/untagged.h"
 #include "daemon/replicator/entries/entries.h"
 
 #include <errno.h>

@@ -2,8 +2,8 @@
  * Carries out the decisions of the consensus core in the required order (raft.h, "obligations of the caller"): queue the write, send the
  * messages, mark reads. requests.c applies entries later, so that the state machine never runs during a step.
  */
-#include "daemon/base/assert.h"
-#include "daemon/base/minmax.h"
+#include "common/base/assert.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* Accepts commands and reads on any member, and forwards them to the leader. ../README.md, "Requests on any member", has the rules, and
  * explains tags and runs. */
-#include "daemon/base/bytes.h"
-#include "daemon/base/minmax.h"
+#include "common/base/bytes.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 
 #include <errno.h>

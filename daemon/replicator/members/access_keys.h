@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_REPLICATOR_MEMBERS_ACCESS_KEYS_H
 #define RAFT_KV_DAEMON_REPLICATOR_MEMBERS_ACCESS_KEYS_H
 
-#include "daemon/transport/member_keys.h"
+#include "common/transport/member_keys.h"
 
 #define RAFT_LEVEL_KEYS 5u /* the first feature level whose configurations can have a list of access keys */
 

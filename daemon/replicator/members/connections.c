@@ -1,6 +1,6 @@
 /* Connects the transport to the peers, and chooses their endpoints. ../README.md, "Endpoints", has the rule. */
-#include "daemon/base/assert.h"
-#include "daemon/base/minmax.h"
+#include "common/base/assert.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/members/members.h"
 
 #include <string.h>

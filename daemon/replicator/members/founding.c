@@ -2,7 +2,7 @@
  * Founds a cluster, and detects other clusters with the same name. ../README.md, "Founding" and "Several clusters with one name", has the
  * rules. At most one of those clusters serves requests, so that no acknowledged write is lost when the operator chooses among them.
  */
-#include "daemon/base/minmax.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 

@@ -11,7 +11,7 @@
  * configuration, or 0 if the sender has seen one of the two rules contradicted. The frame's term field holds the id of the data
  * directory of the sender's leader.
  */
-#include "daemon/base/minmax.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 

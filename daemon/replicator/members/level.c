@@ -1,5 +1,5 @@
 /* Tracks and raises the feature level that all members support. ../README.md, "The feature level", has the rules. */
-#include "daemon/base/minmax.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 

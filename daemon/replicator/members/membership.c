@@ -4,7 +4,7 @@
  * A member sends hellos to all members that it knows, until a configuration records its data directory. From these hellos the founder
  * learns that all members are blank (founding.c). A leader learns from them that a member has returned with an empty directory.
  */
-#include "daemon/base/assert.h"
+#include "common/base/assert.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 

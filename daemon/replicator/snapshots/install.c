@@ -4,8 +4,8 @@
  * The storage verifies a received file and makes it durable. Then the state machine loads it, and only then does the core drop the log. The
  * machine comes first because an intact file may still hold a wrong state, and a dropped log cannot be recovered.
  */
-#include "daemon/base/assert.h"
-#include "daemon/base/minmax.h"
+#include "common/base/assert.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 #include "daemon/replicator/snapshots/snapshots.h"

@@ -4,8 +4,8 @@
  * The state machine freezes its state in constant time. The bytes are produced in slices on the caller's thread, and written by the disk's
  * background queue. The threads share no state, so the simulator runs the same code.
  */
-#include "daemon/base/assert.h"
-#include "daemon/base/minmax.h"
+#include "common/base/assert.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/snapshots/snapshots.h"
 
 #include <errno.h>

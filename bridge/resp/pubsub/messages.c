@@ -1,0 +1,427 @@
+/*
+ * Implements PUBLISH, and delivers three things to subscribers: published messages, keyspace notifications, and key changes with
+ * revision and value. All three come from the Raft log, so every host delivers them once and in the same order.
+ *
+ * A published message is a KV_STEP_PUBLISH that holds a u16 channel size, the channel and the text. If the cluster is too old for that
+ * step, the message is "muted": its step is replaced by one without effect (kv/store/commands/transaction.h). A muted message reaches only this
+ * bridge's subscribers, when its request is answered.
+ *
+ * Events wait in a backlog. One message can cost seconds, so its delivery pauses whenever the budget is spent (struct resp_place).
+ */
+#include "bridge/resp/internal.h"
+
+#include "common/base/hash.h"
+
+#define CHANNEL_AT sizeof(uint16_t) /* offset of the channel name in a message */
+/* The log index for a published message that is not in the log. The index is so high that no subscription skips the message as old. */
+#define NOT_LOGGED UINT64_MAX
+/* While the backlog is above this size, the requests of a client that sends muted messages wait. */
+#define MUTED_BACKLOG_MAX (1024u * 1024u)
+#define SKIP_EFFORT 10u /* the cost of skipping a pattern or a subscription */
+
+static const char keyspace_text[] = "__keyspace@0__:";
+static const char keyevent_text[] = "__keyevent@0__:";
+
+const struct line_word resp_message_key = {(const uint8_t *)"!", 1};
+
+/* Delivery ------------------------------------------------------------------------------------------------- */
+
+struct delivery {
+	struct resp *resp;
+	const struct resp_audience *audience;
+	uint64_t index;		      /* log index of the event */
+	const struct key_space *only; /* If not NULL, only subscribers on the bridge's socket with this key space get the message. */
+	bool is_change;		      /* The message describes a changed key, and goes only to topics of the kind RESP_FROM_CHANGES. */
+	bool only_counts;	      /* count the receivers, but send nothing */
+	struct line_word channel;
+	struct line_word heading, text; /* subscribers get `heading` followed by `text` */
+	struct resp_place *place;
+	uint32_t n_messages; /* the messages of the event so far, including those that earlier turns delivered */
+	uint64_t effort, effort_max; /* the estimated cost of this delivery in nanoseconds, and its budget */
+	bool is_paused;
+};
+
+static void send(const struct delivery *delivery, struct resp_client *client, const struct resp_topic *topic)
+{
+	struct resp *resp = delivery->resp;
+	struct output output = {.pool = resp->options.pool, .buffer = &resp->message};
+	struct resp_writer writer = {.output = &output, .version = client->version};
+	resp_put_push(&writer, topic->is_pattern ? 4 : 3);
+	resp_put_text(&writer, topic->is_pattern ? "pmessage" : "message");
+	if (topic->is_pattern)
+		resp_put_string(&writer, topic->name, topic->size);
+	resp_put_string(&writer, delivery->channel.data, delivery->channel.size);
+	resp_put_joined(&writer, &delivery->heading, &delivery->text);
+	resp_push(resp, client, &output);
+	resp_empty(resp, &resp->message);
+}
+
+/* Charges for a step. If the budget is spent, the delivery pauses before the next step. */
+static void spend(struct delivery *delivery, uint64_t effort)
+{
+	delivery->effort += effort;
+	delivery->is_paused |= delivery->effort >= delivery->effort_max;
+}
+
+/* Charges for a skipped pattern or subscription. The budget grows by this cost, so that a resumed delivery always makes progress. */
+static void skip(struct delivery *delivery)
+{
+	delivery->effort += SKIP_EFFORT;
+	delivery->effort_max += SKIP_EFFORT;
+}
+
+/* Returns false if the delivery pauses before the topic's last subscriber. */
+static bool tell_topic(struct delivery *delivery, const struct resp_topic *topic)
+{
+	struct resp_place *place = delivery->place;
+	const struct resp_subscription *one;
+	if ((topic->source == RESP_FROM_CHANGES) != delivery->is_change)
+		return true;
+	TAILQ_FOREACH(one, &topic->subscriptions, of_topic)
+	{
+		if (topic->rank == place->rank && one->number <= place->subscription) {
+			skip(delivery);
+			continue;
+		}
+		if (delivery->is_paused)
+			return false;
+		place->rank = topic->rank;
+		place->subscription = one->number;
+		spend(delivery, 300 + (topic->size + delivery->channel.size + delivery->text.size) / 4);
+		if (delivery->index <= one->after || one->client->is_leaving ||
+		    (delivery->only != NULL && one->client->speaker->space != delivery->only))
+			continue;
+		if (!delivery->only_counts)
+			send(delivery, one->client, topic);
+		place->n_reached++;
+	}
+	return true;
+}
+
+/* Tells the patterns whose literal start is the first `size` bytes of the channel. Returns false if the delivery pauses. */
+static bool tell_patterns(struct delivery *delivery, size_t size)
+{
+	struct resp_glob *glob = &delivery->resp->glob;
+	struct resp_place *place = delivery->place;
+	const struct resp_topic *topic;
+	uint64_t hash = hash_bytes(delivery->channel.data, size);
+	delivery->effort += 50;
+	LIST_FOREACH(topic, &delivery->resp->topics.tables->starts[hash % RESP_START_BUCKETS], of_kind)
+	{
+		if (topic->rank < place->rank || topic->start_hash != hash || topic->audience != delivery->audience) {
+			skip(delivery);
+			continue;
+		}
+		if (delivery->is_paused)
+			return false;
+		(void)resp_glob_compile(glob, &(struct line_word){topic->name, topic->size}, false);
+		bool is_done = !resp_glob_matches(glob, delivery->channel.data, delivery->channel.size) ||
+			       tell_topic(delivery, topic);
+		spend(delivery, glob->effort);
+		if (!is_done)
+			return false;
+		place->rank = topic->rank + 1;
+		place->subscription = 0;
+	}
+	return true;
+}
+
+/* Tells the channel's subscribers, and then those of each matching pattern. The message is complete if place->n_messages counts it. */
+static void deliver(struct delivery *delivery, struct line_word channel, struct line_word text)
+{
+	const struct resp_topics *topics = &delivery->resp->topics;
+	struct resp_place *place = delivery->place;
+	if (delivery->n_messages++ != place->n_messages)
+		return;
+	delivery->channel = channel;
+	delivery->text = text;
+	delivery->effort += 100 + channel.size;
+	const struct resp_topic *topic = resp_topic_find(topics, delivery->audience, &channel, false);
+	if (place->list == 0 && topic != NULL && !tell_topic(delivery, topic))
+		return;
+	bool has_patterns = delivery->audience != NULL && delivery->audience->n_patterns > 0 &&
+			    (!delivery->is_change || topics->n_of_source[RESP_FROM_CHANGES] > 0);
+	for (uint32_t size = 0; has_patterns && size <= channel.size && size <= RESP_START_SIZE_MAX; size++) {
+		if (topics->n_of_start_size[size] == 0 || size + 1 < place->list)
+			continue;
+		if (size + 1 > place->list)
+			*place = (struct resp_place){place->n_messages, size + 1, 0, 0, place->n_reached};
+		if (!tell_patterns(delivery, size))
+			return;
+	}
+	*place = (struct resp_place){.n_messages = delivery->n_messages, .n_reached = place->n_reached};
+}
+
+/* Published messages --------------------------------------------------------------------------------------- */
+
+/* Malformed messages are dropped, because any client of the cluster can write arbitrary bytes to the log. */
+static void deliver_message(struct delivery *delivery, const uint8_t *bytes, size_t size)
+{
+	size_t text_at = size >= CHANNEL_AT ? CHANNEL_AT + get_le16(bytes) : SIZE_MAX;
+	if (text_at <= size && text_at <= CHANNEL_AT + RESP_CHANNEL_SIZE_MAX)
+		deliver(delivery, (struct line_word){bytes + CHANNEL_AT, text_at - CHANNEL_AT},
+			(struct line_word){bytes + text_at, size - text_at});
+}
+
+/* Limits a delivery to this bridge's subscribers. Messages from a read-only socket reach only subscribers on that socket. */
+static void keep_local(struct delivery *delivery, const struct key_space *from)
+{
+	delivery->audience = resp_audience_find(&delivery->resp->topics, from);
+	delivery->index = NOT_LOGGED;
+	delivery->only = from->may_write ? NULL : from;
+}
+
+void resp_add_message(struct resp_call *call, const struct line_word *channel, const struct line_word *text)
+{
+	size_t size = CHANNEL_AT + channel->size + text->size;
+	if (channel->size > RESP_CHANNEL_SIZE_MAX || size > KV_VALUE_SIZE_MAX) {
+		call->problem = channel->size > RESP_CHANNEL_SIZE_MAX
+					? "LIMIT the channel is longer than 4096 bytes"
+					: "LIMIT the message and its channel have more than 1048574 bytes together";
+		return;
+	}
+	uint8_t *bytes = resp_scratch(call, size);
+	if (bytes == NULL)
+		return;
+	put_le16(bytes, (uint16_t)channel->size);
+	put_bytes(bytes + CHANNEL_AT, channel->data, channel->size);
+	put_bytes(bytes + CHANNEL_AT + channel->size, text->data, text->size);
+	if (call->client->speaker->space->may_write) {
+		resp_set_value(call, resp_step(call, KV_STEP_PUBLISH, &resp_message_key),
+			       &(struct line_word){bytes, size});
+		return;
+	}
+	resp_set_wanted(resp_step(call, KV_MUTED_OPERATION, &resp_message_key), KV_MUTED_CONDITION,
+			&(struct line_word){bytes, size});
+}
+
+/* The reply counts only this bridge's subscribers, as a Redis Cluster node does. If the count pauses, the command runs again in a
+ * later turn. Inside EXEC that is not possible, so the count goes on up to the limit for a transaction. */
+void resp_publish(struct resp_call *call)
+{
+	struct resp_place *place = &call->client->counted;
+	struct delivery delivery = {.resp = call->resp,
+				    .only_counts = true,
+				    .place = place,
+				    .effort_max = RESP_PART_WORK * RESP_EFFORT_PER_WORK};
+	keep_local(&delivery, call->client->speaker->space);
+	if (call->in_exec)
+		delivery.effort_max = RESP_EFFORT_MAX + 1 - call->resp->effort;
+	deliver(&delivery, call->words[1], call->words[2]);
+	resp_spend(call, delivery.effort);
+	call->waits = place->n_messages == 0 && !call->in_exec;
+	if (call->waits)
+		return;
+	resp_add_message(call, &call->words[1], &call->words[2]);
+	resp_add_note(call, &place->n_reached, sizeof place->n_reached);
+	*place = (struct resp_place){0};
+}
+
+/* Changes of keys ------------------------------------------------------------------------------------------ */
+
+/* Delivers `text` on the channel whose name is `start` followed by `end`. */
+static void deliver_at(struct delivery *delivery, const char *start, struct line_word end, struct line_word text)
+{
+	uint8_t channel[sizeof keyspace_text + KV_KEY_SIZE_MAX];
+	size_t size = strlen(start);
+	put_bytes(channel, (const uint8_t *)start, size);
+	put_bytes(channel + size, end.data, end.size);
+	deliver(delivery, (struct line_word){channel, size + end.size}, text);
+	delivery->channel = (struct line_word){.data = NULL};
+}
+
+/* Sends both the __keyspace and the __keyevent notification for an event. */
+static void notify(struct delivery *delivery, struct line_word key, const char *event)
+{
+	const struct line_word name = {(const uint8_t *)event, strlen(event)};
+	deliver_at(delivery, keyspace_text, key, name);
+	deliver_at(delivery, keyevent_text, name, key);
+}
+
+/* Returns the event's name in Redis keyspace notifications. */
+static const char *name_of(const struct kv_event *event)
+{
+	static const char *const writes[] = {[KV_STEP_ADD] = "incrby",	  [KV_STEP_ADD_DECIMAL] = "incrbyfloat",
+					     [KV_STEP_APPEND] = "append", [KV_STEP_OVERWRITE] = "setrange",
+					     [KV_STEP_COPY] = "copy_to",  [KV_STEP_MOVE] = "rename_to"};
+	switch ((enum kv_event_kind)event->kind) {
+	case KV_EVENT_PUT:
+		if (event->cause < sizeof writes / sizeof writes[0] && writes[event->cause] != NULL)
+			return writes[event->cause];
+		return "set";
+	case KV_EVENT_DELETE:
+		return event->cause == KV_STEP_MOVE ? "rename_from" : "del";
+	case KV_EVENT_EXPIRE:
+		return "expired";
+	case KV_EVENT_TIME:
+		return "expire";
+	case KV_EVENT_TIMELESS:
+		return "persist";
+	case KV_EVENT_MESSAGE:
+		break;
+	}
+	return "set";
+}
+
+/* Sends "put REVISION VALUE", "delete REVISION" or "expire REVISION" on the key's __changes__ channel. */
+static void tell_change(struct delivery *delivery, struct line_word key, const struct kv_event *event)
+{
+	static const char *const kinds[] = {
+		[KV_EVENT_PUT] = "put ", [KV_EVENT_DELETE] = "delete ", [KV_EVENT_EXPIRE] = "expire "};
+	uint8_t heading[32];
+	if (event->kind > KV_EVENT_EXPIRE)
+		return; /* the event changed only the key's deadline, so no message is sent */
+	size_t size = (size_t)(stpcpy((char *)heading, kinds[event->kind]) - (char *)heading);
+	size += line_write_u64(heading + size, event->index);
+	heading[size] = ' ';
+	delivery->is_change = true;
+	delivery->heading = (struct line_word){heading, size + (event->kind == KV_EVENT_PUT)};
+	deliver_at(delivery, RESP_CHANGES_CHANNEL, key, (struct line_word){event->value, event->value_size});
+	delivery->is_change = false;
+	delivery->heading = (struct line_word){.data = NULL};
+}
+
+/* Sends the keyspace notifications for an event, except "rename_to". The caller sends "rename_to" after the old key's delete event,
+ * because Redis reports a RENAME's old key first, while the store reports the new key first. */
+static void tell_keyspace(struct delivery *delivery, struct line_word key, const struct kv_event *event)
+{
+	if (event->kind == KV_EVENT_PUT && event->cause == KV_STEP_MOVE)
+		return;
+	notify(delivery, key, name_of(event));
+	if (event->kind == KV_EVENT_PUT && event->timed)
+		notify(delivery, key, "expire"); /* SET with EX sends both "set" and "expire" */
+}
+
+/* Strips the subscribers' key prefix from `key`. Returns false if the key lacks that prefix. */
+static bool strip(const struct resp_audience *audience, struct line_word *key)
+{
+	const struct key_space *space = audience->space;
+	if (key->size < space->prefix_size ||
+	    (space->prefix_size > 0 && memcmp(key->data, space->prefix, space->prefix_size) != 0))
+		return false;
+	key_space_strip(space, &key->data, &key->size);
+	return true;
+}
+
+static void tell_audience(struct delivery *delivery, const struct kv_event *event)
+{
+	const struct resp *resp = delivery->resp;
+	struct line_word key = {event->key, event->key_size}, renamed = {resp->renamed, resp->renamed_size};
+	bool sees = strip(delivery->audience, &key);
+	if (event->kind == KV_EVENT_MESSAGE) {
+		/* Only subscribers with exactly the publisher's key prefix get the message. */
+		if (sees && key.size == resp_message_key.size)
+			deliver_message(delivery, event->value, event->value_size);
+		return;
+	}
+	if (sees) {
+		tell_change(delivery, key, event);
+		tell_keyspace(delivery, key, event);
+	}
+	if (renamed.size > 0 && event->cause == KV_STEP_MOVE && event->kind == KV_EVENT_DELETE &&
+	    strip(delivery->audience, &renamed))
+		notify(delivery, renamed, "rename_to");
+}
+
+/* The backlog ---------------------------------------------------------------------------------------------- */
+
+/* An event in the backlog. Its key and value follow. */
+struct queued {
+	struct kv_event event;
+	const struct key_space *muted_from; /* NULL: the event comes from the log */
+};
+
+static bool add_to_backlog(struct resp *resp, const struct kv_event *event, const struct key_space *muted_from)
+{
+	struct output output = {.pool = resp->options.pool, .buffer = &resp->backlog};
+	(void)output_reserve(&output, sizeof(struct queued) + event->key_size + event->value_size);
+	output_add(&output, &(struct queued){*event, muted_from}, sizeof(struct queued));
+	output_add(&output, event->key, event->key_size);
+	output_add(&output, event->value, event->value_size);
+	return !output.failed;
+}
+
+bool resp_changed(struct resp *resp, const struct kv_event *event)
+{
+	return add_to_backlog(resp, event, NULL);
+}
+
+/* Delivers the first event of the backlog, and removes it unless the delivery has paused. */
+static void deliver_first(struct resp *resp, struct delivery *delivery)
+{
+	struct queued queued;
+	struct kv_event *event = &queued.event;
+	memcpy(&queued, resp->backlog.bytes + resp->backlog.at, sizeof queued);
+	event->key = resp->backlog.bytes + resp->backlog.at + sizeof queued;
+	event->value = event->key + event->key_size;
+	delivery->index = event->index;
+	if (queued.muted_from != NULL) {
+		keep_local(delivery, queued.muted_from);
+		deliver_message(delivery, event->value, event->value_size);
+	} else {
+		STAILQ_FOREACH(delivery->audience, &resp->topics.audiences, entry)
+		{
+			tell_audience(delivery, event);
+		}
+	}
+	if (resp->place.n_messages < delivery->n_messages)
+		return;
+	resp->place = (struct resp_place){0};
+	resp->renamed_size = event->kind == KV_EVENT_PUT && event->cause == KV_STEP_MOVE ? event->key_size : 0;
+	put_bytes(resp->renamed, event->key, resp->renamed_size);
+	uint32_t size = (uint32_t)sizeof queued + event->key_size + event->value_size;
+	resp->backlog.at += size;
+	resp->backlog.len -= size;
+}
+
+uint32_t resp_deliver(struct resp *resp, uint32_t work_max)
+{
+	uint64_t effort = 0, effort_max = (uint64_t)work_max * RESP_EFFORT_PER_WORK;
+	while (resp->backlog.len > 0 && effort < effort_max) {
+		struct delivery delivery = {
+			.resp = resp, .place = &resp->place, .effort = 50, .effort_max = effort_max - effort};
+		deliver_first(resp, &delivery);
+		effort += delivery.effort;
+	}
+	if (resp->backlog.len == 0)
+		resp_drop_backlog(resp);
+	return (uint32_t)(effort / RESP_EFFORT_PER_WORK);
+}
+
+void resp_drop_backlog(struct resp *resp)
+{
+	buffer_release(resp->options.pool, &resp->backlog);
+	resp->place = (struct resp_place){0};
+}
+
+void resp_send_muted(struct resp *resp, struct resp_client *client, const struct answer *answer, struct output *output)
+{
+	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
+	struct kv_step step;
+	uint32_t before = resp->backlog.len;
+	while (resp->topics.n_subscriptions > 0 && kv_steps_next(&steps, &step))
+		if (step.operation == KV_MUTED_OPERATION && step.condition == KV_MUTED_CONDITION)
+			(void)add_to_backlog(resp,
+					     &(struct kv_event){.value = step.wanted, .value_size = step.wanted_size},
+					     client->speaker->space);
+	client->sends_muted |= resp->backlog.len > before;
+	if (before > 0)
+		return;
+	resp->answered = client;
+	resp->answer = output;
+	output->work += resp_deliver(resp, RESP_PART_WORK);
+	resp->answered = NULL;
+}
+
+bool resp_waits_for_subscribers(struct resp_call *call)
+{
+	struct resp *resp = call->resp;
+	if (call->client->sends_muted && resp->backlog.len > MUTED_BACKLOG_MAX) {
+		resp_spend(call, (uint64_t)resp_deliver(resp, RESP_PART_WORK) * RESP_EFFORT_PER_WORK);
+		return resp->backlog.len > MUTED_BACKLOG_MAX;
+	}
+	if ((call->command->flags & RESP_PUBSUB) == 0)
+		return false;
+	(void)resp_sweep(resp, RESP_PART_WORK);
+	return !SLIST_EMPTY(&resp->leaving);
+}

@@ -1,0 +1,295 @@
+/*
+ * Emulates the Lua scripts of rate limiters. Each script increments a counter, sets its TTL when a window starts, and reads the
+ * remaining TTL. The scripts differ in the order of their arguments, and in how they detect a new window.
+ */
+#include "bridge/resp/scripts/scripts.h"
+
+#define LUA_INTEGER_MAX ((INT64_C(1) << 53) - 1)
+
+/* How a script detects that a new rate-limit window starts. */
+enum start {
+	START_NEVER,
+	START_WITHOUT_DEADLINE, /* A new window starts if the counter has no TTL. */
+	START_AND_RESET,	/* A new window starts if the counter has no TTL, and the counter is then reset to 0. */
+	START_AT_AMOUNT,	/* A new window starts if the new count equals the amount just added. */
+};
+
+enum reply {
+	REPLY_COUNT,	 /* the count, or "NEX" if the key is missing */
+	REPLY_COUNT_TTL, /* [count, TTL] */
+	/* The reply is [count, TTL, banned]. A client is banned if its count exceeds the rate limit by more hits than the script's ban
+	 * argument allows. */
+	REPLY_BAN,
+	REPLY_BLOCK,	 /* The reply is [count, TTL, whether the blocking key KEYS[2] exists, the blocking key's TTL]. */
+};
+
+/* Describes each script. The fields from `window` on are positions in ARGV, starting at 1. 0 means that the script lacks that argument. */
+static const struct counter {
+	uint8_t start, reply;
+	bool in_seconds;
+	uint8_t window;
+	uint8_t amount;	 /* the ARGV position of the increment; a script without that argument adds 1 */
+	uint8_t renews;	 /* the ARGV position of a flag; if the flag is "1", every hit restarts the rate-limit window */
+	uint8_t limit;	 /* the ARGV position of the rate limit; `extends`, `doubles`, `ban` and `block` apply only above that limit */
+	uint8_t extends; /* the ARGV position of a flag; if the flag is "true", every hit over the rate limit restarts the window */
+	uint8_t doubles; /* the ARGV position of a flag; if the flag is "true", every hit over the rate limit doubles the window */
+	uint8_t ban;	 /* the ARGV position of the number of excess hits allowed before a ban; the argument -1 means never ban */
+	uint8_t block;	 /* the ARGV position of the TTL for the blocking key, KEYS[2] */
+} counters[] = {
+	[SCRIPT_DECREMENT_PRESENT] = {.start = START_NEVER, .reply = REPLY_COUNT, .amount = 1},
+	[SCRIPT_LIMITS_INCREMENT] = {.start = START_AT_AMOUNT, .reply = REPLY_COUNT, .in_seconds = true, .window = 1},
+	[SCRIPT_LIMITS_ADD] =
+		{.start = START_AT_AMOUNT, .reply = REPLY_COUNT, .in_seconds = true, .window = 1, .amount = 2},
+	[SCRIPT_EXPRESS_3] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .renews = 1, .window = 2},
+	[SCRIPT_EXPRESS_4] = {.start = START_AND_RESET, .reply = REPLY_COUNT_TTL, .renews = 1, .window = 2},
+	[SCRIPT_EXPRESS_6] = {.start = START_AND_RESET, .reply = REPLY_COUNT_TTL, .window = 1},
+	[SCRIPT_FLEXIBLE] = {.start = START_WITHOUT_DEADLINE,
+			     .reply = REPLY_COUNT_TTL,
+			     .in_seconds = true,
+			     .amount = 1,
+			     .window = 2},
+	[SCRIPT_FASTIFY_9] =
+		{.start = START_WITHOUT_DEADLINE, .reply = REPLY_BAN, .window = 1, .limit = 2, .ban = 3, .extends = 4},
+	[SCRIPT_FASTIFY_10] =
+		{.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .window = 1, .limit = 2, .extends = 3},
+	[SCRIPT_FASTIFY_10_2] = {.start = START_WITHOUT_DEADLINE,
+				 .reply = REPLY_COUNT_TTL,
+				 .window = 1,
+				 .limit = 2,
+				 .extends = 3,
+				 .doubles = 4},
+	[SCRIPT_FASTIFY_10_3] = {.start = START_AT_AMOUNT,
+				 .reply = REPLY_COUNT_TTL,
+				 .window = 1,
+				 .limit = 2,
+				 .extends = 3,
+				 .doubles = 4},
+	[SCRIPT_FASTIFY_READ] = {.start = START_NEVER, .reply = REPLY_COUNT_TTL},
+	[SCRIPT_FASTIFY_REFUND] = {.start = START_NEVER, .reply = REPLY_COUNT_TTL, .window = 1},
+	[SCRIPT_NEST_COUNT] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .window = 1},
+	[SCRIPT_NEST_BLOCK] =
+		{.start = START_WITHOUT_DEADLINE, .reply = REPLY_BLOCK, .window = 2, .limit = 3, .block = 4},
+};
+
+/* Data that is saved with the request for writing its reply. */
+struct counter_note {
+	int64_t reply;	      /* enum reply */
+	int64_t banned_above; /* A client is reported as banned if its count exceeds this number. Only REPLY_BAN uses the field. */
+};
+
+/* Arguments ------------------------------------------------------------------------------------------------ */
+
+struct arguments {
+	struct line_word amount_text;
+	int64_t amount, window_ms, limit, ban, block_ms;
+	bool renews, extends, doubles;
+};
+
+static bool has_text(const struct script_words *words, uint8_t place, const char *text)
+{
+	return place > 0 && place <= words->n_arguments && line_word_is(&words->arguments[place - 1], text);
+}
+
+/* Reads ARGV[place]. Returns `otherwise` if `place` is 0 or the argument is missing. */
+static int64_t read_number(struct resp_call *call, const struct script_words *words, uint8_t place, int64_t otherwise)
+{
+	if (place > words->n_arguments)
+		resp_fail(call, SCRIPT_TOO_FEW_WORDS);
+	return place > 0 && place <= words->n_arguments ? resp_integer(call, &words->arguments[place - 1]) : otherwise;
+}
+
+static int64_t read_ms(struct resp_call *call, const struct script_words *words, uint8_t place, enum resp_time unit)
+{
+	int64_t ms = resp_valid_ms(call, unit, read_number(call, words, place, 0));
+	if (place > 0 && ms == 0)
+		resp_fail(call, "ERR invalid expire time in script");
+	return ms;
+}
+
+/* JavaScript clients send "Infinity" to mean no limit. */
+static int64_t read_limit(struct resp_call *call, const struct script_words *words, uint8_t place)
+{
+	int64_t limit = read_number(call, words, has_text(words, place, "Infinity") ? 0 : place, LUA_INTEGER_MAX);
+	return limit > LUA_INTEGER_MAX ? LUA_INTEGER_MAX : limit < -LUA_INTEGER_MAX ? -LUA_INTEGER_MAX : limit;
+}
+
+static struct arguments read_arguments(struct resp_call *call, const struct counter *counter,
+				       const struct script_words *words)
+{
+	struct arguments arguments = {.amount_text = {(const uint8_t *)"1", 1},
+				      .renews = has_text(words, counter->renews, "1"),
+				      .extends = has_text(words, counter->extends, "true"),
+				      .doubles = has_text(words, counter->doubles, "true")};
+	arguments.amount = read_number(call, words, counter->amount, 1);
+	if (counter->amount > 0 && !resp_has_failed(call))
+		arguments.amount_text = words->arguments[counter->amount - 1];
+	arguments.window_ms = read_ms(call, words, counter->window, counter->in_seconds ? RESP_EX : RESP_PX);
+	arguments.block_ms = read_ms(call, words, counter->block, RESP_PX);
+	arguments.limit = read_limit(call, words, counter->limit);
+	arguments.ban = read_limit(call, words, counter->ban);
+	return arguments;
+}
+
+/* Steps ---------------------------------------------------------------------------------------------------- */
+
+static struct kv_step *expire(struct resp_call *call, const struct line_word *key, int64_t ms)
+{
+	struct kv_step *step = resp_step(call, KV_STEP_EXPIRE, key);
+	step->deadline = KV_DEADLINE_AFTER;
+	step->time = (uint64_t)ms;
+	return step;
+}
+
+static void set_above(struct kv_step *step, int64_t limit)
+{
+	step->condition = KV_IF_ABOVE;
+	step->revision = (uint64_t)limit;
+}
+
+/* Deletes the counter if it has no deadline, which means that no window is running. The step adds 0 ms to the deadline: an existing
+ * deadline stays unchanged, and a key without a deadline expires at once. */
+static void remove_unless_running(struct resp_call *call, const struct line_word *key)
+{
+	resp_step(call, KV_STEP_EXPIRE, key)->deadline = KV_DEADLINE_LATER;
+}
+
+static void add_count(struct resp_call *call, const struct counter *counter, const struct line_word *key,
+		      const struct arguments *arguments)
+{
+	if (counter->start == START_AND_RESET)
+		remove_unless_running(call, key);
+	resp_step(call, KV_STEP_ADD, key)->first = arguments->amount;
+	struct kv_step *start = expire(call, key, arguments->window_ms);
+	if (counter->start == START_AT_AMOUNT)
+		resp_set_wanted(start, KV_IF_EQUAL, &arguments->amount_text);
+	else if (!arguments->renews)
+		start->flags = KV_STEP_IF_NO_DEADLINE;
+}
+
+/* Emulates a window that doubles with each hit over the limit. Adds one EXPIRE step for each possible length, which runs only if the
+ * count is high enough. The last step that runs decides the length. */
+static void add_longer_windows(struct resp_call *call, const struct line_word *key, const struct arguments *arguments)
+{
+	int64_t limit = arguments->limit, ms = arguments->window_ms;
+	set_above(expire(call, key, ms), limit);
+	while (!arguments->extends && ms < LUA_INTEGER_MAX) {
+		ms = 2 * ms < LUA_INTEGER_MAX ? 2 * ms : LUA_INTEGER_MAX;
+		set_above(expire(call, key, ms), ++limit);
+	}
+}
+
+static void add_block(struct resp_call *call, const struct line_word *keys, const struct arguments *arguments)
+{
+	remove_unless_running(call, &keys[1]);
+	set_above(resp_step(call, KV_STEP_SIZE, &keys[0]), arguments->limit);
+	struct kv_step *step = resp_step(call, KV_STEP_PUT, &keys[1]);
+	resp_set_value(call, step, &(struct line_word){(const uint8_t *)"1", 1});
+	step->flags = KV_STEP_THEN;
+	step->condition = KV_IF_ABSENT;
+	step->deadline = KV_DEADLINE_AFTER;
+	step->time = (uint64_t)arguments->block_ms;
+}
+
+/* Decrements the counter if it is above 0. */
+static void add_refund(struct resp_call *call, const struct line_word *key, const struct arguments *arguments)
+{
+	struct kv_step *step = resp_step(call, KV_STEP_ADD, key);
+	step->first = -1;
+	set_above(step, 0);
+	expire(call, key, arguments->window_ms)->flags = KV_STEP_THEN | KV_STEP_IF_NO_DEADLINE;
+}
+
+static void add_decrement(struct resp_call *call, const struct line_word *key, int64_t amount)
+{
+	struct kv_step *step = resp_step(call, KV_STEP_ADD, key);
+	step->condition = KV_IF_PRESENT;
+	if (__builtin_sub_overflow(0, amount, &step->first))
+		resp_fail(call, "ERR decrement would overflow");
+}
+
+void resp_run_counter_script(struct resp_call *call, enum script script, const struct script_words *words)
+{
+	const struct counter *counter = &counters[script];
+	const struct line_word *keys = words->keys;
+	bool only_reports = script == SCRIPT_FASTIFY_READ || script == SCRIPT_FASTIFY_REFUND;
+	if (words->n_keys < (counter->block > 0 ? 2 : 1))
+		resp_fail(call, SCRIPT_TOO_FEW_WORDS);
+	const struct arguments arguments = read_arguments(call, counter, words);
+	if (resp_has_failed(call))
+		return;
+	if (script == SCRIPT_DECREMENT_PRESENT)
+		add_decrement(call, keys, arguments.amount);
+	else if (script == SCRIPT_FASTIFY_REFUND)
+		add_refund(call, keys, &arguments);
+	else if (counter->start != START_NEVER)
+		add_count(call, counter, keys, &arguments);
+	if (arguments.extends || arguments.doubles)
+		add_longer_windows(call, keys, &arguments);
+	if (counter->reply != REPLY_COUNT)
+		resp_step(call, KV_STEP_GET, keys)->flags = only_reports ? KV_STEP_VALUE : 0;
+	if (counter->block > 0) {
+		add_block(call, keys, &arguments);
+		(void)resp_step(call, KV_STEP_GET, &keys[1]);
+	}
+	const struct counter_note note = {counter->reply,
+					  arguments.ban == -1 ? INT64_MAX : arguments.limit + arguments.ban};
+	resp_add_note(call, &note, sizeof note);
+	call->form = FORM_LIMITER;
+}
+
+/* The reply ------------------------------------------------------------------------------------------------ */
+
+struct outcome {
+	struct kv_result sum; /* the counter's value, from an ADD or a GET */
+	int64_t ttls[2];      /* PTTL of each key that was read */
+	unsigned n_ttls;
+};
+
+static void take_result(struct outcome *outcome, const struct kv_step *step, const struct kv_result *result,
+			uint64_t time_ms)
+{
+	if (step->operation == KV_STEP_ADD)
+		outcome->sum = *result;
+	if (step->operation != KV_STEP_GET || outcome->n_ttls == 2)
+		return;
+	int64_t *ttl = &outcome->ttls[outcome->n_ttls++];
+	*ttl = resp_time_of(FORM_PTTL, result, time_ms);
+	if ((step->flags & KV_STEP_VALUE) == 0)
+		return;
+	/* Scripts that only read or refund report 0 for a missing counter or TTL. */
+	*ttl = *ttl > 0 ? *ttl : 0;
+	outcome->sum = (struct kv_result){.status = KV_STEP_OK};
+	if (result->has_value && !kv_integer_parse(result->value, result->value_size, &outcome->sum.number))
+		outcome->sum.status = KV_STEP_NO_NUMBER;
+}
+
+void resp_write_limiter(const struct answer *answer, struct kv_results results, struct resp_writer *writer)
+{
+	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
+	struct outcome outcome = {.n_ttls = 0};
+	struct counter_note note;
+	struct kv_step step;
+	struct kv_result result;
+	memcpy(&note, answer->notes, sizeof note);
+	while (kv_steps_next(&steps, &step) && kv_results_next(&results, &result))
+		take_result(&outcome, &step, &result, results.time_ms);
+	if (resp_write_failure(writer, FORM_LIMITER, &outcome.sum))
+		return;
+	if (outcome.sum.status == KV_STEP_MISMATCH) {
+		resp_put_text(writer, "NEX");
+		return;
+	}
+	if (note.reply != REPLY_COUNT)
+		resp_put_array(writer, note.reply == REPLY_COUNT_TTL ? 2 : note.reply == REPLY_BAN ? 3 : 4);
+	resp_put_integer(writer, outcome.sum.number);
+	if (note.reply != REPLY_COUNT)
+		resp_put_integer(writer, outcome.ttls[0]);
+	if (note.reply == REPLY_BAN && outcome.sum.number > note.banned_above)
+		resp_put_integer(writer, 1);
+	else if (note.reply == REPLY_BAN)
+		resp_put_null(writer);
+	if (note.reply == REPLY_BLOCK) {
+		resp_put_integer(writer, outcome.ttls[1] >= 0);
+		resp_put_integer(writer, outcome.ttls[1] >= 0 ? outcome.ttls[1] : 0);
+	}
+}

@@ -1,0 +1,203 @@
+/* Emulates the Lua scripts of lock and cache libraries. Most of them compare a key's value with a lock token. */
+#include "bridge/resp/scripts/scripts.h"
+
+/* Describes how each script translates into transaction steps. */
+static const struct plan {
+	uint8_t operation, condition, form;
+	uint8_t n_arguments; /* the number of arguments that the script requires; the lock's token is the first, and a TTL is the last */
+	bool several;	     /* the script acts on all of KEYS, not only on KEYS[1] */
+	bool all;	     /* the script changes or reads its keys only if its condition holds for every key */
+	uint8_t n_skipped;   /* the number of ignored script arguments before the lock's token */
+} plans[SCRIPT_FIRST_COUNTER] = {
+	[SCRIPT_TAKE] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_SET, 2, false, false, 0},
+	[SCRIPT_TAKE_ALL] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_COUNT, 2, true, true, 0},
+	[SCRIPT_TAKE_AGAIN] = {KV_STEP_PUT, KV_IF_BEGINS | KV_OR_ABSENT, FORM_SET, 3, true, true, 0},
+	[SCRIPT_EXTEND] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
+	[SCRIPT_EXTEND_SECONDS] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
+	[SCRIPT_EXTEND_BY] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
+	[SCRIPT_EXTEND_OR_TAKE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_FLAG, 2, false, false, 0},
+	[SCRIPT_EXTEND_EACH] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_COUNT, 2, true, false, 0},
+	[SCRIPT_RENEW_ALL] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_COUNT, 2, true, true, 0},
+	[SCRIPT_RELEASE] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_FLAG, 1, false, false, 0},
+	[SCRIPT_RELEASE_OR_MISSING] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_FLAG_OR_MISSING, 1, false, false, 0},
+	[SCRIPT_RELEASE_EACH] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_COUNT, 1, true, false, 0},
+	[SCRIPT_RELEASE_ALL] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_SET, 1, true, true, 0},
+	[SCRIPT_SHORTEST_TTL] = {KV_STEP_GET, KV_IF_EQUAL, FORM_SHORTEST_TTL, 1, true, true, 0},
+	[SCRIPT_TAKE_SECONDS] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_SET, 2, false, false, 0},
+	[SCRIPT_TAKE_OR_EXTEND] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_SET, 2, false, false, 0},
+	[SCRIPT_SHOW] = {KV_STEP_GET, KV_IF_ANY, FORM_VALUE_PTTL, 0, false, false, 0},
+	[SCRIPT_COUNT] = {KV_STEP_ADD, KV_IF_ANY, FORM_COUNTER, 1, false, false, 0},
+	[SCRIPT_COUNT_PRESENT] = {KV_STEP_ADD, KV_IF_PRESENT, FORM_COUNTER, 1, false, false, 0},
+	[SCRIPT_SELECT_TAKE_ALL] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_COUNT, 2, true, true, 1},
+	[SCRIPT_SELECT_RENEW_ALL] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_COUNT, 2, true, true, 1},
+	[SCRIPT_SELECT_RELEASE_EACH] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_COUNT, 1, true, false, 1},
+	[SCRIPT_SYMFONY_TAKE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_TRUE, 2, false, false, 1},
+	[SCRIPT_SYMFONY_EXTEND] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_TRUE, 2, false, false, 1},
+	[SCRIPT_SYMFONY_TEST] = {KV_STEP_GET, KV_IF_EQUAL, FORM_TRUE, 1, false, false, 1},
+	[SCRIPT_TAKE_TRUE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_TRUE, 2, false, false, 0},
+	[SCRIPT_EXTEND_TRUE] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_TRUE, 2, false, false, 0},
+	[SCRIPT_RELEASE_TRUE] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_TRUE, 1, false, false, 0},
+	[SCRIPT_RELEASE_AND_PUBLISH] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_NOTED, 2, false, false, 0},
+	[SCRIPT_WARLOCK_TOUCH] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_OK_OR_ZERO, 2, false, false, 0},
+	[SCRIPT_REDLOCK_NET_EXTEND] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_SIGN, 2, false, false, 0},
+	[SCRIPT_AIO_TAKE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_OWN_TAKEN, 2, false, false, 0},
+	[SCRIPT_AIO_RELEASE] = {KV_STEP_DELETE, KV_IF_EQUAL | KV_OR_ABSENT, FORM_OWN_RELEASED, 1, false, false, 0},
+	[SCRIPT_AIO_TTL] = {KV_STEP_GET, KV_IF_EQUAL, FORM_OWN_TTL, 1, false, false, 0},
+	[SCRIPT_SWAP] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
+	[SCRIPT_DELETE_OTHER] = {KV_STEP_DELETE, KV_IF_DIFFERENT, FORM_FLAG, 1, false, false, 0},
+};
+
+static void set_condition(struct kv_step *step, uint8_t condition, const struct line_word *arguments)
+{
+	uint8_t kind = condition & (uint8_t)~KV_OR_ABSENT;
+	int64_t size;
+	step->condition = condition;
+	if (kind != KV_IF_EQUAL && kind != KV_IF_DIFFERENT && kind != KV_IF_BEGINS)
+		return;
+	resp_set_wanted(step, condition, &arguments[0]);
+	/* With KV_IF_BEGINS, the lock's token is a prefix of the script's first argument. The second argument gives the token's length. */
+	if (kind == KV_IF_BEGINS && kv_integer_parse(arguments[1].data, arguments[1].size, &size) && size >= 0 &&
+	    (uint64_t)size < arguments[0].size)
+		step->wanted_size = (uint32_t)size;
+}
+
+static void set_time(struct kv_step *step, enum script script, int64_t time)
+{
+	step->deadline = script == SCRIPT_EXTEND_BY ? KV_DEADLINE_LATER : KV_DEADLINE_AFTER;
+	step->time = (uint64_t)time;
+	if (time <= 0) { /* a TTL that is not positive deletes the key at once */
+		step->deadline = KV_DEADLINE_AT;
+		step->time = 0;
+	}
+	if (script == SCRIPT_EXTEND_BY)
+		step->flags = KV_STEP_IF_DEADLINE;
+}
+
+/* Handles an invalid TTL or number. The real Lua script would reach that argument, and fail, only if its condition is true. So a GET
+ * step tests the condition, and its result decides whether the reply is an error. */
+static void refuse_argument(struct resp_call *call, const struct line_word *key, uint8_t condition,
+			    const struct line_word *token, enum resp_form form)
+{
+	set_condition(resp_step(call, KV_STEP_GET, key), condition, token);
+	call->form = (uint8_t)form;
+}
+
+static void run_count(struct resp_call *call, const struct plan *plan, const struct line_word *key,
+		      const struct line_word *argument)
+{
+	int64_t number;
+	if (!kv_integer_parse(argument->data, argument->size, &number)) {
+		refuse_argument(call, key, plan->condition, argument, FORM_ARGUMENT_REFUSED);
+		return;
+	}
+	struct kv_step *step = resp_step(call, KV_STEP_ADD, key);
+	step->first = number;
+	step->condition = plan->condition;
+}
+
+/* Emulates scripts that test a condition and then call SET or SETEX. */
+static void run_take(struct resp_call *call, enum script script, const struct line_word *key,
+		     const struct line_word *arguments, uint32_t n_arguments)
+{
+	const struct plan *plan = &plans[script];
+	enum resp_time unit = script == SCRIPT_TAKE_SECONDS ? RESP_EX : RESP_PX;
+	uint8_t condition = plan->condition;
+	int64_t time;
+	if (script == SCRIPT_TAKE_OR_EXTEND && n_arguments > 2 && line_word_is(&arguments[2], "yes"))
+		condition |= KV_OR_ABSENT;
+	if (!kv_integer_parse(arguments[1].data, arguments[1].size, &time) || resp_valid_ms(call, unit, time) == 0) {
+		refuse_argument(call, key, condition, arguments, FORM_ARGUMENT_REFUSED);
+		return;
+	}
+	struct kv_step *step = resp_step(call, KV_STEP_PUT, key);
+	set_condition(step, condition, arguments);
+	resp_set_value(call, step, &arguments[0]);
+	set_time(step, script, unit == RESP_EX ? 1000 * time : time);
+}
+
+static void run_swap(struct resp_call *call, const struct line_word *key, const struct line_word *arguments)
+{
+	struct kv_step *step = resp_step(call, KV_STEP_PUT, key);
+	set_condition(step, KV_IF_EQUAL, arguments);
+	resp_set_value(call, step, &arguments[1]);
+}
+
+static void run_release_and_publish(struct resp_call *call, const struct line_word *key,
+				    const struct line_word *arguments)
+{
+	const int64_t reply = 1;
+	set_condition(resp_step(call, KV_STEP_CHECK, key), KV_IF_EQUAL, arguments);
+	(void)resp_step(call, KV_STEP_DELETE, key);
+	resp_add_message(call, &arguments[1], key);
+	resp_add_note(call, &reply, sizeof reply);
+}
+
+static void run_plan(struct resp_call *call, enum script script, const struct line_word *keys, uint32_t n_keys,
+		     const struct line_word *arguments, uint32_t n_arguments)
+{
+	const struct plan *plan = &plans[script];
+	bool timed = plan->operation == KV_STEP_PUT || plan->operation == KV_STEP_EXPIRE;
+	int64_t time = 0;
+	if (plan->operation == KV_STEP_ADD) {
+		run_count(call, plan, &keys[0], &arguments[0]);
+		return;
+	}
+	if (script == SCRIPT_TAKE_SECONDS || script == SCRIPT_TAKE_OR_EXTEND) {
+		run_take(call, script, &keys[0], arguments, n_arguments);
+		return;
+	}
+	const struct line_word *time_word = &arguments[plan->n_arguments - 1];
+	bool extends = plan->operation == KV_STEP_EXPIRE && plan->form == FORM_FLAG;
+	if (extends && !kv_integer_parse(time_word->data, time_word->size, &time)) {
+		refuse_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], FORM_EXTEND_NO_TIME);
+		return;
+	}
+	if (timed)
+		time = resp_integer(call, time_word);
+	if (script == SCRIPT_EXTEND_SECONDS && __builtin_mul_overflow(time, 1000, &time))
+		time = INT64_MAX;
+	if (extends && time > 0 && resp_valid_ms(call, RESP_PX, time) == 0) {
+		refuse_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], FORM_EXTEND_REFUSED);
+		return;
+	}
+	if (timed && (time > 0 || plan->operation == KV_STEP_PUT) && resp_valid_ms(call, RESP_PX, time) == 0)
+		resp_fail(call, "ERR invalid expire time in script");
+	uint32_t n = plan->several ? n_keys : 1;
+	bool checks = plan->all && n > 1;
+	for (uint32_t k = 0; checks && k < n; k++)
+		set_condition(resp_step(call, KV_STEP_CHECK, &keys[k]), plan->condition, arguments);
+	for (uint32_t k = 0; k < n; k++) {
+		struct kv_step *step = resp_step(call, plan->operation, &keys[k]);
+		if (!checks)
+			set_condition(step, plan->condition, arguments);
+		if (plan->operation == KV_STEP_PUT)
+			resp_set_value(call, step, &arguments[0]);
+		if (timed)
+			set_time(step, script, time);
+		if (script == SCRIPT_SHOW)
+			step->flags = KV_STEP_VALUE;
+		/* In redis-py's script, a nonzero third argument replaces the TTL instead of adding to it. */
+		if (script == SCRIPT_EXTEND_BY && n_arguments > 2 && !resp_is(&arguments[2], "0"))
+			step->deadline = KV_DEADLINE_AFTER;
+	}
+}
+
+void resp_run_lock_script(struct resp_call *call, enum script script, const struct script_words *words)
+{
+	const struct plan *plan = &plans[script];
+	const struct line_word *keys = words->keys;
+	call->form = plan->form;
+	if (script == SCRIPT_SYMFONY_TIME)
+		resp_put_integer(&call->reply, 1);
+	else if (script == SCRIPT_WARLOCK_TOUCH && words->n_keys >= 3)
+		run_plan(call, script, keys, 1, (const struct line_word[]){keys[2], keys[1]}, 2);
+	else if (words->n_keys == 0 || words->n_arguments < (uint32_t)plan->n_skipped + plan->n_arguments)
+		resp_fail(call, SCRIPT_TOO_FEW_WORDS);
+	else if (script == SCRIPT_SWAP)
+		run_swap(call, keys, words->arguments);
+	else if (script == SCRIPT_RELEASE_AND_PUBLISH)
+		run_release_and_publish(call, keys, words->arguments);
+	else
+		run_plan(call, script, keys, words->n_keys, words->arguments + plan->n_skipped,
+			 words->n_arguments - plan->n_skipped);
+}

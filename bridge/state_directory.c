@@ -1,0 +1,128 @@
+#include "bridge/state_directory.h"
+
+#include "common/service/service.h"
+#include "kv/protocol/request.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define FILE_SIZE_MAX 16384u /* twice the size of 15 members with the longest endpoints */
+#define PATH_SIZE 4096u
+
+/* Builds the path of a file in $STATE_DIRECTORY. Returns false if there is no such directory. */
+static bool find_path(const char *name, char path[PATH_SIZE])
+{
+	const char *directory = getenv("STATE_DIRECTORY");
+	if (directory == NULL || directory[0] != '/' || strchr(directory, ':') != NULL)
+		return false;
+	return (size_t)snprintf(path, PATH_SIZE, "%s/%s", directory, name) < PATH_SIZE;
+}
+
+/* The file that lists the members -------------------------------------------------------------------- */
+
+/* Decodes the file that lists the cluster's members. The file holds a reply frame, so a wrong checksum or cluster id reveals an unusable
+ * file. */
+static bool decode(const char *cluster_name, const uint8_t *data, size_t size, struct kv_membership *ret)
+{
+	struct kv_frame_reader reader;
+	struct kv_frame_item item;
+	return kv_frame_read(data, size, KV_FRAME_REPLIES, kv_cluster_id(cluster_name), &reader) == KV_FRAME_OK &&
+	       kv_frame_next(&reader, &item) && kv_membership_decode(item.body, item.size, ret) && ret->count > 0;
+}
+
+bool remember_read(const char *cluster_name, struct kv_membership *ret_membership)
+{
+	uint64_t data[FILE_SIZE_MAX / sizeof(uint64_t)];
+	char path[PATH_SIZE];
+	if (!find_path("members", path))
+		return false;
+	FILE *file = fopen(path, "rb");
+	if (file == NULL)
+		return false;
+	size_t size = fread(data, 1, sizeof data, file);
+	fclose(file);
+	if (decode(cluster_name, (const uint8_t *)data, size, ret_membership))
+		return true;
+	service_log(5, "memory-ignored", "ignored %s: it is damaged, or of another cluster than %s", path,
+		    cluster_name);
+	return false;
+}
+
+bool remember_is_newer(const char *file)
+{
+	char path[PATH_SIZE];
+	struct stat own, other;
+	if (!find_path("members", path) || stat(path, &own) != 0 || stat(file, &other) != 0)
+		return false;
+	return own.st_mtim.tv_sec != other.st_ctim.tv_sec ? own.st_mtim.tv_sec > other.st_ctim.tv_sec
+							  : own.st_mtim.tv_nsec > other.st_ctim.tv_nsec;
+}
+
+static bool write_file(const char *path, const struct kv_frame *frame)
+{
+	FILE *file = fopen(path, "wb");
+	if (file == NULL)
+		return false;
+	bool written = fwrite(frame->buf, 1, frame->len, file) == frame->len;
+	return fclose(file) == 0 && written;
+}
+
+/* The file is not synced, because clients would wait for the disk. A file that a power failure truncated is detected and ignored. */
+void remember_write(const char *cluster_name, const struct kv_membership *membership)
+{
+	struct kv_frame frame = {0};
+	char path[PATH_SIZE], fresh[PATH_SIZE];
+	if (!find_path("members", path) || !find_path("members.new", fresh))
+		return;
+	kv_frame_begin(&frame);
+	uint8_t *body = kv_frame_add(&frame, 0, KV_REQUEST_MEMBERS, (uint32_t)kv_membership_size(membership));
+	if (body != NULL) {
+		kv_membership_encode(body, membership);
+		kv_frame_finish(&frame, KV_FRAME_REPLIES, kv_cluster_id(cluster_name));
+		if (!write_file(fresh, &frame) || rename(fresh, path) < 0)
+			service_log_lasting(4, "memory-failed", NULL,
+					    "cannot write %s: %s; after a restart the bridge looks for the "
+					    "members of the configuration file",
+					    path, strerror(errno));
+	}
+	kv_frame_free(&frame);
+}
+
+/* The lease: one line with the id of the cluster and the number of the lease -------------------------- */
+
+uint64_t remember_lease_read(const char *cluster_name)
+{
+	char path[PATH_SIZE];
+	uint64_t cluster = 0, lease = 0;
+	FILE *file = find_path("lease", path) ? fopen(path, "re") : NULL;
+	if (file == NULL)
+		return 0;
+	int n = fscanf(file, "%" SCNu64 " %" SCNu64, &cluster, &lease);
+	(void)fclose(file);
+	return n == 2 && cluster == kv_cluster_id(cluster_name) ? lease : 0;
+}
+
+/* The file is not synced, because a lease does not outlive a reboot. */
+void remember_lease_write(const char *cluster_name, uint64_t lease)
+{
+	char path[PATH_SIZE];
+	if (!find_path("lease", path))
+		return;
+	if (lease == 0) {
+		(void)unlink(path); /* a leftover file does no harm */
+		return;
+	}
+	FILE *file = fopen(path, "we");
+	bool written =
+		file != NULL && fprintf(file, "%" PRIu64 " %" PRIu64 "\n", kv_cluster_id(cluster_name), lease) > 0;
+	if (file == NULL || fclose(file) != 0 || !written)
+		service_log_lasting(4, "memory-failed", NULL,
+				    "cannot write %s: %s; after a restart of the bridge its clients wait for the keys "
+				    "that they held",
+				    path, strerror(errno));
+}

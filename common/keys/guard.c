@@ -1,0 +1,126 @@
+#include "common/keys/guard.h"
+
+#include "common/base/assert.h"
+#include "common/keys/reports.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+struct key_guard {
+	unsigned roles;
+	pthread_mutex_t mutex; /* Only the thread that owns the guard writes `ring`, so that thread may read it without the mutex. */
+	struct keyring *ring;
+	/* when each key of `ring` was last used; ZeroMQ's thread and the owner's thread both write the times atomically */
+	uint64_t *used_s;
+	bool any_refused;
+	struct key_refused refused;
+	struct reports reports; /* the refused keys that were logged recently, in base64 */
+};
+
+struct key_guard *key_guard_new(struct keyring *ring, unsigned roles)
+{
+	struct key_guard *guard = calloc(1, sizeof(*guard));
+
+	raft_assert(ring != NULL && roles != 0);
+	if (guard == NULL) {
+		(void)keyring_free(ring);
+		return NULL;
+	}
+	guard->roles = roles;
+	(void)pthread_mutex_init(&guard->mutex, NULL); /* pthread_mutex_init() cannot fail with glibc. */
+	return key_guard_set(guard, ring) ? guard : key_guard_free(guard);
+}
+
+struct key_guard *key_guard_free(struct key_guard *guard)
+{
+	if (guard == NULL)
+		return NULL;
+	(void)keyring_free(guard->ring);
+	free(guard->used_s);
+	(void)pthread_mutex_destroy(&guard->mutex);
+	free(guard);
+	return NULL;
+}
+
+void key_guard_note_use(struct key_guard *guard, const struct key_line *line, uint64_t time_s)
+{
+	__atomic_store_n(&guard->used_s[line - keyring_at(guard->ring, 0)], time_s, __ATOMIC_RELAXED);
+}
+
+uint64_t key_guard_last_use_s(struct key_guard *guard, const struct key *key)
+{
+	const struct key_line *line = guard->ring != NULL ? keyring_find(guard->ring, key) : NULL;
+
+	return line != NULL ? __atomic_load_n(&guard->used_s[line - keyring_at(guard->ring, 0)], __ATOMIC_RELAXED) : 0;
+}
+
+bool key_guard_set(struct key_guard *guard, struct keyring *ring)
+{
+	struct keyring *old = guard->ring;
+
+	raft_assert(ring != NULL && ring != old);
+	uint64_t *used_s = calloc(keyring_size(ring) + 1, sizeof(*used_s));
+	if (used_s == NULL) {
+		(void)keyring_free(ring);
+		return false;
+	}
+	(void)pthread_mutex_lock(&guard->mutex);
+	for (size_t k = 0; k < keyring_size(ring); k++)
+		used_s[k] = key_guard_last_use_s(guard, &keyring_at(ring, k)->key);
+	free(guard->used_s);
+	guard->used_s = used_s;
+	guard->ring = ring;
+	/* Forget which keys were logged as refused, so that they are logged again if the new list also refuses them. */
+	guard->reports.n = 0;
+	(void)pthread_mutex_unlock(&guard->mutex);
+	(void)keyring_free(old);
+	return true;
+}
+
+const struct keyring *key_guard_ring(const struct key_guard *guard)
+{
+	return guard->ring;
+}
+
+const struct key_line *key_guard_find(const struct key_guard *guard, const struct key *key)
+{
+	const struct key_line *line = keyring_find(guard->ring, key);
+
+	return line != NULL && (guard->roles >> line->role & 1u) != 0 ? line : NULL;
+}
+
+bool key_guard_take_refused(struct key_guard *guard, uint64_t now_us, struct key_refused *ret)
+{
+	char text[KEY_TEXT_SIZE];
+
+	(void)pthread_mutex_lock(&guard->mutex);
+	reports_expire(&guard->reports, now_us);
+	bool any = guard->any_refused && reports_add(&guard->reports, key_format(&guard->refused.key, text), now_us);
+	if (any)
+		*ret = guard->refused;
+	guard->any_refused = false;
+	(void)pthread_mutex_unlock(&guard->mutex);
+	return any;
+}
+
+bool key_guard_allows(void *arg, const struct key *key, const char *address)
+{
+	struct key_guard *guard = arg;
+	char text[KEY_TEXT_SIZE];
+
+	(void)pthread_mutex_lock(&guard->mutex);
+	const struct key_line *line = key_guard_find(guard, key);
+	bool allowed = line != NULL;
+	if (allowed)
+		key_guard_note_use(guard, line, (uint64_t)time(NULL));
+	if (!allowed && !reports_has(&guard->reports, key_format(key, text))) {
+		guard->any_refused = true;
+		guard->refused.key = *key;
+		guard->refused.has_line = keyring_find(guard->ring, key) != NULL;
+		(void)snprintf(guard->refused.address, sizeof(guard->refused.address), "%s", address);
+	}
+	(void)pthread_mutex_unlock(&guard->mutex);
+	return allowed;
+}

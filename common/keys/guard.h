@@ -1,0 +1,45 @@
+/*
+ * Decides which keys may use an endpoint. ZeroMQ's thread checks each new connection, and the thread that owns the guard checks each
+ * frame.
+ *
+ * The owner's thread also replaces the keyring after a change, and collects refused connections in order to log them.
+ */
+#ifndef RAFT_KV_COMMON_KEYS_GUARD_H
+#define RAFT_KV_COMMON_KEYS_GUARD_H
+
+#include "common/keys/keys.h"
+
+#define KEY_ADDRESS_SIZE 48u
+
+struct key_guard;
+
+struct key_refused {
+	struct key key;
+	char address[KEY_ADDRESS_SIZE];
+	bool has_line; /* the refused key is in the keyring, but with a role that this endpoint does not serve */
+};
+
+/* Creates a guard. `roles` is a bit mask of the accepted roles, with the bit (1 << role) for each key_role. Takes ownership of `ring`,
+ * even on failure. Returns NULL if out of memory. */
+struct key_guard *key_guard_new(struct keyring *ring, unsigned roles);
+struct key_guard *key_guard_free(struct key_guard *guard); /* Accepts NULL. Always returns NULL. */
+
+/* Functions for the thread that owns the guard --------------------------------------------------------------- */
+/* Replaces the keyring and takes ownership of `ring`. If out of memory, frees `ring`, keeps the old keyring and returns false. */
+bool key_guard_set(struct key_guard *guard, struct keyring *ring);
+const struct keyring *key_guard_ring(const struct key_guard *guard);
+/* Returns the keyring's entry for `key`, or NULL if the key may not use the guarded endpoint. The pointer is valid until the next
+ * key_guard_set. */
+const struct key_line *key_guard_find(const struct key_guard *guard, const struct key *key);
+/* Fetches the next refused connection to log. Returns false if there is none. The rate of these reports is limited (reports.h). */
+bool key_guard_take_refused(struct key_guard *guard, uint64_t now_us, struct key_refused *ret);
+
+/* Records that a key was used at time_s. `line` must come from key_guard_find. */
+void key_guard_note_use(struct key_guard *guard, const struct key_line *line, uint64_t time_s);
+/* Returns when the key was last used, in seconds since 1970, or 0 if it has not been used since the guard was created. */
+uint64_t key_guard_last_use_s(struct key_guard *guard, const struct key *key);
+
+/* Returns true if the key may connect to the guarded endpoint. `arg` is the guard. Any thread may call this function. */
+bool key_guard_allows(void *arg, const struct key *key, const char *address);
+
+#endif

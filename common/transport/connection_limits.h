@@ -1,0 +1,49 @@
+/*
+ * Limits the memory and descriptors that accepted connections use up at a listening socket.
+ *
+ * libzmq accepts every connection, and limits its queues in messages for each connection, not in bytes for all. So a thread follows the
+ * socket's monitor, asks the kernel how much each connection has sent, subtracts the frames that the socket's owner has received, and
+ * closes connections. README.md, "Accepted connections", has the rules.
+ */
+#ifndef RAFT_KV_COMMON_TRANSPORT_CONNECTION_LIMITS_H
+#define RAFT_KV_COMMON_TRANSPORT_CONNECTION_LIMITS_H
+
+#include "common/keys/guard.h"
+#include "common/transport/zmq_socket.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct accepted;
+
+/* Says why a connection was closed. common/keys/reports.h limits how often an address is reported. */
+struct accepted_report {
+	enum transport_event_type type;
+	const char *why;
+	bool expects_other_key; /* the other end expects another cluster key */
+	char address[KEY_ADDRESS_SIZE];
+};
+
+/* Starts the thread that watches `router`, a libzmq socket that is not bound yet. Returns 0 or a negative errno. */
+int accepted_start(struct zmq_context *context, void *router, const struct zmq_socket_options *options,
+		   struct accepted **ret) __attribute__((warn_unused_result));
+/* Ends the thread that watches the listening socket. Call this function before that socket is closed. Accepts NULL. */
+void accepted_stop(struct accepted *accepted);
+
+/* Records that the owner has received a frame, which libzmq has read from `fd`. Returns false if the owner must drop the frame, because
+ * the frames of ended connections may take too much memory. */
+bool accepted_note_frame(struct accepted *accepted, uint64_t connection, int fd, size_t size, bool keyed);
+/* Records that no frame waits for the owner. */
+void accepted_note_empty(struct accepted *accepted);
+
+/* Asks the thread to close a connection from which a frame has come. The request may be lost, and can be repeated. If stalled_ms is
+ * not 0, a TCP connection stays open if it has taken data within that time, and a closed connection is reported. */
+void accepted_hang_up(struct accepted *accepted, uint64_t connection, uint64_t stalled_ms);
+
+/* Returns a file descriptor that is readable while accepted_take_report has a report to return. */
+int accepted_report_fd(const struct accepted *accepted);
+bool accepted_take_report(struct accepted *accepted, struct accepted_report *ret);
+uint64_t
+accepted_count_refused(const struct accepted *accepted); /* counts connections refused for lack of descriptors */
+
+#endif

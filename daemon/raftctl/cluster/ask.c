@@ -1,0 +1,254 @@
+/*
+ * Finds out who the members are, sends a command's requests to them through the engine, and explains why no answer came.
+ *
+ * The cluster's log decides who the members are, and raft.conf may be outdated. So raftctl asks the members in raft.conf for the current
+ * list. If no member answers in time, raftctl uses the list in raft.conf.
+ */
+#include "daemon/raftctl/raftctl.h"
+
+#include "kv/client/links/membership.h"
+#include "common/base/clock.h"
+#include "common/base/minmax.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+/* If no connection succeeds in this time, raftctl reports the members as unreachable. It waits longer for members on other hosts. */
+#define CONNECT_US_MIN 1000000u
+#define CONNECT_US_MAX 5000000u /* ZeroMQ gives up an attempt to connect after this time. */
+#define PAUSE_US 50000u
+
+uint64_t ctl_deadline_us(const struct ctl *ctl)
+{
+	return clock_us(CLOCK_MONOTONIC) + ctl->options.timeout_ms * 1000u;
+}
+
+bool ctl_pause(uint64_t deadline_us)
+{
+	if (clock_us(CLOCK_MONOTONIC) >= deadline_us)
+		return false;
+	(void)usleep(PAUSE_US);
+	return true;
+}
+
+/* Connecting ----------------------------------------------------------------------------------------- */
+
+int ctl_read_config(struct ctl *ctl)
+{
+	if (config_read(ctl->options.config_path, &ctl->config, ctl_print_mistake, NULL) == 0)
+		return CTL_OK;
+	return ctl_fail(CTL_USAGE, "cannot use the configuration %s. Correct it, or name another file with --config",
+			ctl->options.config_path);
+}
+
+bool ctl_read_access(struct ctl *ctl)
+{
+	char path[KEY_PATH_SIZE], member[40];
+	const char *given[] = {path, NULL};
+	const char *usual[] = {"operator.key", "bridge.key", "bridge.key", NULL};
+	const char *file = ctl->options.key_path;
+	links_close(&ctl->links);
+	/* With --id, that member's key is tried too, because `systemctl reload` runs raftctl even on hosts without an operator key. */
+	if (ctl->options.id != 0) {
+		(void)snprintf(member, sizeof member, "member-%" PRIu64 ".key", ctl->options.id);
+		usual[1] = member;
+	}
+	if (file != NULL)
+		(void)snprintf(path, sizeof path, "%s%s", strchr(file, '/') != NULL ? "" : "./", file);
+	if (access_read(&ctl->access, ctl->options.config_path, &ctl->config, file != NULL ? given : usual))
+		return true;
+	size_t len = strlen(ctl->access.why);
+	if (file == NULL && geteuid() != 0)
+		(void)snprintf(ctl->access.why + len, sizeof ctl->access.why - len,
+			       ". Run raftctl as root, or name a key of your own with --key");
+	return false;
+}
+
+int ctl_open(const struct ctl *ctl, const struct config *config, uint64_t only_id, struct links *ret)
+{
+	int code = links_open(&ctl->access, config, only_id, ret);
+	if (ctl->options.timeout_given)
+		ret->connect_us = min_u64(ctl->options.timeout_ms * 1000u, CONNECT_US_MAX);
+	return code;
+}
+
+int ctl_connect(struct ctl *ctl, uint64_t only_id)
+{
+	const struct config *config = only_id != 0 ? &ctl->known : &ctl->config;
+	if (ctl->links.config == config && ctl->links.only_id == only_id)
+		return CTL_OK;
+	links_close(&ctl->links);
+	return ctl_open(ctl, config, only_id, &ctl->links);
+}
+
+static int await_connection(struct links *links, uint64_t deadline_us)
+{
+	uint64_t until_us =
+		min_u64(clock_us(CLOCK_MONOTONIC) + max_u64(links->connect_us, CONNECT_US_MIN), deadline_us);
+	const struct config_member *first = links->links[0].member;
+	while (links_count_up(links) == 0 && links_count_refused(links) < links->n &&
+	       clock_us(CLOCK_MONOTONIC) < until_us)
+		links_wait(links, until_us);
+	if (links_count_up(links) > 0)
+		return CTL_OK;
+	if (links_report_refusal(links))
+		return CTL_UNREACHABLE;
+	if (links->n == 1)
+		return ctl_fail(CTL_UNREACHABLE,
+				"cannot connect to member %" PRIu64 " at %s. Is it running, and does the packet filter "
+				"there let this host through?",
+				first->id, first->client);
+	return ctl_fail(CTL_UNREACHABLE,
+			"cannot connect to any of the %u members (the first is at %s). " CTL_ARE_THEY_RUNNING, links->n,
+			first->client);
+}
+
+/* Finding the members -------------------------------------------------------------------------------- */
+
+/* Stores the newest list of members in ctl->config. The newest list has the highest log index, even after a recovery, because a
+ * recovered cluster continues its log at a much higher index. */
+static void ask_for_members(struct ctl *ctl, bool first_will_do)
+{
+	static struct config file;
+	struct links *links = &ctl->links;
+	bool answered[RAFT_MEMBERS_MAX] = {false};
+	links_ask_all(links, KV_REQUEST_MEMBERS, links->connect_us, links->connect_us);
+	links->leader_will_do = !first_will_do;
+	if (!first_will_do)
+		engine_want_leader(links->engine, 0);
+	for (const struct link *link; (link = links_next_answer(links)) != NULL;) {
+		struct kv_membership told;
+		if (!membership_from_answer(&link->answer, &told))
+			continue;
+		answered[link - links->links] = true;
+		if (ctl->membership.count == 0 || told.index > ctl->membership.index)
+			ctl->membership = told;
+		if (first_will_do)
+			break;
+	}
+	if (ctl->membership.count == 0)
+		return;
+	bool has_leader = engine_leader_id(links->engine) != 0;
+	links_close(links);
+	file = ctl->config;
+	membership_to_config(&ctl->membership, &ctl->config);
+	/* Without a leader, a member keeps its address from raft.conf if it answered there. The member list can be outdated: after all
+	 * hosts have moved, it keeps their old addresses until a leader is elected. */
+	for (unsigned k = 0; k < file.n_members && !has_leader; k++)
+		for (unsigned j = 0; answered[k] && j < ctl->config.n_members; j++)
+			if (ctl->config.members[j].id == file.members[k].id)
+				ctl->config.members[j] = file.members[k];
+	ctl->known = ctl->config;
+	for (unsigned k = 0; k < file.n_members && ctl->known.n_members < RAFT_MEMBERS_MAX; k++)
+		if (config_find_member(&ctl->config, file.members[k].id) == NULL)
+			ctl->known.members[ctl->known.n_members++] = file.members[k];
+}
+
+void ctl_discover(struct ctl *ctl, enum ctl_list which)
+{
+	ctl->known = ctl->config;
+	if (ctl_read_access(ctl) && ctl_connect(ctl, 0) == CTL_OK)
+		ask_for_members(ctl, which == CTL_LIST_FIRST);
+}
+
+/* Requests ------------------------------------------------------------------------------------------- */
+
+int ctl_submit(struct ctl *ctl, struct request_call *request, void (*take)(void *arg, const struct answer *answer),
+	       void *arg)
+{
+	int code = await_connection(&ctl->links, ctl->deadline_us);
+	if (code != CTL_OK)
+		return code;
+	uint64_t now_ms = clock_ms(CLOCK_MONOTONIC), deadline_ms = ctl->deadline_us / 1000u;
+	request->timeout_ms = deadline_ms > now_ms ? (uint32_t)min_u64(deadline_ms - now_ms, UINT32_MAX) : 1;
+	return links_run(&ctl->links, request, take, arg) ? CTL_OK : ctl_out_of_memory();
+}
+
+struct outcome {
+	bool replied;
+	bool in_doubt;	 /* An attempt to send the request got no answer, so the request may have been executed. */
+	uint8_t refusal; /* The last refusal, as an enum kv_answer. 0: there was no refusal. */
+};
+
+static void take_outcome(void *arg, const struct answer *answer)
+{
+	struct outcome *outcome = arg;
+	outcome->replied = answer->kind == ANSWER_OK;
+	outcome->in_doubt = outcome->replied ? answer->number > 0 : answer->problem->error == LINE_E_UNKNOWN;
+	outcome->refusal = outcome->replied ? 0 : (uint8_t)answer->number;
+}
+
+static int report_no_reply(struct ctl *ctl, const struct ctl_question *question, const struct outcome *outcome)
+{
+	bool writes = question->write, to_leader = question->member == 0;
+	const char *unchanged = writes && !ctl->wrote ? " Nothing was changed." : "";
+	const char *refusal = outcome->refusal != 0 ? kv_answer_text(outcome->refusal) : "";
+	const char *colon = outcome->refusal != 0 ? ": " : "";
+	if (question->former_leader != 0 &&
+	    links_ask_one(&ctl->links, question->former_leader, KV_REQUEST_LEADER, CONNECT_US_MIN / 2) != NULL)
+		return ctl_fail(CTL_TIMEOUT, "no other member became leader in time: member %" PRIu64 " still leads",
+				question->former_leader);
+	if (!to_leader && outcome->refusal == KV_ANSWER_NOT_READY)
+		return ctl_fail(CTL_TIMEOUT, "the member has not received the data of the cluster yet. Try again "
+					     "later, or ask another member");
+	if (outcome->in_doubt)
+		return ctl_fail(CTL_TIMEOUT, "no answer in time. %s",
+				writes ? "The change may or may not have taken effect: check before you repeat it"
+				       : "Try again, or run 'raftctl status'");
+	if (outcome->refusal == KV_ANSWER_DISK_FULL)
+		return ctl_fail(CTL_FAILED, "%s.%s Free some space there, then try again", refusal, unchanged);
+	if (!to_leader)
+		return ctl_fail(CTL_TIMEOUT, "no answer in time%s%s", colon, refusal);
+	return ctl_fail(CTL_TIMEOUT, "no leader answered in time%s%s.%s Run 'raftctl status'", colon, refusal,
+			unchanged);
+}
+
+int ctl_ask(struct ctl *ctl, const struct ctl_question *question)
+{
+	struct request_call request = {.kind = question->member != 0 ? REQUEST_STALE : REQUEST_READ,
+				       .type = question->type,
+				       .expected = LINKS_STREAM_ID,
+				       .value = {question->body, question->size}};
+	struct outcome outcome = {0};
+	int code = ctl_connect(ctl, question->member);
+	if (code != CTL_OK)
+		return code;
+	if (question->member != 0)
+		ctl->deadline_us = ctl_deadline_us(ctl);
+	else
+		engine_want_leader(ctl->links.engine, question->former_leader);
+	code = ctl_submit(ctl, &request, take_outcome, &outcome);
+	if (code != CTL_OK)
+		return code;
+	if (!outcome.replied)
+		return report_no_reply(ctl, question, &outcome);
+	ctl->answer = ctl->links.stream_reply.answer;
+	ctl->answerer_id = ctl->links.stream_reply.member->id;
+	ctl->repeated = outcome.in_doubt;
+	if (ctl->answer.data == NULL)
+		return ctl_out_of_memory();
+	return ctl->answer.answer == KV_ANSWER_OK || question->handles_refusal ? CTL_OK : ctl_refused(ctl);
+}
+
+int ctl_refused(const struct ctl *ctl)
+{
+	if (ctl->answer.answer == KV_ANSWER_REFUSED && ctl->answer.size > 0)
+		return ctl_fail(CTL_FAILED, "the member refused the request: %.*s", (int)ctl->answer.size,
+				(const char *)ctl->answer.data);
+	return ctl_fail(CTL_FAILED, "the member refused the request: %s", kv_answer_text(ctl->answer.answer));
+}
+
+int ctl_ask_status(struct ctl *ctl, struct kv_member_status *ret)
+{
+	int code = ctl_ask(ctl, &(struct ctl_question){.member = ctl->options.id, .type = KV_REQUEST_STATUS});
+	return code != CTL_OK || kv_status_decode(ctl->answer.data, ctl->answer.size, ret) ? code
+											   : ctl_unreadable_answer();
+}
+
+int ctl_ask_membership(struct ctl *ctl, struct kv_membership *ret)
+{
+	int code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_MEMBERS});
+	return code != CTL_OK || membership_from_answer(&ctl->answer, ret) ? code : ctl_unreadable_answer();
+}

@@ -1,0 +1,141 @@
+/* See connection.h. */
+#include "daemon/raftctl/cluster/bridge_connection.h"
+
+#include "kv/client/base/line.h"
+#include "daemon/raftctl/files.h"
+#include "daemon/raftctl/raftctl.h"
+#include "common/base/minmax.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/time.h>
+#include <sys/un.h>
+#include <time.h>
+#include <unistd.h>
+
+#define READ_SIZE 65536u
+
+bool connection_open(struct connection *connection, const char *config_path)
+{
+	static struct config config;
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+	if (connection->fd >= 0)
+		return true;
+	const char *path = config_read(config_path, &config, ctl_ignore_mistake, NULL) == 0 ? config.bridge_socket
+											    : "/run/raft/kv.sock";
+	if (strlen(path) >= sizeof address.sun_path) {
+		(void)snprintf(connection->error_text, sizeof connection->error_text,
+			       "the path of the socket is too long");
+		return false;
+	}
+	memcpy(address.sun_path, path, strlen(path));
+	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (fd >= 0 && connect(fd, (const struct sockaddr *)&address, sizeof address) == 0) {
+		connection->fd = fd;
+		return true;
+	}
+	connection->last_errno = errno;
+	(void)snprintf(connection->error_text, sizeof connection->error_text, "cannot connect to %.110s: %s%s", path,
+		       strerror(errno),
+		       errno == EACCES
+			       ? ". Run raftctl as root. Users in the group raft-client can run it, too, and can "
+				 "read and write all data. For the socket of one application, see raft-bridge(8)"
+			       : "");
+	if (fd >= 0)
+		(void)close(fd);
+	return false;
+}
+
+void connection_close(struct connection *connection)
+{
+	if (connection->fd >= 0)
+		(void)close(connection->fd);
+	connection->fd = -1;
+}
+
+void connection_limit(const struct connection *connection, uint64_t ms)
+{
+	const struct timeval limit = {.tv_sec = (time_t)(ms / 1000), .tv_usec = (suseconds_t)(ms % 1000 * 1000)};
+	(void)setsockopt(connection->fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
+	(void)setsockopt(connection->fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
+}
+
+static bool fail(struct connection *connection, int error)
+{
+	connection->last_errno = error;
+	(void)snprintf(connection->error_text, sizeof connection->error_text, "%s",
+		       error == EAGAIN ? "the bridge has not answered in time"
+				       : "the bridge has closed the connection");
+	return false;
+}
+
+bool connection_write(struct connection *connection, const char *line, size_t len)
+{
+	for (size_t at = 0; at < len;) {
+		ssize_t n = send(connection->fd, line + at, len - at, MSG_NOSIGNAL);
+		if (n < 0 && errno != EINTR)
+			return fail(connection, errno);
+		at += n > 0 ? (size_t)n : 0;
+	}
+	return true;
+}
+
+bool connection_send(struct connection *connection, const char *command, const char *key, const char *value)
+{
+	struct file_text line;
+	FILE *file = file_text_open(&line);
+	(void)fputs(command, file);
+	ctl_add_word(file, key, strlen(key));
+	if (value != NULL)
+		ctl_add_word(file, value, strlen(value));
+	(void)fputc('\n', file);
+	file_text_close(file);
+	bool sent = connection_write(connection, line.bytes, line.len);
+	free(line.bytes);
+	return sent;
+}
+
+/* Returns true if the bridge closed the connection without reading all that was sent. The kernel reports that as EPIPE or ECONNRESET. */
+bool connection_is_unread(const struct connection *connection)
+{
+	return connection->last_errno == EPIPE || connection->last_errno == ECONNRESET;
+}
+
+/* Peeks first and then reads only one line. Later lines stay in the socket, so that poll still reports them. */
+char *connection_read(struct connection *connection)
+{
+	static char line[LINE_SIZE_MAX + READ_SIZE];
+	size_t len = 0;
+	while (len == 0 || line[len - 1] != '\n') {
+		char *at = line + len;
+		ssize_t n = recv(connection->fd, at, min_u64(READ_SIZE, sizeof line - len), MSG_PEEK);
+		const char *end = n > 0 ? memchr(at, '\n', (size_t)n) : NULL;
+		if (n > 0)
+			n = recv(connection->fd, at, end != NULL ? (size_t)(end - at) + 1 : (size_t)n, 0);
+		if (n == 0 || (n < 0 && errno != EINTR)) {
+			(void)fail(connection, n < 0 ? errno : 0);
+			return NULL;
+		}
+		len += n > 0 ? (size_t)n : 0;
+	}
+	line[len - 1] = '\0';
+	return line;
+}
+
+bool connection_is_temporary_error(const char *answer)
+{
+	return begins(answer, "ERR no_quorum ") || begins(answer, "ERR unknown ") || begins(answer, "ERR busy ");
+}
+
+const char *connection_explain(const char *answer)
+{
+	/* An old bridge may answer an unknown command with "too many words", because it counts the words before it looks up the command. */
+	if (!begins(answer, "ERR unknown_command the first word is not a command") &&
+	    !begins(answer, "ERR bad_request too many words"))
+		return answer;
+	return "the bridge of this host is too old: this needs version 0.3 or newer. After an upgrade, run 'systemctl "
+	       "restart raft-bridge'";
+}

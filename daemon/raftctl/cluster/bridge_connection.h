@@ -1,0 +1,47 @@
+/*
+ * A connection to the bridge on this host. It speaks the line protocol, with one request at a time. `raftctl lock` and `raftctl watch`
+ * always use the bridge. Other commands use the bridge only if the user has no access key.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_BRIDGE_CONNECTION_H
+#define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_BRIDGE_CONNECTION_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+static inline bool begins(const char *text, const char *prefix)
+{
+	return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+struct connection {
+	int fd; /* -1: not connected */
+	char error_text[384];
+	int last_errno; /* the errno of the last failure; 0 if the bridge closed the connection */
+};
+
+/* Connects to the bridge's socket that raft.conf names. Also returns true if the connection is already open. */
+bool connection_open(struct connection *connection, const char *config_path);
+void connection_close(struct connection *connection);
+/* Sets the timeout for sending and receiving. After a timeout the connection counts as broken. 0 means no timeout. */
+void connection_limit(const struct connection *connection, uint64_t ms);
+
+/* The next three functions return false or NULL if the connection is broken. */
+bool connection_write(struct connection *connection, const char *line, size_t len);
+/* Sends `command` unchanged, and then the key and the value, which are quoted where necessary. The value may be NULL. */
+bool connection_send(struct connection *connection, const char *command, const char *key, const char *value);
+/* Reads the next line, without its line feed. The line is valid until the next call. */
+char *connection_read(struct connection *connection);
+/* Call this after a failure. True means that the bridge stopped before it read the request, so nothing was executed. */
+bool connection_is_unread(const struct connection *connection);
+
+/* Returns true if a retry may succeed: the cluster has no leader, the bridge is busy, or the bridge is stopping. */
+bool connection_is_temporary_error(const char *answer);
+/* Returns the error text to show for a failed `hold` or `watch`. Bridges before version 0.3 lack these requests, and the text then says
+ * so. */
+const char *connection_explain(const char *answer);
+
+#define CONNECTION_RETRY_US 200000u
+
+#endif

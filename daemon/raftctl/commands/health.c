@@ -1,0 +1,183 @@
+/*
+ * raftctl health: prints the checks of /healthz and /readyz for every member, or only for the member of --id. The command asks the members'
+ * client endpoints, so it works without metrics_listen.
+ */
+#include "daemon/raftctl/raftctl.h"
+
+#include "daemon/raftctl/setup/key_list.h"
+#include "daemon/raftctl/cluster/survey.h"
+#include "daemon/raftctl/terminal.h"
+#include "common/metrics/json.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#define JOINING_NAME "vote"
+#define NEXT_START_NAME "next start"
+#define NAME_SIZE 32u
+
+struct health {
+	struct survey survey;
+	uint64_t checks;
+	const char *healthy_word; /* A member that passes the checks is called "live" or "ready". */
+	/* A member that is still joining counts as unhealthy, because the cluster may not survive another failure until that member
+	 * votes. */
+	bool joining[RAFT_MEMBERS_MAX];
+	/* Reason why a member on this host could not start again. The text is empty for all other members. */
+	char next_start_problem[RAFT_MEMBERS_MAX][KEY_WHY_SIZE];
+	enum key_lists keys;
+};
+
+/* Adds the checks that the members cannot make themselves. */
+static void check_members(struct ctl *ctl, struct health *health)
+{
+	for (unsigned k = 0; k < health->survey.n_members; k++) {
+		const struct page_member *member = &health->survey.members[k];
+		const struct kv_member *listed = kv_membership_find(&ctl->membership, member->id);
+		char *why = health->next_start_problem[k];
+		health->joining[k] = listed != NULL && listed->role == KV_MEMBER_JOINING;
+		if (!ctl_is_member_here(ctl, member->id) ||
+		    (member->told ? ctl_check_next_start(ctl, member->id, why)
+				  : ctl_check_start_files(ctl, member->id, why)))
+			why[0] = '\0';
+	}
+}
+
+static enum page_verdict judge(const struct health *health, unsigned k)
+{
+	if (health->joining[k] || health->next_start_problem[k][0] != '\0')
+		return PAGE_FAILS;
+	return page_judge(&health->survey.members[k], health->checks);
+}
+
+/* Returns the name of a check, which is its text before the colon: "disk" for "disk: answers". */
+static const char *name_check(uint64_t check, char ret[NAME_SIZE])
+{
+	const char *text = kv_check_text(check, false);
+	(void)snprintf(ret, NAME_SIZE, "%.*s", (int)strcspn(text, ":"), text);
+	return ret;
+}
+
+static void print_checks(const struct page_member *member, uint64_t checks)
+{
+	char name[NAME_SIZE], version[PAGE_VERSION_SIZE];
+	page_format_version(version, member->status.version);
+	for (; checks != 0; checks &= checks - 1) {
+		uint64_t check = checks & -checks;
+		bool failed = (page_failed_checks(member) & check) != 0;
+		if ((page_unknown_checks(member) & check) != 0)
+			printf("  [?]%s: unknown, version %s does not tell\n", name_check(check, name), version);
+		else
+			printf("  [%c]%s\n", failed ? '-' : '+', kv_check_text(check, failed));
+	}
+}
+
+static void print_next_start(const struct health *health, unsigned k)
+{
+	if (health->next_start_problem[k][0] != '\0')
+		printf("  [-]" NEXT_START_NAME ": %s\n", health->next_start_problem[k]);
+}
+
+static void print_text(const struct health *health)
+{
+	static const char *const verdicts[] = {
+		[PAGE_FAILS] = "not ", [PAGE_UNKNOWN] = "unknown whether ", [PAGE_PASSES] = ""};
+	const struct survey *survey = &health->survey;
+	for (unsigned k = 0; k < survey->n; k++) {
+		const struct page_member *member = &survey->members[k];
+		if (!survey_shows(survey, k))
+			continue;
+		if (!member->told) {
+			printf("member %" PRIu64 ": %s at %s\n", member->id, survey_explain_absence(survey, k),
+			       member->client);
+			print_next_start(health, k);
+			continue;
+		}
+		printf("member %" PRIu64 ": %s%s\n", member->id, verdicts[judge(health, k)], health->healthy_word);
+		print_checks(member, health->checks);
+		if (health->joining[k])
+			printf("  [-]" JOINING_NAME ": the member copies the data and has no vote yet\n");
+		if ((member->status.alarms & (KV_ALARM_CLUSTER_TIME | KV_ALARM_HOST_CLOCK)) != 0)
+			printf("  the clock at %s differs from the cluster's time by %s\n", member->client,
+			       ctl_signed_span((int64_t)member->status.clock_ahead_ms).text);
+		print_next_start(health, k);
+		for (uint64_t alarms = member->status.alarms; alarms != 0; alarms &= alarms - 1)
+			printf("  [!]%s: %s\n", kv_alarm_name(alarms & -alarms), kv_alarm_text(alarms & -alarms));
+	}
+	if (health->keys == KEY_LISTS_DIFFER)
+		puts("access keys: [!]differ: the members accept different keys; 'raftctl key show' prints which");
+	if (health->keys == KEY_LISTS_COPY_OUTDATED)
+		puts("access keys: [!]outdated copy: a restore would take the old authorized_keys of this host; run "
+		     "'raftctl key save'");
+}
+
+static void write_json(const struct health *health, struct json *json)
+{
+	const struct survey *survey = &health->survey;
+	uint64_t checks = health->checks;
+	json_begin_array(json, "members");
+	for (unsigned k = 0; k < survey->n; k++) {
+		const struct page_member *member = &survey->members[k];
+		uint64_t failed = member->told ? page_failed_checks(member) & checks : 0;
+		uint64_t unknown = member->told ? page_unknown_checks(member) & checks : 0;
+		char name[NAME_SIZE];
+		if (!survey_shows(survey, k))
+			continue;
+		json_begin_object(json, NULL);
+		json_u64(json, "id", member->id);
+		json_bool(json, "reachable", survey->members[k].told);
+		page_write_verdict(json, health->healthy_word, judge(health, k));
+		json_begin_array(json, "failed");
+		for (uint64_t check = 1; check <= checks; check <<= 1)
+			if ((failed & check) != 0)
+				json_string(json, NULL, kv_check_text(check, true));
+		if (health->joining[k])
+			json_string(json, NULL, JOINING_NAME);
+		if (health->next_start_problem[k][0] != '\0')
+			json_string(json, NULL, NEXT_START_NAME);
+		json_end_array(json);
+		json_begin_array(json, "unknown");
+		for (; unknown != 0; unknown &= unknown - 1)
+			json_string(json, NULL, name_check(unknown & -unknown, name));
+		json_end_array(json);
+		json_begin_array(json, "alarms");
+		for (uint64_t alarms = survey->members[k].status.alarms; alarms != 0; alarms &= alarms - 1)
+			json_string(json, NULL, kv_alarm_name(alarms & -alarms));
+		json_end_array(json);
+		json_end_object(json);
+	}
+	json_end_array(json);
+	if (health->keys == KEY_LISTS_DIFFER)
+		json_bool(json, "keys_differ", true);
+	if (health->keys == KEY_LISTS_COPY_OUTDATED)
+		json_bool(json, "keys_copy_outdated", true);
+}
+
+int ctl_health(struct ctl *ctl)
+{
+	struct health health = {.checks = ctl->options.live ? KV_CHECKS_LIVE : KV_CHECKS_READY,
+				.healthy_word = ctl->options.live ? "live" : "ready"};
+	const struct survey *survey = &health.survey;
+	if (ctl->options.live && ctl->options.ready)
+		return ctl_fail(CTL_USAGE, "--live and --ready cannot be used together");
+	if (survey_take(ctl, &health.survey) != CTL_OK)
+		return CTL_FAILED;
+	bool whole_cluster = !ctl->options.live && ctl->options.id == 0, is_healthy;
+	if (whole_cluster && ctl->config.keyed_ports.n_ranges > 0)
+		health.keys = key_lists_compare(ctl);
+	if (!ctl->options.live)
+		check_members(ctl, &health);
+	if (ctl->options.json) {
+		struct json json = ctl_json_begin();
+		write_json(&health, &json);
+		is_healthy = !whole_cluster || backups_report(ctl->config.cluster_name, &json);
+		ctl_json_end(&json);
+	} else {
+		print_text(&health);
+		is_healthy = !whole_cluster || backups_report(ctl->config.cluster_name, NULL);
+	}
+	for (unsigned k = 0; k < survey->n; k++)
+		is_healthy &= !survey_shows(survey, k) || judge(&health, k) == PAGE_PASSES;
+	return survey_reachable(survey) == 0 ? CTL_UNREACHABLE : is_healthy ? CTL_OK : CTL_NEGATIVE;
+}

@@ -1,0 +1,584 @@
+/*
+ * raftctl get, scan, range, count, put, expire, ttl, delete and txn. The command line is turned into a request of the line protocol, and
+ * the answer is printed. Normally an engine in this process executes the request. If the user cannot read an access key, the bridge
+ * executes it instead. Such a user's `status` also goes to the bridge.
+ */
+#include "daemon/raftctl/raftctl.h"
+
+#include "kv/client/base/key_space.h"
+#include "kv/client/line/line_protocol.h"
+#include "daemon/raftctl/cluster/bridge_connection.h"
+#include "daemon/raftctl/files.h"
+#include "common/base/clock.h"
+#include "common/metrics/json.h"
+#include "kv/store/store.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+struct client {
+	struct ctl *ctl;
+	bool may_write;
+	int input_argument; /* the index of the argument that standard input replaces; 0: none */
+	struct line_word input;
+	uint8_t last_key[KV_KEY_SIZE_MAX]; /* scan and range continue after this key. */
+	size_t last_key_size;		   /* 0: the scan starts at the beginning */
+	struct json json;
+	bool has_printed;
+	int exit_code; /* the exit status after ask() or read_next() has returned NULL */
+	struct connection connection; /* to the bridge */
+
+	/* The remaining fields are used with the engine in this process. */
+	struct line_protocol protocol;
+	struct speaker speaker;
+	struct pool pool;
+	struct buffer unread_lines;
+	bool has_connected;
+	uint64_t revision, deleted; /* The revision and the number of deleted keys from the engine's last answer. */
+};
+
+static bool is(const struct client *client, const char *command)
+{
+	return strcmp(client->ctl->command, command) == 0;
+}
+
+/* Checking arguments and printing results ------------------------------------------------------------- */
+
+int ctl_check_key(const char *key)
+{
+	size_t size = strlen(key);
+	if (size >= 1 && size <= KV_KEY_SIZE_MAX)
+		return CTL_OK;
+	return ctl_fail(CTL_USAGE, "the key has %zu bytes. 1 to %u are allowed", size, KV_KEY_SIZE_MAX);
+}
+
+/* Returns the argument index of the value in the txn step at *at, and advances *at to the next step. Returns 0 if the step has no value or
+ * is malformed. The parser of the line protocol reports malformed steps later. */
+static int next_value(const struct ctl *ctl, int *at)
+{
+	const char *step = ctl->arguments[*at];
+	bool puts = strcmp(step, "put") == 0;
+	int key = *at + 1;
+	if (puts && key < ctl->n_arguments && strcmp(ctl->arguments[key], "-t") == 0)
+		key += 2;
+	if (puts && key < ctl->n_arguments && strcmp(ctl->arguments[key], "--") == 0)
+		key++;
+	bool has_value = puts || strcmp(step, "equal") == 0;
+	*at = key + (has_value || strcmp(step, "if") == 0 ? 2 : 1);
+	return has_value && key + 1 < ctl->n_arguments ? key + 1 : 0;
+}
+
+/* Reads standard input if the value of put, or one value in the steps of txn, is "-". */
+static int read_input(struct client *client)
+{
+	static uint8_t data[KV_VALUE_SIZE_MAX + 1u];
+	const struct ctl *ctl = client->ctl;
+	if (is(client, "put") && strcmp(ctl->arguments[1], "-") == 0)
+		client->input_argument = 1;
+	for (int at = 0; is(client, "txn") && at < ctl->n_arguments;) {
+		int argument = next_value(ctl, &at);
+		if (argument == 0 || strcmp(ctl->arguments[argument], "-") != 0)
+			continue;
+		if (client->input_argument != 0)
+			return ctl_fail(CTL_USAGE, "two values are '-', but standard input has only one value. Nothing "
+						   "was written");
+		client->input_argument = argument;
+	}
+	if (client->input_argument == 0)
+		return CTL_OK;
+	client->input = (struct line_word){data, fread(data, 1, sizeof data, stdin)};
+	if (ferror(stdin) != 0)
+		return ctl_fail(CTL_FAILED, "cannot read the value from standard input: %s", strerror(errno));
+	if (client->input.size > KV_VALUE_SIZE_MAX)
+		return ctl_fail(CTL_USAGE, "the value is too long: at most %u bytes are allowed", KV_VALUE_SIZE_MAX);
+	return CTL_OK;
+}
+
+static int check_delete(const struct ctl *ctl)
+{
+	const char *key = ctl->arguments[0];
+	if (!ctl->options.prefix && ctl->options.yes)
+		return ctl_fail(CTL_USAGE, "--yes is only for delete -p");
+	if (!ctl->options.prefix)
+		return ctl_check_key(key);
+	if (strlen(key) > KV_KEY_SIZE_MAX)
+		return ctl_fail(CTL_USAGE, "a prefix has at most %u bytes", KV_KEY_SIZE_MAX);
+	if (*key == '\0' && !ctl->options.yes)
+		return ctl_fail(CTL_USAGE, "an empty prefix means all keys. To delete everything, add --yes");
+	return CTL_OK;
+}
+
+/* Returns true if the bytes contain a control character other than a line end or a tab. C1 controls count too, both as single bytes and in
+ * UTF-8. */
+static bool controls_terminal(const uint8_t *data, size_t size)
+{
+	unsigned n_following = 0; /* Number of continuation bytes that the current UTF-8 character still needs. */
+	for (size_t k = 0; k < size; k++) {
+		uint8_t byte = data[k];
+		bool follows = n_following > 0 && (byte & 0xc0) == 0x80;
+		bool ends_line = byte == '\n' || (byte == '\r' && k + 1 < size && data[k + 1] == '\n');
+		bool is_c1 = byte >= 0x80 && byte < 0xa0 && (!follows || data[k - 1] == 0xc2);
+		if ((byte < 0x20 && !ends_line && byte != '\t') || byte == 0x7f || is_c1)
+			return true;
+		n_following = follows ? n_following - 1 : byte >= 0xf0 ? 3 : byte >= 0xe0 ? 2 : byte >= 0xc2 ? 1 : 0;
+	}
+	return false;
+}
+
+/* Prints the item's key and revision as an object that stays open. */
+static void begin_item(struct json *json, const char *name, const struct kv_item *item)
+{
+	json_begin_object(json, name);
+	json_bytes(json, "key", item->key, item->key_size);
+	json_u64(json, "revision", item->revision);
+}
+
+/* Prints a key as JSON, or as words of the line protocol. The words begin with the revision unless `tag` is NULL. */
+static void print_item(struct client *client, const char *tag, const struct kv_item *item)
+{
+	if (client->ctl->options.json) {
+		begin_item(&client->json, NULL, item);
+		if (item->value != NULL)
+			json_bytes(&client->json, "value", item->value, item->value_size);
+		else if (!client->ctl->options.keys)
+			json_null(&client->json, "value");
+		json_end_object(&client->json);
+		return;
+	}
+	if (tag != NULL)
+		printf("%s%" PRIu64 " ", tag, item->revision);
+	ctl_print_word(stdout, item->key, item->key_size);
+	if (item->value != NULL)
+		ctl_add_word(stdout, item->value, item->value_size);
+	(void)putchar('\n');
+}
+
+static void print_value(struct client *client, const struct kv_item *item)
+{
+	bool as_json = client->ctl->options.json;
+	if (as_json)
+		print_item(client, NULL, item);
+	/* A value with control characters is printed quoted, so that the value cannot control the terminal. */
+	else if (isatty(STDOUT_FILENO) == 1 && controls_terminal(item->value, item->value_size))
+		ctl_print_word(stdout, item->value, item->value_size);
+	else
+		/* check_output reports write errors at the end. */
+		(void)fwrite(item->value, 1, item->value_size, stdout);
+	/* A terminal gets a line feed, so that the prompt starts on a new line. A script gets the exact bytes. */
+	if (as_json || isatty(STDOUT_FILENO) == 1)
+		(void)putchar('\n');
+}
+
+static void print_ttl(const struct ctl *ctl, uint64_t revision, bool has_deadline, uint64_t left_ms)
+{
+	if (ctl->options.json) {
+		struct json json = ctl_json_begin();
+		json_u64(&json, "revision", revision);
+		json_u64_or_null(&json, "ttl_ms", has_deadline, left_ms);
+		ctl_json_end(&json);
+	} else if (has_deadline) {
+		printf("%" PRIu64 "ms\n", left_ms); /* `raftctl expire` accepts a duration in this format. */
+	} else {
+		puts("never");
+	}
+}
+
+static int refuse_steps(const struct ctl *ctl, const char *problem)
+{
+	const char *first = ctl->arguments[0];
+	if (begins(first, "if ") || begins(first, "equal ") || begins(first, "get ") || begins(first, "put ") ||
+	    begins(first, "delete "))
+		return ctl_fail(CTL_USAGE,
+				"'%.60s' is one argument. Write each word of a step as an argument of its own, for "
+				"example: raftctl txn put KEY 'a value'",
+				first);
+	return ctl_fail(CTL_USAGE, "%s", problem);
+}
+
+/* Choosing between bridge and engine ------------------------------------------------------------------ */
+
+bool ctl_needs_bridge(struct ctl *ctl)
+{
+	static const char *const names[] = {"private/operator.key", "private/bridge.key"};
+	if (ctl->options.key_path != NULL || ctl_read_access(ctl))
+		return false;
+	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++)
+		if (access(path_beside(ctl->options.config_path, names[k]).text, R_OK) < 0 && errno == EACCES)
+			return true;
+	return false;
+}
+
+/* Sending the request --------------------------------------------------------------------------------- */
+
+static void format_request(const struct client *client, struct file_text *ret)
+{
+	const struct ctl *ctl = client->ctl;
+	const struct ctl_options *options = &ctl->options;
+	FILE *file = file_text_open(ret);
+	(void)fprintf(file, "%s%s%s%s", ctl->command, options->stale ? " -s" : "", options->keys ? " -k" : "",
+		      options->prefix ? " -p" : "");
+	if (options->ttl != NULL) {
+		(void)fputs(" -t", file);
+		ctl_add_word(file, options->ttl, strlen(options->ttl));
+	}
+	if (client->last_key_size > 0) {
+		(void)fputs(" -a", file);
+		ctl_add_word(file, client->last_key, client->last_key_size);
+	}
+	if (is(client, "scan") || is(client, "range") || is(client, "count") || is(client, "expire") ||
+	    is(client, "ttl"))
+		(void)fputs(" --", file);
+	for (int k = 0; k < ctl->n_arguments; k++) {
+		if (k > 0 && k == client->input_argument)
+			ctl_add_word(file, client->input.data, client->input.size);
+		else
+			ctl_add_word(file, ctl->arguments[k], strlen(ctl->arguments[k]));
+	}
+	(void)fputc('\n', file);
+	file_text_close(file);
+}
+
+/* Prints the error and returns its exit status. `error` is the answer line, or NULL if the bridge did not answer. */
+static int report(const struct client *client, const char *error)
+{
+	if (error == NULL)
+		return ctl_fail(CTL_TIMEOUT, "%s%s", client->connection.error_text,
+				client->may_write
+					? ". A change may or may not have taken effect: check before you repeat it"
+					: "");
+	const char *text = begins(error, "ERR ") ? strchr(error + strlen("ERR "), ' ') : NULL;
+	if (text == NULL)
+		return ctl_fail(CTL_FAILED, "the bridge sent an answer that this version of raftctl cannot read");
+	if (is(client, "txn") && begins(error, "ERR bad_request "))
+		return refuse_steps(client->ctl, text + 1);
+	if (client->deleted > 0)
+		return ctl_fail(CTL_TIMEOUT,
+				"the request failed. %" PRIu64
+				" keys were deleted before that. Run the command again for the others",
+				client->deleted);
+	/* The engine's messages for timeouts are worded for the bridge, so raftctl replaces them. */
+	if (!client->ctl->asks_bridge && begins(error, "ERR unknown no answer"))
+		return ctl_fail(CTL_TIMEOUT,
+				"no answer in time. The change may or may not have taken effect: check before "
+				"you repeat it");
+	if (!client->ctl->asks_bridge && !begins(error, "ERR unknown ") && strstr(error, "request_timeout_ms") != NULL)
+		return ctl_fail(CTL_TIMEOUT, "no %s answered in time.%s Run 'raftctl status'",
+				client->ctl->options.stale ? "member" : "leader",
+				client->may_write ? " Nothing was changed." : "");
+	if (begins(error, "ERR bad_request ") || begins(error, "ERR too_big "))
+		return ctl_fail(CTL_USAGE, "%s", text + 1);
+	return ctl_fail(connection_is_temporary_error(error) ? CTL_TIMEOUT : CTL_FAILED, "%s", text + 1);
+}
+
+static char *give_up(struct client *client, int code)
+{
+	client->exit_code = code;
+	return NULL;
+}
+
+static char *read_next(struct client *client)
+{
+	struct buffer *unread_lines = &client->unread_lines;
+	if (client->ctl->asks_bridge) {
+		char *line = connection_read(&client->connection);
+		return line != NULL ? line : give_up(client, report(client, NULL));
+	}
+	char *end =
+		unread_lines->len > 0 ? memchr(unread_lines->bytes + unread_lines->at, '\n', unread_lines->len) : NULL;
+	if (end == NULL)
+		return give_up(client, ctl_out_of_memory());
+	char *line = (char *)unread_lines->bytes + unread_lines->at;
+	*end = '\0';
+	unread_lines->at += (uint32_t)(end + 1 - line);
+	unread_lines->len -= (uint32_t)(end + 1 - line);
+	return line;
+}
+
+/* Sends the request to the bridge. If the bridge stops before it has read the request, the request is sent again to the restarted
+ * bridge. */
+static char *ask_bridge(struct client *client, const struct file_text *request)
+{
+	const struct ctl_options *options = &client->ctl->options;
+	uint64_t end_us = ctl_deadline_us(client->ctl);
+	/* Without a bridge, `status` fails with CTL_FAILED. CTL_UNREACHABLE would claim that no member answers, although no member was
+	 * asked. */
+	enum ctl_exit without_bridge = is(client, "status") ? CTL_FAILED : CTL_UNREACHABLE;
+	char *line;
+	do {
+		connection_close(&client->connection);
+		if (!connection_open(&client->connection, options->config_path))
+			return give_up(client, ctl_fail(without_bridge, "%s", client->connection.error_text));
+		/* Without --timeout, raftctl waits longer so that the bridge times out first. Only the bridge's answer can say whether a
+		 * write took effect. */
+		connection_limit(&client->connection,
+				 options->timeout_given ? options->timeout_ms : 4u * options->timeout_ms);
+		if (connection_write(&client->connection, request->bytes, request->len) &&
+		    (line = connection_read(&client->connection)) != NULL)
+			return line;
+	} while (connection_is_unread(&client->connection) && clock_us(CLOCK_MONOTONIC) < end_us);
+	return give_up(client, report(client, NULL));
+}
+
+static void take_answer(void *arg, const struct answer *answer)
+{
+	struct client *client = arg;
+	struct output output = {.pool = &client->pool, .buffer = &client->unread_lines};
+	client->revision = answer->number;
+	client->deleted = answer->total;
+	client->protocol.codec.write(&client->speaker, answer, &output);
+}
+
+static char *ask_engine(struct client *client, const struct file_text *request)
+{
+	struct ctl *ctl = client->ctl;
+	struct codec_input input = {0};
+	int code = CTL_OK;
+	ctl->deadline_us = ctl_deadline_us(ctl);
+	if (client->protocol.codec.read(&client->speaker, (uint8_t *)request->bytes, request->len, &input) !=
+	    CODEC_CALL) {
+		take_answer(client, &(struct answer){.kind = ANSWER_PROBLEM, .problem = &input.problem});
+	} else if ((code = ctl_connect(ctl, ctl->options.id)) == CTL_OK) {
+		client->has_connected = true;
+		code = ctl_submit(ctl, &input.call, take_answer, client);
+	}
+	return code == CTL_OK ? read_next(client) : give_up(client, code);
+}
+
+/* Sends the request and returns the first line of the answer. After an error it sets client->exit_code and returns NULL. */
+static char *ask(struct client *client)
+{
+	struct file_text request;
+	format_request(client, &request);
+	char *line = client->ctl->asks_bridge ? ask_bridge(client, &request) : ask_engine(client, &request);
+	free(request.bytes);
+	if (line != NULL && begins(line, "ERR ") && !begins(line, "ERR partial "))
+		return give_up(client, report(client, line));
+	return line;
+}
+
+/* Printing the answer --------------------------------------------------------------------------------- */
+
+/* Splits the text into words and decodes them in place. Returns false if the text is malformed or empty. */
+static bool split(char *text, struct line *ret_line)
+{
+	return line_split((uint8_t *)text, strlen(text), ret_line) == LINE_OK && ret_line->n_words > 0;
+}
+
+static uint64_t number_of(const struct line *line, unsigned k)
+{
+	uint64_t number = 0;
+	return k < line->n_words && line_read_u64(&line->words[k], &number) ? number : 0;
+}
+
+/* Converts a line "KEY REVISION KEY [VALUE]" to an item. */
+static struct kv_item item_of(const struct line *line)
+{
+	struct kv_item item = {.revision = number_of(line, 1)};
+	if (line->n_words > 2) {
+		item.key = line->words[2].data;
+		item.key_size = (uint16_t)line->words[2].size;
+	}
+	if (line->n_words > 3) {
+		item.value = line->words[3].data;
+		item.value_size = (uint32_t)line->words[3].size;
+	}
+	return item;
+}
+
+static int print_single(struct client *client)
+{
+	const struct ctl *ctl = client->ctl;
+	struct line line;
+	char *text = ask(client);
+	if (text == NULL)
+		return client->exit_code;
+	bool is_value = begins(text, "VALUE "), is_count = begins(text, "COUNT "), is_ttl = begins(text, "TTL ");
+	if (begins(text, "NOT_FOUND"))
+		return ctl_fail(CTL_NEGATIVE, "not found: %s", ctl->arguments[0]);
+	if (!split(text, &line) || line.n_words < (is_value || is_count || is_ttl ? 3 : 2))
+		return report(client, "");
+	uint64_t revision = number_of(&line, 1), number = number_of(&line, 2);
+	if (is_value) {
+		const struct kv_item item = {.key = (const uint8_t *)ctl->arguments[0],
+					     .key_size = (uint16_t)strlen(ctl->arguments[0]),
+					     .value = line.words[2].data,
+					     .value_size = (uint32_t)line.words[2].size,
+					     .revision = revision};
+		print_value(client, &item);
+	} else if (is_count) {
+		printf(ctl->options.json ? "{\"count\":%" PRIu64 "}\n" : "%" PRIu64 "\n", number);
+	} else if (is_ttl) {
+		/* The answer's third word is either the TTL as a number or the word "never". */
+		print_ttl(ctl, revision, line.words[2].data[0] != 'n', number);
+	} else {
+		printf(ctl->options.json ? "{\"revision\":%" PRIu64 "}\n" : "OK %" PRIu64 "\n", revision);
+	}
+	return CTL_OK;
+}
+
+/* Prints the keys of an answer that begins with the line `text`. Returns the first line after them, or NULL as read_next does. */
+static char *print_keys(struct client *client, const char *tag, char *text)
+{
+	for (struct line line; text != NULL && begins(text, "KEY "); text = read_next(client)) {
+		if (!split(text, &line))
+			return give_up(client, report(client, ""));
+		const struct kv_item item = item_of(&line);
+		print_item(client, tag, &item);
+		client->has_printed = true;
+	}
+	return text;
+}
+
+/* Prints the first page, which begins with the line `text`, and then asks for the further pages. */
+static int print_pages(struct client *client, char *text)
+{
+	for (struct line line;; text = ask(client)) {
+		text = print_keys(client, client->ctl->options.revisions ? "" : NULL, text);
+		if (text == NULL)
+			return client->exit_code;
+		if (!begins(text, "MORE "))
+			return begins(text, "OK ") ? CTL_OK : report(client, text);
+		if (!split(text, &line) || line.n_words != 3 || line.words[2].size > sizeof client->last_key)
+			return report(client, "");
+		memcpy(client->last_key, line.words[2].data, line.words[2].size);
+		client->last_key_size = line.words[2].size;
+	}
+}
+
+/* After a failure, the list ends visibly incomplete. */
+static int print_range(struct client *client)
+{
+	char *text = ask(client);
+	if (!client->ctl->asks_bridge && !client->has_connected)
+		return client->exit_code; /* The request failed before any member was asked. */
+	if (client->ctl->options.json)
+		json_begin_array(&client->json, NULL);
+	int code = print_pages(client, text);
+	if (!client->ctl->options.json)
+		return code != CTL_OK && client->has_printed ? ctl_mark_incomplete(code) : code;
+	if (code == CTL_OK)
+		json_end_array(&client->json);
+	(void)putchar('\n');
+	return code;
+}
+
+/* Prints the bridge's status line for each member unchanged. */
+static int print_status(struct client *client)
+{
+	bool has_leader = false, has_answer = false;
+	char *text = ask(client);
+	for (; text != NULL && begins(text, "member "); text = read_next(client)) {
+		has_leader |= strstr(text, " leader term ") != NULL;
+		has_answer |= strstr(text, " term ") != NULL;
+		puts(text);
+	}
+	if (text == NULL)
+		return client->exit_code;
+	return has_leader ? CTL_OK : has_answer ? CTL_NEGATIVE : CTL_UNREACHABLE;
+}
+
+/* txn ------------------------------------------------------------------------------------------------------- */
+
+/* Adds the numbers of the steps that were not executed. The text looks like "ERR partial step 65, 66: not executed …". */
+static void write_left_out(struct json *json, char *text)
+{
+	json_begin_array(json, "left_out");
+	for (char *at = text + strcspn(text, "0123456789"); *at >= '0' && *at <= '9'; at += strspn(at, ", "))
+		json_u64(json, NULL, strtoull(at, &at, 10));
+	json_end_array(json);
+}
+
+/* Prints the key whose condition has failed. `text` is the MISMATCH line of a transaction's answer. */
+static int print_mismatch(struct client *client, char *text)
+{
+	struct line line;
+	if (!split(text, &line))
+		return report(client, "");
+	struct kv_item item = item_of(&line);
+	item.value = NULL;
+	if (!client->ctl->options.json) {
+		print_item(client, "MISMATCH ", &item);
+		return CTL_NEGATIVE;
+	}
+	struct json json = ctl_json_begin();
+	json_bool(&json, "done", false);
+	begin_item(&json, "mismatch", &item);
+	json_end_object(&json);
+	ctl_json_end(&json);
+	return CTL_NEGATIVE;
+}
+
+/* Prints the last line of a transaction's answer. `keys` holds the JSON array elements for the keys that were read. */
+static int print_end(struct client *client, char *text, const struct file_text *keys)
+{
+	bool done = begins(text, "OK ");
+	uint64_t revision = done ? strtoull(text + 3, NULL, 10) : client->revision;
+	if (!done && !begins(text, "ERR partial "))
+		return begins(text, "MISMATCH ") ? print_mismatch(client, text) : report(client, text);
+	if (client->ctl->options.json) {
+		struct json json = ctl_json_begin();
+		json_bool(&json, "done", done);
+		if (done || !client->ctl->asks_bridge) /* The bridge's "ERR partial" line lacks the revision. */
+			json_u64(&json, "revision", revision);
+		json_begin_array(&json, "keys");
+		(void)fwrite(keys->bytes, 1, keys->len, stdout);
+		json_end_array(&json);
+		if (!done)
+			write_left_out(&json, text);
+		ctl_json_end(&json);
+	} else if (done) {
+		printf("OK %" PRIu64 "\n", revision);
+	}
+	return done ? CTL_OK : ctl_fail(CTL_FAILED, "%s", text + strlen("ERR partial "));
+}
+
+/* The JSON document has the revision before the keys, but the answer has the revision last. So the keys are collected in memory first. */
+static int print_transaction(struct client *client)
+{
+	struct file_text keys;
+	client->json.file = file_text_open(&keys);
+	char *text = print_keys(client, "KEY ", ask(client));
+	file_text_close(client->json.file);
+	int code = text != NULL ? print_end(client, text, &keys) : client->exit_code;
+	free(keys.bytes);
+	return code;
+}
+
+/* Running the command --------------------------------------------------------------------------------- */
+
+static int run(struct client *client)
+{
+	const struct ctl *ctl = client->ctl;
+	if (ctl->options.id != 0 && ctl->asks_bridge)
+		return ctl_fail(CTL_USAGE, "--id asks a member, and this user cannot read an access key of this host. "
+					   "Leave out --id to ask the bridge at its socket, or run raftctl as root");
+	if (ctl->options.id != 0 && !ctl->options.stale)
+		return ctl_fail(CTL_USAGE,
+				"this asks the leader. Leave out --id, or add -s to read the copy of one member");
+	int code = is(client, "delete") ? check_delete(ctl) : read_input(client);
+	if (code != CTL_OK)
+		return code;
+	if (is(client, "status"))
+		return print_status(client);
+	if (is(client, "txn"))
+		return print_transaction(client);
+	return is(client, "scan") || is(client, "range") ? print_range(client) : print_single(client);
+}
+
+int ctl_kv(struct ctl *ctl)
+{
+	struct client client = {.ctl = ctl, .json.file = stdout, .connection.fd = -1};
+	client.may_write = is(&client, "put") || is(&client, "expire") || is(&client, "delete") || is(&client, "txn");
+	line_protocol_init(&client.protocol);
+	client.speaker = (struct speaker){.codec = &client.protocol.codec, .space = &key_space_all};
+	int code = run(&client);
+	buffer_release(&client.pool, &client.unread_lines);
+	pool_fini(&client.pool);
+	line_protocol_fini(&client.protocol);
+	connection_close(&client.connection);
+	return code;
+}

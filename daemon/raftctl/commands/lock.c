@@ -1,0 +1,348 @@
+/*
+ * raftctl lock: runs a job (job.h) while holding a key. Without a command, raftctl holds the key until it gets a signal.
+ *
+ * raftctl is a client of the bridge on this host. The bridge removes the key when the connection ends (kv/client/engine/holds.c). After a
+ * restart of the bridge, raftctl takes the key again with the same value and gets a new token. The job knows only its first token, so the
+ * job is ended then, unless --keep-running is given.
+ *
+ * The key lasts ten seconds, and the bridge renews it every three seconds. So after a read has found the key, no other host can get it for
+ * seven seconds, even if the bridge or the network fails. raftctl reads the key twice a second, and each successful read extends the job's
+ * deadlines.
+ */
+#include "daemon/raftctl/raftctl.h"
+
+#include "kv/client/base/line.h"
+#include "daemon/raftctl/cluster/bridge_connection.h"
+#include "daemon/raftctl/commands/job.h"
+#include "common/base/clock.h"
+#include "common/base/minmax.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/signalfd.h>
+#include <unistd.h>
+
+#define WAIT_LONG "1h" /* Without --wait, raftctl waits for the key forever, in requests of one hour each. */
+#define READ_EVERY_MS 500u
+#define TERM_AFTER_MS 5000u /* The job gets SIGTERM five seconds after the last read that found the key. */
+#define KILL_AFTER_MS 6500u /* The job gets SIGKILL 6.5 seconds after the last read that found the key. */
+#define VALUE_SIZE 320u
+
+struct lock {
+	const struct ctl *ctl;
+	const char *key;
+	const char *value;
+	struct connection connection;
+	uint64_t token;
+	uint64_t confirmed_ms; /* The last read that found the key was sent at this time. */
+	uint64_t last_read_sent_ms;
+	bool read_in_flight;
+	bool token_ended; /* The job was told to end, because a restart of the bridge ends the validity of the lock's token. */
+	struct job job;
+	int signal_fd;
+	char own_value[VALUE_SIZE];
+};
+
+/* Taking the key --------------------------------------------------------------------------------------- */
+
+/* Sends the request with the key and the optional value, and reads the answer. Returns false if the connection is broken. */
+static bool ask(struct lock *lock, const char *request, const char *value, char **ret_answer)
+{
+	return connection_send(&lock->connection, request, lock->key, value) &&
+	       (*ret_answer = connection_read(&lock->connection)) != NULL;
+}
+
+/* Tries once to take the key. Returns CTL_OK, CTL_HELD if another client has the key, CTL_UNREACHABLE if a retry may help, or
+ * CTL_FAILED. */
+static int try_hold(struct lock *lock, const char *wait, char **ret_answer)
+{
+	char request[64];
+	if (!connection_open(&lock->connection, lock->ctl->options.config_path))
+		return CTL_UNREACHABLE;
+	(void)snprintf(request, sizeof request, wait != NULL ? "hold -w %s --" : "hold --", wait);
+	if (!ask(lock, request, lock->value, ret_answer)) {
+		connection_close(&lock->connection);
+		return CTL_UNREACHABLE;
+	}
+	if (begins(*ret_answer, "OK ")) {
+		lock->token = strtoull(*ret_answer + 3, NULL, 10);
+		return CTL_OK;
+	}
+	if (begins(*ret_answer, "HELD "))
+		return CTL_HELD;
+	return connection_is_temporary_error(*ret_answer) ? CTL_UNREACHABLE : CTL_FAILED;
+}
+
+static int take(struct lock *lock)
+{
+	const char *wait = lock->ctl->options.wait;
+	const struct line_word word = {(const uint8_t *)wait, wait != NULL ? strlen(wait) : 0};
+	const char *mistake;
+	uint8_t deadline;
+	uint64_t time;
+	bool waits = wait == NULL, told = false;
+	char *answer = NULL;
+	int code;
+	if (wait != NULL && strspn(wait, "0") == strlen(wait))
+		wait = NULL;
+	else if (wait != NULL && (mistake = line_read_ttl(&word, &deadline, &time)) != NULL)
+		return ctl_fail(CTL_USAGE, "--wait %s: %s", wait, mistake);
+	while ((code = try_hold(lock, waits ? WAIT_LONG : wait, &answer)) != CTL_OK) {
+		if (code == CTL_FAILED)
+			return ctl_fail(CTL_FAILED, "cannot hold %s: %s", lock->key, connection_explain(answer));
+		if (code == CTL_HELD && !waits)
+			return ctl_fail(CTL_HELD, "another client holds %s: %s", lock->key, answer + 5);
+		bool is_denied = lock->connection.fd < 0 && lock->connection.last_errno == EACCES;
+		if (code == CTL_UNREACHABLE && (!waits || is_denied))
+			return ctl_fail(lock->connection.fd < 0 ? CTL_UNREACHABLE : CTL_TIMEOUT, "cannot hold %s: %s",
+					lock->key, lock->connection.fd < 0 ? lock->connection.error_text : answer);
+		if (code == CTL_UNREACHABLE && !told)
+			ctl_note("waiting for the bridge: %s",
+				 lock->connection.fd < 0 ? lock->connection.error_text : answer);
+		told = true;
+		if (code == CTL_UNREACHABLE)
+			(void)usleep(CONNECTION_RETRY_US);
+	}
+	return CTL_OK;
+}
+
+/* Keeping the key -------------------------------------------------------------------------------------- */
+
+static struct job_deadlines deadlines_of(const struct lock *lock)
+{
+	return (struct job_deadlines){.term_ms = lock->token_ended ? 0 : lock->confirmed_ms + TERM_AFTER_MS,
+				      .kill_ms = lock->confirmed_ms + KILL_AFTER_MS};
+}
+
+static void confirm(struct lock *lock, uint64_t sent_ms)
+{
+	lock->confirmed_ms = sent_ms;
+	job_set_deadlines(&lock->job, deadlines_of(lock));
+}
+
+static int ms_until(uint64_t end_ms)
+{
+	uint64_t now_ms = clock_ms(CLOCK_BOOTTIME);
+	return end_ms > now_ms ? (int)(end_ms - now_ms) : 0;
+}
+
+static bool shows_token(const struct lock *lock, const char *answer)
+{
+	return begins(answer, "VALUE ") && strtoull(answer + 6, NULL, 10) == lock->token;
+}
+
+/* Checks that raftctl still holds the key before the job starts. The answer to `hold` may be outdated, because the bridge or raftctl may
+ * have been paused. */
+static int confirm_first(struct lock *lock)
+{
+	char *answer = NULL;
+	lock->confirmed_ms = lock->last_read_sent_ms = clock_ms(CLOCK_BOOTTIME);
+	connection_limit(&lock->connection, TERM_AFTER_MS);
+	bool answered = ask(lock, "get", NULL, &answer);
+	connection_limit(&lock->connection, 0);
+	if (answered && shows_token(lock, answer))
+		return CTL_OK;
+	return ctl_fail(CTL_FAILED, "lost %s at once: %s", lock->key, answered ? answer : lock->connection.error_text);
+}
+
+static void send_read(struct lock *lock)
+{
+	lock->read_in_flight = true;
+	lock->last_read_sent_ms = clock_ms(CLOCK_BOOTTIME);
+	/* A failed send is ignored, because reading the answer detects a closed connection. */
+	(void)connection_send(&lock->connection, "get", lock->key, NULL);
+}
+
+/* Takes the key again after the bridge has ended or restarted. That is possible because the key expires only some seconds after the
+ * bridge ends. Returns false if the key is lost: it is gone, or a new revision shows that another client has held it meanwhile. */
+static bool take_again(struct lock *lock, uint64_t end_ms)
+{
+	char *answer = NULL;
+	lock->read_in_flight = false;
+	for (; ms_until(end_ms) > 0; (void)usleep(CONNECTION_RETRY_US)) {
+		connection_close(&lock->connection);
+		if (!connection_open(&lock->connection, lock->ctl->options.config_path))
+			continue;
+		/* The wait needs a limit, because the bridge answers late if it cannot reach a majority. */
+		connection_limit(&lock->connection, (uint64_t)ms_until(end_ms) + 1);
+		uint64_t sent_ms = clock_ms(CLOCK_BOOTTIME);
+		if (!ask(lock, "get", NULL, &answer))
+			continue;
+		if (begins(answer, "NOT_FOUND") || (begins(answer, "VALUE ") && !shows_token(lock, answer)))
+			return false;
+		if (begins(answer, "VALUE ") && try_hold(lock, NULL, &answer) == CTL_OK) {
+			connection_limit(&lock->connection, 0);
+			job_guard(&lock->job, lock->connection.fd);
+			confirm(lock, sent_ms);
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Releases the key and waits for the answer, so that the key is free when raftctl exits. */
+static void release(struct lock *lock)
+{
+	char *line;
+	/* Limit the wait for the answer, because the bridge may hang. */
+	connection_limit(&lock->connection, lock->ctl->options.timeout_ms);
+	if (ask(lock, "release --", NULL, &line) && lock->read_in_flight)
+		/* The first answer belonged to an earlier `get`, so the answer to `release` is still to be read. */
+		(void)connection_read(&lock->connection);
+}
+
+/* Ends the job after the key was lost. The connection stays open until the job has ended, because closing it would make the bridge release
+ * the key. */
+static int give_up(struct lock *lock, const char *why)
+{
+	uint64_t kill_ms = clock_ms(CLOCK_BOOTTIME) + KILL_AFTER_MS - TERM_AFTER_MS,
+		 latest_ms = deadlines_of(lock).kill_ms;
+	int code = CTL_FAILED;
+	job_set_deadlines(&lock->job, (struct job_deadlines){.kill_ms = min_u64(kill_ms, latest_ms)});
+	ctl_note("lost %s: %s", lock->key, why);
+	(void)job_reap(&lock->job, true, &code);
+	return code != CTL_OK ? code : CTL_FAILED;
+}
+
+/* Handles one signal: reaps the job on SIGCHLD, and forwards other signals to the command. Returns true if raftctl should exit with
+ * *ret_code. */
+static bool take_signal(struct lock *lock, int *ret_code)
+{
+	struct signalfd_siginfo info;
+	if (read(lock->signal_fd, &info, sizeof info) != (ssize_t)sizeof info)
+		return false;
+	if (info.ssi_signo == SIGCHLD)
+		return job_reap(&lock->job, false, ret_code);
+	*ret_code = CTL_OK;
+	if (info.ssi_code != SI_KERNEL) /* A signal from the terminal (SI_KERNEL) has already reached the command. */
+		job_signal_command(&lock->job, (int)info.ssi_signo);
+	return lock->job.keeper == 0;
+}
+
+/* Ends the job because the bridge restarts. The job's token stays valid until the key is taken again, so the job can still write while it
+ * ends. Returns true if the job has ended, with its exit status in *ret_code. */
+static bool end_with_token(struct lock *lock, int *ret_code)
+{
+	struct pollfd signals = {.fd = lock->signal_fd, .events = POLLIN};
+	lock->token_ended = true;
+	job_set_deadlines(&lock->job, deadlines_of(lock));
+	ctl_note("the token of %s ends, because the bridge of this host has stopped: ending the command", lock->key);
+	while (poll(&signals, 1, ms_until(lock->confirmed_ms + TERM_AFTER_MS)) > 0)
+		if (take_signal(lock, ret_code))
+			return true;
+	return false;
+}
+
+static void print_token(const struct lock *lock)
+{
+	printf("OK %llu\n", (unsigned long long)lock->token);
+	(void)fflush(stdout);
+}
+
+/* Handles the loss of the connection to the bridge. Returns true if the key is held again, and false if raftctl should exit with
+ * *ret_code. */
+static bool outlive_bridge(struct lock *lock, int *ret_code)
+{
+	bool has_job = lock->job.keeper != 0;
+	bool job_ended =
+		has_job && !lock->ctl->options.keep_running && !lock->token_ended && end_with_token(lock, ret_code);
+	bool held = take_again(lock, lock->confirmed_ms + (lock->token_ended ? KILL_AFTER_MS : TERM_AFTER_MS));
+	if (job_ended && held)
+		release(lock);
+	else if (!job_ended && !held)
+		*ret_code = give_up(lock, "the bridge has ended, and did not give the key back");
+	else if (!has_job)
+		print_token(lock);
+	return held && !job_ended;
+}
+
+/* Holds the key until the job has ended, a signal ends raftctl, or the key is lost. Returns the exit status. */
+static int keep_key(struct lock *lock)
+{
+	for (;;) {
+		struct pollfd polls[] = {{.fd = lock->signal_fd, .events = POLLIN},
+					 {.fd = lock->connection.fd, .events = POLLIN}};
+		uint64_t lost_ms = lock->confirmed_ms + TERM_AFTER_MS;
+		int code = CTL_FAILED;
+		if (!lock->read_in_flight && ms_until(lock->last_read_sent_ms + READ_EVERY_MS) == 0)
+			send_read(lock);
+		(void)poll(polls, 2,
+			   ms_until(lock->read_in_flight ? lost_ms : lock->last_read_sent_ms + READ_EVERY_MS));
+		if (ms_until(lost_ms) == 0)
+			return give_up(lock, "the bridge of this host does not answer, or reaches no majority");
+		if (polls[0].revents != 0 && take_signal(lock, &code)) {
+			release(lock);
+			return code;
+		}
+		if (polls[1].revents == 0)
+			continue;
+		const char *line = connection_read(&lock->connection);
+		if (line == NULL) {
+			if (outlive_bridge(lock, &code))
+				continue;
+			return code;
+		}
+		if (begins(line, "ERR lost "))
+			return give_up(lock, line);
+		if (shows_token(lock, line))
+			confirm(lock, lock->last_read_sent_ms);
+		lock->read_in_flight = false;
+	}
+}
+
+static bool start_job(struct lock *lock, const sigset_t *signal_mask, void (*on_pipe)(int))
+{
+	char token[32];
+	const struct job_options options = {.command = lock->ctl->arguments + 1,
+					    .signal_mask = signal_mask,
+					    .on_pipe = on_pipe,
+					    .grace_ms = lock->ctl->options.timeout_ms,
+					    .deadlines = deadlines_of(lock),
+					    .guarded_fd = lock->connection.fd};
+	(void)snprintf(token, sizeof token, "%llu", (unsigned long long)lock->token);
+	return setenv("RAFT_LOCK_KEY", lock->key, 1) == 0 && setenv("RAFT_LOCK_VALUE", lock->value, 1) == 0 &&
+	       setenv("RAFT_LOCK_TOKEN", token, 1) == 0 && job_start(&lock->job, &options);
+}
+
+/* The default value of the key is "host:pid". */
+static const char *default_value(struct lock *lock)
+{
+	char host[256] = "";
+	(void)gethostname(host, sizeof host - 1);
+	(void)snprintf(lock->own_value, sizeof lock->own_value, "%s:%ld", host, (long)getpid());
+	return lock->own_value;
+}
+
+int ctl_lock(struct ctl *ctl)
+{
+	struct lock lock = {.ctl = ctl, .key = ctl->arguments[0], .connection = {.fd = -1}};
+	sigset_t signals, before;
+	int code = ctl_check_key(lock.key);
+	if (code != CTL_OK)
+		return code;
+	lock.value = ctl->options.value != NULL ? ctl->options.value : default_value(&lock);
+	void (*on_pipe)(int) = signal(SIGPIPE, SIG_IGN);
+	code = take(&lock);
+	if (code == CTL_OK)
+		code = confirm_first(&lock);
+	if (code == CTL_OK) {
+		(void)sigemptyset(&signals);
+		(void)sigaddset(&signals, SIGCHLD);
+		(void)sigaddset(&signals, SIGTERM);
+		(void)sigaddset(&signals, SIGINT);
+		(void)sigaddset(&signals, SIGHUP);
+		(void)sigprocmask(SIG_BLOCK, &signals, &before);
+		lock.signal_fd = signalfd(-1, &signals, SFD_CLOEXEC);
+		if (ctl->n_arguments == 1)
+			print_token(&lock);
+		if (lock.signal_fd < 0 || (ctl->n_arguments > 1 && !start_job(&lock, &before, on_pipe)))
+			code = ctl_fail(CTL_FAILED, "cannot run a command: %s", strerror(errno));
+		else
+			code = keep_key(&lock);
+	}
+	connection_close(&lock.connection);
+	return code;
+}

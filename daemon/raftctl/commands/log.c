@@ -1,0 +1,279 @@
+/*
+ * raftctl log: prints a member's log, one entry a line. The command asks a running member, or reads the data directory of a stopped member.
+ *
+ *     INDEX TERM TIME SESSION:SEQUENCE put KEY SIZE
+ *
+ * An entry without a session shows "-". With --values, the value replaces its size. The steps of a transaction are printed as in a txn of
+ * the line protocol. A lease entry shows the lease's number and duration; the number is 0 when the entry opens a new lease. Uncommitted
+ * entries are printed too, although a leader may replace them later.
+ */
+#include "daemon/raftctl/raftctl.h"
+
+#include "daemon/raftctl/offline/data_directory.h"
+#include "common/base/minmax.h"
+#include "daemon/storage/storage.h"
+#include "kv/store/commands/transaction.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#define PAGE_ENTRIES_MAX 4096u
+
+struct log_view {
+	bool values;
+	bool has_printed;
+	uint64_t next, last; /* The entries from `next` to `last` remain to be printed. */
+};
+
+/* Printing an entry ----------------------------------------------------------------------------------- */
+
+static void print_time(uint64_t time_ms)
+{
+	time_t seconds = (time_t)(time_ms / 1000u);
+	struct tm tm;
+	char text[64];
+	if (gmtime_r(&seconds, &tm) == NULL || strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &tm) == 0)
+		printf("%" PRIu64 "ms", time_ms); /* A time too large for a calendar date is printed in milliseconds. */
+	else
+		printf("%s.%03uZ", text, (unsigned)(time_ms % 1000u));
+}
+
+static void print_value(const struct log_view *view, const uint8_t *value, uint32_t size)
+{
+	(void)putchar(' ');
+	if (view->values)
+		ctl_print_word(stdout, value, size);
+	else
+		printf("%" PRIu32, size);
+}
+
+/* Prints a step's deadline in the syntax of the line protocol. That protocol cannot express KV_DEADLINE_KEEP and KV_DEADLINE_LATER,
+ * which are printed as "kept" and "<n>ms-later". */
+static void print_deadline(const struct kv_step *step)
+{
+	switch ((enum kv_deadline)step->deadline) {
+	case KV_DEADLINE_NONE:
+		(void)fputs("never", stdout);
+		break;
+	case KV_DEADLINE_KEEP:
+		(void)fputs("kept", stdout);
+		break;
+	case KV_DEADLINE_AT:
+		printf("@%" PRIu64, step->time);
+		break;
+	case KV_DEADLINE_AFTER:
+		printf("%" PRIu64 "ms", step->time);
+		break;
+	case KV_DEADLINE_LATER:
+		printf("%" PRIu64 "ms-later", step->time);
+		break;
+	}
+}
+
+static void print_check(struct log_view *view, const struct kv_step *step)
+{
+	bool by_value = step->condition == KV_IF_EQUAL;
+	(void)fputs(by_value ? " equal " : step->condition == KV_IF_REVISION ? " if " : " check ", stdout);
+	ctl_print_word(stdout, step->key, step->key_size);
+	if (step->condition == KV_IF_REVISION)
+		printf(" %" PRIu64, step->revision);
+	if (by_value)
+		print_value(view, step->wanted, step->wanted_size);
+}
+
+static void print_operation(struct log_view *view, const struct kv_step *step)
+{
+	printf(" %s ", kv_step_name(step->operation));
+	if (step->operation == KV_STEP_PUT && step->deadline != KV_DEADLINE_NONE) {
+		(void)fputs("-t ", stdout);
+		print_deadline(step);
+		(void)putchar(' ');
+	}
+	ctl_print_word(stdout, step->key, step->key_size);
+	if (step->argument_size > 0 || step->operation == KV_STEP_PUT)
+		print_value(view, step->argument, step->argument_size);
+	if (step->operation == KV_STEP_EXPIRE) {
+		(void)putchar(' ');
+		print_deadline(step);
+	}
+}
+
+static void print_steps(struct log_view *view, const struct kv_command *command)
+{
+	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
+	struct kv_step step;
+	while (kv_steps_next(&steps, &step)) {
+		if (step.operation == KV_STEP_CHECK)
+			print_check(view, &step);
+		else
+			print_operation(view, &step);
+	}
+}
+
+static void print_command(struct log_view *view, const struct kv_command *command)
+{
+	if (command->operation == KV_REGISTER)
+		printf("- register %016" PRIx64, command->expected);
+	else if (command->operation == KV_EXPIRE)
+		(void)fputs("- expire", stdout);
+	else if (command->operation == KV_MOVE_DEADLINES)
+		printf("- move-deadlines %+" PRId64 "ms", (int64_t)command->expected);
+	else
+		printf("%" PRIu64 ":%" PRIu64 " %s", command->session, command->sequence,
+		       kv_operation_name(command->operation));
+	if (command->key_size > 0) {
+		ctl_add_word(stdout, command->key, command->key_size);
+	}
+	if (command->operation == KV_CAS)
+		printf(" %" PRIu64, command->expected);
+	if (command->operation == KV_PUT || command->operation == KV_CAS)
+		print_value(view, command->value, command->value_size);
+	if (command->operation == KV_TRANSACTION)
+		print_steps(view, command);
+	if (command->operation == KV_LEASE)
+		printf(" %" PRIu64 " %" PRIu32 "ms", command->expected, kv_command_lease_ms(command));
+}
+
+/* Fails only to end the walk through the log. raftctl reports the failure of stdout before it exits. */
+static int print_entry(void *arg, uint64_t index, const struct raft_entry *entry)
+{
+	struct log_view *view = arg;
+	view->has_printed = true;
+	struct kv_command command;
+	printf("%" PRIu64 " %" PRIu64 " ", index, entry->term);
+	print_time(entry->time_ms);
+	(void)putchar(' ');
+	if (entry->type == RAFT_ENTRY_NOOP)
+		(void)fputs("- leader", stdout);
+	else if (entry->type == RAFT_ENTRY_CONFIG)
+		printf("- members %" PRIu32, entry->size);
+	else if (entry->type != RAFT_ENTRY_COMMAND)
+		printf("- unknown-type-%u %" PRIu32, entry->type, entry->size);
+	else if (kv_command_decode(entry->data, entry->size, &command) != KV_DECODE_OK)
+		printf("- undecodable %" PRIu32, entry->size);
+	else
+		print_command(view, &command);
+	(void)putchar('\n');
+	view->next = index + 1;
+	return ferror(stdout) == 0 ? CTL_OK : CTL_FAILED;
+}
+
+/* A log has the entries from `first` to `last`. term_before is the term of the entry before `first`, or 0 if that term is unknown. */
+struct extent {
+	uint64_t first, last, term_before;
+};
+
+/* Prints a note if the log lacks entries that the user asked for. */
+static void report_missing(const struct ctl_options *options, const struct extent *log)
+{
+	char term[40] = "";
+	if (log->term_before != 0)
+		(void)snprintf(term, sizeof term, " of term %" PRIu64, log->term_before);
+	if (log->last < log->first && log->last > 0)
+		ctl_note("the log has no entries after entry %" PRIu64 "%s, which is only in the snapshot", log->last,
+			 term);
+	else if (log->last < log->first)
+		ctl_note("the log has no entries");
+	else if ((options->from != 0 && options->from < log->first) || (options->to != 0 && options->to < log->first))
+		ctl_note("the log begins with entry %" PRIu64 ". What the entries before it did is in the snapshot",
+			 log->first);
+	else if (options->from > log->last)
+		ctl_note("the log ends with entry %" PRIu64, log->last);
+}
+
+/* Limits --from and --to to the entries in the log. Returns false if no entry is left. */
+static bool choose_range(struct log_view *view, const struct ctl_options *options, const struct extent *log)
+{
+	view->next = max_u64(options->from, log->first);
+	view->last = options->to != 0 && options->to < log->last ? options->to : log->last;
+	report_missing(options, log);
+	return view->next <= view->last;
+}
+
+/* The log of a running member ------------------------------------------------------------------------- */
+
+/* Prints one page of entries. Returns false if the page is malformed. */
+static bool print_page(struct log_view *view, struct kv_log_page *page)
+{
+	struct kv_log_item item;
+	if (page->count == 0 || page->first < view->next)
+		return false;
+	while (kv_log_item_decode(page, &item)) {
+		if (item.index < view->next || item.size > RAFT_ENTRY_SIZE_MAX)
+			return false;
+		struct raft_entry entry = {.term = item.term,
+					   .time_ms = item.time_ms,
+					   .type = item.type,
+					   .size = item.size,
+					   .data = item.data};
+		if (item.index <= view->last)
+			(void)print_entry(view, item.index, &entry);
+		else
+			view->next = item.index;
+	}
+	return page->entries_size == 0;
+}
+
+static int log_of_member(struct ctl *ctl, struct log_view *view)
+{
+	struct kv_member_status status;
+	int code = ctl_ask_status(ctl, &status);
+	if (code != CTL_OK)
+		return code;
+	if (!choose_range(view, &ctl->options, &(struct extent){.first = status.first, .last = status.last}))
+		return CTL_OK;
+	while (view->next <= view->last && ferror(stdout) == 0) {
+		uint8_t body[KV_LOG_BODY_SIZE];
+		uint64_t left = view->last - view->next + 1;
+		kv_log_encode(body, view->next, left < PAGE_ENTRIES_MAX ? (uint32_t)left : PAGE_ENTRIES_MAX);
+		code = ctl_ask(ctl, &(struct ctl_question){.member = ctl->options.id,
+							   .type = KV_REQUEST_LOG,
+							   .body = body,
+							   .size = sizeof body});
+		if (code != CTL_OK)
+			return code;
+		struct kv_log_page page;
+		bool good = kv_log_page_decode(ctl->answer.data, ctl->answer.size, &page);
+		if (good && page.count == 0 && page.last < view->next)
+			break; /* The member has removed the remaining entries from its log since printing began. */
+		if (!good || !print_page(view, &page))
+			return ctl_unreadable_answer();
+	}
+	return CTL_OK;
+}
+
+/* The log of a stopped member ------------------------------------------------------------------------- */
+
+static int log_by_directory(struct ctl *ctl, struct log_view *view)
+{
+	struct storage *storage;
+	struct storage_state state;
+	uint64_t id = ctl_data_owner(ctl);
+	if (id == 0)
+		return CTL_USAGE;
+	int code = ctl_data_open(ctl, ctl->options.data, id, &storage, &state);
+	if (code != CTL_OK)
+		return code;
+	if (state.torn_bytes > 0)
+		ctl_note("the last write was never completed: %" PRIu64 " bytes at the end are skipped (%s)",
+			 state.torn_bytes, state.torn_where);
+	const struct extent log = {
+		.first = state.base_index + 1, .last = state.last_index, .term_before = state.base_term};
+	if (choose_range(view, &ctl->options, &log))
+		code = ctl_data_walk(storage, view->next, view->last, print_entry, view);
+	storage_free(storage);
+	return code;
+}
+
+int ctl_log(struct ctl *ctl)
+{
+	struct log_view view = {.values = ctl->options.values};
+	if (ctl->options.id == 0 && ctl->options.data == NULL)
+		return ctl_fail(CTL_USAGE, "--id N or --data DIR is missing: the member whose log to print");
+	if (ctl->options.to != 0 && ctl->options.to < ctl->options.from)
+		return ctl_fail(CTL_USAGE, "--to must not be less than --from");
+	int code = ctl->options.data != NULL ? log_by_directory(ctl, &view) : log_of_member(ctl, &view);
+	return code != CTL_OK && view.has_printed ? ctl_mark_incomplete(code) : code;
+}

@@ -1,0 +1,524 @@
+/*
+ * raftctl member, bootstrap, snapshot, reload and transfer.
+ *
+ * A change of the members is sent to the leader. The change is done when the leader shows it as committed.
+ */
+#include "daemon/raftctl/raftctl.h"
+
+#include "daemon/raftctl/cluster/survey.h"
+#include "common/base/clock.h"
+#include "common/metrics/json.h"
+#include "kv/protocol/admin.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#define ANSWER_MARGIN_US 500000u /* raftctl stops asking this long before the deadline, because a further answer might come too late. */
+/* A member counts as gone after this silence. A shorter silence may be a pause or a restart. */
+#define GONE_US 10000000u
+
+static const char *role_name(uint8_t role)
+{
+	switch ((enum kv_member_role)role) {
+	case KV_MEMBER_VOTER:
+		return "voter";
+	case KV_MEMBER_LEARNER:
+		return "learner";
+	case KV_MEMBER_JOINING:
+		return "joining";
+	}
+	return "unknown";
+}
+
+/* member list ----------------------------------------------------------------------------------------- */
+
+static void print_json(const struct kv_membership *membership)
+{
+	struct json json = ctl_json_begin();
+	json_u64(&json, "index", membership->index);
+	json_bool(&json, "committed", membership->committed);
+	json_begin_array(&json, "members");
+	for (uint32_t k = 0; k < membership->count; k++) {
+		const struct kv_member *member = &membership->members[k];
+		json_begin_object(&json, NULL);
+		json_u64(&json, "id", member->id);
+		json_string(&json, "role", role_name(member->role));
+		json_hex(&json, "incarnation", member->incarnation);
+		json_string(&json, "peer", member->peer);
+		json_string(&json, "client", member->client);
+		json_end_object(&json);
+	}
+	json_end_array(&json);
+	ctl_json_end(&json);
+}
+
+static void print_table(const struct kv_membership *membership)
+{
+	printf("%-6s %-8s %-28s %s\n", "MEMBER", "ROLE", "PEER", "CLIENT");
+	for (uint32_t k = 0; k < membership->count; k++) {
+		const struct kv_member *member = &membership->members[k];
+		printf("%-6" PRIu64 " %-8s %-28s %s\n", member->id, role_name(member->role), member->peer,
+		       member->client);
+	}
+	printf("The last change is entry %" PRIu64 "%s.\n", membership->index,
+	       membership->committed ? "" : ", which is not committed yet");
+}
+
+static int list(struct ctl *ctl)
+{
+	struct kv_membership membership;
+	if (ctl->n_arguments > 1)
+		return ctl_fail(CTL_USAGE, "member list has no arguments");
+	int code = ctl_ask_membership(ctl, &membership);
+	if (code != CTL_OK)
+		return code;
+	if (ctl->options.json)
+		print_json(&membership);
+	else
+		print_table(&membership);
+	return CTL_OK;
+}
+
+/* member add, remove, promote and move ---------------------------------------------------------------- */
+
+/* Returns true if the membership already contains the change. */
+static bool is_made(const struct kv_change *change, const struct kv_membership *membership)
+{
+	const struct kv_member *member = kv_membership_find(membership, change->id);
+	switch ((enum kv_change_type)change->type) {
+	case KV_CHANGE_REMOVE:
+		return member == NULL;
+	case KV_CHANGE_PROMOTE:
+		return member != NULL && member->role != KV_MEMBER_LEARNER;
+	case KV_CHANGE_ADD:
+	case KV_CHANGE_MOVE:
+		return member != NULL && strcmp(member->peer, change->peer) == 0 &&
+		       strcmp(member->client, change->client) == 0;
+	}
+	return false;
+}
+
+/* Waits until the membership in entry `index`, or a later membership, is committed. A new leader may have overwritten the entry, so the
+ * committed membership must also contain the change. */
+static int await_change(struct ctl *ctl, const struct kv_change *change, uint64_t index)
+{
+	for (;;) {
+		struct kv_membership membership;
+		int code = ctl_ask_membership(ctl, &membership);
+		if (code != CTL_OK)
+			return code;
+		if (membership.committed && membership.index >= index && is_made(change, &membership)) {
+			printf("OK %" PRIu64 "\n", index);
+			(void)fflush(stdout); /* The next step may take long, so the user should see this line now. */
+			ctl->wrote = true;
+			return CTL_OK;
+		}
+		if (membership.committed)
+			return ctl_fail(CTL_FAILED,
+					"the leader changed, and this change was lost. Check 'raftctl member list', "
+					"then try again");
+		if (!ctl_pause(ctl->deadline_us))
+			return ctl_fail(CTL_TIMEOUT, "the change was accepted, but not committed in time. 'raftctl "
+						     "member list' shows when it is");
+	}
+}
+
+static bool is_only_voter(const struct kv_membership *membership, uint64_t id)
+{
+	for (uint32_t k = 0; k < membership->count; k++)
+		if ((membership->members[k].role == KV_MEMBER_VOTER) != (membership->members[k].id == id))
+			return false;
+	return true;
+}
+
+static int check_address(const struct kv_membership *membership, uint64_t id, const char *address)
+{
+	for (uint32_t k = 0; k < membership->count; k++) {
+		const struct kv_member *other = &membership->members[k];
+		if (other->id != id && (strcmp(other->peer, address) == 0 || strcmp(other->client, address) == 0))
+			return ctl_fail(CTL_FAILED, "member %" PRIu64 " has the address %s", other->id, address);
+	}
+	return CTL_OK;
+}
+
+/* Prints an error if the membership does not allow the change. Returns CTL_OK if raftctl sees no obstacle. */
+static int check_change(const struct kv_membership *membership, const struct kv_change *change)
+{
+	const struct kv_member *member = kv_membership_find(membership, change->id);
+	bool adds = change->type == KV_CHANGE_ADD;
+	if (adds && member != NULL)
+		return ctl_fail(CTL_FAILED,
+				"member %" PRIu64 " exists already. A new member needs an id that was never used",
+				change->id);
+	if (!adds && member == NULL)
+		return ctl_fail(CTL_FAILED, "there is no member %" PRIu64 ". See 'raftctl member list'", change->id);
+	if (adds && membership->count == KV_MEMBERS_MAX)
+		return ctl_fail(CTL_FAILED, "the cluster has %u members, and cannot have more", KV_MEMBERS_MAX);
+	if (change->type == KV_CHANGE_PROMOTE && member->role == KV_MEMBER_VOTER)
+		return ctl_fail(CTL_FAILED, "member %" PRIu64 " is a voter already", change->id);
+	if (change->type == KV_CHANGE_REMOVE && is_only_voter(membership, change->id))
+		return ctl_fail(CTL_FAILED, "member %" PRIu64 " is the only voter: the last voter cannot be removed",
+				change->id);
+	if (!adds && change->type != KV_CHANGE_MOVE)
+		return CTL_OK;
+	int code = check_address(membership, change->id, change->peer);
+	return code == CTL_OK ? check_address(membership, change->id, change->client) : code;
+}
+
+/* Handles a change that the leader refused. A repeated request is refused if its first copy was executed and only the answer was lost. That
+ * counts as success. It happens mostly when the leader removes itself. */
+static int take_refusal(struct ctl *ctl, const struct kv_change *change)
+{
+	struct kv_membership membership;
+	bool repeated = ctl->repeated;
+	char why[256]; /* The text is copied, because the next question overwrites the answer. */
+	(void)snprintf(why, sizeof why, "%.*s", (int)ctl->answer.size, (const char *)ctl->answer.data);
+	if (ctl_ask_membership(ctl, &membership) == CTL_OK) {
+		if (repeated && is_made(change, &membership))
+			return await_change(ctl, change, membership.index);
+		int code = check_change(&membership, change);
+		if (code != CTL_OK)
+			return code;
+	}
+	return ctl_fail(CTL_FAILED, "the leader refused the change: %s", why);
+}
+
+static int ask_change(struct ctl *ctl, const struct kv_change *change)
+{
+	uint8_t body[24 + 2 * KV_ENDPOINT_MAX];
+	const struct ctl_question question = {.type = KV_REQUEST_CHANGE,
+					      .body = body,
+					      .size = (uint32_t)kv_change_size(change),
+					      .write = true,
+					      .handles_refusal = true};
+	kv_change_encode(body, change);
+	int code = ctl_ask(ctl, &question);
+	if (code != CTL_OK)
+		return code;
+	if (ctl->answer.answer == KV_ANSWER_REFUSED)
+		return take_refusal(ctl, change);
+	return ctl->answer.answer == KV_ANSWER_OK ? await_change(ctl, change, ctl->answer.number) : ctl_refused(ctl);
+}
+
+static int set_endpoint(char *target, const char *text)
+{
+	const char *why;
+	if (!config_parse_endpoint(text, &why))
+		return ctl_fail(CTL_USAGE, "'%s' is not an address of a member: %s", text, why);
+	if (strlen(text) > KV_ENDPOINT_MAX)
+		return ctl_fail(CTL_USAGE, "the address is too long: at most %u characters are allowed",
+				KV_ENDPOINT_MAX);
+	memcpy(target, text, strlen(text) + 1);
+	return CTL_OK;
+}
+
+/* member replace -------------------------------------------------------------------------------------- */
+
+/* Returns the id of the member that answers at the address `client`, or 0 if no member answers in time. If `client` is empty, the
+ * configured address of member `id` is used. */
+static uint64_t who_answers(const struct ctl *ctl, uint64_t id, const char *client)
+{
+	static struct config alone;
+	struct survey survey;
+	const struct config_member *known = config_find_member(&ctl->config, id);
+	alone = ctl->config;
+	alone.n_members = 1;
+	alone.members[0] = known != NULL ? *known : (struct config_member){.id = id};
+	if (client[0] != '\0')
+		memcpy(alone.members[0].client, client, strlen(client) + 1);
+	(void)survey_others(&ctl->access, &alone, &survey);
+	return survey.members[0].told ? survey.members[0].status.id : 0;
+}
+
+/* Warns unless the added or moved member answers at its new address. This is no error, because the operator may start the member later.
+ * Comparing the addresses as text would miss another member at that address, because an address can have several spellings. */
+static void check_new_address(const struct ctl *ctl, const struct kv_change *change)
+{
+	const struct config_member *before = config_find_member(&ctl->config, change->id);
+	bool moves = change->type == KV_CHANGE_MOVE;
+	/* If only the peer address changed, an answer at the client address proves nothing. */
+	if (moves && before != NULL && strcmp(before->client, change->client) == 0 &&
+	    strcmp(before->peer, change->peer) != 0) {
+		printf("The member itself listens at the addresses in raft.conf on its host. Run 'raftctl init "
+		       "--from-cluster' there, then restart it\n");
+		return;
+	}
+	uint64_t answered = who_answers(ctl, change->id, change->client);
+	if (answered == 0 && moves)
+		ctl_note("member %" PRIu64 " does not answer at %s. On its host, run 'raftctl init --from-cluster', "
+			 "then restart the member",
+			 change->id, change->client);
+	else if (answered == 0)
+		ctl_note("nobody answers at %s. Start member %" PRIu64
+			 ". If it runs, compare its addresses in raft.conf on its host",
+			 change->client, change->id);
+	else if (answered != change->id)
+		ctl_note("member %" PRIu64 " answers at %s. Give member %" PRIu64
+			 " its own addresses with 'raftctl member move'",
+			 answered, change->client, change->id);
+}
+
+static int await_voter(struct ctl *ctl, uint64_t id)
+{
+	for (;;) {
+		struct kv_membership membership;
+		int code = ctl_ask_membership(ctl, &membership);
+		if (code != CTL_OK)
+			return code;
+		const struct kv_member *member = kv_membership_find(&membership, id);
+		if (member == NULL)
+			return ctl_fail(CTL_FAILED, "member %" PRIu64 " was removed by another command meanwhile", id);
+		if (member->role == KV_MEMBER_VOTER && membership.committed)
+			return CTL_OK;
+		if (member->role == KV_MEMBER_LEARNER)
+			return ctl_fail(CTL_FAILED,
+					"member %" PRIu64 " is a learner. Give it a vote with 'raftctl member promote'",
+					id);
+		if (!ctl_pause(ctl->deadline_us - ANSWER_MARGIN_US))
+			return ctl_fail(
+				CTL_TIMEOUT,
+				"member %" PRIu64
+				" was added, but has no vote yet. Is it running? Then run the same command again; "
+				"--timeout lets it wait longer",
+				id);
+	}
+}
+
+/* Makes later requests connect also to the new member, which may become leader as soon as the old member is removed. */
+static void reach_new_member(struct ctl *ctl, const struct kv_change *add)
+{
+	struct config *config = &ctl->config;
+	if (config_find_member(config, add->id) == NULL && config->n_members < RAFT_MEMBERS_MAX) {
+		struct config_member *member = &config->members[config->n_members++];
+		*member = (struct config_member){.id = add->id};
+		memcpy(member->peer, add->peer, sizeof add->peer);
+		memcpy(member->client, add->client, sizeof add->client);
+	}
+	links_close(&ctl->links);
+}
+
+/* Checks that the new member can be added once the old member is removed. The new member may reuse the old member's addresses. */
+static int check_change_without(const struct kv_membership *membership, const struct kv_change *add, uint64_t old)
+{
+	struct kv_membership left = *membership;
+	left.count = 0;
+	for (uint32_t k = 0; k < membership->count; k++)
+		if (membership->members[k].id != old)
+			left.members[left.count++] = membership->members[k];
+	return check_change(&left, add);
+}
+
+/* Waits until the leader hears from the member, or has not heard from it for GONE_US. A leader before version 0.5 does not report this, so
+ * raftctl then asks the member itself. The wait does not count against --timeout. */
+static int find_out_if_gone(struct ctl *ctl, const struct kv_member *member, bool *ret_gone)
+{
+	uint64_t began_us = clock_us(CLOCK_MONOTONIC),
+		 left_us = ctl->deadline_us > began_us ? ctl->deadline_us - began_us : 0;
+	for (;;) {
+		struct ctl_replication replication;
+		int code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER});
+		if (code != CTL_OK)
+			return code;
+		uint64_t leader = ctl->answerer_id;
+		ctl_ask_replication(ctl, leader, &replication);
+		const struct kv_follower *row = kv_replication_find(&replication.table, member->id);
+		bool heard = leader == member->id ||
+			     (row == NULL ? who_answers(ctl, member->id, member->client) == member->id
+					  : ctl_heard_since(&replication, member->id, began_us) != NULL);
+		*ret_gone = !heard && (clock_us(CLOCK_MONOTONIC) - began_us >= GONE_US ||
+				       (row != NULL && row->silence_us >= GONE_US));
+		ctl->deadline_us = clock_us(CLOCK_MONOTONIC) + left_us;
+		if (heard || *ret_gone)
+			return CTL_OK;
+		(void)ctl_pause(UINT64_MAX);
+	}
+}
+
+/* Replaces member `old` by a new member, and skips the steps that an earlier attempt has completed.
+ * If the old member works, it is removed only after the new member has a vote, so that the number of copies never drops. If the old
+ * member is gone, it is removed first, because it makes the required majority larger but never votes (Raft dissertation, section 4.1). */
+static int replace_member(struct ctl *ctl, const struct kv_change *add, uint64_t old)
+{
+	const struct kv_change remove = {.type = KV_CHANGE_REMOVE, .id = old};
+	struct kv_membership membership;
+	if (old == add->id)
+		return ctl_fail(CTL_USAGE,
+				"a new member needs an id that was never used. If member %" PRIu64 " only has a new "
+				"disk, start it with an empty directory: it joins by itself",
+				old);
+	int code = ctl_ask_membership(ctl, &membership);
+	if (code != CTL_OK)
+		return code;
+	const struct kv_member *old_member = kv_membership_find(&membership, old);
+	bool old_is_there = old_member != NULL;
+	bool new_is_there = kv_membership_find(&membership, add->id) != NULL;
+	if (!old_is_there && !new_is_there)
+		return ctl_fail(CTL_FAILED, "there is no member %" PRIu64 ". See 'raftctl member list'", old);
+	bool is_gone = false;
+	if (old_is_there)
+		code = find_out_if_gone(ctl, old_member, &is_gone);
+	if (code == CTL_OK && is_gone) {
+		if (!new_is_there)
+			code = check_change_without(&membership, add, old);
+		if (code != CTL_OK)
+			return code;
+		printf("member %" PRIu64 " does not answer, so it is removed first\n", old);
+		code = ask_change(ctl, &remove);
+		old_is_there = false;
+	}
+	if (code == CTL_OK && !new_is_there)
+		code = ask_change(ctl, add);
+	if (code != CTL_OK)
+		return code;
+	check_new_address(ctl, add);
+	reach_new_member(ctl, add);
+	code = await_voter(ctl, add->id);
+	if (code == CTL_OK)
+		printf("member %" PRIu64 " has a vote\n", add->id);
+	return code == CTL_OK && old_is_there ? ask_change(ctl, &remove) : code;
+}
+
+static int parse_id(const char *text, uint64_t *ret)
+{
+	return config_parse_u64(text, 1, INT64_MAX, ret)
+		       ? CTL_OK
+		       : ctl_fail(CTL_USAGE, "the id of a member must be a number from 1, not %s", text);
+}
+
+static const struct member_command {
+	const char *name;
+	enum kv_change_type type;
+	int n_arguments;
+	int id_position;
+} member_commands[] = {
+	{"add", KV_CHANGE_ADD, 3, 1},	  {"remove", KV_CHANGE_REMOVE, 1, 1}, {"promote", KV_CHANGE_PROMOTE, 1, 1},
+	{"replace", KV_CHANGE_ADD, 4, 2}, {"move", KV_CHANGE_MOVE, 3, 1},
+};
+
+/* Parses the arguments into *ret. Returns CTL_OK or CTL_USAGE. */
+static int parse_change(const struct ctl *ctl, struct kv_change *ret)
+{
+	const struct member_command *command = NULL;
+	for (size_t k = 0; k < sizeof member_commands / sizeof member_commands[0]; k++)
+		if (strcmp(member_commands[k].name, ctl->arguments[0]) == 0)
+			command = &member_commands[k];
+	if (command == NULL)
+		return ctl_fail(CTL_USAGE,
+				"member must be followed by list, add, remove, replace, promote or move, not %s",
+				ctl->arguments[0]);
+	if (ctl->n_arguments != 1 + command->n_arguments)
+		return ctl_fail(CTL_USAGE, "member %s needs these arguments: %s", command->name,
+				command->n_arguments == 1   ? "ID"
+				: command->n_arguments == 3 ? "ID PEER-ENDPOINT CLIENT-ENDPOINT"
+							    : "OLD-ID ID PEER-ENDPOINT CLIENT-ENDPOINT");
+	*ret = (struct kv_change){.type = (uint8_t)command->type,
+				  .flags = ctl->options.learner ? KV_CHANGE_STAY_LEARNER : 0};
+	if (parse_id(ctl->arguments[command->id_position], &ret->id) != CTL_OK)
+		return CTL_USAGE;
+	if (ctl->options.learner && strcmp(command->name, "add") != 0)
+		return ctl_fail(CTL_USAGE, "--learner can only be used with member add");
+	if (command->n_arguments == 1)
+		return CTL_OK;
+	int code = set_endpoint(ret->peer, ctl->arguments[command->id_position + 1]);
+	return code == CTL_OK ? set_endpoint(ret->client, ctl->arguments[command->id_position + 2]) : code;
+}
+
+int ctl_member(struct ctl *ctl)
+{
+	struct kv_change change = {0};
+	uint64_t old = 0;
+	bool replaces = strcmp(ctl->arguments[0], "replace") == 0;
+	if (strcmp(ctl->arguments[0], "list") == 0)
+		return list(ctl);
+	if (parse_change(ctl, &change) != CTL_OK || (replaces && parse_id(ctl->arguments[1], &old) != CTL_OK))
+		return CTL_USAGE;
+	int code = replaces ? replace_member(ctl, &change, old) : ask_change(ctl, &change);
+	if (code != CTL_OK)
+		return code;
+	if (!replaces && (change.type == KV_CHANGE_ADD || change.type == KV_CHANGE_MOVE))
+		check_new_address(ctl, &change);
+	/* The keys are not removed automatically: the member needs its key to learn of its removal, and may be added again. */
+	if ((replaces || change.type == KV_CHANGE_REMOVE) && ctl->config.keyed_ports.n_ranges > 0)
+		ctl_note("the host of member %s still has its access keys. Take them away: raftctl key remove "
+			 "member %s",
+			 ctl->arguments[1], ctl->arguments[1]);
+	return CTL_OK;
+}
+
+/* bootstrap, snapshot, reload ---------------------------------------------------------------------------------- */
+
+/* Sends a request to the member of --id, and prints `done` if the request succeeds. */
+static int ask_one(struct ctl *ctl, uint8_t type, const char *done)
+{
+	if (ctl->options.id == 0)
+		return ctl_fail(CTL_USAGE, "--id N is missing: the member to ask");
+	int code = ctl_ask(ctl, &(struct ctl_question){.member = ctl->options.id, .type = type, .write = true});
+	if (code == CTL_OK)
+		printf("OK %s\n", done);
+	if (code == CTL_OK && ctl->answer.size > 0)
+		printf("%.*s\n", (int)ctl->answer.size, (const char *)ctl->answer.data);
+	return code;
+}
+
+int ctl_bootstrap(struct ctl *ctl)
+{
+	static const struct neighbour_advice advice = {
+		.text = "The cluster exists already, and bootstrap would create a second, empty one. Start the other "
+			"members. If most members have lost their data for good, see \"Recover from the loss of a "
+			"majority\" in raft-kv(7)"};
+	int code = ctl->options.id != 0 ? ctl_check_neighbours(ctl, ctl->options.id, &advice) : CTL_OK;
+	return code != CTL_OK ? code : ask_one(ctl, KV_REQUEST_BOOTSTRAP, "the cluster is created");
+}
+
+int ctl_reload(struct ctl *ctl)
+{
+	return ask_one(ctl, KV_REQUEST_RELOAD, "the member has read its configuration");
+}
+
+int ctl_snapshot(struct ctl *ctl)
+{
+	return ask_one(ctl, KV_REQUEST_SNAPSHOT, "the member writes a snapshot");
+}
+
+/* transfer -------------------------------------------------------------------------------------------- */
+
+/* Asks the leader to hand over to `target`, or to any member if `target` is 0. Then waits for an answer from the next leader. */
+static int hand_over(struct ctl *ctl, uint64_t target)
+{
+	uint8_t body[KV_TRANSFER_BODY_SIZE];
+	const struct ctl_question question = {
+		.type = KV_REQUEST_TRANSFER, .body = body, .size = sizeof body, .handles_refusal = true};
+	kv_transfer_encode(body, target);
+	int code = ctl_ask(ctl, &question);
+	if (code != CTL_OK)
+		return code;
+	if (ctl->answer.answer == KV_ANSWER_OK)
+		return ctl_ask(ctl,
+			       &(struct ctl_question){.type = KV_REQUEST_LEADER, .former_leader = ctl->answerer_id});
+	if (ctl->answer.size > 0)
+		return ctl_refused(ctl);
+	return ctl_fail(CTL_FAILED,
+			"the leader, member %" PRIu64 ", refused: the other member has no vote, or is not up to date",
+			ctl->answerer_id);
+}
+
+int ctl_transfer(struct ctl *ctl)
+{
+	uint64_t target = 0;
+	if (ctl->n_arguments == 1 && (!config_parse_u64(ctl->arguments[0], 1, INT64_MAX, &target) ||
+				      config_find_member(&ctl->config, target) == NULL))
+		return ctl_fail(CTL_USAGE, "there is no member %s. See 'raftctl member list'", ctl->arguments[0]);
+	if (ctl->options.id != 0)
+		return ctl_fail(CTL_USAGE, "transfer finds the leader itself. Leave out --id, and name the next "
+					   "leader: raftctl transfer N");
+	int code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER});
+	if (code == CTL_OK && ctl->answerer_id != target)
+		code = hand_over(ctl, target);
+	if (code == CTL_OK && target != 0 && ctl->answerer_id != target)
+		return ctl_fail(CTL_FAILED, "member %" PRIu64 " became the leader, not member %" PRIu64,
+				ctl->answerer_id, target);
+	if (code == CTL_OK)
+		printf("leader %" PRIu64 ", term %" PRIu64 "\n", ctl->answerer_id, ctl->answer.term);
+	return code;
+}

@@ -1,0 +1,190 @@
+/* Checks whether a member on this host could start again with the host's present files, addresses and access keys. */
+#include "daemon/raftctl/raftctl.h"
+
+#include "daemon/raftctl/setup/key_list.h"
+#include "daemon/raftctl/setup/keyfiles.h"
+#include "daemon/raftctl/cluster/survey.h"
+#include "common/transport/curve.h"
+#include "common/transport/endpoint.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+static struct config file; /* The contents of raft.conf, as read_section last parsed them. */
+
+static void keep_mistake(void *arg, const char *line)
+{
+	(void)snprintf(arg, KEY_WHY_SIZE, "%s", line);
+}
+
+/* Returns the member's section in raft.conf, or NULL with the reason in `why`. The file is read again, because ctl->config holds the
+ * cluster's current members, whereas a starting member uses the file. */
+static const struct config_member *read_section(const struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
+{
+	if (config_read(ctl->options.config_path, &file, keep_mistake, why) != 0)
+		return NULL;
+	(void)snprintf(why, KEY_WHY_SIZE, "%.1000s has no section [member %" PRIu64 "]", ctl->options.config_path, id);
+	return config_find_member(&file, id);
+}
+
+/* Returns 0 if this host could listen on the endpoint, or a negative errno. A port in use is no error, because the running member holds
+ * it. */
+static int check_endpoint(const char *endpoint)
+{
+	struct endpoint_addresses addresses;
+	int r = endpoint[0] != '\0' ? endpoint_resolve_local(endpoint, &addresses) : 0;
+	return r == -EADDRINUSE ? 0 : r;
+}
+
+bool ctl_is_member_here(const struct ctl *ctl, uint64_t id)
+{
+	char why[KEY_WHY_SIZE];
+	const struct config_member *member = read_section(ctl, id, why);
+	return member != NULL && ctl->options.key_path == NULL && access(member->data, R_OK) == 0 &&
+	       check_endpoint(member->peer) == 0;
+}
+
+static bool is_encrypted(const struct ctl *ctl, const char *name)
+{
+	return path_exists(path_beside(ctl->options.config_path, path_format("private/%s.encrypted", name).text));
+}
+
+/* Returns true if raftd would refuse to start because authorized_keys is missing. A host needs that file if it has the private cluster
+ * key, unless raft.conf has a keyed_ports line. */
+static bool lacks_key_file(const struct ctl *ctl)
+{
+	char why[KEY_WHY_SIZE];
+	struct key key;
+	if (file.keyed_ports.n_ranges > 0 || file.keyed_ports.is_given)
+		return false;
+	bool has_key = key_read_private(ctl->options.config_path, "cluster.key", &key, why) == 0;
+	explicit_bzero(&key, sizeof key);
+	return has_key || is_encrypted(ctl, "cluster.key");
+}
+
+/* Checks that authorized_keys is present and valid. The check reads no member's private key, so it also works with encrypted keys. */
+static bool check_key_file(const struct ctl *ctl, char why[KEY_WHY_SIZE])
+{
+	const struct path path = path_beside(ctl->options.config_path, "authorized_keys");
+	struct keyring *ring = NULL;
+	if (lacks_key_file(ctl)) {
+		(void)snprintf(why, KEY_WHY_SIZE, "%.1000s is missing: copy it from the host of another member",
+			       path.text);
+		return false;
+	}
+	bool is_well = file.keyed_ports.n_ranges == 0 || keyring_read(path.text, &ring, keep_mistake, why) == 0;
+	(void)keyring_free(ring);
+	return is_well;
+}
+
+/* Checks that members before version 0.5 accept the access key of member `id`. They do not send their list of keys, so raftctl tests the
+ * key by connecting with it. Also checks that this host's authorized_keys lists the key for member `id`. */
+static void check_old_members(const struct ctl *ctl, uint64_t id, const struct keyring *own_list,
+			      const struct transport_keys *keys, char why[KEY_WHY_SIZE])
+{
+	struct access access = ctl->access;
+	struct survey survey;
+	char text[KEY_TEXT_SIZE];
+	(void)key_format(&keys->own_public, text);
+	if (!keyring_has(own_list, &keys->own_public, KEY_MEMBER, id)) {
+		(void)snprintf(why, KEY_WHY_SIZE, "authorized_keys has no line 'member %" PRIu64 "' with its key %s",
+			       id, text);
+		return;
+	}
+	access.keys.own_private = keys->own_private;
+	access.keys.own_public = keys->own_public;
+	(void)survey_others(&access, &ctl->config, &survey);
+	for (unsigned k = 0; k < survey.n; k++)
+		if (survey.refuses[k] && survey.refusals[k] == TRANSPORT_REFUSAL_KEY && survey.members[k].id != id)
+			(void)snprintf(why, KEY_WHY_SIZE,
+				       "member %" PRIu64 " does not accept the member's key %s of this host. Copy "
+				       "authorized_keys to its host, and reload it",
+				       survey.members[k].id, text);
+	explicit_bzero(&access, sizeof access);
+}
+
+/* Returns true if some connected members are probably too old to send their list of keys: they sent none, and no other member says that
+ * the cluster can keep the list in its log. */
+static bool has_old_members(const struct links *links, const struct key_views *members)
+{
+	for (unsigned k = 0; k < members->n; k++)
+		if (members->views[k].can_use_log)
+			return false;
+	return links_count_up(links) > members->n;
+}
+
+static void check_accepted(struct ctl *ctl, uint64_t id, const struct keyring *own_list,
+			   const struct transport_keys *keys, char why[KEY_WHY_SIZE])
+{
+	const struct key *own = &keys->own_public;
+	struct key_views members = {.stop_at_first_log_list = true};
+	struct key cluster;
+	char text[KEY_TEXT_SIZE];
+	bool found = false;
+	if (keyfiles_read_public(ctl->options.config_path, "cluster.key", &cluster, &found) != CTL_OK || !found ||
+	    ctl->access.why[0] != '\0' || ctl_connect(ctl, 0) != CTL_OK)
+		return;
+	key_views_ask(ctl, ctl->links.connect_us, &members);
+	for (unsigned k = 0; k < members.n && why[0] == '\0'; k++) {
+		const struct keyring *ring = members.views[k].list;
+		bool has_own = keyring_has(ring, own, KEY_MEMBER, id);
+		bool counts = keyring_stamp(ring).version > 0 ? members.views[k].is_current : members.ids[k] != id;
+		if (counts && (!has_own || !keyring_has(ring, &cluster, KEY_CLUSTER, 0)))
+			(void)snprintf(why, KEY_WHY_SIZE,
+				       "member %" PRIu64 " does not accept %s %s of this host. See 'raftctl key show'",
+				       members.ids[k], has_own ? "the cluster key" : "the member's key",
+				       key_format(has_own ? &cluster : own, text));
+	}
+	if (why[0] == '\0' && has_old_members(&ctl->links, &members))
+		check_old_members(ctl, id, own_list, keys, why);
+	key_views_forget(&members);
+}
+
+/* Returns false if the member could not start with the keys on this host, or if other members would refuse its keys. raftctl cannot check
+ * an encrypted key, because only systemd can decrypt it. See "Encrypt private keys" in raft-kv(7). */
+static bool check_keys(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
+{
+	const char *config_path = ctl->options.config_path;
+	const struct path name = keyfiles_name(KEY_MEMBER, id);
+	const struct config_member *member = config_find_member(&ctl->config, id);
+	struct keyring *ring = NULL;
+	struct transport_keys keys;
+	why[0] = '\0';
+	if (ctl->config.keyed_ports.n_ranges == 0 || is_encrypted(ctl, "cluster.key") || is_encrypted(ctl, name.text))
+		return true;
+	if (keyring_read(path_beside(config_path, "authorized_keys").text, &ring, keep_mistake, why) == 0 &&
+	    curve_load(config_path, ring, name.text, true, &keys, why) == 0 && member != NULL &&
+	    config_is_keyed(&ctl->config, member->peer))
+		check_accepted(ctl, id, ring, &keys, why);
+	explicit_bzero(&keys, sizeof keys);
+	(void)keyring_free(ring);
+	return why[0] == '\0';
+}
+
+bool ctl_check_start_files(const struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
+{
+	return read_section(ctl, id, why) != NULL && check_key_file(ctl, why);
+}
+
+bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
+{
+	const struct config_member *member = read_section(ctl, id, why);
+	if (member == NULL)
+		return false;
+	const char *const endpoints[] = {member->peer, member->client, member->also_peer, member->also_client};
+	for (size_t k = 0; k < sizeof endpoints / sizeof endpoints[0]; k++) {
+		int r = check_endpoint(endpoints[k]);
+		if (r == 0)
+			continue;
+		(void)snprintf(why, KEY_WHY_SIZE, "it could not listen on %s: %s", endpoints[k], endpoint_explain(r));
+		return false;
+	}
+	if (access(member->data, F_OK) != 0 && errno == ENOENT) {
+		(void)snprintf(why, KEY_WHY_SIZE, "its data are not in %.1000s, which raft.conf names", member->data);
+		return false;
+	}
+	return check_key_file(ctl, why) && check_keys(ctl, id, why);
+}

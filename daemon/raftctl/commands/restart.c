@@ -1,0 +1,396 @@
+/*
+ * raftctl restart --rolling: restarts the members that systemd runs on this host, one after another. A member is restarted only while the
+ * cluster has a majority without it (see rolling.h). raftctl then waits until that member has caught up. A leader hands over its leadership
+ * when it stops. The first problem ends the command, and the remaining members keep running.
+ */
+#include "daemon/raftctl/raftctl.h"
+
+#include "daemon/raftctl/commands/rolling.h"
+#include "daemon/raftctl/cluster/survey.h"
+#include "common/base/assert.h"
+#include "common/base/clock.h"
+#include "common/base/minmax.h"
+#include "common/base/role.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define UNITS_MAX 64u
+#define LISTING_SIZE 16384u
+#define SYSTEMCTL_US 10000000u
+/* By default, a member has two minutes to restart and catch up. --timeout overrides this. */
+#define MEMBER_TIMEOUT_US 120000000u
+/* Before the first restart, raftctl waits at most ten seconds for a healthy cluster. That is enough for an election to finish. */
+#define FIRST_WAIT_US 10000000u
+/* Each round of status requests waits half a second for the answers. */
+#define ANSWER_US 500000u
+
+struct restart {
+	struct ctl *ctl;
+	struct rolling_view view;
+	/* Members must reach this index, which the leader had committed when the wait began. 0: no leader was seen. */
+	uint64_t target;
+	uint64_t target_term;
+	uint64_t wait_began_us;
+	uint64_t remaining_ids[UNITS_MAX];
+	unsigned n;
+};
+
+/* Running systemctl ----------------------------------------------------------------------------------- */
+
+#define ARGUMENTS_MAX 16u
+
+/* Starts systemctl with its stdout in the file `output`. Returns 0 or a positive errno. */
+static int spawn_systemctl(const char *const *arguments, int output, pid_t *ret_pid)
+{
+	char *argv[ARGUMENTS_MAX + 2] = {(char[]){"systemctl"}};
+	posix_spawn_file_actions_t actions;
+	for (size_t k = 0; arguments[k] != NULL; k++) {
+		raft_assert(k < ARGUMENTS_MAX);
+		argv[k + 1] = (char *)(uintptr_t)arguments[k]; /* posix_spawnp does not change the arguments. */
+	}
+	int r = posix_spawn_file_actions_init(&actions);
+	if (r != 0)
+		return r;
+	r = posix_spawn_file_actions_adddup2(&actions, output, 1);
+	if (r == 0)
+		r = posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0);
+	if (r == 0)
+		r = posix_spawnp(ret_pid, "systemctl", &actions, NULL, argv, environ);
+	(void)posix_spawn_file_actions_destroy(&actions);
+	return r;
+}
+
+/* Runs systemctl with a NULL-terminated list of arguments, and stores its stdout as a string. CTL_FAILED: the error was printed.
+ * CTL_TIMEOUT: systemctl was ended at the deadline, but systemd continues the job. */
+static int systemctl(const char *const *arguments, uint64_t deadline_us, char *ret_output, size_t size)
+{
+	pid_t pid = 0, ended = 0;
+	int status = 0, output = memfd_create("systemctl", MFD_CLOEXEC);
+	int r = output < 0 ? errno : spawn_systemctl(arguments, output, &pid);
+	while (r == 0 && (ended = waitpid(pid, &status, WNOHANG)) == 0 && ctl_pause(deadline_us))
+		;
+	if (ended < 0)
+		r = errno;
+	ssize_t len = pread(output, ret_output, size - 1, 0);
+	ret_output[len > 0 ? len : 0] = '\0';
+	if (output >= 0)
+		(void)close(output);
+	if (r != 0)
+		return ctl_fail(CTL_FAILED, "cannot run systemctl: %s", strerror(r));
+	if (ended == 0) {
+		(void)kill(pid, SIGTERM);
+		(void)waitpid(pid, NULL, 0);
+		return CTL_TIMEOUT;
+	}
+	return WIFEXITED(status) && WEXITSTATUS(status) == 0
+		       ? CTL_OK
+		       : ctl_fail(CTL_FAILED, "systemctl %s has failed", arguments[0]);
+}
+
+/* Finding the members that systemd runs on this host -------------------------------------------------- */
+
+/* Handles one line of `systemctl list-units`. Its first three columns are the unit, the load state and the active state. */
+static int take_unit(struct restart *restart, const char *line)
+{
+	uint64_t id;
+	char unit[64], number[32], active[32];
+	if (sscanf(line, "%63s %*s %31s", unit, active) != 2 || sscanf(unit, "raft@%31[^.]", number) != 1 ||
+	    !config_parse_u64(number, 1, INT64_MAX, &id))
+		return CTL_OK;
+	if (restart->ctl->options.id != 0 && restart->ctl->options.id != id)
+		return CTL_OK;
+	if (strcmp(active, "failed") == 0) {
+		ctl_note("%s has failed and is not restarted. See: systemctl status %s", unit, unit);
+		return CTL_OK;
+	}
+	if (strcmp(active, "active") != 0 && strcmp(active, "reloading") != 0)
+		return ctl_fail(CTL_NEGATIVE, "%s is %s. Wait until it runs, or stop it; then try again", unit, active);
+	if (restart->n == UNITS_MAX)
+		return ctl_fail(CTL_FAILED, "more than %u members run on this host", UNITS_MAX);
+	restart->remaining_ids[restart->n++] = id;
+	return CTL_OK;
+}
+
+static int find_units(struct restart *restart)
+{
+	static const char *const list[] = {"list-units",  "--type=service", "--plain",	      "--full",
+					   "--no-legend", "--no-pager",	    "raft@*.service", NULL};
+	static char listing[LISTING_SIZE];
+	char *rest = NULL;
+	int code = systemctl(list, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, listing, sizeof listing);
+	if (code == CTL_TIMEOUT)
+		return ctl_fail((enum ctl_exit)code, "systemctl does not answer");
+	for (char *line = strtok_r(listing, "\n", &rest); code == CTL_OK && line != NULL;
+	     line = strtok_r(NULL, "\n", &rest))
+		code = take_unit(restart, line);
+	return code;
+}
+
+/* Asking for the state of the cluster ----------------------------------------------------------------- */
+
+/* Describes a member for rolling.h. ctl->membership has its role from the time when raftctl started. Its status shows whether it has
+ * gained or lost its vote since then. If no member answered at the start, all members in raft.conf count as voters. */
+static struct rolling_member describe(const struct ctl *ctl, const struct page_member *member)
+{
+	const struct kv_member *listed = kv_membership_find(&ctl->membership, member->id);
+	const struct kv_member_status *status = &member->status;
+	unsigned role = listed != NULL ? listed->role : KV_MEMBER_VOTER;
+	if (!member->told || status->id != member->id)
+		return (struct rolling_member){.id = member->id, .voter = role == KV_MEMBER_VOTER};
+	bool joins = status->role == RAFT_LEARNER && role != KV_MEMBER_LEARNER;
+	return (struct rolling_member){.id = member->id,
+				       .voter = role == KV_MEMBER_VOTER || (role == KV_MEMBER_JOINING && !joins),
+				       .answered = true,
+				       .leads = status->role == RAFT_LEADER,
+				       .joins = joins,
+				       .leader = status->leader,
+				       .term = status->term,
+				       .commit = status->commit,
+				       .applied = status->applied};
+}
+
+/* Marks the members from which the leader gets no answers. A leader before version 0.5 cannot report them. In that case no member is
+ * marked, because otherwise such a cluster could never be restarted for an upgrade. */
+static void ask_leader(struct restart *restart, uint64_t leader)
+{
+	struct ctl_replication replication;
+	ctl_ask_replication(restart->ctl, leader, &replication);
+	for (unsigned k = 0; k < restart->view.n && !replication.leader_is_old; k++) {
+		struct rolling_member *member = &restart->view.members[k];
+		const struct kv_follower *heard = ctl_heard_since(&replication, member->id, restart->wait_began_us);
+		member->unheard = member->id != leader && (heard == NULL || heard->match < restart->target);
+	}
+}
+
+/* Asks all members for their status again, and discards their earlier answers. */
+static void refresh_view(struct restart *restart)
+{
+	struct survey survey;
+	survey_ask(&restart->ctl->links, restart->ctl->links.n, ANSWER_US, ANSWER_US, &survey);
+	restart->view.n = survey.n;
+	for (unsigned k = 0; k < survey.n; k++)
+		restart->view.members[k] = describe(restart->ctl, &survey.members[k]);
+	const struct rolling_member *leader = rolling_find_leader(&restart->view);
+	if (leader != NULL && restart->target_term != leader->term) {
+		restart->target = leader->commit;
+		restart->target_term = leader->term;
+	}
+	if (leader != NULL)
+		ask_leader(restart, leader->id);
+}
+
+static void begin_wait(struct restart *restart)
+{
+	restart->target = 0;
+	restart->target_term = 0;
+	restart->wait_began_us = clock_us(CLOCK_MONOTONIC);
+}
+
+/* Restarting the members ------------------------------------------------------------------------------ */
+
+static int refuse(const struct restart *restart, uint64_t id, const struct rolling_verdict *verdict)
+{
+	if (!verdict->led)
+		return ctl_fail(CTL_NEGATIVE,
+				"member %" PRIu64
+				" was not restarted: the cluster has no leader. See 'raftctl status'. "
+				"--force restarts it anyway",
+				id);
+	if (verdict->joining && verdict->well >= verdict->needed)
+		return ctl_fail(CTL_NEGATIVE,
+				"member %" PRIu64
+				" was not restarted: another member is joining and has no vote yet. Try "
+				"again when 'raftctl member list' shows it as voter. --force restarts it anyway",
+				id);
+	return ctl_fail(
+		CTL_NEGATIVE,
+		"member %" PRIu64 " was not restarted: without it the cluster would have no majority. %u of the other "
+		"voters must be up to date (entry %" PRIu64 "); %u are, %u do not answer, and the leader has no "
+		"confirmation from %u. See 'raftctl status'. --force restarts it anyway",
+		id, verdict->needed, restart->target, verdict->well, verdict->silent, verdict->unheard);
+}
+
+/* Waits until the cluster can work without this member. */
+static int await_turn(struct restart *restart, uint64_t id, uint64_t deadline_us)
+{
+	struct rolling_verdict verdict;
+	begin_wait(restart);
+	do {
+		refresh_view(restart);
+		rolling_judge(&restart->view, id, restart->target, &verdict);
+		if (verdict.can_be_spared || restart->ctl->options.force)
+			return CTL_OK;
+	} while (ctl_pause(deadline_us));
+	return refuse(restart, id, &verdict);
+}
+
+/* Waits until the restarted member follows the leader and has applied all committed entries. */
+static int await_return(struct restart *restart, uint64_t id, uint64_t deadline_us)
+{
+	begin_wait(restart);
+	for (;;) {
+		refresh_view(restart);
+		const struct rolling_member *member = rolling_find_member(&restart->view, id);
+		if (rolling_is_well(&restart->view, id, restart->target)) {
+			printf("member %" PRIu64 ": back, %s in term %" PRIu64 ", up to date at entry %" PRIu64 "\n",
+			       id, member->leads ? "leader" : "follower", member->term, member->applied);
+			return CTL_OK;
+		}
+		if (member == NULL || restart->ctl->options.force) {
+			printf("member %" PRIu64 ": ready\n", id);
+			return CTL_OK;
+		}
+		if (!ctl_pause(deadline_us))
+			return ctl_fail(CTL_TIMEOUT,
+					"member %" PRIu64 " was restarted, but has not reached entry %" PRIu64
+					" in time: %s. No other member was restarted. See 'raftctl status'",
+					id, restart->target,
+					!member->answered		    ? "it does not answer"
+					: member->leader == 0		    ? "it knows no leader"
+					: member->applied < restart->target ? "it lags"
+									    : "its answers do not reach the leader");
+	}
+}
+
+/* Waits for a unit whose first start failed, because systemd retries by itself. Returns true if the unit became active after ordered_us. A
+ * unit that has been active for longer was never restarted: permission was denied, or the job was cancelled. */
+static bool starts_later(const char *unit, uint64_t ordered_us, uint64_t deadline_us)
+{
+	const char *const show[] = {"show", "--property=ActiveState", "--property=ActiveEnterTimestampMonotonic", unit,
+				    NULL};
+	static const char since[] = "ActiveEnterTimestampMonotonic=";
+	char state[256];
+	while (ctl_pause(deadline_us)) {
+		if (systemctl(show, deadline_us, state, sizeof state) != CTL_OK)
+			return false;
+		const char *entered = strstr(state, since);
+		if (strstr(state, "ActiveState=active\n") != NULL)
+			return entered != NULL && strtoull(entered + strlen(since), NULL, 10) >= ordered_us;
+		if (strstr(state, "ActiveState=activating\n") == NULL &&
+		    strstr(state, "ActiveState=deactivating\n") == NULL)
+			return false;
+	}
+	return false;
+}
+
+static int restart_unit(const char *verb, const char *unit, uint64_t deadline_us)
+{
+	char output[512];
+	const char *const arguments[] = {verb, unit, NULL};
+	uint64_t ordered_us = clock_us(CLOCK_MONOTONIC);
+	int code = systemctl(arguments, deadline_us, output, sizeof output);
+	if (code == CTL_TIMEOUT)
+		return ctl_fail((enum ctl_exit)code,
+				"%s is not ready in time. systemd is still starting it. See: systemctl status %s; "
+				"journalctl -u %s. Nothing else was restarted",
+				unit, unit, unit);
+	if (code != CTL_OK && !starts_later(unit, ordered_us, deadline_us))
+		return ctl_fail((enum ctl_exit)code,
+				"%s did not start again. See: systemctl status %s; journalctl -u %s. Nothing else "
+				"was restarted",
+				unit, unit, unit);
+	return CTL_OK;
+}
+
+static uint64_t member_us(const struct ctl *ctl)
+{
+	return ctl->options.timeout_given ? ctl->options.timeout_ms * 1000u : MEMBER_TIMEOUT_US;
+}
+
+static int restart_member(struct restart *restart, uint64_t id)
+{
+	char unit[64];
+	(void)snprintf(unit, sizeof unit, "raft@%" PRIu64 ".service", id);
+	const struct rolling_member *leader = rolling_find_leader(&restart->view);
+	bool leads = leader != NULL && leader->id == id;
+	printf("member %" PRIu64 ": %s%s\n", id, restart->ctl->options.dry_run ? "would restart" : "restarting",
+	       leads ? ", the leader; it hands over first" : "");
+	(void)fflush(stdout); /* The operator should see this line before the wait. */
+	if (restart->ctl->options.dry_run)
+		return CTL_OK;
+	uint64_t deadline_us = clock_us(CLOCK_MONOTONIC) + member_us(restart->ctl);
+	int code = restart_unit("restart", unit, deadline_us);
+	return code == CTL_OK ? await_return(restart, id, deadline_us) : code;
+}
+
+static int restart_members(struct restart *restart)
+{
+	uint64_t wait_us = min_u64(member_us(restart->ctl), FIRST_WAIT_US);
+	int code = ctl_connect(restart->ctl, 0);
+	for (; code == CTL_OK && restart->n > 0; wait_us = member_us(restart->ctl)) {
+		refresh_view(restart);
+		unsigned next = rolling_choose(&restart->view, restart->remaining_ids, restart->n);
+		uint64_t id = restart->remaining_ids[next];
+		code = await_turn(restart, id, clock_us(CLOCK_MONOTONIC) + wait_us);
+		if (code == CTL_OK)
+			code = restart_member(restart, id);
+		restart->remaining_ids[next] = restart->remaining_ids[--restart->n];
+	}
+	return code;
+}
+
+/* systemd keeps the bridge's socket open during the restart, so new clients wait. The bridge answers pending requests before it stops. */
+static int restart_bridge(const struct restart *restart)
+{
+	static const char *const show[] = {"show", "--property=ActiveState", "raft-bridge.service", NULL};
+	char state[64];
+	if (restart->ctl->options.dry_run) {
+		printf("bridge: would restart if it is running\n");
+		return CTL_OK;
+	}
+	/* A stopped bridge is skipped. An operator who needs no bridge may have masked its unit, and systemd refuses to restart it then. */
+	if (systemctl(show, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, state, sizeof state) == CTL_OK &&
+	    (strcmp(state, "ActiveState=inactive\n") == 0 || strcmp(state, "ActiveState=failed\n") == 0)) {
+		printf("bridge: is not running\n");
+		return CTL_OK;
+	}
+	int code =
+		restart_unit("try-restart", "raft-bridge.service", clock_us(CLOCK_MONOTONIC) + member_us(restart->ctl));
+	if (code == CTL_OK)
+		printf("bridge: restarted if it was running\n");
+	return code;
+}
+
+/* Checks that every member could start again, before the first member is stopped. */
+static int check_next_starts(const struct restart *restart)
+{
+	char why[KEY_WHY_SIZE];
+	for (unsigned k = 0; k < restart->n && !restart->ctl->options.force; k++)
+		if (!ctl_check_next_start(restart->ctl, restart->remaining_ids[k], why))
+			return ctl_fail(CTL_NEGATIVE,
+					"nothing was restarted, because member %" PRIu64
+					" could not start again: %s. --force restarts it anyway",
+					restart->remaining_ids[k], why);
+	return CTL_OK;
+}
+
+int ctl_restart(struct ctl *ctl)
+{
+	static struct restart restart;
+	restart.ctl = ctl;
+	if (!ctl->options.rolling)
+		return ctl_fail(CTL_USAGE,
+				"--rolling is missing. To restart all members at once, which interrupts clients: "
+				"systemctl restart raft.target");
+	int code = find_units(&restart);
+	if (code == CTL_OK)
+		code = check_next_starts(&restart);
+	if (code == CTL_OK && restart.n > 0)
+		code = restart_members(&restart);
+	else if (code == CTL_OK)
+		puts(ctl->options.id != 0 ? "this member is not running on this host"
+					  : "no member is running on this host");
+	if (code == CTL_OK && ctl->options.bridge)
+		code = restart_bridge(&restart);
+	return code;
+}

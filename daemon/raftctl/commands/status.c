@@ -1,0 +1,307 @@
+/*
+ * raftctl status: asks every member for its status, and prints the answers as a table or as one JSON object.
+ */
+#include "daemon/raftctl/raftctl.h"
+
+#include "daemon/raftctl/setup/hosts.h"
+#include "daemon/raftctl/cluster/survey.h"
+#include "daemon/raftctl/terminal.h"
+#include "common/metrics/json.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define TEXT_SIZE 32u
+
+/* Prints the introduction and the ids of the chosen members. Prints nothing if no member is chosen. */
+static void print_ids(const struct survey *survey, const char *introduction, const bool chosen[RAFT_MEMBERS_MAX])
+{
+	for (unsigned k = 0; k < survey->n_members; k++) {
+		if (!chosen[k])
+			continue;
+		printf("%s %" PRIu64, introduction, survey->members[k].id);
+		introduction = ",";
+	}
+}
+
+/* Prints the feature level, and the members that keep it from rising. */
+static void print_level(const struct survey *survey, uint64_t level)
+{
+	bool is_old[RAFT_MEMBERS_MAX] = {0}, is_missing[RAFT_MEMBERS_MAX] = {0}, holds[RAFT_MEMBERS_MAX] = {0};
+	bool could_rise = false;
+	for (unsigned k = 0; k < survey->n_members; k++) {
+		const struct page_member *member = &survey->members[k];
+		is_missing[k] = !member->told;
+		is_old[k] = member->told && page_level_known(&member->status) <= level;
+		holds[k] = member->told && member->status.feature_level_held != 0 &&
+			   member->status.feature_level_held <= level;
+		could_rise |= member->told && !is_old[k];
+	}
+	printf("feature level %" PRIu64, level);
+	if (could_rise) {
+		print_ids(survey, "; to raise it, install the newest version on member", is_old);
+		print_ids(survey, "; to raise it, start member", is_missing);
+	}
+	print_ids(survey, "; held by feature_level_max in raft.conf of member", holds);
+	printf("\n");
+}
+
+/* Asks the leader for the applications, because the leader's quotas apply. The list stays empty if there is no leader, or if the leader is
+ * older than version 0.5. */
+static void ask_applications(struct ctl *ctl, const struct kv_member_status *leader, struct kv_applications *ret)
+{
+	const struct kv_answer_body *answer = NULL;
+	if (leader != NULL && kv_status_tells(leader, KV_FACT_identity))
+		answer = links_ask_one(&ctl->links, leader->id, KV_REQUEST_APPLICATIONS,
+				       ctl->options.timeout_ms * 1000u);
+	if (answer == NULL || !kv_applications_decode(answer->data, answer->size, ret))
+		ret->n = 0;
+}
+
+static void format_bytes(char text[TEXT_SIZE], uint64_t bytes)
+{
+	static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB"};
+	double value = (double)bytes;
+	size_t unit = 0;
+	while (value >= 1024 && unit + 1 < sizeof units / sizeof units[0]) {
+		value /= 1024;
+		unit++;
+	}
+	(void)snprintf(text, TEXT_SIZE, unit == 0 ? "%.0f %s" : "%.1f %s", value, units[unit]);
+}
+
+/* Returns the width of the columns that show log indexes. After a restore, an index has 13 digits. */
+static int index_width(const struct survey *survey)
+{
+	int width = 10;
+	for (unsigned k = 0; k < survey->n_members; k++) {
+		const struct kv_member_status *status = &survey->members[k].status;
+		int digits = survey->members[k].told ? snprintf(NULL, 0, "%" PRIu64, status->commit) : 0;
+		width = digits > width ? digits : width;
+	}
+	return width;
+}
+
+static void print_member(const struct kv_member_status *status, const struct kv_member_status *leader, int width)
+{
+	char rss[TEXT_SIZE];
+	char disk[TEXT_SIZE];
+	char behind[TEXT_SIZE] = "-";
+	char version[PAGE_VERSION_SIZE];
+	page_format_version(version, status->version);
+	format_bytes(rss, status->rss_bytes);
+	format_bytes(disk, status->disk_bytes);
+	if (leader != NULL)
+		(void)snprintf(behind, sizeof behind, "%" PRIu64, page_lag(status, leader));
+	printf("%6" PRIu64 "  %-13s %8s %6" PRIu64 " %*" PRIu64 " %*" PRIu64 " %*" PRIu64 " %8s %10" PRIu64
+	       " %10s %10s %8s %8" PRIu64 "  %016" PRIx64 "\n",
+	       status->id, raft_role_name(status->role), version, status->term, width, status->snapshot_index, width,
+	       status->commit, width, status->applied, behind, status->keys, disk, rss,
+	       ctl_span(status->uptime_ms).text, status->pid, status->state_hash);
+}
+
+static void print_replication(const struct survey *survey, int width)
+{
+	bool has_head = false;
+	for (unsigned k = 0; k < survey->n_members; k++) {
+		const struct kv_follower *seen = survey->members[k].replication;
+		char follower[TEXT_SIZE];
+		if (seen == NULL)
+			continue;
+		if (!has_head)
+			printf("\n%-21s %8s %*s %10s %8s %12s\n", "as the leader sees", "state", width, "confirmed",
+			       "lag", "lag time", "last answer");
+		has_head = true;
+		(void)snprintf(follower, sizeof follower, "member %" PRIu64, seen->id);
+		printf("  %-19s %8s %*" PRIu64 " %10" PRIu64 " %8s %8s ago\n", follower,
+		       kv_follower_state_name(seen->state), width, seen->match, seen->lag_entries,
+		       ctl_span(seen->lag_us / 1000u).text, ctl_span(seen->silence_us / 1000u).text);
+	}
+	if (survey->replication.leader_is_old && survey->n_members > 1)
+		printf("\nwhether the leader hears all members is unknown: it tells that from version 0.5 on\n");
+}
+
+/* Prints the problems of all members. Every set bit is visited, so that checks and alarms of newer members are shown too. */
+static void print_warnings(const struct survey *survey)
+{
+	const char *before = "\n"; /* An empty line precedes the first warning. */
+	for (unsigned k = 0; k < survey->n; k++) {
+		const struct kv_member_status *status = &survey->members[k].status;
+		uint64_t failed = survey->members[k].told ? page_failed_checks(&survey->members[k]) : 0;
+		uint64_t alarms = survey->members[k].told ? status->alarms : 0;
+		/* A running member outside the cluster was removed, was not added yet, or has data from before a recovery. */
+		if (k >= survey->n_members && survey_shows(survey, k)) {
+			printf("%smember %" PRIu64 " runs, but does not belong to the cluster\n", before, status->id);
+			before = "";
+		}
+		for (; failed != 0; failed &= failed - 1) {
+			printf("%smember %" PRIu64 " is not ready: %s\n", before, status->id,
+			       kv_check_text(failed & -failed, true));
+			before = "";
+		}
+		for (; alarms != 0; alarms &= alarms - 1) {
+			printf("%smember %" PRIu64 ": ALARM %s: %s\n", before, status->id,
+			       kv_alarm_name(alarms & -alarms), kv_alarm_text(alarms & -alarms));
+			before = "";
+		}
+	}
+}
+
+/* If read_mode is lease, prints whether the leader has a valid lease now. */
+static void print_lease(const struct kv_member_status *leader)
+{
+	if (leader->lease == 0)
+		return;
+	if (leader->lease_us > 0)
+		printf("reads use the leader's lease, which is valid for %" PRIu64 " ms\n", leader->lease_us / 1000u);
+	else
+		printf("read_mode is lease, but the leader has no lease now, so each read asks a majority. Too few "
+		       "members "
+		       "have promised one, or a hand-over was tried in this term\n");
+}
+
+/* Prints the members whose clocks differ from the cluster's time by a second or more. */
+static void print_clocks(const struct survey *survey)
+{
+	bool any = false;
+	for (unsigned k = 0; k < survey->n_members; k++) {
+		int64_t ahead_ms = (int64_t)survey->members[k].status.clock_ahead_ms;
+		if (!survey->members[k].told || (ahead_ms > -1000 && ahead_ms < 1000))
+			continue;
+		printf("%s member %" PRIu64 " %s",
+		       any ? "," : "clocks that differ from the cluster's time:", survey->members[k].id,
+		       ctl_signed_span(ahead_ms).text);
+		any = true;
+	}
+	if (any)
+		printf("\n");
+}
+
+static void print_applications(const struct kv_applications *applications)
+{
+	if (applications->n > 0)
+		printf("\n%-20s %10s %10s %10s %12s %11s  %s\n", "application", "keys", "memory", "max", "connections",
+		       "requests/s", "prefix");
+	for (unsigned k = 0; k < applications->n; k++) {
+		const struct kv_application *row = &applications->rows[k];
+		char bytes[TEXT_SIZE];
+		char max[TEXT_SIZE] = "-";
+		format_bytes(bytes, row->bytes);
+		if (row->max != 0)
+			format_bytes(max, row->max);
+		printf("%-20s %10" PRIu64 " %10s %10s %12" PRIu64 " %11" PRIu64 "  %s\n", row->name, row->keys, bytes,
+		       max, row->connections, row->requests_per_s, row->prefix[0] != '\0' ? row->prefix : "*");
+	}
+}
+
+static void print_table(const char *cluster, const struct survey *survey, const struct kv_applications *applications)
+{
+	const struct kv_member_status *leader = survey->leader;
+	bool is_unheard[RAFT_MEMBERS_MAX] = {0};
+	int width = index_width(survey);
+	printf("cluster %s: ", cluster);
+	if (leader != NULL)
+		printf("leader %" PRIu64 " in term %" PRIu64, leader->id, leader->term);
+	else
+		printf("no leader in term %" PRIu64, page_term(survey->members, survey->n_members));
+	printf(", %u of %u members reachable", survey_reachable(survey), survey->n_members);
+	for (unsigned k = 0; k < survey->n_members; k++)
+		is_unheard[k] =
+			survey->members[k].told && (page_failed_checks(&survey->members[k]) & KV_CHECK_HEARD) != 0;
+	print_ids(survey, ", but the leader does not hear member", is_unheard);
+	printf("\n");
+	if (leader != NULL)
+		print_level(survey, page_level(leader));
+	print_clocks(survey);
+	printf("\n%6s  %-13s %8s %6s %*s %*s %*s %8s %10s %10s %10s %8s %8s  %s\n", "member", "role", "version", "term",
+	       width, "snapshot", width, "commit", width, "applied", "lag", "keys", "disk", "rss", "uptime", "pid",
+	       "state");
+	for (unsigned k = 0; k < survey->n; k++) {
+		const struct page_member *member = &survey->members[k];
+		if (member->told)
+			print_member(&member->status, k < survey->n_members ? leader : NULL, width);
+		else if (k < survey->n_members)
+			printf("%6" PRIu64 "  %s at %s\n", member->id, survey_explain_absence(survey, k),
+			       member->client);
+	}
+	print_replication(survey, width);
+	print_applications(applications);
+	print_warnings(survey);
+	if (leader != NULL)
+		print_lease(leader);
+	unsigned n = survey_reachable(survey);
+	switch (page_compare_copies(survey->members, survey->n_members)) {
+	/* Agreement is reported only with a leader and at least two answers. Without a leader the members may have no data, and a single
+	 * copy proves nothing. */
+	case PAGE_COPIES_AGREE:
+		if (leader == NULL || n < 2)
+			break;
+		if (n == survey->n_members)
+			printf("\nall copies agree\n");
+		else
+			printf("\n%u of %u copies were compared, and agree\n", n, survey->n_members);
+		break;
+	case PAGE_COPIES_INCOMPARABLE:
+		printf("\nthe copies could not all be compared, because some members lag. To compare them: raftctl "
+		       "verify\n");
+		break;
+	case PAGE_COPIES_DIFFER:
+		printf("\nCOPIES DIFFER: members with the same entries have different data. See: raftctl verify\n");
+		break;
+	}
+}
+
+/* Says what to do if no member answers, or if no member that answers has ever seen a cluster. */
+static void advise(const struct ctl *ctl, const struct survey *survey)
+{
+	bool has_data = false;
+	unsigned n = survey_reachable(survey);
+	for (unsigned k = 0; k < survey->n; k++)
+		has_data |= survey->members[k].status.term != 0 || survey->members[k].status.last != 0;
+	if (n == 0 && links_count_refused(&ctl->links) == 0)
+		printf("\nno member answers. On their hosts, 'systemctl status raft@N' shows whether they run. If they "
+		       "run,\nlet this host through the packet filter there, to their client ports. If raft.conf has "
+		       "old addresses,\ngive the client endpoint of a member that runs:\n"
+		       "  raftctl init --from-cluster tcp://HOST:%u\n"
+		       "Members also ignore a host whose raft.conf has another name in [cluster].\n",
+		       port_of_clients(&ctl->config));
+	(void)fflush(stdout); /* The table must appear before the advice. */
+	if (n > 0 && !has_data)
+		ctl_note("no member that answers has data. A new cluster forms when all members in raft.conf run and "
+			 "reach each other. %s",
+			 n < survey->n_members
+				 ? "Start the missing members. To begin without them, and only if this cluster has "
+				   "never run: raftctl bootstrap --id N"
+				 : "If this lasts, compare raft.conf on all hosts, open the peer ports in their packet "
+				   "filters, and see: journalctl -u 'raft@*'");
+}
+
+int ctl_status(struct ctl *ctl)
+{
+	ctl->asks_bridge = ctl_needs_bridge(ctl);
+	if (ctl->asks_bridge)
+		return ctl->options.json
+			       ? ctl_fail(CTL_FAILED,
+					  "status --json needs an access key of this host. Run it as root, or "
+					  "leave out --json to ask the bridge")
+			       : ctl_kv(ctl);
+	struct survey survey;
+	struct kv_applications applications;
+	if (survey_take(ctl, &survey) != CTL_OK)
+		return CTL_FAILED;
+	ask_applications(ctl, survey.leader, &applications);
+	if (ctl->options.json) {
+		struct json json = ctl_json_begin();
+		page_write_members(&json, ctl->config.cluster_name, survey.members, survey.n_members);
+		page_write_applications(&json, &applications);
+		ctl_json_end(&json);
+	} else {
+		print_table(ctl->config.cluster_name, &survey, &applications);
+	}
+	if (!ctl->options.json && ctl->options.id == 0)
+		advise(ctl, &survey);
+	if (survey_reachable(&survey) == 0)
+		return CTL_UNREACHABLE;
+	bool differ = page_compare_copies(survey.members, survey.n_members) == PAGE_COPIES_DIFFER;
+	return differ || (ctl->options.id == 0 && survey.leader == NULL) ? CTL_NEGATIVE : CTL_OK;
+}

@@ -1,0 +1,130 @@
+/*
+ * raftctl verify: compares the members' copies of the data while clients write. Each member is asked repeatedly for two hashes: that of
+ * its current state, and that of its state at the last "mark". A mark is a log index at which every member records its hash. The command
+ * ends when all copies could be compared.
+ */
+#include "daemon/raftctl/raftctl.h"
+
+#include "daemon/raftctl/commands/compare.h"
+#include "common/base/clock.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define PAUSE_US 20000u
+
+struct verification {
+	struct links *links;
+	struct compare compare;
+	bool answered[RAFT_MEMBERS_MAX];
+	struct kv_member_status last[RAFT_MEMBERS_MAX];
+};
+
+/* Asks each member that has no question in flight, and collects answers for PAUSE_US. */
+static void take_samples(struct verification *verification)
+{
+	struct links *links = verification->links;
+	uint64_t end_us = clock_us(CLOCK_MONOTONIC) + PAUSE_US;
+	for (unsigned k = 0; k < links->n; k++)
+		if (links->links[k].asked_id == 0)
+			links_ask(links, k, KV_REQUEST_STATUS, NULL, 0);
+	while (clock_us(CLOCK_MONOTONIC) < end_us)
+		links_wait(links, end_us);
+	for (unsigned k = 0; k < links->n; k++) {
+		struct kv_member_status *status = &verification->last[k];
+		const struct kv_answer_body *answer = links_take(links, k);
+		if (answer == NULL || answer->answer != KV_ANSWER_OK ||
+		    !kv_status_decode(answer->data, answer->size, status))
+			continue;
+		verification->answered[k] = true;
+		compare_add(&verification->compare, k, status->applied, status->state_hash);
+		/* mark_hash is the hash of the state just before the entry at mark_index. */
+		if (status->mark_index > 0)
+			compare_add(&verification->compare, k, status->mark_index - 1, status->mark_hash);
+	}
+}
+
+static int report_difference(const struct verification *verification, const unsigned *members, unsigned n)
+{
+	for (unsigned a = 0; a < n; a++) {
+		for (unsigned b = a + 1; b < n; b++) {
+			uint64_t index;
+			if (compare_two(&verification->compare, members[a], members[b], &index) == COMPARE_DIFFERENT)
+				printf("DIFFERENT: members %" PRIu64 " and %" PRIu64 " after entry %" PRIu64 "\n",
+				       verification->links->links[members[a]].member->id,
+				       verification->links->links[members[b]].member->id, index);
+		}
+	}
+	return ctl_fail(
+		CTL_NEGATIVE,
+		n < 3 ? "the copies differ, and two cannot show which one is wrong. Start the other members, if "
+			"there are any, and run the command again"
+		      : "the copies differ. The one that differs from most others is wrong. Stop that member, "
+			"put its data directory away, and start it again");
+}
+
+/* Reports the members that did not answer. n is the number of members that answered. */
+static int report_missing(const struct verification *verification, enum compare_verdict verdict, unsigned n)
+{
+	char missing[RAFT_MEMBERS_MAX * 24];
+	size_t len = 0;
+	unsigned left = verification->links->n - n;
+	const char *verb = left == 1 ? "does" : "do", *before = left == 1 ? "member" : "members";
+	for (unsigned k = 0; k < verification->links->n; k++) {
+		if (verification->answered[k])
+			continue;
+		len += (size_t)snprintf(missing + len, sizeof missing - len, "%s %" PRIu64, before,
+					verification->links->links[k].member->id);
+		before = --left == 1 ? " and" : ",";
+	}
+	if (n == 1)
+		return ctl_fail(CTL_UNREACHABLE, "%s %s not answer. One copy is left, so nothing was compared", missing,
+				verb);
+	return ctl_fail(CTL_UNREACHABLE, "%s %s not answer. The other %u copies %s", missing, verb, n,
+			verdict == COMPARE_SAME ? "are the same" : "could not be compared in time");
+}
+
+static int report(const struct verification *verification, enum compare_verdict verdict, const unsigned *members,
+		  unsigned n)
+{
+	if (n == 0)
+		return ctl_fail(CTL_UNREACHABLE, "cannot connect to any member. " CTL_ARE_THEY_RUNNING);
+	if (verdict == COMPARE_DIFFERENT)
+		return report_difference(verification, members, n);
+	if (n < verification->links->n)
+		return report_missing(verification, verdict, n);
+	if (n == 1) {
+		printf("the cluster has one member, so there is nothing to compare\n");
+		return CTL_OK;
+	}
+	if (verdict == COMPARE_UNKNOWN)
+		return ctl_fail(CTL_TIMEOUT,
+				"the copies could not be compared in time. See in 'raftctl status' whether a "
+				"member lags, or give more time with --timeout");
+	for (unsigned k = 0; k < n; k++)
+		printf("member %" PRIu64 ": compared up to entry %" PRIu64 "\n",
+		       verification->links->links[members[k]].member->id, verification->last[members[k]].applied);
+	printf("all %u copies are the same\n", n);
+	return CTL_OK;
+}
+
+int ctl_verify(struct ctl *ctl)
+{
+	static struct verification verification; /* The struct is too large for the stack. */
+	verification.links = &ctl->links;
+	if (ctl_connect(ctl, 0) != CTL_OK)
+		return CTL_FAILED;
+	for (uint64_t connect_end_us = clock_us(CLOCK_MONOTONIC) + 2 * ctl->links.connect_us;;) {
+		unsigned members[RAFT_MEMBERS_MAX], n = 0;
+		take_samples(&verification);
+		for (unsigned k = 0; k < ctl->links.n; k++)
+			if (verification.answered[k])
+				members[n++] = k;
+		enum compare_verdict verdict = compare_all(&verification.compare, members, n);
+		bool waits = n < ctl->links.n && clock_us(CLOCK_MONOTONIC) < connect_end_us;
+		/* The verdict is also COMPARE_SAME if no member has answered. */
+		if (verdict == COMPARE_DIFFERENT || (verdict == COMPARE_SAME && !waits) ||
+		    clock_us(CLOCK_MONOTONIC) >= ctl->deadline_us)
+			return report(&verification, verdict, members, n);
+	}
+}

@@ -1,0 +1,68 @@
+/* See fail.h. */
+#include "daemon/raftctl/fail.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <unistd.h>
+
+static void __attribute__((format(printf, 1, 0))) print_line(const char *format, va_list arguments)
+{
+	(void)fputs("raftctl: ", stderr);
+	(void)vfprintf(stderr, format, arguments);
+	(void)fputc('\n', stderr);
+}
+
+void ctl_note(const char *format, ...)
+{
+	va_list arguments;
+	va_start(arguments, format);
+	print_line(format, arguments);
+	va_end(arguments);
+}
+
+int ctl_fail(enum ctl_exit code, const char *format, ...)
+{
+	va_list arguments;
+	va_start(arguments, format);
+	print_line(format, arguments);
+	va_end(arguments);
+	return (int)code;
+}
+
+int ctl_out_of_memory(void)
+{
+	return ctl_fail(CTL_FAILED, "out of memory");
+}
+
+int ctl_unreadable_answer(void)
+{
+	return ctl_fail(CTL_FAILED, "the member sent data that this version of raftctl cannot read");
+}
+
+int ctl_too_slow(const char *what, unsigned tries)
+{
+	return ctl_fail(CTL_FAILED,
+			"the %s was too slow: in %u attempts, too many writes came meanwhile. Try again when there is "
+			"less load",
+			what, tries);
+}
+
+void ctl_print_mistake(void *arg, const char *line)
+{
+	(void)arg;
+	(void)fprintf(stderr, "%s\n", line);
+}
+
+void ctl_ignore_mistake(void *arg, const char *line)
+{
+	(void)arg;
+	(void)line;
+}
+
+/* Ends the output with a marker that shows the failure, because a pipe hides the exit status. The marker has an unclosed quote and no
+ * line feed, so that no program takes it for an item: `while read` skips it, and xargs and the line protocol refuse it. */
+int ctl_mark_incomplete(int code)
+{
+	(void)fputs(isatty(STDOUT_FILENO) ? "" : "\"incomplete: raftctl failed here", stdout);
+	return code;
+}

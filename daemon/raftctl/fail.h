@@ -1,0 +1,38 @@
+/*
+ * The exit statuses of raftctl, and its messages on stderr.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_FAIL_H
+#define RAFT_KV_DAEMON_RAFTCTL_FAIL_H
+
+/* The exit statuses of raftctl. They are documented in raftctl(1) and `raftctl help`. */
+enum ctl_exit {
+	CTL_OK = 0,
+	/* The result is negative: a key is missing, no member leads, copies differ, a member is unhealthy, or data is damaged. */
+	CTL_NEGATIVE = 1,
+	CTL_USAGE = 2,	     /* The command line or the configuration is wrong. */
+	CTL_UNREACHABLE = 3, /* raftctl cannot connect to any member that it needs. */
+	CTL_FAILED = 4,	     /* A member refused the request, or an error occurred on this host. */
+	CTL_TIMEOUT = 5,     /* No answer came in time. A write may or may not take effect. */
+	/* Another client holds the lock that `raftctl lock` wants. The value is EX_TEMPFAIL, which the user's command is unlikely to
+	 * return. */
+	CTL_HELD = 75,
+};
+
+/* Prints "raftctl: " and the text as one line on stderr. */
+void ctl_note(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Prints the text like ctl_note, and returns `code`. */
+int ctl_fail(enum ctl_exit code, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* Each of the next functions prints the error that its name describes, and returns the exit status for that error. */
+int ctl_out_of_memory(void);
+int ctl_unreadable_answer(void);
+int ctl_too_slow(const char *what, unsigned tries);
+
+/* The next two functions are callbacks for config_read and keyring_read, which call them for each mistake in a file. */
+void ctl_print_mistake(void *arg, const char *line);
+void ctl_ignore_mistake(void *arg, const char *line);
+
+/* Marks the list on stdout as incomplete after a failure. Returns `code`. */
+int ctl_mark_incomplete(int code);
+
+#endif

@@ -1,0 +1,52 @@
+/*
+ * Builds paths and texts, and reads and writes small files. A written file appears completely or not at all. All functions print their errors.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_FILES_H
+#define RAFT_KV_DAEMON_RAFTCTL_FILES_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <sys/types.h>
+
+/* A path that does not fit is cut to a length that every system call refuses, so callers need not check the length. */
+struct path {
+	char text[PATH_MAX + 1];
+};
+
+struct path path_format(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Returns the folder part of the path, including its final '/'. The result is "" if the path has no '/'. */
+struct path path_folder(const char *path);
+/* Returns the path of the file `name` in the folder of raft.conf. */
+struct path path_beside(const char *config_path, const char *name);
+bool path_exists(struct path path);
+
+struct file_text {
+	char *bytes; /* The owner frees the bytes, also after an error. */
+	size_t len;
+};
+
+/* What is written to the stream is in *text after file_text_close. Both functions end the program if memory is short. */
+FILE *file_text_open(struct file_text *text);
+void file_text_close(FILE *file);
+
+struct new_file {
+	const char *path;
+	mode_t mode;  /* The new file gets exactly these permissions, whatever the umask. */
+	bool replace; /* If this is false, an existing file is an error. */
+	/* This optional callback validates the temporary file. The file gets its final name only if the callback returns CTL_OK. */
+	int (*check)(void *arg, const char *path);
+	void *arg;
+};
+
+/* Writes the text to a temporary file, validates that file, and then gives it its final name. */
+int file_write(const struct new_file *file, const struct file_text *text) __attribute__((warn_unused_result));
+
+/* Reads at most `max` bytes of the file and appends a NUL. */
+int file_read(const char *path, size_t max, struct file_text *ret) __attribute__((warn_unused_result));
+
+/* Creates the directory if it is missing, and sets its mode in any case. */
+int file_make_directory(const char *path, mode_t mode) __attribute__((warn_unused_result));
+
+#endif

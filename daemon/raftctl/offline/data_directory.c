@@ -1,0 +1,387 @@
+/* See data.h. */
+#include "daemon/raftctl/offline/data_directory.h"
+
+#include "common/base/assert.h"
+#include "common/base/clock.h"
+#include "common/base/minmax.h"
+#include "daemon/raft/snapshot_meta.h"
+#include "daemon/storage/snapshots/snapshots.h"
+#include "kv/store/snapshots/snapshot_stream.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define CACHE_BYTES (1024u * 1024u)
+#define PIECE_BYTES (256u * 1024u)
+/* The new data directory starts 100,000 terms above the old term. Former members may come back and hold elections of their own. The
+ * highest term wins, so the member with the new data must stay ahead of them. */
+#define TERM_GAP 100000u
+#define POLL_TIMEOUT_MS 100 /* poll returns at least this often, so that the storage can check its timers. */
+
+const char *ctl_data_error(int result)
+{
+	return result < 0 ? strerror(-result) : storage_result_name(result);
+}
+
+uint64_t ctl_data_owner(const struct ctl *ctl)
+{
+	uint64_t id = ctl->options.id;
+	char *wanted = id == 0 ? realpath(ctl->options.data, NULL) : NULL;
+	for (unsigned k = 0; wanted != NULL && id == 0 && k < ctl->config.n_members; k++) {
+		char *path = realpath(ctl->config.members[k].data, NULL);
+		if (path != NULL && strcmp(path, wanted) == 0)
+			id = ctl->config.members[k].id;
+		free(path);
+	}
+	free(wanted);
+	if (id == 0)
+		ctl_note("%s names no member with the data directory %s. Add --id N, the id of the member",
+			 ctl->options.config_path, ctl->options.data);
+	return id;
+}
+
+/* raftctl takes a shared lock, so that several commands can read at once. A member takes an exclusive lock. */
+int ctl_data_hold(const char *directory, int *ret_fd)
+{
+	*ret_fd = -1;
+	int fd = open(path_format("%s/lock", directory).text, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		/* No member has used the directory, or it is unreadable. Opening the disk reports the second case. */
+		return CTL_OK;
+	if (flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK) {
+		(void)close(fd); /* Nothing was written, so errors do not matter. */
+		return ctl_fail(CTL_FAILED, "%s is in use by a running member. Stop the member first", directory);
+	}
+	*ret_fd = fd;
+	return CTL_OK;
+}
+
+/* The lock is released at once, because holding it could keep a member from starting. */
+bool ctl_data_is_in_use(const char *directory)
+{
+	int fd;
+	bool used = ctl_data_hold(directory, &fd) != CTL_OK;
+	if (fd >= 0)
+		(void)close(fd); /* Closing releases the lock. */
+	return used;
+}
+
+static int open_storage(const struct ctl *ctl, const char *directory, struct disk *disk,
+			const struct storage_options *options, struct storage **ret_storage,
+			struct storage_state *ret_state)
+{
+	char message[STORAGE_MESSAGE_MAX] = "";
+	int r = storage_open(disk, options, ret_storage, ret_state, message);
+	if (r == 0)
+		return CTL_OK;
+	disk->ops->close(disk);
+	/* The message cannot name the other cluster, because data files hold only a hash of the cluster's name. */
+	if (r == STORAGE_E_WRONG_CLUSTER && strstr(message, "a cluster with another name") != NULL)
+		return ctl_fail(CTL_FAILED,
+				"%s has data of another cluster than %s, the one in %s. Use another directory, or the "
+				"configuration of that cluster",
+				directory, ctl->config.cluster_name, ctl->options.config_path);
+	return ctl_fail(CTL_FAILED, "%s: %s", directory, message[0] != '\0' ? message : ctl_data_error(r));
+}
+
+int ctl_data_open(const struct ctl *ctl, const char *directory, uint64_t id, struct storage **ret_storage,
+		  struct storage_state *ret_state)
+{
+	const struct storage_options options = {
+		.cluster_id = kv_cluster_id(ctl->config.cluster_name),
+		.member_id = id,
+		.incarnation = 1, /* The storage is read-only, so this value is never written. */
+		.segment_size = ctl->config.segment_size,
+		.cache_bytes_max = CACHE_BYTES,
+		.read_only = true,
+	};
+	struct disk *disk;
+	if (ctl_data_is_in_use(directory))
+		return CTL_FAILED;
+	int r = disk_posix_open_readonly(directory, &disk);
+	if (r < 0)
+		return ctl_fail(CTL_FAILED, "cannot open %s: %s", directory, strerror(-r));
+	return open_storage(ctl, directory, disk, &options, ret_storage, ret_state);
+}
+
+int ctl_sync_parent(const char *path)
+{
+	int fd = open(path_beside(path, ".").text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd < 0)
+		return -errno;
+	int r = fsync(fd) < 0 ? -errno : 0;
+	(void)close(fd); /* Nothing was written, so errors do not matter. */
+	return r;
+}
+
+/* Reading the log and the snapshot ------------------------------------------------------------------- */
+
+#define PAGE_ENTRIES 1024u
+#define PAGE_BYTES (1024u * 1024u)
+
+int ctl_data_walk(struct storage *storage, uint64_t first, uint64_t last,
+		  int (*visit)(void *arg, uint64_t index, const struct raft_entry *entry), void *arg)
+{
+	static struct raft_entry entries[PAGE_ENTRIES];
+	int code = CTL_OK;
+	for (uint32_t n = 0; code == CTL_OK && first <= last; first += n) {
+		int r = storage_read(storage, first, (uint32_t)min_u64(last - first + 1, PAGE_ENTRIES), PAGE_BYTES,
+				     entries, &n);
+		if (r != 0 || n == 0)
+			return ctl_fail(CTL_FAILED, "cannot read entry %" PRIu64 ": %s", first, ctl_data_error(r));
+		for (uint32_t k = 0; code == CTL_OK && k < n; k++)
+			code = visit(arg, first + k, &entries[k]);
+	}
+	return code;
+}
+
+int ctl_data_open_snapshot(struct storage *storage, uint64_t index, struct snapshot_reader **ret_reader,
+			   uint64_t *ret_time_ms, struct raft_config *ret_config)
+{
+	struct storage_snapshot_info info;
+	const uint8_t *meta = NULL;
+	*ret_reader = NULL;
+	int r = snapshot_reader_new(storage, index, ret_reader, &info, &meta);
+	if (r == 0 && !snapshot_meta_decode(meta, info.config_size, ret_time_ms, ret_config))
+		r = STORAGE_E_CORRUPT;
+	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot open the snapshot: %s", ctl_data_error(r));
+}
+
+/* Replaces *ring by the list of access keys in this configuration. Does nothing if the configuration has no list. */
+static int take_list(const struct raft_config *config, struct keyring **ring)
+{
+	if (config->keys_size == 0)
+		return CTL_OK;
+	*ring = keyring_free(*ring);
+	return keyring_decode(config->keys, config->keys_size, ring) == -ENOMEM ? ctl_out_of_memory() : CTL_OK;
+}
+
+static int take_list_of_entry(void *ring, uint64_t index, const struct raft_entry *entry)
+{
+	struct raft_config config;
+	(void)index;
+	bool is_config = entry->type == RAFT_ENTRY_CONFIG &&
+			 raft_config_decode(entry->data, entry->size, &config) == RAFT_CONFIG_OK;
+	return is_config ? take_list(&config, (struct keyring **)ring) : CTL_OK;
+}
+
+int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id, struct keyring **ret)
+{
+	struct storage *storage = NULL;
+	struct storage_state state = {0};
+	*ret = NULL;
+	int code = ctl_data_open(ctl, directory, id, &storage, &state);
+	if (code != CTL_OK)
+		return code;
+	if (state.snapshot_index > 0) {
+		struct snapshot_reader *reader;
+		struct raft_config config = {0};
+		code = ctl_data_open_snapshot(storage, state.snapshot_index, &reader, &(uint64_t){0}, &config);
+		if (code == CTL_OK)
+			code = take_list(&config, ret);
+		(void)snapshot_reader_free(reader);
+	}
+	if (code == CTL_OK && !state.snapshot_beyond_log)
+		code = ctl_data_walk(storage, state.snapshot_index + 1, state.last_index, take_list_of_entry,
+				     (void *)ret);
+	storage_free(storage);
+	if (code == CTL_OK)
+		return CTL_OK;
+	*ret = keyring_free(*ret);
+	return ctl_fail(CTL_FAILED, "cannot read the list of keys in %s", directory);
+}
+
+/* Creating a data directory --------------------------------------------------------------------------- */
+
+static void fill_config(const struct ctl *ctl, const struct ctl_new_data *data, uint64_t incarnation,
+			struct raft_config *ret)
+{
+	memset(ret, 0, sizeof *ret);
+	ret->level = data->level > RAFT_LEVEL_MIN ? data->level : RAFT_LEVEL_MIN;
+	raft_config_identify(ret, incarnation, data->index);
+	for (unsigned k = 0; k < ctl->config.n_members; k++) {
+		const struct config_member *from = &ctl->config.members[k];
+		bool self = from->id == data->id;
+		if (!self && !data->others_join)
+			continue;
+		struct raft_config_member *to = &ret->members[ret->n_members++];
+		to->id = from->id;
+		to->role = self ? RAFT_MEMBER_VOTER : RAFT_MEMBER_JOINING;
+		to->incarnation = self ? incarnation : 0;
+		memcpy(to->peer_endpoint, from->peer, strlen(from->peer) + 1);
+		memcpy(to->client_endpoint, from->client, strlen(from->client) + 1);
+	}
+	raft_assert(raft_config_problem(ret) == NULL);
+}
+
+/* Waits until the disk has finished some work. Returns 0 or a negative errno. */
+static int await_disk(struct storage *storage)
+{
+	struct pollfd fd = {.fd = storage_fd(storage), .events = POLLIN};
+	int r = storage_process(storage, clock_us(CLOCK_MONOTONIC));
+	if (r < 0)
+		return r;
+	if (poll(&fd, 1, POLL_TIMEOUT_MS) < 0 && errno != EINTR)
+		return -errno;
+	return storage_process(storage, clock_us(CLOCK_MONOTONIC));
+}
+
+static int write_bytes(struct storage *storage, struct kv_snapshot_stream *stream, uint8_t *buf)
+{
+	size_t size;
+	int r = 0;
+	while (r == 0 && (size = kv_snapshot_stream_read(stream, buf, PIECE_BYTES)) > 0) {
+		for (size_t at = 0; r == 0 && at < size;) {
+			size_t taken = 0;
+			r = storage_snapshot_write(storage, buf + at, size - at, &taken);
+			at += taken;
+			if (r == 0 && taken == 0)
+				r = await_disk(storage);
+		}
+	}
+	return r == 0 ? storage_snapshot_finish(storage) : r;
+}
+
+/* Returns 0, a STORAGE_E_ value or a negative errno. */
+static int write_snapshot(struct storage *storage, const struct storage_snapshot_begin *begin, struct kv_store *store)
+{
+	struct storage_snapshot_progress progress;
+	uint8_t *buf = malloc(PIECE_BYTES);
+	struct kv_snapshot *snapshot = kv_store_snapshot(store);
+	struct kv_snapshot_stream *stream = snapshot != NULL ? kv_snapshot_stream_new(snapshot) : NULL;
+	int r = buf != NULL && stream != NULL ? storage_snapshot_begin(storage, begin) : -ENOMEM;
+	if (r == 0)
+		r = write_bytes(storage, stream, buf);
+	kv_snapshot_stream_free(stream);
+	kv_snapshot_free(snapshot);
+	free(buf);
+	storage_snapshot_written(storage, &progress);
+	while (r == 0 && progress.phase != STORAGE_SNAPSHOT_IDLE) {
+		r = await_disk(storage);
+		storage_snapshot_written(storage, &progress);
+	}
+	return r == 0 ? progress.result : r;
+}
+
+/* Writes an empty log that begins after the snapshot. */
+static int write_log(struct storage *storage, const struct ctl_new_data *data)
+{
+	storage_raise_level(storage, data->level);
+	const struct storage_write write = {.seq = 1,
+					    .term = data->term + TERM_GAP,
+					    .commit = data->index,
+					    .reset_index = data->index,
+					    .reset_term = data->entry_term};
+	int r = storage_append(storage, &write);
+	while (r == 0 && storage_durable_seq(storage) < write.seq)
+		r = await_disk(storage);
+	return r;
+}
+
+static int write_state(const struct ctl *ctl, const struct ctl_new_data *data, uint64_t incarnation,
+		       struct storage *storage, struct kv_store *store)
+{
+	static uint8_t bytes[SNAPSHOT_META_SIZE_MAX];
+	struct raft_config config;
+	fill_config(ctl, data, incarnation, &config);
+	const struct storage_snapshot_begin begin = {.index = data->index,
+						     .term = data->entry_term,
+						     .config_index = data->index,
+						     .config = bytes,
+						     .level = config.level,
+						     .config_size =
+							     snapshot_meta_encode(data->time_ms, &config, bytes)};
+	int r = write_snapshot(storage, &begin, store);
+	return r == 0 ? write_log(storage, data) : r;
+}
+
+/* Gives all files to the owner of the directory. raftctl may run as root, and the member's user must be able to write the files. */
+static int give_to_owner(const char *directory)
+{
+	struct stat owner;
+	struct dirent *entry;
+	DIR *dir = opendir(directory);
+	if (dir == NULL)
+		return -errno;
+	int r = fstat(dirfd(dir), &owner) < 0 ? -errno : 0;
+	while (r == 0 && owner.st_uid != geteuid() && (entry = readdir(dir)) != NULL)
+		if (entry->d_name[0] != '.' &&
+		    fchownat(dirfd(dir), entry->d_name, owner.st_uid, owner.st_gid, AT_SYMLINK_NOFOLLOW) < 0)
+			r = -errno;
+	(void)closedir(dir); /* Nothing was written, so errors do not matter. */
+	return r;
+}
+
+/* Refuses a directory with files that do not belong to a member. Such files are in danger: opening the storage removes temporary files, and
+ * give_to_owner changes the owner of all files. An unreadable directory passes, because opening it reports the error. */
+static int check_nothing_foreign(const char *directory)
+{
+	static const char *const ours[] = {"lock",	"lost+found", "promise",  "segment-",
+					   "snapshot-", "spare-",     "removed-", "reserve-"};
+	const struct dirent *entry;
+	int code = CTL_OK;
+	DIR *dir = opendir(directory);
+	while (dir != NULL && code == CTL_OK && (entry = readdir(dir)) != NULL) {
+		bool known = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0;
+		for (size_t k = 0; k < sizeof ours / sizeof ours[0]; k++)
+			known = known || strncmp(entry->d_name, ours[k], strlen(ours[k])) == 0;
+		if (!known)
+			code = ctl_fail(
+				CTL_FAILED,
+				"%s is not empty, and %s in it is not a file of a member. Use an empty directory",
+				directory, entry->d_name);
+	}
+	if (dir != NULL)
+		(void)closedir(dir); /* Nothing was written, so errors do not matter. */
+	return code;
+}
+
+int ctl_data_create(const struct ctl *ctl, const char *directory, const struct ctl_new_data *data,
+		    struct kv_store *store)
+{
+	struct storage_options options = {
+		.cluster_id = kv_cluster_id(ctl->config.cluster_name),
+		.member_id = data->id,
+		.segment_size = ctl->config.segment_size,
+		.cache_bytes_max = CACHE_BYTES,
+	};
+	struct storage *storage;
+	struct storage_state state;
+	struct disk *disk;
+	while (options.incarnation == 0)
+		if (getrandom(&options.incarnation, sizeof options.incarnation, 0) < 0)
+			return ctl_fail(CTL_FAILED, "cannot get random numbers: %s", strerror(errno));
+	if (check_nothing_foreign(directory) != CTL_OK)
+		return CTL_FAILED;
+	int r = disk_posix_open(directory, &disk);
+	if (r == -EWOULDBLOCK)
+		return ctl_fail(CTL_FAILED, "%s is in use by a running member. Stop the member first", directory);
+	if (r < 0)
+		return ctl_fail(CTL_FAILED, "cannot open %s: %s", directory, strerror(-r));
+	int code = open_storage(ctl, directory, disk, &options, &storage, &state);
+	if (code != CTL_OK)
+		return code;
+	if (state.last_index > 0 || state.base_index > 0 || state.snapshot_index > 0 || state.term > 0) {
+		storage_free(storage);
+		return ctl_fail(CTL_FAILED,
+				"%s is not empty: it has the data of a member, up to entry %" PRIu64
+				". Use an empty directory",
+				directory, state.last_index);
+	}
+	r = write_state(ctl, data, state.incarnation, storage, store);
+	storage_free(storage);
+	if (r == 0)
+		r = give_to_owner(directory);
+	if (r == 0)
+		return CTL_OK;
+	return ctl_fail(CTL_FAILED, "cannot write to %s: %s", directory, ctl_data_error(r));
+}

@@ -1,0 +1,92 @@
+/*
+ * Reads the data directories of stopped members, and creates new data directories from a given state.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_OFFLINE_DATA_DIRECTORY_H
+#define RAFT_KV_DAEMON_RAFTCTL_OFFLINE_DATA_DIRECTORY_H
+
+#include "daemon/raftctl/files.h"
+#include "daemon/raftctl/raftctl.h"
+#include "daemon/storage/storage.h"
+#include "kv/store/store.h"
+
+/* Returns the text for a result of the storage, which is a STORAGE_E_ value or a negative errno. */
+const char *ctl_data_error(int result);
+
+/* Returns the id of the member whose data directory --data names. The id comes from --id, or else from the member that has this
+ * directory in raft.conf. Prints an error and returns 0 if no member is found. */
+uint64_t ctl_data_owner(const struct ctl *ctl);
+
+/* Returns true and prints an error if a running member uses the directory. */
+bool ctl_data_is_in_use(const char *directory);
+
+/* Keeps members from starting in the directory until *ret_fd is closed. *ret_fd is -1 if the directory has no readable lock file. Prints an
+ * error and returns CTL_FAILED if a member is running there. */
+int ctl_data_hold(const char *directory, int *ret_fd) __attribute__((warn_unused_result));
+
+/* Opens the directory of a stopped member for reading, and prints any error. After CTL_OK the caller frees *ret_storage. */
+int ctl_data_open(const struct ctl *ctl, const char *directory, uint64_t id, struct storage **ret_storage,
+		  struct storage_state *ret_state) __attribute__((warn_unused_result));
+
+/* Calls `visit` for the log entries from `first` to `last`, until it returns an exit status other than CTL_OK. Prints any error. */
+int ctl_data_walk(struct storage *storage, uint64_t first, uint64_t last,
+		  int (*visit)(void *arg, uint64_t index, const struct raft_entry *entry), void *arg)
+	__attribute__((warn_unused_result));
+
+struct raft_config;
+struct snapshot_reader;
+/* Opens the snapshot, and reads its time and configuration. Prints any error. The caller frees *ret_reader in both cases. */
+int ctl_data_open_snapshot(struct storage *storage, uint64_t index, struct snapshot_reader **ret_reader,
+			   uint64_t *ret_time_ms, struct raft_config *ret_config) __attribute__((warn_unused_result));
+
+/* Reads the newest list of access keys from the directory of a stopped member. *ret is NULL if its log has no list. */
+int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id, struct keyring **ret)
+	__attribute__((warn_unused_result));
+
+struct ctl_new_data {
+	uint64_t id;
+	uint64_t index;	     /* The state includes all entries up to this index, which is never 0. */
+	uint64_t entry_term; /* The entry at `index` has this term. */
+	uint64_t term;	     /* the highest known term; the member starts with a higher term */
+	uint64_t time_ms;    /* an upper bound for the times of all log entries that the state includes */
+	unsigned level;	     /* the feature level of the new data directory; 0: the lowest level */
+	/* True: the other members in raft.conf join with empty directories. False: the member is alone. */
+	bool others_join;
+};
+
+/* Fills an empty data directory with the state in `store`. The directory's member becomes the only voter, with a new incarnation. Prints
+ * any error. */
+int ctl_data_create(const struct ctl *ctl, const char *directory, const struct ctl_new_data *data,
+		    struct kv_store *store) __attribute__((warn_unused_result));
+
+struct kv_backup_header;
+/* Reads a backup and reports damage. After CTL_OK the caller frees *ret_store. If ret_store is NULL, only the checksum is verified. The
+ * function is in restore.c. */
+int ctl_read_backup(const char *path, struct kv_backup_header *ret_header, struct kv_store **ret_store)
+	__attribute__((warn_unused_result));
+
+/* Syncs the directory that contains `path`, so that its file names survive a crash. `path` must not end with '/'.
+ * Returns 0 or a negative errno. */
+int ctl_sync_parent(const char *path) __attribute__((warn_unused_result));
+
+/* Replacing a data directory by a new directory (replace.c) ------------------------------------------ */
+
+struct replacement {
+	const char *directory;
+	bool in_place;
+	struct path fresh; /* The caller writes the new files into this empty directory. */
+	struct path aside; /* The old files are moved to this directory. */
+};
+
+/* Creates the directory for the new files on the same file system, after removing the remains of an interrupted attempt. Prints any error
+ * and returns an exit status. */
+int replace_begin(const char *directory, struct replacement *ret) __attribute__((warn_unused_result));
+int replace_finish(const struct replacement *replacement) __attribute__((warn_unused_result));
+/* Removes the new files. Call this instead of replace_finish after a failure. */
+void replace_cancel(const struct replacement *replacement);
+
+/* Returns true if replace_finish was interrupted while it moved files. No member can start in such a directory. */
+bool replace_is_interrupted(const char *directory);
+/* Moves the remaining files after an interruption. */
+int replace_resume(const char *directory) __attribute__((warn_unused_result));
+
+#endif

@@ -1,0 +1,232 @@
+/*
+ * raftctl recover: makes a new cluster of one member from a stopped member's data, after a majority is lost for good.
+ *
+ * The old files are read and kept. The new files have a new incarnation, and the state after the last entry of the old log. Acknowledged
+ * writes may be missing, because other members may have had more entries. Entries that were never committed may be included. raftctl cannot
+ * detect either case, so the operator must confirm with --yes.
+ */
+#include "daemon/raftctl/raftctl.h"
+
+#include "daemon/raftctl/offline/data_directory.h"
+#include "daemon/raftctl/setup/key_list.h"
+#include "daemon/raftctl/cluster/survey.h"
+#include "common/base/minmax.h"
+#include "daemon/replicator/untagged.h"
+#include "daemon/raft/snapshot_meta.h"
+#include "daemon/storage/snapshots/snapshots.h"
+#include "kv/store/snapshots/snapshot_stream.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+struct recovered {
+	struct kv_store *store;
+	struct ctl_new_data data;
+	uint64_t commit_index; /* The entries up to this index are known to be committed. */
+	/* True once a configuration has reset the cluster's clock. From then on, the cluster's time is the time of the last log entry.
+	 * Before, it is the highest time of any entry. */
+	bool clock_was_reset;
+};
+
+/* Reading the old directory --------------------------------------------------------------------------- */
+
+static int feed_snapshot(struct snapshot_reader *reader, struct kv_store_loader *loader, struct kv_store **ret_store)
+{
+	for (;;) {
+		const uint8_t *buf;
+		size_t len;
+		int r = snapshot_reader_next(reader, &buf, &len);
+		if (r != 0)
+			return ctl_fail(CTL_FAILED, "cannot read the snapshot: %s", ctl_data_error(r));
+		r = len > 0 ? kv_store_load_feed(loader, buf, len) : kv_store_load_finish(loader, ret_store);
+		if (r != KV_LOAD_OK)
+			return ctl_fail(CTL_FAILED, "cannot load the state in the snapshot: %s",
+					kv_load_result_name(r));
+		if (len == 0)
+			return CTL_OK;
+	}
+}
+
+/* Updates the cluster's time from the time of the snapshot or of a log entry. `level` is the feature level if the entry is a
+ * configuration, and otherwise 0. The first configuration with RAFT_LEVEL_CLOCK resets the clock (daemon/replicator/entries/clock.c). */
+static void note_time(struct recovered *recovered, uint64_t time_ms, unsigned level)
+{
+	recovered->clock_was_reset |= level >= RAFT_LEVEL_CLOCK;
+	if (recovered->clock_was_reset || time_ms > recovered->data.time_ms)
+		recovered->data.time_ms = time_ms;
+}
+
+static int load_snapshot(struct storage *storage, uint64_t index, struct recovered *recovered)
+{
+	struct raft_config config; /* Only the feature level of the old configuration is used. */
+	uint64_t time_ms;
+	struct snapshot_reader *reader;
+	struct kv_store_loader *loader = kv_store_load_new();
+	if (loader == NULL)
+		return ctl_out_of_memory();
+	int code = ctl_data_open_snapshot(storage, index, &reader, &time_ms, &config);
+	if (code == CTL_OK) {
+		note_time(recovered, time_ms, config.level);
+		/* The snapshot must contain nothing newer than `index`, because the log entries after `index` are applied next. */
+		kv_store_load_between(loader, 0, index);
+		code = feed_snapshot(reader, loader, &recovered->store);
+	}
+	snapshot_reader_free(reader);
+	kv_store_load_free(loader);
+	return code;
+}
+
+static int apply_entry(void *arg, uint64_t index, const struct raft_entry *tagged)
+{
+	struct recovered *recovered = arg;
+	const struct raft_entry entry = raft_entry_untagged(*tagged);
+	recovered->data.index = index;
+	recovered->data.entry_term = tagged->term;
+	note_time(recovered, tagged->time_ms,
+		  tagged->type == RAFT_ENTRY_CONFIG ? raft_config_level(tagged->data, tagged->size) : 0);
+	if (entry.type == RAFT_ENTRY_COMMAND) /* No client waits for the result. */
+		(void)kv_store_apply(recovered->store, index, entry.time_ms, entry.data, entry.size);
+	return CTL_OK;
+}
+
+/* Resets an implausibly high term to just above the last entry's term. Such a term comes from a bug and not from elections. Members refuse
+ * it (common/base/entry.h), and members of version 0.2.0 and older may be unable to campaign in it. */
+static void lower_term(struct ctl_new_data *data)
+{
+	if (data->term - data->entry_term > RAFT_TERMS_AHEAD_MAX)
+		data->term = data->entry_term + 1;
+}
+
+static int read_directory(const struct ctl *ctl, struct storage *storage, const struct storage_state *state,
+			  struct recovered *recovered)
+{
+	int code = CTL_OK;
+	recovered->data.index = state->snapshot_index;
+	recovered->data.entry_term = state->snapshot_term;
+	recovered->data.level = state->level;
+	recovered->data.term = max_u64(state->term, state->snapshot_term);
+	recovered->commit_index = max_u64(state->commit, state->snapshot_index);
+	if (state->snapshot_index > 0)
+		code = load_snapshot(storage, state->snapshot_index, recovered);
+	else if ((recovered->store = kv_store_new()) == NULL)
+		code = ctl_out_of_memory();
+	if (code == CTL_OK && !state->snapshot_beyond_log)
+		code = ctl_data_walk(storage, state->snapshot_index + 1, state->last_index, apply_entry, recovered);
+	if (code == CTL_OK)
+		lower_term(&recovered->data);
+	if (code == CTL_OK && recovered->data.index == 0)
+		code = ctl_fail(CTL_FAILED, "%s has no data of a member: there is nothing to recover",
+				ctl->options.data);
+	return code;
+}
+
+/* Writing the new directory --------------------------------------------------------------------------- */
+
+static void warn(const struct recovered *recovered, const char *directory)
+{
+	(void)fprintf(
+		stderr,
+		"raftctl: recover makes a new cluster from %s. Read this first:\n"
+		"  - The new cluster has one member, %" PRIu64 ", and all entries up to %" PRIu64 ".\n"
+		"  - Acknowledged writes that had not reached this member are LOST.\n"
+		"  - Entries after %" PRIu64 " may never have been committed. They count as committed from now on.\n"
+		"  - The other members cannot go on with their data: the new cluster ignores them. Put their data\n"
+		"    directories away. Then add them with 'raftctl member add'.\n",
+		directory, recovered->data.id, recovered->data.index, recovered->commit_index);
+}
+
+/* Refuses to recover while another member is running, because that member's cluster may still work without this directory. The error
+ * messages must never advise deleting the running member's data. */
+static int check_neighbours(const struct ctl *ctl, const struct ctl_new_data *data)
+{
+	const struct neighbour_advice advice = {
+		.far_index = data->index + RAFT_RECOVERY_GAP / 2,
+		.far_ahead = "The cluster was recovered or restored without this data directory, and goes on. Put this "
+			     "directory away, start the member with an empty one, and add it with 'raftctl member add'",
+		.with_leader = "The cluster has a leader, so it must not be recovered. Start this member: it joins the "
+			       "others",
+		.text = "If it is one of the members that are left, stop it, too, and recover the one with the newest "
+			"entry: see \"Recover from the loss of a majority\" in raft-kv(7). --force skips this check"};
+	return ctl_check_neighbours(ctl, data->id, &advice);
+}
+
+static int write_directory(const struct ctl *ctl, const char *directory, const struct recovered *recovered)
+{
+	struct replacement replacement;
+	int code = check_neighbours(ctl, &recovered->data);
+	if (code != CTL_OK)
+		return code;
+	warn(recovered, directory);
+	if (!ctl->options.yes)
+		return ctl_fail(CTL_USAGE, "nothing was changed. Add --yes to do it");
+	/* The old data's list of access keys is saved to authorized_keys, because the recovered cluster takes its list from that file. */
+	code = key_list_save_from_data(ctl, directory, recovered->data.id);
+	if (code == CTL_OK)
+		code = replace_begin(directory, &replacement);
+	if (code != CTL_OK)
+		return code;
+	struct ctl_new_data data = recovered->data;
+	/* The log skips many indexes, so that the recovered cluster can recognise members that still have data from before the recovery. */
+	data.index += RAFT_RECOVERY_GAP;
+	code = ctl_data_create(ctl, replacement.fresh.text, &data, recovered->store);
+	if (code == CTL_OK)
+		code = replace_finish(&replacement);
+	else
+		replace_cancel(&replacement);
+	if (code == CTL_OK)
+		printf("OK entry %" PRIu64 ". The old files are in %s\n", recovered->data.index,
+		       replacement.aside.text);
+	return code;
+}
+
+/* Finishes a recovery that was interrupted while it moved files. The new files are already complete at that stage. */
+static int resume(const struct ctl *ctl, const char *directory)
+{
+	if (!ctl->options.yes)
+		return ctl_fail(CTL_USAGE, "an earlier recovery of %s was interrupted. Add --yes to finish it",
+				directory);
+	int code = replace_resume(directory);
+	if (code == CTL_OK)
+		printf("OK finished the interrupted recovery of %s\n", directory);
+	return code;
+}
+
+static int recover(const struct ctl *ctl, const char *directory, struct recovered *recovered)
+{
+	struct storage *storage = NULL;
+	struct storage_state state;
+	if (replace_is_interrupted(directory))
+		return resume(ctl, directory);
+	int code = ctl_data_open(ctl, directory, recovered->data.id, &storage, &state);
+	if (code == CTL_OK)
+		code = read_directory(ctl, storage, &state, recovered);
+	storage_free(storage);
+	return code == CTL_OK ? write_directory(ctl, directory, recovered) : code;
+}
+
+int ctl_recover(struct ctl *ctl)
+{
+	struct recovered recovered = {0};
+	int lock = -1;
+	if (ctl->options.data == NULL)
+		return ctl_fail(CTL_USAGE, "--data DIR is missing: the data directory of the stopped member");
+	recovered.data.id = ctl_data_owner(ctl);
+	if (recovered.data.id == 0)
+		return CTL_USAGE;
+	char *directory = realpath(ctl->options.data, NULL);
+	if (directory == NULL)
+		return ctl_fail(CTL_FAILED, "cannot find %s: %s", ctl->options.data, strerror(errno));
+	/* The directory is locked, because a member that started during the recovery would continue with the old files. */
+	int code = ctl->options.yes ? ctl_data_hold(directory, &lock) : CTL_OK;
+	if (code == CTL_OK)
+		code = recover(ctl, directory, &recovered);
+	kv_store_free(recovered.store);
+	free(directory);
+	if (lock >= 0)
+		(void)close(lock); /* Nothing was written, so errors do not matter. */
+	return code;
+}

@@ -1,0 +1,226 @@
+/*
+ * Replaces a data directory by a new directory. If raftctl or the host dies at any step, the member starts with the old files, with the new
+ * files, or not at all. The member never starts with an empty or incomplete directory.
+ *
+ * An ordinary directory is swapped with the new directory atomically. A mount point cannot be swapped, so its files are moved. During the
+ * move, a subdirectory named STORAGE_CLOSED_NAME keeps members from starting.
+ */
+#include "daemon/raftctl/offline/data_directory.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* If the data directory is a mount point, a recovery replaces the files inside it, and uses the following three subdirectories for that. */
+#define WRITING_NAME "recovering"    /* holds the recovered files until the old data files have been moved away */
+#define INSTALLING_NAME "recovered"  /* holds the recovered files while they are moved into the data directory */
+#define ASIDE_NAME "before-recovery" /* holds the old data files after the recovery */
+
+/* Preparing -------------------------------------------------------------------------------------------- */
+
+static bool is_mount_point(const char *directory)
+{
+	struct statx info;
+	struct stat here, above;
+	if (statx(AT_FDCWD, directory, 0, 0, &info) == 0 && (info.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT) != 0)
+		return (info.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+	/* Linux before 5.8 does not report mount points in statx, so the directory's device is compared with its parent's. That
+	 * comparison misses bind mounts. */
+	return stat(directory, &here) == 0 && stat(path_format("%s/..", directory).text, &above) == 0 &&
+	       here.st_dev != above.st_dev;
+}
+
+/* Creates the directory with the owner and mode of `like`. Returns 0 or a negative errno. */
+static int make_directory(const char *directory, const char *like)
+{
+	struct stat model;
+	if (stat(like, &model) < 0 || mkdir(directory, 0700) < 0 || chmod(directory, model.st_mode & 07777) < 0 ||
+	    chown(directory, model.st_uid, model.st_gid) < 0)
+		return -errno;
+	return 0;
+}
+
+/* Removes a directory and its files. Subdirectories make it fail. Returns 0 or a negative errno. */
+static int remove_directory(const char *directory)
+{
+	const struct dirent *entry;
+	DIR *dir = opendir(directory);
+	if (dir == NULL)
+		return errno == ENOENT ? 0 : -errno;
+	while ((entry = readdir(dir)) != NULL)
+		(void)unlinkat(dirfd(dir), entry->d_name, 0); /* If this fails, rmdir reports the error. */
+	(void)closedir(dir);				      /* Nothing was written, so errors do not matter. */
+	return rmdir(directory) < 0 ? -errno : 0;
+}
+
+int replace_begin(const char *directory, struct replacement *ret)
+{
+	*ret = (struct replacement){.directory = directory, .in_place = is_mount_point(directory)};
+	ret->aside = path_format(ret->in_place ? "%s/" ASIDE_NAME : "%s." ASIDE_NAME, directory);
+	ret->fresh = path_format(ret->in_place ? "%s/" WRITING_NAME : "%s." INSTALLING_NAME, directory);
+	if (access(ret->aside.text, F_OK) == 0)
+		return ctl_fail(CTL_FAILED, "%s exists already, from an earlier recovery. Move it away, then try again",
+				ret->aside.text);
+	if (access(ret->fresh.text, F_OK) == 0 && ctl_data_is_in_use(ret->fresh.text))
+		return CTL_FAILED;
+	int r = remove_directory(ret->fresh.text);
+	if (r < 0)
+		return ctl_fail(CTL_FAILED, "cannot remove %s, which an interrupted recovery has left: %s",
+				ret->fresh.text, strerror(-r));
+	r = make_directory(ret->fresh.text, directory);
+	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot create %s: %s", ret->fresh.text, strerror(-r));
+}
+
+void replace_cancel(const struct replacement *replacement)
+{
+	/* If the removal fails, the next recovery removes the leftover directory. */
+	(void)remove_directory(replacement->fresh.text);
+}
+
+/* Exchanging directories ------------------------------------------------------------------------------ */
+
+/* Swaps the old and the new directory atomically, because a member that found no directory would start without data. The new directory is
+ * first renamed to `aside`, so that the swap gives both directories their final names. Returns false and changes nothing if the file system
+ * cannot swap. */
+static bool exchange(const struct replacement *replacement)
+{
+	if (rename(replacement->fresh.text, replacement->aside.text) < 0)
+		return false;
+	if (renameat2(AT_FDCWD, replacement->aside.text, AT_FDCWD, replacement->directory, RENAME_EXCHANGE) == 0)
+		return true;
+	/* If this fails, the caller's next rename fails and is reported. */
+	(void)rename(replacement->aside.text, replacement->fresh.text);
+	return false;
+}
+
+/* Renames the old data directory to replacement->aside, and the new directory to the data directory's name. Returns 0 or a negative
+ * errno. */
+static int replace_by_name(const struct replacement *replacement)
+{
+	const char *directory = replacement->directory;
+	bool exchanged = exchange(replacement);
+	if (!exchanged && rename(directory, replacement->aside.text) < 0)
+		return -errno;
+	if (!exchanged && rename(replacement->fresh.text, directory) < 0) {
+		int r = -errno;
+		/* If this rollback fails, the error message still names both directories. */
+		(void)rename(replacement->aside.text, directory);
+		return r;
+	}
+	return ctl_sync_parent(directory);
+}
+
+/* Moving files within a mount point ------------------------------------------------------------------- */
+
+/* Returns true for names that are not moved. The file `lock` stays, because raftctl holds it to keep members from starting. */
+static bool stays(const char *name)
+{
+	static const char *const names[] = {"lock",	  "lost+found",	   STORAGE_CLOSED_NAME,
+					    WRITING_NAME, INSTALLING_NAME, ASIDE_NAME};
+	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++)
+		if (strcmp(name, names[k]) == 0)
+			return true;
+	return name[0] == '.';
+}
+
+static int open_directory(int parent, const char *name)
+{
+	int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	return fd < 0 ? -errno : fd;
+}
+
+/* Moves the files of directory `from` into directory `to`, and syncs both. Returns 0 or a negative errno. */
+static int move_files(int from, int to)
+{
+	const struct dirent *entry;
+	int fd = open_directory(from, ".");
+	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+	if (dir == NULL)
+		return fd < 0 ? fd : -errno;
+	int r = 0;
+	while (r == 0 && (entry = readdir(dir)) != NULL) {
+		if (stays(entry->d_name))
+			continue;
+		r = renameat(from, entry->d_name, to, entry->d_name) < 0 ? -errno : 0;
+		rewinddir(dir); /* The result of readdir is undefined after the directory has changed. */
+	}
+	(void)closedir(dir); /* Nothing was written, so errors do not matter. */
+	return r == 0 && (fsync(to) < 0 || fsync(from) < 0) ? -errno : r;
+}
+
+static int rename_synced(int directory, const char *from, const char *to)
+{
+	return renameat(directory, from, directory, to) < 0 || fsync(directory) < 0 ? -errno : 0;
+}
+
+/* Moves the old files to STORAGE_CLOSED_NAME, and then the new files to their place. Steps that an interrupted run has completed are
+ * skipped. */
+static int move_all(int directory)
+{
+	int old = open_directory(directory, STORAGE_CLOSED_NAME);
+	int new = open_directory(directory, WRITING_NAME);
+	int r = old < 0 ? old : 0;
+	if (r == 0 && new >= 0) {
+		r = move_files(directory, old);
+		if (r == 0)
+			r = rename_synced(directory, WRITING_NAME, INSTALLING_NAME);
+	} else if (r == 0) {
+		new = open_directory(directory, INSTALLING_NAME);
+	}
+	if (r == 0 && new >= 0) {
+		r = move_files(new, directory);
+		/* If the lock file cannot be removed, removing its directory fails and reports the error. */
+		(void)unlinkat(new, "lock", 0);
+		if (r == 0 && unlinkat(directory, INSTALLING_NAME, AT_REMOVEDIR) < 0)
+			r = -errno;
+	}
+	if (new >= 0)
+		(void)close(new);
+	if (old >= 0)
+		(void)close(old);
+	return r == 0 ? rename_synced(directory, STORAGE_CLOSED_NAME, ASIDE_NAME) : r;
+}
+
+static int replace_files(const char *path)
+{
+	int directory = open_directory(AT_FDCWD, path);
+	int r = directory < 0 ? directory : make_directory(path_format("%s/" STORAGE_CLOSED_NAME, path).text, path);
+	if (r == -EEXIST)
+		r = 0; /* The directory for the old files is left over from an interrupted recovery. */
+	if (r == 0 && fsync(directory) < 0)
+		r = -errno;
+	if (r == 0)
+		r = move_all(directory);
+	if (directory >= 0)
+		(void)close(directory);
+	return r;
+}
+
+bool replace_is_interrupted(const char *directory)
+{
+	return path_exists(path_format("%s/" STORAGE_CLOSED_NAME, directory));
+}
+
+int replace_resume(const char *directory)
+{
+	int r = replace_files(directory);
+	return r == 0 ? CTL_OK
+		      : ctl_fail(CTL_FAILED,
+				 "cannot move the files in %s: %s. Correct this, then run the same command again",
+				 directory, strerror(-r));
+}
+
+int replace_finish(const struct replacement *replacement)
+{
+	if (replacement->in_place)
+		return replace_resume(replacement->directory);
+	int r = replace_by_name(replacement);
+	return r == 0 ? CTL_OK
+		      : ctl_fail(CTL_FAILED, "cannot rename %s to %s, and %s to %s: %s", replacement->directory,
+				 replacement->aside.text, replacement->fresh.text, replacement->directory,
+				 strerror(-r));
+}

@@ -1,0 +1,160 @@
+/*
+ * The options and the commands of raftctl.
+ *
+ * raftctl.c parses the command line and calls a command. ask.c sends the command's requests through the engine. raftctl has no event
+ * loop: it asks, prints and exits.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_RAFTCTL_H
+#define RAFT_KV_DAEMON_RAFTCTL_RAFTCTL_H
+
+#include "daemon/raftctl/fail.h"
+#include "daemon/raftctl/cluster/links.h"
+#include "common/config/config.h"
+#include "kv/protocol/admin.h"
+
+#include <stdio.h>
+
+struct ctl_options {
+#define OPTION(type, member, ...) type member;
+#include "daemon/raftctl/options.def"
+#undef OPTION
+	bool timeout_given;
+};
+
+#define CTL_CONFIG_FOLDER "/etc/raft/"
+#define CTL_CONFIG_PATH_DEFAULT CTL_CONFIG_FOLDER "raft.conf"
+
+struct ctl {
+	struct ctl_options options;
+	struct access access; /* Connections use these access keys. */
+	/* `config` is read from raft.conf. ctl_discover then replaces its members by the cluster's current members. */
+	struct config config;
+	struct config known;		 /* The members of `config`, plus those that appear only in raft.conf. */
+	struct kv_membership membership; /* membership.count is 0 if no member has answered. */
+	const char *command;
+	bool asks_bridge; /* Requests go to the bridge instead of the members. */
+	int n_arguments;  /* The arguments exclude the command's name and all options. */
+	char **arguments;
+	struct links links;
+	uint64_t deadline_us; /* Requests to the members fail at this time. */
+	bool wrote; /* An earlier request has already modified the cluster, so error messages must not say "Nothing was changed". */
+	/* The result of the last successful ctl_ask. answer.data is valid until the next request. */
+	struct kv_answer_body answer;
+	uint64_t answerer_id;
+	bool repeated; /* The question was resent, and may have been executed twice. */
+};
+
+/* Asking the cluster (ask.c) ------------------------------------------------------------------------- */
+
+/* Returns the current time of CLOCK_MONOTONIC plus --timeout. */
+uint64_t ctl_deadline_us(const struct ctl *ctl);
+/* Sleeps briefly before a condition is checked again. Returns false at once if the deadline has passed. */
+bool ctl_pause(uint64_t deadline_us);
+
+/* Reads raft.conf into ctl->config. Returns CTL_OK, or prints the mistakes and returns CTL_USAGE. */
+int ctl_read_config(struct ctl *ctl) __attribute__((warn_unused_result));
+/* Reads the access keys that the configuration requires, and closes ctl->links. Returns false if a key is missing; the error is printed
+ * when a connection is opened. */
+bool ctl_read_access(struct ctl *ctl);
+/* Works like links_open, but --timeout sets how long connecting may take. */
+int ctl_open(const struct ctl *ctl, const struct config *config, uint64_t only_id, struct links *ret)
+	__attribute__((warn_unused_result));
+/* Makes ctl->links lead to all members of the cluster, or only to member `only_id` of ctl->known if it is not 0. */
+int ctl_connect(struct ctl *ctl, uint64_t only_id) __attribute__((warn_unused_result));
+
+enum ctl_list {
+	CTL_LIST_FIRST, /* Takes the first member list that arrives, which is enough to find the leader or one member. */
+	/* Waits for the leader, or for all members if there is no leader. A member has an outdated list if it was down, or if its data is
+	 * from before a recovery. */
+	CTL_LIST_NEWEST,
+};
+/* Asks the members in raft.conf for the cluster's current members, and stores these in ctl->config. If no member answers, ctl->links stays
+ * open. */
+void ctl_discover(struct ctl *ctl, enum ctl_list which);
+
+/* Submits a request on ctl->links with ctl->deadline_us. Returns CTL_OK once `take` has got the engine's answer or error. Prints an error
+ * if no member can be reached. */
+int ctl_submit(struct ctl *ctl, struct request_call *request, void (*take)(void *arg, const struct answer *answer),
+	       void *arg) __attribute__((warn_unused_result));
+
+struct ctl_question {
+	uint64_t member;	/* 0: the leader. Each question to a single member has the whole --timeout. */
+	uint64_t former_leader; /* If set, the question waits for another leader than this member. */
+	uint8_t type;		/* enum kv_request_type */
+	const uint8_t *body;
+	uint32_t size;
+	bool write; /* The question modifies the cluster. After a timeout, the error message then says whether it may have taken effect. */
+	bool handles_refusal; /* KV_ANSWER_NOT_FOUND, _REFUSED and _BAD_REQUEST are no errors, and the caller looks at them. */
+};
+/* Asks an operator's question, and sets ctl->answer. On failure, prints the error and returns its exit status. */
+int ctl_ask(struct ctl *ctl, const struct ctl_question *question) __attribute__((warn_unused_result));
+/* Prints that ctl->answer is a refusal, with the member's explanation if it sent one. Returns CTL_FAILED. */
+int ctl_refused(const struct ctl *ctl);
+/* ctl_ask_status asks the member of --id, and ctl_ask_membership asks the leader. */
+int ctl_ask_status(struct ctl *ctl, struct kv_member_status *ret) __attribute__((warn_unused_result));
+int ctl_ask_membership(struct ctl *ctl, struct kv_membership *ret) __attribute__((warn_unused_result));
+
+/* Error messages end with this advice when raftctl cannot connect to any member. */
+#define CTL_ARE_THEY_RUNNING "Are they running, and does the packet filter there let this host through?"
+
+/* Printing (print.c). The caller checks ferror ------------------------------------------------------- */
+
+struct json;
+/* Writes the bytes as one word of the line protocol, so that the output can be sent to the bridge.
+ * `size` is at most KV_VALUE_SIZE_MAX. */
+void ctl_print_word(FILE *file, const uint8_t *data, size_t size);
+void ctl_add_word(FILE *file, const void *data, size_t size); /* writes a space, and then the word */
+/* These two functions enclose a JSON object that is one line on stdout. */
+struct json ctl_json_begin(void);
+void ctl_json_end(struct json *json);
+
+/* The commands --------------------------------------------------------------------------------------- */
+
+/* Each command prints its result on stdout and its errors on stderr, and returns an exit status. */
+int ctl_status(struct ctl *ctl);
+int ctl_health(struct ctl *ctl);
+int ctl_watch_cluster(struct ctl *ctl);
+int ctl_kv(struct ctl *ctl); /* This function runs get, put and the other commands for keys. */
+int ctl_lock(struct ctl *ctl);
+int ctl_watch_keys(struct ctl *ctl);
+int ctl_transfer(struct ctl *ctl);
+int ctl_time(struct ctl *ctl);
+int ctl_dump(struct ctl *ctl);
+int ctl_log(struct ctl *ctl);
+int ctl_member(struct ctl *ctl);
+int ctl_bootstrap(struct ctl *ctl);
+int ctl_snapshot(struct ctl *ctl);
+int ctl_reload(struct ctl *ctl);
+int ctl_backup(struct ctl *ctl);
+int ctl_restore(struct ctl *ctl);
+int ctl_verify(struct ctl *ctl);
+int ctl_check(struct ctl *ctl);
+int ctl_recover(struct ctl *ctl);
+int ctl_restart(struct ctl *ctl);
+int ctl_init(struct ctl *ctl);
+int ctl_key(struct ctl *ctl);
+
+/* Returns true if the members require an access key, and this user may not read the key files of this host. */
+bool ctl_needs_bridge(struct ctl *ctl);
+
+/* Prints an error and returns CTL_USAGE if the key is empty or too long. */
+int ctl_check_key(const char *key);
+
+/* If raft-backup.timer is enabled on this host, prints the age of the newest backup: into `json`, or as text if `json` is NULL.
+ * Returns false if the backup is too old. */
+bool backups_report(const char *cluster, struct json *json);
+
+/* Could a member on this host start again? (next_start.c) -------------------------------------------- */
+
+/* Returns true if the member's data directory and address are on this host, and this user may read its files. */
+bool ctl_is_member_here(const struct ctl *ctl, uint64_t id);
+
+/* Returns false if the member would not start, would start without its data, or would be refused by the other members. `why` gets the
+ * reason. */
+bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE]);
+
+/* Checks only raft.conf and authorized_keys, for a member that does not answer. A missing authorized_keys may be the reason why raftctl
+ * cannot reach it. */
+bool ctl_check_start_files(const struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE]);
+
+#endif

@@ -1,0 +1,242 @@
+/* Makes the access keys of hosts, and writes each host's files. See init.h. */
+#include "daemon/raftctl/setup/init.h"
+
+#include "daemon/raftctl/setup/keyfiles.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define HOST_KEYS_MAX (RAFT_MEMBERS_MAX + 2)
+
+/* A host with its own access keys. Hosts share only the cluster key, which is not in this struct. */
+struct host {
+	struct place place;
+	struct path folder; /* The host's files are written to this folder. */
+	unsigned n_keys;
+	struct key_line lines[HOST_KEYS_MAX];
+	struct key_pair pairs[HOST_KEYS_MAX];
+};
+
+/* The files of one host ------------------------------------------------------------------------------ */
+
+static int make_folder(const struct host_files *files, struct host *host)
+{
+	const struct path hosts = path_beside(files->config_path, "hosts");
+	host->folder = host->place.here ? path_folder(files->config_path)
+					: path_format("%s/%s/", hosts.text, host->place.host);
+	if (host->place.here)
+		return CTL_OK;
+	int code = file_make_directory(hosts.text, 0700);
+	/* The mode must be 0755, because `scp -p` copies this directory's mode to /etc/raft on the other host. */
+	return code == CTL_OK ? file_make_directory(host->folder.text, 0755) : code;
+}
+
+/* Makes a key for the bridge, a key for each member, and optionally a key for operators. Each key is named after the host. */
+static int make_keys(struct host *host, bool with_operator)
+{
+	struct key_line line = {.role = KEY_CLIENT};
+	int code = CTL_OK;
+	/* A loopback address would not identify this host to other hosts. */
+	if (!endpoint_host_is_loopback(host->place.host))
+		(void)snprintf(line.comment, sizeof line.comment, "%.100s", host->place.host);
+	else if (gethostname(line.comment, sizeof line.comment - 1) != 0)
+		(void)snprintf(line.comment, sizeof line.comment, "localhost");
+	host->n_keys = 1 + host->place.n_members + (with_operator ? 1 : 0);
+	for (unsigned k = 0; k < host->n_keys && code == CTL_OK; k++) {
+		code = keyfiles_make_pair(&host->pairs[k]);
+		line.role = k == 0 ? KEY_CLIENT : k <= host->place.n_members ? KEY_MEMBER : KEY_OPERATOR;
+		line.member = line.role == KEY_MEMBER ? host->place.member_ids[k - 1] : 0;
+		line.key = host->pairs[k].public_key;
+		host->lines[k] = line;
+	}
+	return code;
+}
+
+static int write_key(const struct host_files *files, const struct host *host, enum key_role role, uint64_t member,
+		     const struct key_pair *pair)
+{
+	static const char *const owners[] = {[KEY_CLUSTER] = "all members",
+					     [KEY_CLIENT] = "programs on this host",
+					     [KEY_OPERATOR] = "operators on this host"};
+	const struct path about = role == KEY_MEMBER
+					  ? path_format("member %" PRIu64 " of cluster %s", member, files->cluster_name)
+					  : path_format("%s of cluster %s", owners[role], files->cluster_name);
+	return keyfiles_write_private(host->folder.text, keyfiles_name(role, member).text, about.text, pair,
+				      files->replace);
+}
+
+static int write_host(const struct host_files *files, const struct host *host, const struct key_pair *cluster,
+		      const struct file_text *authorized)
+{
+	const struct path conf = path_format("%sraft.conf", host->folder.text);
+	if (host->place.here && files->replace)
+		keyfiles_remove_members(host->folder.text);
+	int code = host->place.n_members > 0 ? write_key(files, host, KEY_CLUSTER, 0, cluster) : CTL_OK;
+	for (unsigned k = 0; k < host->n_keys && code == CTL_OK; k++)
+		code = write_key(files, host, host->lines[k].role, host->lines[k].member, &host->pairs[k]);
+	/* On the other host, the package has installed an operator.key that belongs to its default cluster. A placeholder overwrites that
+	 * key, so that raftctl does not use it. */
+	if (code == CTL_OK && host->lines[host->n_keys - 1].role != KEY_OPERATOR)
+		code = write_key(files, host, KEY_OPERATOR, 0, NULL);
+	if (code == CTL_OK)
+		code = keyfiles_write_authorized(path_format("%sauthorized_keys", host->folder.text).text, authorized,
+						 files->replace);
+	if (code == CTL_OK && !host->place.here)
+		code = file_write(&(struct new_file){.path = conf.text, .mode = 0644, .replace = files->replace},
+				  &files->conf);
+	return code;
+}
+
+/* The files of a new cluster ------------------------------------------------------------------------- */
+
+static void format_authorized(const char *cluster_name, const struct key *cluster_key, const struct host *hosts,
+			      unsigned n, struct file_text *ret)
+{
+	struct key_line cluster = {.role = KEY_CLUSTER, .key = *cluster_key};
+	FILE *file = file_text_open(ret);
+	fprintf(file,
+		"# Who may connect to the members of cluster %s when it is founded. Afterwards its log has the list.\n"
+		"# Each line has a role, a public key and a name. To change it: man raftctl, \"key\".\n\n",
+		cluster_name);
+	(void)snprintf(cluster.comment, sizeof cluster.comment, "%s", cluster_name);
+	keyfiles_print_line(file, &cluster);
+	for (enum key_role role = KEY_MEMBER; role <= KEY_OPERATOR; role++)
+		for (const struct host *host = hosts; host < hosts + n; host++)
+			for (unsigned k = 0; k < host->n_keys; k++)
+				if (host->lines[k].role == role)
+					keyfiles_print_line(file, &host->lines[k]);
+	file_text_close(file);
+}
+
+int host_files_write_cluster(const struct host_files *files)
+{
+	static struct host hosts[RAFT_MEMBERS_MAX + 1];
+	struct key_pair cluster;
+	struct file_text authorized = {0};
+	unsigned n = files->places.n;
+	bool has_member = false;
+	for (unsigned k = 0; k < n; k++) {
+		hosts[k].place = files->places.places[k];
+		has_member |= hosts[k].place.here;
+	}
+	if (!has_member)
+		hosts[n++].place = (struct place){.here = true};
+	int code = keyfiles_make_pair(&cluster);
+	if (code == CTL_OK && !has_member && files->replace)
+		code = keyfiles_put_cluster_key_aside(path_folder(files->config_path).text);
+	for (unsigned k = 0; k < n && code == CTL_OK; k++) {
+		code = make_keys(&hosts[k], true);
+		if (code == CTL_OK)
+			code = make_folder(files, &hosts[k]);
+	}
+	if (code == CTL_OK)
+		format_authorized(files->cluster_name, &cluster.public_key, hosts, n, &authorized);
+	for (unsigned k = 0; k < n && code == CTL_OK; k++)
+		code = write_host(files, &hosts[k], &cluster, &authorized);
+	free(authorized.bytes);
+	explicit_bzero(hosts, sizeof hosts);
+	explicit_bzero(&cluster, sizeof cluster);
+	return code;
+}
+
+int host_files_check_config(void *arg, const char *path)
+{
+	if (config_read(path, arg, ctl_print_mistake, NULL) == 0)
+		return CTL_OK;
+	return ctl_fail(CTL_USAGE, "raftd would refuse this file: nothing was written");
+}
+
+static int install_keys(void *arg, const char *path)
+{
+	struct host_files *files = arg;
+	if (host_files_check_config(&files->config, path) != CTL_OK)
+		return CTL_USAGE;
+	places_find(&files->config, &files->places);
+	return host_files_write_cluster(files);
+}
+
+int host_files_install(struct host_files *files, bool replace_config)
+{
+	const struct new_file config = {.path = files->config_path,
+					.mode = 0644,
+					.replace = replace_config,
+					.check = install_keys,
+					.arg = files};
+	return file_write(&config, &files->conf);
+}
+
+/* The files of an additional host -------------------------------------------------------------------- */
+
+static int read_cluster_key(const struct key_list *list, struct key_pair *ret)
+{
+	bool found = false;
+	int code = keyfiles_read_pair(list->ctl->options.config_path, "cluster.key", ret, &found);
+	if (code == CTL_OK && !found)
+		return ctl_fail(CTL_FAILED,
+				"this host has no private/cluster.key. Run the command on the host of a member");
+	if (code == CTL_OK && !keyring_has(list->ring, &ret->public_key, KEY_CLUSTER, 0))
+		return ctl_fail(
+			CTL_FAILED,
+			"private/cluster.key of this host belongs to another cluster: the list of keys does not "
+			"have its public key. Run the command on the host of a member");
+	return code;
+}
+
+int host_files_write_host(const struct host_files *files, struct key_list *list, const struct place *place)
+{
+	struct host host = {.place = *place};
+	struct key_pair cluster;
+	struct file_text authorized = {0};
+	bool has_member = place->n_members > 0;
+	if (!list->is_member_host)
+		return ctl_fail(CTL_FAILED, "this host has no member. Run the command on the host of a member");
+	int code = has_member ? read_cluster_key(list, &cluster) : CTL_OK;
+	if (code == CTL_OK)
+		code = make_folder(files, &host);
+	/* The keys of an earlier run are not overwritten, because the operator may not have copied them yet. */
+	if (code == CTL_OK && !files->replace && path_exists(path_format("%sauthorized_keys", host.folder.text)))
+		code = ctl_fail(CTL_FAILED, "%s has keys that were made before. Delete the folder, or add --force",
+				host.folder.text);
+	if (code == CTL_OK)
+		code = make_keys(&host, has_member);
+	if (code == CTL_OK)
+		code = key_list_change(list, &(struct key_change){.added = host.lines, .n_added = host.n_keys});
+	if (code == CTL_OK && has_member && !list->in_log)
+		code = file_read(list->file_path, KEYRING_FILE_SIZE_MAX, &authorized);
+	else if (code == CTL_OK)
+		keyfiles_format(list->ring, has_member, &authorized);
+	if (code == CTL_OK)
+		code = write_host(files, &host, &cluster, &authorized);
+	free(authorized.bytes);
+	explicit_bzero(&host, sizeof host);
+	explicit_bzero(&cluster, sizeof cluster);
+	return code;
+}
+
+/* Printing the next steps ---------------------------------------------------------------------------- */
+
+unsigned host_files_print_copy(const struct host_files *files, bool in_use, unsigned step)
+{
+	const struct path folder = path_beside(files->config_path, "hosts");
+	const struct places *places = &files->places;
+	if (places->n == 1 && places->places[0].here)
+		return step;
+	printf(in_use ? "%u. Copy the files to the other hosts. If one has settings of its own in raft.conf, add them "
+			"again there, from raft.conf.old:\n"
+		      : "%u. Install the package on each host, then copy its files to it:\n",
+	       step);
+	for (const struct place *place = places->places; place < places->places + places->n; place++) {
+		const struct path target = places_target(place->host);
+		if (!place->here && in_use)
+			printf("     scp -p %s:" CTL_CONFIG_FOLDER "raft.conf %s/%s/raft.conf.old\n", target.text,
+			       folder.text, place->host);
+		if (!place->here)
+			printf("     scp -rp %s/%s/* %s:" CTL_CONFIG_FOLDER "\n", folder.text, place->host,
+			       target.text);
+	}
+	printf("   They hold private keys. Delete them here afterwards:\n     rm -r %s\n", folder.text);
+	return step + 1;
+}

@@ -1,0 +1,115 @@
+/* See places.h. */
+#include "daemon/raftctl/setup/hosts.h"
+
+#include "daemon/raftctl/raftctl.h"
+#include "common/base/assert.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+bool places_is_here(const char *endpoint)
+{
+	static struct endpoint_addresses addresses;
+	int r = endpoint_resolve_local(endpoint, &addresses);
+	return r == 0 || r == -EADDRINUSE || r == -EACCES || r == -EEXIST;
+}
+
+static struct place *find_place(struct places *places, const char *endpoint)
+{
+	char host[ENDPOINT_TEXT_SIZE];
+	endpoint_get_host(endpoint, host);
+	for (unsigned k = 0; k < places->n; k++)
+		if (strcmp(places->places[k].host, host) == 0)
+			return &places->places[k];
+	bool here = places_is_here(endpoint);
+	for (unsigned k = 0; here && k < places->n; k++)
+		if (places->places[k].here)
+			return &places->places[k]; /* This host is already listed under another name. */
+	raft_assert(places->n < RAFT_MEMBERS_MAX);
+	struct place *place = &places->places[places->n++];
+	*place = (struct place){.here = here};
+	memcpy(place->host, host, strlen(host) + 1);
+	return place;
+}
+
+void places_find(const struct config *config, struct places *ret)
+{
+	ret->n = 0;
+	for (unsigned k = 0; k < config->n_members; k++) {
+		struct place *place = find_place(ret, config->members[k].client);
+		place->member_ids[place->n_members++] = config->members[k].id;
+	}
+}
+
+bool places_is_usual(const char *config_path)
+{
+	return strcmp(config_path, CTL_CONFIG_PATH_DEFAULT) == 0;
+}
+
+void places_print_unusual(const char *config_path)
+{
+	if (!places_is_usual(config_path))
+		printf("The systemd units and raftctl use " CTL_CONFIG_PATH_DEFAULT
+		       ". On this host, run 'raftd --config "
+		       "%s --id N' in place of a unit, and add '--config %s' to raftctl.\n",
+		       config_path, config_path);
+}
+
+struct path places_target(const char *host)
+{
+	return path_format(strchr(host, ':') != NULL ? "'root@[%s]'" : "root@%s", host);
+}
+
+/* Ports ----------------------------------------------------------------------------------------------- */
+
+unsigned port_of_clients(const struct config *config)
+{
+	for (unsigned k = 0; k < config->n_members; k++)
+		if (config_port_of(config->members[k].client) != 0)
+			return config_port_of(config->members[k].client);
+	return 7501;
+}
+
+void ports_add(struct ports *ports, const char *endpoint)
+{
+	unsigned port = config_port_of(endpoint);
+	if (port != 0)
+		ports->has[port] = true;
+}
+
+/* Returns the last port of the consecutive range that begins at `port`. */
+static unsigned end_of(const struct ports *ports, unsigned port)
+{
+	while (ports->has[port + 1])
+		port++;
+	return port;
+}
+
+/* Returns the first port in the set at or above `port`, or 0 if there is no such port. */
+static unsigned next_of(const struct ports *ports, unsigned port)
+{
+	while (port <= CONFIG_PORT_MAX && !ports->has[port])
+		port++;
+	return port <= CONFIG_PORT_MAX ? port : 0;
+}
+
+void ports_write(const struct ports *ports, const char *between, const char *before_last, FILE *file)
+{
+	raft_assert(!ports->has[CONFIG_PORT_MAX + 1]);
+	for (unsigned first = next_of(ports, 1); first != 0;) {
+		unsigned last = end_of(ports, first);
+		unsigned next = next_of(ports, last + 1);
+		fprintf(file, first == last ? "%u" : "%u-%u", first, last);
+		if (next != 0)
+			fputs(next_of(ports, end_of(ports, next) + 1) != 0 ? between : before_last, file);
+		first = next;
+	}
+}
+
+void ports_print(const struct ports *ports)
+{
+	unsigned first = next_of(ports, 1);
+	printf("TCP port%s ", first != 0 && next_of(ports, first + 1) != 0 ? "s" : "");
+	ports_write(ports, ", ", " and ", stdout);
+}

@@ -1,0 +1,63 @@
+/*
+ * Groups the members by host, and handles sets of TCP ports. A "place" is a host with its members.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SETUP_HOSTS_H
+#define RAFT_KV_DAEMON_RAFTCTL_SETUP_HOSTS_H
+
+#include "daemon/raftctl/files.h"
+#include "common/config/config.h"
+#include "common/transport/endpoint.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdio.h>
+
+struct place {
+	char host[ENDPOINT_TEXT_SIZE]; /* The host name from the members' endpoints, or "" if the members use Unix sockets. */
+	bool here;		       /* raftctl is running on this host. */
+	unsigned n_members;
+	uint64_t member_ids[RAFT_MEMBERS_MAX];
+};
+
+struct places {
+	unsigned n;
+	struct place places[RAFT_MEMBERS_MAX + 1]; /* The extra slot is for this host if it has no member. */
+};
+
+/* Groups the members by host, in the order of the configuration. Host names are resolved to find out which host is the local one. */
+void places_find(const struct config *config, struct places *ret);
+
+/* The operator is told to run this command, so that a running bridge loads a new private key. It does nothing if no bridge is running. */
+#define PLACES_RESTART_BRIDGE "     systemctl try-restart raft-bridge\n"
+
+/* Returns true if the path is the default raft.conf, which the systemd units use. */
+bool places_is_usual(const char *config_path);
+
+/* The printed steps assume the default raft.conf. For any other path, this function prints how the commands differ. */
+void places_print_unusual(const char *config_path);
+
+/* Returns true if the endpoint's address belongs to this host. */
+bool places_is_here(const char *endpoint);
+
+/* Returns root@HOST for an scp command, with brackets around an IPv6 address. */
+struct path places_target(const char *host);
+
+struct ports {
+	/* The last element is always false, so that a search for the end of a range stops there. */
+	bool has[CONFIG_PORT_MAX + 2];
+};
+
+/* Returns a client port of the members, to show in an example command. */
+unsigned port_of_clients(const struct config *config);
+
+/* Adds the endpoint's TCP port to the set. An endpoint without a port is ignored. */
+void ports_add(struct ports *ports, const char *endpoint);
+
+/* Writes the ports, with consecutive ports as a range such as 7401-7403. The separator is `between`, or `before_last` in front of the
+ * last range. */
+void ports_write(const struct ports *ports, const char *between, const char *before_last, FILE *file);
+
+/* Prints the set as "TCP port 7501" or "TCP ports 7401 and 7501". */
+void ports_print(const struct ports *ports);
+
+#endif

@@ -1,0 +1,269 @@
+/*
+ * raftctl init: writes raft.conf for a new cluster, or updates its members from a running cluster. The text and its comments come from the
+ * sample or from the existing file. The new file is installed only if raftd would accept it.
+ */
+#include "daemon/raftctl/setup/init.h"
+
+#include "common/base/assert.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define NAME_DEFAULT "example"
+/* The first member on a host gets these ports. Each further member on that host gets the next higher ports. */
+#define PEER_PORT 7401u
+#define CLIENT_PORT 7501u
+
+/* The build turns packaging/raft.conf into this string. */
+static const char sample[] =
+#include "raft_conf.inc"
+	;
+/* These strings locate the members and the cluster's name in the sample. */
+static const char members_begin[] = "\n[member 1]\n";
+static const char members_end[] = "\n# Everything below is optional";
+static const char sample_name[] = "\nname = " NAME_DEFAULT "\n";
+
+struct layout {
+	const char *name;
+	unsigned n;
+	const char *hosts[RAFT_MEMBERS_MAX];
+	bool here; /* All members are on this host and use the loopback interface. */
+};
+
+static int parse_layout(const struct ctl *ctl, struct layout *ret)
+{
+	uint64_t count = (uint64_t)ctl->n_arguments;
+	bool here = count == 1 && strspn(ctl->arguments[0], "0123456789") == strlen(ctl->arguments[0]);
+	if (here && !config_parse_u64(ctl->arguments[0], 1, RAFT_MEMBERS_MAX, &count))
+		return ctl_fail(CTL_USAGE, "a cluster has 1 to %u members, not %s", RAFT_MEMBERS_MAX,
+				ctl->arguments[0]);
+	raft_assert(count > 0 && count <= RAFT_MEMBERS_MAX);
+	*ret = (struct layout){.name = ctl->options.name != NULL ? ctl->options.name : NAME_DEFAULT,
+			       .n = (unsigned)count,
+			       .here = here};
+	for (unsigned k = 0; k < ret->n; k++)
+		ret->hosts[k] = here ? "127.0.0.1" : ctl->arguments[k];
+	return CTL_OK;
+}
+
+/* Counts the earlier members of the layout that share this member's host. */
+static unsigned neighbours_before(const struct layout *layout, unsigned member)
+{
+	unsigned n = 0;
+	for (unsigned k = 0; k < member; k++)
+		n += strcmp(layout->hosts[k], layout->hosts[member]) == 0 ? 1 : 0;
+	return n;
+}
+
+static void write_member(FILE *file, const struct layout *layout, unsigned member)
+{
+	const char *host = layout->hosts[member];
+	unsigned shift = neighbours_before(layout, member);
+	bool ipv6 = strchr(host, ':') != NULL && host[0] != '[';
+	const char *open = ipv6 ? "[" : "";
+	const char *close = ipv6 ? "]" : "";
+	fprintf(file, "\n[member %u]\npeer = tcp://%s%s%s:%u\nclient = tcp://%s%s%s:%u\n", member + 1, open, host,
+		close, PEER_PORT + shift, open, host, close, CLIENT_PORT + shift);
+}
+
+/* Writes the sample raft.conf, with the cluster name and the members taken from `layout`. */
+static void write_layout(FILE *file, const struct layout *layout)
+{
+	const char *name = strstr(sample, sample_name);
+	const char *begin = strstr(sample, members_begin);
+	const char *end = strstr(sample, members_end);
+	raft_assert(name != NULL && begin != NULL && end != NULL && name < begin && begin < end);
+	const char *after_name = name + strlen(sample_name);
+	fwrite(sample, 1, (size_t)(name - sample), file);
+	fprintf(file, "\nname = %s\n", layout->name);
+	fwrite(after_name, 1, (size_t)(begin - after_name), file);
+	for (unsigned k = 0; k < layout->n; k++)
+		write_member(file, layout, k);
+	fputs(end, file);
+}
+
+/* Creating a new cluster ------------------------------------------------------------------------------ */
+
+static void advise_addresses(const struct layout *layout)
+{
+	char endpoint[ENDPOINT_TEXT_SIZE];
+	for (unsigned k = 0; k < layout->n; k++) {
+		(void)snprintf(endpoint, sizeof endpoint, "tcp://%s:%u", layout->hosts[k], PEER_PORT);
+		if (strchr(layout->hosts[k], ':') != NULL || !endpoint_has_name(endpoint))
+			continue;
+		printf("%s is a name. IP addresses are safer: with names, the cluster depends on /etc/hosts or DNS.\n",
+		       layout->hosts[k]);
+		return;
+	}
+}
+
+/* Prints the next steps for a cluster whose members are all on this host. */
+static void print_local_steps(const char *path, unsigned n_members)
+{
+	if (places_is_usual(path)) {
+		printf("1. Start them:\n     systemctl enable --now raft-bridge.socket "
+		       "raft@{1..%u}\n" PLACES_RESTART_BRIDGE,
+		       n_members);
+		printf("2. Look at the cluster:\n     raftctl status\n");
+		return;
+	}
+	printf("1. If this host has another cluster, change the ports, data_root and socket in this file.\n"
+	       "2. Make the data directories, and start each member and the bridge. The systemd units do not use this "
+	       "file:\n");
+	for (unsigned k = 0; k < n_members; k++)
+		printf("     raftd --config %s --id %u\n", path, k + 1);
+	printf("     raft-bridge --config %s\n3. Look at the cluster:\n     raftctl --config %s status\n", path, path);
+}
+
+static void print_next_steps(const struct host_files *files, const struct layout *layout)
+{
+	static struct ports ports;
+	const struct config *config = &files->config;
+	const char *path = files->config_path;
+	printf("%s: %u members of cluster %s, with keys\n", path, layout->n, layout->name);
+	if (layout->here) {
+		print_local_steps(path, layout->n);
+		return;
+	}
+	advise_addresses(layout);
+	places_print_unusual(path);
+	unsigned step = host_files_print_copy(files, false, 1);
+	for (unsigned k = 0; k < config->n_members; k++) {
+		ports_add(&ports, config->members[k].peer);
+		ports_add(&ports, config->members[k].client);
+	}
+	printf("%u. In the packet filter of each host, allow ", step++);
+	ports_print(&ports);
+	printf(" from the hosts of the cluster.\n%u. Start each member, on its own host:\n", step++);
+	for (unsigned k = 0; k < layout->n; k++)
+		printf("     on %s:  systemctl enable --now raft-bridge.socket raft@%u\n", layout->hosts[k], k + 1);
+	printf("   If a host was in use before, its bridge needs the new key. There, run:\n" PLACES_RESTART_BRIDGE);
+	printf("%u. Look at the cluster, on any of the hosts. It forms when all members run:\n     raftctl status\n",
+	       step);
+}
+
+static int init_new(const struct ctl *ctl, struct host_files *files)
+{
+	const char *path = ctl->options.config_path;
+	const struct path existing =
+		access(path, F_OK) == 0 ? path_format("%s", path) : path_beside(path, "authorized_keys");
+	struct layout layout = {.n = 0};
+	if (parse_layout(ctl, &layout) != CTL_OK)
+		return CTL_USAGE;
+	if (strlen(path_beside(path, "authorized_keys").text) >= KEY_PATH_SIZE)
+		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
+	if (path_exists(existing) && !ctl->options.force)
+		return ctl_fail(CTL_FAILED,
+				"%s exists and was not changed. Add --force to replace the configuration and its keys",
+				existing.text);
+	files->cluster_name = layout.name;
+	FILE *file = file_text_open(&files->conf);
+	write_layout(file, &layout);
+	file_text_close(file);
+	int code = host_files_install(files, ctl->options.force);
+	if (code == CTL_OK)
+		print_next_steps(files, &layout);
+	return code;
+}
+
+/* Updating the members from a running cluster --------------------------------------------------------- */
+
+/* Gets the list of members from the leader. The search starts at the endpoint on the command line, or else at the members in raft.conf. */
+static int ask_cluster(struct ctl *ctl, struct kv_membership *ret)
+{
+	if (ctl->n_arguments == 1) {
+		const char *why;
+		if (!config_parse_endpoint(ctl->arguments[0], &why))
+			return ctl_fail(CTL_USAGE, "%s is not the client endpoint of a member: %s", ctl->arguments[0],
+					why);
+		ctl->config.n_members = 1;
+		ctl->config.members[0] = (struct config_member){.id = 1};
+		memcpy(ctl->config.members[0].client, ctl->arguments[0], strlen(ctl->arguments[0]) + 1);
+	}
+	ctl_discover(ctl, CTL_LIST_NEWEST);
+	if (ctl->membership.count == 0 && links_report_refusal(&ctl->links))
+		return CTL_UNREACHABLE;
+	if (ctl->membership.count == 0 && ctl->n_arguments == 1)
+		return ctl_fail(CTL_UNREACHABLE,
+				"%s does not answer. If a member of another cluster runs there, this host needs the "
+				"files of that cluster: on the host of the member, run 'raftctl init --add HOST'",
+				ctl->arguments[0]);
+	if (ctl->membership.count == 0)
+		return ctl_fail(
+			CTL_UNREACHABLE,
+			"no member of cluster %s answers at the addresses in %s. Give the client endpoint of a member "
+			"that runs: raftctl init --from-cluster tcp://HOST:%u",
+			ctl->config.cluster_name, ctl->options.config_path, port_of_clients(&ctl->config));
+	ctl->deadline_us = ctl_deadline_us(ctl);
+	return ctl_ask_membership(ctl, ret);
+}
+
+/* Returns true if authorized_keys exists and all TCP ports of the members use keys. That is the default, so raft.conf then needs no
+ * keyed_ports line. */
+static bool is_all_keyed(const struct ctl *ctl, const struct kv_membership *membership)
+{
+	if (!path_exists(path_beside(ctl->options.config_path, "authorized_keys")))
+		return false;
+	for (uint32_t k = 0; k < membership->count; k++) {
+		const char *endpoints[] = {membership->members[k].peer, membership->members[k].client};
+		for (unsigned j = 0; j < 2; j++)
+			if (strncmp(endpoints[j], "tcp://", strlen("tcp://")) == 0 &&
+			    !config_is_keyed(&ctl->config, endpoints[j]))
+				return false;
+	}
+	return true;
+}
+
+static int init_from_cluster(struct ctl *ctl, struct file_text *conf)
+{
+	struct kv_membership membership = {0};
+	const char *target = ctl->options.config_path;
+	bool is_changed = false;
+	if (ctl->options.name != NULL || ctl->n_arguments > 1)
+		return ctl_fail(CTL_USAGE,
+				"--from-cluster takes at most one argument, the client endpoint of a member");
+	if (config_read(target, &ctl->config, ctl_print_mistake, NULL) != 0)
+		return ctl_fail(CTL_USAGE,
+				"--from-cluster changes the members in %s and keeps the rest. Copy the file from "
+				"another host first",
+				target);
+	int code = ask_cluster(ctl, &membership);
+	if (code == CTL_OK)
+		code = conf_edit_members(target, &membership, is_all_keyed(ctl, &membership), conf, &is_changed);
+	struct new_file config = {
+		.path = target, .mode = 0644, .replace = true, .check = host_files_check_config, .arg = &ctl->config};
+	if (code == CTL_OK && is_changed)
+		code = file_write(&config, conf);
+	if (code == CTL_OK)
+		printf(!is_changed ? "%s was up to date\n"
+		       : places_is_usual(target)
+			       ? "%s is up to date. Programs that run read it after: systemctl reload 'raft@*' "
+				 "raft-bridge\n"
+			       : "%s is up to date. Programs that run with this file read it after SIGHUP\n",
+		       target);
+	/* authorized_keys is updated too, because a member with an empty directory starts with that file. */
+	return code == CTL_OK ? key_list_refresh(ctl) : code;
+}
+
+int ctl_init(struct ctl *ctl)
+{
+	static struct host_files files;
+	const struct ctl_options *options = &ctl->options;
+	int n_modes = options->from_cluster + options->keys + options->add;
+	if (n_modes > 1)
+		return ctl_fail(CTL_USAGE, "--from-cluster, --keys and --add are used one at a time");
+	if (n_modes == 0 && ctl->n_arguments == 0)
+		return ctl_fail(CTL_USAGE,
+				"init needs the number of members on this host, or the address of each host");
+	files = (struct host_files){.config_path = options->config_path,
+				    .cluster_name = ctl->config.cluster_name,
+				    .replace = options->force};
+	int code = options->keys	   ? ctl_init_keys(ctl, &files)
+		   : options->add	   ? ctl_init_add(ctl, &files)
+		   : options->from_cluster ? init_from_cluster(ctl, &files.conf)
+					   : init_new(ctl, &files);
+	free(files.conf.bytes);
+	return code;
+}

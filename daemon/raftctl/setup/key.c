@@ -1,0 +1,434 @@
+/*
+ * raftctl key: shows and changes the access keys of a cluster. The list of public keys (key_list.h) decides who may connect. The folder
+ * private/ holds this host's private keys. Each command prints the steps that the operator must take next.
+ */
+#include "daemon/raftctl/setup/key_list.h"
+
+#include "daemon/raftctl/offline/data_directory.h"
+#include "daemon/raftctl/setup/keyfiles.h"
+#include "daemon/raftctl/setup/hosts.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Parsing arguments ----------------------------------------------------------------------------------- */
+
+int key_parse_role(const struct ctl *ctl, int *at, struct key_line *ret)
+{
+	const char *word = *at < ctl->n_arguments ? ctl->arguments[(*at)++] : "";
+	*ret = (struct key_line){.role = KEY_CLUSTER};
+	while (ret->role <= KEY_OPERATOR && strcmp(word, key_role_name(ret->role)) != 0)
+		ret->role++;
+	if (ret->role > KEY_OPERATOR)
+		return ctl_fail(CTL_USAGE, "'%s' is no role. Roles are: cluster, member N, %s, operator", word,
+				strcmp(ctl->arguments[0], "new") == 0 ? "bridge" : "client");
+	if (ret->role != KEY_MEMBER)
+		return CTL_OK;
+	const char *id = *at < ctl->n_arguments ? ctl->arguments[(*at)++] : "";
+	if (config_parse_u64(id, 1, INT64_MAX, &ret->member))
+		return CTL_OK;
+	return ctl_fail(CTL_USAGE, "after 'member' stands its id, a number from 1, not '%s'", id);
+}
+
+static int parse_name(const char *name, char ret[KEY_COMMENT_MAX + 1])
+{
+	if (strlen(name) > KEY_COMMENT_MAX)
+		return ctl_fail(CTL_USAGE, "a name has at most %u bytes", KEY_COMMENT_MAX);
+	for (const char *c = name; *c != '\0'; c++)
+		if ((unsigned char)*c < 0x20 || *c == 0x7f)
+			return ctl_fail(CTL_USAGE, "a name has no control characters");
+	memcpy(ret, name, strlen(name) + 1);
+	return CTL_OK;
+}
+
+int key_parse_names(const struct ctl *ctl, int at, struct key_line *line)
+{
+	int end = ctl->n_arguments, code = CTL_OK;
+	if (end - at >= 2 && strcmp(ctl->arguments[end - 2], "on") == 0) {
+		code = parse_name(ctl->arguments[end - 1], line->host);
+		end -= 2;
+	}
+	if (code == CTL_OK && at + 1 < end)
+		return ctl_fail(CTL_USAGE, "unexpected argument %s. Write a name with spaces in quotes",
+				ctl->arguments[at + 1]);
+	return code == CTL_OK && at < end ? parse_name(ctl->arguments[at], line->comment) : code;
+}
+
+/* Printing the next steps ----------------------------------------------------------------------------- */
+
+/* Returns true if this host's operator.key is listed in authorized_keys and in the list of every member that answered. */
+static bool has_operator_key(const struct key_list *list)
+{
+	struct key key;
+	bool found = false;
+	if (keyfiles_read_public(list->ctl->options.config_path, "operator.key", &key, &found) != CTL_OK || !found)
+		return false;
+	/* Members of version 0.4 do not send their list, so only a refusal shows that they lack operator.key. After such a refusal,
+	 * key_list_open has set key_path to a member's key. */
+	bool has = keyring_has(list->file, &key, KEY_OPERATOR, 0) && !list->members.refused &&
+		   (list->has_key_option || list->ctl->options.key_path == NULL);
+	for (unsigned k = 0; k < list->members.n; k++)
+		has = has && keyring_has(list->members.views[k].list, &key, KEY_OPERATOR, 0);
+	return has;
+}
+
+static void print_copy(const struct place *place, const char *folder)
+{
+	if (!place->here)
+		printf("     scp -p %sauthorized_keys %s:%s\n", folder, places_target(place->host).text, folder);
+}
+
+static unsigned print_spread_as_operator(const struct places *places, const char *folder, const char *raftctl,
+					 unsigned step)
+{
+	if (places->n > 1 || !places->places[0].here) /* places_find lists this host at most once. */
+		printf("%u. Copy the file to the other hosts of the members:\n", step++);
+	for (unsigned k = 0; k < places->n; k++)
+		print_copy(&places->places[k], folder);
+	printf("%u. Make the members read it:\n     for id in", step);
+	for (unsigned k = 0; k < places->n; k++)
+		for (unsigned j = 0; j < places->places[k].n_members; j++)
+			printf(" %" PRIu64, places->places[k].member_ids[j]);
+	printf("; do %s reload --id $id; done\n", raftctl);
+	return step + 1;
+}
+
+/* Prints the steps that distribute authorized_keys from a host without an operator key. Each reload must then be requested with the
+ * member's own key, which exists only on that member's host. */
+static unsigned print_spread_by_host(const struct places *places, const char *folder, const char *raftctl,
+				     unsigned step)
+{
+	printf("%u. Bring the file to all hosts with members, and make each member read it:\n", step);
+	for (const struct place *place = places->places; place < places->places + places->n; place++) {
+		print_copy(place, folder);
+		for (unsigned j = 0; j < place->n_members; j++)
+			printf("     %s%s --key %sprivate/member-%" PRIu64 ".key reload --id %" PRIu64 "\n",
+			       place->here ? "" : path_format("ssh root@%s ", place->host).text, raftctl, folder,
+			       place->member_ids[j], place->member_ids[j]);
+	}
+	return step + 1;
+}
+
+unsigned key_print_spread(const struct key_list *list, unsigned step)
+{
+	static struct places places;
+	const char *config_path = list->ctl->options.config_path;
+	if (list->in_log)
+		return step;
+	if (!list->is_member_host) {
+		printf("%u. Make the bridge read it:\n     systemctl try-reload-or-restart raft-bridge\n", step);
+		return step + 1;
+	}
+	places_find(&list->ctl->config, &places);
+	const struct path folder = path_folder(config_path);
+	const struct path raftctl =
+		path_format(places_is_usual(config_path) ? "raftctl" : "raftctl --config %s", config_path);
+	return has_operator_key(list) ? print_spread_as_operator(&places, folder.text, raftctl.text, step)
+				      : print_spread_by_host(&places, folder.text, raftctl.text, step);
+}
+
+unsigned key_print_reload_bridges(const struct key_list *list, unsigned step)
+{
+	printf(list->in_log ? "%u. On every host, also those without a member:\n     raftctl key save && "
+			    : "%u. Make the bridges read it, on each host with a member:\n     ",
+	       step);
+	puts("systemctl try-reload-or-restart raft-bridge");
+	return step + 1;
+}
+
+/* key add --------------------------------------------------------------------------------------------- */
+
+/* The operator may give an existing public key in place of the new key's name or host. This function replaces that public key by its
+ * name or host from the list of keys. A host without a member needs this form, because it may be unable to read the names in the list. */
+static int resolve_names(const struct key_list *list, struct key_line *line)
+{
+	char *texts[] = {line->host, line->comment};
+	for (unsigned k = 0; k < 2; k++) {
+		struct key like;
+		if (!key_parse(texts[k], strlen(texts[k]), &like))
+			continue;
+		const struct key_line *known = keyring_find(list->ring, &like);
+		if (known == NULL)
+			return ctl_fail(CTL_NEGATIVE,
+					"the list has no key %s, so its name is unknown. Write the name of the host in "
+					"its place",
+					texts[k]);
+		if (texts[k] == line->comment)
+			memcpy(line->comment, known->comment, sizeof line->comment);
+		if (texts[k] == line->host || line->host[0] == '\0')
+			(void)snprintf(line->host, sizeof line->host, "%s", key_host(known));
+	}
+	if (strcmp(line->host, line->comment) == 0)
+		line->host[0] = '\0';
+	return CTL_OK;
+}
+
+static int key_add(struct key_list *list)
+{
+	const struct ctl *ctl = list->ctl;
+	struct key_line line = {0};
+	char text[KEY_TEXT_SIZE];
+	int at = 1;
+	int code = key_parse_role(ctl, &at, &line);
+	if (code != CTL_OK)
+		return code;
+	const char *word = at < ctl->n_arguments ? ctl->arguments[at++] : "";
+	if (!key_parse(word, strlen(word), &line.key) || key_equal(&line.key, &(struct key){0}))
+		return ctl_fail(CTL_USAGE, "'%s' is no public key. 'raftctl key show' prints those of a host", word);
+	if (line.role == KEY_CLUSTER && !list->is_member_host)
+		/* On a host without a member, a new cluster key goes only into the local authorized_keys, so that this host trusts the
+		 * key. */
+		key_list_use_file(list);
+	code = key_parse_names(ctl, at, &line);
+	if (code == CTL_OK)
+		code = key_list_check(list);
+	if (code == CTL_OK)
+		code = resolve_names(list, &line);
+	if (code != CTL_OK)
+		return code;
+	const char *where = list->in_log ? "the cluster" : list->file_path;
+	bool known = keyring_find(list->ring, &line.key) != NULL;
+	if (known && !keyring_has(list->ring, &line.key, line.role, line.member))
+		return ctl_fail(CTL_FAILED, "%s has the key already, with another role. Remove it first", where);
+	if (!known)
+		code = key_list_change(list, &(struct key_change){.added = &line, .n_added = 1});
+	if (code != CTL_OK)
+		return code;
+	printf("%s %s %s\n", where, known ? "has" : "has got", key_format(&line.key, text));
+	(void)key_print_spread(list, 1);
+	return CTL_OK;
+}
+
+/* key remove ----------------------------------------------------------------------------------------- */
+
+/* Selects the keys to remove: a single key, all keys with a given name or host, or the keys of a member. */
+struct choice {
+	/* the public key, key name or host that the operator gave; NULL: the keys are selected by member id */
+	const char *word;
+	bool is_key;
+	struct key key;
+	uint64_t member;
+	/* the host of the selected member, whose operator keys are removed too; empty if other members run on that host */
+	char host[KEY_COMMENT_MAX + 1];
+};
+
+static bool is_chosen(const struct choice *choice, const struct key_line *line)
+{
+	if (choice->is_key)
+		return key_equal(&line->key, &choice->key);
+	if (choice->word == NULL)
+		return line->member == choice->member || (line->role == KEY_OPERATOR && choice->host[0] != '\0' &&
+							  strcmp(key_host(line), choice->host) == 0);
+	return choice->word[0] != '\0' && (strcmp(line->comment, choice->word) == 0 ||
+					   (line->role != KEY_CLUSTER && strcmp(key_host(line), choice->word) == 0));
+}
+
+static void find_host(const struct keyring *ring, struct choice *choice)
+{
+	for (size_t k = 0; k < keyring_size(ring); k++)
+		if (keyring_at(ring, k)->member == choice->member)
+			(void)snprintf(choice->host, sizeof choice->host, "%s", key_host(keyring_at(ring, k)));
+	for (size_t k = 0; k < keyring_size(ring); k++) {
+		const struct key_line *line = keyring_at(ring, k);
+		if (line->role == KEY_MEMBER && line->member != choice->member &&
+		    strcmp(key_host(line), choice->host) == 0)
+			choice->host[0] = '\0';
+	}
+}
+
+static int parse_choice(const struct ctl *ctl, struct choice *ret)
+{
+	if (ctl->n_arguments == 3 && strcmp(ctl->arguments[1], "member") == 0) {
+		struct key_line line;
+		int at = 1, code = key_parse_role(ctl, &at, &line);
+		ret->member = line.member;
+		return code;
+	}
+	if (ctl->n_arguments != 2)
+		return ctl_fail(CTL_USAGE, "remove takes a public key, a name, a host, or 'member N'");
+	ret->word = ctl->arguments[1];
+	ret->is_key = key_parse(ret->word, strlen(ret->word), &ret->key);
+	return CTL_OK;
+}
+
+static bool is_last(const struct keyring *ring, const struct choice *choice, const struct key_line *line)
+{
+	for (size_t k = 0; k < keyring_size(ring); k++) {
+		const struct key_line *other = keyring_at(ring, k);
+		if (other->role == line->role && other->member == line->member && !is_chosen(choice, other))
+			return false;
+	}
+	return true;
+}
+
+/* Refuses to remove the last cluster key, or the last key of a member. If the list of keys is in the Raft log, the leader checks for a
+ * member's last key instead. */
+static int check_line(const struct key_list *list, const struct choice *choice, const struct key_line *line)
+{
+	const struct ctl *ctl = list->ctl;
+	if (line->role == KEY_CLUSTER && is_last(list->ring, choice, line))
+		return ctl_fail(CTL_FAILED, "this is the only key of the cluster: without it nobody could connect");
+	if (line->role == KEY_MEMBER && !list->in_log && !ctl->options.force &&
+	    config_find_member(&ctl->config, line->member) != NULL && is_last(list->ring, choice, line))
+		return ctl_fail(CTL_FAILED,
+				"this is the only key of member %" PRIu64
+				", which %s lists: it would be cut off. If it has left the cluster, run "
+				"'raftctl init --from-cluster' first; or add --force",
+				line->member, ctl->options.config_path);
+	return CTL_OK;
+}
+
+static bool has_member_on(const struct keyring *ring, const char *host)
+{
+	for (size_t k = 0; k < keyring_size(ring); k++)
+		if (keyring_at(ring, k)->role == KEY_MEMBER && strcmp(key_host(keyring_at(ring, k)), host) == 0)
+			return true;
+	return false;
+}
+
+/* Prints the files that the operator must still delete on the hosts, because the cluster cannot delete them. */
+static void print_remains(const struct keyring *rest, const struct key_line *lines, size_t n)
+{
+	bool has_cluster_key = false;
+	for (size_t k = 0; k < n; k++) {
+		const struct key_line *line = &lines[k];
+		if (k == 0 || strcmp(key_host(line), key_host(line - 1)) != 0)
+			printf("What remains to be deleted on %s:\n",
+			       key_host(line)[0] != '\0' ? key_host(line) : "its host");
+		printf("  " CTL_CONFIG_FOLDER "private/%s\n", keyfiles_name(line->role, line->member).text);
+		if (line->role != KEY_MEMBER)
+			continue;
+		printf("  the data directory of member %" PRIu64 ", usually /var/lib/raft/%" PRIu64 ", and backups\n",
+		       line->member, line->member);
+		if (!has_member_on(rest, key_host(line))) {
+			printf("  " CTL_CONFIG_FOLDER "private/cluster.key\n");
+			has_cluster_key = true;
+		}
+	}
+	if (has_cluster_key)
+		puts("If you cannot delete cluster.key there, or do not trust the host, replace that key: raftctl key "
+		     "new cluster");
+}
+
+/* `lines` and `keys` are scratch arrays with room for the whole list. */
+static int remove_chosen(struct key_list *list, const struct choice *choice, struct key_line *lines, struct key *keys)
+{
+	struct key_change change = {.removed = keys};
+	char text[KEY_TEXT_SIZE];
+	bool of_cluster = false;
+	int code = key_list_check(list);
+	for (size_t k = 0; code == CTL_OK && k < keyring_size(list->ring); k++) {
+		const struct key_line *line = keyring_at(list->ring, k);
+		if (!is_chosen(choice, line))
+			continue;
+		code = check_line(list, choice, line);
+		of_cluster = of_cluster || line->role == KEY_CLUSTER;
+		lines[change.n_removed] = *line;
+		keys[change.n_removed++] = line->key;
+	}
+	const char *where = list->in_log ? "the cluster" : list->file_path;
+	if (code == CTL_OK && change.n_removed == 0)
+		return ctl_fail(CTL_NEGATIVE, "%s has no key %s%s", where, choice->word == NULL ? "of member " : "",
+				list->ctl->arguments[list->ctl->n_arguments - 1]);
+	if (code == CTL_OK)
+		code = key_list_change(list, &change);
+	if (code != CTL_OK)
+		return code;
+	for (size_t k = 0; k < change.n_removed; k++)
+		printf("%s no longer has %s\n", where, key_format(&keys[k], text));
+	unsigned step = key_print_spread(list, 1);
+	if (of_cluster && (list->in_log || list->is_member_host))
+		(void)key_print_reload_bridges(list, step);
+	if (!choice->is_key)
+		print_remains(list->ring, lines, change.n_removed);
+	return CTL_OK;
+}
+
+static int key_remove(struct key_list *list)
+{
+	struct choice choice = {0};
+	int code = parse_choice(list->ctl, &choice);
+	if (code != CTL_OK)
+		return code;
+	/* On a host without a member, remove the cluster key only from this host's authorized_keys. */
+	if (!list->is_member_host && choice.is_key && keyring_find(list->file, &choice.key) != NULL)
+		key_list_use_file(list);
+	if (choice.word == NULL)
+		find_host(list->ring, &choice);
+	struct key_line *lines = calloc(keyring_size(list->ring), sizeof *lines);
+	struct key *keys = calloc(keyring_size(list->ring), sizeof *keys);
+	code = lines != NULL && keys != NULL ? remove_chosen(list, &choice, lines, keys) : ctl_out_of_memory();
+	free(lines);
+	free(keys);
+	return code;
+}
+
+/* key adopt and key save ------------------------------------------------------------------------------ */
+
+static int key_adopt(struct key_list *list)
+{
+	uint64_t id = 0;
+	if (list->ctl->n_arguments != 2 || !config_parse_u64(list->ctl->arguments[1], 1, INT64_MAX, &id))
+		return ctl_fail(CTL_USAGE, "adopt takes the id of the member whose list is to count");
+	int code = key_list_adopt(list, id);
+	if (code == CTL_OK)
+		printf("the cluster has got the %zu keys of member %" PRIu64 "\n", keyring_size(list->ring), id);
+	return code;
+}
+
+static int key_save(struct key_list *list)
+{
+	bool changed = false;
+	if (list->members.n == 0)
+		return ctl_fail(
+			CTL_UNREACHABLE,
+			"no member tells this host its list. If the members are stopped, add --data DIR. If they "
+			"refuse this host, copy %s from a host where this command works",
+			list->file_path);
+	if (!list->in_log)
+		return ctl_fail(CTL_NEGATIVE,
+				"the cluster's log has no list of keys: each member goes by its own file");
+	int code = key_list_save(list, &changed);
+	if (code == CTL_OK)
+		printf("%s %s up to date\n", list->file_path, changed ? "is" : "was");
+	return code;
+}
+
+static int save_from_data(struct ctl *ctl)
+{
+	if (ctl_read_config(ctl) != CTL_OK)
+		return CTL_USAGE;
+	uint64_t id = ctl_data_owner(ctl);
+	return id != 0 ? key_list_save_from_data(ctl, ctl->options.data, id) : CTL_USAGE;
+}
+
+/* Choosing the verb ----------------------------------------------------------------------------------- */
+
+int ctl_key(struct ctl *ctl)
+{
+	static const struct {
+		const char *name;
+		int (*run)(struct key_list *list);
+	} verbs[] = {{"new", key_new},	     {"show", key_show},   {"add", key_add},
+		     {"remove", key_remove}, {"adopt", key_adopt}, {"save", key_save}};
+	static struct key_list list;
+	const size_t n_verbs = sizeof verbs / sizeof verbs[0];
+	size_t k = 0;
+	while (k < n_verbs && strcmp(ctl->arguments[0], verbs[k].name) != 0)
+		k++;
+	if (k == n_verbs)
+		return ctl_fail(CTL_USAGE, "'key %s' is no command. Use new, show, add, remove, adopt or save",
+				ctl->arguments[0]);
+	if ((verbs[k].run == key_show || verbs[k].run == key_save) && ctl->n_arguments > 1)
+		return ctl_fail(CTL_USAGE, "unexpected argument %s", ctl->arguments[1]);
+	if (ctl->options.data != NULL)
+		return verbs[k].run == key_save ? save_from_data(ctl)
+						: ctl_fail(CTL_USAGE, "only 'key save' takes --data");
+	int code = key_list_open(ctl, &list);
+	if (code == CTL_OK)
+		code = verbs[k].run(&list);
+	key_list_close(&list);
+	return code;
+}

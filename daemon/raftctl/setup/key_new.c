@@ -1,0 +1,285 @@
+/*
+ * raftctl key new: makes a private key for this host. The members must learn a new key before it is used. So an existing key stays in use
+ * until the operator moves the new key into its place.
+ */
+#include "daemon/raftctl/setup/key_list.h"
+
+#include "daemon/raftctl/setup/keyfiles.h"
+#include "daemon/raftctl/setup/hosts.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+struct fresh {
+	struct key_line line; /* The key gets this line in authorized_keys. */
+	struct path name;     /* for example "member-1.key" */
+	struct path path;     /* The new key is written to this file. */
+	struct path final_path; /* The programs read the key from this file. */
+	bool has_old_key;  /* This host already has a key for the role. */
+	bool is_pending;   /* The key stays in a ".new" file until the members know it. */
+	/* This host can add the new key itself, or has done so: to the key list in the log, or to a member's authorized_keys. */
+	bool is_listed;
+	bool is_encrypted; /* The old key is stored encrypted, and systemd decrypts it for the member. */
+	struct key old;
+};
+
+/* Parses the arguments of `raftctl key new`. The argument "bridge" stands for a key with the role "client". */
+static int parse(const struct ctl *ctl, struct fresh *ret)
+{
+	int at = 1, code = CTL_OK;
+	if (ctl->n_arguments > 1 && strcmp(ctl->arguments[1], "bridge") == 0) {
+		ret->line.role = KEY_CLIENT;
+		at = 2;
+	} else {
+		code = key_parse_role(ctl, &at, &ret->line);
+	}
+	if (code != CTL_OK)
+		return code;
+	if (ret->line.role == KEY_CLIENT && strcmp(ctl->arguments[1], "bridge") != 0)
+		return ctl_fail(CTL_USAGE,
+				"clients have their keys on their own hosts. There, run: raftctl key new bridge");
+	ret->name = keyfiles_name(ret->line.role, ret->line.member);
+	ret->final_path = path_format("%sprivate/%s", path_folder(ctl->options.config_path).text, ret->name.text);
+	return key_parse_names(ctl, at, &ret->line);
+}
+
+/* Chooses a new key's name and host for the key list, so that 'raftctl key remove HOST' finds all keys of a host. Unless the operator
+ * gave a name and a host, they are copied from an existing key: the key being replaced, or else this host's bridge key.
+ * If this host cannot read the key list, the existing public key is written in place of the name and the host. 'raftctl key add' later
+ * looks up both by that key. */
+static int name_key(const struct key_list *list, struct fresh *fresh)
+{
+	struct key_line *line = &fresh->line;
+	struct key like = fresh->old;
+	char host[KEY_COMMENT_MAX + 1] = "";
+	bool sees_list = list->in_log || list->is_member_host;
+	bool found = fresh->has_old_key && line->role != KEY_CLUSTER &&
+		     (!sees_list || keyring_find(list->ring, &like) != NULL);
+	int code = found ? CTL_OK : keyfiles_read_public(list->ctl->options.config_path, "bridge.key", &like, &found);
+	const struct key_line *known = found ? keyring_find(list->ring, &like) : NULL;
+	if (known != NULL)
+		(void)snprintf(host, sizeof host, "%s", key_host(known));
+	else if (found && !sees_list)
+		(void)key_format(&like, host);
+	if (host[0] == '\0' && gethostname(host, KEY_COMMENT_MAX) != 0)
+		host[0] = '\0';
+	if (line->role == KEY_CLUSTER)
+		known = keyring_find(list->ring, &fresh->old);
+	if (line->comment[0] == '\0')
+		memcpy(line->comment, known != NULL && known->comment[0] != '\0' ? known->comment : host,
+		       sizeof line->comment);
+	if (line->host[0] == '\0' && strcmp(host, line->comment) != 0)
+		memcpy(line->host, host, sizeof line->host);
+	return code;
+}
+
+/* Fails if the old key exists only in encrypted form. The member would go on using the encrypted key and ignore the new key. */
+static int check_encrypted(struct fresh *fresh)
+{
+	const struct path path = path_format("%s.encrypted", fresh->final_path.text);
+	fresh->is_encrypted = path_exists(path);
+	if (fresh->is_encrypted && !fresh->has_old_key)
+		return ctl_fail(CTL_FAILED,
+				"%s is in use. Decrypt it first, as raft-kv(7) says under \"Encrypt private keys\"",
+				path.text);
+	return CTL_OK;
+}
+
+/* Prints the commands that put the new key in the place of the old key. */
+static void print_install(const struct fresh *fresh)
+{
+	if (fresh->is_pending)
+		printf("     mv %s %s\n", fresh->path.text, fresh->final_path.text);
+	if (fresh->is_encrypted)
+		printf("     systemd-creds encrypt --name=%s %s %s.encrypted\n", fresh->name.text,
+		       fresh->final_path.text, fresh->final_path.text);
+}
+
+static int write_key(const struct key_list *list, struct fresh *fresh)
+{
+	struct key_pair pair;
+	const struct ctl *ctl = list->ctl;
+	/* A new key waits in a ".new" file until the members know it, even if it is this host's first operator key. Otherwise raftctl
+	 * would use that key at once. The members would refuse its connections, so raftctl could not tell them to reload
+	 * authorized_keys. */
+	fresh->is_pending =
+		fresh->has_old_key || (fresh->line.role == KEY_OPERATOR && list->is_member_host && !list->in_log);
+	fresh->path = path_format("%s%s", fresh->final_path.text, fresh->is_pending ? ".new" : "");
+	int code = name_key(list, fresh);
+	if (code == CTL_OK)
+		code = keyfiles_make_pair(&pair);
+	if (code != CTL_OK)
+		return code;
+	fresh->line.key = pair.public_key;
+	const struct path file = path_format("%s%s", fresh->name.text, fresh->is_pending ? ".new" : "");
+	const struct path about =
+		path_format("%.*s of cluster %s", (int)strcspn(file.text, "."), file.text, ctl->config.cluster_name);
+	/* The new key may replace a placeholder file that holds no key. */
+	code = keyfiles_write_private(path_folder(ctl->options.config_path).text, file.text, about.text, &pair,
+				      !fresh->is_pending);
+	explicit_bzero(&pair, sizeof pair);
+	return code;
+}
+
+/* Printing the next steps ----------------------------------------------------------------------------- */
+
+/* Prints the text in quotes, as one word for a shell. */
+static void print_quoted(const char *text)
+{
+	(void)putchar('\'');
+	for (; *text != '\0'; text++) {
+		if (*text == '\'')
+			(void)fputs("'\\''", stdout);
+		else
+			(void)putchar(*text);
+	}
+	(void)putchar('\'');
+}
+
+static unsigned print_allow(const struct key_list *list, const struct fresh *fresh)
+{
+	char text[KEY_TEXT_SIZE], id[24] = "";
+	if (fresh->is_listed)
+		return key_print_spread(list, 1);
+	if (fresh->line.role == KEY_MEMBER)
+		(void)snprintf(id, sizeof id, " %" PRIu64, fresh->line.member);
+	printf("1. On a host of a member, allow it%s:\n     raftctl key add %s%s %s ",
+	       list->in_log ? "" : ", and follow the steps that are printed there", key_role_name(fresh->line.role), id,
+	       key_format(&fresh->line.key, text));
+	print_quoted(fresh->line.comment);
+	if (fresh->line.host[0] != '\0') {
+		printf(" on ");
+		print_quoted(fresh->line.host);
+	}
+	(void)putchar('\n');
+	return 2;
+}
+
+static unsigned print_use(const struct fresh *fresh, unsigned step)
+{
+	printf("%u. Use it on this host:\n", step);
+	print_install(fresh);
+	if (fresh->line.role == KEY_MEMBER)
+		printf("     raftctl --id %" PRIu64 " restart --rolling\n", fresh->line.member);
+	else if (fresh->line.role == KEY_CLIENT)
+		printf("     systemctl restart raft-bridge\n");
+	else
+		printf("     raftctl status\n");
+	return step + 1;
+}
+
+/* Prints the steps that replace the cluster key. Every member's host needs the new private key. During the change, every bridge must know
+ * the old and the new public key. */
+static unsigned print_use_cluster(const struct key_list *list, const struct fresh *fresh, unsigned step)
+{
+	static struct places places;
+	char text[KEY_TEXT_SIZE];
+	places_find(&list->ctl->config, &places);
+	step = key_print_reload_bridges(list, step);
+	if (!list->in_log) {
+		printf("%u. On each host without a member:\n     raftctl key add cluster %s && systemctl "
+		       "try-reload-or-restart raft-bridge\n",
+		       step++, key_format(&fresh->line.key, text));
+	}
+	printf("%u. Give the private key to the hosts of the members:\n", step++);
+	for (unsigned k = 0; k < places.n; k++)
+		if (!places.places[k].here)
+			printf("     scp -p %s %s:%s\n", fresh->path.text, places_target(places.places[k].host).text,
+			       fresh->final_path.text);
+	print_install(fresh);
+	printf("%u. On each of these hosts, one after another:\n     raftctl restart --rolling\n", step++);
+	return step;
+}
+
+/* A new cluster key can only be made on a member's host that has the current cluster key. */
+static int check_cluster_key(const struct key_list *list, struct fresh *fresh)
+{
+	if (check_encrypted(fresh) != CTL_OK)
+		return CTL_FAILED;
+	if (fresh->has_old_key && list->is_member_host && keyring_has(list->ring, &fresh->old, KEY_CLUSTER, 0))
+		return CTL_OK;
+	return ctl_fail(CTL_FAILED,
+			"this host does not have the key of the cluster. Run the command on the host of a member");
+}
+
+/* Refuses to create a second key for a member that runs on another host. The member could not use that key, but the key would give this
+ * host the member's rights. */
+static int check_member_key(const struct key_list *list, const struct fresh *fresh)
+{
+	const struct config_member *member = config_find_member(&list->ctl->config, fresh->line.member);
+	if (keyring_count(list->ring, KEY_MEMBER, fresh->line.member) == 0 ||
+	    (fresh->has_old_key && keyring_find(list->ring, &fresh->old) != NULL) ||
+	    (member != NULL && places_is_here(member->client)))
+		return CTL_OK;
+	return ctl_fail(CTL_FAILED,
+			"member %" PRIu64 " has a key, and is not on this host. Run the command on its host. If it has "
+			"left the cluster, first run: raftctl key remove member %" PRIu64,
+			fresh->line.member, fresh->line.member);
+}
+
+static void print_steps(const struct key_list *list, const struct fresh *fresh)
+{
+	char text[KEY_TEXT_SIZE];
+	unsigned step = print_allow(list, fresh);
+	step = fresh->line.role == KEY_CLUSTER ? print_use_cluster(list, fresh, step) : print_use(fresh, step);
+	bool sees_list = list->in_log || list->is_member_host;
+	if (!fresh->has_old_key || (sees_list && keyring_find(list->ring, &fresh->old) == NULL))
+		return;
+	const char *where = fresh->is_listed ? "" : " on the host of a member";
+	if (fresh->line.role == KEY_CLUSTER)
+		where = list->in_log ? ", and follow the step that is printed"
+				     : ", here and on each host without a member";
+	printf("%u. Remove the old key%s:\n     raftctl key remove %s\n", step, where, key_format(&fresh->old, text));
+}
+
+/* If an earlier command left a ".new" key file, prints the instructions for that key again, because the operator may have lost them. */
+static void print_pending(const struct key_list *list, struct fresh *fresh)
+{
+	const struct path name = path_format("%s.new", fresh->name.text);
+	bool found = false;
+	if (!fresh->is_pending ||
+	    keyfiles_read_public(list->ctl->options.config_path, name.text, &fresh->line.key, &found) != CTL_OK ||
+	    !found)
+		return;
+	fresh->is_listed = keyring_find(list->ring, &fresh->line.key) != NULL;
+	printf("%s: a key that waits. To use it:\n", fresh->path.text);
+	print_steps(list, fresh);
+}
+
+int key_new(struct key_list *list)
+{
+	static struct fresh fresh;
+	int code = parse(list->ctl, &fresh);
+	if (code == CTL_OK)
+		code = keyfiles_read_public(list->ctl->options.config_path, fresh.name.text, &fresh.old,
+					    &fresh.has_old_key);
+	if (code == CTL_OK && fresh.line.role == KEY_CLUSTER)
+		code = check_cluster_key(list, &fresh);
+	if (code == CTL_OK && fresh.line.role == KEY_MEMBER)
+		code = check_member_key(list, &fresh);
+	if (code == CTL_OK)
+		code = key_list_check(list);
+	if (code == CTL_OK)
+		code = check_encrypted(&fresh);
+	if (code != CTL_OK)
+		return code;
+	code = write_key(list, &fresh);
+	if (code != CTL_OK) {
+		print_pending(list, &fresh);
+		return code;
+	}
+	const struct key_change change = {.added = &fresh.line, .n_added = 1};
+	fresh.is_listed = list->in_log ? key_list_may_change(list, &change) : list->is_member_host;
+	if (fresh.is_listed)
+		code = key_list_change(list, &change);
+	if (code != CTL_OK)
+		return ctl_fail((enum ctl_exit)code,
+				"%s has the new key. When the cause is gone, this command prints the next steps",
+				fresh.path.text);
+	printf("%s: a new key%s\n", fresh.path.text,
+	       fresh.has_old_key ? ". The old one stays in use until you replace it as below" : "");
+	print_steps(list, &fresh);
+	return CTL_OK;
+}

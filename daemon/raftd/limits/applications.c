@@ -1,0 +1,166 @@
+#include "daemon/raftd/limits/applications.h"
+
+#include "kv/store/commands/range.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* a bridge's usage report stays valid for 2.5 reporting intervals, so that one lost report does no harm */
+#define REPORT_COUNTS_US (UINT64_C(2500) * KV_USAGE_EVERY_MS)
+/* Writes that increment a stored number may exceed a storage quota by 1/20. Without this margin, increments near the quota would be
+ * accepted only one at a time, and would delay all writes from the same host. */
+#define COUNTERS_PARTS 20U
+
+_Static_assert(CONFIG_SOCKETS_MAX <= KV_APPLICATIONS_MAX && CONFIG_NAME_MAX < KV_APPLICATION_NAME_SIZE &&
+		       CONFIG_PREFIX_MAX < KV_APPLICATION_PREFIX_SIZE,
+	       "the sockets of raft.conf fit the rows");
+
+/* Quotas ----------------------------------------------------------------------------------------------- */
+
+/* Sets up a socket's storage quota. A quota that existed in `before` keeps its reservations. Under a new quota, writes must wait until
+ * the writes in flight are applied, because it is unknown how much those add. */
+static void set_quota(struct quota *quota, const struct config_socket *socket, const struct applications *before)
+{
+	quota->admission.inherited = UINT64_MAX; /* writes under a new quota wait at least until the next applications_update */
+	for (unsigned k = 0; k < before->n_quotas; k++)
+		if (strcmp(before->quotas[k].name, socket->name) == 0 &&
+		    strcmp(before->quotas[k].prefix, socket->prefix) == 0)
+			*quota = before->quotas[k];
+	memcpy(quota->name, socket->name, sizeof quota->name);
+	memcpy(quota->prefix, socket->prefix, sizeof quota->prefix);
+	quota->counted_at = 0;
+	quota->limit = (struct admission_limit){
+		.prefix = (const uint8_t *)quota->prefix,
+		.prefix_size = strlen(quota->prefix),
+		.max = socket->max,
+		.counters_below = socket->max + (socket->max / COUNTERS_PARTS)};
+}
+
+bool applications_configure(struct applications *applications, const struct config *config)
+{
+	struct quota *quotas = calloc(config->n_sockets + 1, sizeof *quotas);
+	unsigned n = 0;
+	if (quotas == NULL)
+		return false;
+	for (unsigned k = 0; k < config->n_sockets; k++)
+		if (config->sockets[k].max != 0)
+			set_quota(&quotas[n++], &config->sockets[k], applications);
+	free(applications->quotas);
+	applications->config = config;
+	applications->quotas = quotas;
+	applications->n_quotas = n;
+	return true;
+}
+
+void applications_fini(struct applications *applications)
+{
+	free(applications->quotas);
+	for (unsigned k = 0; k < APPLICATIONS_BRIDGES_MAX; k++)
+		free(applications->reports[k].rows);
+}
+
+void applications_update(struct applications *applications, uint64_t term, uint64_t last_index, uint64_t applied)
+{
+	for (unsigned k = 0; k < applications->n_quotas; k++)
+		admission_update(&applications->quotas[k].admission, term, last_index, applied);
+}
+
+static void count(struct quota *quota, const struct kv_store *store)
+{
+	struct kv_stats stats;
+	kv_store_stats(store, &stats);
+	if (quota->counted_at == stats.applied + 1)
+		return;
+	quota->counted_at = stats.applied + 1;
+	quota->limit.used = kv_prefix_usage(store, quota->limit.prefix, quota->limit.prefix_size).bytes;
+}
+
+static enum admission_verdict judge(struct quota *quota, const struct kv_store *store, const struct kv_command *command,
+				    bool waits, uint64_t now_us)
+{
+	const struct admission_limit *limit = &quota->limit;
+	struct kv_growth growth = kv_command_growth(NULL, command, limit->prefix, limit->prefix_size);
+	if (growth.bytes == 0 && !growth.moves)
+		return ADMISSION_ACCEPT;
+	count(quota, store);
+	if (!waits)
+		return admission_judge(&quota->admission, limit, store, command, now_us);
+	return admission_is_too_large(limit, store, command) ? ADMISSION_FULL : ADMISSION_WAIT;
+}
+
+enum admission_verdict applications_judge(struct applications *applications, const struct kv_store *store,
+					  const struct kv_command *command, bool waits, uint64_t now_us,
+					  const char **ret_name)
+{
+	for (unsigned k = 0; k < applications->n_quotas; k++) {
+		struct quota *quota = &applications->quotas[k];
+		enum admission_verdict verdict = judge(quota, store, command, waits, now_us);
+		if (verdict == ADMISSION_FULL) {
+			quota->refused++;
+			*ret_name = quota->name;
+			return verdict;
+		}
+		if (verdict == ADMISSION_WAIT && !waits && quota->admission.inherited == 0)
+			quota->crowded_us = now_us;
+		if (verdict == ADMISSION_WAIT && quota->crowded_us == now_us)
+			*ret_name = quota->name;
+		waits |= verdict == ADMISSION_WAIT;
+	}
+	return waits ? ADMISSION_WAIT : ADMISSION_ACCEPT;
+}
+
+/* Usage ------------------------------------------------------------------------------------------------ */
+
+bool applications_take_report(struct applications *applications, uint64_t bridge, const uint8_t *body, size_t size,
+			      uint64_t now_us)
+{
+	struct kv_applications rows;
+	struct usage_report *report = &applications->reports[0];
+	if (!kv_applications_decode(body, size, &rows) || rows.n == 0)
+		return false;
+	for (unsigned k = 1; k < APPLICATIONS_BRIDGES_MAX && report->bridge != bridge; k++) {
+		struct usage_report *other = &applications->reports[k];
+		if (other->bridge == bridge || other->until_us < report->until_us)
+			report = other;
+	}
+	uint8_t *copy = realloc(report->rows, size);
+	if (copy == NULL)
+		return false;
+	memcpy(copy, body, size);
+	*report = (struct usage_report){
+		.bridge = bridge, .until_us = now_us + REPORT_COUNTS_US, .rows = copy, .size = size};
+	return true;
+}
+
+static void add_report(struct kv_applications *list, const struct usage_report *report)
+{
+	struct kv_applications reported;
+	(void)kv_applications_decode(report->rows, report->size, &reported); /* applications_take_report has validated the report */
+	for (unsigned k = 0; k < reported.n; k++) {
+		const struct kv_application *from = &reported.rows[k];
+		struct kv_application *row = kv_applications_add(list, from->name, from->prefix);
+		if (row == NULL)
+			continue;
+		row->connections += from->connections;
+		row->requests_per_s += from->requests_per_s;
+	}
+}
+
+void applications_list(const struct applications *applications, const struct kv_store *store, uint64_t now_us,
+		       struct kv_applications *ret_list)
+{
+	const struct config *config = applications->config;
+	ret_list->n = 0;
+	for (unsigned k = 0; k < config->n_sockets; k++)
+		kv_applications_add(ret_list, config->sockets[k].name, config->sockets[k].prefix)->max =
+			config->sockets[k].max;
+	for (unsigned k = 0; k < APPLICATIONS_BRIDGES_MAX; k++)
+		if (now_us < applications->reports[k].until_us)
+			add_report(ret_list, &applications->reports[k]);
+	for (unsigned k = 0; k < ret_list->n; k++) {
+		struct kv_application *row = &ret_list->rows[k];
+		struct kv_usage usage = kv_prefix_usage(store, (const uint8_t *)row->prefix, strlen(row->prefix));
+		row->bytes = usage.bytes;
+		row->keys = usage.keys;
+	}
+}

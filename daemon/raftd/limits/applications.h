@@ -1,0 +1,68 @@
+/*
+ * Tracks the cluster's applications: their quotas from raft.conf, and the connection and request counts that bridges report. A quota is
+ * an admission limit (admission.h) for the keys with one prefix. Only the leader's raft.conf takes effect.
+ *
+ * What this must not know: clients, sockets, the event loop.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTD_LIMITS_APPLICATIONS_H
+#define RAFT_KV_DAEMON_RAFTD_LIMITS_APPLICATIONS_H
+
+#include "daemon/raftd/limits/admission.h"
+
+#include "common/config/config.h"
+#include "kv/protocol/applications.h"
+
+#define APPLICATIONS_BRIDGES_MAX 128U /* The most bridges whose usage reports are kept. With more bridges, the oldest report is dropped. */
+
+struct quota {
+	char name[CONFIG_NAME_MAX + 1];
+	char prefix[CONFIG_PREFIX_MAX + 1];
+	struct admission_limit limit;
+	struct admission admission;
+	uint64_t counted_at; /* The store's applied index when limit.used was last computed, plus 1. 0: limit.used was never computed. */
+	/* The time at which a write last had to wait for room in this quota. The time also identifies the frame that carried the write. */
+	uint64_t crowded_us;
+	uint64_t refused;    /* writes refused since the quota was set */
+};
+
+struct usage_report {
+	uint64_t bridge;
+	uint64_t until_us; /* the bridge's usage report expires at this time */
+	uint8_t *rows;	   /* an allocated copy of the report, in wire format */
+	size_t size;
+};
+
+/* Zero-initialise. */
+struct applications {
+	const struct config *config;
+	struct quota *quotas;
+	unsigned n_quotas;
+	struct usage_report reports[APPLICATIONS_BRIDGES_MAX];
+};
+
+/* Takes the applications' quotas from *config. Call this function at startup, and after the sockets in *config have changed. If out of
+ * memory, keeps the old quotas and returns false. */
+bool applications_configure(struct applications *applications, const struct config *config)
+	__attribute__((warn_unused_result));
+void applications_fini(struct applications *applications);
+
+/* Calls admission_update for each quota. */
+void applications_update(struct applications *applications, uint64_t term, uint64_t last_index, uint64_t applied);
+/* Checks a write against each quota with admission_judge. The caller sets `waits` if the write must wait anyway; the write then reserves
+ * no room. `now_us` must be the same for all writes of a frame, because that time identifies the frame.
+ *
+ * With ADMISSION_FULL, *ret_name is the application whose quota is exceeded. With ADMISSION_WAIT, *ret_name is set only if a write of
+ * this frame waits for room in a quota, and names that quota's application. */
+enum admission_verdict applications_judge(struct applications *applications, const struct kv_store *store,
+					  const struct kv_command *command, bool waits, uint64_t now_us,
+					  const char **ret_name);
+
+/* Stores the body of a KV_REQUEST_USAGE, replacing the bridge's previous report. Returns false if the body is malformed or memory runs
+ * out. */
+bool applications_take_report(struct applications *applications, uint64_t bridge, const uint8_t *body, size_t size,
+			      uint64_t now_us);
+/* Lists the applications of raft.conf, followed by those that bridges report but raft.conf lacks. */
+void applications_list(const struct applications *applications, const struct kv_store *store, uint64_t now_us,
+		       struct kv_applications *ret_list);
+
+#endif

@@ -1,0 +1,156 @@
+/* See answers.h. */
+#include "daemon/raftd/operations/answers.h"
+
+#include "common/base/assert.h"
+#include "common/base/role.h"
+
+#include <string.h>
+
+_Static_assert(KV_ENDPOINT_MAX == REPLICATOR_ENDPOINT_MAX && KV_MEMBERS_MAX == RAFT_MEMBERS_MAX,
+	       "what the replicator knows fits what clients are told");
+_Static_assert((int)KV_MEMBER_VOTER == (int)REPLICATOR_VOTER && (int)KV_MEMBER_LEARNER == (int)REPLICATOR_LEARNER &&
+		       (int)KV_MEMBER_JOINING == (int)REPLICATOR_JOINING,
+	       "the same numbers");
+_Static_assert((int)KV_FOLLOWER_CURRENT == (int)REPLICATOR_FOLLOWER_CURRENT &&
+		       (int)KV_FOLLOWER_BEHIND == (int)REPLICATOR_FOLLOWER_BEHIND &&
+		       (int)KV_FOLLOWER_SNAPSHOT == (int)REPLICATOR_FOLLOWER_SNAPSHOT &&
+		       (int)KV_FOLLOWER_SILENT == (int)REPLICATOR_FOLLOWER_SILENT,
+	       "the same numbers");
+
+void answers_status(const struct replicator_status *status, const struct replicator_metrics *metrics,
+		    const struct kv_store *store, struct kv_member_status *ret_answer)
+{
+	struct kv_stats stats;
+	kv_store_stats(store, &stats);
+	*ret_answer = (struct kv_member_status){
+#define MEMBER_FACT(name, shown, metric, meaning, value) .name = (value),
+#define RAFTD_FACT(name, shown, metric, meaning, value)
+#include "kv/protocol/facts.def"
+	};
+}
+
+uint64_t answers_missing_followers(const struct replicator_metrics *metrics)
+{
+	uint64_t n = 0;
+	for (unsigned k = 0; k < metrics->n_peers; k++)
+		n += metrics->followers[k].state != REPLICATOR_FOLLOWER_CURRENT;
+	return n;
+}
+
+void answers_replication(const struct replicator_status *status, const struct replicator_metrics *metrics,
+			 struct kv_replication *ret_answer)
+{
+	*ret_answer = (struct kv_replication){.count = status->role == RAFT_LEADER ? status->n_peers : 0};
+	for (unsigned k = 0; k < ret_answer->count; k++) {
+		uint64_t match = status->peers[k].match;
+		ret_answer->followers[k] =
+			(struct kv_follower){.id = status->peers[k].id,
+					     .state = metrics->followers[k].state,
+					     .match = match,
+					     .lag_entries = status->commit > match ? status->commit - match : 0,
+					     .lag_us = metrics->followers[k].lag_us,
+					     .silence_us = metrics->followers[k].silence_us};
+	}
+}
+
+void answers_membership(const struct replicator_membership *membership, struct kv_membership *ret_answer)
+{
+	*ret_answer = (struct kv_membership){
+		.index = membership->index, .committed = membership->committed, .count = membership->n_members};
+	for (unsigned k = 0; k < membership->n_members; k++) {
+		ret_answer->members[k].id = membership->members[k].id;
+		ret_answer->members[k].role = (uint8_t)membership->members[k].role;
+		ret_answer->members[k].incarnation = membership->members[k].incarnation;
+		memcpy(ret_answer->members[k].peer, membership->members[k].peer, sizeof ret_answer->members[k].peer);
+		memcpy(ret_answer->members[k].client, membership->members[k].client,
+		       sizeof ret_answer->members[k].client);
+	}
+}
+
+void answers_beats(const struct replicator_beat *beats, unsigned n, struct kv_beats *answer)
+{
+	raft_assert(n <= KV_BEATS_MAX);
+	answer->count = n;
+	for (unsigned k = 0; k < n; k++) {
+		struct kv_beat *to = &answer->beats[k];
+		*to = (struct kv_beat){.number = beats[k].number,
+				       .term = beats[k].term,
+				       .age_us = beats[k].age_us,
+				       .quorum = beats[k].quorum,
+				       .quorum_us = beats[k].quorum_us,
+				       .n_answers = beats[k].n_answers};
+		for (unsigned j = 0; j < beats[k].n_answers; j++) {
+			to->answers[j].id = beats[k].answers[j].id;
+			to->answers[j].after_us = beats[k].answers[j].after_us;
+		}
+	}
+}
+
+/* The log ---------------------------------------------------------------------------------------------- */
+
+size_t answers_log_size(const struct raft_entry *entries, uint32_t n)
+{
+	size_t size = KV_LOG_PAGE_HEADER_SIZE;
+	for (uint32_t k = 0; k < n; k++)
+		size += KV_LOG_ITEM_SIZE(entries[k].size);
+	return size;
+}
+
+void answers_log_write(const struct kv_log_page *page, const struct raft_entry *entries, uint8_t *data)
+{
+	kv_log_page_encode(data, page);
+	data += KV_LOG_PAGE_HEADER_SIZE;
+	for (uint32_t k = 0; k < page->count; k++) {
+		const struct kv_log_item item = {.index = page->first + k,
+						 .term = entries[k].term,
+						 .time_ms = entries[k].time_ms,
+						 .type = entries[k].type,
+						 .data = entries[k].data,
+						 .size = entries[k].size};
+		kv_log_item_encode(data, &item);
+		data += KV_LOG_ITEM_SIZE(item.size);
+	}
+}
+
+/* The store -------------------------------------------------------------------------------------------- */
+
+/* A page of tiny keys ends after this many, which take about one share of a turn's work. */
+#define DUMP_ITEMS_MAX 4096U
+
+struct dump {
+	uint8_t flags; /* of the request */
+	uint8_t *data;
+	size_t size, size_max;
+	struct kv_dump_page *page;
+};
+
+static bool add_item(void *arg, const struct kv_item *item)
+{
+	struct dump *dump = arg;
+	struct kv_dump_page *page = dump->page;
+	struct kv_item shown = *item;
+	/* Tools of older versions know no deadlines, or no leases. */
+	if ((dump->flags & KV_DUMP_DEADLINES) == 0)
+		shown.deadline = 0;
+	if ((dump->flags & KV_DUMP_LEASES) == 0)
+		shown.lease = 0;
+	size_t size = kv_item_size(&shown);
+	page->more = page->count == DUMP_ITEMS_MAX || (page->count > 0 && dump->size + size > dump->size_max);
+	if (page->more)
+		return false;
+	kv_item_encode(dump->data + dump->size, &shown);
+	dump->size += size;
+	page->count++;
+	return true;
+}
+
+size_t answers_dump(const struct kv_snapshot *snapshot, const struct kv_dump_request *request, size_t size_max,
+		    uint8_t *data, struct kv_dump_page *ret_page)
+{
+	struct dump dump = {request->flags, data, KV_DUMP_PAGE_HEADER_SIZE, size_max, ret_page};
+	*ret_page = (struct kv_dump_page){.applied = kv_snapshot_applied(snapshot), .hash = kv_snapshot_hash(snapshot)};
+	kv_snapshot_walk(snapshot, request->key, request->key_size, (request->flags & KV_DUMP_AFTER) != 0, add_item,
+			 &dump);
+	kv_dump_page_encode(data, ret_page);
+	return dump.size;
+}

@@ -1,0 +1,21 @@
+/*
+ * The member's HTTP endpoint: metrics for Prometheus, health checks, and the page for browsers. All of them are rendered only on
+ * request.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTD_OPERATIONS_MONITOR_H
+#define RAFT_KV_DAEMON_RAFTD_OPERATIONS_MONITOR_H
+
+#include "daemon/raftd/operations/health.h"
+#include "common/metrics/endpoint.h"
+
+struct monitor {
+	struct health *health;
+	struct metrics_endpoint *endpoint; /* the metrics endpoint; NULL while it is not open */
+	struct event *retry;		   /* timer for the next attempt to open the endpoint */
+};
+
+/* Opens the endpoint if metrics_listen is set. If the address cannot be bound, retries every second. Returns 0 or -ENOMEM. */
+int monitor_open(struct monitor *monitor, struct health *health, struct event_base *base);
+void monitor_close(struct monitor *monitor);
+
+#endif

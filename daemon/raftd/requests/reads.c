@@ -1,0 +1,422 @@
+#include "daemon/raftd/requests/reads.h"
+
+#include "common/base/assert.h"
+#include "common/base/clock.h"
+#include "kv/store/commands/range.h"
+#include "kv/store/commands/transaction.h"
+
+#include <string.h>
+
+_Static_assert(KV_WATCH_DATA_SIZE_MAX <= CLIENTS_PAGE_SIZE && KV_RANGE_DATA_SIZE_MAX <= CLIENTS_PAGE_SIZE, "pages fit");
+
+/* One read of a frame. In batch.items, each read_item is followed by its bytes. */
+struct read_item {
+	uint64_t id;
+	const uint8_t *bytes; /* the key of a get, the steps of a transaction, or the whole body of a range or watch request */
+	size_t size;
+	uint8_t type; /* enum kv_request_type */
+};
+
+struct batch {
+	uint64_t ticket; /* 0 for stale reads, which the replicator need not confirm */
+	uint64_t after;	 /* the batch waits until all writes with a lower ticket have finished */
+	struct client *client;
+	uint32_t n;	/* number of unanswered reads */
+	size_t next;	/* offset in `items` of the first unanswered read */
+	uint8_t *items; /* the copied reads; their memory is charged to the client */
+};
+
+void reads_init(struct reads *reads, struct member *member, struct clients *clients, const struct writes *writes)
+{
+	const struct pending_queue empty = {.element_size = sizeof(struct batch)};
+	*reads = (struct reads){.member = member, .clients = clients, .writes = writes, .next_ticket = 1};
+	reads->watches.account = &clients->account;
+	reads->unconfirmed = reads->ordered = reads->ready = empty;
+}
+
+static void free_items(struct reads *reads, const struct batch *batch)
+{
+	account_free(&reads->clients->account, &batch->client->kept, batch->items);
+}
+
+void reads_fini(struct reads *reads)
+{
+	struct pending_queue *queues[] = {&reads->unconfirmed, &reads->ordered, &reads->ready};
+	for (size_t k = 0; k < sizeof queues / sizeof queues[0]; k++) {
+		for (size_t j = 0; j < queues[k]->count; j++)
+			free_items(reads, pending_at(queues[k], j));
+		pending_free(queues[k]);
+	}
+	changes_end_waits(&reads->watches, NULL, NULL);
+}
+
+/* Watches ---------------------------------------------------------------------------------------------- */
+
+static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
+		    uint64_t bytes_max, uint32_t *ret_n)
+{
+	return replicator_read_log(arg, first_index, ret_entries, max_entries, bytes_max, ret_n);
+}
+
+static struct changes_source changes_source(struct member *member)
+{
+	return (struct changes_source){.store = member->store,
+				       .first_index = member->status.first_index,
+				       .applied = member->status.applied,
+				       .work = &member->work,
+				       .read_log = read_log,
+				       .arg = member->replicator};
+}
+
+static void take_waiting_watch(struct reads *reads, struct client *client, const struct kv_frame_item *item)
+{
+	if (!member_serves_as_leader(reads->member))
+		client_answer_result(client, item->id, REPLICATOR_E_NOT_LEADER);
+	else if (!changes_wait(&reads->watches, client->connection, item->id, item->body, item->size,
+			       clock_us(CLOCK_MONOTONIC)))
+		client_answer_plain(client, item->id, KV_ANSWER_BUSY, 0);
+}
+
+static void answer_waiting_watch(void *arg, uint64_t connection, uint64_t id, const uint8_t *page, size_t size)
+{
+	struct reads *reads = arg;
+	struct client *client = clients_find(reads->clients, connection);
+	if (client == NULL)
+		return; /* all client slots are in use; the client will repeat its request */
+	if (size == 0)
+		client_answer_result(client, id, REPLICATOR_E_NOT_LEADER);
+	else
+		client_answer(client, id,
+			      (struct kv_answer_body){.answer = KV_ANSWER_OK,
+						      .number = reads->member->status.applied,
+						      .data = page,
+						      .size = (uint32_t)size});
+}
+
+/* Returns true if work is left for the next turn. */
+static bool wake_watchers(struct reads *reads)
+{
+	struct changes_source source = changes_source(reads->member);
+	if (member_serves_as_leader(reads->member))
+		return changes_wake(&reads->watches, &source, clients_page(), answer_waiting_watch, reads);
+	changes_end_waits(&reads->watches, answer_waiting_watch, reads);
+	return false;
+}
+
+/* Replies to validated requests ------------------------------------------------------------------------- */
+
+static struct kv_answer_body read_key(const struct member *member, const struct read_item *item)
+{
+	struct kv_value value;
+	if (!kv_store_get(member->store, item->bytes, item->size, &value))
+		return (struct kv_answer_body){.answer = KV_ANSWER_NOT_FOUND};
+	return (struct kv_answer_body){
+		.answer = KV_ANSWER_OK, .number = value.revision, .data = value.data, .size = value.size};
+}
+
+static struct kv_answer_body read_steps(const struct member *member, const struct read_item *item)
+{
+	struct kv_reply reply =
+		kv_store_read(member->store, replicator_time_ms(member->replicator), item->bytes, item->size);
+	return (struct kv_answer_body){.answer = KV_ANSWER_OK,
+				       .status = reply.status,
+				       .number = reply.revision,
+				       .data = reply.results,
+				       .size = reply.results_size};
+}
+
+static struct kv_answer_body read_range(struct member *member, const struct read_item *item)
+{
+	struct kv_range range;
+	struct kv_range_page page;
+	bool valid = kv_range_decode(item->bytes, item->size, &range);
+	raft_assert(valid);
+	size_t size = kv_range_read(member->store, &range, clients_page(), &page);
+	member->work +=
+		(range.flags & KV_RANGE_COUNT) != 0 ? KV_RANGE_COUNT_EFFORT : page.count / KV_RANGE_ITEMS_PER_EFFORT;
+	return (struct kv_answer_body){
+		.answer = KV_ANSWER_OK, .number = page.applied, .data = clients_page(), .size = (uint32_t)size};
+}
+
+static struct kv_answer_body read_changes(struct member *member, const struct read_item *item)
+{
+	struct changes_source source = changes_source(member);
+	struct kv_watch watch;
+	bool valid = kv_watch_decode(item->bytes, item->size, &watch);
+	raft_assert(valid);
+	size_t size = changes_write_page(&source, &watch, clients_page());
+	return (struct kv_answer_body){.answer = size > 0 ? KV_ANSWER_OK : KV_ANSWER_BUSY,
+				       .number = member->status.applied,
+				       .data = clients_page(),
+				       .size = (uint32_t)size};
+}
+
+static void answer_item(struct member *member, struct client *client, const struct read_item *item)
+{
+	struct kv_answer_body answer = item->type == KV_REQUEST_GET	? read_key(member, item)
+				       : item->type == KV_REQUEST_READ	? read_steps(member, item)
+				       : item->type == KV_REQUEST_RANGE ? read_range(member, item)
+									: read_changes(member, item);
+	client_answer(client, item->id, answer);
+	/* the size of a reply to a watch request is not counted as work here, because changes.c has already counted it */
+	size_t unpaid = item->type == KV_REQUEST_WATCH ? 0 : answer.size;
+	member->work += 1 + (item->size + unpaid) / WORK_BYTES;
+}
+
+/* Batches ---------------------------------------------------------------------------------------------- */
+
+/* Returns the read at offset *at of the batch's items, and advances *at to the next read. */
+static struct read_item batch_item(const struct batch *batch, size_t *at)
+{
+	struct read_item item;
+	memcpy(&item, batch->items + *at, sizeof item);
+	item.bytes = batch->items + *at + sizeof item;
+	*at += sizeof item + item.size;
+	return item;
+}
+
+/* Lets the store prefetch the keys of the batch's next gets. */
+static void expect_keys(struct kv_store *store, const struct batch *batch)
+{
+	struct kv_expected keys[KV_EXPECTED_MAX];
+	unsigned n = 0;
+	size_t at = batch->next;
+	for (uint32_t k = 0; k < batch->n && k < KV_EXPECTED_MAX; k++) {
+		struct read_item item = batch_item(batch, &at);
+		if (item.type == KV_REQUEST_GET)
+			keys[n++] = (struct kv_expected){item.bytes, item.size};
+	}
+	if (n > 1)
+		kv_store_expect_keys(store, keys, n);
+}
+
+/* Takes the next read out of the batch. */
+static struct read_item batch_next(struct reads *reads, struct batch *batch)
+{
+	raft_assert(batch->n > 0);
+	struct read_item item = batch_item(batch, &batch->next);
+	batch->n--;
+	batch->client->waiting--;
+	reads->waiting--;
+	return item;
+}
+
+static void refuse_batch(struct reads *reads, struct batch *batch, int why)
+{
+	timing_end(&reads->timing, batch->ticket, false);
+	while (batch->n > 0)
+		reads->outcomes[client_answer_result(batch->client, batch_next(reads, batch).id, why)]++;
+	free_items(reads, batch);
+}
+
+/* Answers reads until the batch is empty, the client has no room for replies, or the turn's work reaches work_end. */
+static void answer_batch(struct reads *reads, struct batch *batch, uint64_t work_end)
+{
+	uint64_t *answered = batch->ticket != 0 ? &reads->outcomes[KV_ANSWER_OK] : &reads->stale_answers;
+	if (batch->client->gone) { /* nobody would get the values */
+		reads->member->work += batch->n;
+		refuse_batch(reads, batch, REPLICATOR_E_LOST);
+		return;
+	}
+	timing_end(&reads->timing, batch->ticket, true);
+	for (unsigned k = 0; batch->n > 0 && client_has_room(batch->client) && member_turn_work(reads->member) < work_end;
+	     k++) {
+		if (k % KV_EXPECTED_MAX == 0)
+			expect_keys(reads->member->store, batch);
+		struct read_item item = batch_next(reads, batch);
+		answer_item(reads->member, batch->client, &item);
+		++*answered;
+	}
+	if (batch->n == 0)
+		free_items(reads, batch);
+}
+
+/* Answers ready batches in order, and returns true if the work reached work_end. The client whose batch reached work_end is skipped
+ * until the next round, so that other clients get their turn. */
+static bool answer_round(struct reads *reads, uint64_t work_end, bool *ret_passed_over)
+{
+	for (size_t k = 0; k < reads->ready.count; k++) {
+		struct batch *batch = pending_at(&reads->ready, k);
+		if (batch->n == 0)
+			continue;
+		if (batch->client->read_round == reads->round) {
+			*ret_passed_over = true;
+			continue;
+		}
+		answer_batch(reads, batch, work_end);
+		if (member_turn_work(reads->member) >= work_end) {
+			batch->client->read_round = reads->round;
+			return true;
+		}
+	}
+	return false;
+}
+
+static void answer_ready(struct reads *reads)
+{
+	uint64_t work_end = member_turn_work(reads->member) + WORK_SHARE;
+	bool passed_over = false;
+	if (!answer_round(reads, work_end, &passed_over) && passed_over) {
+		reads->round++;
+		(void)answer_round(reads, work_end, &passed_over); /* unanswered batches stay in the queue */
+	}
+	/* remove finished batches from the whole queue, because they may sit behind the unfinished batch of a blocked client */
+	size_t kept = 0;
+	for (size_t k = 0; k < reads->ready.count; k++) {
+		const struct batch *batch = pending_at(&reads->ready, k);
+		if (batch->n > 0)
+			*(struct batch *)pending_at(&reads->ready, kept++) = *batch;
+	}
+	reads->ready.count = kept;
+}
+
+void reads_tend(struct reads *reads)
+{
+	const struct batch *batch;
+	reads->more_to_wake = reads->watches.n > 0 && wake_watchers(reads);
+	/* Moves batches to the ready queue once the writes that they wait for have finished. If memory runs out, a batch is moved in a
+	 * later turn. */
+	while ((batch = pending_front(&reads->ordered)) != NULL && batch->after <= reads->writes->first_ticket &&
+	       pending_push(&reads->ready, batch) == 0)
+		pending_pop(&reads->ordered);
+	if (reads->ready.count > 0)
+		answer_ready(reads);
+}
+
+uint64_t reads_wait_us(const struct reads *reads)
+{
+	for (size_t k = 0; k < reads->ready.count; k++)
+		if (client_has_room(((const struct batch *)pending_at(&reads->ready, k))->client))
+			return 0;
+	return reads->more_to_wake ? 0 : NO_TURN;
+}
+
+void reads_confirmed(struct reads *reads, uint64_t ticket, int result)
+{
+	const struct batch *front = pending_front(&reads->unconfirmed);
+	raft_assert(front != NULL && front->ticket == ticket);
+	struct batch batch = *front;
+	pending_pop(&reads->unconfirmed);
+	if (result == 0 && pending_push(batch.after != 0 ? &reads->ordered : &reads->ready, &batch) != 0)
+		result = REPLICATOR_E_LOST; /* the batch could not be queued for lack of memory; REPLICATOR_E_LOST makes the client retry */
+	if (result != 0)
+		refuse_batch(reads, &batch, result);
+}
+
+/* Requests --------------------------------------------------------------------------------------------- */
+
+/* Decodes a read and returns its kind. Returns READ_KINDS if the request is not a read, is malformed, or is a watch with KV_WATCH_WAIT. */
+static enum read_kind decode_read(const struct member *member, const struct kv_frame_item *item,
+				  struct read_item *ret_read)
+{
+	struct kv_range range;
+	struct kv_watch watch;
+	uint8_t flags = 0;
+	bool valid = false;
+	*ret_read = (struct read_item){.id = item->id, .type = item->type, .bytes = item->body, .size = item->size};
+	if (item->type == KV_REQUEST_GET) {
+		valid = kv_get_decode(item->body, item->size, &flags, &ret_read->bytes, &ret_read->size) &&
+			ret_read->size > 0;
+	} else if (item->type == KV_REQUEST_WATCH) {
+		valid = kv_watch_decode(item->body, item->size, &watch) && (watch.flags & KV_WATCH_WAIT) == 0;
+		flags = valid ? watch.flags : 0;
+	} else if (member->status.level < KV_READ_LEVEL) {
+		/* Members of older versions support only gets, so other reads are refused until the feature level has risen. */
+	} else if (item->type == KV_REQUEST_READ) {
+		valid = kv_read_decode(item->body, item->size, &flags, &ret_read->bytes, &ret_read->size) &&
+			kv_steps_valid(ret_read->bytes, ret_read->size) &&
+			!kv_steps_write(ret_read->bytes, ret_read->size);
+	} else if (item->type == KV_REQUEST_RANGE) {
+		valid = kv_range_decode(item->body, item->size, &range);
+		flags = valid ? range.flags : 0;
+	}
+	if (!valid)
+		return READ_KINDS;
+	return (flags & KV_GET_STALE) != 0     ? READ_STALE
+	       : (flags & KV_GET_ORDERED) != 0 ? READ_ORDERED
+					       : READ_LINEARIZABLE;
+}
+
+void reads_take(struct reads *reads, struct client *client, const struct kv_frame_item *item)
+{
+	struct read_item read;
+	struct kv_watch watch;
+	enum read_kind kind = decode_read(reads->member, item, &read);
+	if (kind != READ_KINDS) {
+		reads->frame[kind].n++;
+		reads->frame[kind].size += sizeof read + read.size;
+	} else if (item->type == KV_REQUEST_WATCH && kv_watch_decode(item->body, item->size, &watch)) {
+		take_waiting_watch(reads, client, item);
+	} else {
+		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
+	}
+}
+
+/* Copies the frame's reads of one kind, because the frame is freed after this turn of the event loop. If the client may allocate no more
+ * memory, answers "busy" and returns NULL.
+ *
+ * Only as many reads are copied as reads_take has accepted. Later reads may have been refused, if a request in the same frame reloaded
+ * the access keys. */
+static uint8_t *copy_reads(struct reads *reads, struct client *client, struct kv_frame_reader reader,
+			   enum read_kind kind)
+{
+	struct kv_frame_item item;
+	struct read_item read;
+	uint8_t *items =
+		account_alloc(&reads->clients->account, &client->kept, ACCOUNT_REQUEST, reads->frame[kind].size);
+	uint8_t *cursor = items;
+	for (uint32_t left = reads->frame[kind].n; left > 0 && kv_frame_next(&reader, &item);) {
+		if (decode_read(reads->member, &item, &read) != kind)
+			continue;
+		left--;
+		if (items == NULL) {
+			reads->outcomes[client_answer_result(client, item.id, REPLICATOR_E_BUSY)]++;
+			continue;
+		}
+		memcpy(cursor, &read, sizeof read);
+		memcpy(cursor + sizeof read, read.bytes, read.size);
+		cursor += sizeof read + read.size;
+	}
+	raft_assert(items == NULL || cursor == items + reads->frame[kind].size);
+	return items;
+}
+
+/* Asks the replicator to confirm the batch. A batch of stale reads becomes ready at once. */
+static int start_batch(struct reads *reads, struct batch *batch, bool stale)
+{
+	if (reads->waiting > CLIENTS_WAITING_MAX)
+		return REPLICATOR_E_BUSY;
+	if (stale && (reads->member->status.former || !member_has_data(reads->member)))
+		return REPLICATOR_E_NOT_READY;
+	batch->ticket = stale ? 0 : reads->next_ticket;
+	if (pending_push(stale ? &reads->ready : &reads->unconfirmed, batch) != 0)
+		return REPLICATOR_E_BUSY; /* no memory */
+	if (stale)
+		return 0;
+	int r = replicator_read(reads->member->replicator, batch->ticket);
+	if (r == 0)
+		timing_begin(&reads->timing, reads->next_ticket++);
+	else
+		reads->unconfirmed.count--;
+	return r < 0 ? REPLICATOR_E_LOST : r;
+}
+
+void reads_end_frame(struct reads *reads, struct client *client, const struct kv_frame_reader *reader)
+{
+	for (enum read_kind kind = 0; kind < READ_KINDS; kind++) {
+		if (reads->frame[kind].n == 0)
+			continue;
+		struct batch batch = {.after = kind == READ_ORDERED ? writes_next_ticket(reads->writes) : 0,
+				      .client = client,
+				      .n = reads->frame[kind].n,
+				      .items = copy_reads(reads, client, *reader, kind)};
+		reads->frame[kind] = (struct read_count){.n = 0};
+		if (batch.items == NULL)
+			continue;
+		reads->waiting += batch.n;
+		client->waiting += batch.n;
+		int r = start_batch(reads, &batch, kind == READ_STALE);
+		if (r != 0)
+			refuse_batch(reads, &batch, r);
+	}
+}

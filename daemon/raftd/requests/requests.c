@@ -1,0 +1,151 @@
+#include "daemon/raftd/requests/requests.h"
+
+#include "common/base/clock.h"
+#include "kv/protocol/access.h"
+
+#define FRAME_WORK 16u	      /* fixed work for each frame, added to the work for its bytes */
+#define SMALL_ANSWER_WORK 32u /* work for a short reply, such as the status or the membership */
+
+#define HERE_US 11000000u /* a client counts as present for two of a bridge's intervals between membership queries */
+#define LOST_US 2000000u  /* a client that keeps asking for the leader for this long cannot reach it */
+#define AGAIN_US 2000000u /* after a longer pause between queries, the client is assumed to have reached a leader */
+
+/* Returns the connection's slot. A new connection replaces the caller that has been silent longest. */
+static struct caller *find_caller(struct requests *requests, uint64_t connection)
+{
+	struct caller *oldest = &requests->callers[0];
+	for (unsigned k = 0; k < CALLERS_MAX; k++) {
+		struct caller *caller = &requests->callers[k];
+		if (caller->last_us != 0 && caller->connection == connection)
+			return caller;
+		if (caller->last_us < oldest->last_us)
+			oldest = caller;
+	}
+	*oldest = (struct caller){.connection = connection};
+	return oldest;
+}
+
+/* Counts the clients that reach this member, and those that cannot reach the leader. The replicator uses the counts to transfer
+ * leadership to a member that more clients reach. Bridges ask the leader for the membership every few seconds. A bridge that cannot
+ * connect to the leader asks all other members who leads, at least once a second. */
+static void note_caller(struct requests *requests, uint64_t connection, bool asks_leader)
+{
+	uint64_t now_us = clock_us(CLOCK_MONOTONIC), leader = requests->member->status.leader;
+	unsigned n_here = 0, n_lost = 0;
+	for (unsigned k = 0; k < CALLERS_MAX && (leader == 0 || leader != requests->callers_leader); k++)
+		requests->callers[k].asks_since_us = 0; /* no client has been told of the current leader yet */
+	requests->callers_leader = leader;
+	struct caller *caller = find_caller(requests, connection);
+	caller->last_us = now_us;
+	if (asks_leader && (caller->asks_since_us == 0 || now_us > caller->asked_us + AGAIN_US))
+		caller->asks_since_us = now_us;
+	if (asks_leader)
+		caller->asked_us = now_us;
+	for (caller = requests->callers; caller < requests->callers + CALLERS_MAX; caller++) {
+		n_here += caller->last_us != 0 && now_us < caller->last_us + HERE_US;
+		n_lost += caller->asks_since_us != 0 && now_us < caller->asked_us + AGAIN_US &&
+			  now_us >= caller->asks_since_us + LOST_US;
+	}
+	replicator_set_clients(requests->member->replicator, n_here, n_lost);
+}
+
+/* Returns the work for a request that is answered immediately. Returns 0 for a queued request, whose work is counted when it runs. */
+static uint64_t price_at_once(const struct kv_frame_item *item)
+{
+	switch (item->type) {
+	case KV_REQUEST_COMMAND:
+	case KV_REQUEST_GET:
+	case KV_REQUEST_READ:
+	case KV_REQUEST_RANGE:
+		return 0;
+	case KV_REQUEST_WATCH:
+		return kv_watch_waits(item->body, item->size) ? SMALL_ANSWER_WORK : 0;
+	case KV_REQUEST_LEADER:
+		return 1;
+	case KV_REQUEST_APPLICATIONS:
+		return WORK_SHARE / 2; /* the reply adds up the reports of all bridges */
+	case KV_REQUEST_DUMP:
+	case KV_REQUEST_LOG:
+	case KV_REQUEST_BACKUP:
+		return WORK_SHARE; /* these requests copy up to a mebibyte */
+	case KV_REQUEST_RELOAD:
+	case KV_REQUEST_KEYS:
+	case KV_REQUEST_CHANGE_KEYS:
+		return 3 * WORK_SHARE; /* these requests read files, or handle the list of access keys */
+	default:
+		return SMALL_ANSWER_WORK;
+	}
+}
+
+static void take_item(struct requests *requests, struct client *client, const struct kv_frame_item *item)
+{
+	switch (item->type) {
+	case KV_REQUEST_COMMAND:
+		writes_take(requests->writes, client, item);
+		break;
+	case KV_REQUEST_STEP_TIME:
+		writes_take_time_step(requests->writes, client, item);
+		break;
+	case KV_REQUEST_GET:
+	case KV_REQUEST_READ:
+	case KV_REQUEST_RANGE:
+	case KV_REQUEST_WATCH:
+		reads_take(requests->reads, client, item);
+		break;
+	case KV_REQUEST_KEYS:
+		access_answer_keys(requests->access, client, item);
+		break;
+	case KV_REQUEST_CHANGE_KEYS:
+		access_change_keys(requests->access, client, item);
+		break;
+	default:
+		if (item->type == KV_REQUEST_LEADER || item->type == KV_REQUEST_MEMBERS)
+			note_caller(requests, client->connection, item->type == KV_REQUEST_LEADER);
+		admin_take(requests->admin, client, item);
+	}
+}
+
+static void take_frame(struct requests *requests, const struct transport_event *frame)
+{
+	struct clients *clients = requests->clients;
+	struct kv_frame_reader first;
+	struct kv_frame_item item;
+	uint64_t work_end = requests->member->work + WORK_SHARE;
+	int r = kv_frame_read(frame->data, frame->len, KV_FRAME_REQUESTS, requests->member->status.cluster, &first);
+	if (r != KV_FRAME_OK) {
+		clients->bad_frames++;
+		service_log_lasting(4, "bad-request-frame", NULL, "ignored a request of %zu bytes from a client: %s",
+				    frame->len, kv_frame_result_name(r));
+		return;
+	}
+	clients->frames++;
+	clients->frame_bytes += frame->len;
+	struct client *client = clients_find(clients, frame->connection);
+	if (client == NULL)
+		return; /* all client slots are in use, so the client's requests time out */
+	for (struct kv_frame_reader reader = first; kv_frame_next(&reader, &item);) {
+		if (requests->access->caller != KV_CALLER_ANYBODY && !access_allows(requests->access, client, &item))
+			continue;
+		/* A frame must be handled in one turn. So requests that exceed one share of work are answered "busy". */
+		uint64_t price = price_at_once(&item);
+		if (price > 0 && requests->member->work >= work_end) {
+			client_answer_plain(client, item.id, KV_ANSWER_BUSY, 0);
+			continue;
+		}
+		requests->member->work += price;
+		take_item(requests, client, &item);
+	}
+	writes_end_frame(requests->writes);
+	reads_end_frame(requests->reads, client, &first);
+}
+
+void requests_take(struct requests *requests)
+{
+	struct transport *transport = requests->clients->transport;
+	struct transport_event event;
+	while (requests->member->work < WORK_SHARE && transport->ops->receive(transport, &event) != 0) {
+		requests->member->work += FRAME_WORK + event.len / WORK_BYTES;
+		if (access_identify(requests->access, &event))
+			take_frame(requests, &event);
+	}
+}

@@ -1,0 +1,77 @@
+/*
+ * Answers watch requests: builds pages of changes from the log, and holds the requests that wait for a change. The simulator's members
+ * use this too. kv/protocol/watch.h defines the format.
+ *
+ * This costs nothing while nobody watches. After entries are applied, a single pass over them finds all waiting requests that match a
+ * change.
+ *
+ * What this must not know: sockets, who leads, the event loop.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTD_REQUESTS_WATCHES_H
+#define RAFT_KV_DAEMON_RAFTD_REQUESTS_WATCHES_H
+
+#include "daemon/raftd/limits/account.h"
+#include "common/base/entry.h"
+#include "kv/store/store.h"
+#include "kv/protocol/watch.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* Limits on the work for one page of changes, so that one client cannot delay other clients. The page ends at the first limit reached,
+ * even if it is still empty. */
+#define CHANGES_WORK_MAX 500u /* the store's work for one page of changes, in the units of kv_store_effort */
+#define CHANGES_ENTRIES_MAX 4096u
+#define CHANGES_LOG_BYTES_MAX (1024u * 1024u)
+
+struct changes_source {
+	const struct kv_store *store;
+	uint64_t first_index; /* the first index of the log */
+	uint64_t applied;
+	size_t page_size_max; /* 0: KV_WATCH_PAGE_SIZE_MAX */
+	uint64_t work_max;    /* 0: CHANGES_WORK_MAX */
+	uint64_t *work;	      /* a counter to which the work done is added; may be NULL */
+	/* Reads entries from the log, like replicator_read_log. */
+	int (*read_log)(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
+			uint64_t bytes_max, uint32_t *ret_n);
+	void *arg;
+};
+
+/* Writes a page of changes into `data`, which holds KV_WATCH_DATA_SIZE_MAX bytes. Returns its size, or 0 if the log cannot be read now. */
+size_t changes_write_page(const struct changes_source *source, const struct kv_watch *watch, uint8_t *data);
+
+/* Limit of waiting watch requests (KV_WATCH_WAIT). Each client has at most one. */
+#define CHANGES_WAITS_MAX 1024u
+#define CHANGES_FORGOTTEN_US                                                                                           \
+	60000000u /* a request that has waited this long is dropped, because a live client would have repeated it by then */
+
+struct changes_wait;
+
+/* The watch requests that wait for a change. The caller zero-initialises this struct and sets `account`. */
+struct changes_waits {
+	struct account *account;
+	struct changes_wait *waits[CHANGES_WAITS_MAX];
+	unsigned n;
+	uint64_t searched; /* index of the last log entry that was checked against the waiting requests */
+	uint32_t searched_events; /* how many changes of the log entry after `searched` were already checked against the waiting requests */
+	/* number of requests, at the start of `waits`, that the last changes_wake skipped because it reached its work limit */
+	unsigned unvisited;
+};
+
+/* Adds a valid KV_WATCH_WAIT request, replacing the client's previous request. Returns false if too many requests wait or memory runs
+ * out. */
+bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, const uint8_t *body,
+		  size_t size, uint64_t now_us);
+
+/* Callback that sends the reply to a waiting request. The request is removed afterwards. */
+typedef void changes_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *page,
+			    size_t size);
+/* Answers the waiting requests that match a change. Call it after entries were applied or requests arrived. `data` is a buffer as for
+ * changes_write_page. work_max limits the search and the writing of pages separately. Returns true if work is left for another call. */
+bool changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data,
+		  changes_answer *answer, void *arg);
+/* Answers all waiting requests with size 0, because this member no longer leads. `answer` is NULL if the process is exiting. */
+void changes_end_waits(struct changes_waits *waits, changes_answer *answer, void *arg);
+
+#endif

@@ -1,0 +1,23 @@
+/*
+ * Connects the store to the replicator as its state machine. Applies commands, writes and loads snapshots, and passes the outcomes of
+ * requests to writes.h and reads.h.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTD_STATE_MACHINE_H
+#define RAFT_KV_DAEMON_RAFTD_STATE_MACHINE_H
+
+#include "daemon/raftd/requests/reads.h"
+
+struct machine {
+	struct member *member;
+	struct limit *limit;
+	struct writes *writes;
+	struct reads *reads;
+	uint64_t mark_index, mark_hash; /* the last index at which the state hash was recorded, and that hash (see kv_member_status) */
+	uint64_t mark_passed;		/* the last multiple of KV_MARK_ENTRIES that the applied index has reached */
+	uint64_t next_yield_us;		/* the earliest time at which the member offers its core to other threads again */
+};
+
+/* The `arg` of these callbacks is a struct machine. */
+extern const struct replicator_machine machine_functions;
+
+#endif

@@ -1,0 +1,340 @@
+/*
+ * The door: every frame from the transport enters here. name_sender classifies the sender, and the table `verdicts` decides what happens
+ * to the frame. README.md, "The door", has the same table with its reasons.
+ */
+#include "common/base/minmax.h"
+#include "daemon/replicator/entries/entries.h"
+#include "daemon/replicator/members/members.h"
+#include "daemon/replicator/snapshots/snapshots.h"
+#include "daemon/replicator/turn.h"
+
+#define FRAMES_MAX 256u /* the most frames that one call of replica_process receives */
+#define FAR_TERM_LOG_US 60000000u
+
+/* Who may send what ----------------------------------------------------------------------------------- */
+
+enum purpose { GREETING, REJECTION, REQUEST, ANSWER, CLOCK, SERVICE, PURPOSES };
+
+enum verdict {
+	TAKE,	/* the frame goes to the function that handles its type */
+	DROP,	/* the frame is counted and otherwise ignored */
+	PROBE,	/* the frame only shows that its sender has a new data directory */
+	REFUSE, /* the frame only shows that another cluster exists, which is told "not a member" */
+};
+
+/* clang-format off */
+static const enum verdict verdicts[][PURPOSES] = {
+	/*                           greeting rejection request answer  clock   service */
+	[SENDER_MEMBER]          = { TAKE,    TAKE,     TAKE,   TAKE,   TAKE,   TAKE   },
+	[SENDER_INVITED]         = { TAKE,    TAKE,     TAKE,   TAKE,   TAKE,   TAKE   },
+	[SENDER_OTHER_DIRECTORY] = { TAKE,    TAKE,     TAKE,   PROBE,  TAKE,   DROP   },
+	[SENDER_LISTED]          = { TAKE,    TAKE,     TAKE,   TAKE,   TAKE,   DROP   },
+	[SENDER_STRANGER]        = { TAKE,    TAKE,     TAKE,   TAKE,   DROP,   DROP   },
+	[SENDER_FORMER]          = { REFUSE,  REFUSE,   REFUSE, REFUSE, REFUSE, REFUSE },
+	[SENDER_SUCCESSOR]       = { TAKE,    REFUSE,   TAKE,   DROP,   TAKE,   DROP   },
+	[SENDER_OTHER_FOUNDING]  = { REFUSE,  REFUSE,   REFUSE, REFUSE, REFUSE, REFUSE },
+};
+/* clang-format on */
+
+static enum replica_sender name_by_config(const struct replicator *replica, const struct wire_message *wire)
+{
+	const struct raft_config_member *member = replica_find_member(replica, wire->from);
+
+	if (member == NULL)
+		return raft_config_find(&replica->options.founders, wire->from) != NULL ? SENDER_LISTED
+											: SENDER_STRANGER;
+	if (member->incarnation == 0)
+		return SENDER_INVITED;
+	return member->incarnation == wire->from_incarnation ? SENDER_MEMBER : SENDER_OTHER_DIRECTORY;
+}
+
+static void name_sender(const struct replicator *replica, struct replica_frame *frame)
+{
+	const struct wire_message *wire = &frame->wire;
+	uint64_t generation = raft_identity_generation(wire->identity),
+		 own = raft_identity_generation(replica->identity);
+
+	frame->sender = frame->by_config = name_by_config(replica, wire);
+	frame->is_inferred = replica->identity == 0 || wire->identity == 0;
+	if (frame->is_inferred)
+		frame->sender = replica_infer_sender(replica, frame);
+	else if (generation > own)
+		frame->sender = SENDER_SUCCESSOR;
+	else if (generation == own && wire->identity != replica->identity)
+		frame->sender = SENDER_OTHER_FOUNDING;
+	/* After a restore, a member keeps the old identity until it installs a snapshot. If it sends entries, it leads the old cluster. */
+	else if (generation < own && (frame->sender != SENDER_MEMBER || wire->type == WIRE_APPEND))
+		frame->sender = SENDER_FORMER;
+}
+
+/* Frames that no correct member sends ----------------------------------------------------------------- */
+
+/* Logs the reason and returns false if the frame is damaged, is misaddressed, or came with another member's key. */
+static bool decode(struct replicator *replica, const struct transport_event *arrived, struct wire_message *ret_wire)
+{
+	int r = wire_decode(arrived->data, arrived->len, replica->entries, WIRE_ENTRIES_MAX, ret_wire);
+	struct replica_about about = {.peer = r == WIRE_OK ? ret_wire->from : 0};
+	uint64_t from = about.peer, self = replica->options.raft.id;
+
+	if (r != WIRE_OK)
+		replica_log_lasting(replica, about, 4, "bad-frame", "ignored a frame of %zu bytes: %s", arrived->len,
+				    wire_result_name(r));
+	else if (ret_wire->cluster != replica->options.storage.cluster_id)
+		replica_log_lasting(
+			replica, about, 4, "bad-frame",
+			"ignored member %ju of another cluster: its raft.conf has the address of this member", from);
+	else if (from == self)
+		replica_log_lasting(replica, about, 3, "bad-frame",
+				    "another process runs as member %ju, too: stop one of them. A copied machine "
+				    "needs an id of its own",
+				    from);
+	else if (ret_wire->to != self || from == RAFT_NO_MEMBER)
+		replica_log_lasting(replica, about, 4, "bad-frame",
+				    "ignored a frame from member %ju to member %ju: raft.conf on its host has the "
+				    "address of this member, %ju, for that one",
+				    from, ret_wire->to, self);
+	else if (arrived->sender != 0 && arrived->sender != from)
+		replica_log_about(replica, ABOUT_PEER(arrived->sender), 3, "wrong-sender",
+				  "ignored a message from %s: it names member %ju as its sender, and came with the "
+				  "key of member %ju",
+				  arrived->address, from, arrived->sender);
+	else
+		return true;
+	replica->counted.bad_frames++;
+	return false;
+}
+
+/* True if the frame has numbers that no correct member sends. The core checks its own messages (daemon/raft/check.c). */
+static bool is_impossible(const struct replicator *replica, const struct wire_message *wire)
+{
+	switch (wire->type) {
+	case WIRE_HELLO:
+		return wire->hello.version_min > RAFT_LEVEL_LIMIT;
+	case WIRE_SNAPSHOT_OFFER:
+		return wire->snapshot_offer.index == 0 || wire->snapshot_offer.index > RAFT_INDEX_MAX ||
+		       wire->snapshot_offer.term == 0 || wire->snapshot_offer.term > wire->term ||
+		       raft_is_far_term(replica->core, wire->term, true);
+	case WIRE_ENDPOINT:
+		return raft_is_far_term(replica->core, wire->term, true);
+	case WIRE_APPEND:
+		return wire->append.time_ms > REPLICA_TIME_MAX_MS;
+	case WIRE_CLOCK_QUESTION:
+		return wire->clock_question.majority_ms > REPLICA_TIME_MAX_MS;
+	case WIRE_CLOCK_ANSWER:
+		return max_u64(wire->clock_answer.wall_ms, wire->clock_answer.time_ms) > REPLICA_TIME_MAX_MS;
+	case WIRE_CHECKPOINT:
+		return wire->checkpoint.index > RAFT_INDEX_MAX;
+	case WIRE_NOT_A_MEMBER:
+		return wire->not_a_member.config_index > RAFT_INDEX_MAX;
+	case WIRE_SUBMIT:
+		return !replica_is_submission(wire);
+	case WIRE_READ_REPLY:
+		return wire->read.index > RAFT_INDEX_MAX;
+	case WIRE_HASHES:
+		return wire->hashes.first_index > RAFT_INDEX_MAX;
+	default:
+		return false;
+	}
+}
+
+static void log_impossible(struct replicator *replica, uint64_t from)
+{
+	replica_log_lasting(replica, ABOUT_PEER(from), 4, "bad-message",
+			    "ignored an impossible message from member %ju", from);
+}
+
+/* Handles a message that the core has refused as impossible, or because its term is too far ahead. */
+static void note_refusal(struct replicator *replica, const struct replica_frame *frame,
+			 const struct raft_message *message, int result)
+{
+	const struct wire_message *wire = &frame->wire;
+
+	replica->counted.bad_frames++;
+	if (frame->sender >= SENDER_FORMER)
+		replica_meet_other_cluster(replica, frame);
+	else if (result == RAFT_E_INVALID && raft_contradicts(replica->core, message) &&
+		 replica_is_repeated(replica, &replica->door.contradiction, wire->from))
+		replica_log_lasting(replica, ABOUT_PEER(wire->from), 2, "bad-message",
+				    "member %ju leads this cluster with entries that contradict committed ones: data "
+				    "directories were copied or rolled back, or a member is faulty. Stop the member "
+				    "that the others do not follow, put its data directory away and start it again",
+				    wire->from);
+	else if (result == RAFT_E_INVALID)
+		log_impossible(replica, wire->from);
+	else if (replica_is_due(replica, &replica->door.far_term_logged_us, FAR_TERM_LOG_US))
+		replica_log_lasting(replica, ABOUT_PEER(wire->from), 3, "far-term",
+				    "ignored member %ju: it is at term %ju, this member at term %ju, and no "
+				    "elections lead from one to the other. Stop the one that the other members do not "
+				    "follow, put its data directory away and start it again",
+				    wire->from, wire->term, replica_term(replica));
+}
+
+/* Handling admitted frames ---------------------------------------------------------------------------- */
+
+/* A blank member has no term to compare with. It accepts a very high term once the leader has repeated it, because clusters of older
+ * releases have really reached such terms. */
+static bool doubts_term(struct replicator *replica, const struct wire_message *append)
+{
+	return append->term > RAFT_TERMS_AHEAD_MAX && replica_is_blank(replica) &&
+	       !replica_is_repeated(replica, &replica->door.far_term, append->from);
+}
+
+/* Passes a Raft message to the core. If the disk has no room for the resulting write, the message is dropped and the sender retries.
+ * Heartbeats cause no write, so a member with a full disk still hears its leader. */
+static void take_message(struct replicator *replica, const struct replica_frame *frame)
+{
+	const struct wire_message *wire = &frame->wire;
+	bool is_append = wire->type == WIRE_APPEND, has_entries = is_append && wire->append.n_entries > 0;
+	struct raft_message message = replica_message_of(wire);
+	struct raft_event event = {.type = RAFT_EVENT_MESSAGE, .message = &message};
+
+	if (is_append && (!replica_may_take(replica, frame) || doubts_term(replica, wire)))
+		return;
+	if (frame->sender == SENDER_MEMBER && frame->peer != NULL) {
+		frame->peer->named_us = replica->now_us;
+		if (wire->type == WIRE_APPEND_REPLY && !wire->append_reply.rejected)
+			frame->peer->lost_clients = wire->append_reply.lost_clients;
+	}
+	bool has_room = replica_has_room(replica, &event) && !(has_entries && replica->log_size == REPLICA_LOG_LIMIT);
+	int r = has_room ? replica_step(replica, &event, has_entries ? wire->append.entries : NULL) : RAFT_E_BUSY;
+	if (r == RAFT_OK && is_append) {
+		replica_clock_hear(replica, wire);
+		replica_note_leader_directory(replica, wire);
+	}
+	if (r == RAFT_E_INVALID || r == RAFT_E_FAR_TERM)
+		note_refusal(replica, frame, &message, r);
+	else if (is_append)
+		replica->leader_commit = wire->append.commit;
+	replica_stop_on_error(replica, r);
+}
+
+static const struct {
+	enum purpose purpose;
+	void (*take)(struct replicator *replica, const struct replica_frame *frame);
+} types[] = {
+	[WIRE_HELLO] = {GREETING, replica_on_hello},
+	[WIRE_ENDPOINT] = {GREETING, replica_on_endpoint},
+	[WIRE_NOT_A_MEMBER] = {REJECTION, replica_on_not_a_member},
+	[WIRE_VOTE_REQUEST] = {REQUEST, take_message},
+	[WIRE_APPEND] = {REQUEST, take_message},
+	[WIRE_TIMEOUT_NOW] = {REQUEST, take_message},
+	[WIRE_SNAPSHOT_OFFER] = {REQUEST, replica_on_snapshot_offer},
+	[WIRE_SNAPSHOT_REQUEST] = {REQUEST, replica_on_snapshot_request},
+	[WIRE_SNAPSHOT_CHUNK] = {REQUEST, replica_on_snapshot_chunk},
+	[WIRE_KEYS] = {REQUEST, replica_on_keys},
+	[WIRE_SUBMIT_REFUSAL] = {REQUEST, replica_on_submit_refusal},
+	[WIRE_READ_REPLY] = {REQUEST, replica_on_read_reply},
+	[WIRE_VOTE_REPLY] = {ANSWER, take_message},
+	[WIRE_APPEND_REPLY] = {ANSWER, take_message},
+	[WIRE_CLOCK_QUESTION] = {CLOCK, replica_on_clock_question},
+	[WIRE_CLOCK_ANSWER] = {CLOCK, replica_on_clock_answer},
+	[WIRE_SUBMIT] = {SERVICE, replica_on_submission},
+	[WIRE_READ_REQUEST] = {SERVICE, replica_on_submission},
+	[WIRE_CHECKPOINT] = {SERVICE, replica_on_checkpoint},
+	[WIRE_HASHES] = {SERVICE, replica_on_hashes},
+};
+_Static_assert(sizeof types / sizeof *types == WIRE_TYPES, "the newest type of frame has a row");
+
+static void admit(struct replicator *replica, const struct transport_event *arrived)
+{
+	struct replica_frame frame;
+	const struct wire_message *wire = &frame.wire;
+
+	replica->measured.received_frames++;
+	replica->measured.received_bytes += arrived->len;
+	if (!decode(replica, arrived, &frame.wire))
+		return;
+	frame.peer = replica_find_peer(replica, wire->from);
+	replica_note_connection(replica, frame.peer, arrived);
+	if (is_impossible(replica, wire)) {
+		replica->counted.bad_frames++;
+		log_impossible(replica, wire->from);
+		return;
+	}
+	name_sender(replica, &frame);
+	enum verdict verdict = verdicts[frame.sender][types[wire->type].purpose];
+	/* A new directory with a higher term cannot follow this leader, so it can rejoin only if this leader steps down. */
+	bool unseats = wire->type == WIRE_APPEND_REPLY && replica_leads(replica) && wire->term > replica_term(replica);
+	if (verdict == TAKE || (verdict == PROBE && unseats)) {
+		if (wire->type == WIRE_ENDPOINT)
+			replica_note_unheard(replica, wire);
+		types[wire->type].take(replica, &frame);
+		return;
+	}
+	if (frame.is_inferred && frame.sender == SENDER_OTHER_FOUNDING && wire->type == WIRE_APPEND)
+		replica->counted.bad_frames++; /* a contradiction is an impossible message, with or without an identity */
+	else
+		replica->measured.stale_frames++;
+	if (verdict == REFUSE)
+		replica_meet_other_cluster(replica, &frame);
+	if (verdict == PROBE)
+		replica_probe_directory(replica, &frame);
+}
+
+/* Connection events ----------------------------------------------------------------------------------- */
+
+static void take_news(struct replicator *replica, const struct transport_event *news)
+{
+	const struct raft_event down = {.type = RAFT_EVENT_PEER_DOWN, .peer = news->peer};
+	const struct replica_about about = {.peer = news->peer};
+	struct replica_peer *peer = replica_find_peer(replica, news->peer);
+	uint64_t id = news->peer;
+
+	switch (news->type) {
+	case TRANSPORT_FRAME:
+		break;
+	case TRANSPORT_PEER_UP:
+		replica_log_about(replica, about, 7, "peer-up", "connected to member %ju", id);
+		replica_send_hello(replica, id);
+		/* A removed member whose key was removed, too, cannot connect to ask. But it still accepts connections. */
+		replica_tell_unasked(replica, id);
+		break;
+	case TRANSPORT_PEER_DOWN:
+		if (peer != NULL)
+			peer->level = 0; /* forget the peer's feature level, because the peer may restart with another version */
+		replica_log_about(replica, about, 6, "peer-down", "the connection to member %ju closed", id);
+		replica_tell_core(replica, &down);
+		break;
+	case TRANSPORT_PEER_UNKNOWN_HOST:
+		replica_log_lasting(
+			replica, about, 4, "unreachable",
+			"cannot connect to member %ju at %s: its host's name cannot be looked up; trying again", id,
+			peer != NULL ? peer->endpoints[peer->source] : "its endpoint");
+		break;
+	case TRANSPORT_PEER_REFUSED:
+		replica_log_lasting(
+			replica, about, 4, "refused-by-member", "member %ju refuses the connection: %s", id,
+			news->refusal == TRANSPORT_REFUSAL_KEY
+				? "it does not accept this member's key. Run 'raftctl member list' on its host. If "
+				  "this member is not in the list, it was removed: disable its unit. Otherwise make "
+				  "that member accept the key"
+				: "only one of the two ports uses keys, or the two hosts have different cluster keys");
+		break;
+	case TRANSPORT_KEY_REMOVED:
+		replica_log(replica, 5, "refused-key",
+			    "closed the connection of a member at %s: its key %s was removed", news->address,
+			    news->text);
+		break;
+	case TRANSPORT_STRANGER_CLOSED:
+		replica_log(replica, 4, "refused-handshake", "closed a connection from %s in its handshake: %s",
+			    news->address, news->text);
+		break;
+	case TRANSPORT_OVERFULL: /* only at the port for clients */
+		break;
+	}
+}
+
+void replica_receive(struct replicator *replica)
+{
+	struct transport_event arrived;
+
+	for (unsigned k = 0; k < FRAMES_MAX && replica->failed == 0; k++) {
+		if (replica->transport->ops->receive(replica->transport, &arrived) == 0)
+			return;
+		if (arrived.type == TRANSPORT_FRAME)
+			admit(replica, &arrived);
+		else
+			take_news(replica, &arrived);
+	}
+	replica->work_left = true;
+}

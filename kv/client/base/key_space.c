@@ -1,0 +1,108 @@
+#include "kv/client/base/key_space.h"
+
+#include <stdio.h>
+#include <string.h>
+
+const struct key_space key_space_all = {.may_write = true, .name = ""};
+
+void key_space_init(struct key_space *space, const char *name, const uint8_t *prefix, size_t prefix_size,
+		    bool may_write)
+{
+	raft_assert(prefix_size < KV_KEY_SIZE_MAX);
+	*space = (struct key_space){.prefix = prefix, .prefix_size = prefix_size, .may_write = may_write, .name = name};
+	(void)snprintf(space->too_long, sizeof space->too_long,
+		       "the key is longer than %zu bytes, which is the limit at this socket; shorten it",
+		       KV_KEY_SIZE_MAX - prefix_size);
+}
+
+bool key_space_is_same(const struct key_space *a, const struct key_space *b)
+{
+	return a->prefix_size == b->prefix_size &&
+	       (a->prefix_size == 0 || memcmp(a->prefix, b->prefix, a->prefix_size) == 0);
+}
+
+/* Returns true if the step's argument is a key, too. */
+static bool has_other_key(const struct kv_step *step)
+{
+	return step->operation == KV_STEP_COPY || step->operation == KV_STEP_MOVE ||
+	       (step->operation == KV_STEP_KEYS && step->argument != NULL);
+}
+
+const struct kv_step *key_space_step(const struct key_space *space, const struct kv_step *step,
+				     struct key_space_whole *whole)
+{
+	if (space->prefix_size == 0)
+		return step;
+	whole->step = *step;
+	whole->step.key = whole->keys[0];
+	whole->step.key_size = (uint16_t)key_space_add(space, step->key, step->key_size, whole->keys[0]);
+	if (has_other_key(step)) {
+		whole->step.argument = whole->keys[1];
+		whole->step.argument_size =
+			(uint32_t)key_space_add(space, step->argument, step->argument_size, whole->keys[1]);
+	}
+	return &whole->step;
+}
+
+const struct kv_range *key_space_range(const struct key_space *space, const struct kv_range *range,
+				       struct key_space_whole *whole)
+{
+	if (space->prefix_size == 0)
+		return range;
+	whole->range = *range;
+	whole->range.from = whole->keys[0];
+	whole->range.from_size = key_space_add(space, range->from, range->from_size, whole->keys[0]);
+	whole->range.end = whole->keys[1];
+	whole->range.end_size = range->end_size > 0 ? key_space_add(space, range->end, range->end_size, whole->keys[1])
+						    : kv_prefix_end(space->prefix, space->prefix_size, whole->keys[1]);
+	return &whole->range;
+}
+
+size_t key_space_steps_size(const struct key_space *space, const struct kv_step *steps, size_t n_steps)
+{
+	size_t size = 0;
+	for (size_t k = 0; k < n_steps; k++)
+		size += kv_step_size(&steps[k]) + space->prefix_size * (has_other_key(&steps[k]) ? 2 : 1);
+	return size;
+}
+
+/* Checking that a call is allowed ------------------------------------------------------------------------- */
+
+static bool refuse(enum line_error error, const char *text, struct line_problem *ret_problem)
+{
+	*ret_problem = (struct line_problem){.error = error, .text = text};
+	return false;
+}
+
+static bool keys_fit(const struct key_space *space, const struct request_call *call)
+{
+	size_t max = KV_KEY_SIZE_MAX - space->prefix_size;
+	const struct kv_range *range = call->range;
+	if (call->key.size > max || (range != NULL && (range->from_size > max || range->end_size > max)))
+		return false;
+	for (size_t k = 0; k < call->n_steps; k++)
+		if (call->steps[k].key_size > max ||
+		    (has_other_key(&call->steps[k]) && call->steps[k].argument_size > max))
+			return false;
+	return true;
+}
+
+bool key_space_allows(const struct key_space *space, const struct request_call *call, struct line_problem *ret_problem)
+{
+	if (!space->may_write && (call->kind == REQUEST_WRITE || call->kind == REQUEST_HOLD))
+		return refuse(LINE_E_DENIED, "this socket is read-only; nothing was written", ret_problem);
+	if (space->prefix_size == 0)
+		return true;
+	if (call->kind == REQUEST_STATUS)
+		return refuse(LINE_E_DENIED,
+			      "the status is that of the whole store, and this socket shows a part of it; use 'ping' "
+			      "to see whether the bridge answers",
+			      ret_problem);
+	if (!keys_fit(space, call))
+		return refuse(LINE_E_TOO_BIG, space->too_long, ret_problem);
+	if (key_space_steps_size(space, call->steps, call->n_steps) > KV_STEPS_SIZE_MAX)
+		return refuse(LINE_E_TOO_BIG,
+			      "the transaction has more than 1 MiB; nothing was written, use several transactions",
+			      ret_problem);
+	return true;
+}

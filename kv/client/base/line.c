@@ -1,0 +1,401 @@
+#include "kv/client/base/line.h"
+
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+
+#define TTL_DAYS_MAX UINT64_C(36500)
+
+const char *line_error_name(enum line_error error)
+{
+	static const char *const names[] = {[LINE_E_BAD_REQUEST] = "bad_request",
+					    [LINE_E_UNKNOWN_COMMAND] = "unknown_command",
+					    [LINE_E_TOO_BIG] = "too_big",
+					    [LINE_E_NO_QUORUM] = "no_quorum",
+					    [LINE_E_UNKNOWN] = "unknown",
+					    [LINE_E_BUSY] = "busy",
+					    [LINE_E_DISK_FULL] = "disk_full",
+					    [LINE_E_STORE_FULL] = "store_full",
+					    [LINE_E_QUOTA] = "quota",
+					    [LINE_E_INTERNAL] = "internal",
+					    [LINE_E_DENIED] = "denied",
+					    [LINE_E_COMPACTED] = "compacted",
+					    [LINE_E_LOST] = "lost",
+					    [LINE_E_PARTIAL] = "partial"};
+	_Static_assert(sizeof names / sizeof *names == LINE_ERRORS, "every error has a name");
+	return names[error];
+}
+
+/* Reading words --------------------------------------------------------------------------------------- */
+
+const char *line_result_text(int result)
+{
+	switch ((enum line_result)result) {
+	case LINE_OK:
+		return "fine";
+	case LINE_CONTROL:
+		return "a control character stands outside quotes; write the word in double quotes, a tab as \\t, "
+		       "others as \\xHH";
+	case LINE_ZERO:
+		return "a zero byte stands outside quotes; save text as UTF-8, not as UTF-16; write a zero byte in "
+		       "double quotes, as \\x00";
+	case LINE_QUOTE:
+		return "a double quote stands inside an unquoted word; write the whole word in double quotes and the "
+		       "quote as \\\"";
+	case LINE_UNTERMINATED:
+		return "a quoted word has no closing quote; a newline in a word is written \\n";
+	case LINE_ESCAPE:
+		return "an escape in quotes is not known; use \\\" \\\\ \\n \\r \\t or \\xHH";
+	case LINE_AFTER_QUOTE:
+		return "a closing quote is not followed by a space; a quote in a word is written \\\"";
+	case LINE_WORDS:
+		return "too many words; write a word that holds spaces in double quotes, see 'help'";
+	}
+	return "not a result";
+}
+
+typedef uint8_t block __attribute__((vector_size(16)));
+typedef int8_t signed_block __attribute__((vector_size(16)));
+
+/* Marks the bytes from '#' to '~'. After adding 1, all other bytes are small or negative, so one comparison is enough. */
+static inline signed_block usual_bytes(const uint8_t *text)
+{
+	block bytes;
+	memcpy(&bytes, text, sizeof bytes);
+	return (signed_block)(bytes + 1) > '#';
+}
+
+/* Returns the offset of the first control character, space, quote, DEL, or byte above `highest`, or else `len`. */
+static inline size_t skip_plain(const uint8_t *text, size_t len, size_t at, uint8_t highest)
+{
+	for (; len - at >= sizeof(block); at += sizeof(block)) {
+		block bytes;
+		memcpy(&bytes, text + at, sizeof bytes);
+		block special = (block)((bytes <= ' ') | (bytes == '"') | (bytes == 0x7f) | (bytes > highest));
+		uint64_t low = get_le64((const uint8_t *)&special), high = get_le64((const uint8_t *)&special + 8);
+		if ((low | high) != 0)
+			return at + (size_t)(low != 0 ? __builtin_ctzll(low) : 64 + __builtin_ctzll(high)) / 8;
+	}
+	while (at < len && text[at] > ' ' && text[at] != '"' && text[at] != 0x7f && text[at] <= highest)
+		at++;
+	return at;
+}
+
+/* Skips 64 usual bytes at a time, and returns the new offset. Most of a long value is skipped in this way. */
+static inline size_t skip_usual(const uint8_t *text, size_t len, size_t at)
+{
+	for (; len - at >= 4 * sizeof(block); at += 4 * sizeof(block)) {
+		signed_block usual = usual_bytes(text + at) & usual_bytes(text + at + 16) & usual_bytes(text + at + 32) &
+				     usual_bytes(text + at + 48);
+		if ((get_le64((const uint8_t *)&usual) & get_le64((const uint8_t *)&usual + 8)) != UINT64_MAX)
+			break;
+	}
+	return at;
+}
+
+int line_hex_digit(uint8_t c)
+{
+	if (c >= '0' && c <= '9')
+		return c - '0';
+	if (c >= 'a' && c <= 'f')
+		return c - 'a' + 10;
+	if (c >= 'A' && c <= 'F')
+		return c - 'A' + 10;
+	return -1;
+}
+
+/* Decodes the escape sequence that begins with the backslash at text[at]. Returns the sequence's length, or 0 if it is invalid. */
+static size_t decode_escape(const uint8_t *text, size_t len, size_t at, uint8_t *ret_byte)
+{
+	raft_assert(at < len && text[at] == '\\');
+	if (len - at < 2)
+		return 0;
+	switch (text[at + 1]) {
+	case '"':
+	case '\\':
+		*ret_byte = text[at + 1];
+		return 2;
+	case 'n':
+		*ret_byte = '\n';
+		return 2;
+	case 'r':
+		*ret_byte = '\r';
+		return 2;
+	case 't':
+		*ret_byte = '\t';
+		return 2;
+	case 'x':
+		break;
+	default:
+		return 0;
+	}
+	if (len - at < 4 || line_hex_digit(text[at + 2]) < 0 || line_hex_digit(text[at + 3]) < 0)
+		return 0;
+	*ret_byte = (uint8_t)(line_hex_digit(text[at + 2]) * 16 + line_hex_digit(text[at + 3]));
+	return 4;
+}
+
+/* Returns true if the eight bytes at p contain no quote and no backslash. */
+static inline bool eight_are_literal(const uint8_t *p)
+{
+	const uint64_t ones = UINT64_MAX / 255;
+	uint64_t x;
+	memcpy(&x, p, sizeof x);
+	uint64_t quote = x ^ (ones * '"');
+	uint64_t backslash = x ^ (ones * '\\');
+	uint64_t hit = ((quote - ones) & ~quote) | ((backslash - ones) & ~backslash);
+	return (hit & (ones * 0x80)) == 0;
+}
+
+static int __attribute__((noinline)) split_quoted(uint8_t *text, size_t len, size_t *at, struct line_word *ret_word)
+{
+	size_t from = *at + 1;
+	size_t to = from;
+	raft_assert(*at < len && text[*at] == '"');
+	while (from < len && text[from] != '"') {
+		if (len - from >= 8 && eight_are_literal(text + from)) {
+			memmove(text + to, text + from, 8);
+			to += 8;
+			from += 8;
+			continue;
+		}
+		while (from < len && text[from] != '"' && text[from] != '\\')
+			text[to++] = text[from++];
+		if (from == len || text[from] == '"')
+			break;
+		uint8_t byte;
+		size_t size = decode_escape(text, len, from, &byte);
+		if (size == 0)
+			return from + 1 == len ? LINE_UNTERMINATED : LINE_ESCAPE;
+		text[to++] = byte;
+		from += size;
+	}
+	if (from == len)
+		return LINE_UNTERMINATED;
+	if (from + 1 < len && text[from + 1] != ' ')
+		return LINE_AFTER_QUOTE;
+	*ret_word = (struct line_word){text + *at + 1, to - *at - 1};
+	*at = from + 1;
+	return LINE_OK;
+}
+
+int line_next_word(uint8_t *text, size_t len, size_t *at, struct line_word *ret_word)
+{
+	size_t start = *at;
+	while (start < len && text[start] == ' ')
+		start++;
+	*at = start;
+	*ret_word = (struct line_word){0};
+	if (start == len)
+		return LINE_OK;
+	if (text[start] == '"')
+		return split_quoted(text, len, at, ret_word);
+	size_t end = skip_plain(text, len, skip_usual(text, len, start), UINT8_MAX);
+	if (end < len && text[end] != ' ')
+		return text[end] == '"' ? LINE_QUOTE : text[end] == 0 ? LINE_ZERO : LINE_CONTROL;
+	*ret_word = (struct line_word){text + start, end - start};
+	*at = end;
+	return LINE_OK;
+}
+
+int line_split(uint8_t *text, size_t len, struct line *ret_line)
+{
+	struct line line = {0};
+	struct line_word word;
+	size_t at = 0;
+	int r;
+	if (len > 0 && text[len - 1] == '\r')
+		len--;
+	while ((r = line_next_word(text, len, &at, &word)) == LINE_OK && word.data != NULL) {
+		if (line.n_words == LINE_WORDS_MAX)
+			return LINE_WORDS;
+		line.words[line.n_words++] = word;
+	}
+	if (r == LINE_OK)
+		*ret_line = line;
+	return r;
+}
+
+bool line_read_u64(const struct line_word *word, uint64_t *ret)
+{
+	uint64_t value = 0;
+	if (word->size == 0 || word->size > LINE_U64_SIZE_MAX)
+		return false;
+	for (size_t k = 0; k < word->size; k++) {
+		if (word->data[k] < '0' || word->data[k] > '9')
+			return false;
+		uint64_t digit = word->data[k] - (uint64_t)'0';
+		if (value > (UINT64_MAX - digit) / 10)
+			return false;
+		value = value * 10 + digit;
+	}
+	*ret = value;
+	return true;
+}
+
+int line_compare(const struct line_word *a, const struct line_word *b)
+{
+	size_t size = a->size < b->size ? a->size : b->size;
+	int order = size == 0 ? 0 : memcmp(a->data, b->data, size);
+	return order != 0 ? order : (a->size > b->size) - (a->size < b->size);
+}
+
+const char *line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, uint64_t *ret_time)
+{
+	static const struct {
+		const char *name;
+		uint64_t ms;
+	} units[] = {{"ms", 1}, {"s", 1000}, {"m", 60000}, {"h", 3600000}, {"d", 86400000}, {"", 1000}};
+	struct line_word digits = {word->data, 0};
+	if (word->size > 1 && word->data[0] == '@' &&
+	    line_read_u64(&(struct line_word){word->data + 1, word->size - 1}, ret_time) && *ret_time <= KV_TIME_MAX) {
+		*ret_deadline = KV_DEADLINE_AT;
+		return NULL;
+	}
+	while (digits.size < word->size && word->data[digits.size] >= '0' && word->data[digits.size] <= '9')
+		digits.size++;
+	for (size_t k = 0; digits.size > 0 && k < sizeof units / sizeof units[0]; k++) {
+		uint64_t number;
+		if (!line_word_is(&(struct line_word){word->data + digits.size, word->size - digits.size},
+				  units[k].name))
+			continue;
+		if (!line_read_u64(&digits, &number) || number > TTL_DAYS_MAX * 86400000 / units[k].ms)
+			return "the time is longer than 36500d, which is the limit";
+		*ret_time = number * units[k].ms;
+		*ret_deadline = KV_DEADLINE_AFTER;
+		return number > 0 ? NULL : "the time must be more than 0";
+	}
+	return "the time is wrong; write 30 (seconds), 500ms, 10m, 2h or 7d";
+}
+
+/* Writing words --------------------------------------------------------------------------------------- */
+
+/* Returns the length of the well-formed multi-byte UTF-8 sequence at `data`, or 0 if there is none (Unicode 15, table 3-7). The control
+ * characters U+0080 to U+009F also give 0, because a terminal would act on them. */
+static size_t utf8_sequence(const uint8_t *data, size_t size)
+{
+	uint8_t low = 0x80, high = 0xbf;
+	size_t length;
+	raft_assert(size > 0);
+	if (data[0] >= 0xc2 && data[0] <= 0xdf) {
+		length = 2;
+		low = data[0] == 0xc2 ? 0xa0 : low;
+	} else if (data[0] >= 0xe0 && data[0] <= 0xef) {
+		length = 3;
+		low = data[0] == 0xe0 ? 0xa0 : low;
+		high = data[0] == 0xed ? 0x9f : high;
+	} else if (data[0] >= 0xf0 && data[0] <= 0xf4) {
+		length = 4;
+		low = data[0] == 0xf0 ? 0x90 : low;
+		high = data[0] == 0xf4 ? 0x8f : high;
+	} else {
+		return 0;
+	}
+	if (size < length || data[1] < low || data[1] > high)
+		return 0;
+	for (size_t k = 2; k < length; k++)
+		if (data[k] < 0x80 || data[k] > 0xbf)
+			return 0;
+	return length;
+}
+
+bool line_is_plain(const uint8_t *data, size_t size)
+{
+	size_t at = skip_usual(data, size, 0);
+	while (at < size && (at = skip_plain(data, size, at, '~')) < size) {
+		do {
+			size_t length = utf8_sequence(data + at, size - at);
+			if (length == 0)
+				return false;
+			at += length;
+		} while (at < size && data[at] >= 0x80);
+	}
+	return size > 0;
+}
+
+/* Writes one byte of a quoted word to `buf`, escaped if necessary. Returns the length written, which is at most 4. */
+static size_t write_byte(uint8_t *buf, uint8_t byte)
+{
+	static const uint8_t digits[] = "0123456789abcdef";
+	uint8_t letter = 0;
+	switch (byte) {
+	case '"':
+	case '\\':
+		letter = byte;
+		break;
+	case '\n':
+		letter = 'n';
+		break;
+	case '\r':
+		letter = 'r';
+		break;
+	case '\t':
+		letter = 't';
+		break;
+	default:
+		if (byte >= ' ' && byte < 0x7f) {
+			buf[0] = byte;
+			return 1;
+		}
+	}
+	buf[0] = '\\';
+	buf[1] = letter != 0 ? letter : 'x';
+	if (letter != 0)
+		return 2;
+	buf[2] = digits[byte >> 4];
+	buf[3] = digits[byte & 15];
+	return 4;
+}
+
+/* Writes `data` with escapes, as the text between a word's quotes, and returns that text's length. If `buf` is NULL, nothing is written. */
+static size_t write_quoted(uint8_t *buf, const uint8_t *data, size_t size)
+{
+	uint8_t scratch[4];
+	size_t written = 0;
+	size_t at = 0;
+	while (at < size) {
+		size_t length = data[at] >= 0x80 ? utf8_sequence(data + at, size - at) : 0;
+		if (length > 0) {
+			if (buf != NULL)
+				memcpy(buf + written, data + at, length);
+			written += length;
+			at += length;
+			continue;
+		}
+		written += write_byte(buf != NULL ? buf + written : scratch, data[at]);
+		at++;
+	}
+	return written;
+}
+
+size_t line_written_size(const uint8_t *data, size_t size)
+{
+	raft_assert(size <= (SIZE_MAX - 2) / 4);
+	return line_is_plain(data, size) ? size : 2 + write_quoted(NULL, data, size);
+}
+
+size_t line_write_word(uint8_t *buf, const uint8_t *data, size_t size)
+{
+	raft_assert(size <= (SIZE_MAX - 2) / 4);
+	if (line_is_plain(data, size)) {
+		memcpy(buf, data, size);
+		return size;
+	}
+	buf[0] = '"';
+	size_t inner = write_quoted(buf + 1, data, size);
+	buf[1 + inner] = '"';
+	raft_assert(inner <= 4 * size);
+	return inner + 2;
+}
+
+size_t line_write_u64(uint8_t *buf, uint64_t value)
+{
+	uint8_t digits[LINE_U64_SIZE_MAX];
+	size_t at = sizeof digits;
+	do {
+		digits[--at] = (uint8_t)('0' + value % 10);
+		value /= 10;
+	} while (value > 0);
+	memcpy(buf, digits + at, sizeof digits - at);
+	raft_assert(sizeof digits - at >= 1);
+	return sizeof digits - at;
+}

@@ -1,0 +1,400 @@
+/*
+ * The state of the engine, and the functions that its files share. Code outside the engine includes engine.h instead.
+ *
+ * engine.c has the streams and the turn. A stream gives each request to session.c (writes), reads.c, status.c, watch.c or holds.c. These
+ * send through members.c, and answer with request_finish. timeouts.c decides when they try again, and when they give up.
+ */
+#ifndef RAFT_KV_KV_CLIENT_ENGINE_INTERNAL_H
+#define RAFT_KV_KV_CLIENT_ENGINE_INTERNAL_H
+
+#include "kv/client/engine/engine.h"
+#include "kv/client/engine/request.h"
+#include "common/base/entry.h"
+
+#define MEMBERS_NONE (-1)
+#define REQUESTS_MAX 1024 /* the limit on the unanswered requests of one stream */
+
+TAILQ_HEAD(stream_list, stream);
+
+/* Keep this struct small, because there may be many thousands of idle connections. */
+struct stream {
+	struct engine *engine;
+	void *owner;
+	struct request *head, *tail; /* the requests that are unanswered, or whose answers wait for earlier answers */
+	struct request *next;	     /* the first request that has to be sent, or sent again; NULL: none */
+	struct stream_list *list;    /* the engine's list in which the stream waits; NULL: none */
+	TAILQ_ENTRY(stream) entry;
+	LIST_HEAD(, hold) holds;
+	struct watch *watch; /* the watch that the stream's oldest request has opened, or NULL */
+	size_t kept_bytes;
+	/* The time at which the client's connection last regained room for answers. The timeouts of this stream's requests never start
+	 * before this time. */
+	uint64_t room_since_ms;
+	uint32_t estimate; /* the expected size of the next value that this stream reads; 0: it has read no value yet */
+	int n_requests;
+	int n_reads, n_stale;		 /* numbers of unanswered reads; n_reads includes the stale reads */
+	int n_reads_sent, n_writes_sent; /* numbers of unanswered requests that the session has */
+	int write_limit;		 /* the limit for n_writes_sent (`pace` in session.c); 1 or less: one write at a time */
+	bool rewound;			 /* The stream's next request has to be sent again, and must wait until all earlier requests are answered. */
+	bool exclusive;			 /* The stream's later requests must wait, because a REQUEST_HOLD or a repeating KV_STEP_CLEAR is unanswered. */
+	bool lacked_room;		 /* The stream's next request was held back, because the connection had no room for the answer. */
+};
+
+/* A member keeps its number, the index in members.all, while it belongs to the cluster. */
+struct member {
+	uint64_t id; /* 0: this array element is unused */
+	char endpoint[KV_ENDPOINT_MAX + 1];
+	struct kv_frame frame;	      /* requests that were added and not sent yet */
+	uint64_t sent_ms;	      /* The time since which the bridge has waited for a reply from this member; 0: no reply is outstanding. */
+	uint64_t asked_ms;	      /* when the member was last asked who leads */
+	unsigned unanswered;	      /* the number of "who leads?" queries since its last answer to one */
+	uint64_t follows;	      /* the id of the leader according to this member's last answer; 0: none */
+	uint64_t lacks_data_until_ms; /* stale reads avoid the member until then, because it has not received the cluster's data yet */
+	uint64_t connection;	      /* the number of times that a connection to the member was established */
+	bool up;
+	bool refused; /* the last connection failed because the access keys were rejected */
+	struct question {
+		uint64_t id;
+		const uint8_t *body;
+		uint32_t size;
+		uint8_t type; /* 0: the member has replied */
+	} question;	      /* the last request of engine_keep_asking to each member */
+};
+
+struct members {
+	struct member all[RAFT_MEMBERS_MAX];
+
+	/* The leader's member number, or MEMBERS_NONE. It changes when that member says that it does not lead, when its connection ends,
+	 * or when another member claims a higher term. */
+	int leader;
+	uint64_t term;		 /* the term of the most recent known leader */
+	uint64_t lost_ms;	 /* the time at which the bridge stopped regarding the last leader as leader */
+	uint64_t round_ms;	 /* the time at which all members were last asked who leads */
+	uint64_t round_pause_ms; /* the pause until all members are asked again */
+	uint64_t passed_over_id; /* this member's claims to lead are ignored; 0: none */
+	bool orders_reads;	 /* the leader supports the read flag KV_GET_ORDERED */
+	/* A newly found leader has not reported the membership yet. Writes and watches wait for that report, because only the report
+	 * shows whether the cluster was founded again and has forgotten their session and their positions. */
+	bool unconfirmed;
+	uint64_t leaderless_since_ms; /* 0 while the bridge knows a leader */
+	bool leaderless_logged;
+
+	struct kv_membership file; /* the members that the configuration file lists, with their ids and client endpoints */
+	/* The membership that the cluster last reported. It may have been saved by an earlier run of the bridge. */
+	struct kv_membership known;
+	struct kv_membership heard; /* the last received membership, which is not applied yet; valid only if has_heard is set */
+	bool has_heard;
+	int heard_from;
+	/* The log index of the membership in use. While the index is 0, the bridge accepts any committed membership that a member
+	 * reports. */
+	uint64_t index;
+	uint64_t asked_ms; /* the time of the last request for the membership */
+	bool wanted;	   /* the bridge must ask for the membership soon, without waiting for the regular poll */
+	bool partial;	   /* a connection could not be opened; it is retried when a membership is next received */
+	bool lacks_keys;   /* a connection failed because this host has no access keys */
+	bool uses_known;   /* the bridge connects to the members that the cluster last reported, not to those in the configuration file */
+	/* the configuration file has changed, and the bridge has not yet tried to connect to the members that it lists */
+	bool file_is_new;
+	/* the time of the last received frame, or of the last switch between the configured and the remembered members */
+	uint64_t news_ms;
+	struct kv_membership confirmed_by; /* the membership that a leader reported last */
+};
+
+/* When requests of one kind are sent again, and how they have fared lately. Writes, reads and stale reads each have a lane. */
+struct lane {
+	/* The last time at which the oldest request was answered, or at which a request was sent while no other was in flight. */
+	uint64_t progress_ms;
+	uint64_t paused_until_ms;
+	uint64_t worked_ms; /* when a request last succeeded */
+	unsigned n_pauses;  /* refusals since the last success; each doubles the pause */
+	unsigned n_resends; /* resends since the last progress; each doubles the wait for the next resend */
+	uint8_t refusal;    /* the cause (enum kv_answer) of the last refusal since a request last succeeded; 0: none */
+	bool failed;	    /* a request has failed under the present leader, and no request has succeeded since */
+};
+
+/* The writes of the session whose outcome is not known yet. */
+struct window {
+	TAILQ_HEAD(window_queue, window_write) waiting; /* writes without a sequence number */
+	uint64_t n_waiting;
+	size_t waiting_bytes, numbered_bytes;
+	uint64_t head, tail; /* the sequence numbers in use: head is the lowest without an answer, and tail the next free one */
+	uint64_t next;	     /* the sequence number to be sent next in this epoch */
+	uint64_t epoch;	     /* counts how often all numbered writes were sent again */
+	uint64_t n_in_flight;
+	struct window_write *numbered[WRITES_SENT_MAX]; /* by the low bits of the sequence number; NULL once the write is done */
+};
+
+struct session {
+	uint64_t id;	      /* the session's id in the store; 0: not registered */
+	uint64_t incarnation; /* counts the sessions of this process; replies for an earlier session are ignored */
+	uint64_t nonce;
+	bool plain;	/* the members are too old for nonces, so the session is registered without a nonce */
+	bool registers; /* a KV_REGISTER is in flight */
+	/* Unless this is SESSION_KNOWN, no writes are sent: the session waits for outstanding answers, and is then replaced. */
+	enum session_loss {
+		SESSION_KNOWN,	 /* the members know the session, as far as this process can tell */
+		SESSION_EXPIRED, /* the members have forgotten the session */
+		SESSION_BROKEN,	 /* the members' state of the session does not match what this process has sent */
+		SESSION_FOREIGN, /* the cluster was founded again, restored or recovered */
+	} lost;
+	uint64_t yielding; /* The sequence number of a refused write that the writes of other streams should overtake; 0: none. */
+	/* The cluster has refused a transaction step that publishes a message. Until this time, such steps are disabled in new writes. */
+	uint64_t muted_until_ms;
+	uint32_t n_returning; /* unanswered writes that return stored values */
+	/* the expected size of the answer to a write that returns stored values; 0: no such write was answered yet */
+	uint32_t returned_bytes;
+	char denied[384]; /* the error text with a member's reason for refusing this host's access key */
+	struct window window;
+};
+
+struct read_queue {
+	struct lane *lane;
+	struct request_list all; /* the oldest first */
+	struct request *cursor;	 /* the first read that may have to be sent; NULL: none */
+	unsigned member;	 /* the member to which a read was last sent */
+	uint64_t n_in_flight;
+	uint64_t expected_bytes; /* the estimated total size of the answers to the reads in flight */
+};
+
+/* All waiting `status` requests share one round of questions to the members. */
+struct status {
+	struct request_list requests;
+	uint64_t round; /* late answers to earlier rounds are ignored */
+	uint64_t deadline_ms;
+	bool answered[RAFT_MEMBERS_MAX];
+	struct kv_member_status members[RAFT_MEMBERS_MAX];
+};
+
+struct engine {
+	struct engine_options options;
+	uint64_t now_ms; /* the current time, as given by the caller in its latest call of the engine */
+	bool stopping;
+	bool wants_leader;
+	struct engine_counters counters;
+
+	struct stream_list resumed; /* streams that got an answer, and may now be able to send their next request */
+	struct stream_list starved; /* streams that wait for room in the session */
+	/* Streams whose next write returns stored values, and must wait because too many such writes are in flight. */
+	struct stream_list returning;
+	size_t kept_bytes;
+	uint32_t estimate;	/* the expected size of a value that is read, estimated from the reads of all streams */
+	uint64_t send_again_ms; /* when to retry after a frame could not be sent; 0: no retry is due */
+	bool gathers;		/* see engine_gather */
+
+	struct lane lanes[REQUEST_STALE + 1]; /* by enum request_kind */
+	struct read_queue reads, stale;
+	uint32_t n_reads;      /* in both queues */
+	uint64_t read_counter; /* rises with each sending of a read, to make ids unique */
+	struct watches *watches;
+	struct holds *holds;
+	struct members members;
+	struct status status;
+	char unreachable[2][384]; /* error texts for "the leader cannot be reached": [0] for reads, [1] for writes */
+	struct deadlines deadlines;
+	struct session session;
+	struct request *reads_in_flight[READS_MAX]; /* by the low bits of their ids */
+};
+
+/* Updates an estimate of value sizes. The estimate rises at once and falls slowly. It never falls to 0, because 0 means "not known". */
+static inline void expect(uint32_t *estimate, uint32_t size, uint32_t fading)
+{
+	uint32_t faded = *estimate - *estimate / fading;
+	*estimate = size >= faded ? size + 1 : faded;
+}
+
+/* engine.c -------------------------------------------------------------------------------------------- */
+
+/* Gives request->answer and its data to whoever waits for them. If a stream cannot take the answer to a read yet, the answer is dropped
+ * and the read is sent again later. A request that is not in the session may be freed. */
+void request_finish(struct engine *engine, struct request *request, const uint8_t *data, uint32_t size);
+/* Answers a request with an error, unless it was answered before, for example when it timed out. */
+void request_fail(struct engine *engine, struct request *request, struct line_problem problem);
+/* Moves a write from the session back to its stream, together with all later requests of that stream. The write must not have a sequence
+ * number. */
+void stream_take_back(struct request *write);
+void stream_wake(struct stream *stream);    /* the stream tries to send its next request in this turn or the next */
+void stream_give_up(struct stream *stream); /* ends all requests of the stream without answering them */
+
+/* members.c ------------------------------------------------------------------------------------------- */
+
+int members_start(struct engine *engine) __attribute__((warn_unused_result));
+void members_stop(struct engine *engine);
+
+/* Returns true if the bridge has waited at least silence_ms for an answer from the member. */
+static inline bool members_is_silent(const struct engine *engine, unsigned member)
+{
+	uint64_t sent_ms = engine->members.all[member].sent_ms;
+	return sent_ms != 0 && engine->now_ms >= sent_ms + engine->options.silence_ms;
+}
+
+static inline bool members_is_heard(const struct engine *engine, unsigned member)
+{
+	return engine->members.all[member].up && !members_is_silent(engine, member);
+}
+
+/* Returns the member that leads, is connected and is not silent, or MEMBERS_NONE. */
+static inline int members_leader(const struct engine *engine)
+{
+	int leader = engine->members.leader;
+	return leader == MEMBERS_NONE || members_is_silent(engine, (unsigned)leader) ? MEMBERS_NONE : leader;
+}
+
+/* Adds a request to the member's next frame. Returns NULL if the frame is full and must be sent first, or if memory is short. */
+static inline uint8_t *members_add(struct engine *engine, unsigned member, uint64_t id, uint8_t type, uint32_t size)
+{
+	return kv_frame_add(&engine->members.all[member].frame, id, type, size);
+}
+
+/* Sends the added requests. Returns false if nothing was sent; the requests are then dropped. */
+bool members_send(struct engine *engine, unsigned member) __attribute__((warn_unused_result));
+/* Adds one request to the member's next frame, and sends that frame. Returns false if the request was not sent. */
+bool members_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size);
+/* Handles the reply to a request with an id of the type ID_MEMBERS or ID_OWNER. */
+void members_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
+void members_deny(struct engine *engine, unsigned member); /* the member has answered that it does not lead */
+void members_poke(struct engine *engine, unsigned member); /* asks for a sign of life, at most twice in silence_ms */
+int members_any(const struct engine *engine);		   /* Chooses a member for a stale read. Returns MEMBERS_NONE if no member is connected. */
+/* Returns the leader that other members name but that this host cannot reach, or NULL. */
+const struct member *members_unreachable_leader(const struct engine *engine);
+/* Returns true if no member is connected and access keys are a cause: this host has none, or a member rejects them. */
+bool members_refuse(const struct engine *engine);
+/* Connects to the members in the latest membership that the cluster has reported, and disconnects from all others. */
+void members_follow(struct engine *engine);
+/* Asks who leads and who the members are, if those requests are due. `wanted` says that a client's request waits for a leader. */
+void members_turn(struct engine *engine, bool wanted);
+uint64_t members_due_ms(const struct engine *engine, bool wanted);
+/* Passes a line for the journal to the engine's owner. `note` has all but the text. */
+void engine_log(const struct engine *engine, struct engine_note note, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+
+/* timeouts.c ------------------------------------------------------------------------------------------ */
+
+/* The cause of a failed write if the store has no room. The value lies outside enum kv_answer, because members answer KV_ANSWER_DISK_FULL
+ * for both a full store and a full disk. request.full has the details. */
+#define CAUSE_STORE_FULL KV_ANSWERS
+enum full { FULL_STORE, FULL_QUOTA, FULL_NO_TIME };
+
+/* Returns the error for a request that has failed and has had no effect. `cause` is its last refusal, or 0. */
+struct line_problem failure_of(struct engine *engine, const struct request *request, uint8_t cause);
+/* Records that a request has timed out, and returns the cause to report. */
+uint8_t timeouts_note_failure(struct engine *engine, const struct request *request);
+/* Returns the time at which the timeout starts for a request that arrived at request->arrived_ms and is submitted now. */
+uint64_t timeouts_begin_ms(struct engine *engine, const struct request *request);
+void timeouts_turn(struct engine *engine);
+
+static inline uint64_t timeout_of(const struct engine *engine, const struct request *request)
+{
+	uint64_t timeout_ms = engine->options.timeout_ms;
+	return request->timeout_ms != 0 && request->timeout_ms < timeout_ms ? request->timeout_ms : timeout_ms;
+}
+
+static inline void timeouts_start(struct engine *engine, struct request *request)
+{
+	uint64_t begin_ms = request->arrived_ms < engine->now_ms ? timeouts_begin_ms(engine, request) : engine->now_ms;
+	request->aged = begin_ms < engine->now_ms;
+	deadlines_set(&engine->deadlines, &request->deadline, begin_ms + timeout_of(engine, request));
+}
+
+/* Records a success. Only an answer to the oldest request counts as progress, because that request may have been dropped even if later
+ * ones are answered. */
+static inline void lane_worked(struct lane *lane, bool is_oldest, uint64_t now_ms)
+{
+	lane->worked_ms = now_ms;
+	lane->n_pauses = 0;
+	lane->refusal = 0;
+	lane->failed = false;
+	if (is_oldest) {
+		lane->progress_ms = now_ms;
+		lane->n_resends = 0;
+	}
+}
+
+void lane_pause(struct lane *lane, uint64_t now_ms); /* call when a member has answered "try again" */
+/* Returns the earliest time at which a request that is sent again could be answered. */
+uint64_t lane_next_answer_ms(const struct lane *lane, uint64_t now_ms);
+/* Call this while the lane has requests in flight to the member. Returns true if they must be sent again. */
+bool lane_is_stuck(struct engine *engine, struct lane *lane, int member);
+uint64_t lane_due_ms(const struct engine *engine, const struct lane *lane, bool in_flight);
+
+/* session.c ------------------------------------------------------------------------------------------- */
+
+/* Returns true if a write or a read may be submitted. */
+static inline bool session_has_room(const struct engine *engine)
+{
+	const struct window *window = &engine->session.window;
+	return window->n_waiting < WRITES_WAITING_MAX && window->waiting_bytes < WRITES_WAITING_BYTES_MAX &&
+	       engine->n_reads < READS_MAX;
+}
+
+static inline bool window_is_empty(const struct window *window)
+{
+	return window->n_waiting == 0 && window->head == window->tail;
+}
+
+void session_start(struct engine *engine);
+void session_stop(struct engine *engine);
+void session_submit(struct engine *engine, struct request *request);
+void session_withdraw(struct engine *engine, struct request *request); /* the write must not have a sequence number */
+/* Fails a write that has timed out or will not be accepted. The client gets "unknown" if a copy may have been applied. */
+void session_fail(struct engine *engine, struct request *request, uint8_t cause);
+/* Adds the writes that are due to the leader's next frame. Returns false if some did not fit. */
+bool session_add(struct engine *engine, unsigned leader);
+void session_unsend(struct engine *engine, uint64_t first); /* the frame with the writes from this number on could not be sent */
+void session_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
+void session_follow_leader(struct engine *engine); /* call when a leader was found, even the same one again */
+void session_forget(struct engine *engine);	   /* call when the cluster was founded again, restored or recovered */
+void session_turn(struct engine *engine);
+
+/* reads.c --------------------------------------------------------------------------------------------- */
+
+static inline bool is_question(const struct request *read) /* see base/call.h */
+{
+	return read->type != KV_REQUEST_GET && read->type != KV_REQUEST_READ && read->type != KV_REQUEST_RANGE;
+}
+
+void reads_submit(struct engine *engine, struct request *request);
+void reads_withdraw(struct engine *engine, struct request *request);
+/* Marks the reads in flight to this member for resending. With MEMBERS_NONE, all reads of the queue are marked. */
+void reads_restart(struct engine *engine, struct read_queue *queue, int member);
+/* Adds the reads that are due to the member's next frame. Returns false if some did not fit. */
+bool reads_add(struct engine *engine, struct read_queue *queue, unsigned member);
+/* The frame with the reads that were added since engine->read_counter was `counter` could not be sent. */
+void reads_unsend(struct engine *engine, struct read_queue *queue, uint64_t counter);
+void reads_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
+void reads_turn(struct engine *engine);
+
+/* status.c -------------------------------------------------------------------------------------------- */
+
+void status_submit(struct engine *engine, struct request *request);
+void status_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
+void status_turn(struct engine *engine);
+
+/* watch.c --------------------------------------------------------------------------------------------- */
+
+struct watches *watches_new(struct engine *engine); /* NULL: no memory */
+void watches_reply(struct watches *watches, unsigned member, uint64_t id, const struct kv_answer_body *answer);
+void watches_follow_leader(struct watches *watches); /* call when a leader was found */
+void watches_forget(struct watches *watches);	     /* call when the cluster was founded again, restored or recovered */
+void watches_turn(struct watches *watches);
+uint64_t watches_due_ms(const struct watches *watches);
+bool watches_want_leader(const struct watches *watches);
+struct watches_stats watches_get_stats(const struct watches *watches);
+
+/* holds.c --------------------------------------------------------------------------------------------- */
+
+struct holds *holds_new(struct engine *engine); /* NULL: no memory */
+void holds_free(struct holds *holds);		/* NULL is fine */
+/* Starts a request that takes or releases a key as a lock. The request must be the first in its stream, and is never answered during
+ * this call. Returns false if out of memory, or if there are too many locks. */
+bool holds_submit(struct holds *holds, struct request *request);
+void holds_leave(struct holds *holds, struct stream *stream); /* releases the keys that the stream holds as locks */
+/* Takes the answer to a write that holds.c submitted. For these writes, LINE_E_UNKNOWN means that the write may have been applied
+ * already, but cannot be applied later. */
+void holds_written(struct holds *holds, const struct request *request, const uint8_t *data, uint32_t size);
+void holds_forget(struct holds *holds); /* call when the cluster was founded again, restored or recovered */
+void holds_turn(struct holds *holds);
+uint64_t holds_due_ms(const struct holds *holds);
+void holds_stop(struct holds *holds); /* see engine_stop */
+struct holds_stats holds_get_stats(const struct holds *holds);
+
+#endif

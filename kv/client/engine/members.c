@@ -1,0 +1,625 @@
+/*
+ * The members of a cluster: frames to them, the leader, and the membership.
+ *
+ * A member counts as the leader only if it says so itself. While no leader is known, or the leader is silent, all reachable members are
+ * asked at growing intervals. The log decides who the members are. The configuration file and the remembered membership only say whom to
+ * ask first.
+ */
+#include "kv/client/engine/internal.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#define ROUND_MS_MIN 5u
+/* the longest pause between two rounds of "who leads?" queries, while a client's request waits for a leader */
+#define ROUND_MS_MAX 50u
+/* the longest pause between two rounds of "who leads?" queries, while no client's request waits for a leader */
+#define ROUND_IDLE_MS_MAX 1000u
+#define MISSED_MS 3000u /* after this time without a known leader, the bridge logs why it finds no leader */
+#define ASK_MS 500u	/* the shortest time between two questions for the membership */
+/* The longest interval between requests for the membership. It must be polled, because new members are not announced. */
+#define ASK_AGAIN_MS 5000u
+/* After this time without an answer from any member, the bridge switches between two member lists: the list in the configuration file,
+ * and the list that the cluster last reported. */
+#define OTHERS_MS 2000u
+/* The limit for unanswered "who leads?" requests to one member. It keeps a stopped member's queue from filling up. */
+#define UNANSWERED_MAX 3u
+#define UNANSWERED_MS 1000u /* a member that leaves too many "who leads?" queries unanswered is asked only once per this interval */
+/* A member that claims to lead in a lower term is believed only after this time without a leader, as the cluster may then have been
+ * founded again. An earlier claim may come from a leader that was paused and does not know that it was replaced. */
+#define LOWER_TERM_MS 1000u
+#define TEXT_MAX 4096u
+
+/* The request ids of this module's own queries. ID_LEADER marks a "who leads?" query, and ID_MEMBERSHIP marks a query for the
+ * membership. */
+#define ID_LEADER 0u
+#define ID_MEMBERSHIP 1u
+
+void engine_log(const struct engine *engine, struct engine_note note, const char *format, ...)
+{
+	const struct engine_events *events = &engine->options.events;
+	char text[TEXT_MAX];
+	va_list arguments;
+	if (events->note == NULL)
+		return;
+	va_start(arguments, format);
+	(void)vsnprintf(text, sizeof text, format, arguments);
+	va_end(arguments);
+	note.text = text;
+	events->note(events->arg, &note);
+}
+
+/* Frames ---------------------------------------------------------------------------------------------- */
+
+bool members_send(struct engine *engine, unsigned k)
+{
+	const struct engine_links *links = &engine->options.links;
+	struct member *member = &engine->members.all[k];
+	if (member->frame.n_items == 0)
+		return false;
+	kv_frame_finish(&member->frame, KV_FRAME_REQUESTS, engine->options.cluster);
+	bool sent = links->send(links->arg, k, member->frame.buf, member->frame.len) == 0;
+	kv_frame_begin(&member->frame);
+	if (sent && member->sent_ms == 0)
+		member->sent_ms = engine->now_ms;
+	return sent;
+}
+
+bool members_ask(struct engine *engine, unsigned k, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size)
+{
+	uint8_t *room = members_add(engine, k, id, type, size);
+	if (room != NULL && size > 0)
+		memcpy(room, body, size);
+	return room != NULL && members_send(engine, k);
+}
+
+bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size,
+		uint64_t now_ms)
+{
+	engine->now_ms = now_ms;
+	return members_ask(engine, member, request_id(ID_OWNER, id), type, body, size);
+}
+
+static void send_question(struct engine *engine, unsigned k, uint64_t now_ms)
+{
+	const struct question *question = &engine->members.all[k].question;
+	if (question->type != 0 && engine->members.all[k].up)
+		(void)engine_ask(engine, k, question->id, question->type, question->body, question->size, now_ms);
+}
+
+void engine_keep_asking(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body,
+			uint32_t size, uint64_t now_ms)
+{
+	engine->members.all[member].question = (struct question){.id = id, .body = body, .size = size, .type = type};
+	send_question(engine, member, now_ms);
+}
+
+/* Connections ----------------------------------------------------------------------------------------- */
+
+/* The member no longer counts as leader, and no answers are expected from it. */
+static void lose_link(struct engine *engine, unsigned k)
+{
+	struct member *member = &engine->members.all[k];
+	member->up = false;
+	member->sent_ms = member->follows = member->asked_ms = member->unanswered = 0;
+	members_deny(engine, k);
+	reads_restart(engine, &engine->stale, (int)k);
+}
+
+static int open_member(struct engine *engine, const struct kv_member *told)
+{
+	const struct engine_links *links = &engine->options.links;
+	unsigned k = 0;
+	while (k < RAFT_MEMBERS_MAX && engine->members.all[k].id != 0)
+		k++;
+	int r = k < RAFT_MEMBERS_MAX ? links->connect(links->arg, k, told->id, told->client) : -E2BIG;
+	if (r < 0)
+		return r;
+	engine->members.all[k].id = told->id;
+	memcpy(engine->members.all[k].endpoint, told->client, sizeof told->client);
+	return 0;
+}
+
+static void close_member(struct engine *engine, unsigned k)
+{
+	lose_link(engine, k);
+	engine->options.links.disconnect(engine->options.links.arg, k);
+	kv_frame_free(&engine->members.all[k].frame);
+	engine->members.all[k] = (struct member){0};
+}
+
+void engine_link(struct engine *engine, unsigned k, enum engine_link link, uint64_t now_ms)
+{
+	struct members *members = &engine->members;
+	struct member *member = &members->all[k];
+	engine->now_ms = now_ms;
+	if (link == ENGINE_LINK_REFUSED) {
+		member->refused = true;
+		return;
+	}
+	members->wanted = true;
+	if (link == ENGINE_LINK_DOWN) {
+		lose_link(engine, k);
+		engine_log(engine, (struct engine_note){.level = 7, .event = "member-disconnected", .peer = member->id},
+			   "lost the connection to member %llu", (unsigned long long)member->id);
+		return;
+	}
+	member->up = true;
+	member->connection++;
+	member->refused = false;
+	member->sent_ms = 0;
+	if (members->leader == MEMBERS_NONE) { /* without a leader, ask all members again at once */
+		members->round_ms = 0;
+		members->round_pause_ms = ROUND_MS_MIN;
+	}
+	engine_log(engine, (struct engine_note){.level = 7, .event = "member-connected", .peer = member->id},
+		   "connected to member %llu", (unsigned long long)member->id);
+	send_question(engine, k, now_ms);
+}
+
+struct engine_member engine_get_member(const struct engine *engine, unsigned k, uint64_t now_ms)
+{
+	const struct member *member = &engine->members.all[k];
+	return (struct engine_member){.id = member->id,
+				      .endpoint = member->endpoint,
+				      .connection = member->connection,
+				      .up = member->up,
+				      .refused = member->refused,
+				      .silent = member->sent_ms != 0 &&
+						now_ms >= member->sent_ms + engine->options.silence_ms,
+				      .leads = engine->members.leader == (int)k};
+}
+
+/* Returns the member with this id, or NULL. */
+static const struct member *find_member(const struct engine *engine, uint64_t id)
+{
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX && id != 0; k++)
+		if (engine->members.all[k].id == id)
+			return &engine->members.all[k];
+	return NULL;
+}
+
+/* Prefers the leader, then a member that answers and has the data, then one that answers. */
+int members_any(const struct engine *engine)
+{
+	int best = members_leader(engine), best_rank = 0;
+	if (best != MEMBERS_NONE)
+		return best;
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
+		const struct member *member = &engine->members.all[k];
+		int rank =
+			members_is_heard(engine, k) ? 2 + (engine->now_ms >= member->lacks_data_until_ms) : member->up;
+		if (rank > best_rank) {
+			best = (int)k;
+			best_rank = rank;
+		}
+	}
+	return best;
+}
+
+/* The search for a leader: whom to ask, when, and whose claim to believe ------------------------------ */
+
+uint64_t engine_leader_id(const struct engine *engine)
+{
+	return engine->members.leader == MEMBERS_NONE ? 0 : engine->members.all[engine->members.leader].id;
+}
+
+void members_deny(struct engine *engine, unsigned member)
+{
+	struct members *members = &engine->members;
+	if (members->leader != (int)member)
+		return;
+	members->leader = MEMBERS_NONE;
+	members->lost_ms = engine->now_ms;
+	members->round_pause_ms = ROUND_MS_MIN;
+}
+
+void engine_want_leader(struct engine *engine, uint64_t not_id)
+{
+	engine->wants_leader = true;
+	engine->members.passed_over_id = not_id;
+	if (not_id != 0 && engine_leader_id(engine) == not_id)
+		members_deny(engine, (unsigned)engine->members.leader);
+}
+
+static void ask_who_leads(struct engine *engine, unsigned k)
+{
+	struct member *member = &engine->members.all[k];
+	if (member->id == 0 ||
+	    (member->unanswered >= UNANSWERED_MAX && engine->now_ms < member->asked_ms + UNANSWERED_MS))
+		return;
+	member->asked_ms = engine->now_ms;
+	member->unanswered += members_ask(engine, k, ID_LEADER, KV_REQUEST_LEADER, NULL, 0);
+}
+
+void members_poke(struct engine *engine, unsigned k)
+{
+	if (engine->now_ms >= engine->members.all[k].asked_ms + engine->options.silence_ms / 2)
+		ask_who_leads(engine, k);
+}
+
+void engine_probe(struct engine *engine, uint64_t now_ms)
+{
+	engine->now_ms = now_ms;
+	if (members_leader(engine) != MEMBERS_NONE)
+		members_poke(engine, (unsigned)engine->members.leader);
+}
+
+/* Asks all members who leads, if that is due. The pause between two rounds doubles up to `pause_max_ms`. */
+static void ask_all(struct engine *engine, uint64_t pause_max_ms)
+{
+	struct members *members = &engine->members;
+	if (members->round_pause_ms > pause_max_ms)
+		/* restart with the shortest pause, because a client's request has begun to wait for a leader */
+		members->round_pause_ms = ROUND_MS_MIN;
+	if (engine->now_ms < members->round_ms + members->round_pause_ms)
+		return;
+	members->round_ms = engine->now_ms;
+	members->round_pause_ms = min_u64(2 * members->round_pause_ms, pause_max_ms);
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
+		ask_who_leads(engine, k);
+}
+
+/* Makes the member the leader, and has all unanswered requests sent to it. */
+static void follow_leader(struct engine *engine, unsigned k, const struct kv_answer_body *claim)
+{
+	struct members *members = &engine->members;
+	uint64_t id = members->all[k].id;
+	if (claim->term < members->term)
+		/* A leader with a lower term belongs to a new cluster with a new log, so the log index of the old membership means
+		 * nothing. */
+		members->index = 0;
+	members->leader = (int)k;
+	members->term = claim->term;
+	members->round_pause_ms = ROUND_MS_MIN;
+	members->orders_reads = (claim->status & KV_LEADER_ORDERS_READS) != 0;
+	members->unconfirmed = !engine->options.only_configured;
+	members->wanted = true;
+	members->asked_ms = 0;		 /* ask at once, because writes wait for the membership */
+	if (!members->leaderless_logged) /* if the lack of a leader was logged, note_leader logs the new leader instead */
+		engine_log(engine,
+			   (struct engine_note){
+				   .level = 6, .event = "leader-found", .term = claim->term, .leader = id, .peer = id},
+			   "member %llu leads in term %llu", (unsigned long long)id, (unsigned long long)claim->term);
+	for (struct lane *lane = engine->lanes; lane <= &engine->lanes[REQUEST_READ]; lane++) {
+		lane->failed = false; /* failures under the old leader say nothing about the new leader */
+		lane->paused_until_ms = 0;
+	}
+	reads_restart(engine, &engine->reads, MEMBERS_NONE);
+	session_follow_leader(engine);
+	watches_follow_leader(engine->watches);
+}
+
+/* Takes a member's answer to KV_REQUEST_LEADER. */
+static void take_claim(struct engine *engine, unsigned k, const struct kv_answer_body *answer)
+{
+	struct members *members = &engine->members;
+	struct member *member = &members->all[k];
+	if (!member->up || member->id == members->passed_over_id)
+		return;
+	member->unanswered = 0;
+	member->follows = answer->answer == KV_ANSWER_NOT_LEADER ? answer->number : 0;
+	if (answer->answer == KV_ANSWER_NOT_LEADER)
+		members_deny(engine, k);
+	if (answer->answer != KV_ANSWER_OK)
+		return;
+	bool believable = answer->term == members->term || engine->now_ms >= members->lost_ms + LOWER_TERM_MS;
+	if (members->leader == (int)k)
+		members->term = max_u64(members->term, answer->term);
+	else if (answer->term > members->term || (members->leader == MEMBERS_NONE && believable))
+		follow_leader(engine, k, answer);
+}
+
+/* Why there is no leader ------------------------------------------------------------------------------ */
+
+const struct member *members_unreachable_leader(const struct engine *engine)
+{
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
+		const struct member *named = find_member(engine, engine->members.all[k].follows);
+		if (named != NULL && !named->up)
+			return named;
+	}
+	return NULL;
+}
+
+bool members_refuse(const struct engine *engine)
+{
+	bool refuse = engine->members.lacks_keys;
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
+		if (engine->members.all[k].up)
+			return false;
+		refuse = refuse || engine->members.all[k].refused;
+	}
+	return refuse;
+}
+
+static void __attribute__((format(printf, 3, 4))) add_text(char *text, size_t *len, const char *format, ...)
+{
+	va_list arguments;
+	va_start(arguments, format);
+	int n = vsnprintf(text + *len, TEXT_MAX - *len, format, arguments);
+	va_end(arguments);
+	raft_assert(n >= 0);
+	*len = *len + (size_t)n < TEXT_MAX ? *len + (size_t)n : TEXT_MAX - 1; /* text that does not fit is truncated */
+}
+
+static void explain(const struct engine *engine, char text[TEXT_MAX])
+{
+	size_t len = 0;
+	bool is_stuck = false; /* other members name a leader that is connected to this bridge, but does not answer it */
+	text[0] = '\0';
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
+		const struct member *member = &engine->members.all[k], *named = find_member(engine, member->follows);
+		if (member->id == 0)
+			continue;
+		add_text(text, &len, "%smember %llu at %s ", len > 0 ? "; " : "", (unsigned long long)member->id,
+			 member->endpoint);
+		if (member->refused)
+			add_text(text, &len, "refuses the keys of this host");
+		else if (!member->up)
+			add_text(text, &len, "cannot be reached");
+		else if (members_is_silent(engine, k))
+			add_text(text, &len, "does not answer");
+		else if (member->follows != 0)
+			add_text(text, &len, "says that member %llu leads", (unsigned long long)member->follows);
+		else
+			add_text(text, &len, "knows no leader");
+		is_stuck |= members_is_heard(engine, k) && named != NULL && named->up &&
+			    members_is_silent(engine, (unsigned)(named - engine->members.all));
+	}
+	if (is_stuck)
+		add_text(text, &len, ". If this follows large writes, large packets get lost on the way there (MTU)");
+}
+
+/* Logs once that there is no leader, and once that there is a leader again. */
+static void note_leader(struct engine *engine, int leader)
+{
+	struct members *members = &engine->members;
+	char why[TEXT_MAX];
+	if (leader != MEMBERS_NONE) {
+		uint64_t id = engine_leader_id(engine);
+		if (members->leaderless_logged)
+			engine_log(engine, (struct engine_note){.level = 5, .event = "leader-found", .leader = id},
+				   "member %llu leads, after %llu s without a leader", (unsigned long long)id,
+				   (unsigned long long)(engine->now_ms - members->leaderless_since_ms) / 1000);
+		members->leaderless_logged = false;
+		members->leaderless_since_ms = 0;
+		return;
+	}
+	if (members->leaderless_since_ms == 0)
+		members->leaderless_since_ms = engine->now_ms;
+	if (members->leaderless_logged || engine->now_ms < members->leaderless_since_ms + MISSED_MS)
+		return;
+	members->leaderless_logged = true;
+	explain(engine, why);
+	engine_log(engine, (struct engine_note){.level = 4, .event = "leader-missing"}, "no leader for %u s: %s",
+		   MISSED_MS / 1000, why);
+}
+
+/* Who belongs to the cluster -------------------------------------------------------------------------- */
+
+/* Connects to these members and disconnects from the rest. Returns 0, or the negative errno of the last connection that failed. */
+static int connect_to(struct engine *engine, const struct kv_membership *membership, bool quiet)
+{
+	int result = 0;
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
+		const struct member *member = &engine->members.all[k];
+		const struct kv_member *now = kv_membership_find(membership, member->id);
+		bool moved = now != NULL && now->client[0] != '\0' && strcmp(now->client, member->endpoint) != 0;
+		if (member->id == 0 || (now != NULL && !moved))
+			continue;
+		if (!quiet)
+			engine_log(engine, (struct engine_note){.level = 6, .event = "member-left"},
+				   "member %llu at %s %s", (unsigned long long)member->id, member->endpoint,
+				   moved ? "moved" : "left the cluster");
+		close_member(engine, k);
+	}
+	for (uint32_t k = 0; k < membership->count; k++) {
+		const struct kv_member *member = &membership->members[k];
+		if (find_member(engine, member->id) != NULL ||
+		    (member->client[0] == '\0' && !engine->options.only_configured))
+			continue;
+		int r = open_member(engine, member);
+		if (r < 0)
+			result = r;
+		/* Only the first failure is logged. Missing access keys are not logged here, because the program reports them itself. */
+		if (r < 0 && r != -ENOKEY && !engine->members.partial)
+			engine_log(engine, (struct engine_note){.level = 3, .event = "member-unreachable"},
+				   "cannot connect to member %llu at %s: %s; trying again",
+				   (unsigned long long)member->id, member->client, strerror(-r));
+		else if (r == 0 && !quiet)
+			engine_log(engine, (struct engine_note){.level = 6, .event = "member-joined"},
+				   "member %llu at %s belongs to the cluster", (unsigned long long)member->id,
+				   member->client);
+	}
+	engine->members.lacks_keys = result == -ENOKEY;
+	return result;
+}
+
+void engine_configure(struct engine *engine, const struct kv_membership *configured)
+{
+	engine->members.file = *configured;
+	engine->members.file_is_new = true;
+}
+
+/* Switches to the other member list when no member answers, because either list may be out of date. One list comes from the
+ * configuration file, and the other is the membership that the cluster last reported. */
+static void try_others(struct engine *engine)
+{
+	struct members *members = &engine->members;
+	if (members->news_ms == 0)
+		members->news_ms = engine->now_ms; /* the timeout OTHERS_MS starts at the first call of this function */
+	if ((members->known.count == 0 && !members->file_is_new) || engine->now_ms < members->news_ms + OTHERS_MS)
+		return;
+	members->news_ms = engine->now_ms;
+	members->uses_known = !members->uses_known && !members->file_is_new;
+	members->file_is_new = false;
+	members->index = 0; /* accept the next reported membership, whatever its log index */
+	members->partial = connect_to(engine, members->uses_known ? &members->known : &members->file, true) < 0;
+}
+
+/* Returns true if some member has the same id and incarnation in both memberships. A cluster that was founded again has no such member,
+ * because all its incarnations are new. */
+static bool is_same_cluster(const struct kv_membership *before, const struct kv_membership *now)
+{
+	for (uint32_t k = 0; k < now->count; k++) {
+		const struct kv_member *member = kv_membership_find(before, now->members[k].id);
+		if (member != NULL && member->incarnation == now->members[k].incarnation)
+			return true;
+	}
+	return before->index == 0; /* if no earlier membership is known, the cluster counts as the same */
+}
+
+static void confirm(struct engine *engine)
+{
+	struct members *members = &engine->members;
+	if (!is_same_cluster(&members->confirmed_by, &members->heard)) {
+		engine_log(engine, (struct engine_note){.level = 4, .event = "cluster-replaced"},
+			   "the members belong to a cluster that was founded, restored or recovered since they were "
+			   "last heard; writes that were not answered may be lost");
+		watches_forget(engine->watches);
+		session_forget(engine);
+	}
+	members->confirmed_by = members->heard;
+	members->unconfirmed = false;
+}
+
+static bool is_same(const struct kv_membership *a, const struct kv_membership *b)
+{
+	bool same = a->index == b->index && a->count == b->count && a->n_cluster_keys == b->n_cluster_keys &&
+		    memcmp(a->cluster_keys, b->cluster_keys, sizeof a->cluster_keys) == 0;
+	for (uint32_t k = 0; same && k < a->count; k++) {
+		const struct kv_member *one = &a->members[k];
+		const struct kv_member *other = &b->members[k];
+		same = one->id == other->id && one->incarnation == other->incarnation && one->role == other->role &&
+		       strcmp(one->peer, other->peer) == 0 && strcmp(one->client, other->client) == 0;
+	}
+	return same;
+}
+
+void members_follow(struct engine *engine)
+{
+	struct members *members = &engine->members;
+	const struct kv_membership *heard = &members->heard;
+	if (!members->has_heard)
+		return;
+	members->has_heard = false;
+	if (members->heard_from == members->leader)
+		confirm(engine);
+	bool again = members->partial && heard->index == members->index;
+	if (!heard->committed || (heard->index <= members->index && !again))
+		return;
+	members->index = heard->index;
+	members->partial = connect_to(engine, heard, false) < 0;
+	members->uses_known = true;
+	if (is_same(&members->known, heard))
+		return;
+	members->known = *heard;
+	if (engine->options.events.learned != NULL)
+		engine->options.events.learned(engine->options.events.arg, heard);
+}
+
+/* Stores a received membership for members_follow to apply later. Applying it here could close the connection whose frame is being read. */
+static void take_membership(struct members *members, unsigned k, const struct kv_answer_body *answer)
+{
+	struct kv_membership heard = {0};
+	if (answer->answer != KV_ANSWER_OK || !kv_membership_decode(answer->data, answer->size, &heard) ||
+	    heard.count == 0) {
+		if (members->leader == (int)k)
+			/* The leader's release is too old to report the membership, so do not wait for it. */
+			members->unconfirmed = false;
+		return;
+	}
+	if (members->has_heard && members->heard_from == members->leader)
+		return; /* a membership from the leader still waits to be applied, and must not be overwritten */
+	members->heard = heard;
+	members->heard_from = (int)k;
+	members->has_heard = true;
+}
+
+static uint64_t membership_due_ms(const struct members *members)
+{
+	return members->asked_ms + (members->wanted ? ASK_MS : ASK_AGAIN_MS);
+}
+
+/* Asks the leader for the membership. Without a leader all members are asked, because the leader may be a member that this bridge does
+ * not know. */
+static void ask_membership(struct engine *engine, int leader)
+{
+	struct members *members = &engine->members;
+	members->wanted |= leader == MEMBERS_NONE || members->unconfirmed;
+	if (engine->now_ms < membership_due_ms(members))
+		return;
+	members->asked_ms = engine->now_ms;
+	members->wanted = leader == MEMBERS_NONE;
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
+		if (members->all[k].up && (leader == MEMBERS_NONE || leader == (int)k))
+			members->wanted |= !members_ask(engine, k, ID_MEMBERSHIP, KV_REQUEST_MEMBERS,
+							(const uint8_t[]){KV_MEMBERS_WITH_KEYS}, 1);
+}
+
+/* Replies and turns ----------------------------------------------------------------------------------- */
+
+void members_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer)
+{
+	const struct engine_events *events = &engine->options.events;
+	struct question *question = &engine->members.all[member].question;
+	if (id == ID_MEMBERSHIP)
+		take_membership(&engine->members, member, answer);
+	else if (id == ID_LEADER)
+		take_claim(engine, member, answer);
+	if (request_id_type(id) != ID_OWNER)
+		return;
+	if (question->id == (id & ID_REST_MASK))
+		question->type = 0;
+	if (answer->answer == KV_ANSWER_NOT_LEADER || answer->answer == KV_ANSWER_UNKNOWN ||
+	    answer->answer == KV_ANSWER_LOST)
+		members_deny(engine, member);
+	if (events->replied != NULL)
+		events->replied(events->arg, member, id & ID_REST_MASK, answer);
+}
+
+void members_turn(struct engine *engine, bool wanted)
+{
+	int leader = members_leader(engine);
+	if (engine->options.only_configured && !wanted)
+		return;
+	if (!engine->options.only_configured)
+		ask_membership(engine, leader);
+	note_leader(engine, leader);
+	if (leader != MEMBERS_NONE)
+		return;
+	try_others(engine);
+	ask_all(engine, wanted ? ROUND_MS_MAX : ROUND_IDLE_MS_MAX);
+}
+
+uint64_t members_due_ms(const struct engine *engine, bool wanted)
+{
+	const struct members *members = &engine->members;
+	if (engine->options.only_configured && !wanted)
+		return UINT64_MAX;
+	if (members_leader(engine) == MEMBERS_NONE)
+		return members->round_ms + members->round_pause_ms;
+	uint64_t sent_ms = members->all[members->leader].sent_ms;
+	uint64_t due_ms = engine->options.only_configured ? UINT64_MAX : membership_due_ms(members);
+	return wanted && sent_ms != 0 ? min_u64(due_ms, sent_ms + engine->options.silence_ms) : due_ms;
+}
+
+int members_start(struct engine *engine)
+{
+	struct members *members = &engine->members;
+	members->leader = MEMBERS_NONE;
+	members->round_pause_ms = ROUND_MS_MIN;
+	members->file = *engine->options.configured;
+	if (engine->options.remembered != NULL)
+		members->known = *engine->options.remembered;
+	int r = connect_to(engine, &members->file, true);
+	/* missing access keys are not fatal for the bridge, because a reload may supply them */
+	return r == -ENOKEY && !engine->options.only_configured ? 0 : r;
+}
+
+void members_stop(struct engine *engine)
+{
+	(void)connect_to(engine, &(const struct kv_membership){.count = 0}, true);
+}

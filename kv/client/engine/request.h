@@ -1,0 +1,148 @@
+/*
+ * One request of a client on its way through the bridge, and the layout of the ids of requests to members.
+ *
+ * A request belongs to its stream until its answer is handed out, and to the session until its outcome is known. It is freed when it has
+ * left both.
+ */
+#ifndef RAFT_KV_KV_CLIENT_ENGINE_REQUEST_H
+#define RAFT_KV_KV_CLIENT_ENGINE_REQUEST_H
+
+#include "kv/client/base/call.h"
+#include "kv/client/base/memory.h"
+#include "kv/client/engine/deadlines.h"
+#include "common/base/assert.h"
+#include "kv/protocol/request.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct holds_write;
+struct stream;
+struct key_space;
+
+/* The state of a write in the window of the session (session.c). */
+struct window_write {
+	TAILQ_ENTRY(window_write) entry; /* while the write waits for a sequence number */
+	uint64_t sequence;		 /* 0: the write has no number */
+	uint32_t size;			 /* the size of the encoded command */
+	uint16_t copies;		 /* the copies that were sent and are not known to be refused. Saturates, and then never falls again. */
+	bool abandoned : 1;		 /* the client was answered "unknown" */
+	bool voided : 1;		 /* the client was answered a failure, and a no-op has replaced the command */
+	bool in_flight : 1;		 /* a copy of the current epoch is unanswered */
+};
+
+struct request {
+	struct request *next; /* in its stream */
+	/* the request queue of the client's connection; NULL if the connection is gone or no longer needs the answer */
+	struct stream *stream;
+	/* NULL unless the bridge itself makes this write to manage the keys that clients hold as locks. Such a write has no stream and
+	 * no deadline. */
+	struct holds_write *own;
+	union {
+		struct window_write write;
+		struct { /* fields that only reads and status requests use */
+			TAILQ_ENTRY(request) entry;
+			uint64_t id;		/* the id with which the read was last sent; 0: the read is not in flight */
+			uint32_t expected_size; /* the size of the answer, estimated from earlier answers */
+			uint16_t copies;	/* the number of times the read was sent, minus the number of refusals */
+			uint8_t member;		/* the member to which the read was last sent */
+		};
+	};
+	/* the timer for the request's timeout; it runs while the request waits for room in the session, and again while it is there */
+	struct deadline deadline;
+	uint64_t arrived_ms;
+	uint64_t expected; /* for cas, the expected revision; for a hold, the time to wait for the key, in ms */
+	/* the number that the answer to this request carries, usually a revision; its meaning depends on the kind of answer */
+	uint64_t number;
+	uint64_t total; /* the number of keys that a delete by prefix has removed so far */
+	struct line_problem problem;
+	uint8_t *kept; /* a copy of the answer's data, kept until all earlier requests are answered; allocated from the pool */
+	uint32_t kept_size, kept_capacity;
+	uint32_t key_hash; /* A hash of the key, used to make a write wait for earlier reads of that key; 0: not computed yet. */
+	/* the size of the request's payload (a value, transaction steps or a range), which follows the key in bytes[] */
+	uint32_t asked_size;
+	uint32_t value_size; /* the number of bytes sent after the key: asked_size, or 0 once the write is replaced by a no-op */
+	uint32_t notes_size; /* the size of the codec's private data, which is stored at the end of bytes[] */
+	uint32_t capacity;   /* the allocated size of this object, which pool_put needs */
+	/* The fields from timeout_ms to `repeats` are copies of the fields with the same names in struct request_call. */
+	uint32_t timeout_ms;
+	uint8_t kind, operation, type, form;
+	bool repeats;
+	uint8_t answer; /* enum answer_kind */
+	uint16_t key_size;
+	uint8_t cause; /* why a member last refused the request (enum kv_answer); 0: no member has */
+	bool returns;  /* The answer to this write contains stored values. The members keep them until the bridge acknowledges the answer. */
+	bool urgent;   /* the write is sent ahead of all queued writes */
+	bool in_session;
+	bool overdue;	    /* the request has waited a whole timeout for room in the session */
+	uint8_t full;	    /* why the store last had no room for the write (enum full) */
+	bool again;	    /* the read must be sent again (engine.c, rule 3) */
+	bool follows_write; /* an earlier write of the same connection was unanswered when this request arrived */
+	/* The request's timeout counts from a time before its submission. The bridge backdates timeouts while similar requests are
+	 * failing, so that a whole pipeline fails at once. */
+	bool aged;
+	uint8_t bytes[];
+};
+TAILQ_HEAD(request_list, request);
+
+static inline struct request *request_of_write(struct window_write *write)
+{
+	return (struct request *)(void *)((uint8_t *)write - offsetof(struct request, write));
+}
+
+/* Creates a request from a copy of the call and its data, and adds the key space's prefix to the keys. The call must have passed
+ * key_space_allows. Returns NULL if out of memory. */
+struct request *request_new(struct pool *pool, const struct request_call *call, const struct key_space *space);
+
+/* Builds the answer to the request, in the form that the connection's codec takes. */
+static inline struct answer request_answer(const struct request *request, const void *data, uint32_t size)
+{
+	const uint8_t *body = request->bytes + request->key_size;
+	return (struct answer){.kind = (enum answer_kind)request->answer,
+			       .asked = (enum request_kind)request->kind,
+			       .form = request->form,
+			       .number = request->number,
+			       .total = request->total,
+			       .problem = &request->problem,
+			       .data = data,
+			       .size = size,
+			       .body = body,
+			       .body_size = request->asked_size,
+			       .notes = body + request->asked_size,
+			       .notes_size = request->notes_size};
+}
+
+/* Frees the request if neither its stream nor the session holds it. */
+static inline void request_release(struct pool *pool, struct request *request)
+{
+	if (request->in_session || request->stream != NULL)
+		return;
+	if (request->kept != NULL)
+		pool_put(pool, request->kept, request->kept_capacity);
+	pool_put(pool, request, request->capacity);
+}
+
+/* A request to a member has a 64-bit id, whose top three bits are one of these types. The other bits depend on the type. */
+enum request_id_type {
+	ID_MEMBERS = 0,	 /* questions of members.c */
+	ID_REGISTER = 1, /* a request that registers the bridge's session; the low bits of the id hold the session's incarnation */
+	ID_WRITE = 2,	 /* the id holds the session's incarnation (5 bits), an epoch (12 bits) and a sequence number (44 bits) */
+	ID_READ = 3,	 /* the id holds a counter, whose low bits are the read's slot in the engine's table */
+	ID_STATUS = 4,	 /* the low bits of the id count the rounds of status requests */
+	ID_WATCH = 5,	 /* the id holds a counter and the watch's slot (8 bits) */
+	ID_OWNER = 7,	 /* engine_ask */
+};
+#define ID_TYPE_SHIFT 61u
+#define ID_REST_MASK ((UINT64_C(1) << ID_TYPE_SHIFT) - 1)
+
+static inline uint64_t request_id(enum request_id_type type, uint64_t rest)
+{
+	return (uint64_t)type << ID_TYPE_SHIFT | (rest & ID_REST_MASK);
+}
+static inline unsigned request_id_type(uint64_t id)
+{
+	return (unsigned)(id >> ID_TYPE_SHIFT);
+}
+
+#endif

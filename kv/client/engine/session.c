@@ -1,0 +1,735 @@
+/*
+ * Carries writes to the leader and back, in one session of the store. The section "Writes" of bridge/README.md has the reasons.
+ *
+ * A write waits without a number until it is sent for the first time. Numbers are consecutive, and the store applies them without gaps.
+ * So a write that failed before any member appended it gives its number back, or is replaced by a no-op if later writes may be in a log.
+ *
+ *     waiting --sent--> numbered --applied--> gone
+ *        |                 |--- failed, in no log, nor are the later ones --> number given back, gone
+ *        |                 |--- failed, in no log, but later ones may be --> voided: KV_NOTHING in its place
+ *        `--- failed -->   `--- failed, may be in a log --> abandoned: stays and is resent until its outcome is known
+ *
+ * All numbered writes are resent together, in a new epoch. Only the refusal of a copy of the current epoch begins another one, so that one
+ * cause resends them once.
+ */
+#include "kv/client/engine/internal.h"
+
+#include <stdio.h>
+
+/* A session's numbers end here, well before they no longer fit into an id (request.h). Another session is then registered. */
+#define SEQUENCE_END (UINT64_C(1) << 43)
+/* After the cluster has refused a published message, none is sent for this long, because each refusal delays all writes. */
+#define MUTED_MS 1000u
+#define WRITES_ALONE 16	   /* after a marked refusal, this many writes of the stream are sent one at a time */
+#define YIELDED UINT64_MAX /* in session->yielding: the refused write has made way, and waits for the pause to end */
+#define LOST_WAIT_MS 1000u /* a lost session waits at most this long for the answers to its writes in flight */
+
+/* The window: the number of each write, and what became of its copies -------------------------------- */
+
+static void window_init(struct window *window)
+{
+	window->head = window->tail = window->next = 1;
+	TAILQ_INIT(&window->waiting);
+}
+
+static struct window_write *window_find(const struct window *window, uint64_t sequence)
+{
+	return sequence >= window->head && sequence < window->tail ? window->numbered[sequence % WRITES_SENT_MAX]
+								   : NULL;
+}
+
+/* Adds a write at the end of the waiting writes, or with `first` at their head. */
+static void window_push(struct window *window, struct window_write *write, bool first)
+{
+	raft_assert(write->sequence == 0 && write->copies == 0);
+	if (first)
+		TAILQ_INSERT_HEAD(&window->waiting, write, entry);
+	else
+		TAILQ_INSERT_TAIL(&window->waiting, write, entry);
+	window->n_waiting++;
+	window->waiting_bytes += write->size;
+}
+
+static void window_remove(struct window *window, struct window_write *write)
+{
+	raft_assert(write->sequence == 0);
+	TAILQ_REMOVE(&window->waiting, write, entry);
+	window->n_waiting--;
+	window->waiting_bytes -= write->size;
+}
+
+/* Returns the write to be sent next, and numbers it if necessary. Returns NULL if there is none, or if the window is full. */
+static struct window_write *window_next(struct window *window)
+{
+	struct window_write *write;
+	for (; window->next < window->tail; window->next++)
+		if ((write = window_find(window, window->next)) != NULL)
+			return write;
+	write = TAILQ_FIRST(&window->waiting);
+	if (write == NULL || window->tail - window->head >= WRITES_SENT_MAX || window->tail >= SEQUENCE_END)
+		return NULL;
+	if (window->tail > window->head && window->numbered_bytes + write->size > WRITES_SENT_BYTES_MAX)
+		return NULL; /* an empty window takes a write of any size */
+	window_remove(window, write);
+	write->sequence = window->tail++;
+	window->numbered[write->sequence % WRITES_SENT_MAX] = write;
+	window->numbered_bytes += write->size;
+	return write;
+}
+
+static void window_sent(struct window *window, struct window_write *write)
+{
+	raft_assert(write->sequence == window->next && !write->in_flight);
+	if (write->copies < UINT16_MAX)
+		write->copies++;
+	write->in_flight = true;
+	window->n_in_flight++;
+	window->next++;
+}
+
+/* The copy that was sent in `epoch` is no longer in flight, but may be in a log. Returns true if it was of the current epoch. */
+static bool window_doubt(struct window *window, struct window_write *write, uint64_t epoch)
+{
+	if (epoch != window->epoch || !write->in_flight)
+		return false;
+	window->n_in_flight--;
+	write->in_flight = false;
+	return true;
+}
+
+/* The copy that was sent in `epoch` has had no effect. Returns true if it was of the current epoch. */
+static bool window_reject(struct window *window, struct window_write *write, uint64_t epoch)
+{
+	if (write->copies > 0 && write->copies < UINT16_MAX)
+		write->copies--;
+	return window_doubt(window, write, epoch);
+}
+
+/* The writes from `first` on were not sent after all. */
+static void window_unsend(struct window *window, uint64_t first)
+{
+	struct window_write *write;
+	while (window->next > first)
+		if ((write = window_find(window, --window->next)) != NULL)
+			(void)window_reject(window, write, window->epoch);
+}
+
+static void window_restart(struct window *window)
+{
+	struct window_write *write;
+	for (uint64_t sequence = window->head; sequence < window->tail && window->n_in_flight > 0; sequence++)
+		if ((write = window_find(window, sequence)) != NULL)
+			(void)window_doubt(window, write, window->epoch);
+	window->epoch++;
+	window->next = window->head;
+}
+
+static void unnumber(struct window *window, struct window_write *write)
+{
+	raft_assert(window_find(window, write->sequence) == write);
+	(void)window_doubt(window, write, window->epoch);
+	window->numbered[write->sequence % WRITES_SENT_MAX] = NULL;
+	window->numbered_bytes -= write->size;
+	write->sequence = 0;
+}
+
+/* The write was applied, and leaves the window. */
+static void window_done(struct window *window, struct window_write *write)
+{
+	unnumber(window, write);
+	while (window->head < window->tail && window->numbered[window->head % WRITES_SENT_MAX] == NULL)
+		window->head++;
+	window->next = max_u64(window->next, window->head);
+}
+
+/* Frees the newest number. Its write waits again if it is in no log and its client is not answered yet. Any other write is returned. */
+static struct window_write *window_pop(struct window *window)
+{
+	struct window_write *write = window_find(window, window->tail - 1);
+	if (write != NULL)
+		unnumber(window, write);
+	window->next = min_u64(window->next, --window->tail);
+	if (write == NULL || write->copies > 0 || write->voided || write->abandoned)
+		return write;
+	window_push(window, write, true);
+	return NULL;
+}
+
+/* Returns the write with the newest number if no copy of it can be in a log, so that its number can be used again. */
+static const struct window_write *window_spare(const struct window *window)
+{
+	const struct window_write *write = window_find(window, window->tail - 1);
+	return write != NULL && write->copies == 0 ? write : NULL;
+}
+
+enum window_verdict {
+	WINDOW_FAILED,	/* the write has left the window, and no copy is or will be in a log */
+	WINDOW_VOIDED,	/* the write has failed likewise, but a no-op must use its number */
+	WINDOW_UNKNOWN, /* the write may be applied, and stays in the window until that is known */
+};
+
+/* Decides what the client of a failed write is told. */
+static enum window_verdict window_expire(struct window *window, struct window_write *write)
+{
+	const struct window_write *spare;
+	raft_assert(!write->abandoned && !write->voided);
+	if (write->copies > 0) {
+		write->abandoned = true;
+		return WINDOW_UNKNOWN;
+	}
+	while (write->sequence != 0 && (spare = window_spare(window)) != NULL && !spare->voided && !spare->abandoned)
+		(void)window_pop(window);
+	if (write->sequence != 0) {
+		write->voided = true;
+		return WINDOW_VOIDED;
+	}
+	window_remove(window, write);
+	return WINDOW_FAILED;
+}
+
+/* The members have forgotten the session. They applied its writes in order and without gaps. So from the first write that surely was not
+ * applied, none was, and no copy of those is in doubt any more. */
+static void window_settle(struct window *window)
+{
+	bool unapplied = false;
+	for (uint64_t sequence = window->head; sequence < window->tail; sequence++) {
+		struct window_write *write = window_find(window, sequence);
+		unapplied |= write != NULL && write->copies == 0;
+		if (write == NULL || !unapplied)
+			continue;
+		(void)window_doubt(window, write, window->epoch);
+		write->copies = 0;
+	}
+}
+
+/* Frees all numbers, and returns the writes that cannot wait again (window_pop). Call it until it returns NULL. */
+static struct window_write *window_forget(struct window *window)
+{
+	struct window_write *write;
+	while (window->tail > window->head)
+		if ((write = window_pop(window)) != NULL)
+			return write;
+	window->head = window->tail = window->next = 1;
+	window->epoch++;
+	raft_assert(window->n_in_flight == 0 && window->numbered_bytes == 0);
+	return NULL;
+}
+
+/* Submitting and failing ------------------------------------------------------------------------------- */
+
+static const struct line_problem unknown = {.error = LINE_E_UNKNOWN,
+					    .text = "no answer within request_timeout_ms; the write may have been "
+						    "applied, or may be later: read the key before you write it again"};
+
+void session_start(struct engine *engine)
+{
+	engine->session.nonce = engine->options.nonce;
+	window_init(&engine->session.window);
+}
+
+/* Frees a write that has left the window, unless its stream still holds it. */
+static void end_write(struct engine *engine, struct window_write *write)
+{
+	request_of_write(write)->in_session = false;
+	request_release(engine->options.pool, request_of_write(write));
+}
+
+void session_stop(struct engine *engine)
+{
+	struct window *window = &engine->session.window;
+	struct window_write *write;
+	while ((write = window_forget(window)) != NULL)
+		end_write(engine, write);
+	while ((write = TAILQ_FIRST(&window->waiting)) != NULL) {
+		window_remove(window, write);
+		end_write(engine, write);
+	}
+}
+
+void session_submit(struct engine *engine, struct request *request)
+{
+	struct session *session = &engine->session;
+	if (engine->now_ms < session->muted_until_ms && request->operation == KV_TRANSACTION)
+		(void)kv_steps_mute(request->bytes, request->asked_size);
+	request->write.size = KV_COMMAND_HEADER_SIZE + request->key_size + request->value_size;
+	request->in_session = true;
+	window_push(&session->window, &request->write, request->urgent);
+	if (request->own == NULL)
+		timeouts_start(engine, request);
+	session->n_returning += request->returns;
+	engine->counters.submitted[REQUEST_WRITE]++;
+}
+
+void session_withdraw(struct engine *engine, struct request *request)
+{
+	deadline_clear(&request->deadline);
+	request->in_session = false;
+	window_remove(&engine->session.window, &request->write);
+	engine->session.n_returning -= request->returns;
+	engine->counters.submitted[REQUEST_WRITE]--;
+}
+
+/* Replaces a numbered write by a no-op, because the members accept no gap in the numbers. If an earlier copy of the write was applied,
+ * the members answer the no-op with the result of that copy. */
+static void make_nothing(struct engine *engine, struct request *request)
+{
+	engine->session.window.numbered_bytes -= request->write.size - KV_COMMAND_HEADER_SIZE;
+	request->write.size = KV_COMMAND_HEADER_SIZE;
+	request->write.voided = request->write.voided || request->write.copies == 0;
+	request->operation = KV_NOTHING;
+	request->expected = 0;
+	request->key_size = 0;
+	request->value_size = 0;
+}
+
+void session_fail(struct engine *engine, struct request *request, uint8_t cause)
+{
+	enum window_verdict verdict = window_expire(&engine->session.window, &request->write);
+	request_fail(engine, request, verdict == WINDOW_UNKNOWN ? unknown : failure_of(engine, request, cause));
+	if (verdict == WINDOW_VOIDED)
+		make_nothing(engine, request);
+	else if (verdict == WINDOW_FAILED)
+		end_write(engine, &request->write);
+}
+
+/* Sending ---------------------------------------------------------------------------------------------- */
+
+static uint64_t nonce_of(const struct session *session)
+{
+	return RAFT_LEVEL_MAX < KV_COMMAND_LEVEL_NONCE || session->plain ? 0 : session->nonce;
+}
+
+static bool add_register(struct engine *engine, unsigned leader)
+{
+	struct session *session = &engine->session;
+	struct kv_command command = {.operation = KV_REGISTER, .expected = session->nonce, .nonce = nonce_of(session)};
+	uint8_t *body = members_add(engine, leader, request_id(ID_REGISTER, session->incarnation), KV_REQUEST_COMMAND,
+				    (uint32_t)kv_command_size(&command));
+	session->registers = body != NULL;
+	if (body != NULL)
+		kv_command_encode(&command, body);
+	return body != NULL;
+}
+
+bool session_add(struct engine *engine, unsigned leader)
+{
+	struct session *session = &engine->session;
+	struct window *window = &session->window;
+	struct lane *lane = &engine->lanes[REQUEST_WRITE];
+	struct window_write *write;
+	if (window_is_empty(window) || session->lost != SESSION_KNOWN || session->registers ||
+	    engine->members.unconfirmed || engine->now_ms < lane->paused_until_ms)
+		return true;
+	if (window->n_in_flight == 0)
+		lane->progress_ms = engine->now_ms;
+	if (session->id == 0)
+		return add_register(engine, leader);
+	uint64_t id = request_id(ID_WRITE, (session->incarnation & 31) << 56 | (window->epoch & 0xfff) << 44);
+	struct kv_command command = {.session = session->id, .acknowledged = window->head, .nonce = nonce_of(session)};
+	while ((write = window_next(window)) != NULL) {
+		const struct request *request = request_of_write(write);
+		uint8_t *body = members_add(engine, leader, id | write->sequence, KV_REQUEST_COMMAND, write->size);
+		if (body == NULL)
+			return false;
+		command.operation = request->operation;
+		command.sequence = write->sequence;
+		command.expected = request->expected;
+		command.key = request->bytes;
+		command.key_size = request->key_size;
+		command.value = request->bytes + request->key_size;
+		command.value_size = request->value_size;
+		kv_command_encode(&command, body);
+		window_sent(window, write);
+	}
+	return true;
+}
+
+void session_unsend(struct engine *engine, uint64_t first)
+{
+	engine->session.registers = false; /* registering twice does no harm */
+	window_unsend(&engine->session.window, first);
+}
+
+static void restart_writes(struct engine *engine)
+{
+	window_restart(&engine->session.window);
+	engine->session.registers = false;
+	engine->lanes[REQUEST_WRITE].progress_ms = engine->now_ms;
+	engine->counters.restarts++;
+}
+
+/* Sends all unanswered writes again after a pause. */
+static void pause_writes(struct engine *engine)
+{
+	restart_writes(engine);
+	lane_pause(&engine->lanes[REQUEST_WRITE], engine->now_ms);
+}
+
+/* Pacing ---------------------------------------------------------------------------------------------- */
+
+/* A write of 50 bytes can make every member rewrite a megabyte, or wait because a quota is nearly full. That delays all later writes of the
+ * session, so the leader marks its reply. Each mark halves the number of writes that the stream may have in flight, and each other
+ * success adds one. So a stream has one or two such writes in flight, however many cheap ones are between them. */
+static void pace(struct stream *stream, const struct kv_answer_body *answer)
+{
+	if (answer->pace)
+		stream->write_limit = answer->answer == KV_ANSWER_BUSY ? -WRITES_ALONE : stream->write_limit / 2;
+	else if (answer->answer == KV_ANSWER_OK && stream->write_limit < REQUESTS_MAX)
+		stream->write_limit++;
+}
+
+/* Lets the writes of other streams overtake a write that the leader has refused and marked (session->yielding). That is possible once
+ * neither this write nor a later one can be in a log. A stream with such a write keeps only its oldest request in the session, behind the
+ * writes of other streams. These need not wait for the end of the pause. */
+static void make_way(struct engine *engine)
+{
+	struct window *window = &engine->session.window;
+	struct lane *lane = &engine->lanes[REQUEST_WRITE];
+	struct window_queue last = TAILQ_HEAD_INITIALIZER(last);
+	struct window_write *write, *kept = NULL;
+	while (window_spare(window) != NULL)
+		if ((write = window_pop(window)) != NULL)
+			end_write(engine, write);
+	if (window->tail > engine->session.yielding)
+		return;
+	engine->session.yielding = YIELDED;
+	while ((write = kept != NULL ? TAILQ_NEXT(kept, entry) : TAILQ_FIRST(&window->waiting)) != NULL) {
+		struct request *request = request_of_write(write);
+		if (request->stream == NULL || request->stream->write_limit > 0) {
+			kept = write;
+			lane->paused_until_ms = 0;
+		} else if (request != request->stream->head) {
+			stream_take_back(request);
+		} else {
+			TAILQ_REMOVE(&window->waiting, write, entry);
+			TAILQ_INSERT_TAIL(&last, write, entry);
+		}
+	}
+	TAILQ_CONCAT(&window->waiting, &last, entry);
+}
+
+/* A new session ---------------------------------------------------------------------------------------- */
+
+/* Moves the writes to a new session, because the old session is no longer valid or has run out of sequence numbers. Writes that may have
+ * been applied in the old session are answered with "unknown". */
+static void leave_session(struct engine *engine)
+{
+	static const char *const why[] = {
+		[SESSION_KNOWN] = "has no numbers left",
+		[SESSION_EXPIRED] = "has expired",
+		[SESSION_BROKEN] = "does not fit what the members know of it",
+		[SESSION_FOREIGN] = "belongs to the cluster as it was before",
+	};
+	struct session *session = &engine->session;
+	struct window_write *write;
+	if (session->lost == SESSION_EXPIRED)
+		window_settle(&session->window);
+	while ((write = window_forget(&session->window)) != NULL) {
+		request_fail(engine, request_of_write(write), unknown);
+		end_write(engine, write);
+	}
+	engine_log(engine, (struct engine_note){.level = 5, .event = "session-expired"},
+		   "session %llu %s; registering another", (unsigned long long)session->id, why[session->lost]);
+	if (session->lost == SESSION_FOREIGN || session->lost == SESSION_BROKEN)
+		holds_forget(engine->holds);
+	session->lost = SESSION_KNOWN;
+	session->id = session->yielding = 0;
+	session->incarnation++;
+	session->nonce += UINT64_C(0x9e3779b97f4a7c15);
+	session->plain = session->registers = false;
+}
+
+/* Leaves the session, because another bridge may get the same session number in the new cluster. */
+void session_forget(struct engine *engine)
+{
+	if (engine->session.id == 0)
+		return;
+	engine->session.lost = SESSION_FOREIGN;
+	leave_session(engine);
+}
+
+void session_follow_leader(struct engine *engine)
+{
+	restart_writes(engine);
+	if (engine->session.lost != SESSION_KNOWN)
+		leave_session(engine);
+}
+
+void session_turn(struct engine *engine)
+{
+	struct session *session = &engine->session;
+	struct lane *lane = &engine->lanes[REQUEST_WRITE];
+	const struct window *window = &session->window;
+	if ((window->n_in_flight > 0 || session->registers) && lane_is_stuck(engine, lane, members_leader(engine)))
+		restart_writes(engine);
+	if (window->head >= SEQUENCE_END ||
+	    (session->lost != SESSION_KNOWN &&
+	     (window->n_in_flight == 0 || engine->now_ms >= lane->progress_ms + LOST_WAIT_MS)))
+		leave_session(engine);
+	if (engine->now_ms >= lane->paused_until_ms)
+		session->yielding = 0; /* the refused write is resent now, so other writes can overtake it only after it is refused again */
+	if (session->yielding != 0)
+		make_way(engine);
+}
+
+/* Writes that were applied ----------------------------------------------------------------------------- */
+
+/* Answers a finished transaction and returns false. A transaction that repeats until no keys remain (request->repeats) may be
+ * unfinished: it is then submitted again, and the function returns true. */
+static bool finish_transaction(struct engine *engine, struct request *request, const struct kv_answer_body *answer)
+{
+	static const struct line_problem gone = {
+		.error = LINE_E_UNKNOWN,
+		.text = "the transaction was executed, but the members no longer know its results; read its keys"};
+	struct kv_results results;
+	struct kv_result result;
+	if (answer->status == KV_RESULTS_GONE || !kv_results_decode(answer->data, answer->size, &results)) {
+		request_fail(engine, request, gone);
+		return false;
+	}
+	if (request->repeats && answer->status == KV_DONE && kv_results_next(&results, &result)) {
+		request->total += (uint64_t)result.number;
+		if (result.more && request->stream != NULL && request->operation == KV_TRANSACTION) {
+			request->write = (struct window_write){.sequence = 0};
+			request->arrived_ms = engine->now_ms;
+			request->cause = 0;
+			session_submit(engine, request);
+			return true;
+		}
+	}
+	request->number = answer->number;
+	request->answer = answer->status == KV_DONE ? ANSWER_RESULTS : ANSWER_CHECK_FAILED;
+	request_finish(engine, request, answer->data, answer->size);
+	return false;
+}
+
+static void finish_write(struct engine *engine, struct request *request, const struct kv_answer_body *answer)
+{
+	struct lane *lane = &engine->lanes[REQUEST_WRITE];
+	lane_worked(lane, request->write.sequence == engine->session.window.head, engine->now_ms);
+	window_done(&engine->session.window, &request->write);
+	if (request->answer == ANSWER_NONE && answer->status >= KV_DONE) {
+		if (finish_transaction(engine, request, answer))
+			return;
+	} else if (request->operation == KV_NOTHING && answer->number == 0) {
+		/* the no-op that replaced the write was applied, so the write itself never was */
+		request_fail(engine, request, failure_of(engine, request, CAUSE_STORE_FULL));
+	} else if (request->answer == ANSWER_NONE) {
+		request->number = answer->number;
+		request->answer = answer->status == KV_OK	   ? ANSWER_OK
+				  : answer->status == KV_NOT_FOUND ? ANSWER_NOT_FOUND
+								   : ANSWER_MISMATCH;
+		request_finish(engine, request, NULL, 0);
+	}
+	end_write(engine, &request->write);
+}
+
+/* Writes that were refused ----------------------------------------------------------------------------- */
+
+/* Notes that one copy of the write has had no effect. Returns true if all unanswered writes must be sent again. */
+static bool reject_write(struct engine *engine, struct request *request, uint64_t epoch, uint8_t cause)
+{
+	bool current = window_reject(&engine->session.window, &request->write, epoch);
+	request->cause = engine->lanes[REQUEST_WRITE].refusal = cause;
+	/* The client was already told "unknown", and now every copy has been refused. Replace the write by a no-op, so that it cannot
+	 * take effect much later. */
+	if (request->write.abandoned && request->write.copies == 0)
+		make_nothing(engine, request);
+	return current;
+}
+
+/* Handles a write that will never be accepted. A no-op replaces it, because the members would otherwise refuse it and all later writes for
+ * ever. A transaction that publishes messages is first retried without them, because clusters below KV_COMMAND_LEVEL_MESSAGE refuse them. */
+static void refuse_write(struct engine *engine, struct request *request, uint64_t epoch)
+{
+	static const struct line_problem taken_before = {
+		.error = LINE_E_UNKNOWN,
+		.text = "a member refused the write, but an earlier leader may have taken it: read the key before "
+			"you write it again"};
+	/* A write that times out later must not blame this refusal, so the cause is "not the leader", which has no error of its own. */
+	if (reject_write(engine, request, epoch, KV_ANSWER_NOT_LEADER))
+		pause_writes(engine);
+	bool in_doubt = request->write.copies > 0;
+	if (!in_doubt && request->operation == KV_TRANSACTION && kv_steps_mute(request->bytes, request->asked_size)) {
+		engine->session.muted_until_ms = engine->now_ms + MUTED_MS;
+		return;
+	}
+	request_fail(engine, request, in_doubt ? taken_before : failure_of(engine, request, KV_ANSWER_BAD_REQUEST));
+	request->write.abandoned = request->write.abandoned || in_doubt;
+	make_nothing(engine, request);
+}
+
+/* Fails a write at once because the store is full. Waiting would hold up the deletes that follow it. */
+static void take_store_full(struct engine *engine, struct request *request, uint64_t epoch,
+			    const struct kv_answer_body *answer)
+{
+	request->full = answer->size > 0 ? FULL_QUOTA : FULL_STORE;
+	if (answer->status == KV_FULL_NO_TIME)
+		request->full = FULL_NO_TIME;
+	/* Resend the later writes without a pause, because they may come from an application whose quota is not full. */
+	if (reject_write(engine, request, epoch, CAUSE_STORE_FULL))
+		restart_writes(engine);
+	if (request->write.copies > 0)
+		make_nothing(engine, request);
+	else if (!request->write.voided)
+		session_fail(engine, request, CAUSE_STORE_FULL);
+}
+
+/* Handles a write that the leader has refused for now: all writes are retried after a pause. */
+static void take_no_room(struct engine *engine, struct request *request, uint64_t epoch, uint8_t cause)
+{
+	const struct lane *lane = &engine->lanes[REQUEST_WRITE];
+	if (reject_write(engine, request, epoch, cause))
+		pause_writes(engine);
+	if (request->write.copies > 0 || !deadline_is_set(&request->deadline))
+		return;
+	/* While the disk stays full, writes fail at once, so that reads go on. */
+	bool stays_full = cause == KV_ANSWER_DISK_FULL && lane->failed;
+	/* A write that returns stored values may be refused only because earlier such writes are pending. It gets more time if they
+	 * succeed. */
+	request->aged |= request->returns && !stays_full;
+	/* The write also fails early if a retry could not be answered in time, because its client would then be told "unknown". Only the
+	 * deadline moves here, because the rest of this frame may refuse later writes too. */
+	if (stays_full || request->deadline.ms <= lane_next_answer_ms(lane, engine->now_ms))
+		deadlines_set(&engine->deadlines, &request->deadline, engine->now_ms);
+}
+
+/* Handles an answer that shows that the members' state of the session is wrong, or that another bridge has the same session id. That can
+ * happen after the cluster was founded again. */
+static void break_session(struct engine *engine, struct request *request, uint64_t epoch, const char *why)
+{
+	struct session *session = &engine->session;
+	if (session->lost == SESSION_KNOWN)
+		engine_log(engine, (struct engine_note){.level = 3, .event = "session-broken"},
+			   "session %llu: the members refuse write %llu, because %s; registering another session",
+			   (unsigned long long)session->id, (unsigned long long)request->write.sequence, why);
+	(void)reject_write(engine, request, epoch, KV_ANSWER_OK); /* nothing is resent, because the session will be replaced */
+	session->lost = SESSION_BROKEN;
+}
+
+static void take_executed(struct engine *engine, struct request *request, uint64_t epoch,
+			  const struct kv_answer_body *answer)
+{
+	struct session *session = &engine->session;
+	switch ((enum kv_status)answer->status) { /* kv_reply_decode refuses other values */
+	case KV_OK:
+	case KV_NOT_FOUND:
+	case KV_CAS_MISMATCH:
+	case KV_DONE:
+	case KV_CHECK_FAILED:
+	case KV_RESULTS_GONE:
+		if (session->yielding == YIELDED) /* The write has made room, so the writes that yield need not wait for the pause to end. */
+			engine->lanes[REQUEST_WRITE].paused_until_ms = 0;
+		finish_write(engine, request, answer);
+		break;
+	case KV_NO_SESSION:
+		(void)reject_write(engine, request, epoch, KV_ANSWER_OK); /* nothing is resent, because the session will be replaced */
+		if (session->lost == SESSION_KNOWN)
+			session->lost = SESSION_EXPIRED;
+		break;
+	case KV_OUT_OF_ORDER: /* an earlier write was refused or did not reach the log; `number` is the write that the members expect */
+		if (epoch == session->window.epoch && request->write.in_flight &&
+		    (answer->number < session->window.head || answer->number > request->write.sequence))
+			break_session(engine, request, epoch,
+				      "they expect one that was answered already, or a later one");
+		else
+			take_no_room(engine, request, epoch, KV_ANSWER_BUSY);
+		break;
+	case KV_WINDOW_FULL:
+		take_no_room(engine, request, epoch, KV_ANSWER_BUSY);
+		break;
+	case KV_ALREADY_ACKNOWLEDGED:
+		break_session(engine, request, epoch, "another client uses the session and has acknowledged it");
+		break;
+	case KV_BAD_COMMAND:
+		refuse_write(engine, request, epoch);
+		break;
+	}
+}
+
+/* Replies ---------------------------------------------------------------------------------------------- */
+
+static void take_write(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer)
+{
+	struct session *session = &engine->session;
+	struct window *window = &session->window;
+	struct window_write *write = window_find(window, id & ((UINT64_C(1) << 44) - 1));
+	if (((id >> 56) & 31) != (session->incarnation & 31) || write == NULL)
+		return; /* the write belongs to an earlier session, or is answered already */
+	struct request *request = request_of_write(write);
+	/* An id holds only the low 12 bits of the epoch. They are enough to tell whether the reply belongs to the current epoch. */
+	uint64_t epoch = ((id >> 44) & 0xfff) == (window->epoch & 0xfff) ? window->epoch : window->epoch - 1;
+	if (request->stream != NULL)
+		pace(request->stream, answer);
+	switch ((enum kv_answer)answer->answer) {
+	case KV_ANSWER_OK:
+		/* Resend reads that went to another member. That member may have executed them before this write, and answers from
+		 * different members arrive in any order. */
+		if (engine->reads.n_in_flight > 0 && member != engine->reads.member)
+			reads_restart(engine, &engine->reads, MEMBERS_NONE);
+		take_executed(engine, request, epoch, answer);
+		break;
+	case KV_ANSWER_NOT_LEADER:
+		if (reject_write(engine, request, epoch, KV_ANSWER_NOT_LEADER))
+			members_deny(engine, member);
+		break;
+	case KV_ANSWER_UNKNOWN:
+		if (window_doubt(window, write, epoch))
+			members_deny(engine, member);
+		break;
+	case KV_ANSWER_DISK_FULL:
+	case KV_ANSWER_BUSY:
+	case KV_ANSWER_NOT_READY:
+		if (answer->pace && answer->answer == KV_ANSWER_BUSY && epoch == window->epoch)
+			session->yielding = write->sequence;
+		if (answer->answer == KV_ANSWER_DISK_FULL && answer->number == KV_FULL_STORE)
+			take_store_full(engine, request, epoch, answer);
+		else
+			take_no_room(engine, request, epoch, answer->answer);
+		break;
+	case KV_ANSWER_BAD_REQUEST:
+		refuse_write(engine, request, epoch);
+		break;
+	case KV_ANSWER_NOT_FOUND:
+	case KV_ANSWER_LOST:
+	case KV_ANSWER_REFUSED:
+		break; /* a member never gives these answers to a write, so they are ignored */
+	}
+}
+
+static void take_register(struct engine *engine, unsigned member, const struct kv_answer_body *answer)
+{
+	struct session *session = &engine->session;
+	struct lane *lane = &engine->lanes[REQUEST_WRITE];
+	struct window_write *write;
+	session->registers = false;
+	if (answer->answer == KV_ANSWER_DISK_FULL || answer->answer == KV_ANSWER_BUSY)
+		/* if the writes that wait for the session's registration time out, they report this refusal as the cause */
+		lane->refusal = answer->answer;
+	if (answer->answer == KV_ANSWER_OK && answer->status == KV_OK && answer->number != 0) {
+		session->id = answer->number;
+		engine->counters.sessions++;
+		lane->n_pauses = lane->n_resends = 0;
+		engine_log(engine, (struct engine_note){.level = 6, .event = "session-registered"},
+			   "registered session %llu", (unsigned long long)session->id);
+	} else if (answer->answer == KV_ANSWER_REFUSED) { /* this host's access key does not allow writing */
+		(void)snprintf(session->denied, sizeof session->denied, "the member refused the request: %.*s",
+			       (int)answer->size, (const char *)answer->data);
+		while ((write = TAILQ_FIRST(&session->window.waiting)) != NULL)
+			session_fail(engine, request_of_write(write), KV_ANSWER_REFUSED);
+	} else if (answer->answer == KV_ANSWER_NOT_LEADER || answer->answer == KV_ANSWER_UNKNOWN) {
+		members_deny(engine, member);
+	} else if (answer->answer == KV_ANSWER_BAD_REQUEST && !session->plain) {
+		session->plain = true; /* register again without a nonce, because the cluster's feature level does not support nonces */
+	} else {
+		pause_writes(engine);
+	}
+}
+
+void session_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer)
+{
+	if (request_id_type(id) == ID_WRITE)
+		take_write(engine, member, id, answer);
+	else if (id == request_id(ID_REGISTER, engine->session.incarnation) && engine->session.id == 0)
+		take_register(engine, member, answer);
+}

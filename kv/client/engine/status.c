@@ -1,0 +1,106 @@
+/* The answer to a client's `status`: asks every member for its facts, and writes one line of text for each member. */
+#include "kv/client/engine/internal.h"
+
+#include "common/base/role.h"
+
+#include <stdio.h>
+
+#define STATUS_WAIT_MS 500U
+#define STATUS_TEXT_MAX ((size_t)RAFT_MEMBERS_MAX * 512U)
+
+void status_submit(struct engine *engine, struct request *request)
+{
+	struct status *status = &engine->status;
+	TAILQ_INSERT_TAIL(&status->requests, request, entry);
+	request->in_session = true;
+	if (request != TAILQ_FIRST(&status->requests))
+		return;
+	status->round++;
+	status->deadline_ms = engine->now_ms + STATUS_WAIT_MS;
+	memset(status->answered, 0, sizeof status->answered);
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
+		/* A failure of members_ask is ignored, because the status then shows that member as unreachable or silent. */
+		if (engine->members.all[k].id != 0)
+			(void)members_ask(engine, k, request_id(ID_STATUS, status->round), KV_REQUEST_STATUS, NULL, 0);
+}
+
+void status_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer)
+{
+	struct status *status = &engine->status;
+	if ((id & ID_REST_MASK) == status->round && answer->answer == KV_ANSWER_OK)
+		status->answered[member] |= kv_status_decode(answer->data, answer->size, &status->members[member]);
+}
+
+static int write_member(const struct kv_member_status *s, char *text, size_t size)
+{
+	return snprintf(text, size,
+			"member %llu %s term %llu leader %llu commit %llu applied %llu last %llu keys %llu "
+			"state_hash %016llx store_bytes %llu rss_bytes %llu pid %llu uptime_ms %llu\n",
+			(unsigned long long)s->id, raft_role_name(s->role), (unsigned long long)s->term,
+			(unsigned long long)s->leader, (unsigned long long)s->commit, (unsigned long long)s->applied,
+			(unsigned long long)s->last, (unsigned long long)s->keys, (unsigned long long)s->state_hash,
+			(unsigned long long)s->store_bytes, (unsigned long long)s->rss_bytes,
+			(unsigned long long)s->pid, (unsigned long long)s->uptime_ms);
+}
+
+static size_t write_text(const struct engine *engine, char text[STATUS_TEXT_MAX])
+{
+	const struct status *status = &engine->status;
+	size_t len = 0;
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
+		const struct member *member = &engine->members.all[k];
+		if (member->id == 0)
+			continue;
+		int n = status->answered[k]
+				? write_member(&status->members[k], text + len, STATUS_TEXT_MAX - len)
+				: snprintf(text + len, STATUS_TEXT_MAX - len, "member %llu %s\n",
+					   (unsigned long long)member->id, member->up ? "silent" : "unreachable");
+		raft_assert(n > 0 && (size_t)n + sizeof "OK\n" < STATUS_TEXT_MAX - len);
+		len += (size_t)n;
+	}
+	memcpy(text + len, "OK\n", sizeof "OK\n");
+	return len + 3;
+}
+
+/* Returns the status of the leader, or else of the member that has applied most. Returns NULL if no member has answered. */
+static const struct kv_member_status *find_newest(const struct status *status)
+{
+	const struct kv_member_status *newest = NULL;
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
+		const struct kv_member_status *member = &status->members[k];
+		if (!status->answered[k])
+			continue;
+		if (member->role == RAFT_LEADER && member->leader == member->id)
+			return member;
+		if (newest == NULL || member->applied > newest->applied)
+			newest = member;
+	}
+	return newest;
+}
+
+/* Answers the waiting requests once every connected member has answered, or the deadline has passed. */
+void status_turn(struct engine *engine)
+{
+	struct status *status = &engine->status;
+	char text[STATUS_TEXT_MAX];
+	uint8_t facts[KV_STATUS_SIZE];
+	struct request *request;
+	if (TAILQ_EMPTY(&status->requests))
+		return;
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
+		if (engine->members.all[k].up && !status->answered[k] && engine->now_ms < status->deadline_ms)
+			return;
+	const struct kv_member_status *newest = find_newest(status);
+	if (newest != NULL)
+		kv_status_encode(facts, newest);
+	size_t size = write_text(engine, text);
+	while ((request = TAILQ_FIRST(&status->requests)) != NULL) {
+		TAILQ_REMOVE(&status->requests, request, entry);
+		request->in_session = false;
+		request->answer = ANSWER_TEXT;
+		if (request->type == STATUS_CALL_FACTS)
+			request_finish(engine, request, facts, newest != NULL ? sizeof facts : 0);
+		else
+			request_finish(engine, request, (const uint8_t *)text, (uint32_t)size);
+	}
+}

@@ -1,0 +1,179 @@
+/* When requests are sent again, when they are given up, and what their clients are then told. */
+#include "kv/client/engine/internal.h"
+
+#include <stdio.h>
+
+#define PAUSE_MS_MIN 5U /* the pause before requests are sent again after a member has answered "try again" */
+#define PAUSE_MS_MAX 50U
+#define RESEND_MS_MIN 1000U /* requests are sent again after this time without progress */
+#define RESEND_MS_MAX 8000U
+
+/* Sending again ---------------------------------------------------------------------------------------- */
+
+static uint64_t pause_of(const struct lane *lane)
+{
+	return min_u64(PAUSE_MS_MIN << lane->n_pauses, PAUSE_MS_MAX);
+}
+
+void lane_pause(struct lane *lane, uint64_t now_ms)
+{
+	lane->paused_until_ms = now_ms + pause_of(lane);
+	lane->n_pauses += pause_of(lane) < PAUSE_MS_MAX;
+}
+
+uint64_t lane_next_answer_ms(const struct lane *lane, uint64_t now_ms)
+{
+	return now_ms < lane->paused_until_ms ? lane->paused_until_ms + pause_of(lane) : now_ms;
+}
+
+/* Asks the member for a sign of life if the requests make no progress. If the stall continues, they are sent again, because a member may
+ * drop answers when its queues are full. */
+bool lane_is_stuck(struct engine *engine, struct lane *lane, int member)
+{
+	uint64_t resend_ms = RESEND_MS_MIN << lane->n_resends;
+	if (member == MEMBERS_NONE)
+		return false;
+	if (engine->now_ms >= lane->progress_ms + (engine->options.silence_ms / 2))
+		members_poke(engine, (unsigned)member);
+	if (engine->now_ms < lane->progress_ms + resend_ms)
+		return false;
+	lane->n_resends += resend_ms < RESEND_MS_MAX;
+	lane->progress_ms = engine->now_ms;
+	return true;
+}
+
+uint64_t lane_due_ms(const struct engine *engine, const struct lane *lane, bool in_flight)
+{
+	uint64_t now_ms = engine->now_ms, poke_ms = (engine->options.silence_ms / 2) + 1;
+	uint64_t due_ms = lane->paused_until_ms > now_ms ? lane->paused_until_ms : UINT64_MAX;
+	if (!in_flight)
+		return due_ms;
+	return min_u64(due_ms, lane->progress_ms + poke_ms > now_ms ? lane->progress_ms + poke_ms : now_ms + poke_ms);
+}
+
+/* Errors ----------------------------------------------------------------------------------------------- */
+
+/* Returns the error text for a request that no leader served. The text lives as long as the engine. */
+static const char *no_leader_text(struct engine *engine, bool writes)
+{
+	const struct member *leader = members_unreachable_leader(engine);
+	if (leader == NULL && members_refuse(engine))
+		return writes ? "the members do not accept the keys of this host, see 'journalctl -u raft-bridge'; "
+				"nothing was written"
+			      : "the members do not accept the keys of this host, see 'journalctl -u raft-bridge'";
+	if (leader == NULL)
+		return writes ? "no leader with a majority within request_timeout_ms; nothing was written, see "
+				"'status' and try again"
+			      : "no leader with a majority within request_timeout_ms; try again, or 'get -s KEY' for a "
+				"read that may be stale";
+	(void)snprintf(engine->unreachable[writes], sizeof engine->unreachable[0],
+		       "member %llu leads, but this host cannot reach it at %s; %s", (unsigned long long)leader->id,
+		       leader->endpoint, writes ? "nothing was written" : "'get -s KEY' reads from another member");
+	return engine->unreachable[writes];
+}
+
+static struct line_problem problem(enum line_error error, const char *text)
+{
+	return (struct line_problem){.error = error, .text = text};
+}
+
+struct line_problem failure_of(struct engine *engine, const struct request *request, uint8_t cause)
+{
+	bool writes = request->kind == REQUEST_WRITE;
+	if (cause == KV_ANSWER_BUSY)
+		return problem(LINE_E_BUSY,
+			       writes ? "the leader had no room until request_timeout_ms; nothing was "
+					"written, try again later"
+				      : "the leader had no room until request_timeout_ms; try again later");
+	if (cause == KV_ANSWER_DISK_FULL)
+		return problem(LINE_E_DISK_FULL,
+			       "the leader's disk is full; nothing was written, free space there and try again");
+	if (cause == KV_ANSWER_REFUSED)
+		return problem(LINE_E_DENIED, engine->session.denied);
+	if (cause == KV_ANSWER_BAD_REQUEST &&
+	    (writes ? request->operation >= KV_TRANSACTION : request->type != KV_REQUEST_GET))
+		return problem(LINE_E_UNKNOWN_COMMAND,
+			       "not all members know this request, or feature_level_max holds it "
+			       "back; nothing was written. See 'raftctl status'");
+	if (cause == KV_ANSWER_BAD_REQUEST)
+		return problem(LINE_E_INTERNAL, "the members refused the request as malformed; this is a bug in "
+						"raft-kv, please report it");
+	if (cause == CAUSE_STORE_FULL && request->full == FULL_NO_TIME)
+		return problem(LINE_E_BUSY,
+			       "a time to live needs the clocks of a majority of the members in raft.conf; "
+			       "nothing was written. Start the other members, or see 'raftctl time'");
+	if (cause == CAUSE_STORE_FULL && request->full == FULL_QUOTA)
+		return problem(LINE_E_QUOTA, "the write does not fit the quota of this application; nothing was "
+					     "written. Delete keys, or raise max in its [socket] section of raft.conf");
+	if (cause == CAUSE_STORE_FULL)
+		return problem(LINE_E_STORE_FULL, "the store has reached its memory limit; nothing was written. Delete "
+						  "keys, or raise store_max in raft.conf");
+	if (request->kind != REQUEST_STALE)
+		return problem(LINE_E_NO_QUORUM, no_leader_text(engine, writes));
+	if (cause == KV_ANSWER_NOT_READY)
+		return problem(LINE_E_NO_QUORUM, "the members that answer have not received the data yet; start the "
+						 "others, or try again later");
+	return problem(LINE_E_NO_QUORUM,
+		       "no member could answer within request_timeout_ms; see 'status' and try again");
+}
+
+/* Deadlines -------------------------------------------------------------------------------------------- */
+
+static struct lane *lane_of(struct engine *engine, const struct request *request)
+{
+	return &engine->lanes[request->kind <= REQUEST_STALE ? request->kind : REQUEST_WRITE];
+}
+
+/* A timeout normally starts now. While other requests of the same kind are failing, it starts at the request's arrival, so that
+ * pipelined requests fail together instead of one timeout after another. */
+uint64_t timeouts_begin_ms(struct engine *engine, const struct request *request)
+{
+	const struct lane *lane = lane_of(engine, request);
+	if (request->arrived_ms < engine->now_ms &&
+	    (lane->failed || (request->kind != REQUEST_STALE && members_leader(engine) == MEMBERS_NONE)))
+		return max_u64(request->arrived_ms, lane->worked_ms);
+	return engine->now_ms;
+}
+
+/* A request that was never refused itself gets the cause of the leader's last refusal of a similar request. If the leader has refused none
+ * and similar requests succeed, the cause is "busy". */
+uint8_t timeouts_note_failure(struct engine *engine, const struct request *request)
+{
+	struct lane *lane = lane_of(engine, request);
+	lane->failed = true;
+	if (request->cause != 0 || members_leader(engine) == MEMBERS_NONE)
+		return request->cause;
+	bool others_work = lane->worked_ms != 0 && lane->worked_ms + engine->options.timeout_ms > engine->now_ms;
+	return lane->refusal == 0 && others_work ? KV_ANSWER_BUSY : lane->refusal;
+}
+
+static void expire(struct engine *engine, struct request *request)
+{
+	const struct lane *lane = lane_of(engine, request);
+	bool writes = request->kind == REQUEST_WRITE;
+	uint64_t until_ms = lane->worked_ms + timeout_of(engine, request);
+	if (request->aged && until_ms > (writes ? lane_next_answer_ms(lane, engine->now_ms) : engine->now_ms)) {
+		/* Similar requests succeed again, so the request gets a full timeout from their last success, once. */
+		request->aged = false;
+		deadlines_set(&engine->deadlines, &request->deadline, until_ms);
+	} else if (!request->in_session) {
+		request->overdue = true;
+		stream_wake(request->stream);
+	} else if (writes) {
+		session_fail(engine, request, timeouts_note_failure(engine, request));
+	} else {
+		struct line_problem why = failure_of(engine, request, timeouts_note_failure(engine, request));
+		if (is_question(request))
+			why = problem(request->copies > 0 ? LINE_E_UNKNOWN : LINE_E_NO_QUORUM, "");
+		reads_withdraw(engine, request);
+		request->number = request->cause;
+		request_fail(engine, request, why);
+	}
+}
+
+void timeouts_turn(struct engine *engine)
+{
+	struct deadline *deadline;
+	while ((deadline = deadlines_take(&engine->deadlines, engine->now_ms)) != NULL)
+		expire(engine, (struct request *)(void *)((uint8_t *)deadline - offsetof(struct request, deadline)));
+}

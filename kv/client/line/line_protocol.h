@@ -1,0 +1,23 @@
+/* The line protocol as a codec (base/codec.h): from lines to calls, and from answers to lines. Pure. */
+#ifndef RAFT_KV_KV_CLIENT_LINE_LINE_PROTOCOL_H
+#define RAFT_KV_KV_CLIENT_LINE_LINE_PROTOCOL_H
+
+#include "kv/client/base/codec.h"
+
+/* The state that all connections of the line protocol share. */
+struct line_protocol {
+	struct codec codec;
+	/* Recognises Redis commands, so that an error message can give a hint. May be NULL. */
+	bool (*is_redis_name)(const uint8_t *word, size_t size, bool is_partial);
+
+	/* The most recently parsed request points into the remaining fields of this struct. */
+	struct kv_step *steps;
+	size_t steps_capacity;
+	struct kv_range range;
+	uint8_t range_end[KV_KEY_SIZE_MAX];
+};
+
+void line_protocol_init(struct line_protocol *protocol);
+void line_protocol_fini(struct line_protocol *protocol);
+
+#endif

@@ -1,0 +1,115 @@
+#include "kv/client/links/access.h"
+
+#include "common/base/assert.h"
+#include "common/transport/curve.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Stores the first error message in access->why, and ignores later messages. */
+static void note_mistake(void *arg, const char *line)
+{
+	struct access *access = arg;
+	if (access->why[0] == '\0')
+		(void)snprintf(access->why, sizeof access->why, "%.1000s", line);
+}
+
+static void note_missing(struct access *access, const char *config_path, const char *name)
+{
+	char folder[KEY_PATH_SIZE];
+	if (strchr(name, '/') != NULL || key_path(config_path, "private", folder) == NULL)
+		(void)snprintf(access->why, sizeof access->why, "there is no key in %.1000s", name);
+	/* Under systemd, the program sees only the copies of key files that systemd made when it started the program. */
+	else if (getenv("CREDENTIALS_DIRECTORY") != NULL)
+		(void)snprintf(access->why, sizeof access->why,
+			       "%.1000s/%s was missing when this program started. If the file exists now, restart the "
+			       "program. Otherwise run as root: raftctl key new %.*s",
+			       folder, name, (int)strcspn(name, "."), name);
+	else
+		(void)snprintf(access->why, sizeof access->why,
+			       "%.1000s/%s is missing. To make a key, run as root: raftctl key new %.*s", folder, name,
+			       (int)strcspn(name, "."), name);
+}
+
+static bool is_listed(const struct keyring *ring, const struct key *private_key)
+{
+	struct key public_key;
+	return curve_public(private_key, &public_key) == 0 && keyring_find(ring, &public_key) != NULL;
+}
+
+/* Returns the first file whose key is in authorized_keys, or else the last existing file. Returns NULL and sets access->why if no file
+ * exists, or a file cannot be read. */
+static const char *find_name(const char *config_path, const struct keyring *ring, const char *const names[],
+			     struct access *access)
+{
+	const char *found = NULL;
+	for (unsigned k = 0; names[k] != NULL; k++) {
+		struct key key;
+		int r = key_read_private(config_path, names[k], &key, access->why);
+		bool listed = r == 0 && is_listed(ring, &key);
+		explicit_bzero(&key, sizeof key);
+		if (r != 0 && r != -ENOENT)
+			return NULL;
+		if (r == 0)
+			found = names[k];
+		if (listed)
+			break;
+	}
+	if (found == NULL)
+		note_missing(access, config_path, names[0]);
+	return found;
+}
+
+bool access_read(struct access *ret, const char *config_path, const struct config *config, const char *const names[])
+{
+	char path[KEY_PATH_SIZE];
+	struct keyring *ring = NULL;
+	raft_assert(ret != NULL && names[0] != NULL);
+	*ret = (struct access){.role = "client"};
+	if (config->keyed_ports.n_ranges == 0)
+		return true;
+	if (key_path(config_path, "authorized_keys", path) == NULL) {
+		(void)snprintf(ret->why, sizeof ret->why, "the path of the configuration is too long");
+		return false;
+	}
+	if (keyring_read(path, &ring, note_mistake, ret) != 0)
+		return false;
+	const char *name = find_name(config_path, ring, names, ret);
+	if (name != NULL && curve_load(config_path, ring, name, false, &ret->keys, ret->why) == 0)
+		ret->role = strcmp(name, "bridge.key") == 0 ? "client" : "operator";
+	(void)keyring_free(ring);
+	return ret->keys.n_cluster_keys > 0;
+}
+
+const char *access_explain(const struct access *access, enum transport_refusal refusal, char ret[ACCESS_TEXT_SIZE])
+{
+	char text[KEY_TEXT_SIZE];
+	switch (refusal) {
+	case TRANSPORT_REFUSAL_KEY:
+		/* systemd copies the key when the service starts, so the host may have a newer key by now. */
+		(void)snprintf(
+			ret, ACCESS_TEXT_SIZE,
+			"it does not accept the key of this host.%s If this host was removed or its access "
+			"was taken away, stop raft-bridge.socket and raft-bridge here. Otherwise run on the host of a "
+			"member: raftctl key add %s %s NAME",
+			getenv("CREDENTIALS_DIRECTORY") != NULL
+				? " If the host has got a new key, run 'systemctl restart raft-bridge'."
+			: strcmp(access->role, "operator") == 0
+				? " If only this key was removed, 'raftctl key save' makes raftctl use another one."
+				: "",
+			access->role, key_format(&access->keys.own_public, text));
+		break;
+	case TRANSPORT_REFUSAL_HANDSHAKE:
+		(void)snprintf(
+			ret, ACCESS_TEXT_SIZE,
+			access->keys.n_cluster_keys == 0
+				? "it wants a key, and this host has none for the port. raft-kv(7), \"Access keys\", "
+				  "has the steps"
+				: "only one of the two uses keys for this port, or the cluster has a new key. Compare "
+				  "keyed_ports in raft.conf, and the lines 'cluster' in authorized_keys");
+		break;
+	}
+	return ret;
+}

@@ -1,0 +1,214 @@
+#include "kv/dashboard/members.h"
+
+#include "common/base/entry.h"
+#include "common/base/role.h"
+
+#include <stdio.h>
+
+/* Values derived from the members' status --------------------------------------------------------------- */
+
+uint64_t page_term(const struct page_member *members, unsigned n)
+{
+	uint64_t term = 0;
+	for (unsigned k = 0; k < n; k++)
+		if (members[k].told && members[k].status.term > term)
+			term = members[k].status.term;
+	return term;
+}
+
+const struct kv_member_status *page_leader(const struct page_member *members, unsigned n)
+{
+	uint64_t term = page_term(members, n);
+	for (unsigned k = 0; k < n; k++)
+		if (members[k].told && members[k].status.role == RAFT_LEADER && members[k].status.term == term)
+			return &members[k].status;
+	return NULL;
+}
+
+enum page_copies page_compare_copies(const struct page_member *members, unsigned n)
+{
+	enum page_copies result = PAGE_COPIES_AGREE;
+	for (unsigned a = 0; a < n; a++) {
+		for (unsigned b = a + 1; b < n; b++) {
+			const struct kv_member_status *x = &members[a].status;
+			const struct kv_member_status *y = &members[b].status;
+			if (!members[a].told || !members[b].told)
+				continue;
+			if (x->applied == y->applied && x->state_hash != y->state_hash)
+				return PAGE_COPIES_DIFFER;
+			if (x->applied != y->applied)
+				result = PAGE_COPIES_INCOMPARABLE;
+		}
+	}
+	return result;
+}
+
+uint64_t page_lag(const struct kv_member_status *status, const struct kv_member_status *leader)
+{
+	return leader->commit > status->applied ? leader->commit - status->applied : 0;
+}
+
+uint64_t page_failed_checks(const struct page_member *member)
+{
+	uint64_t failed = kv_status_failed_checks(&member->status);
+	const struct kv_follower *seen = member->replication;
+	if (seen == NULL)
+		return failed;
+	if (seen->state == KV_FOLLOWER_SILENT)
+		return failed | KV_CHECK_HEARD;
+	if (seen->state != KV_FOLLOWER_CURRENT)
+		failed |= KV_CHECK_APPLIED;
+	/* If the leader has received this member's replies, the KV_CHECK_HEARD check passes, even if the member does not know that yet. */
+	return seen->match > 0 ? failed & ~(uint64_t)KV_CHECK_HEARD : failed;
+}
+
+uint64_t page_unknown_checks(const struct page_member *member)
+{
+	bool is_heard_known = member->replication != NULL || member->status.role == RAFT_LEADER;
+	return kv_status_unknown_checks(&member->status) & ~page_failed_checks(member) &
+	       ~(is_heard_known ? (uint64_t)KV_CHECK_HEARD : 0);
+}
+
+enum page_verdict page_judge(const struct page_member *member, uint64_t checks)
+{
+	if (!member->told || (page_failed_checks(member) & checks) != 0)
+		return PAGE_FAILS;
+	return kv_status_tells(&member->status, KV_FACT_failed_checks) ? PAGE_PASSES : PAGE_UNKNOWN;
+}
+
+uint64_t page_level(const struct kv_member_status *status)
+{
+	return status->feature_level != 0 ? status->feature_level : RAFT_LEVEL_MIN;
+}
+
+uint64_t page_level_known(const struct kv_member_status *status)
+{
+	return status->feature_level_known != 0 ? status->feature_level_known : RAFT_LEVEL_MIN;
+}
+
+void page_format_version(char text[PAGE_VERSION_SIZE], uint64_t version)
+{
+	if (version == 0)
+		(void)snprintf(text, PAGE_VERSION_SIZE, "0.1");
+	else
+		(void)snprintf(text, PAGE_VERSION_SIZE, "%u.%u.%u", (unsigned)(version >> 32 & UINT16_MAX),
+			       (unsigned)(version >> 16 & UINT16_MAX), (unsigned)(version & UINT16_MAX));
+}
+
+/* JSON output ----------------------------------------------------------------------------------------- */
+
+/* Writes the status fields that need no special formatting. A field is null if the member's version does not report it. */
+static void write_facts(struct json *json, const struct kv_member_status *status)
+{
+	for (unsigned k = 0; k < KV_FACTS; k++) {
+		const struct kv_fact_info *info = &kv_fact_infos[k];
+		uint64_t value = kv_status_fact(status, (enum kv_fact)k);
+		if (info->shown == KV_SHOWN_BY_HAND)
+			continue;
+		if (!kv_status_tells(status, (enum kv_fact)k))
+			json_null(json, info->name);
+		else if (info->shown == KV_SHOWN_SIGNED)
+			json_i64(json, info->name, (int64_t)value);
+		else if (info->shown == KV_SHOWN_HEX)
+			json_hex(json, info->name, value);
+		else
+			json_u64(json, info->name, value);
+	}
+}
+
+void page_write_verdict(struct json *json, const char *key, enum page_verdict verdict)
+{
+	if (verdict == PAGE_UNKNOWN)
+		json_null(json, key);
+	else
+		json_bool(json, key, verdict == PAGE_PASSES);
+}
+
+static void write_replication(struct json *json, const struct kv_follower *seen)
+{
+	if (seen == NULL) {
+		json_null(json, "replication");
+		return;
+	}
+	json_begin_object(json, "replication");
+	json_string(json, "state", kv_follower_state_name(seen->state));
+	json_u64(json, "confirmed", seen->match);
+	json_u64(json, "lag", seen->lag_entries);
+	json_milli(json, "lag_seconds", seen->lag_us / 1000u);
+	json_milli(json, "silence_seconds", seen->silence_us / 1000u);
+	json_end_object(json);
+}
+
+static void write_status(struct json *json, const struct page_member *member, const struct kv_member_status *leader)
+{
+	const struct kv_member_status *status = &member->status;
+	char version[PAGE_VERSION_SIZE];
+	page_format_version(version, status->version);
+	json_string(json, "version", version);
+	json_string(json, "role", raft_role_name(status->role));
+	json_u64_or_null(json, "follows", status->leader != 0, status->leader);
+	json_u64_or_null(json, "lag", leader != NULL, leader != NULL ? page_lag(status, leader) : 0);
+	json_string(json, "read_mode", status->lease != 0 ? "lease" : "index");
+	json_u64(json, "feature_level", page_level(status));
+	json_u64(json, "feature_level_known", page_level_known(status));
+	write_facts(json, status);
+	json_milli(json, "uptime_seconds", status->uptime_ms);
+	page_write_verdict(json, "ready", page_judge(member, UINT64_MAX));
+	json_begin_array(json, "alarms");
+	for (uint64_t alarms = status->alarms; alarms != 0; alarms &= alarms - 1)
+		json_string(json, NULL, kv_alarm_name(alarms & -alarms));
+	json_end_array(json);
+}
+
+static void write_member(struct json *json, const struct page_member *member, const struct kv_member_status *leader)
+{
+	json_begin_object(json, NULL);
+	json_u64(json, "id", member->id);
+	json_bool(json, "reachable", member->reachable);
+	json_string(json, "client", member->client);
+	if (member->told) {
+		write_status(json, member, leader);
+	} else {
+		json_null(json, "role");
+		if (member->reachable)
+			json_u64_or_null(json, "lag", member->lag != PAGE_LAG_UNKNOWN, member->lag);
+	}
+	write_replication(json, member->replication);
+	json_end_object(json);
+}
+
+void page_write_members(struct json *json, const char *cluster, const struct page_member *members, unsigned n)
+{
+	const struct kv_member_status *leader = page_leader(members, n);
+	enum page_copies copies = page_compare_copies(members, n);
+	json_string(json, "cluster", cluster);
+	json_u64_or_null(json, "leader", leader != NULL, leader != NULL ? leader->id : 0);
+	json_u64(json, "term", page_term(members, n));
+	json_u64_or_null(json, "feature_level", leader != NULL, leader != NULL ? page_level(leader) : 0);
+	if (copies == PAGE_COPIES_INCOMPARABLE)
+		json_null(json, "copies_agree");
+	else
+		json_bool(json, "copies_agree", copies == PAGE_COPIES_AGREE);
+	json_begin_array(json, "members");
+	for (unsigned k = 0; k < n; k++)
+		write_member(json, &members[k], leader);
+	json_end_array(json);
+}
+
+void page_write_applications(struct json *json, const struct kv_applications *applications)
+{
+	json_begin_array(json, "applications");
+	for (unsigned k = 0; k < applications->n; k++) {
+		const struct kv_application *row = &applications->rows[k];
+		json_begin_object(json, NULL);
+		json_string(json, "name", row->name);
+		json_string(json, "prefix", row->prefix);
+		json_u64(json, "keys", row->keys);
+		json_u64(json, "bytes", row->bytes);
+		json_u64_or_null(json, "max_bytes", row->max != 0, row->max);
+		json_u64(json, "connections", row->connections);
+		json_u64(json, "requests_per_second", row->requests_per_s);
+		json_end_object(json);
+	}
+	json_end_array(json);
+}

@@ -1,0 +1,153 @@
+#include "kv/dashboard/page.h"
+
+#include "common/base/clock.h"
+#include "kv/dashboard/catalogue.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+/* Returns the status of the current leader. If that is missing, returns the status of one of its followers, or else NULL. */
+static const struct kv_member_status *find_informed(const struct page_state *state)
+{
+	const struct kv_member_status *found = page_leader(state->members, state->n_members);
+	uint64_t term = page_term(state->members, state->n_members);
+	for (unsigned k = 0; k < state->n_members && found == NULL; k++) {
+		const struct page_member *member = &state->members[k];
+		if (member->told && member->status.leader != 0 && member->status.term == term)
+			found = &member->status;
+	}
+	return found;
+}
+
+static void write_led_by(struct json *json, const struct page_state *state, uint64_t time_ms)
+{
+	const struct kv_member_status *informed = find_informed(state);
+	if (informed == NULL) {
+		json_null(json, "led_by");
+		return;
+	}
+	json_begin_object(json, "led_by");
+	json_u64(json, "member", informed->leader);
+	if (kv_status_tells(informed, KV_FACT_leader_us))
+		json_milli(json, "since", time_ms - informed->leader_us / 1000u);
+	else
+		json_null(json, "since");
+	json_end_object(json);
+}
+
+struct problem {
+	const char *name;
+	const char *text;
+	const char *advice;
+};
+
+static void write_problem(struct json *json, const struct page_member *member, const struct problem *problem)
+{
+	json_begin_object(json, NULL);
+	json_u64(json, "member", member->id);
+	json_string(json, "name", problem->name);
+	json_string(json, "text", problem->text);
+	json_string(json, "advice", problem->advice);
+	json_end_object(json);
+}
+
+/* Almost every alarm has a journal event of the same name, with dashes instead of underscores. That event supplies the advice. */
+static void write_alarm(struct json *json, const struct page_member *member, uint64_t alarm)
+{
+	struct kv_story_event event = {.member = member->id};
+	struct catalogue_entry entry;
+	struct problem problem = {kv_alarm_name(alarm), kv_alarm_text(alarm), entry.advice};
+	(void)snprintf(event.name, sizeof event.name, "%s", problem.name);
+	for (char *c = strchr(event.name, '_'); c != NULL; c = strchr(c, '_'))
+		*c = '-';
+	catalogue_explain(&event, &entry);
+	write_problem(json, member, &problem);
+}
+
+static void write_unreachable(struct json *json, const struct page_member *member)
+{
+	char advice[256];
+	struct problem problem = {"unreachable", "no answer", advice};
+	(void)snprintf(advice, sizeof advice,
+		       "Start it again. With \"make run\", press Ctrl-C there and run that again. On an installed "
+		       "host, run \"systemctl start raft@%" PRIu64
+		       "\". If it runs, check the network between the hosts.",
+		       member->id);
+	write_problem(json, member, &problem);
+}
+
+static void write_problems(struct json *json, const struct page_state *state)
+{
+	bool led = find_informed(state) != NULL;
+	json_begin_array(json, "problems");
+	for (unsigned k = 0; k < state->n_members; k++) {
+		const struct page_member *member = &state->members[k];
+		uint64_t alarms = member->told ? member->status.alarms : 0;
+		uint64_t failed = member->told && alarms == 0 ? page_failed_checks(member) : 0;
+		if (!led) /* The page reports a missing leader once, not for each member. */
+			failed &= ~(uint64_t)KV_CHECK_LEADER;
+		if (!member->reachable)
+			write_unreachable(json, member);
+		for (; alarms != 0; alarms &= alarms - 1)
+			write_alarm(json, member, alarms & -alarms);
+		for (; failed != 0; failed &= failed - 1)
+			write_problem(json, member,
+				      &(const struct problem){"not_ready", kv_check_text(failed & -failed, true), ""});
+	}
+	json_end_array(json);
+}
+
+static void write_event(struct json *json, const struct kv_story_event *event, uint64_t time_ms)
+{
+	struct catalogue_entry entry;
+	catalogue_explain(event, &entry);
+	json_begin_object(json, NULL);
+	json_milli(json, "time", time_ms);
+	json_string(json, "event", event->name);
+	json_u64(json, "level", event->level);
+	json_u64(json, "number", event->number);
+	json_u64_or_null(json, "member", event->member != 0, event->member);
+	json_u64_or_null(json, "term", event->term != 0, event->term);
+	json_u64_or_null(json, "leader", event->leader != 0, event->leader);
+	json_u64_or_null(json, "peer", event->peer != 0, event->peer);
+	json_string(json, "title", entry.title);
+	json_string(json, "text", event->text);
+	json_string(json, "advice", entry.advice);
+	json_end_object(json);
+}
+
+static void write_state(struct json *json, const struct page_state *state)
+{
+	uint64_t time_ms = clock_ms(CLOCK_REALTIME);
+	json_begin_object(json, NULL);
+	json_milli(json, "time", time_ms);
+	json_string(json, "version", RAFT_KV_VERSION);
+	json_u64_or_null(json, "seen_by", state->member != 0, state->member);
+	write_led_by(json, state, time_ms);
+	page_write_members(json, state->cluster, state->members, state->n_members);
+	page_write_applications(json, state->applications);
+	write_problems(json, state);
+	json_begin_array(json, "events");
+	for (uint32_t k = state->story->count; k > 0; k--) {
+		const struct kv_story_event *event = &state->story->events[k - 1];
+		write_event(json, event, time_ms - (state->now_ms - event->at_ms));
+	}
+	json_end_array(json);
+	json_end_object(json);
+}
+
+void page_write(const struct page_state *state, struct metrics_text *text)
+{
+	struct json json = {.file = fmemopen(text->buf, text->capacity, "w")};
+	if (json.file == NULL) {
+		text->overflow = true;
+		return;
+	}
+	write_state(&json, state);
+	(void)fputc('\n', json.file);
+	long size = fflush(json.file) == 0 ? ftell(json.file) : -1;
+	text->overflow = ferror(json.file) != 0 || size < 0;
+	text->len = text->overflow ? 0 : (size_t)size;
+	(void)fclose(json.file);
+}

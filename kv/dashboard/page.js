@@ -1,0 +1,343 @@
+// Renders /state.json, and polls it every second while the page is visible. common/metrics/README.md describes the document.
+//
+// All text from the cluster is inserted as text nodes, so it can never become markup.
+"use strict";
+
+const POLL_MS = 1000;
+const GIVE_UP_MS = 4000;
+const WINDOW_S = 120; // time span that the charts show
+const SVG = "http://www.w3.org/2000/svg";
+
+const byId = (id) => document.getElementById(id);
+
+function element(name, className, ...content) {
+	const made = document.createElement(name);
+	if (className) made.className = className;
+	made.append(...content.filter((part) => part !== null));
+	return made;
+}
+
+// Sets the text only if it differs, because a screen reader announces every assignment.
+function say(target, text) {
+	if (target.textContent !== text) target.textContent = text;
+}
+
+// Numbers and times ------------------------------------------------------------------------------------
+
+const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const digits = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+const clock = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit", second: "2-digit" });
+const day = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
+const minute = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit" });
+
+function size(bytes) {
+	const units = ["B", "KiB", "MiB", "GiB", "TiB"];
+	let unit = 0;
+	for (; bytes >= 1024 && unit + 1 < units.length; unit++) bytes /= 1024;
+	return `${bytes < 10 && unit > 0 ? bytes.toFixed(1) : whole.format(bytes)} ${units[unit]}`;
+}
+
+function duration(seconds) {
+	const parts = [[86400, "d"], [3600, "h"], [60, "min"], [1, "s"]];
+	const first = Math.max(0, parts.findIndex(([length]) => seconds >= length));
+	if (seconds < 1) return "0 s";
+	const shown = parts.slice(first, first + 2).map(([length, name], k) => {
+		const count = Math.floor(k === 0 ? seconds / length : (seconds % parts[first][0]) / length);
+		return k > 0 && count === 0 ? "" : `${count} ${name}`;
+	});
+	return shown.join(" ").trim();
+}
+
+// Formats a time of day, and adds the date unless it is today.
+function when(seconds, now) {
+	const then = new Date(seconds * 1000);
+	const today = day.format(then) === day.format(new Date(now * 1000));
+	return today ? clock.format(then) : `${day.format(then)} ${minute.format(then)}`;
+}
+
+function list(ids) {
+	return `${ids.length > 1 ? "Members" : "Member"} ${ids.join(", ")}`;
+}
+
+// Headline and problems ----------------------------------------------------------------------------------
+
+// Merges identical problems of several members, so that each problem is shown once.
+function groupProblems(problems) {
+	const groups = new Map();
+	for (const problem of problems) {
+		const key = problem.name + problem.text;
+		const group = groups.get(key) || { text: problem.text, members: [], advice: [] };
+		group.members.push(problem.member);
+		if (!group.advice.includes(problem.advice)) group.advice.push(problem.advice);
+		groups.set(key, group);
+	}
+	return [...groups.values()];
+}
+
+function judge(state, groups) {
+	if (state.led_by === null) return ["bad", "No leader"];
+	if (state.copies_agree === false) return ["bad", "Copies differ"];
+	if (groups.length > 0) return ["warn", `Works, with ${groups.length === 1 ? "a problem" : `${groups.length} problems`}`];
+	return ["good", "Healthy"];
+}
+
+function showHead(state, groups) {
+	const [className, verdict] = judge(state, groups);
+	const viewer = state.seen_by === null ? "a bridge" : `member ${state.seen_by}`;
+	byId("verdict").className = className;
+	say(byId("verdict"), verdict);
+	say(byId("place"), `Cluster ${state.cluster}, seen by ${viewer}`);
+	document.title = `${className === "good" ? "" : "! "}${state.cluster}: ${verdict}`;
+	if (state.led_by === null) {
+		const answering = state.members.filter((member) => member.reachable).length;
+		const needed = Math.floor(state.members.length / 2) + 1;
+		say(byId("leader"), `Reads and writes wait. ${answering} of ${state.members.length} members answer, ${needed} are needed.`);
+		return;
+	}
+	const since = state.led_by.since;
+	const how = since === null ? "" : ` since ${when(since, state.time)}, for ${duration(state.time - since)}`;
+	say(byId("leader"), `Member ${state.led_by.member} leads in term ${state.term}${how}`);
+}
+
+function paragraphs(text) {
+	return text.split("\n\n").filter((part) => part !== "").map((part) => element("p", "", part.replaceAll("\n", " ")));
+}
+
+let shownProblems = "";
+
+function showProblems(groups) {
+	const key = JSON.stringify(groups);
+	if (key === shownProblems) return;
+	shownProblems = key;
+	byId("problems").hidden = groups.length === 0;
+	byId("problems").replaceChildren(...groups.map((group) => {
+		const title = element("h2", "", `${list(group.members)}: ${group.text}`);
+		return element("article", "", title, element("div", "advice", ...group.advice.flatMap(paragraphs)));
+	}));
+}
+
+// Charts -------------------------------------------------------------------------------------------------
+
+// A chart keeps the [time, value] pairs of the last two minutes. An unknown value is null and leaves a gap.
+class Chart {
+	constructor(name, unit) {
+		this.name = name;
+		this.unit = unit;
+		this.points = [];
+		this.now = element("strong", "", "–");
+		this.top = element("span", "soft");
+		this.area = document.createElementNS(SVG, "path");
+		this.area.setAttribute("class", "area");
+		this.line = document.createElementNS(SVG, "path");
+		this.marks = document.createElementNS(SVG, "path");
+		this.marks.setAttribute("class", "mark");
+		this.svg = document.createElementNS(SVG, "svg");
+		this.svg.setAttribute("viewBox", `0 0 ${WINDOW_S} 1`);
+		this.svg.setAttribute("preserveAspectRatio", "none");
+		this.svg.setAttribute("aria-hidden", "true");
+		this.svg.append(this.area, this.marks, this.line);
+		const value = element("div", "", this.now, ` ${unit}`);
+		const figure = element("figure", "", element("figcaption", "soft", name, this.top), value, this.svg);
+		figure.setAttribute("aria-label", name);
+		byId("charts").append(figure);
+	}
+
+	add(time, value) {
+		this.points.push([time, value]);
+		this.points = this.points.filter(([at]) => at > time - WINDOW_S);
+	}
+
+	draw(time, elections) {
+		const values = this.points.map(([, value]) => value).filter((value) => value !== null);
+		const most = Math.max(...values, 0);
+		const last = this.points.length > 0 ? this.points[this.points.length - 1][1] : null;
+		const x = (at) => (WINDOW_S - (time - at)).toFixed(1);
+		const y = (value) => (1 - (most > 0 ? value / most : 0) * 0.94).toFixed(3);
+		const runs = [];
+		let before = null;
+		for (const [at, value] of this.points) {
+			if (value !== null) {
+				if (before === null || at - before > 5) runs.push([]);
+				runs[runs.length - 1].push([x(at), y(value)]);
+			}
+			before = value === null ? null : at;
+		}
+		const lines = runs.map((run) => run.map((point) => point.join(",")).join("L"));
+		this.line.setAttribute("d", lines.map((line) => `M${line}`).join(""));
+		this.area.setAttribute("d", runs.map((run, k) => `M${run[0][0]},1L${lines[k]}L${run[run.length - 1][0]},1Z`).join(""));
+		this.marks.setAttribute("d", elections.map((at) => `M${x(at)},0V1`).join(""));
+		say(this.now, last === null ? "–" : digits.format(last < 100 ? last : Math.round(last)));
+		say(this.top, values.length > 1 && most > 0 ? `max ${digits.format(most)}` : "");
+	}
+}
+
+let charts = null;
+let last = null; // the previously polled state
+
+// Sums a counter's increase over all members since the last poll. A counter that decreased was reset, and is skipped.
+function growth(state, name) {
+	let sum = 0;
+	for (const member of state.members) {
+		const before = last.members.find((other) => other.id === member.id);
+		if (before === undefined || !(member[name] >= before[name])) continue;
+		sum += member[name] - before[name];
+	}
+	return sum;
+}
+
+function rate(count, seconds) {
+	return Math.round((10 * Math.max(0, count)) / seconds) / 10;
+}
+
+function highest(state, name) {
+	return Math.max(0, ...state.members.map((member) => member[name] || 0));
+}
+
+// Returns the mean duration since the last poll in milliseconds, or null if nothing was measured.
+function mean(state, name) {
+	const count = growth(state, name);
+	return count > 0 ? growth(state, `${name}_us`) / count / 1000 : null;
+}
+
+function showCharts(state) {
+	charts ||= [new Chart("Writes", "a second"), new Chart("Reads", "a second"), new Chart("Write time", "ms"), new Chart("Read time", "ms")];
+	const seconds = last === null ? 0 : state.time - last.time;
+	if (seconds > 0 && seconds < 5) {
+		const written = highest(state, "commit") - highest(last, "commit");
+		const values = [
+			rate(written, seconds),
+			rate(growth(state, "reads") + growth(state, "stale_reads"), seconds),
+			mean(state, "timed_writes"),
+			mean(state, "timed_reads"),
+		];
+		values.forEach((value, k) => charts[k].add(state.time, value));
+	}
+	const elections = state.events.filter((event) => event.event === "leader" && event.time > state.time - WINDOW_S);
+	for (const chart of charts) chart.draw(state.time, elections.map((event) => event.time));
+}
+
+// Members ------------------------------------------------------------------------------------------------
+
+function behind(member) {
+	if (member.snapshot_receiving_bytes > 0) {
+		return `copying, ${whole.format((100 * member.snapshot_received_bytes) / member.snapshot_receiving_bytes)} %`;
+	}
+	return member.lag === undefined || member.lag === null ? "–" : whole.format(member.lag);
+}
+
+function roleOf(member, state) {
+	if (!member.reachable) return ["bad", "no answer"];
+	if (state.led_by !== null && state.led_by.member === member.id) return ["leads", "leader"];
+	return ["", member.role === null ? "connected" : member.role];
+}
+
+function showMembers(state) {
+	const rows = state.members.map((member) => {
+		const [className, role] = roleOf(member, state);
+		const told = member.role !== null;
+		const full = told && member.alarms.includes("disk_full");
+		const id = element("th", "", String(member.id));
+		id.scope = "row";
+		return element("tr", "", id,
+			element("td", className, role),
+			element("td", "number", member.reachable ? behind(member) : "–"),
+			element("td", full ? "number bad" : "number", told ? `${size(member.disk_bytes || 0)}${full ? ", full" : ""}` : "–"),
+			element("td", "number", told ? size(member.rss_bytes) : "–"),
+			element("td", "number", told ? member.version : "–"),
+			element("td", "number wide", told ? duration(member.uptime_seconds) : "–"),
+			element("td", "wide soft", member.client));
+	});
+	document.querySelector("#members tbody").replaceChildren(...rows);
+	const best = state.members.filter((member) => member.role !== null).sort((a, b) => b.applied - a.applied)[0];
+	const limit = best !== undefined && best.store_max_bytes > 0 ? ` of ${size(best.store_max_bytes)}` : "";
+	say(byId("data"), best === undefined ? "" : `${whole.format(best.keys)} keys use ${size(best.store_bytes)}${limit} in each member's memory`);
+}
+
+function showApplications(applications) {
+	const rows = applications.map((application) => {
+		const limited = application.max_bytes !== null;
+		const nearlyFull = limited && application.bytes >= 0.9 * application.max_bytes;
+		const name = element("th", "", application.name);
+		name.scope = "row";
+		return element("tr", "", name,
+			element("td", "wide soft", application.prefix || "*"),
+			element("td", "number wide", whole.format(application.keys)),
+			element("td", nearlyFull ? "number bad" : "number", size(application.bytes), limited ? ` of ${size(application.max_bytes)}` : null),
+			element("td", "number", whole.format(application.connections)),
+			element("td", "number", whole.format(application.requests_per_second)));
+	});
+	byId("applications").hidden = rows.length === 0;
+	document.querySelector("#applications tbody").replaceChildren(...rows);
+}
+
+// Event history ------------------------------------------------------------------------------------------
+
+const shownEvents = new Map(); // Elements are reused, so that expanded events stay expanded.
+
+function makeEvent(event, now) {
+	const className = event.level <= 3 ? "title bad" : event.level === 4 ? "title warn" : "title";
+	const time = element("time", "", when(event.time, now));
+	time.dateTime = new Date(event.time * 1000).toISOString();
+	const who = event.member === null ? "A bridge" : `Member ${event.member}`;
+	const line = event.text === "" ? null : element("p", "soft", `${who}: ${event.text}`);
+	return element("li", "", element("details", "",
+		element("summary", "", time, element("span", className, event.title)),
+		element("div", "", line, ...paragraphs(event.advice))));
+}
+
+function showStory(state) {
+	const keys = state.events.map((event) => `${event.event} ${event.member} ${event.number} ${event.text === ""}`);
+	const made = state.events.map((event, k) => shownEvents.get(keys[k]) || makeEvent(event, state.time));
+	const changed = made.length !== shownEvents.size || made.some((item, k) => shownEvents.get(keys[k]) !== item);
+	if (!changed) return;
+	shownEvents.clear();
+	made.forEach((item, k) => shownEvents.set(keys[k], item));
+	document.querySelector("#story ol").replaceChildren(...made);
+}
+
+// Polling ------------------------------------------------------------------------------------------------
+
+function show(state) {
+	const groups = groupProblems(state.problems);
+	document.querySelector("main").hidden = false;
+	document.querySelector("main").className = "";
+	showHead(state, groups);
+	showProblems(groups);
+	showCharts(state);
+	showMembers(state);
+	showApplications(state.applications || []);
+	showStory(state);
+	say(byId("version"), `raft-kv ${state.version}`);
+	last = state;
+}
+
+function showSilence() {
+	const since = last === null ? "" : ` since ${clock.format(new Date(last.time * 1000))}`;
+	byId("verdict").className = "bad";
+	say(byId("verdict"), `No answer${since}`);
+	say(byId("leader"), "The program that serves this page has stopped, or cannot be reached. Asking again.");
+	document.querySelector("main").className = "old";
+	document.title = "! raft-kv: no answer";
+}
+
+let timer = 0;
+let asking = false;
+
+async function poll() {
+	clearTimeout(timer);
+	if (document.hidden || asking) return;
+	asking = true;
+	try {
+		const answer = await fetch("state.json", { signal: AbortSignal.timeout(GIVE_UP_MS) });
+		if (!answer.ok) throw new Error(answer.statusText);
+		show(await answer.json());
+	} catch (error) {
+		console.warn(error);
+		showSilence();
+	}
+	asking = false;
+	timer = setTimeout(poll, POLL_MS);
+}
+
+document.addEventListener("visibilitychange", poll);
+poll();

@@ -1,0 +1,186 @@
+/*
+ * Encodes and decodes the store's commands, in the format described in command.h.
+ *
+ * This code knows nothing of the store. Decoding depends only on the input bytes, so that all members get identical results.
+ */
+#include "kv/store/commands/command.h"
+
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "kv/store/commands/transaction.h"
+
+enum {
+	OFFSET_VERSION = 0,
+	OFFSET_OPERATION = 1,
+	OFFSET_KEY_SIZE = 2,
+	OFFSET_VALUE_SIZE = 4,
+	OFFSET_SESSION = 8,
+	OFFSET_SEQUENCE = 16,
+	OFFSET_ACKNOWLEDGED = 24,
+	OFFSET_EXPECTED = 32,
+	OFFSET_NONCE = 40,
+	NONCE_SIZE = 8,
+};
+_Static_assert(OFFSET_NONCE + NONCE_SIZE == KV_COMMAND_HEADER_SIZE, "the header is as long as command.h says");
+_Static_assert(KV_KEY_SIZE_MAX <= UINT16_MAX, "a key's size fits its field");
+
+const char *kv_operation_name(uint8_t operation)
+{
+	static const char *const names[] = {
+		[KV_REGISTER] = "register", [KV_PUT] = "put",	      [KV_DELETE] = "delete",
+		[KV_CAS] = "cas",	    [KV_NOTHING] = "nothing", [KV_TRANSACTION] = "txn",
+		[KV_EXPIRE] = "expire",	    [KV_LEASE] = "lease",     [KV_MOVE_DEADLINES] = "move-deadlines",
+	};
+
+	_Static_assert(sizeof(names) / sizeof(names[0]) == KV_MOVE_DEADLINES + 1, "each has a name");
+	return operation < sizeof(names) / sizeof(names[0]) ? names[operation] : NULL;
+}
+
+static bool is_of_version_3(uint8_t operation)
+{
+	return operation == KV_TRANSACTION || operation == KV_EXPIRE;
+}
+
+unsigned kv_command_level(const struct kv_command *command)
+{
+	if (command->operation == KV_MOVE_DEADLINES)
+		return RAFT_LEVEL_MAJORITY_TIME;
+	if (command->steps_level >= KV_COMMAND_LEVEL_LEASE)
+		return command->steps_level;
+	if (command->operation == KV_LEASE)
+		return KV_COMMAND_LEVEL_LEASE;
+	return command->nonce != 0 || is_of_version_3(command->operation) ? KV_COMMAND_LEVEL_NONCE : RAFT_LEVEL_MIN;
+}
+
+static uint8_t version_of(const struct kv_command *command)
+{
+	if (kv_command_level(command) >= KV_COMMAND_LEVEL_LEASE)
+		return (uint8_t)kv_command_level(command);
+	if (is_of_version_3(command->operation))
+		return KV_COMMAND_VERSION_TRANSACTION;
+	return command->nonce != 0 ? KV_COMMAND_VERSION_NONCE : KV_COMMAND_VERSION;
+}
+
+static uint32_t value_size_max(uint8_t operation)
+{
+	return operation == KV_TRANSACTION ? KV_STEPS_SIZE_MAX : KV_VALUE_SIZE_MAX;
+}
+
+size_t kv_command_size(const struct kv_command *command)
+{
+	return (size_t)KV_COMMAND_HEADER_SIZE + command->key_size + command->value_size;
+}
+
+void kv_command_encode(const struct kv_command *command, uint8_t *buf)
+{
+	struct kv_command copy = *command;
+
+	raft_assert(command->key_size <= KV_KEY_SIZE_MAX);
+	raft_assert(command->value_size <= value_size_max(command->operation));
+	if (command->operation == KV_TRANSACTION)
+		(void)kv_steps_check(command->value, command->value_size, &copy.steps_level);
+
+	buf[OFFSET_VERSION] = version_of(&copy);
+	buf[OFFSET_OPERATION] = command->operation;
+	put_le16(buf + OFFSET_KEY_SIZE, command->key_size);
+	put_le32(buf + OFFSET_VALUE_SIZE, command->value_size);
+	put_le64(buf + OFFSET_SESSION, command->session);
+	put_le64(buf + OFFSET_SEQUENCE, command->sequence);
+	put_le64(buf + OFFSET_ACKNOWLEDGED, command->acknowledged);
+	put_le64(buf + OFFSET_EXPECTED, command->expected);
+	put_le64(buf + OFFSET_NONCE, command->nonce);
+	put_bytes(buf + KV_COMMAND_HEADER_SIZE, command->key, command->key_size);
+	put_bytes(buf + KV_COMMAND_HEADER_SIZE + command->key_size, command->value, command->value_size);
+}
+
+/* Returns true if the command has exactly the fields that its operation uses. A command with an unused field set is malformed. */
+static bool parts_fit_operation(const struct kv_command *command)
+{
+	switch ((enum kv_operation)command->operation) {
+	case KV_REGISTER:
+		return command->key_size == 0 && command->value_size == 0 && command->session == 0;
+	case KV_PUT:
+	case KV_CAS:
+		return command->key_size > 0;
+	case KV_DELETE:
+		return command->key_size > 0 && command->value_size == 0;
+	case KV_NOTHING:
+		return command->key_size == 0 && command->value_size == 0;
+	case KV_TRANSACTION:
+		return command->key_size == 0 && command->expected == 0;
+	case KV_EXPIRE:
+	case KV_MOVE_DEADLINES:
+		return command->key_size == 0 && command->value_size == 0 &&
+		       (command->expected == 0) == (command->operation == KV_EXPIRE) && command->session == 0 &&
+		       command->sequence == 0 && command->acknowledged == 0 && command->nonce == 0;
+	case KV_LEASE:
+		return command->key_size == 0 && command->value_size == KV_LEASE_VALUE_SIZE;
+	}
+	return false;
+}
+
+uint32_t kv_command_lease_ms(const struct kv_command *command)
+{
+	raft_assert(command->operation == KV_LEASE && command->value_size == KV_LEASE_VALUE_SIZE);
+	return get_le32(command->value);
+}
+
+static bool value_fits_operation(struct kv_command *command)
+{
+	if (command->operation == KV_TRANSACTION) {
+		command->n_steps = kv_steps_check(command->value, command->value_size, &command->steps_level);
+		return command->n_steps > 0;
+	}
+	if (command->operation == KV_LEASE)
+		return kv_command_lease_ms(command) <= KV_LEASE_MAX_MS &&
+		       (kv_command_lease_ms(command) > 0 || command->expected != 0);
+	return true;
+}
+
+int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_command)
+{
+	struct kv_command command;
+
+	if (len < 1)
+		return KV_DECODE_SHORT;
+	if (buf[OFFSET_VERSION] < KV_COMMAND_VERSION || buf[OFFSET_VERSION] > KV_COMMAND_VERSION_MAX)
+		return KV_DECODE_VERSION;
+	if (len < KV_COMMAND_HEADER_SIZE)
+		return KV_DECODE_SHORT;
+	command = (struct kv_command){
+		.operation = buf[OFFSET_OPERATION],
+		.session = get_le64(buf + OFFSET_SESSION),
+		.sequence = get_le64(buf + OFFSET_SEQUENCE),
+		.acknowledged = get_le64(buf + OFFSET_ACKNOWLEDGED),
+		.expected = get_le64(buf + OFFSET_EXPECTED),
+		.nonce = get_le64(buf + OFFSET_NONCE),
+		.key_size = get_le16(buf + OFFSET_KEY_SIZE),
+		.value_size = get_le32(buf + OFFSET_VALUE_SIZE),
+	};
+	if (command.key_size > KV_KEY_SIZE_MAX || command.value_size > value_size_max(command.operation))
+		return KV_DECODE_FORMAT;
+	if (len != kv_command_size(&command))
+		return KV_DECODE_SHORT;
+	command.key = buf + KV_COMMAND_HEADER_SIZE;
+	command.value = command.key + command.key_size;
+	raft_assert(command.value + command.value_size == buf + len);
+	if (!parts_fit_operation(&command) || !value_fits_operation(&command) ||
+	    version_of(&command) != buf[OFFSET_VERSION])
+		return KV_DECODE_FORMAT;
+	*ret_command = command;
+	return KV_DECODE_OK;
+}
+
+bool kv_command_peek_key(const uint8_t *buf, size_t len, const uint8_t **ret_key, uint16_t *ret_size)
+{
+	if (len < KV_COMMAND_HEADER_SIZE)
+		return false;
+	if (buf[OFFSET_OPERATION] == KV_TRANSACTION)
+		return kv_steps_peek_key(buf + KV_COMMAND_HEADER_SIZE, len - KV_COMMAND_HEADER_SIZE, ret_key, ret_size);
+	uint16_t size = get_le16(buf + OFFSET_KEY_SIZE);
+	if (size == 0 || size > len - KV_COMMAND_HEADER_SIZE)
+		return false;
+	*ret_key = buf + KV_COMMAND_HEADER_SIZE;
+	*ret_size = size;
+	return true;
+}

@@ -1,0 +1,720 @@
+/*
+ * Runs the steps of transactions on the store. transaction.h describes each step.
+ *
+ * Start reading at kv_store_transact(), which loops over the steps. run_operation() looks up the key and tests the condition. Then the
+ * operation's own run_*() function does the work.
+ */
+#include "kv/store/commands/transaction.h"
+
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "common/base/hash.h"
+#include "kv/store/commands/number.h"
+#include "kv/store/commands/range.h"
+#include "kv/store/state.h"
+
+#include <stdlib.h>
+
+#define BUFFER_CAPACITY_MIN 512u
+#define DECIMAL_EFFORT 4u /* extra work units for a decimal addition, which parses two numbers digit by digit */
+
+/* The state of a transaction while it executes. */
+struct run {
+	struct kv_store *store;
+	uint64_t index;			      /* the transaction's log index, which becomes the revision of the keys that it writes */
+	uint64_t time_ms;		      /* the current time, taken from the log entry */
+	uint64_t returned;		      /* value bytes returned so far, limited by KV_RETURNED_SIZE_MAX */
+	uint64_t touched;		      /* value bytes read, written or removed so far, limited by KV_TOUCHED_SIZE_MAX */
+	uint64_t removed_keys, removed_bytes; /* the keys and bytes that the transaction's CLEAR steps have removed so far */
+	bool mismatched;		      /* the previous step ended with KV_STEP_MISMATCH */
+};
+
+/* The state of one step while it executes. */
+struct operation {
+	struct run *run;
+	const struct kv_step *step;
+	struct kv_path path;
+	struct kv_record *record; /* the record of the step's key; NULL if the key does not exist */
+	struct kv_result result;
+};
+
+static uint8_t *extend(struct kv_buffer *buffer, size_t size)
+{
+	if (buffer->capacity - buffer->size < size) {
+		size_t capacity = 2 * (buffer->size + size) + BUFFER_CAPACITY_MIN;
+		uint8_t *bytes = realloc(buffer->bytes, capacity);
+
+		raft_assert(bytes != NULL);
+		buffer->bytes = bytes;
+		buffer->capacity = capacity;
+	}
+	buffer->size += size;
+	return buffer->bytes + buffer->size - size;
+}
+
+/* Limits. These functions return false if the step would exceed a limit. -------------------------------------- */
+
+static bool may_touch(struct run *run, uint64_t bytes)
+{
+	if (bytes > KV_TOUCHED_SIZE_MAX - run->touched)
+		return false;
+	run->touched += bytes;
+	return true;
+}
+
+/* Appends a value to the step's result. Call this before the step writes, because the write may overwrite `value`. */
+static bool give(struct operation *operation, const uint8_t *value, uint32_t value_size)
+{
+	struct run *run = operation->run;
+
+	if (value_size > KV_RETURNED_SIZE_MAX - run->returned)
+		return false;
+	run->returned += value_size;
+	run->store->effort += value_size / KV_EFFORT_BYTES;
+	put_bytes(extend(&run->store->results, value_size), value, value_size);
+	operation->result.has_value = true;
+	operation->result.value_size = value_size;
+	return true;
+}
+
+static uint32_t old_size(const struct operation *operation)
+{
+	return operation->record != NULL ? kv_record_value_size(operation->record) : 0;
+}
+
+static bool give_old(struct operation *operation)
+{
+	if ((operation->step->flags & KV_STEP_VALUE) == 0 || operation->record == NULL)
+		return true;
+	return give(operation, kv_record_value(operation->record), old_size(operation));
+}
+
+/* Conditions -------------------------------------------------------------------------------------------------- */
+
+static bool value_equals(const struct kv_record *record, const struct kv_step *step, uint32_t size)
+{
+	return size == step->wanted_size && memcmp(kv_record_value(record), step->wanted, size) == 0;
+}
+
+static bool has_digest(const struct kv_record *record, uint64_t digest)
+{
+	return hash_bytes(kv_record_value(record), kv_record_value_size(record)) == digest;
+}
+
+static bool holds_for(const struct kv_store *store, const struct kv_record *record, const struct kv_step *step)
+{
+	uint32_t size = kv_record_value_size(record);
+	int64_t number;
+
+	switch ((enum kv_condition)(step->condition & ~KV_OR_ABSENT)) {
+	case KV_IF_ANY:
+	case KV_IF_PRESENT:
+		return true;
+	case KV_IF_ABSENT:
+		return false;
+	case KV_IF_REVISION:
+		return kv_record_revision(record) == step->revision;
+	case KV_IF_UNCHANGED:
+		return kv_record_revision(record) == step->revision &&
+		       kv_store_deadline(store, record) == step->wanted_deadline;
+	case KV_IF_EQUAL:
+		return value_equals(record, step, size);
+	case KV_IF_DIFFERENT:
+		return !value_equals(record, step, size);
+	case KV_IF_BEGINS:
+		return size >= step->wanted_size && value_equals(record, step, step->wanted_size);
+	case KV_IF_DIGEST:
+		return has_digest(record, step->revision);
+	case KV_IF_OTHER_DIGEST:
+		return !has_digest(record, step->revision);
+	case KV_IF_LEASED:
+		return step->revision != 0 && kv_record_lease(record) == step->revision;
+	case KV_IF_ABOVE:
+		return kv_integer_parse(kv_record_value(record), size, &number) && number > (int64_t)step->revision;
+	}
+	return false;
+}
+
+static bool holds_for_absent(const struct kv_step *step)
+{
+	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
+
+	if ((step->condition & KV_OR_ABSENT) != 0 || condition == KV_IF_ANY || condition == KV_IF_ABSENT ||
+	    condition == KV_IF_DIFFERENT || condition == KV_IF_OTHER_DIGEST)
+		return true;
+	if (condition == KV_IF_UNCHANGED && step->wanted_deadline != 0)
+		return false;
+	return (condition == KV_IF_REVISION || condition == KV_IF_UNCHANGED) && step->revision == 0;
+}
+
+/* Tests the step's condition. Returns KV_STEP_OK, KV_STEP_MISMATCH, or KV_STEP_LIMIT if hashing the value would exceed
+ * KV_TOUCHED_SIZE_MAX. */
+static uint8_t test_condition(struct operation *operation)
+{
+	const struct kv_step *step = operation->step;
+	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
+	bool holds;
+
+	if ((condition == KV_IF_DIGEST || condition == KV_IF_OTHER_DIGEST) &&
+	    !may_touch(operation->run, old_size(operation)))
+		return KV_STEP_LIMIT;
+	if (condition == KV_IF_DIGEST || condition == KV_IF_OTHER_DIGEST)
+		operation->run->store->effort += old_size(operation) / KV_EFFORT_BYTES;
+	holds = operation->record != NULL ? holds_for(operation->run->store, operation->record, step)
+					  : holds_for_absent(step);
+	return holds ? KV_STEP_OK : KV_STEP_MISMATCH;
+}
+
+/* Deadlines --------------------------------------------------------------------------------------------------- */
+
+static uint64_t later(uint64_t time, uint64_t by)
+{
+	return by < KV_TIME_MAX - time ? time + by : KV_TIME_MAX;
+}
+
+/* Returns the key's deadline after the step, given its `old` deadline. 0 means no deadline. */
+static uint64_t new_deadline(const struct operation *operation, uint64_t old)
+{
+	const struct kv_step *step = operation->step;
+	uint64_t now = operation->run->time_ms < KV_TIME_MAX ? operation->run->time_ms : KV_TIME_MAX;
+
+	switch ((enum kv_deadline)step->deadline) {
+	case KV_DEADLINE_NONE:
+		return 0;
+	case KV_DEADLINE_KEEP:
+		return old;
+	case KV_DEADLINE_AT:
+		return step->time > 0 ? step->time : 1; /* a deadline of 0 would mean "no deadline", so use 1 */
+	case KV_DEADLINE_AFTER:
+		return later(now, step->time);
+	case KV_DEADLINE_LATER:
+		return later(old != 0 ? old : now, step->time);
+	}
+	return 0;
+}
+
+static bool is_set_to_past(const struct operation *operation, uint64_t deadline)
+{
+	return operation->step->deadline >= KV_DEADLINE_AT && deadline <= operation->run->time_ms;
+}
+
+/* Writing ----------------------------------------------------------------------------------------------------- */
+
+/* Records the change that the step is about to make, so that watchers can be notified. */
+static void note_change(struct operation *operation, enum kv_event_kind kind, const struct kv_content *content)
+{
+	const struct kv_step *step = operation->step;
+	bool timed = kind == KV_EVENT_PUT && step->deadline >= KV_DEADLINE_AT;
+
+	kv_changes_note(&operation->run->store->changes, &(struct kv_event){.index = operation->run->index,
+									    .kind = (uint8_t)kind,
+									    .cause = step->operation,
+									    .timed = timed,
+									    .key = step->key,
+									    .key_size = step->key_size,
+									    .value = content->value,
+									    .value_size = content->value_size});
+}
+
+static void write_key(struct operation *operation, const struct kv_content *content)
+{
+	const struct kv_step *step = operation->step;
+
+	note_change(operation, KV_EVENT_PUT, content);
+	kv_store_write(operation->run->store, &operation->path, step->key, step->key_size, content);
+	operation->result.revision = content->revision;
+}
+
+static void drop_key(struct operation *operation)
+{
+	if (operation->record != NULL) {
+		note_change(operation, KV_EVENT_DELETE, &(struct kv_content){.value_size = 0});
+		kv_store_remove(operation->run->store, &operation->path);
+	}
+	operation->result.revision = 0;
+}
+
+/* Changes the key's deadline, and keeps its value, revision and lease. */
+static void write_deadline(struct operation *operation, uint64_t deadline)
+{
+	const struct kv_step *step = operation->step;
+	const struct kv_record *record = operation->record;
+
+	note_change(operation, deadline != 0 ? KV_EVENT_TIME : KV_EVENT_TIMELESS,
+		    &(struct kv_content){.value_size = 0});
+	kv_store_write(operation->run->store, &operation->path, step->key, step->key_size,
+		       &(struct kv_content){.value = kv_record_value(record),
+					    .value_size = old_size(operation),
+					    .revision = kv_record_revision(record),
+					    .deadline = deadline,
+					    .lease = kv_record_lease(record)});
+}
+
+/* Removes the source key of a MOVE, or a key that matches the prefix of a CLEAR. */
+static void remove_other(struct run *run, const struct kv_step *step, struct kv_path *path)
+{
+	const struct kv_record *record = kv_path_record(path);
+	bool named = step->operation == KV_STEP_MOVE; /* a MOVE's source key is in the log entry, so the change history need not copy it */
+
+	kv_changes_note(&run->store->changes, &(struct kv_event){.index = run->index,
+								 .kind = KV_EVENT_DELETE,
+								 .cause = step->operation,
+								 .key = named ? step->argument : kv_record_key(record),
+								 .key_size = (uint16_t)kv_record_key_size(record)});
+	kv_store_remove(run->store, path);
+}
+
+static uint64_t old_deadline(const struct operation *operation)
+{
+	return operation->record != NULL ? kv_store_deadline(operation->run->store, operation->record) : 0;
+}
+
+static uint64_t old_lease(const struct operation *operation)
+{
+	return operation->record != NULL ? kv_record_lease(operation->record) : 0;
+}
+
+/* Writes a computed value, and keeps the key's deadline and lease. */
+static void write_value(struct operation *operation, const uint8_t *value, uint32_t value_size)
+{
+	write_key(operation, &(struct kv_content){
+				     .value = value,
+				     .value_size = value_size,
+				     .revision = operation->run->index,
+				     .deadline = old_deadline(operation),
+				     .lease = old_lease(operation),
+			     });
+}
+
+/* The operations. Each function returns the step's status. ---------------------------------------------------- */
+
+static uint8_t run_get(struct operation *operation)
+{
+	if (operation->record == NULL)
+		return KV_STEP_NOT_FOUND;
+	operation->result.number = (int64_t)old_deadline(operation);
+	return give_old(operation) ? KV_STEP_OK : KV_STEP_LIMIT;
+}
+
+static uint8_t run_size(struct operation *operation)
+{
+	operation->result.number = old_size(operation);
+	return operation->record != NULL ? KV_STEP_OK : KV_STEP_NOT_FOUND;
+}
+
+/* Converts a negative offset, which counts from the end as in Redis, to an absolute offset of at least 0. */
+static int64_t place_in(int64_t place, uint32_t size)
+{
+	if (place < 0)
+		place = place < -(int64_t)size ? 0 : place + size;
+	return place;
+}
+
+static uint8_t run_part(struct operation *operation)
+{
+	uint32_t size = old_size(operation);
+	int64_t first = place_in(operation->step->first, size);
+	int64_t last = place_in(operation->step->last, size);
+
+	if (operation->record == NULL)
+		return KV_STEP_NOT_FOUND;
+	if (last >= (int64_t)size)
+		last = (int64_t)size - 1;
+	/* As in Redis, two negative offsets in the wrong order give an empty result, even if both were clamped to 0. */
+	if (operation->step->last < 0 && operation->step->first < 0 && operation->step->first > operation->step->last)
+		last = first - 1;
+	uint32_t part_size = first <= last ? (uint32_t)(last - first + 1) : 0;
+	const uint8_t *part = kv_record_value(operation->record) + (part_size > 0 ? first : 0);
+	return give(operation, part, part_size) ? KV_STEP_OK : KV_STEP_LIMIT;
+}
+
+static uint8_t run_put(struct operation *operation)
+{
+	const struct kv_step *step = operation->step;
+	uint64_t old = old_deadline(operation);
+	uint64_t deadline = new_deadline(operation, old);
+	uint64_t lease = step->deadline == KV_DEADLINE_KEEP ? old_lease(operation) : 0;
+
+	if ((step->flags & KV_STEP_LEASE) != 0)
+		lease = step->lease;
+	if ((step->flags & KV_STEP_LEASE) != 0 && !kv_leases_has(&operation->run->store->leases, lease))
+		return KV_STEP_NOT_FOUND;
+	if (!may_touch(operation->run, (uint64_t)old_size(operation) + step->argument_size) || !give_old(operation))
+		return KV_STEP_LIMIT;
+	if (is_set_to_past(operation, deadline)) {
+		drop_key(operation);
+		return KV_STEP_OK;
+	}
+	operation->result.number = (int64_t)deadline;
+	write_key(operation, &(struct kv_content){.value = step->argument,
+						  .value_size = step->argument_size,
+						  .revision = operation->run->index,
+						  .deadline = deadline,
+						  .lease = lease});
+	return KV_STEP_OK;
+}
+
+static uint8_t run_delete(struct operation *operation)
+{
+	if (operation->record == NULL)
+		return KV_STEP_NOT_FOUND;
+	if (!may_touch(operation->run, old_size(operation)) || !give_old(operation))
+		return KV_STEP_LIMIT;
+	drop_key(operation);
+	return KV_STEP_OK;
+}
+
+static uint8_t run_add(struct operation *operation)
+{
+	const struct kv_record *record = operation->record;
+	uint8_t text[KV_INTEGER_TEXT_MAX];
+	int64_t number = 0;
+
+	if (record != NULL && !kv_integer_parse(kv_record_value(record), old_size(operation), &number))
+		return KV_STEP_NO_NUMBER;
+	if (__builtin_add_overflow(number, operation->step->first, &number))
+		return KV_STEP_OVERFLOW;
+	operation->result.number = number;
+	write_value(operation, text, (uint32_t)kv_integer_write(number, text));
+	return KV_STEP_OK;
+}
+
+static uint8_t run_add_decimal(struct operation *operation)
+{
+	const struct kv_record *record = operation->record;
+	const struct kv_step *step = operation->step;
+	uint8_t text[KV_DECIMAL_TEXT_MAX];
+	struct kv_decimal number = {.negative = false}, addend;
+	uint32_t size;
+
+	operation->run->store->effort += DECIMAL_EFFORT;
+	if (record != NULL && !kv_decimal_parse(kv_record_value(record), old_size(operation), &number))
+		return KV_STEP_NO_NUMBER;
+	if (!kv_decimal_parse(step->argument, step->argument_size, &addend))
+		return KV_STEP_NO_NUMBER;
+	if (!kv_decimal_add(&number, &addend, &number))
+		return KV_STEP_OVERFLOW;
+	size = (uint32_t)kv_decimal_write(&number, text);
+	if (!give(operation, text, size))
+		return KV_STEP_LIMIT;
+	write_value(operation, text, size);
+	return KV_STEP_OK;
+}
+
+/* For SETRANGE and APPEND: writes the client's bytes into the stored value at offset `place`. A gap before `place` is filled with zeros. */
+static uint8_t write_at(struct operation *operation, uint64_t place)
+{
+	const struct kv_step *step = operation->step;
+	struct kv_buffer *buffer = &operation->run->store->value;
+	uint32_t size = old_size(operation);
+	uint64_t new_size = place + step->argument_size > size ? place + step->argument_size : size;
+
+	if (new_size > KV_VALUE_SIZE_MAX)
+		return KV_STEP_VALUE_SIZE;
+	if (!may_touch(operation->run, size + new_size))
+		return KV_STEP_LIMIT;
+	operation->run->store->effort += new_size / KV_EFFORT_BYTES;
+	buffer->size = 0;
+	uint8_t *value = extend(buffer, new_size + 1); /* one extra byte, so that the pointer is valid even for an empty value */
+	if (operation->record != NULL)
+		put_bytes(value, kv_record_value(operation->record), size);
+	memset(value + size, 0, new_size - size);
+	put_bytes(value + place, step->argument, step->argument_size);
+	operation->result.number = (int64_t)new_size;
+	write_value(operation, value, (uint32_t)new_size);
+	return KV_STEP_OK;
+}
+
+static uint8_t run_append(struct operation *operation)
+{
+	return write_at(operation, old_size(operation));
+}
+
+static uint8_t run_overwrite(struct operation *operation)
+{
+	if (operation->step->argument_size == 0) {
+		operation->result.number = old_size(operation);
+		return KV_STEP_OK; /* writing zero bytes at an offset does not create a missing key */
+	}
+	if (operation->step->first > (int64_t)KV_VALUE_SIZE_MAX)
+		return KV_STEP_VALUE_SIZE;
+	return write_at(operation, (uint64_t)operation->step->first);
+}
+
+/* Tests the KV_STEP_IF_* flags of an EXPIRE step against the old and the new deadline. */
+static bool deadline_rules_hold(const struct kv_step *step, uint64_t old, uint64_t deadline)
+{
+	if ((step->flags & KV_STEP_IF_NO_DEADLINE) != 0 && old != 0)
+		return false;
+	if ((step->flags & KV_STEP_IF_DEADLINE) != 0 && old == 0)
+		return false;
+	/* Subtracting 1 wraps "no deadline" (0) around to UINT64_MAX, so that it compares later than every deadline. */
+	if ((step->flags & KV_STEP_IF_LATER) != 0 && deadline - 1 <= old - 1)
+		return false;
+	return (step->flags & KV_STEP_IF_EARLIER) == 0 || deadline - 1 < old - 1;
+}
+
+static uint8_t run_expire(struct operation *operation)
+{
+	struct kv_record *record = operation->record;
+	uint64_t old, deadline;
+
+	if (record == NULL)
+		return KV_STEP_NOT_FOUND;
+	old = old_deadline(operation);
+	deadline = new_deadline(operation, old);
+	operation->result.number = (int64_t)old;
+	if (!deadline_rules_hold(operation->step, old, deadline))
+		return give_old(operation) ? KV_STEP_MISMATCH : KV_STEP_LIMIT;
+	if (!may_touch(operation->run, old_size(operation)) || !give_old(operation))
+		return KV_STEP_LIMIT;
+	operation->result.number = 0;
+	if (is_set_to_past(operation, deadline)) {
+		drop_key(operation);
+		return KV_STEP_OK;
+	}
+	operation->result.number = (int64_t)deadline;
+	if (deadline != old)
+		write_deadline(operation, deadline);
+	return KV_STEP_OK;
+}
+
+/* Executes COPY or MOVE. `other` is the record of the source key. */
+static uint8_t run_copy(struct operation *operation, const struct kv_record *other)
+{
+	struct run *run = operation->run;
+	const struct kv_step *step = operation->step;
+	struct kv_path path;
+
+	if (other == operation->record)
+		return KV_STEP_OK; /* source and destination are the same key */
+	if (!may_touch(run, (uint64_t)old_size(operation) + 2 * (uint64_t)kv_record_value_size(other)))
+		return KV_STEP_LIMIT;
+	write_key(operation, &(struct kv_content){.value = kv_record_value(other),
+						  .value_size = kv_record_value_size(other),
+						  .revision = run->index,
+						  .deadline = kv_store_deadline(run->store, other)});
+	if (step->operation == KV_STEP_MOVE) {
+		kv_tree_seek(run->store->tree.root, step->argument, step->argument_size, &path);
+		remove_other(run, step, &path);
+	}
+	return KV_STEP_OK;
+}
+
+/* Seeks the first key that has the step's key as its prefix. Returns false if there is no such key. */
+static bool find_next(struct operation *operation)
+{
+	const struct kv_step *step = operation->step;
+
+	kv_tree_seek_guessed(operation->run->store->tree.root, &operation->run->store->guesses, step->key,
+			     step->key_size, &operation->path);
+	if (!kv_path_settle(&operation->path))
+		return false;
+	operation->path.found = true;
+	operation->record = kv_path_record(&operation->path);
+	return kv_record_key_size(operation->record) >= step->key_size &&
+	       memcmp(kv_record_key(operation->record), step->key, step->key_size) == 0;
+}
+
+static uint8_t run_clear(struct operation *operation)
+{
+	struct run *run = operation->run;
+	bool more = find_next(operation);
+
+	while (more && operation->result.number < operation->step->first && run->removed_keys < KV_REMOVED_KEYS_MAX &&
+	       run->removed_bytes < KV_REMOVED_SIZE_MAX) {
+		run->removed_keys++;
+		run->removed_bytes += old_size(operation);
+		kv_store_count_effort(run->store, KV_EFFORT_KEY_WEIGHT * kv_record_key_size(operation->record));
+		operation->result.number++;
+		remove_other(run, operation->step, &operation->path);
+		more = find_next(operation);
+	}
+	operation->result.more = more;
+	operation->result.revision = 0;
+	return KV_STEP_OK;
+}
+
+static uint8_t run_publish(struct operation *operation)
+{
+	const struct kv_step *step = operation->step;
+
+	note_change(operation, KV_EVENT_MESSAGE,
+		    &(struct kv_content){.value = step->argument, .value_size = step->argument_size});
+	return KV_STEP_OK;
+}
+
+/* Seeks the first key for a KEYS listing. That key must sort at or after the step's prefix, and strictly after the step's argument.
+ * Returns false at the end of the tree. */
+static bool seek_listed(struct operation *operation)
+{
+	const struct kv_step *step = operation->step;
+	struct kv_node *root = operation->run->store->tree.root;
+	struct kv_path *path = &operation->path;
+
+	kv_tree_seek(root, step->key, step->key_size, path);
+	if (!kv_path_settle(path))
+		return false;
+	if (step->argument_size == 0 ||
+	    kv_record_compare(kv_path_record(path), step->argument, step->argument_size, 0) > 0)
+		return true;
+	kv_tree_seek(root, step->argument, step->argument_size, path);
+	return path->found ? kv_path_next(path) : kv_path_settle(path);
+}
+
+static uint8_t run_keys(struct operation *operation)
+{
+	struct run *run = operation->run;
+	const struct kv_step *step = operation->step;
+	struct kv_result *result = &operation->result;
+
+	if ((step->flags & KV_STEP_VALUE) == 0) {
+		run->store->effort += KV_RANGE_COUNT_EFFORT;
+		result->number = (int64_t)kv_prefix_usage(run->store, step->key, step->key_size).keys;
+		return KV_STEP_OK;
+	}
+	result->has_value = true;
+	for (bool more = seek_listed(operation); more; more = kv_path_next(&operation->path)) {
+		const struct kv_record *record = kv_path_record(&operation->path);
+		uint16_t key_size = (uint16_t)kv_record_key_size(record);
+		uint32_t size = (uint32_t)sizeof(key_size) + key_size;
+
+		if (key_size < step->key_size || memcmp(kv_record_key(record), step->key, step->key_size) != 0)
+			break;
+		result->more = result->number == step->first || result->value_size + size > KV_LISTED_SIZE_MAX;
+		if (result->more)
+			break;
+		if (size > KV_RETURNED_SIZE_MAX - run->returned)
+			return KV_STEP_LIMIT;
+		uint8_t *item = extend(&run->store->results, size);
+		put_le16(item, key_size);
+		put_bytes(item + sizeof(key_size), kv_record_key(record), key_size);
+		run->store->effort += result->number % KV_RANGE_ITEMS_PER_EFFORT == 0;
+		run->returned += size;
+		result->value_size += size;
+		result->number++;
+	}
+	return KV_STEP_OK;
+}
+
+/* Steps ------------------------------------------------------------------------------------------------------- */
+
+static uint8_t dispatch(struct operation *operation, const struct kv_record *other)
+{
+	switch ((enum kv_step_operation)operation->step->operation) {
+	case KV_STEP_CHECK:
+		return KV_STEP_OK; /* the caller has already tested the condition */
+	case KV_STEP_GET:
+		return run_get(operation);
+	case KV_STEP_SIZE:
+		return run_size(operation);
+	case KV_STEP_PART:
+		return run_part(operation);
+	case KV_STEP_PUT:
+		return run_put(operation);
+	case KV_STEP_DELETE:
+		return run_delete(operation);
+	case KV_STEP_ADD:
+		return run_add(operation);
+	case KV_STEP_ADD_DECIMAL:
+		return run_add_decimal(operation);
+	case KV_STEP_APPEND:
+		return run_append(operation);
+	case KV_STEP_OVERWRITE:
+		return run_overwrite(operation);
+	case KV_STEP_EXPIRE:
+		return run_expire(operation);
+	case KV_STEP_COPY:
+	case KV_STEP_MOVE:
+		return run_copy(operation, other);
+	case KV_STEP_CLEAR:
+		return run_clear(operation);
+	case KV_STEP_PUBLISH:
+		return run_publish(operation);
+	case KV_STEP_KEYS:
+		return run_keys(operation);
+	}
+	raft_assert(false); /* the decoder rejects unknown operations */
+	return KV_STEP_OK;
+}
+
+static uint8_t run_operation(struct operation *operation)
+{
+	const struct kv_step *step = operation->step;
+	struct kv_node *root = operation->run->store->tree.root;
+	const struct kv_record *other = NULL;
+	uint8_t status;
+
+	if ((step->flags & KV_STEP_THEN) != 0 && operation->run->mismatched)
+		return KV_STEP_MISMATCH;
+	if (step->operation == KV_STEP_COPY || step->operation == KV_STEP_MOVE) {
+		other = kv_tree_find(root, step->argument, step->argument_size);
+		if (other == NULL)
+			return KV_STEP_NOT_FOUND;
+	}
+	if (step->operation >= KV_STEP_CLEAR) /* CLEAR, PUBLISH and KEYS do not operate on a single key */
+		return dispatch(operation, NULL);
+	kv_tree_seek(root, step->key, step->key_size, &operation->path);
+	operation->record = operation->path.found ? kv_path_record(&operation->path) : NULL;
+	operation->result.revision = operation->record != NULL ? kv_record_revision(operation->record) : 0;
+	status = test_condition(operation);
+	if (status == KV_STEP_OK)
+		return dispatch(operation, other);
+	if ((step->flags & KV_STEP_LEASE) != 0)
+		operation->result.number = (int64_t)old_lease(operation);
+	return status == KV_STEP_LIMIT || give_old(operation) ? status : KV_STEP_LIMIT;
+}
+
+/* Runs a step, and appends its encoded result to store->results. Returns the step's status. */
+static uint8_t run_step(struct run *run, const struct kv_step *step, unsigned number)
+{
+	struct kv_buffer *results = &run->store->results;
+	size_t header = results->size;
+	struct operation operation = {.run = run, .step = step};
+
+	kv_store_count_effort(run->store, KV_EFFORT_KEY_WEIGHT * (uint64_t)step->key_size + step->wanted_size);
+	(void)extend(results, KV_RESULT_HEADER_SIZE);
+	operation.result.status = run_operation(&operation);
+	run->mismatched = operation.result.status == KV_STEP_MISMATCH;
+	if (step->operation == KV_STEP_CHECK)
+		operation.result.number = number;
+	kv_result_encode(&operation.result, results->bytes + header);
+	return operation.result.status;
+}
+
+struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64_t time_ms, const uint8_t *bytes,
+				  size_t size)
+{
+	struct run run = {.store = store, .index = index, .time_ms = time_ms};
+	struct kv_steps steps = {.cursor = bytes, .size = size};
+	struct kv_reply reply = {.status = KV_DONE, .revision = index};
+	struct kv_step step;
+
+	store->changes.command_value = bytes;
+	store->changes.command_value_size = size;
+	store->results.size = 0;
+	put_le64(extend(&store->results, KV_RESULTS_HEADER_SIZE), time_ms);
+	for (unsigned number = 0; kv_steps_next(&steps, &step); number++) {
+		uint8_t status = run_step(&run, &step, number);
+
+		if (step.operation != KV_STEP_CHECK)
+			continue;
+		if (status != KV_STEP_OK) {
+			reply.status = KV_CHECK_FAILED;
+			break;
+		}
+		store->results.size = KV_RESULTS_HEADER_SIZE; /* discard the result of a successful check */
+	}
+	store->changes.command_value_size = 0;
+	store->changes.command_value = NULL;
+	reply.results = store->results.bytes;
+	reply.results_size = (uint32_t)store->results.size;
+	return reply;
+}
+
+struct kv_reply kv_store_read(struct kv_store *store, uint64_t time_ms, const uint8_t *steps, size_t size)
+{
+	if (!kv_steps_valid(steps, size) || kv_steps_write(steps, size))
+		return (struct kv_reply){.status = KV_BAD_COMMAND};
+	return kv_store_transact(store, store->applied, time_ms, steps, size);
+}

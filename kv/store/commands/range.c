@@ -1,0 +1,299 @@
+/* Reads and counts ranges of keys, and encodes range requests and their replies. */
+#include "kv/store/commands/range.h"
+
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "kv/store/state.h"
+
+enum {
+	BODY_OFFSET_FLAGS = 0,
+	BODY_OFFSET_RESERVED = 1,
+	BODY_OFFSET_FROM_SIZE = 2,
+	BODY_OFFSET_LIMIT = 4,
+	BODY_OFFSET_FROM = 8,
+	PAGE_OFFSET_COUNT = 0,
+	PAGE_OFFSET_FLAGS = 8,
+	PAGE_OFFSET_RESERVED = 12,
+	PAGE_OFFSET_ITEMS = 16,
+	PAGE_FLAG_MORE = 1,
+	PAGE_FLAG_COUNT = 2, /* the reply to a range read holds only the number of keys, and no items */
+	ITEM_OFFSET_REVISION = 0,
+	ITEM_OFFSET_VALUE_SIZE = 8,
+	ITEM_OFFSET_KEY_SIZE = 12,
+	ITEM_OFFSET_FLAGS = 14,
+	ITEM_OFFSET_KEY = 16,
+	ITEM_FLAG_DEADLINE = 1,
+	ITEM_FLAG_LEASE = 2,
+	ITEM_NUMBER_SIZE = 8,
+};
+_Static_assert(KV_RANGE_SIZE_MAX <= KV_RANGE_DATA_SIZE_MAX, "a page fits");
+_Static_assert(KV_RANGE_HEADER_SIZE == BODY_OFFSET_FROM, "the keys follow the header");
+_Static_assert(KV_RANGE_PAGE_HEADER_SIZE == PAGE_OFFSET_ITEMS, "the items follow the header");
+_Static_assert(KV_ITEM_SIZE(0, 0) == ITEM_OFFSET_KEY, "the key follows the item's header");
+
+#define FLAGS (KV_GET_STALE | KV_GET_ORDERED | KV_RANGE_AFTER | KV_RANGE_KEYS | KV_RANGE_COUNT)
+
+/* Items -------------------------------------------------------------------------------------------------- */
+
+size_t kv_item_size(const struct kv_item *item)
+{
+	return KV_ITEM_SIZE(item->key_size, item->value_size) + (item->deadline != 0 ? ITEM_NUMBER_SIZE : 0) +
+	       (item->lease != 0 ? ITEM_NUMBER_SIZE : 0);
+}
+
+void kv_item_encode(uint8_t *data, const struct kv_item *item)
+{
+	raft_assert(item->key_size > 0 && item->key_size <= KV_KEY_SIZE_MAX);
+	raft_assert(item->value_size <= KV_VALUE_SIZE_MAX);
+	put_le64(data + ITEM_OFFSET_REVISION, item->revision);
+	put_le32(data + ITEM_OFFSET_VALUE_SIZE, item->value_size);
+	put_le16(data + ITEM_OFFSET_KEY_SIZE, item->key_size);
+	put_le16(data + ITEM_OFFSET_FLAGS,
+		 (uint16_t)((item->deadline != 0 ? ITEM_FLAG_DEADLINE : 0) | (item->lease != 0 ? ITEM_FLAG_LEASE : 0)));
+	put_bytes(data + ITEM_OFFSET_KEY, item->key, item->key_size);
+	put_bytes(data + ITEM_OFFSET_KEY + item->key_size, item->value, item->value_size);
+	data += KV_ITEM_SIZE(item->key_size, item->value_size);
+	if (item->deadline != 0) {
+		put_le64(data, item->deadline);
+		data += ITEM_NUMBER_SIZE;
+	}
+	if (item->lease != 0)
+		put_le64(data, item->lease);
+}
+
+/* Decodes the optional deadline and lease that follow the item's value. Returns false if the item is malformed. */
+static bool take_numbers(const uint8_t *data, size_t size, size_t items_size, struct kv_item *item)
+{
+	uint16_t flags = get_le16(data + ITEM_OFFSET_FLAGS);
+	uint64_t *const numbers[] = {(flags & ITEM_FLAG_DEADLINE) != 0 ? &item->deadline : NULL,
+				     (flags & ITEM_FLAG_LEASE) != 0 ? &item->lease : NULL};
+
+	if ((flags & ~(ITEM_FLAG_DEADLINE | ITEM_FLAG_LEASE)) != 0 || size > items_size)
+		return false;
+	for (unsigned i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
+		if (numbers[i] == NULL)
+			continue;
+		if (items_size - size < ITEM_NUMBER_SIZE)
+			return false;
+		*numbers[i] = get_le64(data + size);
+		if (*numbers[i] == 0)
+			return false;
+		size += ITEM_NUMBER_SIZE;
+	}
+	return true;
+}
+
+bool kv_item_decode(const uint8_t **items, size_t *items_size, struct kv_item *ret_item)
+{
+	const uint8_t *data = *items;
+	struct kv_item item;
+
+	if (*items_size < ITEM_OFFSET_KEY)
+		return false;
+	item = (struct kv_item){
+		.revision = get_le64(data + ITEM_OFFSET_REVISION),
+		.value_size = get_le32(data + ITEM_OFFSET_VALUE_SIZE),
+		.key_size = get_le16(data + ITEM_OFFSET_KEY_SIZE),
+	};
+	if (item.key_size == 0 || item.key_size > KV_KEY_SIZE_MAX || item.value_size > KV_VALUE_SIZE_MAX)
+		return false;
+	if (!take_numbers(data, KV_ITEM_SIZE(item.key_size, item.value_size), *items_size, &item))
+		return false;
+	item.key = data + ITEM_OFFSET_KEY;
+	item.value = item.key + item.key_size;
+	*items += kv_item_size(&item);
+	*items_size -= kv_item_size(&item);
+	*ret_item = item;
+	return true;
+}
+
+/* Requests ----------------------------------------------------------------------------------------------- */
+
+void kv_range_encode(uint8_t *body, const struct kv_range *range)
+{
+	raft_assert(range->from_size <= KV_KEY_SIZE_MAX && range->end_size <= KV_KEY_SIZE_MAX);
+	raft_assert((range->flags & ~FLAGS) == 0);
+	body[BODY_OFFSET_FLAGS] = range->flags;
+	body[BODY_OFFSET_RESERVED] = 0;
+	put_le16(body + BODY_OFFSET_FROM_SIZE, (uint16_t)range->from_size);
+	put_le32(body + BODY_OFFSET_LIMIT, range->limit);
+	put_bytes(body + BODY_OFFSET_FROM, range->from, range->from_size);
+	put_bytes(body + BODY_OFFSET_FROM + range->from_size, range->end, range->end_size);
+}
+
+bool kv_range_decode(const uint8_t *body, size_t size, struct kv_range *ret_range)
+{
+	size_t from_size;
+
+	if (size < BODY_OFFSET_FROM || size > KV_RANGE_BODY_SIZE_MAX)
+		return false;
+	from_size = get_le16(body + BODY_OFFSET_FROM_SIZE);
+	if ((body[BODY_OFFSET_FLAGS] & ~FLAGS) != 0 || body[BODY_OFFSET_RESERVED] != 0 || from_size > KV_KEY_SIZE_MAX ||
+	    from_size > size - BODY_OFFSET_FROM || size - BODY_OFFSET_FROM - from_size > KV_KEY_SIZE_MAX)
+		return false;
+	*ret_range = (struct kv_range){
+		.flags = body[BODY_OFFSET_FLAGS],
+		.limit = get_le32(body + BODY_OFFSET_LIMIT),
+		.from = body + BODY_OFFSET_FROM,
+		.from_size = from_size,
+		.end = body + BODY_OFFSET_FROM + from_size,
+		.end_size = size - BODY_OFFSET_FROM - from_size,
+	};
+	return true;
+}
+
+size_t kv_prefix_end(const uint8_t *prefix, size_t prefix_size, uint8_t *buf)
+{
+	while (prefix_size > 0 && prefix[prefix_size - 1] == 0xff)
+		prefix_size--;
+	if (prefix_size == 0)
+		return 0;
+	memmove(buf, prefix, prefix_size);
+	buf[prefix_size - 1]++;
+	return prefix_size;
+}
+
+/* Reading the store -------------------------------------------------------------------------------------- */
+
+static bool is_inside(const struct kv_record *record, const struct kv_range *range)
+{
+	return range->end_size == 0 || kv_record_compare(record, range->end, range->end_size, 0) < 0;
+}
+
+/* Positions the path at the first key of the range. Returns false if the range is empty. */
+static bool begin(const struct kv_store *store, const struct kv_range *range, struct kv_path *ret_path)
+{
+	bool more;
+
+	kv_tree_seek(store->tree.root, range->from, range->from_size, ret_path);
+	more = (range->flags & KV_RANGE_AFTER) != 0 && ret_path->found ? kv_path_next(ret_path)
+								       : kv_path_settle(ret_path);
+	return more && is_inside(kv_path_record(ret_path), range);
+}
+
+static struct kv_usage range_usage(const struct kv_store *store, const struct kv_range *range)
+{
+	struct kv_sum before, until;
+	struct kv_path path;
+
+	if (!begin(store, range, &path))
+		return (struct kv_usage){.keys = 0};
+	before = kv_path_sum_before(&path);
+	until = store->tree.root->sum;
+	if (range->end_size > 0) {
+		kv_tree_seek(store->tree.root, range->end, range->end_size, &path);
+		until = kv_path_sum_before(&path);
+	}
+	return (struct kv_usage){.keys = until.keys - before.keys, .bytes = until.bytes - before.bytes};
+}
+
+struct kv_usage kv_prefix_usage(const struct kv_store *store, const uint8_t *prefix, size_t prefix_size)
+{
+	uint8_t end[KV_KEY_SIZE_MAX];
+	struct kv_range range = {.from = prefix, .from_size = prefix_size, .end = end};
+
+	raft_assert(prefix_size <= KV_KEY_SIZE_MAX);
+	range.end_size = kv_prefix_end(prefix, prefix_size, end);
+	return range_usage(store, &range);
+}
+
+/* Number of records to prefetch during a range read, whose time is dominated by cache misses. */
+#define AHEAD 6u
+
+/* Prefetches the records that follow the path's current record in its leaf.
+ * It must be inlined, because gcc removes calls of a function that does nothing but prefetch. */
+__attribute__((always_inline)) static inline void prefetch_ahead(const struct kv_path *path)
+{
+	const struct kv_node *leaf = path->steps[path->height - 1].node;
+	unsigned slot = path->steps[path->height - 1].slot;
+
+	for (unsigned k = slot == 0 ? 1 : AHEAD; k <= AHEAD && slot + k < leaf->count; k++)
+		for (unsigned at = 0; at < 320; at += 64) /* enough cache lines for a record with a 256-byte value */
+			__builtin_prefetch((const uint8_t *)leaf->records[slot + k] + at);
+}
+
+/* Encodes items after the page header until the page is full. Returns the size of the page, including the header. */
+static size_t read_items(const struct kv_store *store, const struct kv_range *range, uint8_t *data,
+			 struct kv_range_page *page)
+{
+	size_t size = PAGE_OFFSET_ITEMS;
+	struct kv_path path;
+	bool more;
+
+	for (more = begin(store, range, &path); more;
+	     more = kv_path_next(&path) && is_inside(kv_path_record(&path), range)) {
+		const struct kv_record *record = kv_path_record(&path);
+		struct kv_item item = {
+			.key = kv_record_key(record),
+			.key_size = (uint16_t)kv_record_key_size(record),
+			.value = kv_record_value(record),
+			.value_size = (range->flags & KV_RANGE_KEYS) != 0 ? 0 : kv_record_value_size(record),
+			.revision = kv_record_revision(record),
+		};
+		size_t item_size = kv_item_size(&item);
+
+		page->more = page->count > 0 && (size + item_size > KV_RANGE_SIZE_MAX || page->count == range->limit);
+		if (page->more)
+			break;
+		prefetch_ahead(&path);
+		kv_item_encode(data + size, &item);
+		size += item_size;
+		page->count++;
+	}
+	return size;
+}
+
+size_t kv_range_read(const struct kv_store *store, const struct kv_range *range, uint8_t *data,
+		     struct kv_range_page *ret_page)
+{
+	struct kv_range_page page = {.applied = store->applied};
+	bool only_counts = (range->flags & KV_RANGE_COUNT) != 0;
+	size_t size = PAGE_OFFSET_ITEMS;
+
+	if (only_counts)
+		page.count = range_usage(store, range).keys;
+	else
+		size = read_items(store, range, data, &page);
+	raft_assert(size <= KV_RANGE_DATA_SIZE_MAX);
+	put_le64(data + PAGE_OFFSET_COUNT, page.count);
+	put_le32(data + PAGE_OFFSET_FLAGS, (page.more ? PAGE_FLAG_MORE : 0) | (only_counts ? PAGE_FLAG_COUNT : 0));
+	put_le32(data + PAGE_OFFSET_RESERVED, 0);
+	*ret_page = page;
+	return size;
+}
+
+/* Pages -------------------------------------------------------------------------------------------------- */
+
+bool kv_range_item_decode(struct kv_range_page *page, struct kv_item *ret_item)
+{
+	if (page->count == 0 || !kv_item_decode(&page->items, &page->items_size, ret_item))
+		return false;
+	page->count--;
+	return true;
+}
+
+bool kv_range_page_decode(const uint8_t *data, size_t size, struct kv_range_page *ret_page)
+{
+	struct kv_range_page page, rest;
+	struct kv_item item;
+	uint32_t flags;
+
+	if (size < PAGE_OFFSET_ITEMS || get_le32(data + PAGE_OFFSET_RESERVED) != 0)
+		return false;
+	flags = get_le32(data + PAGE_OFFSET_FLAGS);
+	page = (struct kv_range_page){
+		.count = get_le64(data + PAGE_OFFSET_COUNT),
+		.more = (flags & PAGE_FLAG_MORE) != 0,
+		.items = data + PAGE_OFFSET_ITEMS,
+		.items_size = size - PAGE_OFFSET_ITEMS,
+	};
+	if (flags > PAGE_FLAG_COUNT || (page.more && page.count == 0))
+		return false;
+	rest = page;
+	while (kv_range_item_decode(&rest, &item))
+		;
+	if (rest.items_size != 0 || (flags == PAGE_FLAG_COUNT ? page.items_size != 0 : rest.count != 0))
+		return false;
+	*ret_page = page;
+	return true;
+}

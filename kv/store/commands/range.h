@@ -1,0 +1,86 @@
+/*
+ * Range reads: the request, the page of keys that answers it, and their encoding (see kv/README.md).
+ *
+ * Each page is read from a single state of the store. The next page continues after the last key, but may see a newer state, because the
+ * member keeps nothing between pages.
+ */
+#ifndef RAFT_KV_KV_STORE_COMMANDS_RANGE_H
+#define RAFT_KV_KV_STORE_COMMANDS_RANGE_H
+
+#include "kv/store/store.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* Encoded size of a key with its value in a range page or dump page. It excludes the deadline and the lease, which only dump pages
+ * carry. */
+#define KV_ITEM_SIZE(key_size, value_size) (16u + (size_t)(key_size) + (size_t)(value_size))
+size_t kv_item_size(const struct kv_item *item); /* KV_ITEM_SIZE, plus 8 bytes each for a deadline and a lease */
+void kv_item_encode(uint8_t *data, const struct kv_item *item);
+/* Decodes the first item and advances `*items`. Returns false at the end, or if the item is malformed. */
+bool kv_item_decode(const uint8_t **items, size_t *items_size, struct kv_item *ret_item);
+
+/* Flags that are valid for all read requests: GET, READ and RANGE. */
+#define KV_GET_STALE 1u	   /* any member may answer from its local, possibly outdated state */
+#define KV_GET_ORDERED 16u /* answer only after all earlier commands are applied; members of version 0.4 refuse this flag */
+/* Flags that are valid only for RANGE requests. */
+#define KV_RANGE_AFTER 2u /* exclude the key `from` itself */
+#define KV_RANGE_KEYS 4u  /* return only the keys, without their values */
+#define KV_RANGE_COUNT 8u /* return only the number of keys, and ignore `limit` */
+
+struct kv_range {
+	uint8_t flags;
+	uint32_t limit;	     /* maximum number of keys in the page; 0: as many as fit */
+	const uint8_t *from; /* may be empty */
+	size_t from_size;
+	const uint8_t *end; /* exclusive upper bound; empty if the range is unbounded */
+	size_t end_size;
+};
+
+#define KV_RANGE_HEADER_SIZE 8u
+#define KV_RANGE_BODY_SIZE(from_size, end_size) (KV_RANGE_HEADER_SIZE + (uint32_t)(from_size) + (uint32_t)(end_size))
+#define KV_RANGE_BODY_SIZE_MAX KV_RANGE_BODY_SIZE(KV_KEY_SIZE_MAX, KV_KEY_SIZE_MAX)
+void kv_range_encode(uint8_t *body, const struct kv_range *range);		    /* `body` must hold KV_RANGE_BODY_SIZE bytes */
+bool kv_range_decode(const uint8_t *body, size_t size, struct kv_range *ret_range); /* the decoded keys point into `body` */
+
+/* Writes the exclusive end of the prefix's key range to `buf`. Returns its size, which is at most `prefix_size`, or 0 if the range is
+ * unbounded. */
+size_t kv_prefix_end(const uint8_t *prefix, size_t prefix_size, uint8_t *buf);
+
+/* The number and size of a set of keys. `bytes` counts key, value, deadline and lease, plus 26 to 41 bytes of overhead per key. Tree
+ * nodes and indexes are excluded, so that all members get identical figures. */
+struct kv_usage {
+	uint64_t keys;
+	uint64_t bytes;
+};
+/* Takes O(log n) time, because each tree node stores the sums of its subtree. */
+struct kv_usage kv_prefix_usage(const struct kv_store *store, const uint8_t *prefix, size_t prefix_size);
+
+/* The reply to a range request. */
+struct kv_range_page {
+	uint64_t count;	      /* number of items in this page, or with KV_RANGE_COUNT the number of keys in the range */
+	bool more;	      /* the range has more keys after this page */
+	uint64_t applied;     /* the store's applied index; it travels in the reply's header, not in the encoded page */
+	const uint8_t *items; /* the items that have not been decoded yet */
+	size_t items_size;
+};
+#define KV_RANGE_PAGE_HEADER_SIZE 16u
+
+/* Size limit of a page, so that a range read does not delay other requests. A page with a single item may be larger. */
+#define KV_RANGE_SIZE_MAX (256u * 1024u)
+#define KV_RANGE_DATA_SIZE_MAX (KV_RANGE_PAGE_HEADER_SIZE + 16u + KV_KEY_SIZE_MAX + KV_VALUE_SIZE_MAX)
+
+/* The cost of range reads in the units of kv_store_effort(). A count costs KV_RANGE_COUNT_EFFORT units, and a listing costs one unit per
+ * KV_RANGE_ITEMS_PER_EFFORT items. Bytes cost extra. */
+#define KV_RANGE_COUNT_EFFORT 4u
+#define KV_RANGE_ITEMS_PER_EFFORT 4u
+
+/* Encodes the first page of the range into `data`, which must hold KV_RANGE_DATA_SIZE_MAX bytes. Returns the page's size. */
+size_t kv_range_read(const struct kv_store *store, const struct kv_range *range, uint8_t *data,
+		     struct kv_range_page *ret_page);
+
+bool kv_range_page_decode(const uint8_t *data, size_t size, struct kv_range_page *ret_page); /* validates all items of the page */
+bool kv_range_item_decode(struct kv_range_page *page, struct kv_item *ret_item);	     /* returns false after the last item */
+
+#endif

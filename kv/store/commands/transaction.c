@@ -1,0 +1,406 @@
+/*
+ * Encodes and decodes transactions and their results, in the format described in kv/README.md.
+ *
+ * Decoding depends only on the input bytes, so that all members get identical steps.
+ */
+#include "kv/store/commands/transaction.h"
+
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "kv/store/commands/number.h"
+
+enum {
+	STEP_OFFSET_OPERATION = 0,
+	STEP_OFFSET_CONDITION = 1,
+	STEP_OFFSET_DEADLINE = 2,
+	STEP_OFFSET_FLAGS = 3,
+	STEP_OFFSET_KEY_SIZE = 4,
+	STEP_OFFSET_RESERVED = 6,
+	STEP_OFFSET_WANTED_SIZE = 8,
+	STEP_OFFSET_ARGUMENT_SIZE = 12,
+
+	RESULT_OFFSET_STATUS = 0,
+	RESULT_OFFSET_FLAGS = 1,
+	RESULT_OFFSET_RESERVED = 2,
+	RESULT_OFFSET_VALUE_SIZE = 4,
+	RESULT_OFFSET_REVISION = 8,
+	RESULT_OFFSET_NUMBER = 16,
+	RESULT_FLAG_VALUE = 1,
+	RESULT_FLAG_MORE = 2,
+
+	NUMBER_SIZE = 8,
+	NUMBERS_MAX = 5,
+};
+_Static_assert(STEP_OFFSET_ARGUMENT_SIZE + 4 == KV_STEP_HEADER_SIZE, "the header is as long as transaction.h says");
+_Static_assert(RESULT_OFFSET_NUMBER + NUMBER_SIZE == KV_RESULT_HEADER_SIZE, "and that of a result");
+
+#define DEADLINE_BIT(mode) (1u << (mode))
+#define DEADLINES_PUT                                                                                                  \
+	(DEADLINE_BIT(KV_DEADLINE_NONE) | DEADLINE_BIT(KV_DEADLINE_KEEP) | DEADLINE_BIT(KV_DEADLINE_AT) |              \
+	 DEADLINE_BIT(KV_DEADLINE_AFTER))
+#define DEADLINES_EXPIRE                                                                                               \
+	(DEADLINE_BIT(KV_DEADLINE_NONE) | DEADLINE_BIT(KV_DEADLINE_AT) | DEADLINE_BIT(KV_DEADLINE_AFTER) |             \
+	 DEADLINE_BIT(KV_DEADLINE_LATER))
+#define FLAGS_EXPIRE                                                                                                   \
+	(KV_STEP_VALUE | KV_STEP_IF_NO_DEADLINE | KV_STEP_IF_DEADLINE | KV_STEP_IF_LATER | KV_STEP_IF_EARLIER)
+
+/* The fields that each operation may use. A step that sets any other field is malformed. */
+static const struct operation {
+	const char *name;
+	uint32_t argument_min, argument_max;
+	uint8_t flags;	   /* mask of the allowed KV_STEP_* flags */
+	uint8_t deadlines; /* mask of the allowed deadline modes, made with DEADLINE_BIT() */
+	uint8_t numbers;   /* 0: no numeric argument, 1: uses `first`, 2: uses `first` and `last` */
+	bool writes;
+} operations[] = {
+	[KV_STEP_CHECK] = {"check", 0, 0, 0, 1, 0, false},
+	[KV_STEP_GET] = {"get", 0, 0, KV_STEP_VALUE, 1, 0, false},
+	[KV_STEP_SIZE] = {"size", 0, 0, 0, 1, 0, false},
+	[KV_STEP_PART] = {"part", 0, 0, 0, 1, 2, false},
+	[KV_STEP_PUT] = {"put", 0, KV_VALUE_SIZE_MAX, KV_STEP_VALUE | KV_STEP_LEASE, DEADLINES_PUT, 0, true},
+	[KV_STEP_DELETE] = {"delete", 0, 0, KV_STEP_VALUE, 1, 0, true},
+	[KV_STEP_ADD] = {"add", 0, 0, 0, 1, 1, true},
+	[KV_STEP_ADD_DECIMAL] = {"add_decimal", 1, KV_DECIMAL_SIZE_MAX, 0, 1, 0, true},
+	[KV_STEP_APPEND] = {"append", 0, KV_VALUE_SIZE_MAX, 0, 1, 0, true},
+	[KV_STEP_OVERWRITE] = {"overwrite", 0, KV_VALUE_SIZE_MAX, 0, 1, 1, true},
+	[KV_STEP_EXPIRE] = {"expire", 0, 0, FLAGS_EXPIRE, DEADLINES_EXPIRE, 0, true},
+	[KV_STEP_COPY] = {"copy", 1, KV_KEY_SIZE_MAX, 0, 1, 0, true},
+	[KV_STEP_MOVE] = {"move", 1, KV_KEY_SIZE_MAX, 0, 1, 0, true},
+	[KV_STEP_CLEAR] = {"clear", 0, 0, 0, 1, 1, true},
+	[KV_STEP_PUBLISH] = {"publish", 0, KV_VALUE_SIZE_MAX, 0, 1, 0, true},
+	[KV_STEP_KEYS] = {"keys", 0, KV_KEY_SIZE_MAX, KV_STEP_VALUE, 1, 1, false},
+};
+#define N_OPERATIONS (sizeof(operations) / sizeof(operations[0]))
+
+const char *kv_step_name(uint8_t operation)
+{
+	return operation < N_OPERATIONS ? operations[operation].name : NULL;
+}
+
+/* Steps --------------------------------------------------------------------------------------------------- */
+
+static bool has_time(uint8_t deadline)
+{
+	return deadline >= KV_DEADLINE_AT && deadline <= KV_DEADLINE_LATER;
+}
+
+static bool has_revision(uint8_t condition)
+{
+	condition &= (uint8_t)~KV_OR_ABSENT;
+	return condition == KV_IF_REVISION || condition == KV_IF_UNCHANGED || condition == KV_IF_DIGEST ||
+	       condition == KV_IF_OTHER_DIGEST || condition == KV_IF_LEASED || condition == KV_IF_ABOVE;
+}
+
+static bool has_wanted_deadline(uint8_t condition)
+{
+	return (condition & ~KV_OR_ABSENT) == KV_IF_UNCHANGED;
+}
+
+static bool has_wanted(uint8_t condition)
+{
+	condition &= (uint8_t)~KV_OR_ABSENT;
+	return condition == KV_IF_EQUAL || condition == KV_IF_DIFFERENT || condition == KV_IF_BEGINS;
+}
+
+/* Lists pointers to the numeric fields that the step uses, in encoding order. Returns their count. */
+static unsigned list_numbers(struct kv_step *step, uint64_t *ret_numbers[NUMBERS_MAX])
+{
+	unsigned n = 0;
+
+	if (has_time(step->deadline))
+		ret_numbers[n++] = &step->time;
+	if (has_revision(step->condition))
+		ret_numbers[n++] = &step->revision;
+	if (has_wanted_deadline(step->condition))
+		ret_numbers[n++] = &step->wanted_deadline;
+	if ((step->flags & KV_STEP_LEASE) != 0)
+		ret_numbers[n++] = &step->lease;
+	if (operations[step->operation].numbers > 0)
+		ret_numbers[n++] = (uint64_t *)&step->first;
+	if (operations[step->operation].numbers > 1)
+		ret_numbers[n++] = (uint64_t *)&step->last;
+	return n;
+}
+
+size_t kv_step_size(const struct kv_step *step)
+{
+	struct kv_step copy = *step;
+	uint64_t *numbers[NUMBERS_MAX];
+
+	raft_assert(step->operation < N_OPERATIONS);
+	return KV_STEP_HEADER_SIZE + (size_t)list_numbers(&copy, numbers) * NUMBER_SIZE + step->key_size +
+	       step->wanted_size + step->argument_size;
+}
+
+void kv_step_encode(const struct kv_step *step, uint8_t *buf)
+{
+	struct kv_step copy = *step;
+	uint64_t *numbers[NUMBERS_MAX];
+	unsigned n = list_numbers(&copy, numbers);
+
+	buf[STEP_OFFSET_OPERATION] = step->operation;
+	buf[STEP_OFFSET_CONDITION] = step->condition;
+	buf[STEP_OFFSET_DEADLINE] = step->deadline;
+	buf[STEP_OFFSET_FLAGS] = step->flags;
+	put_le16(buf + STEP_OFFSET_KEY_SIZE, step->key_size);
+	put_le16(buf + STEP_OFFSET_RESERVED, 0);
+	put_le32(buf + STEP_OFFSET_WANTED_SIZE, step->wanted_size);
+	put_le32(buf + STEP_OFFSET_ARGUMENT_SIZE, step->argument_size);
+	buf += KV_STEP_HEADER_SIZE;
+	for (unsigned i = 0; i < n; i++, buf += NUMBER_SIZE)
+		put_le64(buf, *numbers[i]);
+	put_bytes(buf, step->key, step->key_size);
+	put_bytes(buf + step->key_size, step->wanted, step->wanted_size);
+	put_bytes(buf + step->key_size + step->wanted_size, step->argument, step->argument_size);
+}
+
+/* Returns true if the step's sizes, condition and flags are allowed for its operation. */
+static bool fits_operation(const struct kv_step *step)
+{
+	const struct operation *operation = &operations[step->operation];
+	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
+	unsigned deadline_rules = step->flags & (FLAGS_EXPIRE & ~KV_STEP_VALUE);
+	bool has_prefix = step->operation == KV_STEP_CLEAR || step->operation == KV_STEP_KEYS;
+
+	if (step->key_size > KV_KEY_SIZE_MAX || (step->key_size == 0 && !has_prefix))
+		return false;
+	if (step->argument_size < operation->argument_min || step->argument_size > operation->argument_max)
+		return false;
+	if (condition > KV_IF_ABOVE || step->wanted_size > (has_wanted(condition) ? KV_VALUE_SIZE_MAX : 0))
+		return false;
+	/* A check must have a condition. Steps on a prefix or a channel must not have a condition. */
+	if (step->operation == KV_STEP_CHECK && step->condition == KV_IF_ANY)
+		return false;
+	if ((has_prefix || step->operation == KV_STEP_PUBLISH) && step->condition != KV_IF_ANY)
+		return false;
+	if ((step->flags & ~(operation->flags | (step->operation != KV_STEP_CHECK ? KV_STEP_THEN : 0))) != 0)
+		return false;
+	if ((deadline_rules & KV_STEP_IF_NO_DEADLINE) != 0 && deadline_rules != KV_STEP_IF_NO_DEADLINE)
+		return false;
+	return (deadline_rules & (KV_STEP_IF_LATER | KV_STEP_IF_EARLIER)) != (KV_STEP_IF_LATER | KV_STEP_IF_EARLIER);
+}
+
+static bool numbers_in_range(const struct kv_step *step)
+{
+	if (step->time > KV_TIME_MAX || step->wanted_deadline > KV_TIME_MAX)
+		return false;
+	if (step->operation == KV_STEP_OVERWRITE)
+		return step->first >= 0;
+	if (step->operation == KV_STEP_CLEAR)
+		return step->first >= 1 && step->first <= (int64_t)KV_REMOVED_KEYS_MAX;
+	if (step->operation == KV_STEP_KEYS)
+		return (step->flags & KV_STEP_VALUE) != 0 ? step->first > 0
+							  : step->first == 0 && step->argument_size == 0;
+	return true;
+}
+
+/* Decodes the fixed-size header of a step. Returns false if the header is invalid. */
+static bool decode_header(const uint8_t *bytes, struct kv_step *ret_step)
+{
+	struct kv_step step = {
+		.operation = bytes[STEP_OFFSET_OPERATION],
+		.condition = bytes[STEP_OFFSET_CONDITION],
+		.deadline = bytes[STEP_OFFSET_DEADLINE],
+		.flags = bytes[STEP_OFFSET_FLAGS],
+		.key_size = get_le16(bytes + STEP_OFFSET_KEY_SIZE),
+		.wanted_size = get_le32(bytes + STEP_OFFSET_WANTED_SIZE),
+		.argument_size = get_le32(bytes + STEP_OFFSET_ARGUMENT_SIZE),
+	};
+
+	if (kv_step_name(step.operation) == NULL || get_le16(bytes + STEP_OFFSET_RESERVED) != 0)
+		return false;
+	if (step.deadline > KV_DEADLINE_LATER ||
+	    (operations[step.operation].deadlines & DEADLINE_BIT(step.deadline)) == 0)
+		return false;
+	if (!fits_operation(&step))
+		return false;
+	*ret_step = step;
+	return true;
+}
+
+/* Decodes the step at the start of `bytes`. Returns its size, or 0 if it is truncated or invalid. */
+static size_t decode_step(const uint8_t *bytes, size_t size, struct kv_step *ret_step)
+{
+	struct kv_step step;
+	uint64_t *numbers[NUMBERS_MAX];
+	unsigned n;
+	size_t step_size;
+
+	if (size < KV_STEP_HEADER_SIZE || !decode_header(bytes, &step))
+		return 0;
+	n = list_numbers(&step, numbers);
+	step_size =
+		KV_STEP_HEADER_SIZE + (size_t)n * NUMBER_SIZE + step.key_size + step.wanted_size + step.argument_size;
+	if (step_size > size)
+		return 0;
+	for (unsigned i = 0; i < n; i++)
+		*numbers[i] = get_le64(bytes + KV_STEP_HEADER_SIZE + (size_t)i * NUMBER_SIZE);
+	if (!numbers_in_range(&step))
+		return 0;
+	step.key = bytes + KV_STEP_HEADER_SIZE + (size_t)n * NUMBER_SIZE;
+	step.wanted = step.key + step.key_size;
+	step.argument = step.wanted + step.wanted_size;
+	*ret_step = step;
+	return step_size;
+}
+
+bool kv_steps_valid(const uint8_t *bytes, size_t size)
+{
+	uint8_t level;
+
+	return kv_steps_check(bytes, size, &level) > 0;
+}
+
+static uint8_t level_of(const struct kv_step *step)
+{
+	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
+
+	if (step->operation >= KV_STEP_PUBLISH || condition == KV_IF_ABOVE || (step->flags & KV_STEP_THEN) != 0)
+		return KV_COMMAND_LEVEL_MESSAGE;
+	if ((step->flags & KV_STEP_LEASE) != 0 || condition == KV_IF_LEASED)
+		return KV_COMMAND_LEVEL_LEASE;
+	return KV_COMMAND_LEVEL_NONCE;
+}
+
+uint16_t kv_steps_check(const uint8_t *bytes, size_t size, uint8_t *ret_level)
+{
+	struct kv_step step;
+	uint16_t n = 0;
+	uint8_t level = 0;
+	bool operates = false;
+
+	if (size == 0 || size > KV_STEPS_SIZE_MAX)
+		return 0;
+	for (size_t at = 0; at < size; n++) {
+		size_t step_size = decode_step(bytes + at, size - at, &step);
+
+		if (step_size == 0 || n == KV_STEPS_MAX || (operates && step.operation == KV_STEP_CHECK))
+			return 0;
+		operates |= step.operation != KV_STEP_CHECK;
+		if (level < level_of(&step))
+			level = level_of(&step);
+		at += step_size;
+	}
+	*ret_level = level;
+	return n;
+}
+
+bool kv_steps_next(struct kv_steps *steps, struct kv_step *ret_step)
+{
+	size_t step_size;
+
+	if (steps->size == 0)
+		return false;
+	step_size = decode_step(steps->cursor, steps->size, ret_step);
+	raft_assert(step_size > 0); /* the caller has validated the steps with kv_steps_valid() */
+	steps->cursor += step_size;
+	steps->size -= step_size;
+	return true;
+}
+
+bool kv_steps_peek_key(const uint8_t *bytes, size_t size, const uint8_t **ret_key, uint16_t *ret_size)
+{
+	struct kv_step step;
+
+	if (decode_step(bytes, size, &step) == 0 || step.key_size == 0)
+		return false;
+	*ret_key = step.key;
+	*ret_size = step.key_size;
+	return true;
+}
+
+bool kv_steps_write(const uint8_t *bytes, size_t size)
+{
+	struct kv_steps steps = {.cursor = bytes, .size = size};
+	struct kv_step step;
+
+	while (kv_steps_next(&steps, &step))
+		if (operations[step.operation].writes)
+			return true;
+	return false;
+}
+
+bool kv_steps_mute(uint8_t *bytes, size_t size)
+{
+	struct kv_steps steps = {.cursor = bytes, .size = size};
+	struct kv_step step;
+	bool muted = false;
+
+	for (uint8_t *header = bytes; kv_steps_next(&steps, &step); header = bytes + (size - steps.size)) {
+		if (step.operation != KV_STEP_PUBLISH)
+			continue;
+		header[STEP_OFFSET_OPERATION] = KV_MUTED_OPERATION;
+		header[STEP_OFFSET_CONDITION] = KV_MUTED_CONDITION;
+		put_le32(header + STEP_OFFSET_WANTED_SIZE, step.argument_size);
+		put_le32(header + STEP_OFFSET_ARGUMENT_SIZE, 0);
+		muted = true;
+	}
+	return muted;
+}
+
+/* Results ------------------------------------------------------------------------------------------------- */
+
+void kv_result_encode(const struct kv_result *result, uint8_t *buf)
+{
+	raft_assert(result->has_value || result->value_size == 0);
+	buf[RESULT_OFFSET_STATUS] = result->status;
+	buf[RESULT_OFFSET_FLAGS] =
+		(uint8_t)((result->has_value ? RESULT_FLAG_VALUE : 0) | (result->more ? RESULT_FLAG_MORE : 0));
+	put_le16(buf + RESULT_OFFSET_RESERVED, 0);
+	put_le32(buf + RESULT_OFFSET_VALUE_SIZE, result->value_size);
+	put_le64(buf + RESULT_OFFSET_REVISION, result->revision);
+	put_le64(buf + RESULT_OFFSET_NUMBER, (uint64_t)result->number);
+}
+
+/* Decodes the result at the start of `bytes`. Returns its size, or 0 if it is truncated or invalid. */
+static size_t decode_result(const uint8_t *bytes, size_t size, struct kv_result *ret_result)
+{
+	struct kv_result result;
+
+	if (size < KV_RESULT_HEADER_SIZE)
+		return 0;
+	result = (struct kv_result){
+		.status = bytes[RESULT_OFFSET_STATUS],
+		.has_value = (bytes[RESULT_OFFSET_FLAGS] & RESULT_FLAG_VALUE) != 0,
+		.more = (bytes[RESULT_OFFSET_FLAGS] & RESULT_FLAG_MORE) != 0,
+		.revision = get_le64(bytes + RESULT_OFFSET_REVISION),
+		.number = (int64_t)get_le64(bytes + RESULT_OFFSET_NUMBER),
+		.value = bytes + KV_RESULT_HEADER_SIZE,
+		.value_size = get_le32(bytes + RESULT_OFFSET_VALUE_SIZE),
+	};
+	if (result.status > KV_STEP_LIMIT || get_le16(bytes + RESULT_OFFSET_RESERVED) != 0 ||
+	    (bytes[RESULT_OFFSET_FLAGS] & ~(RESULT_FLAG_VALUE | RESULT_FLAG_MORE)) != 0)
+		return 0;
+	if (result.value_size > (result.has_value ? size - KV_RESULT_HEADER_SIZE : 0))
+		return 0;
+	*ret_result = result;
+	return KV_RESULT_HEADER_SIZE + result.value_size;
+}
+
+bool kv_results_decode(const uint8_t *bytes, size_t size, struct kv_results *ret_results)
+{
+	struct kv_result result;
+
+	if (size < KV_RESULTS_HEADER_SIZE || size > KV_RESULTS_SIZE_MAX)
+		return false;
+	for (size_t at = KV_RESULTS_HEADER_SIZE; at < size;) {
+		size_t result_size = decode_result(bytes + at, size - at, &result);
+
+		if (result_size == 0)
+			return false;
+		at += result_size;
+	}
+	*ret_results = (struct kv_results){.time_ms = get_le64(bytes),
+					   .cursor = bytes + KV_RESULTS_HEADER_SIZE,
+					   .size = size - KV_RESULTS_HEADER_SIZE};
+	return true;
+}
+
+bool kv_results_next(struct kv_results *results, struct kv_result *ret_result)
+{
+	size_t size = decode_result(results->cursor, results->size, ret_result);
+
+	results->cursor += size;
+	results->size -= size;
+	return size > 0;
+}

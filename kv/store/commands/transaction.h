@@ -1,0 +1,178 @@
+/*
+ * Encodes and decodes transactions and their results. A transaction is a list of steps that the store runs atomically, in order.
+ *
+ * A transaction is the value of a KV_TRANSACTION command, or of a read. It consists of checks, then operations:
+ *
+ * - A check has a condition on one key. The first check that fails ends the transaction, before anything is written.
+ * - An operation reads or writes one key, and sees what the operations before it wrote. It can have a condition of its own.
+ *   An operation that fails changes nothing and says so in its result; the other operations take effect.
+ *
+ * kv/README.md describes the encoding, and execute.c runs the steps.
+ */
+#ifndef RAFT_KV_KV_STORE_COMMANDS_TRANSACTION_H
+#define RAFT_KV_KV_STORE_COMMANDS_TRANSACTION_H
+
+#include "kv/store/commands/command.h"
+
+#include "common/base/entry.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* An encoded transaction, with all its keys and values, must fit into one log entry. */
+#define KV_STEPS_SIZE_MAX (RAFT_ENTRY_SIZE_MAX - KV_COMMAND_HEADER_SIZE)
+
+enum kv_step_operation {
+	KV_STEP_CHECK = 1, /* only tests its condition; all checks must precede the other steps */
+	KV_STEP_GET = 2,   /* returns the key's deadline (0: none) in result.number, and with KV_STEP_VALUE also its value */
+	KV_STEP_SIZE = 3,  /* returns the size of the value in result.number */
+	KV_STEP_PART = 4, /* returns bytes `first` to `last` of the value, inclusive; negative offsets count from the end */
+	KV_STEP_PUT = 5,  /* stores the argument as the value; returns the deadline (0: none) in result.number */
+	KV_STEP_DELETE = 6,
+	KV_STEP_ADD = 7,    /* adds `first` to the integer value (0 for a missing key); returns the sum in result.number */
+	KV_STEP_ADD_DECIMAL = 8, /* adds the argument, a decimal fraction in text form, to the value; returns the sum as text */
+	KV_STEP_APPEND = 9,	 /* appends the argument to the value; returns the new size in result.number */
+	KV_STEP_OVERWRITE = 10,	 /* writes the argument at offset `first`, padding with zeros; returns the new size in result.number */
+	KV_STEP_EXPIRE = 11,	 /* sets the deadline and keeps the revision; returns the deadline (0: none) in result.number */
+	KV_STEP_COPY = 12,	 /* copies value and deadline from the key named in the argument to this key */
+	KV_STEP_MOVE = 13,	 /* like KV_STEP_COPY, but also removes the source key */
+	KV_STEP_CLEAR = 14, /* removes up to `first` keys that have this key as prefix; returns their count in result.number */
+	/* KV_STEP_PUBLISH, KV_STEP_KEYS, KV_IF_ABOVE and KV_STEP_THEN need feature level KV_COMMAND_LEVEL_MESSAGE. */
+	KV_STEP_PUBLISH = 15, /* sends the argument to watchers as a KV_EVENT_MESSAGE, and changes no key */
+	/* Counts the keys that have this key as prefix, and returns the count in result.number. With KV_STEP_VALUE it instead lists
+	 * those that sort after the argument, each as a u16 size and the bytes. The list is limited to `first` keys and
+	 * KV_LISTED_SIZE_MAX bytes. */
+	KV_STEP_KEYS = 16,
+};
+#define KV_LISTED_SIZE_MAX (256u * 1024u)
+const char *kv_step_name(uint8_t operation); /* returns NULL for an unknown operation */
+
+/* The condition under which a step runs. It applies to the step's key, which for COPY and MOVE is the destination. */
+enum kv_condition {
+	KV_IF_ANY = 0,
+	KV_IF_ABSENT = 1,
+	KV_IF_PRESENT = 2,
+	KV_IF_REVISION = 3,	/* the key has the revision `revision`; 0 means that the key must not exist */
+	KV_IF_UNCHANGED = 4,	/* the key has the revision `revision` and the deadline `wanted_deadline`; both are 0 for a missing key */
+	KV_IF_EQUAL = 5,	/* the value equals `wanted` */
+	KV_IF_DIFFERENT = 6,	/* the value differs from `wanted`, or the key does not exist */
+	KV_IF_BEGINS = 7,	/* the value begins with `wanted` */
+	KV_IF_DIGEST = 8,	/* the XXH3-64 hash of the value equals `revision` */
+	KV_IF_OTHER_DIGEST = 9, /* the XXH3-64 hash of the value differs from `revision`, or the key does not exist */
+	KV_IF_LEASED = 10,	/* the key is attached to the lease whose id is in `revision` */
+	KV_IF_ABOVE = 11,	/* the key's value is an integer greater than the step's `revision` field, read as an int64_t */
+};
+#define KV_OR_ABSENT 0x80u /* OR this into a condition to make it also hold for a missing key */
+
+/* How a PUT or EXPIRE step sets the key's deadline. Other operations keep the deadline. Times are in milliseconds, and "now" is the log
+ * entry's timestamp. A key whose new deadline is not in the future is removed at once. */
+enum kv_deadline {
+	KV_DEADLINE_NONE = 0,  /* removes the key's deadline */
+	KV_DEADLINE_KEEP = 1,  /* keeps the key's deadline; valid only for PUT */
+	KV_DEADLINE_AT = 2,    /* the deadline is `time`, in ms since 1970 */
+	KV_DEADLINE_AFTER = 3, /* the deadline is now plus `time` */
+	KV_DEADLINE_LATER = 4, /* adds `time` to the old deadline, or to now if the key has no deadline; valid only for EXPIRE */
+};
+#define KV_TIME_MAX ((uint64_t)INT64_MAX)
+
+/* Flags of a step. */
+#define KV_STEP_VALUE 1u /* return the key's value; PUT, DELETE and EXPIRE return the value from before the step */
+/* The four KV_STEP_IF_ flags are conditions for EXPIRE, like NX, XX, GT and LT in Redis. A missing deadline counts as later than any
+ * other. */
+#define KV_STEP_IF_NO_DEADLINE 2u
+#define KV_STEP_IF_DEADLINE 4u
+#define KV_STEP_IF_LATER 8u
+#define KV_STEP_IF_EARLIER 16u
+/* Makes a PUT attach the key to the step's `lease`, so that the key is removed when that lease ends. If the PUT's condition fails,
+ * result.number is the key's current lease, or 0.
+ *
+ * Without this flag, a step that keeps the key's deadline also keeps its lease, and any other PUT detaches the key. A copied key has no
+ * lease. */
+#define KV_STEP_LEASE 32u
+/* Skips this step with KV_STEP_MISMATCH if the previous step ended with that status. This lets one condition guard several steps. */
+#define KV_STEP_THEN 64u
+
+/* One step of a transaction. Fields that its operation, condition and deadline mode do not use must be 0. */
+struct kv_step {
+	uint8_t operation; /* enum kv_step_operation */
+	uint8_t condition; /* an enum kv_condition, optionally ORed with KV_OR_ABSENT */
+	uint8_t deadline;  /* enum kv_deadline */
+	uint8_t flags;
+	uint16_t key_size;
+	uint32_t wanted_size;
+	uint32_t argument_size;
+	uint64_t time;
+	uint64_t revision;
+	uint64_t wanted_deadline;
+	uint64_t lease;
+	int64_t first, last;
+	const uint8_t *key; /* the step does not own `key`, `wanted` or `argument` */
+	const uint8_t *wanted;
+	const uint8_t *argument;
+};
+
+#define KV_STEP_HEADER_SIZE 16u
+size_t kv_step_size(const struct kv_step *step);
+void kv_step_encode(const struct kv_step *step, uint8_t *buf); /* `buf` must hold kv_step_size() bytes */
+
+/* An iterator over encoded steps. Validate the bytes with kv_steps_valid() before iterating. */
+struct kv_steps {
+	const uint8_t *cursor;
+	size_t size; /* bytes remaining at `cursor` */
+};
+bool kv_steps_valid(const uint8_t *bytes, size_t size);
+/* Returns the number of steps, or 0 if they are invalid. Sets *ret_level to the lowest feature level that they need. */
+uint16_t kv_steps_check(const uint8_t *bytes, size_t size, uint8_t *ret_level);
+bool kv_steps_next(struct kv_steps *steps, struct kv_step *ret_step); /* returns false after the last step */
+/* Finds the key of the first step without validating the later steps. Returns false if that step is invalid or has no key. */
+bool kv_steps_peek_key(const uint8_t *bytes, size_t size, const uint8_t **ret_key, uint16_t *ret_size);
+/* Returns true if any of the validated steps can write or publish. Otherwise the transaction is a read, and needs no log entry. */
+bool kv_steps_write(const uint8_t *bytes, size_t size);
+
+/* kv_steps_mute() replaces a KV_STEP_PUBLISH with this operation and condition, because older members refuse KV_STEP_PUBLISH. The
+ * replacement changes nothing in the store. The published message becomes the step's `wanted` value, so that the encoded size stays the
+ * same. */
+#define KV_MUTED_OPERATION KV_STEP_SIZE
+#define KV_MUTED_CONDITION KV_IF_DIFFERENT
+/* Rewrites each KV_STEP_PUBLISH in the validated steps as a no-op, in place. Returns false if there is no such step. */
+bool kv_steps_mute(uint8_t *bytes, size_t size);
+
+/* Results ------------------------------------------------------------------------------------------------ */
+
+enum kv_step_status {
+	KV_STEP_OK = 0,
+	/* the step's key does not exist; for COPY and MOVE, the source key does not exist; for PUT, the requested lease does not exist */
+	KV_STEP_NOT_FOUND = 1,
+	KV_STEP_MISMATCH = 2,	/* the step's condition, or an EXPIRE flag such as KV_STEP_IF_LATER, does not hold */
+	KV_STEP_NO_NUMBER = 3,	/* the value or the argument of an addition is not a valid number */
+	KV_STEP_OVERFLOW = 4,	/* the result of a KV_STEP_ADD or KV_STEP_ADD_DECIMAL step is out of range */
+	KV_STEP_VALUE_SIZE = 5, /* the value would be larger than KV_VALUE_SIZE_MAX */
+	KV_STEP_LIMIT = 6,	/* KV_RETURNED_SIZE_MAX or KV_TOUCHED_SIZE_MAX would be exceeded */
+};
+
+/* The result of one step. Successful checks produce no result. If a check fails, its result is the transaction's only result. */
+struct kv_result {
+	uint8_t status;	      /* enum kv_step_status */
+	bool has_value;	      /* false if the key does not exist, or if no value was requested */
+	bool more;	      /* a CLEAR or KEYS step stopped before the last matching key */
+	uint64_t revision;    /* the key's revision after the step; 0 if the key does not exist */
+	int64_t number;	      /* depends on the operation (see enum kv_step_operation); for a failed check, its index among the steps */
+	const uint8_t *value; /* not owned */
+	uint32_t value_size;
+};
+
+#define KV_RESULTS_HEADER_SIZE 8u
+#define KV_RESULT_HEADER_SIZE 24u
+#define KV_RESULTS_SIZE_MAX (KV_RESULTS_HEADER_SIZE + KV_STEPS_MAX * KV_RESULT_HEADER_SIZE + KV_RETURNED_SIZE_MAX)
+
+struct kv_results {
+	uint64_t time_ms; /* the time at which the steps ran; subtract it from a deadline to get the remaining TTL */
+	const uint8_t *cursor;
+	size_t size; /* bytes remaining at `cursor` */
+};
+bool kv_results_decode(const uint8_t *bytes, size_t size, struct kv_results *ret_results); /* validates all results */
+bool kv_results_next(struct kv_results *results, struct kv_result *ret_result);
+void kv_result_encode(const struct kv_result *result, uint8_t *buf); /* writes only the header; the caller appends the value */
+
+#endif

@@ -1,0 +1,76 @@
+/*
+ * Offsets and sizes of the fields in a serialized snapshot, shared by the writer and the loader. kv/README.md describes the format.
+ */
+#ifndef RAFT_KV_KV_STORE_SNAPSHOTS_SNAPSHOT_FORMAT_H
+#define RAFT_KV_KV_STORE_SNAPSHOTS_SNAPSHOT_FORMAT_H
+
+#include "kv/store/tree/node.h"
+
+#define KV_SNAPSHOT_MAGIC "RKVS"
+#define KV_SNAPSHOT_VERSION 1u
+#define KV_SNAPSHOT_VERSION_NONCES 2u	    /* adds session nonces */
+#define KV_SNAPSHOT_VERSION_TRANSACTIONS 3u /* adds key deadlines and kept transaction results */
+#define KV_SNAPSHOT_VERSION_LEASES 4u	    /* adds leases */
+/* adds the total time by which KV_MOVE_DEADLINES commands have moved the deadlines; in this version the lease table may be empty */
+#define KV_SNAPSHOT_VERSION_SHIFT 5u
+
+enum {
+	KV_SNAPSHOT_OFFSET_MAGIC = 0,
+	KV_SNAPSHOT_OFFSET_VERSION = 4,
+	KV_SNAPSHOT_OFFSET_RESERVED = 6,
+	KV_SNAPSHOT_OFFSET_APPLIED = 8,
+	KV_SNAPSHOT_OFFSET_KEYS = 16,
+	KV_SNAPSHOT_OFFSET_SESSIONS = 24,
+	KV_SNAPSHOT_OFFSET_RESULTS = 28, /* this field is unused before format version 3 */
+	KV_SNAPSHOT_HEADER_SIZE = 32,
+
+	KV_SNAPSHOT_SESSION_OFFSET_ID = 0,
+	KV_SNAPSHOT_SESSION_OFFSET_LAST = 8,
+	KV_SNAPSHOT_SESSION_OFFSET_ACKNOWLEDGED = 16,
+	KV_SNAPSHOT_SESSION_OFFSET_USED = 24,
+	KV_SNAPSHOT_SESSION_SIZE = 32,
+	KV_SNAPSHOT_SESSION_OFFSET_NONCE = 32, /* present from version 2 on */
+	KV_SNAPSHOT_SESSION_SIZE_NONCE = 40,
+	KV_SNAPSHOT_REPLY_SIZE = 8,
+
+	KV_SNAPSHOT_RESULTS_OFFSET_INDEX = 0,
+	KV_SNAPSHOT_RESULTS_OFFSET_SIZE = 8,
+	KV_SNAPSHOT_RESULTS_OFFSET_BYTES = 12,
+
+	/* The KV_SNAPSHOT_LEASES_ constants describe the header of the lease table. From format version 4 on, that table precedes the
+	 * keys. */
+	KV_SNAPSHOT_LEASES_OFFSET_NOW = 0,
+	KV_SNAPSHOT_LEASES_OFFSET_TIME = 8,
+	KV_SNAPSHOT_LEASES_OFFSET_COUNT = 16,
+	KV_SNAPSHOT_LEASES_OFFSET_RESERVED = 20,
+	KV_SNAPSHOT_LEASES_SIZE = 24,
+	KV_SNAPSHOT_LEASES_OFFSET_SHIFT = 24, /* present from version 5 on */
+	KV_SNAPSHOT_LEASES_SIZE_SHIFT = 32,
+	KV_SNAPSHOT_LEASE_OFFSET_ID = 0,
+	KV_SNAPSHOT_LEASE_OFFSET_ENDS = 8,
+	KV_SNAPSHOT_LEASE_SIZE = 16,
+
+	KV_SNAPSHOT_END_OFFSET_HASH = 0,
+	KV_SNAPSHOT_END_OFFSET_CHECKSUM = 8,
+	KV_SNAPSHOT_END_SIZE = 16,
+
+	/* Number of session replies that are buffered at a time. This does not affect the format. */
+	KV_SNAPSHOT_REPLIES_AT_ONCE = 64,
+};
+
+/* The sections of a serialized snapshot, used as states by the writer and the loader. */
+enum kv_snapshot_part {
+	KV_SNAPSHOT_HEADER,
+	KV_SNAPSHOT_SESSION,
+	KV_SNAPSHOT_REPLIES,
+	KV_SNAPSHOT_RESULTS,
+	KV_SNAPSHOT_RESULTS_BYTES,
+	KV_SNAPSHOT_LEASES,
+	KV_SNAPSHOT_LEASE,
+	KV_SNAPSHOT_RECORD,
+	KV_SNAPSHOT_RECORD_BYTES, /* a record's key and value; only the loader uses this state, after it has read their sizes */
+	KV_SNAPSHOT_END,
+	KV_SNAPSHOT_NOTHING,
+};
+
+#endif

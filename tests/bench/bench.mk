@@ -1,0 +1,44 @@
+# Part of the Makefile: the benchmarks. README.md in this folder describes them.
+
+.PHONY: bench bench-calls bench-large
+
+all: $(OUT)/raft-bench $(OUT)/raft-delay
+$(OUT)/raft-bench: $(call obj,$(call sources,tests/bench/load)) $(LIBKV)
+	$(call link,$(EVENT_LIBS) $(XXH_LIBS) -lm -lpthread)
+$(OUT)/raft-delay: $(call obj,$(call sources,tests/bench/delay))
+	$(call link)
+
+# With BASE, this tree against another revision. With ENCRYPTED, a cluster with keys against one without. With REDIS, clients of Redis.
+# With WATCHERS, clients that watch. With DISTURBED, clients while the members are busy. With FAILOVER, clients without a leader. Otherwise this
+# tree, and beside it the stores that PEER names.
+BASE_BIN = $(BUILD)/revisions/$(subst /,-,$(BASE))
+bench: build-deps
+	+@tests/steps 'compile=all'
+ifneq ($(BASE),)
+	@echo 'compile $(BASE)'
+	@tests/build-revision '$(BASE)' '$(BASE_BIN)'
+	python3 tests/bench/compare.py --bin $(OUT) --base '$(BASE_BIN)' --json $(BUILD)/bench-base.json $(BENCH_OPTIONS)
+else ifneq ($(HOSTS),)
+	@packaging/install-deps image
+	python3 tests/bench/bench.py --bin $(OUT) --hosts --peer etcd --json $(BUILD)/bench-hosts.json $(BENCH_OPTIONS)
+else ifneq ($(ENCRYPTED),)
+	python3 tests/bench/compare.py --bin $(OUT) --encrypted --only speed --json $(BUILD)/bench-encrypted.json $(BENCH_OPTIONS)
+else ifneq ($(WATCHERS),)
+	python3 tests/bench/watchers.py --bin $(OUT) --json $(BUILD)/bench-watchers.json $(BENCH_OPTIONS)
+else ifneq ($(DISTURBED),)
+	python3 tests/bench/disturbed.py --bin $(OUT) --json $(BUILD)/bench-disturbed.json $(BENCH_OPTIONS)
+else ifneq ($(FAILOVER),)
+	python3 tests/bench/failover.py --bin $(OUT) --json $(BUILD)/bench-failover.json $(BENCH_OPTIONS)
+else ifneq ($(REDIS),)
+	python3 tests/bench/as_redis.py --bin $(OUT) --json $(BUILD)/bench-redis.json $(BENCH_OPTIONS)
+else
+	python3 tests/bench/bench.py --bin $(OUT) --json $(BUILD)/bench.json $(if $(PEER),--peer $(PEER)) $(BENCH_OPTIONS)
+endif
+
+# Hardly depends on what else runs on the machine.
+bench-calls: all
+	python3 tests/bench/calls.py --bin $(OUT) --json $(BUILD)/bench-calls.json $(BENCH_OPTIONS)
+
+# A million keys, or KEYS: memory, disk, snapshots under load, an empty member, a restart.
+bench-large: all
+	python3 tests/bench/large.py --bin $(OUT) --json $(BUILD)/bench-large.json $(if $(KEYS),--keys $(KEYS)) $(BENCH_OPTIONS)

@@ -1,0 +1,109 @@
+"""Tests access keys on three hosts with their own systemd: adding keys to a running cluster, replacing keys, and encrypting them."""
+
+import json
+import pathlib
+import re
+
+from cluster import wait_for
+from test_hosts import follow, healthy, on_each, printed_steps, shows_journals
+from test_systemd import Load
+
+SLOW = True  # applies to all tests in this file
+TOGETHER = "packages"
+ON_ALL = re.compile(r"each (host with a member|of these hosts)|On each host, one after another|On every host")
+ELSEWHERE = re.compile(r"(On|of) each host (without a member|that has programs)")
+
+
+def carry_out(hosts, said):
+    """Runs the numbered steps that raftctl printed on hosts[0], each on the hosts that the step names."""
+    steps = re.findall(r"^\d+\. (.*):\n((?: {5}.*\n|  .*:\n)+)", said, re.M)
+    assert steps, said
+    for heading, text in steps:
+        hosts_of_step = [] if ELSEWHERE.search(heading) else hosts if ON_ALL.search(heading) else hosts[:1]
+        for host in hosts_of_step:
+            for command in printed_steps(text):
+                more = follow(hosts, host, [command])
+                if command.startswith("raftctl key remove") and re.search(r"^1\. ", more, re.M):
+                    carry_out([host, *(other for other in hosts if other is not host)], more)
+
+
+def commands_of_manual(heading):
+    """Returns the example commands in a section of raft-kv(7)."""
+    page = pathlib.Path(__file__, "../../../../packaging/man/raft-kv.7").resolve().read_text(encoding="utf-8")
+    text = re.search(rf"^\.Ss {heading}\n(.*?)^\.S[sh] ", page, re.M | re.S)[1]
+    blocks = re.findall(r"^\.Bd .*?\n(.*?)^\.Ed|^\.Dl ([^\n]*)$", text, re.M | re.S)
+    return [(block or line).strip() for block, line in blocks]
+
+
+def accepted_keys(host):
+    return frozenset(entry["key"] for entry in json.loads(host.raftctl("key", "show", "--json"))["authorized"])
+
+
+def listening_ports(host):
+    sockets = [line.split() for line in host.run("cat", "/proc/net/tcp", "/proc/net/tcp6").stdout.splitlines()]
+    return {int(fields[1].rsplit(":", 1)[1], 16) for fields in sockets if fields[3] == "0A"}
+
+
+@shows_journals
+def test_each_key_is_replaced_under_load(env):
+    """No request fails while the keys of a bridge, an operator, a member and the cluster are replaced with `raftctl key new`."""
+    hosts = healthy()
+    # Clients of the first host may have to reconnect, because its bridge gets a new key.
+    with Load(hosts[0], may_reconnect=True) as first, Load(hosts[1]) as second:
+        for words in (["bridge"], ["operator"], ["member", "1"], ["cluster"]):
+            before = accepted_keys(hosts[0])
+            carry_out(hosts, hosts[0].raftctl("key", "new", *words))
+            lists = {accepted_keys(host) for host in hosts}
+            assert len(lists) == 1 and before not in lists, words
+            assert len(lists.pop()) == len(before), "the old key is gone"
+            healthy()
+        env.note(f"slowest request {max(first.slowest, second.slowest):.2f} s")
+
+
+@shows_journals
+def test_encrypted_private_keys(_env):
+    """After "Encrypt private keys" in raft-kv(7), the member starts and reloads without any plaintext key file."""
+    host = healthy()[0]
+    encrypt, lines, restart, decrypt = commands_of_manual("Encrypt private keys")
+    encrypt, edit = encrypt.rsplit("\n", 1)
+    assert edit == "systemctl edit raft@1"  # This command needs a terminal, so the test writes the override file itself.
+    host.run("sh", "-ec", encrypt)
+    host.run("mkdir", "/etc/systemd/system/raft@1.service.d")
+    host.path("/etc/systemd/system/raft@1.service.d/override.conf").write_text(lines + "\n", encoding="ascii")
+    host.systemctl("daemon-reload")
+    host.run("sh", "-ec", f"cd /etc/raft/private\n{restart}")
+    names = host.run("ls", "/etc/raft/private").stdout.split()
+    assert "cluster.key" not in names and "member-1.key" not in names and "cluster.key.encrypted" in names, names
+    healthy()
+    host.systemctl("restart", "raft@1")
+    healthy()
+    host.systemctl("reload", "raft@1")
+    host.run("sh", "-ec", f"cd /etc/raft/private\n{decrypt}")
+    assert host.run("stat", "-c", "%a", "/etc/raft/private/cluster.key").stdout == "600\n"
+
+
+@shows_journals
+def test_a_cluster_without_keys_gets_them_under_load(env):
+    """A cluster configured by version 0.2 gets access keys as raft-kv(7) describes. No request fails, and the old ports close."""
+    hosts = healthy()
+    addresses = [host.address for host in hosts]
+    for host in hosts:
+        host.systemctl("stop", "raft@*", "raft-bridge.service")
+        host.run("rm", "-r", "/etc/raft/authorized_keys", "/etc/raft/private", "/etc/systemd/system/raft@1.service.d", check=False)
+        sections = [
+            f"[member {k}]\npeer = tcp://{address}:{7400 + k}\nclient = tcp://{address}:{7500 + k}\n" for k, address in enumerate(addresses, 1)
+        ]
+        host.write_config("[cluster]\nname = shop\n" + "".join(sections))
+        host.systemctl("daemon-reload")
+    on_each(hosts, lambda host: host.systemctl("start", f"raft@{host.k}"))
+    healthy()
+    with Load(hosts[0], may_reconnect=True) as first, Load(hosts[1], may_reconnect=True) as second:
+        (init,) = commands_of_manual("Give access keys to a running cluster")
+        carry_out(hosts, hosts[0].raftctl(*init.removeprefix("raftctl ").split()))
+        env.note(f"slowest request {max(first.slowest, second.slowest):.2f} s, {first.n_reconnects + second.n_reconnects} new connections")
+    healthy()
+    for host in hosts:
+        assert "7401" not in host.read_config() and "7411" in host.read_config(), host.read_config()
+        ports = listening_ports(host)
+        assert ports >= {7410 + host.k, 7510 + host.k} and not ports & {7400 + host.k, 7500 + host.k}, ports
+    wait_for(hosts[0].writes, 20, "a write")

@@ -1,0 +1,170 @@
+"""Simulates named hosts on which the manual's commands run unchanged. Needs root.
+
+Each host has its own network, /etc, /var/lib and /run. There is no systemd or SSH, so this module emulates systemctl, scp and
+'raftctl restart'. The manual's address 10.0.0.N becomes the name hostN."""
+
+import json
+import os
+import pathlib
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+import tempfile
+
+from cluster import Process, Skip, member_ready, wait_for
+from hosts import Keeper, shell
+from kvclient import Connection
+
+MANUAL = pathlib.Path(__file__).resolve().parents[3] / "packaging/man/raft-kv.7"
+
+
+def manual(heading):
+    """Returns the example command lines in a section of raft-kv(7)."""
+    text = re.search(rf"^\.Ss {heading}\n(.*?)^\.S[sh] ", MANUAL.read_text(encoding="utf-8"), re.M | re.S)[1]
+    blocks = re.findall(r"^\.Bd .*?\n(.*?)^\.Ed|^\.Dl ([^\n]*)$", text, re.M | re.S)
+    return [re.sub(r"10\.0\.0\.(\d)", r"host\1", line) for block, one in blocks for line in (block or one).splitlines()]
+
+
+class Host:
+    def __init__(self, world, k):
+        self.world, self.k, self.name = world, k, f"host{k}"
+        self.root = world.dir / self.name
+        self.keeper = Keeper()
+        for folder in ("etc/raft", f"var/lib/raft/{k}", "run/raft"):
+            (self.root / folder).mkdir(parents=True)
+        for name in ("passwd", "group", "nsswitch.conf", "ld.so.cache"):
+            shutil.copy(f"/etc/{name}", self.root / "etc")
+        self.path("/etc/hosts").write_text("127.0.0.1 localhost\n" + "".join(f"10.0.0.{j} host{j}\n" for j in range(1, 10)), encoding="ascii")
+        self.member = self.process("raftd", ["--config", "/etc/raft/raft.conf", "--id", str(k)], member_ready)
+        self.bridge = self.process("raft-bridge", ["--config", "/etc/raft/raft.conf"], lambda bridge: "serving clients" in bridge.log_since_start())
+
+    def plug(self):
+        shell(self.world.switch.pid, f"ip link add p{self.k} type veth peer name eth0 netns {self.keeper.pid}; ip link set p{self.k} master br0 up")
+        mounts = "; ".join(f"mount -n --bind {self.root}{path} {path}" for path in ("/var/lib", "/run", "/etc"))
+        shell(self.keeper.pid, f"set -e; ip link set lo up; ip address add 10.0.0.{self.k}/24 dev eth0; ip link set eth0 up; {mounts}")
+
+    def path(self, path):
+        return self.root / path.lstrip("/")
+
+    def inside(self, *command):
+        return ["nsenter", "--target", str(self.keeper.pid), "--net", "--mount", "env", f"PATH={self.world.bin}:{os.environ['PATH']}", *command]
+
+    def process(self, program, words, ready):
+        return Process(f"{program} on {self.name}", self.inside(program, *words), f"{self.root}/{program}.log", ready)
+
+    def attempt(self, line):
+        return subprocess.run(self.inside("sh", "-ec", line), capture_output=True, text=True, timeout=60, check=False)
+
+    def run(self, line):
+        """Runs a command line from the manual or from raftctl's instructions, and returns its output."""
+        if " && " in line:
+            return "".join(self.run(part) for part in line.split(" && "))
+        copy = re.fullmatch(r"scp -r?p (\S+) root@host(\d):(\S+)", line)
+        if copy:
+            subprocess.run(["sh", "-ec", f"cp -rp {self.path(copy[1])} {self.world[int(copy[2])].path(copy[3])}"], check=True)
+        elif line.startswith("systemctl "):
+            self.systemctl(*shlex.split(line)[1:])
+        elif re.fullmatch(r"raftctl (--id \d )?restart --rolling", line):
+            self.systemctl("restart", f"raft@{self.k}")
+            wait_for(lambda: self.attempt(f"raftctl health --id {self.k}").returncode == 0, 30, f"member {self.k} to be ready")
+        else:
+            result = self.attempt(line)
+            assert result.returncode == 0, f"{self.name}: {line}: {result}"
+            return result.stdout
+        return ""
+
+    def systemctl(self, verb, *units):
+        for process in (self.member if unit.startswith("raft@") else self.bridge for unit in units if unit != "--now"):
+            ran = process.running()
+            if verb == "try-reload-or-restart" and ran:
+                self.reload(process)
+            if verb in ("stop", "restart", "try-restart") and ran:
+                process.stop()
+            if verb in ("start", "enable", "restart") and not process.running() or verb == "try-restart" and ran:
+                process.start()
+
+    @staticmethod
+    def reload(process):
+        before = process.log_since_start().count("raft.conf: ")
+        process.signal(signal.SIGHUP)
+        wait_for(lambda: process.log_since_start().count("raft.conf: ") > before, 10, f"{process.name} to reload")
+
+    def follow(self, said):
+        """Runs the numbered steps in a command's output, each on the hosts named in its heading.
+        If a step prints further steps, these are run too."""
+        for heading, lines in re.findall(r"^\d+\. (.*):\n((?: {5}.*\n)+)", said, re.M):
+            hosts = [self]
+            if heading.startswith("On every host"):
+                hosts = list(self.world.hosts.values())
+            elif re.search(r"each of these hosts|each host with a member", heading):
+                hosts = [host for host in self.world.hosts.values() if host.member.running()]
+            elif re.search(r"(On a|on the) host of a member", heading):
+                hosts = [self.world[1]]
+            for host in hosts:
+                for line in lines.splitlines():
+                    host.follow(host.run(line.strip()))
+
+    def keys(self):
+        return json.loads(self.run("raftctl key show --json"))
+
+    def writes(self):
+        """Returns True if a write through this host's bridge succeeds."""
+        with Connection(str(self.path("/run/raft/kv.sock")), 30.0) as client:
+            return client.ask("put", self.name, "here")[0] == b"OK"
+
+
+class World:
+    """A context manager with three member hosts, set up as the manual says. Indexing with a new number creates another host."""
+
+    def __init__(self, env, settings=""):
+        if os.geteuid() != 0 or not all(shutil.which(program) for program in ("unshare", "nsenter", "ip")):
+            raise Skip("hosts of their own need root, unshare, nsenter and ip")
+        self.env, self.bin, self.settings = env, os.path.abspath(env.bin), settings
+        self.dir = pathlib.Path(tempfile.mkdtemp(prefix="raft-e2e-", dir="/tmp"))
+        self.switch = Keeper()
+        self.hosts = {}
+
+    def __getitem__(self, k):
+        if k not in self.hosts:
+            self.hosts[k] = Host(self, k)
+            self.hosts[k].plug()
+        return self.hosts[k]
+
+    def configure(self, settings):
+        """Replaces the extra settings in the [raft] section of raft.conf on every host."""
+        for host in self.hosts.values():
+            path = host.path("/etc/raft/raft.conf")
+            path.write_text(path.read_text(encoding="utf-8").replace(f"\n[raft]\n{self.settings}", f"\n[raft]\n{settings}"), encoding="utf-8")
+        self.settings = settings
+
+    def __enter__(self):
+        try:
+            shell(self.switch.pid, "ip link add br0 type bridge; ip link set br0 up")
+            for line in re.findall(r"^ {5}((?:scp|rm) .*)$", self[1].run("raftctl init --name shop host1 host2 host3"), re.M):
+                self[1].run(line)
+            settings, self.settings = self.settings, ""
+            self.configure(settings)
+            for k in (1, 2, 3):
+                self[k].run(f"systemctl enable --now raft-bridge.socket raft@{k}")
+            self.wait_healthy()
+        except BaseException:
+            self.__exit__(AssertionError, None, None)
+            raise
+        return self
+
+    def wait_healthy(self, on=1):
+        wait_for(lambda: self[on].attempt("raftctl health").returncode == 0, 30, "all members to be ready", interval=0.1)
+
+    def __exit__(self, kind, _error, _trace):
+        for host in self.hosts.values():
+            for process in (host.member, host.bridge):
+                if process.running():
+                    process.kill()
+                if kind is not None and os.path.exists(process.log_path):
+                    lines = pathlib.Path(process.log_path).read_text(encoding="utf-8").splitlines()
+                    self.env.logs.append("\n".join([f"--- {process.name}", *lines[-12:]]))
+            host.keeper.end()
+        self.switch.end()
+        shutil.rmtree(self.dir, ignore_errors=True)

@@ -1,0 +1,50 @@
+"""Runs a private Redis server for a test, on a Unix socket in a temporary directory. By default it opens no port and saves no data.
+
+Debian's package redis-tools is enough, because its redis-check-rdb acts as the server when it is invoked as redis-server. The package
+redis-server would also start a service on this machine."""
+
+import os
+import pathlib
+import shutil
+import socket
+import sys
+import tempfile
+
+from cluster import Process
+
+# Lets tests import resp.py and judge.py from tests/redis.
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "redis"))
+
+# These settings match the bridge's limits in raft-redis(7): one database, and values up to 1 MiB.
+SETTINGS = ["--port", "0", "--save", "", "--appendonly", "no", "--databases", "1", "--proto-max-bulk-len", "1mb",
+            "--slowlog-log-slower-than", "-1"]
+
+
+class RedisServer:
+    """Use as a context manager."""
+
+    def __init__(self, *settings):
+        self.dir = tempfile.mkdtemp(prefix="raft-redis-")
+        self.socket = os.path.join(self.dir, "redis.sock")
+        program = os.path.join(self.dir, "redis-server")
+        os.symlink(shutil.which("redis-server") or shutil.which("redis-check-rdb"), program)
+        command = [program, *SETTINGS, "--unixsocket", self.socket, "--dir", self.dir, *settings]
+        self.process = Process("redis-server", command, os.path.join(self.dir, "log"), self.answers)
+
+    def answers(self, _process):
+        with socket.socket(socket.AF_UNIX) as connection:
+            try:
+                connection.connect(self.socket)
+                connection.sendall(b"PING\r\n")
+                return connection.recv(100) == b"+PONG\r\n"
+            except OSError:
+                return False
+
+    def __enter__(self):
+        self.process.start()
+        return self
+
+    def __exit__(self, *_):
+        if self.process.running():
+            self.process.kill()
+        shutil.rmtree(self.dir, ignore_errors=True)

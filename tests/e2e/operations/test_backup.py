@@ -1,0 +1,888 @@
+"""Whole states: dumps while clients write, backups and what becomes of them, directories checked and recovered."""
+
+import contextlib
+import ctypes
+import errno
+import json
+import os
+import pathlib
+import platform
+import re
+import shutil
+import struct
+import subprocess
+import tempfile
+import threading
+import time
+
+import zmtp
+from cluster import Cluster, Skip, slow, wait_for, words_ok
+from load import Counting
+from steps import Steps
+from test_membership import Unstarted, done, fill, refused, verify
+from test_watch import Watcher
+
+MANUAL = pathlib.Path(__file__).resolve().parents[3] / "packaging/man/raft-kv.7"
+HINT_S = 7  # a member without a leader says so after 5 s
+
+
+class Pairs(threading.Thread):
+    """Writes the same number under two keys, the last and the first, one after the other: in every state they are equal
+    or one apart, and in two states mixed they are not."""
+
+    def __init__(self, cluster):
+        super().__init__()
+        self.cluster = cluster
+        self.stopping = threading.Event()
+        self.failure = None
+        self.number = 0
+
+    def __enter__(self):
+        self.start()
+        wait_for(lambda: self.number > 10 or self.failure, 20, "pairs to be written")
+        return self
+
+    def __exit__(self, *_):
+        self.stopping.set()
+        self.join()
+        if self.failure:
+            raise self.failure
+
+    def run(self):
+        try:
+            with self.cluster.connect() as client:
+                while not self.stopping.is_set():
+                    self.number += 1
+                    for key in (b"zz-last", b"aa-first"):
+                        words_ok(client.ask("put", key, b"%d" % self.number))
+        except Exception as error:  # handed to the test, which raises it
+            self.failure = error
+
+    @staticmethod
+    def check(dump):
+        """What a dump says of the two keys is one state."""
+        lines = dict(line.split(b" ")[1:3] for line in dump.splitlines() if line.startswith((b"put aa-", b"put zz-")))
+        first, last = int(lines[b"aa-first"]), int(lines[b"zz-last"])
+        assert last - first in (0, 1), f"a mixture of states: the first key has {first}, the last {last}"
+
+
+@slow
+def test_dump_of_a_large_store_is_one_state(env):
+    """A dump of many pages ends while clients write as fast as they can, and is of one state."""
+    with Cluster(env, n_members=3) as cluster:
+        pairs = fill(cluster, 20000, size=1000)
+        with Pairs(cluster) as writer, Counting(cluster.socket):
+            for k in cluster.ids:
+                before = writer.number
+                dump = cluster.dump(k)
+                assert writer.number > before, "nothing was written meanwhile"
+                Pairs.check(dump)
+                lines = dump.splitlines()
+                assert sum(line.startswith(b"put fill-") for line in lines) == len(pairs)
+        env.note(f"{len(dump) >> 20} MiB")
+
+
+# Backups
+
+
+def dump_lines(cluster, k):
+    """The lines of a dump with revisions: the whole visible state."""
+    result = cluster.raftctl("dump", "--id", k, "--revisions", timeout=120)
+    assert result.returncode == 0, result
+    return result.stdout.splitlines()
+
+
+def revision_of(words):
+    """Of what backup, restore print: OK revision N, …"""
+    assert words[:2] == [b"OK", b"revision"], words
+    return int(words[2].rstrip(b","))
+
+
+class Restored(Unstarted):
+    """A new cluster whose first member has the state of a backup."""
+
+    def __init__(self, env, n_members, file, name="e2e"):
+        super().__init__(env, n_members=n_members, name=name)
+        self.words = done(self.raftctl("restore", "--data", self.data(1), file))
+
+    def start(self):
+        for k in self.ids:
+            self.members[k].start()
+        self.bridge.start()
+        self.wait_leader()
+        self.wait_voters(self.ids)
+
+
+def test_backup_under_load_is_restored_into_clusters_of_any_size(env):
+    """Five members, a backup under load, restored into one and into three: each has the backup's state, and goes on."""
+    with Cluster(env, n_members=5) as cluster:
+        file = f"{cluster.dir}/backup"
+        fill(cluster, 20000, size=400)
+        with Pairs(cluster) as writer:
+            before = writer.number
+            words = done(cluster.raftctl("backup", file))
+            after = writer.number
+        revision = revision_of(words)
+        assert int(words[3]) == os.path.getsize(file)
+        refused(cluster.raftctl("backup", file), "Add --force to replace it")
+        shutil.copy(file, file + ".old")
+        done(cluster.raftctl("backup", "--force", file + ".old"))
+        dumps = []
+        for size, name in ((1, "e2e"), (3, "another-name")):
+            with Restored(env, size, file, name) as restored:
+                assert revision_of(restored.words) == revision
+                members = restored.wait_agreement()
+                lines = dump_lines(restored, 1)
+                assert all(dump_lines(restored, k) == lines for k in restored.ids)
+                dumps.append(lines)
+                assert max(int(line.split(b" ", 1)[0]) for line in lines) <= revision
+                plain = restored.dump(1)
+                Pairs.check(plain)
+                number = int([line for line in plain.splitlines() if line.startswith(b"put aa-")][0].split(b" ")[2])
+                assert before - 1 <= number <= after
+                with restored.connect() as client:
+                    assert words_ok(client.ask("put", b"new", b"1")) > revision
+                assert len(members) == size
+        assert dumps[0] == dumps[1] and len(dumps[0]) == 20002
+        env.note(f"{os.path.getsize(file) >> 20} MiB")
+
+
+def test_backup_of_a_still_store_equals_it(env):
+    """Nothing is written: the restored cluster dumps exactly what the old one did, revisions included."""
+    with Cluster(env, n_members=3) as cluster:
+        fill(cluster, 500)
+        cluster.wait_agreement()
+        file = f"{cluster.dir}/backup"
+        done(cluster.raftctl("backup", "--id", 2, file))
+        with Restored(env, 3, file) as restored:
+            assert dump_lines(restored, 3) == dump_lines(cluster, 1)
+            restored.wait_agreement()
+            heading, *rows = restored.raftctl("status").stdout.decode().split("\n\n")[1].splitlines()
+            ends = [(row.rindex("  "), len(row) - 16) for row in rows]  # the last column has 16 digits
+            assert len(rows) == 3 and set(ends) == {(heading.index("  state"), heading.index("state"))}, f"{heading}\n{rows}"
+
+
+def test_single_keys_are_read_from_a_backup(env):
+    """dump FILE prints what was backed up, without a member or a configuration; the lines bring deleted keys back."""
+    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
+        for key, value in ((b"shop/a", b"two words"), (b"shop/b", b"\x00\xff\n"), (b"shop", b"1"), (b"shoq", b""), (b"-x", b"2")):
+            words_ok(client.ask("put", key, value))
+        words_ok(client.ask("put", "-t", "1h", b"shop/c", b"3"))
+        file = f"{cluster.dir}/backup"
+        done(cluster.raftctl("backup", file))
+        everything = dump_lines(cluster, 1)
+        assert client.ask("delete", "-p", "shop")[0] == b"COUNT"
+
+        def dump(*words):
+            command = [f"{env.bin}/raftctl", "--config", "/nonexistent", "dump", *words]
+            return subprocess.run(command, capture_output=True, timeout=20, check=False)
+
+        assert dump("--revisions", file).stdout.splitlines() == everything
+        selected = dump(file, "shop/")
+        assert selected.returncode == 0 and selected.stdout.count(b"\n") == 3, selected
+        assert dump(file, "-x").stdout == b"put -x 2\n"
+        assert dump(file, "shop/a/").stdout == b""
+        client.send(selected.stdout)
+        for _ in range(3):
+            words_ok(client.receive())
+        assert client.ask("get", "shop/b")[-1] == b"\x00\xff\n" and client.ask("get", "shop") == [b"NOT_FOUND"]
+        assert cluster.raftctl("--id", 1, "dump", file).returncode == 2
+        with open(file, "r+b") as damaged:
+            damaged.seek(-1, os.SEEK_END)
+            damaged.write(b"?")
+        result = dump(file)
+        assert result.returncode == 4 and result.stdout == b"" and b"damaged" in result.stderr, result
+
+
+def test_the_manual_brings_a_deleted_key_back(env):
+    """raft-kv(7), "Read single keys from a backup", as it stands there."""
+    if not shutil.which("nc"):
+        raise Skip("there is no nc here")
+    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
+        words_ok(client.ask("put", "shop/price", b"12 EUR"))
+        done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
+        words_ok(client.ask("delete", "shop/price"))
+        section = MANUAL.read_text(encoding="ascii").split(".Ss Read single keys from a backup\n")[1].split("\n.Ss ")[0]
+        look, bring_back = re.findall(r"^\.Dl (.*)$", section, re.M)
+        for command, said in ((look, b'put shop/price "12 EUR"\n'), (bring_back, b"OK ")):
+            command = command.replace("FILE", f"{cluster.dir}/backup").replace("/run/raft/kv.sock", cluster.socket)
+            result = subprocess.run(["sh", "-c", f'PATH="{os.path.abspath(env.bin)}:$PATH"; {command}'], capture_output=True, timeout=20, check=False)
+            assert result.returncode == 0 and result.stdout.startswith(said), result
+        assert client.ask("get", "shop/price")[-1] == b"12 EUR"
+
+
+def test_a_restored_cluster_takes_all_requests_before_the_others_start(env):
+    """Only the first member of three runs after a restore, and clients lock keys. feature_level_max still holds the level back."""
+    with Cluster(env, n_members=1) as cluster:
+        fill(cluster, 10)
+        file = f"{cluster.dir}/backup"
+        done(cluster.raftctl("backup", file))
+        with Unstarted(env, n_members=3) as restored:
+            done(restored.raftctl("restore", "--data", restored.data(1), file))
+            restored.members[1].start()
+            restored.bridge.start()
+            restored.wait_leader()
+            with restored.connect() as client:
+                words_ok(client.ask("hold", b"lock", b"1"))
+            for k in (2, 3):
+                restored.members[k].start()
+            restored.wait_voters([1, 2, 3])
+            restored.wait_agreement()
+        with Unstarted(env, n_members=3, raft={"feature_level_max": 3}) as held:
+            done(held.raftctl("restore", "--data", held.data(1), file))
+            held.members[1].start()
+            held.wait_leader()
+            assert b"\nfeature level 3" in b"\n" + held.raftctl("status").stdout
+
+
+def restore_only_member_1(cluster):
+    """Writes some keys, stops all members, and restores a backup on member 1. The others keep their old data."""
+    fill(cluster, 10)
+    file = f"{cluster.dir}/backup"
+    done(cluster.raftctl("backup", file))
+    for k in cluster.ids:
+        cluster.members[k].stop()
+    shutil.rmtree(cluster.data(1))
+    os.mkdir(cluster.data(1), 0o700)
+    done(cluster.raftctl("--id", 1, "restore", "--data", cluster.data(1), file))
+
+
+def test_members_with_old_data_do_not_take_over_a_restored_cluster(env):
+    """Nobody put their directories away, and they come back together: what was written since the restore is there."""
+    with Cluster(env, n_members=3) as cluster:
+        for _election in range(2):  # their terms are higher than that of a new cluster
+            leader = cluster.wait_leader()
+            cluster.members[leader].kill()
+            cluster.wait_leader(other_than=leader)
+            cluster.members[leader].start()
+        restore_only_member_1(cluster)
+        cluster.members[1].start()
+        with cluster.connect() as client:
+            words_ok(client.ask("put", b"after", b"1"))
+            for k in (2, 3):
+                cluster.members[k].start(wait=False)
+
+            def follow():
+                members = json.loads(cluster.raftctl("status", "--json").stdout)["members"]
+                return len({member.get("follows") for member in members}) == 1 and all(member["reachable"] and member["follows"] for member in members)
+
+            wait_for(follow, 30, "one leader for all")
+            words_ok(client.ask("put", b"later", b"1"))
+            assert [client.ask("get", key)[0] for key in (b"after", b"later")] == [b"VALUE"] * 2
+
+
+def test_running_members_go_back_to_a_restored_backup(env):
+    """Two members run with their old data, and have writes from after the backup. They take the restored state without a restart."""
+    with Cluster(env, n_members=3) as cluster:
+        restore_only_member_1(cluster)
+        for k in (2, 3):
+            cluster.members[k].start(wait=False)
+        cluster.wait_leader()
+
+        def restored():
+            return all(member.get("applied", 0) > 10**12 for member in cluster.status()["members"])
+
+        with cluster.connect() as client, Watcher(cluster.socket, "watch", b"after") as watcher:
+            watcher.wait_at()
+            words_ok(client.ask("put", b"after", b"1"))
+            assert watcher.texts(1) == ["PUT after 1"]
+            done(cluster.raftctl("backup", f"{cluster.dir}/newer"))  # a member keeps that state for two seconds
+            cluster.members[1].start()
+            wait_for(restored, 30, "the restored state on all members")
+            assert next(words for words in iter(watcher.line, None) if words[0] != b"AT")[:2] == [b"ERR", b"compacted"]
+            assert client.ask("get", b"after")[0] != b"VALUE"
+            assert int(words_ok(client.ask("put", b"later", b"1"))) > 10**12
+
+
+def test_a_backup_that_was_restored_on_two_members(env):
+    """They notice it, also when one of them was ahead: nobody votes for entries that it does not have."""
+    with Cluster(env, n_members=1) as cluster:
+        fill(cluster, 10)
+        file = f"{cluster.dir}/backup"
+        done(cluster.raftctl("backup", file))
+        with Unstarted(env, n_members=3) as restored:
+            for k in (1, 2):
+                done(restored.raftctl("--id", k, "restore", "--data", restored.data(k), file))
+            for _ in range(2):
+                restored.members[1].start()
+                restored.wait_leader()
+                restored.members[1].stop()
+            for k in restored.ids:
+                restored.members[k].start(wait=False)
+            wait_for(lambda: b"[-]founding" in restored.raftctl("health").stdout, 60, "a member to notice the other founding")
+
+
+def dated_backup(cluster, directory, date):
+    """A backup of a new revision, with this date in its name."""
+    name = f"e2e-{date}-000000.backup"
+    done(cluster.raftctl("put", "date", date))
+    done(cluster.raftctl("backup", f"{directory}/{name}"))
+    return name
+
+
+def test_backup_keeps_the_newest_files(env):
+    """--keep writes a checked file, and deletes the oldest backups of this cluster by their revisions, whatever their dates are."""
+    with Cluster(env, n_members=1) as cluster, Cluster(env, n_members=1) as namesake:
+        fill(cluster, 100)
+        directory = f"{cluster.dir}/backups"
+        os.mkdir(directory)
+        old = [dated_backup(cluster, directory, date) for date in ("20990101", "20250104", "20990102", "19700101")]
+        others = ["e2e-20250101-000000.backup.old", "shop-20250101-000000.backup", "e2e-x-20250101-000000.backup", "notes"]
+        for name in others:
+            shutil.copy(f"{directory}/{old[0]}", f"{directory}/{name}")
+        others += [dated_backup(namesake, directory, "20200101"), "e2e-20200102-000000.backup"]
+        pathlib.Path(directory, others[-1]).write_bytes(b"no backup")
+        pathlib.Path(directory, "e2e-20250105-000000.backup.partial").touch()
+        os.utime(f"{directory}/e2e-20250105-000000.backup.partial", (1, 1))
+        done(cluster.raftctl("put", "last", "1"))
+        done(cluster.raftctl("backup", "--keep", 3, directory))
+        left = set(os.listdir(directory))
+        assert {*old[2:], *others} < left and len(left) == 3 + len(others), left
+        (newest,) = left - {*old, *others}
+        with Restored(env, 1, f"{directory}/{newest}") as restored:
+            assert dump_lines(restored, 1) == dump_lines(cluster, 1)
+            assert restored.member_status()[1]["identity"] not in (cluster.member_status()[1]["identity"], "0" * 16)
+
+
+def test_backups_without_an_identity_are_kept(env):
+    """Below feature level 5 a backup may be another cluster's: --keep deletes none and says so. Earlier versions can read it."""
+    with Cluster(env, n_members=1, raft={"feature_level_max": 4}) as cluster:
+        directory = f"{cluster.dir}/backups"
+        os.mkdir(directory)
+        old = [dated_backup(cluster, directory, date) for date in ("20250101", "20250102")]
+        result = cluster.raftctl("backup", "--keep", 1, directory)
+        assert result.returncode == 0 and b"kept 2 backups" in result.stderr, result
+        assert len(os.listdir(directory)) == 3
+        assert pathlib.Path(directory, old[0]).read_bytes().startswith(b"RKVB\1")
+
+
+def test_backup_into_a_pipe(env):
+    """Standard output, a named pipe and a descriptor get the whole backup. --force replaces none of them."""
+    with Cluster(env, n_members=1) as cluster:
+        fill(cluster, 3000, size=1000)
+        file, fifo, link = (pathlib.Path(cluster.dir, name) for name in ("backup", "fifo", "link"))
+        expected = dump_lines(cluster, 1)
+
+        def check(data):
+            file.write_bytes(data)
+            with Restored(env, 1, str(file)) as restored:
+                assert dump_lines(restored, 1) == expected
+
+        result = cluster.raftctl("backup", "-")
+        assert result.returncode == 0 and result.stderr.startswith(b"OK revision"), result.stderr
+        check(result.stdout)
+        os.mkfifo(fifo)
+        link.symlink_to(fifo)
+        refused(cluster.raftctl("--timeout", 100, "backup", fifo), "no program reads from it")
+        for name in (fifo, link):
+            with subprocess.Popen(cluster.raftctl_command("backup", "--force", name), stderr=subprocess.DEVNULL) as backup:
+                check(fifo.read_bytes())
+            assert backup.returncode == 0 and fifo.is_fifo() and link.is_symlink()
+        with open(file, "wb") as output:
+            subprocess.run(cluster.raftctl_command("backup", "/dev/fd/1"), stdout=output, stderr=subprocess.DEVNULL, check=True)
+        check(file.read_bytes())
+        with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
+            os.symlink(file, f"{directory}/latest")
+            refused(cluster.raftctl("backup", f"{directory}/latest"), "exists already")
+
+
+def test_restore_takes_the_time_of_the_backup(env):
+    """The first entry of the new directory has the cluster's time from the backup, whatever the dates of the host and of the file are."""
+    with Cluster(env, n_members=1) as cluster:
+        fill(cluster, 10)
+        file, directory = pathlib.Path(cluster.dir, "backup"), pathlib.Path(cluster.dir, "restored")
+        before = cluster.member_status()[1]["time_ms"]
+        done(cluster.raftctl("backup", file))
+        time_bytes = file.read_bytes()[48:56]
+        assert before <= int.from_bytes(time_bytes, "little") <= cluster.member_status()[1]["time_ms"]
+        os.utime(file, (1000, 1000))
+        directory.mkdir()
+        done(cluster.raftctl("restore", "--id", 1, "--force", "--data", directory, file))
+        (snapshot,) = directory.glob("snapshot-*")
+        assert time_bytes in snapshot.read_bytes()
+
+
+def test_backup_that_the_disk_has_changed_gets_no_name(env):
+    """The file is read back: one that is damaged by then is no backup, and the older ones stay."""
+    with Cluster(env, n_members=1) as cluster:
+        fill(cluster, 100)
+        file = f"{cluster.dir}/backup"
+
+        def written():
+            with contextlib.suppress(FileNotFoundError), open(f"{file}.partial", "rb") as part:
+                return any(part.read(8))
+            return False
+
+        with Steps(cluster.raftctl_command("backup", file)) as backup:
+            backup.until(written)
+            flip(f"{file}.partial", 500)
+            refused(backup.finish(), "is damaged")
+        assert not os.path.exists(file) and not os.path.exists(f"{file}.partial")
+
+
+def health_with_timer(cluster, *ages_h, enabled_h=1000, json_wanted=False):
+    """raftctl health on a host where the timer was enabled some hours ago, with backups of these ages. Its own mounts make it one."""
+    script = """
+        set -e
+        mount -t tmpfs none /var/lib && mkdir /var/lib/raft-backup
+        mount -t tmpfs none /etc/systemd && mkdir -p /etc/systemd/system/timers.target.wants
+        link=/etc/systemd/system/timers.target.wants/raft-backup.timer
+        [ "$ENABLED" = never ] || { ln -s x $link; touch -h -d "-$ENABLED hours" $link; }
+        for age in $AGES; do
+            touch -d "$((-age)) hours" /var/lib/raft-backup/e2e-$(date -u -d "$((-age)) hours" +%Y%m%d-%H%M%S).backup
+        done
+        exec "$@"
+    """
+    namespace = ["unshare", "--mount"] + ([] if os.geteuid() == 0 else ["--map-root-user"])
+    command = cluster.raftctl_command("health", *(["--json"] if json_wanted else []))
+    environ = os.environ | {"AGES": " ".join(map(str, ages_h)), "ENABLED": str(enabled_h)}
+    return subprocess.run([*namespace, "sh", "-c", script, "sh", *command], capture_output=True, check=False, env=environ, timeout=20)
+
+
+def test_health_says_when_backups_are_too_old(env):
+    """Only where the timer is enabled, and not before it had two days."""
+    with Cluster(env, n_members=1, endpoints="tcp") as cluster:
+        cluster.wait_leader()
+        wait_for(lambda: cluster.raftctl("health").returncode == 0, 10, "a healthy cluster")
+        if not os.path.isdir("/etc/systemd") or health_with_timer(cluster, enabled_h="never").returncode != 0:
+            raise Skip("nothing may be mounted here")
+        quiet = health_with_timer(cluster, 200, enabled_h="never")
+        assert quiet.returncode == 0 and b"backup" not in quiet.stdout, quiet
+        for ages, enabled_h, code, text in (
+            ((200, 5), 1000, 0, b"5 hours old"),
+            ((200, 50), 1000, 1, b"too old"),
+            ((-9000, 50), 1000, 1, b"50 hours old"),
+            ((-9000, 5), 1000, 0, b"5 hours old"),
+            ((200,), 5, 0, b"200 hours old"),
+            ((), 5, 0, b"none yet"),
+            ((), 50, 1, b"none yet"),
+        ):
+            result = health_with_timer(cluster, *ages, enabled_h=enabled_h)
+            assert result.returncode == code and text in result.stdout, (ages, enabled_h, result)
+        result = health_with_timer(cluster, 50, json_wanted=True)
+        found = json.loads(result.stdout)["backups"]
+        assert result.returncode == 1 and found["fresh"] is False and found["age_seconds"] // 3600 == 50, result
+
+
+def refuse_renameat2():
+    """The calling process, and what it executes, find file systems like those of cloud storage: renameat2 and link fail with EINVAL.
+    The instructions for seccomp: load the call's number, compare it three times, refuse, allow."""
+    renameat2, link, linkat = {"x86_64": (316, 86, 265)}.get(platform.machine(), (276, 37, 37))
+    compare = (0x15, 2, 0, renameat2, 0x15, 1, 0, link, 0x15, 0, 1, linkat)
+    code = struct.pack("HBBI" * 6, 0x20, 0, 0, 0, *compare, 6, 0, 0, 0x50000 | errno.EINVAL, 6, 0, 0, 0x7FFF0000)
+    program = struct.pack("HP", 6, ctypes.cast(code, ctypes.c_void_p).value)
+    prctl = ctypes.CDLL(None, use_errno=True).prctl
+    if prctl(38, 1, 0, 0, 0) != 0 or prctl(22, 2, program) != 0:  # PR_SET_NO_NEW_PRIVS, PR_SET_SECCOMP
+        raise OSError(ctypes.get_errno(), "no seccomp")
+
+
+def raftctl_on_nfs(cluster, *arguments):
+    command = cluster.raftctl_command(*arguments)
+    return subprocess.run(command, preexec_fn=refuse_renameat2, capture_output=True, timeout=20, check=False)
+
+
+def test_backup_where_nothing_is_renamed_without_replacing(env):
+    """A backup gets its name also on a file system that has neither RENAME_NOREPLACE nor links, like mounted cloud storage."""
+    with Cluster(env, n_members=1) as cluster:
+        fill(cluster, 100)
+        os.mkdir(f"{cluster.dir}/nfs")
+        done(raftctl_on_nfs(cluster, "backup", f"{cluster.dir}/nfs/backup"))
+        assert os.listdir(f"{cluster.dir}/nfs") == ["backup"]
+
+
+def test_bad_backups_are_refused(env):
+    """Damaged, cut, foreign files, a directory that is not empty or in use: refused, and nothing is written."""
+    with Cluster(env, n_members=1) as cluster:
+        file = f"{cluster.dir}/backup"
+        refused(cluster.raftctl("backup", file), "the store is empty")
+        fill(cluster, 500)
+        refused(cluster.raftctl("backup", f"{cluster.dir}/missing/backup"), "cannot create")
+        for options in ([], ["--force"]):
+            refused(cluster.raftctl("backup", *options, cluster.dir), "is a directory. Name a new file in it. Or add --keep")
+        done(cluster.raftctl("backup", file))
+        good = open(file, "rb").read()
+        empty = f"{cluster.dir}/empty"
+        os.mkdir(empty)
+
+        def attempt(data, text, directory=empty):
+            with open(f"{cluster.dir}/bad", "wb") as bad:
+                bad.write(data)
+            refused(cluster.raftctl("restore", "--id", 1, "--data", directory, f"{cluster.dir}/bad"), text)
+
+        for at in (5, 20, 40, 60, 64, 100, len(good) // 2, len(good) - 1):
+            attempt(good[:at] + bytes([good[at] ^ 1]) + good[at + 1 :], "is")
+        attempt(good[:40], "too short")
+        refused(cluster.raftctl("restore", "--id", 1, "--data", empty, cluster.dir), "Is a directory")
+        attempt(good[:-1], "too short")
+        attempt(good + b"x", "is damaged")
+        attempt(b"x" * 1000, "not a backup")
+        assert os.listdir(empty) == []
+        cluster.new_member(2)
+        with open(f"{cluster.dir}/bad", "wb") as copy:
+            copy.write(good)
+        result = cluster.raftctl("restore", "--id", 2, "--data", empty, f"{cluster.dir}/bad")
+        refused(result, "member 1 at")
+        assert os.listdir(empty) == []
+        cluster.forget_member(2)
+        attempt(good, "is in use by a running member", cluster.data(1))
+        cluster.members[1].stop()
+        attempt(good, "is not empty", cluster.data(1))
+        other = f"{cluster.dir}/other.conf"
+        with open(cluster.config, encoding="ascii") as file, open(other, "w", encoding="ascii") as copy:
+            copy.write(file.read().replace("name = e2e", "name = shop"))
+        command = ["--id", 1, "restore", "--data", cluster.data(1), f"{cluster.dir}/bad"]
+        refused(cluster.raftctl(*command, config=other), "another cluster than shop")
+
+
+def test_restore_leaves_a_directory_alone_that_holds_other_things(env):
+    """--data names the directory above the member's, or somebody's home: nothing is written there, and nothing removed."""
+    with Cluster(env, n_members=1) as cluster:
+        fill(cluster, 100)
+        done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
+        cluster.members[1].stop()
+        home = f"{cluster.dir}/home"
+        os.mkdir(home)
+        shutil.copy(cluster.config, f"{home}/letter.tmp")
+        new_home = f"{cluster.dir}/new_home"
+        os.mkdir(new_home)
+        shutil.copy(cluster.config, f"{new_home}/.profile")
+        for directory, names in ((home, ["letter.tmp"]), (new_home, [".profile"]), (f"{cluster.dir}/data", ["1"])):
+            result = cluster.raftctl("restore", "--id", 1, "--data", directory, f"{cluster.dir}/backup")
+            assert os.listdir(directory) == names, result
+            refused(result, "is not empty")
+
+
+def test_restore_takes_the_directory_of_a_member_that_waited_for_a_cluster(env):
+    """A member was started on the new host before the backup was restored there: it has left files, and nothing in them."""
+    with Cluster(env, n_members=3, raft={"read_mode": "lease"}) as cluster:
+        pairs = fill(cluster, 100)
+        done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
+        for k in cluster.ids:
+            cluster.members[k].stop()
+            shutil.rmtree(cluster.data(k))
+            os.mkdir(cluster.data(k))
+        cluster.members[1].start()
+        wait_for(lambda: os.path.exists(f"{cluster.data(1)}/promise"), 20, "member 1 to begin")
+        cluster.members[1].stop()
+        done(cluster.raftctl("restore", "--id", 1, "--data", cluster.data(1), f"{cluster.dir}/backup"))
+        for k in cluster.ids:
+            cluster.members[k].start()
+        verify(cluster, pairs)
+
+
+# Directories
+
+
+def snapshots(cluster, k):
+    """The complete ones in the member's directory."""
+    return [name for name in os.listdir(cluster.data(k)) if re.fullmatch("snapshot-[0-9a-f]{16}", name)]
+
+
+def flip(path, offset):
+    with open(path, "r+b") as file:
+        file.seek(offset)
+        byte = file.read(1)[0]
+        file.seek(offset)
+        file.write(bytes([byte ^ 0x10]))
+
+
+def test_check_finds_a_flipped_bit(env):
+    """A stopped member's directory is fine; one flipped bit in its log, or in a snapshot, is found and named."""
+    with Cluster(env, n_members=1) as cluster:
+        fill(cluster, 2000)
+        done(cluster.raftctl("snapshot", "--id", 1))
+        wait_for(lambda: snapshots(cluster, 1), 20, "a snapshot")
+        refused(cluster.raftctl("check", "--data", cluster.data(1)), "in use by a running member")
+        cluster.members[1].stop()
+        good = cluster.raftctl("check", "--data", cluster.data(1))
+        assert good.returncode == 0 and b"no damage found" in good.stdout, good
+        for name in os.listdir(cluster.data(1)):
+            if not name.startswith(("snapshot-", "segment-")):
+                continue
+            copy = f"{cluster.dir}/copy"
+            shutil.copytree(cluster.data(1), copy)
+            flip(f"{copy}/{name}", 6000)
+            bad = cluster.raftctl("check", "--data", copy)
+            assert bad.returncode == 1 and f"DAMAGED {name}".encode() in bad.stdout, bad
+            shutil.rmtree(copy)
+        for nothing in (f"{cluster.dir}/data", f"{cluster.dir}/empty"):
+            os.makedirs(nothing, exist_ok=True)
+            refused(cluster.raftctl("check", "--data", nothing), "nothing to check")
+
+
+def test_verify_compares_all_members_under_load(env):
+    """verify ends while clients write, and says who cannot be reached."""
+    with Cluster(env, n_members=3) as cluster:
+        fill(cluster, 5000)
+        with Counting(cluster.socket):
+            for _ in range(3):
+                result = cluster.raftctl("verify")
+                assert result.returncode == 0 and b"all 3 copies are the same" in result.stdout, result
+        cluster.members[3].kill()
+        missing = cluster.raftctl("verify")
+        assert missing.returncode == 3 and b"member 3 does not answer" in missing.stderr, missing
+        cluster.members[3].start()
+        done(cluster.raftctl("snapshot", "--id", 3))
+        wait_for(lambda: snapshots(cluster, 3), 20, "a snapshot")
+        cluster.members[3].kill()
+        cluster.members[3].start()  # begins in the middle of the entries
+        with Counting(cluster.socket):
+            done(cluster.raftctl("verify"))
+
+
+def test_recover_makes_a_cluster_of_one(env):
+    """Two of three are lost: the third becomes a cluster of one with everything, and grows to three again."""
+    with Cluster(env, n_members=3) as cluster:
+        pairs = fill(cluster, 2000)
+        survivor = cluster.wait_leader()
+        done(cluster.raftctl("snapshot", "--id", survivor))
+        pairs |= fill(cluster, 500, prefix=b"more")
+        cluster.wait_agreement()
+        old = cluster.wait_voters([1, 2, 3])[survivor]
+        data = cluster.data(survivor)
+        cluster.members[survivor].kill()
+        cluster.wait_leader()
+        refused(cluster.raftctl("recover", "--data", data, "--yes"), "is running and has data of cluster e2e. The cluster has a leader")
+        for k in cluster.ids:
+            if k != survivor:
+                cluster.members[k].kill()
+        before = sorted(os.listdir(data))
+        unsure = cluster.raftctl("recover", "--data", data)
+        assert unsure.returncode == 2 and b"LOST" in unsure.stderr and b"--yes" in unsure.stderr, unsure
+        assert sorted(os.listdir(data)) == before
+        done(cluster.raftctl("recover", "--data", data, "--yes"))
+        assert sorted(os.listdir(data + ".before-recovery")) == before
+        cluster.members[survivor].start()
+        voters = cluster.wait_voters([survivor])
+        assert voters[survivor] != old
+        verify(cluster, pairs)
+        for k in cluster.ids:
+            if k != survivor:
+                cluster.wipe(k)
+                cluster.members[k].start()
+                done(cluster.raftctl("member", "add", k, *cluster.endpoints[k]))
+                wait_for(lambda k=k: k in (cluster.voters() or {}), 30, f"member {k} to vote", interval=0.05)
+        verify(cluster, pairs)
+        cluster.wait_agreement()
+
+
+def test_lost_members_that_come_back_after_a_recovery(env):
+    """Two of three were lost and come back with their old data: the recovered cluster goes on, and they say what they are."""
+    with Cluster(env, n_members=3) as cluster:
+        pairs = fill(cluster, 200)
+        cluster.wait_agreement()
+        for k in cluster.ids:
+            cluster.members[k].stop()
+        done(cluster.raftctl("recover", "--data", cluster.data(1), "--yes"))
+        cluster.members[1].start()
+        cluster.wait_voters([1])
+        pairs |= fill(cluster, 100, prefix=b"recovered")
+        with Counting(cluster.socket) as load:
+            for k in (2, 3):
+                cluster.members[k].start()
+            started = time.monotonic()
+            for k in (2, 3):
+                says = "the cluster was recovered without this member"
+                wait_for(lambda k=k: says in cluster.members[k].log_since_start(), 30, f"member {k} to know what it is")
+                wait_for(lambda k=k: b"[-]founding" in cluster.raftctl("health", "--id", k).stdout, 10, "health to say so")
+            load.wait_progress()
+        pairs |= fill(cluster, 100, prefix=b"beside them")
+        verify(cluster, pairs)
+        wait_for(lambda: time.monotonic() - started > HINT_S, 20, "the time of the hint on a missing leader")
+        for k in (2, 3):
+            assert "no leader for" not in cluster.members[k].log_since_start(), "it would lead to a second recovery"
+            cluster.members[k].stop()
+            again = cluster.raftctl("recover", "--data", cluster.data(k), "--yes")
+            refused(again, "The cluster was recovered or restored without this data directory")
+            cluster.wipe(k)
+            cluster.members[k].start()
+            done(cluster.raftctl("member", "add", k, *cluster.endpoints[k]))
+            wait_for(lambda k=k: k in (cluster.voters() or {}), 30, f"member {k} to vote", interval=0.05)
+        verify(cluster, pairs)
+        cluster.wait_agreement()
+
+
+def test_recover_from_a_term_that_no_elections_led_to(env):
+    """An empty member takes over whatever term a leader repeats. A cluster that is made of it begins after its last entry's."""
+    xxh3 = zmtp.load_xxh3()
+    if xxh3 is None:
+        raise Skip("libxxhash cannot be loaded")
+    with Cluster(env, n_members=1) as cluster:
+        cluster.wait_leader()
+        cluster.new_member(2).start()
+        entries = 2 * struct.pack("<QQII", 7, 0, 0, 1)  # of term 7, without data
+        append = struct.pack("<QQQQII", 0, 0, 2, 1, 2, 0) + entries
+        with zmtp.connect(cluster.endpoints[2][0]) as connection:
+            zmtp.shake_hands(connection)
+            frame = zmtp.message(zmtp.peer_frame(xxh3, cluster.name, 1, 2, 1 << 60, 3, append))
+            follows = f"follows member 1 in term {1 << 60}"
+
+            def followed():
+                connection.sendall(frame)
+                return follows in cluster.members[2].log_since_start()
+
+            wait_for(followed, 10, "the term to be taken over", interval=0.1)
+        for k in cluster.ids:
+            cluster.members[k].stop()
+        done(cluster.raftctl("recover", "--data", cluster.data(2), "--yes"))
+        cluster.members[2].start()
+        wait_for(lambda: "became leader of term 100009" in cluster.members[2].log_since_start(), 10, "member 2 to lead")
+        cluster.forget_member(1)
+
+
+def test_recover_where_nothing_is_renamed_without_replacing(env):
+    """recover works also on a file system that refuses RENAME_NOREPLACE, as ZFS did until 2.2."""
+    with Cluster(env, n_members=1) as cluster:
+        pairs = fill(cluster, 100)
+        cluster.members[1].kill()
+        done(raftctl_on_nfs(cluster, "recover", "--data", cluster.data(1), "--yes"))
+        cluster.members[1].start()
+        verify(cluster, pairs)
+
+
+def test_no_member_starts_while_its_directory_is_recovered(env):
+    """One that systemd starts meanwhile waits, and starts with the new files: with the old ones it would be lost with them."""
+    with Cluster(env, n_members=1) as cluster:
+        pairs = fill(cluster, 100)
+        old = cluster.wait_voters([1])[1]
+        member, data = cluster.members[1], cluster.data(1)
+        member.kill()
+        with Steps(cluster.raftctl_command("recover", "--data", data, "--yes")) as recover:
+            recover.until(lambda: os.path.exists(data + ".recovered"))
+            member.start(wait=False)
+            wait_for(lambda: "is in use by another process" in member.log_since_start(), 20, "the member to wait")
+            done(recover.finish())
+        member.wait_ready()
+        assert cluster.wait_voters([1])[1] != old
+        verify(cluster, pairs)
+
+
+def test_recover_always_leaves_a_directory(env):
+    """Wherever recover is killed, the member has a directory with its entries: without any it would start blank."""
+    with Cluster(env, n_members=1) as cluster:
+        fill(cluster, 100)
+        data = cluster.data(1)
+        cluster.members[1].kill()
+        with Steps(cluster.raftctl_command("recover", "--data", data, "--yes")) as recover:
+            for _ in recover:
+                assert os.path.exists(data), os.listdir(f"{cluster.dir}/data")
+            done(recover.finish())
+        cluster.members[1].start()
+
+
+def test_recover_works_after_one_that_was_killed(env):
+    """recover is killed while it writes: what it has left is in nobody's way."""
+    with Cluster(env, n_members=1) as cluster:
+        pairs = fill(cluster, 100)
+        data = cluster.data(1)
+        cluster.members[1].kill()
+        with Steps(cluster.raftctl_command("recover", "--data", data, "--yes")) as recover:
+            recover.until(lambda: os.path.exists(data + ".recovered"))
+        done(cluster.raftctl("recover", "--data", data, "--yes"))
+        assert sorted(os.listdir(f"{cluster.dir}/data")) == ["1", "1.before-recovery"]
+        cluster.members[1].start()
+        verify(cluster, pairs)
+
+
+# A data directory that is a mount point: a disk of its own
+
+
+def on_a_disk_of_its_own(directory, command):
+    """The command where the directory is a mount point. The mount ends with it, the files stay."""
+    namespace = ["unshare", "--mount"] + ([] if os.geteuid() == 0 else ["--map-root-user"])
+    script = 'mount --bind "$0" "$0" && exec "$@"'
+    if subprocess.run([*namespace, "sh", "-c", script, directory, "true"], capture_output=True, check=False).returncode != 0:
+        raise Skip("nothing may be mounted here")
+    return [*namespace, "sh", "-c", script, directory, *command]
+
+
+def entries_of(cluster, directory):
+    """The last entry that a member would start with in a copy of the directory; None: it would refuse to start."""
+    result = cluster.raftctl("--id", 1, "recover", "--data", directory)
+    assert result.returncode in (2, 4), result
+    found = re.search(rb"all entries up to (\d+)", result.stderr)
+    assert found or b"was interrupted" in result.stderr, result
+    return int(found[1]) if found else None
+
+
+def test_recover_on_a_mount_point(env):
+    """The data directory is a disk of its own, which cannot be renamed: recover works, and keeps the old files on that disk."""
+    with Cluster(env, n_members=3) as cluster:
+        pairs = fill(cluster, 1000)
+        cluster.wait_agreement()
+        data = cluster.data(1)
+        for k in cluster.ids:
+            cluster.members[k].kill()
+        os.mkdir(f"{data}/lost+found")
+        before = set(os.listdir(data)) - {"lock", "lost+found"}
+        command = cluster.raftctl_command("recover", "--data", data, "--yes")
+        for place in (f"{data}/before-recovery", None):
+            result = subprocess.run(on_a_disk_of_its_own(data, command), capture_output=True, timeout=20, check=False)
+            if place:
+                assert f"old files are in {place}".encode() in result.stdout, result
+                assert set(os.listdir(place)) == before
+        refused(result, "Move it away")
+        assert sorted(os.listdir(f"{cluster.dir}/data")) == ["1", "2", "3"]
+        cluster.members[1].start()
+        cluster.wait_voters([1])
+        verify(cluster, pairs)
+        for k in (2, 3):
+            cluster.wipe(k)
+            cluster.members[k].start()
+            done(cluster.raftctl("member", "add", k, *cluster.endpoints[k]))
+        cluster.wait_voters(cluster.ids)
+
+
+def copy_tree(source, target):
+    """Only the first thread of a program is held by Steps: another one may rename a file meanwhile, and then the copy begins again."""
+    while True:
+        try:
+            shutil.copytree(source, target)
+            return
+        except shutil.Error:
+            shutil.rmtree(target)
+
+
+def test_recover_on_a_mount_point_can_be_killed_anywhere(env):
+    """At every step a member would start with all entries, or not at all; and the same command, given again, finishes."""
+    with Cluster(env, n_members=1) as cluster:
+        pairs = fill(cluster, 100)
+        data, copy = cluster.data(1), f"{cluster.dir}/copy"
+        cluster.members[1].kill()
+        last = entries_of(cluster, data)
+        recovered = last + 1_000_000_000
+        seen = {}
+        command = cluster.raftctl_command("recover", "--data", data, "--yes")
+        with Steps(on_a_disk_of_its_own(data, command)) as recover:
+            for _ in recover:
+                names = tuple(sorted(f"{os.path.relpath(path, data)}/{name}" for path, _, files in os.walk(data) for name in files))
+                folders = tuple(sorted(os.listdir(data)))
+                if (names, folders) in seen:
+                    continue
+                copy_tree(data, copy)
+                found = seen[names, folders] = entries_of(cluster, copy)
+                assert found in (last, recovered, None), f"a member would start with entry {found} of {last}: {names}"
+                if found is None:
+                    result = subprocess.run(
+                        [cluster.program("raftd"), "--config", write_copy_config(cluster, copy), "--id", "1"],
+                        capture_output=True, timeout=20, check=False,
+                    )  # fmt: skip
+                    assert result.returncode == 65 and b"raftctl recover" in result.stderr, result
+                    done(cluster.raftctl("--id", 1, "recover", "--data", copy, "--yes"))
+                    assert entries_of(cluster, copy) == recovered
+                shutil.rmtree(copy)
+            done(recover.finish())
+        assert list(seen.values()).count(None) > 5, seen
+        env.note(f"{len(seen)} states of the directory")
+        cluster.members[1].start()
+        verify(cluster, pairs)
+
+
+def write_copy_config(cluster, directory):
+    """A configuration for member 1 with its data in this directory."""
+    path = f"{cluster.dir}/copy.conf"
+    with open(cluster.config, encoding="ascii") as file:
+        text = file.read().replace("[member 1]\n", f"[member 1]\ndata = {directory}\n")
+    with open(path, "w", encoding="ascii") as file:
+        file.write(text)
+    return path

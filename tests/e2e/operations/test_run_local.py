@@ -1,0 +1,188 @@
+"""What `make run` starts: a cluster for a person, without systemd."""
+
+import os
+import pathlib
+import re
+import shlex
+import signal
+import socket
+import subprocess
+import tempfile
+
+from cluster import Skip, wait_for, words_ok, words_value
+from kvclient import Connection
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+SCRIPT = ROOT / "packaging" / "run-local"
+
+
+class LocalRun:
+    """packaging/run-local in a directory; its output goes to a file."""
+
+    def __init__(self, env, directory, nodes):
+        self.directory = directory
+        self.log = os.path.join(directory, "output")
+        command = [str(SCRIPT), "--bin", env.bin, "--nodes", str(nodes), "--dir", os.path.join(directory, "run")]
+        with open(self.log, "ab") as output:
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+
+    @property
+    def socket(self):
+        return os.path.join(self.directory, "run", "kv.sock")
+
+    def output(self):
+        with open(self.log, encoding="utf-8", errors="replace") as file:
+            return file.read()
+
+    def children(self):
+        pid = self.process.pid
+        with open(f"/proc/{pid}/task/{pid}/children", encoding="ascii") as file:
+            return [int(word) for word in file.read().split()]
+
+    def ask(self, *words):
+        def connected():
+            assert self.process.poll() is None, f"run-local ended: {self.output()}"
+            try:
+                return Connection(self.socket)
+            except (FileNotFoundError, ConnectionRefusedError):
+                return None
+
+        with wait_for(connected, 20, "the socket of the local bridge") as client:
+            return client.ask(*words)
+
+    def stop(self, number):
+        children = self.children()
+        self.process.send_signal(number)
+        code = self.process.wait(20)
+        assert code == 0, f"run-local ended with {code}: {self.output()}"
+        left = [pid for pid in children if os.path.exists(f"/proc/{pid}")]
+        assert not left, f"processes {left} are left"
+
+    def end(self):
+        if self.process.poll() is None:
+            self.process.terminate()
+            self.process.wait(20)
+
+
+def test_run_local_serves_stops_and_keeps_its_data(env):
+    """run-local starts members and bridge, says how to talk, stops all on a signal, and uses its data again."""
+    if not SCRIPT.exists():
+        raise Skip(f"there is no {SCRIPT}")
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-") as directory:
+        for number, stop_signal in enumerate((signal.SIGTERM, signal.SIGINT)):
+            local = LocalRun(env, directory, 3)
+            try:
+                if number:
+                    assert words_value(local.ask("get", b"hello"))[1] == b"world"
+                words_ok(local.ask("put", b"hello", b"world"))
+                assert len(local.children()) == 4, f"{local.children()}"
+                # It is printed when run-local has seen the bridge answer, which may be after our answer.
+                wait_for(lambda: local.output().count("nc -U") > number, 20, "run-local to say how to talk")
+                local.stop(stop_signal)
+            finally:
+                local.end()
+        output = local.output()
+        for text in ("nc -U", "raftctl", "status", "leader", "raftd@1"):
+            assert text in output, f"{text!r} is not in {output}"
+        assert re.search(r"in a browser: +http://127\.0\.0\.1:\d+/$", output, re.M), output
+
+
+def test_run_local_starts_the_members_of_its_configuration(env):
+    """After a member was replaced, the next run starts the new one, with all data."""
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-") as directory:
+        folder = os.path.join(directory, "run")
+        config = os.path.join(folder, "raft.conf")
+        endpoints = [f"ipc://{folder}/5.{use}" for use in ("peer", "client")]
+
+        def raftctl(*words):
+            subprocess.run([f"{env.bin}/raftctl", "--config", config, *words], check=True, capture_output=True, timeout=60)
+
+        local = LocalRun(env, directory, 1)
+        try:
+            words_ok(local.ask("put", b"hello", b"world"))
+            with open(config, "a", encoding="utf-8") as file:
+                file.write("\n[member 5]\npeer = {}\nclient = {}\n".format(*endpoints))
+            os.mkdir(os.path.join(folder, "data", "5"))
+            raftctl("key", "new", "member", "5")
+            with open(local.log, "ab") as output:
+                added = subprocess.Popen([f"{env.bin}/raftd", "--config", config, "--id", "5"], stdout=output, stderr=output)
+            try:
+                raftctl("--timeout", "30000", "member", "replace", "1", "5", *endpoints)
+                raftctl("init", "--from-cluster")
+            finally:
+                added.terminate()
+                added.wait(20)
+            local.stop(signal.SIGTERM)
+        finally:
+            local.end()
+        local = LocalRun(env, directory, 1)
+        try:
+            assert words_value(local.ask("get", b"hello"))[1] == b"world"
+            local.stop(signal.SIGTERM)
+        finally:
+            local.end()
+
+
+def test_run_local_names_no_page_of_another_program(env):
+    """The port of the page was free when the configuration was written, and is taken later."""
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-") as directory, socket.socket() as other:
+        for number in range(2):
+            local = LocalRun(env, directory, 1)
+            try:
+                wait_for(lambda: local.output().count("in a browser") > number, 20, "run-local to say where the page is")
+                local.stop(signal.SIGTERM)
+            finally:
+                local.end()
+            if number == 0:
+                port = int(re.search(r"http://127\.0\.0\.1:(\d+)/", local.output()).group(1))
+                other.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+                other.bind(("127.0.0.1", port))
+                other.listen()
+        assert f"no page: another program uses port {port}" in local.output(), local.output()
+        assert local.output().count("http://") == 1, local.output()
+
+
+def test_run_local_in_a_folder_with_blanks_and_marks(env):
+    """A folder may be called what people call folders; what run-local says to type can be typed."""
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-") as parent:
+        directory = os.path.join(parent, "it's #1; new")
+        os.mkdir(directory)
+        for number in range(2):
+            local = LocalRun(env, directory, 1)
+            try:
+                words_ok(local.ask("put", b"hello", b"world"))
+                wait_for(lambda: local.output().count("nc -U") > number, 20, "run-local to say how to talk")
+                local.stop(signal.SIGTERM)
+            finally:
+                local.end()
+        line = next(line for line in local.output().splitlines() if "nc -U" in line)
+        path = shlex.split(line.split("then type")[0])[-1]
+        assert os.path.abspath(path) == local.socket, f"{line!r} names {path}"
+
+
+def test_run_local_stopped_while_it_starts_leaves_nobody(env):
+    """Ctrl-C in the moment in which a process begins: it is stopped as well, and is gone when run-local is."""
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-") as directory:
+        for _ in range(3):
+            local = LocalRun(env, directory, 1)
+            try:
+                wait_for(local.children, 20, "the first process", interval=0.0001)
+                local.stop(signal.SIGINT)
+            finally:
+                local.end()
+
+
+def dry_make(*words):
+    """What make would do, as in a shell that calls it for the first time."""
+    environ = {name: text for name, text in os.environ.items() if name not in ("MAKEFLAGS", "MAKELEVEL", "BUILD", "SAN", "CFLAGS")}
+    command = ["make", "-C", str(ROOT), "--no-print-directory", "--dry-run", "--always-make", "V=1", *words]
+    result = subprocess.run(command, env=environ, check=True, capture_output=True, text=True, timeout=60)
+    return result.stdout.strip().splitlines()
+
+
+def test_make_with_blanks_in_paths(_env):
+    """make run takes a DIR with a blank, and the tree may lie below a folder with one."""
+    last = dry_make("run", "DIR=my data")[-1]
+    assert shlex.split(last)[-2:] == ["--dir", "my data"], last
+    last = dry_make("CURDIR=/my trees/raft-kv", "build/obj/kv/store/ring.o")[-1]
+    assert "-ffile-prefix-map=/my trees/raft-kv=." in shlex.split(last), last

@@ -1,0 +1,135 @@
+"""Runs Redis client libraries with their default settings against the bridge. The test programs are in tests/redis/clients."""
+
+import fcntl
+import filecmp
+import os
+import pathlib
+import shutil
+import subprocess
+
+from cluster import Cluster, Skip, slow, wait_for
+from held_socket import held_bridge
+
+CLIENTS = pathlib.Path(__file__).resolve().parents[2] / "redis/clients"
+PYTHON = "/usr/bin/python3"  # Debian's interpreter, which can import the package python3-redis
+COUNTS = 50  # Each client must make this many increments after each fault.
+TIMEOUT_S = 60
+
+
+def run(command, timeout=TIMEOUT_S, **options):
+    result = subprocess.run(command, capture_output=True, timeout=timeout, check=False, **options)
+    assert result.returncode == 0, f"{command}: {result}"
+
+
+class Client:
+    """Runs a program that increments its own counter. tests/redis/clients/README.md describes the output."""
+
+    def __init__(self, cluster, path, name, command):
+        self.name = name
+        self.output = f"{cluster.dir}/client-{name}.out"
+        self.errors = f"{cluster.dir}/client-{name}.err"
+        with open(self.output, "wb") as output, open(self.errors, "wb") as errors:
+            self.process = subprocess.Popen([*command, path, name], stdin=subprocess.DEVNULL, stdout=output, stderr=errors)
+
+    def lines(self):
+        status = self.process.poll()
+        assert status in (None, 0), f"{self.name} ended with {status}: {pathlib.Path(self.errors).read_text(errors='replace')[-2000:]}"
+        return pathlib.Path(self.output).read_text(errors="replace").splitlines()
+
+    def wait_counts(self, number):
+        """Waits until the program has printed `number` more lines."""
+        n_lines = len(self.lines())
+        wait_for(lambda: len(self.lines()) >= n_lines + number, TIMEOUT_S, f"{self.name} to count", interval=0.05)
+
+    def again(self):
+        """Returns the output lines that report a reconnect."""
+        return [line for line in self.lines() if line.startswith("again")]
+
+    def finish(self, value):
+        """Checks that the program counted up to `value`, and that no increment was lost or applied twice."""
+        assert self.process.wait(TIMEOUT_S) == 0, f"{self.name}: {self.lines()[-3:]}"
+        numbers = [int(line) for line in self.lines() if not line.startswith("again")]
+        assert numbers == list(range(1, len(numbers) + 1)) or self.again(), f"{self.name} did not count in order"
+        assert numbers[-1] == value, f"{self.name}: the store has {value}, the client {numbers[-1]}"
+
+
+def check_faults(env, commands):
+    """Runs all client programs concurrently, while the leader is killed and the bridge is restarted."""
+    with Cluster(env, n_members=3) as cluster:
+        bridge, path = held_bridge(cluster)
+        clients = [Client(cluster, path, name, command) for name, command in commands.items()]
+        try:
+            for client in clients:
+                client.wait_counts(COUNTS)
+            cluster.members[cluster.wait_leader()].kill()
+            for client in clients:
+                client.wait_counts(COUNTS)
+                assert not client.again(), f"{client.name} noticed that a member died: {client.again()}"
+            bridge.stop()
+            bridge.start()
+            for client in clients:
+                client.wait_counts(COUNTS)
+            with cluster.connect() as connection:
+                connection.ask("put", "stop", "1")
+                for client in clients:
+                    client.process.wait(TIMEOUT_S)
+                    client.finish(int(connection.ask("get", f"count/{client.name}")[2]))
+        finally:
+            for client in clients:
+                client.process.kill()
+                client.process.wait()
+        env.note(", ".join(f"{client.name} {len(client.lines())}, again {len(client.again())}" for client in clients))
+
+
+def npm_clients(build):
+    """Returns a folder with the Node programs and their libraries. Runs `npm ci` only if package-lock.json has changed."""
+    folder = pathlib.Path(build, "redis-clients")
+    lock = CLIENTS / "package-lock.json"
+    installed = folder / "installed.json"
+    folder.mkdir(exist_ok=True)
+    with open(folder / "installing", "wb") as guard:
+        fcntl.flock(guard, fcntl.LOCK_EX)  # Other tests may be installing into this folder at the same time.
+        for file in [CLIENTS / "package.json", lock, *CLIENTS.glob("*.js")]:
+            if not (folder / file.name).exists() or not filecmp.cmp(file, folder / file.name, shallow=False):
+                shutil.copy(file, folder)
+        if not installed.exists() or installed.read_bytes() != lock.read_bytes():
+            run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"], timeout=180, cwd=folder)
+            shutil.copy(lock, installed)
+    return folder
+
+
+def test_python(env):
+    """redis-py can use strings, transactions, scans and locks, and loses no write when the leader dies or the bridge restarts."""
+    check_faults(env, {"redis-py": [PYTHON, CLIENTS / "client.py"]})
+
+
+def test_libraries_with_scripts(env):
+    """The Lua scripts of django-redis and Symfony's locks either work as with Redis, or raise an exception in the program."""
+    if not pathlib.Path("/usr/share/php/Symfony/Component/Lock").exists():
+        raise Skip("only Debian has both as packages")
+    with Cluster(env, n_members=3) as cluster:
+        run([PYTHON, CLIENTS / "django_cache.py", cluster.socket])
+        run(["php", CLIENTS / "symfony_lock.php", cluster.socket])
+
+
+@slow
+def test_other_languages(env):
+    """hiredis, phpredis, redis-rb, node-redis, ioredis and connect-redis lose no write when the leader dies or the bridge restarts."""
+    folder = npm_clients(env.bin)
+    program = folder / "hiredis"
+    run([os.environ.get("CC", "cc"), "-Wall", "-Wextra", "-Werror", "-o", program, CLIENTS / "client.c", "-lhiredis"])
+    commands = {"hiredis": [program], "phpredis": ["php", CLIENTS / "client.php"], "redis-rb": ["ruby", CLIENTS / "client.rb"]}
+    commands |= {name: ["node", folder / f"{name}.js"] for name in ("node-redis", "ioredis", "connect-redis")}
+    check_faults(env, commands)
+
+
+@slow
+def test_rate_limiters(env):
+    """Rate limiters and the lock library warlock enforce their limits. Under faults, no increment is lost or applied twice.
+    The limiters are those of Flask, Express, Fastify and NestJS, and rate-limiter-flexible."""
+    folder = npm_clients(env.bin)
+    names = ("rate-limit-redis", "rate-limit-redis-4.3", "rate-limit-redis-4.0", "fastify", "fastify-rate-limit-10", "flexible", "nest")
+    commands = {name: ["node", folder / "limiters.js"] for name in names} | {"warlock": ["node", folder / "warlock.js"]}
+    if pathlib.Path("/usr/lib/python3/dist-packages").exists():  # Flask-Limiter is available as a package only on Debian.
+        commands["flask"] = [PYTHON, CLIENTS / "limiter.py"]
+    check_faults(env, commands)

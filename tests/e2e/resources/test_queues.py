@@ -1,0 +1,169 @@
+"""Tests that libzmq's queues count in the one limit for the memory that clients cause, on members and on bridges.
+
+All connections go to the test's own cluster on the loopback interface."""
+
+import contextlib
+import socket
+import struct
+import time
+
+import zmtp
+from cluster import Cluster, Skip, process_field, wait_for, words_ok
+from kvclient import ask_all, join
+from scrape import Metrics
+
+MIB = 1 << 20
+METRICS = {"metrics_listen": "{dir}/%i.metrics"}
+QUEUES_MAX = 512 * MIB  # libzmq's part of a member's limit, from daemon/raftd/requests/clients.c
+REQUEST_GET, REQUEST_LEADER = 2, 7  # from kv/protocol/request.h
+OVERFULL = "libzmq holds too much"
+
+
+def metric(cluster, name, **labels):
+    return Metrics(f"{cluster.dir}/1.metrics").value(name, **labels)
+
+
+def frame(cluster, items):
+    xxh3 = zmtp.load_xxh3()
+    if not xxh3:
+        raise Skip("there is no libxxhash")
+    return zmtp.message(zmtp.client_frame(xxh3, cluster.name, items))
+
+
+def connect(cluster):
+    """Returns a connection that has had an answer from member 1, and so is no stranger."""
+    connection = zmtp.connect(cluster.endpoints[1][1], timeout=30)
+    zmtp.shake_hands(connection)
+    connection.sendall(frame(cluster, [(1, REQUEST_LEADER, b"")]))
+    assert b"RKVC" in connection.recv(4096)
+    return connection
+
+
+@contextlib.contextmanager
+def bounded_member(env):
+    """Yields a cluster of one member. Afterwards the member must serve, and its peak memory must have stayed within libzmq's limit."""
+    with Cluster(env, n_members=1, raft=METRICS) as cluster, cluster.connect() as client:
+        words_ok(client.ask("put", b"k", b"v"))
+        before = cluster.members[1].rss()
+        yield cluster
+        words_ok(client.ask("put", b"k", b"v" * MIB))
+        growth = process_field(cluster.members[1].pid, "VmHWM") - before
+        env.note(f"{growth / MIB:.0f} MiB at most")
+        assert growth < QUEUES_MAX or env.sanitized(cluster.bin), f"{growth // MIB} MiB"
+
+
+def test_half_received_frames_share_one_limit(env):
+    """300 clients each send all but the last byte of a frame of 4 MB. The member closes connections instead of keeping 1.2 GB."""
+    with contextlib.ExitStack() as stack, bounded_member(env) as cluster:
+        unfinished = zmtp.message(b"x" * 4_000_000)[:-1]
+        for connection in [stack.enter_context(connect(cluster)) for _ in range(300)]:
+            with contextlib.suppress(ConnectionError):
+                connection.sendall(unfinished)
+
+
+def test_a_message_of_endless_parts_ends_its_connection(env):
+    """libzmq keeps the parts of a message until the last one arrives. The member closes the connection, and names its address."""
+    with bounded_member(env) as cluster, connect(cluster) as connection:
+        part = zmtp.message(b"x" * MIB, flags=1)
+        with contextlib.suppress(ConnectionError):
+            for _ in range(1000):
+                connection.sendall(part)
+            raise AssertionError("the member took 1,000 MiB")
+        wait_for(lambda: f"from 127.0.0.1: {OVERFULL}" in cluster.members[1].log_since_start(), 10, "the journal to say it")
+
+
+def test_frames_of_ended_connections_share_the_limit(env):
+    """Clients send expensive frames faster than the member handles them, and disconnect. libzmq keeps such frames, 1.2 GB here."""
+    with bounded_member(env) as cluster:
+        expensive = frame(cluster, [(k, REQUEST_GET, struct.pack("<B7x", 1) + b"k") for k in range(125_000)])
+        for _ in range(100):
+            with zmtp.connect(cluster.endpoints[1][1], timeout=30) as connection, contextlib.suppress(ConnectionError):
+                zmtp.shake_hands(connection)
+                connection.sendall(expensive * 3)
+                connection.shutdown(socket.SHUT_WR)
+                while connection.recv(MIB):
+                    pass
+
+
+def test_delivered_frames_do_not_count(env):
+    """One of a thousand clients sends more than the limit, frame by frame, and then the store grows. None is closed."""
+    if env.files < 1300:
+        raise Skip(f"only {env.files} descriptors are allowed")
+    with Cluster(env, n_members=1, raft={"snapshot_log_size": "10GiB"}) as cluster, contextlib.ExitStack() as stack:
+        others = [stack.enter_context(connect(cluster)) for _ in range(1000)]
+        large = frame(cluster, [(1, REQUEST_LEADER, b"x" * 4_000_000)])
+        for _ in range(150):
+            others[0].sendall(large)
+            assert b"RKVC" in others[0].recv(4096)
+        for words in ask_all(cluster.socket, [join("put", b"%d" % k, b"v" * MIB) for k in range(32)], connections=1, depth=16):
+            words_ok(words)
+        for connection in others:
+            connection.sendall(frame(cluster, [(1, REQUEST_LEADER, b"")]))
+            assert b"RKVC" in connection.recv(4096)
+
+
+def test_clients_that_do_not_read_lose_their_connections(env):
+    """Forty clients ask for large values and read nothing, which uses up the account. They are closed, and a bridge gets its value.
+    They use Unix sockets, because the kernel ends a TCP connection on which nothing at all is read."""
+    with Cluster(env, n_members=1, raft=METRICS, endpoints="ipc") as cluster, contextlib.ExitStack() as stack:
+        client = stack.enter_context(cluster.connect())
+        words_ok(client.ask("put", b"large", b"v" * 1_000_000))
+        gets = frame(cluster, [(k, REQUEST_GET, struct.pack("<B7x", 1) + b"large") for k in range(200)])
+        for _ in range(40):
+            idler = stack.enter_context(connect(cluster))
+            idler.sendall(gets)
+            idler.recv(1)
+            for _ in range(20):  # In these turns the member gives the client all the room that it may have.
+                assert metric(cluster, "raftkv_queue_bytes", queue="clients") <= 192 * MIB
+        assert client.ask("get", b"large")[0] == b"VALUE"
+        wait_for(lambda: "does not read its replies" in cluster.members[1].log_since_start(), 10, "the journal to say it")
+        used, limit = (metric(cluster, name, queue="all_clients") for name in ("raftkv_queue_bytes", "raftkv_queue_limit_bytes"))
+        assert metric(cluster, "raftkv_queue_bytes", queue="clients") < used <= limit <= 1024 * MIB
+
+
+def test_clients_on_slow_links_keep_their_connections(env):
+    """Sixty clients ask for large values and read slowly, so their replies use up the account and wait for seconds.
+    The member closes a connection only when its client stops reading."""
+    with Cluster(env, n_members=1, raft=METRICS) as cluster, cluster.connect() as client, contextlib.ExitStack() as stack:
+        words_ok(client.ask("put", b"large", b"v" * 1_000_000))
+        gets = frame(cluster, [(k, REQUEST_GET, struct.pack("<B7x", 1) + b"large") for k in range(200)])
+        readers = [stack.enter_context(connect(cluster)) for _ in range(60)]
+        for reader in readers:
+            reader.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 * 1024)  # so that each read opens the window
+            reader.sendall(gets)
+            reader.setblocking(False)
+        read_at = [time.monotonic()]
+
+        def read_a_little():
+            for reader in readers:
+                with contextlib.suppress(BlockingIOError):  # A client that was told "busy" has nothing more to read.
+                    assert reader.recv(128 * 1024)
+            read_at.append(time.monotonic())
+            return read_at[-1] > read_at[0] + 3
+
+        def has_closed():
+            return "does not read its replies" in cluster.members[1].log_since_start()
+
+        wait_for(read_a_little, 60, "three seconds of reading", interval=0.03)
+        if max(later - earlier for earlier, later in zip(read_at, read_at[3:])) > 0.9:
+            raise Skip("the machine is too busy to read steadily")
+        assert not has_closed()
+        wait_for(has_closed, 10, "the member to close connections that are no longer read")
+
+
+def test_a_bridge_shows_its_sum_and_its_limit(env):
+    """With three members a bridge's limit is at most 1 GiB, and its sum includes the most that libzmq may hold."""
+    with Cluster(env, n_members=3, bridge={"metrics_listen": "{dir}/bridge.metrics"}) as cluster, cluster.connect() as client:
+        words_ok(client.ask("put", b"k", b"v"))
+        metrics = Metrics(f"{cluster.dir}/bridge.metrics")
+        used, limit = (metrics.value(f"raftkv_bridge_queue_{name}", queue="all_clients") for name in ("bytes", "limit_bytes"))
+        assert 3 * 16 * 4 * MIB < used < limit <= 1024 * MIB
+
+
+def test_the_default_store_max_leaves_room_for_clients(env):
+    """Fifteen members share this host's memory. Each gives 40 % of its share to the store, and half to clients, within 576 to 1,024 MiB."""
+    with Cluster(env, n_members=15, raft=METRICS) as cluster:
+        share = metric(cluster, "raftkv_store_limit_bytes") / 0.4
+        limit = metric(cluster, "raftkv_queue_limit_bytes", queue="all_clients")
+        env.note(f"{limit / MIB:.0f} of {share / MIB:.0f} MiB")
+        assert abs(limit - min(max(share / 2, 576 * MIB), 1024 * MIB)) < MIB

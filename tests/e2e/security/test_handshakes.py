@@ -1,0 +1,130 @@
+"""Tests that a member bounds the number and the memory of unfinished handshakes. tests/unit/daemon/raftd/test_access.c has more cases.
+
+All connections go to the test's own members on the loopback interface."""
+
+import contextlib
+import os
+import struct
+
+import curve
+import zmtp
+from cluster import Cluster, Skip, process_field, wait_for, words_ok
+from test_keys import WithKeys
+
+MIB = 1024 * 1024
+COUNT = 1500  # number of unfinished connections that a test opens to each port
+STRANGERS_MAX = 512  # limit of unfinished handshakes per port, from common/transport/connection_limits.c
+COMMAND_SIZE = 4_000_000  # size of an oversized handshake command; it stays below the frame size limit of both ports
+REQUEST_LEADER = 7  # from kv/protocol/request.h
+
+
+def count_descriptors(pid):
+    return len(os.listdir(f"/proc/{pid}/fd"))
+
+
+def need_descriptors(env):
+    if env.files < 2 * COUNT + 300:
+        raise Skip(f"only {env.files} descriptors are allowed")
+
+
+def send_what_fits(connection, data):
+    """Sends without blocking. Returns False if the member has closed the connection."""
+    try:
+        connection.send(data)
+    except BlockingIOError:
+        pass
+    except OSError:
+        return False
+    return True
+
+
+def assert_serves(cluster):
+    with cluster.connect() as client:  # This uses the bridge's existing connection to the member.
+        words_ok(client.ask("put", b"k", b"v"))
+    assert cluster.raftctl("status").returncode == 0  # Unlike the bridge, raftctl has to open a new connection to the member.
+
+
+def test_unfinished_handshakes_are_few(env):
+    """With 1,500 unfinished handshakes at each port, a member drops the oldest, and clients and members can still connect."""
+    need_descriptors(env)
+    with Cluster(env, n_members=3) as cluster, contextlib.ExitStack() as stack:
+        member, other, absent = cluster.members.values()
+        before, rss = count_descriptors(member.pid), member.rss()
+        for endpoint in cluster.endpoints[1]:
+            for _ in range(COUNT):
+                send_what_fits(stack.enter_context(zmtp.connect(endpoint)), zmtp.GREETING[:20])
+        wait_for(lambda: "too many connections wait" in member.log_since_start(), 10, "the journal to say it")
+        wait_for(lambda: count_descriptors(member.pid) - before <= 2 * STRANGERS_MAX + 8, 10, "the member to close old connections")
+        growth = process_field(member.pid, "VmHWM") - rss
+        assert growth < 64 * MIB, f"{growth} bytes"
+        assert_serves(cluster)
+        other.stop()
+        absent.stop()
+        other.start()  # A majority forms only if member 1 accepts the restarted member's connections.
+        with cluster.connect() as client:
+            wait_for(lambda: client.ask("put", b"k", b"w")[0] == b"OK", 20, "the other member to come back")
+        env.note(f"{growth / MIB:.0f} MiB at most")
+
+
+def check_large_handshakes(env, cluster, greeting):
+    """Opens many connections that each announce a 4 MB handshake command and send up to half of it."""
+    member = cluster.members[1]
+    rss = member.rss()
+    piece = b"x" * (MIB // 16)
+    for endpoint in cluster.endpoints[1]:
+        with contextlib.ExitStack() as stack:
+            connections = [stack.enter_context(zmtp.connect(endpoint)) for _ in range(COUNT)]
+            for connection in connections:
+                connection.setblocking(False)
+                send_what_fits(connection, greeting + b"\x06" + struct.pack(">Q", COMMAND_SIZE))
+            for _ in range(COMMAND_SIZE // 2 // len(piece)):
+                connections = [connection for connection in connections if send_what_fits(connection, piece)]
+            # Retry, because raftctl's connection waits in the accept queue after the flood, and times out after half a second.
+            wait_for(lambda: cluster.raftctl("status").returncode == 0, 20, "a new client to get in")
+            assert_serves(cluster)
+    growth = process_field(member.pid, "VmHWM") - rss
+    assert growth < 64 * MIB, f"{growth} bytes"
+    env.note(f"{growth / MIB:.0f} MiB at most")
+
+
+def test_large_unfinished_handshakes_cost_little(env):
+    """The member's memory grows by less than 64 MiB when 1,500 connections per port send megabytes instead of a handshake."""
+    need_descriptors(env)
+    with WithKeys(env, n_members=1) as cluster:
+        check_large_handshakes(env, cluster, curve.GREETING)
+
+
+def test_large_unfinished_handshakes_without_keys_cost_little(env):
+    """Oversized handshakes also cost little memory on ports without keys, where the member sends READY before the client does."""
+    need_descriptors(env)
+    with Cluster(env, n_members=1) as cluster:
+        check_large_handshakes(env, cluster, zmtp.GREETING)
+
+
+def test_a_large_first_frame_gets_through_among_strangers(env):
+    """A large first frame is accepted during a flood, because version 0.4 sends such frames.
+    After its first frame, a connection is never evicted to make room for new handshakes."""
+    need_descriptors(env)
+    xxh3 = zmtp.load_xxh3()
+    if not xxh3:
+        raise Skip("there is no libxxhash")
+    with Cluster(env, n_members=1) as cluster, contextlib.ExitStack() as stack:
+        endpoint = cluster.endpoints[1][1]
+        frame = zmtp.message(zmtp.client_frame(xxh3, cluster.name, [(1, REQUEST_LEADER, b"x" * COMMAND_SIZE)]))
+        for _ in range(COUNT):
+            stack.enter_context(zmtp.connect(endpoint))
+        client = stack.enter_context(zmtp.connect(endpoint))
+        zmtp.shake_hands(client)
+        for _ in range(5):  # Five rounds exceed both limits for unfinished handshakes: bytes and connections.
+            client.sendall(frame)
+            assert b"RKVC" in client.recv(4096)
+            for _ in range(STRANGERS_MAX // 2):
+                stack.enter_context(zmtp.connect(endpoint))
+
+
+def test_a_large_first_request_gets_through(env):
+    """A client's first request may carry a value of 1 MiB."""
+    with Cluster(env, n_members=3) as cluster:
+        with cluster.connect() as client:
+            words_ok(client.ask("put", b"k", b"x" * MIB))
+        cluster.wait_agreement()

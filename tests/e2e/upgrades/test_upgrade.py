@@ -1,0 +1,515 @@
+"""Rolling upgrades: programs of different releases in one cluster, under load. No request may fail.
+
+The programs of earlier releases are built from the history, those of a later one from this tree (tests/e2e/releases).
+"""
+
+import contextlib
+import dataclasses
+import os
+import pathlib
+import select
+import signal
+import subprocess
+import tempfile
+import time
+
+from cluster import Cluster, Skip, wait_for
+from history import History
+from kvclient import Connection, ProtocolError, ask_all, join
+from load import Load, Worker
+from test_redis_messages import Connection as RedisConnection
+from test_manuals import keys_of
+
+SLOW = True  # all tests here: other releases are built first
+RELEASES = pathlib.Path(__file__).resolve().parents[1] / "releases"
+BUILD_TIMEOUT_S = 600
+CANNOT = 77
+KEYS = [b"shared-%d" % k for k in range(3)]
+# A snapshot after little log, so that a wiped member has to be sent one.
+SMALL_LOG = {"snapshot_log_size": "64KiB", "snapshot_log_percent": 50, "segment_size": "4MiB"}
+# Requests that 0.2 does not have, with the first word of their answer.
+NEW_REQUESTS = {
+    ("put", "-t", "1h", b"new/1", b"v"): b"OK",
+    ("txn", "put", b"new/2", b"v"): b"OK",
+    ("expire", b"new/2", "1h"): b"OK",
+    ("ttl", b"new/2"): b"TTL",
+    ("scan", b"new/"): b"OK",
+    ("range", b"new/", b"new0"): b"OK",
+    ("count", b"new/"): b"COUNT",
+    ("delete", "-p", b"new/"): b"COUNT",
+}
+
+
+def release(env, which):
+    """The directory of that release's programs."""
+    directory = os.path.join(env.bin, which)
+    left = signal.alarm(0)  # compiling takes what it takes on a busy host: the time for one test does not run meanwhile
+    try:
+        result = subprocess.run([RELEASES, which, directory], capture_output=True, text=True, timeout=BUILD_TIMEOUT_S, check=False)
+    finally:
+        signal.alarm(left)
+    text = (result.stdout + result.stderr).strip()
+    if result.returncode == CANNOT:
+        raise Skip(f"no programs of the {which} release: {text}")
+    assert result.returncode == 0, text
+    env.note(text)
+    return directory
+
+
+class Client(Worker):
+    """Sends puts, gets and deletes of a few keys in bursts over one connection; a reply that is an error is a failure.
+
+    When the bridge closes the connection it connects again, as a client of a bridge that is replaced has to. What it had
+    asked and was not told has an unknown fate in the history.
+    """
+
+    DEPTH = 8
+
+    def __init__(self, path, number, history):
+        super().__init__(path, number, history)
+        self.longest = 0.0
+        self.lost = []  # requests without an answer, for each lost connection
+
+    def lines(self, burst):
+        for k in range(self.DEPTH):
+            key = KEYS[(burst + k) % len(KEYS)]
+            value = b"%d.%d.%d" % (self.number, burst, k)
+            words = [(b"put", key, value), (b"get", key), (b"get", key), (b"delete", key)][(burst + k) % 4]
+            yield join(*words)
+
+    def connect(self):
+        def connected():
+            try:
+                return Connection(self.path, history=self.history)
+            except (FileNotFoundError, ConnectionRefusedError):
+                return None
+
+        return wait_for(connected, 20, "the bridge to accept connections")
+
+    def burst(self, client, lines):
+        tokens = [client.recorder.call(line) for line in lines]
+        began = time.monotonic()
+        try:
+            client.send(b"".join(lines))
+            while tokens:
+                reply = client.receive()
+                assert reply[0] in (b"OK", b"VALUE", b"NOT_FOUND"), f"a request failed: {reply}"
+                client.recorder.returned(tokens.pop(0), reply)
+                self.requests += 1
+        except (ProtocolError, ConnectionError):
+            self.lost.append(len(tokens))
+            client.close()
+            client = self.connect()
+        self.longest = max(self.longest, time.monotonic() - began)
+        return client
+
+    def work(self):
+        client = self.connect()
+        burst = 0
+        while not self.stopping.is_set():
+            burst += 1
+            client = self.burst(client, list(self.lines(burst)))
+        client.close()
+
+
+class Bursts(Load):
+    """Some clients, which have begun."""
+
+    def __init__(self, cluster):
+        super().__init__(Client, 4, cluster.socket, History())
+
+    def __enter__(self):
+        super().__enter__()
+        self.wait_progress(200)
+        return self
+
+    def lost_connections(self):
+        return sum(len(client.lost) for client in self.workers)
+
+    def longest(self):
+        return max(client.longest for client in self.workers)
+
+
+class Mixed(Cluster):
+    """A cluster whose programs come from two directories: older ones first, newer ones as they are replaced."""
+
+    def __init__(self, env, old, new, **arguments):
+        super().__init__(dataclasses.replace(env, bin=old), **arguments)
+        self.old, self.new = old, new
+
+    def tool(self, directory, *arguments):
+        command = [os.path.join(directory, "raftctl"), "--config", self.config, *map(str, arguments)]
+        return subprocess.run(command, capture_output=True, timeout=20, check=False)
+
+    def use(self, process, directory):
+        process.command[0] = os.path.join(directory, os.path.basename(process.command[0]))
+
+    def replace(self, k, directory):
+        """Stops the member, as a package does, and starts the other program; until it has caught up."""
+        self.members[k].stop()
+        self.use(self.members[k], directory)
+        self.members[k].start()
+        self.wait_caught_up(k)
+
+    def wait_caught_up(self, k):
+        goal = max(member["applied"] for member in self.status()["members"] if member["reachable"])
+        wait_for(lambda: self.member_status()[k].get("applied", 0) >= goal, 20, f"member {k} to catch up")
+
+    def level(self):
+        """What the newer raftctl says of the cluster."""
+        self.bin = self.new
+        return self.status()["feature_level"]
+
+    def wait_level(self, level):
+        wait_for(lambda: self.level() == level, 20, f"feature level {level}", interval=0.05)
+
+    def newest_level(self):
+        """The feature level of the newest program that runs."""
+        self.bin = self.new
+        return max(member["feature_level_known"] for member in self.status()["members"] if member["reachable"])
+
+    def compare_copies(self):
+        """All members, whatever their program is, have the same hash after the same entry."""
+        result = self.tool(self.new, "verify")
+        assert result.returncode == 0, f"{result}"
+
+    def replace_bridge(self, load, directory):
+        """Connections end, and clients come back. Without a socket that systemd keeps open, one that comes back at once may still
+        meet the old bridge, and has to come back again."""
+        before = {client: len(client.lost) for client in load.workers}
+        self.bridge.stop()
+        self.use(self.bridge, directory)
+        self.bridge.start()
+        wait_for(lambda: all(len(client.lost) > before[client] for client in load.workers), 20, "all clients to have moved")
+        load.wait_progress(200)
+        return load.lost_connections()
+
+    def lead(self, k):
+        result = self.raftctl("transfer", k)
+        assert result.returncode == 0 or self.leader() == k, f"{result}"
+        wait_for(lambda: self.leader() == k, 20, f"member {k} to lead")
+
+    def snapshot_reaches(self, k, leader, load):
+        """The member loses its disk while that other one leads: it is sent a snapshot, and votes again."""
+        self.lead(leader)
+        old = self.wait_voters(self.ids)[k]
+        wait_for(lambda: self.member_status()[leader]["first"] > 2, 30, "the leader's log to be compacted")
+        self.members[k].stop()
+        self.wipe(k)
+        load.wait_progress(200)
+        if self.leader() != leader:
+            self.lead(leader)
+        self.members[k].start()
+        wait_for(lambda: (self.voters() or {}).get(k, old) != old, 30, f"member {k} to vote again", interval=0.05)
+        self.wait_voters(self.ids)
+        log = self.members[k].log_since_start()
+        assert "installed the snapshot" in log or "installs the snapshot" in log  # the second up to 0.2
+        load.wait_progress(200)
+
+    def refuses_to_start(self, k, directory, code, *texts):
+        """The member is stopped; that program does not start on its directory and says why."""
+        self.use(self.members[k], directory)
+        self.members[k].start(wait=False)
+        self.members[k].wait_exit(code)
+        for text in texts:
+            assert text in self.members[k].log_since_start(), self.members[k].log_since_start()
+
+
+def test_0_1_0_is_upgraded_under_load(env):
+    """Five members and a bridge of 0.1.0, replaced one after another; one goes back before the last is done."""
+    old = release(env, "0.1.0")
+    with Mixed(env, old, env.bin, raft=SMALL_LOG) as cluster:
+        cluster.wait_voters(cluster.ids)
+        with Bursts(cluster) as load:
+            load.wait_progress(4000)
+            cluster.replace(1, env.bin)
+            load.wait_progress(200)
+            cluster.replace(2, env.bin)
+            assert cluster.level() == 1
+            # What is new is held back: going back is possible.
+            cluster.replace(2, old)
+            load.wait_progress(200)
+            cluster.replace(2, env.bin)
+            cluster.snapshot_reaches(4, 1, load)  # from a new leader to an old member
+            cluster.snapshot_reaches(2, 5, load)  # and the other way round
+            for directory in (old, env.bin):
+                for words in (("status",), ("member", "list"), ("dump", "--id", 1), ("dump", "--id", 5), ("verify",)):
+                    result = cluster.tool(directory, *words)
+                    assert result.returncode == 0, f"{directory} {words}: {result}"
+            for k in (3, 4):
+                cluster.replace(k, env.bin)
+                load.wait_progress(200)
+                assert cluster.level() == 1
+            assert b"feature level 1; to raise it, install the newest version on member 5" in cluster.raftctl("status").stdout
+            assert load.lost_connections() == 0
+            lost = cluster.replace_bridge(load, env.bin)
+            cluster.replace(5, env.bin)
+            cluster.wait_level(cluster.newest_level())
+            load.wait_progress(200)
+            # From here on 0.1.0 would misread what is written, and refuses it.
+            cluster.members[3].stop()
+            cluster.refuses_to_start(3, old, 76, "was written by a newer version; install that version again")
+            cluster.use(cluster.members[3], env.bin)
+            cluster.members[3].start()
+            load.wait_progress(200)
+            assert load.lost_connections() == lost
+        cluster.wait_agreement()
+        assert len({cluster.dump(k) for k in cluster.ids}) == 1
+        figures = load.history.check(env)
+        unanswered = sum(sum(client.lost) for client in load.workers)
+        env.note(f"{figures}; {unanswered} unanswered when the bridge was replaced; longest burst {load.longest():.2f} s")
+
+
+def answers(cluster, requests):
+    with Connection(cluster.socket) as client:
+        return [client.ask_lines(*words)[-1] for words in requests]
+
+
+def check_new_requests(cluster, served):
+    """Requests that 0.2 does not have: refused by name, or served."""
+    replies = answers(cluster, NEW_REQUESTS)
+    if served:
+        assert [reply[0] for reply in replies] == list(NEW_REQUESTS.values()), f"{replies}"
+    for reply in replies:
+        assert served or (reply[:2] == [b"ERR", b"unknown_command"] and b"not all members know this request" in reply[2]), f"{reply}"
+
+
+def upgrade_under_load(env, version, level):
+    """Members and bridge of that release, replaced one after another, with equal copies all the time; snapshots go both ways, and one
+    member goes back."""
+    old = release(env, version)
+    with Mixed(env, old, env.bin, n_members=3, raft=SMALL_LOG) as cluster:
+        cluster.wait_voters(cluster.ids)
+        cluster.wait_level(level)
+        with Bursts(cluster) as load:
+            load.wait_progress(4000)
+            cluster.replace(1, env.bin)
+            cluster.snapshot_reaches(3, 1, load)  # from a new leader to an old member
+            cluster.snapshot_reaches(1, 2, load)  # and the other way round
+            for directory in (old, env.bin):
+                for words in (("status",), ("health",), ("member", "list"), ("dump", "--id", 1), ("dump", "--id", 3), ("verify",)):
+                    result = cluster.tool(directory, *words)
+                    assert result.returncode == 0, f"{directory} {words}: {result}"
+            cluster.replace(2, env.bin)
+            cluster.compare_copies()
+            cluster.replace(1, old)
+            load.wait_progress(200)
+            assert load.lost_connections() == 0
+            lost = cluster.replace_bridge(load, env.bin)
+            cluster.replace(1, env.bin)
+            cluster.lead(1)
+            check_new_requests(cluster, served=level >= 3)
+            cluster.compare_copies()
+            assert cluster.level() == level
+            cluster.replace(3, env.bin)
+            cluster.wait_level(cluster.newest_level())
+            check_new_requests(cluster, served=True)
+            cluster.compare_copies()
+            load.wait_progress(200)
+            assert load.lost_connections() == lost
+            if cluster.newest_level() > level:
+                cluster.members[2].stop()
+                refusal = f"was written at feature level {cluster.newest_level()}", f"knows levels up to {level}"
+                cluster.refuses_to_start(2, old, 78, *refusal)
+                cluster.use(cluster.members[2], env.bin)
+                cluster.members[2].start()
+        cluster.wait_agreement()
+        assert len({cluster.dump(k) for k in cluster.ids}) == 1
+        env.note(f"{load.history.check(env)}; longest burst {load.longest():.2f} s")
+
+
+def test_0_2_0_is_upgraded_under_load(env):
+    """No request fails and no copy differs. New requests are refused by name until the last member knows them, and served afterwards."""
+    upgrade_under_load(env, "0.2.0", 2)
+
+
+def test_0_3_0_is_upgraded_under_load(env):
+    """No request fails and no copy differs. Transactions, ranges and deadlines are served all the time."""
+    upgrade_under_load(env, "0.3.0", 3)
+
+
+def test_0_4_0_is_upgraded_under_load(env):
+    """No request fails and no copy differs. A member can go back until the level rises."""
+    upgrade_under_load(env, "0.4.0", 4)
+
+
+def test_messages_while_0_4_0_is_upgraded(env):
+    """A subscription of a new bridge lasts through the upgrade of the members. An old bridge goes on with its notifications beside messages."""
+    old = release(env, "0.4.0")
+    with Mixed(env, old, env.bin, n_members=3) as cluster:
+        cluster.wait_voters(cluster.ids)
+        cluster.wait_level(4)
+        paths = []
+        for name in ("here", "there"):
+            bridge, path = cluster.add_bridge(name)
+            bridge.kill()  # A bridge of 0.4 opens its socket before it handles SIGTERM.
+            cluster.use(bridge, env.bin)
+            bridge.start()
+            paths.append(path)
+        with contextlib.ExitStack() as stack:
+            writer, here, there, former = (stack.enter_context(RedisConnection(path, 20)) for path in (paths[0], *paths, cluster.socket))
+            for listener in (here, there, former):
+                listener.ask("PSUBSCRIBE", "*[xs]")  # news, and __keyspace@0__:x
+            for k in cluster.ids:
+                assert writer.ask("PUBLISH", "news", "local").number() == 1 and here.receive().endswith(b"local\r\n")
+                writer.ask("SET", "x", k)
+                assert all(listener.receive().endswith(b"set\r\n") for listener in (here, there, former))
+                cluster.replace(k, env.bin)
+                cluster.wait_leader()
+            cluster.wait_level(cluster.newest_level())
+            wait_for(lambda: writer.ask("PUBLISH", "news", "all") and select.select([there.socket], [], [], 0.1)[0], 20, "a message on the other host")
+            assert there.receive().endswith(b"all\r\n")
+            writer.ask("SET", "x", "last")
+            assert former.receive().endswith(b"set\r\n")
+
+
+def test_small_keys_of_0_4_0_fill_the_store(env):
+    """Small keys count more than in 0.4. The first upgraded member reports a full store while the old leader still takes writes."""
+    with Mixed(env, release(env, "0.4.0"), env.bin, n_members=3, raft={"store_max": "1MiB"}) as cluster:
+        cluster.wait_voters(cluster.ids)
+        cluster.lead(3)
+        ask_all(cluster.socket, [join("put", b"k%d" % n, b"v") for n in range(12_600)], connections=1)
+        assert b"[!]" not in cluster.raftctl("health").stdout
+
+        cluster.replace(1, env.bin)
+        wait_for(lambda: "raise store_max" in cluster.members[1].log_since_start(), 20, "the warning in the journal")
+        for directory in (cluster.old, cluster.new):
+            health = cluster.tool(directory, "health").stdout
+            assert b"[!]store_full" in health.partition(b"member 2")[0] and health.count(b"[!]") == 1, f"{health}"
+        assert cluster.raftctl("put", "in time", "v").returncode == 0
+
+        cluster.settings["raft"]["store_max"] = "1536KiB"  # by half, as raft-kv(7) says
+        cluster.write_config()
+        for k in cluster.ids:
+            assert cluster.raftctl("reload", "--id", k).returncode == 0
+        cluster.lead(1)
+        assert cluster.raftctl("put", "afterwards", "v").returncode == 0
+        assert b"[!]" not in cluster.raftctl("health").stdout
+
+
+def test_return_to_0_2_0_after_a_day(env):
+    """feature_level_max = 2 holds the level while all run this version. Without that line 0.2.0 takes over again, with all data."""
+    old = release(env, "0.2.0")
+    with Mixed(env, old, env.bin, n_members=3, raft=SMALL_LOG) as cluster:
+        cluster.wait_voters(cluster.ids)
+        with Bursts(cluster) as load:
+            with Connection(cluster.socket) as client:
+                assert client.ask("put", b"before", b"1")[0] == b"OK"
+            cluster.settings["raft"]["feature_level_max"] = 2
+            cluster.write_config()  # running members of 0.2.0 do not read it, and its raftctl refuses it
+            cluster.bin = env.bin
+            for k in cluster.ids:
+                cluster.replace(k, env.bin)
+            cluster.replace_bridge(load, env.bin)
+            said = cluster.tool(env.bin, "status").stdout.decode()
+            assert "feature level 2; held by feature_level_max in raft.conf of member 1, 2, 3\n" in said, said
+            for reply in answers(cluster, NEW_REQUESTS):
+                assert reply[:2] == [b"ERR", b"unknown_command"] and b"feature_level_max" in reply[2], f"{reply}"
+            with Connection(cluster.socket) as client:
+                assert client.ask("put", b"meanwhile", b"2")[0] == b"OK"
+            cluster.snapshot_reaches(3, 1, load)
+            assert cluster.level() == 2
+            del cluster.settings["raft"]["feature_level_max"]
+            cluster.write_config()
+            for k in cluster.ids:
+                cluster.replace(k, old)
+                load.wait_progress(200)
+                cluster.compare_copies()
+            cluster.replace_bridge(load, old)
+            assert [reply[-1] for reply in answers(cluster, [("get", b"before"), ("get", b"meanwhile")])] == [b"1", b"2"]
+        cluster.wait_agreement()
+        assert len({cluster.dump(k) for k in cluster.ids}) == 1
+        env.note(f"{load.history.check(env)}; longest burst {load.longest():.2f} s")
+
+
+def test_later_release_is_an_upgrade_like_any_other(env):
+    """This release to one that knows a level more: the level rises at the end, going back and joining are refused by name."""
+    new = release(env, "next")
+    with Mixed(env, env.bin, new, n_members=3) as cluster:
+        cluster.wait_voters(cluster.ids)
+        level = cluster.newest_level()
+        cluster.wait_level(level)
+        with Bursts(cluster) as load:
+            for k in cluster.ids:
+                cluster.replace(k, new)
+                load.wait_progress(200)
+                if k < 3:
+                    assert cluster.level() == level
+            cluster.wait_level(level + 1)
+            load.wait_progress(200)
+            cluster.members[2].stop()
+            refusal = f"knows levels up to {level}; install the newer version again"
+            cluster.refuses_to_start(2, env.bin, 78, f"was written at feature level {level + 1}", refusal)
+            cluster.use(cluster.members[2], new)
+            cluster.members[2].start()
+            late = cluster.new_member(4)
+            cluster.use(late, env.bin)
+            late.start()
+            added = cluster.raftctl("member", "add", "4", *cluster.endpoints[4])
+            assert added.returncode in (0, 1), f"{added}"
+            late.wait_exit(78)
+            assert f"the cluster is at feature level {level + 1}" in late.log_since_start(), late.log_since_start()
+            load.wait_progress(200)
+            cluster.use(late, new)
+            late.start()
+            cluster.wait_voters([1, 2, 3, 4])
+            load.wait_progress(200)
+        cluster.wait_agreement()
+        assert len({cluster.dump(k) for k in cluster.ids}) == 1
+        assert load.lost_connections() == 0
+        env.note(f"{load.history.check(env)}; longest burst {load.longest():.2f} s")
+
+
+def test_settings_have_the_release_that_brought_them(env):
+    """raftd --check-release accepts exactly the settings that the raftd of that release lists."""
+    for number in range(1, 5):
+        old = dataclasses.replace(env, bin=release(env, f"0.{number}.0"))
+        for section in ("cluster", "member 1", "raft", "bridge", "socket a"):
+            keys = sorted(keys_of(env, section))
+            known = keys_of(old, section) if number >= 3 or section != "socket a" else set()
+            text = "".join([f"[{section}]\n", *(f"{key} = 1\n" for key in keys)])
+            with tempfile.NamedTemporaryFile("w", encoding="ascii") as file:
+                print(text, file=file, flush=True)
+                command = [f"{env.bin}/raftd", "--config", file.name, "--check-release", f"0.{number}"]
+                said = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False).stdout
+            assert {key for key in keys if f"] {key}: " not in said} == known, f"0.{number}: {said}"
+
+
+class MixedWithKeys(Mixed):
+    def start(self):
+        assert self.raftctl("init", "--keys").returncode == 0
+        super().start()
+
+
+def test_members_of_0_4_0_are_asked_whether_they_accept_a_key(env):
+    """They show no list. Still health, like the restart of an upgrade, finds a member's key that they would refuse."""
+    with MixedWithKeys(env, release(env, "0.4.0"), env.bin, n_members=3) as cluster:
+        def problems():
+            return [line for line in cluster.tool(env.bin, "health").stdout.decode().splitlines() if "next start" in line]
+
+        cluster.wait_voters(cluster.ids)
+        assert problems() == []
+        assert cluster.raftctl("key", "new", "member", 2).returncode == 0
+        key = pathlib.Path(cluster.dir, "private/member-2.key")
+        os.rename(f"{key}.new", key)
+        (problem,) = problems()
+        assert "does not accept the member's key" in problem, problem
+        for k in (1, 3):
+            assert cluster.raftctl("reload", "--id", k).returncode == 0
+        assert problems() == []
+        key.write_bytes(key.with_name("member-3.key").read_bytes())
+        (problem,) = problems()
+        assert "has no line 'member 2'" in problem, problem
+
+
+def test_tools_say_which_version_is_too_old(env):
+    """With members and a bridge of 0.1, lock, watch and watch-cluster name the version, and health calls no member ready."""
+    with Mixed(env, release(env, "0.1.0"), env.bin, n_members=3) as cluster:
+        for words, needed in ((("lock", "k", "--", "true"), "0.3 or newer"), (("watch", "k"), "0.3 or newer"), (("watch-cluster",), "0.2 is needed")):
+            result = cluster.tool(env.bin, *words)
+            assert result.returncode == 4 and "too old" in str(result.stderr) and needed in str(result.stderr), result
+        health = cluster.tool(env.bin, "health")
+        assert health.returncode == 1 and str(health.stdout).count("unknown whether ready") == 3, health
+        cluster.members[2].kill()
+        cluster.members[3].kill()
+        wait_for(lambda: "member 1: not ready" in str(cluster.tool(env.bin, "health", "--id", 1).stdout), 10, "member 1 to lack a leader")

@@ -1,0 +1,272 @@
+/*
+ * Checks the timestamps of log entries (daemon/replicator/entries/clock.c).
+ *
+ * Timestamps never decrease along the log, except in an operator's time step and in the entry that raises the cluster to
+ * RAFT_LEVEL_CLOCK. A leader that knows the cluster's time continues from that time, regardless of the wall clocks. From
+ * RAFT_LEVEL_MAJORITY_TIME on, no timestamp is ahead of what a majority's clocks have shown, so that keys do not expire early.
+ */
+#include "tests/sim/checks/check.h"
+
+#include "daemon/replicator/wire.h"
+
+#include <inttypes.h>
+
+#define LEAPS_MS 600000u /* upper bound for leaps of a monotonic clock between two entries */
+#define AWAY_MS 5000u	 /* tolerance for the time that a timestamp spends in flight between members */
+#define READ_MS 60000u	 /* tolerance for a slow event loop iteration, which reads the clock only at its start */
+
+static unsigned level_of(const struct sim_checks *checks, uint32_t config)
+{
+	return config > 0 ? checks->configs[config].config.level : RAFT_LEVEL_MIN;
+}
+
+static uint64_t distance(uint64_t a, uint64_t b)
+{
+	return a > b ? a - b : b - a;
+}
+
+/* Returns the id of the term's leader, or 0 if it is not known yet. */
+static unsigned leader_of(const struct sim_checks *checks, uint64_t term)
+{
+	return term < checks->terms_capacity ? checks->terms[term].leader : 0;
+}
+
+/* Returns a lower bound for the cluster's current time. It assumes that this time has run at half speed since `pace` was recorded. */
+static uint64_t least_ms(const struct sim *sim, const struct sim_pace *pace)
+{
+	return pace->ms + (sim->now_us - pace->us) / 1000 / 2;
+}
+
+/* Returns true if an entry of this term or a later term is committed, so that every future leader has such an entry. */
+static bool is_settled(const struct sim_checks *checks, uint64_t term)
+{
+	return checks->committed_last > 0 && sim_committed(checks, checks->committed_last)->term >= term;
+}
+
+/*
+ * Checks that the cluster's time advances at least half as fast as real time, so that leader changes do not delay the expiry of keys.
+ * Only half is required because clocks drift.
+ *
+ * Three kinds of leader are exempt:
+ * - A leader that has not learned the cluster's time since it started, because it may continue from its log's last timestamp.
+ * - A leader that was just paused, because it still uses the time from before the pause.
+ * - A deposed leader, because its entries are never committed.
+ *
+ * A new leader that has not learned the cluster's time may also start from its wall clock, hours ahead. Until it commits an entry, other
+ * members may know only the previous leader's time, so the check uses the earlier of the two times.
+ */
+static void check_pace(struct sim *sim, const char *where, const struct sim_entry *previous,
+		       const struct raft_entry *entry)
+{
+	struct sim_checks *checks = sim->checks;
+	if (entry->term < checks->terms_last)
+		return;
+	struct sim_pace from = is_settled(checks, checks->pace.term) ? checks->pace : checks->earlier;
+	unsigned leader = leader_of(checks, entry->term);
+	bool shared = level_of(checks, previous->config) >= RAFT_LEVEL_CLOCK;
+	bool paused = leader != 0 && sim->members[leader - 1].stopped_us != 0;
+	bool knows = shared && leader != 0 && sim->members[leader - 1].time.is_known && !paused;
+	if (knows && !checks->clocks_leapt && sim->counts.time_steps == 0 &&
+	    entry->time_ms + AWAY_MS < least_ms(sim, &from))
+		sim_fail(sim,
+			 "%s: time stands still: entry %" PRIu64 " of member %u is %" PRId64
+			 " ms after an earlier one, and %" PRIu64 " have passed",
+			 where, previous->index + 1, leader, (int64_t)(entry->time_ms - from.ms),
+			 (sim->now_us - from.us) / 1000);
+	checks->pace = (struct sim_pace){.term = entry->term, .ms = entry->time_ms, .us = sim->now_us};
+	checks->earlier = entry->time_ms > least_ms(sim, &from) ? from : checks->pace;
+}
+
+/*
+ * Checks that a leader's time does not jump ahead. The leader must continue from the last time that it received, or from its log's last
+ * timestamp if that is later.
+ *
+ * Timestamps in other logs do not justify a jump, because they may come from an isolated leader whose clock was hours ahead. Once that
+ * member has followed another leader and lost those entries, it must not return to its old time either.
+ */
+static void check_jump(struct sim *sim, const char *where, const struct sim_entry *previous,
+		       const struct raft_entry *entry, unsigned leader)
+{
+	const struct sim_time *time = &sim->members[leader - 1].time;
+	uint64_t passed_ms = (sim->now_us - time->us) / 1000;
+	uint64_t latest_ms = time->ms + 2 * passed_ms + (sim->checks->clocks_leapt ? LEAPS_MS : AWAY_MS);
+	if (time->is_known && entry->time_ms > latest_ms && entry->time_ms > previous->time_ms)
+		sim_fail(sim,
+			 "%s: time jumps: entry %" PRIu64 " of member %u is %" PRIu64
+			 " ms after the time that it knew, and only %" PRIu64 " have passed",
+			 where, previous->index + 1, leader, entry->time_ms - time->ms, passed_ms);
+}
+
+/* Returns the largest amount by which at least n members' wall clocks have been ahead of the true time. They need not have been ahead at
+ * the same moment. */
+static int64_t most_ahead_ms(const struct sim *sim, unsigned n)
+{
+	int64_t found_ms = 0;
+	for (unsigned k = 0; k < sim_members(sim); k++) {
+		int64_t ahead_ms = sim->members[k].clock.most_ahead_ms;
+		unsigned n_reached = 0;
+		for (unsigned j = 0; j < sim_members(sim); j++)
+			n_reached += sim->members[j].clock.most_ahead_ms >= ahead_ms;
+		if (n_reached >= n && ahead_ms > found_ms)
+			found_ms = ahead_ms;
+	}
+	return found_ms;
+}
+
+/* Checks that an entry's timestamp is no further ahead than the wall clocks of a majority have been. The check counts a majority of the
+ * initial members. No majority is smaller, because every configuration file lists these members. The tolerance allows for drift and
+ * leaps of the monotonic clocks. */
+static void check_majority(struct sim *sim, const char *where, const struct sim_entry *previous, int64_t ahead_ms)
+{
+	int64_t allowed_ms = most_ahead_ms(sim, (unsigned)sim->plan.members / 2 + 1);
+	if (previous->stepped_ahead_ms > allowed_ms)
+		allowed_ms = previous->stepped_ahead_ms;
+	if (ahead_ms > allowed_ms + (int64_t)(READ_MS + sim->now_us / 1000 / 2 + sim->checks->leapt_ms))
+		sim_fail(sim,
+			 "%s: keys go early: entry %" PRIu64 " is %" PRId64
+			 " ms ahead of the true time, and a majority's clocks and steps allow %" PRId64,
+			 where, previous->index + 1, ahead_ms, allowed_ms);
+}
+
+static bool is_step(const struct sim_checks *checks, const struct sim_entry *previous, const struct raft_entry *entry)
+{
+	for (unsigned k = 0; k < SIM_STEPS_KEPT; k++)
+		if (checks->stepped_ms[k] == entry->time_ms && entry->time_ms != previous->time_ms)
+			return entry->type == RAFT_ENTRY_COMMAND;
+	return false;
+}
+
+/* Returns true if the leader is asking the other members for the time, or has asked since its last entry. */
+static bool has_asked(struct sim *sim, unsigned leader)
+{
+	struct sim_member *member = &sim->members[leader - 1];
+	struct replicator_status status;
+	if (member->replica == NULL)
+		return true;
+	replicator_get_status(member->replica, &status, sizeof status);
+	bool has_started = status.time_steps != member->time.n_steps;
+	member->time.n_steps = status.time_steps;
+	return status.level_max >= RAFT_LEVEL_MAJORITY_TIME && status.level_held == 0 &&
+	       (has_started || status.time_ms == 0);
+}
+
+int64_t sim_check_time(struct sim *sim, const char *where, const struct sim_entry *previous,
+		       const struct raft_entry *entry, uint32_t config)
+{
+	struct sim_checks *checks = sim->checks;
+	unsigned level = level_of(checks, previous->config), leader = leader_of(checks, entry->term);
+	bool sets = level < RAFT_LEVEL_CLOCK && level_of(checks, config) >= RAFT_LEVEL_CLOCK;
+	bool sets_by_majority = sets && level_of(checks, config) >= RAFT_LEVEL_MAJORITY_TIME;
+	bool steps = is_step(checks, previous, entry);
+	int64_t ahead_ms = (int64_t)(entry->time_ms - sim_clock_true_ms(sim));
+
+	if (sets && !sets_by_majority && leader != 0 &&
+	    distance(entry->time_ms, sim_clock_wall_ms(sim, leader - 1)) > READ_MS)
+		sim_fail(sim, "%s: entry %" PRIu64 " sets the clock to %" PRIu64 ", and its leader's shows %" PRIu64,
+			 where, previous->index + 1, entry->time_ms, sim_clock_wall_ms(sim, leader - 1));
+	if (!sets && !steps && entry->time_ms < previous->time_ms)
+		sim_fail(sim, "%s: time goes back along the log: entry %" PRIu64 " at %" PRIu64 " after %" PRIu64,
+			 where, previous->index + 1, entry->time_ms, previous->time_ms);
+	if (leader != 0 && (has_asked(sim, leader) || steps))
+		sim->members[leader - 1].time.is_known = false;
+	if (level >= RAFT_LEVEL_CLOCK && leader != 0)
+		check_jump(sim, where, previous, entry, leader);
+	check_pace(sim, where, previous, entry);
+	if (steps)
+		return ahead_ms;
+	if (sets_by_majority && !checks->has_bootstrapped) {
+		check_majority(sim, where, &(struct sim_entry){.index = previous->index}, ahead_ms);
+		return 0;
+	}
+	if (level < RAFT_LEVEL_MAJORITY_TIME)
+		return most_ahead_ms(sim, 1);
+	check_majority(sim, where, previous, ahead_ms);
+	return previous->stepped_ahead_ms;
+}
+
+/* Checks that the leader knows what time a majority's wall clocks show, once all these clocks are correct again. An operator needs that
+ * value to correct the cluster's time. */
+void sim_check_time_calm(struct sim *sim, const struct replicator_status *leader)
+{
+	uint64_t majority_ms = leader->time_ms + (uint64_t)leader->majority_ahead_ms;
+	if (!leader->majority_heard || distance(majority_ms, sim_clock_true_ms(sim)) > AWAY_MS)
+		sim_fail(sim,
+			 "liveness: leader %" PRIu64 " takes the majority's time to be %" PRIu64 ", and it is %" PRIu64,
+			 leader->id, leader->majority_heard ? majority_ms : 0, sim_clock_true_ms(sim));
+}
+
+void sim_check_time_heard(struct sim *sim, unsigned number, const struct wire_message *append)
+{
+	const struct sim_checks *checks = sim->checks;
+	struct sim_time *time = &sim->members[number].time;
+	uint64_t time_ms = append->append.time_ms;
+	/* A stale timestamp does not count as learning the cluster's time. For example, an append that was queued while the receiver was
+	 * down does not show how long the outage lasted. */
+	if (time_ms + AWAY_MS >= least_ms(sim, &checks->pace))
+		time->from = append->from;
+	if (append->term > time->heard_term || (append->term == time->heard_term && time_ms > time->heard_ms)) {
+		time->heard_from = append->from;
+		time->heard_term = append->term;
+		time->heard_ms = time_ms;
+		time->is_news = true;
+	}
+	if (append->append.n_entries == 0 && time_ms > time->beat.ms)
+		time->beat = (struct sim_beat){.term = append->term, .index = append->append.prev_index, .ms = time_ms};
+}
+
+/* Checks that a delayed or duplicated heartbeat does not set a follower's time back while its log is unchanged. */
+static void check_late_heartbeat(struct sim *sim, unsigned number, const struct raft_status *before,
+				 const struct raft_status *after)
+{
+	struct sim_member *member = &sim->members[number];
+	const struct sim_beat beat = member->time.beat, taken = member->time.taken;
+	struct replicator_status status;
+	member->time.beat.ms = 0;
+	if (beat.ms == 0 || member->replica == NULL || sim->counts.time_steps > 0 || after->role == RAFT_LEADER ||
+	    after->leader == RAFT_NO_MEMBER || before->level < RAFT_LEVEL_CLOCK ||
+	    before->hard_state.term != after->hard_state.term || before->commit != after->last_index)
+		return;
+	replicator_get_status(member->replica, &status, sizeof status);
+	if (taken.term == after->hard_state.term && taken.index == after->last_index && status.time_ms != 0 &&
+	    status.time_ms < taken.ms)
+		sim_fail(sim, "member %u sets its time back to %" PRIu64 ", and its leader has told it %" PRIu64,
+			 number + 1, status.time_ms, taken.ms);
+	if (beat.term == after->hard_state.term && beat.index == after->last_index && status.time_ms >= beat.ms &&
+	    (beat.ms > taken.ms || beat.term != taken.term))
+		member->time.taken = beat;
+}
+
+static void know(struct sim *sim, unsigned number, uint64_t time_ms)
+{
+	struct sim_member *member = &sim->members[number];
+	bool paused = member->stopped_us != 0; /* a paused member resumes with the cluster time that it had before the pause */
+	if (time_ms != member->time.ms && !paused)
+		member->time.us = sim->now_us;
+	member->time.ms = time_ms;
+}
+
+/* Records which cluster time the member knows. Call this after each event loop iteration, once the member's new log entries have been
+ * checked. */
+void sim_check_time_turn(struct sim *sim, unsigned number, const struct raft_status *before,
+			 const struct raft_status *after)
+{
+	const struct sim_checks *checks = sim->checks;
+	struct sim_time *time = &sim->members[number].time;
+	bool leads_on = before->role == RAFT_LEADER && after->role == RAFT_LEADER && before->level >= RAFT_LEVEL_CLOCK;
+	if (leads_on || (after->leader != RAFT_NO_MEMBER && after->leader == time->from))
+		time->is_known = true;
+	check_late_heartbeat(sim, number, before, after);
+	bool news = time->is_news;
+	time->is_news = false;
+	if (after->role == RAFT_LEADER) {
+		const struct sim_entry *last = sim_entry(checks, sim_log_last(checks, &checks->members[number].log));
+		if (last->term == after->hard_state.term)
+			know(sim, number, last->time_ms);
+		return;
+	}
+	/* Record the received time if its sender is still this member's leader. Otherwise the member may have ignored that time, so
+	 * record it only if it is later than the member's own. */
+	bool follows = after->leader == time->heard_from && after->hard_state.term == time->heard_term;
+	if (news && (follows || time->heard_ms > time->ms + (sim->now_us - time->us) / 1000))
+		know(sim, number, time->heard_ms);
+}

@@ -1,0 +1,473 @@
+/*
+ * Simulates the connections between bridges and members, and raftd's handling of client requests. Frames arrive in order, but some are
+ * lost, and connections break. Like a busy raftd, a member may delay a confirmed read, and execute a later read first.
+ */
+#include "tests/sim/clients/hosts_internal.h"
+#include "tests/sim/members/machine.h"
+
+#include "tests/sim/checks/check.h"
+#include "tests/sim/clients/watchers.h"
+
+#include "daemon/raftd/operations/answers.h"
+#include "common/base/assert.h"
+#include "common/base/role.h"
+#include "tests/sim/operators/operator.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define PROPOSAL_MAX 16u
+#define LEVEL_ORDERS_READS 5u /* raftd versions with at least this feature level support KV_GET_ORDERED */
+
+static struct host_item *add_item(struct host_items *items, const uint8_t *bytes, size_t size)
+{
+	struct host_item *item = calloc(1, sizeof *item + size);
+	raft_assert(item != NULL);
+	memcpy(item->bytes, bytes, size);
+	item->size = size;
+	TAILQ_INSERT_TAIL(items, item, entry);
+	return item;
+}
+
+static void drop_item(struct host_items *items, struct host_item *item)
+{
+	TAILQ_REMOVE(items, item, entry);
+	free(item);
+}
+
+static void drop_all(struct host_items *items)
+{
+	struct host_item *next;
+	for (struct host_item *item = TAILQ_FIRST(items); item != NULL; item = next) {
+		next = TAILQ_NEXT(item, entry);
+		free(item);
+	}
+	TAILQ_INIT(items);
+}
+
+/* Frames ----------------------------------------------------------------------------------------------- */
+
+static void put_frame(struct host *host, struct host_items *way, uint64_t connection, const uint8_t *frame, size_t size)
+{
+	const struct sim *sim = host->sim;
+	if (host->cut_us > sim->now_us || host_mishap(host, 300))
+		return;
+	struct host_item *item = add_item(way, frame, size);
+	item->connection = connection;
+	item->at_us = sim->now_us + sim->plan.delay_min_us + host_below(host, sim->plan.delay_spread_us + 1);
+	if (host_mishap(host, 1000))
+		item->at_us += host_below(host, 3000000);
+	host_wake(host, item->at_us);
+}
+
+/* Dequeues the first frame if its arrival time has come. Otherwise returns NULL. */
+static struct host_item *take_frame(struct host *host, struct host_items *way)
+{
+	struct host_item *item = TAILQ_FIRST(way);
+	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): clang 14 does not follow TAILQ_REMOVE */
+	if (item != NULL && item->at_us > host->sim->now_us) {
+		host_wake(host, item->at_us);
+		return NULL;
+	}
+	if (item != NULL)
+		TAILQ_REMOVE(way, item, entry);
+	return item;
+}
+
+/* The bridge's side ------------------------------------------------------------------------------------ */
+
+static struct host_link *find_link(struct host *host, unsigned number)
+{
+	unsigned k = 0;
+	while (host->links[k].number != (int)number)
+		k++;
+	return &host->links[k];
+}
+
+static int on_connect(void *arg, unsigned member, uint64_t id, const char *endpoint)
+{
+	struct host *host = arg;
+	(void)endpoint;
+	if (id > sim_members(host->sim))
+		return -EHOSTUNREACH;
+	host->links[id - 1].number = (int)member;
+	return 0;
+}
+
+static void on_disconnect(void *arg, unsigned member)
+{
+	struct host_link *link = find_link(arg, member);
+	link->number = -1;
+	link->up = false;
+	link->connection++;
+}
+
+static int on_send(void *arg, unsigned member, const uint8_t *frame, size_t size)
+{
+	struct host *host = arg;
+	struct host_link *link = find_link(host, member);
+	if (!link->up || host_mishap(host, 500))
+		return -EAGAIN;
+	put_frame(host, &link->requests, link->connection, frame, size);
+	return 0;
+}
+
+static void on_note(void *arg, const struct engine_note *note)
+{
+	const struct host *host = arg;
+	sim_note(host->sim, "host %u log %s: %s", host->number, note->event, note->text);
+	if (note->level <= 3 && strcmp(note->event, "member-unreachable") != 0)
+		sim_fail(host->sim, "host %u reports an error: %s", host->number, note->text);
+}
+
+static void on_learned(void *arg, const struct kv_membership *membership)
+{
+	((struct host *)arg)->membership = *membership;
+}
+
+static void on_leased(void *arg, uint64_t lease)
+{
+	((struct host *)arg)->lease = lease;
+}
+
+void host_links_attach(struct host *host, struct engine_options *options)
+{
+	options->links =
+		(struct engine_links){.connect = on_connect, .disconnect = on_disconnect, .send = on_send, .arg = host};
+	options->events =
+		(struct engine_events){.note = on_note, .learned = on_learned, .leased = on_leased, .arg = host};
+}
+
+static void follow_member(struct host *host, unsigned member)
+{
+	struct host_link *link = &host->links[member];
+	const struct sim *sim = host->sim;
+	bool reachable = sim->members[member].up && !sim->checks->members[member].retired;
+	bool restarted = link->life != sim->members[member].life;
+	if (link->number < 0 || host->cut_us > sim->now_us ||
+	    (link->up ? reachable && !restarted && !host_mishap(host, 20000) : !reachable))
+		return;
+	if (restarted) {
+		drop_all(&link->requests);
+		drop_all(&link->taken);
+		link->life = sim->members[member].life;
+	}
+	link->up = !link->up;
+	link->connection++;
+	engine_link(host->engine, (unsigned)link->number, link->up ? ENGINE_LINK_UP : ENGINE_LINK_DOWN,
+		    host_now_ms(host));
+}
+
+void host_links_receive(struct host *host)
+{
+	for (unsigned k = 0; k < sim_members(host->sim); k++) {
+		struct host_link *link = &host->links[k];
+		struct host_item *frame;
+		while ((frame = take_frame(host, &link->replies)) != NULL) {
+			if (frame->connection == link->connection)
+				engine_receive(host->engine, (unsigned)link->number, frame->bytes, frame->size,
+					       host_now_ms(host));
+			free(frame);
+		}
+		follow_member(host, k);
+	}
+}
+
+/* The members' side ------------------------------------------------------------------------------------ */
+
+static void reply(struct host *host, unsigned member, struct host_item *request, struct kv_answer_body answer)
+{
+	struct host_link *link = &host->links[member];
+	struct kv_frame frame = {0};
+	struct raft_status status;
+	raft_get_own_status(host->sim->members[member].replica->core, &status);
+	answer.term = status.hard_state.term;
+	bool pace = request->type == KV_REQUEST_COMMAND && host_mishap(host, answer.answer == KV_ANSWER_BUSY ? 2 : 300);
+	uint8_t *body = kv_frame_add(&frame, request->id, pace ? KV_REPLY_PACE : 0, KV_REPLY_BODY_SIZE(answer.size));
+	raft_assert(body != NULL);
+	kv_reply_encode(body, &answer);
+	kv_frame_finish(&frame, KV_FRAME_REPLIES, SIM_CLUSTER);
+	put_frame(host, &link->replies, request->connection, frame.buf, frame.len);
+	kv_frame_free(&frame);
+	drop_item(&link->taken, request);
+}
+
+static void refuse(struct host *host, unsigned member, struct host_item *request, enum kv_answer answer)
+{
+	reply(host, member, request, (struct kv_answer_body){.answer = (uint8_t)answer});
+}
+
+static void take_result(struct host *host, unsigned member, struct host_item *request, struct kv_answer_body answer)
+{
+	const struct sim *sim = host->sim;
+	if (answer.answer == KV_ANSWER_DISK_FULL)
+		answer.number = sim->counts.growth_refused != sim->hosts->refused_growth ? KV_FULL_STORE : KV_FULL_DISK;
+	request->confirmed = request->type != KV_REQUEST_COMMAND && answer.answer <= KV_ANSWER_NOT_FOUND;
+	host_wake(host, sim->now_us + host_below(host, 2000));
+	if (!request->confirmed)
+		reply(host, member, request, answer);
+}
+
+void sim_hosts_answer(struct sim *sim, uint64_t ticket, const struct kv_answer_body *answer)
+{
+	struct host *host = &sim->hosts->hosts[sim_ticket_client(ticket) - SIM_HOST_CLIENT];
+	for (unsigned k = 0; k < sim_members(sim); k++) {
+		struct host_item *request, *next;
+		for (request = TAILQ_FIRST(&host->links[k].taken); request != NULL; request = next) {
+			next = TAILQ_NEXT(request, entry);
+			if (request->ticket == ticket)
+				take_result(host, k, request, *answer);
+		}
+	}
+}
+
+/* Builds the reply to a watch request. Returns false if the request should keep waiting for a change. */
+static bool read_changes(struct host *host, unsigned member, struct host_item *request, struct kv_answer_body *answer)
+{
+	const struct changes_source source = sim_changes_source(&host->sim->members[member]);
+	struct kv_watch watch;
+	struct kv_watch_page page;
+	bool valid = kv_watch_decode(request->bytes, request->size, &watch), waits = (watch.flags & KV_WATCH_WAIT) != 0;
+	raft_assert(valid);
+	if (waits && source.applied <= watch.position.after)
+		return false;
+	answer->number = source.applied;
+	answer->size = (uint32_t)changes_write_page(&source, &watch, host->sim->hosts->page);
+	if (answer->size == 0)
+		answer->answer = KV_ANSWER_BUSY; /* a page of size 0 means that the member could not read its log */
+	return !waits || !kv_watch_page_decode(answer->data, answer->size, &page) || page.count > 0 ||
+	       page.position.after != source.applied;
+}
+
+static void execute(struct host *host, unsigned member, struct host_item *request)
+{
+	struct sim *sim = host->sim;
+	struct kv_store *store = sim->members[member].store;
+	struct kv_answer_body answer = {.data = sim->hosts->page};
+	const uint8_t *bytes = request->bytes + KV_GET_BODY_SIZE(0);
+	size_t size = request->size - KV_GET_BODY_SIZE(0);
+	struct kv_value value = {0};
+	struct kv_range range;
+	struct kv_range_page page;
+	if (request->type == KV_REQUEST_GET) {
+		answer.answer = kv_store_get(store, bytes, size, &value) ? KV_ANSWER_OK : KV_ANSWER_NOT_FOUND;
+		answer.number = value.revision;
+		answer.data = value.data;
+		answer.size = value.size;
+	} else if (request->type == KV_REQUEST_READ) {
+		uint64_t effort_before = kv_store_effort(store);
+		const struct kv_reply read = kv_store_read(store, sim_clock_wall_ms(sim, member), bytes, size);
+		sim->members[member].machine->read_work += kv_store_effort(store) - effort_before;
+		answer = (struct kv_answer_body){.status = read.status,
+						 .number = read.revision,
+						 .data = read.results,
+						 .size = read.results_size};
+	} else if (request->type == KV_REQUEST_RANGE && kv_range_decode(request->bytes, request->size, &range)) {
+		answer.size = (uint32_t)kv_range_read(store, &range, sim->hosts->page, &page);
+		sim->members[member].machine->read_work += 1 + (page.count / KV_RANGE_ITEMS_PER_EFFORT);
+		answer.number = page.applied;
+	} else if (!read_changes(host, member, request, &answer)) {
+		return;
+	}
+	reply(host, member, request, answer);
+}
+
+static bool is_wait(const struct host_item *request)
+{
+	return request->type == KV_REQUEST_WATCH && (request->flags & KV_WATCH_WAIT) != 0;
+}
+
+static void execute_reads(struct host *host, unsigned member, bool leads)
+{
+	struct host_item *next;
+	bool after_command = false;
+	for (struct host_item *request = TAILQ_FIRST(&host->links[member].taken); request != NULL; request = next) {
+		next = TAILQ_NEXT(request, entry);
+		after_command |= request->type == KV_REQUEST_COMMAND;
+		bool is_ordered = request->type != KV_REQUEST_WATCH && (request->flags & KV_GET_ORDERED) != 0;
+		if (!request->confirmed || (after_command && is_ordered))
+			continue;
+		if (is_wait(request) && !leads)
+			refuse(host, member, request, KV_ANSWER_NOT_LEADER);
+		else if (is_wait(request) || !host_mishap(host, 50))
+			execute(host, member, request);
+	}
+}
+
+static bool is_unknown(const struct sim *sim, unsigned member, const struct replicator_status *status,
+		       const struct host_item *request)
+{
+	unsigned program = sim_level_of_program(sim, member);
+	struct kv_command command;
+	if (request->type == KV_REQUEST_COMMAND)
+		return kv_command_decode(request->bytes, request->size, &command) != KV_DECODE_OK ||
+		       status->level < kv_command_level(&command);
+	if (request->type == KV_REQUEST_WATCH)
+		return program < ((request->flags & KV_WATCH_MESSAGES) != 0 ? KV_COMMAND_LEVEL_MESSAGE : KV_READ_LEVEL);
+	if ((request->flags & KV_GET_ORDERED) != 0 && program < LEVEL_ORDERS_READS)
+		return true;
+	return (request->type == KV_REQUEST_READ || request->type == KV_REQUEST_RANGE) && status->level < KV_READ_LEVEL;
+}
+
+static void tell_about_itself(struct host *host, unsigned member, const struct replicator_status *status,
+			      struct host_item *request)
+{
+	struct kv_answer_body answer = {.number = status->leader, .data = host->sim->hosts->page};
+	struct replicator_membership from;
+	struct kv_membership membership;
+	if (request->type == KV_REQUEST_LEADER) {
+		answer.answer = status->role == RAFT_LEADER && !status->former ? KV_ANSWER_OK : KV_ANSWER_NOT_LEADER;
+		answer.status =
+			sim_level_of_program(host->sim, member) >= LEVEL_ORDERS_READS ? KV_LEADER_ORDERS_READS : 0;
+	} else if (request->type == KV_REQUEST_STATUS) {
+		kv_status_encode(host->sim->hosts->page,
+				 &(struct kv_member_status){.id = member + 1, .role = status->role});
+		answer.size = KV_STATUS_SIZE;
+	} else {
+		replicator_get_membership(host->sim->members[member].replica, &from);
+		answers_membership(&from, &membership);
+		for (unsigned k = 0; k < membership.count; k++)
+			memcpy(membership.members[k].client, "sim", sizeof "sim");
+		kv_membership_encode(host->sim->hosts->page, &membership);
+		answer.size = (uint32_t)kv_membership_size(&membership);
+	}
+	reply(host, member, request, answer);
+}
+
+/* The commands to propose and the reads to confirm, collected from one request frame. */
+struct work {
+	struct replicator_command commands[PROPOSAL_MAX];
+	uint32_t n_commands;
+	uint64_t read_ticket;
+	bool reads;
+	bool refuses; /* a command was refused, so the frame's later commands are refused too, to keep their order */
+};
+
+static void propose(struct host *host, unsigned member, struct work *work)
+{
+	uint64_t first = sim_ticket_write(SIM_HOST_CLIENT + host->number, host->ticket + 1 - work->n_commands);
+	host->sim->hosts->refused_growth = host->sim->counts.growth_refused;
+	if (work->n_commands > 0)
+		sim_member_write(host->sim, member, first, work->commands, work->n_commands);
+	work->n_commands = 0;
+}
+
+/* Drops the bridge's older long-poll watch requests, because a member keeps only one per bridge. */
+static void drop_other_waits(struct host_link *link, const struct host_item *request)
+{
+	struct host_item *next;
+	for (struct host_item *other = TAILQ_FIRST(&link->taken); other != request; other = next) {
+		next = TAILQ_NEXT(other, entry);
+		if (is_wait(other))
+			drop_item(&link->taken, other);
+	}
+}
+
+static void take_request(struct host *host, unsigned member, struct work *work, struct host_item *request,
+			 const uint8_t *body)
+{
+	struct replicator_status status;
+	replicator_get_status(host->sim->members[member].replica, &status, sizeof status);
+	if (request->size == 0 || request->type == KV_REQUEST_MEMBERS) {
+		tell_about_itself(host, member, &status, request);
+	} else if (is_unknown(host->sim, member, &status, request)) {
+		refuse(host, member, request, KV_ANSWER_BAD_REQUEST);
+	} else if (work->refuses && request->type == KV_REQUEST_COMMAND) {
+		refuse(host, member, request, KV_ANSWER_BUSY);
+	} else if (!is_wait(request) && host_mishap(host, request->type == KV_REQUEST_COMMAND ? 50 : 200)) {
+		work->refuses |= status.role == RAFT_LEADER && request->type == KV_REQUEST_COMMAND && host_below(host, 4) > 0;
+		refuse(host, member, request, status.role == RAFT_LEADER ? KV_ANSWER_BUSY : KV_ANSWER_NOT_LEADER);
+	} else if (request->type == KV_REQUEST_COMMAND) {
+		request->ticket = sim_ticket_write(SIM_HOST_CLIENT + host->number, ++host->ticket);
+		work->commands[work->n_commands++] = (struct replicator_command){body, (uint32_t)request->size};
+	} else if (is_wait(request) || (request->flags & KV_GET_STALE) != 0) {
+		request->confirmed = true;
+		if (is_wait(request))
+			drop_other_waits(&host->links[member], request);
+	} else {
+		request->ticket = work->read_ticket;
+		work->reads = true;
+	}
+}
+
+static uint8_t flags_of(const struct kv_frame_item *item)
+{
+	struct kv_watch watch;
+	if (item->type == KV_REQUEST_WATCH)
+		return kv_watch_decode(item->body, item->size, &watch) ? watch.flags : 0;
+	return item->type != KV_REQUEST_COMMAND && item->size > 0 ? item->body[0] : 0;
+}
+
+/* Hands the requests of a frame to the member. If the member stops midway, the remaining requests are lost. */
+static void take_requests(struct host *host, unsigned member, const struct host_item *frame)
+{
+	struct sim *sim = host->sim;
+	struct work work = {.read_ticket = sim_ticket_read(SIM_HOST_CLIENT + host->number, ++host->ticket, 0)};
+	struct kv_frame_reader reader;
+	struct kv_frame_item item;
+	int r = kv_frame_read(frame->bytes, frame->size, KV_FRAME_REQUESTS, SIM_CLUSTER, &reader);
+	raft_assert(r == KV_FRAME_OK);
+	while (sim_member_listens(sim, member) && kv_frame_next(&reader, &item)) {
+		struct host_item *request = add_item(&host->links[member].taken, item.body, item.size);
+		request->connection = frame->connection;
+		request->id = item.id;
+		request->type = item.type;
+		request->flags = flags_of(&item);
+		take_request(host, member, &work, request, item.body);
+		if (work.n_commands == PROPOSAL_MAX)
+			propose(host, member, &work);
+	}
+	propose(host, member, &work);
+	if (work.reads)
+		sim_member_read(sim, member, work.read_ticket);
+}
+
+static bool serves(const struct host *host, unsigned member)
+{
+	const struct sim *sim = host->sim;
+	return sim_member_listens(sim, member) && host->links[member].life == sim->members[member].life &&
+	       !sim->checks->members[member].retired;
+}
+
+void host_links_serve(struct host *host)
+{
+	for (unsigned k = 0; k < sim_members(host->sim); k++) {
+		struct host_link *link = &host->links[k];
+		struct host_item *frame;
+		struct raft_status status;
+		while (serves(host, k) && (frame = take_frame(host, &link->requests)) != NULL) {
+			take_requests(host, k, frame);
+			free(frame);
+		}
+		if (TAILQ_EMPTY(&link->taken) || !serves(host, k) || sim_member_loads(host->sim, k))
+			continue;
+		raft_get_own_status(host->sim->members[k].replica->core, &status);
+		execute_reads(host, k, status.role == RAFT_LEADER);
+	}
+}
+
+/* Setup and teardown ------------------------------------------------------------------------------------ */
+
+void host_links_init(struct host *host)
+{
+	struct sim_hosts *hosts = host->sim->hosts;
+	if (hosts->page == NULL)
+		hosts->page = malloc(KV_WATCH_DATA_SIZE_MAX + KV_RANGE_DATA_SIZE_MAX);
+	raft_assert(hosts->page != NULL);
+	for (unsigned k = 0; k < SIM_MEMBERS_MAX; k++) {
+		host->links[k].number = -1;
+		TAILQ_INIT(&host->links[k].requests);
+		TAILQ_INIT(&host->links[k].replies);
+		TAILQ_INIT(&host->links[k].taken);
+	}
+}
+
+void host_links_fini(struct host *host)
+{
+	for (unsigned k = 0; k < SIM_MEMBERS_MAX; k++) {
+		drop_all(&host->links[k].requests);
+		drop_all(&host->links[k].replies);
+		drop_all(&host->links[k].taken);
+	}
+}

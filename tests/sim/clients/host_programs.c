@@ -1,0 +1,422 @@
+/*
+ * Simulated programs that use the line protocol or the Redis protocol. They pipeline requests on a few shared keys, sometimes stop
+ * reading, and disconnect at random. Every value is unique, and has the form "<KEY:NUMBER>" plus padding.
+ *
+ * The checks are:
+ * - Each reply matches its request, and takes not much longer than request_timeout_ms.
+ * - An acknowledged write takes effect exactly once, a refused write never, and any other write at most once.
+ * - The writes of a connection take effect in order.
+ * - A read reflects the earlier writes of its connection, and everything that any program had observed when the read was sent.
+ * - A read is not older than the previous read, and does not reflect later writes of its connection.
+ * - A watch delivers every change once and in order. So does a subscription with messages, from its confirmation on.
+ */
+#include "tests/sim/clients/hosts_internal.h"
+
+#include "bridge/resp/internal.h"
+#include "tests/sim/checks/check.h"
+#include "common/base/assert.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define CHANNEL HOST_KEYS /* pseudo key number for values that are published as messages */
+#define ALL_KEYS ((1u << HOST_KEYS) - 1)
+#define LARGE 7000 /* bytes of padding, enough for a pipeline of reads to fill the connection's output buffer */
+
+enum kind { PUT, SWAP, GET, PAIR, PING, SCAN, STALE, CLEAR, STATUS, WATCH, PUBLISH, SUBSCRIBE };
+
+/* The expected reply prefix for each kind of request, in the line protocol and in the Redis protocol. */
+static const char *const beginnings[][2] = {
+	[PUT] = {"OK ", "+OK"},	 [SWAP] = {"KEY ", "$"},     [GET] = {"VALUE ", "$"},
+	[PAIR] = {"KEY ", "*2"}, [PING] = {"PONG", "+PONG"}, [SCAN] = {""},
+	[STALE] = {"VALUE "},	 [CLEAR] = {"COUNT "},	     [STATUS] = {""},
+	[WATCH] = {"OK "},	 [PUBLISH] = {NULL, ":"},    [SUBSCRIBE] = {NULL, "*3\r\n$9\r\nsubscribe"},
+};
+
+static bool begins(const char *text, const char *beginning)
+{
+	return strncmp(text, beginning, strlen(beginning)) == 0;
+}
+
+/* Tracking applied writes ------------------------------------------------------------------------------- */
+
+/* Finds the next "<KEY:NUMBER>" value in `*text`, and advances `*text`. Returns NUMBER, or 0 if there are no more values. */
+static uint32_t find_value(const struct sim *sim, const char **text)
+{
+	const char *at = strchr(*text, '<');
+	char *end;
+	if (at == NULL)
+		return 0;
+	unsigned long number = strtoul(at + 3, &end, 10);
+	if (*end != '>' || number == 0 || number >= sim->hosts->n_values ||
+	    sim->hosts->values[number].key != at[1] - '0')
+		sim_fail(sim, "a program is told a value that nobody wrote: %.20s", at);
+	*text = end;
+	return (uint32_t)number;
+}
+
+/* Returns the number of the changed test key as an ASCII digit, or '\0' for any other key. A published Redis message, which is logged
+ * under the key "!", counts as key number CHANNEL. */
+static char key_digit(const struct model_change *change)
+{
+	if (change->kind == KV_EVENT_MESSAGE && change->key_size == 1 && change->key[0] == '!')
+		return '0' + CHANNEL;
+	return change->key_size == 3 && memcmp(change->key, "h/", 2) == 0 ? (char)change->key[2] : '\0';
+}
+
+void host_programs_modelled(struct sim *sim, uint64_t index, const struct kv_command *command)
+{
+	struct sim_hosts *hosts = sim->hosts;
+	size_t n, before = hosts->n_changes;
+	const struct model_change *changes = model_changes(sim->checks->model, &n);
+	hosts->n_changes = n;
+	char key = n > before ? key_digit(&changes[n - 1]) : '\0';
+	if (key == '\0')
+		return;
+	const char *text = memmem(command->value, command->value_size, (char[]){'<', key, ':'}, 3);
+	raft_assert(text != NULL);
+	uint32_t number = find_value(sim, &text);
+	struct host_value *value = &hosts->values[number];
+	if (value->index != 0 || value->refused)
+		sim_fail(sim, "entry %" PRIu64 " writes value %u, which %s", index, number,
+			 value->refused ? "its program was told was not written" : "was written before");
+	value->index = index;
+	hosts->effects[hosts->n_effects++] = number;
+	if (value->writer->name != value->name)
+		return;
+	if (value->writer->written > number)
+		sim_fail(sim, "entry %" PRIu64 " writes value %u after a later one of its connection", index, number);
+	value->writer->written = number;
+}
+
+/* Finds the first value that was written after log index `after` to a key in the bit mask `keys`. Returns the value's number, or 0. */
+static uint32_t next_effect(const struct sim_hosts *hosts, unsigned keys, uint64_t after)
+{
+	uint32_t low = 0, high = hosts->n_effects;
+	while (low < high) {
+		uint32_t middle = (low + high) / 2;
+		if (hosts->values[hosts->effects[middle]].index <= after)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	while (low < hosts->n_effects && (keys >> hosts->values[hosts->effects[low]].key & 1) == 0)
+		low++;
+	return low < hosts->n_effects ? hosts->effects[low] : 0;
+}
+
+/* Answers ---------------------------------------------------------------------------------------------- */
+
+static void see(struct sim *sim, struct host_program *program, uint64_t index)
+{
+	program->position = index > program->position ? index : program->position;
+	sim->hosts->seen = index > sim->hosts->seen ? index : sim->hosts->seen;
+}
+
+static void take_read(struct sim *sim, struct host_program *program, const struct host_op *op, const char *text)
+{
+	const struct sim_hosts *hosts = sim->hosts;
+	uint64_t shown[HOST_KEYS + 1] = {0}; /* for each key, the log index of the returned value */
+	program->position = op->floor > program->position ? op->floor : program->position;
+	for (uint32_t number; (number = find_value(sim, &text)) != 0;) {
+		const struct host_value *value = &hosts->values[number];
+		if ((op->keys >> value->key & 1) == 0 || value->index == 0)
+			sim_fail(sim, "a read shows value %u, which is not of its keys, or was never written", number);
+		shown[value->key] = value->index;
+		if (op->kind != STALE)
+			see(sim, program, value->index);
+	}
+	for (unsigned key = 0; key < HOST_KEYS && op->kind != STALE; key++) {
+		if ((op->keys >> key & 1) == 0)
+			continue;
+		uint32_t next = next_effect(hosts, 1u << key, shown[key]);
+		if (next != 0 && hosts->values[next].index <= program->position)
+			sim_fail(sim, "a read of key %u must show entry %" PRIu64 " or a later one, and lacks value %u",
+				 key, program->position, next);
+		program->read_at[key] = shown[key];
+	}
+}
+
+static void take_write(struct sim *sim, struct host_program *program, const struct host_op *op, const char *text)
+{
+	const struct host_value *value = &sim->hosts->values[op->value];
+	if (op->kind == PUBLISH && value->index == 0)
+		return; /* At an old feature level, a published message has no log index to check, because it reaches only this host. */
+	if (value->index == 0 || (begins(text, "OK ") && strtoull(text + 3, NULL, 10) != value->index))
+		sim_fail(sim, "value %u is answered with %.20s, and took effect at %" PRIu64, op->value, text,
+			 value->index);
+	if (value->index <= op->floor || (op->kind != PUBLISH && value->index <= program->read_at[value->key]))
+		sim_fail(sim, "value %u took effect at %" PRIu64 ", which an earlier request had seen", op->value,
+			 value->index);
+	see(sim, program, value->index);
+}
+
+static void take_error(struct sim *sim, const struct host_op *op, const char *text)
+{
+	static const char *const mistakes[] = {"ERR bad_request", "ERR too_big", "ERR internal", "ERR denied"};
+	for (size_t k = 0; k < sizeof mistakes / sizeof *mistakes; k++)
+		if (begins(text, mistakes[k]))
+			sim_fail(sim, "a program is told: %s", text);
+	sim->counts.program_errors++;
+	if (op->value == 0 || begins(text, "ERR unknown ") || begins(text, "-UNKNOWN "))
+		return;
+	sim->hosts->values[op->value].refused = true;
+	if (sim->hosts->values[op->value].index != 0)
+		sim_fail(sim, "value %u took effect, and its program is told: %.60s", op->value, text);
+}
+
+/* Checks that a watch event or a published message is the next that the program should receive. */
+static void take_news(struct sim *sim, struct host_program *program, const char *text)
+{
+	const struct sim_hosts *hosts = sim->hosts;
+	uint32_t due = next_effect(hosts, program->redis ? 1u << CHANNEL : ALL_KEYS, program->told);
+	if (!program->listens || (!program->begun && !begins(text, "AT ")))
+		sim_fail(sim, "a program is told something before its watch or subscription begins: %.40s", text);
+	if (begins(text, "AT ")) {
+		uint64_t at = strtoull(text + 3, NULL, 10);
+		if (program->begun && due != 0 && hosts->values[due].index <= at)
+			sim_fail(sim, "a watch is at entry %" PRIu64 ", and has not told value %u", at, due);
+		program->begun = program->told_exactly = true;
+		program->told = at > program->told ? at : program->told;
+		return;
+	}
+	uint32_t number = find_value(sim, &text);
+	uint64_t index = hosts->values[number].index;
+	if (program->redis && index == 0)
+		return; /* At an old feature level, a published message cannot be checked, because it bypasses the log. */
+	if (number != due && (program->told_exactly || index > program->told))
+		sim_fail(sim, "a program is told value %u, and after entry %" PRIu64 " comes value %u", number,
+			 program->told, due);
+	program->told = index;
+	program->told_exactly = true;
+	sim->counts.program_news++;
+}
+
+static void take_answer(struct sim *sim, struct host_program *program, const char *text)
+{
+	if (program->first == program->end)
+		sim_fail(sim, "a program gets an answer to nothing: %.40s", text);
+	const struct host_op *op = &program->ops[program->first++ % HOST_OPS_MAX];
+	bool failed = begins(text, program->redis ? "-" : "ERR ");
+	sim->counts.program_answers++;
+	if (op->kind == WATCH || (op->kind == SUBSCRIBE && failed))
+		program->listens = false;
+	if (failed) {
+		take_error(sim, op, text);
+	} else if (!begins(text, beginnings[op->kind][program->redis]) &&
+		   !(begins(text, "NOT_FOUND") && (op->kind == GET || op->kind == STALE))) {
+		sim_fail(sim, "a request of kind %u is answered with %.40s", op->kind, text);
+	} else if (op->value != 0) {
+		take_write(sim, program, op, text);
+	} else if (op->kind == SUBSCRIBE) {
+		program->begun = true;
+		/* The bridge confirms a SUBSCRIBE even if it timed out waiting for a leader. It is then unknown at which log index the
+		 * subscription starts. */
+		program->told = sim->now_us < program->timeout_us ? sim->checks->modelled : UINT64_MAX;
+	} else {
+		take_read(sim, program, op, text);
+	}
+}
+
+void host_program_read(struct host *host, unsigned number)
+{
+	struct host_program *program = &host->programs[number];
+	struct host_socket *socket = &host->sockets[number];
+	const char *text;
+	if (!socket->open || program->deaf_us > host->sim->now_us)
+		return;
+	while ((text = host_hear(host, socket, program->redis)) != NULL) {
+		if (begins(text, "AT ") || begins(text, "PUT ") || begins(text, "*3\r\n$7\r\nmessage"))
+			take_news(host->sim, program, text);
+		else
+			take_answer(host->sim, program, text);
+	}
+}
+
+/* Requests --------------------------------------------------------------------------------------------- */
+
+static uint32_t new_value(struct sim_hosts *hosts, struct host_program *program, unsigned key)
+{
+	if (hosts->n_values >= hosts->capacity) {
+		hosts->capacity = 2 * hosts->capacity + 1024;
+		hosts->values = reallocarray(hosts->values, hosts->capacity, sizeof *hosts->values);
+		hosts->effects = reallocarray(hosts->effects, hosts->capacity, sizeof *hosts->effects);
+		raft_assert(hosts->values != NULL && hosts->effects != NULL);
+	}
+	hosts->values[hosts->n_values] =
+		(struct host_value){.writer = program, .name = program->name, .key = (uint8_t)key};
+	return hosts->n_values++;
+}
+
+static void say_write(struct host *host, unsigned number, struct host_op *op, unsigned key, int padding)
+{
+	struct host_program *program = &host->programs[number];
+	static const char *const words[][2] = {
+		[PUT] = {"put", "SET"}, [SWAP] = {"txn put", "GETSET"}, [PUBLISH] = {"", "PUBLISH"}};
+	op->value = new_value(host->sim->hosts, program, key);
+	host_say(host, &host->sockets[number], "%s h/%u <%u:%u>%0*d%s", words[op->kind][program->redis], key, key,
+		 op->value, padding, 0, op->kind == SWAP && !program->redis ? " get h/0" : "");
+}
+
+static void ask(struct host *host, unsigned number, enum kind kind, unsigned key, int padding)
+{
+	struct host_program *program = &host->programs[number];
+	struct host_socket *socket = &host->sockets[number];
+	if (program->end - program->first == HOST_OPS_MAX)
+		return;
+	if (program->first == program->end || program->listens)
+		socket->waiting_since_us = host->sim->now_us;
+	struct host_op *op = &program->ops[program->end++ % HOST_OPS_MAX];
+	unsigned other = (key + 1) % HOST_KEYS;
+	*op = (struct host_op){.kind = (uint8_t)kind, .floor = host->sim->hosts->seen};
+	switch (kind) {
+	case PUT:
+	case SWAP:
+	case PUBLISH:
+		say_write(host, number, op, kind == PUBLISH ? CHANNEL : key, padding);
+		break;
+	case GET:
+	case STALE:
+		op->keys = (uint8_t)(1u << key);
+		host_say(host, socket, "%s h/%u", program->redis ? "GET" : kind == STALE ? "get -s" : "get", key);
+		break;
+	case PAIR:
+		op->keys = (uint8_t)(1u << key | 1u << other);
+		host_say(host, socket, program->redis ? "MGET h/%u h/%u" : "txn get h/%u get h/%u", key, other);
+		break;
+	case SCAN:
+		op->keys = ALL_KEYS;
+		host_say(host, socket, "scan h/");
+		break;
+	case PING:
+		host_say(host, socket, program->redis ? "PING" : "ping");
+		break;
+	case CLEAR:
+		host_say(host, socket, "delete -p none/");
+		break;
+	case STATUS:
+		host_say(host, socket, "status");
+		break;
+	case WATCH:
+		host_say(host, socket, program->begun ? "watch h/ %" PRIu64 : "watch h/", program->told);
+		break;
+	case SUBSCRIBE:
+		host_say(host, socket, "SUBSCRIBE h/%u", CHANNEL);
+		break;
+	}
+}
+
+static void ask_some(struct host *host, unsigned number)
+{
+	static const enum kind usual[] = {PUT, PUT, GET, GET, GET};
+	bool redis = host->programs[number].redis;
+	for (uint64_t n = 1 + host_below(host, host_below(host, 8) == 0 ? 30 : 6); n > 0; n--) {
+		enum kind kind = usual[host_below(host, sizeof usual / sizeof *usual)];
+		if (host_below(host, 5) == 0)
+			kind = (enum kind)host_below(host, WATCH);
+		ask(host, number, redis && kind > PING ? PUBLISH : kind, (unsigned)host_below(host, HOST_KEYS), 1);
+	}
+}
+
+/* Asks for more reply bytes than the bridge buffers for one connection, and then stops reading for a while. */
+static void ask_much(struct host *host, unsigned number)
+{
+	unsigned key = (unsigned)host_below(host, HOST_KEYS);
+	/* In half of the cases, suspend minor faults, because a fault would nearly always interrupt so long a pipeline. */
+	if (host_below(host, 2) == 0)
+		host->steady_us = host->sim->now_us + 1000000;
+	ask(host, number, PUT, key, LARGE);
+	for (unsigned k = 0; k < 250; k++)
+		ask(host, number, GET, key, 0);
+	ask_some(host, number);
+	host->programs[number].deaf_us = host->sim->now_us + host_below(host, 3000000);
+}
+
+static void listen_now(struct host *host, unsigned number)
+{
+	struct host_program *program = &host->programs[number];
+	if (program->redis || host_below(host, 2) == 0) {
+		program->begun = program->told_exactly = false; /* start a new watch instead of resuming the previous watch */
+		program->told = 0;
+	}
+	ask(host, number, program->redis ? SUBSCRIBE : WATCH, 0, 0);
+	program->listens = true;
+	uint64_t timeout_ms = host->timeout_ms < RESP_TIMEOUT_MS ? host->timeout_ms : RESP_TIMEOUT_MS;
+	program->timeout_us = host->sim->now_us + timeout_ms * 990; /* 1 % early, because the host's clock may run fast */
+	program->next_us = host->sim->now_us + host_below(host, 8000000);
+}
+
+static void reconnect(struct host *host, unsigned number)
+{
+	struct host_program *program = &host->programs[number];
+	*program = (struct host_program){.redis = host_below(host, 2) == 0, .name = ++host->sim->hosts->names};
+	host_connect(host, &host->sockets[number]);
+}
+
+static void go_on(struct host *host, unsigned number)
+{
+	struct host_program *program = &host->programs[number];
+	uint64_t draw = host_below(host, 200);
+	program->next_us = host->sim->now_us + host_below(host, 400000);
+	if (draw < 4 || (program->listens && program->redis))
+		host_close(host, &host->sockets[number]);
+	else if (draw < 5 && !host->sim->calm)
+		ask_much(host, number);
+	else if (draw < 20 && !program->listens && program->first == program->end)
+		listen_now(host, number);
+	else
+		ask_some(host, number); /* any new request also ends a running watch */
+}
+
+static bool has_subscriber(const struct sim *sim)
+{
+	for (unsigned k = 0; k < sim->plan.hosts; k++)
+		for (unsigned n = 0; n < HOST_PROGRAMS; n++) {
+			const struct host *host = &sim->hosts->hosts[k];
+			if (host->sockets[n].open && host->programs[n].redis && host->programs[n].begun)
+				return true;
+		}
+	return false;
+}
+
+static bool has_leader(const struct host *host)
+{
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX && host->cut_us <= host->sim->now_us; k++) {
+		const struct engine_member member = engine_get_member(host->engine, k, host_now_ms(host));
+		if (member.leads)
+			return !member.silent;
+	}
+	return false;
+}
+
+void host_program_step(struct host *host, unsigned number)
+{
+	struct host_program *program = &host->programs[number];
+	struct host_socket *socket = &host->sockets[number];
+	const struct sim *sim = host->sim;
+	unsigned unanswered = program->end - program->first;
+	bool waits = unanswered > (program->listens && !program->redis ? 1 : 0);
+	if (!socket->open) {
+		if (socket->client == NULL && !sim->silent)
+			reconnect(host, number);
+		return;
+	}
+	if (program->deaf_us + 100000 > sim->now_us)
+		socket->waiting_since_us = sim->now_us;
+	if (socket->client == NULL || (sim->silent && !waits))
+		host_close(host, socket);
+	else if (waits)
+		host_check_patience(host, socket, 0);
+	if (!socket->open || sim->silent || unanswered >= 40)
+		return;
+	/* Send requests only rarely while there is no leader, because they would just fail. Faults leave the cluster without a leader
+	 * half of the time. */
+	if ((waits || !has_leader(host)) && host_below(host, waits && has_leader(host) ? 4 : 60) > 0)
+		return;
+	if (program->next_us <= sim->now_us)
+		go_on(host, number);
+	else if (program->redis && !program->listens && has_subscriber(sim))
+		ask(host, number, PUBLISH, 0, 1); /* publish often, so that even a short gap in a subscription loses a message */
+}

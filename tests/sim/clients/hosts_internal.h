@@ -1,0 +1,183 @@
+/* Internal types of the simulated client hosts, each of which runs a bridge and some client programs. */
+#ifndef RAFT_KV_TESTS_SIM_CLIENTS_HOSTS_INTERNAL_H
+#define RAFT_KV_TESTS_SIM_CLIENTS_HOSTS_INTERNAL_H
+
+#include "tests/sim/clients/hosts.h"
+
+#include "kv/client/base/memory.h"
+#include "kv/client/engine/engine.h"
+#include "bridge/front/client.h"
+
+#include <sys/queue.h>
+
+#define HOST_PROGRAMS 3u
+#define HOST_LOCKERS 2u
+#define HOST_SOCKETS (HOST_PROGRAMS + HOST_LOCKERS)
+#define HOST_LOCKS 3u
+#define HOST_OPS_MAX 512u /* maximum number of unanswered requests per program */
+
+/* A connection between a program and the bridge of its host. */
+struct host_socket {
+	struct client *client; /* the bridge's state for this connection; NULL once the bridge has closed it */
+	bool open;	       /* false once the program has closed the connection */
+	size_t capacity;       /* size of the simulated kernel buffer for replies */
+	struct buffer requests, answers;
+	uint64_t waiting_since_us; /* the simulated client has waited for its next reply since this time */
+};
+
+/* A frame in flight, or a request that a member has accepted but not yet answered. */
+struct host_item {
+	TAILQ_ENTRY(host_item) entry;
+	uint64_t at_us;
+	uint64_t connection;
+	uint64_t id, ticket;
+	uint8_t type, flags;
+	bool confirmed; /* the member has confirmed its leadership for this read, and may execute it */
+	size_t size;
+	uint8_t bytes[];
+};
+TAILQ_HEAD(host_items, host_item);
+
+/* The simulated connection between a host's bridge and one member. */
+struct host_link {
+	int number;	     /* the member's index in the bridge's engine; -1 if the engine wants no connection */
+	bool up;	     /* the connection state last reported to the engine */
+	uint64_t connection; /* incremented on each connect and disconnect */
+	unsigned life;	     /* the member's restart count when it accepted this link's pending requests (`taken`) */
+	struct host_items requests, replies, taken;
+};
+
+struct host_op {
+	uint8_t kind;
+	uint8_t keys;	/* bit mask of the keys that the request reads */
+	uint32_t value; /* number of the value that the request writes, or 0 */
+	uint64_t floor; /* highest log index that any program had observed when this request was sent */
+};
+
+#define HOST_KEYS 5u
+
+struct host_program {
+	bool redis;
+	uint64_t name; /* unique id of the program's current connection */
+	uint64_t next_us;
+	uint64_t deaf_us; /* the program reads no replies until this time */
+	struct host_op ops[HOST_OPS_MAX];
+	unsigned first, end;
+	uint64_t position;	     /* the program's next read must reflect at least this log index */
+	uint64_t read_at[HOST_KEYS]; /* for each key, the log index of the value that the program last read */
+	uint64_t written;	     /* index in sim_hosts.values of this program's most recently applied write */
+	bool listens;		     /* the program has a watch or a subscription */
+	uint64_t timeout_us;	     /* earliest time at which the watch or subscribe request can time out */
+	bool begun;		     /* the bridge has confirmed the start of the watch or subscription */
+	uint64_t told;		     /* the program has received all changes or messages up to this log index */
+	bool told_exactly;	     /* the program has received no change or message with a log index above `told` */
+};
+
+enum host_phase { PHASE_IDLE, PHASE_ASKED, PHASE_HOLDS, PHASE_GIVES_BACK };
+
+struct host_locker {
+	enum host_phase phase;
+	unsigned lock;
+	uint64_t token;
+	uint64_t next_us;    /* time of the program's next action */
+	uint64_t changed_us; /* when the simulator noticed that the key of the program's lock had changed; 0: unchanged */
+	unsigned refusals;   /* the program's writes that were rejected since its lock's key changed; at most one counts per REFUSAL_US */
+	bool writes;	     /* a write that is conditional on the lock is in flight */
+};
+
+struct host {
+	struct sim *sim;
+	unsigned number;
+	struct engine *engine; /* NULL: the bridge is down */
+	struct clients *clients;
+	struct pool pool;
+	uint32_t timeout_ms;
+	int64_t drift_ppm;
+	uint64_t lease;			 /* the bridge's lease id, which survives restarts like its state file */
+	struct kv_membership membership; /* the last member list that the bridge learned; its count is 0 if unknown */
+	uint64_t paused_us;		 /* end of the current pause; reset to 0 once the bridge has run again */
+	uint64_t cut_us, down_us;	 /* when the host's network outage ends (cut_us), and when its bridge restarts (down_us) */
+	uint64_t steady_us;		 /* no minor faults are injected until this time */
+	uint64_t wake_us, step_us;
+	uint64_t ticket;
+	struct host_link links[SIM_MEMBERS_MAX];
+	struct host_socket sockets[HOST_SOCKETS];
+	struct host_program programs[HOST_PROGRAMS];
+	struct host_locker lockers[HOST_LOCKERS];
+};
+
+/* A value that a program has asked to write. Values are numbered by their index in sim_hosts.values, starting at 1. */
+struct host_value {
+	struct host_program *writer;
+	uint64_t name;	/* id of the connection that sent the write */
+	uint64_t index; /* log index at which the value was applied; 0: not applied */
+	uint8_t key;
+	bool refused; /* the program received an error that guarantees that the write had no effect */
+};
+
+struct sim_hosts {
+	struct host hosts[SIM_HOSTS_MAX];
+	struct sim_random random;
+	struct config config;
+	struct sockets sockets;
+	struct pool pool; /* memory for the programs' socket buffers */
+	uint8_t *page;
+	uint64_t refused_growth; /* sim_counts.growth_refused before the current proposal; a later increase means that the store was full */
+
+	struct host_value *values;
+	uint32_t *effects; /* the applied writes in log order, as indexes into `values` */
+	uint32_t n_values, n_effects, capacity;
+	size_t n_changes; /* number of the reference model's changes processed so far */
+	uint64_t seen;	  /* highest log index that any program has observed */
+	uint64_t names;
+
+	struct {
+		uint64_t revision; /* the revision of the lock's key; 0: the key does not exist */
+		uint64_t token;	   /* the highest fencing token that a holder of this lock has received */
+		uint64_t written;  /* highest fencing token used in a successful write */
+		uint64_t spoilt;   /* log index of the last write to the key that bypassed the lock protocol */
+	} locks[HOST_LOCKS];
+};
+
+static inline uint64_t host_below(const struct host *host, uint64_t bound)
+{
+	return sim_random_below(&host->sim->hosts->random, bound);
+}
+
+/* Decides whether to inject a minor fault, with a probability of 1 in `times`. */
+static inline bool host_mishap(const struct host *host, uint64_t times)
+{
+	return !host->sim->calm && host->steady_us <= host->sim->now_us && host_below(host, times) == 0;
+}
+
+/* hosts.c */
+void host_wake(struct host *host, uint64_t at_us);
+uint64_t host_now_ms(const struct host *host); /* the time on the host's own, drifting clock */
+bool host_runs(const struct host *host);
+void host_connect(struct host *host, struct host_socket *socket);
+void host_close(struct host *host, struct host_socket *socket);
+void host_say(struct host *host, struct host_socket *socket, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+/* Removes the next complete reply from the socket, and returns it as a C string. Returns NULL if no complete reply has arrived. */
+char *host_hear(struct host *host, struct host_socket *socket, bool redis);
+/* Fails the simulation if the program on this socket has waited for a reply for longer than the request timeout plus `more_ms`. */
+void host_check_patience(const struct host *host, const struct host_socket *socket, uint64_t more_ms);
+
+/* host_links.c */
+void host_links_attach(struct host *host, struct engine_options *options);
+void host_links_init(struct host *host);
+void host_links_fini(struct host *host);
+void host_links_serve(struct host *host);   /* runs the members' end of the connections, even while the bridge is down */
+void host_links_receive(struct host *host); /* delivers the members' replies to the bridge */
+
+/* host_programs.c, host_locks.c */
+void host_program_read(struct host *host, unsigned number);
+void host_program_step(struct host *host, unsigned number);
+void host_programs_modelled(struct sim *sim, uint64_t index, const struct kv_command *command);
+void host_locker_read(struct host *host, unsigned number);
+void host_locker_step(struct host *host, unsigned number);
+void host_locks_sabotage(struct host *host);
+void host_locks_modelled(struct sim *sim, uint64_t index, const struct kv_command *command,
+			 const struct model_effect *effect);
+
+#endif

@@ -1,0 +1,387 @@
+/*
+ * Simulated watchers, each with a log position and a few key prefixes. A watcher polls any member for changes, or waits at the leader
+ * for the next change. Every reply must either list all matching changes up to its end position, in order, or say that the history is
+ * unavailable.
+ */
+#include "tests/sim/clients/watchers.h"
+#include "tests/sim/members/machine.h"
+
+#include "tests/sim/checks/check.h"
+#include "tests/sim/faults/fault_steps.h"
+#include "tests/sim/operators/operator.h"
+
+#include "common/base/assert.h"
+#include "common/base/role.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define WATCHERS 4u
+#define PREFIXES_MAX 3u
+#define REFUSALS_MAX 12u /* after more "history unavailable" replies than this, a watcher restarts at the current revision */
+#define BODY_MAX 256u
+
+struct watcher {
+	bool begun;
+	unsigned refusals;     /* consecutive replies that said "history unavailable" */
+	unsigned waits_at;     /* id of the member at which the watcher waits; 0: not waiting */
+	unsigned life;	       /* restart count of the member in `waits_at` when the wait began */
+	uint64_t told_begin;   /* start of the available history, according to the last refusal */
+	bool goes_on;	       /* the watcher got a reply and must wait again */
+	struct kv_watch watch; /* the watch request; its prefixes point into `bytes` */
+	uint8_t bytes[PREFIXES_MAX][SIM_KEY_SIZE];
+};
+
+struct sim_watchers {
+	struct watcher watchers[WATCHERS];
+	uint8_t *page;
+};
+
+void sim_watchers_new(struct sim *sim)
+{
+	sim->watchers = calloc(1, sizeof *sim->watchers);
+	raft_assert(sim->watchers != NULL);
+	sim->watchers->page = malloc(KV_WATCH_DATA_SIZE_MAX);
+	raft_assert(sim->watchers->page != NULL);
+}
+
+void sim_watchers_free(struct sim *sim)
+{
+	free(sim->watchers->page);
+	free(sim->watchers);
+	sim->watchers = NULL;
+}
+
+const struct kv_watch *sim_watchers_get(const struct sim *sim, unsigned number)
+{
+	for (unsigned k = 0; k < WATCHERS; k++) {
+		const struct watcher *watcher = &sim->watchers->watchers[k];
+		if (watcher->begun && watcher->watch.flags != KV_WATCH_NOW && number-- == 0)
+			return &watcher->watch;
+	}
+	return NULL;
+}
+
+/* Checking replies -------------------------------------------------------------------------------------- */
+
+static bool wants(const struct kv_watch *watch, const struct model_change *change)
+{
+	if (change->kind == KV_EVENT_MESSAGE)
+		return (watch->flags & KV_WATCH_MESSAGES) != 0;
+	const struct kv_event event = {.key = change->key, .key_size = change->key_size};
+	return kv_watch_wants(watch, &event);
+}
+
+/* Returns the index in `changes` of the first change after the position. */
+static size_t find_change(const struct model_change *changes, size_t n, const struct kv_watch_position *position)
+{
+	size_t low = 0, high = n;
+	while (low < high) {
+		size_t middle = (low + high) / 2;
+		if (changes[middle].index <= position->after)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low + position->skip;
+}
+
+static void check_event(const struct sim *sim, unsigned member, const struct model_change *change,
+			struct kv_watch_page *page)
+{
+	struct kv_event event;
+	bool same = kv_watch_event_decode(page, &event) && event.index == change->index && event.kind == change->kind &&
+		    event.key_size == change->key_size && memcmp(event.key, change->key, event.key_size) == 0;
+	if (same && (event.kind == KV_EVENT_PUT || event.kind == KV_EVENT_MESSAGE))
+		same = model_hash(event.value, event.value_size) == change->value;
+	if (!same)
+		sim_fail(sim, "member %u does not tell a watcher what entry %" PRIu64 " did to a key", member + 1,
+			 change->index);
+}
+
+/* Checks that the reply holds exactly the matching changes between the watcher's position and the reply's end position. */
+static void check_events(const struct sim *sim, unsigned member, const struct kv_watch *watch,
+			 struct kv_watch_page page)
+{
+	size_t n;
+	const struct model_change *changes = model_changes(sim->checks->model, &n);
+	size_t end = find_change(changes, n, &page.position);
+	for (size_t k = find_change(changes, n, &watch->position); k < end; k++)
+		if (wants(watch, &changes[k]))
+			check_event(sim, member, &changes[k], &page);
+	if (page.count > 0)
+		sim_fail(sim, "member %u tells a watcher of %u changes that there were not", member + 1, page.count);
+}
+
+static void take_refusal(struct sim *sim, unsigned member, struct watcher *watcher, const struct kv_watch_page *page)
+{
+	const struct sim_member *from = &sim->members[member];
+	struct replicator_status status;
+	replicator_get_status(from->replica, &status, sizeof status);
+	if (page->begin > status.applied ||
+	    (kv_changes_begin(from->store) < page->begin && status.first_index <= page->begin))
+		sim_fail(sim, "member %u says that its history begins at %" PRIu64, member + 1, page->begin);
+	sim->counts.histories_short++;
+	watcher->refusals++;
+	watcher->told_begin = page->begin;
+}
+
+static void take_page(struct sim *sim, unsigned member, struct watcher *watcher, const uint8_t *data, size_t size)
+{
+	struct kv_watch *watch = &watcher->watch;
+	struct kv_watch_page page;
+	if (!kv_watch_page_decode(data, size, &page))
+		sim_fail(sim, "member %u sends a page of changes that cannot be read", member + 1);
+	if ((watch->flags & KV_WATCH_NOW) == 0 && page.begin > page.position.after) {
+		take_refusal(sim, member, watcher, &page);
+		return;
+	}
+	if (page.position.after < watch->position.after || page.position.after > sim->checks->committed_last)
+		sim_fail(sim, "member %u takes a watcher from entry %" PRIu64 " to %" PRIu64, member + 1,
+			 watch->position.after, page.position.after);
+	sim->counts.changes_told += page.count;
+	if ((watch->flags & KV_WATCH_NOW) == 0)
+		check_events(sim, member, watch, page);
+	watch->position = page.position;
+	watcher->refusals = 0;
+}
+
+/* Sending watch requests -------------------------------------------------------------------------------- */
+
+static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
+		    uint64_t bytes_max, uint32_t *ret_n)
+{
+	return replicator_read_log(arg, first_index, ret_entries, max_entries, bytes_max, ret_n);
+}
+
+struct changes_source sim_changes_source(const struct sim_member *member)
+{
+	struct replicator_status status;
+	replicator_get_status(member->replica, &status, sizeof status);
+	return (struct changes_source){.store = member->store,
+				       .first_index = status.first_index,
+				       .applied = status.applied,
+				       .page_size_max = SIM_PAGE_BYTES / 4,
+				       .work = &member->machine->read_work,
+				       .read_log = read_log,
+				       .arg = member->replica};
+}
+
+static void begin(struct sim *sim, struct watcher *watcher, struct sim_random *random)
+{
+	static const uint8_t others[] = "txn-";
+	struct kv_watch *watch = &watcher->watch;
+	bool from_the_start = !watcher->begun;
+	*watcher = (struct watcher){.begun = true};
+	watch->n_prefixes = (uint8_t)(1 + sim_random_below(random, PREFIXES_MAX));
+	for (unsigned k = 0; k < watch->n_prefixes; k++) {
+		struct kv_watch_prefix *prefix = &watch->prefixes[k];
+		sim_key_name((unsigned)sim_random_below(random, sim->plan.keys), watcher->bytes[k]);
+		prefix->bytes = watcher->bytes[k];
+		prefix->size = (uint16_t)sim_random_below(random, SIM_KEY_SIZE + 1);
+		if (sim_random_below(random, 3) == 0)
+			*prefix = (struct kv_watch_prefix){others, sizeof others - 1};
+	}
+	if (!from_the_start)
+		watch->flags = KV_WATCH_NOW;
+}
+
+/* A member that refuses a watch reports where its history begins. Checks that it can serve a watch from that position. */
+static void ask_from_begin(struct sim *sim, unsigned number, const struct watcher *watcher)
+{
+	const struct changes_source source = sim_changes_source(&sim->members[number]);
+	struct watcher copy = *watcher;
+	copy.watch.position = (struct kv_watch_position){.after = watcher->told_begin};
+	copy.watch.flags = KV_WATCH_STALE;
+	size_t size = changes_write_page(&source, &copy.watch, sim->watchers->page);
+	if (size > 0)
+		take_page(sim, number, &copy, sim->watchers->page, size);
+	if (size > 0 && copy.refusals > watcher->refusals)
+		sim_fail(sim, "member %u cannot tell what follows entry %" PRIu64 ", where its history begins",
+			 number + 1, watcher->told_begin);
+}
+
+static bool leads(const struct sim_member *member)
+{
+	struct replicator_status status;
+	replicator_get_status(member->replica, &status, sizeof status);
+	return status.role == RAFT_LEADER;
+}
+
+/* Registers a long-poll request, which the leader answers once it has applied a matching change. */
+static void wait(struct sim *sim, unsigned number, struct watcher *watcher)
+{
+	struct sim_member *member = &sim->members[number];
+	uint64_t client = (uint64_t)(watcher - sim->watchers->watchers);
+	uint8_t body[BODY_MAX];
+	kv_watch_encode(body, &watcher->watch);
+	member->account.max = ACCOUNT_MAX;
+	member->waits.account = &member->account;
+	bool taken = changes_wait(&member->waits, client, client, body, kv_watch_size(&watcher->watch), 0);
+	raft_assert(taken);
+	watcher->waits_at = number + 1;
+	watcher->life = member->life;
+}
+
+static void ask(struct sim *sim, unsigned member, struct watcher *watcher, struct sim_random *random)
+{
+	uint8_t body[BODY_MAX];
+	kv_watch_encode(body, &watcher->watch);
+	const struct sim_question question = {.member = member,
+					      .type = KV_REQUEST_WATCH,
+					      .body = body,
+					      .size = (uint32_t)kv_watch_size(&watcher->watch),
+					      .codec = SIM_CODEC_WATCH};
+	struct kv_frame frame = {0};
+	struct kv_answer_body answer;
+	if (sim_operator_ask(sim, &question, random, &frame, &answer) && answer.answer == KV_ANSWER_OK) {
+		for (unsigned k = 0; k < SIM_DISTORTIONS; k++)
+			sim_codec_distort(sim, random, SIM_CODEC_WATCH_PAGE, answer.data, answer.size);
+		take_page(sim, member, watcher, answer.data, answer.size);
+	}
+	kv_frame_free(&frame);
+}
+
+int sim_watchers_ask(struct sim *sim, unsigned number, uint64_t seed)
+{
+	struct sim_random random = {seed};
+	struct watcher *watcher = &sim->watchers->watchers[sim_random_below(&random, WATCHERS)];
+	struct sim_member *member = &sim->members[number];
+	bool waits = watcher->waits_at != 0 && sim->members[watcher->waits_at - 1].life == watcher->life &&
+		     sim->members[watcher->waits_at - 1].up;
+	/* Skip members whose version is too old to support watches. */
+	if (!sim_member_listens(sim, number) || sim_level_of_program(sim, number) < KV_READ_LEVEL ||
+	    sim->checks->members[number].retired || (waits && sim_random_below(&random, 8) > 0))
+		return 0;
+	watcher->waits_at = 0;
+	if (!watcher->begun || watcher->refusals > REFUSALS_MAX || sim_random_below(&random, 100) == 0)
+		begin(sim, watcher, &random);
+	if (watcher->watch.flags != KV_WATCH_NOW)
+		watcher->watch.flags =
+			leads(member) && sim_random_below(&random, 2) == 0 ? KV_WATCH_WAIT : KV_WATCH_STALE;
+	/* Half of the watchers also ask for published messages. */
+	if (watcher->watch.flags != KV_WATCH_NOW && (watcher - sim->watchers->watchers) % 2 == 1 &&
+	    sim_level_of_program(sim, number) >= KV_COMMAND_LEVEL_MESSAGE)
+		watcher->watch.flags |= KV_WATCH_MESSAGES;
+	raft_assert(kv_watch_size(&watcher->watch) <= BODY_MAX);
+	if ((watcher->watch.flags & KV_WATCH_WAIT) != 0) {
+		wait(sim, number, watcher);
+		sim_watchers_turn(sim, number);
+	} else {
+		unsigned refusals = watcher->refusals;
+		ask(sim, number, watcher, &random);
+		if (watcher->refusals > refusals)
+			ask_from_begin(sim, number, watcher);
+	}
+	if (watcher->watch.flags == KV_WATCH_NOW && watcher->watch.position.after > 0)
+		watcher->watch.flags = 0;
+	return 1;
+}
+
+/* Long polling ------------------------------------------------------------------------------------------ */
+
+struct turn {
+	struct sim *sim;
+	unsigned member;
+};
+
+static void take_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *page, size_t size)
+{
+	const struct turn *turn = arg;
+	struct watcher *watcher = &turn->sim->watchers->watchers[id];
+	raft_assert(client == id);
+	if (watcher->waits_at != turn->member + 1 || watcher->life != turn->sim->members[turn->member].life)
+		return; /* the watcher has since moved to another member */
+	watcher->waits_at = 0;
+	if (size > 0)
+		take_page(turn->sim, turn->member, watcher, page, size);
+	watcher->goes_on = size > 0 && watcher->refusals == 0;
+}
+
+/* Renews the long-poll request of each watcher that got a reply, as a bridge does. Returns false if there was no such watcher. */
+static bool wait_again(struct sim *sim, unsigned number)
+{
+	bool again = false;
+	for (unsigned w = 0; w < WATCHERS; w++) {
+		struct watcher *watcher = &sim->watchers->watchers[w];
+		if (!watcher->goes_on)
+			continue;
+		watcher->goes_on = false;
+		wait(sim, number, watcher);
+		again = true;
+	}
+	return again;
+}
+
+/* Checks that no watcher is still waiting although the leader has applied a matching change. */
+static void check_waits(struct sim *sim, unsigned number, uint64_t applied)
+{
+	size_t n;
+	const struct model_change *changes = model_changes(sim->checks->model, &n);
+	for (unsigned w = 0; w < WATCHERS; w++) {
+		const struct watcher *watcher = &sim->watchers->watchers[w];
+		if (watcher->waits_at != number + 1 || watcher->life != sim->members[number].life)
+			continue;
+		for (size_t k = find_change(changes, n, &watcher->watch.position); k < n && changes[k].index <= applied;
+		     k++)
+			if (wants(&watcher->watch, &changes[k]))
+				sim_fail(sim, "member %u has applied entry %" PRIu64 ", and a watcher waits for it",
+					 number + 1, changes[k].index);
+	}
+}
+
+void sim_watchers_turn(struct sim *sim, unsigned number)
+{
+	struct sim_member *member = &sim->members[number];
+	struct turn turn = {sim, number};
+	if (member->waits.n == 0)
+		return;
+	if (!leads(member)) {
+		changes_end_waits(&member->waits, take_answer, &turn);
+		return;
+	}
+	struct changes_source source = sim_changes_source(member);
+	/* Use a tiny work budget half of the time, so that scans of the log are interrupted in the middle of an entry. */
+	source.work_max = source.applied % 2;
+	for (bool more = true; more;) {
+		more = changes_wake(&member->waits, &source, sim->watchers->page, take_answer, &turn);
+		more = wait_again(sim, number) || (more && !sim_platter_excused(member->disk_files));
+	}
+	if (!sim_platter_excused(member->disk_files))
+		check_waits(sim, number, source.applied);
+}
+
+/* Final checks ------------------------------------------------------------------------------------------ */
+
+/* Checks that the member can deliver all changes after the watcher's position, provided that its history reaches back that far. */
+static void catch_up(struct sim *sim, unsigned number, struct watcher *watcher)
+{
+	const struct changes_source source = sim_changes_source(&sim->members[number]);
+	uint8_t *page = sim->watchers->page;
+	struct watcher copy = *watcher;
+	copy.watch.flags = KV_WATCH_STALE;
+	while (copy.watch.position.after < source.applied && copy.refusals == 0) {
+		struct kv_watch_position before = copy.watch.position;
+		size_t size = changes_write_page(&source, &copy.watch, page);
+		if (size == 0)
+			return; /* an empty result means that the member could not read its log, so nothing can be checked */
+		take_page(sim, number, &copy, page, size);
+		if (copy.refusals == 0 && copy.watch.position.after == before.after &&
+		    copy.watch.position.skip <= before.skip)
+			sim_fail(sim, "member %u leaves a watcher at entry %" PRIu64 ", and has applied %" PRIu64,
+				 number + 1, before.after, source.applied);
+	}
+}
+
+void sim_watchers_check_calm(struct sim *sim)
+{
+	for (unsigned k = 0; k < sim_members(sim); k++)
+		for (unsigned w = 0; w < WATCHERS; w++) {
+			struct watcher *watcher = &sim->watchers->watchers[w];
+			watcher->refusals = 0;
+			if (sim->members[k].up && sim_member_belongs(sim, k) && watcher->begun &&
+			    watcher->watch.flags != KV_WATCH_NOW)
+				catch_up(sim, k, watcher);
+		}
+}

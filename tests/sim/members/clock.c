@@ -1,0 +1,88 @@
+/* Members' clocks, from the world's time and back. */
+#include "tests/sim/checks/check.h"
+
+#include "common/base/assert.h"
+
+#define MILLION 1000000
+#define WALL_MS 1800000000000u /* the world begins in 2027 */
+
+uint64_t sim_clock_us(const struct sim *sim, unsigned number)
+{
+	const struct sim_clock *clock = &sim->members[number].clock;
+	int64_t passed = sim->now_us > clock->base_us ? (int64_t)(sim->now_us - clock->base_us) : 0; /* or suspended */
+	return clock->local_base_us +
+	       (uint64_t)(passed + passed / MILLION * clock->drift_ppm + passed % MILLION * clock->drift_ppm / MILLION);
+}
+
+uint64_t sim_clock_true_ms(const struct sim *sim)
+{
+	return WALL_MS + sim->now_us / 1000;
+}
+
+uint64_t sim_clock_wall_ms(const struct sim *sim, unsigned number)
+{
+	return sim_clock_true_ms(sim) + (uint64_t)sim->members[number].clock.wall_offset_ms;
+}
+
+/* No clock shows a time before 1970. */
+void sim_clock_set_wall(struct sim *sim, unsigned number, int64_t offset_ms)
+{
+	struct sim_clock *clock = &sim->members[number].clock;
+	int64_t least_ms = 1 - (int64_t)sim_clock_true_ms(sim);
+	clock->wall_offset_ms = offset_ms > least_ms ? offset_ms : least_ms;
+	if (clock->wall_offset_ms > clock->most_ahead_ms)
+		clock->most_ahead_ms = clock->wall_offset_ms;
+	if (clock->wall_offset_ms != 0)
+		sim_note(sim, "the wall clock of %u is ahead by %lld ms", number + 1, (long long)clock->wall_offset_ms);
+}
+
+void sim_clock_suspend(struct sim *sim, unsigned number, uint64_t span_us)
+{
+	struct sim_clock *clock = &sim->members[number].clock;
+	sim->checks->clocks_leapt = true;
+	clock->local_base_us = sim_clock_us(sim, number);
+	clock->base_us = sim->now_us + span_us;
+	sim_clock_set_wall(sim, number, clock->wall_offset_ms - (int64_t)(span_us / 1000));
+}
+
+void sim_clock_wake(struct sim *sim, unsigned number)
+{
+	struct sim_member *member = &sim->members[number];
+	if (member->clock.base_us < sim->now_us)
+		return; /* it was not suspended */
+	member->clock.base_us = sim->now_us;
+	member->wake_us = 0; /* the wake-up under way has come too early */
+}
+
+/* How long until the member's clock shows local_us: never too early. */
+uint64_t sim_clock_until(const struct sim *sim, unsigned number, uint64_t local_us)
+{
+	uint64_t now_us = sim_clock_us(sim, number);
+	uint64_t rate = (uint64_t)(MILLION + sim->members[number].clock.drift_ppm);
+	if (local_us <= now_us)
+		return 0;
+	uint64_t left = local_us - now_us;
+	return left / rate * MILLION + (left % rate * MILLION + rate - 1) / rate + 1;
+}
+
+/* From now on the clock runs at another rate, after it has leapt. */
+void sim_clock_set(struct sim *sim, unsigned number, int64_t drift_ppm, uint64_t leap_us)
+{
+	struct sim_clock *clock = &sim->members[number].clock;
+	raft_assert(drift_ppm > -MILLION);
+	sim->checks->clocks_leapt |= leap_us > 0;
+	sim->checks->leapt_ms += leap_us / 1000;
+	clock->local_base_us = sim_clock_us(sim, number) + leap_us;
+	clock->base_us = sim->now_us;
+	clock->drift_ppm = drift_ppm;
+	sim->members[number].wake_us = 0; /* the wake-up under way comes at another time than was meant */
+	sim_member_turn(sim, number);
+}
+
+/* The machine was switched off: the monotonic clock begins anew. */
+void sim_clock_reset(struct sim *sim, unsigned number)
+{
+	struct sim_clock *clock = &sim->members[number].clock;
+	clock->base_us = sim->now_us;
+	clock->local_base_us = MILLION + sim_random_below(&sim->random_member, MILLION);
+}

@@ -1,0 +1,204 @@
+/* Delivers requests from clients and operators to a simulated member. */
+#include "tests/sim/checks/check.h"
+#include "tests/sim/members/cluster_internal.h"
+#include "tests/sim/members/machine.h"
+
+#include "kv/store/commands/range.h"
+
+#define EMPTY_STORE_BYTES 5600u /* about kv_store_memory of a store without keys, and its margin */
+
+void sim_member_transfer(struct sim *sim, unsigned number, uint64_t target)
+{
+	int r = replicator_transfer(sim->members[number].replica, target);
+	sim_note(sim, "%u is asked to hand over: %s", number + 1, replicator_result_name(r));
+	sim_member_go_on(sim, number, r);
+}
+
+int sim_member_change(struct sim *sim, unsigned number, const struct replicator_change *change)
+{
+	static const char *const names[] = {"", "add", "remove", "promote", "move"};
+	uint64_t index = 0;
+	int r = replica_change(sim->members[number].replica, change, &index);
+	sim_note(sim, "%u is asked to %s member %llu: %s, entry %llu", number + 1, names[change->type],
+		 (unsigned long long)change->id, replicator_result_name(r), (unsigned long long)index);
+	if (r == 0)
+		sim->counts.changes++;
+	sim_member_go_on(sim, number, r);
+	return r;
+}
+
+int sim_member_bootstrap(struct sim *sim, unsigned number)
+{
+	bool had_bootstrapped = sim->checks->has_bootstrapped;
+	/* set before replicator_bootstrap is called, because the simulator's checks see the new entry during that call */
+	sim->checks->has_bootstrapped = true;
+	int r = replicator_bootstrap(sim->members[number].replica);
+	sim->checks->has_bootstrapped = had_bootstrapped || r == 0;
+	sim_note(sim, "%u is told to found the cluster: %s", number + 1, replicator_result_name(r));
+	sim_member_go_on(sim, number, r);
+	return r;
+}
+
+/* Asks the member to move the cluster's time by `step_ms`. No client waits for the result, so the command gets the same ticket as the
+ * member's own expiry commands. */
+int sim_member_step_time(struct sim *sim, unsigned number, int64_t step_ms, bool moves_deadlines)
+{
+	struct sim_member *member = &sim->members[number];
+	uint8_t bytes[EXPIRY_COMMAND_SIZE];
+	const struct replicator_command command = {bytes, sizeof bytes};
+	uint64_t time_ms = replicator_time_ms(member->replica);
+	uint64_t *stepped_ms = &sim->checks->stepped_ms[sim->counts.time_steps++ % SIM_STEPS_KEPT];
+	/* record the new time before replicator_step_time is called, because the simulator's checks see the new entry during that call */
+	*stepped_ms = time_ms + (uint64_t)step_ms;
+	expiry_encode(moves_deadlines ? step_ms : 0, bytes);
+	int r = replicator_step_time(member->replica, step_ms, &command, sim_ticket_expiry());
+	sim_note(sim, "%u steps the time by %lld ms: %s", number + 1, (long long)step_ms, replicator_result_name(r));
+	expiry_proposed(&member->expiry, r, time_ms);
+	if (r == 0) {
+		sim_check_write_taken(sim, number);
+	} else {
+		*stepped_ms = 0;
+		sim->counts.time_steps--;
+	}
+	sim_member_go_on(sim, number, r);
+	return r;
+}
+
+void sim_member_snapshot(struct sim *sim, unsigned number)
+{
+	int r = replicator_snapshot(sim->members[number].replica);
+	sim_note(sim, "%u is asked for a snapshot: %s", number + 1, replicator_result_name(r));
+	sim_member_go_on(sim, number, r);
+}
+
+/* Returns the store's size limit. Half of the runs limit memory, as store_max does. The other half have a quota for all keys, because the
+ * store can reach a quota exactly. */
+static struct admission_limit limit_of(const struct sim *sim, const struct kv_store *store)
+{
+	if (sim->plan.store_bytes % 2 == 0)
+		return admission_store_limit(store, EMPTY_STORE_BYTES + (sim->plan.store_bytes / 4));
+	return (struct admission_limit){.prefix = (const uint8_t *)"",
+					.used = kv_prefix_usage(store, NULL, 0).bytes,
+					.max = sim->plan.store_bytes / 8};
+}
+
+void sim_member_check_memory(struct sim *sim, unsigned number)
+{
+	const struct kv_store *store = sim->members[number].store;
+	if (sim->plan.store_bytes == 0 || sim->calm)
+		return;
+	struct admission_limit limit = limit_of(sim, store);
+	if (limit.used > limit.max || kv_store_heap(store) > kv_store_memory(store))
+		sim_fail(sim, "member %u runs out of memory: its keys take %llu bytes, and %llu of the heap", number + 1,
+			 (unsigned long long)limit.used, (unsigned long long)kv_store_heap(store));
+}
+
+/* Returns how many leading commands fit within the store's size limit. As in raftd, all commands after a refused command are refused
+ * too, to keep their order. The limit is lifted in the fault-free final phase. */
+static uint32_t count_admitted(struct sim *sim, unsigned number, const struct replicator_command *commands, uint32_t n,
+			       enum admission_verdict *ret_verdict)
+{
+	struct sim_member *member = &sim->members[number];
+	struct replicator_status status;
+	struct kv_command command;
+	if (sim->plan.store_bytes == 0 || sim->calm)
+		return n;
+	replicator_get_status(member->replica, &status, sizeof status);
+	if (status.role != RAFT_LEADER)
+		return n;
+	struct admission_limit limit = limit_of(sim, member->store);
+	admission_update(&member->admission, status.term, status.last_index, status.applied);
+	for (uint32_t k = 0; k < n; k++) {
+		if (kv_command_decode(commands[k].data, commands[k].size, &command) != KV_DECODE_OK)
+			continue;
+		*ret_verdict =
+			admission_judge(&member->admission, &limit, member->store, &command, sim_clock_us(sim, number));
+		sim->counts.growth_refused += *ret_verdict == ADMISSION_FULL;
+		if (*ret_verdict != ADMISSION_ACCEPT)
+			return k;
+		if (status.applied < status.last_index &&
+		    raft_term_at(member->replica->core, status.applied + 1) != status.term &&
+		    kv_command_growth(NULL, &command, NULL, 0).bytes > 0)
+			sim_fail(sim, "member %u gives away room before it knows what the entries of earlier terms take",
+				 number + 1);
+	}
+	return n;
+}
+
+/* Returns true if a command needs a higher feature level than the cluster has. raftd refuses such commands, because older members cannot
+ * decode them. */
+static bool needs_level(const struct sim_member *member, const struct replicator_command *commands, uint32_t n)
+{
+	struct replicator_status status;
+	struct kv_command command;
+	unsigned needed = RAFT_LEVEL_MIN;
+	for (uint32_t k = 0; k < n; k++)
+		if (kv_command_decode(commands[k].data, commands[k].size, &command) == KV_DECODE_OK &&
+		    kv_command_level(&command) > needed)
+			needed = kv_command_level(&command);
+	if (needed == RAFT_LEVEL_MIN)
+		return false;
+	replicator_get_status(member->replica, &status, sizeof status);
+	return status.level < needed;
+}
+
+/* Checks that only a leader answers "busy" or "disk full", because clients do not try another member after these errors. */
+static void check_refusal(struct sim *sim, unsigned number, int why)
+{
+	struct raft_status status;
+	raft_get_own_status(sim->members[number].replica->core, &status);
+	if ((why == REPLICATOR_E_DISK_FULL || why == REPLICATOR_E_BUSY) && status.role != RAFT_LEADER)
+		sim_fail(sim, "member %u does not lead, and refuses a write with: %s", number + 1,
+			 replicator_result_name(why));
+	if (why != REPLICATOR_E_DISK_FULL)
+		return;
+	sim->members[number].full_term = status.hard_state.term;
+	sim->members[number].refused_for_room = true;
+}
+
+void sim_member_write(struct sim *sim, unsigned number, uint64_t first_ticket,
+		      const struct replicator_command *commands, uint32_t n)
+{
+	struct sim_member *member = &sim->members[number];
+	if (!sim_member_listens(sim, number))
+		return;
+	enum admission_verdict verdict = ADMISSION_ACCEPT;
+	uint32_t admitted = count_admitted(sim, number, commands, n, &verdict);
+	int r = 0;
+	if (needs_level(member, commands, n)) {
+		for (uint32_t k = 0; k < n; k++)
+			sim_machine_refuse(sim, number, first_ticket + k, REPLICATOR_E_NOT_READY);
+		return;
+	}
+	if (admitted > 0)
+		r = replicator_propose(member->replica, commands, admitted, first_ticket);
+	if (r == 0 && admitted > 0) {
+		sim_check_write_taken(sim, number);
+		sim_progress_asked(sim, number, first_ticket, admitted);
+	}
+	if (r > 0)
+		check_refusal(sim, number, r);
+	for (uint32_t k = 0; r > 0 && k < admitted; k++)
+		sim_machine_refuse(sim, number, first_ticket + k, r);
+	for (uint32_t k = admitted; r >= 0 && k < n; k++)
+		sim_machine_refuse(sim, number, first_ticket + k,
+				   k == admitted && verdict == ADMISSION_FULL ? REPLICATOR_E_DISK_FULL : REPLICATOR_E_BUSY);
+	sim_member_go_on(sim, number, r);
+}
+
+void sim_member_read(struct sim *sim, unsigned number, uint64_t ticket)
+{
+	struct sim_member *member = &sim->members[number];
+	if (member->up && member->paused && member->n_held_reads < SIM_HELD_READS)
+		member->held_reads[member->n_held_reads++] = ticket;
+	if (!sim_member_listens(sim, number))
+		return;
+	int r = replicator_read(member->replica, ticket);
+	if (r == 0) {
+		sim_progress_asked(sim, number, ticket, 1);
+		sim_reads_asked(sim, number, ticket);
+	}
+	if (r > 0)
+		sim_machine_refuse(sim, number, ticket, r);
+	sim_member_go_on(sim, number, r);
+}

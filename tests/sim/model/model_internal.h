@@ -1,0 +1,58 @@
+/*
+ * The state of the reference model of the store. Only model.c (commands, sessions) and model_steps.c (transactions, deadlines, leases)
+ * include this header.
+ */
+#ifndef RAFT_KV_TESTS_SIM_MODEL_MODEL_INTERNAL_H
+#define RAFT_KV_TESTS_SIM_MODEL_MODEL_INTERNAL_H
+
+#include "tests/sim/model/model.h"
+
+struct model_key {
+	uint64_t hash; /* hash of the key's name */
+	uint8_t *name;
+	uint16_t size;
+	uint64_t revision; /* 0: the key does not exist, and the fields below are invalid */
+	uint8_t *bytes;	   /* the value */
+	uint32_t value_size;
+	uint64_t deadline; /* 0: none */
+	uint64_t lease;	   /* 0: none */
+};
+
+struct model_lease {
+	uint64_t id;   /* 0: this slot is unused */
+	uint64_t ends; /* expiry time, on the clock model.lease_now */
+	bool ended;
+};
+#define MODEL_LEASES_MAX 4096u
+
+struct model {
+	struct model_key *keys; /* every key that was ever used, including deleted keys */
+	size_t n_keys, keys_capacity;
+	uint64_t n_there;
+	struct model_session *sessions; /* sorted from oldest to newest */
+	size_t n_sessions, sessions_capacity;
+	struct model_lease leases[MODEL_LEASES_MAX]; /* sorted from oldest to newest */
+	unsigned n_leases;
+	uint64_t lease_now, last_ms; /* the clock that leases expire by, and the timestamp of the last entry */
+	uint64_t index;		     /* log index of the entry being applied */
+	struct model_change *changes;
+	size_t n_changes, changes_capacity;
+};
+
+/* Finds or creates the key's record. The pointer is valid only until the next call. */
+struct model_key *model_find(struct model *model, const uint8_t *name, uint16_t size);
+void model_set(struct model *model, struct model_key *key, uint64_t revision, const uint8_t *value, uint32_t value_size,
+	       uint64_t deadline, uint64_t lease);
+void model_publish(struct model *model, const struct model_key *key, const uint8_t *message, uint32_t size);
+void model_remove(struct model *model, struct model_key *key, enum kv_event_kind why);
+void model_set_deadline(struct model *model, struct model_key *key, uint64_t deadline);
+
+/* model_steps.c */
+void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const struct kv_command *command,
+		    struct model_effect *effect);
+void model_expire(struct model *model, uint64_t time_ms);
+void model_move_deadlines(struct model *model, int64_t step_ms);
+void model_pass(struct model *model, uint64_t time_ms); /* advances the lease clock; called for every applied entry */
+void model_lease(struct model *model, uint64_t index, const struct kv_command *command, struct model_effect *effect);
+
+#endif

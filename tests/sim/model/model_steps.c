@@ -1,0 +1,558 @@
+/*
+ * Implements transactions, deadlines and leases in the reference model. It follows the specification in kv/store/commands/transaction.h, and was
+ * written independently of the store. Size limits and exponents are not modelled, because simulated clients never exercise them.
+ */
+#include "tests/sim/model/model_internal.h"
+
+#include "common/base/assert.h"
+#include "kv/store/limits.h"
+#include "kv/store/commands/number.h"
+#include "kv/store/commands/transaction.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define VALUE_MAX 65536u
+
+/* The state of a transaction while it executes. */
+struct run {
+	struct model *model;
+	uint64_t index, time_ms;
+	uint8_t *results;
+	size_t size;
+	uint64_t removed;
+	uint8_t last_status;
+};
+
+static bool equals(const struct model_key *key, const uint8_t *bytes, uint32_t size)
+{
+	return key->value_size == size && (size == 0 || memcmp(key->bytes, bytes, size) == 0);
+}
+
+static bool is_above(const struct model_key *key, int64_t limit)
+{
+	char text[32] = "", canonical[32];
+	if (key->value_size >= sizeof text)
+		return false;
+	memcpy(text, key->bytes, key->value_size);
+	long long number = strtoll(text, NULL, 10);
+	int size = snprintf(canonical, sizeof canonical, "%lld", number);
+	return equals(key, (const uint8_t *)canonical, (uint32_t)size) && number > limit;
+}
+
+static bool holds(const struct model_key *key, const struct kv_step *step)
+{
+	bool there = key->revision > 0;
+	if (!there && (step->condition & KV_OR_ABSENT) != 0)
+		return true;
+	switch ((enum kv_condition)(step->condition & ~KV_OR_ABSENT)) {
+	case KV_IF_ANY:
+		return true;
+	case KV_IF_ABSENT:
+		return !there;
+	case KV_IF_PRESENT:
+		return there;
+	case KV_IF_REVISION:
+		return key->revision == step->revision;
+	case KV_IF_UNCHANGED:
+		return key->revision == step->revision && (there ? key->deadline : 0) == step->wanted_deadline;
+	case KV_IF_EQUAL:
+		return there && equals(key, step->wanted, step->wanted_size);
+	case KV_IF_DIFFERENT:
+		return !there || !equals(key, step->wanted, step->wanted_size);
+	case KV_IF_BEGINS:
+		return there && key->value_size >= step->wanted_size &&
+		       (step->wanted_size == 0 || memcmp(key->bytes, step->wanted, step->wanted_size) == 0);
+	case KV_IF_DIGEST:
+		return there && model_hash(key->bytes, key->value_size) == step->revision;
+	case KV_IF_OTHER_DIGEST:
+		return !there || model_hash(key->bytes, key->value_size) != step->revision;
+	case KV_IF_LEASED:
+		return there && key->lease != 0 && key->lease == step->revision;
+	case KV_IF_ABOVE:
+		return there && is_above(key, (int64_t)step->revision);
+	}
+	return false;
+}
+
+/* Copies a value into the step's result. */
+static void give(struct run *run, struct kv_result *result, const uint8_t *value, uint32_t size)
+{
+	result->has_value = true;
+	result->value_size = size;
+	if (size > 0)
+		memcpy(run->results + run->size + KV_RESULT_HEADER_SIZE, value, size);
+}
+
+static uint64_t deadline_after(const struct run *run, const struct kv_step *step, uint64_t old)
+{
+	uint64_t from = step->deadline == KV_DEADLINE_LATER && old != 0 ? old : run->time_ms;
+	if (step->deadline == KV_DEADLINE_NONE)
+		return 0;
+	if (step->deadline == KV_DEADLINE_KEEP)
+		return old;
+	if (step->deadline == KV_DEADLINE_AT)
+		return step->time == 0 ? 1 : step->time; /* time 0 becomes 1, because a deadline of 0 means "no deadline" */
+	return from + step->time;
+}
+
+static uint64_t lease_of(const struct model_key *key)
+{
+	return key->revision > 0 ? key->lease : 0;
+}
+
+static struct model_lease *find_lease(struct model *model, uint64_t id)
+{
+	for (unsigned k = 0; k < model->n_leases; k++)
+		if (model->leases[k].id == id)
+			return &model->leases[k];
+	return NULL;
+}
+
+static uint8_t run_put(struct run *run, const struct kv_step *step, struct model_key *key, struct kv_result *result)
+{
+	uint64_t deadline = deadline_after(run, step, key->revision > 0 ? key->deadline : 0);
+	bool passed = step->deadline >= KV_DEADLINE_AT && deadline <= run->time_ms;
+	uint64_t lease = step->deadline == KV_DEADLINE_KEEP ? lease_of(key) : 0;
+	if ((step->flags & KV_STEP_LEASE) != 0) {
+		const struct model_lease *wanted = find_lease(run->model, step->lease);
+		lease = step->lease;
+		if (wanted == NULL || wanted->ended) {
+			result->has_value = false;
+			result->value_size = 0;
+			return KV_STEP_NOT_FOUND;
+		}
+	}
+	result->number = passed ? 0 : (int64_t)deadline;
+	if (!passed)
+		model_set(run->model, key, run->index, step->argument, step->argument_size, deadline, lease);
+	else if (key->revision > 0)
+		model_remove(run->model, key, KV_EVENT_DELETE);
+	return KV_STEP_OK;
+}
+
+static uint8_t run_expire(struct run *run, const struct kv_step *step, struct model_key *key, struct kv_result *result)
+{
+	uint64_t old = key->deadline, deadline = deadline_after(run, step, old);
+	bool later = old != 0 && (deadline == 0 || deadline > old),
+	     earlier = deadline != 0 && (old == 0 || deadline < old);
+	result->number = (int64_t)old;
+	if (((step->flags & KV_STEP_IF_NO_DEADLINE) != 0 && old != 0) ||
+	    ((step->flags & KV_STEP_IF_DEADLINE) != 0 && old == 0) ||
+	    ((step->flags & KV_STEP_IF_LATER) != 0 && !later) || ((step->flags & KV_STEP_IF_EARLIER) != 0 && !earlier))
+		return KV_STEP_MISMATCH;
+	bool passed = step->deadline >= KV_DEADLINE_AT && deadline <= run->time_ms;
+	result->number = passed ? 0 : (int64_t)deadline;
+	if (passed)
+		model_remove(run->model, key, KV_EVENT_DELETE);
+	else
+		model_set_deadline(run->model, key, deadline);
+	return KV_STEP_OK;
+}
+
+static uint8_t run_add(struct run *run, const struct kv_step *step, struct model_key *key, struct kv_result *result)
+{
+	char text[32] = "0", again[32];
+	if (key->revision > 0) {
+		if (key->value_size == 0 || key->value_size >= sizeof text)
+			return KV_STEP_NO_NUMBER;
+		memcpy(text, key->bytes, key->value_size);
+		text[key->value_size] = '\0';
+	}
+	long long number = strtoll(text, NULL, 10);
+	(void)snprintf(again, sizeof again, "%lld", number);
+	if (strcmp(text, again) != 0 || (key->revision > 0 && strlen(again) != key->value_size))
+		return KV_STEP_NO_NUMBER;
+	result->number = number + step->first; /* the sum cannot overflow, because simulated clients use small numbers */
+	int size = snprintf(text, sizeof text, "%" PRId64, result->number);
+	model_set(run->model, key, run->index, (const uint8_t *)text, (uint32_t)size,
+		  key->revision > 0 ? key->deadline : 0, lease_of(key));
+	return KV_STEP_OK;
+}
+
+static uint8_t run_write_at(struct run *run, const struct kv_step *step, struct model_key *key,
+			    struct kv_result *result)
+{
+	uint32_t size = key->revision > 0 ? key->value_size : 0;
+	uint32_t place = step->operation == KV_STEP_APPEND ? size : (uint32_t)step->first;
+	uint32_t end = place + step->argument_size;
+	result->number = size;
+	if (step->operation == KV_STEP_OVERWRITE && step->argument_size == 0)
+		return KV_STEP_OK;
+	uint8_t *value = calloc(1, VALUE_MAX);
+	raft_assert(value != NULL && end <= VALUE_MAX && size <= VALUE_MAX);
+	if (size > 0)
+		memcpy(value, key->bytes, size);
+	if (step->argument_size > 0)
+		memcpy(value + place, step->argument, step->argument_size);
+	result->number = end > size ? end : size;
+	model_set(run->model, key, run->index, value, (uint32_t)result->number, key->revision > 0 ? key->deadline : 0,
+		  lease_of(key));
+	free(value);
+	return KV_STEP_OK;
+}
+
+/* Executes COPY or MOVE. The caller has already looked up both keys, so model_find() will not reallocate the array. */
+static uint8_t run_copy(struct run *run, const struct kv_step *step)
+{
+	struct model_key *from = model_find(run->model, step->argument, (uint16_t)step->argument_size);
+	struct model_key *to = model_find(run->model, step->key, step->key_size);
+	if (from == to)
+		return KV_STEP_OK;
+	model_set(run->model, to, run->index, from->bytes, from->value_size, from->deadline, 0);
+	if (step->operation == KV_STEP_MOVE)
+		model_remove(run->model, from, KV_EVENT_DELETE);
+	return KV_STEP_OK;
+}
+
+static uint8_t run_part(struct run *run, const struct kv_step *step, const struct model_key *key,
+			struct kv_result *result)
+{
+	int64_t size = key->value_size;
+	int64_t first = step->first < 0 ? step->first + size : step->first;
+	int64_t last = step->last < 0 ? step->last + size : step->last;
+	if (first < 0)
+		first = 0;
+	if (last < 0)
+		last = 0;
+	if (last >= size)
+		last = size - 1;
+	bool empty = first > last || (step->first < 0 && step->last < 0 && step->first > step->last);
+	give(run, result, key->bytes + (empty ? 0 : first), empty ? 0 : (uint32_t)(last - first + 1));
+	return KV_STEP_OK;
+}
+
+static uint8_t run_there(struct run *run, const struct kv_step *step, struct model_key *key, struct kv_result *result)
+{
+	switch ((enum kv_step_operation)step->operation) {
+	case KV_STEP_GET:
+		result->number = (int64_t)key->deadline;
+		return KV_STEP_OK;
+	case KV_STEP_SIZE:
+		result->number = key->value_size;
+		return KV_STEP_OK;
+	case KV_STEP_PART:
+		return run_part(run, step, key, result);
+	case KV_STEP_DELETE:
+		model_remove(run->model, key, KV_EVENT_DELETE);
+		return KV_STEP_OK;
+	case KV_STEP_EXPIRE:
+		return run_expire(run, step, key, result);
+	case KV_STEP_CHECK:
+	case KV_STEP_PUT:
+	case KV_STEP_ADD:
+	case KV_STEP_ADD_DECIMAL:
+	case KV_STEP_APPEND:
+	case KV_STEP_OVERWRITE:
+	case KV_STEP_COPY:
+	case KV_STEP_MOVE:
+	case KV_STEP_CLEAR:
+	case KV_STEP_PUBLISH:
+	case KV_STEP_KEYS:
+		break;
+	}
+	abort(); /* not reached, because the caller itself executes the operations that also work on missing keys */
+}
+
+/* Decimal fractions are counted in their last place, 10^-17. */
+#define DECIMAL_ONE UINT64_C(100000000000000000)
+__extension__ static const __int128 decimal_end = (__int128)DECIMAL_ONE * DECIMAL_ONE * 1000;
+
+__extension__ static bool parse_decimal(const uint8_t *text, size_t size, __int128 *ret_number)
+{
+	__int128 number = 0;
+	uint64_t place = DECIMAL_ONE;
+	bool negative = size > 0 && text[0] == '-', has_point = false, has_digit = false;
+	for (size_t k = negative; k < size; k++) {
+		unsigned digit = text[k] - (unsigned)'0';
+		if (text[k] == '.' && !has_point) {
+			has_point = true;
+			continue;
+		}
+		if (digit > 9)
+			return false;
+		has_digit = true;
+		if (!has_point)
+			number = number * 10 + (__int128)digit * DECIMAL_ONE;
+		else
+			number += place == 1 ? digit >= 5 : digit * (place / 10); /* the 18th digit rounds */
+		place = has_point ? place / 10 : place;
+		if (number >= decimal_end)
+			return false;
+	}
+	*ret_number = negative ? -number : number;
+	return has_digit && size <= KV_DECIMAL_SIZE_MAX;
+}
+
+__extension__ static uint8_t run_add_decimal(struct run *run, const struct kv_step *step, struct model_key *key,
+					     struct kv_result *result)
+{
+	__int128 sum = 0, addend;
+	uint8_t text[KV_DECIMAL_TEXT_MAX];
+	uint8_t *end = text + sizeof text, *begin = end;
+	if ((key->revision > 0 && !parse_decimal(key->bytes, key->value_size, &sum)) ||
+	    !parse_decimal(step->argument, step->argument_size, &addend))
+		return KV_STEP_NO_NUMBER;
+	sum += addend;
+	__int128 rest = sum < 0 ? -sum : sum;
+	if (rest >= decimal_end)
+		return KV_STEP_OVERFLOW;
+	for (unsigned place = 0; rest > 0 || place <= 17; place++, rest /= 10) {
+		if (place == 17 && begin < end)
+			*--begin = '.';
+		if (place >= 17 || begin < end || rest % 10 != 0)
+			*--begin = (uint8_t)('0' + (rest % 10));
+	}
+	if (sum < 0)
+		*--begin = '-';
+	give(run, result, begin, (uint32_t)(end - begin));
+	model_set(run->model, key, run->index, begin, (uint32_t)(end - begin), key->revision > 0 ? key->deadline : 0,
+		  lease_of(key));
+	return KV_STEP_OK;
+}
+
+static uint8_t run_condition_held(struct run *run, const struct kv_step *step, struct model_key *key,
+				  struct kv_result *result)
+{
+	switch (step->operation) {
+	case KV_STEP_CHECK:
+		return KV_STEP_OK;
+	case KV_STEP_PUT:
+		return run_put(run, step, key, result);
+	case KV_STEP_ADD:
+		return run_add(run, step, key, result);
+	case KV_STEP_ADD_DECIMAL:
+		return run_add_decimal(run, step, key, result);
+	case KV_STEP_APPEND:
+	case KV_STEP_OVERWRITE:
+		return run_write_at(run, step, key, result);
+	case KV_STEP_COPY:
+	case KV_STEP_MOVE:
+		return run_copy(run, step);
+	default:
+		return key->revision > 0 ? run_there(run, step, key, result) : KV_STEP_NOT_FOUND;
+	}
+}
+
+static int compare_names(const struct model_key *a, const struct model_key *b)
+{
+	int order = memcmp(a->name, b->name, a->size < b->size ? a->size : b->size);
+	return order != 0 ? order : (int)a->size - (int)b->size;
+}
+
+/* Returns the smallest existing key that has the step's key as a prefix, or NULL. If `after` is not NULL, only keys greater than it
+ * count. */
+static struct model_key *first_with(struct model *model, const struct kv_step *step, const struct model_key *after)
+{
+	struct model_key *first = NULL;
+	for (size_t k = 0; k < model->n_keys; k++) {
+		struct model_key *key = &model->keys[k];
+		if (key->revision > 0 && key->size >= step->key_size &&
+		    (step->key_size == 0 || memcmp(key->name, step->key, step->key_size) == 0) &&
+		    (after == NULL || compare_names(key, after) > 0) &&
+		    (first == NULL || compare_names(key, first) < 0))
+			first = key;
+	}
+	return first;
+}
+
+static void run_clear(struct run *run, const struct kv_step *step, struct kv_result *result)
+{
+	struct model_key *key;
+	while ((key = first_with(run->model, step, NULL)) != NULL && result->number < step->first &&
+	       run->removed < KV_REMOVED_KEYS_MAX) {
+		model_remove(run->model, key, KV_EVENT_DELETE);
+		run->removed++;
+		result->number++;
+	}
+	result->more = key != NULL;
+}
+
+static void run_keys(struct run *run, const struct kv_step *step, struct kv_result *result)
+{
+	uint8_t *list = run->results + run->size + KV_RESULT_HEADER_SIZE;
+	const struct model_key *key =
+		step->argument_size > 0 ? model_find(run->model, step->argument, (uint16_t)step->argument_size) : NULL;
+	result->has_value = (step->flags & KV_STEP_VALUE) != 0;
+	while ((key = first_with(run->model, step, key)) != NULL &&
+	       (!result->has_value || result->number < step->first)) {
+		result->number++;
+		if (!result->has_value)
+			continue;
+		list[result->value_size++] = (uint8_t)key->size;
+		list[result->value_size++] = (uint8_t)(key->size >> 8);
+		memcpy(list + result->value_size, key->name, key->size);
+		result->value_size += key->size;
+	}
+	result->more = key != NULL;
+}
+
+static uint8_t run_step(struct run *run, const struct kv_step *step, struct kv_result *result)
+{
+	if ((step->flags & KV_STEP_THEN) != 0 && run->last_status == KV_STEP_MISMATCH)
+		return KV_STEP_MISMATCH;
+	if (step->operation == KV_STEP_PUBLISH) {
+		model_publish(run->model, model_find(run->model, step->key, step->key_size), step->argument,
+			      step->argument_size);
+		return KV_STEP_OK;
+	}
+	if (step->operation == KV_STEP_KEYS) {
+		run_keys(run, step, result);
+		return KV_STEP_OK;
+	}
+	if (step->operation == KV_STEP_CLEAR) {
+		run_clear(run, step, result);
+		return KV_STEP_OK;
+	}
+	bool copies = step->operation == KV_STEP_COPY || step->operation == KV_STEP_MOVE;
+	if (copies && model_find(run->model, step->argument, (uint16_t)step->argument_size)->revision == 0)
+		return KV_STEP_NOT_FOUND;
+	struct model_key *key = model_find(run->model, step->key, step->key_size);
+	if ((step->flags & KV_STEP_VALUE) != 0 && key->revision > 0)
+		give(run, result, key->bytes, key->value_size);
+	uint8_t status = KV_STEP_MISMATCH;
+	if (holds(key, step))
+		status = run_condition_held(run, step, key, result);
+	else if ((step->flags & KV_STEP_LEASE) != 0)
+		result->number = (int64_t)lease_of(key);
+	result->revision = model_find(run->model, step->key, step->key_size)->revision;
+	return status;
+}
+
+static void note_seen(struct model_seen *seen, const struct kv_step *step, const struct kv_result *result,
+		      const uint8_t *value)
+{
+	if ((step->operation != KV_STEP_GET && step->operation != KV_STEP_CHECK) || seen->n == MODEL_SEEN_MAX)
+		return;
+	seen->keys[seen->n].revision = result->revision;
+	if (result->value_size >= sizeof(uint64_t))
+		memcpy(&seen->keys[seen->n].value, value, sizeof(uint64_t));
+	seen->n++;
+}
+
+void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const struct kv_command *command,
+		    struct model_effect *effect)
+{
+	struct run run = {.model = model, .index = index, .time_ms = time_ms, .results = malloc(KV_RESULTS_SIZE_MAX)};
+	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
+	struct kv_step step;
+	raft_assert(run.results != NULL);
+	effect->reply = (struct kv_reply){.status = KV_DONE, .revision = index};
+	for (unsigned k = 0; k < 8; k++)
+		run.results[run.size++] = (uint8_t)(time_ms >> (8 * k));
+	for (int64_t number = 0; kv_steps_next(&steps, &step); number++) {
+		struct kv_result result = {.status = KV_STEP_OK};
+		result.status = run.last_status = run_step(&run, &step, &result);
+		if (step.operation == KV_STEP_CHECK && result.status == KV_STEP_OK)
+			continue;
+		if (step.operation == KV_STEP_CHECK)
+			result.number = number;
+		kv_result_encode(&result, run.results + run.size);
+		note_seen(&effect->seen, &step, &result, run.results + run.size + KV_RESULT_HEADER_SIZE);
+		run.size += KV_RESULT_HEADER_SIZE + result.value_size;
+		if (step.operation == KV_STEP_CHECK) {
+			effect->reply.status = KV_CHECK_FAILED;
+			effect->seen.failed = (unsigned)number;
+			break;
+		}
+	}
+	effect->changed = effect->reply.status == KV_DONE;
+	effect->results = model_hash(run.results, run.size);
+	free(run.results);
+}
+
+struct due {
+	struct model_key *key;
+};
+
+static int compare_due(const void *a, const void *b)
+{
+	const struct model_key *left = ((const struct due *)a)->key, *right = ((const struct due *)b)->key;
+	if (left->deadline != right->deadline)
+		return left->deadline < right->deadline ? -1 : 1;
+	return compare_names(left, right);
+}
+
+/* Removes each expired lease, after removing its keys in key order. Returns the number of keys and leases removed. */
+static size_t end_leases(struct model *model)
+{
+	size_t removed = 0;
+	for (unsigned k = 0; k < model->n_leases; k++)
+		model->leases[k].ended |= model->leases[k].ends <= model->lease_now;
+	for (unsigned k = 0; k < model->n_leases && removed < KV_REMOVED_KEYS_MAX;) {
+		struct model_key *first = NULL;
+		for (size_t n = 0; n < model->n_keys && model->leases[k].ended; n++) {
+			struct model_key *key = &model->keys[n];
+			if (key->revision > 0 && key->lease == model->leases[k].id &&
+			    (first == NULL || compare_names(key, first) < 0))
+				first = key;
+		}
+		if (!model->leases[k].ended) {
+			k++;
+			continue;
+		}
+		removed++;
+		if (first != NULL) {
+			model_remove(model, first, KV_EVENT_EXPIRE);
+			continue;
+		}
+		model->n_leases--;
+		memmove(&model->leases[k], &model->leases[k + 1], (model->n_leases - k) * sizeof model->leases[0]);
+	}
+	return removed;
+}
+
+void model_pass(struct model *model, uint64_t time_ms)
+{
+	if (time_ms > model->last_ms)
+		model->lease_now += time_ms - model->last_ms < 1000 ? time_ms - model->last_ms : 1000;
+	model->last_ms = time_ms;
+}
+
+void model_lease(struct model *model, uint64_t index, const struct kv_command *command, struct model_effect *effect)
+{
+	struct model_lease *lease = find_lease(model, command->expected);
+	uint64_t lasts_ms = kv_command_lease_ms(command);
+	effect->reply = (struct kv_reply){.status = KV_NOT_FOUND};
+	if (command->expected == 0 && model->n_leases < KV_LEASES_MAX) {
+		lease = &model->leases[model->n_leases++];
+		*lease = (struct model_lease){.id = index};
+	}
+	if (lease == NULL || lease->ended)
+		return;
+	lease->ends = model->lease_now + lasts_ms;
+	lease->ended = lasts_ms == 0;
+	effect->reply = (struct kv_reply){.status = KV_OK, .revision = lease->id};
+}
+
+void model_move_deadlines(struct model *model, int64_t step_ms)
+{
+	for (size_t k = 0; k < model->n_keys; k++) {
+		struct model_key *key = &model->keys[k];
+		if (key->revision == 0 || key->deadline == 0)
+			continue;
+		if (step_ms < 0 && key->deadline <= (uint64_t)-step_ms)
+			key->deadline = 1;
+		else if (step_ms > 0 && key->deadline + (uint64_t)step_ms > KV_TIME_MAX)
+			key->deadline = KV_TIME_MAX;
+		else
+			key->deadline += (uint64_t)step_ms;
+	}
+}
+
+void model_expire(struct model *model, uint64_t time_ms)
+{
+	struct due *due = calloc(model->n_keys + 1, sizeof *due);
+	size_t n = 0, ended = end_leases(model);
+	raft_assert(due != NULL);
+	for (size_t k = 0; k < model->n_keys; k++)
+		if (model->keys[k].revision > 0 && model->keys[k].deadline != 0 && model->keys[k].deadline <= time_ms)
+			due[n++].key = &model->keys[k];
+	if (n > 0)
+		qsort(due, n, sizeof *due, compare_due);
+	for (size_t k = 0; k < n && k + ended < KV_REMOVED_KEYS_MAX; k++)
+		model_remove(model, due[k].key, KV_EVENT_EXPIRE);
+	free(due);
+}

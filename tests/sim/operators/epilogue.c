@@ -1,0 +1,404 @@
+/*
+ * After a run an operator does something to the whole cluster: he recovers it, restores it, or gives members new addresses. The
+ * parameter `epilogue` says which. All of it happens to copies of the voters' directories, in the world of epilogue.h.
+ *
+ * Only a process with old data may stop, as removed. Each epilogue ends with a leader that stays and commits, and that all members follow.
+ */
+#include "tests/sim/operators/epilogue.h"
+
+#include "common/base/assert.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#define STREAM UINT64_C(0x7265636f76657279)
+#define SECOND UINT64_C(1000000)
+#define LOOK_US (10 * EPILOGUE_STEP_US)
+#define PATIENCE_US (100 * SECOND) /* a member that was told that its data are old stays silent for a minute */
+#define BESIDE_US (30 * SECOND)	   /* how long the members with old data run alongside the recovered member */
+#define LASTING_US (6 * SECOND)	   /* longer than a member tries one endpoint */
+
+static bool toss(struct world *world)
+{
+	return sim_random_below(&world->random, 2) == 0;
+}
+
+static struct process *any_process(struct world *world)
+{
+	return &world->processes[sim_random_below(&world->random, world->n_processes)];
+}
+
+static bool takes_part(const struct process *process)
+{
+	return process->replica != NULL && !process->is_former;
+}
+
+static void start_all(struct world *world)
+{
+	for (unsigned k = 0; k < world->n_processes; k++)
+		if (world->processes[k].replica == NULL)
+			process_start(&world->processes[k]);
+}
+
+static void stop_all(struct world *world)
+{
+	for (unsigned k = 0; k < world->n_processes; k++)
+		process_stop(&world->processes[k]);
+}
+
+/* All processes but one run for a while. If they are a majority, their term gets ahead of the term of that one. */
+static void elect_without(const struct process *absent)
+{
+	struct world *world = absent->world;
+	for (unsigned k = 0; k < world->n_processes; k++)
+		if (&world->processes[k] != absent)
+			process_start(&world->processes[k]);
+	world_run(world, 2 * SECOND);
+	stop_all(world);
+}
+
+/* Changes only the operator's file. No process and no log knows the address yet. */
+static void give_new_address(struct world *world, uint64_t id)
+{
+	struct raft_config_member member = *raft_config_find(&world->file, id);
+	(void)snprintf(member.peer_endpoint, sizeof member.peer_endpoint, "tcp://new-%u:7401", ++world->n_addresses);
+	bool is_set = raft_config_set(&world->file, &member);
+	raft_assert(is_set);
+}
+
+/* Starts a process with an empty directory and the id of `old`. If it gets a new address, `old` keeps running. */
+static struct process *replace(struct process *old, bool moves)
+{
+	if (moves)
+		give_new_address(old->world, old->id);
+	else
+		process_stop(old);
+	old->is_former = true;
+	struct process *process = world_add_process(old->world, old->id);
+	process_start(process);
+	return process;
+}
+
+/* What must hold ------------------------------------------------------------------------------------------ */
+
+static struct process *find_leader(struct world *world)
+{
+	for (struct process *process = world->processes; process < world->processes + world->n_processes; process++)
+		if (takes_part(process) && process_status(process).role == RAFT_LEADER)
+			return process;
+	return NULL;
+}
+
+/* True if all processes that take part are voters, have applied the entry, and have acknowledged it to the leader. */
+static bool all_follow(const struct process *leader, uint64_t index)
+{
+	const struct world *world = leader->world;
+	struct replicator_status leading = process_status(leader);
+	for (const struct process *process = world->processes; process < world->processes + world->n_processes;
+	     process++) {
+		if (!takes_part(process))
+			continue;
+		struct replicator_status status = process_status(process);
+		if (!status.voter || status.leader != leader->id || status.applied < index)
+			return false;
+		for (unsigned k = 0; k < leading.n_peers; k++)
+			if (leading.peers[k].id == process->id && leading.peers[k].match < index)
+				return false;
+	}
+	return true;
+}
+
+/* Waits for a leader that has stayed for lasting_us, and whose write has reached all. `when` is for the message of a failure. */
+static struct process *await_leader(struct world *world, uint64_t lasting_us, const char *when)
+{
+	uint64_t term = 0, since_us = 0, written = 0;
+	for (uint64_t end_us = world->now_us + PATIENCE_US; world->now_us < end_us; world_run(world, LOOK_US)) {
+		struct process *leader = find_leader(world);
+		if (leader == NULL)
+			continue;
+		if (process_status(leader).term != term) {
+			term = process_status(leader).term;
+			since_us = world->now_us;
+			written = 0;
+		}
+		if (written == 0 && process_propose(leader) == 0)
+			written = process_status(leader).last_index;
+		if (written != 0 && world->now_us >= since_us + lasting_us && all_follow(leader, written))
+			return leader;
+	}
+	sim_fail(world->sim, "epilogue: no lasting leader that all follow %s", when);
+}
+
+static void change(struct world *world, enum replicator_change_type type, uint64_t id)
+{
+	for (uint64_t end_us = world->now_us + PATIENCE_US; world->now_us < end_us; world_run(world, LOOK_US)) {
+		struct process *leader = find_leader(world);
+		if (leader != NULL && process_change(leader, type, id) == 0)
+			return;
+	}
+	sim_fail(world->sim, "epilogue: no leader takes a change of member %" PRIu64, id);
+}
+
+/* `raftctl recover`, while the other members come back with their old data --------------------------------- */
+
+/* The recovered member takes writes all the time, even if the others are a majority. */
+static void serve_beside(struct process *survivor)
+{
+	struct world *world = survivor->world;
+	for (uint64_t end_us = world->now_us + BESIDE_US; world->now_us < end_us;) {
+		uint64_t commit = process_status(survivor).commit;
+		int r = process_propose(survivor);
+		world_run(world, LOOK_US);
+		if (r != 0 || process_status(survivor).commit <= commit)
+			sim_fail(world->sim,
+				 "recovered member %" PRIu64 " does not take writes beside former members: %d",
+				 survivor->id, r);
+		if (replicator_failed_checks(survivor->replica) != 0)
+			sim_fail(world->sim, "recovered member %" PRIu64 " is not ready beside former members",
+				 survivor->id);
+	}
+}
+
+static void expect_refusals(struct world *world)
+{
+	for (struct process *process = world->processes; process < world->processes + world->n_processes; process++)
+		if (process->is_former && process->replica != NULL &&
+		    (!process_status(process).former || process_propose(process) == 0))
+			sim_fail(world->sim,
+				 "member %" PRIu64 " has the data from before a recovery, and does not know it",
+				 process->id);
+}
+
+/* A replacement misses a configuration, and returns while no leader can be elected. The former process with its id restarts and
+ * campaigns. The rejection of that campaign goes to the replacement, which must not take it for its removal. */
+static void campaign_beside_replacement(struct process *former, struct process *replacement, struct process *survivor)
+{
+	struct world *world = former->world;
+	process_stop(former);
+	process_stop(replacement);
+	change(world, REPLICATOR_MOVE, replacement->id);
+	world_run(world, SECOND);
+	for (unsigned k = 0; k < world->n_processes; k++)
+		world->processes[k].is_mute = &world->processes[k] != survivor && &world->processes[k] != former;
+	world_run(world, 3 * SECOND);
+	process_start(replacement);
+	process_start(former);
+	world_run(world, 4 * SECOND);
+	for (unsigned k = 0; k < world->n_processes; k++)
+		world->processes[k].is_mute = false;
+}
+
+static void recover(struct world *world)
+{
+	struct process *survivor = any_process(world), *outlived = NULL, *replacement = NULL;
+	unsigned n_old = world->n_processes;
+	bool moves = toss(world);
+	bool lists_others =
+		toss(world); /* otherwise the operator has removed the lost members from the survivor's file */
+	bool can_meet = lists_others || !moves;
+
+	if (moves)
+		give_new_address(world, survivor->id);
+	survivor->file = world->file;
+	if (!lists_others)
+		survivor->file = (struct raft_config){.level = RAFT_LEVEL_MIN,
+						      .n_members = 1,
+						      .members = {*raft_config_find(&world->file, survivor->id)}};
+	for (unsigned k = 0; k < n_old; k++)
+		world->processes[k].is_former = &world->processes[k] != survivor;
+	for (uint64_t n = sim_random_below(&world->random, 3); n > 0; n--)
+		elect_without(survivor);
+	process_recover(survivor);
+	process_start(survivor);
+	(void)await_leader(world, 0, "after a recovery");
+	if (can_meet) {
+		start_all(world);
+		serve_beside(survivor);
+		expect_refusals(world);
+	}
+	for (struct process *old = world->processes; old < world->processes + n_old; old++) {
+		if (old == survivor)
+			continue;
+		struct process *process = replace(old, toss(world));
+		change(world, REPLICATOR_ADD, old->id);
+		(void)await_leader(world, 0, "after a member was added to a recovered cluster");
+		if (old->replica != NULL) {
+			outlived = old;
+			replacement = process;
+		}
+	}
+	if (outlived != NULL && n_old >= 3)
+		campaign_beside_replacement(outlived, replacement, survivor);
+	(void)await_leader(world, LASTING_US, "beside former members");
+}
+
+/* `raftctl restore` ---------------------------------------------------------------------------------------- */
+
+/* Each other member starts with its old data, or empty at its old address, or empty at a new one while its old process runs too. The
+ * restored cluster cannot tell such old processes to give way, so the operator stops them after a while. */
+static void restore(struct world *world)
+{
+	struct process *first = any_process(world);
+	unsigned n_old = world->n_processes;
+
+	if (toss(world))
+		give_new_address(world, first->id);
+	for (struct process *old = world->processes; old < world->processes + n_old; old++) {
+		old->is_former = old != first && sim_random_below(&world->random, 4) == 0;
+		if (old->is_former)
+			give_new_address(world, old->id);
+		else if (old != first && sim_random_below(&world->random, 4) == 0)
+			copy_fini(&old->directory);
+	}
+	for (struct process *old = world->processes; old < world->processes + n_old; old++)
+		if (old->is_former)
+			(void)world_add_process(world, old->id);
+		else
+			old->file = world->file;
+	if (toss(world)) { /* the old cluster has a leader before the restored member starts */
+		for (struct process *old = world->processes; old < world->processes + n_old; old++)
+			if (old != first && old->directory.n_files > 0)
+				process_start(old);
+		world_run(world, 2 * SECOND);
+	}
+	process_restore(first);
+	start_all(world);
+	world_run(world, 3 * SECOND);
+	for (struct process *old = world->processes; old < world->processes + n_old; old++)
+		if (old->is_former)
+			process_stop(old);
+	if (process_status(await_leader(world, LASTING_US, "after a restore")).commit < RAFT_RECOVERY_GAP)
+		sim_fail(world->sim, "epilogue: the data from before a restore have won");
+}
+
+/* New addresses ------------------------------------------------------------------------------------------- */
+
+/* Some or all members get new addresses while all are down, and all files say so. At first only a bare majority starts, seconds apart.
+ * One of these lacks the newest entry, and so cannot be elected. */
+static void move_while_down(struct world *world)
+{
+	start_all(world);
+	struct process *leader = await_leader(world, 0, "after a restart");
+	unsigned n_voters = process_status(leader).n_voters;
+	struct process *behind = any_process(world);
+	if (behind != leader)
+		process_stop(behind);
+	(void)process_propose(leader);
+	world_run(world, LOOK_US);
+	stop_all(world);
+
+	bool all_move = toss(world);
+	for (unsigned k = 0; k < world->n_processes; k++)
+		if (all_move || toss(world))
+			give_new_address(world, world->processes[k].id);
+	for (unsigned k = 0; k < world->n_processes; k++)
+		world->processes[k].file = world->file;
+	struct process *next = behind;
+	for (unsigned k = 0; k <= n_voters / 2; k++) {
+		process_start(next);
+		next = next + 1 < world->processes + world->n_processes ? next + 1 : world->processes;
+		world_run(world, sim_random_below(&world->random, 8 * SECOND));
+	}
+	(void)await_leader(world, LASTING_US, "after members have moved while all were down");
+	/* If some have stayed, the leader may have been elected without a doubt of the log's addresses. So the operator corrects them. */
+	for (unsigned k = 0; k < world->n_processes && !all_move; k++)
+		change(world, REPLICATOR_MOVE, world->processes[k].id);
+	start_all(world);
+	(void)await_leader(world, LASTING_US, "after the last moved members have started");
+}
+
+/* While a member is down, another one moves, perhaps with a new directory, and becomes the leader. The first one returns with its old
+ * file. */
+static void move_while_away(struct world *world)
+{
+	start_all(world);
+	unsigned n_voters = process_status(await_leader(world, 0, "after a restart")).n_voters;
+	struct process *away = any_process(world);
+	struct process *moved = away == world->processes ? away + 1 : away - 1;
+	if (2 * (world->n_processes - 1) <= n_voters)
+		return;
+	process_stop(away);
+	(void)await_leader(world, 0, "after a member has stopped");
+	give_new_address(world, moved->id);
+	change(world, REPLICATOR_MOVE, moved->id);
+	world_run(world, LOOK_US);
+	process_stop(moved);
+	moved->file = world->file;
+	process_start(moved);
+	struct process *leader = await_leader(world, 0, "after a member has moved");
+	/* A new directory joins only if the other voters are a majority without the old one. */
+	if (2 * (world->n_processes - 2) > n_voters && toss(world)) {
+		moved = replace(moved, false);
+		leader = await_leader(world, 0, "after a moved member has got a new directory");
+	}
+	if (leader != moved && replicator_transfer(leader->replica, moved->id) == 0)
+		world_run(world, SECOND);
+	process_start(away);
+	(void)await_leader(world, LASTING_US, "after a member has returned to a leader that has moved");
+}
+
+/* The beginning ------------------------------------------------------------------------------------------- */
+
+static bool find_members(const struct sim *sim, struct raft_config *ret)
+{
+	for (unsigned k = 0; k < sim_members(sim); k++) {
+		struct replicator_status status;
+		uint64_t index;
+		if (!sim->members[k].up)
+			continue;
+		replicator_get_status(sim->members[k].replica, &status, sizeof status);
+		const struct raft_config *config = raft_config_in_force(sim->members[k].replica->core, &index);
+		if (status.role != RAFT_LEADER || config == NULL)
+			continue;
+		*ret = *config;
+		ret->keys = NULL; /* a configuration file contains no access keys */
+		ret->keys_size = 0;
+		return true;
+	}
+	return false;
+}
+
+static void put_file(void *arg, const char *name, const uint8_t *bytes, uint64_t size)
+{
+	(void)copy_put(arg, name, bytes, size);
+}
+
+/* Adds a process for each healthy voter. Returns true if these are a majority of the voters. */
+static bool copy_voters(struct world *world)
+{
+	unsigned n_voters = 0;
+	for (unsigned k = 0; k < world->file.n_members; k++) {
+		uint64_t id = world->file.members[k].id;
+		const struct sim_member *member = &world->sim->members[id - 1];
+		if (world->file.members[k].role != RAFT_MEMBER_VOTER)
+			continue;
+		n_voters++;
+		if (member->up && !sim_platter_excused(member->disk_files))
+			sim_platter_each(member->disk_files, put_file, &world_add_process(world, id)->directory);
+	}
+	return 2 * world->n_processes > n_voters;
+}
+
+void sim_epilogue(struct sim *sim)
+{
+	static void (*const epilogues[])(struct world *) = {[SIM_EPILOGUE_RECOVER] = recover,
+							    [SIM_EPILOGUE_RESTORE] = restore,
+							    [SIM_EPILOGUE_MOVE_WHILE_DOWN] = move_while_down,
+							    [SIM_EPILOGUE_MOVE_WHILE_AWAY] = move_while_away};
+	if (sim->plan.epilogue == SIM_EPILOGUE_NONE)
+		return;
+	struct world *world = calloc(1, sizeof *world);
+	raft_assert(world != NULL);
+	world->sim = sim;
+	world->random = (struct sim_random){sim->plan.seed ^ STREAM};
+	world->now_us = sim->now_us;
+	bool has_majority = find_members(sim, &world->file) && copy_voters(world);
+	if (world->n_processes >= 2 && (has_majority || sim->plan.epilogue <= SIM_EPILOGUE_RESTORE)) {
+		epilogues[sim->plan.epilogue](world);
+		sim->counts.epilogues++;
+	}
+	stop_all(world);
+	for (unsigned k = 0; k < world->n_processes; k++)
+		copy_fini(&world->processes[k].directory);
+	free(world);
+}

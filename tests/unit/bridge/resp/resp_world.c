@@ -1,0 +1,223 @@
+#include "tests/unit/bridge/resp/resp_world.h"
+
+#include "common/base/assert.h"
+#include "kv/protocol/facts.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static uint64_t get_time_us(void)
+{
+	return RESP_WORLD_TIME_MS * 1000;
+}
+
+static void get_facts(void *arg, struct resp_facts *ret_facts)
+{
+	(void)arg;
+	*ret_facts = (struct resp_facts){.connections = 1, .connections_max = 10, .accepted = 1, .uptime_s = 90};
+}
+
+/* Only the fixture's own connection may receive pushed messages. */
+static void push(void *arg, struct speaker *speaker, const void *bytes, size_t size)
+{
+	struct resp_world *world = arg;
+	struct output output = {.pool = &world->pool, .buffer = &world->out};
+	raft_assert(speaker == &world->speaker);
+	output_add(&output, bytes, size);
+}
+
+static void describe(void *arg, const struct speaker *speaker, struct resp_connection *ret_connection)
+{
+	const struct resp_world *world = arg;
+	(void)speaker;
+	*ret_connection = (struct resp_connection){.unread = world->out.capacity};
+}
+
+void resp_world_init(struct resp_world *world, const struct key_space *space)
+{
+	*world = (struct resp_world){.store = kv_store_new()};
+	world->resp = resp_new(&(struct resp_options){.pool = &world->pool,
+						      .time_us = get_time_us,
+						      .get_facts = get_facts,
+						      .push = push,
+						      .describe = describe,
+						      .arg = world,
+						      .password = ""});
+	raft_assert(world->store != NULL && world->resp != NULL);
+	world->speaker = (struct speaker){.codec = resp_codec(world->resp), .space = space, .may_flush = true};
+	world->asker = &world->speaker;
+	world->replies = &world->out;
+}
+
+void resp_world_fini(struct resp_world *world)
+{
+	world->speaker.codec->end(&world->speaker);
+	resp_free(world->resp);
+	kv_store_free(world->store);
+	buffer_release(&world->pool, &world->in);
+	buffer_release(&world->pool, &world->out);
+	pool_fini(&world->pool);
+}
+
+/* Answers -------------------------------------------------------------------------------------------------- */
+
+static void answer(struct resp_world *world, struct request *request, enum answer_kind kind, const uint8_t *data,
+		   size_t size)
+{
+	struct output output = {.pool = &world->pool, .buffer = world->replies};
+	request->answer = (uint8_t)kind;
+	request->number = world->index;
+	const struct answer written = request_answer(request, data, (uint32_t)size);
+	world->asker->codec->write(world->asker, &written, &output);
+	raft_assert(!output.failed);
+}
+
+static void answer_results(struct resp_world *world, struct request *request, const struct kv_reply *reply)
+{
+	struct kv_results results;
+	struct kv_result result;
+	if (request->repeats && kv_results_decode(reply->results, reply->results_size, &results) &&
+	    kv_results_next(&results, &result))
+		request->total = (uint64_t)result.number;
+	raft_assert(reply->status == KV_DONE || reply->status == KV_CHECK_FAILED);
+	answer(world, request, reply->status == KV_DONE ? ANSWER_RESULTS : ANSWER_CHECK_FAILED, reply->results,
+	       reply->results_size);
+}
+
+static void answer_status(struct resp_world *world, struct request *request)
+{
+	uint8_t data[KV_STATUS_SIZE];
+	struct kv_stats stats;
+	kv_store_stats(world->store, &stats);
+	raft_assert(request->type == STATUS_CALL_FACTS);
+	kv_status_encode(data, &(struct kv_member_status){.keys = stats.keys,
+							  .deadline_keys = stats.deadlines,
+							  .store_bytes = 5000,
+							  .store_max_bytes = 9000});
+	answer(world, request, ANSWER_TEXT, data, sizeof data);
+}
+
+static bool tell_event(void *arg, const struct kv_event *event)
+{
+	raft_assert(resp_changed(arg, event));
+	while (resp_get_wish(arg).backlog > 0)
+		(void)resp_deliver(arg, 1); /* pauses after every step */
+	return true;
+}
+
+/* Applies a write. Subscribers are notified before the writer gets its reply. */
+static void write_store(struct resp_world *world, struct request *request)
+{
+	struct kv_changes_reader reader;
+	if (world->mutes && request->operation == KV_TRANSACTION)
+		(void)kv_steps_mute(request->bytes, request->value_size);
+	struct kv_command command = {.operation = request->operation,
+				     .key = request->bytes,
+				     .key_size = request->key_size,
+				     .value = request->bytes + request->key_size,
+				     .value_size = request->value_size};
+	size_t size = kv_command_size(&command);
+	uint8_t *bytes = malloc(size);
+	raft_assert(bytes != NULL);
+	kv_command_encode(&command, bytes);
+	struct kv_reply reply = kv_store_apply(world->store, ++world->index, RESP_WORLD_TIME_MS, bytes, size);
+	if (resp_get_wish(world->resp).messages) {
+		kv_changes_read(world->store, world->index - 1, &reader);
+		(void)kv_changes_visit(&reader, world->index, bytes, size, tell_event, world->resp);
+	}
+	free(bytes);
+	if (request->operation == KV_TRANSACTION)
+		answer_results(world, request, &reply);
+	else
+		answer(world, request, reply.status == KV_OK ? ANSWER_OK : ANSWER_NOT_FOUND, NULL, 0);
+}
+
+static void read_range(struct resp_world *world, struct request *request)
+{
+	struct kv_range range;
+	struct kv_range_page page;
+	uint8_t *data = malloc(KV_RANGE_DATA_SIZE_MAX);
+	bool valid = kv_range_decode(request->bytes, request->asked_size, &range);
+	raft_assert(data != NULL && valid);
+	answer(world, request, ANSWER_PAGE, data, kv_range_read(world->store, &range, data, &page));
+	free(data);
+}
+
+static void read_store(struct resp_world *world, struct request *request)
+{
+	struct kv_value value;
+	if (request->type == KV_REQUEST_RANGE) {
+		read_range(world, request);
+		return;
+	}
+	if (request->type == KV_REQUEST_READ) {
+		struct kv_reply reply =
+			kv_store_read(world->store, RESP_WORLD_TIME_MS, request->bytes, request->asked_size);
+		answer_results(world, request, &reply);
+		return;
+	}
+	if (kv_store_get(world->store, request->bytes, request->key_size, &value))
+		answer(world, request, ANSWER_VALUE, value.data, value.size);
+	else
+		answer(world, request, ANSWER_NOT_FOUND, NULL, 0);
+}
+
+static void execute(struct resp_world *world, const struct request_call *call)
+{
+	struct request problem = {.kind = (uint8_t)call->kind, .answer = ANSWER_PROBLEM, .form = call->form};
+	if (!key_space_allows(world->asker->space, call, &problem.problem)) {
+		answer(world, &problem, ANSWER_PROBLEM, NULL, 0);
+		return;
+	}
+	struct request *request = request_new(&world->pool, call, world->asker->space);
+	raft_assert(request != NULL);
+	if (world->fails) {
+		request->problem = (struct line_problem){.error = world->problem, .text = "it failed"};
+		answer(world, request, ANSWER_PROBLEM, NULL, 0);
+	} else if (request->kind == REQUEST_STATUS) {
+		answer_status(world, request);
+	} else if (request->kind == REQUEST_WRITE) {
+		write_store(world, request);
+	} else {
+		read_store(world, request);
+	}
+	request_release(&world->pool, request);
+}
+
+/* Requests ------------------------------------------------------------------------------------------------- */
+
+/* Handles the next request in the input. Returns false if more bytes are needed. */
+static bool take_one(struct resp_world *world)
+{
+	struct output output = {.pool = &world->pool, .buffer = world->replies};
+	struct codec_input input;
+	input.taken = input.work = 0;
+	input.last = false;
+	int r = world->asker->codec->read(world->asker, world->in.bytes + world->in.at, world->in.len, &input);
+	raft_assert(input.taken <= world->in.len && r != CODEC_PROBLEM);
+	if (r == CODEC_WAIT) {
+		raft_assert((world->asker->busy || input.work > 0) && input.taken == 0);
+		world->asker->busy = false;
+		world->n_waits++;
+		return true;
+	}
+	raft_assert(r == CODEC_MORE || input.taken > 0 || input.last);
+	if (r == CODEC_CALL)
+		execute(world, &input.call);
+	else if (r == CODEC_ANSWERED)
+		output_add(&output, input.answer, input.answer_size);
+	world->in.at += (uint32_t)input.taken;
+	world->in.len -= (uint32_t)input.taken;
+	world->ended |= input.last;
+	return r != CODEC_MORE;
+}
+
+void resp_world_feed(struct resp_world *world, const void *bytes, size_t size)
+{
+	struct output input = {.pool = &world->pool, .buffer = &world->in};
+	output_add(&input, bytes, size);
+	while (world->in.len > 0 && !world->ended && take_one(world))
+		;
+	if (world->in.len == 0 || world->ended)
+		buffer_release(&world->pool, &world->in);
+}

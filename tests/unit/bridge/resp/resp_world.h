@@ -1,0 +1,36 @@
+/*
+ * Test fixture: the bridge's Redis codec with a single connection and an in-memory store that answers at once.
+ */
+#ifndef RAFT_KV_TESTS_UNIT_BRIDGE_RESP_RESP_WORLD_H
+#define RAFT_KV_TESTS_UNIT_BRIDGE_RESP_RESP_WORLD_H
+
+#include "kv/client/base/key_space.h"
+#include "kv/client/engine/request.h"
+#include "bridge/resp/resp.h"
+#include "kv/store/store.h"
+
+struct resp_world {
+	struct pool pool;
+	struct resp *resp;
+	struct speaker speaker;
+	struct kv_store *store;
+	uint64_t index;
+	struct buffer in;
+	struct buffer out;	 /* replies */
+	struct speaker *asker;	 /* the connection that sends requests; default: `speaker` */
+	struct buffer *replies;	 /* receives the replies to the requests that the test sends; default: `out` */
+	unsigned n_waits;	 /* counts requests that had to wait because the connection was busy */
+	bool ended;		 /* the codec has asked to close the connection */
+	enum line_error problem; /* the error that every request gets while `fails` is set */
+	bool fails;
+	bool mutes; /* PUBLISH is not replicated, as in a cluster of an older version */
+};
+
+void resp_world_init(struct resp_world *world, const struct key_space *space);
+void resp_world_fini(struct resp_world *world);
+/* Passes bytes to the codec as if a single read() had returned them. */
+void resp_world_feed(struct resp_world *world, const void *bytes, size_t size);
+
+#define RESP_WORLD_TIME_MS UINT64_C(1000000000000) /* the constant time that the test's store and codec see */
+
+#endif

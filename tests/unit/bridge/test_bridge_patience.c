@@ -1,0 +1,221 @@
+/* Tests the timeouts of requests that wait for each other or for a leader. Uses a real raft-bridge process. */
+#include "tests/unit/bridge/bridge_fixture.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+static int start(void **state)
+{
+	return fixture_start(state, "request_timeout_ms = 300\n");
+}
+
+static int start_a_little_patient(void **state)
+{
+	return fixture_start(state, "request_timeout_ms = 1000\n");
+}
+
+static int start_patient(void **state)
+{
+	return fixture_start(state, "request_timeout_ms = 3000\n");
+}
+
+static void say_pairs(struct fixture *f, int fd, unsigned n)
+{
+	for (unsigned k = 0; k < n; k++)
+		fixture_say(f, fd, "put a 1\nget a\n");
+}
+
+/* Connects a client, then leaves the cluster without a leader. */
+static int connect_and_depose(struct fixture *f, int64_t *ret_begin)
+{
+	int fd = fixture_connect(f);
+	fixture_say(f, fd, "put a 1\n");
+	fixture_expect(f, fd, "OK 2");
+	fixture_depose_all(f);
+	*ret_begin = fixture_now_ms();
+	return fd;
+}
+
+/* Reads and writes on a connection wait for each other, but their timeouts must not add up. */
+static void requests_that_wait_for_each_other_fail_together(void **state)
+{
+	struct fixture *f = *state;
+	int64_t begin;
+	int fd = connect_and_depose(f, &begin);
+	say_pairs(f, fd, 10);
+	for (unsigned k = 0; k < 20; k++)
+		fixture_expect_start(f, fd, "ERR no_quorum ");
+	assert_in_range(fixture_now_ms() - begin, 290, 3000); /* the 20 requests must time out together, not one after another */
+	fixture_elect(f, 0);
+	f->members[0].busy_every = 1;
+	begin = fixture_now_ms();
+	say_pairs(f, fd, 10);
+	for (unsigned k = 0; k < 10; k++) {
+		fixture_expect_start(f, fd, "ERR busy ");
+		fixture_expect(f, fd, "VALUE 2 1");
+	}
+	assert_in_range(fixture_now_ms() - begin, 290, 1500); /* the 10 refused writes must time out together, not one after another */
+	close(fd);
+}
+
+/* Requests that arrive while earlier requests wait for a leader must not get a second timeout period. */
+static void what_is_sent_meanwhile_fails_with_the_others(void **state)
+{
+	struct fixture *f = *state;
+	int64_t begin;
+	int fd = connect_and_depose(f, &begin);
+	say_pairs(f, fd, 1);
+	while (fixture_now_ms() < begin + 100)
+		fixture_pump(f, 5);
+	say_pairs(f, fd, 10);
+	for (unsigned k = 0; k < 22; k++)
+		fixture_expect_start(f, fd, "ERR no_quorum ");
+	assert_in_range(fixture_now_ms() - begin, 2900, 5500); /* all requests fail within a single timeout */
+	close(fd);
+}
+
+static void a_long_pipeline_that_gets_on_does_not_fail(void **state)
+{
+	struct fixture *f = *state;
+	int fd = fixture_connect(f);
+	fixture_say(f, fd, "put a 1\n");
+	fixture_expect(f, fd, "OK 2");
+	/* the member answers "busy" to every third write, which delays the later requests by some milliseconds */
+	f->members[0].busy_every = 3;
+	/* longer and longer pipelines, until one has outlasted the request timeout */
+	int64_t took_ms = 0;
+	for (unsigned n = 500; took_ms <= 1000; n *= 2) {
+		assert_true(n <= 4000);
+		int64_t begin = fixture_now_ms();
+		say_pairs(f, fd, n);
+		for (unsigned k = 0; k < n; k++) {
+			fixture_expect_start(f, fd, "OK ");
+			fixture_expect_start(f, fd, "VALUE ");
+		}
+		took_ms = fixture_now_ms() - begin;
+	}
+	close(fd);
+}
+
+static bool is_answered(int fd)
+{
+	char byte;
+	return recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 1;
+}
+
+/* Lets the fake members answer only every 20 ms, until the client has a reply. Returns the longest actual interval between answers, in
+ * ms. */
+static int64_t answer_slowly(struct fixture *f, int fd)
+{
+	int64_t longest = 0;
+	while (!is_answered(fd)) {
+		int64_t begin = fixture_now_ms();
+		(void)usleep(20000);
+		fixture_pump(f, 0);
+		int64_t took = fixture_now_ms() - begin;
+		longest = took > longest ? took : longest;
+	}
+	return longest;
+}
+
+/* The bridge must not retry a write so late that the answer cannot arrive before the timeout, because the write's outcome would then be
+ * unknown. */
+static void a_write_that_a_slow_leader_has_no_room_for_is_not_in_doubt(void **state)
+{
+	struct fixture *f = *state;
+	int fd = fixture_connect(f);
+	for (unsigned k = 0; k < 20; k++) {
+		f->members[0].busy_every = 0;
+		fixture_say(f, fd, "put a 1\n");
+		fixture_expect_start(f, fd, "OK ");
+		f->members[0].busy_every = 1;
+		fixture_say(f, fd, "put a 2\nput a 3\n");
+		/* an interval above 40 ms between answers means that the test machine was overloaded */
+		bool is_slower = answer_slowly(f, fd) > 40;
+		for (unsigned n = 0; n < 2; n++)
+			fixture_expect_start(f, fd, is_slower ? "ERR " : "ERR busy ");
+	}
+	close(fd);
+}
+
+/* A get is queued behind slow status requests while the cluster has no leader. A new leader answers another client before the bridge
+ * sends the get. The bridge must then give the get time to succeed, although the get has already waited long. */
+static void what_waited_without_a_leader_has_its_time_when_others_are_answered(void **state)
+{
+	enum { STATUSES = 6 }; /* the number of status requests; they run one after another and take 500 ms each */
+	struct fixture *f = *state;
+	int fd = fixture_connect(f), other = fixture_connect(f);
+	fixture_say(f, fd, "put a 1\n");
+	fixture_expect(f, fd, "OK 2");
+	f->members[2].silent = true;
+	for (unsigned k = 0; k < STATUSES; k++)
+		fixture_say(f, fd, "status\n");
+	fixture_say(f, fd, "get a\n");
+	fixture_depose_all(f);
+	fixture_say(f, other, "get a\n");
+	for (unsigned k = 0; k < (STATUSES - 1) * (FAKE_MEMBERS + 1); k++)
+		free(fixture_read_line(f, fd, NULL));
+	for (unsigned k = 0; k < 10; k++)
+		fixture_pump(f, 5);
+	f->members[0].answers_next = f->members[0].loses_next = 1;
+	fixture_elect(f, 0);
+	fixture_expect(f, other, "VALUE 2 1");
+	for (unsigned k = 0; k < FAKE_MEMBERS + 1; k++)
+		free(fixture_read_line(f, fd, NULL));
+	fixture_expect(f, fd, "VALUE 2 1");
+	assert_int_equal(f->members[0].loses_next, 0);
+	close(fd);
+	close(other);
+}
+
+static void pump_until(struct fixture *f, int64_t until)
+{
+	while (fixture_now_ms() < until)
+		fixture_pump(f, 5);
+}
+
+/* Redis clients retry quickly, so new requests must not delay the errors for earlier requests. The first client's errors must arrive
+ * before the second client's error. */
+static void a_client_that_keeps_sending_is_not_answered_later(void **state)
+{
+	struct fixture *f = *state;
+	int fd = fixture_connect(f), other = fixture_connect(f);
+	fixture_say(f, fd, "put a 1\nget a\n");
+	fixture_expect(f, fd, "OK 2");
+	fixture_expect(f, fd, "VALUE 2 1");
+	fixture_depose_all(f);
+	int64_t begin = fixture_now_ms();
+	fixture_say(f, fd, "get a\n");
+	pump_until(f, begin + 1000);
+	fixture_say(f, fd, "put a 2\n");
+	pump_until(f, begin + 1500);
+	fixture_say(f, other, "put b 1\n");
+	pump_until(f, begin + 2000);
+	fixture_say(f, fd, "get a\n");
+	fixture_expect_start(f, other, "ERR no_quorum ");
+	for (unsigned k = 0; k < 2; k++) {
+		assert_true(is_answered(fd));
+		fixture_expect_start(f, fd, "ERR no_quorum ");
+	}
+	close(fd);
+	close(other);
+}
+
+int main(void)
+{
+#define TEST(name, start) cmocka_unit_test_setup_teardown(name, start, fixture_stop)
+	const struct CMUnitTest tests[] = {
+		TEST(requests_that_wait_for_each_other_fail_together, start),
+		TEST(what_is_sent_meanwhile_fails_with_the_others, start_patient),
+		TEST(a_long_pipeline_that_gets_on_does_not_fail, start_a_little_patient),
+		TEST(a_write_that_a_slow_leader_has_no_room_for_is_not_in_doubt, start),
+		TEST(what_waited_without_a_leader_has_its_time_when_others_are_answered, start_patient),
+		TEST(a_client_that_keeps_sending_is_not_answered_later, start_patient),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

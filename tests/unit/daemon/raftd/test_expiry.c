@@ -1,0 +1,145 @@
+/*
+ * Tests when a leader proposes the removal of expired keys (daemon/raftd/requests/expiry.h).
+ */
+#include "daemon/raftd/requests/expiry.c"
+
+#include "common/base/role.h"
+#include "tests/unit/kv/store/kv_steps.h"
+
+static void add_keys(struct bench *bench, unsigned n, uint64_t after_ms)
+{
+	char key[16];
+
+	for (unsigned i = 0; i < n; i++) {
+		(void)snprintf(key, sizeof(key), "%llu-%u", (unsigned long long)after_ms, i);
+		(void)run(bench, STEP(KV_STEP_PUT, key, .deadline = KV_DEADLINE_AFTER, .time = after_ms));
+	}
+}
+
+static void only_a_leader_proposes_and_only_at_its_level(void **state)
+{
+	struct bench bench = bench_new();
+	struct expiry expiry = {0};
+	struct replicator_status status = {.role = RAFT_LEADER, .level = 3};
+
+	(void)state;
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == EXPIRY_NEVER);
+	add_keys(&bench, 1, 50);
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == NOW + 50);
+	status.level = 2;
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == EXPIRY_NEVER);
+	status = (struct replicator_status){.role = RAFT_FOLLOWER, .level = 3};
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == EXPIRY_NEVER);
+	bench_free(&bench);
+}
+
+static void the_next_command_follows_only_for_further_keys(void **state)
+{
+	struct bench bench = bench_new();
+	struct expiry expiry = {.more = EXPIRY_UNDER_WAY_MAX - 1};
+	const struct replicator_status status = {.role = RAFT_LEADER, .level = 3};
+
+	(void)state;
+	add_keys(&bench, KV_REMOVED_KEYS_MAX, 50);
+	expiry_proposed(&expiry, 0, NOW + 50);
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == EXPIRY_NEVER);
+	add_keys(&bench, 1, 60);
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == NOW + 60);
+	expiry_proposed(&expiry, 0, NOW + 60);
+	add_keys(&bench, KV_REMOVED_KEYS_MAX, 70);
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == NOW + 70);
+	while (expiry.under_way < EXPIRY_UNDER_WAY_MAX)
+		expiry_proposed(&expiry, 0, NOW + 70);
+	add_keys(&bench, EXPIRY_UNDER_WAY_MAX * KV_REMOVED_KEYS_MAX, 80);
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == EXPIRY_NEVER);
+	expiry_finished(&expiry, false);
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == NOW + 80);
+	while (expiry.under_way > 1)
+		expiry_finished(&expiry, false);
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == NOW + 60);
+	expiry_finished(&expiry, false);
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == NOW + 50);
+	bench_free(&bench);
+}
+
+static void one_command_at_a_time_while_clients_write(void **state)
+{
+	struct bench bench = bench_new();
+	struct expiry expiry = {0};
+	const struct replicator_status status = {.role = RAFT_LEADER, .level = 3};
+
+	(void)state;
+	add_keys(&bench, 3 * KV_REMOVED_KEYS_MAX, 50);
+	expiry_proposed(&expiry, 0, NOW + 50);
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == EXPIRY_NEVER);
+	expiry_finished(&expiry, false);
+	expiry_proposed(&expiry, 0, NOW + 50);
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == NOW + 50);
+	expiry_finished(&expiry, true);
+	expiry_proposed(&expiry, 0, NOW + 50);
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == EXPIRY_NEVER);
+	bench_free(&bench);
+}
+
+static void a_refused_command_is_proposed_again_a_little_later(void **state)
+{
+	struct bench bench = bench_new();
+	struct expiry expiry = {0};
+	const struct replicator_status status = {.role = RAFT_LEADER, .level = 3};
+
+	(void)state;
+	add_keys(&bench, 1, 50);
+	expiry_proposed(&expiry, REPLICATOR_E_BUSY, NOW + 50);
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) > NOW + 50);
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) < NOW + 1000);
+	expiry_proposed(&expiry, 0, NOW + 100);
+	expiry_finished(&expiry, false);
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == NOW + 50);
+	bench_free(&bench);
+}
+
+static void the_command_is_the_one_of_the_store(void **state)
+{
+	uint8_t bytes[EXPIRY_COMMAND_SIZE];
+	struct kv_command command;
+
+	(void)state;
+	expiry_encode(0, bytes);
+	assert_int_equal(kv_command_decode(bytes, sizeof(bytes), &command), KV_DECODE_OK);
+	assert_int_equal(command.operation, KV_EXPIRE);
+}
+
+static void the_leader_steps_only_forward_and_only_without_deadlines(void **state)
+{
+	struct bench bench = bench_new();
+	struct expiry expiry = {0};
+	struct replicator_status status = {.role = RAFT_LEADER, .level = 5, .time_ms = NOW, .majority_ahead_ms = 60000};
+
+	(void)state;
+	assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), 60000);
+	status.majority_ahead_ms = -60000;
+	assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), 0);
+	status.majority_ahead_ms = KV_TIME_TOLERANCE_MS;
+	assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), 0);
+	status.majority_ahead_ms = 60000;
+	add_keys(&bench, 1, 50);
+	assert_int_equal(expiry_step_ms(&expiry, &status, bench.store), 0);
+	/* a proposal an hour in the future simulates a clock that is then set back */
+	expiry_proposed(&expiry, REPLICATOR_E_BUSY, NOW + 3600000);
+	assert_true(expiry_due_ms(&expiry, &status, bench.store) == NOW + 50);
+	bench_free(&bench);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(only_a_leader_proposes_and_only_at_its_level),
+		cmocka_unit_test(the_leader_steps_only_forward_and_only_without_deadlines),
+		cmocka_unit_test(the_next_command_follows_only_for_further_keys),
+		cmocka_unit_test(one_command_at_a_time_while_clients_write),
+		cmocka_unit_test(a_refused_command_is_proposed_again_a_little_later),
+		cmocka_unit_test(the_command_is_the_one_of_the_store),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

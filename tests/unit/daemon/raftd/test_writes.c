@@ -1,0 +1,136 @@
+/*
+ * Tests which commands raftd proposes (daemon/raftd/requests/writes.h). The test is the replicator.
+ */
+#define replicator_propose count_proposals
+#define replicator_time_ms read_time_ms
+#include "daemon/raftd/requests/writes.c"
+
+#include "tests/unit/kv/store/kv_steps.h"
+
+static unsigned n_proposals;
+static int proposal_result;
+static uint64_t cluster_time_ms;
+
+int count_proposals(struct replicator *replicator, const struct replicator_command *commands, uint32_t n,
+		    uint64_t first_ticket)
+{
+	(void)replicator;
+	(void)commands;
+	(void)first_ticket;
+	n_proposals += n;
+	assert_true(n_proposals < 100); /* ends an endless loop */
+	return proposal_result;
+}
+
+uint64_t read_time_ms(struct replicator *replicator)
+{
+	(void)replicator;
+	return cluster_time_ms;
+}
+
+/* The process was stopped for a minute after it had read its status. To that old status, the pause after a refusal looks like a step
+ * back of the time, and does not count. */
+static void a_refusal_ends_the_turn_even_if_the_status_is_old(void **state)
+{
+	static struct writes writes;
+	static struct config config;
+	struct bench bench = bench_new();
+	struct member member = {
+		.config = &config, .store = bench.store, .status = {.role = RAFT_LEADER, .level = 5, .time_ms = NOW}};
+
+	(void)state;
+	(void)run(&bench, STEP(KV_STEP_PUT, "key", .deadline = KV_DEADLINE_AFTER, .time = 50));
+	assert_true(writes_init(&writes, &member, NULL));
+	n_proposals = 0;
+	proposal_result = REPLICATOR_E_BUSY;
+	cluster_time_ms = NOW + 60000;
+	assert_int_equal(writes_tend(&writes), 0);
+	assert_int_equal(n_proposals, 1);
+
+	member.status.time_ms = cluster_time_ms;
+	uint64_t wait_us = writes_tend(&writes);
+	assert_in_range(wait_us, 1, 1000000);
+	assert_int_equal(n_proposals, 1);
+	cluster_time_ms += wait_us / 1000;
+	assert_int_equal(writes_tend(&writes), 0);
+	assert_int_equal(n_proposals, 2);
+	writes_fini(&writes);
+	bench_free(&bench);
+}
+
+#define N_STEPS 4000U
+#define TRANSACTIONS_IN_FRAME 16U /* The leader visits each step twice, so this many transactions reach FRAME_VISITS_MAX. */
+
+/* Hands a transaction of `n_steps` gets to the leader, as the next request of the current frame. */
+static void take_transaction(struct writes *writes, struct client *client, uint64_t id, unsigned n_steps)
+{
+	static struct kv_step steps[N_STEPS];
+	static uint8_t body[KV_FRAME_SIZE_MAX];
+	size_t size;
+	for (unsigned k = 0; k < n_steps; k++)
+		steps[k] = STEP(KV_STEP_GET, "key");
+	uint8_t *bytes = encode_steps(steps, n_steps, &size);
+	const struct kv_command command = {.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size};
+	kv_command_encode(&command, body);
+	free(bytes);
+	writes_take(writes, client,
+		    &(struct kv_frame_item){.id = id, .body = body, .size = (uint32_t)kv_command_size(&command)});
+}
+
+/* Expects that the client's only replies are "busy" for the requests from first_id to last_id. */
+static void expect_busy(struct client *client, uint64_t first_id, uint64_t last_id)
+{
+	struct kv_frame_reader reader;
+	struct kv_frame_item item = {0};
+	struct kv_answer_body answer = {0};
+	assert_true(client->frame.len > 0);
+	kv_frame_finish(&client->frame, KV_FRAME_REPLIES, 1);
+	assert_int_equal(kv_frame_read(client->frame.buf, client->frame.len, KV_FRAME_REPLIES, 1, &reader), KV_FRAME_OK);
+	for (uint64_t id = first_id; id <= last_id; id++) {
+		assert_true(kv_frame_next(&reader, &item) && kv_reply_decode(item.body, item.size, &answer));
+		assert_int_equal(item.id, id);
+		assert_int_equal(answer.answer, KV_ANSWER_BUSY);
+	}
+	assert_false(kv_frame_next(&reader, &item));
+}
+
+static void writes_beyond_the_visits_of_a_frame_are_told_busy(void **state)
+{
+	static struct writes writes;
+	static struct config config;
+	static struct clients clients;
+	struct bench bench = bench_new();
+	struct member member = {.config = &config, .store = bench.store, .status = {.role = RAFT_LEADER, .level = 5}};
+	const struct limit limit = {.store_max = UINT32_MAX};
+	uint64_t id = 0;
+
+	(void)state;
+	n_proposals = 0;
+	proposal_result = 0;
+	clients_init(&clients, &member, 0);
+	struct client *client = clients_find(&clients, 1);
+	assert_true(writes_init(&writes, &member, &limit));
+	while (id < TRANSACTIONS_IN_FRAME)
+		take_transaction(&writes, client, ++id, N_STEPS);
+	take_transaction(&writes, client, ++id, 1); /* A single step is cheap, and still accepted. */
+	take_transaction(&writes, client, ++id, 2);
+	take_transaction(&writes, client, ++id, 1); /* It must not overtake the refused transaction. */
+	writes_end_frame(&writes);
+	assert_int_equal(n_proposals, TRANSACTIONS_IN_FRAME + 1);
+
+	take_transaction(&writes, client, id + 1, N_STEPS); /* The next frame has visits of its own. */
+	writes_end_frame(&writes);
+	assert_int_equal(n_proposals, TRANSACTIONS_IN_FRAME + 2);
+	expect_busy(client, id - 1, id);
+	writes_fini(&writes);
+	clients_fini(&clients);
+	bench_free(&bench);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {cmocka_unit_test(a_refusal_ends_the_turn_even_if_the_status_is_old),
+					   cmocka_unit_test(writes_beyond_the_visits_of_a_frame_are_told_busy)};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,391 @@
+/*
+ * Tests the timestamps of log entries in clusters whose members have wrong wall clocks.
+ */
+#include "tests/unit/daemon/replicator/replica_cluster.h"
+
+#include <errno.h>
+
+#define HOUR_MS 3600000
+#define WRONG_MS (80ll * 365 * 24 * HOUR_MS) /* an offset that puts a wall clock into the next century */
+
+static struct replica_cluster *start_at(unsigned level_max)
+{
+	struct replica_cluster *cluster = cluster_new(3);
+	for (unsigned id = 1; id <= 3; id++)
+		cluster_node(cluster, id)->level_max = level_max;
+	cluster_start_all(cluster);
+	assert_true(cluster_elect(cluster) != 0);
+	cluster_run_ms(cluster, 2000);
+	return cluster;
+}
+
+/* Writes an entry, and returns how far its timestamp is ahead of the true time. */
+static int64_t ahead_ms(struct replica_cluster *cluster)
+{
+	unsigned leader = cluster_leader(cluster);
+	uint64_t now_ms = cluster_right_ms(cluster);
+	cluster_write(cluster, leader, 1, 10);
+	return (int64_t)(cluster_node(cluster, leader)->last_time_ms - now_ms);
+}
+
+static void kill_leader(struct replica_cluster *cluster)
+{
+	unsigned leader = cluster_leader(cluster);
+	cluster_kill(cluster, leader);
+	assert_true(cluster_elect(cluster) != 0);
+	assert_int_equal(cluster_start(cluster, leader), 0);
+	cluster_run_ms(cluster, 500);
+}
+
+static void wall_clock_of_a_leader_does_not_count(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = start_at(3);
+	cluster_node(cluster, cluster_leader(cluster))->wall_offset_ms = WRONG_MS;
+	assert_in_range(ahead_ms(cluster) + 1000, 0, 2000);
+	for (unsigned id = 1; id <= 3; id++)
+		cluster_node(cluster, id)->wall_offset_ms = id % 2 == 0 ? -HOUR_MS : WRONG_MS;
+	for (unsigned k = 0; k < 3; k++) {
+		cluster_run_ms(cluster, 3000); /* no entries are written meanwhile, so only heartbeats carry the cluster's time */
+		kill_leader(cluster);
+		assert_in_range(ahead_ms(cluster) + 1000, 0, 2000);
+	}
+	cluster_free(cluster);
+}
+
+/* A delayed append with an old time arrives after the leader has died, so no later append corrects it. */
+static void an_old_append_does_not_set_the_clock_back(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = start_at(3);
+	unsigned leader = cluster_leader(cluster);
+	struct wire_message old = {.type = WIRE_APPEND, .from = leader, .term = cluster_status(cluster, leader).term};
+	old.from_incarnation = cluster_status(cluster, leader).incarnation;
+	old.append.round = 1;
+	old.append.time_ms = cluster_right_ms(cluster);
+	cluster_run_ms(cluster, 20000);
+	cluster_kill(cluster, leader);
+	for (unsigned id = 1; id <= 3; id++) {
+		old.to = id;
+		if (id != leader)
+			cluster_arrives(cluster, old);
+	}
+	assert_true(cluster_elect(cluster) != 0);
+	assert_in_range(ahead_ms(cluster) + 1000, 0, 2000);
+	cluster_free(cluster);
+}
+
+/* After all members restart, the cluster's time is the later of the wall clock and the last entry's timestamp. */
+static void after_a_restart_of_all_the_wall_clock_counts_if_it_is_later(void **state)
+{
+	(void)state;
+	for (int k = 0; k < 2; k++) {
+		struct replica_cluster *cluster = start_at(3);
+		assert_in_range(ahead_ms(cluster) + 1000, 0, 2000);
+		for (unsigned id = 1; id <= 3; id++) {
+			cluster_kill(cluster, id);
+			cluster_node(cluster, id)->wall_offset_ms = k == 0 ? HOUR_MS : -HOUR_MS;
+		}
+		cluster_start_all(cluster);
+		assert_true(cluster_elect(cluster) != 0);
+		assert_in_range(ahead_ms(cluster) + (k == 0 ? 0 : HOUR_MS), HOUR_MS - 3000, HOUR_MS + 1000);
+		cluster_free(cluster);
+	}
+}
+
+/* At feature level 2, a clock that is wrong only briefly moves the cluster's time forward permanently. Raising the level to 3 resets the
+ * time. */
+static void level_3_sets_the_clock_anew(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = start_at(2);
+	struct node *leader = cluster_node(cluster, cluster_leader(cluster));
+	leader->wall_offset_ms = WRONG_MS;
+	cluster_run_ms(cluster, 1);
+	assert_true(ahead_ms(cluster) > WRONG_MS - 1000);
+	leader->wall_offset_ms = 0;
+	cluster_run_ms(cluster, 1);
+	assert_true(ahead_ms(cluster) > WRONG_MS - 10000);
+	for (unsigned id = 1; id <= 3; id++) {
+		cluster_kill(cluster, id);
+		cluster_node(cluster, id)->level_max = 3;
+		assert_int_equal(cluster_start(cluster, id), 0);
+		cluster_run_ms(cluster, 4000);
+	}
+	assert_int_equal(cluster_status(cluster, 1).level, 3);
+	for (unsigned k = 0; k < 3; k++) {
+		assert_in_range(ahead_ms(cluster) + 1000, 0, 2000);
+		kill_leader(cluster);
+	}
+	cluster_free(cluster);
+}
+
+/* Feature level 5 and later ------------------------------------------------------------------------------ */
+
+static void set_clocks(struct replica_cluster *cluster, int64_t first_ms, int64_t second_ms, int64_t third_ms)
+{
+	cluster_node(cluster, 1)->wall_offset_ms = first_ms;
+	cluster_node(cluster, 2)->wall_offset_ms = second_ms;
+	cluster_node(cluster, 3)->wall_offset_ms = third_ms;
+}
+
+/* Waits until the leader accepts commands, then asserts that its time is `expected_ms` ahead of the true time. */
+static void expect_ahead(struct replica_cluster *cluster, int64_t expected_ms)
+{
+	for (unsigned ms = 0; ms < 5000; ms++) {
+		if (cluster_leader(cluster) != 0 && cluster_status(cluster, cluster_leader(cluster)).time_ms != 0)
+			break;
+		cluster_run_ms(cluster, 1);
+	}
+	assert_in_range(ahead_ms(cluster) - expected_ms + 1000, 0, 2000);
+}
+
+static void kill_all(struct replica_cluster *cluster)
+{
+	for (unsigned id = 1; id <= cluster->n; id++)
+		cluster_kill(cluster, id);
+}
+
+static void the_founder_does_not_decide(void **state)
+{
+	(void)state;
+	for (int k = 0; k < 2; k++) {
+		struct replica_cluster *cluster = cluster_new(3);
+		set_clocks(cluster, k == 0 ? WRONG_MS : -HOUR_MS, 0, 0);
+		cluster_start_all(cluster);
+		expect_ahead(cluster, 0);
+		cluster_free(cluster);
+	}
+}
+
+/* After all members restart, the cluster's time must be correct whichever member is elected. So it must also have advanced during the
+ * outage. */
+static void after_a_restart_of_all_a_majority_decides(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = start_at(0);
+	for (unsigned k = 0; k < 6; k++) {
+		kill_all(cluster);
+		cluster_run_ms(cluster, 5000);
+		set_clocks(cluster, 0, 0, 0);
+		cluster_node(cluster, 1 + k % 3)->wall_offset_ms = WRONG_MS;
+		cluster_node(cluster, 1 + (k + 1 + k / 3) % 3)->wall_offset_ms = -HOUR_MS;
+		cluster_start_all(cluster);
+		expect_ahead(cluster, 0);
+	}
+	cluster_free(cluster);
+}
+
+static void two_wrong_clocks_of_the_three_that_run_are_no_majority_of_five(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = cluster_led_by_first(5);
+	kill_all(cluster);
+	set_clocks(cluster, WRONG_MS, WRONG_MS, 0);
+	for (unsigned id = 1; id <= 3; id++)
+		assert_int_equal(cluster_start(cluster, id), 0);
+	expect_ahead(cluster, 0);
+	set_clocks(cluster, -HOUR_MS, -HOUR_MS, 0);
+	cluster_run_ms(cluster, 5000);
+	assert_in_range(cluster_status(cluster, cluster_leader(cluster)).majority_ahead_ms + 100, 0, 200);
+	cluster_free(cluster);
+}
+
+/* A leader refuses writes until it knows the cluster's time. Otherwise a key written meanwhile would expire as soon as the time jumps
+ * forward. */
+static void a_leader_without_the_time_takes_no_commands(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = start_at(0);
+	kill_all(cluster);
+	cluster->distance_ms = 5;
+	cluster_start_all(cluster);
+	while (cluster_leader(cluster) == 0)
+		cluster_run_ms(cluster, 1);
+	assert_int_equal(cluster_propose(cluster, cluster_leader(cluster), 1, 10), REPLICATOR_E_BUSY);
+	expect_ahead(cluster, 0);
+	cluster_free(cluster);
+}
+
+/* All wall clocks jump forward by an hour. The cluster's time must not follow, because only an operator knows whether that hour really
+ * passed. */
+static void a_restarted_leader_goes_on_with_the_time_that_another_member_knows(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = start_at(0);
+	set_clocks(cluster, HOUR_MS, HOUR_MS, HOUR_MS);
+	cluster_kill(cluster, 3);
+	cluster_run_ms(cluster, 5000);
+	cluster_node(cluster, 2)->cut = true; /* only member 1 gets the next entry, so only member 1 can win the election */
+	assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
+	cluster_run_ms(cluster, 20);
+	cluster_kill(cluster, 1);
+	/* Member 1 restarts soon, because member 2 would forget the cluster's time on receiving an entry that is over 2 s old. */
+	cluster_run_ms(cluster, 500);
+	assert_int_equal(cluster_start(cluster, 1), 0);
+	cluster_node(cluster, 2)->cut = false;
+	expect_ahead(cluster, 0);
+	assert_int_equal(cluster_leader(cluster), 1);
+	cluster_free(cluster);
+}
+
+/* A follower reports a time an hour ahead, as if its monotonic clock had jumped during a suspend. */
+static void the_time_that_one_member_knows_does_not_pass_the_clocks(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = start_at(0);
+	kill_all(cluster);
+	cluster->distance_ms = 5;
+	assert_int_equal(cluster_start(cluster, 1), 0);
+	assert_int_equal(cluster_start(cluster, 2), 0);
+	for (unsigned ms = 0; ms < 5000; ms++) {
+		cluster_run_ms(cluster, 1);
+		unsigned leader = cluster_leader(cluster);
+		if (leader != 0 && cluster_status(cluster, leader).time_ms != 0)
+			break;
+		for (struct frame *frame = leader != 0 ? cluster_node(cluster, leader)->inbox : NULL; frame != NULL;
+		     frame = frame->next) {
+			struct wire_message answer;
+			if (wire_decode(frame->bytes, frame->len, NULL, 0, &answer) != WIRE_OK ||
+			    answer.type != WIRE_CLOCK_ANSWER)
+				continue;
+			answer.clock_answer.time_ms = cluster_right_ms(cluster) + HOUR_MS;
+			wire_encode(&answer, frame->bytes);
+		}
+	}
+	expect_ahead(cluster, 0);
+	cluster_free(cluster);
+}
+
+static void decades_since_1970_have_not_passed(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = cluster_new(3);
+	int64_t unset_ms = 1000 - (int64_t)cluster_right_ms(cluster);
+	set_clocks(cluster, unset_ms, unset_ms, unset_ms);
+	cluster_start_all(cluster);
+	assert_true(cluster_elect(cluster) != 0);
+	expect_ahead(cluster, unset_ms);
+	kill_all(cluster);
+	set_clocks(cluster, 0, 0, 0);
+	cluster_start_all(cluster);
+	expect_ahead(cluster, unset_ms);
+	assert_true(cluster_status(cluster, cluster_leader(cluster)).majority_ahead_ms > -unset_ms - 2000);
+	cluster_free(cluster);
+}
+
+static void the_time_follows_a_majority_by_a_thousandth(void **state)
+{
+	(void)state;
+	static const struct {
+		int64_t first_ms, second_ms, gained_ms;
+	} cases[] = {
+		{HOUR_MS, HOUR_MS, 40}, {-HOUR_MS, -HOUR_MS, -40}, {15, 15, 15}, {HOUR_MS, 0, 0}, {0, -HOUR_MS, 0}};
+	for (size_t k = 0; k < sizeof cases / sizeof cases[0]; k++) {
+		struct replica_cluster *cluster = start_at(0);
+		int64_t before_ms = ahead_ms(cluster);
+		set_clocks(cluster, cases[k].first_ms, cases[k].second_ms, 0);
+		cluster_run_ms(cluster, 41000);
+		assert_in_range(ahead_ms(cluster) - before_ms - cases[k].gained_ms + 3, 0, 6);
+		cluster_free(cluster);
+	}
+}
+
+static int step(struct replica_cluster *cluster, unsigned id, int64_t step_ms)
+{
+	const struct replicator_command command = {(const uint8_t *)"step", 4};
+	return replicator_step_time(cluster_node(cluster, id)->replica, step_ms, &command, cluster->next_ticket++);
+}
+
+/* After 20 s without entries, the leader sets the cluster's time back by only 10 s, so the log's timestamps still increase. The leader
+ * then dies before it announces the new time. */
+static void a_step_back_is_not_undone_by_the_next_leader(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = start_at(0);
+	set_clocks(cluster, -10000, -10000, -10000);
+	cluster_run_ms(cluster, 20000);
+	assert_int_equal(step(cluster, 1, -10000), 0);
+	cluster_kill(cluster, 1);
+	expect_ahead(cluster, -10000);
+	cluster_free(cluster);
+}
+
+/* The followers get heartbeats but never the entry that changes the time, so their time must stay unchanged. */
+static void a_step_that_is_lost_leaves_no_trace(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = start_at(0);
+	cluster_node(cluster, 2)->deaf = cluster_node(cluster, 3)->deaf = true;
+	assert_int_equal(step(cluster, 1, HOUR_MS), 0);
+	cluster_run_ms(cluster, 120);
+	cluster_kill(cluster, 1);
+	for (unsigned id = 2; id <= 3; id++) {
+		struct node *node = cluster_node(cluster, id);
+		for (struct frame *frame = node->inbox; frame != NULL; frame = frame->next)
+			if (memmem(frame->bytes, frame->len, "step", 4) != NULL)
+				frame->bytes[0] ^= 1;
+		node->deaf = false;
+	}
+	cluster_run_ms(cluster, 10);
+	expect_ahead(cluster, 0);
+	cluster_free(cluster);
+}
+
+static void a_step_needs_level_5_and_a_date(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = start_at(4);
+	assert_int_equal(step(cluster, 1, HOUR_MS), REPLICATOR_E_LEVEL);
+	cluster_free(cluster);
+	cluster = start_at(0);
+	assert_int_equal(step(cluster, 2, HOUR_MS), REPLICATOR_E_NOT_LEADER);
+	assert_int_equal(step(cluster, 1, -WRONG_MS), -EINVAL);
+	assert_int_equal(step(cluster, 1, INT64_MAX), -EINVAL);
+	expect_ahead(cluster, 0);
+	cluster_free(cluster);
+}
+
+/* Only member 1 is upgraded, and it wins the election because no other member has the newest entry. It must use its own wall clock,
+ * because members of the older version cannot be asked for theirs. */
+static void among_older_members_a_leader_goes_by_its_own_clock(void **state)
+{
+	(void)state;
+	struct replica_cluster *cluster = start_at(4);
+	cluster_kill(cluster, 2);
+	cluster_kill(cluster, 3);
+	assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
+	cluster_run_ms(cluster, 20);
+	cluster_kill(cluster, 1);
+	cluster_run_ms(cluster, 5000);
+	cluster_node(cluster, 1)->level_max = 0;
+	assert_int_equal(cluster_start(cluster, 1), 0);
+	assert_int_equal(cluster_start(cluster, 2), 0);
+	expect_ahead(cluster, 0);
+	assert_int_equal(cluster_leader(cluster), 1);
+	assert_int_equal(cluster_status(cluster, 2).bad_frames, 0);
+	cluster_free(cluster);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(wall_clock_of_a_leader_does_not_count),
+		cmocka_unit_test(an_old_append_does_not_set_the_clock_back),
+		cmocka_unit_test(after_a_restart_of_all_the_wall_clock_counts_if_it_is_later),
+		cmocka_unit_test(level_3_sets_the_clock_anew),
+		cmocka_unit_test(the_founder_does_not_decide),
+		cmocka_unit_test(after_a_restart_of_all_a_majority_decides),
+		cmocka_unit_test(two_wrong_clocks_of_the_three_that_run_are_no_majority_of_five),
+		cmocka_unit_test(a_leader_without_the_time_takes_no_commands),
+		cmocka_unit_test(a_restarted_leader_goes_on_with_the_time_that_another_member_knows),
+		cmocka_unit_test(the_time_that_one_member_knows_does_not_pass_the_clocks),
+		cmocka_unit_test(decades_since_1970_have_not_passed),
+		cmocka_unit_test(the_time_follows_a_majority_by_a_thousandth),
+		cmocka_unit_test(a_step_back_is_not_undone_by_the_next_leader),
+		cmocka_unit_test(a_step_that_is_lost_leaves_no_trace),
+		cmocka_unit_test(a_step_needs_level_5_and_a_date),
+		cmocka_unit_test(among_older_members_a_leader_goes_by_its_own_clock),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

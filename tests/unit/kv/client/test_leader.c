@@ -1,0 +1,141 @@
+/* Tests the client's search for the leader: which members are asked, how often, and which answer is believed. */
+#include "kv/client/engine/members.c"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#define MEMBERS 4u
+
+static unsigned n_sent[MEMBERS];
+
+static int on_connect(void *arg, unsigned member, uint64_t id, const char *endpoint)
+{
+	(void)arg, (void)member, (void)id, (void)endpoint;
+	return 0;
+}
+
+static void on_disconnect(void *arg, unsigned member)
+{
+	(void)arg, (void)member;
+}
+
+static int on_send(void *arg, unsigned member, const uint8_t *frame, size_t size)
+{
+	(void)arg, (void)frame, (void)size;
+	n_sent[member]++;
+	return 0;
+}
+
+static int setup(void **state)
+{
+	struct kv_membership configured = {.count = MEMBERS};
+	const struct engine_options options = {
+		.links = {.connect = on_connect, .disconnect = on_disconnect, .send = on_send},
+		.configured = &configured,
+		.only_configured = true,
+		.silence_ms = 1000000};
+	struct engine *engine;
+	for (unsigned k = 0; k < MEMBERS; k++)
+		configured.members[k].id = k + 1;
+	assert_int_equal(engine_new(&options, &engine), 0);
+	for (unsigned k = 0; k < MEMBERS; k++)
+		engine_link(engine, k, ENGINE_LINK_UP, 1);
+	engine_want_leader(engine, 0);
+	memset(n_sent, 0, sizeof n_sent);
+	*state = engine;
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	engine_free(*state);
+	return 0;
+}
+
+/* The member answers "who leads?". Returns true if the engine has found a leader by that, and so sends its requests again. */
+static bool tell(struct engine *engine, unsigned member, uint8_t answer, uint64_t term, uint64_t now_ms)
+{
+	uint64_t restarts = engine->counters.restarts;
+	engine->now_ms = now_ms;
+	members_reply(engine, member, ID_LEADER, &(struct kv_answer_body){.answer = answer, .term = term});
+	return engine->counters.restarts > restarts;
+}
+
+static bool claim(struct engine *engine, unsigned member, uint64_t term, uint64_t now_ms)
+{
+	return tell(engine, member, KV_ANSWER_OK, term, now_ms);
+}
+
+static bool refuse(struct engine *engine, unsigned member, uint64_t term, uint64_t now_ms)
+{
+	return tell(engine, member, KV_ANSWER_NOT_LEADER, term, now_ms);
+}
+
+static void the_claim_of_the_highest_term_counts(void **state)
+{
+	struct engine *engine = *state;
+	assert_int_equal(engine->members.leader, MEMBERS_NONE);
+	assert_true(claim(engine, 0, 5, 100));
+	assert_false(claim(engine, 1, 4, 100));
+	assert_int_equal(engine->members.leader, 0);
+	assert_true(claim(engine, 2, 6, 100));
+	assert_int_equal(engine->members.leader, 2);
+	assert_false(claim(engine, 2, 7, 100)); /* a re-election is not a change of leader */
+	assert_int_equal(engine->members.term, 7);
+}
+
+static void a_paused_leader_is_not_believed_until_nobody_else_led_for_a_second(void **state)
+{
+	struct engine *engine = *state;
+	assert_true(claim(engine, 0, 5, 10000));
+	assert_false(refuse(engine, 1, 9, 10000)); /* the answer "not the leader" from a member other than the known leader is ignored */
+	assert_int_equal(engine->members.leader, 0);
+	assert_false(refuse(engine, 0, 5, 10000));
+	assert_int_equal(engine->members.leader, MEMBERS_NONE);
+	assert_false(claim(engine, 1, 4, 10999));
+	assert_true(claim(engine, 1, 4, 11000)); /* after a second without a leader, a claim with a lower term is accepted */
+	assert_false(refuse(engine, 1, 4, 12000));
+	assert_true(claim(engine, 2, 4, 12000));
+}
+
+static void rounds_become_rarer_until_something_changes(void **state)
+{
+	struct engine *engine = *state;
+	for (uint64_t now_ms = 1000; now_ms < 2000; now_ms++) {
+		engine_turn(engine, now_ms);
+		assert_false(refuse(engine, 0, 1, now_ms));
+	}
+	assert_in_range(n_sent[0], 1000 / ROUND_MS_MAX, 1000 / ROUND_MS_MAX + 4);
+	assert_true(engine_due_ms(engine, 2000) > 2000);
+	assert_true(claim(engine, 0, 1, 2000));
+	assert_false(refuse(engine, 0, 1, 2000));
+	assert_true(engine_due_ms(engine, 2000) <= 2000);
+}
+
+static void a_stopped_member_is_asked_rarely(void **state)
+{
+	struct engine *engine = *state;
+	for (uint64_t now_ms = 10000; now_ms <= 13000; now_ms += 10)
+		engine_turn(engine, now_ms);
+	assert_int_equal(n_sent[3], 3 + 2);
+	engine_link(engine, 3, ENGINE_LINK_DOWN, 13000);
+	engine_link(engine, 3, ENGINE_LINK_UP, 13000);
+	engine_turn(engine, 13000);
+	assert_int_equal(n_sent[3], 3 + 2 + 1);
+	assert_int_equal(n_sent[2], 3 + 2);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(the_claim_of_the_highest_term_counts, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_paused_leader_is_not_believed_until_nobody_else_led_for_a_second,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(rounds_become_rarer_until_something_changes, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_stopped_member_is_asked_rarely, setup, teardown),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

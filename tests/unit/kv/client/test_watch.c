@@ -1,0 +1,603 @@
+/*
+ * Tests the bridge's watches (kv/client/engine/watch.c) against members that lag, compact their logs and change leader. Each subscriber
+ * must get every change of its keys once and in order, or an error.
+ */
+#include "kv/client/engine/watch.c"
+#include "daemon/raftd/requests/watches.c"
+
+#include "kv/store/store.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <cmocka.h>
+
+#define MEMBERS 3u
+#define ENTRIES 1500u
+#define SUBSCRIBERS 40u
+#define TOLD_MAX 8000u
+#define FLIGHT_MAX 64u
+#define SILENCE_MS 300u
+#define PAGE_MAX 700u
+
+struct told {
+	uint64_t index;
+	uint8_t kind;
+	char key[8], value[8];
+};
+
+struct subscriber {
+	struct world *world;
+	struct watch *watch;
+	char prefix[4];
+	bool lists, started, blocked;
+	uint64_t opened;   /* last log index when the watch was opened */
+	uint64_t at;	   /* all changes up to this index were delivered */
+	size_t next;	   /* position in world->told */
+	char copy[100][8]; /* the subscriber's copy of each key's value; used only if the subscriber asked for a listing of the keys */
+};
+
+/* A request in flight to a member. */
+struct flight {
+	unsigned member;
+	uint64_t id, due_ms;
+	uint8_t type;
+	uint8_t body[8192];
+	size_t size;
+};
+
+struct world {
+	struct engine engine;
+	uint64_t seed;
+	struct kv_store *store;
+	struct raft_entry log[ENTRIES + 1];
+	uint64_t last;
+	struct told told[TOLD_MAX]; /* all changes of the log */
+	size_t n_told;
+	struct {
+		uint64_t applied, first;
+		bool old;
+	} members[MEMBERS];
+	struct flight flights[FLIGHT_MAX];
+	unsigned n_flights;
+	struct watches *watches;
+	struct subscriber subscribers[SUBSCRIBERS];
+	unsigned compacted;
+	bool calm;
+	bool replaced; /* a new cluster has replaced the old, and has not answered yet */
+};
+static struct world *world; /* global, because the fakes of members.c need it */
+
+static unsigned pick(unsigned below)
+{
+	world->seed ^= world->seed << 13;
+	world->seed ^= world->seed >> 7;
+	world->seed ^= world->seed << 17;
+	return (unsigned)((world->seed >> 20) % below);
+}
+
+/* Instead of members.c --------------------------------------------------------------------------------- */
+
+void members_poke(struct engine *engine, unsigned member)
+{
+	(void)engine, (void)member;
+}
+
+void members_deny(struct engine *engine, unsigned member)
+{
+	(void)engine, (void)member;
+}
+
+bool members_send(struct engine *engine, unsigned member)
+{
+	struct kv_frame *frame = &engine->members.all[member].frame;
+	struct flight *flight = &world->flights[world->n_flights];
+	struct kv_frame_reader reader;
+	struct kv_frame_item item;
+	assert_int_equal(frame->n_items, 1);
+	kv_frame_finish(frame, KV_FRAME_REQUESTS, 1);
+	assert_int_equal(kv_frame_read(frame->buf, frame->len, KV_FRAME_REQUESTS, 1, &reader), KV_FRAME_OK);
+	assert_true(kv_frame_next(&reader, &item));
+	bool fits = world->n_flights < FLIGHT_MAX && item.size <= sizeof flight->body;
+	if (fits) {
+		*flight = (struct flight){.member = member, .id = item.id, .type = item.type, .size = item.size};
+		memcpy(flight->body, item.body, item.size);
+		flight->due_ms = engine->now_ms + 1 + pick(6);
+		if (world->calm || pick(30) > 0) /* the request is delivered, except that one in 30 is lost while `calm` is false */
+			world->n_flights++;
+	}
+	kv_frame_free(frame);
+	return fits;
+}
+
+static void elect(int leader)
+{
+	world->engine.members.leader = leader;
+	world->engine.members.unconfirmed = true;
+	watches_follow_leader(world->watches);
+}
+
+/* The members ------------------------------------------------------------------------------------------ */
+
+static int read_world(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
+		      uint64_t bytes_max, uint32_t *ret_n)
+{
+	(void)arg, (void)bytes_max;
+	for (*ret_n = 0; *ret_n < max_entries && first_index + *ret_n <= world->last; ++*ret_n)
+		ret_entries[*ret_n] = world->log[first_index + *ret_n];
+	return 0;
+}
+
+static void reply(const struct flight *flight, const struct kv_answer_body *answer)
+{
+	watches_reply(world->watches, flight->member, flight->id, answer);
+}
+
+/* Returns false if the request stays pending until a key changes. */
+static bool answer_flight(const struct flight *flight)
+{
+	static uint8_t page[KV_RANGE_DATA_SIZE_MAX + KV_WATCH_DATA_SIZE_MAX];
+	bool leads = (int)flight->member == world->engine.members.leader;
+	uint64_t applied = world->members[flight->member].applied;
+	struct kv_answer_body answer = {.answer = KV_ANSWER_OK, .number = applied, .data = page};
+	struct kv_range range;
+	struct kv_range_page range_page;
+	struct kv_watch watch;
+	if (!world->engine.members.all[flight->member].up)
+		return true;
+	if (world->members[flight->member].old) {
+		reply(flight, &(struct kv_answer_body){.answer = KV_ANSWER_BAD_REQUEST});
+		return true;
+	}
+	if (flight->type == KV_REQUEST_RANGE) {
+		assert_true(kv_range_decode(flight->body, flight->size, &range));
+		range.limit = 5;
+		answer.size = (uint32_t)kv_range_read(world->store, &range, page, &range_page);
+		answer.number = range_page.applied;
+	} else {
+		const struct changes_source source = {.store = world->store,
+						      .first_index = world->members[flight->member].first,
+						      .applied = applied,
+						      .page_size_max = PAGE_MAX,
+						      .read_log = read_world};
+		struct kv_watch_page decoded;
+		assert_true(kv_watch_decode(flight->body, flight->size, &watch));
+		answer.size = (uint32_t)changes_write_page(&source, &watch, page);
+		assert_true(kv_watch_page_decode(page, answer.size, &decoded));
+		if (leads && (watch.flags & KV_WATCH_WAIT) != 0 && decoded.count == 0 &&
+		    decoded.begin <= decoded.position.after && decoded.position.after >= applied)
+			return false;
+		leads |= (watch.flags & KV_WATCH_STALE) != 0;
+	}
+	if (!leads)
+		answer = (struct kv_answer_body){.answer = KV_ANSWER_NOT_LEADER};
+	reply(flight, &answer);
+	return true;
+}
+
+static void deliver(void)
+{
+	for (unsigned k = world->n_flights; k > 0; k--) {
+		struct flight flight = world->flights[k - 1];
+		if (flight.due_ms > world->engine.now_ms)
+			continue;
+		world->flights[k - 1] = world->flights[--world->n_flights];
+		if (!answer_flight(&flight))
+			world->flights[world->n_flights++] = flight;
+	}
+}
+
+/* Writing ---------------------------------------------------------------------------------------------- */
+
+static bool note_told(void *arg, const struct kv_event *event)
+{
+	struct told *told = &world->told[world->n_told++];
+	(void)arg;
+	assert_true(world->n_told <= TOLD_MAX);
+	*told = (struct told){.index = event->index, .kind = event->kind};
+	memcpy(told->key, event->key, event->key_size);
+	if (event->value_size > 0)
+		memcpy(told->value, event->value, event->value_size);
+	return true;
+}
+
+static void append(const struct kv_command *command)
+{
+	uint8_t *bytes = malloc(kv_command_size(command));
+	struct kv_changes_reader reader;
+	struct raft_entry *entry = &world->log[++world->last];
+	kv_command_encode(command, bytes);
+	*entry = (struct raft_entry){
+		.type = RAFT_ENTRY_COMMAND, .data = bytes, .size = (uint32_t)kv_command_size(command)};
+	(void)kv_store_apply(world->store, world->last, world->last, bytes, entry->size);
+	kv_changes_read(world->store, world->last - 1, &reader);
+	assert_true(kv_changes_visit(&reader, world->last, bytes, entry->size, note_told, NULL));
+}
+
+/* Writes a single key, or a transaction whose events may not fit in a page. */
+static void write_something(void)
+{
+	uint8_t steps[1200];
+	char keys[16][8], value[8];
+	struct kv_command command = {.operation = pick(4) == 0 ? KV_DELETE : KV_PUT};
+	unsigned n = pick(8) == 0 ? 1 + pick(16) : 1;
+	(void)snprintf(value, sizeof value, "%llu", (unsigned long long)world->last);
+	for (unsigned k = 0; k < n; k++) {
+		(void)snprintf(keys[k], sizeof keys[k], "%c%u", 'a' + (int)pick(3), pick(10));
+		const struct kv_step step = {.operation = KV_STEP_PUT,
+					     .key = (const uint8_t *)keys[k],
+					     .key_size = 2,
+					     .argument = (const uint8_t *)value,
+					     .argument_size = (uint32_t)strlen(value)};
+		kv_step_encode(&step, steps + command.value_size);
+		command.value_size += (uint32_t)kv_step_size(&step);
+	}
+	command.value = steps;
+	if (n > 1) {
+		command.operation = KV_TRANSACTION;
+	} else {
+		command.key = (const uint8_t *)keys[0];
+		command.key_size = 2;
+		command.value = (const uint8_t *)value;
+		command.value_size = command.operation == KV_PUT ? (uint32_t)strlen(value) : 0;
+	}
+	append(&command);
+}
+
+/* Subscribers ------------------------------------------------------------------------------------------ */
+
+static bool wants_key(const struct subscriber *subscriber, const char *key)
+{
+	return strncmp(subscriber->prefix, key, strlen(subscriber->prefix)) == 0;
+}
+
+/* Returns the next change that the subscriber must receive, or NULL. */
+static const struct told *next_told(struct subscriber *subscriber)
+{
+	while (subscriber->next < world->n_told && (world->told[subscriber->next].index <= subscriber->at ||
+						    !wants_key(subscriber, world->told[subscriber->next].key)))
+		subscriber->next++;
+	return subscriber->next < world->n_told ? &world->told[subscriber->next] : NULL;
+}
+
+static unsigned number_of(const char *key)
+{
+	return (unsigned)(key[0] - 'a') * 10 + (unsigned)(key[1] - '0');
+}
+
+static void take_event(void *arg, const struct kv_event *event)
+{
+	struct subscriber *subscriber = arg;
+	char key[8] = "", value[8] = "";
+	memcpy(key, event->key, event->key_size);
+	if (event->value_size > 0)
+		memcpy(value, event->value, event->value_size);
+	assert_true(wants_key(subscriber, key));
+	if (subscriber->lists) {
+		(void)snprintf(subscriber->copy[number_of(key)], 8, "%s", event->kind == KV_EVENT_PUT ? value : "-");
+		return;
+	}
+	const struct told *told = next_told(subscriber);
+	assert_true(subscriber->started || subscriber->at > 0);
+	assert_non_null(told);
+	assert_int_equal(told->index, event->index);
+	assert_int_equal(told->kind, event->kind);
+	assert_string_equal(told->key, key);
+	assert_string_equal(told->value, value);
+	subscriber->next++;
+}
+
+static void take_at(void *arg, uint64_t index)
+{
+	struct subscriber *subscriber = arg;
+	assert_true(index >= subscriber->at);
+	if (!subscriber->started && subscriber->at == 0 && !subscriber->lists)
+		assert_true(index >= subscriber->opened); /* a new watch starts at the present */
+	else if (!subscriber->lists)
+		assert_true(next_told(subscriber) == NULL || next_told(subscriber)->index > index);
+	subscriber->started = true;
+	subscriber->at = index;
+}
+
+static void take_end(void *arg, const struct line_problem *why)
+{
+	struct subscriber *subscriber = arg;
+	subscriber->watch = NULL;
+	if (why->error == LINE_E_COMPACTED)
+		world->compacted++;
+	else
+		assert_true(why->error == LINE_E_NO_QUORUM || why->error == LINE_E_UNKNOWN_COMMAND);
+}
+
+static bool has_room_now(void *arg)
+{
+	return !((const struct subscriber *)arg)->blocked;
+}
+
+static void subscribe(struct subscriber *subscriber)
+{
+	static const struct watch_events events = {
+		.event = take_event, .at = take_at, .ended = take_end, .has_room = has_room_now};
+	static const char *const prefixes[] = {"", "a", "b", "a1", "b7", "c3", "nothing"};
+	uint64_t at = subscriber->started && !subscriber->lists && pick(2) == 0 ? subscriber->at : 0;
+	if (at == 0)
+		*subscriber = (struct subscriber){.lists = pick(4) == 0};
+	if (at == 0)
+		(void)snprintf(subscriber->prefix, sizeof subscriber->prefix, "%.3s", prefixes[pick(7)]);
+	for (unsigned k = 0; at == 0 && k < 100; k++)
+		subscriber->copy[k][0] = '-';
+	subscriber->next = 0; /* a reopened watch delivers again the events after its last reported position */
+	subscriber->opened = world->last;
+	const struct watch_wish wish = {.events = &events,
+					.arg = subscriber,
+					.prefix = (const uint8_t *)subscriber->prefix,
+					.prefix_size = strlen(subscriber->prefix),
+					.list = subscriber->lists,
+					.has_after = at > 0,
+					.after = at};
+	subscriber->watch = watch_open(world->watches, &wish, world->engine.now_ms);
+	assert_non_null(subscriber->watch);
+}
+
+static void tend_subscriber(struct subscriber *subscriber)
+{
+	if (subscriber->watch == NULL) {
+		if (world->calm || pick(20) == 0)
+			subscribe(subscriber);
+	} else if (!world->calm && pick(400) == 0) {
+		(void)watch_close(world->watches, subscriber->watch);
+		subscriber->watch = NULL;
+	} else if (subscriber->blocked && (world->calm || pick(60) == 0)) {
+		subscriber->blocked = false;
+		watch_resume(world->watches, subscriber->watch);
+	} else if (!world->calm && pick(100) == 0) {
+		subscriber->blocked = true;
+	}
+}
+
+/* Runs ------------------------------------------------------------------------------------------------- */
+
+static void disturb(void)
+{
+	unsigned k = pick(MEMBERS);
+	if (pick(300) == 0) { /* change the leader, or leave the cluster without a leader */
+		elect(pick(4) == 0 ? MEMBERS_NONE : (int)k);
+		world->engine.members.all[k].up = true;
+	}
+	if (pick(200) == 0 && (int)k != world->engine.members.leader)
+		world->engine.members.all[k].up = !world->engine.members.all[k].up;
+	if (pick(500) == 0)
+		world->members[k].old = !world->members[k].old;
+	if (pick(150) == 0)
+		world->members[k].first =
+			1 + world->members[k].applied - pick((unsigned)world->members[k].applied + 1) / 2;
+}
+
+static void step(void)
+{
+	world->engine.now_ms += 1 + pick(10);
+	if (!world->calm)
+		disturb();
+	for (unsigned k = 0; !world->calm && k < pick(4) && world->last < ENTRIES; k++)
+		write_something();
+	for (unsigned k = 0; k < MEMBERS; k++)
+		if (world->calm || (int)k == world->engine.members.leader || pick(10) == 0)
+			world->members[k].applied = world->last;
+	deliver();
+	if (!world->replaced && pick(3) == 0)
+		world->engine.members.unconfirmed = false;
+	for (unsigned k = 0; k < SUBSCRIBERS; k++)
+		tend_subscriber(&world->subscribers[k]);
+	watches_turn(world->watches);
+	(void)watches_due_ms(world->watches);
+}
+
+static void compare_copy(const struct subscriber *subscriber)
+{
+	for (unsigned k = 0; k < 30; k++) {
+		char key[8], value[8] = "-";
+		struct kv_value found;
+		(void)snprintf(key, sizeof key, "%c%u", 'a' + (int)(k / 10), k % 10);
+		if (!wants_key(subscriber, key))
+			continue;
+		if (kv_store_get(world->store, (const uint8_t *)key, 2, &found))
+			(void)snprintf(value, sizeof value, "%.*s", (int)found.size, (const char *)found.data);
+		assert_string_equal(subscriber->copy[k], value);
+	}
+}
+
+static void begin_world(uint64_t seed)
+{
+	world = calloc(1, sizeof *world);
+	world->seed = (seed + 1) * 0x9e3779b97f4a7c15u;
+	world->engine.now_ms = 1000;
+	world->store = kv_store_new();
+	world->engine.options = (struct engine_options){.timeout_ms = 2000, .silence_ms = SILENCE_MS};
+	world->watches = watches_new(&world->engine);
+	for (unsigned k = 0; k < MEMBERS; k++) {
+		world->engine.members.all[k].id = k + 1;
+		world->engine.members.all[k].up = true;
+		world->members[k].first = 1;
+	}
+	for (unsigned k = 0; k < 30; k++)
+		write_something();
+}
+
+static void forget_log(void)
+{
+	kv_store_free(world->store);
+	for (uint64_t k = 1; k <= world->last; k++)
+		free((void *)(uintptr_t)world->log[k].data);
+}
+
+static void run_world(uint64_t seed)
+{
+	begin_world(seed);
+	while (world->last < ENTRIES)
+		step();
+	world->calm = true;
+	elect(1);
+	for (unsigned k = 0; k < MEMBERS; k++) {
+		world->engine.members.all[k].up = true;
+		world->members[k].old = false;
+	}
+	for (uint64_t end_ms = world->engine.now_ms + 20000; world->engine.now_ms < end_ms;)
+		step();
+	for (unsigned k = 0; k < SUBSCRIBERS; k++) {
+		struct subscriber *subscriber = &world->subscribers[k];
+		assert_non_null(subscriber->watch);
+		assert_int_equal(subscriber->at, world->last);
+		if (subscriber->lists)
+			compare_copy(subscriber);
+		assert_int_equal(watch_close(world->watches, subscriber->watch), world->last);
+	}
+	watches_turn(world->watches);
+	memory_free(world->watches);
+	forget_log();
+}
+
+static void every_change_is_told_once_and_in_order(void **state)
+{
+	unsigned n_compacted = 0;
+	(void)state;
+	for (unsigned seed = 0; seed < 60; seed++) {
+		run_world(seed);
+		n_compacted += world->compacted;
+		free(world);
+	}
+	assert_in_range(n_compacted, 1, 60 * SUBSCRIBERS);
+}
+
+/* Replaces the cluster with a new cluster whose log has `entries` entries. */
+static void found_anew(unsigned entries)
+{
+	forget_log();
+	world->store = kv_store_new();
+	world->last = world->n_told = 0;
+	for (unsigned k = 0; k < entries; k++)
+		write_something();
+	for (unsigned k = 0; k < MEMBERS; k++) {
+		world->members[k].applied = world->last;
+		world->members[k].first = 1;
+		world->engine.members.all[k].up = true;
+	}
+	world->n_flights = 0;
+	elect(0);
+	world->replaced = true;
+}
+
+static void a_new_founding_ends_what_has_begun(void **state)
+{
+	(void)state;
+	for (unsigned seed = 0; seed < 40; seed++) {
+		unsigned begun = 0;
+		begin_world(seed);
+		while (world->last < 400)
+			step();
+		world->calm = true;
+		found_anew(seed % 2 == 0 ? 20 : 800);
+		for (unsigned k = 0; k < 5; k++) { /* no request is sent until the cluster is identified */
+			world->engine.now_ms += 300;
+			watches_turn(world->watches);
+		}
+		assert_int_equal(world->n_flights, 0);
+		struct watches_stats before = watches_get_stats(world->watches);
+		for (unsigned k = 0; k < SUBSCRIBERS; k++) {
+			const struct watch *watch = world->subscribers[k].watch;
+			begun += watch != NULL && (watch->state != WATCH_STARTING || watch->has_after);
+		}
+		watches_forget(world->watches);
+		world->engine.members.unconfirmed = false;
+		watches_turn(world->watches);
+		struct watches_stats after = watches_get_stats(world->watches);
+		assert_int_equal(after.compacted - before.compacted, begun);
+		assert_int_equal(after.watches, before.watches - begun);
+		assert_int_equal(after.told, before.told);
+		for (unsigned k = 0; k < SUBSCRIBERS; k++)
+			if (world->subscribers[k].watch != NULL)
+				(void)watch_close(world->watches, world->subscribers[k].watch);
+		memory_free(world->watches);
+		forget_log();
+		free(world);
+	}
+}
+
+static void count_event(void *arg, const struct kv_event *event)
+{
+	(void)event;
+	++*(unsigned *)arg;
+}
+
+static bool has_always_room(void *arg)
+{
+	(void)arg;
+	return true;
+}
+
+/* A large value is sent to only a few subscribers at a time. The others are marked as lagging, and fetch it separately. */
+static void a_large_value_is_told_to_few_at_once(void **state)
+{
+	enum { READERS = 200 };
+	static const struct watch_events events = {.event = count_event, .has_room = has_always_room};
+	const struct kv_event event = {.index = 1,
+				       .kind = KV_EVENT_PUT,
+				       .key = (const uint8_t *)"k",
+				       .key_size = 1,
+				       .value_size = 1024 * 1024};
+	struct watch *all[READERS];
+	unsigned told = 0, behind = 0;
+	(void)state;
+	begin_world(0);
+	struct watches *watches = world->watches;
+	const struct watch_wish wish = {
+		.events = &events, .arg = &told, .prefix = (const uint8_t *)"k", .prefix_size = 1};
+	for (unsigned k = 0; k < READERS; k++) {
+		all[k] = watch_open(watches, &wish, 1000);
+		watch_enlist(watches, all[k], WATCH_FOLLOWING);
+	}
+	tell_event(watches, &event);
+	for (unsigned k = 0; k < READERS; k++) {
+		behind += all[k]->state == WATCH_BEHIND && all[k]->is_listed;
+		(void)watch_close(watches, all[k]);
+	}
+	assert_in_range(told, 1, 64);
+	assert_int_equal(told + behind, READERS);
+	memory_free(watches);
+	forget_log();
+	free(world);
+}
+
+static void few_prefixes_cover_all(void **state)
+{
+	struct engine *engine = calloc(1, sizeof *engine);
+	struct watches *watches = watches_new(engine);
+	const struct watch_cover *cover = &watches->stream.cover;
+	char name[40];
+	(void)state;
+	for (unsigned k = 0; k < 1000; k++) {
+		size_t size = (size_t)snprintf(name, sizeof name, "%s/service-%u", k % 2 == 0 ? "blue" : "green", k);
+		assert_non_null(watch_open(
+			watches, &(struct watch_wish){.prefix = (const uint8_t *)name, .prefix_size = size}, 1));
+		choose_cover(watches);
+		assert_true(cover->n <= KV_WATCH_PREFIXES_MAX && cover->n > 0);
+		assert_true(watch_cover_has(cover, (const uint8_t *)name, size));
+	}
+	/* The bridge merges the watched prefixes into shorter ones to fit them into one request. The merged prefixes must still exclude
+	 * an unrelated key. */
+	assert_false(watch_cover_has(cover, (const uint8_t *)"red/service-1", 13));
+	while (!LIST_EMPTY(&watches->all))
+		(void)watch_close(watches, LIST_FIRST(&watches->all));
+	memory_free(watches);
+	free(engine);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(every_change_is_told_once_and_in_order),
+		cmocka_unit_test(a_new_founding_ends_what_has_begun),
+		cmocka_unit_test(a_large_value_is_told_to_few_at_once),
+		cmocka_unit_test(few_prefixes_cover_all),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
