@@ -22,8 +22,8 @@ import types
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "lib"))
 
 from cluster import Cluster, wait_for
-from test_raftctl_user import User
-from test_rolling import Systemd
+from unprivileged_user import User
+from fake_systemctl import Systemd
 
 KEY = (rb"[A-Za-z0-9+/]{43}=|#:added \S+ \d+|#:copy .*", b"KEY")
 NUMBERS = (rb"(?<=hash)\W+[0-9a-f]{16}| *-?\d+(\.\d+)?( [KM]?i?B)?", b"N")

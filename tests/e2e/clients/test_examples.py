@@ -6,7 +6,7 @@ import subprocess
 
 from cluster import Cluster, wait_for
 from kvclient import Connection
-from test_redis_clients import PYTHON
+from system_python import PYTHON
 
 PAGE = pathlib.Path(__file__).resolve().parents[3] / "packaging/man/raft-kv.7"
 WITHOUT_EXAMPLE = {"help", "status", "ping", "quit"}  # These requests take no arguments, so the manual describes only their replies.

@@ -9,7 +9,7 @@ import time
 from cluster import Cluster, slow, words_ok, words_value
 from history import History
 from load import Load, Worker
-from test_membership import add, done, remove
+from membership_commands import add, done, remove
 
 N_WORKERS = 8
 SLOWEST_S = 2.0  # a request that waits longer than this was not a pause but an outage

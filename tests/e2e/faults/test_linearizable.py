@@ -6,9 +6,9 @@ import time
 from cluster import Cluster
 from history import History
 from load import Load, Worker
+from cluster_faults import CLIENTS, kill_all, kill_leader, lose_majority, pause_leader, restart_follower
 
 KEYS = [b"key-%d" % k for k in range(4)]
-CLIENTS = 8
 SEED = 20
 
 
@@ -40,50 +40,6 @@ class Client(Worker):
         self.requests += 1
         kind = b" ".join(reply[:2] if reply[0] == b"ERR" else reply[:1]).decode()
         self.replies[kind] = self.replies.get(kind, 0) + 1
-
-
-def kill_leader(cluster, load):
-    leader = cluster.wait_leader()
-    cluster.members[leader].kill()
-    load.wait_progress(200)
-    cluster.members[leader].start()
-
-
-def pause_leader(cluster, load):
-    """It wakes up as a leader that was deposed, with requests in its sockets."""
-    leader = cluster.wait_leader()
-    cluster.members[leader].pause()
-    load.wait_progress(200)
-    cluster.members[leader].resume()
-
-
-def restart_follower(cluster, load):
-    follower = cluster.followers(cluster.wait_leader())[0]
-    cluster.members[follower].stop()
-    load.wait_progress(100)
-    cluster.members[follower].start()
-
-
-def lose_majority(cluster, load):
-    """Three of five pause for longer than a request may take: reads fail, the fate of writes becomes unknown."""
-    paused = [cluster.wait_leader()]
-    paused += cluster.followers(paused[0])[:2]
-    for member in paused:
-        cluster.members[member].pause()
-    load.wait_progress(2 * CLIENTS)  # one answer for each client may have been on its way
-    for member in paused:
-        cluster.members[member].resume()
-
-
-def kill_all(cluster, _load):
-    for member in cluster.members.values():
-        member.kill(wait=False)
-    for member in cluster.members.values():
-        member.reap()
-    for member in cluster.members.values():
-        member.start(wait=False)
-    for member in cluster.members.values():
-        member.wait_ready()
 
 
 def test_what_clients_see_while_members_die_and_sleep_is_linearizable(env):

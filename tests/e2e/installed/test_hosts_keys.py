@@ -5,8 +5,8 @@ import pathlib
 import re
 
 from cluster import wait_for
-from test_hosts import follow, healthy, on_each, printed_steps, shows_journals
-from test_systemd import Load
+from booted_hosts import follow, healthy, on_each, printed_steps, shows_journals
+from installed_package import Load
 
 SLOW = True  # applies to all tests in this file
 TOGETHER = "packages"

@@ -2,7 +2,7 @@
 The samples are a job that runs on one host at a time, a daily job, and a service registration."""
 
 from cluster import wait_for
-from test_hosts import healthy, on_each, shows_journals
+from booted_hosts import healthy, on_each, shows_journals
 
 SLOW = True  # applies to all tests in this file
 TOGETHER = "packages"

@@ -14,7 +14,7 @@ import tempfile
 
 from cluster import Skip, wait_for
 from hosts import Keeper
-from test_packages import ROOT, build, needs, run, scratch
+from package_builds import ROOT, build, needs, run, scratch
 
 SLOW = True
 TOGETHER = "image"

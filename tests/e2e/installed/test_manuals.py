@@ -8,11 +8,11 @@ import pathlib
 import re
 import shlex
 import shutil
-import subprocess
 import sys
 import tempfile
 
 from cluster import Skip
+from config_keys import ask, keys_of
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 MAN = ROOT / "packaging/man"
@@ -28,11 +28,6 @@ def page(name):
 def source(*patterns):
     paths = [path for pattern in patterns for path in sorted(ROOT.glob(pattern))]
     return "\n".join(path.read_text(encoding="utf-8") for path in paths)
-
-
-def ask(*command, **options):
-    command = [str(word) for word in command]
-    return subprocess.run(command, capture_output=True, text=True, timeout=20, check=False, **options)
 
 
 def expect_same(what, documented, real):
@@ -115,16 +110,6 @@ def test_pages_of_the_daemons(env):
     expect_same("exit statuses without restart", [status[:-1] for status in statuses if "*" in status], prevented)
     codes = set(re.findall(r"EXIT_CODE_\w+ = (\d+)", source("daemon/raftd/**/*.[ch]")))
     expect_same("exit statuses", [status.rstrip("*") for status in statuses], codes)
-
-
-def keys_of(env, section):
-    """What raftd names as the keys of a section when it meets an unknown one."""
-    with tempfile.NamedTemporaryFile("w", suffix=".conf") as file:
-        file.write(f"[{section}]\nno_such_key = 1\n")
-        file.flush()
-        said = ask(f"{env.bin}/raftd", "--check-config", "--config", file.name)
-    line = next(line for line in (said.stdout + said.stderr).splitlines() if "no_such_key" in line)
-    return set(re.findall(r"[a-z_]+", line.rsplit(" are ", 1)[1]))
 
 
 def conf_items(text, heading):

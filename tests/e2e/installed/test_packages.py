@@ -4,58 +4,18 @@ An installed package on a booted systemd is another test's business. `contents/P
 new file belongs there, too.
 """
 
-import contextlib
-import functools
 import hashlib
 import os
 import pathlib
 import re
 import shutil
-import signal
 import subprocess
-import tempfile
 
 from cluster import Skip, slow
+from package_builds import BUILD_TIMEOUT_S, ROOT, build, built_debs, needs, run, scratch
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
 CONTENTS = pathlib.Path(__file__).resolve().parents[1] / "contents"
 TOGETHER = "packages"  # built once for both files
-BUILD_TIMEOUT_S = 900
-
-
-def run(*command, **options):
-    options = {"check": True, "capture_output": True, "text": True, "timeout": BUILD_TIMEOUT_S} | options
-    try:
-        return subprocess.run([str(word) for word in command], **options)
-    except subprocess.CalledProcessError as error:
-        raise AssertionError(f"{error}\n{error.stdout}\n{error.stderr}") from error
-
-
-def build(script, *arguments, **options):
-    """Compiling takes what it takes on a busy host: the time for one test does not run meanwhile."""
-    left = signal.alarm(0)
-    try:
-        run(ROOT / "packaging" / script, *arguments, **options)
-    finally:
-        signal.alarm(left)
-
-
-def needs(*programs):
-    missing = [program for program in programs if not shutil.which(program)]
-    if missing:
-        raise Skip(f"there is no {', '.join(missing)} here")
-
-
-@contextlib.contextmanager
-def scratch(env):
-    path = tempfile.mkdtemp(prefix="raft-packages-")
-    try:
-        yield pathlib.Path(path)
-    finally:
-        if env.keep:
-            env.note(f"kept {path}")
-        else:
-            shutil.rmtree(path)
 
 
 def expect_contents(name, kind, lines, **words):
@@ -105,15 +65,6 @@ DEBIAN_PACKAGES = ("raft-kv", "libreplicator0", "libreplicator-dev")
 
 
 CONFFILES = ["/etc/needrestart/conf.d/raft-kv.conf", "/etc/raft/raft.conf"]
-
-
-@functools.cache
-def built_debs():
-    """One build for several tests; the folder goes when the process ends."""
-    needs("dpkg-buildpackage", "dh", "lintian")
-    folder = tempfile.TemporaryDirectory(prefix="raft-packages-")
-    build("build-deb", "--out", folder.name)
-    return folder
 
 
 @slow

@@ -13,8 +13,8 @@ import curve
 import zmtp
 from cluster import Skip, wait_for, words_ok
 from machine import base_tree
-from test_hosts import Host, booted, follow, healthy, printed_steps, shows_journals
-from test_systemd import install, package
+from booted_hosts import Host, booted, follow, healthy, printed_steps, shows_journals
+from installed_package import install, package
 
 SLOW = True  # applies to all tests in this file
 TOGETHER = "packages"

@@ -7,38 +7,25 @@ alone, a test finds the machine booted and the package installed as well.
 import atexit
 import functools
 import json
-import os
 import pathlib
 import platform
 import re
-import subprocess
 import tempfile
-import threading
 import time
 
 from cluster import Skip, wait_for
-from kvclient import Connection, ProtocolError
 from machine import Machine, base_tree, check_host, repack, seconds_since
-from test_packages import ROOT, built_debs
+from package_builds import ROOT
+from installed_package import Load, SOCKET, connect, install, package
 
 SLOW = True  # all tests here
 TOGETHER = "packages"  # built once for both files
 IDS = [1, 2, 3, 4, 5]
 UNITS = [f"raft@{k}.service" for k in IDS]
 ALL = "raft@*.service"
-SOCKET = "/run/raft/kv.sock"
 EXPOSURE_MAX = 14  # tenths
 QUIET_S = 3.0
 CATCH_UP_S = 60
-
-
-@functools.cache
-def package():
-    """The .deb of this tree; RAFT_E2E_DEBS names a folder that has it already."""
-    folder = os.environ.get("RAFT_E2E_DEBS") or built_debs().name
-    found = list(pathlib.Path(folder).glob("raft-kv_*.deb"))
-    assert len(found) == 1, f"{folder} has {found}"
-    return found[0]
 
 
 @functools.cache
@@ -55,12 +42,6 @@ def installed():
     if machine.run("dpkg-query", "-W", "-f", "${db:Status-Status}", "raft-kv", check=False).stdout != "installed":
         install(machine, package())
     return machine
-
-
-def install(machine, path):
-    target = f"/root/{path.name}"
-    subprocess.run(["cp", path, machine.path(target)], check=True)
-    return machine.run("dpkg", "--install", target, timeout=200)
 
 
 def healthy():
@@ -125,78 +106,8 @@ def status_line(machine, k):
     return machine.show(f"raft@{k}.service", "StatusText")
 
 
-def connect(machine, timeout=30.0):
-    return Connection(str(machine.path(SOCKET)), timeout)
-
-
 def as_user(machine, user, line):
     return machine.run("runuser", "-u", user, "--", "sh", "-c", line, check=False)
-
-
-class Load:
-    """Clients that write and read all the time, until the end of the block. Each reply that is an error, each value that is not the
-    last one written and each connection that ends before its answer is a failed request."""
-
-    def __init__(self, machine, n_clients=3, may_reconnect=False):
-        self.machine = machine
-        self.n_clients = n_clients
-        self.may_reconnect = may_reconnect  # the bridge is restarted: a request that it did not take is sent again
-        self.failures = []
-        self.n_requests = 0
-        self.n_reconnects = 0
-        self.ended = threading.Event()
-        self.slowest = 0.0
-
-    def __enter__(self):
-        self.threads = [threading.Thread(target=self.client, args=(k,)) for k in range(self.n_clients)]
-        for thread in self.threads:
-            thread.start()
-        wait_for(lambda: self.n_requests > 10 * self.n_clients or self.failures, 30, "the load to begin")
-        return self
-
-    def __exit__(self, kind, _error, _trace):
-        if kind is None:
-            after = self.n_requests + 10 * self.n_clients
-            wait_for(lambda: self.n_requests > after or self.failures, 30, "requests after what was done under load")
-        self.ended.set()
-        for thread in self.threads:
-            thread.join(60)
-        if kind is None:
-            assert not self.failures, f"{len(self.failures)} of {self.n_requests} requests failed: {self.failures[:5]}"
-
-    def ask(self, connection, *words):
-        """The reply, and the connection for the next request."""
-        began = time.monotonic()
-        while True:
-            try:
-                reply = connection.ask(*words)
-                break
-            except (OSError, ProtocolError):
-                if not self.may_reconnect:
-                    raise
-                self.n_reconnects += 1
-                connection.close()
-                connection = connect(self.machine)
-        self.n_requests += 1
-        self.slowest = max(self.slowest, time.monotonic() - began)
-        return reply, connection
-
-    def client(self, k):
-        key = f"load-{self.machine.name}-{k}".encode()
-        n = 0
-        try:
-            connection = connect(self.machine)
-            while not self.ended.is_set():
-                n += 1
-                reply, connection = self.ask(connection, "put", key, b"%d" % n)
-                if reply[0] != b"OK":
-                    self.failures.append((n, reply))
-                reply, connection = self.ask(connection, "get", key)
-                if reply[0] != b"VALUE" or reply[2] != b"%d" % n:
-                    self.failures.append((n, reply))
-            connection.close()
-        except (OSError, ProtocolError) as error:
-            self.failures.append((n, repr(error)))
 
 
 def story(machine, *words):

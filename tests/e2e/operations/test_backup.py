@@ -19,8 +19,8 @@ import zmtp
 from cluster import Cluster, Skip, slow, wait_for, words_ok
 from load import Counting
 from steps import Steps
-from test_membership import Unstarted, done, fill, refused, verify
-from test_watch import Watcher
+from membership_commands import Unstarted, done, fill, refused, verify
+from watcher import Watcher
 
 MANUAL = pathlib.Path(__file__).resolve().parents[3] / "packaging/man/raft-kv.7"
 HINT_S = 7  # a member without a leader says so after 5 s

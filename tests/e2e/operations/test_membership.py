@@ -7,60 +7,10 @@ import shutil
 import subprocess
 import time
 
-from cluster import Cluster, slow, wait_for, words_ok, words_value
+from cluster import Cluster, slow, wait_for, words_ok
 from kvclient import ask_all, join
 from load import Counting
-
-EXIT_REMOVED = 69
-CTL_NEGATIVE, CTL_FAILED = 1, 4
-
-
-class Unstarted(Cluster):
-    """A cluster whose test starts the members."""
-
-    def start(self):
-        pass
-
-
-def done(result):
-    """The words of a raftctl command that succeeded."""
-    assert result.returncode == 0, f"{result.args[3:]}: {result.returncode} {result.stderr.decode()}"
-    return result.stdout.split()
-
-
-def refused(result, text):
-    """A raftctl command that a member refused, saying this."""
-    assert result.returncode == CTL_FAILED, f"{result.args[3:]}: {result.returncode} {result.stdout} {result.stderr}"
-    assert text in result.stderr.decode(), f"{result.args[3:]} says {result.stderr.decode()!r}"
-
-
-def add(cluster, k):
-    """Starts a new member and adds it. Returns when it votes."""
-    cluster.new_member(k).start()
-    done(cluster.raftctl("member", "add", k, *cluster.endpoints[k]))
-    wait_for(lambda: k in (cluster.voters() or {}), 30, f"member {k} to vote", interval=0.05)
-
-
-def remove(cluster, k):
-    """Removes a running member. Returns when it has stopped."""
-    done(cluster.raftctl("member", "remove", k))
-    cluster.members[k].wait_exit(EXIT_REMOVED)
-    cluster.forget_member(k)
-
-
-def fill(cluster, count, size=100, prefix=b"fill", path=None):
-    """Puts so many keys. Returns {key: value}."""
-    pairs = {b"%s-%06d" % (prefix, n): (b"%d " % n) * (size // 4) for n in range(count)}
-    for reply in ask_all(path or cluster.socket, [join("put", key, value) for key, value in pairs.items()]):
-        words_ok(reply)
-    return pairs
-
-
-def verify(cluster, pairs, path=None):
-    """All these pairs are there."""
-    replies = ask_all(path or cluster.socket, [join("get", key) for key in pairs])
-    for (key, value), reply in zip(pairs.items(), replies):
-        assert words_value(reply)[1] == value, f"{key}: {reply!r:.200}"
+from membership_commands import CTL_NEGATIVE, EXIT_REMOVED, Unstarted, add, done, fill, refused, remove, verify
 
 
 # Founding

@@ -6,8 +6,8 @@ import pathlib
 import subprocess
 
 from cluster import Cluster, wait_for
-from test_keys import WithKeys
-from test_raftctl_user import User
+from keyed_cluster import WithKeys
+from unprivileged_user import User
 
 NEGATIVE, USAGE, CONFIG = 1, 2, 78
 

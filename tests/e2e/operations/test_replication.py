@@ -9,8 +9,8 @@ import subprocess
 
 from cluster import Cluster, wait_for, words_ok
 from scrape import Metrics, get
-from test_keys import FILES, WithKeys, public_key
-from test_rolling import Systemd
+from keyed_cluster import FILES, WithKeys, public_key
+from fake_systemctl import Systemd
 
 NEGATIVE = 1
 TIMEOUT = 5

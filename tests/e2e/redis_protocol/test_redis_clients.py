@@ -9,9 +9,9 @@ import subprocess
 
 from cluster import Cluster, Skip, slow, wait_for
 from held_socket import held_bridge
+from system_python import PYTHON
 
 CLIENTS = pathlib.Path(__file__).resolve().parents[2] / "redis/clients"
-PYTHON = "/usr/bin/python3"  # Debian's interpreter, which can import the package python3-redis
 COUNTS = 50  # Each client must make this many increments after each fault.
 TIMEOUT_S = 60
 

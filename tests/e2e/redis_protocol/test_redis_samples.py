@@ -12,7 +12,7 @@ from cluster import Cluster, wait_for
 from held_socket import held_bridge
 from redis_server import RedisServer  # This import must come first, because it adds tests/redis to sys.path.
 from resp import Connection
-from test_redis_clients import PYTHON
+from system_python import PYTHON
 
 EXAMPLES = pathlib.Path(__file__).resolve().parents[3] / "packaging/examples"
 VISITS = 20  # number of HTTP requests to each web server after each injected fault

@@ -4,7 +4,7 @@ import json
 
 from cluster import wait_for, words_ok
 from hosts import Capture, HostsCluster
-from test_keys import HostsWithKeys
+from keyed_cluster import HostsWithKeys
 from zmtp import load_xxh3
 
 NAME = "secretshop"

@@ -13,7 +13,7 @@ from cluster import Skip, alone, slow
 from history import History
 from hosts import CLIENT_PORT, PEER_PORT, Keeper
 from load import Counter, Load
-from test_keys import HostsWithKeys, public_key
+from keyed_cluster import HostsWithKeys, public_key
 
 MIB = 1024 * 1024
 RATE = 1000

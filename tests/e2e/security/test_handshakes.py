@@ -9,7 +9,7 @@ import struct
 import curve
 import zmtp
 from cluster import Cluster, Skip, process_field, wait_for, words_ok
-from test_keys import WithKeys
+from keyed_cluster import WithKeys
 
 MIB = 1024 * 1024
 COUNT = 1500  # number of unfinished connections that a test opens to each port

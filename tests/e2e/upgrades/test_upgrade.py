@@ -17,8 +17,9 @@ from cluster import Cluster, Skip, wait_for
 from history import History
 from kvclient import Connection, ProtocolError, ask_all, join
 from load import Load, Worker
-from test_redis_messages import Connection as RedisConnection
-from test_manuals import keys_of
+import redis_server  # This import adds tests/redis to sys.path for the next import.
+from resp import Connection as RedisConnection
+from config_keys import keys_of
 
 SLOW = True  # all tests here: other releases are built first
 RELEASES = pathlib.Path(__file__).resolve().parents[1] / "releases"

@@ -1,0 +1,162 @@
+"""Three booted hosts with the package installed, and running the steps of the manual on them."""
+
+import atexit
+import concurrent.futures
+import functools
+import pathlib
+import re
+import shutil
+import subprocess
+
+from cluster import Skip, wait_for
+from hosts import Keeper
+from kvclient import Connection
+from machine import Machine, base_tree, check_host
+from installed_package import SOCKET, install, package
+
+DISK_MIB = 128
+
+
+def in_network(pid, script):
+    command = ["nsenter", "--target", str(pid), "--net", "sh", "-c", script]
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, f"{script}: {result.stderr}"
+
+
+class Host(Machine):
+    """Host k runs member k. Its data directory is a separate file system, mounted before the host boots."""
+
+    def __init__(self, base, switch, k):
+        super().__init__(base, f"host{k}")
+        self.k, self.switch, self.address = k, switch, f"10.0.0.{k}"
+        self.disk = self.root / "var/lib/raft" / str(k)
+        self.disk.mkdir(parents=True)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={DISK_MIB}m", "tmpfs", self.disk], check=True)
+
+    def plug(self):
+        """Connects the host to the switch, and assigns its address."""
+        in_network(self.switch.pid, f"ip link add p{self.k} type veth peer name eth0 netns {self.pid}")
+        in_network(self.switch.pid, f"ip link set p{self.k} master br0 up")
+        in_network(self.pid, f"ip address add {self.address}/16 dev eth0; ip link set eth0 up")
+
+    def set_link(self, state):
+        """Disconnects the host with "down", or reconnects it with "up"."""
+        in_network(self.switch.pid, f"ip link set p{self.k} {state}")
+
+    def write_config(self, text):
+        self.path("/etc/raft/raft.conf").write_text(text, encoding="utf-8")
+
+    def read_config(self):
+        return self.path("/etc/raft/raft.conf").read_text(encoding="utf-8")
+
+    def status_line(self):
+        return self.show(f"raft@{self.k}", "StatusText")
+
+    def raftctl(self, *words, check=True):
+        return self.run("raftctl", *words, check=check).stdout
+
+    def connect(self):
+        return Connection(str(self.path(SOCKET)), 60.0)
+
+    def writes(self):
+        with self.connect() as client:
+            return client.ask("put", b"k", b"v")[0] == b"OK"
+
+    def stop(self):
+        subprocess.run(["umount", "--lazy", self.disk], check=False)
+        super().stop()
+
+
+def on_each(hosts, what):
+    """Calls what(host) for all hosts in parallel, and returns the results."""
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        return list(pool.map(what, hosts))
+
+
+@functools.cache
+def booted():
+    check_host()
+    if not shutil.which("ip"):
+        raise Skip("there is no ip here")
+    base = base_tree(package())
+    switch = Keeper()
+    atexit.register(switch.end)
+    in_network(switch.pid, "ip link add br0 type bridge; ip link set br0 up")
+
+    def make(k):
+        host = Host(base, switch, k)
+        atexit.register(host.stop)
+        host.boot()
+        host.plug()
+        install(host, package())
+        return host
+
+    return on_each([1, 2, 3], make)
+
+
+def follow(hosts, on, commands):
+    """Runs the commands on host `on`, and returns the last command's output. scp is emulated with cp, because the hosts have no SSH."""
+    said = ""
+    for command in commands:
+        copy = re.fullmatch(r"scp -r?p (\S+) root@(\S+):(\S+)", command)
+        fetch = re.fullmatch(r"scp -p root@(\S+):(\S+) (\S+)", command)
+        if fetch:
+            source = next(host for host in hosts if host.address == fetch[1])
+            subprocess.run(["cp", "-p", source.path(fetch[2]), on.path(fetch[3])], check=True)
+        elif copy:
+            target = next(host for host in hosts if host.address == copy[2])
+            subprocess.run(["sh", "-ec", f"cp -rp {on.path(copy[1])} {target.path(copy[3])}"], check=True)
+        else:
+            said = on.run("sh", "-ec", command).stdout
+    return said
+
+
+def printed_steps(said):
+    """Extracts the commands from instructions that raftctl printed."""
+    return re.findall(r"^ {5}(\S.*)$", said, re.M)
+
+
+def readme_steps():
+    """Returns the commands in the section "Three hosts" of README.md."""
+    text = pathlib.Path(__file__, "../../../../README.md").resolve().read_text(encoding="utf-8")
+    text = re.search(r"^\*\*Three hosts\*\*.*?^The cluster forms", text, re.M | re.S)[0]
+    return [words[0] or words[1] for words in re.findall(r"`((?:raftctl|systemctl) [^`]+)`|^ {7}(\S.*)$", text, re.M)]
+
+
+def start(hosts, wrong=None):
+    """Sets up the cluster as "Three hosts" in README.md says. `wrong` is a mistyped address to use for the second host."""
+    *steps, enable = readme_steps()
+    assert len(steps) == 4 and enable.endswith("raft@1"), steps
+    right = hosts[1].address
+    hosts[1].address = wrong or right  # The emulated scp looks up hosts by their address.
+    follow(hosts, hosts[0], [step.replace(right, hosts[1].address) for step in steps])
+    hosts[1].address = right
+    on_each(hosts, lambda host: follow(hosts, host, [enable.replace("raft@1", f"raft@{host.k}")]))
+
+
+def is_healthy(host):
+    result = host.run("raftctl", "health", check=False)
+    return result.returncode == 0 and result.stdout.count(": ready") == 3
+
+
+def healthy():
+    hosts = booted()
+    if "name = shop" not in hosts[0].read_config():
+        start(hosts)
+    wait_for(lambda: all(map(is_healthy, hosts)), 60, "three members that are ready", interval=0.2)
+    return hosts
+
+
+def shows_journals(test):
+    """A decorator that attaches the journals of members and bridges to a test failure."""
+
+    @functools.wraps(test)
+    def run(env):
+        try:
+            test(env)
+        except Exception:
+            if booted.cache_info().currsize:
+                env.logs += [host.run("journalctl", "-u", "raft*", "--lines=40", check=False).stdout for host in booted()]
+            raise
+
+    return run

@@ -1,0 +1,81 @@
+"""A systemctl that starts and stops the members of a test's cluster."""
+
+import os
+import pathlib
+import subprocess
+import threading
+import time
+
+
+class Systemd:
+    """A thread in the place of systemd: members of the cluster are its units."""
+
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.dir = pathlib.Path(cluster.dir, "systemd")
+        self.dir.mkdir()
+        self.units = {f"raft@{k}.service": "active" for k in cluster.ids}
+        self.bridge = "active"
+        self.asked = []
+        self.shown = []  # states of a unit that did not start, as they are asked for
+        self.entered_us = 0  # when a unit became active last
+        self.restart = self.restart_member
+        for pipe in ("asked", "answer"):
+            os.mkfifo(self.dir / pipe)
+        script = self.dir / "systemctl"
+        script.write_text(
+            "#!/bin/sh\n"
+            f'echo "$*" >{self.dir}/asked\n'
+            f"exec <{self.dir}/answer\n"
+            "read -r code\n"
+            "cat\n"
+            'exit "$code"\n',
+            encoding="ascii",
+        )
+        script.chmod(0o755)
+        self.stopping = False
+        self.thread = threading.Thread(target=self.serve, daemon=True)
+        self.thread.start()
+
+    def listing(self):
+        return "".join(f"{unit} loaded {state} running A member\n" for unit, state in self.units.items())
+
+    def restart_member(self, unit):
+        member = self.cluster.members[int(unit.removeprefix("raft@").removesuffix(".service"))]
+        member.stop()
+        member.start()
+        self.entered_us = time.monotonic_ns() // 1000
+        return 0
+
+    def serve(self):
+        while not self.stopping:
+            try:
+                with open(self.dir / "asked", encoding="ascii") as pipe:
+                    words = pipe.read().split()
+            except FileNotFoundError:
+                return  # the test is over, and its directory removed
+            if not words:
+                continue
+            self.asked.append(" ".join(words[:2]))
+            code, text = 0, ""
+            if words[0] == "list-units":
+                text = self.listing()
+            elif words[0] == "restart":
+                code = self.restart(words[1])
+            elif words[0] == "show" and words[-1] == "raft-bridge.service":
+                text = f"ActiveState={self.bridge}\n"
+            elif words[0] == "try-restart" and self.bridge != "active":
+                code = 1  # "Unit raft-bridge.service is masked."
+            elif words[0] == "show":
+                text = f"ActiveState={self.shown.pop(0)}\nActiveEnterTimestampMonotonic={self.entered_us}\n"
+            if code is not None:
+                with open(self.dir / "answer", "w", encoding="ascii") as pipe:
+                    pipe.write(f"{code}\n{text}")
+
+    def raftctl(self, *arguments, timeout=90):
+        environ = os.environ | {"PATH": f"{self.dir}:{os.environ['PATH']}"}
+        command = self.cluster.raftctl_command(*arguments)
+        return subprocess.run(command, env=environ, capture_output=True, text=True, timeout=timeout, check=False)
+
+    def restarted(self):
+        return [int(words[13:].removesuffix(".service")) for words in self.asked if words.startswith("restart raft@")]

@@ -1,0 +1,51 @@
+"""A client of the line protocol that watches keys."""
+
+from kvclient import Connection, join
+
+
+class Watcher:
+    """A connection that watches, and what it was told."""
+
+    def __init__(self, path, *words, timeout=30.0):
+        self.connection = Connection(path, timeout=timeout)
+        self.ask(*words)
+        self.at = 0
+
+    def ask(self, *words):
+        self.connection.send(join(*words))
+
+    def line(self, timeout=None):
+        words = self.connection.receive(timeout)
+        if words[0] == b"AT":
+            self.at = int(words[1])
+        return words
+
+    def changes(self, n):
+        """The next changes, without the AT lines between them."""
+        lines = []
+        while len(lines) < n:
+            words = self.line()
+            assert words[0] in (b"PUT", b"DELETE", b"EXPIRE", b"AT"), f"{words}"
+            if words[0] != b"AT":
+                lines.append(words)
+        return lines
+
+    def texts(self, n):
+        """The same as text, without revisions."""
+        return [b" ".join([words[0], *words[2:]]).decode() for words in self.changes(n)]
+
+    def wait_at(self, revision=0):
+        """The next AT from this revision on. Returns the other lines."""
+        lines = []
+        while True:
+            words = self.line()
+            if words[0] == b"AT" and self.at >= revision:
+                return lines
+            if words[0] != b"AT":
+                lines.append(words)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_error):
+        self.connection.close()
