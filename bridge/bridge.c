@@ -44,11 +44,11 @@ struct bridge {
 	bool checks_config;
 	struct sockets sockets;
 	struct event_base *base;
-	struct access access; /* the keys for the members */
+	struct client_credentials access; /* the keys for the members */
 	struct wires *wires;
 	struct pool pool;
 	struct engine *engine;
-	struct clients *clients;
+	struct bridge_clients *clients;
 	struct monitor *monitor;
 	struct event timer, terminate, interrupt, reload, watchdog, frames; /* event_base_free removes them */
 	uint64_t timer_ms;						    /* when the timer fires; UINT64_MAX: it is not set */
@@ -305,7 +305,7 @@ static void bridge_reload(const char *path, struct config *config)
 static void read_keys(struct bridge *bridge)
 {
 	static const char *const names[] = {"bridge.key", NULL};
-	struct access access;
+	struct client_credentials access;
 	struct kv_membership remembered;
 	char path[KEY_PATH_SIZE];
 	bool ready = access_read(&access, bridge->config_path, &bridge->config, names);

@@ -104,7 +104,7 @@ static void render_members(const struct monitor *monitor, struct metrics_text *t
 	}
 }
 
-static void render_sockets(const struct clients *clients, struct metrics_text *text)
+static void render_sockets(const struct bridge_clients *clients, struct metrics_text *text)
 {
 	struct kv_applications applications;
 	uint64_t requests[KV_APPLICATIONS_MAX];

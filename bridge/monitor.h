@@ -11,7 +11,7 @@ struct monitor;
 struct monitor_sources {
 	struct event_base *base;
 	const struct config *config;
-	const struct clients *clients;
+	const struct bridge_clients *clients;
 	struct engine *engine;
 	const struct pool *pool;
 	const bool *stopping;

@@ -9,12 +9,12 @@
 #include <errno.h>
 #include <string.h>
 
-static bool client_may_run_ahead(const struct client *client);
-static void client_continue(struct client *client, uint64_t now_ms);
+static bool client_may_run_ahead(const struct bridge_client *client);
+static void client_continue(struct bridge_client *client, uint64_t now_ms);
 
 /* Lists ------------------------------------------------------------------------------------------------ */
 
-void client_mark_ready(struct client *client)
+void client_mark_ready(struct bridge_client *client)
 {
 	if (client->dead || client->is_ready)
 		return;
@@ -22,7 +22,7 @@ void client_mark_ready(struct client *client)
 	TAILQ_INSERT_TAIL(&client->clients->ready, client, ready);
 }
 
-void client_mark_dirty(struct client *client)
+void client_mark_dirty(struct bridge_client *client)
 {
 	if (client->is_dirty)
 		return;
@@ -32,7 +32,7 @@ void client_mark_dirty(struct client *client)
 
 /* Connections ------------------------------------------------------------------------------------------ */
 
-void client_watch(struct client *client, short what)
+void client_watch(struct bridge_client *client, short what)
 {
 	if ((what & (EV_READ | EV_WRITE)) == 0)
 		what = stream_watches(client->stream) || stream_holds(client->stream) ? WATCH_GONE : 0;
@@ -44,7 +44,7 @@ void client_watch(struct client *client, short what)
 		client_kill(client);
 }
 
-void client_kill(struct client *client)
+void client_kill(struct bridge_client *client)
 {
 	if (client->dead)
 		return;
@@ -54,29 +54,29 @@ void client_kill(struct client *client)
 	client_mark_dirty(client);
 }
 
-bool client_is_finished(const struct client *client)
+bool client_is_finished(const struct bridge_client *client)
 {
 	if (client->closing || client->out.len > 0 || !stream_is_idle(client->stream))
 		return false;
 	return client->quitting || (client->eof && client->in.len == 0);
 }
 
-static void release_input(struct client *client)
+static void release_input(struct bridge_client *client)
 {
 	if (client->in.capacity > SHARED_REST_MAX)
 		client->clients->input_bytes -= client->in.capacity;
 	buffer_release(client->clients->options.pool, &client->in);
 }
 
-static void release_output(struct client *client)
+static void release_output(struct bridge_client *client)
 {
 	client->clients->output_bytes -= client->out.capacity;
 	buffer_release(client->clients->options.pool, &client->out);
 }
 
-static void client_free(struct client *client)
+static void client_free(struct bridge_client *client)
 {
-	struct clients *clients = client->clients;
+	struct bridge_clients *clients = client->clients;
 	client_kill(client);
 	if (client->speaker.codec->end != NULL)
 		client->speaker.codec->end(&client->speaker);
@@ -95,9 +95,9 @@ static void client_free(struct client *client)
 	memory_free(client);
 }
 
-bool client_new(struct clients *clients, struct socket_place *place, int fd)
+bool client_new(struct bridge_clients *clients, struct socket_place *place, int fd)
 {
-	struct client *client = memory_zero(1, sizeof *client);
+	struct bridge_client *client = memory_zero(1, sizeof *client);
 	if (client != NULL)
 		client->stream = stream_new(clients->options.engine, client);
 	if (client == NULL || client->stream == NULL) {
@@ -129,22 +129,22 @@ bool client_new(struct clients *clients, struct socket_place *place, int fd)
  */
 #define SHED_MAX (OUTPUT_BYTES_MAX - OUTPUT_BYTES_MAX / 8) /* connections are closed until their total memory is below this size */
 
-static size_t size_of(const struct client *client)
+static size_t size_of(const struct bridge_client *client)
 {
 	return client->out.capacity + stream_kept_bytes(client->stream) +
 	       resp_kept_bytes(client->clients->resp, &client->speaker);
 }
 
-static size_t sum_of(const struct clients *clients)
+static size_t sum_of(const struct bridge_clients *clients)
 {
 	size_t kept = resp_all_kept_bytes(clients->resp) + engine_kept_bytes(clients->options.engine);
 	return clients->output_bytes + (kept > clients->leaving_bytes ? kept - clients->leaving_bytes : 0);
 }
 
 /* Ends a connection to save memory. Its output buffer is freed at once, and its other memory at the end of the event loop's turn. */
-static void shed(struct client *client)
+static void shed(struct bridge_client *client)
 {
-	struct clients *clients = client->clients;
+	struct bridge_clients *clients = client->clients;
 	clients->leaving_bytes += stream_kept_bytes(client->stream) + resp_kept_bytes(clients->resp, &client->speaker);
 	release_output(client);
 	clients->shed++;
@@ -161,10 +161,10 @@ static void report_shed(uint64_t n, size_t limit, const char *what)
 /* Closes the connections that use most memory. Each pass closes the connections above a size threshold, and then halves the threshold.
  * So few passes are needed for any number of connections, and small connections go last. A connection is skipped while a reply is being
  * added to its output. */
-static void shed_largest(struct clients *clients)
+static void shed_largest(struct bridge_clients *clients)
 {
 	uint64_t before = clients->shed;
-	struct client *client;
+	struct bridge_client *client;
 	for (size_t threshold = OUTPUT_BYTES_MAX; threshold > 0 && sum_of(clients) > SHED_MAX; threshold /= 2) {
 		TAILQ_FOREACH(client, &clients->all, all)
 		{
@@ -178,29 +178,29 @@ static void shed_largest(struct clients *clients)
 
 /* Adds the growth of the output buffer to the total; `before` is its previous capacity. This may close connections, including this
  * client's. */
-static void client_count_growth(struct client *client, size_t before)
+static void client_count_growth(struct bridge_client *client, size_t before)
 {
-	struct clients *clients = client->clients;
+	struct bridge_clients *clients = client->clients;
 	clients->output_bytes += client->out.capacity - before;
 	if (sum_of(clients) > OUTPUT_BYTES_MAX)
 		shed_largest(clients);
 }
 
-static size_t all_of(const struct client *client)
+static size_t all_of(const struct bridge_client *client)
 {
 	return size_of(client) + client->in.capacity + stream_request_bytes(client->stream);
 }
 
 /* Closes the largest connections if the bridge's total memory exceeds its limit. Each pass closes the connections above a size
  * threshold, and then halves the threshold. */
-static void clients_limit_memory(struct clients *clients)
+static void clients_limit_memory(struct bridge_clients *clients)
 {
 	const size_t target = MEMORY_MAX - MEMORY_MAX / 8;
 	uint64_t before = clients->shed;
 	if (memory_used() <= MEMORY_MAX)
 		return;
 	for (size_t threshold = MEMORY_MAX; threshold > 0 && memory_used() > target; threshold /= 2) {
-		struct client *next, *client = TAILQ_FIRST(&clients->all);
+		struct bridge_client *next, *client = TAILQ_FIRST(&clients->all);
 		for (; client != NULL && memory_used() > target; client = next) {
 			next = TAILQ_NEXT(client, all);
 			if (all_of(client) < threshold)
@@ -216,7 +216,7 @@ static void clients_limit_memory(struct clients *clients)
 
 /* Output ----------------------------------------------------------------------------------------------- */
 
-static size_t client_output_max(const struct client *client)
+static size_t client_output_max(const struct bridge_client *client)
 {
 	if (client->clients->output_bytes >= OUTPUT_BYTES_SCARCE)
 		return CLIENT_OUTPUT_MIN;
@@ -225,7 +225,7 @@ static size_t client_output_max(const struct client *client)
 
 static size_t get_room(const void *owner)
 {
-	const struct client *client = owner;
+	const struct bridge_client *client = owner;
 	size_t max = client_output_max(client);
 	return client->out.len < max ? max - client->out.len : 0;
 }
@@ -233,7 +233,7 @@ static size_t get_room(const void *owner)
 /* Callbacks from the engine ----------------------------------------------------------------------------- */
 
 /* Returns false if nothing may be written to this connection any more. */
-static bool begin_output(struct client *client, struct output *ret_output)
+static bool begin_output(struct bridge_client *client, struct output *ret_output)
 {
 	*ret_output = (struct output){.pool = client->clients->options.pool, .buffer = &client->out};
 	client->writing = !client->dead && !client->closing;
@@ -242,7 +242,7 @@ static bool begin_output(struct client *client, struct output *ret_output)
 
 /* Accounts for the CPU work and the memory of the output that the codec has just written for the client. `read` is the number of bytes
  * that the codec read to produce this output. */
-static void end_output(struct client *client, const struct output *output, const struct buffer *before, size_t read)
+static void end_output(struct bridge_client *client, const struct output *output, const struct buffer *before, size_t read)
 {
 	client->clients->work +=
 		1 + output->work + (uint32_t)((read + client->out.len - before->len) / ANSWER_BYTES_PER_WORK);
@@ -255,7 +255,7 @@ static void end_output(struct client *client, const struct output *output, const
 }
 
 /* Writes an answer to the output. A text that the bridge made itself is copied unchanged; the codec formats every other answer. */
-static void emit(struct client *client, const struct answer *answer)
+static void emit(struct bridge_client *client, const struct answer *answer)
 {
 	struct output output;
 	const struct buffer before = client->out;
@@ -271,7 +271,7 @@ static void emit(struct client *client, const struct answer *answer)
 
 static void on_answered(void *owner, const struct answer *answer)
 {
-	struct client *client = owner;
+	struct bridge_client *client = owner;
 	bool ends = answer->asked == REQUEST_WATCH && client->speaker.codec->ends_with_watch;
 	/* In some protocols the answer to a watch request ends the connection. While the bridge is stopping, it closes such a connection
 	 * without sending that answer. */
@@ -289,7 +289,7 @@ static void on_answered(void *owner, const struct answer *answer)
 
 static void on_changed(void *owner, uint8_t form, const struct kv_event *event, uint64_t at)
 {
-	struct client *client = owner;
+	struct bridge_client *client = owner;
 	struct output output;
 	const struct buffer before = client->out;
 	if (!begin_output(client, &output))
@@ -300,7 +300,7 @@ static void on_changed(void *owner, uint8_t form, const struct kv_event *event, 
 
 static void on_lost(void *owner, const struct line_problem *why)
 {
-	struct client *client = owner;
+	struct bridge_client *client = owner;
 	/* Tell the client that it has lost a key that it held. A client that has quit and already got its last answer is not told. */
 	if (!client->quitting || !stream_is_idle(client->stream))
 		emit(client, &(struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .problem = why});
@@ -309,7 +309,7 @@ static void on_lost(void *owner, const struct line_problem *why)
 
 static void on_ready(void *owner)
 {
-	client_continue(owner, ((struct client *)owner)->clients->now_ms);
+	client_continue(owner, ((struct bridge_client *)owner)->clients->now_ms);
 }
 
 const struct stream_events clients_stream_events = {
@@ -317,7 +317,7 @@ const struct stream_events clients_stream_events = {
 
 /* The bridge's own answers ----------------------------------------------------------------------------- */
 
-static void answer_local(struct client *client, struct answer answer)
+static void answer_local(struct bridge_client *client, struct answer answer)
 {
 	if (!stream_add_answer(client->stream, &answer))
 		client_kill(client);
@@ -333,14 +333,14 @@ static struct answer local_text(const void *data, size_t size)
 }
 
 /* Answers a request with an error. `form` tells the codec how to format the answer, and is 0 if the request was rejected during parsing. */
-static void refuse(struct client *client, uint8_t form, struct line_problem problem)
+static void refuse(struct bridge_client *client, uint8_t form, struct line_problem problem)
 {
 	answer_local(
 		client,
 		(struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .form = form, .problem = &problem});
 }
 
-void client_push(struct client *client, const void *data, size_t size)
+void client_push(struct bridge_client *client, const void *data, size_t size)
 {
 	const struct answer message = local_text(data, size);
 	if (client->dead || client->out.len <= client_output_max(client) + CLIENT_UNREAD_MAX) {
@@ -356,7 +356,7 @@ void client_push(struct client *client, const void *data, size_t size)
 /* Writing ---------------------------------------------------------------------------------------------- */
 
 /* Writes as much as the socket takes. */
-static void client_write(struct client *client)
+static void client_write(struct bridge_client *client)
 {
 	struct buffer *out = &client->out;
 	bool was_full = stream_kept_bytes(client->stream) >= get_room(client);
@@ -392,13 +392,13 @@ static void client_write(struct client *client)
 
 /* Requests --------------------------------------------------------------------------------------------- */
 
-static bool is_blocked(const struct client *client)
+static bool is_blocked(const struct bridge_client *client)
 {
 	return client->dead || client->quitting || (client->waits && !stream_is_idle(client->stream)) ||
 	       !stream_takes(client->stream);
 }
 
-static void take_call(struct client *client, struct request_call *call, uint64_t now_ms)
+static void take_call(struct bridge_client *client, struct request_call *call, uint64_t now_ms)
 {
 	const struct key_space *space = client->speaker.space;
 	struct line_problem problem;
@@ -417,9 +417,9 @@ static void take_call(struct client *client, struct request_call *call, uint64_t
 }
 
 /* Handles complete requests until the client is blocked or has used up its budget for this turn. Returns the number of bytes consumed. */
-static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_t now_ms)
+static size_t consume(struct bridge_client *client, uint8_t *bytes, size_t len, uint64_t now_ms)
 {
-	struct clients *clients = client->clients;
+	struct bridge_clients *clients = client->clients;
 	struct codec_input input;
 	size_t at = 0;
 	client->partial = false;
@@ -476,9 +476,9 @@ static size_t consume(struct client *client, uint8_t *bytes, size_t len, uint64_
 
 /* Makes room for `size` more bytes in the client's own buffer. Returns false without memory, or if all connections together have too
  * much input. */
-static bool reserve_input(struct client *client, size_t size)
+static bool reserve_input(struct bridge_client *client, size_t size)
 {
-	struct clients *clients = client->clients;
+	struct bridge_clients *clients = client->clients;
 	size_t before = client->in.capacity > SHARED_REST_MAX ? client->in.capacity : 0;
 	bool grows = client->in.capacity - client->in.at - client->in.len < size;
 	/* A client whose input buffer is empty may exceed the limit on the input of all clients. Such a buffer receives only the
@@ -493,7 +493,7 @@ static bool reserve_input(struct client *client, size_t size)
 }
 
 /* Copies the input that consume() left in the shared buffer to the client's own buffer. */
-static void keep_rest(struct client *client, const uint8_t *bytes, size_t len)
+static void keep_rest(struct bridge_client *client, const uint8_t *bytes, size_t len)
 {
 	raft_assert(client->in.bytes == NULL && len <= SHARED_SIZE);
 	if (len == 0)
@@ -509,7 +509,7 @@ static void keep_rest(struct client *client, const uint8_t *bytes, size_t len)
 }
 
 /* Moves leftover input from a large buffer to a small buffer, because the input may stay there for a long time. */
-static void shrink_input(struct client *client)
+static void shrink_input(struct bridge_client *client)
 {
 	struct buffer rest = {0};
 	if (!buffer_reserve(client->clients->options.pool, &rest, client->in.len))
@@ -520,7 +520,7 @@ static void shrink_input(struct client *client)
 	client->in = rest;
 }
 
-static void consume_own(struct client *client, uint64_t now_ms)
+static void consume_own(struct bridge_client *client, uint64_t now_ms)
 {
 	size_t n = consume(client, client->in.bytes + client->in.at, client->in.len, now_ms);
 	raft_assert(n <= client->in.len);
@@ -534,9 +534,9 @@ static void consume_own(struct client *client, uint64_t now_ms)
 
 /* Returns the buffer for the next read, with the unconsumed input at its start. If that input is short, it is copied to the shared
  * buffer, and that buffer is returned. */
-static uint8_t *choose_buffer(struct client *client, size_t *ret_room)
+static uint8_t *choose_buffer(struct bridge_client *client, size_t *ret_room)
 {
-	struct clients *clients = client->clients;
+	struct bridge_clients *clients = client->clients;
 	size_t rest = client->in.len;
 	if (rest <= SHARED_REST_MAX) {
 		if (rest > 0)
@@ -552,7 +552,7 @@ static uint8_t *choose_buffer(struct client *client, size_t *ret_room)
 }
 
 /* Refuses the unfinished request for lack of memory, and skips the rest of it. */
-static void give_request_up(struct client *client)
+static void give_request_up(struct bridge_client *client)
 {
 	struct speaker *speaker = &client->speaker;
 	raft_assert(client->partial);
@@ -561,7 +561,7 @@ static void give_request_up(struct client *client)
 	release_input(client);
 }
 
-static void take_end(struct client *client, ssize_t n)
+static void take_end(struct bridge_client *client, ssize_t n)
 {
 	if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR))
 		return;
@@ -576,7 +576,7 @@ static void take_end(struct client *client, ssize_t n)
 
 /* Most Redis clients write a whole pipeline before they read the first answer. If the bridge stopped reading, both sides would wait for
  * ever. So the bridge reads such requests ahead and buffers them. Requests after QUIT are dropped. */
-static bool client_may_run_ahead(const struct client *client)
+static bool client_may_run_ahead(const struct bridge_client *client)
 {
 	/* After the client's input buffer has filled up, the socket is read again only when the buffer is less than half full. This
 	 * avoids many tiny reads. */
@@ -587,7 +587,7 @@ static bool client_may_run_ahead(const struct client *client)
 
 /* Raises the client's limit for unread answers. Otherwise a client that reads only after sending its last request would deadlock with
  * the bridge. */
-static void stuff(struct client *client)
+static void stuff(struct bridge_client *client)
 {
 	if (client->stuffed || !client->speaker.codec->writes_first)
 		return;
@@ -597,9 +597,9 @@ static void stuff(struct client *client)
 
 /* Buffers more input of a client whose requests cannot be served now. Returns false if reading must wait, either for the client to read
  * its answers or for memory to become free. */
-static bool run_ahead(struct client *client)
+static bool run_ahead(struct bridge_client *client)
 {
-	struct clients *clients = client->clients;
+	struct bridge_clients *clients = client->clients;
 	struct buffer *in = &client->in;
 	uint8_t *bytes = clients->shared;
 	size_t room = SHARED_SIZE;
@@ -637,14 +637,14 @@ static bool run_ahead(struct client *client)
 }
 
 /* Resumes the connections with unread answers when a shortage of memory has ended. They may have more answers and input again. */
-static void clients_let_run_ahead(struct clients *clients)
+static void clients_let_run_ahead(struct bridge_clients *clients)
 {
 	bool lacks_output = clients->output_bytes >= OUTPUT_BYTES_SCARCE,
 	     lacks_input = clients->input_bytes >= INPUT_BYTES_AHEAD;
 	bool has_ended = (clients->lacked_output && !lacks_output) || (clients->lacked_input && !lacks_input);
 	clients->lacked_output = lacks_output;
 	clients->lacked_input &= lacks_input;
-	for (struct client *client = TAILQ_FIRST(&clients->all); has_ended && client != NULL;
+	for (struct bridge_client *client = TAILQ_FIRST(&clients->all); has_ended && client != NULL;
 	     client = TAILQ_NEXT(client, all)) {
 		if (client->dead || client->out.len == 0)
 			continue;
@@ -654,9 +654,9 @@ static void clients_let_run_ahead(struct clients *clients)
 	}
 }
 
-void client_readable(struct client *client)
+void client_readable(struct bridge_client *client)
 {
-	struct clients *clients = client->clients;
+	struct bridge_clients *clients = client->clients;
 	if (client->dead || client->eof)
 		return;
 	if (is_blocked(client)) {
@@ -702,7 +702,7 @@ void client_readable(struct client *client)
 
 /* Going on --------------------------------------------------------------------------------------------- */
 
-static void finish_input(struct client *client)
+static void finish_input(struct bridge_client *client)
 {
 	if (client->in.len == 0 || !client->partial || is_blocked(client))
 		return;
@@ -715,7 +715,7 @@ static void finish_input(struct client *client)
 }
 
 /* Continues a connection: first the requests in its stream, then the input in its buffer. */
-static void client_continue(struct client *client, uint64_t now_ms)
+static void client_continue(struct bridge_client *client, uint64_t now_ms)
 {
 	if (client->dead)
 		return;
@@ -739,9 +739,9 @@ static void client_continue(struct client *client, uint64_t now_ms)
 
 /* All connections --------------------------------------------------------------------------------------- */
 
-int clients_new(const struct clients_options *options, struct clients **ret_clients)
+int clients_new(const struct clients_options *options, struct bridge_clients **ret_clients)
 {
-	struct clients *clients = memory_zero(1, sizeof *clients);
+	struct bridge_clients *clients = memory_zero(1, sizeof *clients);
 	if (clients == NULL)
 		return -ENOMEM;
 	raft_assert(options->connections_max > 0 && options->sockets->n > 0);
@@ -759,7 +759,7 @@ int clients_new(const struct clients_options *options, struct clients **ret_clie
 	return 0;
 }
 
-struct clients *clients_free(struct clients *clients)
+struct bridge_clients *clients_free(struct bridge_clients *clients)
 {
 	if (clients == NULL)
 		return NULL;
@@ -774,17 +774,17 @@ struct clients *clients_free(struct clients *clients)
 	return NULL;
 }
 
-uint32_t clients_count(const struct clients *clients)
+uint32_t clients_count(const struct bridge_clients *clients)
 {
 	return clients->n;
 }
 
-uint32_t clients_work(const struct clients *clients)
+uint32_t clients_work(const struct bridge_clients *clients)
 {
 	return clients->work;
 }
 
-struct clients_stats clients_get_stats(const struct clients *clients)
+struct clients_stats clients_get_stats(const struct bridge_clients *clients)
 {
 	return (struct clients_stats){
 		.connections = clients->n,
@@ -809,7 +809,7 @@ struct clients_stats clients_get_stats(const struct clients *clients)
  * for more requests before it sends. It never waits: it sends in the first turn without work, or when the turns have spent a sixteenth
  * of one turn's budget. That sixteenth is about 500 small requests with their answers. A single connection shares no frame, so its
  * requests are sent at once. */
-static void gather(struct clients *clients, uint32_t work)
+static void gather(struct bridge_clients *clients, uint32_t work)
 {
 	uint32_t most = clients->options.turn_work / 16;
 	clients->gathered_work += work + GATHER_TURN_WORK;
@@ -818,10 +818,10 @@ static void gather(struct clients *clients, uint32_t work)
 	engine_gather(clients->options.engine, clients->gathered_work > 0);
 }
 
-void clients_resume(struct clients *clients, uint64_t now_ms)
+void clients_resume(struct bridge_clients *clients, uint64_t now_ms)
 {
 	struct client_queue ready = TAILQ_HEAD_INITIALIZER(ready);
-	struct client *client;
+	struct bridge_client *client;
 	uint32_t input_work = clients->work;
 	/* Only the connections that are ready now are resumed, so that no connection can monopolise a turn of the event loop. They get a
 	 * fresh work budget, because they would starve if new input used up the budget in every turn. */
@@ -839,9 +839,9 @@ void clients_resume(struct clients *clients, uint64_t now_ms)
 	gather(clients, input_work + clients->work);
 }
 
-void clients_flush(struct clients *clients)
+void clients_flush(struct bridge_clients *clients)
 {
-	struct client *client;
+	struct bridge_client *client;
 	while ((client = STAILQ_FIRST(&clients->dirty)) != NULL) {
 		if (!client->dead)
 			client_write(client);
@@ -861,7 +861,7 @@ void clients_flush(struct clients *clients)
 	clients_let_run_ahead(clients);
 }
 
-bool clients_pending(const struct clients *clients)
+bool clients_pending(const struct bridge_clients *clients)
 {
 	return !TAILQ_EMPTY(&clients->ready) || !STAILQ_EMPTY(&clients->dirty) || client_notify_pending(clients) ||
 	       clients->gathered_work > 0;

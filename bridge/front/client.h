@@ -16,7 +16,7 @@
 #include <event2/event.h>
 #include <event2/event_struct.h>
 
-struct clients;
+struct bridge_clients;
 
 /* The listening sockets: those that systemd passes, or else those that raft.conf describes ------------ */
 
@@ -51,7 +51,7 @@ struct sockets {
  * configuration must outlive the sockets. Returns 0, or logs and returns a negative errno; sockets_close must be called in both cases. */
 int sockets_open(struct sockets *sockets, const struct config *config, const char *path, const char *config_path)
 	__attribute__((warn_unused_result));
-bool sockets_serve(struct clients *clients); /* Begins to accept connections. Returns false without memory. */
+bool sockets_serve(struct bridge_clients *clients); /* Begins to accept connections. Returns false without memory. */
 void sockets_close(struct sockets *sockets); /* Closes the listening sockets. Call this after event_base_free. */
 
 /* Connections ----------------------------------------------------------------------------------------- */
@@ -78,12 +78,12 @@ extern const struct stream_events clients_stream_events;
 uint64_t clock_now_ms(void);
 uint64_t clock_wall_us(void); /* Returns the microseconds since 1970. Use it only for times that clients see. */
 
-int clients_new(const struct clients_options *options, struct clients **ret_clients)
+int clients_new(const struct clients_options *options, struct bridge_clients **ret_clients)
 	__attribute__((warn_unused_result));
-struct clients *clients_free(struct clients *clients); /* Closes all connections. Accepts NULL, and returns NULL. */
-uint32_t clients_count(const struct clients *clients);
+struct bridge_clients *clients_free(struct bridge_clients *clients); /* Closes all connections. Accepts NULL, and returns NULL. */
+uint32_t clients_count(const struct bridge_clients *clients);
 /* Returns the units of work spent on requests and answers in this turn of the event loop. */
-uint32_t clients_work(const struct clients *clients);
+uint32_t clients_work(const struct bridge_clients *clients);
 struct clients_stats {
 	uint64_t connections, connections_max;
 	uint64_t accepted; /* since the start */
@@ -94,24 +94,24 @@ struct clients_stats {
 	uint64_t shed;				 /* connections that were closed because the total memory exceeded a limit */
 	struct resp_stats redis;
 };
-struct clients_stats clients_get_stats(const struct clients *clients);
+struct clients_stats clients_get_stats(const struct bridge_clients *clients);
 /* Lists the sockets that have a section in raft.conf, always in the same order: name, prefix, connections, and requests since the start. */
-void clients_list_applications(const struct clients *clients, struct kv_applications *ret_applications,
+void clients_list_applications(const struct bridge_clients *clients, struct kv_applications *ret_applications,
 			       uint64_t ret_requests[KV_APPLICATIONS_MAX]);
 
 /* Resumes serving the connections that had to wait. Call it in each turn of the event loop, before the engine runs. */
-void clients_resume(struct clients *clients, uint64_t now_ms);
+void clients_resume(struct bridge_clients *clients, uint64_t now_ms);
 /* Writes each connection's pending output, and closes the finished connections. Call it at the end of a turn. */
-void clients_flush(struct clients *clients);
+void clients_flush(struct bridge_clients *clients);
 /* True when the next turn must come at once, even if no socket is ready. */
-bool clients_pending(const struct clients *clients);
+bool clients_pending(const struct bridge_clients *clients);
 
 /* clients_stop stops accepting connections and input. Requests that were already sent are served, and each connection is closed after
  * its answers.
  *
  * If a connection's codec has `ends_quietly`, new requests are still served until the connection is idle or clients_hurry is called. The
  * connection is then closed once its client has read the answers. */
-void clients_stop(struct clients *clients);
-void clients_hurry(struct clients *clients);
+void clients_stop(struct bridge_clients *clients);
+void clients_hurry(struct bridge_clients *clients);
 
 #endif

@@ -4,7 +4,7 @@
 
 /* Chooses Redis's protocol if the input begins with an array, or with a Redis command in capitals. Otherwise the connection keeps the codec
  * of lines, with which it begins. */
-int codecs_read_first(struct client *client, uint8_t *bytes, size_t len, struct codec_input *ret_input)
+int codecs_read_first(struct bridge_client *client, uint8_t *bytes, size_t len, struct codec_input *ret_input)
 {
 	size_t size = 0;
 	while (ret_input->taken < len && (bytes[ret_input->taken] == '\r' || bytes[ret_input->taken] == '\n'))
@@ -26,7 +26,7 @@ int codecs_read_first(struct client *client, uint8_t *bytes, size_t len, struct 
 
 static void get_facts(void *arg, struct resp_facts *ret_facts)
 {
-	const struct clients *clients = arg;
+	const struct bridge_clients *clients = arg;
 	*ret_facts = (struct resp_facts){.connections = clients->n,
 					 .connections_max = clients->options.connections_max,
 					 .accepted = clients->accepted,
@@ -38,8 +38,8 @@ static void get_facts(void *arg, struct resp_facts *ret_facts)
 
 static void describe(void *arg, const struct speaker *speaker, struct resp_connection *ret_connection)
 {
-	const struct client *client =
-		(const struct client *)(const void *)((const uint8_t *)speaker - offsetof(struct client, speaker));
+	const struct bridge_client *client =
+		(const struct bridge_client *)(const void *)((const uint8_t *)speaker - offsetof(struct bridge_client, speaker));
 	(void)arg;
 	*ret_connection =
 		(struct resp_connection){.unread = client->out.capacity, .idle_ms = clock_now_ms() - client->read_ms};
@@ -51,12 +51,12 @@ static void describe(void *arg, const struct speaker *speaker, struct resp_conne
 
 static void push(void *arg, struct speaker *speaker, const void *bytes, size_t size)
 {
-	struct client *client = (struct client *)(void *)((uint8_t *)speaker - offsetof(struct client, speaker));
+	struct bridge_client *client = (struct bridge_client *)(void *)((uint8_t *)speaker - offsetof(struct bridge_client, speaker));
 	(void)arg;
 	client_push(client, bytes, size);
 }
 
-bool codecs_start(struct clients *clients)
+bool codecs_start(struct bridge_clients *clients)
 {
 	clients->started_ms = clock_now_ms();
 	struct resp_options options = {.pool = clients->options.pool,
@@ -93,13 +93,13 @@ static const uint8_t no_keys[] = {0xff, 0xff, 0xff, 0xff, 0, 0xff};
 
 static bool has_room(void *arg)
 {
-	const struct clients *clients = arg;
+	const struct bridge_clients *clients = arg;
 	return resp_get_wish(clients->resp).backlog < BACKLOG_MAX;
 }
 
 static void take_event(void *arg, const struct kv_event *event)
 {
-	struct clients *clients = arg;
+	struct bridge_clients *clients = arg;
 	clients->notify.has_begun = true;
 	clients->work += 1 + (event->key_size + event->value_size) / (4 * BYTES_PER_WORK);
 	clients->notify.has_gap |= !resp_changed(clients->resp, event);
@@ -107,19 +107,19 @@ static void take_event(void *arg, const struct kv_event *event)
 
 static void take_at(void *arg, uint64_t index)
 {
-	struct clients *clients = arg;
+	struct bridge_clients *clients = arg;
 	(void)index;
 	clients->notify.has_begun = true;
 }
 
 static void take_end(void *arg, const struct line_problem *why)
 {
-	struct notify *notify = &((struct clients *)arg)->notify;
+	struct notify *notify = &((struct bridge_clients *)arg)->notify;
 	notify->watch = NULL;
 	notify->has_gap |= notify->has_begun || why->error == LINE_E_COMPACTED;
 }
 
-static void close_watch(struct clients *clients)
+static void close_watch(struct bridge_clients *clients)
 {
 	if (clients->notify.watch != NULL)
 		(void)watch_close(engine_watches(clients->options.engine), clients->notify.watch);
@@ -127,7 +127,7 @@ static void close_watch(struct clients *clients)
 	clients->notify.open_ms = 0;
 }
 
-static void follow_wish(struct clients *clients, const struct resp_wish *wish, uint64_t now_ms)
+static void follow_wish(struct bridge_clients *clients, const struct resp_wish *wish, uint64_t now_ms)
 {
 	static const struct watch_events events = {
 		.event = take_event, .at = take_at, .ended = take_end, .has_room = has_room};
@@ -155,9 +155,9 @@ static void follow_wish(struct clients *clients, const struct resp_wish *wish, u
 
 /* Closes the connections of all subscribers after events were lost, because Redis clients expect to miss messages only while they are
  * disconnected. */
-static void close_subscribers(struct clients *clients)
+static void close_subscribers(struct bridge_clients *clients)
 {
-	struct client *client;
+	struct bridge_client *client;
 	TAILQ_FOREACH(client, &clients->all, all)
 	{
 		if (!resp_end_subscriptions(clients->resp, &client->speaker))
@@ -167,14 +167,14 @@ static void close_subscribers(struct clients *clients)
 	}
 }
 
-static bool is_crowded(const struct clients *clients)
+static bool is_crowded(const struct bridge_clients *clients)
 {
 	return clients->output_bytes > CROWDED_BYTES;
 }
 
 /* Delays delivery for a while if much output is unread. Otherwise a burst of messages to many subscribers would reach the output limit
  * before the subscribers can read. */
-static bool may_deliver(struct clients *clients, uint64_t now_ms)
+static bool may_deliver(struct bridge_clients *clients, uint64_t now_ms)
 {
 	struct notify *notify = &clients->notify;
 	if (!is_crowded(clients))
@@ -185,7 +185,7 @@ static bool may_deliver(struct clients *clients, uint64_t now_ms)
 	return !notify->waits;
 }
 
-void client_notify_turn(struct clients *clients, uint64_t now_ms)
+void client_notify_turn(struct bridge_clients *clients, uint64_t now_ms)
 {
 	uint32_t work_max = clients->options.turn_work / 4 + 1;
 	if (clients->notify.has_gap)
@@ -203,14 +203,14 @@ void client_notify_turn(struct clients *clients, uint64_t now_ms)
 		watch_resume(engine_watches(clients->options.engine), clients->notify.watch);
 }
 
-bool client_notify_pending(const struct clients *clients)
+bool client_notify_pending(const struct bridge_clients *clients)
 {
 	const struct notify *notify = &clients->notify;
 	const struct resp_wish wish = resp_get_wish(clients->resp);
 	return notify->has_gap || wish.sweeps || (wish.backlog > 0 && !(notify->waits && is_crowded(clients)));
 }
 
-void client_notify_stop(struct clients *clients)
+void client_notify_stop(struct bridge_clients *clients)
 {
 	close_watch(clients);
 	resp_drop_backlog(clients->resp);

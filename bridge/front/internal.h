@@ -42,11 +42,11 @@
 #define WATCH_GONE EV_ET
 
 /* Keep this struct small, because there may be many thousands of idle connections. */
-struct client {
-	TAILQ_ENTRY(client) all;
-	TAILQ_ENTRY(client) ready;  /* entry in the queue clients->ready, while is_ready is set */
-	STAILQ_ENTRY(client) dirty; /* entry in the queue clients->dirty, while is_dirty is set */
-	struct clients *clients;
+struct bridge_client {
+	TAILQ_ENTRY(bridge_client) all;
+	TAILQ_ENTRY(bridge_client) ready;  /* entry in the queue clients->ready, while is_ready is set */
+	STAILQ_ENTRY(bridge_client) dirty; /* entry in the queue clients->dirty, while is_dirty is set */
+	struct bridge_clients *clients;
 	struct socket_place *place; /* the socket that accepted this connection */
 	struct stream *stream;
 	struct speaker speaker;
@@ -78,7 +78,7 @@ struct client {
 	uint64_t read_ms;
 	struct buffer out;
 };
-TAILQ_HEAD(client_queue, client);
+TAILQ_HEAD(client_queue, bridge_client);
 
 /* The state for delivering published messages and changes of keys to subscribed Redis clients. */
 struct notify {
@@ -93,11 +93,11 @@ struct notify {
 	bool waits; /* delivery waits until the clients have read some of their output */
 };
 
-struct clients {
+struct bridge_clients {
 	struct clients_options options;
 	struct client_queue all;
 	struct client_queue ready;
-	STAILQ_HEAD(, client) dirty;
+	STAILQ_HEAD(, bridge_client) dirty;
 	uint32_t n;
 	uint64_t accepted;
 	uint64_t started_ms;
@@ -123,55 +123,55 @@ struct clients {
 /* listen.c */
 void sockets_stop(struct sockets *sockets); /* stops accepting connections */
 /* Sets a TCP timeout while the client holds a key as a lock, so that the bridge soon notices if the client's host dies. */
-void client_limit_silence(const struct client *client);
+void client_limit_silence(const struct bridge_client *client);
 
 /* socket.c */
 /* Sets the events for which the client's socket is polled. `what` is a mask of EV_READ and EV_WRITE, or WATCH_GONE. Returns false if out
  * of memory. */
-bool client_socket_watch(struct client *client, short what);
+bool client_socket_watch(struct bridge_client *client, short what);
 /* client_socket_receive and client_socket_send work like recv and send, and never block. */
-ssize_t client_socket_receive(struct client *client, uint8_t *bytes, size_t size);
-ssize_t client_socket_send(struct client *client, const uint8_t *bytes, size_t size);
+ssize_t client_socket_receive(struct bridge_client *client, uint8_t *bytes, size_t size);
+ssize_t client_socket_send(struct bridge_client *client, const uint8_t *bytes, size_t size);
 /* Formats a TCP address as Redis does. Leaves the text unchanged for other sockets. */
 void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE]);
-void client_socket_close(struct client *client);
+void client_socket_close(struct bridge_client *client);
 /* Ends the client's connection as soon as its protocol allows. Called while the bridge is stopping. */
-void client_socket_leave(struct client *client);
+void client_socket_leave(struct bridge_client *client);
 /* Discards unread input before a close. Otherwise the client gets a connection reset, and nc then drops the answers that it has not read
  * yet. */
-void client_drop_input(struct clients *clients, int fd);
+void client_drop_input(struct bridge_clients *clients, int fd);
 /* Logs the user and the process whose request on a Unix socket was refused. Each user is logged at most once in ten minutes. `name` is
  * the name of the socket's section in raft.conf, or "". */
-void client_report_refused(struct clients *clients, int fd, const char *name, const char *why);
+void client_report_refused(struct bridge_clients *clients, int fd, const char *name, const char *why);
 
 /* codecs.c */
-bool codecs_start(struct clients *clients); /* False: no memory */
+bool codecs_start(struct bridge_clients *clients); /* False: no memory */
 /* Works like codec.read for a client that is_new, and chooses its codec as soon as the input shows the protocol. */
-int codecs_read_first(struct client *client, uint8_t *bytes, size_t len, struct codec_input *ret_input);
+int codecs_read_first(struct bridge_client *client, uint8_t *bytes, size_t len, struct codec_input *ret_input);
 /* Delivers events to subscribed Redis clients. Call it in each turn of the event loop, after the requests are served. */
-void client_notify_turn(struct clients *clients, uint64_t now_ms);
+void client_notify_turn(struct bridge_clients *clients, uint64_t now_ms);
 /* Returns true if the next turn of the event loop has events to deliver to subscribers. */
-bool client_notify_pending(const struct clients *clients);
-void client_notify_stop(struct clients *clients);
+bool client_notify_pending(const struct bridge_clients *clients);
+void client_notify_stop(struct bridge_clients *clients);
 
 /* client.c */
 /* Creates a client for an accepted connection. Returns false if out of memory, and then leaves `fd` open. */
-bool client_new(struct clients *clients, struct socket_place *place, int fd);
-void client_mark_ready(struct client *client);
-void client_mark_dirty(struct client *client);
+bool client_new(struct bridge_clients *clients, struct socket_place *place, int fd);
+void client_mark_ready(struct bridge_client *client);
+void client_mark_dirty(struct bridge_client *client);
 /* Sets the events for which the socket is polled: EV_READ, EV_WRITE, both or neither. With neither, a client that holds or watches keys
  * is still polled for disconnection. */
-void client_watch(struct client *client, short what);
+void client_watch(struct bridge_client *client, short what);
 /* Marks the client to be freed at the end of the turn, because its connection is broken or memory for its answers is short. */
-void client_kill(struct client *client);
-bool client_is_finished(const struct client *client);
-void client_readable(struct client *client);
+void client_kill(struct bridge_client *client);
+bool client_is_finished(const struct bridge_client *client);
+void client_readable(struct bridge_client *client);
 /* Writes an unrequested message between two answers. Closes the connection if too many messages are unread. */
-void client_push(struct client *client, const void *data, size_t size);
+void client_push(struct bridge_client *client, const void *data, size_t size);
 
 /* Returns true if the bridge treats the end of this client's input as a disconnection. As in Redis, it does so for a TCP client that
  * waits for a lock or for changes of keys, because TCP cannot tell a close from a half-close. */
-static inline bool client_leaves_at_end(const struct client *client)
+static inline bool client_leaves_at_end(const struct bridge_client *client)
 {
 	return client->place->redis && (stream_watches(client->stream) || stream_awaits_key(client->stream));
 }

@@ -310,13 +310,13 @@ static void set_listening(struct sockets *sockets, bool on)
 
 static void on_accept_again(evutil_socket_t fd, short what, void *arg)
 {
-	struct clients *clients = arg;
+	struct bridge_clients *clients = arg;
 	(void)fd;
 	(void)what;
 	set_listening(clients->options.sockets, true);
 }
 
-static void pause_accepting(struct clients *clients, int error)
+static void pause_accepting(struct bridge_clients *clients, int error)
 {
 	const struct timeval pause = {.tv_usec = ACCEPT_PAUSE_US};
 	service_log_lasting(4, "accept-failed", NULL,
@@ -326,7 +326,7 @@ static void pause_accepting(struct clients *clients, int error)
 	event_add(&clients->options.sockets->accept_again, &pause);
 }
 
-static void refuse(struct clients *clients, int fd, const char *text)
+static void refuse(struct bridge_clients *clients, int fd, const char *text)
 {
 	(void)send(fd, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT); /* errors are ignored, because the connection is closed anyway */
 	client_drop_input(clients, fd);
@@ -353,14 +353,14 @@ static void set_tcp_options(int fd)
 /* Sets TCP_USER_TIMEOUT while the client holds a key as a lock, and clears it otherwise. Keepalive alone can miss a dead client host,
  * because the kernel sends no probes while sent data is unacknowledged. The option is not always set, because it also disconnects live
  * clients that do not read. */
-void client_limit_silence(const struct client *client)
+void client_limit_silence(const struct bridge_client *client)
 {
 	int limit_ms = stream_holds(client->stream) ? (PROBE_AFTER_S + PROBE_AGAIN_S * PROBES) * 1000 : 0;
 	if (client->place->redis)
 		set_option(client->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, limit_ms);
 }
 
-static void accept_client(struct clients *clients, struct socket_place *place, int fd)
+static void accept_client(struct bridge_clients *clients, struct socket_place *place, int fd)
 {
 	if (place->refusal[0] != '\0') {
 		client_report_refused(clients, fd, "", "raft.conf has no section for its socket");
@@ -385,7 +385,7 @@ static void accept_client(struct clients *clients, struct socket_place *place, i
 
 static void on_listener(evutil_socket_t listen_fd, short what, void *arg)
 {
-	struct clients *clients = arg;
+	struct bridge_clients *clients = arg;
 	struct socket_place *place = clients->options.sockets->places;
 	(void)what;
 	while (place->fd != listen_fd)
@@ -404,7 +404,7 @@ static void on_listener(evutil_socket_t listen_fd, short what, void *arg)
 }
 
 /* Begins to accept connections at the socket. If the socket is not open, starts the timer that tries to open it. */
-static bool serve(struct clients *clients, struct socket_place *place)
+static bool serve(struct bridge_clients *clients, struct socket_place *place)
 {
 	const struct timeval pause = {.tv_sec = OPEN_PAUSE_S};
 	if (place->fd < 0)
@@ -417,7 +417,7 @@ static bool serve(struct clients *clients, struct socket_place *place)
 /* Tries again to listen at redis_listen, because another program may have freed the port. That socket is the last of sockets->places. */
 static void on_open_again(evutil_socket_t fd, short what, void *arg)
 {
-	struct clients *clients = arg;
+	struct bridge_clients *clients = arg;
 	struct sockets *sockets = clients->options.sockets;
 	struct socket_place *place = &sockets->places[sockets->n - 1];
 	(void)fd;
@@ -430,7 +430,7 @@ static void on_open_again(evutil_socket_t fd, short what, void *arg)
 			    sockets->config->redis_listen.host, sockets->config->redis_listen.port);
 }
 
-bool sockets_serve(struct clients *clients)
+bool sockets_serve(struct bridge_clients *clients)
 {
 	struct sockets *sockets = clients->options.sockets;
 	bool serves =
@@ -443,7 +443,7 @@ bool sockets_serve(struct clients *clients)
 
 /* Sockets with the same name are added up, because a socket unit with several ListenStream= lines gives one application several
  * sockets. */
-void clients_list_applications(const struct clients *clients, struct kv_applications *ret_applications,
+void clients_list_applications(const struct bridge_clients *clients, struct kv_applications *ret_applications,
 			       uint64_t ret_requests[KV_APPLICATIONS_MAX])
 {
 	ret_applications->n = 0;

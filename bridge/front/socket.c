@@ -30,7 +30,7 @@ uint64_t clock_wall_us(void)
 }
 
 /* Discards input of a closing client, and notices when the client has closed the connection. */
-static void drop_piece(struct client *client)
+static void drop_piece(struct bridge_client *client)
 {
 	ssize_t n = recv(client->fd, client->clients->shared, SHARED_SIZE, MSG_DONTWAIT);
 	if (n == 0 || (n < 0 && errno != EAGAIN && errno != EWOULDBLOCK && errno != EINTR))
@@ -39,7 +39,7 @@ static void drop_piece(struct client *client)
 
 static void on_client(evutil_socket_t fd, short what, void *arg)
 {
-	struct client *client = arg;
+	struct bridge_client *client = arg;
 	raft_assert(client->fd == fd);
 	if (client->closing) {
 		drop_piece(client);
@@ -58,7 +58,7 @@ static void on_client(evutil_socket_t fd, short what, void *arg)
 		client_mark_dirty(client);
 }
 
-bool client_socket_watch(struct client *client, short what)
+bool client_socket_watch(struct bridge_client *client, short what)
 {
 	/* WATCH_GONE is edge-triggered, so that unread input causes no further events. */
 	short events = (short)((what == WATCH_GONE ? EV_READ | EV_ET : what) | EV_PERSIST);
@@ -69,17 +69,17 @@ bool client_socket_watch(struct client *client, short what)
 			     event_add(&client->event, NULL) == 0);
 }
 
-ssize_t client_socket_receive(struct client *client, uint8_t *bytes, size_t size)
+ssize_t client_socket_receive(struct bridge_client *client, uint8_t *bytes, size_t size)
 {
 	return recv(client->fd, bytes, size, 0); /* cheaper than read() */
 }
 
-ssize_t client_socket_send(struct client *client, const uint8_t *bytes, size_t size)
+ssize_t client_socket_send(struct bridge_client *client, const uint8_t *bytes, size_t size)
 {
 	return send(client->fd, bytes, size, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-void client_drop_input(struct clients *clients, int fd)
+void client_drop_input(struct bridge_clients *clients, int fd)
 {
 	if (shutdown(fd, SHUT_RD) < 0) /* After this call the client cannot send more, unless the socket is TCP. */
 		return;
@@ -99,14 +99,14 @@ void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE])
 			       port);
 }
 
-void client_socket_close(struct client *client)
+void client_socket_close(struct bridge_client *client)
 {
 	if (client->quitting || client->closing)
 		client_drop_input(client->clients, client->fd);
 	close(client->fd);
 }
 
-void client_report_refused(struct clients *clients, int fd, const char *name, const char *why)
+void client_report_refused(struct bridge_clients *clients, int fd, const char *name, const char *why)
 {
 	struct ucred from;
 	socklen_t size = sizeof from;
@@ -129,14 +129,14 @@ void client_report_refused(struct clients *clients, int fd, const char *name, co
 
 /* Shuts down the reading side of a client's connection. The bridge still reads the requests that the client has already sent. The
  * client's later sends fail with EPIPE, so the client knows that those requests are not executed. */
-static void end_input(struct client *client)
+static void end_input(struct bridge_client *client)
 {
 	client->leaving = true;
 	if (shutdown(client->fd, SHUT_RD) < 0)
 		client_kill(client); /* the client has already left */
 }
 
-static bool has_read_all(const struct client *client)
+static bool has_read_all(const struct bridge_client *client)
 {
 	struct tcp_info info;
 	socklen_t size = sizeof info;
@@ -150,7 +150,7 @@ static bool has_read_all(const struct client *client)
 
 /* Shuts down only the output, so that the client's writes still succeed until it has read all answers. That matters because some
  * libraries react to a failed write by dropping unread answers and sending those requests again. */
-static void begin_close(struct client *client)
+static void begin_close(struct bridge_client *client)
 {
 	client->leaving = client->closing = true;
 	if (shutdown(client->fd, SHUT_WR) < 0 || has_read_all(client))
@@ -161,8 +161,8 @@ static void begin_close(struct client *client)
 
 static void on_drain_timer(evutil_socket_t fd, short what, void *arg)
 {
-	struct clients *clients = arg;
-	struct client *client;
+	struct bridge_clients *clients = arg;
+	struct bridge_client *client;
 	(void)fd;
 	(void)what;
 	TAILQ_FOREACH(client, &clients->all, all)
@@ -174,7 +174,7 @@ static void on_drain_timer(evutil_socket_t fd, short what, void *arg)
 
 /* Begins to end a client's connection. If the client's codec sets `ends_quietly`, the connection is closed only while it is idle,
  * because clients of that protocol resend their whole pipeline if it is cut off. */
-void client_socket_leave(struct client *client)
+void client_socket_leave(struct bridge_client *client)
 {
 	int unread = 0;
 	if (client->dead)
@@ -192,18 +192,18 @@ void client_socket_leave(struct client *client)
 }
 
 /* Stops reading from a client that is never idle. The requests that were already read are answered. */
-static void stop_reading(struct client *client)
+static void stop_reading(struct bridge_client *client)
 {
 	client->leaving = client->eof = true;
 	client_watch(client, client->watched & EV_WRITE);
 	client_mark_ready(client);
 }
 
-void clients_stop(struct clients *clients)
+void clients_stop(struct bridge_clients *clients)
 {
 	const struct timeval interval = {.tv_usec = LOOK_AGAIN_US};
 	struct event *timer = &clients->options.sockets->drain_timer;
-	struct client *client;
+	struct bridge_client *client;
 	raft_assert(!clients->stopping);
 	sockets_stop(clients->options.sockets);
 	clients->stopping = true;
@@ -219,9 +219,9 @@ void clients_stop(struct clients *clients)
 	}
 }
 
-void clients_hurry(struct clients *clients)
+void clients_hurry(struct bridge_clients *clients)
 {
-	struct client *client;
+	struct bridge_client *client;
 	raft_assert(clients->stopping);
 	TAILQ_FOREACH(client, &clients->all, all)
 	{

@@ -355,7 +355,7 @@ struct resp *resp_new(const struct resp_options *options)
 	TAILQ_INIT(&resp->clients);
 	TAILQ_INIT(&resp->monitors);
 	STAILQ_INIT(&resp->topics.audiences);
-	resp->codec = (struct codec){.arg = resp,
+	resp->codec = (struct client_codec){.arg = resp,
 				     .read = read_request,
 				     .skip = skip,
 				     .write = resp_write_answer,
@@ -405,7 +405,7 @@ size_t resp_all_kept_bytes(const struct resp *resp)
 	return resp->kept_bytes;
 }
 
-const struct codec *resp_codec(const struct resp *resp)
+const struct client_codec *resp_codec(const struct resp *resp)
 {
 	return &resp->codec;
 }

@@ -207,7 +207,7 @@ struct resp_glob {
 };
 
 struct resp {
-	struct codec codec;
+	struct client_codec codec;
 	struct resp_options options;
 	TAILQ_HEAD(, resp_client) clients;
 	TAILQ_HEAD(, resp_client) monitors;

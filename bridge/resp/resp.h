@@ -47,7 +47,7 @@ struct resp_options {
 struct resp *resp_new(const struct resp_options *options);
 /* Call this only after all Redis connections have ended. Accepts NULL, and always returns NULL. */
 struct resp *resp_free(struct resp *resp);
-const struct codec *resp_codec(const struct resp *resp);
+const struct client_codec *resp_codec(const struct resp *resp);
 
 enum resp_kind { RESP_KIND_READ, RESP_KIND_WRITE, RESP_KIND_PUBSUB, RESP_KIND_OTHER, RESP_KINDS };
 struct resp_stats {

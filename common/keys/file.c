@@ -15,7 +15,7 @@
 
 #define LINE_MAX_BYTES 1000u
 
-struct reading {
+struct key_file_reading {
 	struct config_mistakes mistakes;
 	struct keyring *ring;
 	unsigned line;
@@ -25,7 +25,7 @@ struct reading {
 	struct key_span noted_prefix;
 };
 
-static void mistake(struct reading *reading, const char *what, struct key_span word)
+static void mistake(struct key_file_reading *reading, const char *what, struct key_span word)
 {
 	char text[CONFIG_QUOTED_MAX], quoted[CONFIG_QUOTED_MAX];
 	size_t len = word.len < sizeof(text) - 1 ? word.len : sizeof(text) - 1;
@@ -35,7 +35,7 @@ static void mistake(struct reading *reading, const char *what, struct key_span w
 	config_mistake(&reading->mistakes, reading->line, NULL, NULL, "'%s': %s", config_quote(text, quoted), what);
 }
 
-static bool read_role(struct reading *reading, struct key_span word, enum key_role *ret)
+static bool read_role(struct key_file_reading *reading, struct key_span word, enum key_role *ret)
 {
 	for (size_t k = 0; k < KEY_ROLES; k++) {
 		const char *name = key_role_name((enum key_role)k);
@@ -57,7 +57,7 @@ static bool parse_number(struct key_span word, uint64_t min, uint64_t max, uint6
 	return config_parse_u64(digits, min, max, ret);
 }
 
-static bool read_id(struct reading *reading, struct key_span word, uint64_t *ret)
+static bool read_id(struct key_file_reading *reading, struct key_span word, uint64_t *ret)
 {
 	if (parse_number(word, 1, INT64_MAX, ret))
 		return true;
@@ -65,7 +65,7 @@ static bool read_id(struct reading *reading, struct key_span word, uint64_t *ret
 	return false;
 }
 
-static bool read_key(struct reading *reading, struct key_span word, struct key *ret)
+static bool read_key(struct key_file_reading *reading, struct key_span word, struct key *ret)
 {
 	static const struct key zero;
 	const char *why = key_decode(word.at, word.len, ret);
@@ -101,7 +101,7 @@ static void read_comment(struct key_span rest, char ret[KEY_COMMENT_MAX + 1])
 	ret[len] = '\0';
 }
 
-static void keep_line(struct reading *reading, const struct key_line *line)
+static void keep_line(struct key_file_reading *reading, const struct key_line *line)
 {
 	int r = keyring_add(reading->ring, line);
 
@@ -124,7 +124,7 @@ static bool is_word(struct key_span word, const char *text)
 
 /* Parses the "#:copy" and "#:added" comments that raftctl writes into authorized_keys. Older releases skip these comments. A malformed
  * one is treated as an ordinary comment. */
-static void read_note(struct reading *reading, struct key_span first, struct key_span rest)
+static void read_note(struct key_file_reading *reading, struct key_span first, struct key_span rest)
 {
 	struct key_stamp stamp;
 
@@ -141,7 +141,7 @@ static void read_note(struct reading *reading, struct key_span first, struct key
 	}
 }
 
-static void add_note(const struct reading *reading, struct key_line *line)
+static void add_note(const struct key_file_reading *reading, struct key_line *line)
 {
 	char text[KEY_TEXT_SIZE];
 
@@ -152,7 +152,7 @@ static void add_note(const struct reading *reading, struct key_line *line)
 	memcpy(line->host, reading->noted.host, sizeof(line->host));
 }
 
-static void read_line(struct reading *reading, struct key_span text)
+static void read_line(struct key_file_reading *reading, struct key_span text)
 {
 	struct key_line line = {.line = reading->line};
 
@@ -177,7 +177,7 @@ static void read_line(struct reading *reading, struct key_span text)
 	keep_line(reading, &line);
 }
 
-static void read_text(struct reading *reading, struct key_span text)
+static void read_text(struct key_file_reading *reading, struct key_span text)
 {
 	struct key_span line;
 
@@ -205,7 +205,7 @@ static void read_text(struct reading *reading, struct key_span text)
 
 int keyring_read(const char *path, struct keyring **ret, void (*report)(void *arg, const char *line), void *arg)
 {
-	struct reading reading = {.mistakes = {.path = path, .report = report, .arg = arg}};
+	struct key_file_reading reading = {.mistakes = {.path = path, .report = report, .arg = arg}};
 	struct stat file = {0};
 	char *bytes = NULL;
 
@@ -233,7 +233,7 @@ int keyring_read(const char *path, struct keyring **ret, void (*report)(void *ar
 int keyring_parse(const char *name, const char *text, struct keyring **ret, void (*report)(void *arg, const char *line),
 		  void *arg)
 {
-	struct reading reading = {.mistakes = {.path = name, .report = report, .arg = arg}};
+	struct key_file_reading reading = {.mistakes = {.path = name, .report = report, .arg = arg}};
 
 	read_text(&reading, (struct key_span){text, strlen(text)});
 	if (reading.mistakes.count == 0)

@@ -45,8 +45,8 @@
 #define READ_BYTES 8192U /* libzmq reads into buffers of this size, and a small frame keeps its whole buffer */
 #define DESCRIPTOR_SLOTS 8192U
 
-struct connection {
-	TAILQ_ENTRY(connection) link;
+struct accepted_connection {
+	TAILQ_ENTRY(accepted_connection) link;
 	int fd;		 /* libzmq may close this descriptor at any time, and its number may then be reused */
 	uint64_t cookie; /* the kernel's unique id of the socket */
 	uint64_t since_ms;
@@ -85,7 +85,7 @@ struct accepted {
 	/* Only the thread uses the remaining fields. */
 	uint32_t failure; /* the handshake error that explains the next ZMQ_EVENT_DISCONNECTED; 0: not known */
 	struct reports reports;
-	TAILQ_HEAD(, connection) connections; /* newest first */
+	TAILQ_HEAD(, accepted_connection) connections; /* newest first */
 	bool one_ended;			      /* a connection has ended since the last look at the resident memory */
 	int statm_fd;
 	uint64_t resident_bytes, uncounted_growth;
@@ -99,7 +99,7 @@ static struct slot *slot_of(struct accepted *accepted, int fd)
 }
 
 /* Returns NULL if the owner has received no frame of the connection. */
-static const struct slot *find_slot(struct accepted *accepted, const struct connection *connection)
+static const struct slot *find_slot(struct accepted *accepted, const struct accepted_connection *connection)
 {
 	const struct slot *slot = slot_of(accepted, connection->fd);
 
@@ -115,7 +115,7 @@ static uint64_t cookie_of(int fd)
 	return getsockopt(fd, SOL_SOCKET, SO_COOKIE, &cookie, &size) == 0 ? cookie : 0;
 }
 
-static void forget(struct accepted *accepted, struct connection *connection)
+static void forget(struct accepted *accepted, struct accepted_connection *connection)
 {
 	atomic_fetch_add(&accepted->ended_bytes, connection->held_bytes);
 	accepted->one_ended = true;
@@ -123,7 +123,7 @@ static void forget(struct accepted *accepted, struct connection *connection)
 	free(connection);
 }
 
-static void report(struct accepted *accepted, const struct connection *connection, const char *why)
+static void report(struct accepted *accepted, const struct accepted_connection *connection, const char *why)
 {
 	struct accepted_report report = {
 		.type = connection->is_stranger ? TRANSPORT_STRANGER_CLOSED : TRANSPORT_OVERFULL,
@@ -158,14 +158,14 @@ static bool is_too_high(const struct accepted *accepted, int fd)
 
 static void note_accepted(struct accepted *accepted, int fd)
 {
-	struct connection *connection = malloc(sizeof(*connection));
+	struct accepted_connection *connection = malloc(sizeof(*connection));
 	struct sockaddr_storage address = {0};
 	socklen_t size = sizeof(address);
 	char host[NI_MAXHOST];
 
 	if (connection == NULL)
 		return; /* libzmq needs far more for this connection, and ends the process if it lacks memory */
-	*connection = (struct connection){
+	*connection = (struct accepted_connection){
 		.fd = fd, .cookie = cookie_of(fd), .since_ms = clock_ms(CLOCK_MONOTONIC), .is_stranger = true};
 	TAILQ_INSERT_HEAD(&accepted->connections, connection, link);
 	if (is_too_high(accepted, fd)) {
@@ -180,7 +180,7 @@ static void note_accepted(struct accepted *accepted, int fd)
 
 static void note_disconnected(struct accepted *accepted, int fd)
 {
-	struct connection *connection = TAILQ_FIRST(&accepted->connections);
+	struct accepted_connection *connection = TAILQ_FIRST(&accepted->connections);
 
 	while (connection != NULL && connection->fd != fd)
 		connection = TAILQ_NEXT(connection, link);
@@ -242,11 +242,11 @@ static void close_connection(int original, uint64_t cookie)
 
 static void close_marked(struct accepted *accepted)
 {
-	struct connection *next;
+	struct accepted_connection *next;
 
-	for (struct connection *connection = TAILQ_FIRST(&accepted->connections); connection != NULL;
+	for (struct accepted_connection *connection = TAILQ_FIRST(&accepted->connections); connection != NULL;
 	     connection = next) {
-		struct connection closed = *connection;
+		struct accepted_connection closed = *connection;
 		next = TAILQ_NEXT(connection, link);
 		if (!closed.to_close)
 			continue;
@@ -257,7 +257,7 @@ static void close_marked(struct accepted *accepted)
 }
 
 /* Returns the kernel's figures for a TCP connection. They are all 0 for a Unix socket. */
-static struct tcp_info tcp_info_of(const struct connection *connection)
+static struct tcp_info tcp_info_of(const struct accepted_connection *connection)
 {
 	struct tcp_info info = {0};
 	socklen_t size = sizeof(info);
@@ -267,7 +267,7 @@ static struct tcp_info tcp_info_of(const struct connection *connection)
 }
 
 /* Returns true if the kernel has sent data on a TCP connection within the last `ms`. It does so as long as the other end reads. */
-static bool has_sent_within(const struct connection *connection, uint64_t ms)
+static bool has_sent_within(const struct accepted_connection *connection, uint64_t ms)
 {
 	struct tcp_info info = tcp_info_of(connection);
 
@@ -276,7 +276,7 @@ static bool has_sent_within(const struct connection *connection, uint64_t ms)
 
 static void mark_asked(struct accepted *accepted, const struct hang_up_request *asked)
 {
-	struct connection *connection;
+	struct accepted_connection *connection;
 
 	TAILQ_FOREACH(connection, &accepted->connections, link)
 	{
@@ -299,7 +299,7 @@ static uint64_t limit_strangers(struct accepted *accepted)
 	uint64_t max = min_u64(descriptor_limit() / 4, STRANGERS_MAX);
 	uint64_t now_ms = clock_ms(CLOCK_MONOTONIC);
 	uint64_t n = 0;
-	struct connection *connection;
+	struct accepted_connection *connection;
 
 	TAILQ_FOREACH(connection, &accepted->connections, link)
 	{
@@ -315,7 +315,7 @@ static uint64_t limit_strangers(struct accepted *accepted)
 
 /* Returns the bytes of a TCP connection that wait in libzmq or in the kernel. Returns 0 for a Unix socket, for which the kernel has no
  * such count; its file permissions control who can connect. */
-static uint64_t count_held(struct accepted *accepted, const struct connection *connection)
+static uint64_t count_held(struct accepted *accepted, const struct accepted_connection *connection)
 {
 	struct tcp_info info = tcp_info_of(connection);
 	const struct slot *slot = find_slot(accepted, connection);
@@ -326,7 +326,7 @@ static uint64_t count_held(struct accepted *accepted, const struct connection *c
 /* If the connections together hold more than `max` bytes, marks the largest holders for closing, until the rest holds at most `target`. */
 static void limit_bytes(struct accepted *accepted, bool only_strangers, uint64_t max, uint64_t target, const char *why)
 {
-	struct connection *connection;
+	struct accepted_connection *connection;
 	uint64_t sum = 0;
 
 	TAILQ_FOREACH(connection, &accepted->connections, link)
@@ -367,7 +367,7 @@ static void limit_memory(struct accepted *accepted)
 {
 	uint64_t growth = measure_growth(accepted);
 	uint64_t room = accepted->memory_max - (2 * accepted->memory_max / MARGIN_PARTS);
-	const struct connection *connection;
+	const struct accepted_connection *connection;
 
 	/* The kernel tells nothing about an ended connection, so all growth may be its frames. */
 	atomic_fetch_add(&accepted->ended_bytes, accepted->one_ended ? growth : 0);

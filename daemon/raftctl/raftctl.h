@@ -26,7 +26,7 @@ struct ctl_options {
 
 struct ctl {
 	struct ctl_options options;
-	struct access access; /* Connections use these access keys. */
+	struct client_credentials access; /* Connections use these access keys. */
 	/* `config` is read from raft.conf. ctl_discover then replaces its members by the cluster's current members. */
 	struct config config;
 	struct config known;		 /* The members of `config`, plus those that appear only in raft.conf. */

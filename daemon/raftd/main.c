@@ -51,7 +51,7 @@ struct server {
 	struct machine machine;
 	struct reload reload;
 	struct health health;
-	struct monitor monitor;
+	struct member_monitor monitor;
 	struct admin admin;
 	struct requests requests;
 

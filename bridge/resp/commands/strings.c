@@ -25,7 +25,7 @@ static uint8_t condition_of(const struct line_word *word)
 	return conditions[resp_choice(word, "nx xx ifeq ifne ifdeq ifdne")];
 }
 
-struct options {
+struct set_options {
 	uint8_t condition; /* enum kv_condition */
 	enum resp_time unit;
 	const struct line_word *time;
@@ -35,9 +35,9 @@ struct options {
 };
 
 /* Parses the options of SET, starting at word `first`. `untimed` names the option that excludes a time. */
-static struct options read_options(struct resp_call *call, uint32_t first, const char *untimed)
+static struct set_options read_options(struct resp_call *call, uint32_t first, const char *untimed)
 {
-	struct options options = {.condition = KV_IF_ANY};
+	struct set_options options = {.condition = KV_IF_ANY};
 	for (uint32_t k = first; k < call->n; k++) {
 		const struct line_word *word = &call->words[k];
 		uint8_t condition = condition_of(word);
@@ -67,7 +67,7 @@ static struct options read_options(struct resp_call *call, uint32_t first, const
 }
 
 /* Returns false if the condition has an invalid digest. */
-static bool set_condition(struct kv_step *step, const struct options *options)
+static bool set_condition(struct kv_step *step, const struct set_options *options)
 {
 	step->condition = options->condition;
 	if (options->wanted == NULL)
@@ -81,7 +81,7 @@ static bool set_condition(struct kv_step *step, const struct options *options)
 /* SET and its old forms ------------------------------------------------------------------------------------ */
 
 static struct kv_step *put(struct resp_call *call, const struct line_word *key, const struct line_word *value,
-			   const struct options *options)
+			   const struct set_options *options)
 {
 	struct kv_step *step = resp_step(call, KV_STEP_PUT, key);
 	resp_set_value(call, step, value);
@@ -94,7 +94,7 @@ static struct kv_step *put(struct resp_call *call, const struct line_word *key, 
 
 void resp_set(struct resp_call *call)
 {
-	const struct options options = read_options(call, 3, "keepttl");
+	const struct set_options options = read_options(call, 3, "keepttl");
 	struct kv_step *step = put(call, &call->words[1], &call->words[2], &options);
 	if (!set_condition(step, &options))
 		resp_fail(call, "ERR digest must be exactly 16 hexadecimal characters");
@@ -104,18 +104,18 @@ void resp_set(struct resp_call *call)
 
 void resp_setnx(struct resp_call *call)
 {
-	put(call, &call->words[1], &call->words[2], &(struct options){0})->condition = KV_IF_ABSENT;
+	put(call, &call->words[1], &call->words[2], &(struct set_options){0})->condition = KV_IF_ABSENT;
 }
 
 /* The variant is the unit of the time. */
 void resp_setex(struct resp_call *call)
 {
 	(void)put(call, &call->words[1], &call->words[3],
-		  &(struct options){.unit = (enum resp_time)call->command->variant, .time = &call->words[2]});
+		  &(struct set_options){.unit = (enum resp_time)call->command->variant, .time = &call->words[2]});
 }
 
 /* Writes the pairs of key and value from word `first` up to `end`. All keys are checked before any key is written. */
-static void put_all(struct resp_call *call, uint32_t first, uint32_t end, const struct options *options)
+static void put_all(struct resp_call *call, uint32_t first, uint32_t end, const struct set_options *options)
 {
 	for (uint32_t k = first; k < end && options->condition != KV_IF_ANY; k += 2)
 		resp_step(call, KV_STEP_CHECK, &call->words[k])->condition = options->condition;
@@ -128,7 +128,7 @@ void resp_msetnx(struct resp_call *call)
 	if (call->n % 2 == 0)
 		resp_fail(call, "ERR wrong number of arguments for 'msetnx' command");
 	else
-		put_all(call, 1, call->n, &(struct options){.condition = KV_IF_ABSENT});
+		put_all(call, 1, call->n, &(struct set_options){.condition = KV_IF_ABSENT});
 }
 
 /* MSETEX numkeys key value … [NX | XX] [expiry | KEEPTTL] */
@@ -140,7 +140,7 @@ void resp_msetex(struct resp_call *call)
 		return;
 	}
 	uint32_t end = 2 + 2 * (uint32_t)n;
-	const struct options options = read_options(call, end, "keepttl");
+	const struct set_options options = read_options(call, end, "keepttl");
 	if (options.get || options.wanted != NULL)
 		resp_syntax_error(call);
 	put_all(call, 2, end, &options);
@@ -152,7 +152,7 @@ void resp_msetex(struct resp_call *call)
 void resp_delex(struct resp_call *call)
 {
 	struct kv_step *step = resp_step(call, KV_STEP_DELETE, &call->words[1]);
-	const struct options options = read_options(call, 2, "keepttl");
+	const struct set_options options = read_options(call, 2, "keepttl");
 	if (call->n != 2 && (call->n != 4 || options.wanted == NULL || !set_condition(step, &options)))
 		resp_syntax_error(call);
 }
@@ -164,7 +164,7 @@ void resp_delifeq(struct resp_call *call)
 
 void resp_getex(struct resp_call *call)
 {
-	const struct options options = read_options(call, 2, "persist");
+	const struct set_options options = read_options(call, 2, "persist");
 	int64_t time;
 	if (options.get || options.condition != KV_IF_ANY)
 		resp_syntax_error(call);

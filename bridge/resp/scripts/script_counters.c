@@ -239,13 +239,13 @@ void resp_run_counter_script(struct resp_call *call, enum script script, const s
 
 /* The reply ------------------------------------------------------------------------------------------------ */
 
-struct outcome {
+struct counter_outcome {
 	struct kv_result sum; /* the counter's value, from an ADD or a GET */
 	int64_t ttls[2];      /* PTTL of each key that was read */
 	unsigned n_ttls;
 };
 
-static void take_result(struct outcome *outcome, const struct kv_step *step, const struct kv_result *result,
+static void take_result(struct counter_outcome *outcome, const struct kv_step *step, const struct kv_result *result,
 			uint64_t time_ms)
 {
 	if (step->operation == KV_STEP_ADD)
@@ -266,7 +266,7 @@ static void take_result(struct outcome *outcome, const struct kv_step *step, con
 void resp_write_limiter(const struct answer *answer, struct kv_results results, struct resp_writer *writer)
 {
 	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
-	struct outcome outcome = {.n_ttls = 0};
+	struct counter_outcome outcome = {.n_ttls = 0};
 	struct counter_note note;
 	struct kv_step step;
 	struct kv_result result;

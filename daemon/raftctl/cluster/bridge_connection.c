@@ -18,7 +18,7 @@
 
 #define READ_SIZE 65536u
 
-bool connection_open(struct connection *connection, const char *config_path)
+bool connection_open(struct bridge_connection *connection, const char *config_path)
 {
 	static struct config config;
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -49,21 +49,21 @@ bool connection_open(struct connection *connection, const char *config_path)
 	return false;
 }
 
-void connection_close(struct connection *connection)
+void connection_close(struct bridge_connection *connection)
 {
 	if (connection->fd >= 0)
 		(void)close(connection->fd);
 	connection->fd = -1;
 }
 
-void connection_limit(const struct connection *connection, uint64_t ms)
+void connection_limit(const struct bridge_connection *connection, uint64_t ms)
 {
 	const struct timeval limit = {.tv_sec = (time_t)(ms / 1000), .tv_usec = (suseconds_t)(ms % 1000 * 1000)};
 	(void)setsockopt(connection->fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
 	(void)setsockopt(connection->fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
 }
 
-static bool fail(struct connection *connection, int error)
+static bool fail(struct bridge_connection *connection, int error)
 {
 	connection->last_errno = error;
 	(void)snprintf(connection->error_text, sizeof connection->error_text, "%s",
@@ -72,7 +72,7 @@ static bool fail(struct connection *connection, int error)
 	return false;
 }
 
-bool connection_write(struct connection *connection, const char *line, size_t len)
+bool connection_write(struct bridge_connection *connection, const char *line, size_t len)
 {
 	for (size_t at = 0; at < len;) {
 		ssize_t n = send(connection->fd, line + at, len - at, MSG_NOSIGNAL);
@@ -83,7 +83,7 @@ bool connection_write(struct connection *connection, const char *line, size_t le
 	return true;
 }
 
-bool connection_send(struct connection *connection, const char *command, const char *key, const char *value)
+bool connection_send(struct bridge_connection *connection, const char *command, const char *key, const char *value)
 {
 	struct file_text line;
 	FILE *file = file_text_open(&line);
@@ -99,13 +99,13 @@ bool connection_send(struct connection *connection, const char *command, const c
 }
 
 /* Returns true if the bridge closed the connection without reading all that was sent. The kernel reports that as EPIPE or ECONNRESET. */
-bool connection_is_unread(const struct connection *connection)
+bool connection_is_unread(const struct bridge_connection *connection)
 {
 	return connection->last_errno == EPIPE || connection->last_errno == ECONNRESET;
 }
 
 /* Peeks first and then reads only one line. Later lines stay in the socket, so that poll still reports them. */
-char *connection_read(struct connection *connection)
+char *connection_read(struct bridge_connection *connection)
 {
 	static char line[LINE_SIZE_MAX + READ_SIZE];
 	size_t len = 0;

@@ -15,26 +15,26 @@ static inline bool begins(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
-struct connection {
+struct bridge_connection {
 	int fd; /* -1: not connected */
 	char error_text[384];
 	int last_errno; /* the errno of the last failure; 0 if the bridge closed the connection */
 };
 
 /* Connects to the bridge's socket that raft.conf names. Also returns true if the connection is already open. */
-bool connection_open(struct connection *connection, const char *config_path);
-void connection_close(struct connection *connection);
+bool connection_open(struct bridge_connection *connection, const char *config_path);
+void connection_close(struct bridge_connection *connection);
 /* Sets the timeout for sending and receiving. After a timeout the connection counts as broken. 0 means no timeout. */
-void connection_limit(const struct connection *connection, uint64_t ms);
+void connection_limit(const struct bridge_connection *connection, uint64_t ms);
 
 /* The next three functions return false or NULL if the connection is broken. */
-bool connection_write(struct connection *connection, const char *line, size_t len);
+bool connection_write(struct bridge_connection *connection, const char *line, size_t len);
 /* Sends `command` unchanged, and then the key and the value, which are quoted where necessary. The value may be NULL. */
-bool connection_send(struct connection *connection, const char *command, const char *key, const char *value);
+bool connection_send(struct bridge_connection *connection, const char *command, const char *key, const char *value);
 /* Reads the next line, without its line feed. The line is valid until the next call. */
-char *connection_read(struct connection *connection);
+char *connection_read(struct bridge_connection *connection);
 /* Call this after a failure. True means that the bridge stopped before it read the request, so nothing was executed. */
-bool connection_is_unread(const struct connection *connection);
+bool connection_is_unread(const struct bridge_connection *connection);
 
 /* Returns true if a retry may succeed: the cluster has no leader, the bridge is busy, or the bridge is stopping. */
 bool connection_is_temporary_error(const char *answer);

@@ -92,7 +92,7 @@ static int start_engine(struct links *links, const struct kv_membership *members
 	return engine_new(&options, &links->engine);
 }
 
-int links_open(const struct access *access, const struct config *config, uint64_t only_id, struct links *ret)
+int links_open(const struct client_credentials *access, const struct config *config, uint64_t only_id, struct links *ret)
 {
 	struct kv_membership members;
 	*ret = (struct links){.config = config, .only_id = only_id, .access = access, .connect_us = CONNECT_LOCAL_US};

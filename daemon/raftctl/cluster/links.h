@@ -24,7 +24,7 @@ struct link {
 struct links {
 	const struct config *config; /* NULL: the links are closed */
 	uint64_t only_id;
-	const struct access *access;
+	const struct client_credentials *access;
 	struct engine *engine;
 	struct wires *wires;
 	struct pool pool;
@@ -42,7 +42,7 @@ struct links {
 
 /* Connects to all members of the configuration, or only to member `only_id` if it is not 0. Returns CTL_OK, or prints an error and leaves
  * the links closed. connect_us is half a second if all members are on this host, and otherwise two seconds. */
-int links_open(const struct access *access, const struct config *config, uint64_t only_id, struct links *ret)
+int links_open(const struct client_credentials *access, const struct config *config, uint64_t only_id, struct links *ret)
 	__attribute__((warn_unused_result));
 void links_close(struct links *links);
 

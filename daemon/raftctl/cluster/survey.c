@@ -36,7 +36,7 @@ void survey_ask(struct links *links, unsigned n_members, uint64_t connect_us, ui
 	}
 }
 
-int survey_others(const struct access *access, const struct config *config, struct survey *ret)
+int survey_others(const struct client_credentials *access, const struct config *config, struct survey *ret)
 {
 	struct links links;
 	*ret = (struct survey){0};

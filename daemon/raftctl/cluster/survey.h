@@ -36,7 +36,7 @@ struct survey {
 /* Asks the members of all links for their status, and waits as links_ask_all says. */
 void survey_ask(struct links *links, unsigned n_members, uint64_t connect_us, uint64_t answer_us, struct survey *ret);
 /* Asks the members of `config` on new connections. After an error, which is printed, *ret is empty. */
-int survey_others(const struct access *access, const struct config *config, struct survey *ret);
+int survey_others(const struct client_credentials *access, const struct config *config, struct survey *ret);
 /* Connects ctl->links to the members of ctl->known, or to the member of --id, and asks them and the leader. Prints any error. */
 int survey_take(struct ctl *ctl, struct survey *ret) __attribute__((warn_unused_result));
 

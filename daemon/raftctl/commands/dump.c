@@ -18,7 +18,7 @@
 /* A dump gets at least five attempts, and further attempts until --timeout has passed. */
 #define TRIES_MIN 5u
 
-struct dump {
+struct dump_command {
 	struct ctl *ctl;
 	const char *prefix;    /* selects the keys of a backup */
 	FILE *file;	       /* A member's dump goes to a temporary file, and a backup's dump to stdout. */
@@ -31,7 +31,7 @@ struct dump {
 	size_t last_key_size;
 };
 
-static void write_item(struct dump *dump, const struct kv_item *item)
+static void write_item(struct dump_command *dump, const struct kv_item *item)
 {
 	if (dump->ctl->options.revisions)
 		(void)fprintf(dump->file, "%llu ", (unsigned long long)item->revision);
@@ -45,7 +45,7 @@ static void write_item(struct dump *dump, const struct kv_item *item)
 }
 
 /* Writes the items of the page. Returns false if the page is malformed. */
-static bool write_page(struct dump *dump, struct kv_dump_page *page)
+static bool write_page(struct dump_command *dump, struct kv_dump_page *page)
 {
 	uint32_t n = 0;
 	struct kv_item item;
@@ -61,7 +61,7 @@ static bool write_page(struct dump *dump, struct kv_dump_page *page)
 }
 
 /* Fetches and writes one page. Sets *ret_changed if the member no longer has the state of the first page. */
-static int take_page(struct dump *dump, bool *ret_changed)
+static int take_page(struct dump_command *dump, bool *ret_changed)
 {
 	uint8_t body[KV_DUMP_BODY_SIZE(KV_KEY_SIZE_MAX)];
 	const struct kv_dump_request request = {
@@ -119,7 +119,7 @@ static int print_file(FILE *file)
  * of the first page. */
 static int try_dump(struct ctl *ctl, bool *ret_changed)
 {
-	struct dump dump = {.ctl = ctl, .file = tmpfile(), .more = true};
+	struct dump_command dump = {.ctl = ctl, .file = tmpfile(), .more = true};
 	int code = CTL_OK;
 	*ret_changed = false;
 	if (dump.file == NULL)
@@ -136,7 +136,7 @@ static int try_dump(struct ctl *ctl, bool *ret_changed)
 
 static bool write_selected(void *arg, const struct kv_item *item)
 {
-	struct dump *dump = arg;
+	struct dump_command *dump = arg;
 	size_t size = strlen(dump->prefix);
 	if (item->key_size < size || memcmp(item->key, dump->prefix, size) != 0)
 		return false; /* Keys are sorted, so no later key begins with the prefix. */
@@ -149,7 +149,7 @@ static int dump_backup(struct ctl *ctl)
 {
 	struct kv_backup_header header;
 	struct kv_store *store = NULL;
-	struct dump dump = {.ctl = ctl, .file = stdout, .prefix = ctl->n_arguments > 1 ? ctl->arguments[1] : ""};
+	struct dump_command dump = {.ctl = ctl, .file = stdout, .prefix = ctl->n_arguments > 1 ? ctl->arguments[1] : ""};
 	if (ctl->options.id != 0)
 		return ctl_fail(CTL_USAGE, "name either a member with --id, or the file of a backup");
 	int code = ctl_read_backup(ctl->arguments[0], &header, &store);

@@ -17,7 +17,7 @@
 #define NEXT_START_NAME "next start"
 #define NAME_SIZE 32u
 
-struct health {
+struct health_command {
 	struct survey survey;
 	uint64_t checks;
 	const char *healthy_word; /* A member that passes the checks is called "live" or "ready". */
@@ -30,7 +30,7 @@ struct health {
 };
 
 /* Adds the checks that the members cannot make themselves. */
-static void check_members(struct ctl *ctl, struct health *health)
+static void check_members(struct ctl *ctl, struct health_command *health)
 {
 	for (unsigned k = 0; k < health->survey.n_members; k++) {
 		const struct page_member *member = &health->survey.members[k];
@@ -44,7 +44,7 @@ static void check_members(struct ctl *ctl, struct health *health)
 	}
 }
 
-static enum page_verdict judge(const struct health *health, unsigned k)
+static enum page_verdict judge(const struct health_command *health, unsigned k)
 {
 	if (health->joining[k] || health->next_start_problem[k][0] != '\0')
 		return PAGE_FAILS;
@@ -73,13 +73,13 @@ static void print_checks(const struct page_member *member, uint64_t checks)
 	}
 }
 
-static void print_next_start(const struct health *health, unsigned k)
+static void print_next_start(const struct health_command *health, unsigned k)
 {
 	if (health->next_start_problem[k][0] != '\0')
 		printf("  [-]" NEXT_START_NAME ": %s\n", health->next_start_problem[k]);
 }
 
-static void print_text(const struct health *health)
+static void print_text(const struct health_command *health)
 {
 	static const char *const verdicts[] = {
 		[PAGE_FAILS] = "not ", [PAGE_UNKNOWN] = "unknown whether ", [PAGE_PASSES] = ""};
@@ -112,7 +112,7 @@ static void print_text(const struct health *health)
 		     "'raftctl key save'");
 }
 
-static void write_json(const struct health *health, struct json *json)
+static void write_json(const struct health_command *health, struct json *json)
 {
 	const struct survey *survey = &health->survey;
 	uint64_t checks = health->checks;
@@ -156,7 +156,7 @@ static void write_json(const struct health *health, struct json *json)
 
 int ctl_health(struct ctl *ctl)
 {
-	struct health health = {.checks = ctl->options.live ? KV_CHECKS_LIVE : KV_CHECKS_READY,
+	struct health_command health = {.checks = ctl->options.live ? KV_CHECKS_LIVE : KV_CHECKS_READY,
 				.healthy_word = ctl->options.live ? "live" : "ready"};
 	const struct survey *survey = &health.survey;
 	if (ctl->options.live && ctl->options.ready)

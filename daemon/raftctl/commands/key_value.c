@@ -20,7 +20,7 @@
 #include <string.h>
 #include <unistd.h>
 
-struct client {
+struct key_value_client {
 	struct ctl *ctl;
 	bool may_write;
 	int input_argument; /* the index of the argument that standard input replaces; 0: none */
@@ -30,7 +30,7 @@ struct client {
 	struct json json;
 	bool has_printed;
 	int exit_code; /* the exit status after ask() or read_next() has returned NULL */
-	struct connection connection; /* to the bridge */
+	struct bridge_connection connection; /* to the bridge */
 
 	/* The remaining fields are used with the engine in this process. */
 	struct line_protocol protocol;
@@ -41,7 +41,7 @@ struct client {
 	uint64_t revision, deleted; /* The revision and the number of deleted keys from the engine's last answer. */
 };
 
-static bool is(const struct client *client, const char *command)
+static bool is(const struct key_value_client *client, const char *command)
 {
 	return strcmp(client->ctl->command, command) == 0;
 }
@@ -73,7 +73,7 @@ static int next_value(const struct ctl *ctl, int *at)
 }
 
 /* Reads standard input if the value of put, or one value in the steps of txn, is "-". */
-static int read_input(struct client *client)
+static int read_input(struct key_value_client *client)
 {
 	static uint8_t data[KV_VALUE_SIZE_MAX + 1u];
 	const struct ctl *ctl = client->ctl;
@@ -138,7 +138,7 @@ static void begin_item(struct json *json, const char *name, const struct kv_item
 }
 
 /* Prints a key as JSON, or as words of the line protocol. The words begin with the revision unless `tag` is NULL. */
-static void print_item(struct client *client, const char *tag, const struct kv_item *item)
+static void print_item(struct key_value_client *client, const char *tag, const struct kv_item *item)
 {
 	if (client->ctl->options.json) {
 		begin_item(&client->json, NULL, item);
@@ -157,7 +157,7 @@ static void print_item(struct client *client, const char *tag, const struct kv_i
 	(void)putchar('\n');
 }
 
-static void print_value(struct client *client, const struct kv_item *item)
+static void print_value(struct key_value_client *client, const struct kv_item *item)
 {
 	bool as_json = client->ctl->options.json;
 	if (as_json)
@@ -214,7 +214,7 @@ bool ctl_needs_bridge(struct ctl *ctl)
 
 /* Sending the request --------------------------------------------------------------------------------- */
 
-static void format_request(const struct client *client, struct file_text *ret)
+static void format_request(const struct key_value_client *client, struct file_text *ret)
 {
 	const struct ctl *ctl = client->ctl;
 	const struct ctl_options *options = &ctl->options;
@@ -243,7 +243,7 @@ static void format_request(const struct client *client, struct file_text *ret)
 }
 
 /* Prints the error and returns its exit status. `error` is the answer line, or NULL if the bridge did not answer. */
-static int report(const struct client *client, const char *error)
+static int report(const struct key_value_client *client, const char *error)
 {
 	if (error == NULL)
 		return ctl_fail(CTL_TIMEOUT, "%s%s", client->connection.error_text,
@@ -274,13 +274,13 @@ static int report(const struct client *client, const char *error)
 	return ctl_fail(connection_is_temporary_error(error) ? CTL_TIMEOUT : CTL_FAILED, "%s", text + 1);
 }
 
-static char *give_up(struct client *client, int code)
+static char *give_up(struct key_value_client *client, int code)
 {
 	client->exit_code = code;
 	return NULL;
 }
 
-static char *read_next(struct client *client)
+static char *read_next(struct key_value_client *client)
 {
 	struct buffer *unread_lines = &client->unread_lines;
 	if (client->ctl->asks_bridge) {
@@ -300,7 +300,7 @@ static char *read_next(struct client *client)
 
 /* Sends the request to the bridge. If the bridge stops before it has read the request, the request is sent again to the restarted
  * bridge. */
-static char *ask_bridge(struct client *client, const struct file_text *request)
+static char *ask_bridge(struct key_value_client *client, const struct file_text *request)
 {
 	const struct ctl_options *options = &client->ctl->options;
 	uint64_t end_us = ctl_deadline_us(client->ctl);
@@ -325,14 +325,14 @@ static char *ask_bridge(struct client *client, const struct file_text *request)
 
 static void take_answer(void *arg, const struct answer *answer)
 {
-	struct client *client = arg;
+	struct key_value_client *client = arg;
 	struct output output = {.pool = &client->pool, .buffer = &client->unread_lines};
 	client->revision = answer->number;
 	client->deleted = answer->total;
 	client->protocol.codec.write(&client->speaker, answer, &output);
 }
 
-static char *ask_engine(struct client *client, const struct file_text *request)
+static char *ask_engine(struct key_value_client *client, const struct file_text *request)
 {
 	struct ctl *ctl = client->ctl;
 	struct codec_input input = {0};
@@ -349,7 +349,7 @@ static char *ask_engine(struct client *client, const struct file_text *request)
 }
 
 /* Sends the request and returns the first line of the answer. After an error it sets client->exit_code and returns NULL. */
-static char *ask(struct client *client)
+static char *ask(struct key_value_client *client)
 {
 	struct file_text request;
 	format_request(client, &request);
@@ -389,7 +389,7 @@ static struct kv_item item_of(const struct line *line)
 	return item;
 }
 
-static int print_single(struct client *client)
+static int print_single(struct key_value_client *client)
 {
 	const struct ctl *ctl = client->ctl;
 	struct line line;
@@ -421,7 +421,7 @@ static int print_single(struct client *client)
 }
 
 /* Prints the keys of an answer that begins with the line `text`. Returns the first line after them, or NULL as read_next does. */
-static char *print_keys(struct client *client, const char *tag, char *text)
+static char *print_keys(struct key_value_client *client, const char *tag, char *text)
 {
 	for (struct line line; text != NULL && begins(text, "KEY "); text = read_next(client)) {
 		if (!split(text, &line))
@@ -434,7 +434,7 @@ static char *print_keys(struct client *client, const char *tag, char *text)
 }
 
 /* Prints the first page, which begins with the line `text`, and then asks for the further pages. */
-static int print_pages(struct client *client, char *text)
+static int print_pages(struct key_value_client *client, char *text)
 {
 	for (struct line line;; text = ask(client)) {
 		text = print_keys(client, client->ctl->options.revisions ? "" : NULL, text);
@@ -450,7 +450,7 @@ static int print_pages(struct client *client, char *text)
 }
 
 /* After a failure, the list ends visibly incomplete. */
-static int print_range(struct client *client)
+static int print_range(struct key_value_client *client)
 {
 	char *text = ask(client);
 	if (!client->ctl->asks_bridge && !client->has_connected)
@@ -467,7 +467,7 @@ static int print_range(struct client *client)
 }
 
 /* Prints the bridge's status line for each member unchanged. */
-static int print_status(struct client *client)
+static int print_status(struct key_value_client *client)
 {
 	bool has_leader = false, has_answer = false;
 	char *text = ask(client);
@@ -493,7 +493,7 @@ static void write_left_out(struct json *json, char *text)
 }
 
 /* Prints the key whose condition has failed. `text` is the MISMATCH line of a transaction's answer. */
-static int print_mismatch(struct client *client, char *text)
+static int print_mismatch(struct key_value_client *client, char *text)
 {
 	struct line line;
 	if (!split(text, &line))
@@ -513,7 +513,7 @@ static int print_mismatch(struct client *client, char *text)
 }
 
 /* Prints the last line of a transaction's answer. `keys` holds the JSON array elements for the keys that were read. */
-static int print_end(struct client *client, char *text, const struct file_text *keys)
+static int print_end(struct key_value_client *client, char *text, const struct file_text *keys)
 {
 	bool done = begins(text, "OK ");
 	uint64_t revision = done ? strtoull(text + 3, NULL, 10) : client->revision;
@@ -537,7 +537,7 @@ static int print_end(struct client *client, char *text, const struct file_text *
 }
 
 /* The JSON document has the revision before the keys, but the answer has the revision last. So the keys are collected in memory first. */
-static int print_transaction(struct client *client)
+static int print_transaction(struct key_value_client *client)
 {
 	struct file_text keys;
 	client->json.file = file_text_open(&keys);
@@ -550,7 +550,7 @@ static int print_transaction(struct client *client)
 
 /* Running the command --------------------------------------------------------------------------------- */
 
-static int run(struct client *client)
+static int run(struct key_value_client *client)
 {
 	const struct ctl *ctl = client->ctl;
 	if (ctl->options.id != 0 && ctl->asks_bridge)
@@ -571,7 +571,7 @@ static int run(struct client *client)
 
 int ctl_kv(struct ctl *ctl)
 {
-	struct client client = {.ctl = ctl, .json.file = stdout, .connection.fd = -1};
+	struct key_value_client client = {.ctl = ctl, .json.file = stdout, .connection.fd = -1};
 	client.may_write = is(&client, "put") || is(&client, "expire") || is(&client, "delete") || is(&client, "txn");
 	line_protocol_init(&client.protocol);
 	client.speaker = (struct speaker){.codec = &client.protocol.codec, .space = &key_space_all};

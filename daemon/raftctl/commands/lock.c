@@ -35,7 +35,7 @@ struct lock {
 	const struct ctl *ctl;
 	const char *key;
 	const char *value;
-	struct connection connection;
+	struct bridge_connection connection;
 	uint64_t token;
 	uint64_t confirmed_ms; /* The last read that found the key was sent at this time. */
 	uint64_t last_read_sent_ms;

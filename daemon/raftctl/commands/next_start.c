@@ -85,7 +85,7 @@ static bool check_key_file(const struct ctl *ctl, char why[KEY_WHY_SIZE])
 static void check_old_members(const struct ctl *ctl, uint64_t id, const struct keyring *own_list,
 			      const struct transport_keys *keys, char why[KEY_WHY_SIZE])
 {
-	struct access access = ctl->access;
+	struct client_credentials access = ctl->access;
 	struct survey survey;
 	char text[KEY_TEXT_SIZE];
 	(void)key_format(&keys->own_public, text);

@@ -16,8 +16,8 @@
 #include <string.h>
 #include <unistd.h>
 
-struct changes {
-	struct connection connection;
+struct watch_command {
+	struct bridge_connection connection;
 	char position[24]; /* The revision in the bridge's last "AT" line, where a new watch can resume. Empty: no such line came yet. */
 	uint64_t n_printed;
 	uint64_t last_printed_revision;
@@ -26,7 +26,7 @@ struct changes {
 	bool has_unreadable_line;
 };
 
-static void wait_for(struct changes *changes, const char *whom, const char *why)
+static void wait_for(struct watch_command *changes, const char *whom, const char *why)
 {
 	if (!changes->wait_reported)
 		ctl_note("waiting for the %s: %s", whom, why);
@@ -60,7 +60,7 @@ static bool print_json(char *text)
 	return true;
 }
 
-static void print_line(struct changes *changes, char *line)
+static void print_line(struct watch_command *changes, char *line)
 {
 	if (!changes->as_json)
 		puts(line);
@@ -70,7 +70,7 @@ static void print_line(struct changes *changes, char *line)
 
 /* Handles a line that arrives after --count changes were printed. The remaining changes of the last transaction are still printed,
  * because a later watch cannot resume in the middle of a transaction. Returns true after it has printed the final "AT REVISION" line. */
-static bool print_end(struct changes *changes, char *line, bool is_position, uint64_t revision)
+static bool print_end(struct watch_command *changes, char *line, bool is_position, uint64_t revision)
 {
 	bool belongs = !is_position && revision == changes->last_printed_revision;
 	char position[32];
@@ -80,7 +80,7 @@ static bool print_end(struct changes *changes, char *line, bool is_position, uin
 }
 
 /* Prints the lines of the watch. Returns CTL_OK when --count is reached, and CTL_UNREACHABLE if the caller should reconnect. */
-static int print_lines(struct changes *changes, const struct ctl *ctl)
+static int print_lines(struct watch_command *changes, const struct ctl *ctl)
 {
 	const char *prefix = ctl->arguments[0];
 	bool is_complete = false;
@@ -125,7 +125,7 @@ static int print_lines(struct changes *changes, const struct ctl *ctl)
 	return is_complete ? CTL_OK : CTL_UNREACHABLE;
 }
 
-static int watch_on_connection(struct changes *changes, const struct ctl *ctl)
+static int watch_on_connection(struct watch_command *changes, const struct ctl *ctl)
 {
 	const char *after = *changes->position != '\0' ? changes->position
 			    : ctl->n_arguments > 1     ? ctl->arguments[1]
@@ -138,7 +138,7 @@ static int watch_on_connection(struct changes *changes, const struct ctl *ctl)
 
 int ctl_watch_keys(struct ctl *ctl)
 {
-	struct changes changes = {.connection = {.fd = -1}, .as_json = ctl->options.json};
+	struct watch_command changes = {.connection = {.fd = -1}, .as_json = ctl->options.json};
 	int code = CTL_UNREACHABLE;
 	if (!connection_open(&changes.connection, ctl->options.config_path))
 		return ctl_fail(CTL_UNREACHABLE, "%s", changes.connection.error_text);

@@ -30,7 +30,7 @@
 #define STORY_US 1000000u
 #define HISTORY_US 500000u /* Past events are shown first, and raftctl waits at most half a second for them. */
 
-struct watched {
+struct watched_member {
 	bool has_answered; /* The member has answered on its current connection. */
 	uint64_t connection; /* the engine's number for that connection */
 	bool sent_history;
@@ -45,10 +45,10 @@ struct watched {
 	uint8_t question[KV_BEATS_BODY_SIZE];
 };
 
-struct watch {
+struct cluster_watch {
 	const struct ctl_options *options;
 	struct links *links;
-	struct watched members[RAFT_MEMBERS_MAX];
+	struct watched_member members[RAFT_MEMBERS_MAX];
 	bool history_shown;
 	uint64_t heartbeat_us;
 	uint64_t last_beat_us;
@@ -76,7 +76,7 @@ static void format_time(char text[32], uint64_t ms, bool with_ms)
 }
 
 /* Erases the heartbeat line, so that other output can take its place. */
-static void clear_line(struct watch *watch)
+static void clear_line(struct cluster_watch *watch)
 {
 	if (watch->cursor_in_beat_line)
 		(void)fputs("\r\033[K", stdout);
@@ -91,7 +91,7 @@ static struct json begin_event(const char *event, uint64_t ms)
 	return json;
 }
 
-static void __attribute__((format(printf, 2, 3))) show_line(struct watch *watch, const char *format, ...)
+static void __attribute__((format(printf, 2, 3))) show_line(struct cluster_watch *watch, const char *format, ...)
 {
 	char time[32];
 	va_list args;
@@ -147,7 +147,7 @@ static void format_answers(const struct links *links, uint64_t leader, const str
 }
 
 /* A terminal has one heartbeat line, which is rewritten. A pipe or a file gets a line for each heartbeat, but only with --count. */
-static void show_beat(struct watch *watch, const struct kv_beats *beats, const struct kv_beat *beat)
+static void show_beat(struct cluster_watch *watch, const struct kv_beats *beats, const struct kv_beat *beat)
 {
 	char answers[TEXT_SIZE], line[2 * TEXT_SIZE];
 	unsigned columns = terminal_columns();
@@ -170,7 +170,7 @@ static void show_beat(struct watch *watch, const struct kv_beats *beats, const s
 
 /* Printing roles and events --------------------------------------------------------------------------- */
 
-static void show_role(struct watch *watch, uint64_t id, const char *role, uint64_t term)
+static void show_role(struct cluster_watch *watch, uint64_t id, const char *role, uint64_t term)
 {
 	if (watch->options->json) {
 		struct json json = begin_event("role", clock_ms(CLOCK_REALTIME));
@@ -186,7 +186,7 @@ static void show_role(struct watch *watch, uint64_t id, const char *role, uint64
 	}
 }
 
-static void show_silence(struct watch *watch)
+static void show_silence(struct cluster_watch *watch)
 {
 	if (watch->options->json) {
 		struct json json = begin_event("stopped", clock_ms(CLOCK_REALTIME));
@@ -231,7 +231,7 @@ static void show_event_fitted(const struct kv_story_event *event, const struct c
 		terminal_wrap(stdout, entry->advice, INDENT, columns);
 }
 
-static void show_event(const struct watch *watch, const struct kv_story_event *event, uint64_t at_ms, bool explain)
+static void show_event(const struct cluster_watch *watch, const struct kv_story_event *event, uint64_t at_ms, bool explain)
 {
 	struct catalogue_entry entry;
 	char time[32];
@@ -248,7 +248,7 @@ static void show_event(const struct watch *watch, const struct kv_story_event *e
 		printf("%s  %s\n", time, entry.title);
 }
 
-static void show_story(struct watch *watch)
+static void show_story(struct cluster_watch *watch)
 {
 	struct kv_story *story = &watch->story;
 	uint64_t time_ms = clock_ms(CLOCK_REALTIME), now_ms = clock_ms(CLOCK_MONOTONIC);
@@ -267,13 +267,13 @@ static void show_story(struct watch *watch)
 
 /* Following the members ------------------------------------------------------------------------------- */
 
-static bool is_done(const struct watch *watch)
+static bool is_done(const struct cluster_watch *watch)
 {
 	return watch->options->count != 0 && watch->n_beats_shown >= watch->options->count;
 }
 
 /* Prints the new heartbeats. The newest heartbeat is held back for one interval, because answers to it may still arrive. */
-static void show_beats(struct watch *watch, struct watched *member, const struct kv_beats *beats)
+static void show_beats(struct cluster_watch *watch, struct watched_member *member, const struct kv_beats *beats)
 {
 	if (beats->newest < member->last_beat_number)
 		member->last_beat_number = 0; /* The member was restarted. */
@@ -299,9 +299,9 @@ static void show_beats(struct watch *watch, struct watched *member, const struct
 
 /* Asking the members ---------------------------------------------------------------------------------- */
 
-static void take_story(struct watch *watch, unsigned k, const struct kv_answer_body *answer)
+static void take_story(struct cluster_watch *watch, unsigned k, const struct kv_answer_body *answer)
 {
-	struct watched *member = &watch->members[k];
+	struct watched_member *member = &watch->members[k];
 	uint64_t id = watch->links->links[k].member->id;
 	member->asked_for_events = false;
 	member->sent_history = true;
@@ -312,10 +312,10 @@ static void take_story(struct watch *watch, unsigned k, const struct kv_answer_b
 				     &member->last_event_number);
 }
 
-static void take_beats(struct watch *watch, unsigned k, const struct kv_answer_body *answer)
+static void take_beats(struct cluster_watch *watch, unsigned k, const struct kv_answer_body *answer)
 {
 	static struct kv_beats beats; /* The struct is too large for the stack. */
-	struct watched *member = &watch->members[k];
+	struct watched_member *member = &watch->members[k];
 	if (answer->answer == KV_ANSWER_BAD_REQUEST && !member->lacks_beats) {
 		member->lacks_beats = true;
 		ctl_note("member %llu is too old to be watched: it runs version 0.1, and 0.2 is needed",
@@ -339,9 +339,9 @@ static void take_beats(struct watch *watch, unsigned k, const struct kv_answer_b
 }
 
 /* Handles the member's answer first, and a lost connection second. The answer counts even if the member has died since. */
-static void take_news(struct watch *watch, unsigned k)
+static void take_news(struct cluster_watch *watch, unsigned k)
 {
-	struct watched *member = &watch->members[k];
+	struct watched_member *member = &watch->members[k];
 	const struct kv_answer_body *answer = links_take(watch->links, k);
 	const struct engine_member link = links_describe(watch->links, k);
 	if (answer != NULL && member->asked_for_events)
@@ -353,18 +353,18 @@ static void take_news(struct watch *watch, unsigned k)
 	if (member->has_answered)
 		show_role(watch, link.id, "unreachable", 0);
 	watch->links->links[k].asked_id = 0;
-	*member = (struct watched){.connection = link.connection,
+	*member = (struct watched_member){.connection = link.connection,
 				   .last_beat_number = member->last_beat_number,
 				   .last_event_number = member->last_event_number};
 }
 
 /* Sends each connected member its next question. A late answer to the previous question is dropped, and its content is requested again. */
-static void ask_all(struct watch *watch)
+static void ask_all(struct cluster_watch *watch)
 {
 	_Static_assert(KV_BEATS_BODY_SIZE == KV_STORY_BODY_SIZE, "one buffer for both");
 	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
 	for (unsigned k = 0; k < watch->links->n; k++) {
-		struct watched *member = &watch->members[k];
+		struct watched_member *member = &watch->members[k];
 		if (!links_describe(watch->links, k).up)
 			continue;
 		if (!watch->history_shown && (member->sent_history || member->asked_for_events))
@@ -382,7 +382,7 @@ static void ask_all(struct watch *watch)
 	}
 }
 
-static void tell_silence(struct watch *watch)
+static void tell_silence(struct cluster_watch *watch)
 {
 	uint64_t limit_us = watch->heartbeat_us * SILENT_BEATS;
 	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
@@ -393,7 +393,7 @@ static void tell_silence(struct watch *watch)
 }
 
 /* Runs until --count heartbeats were shown, or forever without --count. Returns an exit status. */
-static int run(struct watch *watch, uint64_t give_up_us)
+static int run(struct cluster_watch *watch, uint64_t give_up_us)
 {
 	uint64_t next_us = 0, history_end_us = clock_us(CLOCK_MONOTONIC) + HISTORY_US;
 	while (!is_done(watch)) {
@@ -439,8 +439,8 @@ static int run(struct watch *watch, uint64_t give_up_us)
 
 int ctl_watch_cluster(struct ctl *ctl)
 {
-	static struct watch watch;
-	watch = (struct watch){.options = &ctl->options,
+	static struct cluster_watch watch;
+	watch = (struct cluster_watch){.options = &ctl->options,
 			       .links = &ctl->links,
 			       .heartbeat_us = (uint64_t)ctl->config.heartbeat_ms * 1000u};
 	int code = ctl_connect(ctl, ctl->options.id) == CTL_OK ? run(&watch, ctl->deadline_us) : CTL_FAILED;

@@ -327,7 +327,7 @@ static void render_process(const struct view *view, const struct metrics_endpoin
 
 static void render_metrics(void *arg, struct metrics_text *text)
 {
-	const struct monitor *monitor = arg;
+	const struct member_monitor *monitor = arg;
 	struct health *health = monitor->health;
 	struct view view = {.health = health, .status = &health->member->status, .text = text};
 
@@ -384,7 +384,7 @@ static unsigned list_members(const struct health *health, struct replicator_memb
 /* Writes the data for the browser page: this member's full status, and what it knows about the other members. */
 static bool write_state(void *arg, struct metrics_text *text)
 {
-	struct health *health = ((const struct monitor *)arg)->health;
+	struct health *health = ((const struct member_monitor *)arg)->health;
 	struct replicator_metrics metrics;
 	struct replicator_membership membership;
 	struct kv_member_status facts;
@@ -421,13 +421,13 @@ static bool write_state(void *arg, struct metrics_text *text)
 
 static bool check(void *arg, bool ready, struct metrics_text *text)
 {
-	return health_check(((const struct monitor *)arg)->health, ready, text);
+	return health_check(((const struct member_monitor *)arg)->health, ready, text);
 }
 
 static void open_endpoint(evutil_socket_t fd, short what, void *arg)
 {
 	static const struct timeval pause = {.tv_sec = 1};
-	struct monitor *monitor = arg;
+	struct member_monitor *monitor = arg;
 	char message[METRICS_MESSAGE_MAX] = "";
 	const struct config_listen *listen = &monitor->health->member->own->metrics;
 	struct metrics_endpoint_options options = {.base = event_get_base(monitor->retry),
@@ -453,19 +453,19 @@ static void open_endpoint(evutil_socket_t fd, short what, void *arg)
 	}
 }
 
-int monitor_open(struct monitor *monitor, struct health *health, struct event_base *base)
+int monitor_open(struct member_monitor *monitor, struct health *health, struct event_base *base)
 {
 	const struct config_listen *listen = &health->member->own->metrics;
 	if (listen->path[0] == '\0' && listen->host[0] == '\0')
 		return 0;
-	*monitor = (struct monitor){.health = health, .retry = event_new(base, -1, 0, open_endpoint, monitor)};
+	*monitor = (struct member_monitor){.health = health, .retry = event_new(base, -1, 0, open_endpoint, monitor)};
 	if (monitor->retry == NULL)
 		return -ENOMEM;
 	open_endpoint(-1, 0, monitor);
 	return 0;
 }
 
-void monitor_close(struct monitor *monitor)
+void monitor_close(struct member_monitor *monitor)
 {
 	if (monitor->retry != NULL)
 		event_free(monitor->retry);

@@ -16,7 +16,7 @@
 /* The leader ignores further read requests while this number waits. Their senders retry. */
 #define ASKERS_MAX 16384u
 
-struct request {
+struct submission {
 	uint64_t ticket;
 	uint64_t submitted_us;
 	uint8_t *bytes; /* a command's tag and data; NULL in a read */
@@ -37,7 +37,7 @@ static struct submit_tag submit_tag_read(const struct raft_entry *entry)
 
 void replica_submitted_start(struct replicator *replica)
 {
-	const struct replica_queue empty = {.requests.element_size = sizeof(struct request), .first_number = 1};
+	const struct replica_queue empty = {.requests.element_size = sizeof(struct submission), .first_number = 1};
 	replica->submitted = (struct replica_submitted){
 		.run = replica->options.raft.seed, .timeout_us = TIMEOUT_US, .commands = empty, .reads = empty};
 }
@@ -51,7 +51,7 @@ static bool is_idle(const struct replica_submitted *submitted)
 static void keep_commands(struct replica_queue *commands, size_t n)
 {
 	for (; commands->requests.count > n; commands->requests.count--) {
-		struct request *command = pending_at(&commands->requests, commands->requests.count - 1);
+		struct submission *command = pending_at(&commands->requests, commands->requests.count - 1);
 		commands->bytes -= command->size + COMMAND_OVERHEAD;
 		free(command->bytes);
 	}
@@ -75,7 +75,7 @@ void replicator_set_submit_timeout(struct replicator *replica, uint32_t timeout_
 static int add_command(struct replicator *replica, const struct replicator_command *given, uint64_t ticket)
 {
 	struct replica_queue *commands = &replica->submitted.commands;
-	struct request command = {ticket, replica->now_us, .size = RAFT_ENTRY_TAG_SIZE + given->size};
+	struct submission command = {ticket, replica->now_us, .size = RAFT_ENTRY_TAG_SIZE + given->size};
 	command.bytes = malloc(command.size);
 	if (command.bytes == NULL || pending_push(&commands->requests, &command) < 0) {
 		free(command.bytes);
@@ -126,7 +126,7 @@ int replicator_submit_read(struct replicator *replica, uint64_t ticket)
 		return REPLICATOR_E_BUSY;
 	replica_wake(replica);
 	return pending_push(&replica->submitted.reads.requests,
-			    &(struct request){.ticket = ticket, .submitted_us = replica->now_us});
+			    &(struct submission){.ticket = ticket, .submitted_us = replica->now_us});
 }
 
 /* Learning the outcomes of requests ------------------------------------------------------------------- */
@@ -134,7 +134,7 @@ int replicator_submit_read(struct replicator *replica, uint64_t ticket)
 /* Removes the oldest request and returns its ticket. */
 static uint64_t pop(struct replica_queue *queue)
 {
-	struct request request = *(struct request *)pending_at(&queue->requests, 0);
+	struct submission request = *(struct submission *)pending_at(&queue->requests, 0);
 	uint64_t bytes = request.bytes != NULL ? request.size + COMMAND_OVERHEAD : 0;
 	pending_pop(&queue->requests);
 	free(request.bytes);
@@ -240,14 +240,14 @@ static void follow_state(struct replicator *replica)
 /* When the oldest request of the queue times out. */
 static uint64_t end_us(const struct replica_submitted *submitted, const struct replica_queue *queue)
 {
-	const struct request *oldest = pending_front(&queue->requests);
+	const struct submission *oldest = pending_front(&queue->requests);
 	return oldest != NULL && submitted->timeout_us != 0 ? oldest->submitted_us + submitted->timeout_us : UINT64_MAX;
 }
 
 void replica_answer_submitted(struct replicator *replica)
 {
 	struct replica_submitted *submitted = &replica->submitted;
-	const struct request *read;
+	const struct submission *read;
 	bool timed_out = false;
 	if (is_idle(submitted))
 		return;
@@ -287,7 +287,7 @@ void replica_on_read_reply(struct replicator *replica, const struct replica_fram
 		return;
 	while (reads->n_at_leader < reads->requests.count &&
 	       reads->first_number + reads->n_at_leader <= wire->read.number)
-		((struct request *)pending_at(&reads->requests, reads->n_at_leader++))->index = wire->read.index;
+		((struct submission *)pending_at(&reads->requests, reads->n_at_leader++))->index = wire->read.index;
 	reads->n_sent = (size_t)max_u64(reads->n_sent, reads->n_at_leader);
 }
 
@@ -494,7 +494,7 @@ static uint32_t collect_batch(struct replicator *replica, uint64_t *ret_bytes)
 	uint32_t n = 0;
 	*ret_bytes = 0;
 	for (; n < WIRE_ENTRIES_MAX && commands->n_sent + n < commands->requests.count; n++) {
-		const struct request *command = pending_at(&commands->requests, commands->n_sent + n);
+		const struct submission *command = pending_at(&commands->requests, commands->n_sent + n);
 		if (n > 0 && *ret_bytes + command->size + COMMAND_OVERHEAD > replica->options.raft.batch_bytes_max)
 			break;
 		*ret_bytes += command->size + COMMAND_OVERHEAD;

@@ -15,12 +15,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct codec;
+struct client_codec;
 
 /* The codec's state for one connection. `state`, `scanned` and `skipping` belong to the codec and are 0 at first. The connection sets
  * the other fields. */
 struct speaker {
-	const struct codec *codec;
+	const struct client_codec *codec;
 	/* The engine adds the prefix of this key space to the keys of requests, and the codec strips it from answers. */
 	const struct key_space *space;
 	void *state;
@@ -52,7 +52,7 @@ struct codec_input {
 	size_t answer_size;
 };
 
-struct codec {
+struct client_codec {
 	void *arg; /* state that all connections of this codec share */
 	/* Parses the first request in `bytes`, and may modify the bytes. The caller must first zero `taken`, `work` and `last` in
 	 * *ret_input. */

@@ -709,7 +709,7 @@ static void take_reply(struct engine *engine, unsigned member, const struct kv_f
 
 void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame, size_t size, uint64_t now_ms)
 {
-	struct member *sender = &engine->members.all[member];
+	struct member_link *sender = &engine->members.all[member];
 	struct kv_frame_reader replies;
 	struct kv_frame_item item;
 	engine->now_ms = now_ms;

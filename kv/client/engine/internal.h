@@ -41,7 +41,7 @@ struct stream {
 };
 
 /* A member keeps its number, the index in members.all, while it belongs to the cluster. */
-struct member {
+struct member_link {
 	uint64_t id; /* 0: this array element is unused */
 	char endpoint[KV_ENDPOINT_MAX + 1];
 	struct kv_frame frame;	      /* requests that were added and not sent yet */
@@ -62,7 +62,7 @@ struct member {
 };
 
 struct members {
-	struct member all[RAFT_MEMBERS_MAX];
+	struct member_link all[RAFT_MEMBERS_MAX];
 
 	/* The leader's member number, or MEMBERS_NONE. It changes when that member says that it does not lead, when its connection ends,
 	 * or when another member claims a higher term. */
@@ -101,7 +101,7 @@ struct members {
 };
 
 /* When requests of one kind are sent again, and how they have fared lately. Writes, reads and stale reads each have a lane. */
-struct lane {
+struct retry_state {
 	/* The last time at which the oldest request was answered, or at which a request was sent while no other was in flight. */
 	uint64_t progress_ms;
 	uint64_t paused_until_ms;
@@ -148,7 +148,7 @@ struct session {
 };
 
 struct read_queue {
-	struct lane *lane;
+	struct retry_state *lane;
 	struct request_list all; /* the oldest first */
 	struct request *cursor;	 /* the first read that may have to be sent; NULL: none */
 	unsigned member;	 /* the member to which a read was last sent */
@@ -181,7 +181,7 @@ struct engine {
 	uint64_t send_again_ms; /* when to retry after a frame could not be sent; 0: no retry is due */
 	bool gathers;		/* see engine_gather */
 
-	struct lane lanes[REQUEST_STALE + 1]; /* by enum request_kind */
+	struct retry_state lanes[REQUEST_STALE + 1]; /* by enum request_kind */
 	struct read_queue reads, stale;
 	uint32_t n_reads;      /* in both queues */
 	uint64_t read_counter; /* rises with each sending of a read, to make ids unique */
@@ -255,7 +255,7 @@ void members_deny(struct engine *engine, unsigned member); /* the member has ans
 void members_poke(struct engine *engine, unsigned member); /* asks for a sign of life, at most twice in silence_ms */
 int members_any(const struct engine *engine);		   /* Chooses a member for a stale read. Returns MEMBERS_NONE if no member is connected. */
 /* Returns the leader that other members name but that this host cannot reach, or NULL. */
-const struct member *members_unreachable_leader(const struct engine *engine);
+const struct member_link *members_unreachable_leader(const struct engine *engine);
 /* Returns true if no member is connected and access keys are a cause: this host has none, or a member rejects them. */
 bool members_refuse(const struct engine *engine);
 /* Connects to the members in the latest membership that the cluster has reported, and disconnects from all others. */
@@ -297,7 +297,7 @@ static inline void timeouts_start(struct engine *engine, struct request *request
 
 /* Records a success. Only an answer to the oldest request counts as progress, because that request may have been dropped even if later
  * ones are answered. */
-static inline void lane_worked(struct lane *lane, bool is_oldest, uint64_t now_ms)
+static inline void lane_worked(struct retry_state *lane, bool is_oldest, uint64_t now_ms)
 {
 	lane->worked_ms = now_ms;
 	lane->n_pauses = 0;
@@ -309,12 +309,12 @@ static inline void lane_worked(struct lane *lane, bool is_oldest, uint64_t now_m
 	}
 }
 
-void lane_pause(struct lane *lane, uint64_t now_ms); /* call when a member has answered "try again" */
+void lane_pause(struct retry_state *lane, uint64_t now_ms); /* call when a member has answered "try again" */
 /* Returns the earliest time at which a request that is sent again could be answered. */
-uint64_t lane_next_answer_ms(const struct lane *lane, uint64_t now_ms);
+uint64_t lane_next_answer_ms(const struct retry_state *lane, uint64_t now_ms);
 /* Call this while the lane has requests in flight to the member. Returns true if they must be sent again. */
-bool lane_is_stuck(struct engine *engine, struct lane *lane, int member);
-uint64_t lane_due_ms(const struct engine *engine, const struct lane *lane, bool in_flight);
+bool lane_is_stuck(struct engine *engine, struct retry_state *lane, int member);
+uint64_t lane_due_ms(const struct engine *engine, const struct retry_state *lane, bool in_flight);
 
 /* session.c ------------------------------------------------------------------------------------------- */
 

@@ -55,7 +55,7 @@ void engine_log(const struct engine *engine, struct engine_note note, const char
 bool members_send(struct engine *engine, unsigned k)
 {
 	const struct engine_links *links = &engine->options.links;
-	struct member *member = &engine->members.all[k];
+	struct member_link *member = &engine->members.all[k];
 	if (member->frame.n_items == 0)
 		return false;
 	kv_frame_finish(&member->frame, KV_FRAME_REQUESTS, engine->options.cluster);
@@ -100,7 +100,7 @@ void engine_keep_asking(struct engine *engine, unsigned member, uint64_t id, uin
 /* The member no longer counts as leader, and no answers are expected from it. */
 static void lose_link(struct engine *engine, unsigned k)
 {
-	struct member *member = &engine->members.all[k];
+	struct member_link *member = &engine->members.all[k];
 	member->up = false;
 	member->sent_ms = member->follows = member->asked_ms = member->unanswered = 0;
 	members_deny(engine, k);
@@ -126,13 +126,13 @@ static void close_member(struct engine *engine, unsigned k)
 	lose_link(engine, k);
 	engine->options.links.disconnect(engine->options.links.arg, k);
 	kv_frame_free(&engine->members.all[k].frame);
-	engine->members.all[k] = (struct member){0};
+	engine->members.all[k] = (struct member_link){0};
 }
 
 void engine_link(struct engine *engine, unsigned k, enum engine_link link, uint64_t now_ms)
 {
 	struct members *members = &engine->members;
-	struct member *member = &members->all[k];
+	struct member_link *member = &members->all[k];
 	engine->now_ms = now_ms;
 	if (link == ENGINE_LINK_REFUSED) {
 		member->refused = true;
@@ -160,7 +160,7 @@ void engine_link(struct engine *engine, unsigned k, enum engine_link link, uint6
 
 struct engine_member engine_get_member(const struct engine *engine, unsigned k, uint64_t now_ms)
 {
-	const struct member *member = &engine->members.all[k];
+	const struct member_link *member = &engine->members.all[k];
 	return (struct engine_member){.id = member->id,
 				      .endpoint = member->endpoint,
 				      .connection = member->connection,
@@ -172,7 +172,7 @@ struct engine_member engine_get_member(const struct engine *engine, unsigned k, 
 }
 
 /* Returns the member with this id, or NULL. */
-static const struct member *find_member(const struct engine *engine, uint64_t id)
+static const struct member_link *find_member(const struct engine *engine, uint64_t id)
 {
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX && id != 0; k++)
 		if (engine->members.all[k].id == id)
@@ -187,7 +187,7 @@ int members_any(const struct engine *engine)
 	if (best != MEMBERS_NONE)
 		return best;
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
-		const struct member *member = &engine->members.all[k];
+		const struct member_link *member = &engine->members.all[k];
 		int rank =
 			members_is_heard(engine, k) ? 2 + (engine->now_ms >= member->lacks_data_until_ms) : member->up;
 		if (rank > best_rank) {
@@ -225,7 +225,7 @@ void engine_want_leader(struct engine *engine, uint64_t not_id)
 
 static void ask_who_leads(struct engine *engine, unsigned k)
 {
-	struct member *member = &engine->members.all[k];
+	struct member_link *member = &engine->members.all[k];
 	if (member->id == 0 ||
 	    (member->unanswered >= UNANSWERED_MAX && engine->now_ms < member->asked_ms + UNANSWERED_MS))
 		return;
@@ -282,7 +282,7 @@ static void follow_leader(struct engine *engine, unsigned k, const struct kv_ans
 			   (struct engine_note){
 				   .level = 6, .event = "leader-found", .term = claim->term, .leader = id, .peer = id},
 			   "member %llu leads in term %llu", (unsigned long long)id, (unsigned long long)claim->term);
-	for (struct lane *lane = engine->lanes; lane <= &engine->lanes[REQUEST_READ]; lane++) {
+	for (struct retry_state *lane = engine->lanes; lane <= &engine->lanes[REQUEST_READ]; lane++) {
 		lane->failed = false; /* failures under the old leader say nothing about the new leader */
 		lane->paused_until_ms = 0;
 	}
@@ -295,7 +295,7 @@ static void follow_leader(struct engine *engine, unsigned k, const struct kv_ans
 static void take_claim(struct engine *engine, unsigned k, const struct kv_answer_body *answer)
 {
 	struct members *members = &engine->members;
-	struct member *member = &members->all[k];
+	struct member_link *member = &members->all[k];
 	if (!member->up || member->id == members->passed_over_id)
 		return;
 	member->unanswered = 0;
@@ -313,10 +313,10 @@ static void take_claim(struct engine *engine, unsigned k, const struct kv_answer
 
 /* Why there is no leader ------------------------------------------------------------------------------ */
 
-const struct member *members_unreachable_leader(const struct engine *engine)
+const struct member_link *members_unreachable_leader(const struct engine *engine)
 {
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
-		const struct member *named = find_member(engine, engine->members.all[k].follows);
+		const struct member_link *named = find_member(engine, engine->members.all[k].follows);
 		if (named != NULL && !named->up)
 			return named;
 	}
@@ -350,7 +350,7 @@ static void explain(const struct engine *engine, char text[TEXT_MAX])
 	bool is_stuck = false; /* other members name a leader that is connected to this bridge, but does not answer it */
 	text[0] = '\0';
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
-		const struct member *member = &engine->members.all[k], *named = find_member(engine, member->follows);
+		const struct member_link *member = &engine->members.all[k], *named = find_member(engine, member->follows);
 		if (member->id == 0)
 			continue;
 		add_text(text, &len, "%smember %llu at %s ", len > 0 ? "; " : "", (unsigned long long)member->id,
@@ -404,7 +404,7 @@ static int connect_to(struct engine *engine, const struct kv_membership *members
 {
 	int result = 0;
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
-		const struct member *member = &engine->members.all[k];
+		const struct member_link *member = &engine->members.all[k];
 		const struct kv_member *now = kv_membership_find(membership, member->id);
 		bool moved = now != NULL && now->client[0] != '\0' && strcmp(now->client, member->endpoint) != 0;
 		if (member->id == 0 || (now != NULL && !moved))

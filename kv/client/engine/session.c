@@ -315,7 +315,7 @@ bool session_add(struct engine *engine, unsigned leader)
 {
 	struct session *session = &engine->session;
 	struct window *window = &session->window;
-	struct lane *lane = &engine->lanes[REQUEST_WRITE];
+	struct retry_state *lane = &engine->lanes[REQUEST_WRITE];
 	struct window_write *write;
 	if (window_is_empty(window) || session->lost != SESSION_KNOWN || session->registers ||
 	    engine->members.unconfirmed || engine->now_ms < lane->paused_until_ms)
@@ -384,7 +384,7 @@ static void pace(struct stream *stream, const struct kv_answer_body *answer)
 static void make_way(struct engine *engine)
 {
 	struct window *window = &engine->session.window;
-	struct lane *lane = &engine->lanes[REQUEST_WRITE];
+	struct retry_state *lane = &engine->lanes[REQUEST_WRITE];
 	struct window_queue last = TAILQ_HEAD_INITIALIZER(last);
 	struct window_write *write, *kept = NULL;
 	while (window_spare(window) != NULL)
@@ -458,7 +458,7 @@ void session_follow_leader(struct engine *engine)
 void session_turn(struct engine *engine)
 {
 	struct session *session = &engine->session;
-	struct lane *lane = &engine->lanes[REQUEST_WRITE];
+	struct retry_state *lane = &engine->lanes[REQUEST_WRITE];
 	const struct window *window = &session->window;
 	if ((window->n_in_flight > 0 || session->registers) && lane_is_stuck(engine, lane, members_leader(engine)))
 		restart_writes(engine);
@@ -505,7 +505,7 @@ static bool finish_transaction(struct engine *engine, struct request *request, c
 
 static void finish_write(struct engine *engine, struct request *request, const struct kv_answer_body *answer)
 {
-	struct lane *lane = &engine->lanes[REQUEST_WRITE];
+	struct retry_state *lane = &engine->lanes[REQUEST_WRITE];
 	lane_worked(lane, request->write.sequence == engine->session.window.head, engine->now_ms);
 	window_done(&engine->session.window, &request->write);
 	if (request->answer == ANSWER_NONE && answer->status >= KV_DONE) {
@@ -578,7 +578,7 @@ static void take_store_full(struct engine *engine, struct request *request, uint
 /* Handles a write that the leader has refused for now: all writes are retried after a pause. */
 static void take_no_room(struct engine *engine, struct request *request, uint64_t epoch, uint8_t cause)
 {
-	const struct lane *lane = &engine->lanes[REQUEST_WRITE];
+	const struct retry_state *lane = &engine->lanes[REQUEST_WRITE];
 	if (reject_write(engine, request, epoch, cause))
 		pause_writes(engine);
 	if (request->write.copies > 0 || !deadline_is_set(&request->deadline))
@@ -700,7 +700,7 @@ static void take_write(struct engine *engine, unsigned member, uint64_t id, cons
 static void take_register(struct engine *engine, unsigned member, const struct kv_answer_body *answer)
 {
 	struct session *session = &engine->session;
-	struct lane *lane = &engine->lanes[REQUEST_WRITE];
+	struct retry_state *lane = &engine->lanes[REQUEST_WRITE];
 	struct window_write *write;
 	session->registers = false;
 	if (answer->answer == KV_ANSWER_DISK_FULL || answer->answer == KV_ANSWER_BUSY)

@@ -48,7 +48,7 @@ static size_t write_text(const struct engine *engine, char text[STATUS_TEXT_MAX]
 	const struct status *status = &engine->status;
 	size_t len = 0;
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
-		const struct member *member = &engine->members.all[k];
+		const struct member_link *member = &engine->members.all[k];
 		if (member->id == 0)
 			continue;
 		int n = status->answered[k]

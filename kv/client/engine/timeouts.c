@@ -10,25 +10,25 @@
 
 /* Sending again ---------------------------------------------------------------------------------------- */
 
-static uint64_t pause_of(const struct lane *lane)
+static uint64_t pause_of(const struct retry_state *lane)
 {
 	return min_u64(PAUSE_MS_MIN << lane->n_pauses, PAUSE_MS_MAX);
 }
 
-void lane_pause(struct lane *lane, uint64_t now_ms)
+void lane_pause(struct retry_state *lane, uint64_t now_ms)
 {
 	lane->paused_until_ms = now_ms + pause_of(lane);
 	lane->n_pauses += pause_of(lane) < PAUSE_MS_MAX;
 }
 
-uint64_t lane_next_answer_ms(const struct lane *lane, uint64_t now_ms)
+uint64_t lane_next_answer_ms(const struct retry_state *lane, uint64_t now_ms)
 {
 	return now_ms < lane->paused_until_ms ? lane->paused_until_ms + pause_of(lane) : now_ms;
 }
 
 /* Asks the member for a sign of life if the requests make no progress. If the stall continues, they are sent again, because a member may
  * drop answers when its queues are full. */
-bool lane_is_stuck(struct engine *engine, struct lane *lane, int member)
+bool lane_is_stuck(struct engine *engine, struct retry_state *lane, int member)
 {
 	uint64_t resend_ms = RESEND_MS_MIN << lane->n_resends;
 	if (member == MEMBERS_NONE)
@@ -42,7 +42,7 @@ bool lane_is_stuck(struct engine *engine, struct lane *lane, int member)
 	return true;
 }
 
-uint64_t lane_due_ms(const struct engine *engine, const struct lane *lane, bool in_flight)
+uint64_t lane_due_ms(const struct engine *engine, const struct retry_state *lane, bool in_flight)
 {
 	uint64_t now_ms = engine->now_ms, poke_ms = (engine->options.silence_ms / 2) + 1;
 	uint64_t due_ms = lane->paused_until_ms > now_ms ? lane->paused_until_ms : UINT64_MAX;
@@ -56,7 +56,7 @@ uint64_t lane_due_ms(const struct engine *engine, const struct lane *lane, bool 
 /* Returns the error text for a request that no leader served. The text lives as long as the engine. */
 static const char *no_leader_text(struct engine *engine, bool writes)
 {
-	const struct member *leader = members_unreachable_leader(engine);
+	const struct member_link *leader = members_unreachable_leader(engine);
 	if (leader == NULL && members_refuse(engine))
 		return writes ? "the members do not accept the keys of this host, see 'journalctl -u raft-bridge'; "
 				"nothing was written"
@@ -119,7 +119,7 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
 
 /* Deadlines -------------------------------------------------------------------------------------------- */
 
-static struct lane *lane_of(struct engine *engine, const struct request *request)
+static struct retry_state *lane_of(struct engine *engine, const struct request *request)
 {
 	return &engine->lanes[request->kind <= REQUEST_STALE ? request->kind : REQUEST_WRITE];
 }
@@ -128,7 +128,7 @@ static struct lane *lane_of(struct engine *engine, const struct request *request
  * pipelined requests fail together instead of one timeout after another. */
 uint64_t timeouts_begin_ms(struct engine *engine, const struct request *request)
 {
-	const struct lane *lane = lane_of(engine, request);
+	const struct retry_state *lane = lane_of(engine, request);
 	if (request->arrived_ms < engine->now_ms &&
 	    (lane->failed || (request->kind != REQUEST_STALE && members_leader(engine) == MEMBERS_NONE)))
 		return max_u64(request->arrived_ms, lane->worked_ms);
@@ -139,7 +139,7 @@ uint64_t timeouts_begin_ms(struct engine *engine, const struct request *request)
  * and similar requests succeed, the cause is "busy". */
 uint8_t timeouts_note_failure(struct engine *engine, const struct request *request)
 {
-	struct lane *lane = lane_of(engine, request);
+	struct retry_state *lane = lane_of(engine, request);
 	lane->failed = true;
 	if (request->cause != 0 || members_leader(engine) == MEMBERS_NONE)
 		return request->cause;
@@ -149,7 +149,7 @@ uint8_t timeouts_note_failure(struct engine *engine, const struct request *reque
 
 static void expire(struct engine *engine, struct request *request)
 {
-	const struct lane *lane = lane_of(engine, request);
+	const struct retry_state *lane = lane_of(engine, request);
 	bool writes = request->kind == REQUEST_WRITE;
 	uint64_t until_ms = lane->worked_ms + timeout_of(engine, request);
 	if (request->aged && until_ms > (writes ? lane_next_answer_ms(lane, engine->now_ms) : engine->now_ms)) {

@@ -6,7 +6,7 @@
 
 /* The state that all connections of the line protocol share. */
 struct line_protocol {
-	struct codec codec;
+	struct client_codec codec;
 	/* Recognises Redis commands, so that an error message can give a hint. May be NULL. */
 	bool (*is_redis_name)(const uint8_t *word, size_t size, bool is_partial);
 

@@ -11,12 +11,12 @@
 /* Stores the first error message in access->why, and ignores later messages. */
 static void note_mistake(void *arg, const char *line)
 {
-	struct access *access = arg;
+	struct client_credentials *access = arg;
 	if (access->why[0] == '\0')
 		(void)snprintf(access->why, sizeof access->why, "%.1000s", line);
 }
 
-static void note_missing(struct access *access, const char *config_path, const char *name)
+static void note_missing(struct client_credentials *access, const char *config_path, const char *name)
 {
 	char folder[KEY_PATH_SIZE];
 	if (strchr(name, '/') != NULL || key_path(config_path, "private", folder) == NULL)
@@ -42,7 +42,7 @@ static bool is_listed(const struct keyring *ring, const struct key *private_key)
 /* Returns the first file whose key is in authorized_keys, or else the last existing file. Returns NULL and sets access->why if no file
  * exists, or a file cannot be read. */
 static const char *find_name(const char *config_path, const struct keyring *ring, const char *const names[],
-			     struct access *access)
+			     struct client_credentials *access)
 {
 	const char *found = NULL;
 	for (unsigned k = 0; names[k] != NULL; k++) {
@@ -62,12 +62,12 @@ static const char *find_name(const char *config_path, const struct keyring *ring
 	return found;
 }
 
-bool access_read(struct access *ret, const char *config_path, const struct config *config, const char *const names[])
+bool access_read(struct client_credentials *ret, const char *config_path, const struct config *config, const char *const names[])
 {
 	char path[KEY_PATH_SIZE];
 	struct keyring *ring = NULL;
 	raft_assert(ret != NULL && names[0] != NULL);
-	*ret = (struct access){.role = "client"};
+	*ret = (struct client_credentials){.role = "client"};
 	if (config->keyed_ports.n_ranges == 0)
 		return true;
 	if (key_path(config_path, "authorized_keys", path) == NULL) {
@@ -83,7 +83,7 @@ bool access_read(struct access *ret, const char *config_path, const struct confi
 	return ret->keys.n_cluster_keys > 0;
 }
 
-const char *access_explain(const struct access *access, enum transport_refusal refusal, char ret[ACCESS_TEXT_SIZE])
+const char *access_explain(const struct client_credentials *access, enum transport_refusal refusal, char ret[ACCESS_TEXT_SIZE])
 {
 	char text[KEY_TEXT_SIZE];
 	switch (refusal) {

@@ -12,7 +12,7 @@
 
 #include <stdbool.h>
 
-struct access {
+struct client_credentials {
 	const char *role;	/* the role of the private key: "client" or "operator" */
 	struct transport_keys keys;	/* the access keys for connections; keys.n_cluster_keys is 0 if a required key is missing */
 	char why[KEY_WHY_SIZE]; /* an error message that names the missing key and says what to do; "" if no key is missing */
@@ -22,11 +22,11 @@ struct access {
  *
  * `names` is a NULL-terminated list of private key files. The first file whose key is in authorized_keys is used. On hosts without
  * members no key is listed there. Then the last existing file is used, because earlier files may be left from another cluster. */
-bool access_read(struct access *ret, const char *config_path, const struct config *config, const char *const names[]);
+bool access_read(struct client_credentials *ret, const char *config_path, const struct config *config, const char *const names[]);
 
 /* The size of the buffer for access_explain. That function writes why a member has refused the connection and what to do, and returns
  * the buffer. */
 #define ACCESS_TEXT_SIZE 400u
-const char *access_explain(const struct access *access, enum transport_refusal refusal, char ret[ACCESS_TEXT_SIZE]);
+const char *access_explain(const struct client_credentials *access, enum transport_refusal refusal, char ret[ACCESS_TEXT_SIZE]);
 
 #endif

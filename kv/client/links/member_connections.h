@@ -17,7 +17,7 @@ struct wires;
 
 struct wires_options {
 	const struct config *config; /* `config` and `access` must outlive the wires */
-	const struct access *access;
+	const struct client_credentials *access;
 	void (*note)(void *arg, const struct engine_note *note); /* may be NULL */
 	void *arg;
 };

@@ -30,7 +30,7 @@ struct run {
 };
 
 /* The state of one step while it executes. */
-struct operation {
+struct step_execution {
 	struct run *run;
 	const struct kv_step *step;
 	struct kv_path path;
@@ -63,7 +63,7 @@ static bool may_touch(struct run *run, uint64_t bytes)
 }
 
 /* Appends a value to the step's result. Call this before the step writes, because the write may overwrite `value`. */
-static bool give(struct operation *operation, const uint8_t *value, uint32_t value_size)
+static bool give(struct step_execution *operation, const uint8_t *value, uint32_t value_size)
 {
 	struct run *run = operation->run;
 
@@ -77,12 +77,12 @@ static bool give(struct operation *operation, const uint8_t *value, uint32_t val
 	return true;
 }
 
-static uint32_t old_size(const struct operation *operation)
+static uint32_t old_size(const struct step_execution *operation)
 {
 	return operation->record != NULL ? kv_record_value_size(operation->record) : 0;
 }
 
-static bool give_old(struct operation *operation)
+static bool give_old(struct step_execution *operation)
 {
 	if ((operation->step->flags & KV_STEP_VALUE) == 0 || operation->record == NULL)
 		return true;
@@ -149,7 +149,7 @@ static bool holds_for_absent(const struct kv_step *step)
 
 /* Tests the step's condition. Returns KV_STEP_OK, KV_STEP_MISMATCH, or KV_STEP_LIMIT if hashing the value would exceed
  * KV_TOUCHED_SIZE_MAX. */
-static uint8_t test_condition(struct operation *operation)
+static uint8_t test_condition(struct step_execution *operation)
 {
 	const struct kv_step *step = operation->step;
 	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
@@ -173,7 +173,7 @@ static uint64_t later(uint64_t time, uint64_t by)
 }
 
 /* Returns the key's deadline after the step, given its `old` deadline. 0 means no deadline. */
-static uint64_t new_deadline(const struct operation *operation, uint64_t old)
+static uint64_t new_deadline(const struct step_execution *operation, uint64_t old)
 {
 	const struct kv_step *step = operation->step;
 	uint64_t now = operation->run->time_ms < KV_TIME_MAX ? operation->run->time_ms : KV_TIME_MAX;
@@ -193,7 +193,7 @@ static uint64_t new_deadline(const struct operation *operation, uint64_t old)
 	return 0;
 }
 
-static bool is_set_to_past(const struct operation *operation, uint64_t deadline)
+static bool is_set_to_past(const struct step_execution *operation, uint64_t deadline)
 {
 	return operation->step->deadline >= KV_DEADLINE_AT && deadline <= operation->run->time_ms;
 }
@@ -201,7 +201,7 @@ static bool is_set_to_past(const struct operation *operation, uint64_t deadline)
 /* Writing ----------------------------------------------------------------------------------------------------- */
 
 /* Records the change that the step is about to make, so that watchers can be notified. */
-static void note_change(struct operation *operation, enum kv_event_kind kind, const struct kv_content *content)
+static void note_change(struct step_execution *operation, enum kv_event_kind kind, const struct kv_content *content)
 {
 	const struct kv_step *step = operation->step;
 	bool timed = kind == KV_EVENT_PUT && step->deadline >= KV_DEADLINE_AT;
@@ -216,7 +216,7 @@ static void note_change(struct operation *operation, enum kv_event_kind kind, co
 									    .value_size = content->value_size});
 }
 
-static void write_key(struct operation *operation, const struct kv_content *content)
+static void write_key(struct step_execution *operation, const struct kv_content *content)
 {
 	const struct kv_step *step = operation->step;
 
@@ -225,7 +225,7 @@ static void write_key(struct operation *operation, const struct kv_content *cont
 	operation->result.revision = content->revision;
 }
 
-static void drop_key(struct operation *operation)
+static void drop_key(struct step_execution *operation)
 {
 	if (operation->record != NULL) {
 		note_change(operation, KV_EVENT_DELETE, &(struct kv_content){.value_size = 0});
@@ -235,7 +235,7 @@ static void drop_key(struct operation *operation)
 }
 
 /* Changes the key's deadline, and keeps its value, revision and lease. */
-static void write_deadline(struct operation *operation, uint64_t deadline)
+static void write_deadline(struct step_execution *operation, uint64_t deadline)
 {
 	const struct kv_step *step = operation->step;
 	const struct kv_record *record = operation->record;
@@ -264,18 +264,18 @@ static void remove_other(struct run *run, const struct kv_step *step, struct kv_
 	kv_store_remove(run->store, path);
 }
 
-static uint64_t old_deadline(const struct operation *operation)
+static uint64_t old_deadline(const struct step_execution *operation)
 {
 	return operation->record != NULL ? kv_store_deadline(operation->run->store, operation->record) : 0;
 }
 
-static uint64_t old_lease(const struct operation *operation)
+static uint64_t old_lease(const struct step_execution *operation)
 {
 	return operation->record != NULL ? kv_record_lease(operation->record) : 0;
 }
 
 /* Writes a computed value, and keeps the key's deadline and lease. */
-static void write_value(struct operation *operation, const uint8_t *value, uint32_t value_size)
+static void write_value(struct step_execution *operation, const uint8_t *value, uint32_t value_size)
 {
 	write_key(operation, &(struct kv_content){
 				     .value = value,
@@ -288,7 +288,7 @@ static void write_value(struct operation *operation, const uint8_t *value, uint3
 
 /* The operations. Each function returns the step's status. ---------------------------------------------------- */
 
-static uint8_t run_get(struct operation *operation)
+static uint8_t run_get(struct step_execution *operation)
 {
 	if (operation->record == NULL)
 		return KV_STEP_NOT_FOUND;
@@ -296,7 +296,7 @@ static uint8_t run_get(struct operation *operation)
 	return give_old(operation) ? KV_STEP_OK : KV_STEP_LIMIT;
 }
 
-static uint8_t run_size(struct operation *operation)
+static uint8_t run_size(struct step_execution *operation)
 {
 	operation->result.number = old_size(operation);
 	return operation->record != NULL ? KV_STEP_OK : KV_STEP_NOT_FOUND;
@@ -310,7 +310,7 @@ static int64_t place_in(int64_t place, uint32_t size)
 	return place;
 }
 
-static uint8_t run_part(struct operation *operation)
+static uint8_t run_part(struct step_execution *operation)
 {
 	uint32_t size = old_size(operation);
 	int64_t first = place_in(operation->step->first, size);
@@ -328,7 +328,7 @@ static uint8_t run_part(struct operation *operation)
 	return give(operation, part, part_size) ? KV_STEP_OK : KV_STEP_LIMIT;
 }
 
-static uint8_t run_put(struct operation *operation)
+static uint8_t run_put(struct step_execution *operation)
 {
 	const struct kv_step *step = operation->step;
 	uint64_t old = old_deadline(operation);
@@ -354,7 +354,7 @@ static uint8_t run_put(struct operation *operation)
 	return KV_STEP_OK;
 }
 
-static uint8_t run_delete(struct operation *operation)
+static uint8_t run_delete(struct step_execution *operation)
 {
 	if (operation->record == NULL)
 		return KV_STEP_NOT_FOUND;
@@ -364,7 +364,7 @@ static uint8_t run_delete(struct operation *operation)
 	return KV_STEP_OK;
 }
 
-static uint8_t run_add(struct operation *operation)
+static uint8_t run_add(struct step_execution *operation)
 {
 	const struct kv_record *record = operation->record;
 	uint8_t text[KV_INTEGER_TEXT_MAX];
@@ -379,7 +379,7 @@ static uint8_t run_add(struct operation *operation)
 	return KV_STEP_OK;
 }
 
-static uint8_t run_add_decimal(struct operation *operation)
+static uint8_t run_add_decimal(struct step_execution *operation)
 {
 	const struct kv_record *record = operation->record;
 	const struct kv_step *step = operation->step;
@@ -402,7 +402,7 @@ static uint8_t run_add_decimal(struct operation *operation)
 }
 
 /* For SETRANGE and APPEND: writes the client's bytes into the stored value at offset `place`. A gap before `place` is filled with zeros. */
-static uint8_t write_at(struct operation *operation, uint64_t place)
+static uint8_t write_at(struct step_execution *operation, uint64_t place)
 {
 	const struct kv_step *step = operation->step;
 	struct kv_buffer *buffer = &operation->run->store->value;
@@ -425,12 +425,12 @@ static uint8_t write_at(struct operation *operation, uint64_t place)
 	return KV_STEP_OK;
 }
 
-static uint8_t run_append(struct operation *operation)
+static uint8_t run_append(struct step_execution *operation)
 {
 	return write_at(operation, old_size(operation));
 }
 
-static uint8_t run_overwrite(struct operation *operation)
+static uint8_t run_overwrite(struct step_execution *operation)
 {
 	if (operation->step->argument_size == 0) {
 		operation->result.number = old_size(operation);
@@ -454,7 +454,7 @@ static bool deadline_rules_hold(const struct kv_step *step, uint64_t old, uint64
 	return (step->flags & KV_STEP_IF_EARLIER) == 0 || deadline - 1 < old - 1;
 }
 
-static uint8_t run_expire(struct operation *operation)
+static uint8_t run_expire(struct step_execution *operation)
 {
 	struct kv_record *record = operation->record;
 	uint64_t old, deadline;
@@ -480,7 +480,7 @@ static uint8_t run_expire(struct operation *operation)
 }
 
 /* Executes COPY or MOVE. `other` is the record of the source key. */
-static uint8_t run_copy(struct operation *operation, const struct kv_record *other)
+static uint8_t run_copy(struct step_execution *operation, const struct kv_record *other)
 {
 	struct run *run = operation->run;
 	const struct kv_step *step = operation->step;
@@ -502,7 +502,7 @@ static uint8_t run_copy(struct operation *operation, const struct kv_record *oth
 }
 
 /* Seeks the first key that has the step's key as its prefix. Returns false if there is no such key. */
-static bool find_next(struct operation *operation)
+static bool find_next(struct step_execution *operation)
 {
 	const struct kv_step *step = operation->step;
 
@@ -516,7 +516,7 @@ static bool find_next(struct operation *operation)
 	       memcmp(kv_record_key(operation->record), step->key, step->key_size) == 0;
 }
 
-static uint8_t run_clear(struct operation *operation)
+static uint8_t run_clear(struct step_execution *operation)
 {
 	struct run *run = operation->run;
 	bool more = find_next(operation);
@@ -535,7 +535,7 @@ static uint8_t run_clear(struct operation *operation)
 	return KV_STEP_OK;
 }
 
-static uint8_t run_publish(struct operation *operation)
+static uint8_t run_publish(struct step_execution *operation)
 {
 	const struct kv_step *step = operation->step;
 
@@ -546,7 +546,7 @@ static uint8_t run_publish(struct operation *operation)
 
 /* Seeks the first key for a KEYS listing. That key must sort at or after the step's prefix, and strictly after the step's argument.
  * Returns false at the end of the tree. */
-static bool seek_listed(struct operation *operation)
+static bool seek_listed(struct step_execution *operation)
 {
 	const struct kv_step *step = operation->step;
 	struct kv_node *root = operation->run->store->tree.root;
@@ -562,7 +562,7 @@ static bool seek_listed(struct operation *operation)
 	return path->found ? kv_path_next(path) : kv_path_settle(path);
 }
 
-static uint8_t run_keys(struct operation *operation)
+static uint8_t run_keys(struct step_execution *operation)
 {
 	struct run *run = operation->run;
 	const struct kv_step *step = operation->step;
@@ -599,7 +599,7 @@ static uint8_t run_keys(struct operation *operation)
 
 /* Steps ------------------------------------------------------------------------------------------------------- */
 
-static uint8_t dispatch(struct operation *operation, const struct kv_record *other)
+static uint8_t dispatch(struct step_execution *operation, const struct kv_record *other)
 {
 	switch ((enum kv_step_operation)operation->step->operation) {
 	case KV_STEP_CHECK:
@@ -638,7 +638,7 @@ static uint8_t dispatch(struct operation *operation, const struct kv_record *oth
 	return KV_STEP_OK;
 }
 
-static uint8_t run_operation(struct operation *operation)
+static uint8_t run_operation(struct step_execution *operation)
 {
 	const struct kv_step *step = operation->step;
 	struct kv_node *root = operation->run->store->tree.root;
@@ -670,7 +670,7 @@ static uint8_t run_step(struct run *run, const struct kv_step *step, unsigned nu
 {
 	struct kv_buffer *results = &run->store->results;
 	size_t header = results->size;
-	struct operation operation = {.run = run, .step = step};
+	struct step_execution operation = {.run = run, .step = step};
 
 	kv_store_count_effort(run->store, KV_EFFORT_KEY_WEIGHT * (uint64_t)step->key_size + step->wanted_size);
 	(void)extend(results, KV_RESULT_HEADER_SIZE);

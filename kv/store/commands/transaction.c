@@ -45,7 +45,7 @@ _Static_assert(RESULT_OFFSET_NUMBER + NUMBER_SIZE == KV_RESULT_HEADER_SIZE, "and
 	(KV_STEP_VALUE | KV_STEP_IF_NO_DEADLINE | KV_STEP_IF_DEADLINE | KV_STEP_IF_LATER | KV_STEP_IF_EARLIER)
 
 /* The fields that each operation may use. A step that sets any other field is malformed. */
-static const struct operation {
+static const struct step_fields {
 	const char *name;
 	uint32_t argument_min, argument_max;
 	uint8_t flags;	   /* mask of the allowed KV_STEP_* flags */
@@ -157,7 +157,7 @@ void kv_step_encode(const struct kv_step *step, uint8_t *buf)
 /* Returns true if the step's sizes, condition and flags are allowed for its operation. */
 static bool fits_operation(const struct kv_step *step)
 {
-	const struct operation *operation = &operations[step->operation];
+	const struct step_fields *operation = &operations[step->operation];
 	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
 	unsigned deadline_rules = step->flags & (FLAGS_EXPIRE & ~KV_STEP_VALUE);
 	bool has_prefix = step->operation == KV_STEP_CLEAR || step->operation == KV_STEP_KEYS;

@@ -49,7 +49,7 @@ void service_log_lasting(int level, const char *event, const struct service_fiel
 	sim_note(current->sim, "host %u log %s", current->number, event);
 }
 
-bool client_socket_watch(struct client *client, short what)
+bool client_socket_watch(struct bridge_client *client, short what)
 {
 	(void)client; /* nothing to do, because poll_socket() reads client->watched directly */
 	(void)what;
@@ -62,7 +62,7 @@ static void take_front(struct buffer *buffer, size_t size)
 	buffer->len -= (uint32_t)size;
 }
 
-ssize_t client_socket_receive(struct client *client, uint8_t *bytes, size_t size)
+ssize_t client_socket_receive(struct bridge_client *client, uint8_t *bytes, size_t size)
 {
 	struct host_socket *socket = &current->sockets[client->fd];
 	size_t n = socket->requests.len < size ? socket->requests.len : size;
@@ -76,7 +76,7 @@ ssize_t client_socket_receive(struct client *client, uint8_t *bytes, size_t size
 	return (ssize_t)n;
 }
 
-ssize_t client_socket_send(struct client *client, const uint8_t *bytes, size_t size)
+ssize_t client_socket_send(struct bridge_client *client, const uint8_t *bytes, size_t size)
 {
 	struct host_socket *socket = &current->sockets[client->fd];
 	struct output output = {.pool = &current->sim->hosts->pool, .buffer = &socket->answers};
@@ -97,23 +97,23 @@ void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE])
 	(void)snprintf(text, RESP_ADDRESS_SIZE, "program-%d", fd);
 }
 
-void client_socket_close(struct client *client)
+void client_socket_close(struct bridge_client *client)
 {
 	current->sockets[client->fd].client = NULL;
 }
 
-void client_socket_leave(struct client *client)
+void client_socket_leave(struct bridge_client *client)
 {
 	(void)client; /* unreachable, because simulated bridges never call clients_stop() */
 	abort();
 }
 
-void client_limit_silence(const struct client *client)
+void client_limit_silence(const struct bridge_client *client)
 {
 	(void)client; /* keepalive applies only to TCP, which is not simulated */
 }
 
-void client_report_refused(struct clients *clients, int fd, const char *name, const char *why)
+void client_report_refused(struct bridge_clients *clients, int fd, const char *name, const char *why)
 {
 	(void)clients;
 	(void)name;
@@ -264,7 +264,7 @@ static void suffer(struct host *host)
 /* Delivers the socket's readiness events to the bridge, as libevent would. Returns true if there was an event. */
 static bool poll_socket(struct host_socket *socket)
 {
-	struct client *client = socket->client;
+	struct bridge_client *client = socket->client;
 	if (client == NULL || client->dead)
 		return false;
 	if (client->out.len > OUTPUT_MAX)

@@ -18,7 +18,7 @@
 
 /* A connection between a program and the bridge of its host. */
 struct host_socket {
-	struct client *client; /* the bridge's state for this connection; NULL once the bridge has closed it */
+	struct bridge_client *client; /* the bridge's state for this connection; NULL once the bridge has closed it */
 	bool open;	       /* false once the program has closed the connection */
 	size_t capacity;       /* size of the simulated kernel buffer for replies */
 	struct buffer requests, answers;
@@ -89,7 +89,7 @@ struct host {
 	struct sim *sim;
 	unsigned number;
 	struct engine *engine; /* NULL: the bridge is down */
-	struct clients *clients;
+	struct bridge_clients *clients;
 	struct pool pool;
 	uint32_t timeout_ms;
 	int64_t drift_ppm;

@@ -203,8 +203,8 @@ static const struct shape {
 static struct {
 	struct pool pool;
 	struct engine *engine;
-	struct clients *clients;
-	struct client *client; /* the connection that sends the requests */
+	struct bridge_clients *clients;
+	struct bridge_client *client; /* the connection that sends the requests */
 	char reply[8];	       /* the beginning of the first reply to that connection */
 	struct buffer input; /* what the client has sent and the bridge has not read */
 	struct buffer frame; /* the requests that the bridge has sent to the member in this loop iteration */
@@ -230,7 +230,7 @@ uint64_t clock_wall_us(void)
 	return world.now_ms * 1000;
 }
 
-ssize_t client_socket_receive(struct client *client, uint8_t *bytes, size_t size)
+ssize_t client_socket_receive(struct bridge_client *client, uint8_t *bytes, size_t size)
 {
 	size_t n = world.input.len < size ? world.input.len : size;
 	(void)client;
@@ -240,31 +240,31 @@ ssize_t client_socket_receive(struct client *client, uint8_t *bytes, size_t size
 	return (ssize_t)n;
 }
 
-ssize_t client_socket_send(struct client *client, const uint8_t *bytes, size_t size)
+ssize_t client_socket_send(struct bridge_client *client, const uint8_t *bytes, size_t size)
 {
 	if (client == world.client && world.reply[0] == '\0')
 		memcpy(world.reply, bytes, min_u64(size, sizeof world.reply - 1));
 	return (ssize_t)size;
 }
 
-void client_socket_close(struct client *client)
+void client_socket_close(struct bridge_client *client)
 {
 	if (client == world.client)
 		world.client = NULL;
 }
 
-bool client_socket_watch(struct client *client, short what)
+bool client_socket_watch(struct bridge_client *client, short what)
 {
 	(void)client, (void)what;
 	return true;
 }
 
-void client_socket_leave(struct client *client)
+void client_socket_leave(struct bridge_client *client)
 {
 	(void)client;
 }
 
-void client_limit_silence(const struct client *client)
+void client_limit_silence(const struct bridge_client *client)
 {
 	(void)client;
 }
@@ -274,7 +274,7 @@ void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE])
 	(void)fd, (void)is_peer, (void)text;
 }
 
-void client_report_refused(struct clients *clients, int fd, const char *name, const char *why)
+void client_report_refused(struct bridge_clients *clients, int fd, const char *name, const char *why)
 {
 	(void)clients, (void)fd, (void)name, (void)why;
 }
@@ -538,7 +538,7 @@ static void ask(const char *name, struct shape shape)
 /* Lets each of `n` further connections send the command. */
 static void ask_on_others(unsigned n, const char *name, struct shape shape)
 {
-	struct client *client = world.client;
+	struct bridge_client *client = world.client;
 	while (n-- > 0) {
 		connect_client();
 		ask(name, shape);
@@ -677,7 +677,7 @@ static void start(void)
 /* Prints the turns of the case, and then a line "case": whether the arguments were accepted, the work that a turn may have, the name. */
 static void count_case(const struct command *command, const struct shape *shape)
 {
-	struct client *last_kept = TAILQ_LAST(&world.clients->all, client_queue);
+	struct bridge_client *last_kept = TAILQ_LAST(&world.clients->all, client_queue);
 	uint32_t budget = shape->prepare != NULL ? PREPARED_TURN_WORK : TURN_WORK;
 	world.clients->options.turn_work = budget;
 	fill_store();
@@ -694,7 +694,7 @@ static void count_case(const struct command *command, const struct shape *shape)
 	/* LOST is the result of a check, and CLUSTER has no other reply than an error. */
 	bool is_accepted = (world.reply[0] != '\0' && world.reply[0] != '-' && strncmp(world.reply, "ERR", 3) != 0) ||
 			   strncmp(world.reply, "-LOST", 5) == 0 || strcmp(command->name, "cluster") == 0;
-	for (struct client *client = TAILQ_NEXT(last_kept, all); client != NULL; client = TAILQ_NEXT(client, all))
+	for (struct bridge_client *client = TAILQ_NEXT(last_kept, all); client != NULL; client = TAILQ_NEXT(client, all))
 		client_kill(client);
 	if (shape->prepare != NULL)
 		count_turns("closing");

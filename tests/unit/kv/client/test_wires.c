@@ -50,7 +50,7 @@ static int open_fixture(void **state)
 	static const struct zmq_socket_options options = {
 		.kind = ZMQ_SOCKET_ROUTER, .send_queue_frames = 1, .receive_queue_frames = 1, .frame_size_max = MIB};
 	static struct config config;
-	static struct access access;
+	static struct client_credentials access;
 	static struct fixture fixture;
 	char endpoint[64];
 	const uint8_t *data;
