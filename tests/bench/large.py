@@ -141,12 +141,25 @@ def parse_options():
     return script.parse(parser)
 
 
+def check_memory(options):
+    """Returns the store_max that the keys need, or ends at once if this machine cannot hold them on all members."""
+    store_bytes = int(options.keys * (options.key_size + options.value_size + 120) * 1.15) + 2**26
+    needed = options.members * int(store_bytes * 1.5)  # a snapshot keeps the old values of overwritten keys
+    with open("/proc/meminfo", encoding="ascii") as file:
+        available = next(int(line.split()[1]) * 1024 for line in file if line.startswith("MemAvailable:"))
+    if needed > available:
+        sys.exit(f"large.py: {options.keys:,} keys on {options.members} members need about {needed / 2**30:.1f} GiB of memory, and "
+                 f"{available / 2**30:.1f} GiB are available; use fewer keys or fewer members")
+    return store_bytes
+
+
 def measure(options):
+    store_max = check_memory(options)
     figures = {"options": vars(options), "load_average_before": os.getloadavg()}
     with script.workspace(options) as (directory, processes):
         disk = measure_disk(options, directory)
         print(f"{script.describe_machine()}; {options.members} members, {options.keys:,} keys; {describe_disk(disk)}")
-        store = Members(options, directory, processes)
+        store = Members(options, directory, processes, settings=f"store_max = {store_max // 2**20}MiB\n")
         store.start()
         for step in STEPS:
             step(store, options, figures)

@@ -43,17 +43,17 @@ class Mutant:
         return sorted({path for path, _, _ in self.hunks})
 
     def apply(self, path):
-        """The file's text with the bug in it. Lines are compared without their indentation."""
-        lines = pathlib.Path(path).read_text().split("\n")
+        """The file's text with the bug in it. Whole lines are compared, without regard to white space and line breaks."""
+        text = pathlib.Path(path).read_text()
         for hunk_path, old, new in self.hunks:
             if hunk_path != path:
                 continue
-            bare = [line.strip() for line in lines]
-            found = [at for at in range(len(bare) - len(old) + 1) if bare[at : at + len(old)] == old]
+            pattern = r"^[ \t]*" + r"\s*".join(map(re.escape, re.findall(r"\w+|\S", " ".join(old)))) + r"[ \t]*$"
+            found = list(re.finditer(pattern, text, re.M))
             if len(found) != 1:
                 raise Stale(f"{self.name}: {path} holds its text {len(found)} times, not once: {old[0]!r} …")
-            lines[found[0] : found[0] + len(old)] = new
-        return "\n".join(lines)
+            text = text[: found[0].start()] + "\n".join(new) + text[found[0].end() :]
+        return text
 
 
 def read_list(path):
