@@ -48,8 +48,7 @@ bool remember_read(const char *cluster_name, struct kv_membership *ret_membershi
 	fclose(file);
 	if (decode(cluster_name, (const uint8_t *)data, size, ret_membership))
 		return true;
-	service_log(5, "memory-ignored", "ignored %s: it is damaged, or of another cluster than %s", path,
-		    cluster_name);
+	service_log(5, "memory-ignored", "ignored %s: it is damaged, or of another cluster than %s", path, cluster_name);
 	return false;
 }
 
@@ -118,8 +117,7 @@ void remember_lease_write(const char *cluster_name, uint64_t lease)
 		return;
 	}
 	FILE *file = fopen(path, "we");
-	bool written =
-		file != NULL && fprintf(file, "%" PRIu64 " %" PRIu64 "\n", kv_cluster_id(cluster_name), lease) > 0;
+	bool written = file != NULL && fprintf(file, "%" PRIu64 " %" PRIu64 "\n", kv_cluster_id(cluster_name), lease) > 0;
 	if (file == NULL || fclose(file) != 0 || !written)
 		service_log_lasting(4, "memory-failed", NULL,
 				    "cannot write %s: %s; after a restart of the bridge its clients wait for the keys "

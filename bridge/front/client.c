@@ -84,7 +84,7 @@ static void client_free(struct bridge_client *client)
 	if (client->is_ready)
 		TAILQ_REMOVE(&clients->ready, client, ready);
 	if (client->is_dirty)
-		STAILQ_REMOVE(&clients->dirty, client, client, dirty);
+		STAILQ_REMOVE(&clients->dirty, client, bridge_client, dirty);
 	TAILQ_REMOVE(&clients->all, client, all);
 	raft_assert(clients->n > 0);
 	clients->n--;
@@ -131,8 +131,7 @@ bool client_new(struct bridge_clients *clients, struct socket_place *place, int 
 
 static size_t size_of(const struct bridge_client *client)
 {
-	return client->out.capacity + stream_kept_bytes(client->stream) +
-	       resp_kept_bytes(client->clients->resp, &client->speaker);
+	return client->out.capacity + stream_kept_bytes(client->stream) + resp_kept_bytes(client->clients->resp, &client->speaker);
 }
 
 static size_t sum_of(const struct bridge_clients *clients)
@@ -153,8 +152,7 @@ static void shed(struct bridge_client *client)
 
 static void report_shed(uint64_t n, size_t limit, const char *what)
 {
-	service_log_lasting(4, "clients-memory", NULL,
-			    "closed %llu connections: all together had %zu MiB of %s, and these the most",
+	service_log_lasting(4, "clients-memory", NULL, "closed %llu connections: all together had %zu MiB of %s, and these the most",
 			    (unsigned long long)n, limit / 1024 / 1024, what);
 }
 
@@ -168,8 +166,7 @@ static void shed_largest(struct bridge_clients *clients)
 	for (size_t threshold = OUTPUT_BYTES_MAX; threshold > 0 && sum_of(clients) > SHED_MAX; threshold /= 2) {
 		TAILQ_FOREACH(client, &clients->all, all)
 		{
-			if (!client->dead && !client->writing && size_of(client) >= threshold &&
-			    sum_of(clients) > SHED_MAX)
+			if (!client->dead && !client->writing && size_of(client) >= threshold && sum_of(clients) > SHED_MAX)
 				shed(client);
 		}
 	}
@@ -244,8 +241,7 @@ static bool begin_output(struct bridge_client *client, struct output *ret_output
  * that the codec read to produce this output. */
 static void end_output(struct bridge_client *client, const struct output *output, const struct buffer *before, size_t read)
 {
-	client->clients->work +=
-		1 + output->work + (uint32_t)((read + client->out.len - before->len) / ANSWER_BYTES_PER_WORK);
+	client->clients->work += 1 + output->work + (uint32_t)((read + client->out.len - before->len) / ANSWER_BYTES_PER_WORK);
 	client->writing = false;
 	if (output->failed)
 		client_kill(client);
@@ -335,9 +331,7 @@ static struct answer local_text(const void *data, size_t size)
 /* Answers a request with an error. `form` tells the codec how to format the answer, and is 0 if the request was rejected during parsing. */
 static void refuse(struct bridge_client *client, uint8_t form, struct line_problem problem)
 {
-	answer_local(
-		client,
-		(struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .form = form, .problem = &problem});
+	answer_local(client, (struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .form = form, .problem = &problem});
 }
 
 void client_push(struct bridge_client *client, const void *data, size_t size)
@@ -394,8 +388,7 @@ static void client_write(struct bridge_client *client)
 
 static bool is_blocked(const struct bridge_client *client)
 {
-	return client->dead || client->quitting || (client->waits && !stream_is_idle(client->stream)) ||
-	       !stream_takes(client->stream);
+	return client->dead || client->quitting || (client->waits && !stream_is_idle(client->stream)) || !stream_takes(client->stream);
 }
 
 static void take_call(struct bridge_client *client, struct request_call *call, uint64_t now_ms)
@@ -639,13 +632,11 @@ static bool run_ahead(struct bridge_client *client)
 /* Resumes the connections with unread answers when a shortage of memory has ended. They may have more answers and input again. */
 static void clients_let_run_ahead(struct bridge_clients *clients)
 {
-	bool lacks_output = clients->output_bytes >= OUTPUT_BYTES_SCARCE,
-	     lacks_input = clients->input_bytes >= INPUT_BYTES_AHEAD;
+	bool lacks_output = clients->output_bytes >= OUTPUT_BYTES_SCARCE, lacks_input = clients->input_bytes >= INPUT_BYTES_AHEAD;
 	bool has_ended = (clients->lacked_output && !lacks_output) || (clients->lacked_input && !lacks_input);
 	clients->lacked_output = lacks_output;
 	clients->lacked_input &= lacks_input;
-	for (struct bridge_client *client = TAILQ_FIRST(&clients->all); has_ended && client != NULL;
-	     client = TAILQ_NEXT(client, all)) {
+	for (struct bridge_client *client = TAILQ_FIRST(&clients->all); has_ended && client != NULL; client = TAILQ_NEXT(client, all)) {
 		if (client->dead || client->out.len == 0)
 			continue;
 		client_mark_ready(client);
@@ -731,8 +722,7 @@ static void client_continue(struct bridge_client *client, uint64_t now_ms)
 		finish_input(client);
 	/* The socket is polled even if the client is blocked, because the bridge must notice the disconnect of a client that watches or
 	 * holds a key. */
-	client_watch(client, is_blocked(client) || client->eof ? client->watched
-							       : (short)((client->watched & EV_WRITE) | EV_READ));
+	client_watch(client, is_blocked(client) || client->eof ? client->watched : (short)((client->watched & EV_WRITE) | EV_READ));
 	if (client_is_finished(client))
 		client_mark_dirty(client);
 }
@@ -792,8 +782,7 @@ struct clients_stats clients_get_stats(const struct bridge_clients *clients)
 		.accepted = clients->accepted,
 		.input_bytes = clients->input_bytes,
 		.input_bytes_max = INPUT_BYTES_MAX,
-		.output_bytes = clients->output_bytes + engine_kept_bytes(clients->options.engine) +
-				resp_all_kept_bytes(clients->resp),
+		.output_bytes = clients->output_bytes + engine_kept_bytes(clients->options.engine) + resp_all_kept_bytes(clients->resp),
 		.output_bytes_max = OUTPUT_BYTES_MAX,
 		.memory_max = MEMORY_MAX,
 		.shed = clients->shed,
@@ -851,7 +840,7 @@ void clients_flush(struct bridge_clients *clients)
 			client_free(client);
 			continue;
 		}
-		STAILQ_REMOVE(&clients->dirty, client, client, dirty);
+		STAILQ_REMOVE(&clients->dirty, client, bridge_client, dirty);
 		client->is_dirty = false;
 	}
 	if (clients->gathered_work > 0)

@@ -52,7 +52,7 @@ struct sockets {
 int sockets_open(struct sockets *sockets, const struct config *config, const char *path, const char *config_path)
 	__attribute__((warn_unused_result));
 bool sockets_serve(struct bridge_clients *clients); /* Begins to accept connections. Returns false without memory. */
-void sockets_close(struct sockets *sockets); /* Closes the listening sockets. Call this after event_base_free. */
+void sockets_close(struct sockets *sockets);	    /* Closes the listening sockets. Call this after event_base_free. */
 
 /* Connections ----------------------------------------------------------------------------------------- */
 
@@ -78,8 +78,7 @@ extern const struct stream_events clients_stream_events;
 uint64_t clock_now_ms(void);
 uint64_t clock_wall_us(void); /* Returns the microseconds since 1970. Use it only for times that clients see. */
 
-int clients_new(const struct clients_options *options, struct bridge_clients **ret_clients)
-	__attribute__((warn_unused_result));
+int clients_new(const struct clients_options *options, struct bridge_clients **ret_clients) __attribute__((warn_unused_result));
 struct bridge_clients *clients_free(struct bridge_clients *clients); /* Closes all connections. Accepts NULL, and returns NULL. */
 uint32_t clients_count(const struct bridge_clients *clients);
 /* Returns the units of work spent on requests and answers in this turn of the event loop. */

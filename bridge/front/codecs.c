@@ -41,8 +41,7 @@ static void describe(void *arg, const struct speaker *speaker, struct resp_conne
 	const struct bridge_client *client =
 		(const struct bridge_client *)(const void *)((const uint8_t *)speaker - offsetof(struct bridge_client, speaker));
 	(void)arg;
-	*ret_connection =
-		(struct resp_connection){.unread = client->out.capacity, .idle_ms = clock_now_ms() - client->read_ms};
+	*ret_connection = (struct resp_connection){.unread = client->out.capacity, .idle_ms = clock_now_ms() - client->read_ms};
 	if (client->place->redis) {
 		client_socket_address(client->fd, true, ret_connection->address);
 		client_socket_address(client->fd, false, ret_connection->local_address);
@@ -129,8 +128,7 @@ static void close_watch(struct bridge_clients *clients)
 
 static void follow_wish(struct bridge_clients *clients, const struct resp_wish *wish, uint64_t now_ms)
 {
-	static const struct watch_events events = {
-		.event = take_event, .at = take_at, .ended = take_end, .has_room = has_room};
+	static const struct watch_events events = {.event = take_event, .at = take_at, .ended = take_end, .has_room = has_room};
 	struct notify *notify = &clients->notify;
 	if (!notify->has_begun && wish->after < notify->after)
 		close_watch(clients);
@@ -148,8 +146,7 @@ static void follow_wish(struct bridge_clients *clients, const struct resp_wish *
 		notify->has_keys = false;
 	}
 	if (notify->watch != NULL && notify->has_keys != wish->keys)
-		watch_use_prefix(engine_watches(clients->options.engine), notify->watch,
-				 wish->keys ? 0 : sizeof no_keys);
+		watch_use_prefix(engine_watches(clients->options.engine), notify->watch, wish->keys ? 0 : sizeof no_keys);
 	notify->has_keys = wish->keys;
 }
 

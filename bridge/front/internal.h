@@ -103,7 +103,7 @@ struct bridge_clients {
 	uint64_t started_ms;
 	uint64_t now_ms; /* the time of this turn of the event loop */
 	bool stopping;
-	uint32_t work; /* the units of work spent in this turn of the event loop; options.turn_work is the limit */
+	uint32_t work;		/* the units of work spent in this turn of the event loop; options.turn_work is the limit */
 	uint32_t gathered_work; /* the work of the turns whose requests are not sent yet */
 	size_t input_bytes;
 	size_t output_bytes;

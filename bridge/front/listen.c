@@ -68,26 +68,23 @@ static int read_password(const char *config_path, char password[REDIS_PASSWORD_M
 		return -error;
 	}
 	if (!guarded && (st.st_mode & 077) != 0) {
-		service_log_lasting(3, "redis-password", NULL, "others can read the password in %s; chmod 600 %s", path,
-				    path);
+		service_log_lasting(3, "redis-password", NULL, "others can read the password in %s; chmod 600 %s", path, path);
 		return -EPERM;
 	}
 	text[size] = '\0';
 	const char *line = text + (strncmp(text, BYTE_ORDER_MARK, 3) == 0 ? 3 : 0);
 	size_t length = strcspn(line, "\r\n");
 	if (length > REDIS_PASSWORD_MAX) {
-		service_log_lasting(3, "redis-password", NULL, "the password in %s is longer than %u bytes", path,
-				    REDIS_PASSWORD_MAX);
+		service_log_lasting(3, "redis-password", NULL, "the password in %s is longer than %u bytes", path, REDIS_PASSWORD_MAX);
 		return -EINVAL;
 	}
 	if (length == 0) {
-		service_log_lasting(3, "redis-password", NULL,
-				    "the first line of %s is empty; write a password there, or delete the file", path);
+		service_log_lasting(3, "redis-password", NULL, "the first line of %s is empty; write a password there, or delete the file",
+				    path);
 		return -EINVAL;
 	}
 	if (line[0] == '#' && (line[1] == ' ' || line[1] == '\t')) {
-		service_log_lasting(3, "redis-password", NULL,
-				    "the first line of %s looks like a comment; it must be the password", path);
+		service_log_lasting(3, "redis-password", NULL, "the first line of %s looks like a comment; it must be the password", path);
 		return -EINVAL;
 	}
 	if (guarded && strcmp(text, NO_PASSWORD) == 0)
@@ -140,20 +137,19 @@ static int redis_listen_open(struct sockets *sockets)
 	if (r < 0)
 		return r;
 	if (size > 0 && sockets->redis_password[0] == '\0' && !is_loopback(&address)) {
-		service_log_lasting(
-			3, "redis-password", NULL,
-			"redis_listen = %s would let other hosts in without a password; write one to private/%s "
-			"beside %s, or use 127.0.0.1",
-			listen_at->host, PASSWORD_FILE, sockets->config_path);
+		service_log_lasting(3, "redis-password", NULL,
+				    "redis_listen = %s would let other hosts in without a password; write one to private/%s "
+				    "beside %s, or use 127.0.0.1",
+				    listen_at->host, PASSWORD_FILE, sockets->config_path);
 		return -EPERM;
 	}
 	int fd = size == 0 ? -1 : socket(address.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
-	    bind(fd, &address.any, size) == 0 && listen(fd, SOMAXCONN) == 0)
+	if (fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 && bind(fd, &address.any, size) == 0 &&
+	    listen(fd, SOMAXCONN) == 0)
 		return fd;
 	r = size == 0 ? -EINVAL : -errno;
-	service_log_lasting(3, "redis-listen", NULL, "no Redis clients over TCP: cannot listen at %s, port %u: %s%s",
-			    listen_at->host, listen_at->port, strerror(-r),
+	service_log_lasting(3, "redis-listen", NULL, "no Redis clients over TCP: cannot listen at %s, port %u: %s%s", listen_at->host,
+			    listen_at->port, strerror(-r),
 			    r == -EADDRINUSE ? "; redis-server may have the port, 'ss -ltnp' shows the program" : "");
 	if (fd >= 0)
 		close(fd);
@@ -167,8 +163,7 @@ static int listen_at(const char *path, mode_t mode)
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	size_t len = strlen(path);
 	if (len == 0 || len >= sizeof address.sun_path) {
-		service_log(3, "socket", "the socket's path '%s' must have 1 to %zu bytes", path,
-			    sizeof address.sun_path - 1);
+		service_log(3, "socket", "the socket's path '%s' must have 1 to %zu bytes", path, sizeof address.sun_path - 1);
 		return -ENAMETOOLONG;
 	}
 	memcpy(address.sun_path, path, len);
@@ -190,11 +185,8 @@ static struct socket_place *add_place(struct sockets *sockets, const struct conf
 {
 	raft_assert(sockets->n < SOCKETS_MAX);
 	struct socket_place *place = &sockets->places[sockets->n++];
-	*place = (struct socket_place){.fd = fd,
-				       .space = key_space_all,
-				       .connections_max = UINT32_MAX,
-				       .path = path,
-				       .may_flush = config->redis_flush != 0};
+	*place = (struct socket_place){
+		.fd = fd, .space = key_space_all, .connections_max = UINT32_MAX, .path = path, .may_flush = config->redis_flush != 0};
 	return place;
 }
 
@@ -226,8 +218,7 @@ static bool is_main(const struct config *config, const char *name, unsigned n_pa
 	return n_passed == 1 && config->n_sockets == 0 && size > 7 && strcmp(name + size - 7, ".socket") == 0;
 }
 
-static void take_passed(struct sockets *sockets, const struct config *config, const struct service_socket *passed,
-			unsigned n_passed)
+static void take_passed(struct sockets *sockets, const struct config *config, const struct service_socket *passed, unsigned n_passed)
 {
 	for (unsigned k = 0; k < n_passed; k++) {
 		const char *name = passed[k].name;
@@ -236,16 +227,14 @@ static void take_passed(struct sockets *sockets, const struct config *config, co
 		if (socket != NULL) {
 			restrict_place(place, socket);
 		} else if (!is_main(config, name, n_passed)) {
-			(void)snprintf(
-				place->refusal, sizeof place->refusal,
-				"ERR denied raft.conf has no section [socket %s] for this socket; add it and restart "
-				"the bridge\n",
-				name);
-			service_log(
-				3, "socket-unknown",
-				"systemd passed the socket '%s', and raft.conf has no section [socket %s]; its clients "
-				"are refused",
-				name, name);
+			(void)snprintf(place->refusal, sizeof place->refusal,
+				       "ERR denied raft.conf has no section [socket %s] for this socket; add it and restart "
+				       "the bridge\n",
+				       name);
+			service_log(3, "socket-unknown",
+				    "systemd passed the socket '%s', and raft.conf has no section [socket %s]; its clients "
+				    "are refused",
+				    name, name);
 		}
 	}
 }
@@ -319,9 +308,8 @@ static void on_accept_again(evutil_socket_t fd, short what, void *arg)
 static void pause_accepting(struct bridge_clients *clients, int error)
 {
 	const struct timeval pause = {.tv_usec = ACCEPT_PAUSE_US};
-	service_log_lasting(4, "accept-failed", NULL,
-			    "cannot accept a connection: %s; trying again in %d ms (%u are open)", strerror(error),
-			    ACCEPT_PAUSE_US / 1000, clients->n);
+	service_log_lasting(4, "accept-failed", NULL, "cannot accept a connection: %s; trying again in %d ms (%u are open)",
+			    strerror(error), ACCEPT_PAUSE_US / 1000, clients->n);
 	set_listening(clients->options.sockets, false);
 	event_add(&clients->options.sockets->accept_again, &pause);
 }
@@ -366,14 +354,13 @@ static void accept_client(struct bridge_clients *clients, struct socket_place *p
 		client_report_refused(clients, fd, "", "raft.conf has no section for its socket");
 		refuse(clients, fd, place->refusal);
 	} else if (clients->n >= clients->options.connections_max) {
-		service_log_lasting(4, "too-many-connections", NULL,
-				    "refused a connection: %u are open, which is connections_max",
+		service_log_lasting(4, "too-many-connections", NULL, "refused a connection: %u are open, which is connections_max",
 				    clients->options.connections_max);
 		refuse(clients, fd, place->redis ? too_many_redis_text : too_many_text);
 	} else if (place->n_connections >= place->connections_max) {
 		service_log_lasting(4, "too-many-connections", NULL,
-				    "refused a connection: %u are open, which is connections_max of [socket %s]",
-				    place->connections_max, place->space.name);
+				    "refused a connection: %u are open, which is connections_max of [socket %s]", place->connections_max,
+				    place->space.name);
 		refuse(clients, fd, place->redis ? too_many_redis_text : too_many_text);
 	} else {
 		if (place->redis)
@@ -409,8 +396,7 @@ static bool serve(struct bridge_clients *clients, struct socket_place *place)
 	const struct timeval pause = {.tv_sec = OPEN_PAUSE_S};
 	if (place->fd < 0)
 		return event_add(&clients->options.sockets->open_again, &pause) == 0;
-	return event_assign(&place->event, clients->options.base, place->fd, EV_READ | EV_PERSIST, on_listener,
-			    clients) == 0 &&
+	return event_assign(&place->event, clients->options.base, place->fd, EV_READ | EV_PERSIST, on_listener, clients) == 0 &&
 	       event_add(&place->event, NULL) == 0;
 }
 
@@ -426,16 +412,15 @@ static void on_open_again(evutil_socket_t fd, short what, void *arg)
 	if (!serve(clients, place))
 		service_log(3, "redis-listen", "no Redis clients over TCP: out of memory");
 	else if (place->fd >= 0)
-		service_log(5, "redis-listen", "listening for Redis clients at %s, port %u",
-			    sockets->config->redis_listen.host, sockets->config->redis_listen.port);
+		service_log(5, "redis-listen", "listening for Redis clients at %s, port %u", sockets->config->redis_listen.host,
+			    sockets->config->redis_listen.port);
 }
 
 bool sockets_serve(struct bridge_clients *clients)
 {
 	struct sockets *sockets = clients->options.sockets;
-	bool serves =
-		event_assign(&sockets->accept_again, clients->options.base, -1, 0, on_accept_again, clients) == 0 &&
-		event_assign(&sockets->open_again, clients->options.base, -1, 0, on_open_again, clients) == 0;
+	bool serves = event_assign(&sockets->accept_again, clients->options.base, -1, 0, on_accept_again, clients) == 0 &&
+		      event_assign(&sockets->open_again, clients->options.base, -1, 0, on_open_again, clients) == 0;
 	for (unsigned k = 0; serves && k < sockets->n; k++)
 		serves = serve(clients, &sockets->places[k]);
 	return serves;
@@ -452,8 +437,7 @@ void clients_list_applications(const struct bridge_clients *clients, struct kv_a
 		const struct socket_place *place = &clients->options.sockets->places[k];
 		const struct key_space *space = &place->space;
 		const char *prefix = space->prefix_size > 0 ? (const char *)space->prefix : "";
-		struct kv_application *row =
-			space->name[0] != '\0' ? kv_applications_add(ret_applications, space->name, prefix) : NULL;
+		struct kv_application *row = space->name[0] != '\0' ? kv_applications_add(ret_applications, space->name, prefix) : NULL;
 		if (row == NULL)
 			continue;
 		row->connections += place->n_connections;

@@ -64,8 +64,7 @@ bool client_socket_watch(struct bridge_client *client, short what)
 	short events = (short)((what == WATCH_GONE ? EV_READ | EV_ET : what) | EV_PERSIST);
 	if (client->watched != 0)
 		event_del(&client->event);
-	return what == 0 || (event_assign(&client->event, client->clients->options.base, client->fd, events, on_client,
-					  client) == 0 &&
+	return what == 0 || (event_assign(&client->event, client->clients->options.base, client->fd, events, on_client, client) == 0 &&
 			     event_add(&client->event, NULL) == 0);
 }
 
@@ -95,8 +94,7 @@ void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE])
 	char host[INET6_ADDRSTRLEN], port[sizeof "65535"];
 	if ((is_peer ? getpeername(fd, address, &size) : getsockname(fd, address, &size)) == 0 &&
 	    getnameinfo(address, size, host, sizeof host, port, sizeof port, NI_NUMERICHOST | NI_NUMERICSERV) == 0)
-		(void)snprintf(text, RESP_ADDRESS_SIZE, storage.ss_family == AF_INET6 ? "[%s]:%s" : "%s:%s", host,
-			       port);
+		(void)snprintf(text, RESP_ADDRESS_SIZE, storage.ss_family == AF_INET6 ? "[%s]:%s" : "%s:%s", host, port);
 }
 
 void client_socket_close(struct bridge_client *client)
@@ -121,8 +119,7 @@ void client_report_refused(struct bridge_clients *clients, int fd, const char *n
 		return;
 	if (name[0] != '\0')
 		(void)snprintf(socket, sizeof socket, " at [socket %s]", name);
-	service_log(5, "refused-user", "refused a request of user %u, process %d%s: %s", from.uid, (int)from.pid,
-		    socket, why);
+	service_log(5, "refused-user", "refused a request of user %u, process %d%s: %s", from.uid, (int)from.pid, socket, why);
 }
 
 /* The end of the bridge --------------------------------------------------------------------------------- */
@@ -144,8 +141,7 @@ static bool has_read_all(const struct bridge_client *client)
 	if (!client->place->redis)
 		return ioctl(client->fd, TIOCOUTQ, &unread) < 0 || unread == 0;
 	/* TCP does not show whether the client has read its answers, so they count as read a fixed time after the last send. */
-	return getsockopt(client->fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0 ||
-	       info.tcpi_last_data_sent >= REMOTE_READING_MS;
+	return getsockopt(client->fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0 || info.tcpi_last_data_sent >= REMOTE_READING_MS;
 }
 
 /* Shuts down only the output, so that the client's writes still succeed until it has read all answers. That matters because some
@@ -185,8 +181,8 @@ void client_socket_leave(struct bridge_client *client)
 	} else if (client->leaving) {
 		if (!client->quitting && client_is_finished(client))
 			begin_close(client); /* the bridge has stopped reading from this client, and has answered all its requests */
-	} else if (!client_is_finished(client) && stream_is_idle(client->stream) && client->in.len == 0 &&
-		   client->out.len == 0 && ioctl(client->fd, FIONREAD, &unread) == 0 && unread == 0) {
+	} else if (!client_is_finished(client) && stream_is_idle(client->stream) && client->in.len == 0 && client->out.len == 0 &&
+		   ioctl(client->fd, FIONREAD, &unread) == 0 && unread == 0) {
 		begin_close(client);
 	}
 }

@@ -50,8 +50,7 @@ bool resp_write_left_out(struct resp_writer *writer, struct kv_results results, 
 	if (n_left_out == 0)
 		return false;
 	if (only_gets)
-		resp_put_error(writer,
-			       "LIMIT the values have more than 1 MiB together; ask for fewer keys in one request");
+		resp_put_error(writer, "LIMIT the values have more than 1 MiB together; ask for fewer keys in one request");
 	else if (n == 1)
 		resp_put_error(writer, "LIMIT not done: %s", text);
 	else
@@ -122,10 +121,9 @@ static const char *const fixed_replies[RESP_FORM_3][KV_STEP_MISMATCH + 1] = {
 	[FORM_OWN_TAKEN] = {"+OK", "+OK", "-ERR ERROR"},
 	[FORM_OWN_RELEASED] = {":1", "+OK", "-ERR ERROR"},
 	[FORM_OWN_TTL] = {NULL, "+OK", "-ERR ERROR"},
-	[FORM_FREQUENCY] =
-		{"-ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that "
-		 "when switching between policies at runtime LRU and LFU data will take some time to adjust.",
-		 NIL, NIL},
+	[FORM_FREQUENCY] = {"-ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that "
+			    "when switching between policies at runtime LRU and LFU data will take some time to adjust.",
+			    NIL, NIL},
 	[FORM_DIGEST] = {NULL, NIL, NIL},
 	[FORM_MEMORY] = {NULL, NIL, NIL},
 	[FORM_COUNTER] = {NULL, NIL, NIL},
@@ -181,8 +179,7 @@ static void write_result(struct resp_writer *writer, uint8_t form, const struct 
 		resp_put_integer(writer, done ? 1 : result->revision == 0 ? -1 : 0);
 		break;
 	case FORM_DIGEST:
-		(void)snprintf(digest, sizeof digest, "%016llx",
-			       (unsigned long long)hash_bytes(result->value, result->value_size));
+		(void)snprintf(digest, sizeof digest, "%016llx", (unsigned long long)hash_bytes(result->value, result->value_size));
 		resp_put_text(writer, digest);
 		break;
 	case FORM_VALUE_PTTL:
@@ -256,15 +253,13 @@ static void write_results(struct resp *resp, struct resp_writer *writer, uint8_t
 		resp_put_integer(writer, n_done);
 }
 
-static void write_failed_check(const struct speaker *speaker, uint8_t form, const struct kv_step *check,
-			       const struct kv_result *result, struct resp_writer *writer)
+static void write_failed_check(const struct speaker *speaker, uint8_t form, const struct kv_step *check, const struct kv_result *result,
+			       struct resp_writer *writer)
 {
 	if (form == FORM_RAFT_TXN)
 		resp_write_raft_mismatch(speaker, check, result, writer);
 	else if (form == FORM_HELD || (form == FORM_EXEC && check->condition == KV_IF_REVISION))
-		resp_put_error(
-			writer,
-			"LOST the lock does not have this token any more; nothing was written, take the lock again");
+		resp_put_error(writer, "LOST the lock does not have this token any more; nothing was written, take the lock again");
 	else if (form == FORM_EXEC)
 		resp_put_null_array(writer);
 	else if (form == FORM_SET || form == FORM_SHORTEST_TTL || form == FORM_NOTED)
@@ -274,8 +269,7 @@ static void write_failed_check(const struct speaker *speaker, uint8_t form, cons
 }
 
 /* Writes the reply to one command whose check steps passed. `answer` must hold only that command's data, not that of a whole EXEC. */
-static void write_command(struct speaker *speaker, const struct answer *answer, struct kv_results results,
-			  struct resp_writer *writer)
+static void write_command(struct speaker *speaker, const struct answer *answer, struct kv_results results, struct resp_writer *writer)
 {
 	uint8_t form = answer->form;
 	struct kv_result result = {0};
@@ -309,16 +303,15 @@ static void write_command(struct speaker *speaker, const struct answer *answer, 
 }
 
 /* Consumes the steps and results of a command inside EXEC, and writes that command's reply. */
-static void write_queued(struct speaker *speaker, struct answer *part, const struct resp_note *note,
-			 struct kv_steps *steps, struct kv_results *results, struct resp_writer *writer)
+static void write_queued(struct speaker *speaker, struct answer *part, const struct resp_note *note, struct kv_steps *steps,
+			 struct kv_results *results, struct resp_writer *writer)
 {
 	struct kv_results own = *results;
 	struct kv_step step;
 	struct kv_result result;
 	bool failed = false;
 	part->body = steps->cursor;
-	for (unsigned k = 0; k < note->n_steps && kv_steps_next(steps, &step) && kv_results_next(results, &result);
-	     k++) {
+	for (unsigned k = 0; k < note->n_steps && kv_steps_next(steps, &step) && kv_results_next(results, &result); k++) {
 		if (k >= note->n_checks || failed)
 			continue;
 		failed = result.status == KV_STEP_MISMATCH;
@@ -333,8 +326,7 @@ static void write_queued(struct speaker *speaker, struct answer *part, const str
 		write_command(speaker, part, own, writer);
 }
 
-void resp_write_exec(struct speaker *speaker, const struct answer *answer, struct kv_results results,
-		     struct resp_writer *writer)
+void resp_write_exec(struct speaker *speaker, const struct answer *answer, struct kv_results results, struct resp_writer *writer)
 {
 	const uint8_t *notes = answer->notes, *end = notes + answer->notes_size;
 	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size}, rest = steps;
@@ -379,8 +371,7 @@ static void write_transaction(struct speaker *speaker, const struct answer *answ
  * then delivered on this host, as in other old clusters. */
 static bool is_refused_publish(const struct answer *answer)
 {
-	return answer->form == FORM_NOTED && answer->kind == ANSWER_PROBLEM &&
-	       answer->problem->error == LINE_E_UNKNOWN_COMMAND &&
+	return answer->form == FORM_NOTED && answer->kind == ANSWER_PROBLEM && answer->problem->error == LINE_E_UNKNOWN_COMMAND &&
 	       answer_step(answer, 0).operation == KV_MUTED_OPERATION;
 }
 
@@ -408,22 +399,15 @@ static void write_answer(struct speaker *speaker, const struct answer *answer, s
 		const uint8_t *value = answer->data != NULL ? answer->data : (const uint8_t *)"";
 		bool is_done = answer->kind == ANSWER_OK;
 		resp_write_raft_pair(writer, is_done, answer->number, is_done ? NULL : value, answer->size);
-	} else if (
-		form !=
-		FORM_RAFT_WATCH) { /* A client would mistake an OK for RAFT.WATCH for the reply to its next command. */
+	} else if (form != FORM_RAFT_WATCH) { /* A client would mistake an OK for RAFT.WATCH for the reply to its next command. */
 		/* The answer to a plain put, get or delete is written like the result of its step. */
-		const struct kv_result result = {.status = answer->kind == ANSWER_NOT_FOUND ? KV_STEP_NOT_FOUND
-											    : KV_STEP_OK,
+		const struct kv_result result = {.status = answer->kind == ANSWER_NOT_FOUND ? KV_STEP_NOT_FOUND : KV_STEP_OK,
 						 .has_value = answer->kind == ANSWER_VALUE,
 						 .revision = answer->number,
 						 .value = answer->data,
 						 .value_size = answer->size};
 		count_value(resp, form, result.has_value);
-		write_result(writer,
-			     form == FORM_COUNT	 ? FORM_FLAG
-			     : form == FORM_HOLD ? FORM_VALUE
-						 : form,
-			     &result, 0);
+		write_result(writer, form == FORM_COUNT ? FORM_FLAG : form == FORM_HOLD ? FORM_VALUE : form, &result, 0);
 	}
 }
 
@@ -438,12 +422,10 @@ void resp_write_answer(struct speaker *speaker, const struct answer *answer, str
 	resp->effort = 0;
 	if (plain.form == FORM_SUBSCRIBE || plain.form == FORM_PSUBSCRIBE)
 		client->subscribing = false;
-	if (((plain.form == FORM_EXEC || plain.form == FORM_NOTED) && answer->kind == ANSWER_RESULTS) ||
-	    is_refused_publish(&plain))
+	if (((plain.form == FORM_EXEC || plain.form == FORM_NOTED) && answer->kind == ANSWER_RESULTS) || is_refused_publish(&plain))
 		resp_send_muted(resp, client, answer, output);
 	uint32_t mark = resp_mark(&writer);
 	write_answer(speaker, &plain, &writer);
 	output->work += (uint32_t)(resp->effort / RESP_EFFORT_PER_WORK);
-	resp->stats.errors +=
-		!output->failed && resp_mark(&writer) > mark && output->buffer->bytes[output->buffer->at + mark] == '-';
+	resp->stats.errors += !output->failed && resp_mark(&writer) > mark && output->buffer->bytes[output->buffer->at + mark] == '-';
 }

@@ -26,8 +26,7 @@ void resp_check_key(struct resp_call *call, const struct line_word *key)
 
 struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *key)
 {
-	static struct kv_step
-		nowhere; /* If no step can be added, this dummy is returned, so that callers need no NULL check. */
+	static struct kv_step nowhere; /* If no step can be added, this dummy is returned, so that callers need no NULL check. */
 	struct resp *resp = call->resp;
 	struct kv_step *step = resp->n_steps < KV_STEPS_MAX ? new_step(resp) : NULL;
 	resp_check_key(call, key);
@@ -42,8 +41,7 @@ struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operati
 	return step;
 }
 
-struct kv_step *resp_prefix_step(struct resp_call *call, enum kv_step_operation operation,
-				 const struct line_word *prefix)
+struct kv_step *resp_prefix_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *prefix)
 {
 	struct kv_step *step = resp_step(call, operation, prefix->size > 0 ? prefix : &resp_message_key);
 	step->key_size = (uint16_t)prefix->size;
@@ -139,8 +137,7 @@ unsigned resp_choice(const struct line_word *word, const char *choices)
 {
 	for (unsigned choice = 1;; choice++) {
 		const char *end = strchrnul(choices, ' ');
-		if ((size_t)(end - choices) == word->size &&
-		    strncasecmp(choices, (const char *)word->data, word->size) == 0)
+		if ((size_t)(end - choices) == word->size && strncasecmp(choices, (const char *)word->data, word->size) == 0)
 			return choice;
 		if (*end == '\0')
 			return 0;

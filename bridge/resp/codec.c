@@ -4,8 +4,8 @@
  */
 #include "bridge/resp/internal.h"
 
-#define TRANSACTION_WORK 2u	  /* what a transaction costs more than a plain request, apart from its steps */
-#define END_WORK 16u		  /* the subscriptions that are freed at once when a connection ends */
+#define TRANSACTION_WORK 2u /* what a transaction costs more than a plain request, apart from its steps */
+#define END_WORK 16u	    /* the subscriptions that are freed at once when a connection ends */
 
 /* From a command to a cluster request ---------------------------------------------------------------------- */
 
@@ -91,8 +91,7 @@ static bool reject(struct resp_call *call)
 		return false;
 	client->multi_failed |= client->in_multi;
 	if (command->run == resp_exec) {
-		resp_fail(call, "EXECABORT Transaction discarded because of: %s",
-			  strncmp(error, "ERR ", 4) == 0 ? error + 4 : error);
+		resp_fail(call, "EXECABORT Transaction discarded because of: %s", strncmp(error, "ERR ", 4) == 0 ? error + 4 : error);
 		resp_end_multi(call->resp, client);
 	} else {
 		resp_fail(call, "%s", error);
@@ -205,11 +204,9 @@ static bool keep_line(struct resp *resp, const struct resp_client *client, const
 	return !output.failed;
 }
 
-static int execute(struct resp *resp, struct resp_client *client, struct resp_writer reply, uint8_t *bytes,
-		   struct codec_input *ret_input)
+static int execute(struct resp *resp, struct resp_client *client, struct resp_writer reply, uint8_t *bytes, struct codec_input *ret_input)
 {
-	struct resp_call call = {
-		.resp = resp, .client = client, .words = resp->words.words, .n = resp->words.n, .reply = reply};
+	struct resp_call call = {.resp = resp, .client = client, .words = resp->words.words, .n = resp->words.n, .reply = reply};
 	bool asks = dispatch(&call);
 	ret_input->last = call.last;
 	ret_input->work = (uint32_t)(resp->effort / RESP_EFFORT_PER_WORK + call.n / 4 + resp->n_steps / 2);
@@ -264,8 +261,7 @@ static int read_request(struct speaker *speaker, uint8_t *bytes, size_t len, str
 	struct resp_problem problem = {0};
 	if (client == NULL) {
 		ret_input->last = true;
-		ret_input->problem =
-			(struct line_problem){.error = LINE_E_BUSY, .text = "the bridge is short of memory"};
+		ret_input->problem = (struct line_problem){.error = LINE_E_BUSY, .text = "the bridge is short of memory"};
 		return CODEC_PROBLEM;
 	}
 	reply.version = client->version;
@@ -356,14 +352,14 @@ struct resp *resp_new(const struct resp_options *options)
 	TAILQ_INIT(&resp->monitors);
 	STAILQ_INIT(&resp->topics.audiences);
 	resp->codec = (struct client_codec){.arg = resp,
-				     .read = read_request,
-				     .skip = skip,
-				     .write = resp_write_answer,
-				     .change = resp_write_change,
-				     .end = end,
-				     .writes_first = true,
-				     .ends_quietly = true,
-				     .ends_with_watch = true};
+					    .read = read_request,
+					    .skip = skip,
+					    .write = resp_write_answer,
+					    .change = resp_write_change,
+					    .end = end,
+					    .writes_first = true,
+					    .ends_quietly = true,
+					    .ends_with_watch = true};
 	return resp;
 }
 

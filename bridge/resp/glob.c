@@ -96,15 +96,13 @@ static bool begins(const struct resp_glob *glob, size_t first, size_t end, const
 
 /* Searches the text for `n` consecutive tokens of the pattern, starting with token `first`. Returns the end of the first match, or NULL.
  * This is the shift-and algorithm: bit k of `found` is set if the first k + 1 of those tokens match the bytes just read. */
-static const uint8_t *search(const struct resp_glob *glob, size_t first, size_t n, const uint8_t *text,
-			     const uint8_t *end)
+static const uint8_t *search(const struct resp_glob *glob, size_t first, size_t n, const uint8_t *text, const uint8_t *end)
 {
 	const struct resp_glob_row *low = &glob->rows[first / 64], *high = &glob->rows[(first + n - 1) / 64];
 	uint64_t found = 0;
 	while (text < end) {
 		uint8_t c = fold(glob, *text++);
-		found = (found << 1 | 1) &
-			(matching(low, c) >> first % 64 | matching(high, c) << (64 - first % 64) % 64);
+		found = (found << 1 | 1) & (matching(low, c) >> first % 64 | matching(high, c) << (64 - first % 64) % 64);
 		if ((found >> (n - 1) & 1) != 0)
 			return text;
 	}

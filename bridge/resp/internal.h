@@ -15,7 +15,7 @@
 
 #include <stdio.h>
 
-#define RESP_VERSION "7.2.4"		   /* the Redis version reported to clients */
+#define RESP_VERSION "7.2.4" /* the Redis version reported to clients */
 /* A Redis request times out after this time, which is shorter than the time after which client libraries resend a request. */
 #define RESP_TIMEOUT_MS 1500u
 /* A buffer with more capacity than this limit is freed after the request, instead of being reused. */
@@ -25,7 +25,8 @@
 #define RESP_NO_MEMORY "OVERLOADED the bridge is short of memory; nothing was written, try again"
 #define RESP_WORD(word) (int)(word)->size, (const char *)(word)->data /* the arguments for %.*s */
 #define RESP_SHORT_WORDS_MAX 1000u
-#define RESP_EFFORT_MAX 50000000u /* Limit on the estimated nanoseconds of work for one transaction, or for the patterns of one request. */
+#define RESP_EFFORT_MAX 50000000u /* Limit on the estimated nanoseconds of work for one transaction, or for the patterns of one request.   \
+				   */
 #define RESP_EFFORT_PER_WORK 250u /* converts estimated nanoseconds to units of codec_input.work */
 #define RESP_PART_WORK 4000u	  /* After this much work, a request that can be divided goes on in a later turn. */
 #define RESP_CHANNEL_SIZE_MAX 4096u
@@ -33,18 +34,18 @@
 
 /* The format of a command's reply. RESP_FORM_3 is ORed in if the connection used RESP3 when the request arrived. */
 enum resp_form {
-	FORM_OK,     /* +OK */
-	FORM_SET,    /* The reply is +OK, or null if a condition such as NX or XX prevented the write. */
-	FORM_VALUE,  /* the key's value, or null if the key is missing */
-	FORM_VALUES, /* an array of values or nulls */
-	FORM_NUMBER, /* the integer result of the operation */
-	FORM_COUNT,  /* the number of operations that succeeded */
-	FORM_FLAG,   /* 1 if the operation succeeded and no check failed, else 0 */
+	FORM_OK,	  /* +OK */
+	FORM_SET,	  /* The reply is +OK, or null if a condition such as NX or XX prevented the write. */
+	FORM_VALUE,	  /* the key's value, or null if the key is missing */
+	FORM_VALUES,	  /* an array of values or nulls */
+	FORM_NUMBER,	  /* the integer result of the operation */
+	FORM_COUNT,	  /* the number of operations that succeeded */
+	FORM_FLAG,	  /* 1 if the operation succeeded and no check failed, else 0 */
 	FORM_FLAG_SOURCE, /* The reply is 1 on success, 0 if the command's condition failed, or an error if the source key is missing. */
-	FORM_TTL,   /* time to live in seconds */
-	FORM_PTTL,  /* time to live in milliseconds */
-	FORM_TIME,  /* expiry as Unix time in seconds */
-	FORM_PTIME, /* expiry as Unix time in milliseconds */
+	FORM_TTL,	  /* time to live in seconds */
+	FORM_PTTL,	  /* time to live in milliseconds */
+	FORM_TIME,	  /* expiry as Unix time in seconds */
+	FORM_PTIME,	  /* expiry as Unix time in milliseconds */
 	FORM_TYPE,
 	FORM_GETEX_REFUSED, /* GETEX with an out-of-range time: replies "invalid expire time" if the key exists, else null */
 	FORM_GETEX_NO_TIME, /* GETEX with a non-numeric time: replies "not an integer" if the key exists, else null */
@@ -64,21 +65,21 @@ enum resp_form {
 	/* A script releases a lock. The reply is 1 on success, 0 if another client holds the lock, or -1 if the key is missing. */
 	FORM_FLAG_OR_MISSING,
 	FORM_OK_OR_ZERO,
-	FORM_SIGN, /* A script extends a lock. The reply is 1 on success, or -1 if another client holds the lock. */
-	FORM_OWN_TAKEN, /* aioredlock's lock script: replies +OK, or an error if another client holds the lock */
+	FORM_SIGN,	   /* A script extends a lock. The reply is 1 on success, or -1 if another client holds the lock. */
+	FORM_OWN_TAKEN,	   /* aioredlock's lock script: replies +OK, or an error if another client holds the lock */
 	FORM_OWN_RELEASED, /* aioredlock's unlock script: replies 1, +OK for a missing key, or an error for another client's lock */
-	FORM_OWN_TTL, /* aioredlock's TTL script: replies seconds, +OK for a missing key, or an error for another client's lock */
+	FORM_OWN_TTL,	   /* aioredlock's TTL script: replies seconds, +OK for a missing key, or an error for another client's lock */
 	FORM_LIMITER,	   /* a rate limiter's reply; see script_counters.c */
 	FORM_CLEARED,	   /* the number of keys that a prefix delete removed */
 	FORM_HELD,	   /* RAFT.HELD replies +OK, or an error if the lock was lost. */
 	FORM_SHORTEST_TTL, /* the keys' lowest PTTL, or null if a check failed */
 	FORM_DIGEST,	   /* The reply is a hash of the key's value in hex, or null if the key is missing. */
 	FORM_PRESENT,	   /* The reply is 0 if the key exists, else null. */
-	FORM_FREQUENCY, /* OBJECT FREQ: an error if the key exists, else null. raft-kv never evicts, so it counts no uses. */
-	FORM_MEMORY, /* The reply to MEMORY USAGE is the number of bytes that the key and its value occupy. */
-	FORM_NOTED, /* The reply is the int64_t that the command saved with resp_add_note(), or null if a check failed. */
-	FORM_RAFT_GET, /* [revision, value], or null */
-	FORM_RAFT_CAS, /* RAFT.CAS replies [1, revision] on success, and [0, revision] on a mismatch. */
+	FORM_FREQUENCY,	   /* OBJECT FREQ: an error if the key exists, else null. raft-kv never evicts, so it counts no uses. */
+	FORM_MEMORY,	   /* The reply to MEMORY USAGE is the number of bytes that the key and its value occupy. */
+	FORM_NOTED,	   /* The reply is the int64_t that the command saved with resp_add_note(), or null if a check failed. */
+	FORM_RAFT_GET,	   /* [revision, value], or null */
+	FORM_RAFT_CAS,	   /* RAFT.CAS replies [1, revision] on success, and [0, revision] on a mismatch. */
 	FORM_RAFT_TXN,
 	FORM_RAFT_SCAN,
 	FORM_HOLD,
@@ -147,9 +148,9 @@ struct resp_client {
 	SLIST_ENTRY(resp_client) leaving;
 	TAILQ_HEAD(, resp_subscription) subscriptions;
 	struct resp_place counted; /* the progress of a PUBLISH that counts its receivers */
-	uint32_t n_subscriptions; /* counts both channels and patterns */
+	uint32_t n_subscriptions;  /* counts both channels and patterns */
 	uint32_t n_patterns;
-	uint32_t kept_size; /* the bytes that this client's subscriptions and watched keys occupy */
+	uint32_t kept_size;	 /* the bytes that this client's subscriptions and watched keys occupy */
 	struct speaker *speaker; /* NULL: the connection has ended, and resp_sweep frees this struct */
 	struct resp_reader reader;
 	uint8_t cut[24]; /* While an oversized request is discarded, holds a "$length" line that has arrived only in part. */
@@ -157,7 +158,7 @@ struct resp_client {
 	uint64_t id;
 	uint64_t since_us;
 	uint8_t version; /* RESP version, 2 or 3 */
-	bool stale; /* set by READONLY: reads may be stale */
+	bool stale;	 /* set by READONLY: reads may be stale */
 	bool monitors;
 	bool is_leaving; /* the client gets no more messages, and resp_sweep frees its subscriptions */
 	bool sends_muted;
@@ -167,9 +168,9 @@ struct resp_client {
 	bool watch_lost;	  /* a WATCH failed, so EXEC must abort */
 	uint32_t pending_watches; /* WATCH commands in flight */
 	uint32_t n_watched;
-	uint32_t n_queued;   /* commands queued since MULTI */
-	bool has_held;	     /* the queue contains a RAFT.HELD */
-	struct buffer queue; /* the commands queued since MULTI */
+	uint32_t n_queued;			 /* commands queued since MULTI */
+	bool has_held;				 /* the queue contains a RAFT.HELD */
+	struct buffer queue;			 /* the commands queued since MULTI */
 	struct buffer watched;			 /* the state of each watched key at the time of WATCH */
 	const struct resp_command *last_command; /* NULL: none yet */
 	char *names[3];				 /* indexed by enum resp_name; NULL: not set */
@@ -202,7 +203,7 @@ struct resp_glob {
 	struct resp_glob_row {
 		/* for each byte value, a bit mask of the pattern's tokens (characters or classes) that list that byte */
 		uint64_t masks[256];
-		uint64_t inverted;   /* tokens that are negated, like [^a] */
+		uint64_t inverted; /* tokens that are negated, like [^a] */
 	} rows[RESP_CHANNEL_SIZE_MAX / 64 + 1];
 };
 
@@ -244,7 +245,7 @@ struct resp {
 	struct resp_words queued; /* during EXEC, the words of the current queued command */
 	/* a copy of the current inline request, because parsing modifies the original and a deferred command is parsed again */
 	struct buffer line;
-	struct buffer reply;	  /* a reply that the bridge gives without asking the cluster */
+	struct buffer reply; /* a reply that the bridge gives without asking the cluster */
 	struct buffer notes;
 	struct resp_scratch {
 		struct resp_scratch *next;
@@ -276,12 +277,12 @@ struct resp_call {
 	uint32_t n;
 	bool in_exec;
 
-	struct resp_writer reply; /* writes the reply in the RESP version that the client used when the request arrived */
-	const char *problem;	  /* the error for a limit that the request has passed; NULL: none */
+	struct resp_writer reply;     /* writes the reply in the RESP version that the client used when the request arrived */
+	const char *problem;	      /* the error for a limit that the request has passed; NULL: none */
 	uint32_t reply_at, error_end; /* places in the reply's buffer; error_end is 0 before resp_fail */
 	uint8_t form;
 	struct request_call request; /* Its kind is REQUEST_READ at first, or REQUEST_STALE after READONLY. */
-	bool last;  /* close the connection after the reply */
+	bool last;		     /* close the connection after the reply */
 	bool waits; /* The command is deferred. It runs again in a later turn, when the client's earlier requests are answered. */
 };
 
@@ -296,8 +297,7 @@ void resp_fail(struct resp_call *call, const char *format, ...) __attribute__((f
 /* Adds a step on `key` to the command's transaction. The pointer is valid until the next step is added. */
 struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *key);
 /* Adds a step that works on a key prefix to the call. The prefix may be empty. */
-struct kv_step *resp_prefix_step(struct resp_call *call, enum kv_step_operation operation,
-				 const struct line_word *prefix);
+struct kv_step *resp_prefix_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *prefix);
 void resp_check_key(struct resp_call *call, const struct line_word *key); /* Sets call->problem if the key is empty or too long. */
 void resp_set_value(struct resp_call *call, struct kv_step *step, const struct line_word *value);
 /* Allocates memory that lives until the next request is read. On failure, sets call->problem and returns NULL. */
@@ -315,8 +315,7 @@ void resp_range_after(struct kv_range *range, const struct line_word *key); /* l
  * matches, counted from 1, or 0. */
 unsigned resp_choice(const struct line_word *word, const char *choices);
 #define resp_is(word, choices) (resp_choice(word, choices) != 0)
-int64_t resp_integer(struct resp_call *call,
-		     const struct line_word *word); /* Fails and returns 0 if the word is no integer. */
+int64_t resp_integer(struct resp_call *call, const struct line_word *word); /* Fails and returns 0 if the word is no integer. */
 void resp_check_database(struct resp_call *call, const struct line_word *word);
 /* Returns the time in milliseconds, or 0 if it is not positive or the deadline would overflow. */
 int64_t resp_valid_ms(const struct resp_call *call, enum resp_time unit, int64_t time);
@@ -365,14 +364,12 @@ void resp_forget_subscriptions(struct resp *resp, struct resp_client *client);
 void resp_leave(struct resp *resp, struct resp_client *client); /* Hands the client to resp_sweep. */
 void resp_free_topics(struct resp *resp);
 /* Adds the subscriptions of an answered SUBSCRIBE or PSUBSCRIBE, and writes the confirmations. */
-void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, const struct answer *answer,
-			      struct resp_writer *writer);
+void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, const struct answer *answer, struct resp_writer *writer);
 
 /* messages.c */
 /* a dummy key for transaction steps that touch no key, because every step must name a key */
 extern const struct line_word resp_message_key;
-void resp_add_message(struct resp_call *call, const struct line_word *channel,
-		      const struct line_word *text); /* adds a PUBLISH step */
+void resp_add_message(struct resp_call *call, const struct line_word *channel, const struct line_word *text); /* adds a PUBLISH step */
 /* Delivers a finished transaction's unreplicated PUBLISH messages to this bridge's subscribers. Messages stay unreplicated ("muted") if
  * the cluster's version is too old to replicate them. */
 void resp_send_muted(struct resp *resp, struct resp_client *client, const struct answer *answer, struct output *output);
@@ -385,14 +382,11 @@ bool resp_waits_for_subscribers(struct resp_call *call);
 void resp_add_held_check(struct resp_call *call, const struct line_word *words);
 void resp_write_raft_page(const struct speaker *speaker, const struct answer *answer, struct kv_range_page page,
 			  struct resp_writer *writer);
-void resp_write_raft_txn(const struct speaker *speaker, const struct answer *answer, struct kv_results results,
-			 struct resp_writer *writer);
-void resp_write_raft_mismatch(const struct speaker *speaker, const struct kv_step *check,
-			      const struct kv_result *result, struct resp_writer *writer);
-void resp_write_change(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at,
-		       struct output *output);
-void resp_write_raft_pair(struct resp_writer *writer, bool done, uint64_t revision, const uint8_t *value,
-			  uint32_t size);
+void resp_write_raft_txn(const struct speaker *speaker, const struct answer *answer, struct kv_results results, struct resp_writer *writer);
+void resp_write_raft_mismatch(const struct speaker *speaker, const struct kv_step *check, const struct kv_result *result,
+			      struct resp_writer *writer);
+void resp_write_change(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at, struct output *output);
+void resp_write_raft_pair(struct resp_writer *writer, bool done, uint64_t revision, const uint8_t *value, uint32_t size);
 
 /* glob.c */
 /* Compiles a glob pattern. Returns false if the part between two stars matches more than 64 bytes. */
@@ -432,8 +426,7 @@ int64_t resp_time_of(uint8_t form, const struct kv_result *result, uint64_t time
 void resp_write_value(struct resp_writer *writer, const struct kv_result *result);
 /* If the store skipped any step because of a size limit, writes the error and returns true. */
 bool resp_write_left_out(struct resp_writer *writer, struct kv_results results, bool only_gets);
-void resp_write_exec(struct speaker *speaker, const struct answer *answer, struct kv_results results,
-		     struct resp_writer *writer);
+void resp_write_exec(struct speaker *speaker, const struct answer *answer, struct kv_results results, struct resp_writer *writer);
 void resp_write_answer(struct speaker *speaker, const struct answer *answer, struct output *output);
 
 /* Declares the handler of every command in commands.def. */

@@ -68,8 +68,7 @@ void resp_put_bytes(struct resp_writer *writer, const void *bytes, size_t size);
 void resp_put_simple(struct resp_writer *writer, const char *text);		 /* a simple string, like +OK */
 /* Writes an error reply. The format must begin with the error code, as in "ERR syntax error". Line breaks become spaces. */
 void resp_put_error(struct resp_writer *writer, const char *format, ...) __attribute__((format(printf, 2, 3)));
-void resp_put_verror(struct resp_writer *writer, const char *format, va_list arguments)
-	__attribute__((format(printf, 2, 0)));
+void resp_put_verror(struct resp_writer *writer, const char *format, va_list arguments) __attribute__((format(printf, 2, 0)));
 void resp_put_integer(struct resp_writer *writer, int64_t number);
 void resp_put_string(struct resp_writer *writer, const void *bytes, size_t size);
 void resp_put_joined(struct resp_writer *writer, const struct line_word *first,

@@ -50,8 +50,7 @@ static bool is_space(uint8_t c)
 static size_t decode_escape(const uint8_t *text, size_t len, size_t at, uint8_t *ret_byte)
 {
 	static const char names[] = "nrtba", meanings[] = "\n\r\t\b\a";
-	if (len - at >= 4 && text[at + 1] == 'x' && line_hex_digit(text[at + 2]) >= 0 &&
-	    line_hex_digit(text[at + 3]) >= 0) {
+	if (len - at >= 4 && text[at + 1] == 'x' && line_hex_digit(text[at + 2]) >= 0 && line_hex_digit(text[at + 3]) >= 0) {
 		*ret_byte = (uint8_t)(line_hex_digit(text[at + 2]) * 16 + line_hex_digit(text[at + 3]));
 		return 4;
 	}
@@ -103,8 +102,8 @@ static bool split_line(uint8_t *text, size_t len, struct resp_words *words)
 	}
 }
 
-static int read_line(struct resp_reader *reader, uint8_t *bytes, size_t len, struct resp_words *words,
-		     size_t *ret_taken, struct resp_problem *ret_problem)
+static int read_line(struct resp_reader *reader, uint8_t *bytes, size_t len, struct resp_words *words, size_t *ret_taken,
+		     struct resp_problem *ret_problem)
 {
 	raft_assert(reader->at <= len);
 	const uint8_t *newline = memchr(bytes + reader->at, '\n', len - reader->at);
@@ -170,8 +169,7 @@ static int begin_array(struct resp_reader *reader, const uint8_t *bytes, size_t 
 }
 
 /* Parses the "$length" line at reader->at. On success, returns RESP_REQUEST and moves reader->at past the line. */
-static int begin_string(struct resp_reader *reader, const uint8_t *bytes, size_t len, uint64_t *ret_size,
-			struct resp_problem *ret_problem)
+static int begin_string(struct resp_reader *reader, const uint8_t *bytes, size_t len, uint64_t *ret_size, struct resp_problem *ret_problem)
 {
 	int64_t size = 0;
 	if (reader->at == len)
@@ -198,8 +196,7 @@ static int begin_string(struct resp_reader *reader, const uint8_t *bytes, size_t
 }
 
 /* Discards as much of an oversized request as has arrived. */
-static int drop(struct resp_reader *reader, const uint8_t *bytes, size_t len, size_t *ret_taken,
-		struct resp_problem *ret_problem)
+static int drop(struct resp_reader *reader, const uint8_t *bytes, size_t len, size_t *ret_taken, struct resp_problem *ret_problem)
 {
 	for (;;) {
 		uint64_t size = len - reader->at < reader->dropping ? len - reader->at : reader->dropping;
@@ -251,8 +248,8 @@ static int read_strings(struct resp_reader *reader, const uint8_t *bytes, size_t
 	return RESP_REQUEST;
 }
 
-static int read_array(struct resp_reader *reader, uint8_t *bytes, size_t len, struct resp_words *words,
-		      size_t *ret_taken, struct resp_problem *ret_problem)
+static int read_array(struct resp_reader *reader, uint8_t *bytes, size_t len, struct resp_words *words, size_t *ret_taken,
+		      struct resp_problem *ret_problem)
 {
 	bool resumed = reader->in_array;
 	int r = resumed ? RESP_REQUEST : begin_array(reader, bytes, len, ret_problem);

@@ -32,8 +32,7 @@ static bool parse_range(char *word, struct config_port_range *ret)
 
 const char *config_parse_ports(const char *text, struct config_ports *ret)
 {
-	static const char allowed[] =
-		"allowed is all, none, or ports and ranges of ports with spaces between, like 7411 7511-7515";
+	static const char allowed[] = "allowed is all, none, or ports and ranges of ports with spaces between, like 7411 7511-7515";
 	struct config_ports ports = {.is_given = true};
 	char copy[CONFIG_LINE_MAX + 1], *rest = NULL;
 
@@ -84,8 +83,7 @@ unsigned config_port_of(const char *endpoint)
 {
 	uint64_t port;
 
-	if (strncmp(endpoint, "tcp://", 6) != 0 ||
-	    !config_parse_u64(strrchr(endpoint, ':') + 1, 1, CONFIG_PORT_MAX, &port))
+	if (strncmp(endpoint, "tcp://", 6) != 0 || !config_parse_u64(strrchr(endpoint, ':') + 1, 1, CONFIG_PORT_MAX, &port))
 		return 0;
 	return (unsigned)port;
 }

@@ -13,11 +13,10 @@ static void check_item(struct config_mistakes *mistakes, const struct scan_item 
 	uint64_t number;
 	if (since > release)
 		config_mistake(mistakes, item->line, item->section, item->key, "unknown before version 0.%u", since);
-	else if (since != 0 && item->key != NULL && item->value != NULL &&
-		 strcmp(item->key, "feature_level_max") == 0 &&
+	else if (since != 0 && item->key != NULL && item->value != NULL && strcmp(item->key, "feature_level_max") == 0 &&
 		 config_parse_u64(item->value, release + 1u, UINT32_MAX, &number))
-		config_mistake(mistakes, item->line, item->section, item->key,
-			       "version 0.%u knows no feature level above %u", release, release);
+		config_mistake(mistakes, item->line, item->section, item->key, "version 0.%u knows no feature level above %u", release,
+			       release);
 }
 
 int config_check_release(const char *path, unsigned release, void (*report)(void *arg, const char *line), void *arg)

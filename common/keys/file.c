@@ -106,12 +106,10 @@ static void keep_line(struct key_file_reading *reading, const struct key_line *l
 	int r = keyring_add(reading->ring, line);
 
 	if (r == -EEXIST)
-		config_mistake(&reading->mistakes, line->line, NULL, NULL,
-			       "line %u has the same key; a key stands in one line",
+		config_mistake(&reading->mistakes, line->line, NULL, NULL, "line %u has the same key; a key stands in one line",
 			       keyring_find(reading->ring, &line->key)->line);
 	else if (r == -E2BIG)
-		config_mistake(&reading->mistakes, line->line, NULL, NULL,
-			       "there are %u cluster keys already: the old one and the new one",
+		config_mistake(&reading->mistakes, line->line, NULL, NULL, "there are %u cluster keys already: the old one and the new one",
 			       KEYRING_CLUSTER_KEYS_MAX);
 	else if (r != 0)
 		config_mistake(&reading->mistakes, line->line, NULL, NULL, "not enough memory to read it");
@@ -134,8 +132,7 @@ static void read_note(struct key_file_reading *reading, struct key_span first, s
 	if (!is_word(first, "#:added"))
 		return;
 	reading->noted_prefix = key_next_word(&rest);
-	if (reading->noted_prefix.len == KEY_PREFIX_LEN &&
-	    parse_number(key_next_word(&rest), 0, UINT64_MAX, &reading->noted.added_s)) {
+	if (reading->noted_prefix.len == KEY_PREFIX_LEN && parse_number(key_next_word(&rest), 0, UINT64_MAX, &reading->noted.added_s)) {
 		reading->noted.line = reading->line;
 		read_comment(rest, reading->noted.host);
 	}
@@ -157,8 +154,8 @@ static void read_line(struct key_file_reading *reading, struct key_span text)
 	struct key_line line = {.line = reading->line};
 
 	if (text.len > LINE_MAX_BYTES) {
-		config_mistake(&reading->mistakes, reading->line, NULL, NULL,
-			       "the line has %zu bytes, at most %u are allowed", text.len, LINE_MAX_BYTES);
+		config_mistake(&reading->mistakes, reading->line, NULL, NULL, "the line has %zu bytes, at most %u are allowed", text.len,
+			       LINE_MAX_BYTES);
 		return;
 	}
 	struct key_span word = key_next_word(&text);
@@ -183,8 +180,8 @@ static void read_text(struct key_file_reading *reading, struct key_span text)
 
 	raft_assert(text.at != NULL);
 	/* No line of a UTF-16 file can be parsed, so report a single error instead of an error per line. */
-	if (text.len >= 2 && (memcmp(text.at, "\xff\xfe", 2) == 0 || memcmp(text.at, "\xfe\xff", 2) == 0 ||
-			      (text.at[0] == '\0') != (text.at[1] == '\0'))) {
+	if (text.len >= 2 &&
+	    (memcmp(text.at, "\xff\xfe", 2) == 0 || memcmp(text.at, "\xfe\xff", 2) == 0 || (text.at[0] == '\0') != (text.at[1] == '\0'))) {
 		config_mistake(&reading->mistakes, 0, NULL, NULL, "the file is in UTF-16: save it as UTF-8");
 		return;
 	}
@@ -199,8 +196,7 @@ static void read_text(struct key_file_reading *reading, struct key_span text)
 		read_line(reading, line);
 	}
 	if (reading->mistakes.count == 0 && keyring_count(reading->ring, KEY_CLUSTER, 0) == 0)
-		config_mistake(&reading->mistakes, 0, NULL, NULL,
-			       "the cluster's public key is missing; wanted is a line: cluster KEY");
+		config_mistake(&reading->mistakes, 0, NULL, NULL, "the cluster's public key is missing; wanted is a line: cluster KEY");
 }
 
 int keyring_read(const char *path, struct keyring **ret, void (*report)(void *arg, const char *line), void *arg)
@@ -230,8 +226,7 @@ int keyring_read(const char *path, struct keyring **ret, void (*report)(void *ar
 	return reading.mistakes.count;
 }
 
-int keyring_parse(const char *name, const char *text, struct keyring **ret, void (*report)(void *arg, const char *line),
-		  void *arg)
+int keyring_parse(const char *name, const char *text, struct keyring **ret, void (*report)(void *arg, const char *line), void *arg)
 {
 	struct key_file_reading reading = {.mistakes = {.path = name, .report = report, .arg = arg}};
 

@@ -69,8 +69,8 @@ struct keyring; /* a list of keys, from a file or from the log */
 int keyring_read(const char *path, struct keyring **ret, void (*report)(void *arg, const char *line), void *arg)
 	__attribute__((warn_unused_result));
 /* Parses a list of access keys from a text in memory. Error messages use `name` as the file name. Results are as for keyring_read. */
-int keyring_parse(const char *name, const char *text, struct keyring **ret, void (*report)(void *arg, const char *line),
-		  void *arg) __attribute__((warn_unused_result));
+int keyring_parse(const char *name, const char *text, struct keyring **ret, void (*report)(void *arg, const char *line), void *arg)
+	__attribute__((warn_unused_result));
 struct keyring *keyring_free(struct keyring *ring); /* Accepts NULL. Always returns NULL. */
 
 /* Returns an empty keyring, or NULL if out of memory. */

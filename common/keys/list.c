@@ -79,13 +79,11 @@ static size_t decode_line(const uint8_t *bytes, size_t len, struct key_line *ret
 	if (len < LINE_SIZE || bytes[AT_ROLE] >= KEY_ROLES)
 		return 0;
 	size_t name_len = bytes[AT_NAME_LEN], host_len = bytes[AT_HOST_LEN];
-	*ret = (struct key_line){.role = (enum key_role)bytes[AT_ROLE],
-				 .member = get_le64(bytes + AT_MEMBER),
-				 .added_s = get_le64(bytes + AT_ADDED)};
+	*ret = (struct key_line){
+		.role = (enum key_role)bytes[AT_ROLE], .member = get_le64(bytes + AT_MEMBER), .added_s = get_le64(bytes + AT_ADDED)};
 	memcpy(ret->key.bytes, bytes + AT_KEY, KEY_SIZE);
 	bool valid = len - LINE_SIZE >= name_len + host_len && (ret->role == KEY_MEMBER) == (ret->member != 0) &&
-		     ret->member <= INT64_MAX && !key_equal(&ret->key, &zero) &&
-		     decode_text(bytes + LINE_SIZE, name_len, ret->comment) &&
+		     ret->member <= INT64_MAX && !key_equal(&ret->key, &zero) && decode_text(bytes + LINE_SIZE, name_len, ret->comment) &&
 		     decode_text(bytes + LINE_SIZE + name_len, host_len, ret->host);
 	return valid ? LINE_SIZE + name_len + host_len : 0;
 }

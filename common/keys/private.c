@@ -60,8 +60,7 @@ static int find_key(const char *path, struct key_span text, struct key *ret, cha
 		/* The error message does not quote the text, which may be part of a private key. */
 		if (why != NULL) {
 			explicit_bzero(&key, sizeof(key));
-			return fail(ret_why, -EINVAL, "%.1000s:%u: %s; raftctl key new writes such a file", path,
-				    number, why);
+			return fail(ret_why, -EINVAL, "%.1000s:%u: %s; raftctl key new writes such a file", path, number, why);
 		}
 		found = true;
 	}
@@ -83,12 +82,11 @@ static int check_permissions(const char *path, int fd, char *ret_why)
 		return fail(ret_why, -EPERM, "%.600s belongs to user %u, who could change it: chown root %.600s", path,
 			    (unsigned)file.st_uid, path);
 	if ((file.st_mode & (S_IRWXG | S_IRWXO)) != 0)
-		return fail(
-			ret_why, -EPERM,
-			"%.500s has mode %04o, so other users may have the key: chmod 600 %.500s, and better make a "
-			"new key. If the files come from a secret volume and cannot be changed, set "
-			"CREDENTIALS_DIRECTORY to its folder",
-			path, (unsigned)file.st_mode & 07777, path);
+		return fail(ret_why, -EPERM,
+			    "%.500s has mode %04o, so other users may have the key: chmod 600 %.500s, and better make a "
+			    "new key. If the files come from a secret volume and cannot be changed, set "
+			    "CREDENTIALS_DIRECTORY to its folder",
+			    path, (unsigned)file.st_mode & 07777, path);
 	return 0;
 }
 
@@ -133,7 +131,6 @@ int key_read_private(const char *config_path, const char *name, struct key *ret,
 	int len = snprintf(in_folder, sizeof(in_folder), "private/%s", name);
 	raft_assert(len > 0 && (size_t)len < sizeof(in_folder));
 	if (key_path(config_path, in_folder, path) == NULL)
-		return fail(ret_why, -ENAMETOOLONG, "the path of %.1000s is too long for key files beside it",
-			    config_path);
+		return fail(ret_why, -ENAMETOOLONG, "the path of %.1000s is too long for key files beside it", config_path);
 	return read_key_file(path, false, ret, ret_why);
 }

@@ -10,9 +10,9 @@ struct key_view {
 	struct key member_key, cluster_key; /* the public keys that the member uses */
 	/* time at which the member started, in seconds since 1970; uses of keys before then are unknown */
 	uint64_t started_s;
-	uint64_t file_time_s;		    /* modification time of the authorized_keys file that the member has read */
-	bool can_use_log;		    /* The cluster's feature level allows storing the key list in the log. */
-	bool is_current;		    /* The member has followed a leader since it started. */
+	uint64_t file_time_s; /* modification time of the authorized_keys file that the member has read */
+	bool can_use_log;     /* The cluster's feature level allows storing the key list in the log. */
+	bool is_current;      /* The member has followed a leader since it started. */
 	/* The list of access keys that the member enforces. A list of version 0 comes from authorized_keys. */
 	struct keyring *list;
 	uint64_t *used_s; /* for each key in `list`, the time of its last use at this member; 0: not used since the member started */

@@ -84,9 +84,8 @@ uint64_t service_memory(unsigned sharing, enum service_memory_kind kind)
 
 	raft_assert(r == 0);
 	uint64_t units = (uint64_t)machine.totalram + (kind == SERVICE_MEMORY_HARD ? machine.totalswap : 0);
-	const struct service_memory_places places = {.membership = "/proc/self/cgroup",
-						     .hierarchy = "/sys/fs/cgroup",
-						     .machine_bytes = units * machine.mem_unit};
+	const struct service_memory_places places = {
+		.membership = "/proc/self/cgroup", .hierarchy = "/sys/fs/cgroup", .machine_bytes = units * machine.mem_unit};
 	return service_memory_from(&places, sharing, kind);
 }
 

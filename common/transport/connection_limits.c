@@ -72,8 +72,7 @@ struct accepted {
 	uint64_t frame_size_max, memory_max;
 	void *router, *monitor;
 	int monitor_fd;
-	int owner_fd,
-		thread_fd; /* a socket pair: the thread sends reports, and the owner sends hang_up_request */
+	int owner_fd, thread_fd; /* a socket pair: the thread sends reports, and the owner sends hang_up_request */
 	pthread_t thread;
 	bool started;
 
@@ -86,7 +85,7 @@ struct accepted {
 	uint32_t failure; /* the handshake error that explains the next ZMQ_EVENT_DISCONNECTED; 0: not known */
 	struct reports reports;
 	TAILQ_HEAD(, accepted_connection) connections; /* newest first */
-	bool one_ended;			      /* a connection has ended since the last look at the resident memory */
+	bool one_ended;				       /* a connection has ended since the last look at the resident memory */
 	int statm_fd;
 	uint64_t resident_bytes, uncounted_growth;
 };
@@ -125,10 +124,9 @@ static void forget(struct accepted *accepted, struct accepted_connection *connec
 
 static void report(struct accepted *accepted, const struct accepted_connection *connection, const char *why)
 {
-	struct accepted_report report = {
-		.type = connection->is_stranger ? TRANSPORT_STRANGER_CLOSED : TRANSPORT_OVERFULL,
-		.why = why,
-		.expects_other_key = accepted->failure == ZMQ_PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC};
+	struct accepted_report report = {.type = connection->is_stranger ? TRANSPORT_STRANGER_CLOSED : TRANSPORT_OVERFULL,
+					 .why = why,
+					 .expects_other_key = accepted->failure == ZMQ_PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC};
 	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
 
 	(void)snprintf(report.address, sizeof(report.address), "%s",
@@ -165,8 +163,8 @@ static void note_accepted(struct accepted *accepted, int fd)
 
 	if (connection == NULL)
 		return; /* libzmq needs far more for this connection, and ends the process if it lacks memory */
-	*connection = (struct accepted_connection){
-		.fd = fd, .cookie = cookie_of(fd), .since_ms = clock_ms(CLOCK_MONOTONIC), .is_stranger = true};
+	*connection =
+		(struct accepted_connection){.fd = fd, .cookie = cookie_of(fd), .since_ms = clock_ms(CLOCK_MONOTONIC), .is_stranger = true};
 	TAILQ_INSERT_HEAD(&accepted->connections, connection, link);
 	if (is_too_high(accepted, fd)) {
 		connection->to_close = true;
@@ -244,8 +242,7 @@ static void close_marked(struct accepted *accepted)
 {
 	struct accepted_connection *next;
 
-	for (struct accepted_connection *connection = TAILQ_FIRST(&accepted->connections); connection != NULL;
-	     connection = next) {
+	for (struct accepted_connection *connection = TAILQ_FIRST(&accepted->connections); connection != NULL; connection = next) {
 		struct accepted_connection closed = *connection;
 		next = TAILQ_NEXT(connection, link);
 		if (!closed.to_close)
@@ -281,8 +278,7 @@ static void mark_asked(struct accepted *accepted, const struct hang_up_request *
 	TAILQ_FOREACH(connection, &accepted->connections, link)
 	{
 		const struct slot *slot = find_slot(accepted, connection);
-		if (slot == NULL || atomic_load(&slot->connection) != asked->connection ||
-		    has_sent_within(connection, asked->stalled_ms))
+		if (slot == NULL || atomic_load(&slot->connection) != asked->connection || has_sent_within(connection, asked->stalled_ms))
 			continue;
 		connection->is_stranger = false;
 		connection->to_close = true;
@@ -339,8 +335,8 @@ static void limit_bytes(struct accepted *accepted, bool only_strangers, uint64_t
 	for (uint64_t large = sum > max ? sum : 0; large > 0 && sum > target; large /= 2) {
 		TAILQ_FOREACH(connection, &accepted->connections, link)
 		{
-			if (connection->to_close || (only_strangers && !connection->is_stranger) ||
-			    connection->held_bytes < large || sum <= target)
+			if (connection->to_close || (only_strangers && !connection->is_stranger) || connection->held_bytes < large ||
+			    sum <= target)
 				continue;
 			sum -= connection->held_bytes;
 			connection->to_close = true;
@@ -379,8 +375,7 @@ static void limit_memory(struct accepted *accepted)
 	TAILQ_FOREACH(connection, &accepted->connections, link)
 	room -= connection->to_close ? 0 : min_u64(room, TRANSPORT_CONNECTION_BYTES);
 	/* A quarter of the room stays free for bytes that arrive while this thread waits for a processor. */
-	limit_bytes(accepted, false, room / 4 * 3, room / 2,
-		    "libzmq holds too much for clients, and most for this one");
+	limit_bytes(accepted, false, room / 4 * 3, room / 2, "libzmq holds too much for clients, and most for this one");
 }
 
 /* Returns a descriptor that becomes readable each time the process has computed for LOOK_CPU_MS, or -1. libzmq can allocate only while it
@@ -424,15 +419,13 @@ static void *run(void *arg)
 		if (crowded && clock_ms(CLOCK_MONOTONIC) >= counted_ms + STRANGERS_COUNT_MS) {
 			counted_ms = clock_ms(CLOCK_MONOTONIC);
 			/* Closing only the largest would leave libzmq busy reading the others, and slow to accept connections. */
-			limit_bytes(accepted, true, STRANGERS_FRAMES * accepted->frame_size_max, 0,
-				    "it sent more than a handshake has");
+			limit_bytes(accepted, true, STRANGERS_FRAMES * accepted->frame_size_max, 0, "it sent more than a handshake has");
 		}
 		if (lacks_timer || (fds[1].revents != 0 && read(timer_fd, &expiry, sizeof(expiry)) > 0))
 			limit_memory(accepted);
 		close_marked(accepted);
 		int wait_ms = lacks_timer ? LOOK_CPU_MS : -1;
-		(void)poll(fds, 3,
-			   crowded ? STRANGERS_COUNT_MS : wait_ms); /* a failure only causes another iteration */
+		(void)poll(fds, 3, crowded ? STRANGERS_COUNT_MS : wait_ms); /* a failure only causes another iteration */
 	}
 	if (timer_fd >= 0) {
 		(void)timer_delete(timer); /* neither call fails for what open_cpu_timer has made */
@@ -443,12 +436,10 @@ static void *run(void *arg)
 
 /* The owner ------------------------------------------------------------------------------------------------ */
 
-int accepted_start(struct zmq_context *context, void *router, const struct zmq_socket_options *options,
-		   struct accepted **ret)
+int accepted_start(struct zmq_context *context, void *router, const struct zmq_socket_options *options, struct accepted **ret)
 {
 	/* calloc would write to all slots, and so make their pages resident. */
-	struct accepted *accepted =
-		mmap(NULL, sizeof(*accepted), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	struct accepted *accepted = mmap(NULL, sizeof(*accepted), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	int pair[2] = {-1, -1};
 
 	if (accepted == MAP_FAILED)
@@ -511,8 +502,7 @@ static bool take_slot(struct slot *slot, uint64_t connection, int fd)
 {
 	uint64_t cookie = cookie_of(fd);
 
-	if (cookie == atomic_load(&slot->cookie) &&
-	    (int32_t)(serial_of(connection) - serial_of(atomic_load(&slot->connection))) < 0)
+	if (cookie == atomic_load(&slot->cookie) && (int32_t)(serial_of(connection) - serial_of(atomic_load(&slot->connection))) < 0)
 		return false;
 	atomic_store(&slot->connection, connection);
 	atomic_store(&slot->received_bytes, 0);
@@ -527,12 +517,10 @@ bool accepted_note_frame(struct accepted *accepted, uint64_t connection, int fd,
 	bool is_behind = accepted->backlog_bytes > accepted->frame_size_max;
 
 	if (atomic_load(&slot->connection) == connection || take_slot(slot, connection, fd))
-		atomic_fetch_add(&slot->received_bytes,
-				 body + (body > UINT8_MAX ? 9 : 2)); /* ZMTP's frame header has 2 or 9 bytes */
+		atomic_fetch_add(&slot->received_bytes, body + (body > UINT8_MAX ? 9 : 2)); /* ZMTP's frame header has 2 or 9 bytes */
 	accepted->backlog_bytes += size + READ_BYTES;
 	/* ended_bytes includes unfinished frames, which libzmq has freed. So frames are dropped only if the owner is also behind. */
-	return !is_behind || accepted->memory_max == 0 ||
-	       atomic_load(&accepted->ended_bytes) <= accepted->memory_max / MARGIN_PARTS;
+	return !is_behind || accepted->memory_max == 0 || atomic_load(&accepted->ended_bytes) <= accepted->memory_max / MARGIN_PARTS;
 }
 
 void accepted_note_empty(struct accepted *accepted)

@@ -25,8 +25,8 @@ struct accepted_report {
 };
 
 /* Starts the thread that watches `router`, a libzmq socket that is not bound yet. Returns 0 or a negative errno. */
-int accepted_start(struct zmq_context *context, void *router, const struct zmq_socket_options *options,
-		   struct accepted **ret) __attribute__((warn_unused_result));
+int accepted_start(struct zmq_context *context, void *router, const struct zmq_socket_options *options, struct accepted **ret)
+	__attribute__((warn_unused_result));
 /* Ends the thread that watches the listening socket. Call this function before that socket is closed. Accepts NULL. */
 void accepted_stop(struct accepted *accepted);
 
@@ -43,7 +43,6 @@ void accepted_hang_up(struct accepted *accepted, uint64_t connection, uint64_t s
 /* Returns a file descriptor that is readable while accepted_take_report has a report to return. */
 int accepted_report_fd(const struct accepted *accepted);
 bool accepted_take_report(struct accepted *accepted, struct accepted_report *ret);
-uint64_t
-accepted_count_refused(const struct accepted *accepted); /* counts connections refused for lack of descriptors */
+uint64_t accepted_count_refused(const struct accepted *accepted); /* counts connections refused for lack of descriptors */
 
 #endif

@@ -43,16 +43,14 @@ int curve_public(const struct key *private_key, struct key *ret_public)
 	return r;
 }
 
-static int load_pair(const char *config_path, const char *name, struct key *ret_private, struct key *ret_public,
-		     char *ret_why)
+static int load_pair(const char *config_path, const char *name, struct key *ret_private, struct key *ret_public, char *ret_why)
 {
 	int r = key_read_private(config_path, name, ret_private, ret_why);
 
 	if (r == -ENOENT) {
-		(void)snprintf(
-			ret_why, KEY_WHY_SIZE,
-			"there is no private key %s for %.1000s; raft-kv(7), \"Access keys\", says how to get one",
-			name, config_path);
+		(void)snprintf(ret_why, KEY_WHY_SIZE,
+			       "there is no private key %s for %.1000s; raft-kv(7), \"Access keys\", says how to get one", name,
+			       config_path);
 		return -ENOKEY;
 	}
 	if (r == 0)
@@ -62,8 +60,8 @@ static int load_pair(const char *config_path, const char *name, struct key *ret_
 	return r;
 }
 
-int curve_load(const char *config_path, const struct keyring *ring, const char *own_name, bool serves,
-	       struct transport_keys *ret, char ret_why[KEY_WHY_SIZE])
+int curve_load(const char *config_path, const struct keyring *ring, const char *own_name, bool serves, struct transport_keys *ret,
+	       char ret_why[KEY_WHY_SIZE])
 {
 	struct transport_keys keys = {.serves = serves};
 	struct key cluster_public;
@@ -78,11 +76,10 @@ int curve_load(const char *config_path, const struct keyring *ring, const char *
 	if (r == 0 && !fits) {
 		/* Refuse to start if cluster.key matches no cluster key in authorized_keys, because clients and members could not
 		 * connect. */
-		(void)snprintf(
-			ret_why, KEY_WHY_SIZE,
-			"the private key cluster.key belongs to no line 'cluster' of authorized_keys, beside %.1000s; "
-			"copy both files from the same host",
-			config_path);
+		(void)snprintf(ret_why, KEY_WHY_SIZE,
+			       "the private key cluster.key belongs to no line 'cluster' of authorized_keys, beside %.1000s; "
+			       "copy both files from the same host",
+			       config_path);
 		r = -ENOKEY;
 	}
 	if (r == 0)

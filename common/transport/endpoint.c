@@ -32,8 +32,7 @@ static int check_tcp(const char *address)
 	const char *colon = strrchr(address, ':');
 	unsigned long port = 0;
 
-	if (colon == NULL || colon == address || strlen(address) + sizeof(TCP) > ENDPOINT_TEXT_SIZE ||
-	    strchr(address, ';') != NULL)
+	if (colon == NULL || colon == address || strlen(address) + sizeof(TCP) > ENDPOINT_TEXT_SIZE || strchr(address, ';') != NULL)
 		return -EINVAL; /* ';' is refused too, because libzmq would take the text before it as a source address */
 	size_t digits = strspn(colon + 1, "0123456789");
 	if (digits == 0 || digits > 5 || colon[1 + digits] != '\0')
@@ -118,8 +117,7 @@ static void add_address(struct endpoint_addresses *addresses, const struct addri
 
 	if (getnameinfo(found->ai_addr, found->ai_addrlen, address, sizeof(address), NULL, 0, NI_NUMERICHOST) != 0)
 		return;
-	int n = snprintf(endpoint, sizeof(endpoint), found->ai_family == AF_INET6 ? TCP "[%s]:%s" : TCP "%s:%s",
-			 address, port);
+	int n = snprintf(endpoint, sizeof(endpoint), found->ai_family == AF_INET6 ? TCP "[%s]:%s" : TCP "%s:%s", address, port);
 	if (n > 0 && (size_t)n < sizeof(endpoint))
 		add(addresses, endpoint);
 }

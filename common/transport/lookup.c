@@ -103,8 +103,7 @@ static void *run(void *arg)
 
 	(void)pthread_mutex_lock(&lookup->mutex);
 	while (!lookup->freed) {
-		struct timespec due = {.tv_sec = (time_t)(lookup->due_ms / 1000u),
-				       .tv_nsec = (long)(lookup->due_ms % 1000u * 1000000u)};
+		struct timespec due = {.tv_sec = (time_t)(lookup->due_ms / 1000u), .tv_nsec = (long)(lookup->due_ms % 1000u * 1000000u)};
 		if (lookup->connected)
 			(void)pthread_cond_wait(&lookup->changed, &lookup->mutex);
 		else if (clock_ms(CLOCK_MONOTONIC) < lookup->due_ms)

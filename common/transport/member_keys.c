@@ -30,8 +30,7 @@ static const struct key_line *find_pair(const struct keyring *ring, const char *
 	return keyring_find(ring, &public_key);
 }
 
-static int read_texts(struct member_keys *keys, const struct member_key_source *texts, struct keyring **ret_ring,
-		      char *message)
+static int read_texts(struct member_keys *keys, const struct member_key_source *texts, struct keyring **ret_ring, char *message)
 {
 	const char *authorized = texts->authorized != NULL ? texts->authorized : "";
 	struct transport_keys zmq = {.serves = true};
@@ -41,11 +40,9 @@ static int read_texts(struct member_keys *keys, const struct member_key_source *
 	const struct key_line *cluster = find_pair(*ret_ring, texts->cluster_private, &zmq.server_private);
 	const struct key_line *own = find_pair(*ret_ring, texts->member_private, &zmq.own_private);
 	if (cluster == NULL || cluster->role != KEY_CLUSTER) {
-		config_collect(message,
-			       "cluster_private: wanted is the private key for a line 'cluster' of authorized");
+		config_collect(message, "cluster_private: wanted is the private key for a line 'cluster' of authorized");
 	} else if (own == NULL || own->role != KEY_MEMBER || own->member != keys->id) {
-		config_collect(message,
-			       "member_private: wanted is the private key for this member's line of authorized");
+		config_collect(message, "member_private: wanted is the private key for this member's line of authorized");
 	} else {
 		zmq.own_public = own->key;
 		zmq.n_cluster_keys = keyring_cluster_keys(*ret_ring, zmq.cluster_keys);
@@ -55,13 +52,11 @@ static int read_texts(struct member_keys *keys, const struct member_key_source *
 	return message[0] == '\0' ? 0 : -ENOKEY;
 }
 
-int member_keys_read(struct member_keys *keys, const struct member_key_source *source, struct keyring **ret_ring,
-		     char *message)
+int member_keys_read(struct member_keys *keys, const struct member_key_source *source, struct keyring **ret_ring, char *message)
 {
 	*ret_ring = NULL;
 	message[0] = '\0';
-	int r = source->config_path != NULL ? read_files(keys, ret_ring, message)
-					    : read_texts(keys, source, ret_ring, message);
+	int r = source->config_path != NULL ? read_files(keys, ret_ring, message) : read_texts(keys, source, ret_ring, message);
 	if (r != 0)
 		*ret_ring = keyring_free(*ret_ring);
 	keys->own.member = keys->zmq.own_public;
@@ -78,11 +73,10 @@ static int check_not_lost(const char *config_path, const struct config *config, 
 	if (config->keyed_ports.is_given || key_read_private(config_path, "cluster.key", &key, why) != 0)
 		return 0;
 	explicit_bzero(&key, sizeof(key));
-	(void)snprintf(
-		message, CONFIG_MESSAGE_SIZE,
-		"this host has the cluster's private key, but beside %.1000s there is no file authorized_keys: copy it "
-		"from another member's host; to open the ports to everybody, write keyed_ports = none into [cluster]",
-		config_path);
+	(void)snprintf(message, CONFIG_MESSAGE_SIZE,
+		       "this host has the cluster's private key, but beside %.1000s there is no file authorized_keys: copy it "
+		       "from another member's host; to open the ports to everybody, write keyed_ports = none into [cluster]",
+		       config_path);
 	return -ENOKEY;
 }
 

@@ -40,8 +40,8 @@ void member_keys_free(struct member_keys *keys);
 
 /* Replaces the private keys, and returns the accepted ones in *ret_ring. The port keeps the cluster key that it was bound with. A failure
  * changes nothing. Results are as for member_keys_new. */
-int member_keys_read(struct member_keys *keys, const struct member_key_source *source, struct keyring **ret_ring,
-		     char *message) __attribute__((warn_unused_result));
+int member_keys_read(struct member_keys *keys, const struct member_key_source *source, struct keyring **ret_ring, char *message)
+	__attribute__((warn_unused_result));
 
 void member_keys_fill(const struct member_keys *keys, struct transport_options *options);
 

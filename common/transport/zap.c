@@ -83,8 +83,7 @@ static void answer(void *socket, const struct frame *id, bool allowed, const cha
 
 	/* Sending fails only if the connection has ended meanwhile. */
 	for (unsigned k = 0; k < n; k++)
-		while (zmq_send(socket, parts[k].text, parts[k].size, k + 1 < n ? ZMQ_SNDMORE : 0) < 0 &&
-		       zmq_errno() == EINTR)
+		while (zmq_send(socket, parts[k].text, parts[k].size, k + 1 < n ? ZMQ_SNDMORE : 0) < 0 && zmq_errno() == EINTR)
 			;
 }
 

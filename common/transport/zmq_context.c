@@ -183,8 +183,7 @@ void zmq_drain_parts(void *handle)
 }
 
 /* Each monitor reports to an inproc endpoint with a new name, because a closed socket may hold on to its name for a while. */
-int zmq_open_monitor(struct zmq_context *context, void *handle, int events, int queue_events, void **ret_monitor,
-		     int *ret_fd)
+int zmq_open_monitor(struct zmq_context *context, void *handle, int events, int queue_events, void **ret_monitor, int *ret_fd)
 {
 	char endpoint[64];
 

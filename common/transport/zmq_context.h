@@ -48,8 +48,7 @@ void zmq_drain_parts(void *handle);
 /* Opens a monitor that receives the given events of a socket. Call it before the socket binds or connects. libzmq's I/O thread blocks
  * while 1,000 + queue_events events are unread, but never if queue_events is 0. The caller closes *ret_monitor if it is not NULL, also
  * after a failure. */
-int zmq_open_monitor(struct zmq_context *context, void *handle, int events, int queue_events, void **ret_monitor,
-		     int *ret_fd);
+int zmq_open_monitor(struct zmq_context *context, void *handle, int events, int queue_events, void **ret_monitor, int *ret_fd);
 /* Returns the monitor's next ZMQ_EVENT_*, or 0. */
 unsigned zmq_take_monitor_event(void *monitor, uint32_t *ret_value);
 

@@ -27,8 +27,7 @@ static uint64_t spread_us(const struct raft_options *options)
 uint64_t raft_patience_us(const struct raft *core)
 {
 	const struct raft_options *options = &core->options;
-	bool is_fit = options->heartbeat_us <= spread_us(options) / 2 &&
-		      options->election_timeout_min_us <= spread_us(options);
+	bool is_fit = options->heartbeat_us <= spread_us(options) / 2 && options->election_timeout_min_us <= spread_us(options);
 
 	return is_fit ? options->heartbeat_us : 0;
 }
@@ -43,8 +42,8 @@ void raft_wait_longer(struct raft *core)
 	if (patience_us == 0)
 		return;
 	core->following.patience_us = patience_us;
-	core->election_deadline_us = core->now_us + options->election_timeout_min_us + patience_us +
-				     raft_random_below(core, spread_us(options) / 4 + 1);
+	core->election_deadline_us =
+		core->now_us + options->election_timeout_min_us + patience_us + raft_random_below(core, spread_us(options) / 4 + 1);
 }
 
 /* Returns how long the leader may delay its next heartbeat to this peer beyond the usual interval. If the result is 0, the current

@@ -23,8 +23,7 @@ static uint64_t take_u64(const uint8_t **at)
 	return number;
 }
 
-uint32_t snapshot_meta_encode_with_runs(uint64_t time_ms, const struct snapshot_runs *runs,
-					const struct raft_config *config, uint8_t *buf)
+uint32_t snapshot_meta_encode_with_runs(uint64_t time_ms, const struct snapshot_runs *runs, const struct raft_config *config, uint8_t *buf)
 {
 	uint8_t *at = buf;
 	put_u64(&at, time_ms);
@@ -67,8 +66,8 @@ static bool take_runs(const uint8_t **at, const uint8_t *end, struct snapshot_ru
 	return true;
 }
 
-bool snapshot_meta_decode_with_runs(const uint8_t *bytes, size_t len, uint64_t *ret_time_ms,
-				    struct snapshot_runs *ret_runs, struct raft_config *ret_config)
+bool snapshot_meta_decode_with_runs(const uint8_t *bytes, size_t len, uint64_t *ret_time_ms, struct snapshot_runs *ret_runs,
+				    struct raft_config *ret_config)
 {
 	memset(ret_config, 0, sizeof *ret_config);
 	if (len < SNAPSHOT_META_HEADER_SIZE)

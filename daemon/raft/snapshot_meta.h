@@ -33,9 +33,8 @@ uint32_t snapshot_meta_encode(uint64_t time_ms, const struct raft_config *config
 bool snapshot_meta_decode(const uint8_t *bytes, size_t len, uint64_t *ret_time_ms, struct raft_config *ret_config);
 
 /* Encoding and decoding with runs, which take at most sizeof *runs bytes more. */
-uint32_t snapshot_meta_encode_with_runs(uint64_t time_ms, const struct snapshot_runs *runs,
-					const struct raft_config *config, uint8_t *buf);
-bool snapshot_meta_decode_with_runs(const uint8_t *bytes, size_t len, uint64_t *ret_time_ms,
-				    struct snapshot_runs *ret_runs, struct raft_config *ret_config);
+uint32_t snapshot_meta_encode_with_runs(uint64_t time_ms, const struct snapshot_runs *runs, const struct raft_config *config, uint8_t *buf);
+bool snapshot_meta_decode_with_runs(const uint8_t *bytes, size_t len, uint64_t *ret_time_ms, struct snapshot_runs *ret_runs,
+				    struct raft_config *ret_config);
 
 #endif

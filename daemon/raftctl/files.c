@@ -74,8 +74,7 @@ static int create(const char *path, mode_t mode, const struct file_text *text)
 	}
 	/* fchmod overrides root's umask, because members and the bridge run as other users and must read some files that raftctl
 	 * creates. */
-	bool failed = fwrite(text->bytes, 1, text->len, file) != text->len || fchmod(fd, mode) < 0 ||
-		      fflush(file) != 0 || fsync(fd) < 0;
+	bool failed = fwrite(text->bytes, 1, text->len, file) != text->len || fchmod(fd, mode) < 0 || fflush(file) != 0 || fsync(fd) < 0;
 	int error = errno;
 	failed = fclose(file) != 0 || failed;
 	if (!failed)
@@ -92,8 +91,7 @@ int file_write(const struct new_file *file, const struct file_text *text)
 		return code;
 	if (file->check != NULL)
 		code = file->check(file->arg, temporary.text);
-	if (code == CTL_OK &&
-	    (file->replace ? rename(temporary.text, file->path) : link(temporary.text, file->path)) != 0)
+	if (code == CTL_OK && (file->replace ? rename(temporary.text, file->path) : link(temporary.text, file->path)) != 0)
 		code = errno == EEXIST ? ctl_fail(CTL_FAILED, "%s exists and was not changed", file->path)
 				       : ctl_fail(CTL_FAILED, "cannot write %s: %s", file->path, strerror(errno));
 	(void)unlink(temporary.text); /* If the file was renamed, this unlink fails, which is harmless. */

@@ -1,5 +1,6 @@
 /*
- * Builds paths and texts, and reads and writes small files. A written file appears completely or not at all. All functions print their errors.
+ * Builds paths and texts, and reads and writes small files. A written file appears completely or not at all. All functions print their
+ * errors.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_FILES_H
 #define RAFT_KV_DAEMON_RAFTCTL_FILES_H

@@ -36,7 +36,7 @@ enum {
 };
 
 static const struct option_row option_rows[N_OPTIONS] = {
-#define OPTION(c_type, member, ...)                                                                                    \
+#define OPTION(c_type, member, ...)                                                                                                        \
 	{.type = _Generic((c_type)0, bool: OPTION_FLAG, uint64_t: OPTION_NUMBER, const char *: OPTION_TEXT), \
 	 .offset = offsetof(struct ctl_options, member), \
 	 __VA_ARGS__},
@@ -63,8 +63,7 @@ struct ctl_command {
 };
 
 static const struct ctl_command commands[] = {
-	{"status", "[--json]", "show the leader, the state of each member, and whether all copies agree", 0, 0, 0,
-	 ctl_status},
+	{"status", "[--json]", "show the leader, the state of each member, and whether all copies agree", 0, 0, 0, ctl_status},
 	{"health", "[--live | --ready] [--json]",
 	 "check every member, or only --id. --ready (default): it can serve requests. --live: its\n"
 	 "process responds and its disk works. What to do about each alarm: man 7 raft-kv",
@@ -90,10 +89,10 @@ static const struct ctl_command commands[] = {
 	 "print the keys that begin with the prefix, with their values. '' means all keys. -k: without\n"
 	 "values. -s: from the copy of one member; the values may be old",
 	 1, 1, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
-	{"range", "[-k] [-s] [--revisions] [--json] FROM TO",
-	 "the same for FROM <= key < TO. '' as TO: up to the last key", 2, 2, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
-	{"count", "[-s] [--json] PREFIX", "print how many keys begin with the prefix. -s: as for scan", 1, 1,
+	{"range", "[-k] [-s] [--revisions] [--json] FROM TO", "the same for FROM <= key < TO. '' as TO: up to the last key", 2, 2,
 	 TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
+	{"count", "[-s] [--json] PREFIX", "print how many keys begin with the prefix. -s: as for scan", 1, 1, TAKES_KEY | MAY_ASK_BRIDGE,
+	 ctl_kv},
 	{"watch", "[-i] [--count N] [--json] PREFIX [AFTER]",
 	 "print changes of the keys that begin with the prefix, from now on or after a revision. -i: print\n"
 	 "the present keys first. Ends after N changes, or with Ctrl-C",
@@ -102,10 +101,9 @@ static const struct ctl_command commands[] = {
 	 "store a value. If VALUE is '-', it is read from stdin. -t: the key is deleted after this time:\n"
 	 "30 (seconds), 500ms, 10m, 2h, 7d",
 	 2, 2, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
-	{"expire", "[--json] KEY TTL", "delete the key after this time. 'never': remove its deadline", 2, 2,
-	 TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
-	{"ttl", "[--json] KEY", "print how much time a key has left, or 'never'", 1, 1, TAKES_KEY | MAY_ASK_BRIDGE,
+	{"expire", "[--json] KEY TTL", "delete the key after this time. 'never': remove its deadline", 2, 2, TAKES_KEY | MAY_ASK_BRIDGE,
 	 ctl_kv},
+	{"ttl", "[--json] KEY", "print how much time a key has left, or 'never'", 1, 1, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"delete", "[--json] KEY | -p [--yes] [--json] PREFIX",
 	 "remove a key. -p: remove all keys that begin with the prefix, and print how many. An empty\n"
 	 "prefix needs --yes",
@@ -134,8 +132,7 @@ static const struct ctl_command commands[] = {
 	 "--force: do not check for a majority, or wait until a member has caught up.\n"
 	 "--dry-run: only print the steps",
 	 0, 0, 0, ctl_restart},
-	{"reload", "--id N", "make member N read raft.conf and authorized_keys again. Shows what needs a restart", 0, 0,
-	 0, ctl_reload},
+	{"reload", "--id N", "make member N read raft.conf and authorized_keys again. Shows what needs a restart", 0, 0, 0, ctl_reload},
 	{"snapshot", "--id N", "make member N write a snapshot now", 0, 0, 0, ctl_snapshot},
 	{"init",
 	 "[--name NAME] [--force] (N | HOST…) | --from-cluster [ENDPOINT] |\n"
@@ -169,8 +166,7 @@ static const struct ctl_command commands[] = {
 	 "majority. passed: deadlines keep their dates. was-wrong: keys keep the time that they have\n"
 	 "left. Without --yes it only says what would happen",
 	 0, 1, HAS_VERB, ctl_time},
-	{"check", "--data DIR", "read every byte of a stopped member's directory and report damage. Changes nothing", 0,
-	 0, 0, ctl_check},
+	{"check", "--data DIR", "read every byte of a stopped member's directory and report damage. Changes nothing", 0, 0, 0, ctl_check},
 	{"restore", "--data DIR [--force] FILE",
 	 "start a new cluster from a backup: fill the empty directory of its first member. Then start\n"
 	 "that member, and the others with empty directories",
@@ -260,8 +256,7 @@ static void print_options(const struct ctl_command *command)
 {
 	const char *separator = "";
 	for (const struct option_row *row = option_rows; row < option_rows + N_OPTIONS; row++) {
-		bool is_listed =
-			row->everywhere != NULL ? command == NULL : command != NULL && synopsis_names(command, row);
+		bool is_listed = row->everywhere != NULL ? command == NULL : command != NULL && synopsis_names(command, row);
 		if (!is_listed || row->name == NULL)
 			continue;
 		printf("%s--%s%s", separator, row->name, row->type != OPTION_FLAG ? "=" : "");
@@ -336,8 +331,7 @@ static int next_option(int argc, char **argv)
 	for (int k = 0; k < N_OPTIONS; k++) {
 		const struct option_row *row = &option_rows[k];
 		if (row->name != NULL)
-			*name++ = (struct option){row->name, row->type == OPTION_FLAG ? no_argument : required_argument,
-						  NULL, k};
+			*name++ = (struct option){row->name, row->type == OPTION_FLAG ? no_argument : required_argument, NULL, k};
 		if (row->letter != '\0')
 			*letter++ = row->letter;
 		if (row->letter != '\0' && row->type != OPTION_FLAG)
@@ -354,15 +348,14 @@ static int refuse_option(const struct ctl_command *command, const char *word)
 {
 	if (command == NULL || (command->flags & TAKES_KEY) == 0)
 		return usage(command, "unknown option ", word);
-	(void)fprintf(stderr, "raftctl: unknown option %s. If it is a key, write -- before it: raftctl %s -- %s\n",
-		      word, command->name, word);
+	(void)fprintf(stderr, "raftctl: unknown option %s. If it is a key, write -- before it: raftctl %s -- %s\n", word, command->name,
+		      word);
 	return CTL_USAGE;
 }
 
 /* Parses options from argv[1] on and marks them in `given`. Afterwards optind points to the first other word. `command` is NULL for the
  * options before the command's name. Returns CTL_OK or CTL_USAGE. */
-static int parse_options(int argc, char **argv, const struct ctl_command *command, struct ctl_options *options,
-			 bool given[N_OPTIONS])
+static int parse_options(int argc, char **argv, const struct ctl_command *command, struct ctl_options *options, bool given[N_OPTIONS])
 {
 	optind = 0; /* This resets getopt, which is used several times. */
 	for (;;) {
@@ -378,8 +371,7 @@ static int parse_options(int argc, char **argv, const struct ctl_command *comman
 		given[k] = true;
 		if (!set_option(options, &option_rows[k], optarg)) {
 			char problem[128];
-			(void)snprintf(problem, sizeof problem, "--%s must be %s, not ", option_rows[k].name,
-				       option_rows[k].must_be);
+			(void)snprintf(problem, sizeof problem, "--%s must be %s, not ", option_rows[k].name, option_rows[k].must_be);
 			return usage(command, problem, optarg);
 		}
 	}
@@ -483,8 +475,7 @@ static int refuse_command(const char *name)
 }
 
 /* Parses the options and arguments that follow the command's name, which is argv[0]. */
-static int parse_arguments(int argc, char **argv, const struct ctl_command *command, struct ctl *ctl,
-			   bool given[N_OPTIONS])
+static int parse_arguments(int argc, char **argv, const struct ctl_command *command, struct ctl *ctl, bool given[N_OPTIONS])
 {
 	int code = parse_options(argc, argv, command, &ctl->options, given);
 	if (code != CTL_OK)
@@ -512,8 +503,7 @@ int main(int argc, char **argv)
 	/* ctl_print_word takes at most KV_VALUE_SIZE_MAX bytes. Linux allows an argument 32 pages, which are 2 MiB on some machines. */
 	for (int k = 0; k < argc; k++)
 		if (strlen(argv[k]) > KV_VALUE_SIZE_MAX)
-			return ctl_fail(CTL_USAGE, "an argument is too long: at most %u bytes are allowed",
-					KV_VALUE_SIZE_MAX);
+			return ctl_fail(CTL_USAGE, "an argument is too long: at most %u bytes are allowed", KV_VALUE_SIZE_MAX);
 	for (size_t k = 0; k < N_OPTIONS; k++)
 		if (option_rows[k].preset != NULL)
 			(void)set_option(&ctl.options, &option_rows[k], option_rows[k].preset);

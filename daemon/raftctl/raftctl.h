@@ -57,8 +57,7 @@ int ctl_read_config(struct ctl *ctl) __attribute__((warn_unused_result));
  * when a connection is opened. */
 bool ctl_read_access(struct ctl *ctl);
 /* Works like links_open, but --timeout sets how long connecting may take. */
-int ctl_open(const struct ctl *ctl, const struct config *config, uint64_t only_id, struct links *ret)
-	__attribute__((warn_unused_result));
+int ctl_open(const struct ctl *ctl, const struct config *config, uint64_t only_id, struct links *ret) __attribute__((warn_unused_result));
 /* Makes ctl->links lead to all members of the cluster, or only to member `only_id` of ctl->known if it is not 0. */
 int ctl_connect(struct ctl *ctl, uint64_t only_id) __attribute__((warn_unused_result));
 
@@ -74,8 +73,8 @@ void ctl_discover(struct ctl *ctl, enum ctl_list which);
 
 /* Submits a request on ctl->links with ctl->deadline_us. Returns CTL_OK once `take` has got the engine's answer or error. Prints an error
  * if no member can be reached. */
-int ctl_submit(struct ctl *ctl, struct request_call *request, void (*take)(void *arg, const struct answer *answer),
-	       void *arg) __attribute__((warn_unused_result));
+int ctl_submit(struct ctl *ctl, struct request_call *request, void (*take)(void *arg, const struct answer *answer), void *arg)
+	__attribute__((warn_unused_result));
 
 struct ctl_question {
 	uint64_t member;	/* 0: the leader. Each question to a single member has the whole --timeout. */

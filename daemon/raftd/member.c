@@ -14,9 +14,8 @@ bool member_has_data(struct member *member)
 		const struct replicator_member *listed = &membership.members[k];
 		bool is_named = listed->incarnation == status->incarnation;
 		if (listed->id == status->id)
-			member->has_data =
-				(is_named && listed->role == REPLICATOR_VOTER) ||
-				((is_named || listed->incarnation == 0) && status->applied >= membership.index);
+			member->has_data = (is_named && listed->role == REPLICATOR_VOTER) ||
+					   ((is_named || listed->incarnation == 0) && status->applied >= membership.index);
 	}
 	return member->has_data;
 }

@@ -30,11 +30,11 @@ struct member {
 	struct replicator *replicator;
 	/* a copy of the replicator's status; member_refresh updates it in each turn of the event loop, and for operators' requests */
 	struct replicator_status status;
-	struct kv_store *store;		 /* the store is replaced by a new object when a snapshot is installed, so this pointer changes */
-	bool has_data;			 /* cached result of member_has_data */
-	bool hands_over;		 /* the process is stopping, and exits once it no longer leads */
-	uint64_t work;			 /* work done in this turn of the event loop that kv_store_effort does not count */
-	uint64_t effort_before;		 /* value of kv_store_effort when this turn of the event loop began */
+	struct kv_store *store; /* the store is replaced by a new object when a snapshot is installed, so this pointer changes */
+	bool has_data;		/* cached result of member_has_data */
+	bool hands_over;	/* the process is stopping, and exits once it no longer leads */
+	uint64_t work;		/* work done in this turn of the event loop that kv_store_effort does not count */
+	uint64_t effort_before; /* value of kv_store_effort when this turn of the event loop began */
 };
 
 static inline uint64_t member_turn_work(const struct member *member)

@@ -31,13 +31,11 @@ void replica_arm_timer(struct replicator *replica, uint64_t deadline_us)
 	uint64_t now_us = replica->now_us;
 	bool fired = replica->armed_us <= now_us;
 	bool fires_too_early = !fired && replica->armed_us - now_us < (deadline_us - now_us) / 4;
-	if (replica->timer_fd < 0 ||
-	    (fired ? deadline_us <= now_us : deadline_us >= replica->armed_us && !fires_too_early))
+	if (replica->timer_fd < 0 || (fired ? deadline_us <= now_us : deadline_us >= replica->armed_us && !fires_too_early))
 		return;
 	if (deadline_us == 0)
 		deadline_us = 1; /* in the past: fires at once; zero would disarm */
-	struct itimerspec when = {
-		.it_value = {(time_t)(deadline_us / 1000000u), (long)(deadline_us % 1000000u) * 1000}};
+	struct itimerspec when = {.it_value = {(time_t)(deadline_us / 1000000u), (long)(deadline_us % 1000000u) * 1000}};
 	int r = timerfd_settime(replica->timer_fd, TFD_TIMER_ABSTIME, &when, NULL);
 	raft_assert(r == 0);		 /* it fails only for a bad descriptor */
 	replica->armed_us = deadline_us; /* setting the timer has cleared its earlier expiry */
@@ -57,8 +55,7 @@ bool replica_is_due(const struct replicator *replica, uint64_t *last_us, uint64_
 	return true;
 }
 
-bool replica_note_claim(const struct replicator *replica, struct replica_claim *claim, uint64_t from,
-			uint64_t certain_us, uint64_t kept_us)
+bool replica_note_claim(const struct replicator *replica, struct replica_claim *claim, uint64_t from, uint64_t certain_us, uint64_t kept_us)
 {
 	if (replica->now_us >= claim->until_us)
 		*claim = (struct replica_claim){.first_us = replica->now_us};
@@ -151,8 +148,8 @@ bool replica_is_former(const struct replicator *replica)
 
 bool replica_yields(const struct replicator *replica)
 {
-	return replica_is_former(replica) || (replica_believes(replica, &replica->other_founding) &&
-					      2 * replica->status.n_voters <= replica->options.founders.n_members);
+	return replica_is_former(replica) ||
+	       (replica_believes(replica, &replica->other_founding) && 2 * replica->status.n_voters <= replica->options.founders.n_members);
 }
 
 /* Peers, and frames to them --------------------------------------------------------------------------- */
@@ -173,8 +170,7 @@ bool replica_knows_level(const struct replicator *replica, uint64_t id)
 		return peer->level >= replica->level;
 	/* Without a hello the configuration decides. Each voter, and each recorded data directory, has confirmed the level. */
 	const struct raft_config_member *member = replica_find_member(replica, id);
-	return replica->level == RAFT_LEVEL_MIN ||
-	       (member != NULL && (member->incarnation != 0 || member->role == RAFT_MEMBER_VOTER));
+	return replica->level == RAFT_LEVEL_MIN || (member != NULL && (member->incarnation != 0 || member->role == RAFT_MEMBER_VOTER));
 }
 
 /* A frame to an older program omits the cluster identity, because that program would drop the frame. Older programs must still receive
@@ -228,8 +224,8 @@ void replica_greet(struct replicator *replica, struct replica_peer *peer)
 
 /* The journal ----------------------------------------------------------------------------------------- */
 
-void replica_log_event(struct replicator *replica, struct replica_about about, bool lasts, int level, const char *name,
-		       const char *format, ...)
+void replica_log_event(struct replicator *replica, struct replica_about about, bool lasts, int level, const char *name, const char *format,
+		       ...)
 {
 	char text[LOG_TEXT_MAX];
 	va_list arguments;
@@ -249,8 +245,8 @@ void replica_log_event(struct replicator *replica, struct replica_about about, b
 	bool was_in_call = replica->is_in_call;
 	replica->is_in_call = true;
 	if (replica->machine.size == REPLICA_MACHINE_SIZE_0_1)
-		((void (*)(void *, int, const char *, const char *))(void (*)(void))replica->machine.log)(
-			replica->machine_arg, level, name, text);
+		((void (*)(void *, int, const char *, const char *))(void (*)(void))replica->machine.log)(replica->machine_arg, level, name,
+													  text);
 	else
 		replica->machine.log(replica->machine_arg, &event);
 	replica->is_in_call = was_in_call;

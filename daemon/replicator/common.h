@@ -111,7 +111,7 @@ struct replica_peer {
 	/* What warnings.c has seen of the peer as a follower, and of the connections over which the peer sends to this member. */
 	struct replica_follower {
 		uint64_t due_term, due_index, due_us; /* a follower that lacks entry due_index at due_us, in due_term, is behind */
-		uint64_t warned_term;		      /* the term in which the leader warned that this follower is silent or behind; 0: no warning */
+		uint64_t warned_term; /* the term in which the leader warned that this follower is silent or behind; 0: no warning */
 		bool far_logged;
 	} follower;
 	struct replica_incoming {
@@ -291,10 +291,10 @@ struct replica_sending {
 };
 
 struct replica_taking {
-	void *snapshot; /* the state machine's handle; NULL: no snapshot is being taken */
+	void *snapshot;	      /* the state machine's handle; NULL: no snapshot is being taken */
 	size_t filled, taken; /* the bytes in replica->slice, and those of them that the storage has taken */
-	uint64_t next_us; /* when the next slice may be produced */
-	bool finishing;	  /* the storage has all bytes, and is making them durable */
+	uint64_t next_us;     /* when the next slice may be produced */
+	bool finishing;	      /* the storage has all bytes, and is making them durable */
 	uint64_t retry_us;
 	bool no_room; /* the last snapshot failed for lack of room, and that was logged */
 	bool wanted;  /* a snapshot is due, whatever the size of the log */
@@ -485,8 +485,8 @@ static inline uint64_t span_us(uint64_t from_us, uint64_t to_us)
 /* A rate limit. Returns true and sets *last_us to now if the interval has passed, or if *last_us is 0. */
 bool replica_is_due(const struct replicator *replica, uint64_t *last_us, uint64_t interval_us);
 /* Records a frame that makes the claim. Returns true once, when such frames have kept arriving for certain_us. */
-bool replica_note_claim(const struct replicator *replica, struct replica_claim *claim, uint64_t from,
-			uint64_t certain_us, uint64_t kept_us);
+bool replica_note_claim(const struct replicator *replica, struct replica_claim *claim, uint64_t from, uint64_t certain_us,
+			uint64_t kept_us);
 bool replica_believes(const struct replicator *replica, const struct replica_claim *claim);
 /* Records a claim that one sender must repeat for half a second. Returns true if it has. */
 bool replica_is_repeated(const struct replicator *replica, struct replica_claim *claim, uint64_t from);
@@ -535,8 +535,8 @@ struct replica_about {
 #define ABOUT_NOTHING ABOUT(0, 0)
 
 /* `level` is a syslog(3) priority, and `name` is from raft.catalog. The embedding program limits the rate of lines that last. */
-void replica_log_event(struct replicator *replica, struct replica_about about, bool lasts, int level, const char *name,
-		       const char *format, ...) __attribute__((format(printf, 6, 7)));
+void replica_log_event(struct replicator *replica, struct replica_about about, bool lasts, int level, const char *name, const char *format,
+		       ...) __attribute__((format(printf, 6, 7)));
 #define replica_log(replica, ...) replica_log_event(replica, ABOUT_NOTHING, false, __VA_ARGS__)
 #define replica_log_about(replica, about, ...) replica_log_event(replica, about, false, __VA_ARGS__)
 #define replica_log_lasting(replica, about, ...) replica_log_event(replica, about, true, __VA_ARGS__)

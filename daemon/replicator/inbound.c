@@ -41,8 +41,7 @@ static enum replica_sender name_by_config(const struct replicator *replica, cons
 	const struct raft_config_member *member = replica_find_member(replica, wire->from);
 
 	if (member == NULL)
-		return raft_config_find(&replica->options.founders, wire->from) != NULL ? SENDER_LISTED
-											: SENDER_STRANGER;
+		return raft_config_find(&replica->options.founders, wire->from) != NULL ? SENDER_LISTED : SENDER_STRANGER;
 	if (member->incarnation == 0)
 		return SENDER_INVITED;
 	return member->incarnation == wire->from_incarnation ? SENDER_MEMBER : SENDER_OTHER_DIRECTORY;
@@ -51,8 +50,7 @@ static enum replica_sender name_by_config(const struct replicator *replica, cons
 static void name_sender(const struct replicator *replica, struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
-	uint64_t generation = raft_identity_generation(wire->identity),
-		 own = raft_identity_generation(replica->identity);
+	uint64_t generation = raft_identity_generation(wire->identity), own = raft_identity_generation(replica->identity);
 
 	frame->sender = frame->by_config = name_by_config(replica, wire);
 	frame->is_inferred = replica->identity == 0 || wire->identity == 0;
@@ -77,12 +75,10 @@ static bool decode(struct replicator *replica, const struct transport_event *arr
 	uint64_t from = about.peer, self = replica->options.raft.id;
 
 	if (r != WIRE_OK)
-		replica_log_lasting(replica, about, 4, "bad-frame", "ignored a frame of %zu bytes: %s", arrived->len,
-				    wire_result_name(r));
+		replica_log_lasting(replica, about, 4, "bad-frame", "ignored a frame of %zu bytes: %s", arrived->len, wire_result_name(r));
 	else if (ret_wire->cluster != replica->options.storage.cluster_id)
-		replica_log_lasting(
-			replica, about, 4, "bad-frame",
-			"ignored member %ju of another cluster: its raft.conf has the address of this member", from);
+		replica_log_lasting(replica, about, 4, "bad-frame",
+				    "ignored member %ju of another cluster: its raft.conf has the address of this member", from);
 	else if (from == self)
 		replica_log_lasting(replica, about, 3, "bad-frame",
 				    "another process runs as member %ju, too: stop one of them. A copied machine "
@@ -111,9 +107,8 @@ static bool is_impossible(const struct replicator *replica, const struct wire_me
 	case WIRE_HELLO:
 		return wire->hello.version_min > RAFT_LEVEL_LIMIT;
 	case WIRE_SNAPSHOT_OFFER:
-		return wire->snapshot_offer.index == 0 || wire->snapshot_offer.index > RAFT_INDEX_MAX ||
-		       wire->snapshot_offer.term == 0 || wire->snapshot_offer.term > wire->term ||
-		       raft_is_far_term(replica->core, wire->term, true);
+		return wire->snapshot_offer.index == 0 || wire->snapshot_offer.index > RAFT_INDEX_MAX || wire->snapshot_offer.term == 0 ||
+		       wire->snapshot_offer.term > wire->term || raft_is_far_term(replica->core, wire->term, true);
 	case WIRE_ENDPOINT:
 		return raft_is_far_term(replica->core, wire->term, true);
 	case WIRE_APPEND:
@@ -139,13 +134,11 @@ static bool is_impossible(const struct replicator *replica, const struct wire_me
 
 static void log_impossible(struct replicator *replica, uint64_t from)
 {
-	replica_log_lasting(replica, ABOUT_PEER(from), 4, "bad-message",
-			    "ignored an impossible message from member %ju", from);
+	replica_log_lasting(replica, ABOUT_PEER(from), 4, "bad-message", "ignored an impossible message from member %ju", from);
 }
 
 /* Handles a message that the core has refused as impossible, or because its term is too far ahead. */
-static void note_refusal(struct replicator *replica, const struct replica_frame *frame,
-			 const struct raft_message *message, int result)
+static void note_refusal(struct replicator *replica, const struct replica_frame *frame, const struct raft_message *message, int result)
 {
 	const struct wire_message *wire = &frame->wire;
 
@@ -296,28 +289,24 @@ static void take_news(struct replicator *replica, const struct transport_event *
 		replica_tell_core(replica, &down);
 		break;
 	case TRANSPORT_PEER_UNKNOWN_HOST:
-		replica_log_lasting(
-			replica, about, 4, "unreachable",
-			"cannot connect to member %ju at %s: its host's name cannot be looked up; trying again", id,
-			peer != NULL ? peer->endpoints[peer->source] : "its endpoint");
+		replica_log_lasting(replica, about, 4, "unreachable",
+				    "cannot connect to member %ju at %s: its host's name cannot be looked up; trying again", id,
+				    peer != NULL ? peer->endpoints[peer->source] : "its endpoint");
 		break;
 	case TRANSPORT_PEER_REFUSED:
-		replica_log_lasting(
-			replica, about, 4, "refused-by-member", "member %ju refuses the connection: %s", id,
-			news->refusal == TRANSPORT_REFUSAL_KEY
-				? "it does not accept this member's key. Run 'raftctl member list' on its host. If "
-				  "this member is not in the list, it was removed: disable its unit. Otherwise make "
-				  "that member accept the key"
-				: "only one of the two ports uses keys, or the two hosts have different cluster keys");
+		replica_log_lasting(replica, about, 4, "refused-by-member", "member %ju refuses the connection: %s", id,
+				    news->refusal == TRANSPORT_REFUSAL_KEY
+					    ? "it does not accept this member's key. Run 'raftctl member list' on its host. If "
+					      "this member is not in the list, it was removed: disable its unit. Otherwise make "
+					      "that member accept the key"
+					    : "only one of the two ports uses keys, or the two hosts have different cluster keys");
 		break;
 	case TRANSPORT_KEY_REMOVED:
-		replica_log(replica, 5, "refused-key",
-			    "closed the connection of a member at %s: its key %s was removed", news->address,
+		replica_log(replica, 5, "refused-key", "closed the connection of a member at %s: its key %s was removed", news->address,
 			    news->text);
 		break;
 	case TRANSPORT_STRANGER_CLOSED:
-		replica_log(replica, 4, "refused-handshake", "closed a connection from %s in its handshake: %s",
-			    news->address, news->text);
+		replica_log(replica, 4, "refused-handshake", "closed a connection from %s in its handshake: %s", news->address, news->text);
 		break;
 	case TRANSPORT_OVERFULL: /* only at the port for clients */
 		break;

@@ -38,8 +38,7 @@ void replicator_advise_timeouts(uint64_t round_trip_us, char ret_text[REPLICATOR
 }
 
 /* An election takes several round trips. If one takes most of the timeout, no new leader may ever be elected. */
-static void report_distance(struct replicator *replica, const struct raft_progress *progress,
-			    struct replica_follower *follower)
+static void report_distance(struct replicator *replica, const struct raft_progress *progress, struct replica_follower *follower)
 {
 	uint64_t timeout_us = replica->options.raft.election_timeout_min_us;
 	char advice[REPLICATOR_ADVICE_MAX];
@@ -58,14 +57,12 @@ static void report_distance(struct replicator *replica, const struct raft_progre
 
 /* Followers that are silent or behind. README.md has the rules ------------------------------------------ */
 
-static bool lacks_due_entry(const struct replicator *replica, const struct raft_progress *progress,
-			    const struct replica_follower *follower)
+static bool lacks_due_entry(const struct replicator *replica, const struct raft_progress *progress, const struct replica_follower *follower)
 {
 	return follower->due_term == replica_term(replica) && progress->match < follower->due_index;
 }
 
-struct replicator_follower replica_see_follower(const struct replicator *replica, const struct raft_progress *progress,
-						uint64_t now_us)
+struct replicator_follower replica_see_follower(const struct replicator *replica, const struct raft_progress *progress, uint64_t now_us)
 {
 	const struct replica_peer *peer = replica_find_peer(replica, progress->id);
 	struct replicator_follower seen = {.silence_us = span_us(progress->last_ack_us, now_us)};
@@ -88,16 +85,15 @@ static const char *describe_margin(const struct replicator *replica, const struc
 	unsigned current = status->self_voter;
 	for (unsigned k = 0; k < status->n_peers; k++)
 		current += status->peers[k].voter &&
-			   replica_see_follower(replica, &status->peers[k], replica->now_us).state ==
-				   REPLICATOR_FOLLOWER_CURRENT;
+			   replica_see_follower(replica, &status->peers[k], replica->now_us).state == REPLICATOR_FOLLOWER_CURRENT;
 	if (current == status->n_voters)
 		return "All voters are up to date";
 	return current > status->n_voters / 2 + 1 ? "The cluster can bear the loss of another voter"
 						  : "The loss of another voter stops the cluster";
 }
 
-static void report_follower(struct replicator *replica, const struct raft_status *status,
-			    const struct raft_progress *progress, struct replica_follower *follower)
+static void report_follower(struct replicator *replica, const struct raft_status *status, const struct raft_progress *progress,
+			    struct replica_follower *follower)
 {
 	const struct replica_about about = {.peer = progress->id};
 	struct replicator_follower seen = replica_see_follower(replica, progress, replica->now_us);
@@ -107,17 +103,16 @@ static void report_follower(struct replicator *replica, const struct raft_status
 	bool is_new = progress->role != RAFT_MEMBER_VOTER && !is_silent;
 	if (missing_us > LASTING_US && !is_new && follower->warned_term != status->hard_state.term) {
 		follower->warned_term = status->hard_state.term;
-		replica_log_about(replica, about, 4, "follower-missing", "member %ju has %s for %ju s%s. %s",
-				  progress->id, is_silent ? "not answered the leader" : "lacked committed entries",
-				  missing_us / 1000000u,
+		replica_log_about(replica, about, 4, "follower-missing", "member %ju has %s for %ju s%s. %s", progress->id,
+				  is_silent ? "not answered the leader" : "lacked committed entries", missing_us / 1000000u,
 				  is_silent ? "" : ": its disk is slow or full, or large packets get lost (MTU)",
 				  describe_margin(replica, status));
 	}
-	if (follower->warned_term != 0 && seen.state == REPLICATOR_FOLLOWER_CURRENT &&
-	    !lacks_due_entry(replica, progress, follower) && progress->match > 0) {
+	if (follower->warned_term != 0 && seen.state == REPLICATOR_FOLLOWER_CURRENT && !lacks_due_entry(replica, progress, follower) &&
+	    progress->match > 0) {
 		follower->warned_term = 0;
-		replica_log_about(replica, about, 4, "follower-back", "member %ju answers and is up to date again. %s",
-				  progress->id, describe_margin(replica, status));
+		replica_log_about(replica, about, 4, "follower-back", "member %ju answers and is up to date again. %s", progress->id,
+				  describe_margin(replica, status));
 	}
 }
 
@@ -131,12 +126,10 @@ static void look_at_followers(struct replicator *replica)
 			continue;
 		if (peer->follower.warned_term != 0)
 			replica_log_about(replica, ABOUT_PEER(peer->id), 4, "follower-back",
-					  "member %ju, which was missing, was removed. %s", peer->id,
-					  describe_margin(replica, &status));
+					  "member %ju, which was missing, was removed. %s", peer->id, describe_margin(replica, &status));
 		peer->follower = (struct replica_follower){0};
 	}
-	for (const struct raft_progress *progress = status.peers; progress < status.peers + status.n_peers;
-	     progress++) {
+	for (const struct raft_progress *progress = status.peers; progress < status.peers + status.n_peers; progress++) {
 		struct replica_peer *peer = replica_find_peer(replica, progress->id);
 		if (peer == NULL)
 			continue;
@@ -188,8 +181,7 @@ static bool are_both_in_use(const struct replica_incoming *a, const struct repli
 	return a != b && seen_us >= max_u64(a->since_us, b->since_us) + OVERLAP_US && now_us < seen_us + CLOSED_US;
 }
 
-void replica_note_connection(struct replicator *replica, struct replica_peer *peer,
-			     const struct transport_event *arrived)
+void replica_note_connection(struct replicator *replica, struct replica_peer *peer, const struct transport_event *arrived)
 {
 	struct replica_warnings *warnings = &replica->warnings;
 
@@ -231,14 +223,13 @@ static void report_own_difference(struct replicator *replica, const struct raft_
 	const struct raft_config_member *listed = replica_find_listed(replica, member);
 	if (listed == NULL)
 		return;
-	replica_log(
-		replica, 4, "configuration-differs",
-		"this member listens at %s and %s, as its configuration file says, but the cluster looks for it at %s "
-		"and %s. To take the addresses of the cluster, run 'raftctl init --from-cluster' and restart the "
-		"member. Only if the file is right, and no other process runs as member %ju: raftctl member move %ju "
-		"%s %s",
-		listed->peer_endpoint, listed->client_endpoint, member->peer_endpoint, member->client_endpoint,
-		member->id, member->id, listed->peer_endpoint, listed->client_endpoint);
+	replica_log(replica, 4, "configuration-differs",
+		    "this member listens at %s and %s, as its configuration file says, but the cluster looks for it at %s "
+		    "and %s. To take the addresses of the cluster, run 'raftctl init --from-cluster' and restart the "
+		    "member. Only if the file is right, and no other process runs as member %ju: raftctl member move %ju "
+		    "%s %s",
+		    listed->peer_endpoint, listed->client_endpoint, member->peer_endpoint, member->client_endpoint, member->id, member->id,
+		    listed->peer_endpoint, listed->client_endpoint);
 }
 
 static void report_difference(struct replicator *replica, const struct raft_config *config)
@@ -253,8 +244,7 @@ static void report_difference(struct replicator *replica, const struct raft_conf
 			replica_log(replica, 5, "configuration-differs",
 				    "the cluster has member %ju at %s, the configuration file has it at %s: the "
 				    "cluster decides",
-				    member->id, member->peer_endpoint,
-				    other != NULL ? other->peer_endpoint : "no address");
+				    member->id, member->peer_endpoint, other != NULL ? other->peer_endpoint : "no address");
 	}
 	for (unsigned k = 0; k < file->n_members; k++)
 		if (raft_config_find(config, file->members[k].id) == NULL)
@@ -276,8 +266,7 @@ void replica_tend_warnings(struct replicator *replica)
 		warnings->config_index = replica->status.config_index;
 		warnings->config_since_us = replica->now_us;
 	}
-	if (!warnings->file_compared && warnings->config_index != 0 &&
-	    replica->now_us >= warnings->config_since_us + DIFFERENCE_US) {
+	if (!warnings->file_compared && warnings->config_index != 0 && replica->now_us >= warnings->config_since_us + DIFFERENCE_US) {
 		warnings->file_compared = true;
 		report_difference(replica, replica_config(replica));
 	}

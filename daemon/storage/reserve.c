@@ -50,8 +50,7 @@ bool reserve_tend(struct storage *storage)
 			return true;
 	if (storage->now_us < storage->retry_full_us)
 		return storage->short_of_room;
-	struct storage_background background = {.kind = BACKGROUND_RESERVE,
-						.spare = lowest(~storage->reserves & ALL_RESERVES)};
+	struct storage_background background = {.kind = BACKGROUND_RESERVE, .spare = lowest(~storage->reserves & ALL_RESERVES)};
 	/* Each reserve file is large enough for the largest log record. */
 	uint64_t size = storage_record_max(storage) / FORMAT_PAGE * FORMAT_PAGE;
 	struct disk_job job = {.type = DISK_JOB_PREPARE, .size = size};

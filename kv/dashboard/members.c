@@ -65,8 +65,7 @@ uint64_t page_failed_checks(const struct page_member *member)
 uint64_t page_unknown_checks(const struct page_member *member)
 {
 	bool is_heard_known = member->replication != NULL || member->status.role == RAFT_LEADER;
-	return kv_status_unknown_checks(&member->status) & ~page_failed_checks(member) &
-	       ~(is_heard_known ? (uint64_t)KV_CHECK_HEARD : 0);
+	return kv_status_unknown_checks(&member->status) & ~page_failed_checks(member) & ~(is_heard_known ? (uint64_t)KV_CHECK_HEARD : 0);
 }
 
 enum page_verdict page_judge(const struct page_member *member, uint64_t checks)

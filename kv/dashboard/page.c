@@ -71,8 +71,7 @@ static void write_unreachable(struct json *json, const struct page_member *membe
 	struct problem problem = {"unreachable", "no answer", advice};
 	(void)snprintf(advice, sizeof advice,
 		       "Start it again. With \"make run\", press Ctrl-C there and run that again. On an installed "
-		       "host, run \"systemctl start raft@%" PRIu64
-		       "\". If it runs, check the network between the hosts.",
+		       "host, run \"systemctl start raft@%" PRIu64 "\". If it runs, check the network between the hosts.",
 		       member->id);
 	write_problem(json, member, &problem);
 }
@@ -92,8 +91,7 @@ static void write_problems(struct json *json, const struct page_state *state)
 		for (; alarms != 0; alarms &= alarms - 1)
 			write_alarm(json, member, alarms & -alarms);
 		for (; failed != 0; failed &= failed - 1)
-			write_problem(json, member,
-				      &(const struct problem){"not_ready", kv_check_text(failed & -failed, true), ""});
+			write_problem(json, member, &(const struct problem){"not_ready", kv_check_text(failed & -failed, true), ""});
 	}
 	json_end_array(json);
 }

@@ -295,8 +295,7 @@ static bool walk(struct kv_story *story, uint64_t member, const uint8_t *data, s
 	return at == size;
 }
 
-bool kv_story_merge(struct kv_story *story, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms,
-		    uint64_t *ret_newest)
+bool kv_story_merge(struct kv_story *story, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms, uint64_t *ret_newest)
 {
 	if (size < HEADER_SIZE || !all_zero(data + 12, 4) || !walk(NULL, member, data, size, now_ms))
 		return false;

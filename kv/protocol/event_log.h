@@ -49,12 +49,10 @@ void kv_story_note_line(struct kv_story *story, const char *name, const char *te
 void kv_story_request_encode(uint8_t *body, uint64_t after);
 bool kv_story_request_decode(const uint8_t *body, size_t size, uint64_t *ret_after);
 size_t kv_story_size(const struct kv_story *story, uint64_t after);
-void kv_story_encode(uint8_t *data, const struct kv_story *story, uint64_t after,
-		     uint64_t now_ms); /* Writes kv_story_size() bytes. */
+void kv_story_encode(uint8_t *data, const struct kv_story *story, uint64_t after, uint64_t now_ms); /* Writes kv_story_size() bytes. */
 
 /* Merges a member's reply into `story`. *ret_newest is the event number to send in the next request. Returns false and adds nothing if
  * the reply is malformed. */
-bool kv_story_merge(struct kv_story *story, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms,
-		    uint64_t *ret_newest);
+bool kv_story_merge(struct kv_story *story, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms, uint64_t *ret_newest);
 
 #endif

@@ -65,8 +65,8 @@ uint64_t kv_version_number(const char *text)
 
 const char *kv_check_text(uint64_t check, bool failed)
 {
-#define CHECK_TEXT(name, succeeds, fails)                                                                              \
-	case KV_CHECK_##name:                                                                                          \
+#define CHECK_TEXT(name, succeeds, fails)                                                                                                  \
+	case KV_CHECK_##name:                                                                                                              \
 		return failed ? fails : succeeds;
 	switch ((enum kv_check)check) {
 		KV_CHECKS(CHECK_TEXT)
@@ -94,8 +94,8 @@ uint64_t kv_status_unknown_checks(const struct kv_member_status *status)
 
 const char *kv_alarm_name(uint64_t alarm)
 {
-#define ALARM_NAME(name, word, text)                                                                                   \
-	case KV_ALARM_##name:                                                                                          \
+#define ALARM_NAME(name, word, text)                                                                                                       \
+	case KV_ALARM_##name:                                                                                                              \
 		return word;
 	switch ((enum kv_alarm)alarm) {
 		KV_ALARMS(ALARM_NAME)
@@ -105,8 +105,8 @@ const char *kv_alarm_name(uint64_t alarm)
 
 const char *kv_alarm_text(uint64_t alarm)
 {
-#define ALARM_TEXT(name, word, text)                                                                                   \
-	case KV_ALARM_##name:                                                                                          \
+#define ALARM_TEXT(name, word, text)                                                                                                       \
+	case KV_ALARM_##name:                                                                                                              \
 		return text;
 	switch ((enum kv_alarm)alarm) {
 		KV_ALARMS(ALARM_TEXT)

@@ -45,36 +45,32 @@ uint64_t kv_version_number(const char *text);
 
 /* The health checks, each with its texts for success and failure. Add new checks at the end, because a row's position is its bit in
  * kv_member_status.failed_checks. */
-#define KV_CHECKS(CHECK)                                                                                               \
-	CHECK(DISK, "disk: answers", "disk: a write has not returned for seconds")                                     \
-	CHECK(RECOVERED, "state: complete", "state: a snapshot is being loaded")                                       \
-	CHECK(MEMBER, "cluster: joined", "cluster: none yet")                                                          \
-	CHECK(LEADER, "leader: known", "leader: none is known")                                                        \
-	CHECK(APPLIED, "applied: up to date", "applied: too far behind the committed entries")                         \
-	CHECK(FOUNDING, "founding: the same as that of all members",                                                   \
-	      "founding: another cluster has the same name; the journal says what to do")                              \
-	CHECK(ROOM, "disk space: enough for the log", "disk space: none, this member takes no new entries")            \
+#define KV_CHECKS(CHECK)                                                                                                                   \
+	CHECK(DISK, "disk: answers", "disk: a write has not returned for seconds")                                                         \
+	CHECK(RECOVERED, "state: complete", "state: a snapshot is being loaded")                                                           \
+	CHECK(MEMBER, "cluster: joined", "cluster: none yet")                                                                              \
+	CHECK(LEADER, "leader: known", "leader: none is known")                                                                            \
+	CHECK(APPLIED, "applied: up to date", "applied: too far behind the committed entries")                                             \
+	CHECK(FOUNDING, "founding: the same as that of all members",                                                                       \
+	      "founding: another cluster has the same name; the journal says what to do")                                                  \
+	CHECK(ROOM, "disk space: enough for the log", "disk space: none, this member takes no new entries")                                \
 	CHECK(HEARD, "replication: the leader gets its answers", "replication: its answers do not reach the leader")
 
 /* The alarms that need an operator's action, each with a name for programs and a text for people. Add new alarms at the end, because a
  * row's position is its bit in kv_member_status.alarms. */
-#define KV_ALARMS(ALARM)                                                                                               \
-	ALARM(DISK_FULL, "disk_full",                                                                                  \
-	      "the disk has no room: this member takes no new entries, and does not stay leader")                      \
-	ALARM(DISK_STALLED, "disk_stalled", "the disk has not finished a write for longer than an election timeout")   \
-	ALARM(STORE_NEARLY_FULL, "store_nearly_full", "the store has used 90 % of store_max: delete keys or raise it") \
-	ALARM(STORE_FULL, "store_full", "the store has reached store_max: writes that add to it are refused")          \
-	ALARM(DUPLICATE_MEMBER, "duplicate_member",                                                                    \
-	      "two processes run as one member: stop the copy; the journal says where")                                \
-	ALARM(OPEN_TO_NETWORK, "open_to_network",                                                                      \
-	      "other hosts can read and write everything without a key; raft-kv(7), \"Access keys\", has the steps")   \
-	ALARM(SNAPSHOT_NO_ROOM, "snapshot_no_room",                                                                    \
-	      "the disk has no room for a snapshot: the log grows until it is full; free some space")                  \
-	ALARM(CLUSTER_TIME, "cluster_time",                                                                            \
-	      "the cluster's time differs from the hosts' clocks; 'raftctl time' says what to do")                     \
-	ALARM(HOST_CLOCK, "host_clock", "the clock of this host is wrong: set it; 'raftctl time' shows by how much") \
-	ALARM(NEXT_START, "next_start",                                                                                \
-	      "with its raft.conf and keys this member could not start again; its journal says why")
+#define KV_ALARMS(ALARM)                                                                                                                   \
+	ALARM(DISK_FULL, "disk_full", "the disk has no room: this member takes no new entries, and does not stay leader")                  \
+	ALARM(DISK_STALLED, "disk_stalled", "the disk has not finished a write for longer than an election timeout")                       \
+	ALARM(STORE_NEARLY_FULL, "store_nearly_full", "the store has used 90 % of store_max: delete keys or raise it")                     \
+	ALARM(STORE_FULL, "store_full", "the store has reached store_max: writes that add to it are refused")                              \
+	ALARM(DUPLICATE_MEMBER, "duplicate_member", "two processes run as one member: stop the copy; the journal says where")              \
+	ALARM(OPEN_TO_NETWORK, "open_to_network",                                                                                          \
+	      "other hosts can read and write everything without a key; raft-kv(7), \"Access keys\", has the steps")                       \
+	ALARM(SNAPSHOT_NO_ROOM, "snapshot_no_room",                                                                                        \
+	      "the disk has no room for a snapshot: the log grows until it is full; free some space")                                      \
+	ALARM(CLUSTER_TIME, "cluster_time", "the cluster's time differs from the hosts' clocks; 'raftctl time' says what to do")           \
+	ALARM(HOST_CLOCK, "host_clock", "the clock of this host is wrong: set it; 'raftctl time' shows by how much")                       \
+	ALARM(NEXT_START, "next_start", "with its raft.conf and keys this member could not start again; its journal says why")
 
 #define KV_CHECK_POSITION(name, succeeds, fails) KV_CHECK_POSITION_##name,
 #define KV_CHECK_BIT(name, succeeds, fails) KV_CHECK_##name = 1 << KV_CHECK_POSITION_##name,

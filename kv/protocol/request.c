@@ -42,8 +42,7 @@ static void encode_flagged(uint8_t *body, uint8_t flags, const uint8_t *bytes, s
 	put_bytes(body + GET_OFFSET_KEY, bytes, size);
 }
 
-static bool decode_flagged(const uint8_t *body, size_t size, uint8_t *ret_flags, const uint8_t **ret_bytes,
-			   size_t *ret_size)
+static bool decode_flagged(const uint8_t *body, size_t size, uint8_t *ret_flags, const uint8_t **ret_bytes, size_t *ret_size)
 {
 	if (size < GET_OFFSET_KEY || (body[GET_OFFSET_FLAGS] & ~(KV_GET_STALE | KV_GET_ORDERED)) != 0)
 		return false;
@@ -63,8 +62,7 @@ void kv_get_encode(uint8_t *body, uint8_t flags, const uint8_t *key, size_t key_
 
 bool kv_get_decode(const uint8_t *body, size_t size, uint8_t *ret_flags, const uint8_t **ret_key, size_t *ret_key_size)
 {
-	return size <= KV_GET_BODY_SIZE(KV_KEY_SIZE_MAX) &&
-	       decode_flagged(body, size, ret_flags, ret_key, ret_key_size);
+	return size <= KV_GET_BODY_SIZE(KV_KEY_SIZE_MAX) && decode_flagged(body, size, ret_flags, ret_key, ret_key_size);
 }
 
 void kv_read_encode(uint8_t *body, uint8_t flags, const uint8_t *steps, size_t steps_size)
@@ -73,11 +71,9 @@ void kv_read_encode(uint8_t *body, uint8_t flags, const uint8_t *steps, size_t s
 	encode_flagged(body, flags, steps, steps_size);
 }
 
-bool kv_read_decode(const uint8_t *body, size_t size, uint8_t *ret_flags, const uint8_t **ret_steps,
-		    size_t *ret_steps_size)
+bool kv_read_decode(const uint8_t *body, size_t size, uint8_t *ret_flags, const uint8_t **ret_steps, size_t *ret_steps_size)
 {
-	return size <= KV_READ_BODY_SIZE(KV_STEPS_SIZE_MAX) &&
-	       decode_flagged(body, size, ret_flags, ret_steps, ret_steps_size);
+	return size <= KV_READ_BODY_SIZE(KV_STEPS_SIZE_MAX) && decode_flagged(body, size, ret_flags, ret_steps, ret_steps_size);
 }
 
 void kv_dump_encode(uint8_t *body, const struct kv_dump_request *request)

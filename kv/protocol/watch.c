@@ -112,8 +112,8 @@ bool kv_watch_waits(const uint8_t *body, size_t size)
 
 /* Writing a page --------------------------------------------------------------------------------------- */
 
-bool kv_watch_page_begin(struct kv_watch_writer *writer, const struct kv_watch *watch, const struct kv_store *store,
-			 uint64_t log_begin, uint64_t applied, uint8_t *data)
+bool kv_watch_page_begin(struct kv_watch_writer *writer, const struct kv_watch *watch, const struct kv_store *store, uint64_t log_begin,
+			 uint64_t applied, uint8_t *data)
 {
 	uint64_t notes_begin = kv_changes_begin(store);
 	struct kv_watch_position *position = &writer->page.position;
@@ -206,8 +206,7 @@ bool kv_watch_page_add(struct kv_watch_writer *writer, const uint8_t *command, s
 	struct kv_watch_position *position = &writer->page.position;
 
 	writer->passed = 0;
-	if (command != NULL &&
-	    !kv_changes_visit(&writer->reader, position->after + 1, command, size, add_event, writer)) {
+	if (command != NULL && !kv_changes_visit(&writer->reader, position->after + 1, command, size, add_event, writer)) {
 		position->skip = writer->passed;
 		return false;
 	}

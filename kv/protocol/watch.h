@@ -70,12 +70,11 @@ struct kv_watch_page {
 #define KV_WATCH_PAGE_SIZE_MAX (256u * 1024u)
 #define KV_WATCH_PAGE_HEADER_SIZE 32u
 #define KV_WATCH_EVENT_HEADER_SIZE 16u
-#define KV_WATCH_DATA_SIZE_MAX                                                                                         \
-	(KV_WATCH_PAGE_HEADER_SIZE + KV_WATCH_EVENT_HEADER_SIZE + KV_KEY_SIZE_MAX + KV_VALUE_SIZE_MAX)
+#define KV_WATCH_DATA_SIZE_MAX (KV_WATCH_PAGE_HEADER_SIZE + KV_WATCH_EVENT_HEADER_SIZE + KV_KEY_SIZE_MAX + KV_VALUE_SIZE_MAX)
 
 /* Decodes a page of watch events, and validates all its events. */
 bool kv_watch_page_decode(const uint8_t *data, size_t size, struct kv_watch_page *ret_page);
-bool kv_watch_event_decode(struct kv_watch_page *page, struct kv_event *ret_event);	     /* Returns false after the last event. */
+bool kv_watch_event_decode(struct kv_watch_page *page, struct kv_event *ret_event); /* Returns false after the last event. */
 
 /* To write a page, call kv_watch_page_begin, then kv_watch_page_add for each entry from position.after + 1 on, then kv_watch_page_end. */
 struct kv_watch_writer {
@@ -89,8 +88,8 @@ struct kv_watch_writer {
 };
 /* Starts a page. The log holds the entries after log_begin, and is applied up to `applied`. Returns false if there is nothing to add,
  * because no entries follow the client's position or they are no longer available. */
-bool kv_watch_page_begin(struct kv_watch_writer *writer, const struct kv_watch *watch, const struct kv_store *store,
-			 uint64_t log_begin, uint64_t applied, uint8_t *data);
+bool kv_watch_page_begin(struct kv_watch_writer *writer, const struct kv_watch *watch, const struct kv_store *store, uint64_t log_begin,
+			 uint64_t applied, uint8_t *data);
 /* Adds the events of the next applied entry. `command` is NULL if the entry is not a command. Returns false if the page is full. */
 bool kv_watch_page_add(struct kv_watch_writer *writer, const uint8_t *command, size_t size);
 /* Returns the size of the page. */

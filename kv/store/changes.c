@@ -312,8 +312,8 @@ static bool find_note(struct kv_changes_reader *reader, uint64_t index, struct n
 }
 
 /* Decodes the event at `at`, and returns a pointer to the next event. */
-static const uint8_t *decode_event(const struct kv_changes_reader *reader, const uint8_t *at,
-				   const struct kv_command *command, struct kv_event *event)
+static const uint8_t *decode_event(const struct kv_changes_reader *reader, const uint8_t *at, const struct kv_command *command,
+				   struct kv_event *event)
 {
 	struct noted_event noted;
 
@@ -339,8 +339,8 @@ static const uint8_t *decode_event(const struct kv_changes_reader *reader, const
 
 /* Reports the change made by a successful put, cas or delete command. The change history stores nothing for such a log entry, because
  * the command itself describes the change. */
-static bool tell_command(uint64_t index, const struct kv_command *command,
-			 bool (*visit)(void *arg, const struct kv_event *event), void *arg)
+static bool tell_command(uint64_t index, const struct kv_command *command, bool (*visit)(void *arg, const struct kv_event *event),
+			 void *arg)
 {
 	bool deletes = command->operation == KV_DELETE;
 	struct kv_event event = {

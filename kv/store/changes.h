@@ -32,10 +32,10 @@ enum kv_event_kind {
 };
 
 struct kv_event {
-	uint64_t index; /* log index of the entry that made the change; for a put, also the key's new revision */
-	uint8_t kind;	/* enum kv_event_kind */
-	uint8_t cause;	/* the enum kv_step_operation that made the change; 0 outside a transaction */
-	bool timed;	/* the event is a put that also set a deadline */
+	uint64_t index;	    /* log index of the entry that made the change; for a put, also the key's new revision */
+	uint8_t kind;	    /* enum kv_event_kind */
+	uint8_t cause;	    /* the enum kv_step_operation that made the change; 0 outside a transaction */
+	bool timed;	    /* the event is a put that also set a deadline */
 	bool value_is_lost; /* the put's value has been dropped from the history */
 	uint16_t key_size;
 	uint32_t value_size; /* only PUT and MESSAGE have a value */

@@ -152,8 +152,7 @@ uint64_t kv_deadlines_next(const struct kv_deadlines *deadlines, unsigned skip)
 	return kv_shift_add(deadlines->shift, deadline_of(kv_path_record(&path)));
 }
 
-unsigned kv_deadlines_list(const struct kv_deadlines *deadlines, uint64_t from, uint64_t time,
-			   struct kv_due_key ret_keys[KV_DUE_KEYS_MAX])
+unsigned kv_deadlines_list(const struct kv_deadlines *deadlines, uint64_t from, uint64_t time, struct kv_due_key ret_keys[KV_DUE_KEYS_MAX])
 {
 	uint64_t big_endian = htobe64(from);
 	struct kv_path path;

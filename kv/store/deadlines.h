@@ -43,8 +43,7 @@ struct kv_due {
 	uint64_t deadline;
 	const struct kv_record *record;
 };
-bool kv_deadlines_build(struct kv_deadlines *deadlines, struct kv_due *due, size_t n)
-	__attribute__((warn_unused_result));
+bool kv_deadlines_build(struct kv_deadlines *deadlines, struct kv_due *due, size_t n) __attribute__((warn_unused_result));
 /* Returns the earliest deadline after skipping the first `skip` keys, or UINT64_MAX if no key remains. */
 uint64_t kv_deadlines_next(const struct kv_deadlines *deadlines, unsigned skip);
 #define KV_DUE_KEYS_MAX KV_EXPECTED_MAX
@@ -53,8 +52,7 @@ struct kv_due_key {
 	uint8_t bytes[KV_KEY_SIZE_MAX];
 };
 /* Copies the first keys whose deadline is at most `time`, and returns their count. It starts at the stored deadline `from`. */
-unsigned kv_deadlines_list(const struct kv_deadlines *deadlines, uint64_t from, uint64_t time,
-			   struct kv_due_key ret_keys[KV_DUE_KEYS_MAX]);
+unsigned kv_deadlines_list(const struct kv_deadlines *deadlines, uint64_t from, uint64_t time, struct kv_due_key ret_keys[KV_DUE_KEYS_MAX]);
 bool kv_deadlines_has(const struct kv_deadlines *deadlines, uint64_t deadline, const uint8_t *key, size_t key_size);
 void kv_deadlines_fini(struct kv_deadlines *deadlines);
 

@@ -24,8 +24,7 @@ static void remove_at(struct kv_kept_results *kept, struct kv_path *path)
 
 bool kv_kept_results_fit(uint64_t count, uint64_t bytes)
 {
-	return bytes <= KV_KEPT_RESULTS_SIZE_MAX &&
-	       count <= (KV_KEPT_RESULTS_SIZE_MAX - bytes) / KV_KEPT_RESULTS_OVERHEAD;
+	return bytes <= KV_KEPT_RESULTS_SIZE_MAX && count <= (KV_KEPT_RESULTS_SIZE_MAX - bytes) / KV_KEPT_RESULTS_OVERHEAD;
 }
 
 void kv_kept_results_add(struct kv_kept_results *kept, uint64_t index, const uint8_t *results, uint32_t size)
@@ -48,8 +47,7 @@ void kv_kept_results_add(struct kv_kept_results *kept, uint64_t index, const uin
 	kept->bytes += size;
 }
 
-bool kv_kept_results_find(const struct kv_kept_results *kept, uint64_t index, const uint8_t **ret_results,
-			  uint32_t *ret_size)
+bool kv_kept_results_find(const struct kv_kept_results *kept, uint64_t index, const uint8_t **ret_results, uint32_t *ret_size)
 {
 	uint8_t key[KV_KEPT_RESULTS_KEY_SIZE];
 	const struct kv_record *record;

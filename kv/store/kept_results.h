@@ -22,8 +22,7 @@ struct kv_kept_results {
 /* Stores a transaction's results, and evicts the oldest results if needed. `index` must be greater than all earlier indexes. */
 void kv_kept_results_add(struct kv_kept_results *kept, uint64_t index, const uint8_t *results, uint32_t size);
 /* Returns false if no results are stored for `index`. The returned pointer is valid until the next add or remove. */
-bool kv_kept_results_find(const struct kv_kept_results *kept, uint64_t index, const uint8_t **ret_results,
-			  uint32_t *ret_size);
+bool kv_kept_results_find(const struct kv_kept_results *kept, uint64_t index, const uint8_t **ret_results, uint32_t *ret_size);
 void kv_kept_results_remove(struct kv_kept_results *kept, uint64_t index); /* Does nothing if no results are stored for `index`. */
 /* Returns true if `count` results with a total size of `bytes` stay within KV_KEPT_RESULTS_SIZE_MAX. */
 bool kv_kept_results_fit(uint64_t count, uint64_t bytes);

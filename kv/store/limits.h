@@ -7,16 +7,15 @@
 
 #include <stdint.h>
 
-#define KV_KEY_SIZE_MAX 1024u		  /* The limit is small because a key is only a name. Longer data belongs in the value. */
+#define KV_KEY_SIZE_MAX 1024u /* The limit is small because a key is only a name. Longer data belongs in the value. */
 /* With this limit, a log entry with one value fits easily into one disk write and one network frame. */
 #define KV_VALUE_SIZE_MAX (1024u * 1024u)
-#define KV_SESSIONS_MAX 4096u		  /* one session per bridge; at the limit, the least recently used session expires */
-#define KV_SESSION_WINDOW 65536u	  /* maximum number of unacknowledged replies kept per session */
+#define KV_SESSIONS_MAX 4096u	 /* one session per bridge; at the limit, the least recently used session expires */
+#define KV_SESSION_WINDOW 65536u /* maximum number of unacknowledged replies kept per session */
 
 /* Maximum number of steps in a transaction. The whole transaction must also fit into one log entry. */
 #define KV_STEPS_MAX 4096u
-#define KV_RETURNED_SIZE_MAX                                                                                           \
-	(1024u * 1024u + 4096u) /* total bytes of values that one transaction may return */
+#define KV_RETURNED_SIZE_MAX (1024u * 1024u + 4096u) /* total bytes of values that one transaction may return */
 /* Total bytes of values that one transaction may read, write or remove. Without this limit, a short transaction could copy gigabytes and
  * stall all members. */
 #define KV_TOUCHED_SIZE_MAX (64u * 1024u * 1024u)
@@ -27,7 +26,7 @@
 /* Memory limit, shared by all sessions, for the results kept to answer retried transactions. */
 #define KV_KEPT_RESULTS_SIZE_MAX (64u * 1024u * 1024u)
 
-#define KV_LEASES_MAX 4096u	 /* equal to KV_SESSIONS_MAX, because each bridge has one lease and one session */
+#define KV_LEASES_MAX 4096u /* equal to KV_SESSIONS_MAX, because each bridge has one lease and one session */
 /* A lease lasts at most an hour, because a client that is silent for so long can safely be considered dead. */
 #define KV_LEASE_MAX_MS 3600000u
 #define KV_LEASE_TIME_MAX (UINT64_C(1) << 62)

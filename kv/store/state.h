@@ -43,9 +43,9 @@ struct kv_snapshot {
 	uint64_t applied;
 	uint64_t hash; /* hash of the whole state, including sessions and leases */
 	uint64_t keys;
-	uint64_t record_bytes;		/* total serialized size of all records */
-	uint64_t kept_replies;		/* number of replies that all sessions keep for retries */
-	uint64_t deadlines;		/* number of keys with a deadline */
+	uint64_t record_bytes; /* total serialized size of all records */
+	uint64_t kept_replies; /* number of replies that all sessions keep for retries */
+	uint64_t deadlines;    /* number of keys with a deadline */
 	struct kv_shift shift;
 	struct kv_leases leases;	/* a copy of the lease table, without the index of keys by lease */
 	bool has_nonces;		/* at least one session has a nonce */
@@ -79,13 +79,11 @@ static inline void kv_store_count_effort(struct kv_store *store, uint64_t bytes)
 #define KV_EFFORT_KEY_WEIGHT 8u
 
 /* These functions write or remove the key at `path`, which must come from a seek with no later change to the tree. */
-void kv_store_write(struct kv_store *store, struct kv_path *path, const uint8_t *key, size_t key_size,
-		    const struct kv_content *content);
+void kv_store_write(struct kv_store *store, struct kv_path *path, const uint8_t *key, size_t key_size, const struct kv_content *content);
 void kv_store_remove(struct kv_store *store, struct kv_path *path);
 
 /* Runs a transaction whose steps have already been validated. */
-struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64_t time_ms, const uint8_t *steps,
-				  size_t size);
+struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64_t time_ms, const uint8_t *steps, size_t size);
 /* Executes a KV_EXPIRE command. */
 void kv_store_expire(struct kv_store *store, uint64_t index, uint64_t time_ms);
 

@@ -98,8 +98,7 @@ static void discount(struct kv_store *store, const struct kv_record *record)
 		forget_times(store, record);
 }
 
-void kv_store_write(struct kv_store *store, struct kv_path *path, const uint8_t *key, size_t key_size,
-		    const struct kv_content *content)
+void kv_store_write(struct kv_store *store, struct kv_path *path, const uint8_t *key, size_t key_size, const struct kv_content *content)
 {
 	struct kv_content shifted;
 
@@ -140,9 +139,8 @@ static struct kv_reply apply_put(struct kv_store *store, uint64_t index, const s
 			return (struct kv_reply){.status = KV_CAS_MISMATCH, .revision = current};
 		}
 	}
-	kv_store_write(
-		store, &path, command->key, command->key_size,
-		&(struct kv_content){.value = command->value, .value_size = command->value_size, .revision = index});
+	kv_store_write(store, &path, command->key, command->key_size,
+		       &(struct kv_content){.value = command->value, .value_size = command->value_size, .revision = index});
 	return (struct kv_reply){.status = KV_OK, .revision = index};
 }
 
@@ -159,8 +157,7 @@ static struct kv_reply apply_delete(struct kv_store *store, uint64_t index, cons
 	return (struct kv_reply){.status = KV_OK, .revision = index};
 }
 
-static struct kv_reply apply_lease(struct kv_store *store, uint64_t index, uint64_t time_ms,
-				   const struct kv_command *command)
+static struct kv_reply apply_lease(struct kv_store *store, uint64_t index, uint64_t time_ms, const struct kv_command *command)
 {
 	uint64_t lasts_ms = kv_command_lease_ms(command), id = command->expected != 0 ? command->expected : index;
 	bool done = command->expected != 0 ? kv_leases_renew(&store->leases, id, lasts_ms)
@@ -169,8 +166,7 @@ static struct kv_reply apply_lease(struct kv_store *store, uint64_t index, uint6
 	return done ? (struct kv_reply){.status = KV_OK, .revision = id} : (struct kv_reply){.status = KV_NOT_FOUND};
 }
 
-static struct kv_reply apply_operation(struct kv_store *store, uint64_t index, uint64_t time_ms,
-				       const struct kv_command *command)
+static struct kv_reply apply_operation(struct kv_store *store, uint64_t index, uint64_t time_ms, const struct kv_command *command)
 {
 	switch ((enum kv_operation)command->operation) {
 	case KV_REGISTER:
@@ -199,8 +195,7 @@ static struct kv_reply apply_operation(struct kv_store *store, uint64_t index, u
 	return (struct kv_reply){.status = KV_OK};
 }
 
-struct kv_reply kv_store_apply(struct kv_store *store, uint64_t index, uint64_t time_ms, const uint8_t *command,
-			       size_t size)
+struct kv_reply kv_store_apply(struct kv_store *store, uint64_t index, uint64_t time_ms, const uint8_t *command, size_t size)
 {
 	struct kv_command decoded;
 	struct kv_session *session = NULL;
@@ -290,15 +285,13 @@ uint64_t kv_store_memory(const struct kv_store *store)
 
 uint64_t kv_store_heap(const struct kv_store *store)
 {
-	return sizeof(*store) + kv_tree_heap(&store->tree) + kv_tree_heap(&store->deadlines.tree) +
-	       kv_tree_heap(&store->leases.keys.tree);
+	return sizeof(*store) + kv_tree_heap(&store->tree) + kv_tree_heap(&store->deadlines.tree) + kv_tree_heap(&store->leases.keys.tree);
 }
 
 uint64_t kv_store_kept_memory(const struct kv_store *store)
 {
 	return store->sessions.memory + kv_tree_heap(&store->sessions.results.tree) + store->changes.memory +
-	       (store->leases.capacity * sizeof(store->leases.slots[0])) + store->results.capacity +
-	       store->value.capacity;
+	       (store->leases.capacity * sizeof(store->leases.slots[0])) + store->results.capacity + store->value.capacity;
 }
 
 uint64_t kv_store_kept_replies(const struct kv_store *store)
@@ -356,13 +349,11 @@ static void check_totals(const struct kv_store *store)
 		raft_assert(kv_record_revision(record) > 0 && kv_record_revision(record) <= store->applied);
 		kv_store_count(&totals, record);
 		deadlines += kv_record_has_deadline(record);
-		raft_assert(!kv_record_has_deadline(record) ||
-			    kv_deadlines_has(&store->deadlines, kv_record_deadline(record), kv_record_key(record),
-					     kv_record_key_size(record)));
+		raft_assert(!kv_record_has_deadline(record) || kv_deadlines_has(&store->deadlines, kv_record_deadline(record),
+										kv_record_key(record), kv_record_key_size(record)));
 		leased += kv_record_lease(record) != 0;
-		raft_assert(kv_record_lease(record) == 0 ||
-			    kv_deadlines_has(&store->leases.keys, kv_record_lease(record), kv_record_key(record),
-					     kv_record_key_size(record)));
+		raft_assert(kv_record_lease(record) == 0 || kv_deadlines_has(&store->leases.keys, kv_record_lease(record),
+									     kv_record_key(record), kv_record_key_size(record)));
 	}
 	raft_assert(totals.keys == store->keys);
 	raft_assert(totals.key_bytes == store->key_bytes);

@@ -124,14 +124,13 @@ static void work(struct replicator *replicator)
 		abort();
 	while (seen.status.snapshots == 0)
 		turn(replicator);
-	printf("status: id %" PRIu64 " role %u blank %d peers %u: %" PRIu64 " %" PRIu64 " guard %s\n", seen.status.id,
-	       seen.status.role, seen.status.blank, seen.status.n_peers, seen.status.peers[0].id,
-	       seen.status.peers[1].id, seen.guard);
+	printf("status: id %" PRIu64 " role %u blank %d peers %u: %" PRIu64 " %" PRIu64 " guard %s\n", seen.status.id, seen.status.role,
+	       seen.status.blank, seen.status.n_peers, seen.status.peers[0].id, seen.status.peers[1].id, seen.guard);
 #if !defined(RELEASE) || RELEASE > 1
 	struct replicator_metrics metrics;
 	replicator_get_metrics(replicator, &metrics, sizeof metrics);
-	printf("since 0.2: voters %u leased_reads %" PRIu64 " last peer %" PRIu64 "\n", seen.status.n_voters,
-	       seen.status.leased_reads, metrics.peers[1].id);
+	printf("since 0.2: voters %u leased_reads %" PRIu64 " last peer %" PRIu64 "\n", seen.status.n_voters, seen.status.leased_reads,
+	       metrics.peers[1].id);
 #endif
 }
 

@@ -42,8 +42,7 @@ static void check_ring(const struct keyring *ring)
 		require(keyring_find(ring, &line->key) == line);
 		require((line->role == KEY_MEMBER) == (line->member != 0));
 		require(strlen(line->comment) <= KEY_COMMENT_MAX);
-		require(key_parse(key_format(&line->key, text), KEY_TEXT_SIZE - 1, &key) &&
-			key_equal(&key, &line->key));
+		require(key_parse(key_format(&line->key, text), KEY_TEXT_SIZE - 1, &key) && key_equal(&key, &line->key));
 	}
 }
 

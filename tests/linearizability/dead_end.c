@@ -33,8 +33,7 @@ static void write_reason(struct search *search, const struct lin_transaction *tr
 	if (lin_store_apply(&search->store, transaction, true, transaction->place, &need) != LIN_BLOCKED)
 		fputs("possible next, but leads nowhere either", file);
 	else if (need.rule->kind == LIN_RULE_COUNT)
-		fprintf(file, "there are %" PRIu64 " keys in its range",
-			lin_store_count(&search->store, need.first, need.after));
+		fprintf(file, "there are %" PRIu64 " keys in its range", lin_store_count(&search->store, need.first, need.after));
 	else if (need.rule->kind == LIN_RULE_UNLESS)
 		fputs("what it checked holds", file);
 	else if (need.rule->kind >= LIN_RULE_PUT)
@@ -48,8 +47,7 @@ static void write_reason(struct search *search, const struct lin_transaction *tr
 void lin_write_dead_end(struct search *search, FILE *file)
 {
 	size_t shown = 0;
-	fprintf(file, "  the longest order places %zu of %zu; the last of them, in this order:\n", search->n_placed,
-		search->plan->n_known);
+	fprintf(file, "  the longest order places %zu of %zu; the last of them, in this order:\n", search->n_placed, search->plan->n_known);
 	for (size_t k = search->n_steps > SHOWN ? search->n_steps - SHOWN : 0; k < search->n_steps; k++) {
 		fputs("      ", file);
 		if (search->steps[k].transaction == NULL)

@@ -125,8 +125,7 @@ static void find_front(struct search *search)
 /* Why transactions are blocked ------------------------------------------------------------------------------------------- */
 
 /* Does a dry run of the transaction. If the transaction is blocked, `ret_need` describes the change that it waits for. */
-static enum lin_effect probe(struct search *search, const struct lin_transaction *transaction,
-			     struct lin_need *ret_need)
+static enum lin_effect probe(struct search *search, const struct lin_transaction *transaction, struct lin_need *ret_need)
 {
 	size_t n_changes = search->store.n_changes;
 	bool known = is_known(transaction);
@@ -188,8 +187,7 @@ static uint64_t why_stuck(struct search *search)
 	if (next->n_reads == 0) {
 		if (next->transaction == NULL)
 			return UINT64_MAX;
-		return is_next_by_time(search, next->transaction) ? keys | why_blocked(search, next->transaction)
-								  : keys;
+		return is_next_by_time(search, next->transaction) ? keys | why_blocked(search, next->transaction) : keys;
 	}
 	for (size_t k = search->entries[0].next; is_call(search, k); k = search->entries[k].next)
 		if (reads_state(known_at(search, k)) && has_turn(search, known_at(search, k)))
@@ -216,9 +214,8 @@ static bool meets(const struct search *search, const struct lin_need *need, size
 		if (id < need->first || id >= need->after)
 			continue;
 		uint64_t value = search->store.cells[id].value;
-		if (need->kind == LIN_NEED_GONE
-			    ? can_be_gone(search, id)
-			    : need->kind != LIN_NEED_VALUE || (need->value == 0 ? value != 0 : value == need->value))
+		if (need->kind == LIN_NEED_GONE ? can_be_gone(search, id)
+						: need->kind != LIN_NEED_VALUE || (need->value == 0 ? value != 0 : value == need->value))
 			return true;
 	}
 	return false;
@@ -250,8 +247,7 @@ static uint64_t noticed_keys(const struct search *search, const struct lin_trans
 		if (rule->kind < LIN_RULE_PUT)
 			continue;
 		bool exists = search->store.cells[rule->name->id].value != 0;
-		if (rule->kind == LIN_RULE_PUT ? !exists || rule->time != LIN_NEVER || search->plan->reads_values
-					       : exists)
+		if (rule->kind == LIN_RULE_PUT ? !exists || rule->time != LIN_NEVER || search->plan->reads_values : exists)
 			keys |= lin_key_set(rule->name->id, rule->name->id + 1);
 	}
 	return keys;
@@ -267,8 +263,7 @@ static bool is_overtaken(const struct search *search, const struct lin_transacti
 			return true;
 	/* Writes with an unknown outcome may be placed next, too. */
 	for (size_t k = 0; k < search->plan->n_unknown && is_next_by_time(search, search->plan->unknown[k]); k++)
-		if (!search->placed[k] && search->plan->unknown[k] != transaction &&
-		    writes_key_of(search->plan->unknown[k], transaction))
+		if (!search->placed[k] && search->plan->unknown[k] != transaction && writes_key_of(search->plan->unknown[k], transaction))
 			return true;
 	return false;
 }
@@ -300,8 +295,7 @@ static void find_needs(struct search *search)
 			add_need(search, transaction);
 	}
 	for (size_t k = 0; k < plan->n_unknown && is_next_by_time(search, plan->unknown[k]); k++)
-		if (!search->placed[k] && has_turn(search, plan->unknown[k]) &&
-		    is_worth_a_need(search, plan->unknown[k]))
+		if (!search->placed[k] && has_turn(search, plan->unknown[k]) && is_worth_a_need(search, plan->unknown[k]))
 			add_need(search, plan->unknown[k]);
 }
 
@@ -429,8 +423,7 @@ static bool try_expiry(struct search *search)
 			continue;
 		for (uint32_t id = need->first + search->cursor.id; id < need->after; id++) {
 			size_t n_changes = search->store.n_changes;
-			if (search->store.cells[id].value == 0 || !can_be_gone(search, id) ||
-			    !can_help(search, lin_key_set(id, id + 1)))
+			if (search->store.cells[id].value == 0 || !can_be_gone(search, id) || !can_help(search, lin_key_set(id, id + 1)))
 				continue;
 			if (!lin_store_expire(&search->store, id)) {
 				search->place.failed |= why_awaited(search, id);
@@ -511,8 +504,7 @@ static bool take_back(struct search *search)
 		step = &search->steps[search->n_steps];
 	} while (step->cursor.stage == STAGE_READ);
 	*lin_fingerprints_note(&search->visited, step->state) = why;
-	uint64_t changed =
-		step->transaction == NULL ? lin_key_set(step->expired, step->expired + 1) : step->transaction->changes;
+	uint64_t changed = step->transaction == NULL ? lin_key_set(step->expired, step->expired + 1) : step->transaction->changes;
 	search->place.failed |= why;
 	if (step->cursor.stage >= STAGE_EXPIRY && (changed & why) == 0) {
 		/* The undone step changed none of the keys that made the search fail, so only steps that change those keys are tried
@@ -553,8 +545,7 @@ static enum lin_verdict explore(struct search *search, size_t states_max)
 	}
 }
 
-static struct lin_order search_once(const struct lin_plan *plan, size_t states_max, size_t explain, FILE *file,
-				    bool thorough)
+static struct lin_order search_once(const struct lin_plan *plan, size_t states_max, size_t explain, FILE *file, bool thorough)
 {
 	struct search search = {.plan = plan, .explain = explain, .file = file, .thorough = thorough};
 	struct lin_span *spans = lin_alloc(plan->n_known, sizeof *spans);

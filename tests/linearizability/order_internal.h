@@ -26,7 +26,7 @@ struct cursor {
 	/* The search's progress within the current stage: a flag, the index of a timeline entry, or the number of candidates tried,
 	 * depending on the stage. */
 	size_t index;
-	uint32_t id;  /* the next key whose expiry will be tried, as an offset in the current key range */
+	uint32_t id; /* the next key whose expiry will be tried, as an offset in the current key range */
 };
 
 /*

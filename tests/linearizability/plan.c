@@ -16,8 +16,7 @@ static int compare_numbers(uint64_t a, uint64_t b)
 	return a < b ? -1 : a > b;
 }
 
-static void impossible(struct lin_plan *plan, const char *why, const struct lin_transaction *first,
-		       const struct lin_transaction *second)
+static void impossible(struct lin_plan *plan, const char *why, const struct lin_transaction *first, const struct lin_transaction *second)
 {
 	if (plan->impossible != NULL)
 		return;
@@ -82,8 +81,7 @@ static XXH128_hash_t mark_of(const struct lin_transaction *transaction)
 	XXH128_hash_t mark = {0};
 	for (size_t k = 0; k < transaction->n_rules; k++) {
 		const struct lin_rule *rule = &transaction->rules[k];
-		uint64_t parts[] = {mark.low64,	    mark.high64, (uint64_t)rule->kind, rule->name->id, rule->value,
-				    rule->revision, rule->time};
+		uint64_t parts[] = {mark.low64, mark.high64, (uint64_t)rule->kind, rule->name->id, rule->value, rule->revision, rule->time};
 		mark = XXH3_128bits(parts, sizeof parts);
 	}
 	return mark;
@@ -142,13 +140,11 @@ static void list_told(struct lin_plan *plan)
 	plan->told = lin_alloc(2 * plan->n_known + plan->n_seen, sizeof *plan->told);
 	for (size_t k = 0; k < plan->n_known; k++)
 		if (plan->known[k]->place != LIN_REVISION_NONE)
-			plan->told[plan->n_told++] =
-				(struct lin_told){.revision = plan->known[k]->place, .transaction = plan->known[k]};
+			plan->told[plan->n_told++] = (struct lin_told){.revision = plan->known[k]->place, .transaction = plan->known[k]};
 	sort(plan->told, plan->n_told, sizeof *plan->told, compare_told);
 	for (size_t k = 1; k < plan->n_told; k++)
 		if (plan->told[k].revision == plan->told[k - 1].revision)
-			impossible(plan, "two writes have the same revision", plan->told[k - 1].transaction,
-				   plan->told[k].transaction);
+			impossible(plan, "two writes have the same revision", plan->told[k - 1].transaction, plan->told[k].transaction);
 }
 
 static int compare_seen(const void *a, const void *b)
@@ -171,11 +167,8 @@ static size_t see_rule(struct lin_plan *plan, struct lin_transaction *reader, si
 		return k + 1 + rule->number;
 	if (rule->kind == LIN_RULE_PRESENT && rule->revision != LIN_REVISION_NONE) {
 		if (!count_only)
-			plan->seen[plan->n_seen] = (struct lin_seen){.revision = rule->revision,
-								     .id = rule->name->id,
-								     .value = rule->value,
-								     .rule = rule,
-								     .reader = reader};
+			plan->seen[plan->n_seen] = (struct lin_seen){
+				.revision = rule->revision, .id = rule->name->id, .value = rule->value, .rule = rule, .reader = reader};
 		plan->n_seen++;
 	}
 	return k + 1;
@@ -221,9 +214,8 @@ static void list_untold_of(struct lin_plan *plan, struct lin_transaction *transa
 		if (transaction->rules[k].kind != LIN_RULE_PUT)
 			continue;
 		if (!count_only)
-			plan->untold[plan->n_untold] = (struct lin_untold){.id = transaction->rules[k].name->id,
-									   .value = transaction->rules[k].value,
-									   .transaction = transaction};
+			plan->untold[plan->n_untold] = (struct lin_untold){
+				.id = transaction->rules[k].name->id, .value = transaction->rules[k].value, .transaction = transaction};
 		plan->n_untold++;
 	}
 }
@@ -253,8 +245,7 @@ static uint64_t value_written(const struct lin_transaction *transaction, uint32_
 	return value;
 }
 
-bool lin_writes_what_was_seen(const struct lin_plan *plan, const struct lin_told *told,
-			      const struct lin_transaction *transaction)
+bool lin_writes_what_was_seen(const struct lin_plan *plan, const struct lin_told *told, const struct lin_transaction *transaction)
 {
 	for (size_t k = 0; k < told->n_seen; k++) {
 		const struct lin_seen *seen = &plan->seen[told->first_seen + k];
@@ -433,8 +424,7 @@ static void name_value(struct lin_plan *plan, struct lin_rule *read, struct lin_
 		else
 			high = middle;
 	}
-	if (low == n || compare_puts(&puts[low], &read) != 0 ||
-	    (low + 1 < n && compare_puts(&puts[low + 1], &read) == 0))
+	if (low == n || compare_puts(&puts[low], &read) != 0 || (low + 1 < n && compare_puts(&puts[low + 1], &read) == 0))
 		return;
 	if (puts[low]->version == 0)
 		puts[low]->version = (uint32_t)++plan->n_versions;
@@ -502,14 +492,12 @@ static void compare_with_time(struct lin_plan *plan)
 			}
 		uint64_t revision = next->writes ? next->place : next->revision;
 		if (revision < reached || (next->writes && revision == reached && reached > 0))
-			impossible(plan, "the second was called after the first returned, and is at a lower revision",
-				   highest, next);
+			impossible(plan, "the second was called after the first returned, and is at a lower revision", highest, next);
 	}
 	free(returned);
 }
 
-struct lin_plan *lin_plan_new(struct lin_transaction **transactions, size_t n_transactions, struct lin_name **names,
-			      size_t n_names)
+struct lin_plan *lin_plan_new(struct lin_transaction **transactions, size_t n_transactions, struct lin_name **names, size_t n_names)
 {
 	struct lin_plan *plan = lin_alloc(1, sizeof *plan);
 	plan->n_names = n_names;

@@ -53,14 +53,12 @@ struct lin_plan {
 };
 
 /* `transactions` must be sorted by call time. `names` is sorted in place. Transactions and names must outlive the plan. */
-struct lin_plan *lin_plan_new(struct lin_transaction **transactions, size_t n_transactions, struct lin_name **names,
-			      size_t n_names);
+struct lin_plan *lin_plan_new(struct lin_transaction **transactions, size_t n_transactions, struct lin_name **names, size_t n_names);
 struct lin_plan *lin_plan_free(struct lin_plan *plan); /* returns NULL */
 
 /* Returns true if the transaction could have produced `told->revision`: it writes every key and value that any read saw with that
  * revision. */
-bool lin_writes_what_was_seen(const struct lin_plan *plan, const struct lin_told *told,
-			      const struct lin_transaction *transaction);
+bool lin_writes_what_was_seen(const struct lin_plan *plan, const struct lin_told *told, const struct lin_transaction *transaction);
 /* Gives each put of the transaction a version number, which makes the search place the reads of that put before the key changes again.
  * `told` is NULL if no client saw the transaction's revision. */
 void lin_name_versions(const struct lin_plan *plan, const struct lin_told *told, struct lin_transaction *transaction);

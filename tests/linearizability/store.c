@@ -114,8 +114,7 @@ void lin_store_settle(struct lin_store *store, const struct lin_transaction *tra
 
 static struct lin_need need_on_key(const struct lin_rule *rule, enum lin_need_kind kind)
 {
-	return (struct lin_need){
-		.kind = kind, .first = rule->name->id, .after = rule->name->id + 1, .value = rule->value, .rule = rule};
+	return (struct lin_need){.kind = kind, .first = rule->name->id, .after = rule->name->id + 1, .value = rule->value, .rule = rule};
 }
 
 /* Returns true if the rule's condition holds. Otherwise `*need` describes the change that could make it hold. */
@@ -161,8 +160,7 @@ static bool change(struct lin_store *store, const struct lin_rule *rule, uint64_
 	bool own = revision != LIN_REVISION_NONE && cell.revision == revision;
 	if (is_awaited(store, id) && !own)
 		return false;
-	cell = (struct lin_cell){
-		.value = rule->value, .revision = revision, .due = rule->time, .version = rule->version};
+	cell = (struct lin_cell){.value = rule->value, .revision = revision, .due = rule->time, .version = rule->version};
 	cell_change(store, id, rule->kind == LIN_RULE_PUT ? &cell : &no_key);
 	return true;
 }
@@ -179,8 +177,8 @@ static bool one_fails(const struct lin_store *store, const struct lin_rule *unle
 	return false;
 }
 
-enum lin_effect lin_store_apply(struct lin_store *store, const struct lin_transaction *transaction, bool fate_known,
-				uint64_t revision, struct lin_need *ret_need)
+enum lin_effect lin_store_apply(struct lin_store *store, const struct lin_transaction *transaction, bool fate_known, uint64_t revision,
+				struct lin_need *ret_need)
 {
 	size_t n_changes = store->n_changes;
 	bool possible = true;

@@ -56,8 +56,8 @@ void lin_store_fini(struct lin_store *store);
  * set, the state must match all results that the client saw. Otherwise only the transaction's conditions must hold, and a key with an
  * unknown revision matches any revision.
  */
-enum lin_effect lin_store_apply(struct lin_store *store, const struct lin_transaction *transaction, bool fate_known,
-				uint64_t revision, struct lin_need *ret_need) __attribute__((warn_unused_result));
+enum lin_effect lin_store_apply(struct lin_store *store, const struct lin_transaction *transaction, bool fate_known, uint64_t revision,
+				struct lin_need *ret_need) __attribute__((warn_unused_result));
 /* Deletes an existing key. Returns false if an unplaced read must still see the key. */
 bool lin_store_expire(struct lin_store *store, uint32_t id);
 /* Undoes changes until the undo log has `n_changes` entries. */

@@ -60,8 +60,8 @@ bool lin_transaction_fits(const struct lin_transaction *transaction, const struc
 			return !answer->more || answer->n_items > 0;
 		return answer->n_items == n_gets;
 	case LIN_NOT_FOUND:
-		return transaction->n_rules == 1 && (first->kind == LIN_RULE_REMOVE || first->kind == LIN_RULE_EXPIRE ||
-						     first->kind == LIN_RULE_TTL);
+		return transaction->n_rules == 1 &&
+		       (first->kind == LIN_RULE_REMOVE || first->kind == LIN_RULE_EXPIRE || first->kind == LIN_RULE_TTL);
 	case LIN_MISMATCH:
 		return checks_key;
 	case LIN_FAILED:
@@ -140,8 +140,7 @@ static struct lin_rule step_rule(const struct lin_step *step, uint64_t time, cha
 	return rule;
 }
 
-struct lin_transaction *lin_transaction_new(const struct lin_steps *call, uint64_t called, lin_find_name *find,
-					    void *names)
+struct lin_transaction *lin_transaction_new(const struct lin_steps *call, uint64_t called, lin_find_name *find, void *names)
 {
 	assert(lin_steps_fit(call->steps, call->n_steps));
 	struct lin_transaction *transaction = lin_alloc(1, sizeof *transaction);
@@ -168,14 +167,12 @@ struct lin_transaction *lin_transaction_new(const struct lin_steps *call, uint64
 
 static struct lin_rule rule_present(struct lin_name *name, uint64_t value, uint64_t revision)
 {
-	return (struct lin_rule){
-		.kind = LIN_RULE_PRESENT, .name = name, .value = value, .revision = revision, .time = LIN_NEVER};
+	return (struct lin_rule){.kind = LIN_RULE_PRESENT, .name = name, .value = value, .revision = revision, .time = LIN_NEVER};
 }
 
 static struct lin_rule rule_absent(struct lin_name *name)
 {
-	return (struct lin_rule){
-		.kind = LIN_RULE_ABSENT, .name = name, .revision = LIN_REVISION_NONE, .time = LIN_NEVER};
+	return (struct lin_rule){.kind = LIN_RULE_ABSENT, .name = name, .revision = LIN_REVISION_NONE, .time = LIN_NEVER};
 }
 
 static struct lin_rule item_rule(const struct lin_item *item, struct lin_name *name, char **text)
@@ -191,8 +188,7 @@ static struct lin_rule item_rule(const struct lin_item *item, struct lin_name *n
 }
 
 /* Turns a scan result into rules: each returned key exists, and the scanned range holds no further keys. */
-static void answer_scan(struct lin_transaction *transaction, const struct lin_answer *answer, char *text,
-			lin_find_name *find, void *names)
+static void answer_scan(struct lin_transaction *transaction, const struct lin_answer *answer, char *text, lin_find_name *find, void *names)
 {
 	struct lin_range *range = transaction->rules[0].range;
 	struct lin_rule *rules = lin_alloc(answer->n_items + 1, sizeof *rules);
@@ -203,17 +199,13 @@ static void answer_scan(struct lin_transaction *transaction, const struct lin_an
 		struct lin_bytes last = answer->items[answer->n_items - 1].key;
 		char *after = lin_alloc(last.size + 1, 1);
 		memcpy(after, last.data, last.size);
-		struct lin_range *part =
-			range_new(range->from, (struct lin_bytes){.data = after, .size = last.size + 1});
+		struct lin_range *part = range_new(range->from, (struct lin_bytes){.data = after, .size = last.size + 1});
 		free(after);
 		free(range);
 		range = part;
 	}
-	rules[answer->n_items] = (struct lin_rule){.kind = LIN_RULE_COUNT,
-						   .range = range,
-						   .number = answer->n_items,
-						   .revision = LIN_REVISION_NONE,
-						   .time = LIN_NEVER};
+	rules[answer->n_items] = (struct lin_rule){
+		.kind = LIN_RULE_COUNT, .range = range, .number = answer->n_items, .revision = LIN_REVISION_NONE, .time = LIN_NEVER};
 	free(transaction->rules);
 	transaction->rules = rules;
 	transaction->n_rules = answer->n_items + 1;
@@ -245,8 +237,7 @@ static void answer_single(struct lin_transaction *transaction, const struct lin_
 		transaction->revision = LIN_REVISION_NONE; /* setting a deadline does not change the key's revision */
 }
 
-static void answer_ok(struct lin_transaction *transaction, const struct lin_answer *answer, lin_find_name *find,
-		      void *names)
+static void answer_ok(struct lin_transaction *transaction, const struct lin_answer *answer, lin_find_name *find, void *names)
 {
 	struct lin_rule *first = &transaction->rules[0];
 	char *text = transaction->answer_text = lin_alloc(answer->n_items, LIN_BYTES_SHOWN);
@@ -263,8 +254,7 @@ static void answer_ok(struct lin_transaction *transaction, const struct lin_answ
 		size_t n = 0;
 		for (size_t k = 0; k < transaction->n_rules; k++)
 			if (transaction->rules[k].kind == LIN_RULE_UNREAD)
-				transaction->rules[k] =
-					item_rule(&answer->items[n++], transaction->rules[k].name, &text);
+				transaction->rules[k] = item_rule(&answer->items[n++], transaction->rules[k].name, &text);
 	}
 }
 
@@ -291,8 +281,8 @@ static void answer_mismatch(struct lin_transaction *transaction, struct lin_name
 	transaction->writes = false;
 }
 
-void lin_transaction_return(struct lin_transaction *transaction, const struct lin_answer *answer, uint64_t returned,
-			    lin_find_name *find, void *names)
+void lin_transaction_return(struct lin_transaction *transaction, const struct lin_answer *answer, uint64_t returned, lin_find_name *find,
+			    void *names)
 {
 	transaction->outcome = answer->outcome;
 	transaction->return_time = answer->time;
@@ -337,10 +327,8 @@ static size_t rules_of(const struct lin_operation *operation, struct lin_name *n
 	}
 	if (result->outcome == LIN_MISMATCH) {
 		if (result->revision != LIN_REVISION_NONE)
-			rules[n++] =
-				result->revision == 0 ? rule_absent(name) : rule_present(name, 0, result->revision);
-		rules[n++] = (struct lin_rule){
-			.kind = LIN_RULE_UNLESS, .number = 1, .revision = LIN_REVISION_NONE, .time = LIN_NEVER};
+			rules[n++] = result->revision == 0 ? rule_absent(name) : rule_present(name, 0, result->revision);
+		rules[n++] = (struct lin_rule){.kind = LIN_RULE_UNLESS, .number = 1, .revision = LIN_REVISION_NONE, .time = LIN_NEVER};
 		rules[n++] = check_of(operation, name);
 		return n;
 	}
@@ -450,8 +438,7 @@ void lin_write_transaction(const struct lin_transaction *transaction, FILE *file
 	if (transaction->n_rules > RULES_SHOWN)
 		fprintf(file, "; … and %zu more", transaction->n_rules - RULES_SHOWN);
 	if (transaction->revision != LIN_REVISION_NONE)
-		fprintf(file, "; %s revision %" PRIu64, transaction->writes ? "done with" : "state of",
-			transaction->revision);
+		fprintf(file, "; %s revision %" PRIu64, transaction->writes ? "done with" : "state of", transaction->revision);
 	if (transaction->outcome == LIN_UNKNOWN)
 		fprintf(file, "; asked at %" PRIu64 ", fate unknown", transaction->call_time);
 	else

@@ -68,12 +68,11 @@ uint64_t lin_key_set(uint32_t first, uint32_t after);
 /* Looks up a key name, and creates it if it is missing. */
 typedef struct lin_name *lin_find_name(void *names, struct lin_bytes bytes);
 
-struct lin_transaction *lin_transaction_new(const struct lin_steps *call, uint64_t called, lin_find_name *find,
-					    void *names);
+struct lin_transaction *lin_transaction_new(const struct lin_steps *call, uint64_t called, lin_find_name *find, void *names);
 /* Returns true if the pending transaction can have an answer of this form. */
 bool lin_transaction_fits(const struct lin_transaction *transaction, const struct lin_answer *answer);
-void lin_transaction_return(struct lin_transaction *transaction, const struct lin_answer *answer, uint64_t returned,
-			    lin_find_name *find, void *names);
+void lin_transaction_return(struct lin_transaction *transaction, const struct lin_answer *answer, uint64_t returned, lin_find_name *find,
+			    void *names);
 /* Converts a single-key operation into a transaction. The operation must outlive the transaction. */
 struct lin_transaction *lin_transaction_of(const struct lin_operation *operation, struct lin_name *name);
 struct lin_transaction *lin_transaction_free(struct lin_transaction *transaction); /* returns NULL */

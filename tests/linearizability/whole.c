@@ -63,14 +63,13 @@ static struct lin_name *name_get(void *arg, struct lin_bytes bytes)
 struct lin_transaction *lin_whole_invoke(struct lin_whole *whole, const struct lin_steps *call, uint64_t position)
 {
 	struct lin_transaction *transaction = lin_transaction_new(call, position, name_get, whole);
-	whole->transactions = lin_grow(whole->transactions, whole->n_transactions, &whole->transactions_capacity,
-				       sizeof(struct lin_transaction *));
+	whole->transactions =
+		lin_grow(whole->transactions, whole->n_transactions, &whole->transactions_capacity, sizeof(struct lin_transaction *));
 	whole->transactions[whole->n_transactions++] = transaction;
 	return transaction;
 }
 
-void lin_whole_return(struct lin_whole *whole, struct lin_transaction *transaction, const struct lin_answer *answer,
-		      uint64_t position)
+void lin_whole_return(struct lin_whole *whole, struct lin_transaction *transaction, const struct lin_answer *answer, uint64_t position)
 {
 	lin_transaction_return(transaction, answer, position, name_get, whole);
 }

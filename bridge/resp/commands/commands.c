@@ -1,7 +1,7 @@
 /* The command table (commands.def), the lookup of commands, and the COMMAND command. */
 #include "bridge/resp/internal.h"
 
-#define COMMAND(name, run, arity, flags, first_key, last_key, step, ...)                                               \
+#define COMMAND(name, run, arity, flags, first_key, last_key, step, ...)                                                                   \
 	{name, run, arity, flags, first_key, last_key, .key_step = step, __VA_ARGS__},
 static const struct resp_command resp_commands[] = {
 #include "bridge/resp/commands/commands.def"
@@ -33,19 +33,15 @@ static const struct {
 	 "raft-kv has no hashes; use a key for each field, or a value with all of them"},
 	{" xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim ",
 	 "raft-kv has no streams; use keys and RAFT.WATCH"},
-	{" bitcount bitfield bitfield_ro bitop bitpos getbit setbit ",
-	 "raft-kv has no bitmaps; use GETRANGE and SETRANGE"},
+	{" bitcount bitfield bitfield_ro bitop bitpos getbit setbit ", "raft-kv has no bitmaps; use GETRANGE and SETRANGE"},
 	{" geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch "
 	 "geosearchstore "
 	 "pfadd pfcount pfdebug pfmerge pfselftest ",
 	 "raft-kv stores strings only"},
 	{" acl ", "raft.conf says who can reach which keys, see [socket NAME] in raft.conf(5)"},
-	{" bgrewriteaof bgsave lastsave save ",
-	 "every acknowledged write is on disk already; 'raftctl backup' makes a copy"},
-	{" failover replicaof slaveof psync replconf role sync ",
-	 "'raftctl' shows and changes the members, see raftctl(1)"},
-	{" sentinel ",
-	 "raft-kv needs no Sentinel: the bridge finds the leader. Connect to it as to a single Redis server"},
+	{" bgrewriteaof bgsave lastsave save ", "every acknowledged write is on disk already; 'raftctl backup' makes a copy"},
+	{" failover replicaof slaveof psync replconf role sync ", "'raftctl' shows and changes the members, see raftctl(1)"},
+	{" sentinel ", "raft-kv needs no Sentinel: the bridge finds the leader. Connect to it as to a single Redis server"},
 	{" shutdown ", "systemctl stops the bridge"},
 	{" move swapdb ", "there is one database"},
 	{" dump migrate restore restore-asking ", "read the value and write it with SET"},
@@ -57,8 +53,7 @@ static const struct {
 	 "raft-kv keeps no list of the keys that a client has read; use RAFT.WATCH to follow changes"},
 	{" client|kill client|pause client|unblock client|unpause ",
 	 "a connection cannot stop others; close the connection in the program that opened it"},
-	{" client|reply ",
-	 "read the reply to each command; several commands can be sent before their replies are read"},
+	{" client|reply ", "read the reply to each command; several commands can be sent before their replies are read"},
 	{" command|docs command|getkeysandflags ", "raft-redis(7) describes the commands"},
 	{" config|rewrite ", "settings are in /etc/raft/raft.conf, see raft.conf(5)"},
 	{" latency|doctor latency|graph latency|histogram ", "metrics show how long requests take, see raft.conf(5)"},
@@ -221,11 +216,10 @@ static void refuse_unknown(struct resp_call *call)
 	char words[SHOWN_SIZE_MAX + 8] = "";
 	size_t size = 0;
 	for (uint32_t k = 1; k < call->n && size < SHOWN_SIZE_MAX; k++)
-		size += (size_t)snprintf(words + size, sizeof words - size, "'%.*s' ",
-					 shown_size(&call->words[k], SHOWN_SIZE_MAX - size),
+		size += (size_t)snprintf(words + size, sizeof words - size, "'%.*s' ", shown_size(&call->words[k], SHOWN_SIZE_MAX - size),
 					 (const char *)call->words[k].data);
-	resp_fail(call, "ERR unknown command '%.*s', with args beginning with: %s",
-		  shown_size(call->words, SHOWN_SIZE_MAX), (const char *)call->words->data, words);
+	resp_fail(call, "ERR unknown command '%.*s', with args beginning with: %s", shown_size(call->words, SHOWN_SIZE_MAX),
+		  (const char *)call->words->data, words);
 }
 
 void resp_answer_unknown(struct resp_call *call)
@@ -357,8 +351,7 @@ static bool has_category(const struct resp_command *command, const struct line_w
 		return (command->flags & RESP_FAST) == 0;
 	for (size_t k = 0; k < N_CATEGORIES; k++)
 		if (resp_is(category, categories[k].name))
-			return (command->flags & categories[k].flag) != 0 ||
-			       is_among(categories[k].names, command->name);
+			return (command->flags & categories[k].flag) != 0 || is_among(categories[k].names, command->name);
 	return false;
 }
 
@@ -377,8 +370,7 @@ void resp_command_list(struct resp_call *call)
 	resp_spend(call, N_COMMANDS * COMMAND_EFFORT);
 	for (const struct resp_command *command = resp_commands; command < resp_commands + N_COMMANDS; command++) {
 		if (filter == MODULE || (filter == CATEGORY && !has_category(command, &call->words[4])) ||
-		    (filter == PATTERN &&
-		     !resp_glob_matches(glob, (const uint8_t *)command->name, strlen(command->name))))
+		    (filter == PATTERN && !resp_glob_matches(glob, (const uint8_t *)command->name, strlen(command->name))))
 			continue;
 		resp_put_text(&call->reply, command->name);
 		n++;
@@ -395,8 +387,7 @@ static void write_keys(struct resp_call *call, const struct line_word *first, in
 
 /* Replies with the keys of a command in which words[at] gives the number of keys. The first key is the next word, and the keys are
  * `step` words apart. */
-static void write_counted_keys(struct resp_call *call, const struct line_word *words, uint32_t n, uint32_t at,
-			       uint32_t step)
+static void write_counted_keys(struct resp_call *call, const struct line_word *words, uint32_t n, uint32_t at, uint32_t step)
 {
 	int64_t n_keys;
 	if (!kv_integer_parse(words[at].data, words[at].size, &n_keys) || n_keys < 0 || n_keys > (n - at - 1) / step)
@@ -420,6 +411,6 @@ void resp_command_getkeys(struct resp_call *call)
 	else if (command->first_key == 0)
 		write_counted_keys(call, words, n, 2, 1);
 	else
-		write_keys(call, &words[command->first_key],
-			   (resp_last_key(command, n) - command->first_key) / command->key_step + 1, command->key_step);
+		write_keys(call, &words[command->first_key], (resp_last_key(command, n) - command->first_key) / command->key_step + 1,
+			   command->key_step);
 }

@@ -167,18 +167,17 @@ static size_t describe(const struct resp_call *call, const struct resp_client *c
 	size_t unread = connection.unread, queued = client->queue.capacity;
 	bool is_tcp = connection.address[0] != '\0';
 	const char *flags = client->monitors ? "O" : client->n_subscriptions > 0 ? "P" : "N";
-	int size = snprintf(
-		text, DESCRIPTION_SIZE_MAX,
-		"id=%llu addr=%s%s laddr=%s%s fd=0 name=%s age=%llu idle=%llu flags=%s db=0 sub=%u psub=%u "
-		"ssub=0 multi=%d qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=%zu rbs=0 rbp=0 obl=0 oll=0 "
-		"omem=%zu tot-mem=%zu events=%s cmd=%s user=default redir=-1 resp=%u lib-name=%s lib-ver=%s\n",
-		(unsigned long long)client->id, is_tcp ? connection.address : space, is_tcp ? "" : ":0",
-		is_tcp ? connection.local_address : space, is_tcp ? "" : ":0", name_of(client, NAME_CLIENT),
-		(unsigned long long)age_s, (unsigned long long)connection.idle_ms / 1000, flags,
-		client->n_subscriptions - client->n_patterns, client->n_patterns,
-		client->in_multi ? (int)client->n_queued : -1, queued, unread, unread + queued + client->kept_size,
-		unread > 0 ? "rw" : "r", client->last_command != NULL ? client->last_command->name : "NULL",
-		client->version, name_of(client, NAME_LIBRARY), name_of(client, NAME_LIBRARY_VERSION));
+	int size = snprintf(text, DESCRIPTION_SIZE_MAX,
+			    "id=%llu addr=%s%s laddr=%s%s fd=0 name=%s age=%llu idle=%llu flags=%s db=0 sub=%u psub=%u "
+			    "ssub=0 multi=%d qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=%zu rbs=0 rbp=0 obl=0 oll=0 "
+			    "omem=%zu tot-mem=%zu events=%s cmd=%s user=default redir=-1 resp=%u lib-name=%s lib-ver=%s\n",
+			    (unsigned long long)client->id, is_tcp ? connection.address : space, is_tcp ? "" : ":0",
+			    is_tcp ? connection.local_address : space, is_tcp ? "" : ":0", name_of(client, NAME_CLIENT),
+			    (unsigned long long)age_s, (unsigned long long)connection.idle_ms / 1000, flags,
+			    client->n_subscriptions - client->n_patterns, client->n_patterns, client->in_multi ? (int)client->n_queued : -1,
+			    queued, unread, unread + queued + client->kept_size, unread > 0 ? "rw" : "r",
+			    client->last_command != NULL ? client->last_command->name : "NULL", client->version,
+			    name_of(client, NAME_LIBRARY), name_of(client, NAME_LIBRARY_VERSION));
 	return size < 0 ? 0 : size < (int)DESCRIPTION_SIZE_MAX ? (size_t)size : DESCRIPTION_SIZE_MAX - 1;
 }
 

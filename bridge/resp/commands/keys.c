@@ -5,8 +5,8 @@
 void resp_on_keys(struct resp_call *call)
 {
 	const struct resp_command *command = call->command;
-	bool returns_values = call->form == FORM_VALUE || call->form == FORM_VALUES || call->form == FORM_RAFT_GET ||
-			      call->form == FORM_DIGEST;
+	bool returns_values =
+		call->form == FORM_VALUE || call->form == FORM_VALUES || call->form == FORM_RAFT_GET || call->form == FORM_DIGEST;
 	if (command->key_step == 2 && call->n % 2 == 0) {
 		resp_fail(call, "ERR wrong number of arguments for '%s' command", command->name);
 		return;
@@ -29,8 +29,7 @@ void resp_persist(struct resp_call *call)
 /* Converts the options NX, XX, GT and LT to step flags. */
 static uint8_t read_rules(struct resp_call *call)
 {
-	static const uint8_t rules[] = {0, KV_STEP_IF_NO_DEADLINE, KV_STEP_IF_DEADLINE, KV_STEP_IF_LATER,
-					KV_STEP_IF_EARLIER};
+	static const uint8_t rules[] = {0, KV_STEP_IF_NO_DEADLINE, KV_STEP_IF_DEADLINE, KV_STEP_IF_LATER, KV_STEP_IF_EARLIER};
 	uint8_t flags = 0;
 	for (uint32_t k = 3; k < call->n; k++) {
 		uint8_t flag = rules[resp_choice(&call->words[k], "nx xx gt lt")];
@@ -103,8 +102,7 @@ void resp_clear(struct resp_call *call, const struct line_word *prefix)
 		resp_fail(call,
 			  "NOPERM '%s' is switched off; redis_flush = yes in section [%s%s] of /etc/raft/raft.conf "
 			  "allows it",
-			  call->form == FORM_OK ? call->command->name : "flushdb",
-			  name[0] != '\0' ? "socket " : "bridge", name);
+			  call->form == FORM_OK ? call->command->name : "flushdb", name[0] != '\0' ? "socket " : "bridge", name);
 	resp_prefix_step(call, KV_STEP_CLEAR, prefix)->first = KV_REMOVED_KEYS_MAX;
 	call->request.repeats = true;
 }
@@ -127,8 +125,7 @@ void resp_object_encoding(struct resp_call *call)
 
 void resp_memory_usage(struct resp_call *call)
 {
-	if (call->n != 3 &&
-	    (call->n != 5 || !resp_is(&call->words[3], "samples") || resp_integer(call, &call->words[4]) < 0))
+	if (call->n != 3 && (call->n != 5 || !resp_is(&call->words[3], "samples") || resp_integer(call, &call->words[4]) < 0))
 		resp_syntax_error(call);
 	(void)resp_step(call, KV_STEP_SIZE, &call->words[2]);
 }

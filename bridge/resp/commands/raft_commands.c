@@ -96,8 +96,7 @@ void resp_raft_scan(struct resp_call *call)
 		else
 			resp_syntax_error(call);
 	}
-	if (count < 0 || count > UINT32_MAX || prefix->size > KV_KEY_SIZE_MAX ||
-	    (after != NULL && after->size > KV_KEY_SIZE_MAX))
+	if (count < 0 || count > UINT32_MAX || prefix->size > KV_KEY_SIZE_MAX || (after != NULL && after->size > KV_KEY_SIZE_MAX))
 		resp_syntax_error(call);
 	range->limit = (uint32_t)count;
 	if (after != NULL)
@@ -108,8 +107,7 @@ void resp_raft_scan(struct resp_call *call)
 void resp_raft_watch(struct resp_call *call)
 {
 	struct request_call *request = &call->request;
-	*request = (struct request_call){.kind = REQUEST_WATCH,
-					 .range = resp_range(call, call->words[1].data, call->words[1].size)};
+	*request = (struct request_call){.kind = REQUEST_WATCH, .range = resp_range(call, call->words[1].data, call->words[1].size)};
 	for (uint32_t k = 2; k < call->n; k++) {
 		if (resp_is(&call->words[k], "list")) {
 			request->type |= WATCH_CALL_LIST;
@@ -136,11 +134,8 @@ void resp_raft_hold(struct resp_call *call)
 		resp_fail(call, "ERR timeout is negative");
 	if (words[2].size > KV_VALUE_SIZE_MAX)
 		call->problem = RESP_VALUE_TOO_LONG;
-	call->request = (struct request_call){.kind = REQUEST_HOLD,
-					      .operation = KV_PUT,
-					      .key = words[1],
-					      .value = words[2],
-					      .expected = (uint64_t)wait_ms};
+	call->request = (struct request_call){
+		.kind = REQUEST_HOLD, .operation = KV_PUT, .key = words[1], .value = words[2], .expected = (uint64_t)wait_ms};
 }
 
 void resp_add_held_check(struct resp_call *call, const struct line_word *words)
@@ -174,8 +169,7 @@ static void write_key(const struct speaker *speaker, struct resp_writer *writer,
 	resp_put_string(writer, key, size);
 }
 
-void resp_write_raft_page(const struct speaker *speaker, const struct answer *answer, struct kv_range_page page,
-			  struct resp_writer *writer)
+void resp_write_raft_page(const struct speaker *speaker, const struct answer *answer, struct kv_range_page page, struct resp_writer *writer)
 {
 	struct kv_item item = {0};
 	struct kv_range range;
@@ -198,8 +192,8 @@ void resp_write_raft_page(const struct speaker *speaker, const struct answer *an
 }
 
 /* Writes [0, revision, key] for the first check that failed. */
-void resp_write_raft_mismatch(const struct speaker *speaker, const struct kv_step *check,
-			      const struct kv_result *result, struct resp_writer *writer)
+void resp_write_raft_mismatch(const struct speaker *speaker, const struct kv_step *check, const struct kv_result *result,
+			      struct resp_writer *writer)
 {
 	resp_put_array(writer, 3);
 	resp_put_integer(writer, 0);
@@ -208,8 +202,7 @@ void resp_write_raft_mismatch(const struct speaker *speaker, const struct kv_ste
 }
 
 /* Writes [1, revision, [[key, revision, value], …]], with an inner element for each GET. */
-void resp_write_raft_txn(const struct speaker *speaker, const struct answer *answer, struct kv_results results,
-			 struct resp_writer *writer)
+void resp_write_raft_txn(const struct speaker *speaker, const struct answer *answer, struct kv_results results, struct resp_writer *writer)
 {
 	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size}, rest = steps;
 	struct kv_step step;
@@ -227,8 +220,7 @@ void resp_write_raft_txn(const struct speaker *speaker, const struct answer *ans
 	resp_put_integer(writer, (int64_t)answer->number);
 	resp_put_array(writer, n);
 	while (kv_steps_next(&steps, &step)) {
-		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result) ||
-		    step.operation != KV_STEP_GET)
+		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result) || step.operation != KV_STEP_GET)
 			continue;
 		resp_put_array(writer, 3);
 		write_key(speaker, writer, step.key, step.key_size);
@@ -239,8 +231,7 @@ void resp_write_raft_txn(const struct speaker *speaker, const struct answer *ans
 
 /* Writes a RAFT.WATCH push message: "put" with revision, key and value, or "delete" or "expire" with revision and key. Without an event,
  * writes "at" and a revision. */
-void resp_write_change(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at,
-		       struct output *output)
+void resp_write_change(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at, struct output *output)
 {
 	struct resp_writer writer = {.output = output, .version = (form & RESP_FORM_3) != 0 ? 3 : 2};
 	if (event != NULL && event->kind > KV_EVENT_EXPIRE)
@@ -248,10 +239,7 @@ void resp_write_change(struct speaker *speaker, uint8_t form, const struct kv_ev
 	bool is_put = event != NULL && event->kind == KV_EVENT_PUT;
 	resp_put_push(&writer, event == NULL ? 3 : is_put ? 5 : 4);
 	resp_put_text(&writer, "raft.watch");
-	resp_put_text(&writer, event == NULL			? "at"
-			       : is_put				? "put"
-			       : event->kind == KV_EVENT_DELETE ? "delete"
-								: "expire");
+	resp_put_text(&writer, event == NULL ? "at" : is_put ? "put" : event->kind == KV_EVENT_DELETE ? "delete" : "expire");
 	resp_put_integer(&writer, (int64_t)(event == NULL ? at : event->index));
 	if (event != NULL)
 		write_key(speaker, &writer, event->key, event->key_size);

@@ -21,8 +21,7 @@ static uint64_t add_cursor(struct resp *resp, const struct key_space *space, con
 	resp->last_cursor++;
 	struct resp_cursor *cursor = &resp->cursors[resp->last_cursor % RESP_CURSORS];
 	memory_free(cursor->key);
-	*cursor = (struct resp_cursor){
-		.number = resp->last_cursor, .space = space, .key = copy, .key_size = (uint16_t)key_size};
+	*cursor = (struct resp_cursor){.number = resp->last_cursor, .space = space, .key = copy, .key_size = (uint16_t)key_size};
 	return cursor->number;
 }
 
@@ -45,8 +44,7 @@ bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern,
 {
 	struct resp *resp = call->resp;
 	if (pattern->size > PATTERN_SIZE_MAX || resp->effort > RESP_EFFORT_MAX)
-		resp_fail(call,
-			  "LIMIT the patterns are too long; a pattern has at most 16384 bytes, use several requests");
+		resp_fail(call, "LIMIT the patterns are too long; a pattern has at most 16384 bytes, use several requests");
 	if (resp_has_failed(call))
 		return false;
 	if (!resp_glob_compile(&resp->glob, pattern, any_case))
@@ -64,8 +62,7 @@ bool resp_check_short_pattern(struct resp_call *call, const struct line_word *pa
 
 /* Asks for the keys that begin with the pattern's literal prefix, and saves the pattern for filtering the answer. A `limit` of 0 means
  * all keys. `after` may be NULL. Inside MULTI, a step lists the keys. */
-static void list_keys(struct resp_call *call, const struct line_word *pattern, uint32_t limit,
-		      const struct line_word *after)
+static void list_keys(struct resp_call *call, const struct line_word *pattern, uint32_t limit, const struct line_word *after)
 {
 	struct resp *resp = call->resp;
 	resp_spend(call, 500);
@@ -157,8 +154,7 @@ static bool next_key(struct keys *keys, struct line_word *ret_key)
 	struct kv_range_page *page = &keys->page;
 	struct kv_item item;
 	if (keys->is_result) {
-		size_t size =
-			page->items_size >= sizeof(uint16_t) ? sizeof(uint16_t) + get_le16(page->items) : SIZE_MAX;
+		size_t size = page->items_size >= sizeof(uint16_t) ? sizeof(uint16_t) + get_le16(page->items) : SIZE_MAX;
 		if (size > page->items_size)
 			return false;
 		item = (struct kv_item){.key = page->items + sizeof(uint16_t), .key_size = get_le16(page->items)};
@@ -241,10 +237,8 @@ static void write_keys(struct resp *resp, const struct answer *answer, struct ke
 void resp_write_listed(const struct speaker *speaker, const struct answer *answer, const struct kv_result *result,
 		       struct resp_writer *writer)
 {
-	const struct kv_range_page page = {.count = (uint64_t)result->number,
-					   .more = result->more,
-					   .items = result->value,
-					   .items_size = result->value_size};
+	const struct kv_range_page page = {
+		.count = (uint64_t)result->number, .more = result->more, .items = result->value, .items_size = result->value_size};
 	write_keys(speaker->codec->arg, answer, (struct keys){speaker->space, page, true}, writer);
 }
 

@@ -22,8 +22,7 @@ static uint32_t sections_of(struct resp_call *call)
 	uint32_t sections = call->n == 1 ? SECTIONS_ALL : 0;
 	resp_spend(call, 100 * (uint64_t)call->n);
 	for (uint32_t k = 1; k < call->n; k++) {
-		sections |= 1u << resp_choice(&call->words[k],
-					      "server clients memory persistence stats replication cluster keyspace");
+		sections |= 1u << resp_choice(&call->words[k], "server clients memory persistence stats replication cluster keyspace");
 		if (resp_is(&call->words[k], "all default everything"))
 			sections = SECTIONS_ALL;
 	}

@@ -14,8 +14,7 @@
 
 /* The state of a key at the time of WATCH. The key's name follows. */
 struct watched {
-	uint64_t revision,
-		deadline; /* The revision is 0 if the key did not exist. The deadline is 0 if the key had no deadline. */
+	uint64_t revision, deadline; /* The revision is 0 if the key did not exist. The deadline is 0 if the key had no deadline. */
 	size_t key_size;
 };
 
@@ -47,8 +46,7 @@ void resp_enqueue(struct resp_call *call)
 		resp_fail(call, "ERR Command not allowed inside a transaction");
 	/* After an error inside MULTI, EXEC will fail anyway. Later commands get QUEUED, so that a pipelining client sees no further
 	 * errors. */
-	else if (!client->multi_failed &&
-		 (client->n_queued == KV_STEPS_MAX || !keep_words(call->resp, client, call->words, call->n)))
+	else if (!client->multi_failed && (client->n_queued == KV_STEPS_MAX || !keep_words(call->resp, client, call->words, call->n)))
 		resp_fail(call, "LIMIT the transaction is too big; it has at most 4096 commands and 1 MiB");
 	else
 		resp_put_simple(&call->reply, "QUEUED");
@@ -92,8 +90,7 @@ static void add_checks(struct resp_call *call)
 	struct watched key;
 	for (size_t at = 0; at < watched->len; at += sizeof key + key.key_size) {
 		memcpy(&key, watched->bytes + at, sizeof key);
-		struct kv_step *step = resp_step(call, KV_STEP_CHECK,
-						 &(struct line_word){watched->bytes + at + sizeof key, key.key_size});
+		struct kv_step *step = resp_step(call, KV_STEP_CHECK, &(struct line_word){watched->bytes + at + sizeof key, key.key_size});
 		step->condition = KV_IF_UNCHANGED;
 		step->revision = key.revision;
 		step->wanted_deadline = key.deadline;
@@ -161,8 +158,7 @@ static void add_commands(struct resp_call *call)
 	if (resp->overflow)
 		call->problem = "LIMIT the transaction is too big; nothing was written, use several";
 	else if (resp->n_steps == 0) /* the bridge itself has answered all commands */
-		resp_write_exec(call->client->speaker,
-				&(struct answer){.notes = resp->notes.bytes, .notes_size = resp->notes.len},
+		resp_write_exec(call->client->speaker, &(struct answer){.notes = resp->notes.bytes, .notes_size = resp->notes.len},
 				(struct kv_results){0}, &call->reply);
 }
 
@@ -263,8 +259,7 @@ void resp_take_watched(struct resp_client *client, const struct answer *answer)
 		size_t key_size = step.key_size;
 		key_space_strip(client->speaker->space, &bytes, &key_size);
 		(void)output_reserve(&output, sizeof(struct watched) + key_size);
-		output_add(&output, &(struct watched){result.revision, (uint64_t)result.number, key_size},
-			   sizeof(struct watched));
+		output_add(&output, &(struct watched){result.revision, (uint64_t)result.number, key_size}, sizeof(struct watched));
 		output_add(&output, bytes, key_size);
 	}
 	client->watch_lost |= output.failed;

@@ -3,8 +3,8 @@
  * revision and value. All three come from the Raft log, so every host delivers them once and in the same order.
  *
  * A published message is a KV_STEP_PUBLISH that holds a u16 channel size, the channel and the text. If the cluster is too old for that
- * step, the message is "muted": its step is replaced by one without effect (kv/store/commands/transaction.h). A muted message reaches only this
- * bridge's subscribers, when its request is answered.
+ * step, the message is "muted": its step is replaced by one without effect (kv/store/commands/transaction.h). A muted message reaches only
+ * this bridge's subscribers, when its request is answered.
  *
  * Events wait in a backlog. One message can cost seconds, so its delivery pauses whenever the budget is spent (struct resp_place).
  */
@@ -36,7 +36,7 @@ struct delivery {
 	struct line_word channel;
 	struct line_word heading, text; /* subscribers get `heading` followed by `text` */
 	struct resp_place *place;
-	uint32_t n_messages; /* the messages of the event so far, including those that earlier turns delivered */
+	uint32_t n_messages;	     /* the messages of the event so far, including those that earlier turns delivered */
 	uint64_t effort, effort_max; /* the estimated cost of this delivery in nanoseconds, and its budget */
 	bool is_paused;
 };
@@ -115,8 +115,7 @@ static bool tell_patterns(struct delivery *delivery, size_t size)
 		if (delivery->is_paused)
 			return false;
 		(void)resp_glob_compile(glob, &(struct line_word){topic->name, topic->size}, false);
-		bool is_done = !resp_glob_matches(glob, delivery->channel.data, delivery->channel.size) ||
-			       tell_topic(delivery, topic);
+		bool is_done = !resp_glob_matches(glob, delivery->channel.data, delivery->channel.size) || tell_topic(delivery, topic);
 		spend(delivery, glob->effort);
 		if (!is_done)
 			return false;
@@ -187,12 +186,10 @@ void resp_add_message(struct resp_call *call, const struct line_word *channel, c
 	put_bytes(bytes + CHANNEL_AT, channel->data, channel->size);
 	put_bytes(bytes + CHANNEL_AT + channel->size, text->data, text->size);
 	if (call->client->speaker->space->may_write) {
-		resp_set_value(call, resp_step(call, KV_STEP_PUBLISH, &resp_message_key),
-			       &(struct line_word){bytes, size});
+		resp_set_value(call, resp_step(call, KV_STEP_PUBLISH, &resp_message_key), &(struct line_word){bytes, size});
 		return;
 	}
-	resp_set_wanted(resp_step(call, KV_MUTED_OPERATION, &resp_message_key), KV_MUTED_CONDITION,
-			&(struct line_word){bytes, size});
+	resp_set_wanted(resp_step(call, KV_MUTED_OPERATION, &resp_message_key), KV_MUTED_CONDITION, &(struct line_word){bytes, size});
 }
 
 /* The reply counts only this bridge's subscribers, as a Redis Cluster node does. If the count pauses, the command runs again in a
@@ -200,10 +197,8 @@ void resp_add_message(struct resp_call *call, const struct line_word *channel, c
 void resp_publish(struct resp_call *call)
 {
 	struct resp_place *place = &call->client->counted;
-	struct delivery delivery = {.resp = call->resp,
-				    .only_counts = true,
-				    .place = place,
-				    .effort_max = RESP_PART_WORK * RESP_EFFORT_PER_WORK};
+	struct delivery delivery = {
+		.resp = call->resp, .only_counts = true, .place = place, .effort_max = RESP_PART_WORK * RESP_EFFORT_PER_WORK};
 	keep_local(&delivery, call->client->speaker->space);
 	if (call->in_exec)
 		delivery.effort_max = RESP_EFFORT_MAX + 1 - call->resp->effort;
@@ -266,8 +261,7 @@ static const char *name_of(const struct kv_event *event)
 /* Sends "put REVISION VALUE", "delete REVISION" or "expire REVISION" on the key's __changes__ channel. */
 static void tell_change(struct delivery *delivery, struct line_word key, const struct kv_event *event)
 {
-	static const char *const kinds[] = {
-		[KV_EVENT_PUT] = "put ", [KV_EVENT_DELETE] = "delete ", [KV_EVENT_EXPIRE] = "expire "};
+	static const char *const kinds[] = {[KV_EVENT_PUT] = "put ", [KV_EVENT_DELETE] = "delete ", [KV_EVENT_EXPIRE] = "expire "};
 	uint8_t heading[32];
 	if (event->kind > KV_EVENT_EXPIRE)
 		return; /* the event changed only the key's deadline, so no message is sent */
@@ -296,8 +290,7 @@ static void tell_keyspace(struct delivery *delivery, struct line_word key, const
 static bool strip(const struct resp_audience *audience, struct line_word *key)
 {
 	const struct key_space *space = audience->space;
-	if (key->size < space->prefix_size ||
-	    (space->prefix_size > 0 && memcmp(key->data, space->prefix, space->prefix_size) != 0))
+	if (key->size < space->prefix_size || (space->prefix_size > 0 && memcmp(key->data, space->prefix, space->prefix_size) != 0))
 		return false;
 	key_space_strip(space, &key->data, &key->size);
 	return true;
@@ -318,8 +311,7 @@ static void tell_audience(struct delivery *delivery, const struct kv_event *even
 		tell_change(delivery, key, event);
 		tell_keyspace(delivery, key, event);
 	}
-	if (renamed.size > 0 && event->cause == KV_STEP_MOVE && event->kind == KV_EVENT_DELETE &&
-	    strip(delivery->audience, &renamed))
+	if (renamed.size > 0 && event->cause == KV_STEP_MOVE && event->kind == KV_EVENT_DELETE && strip(delivery->audience, &renamed))
 		notify(delivery, renamed, "rename_to");
 }
 
@@ -378,8 +370,7 @@ uint32_t resp_deliver(struct resp *resp, uint32_t work_max)
 {
 	uint64_t effort = 0, effort_max = (uint64_t)work_max * RESP_EFFORT_PER_WORK;
 	while (resp->backlog.len > 0 && effort < effort_max) {
-		struct delivery delivery = {
-			.resp = resp, .place = &resp->place, .effort = 50, .effort_max = effort_max - effort};
+		struct delivery delivery = {.resp = resp, .place = &resp->place, .effort = 50, .effort_max = effort_max - effort};
 		deliver_first(resp, &delivery);
 		effort += delivery.effort;
 	}
@@ -401,8 +392,7 @@ void resp_send_muted(struct resp *resp, struct resp_client *client, const struct
 	uint32_t before = resp->backlog.len;
 	while (resp->topics.n_subscriptions > 0 && kv_steps_next(&steps, &step))
 		if (step.operation == KV_MUTED_OPERATION && step.condition == KV_MUTED_CONDITION)
-			(void)add_to_backlog(resp,
-					     &(struct kv_event){.value = step.wanted, .value_size = step.wanted_size},
+			(void)add_to_backlog(resp, &(struct kv_event){.value = step.wanted, .value_size = step.wanted_size},
 					     client->speaker->space);
 	client->sends_muted |= resp->backlog.len > before;
 	if (before > 0)

@@ -38,8 +38,8 @@ static struct resp_topic_list *bucket_of(const struct resp_topics *topics, const
 	return &topics->tables->names[hash_bytes(name->data, name->size) % RESP_BUCKETS];
 }
 
-struct resp_topic *resp_topic_find(const struct resp_topics *topics, const struct resp_audience *audience,
-				   const struct line_word *name, bool is_pattern)
+struct resp_topic *resp_topic_find(const struct resp_topics *topics, const struct resp_audience *audience, const struct line_word *name,
+				   bool is_pattern)
 {
 	struct resp_topic *topic = audience != NULL ? LIST_FIRST(bucket_of(topics, name)) : NULL;
 	while (topic != NULL && (topic->audience != audience || topic->is_pattern != is_pattern ||
@@ -73,8 +73,8 @@ static void add_pattern(struct resp_topics *topics, struct resp_topic *topic)
 }
 
 /* Returns NULL if out of memory or if there are too many patterns. */
-static struct resp_topic *add_topic(struct resp_topics *topics, const struct key_space *space,
-				    const struct line_word *name, bool is_pattern)
+static struct resp_topic *add_topic(struct resp_topics *topics, const struct key_space *space, const struct line_word *name,
+				    bool is_pattern)
 {
 	struct resp_audience *audience = get_audience(topics, space);
 	bool has_room = audience != NULL && (!is_pattern || topics->n_patterns < RESP_PATTERNS_MAX);
@@ -258,8 +258,7 @@ static bool add(struct resp_call *call, const struct line_word *name, bool is_pa
 				"can have 16384 different patterns");
 		return false;
 	}
-	*subscription = (struct resp_subscription){
-		.number = ++resp->topics.last_number, .topic = topic, .client = client, .after = after};
+	*subscription = (struct resp_subscription){.number = ++resp->topics.last_number, .topic = topic, .client = client, .after = after};
 	struct resp_pair_list *pairs = pairs_of(call, topic);
 	LIST_INSERT_HEAD(pairs, subscription, of_pair);
 	TAILQ_INSERT_TAIL(&topic->subscriptions, subscription, of_topic);
@@ -287,8 +286,7 @@ void resp_subscribe(struct resp_call *call)
 }
 
 /* Subscribes even if the leader did not answer, because client libraries do not retry. Messages start once there is a leader. */
-void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, const struct answer *answer,
-			      struct resp_writer *writer)
+void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, const struct answer *answer, struct resp_writer *writer)
 {
 	struct resp_call call = {.resp = resp, .client = client, .reply = *writer};
 	bool is_pattern = answer->form == FORM_PSUBSCRIBE, has_revision = answer->kind != ANSWER_PROBLEM;
@@ -318,8 +316,7 @@ static void unsubscribe_all(struct resp_call *call, bool is_pattern)
 		resp_spend(call, 10);
 		if (topic->is_pattern != is_pattern)
 			continue;
-		confirm(call, call->command->name, &(struct line_word){topic->name, topic->size},
-			client->n_subscriptions - 1);
+		confirm(call, call->command->name, &(struct line_word){topic->name, topic->size}, client->n_subscriptions - 1);
 		drop(call->resp, subscription);
 	}
 	if (resp_mark(&call->reply) == call->reply_at)
@@ -353,8 +350,7 @@ void resp_pubsub_channels(struct resp_call *call)
 			  RESP_WORD(&call->words[1]));
 	if (call->n > 2 && !resp_check_pattern(call, &call->words[2], false))
 		return;
-	for (resp->glob.effort = 0; topic != NULL && resp->glob.effort <= RESP_EFFORT_MAX;
-	     topic = LIST_NEXT(topic, of_kind)) {
+	for (resp->glob.effort = 0; topic != NULL && resp->glob.effort <= RESP_EFFORT_MAX; topic = LIST_NEXT(topic, of_kind)) {
 		resp->glob.effort += 20;
 		if (call->n == 3 && !resp_glob_matches(&resp->glob, topic->name, topic->size))
 			continue;

@@ -70,7 +70,7 @@ struct resp_topics {
 		struct resp_topic_list names[RESP_BUCKETS];
 		struct resp_topic_list starts[RESP_START_BUCKETS];		  /* patterns by their literal start */
 		LIST_HEAD(resp_pair_list, resp_subscription) pairs[RESP_BUCKETS]; /* by client and topic */
-	} * tables; /* NULL before the first subscription */
+	} * tables;								  /* NULL before the first subscription */
 	size_t n_topics;
 	size_t n_of_source[RESP_SOURCES];
 	size_t n_subscriptions; /* without those of clients that are leaving */
@@ -81,16 +81,16 @@ struct resp_topics {
 
 /* The place at which a paused delivery goes on. It holds no pointers, because subscriptions come and go during the pause. */
 struct resp_place {
-	uint32_t n_messages; /* the messages of the event that are delivered completely */
-	uint32_t list;	     /* 0: the channel itself; otherwise the patterns whose literal start has list - 1 bytes */
-	uint64_t rank;	     /* the list's topics with a lower rank have received the message */
+	uint32_t n_messages;   /* the messages of the event that are delivered completely */
+	uint32_t list;	       /* 0: the channel itself; otherwise the patterns whose literal start has list - 1 bytes */
+	uint64_t rank;	       /* the list's topics with a lower rank have received the message */
 	uint64_t subscription; /* in the topic at `rank`, the subscriptions up to this number have received the message */
 	int64_t n_reached;
 };
 
 /* Returns NULL if no connection with this key prefix has ever subscribed. */
 struct resp_audience *resp_audience_find(const struct resp_topics *topics, const struct key_space *space);
-struct resp_topic *resp_topic_find(const struct resp_topics *topics, const struct resp_audience *audience,
-				   const struct line_word *name, bool is_pattern);
+struct resp_topic *resp_topic_find(const struct resp_topics *topics, const struct resp_audience *audience, const struct line_word *name,
+				   bool is_pattern);
 
 #endif

@@ -20,7 +20,7 @@ enum reply {
 	/* The reply is [count, TTL, banned]. A client is banned if its count exceeds the rate limit by more hits than the script's ban
 	 * argument allows. */
 	REPLY_BAN,
-	REPLY_BLOCK,	 /* The reply is [count, TTL, whether the blocking key KEYS[2] exists, the blocking key's TTL]. */
+	REPLY_BLOCK, /* The reply is [count, TTL, whether the blocking key KEYS[2] exists, the blocking key's TTL]. */
 };
 
 /* Describes each script. The fields from `window` on are positions in ARGV, starting at 1. 0 means that the script lacks that argument. */
@@ -38,37 +38,20 @@ static const struct counter {
 } counters[] = {
 	[SCRIPT_DECREMENT_PRESENT] = {.start = START_NEVER, .reply = REPLY_COUNT, .amount = 1},
 	[SCRIPT_LIMITS_INCREMENT] = {.start = START_AT_AMOUNT, .reply = REPLY_COUNT, .in_seconds = true, .window = 1},
-	[SCRIPT_LIMITS_ADD] =
-		{.start = START_AT_AMOUNT, .reply = REPLY_COUNT, .in_seconds = true, .window = 1, .amount = 2},
+	[SCRIPT_LIMITS_ADD] = {.start = START_AT_AMOUNT, .reply = REPLY_COUNT, .in_seconds = true, .window = 1, .amount = 2},
 	[SCRIPT_EXPRESS_3] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .renews = 1, .window = 2},
 	[SCRIPT_EXPRESS_4] = {.start = START_AND_RESET, .reply = REPLY_COUNT_TTL, .renews = 1, .window = 2},
 	[SCRIPT_EXPRESS_6] = {.start = START_AND_RESET, .reply = REPLY_COUNT_TTL, .window = 1},
-	[SCRIPT_FLEXIBLE] = {.start = START_WITHOUT_DEADLINE,
-			     .reply = REPLY_COUNT_TTL,
-			     .in_seconds = true,
-			     .amount = 1,
-			     .window = 2},
-	[SCRIPT_FASTIFY_9] =
-		{.start = START_WITHOUT_DEADLINE, .reply = REPLY_BAN, .window = 1, .limit = 2, .ban = 3, .extends = 4},
-	[SCRIPT_FASTIFY_10] =
-		{.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .window = 1, .limit = 2, .extends = 3},
-	[SCRIPT_FASTIFY_10_2] = {.start = START_WITHOUT_DEADLINE,
-				 .reply = REPLY_COUNT_TTL,
-				 .window = 1,
-				 .limit = 2,
-				 .extends = 3,
-				 .doubles = 4},
-	[SCRIPT_FASTIFY_10_3] = {.start = START_AT_AMOUNT,
-				 .reply = REPLY_COUNT_TTL,
-				 .window = 1,
-				 .limit = 2,
-				 .extends = 3,
-				 .doubles = 4},
+	[SCRIPT_FLEXIBLE] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .in_seconds = true, .amount = 1, .window = 2},
+	[SCRIPT_FASTIFY_9] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_BAN, .window = 1, .limit = 2, .ban = 3, .extends = 4},
+	[SCRIPT_FASTIFY_10] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .window = 1, .limit = 2, .extends = 3},
+	[SCRIPT_FASTIFY_10_2] =
+		{.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .window = 1, .limit = 2, .extends = 3, .doubles = 4},
+	[SCRIPT_FASTIFY_10_3] = {.start = START_AT_AMOUNT, .reply = REPLY_COUNT_TTL, .window = 1, .limit = 2, .extends = 3, .doubles = 4},
 	[SCRIPT_FASTIFY_READ] = {.start = START_NEVER, .reply = REPLY_COUNT_TTL},
 	[SCRIPT_FASTIFY_REFUND] = {.start = START_NEVER, .reply = REPLY_COUNT_TTL, .window = 1},
 	[SCRIPT_NEST_COUNT] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .window = 1},
-	[SCRIPT_NEST_BLOCK] =
-		{.start = START_WITHOUT_DEADLINE, .reply = REPLY_BLOCK, .window = 2, .limit = 3, .block = 4},
+	[SCRIPT_NEST_BLOCK] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_BLOCK, .window = 2, .limit = 3, .block = 4},
 };
 
 /* Data that is saved with the request for writing its reply. */
@@ -113,8 +96,7 @@ static int64_t read_limit(struct resp_call *call, const struct script_words *wor
 	return limit > LUA_INTEGER_MAX ? LUA_INTEGER_MAX : limit < -LUA_INTEGER_MAX ? -LUA_INTEGER_MAX : limit;
 }
 
-static struct arguments read_arguments(struct resp_call *call, const struct counter *counter,
-				       const struct script_words *words)
+static struct arguments read_arguments(struct resp_call *call, const struct counter *counter, const struct script_words *words)
 {
 	struct arguments arguments = {.amount_text = {(const uint8_t *)"1", 1},
 				      .renews = has_text(words, counter->renews, "1"),
@@ -153,8 +135,7 @@ static void remove_unless_running(struct resp_call *call, const struct line_word
 	resp_step(call, KV_STEP_EXPIRE, key)->deadline = KV_DEADLINE_LATER;
 }
 
-static void add_count(struct resp_call *call, const struct counter *counter, const struct line_word *key,
-		      const struct arguments *arguments)
+static void add_count(struct resp_call *call, const struct counter *counter, const struct line_word *key, const struct arguments *arguments)
 {
 	if (counter->start == START_AND_RESET)
 		remove_unless_running(call, key);
@@ -231,8 +212,7 @@ void resp_run_counter_script(struct resp_call *call, enum script script, const s
 		add_block(call, keys, &arguments);
 		(void)resp_step(call, KV_STEP_GET, &keys[1]);
 	}
-	const struct counter_note note = {counter->reply,
-					  arguments.ban == -1 ? INT64_MAX : arguments.limit + arguments.ban};
+	const struct counter_note note = {counter->reply, arguments.ban == -1 ? INT64_MAX : arguments.limit + arguments.ban};
 	resp_add_note(call, &note, sizeof note);
 	call->form = FORM_LIMITER;
 }
@@ -245,8 +225,7 @@ struct counter_outcome {
 	unsigned n_ttls;
 };
 
-static void take_result(struct counter_outcome *outcome, const struct kv_step *step, const struct kv_result *result,
-			uint64_t time_ms)
+static void take_result(struct counter_outcome *outcome, const struct kv_step *step, const struct kv_result *result, uint64_t time_ms)
 {
 	if (step->operation == KV_STEP_ADD)
 		outcome->sum = *result;

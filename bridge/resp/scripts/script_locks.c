@@ -75,15 +75,14 @@ static void set_time(struct kv_step *step, enum script script, int64_t time)
 
 /* Handles an invalid TTL or number. The real Lua script would reach that argument, and fail, only if its condition is true. So a GET
  * step tests the condition, and its result decides whether the reply is an error. */
-static void refuse_argument(struct resp_call *call, const struct line_word *key, uint8_t condition,
-			    const struct line_word *token, enum resp_form form)
+static void refuse_argument(struct resp_call *call, const struct line_word *key, uint8_t condition, const struct line_word *token,
+			    enum resp_form form)
 {
 	set_condition(resp_step(call, KV_STEP_GET, key), condition, token);
 	call->form = (uint8_t)form;
 }
 
-static void run_count(struct resp_call *call, const struct plan *plan, const struct line_word *key,
-		      const struct line_word *argument)
+static void run_count(struct resp_call *call, const struct plan *plan, const struct line_word *key, const struct line_word *argument)
 {
 	int64_t number;
 	if (!kv_integer_parse(argument->data, argument->size, &number)) {
@@ -96,8 +95,8 @@ static void run_count(struct resp_call *call, const struct plan *plan, const str
 }
 
 /* Emulates scripts that test a condition and then call SET or SETEX. */
-static void run_take(struct resp_call *call, enum script script, const struct line_word *key,
-		     const struct line_word *arguments, uint32_t n_arguments)
+static void run_take(struct resp_call *call, enum script script, const struct line_word *key, const struct line_word *arguments,
+		     uint32_t n_arguments)
 {
 	const struct plan *plan = &plans[script];
 	enum resp_time unit = script == SCRIPT_TAKE_SECONDS ? RESP_EX : RESP_PX;
@@ -122,8 +121,7 @@ static void run_swap(struct resp_call *call, const struct line_word *key, const 
 	resp_set_value(call, step, &arguments[1]);
 }
 
-static void run_release_and_publish(struct resp_call *call, const struct line_word *key,
-				    const struct line_word *arguments)
+static void run_release_and_publish(struct resp_call *call, const struct line_word *key, const struct line_word *arguments)
 {
 	const int64_t reply = 1;
 	set_condition(resp_step(call, KV_STEP_CHECK, key), KV_IF_EQUAL, arguments);
@@ -198,6 +196,5 @@ void resp_run_lock_script(struct resp_call *call, enum script script, const stru
 	else if (script == SCRIPT_RELEASE_AND_PUBLISH)
 		run_release_and_publish(call, keys, words->arguments);
 	else
-		run_plan(call, script, keys, words->n_keys, words->arguments + plan->n_skipped,
-			 words->n_arguments - plan->n_skipped);
+		run_plan(call, script, keys, words->n_keys, words->arguments + plan->n_skipped, words->n_arguments - plan->n_skipped);
 }

@@ -134,8 +134,7 @@ static size_t simplify(const uint8_t *text, size_t size, uint8_t *buf)
 static struct line_word find_pattern(const struct line_word *text)
 {
 	static const char before[] = "'MATCH', '";
-	const uint8_t *end = text->data + text->size,
-		      *begin = memmem(text->data, text->size, before, sizeof before - 1);
+	const uint8_t *end = text->data + text->size, *begin = memmem(text->data, text->size, before, sizeof before - 1);
 	if (begin != NULL)
 		begin += sizeof before - 1;
 	const uint8_t *quote = begin != NULL ? memchr(begin, '\'', (size_t)(end - begin)) : NULL;
@@ -171,8 +170,7 @@ static void write_hex(const uint8_t *digest, char *buf)
 /* Looks up a script in the cache by its SHA-1 in hex. */
 static enum script find_seen(struct resp *resp, const struct line_word *name)
 {
-	for (size_t k = 0; name->size == 2 * SHA1_SIZE && k < RESP_SCRIPTS && resp->scripts[k].script != SCRIPT_NONE;
-	     k++) {
+	for (size_t k = 0; name->size == 2 * SHA1_SIZE && k < RESP_SCRIPTS && resp->scripts[k].script != SCRIPT_NONE; k++) {
 		resp->effort += 12;
 		if (strncasecmp(resp->scripts[k].name, (const char *)name->data, name->size) == 0)
 			return (enum script)resp->scripts[k].script;
@@ -188,10 +186,8 @@ static enum script learn(struct resp_call *call, const struct line_word *text, c
 	enum script script = recognise(text);
 	resp_spend(call, text->size <= SCRIPT_SIZE_MAX ? 1500 + 20 * text->size : 0);
 	if (script == SCRIPT_NONE) {
-		resp_fail(
-			call,
-			"UNSUPPORTED only scripts of common libraries are known; use WATCH and MULTI, or SET and DELEX "
-			"with IFEQ, as SCRIPTS in raft-redis(7) shows");
+		resp_fail(call, "UNSUPPORTED only scripts of common libraries are known; use WATCH and MULTI, or SET and DELEX "
+				"with IFEQ, as SCRIPTS in raft-redis(7) shows");
 		return script;
 	}
 	sha1(text->data, text->size, digest);
@@ -234,10 +230,8 @@ static void clear(struct resp_call *call, const struct line_word *pattern)
 
 static void evaluate(struct resp_call *call, enum script script, uint32_t n_keys)
 {
-	const struct script_words words = {.keys = call->words + 3,
-					   .n_keys = n_keys,
-					   .arguments = call->words + 3 + n_keys,
-					   .n_arguments = call->n - 3 - n_keys};
+	const struct script_words words = {
+		.keys = call->words + 3, .n_keys = n_keys, .arguments = call->words + 3 + n_keys, .n_arguments = call->n - 3 - n_keys};
 	if (script == SCRIPT_CLEAR_QUOTED) {
 		const struct line_word pattern = find_pattern(&call->words[1]);
 		clear(call, &pattern);

@@ -85,11 +85,9 @@ int ctl_connect(struct ctl *ctl, uint64_t only_id)
 
 static int await_connection(struct links *links, uint64_t deadline_us)
 {
-	uint64_t until_us =
-		min_u64(clock_us(CLOCK_MONOTONIC) + max_u64(links->connect_us, CONNECT_US_MIN), deadline_us);
+	uint64_t until_us = min_u64(clock_us(CLOCK_MONOTONIC) + max_u64(links->connect_us, CONNECT_US_MIN), deadline_us);
 	const struct config_member *first = links->links[0].member;
-	while (links_count_up(links) == 0 && links_count_refused(links) < links->n &&
-	       clock_us(CLOCK_MONOTONIC) < until_us)
+	while (links_count_up(links) == 0 && links_count_refused(links) < links->n && clock_us(CLOCK_MONOTONIC) < until_us)
 		links_wait(links, until_us);
 	if (links_count_up(links) > 0)
 		return CTL_OK;
@@ -100,8 +98,7 @@ static int await_connection(struct links *links, uint64_t deadline_us)
 				"cannot connect to member %" PRIu64 " at %s. Is it running, and does the packet filter "
 				"there let this host through?",
 				first->id, first->client);
-	return ctl_fail(CTL_UNREACHABLE,
-			"cannot connect to any of the %u members (the first is at %s). " CTL_ARE_THEY_RUNNING, links->n,
+	return ctl_fail(CTL_UNREACHABLE, "cannot connect to any of the %u members (the first is at %s). " CTL_ARE_THEY_RUNNING, links->n,
 			first->client);
 }
 
@@ -155,8 +152,7 @@ void ctl_discover(struct ctl *ctl, enum ctl_list which)
 
 /* Requests ------------------------------------------------------------------------------------------- */
 
-int ctl_submit(struct ctl *ctl, struct request_call *request, void (*take)(void *arg, const struct answer *answer),
-	       void *arg)
+int ctl_submit(struct ctl *ctl, struct request_call *request, void (*take)(void *arg, const struct answer *answer), void *arg)
 {
 	int code = await_connection(&ctl->links, ctl->deadline_us);
 	if (code != CTL_OK)
@@ -201,8 +197,7 @@ static int report_no_reply(struct ctl *ctl, const struct ctl_question *question,
 		return ctl_fail(CTL_FAILED, "%s.%s Free some space there, then try again", refusal, unchanged);
 	if (!to_leader)
 		return ctl_fail(CTL_TIMEOUT, "no answer in time%s%s", colon, refusal);
-	return ctl_fail(CTL_TIMEOUT, "no leader answered in time%s%s.%s Run 'raftctl status'", colon, refusal,
-			unchanged);
+	return ctl_fail(CTL_TIMEOUT, "no leader answered in time%s%s.%s Run 'raftctl status'", colon, refusal, unchanged);
 }
 
 int ctl_ask(struct ctl *ctl, const struct ctl_question *question)
@@ -235,16 +230,14 @@ int ctl_ask(struct ctl *ctl, const struct ctl_question *question)
 int ctl_refused(const struct ctl *ctl)
 {
 	if (ctl->answer.answer == KV_ANSWER_REFUSED && ctl->answer.size > 0)
-		return ctl_fail(CTL_FAILED, "the member refused the request: %.*s", (int)ctl->answer.size,
-				(const char *)ctl->answer.data);
+		return ctl_fail(CTL_FAILED, "the member refused the request: %.*s", (int)ctl->answer.size, (const char *)ctl->answer.data);
 	return ctl_fail(CTL_FAILED, "the member refused the request: %s", kv_answer_text(ctl->answer.answer));
 }
 
 int ctl_ask_status(struct ctl *ctl, struct kv_member_status *ret)
 {
 	int code = ctl_ask(ctl, &(struct ctl_question){.member = ctl->options.id, .type = KV_REQUEST_STATUS});
-	return code != CTL_OK || kv_status_decode(ctl->answer.data, ctl->answer.size, ret) ? code
-											   : ctl_unreadable_answer();
+	return code != CTL_OK || kv_status_decode(ctl->answer.data, ctl->answer.size, ret) ? code : ctl_unreadable_answer();
 }
 
 int ctl_ask_membership(struct ctl *ctl, struct kv_membership *ret)

@@ -24,11 +24,9 @@ bool connection_open(struct bridge_connection *connection, const char *config_pa
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	if (connection->fd >= 0)
 		return true;
-	const char *path = config_read(config_path, &config, ctl_ignore_mistake, NULL) == 0 ? config.bridge_socket
-											    : "/run/raft/kv.sock";
+	const char *path = config_read(config_path, &config, ctl_ignore_mistake, NULL) == 0 ? config.bridge_socket : "/run/raft/kv.sock";
 	if (strlen(path) >= sizeof address.sun_path) {
-		(void)snprintf(connection->error_text, sizeof connection->error_text,
-			       "the path of the socket is too long");
+		(void)snprintf(connection->error_text, sizeof connection->error_text, "the path of the socket is too long");
 		return false;
 	}
 	memcpy(address.sun_path, path, strlen(path));
@@ -38,12 +36,10 @@ bool connection_open(struct bridge_connection *connection, const char *config_pa
 		return true;
 	}
 	connection->last_errno = errno;
-	(void)snprintf(connection->error_text, sizeof connection->error_text, "cannot connect to %.110s: %s%s", path,
-		       strerror(errno),
-		       errno == EACCES
-			       ? ". Run raftctl as root. Users in the group raft-client can run it, too, and can "
-				 "read and write all data. For the socket of one application, see raft-bridge(8)"
-			       : "");
+	(void)snprintf(connection->error_text, sizeof connection->error_text, "cannot connect to %.110s: %s%s", path, strerror(errno),
+		       errno == EACCES ? ". Run raftctl as root. Users in the group raft-client can run it, too, and can "
+					 "read and write all data. For the socket of one application, see raft-bridge(8)"
+				       : "");
 	if (fd >= 0)
 		(void)close(fd);
 	return false;
@@ -67,8 +63,7 @@ static bool fail(struct bridge_connection *connection, int error)
 {
 	connection->last_errno = error;
 	(void)snprintf(connection->error_text, sizeof connection->error_text, "%s",
-		       error == EAGAIN ? "the bridge has not answered in time"
-				       : "the bridge has closed the connection");
+		       error == EAGAIN ? "the bridge has not answered in time" : "the bridge has closed the connection");
 	return false;
 }
 
@@ -133,8 +128,7 @@ bool connection_is_temporary_error(const char *answer)
 const char *connection_explain(const char *answer)
 {
 	/* An old bridge may answer an unknown command with "too many words", because it counts the words before it looks up the command. */
-	if (!begins(answer, "ERR unknown_command the first word is not a command") &&
-	    !begins(answer, "ERR bad_request too many words"))
+	if (!begins(answer, "ERR unknown_command the first word is not a command") && !begins(answer, "ERR bad_request too many words"))
 		return answer;
 	return "the bridge of this host is too old: this needs version 0.3 or newer. After an upgrade, run 'systemctl "
 	       "restart raft-bridge'";

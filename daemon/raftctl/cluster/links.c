@@ -73,16 +73,15 @@ static bool is_local(const char *endpoint)
 
 static int start_engine(struct links *links, const struct kv_membership *members)
 {
-	struct engine_options options = {
-		.events = {.note = on_note, .replied = on_replied, .arg = links},
-		.streams = {.answered = on_answered, .room = get_room},
-		.pool = &links->pool,
-		.cluster = kv_cluster_id(links->config->cluster_name),
-		.configured = members,
-		.only_configured = true,
-		/* The engine needs no default timeout, because raftctl sets a timeout for each request. */
-		.timeout_ms = UINT32_MAX,
-		.silence_ms = SILENCE_MS};
+	struct engine_options options = {.events = {.note = on_note, .replied = on_replied, .arg = links},
+					 .streams = {.answered = on_answered, .room = get_room},
+					 .pool = &links->pool,
+					 .cluster = kv_cluster_id(links->config->cluster_name),
+					 .configured = members,
+					 .only_configured = true,
+					 /* The engine needs no default timeout, because raftctl sets a timeout for each request. */
+					 .timeout_ms = UINT32_MAX,
+					 .silence_ms = SILENCE_MS};
 	if (getrandom(&options.nonce, sizeof options.nonce, 0) != (ssize_t)sizeof options.nonce)
 		return -errno;
 	int r = wires_new(&(struct wires_options){.config = links->config, .access = links->access}, &links->wires);
@@ -177,8 +176,7 @@ void links_wait(struct links *links, uint64_t until_us)
 	engine_turn(links->engine, now_ms);
 }
 
-bool links_run(struct links *links, const struct request_call *request,
-	       void (*take)(void *arg, const struct answer *answer), void *arg)
+bool links_run(struct links *links, const struct request_call *request, void (*take)(void *arg, const struct answer *answer), void *arg)
 {
 	uint64_t now_ms = clock_ms(CLOCK_MONOTONIC);
 	links->take = take;

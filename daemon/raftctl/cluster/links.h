@@ -35,7 +35,7 @@ struct links {
 	uint64_t last_asked_id;
 	/* The next three fields say when links_next_answer stops waiting. The caller may change them after links_ask_all. */
 	uint64_t connect_end_us, answer_end_us;
-	bool leader_will_do; /* The leader's answer ends the wait. */
+	bool leader_will_do;				      /* The leader's answer ends the wait. */
 	void (*take)(void *arg, const struct answer *answer); /* NULL: links_run has delivered its answer */
 	void *arg;
 };
@@ -56,8 +56,8 @@ bool links_report_refusal(const struct links *links);
 void links_wait(struct links *links, uint64_t until_us);
 
 /* Submits the request to the engine, and waits until `take` has got the answer or the error. Returns false if memory is short. */
-bool links_run(struct links *links, const struct request_call *request,
-	       void (*take)(void *arg, const struct answer *answer), void *arg) __attribute__((warn_unused_result));
+bool links_run(struct links *links, const struct request_call *request, void (*take)(void *arg, const struct answer *answer), void *arg)
+	__attribute__((warn_unused_result));
 
 /* Asks the member of link k, as engine_keep_asking does. A late answer to an earlier question is dropped. */
 void links_ask(struct links *links, unsigned k, uint8_t type, const uint8_t *body, uint32_t size);

@@ -22,11 +22,9 @@ void survey_ask(struct links *links, unsigned n_members, uint64_t connect_us, ui
 	for (const struct link *link; (link = links_next_answer(links)) != NULL;) {
 		struct page_member *member = &ret->members[link - links->links];
 		uint64_t now_us = clock_us(CLOCK_MONOTONIC);
-		member->reachable = member->told =
-			kv_status_decode(link->answer.data, link->answer.size, &member->status);
+		member->reachable = member->told = kv_status_decode(link->answer.data, link->answer.size, &member->status);
 		if (survey_reachable(ret) == n_members)
-			links->connect_end_us =
-				min_u64(links->connect_end_us, now_us + max_u64(now_us - start_us, OTHERS_US_MIN));
+			links->connect_end_us = min_u64(links->connect_end_us, now_us + max_u64(now_us - start_us, OTHERS_US_MIN));
 	}
 	for (unsigned k = 0; k < links->n; k++) {
 		ret->members[k].id = links->links[k].member->id;
@@ -54,15 +52,13 @@ void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_repl
 	struct links links;
 	struct kv_member_status status;
 	*ret = (struct ctl_replication){0};
-	if (leader == 0 || config_find_member(&ctl->known, leader) == NULL ||
-	    ctl_open(ctl, &ctl->known, leader, &links) != CTL_OK)
+	if (leader == 0 || config_find_member(&ctl->known, leader) == NULL || ctl_open(ctl, &ctl->known, leader, &links) != CTL_OK)
 		return;
 	const struct kv_answer_body *answer = links_ask_one(&links, leader, KV_REQUEST_STATUS, links.connect_us);
 	if (answer != NULL && kv_status_decode(answer->data, answer->size, &status) && status.id == leader) {
 		ret->leader_is_old = !kv_status_tells(&status, KV_FACT_missing_followers);
 		ret->asked_us = clock_us(CLOCK_MONOTONIC);
-		answer = ret->leader_is_old ? NULL
-					    : links_ask_one(&links, leader, KV_REQUEST_REPLICATION, links.connect_us);
+		answer = ret->leader_is_old ? NULL : links_ask_one(&links, leader, KV_REQUEST_REPLICATION, links.connect_us);
 		if (answer != NULL)
 			(void)kv_replication_decode(answer->data, answer->size, &ret->table);
 	}
@@ -74,8 +70,8 @@ void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_repl
 const struct kv_follower *ctl_heard_since(const struct ctl_replication *replication, uint64_t id, uint64_t since_us)
 {
 	const struct kv_follower *row = kv_replication_find(&replication->table, id);
-	bool heard = row != NULL && (row->match > 0 || row->state == KV_FOLLOWER_SNAPSHOT) &&
-		     replication->asked_us >= since_us && row->silence_us <= replication->asked_us - since_us;
+	bool heard = row != NULL && (row->match > 0 || row->state == KV_FOLLOWER_SNAPSHOT) && replication->asked_us >= since_us &&
+		     row->silence_us <= replication->asked_us - since_us;
 	return heard ? row : NULL;
 }
 
@@ -145,6 +141,6 @@ int ctl_check_neighbours(const struct ctl *ctl, uint64_t id, const struct neighb
 		return code;
 	if (advice->far_ahead != NULL && newest->status.last >= advice->far_index)
 		text = advice->far_ahead;
-	return ctl_fail(CTL_FAILED, "member %" PRIu64 " at %s is running and has data of cluster %s. %s", newest->id,
-			newest->client, ctl->config.cluster_name, text);
+	return ctl_fail(CTL_FAILED, "member %" PRIu64 " at %s is running and has data of cluster %s. %s", newest->id, newest->client,
+			ctl->config.cluster_name, text);
 }

@@ -56,7 +56,6 @@ struct neighbour_advice {
 	uint64_t far_index;
 };
 /* Call this before creating a new cluster on member `id`. Fails with the advice if there is a neighbour, unless --force is given. */
-int ctl_check_neighbours(const struct ctl *ctl, uint64_t id, const struct neighbour_advice *advice)
-	__attribute__((warn_unused_result));
+int ctl_check_neighbours(const struct ctl *ctl, uint64_t id, const struct neighbour_advice *advice) __attribute__((warn_unused_result));
 
 #endif

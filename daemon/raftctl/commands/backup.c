@@ -41,13 +41,9 @@ struct backup {
 static int take_piece(struct backup *backup, bool *ret_state_dropped)
 {
 	uint8_t body[KV_BACKUP_BODY_SIZE];
-	const struct kv_backup_request request = {
-		.pin = backup->header.applied, .offset = backup->offset, .size = KV_PAGE_SIZE_MAX};
-	const struct ctl_question question = {.member = backup->ctl->options.id,
-					      .type = KV_REQUEST_BACKUP,
-					      .body = body,
-					      .size = sizeof body,
-					      .handles_refusal = true};
+	const struct kv_backup_request request = {.pin = backup->header.applied, .offset = backup->offset, .size = KV_PAGE_SIZE_MAX};
+	const struct ctl_question question = {
+		.member = backup->ctl->options.id, .type = KV_REQUEST_BACKUP, .body = body, .size = sizeof body, .handles_refusal = true};
 	const struct kv_answer_body *answer = &backup->ctl->answer;
 	kv_backup_encode(body, &request);
 	int code = ctl_ask(backup->ctl, &question);
@@ -105,8 +101,8 @@ static int write_header(struct backup *backup)
 	backup->header.time_ms = status.time_ms;
 	backup->header.checksum = XXH3_64bits_digest(backup->hash);
 	kv_backup_header_encode(buf, &backup->header);
-	if (fseek(backup->file, 0, SEEK_SET) != 0 || fwrite(buf, 1, sizeof buf, backup->file) != sizeof buf ||
-	    fflush(backup->file) != 0 || fsync(fileno(backup->file)) < 0)
+	if (fseek(backup->file, 0, SEEK_SET) != 0 || fwrite(buf, 1, sizeof buf, backup->file) != sizeof buf || fflush(backup->file) != 0 ||
+	    fsync(fileno(backup->file)) < 0)
 		return ctl_fail(CTL_FAILED, "cannot write the file: %s", strerror(errno));
 	return CTL_OK;
 }
@@ -114,10 +110,8 @@ static int write_header(struct backup *backup)
 /* Fetches a complete backup from a member and writes it to `file`, which must be empty. */
 static int fetch(struct ctl *ctl, FILE *file, struct kv_backup_header *ret_header)
 {
-	struct backup backup = {.ctl = ctl,
-				.file = file,
-				.hash = XXH3_createState(),
-				.header.cluster = kv_cluster_id(ctl->config.cluster_name)};
+	struct backup backup = {
+		.ctl = ctl, .file = file, .hash = XXH3_createState(), .header.cluster = kv_cluster_id(ctl->config.cluster_name)};
 	int code = backup.hash != NULL ? CTL_OK : ctl_out_of_memory();
 	bool state_dropped = true;
 	for (unsigned tries = 0; code == CTL_OK && state_dropped && tries < TRIES; tries++)
@@ -133,8 +127,7 @@ static int fetch(struct ctl *ctl, FILE *file, struct kv_backup_header *ret_heade
 
 static void print_result(FILE *to, const struct kv_backup_header *header, const char *path)
 {
-	(void)fprintf(to, "OK revision %" PRIu64 ", %" PRIu64 " bytes, %s\n", header->applied,
-		      header->size + KV_BACKUP_HEADER_SIZE, path);
+	(void)fprintf(to, "OK revision %" PRIu64 ", %" PRIu64 " bytes, %s\n", header->applied, header->size + KV_BACKUP_HEADER_SIZE, path);
 }
 
 /* Backup into a file ---------------------------------------------------------------------------------- */
@@ -170,11 +163,9 @@ static int backup_file(struct ctl *ctl, const char *path, struct kv_backup_heade
 	int fd = open(temporary, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	FILE *file = fd < 0 ? NULL : fdopen(fd, "w+");
 	if (file == NULL)
-		return ctl_fail(
-			CTL_FAILED, "cannot create %s: %s%s", temporary, strerror(errno),
-			errno == EEXIST
-				? ". It belongs to another backup that is running, or was interrupted: then delete it"
-				: "");
+		return ctl_fail(CTL_FAILED, "cannot create %s: %s%s", temporary, strerror(errno),
+				errno == EEXIST ? ". It belongs to another backup that is running, or was interrupted: then delete it"
+						: "");
 	int code = fetch(ctl, file, ret_header);
 	if (fclose(file) != 0 && code == CTL_OK)
 		code = ctl_fail(CTL_FAILED, "cannot write the file: %s", strerror(errno));
@@ -204,8 +195,7 @@ static bool is_stream(const char *path)
 		return true;
 	if (strncmp(path, "/dev/shm/", 9) == 0)
 		return false; /* A path in /dev/shm names an ordinary file, unlike the other paths in /dev. */
-	return (strncmp(path, "/dev/", 5) == 0 || strncmp(path, "/proc/", 6) == 0) && lstat(path, &status) == 0 &&
-	       S_ISLNK(status.st_mode);
+	return (strncmp(path, "/dev/", 5) == 0 || strncmp(path, "/proc/", 6) == 0) && lstat(path, &status) == 0 && S_ISLNK(status.st_mode);
 }
 
 static int copy_out(FILE *from, FILE *to, const char *path)
@@ -243,8 +233,7 @@ static int open_for_reader(const struct ctl *ctl, const char *path)
 {
 	uint64_t deadline_us = ctl_deadline_us(ctl);
 	int fd;
-	while ((fd = open(path, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)) < 0 && errno == ENXIO &&
-	       ctl_pause(deadline_us))
+	while ((fd = open(path, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)) < 0 && errno == ENXIO && ctl_pause(deadline_us))
 		;
 	if (fd >= 0)
 		(void)fcntl(fd, F_SETFL, O_APPEND); /* This clears O_NONBLOCK. */
@@ -261,8 +250,7 @@ static int open_stream(struct ctl *ctl, const char *path)
 	int fd = open_for_reader(ctl, path);
 	FILE *to = fd < 0 ? NULL : fdopen(fd, "a");
 	if (to == NULL)
-		return ctl_fail(CTL_FAILED, "cannot open %s: %s", path,
-				errno == ENXIO ? "no program reads from it" : strerror(errno));
+		return ctl_fail(CTL_FAILED, "cannot open %s: %s", path, errno == ENXIO ? "no program reads from it" : strerror(errno));
 	int code = backup_stream(ctl, to, path);
 	(void)fclose(to); /* copy_out has flushed the stream and checked for errors. */
 	return code;
@@ -371,8 +359,7 @@ static int delete_oldest(struct old_backups *old, int fd, const char *directory,
 	for (size_t k = 0; old->n - k > n_kept; k++) {
 		const char *name = old->items[k].name;
 		if (unlinkat(fd, name, 0) < 0 && errno != ENOENT)
-			return ctl_fail(CTL_FAILED, "cannot delete the old backup %s/%s: %s", directory, name,
-					strerror(errno));
+			return ctl_fail(CTL_FAILED, "cannot delete the old backup %s/%s: %s", directory, name, strerror(errno));
 		printf("deleted %s/%s\n", directory, name);
 	}
 	return CTL_OK;
@@ -380,8 +367,7 @@ static int delete_oldest(struct old_backups *old, int fd, const char *directory,
 
 /* Deletes the oldest backups of the cluster with this identity, until `keep` backups are left, counting the new one. The oldest backup
  * is the one with the lowest revision, whatever its date. Also deletes the files that interrupted backups have left. */
-static int backups_prune(const char *directory, const char *new_path, const char *cluster, uint64_t identity,
-			 uint64_t keep)
+static int backups_prune(const char *directory, const char *new_path, const char *cluster, uint64_t identity, uint64_t keep)
 {
 	struct old_backups old = {0};
 	const struct dirent *entry;
@@ -419,9 +405,8 @@ static time_t newest_date(const char *cluster, time_t now)
 	if (dir == NULL)
 		return 0;
 	while ((entry = readdir(dir)) != NULL)
-		if (has_backup_name(entry->d_name, cluster, SUFFIX) &&
-		    fstatat(dirfd(dir), entry->d_name, &info, 0) == 0 && info.st_mtime > newest &&
-		    info.st_mtime <= now + CLOCK_AHEAD_MAX_S)
+		if (has_backup_name(entry->d_name, cluster, SUFFIX) && fstatat(dirfd(dir), entry->d_name, &info, 0) == 0 &&
+		    info.st_mtime > newest && info.st_mtime <= now + CLOCK_AHEAD_MAX_S)
 			newest = info.st_mtime;
 	(void)closedir(dir);
 	return newest;
@@ -480,7 +465,5 @@ int ctl_backup(struct ctl *ctl)
 		return ctl_fail(CTL_USAGE, "the name of the directory is too long");
 	backups_name(target, ctl->config.cluster_name, path);
 	code = backup_file(ctl, path, &header);
-	return code == CTL_OK
-		       ? backups_prune(target, path, ctl->config.cluster_name, header.identity, ctl->options.keep)
-		       : code;
+	return code == CTL_OK ? backups_prune(target, path, ctl->config.cluster_name, header.identity, ctl->options.keep) : code;
 }

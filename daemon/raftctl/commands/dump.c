@@ -65,8 +65,7 @@ static int take_page(struct dump_command *dump, bool *ret_changed)
 {
 	uint8_t body[KV_DUMP_BODY_SIZE(KV_KEY_SIZE_MAX)];
 	const struct kv_dump_request request = {
-		.flags = (uint8_t)((dump->begun ? KV_DUMP_AFTER : 0) |
-				   ((KV_DUMP_DEADLINES | KV_DUMP_LEASES) & ~dump->refused_flags)),
+		.flags = (uint8_t)((dump->begun ? KV_DUMP_AFTER : 0) | ((KV_DUMP_DEADLINES | KV_DUMP_LEASES) & ~dump->refused_flags)),
 		.applied = dump->begun ? dump->applied : 0,
 		.key = dump->last_key,
 		.key_size = dump->last_key_size};
@@ -159,8 +158,7 @@ static int dump_backup(struct ctl *ctl)
 	if (snapshot == NULL)
 		code = ctl_out_of_memory();
 	else
-		kv_snapshot_walk(snapshot, (const uint8_t *)dump.prefix, strlen(dump.prefix), false, write_selected,
-				 &dump);
+		kv_snapshot_walk(snapshot, (const uint8_t *)dump.prefix, strlen(dump.prefix), false, write_selected, &dump);
 	kv_snapshot_free(snapshot);
 	kv_store_free(store);
 	return code;

@@ -38,8 +38,7 @@ static void check_members(struct ctl *ctl, struct health_command *health)
 		char *why = health->next_start_problem[k];
 		health->joining[k] = listed != NULL && listed->role == KV_MEMBER_JOINING;
 		if (!ctl_is_member_here(ctl, member->id) ||
-		    (member->told ? ctl_check_next_start(ctl, member->id, why)
-				  : ctl_check_start_files(ctl, member->id, why)))
+		    (member->told ? ctl_check_next_start(ctl, member->id, why) : ctl_check_start_files(ctl, member->id, why)))
 			why[0] = '\0';
 	}
 }
@@ -81,16 +80,14 @@ static void print_next_start(const struct health_command *health, unsigned k)
 
 static void print_text(const struct health_command *health)
 {
-	static const char *const verdicts[] = {
-		[PAGE_FAILS] = "not ", [PAGE_UNKNOWN] = "unknown whether ", [PAGE_PASSES] = ""};
+	static const char *const verdicts[] = {[PAGE_FAILS] = "not ", [PAGE_UNKNOWN] = "unknown whether ", [PAGE_PASSES] = ""};
 	const struct survey *survey = &health->survey;
 	for (unsigned k = 0; k < survey->n; k++) {
 		const struct page_member *member = &survey->members[k];
 		if (!survey_shows(survey, k))
 			continue;
 		if (!member->told) {
-			printf("member %" PRIu64 ": %s at %s\n", member->id, survey_explain_absence(survey, k),
-			       member->client);
+			printf("member %" PRIu64 ": %s at %s\n", member->id, survey_explain_absence(survey, k), member->client);
 			print_next_start(health, k);
 			continue;
 		}
@@ -157,7 +154,7 @@ static void write_json(const struct health_command *health, struct json *json)
 int ctl_health(struct ctl *ctl)
 {
 	struct health_command health = {.checks = ctl->options.live ? KV_CHECKS_LIVE : KV_CHECKS_READY,
-				.healthy_word = ctl->options.live ? "live" : "ready"};
+					.healthy_word = ctl->options.live ? "live" : "ready"};
 	const struct survey *survey = &health.survey;
 	if (ctl->options.live && ctl->options.ready)
 		return ctl_fail(CTL_USAGE, "--live and --ready cannot be used together");

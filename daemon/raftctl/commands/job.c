@@ -176,8 +176,7 @@ static void take_order(struct keeper *keeper)
 	struct order order;
 	union descriptor_space space;
 	struct iovec part = {&order, sizeof order};
-	struct msghdr message = {
-		.msg_iov = &part, .msg_iovlen = 1, .msg_control = &space, .msg_controllen = sizeof space};
+	struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1, .msg_control = &space, .msg_controllen = sizeof space};
 	if (recvmsg(keeper->orders, &message, MSG_CMSG_CLOEXEC) != (ssize_t)sizeof order) {
 		keeper->orders = -1;
 		return;
@@ -243,8 +242,7 @@ bool job_start(struct job *job, const struct job_options *options)
 /* Sends the order to the keeper, with `fd` attached unless it is -1. If sending fails, the keeper keeps its earlier deadlines. */
 static void send_order(const struct job *job, struct order order, int fd)
 {
-	union descriptor_space space = {
-		.header = {.cmsg_len = CMSG_LEN(sizeof fd), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS}};
+	union descriptor_space space = {.header = {.cmsg_len = CMSG_LEN(sizeof fd), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS}};
 	struct iovec part = {&order, sizeof order};
 	const struct msghdr message = {
 		.msg_iov = &part, .msg_iovlen = 1, .msg_control = &space, .msg_controllen = fd >= 0 ? sizeof space : 0};

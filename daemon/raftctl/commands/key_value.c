@@ -29,7 +29,7 @@ struct key_value_client {
 	size_t last_key_size;		   /* 0: the scan starts at the beginning */
 	struct json json;
 	bool has_printed;
-	int exit_code; /* the exit status after ask() or read_next() has returned NULL */
+	int exit_code;			     /* the exit status after ask() or read_next() has returned NULL */
 	struct bridge_connection connection; /* to the bridge */
 
 	/* The remaining fields are used with the engine in this process. */
@@ -190,8 +190,7 @@ static void print_ttl(const struct ctl *ctl, uint64_t revision, bool has_deadlin
 static int refuse_steps(const struct ctl *ctl, const char *problem)
 {
 	const char *first = ctl->arguments[0];
-	if (begins(first, "if ") || begins(first, "equal ") || begins(first, "get ") || begins(first, "put ") ||
-	    begins(first, "delete "))
+	if (begins(first, "if ") || begins(first, "equal ") || begins(first, "get ") || begins(first, "put ") || begins(first, "delete "))
 		return ctl_fail(CTL_USAGE,
 				"'%.60s' is one argument. Write each word of a step as an argument of its own, for "
 				"example: raftctl txn put KEY 'a value'",
@@ -229,8 +228,7 @@ static void format_request(const struct key_value_client *client, struct file_te
 		(void)fputs(" -a", file);
 		ctl_add_word(file, client->last_key, client->last_key_size);
 	}
-	if (is(client, "scan") || is(client, "range") || is(client, "count") || is(client, "expire") ||
-	    is(client, "ttl"))
+	if (is(client, "scan") || is(client, "range") || is(client, "count") || is(client, "expire") || is(client, "ttl"))
 		(void)fputs(" --", file);
 	for (int k = 0; k < ctl->n_arguments; k++) {
 		if (k > 0 && k == client->input_argument)
@@ -247,9 +245,7 @@ static int report(const struct key_value_client *client, const char *error)
 {
 	if (error == NULL)
 		return ctl_fail(CTL_TIMEOUT, "%s%s", client->connection.error_text,
-				client->may_write
-					? ". A change may or may not have taken effect: check before you repeat it"
-					: "");
+				client->may_write ? ". A change may or may not have taken effect: check before you repeat it" : "");
 	const char *text = begins(error, "ERR ") ? strchr(error + strlen("ERR "), ' ') : NULL;
 	if (text == NULL)
 		return ctl_fail(CTL_FAILED, "the bridge sent an answer that this version of raftctl cannot read");
@@ -257,18 +253,15 @@ static int report(const struct key_value_client *client, const char *error)
 		return refuse_steps(client->ctl, text + 1);
 	if (client->deleted > 0)
 		return ctl_fail(CTL_TIMEOUT,
-				"the request failed. %" PRIu64
-				" keys were deleted before that. Run the command again for the others",
+				"the request failed. %" PRIu64 " keys were deleted before that. Run the command again for the others",
 				client->deleted);
 	/* The engine's messages for timeouts are worded for the bridge, so raftctl replaces them. */
 	if (!client->ctl->asks_bridge && begins(error, "ERR unknown no answer"))
-		return ctl_fail(CTL_TIMEOUT,
-				"no answer in time. The change may or may not have taken effect: check before "
-				"you repeat it");
+		return ctl_fail(CTL_TIMEOUT, "no answer in time. The change may or may not have taken effect: check before "
+					     "you repeat it");
 	if (!client->ctl->asks_bridge && !begins(error, "ERR unknown ") && strstr(error, "request_timeout_ms") != NULL)
 		return ctl_fail(CTL_TIMEOUT, "no %s answered in time.%s Run 'raftctl status'",
-				client->ctl->options.stale ? "member" : "leader",
-				client->may_write ? " Nothing was changed." : "");
+				client->ctl->options.stale ? "member" : "leader", client->may_write ? " Nothing was changed." : "");
 	if (begins(error, "ERR bad_request ") || begins(error, "ERR too_big "))
 		return ctl_fail(CTL_USAGE, "%s", text + 1);
 	return ctl_fail(connection_is_temporary_error(error) ? CTL_TIMEOUT : CTL_FAILED, "%s", text + 1);
@@ -287,8 +280,7 @@ static char *read_next(struct key_value_client *client)
 		char *line = connection_read(&client->connection);
 		return line != NULL ? line : give_up(client, report(client, NULL));
 	}
-	char *end =
-		unread_lines->len > 0 ? memchr(unread_lines->bytes + unread_lines->at, '\n', unread_lines->len) : NULL;
+	char *end = unread_lines->len > 0 ? memchr(unread_lines->bytes + unread_lines->at, '\n', unread_lines->len) : NULL;
 	if (end == NULL)
 		return give_up(client, ctl_out_of_memory());
 	char *line = (char *)unread_lines->bytes + unread_lines->at;
@@ -314,8 +306,7 @@ static char *ask_bridge(struct key_value_client *client, const struct file_text 
 			return give_up(client, ctl_fail(without_bridge, "%s", client->connection.error_text));
 		/* Without --timeout, raftctl waits longer so that the bridge times out first. Only the bridge's answer can say whether a
 		 * write took effect. */
-		connection_limit(&client->connection,
-				 options->timeout_given ? options->timeout_ms : 4u * options->timeout_ms);
+		connection_limit(&client->connection, options->timeout_given ? options->timeout_ms : 4u * options->timeout_ms);
 		if (connection_write(&client->connection, request->bytes, request->len) &&
 		    (line = connection_read(&client->connection)) != NULL)
 			return line;
@@ -338,8 +329,7 @@ static char *ask_engine(struct key_value_client *client, const struct file_text 
 	struct codec_input input = {0};
 	int code = CTL_OK;
 	ctl->deadline_us = ctl_deadline_us(ctl);
-	if (client->protocol.codec.read(&client->speaker, (uint8_t *)request->bytes, request->len, &input) !=
-	    CODEC_CALL) {
+	if (client->protocol.codec.read(&client->speaker, (uint8_t *)request->bytes, request->len, &input) != CODEC_CALL) {
 		take_answer(client, &(struct answer){.kind = ANSWER_PROBLEM, .problem = &input.problem});
 	} else if ((code = ctl_connect(ctl, ctl->options.id)) == CTL_OK) {
 		client->has_connected = true;
@@ -557,8 +547,7 @@ static int run(struct key_value_client *client)
 		return ctl_fail(CTL_USAGE, "--id asks a member, and this user cannot read an access key of this host. "
 					   "Leave out --id to ask the bridge at its socket, or run raftctl as root");
 	if (ctl->options.id != 0 && !ctl->options.stale)
-		return ctl_fail(CTL_USAGE,
-				"this asks the leader. Leave out --id, or add -s to read the copy of one member");
+		return ctl_fail(CTL_USAGE, "this asks the leader. Leave out --id, or add -s to read the copy of one member");
 	int code = is(client, "delete") ? check_delete(ctl) : read_input(client);
 	if (code != CTL_OK)
 		return code;

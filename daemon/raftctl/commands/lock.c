@@ -51,8 +51,7 @@ struct lock {
 /* Sends the request with the key and the optional value, and reads the answer. Returns false if the connection is broken. */
 static bool ask(struct lock *lock, const char *request, const char *value, char **ret_answer)
 {
-	return connection_send(&lock->connection, request, lock->key, value) &&
-	       (*ret_answer = connection_read(&lock->connection)) != NULL;
+	return connection_send(&lock->connection, request, lock->key, value) && (*ret_answer = connection_read(&lock->connection)) != NULL;
 }
 
 /* Tries once to take the key. Returns CTL_OK, CTL_HELD if another client has the key, CTL_UNREACHABLE if a retry may help, or
@@ -97,11 +96,10 @@ static int take(struct lock *lock)
 			return ctl_fail(CTL_HELD, "another client holds %s: %s", lock->key, answer + 5);
 		bool is_denied = lock->connection.fd < 0 && lock->connection.last_errno == EACCES;
 		if (code == CTL_UNREACHABLE && (!waits || is_denied))
-			return ctl_fail(lock->connection.fd < 0 ? CTL_UNREACHABLE : CTL_TIMEOUT, "cannot hold %s: %s",
-					lock->key, lock->connection.fd < 0 ? lock->connection.error_text : answer);
+			return ctl_fail(lock->connection.fd < 0 ? CTL_UNREACHABLE : CTL_TIMEOUT, "cannot hold %s: %s", lock->key,
+					lock->connection.fd < 0 ? lock->connection.error_text : answer);
 		if (code == CTL_UNREACHABLE && !told)
-			ctl_note("waiting for the bridge: %s",
-				 lock->connection.fd < 0 ? lock->connection.error_text : answer);
+			ctl_note("waiting for the bridge: %s", lock->connection.fd < 0 ? lock->connection.error_text : answer);
 		told = true;
 		if (code == CTL_UNREACHABLE)
 			(void)usleep(CONNECTION_RETRY_US);
@@ -198,8 +196,7 @@ static void release(struct lock *lock)
  * the key. */
 static int give_up(struct lock *lock, const char *why)
 {
-	uint64_t kill_ms = clock_ms(CLOCK_BOOTTIME) + KILL_AFTER_MS - TERM_AFTER_MS,
-		 latest_ms = deadlines_of(lock).kill_ms;
+	uint64_t kill_ms = clock_ms(CLOCK_BOOTTIME) + KILL_AFTER_MS - TERM_AFTER_MS, latest_ms = deadlines_of(lock).kill_ms;
 	int code = CTL_FAILED;
 	job_set_deadlines(&lock->job, (struct job_deadlines){.kill_ms = min_u64(kill_ms, latest_ms)});
 	ctl_note("lost %s: %s", lock->key, why);
@@ -247,8 +244,7 @@ static void print_token(const struct lock *lock)
 static bool outlive_bridge(struct lock *lock, int *ret_code)
 {
 	bool has_job = lock->job.keeper != 0;
-	bool job_ended =
-		has_job && !lock->ctl->options.keep_running && !lock->token_ended && end_with_token(lock, ret_code);
+	bool job_ended = has_job && !lock->ctl->options.keep_running && !lock->token_ended && end_with_token(lock, ret_code);
 	bool held = take_again(lock, lock->confirmed_ms + (lock->token_ended ? KILL_AFTER_MS : TERM_AFTER_MS));
 	if (job_ended && held)
 		release(lock);
@@ -263,14 +259,12 @@ static bool outlive_bridge(struct lock *lock, int *ret_code)
 static int keep_key(struct lock *lock)
 {
 	for (;;) {
-		struct pollfd polls[] = {{.fd = lock->signal_fd, .events = POLLIN},
-					 {.fd = lock->connection.fd, .events = POLLIN}};
+		struct pollfd polls[] = {{.fd = lock->signal_fd, .events = POLLIN}, {.fd = lock->connection.fd, .events = POLLIN}};
 		uint64_t lost_ms = lock->confirmed_ms + TERM_AFTER_MS;
 		int code = CTL_FAILED;
 		if (!lock->read_in_flight && ms_until(lock->last_read_sent_ms + READ_EVERY_MS) == 0)
 			send_read(lock);
-		(void)poll(polls, 2,
-			   ms_until(lock->read_in_flight ? lost_ms : lock->last_read_sent_ms + READ_EVERY_MS));
+		(void)poll(polls, 2, ms_until(lock->read_in_flight ? lost_ms : lock->last_read_sent_ms + READ_EVERY_MS));
 		if (ms_until(lost_ms) == 0)
 			return give_up(lock, "the bridge of this host does not answer, or reaches no majority");
 		if (polls[0].revents != 0 && take_signal(lock, &code)) {

@@ -121,8 +121,7 @@ static void print_command(struct log_view *view, const struct kv_command *comman
 	else if (command->operation == KV_MOVE_DEADLINES)
 		printf("- move-deadlines %+" PRId64 "ms", (int64_t)command->expected);
 	else
-		printf("%" PRIu64 ":%" PRIu64 " %s", command->session, command->sequence,
-		       kv_operation_name(command->operation));
+		printf("%" PRIu64 ":%" PRIu64 " %s", command->session, command->sequence, kv_operation_name(command->operation));
 	if (command->key_size > 0) {
 		ctl_add_word(stdout, command->key, command->key_size);
 	}
@@ -172,13 +171,11 @@ static void report_missing(const struct ctl_options *options, const struct exten
 	if (log->term_before != 0)
 		(void)snprintf(term, sizeof term, " of term %" PRIu64, log->term_before);
 	if (log->last < log->first && log->last > 0)
-		ctl_note("the log has no entries after entry %" PRIu64 "%s, which is only in the snapshot", log->last,
-			 term);
+		ctl_note("the log has no entries after entry %" PRIu64 "%s, which is only in the snapshot", log->last, term);
 	else if (log->last < log->first)
 		ctl_note("the log has no entries");
 	else if ((options->from != 0 && options->from < log->first) || (options->to != 0 && options->to < log->first))
-		ctl_note("the log begins with entry %" PRIu64 ". What the entries before it did is in the snapshot",
-			 log->first);
+		ctl_note("the log begins with entry %" PRIu64 ". What the entries before it did is in the snapshot", log->first);
 	else if (options->from > log->last)
 		ctl_note("the log ends with entry %" PRIu64, log->last);
 }
@@ -203,11 +200,8 @@ static bool print_page(struct log_view *view, struct kv_log_page *page)
 	while (kv_log_item_decode(page, &item)) {
 		if (item.index < view->next || item.size > RAFT_ENTRY_SIZE_MAX)
 			return false;
-		struct raft_entry entry = {.term = item.term,
-					   .time_ms = item.time_ms,
-					   .type = item.type,
-					   .size = item.size,
-					   .data = item.data};
+		struct raft_entry entry = {
+			.term = item.term, .time_ms = item.time_ms, .type = item.type, .size = item.size, .data = item.data};
 		if (item.index <= view->last)
 			(void)print_entry(view, item.index, &entry);
 		else
@@ -228,10 +222,8 @@ static int log_of_member(struct ctl *ctl, struct log_view *view)
 		uint8_t body[KV_LOG_BODY_SIZE];
 		uint64_t left = view->last - view->next + 1;
 		kv_log_encode(body, view->next, left < PAGE_ENTRIES_MAX ? (uint32_t)left : PAGE_ENTRIES_MAX);
-		code = ctl_ask(ctl, &(struct ctl_question){.member = ctl->options.id,
-							   .type = KV_REQUEST_LOG,
-							   .body = body,
-							   .size = sizeof body});
+		code = ctl_ask(
+			ctl, &(struct ctl_question){.member = ctl->options.id, .type = KV_REQUEST_LOG, .body = body, .size = sizeof body});
 		if (code != CTL_OK)
 			return code;
 		struct kv_log_page page;
@@ -257,10 +249,9 @@ static int log_by_directory(struct ctl *ctl, struct log_view *view)
 	if (code != CTL_OK)
 		return code;
 	if (state.torn_bytes > 0)
-		ctl_note("the last write was never completed: %" PRIu64 " bytes at the end are skipped (%s)",
-			 state.torn_bytes, state.torn_where);
-	const struct extent log = {
-		.first = state.base_index + 1, .last = state.last_index, .term_before = state.base_term};
+		ctl_note("the last write was never completed: %" PRIu64 " bytes at the end are skipped (%s)", state.torn_bytes,
+			 state.torn_where);
+	const struct extent log = {.first = state.base_index + 1, .last = state.last_index, .term_before = state.base_term};
 	if (choose_range(view, &ctl->options, &log))
 		code = ctl_data_walk(storage, view->next, view->last, print_entry, view);
 	storage_free(storage);

@@ -58,11 +58,9 @@ static void print_table(const struct kv_membership *membership)
 	printf("%-6s %-8s %-28s %s\n", "MEMBER", "ROLE", "PEER", "CLIENT");
 	for (uint32_t k = 0; k < membership->count; k++) {
 		const struct kv_member *member = &membership->members[k];
-		printf("%-6" PRIu64 " %-8s %-28s %s\n", member->id, role_name(member->role), member->peer,
-		       member->client);
+		printf("%-6" PRIu64 " %-8s %-28s %s\n", member->id, role_name(member->role), member->peer, member->client);
 	}
-	printf("The last change is entry %" PRIu64 "%s.\n", membership->index,
-	       membership->committed ? "" : ", which is not committed yet");
+	printf("The last change is entry %" PRIu64 "%s.\n", membership->index, membership->committed ? "" : ", which is not committed yet");
 }
 
 static int list(struct ctl *ctl)
@@ -93,8 +91,7 @@ static bool is_made(const struct kv_change *change, const struct kv_membership *
 		return member != NULL && member->role != KV_MEMBER_LEARNER;
 	case KV_CHANGE_ADD:
 	case KV_CHANGE_MOVE:
-		return member != NULL && strcmp(member->peer, change->peer) == 0 &&
-		       strcmp(member->client, change->client) == 0;
+		return member != NULL && strcmp(member->peer, change->peer) == 0 && strcmp(member->client, change->client) == 0;
 	}
 	return false;
 }
@@ -115,9 +112,8 @@ static int await_change(struct ctl *ctl, const struct kv_change *change, uint64_
 			return CTL_OK;
 		}
 		if (membership.committed)
-			return ctl_fail(CTL_FAILED,
-					"the leader changed, and this change was lost. Check 'raftctl member list', "
-					"then try again");
+			return ctl_fail(CTL_FAILED, "the leader changed, and this change was lost. Check 'raftctl member list', "
+						    "then try again");
 		if (!ctl_pause(ctl->deadline_us))
 			return ctl_fail(CTL_TIMEOUT, "the change was accepted, but not committed in time. 'raftctl "
 						     "member list' shows when it is");
@@ -148,9 +144,7 @@ static int check_change(const struct kv_membership *membership, const struct kv_
 	const struct kv_member *member = kv_membership_find(membership, change->id);
 	bool adds = change->type == KV_CHANGE_ADD;
 	if (adds && member != NULL)
-		return ctl_fail(CTL_FAILED,
-				"member %" PRIu64 " exists already. A new member needs an id that was never used",
-				change->id);
+		return ctl_fail(CTL_FAILED, "member %" PRIu64 " exists already. A new member needs an id that was never used", change->id);
 	if (!adds && member == NULL)
 		return ctl_fail(CTL_FAILED, "there is no member %" PRIu64 ". See 'raftctl member list'", change->id);
 	if (adds && membership->count == KV_MEMBERS_MAX)
@@ -158,8 +152,7 @@ static int check_change(const struct kv_membership *membership, const struct kv_
 	if (change->type == KV_CHANGE_PROMOTE && member->role == KV_MEMBER_VOTER)
 		return ctl_fail(CTL_FAILED, "member %" PRIu64 " is a voter already", change->id);
 	if (change->type == KV_CHANGE_REMOVE && is_only_voter(membership, change->id))
-		return ctl_fail(CTL_FAILED, "member %" PRIu64 " is the only voter: the last voter cannot be removed",
-				change->id);
+		return ctl_fail(CTL_FAILED, "member %" PRIu64 " is the only voter: the last voter cannot be removed", change->id);
 	if (!adds && change->type != KV_CHANGE_MOVE)
 		return CTL_OK;
 	int code = check_address(membership, change->id, change->peer);
@@ -187,11 +180,8 @@ static int take_refusal(struct ctl *ctl, const struct kv_change *change)
 static int ask_change(struct ctl *ctl, const struct kv_change *change)
 {
 	uint8_t body[24 + 2 * KV_ENDPOINT_MAX];
-	const struct ctl_question question = {.type = KV_REQUEST_CHANGE,
-					      .body = body,
-					      .size = (uint32_t)kv_change_size(change),
-					      .write = true,
-					      .handles_refusal = true};
+	const struct ctl_question question = {
+		.type = KV_REQUEST_CHANGE, .body = body, .size = (uint32_t)kv_change_size(change), .write = true, .handles_refusal = true};
 	kv_change_encode(body, change);
 	int code = ctl_ask(ctl, &question);
 	if (code != CTL_OK)
@@ -207,8 +197,7 @@ static int set_endpoint(char *target, const char *text)
 	if (!config_parse_endpoint(text, &why))
 		return ctl_fail(CTL_USAGE, "'%s' is not an address of a member: %s", text, why);
 	if (strlen(text) > KV_ENDPOINT_MAX)
-		return ctl_fail(CTL_USAGE, "the address is too long: at most %u characters are allowed",
-				KV_ENDPOINT_MAX);
+		return ctl_fail(CTL_USAGE, "the address is too long: at most %u characters are allowed", KV_ENDPOINT_MAX);
 	memcpy(target, text, strlen(text) + 1);
 	return CTL_OK;
 }
@@ -238,8 +227,7 @@ static void check_new_address(const struct ctl *ctl, const struct kv_change *cha
 	const struct config_member *before = config_find_member(&ctl->config, change->id);
 	bool moves = change->type == KV_CHANGE_MOVE;
 	/* If only the peer address changed, an answer at the client address proves nothing. */
-	if (moves && before != NULL && strcmp(before->client, change->client) == 0 &&
-	    strcmp(before->peer, change->peer) != 0) {
+	if (moves && before != NULL && strcmp(before->client, change->client) == 0 && strcmp(before->peer, change->peer) != 0) {
 		printf("The member itself listens at the addresses in raft.conf on its host. Run 'raftctl init "
 		       "--from-cluster' there, then restart it\n");
 		return;
@@ -250,13 +238,11 @@ static void check_new_address(const struct ctl *ctl, const struct kv_change *cha
 			 "then restart the member",
 			 change->id, change->client);
 	else if (answered == 0)
-		ctl_note("nobody answers at %s. Start member %" PRIu64
-			 ". If it runs, compare its addresses in raft.conf on its host",
+		ctl_note("nobody answers at %s. Start member %" PRIu64 ". If it runs, compare its addresses in raft.conf on its host",
 			 change->client, change->id);
 	else if (answered != change->id)
-		ctl_note("member %" PRIu64 " answers at %s. Give member %" PRIu64
-			 " its own addresses with 'raftctl member move'",
-			 answered, change->client, change->id);
+		ctl_note("member %" PRIu64 " answers at %s. Give member %" PRIu64 " its own addresses with 'raftctl member move'", answered,
+			 change->client, change->id);
 }
 
 static int await_voter(struct ctl *ctl, uint64_t id)
@@ -272,16 +258,13 @@ static int await_voter(struct ctl *ctl, uint64_t id)
 		if (member->role == KV_MEMBER_VOTER && membership.committed)
 			return CTL_OK;
 		if (member->role == KV_MEMBER_LEARNER)
-			return ctl_fail(CTL_FAILED,
-					"member %" PRIu64 " is a learner. Give it a vote with 'raftctl member promote'",
-					id);
+			return ctl_fail(CTL_FAILED, "member %" PRIu64 " is a learner. Give it a vote with 'raftctl member promote'", id);
 		if (!ctl_pause(ctl->deadline_us - ANSWER_MARGIN_US))
-			return ctl_fail(
-				CTL_TIMEOUT,
-				"member %" PRIu64
-				" was added, but has no vote yet. Is it running? Then run the same command again; "
-				"--timeout lets it wait longer",
-				id);
+			return ctl_fail(CTL_TIMEOUT,
+					"member %" PRIu64
+					" was added, but has no vote yet. Is it running? Then run the same command again; "
+					"--timeout lets it wait longer",
+					id);
 	}
 }
 
@@ -313,8 +296,7 @@ static int check_change_without(const struct kv_membership *membership, const st
  * raftctl then asks the member itself. The wait does not count against --timeout. */
 static int find_out_if_gone(struct ctl *ctl, const struct kv_member *member, bool *ret_gone)
 {
-	uint64_t began_us = clock_us(CLOCK_MONOTONIC),
-		 left_us = ctl->deadline_us > began_us ? ctl->deadline_us - began_us : 0;
+	uint64_t began_us = clock_us(CLOCK_MONOTONIC), left_us = ctl->deadline_us > began_us ? ctl->deadline_us - began_us : 0;
 	for (;;) {
 		struct ctl_replication replication;
 		int code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER});
@@ -323,11 +305,9 @@ static int find_out_if_gone(struct ctl *ctl, const struct kv_member *member, boo
 		uint64_t leader = ctl->answerer_id;
 		ctl_ask_replication(ctl, leader, &replication);
 		const struct kv_follower *row = kv_replication_find(&replication.table, member->id);
-		bool heard = leader == member->id ||
-			     (row == NULL ? who_answers(ctl, member->id, member->client) == member->id
-					  : ctl_heard_since(&replication, member->id, began_us) != NULL);
-		*ret_gone = !heard && (clock_us(CLOCK_MONOTONIC) - began_us >= GONE_US ||
-				       (row != NULL && row->silence_us >= GONE_US));
+		bool heard = leader == member->id || (row == NULL ? who_answers(ctl, member->id, member->client) == member->id
+								  : ctl_heard_since(&replication, member->id, began_us) != NULL);
+		*ret_gone = !heard && (clock_us(CLOCK_MONOTONIC) - began_us >= GONE_US || (row != NULL && row->silence_us >= GONE_US));
 		ctl->deadline_us = clock_us(CLOCK_MONOTONIC) + left_us;
 		if (heard || *ret_gone)
 			return CTL_OK;
@@ -381,9 +361,8 @@ static int replace_member(struct ctl *ctl, const struct kv_change *add, uint64_t
 
 static int parse_id(const char *text, uint64_t *ret)
 {
-	return config_parse_u64(text, 1, INT64_MAX, ret)
-		       ? CTL_OK
-		       : ctl_fail(CTL_USAGE, "the id of a member must be a number from 1, not %s", text);
+	return config_parse_u64(text, 1, INT64_MAX, ret) ? CTL_OK
+							 : ctl_fail(CTL_USAGE, "the id of a member must be a number from 1, not %s", text);
 }
 
 static const struct member_command {
@@ -404,16 +383,14 @@ static int parse_change(const struct ctl *ctl, struct kv_change *ret)
 		if (strcmp(member_commands[k].name, ctl->arguments[0]) == 0)
 			command = &member_commands[k];
 	if (command == NULL)
-		return ctl_fail(CTL_USAGE,
-				"member must be followed by list, add, remove, replace, promote or move, not %s",
+		return ctl_fail(CTL_USAGE, "member must be followed by list, add, remove, replace, promote or move, not %s",
 				ctl->arguments[0]);
 	if (ctl->n_arguments != 1 + command->n_arguments)
 		return ctl_fail(CTL_USAGE, "member %s needs these arguments: %s", command->name,
 				command->n_arguments == 1   ? "ID"
 				: command->n_arguments == 3 ? "ID PEER-ENDPOINT CLIENT-ENDPOINT"
 							    : "OLD-ID ID PEER-ENDPOINT CLIENT-ENDPOINT");
-	*ret = (struct kv_change){.type = (uint8_t)command->type,
-				  .flags = ctl->options.learner ? KV_CHANGE_STAY_LEARNER : 0};
+	*ret = (struct kv_change){.type = (uint8_t)command->type, .flags = ctl->options.learner ? KV_CHANGE_STAY_LEARNER : 0};
 	if (parse_id(ctl->arguments[command->id_position], &ret->id) != CTL_OK)
 		return CTL_USAGE;
 	if (ctl->options.learner && strcmp(command->name, "add") != 0)
@@ -487,27 +464,24 @@ int ctl_snapshot(struct ctl *ctl)
 static int hand_over(struct ctl *ctl, uint64_t target)
 {
 	uint8_t body[KV_TRANSFER_BODY_SIZE];
-	const struct ctl_question question = {
-		.type = KV_REQUEST_TRANSFER, .body = body, .size = sizeof body, .handles_refusal = true};
+	const struct ctl_question question = {.type = KV_REQUEST_TRANSFER, .body = body, .size = sizeof body, .handles_refusal = true};
 	kv_transfer_encode(body, target);
 	int code = ctl_ask(ctl, &question);
 	if (code != CTL_OK)
 		return code;
 	if (ctl->answer.answer == KV_ANSWER_OK)
-		return ctl_ask(ctl,
-			       &(struct ctl_question){.type = KV_REQUEST_LEADER, .former_leader = ctl->answerer_id});
+		return ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER, .former_leader = ctl->answerer_id});
 	if (ctl->answer.size > 0)
 		return ctl_refused(ctl);
-	return ctl_fail(CTL_FAILED,
-			"the leader, member %" PRIu64 ", refused: the other member has no vote, or is not up to date",
+	return ctl_fail(CTL_FAILED, "the leader, member %" PRIu64 ", refused: the other member has no vote, or is not up to date",
 			ctl->answerer_id);
 }
 
 int ctl_transfer(struct ctl *ctl)
 {
 	uint64_t target = 0;
-	if (ctl->n_arguments == 1 && (!config_parse_u64(ctl->arguments[0], 1, INT64_MAX, &target) ||
-				      config_find_member(&ctl->config, target) == NULL))
+	if (ctl->n_arguments == 1 &&
+	    (!config_parse_u64(ctl->arguments[0], 1, INT64_MAX, &target) || config_find_member(&ctl->config, target) == NULL))
 		return ctl_fail(CTL_USAGE, "there is no member %s. See 'raftctl member list'", ctl->arguments[0]);
 	if (ctl->options.id != 0)
 		return ctl_fail(CTL_USAGE, "transfer finds the leader itself. Leave out --id, and name the next "
@@ -516,8 +490,7 @@ int ctl_transfer(struct ctl *ctl)
 	if (code == CTL_OK && ctl->answerer_id != target)
 		code = hand_over(ctl, target);
 	if (code == CTL_OK && target != 0 && ctl->answerer_id != target)
-		return ctl_fail(CTL_FAILED, "member %" PRIu64 " became the leader, not member %" PRIu64,
-				ctl->answerer_id, target);
+		return ctl_fail(CTL_FAILED, "member %" PRIu64 " became the leader, not member %" PRIu64, ctl->answerer_id, target);
 	if (code == CTL_OK)
 		printf("leader %" PRIu64 ", term %" PRIu64 "\n", ctl->answerer_id, ctl->answer.term);
 	return code;

@@ -43,8 +43,7 @@ bool ctl_is_member_here(const struct ctl *ctl, uint64_t id)
 {
 	char why[KEY_WHY_SIZE];
 	const struct config_member *member = read_section(ctl, id, why);
-	return member != NULL && ctl->options.key_path == NULL && access(member->data, R_OK) == 0 &&
-	       check_endpoint(member->peer) == 0;
+	return member != NULL && ctl->options.key_path == NULL && access(member->data, R_OK) == 0 && check_endpoint(member->peer) == 0;
 }
 
 static bool is_encrypted(const struct ctl *ctl, const char *name)
@@ -71,8 +70,7 @@ static bool check_key_file(const struct ctl *ctl, char why[KEY_WHY_SIZE])
 	const struct path path = path_beside(ctl->options.config_path, "authorized_keys");
 	struct keyring *ring = NULL;
 	if (lacks_key_file(ctl)) {
-		(void)snprintf(why, KEY_WHY_SIZE, "%.1000s is missing: copy it from the host of another member",
-			       path.text);
+		(void)snprintf(why, KEY_WHY_SIZE, "%.1000s is missing: copy it from the host of another member", path.text);
 		return false;
 	}
 	bool is_well = file.keyed_ports.n_ranges == 0 || keyring_read(path.text, &ring, keep_mistake, why) == 0;
@@ -82,16 +80,15 @@ static bool check_key_file(const struct ctl *ctl, char why[KEY_WHY_SIZE])
 
 /* Checks that members before version 0.5 accept the access key of member `id`. They do not send their list of keys, so raftctl tests the
  * key by connecting with it. Also checks that this host's authorized_keys lists the key for member `id`. */
-static void check_old_members(const struct ctl *ctl, uint64_t id, const struct keyring *own_list,
-			      const struct transport_keys *keys, char why[KEY_WHY_SIZE])
+static void check_old_members(const struct ctl *ctl, uint64_t id, const struct keyring *own_list, const struct transport_keys *keys,
+			      char why[KEY_WHY_SIZE])
 {
 	struct client_credentials access = ctl->access;
 	struct survey survey;
 	char text[KEY_TEXT_SIZE];
 	(void)key_format(&keys->own_public, text);
 	if (!keyring_has(own_list, &keys->own_public, KEY_MEMBER, id)) {
-		(void)snprintf(why, KEY_WHY_SIZE, "authorized_keys has no line 'member %" PRIu64 "' with its key %s",
-			       id, text);
+		(void)snprintf(why, KEY_WHY_SIZE, "authorized_keys has no line 'member %" PRIu64 "' with its key %s", id, text);
 		return;
 	}
 	access.keys.own_private = keys->own_private;
@@ -116,8 +113,8 @@ static bool has_old_members(const struct links *links, const struct key_views *m
 	return links_count_up(links) > members->n;
 }
 
-static void check_accepted(struct ctl *ctl, uint64_t id, const struct keyring *own_list,
-			   const struct transport_keys *keys, char why[KEY_WHY_SIZE])
+static void check_accepted(struct ctl *ctl, uint64_t id, const struct keyring *own_list, const struct transport_keys *keys,
+			   char why[KEY_WHY_SIZE])
 {
 	const struct key *own = &keys->own_public;
 	struct key_views members = {.stop_at_first_log_list = true};
@@ -133,8 +130,7 @@ static void check_accepted(struct ctl *ctl, uint64_t id, const struct keyring *o
 		bool has_own = keyring_has(ring, own, KEY_MEMBER, id);
 		bool counts = keyring_stamp(ring).version > 0 ? members.views[k].is_current : members.ids[k] != id;
 		if (counts && (!has_own || !keyring_has(ring, &cluster, KEY_CLUSTER, 0)))
-			(void)snprintf(why, KEY_WHY_SIZE,
-				       "member %" PRIu64 " does not accept %s %s of this host. See 'raftctl key show'",
+			(void)snprintf(why, KEY_WHY_SIZE, "member %" PRIu64 " does not accept %s %s of this host. See 'raftctl key show'",
 				       members.ids[k], has_own ? "the cluster key" : "the member's key",
 				       key_format(has_own ? &cluster : own, text));
 	}

@@ -92,9 +92,7 @@ static int systemctl(const char *const *arguments, uint64_t deadline_us, char *r
 		(void)waitpid(pid, NULL, 0);
 		return CTL_TIMEOUT;
 	}
-	return WIFEXITED(status) && WEXITSTATUS(status) == 0
-		       ? CTL_OK
-		       : ctl_fail(CTL_FAILED, "systemctl %s has failed", arguments[0]);
+	return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "systemctl %s has failed", arguments[0]);
 }
 
 /* Finding the members that systemd runs on this host -------------------------------------------------- */
@@ -130,8 +128,7 @@ static int find_units(struct restart *restart)
 	int code = systemctl(list, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, listing, sizeof listing);
 	if (code == CTL_TIMEOUT)
 		return ctl_fail((enum ctl_exit)code, "systemctl does not answer");
-	for (char *line = strtok_r(listing, "\n", &rest); code == CTL_OK && line != NULL;
-	     line = strtok_r(NULL, "\n", &rest))
+	for (char *line = strtok_r(listing, "\n", &rest); code == CTL_OK && line != NULL; line = strtok_r(NULL, "\n", &rest))
 		code = take_unit(restart, line);
 	return code;
 }
@@ -202,22 +199,19 @@ static int refuse(const struct restart *restart, uint64_t id, const struct rolli
 {
 	if (!verdict->led)
 		return ctl_fail(CTL_NEGATIVE,
-				"member %" PRIu64
-				" was not restarted: the cluster has no leader. See 'raftctl status'. "
+				"member %" PRIu64 " was not restarted: the cluster has no leader. See 'raftctl status'. "
 				"--force restarts it anyway",
 				id);
 	if (verdict->joining && verdict->well >= verdict->needed)
 		return ctl_fail(CTL_NEGATIVE,
-				"member %" PRIu64
-				" was not restarted: another member is joining and has no vote yet. Try "
+				"member %" PRIu64 " was not restarted: another member is joining and has no vote yet. Try "
 				"again when 'raftctl member list' shows it as voter. --force restarts it anyway",
 				id);
-	return ctl_fail(
-		CTL_NEGATIVE,
-		"member %" PRIu64 " was not restarted: without it the cluster would have no majority. %u of the other "
-		"voters must be up to date (entry %" PRIu64 "); %u are, %u do not answer, and the leader has no "
-		"confirmation from %u. See 'raftctl status'. --force restarts it anyway",
-		id, verdict->needed, restart->target, verdict->well, verdict->silent, verdict->unheard);
+	return ctl_fail(CTL_NEGATIVE,
+			"member %" PRIu64 " was not restarted: without it the cluster would have no majority. %u of the other "
+			"voters must be up to date (entry %" PRIu64 "); %u are, %u do not answer, and the leader has no "
+			"confirmation from %u. See 'raftctl status'. --force restarts it anyway",
+			id, verdict->needed, restart->target, verdict->well, verdict->silent, verdict->unheard);
 }
 
 /* Waits until the cluster can work without this member. */
@@ -242,8 +236,8 @@ static int await_return(struct restart *restart, uint64_t id, uint64_t deadline_
 		refresh_view(restart);
 		const struct rolling_member *member = rolling_find_member(&restart->view, id);
 		if (rolling_is_well(&restart->view, id, restart->target)) {
-			printf("member %" PRIu64 ": back, %s in term %" PRIu64 ", up to date at entry %" PRIu64 "\n",
-			       id, member->leads ? "leader" : "follower", member->term, member->applied);
+			printf("member %" PRIu64 ": back, %s in term %" PRIu64 ", up to date at entry %" PRIu64 "\n", id,
+			       member->leads ? "leader" : "follower", member->term, member->applied);
 			return CTL_OK;
 		}
 		if (member == NULL || restart->ctl->options.force) {
@@ -266,8 +260,7 @@ static int await_return(struct restart *restart, uint64_t id, uint64_t deadline_
  * unit that has been active for longer was never restarted: permission was denied, or the job was cancelled. */
 static bool starts_later(const char *unit, uint64_t ordered_us, uint64_t deadline_us)
 {
-	const char *const show[] = {"show", "--property=ActiveState", "--property=ActiveEnterTimestampMonotonic", unit,
-				    NULL};
+	const char *const show[] = {"show", "--property=ActiveState", "--property=ActiveEnterTimestampMonotonic", unit, NULL};
 	static const char since[] = "ActiveEnterTimestampMonotonic=";
 	char state[256];
 	while (ctl_pause(deadline_us)) {
@@ -276,8 +269,7 @@ static bool starts_later(const char *unit, uint64_t ordered_us, uint64_t deadlin
 		const char *entered = strstr(state, since);
 		if (strstr(state, "ActiveState=active\n") != NULL)
 			return entered != NULL && strtoull(entered + strlen(since), NULL, 10) >= ordered_us;
-		if (strstr(state, "ActiveState=activating\n") == NULL &&
-		    strstr(state, "ActiveState=deactivating\n") == NULL)
+		if (strstr(state, "ActiveState=activating\n") == NULL && strstr(state, "ActiveState=deactivating\n") == NULL)
 			return false;
 	}
 	return false;
@@ -354,8 +346,7 @@ static int restart_bridge(const struct restart *restart)
 		printf("bridge: is not running\n");
 		return CTL_OK;
 	}
-	int code =
-		restart_unit("try-restart", "raft-bridge.service", clock_us(CLOCK_MONOTONIC) + member_us(restart->ctl));
+	int code = restart_unit("try-restart", "raft-bridge.service", clock_us(CLOCK_MONOTONIC) + member_us(restart->ctl));
 	if (code == CTL_OK)
 		printf("bridge: restarted if it was running\n");
 	return code;
@@ -379,17 +370,15 @@ int ctl_restart(struct ctl *ctl)
 	static struct restart restart;
 	restart.ctl = ctl;
 	if (!ctl->options.rolling)
-		return ctl_fail(CTL_USAGE,
-				"--rolling is missing. To restart all members at once, which interrupts clients: "
-				"systemctl restart raft.target");
+		return ctl_fail(CTL_USAGE, "--rolling is missing. To restart all members at once, which interrupts clients: "
+					   "systemctl restart raft.target");
 	int code = find_units(&restart);
 	if (code == CTL_OK)
 		code = check_next_starts(&restart);
 	if (code == CTL_OK && restart.n > 0)
 		code = restart_members(&restart);
 	else if (code == CTL_OK)
-		puts(ctl->options.id != 0 ? "this member is not running on this host"
-					  : "no member is running on this host");
+		puts(ctl->options.id != 0 ? "this member is not running on this host" : "no member is running on this host");
 	if (code == CTL_OK && ctl->options.bridge)
 		code = restart_bridge(&restart);
 	return code;

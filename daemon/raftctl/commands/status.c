@@ -33,8 +33,7 @@ static void print_level(const struct survey *survey, uint64_t level)
 		const struct page_member *member = &survey->members[k];
 		is_missing[k] = !member->told;
 		is_old[k] = member->told && page_level_known(&member->status) <= level;
-		holds[k] = member->told && member->status.feature_level_held != 0 &&
-			   member->status.feature_level_held <= level;
+		holds[k] = member->told && member->status.feature_level_held != 0 && member->status.feature_level_held <= level;
 		could_rise |= member->told && !is_old[k];
 	}
 	printf("feature level %" PRIu64, level);
@@ -52,8 +51,7 @@ static void ask_applications(struct ctl *ctl, const struct kv_member_status *lea
 {
 	const struct kv_answer_body *answer = NULL;
 	if (leader != NULL && kv_status_tells(leader, KV_FACT_identity))
-		answer = links_ask_one(&ctl->links, leader->id, KV_REQUEST_APPLICATIONS,
-				       ctl->options.timeout_ms * 1000u);
+		answer = links_ask_one(&ctl->links, leader->id, KV_REQUEST_APPLICATIONS, ctl->options.timeout_ms * 1000u);
 	if (answer == NULL || !kv_applications_decode(answer->data, answer->size, ret))
 		ret->n = 0;
 }
@@ -93,11 +91,10 @@ static void print_member(const struct kv_member_status *status, const struct kv_
 	format_bytes(disk, status->disk_bytes);
 	if (leader != NULL)
 		(void)snprintf(behind, sizeof behind, "%" PRIu64, page_lag(status, leader));
-	printf("%6" PRIu64 "  %-13s %8s %6" PRIu64 " %*" PRIu64 " %*" PRIu64 " %*" PRIu64 " %8s %10" PRIu64
-	       " %10s %10s %8s %8" PRIu64 "  %016" PRIx64 "\n",
-	       status->id, raft_role_name(status->role), version, status->term, width, status->snapshot_index, width,
-	       status->commit, width, status->applied, behind, status->keys, disk, rss,
-	       ctl_span(status->uptime_ms).text, status->pid, status->state_hash);
+	printf("%6" PRIu64 "  %-13s %8s %6" PRIu64 " %*" PRIu64 " %*" PRIu64 " %*" PRIu64 " %8s %10" PRIu64 " %10s %10s %8s %8" PRIu64
+	       "  %016" PRIx64 "\n",
+	       status->id, raft_role_name(status->role), version, status->term, width, status->snapshot_index, width, status->commit, width,
+	       status->applied, behind, status->keys, disk, rss, ctl_span(status->uptime_ms).text, status->pid, status->state_hash);
 }
 
 static void print_replication(const struct survey *survey, int width)
@@ -109,13 +106,12 @@ static void print_replication(const struct survey *survey, int width)
 		if (seen == NULL)
 			continue;
 		if (!has_head)
-			printf("\n%-21s %8s %*s %10s %8s %12s\n", "as the leader sees", "state", width, "confirmed",
-			       "lag", "lag time", "last answer");
+			printf("\n%-21s %8s %*s %10s %8s %12s\n", "as the leader sees", "state", width, "confirmed", "lag", "lag time",
+			       "last answer");
 		has_head = true;
 		(void)snprintf(follower, sizeof follower, "member %" PRIu64, seen->id);
-		printf("  %-19s %8s %*" PRIu64 " %10" PRIu64 " %8s %8s ago\n", follower,
-		       kv_follower_state_name(seen->state), width, seen->match, seen->lag_entries,
-		       ctl_span(seen->lag_us / 1000u).text, ctl_span(seen->silence_us / 1000u).text);
+		printf("  %-19s %8s %*" PRIu64 " %10" PRIu64 " %8s %8s ago\n", follower, kv_follower_state_name(seen->state), width,
+		       seen->match, seen->lag_entries, ctl_span(seen->lag_us / 1000u).text, ctl_span(seen->silence_us / 1000u).text);
 	}
 	if (survey->replication.leader_is_old && survey->n_members > 1)
 		printf("\nwhether the leader hears all members is unknown: it tells that from version 0.5 on\n");
@@ -135,13 +131,12 @@ static void print_warnings(const struct survey *survey)
 			before = "";
 		}
 		for (; failed != 0; failed &= failed - 1) {
-			printf("%smember %" PRIu64 " is not ready: %s\n", before, status->id,
-			       kv_check_text(failed & -failed, true));
+			printf("%smember %" PRIu64 " is not ready: %s\n", before, status->id, kv_check_text(failed & -failed, true));
 			before = "";
 		}
 		for (; alarms != 0; alarms &= alarms - 1) {
-			printf("%smember %" PRIu64 ": ALARM %s: %s\n", before, status->id,
-			       kv_alarm_name(alarms & -alarms), kv_alarm_text(alarms & -alarms));
+			printf("%smember %" PRIu64 ": ALARM %s: %s\n", before, status->id, kv_alarm_name(alarms & -alarms),
+			       kv_alarm_text(alarms & -alarms));
 			before = "";
 		}
 	}
@@ -168,8 +163,7 @@ static void print_clocks(const struct survey *survey)
 		int64_t ahead_ms = (int64_t)survey->members[k].status.clock_ahead_ms;
 		if (!survey->members[k].told || (ahead_ms > -1000 && ahead_ms < 1000))
 			continue;
-		printf("%s member %" PRIu64 " %s",
-		       any ? "," : "clocks that differ from the cluster's time:", survey->members[k].id,
+		printf("%s member %" PRIu64 " %s", any ? "," : "clocks that differ from the cluster's time:", survey->members[k].id,
 		       ctl_signed_span(ahead_ms).text);
 		any = true;
 	}
@@ -180,8 +174,8 @@ static void print_clocks(const struct survey *survey)
 static void print_applications(const struct kv_applications *applications)
 {
 	if (applications->n > 0)
-		printf("\n%-20s %10s %10s %10s %12s %11s  %s\n", "application", "keys", "memory", "max", "connections",
-		       "requests/s", "prefix");
+		printf("\n%-20s %10s %10s %10s %12s %11s  %s\n", "application", "keys", "memory", "max", "connections", "requests/s",
+		       "prefix");
 	for (unsigned k = 0; k < applications->n; k++) {
 		const struct kv_application *row = &applications->rows[k];
 		char bytes[TEXT_SIZE];
@@ -189,8 +183,8 @@ static void print_applications(const struct kv_applications *applications)
 		format_bytes(bytes, row->bytes);
 		if (row->max != 0)
 			format_bytes(max, row->max);
-		printf("%-20s %10" PRIu64 " %10s %10s %12" PRIu64 " %11" PRIu64 "  %s\n", row->name, row->keys, bytes,
-		       max, row->connections, row->requests_per_s, row->prefix[0] != '\0' ? row->prefix : "*");
+		printf("%-20s %10" PRIu64 " %10s %10s %12" PRIu64 " %11" PRIu64 "  %s\n", row->name, row->keys, bytes, max,
+		       row->connections, row->requests_per_s, row->prefix[0] != '\0' ? row->prefix : "*");
 	}
 }
 
@@ -206,23 +200,20 @@ static void print_table(const char *cluster, const struct survey *survey, const 
 		printf("no leader in term %" PRIu64, page_term(survey->members, survey->n_members));
 	printf(", %u of %u members reachable", survey_reachable(survey), survey->n_members);
 	for (unsigned k = 0; k < survey->n_members; k++)
-		is_unheard[k] =
-			survey->members[k].told && (page_failed_checks(&survey->members[k]) & KV_CHECK_HEARD) != 0;
+		is_unheard[k] = survey->members[k].told && (page_failed_checks(&survey->members[k]) & KV_CHECK_HEARD) != 0;
 	print_ids(survey, ", but the leader does not hear member", is_unheard);
 	printf("\n");
 	if (leader != NULL)
 		print_level(survey, page_level(leader));
 	print_clocks(survey);
-	printf("\n%6s  %-13s %8s %6s %*s %*s %*s %8s %10s %10s %10s %8s %8s  %s\n", "member", "role", "version", "term",
-	       width, "snapshot", width, "commit", width, "applied", "lag", "keys", "disk", "rss", "uptime", "pid",
-	       "state");
+	printf("\n%6s  %-13s %8s %6s %*s %*s %*s %8s %10s %10s %10s %8s %8s  %s\n", "member", "role", "version", "term", width, "snapshot",
+	       width, "commit", width, "applied", "lag", "keys", "disk", "rss", "uptime", "pid", "state");
 	for (unsigned k = 0; k < survey->n; k++) {
 		const struct page_member *member = &survey->members[k];
 		if (member->told)
 			print_member(&member->status, k < survey->n_members ? leader : NULL, width);
 		else if (k < survey->n_members)
-			printf("%6" PRIu64 "  %s at %s\n", member->id, survey_explain_absence(survey, k),
-			       member->client);
+			printf("%6" PRIu64 "  %s at %s\n", member->id, survey_explain_absence(survey, k), member->client);
 	}
 	print_replication(survey, width);
 	print_applications(applications);
@@ -269,22 +260,19 @@ static void advise(const struct ctl *ctl, const struct survey *survey)
 	if (n > 0 && !has_data)
 		ctl_note("no member that answers has data. A new cluster forms when all members in raft.conf run and "
 			 "reach each other. %s",
-			 n < survey->n_members
-				 ? "Start the missing members. To begin without them, and only if this cluster has "
-				   "never run: raftctl bootstrap --id N"
-				 : "If this lasts, compare raft.conf on all hosts, open the peer ports in their packet "
-				   "filters, and see: journalctl -u 'raft@*'");
+			 n < survey->n_members ? "Start the missing members. To begin without them, and only if this cluster has "
+						 "never run: raftctl bootstrap --id N"
+					       : "If this lasts, compare raft.conf on all hosts, open the peer ports in their packet "
+						 "filters, and see: journalctl -u 'raft@*'");
 }
 
 int ctl_status(struct ctl *ctl)
 {
 	ctl->asks_bridge = ctl_needs_bridge(ctl);
 	if (ctl->asks_bridge)
-		return ctl->options.json
-			       ? ctl_fail(CTL_FAILED,
-					  "status --json needs an access key of this host. Run it as root, or "
-					  "leave out --json to ask the bridge")
-			       : ctl_kv(ctl);
+		return ctl->options.json ? ctl_fail(CTL_FAILED, "status --json needs an access key of this host. Run it as root, or "
+								"leave out --json to ask the bridge")
+					 : ctl_kv(ctl);
 	struct survey survey;
 	struct kv_applications applications;
 	if (survey_take(ctl, &survey) != CTL_OK)

@@ -55,16 +55,15 @@ static void print_effect(const struct kv_member_status *leader, bool moves_deadl
 {
 	int64_t step_ms = (int64_t)leader->majority_ahead_ms;
 	const char *direction = step_ms > 0 ? "forward" : "back";
-	printf("The cluster's time steps %s by %s. Keys with a deadline: %" PRIu64 ".\n", direction,
-	       size_of(step_ms).text, leader->deadline_keys);
+	printf("The cluster's time steps %s by %s. Keys with a deadline: %" PRIu64 ".\n", direction, size_of(step_ms).text,
+	       leader->deadline_keys);
 	if (moves_deadlines)
 		printf("Their deadlines move %s by as much, also those that were given as dates. Each key keeps the "
 		       "time\n"
 		       "that it has left, and none is deleted now.\n",
 		       direction);
 	else
-		printf("Their deadlines keep their dates. Every key with less than %s left is DELETED now.\n",
-		       size_of(step_ms).text);
+		printf("Their deadlines keep their dates. Every key with less than %s left is DELETED now.\n", size_of(step_ms).text);
 }
 
 /* Returns the reason why the leader does not know the majority's time, or NULL if the leader knows it. */
@@ -88,9 +87,8 @@ static bool print_advice(const struct kv_member_status *leader)
 		printf("The cluster's time agrees with the clocks of a majority.\n");
 		return true;
 	}
-	printf("The cluster's time is %s %s the clocks of a majority. By itself it comes right in %s.\n",
-	       size_of(ahead_ms).text, ahead_ms > 0 ? "behind" : "ahead of",
-	       ctl_span((uint64_t)llabs(ahead_ms) * 1000u).text);
+	printf("The cluster's time is %s %s the clocks of a majority. By itself it comes right in %s.\n", size_of(ahead_ms).text,
+	       ahead_ms > 0 ? "behind" : "ahead of", ctl_span((uint64_t)llabs(ahead_ms) * 1000u).text);
 	printf("If those clocks are wrong, set them. Otherwise correct the cluster's time:\n");
 	if (ahead_ms > 0)
 		printf("  raftctl time passed       the hosts were suspended or off: deadlines keep their dates\n");
@@ -112,11 +110,8 @@ static int show(const struct survey *survey, const struct kv_member_status *lead
 static int ask_step(struct ctl *ctl, const struct kv_time_step *step)
 {
 	uint8_t body[KV_TIME_STEP_SIZE];
-	const struct ctl_question question = {.type = KV_REQUEST_STEP_TIME,
-					      .body = body,
-					      .size = sizeof body,
-					      .write = true,
-					      .handles_refusal = true};
+	const struct ctl_question question = {
+		.type = KV_REQUEST_STEP_TIME, .body = body, .size = sizeof body, .write = true, .handles_refusal = true};
 	kv_time_step_encode(body, step);
 	ctl->deadline_us = ctl_deadline_us(ctl);
 	int code = ctl_ask(ctl, &question);
@@ -131,8 +126,7 @@ static int ask_step(struct ctl *ctl, const struct kv_time_step *step)
 
 static int correct(struct ctl *ctl, const struct kv_member_status *leader, bool moves_deadlines)
 {
-	const struct kv_time_step step = {.step_ms = (int64_t)leader->majority_ahead_ms,
-					  .moves_deadlines = moves_deadlines};
+	const struct kv_time_step step = {.step_ms = (int64_t)leader->majority_ahead_ms, .moves_deadlines = moves_deadlines};
 	const char *obstacle = find_obstacle(leader);
 	if (obstacle != NULL)
 		return ctl_fail(CTL_FAILED, "%s", obstacle);

@@ -33,8 +33,7 @@ static void take_samples(struct verification *verification)
 	for (unsigned k = 0; k < links->n; k++) {
 		struct kv_member_status *status = &verification->last[k];
 		const struct kv_answer_body *answer = links_take(links, k);
-		if (answer == NULL || answer->answer != KV_ANSWER_OK ||
-		    !kv_status_decode(answer->data, answer->size, status))
+		if (answer == NULL || answer->answer != KV_ANSWER_OK || !kv_status_decode(answer->data, answer->size, status))
 			continue;
 		verification->answered[k] = true;
 		compare_add(&verification->compare, k, status->applied, status->state_hash);
@@ -51,16 +50,14 @@ static int report_difference(const struct verification *verification, const unsi
 			uint64_t index;
 			if (compare_two(&verification->compare, members[a], members[b], &index) == COMPARE_DIFFERENT)
 				printf("DIFFERENT: members %" PRIu64 " and %" PRIu64 " after entry %" PRIu64 "\n",
-				       verification->links->links[members[a]].member->id,
-				       verification->links->links[members[b]].member->id, index);
+				       verification->links->links[members[a]].member->id, verification->links->links[members[b]].member->id,
+				       index);
 		}
 	}
-	return ctl_fail(
-		CTL_NEGATIVE,
-		n < 3 ? "the copies differ, and two cannot show which one is wrong. Start the other members, if "
-			"there are any, and run the command again"
-		      : "the copies differ. The one that differs from most others is wrong. Stop that member, "
-			"put its data directory away, and start it again");
+	return ctl_fail(CTL_NEGATIVE, n < 3 ? "the copies differ, and two cannot show which one is wrong. Start the other members, if "
+					      "there are any, and run the command again"
+					    : "the copies differ. The one that differs from most others is wrong. Stop that member, "
+					      "put its data directory away, and start it again");
 }
 
 /* Reports the members that did not answer. n is the number of members that answered. */
@@ -78,14 +75,12 @@ static int report_missing(const struct verification *verification, enum compare_
 		before = --left == 1 ? " and" : ",";
 	}
 	if (n == 1)
-		return ctl_fail(CTL_UNREACHABLE, "%s %s not answer. One copy is left, so nothing was compared", missing,
-				verb);
+		return ctl_fail(CTL_UNREACHABLE, "%s %s not answer. One copy is left, so nothing was compared", missing, verb);
 	return ctl_fail(CTL_UNREACHABLE, "%s %s not answer. The other %u copies %s", missing, verb, n,
 			verdict == COMPARE_SAME ? "are the same" : "could not be compared in time");
 }
 
-static int report(const struct verification *verification, enum compare_verdict verdict, const unsigned *members,
-		  unsigned n)
+static int report(const struct verification *verification, enum compare_verdict verdict, const unsigned *members, unsigned n)
 {
 	if (n == 0)
 		return ctl_fail(CTL_UNREACHABLE, "cannot connect to any member. " CTL_ARE_THEY_RUNNING);
@@ -98,12 +93,11 @@ static int report(const struct verification *verification, enum compare_verdict 
 		return CTL_OK;
 	}
 	if (verdict == COMPARE_UNKNOWN)
-		return ctl_fail(CTL_TIMEOUT,
-				"the copies could not be compared in time. See in 'raftctl status' whether a "
-				"member lags, or give more time with --timeout");
+		return ctl_fail(CTL_TIMEOUT, "the copies could not be compared in time. See in 'raftctl status' whether a "
+					     "member lags, or give more time with --timeout");
 	for (unsigned k = 0; k < n; k++)
-		printf("member %" PRIu64 ": compared up to entry %" PRIu64 "\n",
-		       verification->links->links[members[k]].member->id, verification->last[members[k]].applied);
+		printf("member %" PRIu64 ": compared up to entry %" PRIu64 "\n", verification->links->links[members[k]].member->id,
+		       verification->last[members[k]].applied);
 	printf("all %u copies are the same\n", n);
 	return CTL_OK;
 }
@@ -123,8 +117,7 @@ int ctl_verify(struct ctl *ctl)
 		enum compare_verdict verdict = compare_all(&verification.compare, members, n);
 		bool waits = n < ctl->links.n && clock_us(CLOCK_MONOTONIC) < connect_end_us;
 		/* The verdict is also COMPARE_SAME if no member has answered. */
-		if (verdict == COMPARE_DIFFERENT || (verdict == COMPARE_SAME && !waits) ||
-		    clock_us(CLOCK_MONOTONIC) >= ctl->deadline_us)
+		if (verdict == COMPARE_DIFFERENT || (verdict == COMPARE_SAME && !waits) || clock_us(CLOCK_MONOTONIC) >= ctl->deadline_us)
 			return report(&verification, verdict, members, n);
 	}
 }

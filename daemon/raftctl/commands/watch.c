@@ -92,9 +92,7 @@ static int print_lines(struct watch_command *changes, const struct ctl *ctl)
 		if (is_temporary || begins(line, "OK "))
 			break;
 		if (begins(line, "ERR "))
-			return ctl_fail(begins(line, "ERR bad_request ") && connection_explain(line) == line
-						? CTL_USAGE
-						: CTL_FAILED,
+			return ctl_fail(begins(line, "ERR bad_request ") && connection_explain(line) == line ? CTL_USAGE : CTL_FAILED,
 					"cannot watch %s: %s", prefix, connection_explain(line));
 		bool is_position = begins(line, "AT ");
 		uint64_t revision = strtoull(strchr(line, ' ') + 1, NULL, 10);
@@ -104,16 +102,14 @@ static int print_lines(struct watch_command *changes, const struct ctl *ctl)
 		if (!is_complete)
 			print_line(changes, line);
 		if (changes->has_unreadable_line)
-			return ctl_fail(CTL_FAILED,
-					"the bridge sent a change that this version of raftctl cannot read");
+			return ctl_fail(CTL_FAILED, "the bridge sent a change that this version of raftctl cannot read");
 		if (fflush(stdout) != 0)
 			return ctl_fail(CTL_FAILED, "cannot write the output: %s", strerror(errno));
 		if (ends)
 			return CTL_OK;
 		changes->wait_reported = false;
 		if (is_position) {
-			(void)snprintf(changes->position, sizeof changes->position, "%llu",
-				       (unsigned long long)revision);
+			(void)snprintf(changes->position, sizeof changes->position, "%llu", (unsigned long long)revision);
 		} else {
 			changes->n_printed++;
 			changes->last_printed_revision = revision;
@@ -127,9 +123,7 @@ static int print_lines(struct watch_command *changes, const struct ctl *ctl)
 
 static int watch_on_connection(struct watch_command *changes, const struct ctl *ctl)
 {
-	const char *after = *changes->position != '\0' ? changes->position
-			    : ctl->n_arguments > 1     ? ctl->arguments[1]
-						       : NULL;
+	const char *after = *changes->position != '\0' ? changes->position : ctl->n_arguments > 1 ? ctl->arguments[1] : NULL;
 	bool lists = ctl->options.list && *changes->position == '\0';
 	if (!connection_send(&changes->connection, lists ? "watch -i --" : "watch --", ctl->arguments[0], after))
 		return CTL_UNREACHABLE;

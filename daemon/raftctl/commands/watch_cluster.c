@@ -31,7 +31,7 @@
 #define HISTORY_US 500000u /* Past events are shown first, and raftctl waits at most half a second for them. */
 
 struct watched_member {
-	bool has_answered; /* The member has answered on its current connection. */
+	bool has_answered;   /* The member has answered on its current connection. */
 	uint64_t connection; /* the engine's number for that connection */
 	bool sent_history;
 	uint64_t role, term;
@@ -163,8 +163,8 @@ static void show_beat(struct cluster_watch *watch, const struct kv_beats *beats,
 		(void)fputs(line, stdout);
 		watch->cursor_in_beat_line = true;
 	} else if (watch->options->count != 0) {
-		show_line(watch, "beat %-6" PRIu64 " leader %" PRIu64 "  term %" PRIu64 " %s%s", beat->number,
-			  beats->id, beat->term, answers, beat->quorum == 0 ? "   NO MAJORITY" : "");
+		show_line(watch, "beat %-6" PRIu64 " leader %" PRIu64 "  term %" PRIu64 " %s%s", beat->number, beats->id, beat->term,
+			  answers, beat->quorum == 0 ? "   NO MAJORITY" : "");
 	}
 }
 
@@ -218,8 +218,7 @@ static bool wants_text(const struct kv_story_event *event, const struct catalogu
 }
 
 /* Prints an event wrapped to the terminal. If `explain` is set, a warning is followed by its meaning and by advice. */
-static void show_event_fitted(const struct kv_story_event *event, const struct catalogue_entry *entry, const char *time,
-			      bool explain)
+static void show_event_fitted(const struct kv_story_event *event, const struct catalogue_entry *entry, const char *time, bool explain)
 {
 	char title[sizeof entry->title + 34];
 	unsigned columns = terminal_columns();
@@ -282,8 +281,7 @@ static void show_beats(struct cluster_watch *watch, struct watched_member *membe
 		watch->last_beat_us = clock_us(CLOCK_MONOTONIC);
 	for (uint64_t k = 0; k < beats->count && !is_done(watch); k++) {
 		const struct kv_beat *beat = &beats->beats[k];
-		if (beat->number <= member->last_beat_number ||
-		    (beat->age_us < beats->heartbeat_us && beat->number == beats->newest))
+		if (beat->number <= member->last_beat_number || (beat->age_us < beats->heartbeat_us && beat->number == beats->newest))
 			continue;
 		/* Skips heartbeats that are old or belong to an earlier term. */
 		bool news = beat->age_us < SILENT_US_MIN && beat->term == beats->term;
@@ -308,8 +306,7 @@ static void take_story(struct cluster_watch *watch, unsigned k, const struct kv_
 	member->lacks_events = answer->answer == KV_ANSWER_BAD_REQUEST;
 	if (answer->answer == KV_ANSWER_OK)
 		/* A malformed answer adds no events. */
-		(void)kv_story_merge(&watch->story, id, answer->data, answer->size, clock_ms(CLOCK_MONOTONIC),
-				     &member->last_event_number);
+		(void)kv_story_merge(&watch->story, id, answer->data, answer->size, clock_ms(CLOCK_MONOTONIC), &member->last_event_number);
 }
 
 static void take_beats(struct cluster_watch *watch, unsigned k, const struct kv_answer_body *answer)
@@ -324,8 +321,7 @@ static void take_beats(struct cluster_watch *watch, unsigned k, const struct kv_
 	if (answer->answer != KV_ANSWER_OK || !kv_beats_decode(answer->data, answer->size, &beats))
 		return;
 	if (watch->n_beats_shown == 0 && !member->has_answered)
-		member->last_beat_number =
-			beats.newest; /* skips the heartbeats that were sent before raftctl started */
+		member->last_beat_number = beats.newest; /* skips the heartbeats that were sent before raftctl started */
 	if (!member->has_answered || member->role != beats.role || member->term != beats.term) {
 		show_role(watch, beats.id, raft_role_name(beats.role), beats.term);
 		member->events_asked_us = 0; /* The member's events are fetched at once, because they explain why its role has changed. */
@@ -354,8 +350,8 @@ static void take_news(struct cluster_watch *watch, unsigned k)
 		show_role(watch, link.id, "unreachable", 0);
 	watch->links->links[k].asked_id = 0;
 	*member = (struct watched_member){.connection = link.connection,
-				   .last_beat_number = member->last_beat_number,
-				   .last_event_number = member->last_event_number};
+					  .last_beat_number = member->last_beat_number,
+					  .last_event_number = member->last_event_number};
 }
 
 /* Sends each connected member its next question. A late answer to the previous question is dropped, and its content is requested again. */
@@ -369,16 +365,16 @@ static void ask_all(struct cluster_watch *watch)
 			continue;
 		if (!watch->history_shown && (member->sent_history || member->asked_for_events))
 			continue;
-		member->asked_for_events = !watch->history_shown || (member->has_answered && !member->lacks_events &&
-								     now_us >= member->events_asked_us + STORY_US);
+		member->asked_for_events = !watch->history_shown ||
+					   (member->has_answered && !member->lacks_events && now_us >= member->events_asked_us + STORY_US);
 		if (member->asked_for_events) {
 			member->events_asked_us = now_us;
 			kv_story_request_encode(member->question, member->last_event_number);
 		} else {
 			kv_beats_request_encode(member->question, member->last_beat_number);
 		}
-		links_ask(watch->links, k, member->asked_for_events ? KV_REQUEST_STORY : KV_REQUEST_BEATS,
-			  member->question, sizeof member->question);
+		links_ask(watch->links, k, member->asked_for_events ? KV_REQUEST_STORY : KV_REQUEST_BEATS, member->question,
+			  sizeof member->question);
 	}
 }
 
@@ -400,8 +396,7 @@ static int run(struct cluster_watch *watch, uint64_t give_up_us)
 		unsigned n = watch->links->n, n_answered = 0, n_too_old = 0, n_histories = 0, n_asked_for_events = 0;
 		if (clock_us(CLOCK_MONOTONIC) >= next_us) {
 			ask_all(watch);
-			next_us = clock_us(CLOCK_MONOTONIC) +
-				  min_u64(max_u64(watch->heartbeat_us, POLL_US_MIN), POLL_US_MAX);
+			next_us = clock_us(CLOCK_MONOTONIC) + min_u64(max_u64(watch->heartbeat_us, POLL_US_MIN), POLL_US_MAX);
 		}
 		links_wait(watch->links, next_us);
 		for (unsigned k = 0; k < n; k++) {
@@ -440,9 +435,8 @@ static int run(struct cluster_watch *watch, uint64_t give_up_us)
 int ctl_watch_cluster(struct ctl *ctl)
 {
 	static struct cluster_watch watch;
-	watch = (struct cluster_watch){.options = &ctl->options,
-			       .links = &ctl->links,
-			       .heartbeat_us = (uint64_t)ctl->config.heartbeat_ms * 1000u};
+	watch = (struct cluster_watch){
+		.options = &ctl->options, .links = &ctl->links, .heartbeat_us = (uint64_t)ctl->config.heartbeat_ms * 1000u};
 	int code = ctl_connect(ctl, ctl->options.id) == CTL_OK ? run(&watch, ctl->deadline_us) : CTL_FAILED;
 	if (watch.cursor_in_beat_line)
 		(void)putchar('\n');

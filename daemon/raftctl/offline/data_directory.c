@@ -44,8 +44,8 @@ uint64_t ctl_data_owner(const struct ctl *ctl)
 	}
 	free(wanted);
 	if (id == 0)
-		ctl_note("%s names no member with the data directory %s. Add --id N, the id of the member",
-			 ctl->options.config_path, ctl->options.data);
+		ctl_note("%s names no member with the data directory %s. Add --id N, the id of the member", ctl->options.config_path,
+			 ctl->options.data);
 	return id;
 }
 
@@ -75,9 +75,8 @@ bool ctl_data_is_in_use(const char *directory)
 	return used;
 }
 
-static int open_storage(const struct ctl *ctl, const char *directory, struct disk *disk,
-			const struct storage_options *options, struct storage **ret_storage,
-			struct storage_state *ret_state)
+static int open_storage(const struct ctl *ctl, const char *directory, struct disk *disk, const struct storage_options *options,
+			struct storage **ret_storage, struct storage_state *ret_state)
 {
 	char message[STORAGE_MESSAGE_MAX] = "";
 	int r = storage_open(disk, options, ret_storage, ret_state, message);
@@ -93,8 +92,7 @@ static int open_storage(const struct ctl *ctl, const char *directory, struct dis
 	return ctl_fail(CTL_FAILED, "%s: %s", directory, message[0] != '\0' ? message : ctl_data_error(r));
 }
 
-int ctl_data_open(const struct ctl *ctl, const char *directory, uint64_t id, struct storage **ret_storage,
-		  struct storage_state *ret_state)
+int ctl_data_open(const struct ctl *ctl, const char *directory, uint64_t id, struct storage **ret_storage, struct storage_state *ret_state)
 {
 	const struct storage_options options = {
 		.cluster_id = kv_cluster_id(ctl->config.cluster_name),
@@ -134,8 +132,7 @@ int ctl_data_walk(struct storage *storage, uint64_t first, uint64_t last,
 	static struct raft_entry entries[PAGE_ENTRIES];
 	int code = CTL_OK;
 	for (uint32_t n = 0; code == CTL_OK && first <= last; first += n) {
-		int r = storage_read(storage, first, (uint32_t)min_u64(last - first + 1, PAGE_ENTRIES), PAGE_BYTES,
-				     entries, &n);
+		int r = storage_read(storage, first, (uint32_t)min_u64(last - first + 1, PAGE_ENTRIES), PAGE_BYTES, entries, &n);
 		if (r != 0 || n == 0)
 			return ctl_fail(CTL_FAILED, "cannot read entry %" PRIu64 ": %s", first, ctl_data_error(r));
 		for (uint32_t k = 0; code == CTL_OK && k < n; k++)
@@ -144,8 +141,8 @@ int ctl_data_walk(struct storage *storage, uint64_t first, uint64_t last,
 	return code;
 }
 
-int ctl_data_open_snapshot(struct storage *storage, uint64_t index, struct snapshot_reader **ret_reader,
-			   uint64_t *ret_time_ms, struct raft_config *ret_config)
+int ctl_data_open_snapshot(struct storage *storage, uint64_t index, struct snapshot_reader **ret_reader, uint64_t *ret_time_ms,
+			   struct raft_config *ret_config)
 {
 	struct storage_snapshot_info info;
 	const uint8_t *meta = NULL;
@@ -169,8 +166,7 @@ static int take_list_of_entry(void *ring, uint64_t index, const struct raft_entr
 {
 	struct raft_config config;
 	(void)index;
-	bool is_config = entry->type == RAFT_ENTRY_CONFIG &&
-			 raft_config_decode(entry->data, entry->size, &config) == RAFT_CONFIG_OK;
+	bool is_config = entry->type == RAFT_ENTRY_CONFIG && raft_config_decode(entry->data, entry->size, &config) == RAFT_CONFIG_OK;
 	return is_config ? take_list(&config, (struct keyring **)ring) : CTL_OK;
 }
 
@@ -191,8 +187,7 @@ int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id
 		(void)snapshot_reader_free(reader);
 	}
 	if (code == CTL_OK && !state.snapshot_beyond_log)
-		code = ctl_data_walk(storage, state.snapshot_index + 1, state.last_index, take_list_of_entry,
-				     (void *)ret);
+		code = ctl_data_walk(storage, state.snapshot_index + 1, state.last_index, take_list_of_entry, (void *)ret);
 	storage_free(storage);
 	if (code == CTL_OK)
 		return CTL_OK;
@@ -202,8 +197,7 @@ int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id
 
 /* Creating a data directory --------------------------------------------------------------------------- */
 
-static void fill_config(const struct ctl *ctl, const struct ctl_new_data *data, uint64_t incarnation,
-			struct raft_config *ret)
+static void fill_config(const struct ctl *ctl, const struct ctl_new_data *data, uint64_t incarnation, struct raft_config *ret)
 {
 	memset(ret, 0, sizeof *ret);
 	ret->level = data->level > RAFT_LEVEL_MIN ? data->level : RAFT_LEVEL_MIN;
@@ -276,19 +270,16 @@ static int write_snapshot(struct storage *storage, const struct storage_snapshot
 static int write_log(struct storage *storage, const struct ctl_new_data *data)
 {
 	storage_raise_level(storage, data->level);
-	const struct storage_write write = {.seq = 1,
-					    .term = data->term + TERM_GAP,
-					    .commit = data->index,
-					    .reset_index = data->index,
-					    .reset_term = data->entry_term};
+	const struct storage_write write = {
+		.seq = 1, .term = data->term + TERM_GAP, .commit = data->index, .reset_index = data->index, .reset_term = data->entry_term};
 	int r = storage_append(storage, &write);
 	while (r == 0 && storage_durable_seq(storage) < write.seq)
 		r = await_disk(storage);
 	return r;
 }
 
-static int write_state(const struct ctl *ctl, const struct ctl_new_data *data, uint64_t incarnation,
-		       struct storage *storage, struct kv_store *store)
+static int write_state(const struct ctl *ctl, const struct ctl_new_data *data, uint64_t incarnation, struct storage *storage,
+		       struct kv_store *store)
 {
 	static uint8_t bytes[SNAPSHOT_META_SIZE_MAX];
 	struct raft_config config;
@@ -298,8 +289,7 @@ static int write_state(const struct ctl *ctl, const struct ctl_new_data *data, u
 						     .config_index = data->index,
 						     .config = bytes,
 						     .level = config.level,
-						     .config_size =
-							     snapshot_meta_encode(data->time_ms, &config, bytes)};
+						     .config_size = snapshot_meta_encode(data->time_ms, &config, bytes)};
 	int r = write_snapshot(storage, &begin, store);
 	return r == 0 ? write_log(storage, data) : r;
 }
@@ -314,8 +304,7 @@ static int give_to_owner(const char *directory)
 		return -errno;
 	int r = fstat(dirfd(dir), &owner) < 0 ? -errno : 0;
 	while (r == 0 && owner.st_uid != geteuid() && (entry = readdir(dir)) != NULL)
-		if (entry->d_name[0] != '.' &&
-		    fchownat(dirfd(dir), entry->d_name, owner.st_uid, owner.st_gid, AT_SYMLINK_NOFOLLOW) < 0)
+		if (entry->d_name[0] != '.' && fchownat(dirfd(dir), entry->d_name, owner.st_uid, owner.st_gid, AT_SYMLINK_NOFOLLOW) < 0)
 			r = -errno;
 	(void)closedir(dir); /* Nothing was written, so errors do not matter. */
 	return r;
@@ -325,8 +314,7 @@ static int give_to_owner(const char *directory)
  * give_to_owner changes the owner of all files. An unreadable directory passes, because opening it reports the error. */
 static int check_nothing_foreign(const char *directory)
 {
-	static const char *const ours[] = {"lock",	"lost+found", "promise",  "segment-",
-					   "snapshot-", "spare-",     "removed-", "reserve-"};
+	static const char *const ours[] = {"lock", "lost+found", "promise", "segment-", "snapshot-", "spare-", "removed-", "reserve-"};
 	const struct dirent *entry;
 	int code = CTL_OK;
 	DIR *dir = opendir(directory);
@@ -335,18 +323,15 @@ static int check_nothing_foreign(const char *directory)
 		for (size_t k = 0; k < sizeof ours / sizeof ours[0]; k++)
 			known = known || strncmp(entry->d_name, ours[k], strlen(ours[k])) == 0;
 		if (!known)
-			code = ctl_fail(
-				CTL_FAILED,
-				"%s is not empty, and %s in it is not a file of a member. Use an empty directory",
-				directory, entry->d_name);
+			code = ctl_fail(CTL_FAILED, "%s is not empty, and %s in it is not a file of a member. Use an empty directory",
+					directory, entry->d_name);
 	}
 	if (dir != NULL)
 		(void)closedir(dir); /* Nothing was written, so errors do not matter. */
 	return code;
 }
 
-int ctl_data_create(const struct ctl *ctl, const char *directory, const struct ctl_new_data *data,
-		    struct kv_store *store)
+int ctl_data_create(const struct ctl *ctl, const char *directory, const struct ctl_new_data *data, struct kv_store *store)
 {
 	struct storage_options options = {
 		.cluster_id = kv_cluster_id(ctl->config.cluster_name),
@@ -372,9 +357,7 @@ int ctl_data_create(const struct ctl *ctl, const char *directory, const struct c
 		return code;
 	if (state.last_index > 0 || state.base_index > 0 || state.snapshot_index > 0 || state.term > 0) {
 		storage_free(storage);
-		return ctl_fail(CTL_FAILED,
-				"%s is not empty: it has the data of a member, up to entry %" PRIu64
-				". Use an empty directory",
+		return ctl_fail(CTL_FAILED, "%s is not empty: it has the data of a member, up to entry %" PRIu64 ". Use an empty directory",
 				directory, state.last_index);
 	}
 	r = write_state(ctl, data, state.incarnation, storage, store);

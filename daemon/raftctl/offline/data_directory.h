@@ -24,23 +24,21 @@ bool ctl_data_is_in_use(const char *directory);
 int ctl_data_hold(const char *directory, int *ret_fd) __attribute__((warn_unused_result));
 
 /* Opens the directory of a stopped member for reading, and prints any error. After CTL_OK the caller frees *ret_storage. */
-int ctl_data_open(const struct ctl *ctl, const char *directory, uint64_t id, struct storage **ret_storage,
-		  struct storage_state *ret_state) __attribute__((warn_unused_result));
+int ctl_data_open(const struct ctl *ctl, const char *directory, uint64_t id, struct storage **ret_storage, struct storage_state *ret_state)
+	__attribute__((warn_unused_result));
 
 /* Calls `visit` for the log entries from `first` to `last`, until it returns an exit status other than CTL_OK. Prints any error. */
 int ctl_data_walk(struct storage *storage, uint64_t first, uint64_t last,
-		  int (*visit)(void *arg, uint64_t index, const struct raft_entry *entry), void *arg)
-	__attribute__((warn_unused_result));
+		  int (*visit)(void *arg, uint64_t index, const struct raft_entry *entry), void *arg) __attribute__((warn_unused_result));
 
 struct raft_config;
 struct snapshot_reader;
 /* Opens the snapshot, and reads its time and configuration. Prints any error. The caller frees *ret_reader in both cases. */
-int ctl_data_open_snapshot(struct storage *storage, uint64_t index, struct snapshot_reader **ret_reader,
-			   uint64_t *ret_time_ms, struct raft_config *ret_config) __attribute__((warn_unused_result));
+int ctl_data_open_snapshot(struct storage *storage, uint64_t index, struct snapshot_reader **ret_reader, uint64_t *ret_time_ms,
+			   struct raft_config *ret_config) __attribute__((warn_unused_result));
 
 /* Reads the newest list of access keys from the directory of a stopped member. *ret is NULL if its log has no list. */
-int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id, struct keyring **ret)
-	__attribute__((warn_unused_result));
+int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id, struct keyring **ret) __attribute__((warn_unused_result));
 
 struct ctl_new_data {
 	uint64_t id;
@@ -55,14 +53,13 @@ struct ctl_new_data {
 
 /* Fills an empty data directory with the state in `store`. The directory's member becomes the only voter, with a new incarnation. Prints
  * any error. */
-int ctl_data_create(const struct ctl *ctl, const char *directory, const struct ctl_new_data *data,
-		    struct kv_store *store) __attribute__((warn_unused_result));
+int ctl_data_create(const struct ctl *ctl, const char *directory, const struct ctl_new_data *data, struct kv_store *store)
+	__attribute__((warn_unused_result));
 
 struct kv_backup_header;
 /* Reads a backup and reports damage. After CTL_OK the caller frees *ret_store. If ret_store is NULL, only the checksum is verified. The
  * function is in restore.c. */
-int ctl_read_backup(const char *path, struct kv_backup_header *ret_header, struct kv_store **ret_store)
-	__attribute__((warn_unused_result));
+int ctl_read_backup(const char *path, struct kv_backup_header *ret_header, struct kv_store **ret_store) __attribute__((warn_unused_result));
 
 /* Syncs the directory that contains `path`, so that its file names survive a crash. `path` must not end with '/'.
  * Returns 0 or a negative errno. */

@@ -44,8 +44,7 @@ static int feed_snapshot(struct snapshot_reader *reader, struct kv_store_loader 
 			return ctl_fail(CTL_FAILED, "cannot read the snapshot: %s", ctl_data_error(r));
 		r = len > 0 ? kv_store_load_feed(loader, buf, len) : kv_store_load_finish(loader, ret_store);
 		if (r != KV_LOAD_OK)
-			return ctl_fail(CTL_FAILED, "cannot load the state in the snapshot: %s",
-					kv_load_result_name(r));
+			return ctl_fail(CTL_FAILED, "cannot load the state in the snapshot: %s", kv_load_result_name(r));
 		if (len == 0)
 			return CTL_OK;
 	}
@@ -86,8 +85,7 @@ static int apply_entry(void *arg, uint64_t index, const struct raft_entry *tagge
 	const struct raft_entry entry = raft_entry_untagged(*tagged);
 	recovered->data.index = index;
 	recovered->data.entry_term = tagged->term;
-	note_time(recovered, tagged->time_ms,
-		  tagged->type == RAFT_ENTRY_CONFIG ? raft_config_level(tagged->data, tagged->size) : 0);
+	note_time(recovered, tagged->time_ms, tagged->type == RAFT_ENTRY_CONFIG ? raft_config_level(tagged->data, tagged->size) : 0);
 	if (entry.type == RAFT_ENTRY_COMMAND) /* No client waits for the result. */
 		(void)kv_store_apply(recovered->store, index, entry.time_ms, entry.data, entry.size);
 	return CTL_OK;
@@ -101,8 +99,7 @@ static void lower_term(struct ctl_new_data *data)
 		data->term = data->entry_term + 1;
 }
 
-static int read_directory(const struct ctl *ctl, struct storage *storage, const struct storage_state *state,
-			  struct recovered *recovered)
+static int read_directory(const struct ctl *ctl, struct storage *storage, const struct storage_state *state, struct recovered *recovered)
 {
 	int code = CTL_OK;
 	recovered->data.index = state->snapshot_index;
@@ -119,8 +116,7 @@ static int read_directory(const struct ctl *ctl, struct storage *storage, const 
 	if (code == CTL_OK)
 		lower_term(&recovered->data);
 	if (code == CTL_OK && recovered->data.index == 0)
-		code = ctl_fail(CTL_FAILED, "%s has no data of a member: there is nothing to recover",
-				ctl->options.data);
+		code = ctl_fail(CTL_FAILED, "%s has no data of a member: there is nothing to recover", ctl->options.data);
 	return code;
 }
 
@@ -128,15 +124,14 @@ static int read_directory(const struct ctl *ctl, struct storage *storage, const 
 
 static void warn(const struct recovered *recovered, const char *directory)
 {
-	(void)fprintf(
-		stderr,
-		"raftctl: recover makes a new cluster from %s. Read this first:\n"
-		"  - The new cluster has one member, %" PRIu64 ", and all entries up to %" PRIu64 ".\n"
-		"  - Acknowledged writes that had not reached this member are LOST.\n"
-		"  - Entries after %" PRIu64 " may never have been committed. They count as committed from now on.\n"
-		"  - The other members cannot go on with their data: the new cluster ignores them. Put their data\n"
-		"    directories away. Then add them with 'raftctl member add'.\n",
-		directory, recovered->data.id, recovered->data.index, recovered->commit_index);
+	(void)fprintf(stderr,
+		      "raftctl: recover makes a new cluster from %s. Read this first:\n"
+		      "  - The new cluster has one member, %" PRIu64 ", and all entries up to %" PRIu64 ".\n"
+		      "  - Acknowledged writes that had not reached this member are LOST.\n"
+		      "  - Entries after %" PRIu64 " may never have been committed. They count as committed from now on.\n"
+		      "  - The other members cannot go on with their data: the new cluster ignores them. Put their data\n"
+		      "    directories away. Then add them with 'raftctl member add'.\n",
+		      directory, recovered->data.id, recovered->data.index, recovered->commit_index);
 }
 
 /* Refuses to recover while another member is running, because that member's cluster may still work without this directory. The error
@@ -178,8 +173,7 @@ static int write_directory(const struct ctl *ctl, const char *directory, const s
 	else
 		replace_cancel(&replacement);
 	if (code == CTL_OK)
-		printf("OK entry %" PRIu64 ". The old files are in %s\n", recovered->data.index,
-		       replacement.aside.text);
+		printf("OK entry %" PRIu64 ". The old files are in %s\n", recovered->data.index, replacement.aside.text);
 	return code;
 }
 
@@ -187,8 +181,7 @@ static int write_directory(const struct ctl *ctl, const char *directory, const s
 static int resume(const struct ctl *ctl, const char *directory)
 {
 	if (!ctl->options.yes)
-		return ctl_fail(CTL_USAGE, "an earlier recovery of %s was interrupted. Add --yes to finish it",
-				directory);
+		return ctl_fail(CTL_USAGE, "an earlier recovery of %s was interrupted. Add --yes to finish it", directory);
 	int code = replace_resume(directory);
 	if (code == CTL_OK)
 		printf("OK finished the interrupted recovery of %s\n", directory);

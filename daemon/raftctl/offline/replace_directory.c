@@ -30,8 +30,7 @@ static bool is_mount_point(const char *directory)
 		return (info.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
 	/* Linux before 5.8 does not report mount points in statx, so the directory's device is compared with its parent's. That
 	 * comparison misses bind mounts. */
-	return stat(directory, &here) == 0 && stat(path_format("%s/..", directory).text, &above) == 0 &&
-	       here.st_dev != above.st_dev;
+	return stat(directory, &here) == 0 && stat(path_format("%s/..", directory).text, &above) == 0 && here.st_dev != above.st_dev;
 }
 
 /* Creates the directory with the owner and mode of `like`. Returns 0 or a negative errno. */
@@ -63,14 +62,12 @@ int replace_begin(const char *directory, struct replacement *ret)
 	ret->aside = path_format(ret->in_place ? "%s/" ASIDE_NAME : "%s." ASIDE_NAME, directory);
 	ret->fresh = path_format(ret->in_place ? "%s/" WRITING_NAME : "%s." INSTALLING_NAME, directory);
 	if (access(ret->aside.text, F_OK) == 0)
-		return ctl_fail(CTL_FAILED, "%s exists already, from an earlier recovery. Move it away, then try again",
-				ret->aside.text);
+		return ctl_fail(CTL_FAILED, "%s exists already, from an earlier recovery. Move it away, then try again", ret->aside.text);
 	if (access(ret->fresh.text, F_OK) == 0 && ctl_data_is_in_use(ret->fresh.text))
 		return CTL_FAILED;
 	int r = remove_directory(ret->fresh.text);
 	if (r < 0)
-		return ctl_fail(CTL_FAILED, "cannot remove %s, which an interrupted recovery has left: %s",
-				ret->fresh.text, strerror(-r));
+		return ctl_fail(CTL_FAILED, "cannot remove %s, which an interrupted recovery has left: %s", ret->fresh.text, strerror(-r));
 	r = make_directory(ret->fresh.text, directory);
 	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot create %s: %s", ret->fresh.text, strerror(-r));
 }
@@ -119,8 +116,7 @@ static int replace_by_name(const struct replacement *replacement)
 /* Returns true for names that are not moved. The file `lock` stays, because raftctl holds it to keep members from starting. */
 static bool stays(const char *name)
 {
-	static const char *const names[] = {"lock",	  "lost+found",	   STORAGE_CLOSED_NAME,
-					    WRITING_NAME, INSTALLING_NAME, ASIDE_NAME};
+	static const char *const names[] = {"lock", "lost+found", STORAGE_CLOSED_NAME, WRITING_NAME, INSTALLING_NAME, ASIDE_NAME};
 	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++)
 		if (strcmp(name, names[k]) == 0)
 			return true;
@@ -209,9 +205,8 @@ int replace_resume(const char *directory)
 {
 	int r = replace_files(directory);
 	return r == 0 ? CTL_OK
-		      : ctl_fail(CTL_FAILED,
-				 "cannot move the files in %s: %s. Correct this, then run the same command again",
-				 directory, strerror(-r));
+		      : ctl_fail(CTL_FAILED, "cannot move the files in %s: %s. Correct this, then run the same command again", directory,
+				 strerror(-r));
 }
 
 int replace_finish(const struct replacement *replacement)
@@ -220,7 +215,6 @@ int replace_finish(const struct replacement *replacement)
 		return replace_resume(replacement->directory);
 	int r = replace_by_name(replacement);
 	return r == 0 ? CTL_OK
-		      : ctl_fail(CTL_FAILED, "cannot rename %s to %s, and %s to %s: %s", replacement->directory,
-				 replacement->aside.text, replacement->fresh.text, replacement->directory,
-				 strerror(-r));
+		      : ctl_fail(CTL_FAILED, "cannot rename %s to %s, and %s to %s: %s", replacement->directory, replacement->aside.text,
+				 replacement->fresh.text, replacement->directory, strerror(-r));
 }

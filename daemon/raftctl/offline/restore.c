@@ -34,8 +34,7 @@ static int refuse(const char *path, const char *why)
 }
 
 /* Reads the rest of the file, and computes its size and checksum. The bytes go to the loader unless it is NULL. */
-static int feed(const char *path, FILE *file, struct kv_store_loader *loader, uint64_t *ret_size,
-		uint64_t *ret_checksum)
+static int feed(const char *path, FILE *file, struct kv_store_loader *loader, uint64_t *ret_size, uint64_t *ret_checksum)
 {
 	uint8_t *buf = malloc(PIECE_BYTES);
 	XXH3_state_t *hash = XXH3_createState();
@@ -140,8 +139,7 @@ int ctl_restore(struct ctl *ctl)
 	if (code == CTL_OK)
 		code = ctl_read_backup(ctl->arguments[0], &header, &store);
 	if (code == CTL_OK && kv_store_level(store) > RAFT_LEVEL_MAX)
-		code = ctl_fail(CTL_FAILED,
-				"%s needs feature level %u, and this version of raft-kv has %u: install a newer one",
+		code = ctl_fail(CTL_FAILED, "%s needs feature level %u, and this version of raft-kv has %u: install a newer one",
 				ctl->arguments[0], kv_store_level(store), RAFT_LEVEL_MAX);
 	if (code != CTL_OK) {
 		kv_store_free(store);
@@ -155,13 +153,11 @@ int ctl_restore(struct ctl *ctl)
 					  .time_ms = choose_time_ms(&header, store),
 					  .level = choose_level(ctl, store),
 					  .others_join = true};
-	code = stats.applied == header.applied && header.applied > 0
-		       ? ctl_data_create(ctl, ctl->options.data, &data, store)
-		       : refuse(ctl->arguments[0], kv_backup_result_name(KV_BACKUP_DAMAGED));
+	code = stats.applied == header.applied && header.applied > 0 ? ctl_data_create(ctl, ctl->options.data, &data, store)
+								     : refuse(ctl->arguments[0], kv_backup_result_name(KV_BACKUP_DAMAGED));
 	kv_store_free(store);
 	if (code == CTL_OK)
-		printf("OK revision %" PRIu64 ", %" PRIu64 " keys. Start member %" PRIu64
-		       ", then the others with empty data directories\n",
+		printf("OK revision %" PRIu64 ", %" PRIu64 " keys. Start member %" PRIu64 ", then the others with empty data directories\n",
 		       header.applied, stats.keys, id);
 	return code;
 }

@@ -52,8 +52,7 @@ static const char *section_of(const struct refresh *refresh, unsigned line)
 	for (size_t k = 0; k < refresh->scan.n_items; k++) {
 		const struct scan_item *item = &refresh->scan.items[k];
 		if (item->line > line)
-			return section != NULL && item->section != NULL && strcmp(section, item->section) == 0 ? section
-													       : NULL;
+			return section != NULL && item->section != NULL && strcmp(section, item->section) == 0 ? section : NULL;
 		section = item->section;
 		if (item->line == line)
 			return section;
@@ -74,9 +73,7 @@ static void write_with_value(FILE *file, const char *line, size_t len, const str
 {
 	size_t old_size = strlen(item->value);
 	const char *equals = memchr(line, '=', len);
-	const char *old = equals != NULL && old_size > 0
-				  ? memmem(equals, len - (size_t)(equals - line), item->value, old_size)
-				  : NULL;
+	const char *old = equals != NULL && old_size > 0 ? memmem(equals, len - (size_t)(equals - line), item->value, old_size) : NULL;
 	if (old == NULL) {
 		/* The old value was quoted, so the whole line is replaced. */
 		fprintf(file, "%s = %s\n", item->key, value);
@@ -93,9 +90,7 @@ static bool change_endpoint(struct refresh *refresh, const char *line, size_t le
 {
 	if (item == NULL || item->key == NULL || item->value == NULL)
 		return false;
-	const char *endpoint = strcmp(item->key, "peer") == 0	  ? member->peer
-			       : strcmp(item->key, "client") == 0 ? member->client
-								  : "";
+	const char *endpoint = strcmp(item->key, "peer") == 0 ? member->peer : strcmp(item->key, "client") == 0 ? member->client : "";
 	if (endpoint[0] == '\0' || strcmp(endpoint, item->value) == 0)
 		return false;
 	printf("member %" PRIu64 ": %s = %s (was %s)\n", member->id, item->key, endpoint, item->value);
@@ -122,8 +117,7 @@ static void add_missing(struct refresh *refresh)
 		if (refresh->found[k])
 			continue;
 		printf("member %" PRIu64 ": added\n", member->id);
-		fprintf(refresh->file, "\n[member %" PRIu64 "]\npeer = %s\nclient = %s\n", member->id, member->peer,
-			member->client);
+		fprintf(refresh->file, "\n[member %" PRIu64 "]\npeer = %s\nclient = %s\n", member->id, member->peer, member->client);
 		refresh->changes++;
 	}
 }
@@ -167,11 +161,10 @@ static int write_members(struct refresh *refresh, const char *text, size_t len)
 	return CTL_OK;
 }
 
-int conf_edit_members(const char *path, const struct kv_membership *membership, bool drop_keyed_ports,
-		      struct file_text *ret, bool *ret_changed)
+int conf_edit_members(const char *path, const struct kv_membership *membership, bool drop_keyed_ports, struct file_text *ret,
+		      bool *ret_changed)
 {
-	struct refresh refresh = {
-		.membership = membership, .drop_keyed_ports = drop_keyed_ports, .file = file_text_open(ret)};
+	struct refresh refresh = {.membership = membership, .drop_keyed_ports = drop_keyed_ports, .file = file_text_open(ret)};
 	struct file_text old;
 	int code = file_read(path, CONFIG_FILE_SIZE_MAX, &old);
 	if (code == CTL_OK)
@@ -203,8 +196,7 @@ unsigned conf_edit_find_shift(const struct config *config)
 	for (unsigned shift = SHIFT_STEP; shift < CONFIG_PORT_MAX; shift += SHIFT_STEP) {
 		bool free = true;
 		for (unsigned k = 0; k < config->n_members; k++) {
-			unsigned peer = config_port_of(config->members[k].peer),
-				 client = config_port_of(config->members[k].client);
+			unsigned peer = config_port_of(config->members[k].peer), client = config_port_of(config->members[k].client);
 			free = free && (peer == 0 || (peer + shift <= CONFIG_PORT_MAX && !used[peer + shift])) &&
 			       (client == 0 || (client + shift <= CONFIG_PORT_MAX && !used[client + shift]));
 		}
@@ -249,13 +241,11 @@ static void add_lines_after(FILE *file, const struct scan_item *item, const stru
 	if (strcmp(item->section, "cluster") == 0 && strcmp(item->key, "name") == 0)
 		print_keyed_ports(file, config, shift);
 	if (strncmp(item->section, "member ", strlen("member ")) == 0 &&
-	    (strcmp(item->key, "peer") == 0 || strcmp(item->key, "client") == 0) &&
-	    conf_edit_shift(item->value, shift, endpoint))
+	    (strcmp(item->key, "peer") == 0 || strcmp(item->key, "client") == 0) && conf_edit_shift(item->value, shift, endpoint))
 		fprintf(file, "also_%s = %s\n", item->key, endpoint);
 }
 
-int conf_edit_second_ports(const struct file_text *old, const struct config *config, unsigned shift,
-			   struct file_text *ret)
+int conf_edit_second_ports(const struct file_text *old, const struct config *config, unsigned shift, struct file_text *ret)
 {
 	struct config_mistakes mistakes = {.path = "", .report = ctl_ignore_mistake};
 	struct scan scan = {0};

@@ -25,8 +25,7 @@ struct host {
 static int make_folder(const struct host_files *files, struct host *host)
 {
 	const struct path hosts = path_beside(files->config_path, "hosts");
-	host->folder = host->place.here ? path_folder(files->config_path)
-					: path_format("%s/%s/", hosts.text, host->place.host);
+	host->folder = host->place.here ? path_folder(files->config_path) : path_format("%s/%s/", hosts.text, host->place.host);
 	if (host->place.here)
 		return CTL_OK;
 	int code = file_make_directory(hosts.text, 0700);
@@ -58,14 +57,11 @@ static int make_keys(struct host *host, bool with_operator)
 static int write_key(const struct host_files *files, const struct host *host, enum key_role role, uint64_t member,
 		     const struct key_pair *pair)
 {
-	static const char *const owners[] = {[KEY_CLUSTER] = "all members",
-					     [KEY_CLIENT] = "programs on this host",
-					     [KEY_OPERATOR] = "operators on this host"};
-	const struct path about = role == KEY_MEMBER
-					  ? path_format("member %" PRIu64 " of cluster %s", member, files->cluster_name)
-					  : path_format("%s of cluster %s", owners[role], files->cluster_name);
-	return keyfiles_write_private(host->folder.text, keyfiles_name(role, member).text, about.text, pair,
-				      files->replace);
+	static const char *const owners[] = {
+		[KEY_CLUSTER] = "all members", [KEY_CLIENT] = "programs on this host", [KEY_OPERATOR] = "operators on this host"};
+	const struct path about = role == KEY_MEMBER ? path_format("member %" PRIu64 " of cluster %s", member, files->cluster_name)
+						     : path_format("%s of cluster %s", owners[role], files->cluster_name);
+	return keyfiles_write_private(host->folder.text, keyfiles_name(role, member).text, about.text, pair, files->replace);
 }
 
 static int write_host(const struct host_files *files, const struct host *host, const struct key_pair *cluster,
@@ -82,18 +78,16 @@ static int write_host(const struct host_files *files, const struct host *host, c
 	if (code == CTL_OK && host->lines[host->n_keys - 1].role != KEY_OPERATOR)
 		code = write_key(files, host, KEY_OPERATOR, 0, NULL);
 	if (code == CTL_OK)
-		code = keyfiles_write_authorized(path_format("%sauthorized_keys", host->folder.text).text, authorized,
-						 files->replace);
+		code = keyfiles_write_authorized(path_format("%sauthorized_keys", host->folder.text).text, authorized, files->replace);
 	if (code == CTL_OK && !host->place.here)
-		code = file_write(&(struct new_file){.path = conf.text, .mode = 0644, .replace = files->replace},
-				  &files->conf);
+		code = file_write(&(struct new_file){.path = conf.text, .mode = 0644, .replace = files->replace}, &files->conf);
 	return code;
 }
 
 /* The files of a new cluster ------------------------------------------------------------------------- */
 
-static void format_authorized(const char *cluster_name, const struct key *cluster_key, const struct host *hosts,
-			      unsigned n, struct file_text *ret)
+static void format_authorized(const char *cluster_name, const struct key *cluster_key, const struct host *hosts, unsigned n,
+			      struct file_text *ret)
 {
 	struct key_line cluster = {.role = KEY_CLUSTER, .key = *cluster_key};
 	FILE *file = file_text_open(ret);
@@ -160,11 +154,8 @@ static int install_keys(void *arg, const char *path)
 
 int host_files_install(struct host_files *files, bool replace_config)
 {
-	const struct new_file config = {.path = files->config_path,
-					.mode = 0644,
-					.replace = replace_config,
-					.check = install_keys,
-					.arg = files};
+	const struct new_file config = {
+		.path = files->config_path, .mode = 0644, .replace = replace_config, .check = install_keys, .arg = files};
 	return file_write(&config, &files->conf);
 }
 
@@ -175,13 +166,10 @@ static int read_cluster_key(const struct key_list *list, struct key_pair *ret)
 	bool found = false;
 	int code = keyfiles_read_pair(list->ctl->options.config_path, "cluster.key", ret, &found);
 	if (code == CTL_OK && !found)
-		return ctl_fail(CTL_FAILED,
-				"this host has no private/cluster.key. Run the command on the host of a member");
+		return ctl_fail(CTL_FAILED, "this host has no private/cluster.key. Run the command on the host of a member");
 	if (code == CTL_OK && !keyring_has(list->ring, &ret->public_key, KEY_CLUSTER, 0))
-		return ctl_fail(
-			CTL_FAILED,
-			"private/cluster.key of this host belongs to another cluster: the list of keys does not "
-			"have its public key. Run the command on the host of a member");
+		return ctl_fail(CTL_FAILED, "private/cluster.key of this host belongs to another cluster: the list of keys does not "
+					    "have its public key. Run the command on the host of a member");
 	return code;
 }
 
@@ -198,8 +186,7 @@ int host_files_write_host(const struct host_files *files, struct key_list *list,
 		code = make_folder(files, &host);
 	/* The keys of an earlier run are not overwritten, because the operator may not have copied them yet. */
 	if (code == CTL_OK && !files->replace && path_exists(path_format("%sauthorized_keys", host.folder.text)))
-		code = ctl_fail(CTL_FAILED, "%s has keys that were made before. Delete the folder, or add --force",
-				host.folder.text);
+		code = ctl_fail(CTL_FAILED, "%s has keys that were made before. Delete the folder, or add --force", host.folder.text);
 	if (code == CTL_OK)
 		code = make_keys(&host, has_member);
 	if (code == CTL_OK)
@@ -231,11 +218,10 @@ unsigned host_files_print_copy(const struct host_files *files, bool in_use, unsi
 	for (const struct place *place = places->places; place < places->places + places->n; place++) {
 		const struct path target = places_target(place->host);
 		if (!place->here && in_use)
-			printf("     scp -p %s:" CTL_CONFIG_FOLDER "raft.conf %s/%s/raft.conf.old\n", target.text,
-			       folder.text, place->host);
+			printf("     scp -p %s:" CTL_CONFIG_FOLDER "raft.conf %s/%s/raft.conf.old\n", target.text, folder.text,
+			       place->host);
 		if (!place->here)
-			printf("     scp -rp %s/%s/* %s:" CTL_CONFIG_FOLDER "\n", folder.text, place->host,
-			       target.text);
+			printf("     scp -rp %s/%s/* %s:" CTL_CONFIG_FOLDER "\n", folder.text, place->host, target.text);
 	}
 	printf("   They hold private keys. Delete them here afterwards:\n     rm -r %s\n", folder.text);
 	return step + 1;

@@ -50,8 +50,7 @@ bool places_is_usual(const char *config_path)
 void places_print_unusual(const char *config_path)
 {
 	if (!places_is_usual(config_path))
-		printf("The systemd units and raftctl use " CTL_CONFIG_PATH_DEFAULT
-		       ". On this host, run 'raftd --config "
+		printf("The systemd units and raftctl use " CTL_CONFIG_PATH_DEFAULT ". On this host, run 'raftd --config "
 		       "%s --id N' in place of a unit, and add '--config %s' to raftctl.\n",
 		       config_path, config_path);
 }

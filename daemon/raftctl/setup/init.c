@@ -37,12 +37,9 @@ static int parse_layout(const struct ctl *ctl, struct layout *ret)
 	uint64_t count = (uint64_t)ctl->n_arguments;
 	bool here = count == 1 && strspn(ctl->arguments[0], "0123456789") == strlen(ctl->arguments[0]);
 	if (here && !config_parse_u64(ctl->arguments[0], 1, RAFT_MEMBERS_MAX, &count))
-		return ctl_fail(CTL_USAGE, "a cluster has 1 to %u members, not %s", RAFT_MEMBERS_MAX,
-				ctl->arguments[0]);
+		return ctl_fail(CTL_USAGE, "a cluster has 1 to %u members, not %s", RAFT_MEMBERS_MAX, ctl->arguments[0]);
 	raft_assert(count > 0 && count <= RAFT_MEMBERS_MAX);
-	*ret = (struct layout){.name = ctl->options.name != NULL ? ctl->options.name : NAME_DEFAULT,
-			       .n = (unsigned)count,
-			       .here = here};
+	*ret = (struct layout){.name = ctl->options.name != NULL ? ctl->options.name : NAME_DEFAULT, .n = (unsigned)count, .here = here};
 	for (unsigned k = 0; k < ret->n; k++)
 		ret->hosts[k] = here ? "127.0.0.1" : ctl->arguments[k];
 	return CTL_OK;
@@ -64,8 +61,8 @@ static void write_member(FILE *file, const struct layout *layout, unsigned membe
 	bool ipv6 = strchr(host, ':') != NULL && host[0] != '[';
 	const char *open = ipv6 ? "[" : "";
 	const char *close = ipv6 ? "]" : "";
-	fprintf(file, "\n[member %u]\npeer = tcp://%s%s%s:%u\nclient = tcp://%s%s%s:%u\n", member + 1, open, host,
-		close, PEER_PORT + shift, open, host, close, CLIENT_PORT + shift);
+	fprintf(file, "\n[member %u]\npeer = tcp://%s%s%s:%u\nclient = tcp://%s%s%s:%u\n", member + 1, open, host, close, PEER_PORT + shift,
+		open, host, close, CLIENT_PORT + shift);
 }
 
 /* Writes the sample raft.conf, with the cluster name and the members taken from `layout`. */
@@ -93,8 +90,7 @@ static void advise_addresses(const struct layout *layout)
 		(void)snprintf(endpoint, sizeof endpoint, "tcp://%s:%u", layout->hosts[k], PEER_PORT);
 		if (strchr(layout->hosts[k], ':') != NULL || !endpoint_has_name(endpoint))
 			continue;
-		printf("%s is a name. IP addresses are safer: with names, the cluster depends on /etc/hosts or DNS.\n",
-		       layout->hosts[k]);
+		printf("%s is a name. IP addresses are safer: with names, the cluster depends on /etc/hosts or DNS.\n", layout->hosts[k]);
 		return;
 	}
 }
@@ -140,23 +136,20 @@ static void print_next_steps(const struct host_files *files, const struct layout
 	for (unsigned k = 0; k < layout->n; k++)
 		printf("     on %s:  systemctl enable --now raft-bridge.socket raft@%u\n", layout->hosts[k], k + 1);
 	printf("   If a host was in use before, its bridge needs the new key. There, run:\n" PLACES_RESTART_BRIDGE);
-	printf("%u. Look at the cluster, on any of the hosts. It forms when all members run:\n     raftctl status\n",
-	       step);
+	printf("%u. Look at the cluster, on any of the hosts. It forms when all members run:\n     raftctl status\n", step);
 }
 
 static int init_new(const struct ctl *ctl, struct host_files *files)
 {
 	const char *path = ctl->options.config_path;
-	const struct path existing =
-		access(path, F_OK) == 0 ? path_format("%s", path) : path_beside(path, "authorized_keys");
+	const struct path existing = access(path, F_OK) == 0 ? path_format("%s", path) : path_beside(path, "authorized_keys");
 	struct layout layout = {.n = 0};
 	if (parse_layout(ctl, &layout) != CTL_OK)
 		return CTL_USAGE;
 	if (strlen(path_beside(path, "authorized_keys").text) >= KEY_PATH_SIZE)
 		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
 	if (path_exists(existing) && !ctl->options.force)
-		return ctl_fail(CTL_FAILED,
-				"%s exists and was not changed. Add --force to replace the configuration and its keys",
+		return ctl_fail(CTL_FAILED, "%s exists and was not changed. Add --force to replace the configuration and its keys",
 				existing.text);
 	files->cluster_name = layout.name;
 	FILE *file = file_text_open(&files->conf);
@@ -176,8 +169,7 @@ static int ask_cluster(struct ctl *ctl, struct kv_membership *ret)
 	if (ctl->n_arguments == 1) {
 		const char *why;
 		if (!config_parse_endpoint(ctl->arguments[0], &why))
-			return ctl_fail(CTL_USAGE, "%s is not the client endpoint of a member: %s", ctl->arguments[0],
-					why);
+			return ctl_fail(CTL_USAGE, "%s is not the client endpoint of a member: %s", ctl->arguments[0], why);
 		ctl->config.n_members = 1;
 		ctl->config.members[0] = (struct config_member){.id = 1};
 		memcpy(ctl->config.members[0].client, ctl->arguments[0], strlen(ctl->arguments[0]) + 1);
@@ -191,11 +183,10 @@ static int ask_cluster(struct ctl *ctl, struct kv_membership *ret)
 				"files of that cluster: on the host of the member, run 'raftctl init --add HOST'",
 				ctl->arguments[0]);
 	if (ctl->membership.count == 0)
-		return ctl_fail(
-			CTL_UNREACHABLE,
-			"no member of cluster %s answers at the addresses in %s. Give the client endpoint of a member "
-			"that runs: raftctl init --from-cluster tcp://HOST:%u",
-			ctl->config.cluster_name, ctl->options.config_path, port_of_clients(&ctl->config));
+		return ctl_fail(CTL_UNREACHABLE,
+				"no member of cluster %s answers at the addresses in %s. Give the client endpoint of a member "
+				"that runs: raftctl init --from-cluster tcp://HOST:%u",
+				ctl->config.cluster_name, ctl->options.config_path, port_of_clients(&ctl->config));
 	ctl->deadline_us = ctl_deadline_us(ctl);
 	return ctl_ask_membership(ctl, ret);
 }
@@ -209,8 +200,7 @@ static bool is_all_keyed(const struct ctl *ctl, const struct kv_membership *memb
 	for (uint32_t k = 0; k < membership->count; k++) {
 		const char *endpoints[] = {membership->members[k].peer, membership->members[k].client};
 		for (unsigned j = 0; j < 2; j++)
-			if (strncmp(endpoints[j], "tcp://", strlen("tcp://")) == 0 &&
-			    !config_is_keyed(&ctl->config, endpoints[j]))
+			if (strncmp(endpoints[j], "tcp://", strlen("tcp://")) == 0 && !config_is_keyed(&ctl->config, endpoints[j]))
 				return false;
 	}
 	return true;
@@ -222,8 +212,7 @@ static int init_from_cluster(struct ctl *ctl, struct file_text *conf)
 	const char *target = ctl->options.config_path;
 	bool is_changed = false;
 	if (ctl->options.name != NULL || ctl->n_arguments > 1)
-		return ctl_fail(CTL_USAGE,
-				"--from-cluster takes at most one argument, the client endpoint of a member");
+		return ctl_fail(CTL_USAGE, "--from-cluster takes at most one argument, the client endpoint of a member");
 	if (config_read(target, &ctl->config, ctl_print_mistake, NULL) != 0)
 		return ctl_fail(CTL_USAGE,
 				"--from-cluster changes the members in %s and keeps the rest. Copy the file from "
@@ -232,16 +221,14 @@ static int init_from_cluster(struct ctl *ctl, struct file_text *conf)
 	int code = ask_cluster(ctl, &membership);
 	if (code == CTL_OK)
 		code = conf_edit_members(target, &membership, is_all_keyed(ctl, &membership), conf, &is_changed);
-	struct new_file config = {
-		.path = target, .mode = 0644, .replace = true, .check = host_files_check_config, .arg = &ctl->config};
+	struct new_file config = {.path = target, .mode = 0644, .replace = true, .check = host_files_check_config, .arg = &ctl->config};
 	if (code == CTL_OK && is_changed)
 		code = file_write(&config, conf);
 	if (code == CTL_OK)
-		printf(!is_changed ? "%s was up to date\n"
-		       : places_is_usual(target)
-			       ? "%s is up to date. Programs that run read it after: systemctl reload 'raft@*' "
-				 "raft-bridge\n"
-			       : "%s is up to date. Programs that run with this file read it after SIGHUP\n",
+		printf(!is_changed		 ? "%s was up to date\n"
+		       : places_is_usual(target) ? "%s is up to date. Programs that run read it after: systemctl reload 'raft@*' "
+						   "raft-bridge\n"
+						 : "%s is up to date. Programs that run with this file read it after SIGHUP\n",
 		       target);
 	/* authorized_keys is updated too, because a member with an empty directory starts with that file. */
 	return code == CTL_OK ? key_list_refresh(ctl) : code;
@@ -255,11 +242,9 @@ int ctl_init(struct ctl *ctl)
 	if (n_modes > 1)
 		return ctl_fail(CTL_USAGE, "--from-cluster, --keys and --add are used one at a time");
 	if (n_modes == 0 && ctl->n_arguments == 0)
-		return ctl_fail(CTL_USAGE,
-				"init needs the number of members on this host, or the address of each host");
-	files = (struct host_files){.config_path = options->config_path,
-				    .cluster_name = ctl->config.cluster_name,
-				    .replace = options->force};
+		return ctl_fail(CTL_USAGE, "init needs the number of members on this host, or the address of each host");
+	files = (struct host_files){
+		.config_path = options->config_path, .cluster_name = ctl->config.cluster_name, .replace = options->force};
 	int code = options->keys	   ? ctl_init_keys(ctl, &files)
 		   : options->add	   ? ctl_init_add(ctl, &files)
 		   : options->from_cluster ? init_from_cluster(ctl, &files.conf)

@@ -42,13 +42,13 @@ int host_files_check_config(void *arg, const char *path);
 
 /* Reads the raft.conf at `path`, and returns its text edited to list the members in `membership`. Prints each edit on stdout. An
  * also_peer or also_client line gives a member a second address, and is dropped if that address has become the member's main address. */
-int conf_edit_members(const char *path, const struct kv_membership *membership, bool drop_keyed_ports,
-		      struct file_text *ret, bool *ret_changed) __attribute__((warn_unused_result));
+int conf_edit_members(const char *path, const struct kv_membership *membership, bool drop_keyed_ports, struct file_text *ret,
+		      bool *ret_changed) __attribute__((warn_unused_result));
 
 /* Gives each member a second peer port and client port, `shift` above its present ports, by adding the settings keyed_ports, also_peer
  * and also_client. A running cluster needs both pairs of ports while it switches to authentication by access keys. */
-int conf_edit_second_ports(const struct file_text *old, const struct config *config, unsigned shift,
-			   struct file_text *ret) __attribute__((warn_unused_result));
+int conf_edit_second_ports(const struct file_text *old, const struct config *config, unsigned shift, struct file_text *ret)
+	__attribute__((warn_unused_result));
 
 /* Returns the smallest multiple of ten that can be added to every member's ports so that all resulting ports are unused. Returns 0 if
  * there is no such number. */

@@ -39,8 +39,7 @@ static int add_keys(const struct ctl *ctl, struct host_files *files)
 	printf("%u. Start the members, each on its own host:\n", step);
 	for (unsigned k = 0; k < places->n; k++)
 		for (unsigned j = 0; j < places->places[k].n_members; j++)
-			printf("     systemctl enable --now raft-bridge.socket raft@%" PRIu64 "\n",
-			       places->places[k].member_ids[j]);
+			printf("     systemctl enable --now raft-bridge.socket raft@%" PRIu64 "\n", places->places[k].member_ids[j]);
 	printf("%u. On each of these hosts, give the bridge its key:\n" PLACES_RESTART_BRIDGE, step + 1);
 	print_program_hosts(step + 2);
 	return CTL_OK;
@@ -68,8 +67,7 @@ static void print_stages(const struct host_files *files, unsigned shift)
 		ports_add(&after, config->members[k].also_peer);
 		ports_add(&after, config->members[k].also_client);
 	}
-	printf("%s: each member gets a second pair of ports, with keys: its present ones + %u\n", files->config_path,
-	       shift);
+	printf("%s: each member gets a second pair of ports, with keys: its present ones + %u\n", files->config_path, shift);
 	places_print_unusual(files->config_path);
 	unsigned step = host_files_print_copy(files, true, 1);
 	printf("%u. In the packet filter of each host, allow ", step++);
@@ -111,22 +109,19 @@ static int add_keys_rolling(const struct ctl *ctl, struct host_files *files)
 int ctl_init_keys(struct ctl *ctl, struct host_files *files)
 {
 	if (ctl->n_arguments > 0 || ctl->options.name != NULL)
-		return ctl_fail(CTL_USAGE, "--keys is for the cluster in %s and takes no names",
-				ctl->options.config_path);
+		return ctl_fail(CTL_USAGE, "--keys is for the cluster in %s and takes no names", ctl->options.config_path);
 	if (ctl_read_config(ctl) != CTL_OK)
 		return CTL_USAGE;
 	/* --force skips asking the members, because the packages' install scripts pass it at a time when no member can run yet. */
 	if (ctl->options.rolling || !ctl->options.force)
 		ctl_discover(ctl, CTL_LIST_NEWEST);
 	if (path_exists(path_beside(ctl->options.config_path, "authorized_keys")) && !ctl->options.force)
-		return ctl_fail(CTL_FAILED,
-				"this cluster has keys already. 'raftctl key new' replaces them one at a time");
+		return ctl_fail(CTL_FAILED, "this cluster has keys already. 'raftctl key new' replaces them one at a time");
 	if (ctl->options.rolling)
 		return add_keys_rolling(ctl, files);
 	if (ctl->membership.count > 0)
-		return ctl_fail(CTL_FAILED,
-				"the cluster runs. Add --rolling: its members then change to ports with keys one "
-				"after another, while clients go on");
+		return ctl_fail(CTL_FAILED, "the cluster runs. Add --rolling: its members then change to ports with keys one "
+					    "after another, while clients go on");
 	return add_keys(ctl, files);
 }
 
@@ -136,8 +131,8 @@ static void write_ports(FILE *file, const struct config_ports *ports)
 {
 	fputs(ports->n_ranges == 0 ? "keyed_ports = none" : "keyed_ports =", file);
 	for (unsigned k = 0; k < ports->n_ranges; k++)
-		fprintf(file, ports->ranges[k].first == ports->ranges[k].last ? " %u" : " %u-%u",
-			ports->ranges[k].first, ports->ranges[k].last);
+		fprintf(file, ports->ranges[k].first == ports->ranges[k].last ? " %u" : " %u-%u", ports->ranges[k].first,
+			ports->ranges[k].last);
 	fputc('\n', file);
 }
 
@@ -161,8 +156,7 @@ static void make_short_config(const struct config *config, struct file_text *ret
 	for (unsigned k = 0; k < config->n_members; k++) {
 		const struct config_member *member = &config->members[k];
 		fprintf(file, "\n[member %" PRIu64 "]\npeer = %s\nclient = %s\n", member->id,
-			keyed_endpoint(member->peer, member->also_peer),
-			keyed_endpoint(member->client, member->also_client));
+			keyed_endpoint(member->peer, member->also_peer), keyed_endpoint(member->client, member->also_client));
 	}
 	file_text_close(file);
 }
@@ -185,8 +179,8 @@ static unsigned lowest_port(const struct config *config, bool client)
 	unsigned lowest = 0;
 	for (unsigned k = 0; k < config->n_members; k++) {
 		const struct config_member *member = &config->members[k];
-		const char *endpoint = client ? keyed_endpoint(member->client, member->also_client)
-					      : keyed_endpoint(member->peer, member->also_peer);
+		const char *endpoint =
+			client ? keyed_endpoint(member->client, member->also_client) : keyed_endpoint(member->peer, member->also_peer);
 		unsigned port = config_port_of(endpoint);
 		if (port != 0 && config_is_keyed(config, endpoint) && (lowest == 0 || port < lowest))
 			lowest = port;
@@ -203,20 +197,17 @@ static int choose_endpoints(const struct ctl *ctl, const char *host, struct kv_m
 	unsigned peer = lowest_port(config, false), client = lowest_port(config, true);
 	const char *why;
 	if (peer == 0 || client == 0)
-		return ctl_fail(CTL_FAILED, "no member has a port with access keys. Compare keyed_ports in %s",
-				ctl->options.config_path);
-	for (unsigned shift = 0;
-	     shift < SHIFT_MAX && peer + shift <= CONFIG_PORT_MAX && client + shift <= CONFIG_PORT_MAX; shift++) {
+		return ctl_fail(CTL_FAILED, "no member has a port with access keys. Compare keyed_ports in %s", ctl->options.config_path);
+	for (unsigned shift = 0; shift < SHIFT_MAX && peer + shift <= CONFIG_PORT_MAX && client + shift <= CONFIG_PORT_MAX; shift++) {
 		(void)snprintf(ret->peer, CONFIG_ENDPOINT_MAX + 1, format, host, peer + shift);
 		(void)snprintf(ret->client, CONFIG_ENDPOINT_MAX + 1, format, host, client + shift);
 		if (!config_parse_endpoint(ret->peer, &why))
 			return ctl_fail(CTL_USAGE, "'%s' is no host: %s", host, why);
-		if (!is_taken(config, ret->peer) && !is_taken(config, ret->client) &&
-		    config_is_keyed(config, ret->peer) && config_is_keyed(config, ret->client))
+		if (!is_taken(config, ret->peer) && !is_taken(config, ret->client) && config_is_keyed(config, ret->peer) &&
+		    config_is_keyed(config, ret->client))
 			return CTL_OK;
 	}
-	return ctl_fail(CTL_FAILED, "all ports of %s are taken, or keyed_ports in %s leaves them out", host,
-			ctl->options.config_path);
+	return ctl_fail(CTL_FAILED, "all ports of %s are taken, or keyed_ports in %s leaves them out", host, ctl->options.config_path);
 }
 
 /* Prints the step that opens the ports in the packet filters. `member` is the new member, or NULL if the new hosts only run client
@@ -241,21 +232,18 @@ static void print_filter_step(const struct config *config, const struct kv_membe
 	puts(member != NULL ? " between the new host and all others." : " of the members from the new hosts.");
 }
 
-static void print_host_steps(const struct key_list *list, const struct host_files *files,
-			     const struct kv_member *member)
+static void print_host_steps(const struct key_list *list, const struct host_files *files, const struct kv_member *member)
 {
 	const struct ctl *ctl = list->ctl;
 	places_print_unusual(ctl->options.config_path);
 	unsigned step = host_files_print_copy(files, false, key_print_spread(list, 1));
 	print_filter_step(&ctl->config, member, step++);
 	if (member == NULL) {
-		printf("%u. On each new host:\n     systemctl enable --now raft-bridge.socket\n" PLACES_RESTART_BRIDGE,
-		       step);
+		printf("%u. On each new host:\n     systemctl enable --now raft-bridge.socket\n" PLACES_RESTART_BRIDGE, step);
 		return;
 	}
-	printf("%u. On the new host:\n     systemctl enable --now raft-bridge.socket raft@%" PRIu64
-	       "\n" PLACES_RESTART_BRIDGE,
-	       step++, member->id);
+	printf("%u. On the new host:\n     systemctl enable --now raft-bridge.socket raft@%" PRIu64 "\n" PLACES_RESTART_BRIDGE, step++,
+	       member->id);
 	printf("%u. Here, add the member. If it replaces another one, write 'replace OLD-ID' in place of 'add':\n"
 	       "     raftctl member add %" PRIu64 " %s %s\n",
 	       step++, member->id, member->peer, member->client);
@@ -297,8 +285,7 @@ static int make_member_config(const struct ctl *ctl, const struct kv_member *mem
 {
 	struct kv_membership membership;
 	if (config_find_member(&ctl->config, member->id) != NULL || ctl->config.n_members == RAFT_MEMBERS_MAX)
-		return ctl_fail(CTL_USAGE, "the cluster has a member %" PRIu64 " already, or %u members", member->id,
-				RAFT_MEMBERS_MAX);
+		return ctl_fail(CTL_USAGE, "the cluster has a member %" PRIu64 " already, or %u members", member->id, RAFT_MEMBERS_MAX);
 	membership_from_config(&ctl->config, &membership);
 	membership.members[membership.count++] = *member;
 	return conf_edit_members(ctl->options.config_path, &membership, false, ret, &(bool){false});
@@ -320,8 +307,7 @@ int ctl_init_add(struct ctl *ctl, struct host_files *files)
 	if (code == CTL_OK)
 		code = key_list_open(ctl, &list);
 	if (code == CTL_OK && is_local(&ctl->config))
-		code = ctl_fail(CTL_FAILED,
-				"all members listen on the loopback interface: no other host can reach them");
+		code = ctl_fail(CTL_FAILED, "all members listen on the loopback interface: no other host can reach them");
 	if (code == CTL_OK)
 		code = take_hosts(ctl, &member, &files->places);
 	if (code == CTL_OK)

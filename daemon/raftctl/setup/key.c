@@ -51,8 +51,7 @@ int key_parse_names(const struct ctl *ctl, int at, struct key_line *line)
 		end -= 2;
 	}
 	if (code == CTL_OK && at + 1 < end)
-		return ctl_fail(CTL_USAGE, "unexpected argument %s. Write a name with spaces in quotes",
-				ctl->arguments[at + 1]);
+		return ctl_fail(CTL_USAGE, "unexpected argument %s. Write a name with spaces in quotes", ctl->arguments[at + 1]);
 	return code == CTL_OK && at < end ? parse_name(ctl->arguments[at], line->comment) : code;
 }
 
@@ -80,8 +79,7 @@ static void print_copy(const struct place *place, const char *folder)
 		printf("     scp -p %sauthorized_keys %s:%s\n", folder, places_target(place->host).text, folder);
 }
 
-static unsigned print_spread_as_operator(const struct places *places, const char *folder, const char *raftctl,
-					 unsigned step)
+static unsigned print_spread_as_operator(const struct places *places, const char *folder, const char *raftctl, unsigned step)
 {
 	if (places->n > 1 || !places->places[0].here) /* places_find lists this host at most once. */
 		printf("%u. Copy the file to the other hosts of the members:\n", step++);
@@ -97,16 +95,15 @@ static unsigned print_spread_as_operator(const struct places *places, const char
 
 /* Prints the steps that distribute authorized_keys from a host without an operator key. Each reload must then be requested with the
  * member's own key, which exists only on that member's host. */
-static unsigned print_spread_by_host(const struct places *places, const char *folder, const char *raftctl,
-				     unsigned step)
+static unsigned print_spread_by_host(const struct places *places, const char *folder, const char *raftctl, unsigned step)
 {
 	printf("%u. Bring the file to all hosts with members, and make each member read it:\n", step);
 	for (const struct place *place = places->places; place < places->places + places->n; place++) {
 		print_copy(place, folder);
 		for (unsigned j = 0; j < place->n_members; j++)
 			printf("     %s%s --key %sprivate/member-%" PRIu64 ".key reload --id %" PRIu64 "\n",
-			       place->here ? "" : path_format("ssh root@%s ", place->host).text, raftctl, folder,
-			       place->member_ids[j], place->member_ids[j]);
+			       place->here ? "" : path_format("ssh root@%s ", place->host).text, raftctl, folder, place->member_ids[j],
+			       place->member_ids[j]);
 	}
 	return step + 1;
 }
@@ -123,8 +120,7 @@ unsigned key_print_spread(const struct key_list *list, unsigned step)
 	}
 	places_find(&list->ctl->config, &places);
 	const struct path folder = path_folder(config_path);
-	const struct path raftctl =
-		path_format(places_is_usual(config_path) ? "raftctl" : "raftctl --config %s", config_path);
+	const struct path raftctl = path_format(places_is_usual(config_path) ? "raftctl" : "raftctl --config %s", config_path);
 	return has_operator_key(list) ? print_spread_as_operator(&places, folder.text, raftctl.text, step)
 				      : print_spread_by_host(&places, folder.text, raftctl.text, step);
 }
@@ -219,10 +215,10 @@ static bool is_chosen(const struct choice *choice, const struct key_line *line)
 	if (choice->is_key)
 		return key_equal(&line->key, &choice->key);
 	if (choice->word == NULL)
-		return line->member == choice->member || (line->role == KEY_OPERATOR && choice->host[0] != '\0' &&
-							  strcmp(key_host(line), choice->host) == 0);
-	return choice->word[0] != '\0' && (strcmp(line->comment, choice->word) == 0 ||
-					   (line->role != KEY_CLUSTER && strcmp(key_host(line), choice->word) == 0));
+		return line->member == choice->member ||
+		       (line->role == KEY_OPERATOR && choice->host[0] != '\0' && strcmp(key_host(line), choice->host) == 0);
+	return choice->word[0] != '\0' &&
+	       (strcmp(line->comment, choice->word) == 0 || (line->role != KEY_CLUSTER && strcmp(key_host(line), choice->word) == 0));
 }
 
 static void find_host(const struct keyring *ring, struct choice *choice)
@@ -232,8 +228,7 @@ static void find_host(const struct keyring *ring, struct choice *choice)
 			(void)snprintf(choice->host, sizeof choice->host, "%s", key_host(keyring_at(ring, k)));
 	for (size_t k = 0; k < keyring_size(ring); k++) {
 		const struct key_line *line = keyring_at(ring, k);
-		if (line->role == KEY_MEMBER && line->member != choice->member &&
-		    strcmp(key_host(line), choice->host) == 0)
+		if (line->role == KEY_MEMBER && line->member != choice->member && strcmp(key_host(line), choice->host) == 0)
 			choice->host[0] = '\0';
 	}
 }
@@ -270,8 +265,8 @@ static int check_line(const struct key_list *list, const struct choice *choice, 
 	const struct ctl *ctl = list->ctl;
 	if (line->role == KEY_CLUSTER && is_last(list->ring, choice, line))
 		return ctl_fail(CTL_FAILED, "this is the only key of the cluster: without it nobody could connect");
-	if (line->role == KEY_MEMBER && !list->in_log && !ctl->options.force &&
-	    config_find_member(&ctl->config, line->member) != NULL && is_last(list->ring, choice, line))
+	if (line->role == KEY_MEMBER && !list->in_log && !ctl->options.force && config_find_member(&ctl->config, line->member) != NULL &&
+	    is_last(list->ring, choice, line))
 		return ctl_fail(CTL_FAILED,
 				"this is the only key of member %" PRIu64
 				", which %s lists: it would be cut off. If it has left the cluster, run "
@@ -295,13 +290,12 @@ static void print_remains(const struct keyring *rest, const struct key_line *lin
 	for (size_t k = 0; k < n; k++) {
 		const struct key_line *line = &lines[k];
 		if (k == 0 || strcmp(key_host(line), key_host(line - 1)) != 0)
-			printf("What remains to be deleted on %s:\n",
-			       key_host(line)[0] != '\0' ? key_host(line) : "its host");
+			printf("What remains to be deleted on %s:\n", key_host(line)[0] != '\0' ? key_host(line) : "its host");
 		printf("  " CTL_CONFIG_FOLDER "private/%s\n", keyfiles_name(line->role, line->member).text);
 		if (line->role != KEY_MEMBER)
 			continue;
-		printf("  the data directory of member %" PRIu64 ", usually /var/lib/raft/%" PRIu64 ", and backups\n",
-		       line->member, line->member);
+		printf("  the data directory of member %" PRIu64 ", usually /var/lib/raft/%" PRIu64 ", and backups\n", line->member,
+		       line->member);
 		if (!has_member_on(rest, key_host(line))) {
 			printf("  " CTL_CONFIG_FOLDER "private/cluster.key\n");
 			has_cluster_key = true;
@@ -382,14 +376,12 @@ static int key_save(struct key_list *list)
 {
 	bool changed = false;
 	if (list->members.n == 0)
-		return ctl_fail(
-			CTL_UNREACHABLE,
-			"no member tells this host its list. If the members are stopped, add --data DIR. If they "
-			"refuse this host, copy %s from a host where this command works",
-			list->file_path);
+		return ctl_fail(CTL_UNREACHABLE,
+				"no member tells this host its list. If the members are stopped, add --data DIR. If they "
+				"refuse this host, copy %s from a host where this command works",
+				list->file_path);
 	if (!list->in_log)
-		return ctl_fail(CTL_NEGATIVE,
-				"the cluster's log has no list of keys: each member goes by its own file");
+		return ctl_fail(CTL_NEGATIVE, "the cluster's log has no list of keys: each member goes by its own file");
 	int code = key_list_save(list, &changed);
 	if (code == CTL_OK)
 		printf("%s %s up to date\n", list->file_path, changed ? "is" : "was");
@@ -419,13 +411,11 @@ int ctl_key(struct ctl *ctl)
 	while (k < n_verbs && strcmp(ctl->arguments[0], verbs[k].name) != 0)
 		k++;
 	if (k == n_verbs)
-		return ctl_fail(CTL_USAGE, "'key %s' is no command. Use new, show, add, remove, adopt or save",
-				ctl->arguments[0]);
+		return ctl_fail(CTL_USAGE, "'key %s' is no command. Use new, show, add, remove, adopt or save", ctl->arguments[0]);
 	if ((verbs[k].run == key_show || verbs[k].run == key_save) && ctl->n_arguments > 1)
 		return ctl_fail(CTL_USAGE, "unexpected argument %s", ctl->arguments[1]);
 	if (ctl->options.data != NULL)
-		return verbs[k].run == key_save ? save_from_data(ctl)
-						: ctl_fail(CTL_USAGE, "only 'key save' takes --data");
+		return verbs[k].run == key_save ? save_from_data(ctl) : ctl_fail(CTL_USAGE, "only 'key save' takes --data");
 	int code = key_list_open(ctl, &list);
 	if (code == CTL_OK)
 		code = verbs[k].run(&list);

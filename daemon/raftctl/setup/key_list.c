@@ -52,8 +52,7 @@ static void choose_ring(struct key_list *list)
 		const struct key_view *view = &list->members.views[k];
 		if (version_of(view->list) == 0)
 			continue;
-		bool same_cluster =
-			best != NULL && keyring_stamp(view->list).identity == keyring_stamp(best->list).identity;
+		bool same_cluster = best != NULL && keyring_stamp(view->list).identity == keyring_stamp(best->list).identity;
 		if (best == NULL || (same_cluster ? version_of(view->list) > version_of(best->list) : view->is_current))
 			best = view;
 	}
@@ -88,8 +87,7 @@ static void ask_members(struct key_list *list)
 	if (ctl_read_access(ctl) && ctl_connect(ctl, 0) == CTL_OK)
 		key_views_ask(ctl, ctl->links.connect_us, &list->members);
 	choose_ring(list);
-	for (uint64_t until_us = clock_us(CLOCK_MONOTONIC) + SETTLE_US;
-	     is_about_to_enter_log(list) && ctl_pause(until_us);) {
+	for (uint64_t until_us = clock_us(CLOCK_MONOTONIC) + SETTLE_US; is_about_to_enter_log(list) && ctl_pause(until_us);) {
 		key_views_ask(ctl, 0, &list->members);
 		choose_ring(list);
 	}
@@ -104,8 +102,8 @@ enum key_lists key_lists_compare(struct ctl *ctl)
 	if (views_differ(&list.members))
 		result = KEY_LISTS_DIFFER;
 	else if (list.in_log && key_path(ctl->options.config_path, "authorized_keys", list.file_path) != NULL &&
-		 keyring_read(list.file_path, &list.file, ctl_ignore_mistake, NULL) == 0 &&
-		 keyfiles_has_members(list.file) && keyring_digest(list.file) != keyring_digest(list.ring))
+		 keyring_read(list.file_path, &list.file, ctl_ignore_mistake, NULL) == 0 && keyfiles_has_members(list.file) &&
+		 keyring_digest(list.file) != keyring_digest(list.ring))
 		result = KEY_LISTS_COPY_OUTDATED;
 	key_list_close(&list);
 	return result;
@@ -116,8 +114,7 @@ enum key_lists key_lists_compare(struct ctl *ctl)
 /* Makes new connections use this member's private key. Returns false if this host lacks that key, or if --key was given. */
 static bool use_member_key(struct key_list *list, uint64_t id)
 {
-	const struct path path =
-		path_beside(list->ctl->options.config_path, path_format("private/member-%" PRIu64 ".key", id).text);
+	const struct path path = path_beside(list->ctl->options.config_path, path_format("private/member-%" PRIu64 ".key", id).text);
 	if (list->has_key_option || access(path.text, R_OK) != 0)
 		return false;
 	list->key_path = path;
@@ -138,8 +135,7 @@ static bool key_may_change(const struct key_list *list, const struct key_change 
 	const struct key_line *line = keyring_find(list->ring, &list->ctl->access.keys.own_public);
 	if (line == NULL || is_removed(change, &line->key))
 		return false;
-	return line->role == KEY_OPERATOR ||
-	       (line->role == KEY_MEMBER && config_find_member(&list->ctl->config, line->member) != NULL);
+	return line->role == KEY_OPERATOR || (line->role == KEY_MEMBER && config_find_member(&list->ctl->config, line->member) != NULL);
 }
 
 /* If the current key may not make the change, raftctl tries the keys of this host's members, because members may also change the list. So
@@ -163,19 +159,17 @@ int key_list_open(struct ctl *ctl, struct key_list *ret)
 	if (key_path(ctl->options.config_path, "authorized_keys", ret->file_path) == NULL)
 		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
 	if (access(ret->file_path, F_OK) != 0)
-		return ctl_fail(
-			CTL_NEGATIVE,
-			"there is no %s: this cluster has no access keys. 'man raft-kv', \"Give access keys to a "
-			"running cluster\", has the steps",
-			ret->file_path);
+		return ctl_fail(CTL_NEGATIVE,
+				"there is no %s: this cluster has no access keys. 'man raft-kv', \"Give access keys to a "
+				"running cluster\", has the steps",
+				ret->file_path);
 	int code = keyfiles_read_ring(ret->file_path, &ret->file);
 	if (code != CTL_OK)
 		return code;
 	ret->is_member_host = keyfiles_has_members(ret->file);
 	ask_members(ret);
 	bool has_no_key = ctl->access.why[0] != '\0';
-	for (unsigned k = 0; k < ctl->config.n_members && ret->members.n == 0 && (ret->members.refused || has_no_key);
-	     k++)
+	for (unsigned k = 0; k < ctl->config.n_members && ret->members.n == 0 && (ret->members.refused || has_no_key); k++)
 		if (use_member_key(ret, ctl->config.members[k].id))
 			ask_members(ret);
 	return CTL_OK;
@@ -216,20 +210,16 @@ int key_list_check(const struct key_list *list)
 	if (list->in_log || !list->is_member_host || list->ctl->options.force)
 		return CTL_OK;
 	if (list->members.refused)
-		return ctl_fail(
-			CTL_UNREACHABLE,
-			"the members refuse the keys of this host, so %s may be outdated. Run the command on the "
-			"host of a member, or add --force",
-			list->file_path);
+		return ctl_fail(CTL_UNREACHABLE,
+				"the members refuse the keys of this host, so %s may be outdated. Run the command on the "
+				"host of a member, or add --force",
+				list->file_path);
 	if (list->ctl->membership.count == 0 && (version_of(list->file) > 0 || has_list_in_data(list->ctl)))
-		return ctl_fail(
-			CTL_UNREACHABLE,
-			"no member answers. The list of keys is in the cluster's log, so the cluster must run for "
-			"a change. Nothing was changed");
+		return ctl_fail(CTL_UNREACHABLE, "no member answers. The list of keys is in the cluster's log, so the cluster must run for "
+						 "a change. Nothing was changed");
 	for (unsigned k = 0; k < list->members.n; k++) {
 		const struct key_view *view = &list->members.views[k];
-		if (view->file_time_s > keyring_file_time_s(list->file) &&
-		    keyring_digest(view->list) != keyring_digest(list->file))
+		if (view->file_time_s > keyring_file_time_s(list->file) && keyring_digest(view->list) != keyring_digest(list->file))
 			return ctl_fail(CTL_FAILED,
 					"%s is outdated: member %" PRIu64 " has a newer one. 'raftctl key show' prints "
 					"what differs. Copy the file from that member's host, or add --force",
@@ -302,8 +292,7 @@ static int change_file(struct key_list *list, const struct key_change *change)
 {
 	int code = CTL_OK;
 	for (size_t k = 0; code == CTL_OK && k < change->n_removed + change->n_added; k++) {
-		const struct key_line *line =
-			k < change->n_removed ? keyring_find(list->file, &change->removed[k]) : NULL;
+		const struct key_line *line = k < change->n_removed ? keyring_find(list->file, &change->removed[k]) : NULL;
 		if (line != NULL)
 			code = keyfiles_remove_line(list->file_path, line);
 		else if (k >= change->n_removed)
@@ -332,8 +321,7 @@ static int apply_change(const struct keyring *before, const struct key_change *c
 	}
 	if (r == 0)
 		return CTL_OK;
-	return ctl_fail(CTL_FAILED, r == -E2BIG
-					    ? "the cluster has two keys already. First remove the one that is not used"
+	return ctl_fail(CTL_FAILED, r == -E2BIG	   ? "the cluster has two keys already. First remove the one that is not used"
 				    : r == -EEXIST ? "the list has this key with another role. Remove it first"
 						   : "out of memory");
 }
@@ -344,17 +332,13 @@ static int propose(struct ctl *ctl, const struct keyring *next)
 {
 	size_t size = keyring_encoded_size(next);
 	if (size > KEYRING_BYTES_MAX)
-		return ctl_fail(CTL_FAILED, "the list would have %zu bytes, and the limit is %zu. Remove keys", size,
-				KEYRING_BYTES_MAX);
+		return ctl_fail(CTL_FAILED, "the list would have %zu bytes, and the limit is %zu. Remove keys", size, KEYRING_BYTES_MAX);
 	uint8_t *body = malloc(size);
 	if (body == NULL)
 		return ctl_out_of_memory();
 	keyring_encode(next, body);
-	const struct ctl_question question = {.type = KV_REQUEST_CHANGE_KEYS,
-					      .body = body,
-					      .size = (uint32_t)size,
-					      .write = true,
-					      .handles_refusal = true};
+	const struct ctl_question question = {
+		.type = KV_REQUEST_CHANGE_KEYS, .body = body, .size = (uint32_t)size, .write = true, .handles_refusal = true};
 	int code = ctl_ask(ctl, &question);
 	free(body);
 	ctl->wrote = true;
@@ -365,8 +349,7 @@ static int propose(struct ctl *ctl, const struct keyring *next)
 
 /* Reads the leader's committed list, and proposes the change if the list lacks it. If the log has no list yet, `first` is proposed unless
  * it is NULL. Lists older than *version are ignored. When *ret_done is set, *version is the version that contains the change. */
-static int try_change(struct ctl *ctl, const struct key_change *change, const struct keyring *first, uint64_t *version,
-		      bool *ret_done)
+static int try_change(struct ctl *ctl, const struct key_change *change, const struct keyring *first, uint64_t *version, bool *ret_done)
 {
 	struct key_view view = {0};
 	struct keyring *next = NULL;
@@ -414,8 +397,7 @@ static void await_members(struct key_list *list, uint64_t version)
 	choose_ring(list);
 	for (unsigned k = 0; k < config->n_members; k++)
 		if (!has_version(members, config->members[k].id, version))
-			ctl_note("member %" PRIu64
-				 " does not have the new list yet. When it is back, it learns it from a member "
+			ctl_note("member %" PRIu64 " does not have the new list yet. When it is back, it learns it from a member "
 				 "whose key it knows; otherwise run 'raftctl key save' on its host and reload it",
 				 config->members[k].id);
 }
@@ -440,8 +422,7 @@ static int change_log(struct key_list *list, const struct key_change *change, co
 	}
 	await_members(list, version);
 	if (!list->in_log)
-		return ctl_fail(CTL_TIMEOUT,
-				"the list is changed, and then no member answered. Run 'raftctl key show'");
+		return ctl_fail(CTL_TIMEOUT, "the list is changed, and then no member answered. Run 'raftctl key show'");
 	if (access(list->file_path, W_OK) == 0 && key_list_save(list, NULL) != CTL_OK)
 		return ctl_fail(CTL_OK, "the change counts all the same. Later, run 'raftctl key save'");
 	return CTL_OK;

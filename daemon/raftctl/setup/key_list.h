@@ -27,10 +27,10 @@ struct key_list {
 	/* authorized_keys contains member keys, so this host has a member. On other hosts, the file has only cluster keys. */
 	bool is_member_host;
 	struct key_views members;
-	bool in_log;		    /* A member has answered with a list of keys from the Raft log. */
+	bool in_log; /* A member has answered with a list of keys from the Raft log. */
 	/* the list of keys in effect: the newest list from the Raft log, or else the list from authorized_keys */
 	const struct keyring *ring;
-	bool has_key_option;	    /* The command line has --key. */
+	bool has_key_option; /* The command line has --key. */
 	struct path key_path;
 };
 
@@ -79,8 +79,7 @@ void key_views_forget(struct key_views *members);
 
 /* Copies the list from a stopped member's directory to authorized_keys, unless the file is newer. A restored or recovered cluster takes its
  * list from that file. */
-int key_list_save_from_data(const struct ctl *ctl, const char *directory, uint64_t id)
-	__attribute__((warn_unused_result));
+int key_list_save_from_data(const struct ctl *ctl, const char *directory, uint64_t id) __attribute__((warn_unused_result));
 
 /* The subcommands of `raftctl key`, and the functions that they share -------------------------------- */
 

@@ -13,12 +13,12 @@
 #include <unistd.h>
 
 struct fresh {
-	struct key_line line; /* The key gets this line in authorized_keys. */
-	struct path name;     /* for example "member-1.key" */
-	struct path path;     /* The new key is written to this file. */
+	struct key_line line;	/* The key gets this line in authorized_keys. */
+	struct path name;	/* for example "member-1.key" */
+	struct path path;	/* The new key is written to this file. */
 	struct path final_path; /* The programs read the key from this file. */
-	bool has_old_key;  /* This host already has a key for the role. */
-	bool is_pending;   /* The key stays in a ".new" file until the members know it. */
+	bool has_old_key;	/* This host already has a key for the role. */
+	bool is_pending;	/* The key stays in a ".new" file until the members know it. */
 	/* This host can add the new key itself, or has done so: to the key list in the log, or to a member's authorized_keys. */
 	bool is_listed;
 	bool is_encrypted; /* The old key is stored encrypted, and systemd decrypts it for the member. */
@@ -38,8 +38,7 @@ static int parse(const struct ctl *ctl, struct fresh *ret)
 	if (code != CTL_OK)
 		return code;
 	if (ret->line.role == KEY_CLIENT && strcmp(ctl->arguments[1], "bridge") != 0)
-		return ctl_fail(CTL_USAGE,
-				"clients have their keys on their own hosts. There, run: raftctl key new bridge");
+		return ctl_fail(CTL_USAGE, "clients have their keys on their own hosts. There, run: raftctl key new bridge");
 	ret->name = keyfiles_name(ret->line.role, ret->line.member);
 	ret->final_path = path_format("%sprivate/%s", path_folder(ctl->options.config_path).text, ret->name.text);
 	return key_parse_names(ctl, at, &ret->line);
@@ -55,8 +54,7 @@ static int name_key(const struct key_list *list, struct fresh *fresh)
 	struct key like = fresh->old;
 	char host[KEY_COMMENT_MAX + 1] = "";
 	bool sees_list = list->in_log || list->is_member_host;
-	bool found = fresh->has_old_key && line->role != KEY_CLUSTER &&
-		     (!sees_list || keyring_find(list->ring, &like) != NULL);
+	bool found = fresh->has_old_key && line->role != KEY_CLUSTER && (!sees_list || keyring_find(list->ring, &like) != NULL);
 	int code = found ? CTL_OK : keyfiles_read_public(list->ctl->options.config_path, "bridge.key", &like, &found);
 	const struct key_line *known = found ? keyring_find(list->ring, &like) : NULL;
 	if (known != NULL)
@@ -68,8 +66,7 @@ static int name_key(const struct key_list *list, struct fresh *fresh)
 	if (line->role == KEY_CLUSTER)
 		known = keyring_find(list->ring, &fresh->old);
 	if (line->comment[0] == '\0')
-		memcpy(line->comment, known != NULL && known->comment[0] != '\0' ? known->comment : host,
-		       sizeof line->comment);
+		memcpy(line->comment, known != NULL && known->comment[0] != '\0' ? known->comment : host, sizeof line->comment);
 	if (line->host[0] == '\0' && strcmp(host, line->comment) != 0)
 		memcpy(line->host, host, sizeof line->host);
 	return code;
@@ -81,9 +78,7 @@ static int check_encrypted(struct fresh *fresh)
 	const struct path path = path_format("%s.encrypted", fresh->final_path.text);
 	fresh->is_encrypted = path_exists(path);
 	if (fresh->is_encrypted && !fresh->has_old_key)
-		return ctl_fail(CTL_FAILED,
-				"%s is in use. Decrypt it first, as raft-kv(7) says under \"Encrypt private keys\"",
-				path.text);
+		return ctl_fail(CTL_FAILED, "%s is in use. Decrypt it first, as raft-kv(7) says under \"Encrypt private keys\"", path.text);
 	return CTL_OK;
 }
 
@@ -93,8 +88,8 @@ static void print_install(const struct fresh *fresh)
 	if (fresh->is_pending)
 		printf("     mv %s %s\n", fresh->path.text, fresh->final_path.text);
 	if (fresh->is_encrypted)
-		printf("     systemd-creds encrypt --name=%s %s %s.encrypted\n", fresh->name.text,
-		       fresh->final_path.text, fresh->final_path.text);
+		printf("     systemd-creds encrypt --name=%s %s %s.encrypted\n", fresh->name.text, fresh->final_path.text,
+		       fresh->final_path.text);
 }
 
 static int write_key(const struct key_list *list, struct fresh *fresh)
@@ -104,8 +99,7 @@ static int write_key(const struct key_list *list, struct fresh *fresh)
 	/* A new key waits in a ".new" file until the members know it, even if it is this host's first operator key. Otherwise raftctl
 	 * would use that key at once. The members would refuse its connections, so raftctl could not tell them to reload
 	 * authorized_keys. */
-	fresh->is_pending =
-		fresh->has_old_key || (fresh->line.role == KEY_OPERATOR && list->is_member_host && !list->in_log);
+	fresh->is_pending = fresh->has_old_key || (fresh->line.role == KEY_OPERATOR && list->is_member_host && !list->in_log);
 	fresh->path = path_format("%s%s", fresh->final_path.text, fresh->is_pending ? ".new" : "");
 	int code = name_key(list, fresh);
 	if (code == CTL_OK)
@@ -114,11 +108,9 @@ static int write_key(const struct key_list *list, struct fresh *fresh)
 		return code;
 	fresh->line.key = pair.public_key;
 	const struct path file = path_format("%s%s", fresh->name.text, fresh->is_pending ? ".new" : "");
-	const struct path about =
-		path_format("%.*s of cluster %s", (int)strcspn(file.text, "."), file.text, ctl->config.cluster_name);
+	const struct path about = path_format("%.*s of cluster %s", (int)strcspn(file.text, "."), file.text, ctl->config.cluster_name);
 	/* The new key may replace a placeholder file that holds no key. */
-	code = keyfiles_write_private(path_folder(ctl->options.config_path).text, file.text, about.text, &pair,
-				      !fresh->is_pending);
+	code = keyfiles_write_private(path_folder(ctl->options.config_path).text, file.text, about.text, &pair, !fresh->is_pending);
 	explicit_bzero(&pair, sizeof pair);
 	return code;
 }
@@ -200,8 +192,7 @@ static int check_cluster_key(const struct key_list *list, struct fresh *fresh)
 		return CTL_FAILED;
 	if (fresh->has_old_key && list->is_member_host && keyring_has(list->ring, &fresh->old, KEY_CLUSTER, 0))
 		return CTL_OK;
-	return ctl_fail(CTL_FAILED,
-			"this host does not have the key of the cluster. Run the command on the host of a member");
+	return ctl_fail(CTL_FAILED, "this host does not have the key of the cluster. Run the command on the host of a member");
 }
 
 /* Refuses to create a second key for a member that runs on another host. The member could not use that key, but the key would give this
@@ -210,8 +201,7 @@ static int check_member_key(const struct key_list *list, const struct fresh *fre
 {
 	const struct config_member *member = config_find_member(&list->ctl->config, fresh->line.member);
 	if (keyring_count(list->ring, KEY_MEMBER, fresh->line.member) == 0 ||
-	    (fresh->has_old_key && keyring_find(list->ring, &fresh->old) != NULL) ||
-	    (member != NULL && places_is_here(member->client)))
+	    (fresh->has_old_key && keyring_find(list->ring, &fresh->old) != NULL) || (member != NULL && places_is_here(member->client)))
 		return CTL_OK;
 	return ctl_fail(CTL_FAILED,
 			"member %" PRIu64 " has a key, and is not on this host. Run the command on its host. If it has "
@@ -229,8 +219,7 @@ static void print_steps(const struct key_list *list, const struct fresh *fresh)
 		return;
 	const char *where = fresh->is_listed ? "" : " on the host of a member";
 	if (fresh->line.role == KEY_CLUSTER)
-		where = list->in_log ? ", and follow the step that is printed"
-				     : ", here and on each host without a member";
+		where = list->in_log ? ", and follow the step that is printed" : ", here and on each host without a member";
 	printf("%u. Remove the old key%s:\n     raftctl key remove %s\n", step, where, key_format(&fresh->old, text));
 }
 
@@ -239,8 +228,7 @@ static void print_pending(const struct key_list *list, struct fresh *fresh)
 {
 	const struct path name = path_format("%s.new", fresh->name.text);
 	bool found = false;
-	if (!fresh->is_pending ||
-	    keyfiles_read_public(list->ctl->options.config_path, name.text, &fresh->line.key, &found) != CTL_OK ||
+	if (!fresh->is_pending || keyfiles_read_public(list->ctl->options.config_path, name.text, &fresh->line.key, &found) != CTL_OK ||
 	    !found)
 		return;
 	fresh->is_listed = keyring_find(list->ring, &fresh->line.key) != NULL;
@@ -253,8 +241,7 @@ int key_new(struct key_list *list)
 	static struct fresh fresh;
 	int code = parse(list->ctl, &fresh);
 	if (code == CTL_OK)
-		code = keyfiles_read_public(list->ctl->options.config_path, fresh.name.text, &fresh.old,
-					    &fresh.has_old_key);
+		code = keyfiles_read_public(list->ctl->options.config_path, fresh.name.text, &fresh.old, &fresh.has_old_key);
 	if (code == CTL_OK && fresh.line.role == KEY_CLUSTER)
 		code = check_cluster_key(list, &fresh);
 	if (code == CTL_OK && fresh.line.role == KEY_MEMBER)
@@ -275,11 +262,9 @@ int key_new(struct key_list *list)
 	if (fresh.is_listed)
 		code = key_list_change(list, &change);
 	if (code != CTL_OK)
-		return ctl_fail((enum ctl_exit)code,
-				"%s has the new key. When the cause is gone, this command prints the next steps",
+		return ctl_fail((enum ctl_exit)code, "%s has the new key. When the cause is gone, this command prints the next steps",
 				fresh.path.text);
-	printf("%s: a new key%s\n", fresh.path.text,
-	       fresh.has_old_key ? ". The old one stays in use until you replace it as below" : "");
+	printf("%s: a new key%s\n", fresh.path.text, fresh.has_old_key ? ". The old one stays in use until you replace it as below" : "");
 	print_steps(list, &fresh);
 	return CTL_OK;
 }

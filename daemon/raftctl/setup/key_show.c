@@ -112,8 +112,7 @@ static void write_line(const struct key_list *list, struct json *json, const str
 }
 
 /* Prints the keys that are in `ring` but not in `other`. */
-static void show_extra(struct json *json, uint64_t id, const char *where, const struct keyring *ring,
-		       const struct keyring *other)
+static void show_extra(struct json *json, uint64_t id, const char *where, const struct keyring *ring, const struct keyring *other)
 {
 	for (size_t k = 0; k < keyring_size(ring); k++) {
 		const struct key_line *line = keyring_at(ring, k);
@@ -140,8 +139,7 @@ static void show_differences(const struct key_list *list, struct json *json)
 		if (keyring_digest(view->list) == keyring_digest(list->file))
 			continue;
 		if (json == NULL)
-			printf("\nMember %" PRIu64 " accepts other keys than %s has:\n", list->members.ids[k],
-			       list->file_path);
+			printf("\nMember %" PRIu64 " accepts other keys than %s has:\n", list->members.ids[k], list->file_path);
 		show_extra(json, list->members.ids[k], "there", view->list, list->file);
 		show_extra(json, list->members.ids[k], "here", list->file, view->list);
 		can_adopt = view->can_use_log;
@@ -158,8 +156,8 @@ static const char *find_mark(const struct key_list *list, const char *name, bool
 		return "";
 	if (list->is_member_host && !list->in_log)
 		return "  not in authorized_keys";
-	bool is_for_programs = strncmp(name, "bridge.key", strlen("bridge.key")) == 0 ||
-			       strncmp(name, "operator.key", strlen("operator.key")) == 0;
+	bool is_for_programs =
+		strncmp(name, "bridge.key", strlen("bridge.key")) == 0 || strncmp(name, "operator.key", strlen("operator.key")) == 0;
 	if (!is_for_programs && !list->is_member_host)
 		return "  not used on this host, can be deleted";
 	return list->in_log ? "  not accepted by the cluster" : "";
@@ -210,8 +208,7 @@ static int show_all_private(const struct key_list *list, struct json *json)
 int key_show(struct key_list *list)
 {
 	if (list->members.n == 0 && list->is_member_host)
-		ctl_note("no member has told its list. This is what %s has; the members may accept other keys",
-			 list->file_path);
+		ctl_note("no member has told its list. This is what %s has; the members may accept other keys", list->file_path);
 	if (!list->ctl->options.json) {
 		for (size_t k = 0; k < keyring_size(list->ring); k++)
 			print_line(list, keyring_at(list->ring, k));

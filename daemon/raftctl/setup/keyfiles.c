@@ -57,17 +57,14 @@ int keyfiles_read_public(const char *config_path, const char *name, struct key *
 
 /* Private keys ------------------------------------------------------------------------------------------- */
 
-int keyfiles_write_private(const char *folder, const char *name, const char *about, const struct key_pair *pair,
-			   bool replace)
+int keyfiles_write_private(const char *folder, const char *name, const char *about, const struct key_pair *pair, bool replace)
 {
 	char text[1024] = "# This host has no such key. To make one: man raftctl, \"key new\".\n";
 	char private_text[KEY_TEXT_SIZE], public_text[KEY_TEXT_SIZE];
 	const struct path path = path_format("%sprivate/%s", folder, name);
 	if (pair != NULL)
-		(void)snprintf(text, sizeof text,
-			       "# Private key of %.300s. Show it to nobody.\n# The public key is %s\n%s\n", about,
-			       key_format(&pair->public_key, public_text),
-			       key_format(&pair->private_key, private_text));
+		(void)snprintf(text, sizeof text, "# Private key of %.300s. Show it to nobody.\n# The public key is %s\n%s\n", about,
+			       key_format(&pair->public_key, public_text), key_format(&pair->private_key, private_text));
 	int code = file_make_directory(path_format("%sprivate", folder).text, 0700);
 	if (code == CTL_OK)
 		code = file_write(&(struct new_file){.path = path.text, .mode = 0600, .replace = replace},
@@ -95,8 +92,7 @@ int keyfiles_put_cluster_key_aside(const char *folder)
 	if (!path_exists(path))
 		return CTL_OK;
 	if (path_exists(old))
-		return ctl_fail(CTL_FAILED, "%s and %s are keys of former clusters. Move one of them away first",
-				path.text, old.text);
+		return ctl_fail(CTL_FAILED, "%s and %s are keys of former clusters. Move one of them away first", path.text, old.text);
 	if (rename(path.text, old.text) != 0)
 		return ctl_fail(CTL_FAILED, "cannot rename %s: %s", path.text, strerror(errno));
 	ctl_note("this host has no member of the new cluster. The key of the former cluster is now %s. Delete it "
@@ -114,8 +110,7 @@ void keyfiles_print_line(FILE *file, const struct key_line *line)
 		(void)snprintf(role, sizeof role, "%s %" PRIu64, key_role_name(line->role), line->member);
 	else
 		(void)snprintf(role, sizeof role, "%s", key_role_name(line->role));
-	fprintf(file, "%-10s %s%s%s\n", role, key_format(&line->key, text), line->comment[0] != '\0' ? "  " : "",
-		line->comment);
+	fprintf(file, "%-10s %s%s%s\n", role, key_format(&line->key, text), line->comment[0] != '\0' ? "  " : "", line->comment);
 }
 
 static bool has_note(const struct key_line *line)
@@ -127,8 +122,8 @@ static void print_with_note(FILE *file, const struct key_line *line)
 {
 	char text[KEY_TEXT_SIZE];
 	if (has_note(line))
-		fprintf(file, "#:added %.*s %" PRIu64 "%s%s\n", (int)KEY_PREFIX_LEN, key_format(&line->key, text),
-			line->added_s, line->host[0] != '\0' ? " " : "", line->host);
+		fprintf(file, "#:added %.*s %" PRIu64 "%s%s\n", (int)KEY_PREFIX_LEN, key_format(&line->key, text), line->added_s,
+			line->host[0] != '\0' ? " " : "", line->host);
 	keyfiles_print_line(file, line);
 }
 
@@ -174,8 +169,7 @@ bool keyfiles_has_members(const struct keyring *ring)
 
 int keyfiles_read_ring(const char *path, struct keyring **ret)
 {
-	return keyring_read(path, ret, ctl_print_mistake, NULL) == 0 ? CTL_OK
-								     : ctl_fail(CTL_USAGE, "correct %s first", path);
+	return keyring_read(path, ret, ctl_print_mistake, NULL) == 0 ? CTL_OK : ctl_fail(CTL_USAGE, "correct %s first", path);
 }
 
 static int check_authorized(void *arg, const char *path)
@@ -255,6 +249,5 @@ int keyfiles_add_line(const char *path, const struct keyring *ring, const struct
 int keyfiles_remove_line(const char *path, const struct key_line *line)
 {
 	raft_assert(line->line > 0);
-	return change(path, &(struct edit){.first_removed = line->line - (has_note(line) ? 1 : 0),
-					   .last_removed = line->line});
+	return change(path, &(struct edit){.first_removed = line->line - (has_note(line) ? 1 : 0), .last_removed = line->line});
 }

@@ -25,13 +25,12 @@ int keyfiles_make_pair(struct key_pair *ret) __attribute__((warn_unused_result))
  * returns only the public key. */
 int keyfiles_read_pair(const char *config_path, const char *name, struct key_pair *ret, bool *ret_found)
 	__attribute__((warn_unused_result));
-int keyfiles_read_public(const char *config_path, const char *name, struct key *ret, bool *ret_found)
-	__attribute__((warn_unused_result));
+int keyfiles_read_public(const char *config_path, const char *name, struct key *ret, bool *ret_found) __attribute__((warn_unused_result));
 
 /* Writes private/NAME in the folder, and creates private/ if it is missing. `about` names the key's owner in a comment in the file.
  * If `pair` is NULL, the file is a placeholder, and readers treat the key as missing. */
-int keyfiles_write_private(const char *folder, const char *name, const char *about, const struct key_pair *pair,
-			   bool replace) __attribute__((warn_unused_result));
+int keyfiles_write_private(const char *folder, const char *name, const char *about, const struct key_pair *pair, bool replace)
+	__attribute__((warn_unused_result));
 
 /* Deletes the private keys of all members in the folder, because the members of a new cluster may have other ids. */
 void keyfiles_remove_members(const char *folder);
@@ -46,8 +45,7 @@ int keyfiles_read_ring(const char *path, struct keyring **ret) __attribute__((wa
  * needs. */
 void keyfiles_format(const struct keyring *ring, bool whole, struct file_text *ret);
 /* Writes the list to the file as keyfiles_format does, unless the file already has that text. */
-int keyfiles_save(const char *path, const struct keyring *ring, bool whole, bool *ret_changed)
-	__attribute__((warn_unused_result));
+int keyfiles_save(const char *path, const struct keyring *ring, bool whole, bool *ret_changed) __attribute__((warn_unused_result));
 
 /* Prints the key in the format of authorized_keys. */
 void keyfiles_print_line(FILE *file, const struct key_line *line);
@@ -56,12 +54,10 @@ void keyfiles_print_line(FILE *file, const struct key_line *line);
 bool keyfiles_has_members(const struct keyring *ring);
 
 /* Validates the text and writes it as authorized_keys. */
-int keyfiles_write_authorized(const char *path, const struct file_text *text, bool replace)
-	__attribute__((warn_unused_result));
+int keyfiles_write_authorized(const char *path, const struct file_text *text, bool replace) __attribute__((warn_unused_result));
 
 /* Inserts `line` into the authorized_keys file at `path`, after the last line with the same role. */
-int keyfiles_add_line(const char *path, const struct keyring *ring, const struct key_line *line)
-	__attribute__((warn_unused_result));
+int keyfiles_add_line(const char *path, const struct keyring *ring, const struct key_line *line) __attribute__((warn_unused_result));
 /* Removes a line that was read from this file, together with its "#:added" note. */
 int keyfiles_remove_line(const char *path, const struct key_line *line) __attribute__((warn_unused_result));
 

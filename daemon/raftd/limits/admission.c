@@ -61,8 +61,7 @@ static bool is_too_large(const struct admission_limit *limit, const struct kv_gr
 	return (limit->full && growth->enlarges) || !fits(limit, 0, growth);
 }
 
-bool admission_is_too_large(const struct admission_limit *limit, const struct kv_store *store,
-			    const struct kv_command *command)
+bool admission_is_too_large(const struct admission_limit *limit, const struct kv_store *store, const struct kv_command *command)
 {
 	struct kv_growth now = kv_command_growth(store, command, limit->prefix, limit->prefix_size);
 
@@ -71,9 +70,8 @@ bool admission_is_too_large(const struct admission_limit *limit, const struct kv
 
 /* Decides whether a write is accepted, must wait, or is refused for lack of room. `any` is the room to reserve for the write: the most
  * that it can add to the store, whatever the earlier writes in flight do. */
-static enum admission_verdict judge(const struct admission *admission, const struct admission_limit *limit,
-				    const struct kv_store *store, const struct kv_command *command,
-				    const struct kv_growth *any)
+static enum admission_verdict judge(const struct admission *admission, const struct admission_limit *limit, const struct kv_store *store,
+				    const struct kv_command *command, const struct kv_growth *any)
 {
 	const struct kv_growth reserved = {.bytes = admission->older.bytes + admission->newer.bytes,
 					   .moves = admission->older.moves || admission->newer.moves};
@@ -92,8 +90,8 @@ static enum admission_verdict judge(const struct admission *admission, const str
 	return needs_no_room(limit, &now) && !reserved.moves ? ADMISSION_ACCEPT : ADMISSION_WAIT;
 }
 
-enum admission_verdict admission_judge(struct admission *admission, const struct admission_limit *limit,
-				       const struct kv_store *store, const struct kv_command *command, uint64_t now_us)
+enum admission_verdict admission_judge(struct admission *admission, const struct admission_limit *limit, const struct kv_store *store,
+				       const struct kv_command *command, uint64_t now_us)
 {
 	uint64_t largest = max_u64(admission->older.largest, admission->newer.largest);
 	struct kv_growth any = kv_command_growth_after(store, largest, command, limit->prefix, limit->prefix_size);
@@ -103,8 +101,7 @@ enum admission_verdict admission_judge(struct admission *admission, const struct
 		return ADMISSION_WAIT; /* the write must wait until its client has acknowledged earlier replies */
 	if (is_nothing(&any))
 		return ADMISSION_ACCEPT;
-	if (admission->inherited != 0 ||
-	    (now_us < admission->priority_until_us && command->session != admission->priority_session))
+	if (admission->inherited != 0 || (now_us < admission->priority_until_us && command->session != admission->priority_session))
 		return ADMISSION_WAIT;
 	enum admission_verdict verdict = judge(admission, limit, store, command, &any);
 	if (verdict == ADMISSION_WAIT)

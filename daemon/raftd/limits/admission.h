@@ -40,7 +40,7 @@ struct admission_limit {
 
 /* The memory that accepted, unapplied writes have reserved against one limit. Zero-initialise. */
 struct admission {
-	uint64_t term;	    /* the term in which this member leads; 0: it does not lead */
+	uint64_t term; /* the term in which this member leads; 0: it does not lead */
 	/* index of the last log entry that this leader may have inherited from earlier terms; 0 once that entry is applied */
 	uint64_t inherited;
 	/* The memory reserved for accepted writes, summed in two generations. Once the log is applied up to index older_until, `older`
@@ -63,11 +63,10 @@ enum admission_verdict {
 	ADMISSION_FULL = 2,
 };
 /* Decides whether a write fits within `limit`, and reserves memory for an accepted write. Only a leader may call this function. */
-enum admission_verdict admission_judge(struct admission *admission, const struct admission_limit *limit,
-				       const struct kv_store *store, const struct kv_command *command, uint64_t now_us);
+enum admission_verdict admission_judge(struct admission *admission, const struct admission_limit *limit, const struct kv_store *store,
+				       const struct kv_command *command, uint64_t now_us);
 /* Returns true if the write would exceed `limit` in the store as it is now, even without the memory reserved for other writes. */
-bool admission_is_too_large(const struct admission_limit *limit, const struct kv_store *store,
-			    const struct kv_command *command);
+bool admission_is_too_large(const struct admission_limit *limit, const struct kv_store *store, const struct kv_command *command);
 
 /* Returns the memory usage at which a store counts as full, a little below store_max. The margin leaves room for the last accepted
  * writes, and for numbers that get longer when incremented. */

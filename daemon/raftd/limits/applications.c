@@ -23,17 +23,15 @@ static void set_quota(struct quota *quota, const struct config_socket *socket, c
 {
 	quota->admission.inherited = UINT64_MAX; /* writes under a new quota wait at least until the next applications_update */
 	for (unsigned k = 0; k < before->n_quotas; k++)
-		if (strcmp(before->quotas[k].name, socket->name) == 0 &&
-		    strcmp(before->quotas[k].prefix, socket->prefix) == 0)
+		if (strcmp(before->quotas[k].name, socket->name) == 0 && strcmp(before->quotas[k].prefix, socket->prefix) == 0)
 			*quota = before->quotas[k];
 	memcpy(quota->name, socket->name, sizeof quota->name);
 	memcpy(quota->prefix, socket->prefix, sizeof quota->prefix);
 	quota->counted_at = 0;
-	quota->limit = (struct admission_limit){
-		.prefix = (const uint8_t *)quota->prefix,
-		.prefix_size = strlen(quota->prefix),
-		.max = socket->max,
-		.counters_below = socket->max + (socket->max / COUNTERS_PARTS)};
+	quota->limit = (struct admission_limit){.prefix = (const uint8_t *)quota->prefix,
+						.prefix_size = strlen(quota->prefix),
+						.max = socket->max,
+						.counters_below = socket->max + (socket->max / COUNTERS_PARTS)};
 }
 
 bool applications_configure(struct applications *applications, const struct config *config)
@@ -75,8 +73,8 @@ static void count(struct quota *quota, const struct kv_store *store)
 	quota->limit.used = kv_prefix_usage(store, quota->limit.prefix, quota->limit.prefix_size).bytes;
 }
 
-static enum admission_verdict judge(struct quota *quota, const struct kv_store *store, const struct kv_command *command,
-				    bool waits, uint64_t now_us)
+static enum admission_verdict judge(struct quota *quota, const struct kv_store *store, const struct kv_command *command, bool waits,
+				    uint64_t now_us)
 {
 	const struct admission_limit *limit = &quota->limit;
 	struct kv_growth growth = kv_command_growth(NULL, command, limit->prefix, limit->prefix_size);
@@ -88,9 +86,8 @@ static enum admission_verdict judge(struct quota *quota, const struct kv_store *
 	return admission_is_too_large(limit, store, command) ? ADMISSION_FULL : ADMISSION_WAIT;
 }
 
-enum admission_verdict applications_judge(struct applications *applications, const struct kv_store *store,
-					  const struct kv_command *command, bool waits, uint64_t now_us,
-					  const char **ret_name)
+enum admission_verdict applications_judge(struct applications *applications, const struct kv_store *store, const struct kv_command *command,
+					  bool waits, uint64_t now_us, const char **ret_name)
 {
 	for (unsigned k = 0; k < applications->n_quotas; k++) {
 		struct quota *quota = &applications->quotas[k];
@@ -111,8 +108,7 @@ enum admission_verdict applications_judge(struct applications *applications, con
 
 /* Usage ------------------------------------------------------------------------------------------------ */
 
-bool applications_take_report(struct applications *applications, uint64_t bridge, const uint8_t *body, size_t size,
-			      uint64_t now_us)
+bool applications_take_report(struct applications *applications, uint64_t bridge, const uint8_t *body, size_t size, uint64_t now_us)
 {
 	struct kv_applications rows;
 	struct usage_report *report = &applications->reports[0];
@@ -127,8 +123,7 @@ bool applications_take_report(struct applications *applications, uint64_t bridge
 	if (copy == NULL)
 		return false;
 	memcpy(copy, body, size);
-	*report = (struct usage_report){
-		.bridge = bridge, .until_us = now_us + REPORT_COUNTS_US, .rows = copy, .size = size};
+	*report = (struct usage_report){.bridge = bridge, .until_us = now_us + REPORT_COUNTS_US, .rows = copy, .size = size};
 	return true;
 }
 
@@ -152,8 +147,7 @@ void applications_list(const struct applications *applications, const struct kv_
 	const struct config *config = applications->config;
 	ret_list->n = 0;
 	for (unsigned k = 0; k < config->n_sockets; k++)
-		kv_applications_add(ret_list, config->sockets[k].name, config->sockets[k].prefix)->max =
-			config->sockets[k].max;
+		kv_applications_add(ret_list, config->sockets[k].name, config->sockets[k].prefix)->max = config->sockets[k].max;
 	for (unsigned k = 0; k < APPLICATIONS_BRIDGES_MAX; k++)
 		if (now_us < applications->reports[k].until_us)
 			add_report(ret_list, &applications->reports[k]);

@@ -12,7 +12,8 @@
 #include "common/config/config.h"
 #include "kv/protocol/applications.h"
 
-#define APPLICATIONS_BRIDGES_MAX 128U /* The most bridges whose usage reports are kept. With more bridges, the oldest report is dropped. */
+#define APPLICATIONS_BRIDGES_MAX 128U /* The most bridges whose usage reports are kept. With more bridges, the oldest report is dropped.   \
+				       */
 
 struct quota {
 	char name[CONFIG_NAME_MAX + 1];
@@ -22,7 +23,7 @@ struct quota {
 	uint64_t counted_at; /* The store's applied index when limit.used was last computed, plus 1. 0: limit.used was never computed. */
 	/* The time at which a write last had to wait for room in this quota. The time also identifies the frame that carried the write. */
 	uint64_t crowded_us;
-	uint64_t refused;    /* writes refused since the quota was set */
+	uint64_t refused; /* writes refused since the quota was set */
 };
 
 struct usage_report {
@@ -42,8 +43,7 @@ struct applications {
 
 /* Takes the applications' quotas from *config. Call this function at startup, and after the sockets in *config have changed. If out of
  * memory, keeps the old quotas and returns false. */
-bool applications_configure(struct applications *applications, const struct config *config)
-	__attribute__((warn_unused_result));
+bool applications_configure(struct applications *applications, const struct config *config) __attribute__((warn_unused_result));
 void applications_fini(struct applications *applications);
 
 /* Calls admission_update for each quota. */
@@ -53,14 +53,12 @@ void applications_update(struct applications *applications, uint64_t term, uint6
  *
  * With ADMISSION_FULL, *ret_name is the application whose quota is exceeded. With ADMISSION_WAIT, *ret_name is set only if a write of
  * this frame waits for room in a quota, and names that quota's application. */
-enum admission_verdict applications_judge(struct applications *applications, const struct kv_store *store,
-					  const struct kv_command *command, bool waits, uint64_t now_us,
-					  const char **ret_name);
+enum admission_verdict applications_judge(struct applications *applications, const struct kv_store *store, const struct kv_command *command,
+					  bool waits, uint64_t now_us, const char **ret_name);
 
 /* Stores the body of a KV_REQUEST_USAGE, replacing the bridge's previous report. Returns false if the body is malformed or memory runs
  * out. */
-bool applications_take_report(struct applications *applications, uint64_t bridge, const uint8_t *body, size_t size,
-			      uint64_t now_us);
+bool applications_take_report(struct applications *applications, uint64_t bridge, const uint8_t *body, size_t size, uint64_t now_us);
 /* Lists the applications of raft.conf, followed by those that bridges report but raft.conf lacks. */
 void applications_list(const struct applications *applications, const struct kv_store *store, uint64_t now_us,
 		       struct kv_applications *ret_list);

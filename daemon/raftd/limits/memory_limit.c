@@ -42,8 +42,7 @@ static unsigned count_neighbours(const struct config *config, const struct confi
 	unsigned n = 0;
 
 	for (unsigned k = 0; k < config->n_members; k++)
-		n += local ? strncmp(config->members[k].peer, "ipc:", 4) == 0
-			   : strncmp(config->members[k].peer, member->peer, host) == 0;
+		n += local ? strncmp(config->members[k].peer, "ipc:", 4) == 0 : strncmp(config->members[k].peer, member->peer, host) == 0;
 	return n;
 }
 
@@ -96,8 +95,7 @@ static uint64_t expect_growth(struct limit *limit)
 	uint32_t n = 0;
 
 	for (uint64_t index = limit->member->status.applied + 1;
-	     replicator_read_log(limit->member->replicator, index, entries, LOG_ENTRIES_AT_ONCE, MIB, &n) == 0 && n > 0;
-	     index += n)
+	     replicator_read_log(limit->member->replicator, index, entries, LOG_ENTRIES_AT_ONCE, MIB, &n) == 0 && n > 0; index += n)
 		for (uint32_t k = 0; k < n; k++)
 			if (entries[k].type == RAFT_ENTRY_COMMAND &&
 			    kv_command_decode(entries[k].data, entries[k].size, &command) == KV_DECODE_OK)
@@ -107,11 +105,10 @@ static uint64_t expect_growth(struct limit *limit)
 
 static void stop_for_memory(struct limit *limit, uint64_t data_bytes, uint64_t needed_bytes)
 {
-	service_log(
-		2, "too-little-memory",
-		"stopped: the data take %llu MiB, and this member has too little memory for them: it needs up to %llu "
-		"MiB. Give it that memory (the host's, MemoryMax=, LimitAS=) and start it again; then delete keys",
-		(unsigned long long)(data_bytes / MIB), (unsigned long long)((needed_bytes + REST_MAX) / MIB));
+	service_log(2, "too-little-memory",
+		    "stopped: the data take %llu MiB, and this member has too little memory for them: it needs up to %llu "
+		    "MiB. Give it that memory (the host's, MemoryMax=, LimitAS=) and start it again; then delete keys",
+		    (unsigned long long)(data_bytes / MIB), (unsigned long long)((needed_bytes + REST_MAX) / MIB));
 	limit->lacks_memory = true;
 }
 
@@ -134,8 +131,7 @@ void limit_judge_snapshot(struct limit *limit)
 	uint64_t bytes = kv_store_load_memory(limit->loader);
 
 	if (limit->member->replicator == NULL || bytes > limit->bearable_bytes)
-		stop_for_memory(limit, bytes,
-				bytes + TURN_GROWTH_MAX + (service_memory_can_map(bytes) ? 0 : THREADS_MAPPED));
+		stop_for_memory(limit, bytes, bytes + TURN_GROWTH_MAX + (service_memory_can_map(bytes) ? 0 : THREADS_MAPPED));
 }
 
 uint64_t limit_alarms(const struct limit *limit)
@@ -162,8 +158,7 @@ static void log_fullness(struct limit *limit)
 				   "add to it. Delete keys, or raise store_max in raft.conf on all hosts and reload",
 				   (unsigned long long)(limit->store_max / MIB));
 	else
-		service_log_fields(5, "store-has-room", &fields,
-				   "the store is below its memory limit again: %llu of %llu MiB",
+		service_log_fields(5, "store-has-room", &fields, "the store is below its memory limit again: %llu of %llu MiB",
 				   (unsigned long long)(bytes / MIB), (unsigned long long)(limit->store_max / MIB));
 }
 
@@ -210,8 +205,7 @@ void limit_follow_heap(void)
 		large_until = end; /* the heap has shrunk, so huge pages must be requested again when it grows past its new end */
 	uintptr_t from = (large_until + HUGE_PAGE - 1) / HUGE_PAGE * HUGE_PAGE;
 	if (from < end)
-		(void)madvise((void *)from, end - from,
-			      MADV_HUGEPAGE); /* if this fails, the kernel keeps using small pages */
+		(void)madvise((void *)from, end - from, MADV_HUGEPAGE); /* if this fails, the kernel keeps using small pages */
 	large_until = end;
 }
 
@@ -288,7 +282,6 @@ uint64_t limit_tend(struct limit *limit)
 {
 	log_fullness(limit);
 	limit_follow_heap();
-	bool pins_wait = kv_pins_any(&limit->pins) &&
-			 kv_pins_tend(&limit->pins, limit->member->store, clock_ms(CLOCK_MONOTONIC));
+	bool pins_wait = kv_pins_any(&limit->pins) && kv_pins_tend(&limit->pins, limit->member->store, clock_ms(CLOCK_MONOTONIC));
 	return tend_heap(limit) ? 0 : pins_wait ? PINS_US : NO_TURN;
 }

@@ -28,8 +28,7 @@ struct health {
 void health_begin_story(struct health *health);
 void health_note_turn(struct health *health, uint64_t began_us);
 /* Refreshes the member's status. Returns the values listed in facts.def, and the replicator's metrics. */
-void health_get_facts(struct health *health, struct replicator_metrics *ret_metrics,
-		      struct kv_member_status *ret_facts);
+void health_get_facts(struct health *health, struct replicator_metrics *ret_metrics, struct kv_member_status *ret_facts);
 /* Writes a line for each check of /healthz, or of /readyz if `ready` is set. Returns false if a check failed. */
 bool health_check(struct health *health, bool ready, struct metrics_text *text);
 

@@ -9,8 +9,8 @@
 #include <sys/stat.h>
 
 /* Settings that a running member can change. Changes of other settings are only reported. */
-static const char *const reloadable[] = {"[raft] log_level", "[raft] snapshot_log_size", "[raft] snapshot_log_percent",
-					 "[raft] store_max", "[raft] feature_level_max"};
+static const char *const reloadable[] = {"[raft] log_level", "[raft] snapshot_log_size", "[raft] snapshot_log_percent", "[raft] store_max",
+					 "[raft] feature_level_max"};
 
 /* The messages that a reload collects. */
 struct report {
@@ -23,8 +23,7 @@ struct report {
 static void add_text(char text[RELOAD_TEXT_SIZE], const char *separator, const char *what)
 {
 	size_t used = strlen(text);
-	(void)snprintf(text + used, RELOAD_TEXT_SIZE - used, "%s%s", used > 0 ? separator : "",
-		       what); /* truncation is acceptable */
+	(void)snprintf(text + used, RELOAD_TEXT_SIZE - used, "%s%s", used > 0 ? separator : "", what); /* truncation is acceptable */
 }
 
 static void note_mistake(void *arg, const char *line)
@@ -110,8 +109,7 @@ static void take_over(struct reload *reload, const struct config *config)
 	limit_configure(reload->limit);
 	replicator_set_feature_level_max(reload->member->replicator, config->feature_level_max);
 	service_set_level((int)config->log_level);
-	replicator_set_snapshot_limits(reload->member->replicator, config->snapshot_log_size,
-				       config->snapshot_log_percent);
+	replicator_set_snapshot_limits(reload->member->replicator, config->snapshot_log_size, config->snapshot_log_percent);
 }
 
 /* Applies the other members' addresses from the file if the cluster is not founded yet. In a founded cluster the addresses come from the
@@ -123,8 +121,7 @@ static void reload_members(struct reload *reload, const struct config *config, s
 	if (membership.index == 0) {
 		int r = replicator_reload_members(reload->member->replicator, reload->member->config_path);
 		if (r != 0)
-			service_log(4, "reload-failed", "the members' addresses were not read again: %s",
-				    replicator_result_name(r));
+			service_log(4, "reload-failed", "the members' addresses were not read again: %s", replicator_result_name(r));
 		else
 			take_over_addresses(reload, config);
 		return;
@@ -148,10 +145,9 @@ static void name_ignored_members(const struct reload *reload, struct report *rep
 	char *text = report->text;
 	if (report->members[0] == '\0')
 		return;
-	service_log_fields(
-		4, "configuration-differs", &fields,
-		"%s: the cluster has other addresses for %s, and they count; 'raftctl member move' changes them",
-		reload->member->config_path, report->members);
+	service_log_fields(4, "configuration-differs", &fields,
+			   "%s: the cluster has other addresses for %s, and they count; 'raftctl member move' changes them",
+			   reload->member->config_path, report->members);
 	add_text(text, "\n", "not used, 'raftctl member move' changes it: ");
 	add_text(text, "", report->members);
 }
@@ -171,8 +167,8 @@ static void apply(struct reload *reload, const struct config *config, struct rep
 	name_ignored_members(reload, report);
 	if (report->later[0] == '\0')
 		return;
-	service_log_fields(4, "restart-needed", &fields, "%s: changed, and needs a restart of this member: %s",
-			   reload->member->config_path, report->later);
+	service_log_fields(4, "restart-needed", &fields, "%s: changed, and needs a restart of this member: %s", reload->member->config_path,
+			   report->later);
 	add_text(text, "\n", "needs a restart: ");
 	add_text(text, "", report->later);
 }
@@ -183,8 +179,7 @@ static bool reload_keys(struct reload *reload, struct report *report)
 {
 	char *rest = NULL, message[REPLICATOR_MESSAGE_MAX];
 	bool good = access_reload(reload->access, message);
-	for (char *line = good ? NULL : strtok_r(message, "\n", &rest); line != NULL;
-	     line = strtok_r(NULL, "\n", &rest))
+	for (char *line = good ? NULL : strtok_r(message, "\n", &rest); line != NULL; line = strtok_r(NULL, "\n", &rest))
 		note_mistake(report, line);
 	return good;
 }
@@ -200,8 +195,7 @@ bool reload_now(struct reload *reload, char ret_text[RELOAD_TEXT_SIZE])
 	if (keys_good)
 		apply(reload, config, &report);
 	else
-		service_log(3, "reload-failed",
-			    "%s has mistakes: this member keeps its configuration and its list of keys",
+		service_log(3, "reload-failed", "%s has mistakes: this member keeps its configuration and its list of keys",
 			    good ? "authorized_keys" : reload->member->config_path);
 	service_notify_ready();
 	free(config);

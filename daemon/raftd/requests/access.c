@@ -35,8 +35,7 @@ static void note_loopback(struct access *access, const char *endpoint, const str
 {
 	char host[ENDPOINT_TEXT_SIZE];
 	endpoint_get_host(endpoint, host);
-	if (access->loopback_host[0] != '\0' || !endpoint_is_loopback(addresses) ||
-	    !has_members_elsewhere(access, host))
+	if (access->loopback_host[0] != '\0' || !endpoint_is_loopback(addresses) || !has_members_elsewhere(access, host))
 		return;
 	memcpy(access->loopback_host, host, strlen(host) + 1);
 	endpoint_get_host(addresses->endpoints[0], access->loopback_address);
@@ -61,12 +60,10 @@ static int wait_for_name(const char *endpoint)
 static void note_open(struct access *access, const char *endpoint, const struct endpoint_addresses *addresses)
 {
 	size_t used = strlen(access->open_endpoints);
-	if (strncmp(endpoint, "tcp://", 6) != 0 || endpoint_is_loopback(addresses) ||
-	    config_is_keyed(access->member->config, endpoint))
+	if (strncmp(endpoint, "tcp://", 6) != 0 || endpoint_is_loopback(addresses) || config_is_keyed(access->member->config, endpoint))
 		return;
 	access->n_open_endpoints++;
-	(void)snprintf(access->open_endpoints + used, sizeof access->open_endpoints - used, "%s%s",
-		       used > 0 ? ", " : "", endpoint);
+	(void)snprintf(access->open_endpoints + used, sizeof access->open_endpoints - used, "%s%s", used > 0 ? ", " : "", endpoint);
 }
 
 static int check_endpoint(struct access *access, const char *endpoint, char *message)
@@ -80,8 +77,7 @@ static int check_endpoint(struct access *access, const char *endpoint, char *mes
 	if (r == 0)
 		r = endpoint_resolve_local(endpoint, &addresses);
 	if (r < 0)
-		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot listen on %s: %s", endpoint,
-			       endpoint_explain(r));
+		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot listen on %s: %s", endpoint, endpoint_explain(r));
 	if (r == 0) {
 		note_loopback(access, endpoint, &addresses);
 		note_open(access, endpoint, &addresses);
@@ -131,8 +127,7 @@ static void follow_keys(struct access *access)
 	const struct replica_keys *keys = replica_get_keys(access->member->replicator);
 	if (member_keys_follow(access->keys, keys->accepted, keys->generation) && access->clients->transport != NULL)
 		transport_set_keys(access->clients->transport, &access->keys->zmq);
-	access->keys_are_current =
-		access->keys->generation == keys->generation && replica_keys_are_current(access->member->replicator);
+	access->keys_are_current = access->keys->generation == keys->generation && replica_keys_are_current(access->member->replicator);
 }
 
 int access_open(struct access *access, char message[REPLICATOR_MESSAGE_MAX])
@@ -184,8 +179,7 @@ bool access_reload(const struct access *access, char message[REPLICATOR_MESSAGE_
 	uint64_t before = keys->file_digest;
 	if (replicator_reload_keys(access->member->replicator, message) != 0)
 		return false;
-	bool was_edited =
-		keys->file_digest != before || keyring_stamp(keys->file).version == keyring_stamp(keys->list).version;
+	bool was_edited = keys->file_digest != before || keyring_stamp(keys->file).version == keyring_stamp(keys->list).version;
 	if (is_in_log(keys) && was_edited && keys->file_digest != keyring_digest(keys->list))
 		service_log(4, "keys-changed",
 			    "ignored a change of authorized_keys: the list of access keys is in the cluster's log. Use "
@@ -200,8 +194,7 @@ static void answer_view(const struct access *access, struct client *client, uint
 	const struct replica_keys *keys = replica_get_keys(access->member->replicator);
 	struct key_view view = {.member_key = keys->own.member,
 				.cluster_key = keys->own.cluster,
-				.started_s = (uint64_t)time(NULL) -
-					     (clock_ms(CLOCK_MONOTONIC) - access->member->started_ms) / 1000u,
+				.started_s = (uint64_t)time(NULL) - (clock_ms(CLOCK_MONOTONIC) - access->member->started_ms) / 1000u,
 				.file_time_s = keyring_file_time_s(keys->file),
 				.can_use_log = access->member->status.level >= RAFT_LEVEL_KEYS,
 				.is_current = keys->confirmed && !access->member->status.former,
@@ -262,9 +255,8 @@ static int change_keys(const struct access *access, const struct keyring *next, 
 	}
 	int r = replica_change_keys(access->member->replicator, next, why);
 	if (r == 0)
-		service_log(5, "keys-changed", "a request from %s changes the list of access keys; its key: %s %s",
-			    access->caller_address, line != NULL ? key_role_name(line->role) : "none",
-			    line != NULL ? line->comment : "");
+		service_log(5, "keys-changed", "a request from %s changes the list of access keys; its key: %s %s", access->caller_address,
+			    line != NULL ? key_role_name(line->role) : "none", line != NULL ? line->comment : "");
 	return r;
 }
 
@@ -306,11 +298,10 @@ static uint32_t callers_of(const struct access *access, const struct key_line *l
 bool access_identify(struct access *access, const struct transport_event *event)
 {
 	if (event->type == TRANSPORT_KEY_REMOVED)
-		service_log(5, "refused-key", "closed the connection of a client at %s: its key %s was removed",
-			    event->address, event->text);
-	if (event->type == TRANSPORT_STRANGER_CLOSED)
-		service_log(4, "refused-handshake", "closed a connection from %s in its handshake: %s", event->address,
+		service_log(5, "refused-key", "closed the connection of a client at %s: its key %s was removed", event->address,
 			    event->text);
+	if (event->type == TRANSPORT_STRANGER_CLOSED)
+		service_log(4, "refused-handshake", "closed a connection from %s in its handshake: %s", event->address, event->text);
 	if (event->type == TRANSPORT_OVERFULL)
 		service_log(4, "client-closed", "closed a connection from %s: %s", event->address, event->text);
 	access->caller_line = event->key_line;
@@ -347,11 +338,10 @@ static bool may_ask_early(const struct access *access, struct client *client, co
 	case KV_REQUEST_SNAPSHOT:
 		if (access->member->status.leader != 0)
 			break;
-		(void)snprintf(
-			text, sizeof(text),
-			"it has heard no leader since its start, so it cannot know which keys were removed. On its "
-			"host, 'dump' and 'backup' work with --key /etc/raft/private/member-%" PRIu64 ".key",
-			access->member->own->id);
+		(void)snprintf(text, sizeof(text),
+			       "it has heard no leader since its start, so it cannot know which keys were removed. On its "
+			       "host, 'dump' and 'backup' work with --key /etc/raft/private/member-%" PRIu64 ".key",
+			       access->member->own->id);
 		client_refuse(client, item->id, text);
 		return false;
 	case KV_REQUEST_COMMAND:
@@ -377,15 +367,12 @@ bool access_allows(const struct access *access, struct client *client, const str
 	char text[200], key[KEY_TEXT_SIZE];
 
 	if ((access->caller & callers) != 0)
-		return access->keys_are_current || access->caller == KV_CALLER_ITSELF ||
-		       may_ask_early(access, client, item);
+		return access->keys_are_current || access->caller == KV_CALLER_ITSELF || may_ask_early(access, client, item);
 	(void)snprintf(text, sizeof(text), "%s may not %s; use %s", whose[line->role], kv_access_verb(item->type),
-		       (callers & KV_CALLER_CLIENT) != 0 ? "the key of a client or an operator"
-							 : "the key of an operator");
+		       (callers & KV_CALLER_CLIENT) != 0 ? "the key of a client or an operator" : "the key of an operator");
 	client_refuse(client, item->id, text);
-	service_log(4, "refused-request", "refused a request from %s: the key %s (%s) may not %s",
-		    access->caller_address, key_format(&line->key, key),
-		    line->comment[0] != '\0' ? line->comment : "without a name", kv_access_verb(item->type));
+	service_log(4, "refused-request", "refused a request from %s: the key %s (%s) may not %s", access->caller_address,
+		    key_format(&line->key, key), line->comment[0] != '\0' ? line->comment : "without a name", kv_access_verb(item->type));
 	return false;
 }
 
@@ -399,6 +386,5 @@ void access_tend(struct access *access)
 		return;
 	service_log(4, "refused-key", "refused a connection from %s to the clients' port: key %s %s", refused.address,
 		    key_format(&refused.key, text),
-		    refused.has_line ? "is the cluster's, which only members serve with"
-				     : "is not in the list of access keys");
+		    refused.has_line ? "is the cluster's, which only members serve with" : "is not in the list of access keys");
 }

@@ -13,13 +13,11 @@ static uint64_t retry_ms(const struct expiry *expiry, const struct replicator_st
 	return status->time_ms != 0 && expiry->again_ms > status->time_ms + KV_TIME_TOLERANCE_MS ? 0 : expiry->again_ms;
 }
 
-uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_status *status,
-		       const struct kv_store *store)
+uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_status *status, const struct kv_store *store)
 {
 	const struct kv_command command = {.operation = KV_EXPIRE};
 
-	if (status->role != RAFT_LEADER || status->level < kv_command_level(&command) ||
-	    expiry->under_way > expiry->more)
+	if (status->role != RAFT_LEADER || status->level < kv_command_level(&command) || expiry->under_way > expiry->more)
 		return EXPIRY_NEVER;
 	/* Skip the keys that will be removed by KV_EXPIRE commands that are already proposed. */
 	uint64_t due_ms = kv_store_next_deadline(store, expiry->under_way * KV_REMOVED_KEYS_MAX);
@@ -32,19 +30,16 @@ uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_stat
 /* Returns how far the leader should step the cluster's time forward now, or 0. The leader never steps the time back automatically,
  * because hosts without a clock battery start in 1970 after a power cut. If the cluster's time followed such clocks, new keys would get
  * wrong deadlines, and an operator would later have to correct the time. */
-int64_t expiry_step_ms(const struct expiry *expiry, const struct replicator_status *status,
-		       const struct kv_store *store)
+int64_t expiry_step_ms(const struct expiry *expiry, const struct replicator_status *status, const struct kv_store *store)
 {
-	bool is_due = status->majority_ahead_ms > KV_TIME_TOLERANCE_MS && status->role == RAFT_LEADER &&
-		      !status->time_provisional && status->applied == status->commit && expiry->under_way == 0 &&
-		      kv_store_next_deadline(store, 0) == UINT64_MAX;
+	bool is_due = status->majority_ahead_ms > KV_TIME_TOLERANCE_MS && status->role == RAFT_LEADER && !status->time_provisional &&
+		      status->applied == status->commit && expiry->under_way == 0 && kv_store_next_deadline(store, 0) == UINT64_MAX;
 	return is_due && status->time_ms >= retry_ms(expiry, status) ? status->majority_ahead_ms : 0;
 }
 
 void expiry_encode(int64_t move_ms, uint8_t ret_command[EXPIRY_COMMAND_SIZE])
 {
-	const struct kv_command command = {.operation = move_ms != 0 ? KV_MOVE_DEADLINES : KV_EXPIRE,
-					   .expected = (uint64_t)move_ms};
+	const struct kv_command command = {.operation = move_ms != 0 ? KV_MOVE_DEADLINES : KV_EXPIRE, .expected = (uint64_t)move_ms};
 
 	raft_assert(kv_command_size(&command) == EXPIRY_COMMAND_SIZE);
 	kv_command_encode(&command, ret_command);

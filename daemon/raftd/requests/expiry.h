@@ -30,13 +30,11 @@ struct expiry {
 #define EXPIRY_COMMAND_SIZE KV_COMMAND_HEADER_SIZE
 
 /* Returns the cluster's time at which the next expiry command is due, or EXPIRY_NEVER if this member has nothing to propose. */
-uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_status *status,
-		       const struct kv_store *store);
+uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_status *status, const struct kv_store *store);
 /* Returns the milliseconds by which the leader should advance the cluster's time automatically, or 0. The result is 0 while any key has
  * a deadline, because a wrong system date would then make keys expire early. Deadlines set by writes in flight move by the same amount
  * as the time. */
-int64_t expiry_step_ms(const struct expiry *expiry, const struct replicator_status *status,
-		       const struct kv_store *store);
+int64_t expiry_step_ms(const struct expiry *expiry, const struct replicator_status *status, const struct kv_store *store);
 /* Encodes a command that moves all deadlines by move_ms. If move_ms is 0, the command removes expired keys instead. */
 void expiry_encode(int64_t move_ms, uint8_t ret_command[EXPIRY_COMMAND_SIZE]);
 /* Records that an expiry command was proposed. `result` is 0, or the reason why the proposal was refused. */

@@ -52,8 +52,8 @@ void reads_fini(struct reads *reads)
 
 /* Watches ---------------------------------------------------------------------------------------------- */
 
-static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
-		    uint64_t bytes_max, uint32_t *ret_n)
+static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries, uint64_t bytes_max,
+		    uint32_t *ret_n)
 {
 	return replicator_read_log(arg, first_index, ret_entries, max_entries, bytes_max, ret_n);
 }
@@ -72,8 +72,7 @@ static void take_waiting_watch(struct reads *reads, struct client *client, const
 {
 	if (!member_serves_as_leader(reads->member))
 		client_answer_result(client, item->id, REPLICATOR_E_NOT_LEADER);
-	else if (!changes_wait(&reads->watches, client->connection, item->id, item->body, item->size,
-			       clock_us(CLOCK_MONOTONIC)))
+	else if (!changes_wait(&reads->watches, client->connection, item->id, item->body, item->size, clock_us(CLOCK_MONOTONIC)))
 		client_answer_plain(client, item->id, KV_ANSWER_BUSY, 0);
 }
 
@@ -86,11 +85,10 @@ static void answer_waiting_watch(void *arg, uint64_t connection, uint64_t id, co
 	if (size == 0)
 		client_answer_result(client, id, REPLICATOR_E_NOT_LEADER);
 	else
-		client_answer(client, id,
-			      (struct kv_answer_body){.answer = KV_ANSWER_OK,
-						      .number = reads->member->status.applied,
-						      .data = page,
-						      .size = (uint32_t)size});
+		client_answer(
+			client, id,
+			(struct kv_answer_body){
+				.answer = KV_ANSWER_OK, .number = reads->member->status.applied, .data = page, .size = (uint32_t)size});
 }
 
 /* Returns true if work is left for the next turn. */
@@ -110,14 +108,12 @@ static struct kv_answer_body read_key(const struct member *member, const struct 
 	struct kv_value value;
 	if (!kv_store_get(member->store, item->bytes, item->size, &value))
 		return (struct kv_answer_body){.answer = KV_ANSWER_NOT_FOUND};
-	return (struct kv_answer_body){
-		.answer = KV_ANSWER_OK, .number = value.revision, .data = value.data, .size = value.size};
+	return (struct kv_answer_body){.answer = KV_ANSWER_OK, .number = value.revision, .data = value.data, .size = value.size};
 }
 
 static struct kv_answer_body read_steps(const struct member *member, const struct read_item *item)
 {
-	struct kv_reply reply =
-		kv_store_read(member->store, replicator_time_ms(member->replicator), item->bytes, item->size);
+	struct kv_reply reply = kv_store_read(member->store, replicator_time_ms(member->replicator), item->bytes, item->size);
 	return (struct kv_answer_body){.answer = KV_ANSWER_OK,
 				       .status = reply.status,
 				       .number = reply.revision,
@@ -132,10 +128,8 @@ static struct kv_answer_body read_range(struct member *member, const struct read
 	bool valid = kv_range_decode(item->bytes, item->size, &range);
 	raft_assert(valid);
 	size_t size = kv_range_read(member->store, &range, clients_page(), &page);
-	member->work +=
-		(range.flags & KV_RANGE_COUNT) != 0 ? KV_RANGE_COUNT_EFFORT : page.count / KV_RANGE_ITEMS_PER_EFFORT;
-	return (struct kv_answer_body){
-		.answer = KV_ANSWER_OK, .number = page.applied, .data = clients_page(), .size = (uint32_t)size};
+	member->work += (range.flags & KV_RANGE_COUNT) != 0 ? KV_RANGE_COUNT_EFFORT : page.count / KV_RANGE_ITEMS_PER_EFFORT;
+	return (struct kv_answer_body){.answer = KV_ANSWER_OK, .number = page.applied, .data = clients_page(), .size = (uint32_t)size};
 }
 
 static struct kv_answer_body read_changes(struct member *member, const struct read_item *item)
@@ -219,8 +213,7 @@ static void answer_batch(struct reads *reads, struct batch *batch, uint64_t work
 		return;
 	}
 	timing_end(&reads->timing, batch->ticket, true);
-	for (unsigned k = 0; batch->n > 0 && client_has_room(batch->client) && member_turn_work(reads->member) < work_end;
-	     k++) {
+	for (unsigned k = 0; batch->n > 0 && client_has_room(batch->client) && member_turn_work(reads->member) < work_end; k++) {
 		if (k % KV_EXPECTED_MAX == 0)
 			expect_keys(reads->member->store, batch);
 		struct read_item item = batch_next(reads, batch);
@@ -306,8 +299,7 @@ void reads_confirmed(struct reads *reads, uint64_t ticket, int result)
 /* Requests --------------------------------------------------------------------------------------------- */
 
 /* Decodes a read and returns its kind. Returns READ_KINDS if the request is not a read, is malformed, or is a watch with KV_WATCH_WAIT. */
-static enum read_kind decode_read(const struct member *member, const struct kv_frame_item *item,
-				  struct read_item *ret_read)
+static enum read_kind decode_read(const struct member *member, const struct kv_frame_item *item, struct read_item *ret_read)
 {
 	struct kv_range range;
 	struct kv_watch watch;
@@ -315,8 +307,7 @@ static enum read_kind decode_read(const struct member *member, const struct kv_f
 	bool valid = false;
 	*ret_read = (struct read_item){.id = item->id, .type = item->type, .bytes = item->body, .size = item->size};
 	if (item->type == KV_REQUEST_GET) {
-		valid = kv_get_decode(item->body, item->size, &flags, &ret_read->bytes, &ret_read->size) &&
-			ret_read->size > 0;
+		valid = kv_get_decode(item->body, item->size, &flags, &ret_read->bytes, &ret_read->size) && ret_read->size > 0;
 	} else if (item->type == KV_REQUEST_WATCH) {
 		valid = kv_watch_decode(item->body, item->size, &watch) && (watch.flags & KV_WATCH_WAIT) == 0;
 		flags = valid ? watch.flags : 0;
@@ -324,17 +315,14 @@ static enum read_kind decode_read(const struct member *member, const struct kv_f
 		/* Members of older versions support only gets, so other reads are refused until the feature level has risen. */
 	} else if (item->type == KV_REQUEST_READ) {
 		valid = kv_read_decode(item->body, item->size, &flags, &ret_read->bytes, &ret_read->size) &&
-			kv_steps_valid(ret_read->bytes, ret_read->size) &&
-			!kv_steps_write(ret_read->bytes, ret_read->size);
+			kv_steps_valid(ret_read->bytes, ret_read->size) && !kv_steps_write(ret_read->bytes, ret_read->size);
 	} else if (item->type == KV_REQUEST_RANGE) {
 		valid = kv_range_decode(item->body, item->size, &range);
 		flags = valid ? range.flags : 0;
 	}
 	if (!valid)
 		return READ_KINDS;
-	return (flags & KV_GET_STALE) != 0     ? READ_STALE
-	       : (flags & KV_GET_ORDERED) != 0 ? READ_ORDERED
-					       : READ_LINEARIZABLE;
+	return (flags & KV_GET_STALE) != 0 ? READ_STALE : (flags & KV_GET_ORDERED) != 0 ? READ_ORDERED : READ_LINEARIZABLE;
 }
 
 void reads_take(struct reads *reads, struct client *client, const struct kv_frame_item *item)
@@ -357,13 +345,11 @@ void reads_take(struct reads *reads, struct client *client, const struct kv_fram
  *
  * Only as many reads are copied as reads_take has accepted. Later reads may have been refused, if a request in the same frame reloaded
  * the access keys. */
-static uint8_t *copy_reads(struct reads *reads, struct client *client, struct kv_frame_reader reader,
-			   enum read_kind kind)
+static uint8_t *copy_reads(struct reads *reads, struct client *client, struct kv_frame_reader reader, enum read_kind kind)
 {
 	struct kv_frame_item item;
 	struct read_item read;
-	uint8_t *items =
-		account_alloc(&reads->clients->account, &client->kept, ACCOUNT_REQUEST, reads->frame[kind].size);
+	uint8_t *items = account_alloc(&reads->clients->account, &client->kept, ACCOUNT_REQUEST, reads->frame[kind].size);
 	uint8_t *cursor = items;
 	for (uint32_t left = reads->frame[kind].n; left > 0 && kv_frame_next(&reader, &item);) {
 		if (decode_read(reads->member, &item, &read) != kind)

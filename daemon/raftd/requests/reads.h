@@ -20,7 +20,7 @@ struct reads {
 	 * earlier writes (only with KV_GET_ORDERED), and in `ready` to be answered. */
 	struct pending_queue unconfirmed, ordered, ready;
 	uint64_t next_ticket;
-	uint64_t waiting;	      /* number of reads in all batches */
+	uint64_t waiting; /* number of reads in all batches */
 	/* Counts the rounds in which reads are answered. A client whose reads use up a turn's work budget (WORK_SHARE) must wait for the
 	 * next round. */
 	uint64_t round;

@@ -19,7 +19,7 @@ struct requests {
 	 * the leader. */
 	struct caller {
 		uint64_t connection;
-		uint64_t last_us;		  /* time of the client's last query; 0: the slot is free */
+		uint64_t last_us; /* time of the client's last query; 0: the slot is free */
 		/* times of the first and the last query in the client's current series of queries for the leader; asks_since_us is 0 if
 		 * there is no series */
 		uint64_t asks_since_us, asked_us;

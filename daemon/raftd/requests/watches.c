@@ -28,7 +28,7 @@ struct changes_wait {
 	bool searched;
 	/* the search of new log entries found a change that matches this watch request, right after the request's position */
 	bool found;
-	uint8_t body[];	   /* `watch` points into these bytes */
+	uint8_t body[]; /* `watch` points into these bytes */
 };
 
 static uint64_t comparisons_max(const struct changes_source *source)
@@ -56,15 +56,12 @@ static bool read_entries(const struct changes_source *source, uint64_t after,
 	while (goes_on && left > 0 && bytes < CHANGES_LOG_BYTES_MAX) {
 		uint32_t n = 0;
 		uint32_t max = left < READ_ENTRIES_MAX ? (uint32_t)left : READ_ENTRIES_MAX;
-		readable = source->read_log(source->arg, after + 1, entries, max, CHANGES_LOG_BYTES_MAX - bytes, &n) ==
-				   0 &&
-			   n > 0;
+		readable = source->read_log(source->arg, after + 1, entries, max, CHANGES_LOG_BYTES_MAX - bytes, &n) == 0 && n > 0;
 		goes_on = readable;
 		for (uint32_t k = 0; k < n && goes_on; k++) {
 			const struct raft_entry *entry = &entries[k];
 			bytes += entry->size;
-			goes_on = visit(arg, ++after, entry->type == RAFT_ENTRY_COMMAND ? entry->data : NULL,
-					entry->size);
+			goes_on = visit(arg, ++after, entry->type == RAFT_ENTRY_COMMAND ? entry->data : NULL, entry->size);
 		}
 		left -= n;
 	}
@@ -89,8 +86,7 @@ static bool add_entry(void *arg, uint64_t index, const uint8_t *command, size_t 
 }
 
 /* Returns false if the log cannot be read now. */
-static bool write_page(const struct changes_source *source, const struct kv_watch *watch, uint8_t *data,
-		       struct page *page)
+static bool write_page(const struct changes_source *source, const struct kv_watch *watch, uint8_t *data, struct page *page)
 {
 	struct kv_watch_writer *writer = &page->writer;
 	uint64_t log_begin = source->first_index - 1;
@@ -134,14 +130,12 @@ static void remove_former(struct changes_waits *waits, uint64_t client, uint64_t
 	}
 }
 
-bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, const uint8_t *body, size_t size,
-		  uint64_t now_us)
+bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, const uint8_t *body, size_t size, uint64_t now_us)
 {
 	remove_former(waits, client, now_us);
 	uint64_t kept = 0;
-	struct changes_wait *wait = waits->n < CHANGES_WAITS_MAX
-					    ? account_alloc(waits->account, &kept, ACCOUNT_REQUEST, sizeof *wait + size)
-					    : NULL;
+	struct changes_wait *wait =
+		waits->n < CHANGES_WAITS_MAX ? account_alloc(waits->account, &kept, ACCOUNT_REQUEST, sizeof *wait + size) : NULL;
 	if (wait == NULL)
 		return false;
 	*wait = (struct changes_wait){.client = client, .id = id, .since_us = now_us, .kept = kept};
@@ -175,8 +169,7 @@ static bool search_event(void *arg, const struct kv_event *event)
 		search->comparisons += wait->comparisons;
 		/* Skip a request whose position is already past this entry. Such a request arrived while the search had not yet reached
 		 * the last applied entry. */
-		if (!wait->searched || wait->found || event->index <= wait->watch.position.after ||
-		    !kv_watch_wants(&wait->watch, event))
+		if (!wait->searched || wait->found || event->index <= wait->watch.position.after || !kv_watch_wants(&wait->watch, event))
 			continue;
 		wait->found = true;
 		wait->watch.position = (struct kv_watch_position){.after = event->index - 1};
@@ -229,8 +222,8 @@ static bool search_new_entries(struct changes_waits *waits, const struct changes
 }
 
 /* Answers the request, or lets it wait for later entries. Returns the work done, counted in key comparisons. */
-static uint64_t visit_wait(struct changes_waits *waits, unsigned number, const struct changes_source *source,
-			   uint8_t *data, changes_answer *answer, void *arg)
+static uint64_t visit_wait(struct changes_waits *waits, unsigned number, const struct changes_source *source, uint8_t *data,
+			   changes_answer *answer, void *arg)
 {
 	struct changes_wait *wait = waits->waits[number];
 	struct page page;
@@ -255,8 +248,7 @@ static uint64_t visit_wait(struct changes_waits *waits, unsigned number, const s
 	return page.comparisons;
 }
 
-bool changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data,
-		  changes_answer *answer, void *arg)
+bool changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data, changes_answer *answer, void *arg)
 {
 	bool more = search_new_entries(waits, source);
 	/* Visit the requests from last to first. Resume where the previous call stopped, so that no request starves. */

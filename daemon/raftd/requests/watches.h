@@ -33,8 +33,8 @@ struct changes_source {
 	uint64_t work_max;    /* 0: CHANGES_WORK_MAX */
 	uint64_t *work;	      /* a counter to which the work done is added; may be NULL */
 	/* Reads entries from the log, like replicator_read_log. */
-	int (*read_log)(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
-			uint64_t bytes_max, uint32_t *ret_n);
+	int (*read_log)(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries, uint64_t bytes_max,
+			uint32_t *ret_n);
 	void *arg;
 };
 
@@ -43,7 +43,7 @@ size_t changes_write_page(const struct changes_source *source, const struct kv_w
 
 /* Limit of waiting watch requests (KV_WATCH_WAIT). Each client has at most one. */
 #define CHANGES_WAITS_MAX 1024u
-#define CHANGES_FORGOTTEN_US                                                                                           \
+#define CHANGES_FORGOTTEN_US                                                                                                               \
 	60000000u /* a request that has waited this long is dropped, because a live client would have repeated it by then */
 
 struct changes_wait;
@@ -53,7 +53,7 @@ struct changes_waits {
 	struct account *account;
 	struct changes_wait *waits[CHANGES_WAITS_MAX];
 	unsigned n;
-	uint64_t searched; /* index of the last log entry that was checked against the waiting requests */
+	uint64_t searched;	  /* index of the last log entry that was checked against the waiting requests */
 	uint32_t searched_events; /* how many changes of the log entry after `searched` were already checked against the waiting requests */
 	/* number of requests, at the start of `waits`, that the last changes_wake skipped because it reached its work limit */
 	unsigned unvisited;
@@ -61,16 +61,13 @@ struct changes_waits {
 
 /* Adds a valid KV_WATCH_WAIT request, replacing the client's previous request. Returns false if too many requests wait or memory runs
  * out. */
-bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, const uint8_t *body,
-		  size_t size, uint64_t now_us);
+bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, const uint8_t *body, size_t size, uint64_t now_us);
 
 /* Callback that sends the reply to a waiting request. The request is removed afterwards. */
-typedef void changes_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *page,
-			    size_t size);
+typedef void changes_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *page, size_t size);
 /* Answers the waiting requests that match a change. Call it after entries were applied or requests arrived. `data` is a buffer as for
  * changes_write_page. work_max limits the search and the writing of pages separately. Returns true if work is left for another call. */
-bool changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data,
-		  changes_answer *answer, void *arg);
+bool changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data, changes_answer *answer, void *arg);
 /* Answers all waiting requests with size 0, because this member no longer leads. `answer` is NULL if the process is exiting. */
 void changes_end_waits(struct changes_waits *waits, changes_answer *answer, void *arg);
 

@@ -15,10 +15,11 @@
 /* For every this many stored bytes that a write rewrites, one byte is added to the write's estimated reply size. The limit on a client's
  * pending reply bytes thus also limits rewrites of large values, which delay all clients. */
 #define REWRITTEN_PER_RETURNED 4U
-#define PACED_SIZE (256U * 1024U) /* if a write rewrites this many stored bytes, its reply tells the bridge to slow down (KV_REPLY_PACE) */
-#define RETURNING_SMALL 4096U /* while a client's reply buffer is full, a write whose reply would exceed this size is answered "busy" */
-#define UNSEEN_MAX 16U	      /* normally the reply size is estimated for only one in this many transactions */
-#define LOOKS 1000U	      /* after a transaction with a large reply, the reply size is estimated for this many transactions in a row */
+#define PACED_SIZE (256U * 1024U) /* if a write rewrites this many stored bytes, its reply tells the bridge to slow down (KV_REPLY_PACE)   \
+				   */
+#define RETURNING_SMALL 4096U	  /* while a client's reply buffer is full, a write whose reply would exceed this size is answered "busy" */
+#define UNSEEN_MAX 16U		  /* normally the reply size is estimated for only one in this many transactions */
+#define LOOKS 1000U /* after a transaction with a large reply, the reply size is estimated for this many transactions in a row */
 /* Maximum duration of the timer that waits for a key's deadline. The cluster's time may run 0.1 % faster than the timer, so this limit
  * keeps expiry at most 10 ms late. */
 #define WAIT_MAX_MS 10000U
@@ -168,8 +169,7 @@ static bool has_time_to_live(const struct kv_command *command)
 }
 
 /* Returns false, and sets *ret_refusal to the reply, if the leader does not accept the write. */
-static bool admit(struct writes *writes, const struct kv_command *command, bool waits,
-		  struct kv_answer_body *ret_refusal)
+static bool admit(struct writes *writes, const struct kv_command *command, bool waits, struct kv_answer_body *ret_refusal)
 {
 	const struct kv_store *store = writes->member->store;
 	const struct writes_frame *frame = &writes->frame;
@@ -181,8 +181,7 @@ static bool admit(struct writes *writes, const struct kv_command *command, bool 
 		ret_refusal->status = KV_FULL_NO_TIME;
 		return false;
 	}
-	enum admission_verdict verdict =
-		applications_judge(&writes->applications, store, command, waits, frame->now_us, &application);
+	enum admission_verdict verdict = applications_judge(&writes->applications, store, command, waits, frame->now_us, &application);
 	if (verdict == ADMISSION_FULL) {
 		ret_refusal->data = (const uint8_t *)application;
 		ret_refusal->size = (uint32_t)strlen(application);
@@ -231,8 +230,7 @@ void writes_take(struct writes *writes, struct client *client, const struct kv_f
 		frame->step_visits += command.n_steps + (max_u64(command.n_steps, 1) * writes->applications.n_quotas);
 		if (command.operation == KV_TRANSACTION)
 			measure(writes, &command, &proposal);
-		bool waits =
-			returns_too_much(client, proposal.returning) || (frame->out_of_order && command.session != 0);
+		bool waits = returns_too_much(client, proposal.returning) || (frame->out_of_order && command.session != 0);
 		if (!admit(writes, &command, waits, &refusal)) {
 			frame->out_of_order |= command.session != 0;
 			refusal.pace |= proposal.pace;
@@ -291,8 +289,7 @@ uint64_t writes_tend(struct writes *writes)
 	admission_update(&writes->admission, term, status->last_index, status->applied);
 	applications_update(&writes->applications, term, status->last_index, status->applied);
 
-	struct kv_time_step step = {.step_ms = expiry_step_ms(&writes->expiry, status, member->store),
-				    .moves_deadlines = true};
+	struct kv_time_step step = {.step_ms = expiry_step_ms(&writes->expiry, status, member->store), .moves_deadlines = true};
 	uint64_t due_ms = step.step_ms != 0 ? 0 : expiry_due_ms(&writes->expiry, status, member->store);
 	if (due_ms == EXPIRY_NEVER)
 		return NO_TURN;
@@ -337,9 +334,8 @@ void writes_take_time_step(struct writes *writes, struct client *client, const s
 		return;
 	}
 	step.step_ms = status.majority_ahead_ms;
-	int r = status.role == RAFT_LEADER
-			? propose_expiry(writes, &(struct proposal){.client = client, .id = item->id}, step)
-			: REPLICATOR_E_NOT_LEADER;
+	int r = status.role == RAFT_LEADER ? propose_expiry(writes, &(struct proposal){.client = client, .id = item->id}, step)
+					   : REPLICATOR_E_NOT_LEADER;
 	if (r != 0)
 		client_answer_result(client, item->id, r);
 }

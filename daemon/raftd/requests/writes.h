@@ -36,7 +36,7 @@ struct writes {
 		/* the error with which the replicator refused a write; the frame's remaining writes get the same error */
 		int refusal;
 		uint64_t step_visits; /* the number of times that steps of this frame were decoded */
-		uint32_t n_taken;  /* number of queued proposals that were not passed to the replicator yet */
+		uint32_t n_taken;     /* number of queued proposals that were not passed to the replicator yet */
 	} frame;
 	struct replicator_command taken[WRITES_AT_ONCE];
 };

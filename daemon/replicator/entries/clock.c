@@ -262,9 +262,8 @@ void replica_on_clock_answer(struct replicator *replica, const struct replica_fr
 		return;
 	/* If the last entries have different times, one of the logs may lack a step of the time. */
 	uint64_t time_ms = wire->clock_answer.log_ms == replica->clock.last_ms ? wire->clock_answer.time_ms : 0;
-	peer->reading = (struct replica_reading){.asked_us = asked_us,
-						 .wall = {wire->clock_answer.wall_ms, replica->now_us},
-						 .time = {time_ms, replica->now_us}};
+	peer->reading = (struct replica_reading){
+		.asked_us = asked_us, .wall = {wire->clock_answer.wall_ms, replica->now_us}, .time = {time_ms, replica->now_us}};
 	replica->poll.has_news = true;
 	if (replica->level < RAFT_LEVEL_CLOCK)
 		replica->level_look_us = replica->now_us; /* raising the level may have waited for this reading */
@@ -276,8 +275,7 @@ bool replica_poll_allows_level(struct replicator *replica, unsigned level)
 		return true;
 	struct tally tally = count_clocks(replica);
 	/* Waiting is useless if the cluster has too few members for a majority of the file's. */
-	if (is_decided(replica, &tally) ||
-	    replica_config_or_file(replica)->n_members <= replica->options.founders.n_members / 2)
+	if (is_decided(replica, &tally) || replica_config_or_file(replica)->n_members <= replica->options.founders.n_members / 2)
 		return true;
 	if (replica->poll.asked_us == 0 || replica->now_us - replica->poll.asked_us >= URGENT_POLL_US)
 		ask(replica);
@@ -288,8 +286,7 @@ bool replica_poll_allows_level(struct replicator *replica, unsigned level)
 
 uint64_t replica_clock_tell(const struct replicator *replica, uint64_t commit)
 {
-	if (replica->level < RAFT_LEVEL_CLOCK || replica_clock_is_waiting(replica) ||
-	    commit < replica->clock.tell_index)
+	if (replica->level < RAFT_LEVEL_CLOCK || replica_clock_is_waiting(replica) || commit < replica->clock.tell_index)
 		return 0;
 	return replica_clock_now_ms(replica);
 }
@@ -346,8 +343,8 @@ static void slew(struct replicator *replica, uint64_t target_ms)
 
 void replica_clock_step(struct replicator *replica, int64_t step_ms)
 {
-	replica_log(replica, 5, "time-stepped", "stepped the cluster's time %s by %lld s",
-		    step_ms < 0 ? "back" : "forward", llabs(step_ms) / 1000);
+	replica_log(replica, 5, "time-stepped", "stepped the cluster's time %s by %lld s", step_ms < 0 ? "back" : "forward",
+		    llabs(step_ms) / 1000);
 	replica->poll.due_us = replica->now_us; /* poll at once, so that the followers learn of the time change */
 	start(replica, REPLICA_TIME_KNOWN, replica->clock.last_ms);
 }
@@ -363,8 +360,7 @@ static void start_time(struct replicator *replica, const struct tally *tally)
 
 	/* The majority's wall clocks cap another member's time, unless they are behind the log: then they were never set. */
 	if (waits && tally->known_ms != 0)
-		time_ms = tally->known_ms > tally->latest_ms && tally->latest_ms >= own_ms ? tally->latest_ms
-											   : tally->known_ms;
+		time_ms = tally->known_ms > tally->latest_ms && tally->latest_ms >= own_ms ? tally->latest_ms : tally->known_ms;
 	else if (waits && own_ms != 0 && own_ms < PLAUSIBLE_MS && time_ms >= PLAUSIBLE_MS)
 		time_ms = own_ms; /* the log is from a clock that was never set; following the clocks would skip decades */
 	start(replica, REPLICA_TIME_KNOWN, max_u64(time_ms, own_ms));

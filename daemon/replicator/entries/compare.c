@@ -8,8 +8,8 @@
 
 #define ROUND_US 5000000u /* how long answers are waited for */
 #define HASHES_KEPT 65536u
-#define REMEDY                                                                                                         \
-	"This member stops and serves nothing. If the others have a leader, put the data directory of "                \
+#define REMEDY                                                                                                                             \
+	"This member stops and serves nothing. If the others have a leader, put the data directory of "                                    \
 	"this member away and start it: it copies the data from them"
 
 struct replica_every_entry {
@@ -86,8 +86,7 @@ static void on_verdict(struct replicator *replica, const struct wire_message *wi
 		return;
 	replica_log(replica, 2, "diverged", "the state after entry %ju has hash %016jx here, but %016jx %s. " REMEDY,
 		    wire->checkpoint.index, *hash, wire->checkpoint.hash,
-		    wire->checkpoint.majority ? "on most voters"
-					      : "on the leader; no majority of the voters agrees on a hash");
+		    wire->checkpoint.majority ? "on most voters" : "on the leader; no majority of the voters agrees on a hash");
 	replica->failed = REPLICATOR_E_DIVERGED;
 }
 
@@ -98,8 +97,7 @@ static void on_question(struct replicator *replica, const struct wire_message *w
 		return; /* the leader has other checkpoints */
 	/* Keep the older question, because under load the newest entry would never be reached. A question about an earlier entry replaces
 	 * it, in case its index was wrong. */
-	if (divergence->wanted > replica->applied && divergence->wanted_term == wire->term &&
-	    divergence->wanted <= wire->checkpoint.index)
+	if (divergence->wanted > replica->applied && divergence->wanted_term == wire->term && divergence->wanted <= wire->checkpoint.index)
 		return;
 	divergence->wanted = wire->checkpoint.index;
 	divergence->wanted_by = wire->from;
@@ -143,8 +141,7 @@ static void tell(struct replicator *replica, const struct raft_config *config, u
 		wire.checkpoint.majority = majority;
 		wire.checkpoint.undecided = !majority;
 		if (divergence->reported != divergence->asked)
-			replica_log(replica, 2, "diverged",
-				    "the state of member %ju after entry %ju has hash %016jx instead of %016jx",
+			replica_log(replica, 2, "diverged", "the state of member %ju after entry %ju has hash %016jx instead of %016jx",
 				    wire.to, divergence->asked, *hash, right_hash);
 		replica_send_wire(replica, &wire);
 	}
@@ -166,18 +163,14 @@ static bool judge(struct replicator *replica, const struct raft_config *config)
 			most = *hash;
 	}
 	bool majority = count(replica, config, &most) > replica->status.n_voters / 2;
-	bool last = count(replica, config, NULL) == replica->status.n_voters ||
-		    replica->now_us >= divergence->asked_us + ROUND_US;
+	bool last = count(replica, config, NULL) == replica->status.n_voters || replica->now_us >= divergence->asked_us + ROUND_US;
 	if (!differs || (!majority && !last))
 		return all_answered && !differs;
 	tell(replica, config, majority ? most : own, majority);
 	if (majority && most == own)
 		return false;
-	replica_log(replica, 2, "diverged", "this leader's state after entry %ju has hash %016jx; %s%016jx. " REMEDY,
-		    divergence->asked, own,
-		    majority ? "most voters have "
-			     : "no majority of the voters agrees on a hash; the most frequent one is ",
-		    most);
+	replica_log(replica, 2, "diverged", "this leader's state after entry %ju has hash %016jx; %s%016jx. " REMEDY, divergence->asked,
+		    own, majority ? "most voters have " : "no majority of the voters agrees on a hash; the most frequent one is ", most);
 	replica->failed = REPLICATOR_E_DIVERGED;
 	return false;
 }
@@ -203,16 +196,14 @@ void replica_tend_divergence(struct replicator *replica)
 	divergence->again_us = replica->now_us + replica->options.raft.heartbeat_us;
 	if (!replica_leads(replica))
 		return;
-	if (divergence->asked_term != replica_term(replica) ||
-	    (!divergence->open && divergence->newest > divergence->asked))
+	if (divergence->asked_term != replica_term(replica) || (!divergence->open && divergence->newest > divergence->asked))
 		begin_round(replica);
 	const struct raft_config *config = replica_config(replica);
 	if (divergence->open && (judge(replica, config) || replica->now_us >= divergence->asked_us + ROUND_US))
 		divergence->open = false;
 	for (unsigned k = 0; divergence->open && k < config->n_members; k++)
 		if (answer_of(replica, config->members[k].id) == NULL)
-			send_checkpoint(replica, config->members[k].id, divergence->asked_term, divergence->asked,
-					divergence->asked_hash);
+			send_checkpoint(replica, config->members[k].id, divergence->asked_term, divergence->asked, divergence->asked_hash);
 }
 
 static void on_answer(struct replicator *replica, struct replica_peer *peer, const struct wire_message *wire)
@@ -285,8 +276,7 @@ void replica_on_hashes(struct replicator *replica, const struct replica_frame *f
 	const struct replica_every_entry *kept = replica->every_entry;
 	for (uint32_t k = 0; kept != NULL && k < wire->hashes.n; k++) {
 		uint64_t index = wire->hashes.first_index + k;
-		uint64_t own = get_le64(kept->hashes[index % HASHES_KEPT]),
-			 other = get_le64(wire->hashes.data + k * sizeof other);
+		uint64_t own = get_le64(kept->hashes[index % HASHES_KEPT]), other = get_le64(wire->hashes.data + k * sizeof other);
 		if (index < kept->first || index >= kept->end || other == own)
 			continue;
 		replica_log_about(replica, ABOUT(index, wire->from), 2, "diverged",

@@ -52,8 +52,7 @@ static inline bool replica_are_tickets(uint32_t n, uint64_t first_ticket)
 /* Returns 0 if this member leads and accepts commands, and otherwise the error for the client. */
 int replica_admit(const struct replicator *replica) __attribute__((warn_unused_result));
 /* Appends commands after replica_admit. The caller sets their term and time, and puts their sizes in replica->sizes. */
-int replica_append_commands(struct replicator *replica, const struct raft_entry *entries, uint32_t n)
-	__attribute__((warn_unused_result));
+int replica_append_commands(struct replicator *replica, const struct raft_entry *entries, uint32_t n) __attribute__((warn_unused_result));
 /* Asks the core to confirm leadership for a read, of which the caller sets ticket, asker and run. */
 int replica_start_read(struct replicator *replica, struct pending_read read) __attribute__((warn_unused_result));
 void replica_drop_proposals(struct replicator *replica);

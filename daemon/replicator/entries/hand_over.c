@@ -100,11 +100,9 @@ static bool queue_waits_in_vain(struct replicator *replica)
 	struct replica_room *room = &replica->room;
 	if (room->refused_us == 0)
 		return false;
-	if (written_bytes(replica) != room->written_at_refusal ||
-	    replica->status.durable_index == replica->status.last_index)
+	if (written_bytes(replica) != room->written_at_refusal || replica->status.durable_index == replica->status.last_index)
 		room->refused_us = 0;
-	return room->refused_us != 0 &&
-	       replica->now_us - room->refused_us > replica->options.raft.election_timeout_max_us;
+	return room->refused_us != 0 && replica->now_us - room->refused_us > replica->options.raft.election_timeout_max_us;
 }
 
 void replica_tend_room(struct replicator *replica)
@@ -120,9 +118,8 @@ void replica_tend_room(struct replicator *replica)
 	if (!full && room->full)
 		replica_log(replica, 5, "disk-has-room", "the disk has room again: this member accepts new entries");
 	room->full = full;
-	bool log_waits_in_vain =
-		replica->log_size != REPLICA_LOG_FITS &&
-		replica->now_us - replica->snapshot_moved_us > replica->options.raft.election_timeout_max_us;
+	bool log_waits_in_vain = replica->log_size != REPLICA_LOG_FITS &&
+				 replica->now_us - replica->snapshot_moved_us > replica->options.raft.election_timeout_max_us;
 	bool refuses = full || log_waits_in_vain || queue_waits_in_vain(replica);
 	if (!refuses || replica->now_us < room->again_us || !replica_leads(replica) || replica->status.transferring)
 		return;
@@ -176,11 +173,10 @@ void replica_tend_reach(struct replicator *replica)
 	uint64_t served = replica->now_us < room->counted_us + SERVED_KEPT_US ? room->n_served : 0;
 	if (!replica_leads(replica) || replica->status.transferring || target == NULL || target->lost_clients <= served)
 		return;
-	replica_log_about(
-		replica, ABOUT_PEER(target->id), 4, "leader-unreachable",
-		"clients cannot connect to the client endpoint of this leader (%ju ask member %ju instead, %ju are "
-		"connected here): handing leadership over. Open its port to the other hosts",
-		target->lost_clients, target->id, served);
+	replica_log_about(replica, ABOUT_PEER(target->id), 4, "leader-unreachable",
+			  "clients cannot connect to the client endpoint of this leader (%ju ask member %ju instead, %ju are "
+			  "connected here): handing leadership over. Open its port to the other hosts",
+			  target->lost_clients, target->id, served);
 	room->next_check_us = replica->now_us + AGAIN_US;
 	hand_over(replica, target->id);
 }

@@ -38,8 +38,7 @@ static void note_append_reply(struct replicator *replica, const struct raft_mess
 {
 	struct replicator_beat *beat = &newest(replica)->shown;
 	bool only_tells_term = reply->append_reply.rejected && reply->append_reply.prev_index == 0;
-	if (reply->term != beat->term || only_tells_term || has_answered(beat, reply->from) ||
-	    beat->n_answers == RAFT_MEMBERS_MAX)
+	if (reply->term != beat->term || only_tells_term || has_answered(beat, reply->from) || beat->n_answers == RAFT_MEMBERS_MAX)
 		return;
 	const struct raft_config_member *member = replica_find_member(replica, reply->from);
 	if (!replica_leads(replica) || replica_term(replica) != beat->term || member == NULL)
@@ -58,8 +57,8 @@ static void note_append_reply(struct replicator *replica, const struct raft_mess
 static void note_vote(struct replicator *replica, const struct raft_vote_reply *vote)
 {
 	uint64_t trip_us = replica->now_us - replica->observer.votes_asked_us;
-	if (!vote->pre_vote && vote->request_term == replica->observer.campaign_term &&
-	    replica->status.leader == RAFT_NO_MEMBER && trip_us > replica->options.raft.election_timeout_min_us)
+	if (!vote->pre_vote && vote->request_term == replica->observer.campaign_term && replica->status.leader == RAFT_NO_MEMBER &&
+	    trip_us > replica->options.raft.election_timeout_min_us)
 		replica->counted.late_vote_us = trip_us;
 }
 
@@ -81,8 +80,7 @@ void replica_observe(struct replicator *replica, const struct raft_event *event,
 	}
 }
 
-unsigned replicator_get_beats(const struct replicator *replica, uint64_t after, struct replicator_beat *ret_beats,
-			      unsigned max)
+unsigned replicator_get_beats(const struct replicator *replica, uint64_t after, struct replicator_beat *ret_beats, unsigned max)
 {
 	const struct replica_observer *observer = &replica->observer;
 	uint64_t now_us = replica_read_clock_us(replica, CLOCK_BOOTTIME);

@@ -75,8 +75,8 @@ int replica_append_commands(struct replicator *replica, const struct raft_entry 
 	return r;
 }
 
-static int propose_at(struct replicator *replica, const struct replicator_command *commands, uint32_t n,
-		      uint64_t first_ticket, uint64_t time_ms)
+static int propose_at(struct replicator *replica, const struct replicator_command *commands, uint32_t n, uint64_t first_ticket,
+		      uint64_t time_ms)
 {
 	if (!replica_are_tickets(n, first_ticket))
 		return -EINVAL;
@@ -105,8 +105,7 @@ static int propose_at(struct replicator *replica, const struct replicator_comman
 	return r;
 }
 
-int replicator_propose(struct replicator *replica, const struct replicator_command *commands, uint32_t n,
-		       uint64_t first_ticket)
+int replicator_propose(struct replicator *replica, const struct replicator_command *commands, uint32_t n, uint64_t first_ticket)
 {
 	if (n == 0)
 		return 0;
@@ -114,8 +113,7 @@ int replicator_propose(struct replicator *replica, const struct replicator_comma
 	return r != 0 ? r : propose_at(replica, commands, n, first_ticket, replica_clock_now_ms(replica));
 }
 
-int replicator_step_time(struct replicator *replica, int64_t step_ms, const struct replicator_command *command,
-			 uint64_t ticket)
+int replicator_step_time(struct replicator *replica, int64_t step_ms, const struct replicator_command *command, uint64_t ticket)
 {
 	int r = replica_enter(replica, true);
 	if (r != 0)
@@ -151,8 +149,7 @@ int replica_start_read(struct replicator *replica, struct pending_read read)
 	read.read_index = UINT64_MAX;
 	if (pending_push(&requests->reads, &read) != 0)
 		return -ENOMEM;
-	struct raft_event event = {.type = RAFT_EVENT_READ,
-				   .read_id = requests->n_released_reads + requests->reads.count};
+	struct raft_event event = {.type = RAFT_EVENT_READ, .read_id = requests->n_released_reads + requests->reads.count};
 	int r = replica_request(replica, &event, NULL);
 	if (r != 0)
 		requests->reads.count--;
@@ -283,8 +280,7 @@ static bool apply_some(struct replicator *replica, uint64_t stop)
 		if (command.type == RAFT_ENTRY_COMMAND && entry->type == RAFT_ENTRY_SUBMITTED)
 			ticket = replica_take_submitted_ticket(replica, index, entry);
 		if (command.type == RAFT_ENTRY_COMMAND)
-			replica->machine.apply(replica->machine_arg, index, command.time_ms, command.data, command.size,
-					       ticket);
+			replica->machine.apply(replica->machine_arg, index, command.time_ms, command.data, command.size, ticket);
 		replica->applied = index;
 		replica->applied_ms = entry->time_ms;
 		replica_note_checkpoint(replica);
@@ -318,8 +314,7 @@ void replica_tell_leader_news(struct replicator *replica)
 	if (told->id == replica->status.leader && strcmp(told->peer, leader->peer_endpoint) == 0 &&
 	    strcmp(told->client, leader->client_endpoint) == 0)
 		return;
-	*told = (struct replicator_member){
-		.id = replica->status.leader, .role = REPLICATOR_VOTER, .incarnation = leader->incarnation};
+	*told = (struct replicator_member){.id = replica->status.leader, .role = REPLICATOR_VOTER, .incarnation = leader->incarnation};
 	memcpy(told->peer, leader->peer_endpoint, sizeof leader->peer_endpoint);
 	memcpy(told->client, leader->client_endpoint, sizeof leader->client_endpoint);
 	replica->machine.leader_changed(replica->machine_arg, replica->status.leader != RAFT_NO_MEMBER ? told : NULL);

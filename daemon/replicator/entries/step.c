@@ -96,8 +96,8 @@ void replica_watch_disk(struct replicator *replica)
 void replica_on_unreadable(struct replicator *replica, uint64_t index, int error)
 {
 	if (error != STORAGE_E_CORRUPT && error != -EIO) {
-		replica_log_lasting(replica, ABOUT_NOTHING, 3, "log-unreadable", "cannot read entry %ju: %s; retrying",
-				    index, error > 0 ? storage_result_name(error) : strerror(-error));
+		replica_log_lasting(replica, ABOUT_NOTHING, 3, "log-unreadable", "cannot read entry %ju: %s; retrying", index,
+				    error > 0 ? storage_result_name(error) : strerror(-error));
 		return; /* the entry is not damaged (memory may have been short), so the caller retries the read */
 	}
 	if (index > replica->applied || replica->machine.snapshot_take == NULL) {
@@ -137,8 +137,7 @@ static void replica_send_entries(struct replicator *replica, struct wire_message
 	while (n_entries > 0) {
 		uint32_t wanted = (uint32_t)min_u64(n_entries, WIRE_ENTRIES_MAX);
 		uint32_t n = 0;
-		int r = storage_read(replica->storage, wire->append.prev_index + 1, wanted, WIRE_FRAME_SIZE_MAX / 2,
-				     replica->entries, &n);
+		int r = storage_read(replica->storage, wire->append.prev_index + 1, wanted, WIRE_FRAME_SIZE_MAX / 2, replica->entries, &n);
 		if (r != 0) {
 			replica_on_unreadable(replica, wire->append.prev_index + 1, r);
 			return;
@@ -177,8 +176,7 @@ static void replica_offer_snapshots(struct replicator *replica, const uint64_t *
 {
 	struct storage_snapshot_info newest;
 	/* If the snapshot that precedes the log is damaged, nothing is offered until a new one exists. */
-	if (n_peers == 0 || !storage_snapshot_newest(replica->storage, &newest) ||
-	    newest.index < replica->status.base_index)
+	if (n_peers == 0 || !storage_snapshot_newest(replica->storage, &newest) || newest.index < replica->status.base_index)
 		return;
 	for (size_t k = 0; k < n_peers; k++) {
 		struct replica_peer *peer = replica_find_peer(replica, peers[k]);
@@ -212,12 +210,10 @@ static const struct trace_line {
 	[RAFT_TRACE_STEP_DOWN] = {5, "step-down", NONE, NONE, "stepped down as leader of term %ju: saw term %ju"},
 	[RAFT_TRACE_VOTE_GRANTED] = {6, "vote-granted", NONE, B, "voted for member %2$ju in term %1$ju"},
 	[RAFT_TRACE_VOTE_REFUSED] = {7, "vote-refused", NONE, B, "refused to vote for member %2$ju in term %1$ju"},
-	[RAFT_TRACE_TRUNCATE] = {6, "truncate", A, NONE,
-				 "truncated entries %ju to %ju: they conflict with the leader's log"},
+	[RAFT_TRACE_TRUNCATE] = {6, "truncate", A, NONE, "truncated entries %ju to %ju: they conflict with the leader's log"},
 	[RAFT_TRACE_TRANSFER] = {5, "transfer", NONE, B, "transferring leadership to member %2$ju in term %1$ju"},
-	[RAFT_TRACE_TRANSFER_ABORTED] =
-		{4, "transfer-aborted", NONE, B,
-		 "leadership transfer to member %2$ju timed out; this member still leads term %1$ju"},
+	[RAFT_TRACE_TRANSFER_ABORTED] = {4, "transfer-aborted", NONE, B,
+					 "leadership transfer to member %2$ju timed out; this member still leads term %1$ju"},
 	[RAFT_TRACE_CONFIG] = {7, "membership", A, NONE, "using the membership from entry %ju, voters: %ju"},
 	[RAFT_TRACE_PROMOTE] = {5, "promoted", A, B, "member %2$ju has caught up and becomes a voter with entry %1$ju"},
 	[RAFT_TRACE_REMOVED] = {4, "removed", A, NONE, "entry %ju removed this member from the cluster"},
@@ -227,8 +223,7 @@ static const struct trace_line {
 	[RAFT_TRACE_LOST] = {3, "lost-entries", A, B,
 			     "member %2$ju has lost entry %1$ju, which it had acknowledged. Sending it the entries "
 			     "again; check its disk"},
-	[RAFT_TRACE_RESET] = {5, "log-reset", A, NONE,
-			      "discarded the log; it continues after the snapshot of entry %ju, term %ju"},
+	[RAFT_TRACE_RESET] = {5, "log-reset", A, NONE, "discarded the log; it continues after the snapshot of entry %ju, term %ju"},
 };
 
 static void report_role(struct replicator *replica, uint64_t index, uint64_t n_voters)
@@ -240,8 +235,7 @@ static void report_role(struct replicator *replica, uint64_t index, uint64_t n_v
 	if (role != replica->steps.logged_role && role == REPLICATOR_VOTER && n_voters > 1)
 		replica_log_about(replica, about, 5, "voter", "became a voter with entry %ju", index);
 	else if (role != replica->steps.logged_role && role == REPLICATOR_LEARNER)
-		replica_log_about(replica, about, 5, "learner", "became a learner, which has no vote, with entry %ju",
-				  index);
+		replica_log_about(replica, about, 5, "learner", "became a learner, which has no vote, with entry %ju", index);
 	replica->steps.logged_role = role;
 }
 
@@ -266,8 +260,7 @@ static void trace(struct replicator *replica, enum raft_trace_type type, uint64_
 		line.format = "stepped down as leader of term %ju: no quorum answers, the disk hangs, or this member "
 			      "is no longer a voter";
 	}
-	replica_log_about(replica, ABOUT(numbers[line.entry], numbers[line.peer]), line.level, line.name, line.format,
-			  a, b);
+	replica_log_about(replica, ABOUT(numbers[line.entry], numbers[line.peer]), line.level, line.name, line.format, a, b);
 	if (type == RAFT_TRACE_CONFIG)
 		report_role(replica, a, b);
 }

@@ -38,8 +38,8 @@ static struct submit_tag submit_tag_read(const struct raft_entry *entry)
 void replica_submitted_start(struct replicator *replica)
 {
 	const struct replica_queue empty = {.requests.element_size = sizeof(struct submission), .first_number = 1};
-	replica->submitted = (struct replica_submitted){
-		.run = replica->options.raft.seed, .timeout_us = TIMEOUT_US, .commands = empty, .reads = empty};
+	replica->submitted =
+		(struct replica_submitted){.run = replica->options.raft.seed, .timeout_us = TIMEOUT_US, .commands = empty, .reads = empty};
 }
 
 static bool is_idle(const struct replica_submitted *submitted)
@@ -88,8 +88,7 @@ static int add_command(struct replicator *replica, const struct replicator_comma
 	return 0;
 }
 
-int replicator_submit(struct replicator *replica, const struct replicator_command *commands, uint32_t n,
-		      uint64_t first_ticket)
+int replicator_submit(struct replicator *replica, const struct replicator_command *commands, uint32_t n, uint64_t first_ticket)
 {
 	size_t n_before = replica->submitted.commands.requests.count;
 	uint64_t bytes = replica->submitted.commands.bytes;
@@ -125,8 +124,7 @@ int replicator_submit_read(struct replicator *replica, uint64_t ticket)
 	if (replica->submitted.reads.requests.count == REPLICA_SUBMITTED_READS_MAX)
 		return REPLICATOR_E_BUSY;
 	replica_wake(replica);
-	return pending_push(&replica->submitted.reads.requests,
-			    &(struct submission){.ticket = ticket, .submitted_us = replica->now_us});
+	return pending_push(&replica->submitted.reads.requests, &(struct submission){.ticket = ticket, .submitted_us = replica->now_us});
 }
 
 /* Learning the outcomes of requests ------------------------------------------------------------------- */
@@ -186,8 +184,7 @@ uint64_t replica_take_submitted_ticket(struct replicator *replica, uint64_t inde
 	struct replica_submitted *submitted = &replica->submitted;
 	struct submit_tag tag = submit_tag_read(entry);
 	note_applied(&submitted->applied_runs, tag, index);
-	if (submitted->commands.n_at_leader == 0 || tag.run != submitted->run ||
-	    tag.number != submitted->commands.first_number)
+	if (submitted->commands.n_at_leader == 0 || tag.run != submitted->run || tag.number != submitted->commands.first_number)
 		return 0;
 	submitted->n_retries = 0;
 	submitted->commands.retry_us = retry_time_us(replica, 0);
@@ -214,8 +211,8 @@ void replica_on_submit_refusal(struct replicator *replica, const struct replica_
 	const struct wire_message *wire = &frame->wire;
 	struct replica_submitted *submitted = &replica->submitted;
 	uint64_t next = wire->submit_refusal.next;
-	if (wire->submit_refusal.run != submitted->run || wire->from != replica->status.leader ||
-	    wire->term != submitted->term || wire->submit_refusal.refusals <= submitted->refusals)
+	if (wire->submit_refusal.run != submitted->run || wire->from != replica->status.leader || wire->term != submitted->term ||
+	    wire->submit_refusal.refusals <= submitted->refusals)
 		return;
 	submitted->refusals = wire->submit_refusal.refusals;
 	uint64_t n_appended = next > submitted->commands.first_number ? next - submitted->commands.first_number : 0;
@@ -273,8 +270,7 @@ void replica_answer_submitted(struct replicator *replica)
 				    RAFT_LEVEL_SUBMIT, replica->level);
 	/* Unsent requests may be sendable now, because the send window has room again or an entry of the new leader's term was applied. */
 	if ((timed_out || replica->requests.n_applied_in_turn > 0) &&
-	    (submitted->commands.n_sent < submitted->commands.requests.count ||
-	     submitted->reads.n_sent < submitted->reads.requests.count))
+	    (submitted->commands.n_sent < submitted->commands.requests.count || submitted->reads.n_sent < submitted->reads.requests.count))
 		replica->work_left = true;
 }
 
@@ -285,8 +281,7 @@ void replica_on_read_reply(struct replicator *replica, const struct replica_fram
 	struct replica_queue *reads = &replica->submitted.reads;
 	if (wire->read.run != replica->submitted.run || wire->from != replica->status.leader)
 		return;
-	while (reads->n_at_leader < reads->requests.count &&
-	       reads->first_number + reads->n_at_leader <= wire->read.number)
+	while (reads->n_at_leader < reads->requests.count && reads->first_number + reads->n_at_leader <= wire->read.number)
 		((struct submission *)pending_at(&reads->requests, reads->n_at_leader++))->index = wire->read.index;
 	reads->n_sent = (size_t)max_u64(reads->n_sent, reads->n_at_leader);
 }
@@ -451,8 +446,7 @@ void replica_tell_submitters(struct replicator *replica)
 	for (; readers != 0; readers &= readers - 1)
 		raft_hurry_append(replica->core, replica->peers[__builtin_ctz(readers)].id);
 	for (struct replica_run *slot = submitters->runs; slot < submitters->runs + REPLICA_RUNS_MAX; slot++) {
-		if (submitters->term != replica_term(replica) || slot->member == replica->status.id ||
-		    slot->told_index >= slot->last_index)
+		if (submitters->term != replica_term(replica) || slot->member == replica->status.id || slot->told_index >= slot->last_index)
 			continue;
 		if (replica->status.commit > slot->told_index) {
 			raft_hurry_append(replica->core, slot->member);
@@ -498,10 +492,8 @@ static uint32_t collect_batch(struct replicator *replica, uint64_t *ret_bytes)
 		if (n > 0 && *ret_bytes + command->size + COMMAND_OVERHEAD > replica->options.raft.batch_bytes_max)
 			break;
 		*ret_bytes += command->size + COMMAND_OVERHEAD;
-		replica->entries[n] = (struct raft_entry){.term = replica->submitted.term,
-							  .type = RAFT_ENTRY_SUBMITTED,
-							  .size = command->size,
-							  .data = command->bytes};
+		replica->entries[n] = (struct raft_entry){
+			.term = replica->submitted.term, .type = RAFT_ENTRY_SUBMITTED, .size = command->size, .data = command->bytes};
 	}
 	return n;
 }

@@ -9,8 +9,7 @@
 #define ANSWERS_US 1000000u /* answers about the keys in use stay valid this long after they are due */
 #define OFFER_US 900000u    /* between two offers of the list; a member without a leader sends a hello every second */
 
-_Static_assert(KEYRING_BYTES_MAX == RAFT_CONFIG_KEYS_MAX && KEYRING_BYTES_MAX == WIRE_KEYS_LIST_MAX &&
-		       KEY_SIZE == WIRE_KEY_SIZE,
+_Static_assert(KEYRING_BYTES_MAX == RAFT_CONFIG_KEYS_MAX && KEYRING_BYTES_MAX == WIRE_KEYS_LIST_MAX && KEY_SIZE == WIRE_KEY_SIZE,
 	       "a list fits a configuration and a frame");
 
 static uint64_t version_of(const struct keyring *ring)
@@ -65,13 +64,11 @@ static void report_list(struct replicator *replica, const struct keyring *list)
 	const struct keyring *before = replica->keys.list;
 	if (before == NULL || version_of(list) == 0 || version_of(list) == version_of(before))
 		return;
-	replica_log(replica, 5, "keys-changed", "version %ju of the list of access keys is in force: %zu keys%s",
-		    version_of(list), keyring_size(list),
-		    version_of(before) == 0 ? ". The list is in the cluster's log, and 'raftctl key' changes it" : "");
+	replica_log(replica, 5, "keys-changed", "version %ju of the list of access keys is in force: %zu keys%s", version_of(list),
+		    keyring_size(list), version_of(before) == 0 ? ". The list is in the cluster's log, and 'raftctl key' changes it" : "");
 }
 
-static int put_in_force(struct replicator *replica, const struct keyring *committed, const struct keyring *newest,
-			uint64_t identity)
+static int put_in_force(struct replicator *replica, const struct keyring *committed, const struct keyring *newest, uint64_t identity)
 {
 	struct replica_keys *keys = &replica->keys;
 	const struct keyring *best = newer(newer(committed, keys->heard, identity), keys->file, identity);
@@ -107,8 +104,7 @@ static void forget_former_lists(struct replicator *replica)
 {
 	struct replica_keys *keys = &replica->keys;
 	const struct raft_config *config = replica_config(replica);
-	if (config == NULL || config->identity != 0 || (version_of(keys->file) == 0 && keys->heard == NULL) ||
-	    !has_all_committed(replica))
+	if (config == NULL || config->identity != 0 || (version_of(keys->file) == 0 && keys->heard == NULL) || !has_all_committed(replica))
 		return;
 	if (keys->file != NULL)
 		keyring_set_stamp(keys->file, (struct key_stamp){0});
@@ -240,8 +236,7 @@ static void hear_list(struct replicator *replica, const uint8_t *bytes, size_t s
 	const struct raft_config *config = replica_config(replica);
 	struct keyring *heard = NULL;
 	bool is_foreign = config != NULL && config->identity != 0 && config->identity != stamp.identity;
-	if (is_foreign || (stamp.identity == known.identity && stamp.version <= known.version) ||
-	    keyring_decode(bytes, size, &heard) != 0)
+	if (is_foreign || (stamp.identity == known.identity && stamp.version <= known.version) || keyring_decode(bytes, size, &heard) != 0)
 		return;
 	/* A list that is at least as new may have arrived in this turn. */
 	bool is_old = newer(keys->heard, heard, 0) != heard && stamp.identity == keyring_stamp(keys->heard).identity;
@@ -272,10 +267,8 @@ void replica_on_keys(struct replicator *replica, const struct replica_frame *fra
 		return;
 	if (wire->keys.size > 0)
 		hear_list(replica, wire->keys.list, wire->keys.size);
-	keys->leader_answered |=
-		wire->keys.answers == question_number(replica, 0) && wire->from == replica->status.leader;
-	if (peer == NULL || wire->keys.answers == 0 || wire->keys.answers != keys->question ||
-	    wire->keys.file_digest == 0)
+	keys->leader_answered |= wire->keys.answers == question_number(replica, 0) && wire->from == replica->status.leader;
+	if (peer == NULL || wire->keys.answers == 0 || wire->keys.answers != keys->question || wire->keys.file_digest == 0)
 		return;
 	peer->keys = (struct replica_peer_keys){.question = keys->question, .file_digest = wire->keys.file_digest};
 	memcpy(peer->keys.used.member.bytes, wire->keys.own, KEY_SIZE);
@@ -341,8 +334,8 @@ static bool concerns(const struct keyring *list, const struct keyring *next, uin
 }
 
 /* Refuses a change that would lock out member `id`, because committing its reversal may need that member. */
-static int check_member(struct replicator *replica, const struct raft_config *config, const struct keyring *next,
-			uint64_t id, char why[KEY_WHY_SIZE])
+static int check_member(struct replicator *replica, const struct raft_config *config, const struct keyring *next, uint64_t id,
+			char why[KEY_WHY_SIZE])
 {
 	const struct keyring *list = replica->keys.list;
 	struct replica_peer_keys answer;
@@ -385,14 +378,13 @@ static int propose_list(struct replicator *replica, const struct keyring *next)
 	return r;
 }
 
-static int check_change(struct replicator *replica, const struct raft_config *config, const struct keyring *next,
-			char why[KEY_WHY_SIZE])
+static int check_change(struct replicator *replica, const struct raft_config *config, const struct keyring *next, char why[KEY_WHY_SIZE])
 {
 	struct key_stamp base = keyring_stamp(next), now = keyring_stamp(replica->keys.list);
 	int r = 0;
 	if (config->identity == 0)
-		(void)snprintf(why, KEY_WHY_SIZE, "the cluster is at feature level %u, and this needs level %u",
-			       config->level, RAFT_LEVEL_KEYS);
+		(void)snprintf(why, KEY_WHY_SIZE, "the cluster is at feature level %u, and this needs level %u", config->level,
+			       RAFT_LEVEL_KEYS);
 	else if (keyring_encoded_size(next) > KEYRING_BYTES_MAX)
 		(void)snprintf(why, KEY_WHY_SIZE, "the list would have %zu bytes, and the limit is %zu. Remove keys",
 			       keyring_encoded_size(next), KEYRING_BYTES_MAX);
@@ -452,10 +444,9 @@ static void adopt_file(struct replicator *replica, const struct raft_config *con
 	struct replica_keys *keys = &replica->keys;
 	size_t size = keyring_encoded_size(keys->file);
 	if (size > KEYRING_BYTES_MAX) {
-		replica_log_lasting(
-			replica, ABOUT_NOTHING, 4, "keys-differ",
-			"authorized_keys cannot move into the log: its keys take %zu bytes, and the limit is %zu", size,
-			KEYRING_BYTES_MAX);
+		replica_log_lasting(replica, ABOUT_NOTHING, 4, "keys-differ",
+				    "authorized_keys cannot move into the log: its keys take %zu bytes, and the limit is %zu", size,
+				    KEYRING_BYTES_MAX);
 		return;
 	}
 	ask(replica, config);

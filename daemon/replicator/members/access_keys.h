@@ -43,7 +43,6 @@ bool replica_keys_are_current(const struct replicator *replica);
 /* Replaces the list. `next` must carry the stamp of the list that it was derived from, with version 0 while the log has no list. Results
  * are as for replicator_change. With REPLICATOR_E_MEMBERSHIP, `why` has the reason. After REPLICATOR_E_NOT_READY the members are being
  * asked which keys they use, and the caller should retry soon. */
-int replica_change_keys(struct replicator *replica, const struct keyring *next, char why[KEY_WHY_SIZE])
-	__attribute__((warn_unused_result));
+int replica_change_keys(struct replicator *replica, const struct keyring *next, char why[KEY_WHY_SIZE]) __attribute__((warn_unused_result));
 
 #endif

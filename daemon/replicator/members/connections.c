@@ -73,8 +73,7 @@ static void connect_at(struct replicator *replica, struct replica_peer *peer, en
 }
 
 /* A peer is reconnected only if its endpoint has changed, because a member that was down replays many old configurations. */
-void replica_connect_members(struct replicator *replica, const struct raft_config *config,
-			     enum replica_endpoint_source source)
+void replica_connect_members(struct replicator *replica, const struct raft_config *config, enum replica_endpoint_source source)
 {
 	/* Removed members are disconnected after a delay, because the leader must still send them the entry that removes them. */
 	replica->connections.review_us = replica->now_us + 4 * replica->options.raft.election_timeout_max_us;
@@ -86,8 +85,8 @@ void replica_connect_members(struct replicator *replica, const struct raft_confi
 		struct replica_peer *peer = make_peer(replica, member->id);
 		char *endpoint = peer->endpoints[source];
 		bool has_moved = strcmp(endpoint, member->peer_endpoint) != 0;
-		bool was_found = endpoint[0] == '\0' && peer->source == ENDPOINT_ANNOUNCED &&
-				 peer->endpoints[ENDPOINT_ANNOUNCED][0] != '\0';
+		bool was_found =
+			endpoint[0] == '\0' && peer->source == ENDPOINT_ANNOUNCED && peer->endpoints[ENDPOINT_ANNOUNCED][0] != '\0';
 		memcpy(endpoint, member->peer_endpoint, sizeof member->peer_endpoint);
 		if (has_moved && !was_found)
 			connect_at(replica, peer, source);
@@ -147,8 +146,7 @@ static bool belongs(const struct replicator *replica)
 
 static bool file_differs(const struct replica_peer *peer)
 {
-	return peer->endpoints[ENDPOINT_FILE][0] != '\0' &&
-	       strcmp(peer->endpoints[ENDPOINT_FILE], peer->endpoints[ENDPOINT_LOG]) != 0;
+	return peer->endpoints[ENDPOINT_FILE][0] != '\0' && strcmp(peer->endpoints[ENDPOINT_FILE], peer->endpoints[ENDPOINT_LOG]) != 0;
 }
 
 /* True if some configuration in the log has the file's endpoint. The file is then older than the log. */
@@ -156,8 +154,7 @@ static bool was_file_logged(const struct replicator *replica, const struct repli
 {
 	const struct raft_config_member *member;
 
-	for (uint64_t index = replica->status.last_index + 1;
-	     (member = replica_find_earlier(replica, peer->id, &index)) != NULL;)
+	for (uint64_t index = replica->status.last_index + 1; (member = replica_find_earlier(replica, peer->id, &index)) != NULL;)
 		if (strcmp(member->peer_endpoint, peer->endpoints[ENDPOINT_FILE]) == 0)
 			return true;
 	return false;
@@ -166,8 +163,8 @@ static bool was_file_logged(const struct replicator *replica, const struct repli
 /* A new leader returns even from an endpoint that works, because an operator may be moving the peer to the log's. */
 static void return_to_log(struct replicator *replica, struct replica_peer *peer)
 {
-	bool answers_at_file = strcmp(peer->endpoints[peer->source], peer->endpoints[ENDPOINT_FILE]) == 0 &&
-			       replica_is_connected(replica, peer->id);
+	bool answers_at_file =
+		strcmp(peer->endpoints[peer->source], peer->endpoints[ENDPOINT_FILE]) == 0 && replica_is_connected(replica, peer->id);
 
 	connect_at(replica, peer, ENDPOINT_LOG);
 	peer->answered_at_file = answers_at_file && replica_leads(replica) && !was_file_logged(replica, peer);
@@ -193,18 +190,15 @@ static enum replica_endpoint_source next_source(const struct replicator *replica
 {
 	for (unsigned k = 1; k < ENDPOINT_SOURCES; k++) {
 		enum replica_endpoint_source source = (peer->source + k) % ENDPOINT_SOURCES;
-		bool counts = source != ENDPOINT_FILE || replica->connections.doubts_log ||
-			      peer->endpoints[ENDPOINT_LOG][0] == '\0';
-		if (counts && peer->endpoints[source][0] != '\0' &&
-		    strcmp(peer->endpoints[source], peer->endpoints[peer->source]) != 0)
+		bool counts = source != ENDPOINT_FILE || replica->connections.doubts_log || peer->endpoints[ENDPOINT_LOG][0] == '\0';
+		if (counts && peer->endpoints[source][0] != '\0' && strcmp(peer->endpoints[source], peer->endpoints[peer->source]) != 0)
 			return source;
 	}
 	return peer->source;
 }
 
 /* The one rule. `announcement` is NULL, or the frame that a peer sends when it hears nothing from this member. */
-static void choose_endpoint(struct replicator *replica, struct replica_peer *peer,
-			    const struct wire_message *announcement)
+static void choose_endpoint(struct replicator *replica, struct replica_peer *peer, const struct wire_message *announcement)
 {
 	struct replica_connections *connections = &replica->connections;
 	uint64_t leader = replica->status.leader;
@@ -218,16 +212,12 @@ static void choose_endpoint(struct replicator *replica, struct replica_peer *pee
 		peer->endpoints[ENDPOINT_ANNOUNCED][0] = '\0';
 	} else if (announcement != NULL) {
 		/* A peer that repeats its announcement may have moved while it was down, and may announce its old endpoint. */
-		bool leads =
-			leader == peer->id || (announcement->term != 0 && announcement->term >= replica_term(replica));
+		bool leads = leader == peer->id || (announcement->term != 0 && announcement->term >= replica_term(replica));
 		bool is_news = strcmp(peer->endpoints[ENDPOINT_ANNOUNCED], announcement->endpoint.peer) != 0;
-		memcpy(peer->endpoints[ENDPOINT_ANNOUNCED], announcement->endpoint.peer,
-		       sizeof announcement->endpoint.peer);
-		connect_at(replica, peer,
-			   leads || is_news || !belongs(replica) ? ENDPOINT_ANNOUNCED : next_source(replica, peer));
+		memcpy(peer->endpoints[ENDPOINT_ANNOUNCED], announcement->endpoint.peer, sizeof announcement->endpoint.peer);
+		connect_at(replica, peer, leads || is_news || !belongs(replica) ? ENDPOINT_ANNOUNCED : next_source(replica, peer));
 		replica_send_hello(replica, peer->id);
-	} else if (leader != peer->id &&
-		   replica->now_us >= max_u64(peer->tried_us, is_in_doubt ? 0 : connections->settled_us) + TRY_US) {
+	} else if (leader != peer->id && replica->now_us >= max_u64(peer->tried_us, is_in_doubt ? 0 : connections->settled_us) + TRY_US) {
 		peer->tried_us = replica->now_us;
 		if (!replica_is_connected(replica, peer->id))
 			connect_at(replica, peer, next_source(replica, peer));
@@ -239,15 +229,12 @@ static void choose_endpoint(struct replicator *replica, struct replica_peer *pee
 static bool has_only_the_id(const struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
-	bool is_in_file =
-		frame->peer != NULL && strcmp(frame->peer->endpoints[ENDPOINT_FILE], wire->endpoint.peer) == 0;
-	bool rivals_leader =
-		wire->from == replica->status.leader && wire->from_incarnation != replica_leader_directory(replica);
+	bool is_in_file = frame->peer != NULL && strcmp(frame->peer->endpoints[ENDPOINT_FILE], wire->endpoint.peer) == 0;
+	bool rivals_leader = wire->from == replica->status.leader && wire->from_incarnation != replica_leader_directory(replica);
 
 	if (frame->sender == SENDER_FORMER || frame->sender == SENDER_OTHER_FOUNDING)
 		return true;
-	return frame->by_config == SENDER_OTHER_DIRECTORY && !is_in_file &&
-	       (replica_is_former(replica) || rivals_leader);
+	return frame->by_config == SENDER_OTHER_DIRECTORY && !is_in_file && (replica_is_former(replica) || rivals_leader);
 }
 
 void replica_on_endpoint(struct replicator *replica, const struct replica_frame *frame)
@@ -273,8 +260,7 @@ void replica_on_endpoint(struct replicator *replica, const struct replica_frame 
 
 /* Announcing and correcting endpoints ----------------------------------------------------------------- */
 
-const struct raft_config_member *replica_find_listed(const struct replicator *replica,
-						     const struct raft_config_member *member)
+const struct raft_config_member *replica_find_listed(const struct replicator *replica, const struct raft_config_member *member)
 {
 	const struct raft_config_member *listed = raft_config_find(&replica->options.founders, member->id);
 	bool is_same = listed != NULL && strcmp(listed->peer_endpoint, member->peer_endpoint) == 0 &&
@@ -290,8 +276,7 @@ static void announce_endpoint(struct replicator *replica)
 	const struct raft_config_member *self = replica_find_earlier(replica, replica->options.raft.id, &index);
 
 	raft_get_status(replica->core, &status);
-	if ((!replica_leads(replica) && status.leader != RAFT_NO_MEMBER) || self == NULL ||
-	    self->peer_endpoint[0] == '\0')
+	if ((!replica_leads(replica) && status.leader != RAFT_NO_MEMBER) || self == NULL || self->peer_endpoint[0] == '\0')
 		return;
 	const struct raft_config_member *listed = replica_find_listed(replica, self);
 	if (replica->connections.doubts_log && listed != NULL)
@@ -367,7 +352,6 @@ void replica_tend_connections(struct replicator *replica)
 	if (connections->guest != 0 && leader != RAFT_NO_MEMBER && leader != connections->guest &&
 	    replica->now_us >= connections->guest_heard_us + GUEST_US)
 		dismiss_guest(replica);
-	if (connections->doubts_log && replica_config(replica) != NULL &&
-	    replica_is_due(replica, &connections->corrected_us, CORRECT_US))
+	if (connections->doubts_log && replica_config(replica) != NULL && replica_is_due(replica, &connections->corrected_us, CORRECT_US))
 		correct_log(replica);
 }

@@ -49,8 +49,7 @@ static bool may_found(const struct replicator *replica)
 		return false;
 	for (unsigned k = 1; k < founders->n_members; k++) {
 		const struct replica_peer *peer = replica_find_peer(replica, founders->members[k].id);
-		if (peer == NULL || peer->hello.incarnation == 0 || !peer->hello.blank ||
-		    peer->hello.number != replica->founding_number)
+		if (peer == NULL || peer->hello.incarnation == 0 || !peer->hello.blank || peer->hello.number != replica->founding_number)
 			return false;
 	}
 	return true;
@@ -63,8 +62,7 @@ int replicator_bootstrap(struct replicator *replica)
 	int r = replica_enter(replica, true);
 	if (r != 0)
 		return r;
-	if (!replica_is_blank(replica) ||
-	    raft_config_find(&replica->options.founders, replica->options.raft.id) == NULL)
+	if (!replica_is_blank(replica) || raft_config_find(&replica->options.founders, replica->options.raft.id) == NULL)
 		return REPLICATOR_E_MEMBERSHIP;
 	founding_config(replica, &config);
 	return found(replica, &config);
@@ -94,8 +92,7 @@ static void name_missing(struct replicator *replica)
 
 	if (!replica_is_due(replica, &replica->membership.missing_logged_us, MISSING_US) || begins_to_wait)
 		return;
-	for (const struct raft_config_member *member = founders->members;
-	     member < founders->members + founders->n_members; member++)
+	for (const struct raft_config_member *member = founders->members; member < founders->members + founders->n_members; member++)
 		if (is_missing(replica, member->id))
 			replica_log_lasting(replica, ABOUT_PEER(member->id), 4, "member-missing",
 					    "waits for a cluster to be founded, or to be added to one: member %ju at "
@@ -133,8 +130,7 @@ static void tell_unheard(struct replicator *replica, const struct raft_config_me
 	const struct replica_frame unasked = {.wire.from = member->id, .peer = replica_find_peer(replica, member->id)};
 	uint64_t index = own_generation(replica) * RAFT_RECOVERY_GAP;
 
-	if (index != 0 && replica_leads(replica) && member->incarnation == 0 && unasked.peer != NULL &&
-	    unasked.peer->hello.heard_us == 0)
+	if (index != 0 && replica_leads(replica) && member->incarnation == 0 && unasked.peer != NULL && unasked.peer->hello.heard_us == 0)
 		replica_tell_outsider(replica, &unasked, index);
 }
 
@@ -143,8 +139,7 @@ void replica_look_for_other_clusters(struct replicator *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
 
-	if (replica->status.config_index == 0 ||
-	    !replica_is_due(replica, &replica->membership.unlisted_greeted_us, LOOK_US))
+	if (replica->status.config_index == 0 || !replica_is_due(replica, &replica->membership.unlisted_greeted_us, LOOK_US))
 		return;
 	for (unsigned k = 0; k < founders->n_members; k++) {
 		const struct raft_config_member *member = replica_find_member(replica, founders->members[k].id);
@@ -180,8 +175,7 @@ void replica_meet_other_cluster(struct replicator *replica, const struct replica
 				    "ignored member %ju: it has the data from before this cluster was recovered. Stop "
 				    "it, put its data directory away and start it again",
 				    about.peer);
-	if (!is_former &&
-	    replica_note_claim(replica, &replica->other_founding, about.peer, election_us, OTHER_FOUNDING_KEPT_US))
+	if (!is_former && replica_note_claim(replica, &replica->other_founding, about.peer, election_us, OTHER_FOUNDING_KEPT_US))
 		replica_log_about(replica, about, 2, "other-founding",
 				  "member %ju belongs to another cluster with the same name and different data. %sSee "
 				  "\"Repair a cluster that was begun twice\" in raft-kv(7)",

@@ -59,8 +59,7 @@ static enum replica_sender infer_from_not_a_member(const struct replicator *repl
 /* The last index that the sender of an append or a vote request is known to have. */
 static uint64_t last_known(const struct wire_message *wire)
 {
-	return wire->type == WIRE_APPEND ? max_u64(wire->append.commit, wire->append.prev_index)
-					 : wire->vote_request.last_index;
+	return wire->type == WIRE_APPEND ? max_u64(wire->append.commit, wire->append.prev_index) : wire->vote_request.last_index;
 }
 
 /* An append of a newer program, or with an impossible term, is refused for that reason, and shows no other cluster. */
@@ -85,8 +84,7 @@ enum replica_sender replica_infer_sender(const struct replicator *replica, const
 		return SENDER_FORMER;
 	if (!contradicts(replica, wire))
 		return frame->sender;
-	return is_far_behind(replica->status.last_index, wire->append.commit) ? SENDER_SUCCESSOR
-									      : SENDER_OTHER_FOUNDING;
+	return is_far_behind(replica->status.last_index, wire->append.commit) ? SENDER_SUCCESSOR : SENDER_OTHER_FOUNDING;
 }
 
 /* Returns the configuration index to send in a "not a member" frame to a former member, whose data is from before a recovery.

@@ -17,10 +17,8 @@ static void report_limit(struct replicator *replica, unsigned level)
 	if (limit == 0 || limit >= replica->options.level_max)
 		return;
 	if (limit >= level)
-		replica_log(
-			replica, 5, "feature-level",
-			"feature_level_max = %u: this member does not let the cluster rise above that feature level",
-			limit);
+		replica_log(replica, 5, "feature-level",
+			    "feature_level_max = %u: this member does not let the cluster rise above that feature level", limit);
 	else
 		replica_log(replica, 4, "feature-level",
 			    "feature_level_max = %u has no effect: the cluster is at feature level %u, and a level "
@@ -40,13 +38,12 @@ void replicator_set_feature_level_max(struct replicator *replica, unsigned level
 
 static void report_level(struct replicator *replica)
 {
-	if (replica->status.config_pending || replica->status.config_index == 0 ||
-	    replica->membership.logged_level == replica->level)
+	if (replica->status.config_pending || replica->status.config_index == 0 || replica->membership.logged_level == replica->level)
 		return;
 	/* A rise of the feature level is logged as a notice. The level found at startup is logged as a debug message. */
 	replica_log(replica, replica->membership.logged_level != 0 ? 5 : 7, "feature-level",
-		    "the cluster is at feature level %u; this program supports levels %u to %u", replica->level,
-		    RAFT_LEVEL_MIN, replica->options.level_max);
+		    "the cluster is at feature level %u; this program supports levels %u to %u", replica->level, RAFT_LEVEL_MIN,
+		    replica->options.level_max);
 	report_limit(replica, replica->level);
 	replica->membership.logged_level = replica->level;
 }
@@ -124,11 +121,10 @@ bool replica_note_level(struct replicator *replica, const struct replica_frame *
 	if (wire->hello.version_max >= replica->level)
 		return true;
 	if (replica_is_due(replica, &replica->membership.too_old_logged_us, LOG_US))
-		replica_log_lasting(
-			replica, ABOUT_PEER(wire->from), 4, "member-too-old",
-			"sending nothing to member %ju: it supports feature levels up to %u, and the cluster is at "
-			"%u. Install the version of the other members there; this one runs raft-kv " RAFT_KV_VERSION,
-			wire->from, (unsigned)wire->hello.version_max, replica->level);
+		replica_log_lasting(replica, ABOUT_PEER(wire->from), 4, "member-too-old",
+				    "sending nothing to member %ju: it supports feature levels up to %u, and the cluster is at "
+				    "%u. Install the version of the other members there; this one runs raft-kv " RAFT_KV_VERSION,
+				    wire->from, (unsigned)wire->hello.version_max, replica->level);
 	return false;
 }
 
@@ -142,8 +138,7 @@ unsigned replica_level_of_all(const struct replicator *replica, const struct raf
 		if (member->id == replica->options.raft.id)
 			continue;
 		const struct replica_peer *peer = replica_find_peer(replica, member->id);
-		if (peer == NULL || peer->level == 0 || member->incarnation == 0 ||
-		    peer->hello.incarnation != member->incarnation)
+		if (peer == NULL || peer->level == 0 || member->incarnation == 0 || peer->hello.incarnation != member->incarnation)
 			return RAFT_LEVEL_MIN; /* assume the lowest level for a member that has sent no hello */
 		if (peer->level < lowest)
 			lowest = peer->level;
@@ -156,14 +151,12 @@ static void raise_level(struct replicator *replica)
 	struct raft_config raised = *replica_config(replica);
 
 	raised.level = replica_level_of_all(replica, &raised);
-	if (replica->status.config_pending || raised.level <= replica->level ||
-	    !replica_poll_allows_level(replica, raised.level))
+	if (replica->status.config_pending || raised.level <= replica->level || !replica_poll_allows_level(replica, raised.level))
 		return;
 	raft_config_identify(&raised, replica->incarnation, replica->status.last_index + 1);
 	if (replica_try_config(replica, &raised))
-		replica_log(replica, 5, "raises-feature-level",
-			    "all %u members support feature level %u: raising the cluster to it", raised.n_members,
-			    raised.level);
+		replica_log(replica, 5, "raises-feature-level", "all %u members support feature level %u: raising the cluster to it",
+			    raised.n_members, raised.level);
 }
 
 /* True if some member seems not to support the cluster's level. A leader asks it again, because its hello may be old. */

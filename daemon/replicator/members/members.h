@@ -22,8 +22,7 @@ const struct raft_config_member *replica_find_earlier(const struct replicator *r
 int replica_change(struct replicator *replica, const struct replicator_change *change, uint64_t *ret_index)
 	__attribute__((warn_unused_result));
 /* Proposes the next configuration. Results are as for replicator_change. */
-int replica_propose_config(struct replicator *replica, const struct raft_config *config)
-	__attribute__((warn_unused_result));
+int replica_propose_config(struct replicator *replica, const struct raft_config *config) __attribute__((warn_unused_result));
 /* Proposes a change that the leader makes by itself, and tries again later after false. An error stops the member. */
 bool replica_try_config(struct replicator *replica, const struct raft_config *config);
 
@@ -51,12 +50,10 @@ uint64_t replica_leader_directory(const struct replicator *replica);
 
 /* connections.c --------------------------------------------------------------------------------------- */
 
-void replica_connect_members(struct replicator *replica, const struct raft_config *config,
-			     enum replica_endpoint_source source);
+void replica_connect_members(struct replicator *replica, const struct raft_config *config, enum replica_endpoint_source source);
 bool replica_is_connected(const struct replicator *replica, uint64_t id);
 /* Returns the member's entry in the configuration file if its endpoints differ from the log's. Otherwise returns NULL. */
-const struct raft_config_member *replica_find_listed(const struct replicator *replica,
-						     const struct raft_config_member *member);
+const struct raft_config_member *replica_find_listed(const struct replicator *replica, const struct raft_config_member *member);
 void replica_on_endpoint(struct replicator *replica, const struct replica_frame *frame);
 void replica_tend_connections(struct replicator *replica);
 

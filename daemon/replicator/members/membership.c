@@ -19,8 +19,7 @@
 
 int replica_propose_config(struct replicator *replica, const struct raft_config *config)
 {
-	struct raft_event event = {.type = RAFT_EVENT_CONFIG,
-				   .config = {.config = config, .previous_index = replica->status.config_index}};
+	struct raft_event event = {.type = RAFT_EVENT_CONFIG, .config = {.config = config, .previous_index = replica->status.config_index}};
 
 	return storage_has_room(replica->storage) ? replica_request(replica, &event, NULL) : REPLICATOR_E_DISK_FULL;
 }
@@ -34,8 +33,7 @@ bool replica_try_config(struct replicator *replica, const struct raft_config *co
 
 static bool uses(const struct raft_config_member *member, const char *endpoint)
 {
-	return endpoint[0] != '\0' &&
-	       (strcmp(member->peer_endpoint, endpoint) == 0 || strcmp(member->client_endpoint, endpoint) == 0);
+	return endpoint[0] != '\0' && (strcmp(member->peer_endpoint, endpoint) == 0 || strcmp(member->client_endpoint, endpoint) == 0);
 }
 
 /* Two members must not share an address. The cluster would confuse them, and could lose its majority for good. */
@@ -43,8 +41,7 @@ static bool endpoint_is_taken(const struct raft_config *config, const struct raf
 {
 	for (unsigned k = 0; k < config->n_members; k++) {
 		const struct raft_config_member *other = &config->members[k];
-		if (other->id != member->id &&
-		    (uses(other, member->peer_endpoint) || uses(other, member->client_endpoint)))
+		if (other->id != member->id && (uses(other, member->peer_endpoint) || uses(other, member->client_endpoint)))
 			return true;
 	}
 	return false;
@@ -54,8 +51,7 @@ static bool endpoint_is_taken(const struct raft_config *config, const struct raf
 static int change_config(struct raft_config *config, const struct replicator_change *change)
 {
 	const struct raft_config_member *known = raft_config_find(config, change->id);
-	struct raft_config_member member = {.id = change->id,
-					    .role = change->stay_learner ? RAFT_MEMBER_LEARNER : RAFT_MEMBER_JOINING};
+	struct raft_config_member member = {.id = change->id, .role = change->stay_learner ? RAFT_MEMBER_LEARNER : RAFT_MEMBER_JOINING};
 	if (change->id == RAFT_NO_MEMBER || (change->type == REPLICATOR_ADD) != (known == NULL))
 		return REPLICATOR_E_MEMBERSHIP;
 	if (known != NULL)
@@ -101,8 +97,7 @@ int replica_change(struct replicator *replica, const struct replicator_change *c
 		return r;
 	*ret_index = replica->status.config_index;
 	replica_log_about(replica, ABOUT(*ret_index, change->id), 5, "membership-change",
-			  "entry %ju changes the membership: member %ju is %s", *ret_index, change->id,
-			  outcomes[change->type]);
+			  "entry %ju changes the membership: member %ju is %s", *ret_index, change->id, outcomes[change->type]);
 	return 0;
 }
 
@@ -122,8 +117,7 @@ static void take_incarnation(struct replicator *replica, const struct wire_messa
 	raft_assert(set); /* raft_config_set() cannot fail, because replacing a member needs no free slot. */
 	if (replica_try_config(replica, &config) && before != 0)
 		replica_log_about(replica, ABOUT_PEER(wire->from), 4, "incarnation-changed",
-				  "member %ju came back with another data directory: it rejoins as a learner",
-				  wire->from);
+				  "member %ju came back with another data directory: it rejoins as a learner", wire->from);
 }
 
 /* Begins a new round of appends. Only an answer to that round proves that the peer now uses the data directory `incarnation`. */
@@ -143,8 +137,7 @@ static bool is_awaited(const struct replica_peer *peer, uint64_t incarnation, ui
 /* True for the reply to that round. Earlier terms do not count, because the directory may have been replaced again since. */
 static bool is_expected(const struct replica_peer *peer, const struct wire_message *wire, uint64_t term)
 {
-	return is_awaited(peer, wire->from_incarnation, term) && wire->term == term &&
-	       wire->append_reply.round >= peer->returned.round;
+	return is_awaited(peer, wire->from_incarnation, term) && wire->term == term && wire->append_reply.round >= peer->returned.round;
 }
 
 void replica_probe_directory(struct replicator *replica, const struct replica_frame *frame)
@@ -161,8 +154,7 @@ void replica_probe_directory(struct replicator *replica, const struct replica_fr
 	if (!is_expected(peer, wire, replica_term(replica)) || configured_is_in_use)
 		return;
 	/* The peer may have gone back to the configured directory while its reply was in flight. */
-	if (peer->named_us >= peer->returned.numbered_us ||
-	    replica->now_us >= peer->returned.numbered_us + timeout_us) {
+	if (peer->named_us >= peer->returned.numbered_us || replica->now_us >= peer->returned.numbered_us + timeout_us) {
 		expect_answer(replica, peer, wire->from_incarnation);
 		return;
 	}
@@ -256,8 +248,7 @@ void replica_on_hello(struct replicator *replica, const struct replica_frame *fr
 		return;
 	if (frame->sender == SENDER_INVITED)
 		take_incarnation(replica, wire);
-	else if (frame->sender == SENDER_OTHER_DIRECTORY &&
-		 !is_awaited(peer, wire->from_incarnation, replica_term(replica)))
+	else if (frame->sender == SENDER_OTHER_DIRECTORY && !is_awaited(peer, wire->from_incarnation, replica_term(replica)))
 		expect_answer(replica, peer, wire->from_incarnation);
 }
 

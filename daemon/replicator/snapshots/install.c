@@ -113,14 +113,13 @@ void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_
 	struct replica_receiving *receiving = &replica->installing.receiving;
 	struct storage_snapshot_progress progress;
 	size_t taken = 0;
-	if (receiving->index == 0 || wire->snapshot_chunk.index != receiving->index ||
-	    wire->snapshot_chunk.term != receiving->term)
+	if (receiving->index == 0 || wire->snapshot_chunk.index != receiving->index || wire->snapshot_chunk.term != receiving->term)
 		return;
 	storage_received(replica->storage, &progress);
 	if (progress.phase != STORAGE_SNAPSHOT_WRITING || wire->snapshot_chunk.offset != progress.offset)
 		return; /* the piece is a duplicate, or an earlier piece was lost */
-	int r = storage_receive_write(replica->storage, wire->snapshot_chunk.offset, wire->snapshot_chunk.data,
-				      wire->snapshot_chunk.size, &taken);
+	int r = storage_receive_write(replica->storage, wire->snapshot_chunk.offset, wire->snapshot_chunk.data, wire->snapshot_chunk.size,
+				      &taken);
 	if (r == 0) {
 		receiving->stalled_us = UINT64_MAX;
 		expect_piece(replica);
@@ -133,8 +132,8 @@ void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_
 	}
 	if (r > 0)
 		replica_log_lasting(replica, ABOUT(receiving->index, wire->from), 4, "snapshot-refused",
-				    "discarded the snapshot of entry %ju from member %ju: %s", receiving->index,
-				    wire->from, storage_result_name(r));
+				    "discarded the snapshot of entry %ju from member %ju: %s", receiving->index, wire->from,
+				    storage_result_name(r));
 	if (r == STORAGE_E_VERSION)
 		replica_fail_level(replica, 0);
 	replica_stop_on_error(replica, r);
@@ -186,8 +185,7 @@ static int restoring_feed(struct replicator *replica, size_t limit, bool *ret_do
 		if (r != 0)
 			return r;
 		/* The checksum shows whether the file on the disk has the blocks that the machine got during the transfer. */
-		if (has_it && snapshot_reader_offset(reader) >= load->fed_until &&
-		    snapshot_reader_checksum(reader) != load->fed_checksum)
+		if (has_it && snapshot_reader_offset(reader) >= load->fed_until && snapshot_reader_checksum(reader) != load->fed_checksum)
 			return STORAGE_E_CORRUPT;
 		*ret_done = len == 0;
 		fed += has_it ? len / VERIFIED_FASTER : len;
@@ -204,8 +202,7 @@ static int restoring_open(struct replicator *replica, struct replica_receiving r
 	int r = snapshot_reader_new(replica->storage, received.index, &restoring->reader, &restoring->info, &meta);
 	if (r != 0)
 		return r;
-	if (!snapshot_meta_decode_with_runs(meta, restoring->info.config_size, &restoring->time_ms, &restoring->runs,
-					    &restoring->config))
+	if (!snapshot_meta_decode_with_runs(meta, restoring->info.config_size, &restoring->time_ms, &restoring->runs, &restoring->config))
 		return REPLICA_E_REFUSED;
 	/* The configuration may need a higher level than the file's header says. */
 	return restoring->config.level > replica->options.level_max ? STORAGE_E_VERSION : 0;
@@ -229,8 +226,7 @@ int replica_load_snapshot(struct replicator *replica, uint64_t index, struct raf
 		r = restoring_end(replica);
 	if (r != 0) {
 		replica_close_snapshot(replica);
-		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot load the snapshot of entry %ju: %s", index,
-			       load_result_name(r));
+		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot load the snapshot of entry %ju: %s", index, load_result_name(r));
 	}
 	recovered->config = replica->installing.restoring.config;
 	recovered->config_index = replica->installing.restoring.info.config_index;
@@ -286,17 +282,16 @@ static void give_up(struct replicator *replica, int r)
 		wait_after(replica, received);
 	if (r == REPLICA_E_REFUSED) {
 		(void)storage_snapshot_distrust(replica->storage, index); /* else the next retry loads it again */
-		replica_log_lasting(
-			replica, ABOUT(index, from), 2, "snapshot-refused",
-			"the snapshot of entry %ju from member %ju arrived intact, but the state machine rejects the "
-			"state in it. This member's data is unchanged, and it requests a snapshot again in %ju s. "
-			"Member %ju may have faulty memory: restart that member, and test its memory if this happens "
-			"again",
-			index, from, (refused->after_us - replica->now_us) / 1000000u, from);
+		replica_log_lasting(replica, ABOUT(index, from), 2, "snapshot-refused",
+				    "the snapshot of entry %ju from member %ju arrived intact, but the state machine rejects the "
+				    "state in it. This member's data is unchanged, and it requests a snapshot again in %ju s. "
+				    "Member %ju may have faulty memory: restart that member, and test its memory if this happens "
+				    "again",
+				    index, from, (refused->after_us - replica->now_us) / 1000000u, from);
 		return;
 	}
-	replica_log_lasting(replica, ABOUT(index, from), 4, "snapshot-refused",
-			    "cannot install the snapshot of entry %ju: %s", index, load_result_name(r));
+	replica_log_lasting(replica, ABOUT(index, from), 4, "snapshot-refused", "cannot install the snapshot of entry %ju: %s", index,
+			    load_result_name(r));
 	if (r == STORAGE_E_VERSION)
 		replica_fail_level(replica, level > replica->options.level_max ? level : 0);
 	if (is_damaged) /* the local copy is received again */
@@ -355,8 +350,8 @@ static int finish(struct replicator *replica, const struct raft_event *event)
 	replica->counted.installed++;
 	/* The leader does not know of the installation yet, and may needlessly offer a newer snapshot. */
 	replica->installing.receive_after_us = replica->now_us + replica->options.raft.election_timeout_min_us;
-	replica_log_about(replica, ABOUT_ENTRY(index), 5, "snapshot-installed",
-			  "installed the snapshot of entry %ju, term %ju", index, event->snapshot.term);
+	replica_log_about(replica, ABOUT_ENTRY(index), 5, "snapshot-installed", "installed the snapshot of entry %ju, term %ju", index,
+			  event->snapshot.term);
 	replica_answer_installed(replica, applied_before);
 	return 0;
 }
@@ -386,8 +381,7 @@ static bool is_here(const struct replicator *replica, struct replica_receiving *
 	if (newest.index > offered->index)
 		*offered = newest.index == last->index && newest.term == last->term
 				   ? *last
-				   : (struct replica_receiving){
-					     .index = newest.index, .term = newest.term, .from = offered->from};
+				   : (struct replica_receiving){.index = newest.index, .term = newest.term, .from = offered->from};
 	return newest.term == offered->term;
 }
 
@@ -396,8 +390,8 @@ static bool is_here(const struct replicator *replica, struct replica_receiving *
 static bool is_refused(const struct replicator *replica, const struct replica_receiving *offered)
 {
 	const struct replica_refused *refused = &replica->installing.refused;
-	return refused->index == offered->index && refused->from == offered->from &&
-	       refused->term == offered->leader_term && replica->now_us < refused->after_us;
+	return refused->index == offered->index && refused->from == offered->from && refused->term == offered->leader_term &&
+	       replica->now_us < refused->after_us;
 }
 
 void replica_on_snapshot_offer(struct replicator *replica, const struct replica_frame *frame)
@@ -410,8 +404,8 @@ void replica_on_snapshot_offer(struct replicator *replica, const struct replica_
 					    .from = wire->from,
 					    .leader_term = wire->term};
 	uint64_t wanted = 0;
-	if (replica->machine.restore_begin == NULL || replica_is_restoring(replica) ||
-	    wire->term < replica_term(replica) || replica_leads(replica) || offered.index <= replica->status.commit)
+	if (replica->machine.restore_begin == NULL || replica_is_restoring(replica) || wire->term < replica_term(replica) ||
+	    replica_leads(replica) || offered.index <= replica->status.commit)
 		return;
 	if (receiving->index == offered.index && receiving->term == offered.term) {
 		receiving->from = wire->from;
@@ -420,8 +414,7 @@ void replica_on_snapshot_offer(struct replicator *replica, const struct replica_
 		receiving->total = offered.total;
 		return; /* the offered snapshot is already being received, and lost pieces are requested again */
 	}
-	if (receiving->index > replica->status.commit && receiving->index < offered.index &&
-	    replica->now_us < receiving->stalled_us)
+	if (receiving->index > replica->status.commit && receiving->index < offered.index && replica->now_us < receiving->stalled_us)
 		return; /* frequent new snapshots must not keep restarting the transfer */
 	bool here = is_here(replica, &offered);
 	if (is_refused(replica, &offered))
@@ -443,8 +436,8 @@ void replica_on_snapshot_offer(struct replicator *replica, const struct replica_
 	offered.stalled_us = wanted == 0 ? replica->now_us + replica->options.raft.election_timeout_min_us : UINT64_MAX;
 	*receiving = offered;
 	replica_log_about(replica, ABOUT(receiving->index, receiving->from), 6, "snapshot-receive",
-			  "receiving the snapshot of entry %ju, %ju bytes, from member %ju, starting at byte %ju",
-			  receiving->index, receiving->total, receiving->from, wanted);
+			  "receiving the snapshot of entry %ju, %ju bytes, from member %ju, starting at byte %ju", receiving->index,
+			  receiving->total, receiving->from, wanted);
 	ask_ahead(replica);
 }
 

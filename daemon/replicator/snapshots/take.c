@@ -112,12 +112,10 @@ static void tend_log_size(struct replicator *replica)
 	if (before != REPLICA_LOG_FITS || replica->log_size == REPLICA_LOG_FITS)
 		return;
 	replica->snapshot_moved_us = replica->now_us;
-	replica_log(replica, 5, "log-outgrown",
-		    "the log exceeds its share of the disk: new entries wait until a snapshot is written");
+	replica_log(replica, 5, "log-outgrown", "the log exceeds its share of the disk: new entries wait until a snapshot is written");
 }
 
-_Static_assert(SNAPSHOT_META_SIZE_MAX + sizeof(struct snapshot_runs) + RAFT_CONFIG_KEYS_HEADER_SIZE +
-			       RAFT_CONFIG_KEYS_MAX <=
+_Static_assert(SNAPSHOT_META_SIZE_MAX + sizeof(struct snapshot_runs) + RAFT_CONFIG_KEYS_HEADER_SIZE + RAFT_CONFIG_KEYS_MAX <=
 		       (size_t)REPLICA_SNAPSHOT_SLICE,
 	       "the buffer for a slice holds the meta data");
 
@@ -134,8 +132,7 @@ static void taking_begin(struct replicator *replica)
 	replica_drop_outrun(replica);
 	/* The snapshot's metadata is encoded into the slice buffer, which is still unused. The storage copies the metadata. */
 	begin.config = replica->slice;
-	begin.config_size = snapshot_meta_encode_with_runs(replica->applied_ms, &replica->submitted.applied_runs,
-							   config, replica->slice);
+	begin.config_size = snapshot_meta_encode_with_runs(replica->applied_ms, &replica->submitted.applied_runs, config, replica->slice);
 	taking->snapshot = replica->machine.snapshot_take(replica->machine_arg);
 	int r = taking->snapshot != NULL ? storage_snapshot_begin(replica->storage, &begin) : -ENOMEM;
 	if (r != 0) {
@@ -168,13 +165,11 @@ uint64_t replica_taking_deadline_us(const struct replicator *replica)
 static bool produce_slice(struct replicator *replica)
 {
 	struct replica_taking *taking = &replica->taking;
-	taking->filled = replica->machine.snapshot_read(replica->machine_arg, taking->snapshot, replica->slice,
-							REPLICA_SNAPSHOT_SLICE);
+	taking->filled = replica->machine.snapshot_read(replica->machine_arg, taking->snapshot, replica->slice, REPLICA_SNAPSHOT_SLICE);
 	if (taking->filled > (size_t)REPLICA_SNAPSHOT_SLICE) {
-		replica_log(
-			replica, 2, "bad-machine",
-			"snapshot_read returned %zu for a buffer of %u bytes. This member stops; its data is intact",
-			taking->filled, REPLICA_SNAPSHOT_SLICE);
+		replica_log(replica, 2, "bad-machine",
+			    "snapshot_read returned %zu for a buffer of %u bytes. This member stops; its data is intact", taking->filled,
+			    REPLICA_SNAPSHOT_SLICE);
 		replica->failed = -EOVERFLOW;
 		return false;
 	}
@@ -192,8 +187,7 @@ static void taking_feed(struct replicator *replica)
 	if (needs_slice(taking) && (replica->now_us < taking->next_us || !produce_slice(replica)))
 		return;
 	if (taking->taken < taking->filled) {
-		r = storage_snapshot_write(replica->storage, replica->slice + taking->taken,
-					   taking->filled - taking->taken, &n);
+		r = storage_snapshot_write(replica->storage, replica->slice + taking->taken, taking->filled - taking->taken, &n);
 		taking->taken += n;
 		if (n > 0)
 			replica->snapshot_moved_us = replica->now_us;
@@ -215,8 +209,7 @@ static bool is_superfluous(struct replicator *replica, uint64_t *ret_index, uint
 {
 	struct storage_snapshot_info newest = replica_newest_snapshot(replica);
 	bool skips_damage = replica->steps.damaged_until != 0 && newest.index >= replica->steps.damaged_at;
-	bool makes_room = newest.index == replica->taking.known_index &&
-			  storage_needs_compaction(replica->storage, replica->applied);
+	bool makes_room = newest.index == replica->taking.known_index && storage_needs_compaction(replica->storage, replica->applied);
 	if (newest.index == 0 || (!skips_damage && !makes_room))
 		return storage_snapshot_keeps(replica->storage, ret_index, ret_term);
 	*ret_index = newest.index;
@@ -242,8 +235,7 @@ static void compact(struct replicator *replica)
 		replica->steps.damaged_until = replica->steps.damaged_at = 0;
 	raft_compact(replica->core, index);
 	raft_get_own_status(replica->core, &replica->status);
-	replica_log_about(replica, ABOUT_ENTRY(index), 7, "compacted", "compacted the log; it begins after entry %ju",
-			  index);
+	replica_log_about(replica, ABOUT_ENTRY(index), 7, "compacted", "compacted the log; it begins after entry %ju", index);
 }
 
 static void note_given_up(struct replicator *replica, const struct storage_snapshot_progress *progress)
@@ -273,8 +265,8 @@ static void note_finished(struct replicator *replica, const struct storage_snaps
 	replica->taking.no_room = false;
 	/* The next snapshot may begin as soon as the log is large enough. */
 	replica->taking.retry_us = replica->now_us;
-	replica_log_about(replica, ABOUT_ENTRY(newest.index), 6, "snapshot-durable",
-			  "wrote the snapshot of entry %ju, %ju bytes", newest.index, newest.file_bytes);
+	replica_log_about(replica, ABOUT_ENTRY(newest.index), 6, "snapshot-durable", "wrote the snapshot of entry %ju, %ju bytes",
+			  newest.index, newest.file_bytes);
 }
 
 void replica_tend_taking(struct replicator *replica)
@@ -294,8 +286,8 @@ void replica_tend_taking(struct replicator *replica)
 		return;
 	if (replica->taking.snapshot != NULL)
 		taking_feed(replica);
-	else if (progress.phase == STORAGE_SNAPSHOT_IDLE && !replica_is_restoring(replica) &&
-		 replica->now_us >= replica->taking.retry_us && is_due(replica))
+	else if (progress.phase == STORAGE_SNAPSHOT_IDLE && !replica_is_restoring(replica) && replica->now_us >= replica->taking.retry_us &&
+		 is_due(replica))
 		taking_begin(replica);
 	tend_log_size(replica);
 }
@@ -368,8 +360,7 @@ void replica_on_snapshot_request(struct replicator *replica, const struct replic
 	struct replica_sending *sending = &replica->sending;
 	uint64_t offset = wire->snapshot_request.offset;
 	size_t n = 0;
-	if (!sending_open(replica, wire->snapshot_request.index, wire->snapshot_request.term, offset) ||
-	    offset >= sending->info.file_bytes)
+	if (!sending_open(replica, wire->snapshot_request.index, wire->snapshot_request.term, offset) || offset >= sending->info.file_bytes)
 		return;
 	sending->used_us = replica->now_us;
 	uint32_t wanted = (uint32_t)min_u64(wire->snapshot_request.size, sending->info.file_bytes - offset);
@@ -382,8 +373,7 @@ void replica_on_snapshot_request(struct replicator *replica, const struct replic
 	}
 	if (r != 0 || n == 0) {
 		replica_log_lasting(replica, ABOUT_NOTHING, 3, "snapshot-unreadable",
-				    "cannot read the snapshot of entry %ju at offset %ju: %s", sending->info.index,
-				    offset, strerror(-r));
+				    "cannot read the snapshot of entry %ju at offset %ju: %s", sending->info.index, offset, strerror(-r));
 		return;
 	}
 	struct wire_message chunk = replica_wire_message(replica, WIRE_SNAPSHOT_CHUNK, wire->from);

@@ -31,8 +31,7 @@ static bool is_foreign(int directory, const char *name, struct stat *ret_stat)
 	return fstatat(directory, name, ret_stat, AT_SYMLINK_NOFOLLOW) == 0 && ret_stat->st_uid != geteuid();
 }
 
-static void describe_owner(const char *directory, const char *name, const struct stat *found, char *ret_text,
-			   size_t size)
+static void describe_owner(const char *directory, const char *name, const struct stat *found, char *ret_text, size_t size)
 {
 	struct user owner = find_user(found->st_uid), self = find_user(geteuid());
 

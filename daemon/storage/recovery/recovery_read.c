@@ -69,8 +69,7 @@ static int note_unreadable(struct recovery *recovery, const struct file *file, u
 		recovery->unreadable = grown;
 		recovery->unreadable_capacity = capacity;
 	}
-	recovery->unreadable[recovery->n_unreadable++] =
-		(struct unreadable){.file = file, .offset = offset, .size = size};
+	recovery->unreadable[recovery->n_unreadable++] = (struct unreadable){.file = file, .offset = offset, .size = size};
 	return 0;
 }
 
@@ -138,8 +137,7 @@ static int fill_window(struct recovery *recovery, const struct file *file, uint6
 	return 0;
 }
 
-int recovery_look(struct recovery *recovery, const struct file *file, uint64_t offset, size_t len,
-		  const uint8_t **ret_buf, size_t *ret_len)
+int recovery_look(struct recovery *recovery, const struct file *file, uint64_t offset, size_t len, const uint8_t **ret_buf, size_t *ret_len)
 {
 	bool inside = recovery->window_file == file && offset >= recovery->window_offset &&
 		      offset + len <= recovery->window_offset + recovery->window_length;

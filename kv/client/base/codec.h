@@ -45,7 +45,7 @@ struct codec_input {
 	size_t taken; /* the number of bytes consumed, which may include part of an incomplete request */
 	/* The CPU cost of the request, in addition to the cost that is charged for its size. A unit is about a thousand instructions. */
 	uint32_t work;
-	bool last;    /* the connection is closed after the answer to this request */
+	bool last; /* the connection is closed after the answer to this request */
 	struct request_call call;
 	struct line_problem problem;
 	const void *answer;
@@ -63,13 +63,12 @@ struct client_codec {
 	void (*write)(struct speaker *speaker, const struct answer *answer, struct output *output);
 	/* Formats a change of a key. `form` comes from the call that began the watch. A NULL event means that all changes up to log
 	 * entry `at` were written. A codec without watches leaves this function NULL. */
-	void (*change)(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at,
-		       struct output *output);
+	void (*change)(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at, struct output *output);
 	/* Called when the connection ends. May be NULL. */
 	void (*end)(struct speaker *speaker);
-	bool writes_first;    /* clients may write a whole pipeline before they read an answer */
-	bool ends_quietly;    /* a stopping bridge closes the connection only when no request is unanswered or partly read */
-	bool ends_with_watch; /* When a watch ends, its connection is closed. The watch's final ANSWER_OK produces no output. */
+	bool writes_first;	/* clients may write a whole pipeline before they read an answer */
+	bool ends_quietly;	/* a stopping bridge closes the connection only when no request is unanswered or partly read */
+	bool ends_with_watch;	/* When a watch ends, its connection is closed. The watch's final ANSWER_OK produces no output. */
 	const char *unfinished; /* the error message for a request that is still incomplete when the input ends; may be NULL */
 };
 

@@ -5,20 +5,17 @@
 
 const struct key_space key_space_all = {.may_write = true, .name = ""};
 
-void key_space_init(struct key_space *space, const char *name, const uint8_t *prefix, size_t prefix_size,
-		    bool may_write)
+void key_space_init(struct key_space *space, const char *name, const uint8_t *prefix, size_t prefix_size, bool may_write)
 {
 	raft_assert(prefix_size < KV_KEY_SIZE_MAX);
 	*space = (struct key_space){.prefix = prefix, .prefix_size = prefix_size, .may_write = may_write, .name = name};
 	(void)snprintf(space->too_long, sizeof space->too_long,
-		       "the key is longer than %zu bytes, which is the limit at this socket; shorten it",
-		       KV_KEY_SIZE_MAX - prefix_size);
+		       "the key is longer than %zu bytes, which is the limit at this socket; shorten it", KV_KEY_SIZE_MAX - prefix_size);
 }
 
 bool key_space_is_same(const struct key_space *a, const struct key_space *b)
 {
-	return a->prefix_size == b->prefix_size &&
-	       (a->prefix_size == 0 || memcmp(a->prefix, b->prefix, a->prefix_size) == 0);
+	return a->prefix_size == b->prefix_size && (a->prefix_size == 0 || memcmp(a->prefix, b->prefix, a->prefix_size) == 0);
 }
 
 /* Returns true if the step's argument is a key, too. */
@@ -28,8 +25,7 @@ static bool has_other_key(const struct kv_step *step)
 	       (step->operation == KV_STEP_KEYS && step->argument != NULL);
 }
 
-const struct kv_step *key_space_step(const struct key_space *space, const struct kv_step *step,
-				     struct key_space_whole *whole)
+const struct kv_step *key_space_step(const struct key_space *space, const struct kv_step *step, struct key_space_whole *whole)
 {
 	if (space->prefix_size == 0)
 		return step;
@@ -38,14 +34,12 @@ const struct kv_step *key_space_step(const struct key_space *space, const struct
 	whole->step.key_size = (uint16_t)key_space_add(space, step->key, step->key_size, whole->keys[0]);
 	if (has_other_key(step)) {
 		whole->step.argument = whole->keys[1];
-		whole->step.argument_size =
-			(uint32_t)key_space_add(space, step->argument, step->argument_size, whole->keys[1]);
+		whole->step.argument_size = (uint32_t)key_space_add(space, step->argument, step->argument_size, whole->keys[1]);
 	}
 	return &whole->step;
 }
 
-const struct kv_range *key_space_range(const struct key_space *space, const struct kv_range *range,
-				       struct key_space_whole *whole)
+const struct kv_range *key_space_range(const struct key_space *space, const struct kv_range *range, struct key_space_whole *whole)
 {
 	if (space->prefix_size == 0)
 		return range;
@@ -81,8 +75,7 @@ static bool keys_fit(const struct key_space *space, const struct request_call *c
 	if (call->key.size > max || (range != NULL && (range->from_size > max || range->end_size > max)))
 		return false;
 	for (size_t k = 0; k < call->n_steps; k++)
-		if (call->steps[k].key_size > max ||
-		    (has_other_key(&call->steps[k]) && call->steps[k].argument_size > max))
+		if (call->steps[k].key_size > max || (has_other_key(&call->steps[k]) && call->steps[k].argument_size > max))
 			return false;
 	return true;
 }
@@ -101,8 +94,7 @@ bool key_space_allows(const struct key_space *space, const struct request_call *
 	if (!keys_fit(space, call))
 		return refuse(LINE_E_TOO_BIG, space->too_long, ret_problem);
 	if (key_space_steps_size(space, call->steps, call->n_steps) > KV_STEPS_SIZE_MAX)
-		return refuse(LINE_E_TOO_BIG,
-			      "the transaction has more than 1 MiB; nothing was written, use several transactions",
+		return refuse(LINE_E_TOO_BIG, "the transaction has more than 1 MiB; nothing was written, use several transactions",
 			      ret_problem);
 	return true;
 }

@@ -25,8 +25,7 @@ struct key_space {
 extern const struct key_space key_space_all;
 
 /* `name` and `prefix` must live as long as `space`. The prefix has at most KV_KEY_SIZE_MAX - 1 bytes. */
-void key_space_init(struct key_space *space, const char *name, const uint8_t *prefix, size_t prefix_size,
-		    bool may_write);
+void key_space_init(struct key_space *space, const char *name, const uint8_t *prefix, size_t prefix_size, bool may_write);
 
 static inline bool key_space_is_all(const struct key_space *space)
 {
@@ -66,10 +65,8 @@ struct key_space_whole {
 };
 /* key_space_step and key_space_range return a copy of the step or range, stored in *whole, whose keys have the space's prefix. If the
  * space has no prefix, they return the original. */
-const struct kv_step *key_space_step(const struct key_space *space, const struct kv_step *step,
-				     struct key_space_whole *whole);
-const struct kv_range *key_space_range(const struct key_space *space, const struct kv_range *range,
-				       struct key_space_whole *whole);
+const struct kv_step *key_space_step(const struct key_space *space, const struct kv_step *step, struct key_space_whole *whole);
+const struct kv_range *key_space_range(const struct key_space *space, const struct kv_range *range, struct key_space_whole *whole);
 /* Returns the encoded size of the steps, with the prefix added to their keys. */
 size_t key_space_steps_size(const struct key_space *space, const struct kv_step *steps, size_t n_steps);
 

@@ -84,8 +84,8 @@ static inline size_t skip_plain(const uint8_t *text, size_t len, size_t at, uint
 static inline size_t skip_usual(const uint8_t *text, size_t len, size_t at)
 {
 	for (; len - at >= 4 * sizeof(block); at += 4 * sizeof(block)) {
-		signed_block usual = usual_bytes(text + at) & usual_bytes(text + at + 16) & usual_bytes(text + at + 32) &
-				     usual_bytes(text + at + 48);
+		signed_block usual =
+			usual_bytes(text + at) & usual_bytes(text + at + 16) & usual_bytes(text + at + 32) & usual_bytes(text + at + 48);
 		if ((get_le64((const uint8_t *)&usual) & get_le64((const uint8_t *)&usual + 8)) != UINT64_MAX)
 			break;
 	}
@@ -246,8 +246,8 @@ const char *line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, u
 		uint64_t ms;
 	} units[] = {{"ms", 1}, {"s", 1000}, {"m", 60000}, {"h", 3600000}, {"d", 86400000}, {"", 1000}};
 	struct line_word digits = {word->data, 0};
-	if (word->size > 1 && word->data[0] == '@' &&
-	    line_read_u64(&(struct line_word){word->data + 1, word->size - 1}, ret_time) && *ret_time <= KV_TIME_MAX) {
+	if (word->size > 1 && word->data[0] == '@' && line_read_u64(&(struct line_word){word->data + 1, word->size - 1}, ret_time) &&
+	    *ret_time <= KV_TIME_MAX) {
 		*ret_deadline = KV_DEADLINE_AT;
 		return NULL;
 	}
@@ -255,8 +255,7 @@ const char *line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, u
 		digits.size++;
 	for (size_t k = 0; digits.size > 0 && k < sizeof units / sizeof units[0]; k++) {
 		uint64_t number;
-		if (!line_word_is(&(struct line_word){word->data + digits.size, word->size - digits.size},
-				  units[k].name))
+		if (!line_word_is(&(struct line_word){word->data + digits.size, word->size - digits.size}, units[k].name))
 			continue;
 		if (!line_read_u64(&digits, &number) || number > TTL_DAYS_MAX * 86400000 / units[k].ms)
 			return "the time is longer than 36500d, which is the limit";

@@ -51,7 +51,7 @@ bool buffer_reserve(struct pool *pool, struct buffer *buffer, size_t size);
 struct output {
 	struct pool *pool;
 	struct buffer *buffer;
-	bool failed; /* memory was short, and the buffer's content is incomplete */
+	bool failed;   /* memory was short, and the buffer's content is incomplete */
 	uint32_t work; /* the CPU cost of formatting, in addition to the cost of the bytes; same unit as codec_input.work */
 };
 
@@ -59,8 +59,7 @@ struct output {
 static inline uint8_t *output_reserve(struct output *output, size_t size)
 {
 	struct buffer *buffer = output->buffer;
-	if (output->failed ||
-	    (buffer->capacity - buffer->at - buffer->len < size && !buffer_reserve(output->pool, buffer, size))) {
+	if (output->failed || (buffer->capacity - buffer->at - buffer->len < size && !buffer_reserve(output->pool, buffer, size))) {
 		output->failed = true;
 		return NULL;
 	}

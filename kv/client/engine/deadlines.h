@@ -53,16 +53,14 @@ static inline struct deadline *deadlines_take(struct deadlines *deadlines, uint6
 		/* After a long pause, one revolution finds all passed deadlines. */
 		uint64_t now = now_ms / DEADLINES_SLOT_MS, distance = 1;
 		uint64_t tick = now - min_u64(now - (deadlines->next_ms / DEADLINES_SLOT_MS), DEADLINES_SLOTS - 1);
-		for (deadline = LIST_FIRST(&deadlines->slots[tick % DEADLINES_SLOTS]); deadline != NULL;
-		     deadline = later) {
+		for (deadline = LIST_FIRST(&deadlines->slots[tick % DEADLINES_SLOTS]); deadline != NULL; deadline = later) {
 			later = LIST_NEXT(deadline, entry);
 			if (deadline->ms > now_ms)
 				continue;
 			LIST_REMOVE(deadline, entry);
 			LIST_INSERT_HEAD(&deadlines->passed, deadline, entry);
 		}
-		while (distance <= DEADLINES_SLOTS &&
-		       LIST_EMPTY(&deadlines->slots[(tick + distance) % DEADLINES_SLOTS]))
+		while (distance <= DEADLINES_SLOTS && LIST_EMPTY(&deadlines->slots[(tick + distance) % DEADLINES_SLOTS]))
 			distance++;
 		deadlines->next_ms = distance > DEADLINES_SLOTS ? UINT64_MAX : (tick + distance) * DEADLINES_SLOT_MS;
 	}

@@ -52,8 +52,7 @@ static void write_body(struct request *request, const struct request_call *call,
 		const struct kv_step *step = key_space_step(space, &call->steps[k], &whole);
 		kv_step_encode(step, bytes);
 		bytes += kv_step_size(step);
-		if (call->kind == REQUEST_WRITE &&
-		    ((step->flags & KV_STEP_VALUE) != 0 || step->operation == KV_STEP_PART))
+		if (call->kind == REQUEST_WRITE && ((step->flags & KV_STEP_VALUE) != 0 || step->operation == KV_STEP_PART))
 			request->returns = true;
 	}
 	if (call->range != NULL)
@@ -67,8 +66,7 @@ struct request *request_new(struct pool *pool, const struct request_call *call, 
 	size_t size = is_plain ? call->value.size : body_size(call, space);
 	size_t key_size = call->key.size > 0 ? space->prefix_size + call->key.size : 0;
 	raft_assert(key_size <= KV_KEY_SIZE_MAX && size <= KV_STEPS_SIZE_MAX);
-	struct request *request =
-		pool_get(pool, sizeof(struct request) + key_size + size + call->notes_size, &capacity);
+	struct request *request = pool_get(pool, sizeof(struct request) + key_size + size + call->notes_size, &capacity);
 	if (request == NULL)
 		return NULL;
 	raft_assert(capacity <= UINT32_MAX);
@@ -256,9 +254,8 @@ void request_finish(struct engine *engine, struct request *request, const uint8_
 
 void request_fail(struct engine *engine, struct request *request, struct line_problem problem)
 {
-	static const struct line_problem partly = {
-		.error = LINE_E_UNKNOWN,
-		.text = "some of the keys were deleted, and others not; send the request again"};
+	static const struct line_problem partly = {.error = LINE_E_UNKNOWN,
+						   .text = "some of the keys were deleted, and others not; send the request again"};
 	if (request->answer != ANSWER_NONE)
 		return;
 	request->answer = ANSWER_PROBLEM;
@@ -280,8 +277,7 @@ bool stream_add_answer(struct stream *stream, const struct answer *answer)
 		options->streams.answered(stream->owner, answer);
 		return true;
 	}
-	struct request *request =
-		request_new(options->pool, &(struct request_call){.kind = REQUEST_LOCAL}, &key_space_all);
+	struct request *request = request_new(options->pool, &(struct request_call){.kind = REQUEST_LOCAL}, &key_space_all);
 	if (request == NULL)
 		return false;
 	if (!keep(stream, request, answer->data, answer->size)) {
@@ -370,7 +366,8 @@ static uint32_t hash_keys(const struct request *request)
 	while (kv_steps_next(&steps, &step)) {
 		uint32_t before = hash;
 		hash = hash_key(step.key, step.key_size);
-		if ((before != 0 && before != hash) || step.operation >= KV_STEP_COPY) /* Operations from KV_STEP_COPY upwards touch other keys besides step.key. */
+		if ((before != 0 && before != hash) ||
+		    step.operation >= KV_STEP_COPY) /* Operations from KV_STEP_COPY upwards touch other keys besides step.key. */
 			return MANY_KEYS;
 	}
 	return hash != 0 ? hash : MANY_KEYS;
@@ -511,8 +508,7 @@ bool stream_takes(struct stream *stream)
 	return false;
 }
 
-bool stream_submit(struct stream *stream, const struct request_call *call, const struct key_space *space,
-		   uint64_t read_ms, uint64_t now_ms)
+bool stream_submit(struct stream *stream, const struct request_call *call, const struct key_space *space, uint64_t read_ms, uint64_t now_ms)
 {
 	struct request *request = request_new(stream->engine->options.pool, call, space);
 	raft_assert(stream->next == NULL && stream->watch == NULL && call->kind != REQUEST_LOCAL);
@@ -583,8 +579,7 @@ void stream_give_up(struct stream *stream)
 		request_release(stream->engine->options.pool, request);
 	}
 	enlist(stream, NULL);
-	*stream = (struct stream){
-		.engine = stream->engine, .owner = stream->owner, .holds = stream->holds, .write_limit = REQUESTS_MAX};
+	*stream = (struct stream){.engine = stream->engine, .owner = stream->owner, .holds = stream->holds, .write_limit = REQUESTS_MAX};
 }
 
 struct stream *stream_free(struct stream *stream)
@@ -719,9 +714,7 @@ void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame
 		holds_turn(engine->holds);
 	int r = kv_frame_read(frame, size, KV_FRAME_REPLIES, engine->options.cluster, &replies);
 	if (r != KV_FRAME_OK) {
-		engine_log(engine,
-			   (struct engine_note){
-				   .level = 4, .event = "bad-reply-frame", .lasting = true, .peer = sender->id},
+		engine_log(engine, (struct engine_note){.level = 4, .event = "bad-reply-frame", .lasting = true, .peer = sender->id},
 			   "dropped an answer of %zu bytes from member %llu at %s: %s; check that both are of "
 			   "the same cluster and version",
 			   size, (unsigned long long)sender->id, sender->endpoint, kv_frame_result_name(r));
@@ -791,8 +784,7 @@ uint64_t engine_due_ms(struct engine *engine, uint64_t now_ms)
 	if (next_to_resume(engine) != NULL)
 		return now_ms;
 	uint64_t due_ms = min_u64(engine->deadlines.next_ms, members_due_ms(engine, wants_leader(engine)));
-	due_ms = min_u64(due_ms, lane_due_ms(engine, &engine->lanes[REQUEST_WRITE],
-					     session->window.n_in_flight > 0 || session->registers));
+	due_ms = min_u64(due_ms, lane_due_ms(engine, &engine->lanes[REQUEST_WRITE], session->window.n_in_flight > 0 || session->registers));
 	due_ms = min_u64(due_ms, lane_due_ms(engine, engine->reads.lane, engine->reads.n_in_flight > 0));
 	due_ms = min_u64(due_ms, lane_due_ms(engine, engine->stale.lane, engine->stale.n_in_flight > 0));
 	if (!TAILQ_EMPTY(&engine->status.requests))

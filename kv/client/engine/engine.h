@@ -121,8 +121,8 @@ struct stream *stream_free(struct stream *stream);
 bool stream_takes(struct stream *stream);
 /* Submits a copy of `call`, which must have passed key_space_allows. read_ms is the time at which the call arrived. Returns false if
  * memory is short; the call then gets no answer. */
-bool stream_submit(struct stream *stream, const struct request_call *call, const struct key_space *space,
-		   uint64_t read_ms, uint64_t now_ms) __attribute__((warn_unused_result));
+bool stream_submit(struct stream *stream, const struct request_call *call, const struct key_space *space, uint64_t read_ms, uint64_t now_ms)
+	__attribute__((warn_unused_result));
 /* Queues a text or an error that the caller produced itself. It is delivered after the answers to earlier requests. Returns false
  * without memory. */
 bool stream_add_answer(struct stream *stream, const struct answer *answer) __attribute__((warn_unused_result));
@@ -158,12 +158,11 @@ uint64_t engine_leader_id(const struct engine *engine); /* returns 0 if no leade
 void engine_want_leader(struct engine *engine, uint64_t not_id);
 /* Sends one request at once, and does not repeat it. `id` must be below 2^61, and is passed to `replied`. Returns false if nothing was
  * sent. */
-bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size,
-		uint64_t now_ms);
+bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size, uint64_t now_ms);
 /* Works like engine_ask, but sends the request when the member is connected, and again on each new connection until the member has replied.
  * `body` must stay valid until then. The request replaces the member's earlier one. */
-void engine_keep_asking(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body,
-			uint32_t size, uint64_t now_ms);
+void engine_keep_asking(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size,
+			uint64_t now_ms);
 /* Asks the leader for a sign of life. While no requests are sent, this is the only way to notice that the leader has stopped answering. */
 void engine_probe(struct engine *engine, uint64_t now_ms);
 

@@ -127,8 +127,7 @@ struct holds {
 };
 
 static const struct line_problem lease_ended = {
-	.error = LINE_E_LOST,
-	.text = "the members have not heard of this host for 10 s; another client may have the key"};
+	.error = LINE_E_LOST, .text = "the members have not heard of this host for 10 s; another client may have the key"};
 
 /* NOLINTBEGIN(clang-analyzer-unix.Malloc): clang 14 does not follow TAILQ_REMOVE */
 
@@ -209,8 +208,7 @@ static void stop_waiting(struct holds *holds, struct hold *hold)
 }
 
 /* Answers the stream's first request, which takes or releases a key. Such a request stays first until it is answered or dropped. */
-static void answer_stream(const struct stream *stream, enum answer_kind kind, uint64_t number, const uint8_t *value,
-			  uint32_t value_size)
+static void answer_stream(const struct stream *stream, enum answer_kind kind, uint64_t number, const uint8_t *value, uint32_t value_size)
 {
 	if (!stream_awaits_key(stream))
 		return; /* no request awaits an answer, because the stream's requests were dropped when its client lost another key */
@@ -241,8 +239,7 @@ static void answer_problem(struct holds *holds, struct hold *hold, const struct 
 }
 
 /* Sends the key's present value to each waiting client whose wait has timed out. */
-static void answer_expired(struct holds *holds, struct held_key *key, uint64_t revision, const uint8_t *value,
-			   uint32_t value_size)
+static void answer_expired(struct holds *holds, struct held_key *key, uint64_t revision, const uint8_t *value, uint32_t value_size)
 {
 	struct hold *next;
 	for (struct hold *hold = TAILQ_FIRST(&key->waiting); hold != NULL; hold = next) {
@@ -253,12 +250,10 @@ static void answer_expired(struct holds *holds, struct held_key *key, uint64_t r
 }
 
 /* Answers the requests that only ask who holds the key. Revision 0 means that the key does not exist. */
-static void answer_lookers(struct holds *holds, struct held_key *key, uint64_t revision, const uint8_t *value,
-			   uint32_t value_size)
+static void answer_lookers(struct holds *holds, struct held_key *key, uint64_t revision, const uint8_t *value, uint32_t value_size)
 {
 	while (!TAILQ_EMPTY(&key->lookers))
-		answer(holds, TAILQ_FIRST(&key->lookers), revision != 0 ? ANSWER_VALUE : ANSWER_NOT_FOUND, revision,
-		       value, value_size);
+		answer(holds, TAILQ_FIRST(&key->lookers), revision != 0 ? ANSWER_VALUE : ANSWER_NOT_FOUND, revision, value, value_size);
 }
 
 /* Takes the key from its holder, and reports `why` to the client. `why` is NULL if the same client has asked for the key again: its new
@@ -282,8 +277,7 @@ static void judge(struct holds *holds, struct held_key *key)
 	static const struct line_problem changed = {.error = LINE_E_LOST,
 						    .text = "another request has changed the key. If this machine was "
 							    "cloned while it held the key, the clone has taken it"},
-					 removed = {.error = LINE_E_LOST,
-						    .text = "another request has deleted the key"};
+					 removed = {.error = LINE_E_LOST, .text = "another request has deleted the key"};
 	if (key->holder == NULL || key->changed <= key->holder->token)
 		return;
 	end_hold(holds, key, key->gone ? &removed : &changed);
@@ -331,8 +325,7 @@ static void holds_try_all(struct holds *holds)
 static bool submit(struct holds *holds, struct holds_write *write, const struct request_call *call, bool urgent)
 {
 	struct engine *engine = holds->engine;
-	struct request *request =
-		urgent || session_has_room(engine) ? request_new(engine->options.pool, call, &key_space_all) : NULL;
+	struct request *request = urgent || session_has_room(engine) ? request_new(engine->options.pool, call, &key_space_all) : NULL;
 	if (request == NULL)
 		return false;
 	request->own = write;
@@ -354,8 +347,7 @@ static bool hand_over_lease(struct holds *holds, enum holds_write_kind kind, uin
 		return false;
 	*write = (struct holds_write){.lease = lease, .handed_ms = holds->engine->now_ms, .kind = (uint8_t)kind};
 	put_le32(lasts, lasts_ms);
-	const struct request_call call = {
-		.kind = REQUEST_WRITE, .operation = KV_LEASE, .expected = lease, .value = {lasts, sizeof lasts}};
+	const struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_LEASE, .expected = lease, .value = {lasts, sizeof lasts}};
 	return submit(holds, write, &call, lease != 0 && lasts_ms > 0);
 }
 
@@ -416,10 +408,9 @@ static void renew(struct holds *holds)
 
 static void holds_lease_turn(struct holds *holds)
 {
-	static const struct line_problem late = {
-		.error = LINE_E_LOST,
-		.text = "the members have not confirmed for 8 s that the key is still held; another "
-			"client may get it"};
+	static const struct line_problem late = {.error = LINE_E_LOST,
+						 .text = "the members have not confirmed for 8 s that the key is still held; another "
+							 "client may get it"};
 	if (holds->lease != 0 && holds->engine->now_ms >= holds->renewed_ms + HOLDS_LOST_MS)
 		holds_lease_lose(holds, &late);
 	if (holds->renews_former)
@@ -437,17 +428,15 @@ static uint64_t holds_lease_due_ms(const struct holds *holds)
 	uint64_t lost_ms = holds->renewed_ms + HOLDS_LOST_MS;
 	/* Without a lease, a retry is due soon only if keys need a lease and the write that opens one could not be submitted yet. */
 	if (holds->lease == 0)
-		return holds->opening || holds->engine->stopping || TAILQ_EMPTY(&holds->keys)
-			       ? UINT64_MAX
-			       : holds->turned_ms + HOLDS_AGAIN_MS;
+		return holds->opening || holds->engine->stopping || TAILQ_EMPTY(&holds->keys) ? UINT64_MAX
+											      : holds->turned_ms + HOLDS_AGAIN_MS;
 	return lost_ms < holds->next_ms ? lost_ms : holds->next_ms;
 }
 
 static void take_opened(struct holds *holds, const struct holds_write *write, const struct holds_outcome *outcome)
 {
-	static const struct line_problem too_many = {
-		.error = LINE_E_BUSY,
-		.text = "clients of too many hosts hold keys; the key is not held, try again later"};
+	static const struct line_problem too_many = {.error = LINE_E_BUSY,
+						     .text = "clients of too many hosts hold keys; the key is not held, try again later"};
 	holds->opening = false;
 	if (outcome->fate == HOLDS_REFUSED || (outcome->fate == HOLDS_DONE && outcome->number == 0)) {
 		holds_refuse_all(holds, outcome->fate == HOLDS_REFUSED ? &outcome->problem : &too_many);
@@ -480,10 +469,8 @@ static void hand_over(struct holds *holds, struct held_key *key, enum holds_writ
 	step.key = key->bytes;
 	step.key_size = key->size;
 	step.flags |= KV_STEP_VALUE;
-	key->write = (struct holds_write){
-		.key = key, .lease = step.lease, .handed_ms = holds->engine->now_ms, .kind = (uint8_t)kind};
-	const struct request_call call = {
-		.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = &step, .n_steps = 1};
+	key->write = (struct holds_write){.key = key, .lease = step.lease, .handed_ms = holds->engine->now_ms, .kind = (uint8_t)kind};
+	const struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = &step, .n_steps = 1};
 	if (!submit(holds, &key->write, &call, false))
 		mark(holds, key);
 }
@@ -508,8 +495,7 @@ static void put_key(struct holds *holds, struct held_key *key, uint64_t revision
 
 static void drop_key(struct holds *holds, struct held_key *key)
 {
-	hand_over(holds, key, WRITE_DROP,
-		  (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_LEASED, .revision = key->lease});
+	hand_over(holds, key, WRITE_DROP, (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_LEASED, .revision = key->lease});
 }
 
 /* Reads the key with the step "delete it if it is absent", which changes nothing. A write is used instead of a read so that it is
@@ -609,8 +595,7 @@ static void meet_other(struct holds *holds, struct held_key *key, const struct k
 
 static void take_put(struct holds *holds, struct held_key *key, const struct holds_outcome *outcome)
 {
-	static const struct line_problem unsure = {.error = LINE_E_LOST,
-						   .text = "the members have forgotten what this host wrote last"};
+	static const struct line_problem unsure = {.error = LINE_E_LOST, .text = "the members have forgotten what this host wrote last"};
 	const struct kv_result *result = &outcome->result;
 	bool valid = key->taker != NULL && key->write.lease == holds->lease;
 	key->lease = key->write.lease;
@@ -657,15 +642,13 @@ static void take_drop(struct holds *holds, struct held_key *key, const struct ho
 	else if (result->status == KV_STEP_MISMATCH)
 		answer(holds, hold, ANSWER_VALUE, result->revision, result->value, result->value_size);
 	else
-		answer(holds, hold, result->status == KV_STEP_OK || hold->expired ? ANSWER_OK : ANSWER_NOT_FOUND,
-		       outcome->number, NULL, 0);
+		answer(holds, hold, result->status == KV_STEP_OK || hold->expired ? ANSWER_OK : ANSWER_NOT_FOUND, outcome->number, NULL, 0);
 }
 
 static void take_look(struct holds *holds, struct held_key *key, const struct holds_outcome *outcome)
 {
 	const struct kv_result *result = &outcome->result;
-	key->look =
-		outcome->fate == HOLDS_UNKNOWN || (outcome->fate == HOLDS_DONE && outcome->number < key->write.began);
+	key->look = outcome->fate == HOLDS_UNKNOWN || (outcome->fate == HOLDS_DONE && outcome->number < key->write.began);
 	if (outcome->fate == HOLDS_DONE && key->holder == NULL)
 		answer_lookers(holds, key, result->revision, result->value, result->value_size);
 	while (outcome->fate == HOLDS_REFUSED && !TAILQ_EMPTY(&key->lookers))
@@ -678,8 +661,7 @@ static void take_look(struct holds *holds, struct held_key *key, const struct ho
 
 static struct holds_outcome outcome_of(const struct request *request, const uint8_t *data, uint32_t size)
 {
-	struct holds_outcome outcome = {.number = request->answer == ANSWER_NOT_FOUND ? 0 : request->number,
-					.problem = request->problem};
+	struct holds_outcome outcome = {.number = request->answer == ANSWER_NOT_FOUND ? 0 : request->number, .problem = request->problem};
 	struct kv_results results;
 	if (request->answer == ANSWER_PROBLEM)
 		outcome.fate = request->problem.error == LINE_E_UNKNOWN ? HOLDS_UNKNOWN : HOLDS_REFUSED;
@@ -768,8 +750,7 @@ bool holds_submit(struct holds *holds, struct request *request)
 {
 	uint64_t since_ms = timeouts_begin_ms(holds->engine, request);
 	struct held_key *key = find_key(holds, request->bytes, request->key_size);
-	if (request->operation != KV_DELETE || key == NULL || key->holder == NULL ||
-	    key->holder->owner != request->stream)
+	if (request->operation != KV_DELETE || key == NULL || key->holder == NULL || key->holder->owner != request->stream)
 		return add_hold(holds, request->stream, request, since_ms);
 	release(holds, key, since_ms);
 	return true;
@@ -868,8 +849,8 @@ static void mend_watches(struct holds *holds)
 
 void holds_forget(struct holds *holds)
 {
-	static const struct line_problem restored = {
-		.error = LINE_E_LOST, .text = "the cluster was restored or founded anew; the key may be gone"};
+	static const struct line_problem restored = {.error = LINE_E_LOST,
+						     .text = "the cluster was restored or founded anew; the key may be gone"};
 	struct held_key *key;
 	if (holds->lease != 0)
 		holds_lease_lose(holds, &restored);
@@ -897,8 +878,7 @@ static void expire_hold(struct holds *holds, struct hold *hold)
 	if (key->releaser != hold && !hold->expired) {
 		hold->expired = true;
 		key->foreign = false;
-		deadlines_set(&holds->deadlines, &hold->deadline,
-			      hold->deadline.ms + holds->engine->options.timeout_ms);
+		deadlines_set(&holds->deadlines, &hold->deadline, hold->deadline.ms + holds->engine->options.timeout_ms);
 	} else {
 		bool unsure = key->releaser == hold || key->taker == hold;
 		answer_problem(holds, hold, unsure ? &unknown : &no_quorum);

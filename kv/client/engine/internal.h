@@ -35,20 +35,20 @@ struct stream {
 	int n_reads, n_stale;		 /* numbers of unanswered reads; n_reads includes the stale reads */
 	int n_reads_sent, n_writes_sent; /* numbers of unanswered requests that the session has */
 	int write_limit;		 /* the limit for n_writes_sent (`pace` in session.c); 1 or less: one write at a time */
-	bool rewound;			 /* The stream's next request has to be sent again, and must wait until all earlier requests are answered. */
-	bool exclusive;			 /* The stream's later requests must wait, because a REQUEST_HOLD or a repeating KV_STEP_CLEAR is unanswered. */
-	bool lacked_room;		 /* The stream's next request was held back, because the connection had no room for the answer. */
+	bool rewound;	  /* The stream's next request has to be sent again, and must wait until all earlier requests are answered. */
+	bool exclusive;	  /* The stream's later requests must wait, because a REQUEST_HOLD or a repeating KV_STEP_CLEAR is unanswered. */
+	bool lacked_room; /* The stream's next request was held back, because the connection had no room for the answer. */
 };
 
 /* A member keeps its number, the index in members.all, while it belongs to the cluster. */
 struct member_link {
 	uint64_t id; /* 0: this array element is unused */
 	char endpoint[KV_ENDPOINT_MAX + 1];
-	struct kv_frame frame;	      /* requests that were added and not sent yet */
-	uint64_t sent_ms;	      /* The time since which the bridge has waited for a reply from this member; 0: no reply is outstanding. */
-	uint64_t asked_ms;	      /* when the member was last asked who leads */
-	unsigned unanswered;	      /* the number of "who leads?" queries since its last answer to one */
-	uint64_t follows;	      /* the id of the leader according to this member's last answer; 0: none */
+	struct kv_frame frame; /* requests that were added and not sent yet */
+	uint64_t sent_ms;      /* The time since which the bridge has waited for a reply from this member; 0: no reply is outstanding. */
+	uint64_t asked_ms;     /* when the member was last asked who leads */
+	unsigned unanswered;   /* the number of "who leads?" queries since its last answer to one */
+	uint64_t follows;      /* the id of the leader according to this member's last answer; 0: none */
 	uint64_t lacks_data_until_ms; /* stale reads avoid the member until then, because it has not received the cluster's data yet */
 	uint64_t connection;	      /* the number of times that a connection to the member was established */
 	bool up;
@@ -253,7 +253,7 @@ bool members_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t ty
 void members_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
 void members_deny(struct engine *engine, unsigned member); /* the member has answered that it does not lead */
 void members_poke(struct engine *engine, unsigned member); /* asks for a sign of life, at most twice in silence_ms */
-int members_any(const struct engine *engine);		   /* Chooses a member for a stale read. Returns MEMBERS_NONE if no member is connected. */
+int members_any(const struct engine *engine); /* Chooses a member for a stale read. Returns MEMBERS_NONE if no member is connected. */
 /* Returns the leader that other members name but that this host cannot reach, or NULL. */
 const struct member_link *members_unreachable_leader(const struct engine *engine);
 /* Returns true if no member is connected and access keys are a cause: this host has none, or a member rejects them. */
@@ -264,8 +264,7 @@ void members_follow(struct engine *engine);
 void members_turn(struct engine *engine, bool wanted);
 uint64_t members_due_ms(const struct engine *engine, bool wanted);
 /* Passes a line for the journal to the engine's owner. `note` has all but the text. */
-void engine_log(const struct engine *engine, struct engine_note note, const char *format, ...)
-	__attribute__((format(printf, 3, 4)));
+void engine_log(const struct engine *engine, struct engine_note note, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
 /* timeouts.c ------------------------------------------------------------------------------------------ */
 
@@ -322,8 +321,7 @@ uint64_t lane_due_ms(const struct engine *engine, const struct retry_state *lane
 static inline bool session_has_room(const struct engine *engine)
 {
 	const struct window *window = &engine->session.window;
-	return window->n_waiting < WRITES_WAITING_MAX && window->waiting_bytes < WRITES_WAITING_BYTES_MAX &&
-	       engine->n_reads < READS_MAX;
+	return window->n_waiting < WRITES_WAITING_MAX && window->waiting_bytes < WRITES_WAITING_BYTES_MAX && engine->n_reads < READS_MAX;
 }
 
 static inline bool window_is_empty(const struct window *window)

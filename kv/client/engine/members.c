@@ -74,8 +74,7 @@ bool members_ask(struct engine *engine, unsigned k, uint64_t id, uint8_t type, c
 	return room != NULL && members_send(engine, k);
 }
 
-bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size,
-		uint64_t now_ms)
+bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size, uint64_t now_ms)
 {
 	engine->now_ms = now_ms;
 	return members_ask(engine, member, request_id(ID_OWNER, id), type, body, size);
@@ -88,8 +87,8 @@ static void send_question(struct engine *engine, unsigned k, uint64_t now_ms)
 		(void)engine_ask(engine, k, question->id, question->type, question->body, question->size, now_ms);
 }
 
-void engine_keep_asking(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body,
-			uint32_t size, uint64_t now_ms)
+void engine_keep_asking(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size,
+			uint64_t now_ms)
 {
 	engine->members.all[member].question = (struct question){.id = id, .body = body, .size = size, .type = type};
 	send_question(engine, member, now_ms);
@@ -153,8 +152,8 @@ void engine_link(struct engine *engine, unsigned k, enum engine_link link, uint6
 		members->round_ms = 0;
 		members->round_pause_ms = ROUND_MS_MIN;
 	}
-	engine_log(engine, (struct engine_note){.level = 7, .event = "member-connected", .peer = member->id},
-		   "connected to member %llu", (unsigned long long)member->id);
+	engine_log(engine, (struct engine_note){.level = 7, .event = "member-connected", .peer = member->id}, "connected to member %llu",
+		   (unsigned long long)member->id);
 	send_question(engine, k, now_ms);
 }
 
@@ -166,8 +165,7 @@ struct engine_member engine_get_member(const struct engine *engine, unsigned k, 
 				      .connection = member->connection,
 				      .up = member->up,
 				      .refused = member->refused,
-				      .silent = member->sent_ms != 0 &&
-						now_ms >= member->sent_ms + engine->options.silence_ms,
+				      .silent = member->sent_ms != 0 && now_ms >= member->sent_ms + engine->options.silence_ms,
 				      .leads = engine->members.leader == (int)k};
 }
 
@@ -188,8 +186,7 @@ int members_any(const struct engine *engine)
 		return best;
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
 		const struct member_link *member = &engine->members.all[k];
-		int rank =
-			members_is_heard(engine, k) ? 2 + (engine->now_ms >= member->lacks_data_until_ms) : member->up;
+		int rank = members_is_heard(engine, k) ? 2 + (engine->now_ms >= member->lacks_data_until_ms) : member->up;
 		if (rank > best_rank) {
 			best = (int)k;
 			best_rank = rank;
@@ -226,8 +223,7 @@ void engine_want_leader(struct engine *engine, uint64_t not_id)
 static void ask_who_leads(struct engine *engine, unsigned k)
 {
 	struct member_link *member = &engine->members.all[k];
-	if (member->id == 0 ||
-	    (member->unanswered >= UNANSWERED_MAX && engine->now_ms < member->asked_ms + UNANSWERED_MS))
+	if (member->id == 0 || (member->unanswered >= UNANSWERED_MAX && engine->now_ms < member->asked_ms + UNANSWERED_MS))
 		return;
 	member->asked_ms = engine->now_ms;
 	member->unanswered += members_ask(engine, k, ID_LEADER, KV_REQUEST_LEADER, NULL, 0);
@@ -278,9 +274,7 @@ static void follow_leader(struct engine *engine, unsigned k, const struct kv_ans
 	members->wanted = true;
 	members->asked_ms = 0;		 /* ask at once, because writes wait for the membership */
 	if (!members->leaderless_logged) /* if the lack of a leader was logged, note_leader logs the new leader instead */
-		engine_log(engine,
-			   (struct engine_note){
-				   .level = 6, .event = "leader-found", .term = claim->term, .leader = id, .peer = id},
+		engine_log(engine, (struct engine_note){.level = 6, .event = "leader-found", .term = claim->term, .leader = id, .peer = id},
 			   "member %llu leads in term %llu", (unsigned long long)id, (unsigned long long)claim->term);
 	for (struct retry_state *lane = engine->lanes; lane <= &engine->lanes[REQUEST_READ]; lane++) {
 		lane->failed = false; /* failures under the old leader say nothing about the new leader */
@@ -353,8 +347,7 @@ static void explain(const struct engine *engine, char text[TEXT_MAX])
 		const struct member_link *member = &engine->members.all[k], *named = find_member(engine, member->follows);
 		if (member->id == 0)
 			continue;
-		add_text(text, &len, "%smember %llu at %s ", len > 0 ? "; " : "", (unsigned long long)member->id,
-			 member->endpoint);
+		add_text(text, &len, "%smember %llu at %s ", len > 0 ? "; " : "", (unsigned long long)member->id, member->endpoint);
 		if (member->refused)
 			add_text(text, &len, "refuses the keys of this host");
 		else if (!member->up)
@@ -393,8 +386,7 @@ static void note_leader(struct engine *engine, int leader)
 		return;
 	members->leaderless_logged = true;
 	explain(engine, why);
-	engine_log(engine, (struct engine_note){.level = 4, .event = "leader-missing"}, "no leader for %u s: %s",
-		   MISSED_MS / 1000, why);
+	engine_log(engine, (struct engine_note){.level = 4, .event = "leader-missing"}, "no leader for %u s: %s", MISSED_MS / 1000, why);
 }
 
 /* Who belongs to the cluster -------------------------------------------------------------------------- */
@@ -410,15 +402,13 @@ static int connect_to(struct engine *engine, const struct kv_membership *members
 		if (member->id == 0 || (now != NULL && !moved))
 			continue;
 		if (!quiet)
-			engine_log(engine, (struct engine_note){.level = 6, .event = "member-left"},
-				   "member %llu at %s %s", (unsigned long long)member->id, member->endpoint,
-				   moved ? "moved" : "left the cluster");
+			engine_log(engine, (struct engine_note){.level = 6, .event = "member-left"}, "member %llu at %s %s",
+				   (unsigned long long)member->id, member->endpoint, moved ? "moved" : "left the cluster");
 		close_member(engine, k);
 	}
 	for (uint32_t k = 0; k < membership->count; k++) {
 		const struct kv_member *member = &membership->members[k];
-		if (find_member(engine, member->id) != NULL ||
-		    (member->client[0] == '\0' && !engine->options.only_configured))
+		if (find_member(engine, member->id) != NULL || (member->client[0] == '\0' && !engine->options.only_configured))
 			continue;
 		int r = open_member(engine, member);
 		if (r < 0)
@@ -426,12 +416,11 @@ static int connect_to(struct engine *engine, const struct kv_membership *members
 		/* Only the first failure is logged. Missing access keys are not logged here, because the program reports them itself. */
 		if (r < 0 && r != -ENOKEY && !engine->members.partial)
 			engine_log(engine, (struct engine_note){.level = 3, .event = "member-unreachable"},
-				   "cannot connect to member %llu at %s: %s; trying again",
-				   (unsigned long long)member->id, member->client, strerror(-r));
+				   "cannot connect to member %llu at %s: %s; trying again", (unsigned long long)member->id, member->client,
+				   strerror(-r));
 		else if (r == 0 && !quiet)
 			engine_log(engine, (struct engine_note){.level = 6, .event = "member-joined"},
-				   "member %llu at %s belongs to the cluster", (unsigned long long)member->id,
-				   member->client);
+				   "member %llu at %s belongs to the cluster", (unsigned long long)member->id, member->client);
 	}
 	engine->members.lacks_keys = result == -ENOKEY;
 	return result;
@@ -524,8 +513,7 @@ void members_follow(struct engine *engine)
 static void take_membership(struct members *members, unsigned k, const struct kv_answer_body *answer)
 {
 	struct kv_membership heard = {0};
-	if (answer->answer != KV_ANSWER_OK || !kv_membership_decode(answer->data, answer->size, &heard) ||
-	    heard.count == 0) {
+	if (answer->answer != KV_ANSWER_OK || !kv_membership_decode(answer->data, answer->size, &heard) || heard.count == 0) {
 		if (members->leader == (int)k)
 			/* The leader's release is too old to report the membership, so do not wait for it. */
 			members->unconfirmed = false;
@@ -555,8 +543,8 @@ static void ask_membership(struct engine *engine, int leader)
 	members->wanted = leader == MEMBERS_NONE;
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
 		if (members->all[k].up && (leader == MEMBERS_NONE || leader == (int)k))
-			members->wanted |= !members_ask(engine, k, ID_MEMBERSHIP, KV_REQUEST_MEMBERS,
-							(const uint8_t[]){KV_MEMBERS_WITH_KEYS}, 1);
+			members->wanted |=
+				!members_ask(engine, k, ID_MEMBERSHIP, KV_REQUEST_MEMBERS, (const uint8_t[]){KV_MEMBERS_WITH_KEYS}, 1);
 }
 
 /* Replies and turns ----------------------------------------------------------------------------------- */
@@ -573,8 +561,7 @@ void members_reply(struct engine *engine, unsigned member, uint64_t id, const st
 		return;
 	if (question->id == (id & ID_REST_MASK))
 		question->type = 0;
-	if (answer->answer == KV_ANSWER_NOT_LEADER || answer->answer == KV_ANSWER_UNKNOWN ||
-	    answer->answer == KV_ANSWER_LOST)
+	if (answer->answer == KV_ANSWER_NOT_LEADER || answer->answer == KV_ANSWER_UNKNOWN || answer->answer == KV_ANSWER_LOST)
 		members_deny(engine, member);
 	if (events->replied != NULL)
 		events->replied(events->arg, member, id & ID_REST_MASK, answer);

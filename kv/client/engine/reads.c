@@ -78,8 +78,7 @@ bool reads_add(struct engine *engine, struct read_queue *queue, unsigned member)
 {
 	if (engine->now_ms < queue->lane->paused_until_ms)
 		return true;
-	for (; queue->cursor != NULL && queue->expected_bytes < READS_EXPECTED_MAX;
-	     queue->cursor = TAILQ_NEXT(queue->cursor, entry)) {
+	for (; queue->cursor != NULL && queue->expected_bytes < READS_EXPECTED_MAX; queue->cursor = TAILQ_NEXT(queue->cursor, entry)) {
 		struct request *request = queue->cursor;
 		if (request->id != 0)
 			continue;
@@ -115,8 +114,7 @@ void reads_unsend(struct engine *engine, struct read_queue *queue, uint64_t coun
 void reads_restart(struct engine *engine, struct read_queue *queue, int member)
 {
 	queue->cursor = TAILQ_FIRST(&queue->all);
-	for (struct request *request = queue->cursor; request != NULL && queue->n_in_flight > 0;
-	     request = TAILQ_NEXT(request, entry))
+	for (struct request *request = queue->cursor; request != NULL && queue->n_in_flight > 0; request = TAILQ_NEXT(request, entry))
 		if (member == MEMBERS_NONE || request->member == member)
 			land(engine, queue, request);
 }
@@ -132,8 +130,7 @@ static void check_stale_progress(struct engine *engine, struct read_queue *queue
 	int other = members_any(engine);
 	if (lane_is_stuck(engine, queue->lane, oldest->member))
 		reads_restart(engine, queue, MEMBERS_NONE);
-	else if (members_is_silent(engine, oldest->member) && other != MEMBERS_NONE &&
-		 !members_is_silent(engine, (unsigned)other))
+	else if (members_is_silent(engine, oldest->member) && other != MEMBERS_NONE && !members_is_silent(engine, (unsigned)other))
 		/* The reads are resent only to a member that answers, because a silent member would just queue them. */
 		reads_restart(engine, queue, oldest->member);
 }
@@ -142,8 +139,7 @@ void reads_turn(struct engine *engine)
 {
 	if (engine->reads.n_in_flight > 0 && lane_is_stuck(engine, engine->reads.lane, members_leader(engine)))
 		reads_restart(engine, &engine->reads, MEMBERS_NONE);
-	if (engine->stale.n_in_flight > 0 &&
-	    engine->now_ms >= engine->stale.lane->progress_ms + (engine->options.silence_ms / 2))
+	if (engine->stale.n_in_flight > 0 && engine->now_ms >= engine->stale.lane->progress_ms + (engine->options.silence_ms / 2))
 		check_stale_progress(engine, &engine->stale);
 }
 
@@ -210,8 +206,7 @@ void reads_reply(struct engine *engine, unsigned member, uint64_t id, const stru
 	bool is_invalid = answer->answer == KV_ANSWER_BAD_REQUEST || answer->answer == KV_ANSWER_REFUSED;
 	if (answer->answer != KV_ANSWER_UNKNOWN)
 		request->copies--;
-	if (answer->answer == KV_ANSWER_OK || answer->answer == KV_ANSWER_NOT_FOUND ||
-	    (is_invalid && is_question(request))) {
+	if (answer->answer == KV_ANSWER_OK || answer->answer == KV_ANSWER_NOT_FOUND || (is_invalid && is_question(request))) {
 		finish_read(engine, request, answer);
 	} else if (is_invalid) {
 		reads_withdraw(engine, request);

@@ -26,10 +26,10 @@ struct window_write {
 	TAILQ_ENTRY(window_write) entry; /* while the write waits for a sequence number */
 	uint64_t sequence;		 /* 0: the write has no number */
 	uint32_t size;			 /* the size of the encoded command */
-	uint16_t copies;		 /* the copies that were sent and are not known to be refused. Saturates, and then never falls again. */
-	bool abandoned : 1;		 /* the client was answered "unknown" */
-	bool voided : 1;		 /* the client was answered a failure, and a no-op has replaced the command */
-	bool in_flight : 1;		 /* a copy of the current epoch is unanswered */
+	uint16_t copies;    /* the copies that were sent and are not known to be refused. Saturates, and then never falls again. */
+	bool abandoned : 1; /* the client was answered "unknown" */
+	bool voided : 1;    /* the client was answered a failure, and a no-op has replaced the command */
+	bool in_flight : 1; /* a copy of the current epoch is unanswered */
 };
 
 struct request {
@@ -72,8 +72,8 @@ struct request {
 	uint8_t answer; /* enum answer_kind */
 	uint16_t key_size;
 	uint8_t cause; /* why a member last refused the request (enum kv_answer); 0: no member has */
-	bool returns;  /* The answer to this write contains stored values. The members keep them until the bridge acknowledges the answer. */
-	bool urgent;   /* the write is sent ahead of all queued writes */
+	bool returns; /* The answer to this write contains stored values. The members keep them until the bridge acknowledges the answer. */
+	bool urgent;  /* the write is sent ahead of all queued writes */
 	bool in_session;
 	bool overdue;	    /* the request has waited a whole timeout for room in the session */
 	uint8_t full;	    /* why the store last had no room for the write (enum full) */

@@ -34,8 +34,7 @@ static void window_init(struct window *window)
 
 static struct window_write *window_find(const struct window *window, uint64_t sequence)
 {
-	return sequence >= window->head && sequence < window->tail ? window->numbered[sequence % WRITES_SENT_MAX]
-								   : NULL;
+	return sequence >= window->head && sequence < window->tail ? window->numbered[sequence % WRITES_SENT_MAX] : NULL;
 }
 
 /* Adds a write at the end of the waiting writes, or with `first` at their head. */
@@ -317,8 +316,8 @@ bool session_add(struct engine *engine, unsigned leader)
 	struct window *window = &session->window;
 	struct retry_state *lane = &engine->lanes[REQUEST_WRITE];
 	struct window_write *write;
-	if (window_is_empty(window) || session->lost != SESSION_KNOWN || session->registers ||
-	    engine->members.unconfirmed || engine->now_ms < lane->paused_until_ms)
+	if (window_is_empty(window) || session->lost != SESSION_KNOWN || session->registers || engine->members.unconfirmed ||
+	    engine->now_ms < lane->paused_until_ms)
 		return true;
 	if (window->n_in_flight == 0)
 		lane->progress_ms = engine->now_ms;
@@ -428,8 +427,8 @@ static void leave_session(struct engine *engine)
 		request_fail(engine, request_of_write(write), unknown);
 		end_write(engine, write);
 	}
-	engine_log(engine, (struct engine_note){.level = 5, .event = "session-expired"},
-		   "session %llu %s; registering another", (unsigned long long)session->id, why[session->lost]);
+	engine_log(engine, (struct engine_note){.level = 5, .event = "session-expired"}, "session %llu %s; registering another",
+		   (unsigned long long)session->id, why[session->lost]);
 	if (session->lost == SESSION_FOREIGN || session->lost == SESSION_BROKEN)
 		holds_forget(engine->holds);
 	session->lost = SESSION_KNOWN;
@@ -463,8 +462,7 @@ void session_turn(struct engine *engine)
 	if ((window->n_in_flight > 0 || session->registers) && lane_is_stuck(engine, lane, members_leader(engine)))
 		restart_writes(engine);
 	if (window->head >= SEQUENCE_END ||
-	    (session->lost != SESSION_KNOWN &&
-	     (window->n_in_flight == 0 || engine->now_ms >= lane->progress_ms + LOST_WAIT_MS)))
+	    (session->lost != SESSION_KNOWN && (window->n_in_flight == 0 || engine->now_ms >= lane->progress_ms + LOST_WAIT_MS)))
 		leave_session(engine);
 	if (engine->now_ms >= lane->paused_until_ms)
 		session->yielding = 0; /* the refused write is resent now, so other writes can overtake it only after it is refused again */
@@ -479,8 +477,7 @@ void session_turn(struct engine *engine)
 static bool finish_transaction(struct engine *engine, struct request *request, const struct kv_answer_body *answer)
 {
 	static const struct line_problem gone = {
-		.error = LINE_E_UNKNOWN,
-		.text = "the transaction was executed, but the members no longer know its results; read its keys"};
+		.error = LINE_E_UNKNOWN, .text = "the transaction was executed, but the members no longer know its results; read its keys"};
 	struct kv_results results;
 	struct kv_result result;
 	if (answer->status == KV_RESULTS_GONE || !kv_results_decode(answer->data, answer->size, &results)) {
@@ -516,9 +513,7 @@ static void finish_write(struct engine *engine, struct request *request, const s
 		request_fail(engine, request, failure_of(engine, request, CAUSE_STORE_FULL));
 	} else if (request->answer == ANSWER_NONE) {
 		request->number = answer->number;
-		request->answer = answer->status == KV_OK	   ? ANSWER_OK
-				  : answer->status == KV_NOT_FOUND ? ANSWER_NOT_FOUND
-								   : ANSWER_MISMATCH;
+		request->answer = answer->status == KV_OK ? ANSWER_OK : answer->status == KV_NOT_FOUND ? ANSWER_NOT_FOUND : ANSWER_MISMATCH;
 		request_finish(engine, request, NULL, 0);
 	}
 	end_write(engine, &request->write);
@@ -539,7 +534,8 @@ static bool reject_write(struct engine *engine, struct request *request, uint64_
 }
 
 /* Handles a write that will never be accepted. A no-op replaces it, because the members would otherwise refuse it and all later writes for
- * ever. A transaction that publishes messages is first retried without them, because clusters below KV_COMMAND_LEVEL_MESSAGE refuse them. */
+ * ever. A transaction that publishes messages is first retried without them, because clusters below KV_COMMAND_LEVEL_MESSAGE refuse them.
+ */
 static void refuse_write(struct engine *engine, struct request *request, uint64_t epoch)
 {
 	static const struct line_problem taken_before = {
@@ -560,8 +556,7 @@ static void refuse_write(struct engine *engine, struct request *request, uint64_
 }
 
 /* Fails a write at once because the store is full. Waiting would hold up the deletes that follow it. */
-static void take_store_full(struct engine *engine, struct request *request, uint64_t epoch,
-			    const struct kv_answer_body *answer)
+static void take_store_full(struct engine *engine, struct request *request, uint64_t epoch, const struct kv_answer_body *answer)
 {
 	request->full = answer->size > 0 ? FULL_QUOTA : FULL_STORE;
 	if (answer->status == KV_FULL_NO_TIME)
@@ -607,8 +602,7 @@ static void break_session(struct engine *engine, struct request *request, uint64
 	session->lost = SESSION_BROKEN;
 }
 
-static void take_executed(struct engine *engine, struct request *request, uint64_t epoch,
-			  const struct kv_answer_body *answer)
+static void take_executed(struct engine *engine, struct request *request, uint64_t epoch, const struct kv_answer_body *answer)
 {
 	struct session *session = &engine->session;
 	switch ((enum kv_status)answer->status) { /* kv_reply_decode refuses other values */
@@ -618,7 +612,8 @@ static void take_executed(struct engine *engine, struct request *request, uint64
 	case KV_DONE:
 	case KV_CHECK_FAILED:
 	case KV_RESULTS_GONE:
-		if (session->yielding == YIELDED) /* The write has made room, so the writes that yield need not wait for the pause to end. */
+		if (session->yielding ==
+		    YIELDED) /* The write has made room, so the writes that yield need not wait for the pause to end. */
 			engine->lanes[REQUEST_WRITE].paused_until_ms = 0;
 		finish_write(engine, request, answer);
 		break;
@@ -630,8 +625,7 @@ static void take_executed(struct engine *engine, struct request *request, uint64
 	case KV_OUT_OF_ORDER: /* an earlier write was refused or did not reach the log; `number` is the write that the members expect */
 		if (epoch == session->window.epoch && request->write.in_flight &&
 		    (answer->number < session->window.head || answer->number > request->write.sequence))
-			break_session(engine, request, epoch,
-				      "they expect one that was answered already, or a later one");
+			break_session(engine, request, epoch, "they expect one that was answered already, or a later one");
 		else
 			take_no_room(engine, request, epoch, KV_ANSWER_BUSY);
 		break;
@@ -710,11 +704,11 @@ static void take_register(struct engine *engine, unsigned member, const struct k
 		session->id = answer->number;
 		engine->counters.sessions++;
 		lane->n_pauses = lane->n_resends = 0;
-		engine_log(engine, (struct engine_note){.level = 6, .event = "session-registered"},
-			   "registered session %llu", (unsigned long long)session->id);
+		engine_log(engine, (struct engine_note){.level = 6, .event = "session-registered"}, "registered session %llu",
+			   (unsigned long long)session->id);
 	} else if (answer->answer == KV_ANSWER_REFUSED) { /* this host's access key does not allow writing */
-		(void)snprintf(session->denied, sizeof session->denied, "the member refused the request: %.*s",
-			       (int)answer->size, (const char *)answer->data);
+		(void)snprintf(session->denied, sizeof session->denied, "the member refused the request: %.*s", (int)answer->size,
+			       (const char *)answer->data);
 		while ((write = TAILQ_FIRST(&session->window.waiting)) != NULL)
 			session_fail(engine, request_of_write(write), KV_ANSWER_REFUSED);
 	} else if (answer->answer == KV_ANSWER_NOT_LEADER || answer->answer == KV_ANSWER_UNKNOWN) {

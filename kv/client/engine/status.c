@@ -36,11 +36,10 @@ static int write_member(const struct kv_member_status *s, char *text, size_t siz
 	return snprintf(text, size,
 			"member %llu %s term %llu leader %llu commit %llu applied %llu last %llu keys %llu "
 			"state_hash %016llx store_bytes %llu rss_bytes %llu pid %llu uptime_ms %llu\n",
-			(unsigned long long)s->id, raft_role_name(s->role), (unsigned long long)s->term,
-			(unsigned long long)s->leader, (unsigned long long)s->commit, (unsigned long long)s->applied,
-			(unsigned long long)s->last, (unsigned long long)s->keys, (unsigned long long)s->state_hash,
-			(unsigned long long)s->store_bytes, (unsigned long long)s->rss_bytes,
-			(unsigned long long)s->pid, (unsigned long long)s->uptime_ms);
+			(unsigned long long)s->id, raft_role_name(s->role), (unsigned long long)s->term, (unsigned long long)s->leader,
+			(unsigned long long)s->commit, (unsigned long long)s->applied, (unsigned long long)s->last,
+			(unsigned long long)s->keys, (unsigned long long)s->state_hash, (unsigned long long)s->store_bytes,
+			(unsigned long long)s->rss_bytes, (unsigned long long)s->pid, (unsigned long long)s->uptime_ms);
 }
 
 static size_t write_text(const struct engine *engine, char text[STATUS_TEXT_MAX])
@@ -51,10 +50,9 @@ static size_t write_text(const struct engine *engine, char text[STATUS_TEXT_MAX]
 		const struct member_link *member = &engine->members.all[k];
 		if (member->id == 0)
 			continue;
-		int n = status->answered[k]
-				? write_member(&status->members[k], text + len, STATUS_TEXT_MAX - len)
-				: snprintf(text + len, STATUS_TEXT_MAX - len, "member %llu %s\n",
-					   (unsigned long long)member->id, member->up ? "silent" : "unreachable");
+		int n = status->answered[k] ? write_member(&status->members[k], text + len, STATUS_TEXT_MAX - len)
+					    : snprintf(text + len, STATUS_TEXT_MAX - len, "member %llu %s\n",
+						       (unsigned long long)member->id, member->up ? "silent" : "unreachable");
 		raft_assert(n > 0 && (size_t)n + sizeof "OK\n" < STATUS_TEXT_MAX - len);
 		len += (size_t)n;
 	}

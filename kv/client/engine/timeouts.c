@@ -67,8 +67,8 @@ static const char *no_leader_text(struct engine *engine, bool writes)
 			      : "no leader with a majority within request_timeout_ms; try again, or 'get -s KEY' for a "
 				"read that may be stale";
 	(void)snprintf(engine->unreachable[writes], sizeof engine->unreachable[0],
-		       "member %llu leads, but this host cannot reach it at %s; %s", (unsigned long long)leader->id,
-		       leader->endpoint, writes ? "nothing was written" : "'get -s KEY' reads from another member");
+		       "member %llu leads, but this host cannot reach it at %s; %s", (unsigned long long)leader->id, leader->endpoint,
+		       writes ? "nothing was written" : "'get -s KEY' reads from another member");
 	return engine->unreachable[writes];
 }
 
@@ -81,27 +81,22 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
 {
 	bool writes = request->kind == REQUEST_WRITE;
 	if (cause == KV_ANSWER_BUSY)
-		return problem(LINE_E_BUSY,
-			       writes ? "the leader had no room until request_timeout_ms; nothing was "
-					"written, try again later"
-				      : "the leader had no room until request_timeout_ms; try again later");
+		return problem(LINE_E_BUSY, writes ? "the leader had no room until request_timeout_ms; nothing was "
+						     "written, try again later"
+						   : "the leader had no room until request_timeout_ms; try again later");
 	if (cause == KV_ANSWER_DISK_FULL)
-		return problem(LINE_E_DISK_FULL,
-			       "the leader's disk is full; nothing was written, free space there and try again");
+		return problem(LINE_E_DISK_FULL, "the leader's disk is full; nothing was written, free space there and try again");
 	if (cause == KV_ANSWER_REFUSED)
 		return problem(LINE_E_DENIED, engine->session.denied);
-	if (cause == KV_ANSWER_BAD_REQUEST &&
-	    (writes ? request->operation >= KV_TRANSACTION : request->type != KV_REQUEST_GET))
-		return problem(LINE_E_UNKNOWN_COMMAND,
-			       "not all members know this request, or feature_level_max holds it "
-			       "back; nothing was written. See 'raftctl status'");
+	if (cause == KV_ANSWER_BAD_REQUEST && (writes ? request->operation >= KV_TRANSACTION : request->type != KV_REQUEST_GET))
+		return problem(LINE_E_UNKNOWN_COMMAND, "not all members know this request, or feature_level_max holds it "
+						       "back; nothing was written. See 'raftctl status'");
 	if (cause == KV_ANSWER_BAD_REQUEST)
 		return problem(LINE_E_INTERNAL, "the members refused the request as malformed; this is a bug in "
 						"raft-kv, please report it");
 	if (cause == CAUSE_STORE_FULL && request->full == FULL_NO_TIME)
-		return problem(LINE_E_BUSY,
-			       "a time to live needs the clocks of a majority of the members in raft.conf; "
-			       "nothing was written. Start the other members, or see 'raftctl time'");
+		return problem(LINE_E_BUSY, "a time to live needs the clocks of a majority of the members in raft.conf; "
+					    "nothing was written. Start the other members, or see 'raftctl time'");
 	if (cause == CAUSE_STORE_FULL && request->full == FULL_QUOTA)
 		return problem(LINE_E_QUOTA, "the write does not fit the quota of this application; nothing was "
 					     "written. Delete keys, or raise max in its [socket] section of raft.conf");
@@ -113,8 +108,7 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
 	if (cause == KV_ANSWER_NOT_READY)
 		return problem(LINE_E_NO_QUORUM, "the members that answer have not received the data yet; start the "
 						 "others, or try again later");
-	return problem(LINE_E_NO_QUORUM,
-		       "no member could answer within request_timeout_ms; see 'status' and try again");
+	return problem(LINE_E_NO_QUORUM, "no member could answer within request_timeout_ms; see 'status' and try again");
 }
 
 /* Deadlines -------------------------------------------------------------------------------------------- */

@@ -159,11 +159,9 @@ static bool cover_with(struct watches *watches, size_t size_max)
  * Choosing them reads all watches, so ended watches cause it at most once a second. */
 static void choose_cover(struct watches *watches)
 {
-	static const uint16_t sizes[] = {
-		KV_KEY_SIZE_MAX, 256, 128, 64, 48, 32, 24, 20, 16, 14, 12, 10, 9, 8, 7, 6, 5, 4, 3, 2, 1, 0};
+	static const uint16_t sizes[] = {KV_KEY_SIZE_MAX, 256, 128, 64, 48, 32, 24, 20, 16, 14, 12, 10, 9, 8, 7, 6, 5, 4, 3, 2, 1, 0};
 	struct watch_stream *stream = &watches->stream;
-	if (!stream->uncovered &&
-	    (!stream->may_narrow || watches->engine->now_ms < stream->cover_ms + WATCH_CONFIRM_MS))
+	if (!stream->uncovered && (!stream->may_narrow || watches->engine->now_ms < stream->cover_ms + WATCH_CONFIRM_MS))
 		return;
 	for (unsigned k = 0; !cover_with(watches, sizes[k]); k++)
 		/* The loop ends at length 0 at the latest, because all prefixes are then cut to the one empty prefix. */
@@ -197,9 +195,7 @@ static uint64_t watch_next_id(struct watches *watches, unsigned slot)
 
 static struct watch_queue *list_of(struct watches *watches, enum watch_state state)
 {
-	return state == WATCH_STARTING	  ? &watches->starting
-	       : state == WATCH_FOLLOWING ? &watches->following
-					  : &watches->behind;
+	return state == WATCH_STARTING ? &watches->starting : state == WATCH_FOLLOWING ? &watches->following : &watches->behind;
 }
 
 static void watch_unlist(struct watches *watches, struct watch *watch)
@@ -281,8 +277,7 @@ struct watch *watch_open(struct watches *watches, const struct watch_wish *wish,
 {
 	struct watch_stream *stream = &watches->stream;
 	raft_assert(wish->prefix_size <= KV_KEY_SIZE_MAX);
-	struct watch *watch =
-		watches->stats.watches < WATCHES_MAX ? memory_zero(1, sizeof *watch + wish->prefix_size) : NULL;
+	struct watch *watch = watches->stats.watches < WATCHES_MAX ? memory_zero(1, sizeof *watch + wish->prefix_size) : NULL;
 	if (watch != NULL && wish->list)
 		watch->listing = memory_zero(1, sizeof *watch->listing);
 	if (watch == NULL || (wish->list && watch->listing == NULL)) {
@@ -424,8 +419,7 @@ static bool ask_keys(struct watches *watches, const struct watch *watch, unsigne
 				       .from_size = listing->begun ? listing->last_size : watch->size,
 				       .end = end,
 				       .end_size = kv_prefix_end(watch->prefix, watch->size, end)};
-	uint8_t *body = members_add(watches->engine, member, id, KV_REQUEST_RANGE,
-				    KV_RANGE_BODY_SIZE(range.from_size, range.end_size));
+	uint8_t *body = members_add(watches->engine, member, id, KV_REQUEST_RANGE, KV_RANGE_BODY_SIZE(range.from_size, range.end_size));
 	if (body != NULL)
 		kv_range_encode(body, &range);
 	return members_send(watches->engine, member);
@@ -452,16 +446,15 @@ static void ask(struct watches *watches, struct watch *watch, unsigned slot, uns
 	}
 	watch_unlist(watches, watch);
 	watch->slot = (uint8_t)(slot + 1);
-	watches->reads[slot] =
-		(struct watch_read){.watch = watch, .id = id, .member = member, .sent_ms = watches->engine->now_ms};
+	watches->reads[slot] = (struct watch_read){.watch = watch, .id = id, .member = member, .sent_ms = watches->engine->now_ms};
 }
 
 static void check_reads(struct watches *watches)
 {
 	for (unsigned k = 0; k < WATCH_READS_MAX; k++) {
 		struct watch_read *read = &watches->reads[k];
-		if (read->watch != NULL && (!watches->engine->members.all[read->member].up ||
-					    watches->engine->now_ms >= read->sent_ms + WATCH_ANSWER_MS))
+		if (read->watch != NULL &&
+		    (!watches->engine->members.all[read->member].up || watches->engine->now_ms >= read->sent_ms + WATCH_ANSWER_MS))
 			watch_resume(watches, end_read(read));
 	}
 }
@@ -507,9 +500,8 @@ static bool is_told(const struct watch *watch, const struct kv_event *event)
 	const struct watch_listing *listing = watch->listing;
 	if (listing == NULL)
 		return true;
-	return event->index <= listing->until &&
-	       line_compare(&(struct line_word){event->key, event->key_size},
-			    &(struct line_word){listing->former, listing->former_size}) <= 0;
+	return event->index <= listing->until && line_compare(&(struct line_word){event->key, event->key_size},
+							      &(struct line_word){listing->former, listing->former_size}) <= 0;
 }
 
 /* Continues a watch's initial listing of keys. Call this when the subscriber has received all changes to the keys listed so far, up to
@@ -664,8 +656,7 @@ static void watch_stream_turn(struct watches *watches)
 	if (confirm ? !asked : stream->id == 0)
 		send_stream(watches, (unsigned)leader, !confirm);
 	/* The leader may rightly delay its answer for a long time. Ask it for a sign of life, so that it is not taken for unresponsive. */
-	if (stream->id != 0 && !stream->poked &&
-	    watches->engine->now_ms >= stream->sent_ms + watches->engine->options.silence_ms / 2) {
+	if (stream->id != 0 && !stream->poked && watches->engine->now_ms >= stream->sent_ms + watches->engine->options.silence_ms / 2) {
 		members_poke(watches->engine, (unsigned)leader);
 		stream->poked = true;
 	}
@@ -698,8 +689,7 @@ static void leave_behind(struct watches *watches, struct watch *watch)
  * callback are exempt, because they buffer nothing. */
 static bool is_too_much(const struct watches *watches, const struct watch *watch, const struct kv_event *event)
 {
-	return watch->events->has_room != NULL &&
-	       watches->stream.told_bytes + event->key_size + event->value_size > TOLD_BYTES_MAX;
+	return watch->events->has_room != NULL && watches->stream.told_bytes + event->key_size + event->value_size > TOLD_BYTES_MAX;
 }
 
 static void tell_follower(struct watches *watches, struct watch *watch, const struct kv_event *event)
@@ -923,9 +913,8 @@ void watches_forget(struct watches *watches)
 
 void watches_turn(struct watches *watches)
 {
-	static const struct line_problem late = {
-		.error = LINE_E_NO_QUORUM,
-		.text = "no leader with a majority within request_timeout_ms; see 'status' and try again"};
+	static const struct line_problem late = {.error = LINE_E_NO_QUORUM,
+						 .text = "no leader with a majority within request_timeout_ms; see 'status' and try again"};
 	struct watch *watch;
 	while ((watch = TAILQ_FIRST(&watches->starting)) != NULL &&
 	       watches->engine->now_ms >= watch->opened_ms + watches->engine->options.timeout_ms)

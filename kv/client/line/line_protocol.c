@@ -8,12 +8,10 @@
 
 #include <string.h>
 
-#define TYPOGRAPHIC_MAX                                                                                                \
-	4096u /* only this much of a line is searched for curly quotes and the like; typed lines are short */
+#define TYPOGRAPHIC_MAX 4096u /* only this much of a line is searched for curly quotes and the like; typed lines are short */
 
-_Static_assert(KV_KEY_SIZE_MAX == 1024 && KV_VALUE_SIZE_MAX == 1048576 && LINE_SIZE_MAX == 4198464 &&
-		       KV_STEPS_MAX == 4096 && KV_STEPS_SIZE_MAX >= 1048576 && KV_TOUCHED_SIZE_MAX == 64 * 1048576 &&
-		       KV_RETURNED_SIZE_MAX >= 1048576,
+_Static_assert(KV_KEY_SIZE_MAX == 1024 && KV_VALUE_SIZE_MAX == 1048576 && LINE_SIZE_MAX == 4198464 && KV_STEPS_MAX == 4096 &&
+		       KV_STEPS_SIZE_MAX >= 1048576 && KV_TOUCHED_SIZE_MAX == 64 * 1048576 && KV_RETURNED_SIZE_MAX >= 1048576,
 	       "the texts in this file name the limits");
 
 /* The output formats for the results of a transaction. The form of a range is its flags. */
@@ -96,8 +94,8 @@ static unsigned read_words(struct parser *parser, struct line_word ret_words[LIN
 
 /* Reads n arguments, which `option` may precede. The option takes `option_words` words, including its own argument. Only the number of
  * words shows whether the option is there, so a key may look like an option. Returns the first argument, or NULL after a mistake. */
-static const struct line_word *read_arguments(struct parser *parser, struct line_word words[LINE_WORDS_MAX], unsigned n,
-					      const char *option, unsigned option_words)
+static const struct line_word *read_arguments(struct parser *parser, struct line_word words[LINE_WORDS_MAX], unsigned n, const char *option,
+					      unsigned option_words)
 {
 	unsigned found = read_words(parser, words);
 	if (found != n && (found != option_words + n || !line_word_is(&words[0], option)))
@@ -167,8 +165,7 @@ static void add_step(struct parser *parser, struct kv_step step, struct line_wor
 	parser->input->work++;
 }
 
-static void add_put(struct parser *parser, struct kv_step step, struct line_word key, struct line_word value,
-		    enum form form)
+static void add_put(struct parser *parser, struct kv_step step, struct line_word key, struct line_word value, enum form form)
 {
 	step.operation = KV_STEP_PUT;
 	step.argument = value.data;
@@ -216,8 +213,8 @@ static void parse_delete(struct parser *parser)
 		make_write(parser, KV_DELETE, *key, (struct line_word){0});
 	} else if (key != NULL) {
 		parser->call->repeats = true;
-		add_step(parser, (struct kv_step){.operation = KV_STEP_CLEAR, .first = KV_REMOVED_KEYS_MAX},
-			 as_bound(parser, *key), FORM_DELETED);
+		add_step(parser, (struct kv_step){.operation = KV_STEP_CLEAR, .first = KV_REMOVED_KEYS_MAX}, as_bound(parser, *key),
+			 FORM_DELETED);
 	}
 }
 
@@ -227,8 +224,7 @@ static void parse_cas(struct parser *parser)
 	if (read_arguments(parser, words, 3, "", 0) == NULL)
 		return;
 	if (!line_read_u64(&words[1], &parser->call->expected))
-		object(parser,
-		       "the revision is not a number from 0 to 2^64-1; it is the number that get and put answer with");
+		object(parser, "the revision is not a number from 0 to 2^64-1; it is the number that get and put answer with");
 	make_write(parser, KV_CAS, words[0], words[2]);
 }
 
@@ -244,8 +240,7 @@ static void parse_expire(struct parser *parser)
 
 static void parse_ttl(struct parser *parser)
 {
-	add_step(parser, (struct kv_step){.operation = KV_STEP_GET},
-		 as_key(parser, after_options(parser, need(parser), NULL)), FORM_TTL);
+	add_step(parser, (struct kv_step){.operation = KV_STEP_GET}, as_key(parser, after_options(parser, need(parser), NULL)), FORM_TTL);
 }
 
 static const char hold_option_text[] = "there is no such option; write -- before a key that begins with a minus sign";
@@ -318,15 +313,13 @@ static void read_step(struct parser *parser, const struct line_word *name)
 		read_put(parser);
 	} else if (line_word_is(name, "get")) {
 		parser->usage = "write: get KEY";
-		add_step(parser, (struct kv_step){.operation = KV_STEP_GET, .flags = KV_STEP_VALUE},
-			 as_key(parser, need(parser)), FORM_STEPS);
+		add_step(parser, (struct kv_step){.operation = KV_STEP_GET, .flags = KV_STEP_VALUE}, as_key(parser, need(parser)),
+			 FORM_STEPS);
 	} else if (line_word_is(name, "delete")) {
 		parser->usage = "write: delete KEY";
-		add_step(parser, (struct kv_step){.operation = KV_STEP_DELETE}, as_key(parser, need(parser)),
-			 FORM_STEPS);
+		add_step(parser, (struct kv_step){.operation = KV_STEP_DELETE}, as_key(parser, need(parser)), FORM_STEPS);
 	} else {
-		object(parser,
-		       "a step begins with if, equal, get, put or delete; a value with spaces stands in double quotes");
+		object(parser, "a step begins with if, equal, get, put or delete; a value with spaces stands in double quotes");
 	}
 }
 
@@ -342,8 +335,7 @@ static void parse_txn(struct parser *parser)
 			refuse(parser, LINE_E_TOO_BIG,
 			       "a transaction has at most 4096 steps; nothing was written, use several transactions");
 		if (size > KV_STEPS_SIZE_MAX)
-			refuse(parser, LINE_E_TOO_BIG,
-			       "a transaction has at most 1 MiB; nothing was written, use several transactions");
+			refuse(parser, LINE_E_TOO_BIG, "a transaction has at most 1 MiB; nothing was written, use several transactions");
 		if (!parser->failed)
 			number++;
 	}
@@ -372,10 +364,9 @@ static struct kv_range *read_range(struct parser *parser, uint8_t flags)
 			break;
 		parser->input->work++;
 	}
-	word = after_options(
-		parser, word,
-		counts ? "the only option is -s; write -- before a prefix that begins with a minus sign"
-		       : "the options are -s, -k and -a LAST; write -- before a key that begins with a minus sign");
+	word = after_options(parser, word,
+			     counts ? "the only option is -s; write -- before a prefix that begins with a minus sign"
+				    : "the options are -s, -k and -a LAST; write -- before a key that begins with a minus sign");
 	word = as_bound(parser, word);
 	*range = (struct kv_range){.flags = flags, .end = parser->protocol->range_end};
 	if (!parser->failed)
@@ -429,8 +420,7 @@ static void parse_watch(struct parser *parser)
 		call->type = WATCH_CALL_LIST;
 		word = need(parser);
 	}
-	word = after_options(parser, word,
-			     "the only option is -i; write -- before a prefix that begins with a minus sign");
+	word = after_options(parser, word, "the only option is -i; write -- before a prefix that begins with a minus sign");
 	parser->protocol->range = (struct kv_range){.from = word.data, .from_size = as_bound(parser, word).size};
 	call->kind = REQUEST_WATCH;
 	call->range = &parser->protocol->range;
@@ -532,8 +522,7 @@ static bool is_typographic(const uint8_t *text, size_t len)
 		if (text[k] < 0x80)
 			continue;
 		bool is_punctuation = k >= 2 && text[k - 2] == 0xe2 && text[k - 1] == 0x80;
-		if (is_punctuation ? (text[k] >= 0x9c && text[k] <= 0x9e) || text[k] == 0xaf
-				   : text[k - 1] == 0xc2 && text[k] == 0xa0)
+		if (is_punctuation ? (text[k] >= 0x9c && text[k] <= 0x9e) || text[k] == 0xaf : text[k - 1] == 0xc2 && text[k] == 0xa0)
 			return true; /* a curly quote (U+201C to U+201E) or a non-breaking space (U+202F, U+00A0) */
 	}
 	return false;
@@ -541,8 +530,7 @@ static bool is_typographic(const uint8_t *text, size_t len)
 
 static int read_line(struct line_protocol *protocol, uint8_t *text, size_t len, struct codec_input *ret_input)
 {
-	struct parser parser = {
-		.protocol = protocol, .text = text, .len = len, .input = ret_input, .call = &ret_input->call};
+	struct parser parser = {.protocol = protocol, .text = text, .len = len, .input = ret_input, .call = &ret_input->call};
 	if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) /* some editors begin a file with a byte order mark */
 		parser.at = 3;
 	if (len > parser.at && text[len - 1] == '\r')
@@ -552,9 +540,7 @@ static int read_line(struct line_protocol *protocol, uint8_t *text, size_t len, 
 	if (name.data != NULL)
 		parse_command(&parser, &name);
 	if (!parser.failed)
-		return name.data == NULL		       ? CODEC_EMPTY
-		       : ret_input->call.kind == REQUEST_LOCAL ? CODEC_ANSWERED
-							       : CODEC_CALL;
+		return name.data == NULL ? CODEC_EMPTY : ret_input->call.kind == REQUEST_LOCAL ? CODEC_ANSWERED : CODEC_CALL;
 	ret_input->problem.typographic = ret_input->problem.error != LINE_E_TOO_BIG && is_typographic(text, len);
 	return CODEC_PROBLEM;
 }
@@ -629,8 +615,7 @@ static void put_word(struct output *output, const uint8_t *data, size_t size, ch
 }
 
 /* Writes "KEY 17 name value", with the key as the client knows it. */
-static void put_item(const struct speaker *speaker, struct output *output, const char *text, struct kv_item item,
-		     bool has_value)
+static void put_item(const struct speaker *speaker, struct output *output, const char *text, struct kv_item item, bool has_value)
 {
 	size_t key_size = item.key_size;
 	key_space_strip(speaker->space, &item.key, &key_size);
@@ -672,8 +657,7 @@ static void put_left_out(struct output *output, struct kv_steps steps, struct kv
 	struct kv_step step;
 	struct kv_result result;
 	for (unsigned number = 1; kv_steps_next(&steps, &step); number++) {
-		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result) ||
-		    result.status != KV_STEP_LIMIT)
+		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result) || result.status != KV_STEP_LIMIT)
 			continue;
 		put_number(output, text, number, --n_left_out > 0 ? ',' : ':');
 		text = " ";
@@ -732,8 +716,7 @@ static void put_results(const struct speaker *speaker, struct output *output, co
 	if (answer->kind == ANSWER_CHECK_FAILED) {
 		const struct kv_step check = answer_step(answer, result.number);
 		put_item(speaker, output, "MISMATCH ",
-			 (struct kv_item){.key = check.key, .key_size = check.key_size, .revision = result.revision},
-			 false);
+			 (struct kv_item){.key = check.key, .key_size = check.key_size, .revision = result.revision}, false);
 		return;
 	}
 	switch ((enum form)answer->form) { /* no default, so that the compiler warns of a forgotten form */
@@ -764,9 +747,7 @@ static void put_problem(struct output *output, const struct line_problem *proble
 	put_text(output, " ");
 	put_text(output, problem->text);
 	if (problem->typographic)
-		put_text(
-			output,
-			". The line has quotes or blanks as word processors and web pages write them; type plain ones");
+		put_text(output, ". The line has quotes or blanks as word processors and web pages write them; type plain ones");
 	put_text(output, "\n");
 }
 
@@ -808,11 +789,9 @@ static void write_answer(struct speaker *speaker, const struct answer *answer, s
 }
 
 /* Formats a change for a watch. Changed deadlines and published messages are left out. */
-static void write_change(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at,
-			 struct output *output)
+static void write_change(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at, struct output *output)
 {
-	static const char *const kinds[] = {
-		[KV_EVENT_PUT] = "PUT ", [KV_EVENT_DELETE] = "DELETE ", [KV_EVENT_EXPIRE] = "EXPIRE "};
+	static const char *const kinds[] = {[KV_EVENT_PUT] = "PUT ", [KV_EVENT_DELETE] = "DELETE ", [KV_EVENT_EXPIRE] = "EXPIRE "};
 	(void)form;
 	if (event == NULL)
 		put_number(output, "AT ", at, '\n');

@@ -28,9 +28,8 @@ static void note_missing(struct client_credentials *access, const char *config_p
 			       "program. Otherwise run as root: raftctl key new %.*s",
 			       folder, name, (int)strcspn(name, "."), name);
 	else
-		(void)snprintf(access->why, sizeof access->why,
-			       "%.1000s/%s is missing. To make a key, run as root: raftctl key new %.*s", folder, name,
-			       (int)strcspn(name, "."), name);
+		(void)snprintf(access->why, sizeof access->why, "%.1000s/%s is missing. To make a key, run as root: raftctl key new %.*s",
+			       folder, name, (int)strcspn(name, "."), name);
 }
 
 static bool is_listed(const struct keyring *ring, const struct key *private_key)
@@ -89,26 +88,24 @@ const char *access_explain(const struct client_credentials *access, enum transpo
 	switch (refusal) {
 	case TRANSPORT_REFUSAL_KEY:
 		/* systemd copies the key when the service starts, so the host may have a newer key by now. */
-		(void)snprintf(
-			ret, ACCESS_TEXT_SIZE,
-			"it does not accept the key of this host.%s If this host was removed or its access "
-			"was taken away, stop raft-bridge.socket and raft-bridge here. Otherwise run on the host of a "
-			"member: raftctl key add %s %s NAME",
-			getenv("CREDENTIALS_DIRECTORY") != NULL
-				? " If the host has got a new key, run 'systemctl restart raft-bridge'."
-			: strcmp(access->role, "operator") == 0
-				? " If only this key was removed, 'raftctl key save' makes raftctl use another one."
-				: "",
-			access->role, key_format(&access->keys.own_public, text));
+		(void)snprintf(ret, ACCESS_TEXT_SIZE,
+			       "it does not accept the key of this host.%s If this host was removed or its access "
+			       "was taken away, stop raft-bridge.socket and raft-bridge here. Otherwise run on the host of a "
+			       "member: raftctl key add %s %s NAME",
+			       getenv("CREDENTIALS_DIRECTORY") != NULL
+				       ? " If the host has got a new key, run 'systemctl restart raft-bridge'."
+			       : strcmp(access->role, "operator") == 0
+				       ? " If only this key was removed, 'raftctl key save' makes raftctl use another one."
+				       : "",
+			       access->role, key_format(&access->keys.own_public, text));
 		break;
 	case TRANSPORT_REFUSAL_HANDSHAKE:
-		(void)snprintf(
-			ret, ACCESS_TEXT_SIZE,
-			access->keys.n_cluster_keys == 0
-				? "it wants a key, and this host has none for the port. raft-kv(7), \"Access keys\", "
-				  "has the steps"
-				: "only one of the two uses keys for this port, or the cluster has a new key. Compare "
-				  "keyed_ports in raft.conf, and the lines 'cluster' in authorized_keys");
+		(void)snprintf(ret, ACCESS_TEXT_SIZE,
+			       access->keys.n_cluster_keys == 0
+				       ? "it wants a key, and this host has none for the port. raft-kv(7), \"Access keys\", "
+					 "has the steps"
+				       : "only one of the two uses keys for this port, or the cluster has a new key. Compare "
+					 "keyed_ports in raft.conf, and the lines 'cluster' in authorized_keys");
 		break;
 	}
 	return ret;

@@ -13,9 +13,9 @@
 #include <stdbool.h>
 
 struct client_credentials {
-	const char *role;	/* the role of the private key: "client" or "operator" */
-	struct transport_keys keys;	/* the access keys for connections; keys.n_cluster_keys is 0 if a required key is missing */
-	char why[KEY_WHY_SIZE]; /* an error message that names the missing key and says what to do; "" if no key is missing */
+	const char *role;	    /* the role of the private key: "client" or "operator" */
+	struct transport_keys keys; /* the access keys for connections; keys.n_cluster_keys is 0 if a required key is missing */
+	char why[KEY_WHY_SIZE];	    /* an error message that names the missing key and says what to do; "" if no key is missing */
 };
 
 /* Reads the keys if the configuration has ports that need them. Returns false if a needed key is missing.

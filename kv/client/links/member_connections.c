@@ -65,8 +65,7 @@ static int open_wire(const struct wires *wires, struct wire *wire)
  * reopen it failed. */
 static void follow_config(const struct wires *wires, struct wire *wire)
 {
-	if (wire->id == 0 || wire->up ||
-	    (!wire->missing && wire->keyed == is_keyed(wires->options.config, wire->endpoint)))
+	if (wire->id == 0 || wire->up || (!wire->missing && wire->keyed == is_keyed(wires->options.config, wire->endpoint)))
 		return;
 	wires->transport->ops->remove_peer(wires->transport, wire->id);
 	wire->missing = open_wire(wires, wire) < 0;
@@ -163,20 +162,17 @@ struct engine_links wires_links(struct wires *wires)
 
 /* Receiving -------------------------------------------------------------------------------------------- */
 
-static void note_problem(const struct wires *wires, const struct wire *wire, int level, const char *event,
-			 const char *what, const char *why)
+static void note_problem(const struct wires *wires, const struct wire *wire, int level, const char *event, const char *what,
+			 const char *why)
 {
 	char text[KV_ENDPOINT_MAX + ACCESS_TEXT_SIZE + 100];
-	const struct engine_note note = {
-		.level = level, .event = event, .text = text, .lasting = true, .peer = wire->id};
-	(void)snprintf(text, sizeof text, "member %llu at %s %s: %s", (unsigned long long)wire->id, wire->endpoint,
-		       what, why);
+	const struct engine_note note = {.level = level, .event = event, .text = text, .lasting = true, .peer = wire->id};
+	(void)snprintf(text, sizeof text, "member %llu at %s %s: %s", (unsigned long long)wire->id, wire->endpoint, what, why);
 	if (wires->options.note != NULL)
 		wires->options.note(wires->options.arg, &note);
 }
 
-static void take_event(struct wires *wires, struct engine *engine, unsigned member, const struct transport_event *event,
-		       uint64_t now_ms)
+static void take_event(struct wires *wires, struct engine *engine, unsigned member, const struct transport_event *event, uint64_t now_ms)
 {
 	struct wire *wire = &wires->all[member];
 	char text[ACCESS_TEXT_SIZE];

@@ -4,15 +4,13 @@
 
 #include <string.h>
 
-_Static_assert(CONFIG_ENDPOINT_MAX == KV_ENDPOINT_MAX,
-	       "what a member tells fits the configuration, and the other way round");
+_Static_assert(CONFIG_ENDPOINT_MAX == KV_ENDPOINT_MAX, "what a member tells fits the configuration, and the other way round");
 _Static_assert(RAFT_MEMBERS_MAX == KV_MEMBERS_MAX, "and all members do");
 
 bool membership_from_answer(const struct kv_answer_body *answer, struct kv_membership *ret)
 {
 	struct kv_membership told;
-	if (answer->answer != KV_ANSWER_OK || !kv_membership_decode(answer->data, answer->size, &told) ||
-	    told.count == 0)
+	if (answer->answer != KV_ANSWER_OK || !kv_membership_decode(answer->data, answer->size, &told) || told.count == 0)
 		return false;
 	*ret = told;
 	return true;

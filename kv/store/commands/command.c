@@ -111,8 +111,8 @@ static bool parts_fit_operation(const struct kv_command *command)
 	case KV_EXPIRE:
 	case KV_MOVE_DEADLINES:
 		return command->key_size == 0 && command->value_size == 0 &&
-		       (command->expected == 0) == (command->operation == KV_EXPIRE) && command->session == 0 &&
-		       command->sequence == 0 && command->acknowledged == 0 && command->nonce == 0;
+		       (command->expected == 0) == (command->operation == KV_EXPIRE) && command->session == 0 && command->sequence == 0 &&
+		       command->acknowledged == 0 && command->nonce == 0;
 	case KV_LEASE:
 		return command->key_size == 0 && command->value_size == KV_LEASE_VALUE_SIZE;
 	}
@@ -132,8 +132,7 @@ static bool value_fits_operation(struct kv_command *command)
 		return command->n_steps > 0;
 	}
 	if (command->operation == KV_LEASE)
-		return kv_command_lease_ms(command) <= KV_LEASE_MAX_MS &&
-		       (kv_command_lease_ms(command) > 0 || command->expected != 0);
+		return kv_command_lease_ms(command) <= KV_LEASE_MAX_MS && (kv_command_lease_ms(command) > 0 || command->expected != 0);
 	return true;
 }
 
@@ -164,8 +163,7 @@ int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_com
 	command.key = buf + KV_COMMAND_HEADER_SIZE;
 	command.value = command.key + command.key_size;
 	raft_assert(command.value + command.value_size == buf + len);
-	if (!parts_fit_operation(&command) || !value_fits_operation(&command) ||
-	    version_of(&command) != buf[OFFSET_VERSION])
+	if (!parts_fit_operation(&command) || !value_fits_operation(&command) || version_of(&command) != buf[OFFSET_VERSION])
 		return KV_DECODE_FORMAT;
 	*ret_command = command;
 	return KV_DECODE_OK;

@@ -31,10 +31,9 @@
 #define KV_COMMAND_VERSION_NONCE 2u
 #define KV_COMMAND_VERSION_TRANSACTION 3u
 #define KV_COMMAND_VERSION_MAX 5u
-#define KV_COMMAND_LEVEL_NONCE 3u /* minimum feature level for commands with a nonce */
-#define KV_COMMAND_LEVEL_LEASE 4u /* minimum feature level for KV_LEASE and for steps that use leases */
-#define KV_COMMAND_LEVEL_MESSAGE                                                                                       \
-	5u /* minimum feature level for KV_STEP_PUBLISH, KV_STEP_KEYS, KV_IF_ABOVE and KV_STEP_THEN */
+#define KV_COMMAND_LEVEL_NONCE 3u   /* minimum feature level for commands with a nonce */
+#define KV_COMMAND_LEVEL_LEASE 4u   /* minimum feature level for KV_LEASE and for steps that use leases */
+#define KV_COMMAND_LEVEL_MESSAGE 5u /* minimum feature level for KV_STEP_PUBLISH, KV_STEP_KEYS, KV_IF_ABOVE and KV_STEP_THEN */
 #define KV_COMMAND_HEADER_SIZE 48u
 #define KV_COMMAND_SIZE_MAX RAFT_ENTRY_SIZE_MAX
 
@@ -81,8 +80,7 @@ enum kv_decode_result {
 	KV_DECODE_OK = 0,
 	KV_DECODE_SHORT = 1,   /* the size fields do not match the length of the input */
 	KV_DECODE_VERSION = 2, /* the format version is unknown to this program */
-	KV_DECODE_FORMAT =
-		3, /* unknown operation, size over the limit, empty key, nonzero reserved byte, or invalid step */
+	KV_DECODE_FORMAT = 3,  /* unknown operation, size over the limit, empty key, nonzero reserved byte, or invalid step */
 };
 
 /* Returns the minimum feature level at which the command may be written to the log. Older members cannot decode it. */

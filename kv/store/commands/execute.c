@@ -115,8 +115,7 @@ static bool holds_for(const struct kv_store *store, const struct kv_record *reco
 	case KV_IF_REVISION:
 		return kv_record_revision(record) == step->revision;
 	case KV_IF_UNCHANGED:
-		return kv_record_revision(record) == step->revision &&
-		       kv_store_deadline(store, record) == step->wanted_deadline;
+		return kv_record_revision(record) == step->revision && kv_store_deadline(store, record) == step->wanted_deadline;
 	case KV_IF_EQUAL:
 		return value_equals(record, step, size);
 	case KV_IF_DIFFERENT:
@@ -139,8 +138,8 @@ static bool holds_for_absent(const struct kv_step *step)
 {
 	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
 
-	if ((step->condition & KV_OR_ABSENT) != 0 || condition == KV_IF_ANY || condition == KV_IF_ABSENT ||
-	    condition == KV_IF_DIFFERENT || condition == KV_IF_OTHER_DIGEST)
+	if ((step->condition & KV_OR_ABSENT) != 0 || condition == KV_IF_ANY || condition == KV_IF_ABSENT || condition == KV_IF_DIFFERENT ||
+	    condition == KV_IF_OTHER_DIGEST)
 		return true;
 	if (condition == KV_IF_UNCHANGED && step->wanted_deadline != 0)
 		return false;
@@ -155,13 +154,11 @@ static uint8_t test_condition(struct step_execution *operation)
 	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
 	bool holds;
 
-	if ((condition == KV_IF_DIGEST || condition == KV_IF_OTHER_DIGEST) &&
-	    !may_touch(operation->run, old_size(operation)))
+	if ((condition == KV_IF_DIGEST || condition == KV_IF_OTHER_DIGEST) && !may_touch(operation->run, old_size(operation)))
 		return KV_STEP_LIMIT;
 	if (condition == KV_IF_DIGEST || condition == KV_IF_OTHER_DIGEST)
 		operation->run->store->effort += old_size(operation) / KV_EFFORT_BYTES;
-	holds = operation->record != NULL ? holds_for(operation->run->store, operation->record, step)
-					  : holds_for_absent(step);
+	holds = operation->record != NULL ? holds_for(operation->run->store, operation->record, step) : holds_for_absent(step);
 	return holds ? KV_STEP_OK : KV_STEP_MISMATCH;
 }
 
@@ -240,8 +237,7 @@ static void write_deadline(struct step_execution *operation, uint64_t deadline)
 	const struct kv_step *step = operation->step;
 	const struct kv_record *record = operation->record;
 
-	note_change(operation, deadline != 0 ? KV_EVENT_TIME : KV_EVENT_TIMELESS,
-		    &(struct kv_content){.value_size = 0});
+	note_change(operation, deadline != 0 ? KV_EVENT_TIME : KV_EVENT_TIMELESS, &(struct kv_content){.value_size = 0});
 	kv_store_write(operation->run->store, &operation->path, step->key, step->key_size,
 		       &(struct kv_content){.value = kv_record_value(record),
 					    .value_size = old_size(operation),
@@ -506,8 +502,8 @@ static bool find_next(struct step_execution *operation)
 {
 	const struct kv_step *step = operation->step;
 
-	kv_tree_seek_guessed(operation->run->store->tree.root, &operation->run->store->guesses, step->key,
-			     step->key_size, &operation->path);
+	kv_tree_seek_guessed(operation->run->store->tree.root, &operation->run->store->guesses, step->key, step->key_size,
+			     &operation->path);
 	if (!kv_path_settle(&operation->path))
 		return false;
 	operation->path.found = true;
@@ -539,8 +535,7 @@ static uint8_t run_publish(struct step_execution *operation)
 {
 	const struct kv_step *step = operation->step;
 
-	note_change(operation, KV_EVENT_MESSAGE,
-		    &(struct kv_content){.value = step->argument, .value_size = step->argument_size});
+	note_change(operation, KV_EVENT_MESSAGE, &(struct kv_content){.value = step->argument, .value_size = step->argument_size});
 	return KV_STEP_OK;
 }
 
@@ -555,8 +550,7 @@ static bool seek_listed(struct step_execution *operation)
 	kv_tree_seek(root, step->key, step->key_size, path);
 	if (!kv_path_settle(path))
 		return false;
-	if (step->argument_size == 0 ||
-	    kv_record_compare(kv_path_record(path), step->argument, step->argument_size, 0) > 0)
+	if (step->argument_size == 0 || kv_record_compare(kv_path_record(path), step->argument, step->argument_size, 0) > 0)
 		return true;
 	kv_tree_seek(root, step->argument, step->argument_size, path);
 	return path->found ? kv_path_next(path) : kv_path_settle(path);
@@ -682,8 +676,7 @@ static uint8_t run_step(struct run *run, const struct kv_step *step, unsigned nu
 	return operation.result.status;
 }
 
-struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64_t time_ms, const uint8_t *bytes,
-				  size_t size)
+struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64_t time_ms, const uint8_t *bytes, size_t size)
 {
 	struct run run = {.store = store, .index = index, .time_ms = time_ms};
 	struct kv_steps steps = {.cursor = bytes, .size = size};

@@ -82,8 +82,7 @@ static bool add_value(struct estimate *estimate, const struct kv_record *record,
 }
 
 /* Adds a value that a step computes to the estimate of growth. The total growth from such values is capped at KV_TOUCHED_SIZE_MAX. */
-static bool add_computed_value(struct estimate *estimate, const struct kv_record *record, size_t key_size,
-			       uint64_t value_size)
+static bool add_computed_value(struct estimate *estimate, const struct kv_record *record, size_t key_size, uint64_t value_size)
 {
 	uint64_t old_size = value_size_of(record);
 	uint64_t gain = value_size > old_size ? value_size - old_size : 0;
@@ -105,8 +104,7 @@ static bool add_number(struct estimate *estimate, const struct kv_record *record
 
 /* Returns an upper bound for the size of the value that the step writes. For OVERWRITE, this is the end of the written range, even if
  * the existing value is longer. For APPEND, the existing value counts only if `record` is given. */
-static uint64_t written_size(const struct estimate *estimate, const struct kv_step *step,
-			     const struct kv_record *record)
+static uint64_t written_size(const struct estimate *estimate, const struct kv_step *step, const struct kv_record *record)
 {
 	switch (step->operation) {
 	case KV_STEP_PUT:
@@ -143,8 +141,7 @@ static bool add_longer_name(struct estimate *estimate, const struct kv_step *ste
 
 /* Adds one step of a transaction to the estimate. Returns true if the step adds a key, a deadline or a lease, or makes a key or value
  * longer. */
-static bool add_step(struct estimate *estimate, const struct kv_step *step, const struct kv_record *record,
-		     uint64_t size)
+static bool add_step(struct estimate *estimate, const struct kv_step *step, const struct kv_record *record, uint64_t size)
 {
 	bool timed = step->deadline >= KV_DEADLINE_AT;
 	bool enlarges = false;
@@ -189,8 +186,7 @@ static void add_steps(struct estimate *estimate, const struct kv_command *comman
 		uint64_t appended = step.operation == KV_STEP_APPEND ? step.argument_size : 0;
 		uint64_t reached = appended > 0 && estimate->store == NULL ? (uint64_t)KV_VALUE_SIZE_MAX : size;
 
-		estimate->largest =
-			min_u64(max_u64(estimate->largest + appended, reached), (uint64_t)KV_VALUE_SIZE_MAX);
+		estimate->largest = min_u64(max_u64(estimate->largest + appended, reached), (uint64_t)KV_VALUE_SIZE_MAX);
 		estimate->growth.largest = max_u64(estimate->growth.largest, min_u64(reached, estimate->largest));
 		/* Count every write after a MOVE as a new key, because the MOVE may have renamed the existing key. */
 		if (estimate->growth.moves) {
@@ -208,28 +204,26 @@ static struct kv_growth add_command(struct estimate *estimate, const struct kv_c
 {
 	if (command->operation == KV_TRANSACTION)
 		add_steps(estimate, command);
-	if ((command->operation == KV_PUT || command->operation == KV_CAS) &&
-	    has_prefix(estimate, command->key, command->key_size)) {
-		estimate->growth.enlarges = add_value(estimate, find(estimate, command->key, command->key_size),
-						      command->key_size, command->value_size);
+	if ((command->operation == KV_PUT || command->operation == KV_CAS) && has_prefix(estimate, command->key, command->key_size)) {
+		estimate->growth.enlarges =
+			add_value(estimate, find(estimate, command->key, command->key_size), command->key_size, command->value_size);
 		estimate->growth.largest = command->value_size;
 	}
 	return estimate->growth;
 }
 
-struct kv_growth kv_command_growth(const struct kv_store *store, const struct kv_command *command,
-				   const uint8_t *prefix, size_t prefix_size)
+struct kv_growth kv_command_growth(const struct kv_store *store, const struct kv_command *command, const uint8_t *prefix,
+				   size_t prefix_size)
 {
 	struct estimate estimate = {.store = store, .prefix = prefix, .prefix_size = prefix_size};
 
 	return add_command(&estimate, command);
 }
 
-struct kv_growth kv_command_growth_after(const struct kv_store *store, uint64_t largest_before,
-					 const struct kv_command *command, const uint8_t *prefix, size_t prefix_size)
+struct kv_growth kv_command_growth_after(const struct kv_store *store, uint64_t largest_before, const struct kv_command *command,
+					 const uint8_t *prefix, size_t prefix_size)
 {
-	struct estimate estimate = {
-		.sources = store, .prefix = prefix, .prefix_size = prefix_size, .largest = largest_before};
+	struct estimate estimate = {.sources = store, .prefix = prefix, .prefix_size = prefix_size, .largest = largest_before};
 
 	return add_command(&estimate, command);
 }
@@ -257,8 +251,8 @@ static uint64_t rewritten_by(const struct kv_store *store, const struct kv_step 
 		return stored_size(store, step->argument, step->argument_size);
 	if (step->operation == KV_STEP_OVERWRITE && step->first <= (int64_t)KV_VALUE_SIZE_MAX)
 		return max_u64(stored_size(store, step->key, step->key_size), (uint64_t)step->first);
-	bool rewrites = step->operation == KV_STEP_APPEND || step->operation == KV_STEP_EXPIRE ||
-			condition == KV_IF_DIGEST || condition == KV_IF_OTHER_DIGEST;
+	bool rewrites = step->operation == KV_STEP_APPEND || step->operation == KV_STEP_EXPIRE || condition == KV_IF_DIGEST ||
+			condition == KV_IF_OTHER_DIGEST;
 	return rewrites ? stored_size(store, step->key, step->key_size) : 0;
 }
 

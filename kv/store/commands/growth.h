@@ -14,18 +14,18 @@ struct kv_growth {
 	/* True if the command adds a key, a deadline or a lease, or makes a key or value longer. An increment that only lengthens a
 	 * number does not set this flag, although `bytes` includes the extra digits. */
 	bool enlarges;
-	bool moves; /* the command renames a key, so a later write to the old name may create a new key */
+	bool moves;	  /* the command renames a key, so a later write to the old name may create a new key */
 	uint64_t largest; /* upper bound for the size of any value that the command enlarges */
 };
 
 /* Returns an upper bound for the growth of kv_store_memory() if `prefix` is NULL, and else of the bytes of kv_prefix_usage(). If `store` is
  * NULL, the bound holds in every state. With a store the bound is tighter, but holds only if this command is applied next. */
-struct kv_growth kv_command_growth(const struct kv_store *store, const struct kv_command *command,
-				   const uint8_t *prefix, size_t prefix_size);
+struct kv_growth kv_command_growth(const struct kv_store *store, const struct kv_command *command, const uint8_t *prefix,
+				   size_t prefix_size);
 /* Like kv_command_growth() with a NULL store, but the bound is tighter, because the sources of COPY and MOVE are looked up in `store`.
  * `largest_before` must be the maximum of kv_growth.largest over all commands in flight, for the same prefix. */
-struct kv_growth kv_command_growth_after(const struct kv_store *store, uint64_t largest_before,
-					 const struct kv_command *command, const uint8_t *prefix, size_t prefix_size);
+struct kv_growth kv_command_growth_after(const struct kv_store *store, uint64_t largest_before, const struct kv_command *command,
+					 const uint8_t *prefix, size_t prefix_size);
 
 /* The bytes of stored values that a transaction would handle if it were applied now. */
 struct kv_traffic {

@@ -117,8 +117,7 @@ static bool find_parts(const uint8_t *text, size_t size, struct parts *ret_parts
 	*ret_parts = (struct parts){.end = at, .whole = (int64_t)(point < at ? point : at)};
 	if (at == size)
 		return true;
-	return (text[at] == 'e' || text[at] == 'E') &&
-	       parse_exponent(text + at + 1, size - at - 1, &ret_parts->exponent);
+	return (text[at] == 'e' || text[at] == 'E') && parse_exponent(text + at + 1, size - at - 1, &ret_parts->exponent);
 }
 
 /* Adds 1 to the least significant digit. Returns false on overflow. */
@@ -180,8 +179,7 @@ bool kv_decimal_add(const struct kv_decimal *a, const struct kv_decimal *b, stru
 	int carry = 0;
 
 	for (unsigned place = KV_DECIMAL_DIGITS; place-- > 0;) {
-		int digit =
-			larger->digits[place] + carry + (subtracts ? -smaller->digits[place] : smaller->digits[place]);
+		int digit = larger->digits[place] + carry + (subtracts ? -smaller->digits[place] : smaller->digits[place]);
 
 		carry = digit < 0 ? -1 : digit / 10;
 		sum.digits[place] = (uint8_t)(digit - 10 * carry);

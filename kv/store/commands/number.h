@@ -28,8 +28,7 @@ struct kv_decimal {
 /* Parses a number such as -1.5, .5 or 2e3, and rounds it to 17 decimal places. Returns false if the text is not a number, or has more
  * than 20 digits before the point. */
 bool kv_decimal_parse(const uint8_t *text, size_t size, struct kv_decimal *ret_decimal);
-bool kv_decimal_add(const struct kv_decimal *a, const struct kv_decimal *b,
-		    struct kv_decimal *ret_sum); /* returns false on overflow */
+bool kv_decimal_add(const struct kv_decimal *a, const struct kv_decimal *b, struct kv_decimal *ret_sum); /* returns false on overflow */
 /* Formats the number without an exponent and without trailing zeros. Returns the length. */
 size_t kv_decimal_write(const struct kv_decimal *decimal, uint8_t ret_text[KV_DECIMAL_TEXT_MAX]);
 

@@ -166,8 +166,7 @@ static bool begin(const struct kv_store *store, const struct kv_range *range, st
 	bool more;
 
 	kv_tree_seek(store->tree.root, range->from, range->from_size, ret_path);
-	more = (range->flags & KV_RANGE_AFTER) != 0 && ret_path->found ? kv_path_next(ret_path)
-								       : kv_path_settle(ret_path);
+	more = (range->flags & KV_RANGE_AFTER) != 0 && ret_path->found ? kv_path_next(ret_path) : kv_path_settle(ret_path);
 	return more && is_inside(kv_path_record(ret_path), range);
 }
 
@@ -213,15 +212,13 @@ __attribute__((always_inline)) static inline void prefetch_ahead(const struct kv
 }
 
 /* Encodes items after the page header until the page is full. Returns the size of the page, including the header. */
-static size_t read_items(const struct kv_store *store, const struct kv_range *range, uint8_t *data,
-			 struct kv_range_page *page)
+static size_t read_items(const struct kv_store *store, const struct kv_range *range, uint8_t *data, struct kv_range_page *page)
 {
 	size_t size = PAGE_OFFSET_ITEMS;
 	struct kv_path path;
 	bool more;
 
-	for (more = begin(store, range, &path); more;
-	     more = kv_path_next(&path) && is_inside(kv_path_record(&path), range)) {
+	for (more = begin(store, range, &path); more; more = kv_path_next(&path) && is_inside(kv_path_record(&path), range)) {
 		const struct kv_record *record = kv_path_record(&path);
 		struct kv_item item = {
 			.key = kv_record_key(record),
@@ -243,8 +240,7 @@ static size_t read_items(const struct kv_store *store, const struct kv_range *ra
 	return size;
 }
 
-size_t kv_range_read(const struct kv_store *store, const struct kv_range *range, uint8_t *data,
-		     struct kv_range_page *ret_page)
+size_t kv_range_read(const struct kv_store *store, const struct kv_range *range, uint8_t *data, struct kv_range_page *ret_page)
 {
 	struct kv_range_page page = {.applied = store->applied};
 	bool only_counts = (range->flags & KV_RANGE_COUNT) != 0;

@@ -77,8 +77,7 @@ struct kv_range_page {
 #define KV_RANGE_ITEMS_PER_EFFORT 4u
 
 /* Encodes the first page of the range into `data`, which must hold KV_RANGE_DATA_SIZE_MAX bytes. Returns the page's size. */
-size_t kv_range_read(const struct kv_store *store, const struct kv_range *range, uint8_t *data,
-		     struct kv_range_page *ret_page);
+size_t kv_range_read(const struct kv_store *store, const struct kv_range *range, uint8_t *data, struct kv_range_page *ret_page);
 
 bool kv_range_page_decode(const uint8_t *data, size_t size, struct kv_range_page *ret_page); /* validates all items of the page */
 bool kv_range_item_decode(struct kv_range_page *page, struct kv_item *ret_item);	     /* returns false after the last item */

@@ -35,14 +35,11 @@ _Static_assert(STEP_OFFSET_ARGUMENT_SIZE + 4 == KV_STEP_HEADER_SIZE, "the header
 _Static_assert(RESULT_OFFSET_NUMBER + NUMBER_SIZE == KV_RESULT_HEADER_SIZE, "and that of a result");
 
 #define DEADLINE_BIT(mode) (1u << (mode))
-#define DEADLINES_PUT                                                                                                  \
-	(DEADLINE_BIT(KV_DEADLINE_NONE) | DEADLINE_BIT(KV_DEADLINE_KEEP) | DEADLINE_BIT(KV_DEADLINE_AT) |              \
-	 DEADLINE_BIT(KV_DEADLINE_AFTER))
-#define DEADLINES_EXPIRE                                                                                               \
-	(DEADLINE_BIT(KV_DEADLINE_NONE) | DEADLINE_BIT(KV_DEADLINE_AT) | DEADLINE_BIT(KV_DEADLINE_AFTER) |             \
-	 DEADLINE_BIT(KV_DEADLINE_LATER))
-#define FLAGS_EXPIRE                                                                                                   \
-	(KV_STEP_VALUE | KV_STEP_IF_NO_DEADLINE | KV_STEP_IF_DEADLINE | KV_STEP_IF_LATER | KV_STEP_IF_EARLIER)
+#define DEADLINES_PUT                                                                                                                      \
+	(DEADLINE_BIT(KV_DEADLINE_NONE) | DEADLINE_BIT(KV_DEADLINE_KEEP) | DEADLINE_BIT(KV_DEADLINE_AT) | DEADLINE_BIT(KV_DEADLINE_AFTER))
+#define DEADLINES_EXPIRE                                                                                                                   \
+	(DEADLINE_BIT(KV_DEADLINE_NONE) | DEADLINE_BIT(KV_DEADLINE_AT) | DEADLINE_BIT(KV_DEADLINE_AFTER) | DEADLINE_BIT(KV_DEADLINE_LATER))
+#define FLAGS_EXPIRE (KV_STEP_VALUE | KV_STEP_IF_NO_DEADLINE | KV_STEP_IF_DEADLINE | KV_STEP_IF_LATER | KV_STEP_IF_EARLIER)
 
 /* The fields that each operation may use. A step that sets any other field is malformed. */
 static const struct step_fields {
@@ -128,8 +125,8 @@ size_t kv_step_size(const struct kv_step *step)
 	uint64_t *numbers[NUMBERS_MAX];
 
 	raft_assert(step->operation < N_OPERATIONS);
-	return KV_STEP_HEADER_SIZE + (size_t)list_numbers(&copy, numbers) * NUMBER_SIZE + step->key_size +
-	       step->wanted_size + step->argument_size;
+	return KV_STEP_HEADER_SIZE + (size_t)list_numbers(&copy, numbers) * NUMBER_SIZE + step->key_size + step->wanted_size +
+	       step->argument_size;
 }
 
 void kv_step_encode(const struct kv_step *step, uint8_t *buf)
@@ -189,8 +186,7 @@ static bool numbers_in_range(const struct kv_step *step)
 	if (step->operation == KV_STEP_CLEAR)
 		return step->first >= 1 && step->first <= (int64_t)KV_REMOVED_KEYS_MAX;
 	if (step->operation == KV_STEP_KEYS)
-		return (step->flags & KV_STEP_VALUE) != 0 ? step->first > 0
-							  : step->first == 0 && step->argument_size == 0;
+		return (step->flags & KV_STEP_VALUE) != 0 ? step->first > 0 : step->first == 0 && step->argument_size == 0;
 	return true;
 }
 
@@ -209,8 +205,7 @@ static bool decode_header(const uint8_t *bytes, struct kv_step *ret_step)
 
 	if (kv_step_name(step.operation) == NULL || get_le16(bytes + STEP_OFFSET_RESERVED) != 0)
 		return false;
-	if (step.deadline > KV_DEADLINE_LATER ||
-	    (operations[step.operation].deadlines & DEADLINE_BIT(step.deadline)) == 0)
+	if (step.deadline > KV_DEADLINE_LATER || (operations[step.operation].deadlines & DEADLINE_BIT(step.deadline)) == 0)
 		return false;
 	if (!fits_operation(&step))
 		return false;
@@ -229,8 +224,7 @@ static size_t decode_step(const uint8_t *bytes, size_t size, struct kv_step *ret
 	if (size < KV_STEP_HEADER_SIZE || !decode_header(bytes, &step))
 		return 0;
 	n = list_numbers(&step, numbers);
-	step_size =
-		KV_STEP_HEADER_SIZE + (size_t)n * NUMBER_SIZE + step.key_size + step.wanted_size + step.argument_size;
+	step_size = KV_STEP_HEADER_SIZE + (size_t)n * NUMBER_SIZE + step.key_size + step.wanted_size + step.argument_size;
 	if (step_size > size)
 		return 0;
 	for (unsigned i = 0; i < n; i++)
@@ -344,8 +338,7 @@ void kv_result_encode(const struct kv_result *result, uint8_t *buf)
 {
 	raft_assert(result->has_value || result->value_size == 0);
 	buf[RESULT_OFFSET_STATUS] = result->status;
-	buf[RESULT_OFFSET_FLAGS] =
-		(uint8_t)((result->has_value ? RESULT_FLAG_VALUE : 0) | (result->more ? RESULT_FLAG_MORE : 0));
+	buf[RESULT_OFFSET_FLAGS] = (uint8_t)((result->has_value ? RESULT_FLAG_VALUE : 0) | (result->more ? RESULT_FLAG_MORE : 0));
 	put_le16(buf + RESULT_OFFSET_RESERVED, 0);
 	put_le32(buf + RESULT_OFFSET_VALUE_SIZE, result->value_size);
 	put_le64(buf + RESULT_OFFSET_REVISION, result->revision);
@@ -390,9 +383,8 @@ bool kv_results_decode(const uint8_t *bytes, size_t size, struct kv_results *ret
 			return false;
 		at += result_size;
 	}
-	*ret_results = (struct kv_results){.time_ms = get_le64(bytes),
-					   .cursor = bytes + KV_RESULTS_HEADER_SIZE,
-					   .size = size - KV_RESULTS_HEADER_SIZE};
+	*ret_results = (struct kv_results){
+		.time_ms = get_le64(bytes), .cursor = bytes + KV_RESULTS_HEADER_SIZE, .size = size - KV_RESULTS_HEADER_SIZE};
 	return true;
 }
 

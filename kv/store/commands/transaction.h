@@ -27,17 +27,17 @@ enum kv_step_operation {
 	KV_STEP_CHECK = 1, /* only tests its condition; all checks must precede the other steps */
 	KV_STEP_GET = 2,   /* returns the key's deadline (0: none) in result.number, and with KV_STEP_VALUE also its value */
 	KV_STEP_SIZE = 3,  /* returns the size of the value in result.number */
-	KV_STEP_PART = 4, /* returns bytes `first` to `last` of the value, inclusive; negative offsets count from the end */
-	KV_STEP_PUT = 5,  /* stores the argument as the value; returns the deadline (0: none) in result.number */
+	KV_STEP_PART = 4,  /* returns bytes `first` to `last` of the value, inclusive; negative offsets count from the end */
+	KV_STEP_PUT = 5,   /* stores the argument as the value; returns the deadline (0: none) in result.number */
 	KV_STEP_DELETE = 6,
-	KV_STEP_ADD = 7,    /* adds `first` to the integer value (0 for a missing key); returns the sum in result.number */
+	KV_STEP_ADD = 7,	 /* adds `first` to the integer value (0 for a missing key); returns the sum in result.number */
 	KV_STEP_ADD_DECIMAL = 8, /* adds the argument, a decimal fraction in text form, to the value; returns the sum as text */
 	KV_STEP_APPEND = 9,	 /* appends the argument to the value; returns the new size in result.number */
 	KV_STEP_OVERWRITE = 10,	 /* writes the argument at offset `first`, padding with zeros; returns the new size in result.number */
 	KV_STEP_EXPIRE = 11,	 /* sets the deadline and keeps the revision; returns the deadline (0: none) in result.number */
 	KV_STEP_COPY = 12,	 /* copies value and deadline from the key named in the argument to this key */
 	KV_STEP_MOVE = 13,	 /* like KV_STEP_COPY, but also removes the source key */
-	KV_STEP_CLEAR = 14, /* removes up to `first` keys that have this key as prefix; returns their count in result.number */
+	KV_STEP_CLEAR = 14,	 /* removes up to `first` keys that have this key as prefix; returns their count in result.number */
 	/* KV_STEP_PUBLISH, KV_STEP_KEYS, KV_IF_ABOVE and KV_STEP_THEN need feature level KV_COMMAND_LEVEL_MESSAGE. */
 	KV_STEP_PUBLISH = 15, /* sends the argument to watchers as a KV_EVENT_MESSAGE, and changes no key */
 	/* Counts the keys that have this key as prefix, and returns the count in result.number. With KV_STEP_VALUE it instead lists

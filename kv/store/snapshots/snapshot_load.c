@@ -40,11 +40,11 @@ struct kv_store_loader {
 	uint32_t sessions_left;
 	uint32_t results_left;
 	uint16_t version;
-	struct kv_tree_builder results;	 /* builds the tree of kept transaction results */
-	struct kv_session session; /* the session whose replies are being read */
-	uint64_t reply;			 /* sequence number of the next reply to read */
-	uint64_t last_results;		 /* log index of the most recently read transaction results */
-	struct kv_record *record;	 /* the record being filled with a key and value, or with transaction results */
+	struct kv_tree_builder results; /* builds the tree of kept transaction results */
+	struct kv_session session;	/* the session whose replies are being read */
+	uint64_t reply;			/* sequence number of the next reply to read */
+	uint64_t last_results;		/* log index of the most recently read transaction results */
+	struct kv_record *record;	/* the record being filled with a key and value, or with transaction results */
 	const struct kv_record *last;
 	uint64_t key_memory, memory_max;
 	bool only_measures;
@@ -105,14 +105,12 @@ static void expect_next_item(struct kv_store_loader *loader)
 {
 	if (loader->sessions_left > 0)
 		expect_item(loader, KV_SNAPSHOT_SESSION,
-			    loader->version == KV_SNAPSHOT_VERSION ? KV_SNAPSHOT_SESSION_SIZE
-								   : KV_SNAPSHOT_SESSION_SIZE_NONCE);
+			    loader->version == KV_SNAPSHOT_VERSION ? KV_SNAPSHOT_SESSION_SIZE : KV_SNAPSHOT_SESSION_SIZE_NONCE);
 	else if (loader->results_left > 0)
 		expect_item(loader, KV_SNAPSHOT_RESULTS, KV_SNAPSHOT_RESULTS_OFFSET_BYTES);
 	else if (loader->version >= KV_SNAPSHOT_VERSION_LEASES && !loader->leases_read)
 		expect_item(loader, KV_SNAPSHOT_LEASES,
-			    loader->version == KV_SNAPSHOT_VERSION_LEASES ? KV_SNAPSHOT_LEASES_SIZE
-									  : KV_SNAPSHOT_LEASES_SIZE_SHIFT);
+			    loader->version == KV_SNAPSHOT_VERSION_LEASES ? KV_SNAPSHOT_LEASES_SIZE : KV_SNAPSHOT_LEASES_SIZE_SHIFT);
 	else if (loader->leases_left > 0)
 		expect_item(loader, KV_SNAPSHOT_LEASE, KV_SNAPSHOT_LEASE_SIZE);
 	else if (loader->keys_left > 0)
@@ -136,8 +134,7 @@ static int take_header(struct kv_store_loader *loader)
 	uint16_t version = get_le16(bytes + KV_SNAPSHOT_OFFSET_VERSION);
 	if (version < KV_SNAPSHOT_VERSION || version > KV_SNAPSHOT_VERSION_SHIFT)
 		return KV_LOAD_VERSION;
-	if (get_le16(bytes + KV_SNAPSHOT_OFFSET_RESERVED) != 0 ||
-	    (version < KV_SNAPSHOT_VERSION_TRANSACTIONS && results != 0))
+	if (get_le16(bytes + KV_SNAPSHOT_OFFSET_RESERVED) != 0 || (version < KV_SNAPSHOT_VERSION_TRANSACTIONS && results != 0))
 		return KV_LOAD_RESERVED;
 	/* Reject impossible counts. Each log entry can create at most one session or KV_STEPS_MAX keys. */
 	if (applied > KV_REVISION_MAX || sessions > KV_SESSIONS_MAX || sessions > applied || keys > KV_REVISION_MAX ||
@@ -352,8 +349,7 @@ static int take_record(struct kv_store_loader *loader)
 	}
 	if (loader->record == NULL)
 		return KV_LOAD_MEMORY;
-	expect(loader, KV_SNAPSHOT_RECORD_BYTES, loader->record->bytes,
-	       (size_t)key_size + value_size + kv_record_numbers_size(flags));
+	expect(loader, KV_SNAPSHOT_RECORD_BYTES, loader->record->bytes, (size_t)key_size + value_size + kv_record_numbers_size(flags));
 	return KV_LOAD_OK;
 }
 
@@ -388,18 +384,14 @@ static int take_record_bytes(struct kv_store_loader *loader)
 {
 	struct kv_record *record = loader->record;
 
-	if (loader->last != NULL &&
-	    kv_record_compare(loader->last, kv_record_key(record), kv_record_key_size(record), 0) >= 0)
+	if (loader->last != NULL && kv_record_compare(loader->last, kv_record_key(record), kv_record_key_size(record), 0) >= 0)
 		return KV_LOAD_KEY_ORDER;
-	if (kv_record_has_deadline(record) &&
-	    (kv_record_deadline(record) == 0 || kv_store_deadline(loader->store, record) > KV_TIME_MAX))
+	if (kv_record_has_deadline(record) && (kv_record_deadline(record) == 0 || kv_store_deadline(loader->store, record) > KV_TIME_MAX))
 		return KV_LOAD_RECORD;
-	if ((kv_record_flags(record) & KV_RECORD_HAS_LEASE) != 0 &&
-	    !kv_leases_know(&loader->store->leases, kv_record_lease(record)))
+	if ((kv_record_flags(record) & KV_RECORD_HAS_LEASE) != 0 && !kv_leases_know(&loader->store->leases, kv_record_lease(record)))
 		return KV_LOAD_LEASE;
 	uint64_t indexes = kv_record_numbers_size(kv_record_flags(record)) / KV_RECORD_NUMBER_SIZE;
-	loader->key_memory += kv_record_memory(record) + SLOT_MEMORY +
-			      indexes * (INDEX_MEMORY + kv_record_key_size(record) + SLOT_MEMORY);
+	loader->key_memory += kv_record_memory(record) + SLOT_MEMORY + indexes * (INDEX_MEMORY + kv_record_key_size(record) + SLOT_MEMORY);
 	kv_store_count(loader->store, record);
 	loader->record = NULL;
 	loader->last = record;
@@ -473,7 +465,8 @@ struct kv_store_loader *kv_store_load_new(void)
 void kv_store_load_between(struct kv_store_loader *loader, uint64_t applied_min, uint64_t applied_max)
 {
 	raft_assert(loader->offset == 0 && loader->have == 0);
-	/* `raftctl restore` and `recover` skip indexes, and go back to an older state on purpose. The old cluster may have gone on since. */
+	/* `raftctl restore` and `recover` skip indexes, and go back to an older state on purpose. The old cluster may have gone on since.
+	 */
 	bool skips = applied_max < KV_REVISION_MAX && applied_max > applied_min + RAFT_RECOVERY_GAP / 2;
 	loader->applied_min = skips ? 0 : applied_min;
 	loader->applied_max = applied_max;
@@ -545,8 +538,7 @@ int kv_store_load_finish(struct kv_store_loader *loader, struct kv_store **ret_s
 	if (loader->result == KV_LOAD_OK && loader->part != KV_SNAPSHOT_NOTHING)
 		loader->result = KV_LOAD_SHORT;
 	if (loader->result == KV_LOAD_OK &&
-	    (loader->only_measures ||
-	     !kv_deadlines_build(&loader->store->deadlines, loader->deadlines.due, loader->deadlines.n) ||
+	    (loader->only_measures || !kv_deadlines_build(&loader->store->deadlines, loader->deadlines.due, loader->deadlines.n) ||
 	     !kv_deadlines_build(&loader->store->leases.keys, loader->leased.due, loader->leased.n)))
 		loader->result = KV_LOAD_MEMORY;
 	if (loader->result != KV_LOAD_OK)

@@ -85,9 +85,8 @@ static size_t leases_header_size(const struct kv_snapshot *snapshot)
 uint64_t kv_snapshot_stream_size(const struct kv_snapshot *snapshot)
 {
 	return KV_SNAPSHOT_HEADER_SIZE + (uint64_t)snapshot->session_count * session_size(snapshot) +
-	       snapshot->kept_replies * KV_SNAPSHOT_REPLY_SIZE +
-	       (uint64_t)snapshot->results.count * KV_SNAPSHOT_RESULTS_OFFSET_BYTES + snapshot->results.bytes +
-	       leases_header_size(snapshot) + (uint64_t)snapshot->leases.count * KV_SNAPSHOT_LEASE_SIZE +
+	       snapshot->kept_replies * KV_SNAPSHOT_REPLY_SIZE + (uint64_t)snapshot->results.count * KV_SNAPSHOT_RESULTS_OFFSET_BYTES +
+	       snapshot->results.bytes + leases_header_size(snapshot) + (uint64_t)snapshot->leases.count * KV_SNAPSHOT_LEASE_SIZE +
 	       snapshot->record_bytes + KV_SNAPSHOT_END_SIZE;
 }
 

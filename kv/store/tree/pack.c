@@ -71,8 +71,7 @@ static bool move_some(struct moves *moves, struct kv_tree *tree, struct kv_pack 
 
 	kv_tree_seek(tree->root, pack->key, pack->key_size, &path);
 	more = kv_path_settle(&path);
-	for (unsigned seen = 0; more && seen < BLOCKS_MAX && moves->n < BLOCKS_MAX && moves->bytes < BYTES_MAX;
-	     seen++) {
+	for (unsigned seen = 0; more && seen < BLOCKS_MAX && moves->n < BLOCKS_MAX && moves->bytes < BYTES_MAX; seen++) {
 		if (!is_shared(&path)) {
 			move_nodes(moves, tree, &path);
 			move_record(moves, &path);

@@ -47,8 +47,7 @@ static unsigned first_above(const uint64_t *prefixes, unsigned slot, unsigned en
 }
 
 /* The first slot in [begin, count) whose record is not below the key. */
-static unsigned slot_of(const struct kv_node *node, unsigned begin, const uint8_t *key, size_t key_size,
-			bool *ret_found)
+static unsigned slot_of(const struct kv_node *node, unsigned begin, const uint8_t *key, size_t key_size, bool *ret_found)
 {
 	uint64_t prefix = kv_prefix(key, key_size, node->skip);
 	unsigned slot = first_not_below(node->prefixes, begin, node->count, prefix);
@@ -141,8 +140,7 @@ const struct kv_record *kv_tree_find(const struct kv_node *root, const uint8_t *
 
 /* For each key, finds the last slot of its node whose prefix is not above the key's. The searches take each step together, so that their
  * cache misses overlap. The skipped bytes are not compared, because a wrong guess only prefetches in vain. */
-static void guess_slots(const struct kv_node *const *nodes, const struct kv_expected *keys, unsigned n,
-			unsigned *ret_slots)
+static void guess_slots(const struct kv_node *const *nodes, const struct kv_expected *keys, unsigned n, unsigned *ret_slots)
 {
 	uint64_t prefixes[KV_EXPECTED_MAX];
 
@@ -197,8 +195,7 @@ void kv_tree_guess(const struct kv_node *root, const struct kv_expected *keys, u
 }
 
 /* Returns true if the slots lead to the key's record. */
-static bool follow(struct kv_node *node, const uint8_t *slots, const uint8_t *key, size_t key_size,
-		   struct kv_path *ret_path)
+static bool follow(struct kv_node *node, const uint8_t *slots, const uint8_t *key, size_t key_size, struct kv_path *ret_path)
 {
 	for (ret_path->height = 0; node != NULL && slots[node->level] < node->count;) {
 		unsigned slot = slots[node->level];
@@ -254,8 +251,7 @@ struct kv_record *kv_path_record(const struct kv_path *path)
 		return NULL;
 	leaf = path->steps[path->height - 1].node;
 	raft_assert(leaf->level == 0);
-	return path->steps[path->height - 1].slot < leaf->count ? leaf->records[path->steps[path->height - 1].slot]
-								: NULL;
+	return path->steps[path->height - 1].slot < leaf->count ? leaf->records[path->steps[path->height - 1].slot] : NULL;
 }
 
 bool kv_path_next(struct kv_path *path)
@@ -403,8 +399,8 @@ static void raise_skip(struct kv_node *node)
 }
 
 /* Splits the full node steps[depth] while inserting into it. Returns the new right half. */
-static struct kv_node *split_and_fill(struct kv_tree *tree, const struct kv_path *path, unsigned depth,
-				      struct kv_record *record, struct kv_node *child)
+static struct kv_node *split_and_fill(struct kv_tree *tree, const struct kv_path *path, unsigned depth, struct kv_record *record,
+				      struct kv_node *child)
 {
 	struct kv_node *left = path->steps[depth].node;
 	/* In an inner node the new child goes to the right of the one that was split. */

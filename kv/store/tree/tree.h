@@ -37,7 +37,7 @@ struct kv_path {
 		unsigned slot;
 	} steps[KV_LEVELS_MAX];
 	unsigned height; /* 0: the tree is empty */
-	bool found; /* the leaf's slot has the key; else it is where the key belongs, maybe one past the last slot */
+	bool found;	 /* the leaf's slot has the key; else it is where the key belongs, maybe one past the last slot */
 };
 
 /* The record with this key, or NULL. */
@@ -45,9 +45,9 @@ const struct kv_record *kv_tree_find(const struct kv_node *root, const uint8_t *
 
 /* The places in the tree at which kv_tree_guess has found some keys. A wrong or outdated guess only costs a little time. */
 struct kv_guesses {
-	unsigned n;				       /* the number of keys that were guessed */
-	uintptr_t addresses[KV_EXPECTED_MAX];	       /* the keys' addresses, by which a search finds its guess */
-	uint8_t slots[KV_EXPECTED_MAX][KV_LEVELS_MAX]; /* for each key, its slot in the node of each level */
+	unsigned n;					  /* the number of keys that were guessed */
+	uintptr_t addresses[KV_EXPECTED_MAX];		  /* the keys' addresses, by which a search finds its guess */
+	uint8_t slots[KV_EXPECTED_MAX][KV_LEVELS_MAX];	  /* for each key, its slot in the node of each level */
 	const struct kv_record *records[KV_EXPECTED_MAX]; /* each key's record, perhaps freed by now: prefetch it, never read it */
 };
 

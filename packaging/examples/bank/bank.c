@@ -189,8 +189,7 @@ static int take_line(struct replicator *replicator, char *text, uint64_t line)
 		words[k] = strtok(k == 0 ? text : NULL, " \n");
 	if (!parse_number(words[1], &a))
 		return -EINVAL;
-	if (strcmp(words[0], "move") == 0 && parse_number(words[2], &b) && parse_number(words[3], &c) && a < ACCOUNTS &&
-	    b < ACCOUNTS) {
+	if (strcmp(words[0], "move") == 0 && parse_number(words[2], &b) && parse_number(words[3], &c) && a < ACCOUNTS && b < ACCOUNTS) {
 		const uint64_t bytes[3] = {htole64(a), htole64(b), htole64(c)};
 		const struct replicator_command command = {(const uint8_t *)bytes, sizeof bytes};
 		return replicator_submit(replicator, &command, 1, line);

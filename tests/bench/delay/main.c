@@ -90,8 +90,7 @@ int main(int argc, char **argv)
 		errx(64, "usage: raft-delay MICROSECONDS FD...");
 	network.delay_ns = strtol(argv[1], NULL, 10) * 1000;
 	for (int k = 2; k < argc; k++)
-		network.hosts[network.n_hosts++] =
-			(struct pollfd){.fd = (int)strtol(argv[k], NULL, 10), .events = POLLIN};
+		network.hosts[network.n_hosts++] = (struct pollfd){.fd = (int)strtol(argv[k], NULL, 10), .events = POLLIN};
 	STAILQ_INIT(&network.in_flight);
 	prctl(PR_SET_TIMERSLACK, 1); /* by default a timer may be 50 microseconds late */
 	for (;;) {

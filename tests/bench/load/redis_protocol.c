@@ -84,8 +84,7 @@ static void end_reply(struct load *load, struct connection *connection)
 	struct redis_state *redis = &connection->redis;
 	struct slot *slot = &connection->slots[redis->head];
 	redis->head = (redis->head + 1) % load->options->depth;
-	load_complete(load, connection, slot, (enum outcome)redis->outcome, (const uint8_t *)redis->line,
-		      redis->line_size);
+	load_complete(load, connection, slot, (enum outcome)redis->outcome, (const uint8_t *)redis->line, redis->line_size);
 	redis->line_size = 0;
 }
 

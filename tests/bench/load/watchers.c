@@ -44,9 +44,8 @@ struct watching {
 
 static size_t put_frame(uint8_t *out, size_t size, unsigned type, unsigned flags, uint32_t stream)
 {
-	const uint8_t header[] = {(uint8_t)(size >> 16),   (uint8_t)(size >> 8),   (uint8_t)size,
-				  (uint8_t)type,	   (uint8_t)flags,	   (uint8_t)(stream >> 24),
-				  (uint8_t)(stream >> 16), (uint8_t)(stream >> 8), (uint8_t)stream};
+	const uint8_t header[] = {(uint8_t)(size >> 16),   (uint8_t)(size >> 8),    (uint8_t)size,	    (uint8_t)type,  (uint8_t)flags,
+				  (uint8_t)(stream >> 24), (uint8_t)(stream >> 16), (uint8_t)(stream >> 8), (uint8_t)stream};
 	memcpy(out, header, sizeof header);
 	return sizeof header;
 }
@@ -135,8 +134,7 @@ static int send_all(int fd, const void *bytes, size_t size)
 
 static int open_connection(const struct watching *watching)
 {
-	return watching->options->etcd != NULL ? connect_tcp(watching->options->etcd)
-					       : connect_unix(watching->options->socket);
+	return watching->options->etcd != NULL ? connect_tcp(watching->options->etcd) : connect_unix(watching->options->socket);
 }
 
 static int watch(const struct watching *watching, struct watcher *watcher)
@@ -252,8 +250,7 @@ static int run(struct watching *watching, struct bench_result *result)
 
 int bench_watchers(const struct bench_options *options, struct bench_result *ret_result)
 {
-	struct watching watching = {
-		.options = options, .epoll = epoll_create1(EPOLL_CLOEXEC), .writer = -1, .next_stream = 1};
+	struct watching watching = {.options = options, .epoll = epoll_create1(EPOLL_CLOEXEC), .writer = -1, .next_stream = 1};
 	watching.watchers = calloc(options->connections, sizeof *watching.watchers);
 	for (unsigned k = 0; watching.watchers != NULL && k < options->connections; k++)
 		watching.watchers[k].fd = -1;

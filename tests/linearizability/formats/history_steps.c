@@ -108,10 +108,7 @@ static size_t parse_step(struct lin_parser *parser, const struct lin_words *word
 		const char *name;
 		enum lin_step_kind kind;
 		size_t words;
-	} rows[] = {{"if", LIN_IF_REVISION, 3},
-		    {"equal", LIN_IF_VALUE, 3},
-		    {"get", LIN_STEP_GET, 2},
-		    {"delete", LIN_STEP_DELETE, 2}};
+	} rows[] = {{"if", LIN_IF_REVISION, 3}, {"equal", LIN_IF_VALUE, 3}, {"get", LIN_STEP_GET, 2}, {"delete", LIN_STEP_DELETE, 2}};
 	if (lin_word_is(words, k, "put"))
 		return parse_put(parser, words, k);
 	for (size_t j = 0; j < sizeof rows / sizeof rows[0]; j++) {
@@ -170,8 +167,7 @@ const char *lin_parse_steps(struct lin_parser *parser, const struct lin_words *w
 static bool parse_revision(const struct lin_words *words, size_t k, uint64_t *ret_revision)
 {
 	*ret_revision = LIN_REVISION_NONE;
-	return lin_word_is(words, k, "-") ||
-	       (lin_word_number(words, k, ret_revision) && *ret_revision != LIN_REVISION_NONE);
+	return lin_word_is(words, k, "-") || (lin_word_number(words, k, ret_revision) && *ret_revision != LIN_REVISION_NONE);
 }
 
 static struct lin_item *add_item(struct lin_parser *parser)
@@ -195,8 +191,8 @@ static bool parse_ok(struct lin_parser *parser, const struct lin_words *words, s
 			k++;
 			continue;
 		}
-		if (!lin_word_is(words, k, "value") || k + 2 >= words->count ||
-		    !parse_revision(words, k + 1, &item->revision) || item->revision == 0)
+		if (!lin_word_is(words, k, "value") || k + 2 >= words->count || !parse_revision(words, k + 1, &item->revision) ||
+		    item->revision == 0)
 			return false;
 		item->value = words->items[k + 2];
 		k += 3;
@@ -230,16 +226,15 @@ static bool parse_ttl(const struct lin_words *words, struct lin_answer *answer)
 	       (lin_word_is(words, 5, "never") || lin_word_number(words, 5, &answer->number));
 }
 
-static bool parse_done(struct lin_parser *parser, const struct lin_words *words, enum lin_step_kind kind,
-		       struct lin_answer *answer)
+static bool parse_done(struct lin_parser *parser, const struct lin_words *words, enum lin_step_kind kind, struct lin_answer *answer)
 {
 	if (kind == LIN_STEP_SCAN)
-		return (lin_word_is(words, 3, "page") || lin_word_is(words, 3, "more") ||
-			lin_word_is(words, 3, "keys") || lin_word_is(words, 3, "more-keys")) &&
+		return (lin_word_is(words, 3, "page") || lin_word_is(words, 3, "more") || lin_word_is(words, 3, "keys") ||
+			lin_word_is(words, 3, "more-keys")) &&
 		       parse_page(parser, words, answer);
 	if (kind == LIN_STEP_COUNT)
-		return lin_word_is(words, 3, "count") && words->count == 6 &&
-		       parse_revision(words, 4, &answer->revision) && lin_word_number(words, 5, &answer->number);
+		return lin_word_is(words, 3, "count") && words->count == 6 && parse_revision(words, 4, &answer->revision) &&
+		       lin_word_number(words, 5, &answer->number);
 	if (kind == LIN_STEP_TTL)
 		return lin_word_is(words, 3, "ttl") && parse_ttl(words, answer);
 	return lin_word_is(words, 3, "ok") && parse_ok(parser, words, answer);
@@ -278,10 +273,9 @@ const char *lin_parse_answer(struct lin_parser *parser, const struct lin_words *
 
 static void write_step(const struct lin_step *step, FILE *file)
 {
-	static const char *const names[] = {
-		[LIN_IF_REVISION] = "if", [LIN_IF_VALUE] = "equal",	[LIN_STEP_GET] = "get",
-		[LIN_STEP_PUT] = "put",	  [LIN_STEP_DELETE] = "delete", [LIN_STEP_EXPIRE] = "expire",
-		[LIN_STEP_TTL] = "ttl",	  [LIN_STEP_SCAN] = "range",	[LIN_STEP_COUNT] = "count"};
+	static const char *const names[] = {[LIN_IF_REVISION] = "if", [LIN_IF_VALUE] = "equal",	    [LIN_STEP_GET] = "get",
+					    [LIN_STEP_PUT] = "put",   [LIN_STEP_DELETE] = "delete", [LIN_STEP_EXPIRE] = "expire",
+					    [LIN_STEP_TTL] = "ttl",   [LIN_STEP_SCAN] = "range",    [LIN_STEP_COUNT] = "count"};
 	fprintf(file, " %s", names[step->kind]);
 	if (step->kind == LIN_STEP_PUT && step->ttl != LIN_TTL_NONE)
 		fprintf(file, " -t %" PRIu64, step->ttl);
@@ -350,8 +344,7 @@ static void write_done(const struct lin_answer *answer, enum lin_step_kind kind,
 
 void lin_write_answer(uint64_t client, const struct lin_answer *answer, enum lin_step_kind kind, FILE *file)
 {
-	static const char *const names[] = {
-		[LIN_NOT_FOUND] = "not_found", [LIN_FAILED] = "failed", [LIN_UNKNOWN] = "unknown"};
+	static const char *const names[] = {[LIN_NOT_FOUND] = "not_found", [LIN_FAILED] = "failed", [LIN_UNKNOWN] = "unknown"};
 	fprintf(file, "%" PRIu64 " %" PRIu64 " return ", answer->time, client);
 	if (answer->outcome == LIN_OK) {
 		write_done(answer, kind, file);

@@ -86,8 +86,7 @@ void lin_words_fini(struct lin_words *words)
 
 bool lin_word_is(const struct lin_words *words, size_t k, const char *text)
 {
-	return k < words->count && words->items[k].size == strlen(text) &&
-	       memcmp(words->items[k].data, text, words->items[k].size) == 0;
+	return k < words->count && words->items[k].size == strlen(text) && memcmp(words->items[k].data, text, words->items[k].size) == 0;
 }
 
 bool lin_word_number(const struct lin_words *words, size_t k, uint64_t *ret_number)

@@ -55,8 +55,7 @@ static bool is_settled(const struct sim_checks *checks, uint64_t term)
  * A new leader that has not learned the cluster's time may also start from its wall clock, hours ahead. Until it commits an entry, other
  * members may know only the previous leader's time, so the check uses the earlier of the two times.
  */
-static void check_pace(struct sim *sim, const char *where, const struct sim_entry *previous,
-		       const struct raft_entry *entry)
+static void check_pace(struct sim *sim, const char *where, const struct sim_entry *previous, const struct raft_entry *entry)
 {
 	struct sim_checks *checks = sim->checks;
 	if (entry->term < checks->terms_last)
@@ -66,13 +65,11 @@ static void check_pace(struct sim *sim, const char *where, const struct sim_entr
 	bool shared = level_of(checks, previous->config) >= RAFT_LEVEL_CLOCK;
 	bool paused = leader != 0 && sim->members[leader - 1].stopped_us != 0;
 	bool knows = shared && leader != 0 && sim->members[leader - 1].time.is_known && !paused;
-	if (knows && !checks->clocks_leapt && sim->counts.time_steps == 0 &&
-	    entry->time_ms + AWAY_MS < least_ms(sim, &from))
+	if (knows && !checks->clocks_leapt && sim->counts.time_steps == 0 && entry->time_ms + AWAY_MS < least_ms(sim, &from))
 		sim_fail(sim,
-			 "%s: time stands still: entry %" PRIu64 " of member %u is %" PRId64
-			 " ms after an earlier one, and %" PRIu64 " have passed",
-			 where, previous->index + 1, leader, (int64_t)(entry->time_ms - from.ms),
-			 (sim->now_us - from.us) / 1000);
+			 "%s: time stands still: entry %" PRIu64 " of member %u is %" PRId64 " ms after an earlier one, and %" PRIu64
+			 " have passed",
+			 where, previous->index + 1, leader, (int64_t)(entry->time_ms - from.ms), (sim->now_us - from.us) / 1000);
 	checks->pace = (struct sim_pace){.term = entry->term, .ms = entry->time_ms, .us = sim->now_us};
 	checks->earlier = entry->time_ms > least_ms(sim, &from) ? from : checks->pace;
 }
@@ -84,16 +81,16 @@ static void check_pace(struct sim *sim, const char *where, const struct sim_entr
  * Timestamps in other logs do not justify a jump, because they may come from an isolated leader whose clock was hours ahead. Once that
  * member has followed another leader and lost those entries, it must not return to its old time either.
  */
-static void check_jump(struct sim *sim, const char *where, const struct sim_entry *previous,
-		       const struct raft_entry *entry, unsigned leader)
+static void check_jump(struct sim *sim, const char *where, const struct sim_entry *previous, const struct raft_entry *entry,
+		       unsigned leader)
 {
 	const struct sim_time *time = &sim->members[leader - 1].time;
 	uint64_t passed_ms = (sim->now_us - time->us) / 1000;
 	uint64_t latest_ms = time->ms + 2 * passed_ms + (sim->checks->clocks_leapt ? LEAPS_MS : AWAY_MS);
 	if (time->is_known && entry->time_ms > latest_ms && entry->time_ms > previous->time_ms)
 		sim_fail(sim,
-			 "%s: time jumps: entry %" PRIu64 " of member %u is %" PRIu64
-			 " ms after the time that it knew, and only %" PRIu64 " have passed",
+			 "%s: time jumps: entry %" PRIu64 " of member %u is %" PRIu64 " ms after the time that it knew, and only %" PRIu64
+			 " have passed",
 			 where, previous->index + 1, leader, entry->time_ms - time->ms, passed_ms);
 }
 
@@ -146,12 +143,11 @@ static bool has_asked(struct sim *sim, unsigned leader)
 	replicator_get_status(member->replica, &status, sizeof status);
 	bool has_started = status.time_steps != member->time.n_steps;
 	member->time.n_steps = status.time_steps;
-	return status.level_max >= RAFT_LEVEL_MAJORITY_TIME && status.level_held == 0 &&
-	       (has_started || status.time_ms == 0);
+	return status.level_max >= RAFT_LEVEL_MAJORITY_TIME && status.level_held == 0 && (has_started || status.time_ms == 0);
 }
 
-int64_t sim_check_time(struct sim *sim, const char *where, const struct sim_entry *previous,
-		       const struct raft_entry *entry, uint32_t config)
+int64_t sim_check_time(struct sim *sim, const char *where, const struct sim_entry *previous, const struct raft_entry *entry,
+		       uint32_t config)
 {
 	struct sim_checks *checks = sim->checks;
 	unsigned level = level_of(checks, previous->config), leader = leader_of(checks, entry->term);
@@ -160,13 +156,12 @@ int64_t sim_check_time(struct sim *sim, const char *where, const struct sim_entr
 	bool steps = is_step(checks, previous, entry);
 	int64_t ahead_ms = (int64_t)(entry->time_ms - sim_clock_true_ms(sim));
 
-	if (sets && !sets_by_majority && leader != 0 &&
-	    distance(entry->time_ms, sim_clock_wall_ms(sim, leader - 1)) > READ_MS)
-		sim_fail(sim, "%s: entry %" PRIu64 " sets the clock to %" PRIu64 ", and its leader's shows %" PRIu64,
-			 where, previous->index + 1, entry->time_ms, sim_clock_wall_ms(sim, leader - 1));
+	if (sets && !sets_by_majority && leader != 0 && distance(entry->time_ms, sim_clock_wall_ms(sim, leader - 1)) > READ_MS)
+		sim_fail(sim, "%s: entry %" PRIu64 " sets the clock to %" PRIu64 ", and its leader's shows %" PRIu64, where,
+			 previous->index + 1, entry->time_ms, sim_clock_wall_ms(sim, leader - 1));
 	if (!sets && !steps && entry->time_ms < previous->time_ms)
-		sim_fail(sim, "%s: time goes back along the log: entry %" PRIu64 " at %" PRIu64 " after %" PRIu64,
-			 where, previous->index + 1, entry->time_ms, previous->time_ms);
+		sim_fail(sim, "%s: time goes back along the log: entry %" PRIu64 " at %" PRIu64 " after %" PRIu64, where,
+			 previous->index + 1, entry->time_ms, previous->time_ms);
 	if (leader != 0 && (has_asked(sim, leader) || steps))
 		sim->members[leader - 1].time.is_known = false;
 	if (level >= RAFT_LEVEL_CLOCK && leader != 0)
@@ -190,9 +185,8 @@ void sim_check_time_calm(struct sim *sim, const struct replicator_status *leader
 {
 	uint64_t majority_ms = leader->time_ms + (uint64_t)leader->majority_ahead_ms;
 	if (!leader->majority_heard || distance(majority_ms, sim_clock_true_ms(sim)) > AWAY_MS)
-		sim_fail(sim,
-			 "liveness: leader %" PRIu64 " takes the majority's time to be %" PRIu64 ", and it is %" PRIu64,
-			 leader->id, leader->majority_heard ? majority_ms : 0, sim_clock_true_ms(sim));
+		sim_fail(sim, "liveness: leader %" PRIu64 " takes the majority's time to be %" PRIu64 ", and it is %" PRIu64, leader->id,
+			 leader->majority_heard ? majority_ms : 0, sim_clock_true_ms(sim));
 }
 
 void sim_check_time_heard(struct sim *sim, unsigned number, const struct wire_message *append)
@@ -215,22 +209,20 @@ void sim_check_time_heard(struct sim *sim, unsigned number, const struct wire_me
 }
 
 /* Checks that a delayed or duplicated heartbeat does not set a follower's time back while its log is unchanged. */
-static void check_late_heartbeat(struct sim *sim, unsigned number, const struct raft_status *before,
-				 const struct raft_status *after)
+static void check_late_heartbeat(struct sim *sim, unsigned number, const struct raft_status *before, const struct raft_status *after)
 {
 	struct sim_member *member = &sim->members[number];
 	const struct sim_beat beat = member->time.beat, taken = member->time.taken;
 	struct replicator_status status;
 	member->time.beat.ms = 0;
 	if (beat.ms == 0 || member->replica == NULL || sim->counts.time_steps > 0 || after->role == RAFT_LEADER ||
-	    after->leader == RAFT_NO_MEMBER || before->level < RAFT_LEVEL_CLOCK ||
-	    before->hard_state.term != after->hard_state.term || before->commit != after->last_index)
+	    after->leader == RAFT_NO_MEMBER || before->level < RAFT_LEVEL_CLOCK || before->hard_state.term != after->hard_state.term ||
+	    before->commit != after->last_index)
 		return;
 	replicator_get_status(member->replica, &status, sizeof status);
-	if (taken.term == after->hard_state.term && taken.index == after->last_index && status.time_ms != 0 &&
-	    status.time_ms < taken.ms)
-		sim_fail(sim, "member %u sets its time back to %" PRIu64 ", and its leader has told it %" PRIu64,
-			 number + 1, status.time_ms, taken.ms);
+	if (taken.term == after->hard_state.term && taken.index == after->last_index && status.time_ms != 0 && status.time_ms < taken.ms)
+		sim_fail(sim, "member %u sets its time back to %" PRIu64 ", and its leader has told it %" PRIu64, number + 1,
+			 status.time_ms, taken.ms);
 	if (beat.term == after->hard_state.term && beat.index == after->last_index && status.time_ms >= beat.ms &&
 	    (beat.ms > taken.ms || beat.term != taken.term))
 		member->time.taken = beat;
@@ -247,8 +239,7 @@ static void know(struct sim *sim, unsigned number, uint64_t time_ms)
 
 /* Records which cluster time the member knows. Call this after each event loop iteration, once the member's new log entries have been
  * checked. */
-void sim_check_time_turn(struct sim *sim, unsigned number, const struct raft_status *before,
-			 const struct raft_status *after)
+void sim_check_time_turn(struct sim *sim, unsigned number, const struct raft_status *before, const struct raft_status *after)
 {
 	const struct sim_checks *checks = sim->checks;
 	struct sim_time *time = &sim->members[number].time;

@@ -133,10 +133,8 @@ static void on_leased(void *arg, uint64_t lease)
 
 void host_links_attach(struct host *host, struct engine_options *options)
 {
-	options->links =
-		(struct engine_links){.connect = on_connect, .disconnect = on_disconnect, .send = on_send, .arg = host};
-	options->events =
-		(struct engine_events){.note = on_note, .learned = on_learned, .leased = on_leased, .arg = host};
+	options->links = (struct engine_links){.connect = on_connect, .disconnect = on_disconnect, .send = on_send, .arg = host};
+	options->events = (struct engine_events){.note = on_note, .learned = on_learned, .leased = on_leased, .arg = host};
 }
 
 static void follow_member(struct host *host, unsigned member)
@@ -155,8 +153,7 @@ static void follow_member(struct host *host, unsigned member)
 	}
 	link->up = !link->up;
 	link->connection++;
-	engine_link(host->engine, (unsigned)link->number, link->up ? ENGINE_LINK_UP : ENGINE_LINK_DOWN,
-		    host_now_ms(host));
+	engine_link(host->engine, (unsigned)link->number, link->up ? ENGINE_LINK_UP : ENGINE_LINK_DOWN, host_now_ms(host));
 }
 
 void host_links_receive(struct host *host)
@@ -166,8 +163,7 @@ void host_links_receive(struct host *host)
 		struct host_item *frame;
 		while ((frame = take_frame(host, &link->replies)) != NULL) {
 			if (frame->connection == link->connection)
-				engine_receive(host->engine, (unsigned)link->number, frame->bytes, frame->size,
-					       host_now_ms(host));
+				engine_receive(host->engine, (unsigned)link->number, frame->bytes, frame->size, host_now_ms(host));
 			free(frame);
 		}
 		follow_member(host, k);
@@ -259,10 +255,8 @@ static void execute(struct host *host, unsigned member, struct host_item *reques
 		uint64_t effort_before = kv_store_effort(store);
 		const struct kv_reply read = kv_store_read(store, sim_clock_wall_ms(sim, member), bytes, size);
 		sim->members[member].machine->read_work += kv_store_effort(store) - effort_before;
-		answer = (struct kv_answer_body){.status = read.status,
-						 .number = read.revision,
-						 .data = read.results,
-						 .size = read.results_size};
+		answer = (struct kv_answer_body){
+			.status = read.status, .number = read.revision, .data = read.results, .size = read.results_size};
 	} else if (request->type == KV_REQUEST_RANGE && kv_range_decode(request->bytes, request->size, &range)) {
 		answer.size = (uint32_t)kv_range_read(store, &range, sim->hosts->page, &page);
 		sim->members[member].machine->read_work += 1 + (page.count / KV_RANGE_ITEMS_PER_EFFORT);
@@ -295,8 +289,7 @@ static void execute_reads(struct host *host, unsigned member, bool leads)
 	}
 }
 
-static bool is_unknown(const struct sim *sim, unsigned member, const struct replicator_status *status,
-		       const struct host_item *request)
+static bool is_unknown(const struct sim *sim, unsigned member, const struct replicator_status *status, const struct host_item *request)
 {
 	unsigned program = sim_level_of_program(sim, member);
 	struct kv_command command;
@@ -310,19 +303,16 @@ static bool is_unknown(const struct sim *sim, unsigned member, const struct repl
 	return (request->type == KV_REQUEST_READ || request->type == KV_REQUEST_RANGE) && status->level < KV_READ_LEVEL;
 }
 
-static void tell_about_itself(struct host *host, unsigned member, const struct replicator_status *status,
-			      struct host_item *request)
+static void tell_about_itself(struct host *host, unsigned member, const struct replicator_status *status, struct host_item *request)
 {
 	struct kv_answer_body answer = {.number = status->leader, .data = host->sim->hosts->page};
 	struct replicator_membership from;
 	struct kv_membership membership;
 	if (request->type == KV_REQUEST_LEADER) {
 		answer.answer = status->role == RAFT_LEADER && !status->former ? KV_ANSWER_OK : KV_ANSWER_NOT_LEADER;
-		answer.status =
-			sim_level_of_program(host->sim, member) >= LEVEL_ORDERS_READS ? KV_LEADER_ORDERS_READS : 0;
+		answer.status = sim_level_of_program(host->sim, member) >= LEVEL_ORDERS_READS ? KV_LEADER_ORDERS_READS : 0;
 	} else if (request->type == KV_REQUEST_STATUS) {
-		kv_status_encode(host->sim->hosts->page,
-				 &(struct kv_member_status){.id = member + 1, .role = status->role});
+		kv_status_encode(host->sim->hosts->page, &(struct kv_member_status){.id = member + 1, .role = status->role});
 		answer.size = KV_STATUS_SIZE;
 	} else {
 		replicator_get_membership(host->sim->members[member].replica, &from);
@@ -364,8 +354,7 @@ static void drop_other_waits(struct host_link *link, const struct host_item *req
 	}
 }
 
-static void take_request(struct host *host, unsigned member, struct work *work, struct host_item *request,
-			 const uint8_t *body)
+static void take_request(struct host *host, unsigned member, struct work *work, struct host_item *request, const uint8_t *body)
 {
 	struct replicator_status status;
 	replicator_get_status(host->sim->members[member].replica, &status, sizeof status);

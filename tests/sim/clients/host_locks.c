@@ -22,7 +22,7 @@
 
 #define NAME_SIZE 6u /* "lock-0" */
 #define WAIT_MS_MAX 15000u
-#define TOLD_MS 8200u	  /* a bridge must report a lock as lost within this time after sending its last successful renewal */
+#define TOLD_MS 8200u /* a bridge must report a lock as lost within this time after sending its last successful renewal */
 #define REFUSAL_US 1000000u
 #define REFUSALS_MAX 8u	  /* after this number of rejected writes, the bridge must have noticed that the lock key changed */
 #define NEWS_US 60000000u /* a bridge that can renew its lease must notice a changed lock key within this time */
@@ -42,13 +42,11 @@ static bool is_lock(const uint8_t *key, size_t size)
 static void sabotage(struct host *host, unsigned lock)
 {
 	uint8_t bytes[KV_COMMAND_HEADER_SIZE + NAME_SIZE], name[NAME_SIZE];
-	const struct kv_command command = {
-		.operation = host_below(host, 2) == 0 ? KV_PUT : KV_DELETE, .key = name, .key_size = NAME_SIZE};
+	const struct kv_command command = {.operation = host_below(host, 2) == 0 ? KV_PUT : KV_DELETE, .key = name, .key_size = NAME_SIZE};
 	name_lock(lock, name);
 	kv_command_encode(&command, bytes);
 	const struct replicator_command proposal = {bytes, sizeof bytes};
-	sim_protocol_write(host->sim, (unsigned)host_below(host, sim_members(host->sim)), sim_ticket_nobody(),
-			   &proposal, 1);
+	sim_protocol_write(host->sim, (unsigned)host_below(host, sim_members(host->sim)), sim_ticket_nobody(), &proposal, 1);
 }
 
 void host_locks_sabotage(struct host *host)
@@ -69,8 +67,7 @@ static void take_token(struct host *host, struct host_locker *locker, uint64_t t
 	uint64_t *highest = &sim->hosts->locks[locker->lock].token;
 	/* Tokens must increase, unless a client that ignores the lock protocol changed the key while the reply was in flight. */
 	if (token <= *highest && sim->hosts->locks[locker->lock].spoilt < token)
-		sim_fail(sim, "lock %u is given away with token %" PRIu64 " after %" PRIu64, locker->lock, token,
-			 *highest);
+		sim_fail(sim, "lock %u is given away with token %" PRIu64 " after %" PRIu64, locker->lock, token, *highest);
 	*highest = token > *highest ? token : *highest;
 	sim->counts.locks++;
 	locker->phase = PHASE_HOLDS;
@@ -90,8 +87,7 @@ void host_locker_read(struct host *host, unsigned number)
 			rest(host, locker);
 		} else if (locker->writes) {
 			locker->writes = false;
-			if (strncmp(text, "MISMATCH ", 9) == 0 && locker->changed_us != 0 &&
-			    locker->next_us <= host->sim->now_us) {
+			if (strncmp(text, "MISMATCH ", 9) == 0 && locker->changed_us != 0 && locker->next_us <= host->sim->now_us) {
 				locker->refusals++;
 				locker->next_us = host->sim->now_us + REFUSAL_US;
 			}
@@ -110,11 +106,9 @@ static void ask(struct host *host, unsigned number, struct host_socket *socket)
 	unsigned lock = locker->phase == PHASE_HOLDS ? locker->lock : (unsigned)host_below(host, HOST_LOCKS);
 	if (!socket->open)
 		host_connect(host, socket);
-	host_say(host, socket, "hold -w %" PRIu64 "%s lock-%u %u.%u", wait_ms, wait_ms > 0 ? "ms" : "", lock,
-		 host->number, number);
+	host_say(host, socket, "hold -w %" PRIu64 "%s lock-%u %u.%u", wait_ms, wait_ms > 0 ? "ms" : "", lock, host->number, number);
 	socket->waiting_since_us = host->sim->now_us;
-	*locker = (struct host_locker){
-		.phase = PHASE_ASKED, .lock = lock, .next_us = host->sim->now_us + host_below(host, 30000000)};
+	*locker = (struct host_locker){.phase = PHASE_ASKED, .lock = lock, .next_us = host->sim->now_us + host_below(host, 30000000)};
 }
 
 /* Returns true if the key of the program's lock has changed and the bridge has not yet notified the program. Fails the run if the
@@ -127,9 +121,8 @@ static bool awaits_news(struct host *host, struct host_locker *locker)
 	if (locker->changed_us == 0)
 		locker->changed_us = locker->next_us = sim->now_us;
 	if (sim->now_us > locker->changed_us + NEWS_US || locker->refusals > REFUSALS_MAX)
-		sim_fail(sim,
-			 "lock %u has changed since its program got token %" PRIu64 ", and host %u does not say so",
-			 locker->lock, locker->token, host->number);
+		sim_fail(sim, "lock %u has changed since its program got token %" PRIu64 ", and host %u does not say so", locker->lock,
+			 locker->token, host->number);
 	return true;
 }
 
@@ -183,13 +176,11 @@ static bool clocks_are_right(const struct sim *sim)
 	const uint64_t *faults = sim->counts.faults;
 	return faults[SIM_FAULT_drift] + faults[SIM_FAULT_leap] + faults[SIM_FAULT_wall_jump] == 0 &&
 	       faults[SIM_FAULT_wall_decades] + faults[SIM_FAULT_wall_of_all] + faults[SIM_FAULT_dead_battery] == 0 &&
-	       faults[SIM_FAULT_suspend] + sim->counts.time_steps + sim->plan.founder_ahead_ms == 0 &&
-	       sim->plan.lease_drift_ppm == 0;
+	       faults[SIM_FAULT_suspend] + sim->counts.time_steps + sim->plan.founder_ahead_ms == 0 && sim->plan.lease_drift_ppm == 0;
 }
 
 /* Checks an entry that changed a lock key while a program on a running host still believed that it held the lock. */
-static void check_taken_away(const struct host *host, const struct host_locker *locker, uint64_t index,
-			     const struct kv_command *command)
+static void check_taken_away(const struct host *host, const struct host_locker *locker, uint64_t index, const struct kv_command *command)
 {
 	const struct sim *sim = host->sim;
 	uint64_t age_ms = host_now_ms(host) - engine_get_stats(host->engine).holds.renewed_ms;
@@ -197,31 +188,27 @@ static void check_taken_away(const struct host *host, const struct host_locker *
 	 * expiry. */
 	if (command->operation == KV_EXPIRE && host->paused_us == 0 && (clocks_are_right(sim) || age_ms > TOLD_MS))
 		sim_fail(sim,
-			 "entry %" PRIu64 " removes lock %u, %" PRIu64
-			 " ms after the last renewal, and host %u has not told its program",
+			 "entry %" PRIu64 " removes lock %u, %" PRIu64 " ms after the last renewal, and host %u has not told its program",
 			 index, locker->lock, age_ms, host->number);
 	if (command->session != 0)
-		sim_fail(sim, "entry %" PRIu64 " of a bridge changes lock %u, which a program of host %u holds", index,
-			 locker->lock, host->number);
+		sim_fail(sim, "entry %" PRIu64 " of a bridge changes lock %u, which a program of host %u holds", index, locker->lock,
+			 host->number);
 }
 
-static void note_changed(struct sim *sim, unsigned lock, uint64_t index, uint64_t revision,
-			 const struct kv_command *command)
+static void note_changed(struct sim *sim, unsigned lock, uint64_t index, uint64_t revision, const struct kv_command *command)
 {
 	uint64_t before = sim->hosts->locks[lock].revision;
 	sim->hosts->locks[lock].revision = revision;
 	if (command->session != 0 && before != 0 && before == sim->hosts->locks[lock].spoilt)
-		sim_fail(sim, "entry %" PRIu64 " of a bridge changes lock %u, which somebody else has put", index,
-			 lock);
+		sim_fail(sim, "entry %" PRIu64 " of a bridge changes lock %u, which somebody else has put", index, lock);
 	if (command->session == 0 && command->operation != KV_EXPIRE)
 		sim->hosts->locks[lock].spoilt = index;
 	for (unsigned k = 0; k < sim->plan.hosts; k++) {
 		const struct host *host = &sim->hosts->hosts[k];
 		for (unsigned n = 0; n < HOST_LOCKERS; n++) {
 			const struct host_locker *locker = &host->lockers[n];
-			if (host_runs(host) && locker->phase == PHASE_HOLDS &&
-			    host->sockets[HOST_PROGRAMS + n].client != NULL && locker->lock == lock &&
-			    locker->token == before)
+			if (host_runs(host) && locker->phase == PHASE_HOLDS && host->sockets[HOST_PROGRAMS + n].client != NULL &&
+			    locker->lock == lock && locker->token == before)
 				check_taken_away(host, locker, index, command);
 		}
 	}
@@ -235,19 +222,16 @@ static void check_guarded(struct sim *sim, uint64_t index, const struct kv_comma
 		return;
 	uint64_t *written = &sim->hosts->locks[step.key[NAME_SIZE - 1] - '0'].written;
 	if (step.revision < *written)
-		sim_fail(sim, "entry %" PRIu64 " writes with token %" PRIu64 ", after one with %" PRIu64, index,
-			 step.revision, *written);
+		sim_fail(sim, "entry %" PRIu64 " writes with token %" PRIu64 ", after one with %" PRIu64, index, step.revision, *written);
 	*written = step.revision;
 	sim->counts.guarded_writes++;
 }
 
-void host_locks_modelled(struct sim *sim, uint64_t index, const struct kv_command *command,
-			 const struct model_effect *effect)
+void host_locks_modelled(struct sim *sim, uint64_t index, const struct kv_command *command, const struct model_effect *effect)
 {
 	uint8_t name[NAME_SIZE];
 	if (command->operation != KV_EXPIRE && !is_lock(command->key, command->key_size) &&
-	    (command->operation != KV_TRANSACTION ||
-	     memmem(command->value, command->value_size, "lock-", NAME_SIZE - 1) == NULL))
+	    (command->operation != KV_TRANSACTION || memmem(command->value, command->value_size, "lock-", NAME_SIZE - 1) == NULL))
 		return;
 	if (command->operation == KV_TRANSACTION && effect->changed)
 		check_guarded(sim, index, command);

@@ -50,8 +50,7 @@ static uint32_t find_value(const struct sim *sim, const char **text)
 	if (at == NULL)
 		return 0;
 	unsigned long number = strtoul(at + 3, &end, 10);
-	if (*end != '>' || number == 0 || number >= sim->hosts->n_values ||
-	    sim->hosts->values[number].key != at[1] - '0')
+	if (*end != '>' || number == 0 || number >= sim->hosts->n_values || sim->hosts->values[number].key != at[1] - '0')
 		sim_fail(sim, "a program is told a value that nobody wrote: %.20s", at);
 	*text = end;
 	return (uint32_t)number;
@@ -133,8 +132,8 @@ static void take_read(struct sim *sim, struct host_program *program, const struc
 			continue;
 		uint32_t next = next_effect(hosts, 1u << key, shown[key]);
 		if (next != 0 && hosts->values[next].index <= program->position)
-			sim_fail(sim, "a read of key %u must show entry %" PRIu64 " or a later one, and lacks value %u",
-				 key, program->position, next);
+			sim_fail(sim, "a read of key %u must show entry %" PRIu64 " or a later one, and lacks value %u", key,
+				 program->position, next);
 		program->read_at[key] = shown[key];
 	}
 }
@@ -145,11 +144,9 @@ static void take_write(struct sim *sim, struct host_program *program, const stru
 	if (op->kind == PUBLISH && value->index == 0)
 		return; /* At an old feature level, a published message has no log index to check, because it reaches only this host. */
 	if (value->index == 0 || (begins(text, "OK ") && strtoull(text + 3, NULL, 10) != value->index))
-		sim_fail(sim, "value %u is answered with %.20s, and took effect at %" PRIu64, op->value, text,
-			 value->index);
+		sim_fail(sim, "value %u is answered with %.20s, and took effect at %" PRIu64, op->value, text, value->index);
 	if (value->index <= op->floor || (op->kind != PUBLISH && value->index <= program->read_at[value->key]))
-		sim_fail(sim, "value %u took effect at %" PRIu64 ", which an earlier request had seen", op->value,
-			 value->index);
+		sim_fail(sim, "value %u took effect at %" PRIu64 ", which an earlier request had seen", op->value, value->index);
 	see(sim, program, value->index);
 }
 
@@ -187,8 +184,7 @@ static void take_news(struct sim *sim, struct host_program *program, const char 
 	if (program->redis && index == 0)
 		return; /* At an old feature level, a published message cannot be checked, because it bypasses the log. */
 	if (number != due && (program->told_exactly || index > program->told))
-		sim_fail(sim, "a program is told value %u, and after entry %" PRIu64 " comes value %u", number,
-			 program->told, due);
+		sim_fail(sim, "a program is told value %u, and after entry %" PRIu64 " comes value %u", number, program->told, due);
 	program->told = index;
 	program->told_exactly = true;
 	sim->counts.program_news++;
@@ -245,19 +241,17 @@ static uint32_t new_value(struct sim_hosts *hosts, struct host_program *program,
 		hosts->effects = reallocarray(hosts->effects, hosts->capacity, sizeof *hosts->effects);
 		raft_assert(hosts->values != NULL && hosts->effects != NULL);
 	}
-	hosts->values[hosts->n_values] =
-		(struct host_value){.writer = program, .name = program->name, .key = (uint8_t)key};
+	hosts->values[hosts->n_values] = (struct host_value){.writer = program, .name = program->name, .key = (uint8_t)key};
 	return hosts->n_values++;
 }
 
 static void say_write(struct host *host, unsigned number, struct host_op *op, unsigned key, int padding)
 {
 	struct host_program *program = &host->programs[number];
-	static const char *const words[][2] = {
-		[PUT] = {"put", "SET"}, [SWAP] = {"txn put", "GETSET"}, [PUBLISH] = {"", "PUBLISH"}};
+	static const char *const words[][2] = {[PUT] = {"put", "SET"}, [SWAP] = {"txn put", "GETSET"}, [PUBLISH] = {"", "PUBLISH"}};
 	op->value = new_value(host->sim->hosts, program, key);
-	host_say(host, &host->sockets[number], "%s h/%u <%u:%u>%0*d%s", words[op->kind][program->redis], key, key,
-		 op->value, padding, 0, op->kind == SWAP && !program->redis ? " get h/0" : "");
+	host_say(host, &host->sockets[number], "%s h/%u <%u:%u>%0*d%s", words[op->kind][program->redis], key, key, op->value, padding, 0,
+		 op->kind == SWAP && !program->redis ? " get h/0" : "");
 }
 
 static void ask(struct host *host, unsigned number, enum kind kind, unsigned key, int padding)

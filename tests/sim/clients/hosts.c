@@ -150,8 +150,7 @@ void host_say(struct host *host, struct host_socket *socket, const char *format,
 	int n = vsnprintf(line, LINE_MAX_SIZE, format, arguments);
 	va_end(arguments);
 	raft_assert(n > 0 && (size_t)n < LINE_MAX_SIZE);
-	sim_note(host->sim, "host %u: program %u says %.*s", host->number, (unsigned)(socket - host->sockets),
-		 n < 60 ? n : 60, line);
+	sim_note(host->sim, "host %u: program %u says %.*s", host->number, (unsigned)(socket - host->sockets), n < 60 ? n : 60, line);
 	line[n] = '\n';
 	output_use(&output, (size_t)n + 1);
 }
@@ -167,8 +166,7 @@ char *host_hear(struct host *host, struct host_socket *socket, bool redis)
 			return NULL;
 		if (redis && at[0] == '*' && at[1] != '-')
 			missing += strtol(at + 1, NULL, 10);
-		else if (redis ? at[0] == '$' && at[1] != '-'
-			       : strncmp(at, "KEY ", 4) == 0 || strncmp(at, "member ", 7) == 0)
+		else if (redis ? at[0] == '$' && at[1] != '-' : strncmp(at, "KEY ", 4) == 0 || strncmp(at, "member ", 7) == 0)
 			missing++;
 		at = end + 1;
 	}
@@ -203,16 +201,15 @@ static void start(struct host *host)
 	for (unsigned k = 0; k < configured.count; k++)
 		configured.members[k] = (struct kv_member){.id = k + 1, .client = "sim"};
 	host->timeout_ms = host_below(host, 2) == 0 ? 5000 : 1000;
-	struct engine_options engine = {
-		.streams = clients_stream_events,
-		.pool = &host->pool,
-		.cluster = SIM_CLUSTER,
-		.configured = &configured,
-		.remembered = host->membership.count > 0 ? &host->membership : NULL,
-		.former_lease = host->lease,
-		.nonce = sim_random_u64(&sim->hosts->random) | 1,
-		.timeout_ms = host->timeout_ms,
-		.silence_ms = (uint32_t)((sim->plan.election_min_us + sim->plan.election_spread_us) / 1000)};
+	struct engine_options engine = {.streams = clients_stream_events,
+					.pool = &host->pool,
+					.cluster = SIM_CLUSTER,
+					.configured = &configured,
+					.remembered = host->membership.count > 0 ? &host->membership : NULL,
+					.former_lease = host->lease,
+					.nonce = sim_random_u64(&sim->hosts->random) | 1,
+					.timeout_ms = host->timeout_ms,
+					.silence_ms = (uint32_t)((sim->plan.election_min_us + sim->plan.election_spread_us) / 1000)};
 	host_links_attach(host, &engine);
 	int r = engine_new(&engine, &host->engine);
 	if (r == 0)
@@ -333,8 +330,7 @@ void host_wake(struct host *host, uint64_t at_us)
 	if (host->wake_us > sim->now_us && host->wake_us <= at_us)
 		return;
 	host->wake_us = at_us;
-	sim_schedule(sim, at_us - sim->now_us,
-		     (struct sim_event){.type = SIM_CLIENT, .member = SIM_HOST_CLIENT + host->number});
+	sim_schedule(sim, at_us - sim->now_us, (struct sim_event){.type = SIM_CLIENT, .member = SIM_HOST_CLIENT + host->number});
 }
 
 void sim_hosts_event(struct sim *sim, unsigned client)
@@ -362,8 +358,7 @@ void sim_hosts_event(struct sim *sim, unsigned client)
 	host_wake(host, host->step_us);
 }
 
-void sim_hosts_modelled(struct sim *sim, uint64_t index, const struct kv_command *command,
-			const struct model_effect *effect)
+void sim_hosts_modelled(struct sim *sim, uint64_t index, const struct kv_command *command, const struct model_effect *effect)
 {
 	if (sim->hosts == NULL)
 		return;
@@ -423,8 +418,8 @@ static bool waits(const struct host *host)
 	if (host->engine == NULL)
 		return false;
 	const struct engine_stats stats = engine_get_stats(host->engine);
-	return clients_count(host->clients) + stats.queues.writes_waiting + stats.queues.writes_sent +
-		       stats.queues.reads + stats.holds.held + stats.holds.waiting + stats.watches.watches >
+	return clients_count(host->clients) + stats.queues.writes_waiting + stats.queues.writes_sent + stats.queues.reads +
+		       stats.holds.held + stats.holds.waiting + stats.watches.watches >
 	       0;
 }
 

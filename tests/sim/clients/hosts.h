@@ -23,8 +23,7 @@ void sim_hosts_event(struct sim *sim, unsigned client); /* handles a SIM_CLIENT 
 /* Passes a member's result for a request to the host that sent it. For a read, `answer` says only whether the read may now be executed. */
 void sim_hosts_answer(struct sim *sim, uint64_t ticket, const struct kv_answer_body *answer);
 /* Called once for each log entry, after the reference model has applied it. */
-void sim_hosts_modelled(struct sim *sim, uint64_t index, const struct kv_command *command,
-			const struct model_effect *effect);
+void sim_hosts_modelled(struct sim *sim, uint64_t index, const struct kv_command *command, const struct model_effect *effect);
 bool sim_hosts_wait(const struct sim *sim); /* true if a bridge still has connections, requests, held keys or watches */
 /* Checks at the end of a run that no bridge has connections, requests, held keys or watches left. */
 void sim_hosts_check_calm(const struct sim *sim);

@@ -19,8 +19,8 @@
 /* A connection between a program and the bridge of its host. */
 struct host_socket {
 	struct bridge_client *client; /* the bridge's state for this connection; NULL once the bridge has closed it */
-	bool open;	       /* false once the program has closed the connection */
-	size_t capacity;       /* size of the simulated kernel buffer for replies */
+	bool open;		      /* false once the program has closed the connection */
+	size_t capacity;	      /* size of the simulated kernel buffer for replies */
 	struct buffer requests, answers;
 	uint64_t waiting_since_us; /* the simulated client has waited for its next reply since this time */
 };
@@ -156,8 +156,7 @@ uint64_t host_now_ms(const struct host *host); /* the time on the host's own, dr
 bool host_runs(const struct host *host);
 void host_connect(struct host *host, struct host_socket *socket);
 void host_close(struct host *host, struct host_socket *socket);
-void host_say(struct host *host, struct host_socket *socket, const char *format, ...)
-	__attribute__((format(printf, 3, 4)));
+void host_say(struct host *host, struct host_socket *socket, const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* Removes the next complete reply from the socket, and returns it as a C string. Returns NULL if no complete reply has arrived. */
 char *host_hear(struct host *host, struct host_socket *socket, bool redis);
 /* Fails the simulation if the program on this socket has waited for a reply for longer than the request timeout plus `more_ms`. */
@@ -177,7 +176,6 @@ void host_programs_modelled(struct sim *sim, uint64_t index, const struct kv_com
 void host_locker_read(struct host *host, unsigned number);
 void host_locker_step(struct host *host, unsigned number);
 void host_locks_sabotage(struct host *host);
-void host_locks_modelled(struct sim *sim, uint64_t index, const struct kv_command *command,
-			 const struct model_effect *effect);
+void host_locks_modelled(struct sim *sim, uint64_t index, const struct kv_command *command, const struct model_effect *effect);
 
 #endif

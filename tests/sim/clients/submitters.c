@@ -35,7 +35,7 @@ struct request {
 	bool is_read, is_answered, is_refused;
 	uint64_t submitted_us; /* the time of submission, on the clock of the member that took the request */
 	uint64_t installed;    /* number of snapshots that the member had installed at submission */
-	uint64_t index; /* For a command, the log index at which it was applied, or 0. For a read, the commit index at submission. */
+	uint64_t index;	       /* For a command, the log index at which it was applied, or 0. For a read, the commit index at submission. */
 };
 
 /* The state of one member process, from its start to its crash or stop. */
@@ -80,8 +80,7 @@ static struct process *find_process(struct sim *sim, unsigned member, struct sim
 	static const uint64_t timeouts_us[] = {0, 0, 30000, 400000, 5000000};
 	struct process *process = &sim->submitters->processes[member];
 	if (process->life != sim->members[member].life) {
-		*process = (struct process){.life = sim->members[member].life,
-					    .timeout_us = timeouts_us[sim_random_below(random, 5)]};
+		*process = (struct process){.life = sim->members[member].life, .timeout_us = timeouts_us[sim_random_below(random, 5)]};
 		sim->submitters->n_processes++;
 		replicator_set_submit_timeout(sim->members[member].replica, (uint32_t)(process->timeout_us / 1000));
 	}
@@ -110,8 +109,7 @@ static int submit_commands(struct sim *sim, unsigned member, struct sim_random *
 		uint32_t number = first + k;
 		memcpy(bytes[k], magic, sizeof magic);
 		memcpy(bytes[k] + sizeof magic, &number, sizeof number);
-		commands[k] = (struct replicator_command){bytes[k],
-							  8 + (uint32_t)sim_random_below(random, SIZE_MAX_BYTES - 8)};
+		commands[k] = (struct replicator_command){bytes[k], 8 + (uint32_t)sim_random_below(random, SIZE_MAX_BYTES - 8)};
 	}
 	int r = replicator_submit(sim->members[member].replica, commands, n, TICKETS | first);
 	sim_note(sim, "%u is given commands %u to %u: %s", member + 1, first, first + n - 1, replicator_result_name(r));
@@ -150,8 +148,8 @@ int sim_fault_submit(struct sim *sim, const struct sim_fault *fault)
 	bool is_read = sim_random_below(&random, 3) == 0;
 	if (process->n_open[is_read] >= OPEN_MAX)
 		return 0;
-	if (!is_read && process->n_open[0] == 0 && sim_random_below(&random, 30) == 0 &&
-	    get_status(sim, member).role == RAFT_FOLLOWER && get_status(sim, member).level >= RAFT_LEVEL_SUBMIT)
+	if (!is_read && process->n_open[0] == 0 && sim_random_below(&random, 30) == 0 && get_status(sim, member).role == RAFT_FOLLOWER &&
+	    get_status(sim, member).level >= RAFT_LEVEL_SUBMIT)
 		cut_off(sim, member, &random);
 	sim_member_go_on(sim, member, is_read ? submit_read(sim, member) : submit_commands(sim, member, &random));
 	return 1;
@@ -174,10 +172,8 @@ static struct request *take_answer(struct sim *sim, unsigned member, uint64_t ti
 		return NULL;
 	raft_assert(number > 0 && number <= sim->submitters->n);
 	struct request *request = &sim->submitters->requests[number];
-	if (request->member != member || request->life != sim->members[member].life ||
-	    number <= process->last_answered[request->is_read])
-		sim_fail(sim, "member %u answers submitted request %u twice, out of order, or for another process",
-			 member + 1, number);
+	if (request->member != member || request->life != sim->members[member].life || number <= process->last_answered[request->is_read])
+		sim_fail(sim, "member %u answers submitted request %u twice, out of order, or for another process", member + 1, number);
 	request->is_answered = true;
 	process->last_answered[request->is_read] = number;
 	process->n_open[request->is_read]--;
@@ -189,13 +185,12 @@ static void check_first_copy(struct sim *sim, uint32_t number, uint64_t index)
 	const struct sim_submitters *all = sim->submitters;
 	const struct request *request = &all->requests[number];
 	for (const struct request *later = request + 1; later <= all->requests + all->n; later++)
-		if (!later->is_read && later->member == request->member && later->life == request->life &&
-		    later->index != 0 && later->index < index)
+		if (!later->is_read && later->member == request->member && later->life == request->life && later->index != 0 &&
+		    later->index < index)
 			sim_fail(sim, "submitted command %u is applied after a later one of its process", number);
 }
 
-bool sim_submitters_applied(struct sim *sim, unsigned member, uint64_t index, const uint8_t *data, uint32_t size,
-			    uint64_t ticket)
+bool sim_submitters_applied(struct sim *sim, unsigned member, uint64_t index, const uint8_t *data, uint32_t size, uint64_t ticket)
 {
 	uint32_t number = 0;
 	if (size >= 8 && memcmp(data, magic, sizeof magic) == 0)
@@ -209,8 +204,7 @@ bool sim_submitters_applied(struct sim *sim, unsigned member, uint64_t index, co
 	if (request->index == 0)
 		check_first_copy(sim, number, index);
 	else if (request->index != index)
-		sim_fail(sim, "submitted command %u is applied twice, as entries %" PRIu64 " and %" PRIu64, number,
-			 request->index, index);
+		sim_fail(sim, "submitted command %u is applied twice, as entries %" PRIu64 " and %" PRIu64, number, request->index, index);
 	request->index = index;
 	if (request->is_refused)
 		sim_fail(sim, "submitted command %u was refused, and is applied", number);
@@ -223,10 +217,8 @@ bool sim_submitters_applied(struct sim *sim, unsigned member, uint64_t index, co
 static void check_in_snapshot(struct sim *sim, const struct request *request, uint32_t number)
 {
 	struct replicator_status status = get_status(sim, request->member);
-	if (request->is_read || status.installed == request->installed || request->index == 0 ||
-	    request->index > status.applied)
-		sim_fail(sim, "submitted request %u is called applied, and is in no snapshot of member %u", number,
-			 request->member + 1);
+	if (request->is_read || status.installed == request->installed || request->index == 0 || request->index > status.applied)
+		sim_fail(sim, "submitted request %u is called applied, and is in no snapshot of member %u", number, request->member + 1);
 	sim->counts.submitted_in_snapshot++;
 }
 
@@ -257,9 +249,8 @@ bool sim_submitters_readable(struct sim *sim, unsigned member, uint64_t ticket)
 {
 	const struct request *request = take_answer(sim, member, ticket);
 	if (request != NULL && get_status(sim, member).applied < request->index)
-		sim_fail(sim,
-			 "member %u answers a submitted read before entry %" PRIu64 ", which was committed by then",
-			 member + 1, request->index);
+		sim_fail(sim, "member %u answers a submitted read before entry %" PRIu64 ", which was committed by then", member + 1,
+			 request->index);
 	return request != NULL;
 }
 
@@ -280,8 +271,7 @@ size_t sim_submitters_check_runs(struct sim *sim, uint64_t index, const uint8_t 
 		return 0;
 	for (uint32_t k = 0; k < runs.n; k++)
 		if (runs.at[k].index > index || !is_submitted_entry(sim->submitters, runs.at[k].index))
-			sim_fail(sim, "the snapshot of entry %" PRIu64 " names a submitted command that is not in it",
-				 index);
+			sim_fail(sim, "the snapshot of entry %" PRIu64 " names a submitted command that is not in it", index);
 	return 2 + runs.n * sizeof *runs.at;
 }
 
@@ -293,7 +283,7 @@ void sim_submitters_check_calm(struct sim *sim)
 			continue;
 		bool is_served = sim_member_belongs(sim, k) && get_status(sim, k).level >= RAFT_LEVEL_SUBMIT;
 		if (process->n_open[0] + process->n_open[1] > 0 && (is_served || process->timeout_us != 0))
-			sim_fail(sim, "liveness: member %u has %u submitted commands and %u reads without an answer",
-				 k + 1, process->n_open[0], process->n_open[1]);
+			sim_fail(sim, "liveness: member %u has %u submitted commands and %u reads without an answer", k + 1,
+				 process->n_open[0], process->n_open[1]);
 	}
 }

@@ -68,10 +68,8 @@ static void draw_deadline(struct sim_random *random, struct kv_step *step)
 					KV_STEP_IF_LATER,
 					KV_STEP_IF_EARLIER,
 					KV_STEP_IF_EARLIER | KV_STEP_IF_DEADLINE};
-	static const uint8_t of_put[] = {KV_DEADLINE_NONE, KV_DEADLINE_KEEP, KV_DEADLINE_AFTER, KV_DEADLINE_AFTER,
-					 KV_DEADLINE_AT};
-	static const uint8_t of_expire[] = {KV_DEADLINE_NONE, KV_DEADLINE_LATER, KV_DEADLINE_AFTER, KV_DEADLINE_AFTER,
-					    KV_DEADLINE_AT};
+	static const uint8_t of_put[] = {KV_DEADLINE_NONE, KV_DEADLINE_KEEP, KV_DEADLINE_AFTER, KV_DEADLINE_AFTER, KV_DEADLINE_AT};
+	static const uint8_t of_expire[] = {KV_DEADLINE_NONE, KV_DEADLINE_LATER, KV_DEADLINE_AFTER, KV_DEADLINE_AFTER, KV_DEADLINE_AT};
 	uint64_t mode = below(random, sizeof of_put);
 	step->deadline = step->operation == KV_STEP_PUT ? of_put[mode] : of_expire[mode];
 	if (step->deadline >= KV_DEADLINE_AT)
@@ -130,13 +128,11 @@ static void draw_lease(struct sim_random *random, uint64_t lease, struct kv_step
 	}
 }
 
-static void draw_step(struct sim_random *random, uint64_t recent, uint64_t lease, bool check, struct parts *parts,
-		      struct kv_step *step)
+static void draw_step(struct sim_random *random, uint64_t recent, uint64_t lease, bool check, struct parts *parts, struct kv_step *step)
 {
-	static const uint8_t operations[] = {KV_STEP_GET,    KV_STEP_SIZE,   KV_STEP_PART,	KV_STEP_PUT,
-					     KV_STEP_PUT,    KV_STEP_PUT,    KV_STEP_DELETE,	KV_STEP_ADD,
-					     KV_STEP_ADD,    KV_STEP_APPEND, KV_STEP_OVERWRITE, KV_STEP_EXPIRE,
-					     KV_STEP_EXPIRE, KV_STEP_COPY,   KV_STEP_MOVE,	KV_STEP_CLEAR};
+	static const uint8_t operations[] = {KV_STEP_GET,    KV_STEP_SIZE, KV_STEP_PART, KV_STEP_PUT,	 KV_STEP_PUT,	    KV_STEP_PUT,
+					     KV_STEP_DELETE, KV_STEP_ADD,  KV_STEP_ADD,	 KV_STEP_APPEND, KV_STEP_OVERWRITE, KV_STEP_EXPIRE,
+					     KV_STEP_EXPIRE, KV_STEP_COPY, KV_STEP_MOVE, KV_STEP_CLEAR};
 	*step = (struct kv_step){.operation = KV_STEP_CHECK, .key = parts->key, .key_size = TXN_KEY_SIZE};
 	if (!check)
 		step->operation = operations[below(random, sizeof operations)];

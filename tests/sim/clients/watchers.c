@@ -87,8 +87,7 @@ static size_t find_change(const struct model_change *changes, size_t n, const st
 	return low + position->skip;
 }
 
-static void check_event(const struct sim *sim, unsigned member, const struct model_change *change,
-			struct kv_watch_page *page)
+static void check_event(const struct sim *sim, unsigned member, const struct model_change *change, struct kv_watch_page *page)
 {
 	struct kv_event event;
 	bool same = kv_watch_event_decode(page, &event) && event.index == change->index && event.kind == change->kind &&
@@ -96,13 +95,11 @@ static void check_event(const struct sim *sim, unsigned member, const struct mod
 	if (same && (event.kind == KV_EVENT_PUT || event.kind == KV_EVENT_MESSAGE))
 		same = model_hash(event.value, event.value_size) == change->value;
 	if (!same)
-		sim_fail(sim, "member %u does not tell a watcher what entry %" PRIu64 " did to a key", member + 1,
-			 change->index);
+		sim_fail(sim, "member %u does not tell a watcher what entry %" PRIu64 " did to a key", member + 1, change->index);
 }
 
 /* Checks that the reply holds exactly the matching changes between the watcher's position and the reply's end position. */
-static void check_events(const struct sim *sim, unsigned member, const struct kv_watch *watch,
-			 struct kv_watch_page page)
+static void check_events(const struct sim *sim, unsigned member, const struct kv_watch *watch, struct kv_watch_page page)
 {
 	size_t n;
 	const struct model_change *changes = model_changes(sim->checks->model, &n);
@@ -119,8 +116,7 @@ static void take_refusal(struct sim *sim, unsigned member, struct watcher *watch
 	const struct sim_member *from = &sim->members[member];
 	struct replicator_status status;
 	replicator_get_status(from->replica, &status, sizeof status);
-	if (page->begin > status.applied ||
-	    (kv_changes_begin(from->store) < page->begin && status.first_index <= page->begin))
+	if (page->begin > status.applied || (kv_changes_begin(from->store) < page->begin && status.first_index <= page->begin))
 		sim_fail(sim, "member %u says that its history begins at %" PRIu64, member + 1, page->begin);
 	sim->counts.histories_short++;
 	watcher->refusals++;
@@ -138,8 +134,8 @@ static void take_page(struct sim *sim, unsigned member, struct watcher *watcher,
 		return;
 	}
 	if (page.position.after < watch->position.after || page.position.after > sim->checks->committed_last)
-		sim_fail(sim, "member %u takes a watcher from entry %" PRIu64 " to %" PRIu64, member + 1,
-			 watch->position.after, page.position.after);
+		sim_fail(sim, "member %u takes a watcher from entry %" PRIu64 " to %" PRIu64, member + 1, watch->position.after,
+			 page.position.after);
 	sim->counts.changes_told += page.count;
 	if ((watch->flags & KV_WATCH_NOW) == 0)
 		check_events(sim, member, watch, page);
@@ -149,8 +145,8 @@ static void take_page(struct sim *sim, unsigned member, struct watcher *watcher,
 
 /* Sending watch requests -------------------------------------------------------------------------------- */
 
-static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
-		    uint64_t bytes_max, uint32_t *ret_n)
+static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries, uint64_t bytes_max,
+		    uint32_t *ret_n)
 {
 	return replicator_read_log(arg, first_index, ret_entries, max_entries, bytes_max, ret_n);
 }
@@ -198,8 +194,8 @@ static void ask_from_begin(struct sim *sim, unsigned number, const struct watche
 	if (size > 0)
 		take_page(sim, number, &copy, sim->watchers->page, size);
 	if (size > 0 && copy.refusals > watcher->refusals)
-		sim_fail(sim, "member %u cannot tell what follows entry %" PRIu64 ", where its history begins",
-			 number + 1, watcher->told_begin);
+		sim_fail(sim, "member %u cannot tell what follows entry %" PRIu64 ", where its history begins", number + 1,
+			 watcher->told_begin);
 }
 
 static bool leads(const struct sim_member *member)
@@ -251,15 +247,14 @@ int sim_watchers_ask(struct sim *sim, unsigned number, uint64_t seed)
 	bool waits = watcher->waits_at != 0 && sim->members[watcher->waits_at - 1].life == watcher->life &&
 		     sim->members[watcher->waits_at - 1].up;
 	/* Skip members whose version is too old to support watches. */
-	if (!sim_member_listens(sim, number) || sim_level_of_program(sim, number) < KV_READ_LEVEL ||
-	    sim->checks->members[number].retired || (waits && sim_random_below(&random, 8) > 0))
+	if (!sim_member_listens(sim, number) || sim_level_of_program(sim, number) < KV_READ_LEVEL || sim->checks->members[number].retired ||
+	    (waits && sim_random_below(&random, 8) > 0))
 		return 0;
 	watcher->waits_at = 0;
 	if (!watcher->begun || watcher->refusals > REFUSALS_MAX || sim_random_below(&random, 100) == 0)
 		begin(sim, watcher, &random);
 	if (watcher->watch.flags != KV_WATCH_NOW)
-		watcher->watch.flags =
-			leads(member) && sim_random_below(&random, 2) == 0 ? KV_WATCH_WAIT : KV_WATCH_STALE;
+		watcher->watch.flags = leads(member) && sim_random_below(&random, 2) == 0 ? KV_WATCH_WAIT : KV_WATCH_STALE;
 	/* Half of the watchers also ask for published messages. */
 	if (watcher->watch.flags != KV_WATCH_NOW && (watcher - sim->watchers->watchers) % 2 == 1 &&
 	    sim_level_of_program(sim, number) >= KV_COMMAND_LEVEL_MESSAGE)
@@ -323,11 +318,10 @@ static void check_waits(struct sim *sim, unsigned number, uint64_t applied)
 		const struct watcher *watcher = &sim->watchers->watchers[w];
 		if (watcher->waits_at != number + 1 || watcher->life != sim->members[number].life)
 			continue;
-		for (size_t k = find_change(changes, n, &watcher->watch.position); k < n && changes[k].index <= applied;
-		     k++)
+		for (size_t k = find_change(changes, n, &watcher->watch.position); k < n && changes[k].index <= applied; k++)
 			if (wants(&watcher->watch, &changes[k]))
-				sim_fail(sim, "member %u has applied entry %" PRIu64 ", and a watcher waits for it",
-					 number + 1, changes[k].index);
+				sim_fail(sim, "member %u has applied entry %" PRIu64 ", and a watcher waits for it", number + 1,
+					 changes[k].index);
 	}
 }
 
@@ -367,10 +361,9 @@ static void catch_up(struct sim *sim, unsigned number, struct watcher *watcher)
 		if (size == 0)
 			return; /* an empty result means that the member could not read its log, so nothing can be checked */
 		take_page(sim, number, &copy, page, size);
-		if (copy.refusals == 0 && copy.watch.position.after == before.after &&
-		    copy.watch.position.skip <= before.skip)
-			sim_fail(sim, "member %u leaves a watcher at entry %" PRIu64 ", and has applied %" PRIu64,
-				 number + 1, before.after, source.applied);
+		if (copy.refusals == 0 && copy.watch.position.after == before.after && copy.watch.position.skip <= before.skip)
+			sim_fail(sim, "member %u leaves a watcher at entry %" PRIu64 ", and has applied %" PRIu64, number + 1, before.after,
+				 source.applied);
 	}
 }
 
@@ -380,8 +373,7 @@ void sim_watchers_check_calm(struct sim *sim)
 		for (unsigned w = 0; w < WATCHERS; w++) {
 			struct watcher *watcher = &sim->watchers->watchers[w];
 			watcher->refusals = 0;
-			if (sim->members[k].up && sim_member_belongs(sim, k) && watcher->begun &&
-			    watcher->watch.flags != KV_WATCH_NOW)
+			if (sim->members[k].up && sim_member_belongs(sim, k) && watcher->begun && watcher->watch.flags != KV_WATCH_NOW)
 				catch_up(sim, k, watcher);
 		}
 }

@@ -23,12 +23,12 @@
 #define ATTEMPTS 3u /* the number of attempts to change the key list while the leader answers "not ready" */
 
 struct host {
-	struct keyring *file;		 /* contents of the host's authorized_keys file */
+	struct keyring *file;		   /* contents of the host's authorized_keys file */
 	struct member_public_keys on_disk; /* the keys that the member will use after its next start */
-	struct member_public_keys in_use;	 /* the keys of the running process, or of the last process if the member is down */
-	uint64_t version_at_start;	 /* version of the committed key list when the member started */
-	uint64_t generation;		 /* generation of the member's key list at the last check */
-	bool current;			 /* the member reported its key list as current at the last check */
+	struct member_public_keys in_use;  /* the keys of the running process, or of the last process if the member is down */
+	uint64_t version_at_start;	   /* version of the committed key list when the member started */
+	uint64_t generation;		   /* generation of the member's key list at the last check */
+	bool current;			   /* the member reported its key list as current at the last check */
 };
 
 struct sim_keys {
@@ -74,8 +74,7 @@ void sim_keys_new(struct sim *sim)
 	raft_assert(keys->committed != NULL);
 	struct key cluster = add_key(keys, keys->committed, KEY_CLUSTER, 0);
 	for (unsigned k = 0; k < sim_members(sim); k++)
-		keys->hosts[k].on_disk =
-			(struct member_public_keys){add_key(keys, keys->committed, KEY_MEMBER, k + 1), cluster};
+		keys->hosts[k].on_disk = (struct member_public_keys){add_key(keys, keys->committed, KEY_MEMBER, k + 1), cluster};
 	for (unsigned k = 0; k < sim_members(sim); k++)
 		keys->hosts[k].file = copy(keys->committed);
 }
@@ -176,8 +175,7 @@ static void note_committed(struct sim *sim, unsigned member, const struct keyrin
 			continue;
 		if (raft_config_find(config, k + 1) != NULL && sim->members[k].life > 0 &&
 		    !has_both(keys->committed, &keys->hosts[k].on_disk))
-			sim_fail(sim, "version %" PRIu64 " of the list of keys cuts member %u off",
-				 version_of(keys->committed), k + 1);
+			sim_fail(sim, "version %" PRIu64 " of the list of keys cuts member %u off", version_of(keys->committed), k + 1);
 		equip_outsider(sim, k);
 	}
 }
@@ -198,13 +196,12 @@ void sim_keys_turn(struct sim *sim, unsigned member)
 	host->generation = own->generation;
 	host->current = own->confirmed;
 	uint64_t version = version_of(own->list);
-	if (version > 0 && version == version_of(sim->keys->committed) &&
-	    keyring_digest(own->list) != keyring_digest(sim->keys->committed))
+	if (version > 0 && version == version_of(sim->keys->committed) && keyring_digest(own->list) != keyring_digest(sim->keys->committed))
 		sim_fail(sim, "member %u has another list of keys as version %" PRIu64, member + 1, version);
 	/* A member in an older term is exempt, because a deposed leader and its followers cannot know that they lack the newest changes. */
 	if (confirms && version < host->version_at_start && term_of(sim, member) >= sim->keys->committed_term)
-		sim_fail(sim, "member %u calls version %" PRIu64 " of the keys current, and started after %" PRIu64,
-			 member + 1, version, host->version_at_start);
+		sim_fail(sim, "member %u calls version %" PRIu64 " of the keys current, and started after %" PRIu64, member + 1, version,
+			 host->version_at_start);
 	if (version > version_of(sim->keys->committed))
 		note_committed(sim, member, own->list);
 }
@@ -303,8 +300,7 @@ int sim_fault_change_keys(struct sim *sim, const struct sim_fault *fault)
 		bool is_member = role == KEY_MEMBER && (sim->committed.members >> member & 1) != 0;
 		bool removes = n >= (role == KEY_CLIENT ? CLIENT_KEYS : 2) ||
 			       (n > 0 && fault->a / 8 % 4 == 0 && (role == KEY_CLIENT || is_member));
-		keys->wanted = removes ? without(keys->committed, find_key(keys->committed, role, id, false))
-				       : copy(keys->committed);
+		keys->wanted = removes ? without(keys->committed, find_key(keys->committed, role, id, false)) : copy(keys->committed);
 		if (!removes)
 			(void)add_key(keys, keys->wanted, role, id);
 		keys->attempts = 0;
@@ -319,8 +315,7 @@ int sim_fault_change_keys(struct sim *sim, const struct sim_fault *fault)
  * all know that member's key. */
 void sim_keys_calm(struct sim *sim)
 {
-	if (sim->keys != NULL && version_of(sim->keys->committed) > 0 &&
-	    (!can_learn_from_first(sim) || sim->plan.trial != SIM_TRIAL_NONE))
+	if (sim->keys != NULL && version_of(sim->keys->committed) > 0 && (!can_learn_from_first(sim) || sim->plan.trial != SIM_TRIAL_NONE))
 		save_list(sim, sim_members(sim));
 }
 
@@ -330,8 +325,7 @@ void sim_keys_calm(struct sim *sim)
 static void save_if_first_is_replaced(struct sim *sim)
 {
 	struct sim_keys *keys = sim->keys;
-	if (keys->saved || version_of(keys->committed) == 0 ||
-	    sim->members[0].incarnation == sim->committed.incarnations[0])
+	if (keys->saved || version_of(keys->committed) == 0 || sim->members[0].incarnation == sim->committed.incarnations[0])
 		return;
 	keys->saved = true;
 	save_list(sim, sim_members(sim));
@@ -343,10 +337,9 @@ void sim_keys_check_calm(struct sim *sim)
 		if (!sim->members[k].up || !sim_member_belongs(sim, k))
 			continue;
 		const struct replica_keys *own = replica_get_keys(sim->members[k].replica);
-		if (!replica_keys_are_current(sim->members[k].replica) ||
-		    version_of(own->list) != version_of(sim->keys->committed) ||
+		if (!replica_keys_are_current(sim->members[k].replica) || version_of(own->list) != version_of(sim->keys->committed) ||
 		    keyring_digest(own->accepted) != keyring_digest(sim->keys->committed))
-			sim_fail(sim, "liveness: member %u has version %" PRIu64 " of the keys, not %" PRIu64, k + 1,
-				 version_of(own->list), version_of(sim->keys->committed));
+			sim_fail(sim, "liveness: member %u has version %" PRIu64 " of the keys, not %" PRIu64, k + 1, version_of(own->list),
+				 version_of(sim->keys->committed));
 	}
 }

@@ -32,8 +32,7 @@ void sim_machine_refuse(struct sim *sim, unsigned member, uint64_t ticket, int r
 {
 	struct raft_status status;
 	raft_get_status(sim->members[member].replica->core, &status);
-	answer(sim, member, &(struct sim_answer){.ticket = ticket, .result = result, .leader = (unsigned)status.leader},
-	       NULL);
+	answer(sim, member, &(struct sim_answer){.ticket = ticket, .result = result, .leader = (unsigned)status.leader}, NULL);
 }
 
 /* A store keeps its limit only if no command takes more than the leader has reserved for it. Few runs come close enough to the limit
@@ -44,12 +43,10 @@ static void check_growth(const struct machine *machine, uint64_t memory_before, 
 	struct kv_command command;
 	if (memory > memory_before && kv_command_decode(data, size, &command) == KV_DECODE_OK &&
 	    memory - memory_before > kv_command_growth(NULL, &command, NULL, 0).bytes)
-		sim_fail(machine->sim, "member %u applies a command that takes more memory than was estimated",
-			 machine->member + 1);
+		sim_fail(machine->sim, "member %u applies a command that takes more memory than was estimated", machine->member + 1);
 }
 
-static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size,
-			  uint64_t ticket)
+static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size, uint64_t ticket)
 {
 	struct machine *machine = arg;
 	struct sim *sim = machine->sim;
@@ -77,8 +74,7 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 		return;
 	struct kv_value results = {.data = reply.results, .size = reply.results_size};
 	sim_progress_answered(sim, machine->member, ticket);
-	answer(sim, machine->member,
-	       &(struct sim_answer){.ticket = ticket, .status = reply.status, .revision = reply.revision},
+	answer(sim, machine->member, &(struct sim_answer){.ticket = ticket, .status = reply.status, .revision = reply.revision},
 	       reply.results != NULL ? &results : NULL);
 }
 

@@ -19,8 +19,8 @@ int sim_member_change(struct sim *sim, unsigned number, const struct replicator_
 	static const char *const names[] = {"", "add", "remove", "promote", "move"};
 	uint64_t index = 0;
 	int r = replica_change(sim->members[number].replica, change, &index);
-	sim_note(sim, "%u is asked to %s member %llu: %s, entry %llu", number + 1, names[change->type],
-		 (unsigned long long)change->id, replicator_result_name(r), (unsigned long long)index);
+	sim_note(sim, "%u is asked to %s member %llu: %s, entry %llu", number + 1, names[change->type], (unsigned long long)change->id,
+		 replicator_result_name(r), (unsigned long long)index);
 	if (r == 0)
 		sim->counts.changes++;
 	sim_member_go_on(sim, number, r);
@@ -77,9 +77,8 @@ static struct admission_limit limit_of(const struct sim *sim, const struct kv_st
 {
 	if (sim->plan.store_bytes % 2 == 0)
 		return admission_store_limit(store, EMPTY_STORE_BYTES + (sim->plan.store_bytes / 4));
-	return (struct admission_limit){.prefix = (const uint8_t *)"",
-					.used = kv_prefix_usage(store, NULL, 0).bytes,
-					.max = sim->plan.store_bytes / 8};
+	return (struct admission_limit){
+		.prefix = (const uint8_t *)"", .used = kv_prefix_usage(store, NULL, 0).bytes, .max = sim->plan.store_bytes / 8};
 }
 
 void sim_member_check_memory(struct sim *sim, unsigned number)
@@ -111,16 +110,13 @@ static uint32_t count_admitted(struct sim *sim, unsigned number, const struct re
 	for (uint32_t k = 0; k < n; k++) {
 		if (kv_command_decode(commands[k].data, commands[k].size, &command) != KV_DECODE_OK)
 			continue;
-		*ret_verdict =
-			admission_judge(&member->admission, &limit, member->store, &command, sim_clock_us(sim, number));
+		*ret_verdict = admission_judge(&member->admission, &limit, member->store, &command, sim_clock_us(sim, number));
 		sim->counts.growth_refused += *ret_verdict == ADMISSION_FULL;
 		if (*ret_verdict != ADMISSION_ACCEPT)
 			return k;
-		if (status.applied < status.last_index &&
-		    raft_term_at(member->replica->core, status.applied + 1) != status.term &&
+		if (status.applied < status.last_index && raft_term_at(member->replica->core, status.applied + 1) != status.term &&
 		    kv_command_growth(NULL, &command, NULL, 0).bytes > 0)
-			sim_fail(sim, "member %u gives away room before it knows what the entries of earlier terms take",
-				 number + 1);
+			sim_fail(sim, "member %u gives away room before it knows what the entries of earlier terms take", number + 1);
 	}
 	return n;
 }
@@ -133,8 +129,7 @@ static bool needs_level(const struct sim_member *member, const struct replicator
 	struct kv_command command;
 	unsigned needed = RAFT_LEVEL_MIN;
 	for (uint32_t k = 0; k < n; k++)
-		if (kv_command_decode(commands[k].data, commands[k].size, &command) == KV_DECODE_OK &&
-		    kv_command_level(&command) > needed)
+		if (kv_command_decode(commands[k].data, commands[k].size, &command) == KV_DECODE_OK && kv_command_level(&command) > needed)
 			needed = kv_command_level(&command);
 	if (needed == RAFT_LEVEL_MIN)
 		return false;
@@ -148,16 +143,14 @@ static void check_refusal(struct sim *sim, unsigned number, int why)
 	struct raft_status status;
 	raft_get_own_status(sim->members[number].replica->core, &status);
 	if ((why == REPLICATOR_E_DISK_FULL || why == REPLICATOR_E_BUSY) && status.role != RAFT_LEADER)
-		sim_fail(sim, "member %u does not lead, and refuses a write with: %s", number + 1,
-			 replicator_result_name(why));
+		sim_fail(sim, "member %u does not lead, and refuses a write with: %s", number + 1, replicator_result_name(why));
 	if (why != REPLICATOR_E_DISK_FULL)
 		return;
 	sim->members[number].full_term = status.hard_state.term;
 	sim->members[number].refused_for_room = true;
 }
 
-void sim_member_write(struct sim *sim, unsigned number, uint64_t first_ticket,
-		      const struct replicator_command *commands, uint32_t n)
+void sim_member_write(struct sim *sim, unsigned number, uint64_t first_ticket, const struct replicator_command *commands, uint32_t n)
 {
 	struct sim_member *member = &sim->members[number];
 	if (!sim_member_listens(sim, number))

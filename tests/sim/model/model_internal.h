@@ -41,15 +41,14 @@ struct model {
 
 /* Finds or creates the key's record. The pointer is valid only until the next call. */
 struct model_key *model_find(struct model *model, const uint8_t *name, uint16_t size);
-void model_set(struct model *model, struct model_key *key, uint64_t revision, const uint8_t *value, uint32_t value_size,
-	       uint64_t deadline, uint64_t lease);
+void model_set(struct model *model, struct model_key *key, uint64_t revision, const uint8_t *value, uint32_t value_size, uint64_t deadline,
+	       uint64_t lease);
 void model_publish(struct model *model, const struct model_key *key, const uint8_t *message, uint32_t size);
 void model_remove(struct model *model, struct model_key *key, enum kv_event_kind why);
 void model_set_deadline(struct model *model, struct model_key *key, uint64_t deadline);
 
 /* model_steps.c */
-void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const struct kv_command *command,
-		    struct model_effect *effect);
+void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const struct kv_command *command, struct model_effect *effect);
 void model_expire(struct model *model, uint64_t time_ms);
 void model_move_deadlines(struct model *model, int64_t step_ms);
 void model_pass(struct model *model, uint64_t time_ms); /* advances the lease clock; called for every applied entry */

@@ -1,6 +1,6 @@
 /*
- * Implements transactions, deadlines and leases in the reference model. It follows the specification in kv/store/commands/transaction.h, and was
- * written independently of the store. Size limits and exponents are not modelled, because simulated clients never exercise them.
+ * Implements transactions, deadlines and leases in the reference model. It follows the specification in kv/store/commands/transaction.h,
+ * and was written independently of the store. Size limits and exponents are not modelled, because simulated clients never exercise them.
  */
 #include "tests/sim/model/model_internal.h"
 
@@ -136,11 +136,9 @@ static uint8_t run_put(struct run *run, const struct kv_step *step, struct model
 static uint8_t run_expire(struct run *run, const struct kv_step *step, struct model_key *key, struct kv_result *result)
 {
 	uint64_t old = key->deadline, deadline = deadline_after(run, step, old);
-	bool later = old != 0 && (deadline == 0 || deadline > old),
-	     earlier = deadline != 0 && (old == 0 || deadline < old);
+	bool later = old != 0 && (deadline == 0 || deadline > old), earlier = deadline != 0 && (old == 0 || deadline < old);
 	result->number = (int64_t)old;
-	if (((step->flags & KV_STEP_IF_NO_DEADLINE) != 0 && old != 0) ||
-	    ((step->flags & KV_STEP_IF_DEADLINE) != 0 && old == 0) ||
+	if (((step->flags & KV_STEP_IF_NO_DEADLINE) != 0 && old != 0) || ((step->flags & KV_STEP_IF_DEADLINE) != 0 && old == 0) ||
 	    ((step->flags & KV_STEP_IF_LATER) != 0 && !later) || ((step->flags & KV_STEP_IF_EARLIER) != 0 && !earlier))
 		return KV_STEP_MISMATCH;
 	bool passed = step->deadline >= KV_DEADLINE_AT && deadline <= run->time_ms;
@@ -167,13 +165,11 @@ static uint8_t run_add(struct run *run, const struct kv_step *step, struct model
 		return KV_STEP_NO_NUMBER;
 	result->number = number + step->first; /* the sum cannot overflow, because simulated clients use small numbers */
 	int size = snprintf(text, sizeof text, "%" PRId64, result->number);
-	model_set(run->model, key, run->index, (const uint8_t *)text, (uint32_t)size,
-		  key->revision > 0 ? key->deadline : 0, lease_of(key));
+	model_set(run->model, key, run->index, (const uint8_t *)text, (uint32_t)size, key->revision > 0 ? key->deadline : 0, lease_of(key));
 	return KV_STEP_OK;
 }
 
-static uint8_t run_write_at(struct run *run, const struct kv_step *step, struct model_key *key,
-			    struct kv_result *result)
+static uint8_t run_write_at(struct run *run, const struct kv_step *step, struct model_key *key, struct kv_result *result)
 {
 	uint32_t size = key->revision > 0 ? key->value_size : 0;
 	uint32_t place = step->operation == KV_STEP_APPEND ? size : (uint32_t)step->first;
@@ -188,8 +184,7 @@ static uint8_t run_write_at(struct run *run, const struct kv_step *step, struct 
 	if (step->argument_size > 0)
 		memcpy(value + place, step->argument, step->argument_size);
 	result->number = end > size ? end : size;
-	model_set(run->model, key, run->index, value, (uint32_t)result->number, key->revision > 0 ? key->deadline : 0,
-		  lease_of(key));
+	model_set(run->model, key, run->index, value, (uint32_t)result->number, key->revision > 0 ? key->deadline : 0, lease_of(key));
 	free(value);
 	return KV_STEP_OK;
 }
@@ -207,8 +202,7 @@ static uint8_t run_copy(struct run *run, const struct kv_step *step)
 	return KV_STEP_OK;
 }
 
-static uint8_t run_part(struct run *run, const struct kv_step *step, const struct model_key *key,
-			struct kv_result *result)
+static uint8_t run_part(struct run *run, const struct kv_step *step, const struct model_key *key, struct kv_result *result)
 {
 	int64_t size = key->value_size;
 	int64_t first = step->first < 0 ? step->first + size : step->first;
@@ -286,8 +280,7 @@ __extension__ static bool parse_decimal(const uint8_t *text, size_t size, __int1
 	return has_digit && size <= KV_DECIMAL_SIZE_MAX;
 }
 
-__extension__ static uint8_t run_add_decimal(struct run *run, const struct kv_step *step, struct model_key *key,
-					     struct kv_result *result)
+__extension__ static uint8_t run_add_decimal(struct run *run, const struct kv_step *step, struct model_key *key, struct kv_result *result)
 {
 	__int128 sum = 0, addend;
 	uint8_t text[KV_DECIMAL_TEXT_MAX];
@@ -308,13 +301,11 @@ __extension__ static uint8_t run_add_decimal(struct run *run, const struct kv_st
 	if (sum < 0)
 		*--begin = '-';
 	give(run, result, begin, (uint32_t)(end - begin));
-	model_set(run->model, key, run->index, begin, (uint32_t)(end - begin), key->revision > 0 ? key->deadline : 0,
-		  lease_of(key));
+	model_set(run->model, key, run->index, begin, (uint32_t)(end - begin), key->revision > 0 ? key->deadline : 0, lease_of(key));
 	return KV_STEP_OK;
 }
 
-static uint8_t run_condition_held(struct run *run, const struct kv_step *step, struct model_key *key,
-				  struct kv_result *result)
+static uint8_t run_condition_held(struct run *run, const struct kv_step *step, struct model_key *key, struct kv_result *result)
 {
 	switch (step->operation) {
 	case KV_STEP_CHECK:
@@ -351,8 +342,7 @@ static struct model_key *first_with(struct model *model, const struct kv_step *s
 		struct model_key *key = &model->keys[k];
 		if (key->revision > 0 && key->size >= step->key_size &&
 		    (step->key_size == 0 || memcmp(key->name, step->key, step->key_size) == 0) &&
-		    (after == NULL || compare_names(key, after) > 0) &&
-		    (first == NULL || compare_names(key, first) < 0))
+		    (after == NULL || compare_names(key, after) > 0) && (first == NULL || compare_names(key, first) < 0))
 			first = key;
 	}
 	return first;
@@ -361,8 +351,7 @@ static struct model_key *first_with(struct model *model, const struct kv_step *s
 static void run_clear(struct run *run, const struct kv_step *step, struct kv_result *result)
 {
 	struct model_key *key;
-	while ((key = first_with(run->model, step, NULL)) != NULL && result->number < step->first &&
-	       run->removed < KV_REMOVED_KEYS_MAX) {
+	while ((key = first_with(run->model, step, NULL)) != NULL && result->number < step->first && run->removed < KV_REMOVED_KEYS_MAX) {
 		model_remove(run->model, key, KV_EVENT_DELETE);
 		run->removed++;
 		result->number++;
@@ -376,8 +365,7 @@ static void run_keys(struct run *run, const struct kv_step *step, struct kv_resu
 	const struct model_key *key =
 		step->argument_size > 0 ? model_find(run->model, step->argument, (uint16_t)step->argument_size) : NULL;
 	result->has_value = (step->flags & KV_STEP_VALUE) != 0;
-	while ((key = first_with(run->model, step, key)) != NULL &&
-	       (!result->has_value || result->number < step->first)) {
+	while ((key = first_with(run->model, step, key)) != NULL && (!result->has_value || result->number < step->first)) {
 		result->number++;
 		if (!result->has_value)
 			continue;
@@ -394,8 +382,7 @@ static uint8_t run_step(struct run *run, const struct kv_step *step, struct kv_r
 	if ((step->flags & KV_STEP_THEN) != 0 && run->last_status == KV_STEP_MISMATCH)
 		return KV_STEP_MISMATCH;
 	if (step->operation == KV_STEP_PUBLISH) {
-		model_publish(run->model, model_find(run->model, step->key, step->key_size), step->argument,
-			      step->argument_size);
+		model_publish(run->model, model_find(run->model, step->key, step->key_size), step->argument, step->argument_size);
 		return KV_STEP_OK;
 	}
 	if (step->operation == KV_STEP_KEYS) {
@@ -421,8 +408,7 @@ static uint8_t run_step(struct run *run, const struct kv_step *step, struct kv_r
 	return status;
 }
 
-static void note_seen(struct model_seen *seen, const struct kv_step *step, const struct kv_result *result,
-		      const uint8_t *value)
+static void note_seen(struct model_seen *seen, const struct kv_step *step, const struct kv_result *result, const uint8_t *value)
 {
 	if ((step->operation != KV_STEP_GET && step->operation != KV_STEP_CHECK) || seen->n == MODEL_SEEN_MAX)
 		return;
@@ -432,8 +418,7 @@ static void note_seen(struct model_seen *seen, const struct kv_step *step, const
 	seen->n++;
 }
 
-void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const struct kv_command *command,
-		    struct model_effect *effect)
+void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const struct kv_command *command, struct model_effect *effect)
 {
 	struct run run = {.model = model, .index = index, .time_ms = time_ms, .results = malloc(KV_RESULTS_SIZE_MAX)};
 	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
@@ -485,8 +470,7 @@ static size_t end_leases(struct model *model)
 		struct model_key *first = NULL;
 		for (size_t n = 0; n < model->n_keys && model->leases[k].ended; n++) {
 			struct model_key *key = &model->keys[n];
-			if (key->revision > 0 && key->lease == model->leases[k].id &&
-			    (first == NULL || compare_names(key, first) < 0))
+			if (key->revision > 0 && key->lease == model->leases[k].id && (first == NULL || compare_names(key, first) < 0))
 				first = key;
 		}
 		if (!model->leases[k].ended) {

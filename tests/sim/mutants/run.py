@@ -43,13 +43,13 @@ class Mutant:
         return sorted({path for path, _, _ in self.hunks})
 
     def apply(self, path):
-        """The file's text with the bug in it. Whole lines are compared, without regard to white space and line breaks."""
+        """The file's text with the bug in it. White space and line breaks do not count, and a match of whole lines is preferred."""
         text = pathlib.Path(path).read_text()
         for hunk_path, old, new in self.hunks:
             if hunk_path != path:
                 continue
-            pattern = r"^[ \t]*" + r"\s*".join(map(re.escape, re.findall(r"\w+|\S", " ".join(old)))) + r"[ \t]*$"
-            found = list(re.finditer(pattern, text, re.M))
+            tokens = r"\s*".join(map(re.escape, re.findall(r"\w+|\S", " ".join(old))))
+            found = list(re.finditer(rf"^[ \t]*{tokens}[ \t]*$", text, re.M)) or list(re.finditer(rf"(?<!\S){tokens}(?!\S)", text))
             if len(found) != 1:
                 raise Stale(f"{self.name}: {path} holds its text {len(found)} times, not once: {old[0]!r} …")
             text = text[: found[0].start()] + "\n".join(new) + text[found[0].end() :]

@@ -94,8 +94,7 @@ static bool all_follow(const struct process *leader, uint64_t index)
 {
 	const struct world *world = leader->world;
 	struct replicator_status leading = process_status(leader);
-	for (const struct process *process = world->processes; process < world->processes + world->n_processes;
-	     process++) {
+	for (const struct process *process = world->processes; process < world->processes + world->n_processes; process++) {
 		if (!takes_part(process))
 			continue;
 		struct replicator_status status = process_status(process);
@@ -150,23 +149,18 @@ static void serve_beside(struct process *survivor)
 		int r = process_propose(survivor);
 		world_run(world, LOOK_US);
 		if (r != 0 || process_status(survivor).commit <= commit)
-			sim_fail(world->sim,
-				 "recovered member %" PRIu64 " does not take writes beside former members: %d",
-				 survivor->id, r);
+			sim_fail(world->sim, "recovered member %" PRIu64 " does not take writes beside former members: %d", survivor->id,
+				 r);
 		if (replicator_failed_checks(survivor->replica) != 0)
-			sim_fail(world->sim, "recovered member %" PRIu64 " is not ready beside former members",
-				 survivor->id);
+			sim_fail(world->sim, "recovered member %" PRIu64 " is not ready beside former members", survivor->id);
 	}
 }
 
 static void expect_refusals(struct world *world)
 {
 	for (struct process *process = world->processes; process < world->processes + world->n_processes; process++)
-		if (process->is_former && process->replica != NULL &&
-		    (!process_status(process).former || process_propose(process) == 0))
-			sim_fail(world->sim,
-				 "member %" PRIu64 " has the data from before a recovery, and does not know it",
-				 process->id);
+		if (process->is_former && process->replica != NULL && (!process_status(process).former || process_propose(process) == 0))
+			sim_fail(world->sim, "member %" PRIu64 " has the data from before a recovery, and does not know it", process->id);
 }
 
 /* A replacement misses a configuration, and returns while no leader can be elected. The former process with its id restarts and
@@ -193,17 +187,15 @@ static void recover(struct world *world)
 	struct process *survivor = any_process(world), *outlived = NULL, *replacement = NULL;
 	unsigned n_old = world->n_processes;
 	bool moves = toss(world);
-	bool lists_others =
-		toss(world); /* otherwise the operator has removed the lost members from the survivor's file */
+	bool lists_others = toss(world); /* otherwise the operator has removed the lost members from the survivor's file */
 	bool can_meet = lists_others || !moves;
 
 	if (moves)
 		give_new_address(world, survivor->id);
 	survivor->file = world->file;
 	if (!lists_others)
-		survivor->file = (struct raft_config){.level = RAFT_LEVEL_MIN,
-						      .n_members = 1,
-						      .members = {*raft_config_find(&world->file, survivor->id)}};
+		survivor->file = (struct raft_config){
+			.level = RAFT_LEVEL_MIN, .n_members = 1, .members = {*raft_config_find(&world->file, survivor->id)}};
 	for (unsigned k = 0; k < n_old; k++)
 		world->processes[k].is_former = &world->processes[k] != survivor;
 	for (uint64_t n = sim_random_below(&world->random, 3); n > 0; n--)

@@ -22,8 +22,8 @@ struct process {
 	struct raft_config file; /* its configuration file; the process listens at its own endpoint in there */
 	struct copy directory;
 	struct replicator *replica; /* NULL while the process is down */
-	bool is_former;		 /* it is left over from before a recovery or a restore */
-	bool is_mute;		 /* all frames that it sends are lost */
+	bool is_former;		    /* it is left over from before a recovery or a restore */
+	bool is_mute;		    /* all frames that it sends are lost */
 	struct process_link links[SIM_MEMBERS_MAX];
 	struct parcel *inbox, *arrived, *outgoing;
 	struct kv_store *store;
@@ -35,10 +35,9 @@ struct world {
 	struct sim *sim;
 	struct sim_random random;
 	uint64_t now_us, n_steps, ticket;
-	bool is_begun_anew;   /* a directory was recovered or restored */
-	unsigned n_addresses; /* how many new addresses were given out */
-	struct raft_config
-		file; /* what the operator writes into configuration files: all members at their newest addresses */
+	bool is_begun_anew;	 /* a directory was recovered or restored */
+	unsigned n_addresses;	 /* how many new addresses were given out */
+	struct raft_config file; /* what the operator writes into configuration files: all members at their newest addresses */
 	unsigned n_processes;
 	struct process processes[EPILOGUE_PROCESSES_MAX];
 };

@@ -83,8 +83,7 @@ static int feed_state(void *arg, const uint8_t *buf, size_t len)
 	struct process *process = arg;
 	int r = kv_store_load_feed(process->loader, buf, len);
 	if (r != KV_LOAD_OK && process->world->sim->counts.spoilt_states == 0)
-		sim_fail(process->world->sim, "epilogue: member %" PRIu64 " refuses a snapshot: %s", process->id,
-			 kv_load_result_name(r));
+		sim_fail(process->world->sim, "epilogue: member %" PRIu64 " refuses a snapshot: %s", process->id, kv_load_result_name(r));
 	return r == KV_LOAD_OK ? 0 : -EBADMSG;
 }
 
@@ -147,8 +146,7 @@ static void deliver(struct process *to, struct parcel *parcel)
 static struct process *find_listener(struct world *world, const char *endpoint)
 {
 	for (struct process *process = world->processes; process < world->processes + world->n_processes; process++)
-		if (process->replica != NULL &&
-		    strcmp(raft_config_find(&process->file, process->id)->peer_endpoint, endpoint) == 0)
+		if (process->replica != NULL && strcmp(raft_config_find(&process->file, process->id)->peer_endpoint, endpoint) == 0)
 			return process;
 	return NULL;
 }
@@ -305,8 +303,7 @@ void process_start(struct process *process)
 	sim_note(world->sim, "epilogue at %" PRIu64 ": %" PRIu64 " starts at %s", world->now_us, process->id, endpoint);
 	process->store = kv_store_new();
 	raft_assert(process->store != NULL);
-	int r = replica_open(&options, &process->directory.base, &process->base, &machine, process, &process->replica,
-			     message);
+	int r = replica_open(&options, &process->directory.base, &process->base, &machine, process, &process->replica, message);
 	if (r != 0)
 		sim_fail(world->sim, "epilogue: member %" PRIu64 " does not start: %d %s", process->id, r, message);
 }
@@ -321,14 +318,13 @@ void process_stop(struct process *process)
 
 static bool has_work(const struct process *process)
 {
-	return process->replica != NULL && (process->inbox != NULL || process->directory.n_done > 0 ||
-					    replica_deadline_us(process->replica) <= process->world->now_us);
+	return process->replica != NULL &&
+	       (process->inbox != NULL || process->directory.n_done > 0 || replica_deadline_us(process->replica) <= process->world->now_us);
 }
 
 static bool has_old_data(const struct process *process)
 {
-	return process->is_former ||
-	       (process->world->is_begun_anew && process_status(process).commit < RAFT_RECOVERY_GAP);
+	return process->is_former || (process->world->is_begun_anew && process_status(process).commit < RAFT_RECOVERY_GAP);
 }
 
 static void turn(struct process *process)
@@ -378,8 +374,7 @@ int process_change(struct process *process, enum replicator_change_type type, ui
 {
 	const struct world *world = process->world;
 	const struct raft_config_member *member = raft_config_find(&world->file, id);
-	const struct replicator_change change = {
-		.type = type, .id = id, .peer = member->peer_endpoint, .client = member->client_endpoint};
+	const struct replicator_change change = {.type = type, .id = id, .peer = member->peer_endpoint, .client = member->client_endpoint};
 	uint64_t index;
 	int r = replica_change(process->replica, &change, &index);
 	turn(process);
@@ -462,8 +457,7 @@ static void begin_cluster(struct process *process, bool is_restore)
 						     .level = config.level};
 	write_snapshot(storage, &begin);
 	storage_raise_level(storage, config.level);
-	const struct storage_write write = {
-		.seq = 1, .term = term, .commit = index, .reset_index = index, .reset_term = term};
+	const struct storage_write write = {.seq = 1, .term = term, .commit = index, .reset_index = index, .reset_term = term};
 	finish(storage, &write);
 	storage_free(storage);
 	process->directory.n_done = 0;

@@ -29,8 +29,8 @@ struct restored {
 	struct kv_event events[ENTRIES]; /* the change that each log entry made to a key; its kind is 0 if the entry changed nothing */
 };
 
-static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
-		    uint64_t bytes_max, uint32_t *ret_n)
+static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries, uint64_t bytes_max,
+		    uint32_t *ret_n)
 {
 	const struct restored *restored = arg;
 	(void)bytes_max; /* this test's log entries are too small to reach bytes_max */
@@ -51,8 +51,7 @@ static void load(struct restored *restored, const uint8_t *bytes, size_t size)
 	r = r == KV_LOAD_OK ? kv_store_load_finish(loader, &restored->store) : r;
 	kv_store_load_free(loader);
 	if (r != KV_LOAD_OK)
-		sim_fail(restored->sim, "the backup of entry %" PRIu64 " cannot be restored: %s", restored->backup,
-			 kv_load_result_name(r));
+		sim_fail(restored->sim, "the backup of entry %" PRIu64 " cannot be restored: %s", restored->backup, kv_load_result_name(r));
 }
 
 /* Applies random puts and deletes of watched keys to the restored store. */
@@ -71,14 +70,13 @@ static void write_keys(struct restored *restored, struct sim_random *random)
 			command.value_size = 1;
 		}
 		kv_command_encode(&command, bytes);
-		restored->log[k] = (struct raft_entry){
-			.type = RAFT_ENTRY_COMMAND, .data = bytes, .size = (uint32_t)kv_command_size(&command)};
+		restored->log[k] =
+			(struct raft_entry){.type = RAFT_ENTRY_COMMAND, .data = bytes, .size = (uint32_t)kv_command_size(&command)};
 		if (command.operation == KV_PUT || kv_store_get(restored->store, key, SIM_KEY_SIZE, &old))
-			restored->events[k] =
-				(struct kv_event){.index = index,
-						  .kind = command.operation == KV_PUT ? KV_EVENT_PUT : KV_EVENT_DELETE,
-						  .key = bytes + KV_COMMAND_HEADER_SIZE,
-						  .key_size = SIM_KEY_SIZE};
+			restored->events[k] = (struct kv_event){.index = index,
+								.kind = command.operation == KV_PUT ? KV_EVENT_PUT : KV_EVENT_DELETE,
+								.key = bytes + KV_COMMAND_HEADER_SIZE,
+								.key_size = SIM_KEY_SIZE};
 		(void)kv_store_apply(restored->store, index, 0, bytes, restored->log[k].size);
 	}
 }
@@ -90,16 +88,12 @@ static void check_events(const struct restored *restored, const struct kv_watch 
 		const struct kv_event *wanted = &restored->events[k];
 		if (wanted->kind == 0 || !kv_watch_wants(watch, wanted))
 			continue;
-		if (!kv_watch_event_decode(&page, &event) || event.index != wanted->index ||
-		    event.kind != wanted->kind || event.key_size != wanted->key_size ||
-		    memcmp(event.key, wanted->key, event.key_size) != 0)
-			sim_fail(restored->sim,
-				 "after a restore a watcher is not told what entry %" PRIu64 " did to a key",
-				 wanted->index);
+		if (!kv_watch_event_decode(&page, &event) || event.index != wanted->index || event.kind != wanted->kind ||
+		    event.key_size != wanted->key_size || memcmp(event.key, wanted->key, event.key_size) != 0)
+			sim_fail(restored->sim, "after a restore a watcher is not told what entry %" PRIu64 " did to a key", wanted->index);
 	}
 	if (page.count > 0)
-		sim_fail(restored->sim, "after a restore a watcher is told of %u changes that there were not",
-			 page.count);
+		sim_fail(restored->sim, "after a restore a watcher is told of %u changes that there were not", page.count);
 }
 
 static void ask(const struct restored *restored, const struct kv_watch *watch, uint8_t *data)
@@ -116,9 +110,8 @@ static void ask(const struct restored *restored, const struct kv_watch *watch, u
 	raft_assert(valid);
 	bool refused = page.begin > page.position.after;
 	if (refused == knows_backup)
-		sim_fail(restored->sim, "after a restore of entry %" PRIu64 " a watcher at entry %" PRIu64 ", %u is %s",
-			 restored->backup, watch->position.after, watch->position.skip,
-			 refused ? "refused" : "told what follows");
+		sim_fail(restored->sim, "after a restore of entry %" PRIu64 " a watcher at entry %" PRIu64 ", %u is %s", restored->backup,
+			 watch->position.after, watch->position.skip, refused ? "refused" : "told what follows");
 	if (!refused)
 		check_events(restored, watch, page);
 	restored->sim->counts.watchers_restored++;

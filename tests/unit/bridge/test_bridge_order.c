@@ -267,8 +267,7 @@ static void a_pipeline_of_writes_and_large_values_is_read_late(void **state)
 static int start_with_metrics(void **state)
 {
 	char keys[128];
-	snprintf(keys, sizeof keys, "request_timeout_ms = 300\nmetrics_listen = /tmp/raft-bridge-test-%d.sock\n",
-		 (int)getpid());
+	snprintf(keys, sizeof keys, "request_timeout_ms = 300\nmetrics_listen = /tmp/raft-bridge-test-%d.sock\n", (int)getpid());
 	return fixture_start(state, keys);
 }
 
@@ -394,32 +393,20 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(an_empty_value_waits_for_its_turn, start_patient, fixture_stop),
 		cmocka_unit_test_setup_teardown(reads_among_writes_fail_with_them, start, fixture_stop),
-		cmocka_unit_test_setup_teardown(a_read_that_is_asked_again_waits_for_the_writes_before_it,
-						start_patient, fixture_stop),
-		cmocka_unit_test_setup_teardown(reads_and_writes_of_other_keys_are_under_way_together, start_patient,
-						fixture_stop),
-		cmocka_unit_test_setup_teardown(a_pipeline_of_writes_and_large_values_is_read_late, start_patient,
-						fixture_stop),
-		cmocka_unit_test_setup_teardown(a_read_shows_no_older_value_than_the_one_before_it, start_patient,
-						fixture_stop),
-		cmocka_unit_test_setup_teardown(a_read_that_is_outdated_does_not_see_a_later_write, start_patient,
-						fixture_stop),
-		cmocka_unit_test_setup_teardown(a_read_after_a_failed_one_does_not_see_a_later_write, start_impatient,
-						fixture_stop),
-		cmocka_unit_test_setup_teardown(a_read_after_a_status_does_not_see_a_later_write, start_patient,
-						fixture_stop),
-		cmocka_unit_test_setup_teardown(a_write_follows_a_read_that_is_asked_again, start_patient,
-						fixture_stop),
-		cmocka_unit_test_setup_teardown(a_read_that_is_answered_does_not_count_as_unknown, start_with_metrics,
-						fixture_stop),
+		cmocka_unit_test_setup_teardown(a_read_that_is_asked_again_waits_for_the_writes_before_it, start_patient, fixture_stop),
+		cmocka_unit_test_setup_teardown(reads_and_writes_of_other_keys_are_under_way_together, start_patient, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_pipeline_of_writes_and_large_values_is_read_late, start_patient, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_read_shows_no_older_value_than_the_one_before_it, start_patient, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_read_that_is_outdated_does_not_see_a_later_write, start_patient, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_read_after_a_failed_one_does_not_see_a_later_write, start_impatient, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_read_after_a_status_does_not_see_a_later_write, start_patient, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_write_follows_a_read_that_is_asked_again, start_patient, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_read_that_is_answered_does_not_count_as_unknown, start_with_metrics, fixture_stop),
 		cmocka_unit_test_setup_teardown(reads_among_writes_that_fail_are_answered, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_read_that_failed_does_not_see_a_later_write, start, fixture_stop),
-		cmocka_unit_test_setup_teardown(a_leader_that_does_not_order_reads_gets_them_after_the_writes, start,
-						fixture_stop),
-		cmocka_unit_test_setup_teardown(holds_that_wait_for_each_other_fail_together, start_impatient,
-						fixture_stop),
-		cmocka_unit_test_setup_teardown(a_refused_write_with_a_copy_in_doubt_holds_up_no_other, start_patient,
-						fixture_stop),
+		cmocka_unit_test_setup_teardown(a_leader_that_does_not_order_reads_gets_them_after_the_writes, start, fixture_stop),
+		cmocka_unit_test_setup_teardown(holds_that_wait_for_each_other_fail_together, start_impatient, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_refused_write_with_a_copy_in_doubt_holds_up_no_other, start_patient, fixture_stop),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -99,8 +99,8 @@ static void read_value(const struct client *client, unsigned key, unsigned value
 	fail_msg("seed %llu: connection %u (%s) read %u from key %u in a request of kind %u; the last certain value is "
 		 "%u, and %u "
 		 "may follow",
-		 seed, client->name, client->redis ? "Redis" : "lines", value, key,
-		 client->ops[client->first % OPS_MAX].kind, model->values[0], model->n - 1);
+		 seed, client->name, client->redis ? "Redis" : "lines", value, key, client->ops[client->first % OPS_MAX].kind,
+		 model->values[0], model->n - 1);
 }
 
 /* Requests ----------------------------------------------------------------------------------------------- */
@@ -167,8 +167,7 @@ static void ask(struct client *client)
 		say(client, client->redis ? "TTL c%u/%u\r\n" : "ttl c%u/%u\n", name, key);
 		break;
 	case OP_PAIR:
-		say(client, client->redis ? "MGET c%u/%u c%u/%u\r\n" : "txn get c%u/%u get c%u/%u\n", name, key, name,
-		    (key + 1) % KEYS);
+		say(client, client->redis ? "MGET c%u/%u c%u/%u\r\n" : "txn get c%u/%u get c%u/%u\n", name, key, name, (key + 1) % KEYS);
 		break;
 	case OP_SCAN:
 		say(client, "scan c%u/\n", name);
@@ -204,8 +203,8 @@ static unsigned take_number(const struct client *client, const char *text)
 
 static void take_failure(struct client *client, const struct op *op, const char *line)
 {
-	bool in_doubt = strncmp(line, "ERR unknown ", 12) == 0 || strncmp(line, "-UNKNOWN ", 9) == 0 ||
-			strncmp(line, "ERR partial ", 12) == 0;
+	bool in_doubt =
+		strncmp(line, "ERR unknown ", 12) == 0 || strncmp(line, "-UNKNOWN ", 9) == 0 || strncmp(line, "ERR partial ", 12) == 0;
 	n_errors++;
 	if (!in_doubt)
 		return;
@@ -237,10 +236,10 @@ static bool take_key(struct client *client, const char *line)
 	return true;
 }
 
-#define EXPECT(condition)                                                                                              \
-	do {                                                                                                           \
-		if (!(condition))                                                                                      \
-			fail_msg("seed %llu: the answer to a request of kind %u is %.80s", seed, op->kind, line);      \
+#define EXPECT(condition)                                                                                                                  \
+	do {                                                                                                                               \
+		if (!(condition))                                                                                                          \
+			fail_msg("seed %llu: the answer to a request of kind %u is %.80s", seed, op->kind, line);                          \
 	} while (0)
 
 /* Checks a reply line against the model. Returns true if it is the last line of the answer. */
@@ -464,8 +463,7 @@ static void finish(struct fixture *f)
 			if (fixture_now_ms() > until)
 				fail_msg("seed %llu: connection %u waits for %u answers, the first one to a request "
 					 "of kind %u",
-					 seed, client->name, client->end - client->first,
-					 client->ops[client->first % OPS_MAX].kind);
+					 seed, client->name, client->end - client->first, client->ops[client->first % OPS_MAX].kind);
 			exchange(client);
 			fixture_pump(f, 1);
 		}

@@ -34,15 +34,13 @@ static void converse(struct fixture *f, int fd, const char *const *lines, size_t
 		fixture_say(f, fd, text);
 	}
 }
-#define CONVERSE(f, fd, ...)                                                                                           \
-	converse(f, fd, (const char *const[]){__VA_ARGS__}, sizeof(const char *const[]){__VA_ARGS__} / sizeof(char *))
+#define CONVERSE(f, fd, ...) converse(f, fd, (const char *const[]){__VA_ARGS__}, sizeof(const char *const[]){__VA_ARGS__} / sizeof(char *))
 
 static void ranges_are_read_page_by_page(void **state)
 {
 	struct fixture *f = *state;
 	int fd = fixture_connect(f);
-	CONVERSE(f, fd, "> put s/a 1", "OK 2", "> put s/b \"two words\"", "OK 3", "> put s/c \"\"", "OK 4", "> put t x",
-		 "OK 5");
+	CONVERSE(f, fd, "> put s/a 1", "OK 2", "> put s/b \"two words\"", "OK 3", "> put s/c \"\"", "OK 4", "> put t x", "OK 5");
 	CONVERSE(f, fd, "> scan s/", "KEY 2 s/a 1", "KEY 3 s/b \"two words\"", "KEY 4 s/c \"\"", "OK 5");
 	CONVERSE(f, fd, "> scan s/ 2", "KEY 2 s/a 1", "KEY 3 s/b \"two words\"", "MORE 5 s/b");
 	CONVERSE(f, fd, "> scan -a s/b s/ 2", "KEY 4 s/c \"\"", "OK 5");
@@ -78,12 +76,10 @@ static void transactions_do_all_or_nothing(void **state)
 	struct fixture *f = *state;
 	int fd = fixture_connect(f);
 	CONVERSE(f, fd, "> txn put a 1 put b \"2 2\"", "OK 2");
-	CONVERSE(f, fd, "> txn if a 2 equal b \"2 2\" put a 3 get a get none delete b", "KEY 3 a 3", "KEY 0 none",
-		 "OK 3");
+	CONVERSE(f, fd, "> txn if a 2 equal b \"2 2\" put a 3 get a get none delete b", "KEY 3 a 3", "KEY 0 none", "OK 3");
 	CONVERSE(f, fd, "> txn get a get b", "KEY 3 a 3", "KEY 0 b", "OK 3");
 	CONVERSE(f, fd, "> txn if a 3 if b 7 put a 4", "MISMATCH 0 b", "> txn equal a 4 get a", "MISMATCH 3 a");
-	CONVERSE(f, fd, "> txn if c 0 put -t 5 c x put -- -t y", "OK 5", "> get -t", "VALUE 5 y", "> ttl c",
-		 "TTL 5 5000");
+	CONVERSE(f, fd, "> txn if c 0 put -t 5 c x put -- -t y", "OK 5", "> get -t", "VALUE 5 y", "> ttl c", "TTL 5 5000");
 	close(fd);
 }
 
@@ -327,12 +323,10 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_prefix_is_deleted_before_what_follows, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(mistakes_are_named, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(old_members_are_named_as_the_reason, start, fixture_stop),
-		cmocka_unit_test_setup_teardown(a_transaction_that_an_earlier_leader_took_is_not_refused_but_unknown,
-						start, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_transaction_that_an_earlier_leader_took_is_not_refused_but_unknown, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(large_pages_wait_for_their_reader, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(few_writes_that_return_values_are_in_flight, start, fixture_stop),
-		cmocka_unit_test_setup_teardown(writes_that_return_values_time_out_together, start_impatient,
-						fixture_stop),
+		cmocka_unit_test_setup_teardown(writes_that_return_values_time_out_together, start_impatient, fixture_stop),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

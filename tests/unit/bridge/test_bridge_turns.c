@@ -27,13 +27,12 @@
 
 #include <cmocka.h>
 
-#define TURN_WORK 64u /* work budget of one turn; small, so that short pipelines use it up */
-#define PREPARED_TURN_WORK                                                                                             \
-	4096u		    /* the budget for shapes with a preparation, which would otherwise take too many turns */
-#define PIPELINE 20u	    /* maximum number of copies of a request in one pipeline */
-#define PIPELINE_SIZE 2048u /* maximum size of a pipeline, in bytes */
-#define MEDIANS_MAX 4u	    /* no case may take more than this multiple of the median instructions per unit of work */
-#define MEDIAN_MAX 1500u    /* a unit of work is nominally 1000 instructions */
+#define TURN_WORK 64u		 /* work budget of one turn; small, so that short pipelines use it up */
+#define PREPARED_TURN_WORK 4096u /* the budget for shapes with a preparation, which would otherwise take too many turns */
+#define PIPELINE 20u		 /* maximum number of copies of a request in one pipeline */
+#define PIPELINE_SIZE 2048u	 /* maximum size of a pipeline, in bytes */
+#define MEDIANS_MAX 4u		 /* no case may take more than this multiple of the median instructions per unit of work */
+#define MEDIAN_MAX 1500u	 /* a unit of work is nominally 1000 instructions */
 /* A single turn may use this many extra instructions, because a request of 1 MiB is charged in one turn and forwarded in the next. */
 #define TURN_INSTRUCTIONS_MIN 1000000u
 #define CASES_MAX 4096u
@@ -46,13 +45,13 @@
 
 #define RELEASE_SCRIPT "if redis.call('get',KEYS[1]) == ARGV[1] then return redis.call('del',KEYS[1]) else return 0 end"
 #define TAKE_ALL_SHA1 "0123456789012345678901234567890123456789"
-#define LARGEST_WORD                                                                                                   \
-	{                                                                                                              \
-		"\1", KV_VALUE_SIZE_MAX - 2048                                                                         \
+#define LARGEST_WORD                                                                                                                       \
+	{                                                                                                                                  \
+		"\1", KV_VALUE_SIZE_MAX - 2048                                                                                             \
 	}
-#define LONGEST_KEY                                                                                                    \
-	{                                                                                                              \
-		"k", KV_KEY_SIZE_MAX                                                                                   \
+#define LONGEST_KEY                                                                                                                        \
+	{                                                                                                                                  \
+		"k", KV_KEY_SIZE_MAX                                                                                                       \
 	}
 #define MOST_WORDS (RESP_WORDS_MAX - 8)
 
@@ -98,10 +97,9 @@ static const struct shape {
 	const char *name, *only;
 	struct word first[6], then[3];
 	unsigned times;
-	unsigned copies; /* the length of the pipeline; 0: PIPELINE */
-	uint32_t beyond; /* 0: BEYOND_REQUEST */
-	void (*prepare)(
-		void); /* runs first, and is not counted; the end of the connections that it has used is counted */
+	unsigned copies;       /* the length of the pipeline; 0: PIPELINE */
+	uint32_t beyond;       /* 0: BEYOND_REQUEST */
+	void (*prepare)(void); /* runs first, and is not counted; the end of the connections that it has used is counted */
 } shapes[] = {
 	{"nothing"},
 	{"large-value", .first = {{"large"}}, .copies = 2},
@@ -132,8 +130,7 @@ static const struct shape {
 	/* Options, as often as they are accepted */
 	{"options", "set", .first = {{"k"}, {"v"}}, .then = {{"keepttl"}}, .times = MOST_WORDS},
 	{"options", "getex", .first = {{"large"}}, .then = {{"persist"}}, .times = MOST_WORDS},
-	{"options", "expire pexpire expireat pexpireat", .first = {{"k"}, {"1"}}, .then = {{"lt"}},
-	 .times = MOST_WORDS},
+	{"options", "expire pexpire expireat pexpireat", .first = {{"k"}, {"1"}}, .then = {{"lt"}}, .times = MOST_WORDS},
 	{"options", "copy", .first = {{"a"}, {"b"}}, .then = {{"replace"}}, .times = MOST_WORDS},
 	{"options", "scan", .first = {{"0"}}, .then = {{"type"}, {"string"}}, .times = MOST_WORDS / 2},
 	{"options", "scan count", .then = {{"-s"}}, .times = 4096},
@@ -155,8 +152,7 @@ static const struct shape {
 	{"script", "eval", .first = {{"a b;", KV_VALUE_SIZE_MAX}, {"0"}}},
 	{"known-script", "script|load", .first = {{" ", 4096, RELEASE_SCRIPT}}},
 	{"known-script", "eval", .first = {{" ", 4096, RELEASE_SCRIPT}, {"1"}, {"k"}, {"v"}}},
-	{"most-keys", "evalsha", .first = {{TAKE_ALL_SHA1}, {"2046"}}, .then = {{"#"}}, .times = 2048,
-	 .prepare = cache_scripts},
+	{"most-keys", "evalsha", .first = {{TAKE_ALL_SHA1}, {"2046"}}, .then = {{"#"}}, .times = 2048, .prepare = cache_scripts},
 	{"most-names", "script|exists", .then = {{"f", 40}}, .times = MOST_WORDS, .prepare = cache_scripts},
 
 	/* Subscriptions and messages */
@@ -165,14 +161,12 @@ static const struct shape {
 	{"patterns", "psubscribe config|get", .then = {{"#*[\1-~]", 256}}, .times = 998, .beyond = BEYOND_LIMIT},
 	{"long-sets", "psubscribe config|get", .then = {{"#[\1-\377]", 4096}}, .times = 900, .beyond = BEYOND_LIMIT},
 	{"most-subscriptions", "unsubscribe punsubscribe reset", .copies = 1, .prepare = subscribe_most},
-	{"most-channels", "pubsub|channels", .first = {{"*p?p*"}}, .copies = 1, .beyond = BEYOND_LIMIT,
-	 .prepare = let_others_subscribe},
+	{"most-channels", "pubsub|channels", .first = {{"*p?p*"}}, .copies = 1, .beyond = BEYOND_LIMIT, .prepare = let_others_subscribe},
 	{"closing", "time", .beyond = BEYOND_PART, .prepare = let_others_subscribe},
 	{"message", "publish", .first = {{"p", 4000}, {"m", 500000}}},
 	{"similar-patterns", "publish set", .first = {{"p", 100}, {"m"}}, .copies = 1, .beyond = BEYOND_PART,
 	 .prepare = add_similar_patterns},
-	{"costly-patterns", "publish", .first = {{"p", 4096}, {"m"}}, .copies = 1, .beyond = BEYOND_PART,
-	 .prepare = add_costly_patterns},
+	{"costly-patterns", "publish", .first = {{"p", 4096}, {"m"}}, .copies = 1, .beyond = BEYOND_PART, .prepare = add_costly_patterns},
 	{"matching-patterns", "publish", .first = {{"p"}, {"m", 2000}}, .copies = 1, .beyond = BEYOND_PART,
 	 .prepare = add_matching_patterns},
 	{"read-only", "publish", .first = {{"p", 100}, {"m"}}, .copies = 1, .beyond = BEYOND_PART,
@@ -205,9 +199,9 @@ static struct {
 	struct engine *engine;
 	struct bridge_clients *clients;
 	struct bridge_client *client; /* the connection that sends the requests */
-	char reply[8];	       /* the beginning of the first reply to that connection */
-	struct buffer input; /* what the client has sent and the bridge has not read */
-	struct buffer frame; /* the requests that the bridge has sent to the member in this loop iteration */
+	char reply[8];		      /* the beginning of the first reply to that connection */
+	struct buffer input;	      /* what the client has sent and the bridge has not read */
+	struct buffer frame;	      /* the requests that the bridge has sent to the member in this loop iteration */
 	struct kv_frame replies;
 	struct kv_store *store;
 	struct {
@@ -299,11 +293,8 @@ static int on_send(void *arg, unsigned member, const uint8_t *frame, size_t size
 static void put(const char *key, const uint8_t *value, uint32_t size)
 {
 	static uint8_t bytes[KV_COMMAND_HEADER_SIZE + KV_KEY_SIZE_MAX + KV_VALUE_SIZE_MAX];
-	const struct kv_command command = {.operation = KV_PUT,
-					   .key = (const uint8_t *)key,
-					   .key_size = (uint16_t)strlen(key),
-					   .value = value,
-					   .value_size = size};
+	const struct kv_command command = {
+		.operation = KV_PUT, .key = (const uint8_t *)key, .key_size = (uint16_t)strlen(key), .value = value, .value_size = size};
 	kv_command_encode(&command, bytes);
 	(void)kv_store_apply(world.store, ++world.index, world.now_ms, bytes, kv_command_size(&command));
 }
@@ -353,16 +344,14 @@ static struct kv_answer_body execute(const struct kv_frame_item *item)
 			.answer = found ? KV_ANSWER_OK : KV_ANSWER_NOT_FOUND, .data = value.data, .size = value.size};
 	}
 	if (item->type == KV_REQUEST_RANGE && kv_range_decode(item->body, item->size, &range))
-		return (struct kv_answer_body){.data = data,
-					       .size = (uint32_t)kv_range_read(world.store, &range, data, &page)};
+		return (struct kv_answer_body){.data = data, .size = (uint32_t)kv_range_read(world.store, &range, data, &page)};
 	if (item->type == KV_REQUEST_READ)
 		reply = kv_store_read(world.store, world.now_ms, bytes, item->size - KV_GET_BODY_SIZE(0));
 	else if (item->type == KV_REQUEST_COMMAND)
 		reply = apply(item);
 	else
 		return (struct kv_answer_body){.answer = KV_ANSWER_BAD_REQUEST};
-	return (struct kv_answer_body){
-		.status = reply.status, .number = reply.revision, .data = reply.results, .size = reply.results_size};
+	return (struct kv_answer_body){.status = reply.status, .number = reply.revision, .data = reply.results, .size = reply.results_size};
 }
 
 static void add_reply(uint64_t id, struct kv_answer_body answer)
@@ -391,8 +380,7 @@ static void serve(void)
 	kv_frame_begin(&world.replies);
 	for (size_t at = 0; at < world.frame.len; at += sizeof size + size) {
 		memcpy(&size, world.frame.bytes + at, sizeof size);
-		raft_assert(kv_frame_read(world.frame.bytes + at + sizeof size, size, KV_FRAME_REQUESTS, 0, &reader) ==
-			    0);
+		raft_assert(kv_frame_read(world.frame.bytes + at + sizeof size, size, KV_FRAME_REQUESTS, 0, &reader) == 0);
 		while (kv_frame_next(&reader, &item)) {
 			if (item.type != KV_REQUEST_WATCH || !kv_watch_waits(item.body, item.size)) {
 				add_reply(item.id, execute(&item));
@@ -504,8 +492,7 @@ static void add_request(const struct command *command, const struct shape *shape
 {
 	unsigned copies = shape->copies > 0 ? shape->copies : PIPELINE;
 	struct buffer words = {0};
-	struct output output = {.pool = &world.pool, .buffer = &words},
-		      input = {.pool = &world.pool, .buffer = &world.input};
+	struct output output = {.pool = &world.pool, .buffer = &words}, input = {.pool = &world.pool, .buffer = &world.input};
 	char name[32], count[32] = "", *rest = name;
 	unsigned n = 0;
 	(void)snprintf(name, sizeof name, "%s", command->name);
@@ -610,8 +597,7 @@ static void add_monitors(void)
 static void cache_scripts(void)
 {
 	for (unsigned k = 0; k < RESP_SCRIPTS; k++)
-		world.clients->resp->scripts[k] =
-			(struct resp_script){SCRIPT_TAKE_ALL, "fffffffffffffffffffffffffffffffffffffff0"};
+		world.clients->resp->scripts[k] = (struct resp_script){SCRIPT_TAKE_ALL, "fffffffffffffffffffffffffffffffffffffff0"};
 	world.clients->resp->scripts[RESP_SCRIPTS - 1] = (struct resp_script){SCRIPT_TAKE_ALL, TAKE_ALL_SHA1};
 }
 
@@ -645,13 +631,12 @@ static void fill_store(void)
 static void start(void)
 {
 	static const struct config config;
-	const struct engine_options engine = {
-		.links = {.connect = on_connect, .send = on_send},
-		.streams = clients_stream_events,
-		.pool = &world.pool,
-		.configured = &(struct kv_membership){.count = 1, .members = {{.id = 1, .client = "test"}}},
-		.timeout_ms = 5000,
-		.silence_ms = 1000};
+	const struct engine_options engine = {.links = {.connect = on_connect, .send = on_send},
+					      .streams = clients_stream_events,
+					      .pool = &world.pool,
+					      .configured = &(struct kv_membership){.count = 1, .members = {{.id = 1, .client = "test"}}},
+					      .timeout_ms = 5000,
+					      .silence_ms = 1000};
 	(void)mallopt(M_MXFAST, 0); /* as in bridge.c */
 	world.store = kv_store_new();
 	world.now_ms = 1000000;
@@ -703,8 +688,8 @@ static void count_case(const struct command *command, const struct shape *shape)
 	sockets.places[0].space.may_write = true;
 	raft_assert(resp_get_stats(world.clients->resp).subscriptions == 1001);
 	/* A turn has a budget for new requests, for answers, for connections that had to wait, and for subscribers. */
-	printf("case %u %d %td %s %s/%s\n", 4 * budget + (shape->beyond != 0 ? shape->beyond : BEYOND_REQUEST),
-	       is_accepted, command - commands, command->is_redis ? "redis" : "line", command->name, shape->name);
+	printf("case %u %d %td %s %s/%s\n", 4 * budget + (shape->beyond != 0 ? shape->beyond : BEYOND_REQUEST), is_accepted,
+	       command - commands, command->is_redis ? "redis" : "line", command->name, shape->name);
 }
 
 static void count_all(void)
@@ -739,7 +724,7 @@ static struct cost {
 	bool is_accepted;
 	uint64_t instructions, work;
 	uint64_t turn_work, turn_work_max; /* the work of the largest turn, and its limit */
-	uint64_t turn_price; /* the most instructions per unit of any turn, beyond TURN_INSTRUCTIONS_MIN */
+	uint64_t turn_price;		   /* the most instructions per unit of any turn, beyond TURN_INSTRUCTIONS_MIN */
 } costs[CASES_MAX];
 static unsigned n_costs;
 
@@ -801,19 +786,17 @@ static void check_costs(void)
 	uint64_t median = median_price(), most = 0;
 	unsigned n_failed = 0;
 	for (const struct cost *cost = costs; cost < costs + n_costs; cost++) {
-		bool fails = max_u64(price_of(cost), cost->turn_price) > MEDIANS_MAX * median ||
-			     cost->turn_work > cost->turn_work_max;
+		bool fails = max_u64(price_of(cost), cost->turn_price) > MEDIANS_MAX * median || cost->turn_work > cost->turn_work_max;
 		if (fails || getenv("PRICES") != NULL)
 			printf("%s %6llu instructions a unit (%llu in one turn), %llu units (%llu in one turn), %s:%s",
-			       fails ? "FAILS" : "     ", (unsigned long long)price_of(cost),
-			       (unsigned long long)cost->turn_price, (unsigned long long)cost->work,
-			       (unsigned long long)cost->turn_work, cost->is_accepted ? "accepted" : "refused",
-			       cost->name);
+			       fails ? "FAILS" : "     ", (unsigned long long)price_of(cost), (unsigned long long)cost->turn_price,
+			       (unsigned long long)cost->work, (unsigned long long)cost->turn_work,
+			       cost->is_accepted ? "accepted" : "refused", cost->name);
 		most = max_u64(most, price_of(cost));
 		n_failed += fails;
 	}
-	printf("%zu commands, %u cases, instructions a unit: median %llu, most %llu\n", N_COMMANDS, n_costs,
-	       (unsigned long long)median, (unsigned long long)most);
+	printf("%zu commands, %u cases, instructions a unit: median %llu, most %llu\n", N_COMMANDS, n_costs, (unsigned long long)median,
+	       (unsigned long long)most);
 	assert_int_equal(n_failed, 0);
 	assert_in_range(median, 1, MEDIAN_MAX);
 }
@@ -827,17 +810,15 @@ static void no_turn_takes_much_more_than_its_budget(void **state)
 #endif
 	assert_non_null(mkdtemp(directory));
 	/* Disable glibc's `rep movsb` and `rep stosb`, because valgrind counts them as one instruction per byte. */
-	(void)snprintf(
-		command, sizeof command,
-		"LD_BIND_NOW=1 GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=0x10000000:glibc.cpu."
-		"x86_rep_stosb_threshold=0x10000000 valgrind -q --tool=callgrind --callgrind-out-file=%s/counts "
-		"--toggle-collect=counted --dump-after=counted --combine-dumps=yes --dump-line=no '%s' count >%s/turns",
-		directory, program, directory);
+	(void)snprintf(command, sizeof command,
+		       "LD_BIND_NOW=1 GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=0x10000000:glibc.cpu."
+		       "x86_rep_stosb_threshold=0x10000000 valgrind -q --tool=callgrind --callgrind-out-file=%s/counts "
+		       "--toggle-collect=counted --dump-after=counted --combine-dumps=yes --dump-line=no '%s' count >%s/turns",
+		       directory, program, directory);
 	assert_int_equal(system(command), 0);
 	assert_int_equal(chdir(directory), 0);
 	FILE *turns = fopen("turns", "re"), *counts = fopen("counts", "re");
-	assert_true(turns != NULL && counts != NULL && unlink("turns") == 0 && unlink("counts") == 0 &&
-		    rmdir(directory) == 0);
+	assert_true(turns != NULL && counts != NULL && unlink("turns") == 0 && unlink("counts") == 0 && rmdir(directory) == 0);
 	read_costs(turns, counts);
 	assert_true(fclose(turns) == 0 && fclose(counts) == 0);
 	check_costs();

@@ -61,8 +61,7 @@ void resp_world_fini(struct resp_world *world)
 
 /* Answers -------------------------------------------------------------------------------------------------- */
 
-static void answer(struct resp_world *world, struct request *request, enum answer_kind kind, const uint8_t *data,
-		   size_t size)
+static void answer(struct resp_world *world, struct request *request, enum answer_kind kind, const uint8_t *data, size_t size)
 {
 	struct output output = {.pool = &world->pool, .buffer = world->replies};
 	request->answer = (uint8_t)kind;
@@ -76,12 +75,10 @@ static void answer_results(struct resp_world *world, struct request *request, co
 {
 	struct kv_results results;
 	struct kv_result result;
-	if (request->repeats && kv_results_decode(reply->results, reply->results_size, &results) &&
-	    kv_results_next(&results, &result))
+	if (request->repeats && kv_results_decode(reply->results, reply->results_size, &results) && kv_results_next(&results, &result))
 		request->total = (uint64_t)result.number;
 	raft_assert(reply->status == KV_DONE || reply->status == KV_CHECK_FAILED);
-	answer(world, request, reply->status == KV_DONE ? ANSWER_RESULTS : ANSWER_CHECK_FAILED, reply->results,
-	       reply->results_size);
+	answer(world, request, reply->status == KV_DONE ? ANSWER_RESULTS : ANSWER_CHECK_FAILED, reply->results, reply->results_size);
 }
 
 static void answer_status(struct resp_world *world, struct request *request)
@@ -90,10 +87,8 @@ static void answer_status(struct resp_world *world, struct request *request)
 	struct kv_stats stats;
 	kv_store_stats(world->store, &stats);
 	raft_assert(request->type == STATUS_CALL_FACTS);
-	kv_status_encode(data, &(struct kv_member_status){.keys = stats.keys,
-							  .deadline_keys = stats.deadlines,
-							  .store_bytes = 5000,
-							  .store_max_bytes = 9000});
+	kv_status_encode(data, &(struct kv_member_status){
+				       .keys = stats.keys, .deadline_keys = stats.deadlines, .store_bytes = 5000, .store_max_bytes = 9000});
 	answer(world, request, ANSWER_TEXT, data, sizeof data);
 }
 
@@ -151,8 +146,7 @@ static void read_store(struct resp_world *world, struct request *request)
 		return;
 	}
 	if (request->type == KV_REQUEST_READ) {
-		struct kv_reply reply =
-			kv_store_read(world->store, RESP_WORLD_TIME_MS, request->bytes, request->asked_size);
+		struct kv_reply reply = kv_store_read(world->store, RESP_WORLD_TIME_MS, request->bytes, request->asked_size);
 		answer_results(world, request, &reply);
 		return;
 	}

@@ -28,8 +28,8 @@ static struct outcome read_with(struct resp_reader *reader, const char *text, si
 	outcome.result = resp_read(reader, copy, len, &words, &outcome.taken, &outcome.problem);
 	assert_true(outcome.taken <= len);
 	for (uint32_t k = 0; outcome.result == RESP_REQUEST && k < words.n; k++)
-		at += (size_t)snprintf(outcome.words + at, sizeof outcome.words - at, "%s%.*s", k > 0 ? "|" : "",
-				       (int)words.words[k].size, (const char *)words.words[k].data);
+		at += (size_t)snprintf(outcome.words + at, sizeof outcome.words - at, "%s%.*s", k > 0 ? "|" : "", (int)words.words[k].size,
+				       (const char *)words.words[k].data);
 	resp_words_fini(&words);
 	free(copy);
 	return outcome;
@@ -122,17 +122,14 @@ static void numbers_and_lines_have_an_end(void **state)
 	(void)state;
 	memset(text, '1', sizeof text);
 	assert_int_equal(read_with(&reader, text, RESP_LINE_SIZE_MAX).result, RESP_MORE);
-	assert_string_equal(read_with(&reader, text, sizeof text).problem.text,
-			    "ERR Protocol error: too big inline request");
+	assert_string_equal(read_with(&reader, text, sizeof text).problem.text, "ERR Protocol error: too big inline request");
 	text[0] = '*';
 	reader = (struct resp_reader){0};
-	assert_string_equal(read_with(&reader, text, sizeof text).problem.text,
-			    "ERR Protocol error: too big mbulk count string");
+	assert_string_equal(read_with(&reader, text, sizeof text).problem.text, "ERR Protocol error: too big mbulk count string");
 	(void)snprintf(text, sizeof text, "*1\r\n$");
 	text[5] = '1';
 	reader = (struct resp_reader){0};
-	assert_string_equal(read_with(&reader, text, sizeof text).problem.text,
-			    "ERR Protocol error: too big bulk count string");
+	assert_string_equal(read_with(&reader, text, sizeof text).problem.text, "ERR Protocol error: too big bulk count string");
 }
 
 /* Feeds `n` bytes and asserts that the reader consumes them all. Returns the last result. */
@@ -185,11 +182,9 @@ static void a_stranger_may_send_little(void **state)
 	(void)state;
 	assert_int_equal(read_with(&reader, "*10\r\n", 5).result, RESP_MORE);
 	reader = (struct resp_reader){.needs_auth = true};
-	assert_string_equal(read_with(&reader, "*11\r\n", 5).problem.text,
-			    "ERR Protocol error: unauthenticated multibulk length");
+	assert_string_equal(read_with(&reader, "*11\r\n", 5).problem.text, "ERR Protocol error: unauthenticated multibulk length");
 	reader = (struct resp_reader){.needs_auth = true};
-	assert_string_equal(read_with(&reader, "*1\r\n$16385\r\n", 12).problem.text,
-			    "ERR Protocol error: unauthenticated bulk length");
+	assert_string_equal(read_with(&reader, "*1\r\n$16385\r\n", 12).problem.text, "ERR Protocol error: unauthenticated bulk length");
 }
 
 /* A reply writer with its output buffer. */

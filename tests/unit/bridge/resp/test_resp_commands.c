@@ -45,8 +45,7 @@ static void values_are_set_on_conditions(void **state)
 {
 	expect(*state, "SET a 1 XX\r\nSET a 1 NX\r\nSET a 2 NX GET\r\nSET a 2 XX GET\r\nGET a\r\n",
 	       "$-1\r\n+OK\r\n$1\r\n1\r\n$1\r\n1\r\n$1\r\n2\r\n");
-	expect(*state, "SET a 3 IFEQ 1\r\nSET a 3 IFEQ 2\r\nSET b 1 IFEQ 1\r\nSET b 1 IFNE 1\r\n",
-	       "$-1\r\n+OK\r\n$-1\r\n+OK\r\n");
+	expect(*state, "SET a 3 IFEQ 1\r\nSET a 3 IFEQ 2\r\nSET b 1 IFEQ 1\r\nSET b 1 IFNE 1\r\n", "$-1\r\n+OK\r\n$-1\r\n+OK\r\n");
 	expect(*state, "SETNX a 1\r\nSETNX c 1\r\nMSETNX c 1 d 1\r\nEXISTS a a d\r\n", ":0\r\n:1\r\n:0\r\n:2\r\n");
 	expect(*state, "SET a 1 NX XX\r\nSET a 1 EX 0\r\nSET a 1 EX x\r\n",
 	       "-ERR syntax error\r\n-ERR invalid expire time in 'set' command\r\n-ERR value is not an integer or out "
@@ -98,8 +97,7 @@ static void a_transaction_runs_all_commands_on_one_state(void **state)
 
 static void a_watched_key_that_changed_ends_the_transaction(void **state)
 {
-	expect(*state, "WATCH a b\r\nSET b 1\r\nMULTI\r\nSET a 1\r\nEXEC\r\nGET a\r\n",
-	       "+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n*-1\r\n$-1\r\n");
+	expect(*state, "WATCH a b\r\nSET b 1\r\nMULTI\r\nSET a 1\r\nEXEC\r\nGET a\r\n", "+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n*-1\r\n$-1\r\n");
 	expect(*state, "WATCH a b\r\nSET c 1\r\nMULTI\r\nSET a 1\r\nEXEC\r\nMULTI\r\nEXEC\r\n",
 	       "+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n+OK\r\n*0\r\n");
 	expect(*state, "WATCH a\r\nEXPIRE a 10\r\nMULTI\r\nEXEC\r\n", "+OK\r\n:1\r\n+OK\r\n*-1\r\n");
@@ -113,8 +111,7 @@ static void a_thousand_keys_can_be_watched(void **state)
 	for (unsigned k = 0; k < 1000; k++)
 		size += (size_t)snprintf(request + size, sizeof request - size, " k%u", k);
 	(void)snprintf(request + size, sizeof request - size, "\r\nWATCH another\r\nMULTI\r\nEXEC\r\n");
-	expect(*state, request,
-	       "+OK\r\n-LIMIT more than 1000 keys are watched; EXEC will do nothing\r\n+OK\r\n*-1\r\n");
+	expect(*state, request, "+OK\r\n-LIMIT more than 1000 keys are watched; EXEC will do nothing\r\n+OK\r\n*-1\r\n");
 }
 
 static void a_watch_without_an_answer_ends_the_transaction(void **state)
@@ -135,8 +132,7 @@ static void expect_no_word(struct resp_world *world, const char *request, const 
 		resp_world_feed(world, request, strlen(request));
 		assert_true(world->out.len > 3 && world->out.bytes[world->out.at] == '-');
 		for (size_t k = 0; k < n; k++)
-			assert_int_not_equal(memcmp(world->out.bytes + world->out.at + 1, words[k], strlen(words[k])),
-					     0);
+			assert_int_not_equal(memcmp(world->out.bytes + world->out.at + 1, words[k], strlen(words[k])), 0);
 		buffer_release(&world->pool, &world->out);
 	}
 }
@@ -154,11 +150,9 @@ static void no_problem_makes_a_client_repeat(void **state)
  * for a missing key. */
 static void no_problem_looks_like_a_missing_key(void **state)
 {
-	static const char *const words[] = {"ERR",	 "NOQUORUM",  "NOGOODSLAVE", "NOSCRIPT",
-					    "WRONGTYPE", "BUSYGROUP", "NOGROUP"};
-	static const char *const requests[] = {
-		"HGET a b\r\n", "SELECT 1\r\n",	     "EVAL \"return 1\" 0\r\n",	   "GET \"\"\r\n",
-		"SCAN 77\r\n",	"COPY a b DB 1\r\n", "EVAL_RO \"return 1\" 0\r\n", "SPUBLISH a b\r\n"};
+	static const char *const words[] = {"ERR", "NOQUORUM", "NOGOODSLAVE", "NOSCRIPT", "WRONGTYPE", "BUSYGROUP", "NOGROUP"};
+	static const char *const requests[] = {"HGET a b\r\n", "SELECT 1\r\n",	    "EVAL \"return 1\" 0\r\n",	  "GET \"\"\r\n",
+					       "SCAN 77\r\n",  "COPY a b DB 1\r\n", "EVAL_RO \"return 1\" 0\r\n", "SPUBLISH a b\r\n"};
 	expect_no_word(*state, "GET a\r\n", words, sizeof words / sizeof words[0]);
 	for (size_t k = 0; k < sizeof requests / sizeof requests[0]; k++)
 		expect_no_word(*state, requests[k], words, sizeof words / sizeof words[0]);
@@ -227,20 +221,17 @@ static void locks_compare_tokens(void **state)
 
 static void info_has_only_what_is_asked_and_known(void **state)
 {
-	static const struct key_space part = {
-		.name = "app", .prefix_size = 2, .prefix = (const uint8_t *)"a/", .may_write = true};
+	static const struct key_space part = {.name = "app", .prefix_size = 2, .prefix = (const uint8_t *)"a/", .may_write = true};
 	struct resp_world *world = *state;
 	expect(world, "MSET a/1 1 b 2\r\nSET a/2 1 EX 100\r\nINFO keyspace\r\n",
 	       "+OK\r\n+OK\r\n$34\r\n# Keyspace\r\ndb0:keys=3,expires=1\r\n\r\n");
-	expect(world, "INFO memory\r\n",
-	       "$73\r\n# Memory\r\nused_memory:5000\r\nmaxmemory:9000\r\nmaxmemory_policy:noeviction\r\n\r\n");
+	expect(world, "INFO memory\r\n", "$73\r\n# Memory\r\nused_memory:5000\r\nmaxmemory:9000\r\nmaxmemory_policy:noeviction\r\n\r\n");
 	char server[200];
-	(void)snprintf(
-		server, sizeof server,
-		"$%zu\r\n# "
-		"Server\r\nredis_version:7.2.4\r\nredis_mode:standalone\r\narch_bits:64\r\nraft_kv_version:%s\r\n"
-		"uptime_in_seconds:90\r\n\r\n",
-		108 + strlen(RAFT_KV_VERSION), RAFT_KV_VERSION);
+	(void)snprintf(server, sizeof server,
+		       "$%zu\r\n# "
+		       "Server\r\nredis_version:7.2.4\r\nredis_mode:standalone\r\narch_bits:64\r\nraft_kv_version:%s\r\n"
+		       "uptime_in_seconds:90\r\n\r\n",
+		       108 + strlen(RAFT_KV_VERSION), RAFT_KV_VERSION);
 	expect(world, "INFO server\r\n", server);
 	/* The replication section is empty, because this bridge knows no leader. */
 	expect(world, "INFO replication\r\nINFO commandstats\r\n", "$15\r\n# Replication\r\n\r\n$0\r\n\r\n");
@@ -264,8 +255,7 @@ static void info_counts_values_that_were_there(void **state)
 /* CONFIG GET omits maxmemory inside MULTI and on a socket with a key prefix. Replying "0" would mean unlimited. */
 static void config_has_the_memory_limit_of_info(void **state)
 {
-	static const struct key_space part = {
-		.name = "app", .prefix_size = 2, .prefix = (const uint8_t *)"a/", .may_write = true};
+	static const struct key_space part = {.name = "app", .prefix_size = 2, .prefix = (const uint8_t *)"a/", .may_write = true};
 	struct resp_world *world = *state;
 	expect(world, "CONFIG GET maxmemory*\r\nCONFIG GET save maxmemory\r\nCONFIG GET nothing\r\n",
 	       "*4\r\n$9\r\nmaxmemory\r\n$4\r\n9000\r\n$16\r\nmaxmemory-policy\r\n$10\r\nnoeviction\r\n"
@@ -357,8 +347,7 @@ static void a_transaction_may_be_as_large_as_a_value(void **state)
 	struct resp_world *world = *state;
 	expect(world, "MULTI\r\n", "+OK\r\n");
 	feed_set(world, "a", KV_VALUE_SIZE_MAX);
-	expect(world, "EXPIRE a 100\r\nEXEC\r\nSTRLEN a\r\nTTL a\r\n",
-	       "+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n:1\r\n:1048576\r\n:100\r\n");
+	expect(world, "EXPIRE a 100\r\nEXEC\r\nSTRLEN a\r\nTTL a\r\n", "+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n:1\r\n:1048576\r\n:100\r\n");
 	expect(world, "MULTI\r\n", "+OK\r\n");
 	feed_set(world, "b", KV_VALUE_SIZE_MAX / 2);
 	feed_set(world, "c", KV_VALUE_SIZE_MAX / 2);
@@ -371,8 +360,7 @@ static void a_transaction_may_be_as_large_as_a_value(void **state)
 	       "requests\r\n:0\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
 }
 
-#define LIMIT_TEXT                                                                                                     \
-	"a request changes at most 64 MiB of values, old and new, and returns at most 1 MiB; use several requests\r\n"
+#define LIMIT_TEXT "a request changes at most 64 MiB of values, old and new, and returns at most 1 MiB; use several requests\r\n"
 
 /* A request must fail if the store skipped some of its steps because of a size limit, even if its last step succeeds. */
 static void writes_that_were_left_out_are_an_error(void **state)
@@ -388,8 +376,7 @@ static void writes_that_were_left_out_are_an_error(void **state)
 	set_large(world);
 	feed_large(world, "MULTI\r\nDEL", " %u", "\r\nGET last\r\nEXEC");
 	expect(world, "",
-	       "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n-LIMIT not done for 6 of 70 keys, but for all others: " LIMIT_TEXT
-	       "$1\r\nx\r\n");
+	       "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n-LIMIT not done for 6 of 70 keys, but for all others: " LIMIT_TEXT "$1\r\nx\r\n");
 	feed_large(world, "DEL", " %u", "");
 	expect(world, "", ":6\r\n");
 }
@@ -402,8 +389,7 @@ static void values_that_were_left_out_are_an_error(void **state)
 	struct resp_world *world = *state;
 	expect(world, "SETRANGE a 599999 a\r\nSETRANGE b 599999 b\r\nSET c c\r\n", ":600000\r\n:600000\r\n+OK\r\n");
 	expect(world, "MGET a b c\r\nRAFT.TXN GET a GET b GET c\r\n", VALUES_TEXT VALUES_TEXT);
-	expect(world, "MULTI\r\nMGET a b\r\nINCR n\r\nEXEC\r\n",
-	       "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n" VALUES_TEXT ":1\r\n");
+	expect(world, "MULTI\r\nMGET a b\r\nINCR n\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n" VALUES_TEXT ":1\r\n");
 	expect(world, "RAFT.TXN PUT c d GET a GET b\r\nGET c\r\n",
 	       "-LIMIT not done for 1 of 3 keys, but for all others: " LIMIT_TEXT "$1\r\nd\r\n");
 	expect(world, "MGET c n\r\n", "*2\r\n$1\r\nd\r\n$1\r\n1\r\n");
@@ -418,8 +404,7 @@ static void a_connection_is_described_with_all_fields(void **state)
 	       "user=default redir=-1 resp=2 lib-name= lib-ver=\n\r\n");
 	expect(world, "HELLO 3 SETNAME me\r\nSUBSCRIBE a b\r\nPSUBSCRIBE c*\r\nUNSUBSCRIBE a\r\n", NULL);
 	resp_world_feed(world, "CLIENT LIST\r\n", 13);
-	static const char *const parts[] = {" name=me ", " flags=P ", " sub=1 psub=1 ", " cmd=client|list ",
-					    " resp=3 "};
+	static const char *const parts[] = {" name=me ", " flags=P ", " sub=1 psub=1 ", " cmd=client|list ", " resp=3 "};
 	for (size_t k = 0; k < sizeof parts / sizeof parts[0]; k++)
 		assert_non_null(memmem(world->out.bytes + world->out.at, world->out.len, parts[k], strlen(parts[k])));
 }
@@ -428,30 +413,11 @@ static void subcommands_of_redis_are_refused_as_such(void **state)
 {
 	/* These are all subcommands of redis-server 7.0 that raft-kv lacks. */
 	static const char *const names[] = {
-		"CLIENT CACHING",
-		"CLIENT GETREDIR",
-		"CLIENT KILL",
-		"CLIENT PAUSE",
-		"CLIENT REPLY",
-		"CLIENT TRACKING",
-		"CLIENT TRACKINGINFO",
-		"CLIENT UNBLOCK",
-		"CLIENT UNPAUSE",
-		"COMMAND DOCS",
-		"COMMAND GETKEYSANDFLAGS",
-		"CONFIG REWRITE",
-		"LATENCY DOCTOR",
-		"LATENCY GRAPH",
-		"LATENCY HISTOGRAM",
-		"MEMORY DOCTOR",
-		"MEMORY MALLOC-STATS",
-		"MEMORY PURGE",
-		"MEMORY STATS",
-		"OBJECT REFCOUNT",
-		"PUBSUB SHARDCHANNELS",
-		"PUBSUB SHARDNUMSUB",
-		"SCRIPT DEBUG",
-		"SCRIPT KILL",
+		"CLIENT CACHING",	   "CLIENT GETREDIR",	  "CLIENT KILL",    "CLIENT PAUSE",   "CLIENT REPLY",
+		"CLIENT TRACKING",	   "CLIENT TRACKINGINFO", "CLIENT UNBLOCK", "CLIENT UNPAUSE", "COMMAND DOCS",
+		"COMMAND GETKEYSANDFLAGS", "CONFIG REWRITE",	  "LATENCY DOCTOR", "LATENCY GRAPH",  "LATENCY HISTOGRAM",
+		"MEMORY DOCTOR",	   "MEMORY MALLOC-STATS", "MEMORY PURGE",   "MEMORY STATS",   "OBJECT REFCOUNT",
+		"PUBSUB SHARDCHANNELS",	   "PUBSUB SHARDNUMSUB",  "SCRIPT DEBUG",   "SCRIPT KILL",
 	};
 	struct resp_world *world = *state;
 	char request[64];
@@ -467,8 +433,7 @@ static void subcommands_of_redis_are_refused_as_such(void **state)
 	       "-ERR unknown subcommand 'Tracking': raft-kv keeps no list of the keys that a client has "
 	       "read; use RAFT.WATCH to follow changes\r\n");
 	expect(world, "CLIENT TRACK ON\r\n", "-ERR unknown subcommand 'TRACK'. Try CLIENT HELP.\r\n");
-	expect(world, "CLIENT|TRACKING ON\r\n",
-	       "-ERR unknown command 'CLIENT|TRACKING', with args beginning with: 'ON' \r\n");
+	expect(world, "CLIENT|TRACKING ON\r\n", "-ERR unknown command 'CLIENT|TRACKING', with args beginning with: 'ON' \r\n");
 	expect(world, "MULTI\r\nCLIENT REPLY OFF\r\n", NULL);
 	expect(world, "EXEC\r\n", "-EXECABORT Transaction discarded because of previous errors.\r\n");
 }
@@ -518,8 +483,7 @@ static void a_skipped_request_ends_where_it_ends(void **state)
 		expect_skipped("*2\r\n$4\r\nPI", "NG\r\n$1\r\na\r\nPING\r\n", piece, "+PONG\r\n");
 		expect_skipped("*2\r\n$4\r\nPING\r\n$1", "0\r\n0123456789\r\nPING\r\n", piece, "+PONG\r\n");
 		expect_skipped("*2\r\n$4\r\nPING\r\n$1\r", "\na\r\nPING\r\n", piece, "+PONG\r\n");
-		expect_skipped("*2\r\n$4\r\nPING\r\n$", "x\r\nPING\r\n", piece,
-			       "-ERR Protocol error: invalid bulk length\r\n");
+		expect_skipped("*2\r\n$4\r\nPING\r\n$", "x\r\nPING\r\n", piece, "-ERR Protocol error: invalid bulk length\r\n");
 		expect_skipped("*11111", "11\r\nPING\r\n", piece, "-ERR Protocol error: expected '$', got '1'\r\n");
 	}
 }
@@ -541,8 +505,7 @@ static void a_line_that_waits_keeps_its_words(void **state)
 }
 
 /* Delivers a change event to the subscribers. Returns the units of work. */
-static uint64_t tell(struct resp_world *world, uint64_t index, enum kv_event_kind kind, const char *key,
-		     const char *value)
+static uint64_t tell(struct resp_world *world, uint64_t index, enum kv_event_kind kind, const char *key, const char *value)
 {
 	const struct kv_event event = {.index = index,
 				       .kind = (uint8_t)kind,
@@ -584,8 +547,7 @@ static void changes_have_revision_and_value(void **state)
 	       ">3\r\n$7\r\nmessage\r\n$13\r\n__changes__:a\r\n$9\r\nput 1 x y\r\n+OK\r\n:1\r\n"
 	       ">3\r\n$7\r\nmessage\r\n$13\r\n__changes__:a\r\n$8\r\ndelete 3\r\n:1\r\n:0\r\n");
 	/* A pattern without the __changes__ prefix gets only the notifications that Redis would send. */
-	expect(world, "SET a_ 1\r\n",
-	       ">4\r\n$8\r\npmessage\r\n$4\r\n*:a_\r\n$17\r\n__keyspace@0__:a_\r\n$3\r\nset\r\n+OK\r\n");
+	expect(world, "SET a_ 1\r\n", ">4\r\n$8\r\npmessage\r\n$4\r\n*:a_\r\n$17\r\n__keyspace@0__:a_\r\n$3\r\nset\r\n+OK\r\n");
 }
 
 static void patterns_are_found_by_their_start(void **state)
@@ -652,8 +614,7 @@ static void patterns_of_a_closed_connection_do_not_count(void **state)
 static void patterns_end_in_the_order_of_their_subscription(void **state)
 {
 	expect(*state, "PSUBSCRIBE a b\r\n", NULL);
-	expect(*state, "PUNSUBSCRIBE\r\n",
-	       "*3\r\n$12\r\npunsubscribe\r\n$1\r\na\r\n:1\r\n*3\r\n$12\r\npunsubscribe\r\n$1\r\nb\r\n:0\r\n");
+	expect(*state, "PUNSUBSCRIBE\r\n", "*3\r\n$12\r\npunsubscribe\r\n$1\r\na\r\n:1\r\n*3\r\n$12\r\npunsubscribe\r\n$1\r\nb\r\n:0\r\n");
 }
 
 static void exec_publishes_what_it_did(void **state)
@@ -664,11 +625,9 @@ static void exec_publishes_what_it_did(void **state)
 	expect(world, "SUBSCRIBE a\r\n", ">3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n");
 	expect(world, "MULTI\r\nSET k 1\r\nPUBLISH a x\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n");
 	expect(world, "EXEC\r\n", ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n*2\r\n+OK\r\n:1\r\n");
-	expect(world, "MULTI\r\nPUBLISH a x\r\nEXEC\r\n",
-	       "+OK\r\n+QUEUED\r\n>3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n*1\r\n:1\r\n");
+	expect(world, "MULTI\r\nPUBLISH a x\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n>3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n*1\r\n:1\r\n");
 	/* An aborted or failed EXEC publishes nothing, and leaves no message for the next EXEC. */
-	expect(world, "WATCH k\r\nSET k 2\r\nMULTI\r\nPUBLISH a x\r\nEXEC\r\n",
-	       "+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n_\r\n");
+	expect(world, "WATCH k\r\nSET k 2\r\nMULTI\r\nPUBLISH a x\r\nEXEC\r\n", "+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n_\r\n");
 	expect(world, "MULTI\r\nSET k 1\r\nPUBLISH a x\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n");
 	world->fails = true;
 	world->problem = LINE_E_NO_QUORUM;
@@ -695,8 +654,7 @@ static void a_transaction_that_is_too_long_has_one_error(void **state)
 	for (unsigned k = 0; k < 4096; k++)
 		expect(world, "SET a 1\r\n", "+QUEUED\r\n");
 	expect(world, "SET a 1\r\n", "-LIMIT the transaction is too big; it has at most 4096 commands and 1 MiB\r\n");
-	expect(world, "SET a 1\r\nEXEC\r\nGET a\r\n",
-	       "+QUEUED\r\n-EXECABORT Transaction discarded because of previous errors.\r\n$-1\r\n");
+	expect(world, "SET a 1\r\nEXEC\r\nGET a\r\n", "+QUEUED\r\n-EXECABORT Transaction discarded because of previous errors.\r\n$-1\r\n");
 }
 
 static void an_older_cluster_keeps_messages_on_this_host(void **state)
@@ -760,8 +718,7 @@ static void patterns_find_what_they_describe(void **state)
 		}
 		(void)snprintf(words, sizeof words, "%s", cases[k].matches);
 		for (word = strtok_r(words, " ", &rest); word != NULL; word = strtok_r(NULL, " ", &rest), n++)
-			size += (size_t)snprintf(reply + size, sizeof reply - size, "$%zu\r\n%s\r\n", strlen(word),
-						 word);
+			size += (size_t)snprintf(reply + size, sizeof reply - size, "$%zu\r\n%s\r\n", strlen(word), word);
 		char whole[sizeof reply + 8];
 		(void)snprintf(whole, sizeof whole, "*%zu\r\n%s", n, reply);
 		(void)snprintf(request, sizeof request, "KEYS %s\r\n", cases[k].pattern);
@@ -772,8 +729,7 @@ static void patterns_find_what_they_describe(void **state)
 static void subscriptions_are_counted_once(void **state)
 {
 	expect(*state, "HELLO 3\r\n", NULL);
-	expect(*state,
-	       "SUBSCRIBE a a b\r\nPSUBSCRIBE a* a*\r\nPUBSUB NUMPAT\r\nPUBSUB NUMSUB a c\r\nPUBSUB CHANNELS b*\r\n",
+	expect(*state, "SUBSCRIBE a a b\r\nPSUBSCRIBE a* a*\r\nPUBSUB NUMPAT\r\nPUBSUB NUMSUB a c\r\nPUBSUB CHANNELS b*\r\n",
 	       ">3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n>3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n"
 	       ">3\r\n$9\r\nsubscribe\r\n$1\r\nb\r\n:2\r\n"
 	       ">3\r\n$10\r\npsubscribe\r\n$2\r\na*\r\n:3\r\n>3\r\n$10\r\npsubscribe\r\n$2\r\na*\r\n:3\r\n"
@@ -864,12 +820,10 @@ static void others_get_their_turn_after_a_long_publish(void **state)
 		expect(world, request, NULL);
 	}
 	(void)snprintf(request, sizeof request, "ECHO a\r\n");
-	assert_int_equal(world->speaker.codec->read(&world->speaker, (uint8_t *)request, strlen(request), &input),
-			 CODEC_ANSWERED);
+	assert_int_equal(world->speaker.codec->read(&world->speaker, (uint8_t *)request, strlen(request), &input), CODEC_ANSWERED);
 	assert_int_equal(input.work, 0);
 	(void)snprintf(request, sizeof request, "PUBLISH a x\r\n");
-	assert_int_equal(world->speaker.codec->read(&world->speaker, (uint8_t *)request, strlen(request), &input),
-			 CODEC_CALL);
+	assert_int_equal(world->speaker.codec->read(&world->speaker, (uint8_t *)request, strlen(request), &input), CODEC_CALL);
 	assert_true(input.work > 1024);
 	expect(world, "MULTI\r\n", "+OK\r\n");
 	for (unsigned k = 0; k < 500; k++)
@@ -942,8 +896,7 @@ static void locks_reply_as_their_libraries_expect(void **state)
 	expect_script(*state, SCRIPT_REDLOCK_NET_EXTEND, "1 l me 100", ":1\r\n");
 	expect(*state, "HELLO 3\r\nSUBSCRIBE c\r\n", NULL);
 	expect_script(*state, SCRIPT_RELEASE_AND_PUBLISH, "1 l you c", "_\r\n");
-	expect_script(*state, SCRIPT_RELEASE_AND_PUBLISH, "1 l me c",
-		      ">3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nl\r\n:1\r\n");
+	expect_script(*state, SCRIPT_RELEASE_AND_PUBLISH, "1 l me c", ">3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nl\r\n:1\r\n");
 	expect(*state, "EXISTS l\r\n", ":0\r\n");
 }
 
@@ -975,8 +928,7 @@ static void writes_with_revisions_have_deadlines(void **state)
 	       "PX 0\r\n",
 	       "*2\r\n:1\r\n:1\r\n:9\r\n*2\r\n:1\r\n:2\r\n:9\r\n-ERR syntax error\r\n-ERR invalid expire time in "
 	       "'raft.cas' command\r\n");
-	expect(*state, "RAFT.TXN IF a 2 PUT a EX PX 700 PUT b 1\r\nPTTL a\r\nTTL b\r\n",
-	       "*3\r\n:1\r\n:3\r\n*0\r\n:700\r\n:-1\r\n");
+	expect(*state, "RAFT.TXN IF a 2 PUT a EX PX 700 PUT b 1\r\nPTTL a\r\nTTL b\r\n", "*3\r\n:1\r\n:3\r\n*0\r\n:700\r\n:-1\r\n");
 }
 
 static void a_lost_lock_stops_a_transaction(void **state)
@@ -984,8 +936,7 @@ static void a_lost_lock_stops_a_transaction(void **state)
 	expect(*state, "SET lock me\r\nRAFT.HELD lock 1\r\nRAFT.HELD lock 2\r\n",
 	       "+OK\r\n+OK\r\n-LOST the lock does not have this token any more; nothing was written, take the lock "
 	       "again\r\n");
-	expect(*state, "MULTI\r\nINCR n\r\nRAFT.HELD lock 1\r\nEXEC\r\n",
-	       "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n+OK\r\n");
+	expect(*state, "MULTI\r\nINCR n\r\nRAFT.HELD lock 1\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n+OK\r\n");
 	expect(*state, "WATCH lock\r\nDEL lock\r\nMULTI\r\nINCR n\r\nRAFT.HELD lock 1\r\nEXEC\r\n",
 	       "+OK\r\n:1\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n-LOST the lock does not have this token any more; nothing "
 	       "was written, take the lock again\r\n");
@@ -1012,8 +963,7 @@ static void a_transaction_lists_the_keys_of_its_socket(void **state)
 	key_space_init(&app, "app", (const uint8_t *)"app/", 4, true);
 	expect(*state, "MSET a 1 z 1\r\n", "+OK\r\n");
 	world->speaker.space = &app;
-	expect(*state, "MULTI\r\nRANDOMKEY\r\nMSET a 1 b1 1 b2 1\r\nDBSIZE\r\nKEYS b*\r\nKEYS *1\r\nSCAN 0 COUNT 2\r\n",
-	       NULL);
+	expect(*state, "MULTI\r\nRANDOMKEY\r\nMSET a 1 b1 1 b2 1\r\nDBSIZE\r\nKEYS b*\r\nKEYS *1\r\nSCAN 0 COUNT 2\r\n", NULL);
 	expect(*state, "EXEC\r\n",
 	       "*6\r\n$-1\r\n+OK\r\n:3\r\n*2\r\n$2\r\nb1\r\n$2\r\nb2\r\n*1\r\n$2\r\nb1\r\n*2\r\n$1\r\n1\r\n*2\r\n$"
 	       "1\r\na\r\n$2\r\nb1\r\n");
@@ -1025,8 +975,7 @@ static void rare_commands_reply_as_redis_does(void **state)
 {
 	struct key_space reader;
 	key_space_init(&reader, "reader", (const uint8_t *)"", 0, false);
-	expect(*state,
-	       "COMMAND GETKEYS EVAL s 2 a b c\r\nCOMMAND GETKEYS EVAL s 3 a\r\nCOMMAND GETKEYS MEMORY USAGE a\r\n",
+	expect(*state, "COMMAND GETKEYS EVAL s 2 a b c\r\nCOMMAND GETKEYS EVAL s 3 a\r\nCOMMAND GETKEYS MEMORY USAGE a\r\n",
 	       "*2\r\n$1\r\na\r\n$1\r\nb\r\n*0\r\n*1\r\n$1\r\na\r\n");
 	expect(*state, "SET a 1 IFEQ 1 IFEQ 2\r\nOBJECT FREQ a\r\nSET a 1\r\n", "-ERR syntax error\r\n$-1\r\n+OK\r\n");
 	assert_non_null(strstr(ask_at(*state, &key_space_all, "OBJECT FREQ a\r\n"), "-ERR An LFU"));

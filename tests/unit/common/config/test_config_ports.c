@@ -133,9 +133,8 @@ static void test_without_the_key_the_file_of_keys_decides(void **state)
 static void test_what_is_no_list_of_ports_is_refused(void **state)
 {
 	struct fixture *fixture = *state;
-	static const char *const wrong[] = {"0",     "65536",	 "7411,7511",	"7411 all",	  "7415-7411",
-					    "7411-", "-7411",	 "7411 - 7415", "07411",	  "7411-7412-7413",
-					    "\" \"", "all none", "yes",		"tcp://host:7411"};
+	static const char *const wrong[] = {"0",	   "65536", "7411,7511",      "7411 all", "7415-7411", "7411-", "-7411",
+					    "7411 - 7415", "07411", "7411-7412-7413", "\" \"",	  "all none",  "yes",	"tcp://host:7411"};
 	char line[512] = "keyed_ports =";
 
 	for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {

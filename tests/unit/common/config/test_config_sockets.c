@@ -14,8 +14,7 @@
 
 #include <cmocka.h>
 
-#define BASE                                                                                                           \
-	"[cluster]\nname = c\n[member 1]\npeer = tcp://127.0.0.1:7401\nclient = tcp://127.0.0.1:7501\n" /* 5 lines */
+#define BASE "[cluster]\nname = c\n[member 1]\npeer = tcp://127.0.0.1:7401\nclient = tcp://127.0.0.1:7501\n" /* 5 lines */
 
 /* Parses BASE followed by `text`. Returns the number of errors. */
 static int read_text(struct config_text *file, const char *text)
@@ -57,9 +56,8 @@ static void test_a_socket_has_defaults_that_follow_from_its_name(void **state)
 
 static void test_every_setting_is_read(void **state)
 {
-	const struct config_socket *socket =
-		expect_socket(*state, "[ Socket  A-b_c.9 ]\nPrefix = \"Ab #\"\naccess = READ\n"
-				      "connections_max = 7\npath = /s\nmode = 0600\nredis_flush = yes\n");
+	const struct config_socket *socket = expect_socket(*state, "[ Socket  A-b_c.9 ]\nPrefix = \"Ab #\"\naccess = READ\n"
+								   "connections_max = 7\npath = /s\nmode = 0600\nredis_flush = yes\n");
 
 	assert_string_equal(socket->name, "a-b_c.9");
 	assert_string_equal(socket->prefix, "Ab #");
@@ -74,8 +72,7 @@ static void test_all_keys_have_to_be_asked_for(void **state)
 {
 	assert_string_equal(expect_socket(*state, "[socket all]\nprefix = *\n")->prefix, "");
 	expect_mistake(*state, "[socket all]\naccess = read\n", ":6: [socket all] prefix: the setting is missing");
-	expect_mistake(*state, "[socket all]\nprefix = all/*\n",
-		       ":7: [socket all] prefix: 'all/*': a prefix is written without '*'");
+	expect_mistake(*state, "[socket all]\nprefix = all/*\n", ":7: [socket all] prefix: 'all/*': a prefix is written without '*'");
 }
 
 static void test_mistakes_are_named(void **state)
@@ -93,14 +90,12 @@ static void test_mistakes_are_named(void **state)
 	(void)snprintf(text, sizeof(text), "[socket a]\nprefix = %0255d\n", 0);
 	assert_int_equal(strlen(expect_socket(*state, text)->prefix), 255);
 	expect_mistake(*state, "[socket a]\nprefix = \xe4/\n", "save the file as UTF-8");
-	assert_string_equal(expect_socket(*state, "[socket a]\nprefix = \xc3\xa4/\xf0\x9f\x94\xac\n")->prefix,
-			    "\xc3\xa4/\xf0\x9f\x94\xac");
+	assert_string_equal(expect_socket(*state, "[socket a]\nprefix = \xc3\xa4/\xf0\x9f\x94\xac\n")->prefix, "\xc3\xa4/\xf0\x9f\x94\xac");
 }
 
 static void test_no_two_sockets_have_one_path(void **state)
 {
-	expect_mistake(*state, "[socket kv]\nprefix = a\n",
-		       ":6: [socket kv] path: '/run/raft/kv.sock' is already the socket of [bridge]");
+	expect_mistake(*state, "[socket kv]\nprefix = a\n", ":6: [socket kv] path: '/run/raft/kv.sock' is already the socket of [bridge]");
 	expect_mistake(*state, "[socket a]\nprefix = a\n[socket b]\nprefix = b\npath = /run/raft/a.sock\n",
 		       ":10: [socket b] path: '/run/raft/a.sock' is already the path of [socket a]");
 }

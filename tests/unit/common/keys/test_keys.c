@@ -205,28 +205,26 @@ static void test_a_file_may_look_as_editors_save_it(void **state)
 
 static void test_each_mistake_has_its_line_and_its_reason(void **state)
 {
-	expect_mistakes(
-		*state,
-		CLUSTER "clients " KEY_A "\nmember " KEY_A "\nmember 0 " KEY_A "\nmember 1\nclient\n"
-			"client short= x\n"
-			"operator AQEBAQEBAQEBAQEBAQEB*QEBAQEBAQEBAQEBAQEBAQE=\n"
-			"client AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=\n",
-		":2: 'clients': a line begins with cluster, member, client or operator\n"
-		":3: '" KEY_A "': the member's id is missing; wanted is: member 1 KEY\n"
-		":4: '0': the member's id is missing; wanted is: member 1 KEY\n"
-		":5: '': the key is missing; wanted is: ROLE KEY COMMENT\n"
-		":6: '': the key is missing; wanted is: ROLE KEY COMMENT\n"
-		":7: 'short=': a key has 44 characters\n"
-		":8: 'AQEBAQEBAQEBAQEBAQEB*QEBAQEBAQEBAQEBAQEBAQE=': a key holds only letters, digits, '+' and "
-		"'/', and ends in '='\n"
-		":9: 'AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=': this stands for a key and is none; raftctl "
-		"key new makes one\n");
+	expect_mistakes(*state,
+			CLUSTER "clients " KEY_A "\nmember " KEY_A "\nmember 0 " KEY_A "\nmember 1\nclient\n"
+				"client short= x\n"
+				"operator AQEBAQEBAQEBAQEBAQEB*QEBAQEBAQEBAQEBAQEBAQE=\n"
+				"client AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=\n",
+			":2: 'clients': a line begins with cluster, member, client or operator\n"
+			":3: '" KEY_A "': the member's id is missing; wanted is: member 1 KEY\n"
+			":4: '0': the member's id is missing; wanted is: member 1 KEY\n"
+			":5: '': the key is missing; wanted is: ROLE KEY COMMENT\n"
+			":6: '': the key is missing; wanted is: ROLE KEY COMMENT\n"
+			":7: 'short=': a key has 44 characters\n"
+			":8: 'AQEBAQEBAQEBAQEBAQEB*QEBAQEBAQEBAQEBAQEBAQE=': a key holds only letters, digits, '+' and "
+			"'/', and ends in '='\n"
+			":9: 'AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=': this stands for a key and is none; raftctl "
+			"key new makes one\n");
 	expect_mistakes(*state, CLUSTER "client " KEY_A "\noperator " KEY_A "\n",
 			":3: line 2 has the same key; a key stands in one line\n");
 	expect_mistakes(*state, CLUSTER "cluster " KEY_A "\ncluster " KEY_B "\n",
 			":3: there are 2 cluster keys already: the old one and the new one\n");
-	expect_mistakes(*state, "client " KEY_A "\n",
-			": the cluster's public key is missing; wanted is a line: cluster KEY\n");
+	expect_mistakes(*state, "client " KEY_A "\n", ": the cluster's public key is missing; wanted is a line: cluster KEY\n");
 	expect_mistakes(*state, "", ": the cluster's public key is missing; wanted is a line: cluster KEY\n");
 }
 

@@ -416,8 +416,7 @@ static void test_without_keys_a_port_with_keys_is_an_error(void **state)
 static void test_a_server_may_stop_among_handshakes(void **state)
 {
 	(void)state;
-	static const char *const beginnings[] = {"", "\377", "GET / HTTP/1.1\r\n\r\n", "\1\0",
-						 "\377\0\0\0\0\0\0\0\1\177\1"};
+	static const char *const beginnings[] = {"", "\377", "GET / HTTP/1.1\r\n\r\n", "\1\0", "\377\0\0\0\0\0\0\0\1\177\1"};
 	static const uint8_t greeting[64] = {0xFF, 0, 0, 0, 0, 0, 0, 0, 1, 0x7F, 3, 1, 'C', 'U', 'R', 'V', 'E'};
 	struct client known, stranger;
 

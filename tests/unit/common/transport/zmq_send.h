@@ -7,8 +7,7 @@
 #include <errno.h>
 
 /* Results are as for zmq_socket_send_message. */
-static inline int zmq_socket_send(struct zmq_socket *socket, const struct zmq_identity *to, const uint8_t *data,
-				  size_t len)
+static inline int zmq_socket_send(struct zmq_socket *socket, const struct zmq_identity *to, const uint8_t *data, size_t len)
 {
 	zmq_msg_t message;
 

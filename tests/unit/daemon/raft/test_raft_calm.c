@@ -85,8 +85,7 @@ static void test_an_older_program_gets_heartbeats_as_usual(void **state)
 		while (rc_take(&c, 1, 2, RAFT_MESSAGE_APPEND, &append))
 			;
 		rc_lose(&c, 2, 1, 0);
-		struct raft_message reply = {
-			.type = RAFT_MESSAGE_APPEND_REPLY, .from = 2, .to = 1, .term = append.term};
+		struct raft_message reply = {.type = RAFT_MESSAGE_APPEND_REPLY, .from = 2, .to = 1, .term = append.term};
 		reply.append_reply.round = append.append.round;
 		reply.append_reply.match = append.append.prev_index;
 		assert_int_equal(rc_message(&c, &reply), RAFT_OK);
@@ -120,8 +119,7 @@ static void test_an_election_waits_for_a_late_heartbeat_and_not_longer_than_befo
 	for (uint64_t seed = 1; seed <= 200; seed++) {
 		/* A follower must wait at least for the idle heartbeat interval plus a margin. The margin is the same as under load: the
 		 * minimum election timeout minus the normal heartbeat interval. */
-		assert_in_range(first_question_us(seed), RC_CALM_US + (RC_TIMEOUT_MIN_US - RC_HEARTBEAT_US) - 6 * RC_MS,
-				RC_TIMEOUT_MAX_US);
+		assert_in_range(first_question_us(seed), RC_CALM_US + (RC_TIMEOUT_MIN_US - RC_HEARTBEAT_US) - 6 * RC_MS, RC_TIMEOUT_MAX_US);
 		rc_fini(&c);
 	}
 	begin((struct rc_options){.n_nodes = 3, .seed = 5}); /* Create a cluster only because the test's teardown frees one. */

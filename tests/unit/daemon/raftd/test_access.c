@@ -96,11 +96,10 @@ static int host_make(void **state)
 	(void)snprintf(host->keyed, sizeof host->keyed, "tcp://127.0.0.1:%u", free_port(AF_INET));
 	(void)snprintf(host->plain, sizeof host->plain, "tcp://127.0.0.1:%u", free_port(AF_INET));
 	unsigned peer_port = free_port(AF_INET);
-	(void)snprintf(
-		text, sizeof text,
-		"[cluster]\nname = test\nkeyed_ports = %u %s\n[member 1]\npeer = tcp://127.0.0.1:%u\nclient = %s\n"
-		"also_client = %s\ndata = %s/data\n[raft]\nlog_level = warning\n",
-		peer_port, strrchr(host->keyed, ':') + 1, peer_port, host->keyed, host->plain, host->dir);
+	(void)snprintf(text, sizeof text,
+		       "[cluster]\nname = test\nkeyed_ports = %u %s\n[member 1]\npeer = tcp://127.0.0.1:%u\nclient = %s\n"
+		       "also_client = %s\ndata = %s/data\n[raft]\nlog_level = warning\n",
+		       peer_port, strrchr(host->keyed, ':') + 1, peer_port, host->keyed, host->plain, host->dir);
 	write_text(host, "raft.conf", text, 0644);
 	for (unsigned k = 0; k < N_WHO; k++)
 		assert_int_equal(curve_new(&host->private_keys[k], &host->public_keys[k]), 0);
@@ -146,9 +145,9 @@ static void caller_open(struct host *host, enum who who, bool keyed, struct call
 					     .monitor = true,
 					     .keyed = keyed};
 	struct transport_keys keys = {.n_cluster_keys = 1,
-				.cluster_keys = {host->public_keys[CLUSTER]},
-				.own_private = host->private_keys[who],
-				.own_public = host->public_keys[who]};
+				      .cluster_keys = {host->public_keys[CLUSTER]},
+				      .own_private = host->private_keys[who],
+				      .own_public = host->public_keys[who]};
 	*ret = (struct caller){0};
 	if (host->contexts[who] == NULL) {
 		assert_int_equal(zmq_context_new(&host->contexts[who]), 0);
@@ -222,10 +221,8 @@ static void wait_leader(struct caller *caller)
 		assert_true(now_ms() < deadline);
 }
 
-static const uint32_t bits[N_WHO] = {[MEMBER_1] = KV_CALLER_ITSELF,
-				     [MEMBER_2] = KV_CALLER_MEMBER,
-				     [CLIENT] = KV_CALLER_CLIENT,
-				     [OPERATOR] = KV_CALLER_OPERATOR};
+static const uint32_t bits[N_WHO] = {
+	[MEMBER_1] = KV_CALLER_ITSELF, [MEMBER_2] = KV_CALLER_MEMBER, [CLIENT] = KV_CALLER_CLIENT, [OPERATOR] = KV_CALLER_OPERATOR};
 
 static void test_each_role_may_do_what_the_table_says(void **state)
 {
@@ -257,8 +254,7 @@ static void test_reads_are_for_all_roles(void **state)
 {
 	(void)state;
 	/* Every role must be allowed to read, because daemon/raftd/requests/reads.c answers reads in batches without an access check. */
-	assert_int_equal(kv_access_callers(KV_REQUEST_GET),
-			 KV_CALLER_CLIENT | KV_CALLER_OPERATOR | KV_CALLER_MEMBER | KV_CALLER_ITSELF);
+	assert_int_equal(kv_access_callers(KV_REQUEST_GET), KV_CALLER_CLIENT | KV_CALLER_OPERATOR | KV_CALLER_MEMBER | KV_CALLER_ITSELF);
 	assert_int_equal(kv_access_callers(200), KV_CALLER_OPERATOR);
 }
 
@@ -362,8 +358,7 @@ static void test_a_member_does_not_start_with_files_missing(void **state)
 	write_text(host, "private/cluster.key", key_format(&host->private_keys[CLUSTER], text), 0600);
 	(void)snprintf(path, sizeof path, "%s/authorized_keys", host->dir);
 	assert_int_equal(unlink(path), 0);
-	(void)snprintf(text, sizeof text,
-		       "[cluster]\nname = test\n[member 1]\npeer = %s\nclient = %s\ndata = %s/data\n", host->keyed,
+	(void)snprintf(text, sizeof text, "[cluster]\nname = test\n[member 1]\npeer = %s\nclient = %s\ndata = %s/data\n", host->keyed,
 		       host->plain, host->dir);
 	write_text(host, "raft.conf", text, 0644);
 	start_raftd(host);
@@ -450,8 +445,7 @@ static void test_a_stranger_cannot_fill_the_memory(void **state)
 	static const uint8_t greeting[64] = {0xFF, 0, 0, 0, 0, 0, 0, 0, 1, 0x7F, 3, 1, 'C', 'U', 'R', 'V', 'E'};
 	/* This header announces a command that is never sent in full, because libzmq would refuse a complete command and free its
 	 * memory. */
-	static const uint8_t header[] = {
-		ZMTP_COMMAND | ZMTP_LONG, 0, 0, 0, 0, 0, 0x3D, 0x09, 0, 5, 'H', 'E', 'L', 'L', 'O'};
+	static const uint8_t header[] = {ZMTP_COMMAND | ZMTP_LONG, 0, 0, 0, 0, 0, 0x3D, 0x09, 0, 5, 'H', 'E', 'L', 'L', 'O'};
 	struct host *host = *state;
 	struct caller client;
 	int fds[CONNECTIONS];
@@ -484,16 +478,11 @@ static void test_a_stranger_cannot_fill_the_memory(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_HOST(test_each_role_may_do_what_the_table_says),
-		cmocka_unit_test(test_reads_are_for_all_roles),
-		WITH_HOST(test_a_port_without_keys_is_for_everybody),
-		WITH_HOST(test_a_removed_key_is_out_after_a_reload),
-		WITH_HOST(test_a_reload_gives_the_rest_of_its_frame_no_rights),
-		WITH_HOST(test_a_broken_list_changes_nothing),
-		WITH_HOST(test_a_member_does_not_start_with_files_missing),
-		WITH_HOST(test_a_connection_without_keys_is_named),
-		WITH_HOST(test_a_connection_to_another_cluster_is_named),
-		WITH_HOST(test_a_stranger_cannot_fill_the_memory),
+		WITH_HOST(test_each_role_may_do_what_the_table_says),		cmocka_unit_test(test_reads_are_for_all_roles),
+		WITH_HOST(test_a_port_without_keys_is_for_everybody),		WITH_HOST(test_a_removed_key_is_out_after_a_reload),
+		WITH_HOST(test_a_reload_gives_the_rest_of_its_frame_no_rights), WITH_HOST(test_a_broken_list_changes_nothing),
+		WITH_HOST(test_a_member_does_not_start_with_files_missing),	WITH_HOST(test_a_connection_without_keys_is_named),
+		WITH_HOST(test_a_connection_to_another_cluster_is_named),	WITH_HOST(test_a_stranger_cannot_fill_the_memory),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

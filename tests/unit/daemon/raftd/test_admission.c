@@ -1,6 +1,6 @@
 /*
- * Tests the estimate of how much a command enlarges the store (kv/store/commands/growth.h), and the leader's size limit (daemon/raftd/limits/admission.h).
- * Estimates for random writes are compared with their real growth.
+ * Tests the estimate of how much a command enlarges the store (kv/store/commands/growth.h), and the leader's size limit
+ * (daemon/raftd/limits/admission.h). Estimates for random writes are compared with their real growth.
  */
 #include "daemon/raftd/limits/admission.c"
 
@@ -85,8 +85,7 @@ static struct admission_limit limit_of(const struct kv_store *store, bool has_pr
 
 	if (!has_prefix)
 		return (struct admission_limit){.used = kv_store_memory(store), .max = max};
-	return (struct admission_limit){
-		.prefix = prefix, .prefix_size = 1, .used = kv_prefix_usage(store, prefix, 1).bytes, .max = max};
+	return (struct admission_limit){.prefix = prefix, .prefix_size = 1, .used = kv_prefix_usage(store, prefix, 1).bytes, .max = max};
 }
 
 static void no_command_adds_more_than_its_growth(void **state)
@@ -118,8 +117,7 @@ static void new_keys_pay_for_their_nodes(void **state)
 	(void)state;
 	for (unsigned k = 20000; k > 0; k--) {
 		(void)snprintf(key, sizeof key, "%01024u", k);
-		struct kv_command command =
-			command_of(&STEP(KV_STEP_PUT, key, .deadline = KV_DEADLINE_AFTER, .time = 1), 1);
+		struct kv_command command = command_of(&STEP(KV_STEP_PUT, key, .deadline = KV_DEADLINE_AFTER, .time = 1), 1);
 		most += kv_command_growth(NULL, &command, NULL, 0).bytes;
 		(void)bench_apply(&bench, &command);
 		assert_true(kv_store_memory(bench.store) <= most);
@@ -249,8 +247,7 @@ static void sweep(struct members *members, int digits, uint8_t operation)
 		struct kv_step step = operation == KV_STEP_MOVE ? STEP(operation, other, ARGUMENT(key)) : STEP(operation, key);
 		if (operation == KV_STEP_EXPIRE)
 			step = STEP(operation, key, .deadline = KV_DEADLINE_AFTER, .time = 1 + pick(times));
-		bool adds = operation == KV_STEP_PUT ? found.status != KV_STEP_OK
-						     : operation == KV_STEP_EXPIRE && found.number == 0;
+		bool adds = operation == KV_STEP_PUT ? found.status != KV_STEP_OK : operation == KV_STEP_EXPIRE && found.number == 0;
 		if (k % 16 < share)
 			assert_true(commit(members, step) || adds);
 	}
@@ -297,8 +294,7 @@ static enum admission_verdict offer(struct leader *leader, uint64_t session, str
 
 	command.session = session;
 	command.sequence = 1;
-	enum admission_verdict verdict =
-		admission_judge(&leader->admission, &limit, leader->bench.store, &command, leader->now_us);
+	enum admission_verdict verdict = admission_judge(&leader->admission, &limit, leader->bench.store, &command, leader->now_us);
 	free_command(&command);
 	return verdict;
 }
@@ -317,12 +313,10 @@ static void a_full_store_takes_what_enlarges_nothing(void **state)
 	assert_int_equal(offer(&leader, 1, STEP(KV_STEP_ADD, "key", .first = 1000)), ADMISSION_ACCEPT);
 	for (unsigned k = 0; k < 1000; k++) {
 		assert_int_equal(offer(&leader, 1, STEP(KV_STEP_PUT, "key", ARGUMENT("34"))), ADMISSION_ACCEPT);
-		assert_int_equal(offer(&leader, 1, STEP(KV_STEP_OVERWRITE, "large", .first = 900000, ARGUMENT("y"))),
-				 ADMISSION_ACCEPT);
+		assert_int_equal(offer(&leader, 1, STEP(KV_STEP_OVERWRITE, "large", .first = 900000, ARGUMENT("y"))), ADMISSION_ACCEPT);
 	}
 	assert_int_equal(offer(&leader, 1, STEP(KV_STEP_MOVE, "big", ARGUMENT("large"))), ADMISSION_ACCEPT);
-	assert_int_equal(offer(&leader, 1, STEP(KV_STEP_OVERWRITE, "large", .first = 900000, ARGUMENT("y"))),
-			 ADMISSION_WAIT);
+	assert_int_equal(offer(&leader, 1, STEP(KV_STEP_OVERWRITE, "large", .first = 900000, ARGUMENT("y"))), ADMISSION_WAIT);
 	assert_int_equal(offer(&leader, 1, STEP(KV_STEP_DELETE, "key")), ADMISSION_ACCEPT);
 	bench_free(&leader.bench);
 }
@@ -337,8 +331,7 @@ static void copies_of_small_values_do_not_wait(void **state)
 	put(&leader.bench, "a", "1");
 	for (unsigned k = 0; k < 1000; k++)
 		assert_int_equal(offer(&leader, 1, copy), ADMISSION_ACCEPT);
-	assert_int_equal(offer(&leader, 1, STEP(KV_STEP_OVERWRITE, "a", .first = 500000, ARGUMENT("x"))),
-			 ADMISSION_ACCEPT);
+	assert_int_equal(offer(&leader, 1, STEP(KV_STEP_OVERWRITE, "a", .first = 500000, ARGUMENT("x"))), ADMISSION_ACCEPT);
 	assert_int_equal(offer(&leader, 1, copy), ADMISSION_WAIT);
 	bench_free(&leader.bench);
 }
@@ -408,8 +401,7 @@ static void what_sessions_keep_has_a_limit_of_its_own(void **state)
 static void a_write_that_waits_twice_goes_first(void **state)
 {
 	struct leader leader = {.bench = bench_new(), .admission = {.term = 1}, .store_max = MIB, .now_us = 1};
-	const struct kv_step small = STEP(KV_STEP_APPEND, "a", ARGUMENT("1")),
-			     copy = STEP(KV_STEP_COPY, "b", ARGUMENT("a"));
+	const struct kv_step small = STEP(KV_STEP_APPEND, "a", ARGUMENT("1")), copy = STEP(KV_STEP_COPY, "b", ARGUMENT("a"));
 
 	(void)state;
 	assert_int_equal(offer(&leader, 1, small), ADMISSION_ACCEPT);

@@ -36,8 +36,7 @@ static struct kv_command put_of(const char *key)
 				   .value_size = sizeof value};
 }
 
-static enum admission_verdict judge_put(struct applications *applications, const struct kv_store *store,
-					const char *key)
+static enum admission_verdict judge_put(struct applications *applications, const struct kv_store *store, const char *key)
 {
 	const struct kv_command command = put_of(key);
 	const char *name = "";

@@ -14,8 +14,8 @@ struct member {
 	uint64_t last;
 };
 
-static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
-		    uint64_t bytes_max, uint32_t *ret_n)
+static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries, uint64_t bytes_max,
+		    uint32_t *ret_n)
 {
 	const struct member *member = arg;
 
@@ -28,8 +28,7 @@ static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entr
 /* Appends a transaction that puts two keys. */
 static void append_pair(struct member *member, const char *first, const char *second)
 {
-	const struct kv_step steps[] = {STEP(KV_STEP_PUT, first, ARGUMENT("1")),
-					STEP(KV_STEP_PUT, second, ARGUMENT("2"))};
+	const struct kv_step steps[] = {STEP(KV_STEP_PUT, first, ARGUMENT("1")), STEP(KV_STEP_PUT, second, ARGUMENT("2"))};
 	struct kv_command command = {.operation = KV_TRANSACTION};
 	size_t size;
 	uint8_t *bytes = encode_steps(steps, 2, &size), *encoded;
@@ -40,8 +39,8 @@ static void append_pair(struct member *member, const char *first, const char *se
 	assert_non_null(encoded);
 	kv_command_encode(&command, encoded);
 	free(bytes);
-	member->log[++member->last] = (struct raft_entry){
-		.type = RAFT_ENTRY_COMMAND, .data = encoded, .size = (uint32_t)kv_command_size(&command)};
+	member->log[++member->last] =
+		(struct raft_entry){.type = RAFT_ENTRY_COMMAND, .data = encoded, .size = (uint32_t)kv_command_size(&command)};
 }
 
 static struct changes_source source_of(struct member *member, uint64_t applied)
@@ -52,8 +51,7 @@ static struct changes_source source_of(struct member *member, uint64_t applied)
 		const struct raft_entry *entry = &member->log[stats.applied + 1];
 		(void)kv_store_apply(member->store, stats.applied + 1, NOW, entry->data, entry->size);
 	}
-	return (struct changes_source){
-		.store = member->store, .first_index = 1, .applied = applied, .read_log = read_log, .arg = member};
+	return (struct changes_source){.store = member->store, .first_index = 1, .applied = applied, .read_log = read_log, .arg = member};
 }
 
 /* Appends the keys of the answer's events to the string `arg`. */

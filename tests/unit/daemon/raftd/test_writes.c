@@ -11,8 +11,7 @@ static unsigned n_proposals;
 static int proposal_result;
 static uint64_t cluster_time_ms;
 
-int count_proposals(struct replicator *replicator, const struct replicator_command *commands, uint32_t n,
-		    uint64_t first_ticket)
+int count_proposals(struct replicator *replicator, const struct replicator_command *commands, uint32_t n, uint64_t first_ticket)
 {
 	(void)replicator;
 	(void)commands;
@@ -35,8 +34,7 @@ static void a_refusal_ends_the_turn_even_if_the_status_is_old(void **state)
 	static struct writes writes;
 	static struct config config;
 	struct bench bench = bench_new();
-	struct member member = {
-		.config = &config, .store = bench.store, .status = {.role = RAFT_LEADER, .level = 5, .time_ms = NOW}};
+	struct member member = {.config = &config, .store = bench.store, .status = {.role = RAFT_LEADER, .level = 5, .time_ms = NOW}};
 
 	(void)state;
 	(void)run(&bench, STEP(KV_STEP_PUT, "key", .deadline = KV_DEADLINE_AFTER, .time = 50));
@@ -73,8 +71,7 @@ static void take_transaction(struct writes *writes, struct client *client, uint6
 	const struct kv_command command = {.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size};
 	kv_command_encode(&command, body);
 	free(bytes);
-	writes_take(writes, client,
-		    &(struct kv_frame_item){.id = id, .body = body, .size = (uint32_t)kv_command_size(&command)});
+	writes_take(writes, client, &(struct kv_frame_item){.id = id, .body = body, .size = (uint32_t)kv_command_size(&command)});
 }
 
 /* Expects that the client's only replies are "busy" for the requests from first_id to last_id. */

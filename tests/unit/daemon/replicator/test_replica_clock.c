@@ -243,11 +243,9 @@ static void the_time_that_one_member_knows_does_not_pass_the_clocks(void **state
 		unsigned leader = cluster_leader(cluster);
 		if (leader != 0 && cluster_status(cluster, leader).time_ms != 0)
 			break;
-		for (struct frame *frame = leader != 0 ? cluster_node(cluster, leader)->inbox : NULL; frame != NULL;
-		     frame = frame->next) {
+		for (struct frame *frame = leader != 0 ? cluster_node(cluster, leader)->inbox : NULL; frame != NULL; frame = frame->next) {
 			struct wire_message answer;
-			if (wire_decode(frame->bytes, frame->len, NULL, 0, &answer) != WIRE_OK ||
-			    answer.type != WIRE_CLOCK_ANSWER)
+			if (wire_decode(frame->bytes, frame->len, NULL, 0, &answer) != WIRE_OK || answer.type != WIRE_CLOCK_ANSWER)
 				continue;
 			answer.clock_answer.time_ms = cluster_right_ms(cluster) + HOUR_MS;
 			wire_encode(&answer, frame->bytes);
@@ -279,8 +277,7 @@ static void the_time_follows_a_majority_by_a_thousandth(void **state)
 	(void)state;
 	static const struct {
 		int64_t first_ms, second_ms, gained_ms;
-	} cases[] = {
-		{HOUR_MS, HOUR_MS, 40}, {-HOUR_MS, -HOUR_MS, -40}, {15, 15, 15}, {HOUR_MS, 0, 0}, {0, -HOUR_MS, 0}};
+	} cases[] = {{HOUR_MS, HOUR_MS, 40}, {-HOUR_MS, -HOUR_MS, -40}, {15, 15, 15}, {HOUR_MS, 0, 0}, {0, -HOUR_MS, 0}};
 	for (size_t k = 0; k < sizeof cases / sizeof cases[0]; k++) {
 		struct replica_cluster *cluster = start_at(0);
 		int64_t before_ms = ahead_ms(cluster);

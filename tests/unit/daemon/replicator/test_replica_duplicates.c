@@ -7,8 +7,8 @@ static void send_over(struct replica_cluster *cluster, const uint64_t *connectio
 	for (unsigned k = 0; k < ms / 100; k++) {
 		cluster_run_ms(cluster, 100);
 		for (unsigned i = 0; i < n; i++) {
-			const struct transport_event arrived = {
-				.connection = connections[i], .address = connections[i] == 7 ? "10.0.0.2" : "10.0.0.9"};
+			const struct transport_event arrived = {.connection = connections[i],
+								.address = connections[i] == 7 ? "10.0.0.2" : "10.0.0.9"};
 			struct replicator *replica = cluster_node(cluster, 1)->replica;
 			replica_note_connection(replica, replica_find_peer(replica, 2), &arrived);
 		}

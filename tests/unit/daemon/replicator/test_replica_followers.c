@@ -143,8 +143,7 @@ static void members_write_their_snapshots_at_different_times(void **state)
 		cluster_write(cluster, 1, 1, 5000);
 	for (unsigned id = 1; id <= 3; id++) {
 		assert_int_equal(cluster_status(cluster, id).snapshots, 1);
-		assert_true(id == 1 || cluster_status(cluster, id).snapshot_index >
-					       cluster_status(cluster, id - 1).snapshot_index + 2);
+		assert_true(id == 1 || cluster_status(cluster, id).snapshot_index > cluster_status(cluster, id - 1).snapshot_index + 2);
 	}
 	cluster_free(cluster);
 }

@@ -23,8 +23,7 @@ static void write_state(struct node *node, struct storage *storage, uint64_t ind
 	size_t taken = 0;
 	struct raft_config config = {.level = recovered_level, .n_members = 1};
 	raft_config_identify(&config, RECOVERED_INCARNATION, index);
-	config.members[0] = (struct raft_config_member){
-		.id = node->id, .incarnation = RECOVERED_INCARNATION, .role = RAFT_MEMBER_VOTER};
+	config.members[0] = (struct raft_config_member){.id = node->id, .incarnation = RECOVERED_INCARNATION, .role = RAFT_MEMBER_VOTER};
 	(void)snprintf(config.members[0].peer_endpoint, RAFT_ENDPOINT_MAX, "test:%u", node->id);
 	const struct storage_snapshot_begin begin = {.index = index,
 						     .term = term,

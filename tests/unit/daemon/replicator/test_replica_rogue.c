@@ -39,10 +39,7 @@ static uint64_t below(struct rogue *rogue, uint64_t n)
 static uint64_t near(struct rogue *rogue, uint64_t number)
 {
 	uint64_t more = below(rogue, 8);
-	return more < 5	   ? number
-	       : more == 5 ? number + 1
-	       : more == 6 ? number + 1 + below(rogue, 20)
-			   : number - (number > 0);
+	return more < 5 ? number : more == 5 ? number + 1 : more == 6 ? number + 1 + below(rogue, 20) : number - (number > 0);
 }
 
 /* Makes `entry` a configuration with a random member removed. Returns false if there are too few members. */
@@ -61,15 +58,13 @@ static bool draw_config(struct rogue *rogue, unsigned to, struct raft_entry *ent
 	return true;
 }
 
-static void draw_entries(struct rogue *rogue, struct wire_message *message, const struct replicator_status *status,
-			 bool with_config)
+static void draw_entries(struct rogue *rogue, struct wire_message *message, const struct replicator_status *status, bool with_config)
 {
 	message->append.n_entries = message->term == 0 ? 0 : (uint32_t)below(rogue, 4);
 	message->append.entries = rogue->entries;
 	for (unsigned k = 0; k < message->append.n_entries; k++) {
 		struct raft_entry *entry = &rogue->entries[k];
-		*entry = (struct raft_entry){
-			.term = message->term, .time_ms = 1700000000000u, .type = RAFT_ENTRY_COMMAND};
+		*entry = (struct raft_entry){.term = message->term, .time_ms = 1700000000000u, .type = RAFT_ENTRY_COMMAND};
 		memset(rogue->bytes, (int)below(rogue, 256), sizeof rogue->bytes);
 		entry->data = rogue->bytes;
 		entry->size = (uint32_t)(1 + below(rogue, sizeof rogue->bytes));
@@ -93,11 +88,10 @@ static void draw_submission(struct rogue *rogue, struct wire_message *message, c
 	rogue->bytes[0] = (uint8_t)below(rogue, 40); /* id of the submitting process */
 	rogue->bytes[8] = (uint8_t)near(rogue, 1);   /* sequence number of the command */
 	for (unsigned k = 0; k < 2; k++)
-		rogue->entries[k] =
-			(struct raft_entry){.term = 1,
-					    .type = below(rogue, 8) > 0 ? RAFT_ENTRY_SUBMITTED : RAFT_ENTRY_CONFIG,
-					    .size = 20,
-					    .data = rogue->bytes};
+		rogue->entries[k] = (struct raft_entry){.term = 1,
+							.type = below(rogue, 8) > 0 ? RAFT_ENTRY_SUBMITTED : RAFT_ENTRY_CONFIG,
+							.size = 20,
+							.data = rogue->bytes};
 	message->submit.oldest = near(rogue, 1);
 	message->submit.applied = near(rogue, status->applied);
 	message->submit.n_entries = 1 + (below(rogue, 8) == 0);
@@ -184,8 +178,8 @@ static void draw(struct rogue *rogue, unsigned to, struct wire_message *message)
 		break;
 	case WIRE_KEYS: /* this type is never generated, because the test's members have no access keys */
 	case WIRE_ENDPOINT:
-		(void)snprintf(message->endpoint.peer, sizeof message->endpoint.peer, "%s:%u",
-			       below(rogue, 2) == 0 ? "test" : "moved", ROGUE);
+		(void)snprintf(message->endpoint.peer, sizeof message->endpoint.peer, "%s:%u", below(rogue, 2) == 0 ? "test" : "moved",
+			       ROGUE);
 		break;
 	case WIRE_SUBMIT:
 		draw_submission(rogue, message, &status);
@@ -259,8 +253,7 @@ static bool is_well(struct replica_cluster *cluster)
 static bool is_told(struct replica_cluster *cluster)
 {
 	for (unsigned id = 1; id < ROGUE; id++)
-		if (cluster_node(cluster, id)->result == REPLICATOR_E_REMOVED ||
-		    cluster_journal_has(cluster, id, "\n2 "))
+		if (cluster_node(cluster, id)->result == REPLICATOR_E_REMOVED || cluster_journal_has(cluster, id, "\n2 "))
 			return true;
 	return false;
 }

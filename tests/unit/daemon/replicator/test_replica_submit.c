@@ -148,8 +148,7 @@ static void a_member_that_is_behind_sends_nothing_yet(void **state)
 static void arrives(struct replica_cluster *cluster, uint64_t term, uint64_t run, uint64_t applied)
 {
 	const uint64_t tag[2] = {htole64(run), htole64(1)};
-	const struct raft_entry entry = {
-		.term = 1, .type = RAFT_ENTRY_SUBMITTED, .size = sizeof tag, .data = (const uint8_t *)tag};
+	const struct raft_entry entry = {.term = 1, .type = RAFT_ENTRY_SUBMITTED, .size = sizeof tag, .data = (const uint8_t *)tag};
 	cluster_arrives(cluster, (struct wire_message){
 					 .type = WIRE_SUBMIT,
 					 .from = 2,
@@ -257,8 +256,7 @@ static void a_snapshot_that_has_forgotten_the_run_repeats_nothing(void **state)
 		submit_two_and_cut(cluster);
 		cluster_run_ms(cluster, 20);
 		for (unsigned k = 0; k < n_others; k++)
-			arrives(cluster, cluster_status(cluster, 1).term, 1000000 + k,
-				cluster_status(cluster, 1).applied);
+			arrives(cluster, cluster_status(cluster, 1).term, 1000000 + k, cluster_status(cluster, 1).applied);
 		compact_others(cluster);
 		node->cut = false;
 		cluster_run_ms(cluster, 3000);

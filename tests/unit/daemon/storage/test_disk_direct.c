@@ -72,8 +72,7 @@ static int setup(void **state)
 	assert_int_equal(statfs(f->directory, &info), 0);
 	f->is_direct = info.f_type == EXT4_SUPER_MAGIC || info.f_type == XFS_SUPER_MAGIC;
 	assert_int_equal(disk_posix_open(f->directory, &f->disk), 0);
-	struct disk_job job = {
-		.type = DISK_JOB_PREPARE, .lane = DISK_LANE_BACKGROUND, .name = "log", .size = FILE_SIZE};
+	struct disk_job job = {.type = DISK_JOB_PREPARE, .lane = DISK_LANE_BACKGROUND, .name = "log", .size = FILE_SIZE};
 	assert_int_equal(f->disk->ops->run(f->disk, &job), 0);
 	next_failure = NONE;
 	n_direct = 0;
@@ -108,12 +107,7 @@ static int execute(struct fixture *f, const struct disk_job *job)
 
 static int write_log(struct fixture *f, uint64_t offset, const uint8_t *buf, uint64_t size)
 {
-	struct disk_job job = {.type = DISK_JOB_WRITE,
-			       .lane = DISK_LANE_LOG,
-			       .name = "log",
-			       .offset = offset,
-			       .size = size,
-			       .buf = buf};
+	struct disk_job job = {.type = DISK_JOB_WRITE, .lane = DISK_LANE_LOG, .name = "log", .offset = offset, .size = size, .buf = buf};
 	return execute(f, &job);
 }
 
@@ -159,8 +153,7 @@ static void write_like_a_log(struct fixture *f, uint8_t *expected, unsigned n_wr
 		memset(buf, (int)(1 + i % 255), length);
 		memcpy(expected + offset, buf, size);
 		if (below(20) == 0) {
-			struct disk_job job = {
-				.type = DISK_JOB_WRITE, .lane = DISK_LANE_LOG, .name = "log", .offset = offset};
+			struct disk_job job = {.type = DISK_JOB_WRITE, .lane = DISK_LANE_LOG, .name = "log", .offset = offset};
 			job.size = size;
 			job.buf = buf;
 			assert_int_equal(f->disk->ops->run(f->disk, &job), 0);
@@ -221,8 +214,7 @@ static void a_failure_is_final(void **state)
 	assert_int_equal(write_log(f, 0, buf, sizeof(buf)), 0);
 	next_failure = BROKEN;
 	assert_int_equal(write_log(f, PAGE, buf, sizeof(buf)), -EIO);
-	struct disk_job job = {
-		.type = DISK_JOB_WRITE, .lane = DISK_LANE_LOG, .name = "log", .size = sizeof(buf), .buf = buf};
+	struct disk_job job = {.type = DISK_JOB_WRITE, .lane = DISK_LANE_LOG, .name = "log", .size = sizeof(buf), .buf = buf};
 	assert_int_equal(f->disk->ops->submit(f->disk, &job), -EIO);
 	assert_int_equal(n_direct, 2);
 }
@@ -232,8 +224,7 @@ static void a_write_needs_one_descriptor(void **state)
 {
 	struct fixture *f = *state;
 	static uint8_t buf[PAGE];
-	struct disk_job rename = {
-		.type = DISK_JOB_RENAME, .lane = DISK_LANE_BACKGROUND, .name = "log", .new_name = "log"};
+	struct disk_job rename = {.type = DISK_JOB_RENAME, .lane = DISK_LANE_BACKGROUND, .name = "log", .new_name = "log"};
 	struct disk_job write = {.type = DISK_JOB_WRITE, .lane = DISK_LANE_LOG, .name = "log", .buf = buf};
 	struct rlimit old;
 	int taken[64], n = 0;

@@ -45,8 +45,7 @@ static void none_is_forgotten_and_none_is_early(void **state)
 		if (deadline_is_set(&all[k]) && rand_r(&seed) % 4 == 0)
 			deadline_clear(&all[k]);
 		else if (!deadline_is_set(&all[k]))
-			deadlines_set(deadlines, &all[k],
-				      now_ms + (unsigned)rand_r(&seed) % (rand_r(&seed) % 2 == 0 ? 50 : 40000));
+			deadlines_set(deadlines, &all[k], now_ms + (unsigned)rand_r(&seed) % (rand_r(&seed) % 2 == 0 ? 50 : 40000));
 		if (rand_r(&seed) % 8 != 0)
 			continue;
 		now_ms += (unsigned)rand_r(&seed) % (rand_r(&seed) % 64 == 0 ? 30000 : 30);

@@ -62,8 +62,7 @@ static void on_answered(void *owner, const struct answer *answer)
 
 	client->answer = answer->kind;
 	client->number = answer->number;
-	(void)snprintf(client->value, sizeof(client->value), "%.*s", (int)answer->size,
-		       answer->size > 0 ? (const char *)answer->data : "");
+	(void)snprintf(client->value, sizeof(client->value), "%.*s", (int)answer->size, answer->size > 0 ? (const char *)answer->data : "");
 }
 
 static void on_lost(void *owner, const struct line_problem *why)
@@ -121,11 +120,10 @@ static void execute_and(struct world *world, const struct kv_step *change)
 
 	world->engine->now_ms = world->now_ms;
 	memmove(world->writes, world->writes + 1, --world->n_writes * sizeof(void *));
-	const struct kv_reply reply =
-		bench_apply(&world->bench, &(struct kv_command){.operation = request->operation,
-								.expected = request->expected,
-								.value = request->bytes,
-								.value_size = request->value_size});
+	const struct kv_reply reply = bench_apply(&world->bench, &(struct kv_command){.operation = request->operation,
+										      .expected = request->expected,
+										      .value = request->bytes,
+										      .value_size = request->value_size});
 	assert_true(reply.results_size <= sizeof results);
 	put_bytes(results, reply.results, reply.results_size);
 	request->answer = request->operation == KV_TRANSACTION ? ANSWER_RESULTS : ANSWER_OK;
@@ -174,8 +172,7 @@ static void ask(struct world *world, unsigned number, const char *key, const cha
 					  .value = {(const uint8_t *)value, value != NULL ? strlen(value) : 0},
 					  .expected = wait_ms};
 
-	*client =
-		(struct client){.stream = client->stream != NULL ? client->stream : stream_new(world->engine, client)};
+	*client = (struct client){.stream = client->stream != NULL ? client->stream : stream_new(world->engine, client)};
 	assert_true(stream_submit(client->stream, &call, &key_space_all, world->now_ms, world->now_ms));
 }
 

@@ -151,8 +151,7 @@ static void a_copy_has_two_whole_keys(void **state)
 				       .key_size = 2,
 				       .argument = (const uint8_t *)"from",
 				       .argument_size = 4};
-		struct request_call call = {
-			.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = &step, .n_steps = 1};
+		struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = &step, .n_steps = 1};
 		struct request *request = request_new(&world->pool, &call, &world->space);
 		assert_non_null(request);
 		struct kv_steps steps = {request->bytes, request->asked_size};
@@ -164,8 +163,7 @@ static void a_copy_has_two_whole_keys(void **state)
 	}
 }
 
-static void expect_answer(struct world *world, const struct request *request, const void *data, size_t size,
-			  const char *expected)
+static void expect_answer(struct world *world, const struct request *request, const void *data, size_t size, const char *expected)
 {
 	struct buffer text = {0};
 	const struct answer answer = request_answer(request, data, (uint32_t)size);
@@ -228,8 +226,7 @@ static void without_the_right_to_write_only_reads_pass(void **state)
 	struct world *world = *state;
 	static const char *const writes[] = {"put k v",	  "put -t 5 k v", "delete k",	 "delete -p k",
 					     "cas k 0 v", "expire k 5",	  "txn put k v", "txn if a 1 get b delete c"};
-	static const char *const reads[] = {"get k",	 "get -s k", "ttl k",	 "scan k",
-					    "range a b", "count k",  "txn get k"};
+	static const char *const reads[] = {"get k", "get -s k", "ttl k", "scan k", "range a b", "count k", "txn get k"};
 	world->space.may_write = false;
 	for (size_t k = 0; k < sizeof writes / sizeof writes[0]; k++) {
 		assert_null(ask(world, writes[k]));
@@ -274,9 +271,8 @@ static void a_transaction_must_fit_with_all_prefixes(void **state)
 {
 	struct world *world = *state;
 	static const uint8_t value[KV_VALUE_SIZE_MAX];
-	struct kv_step steps[2] = {
-		{.operation = KV_STEP_PUT, .key = (const uint8_t *)"k", .key_size = 1, .argument = value},
-		{.operation = KV_STEP_GET, .key = (const uint8_t *)"k", .key_size = 1}};
+	struct kv_step steps[2] = {{.operation = KV_STEP_PUT, .key = (const uint8_t *)"k", .key_size = 1, .argument = value},
+				   {.operation = KV_STEP_GET, .key = (const uint8_t *)"k", .key_size = 1}};
 	struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = steps, .n_steps = 2};
 	size_t rest = KV_STEPS_SIZE_MAX - kv_step_size(&steps[0]) - kv_step_size(&steps[1]) - 2 * 4;
 	assert_true(rest > KV_VALUE_SIZE_MAX); /* a single value cannot fill the transaction */

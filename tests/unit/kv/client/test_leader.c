@@ -32,11 +32,10 @@ static int on_send(void *arg, unsigned member, const uint8_t *frame, size_t size
 static int setup(void **state)
 {
 	struct kv_membership configured = {.count = MEMBERS};
-	const struct engine_options options = {
-		.links = {.connect = on_connect, .disconnect = on_disconnect, .send = on_send},
-		.configured = &configured,
-		.only_configured = true,
-		.silence_ms = 1000000};
+	const struct engine_options options = {.links = {.connect = on_connect, .disconnect = on_disconnect, .send = on_send},
+					       .configured = &configured,
+					       .only_configured = true,
+					       .silence_ms = 1000000};
 	struct engine *engine;
 	for (unsigned k = 0; k < MEMBERS; k++)
 		configured.members[k].id = k + 1;
@@ -132,8 +131,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(the_claim_of_the_highest_term_counts, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_paused_leader_is_not_believed_until_nobody_else_led_for_a_second,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(a_paused_leader_is_not_believed_until_nobody_else_led_for_a_second, setup, teardown),
 		cmocka_unit_test_setup_teardown(rounds_become_rarer_until_something_changes, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_stopped_member_is_asked_rarely, setup, teardown),
 	};

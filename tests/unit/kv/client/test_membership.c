@@ -10,20 +10,18 @@
 
 static struct kv_membership example(void)
 {
-	return (struct kv_membership){
-		.index = 7,
-		.committed = true,
-		.count = 2,
-		.members = {{.id = 1, .role = KV_MEMBER_VOTER, .peer = "tcp://a:1", .client = "tcp://a:2"},
-			    {.id = 5, .role = KV_MEMBER_VOTER, .peer = "tcp://e:1", .client = ""}}};
+	return (struct kv_membership){.index = 7,
+				      .committed = true,
+				      .count = 2,
+				      .members = {{.id = 1, .role = KV_MEMBER_VOTER, .peer = "tcp://a:1", .client = "tcp://a:2"},
+						  {.id = 5, .role = KV_MEMBER_VOTER, .peer = "tcp://e:1", .client = ""}}};
 }
 
 static void an_answer_without_members_changes_nothing(void **state)
 {
 	struct kv_membership membership = example(), none = {0}, told = {.index = 3};
 	uint8_t data[4096];
-	struct kv_answer_body answer = {
-		.answer = KV_ANSWER_OK, .data = data, .size = (uint32_t)kv_membership_size(&none)};
+	struct kv_answer_body answer = {.answer = KV_ANSWER_OK, .data = data, .size = (uint32_t)kv_membership_size(&none)};
 	(void)state;
 	kv_membership_encode(data, &none);
 	assert_false(membership_from_answer(&answer, &told));
@@ -44,10 +42,9 @@ static void an_answer_without_members_changes_nothing(void **state)
 
 static void the_file_keeps_what_only_it_knows(void **state)
 {
-	static struct config config = {
-		.n_members = 2,
-		.members = {{.id = 4, .client = "tcp://d:2", .data = "/d"},
-			    {.id = 5, .client = "tcp://e:2", .peer = "tcp://e:9", .data = "/e"}}};
+	static struct config config = {.n_members = 2,
+				       .members = {{.id = 4, .client = "tcp://d:2", .data = "/d"},
+						   {.id = 5, .client = "tcp://e:2", .peer = "tcp://e:9", .data = "/e"}}};
 	struct kv_membership membership = example(), file;
 	(void)state;
 	membership_from_config(&config, &file);

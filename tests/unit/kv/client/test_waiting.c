@@ -85,8 +85,7 @@ static void reply(uint8_t answer, bool marks)
 {
 	struct kv_frame frame = {0};
 	assert_true(in_flight() > 0);
-	uint8_t *body =
-		kv_frame_add(&frame, world.sent[world.first++].id, marks ? KV_REPLY_PACE : 0, KV_REPLY_BODY_SIZE(0));
+	uint8_t *body = kv_frame_add(&frame, world.sent[world.first++].id, marks ? KV_REPLY_PACE : 0, KV_REPLY_BODY_SIZE(0));
 	kv_reply_encode(body, &(struct kv_answer_body){.answer = answer, .status = KV_OK, .number = 1, .term = 1});
 	kv_frame_finish(&frame, KV_FRAME_REPLIES, CLUSTER);
 	engine_receive(world.engine, 0, frame.buf, frame.len, world.now_ms);
@@ -109,15 +108,14 @@ static void put(unsigned client, unsigned n)
 
 static int setup(void **state)
 {
-	const struct engine_options options = {
-		.links = {.connect = on_connect, .disconnect = on_disconnect, .send = on_send},
-		.streams = {.answered = on_answered, .room = get_room},
-		.pool = &world.pool,
-		.cluster = CLUSTER,
-		.configured = &(struct kv_membership){.count = 1, .members = {{.id = 1}}},
-		.only_configured = true,
-		.timeout_ms = TIMEOUT_MS,
-		.silence_ms = 100 * TIMEOUT_MS};
+	const struct engine_options options = {.links = {.connect = on_connect, .disconnect = on_disconnect, .send = on_send},
+					       .streams = {.answered = on_answered, .room = get_room},
+					       .pool = &world.pool,
+					       .cluster = CLUSTER,
+					       .configured = &(struct kv_membership){.count = 1, .members = {{.id = 1}}},
+					       .only_configured = true,
+					       .timeout_ms = TIMEOUT_MS,
+					       .silence_ms = 100 * TIMEOUT_MS};
 	(void)state;
 	world = (struct world){.now_ms = 10000};
 	assert_int_equal(engine_new(&options, &world.engine), 0);
@@ -195,8 +193,7 @@ static void a_marked_refusal_lets_other_connections_pass(void **state)
 /* The writes in flight have a long timeout, and are not answered. */
 static void a_write_waits_for_room_for_one_timeout(void **state)
 {
-	const struct kv_step step = {
-		.operation = KV_STEP_DELETE, .flags = KV_STEP_VALUE, .key = (const uint8_t *)"k", .key_size = 1};
+	const struct kv_step step = {.operation = KV_STEP_DELETE, .flags = KV_STEP_VALUE, .key = (const uint8_t *)"k", .key_size = 1};
 	struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = &step, .n_steps = 1};
 	(void)state;
 	submit(0, &call, 16);
@@ -219,9 +216,7 @@ static void a_frame_that_cannot_be_sent_leaves_no_doubt(void **state)
 	pass(TIMEOUT_MS + 8);
 	assert_int_equal(world.clients[0].error, LINE_E_NO_QUORUM);
 	put(1, 2);
-	submit(2,
-	       &(struct request_call){.kind = REQUEST_READ, .type = KV_REQUEST_GET, .key = {(const uint8_t *)"k", 1}},
-	       2);
+	submit(2, &(struct request_call){.kind = REQUEST_READ, .type = KV_REQUEST_GET, .key = {(const uint8_t *)"k", 1}}, 2);
 	pass(2);
 	world.cannot_send = false;
 	pass(engine_due_ms(world.engine, world.now_ms) - world.now_ms);
@@ -232,10 +227,8 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(paced_connections_wait_only_for_their_own_writes),
-		TEST(one_mark_in_sixteen_writes_keeps_a_pipeline),
-		TEST(a_marked_refusal_lets_other_connections_pass),
-		TEST(a_write_waits_for_room_for_one_timeout),
+		TEST(paced_connections_wait_only_for_their_own_writes), TEST(one_mark_in_sixteen_writes_keeps_a_pipeline),
+		TEST(a_marked_refusal_lets_other_connections_pass),	TEST(a_write_waits_for_room_for_one_timeout),
 		TEST(a_frame_that_cannot_be_sent_leaves_no_doubt),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

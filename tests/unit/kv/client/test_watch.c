@@ -119,8 +119,8 @@ static void elect(int leader)
 
 /* The members ------------------------------------------------------------------------------------------ */
 
-static int read_world(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
-		      uint64_t bytes_max, uint32_t *ret_n)
+static int read_world(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries, uint64_t bytes_max,
+		      uint32_t *ret_n)
 {
 	(void)arg, (void)bytes_max;
 	for (*ret_n = 0; *ret_n < max_entries && first_index + *ret_n <= world->last; ++*ret_n)
@@ -164,8 +164,8 @@ static bool answer_flight(const struct flight *flight)
 		assert_true(kv_watch_decode(flight->body, flight->size, &watch));
 		answer.size = (uint32_t)changes_write_page(&source, &watch, page);
 		assert_true(kv_watch_page_decode(page, answer.size, &decoded));
-		if (leads && (watch.flags & KV_WATCH_WAIT) != 0 && decoded.count == 0 &&
-		    decoded.begin <= decoded.position.after && decoded.position.after >= applied)
+		if (leads && (watch.flags & KV_WATCH_WAIT) != 0 && decoded.count == 0 && decoded.begin <= decoded.position.after &&
+		    decoded.position.after >= applied)
 			return false;
 		leads |= (watch.flags & KV_WATCH_STALE) != 0;
 	}
@@ -207,8 +207,7 @@ static void append(const struct kv_command *command)
 	struct kv_changes_reader reader;
 	struct raft_entry *entry = &world->log[++world->last];
 	kv_command_encode(command, bytes);
-	*entry = (struct raft_entry){
-		.type = RAFT_ENTRY_COMMAND, .data = bytes, .size = (uint32_t)kv_command_size(command)};
+	*entry = (struct raft_entry){.type = RAFT_ENTRY_COMMAND, .data = bytes, .size = (uint32_t)kv_command_size(command)};
 	(void)kv_store_apply(world->store, world->last, world->last, bytes, entry->size);
 	kv_changes_read(world->store, world->last - 1, &reader);
 	assert_true(kv_changes_visit(&reader, world->last, bytes, entry->size, note_told, NULL));
@@ -254,8 +253,8 @@ static bool wants_key(const struct subscriber *subscriber, const char *key)
 /* Returns the next change that the subscriber must receive, or NULL. */
 static const struct told *next_told(struct subscriber *subscriber)
 {
-	while (subscriber->next < world->n_told && (world->told[subscriber->next].index <= subscriber->at ||
-						    !wants_key(subscriber, world->told[subscriber->next].key)))
+	while (subscriber->next < world->n_told &&
+	       (world->told[subscriber->next].index <= subscriber->at || !wants_key(subscriber, world->told[subscriber->next].key)))
 		subscriber->next++;
 	return subscriber->next < world->n_told ? &world->told[subscriber->next] : NULL;
 }
@@ -316,8 +315,7 @@ static bool has_room_now(void *arg)
 
 static void subscribe(struct subscriber *subscriber)
 {
-	static const struct watch_events events = {
-		.event = take_event, .at = take_at, .ended = take_end, .has_room = has_room_now};
+	static const struct watch_events events = {.event = take_event, .at = take_at, .ended = take_end, .has_room = has_room_now};
 	static const char *const prefixes[] = {"", "a", "b", "a1", "b7", "c3", "nothing"};
 	uint64_t at = subscriber->started && !subscriber->lists && pick(2) == 0 ? subscriber->at : 0;
 	if (at == 0)
@@ -369,8 +367,7 @@ static void disturb(void)
 	if (pick(500) == 0)
 		world->members[k].old = !world->members[k].old;
 	if (pick(150) == 0)
-		world->members[k].first =
-			1 + world->members[k].applied - pick((unsigned)world->members[k].applied + 1) / 2;
+		world->members[k].first = 1 + world->members[k].applied - pick((unsigned)world->members[k].applied + 1) / 2;
 }
 
 static void step(void)
@@ -539,18 +536,14 @@ static void a_large_value_is_told_to_few_at_once(void **state)
 {
 	enum { READERS = 200 };
 	static const struct watch_events events = {.event = count_event, .has_room = has_always_room};
-	const struct kv_event event = {.index = 1,
-				       .kind = KV_EVENT_PUT,
-				       .key = (const uint8_t *)"k",
-				       .key_size = 1,
-				       .value_size = 1024 * 1024};
+	const struct kv_event event = {
+		.index = 1, .kind = KV_EVENT_PUT, .key = (const uint8_t *)"k", .key_size = 1, .value_size = 1024 * 1024};
 	struct watch *all[READERS];
 	unsigned told = 0, behind = 0;
 	(void)state;
 	begin_world(0);
 	struct watches *watches = world->watches;
-	const struct watch_wish wish = {
-		.events = &events, .arg = &told, .prefix = (const uint8_t *)"k", .prefix_size = 1};
+	const struct watch_wish wish = {.events = &events, .arg = &told, .prefix = (const uint8_t *)"k", .prefix_size = 1};
 	for (unsigned k = 0; k < READERS; k++) {
 		all[k] = watch_open(watches, &wish, 1000);
 		watch_enlist(watches, all[k], WATCH_FOLLOWING);
@@ -576,8 +569,7 @@ static void few_prefixes_cover_all(void **state)
 	(void)state;
 	for (unsigned k = 0; k < 1000; k++) {
 		size_t size = (size_t)snprintf(name, sizeof name, "%s/service-%u", k % 2 == 0 ? "blue" : "green", k);
-		assert_non_null(watch_open(
-			watches, &(struct watch_wish){.prefix = (const uint8_t *)name, .prefix_size = size}, 1));
+		assert_non_null(watch_open(watches, &(struct watch_wish){.prefix = (const uint8_t *)name, .prefix_size = size}, 1));
 		choose_cover(watches);
 		assert_true(cover->n <= KV_WATCH_PREFIXES_MAX && cover->n > 0);
 		assert_true(watch_cover_has(cover, (const uint8_t *)name, size));

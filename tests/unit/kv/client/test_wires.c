@@ -94,8 +94,8 @@ static void test_a_busy_bridge_holds_few_replies(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(test_requests_for_a_member_that_does_not_read_are_counted_and_limited,
-						open_fixture, close_fixture),
+		cmocka_unit_test_setup_teardown(test_requests_for_a_member_that_does_not_read_are_counted_and_limited, open_fixture,
+						close_fixture),
 		cmocka_unit_test_setup_teardown(test_a_busy_bridge_holds_few_replies, open_fixture, close_fixture),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -41,9 +41,8 @@ static void test_events_are_explained_with_their_numbers(void **state)
 /* Even the longest catalog entries must fit the buffer, or their advice would be truncated. */
 static void test_no_entry_is_cut(void **state)
 {
-	static const char *const longest[] = {
-		"configuration-differs", "far-term", "stopped",	 "refused-handshake", "founded",
-		"member-missing",	 "diverged", "no-leader"};
+	static const char *const longest[] = {"configuration-differs", "far-term", "stopped",  "refused-handshake", "founded",
+					      "member-missing",	       "diverged", "no-leader"};
 	(void)state;
 	for (size_t k = 0; k < sizeof longest / sizeof longest[0]; k++) {
 		struct kv_story_event event = {.member = 1};
@@ -63,8 +62,7 @@ static const char *write_page(const struct page_member *members, unsigned n, siz
 {
 	static const struct kv_applications none;
 	struct page_state page = {
-		.applications = &none,
-		.cluster = "shop", .members = members, .n_members = n, .story = &story, .now_ms = 1000};
+		.applications = &none, .cluster = "shop", .members = members, .n_members = n, .story = &story, .now_ms = 1000};
 	struct metrics_text text = metrics_text(buffer, capacity);
 	page_write(&page, &text);
 	if (text.overflow)
@@ -78,8 +76,8 @@ static void test_the_document_escapes_all_text_and_has_a_limit(void **state)
 	struct page_member member = {.id = 1, .client = "<script>\"\\\n\001\xff", .reachable = true, .told = true};
 	struct kv_story_event event = {.name = "leader", .member = 1, .at_ms = 500, .text = "</script><b>\t\""};
 	(void)state;
-	member.status = (struct kv_member_status){
-		.id = 1, .role = 3, .leader = 1, .term = 2, .alarms = KV_ALARM_DISK_FULL, .told = KV_FACTS};
+	member.status =
+		(struct kv_member_status){.id = 1, .role = 3, .leader = 1, .term = 2, .alarms = KV_ALARM_DISK_FULL, .told = KV_FACTS};
 	kv_story_note(&story, &event);
 	const char *text = write_page(&member, 1, sizeof buffer);
 	assert_non_null(text);

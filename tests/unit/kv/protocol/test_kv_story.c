@@ -54,8 +54,7 @@ static uint64_t tell(struct kv_story *to, const struct kv_story *from, uint64_t 
 
 static void test_only_events_of_the_journal_are_wanted(void **state)
 {
-	static const char *const wanted[] = {"leader",	   "follower",	     "disk-full",
-					     "store-full", "leader-missing", "ready"};
+	static const char *const wanted[] = {"leader", "follower", "disk-full", "store-full", "leader-missing", "ready"};
 	(void)state;
 	for (size_t k = 0; k < sizeof wanted / sizeof wanted[0]; k++) {
 		assert_true(kv_story_wants(wanted[k]));

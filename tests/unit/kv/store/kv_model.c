@@ -26,8 +26,7 @@ size_t kv_model_find(const struct kv_model *model, const uint8_t *key, size_t ke
 		else
 			end = middle;
 	}
-	*ret_found =
-		i < model->count && compare_keys(model->items[i].key, model->items[i].key_size, key, key_size) == 0;
+	*ret_found = i < model->count && compare_keys(model->items[i].key, model->items[i].key_size, key, key_size) == 0;
 	return i;
 }
 
@@ -102,8 +101,8 @@ void kv_model_compare(const struct kv_snapshot *snapshot, const struct kv_model 
 	assert_int_equal(comparison.next, model->count);
 }
 
-void kv_model_compare_from(const struct kv_snapshot *snapshot, const struct kv_model *model, const uint8_t *key,
-			   size_t key_size, bool after)
+void kv_model_compare_from(const struct kv_snapshot *snapshot, const struct kv_model *model, const uint8_t *key, size_t key_size,
+			   bool after)
 {
 	bool found;
 	size_t first = kv_model_find(model, key, key_size, &found);

@@ -31,7 +31,7 @@ void kv_model_fill(uint8_t *value, size_t size, uint64_t revision); /* generates
 void kv_model_compare(const struct kv_snapshot *snapshot, const struct kv_model *model);
 bool kv_model_equals(const struct kv_snapshot *snapshot,
 		     const struct kv_model *model); /* kv_model_equals() does not assert, so any thread may call it. */
-void kv_model_compare_from(const struct kv_snapshot *snapshot, const struct kv_model *model, const uint8_t *key,
-			   size_t key_size, bool after);
+void kv_model_compare_from(const struct kv_snapshot *snapshot, const struct kv_model *model, const uint8_t *key, size_t key_size,
+			   bool after);
 
 #endif

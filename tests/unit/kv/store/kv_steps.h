@@ -25,10 +25,10 @@ struct bench {
 };
 
 /* Builds a transaction step from an operation, a key and further field initializers. */
-#define STEP(op, name, ...)                                                                                            \
-	(struct kv_step)                                                                                               \
-	{                                                                                                              \
-		.operation = (op), .key = (const uint8_t *)(name), .key_size = (uint16_t)strlen(name), __VA_ARGS__     \
+#define STEP(op, name, ...)                                                                                                                \
+	(struct kv_step)                                                                                                                   \
+	{                                                                                                                                  \
+		.operation = (op), .key = (const uint8_t *)(name), .key_size = (uint16_t)strlen(name), __VA_ARGS__                         \
 	}
 #define ARGUMENT(text) .argument = (const uint8_t *)(text), .argument_size = (uint32_t)strlen(text)
 #define WANTED(text) .wanted = (const uint8_t *)(text), .wanted_size = (uint32_t)strlen(text)

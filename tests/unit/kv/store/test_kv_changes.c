@@ -140,8 +140,8 @@ static struct kv_step random_step(struct trial *trial, uint8_t names[2])
 	if (step.operation == KV_STEP_COPY || step.operation == KV_STEP_MOVE) {
 		step.argument = names + 1;
 		step.argument_size = 1;
-	} else if (step.operation == KV_STEP_PUT || step.operation == KV_STEP_APPEND ||
-		   step.operation == KV_STEP_OVERWRITE || step.operation == KV_STEP_ADD_DECIMAL) {
+	} else if (step.operation == KV_STEP_PUT || step.operation == KV_STEP_APPEND || step.operation == KV_STEP_OVERWRITE ||
+		   step.operation == KV_STEP_ADD_DECIMAL) {
 		step.argument = (const uint8_t *)value;
 		step.argument_size = (uint32_t)strlen(value);
 	}
@@ -191,8 +191,7 @@ static void random_entry(struct trial *trial)
 	if (command.operation != KV_EXPIRE && pick(trial, 2) == 0) {
 		command.session = trial->session;
 		command.acknowledged = 1;
-		command.sequence =
-			pick(trial, 4) > 0 ? ++trial->sequence : 1 + pick(trial, (unsigned)trial->sequence + 3);
+		command.sequence = pick(trial, 4) > 0 ? ++trial->sequence : 1 + pick(trial, (unsigned)trial->sequence + 3);
 		if (command.sequence > trial->sequence)
 			trial->sequence = command.sequence == trial->sequence + 1 ? command.sequence : trial->sequence;
 	}
@@ -255,10 +254,9 @@ static bool write_event(void *arg, const struct kv_event *event)
 	static const char *const kinds[] = {"?", "put", "delete", "expire", "time", "timeless"};
 	char *text = arg;
 
-	(void)snprintf(text + strlen(text), 200 - strlen(text), "%s%s %s %.*s %.*s; ", kinds[event->kind],
-		       event->timed ? "+time" : "", event->cause == 0 ? "-" : kv_step_name(event->cause),
-		       event->key_size, (const char *)event->key, (int)event->value_size,
-		       event->value != NULL ? (const char *)event->value : "");
+	(void)snprintf(text + strlen(text), 200 - strlen(text), "%s%s %s %.*s %.*s; ", kinds[event->kind], event->timed ? "+time" : "",
+		       event->cause == 0 ? "-" : kv_step_name(event->cause), event->key_size, (const char *)event->key,
+		       (int)event->value_size, event->value != NULL ? (const char *)event->value : "");
 	return true;
 }
 
@@ -273,13 +271,12 @@ static const char *told(struct trial *trial, const struct kv_step *steps, unsign
 	free(bytes);
 	text[0] = '\0';
 	kv_changes_read(trial->store, trial->index - 1, &reader);
-	assert_true(kv_changes_visit(&reader, trial->index, trial->log[trial->index].command,
-				     trial->log[trial->index].size, write_event, text));
+	assert_true(kv_changes_visit(&reader, trial->index, trial->log[trial->index].command, trial->log[trial->index].size, write_event,
+				     text));
 	return text;
 }
-#define TOLD(trial, ...)                                                                                               \
-	told(trial, (const struct kv_step[]){__VA_ARGS__},                                                             \
-	     sizeof((struct kv_step[]){__VA_ARGS__}) / sizeof(struct kv_step))
+#define TOLD(trial, ...)                                                                                                                   \
+	told(trial, (const struct kv_step[]){__VA_ARGS__}, sizeof((struct kv_step[]){__VA_ARGS__}) / sizeof(struct kv_step))
 
 static void an_event_says_what_was_done(void **state)
 {
@@ -287,20 +284,16 @@ static void an_event_says_what_was_done(void **state)
 
 	(void)state;
 	begin(trial, 1);
-	assert_string_equal(TOLD(trial, STEP(KV_STEP_PUT, "k", ARGUMENT("4")), STEP(KV_STEP_ADD, "k", .first = 3),
-				 STEP(KV_STEP_GET, "k"), STEP(KV_STEP_APPEND, "k", ARGUMENT("0"))),
+	assert_string_equal(TOLD(trial, STEP(KV_STEP_PUT, "k", ARGUMENT("4")), STEP(KV_STEP_ADD, "k", .first = 3), STEP(KV_STEP_GET, "k"),
+				 STEP(KV_STEP_APPEND, "k", ARGUMENT("0"))),
 			    "put put k 4; put add k 7; put append k 70; ");
-	assert_string_equal(TOLD(trial, STEP(KV_STEP_EXPIRE, "k", .deadline = KV_DEADLINE_AFTER, .time = 50000)),
-			    "time expire k ; ");
-	assert_string_equal(TOLD(trial, STEP(KV_STEP_EXPIRE, "k", .deadline = KV_DEADLINE_NONE)),
-			    "timeless expire k ; ");
+	assert_string_equal(TOLD(trial, STEP(KV_STEP_EXPIRE, "k", .deadline = KV_DEADLINE_AFTER, .time = 50000)), "time expire k ; ");
+	assert_string_equal(TOLD(trial, STEP(KV_STEP_EXPIRE, "k", .deadline = KV_DEADLINE_NONE)), "timeless expire k ; ");
 	assert_string_equal(TOLD(trial, STEP(KV_STEP_MOVE, "new", ARGUMENT("k"))), "put move new 70; delete move k ; ");
-	assert_string_equal(TOLD(trial,
-				 STEP(KV_STEP_PUT, "next", ARGUMENT("v"), .deadline = KV_DEADLINE_AFTER, .time = 50000),
+	assert_string_equal(TOLD(trial, STEP(KV_STEP_PUT, "next", ARGUMENT("v"), .deadline = KV_DEADLINE_AFTER, .time = 50000),
 				 STEP(KV_STEP_CLEAR, "ne", .first = 10)),
 			    "put+time put next v; delete clear new ; delete clear next ; ");
-	assert_string_equal(TOLD(trial, STEP(KV_STEP_DELETE, "k"), STEP(KV_STEP_PUT, "k", .condition = KV_IF_PRESENT)),
-			    "");
+	assert_string_equal(TOLD(trial, STEP(KV_STEP_DELETE, "k"), STEP(KV_STEP_PUT, "k", .condition = KV_IF_PRESENT)), "");
 	end(trial);
 	free(trial);
 }

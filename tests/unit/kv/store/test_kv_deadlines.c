@@ -61,8 +61,7 @@ static void expire_changes_the_deadline_only(void **state)
 	assert_int_equal(result.number, NOW + 105);
 	result = run(&bench, expire_step("k", KV_DEADLINE_NONE, 0, KV_STEP_IF_DEADLINE));
 	assert_int_equal(result.status, KV_STEP_OK);
-	assert_int_equal(run(&bench, expire_step("k", KV_DEADLINE_NONE, 0, KV_STEP_IF_DEADLINE)).status,
-			 KV_STEP_MISMATCH);
+	assert_int_equal(run(&bench, expire_step("k", KV_DEADLINE_NONE, 0, KV_STEP_IF_DEADLINE)).status, KV_STEP_MISMATCH);
 	assert_int_equal(run(&bench, expire_step("k", KV_DEADLINE_LATER, 5, 0)).number, NOW + 5);
 	assert_int_equal(run(&bench, expire_step("none", KV_DEADLINE_AFTER, 1, 0)).status, KV_STEP_NOT_FOUND);
 	assert_int_equal(run(&bench, expire_step("k", KV_DEADLINE_AT, KV_TIME_MAX, 0)).number, INT64_MAX);
@@ -106,8 +105,8 @@ static void rules_compare_deadlines_as_redis_does(void **state)
 		put(&bench, "k", "v");
 		if (old != 0)
 			(void)run(&bench, expire_step("k", KV_DEADLINE_AFTER, old, 0));
-		struct kv_result result = run(&bench, expire_step("k", new != 0 ? KV_DEADLINE_AFTER : KV_DEADLINE_NONE,
-								  new, (unsigned)cases[i].flags));
+		struct kv_result result =
+			run(&bench, expire_step("k", new != 0 ? KV_DEADLINE_AFTER : KV_DEADLINE_NONE, new, (unsigned)cases[i].flags));
 		assert_int_equal(result.status, cases[i].sets ? KV_STEP_OK : KV_STEP_MISMATCH);
 		uint64_t expected = cases[i].sets ? new : old;
 		assert_int_equal(deadline_of(&bench, "k"), expected != 0 ? NOW + expected : 0);
@@ -255,12 +254,8 @@ static struct bench known_state(void)
 	const struct kv_step step = expire_step("b", KV_DEADLINE_AT, 0x0102030405060708, 0);
 	size_t size;
 	uint8_t *bytes = encode_steps(&step, 1, &size);
-	struct kv_command command = {.operation = KV_TRANSACTION,
-				     .value = bytes,
-				     .value_size = (uint32_t)size,
-				     .session = 3,
-				     .sequence = 1,
-				     .acknowledged = 1};
+	struct kv_command command = {
+		.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size, .session = 3, .sequence = 1, .acknowledged = 1};
 
 	put(&bench, "a", "v");
 	put(&bench, "b", "w");
@@ -270,31 +265,19 @@ static struct bench known_state(void)
 	return bench;
 }
 
-enum {
-	HEADER = 0,
-	SESSION = 32,
-	REPLY = SESSION + 40,
-	RESULTS = REPLY + 8,
-	A = RESULTS + 12 + 32,
-	B = A + 16,
-	END = B + 24
-};
+enum { HEADER = 0, SESSION = 32, REPLY = SESSION + 40, RESULTS = REPLY + 8, A = RESULTS + 12 + 32, B = A + 16, END = B + 24 };
 
-static const uint8_t
-	golden[END] =
-		{
-			'R',	 'K',  'V',  'S', 3, 0, 0, 0, 4,  0,	0,   0,	  0, 0, 0,   0,	  2, 0, 0, 0,
-			0,	 0,    0,    0,	  1, 0, 0, 0, 1,  0,	0,   0, /* header */
-			3,	 0,    0,    0,	  0, 0, 0, 0, 1,  0,	0,   0,	  0, 0, 0,   0,	  1, 0, 0, 0,
-			0,	 0,    0,    0,	  4, 0, 0, 0, 0,  0,	0,   0, /* session */
-			0,	 0,    0,    0,	  0, 0, 0, 0,			/* session nonce */
-			KV_DONE, 4,    0,    0,	  0, 0, 0, 0,			/* session reply */
-			4,	 0,    0,    0,	  0, 0, 0, 0, 32, 0,	0,   0, /* results of entry 4 */
-			0x40,	 0x42, 0x0f, 0,	  0, 0, 0, 0,			/* time */
-			0,	 0,    0,    0,	  0, 0, 0, 0, 2,  0,	0,   0,	  0, 0, 0,   0,	  8, 7, 6, 5,
-			4,	 3,    2,    1, /* status, revision, deadline */
-			1,	 0,    0,    0,	  1, 0, 0, 0, 0,  0,	0,   0,	  1, 0, 'a', 'v', 1, 0, 0, 0,
-			2,	 0,    0,    0,	  0, 0, 0, 0, 1,  0x80, 'b', 'w', 8, 7, 6,   5,	  4, 3, 2, 1,
+static const uint8_t golden[END] = {
+	'R',	 'K',  'V',  'S', 3, 0, 0, 0, 4,  0, 0, 0, 0, 0, 0,   0,   2, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 1, 0,	0,   0, /* header */
+	3,	 0,    0,    0,	  0, 0, 0, 0, 1,  0, 0, 0, 0, 0, 0,   0,   1, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0,	0,   0, /* session
+																 */
+	0,	 0,    0,    0,	  0, 0, 0, 0,							   /* session nonce */
+	KV_DONE, 4,    0,    0,	  0, 0, 0, 0,							   /* session reply */
+	4,	 0,    0,    0,	  0, 0, 0, 0, 32, 0, 0, 0,					   /* results of entry 4 */
+	0x40,	 0x42, 0x0f, 0,	  0, 0, 0, 0,							   /* time */
+	0,	 0,    0,    0,	  0, 0, 0, 0, 2,  0, 0, 0, 0, 0, 0,   0,   8, 7, 6, 5, 4, 3, 2, 1, /* status, revision, deadline */
+	1,	 0,    0,    0,	  1, 0, 0, 0, 0,  0, 0, 0, 1, 0, 'a', 'v', 1, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 1, 0x80, 'b', 'w', 8,
+	7,	 6,    5,    4,	  3, 2, 1,
 };
 
 static void snapshot_has_the_documented_bytes(void **state)

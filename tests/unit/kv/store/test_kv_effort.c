@@ -1,6 +1,6 @@
 /*
- * Compares the estimated cost of each store command and read (kv_store_effort) with the instructions that callgrind counts. Every command and
- * step runs with small arguments, the longest keys and large values. No clock is involved.
+ * Compares the estimated cost of each store command and read (kv_store_effort) with the instructions that callgrind counts. Every command
+ * and step runs with small arguments, the longest keys and large values. No clock is involved.
  *
  * The test starts itself under valgrind with the argument "count". PRICES=1 prints the table.
  */
@@ -38,15 +38,13 @@ struct trial {
 /* Long keys differ only at their end. */
 static const char *name_key(const struct trial *trial, unsigned number, char *ret_key)
 {
-	(void)snprintf(ret_key, KV_KEY_SIZE_MAX + 1, "%0*u", trial->shape == LONG_KEYS ? (int)KV_KEY_SIZE_MAX : 16,
-		       number * 7 % KEYS);
+	(void)snprintf(ret_key, KV_KEY_SIZE_MAX + 1, "%0*u", trial->shape == LONG_KEYS ? (int)KV_KEY_SIZE_MAX : 16, number * 7 % KEYS);
 	return ret_key;
 }
 
 /* callgrind counts this function only, and writes a file after each call. */
 uint64_t counted(uint64_t (*work)(struct trial *trial, const void *arg), struct trial *trial, const void *arg);
-__attribute__((noinline)) uint64_t counted(uint64_t (*work)(struct trial *trial, const void *arg), struct trial *trial,
-					   const void *arg)
+__attribute__((noinline)) uint64_t counted(uint64_t (*work)(struct trial *trial, const void *arg), struct trial *trial, const void *arg)
 {
 	uint64_t before = kv_store_effort(trial->bench.store);
 	uint64_t units = work(trial, arg);
@@ -55,8 +53,7 @@ __attribute__((noinline)) uint64_t counted(uint64_t (*work)(struct trial *trial,
 }
 
 /* Runs `work` and prints its estimated cost. That is the store's own effort count plus the return value of `work`. */
-static void count(struct trial *trial, const char *name, uint64_t (*work)(struct trial *trial, const void *arg),
-		  const void *arg)
+static void count(struct trial *trial, const char *name, uint64_t (*work)(struct trial *trial, const void *arg), const void *arg)
 {
 	printf("%s/%s %llu\n", name, shape_names[trial->shape], (unsigned long long)counted(work, trial, arg));
 }
@@ -72,8 +69,7 @@ static uint64_t apply_entry(struct trial *trial, const void *arg)
 
 static void count_command(struct trial *trial, const char *name, struct kv_command command)
 {
-	if (command.operation != KV_EXPIRE && command.operation != KV_MOVE_DEADLINES &&
-	    command.operation != KV_REGISTER) {
+	if (command.operation != KV_EXPIRE && command.operation != KV_MOVE_DEADLINES && command.operation != KV_REGISTER) {
 		command.session = trial->session;
 		command.sequence = command.acknowledged = ++trial->sequence;
 	}
@@ -89,15 +85,14 @@ static void count_command(struct trial *trial, const char *name, struct kv_comma
 /* The put has a deadline and a lease, so that it updates both the deadline index and the lease index. */
 static struct kv_step put_step(const struct trial *trial, const char *key, uint32_t size)
 {
-	return STEP(KV_STEP_PUT, key, .argument = digits, .argument_size = size, .deadline = KV_DEADLINE_AFTER,
-		    .time = 1000, .flags = KV_STEP_LEASE, .lease = trial->lease);
+	return STEP(KV_STEP_PUT, key, .argument = digits, .argument_size = size, .deadline = KV_DEADLINE_AFTER, .time = 1000,
+		    .flags = KV_STEP_LEASE, .lease = trial->lease);
 }
 
 static void write_keys(struct trial *trial)
 {
 	for (unsigned k = 0; k < trial->n; k++)
-		assert_int_equal(run(&trial->bench, put_step(trial, trial->keys[k], trial->value_size)).status,
-				 KV_STEP_OK);
+		assert_int_equal(run(&trial->bench, put_step(trial, trial->keys[k], trial->value_size)).status, KV_STEP_OK);
 }
 
 static struct kv_step step_of(const struct trial *trial, uint8_t operation, unsigned k)
@@ -112,8 +107,7 @@ static struct kv_step step_of(const struct trial *trial, uint8_t operation, unsi
 	case KV_STEP_DELETE:
 		return STEP(operation, key, .flags = KV_STEP_VALUE);
 	case KV_STEP_SIZE:
-		return STEP(operation, key, .condition = KV_IF_EQUAL, .wanted = digits,
-			    .wanted_size = trial->value_size);
+		return STEP(operation, key, .condition = KV_IF_EQUAL, .wanted = digits, .wanted_size = trial->value_size);
 	case KV_STEP_PART:
 		return STEP(operation, key, .last = -1);
 	case KV_STEP_PUT:
@@ -156,9 +150,7 @@ static void count_steps(struct trial *trial)
 			steps[k] = step_of(trial, operation, k);
 		uint8_t *bytes = encode_steps(steps, trial->n, &size);
 		(void)snprintf(name, sizeof name, "step-%s", kv_step_name(operation));
-		count_command(
-			trial, name,
-			(struct kv_command){.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size});
+		count_command(trial, name, (struct kv_command){.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size});
 		free(bytes);
 	}
 }
@@ -183,8 +175,7 @@ static void count_commands(struct trial *trial)
 		if (operation == KV_CAS)
 			command.expected = trial->bench.index - trial->n + 1;
 		if (operation == KV_LEASE)
-			command = (struct kv_command){
-				.operation = operation, .value = lease_ms, .value_size = sizeof lease_ms};
+			command = (struct kv_command){.operation = operation, .value = lease_ms, .value_size = sizeof lease_ms};
 		if (operation == KV_MOVE_DEADLINES)
 			command.expected = 1;
 		if (operation == KV_EXPIRE)
@@ -211,8 +202,8 @@ static uint64_t read_range(struct trial *trial, const void *arg)
 	       (range->flags == KV_RANGE_COUNT ? KV_RANGE_COUNT_EFFORT : read.count / KV_RANGE_ITEMS_PER_EFFORT);
 }
 
-static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries,
-		    uint64_t bytes_max, uint32_t *ret_n)
+static int read_log(void *arg, uint64_t first_index, struct raft_entry *ret_entries, uint32_t max_entries, uint64_t bytes_max,
+		    uint32_t *ret_n)
 {
 	(void)arg;
 	(void)bytes_max;
@@ -261,8 +252,7 @@ static void count_reads(struct trial *trial)
 					       .value_size = trial->value_size};
 		uint8_t *bytes = malloc(kv_command_size(&put));
 		kv_command_encode(&put, bytes);
-		log_entries[k] = (struct raft_entry){
-			.type = RAFT_ENTRY_COMMAND, .data = bytes, .size = (uint32_t)kv_command_size(&put)};
+		log_entries[k] = (struct raft_entry){.type = RAFT_ENTRY_COMMAND, .data = bytes, .size = (uint32_t)kv_command_size(&put)};
 		apply_entry(trial, &log_entries[k]);
 	}
 	/* comparing is slow, because the watched prefixes differ from the written keys only in their last bytes */
@@ -295,10 +285,9 @@ static void count_shape(enum shape shape)
 			       .n = shape == LARGE_VALUES ? LARGE_STEPS : STEPS,
 			       .value_size = shape == LARGE_VALUES ? LARGE_VALUE_SIZE - 16 : 18};
 	trial.session = bench_apply(&trial.bench, &(struct kv_command){.operation = KV_REGISTER}).revision;
-	trial.lease = bench_apply(&trial.bench, &(struct kv_command){.operation = KV_LEASE,
-								     .value = lease_ms,
-								     .value_size = sizeof lease_ms})
-			      .revision;
+	trial.lease =
+		bench_apply(&trial.bench, &(struct kv_command){.operation = KV_LEASE, .value = lease_ms, .value_size = sizeof lease_ms})
+			.revision;
 	for (unsigned k = 0; k < KEYS; k++)
 		put(&trial.bench, name_key(&trial, k, k < 2 * STEPS ? trial.keys[k] : key), "1");
 	count_steps(&trial);

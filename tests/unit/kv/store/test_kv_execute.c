@@ -111,8 +111,7 @@ static void put_returns_the_old_value_written_or_not(void **state)
 	(void)state;
 	assert_value(run(&bench, STEP(KV_STEP_PUT, "k", .flags = KV_STEP_VALUE, ARGUMENT("one"))), NULL);
 	assert_value(run(&bench, STEP(KV_STEP_PUT, "k", .flags = KV_STEP_VALUE, ARGUMENT("two"))), "one");
-	struct kv_result result = run(
-		&bench, STEP(KV_STEP_PUT, "k", .condition = KV_IF_ABSENT, .flags = KV_STEP_VALUE, ARGUMENT("three")));
+	struct kv_result result = run(&bench, STEP(KV_STEP_PUT, "k", .condition = KV_IF_ABSENT, .flags = KV_STEP_VALUE, ARGUMENT("three")));
 	assert_int_equal(result.status, KV_STEP_MISMATCH);
 	assert_value(result, "two");
 	assert_int_equal(result.revision, 2);
@@ -166,13 +165,10 @@ static void parts_of_values_are_written(void **state)
 	assert_memory_equal(value.data, "\0\0\0x", 4);
 	assert_int_equal(run(&bench, STEP(KV_STEP_SIZE, "gap")).number, 4);
 	assert_int_equal(run(&bench, STEP(KV_STEP_SIZE, "none")).status, KV_STEP_NOT_FOUND);
-	assert_int_equal(run(&bench, STEP(KV_STEP_OVERWRITE, "gap", .first = KV_VALUE_SIZE_MAX, ARGUMENT("x"))).status,
-			 KV_STEP_VALUE_SIZE);
-	assert_int_equal(run(&bench, STEP(KV_STEP_OVERWRITE, "gap", .first = INT64_MAX, ARGUMENT("x"))).status,
-			 KV_STEP_VALUE_SIZE);
-	assert_int_equal(
-		run(&bench, STEP(KV_STEP_OVERWRITE, "gap", .first = KV_VALUE_SIZE_MAX - 1, ARGUMENT("x"))).number,
-		KV_VALUE_SIZE_MAX);
+	assert_int_equal(run(&bench, STEP(KV_STEP_OVERWRITE, "gap", .first = KV_VALUE_SIZE_MAX, ARGUMENT("x"))).status, KV_STEP_VALUE_SIZE);
+	assert_int_equal(run(&bench, STEP(KV_STEP_OVERWRITE, "gap", .first = INT64_MAX, ARGUMENT("x"))).status, KV_STEP_VALUE_SIZE);
+	assert_int_equal(run(&bench, STEP(KV_STEP_OVERWRITE, "gap", .first = KV_VALUE_SIZE_MAX - 1, ARGUMENT("x"))).number,
+			 KV_VALUE_SIZE_MAX);
 	assert_int_equal(run(&bench, STEP(KV_STEP_APPEND, "gap", ARGUMENT("x"))).status, KV_STEP_VALUE_SIZE);
 	bench_free(&bench);
 }
@@ -204,8 +200,7 @@ static void parts_of_values_are_read_as_redis_does(void **state)
 	put(&bench, "k", "This is a string");
 	put(&bench, "empty", "");
 	for (unsigned i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
-		assert_value(run(&bench, STEP(KV_STEP_PART, "k", .first = cases[i].first, .last = cases[i].last)),
-			     cases[i].part);
+		assert_value(run(&bench, STEP(KV_STEP_PART, "k", .first = cases[i].first, .last = cases[i].last)), cases[i].part);
 	assert_value(run(&bench, STEP(KV_STEP_PART, "empty", .last = -1)), "");
 	assert_int_equal(run(&bench, STEP(KV_STEP_PART, "none", .last = -1)).status, KV_STEP_NOT_FOUND);
 	bench_free(&bench);
@@ -219,10 +214,8 @@ static void keys_are_copied_and_moved_with_their_deadline(void **state)
 	put(&bench, "a", "1");
 	put(&bench, "b", "2");
 	(void)run(&bench, STEP(KV_STEP_EXPIRE, "a", .deadline = KV_DEADLINE_AFTER, .time = 50));
-	assert_int_equal(run(&bench, STEP(KV_STEP_COPY, "b", .condition = KV_IF_ABSENT, ARGUMENT("a"))).status,
-			 KV_STEP_MISMATCH);
-	assert_int_equal(run(&bench, STEP(KV_STEP_COPY, "b", .condition = KV_IF_ABSENT, ARGUMENT("none"))).status,
-			 KV_STEP_NOT_FOUND);
+	assert_int_equal(run(&bench, STEP(KV_STEP_COPY, "b", .condition = KV_IF_ABSENT, ARGUMENT("a"))).status, KV_STEP_MISMATCH);
+	assert_int_equal(run(&bench, STEP(KV_STEP_COPY, "b", .condition = KV_IF_ABSENT, ARGUMENT("none"))).status, KV_STEP_NOT_FOUND);
 	assert_int_equal(run(&bench, STEP(KV_STEP_COPY, "b", ARGUMENT("a"))).status, KV_STEP_OK);
 	assert_string_equal(get(&bench, "b"), "1");
 	assert_int_equal(run(&bench, STEP(KV_STEP_GET, "b")).number, NOW + 50);

@@ -11,9 +11,7 @@ static struct kv_reply lease(struct bench *bench, uint64_t id, uint32_t lasts_ms
 	uint8_t value[KV_LEASE_VALUE_SIZE];
 
 	put_le32(value, lasts_ms);
-	return bench_apply(bench,
-			   &(struct kv_command){
-				   .operation = KV_LEASE, .expected = id, .value = value, .value_size = sizeof(value)});
+	return bench_apply(bench, &(struct kv_command){.operation = KV_LEASE, .expected = id, .value = value, .value_size = sizeof(value)});
 }
 
 static uint64_t open_lease(struct bench *bench, uint32_t lasts_ms)
@@ -27,8 +25,7 @@ static uint64_t open_lease(struct bench *bench, uint32_t lasts_ms)
 
 static struct kv_step hold_step(const char *key, const char *value, uint64_t id)
 {
-	return STEP(KV_STEP_PUT, key, .condition = KV_IF_ABSENT, .flags = KV_STEP_LEASE | KV_STEP_VALUE, .lease = id,
-		    ARGUMENT(value));
+	return STEP(KV_STEP_PUT, key, .condition = KV_IF_ABSENT, .flags = KV_STEP_LEASE | KV_STEP_VALUE, .lease = id, ARGUMENT(value));
 }
 
 static struct kv_result hold(struct bench *bench, const char *key, const char *value, uint64_t id)

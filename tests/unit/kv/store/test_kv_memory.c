@@ -1,5 +1,6 @@
 /*
- * Tests the store's memory upkeep between commands: defragmentation (kv/store/tree/pack.h) and incremental freeing (kv/store/tree/garbage.h).
+ * Tests the store's memory upkeep between commands: defragmentation (kv/store/tree/pack.h) and incremental freeing
+ * (kv/store/tree/garbage.h).
  */
 #include "kv/store/tree/garbage.h"
 #include "kv/store/tree/pack.h"
@@ -20,8 +21,7 @@ static const char *key_of(unsigned number)
 static void fill(struct bench *bench, unsigned n, const char *value)
 {
 	for (unsigned k = 0; k < n; k++)
-		(void)run(bench,
-			  STEP(KV_STEP_PUT, key_of(k), ARGUMENT(value), .deadline = KV_DEADLINE_AFTER, .time = 1));
+		(void)run(bench, STEP(KV_STEP_PUT, key_of(k), ARGUMENT(value), .deadline = KV_DEADLINE_AFTER, .time = 1));
 }
 
 static const uint8_t *place_of(const struct bench *bench, unsigned number)

@@ -73,8 +73,8 @@ static const char *add(const char *a, const char *b)
 	struct kv_decimal left, right;
 
 	text[0] = '\0';
-	if (!kv_decimal_parse((const uint8_t *)a, strlen(a), &left) ||
-	    !kv_decimal_parse((const uint8_t *)b, strlen(b), &right) || !kv_decimal_add(&left, &right, &left))
+	if (!kv_decimal_parse((const uint8_t *)a, strlen(a), &left) || !kv_decimal_parse((const uint8_t *)b, strlen(b), &right) ||
+	    !kv_decimal_add(&left, &right, &left))
 		return text;
 	text[kv_decimal_write(&left, (uint8_t *)text)] = '\0';
 	return text;

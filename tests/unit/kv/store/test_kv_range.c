@@ -17,8 +17,7 @@ static unsigned pick(unsigned below)
 	return (unsigned)((random_state >> 33) % below);
 }
 
-static void apply(struct kv_store *store, uint64_t index, uint8_t operation, const char *key, const char *value,
-		  size_t value_size)
+static void apply(struct kv_store *store, uint64_t index, uint8_t operation, const char *key, const char *value, size_t value_size)
 {
 	struct kv_command command = {.operation = operation,
 				     .key = (const uint8_t *)key,
@@ -55,10 +54,8 @@ static struct kv_range_page ask(const struct kv_store *store, const struct kv_ra
 
 static struct kv_range range_of(const char *from, const char *end)
 {
-	return (struct kv_range){.from = (const uint8_t *)from,
-				 .from_size = strlen(from),
-				 .end = (const uint8_t *)end,
-				 .end_size = strlen(end)};
+	return (struct kv_range){
+		.from = (const uint8_t *)from, .from_size = strlen(from), .end = (const uint8_t *)end, .end_size = strlen(end)};
 }
 
 #define KEYS 3000u

@@ -210,29 +210,26 @@ static void deadlines_and_flags_belong_to_their_operations(void **state)
 	for (unsigned operation = KV_STEP_CHECK; operation <= KV_STEP_CLEAR; operation++) {
 		for (unsigned deadline = 1; deadline <= KV_DEADLINE_LATER + 1; deadline++) {
 			struct kv_step step = plain(operation);
-			bool fits = operation == KV_STEP_PUT
-					    ? deadline <= KV_DEADLINE_AFTER
-					    : operation == KV_STEP_EXPIRE && deadline >= KV_DEADLINE_AT;
+			bool fits = operation == KV_STEP_PUT ? deadline <= KV_DEADLINE_AFTER
+							     : operation == KV_STEP_EXPIRE && deadline >= KV_DEADLINE_AT;
 
 			step.deadline = (uint8_t)deadline;
 			assert_true(is_valid(&step) == (fits && deadline <= KV_DEADLINE_LATER));
 		}
 		for (unsigned flags = 1; flags < 256; flags++) {
 			struct kv_step step = plain(operation);
-			bool returns = operation == KV_STEP_GET || operation == KV_STEP_PUT ||
-				       operation == KV_STEP_DELETE || operation == KV_STEP_EXPIRE;
+			bool returns = operation == KV_STEP_GET || operation == KV_STEP_PUT || operation == KV_STEP_DELETE ||
+				       operation == KV_STEP_EXPIRE;
 			unsigned rules = flags & ~(KV_STEP_VALUE | KV_STEP_THEN);
 			bool leases = operation == KV_STEP_PUT && rules == KV_STEP_LEASE;
-			bool consistent = rules == 0 || rules == 2 || rules == 4 || rules == 8 || rules == 16 ||
-					  rules == 12 || rules == 20;
+			bool consistent = rules == 0 || rules == 2 || rules == 4 || rules == 8 || rules == 16 || rules == 12 || rules == 20;
 
 			step.flags = (uint8_t)flags;
 			if (flags == KV_STEP_THEN) {
 				assert_true(is_valid(&step) == (operation != KV_STEP_CHECK));
 				continue;
 			}
-			assert_true(is_valid(&step) ==
-				    (returns && (rules == 0 || leases || (operation == KV_STEP_EXPIRE && consistent))));
+			assert_true(is_valid(&step) == (returns && (rules == 0 || leases || (operation == KV_STEP_EXPIRE && consistent))));
 		}
 	}
 }
@@ -243,11 +240,7 @@ static void newer_steps_need_their_level_unless_they_are_muted(void **state)
 		{.operation = KV_STEP_KEYS},
 		{.operation = KV_STEP_GET, .key = TEXT("k"), .key_size = 1, .flags = KV_STEP_THEN},
 		{.operation = KV_STEP_GET, .key = TEXT("k"), .key_size = 1, .condition = KV_IF_ABOVE},
-		{.operation = KV_STEP_PUBLISH,
-		 .key = TEXT("k"),
-		 .key_size = 1,
-		 .argument = TEXT("hi"),
-		 .argument_size = 2},
+		{.operation = KV_STEP_PUBLISH, .key = TEXT("k"), .key_size = 1, .argument = TEXT("hi"), .argument_size = 2},
 	};
 	uint8_t bytes[64], level;
 	struct kv_step step;
@@ -321,12 +314,8 @@ static const uint8_t golden_results[] = {
 
 static void results_have_the_documented_bytes(void **state)
 {
-	const struct kv_result old = {.status = KV_STEP_MISMATCH,
-				      .has_value = true,
-				      .more = true,
-				      .revision = 7,
-				      .number = -1,
-				      .value_size = 3};
+	const struct kv_result old = {
+		.status = KV_STEP_MISMATCH, .has_value = true, .more = true, .revision = 7, .number = -1, .value_size = 3};
 	uint8_t buf[KV_RESULT_HEADER_SIZE];
 	struct kv_results results;
 	struct kv_result result;

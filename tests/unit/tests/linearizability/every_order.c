@@ -52,8 +52,7 @@ static bool brute_revisions_fit(const struct brute *brute)
 	}
 	for (size_t k = 0; k < brute->n_rules; k++) {
 		uint64_t revision = brute->marks[brute->rules[k].write].revision;
-		if (brute->rules[k].must ? revision != 0 && revision != brute->rules[k].revision
-					 : revision == brute->rules[k].revision)
+		if (brute->rules[k].must ? revision != 0 && revision != brute->rules[k].revision : revision == brute->rules[k].revision)
 			return false;
 	}
 	return true;
@@ -89,8 +88,7 @@ static bool brute_check(struct brute *brute, const struct history_step *step, bo
 		return step->revision == 0 && cell->value == 0;
 	if (known)
 		return pin(brute, cell->write, step->revision);
-	brute->rules[brute->n_rules++] =
-		(struct brute_rule){.write = cell->write, .revision = step->revision, .must = true};
+	brute->rules[brute->n_rules++] = (struct brute_rule){.write = cell->write, .revision = step->revision, .must = true};
 	return true;
 }
 
@@ -104,8 +102,7 @@ static bool brute_fails(struct brute *brute, const struct history_op *op)
 		const struct history_step *step = &op->steps[k];
 		if (step->key != op->key || (step->kind != LIN_IF_VALUE && step->kind != LIN_IF_REVISION))
 			continue;
-		if (step->kind == LIN_IF_VALUE ? cell->value != step->value
-					       : (step->revision == 0) != (cell->value == 0))
+		if (step->kind == LIN_IF_VALUE ? cell->value != step->value : (step->revision == 0) != (cell->value == 0))
 			return true;
 		if (step->kind == LIN_IF_REVISION && step->revision != 0) {
 			if (by_revision != NULL && by_revision->revision != step->revision)
@@ -125,9 +122,8 @@ static bool brute_mismatch(struct brute *brute, const struct history_op *op)
 		if (!brute_check(brute, &op->steps[k], true))
 			return false;
 	const struct brute_cell *cell = &brute->cells[op->key];
-	if (op->revision == 0
-		    ? cell->value != 0
-		    : op->revision != LIN_REVISION_NONE && (cell->value == 0 || !pin(brute, cell->write, op->revision)))
+	if (op->revision == 0 ? cell->value != 0
+			      : op->revision != LIN_REVISION_NONE && (cell->value == 0 || !pin(brute, cell->write, op->revision)))
 		return false;
 	return brute_fails(brute, op);
 }
@@ -146,8 +142,7 @@ static bool brute_range(struct brute *brute, const struct history_op *op)
 }
 
 /* Applies a step. Returns false if its effect contradicts what the client saw. */
-static bool brute_step(struct brute *brute, const struct history_op *op, const struct history_step *step, size_t write,
-		       size_t *n_seen)
+static bool brute_step(struct brute *brute, const struct history_op *op, const struct history_step *step, size_t write, size_t *n_seen)
 {
 	struct brute_cell *cell = &brute->cells[step->key];
 	uint64_t due = step->ttl == LIN_TTL_NONE ? UINT64_MAX : op->called + step->ttl;
@@ -192,8 +187,7 @@ static bool brute_apply(struct brute *brute, const struct history_op *op)
 	bool told = op->outcome == LIN_OK && op->revision != LIN_REVISION_NONE && !of_key && !plain_get;
 	size_t write = brute->n_marks++;
 	size_t n_seen = 0;
-	brute->marks[write] =
-		(struct brute_mark){.is_read = !histories_writes(op), .revision = told ? op->revision : 0};
+	brute->marks[write] = (struct brute_mark){.is_read = !histories_writes(op), .revision = told ? op->revision : 0};
 	for (size_t k = 0; k < op->n_steps; k++)
 		if (!brute_step(brute, op, &op->steps[k], write, &n_seen))
 			return false;

@@ -38,8 +38,7 @@ static bool check_holds(const struct history_step *step, const struct cell *cell
 
 static void note(struct history_op *op, unsigned key, const struct cell *cell)
 {
-	op->seen[op->n_seen++] = (struct history_seen){
-		.key = key, .value = cell->value, .revision = cell->value == 0 ? 0 : cell->revision};
+	op->seen[op->n_seen++] = (struct history_seen){.key = key, .value = cell->value, .revision = cell->value == 0 ? 0 : cell->revision};
 }
 
 /* Returns false if the whole operation fails because the key does not exist. */
@@ -66,9 +65,7 @@ static bool run_step(struct model *model, struct history_op *op, const struct hi
 		return exists;
 	case LIN_STEP_TTL:
 		op->revision = cell->revision;
-		op->number = cell->due == UINT64_MAX  ? LIN_TTL_NONE
-			     : cell->due < model->now ? 0
-						      : cell->due - model->now;
+		op->number = cell->due == UINT64_MAX ? LIN_TTL_NONE : cell->due < model->now ? 0 : cell->due - model->now;
 		return exists;
 	case LIN_STEP_SCAN:
 	case LIN_STEP_COUNT:
@@ -155,22 +152,19 @@ static void draw(struct history_op *op, const struct history_shape *shape, const
 	op->n_steps = 1;
 	if (kind < 2) { /* a single get, put or delete */
 		op->plain = true;
-		op->steps[0] =
-			kind == 0 ? (struct history_step){.kind = LIN_STEP_GET, .key = key} : draw_write(shape, unique);
+		op->steps[0] = kind == 0 ? (struct history_step){.kind = LIN_STEP_GET, .key = key} : draw_write(shape, unique);
 		op->steps[0].ttl = LIN_TTL_NONE;
 	} else if (kind == 2) { /* compare-and-swap */
 		op->plain = true;
 		op->steps[0] = draw_check(shape, model, key);
-		op->steps[1] =
-			(struct history_step){.kind = LIN_STEP_PUT, .key = key, .value = unique, .ttl = LIN_TTL_NONE};
+		op->steps[1] = (struct history_step){.kind = LIN_STEP_PUT, .key = key, .value = unique, .ttl = LIN_TTL_NONE};
 		op->n_steps = 2;
 	} else if (kind == 3) {
 		op->steps[0] = draw_range(shape);
 	} else if (kind == 4 && shape->ttl > 0) {
-		op->steps[0] =
-			(struct history_step){.kind = histories_random(2) == 0 ? LIN_STEP_EXPIRE : LIN_STEP_TTL,
-					      .key = key,
-					      .ttl = histories_random(3) == 0 ? LIN_TTL_NONE : histories_random(12)};
+		op->steps[0] = (struct history_step){.kind = histories_random(2) == 0 ? LIN_STEP_EXPIRE : LIN_STEP_TTL,
+						     .key = key,
+						     .ttl = histories_random(3) == 0 ? LIN_TTL_NONE : histories_random(12)};
 	} else {
 		op->n_steps = 0;
 		while (histories_random(2) == 0 && op->n_steps < 2)
@@ -179,8 +173,7 @@ static void draw(struct history_op *op, const struct history_shape *shape, const
 			op->steps[op->n_steps++] =
 				histories_random(2) == 0
 					? draw_write(shape, unique)
-					: (struct history_step){.kind = LIN_STEP_GET,
-								.key = (unsigned)histories_random(shape->keys)};
+					: (struct history_step){.kind = LIN_STEP_GET, .key = (unsigned)histories_random(shape->keys)};
 		} while (op->n_steps < HISTORIES_STEPS_MAX && histories_random(3) != 0);
 	}
 }
@@ -223,8 +216,7 @@ void histories_draw(struct history_op *ops, size_t n, const struct history_shape
 			*op = (struct history_op){.client = client, .called = model.now++};
 			draw(op, shape, &model, begun);
 			phases[client] = CALLED;
-			if (histories_writes(op) && histories_random(100) < shape->unknown &&
-			    unknown < shape->unknown_max && n_late < 16) {
+			if (histories_writes(op) && histories_random(100) < shape->unknown && unknown < shape->unknown_max && n_late < 16) {
 				unknown++;
 				op->outcome = LIN_UNKNOWN;
 				op->returned = UINT64_MAX;
@@ -257,8 +249,7 @@ void histories_spoil(struct history_op *ops, size_t n)
 			a->seen[0] = b->seen[histories_random(b->n_seen)];
 			a->seen[0].key = key;
 			if (a->steps[0].kind == LIN_STEP_SCAN && a->seen[0].value == 0)
-				a->seen[0] =
-					(struct history_seen){.key = key, .value = 1, .revision = LIN_REVISION_NONE};
+				a->seen[0] = (struct history_seen){.key = key, .value = 1, .revision = LIN_REVISION_NONE};
 		}
 		break;
 	case 1: /* change the value that operation `a` wrote */

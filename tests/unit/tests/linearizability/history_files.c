@@ -23,8 +23,7 @@ static void check_explanation(struct lin_checker *checker, const char *const exp
 
 /* Checks the history in a file, and returns the verdict. If `explained` is not NULL, the explanation of a violation must contain both of
  * its strings. */
-static enum lin_verdict verdict_of_file(const char *path, const struct lin_options *options,
-					const char *const explained[2])
+static enum lin_verdict verdict_of_file(const char *path, const struct lin_options *options, const char *const explained[2])
 {
 	char message[LIN_MESSAGE_SIZE] = "";
 	FILE *file = fopen(path, "re");

@@ -59,10 +59,8 @@ static void malformed_lines_are_named(void **state)
 	char message[LIN_MESSAGE_SIZE];
 	for (size_t k = 0; k < sizeof lines / sizeof lines[0]; k++) {
 		char text[300];
-		(void)snprintf(
-			text, sizeof text,
-			"1 1 call scan a\n1 2 call count a\n1 3 call ttl k\n1 4 call txn if k 0 get k put k v\n%s\n",
-			lines[k]);
+		(void)snprintf(text, sizeof text,
+			       "1 1 call scan a\n1 2 call count a\n1 3 call ttl k\n1 4 call txn if k 0 get k put k v\n%s\n", lines[k]);
 		if (read_history(text, message, &(struct lin_options){0}) != -1)
 			fail_msg("accepted: %s", lines[k]);
 		if (strncmp(message, "line 5: ", 8) != 0)
@@ -93,8 +91,7 @@ static void what_is_written_can_be_read(void **state)
 	struct lin_answer answer = {.time = 2, .revision = 9, .items = items, .n_items = 2};
 	lin_write_answer(2, &answer, LIN_IF_REVISION, file);
 	lin_write_steps(&(struct lin_steps){.time = 3, .client = 2, .steps = &scan, .n_steps = 1}, file);
-	answer = (struct lin_answer){
-		.time = 3, .revision = LIN_REVISION_NONE, .items = &items[1], .n_items = 1, .more = true};
+	answer = (struct lin_answer){.time = 3, .revision = LIN_REVISION_NONE, .items = &items[1], .n_items = 1, .more = true};
 	lin_write_answer(2, &answer, LIN_STEP_SCAN, file);
 	lin_write_steps(&(struct lin_steps){.time = 4, .client = 2, .steps = &count, .n_steps = 1}, file);
 	lin_write_answer(2, &(struct lin_answer){.time = 4, .revision = 9, .number = 1}, LIN_STEP_COUNT, file);

@@ -32,14 +32,12 @@ static void print_ops(const struct history_op *ops, size_t n)
 		const struct history_op *op = &ops[k];
 		printf("%" PRIu64 "..%" PRId64 "%s", op->called, (int64_t)op->returned, op->plain ? " plain" : "");
 		for (size_t j = 0; j < op->n_steps; j++)
-			printf(" %s %u(%u) value %" PRIu64 " rev %" PRIu64 " ttl %" PRId64 ";",
-			       kinds[op->steps[j].kind], op->steps[j].key, op->steps[j].end, op->steps[j].value,
-			       op->steps[j].revision, (int64_t)op->steps[j].ttl);
-		printf(" outcome %d revision %" PRId64 " key %u number %" PRId64 " more %d:", (int)op->outcome,
-		       (int64_t)op->revision, op->key, (int64_t)op->number, op->more);
+			printf(" %s %u(%u) value %" PRIu64 " rev %" PRIu64 " ttl %" PRId64 ";", kinds[op->steps[j].kind], op->steps[j].key,
+			       op->steps[j].end, op->steps[j].value, op->steps[j].revision, (int64_t)op->steps[j].ttl);
+		printf(" outcome %d revision %" PRId64 " key %u number %" PRId64 " more %d:", (int)op->outcome, (int64_t)op->revision,
+		       op->key, (int64_t)op->number, op->more);
 		for (size_t j = 0; j < op->n_seen; j++)
-			printf(" %u=%" PRIu64 "@%" PRId64, op->seen[j].key, op->seen[j].value,
-			       (int64_t)op->seen[j].revision);
+			printf(" %u=%" PRIu64 "@%" PRId64, op->seen[j].key, op->seen[j].value, (int64_t)op->seen[j].revision);
 		puts("");
 	}
 }
@@ -90,12 +88,8 @@ static void small_histories_are_judged_as_by_trying_every_order(void **state)
 static struct history_op *large_history(size_t n, bool revisions)
 {
 	struct history_op *ops = calloc(n, sizeof *ops);
-	struct history_shape shape = {.clients = revisions ? 20 : 5,
-				      .keys = 60,
-				      .revisions = revisions,
-				      .unknown = 1,
-				      .unknown_max = 100,
-				      .ttl = 10};
+	struct history_shape shape = {
+		.clients = revisions ? 20 : 5, .keys = 60, .revisions = revisions, .unknown = 1, .unknown_max = 100, .ttl = 10};
 	assert_non_null(ops);
 	histories_seed(7);
 	histories_draw(ops, n, &shape);
