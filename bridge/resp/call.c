@@ -1,6 +1,8 @@
 /* Runs a command's handler, and has what handlers share: errors, arguments and steps. The error texts match Redis 7.0. */
 #include "bridge/resp/internal.h"
 
+const struct line_word resp_message_key = {(const uint8_t *)"!", 1};
+
 /* Steps ---------------------------------------------------------------------------------------------------- */
 
 static struct kv_step *new_step(struct resp *resp)

@@ -292,6 +292,8 @@ static inline bool resp_has_failed(const struct resp_call *call)
 }
 
 /* call.c */
+/* a dummy key for transaction steps that touch no key, because every step must name a key */
+extern const struct line_word resp_message_key;
 /* Makes the error the command's reply, unless the command has failed already. */
 void resp_fail(struct resp_call *call, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Adds a step on `key` to the command's transaction. The pointer is valid until the next step is added. */
@@ -351,6 +353,7 @@ static inline void resp_keep(struct resp *resp, struct resp_client *client, int6
 		resp->kept_bytes = (size_t)((int64_t)resp->kept_bytes + size);
 }
 
+/* push.c */
 void resp_empty(struct resp *resp, struct buffer *buffer); /* Empties the buffer, and frees its memory if the buffer is large. */
 /* Sends the push message in resp->message to the client. `output` is the writer that filled that buffer. */
 void resp_push(struct resp *resp, struct resp_client *client, const struct output *output);
@@ -367,8 +370,6 @@ void resp_free_topics(struct resp *resp);
 void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, const struct answer *answer, struct resp_writer *writer);
 
 /* messages.c */
-/* a dummy key for transaction steps that touch no key, because every step must name a key */
-extern const struct line_word resp_message_key;
 void resp_add_message(struct resp_call *call, const struct line_word *channel, const struct line_word *text); /* adds a PUBLISH step */
 /* Delivers a finished transaction's unreplicated PUBLISH messages to this bridge's subscribers. Messages stay unreplicated ("muted") if
  * the cluster's version is too old to replicate them. */
@@ -418,7 +419,7 @@ void resp_free_cursors(struct resp *resp);
 /* Writes the reply to INFO or CONFIG GET. The answer may be a member's status, a count of keys, or a problem. */
 void resp_write_server(struct resp *resp, const struct answer *answer, struct resp_writer *writer);
 
-/* answers.c */
+/* results.c */
 /* Writes the error reply and returns true if the step failed. A missing key or an unmet condition is not a failure here. */
 bool resp_write_failure(struct resp_writer *writer, uint8_t form, const struct kv_result *result);
 /* Returns the reply to TTL, PTTL, EXPIRETIME or PEXPIRETIME, selected by `form`, from the result of a KV_STEP_GET. */
@@ -426,6 +427,8 @@ int64_t resp_time_of(uint8_t form, const struct kv_result *result, uint64_t time
 void resp_write_value(struct resp_writer *writer, const struct kv_result *result);
 /* If the store skipped any step because of a size limit, writes the error and returns true. */
 bool resp_write_left_out(struct resp_writer *writer, struct kv_results results, bool only_gets);
+
+/* answers.c */
 void resp_write_exec(struct speaker *speaker, const struct answer *answer, struct kv_results results, struct resp_writer *writer);
 void resp_write_answer(struct speaker *speaker, const struct answer *answer, struct output *output);
 

@@ -22,8 +22,6 @@
 static const char keyspace_text[] = "__keyspace@0__:";
 static const char keyevent_text[] = "__keyevent@0__:";
 
-const struct line_word resp_message_key = {(const uint8_t *)"!", 1};
-
 /* Delivery ------------------------------------------------------------------------------------------------- */
 
 struct delivery {
