@@ -25,8 +25,8 @@
 #define RESP_NO_MEMORY "OVERLOADED the bridge is short of memory; nothing was written, try again"
 #define RESP_WORD(word) (int)(word)->size, (const char *)(word)->data /* the arguments for %.*s */
 #define RESP_SHORT_WORDS_MAX 1000u
-#define RESP_EFFORT_MAX 50000000u /* Limit on the estimated nanoseconds of work for one transaction, or for the patterns of one request.   \
-				   */
+/* Limit on the estimated nanoseconds of work for one transaction, or for the patterns of one request. */
+#define RESP_EFFORT_MAX 50000000u
 #define RESP_EFFORT_PER_WORK 250u /* converts estimated nanoseconds to units of codec_input.work */
 #define RESP_PART_WORK 4000u	  /* After this much work, a request that can be divided goes on in a later turn. */
 #define RESP_CHANNEL_SIZE_MAX 4096u

@@ -12,8 +12,8 @@
 #include "common/config/config.h"
 #include "kv/protocol/applications.h"
 
-#define APPLICATIONS_BRIDGES_MAX 128U /* The most bridges whose usage reports are kept. With more bridges, the oldest report is dropped.   \
-				       */
+/* The most bridges whose usage reports are kept. With more bridges, the oldest report is dropped. */
+#define APPLICATIONS_BRIDGES_MAX 128U
 
 struct quota {
 	char name[CONFIG_NAME_MAX + 1];

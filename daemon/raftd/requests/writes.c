@@ -15,11 +15,11 @@
 /* For every this many stored bytes that a write rewrites, one byte is added to the write's estimated reply size. The limit on a client's
  * pending reply bytes thus also limits rewrites of large values, which delay all clients. */
 #define REWRITTEN_PER_RETURNED 4U
-#define PACED_SIZE (256U * 1024U) /* if a write rewrites this many stored bytes, its reply tells the bridge to slow down (KV_REPLY_PACE)   \
-				   */
-#define RETURNING_SMALL 4096U	  /* while a client's reply buffer is full, a write whose reply would exceed this size is answered "busy" */
-#define UNSEEN_MAX 16U		  /* normally the reply size is estimated for only one in this many transactions */
-#define LOOKS 1000U /* after a transaction with a large reply, the reply size is estimated for this many transactions in a row */
+/* if a write rewrites this many stored bytes, its reply tells the bridge to slow down (KV_REPLY_PACE) */
+#define PACED_SIZE (256U * 1024U)
+#define RETURNING_SMALL 4096U /* while a client's reply buffer is full, a write whose reply would exceed this size is answered "busy" */
+#define UNSEEN_MAX 16U	      /* normally the reply size is estimated for only one in this many transactions */
+#define LOOKS 1000U	      /* after a transaction with a large reply, the reply size is estimated for this many transactions in a row */
 /* Maximum duration of the timer that waits for a key's deadline. The cluster's time may run 0.1 % faster than the timer, so this limit
  * keeps expiry at most 10 ms late. */
 #define WAIT_MAX_MS 10000U
