@@ -4,6 +4,9 @@
  *
  * A transport connects to its peers, and may listen for connections of others. It belongs to one thread.
  *
+ * With the option `control` there are two connections to each peer, so that small, urgent frames do not wait behind bulk data. Each keeps
+ * the order of its own frames. The peer is up while both are, so TRANSPORT_PEER_DOWN reports every possible loss of frames.
+ *
  * What this must not know: Raft, what is in a frame, the disk.
  */
 #ifndef RAFT_KV_TRANSPORT_H
@@ -60,6 +63,8 @@ struct transport_ops {
 	uint8_t *(*prepare)(struct transport *transport, size_t len);
 	/* Sends the buffer that the last prepare returned to peer. Never blocks. 0, or -EAGAIN: dropped and counted. */
 	int (*send)(struct transport *transport, uint64_t peer);
+	/* The same through the control connection, whose frames may overtake those of send. Without the option `control` this is send. */
+	int (*send_control)(struct transport *transport, uint64_t peer);
 	/* The same, back through the accepted connection that a frame came with. 0; -EAGAIN: its queue is full; -EHOSTUNREACH: it has
 	 * ended. NULL: this transport listens for members only. */
 	int (*reply)(struct transport *transport, uint64_t connection);
@@ -119,6 +124,7 @@ struct transport_options {
 	enum transport_use use;
 	const char *listen;	 /* NULL for a client */
 	const char *also_listen; /* a second endpoint, or NULL */
+	bool control;		 /* each peer gets a second connection, for send_control */
 	uint64_t memory_max;	 /* of a server: the most that libzmq may keep for its connections and their frames; 0: no limit */
 	/* Of which endpoints, here and at peers, connections use keys. NULL: of none. arg lives as long as the transport. */
 	bool (*is_keyed)(const void *arg, const char *endpoint);

@@ -1,5 +1,5 @@
 /*
- * Frames over ZeroMQ: one ROUTER for the connections of others, and one DEALER for each peer. README.md says more.
+ * Frames over ZeroMQ: one ROUTER for the connections of others, and one or two DEALERs for each peer. README.md says more.
  *
  * What this must not know: what is in a frame, Raft, event loops.
  *
@@ -41,16 +41,18 @@ static const struct {
 /* Events taken in a row before the descriptors are asked again: a flood must not hide that a peer died. */
 #define EVENTS_IN_A_ROW 64u
 
-/* Where events come from. Each source is a bit in a set; the peer in slot k is source k. */
-#define SOURCE_ROUTER TRANSPORT_PEERS_MAX
+/* Where events come from. Each source is a bit in a set; the connections of the peer in slot k are the sources 2k and 2k + 1. */
+enum channel { CHANNEL_MAIN, CHANNEL_CONTROL, CHANNELS };
+#define SOURCE_ROUTER (CHANNELS * TRANSPORT_PEERS_MAX)
 #define SOURCE_REPORTS (SOURCE_ROUTER + 1u)
 #define SOURCES (SOURCE_REPORTS + 1u)
 #define BIT(source) (UINT64_C(1) << (source))
 #define WATCHED_LINK 0x100u /* added to the source in the epoll descriptor: the monitor or name lookup of that peer */
+_Static_assert(SOURCES <= 64, "a set of sources has 64 bits");
 
 /* A slot; free while it has no dealer. */
 struct peer {
-	struct zmq_socket *dealer;
+	struct zmq_socket *dealers[CHANNELS];
 	char endpoint[TRANSPORT_ENDPOINT_MAX + 1];
 	struct transport_peer_stats stats; /* its id too */
 };
@@ -58,6 +60,7 @@ struct peer {
 struct zmq_transport {
 	struct transport base; /* first: it is what callers hold */
 	enum transport_use use;
+	unsigned n_channels; /* connections to each peer */
 	struct zmq_context *context;
 	struct zmq_socket *router; /* NULL in a client */
 	bool (*is_keyed)(const void *arg, const char *endpoint);
@@ -66,8 +69,8 @@ struct zmq_transport {
 	int epoll_fd;
 
 	uint64_t ready;	      /* sources that may have frames, or reports of closed connections */
-	uint64_t ready_links; /* peers whose monitors may have events */
-	uint64_t unconnected; /* peers */
+	uint64_t ready_links; /* connections to peers whose monitors may have events */
+	uint64_t unconnected; /* connections to peers */
 	unsigned next_source; /* the sources take turns */
 	unsigned events_left; /* until the descriptors are asked again */
 
@@ -87,14 +90,25 @@ static struct zmq_transport *from_base(struct transport *base)
 static struct peer *find_peer(struct zmq_transport *transport, uint64_t id)
 {
 	for (unsigned k = 0; k < TRANSPORT_PEERS_MAX; k++)
-		if (transport->peers[k].dealer != NULL && transport->peers[k].stats.id == id)
+		if (transport->peers[k].dealers[CHANNEL_MAIN] != NULL && transport->peers[k].stats.id == id)
 			return &transport->peers[k];
 	return NULL;
 }
 
-static uint64_t peer_bit(const struct zmq_transport *transport, const struct peer *peer)
+static unsigned source_of(const struct zmq_transport *transport, const struct peer *peer, unsigned channel)
 {
-	return BIT(peer - transport->peers);
+	return (unsigned)(peer - transport->peers) * CHANNELS + channel;
+}
+
+/* Returns the set of the peer's connections. */
+static uint64_t peer_bits(const struct zmq_transport *transport, const struct peer *peer)
+{
+	return (BIT(transport->n_channels) - 1) << source_of(transport, peer, CHANNEL_MAIN);
+}
+
+static struct zmq_socket *socket_of(const struct zmq_transport *transport, unsigned source)
+{
+	return source == SOURCE_ROUTER ? transport->router : transport->peers[source / CHANNELS].dealers[source % CHANNELS];
 }
 
 static void drop_prepared(struct zmq_transport *transport)
@@ -110,7 +124,8 @@ static void transport_close(struct transport *base)
 
 	drop_prepared(transport);
 	for (unsigned k = 0; k < TRANSPORT_PEERS_MAX; k++)
-		transport->peers[k].dealer = zmq_socket_free(transport->peers[k].dealer);
+		for (unsigned channel = 0; channel < CHANNELS; channel++)
+			(void)zmq_socket_free(transport->peers[k].dealers[channel]); /* always NULL */
 	transport->router = zmq_socket_free(transport->router);
 	transport->context = zmq_context_free(transport->context);
 	if (transport->epoll_fd >= 0)
@@ -153,9 +168,8 @@ static int send_prepared(struct zmq_transport *transport, struct zmq_socket *soc
 	return zmq_socket_send_message(socket, to, &transport->prepared);
 }
 
-static int transport_send(struct transport *base, uint64_t id)
+static int send_through(struct zmq_transport *transport, uint64_t id, unsigned channel)
 {
-	struct zmq_transport *transport = from_base(base);
 	struct peer *peer = find_peer(transport, id);
 
 	if (peer == NULL) {
@@ -163,9 +177,9 @@ static int transport_send(struct transport *base, uint64_t id)
 		return -EAGAIN; /* nobody's counter */
 	}
 	if (transport->use == TRANSPORT_CLIENT)
-		transport->ready |= peer_bit(transport, peer);
+		transport->ready |= BIT(source_of(transport, peer, channel));
 	size_t len = zmq_msg_size(&transport->prepared);
-	if (send_prepared(transport, peer->dealer, NULL) < 0) {
+	if (send_prepared(transport, peer->dealers[channel], NULL) < 0) {
 		peer->stats.dropped_frames++;
 		peer->stats.dropped_unconnected += !peer->stats.connected;
 		return -EAGAIN;
@@ -173,6 +187,18 @@ static int transport_send(struct transport *base, uint64_t id)
 	peer->stats.sent_frames++;
 	peer->stats.sent_bytes += len;
 	return 0;
+}
+
+static int transport_send(struct transport *base, uint64_t id)
+{
+	return send_through(from_base(base), id, CHANNEL_MAIN);
+}
+
+static int transport_send_control(struct transport *base, uint64_t id)
+{
+	struct zmq_transport *transport = from_base(base);
+
+	return send_through(transport, id, transport->n_channels == CHANNELS ? CHANNEL_CONTROL : CHANNEL_MAIN);
 }
 
 static int transport_reply(struct transport *base, uint64_t connection)
@@ -215,15 +241,18 @@ static void ask_descriptors(struct zmq_transport *transport)
 	}
 	/* For owners that send only where there is a connection. */
 	for (uint64_t left = transport->unconnected; left != 0; left &= left - 1)
-		if (zmq_socket_revive(transport->peers[first_source(left)].dealer))
+		if (zmq_socket_revive(socket_of(transport, first_source(left))))
 			note_link_ready(transport, BIT(first_source(left)));
 	transport->events_left = EVENTS_IN_A_ROW;
 }
 
-static bool take_link_event(struct zmq_transport *transport, struct peer *peer, struct transport_event *ret_event)
+/* Returns false if there is nothing to report. The source then stays ready if its monitor may have more events. */
+static bool take_link_event(struct zmq_transport *transport, unsigned source, struct transport_event *ret_event)
 {
-	enum zmq_socket_link link = zmq_socket_link_event(peer->dealer);
-	uint64_t bit = peer_bit(transport, peer);
+	struct peer *peer = &transport->peers[source / CHANNELS];
+	enum zmq_socket_link link = zmq_socket_link_event(socket_of(transport, source));
+	bool was_connected = peer->stats.connected;
+	uint64_t bit = BIT(source);
 
 	note_link_ready(transport, bit); /* the look may have taken the signal of the DEALER, too */
 	*ret_event = (struct transport_event){.peer = peer->stats.id};
@@ -236,22 +265,18 @@ static bool take_link_event(struct zmq_transport *transport, struct peer *peer, 
 		break;
 	case ZMQ_LINK_REFUSED:
 		ret_event->type = TRANSPORT_PEER_REFUSED;
-		ret_event->refusal = zmq_socket_refusal(peer->dealer);
+		ret_event->refusal = zmq_socket_refusal(socket_of(transport, source));
 		break;
 	case ZMQ_LINK_UP:
 	case ZMQ_LINK_DOWN:
-		raft_assert(peer->stats.connected == (link == ZMQ_LINK_DOWN));
-		peer->stats.connected = link == ZMQ_LINK_UP;
+		raft_assert(((transport->unconnected & bit) != 0) == (link == ZMQ_LINK_UP));
 		transport->unconnected ^= bit;
+		peer->stats.connected = (transport->unconnected & peer_bits(transport, peer)) == 0;
 		ret_event->type = link == ZMQ_LINK_UP ? TRANSPORT_PEER_UP : TRANSPORT_PEER_DOWN;
-		break;
+		return peer->stats.connected != was_connected;
 	}
-	return true;
-}
-
-static struct zmq_socket *socket_of(const struct zmq_transport *transport, unsigned source)
-{
-	return source == SOURCE_ROUTER ? transport->router : transport->peers[source].dealer;
+	/* Both connections fail for the same reason, so the control connection reports it only while the main one works. */
+	return source % CHANNELS == CHANNEL_MAIN || (transport->unconnected & BIT(source - 1)) == 0;
 }
 
 static bool take_frame(struct zmq_transport *transport, unsigned source, struct transport_event *ret_event)
@@ -301,19 +326,29 @@ static bool take_report(struct zmq_transport *transport, struct transport_event 
 	return !report->expects_other_key || transport->context->keys.n_cluster_keys < 2;
 }
 
+static bool take_ready_frame(struct zmq_transport *transport, unsigned source, struct transport_event *ret_event)
+{
+	if ((transport->ready & BIT(source)) == 0 || !take_frame(transport, source, ret_event))
+		return false;
+	if (source == SOURCE_ROUTER)
+		identify(transport, ret_event);
+	else
+		ret_event->peer = transport->peers[source / CHANNELS].stats.id;
+	return true;
+}
+
 static bool take_event(struct zmq_transport *transport, unsigned source, struct transport_event *ret_event)
 {
 	if (source == SOURCE_REPORTS)
 		return take_report(transport, ret_event);
-	if ((transport->ready & BIT(source)) != 0 && take_frame(transport, source, ret_event)) {
-		if (source == SOURCE_ROUTER)
-			identify(transport, ret_event);
-		else
-			ret_event->peer = transport->peers[source].stats.id;
+	if (take_ready_frame(transport, source, ret_event))
 		return true;
-	}
-	return (transport->ready_links & BIT(source)) != 0 &&
-	       take_link_event(transport, &transport->peers[source], ret_event);
+	/* The replies on the peer's other connection also come before the news that the peer is down. */
+	while ((transport->ready_links & BIT(source)) != 0)
+		if (take_ready_frame(transport, source, ret_event) || take_ready_frame(transport, source ^ 1U, ret_event) ||
+		    take_link_event(transport, source, ret_event))
+			return true;
+	return false;
 }
 
 /* Asks the descriptors once, and then takes events until the sources that were ready are empty. The epoll descriptor tells of newer ones. */
@@ -328,7 +363,7 @@ static int transport_receive(struct transport *base, struct transport_event *ret
 		unsigned source = first_source(later != 0 ? later : untried);
 		untried &= ~BIT(source);
 		if (take_event(transport, source, ret_event)) {
-			transport->next_source = source + 1;
+			transport->next_source = (source + 1) % SOURCES;
 			transport->events_left--;
 			return 1;
 		}
@@ -407,7 +442,7 @@ static int open_router(struct zmq_transport *transport, const char *endpoint, ui
 static struct peer *find_free_slot(struct zmq_transport *transport)
 {
 	for (unsigned k = 0; k < TRANSPORT_PEERS_MAX; k++)
-		if (transport->peers[k].dealer == NULL)
+		if (transport->peers[k].dealers[CHANNEL_MAIN] == NULL)
 			return &transport->peers[k];
 	return NULL;
 }
@@ -415,20 +450,45 @@ static struct peer *find_free_slot(struct zmq_transport *transport)
 /* libzmq closes descriptors later, in a thread of its own. Until then they would stay in the epoll descriptor. */
 static void close_peer(struct zmq_transport *transport, struct peer *peer)
 {
-	uint64_t others = ~peer_bit(transport, peer);
+	uint64_t others = ~peer_bits(transport, peer);
 
-	(void)epoll_ctl(transport->epoll_fd, EPOLL_CTL_DEL, zmq_socket_fd(peer->dealer), NULL); /* if it is there */
-	(void)epoll_ctl(transport->epoll_fd, EPOLL_CTL_DEL, zmq_socket_monitor_fd(peer->dealer), NULL);
-	(void)epoll_ctl(transport->epoll_fd, EPOLL_CTL_DEL, zmq_socket_lookup_fd(peer->dealer), NULL);
+	for (unsigned channel = 0; channel < CHANNELS && peer->dealers[channel] != NULL; channel++) {
+		struct zmq_socket *dealer = peer->dealers[channel];
+		(void)epoll_ctl(transport->epoll_fd, EPOLL_CTL_DEL, zmq_socket_fd(dealer), NULL); /* if it is there */
+		(void)epoll_ctl(transport->epoll_fd, EPOLL_CTL_DEL, zmq_socket_monitor_fd(dealer), NULL);
+		(void)epoll_ctl(transport->epoll_fd, EPOLL_CTL_DEL, zmq_socket_lookup_fd(dealer), NULL);
+		peer->dealers[channel] = zmq_socket_free(dealer);
+	}
 	transport->ready &= others;
 	transport->ready_links &= others;
 	transport->unconnected &= others;
-	peer->dealer = zmq_socket_free(peer->dealer);
+}
+
+static int open_dealer(struct zmq_transport *transport, struct peer *peer, unsigned channel)
+{
+	struct zmq_socket_options options = uses[transport->use].dealer;
+	unsigned source = source_of(transport, peer, channel);
+
+	options.kind = ZMQ_SOCKET_DEALER;
+	options.immediate = true; /* frames for a member that is away are stale when it comes back */
+	options.monitor = true;
+	options.keyed = is_keyed(transport, peer->endpoint);
+	int r = zmq_socket_open(transport->context, &options, peer->endpoint, &peer->dealers[channel]);
+	if (r < 0)
+		return r;
+	struct zmq_socket *dealer = peer->dealers[channel];
+	transport->unconnected |= BIT(source);
+	note_link_ready(transport, BIT(source)); /* look once, whatever the descriptor says */
+	r = watch(transport, zmq_socket_monitor_fd(dealer), WATCHED_LINK + source);
+	if (r == 0 && zmq_socket_lookup_fd(dealer) >= 0)
+		r = watch(transport, zmq_socket_lookup_fd(dealer), WATCHED_LINK + source);
+	if (r == 0 && transport->use == TRANSPORT_CLIENT) /* members send nothing back to members */
+		r = watch(transport, zmq_socket_fd(dealer), source);
+	return r;
 }
 
 static int open_peer(struct zmq_transport *transport, uint64_t id, const char *endpoint)
 {
-	struct zmq_socket_options options = uses[transport->use].dealer;
 	struct peer *peer = find_free_slot(transport);
 	size_t len = strlen(endpoint);
 
@@ -437,23 +497,11 @@ static int open_peer(struct zmq_transport *transport, uint64_t id, const char *e
 		return -E2BIG;
 	if (len > TRANSPORT_ENDPOINT_MAX)
 		return -ENAMETOOLONG;
-	options.kind = ZMQ_SOCKET_DEALER;
-	options.immediate = true; /* frames for a member that is away are stale when it comes back */
-	options.monitor = true;
-	options.keyed = is_keyed(transport, endpoint);
-	int r = zmq_socket_open(transport->context, &options, endpoint, &peer->dealer);
-	if (r < 0)
-		return r;
-	unsigned source = (unsigned)(peer - transport->peers);
 	peer->stats = (struct transport_peer_stats){.id = id};
 	memcpy(peer->endpoint, endpoint, len + 1);
-	transport->unconnected |= BIT(source);
-	note_link_ready(transport, BIT(source)); /* look once, whatever the descriptor says */
-	r = watch(transport, zmq_socket_monitor_fd(peer->dealer), WATCHED_LINK + source);
-	if (r == 0 && zmq_socket_lookup_fd(peer->dealer) >= 0)
-		r = watch(transport, zmq_socket_lookup_fd(peer->dealer), WATCHED_LINK + source);
-	if (r == 0 && transport->use == TRANSPORT_CLIENT) /* members send nothing back to members */
-		r = watch(transport, zmq_socket_fd(peer->dealer), source);
+	int r = 0;
+	for (unsigned channel = 0; channel < transport->n_channels && r == 0; channel++)
+		r = open_dealer(transport, peer, channel);
 	if (r < 0)
 		close_peer(transport, peer);
 	return r;
@@ -487,15 +535,17 @@ static void transport_connect_now(struct transport *base, uint64_t id)
 
 	if (peer == NULL)
 		return;
-	zmq_socket_connect_now(peer->dealer);
+	for (unsigned channel = 0; channel < transport->n_channels; channel++)
+		zmq_socket_connect_now(peer->dealers[channel]);
 	/* The socket has looked for events, and its descriptor does not repeat itself. */
-	note_link_ready(transport, peer_bit(transport, peer));
+	note_link_ready(transport, peer_bits(transport, peer));
 }
 
 static const struct transport_ops zmq_transport_ops = {
 	.close = transport_close,
 	.prepare = transport_prepare,
 	.send = transport_send,
+	.send_control = transport_send_control,
 	.reply = transport_reply,
 	.receive = transport_receive,
 	.fd = transport_fd,
@@ -538,6 +588,7 @@ int transport_open(const struct transport_options *options, struct transport **r
 	transport->base.ops = &zmq_transport_ops;
 	transport->epoll_fd = -1;
 	transport->use = options->use;
+	transport->n_channels = options->control ? CHANNELS : 1;
 	transport->is_keyed = options->is_keyed;
 	transport->arg = options->arg;
 	transport->guard = options->guard;

@@ -444,6 +444,7 @@ static const struct transport_ops sim_transport_ops = {
 	.close = transport_close,
 	.prepare = transport_prepare,
 	.send = transport_send,
+	.send_control = transport_send,
 	.receive = transport_receive,
 	.pending = transport_pending,
 	.peer_stats = transport_peer_stats,

@@ -650,6 +650,42 @@ static void test_a_reply_names_its_peer_and_a_gone_client_is_noticed(void **stat
 	close_mesh(servers, 2);
 }
 
+static void test_a_control_frame_passes_a_full_main_connection(void **state)
+{
+	(void)state;
+	static const uint8_t bulk[100000];
+	const struct transport_options options = {.use = TRANSPORT_CLIENT, .control = true};
+	char message[MESSAGE_SIZE];
+	struct transport_event event;
+	struct transport *client = NULL;
+	struct member server;
+	unsigned n_before = 0;
+	member_init(&server, 1);
+	server.transport = open_as(TRANSPORT_SERVER, server.endpoint);
+	assert_int_equal(transport_open(&options, &client, message), 0);
+	assert_int_equal(client->ops->set_peer(client, 1, server.endpoint), 0);
+	wait_event(client, TRANSPORT_PEER_UP, 1);
+	for (unsigned k = 0; k < 1000; k++)
+		assert_int_equal(send_bytes(client, 1, bulk, sizeof(bulk)), 0);
+	memcpy(client->ops->prepare(client, 6), "urgent", 6);
+	assert_int_equal(client->ops->send_control(client, 1), 0);
+	while (next_event(server.transport, &event) && event.len == sizeof(bulk))
+		n_before++;
+	assert_int_equal(event.len, 6);
+	assert_true(n_before < 1000);
+
+	assert_int_equal(reply_bytes(server.transport, event.connection, "reply", 5), 0);
+	assert_true(next_event(client, &event)); /* no second TRANSPORT_PEER_UP comes before the reply */
+	assert_true(event.type == TRANSPORT_FRAME && event.peer == 1 && event.len == 5);
+	member_close(&server);
+	wait_event(client, TRANSPORT_PEER_DOWN, 1);
+	server.transport = open_as(TRANSPORT_SERVER, server.endpoint);
+	assert_true(next_event(client, &event));
+	assert_int_equal(event.type, TRANSPORT_PEER_UP);
+	client->ops->close(client);
+	member_close(&server);
+}
+
 /* libzmq looks into a socket's mailbox when it sends, at most once a millisecond. The descriptor is silent afterwards. */
 static void test_a_send_hides_no_frame_that_has_arrived(void **state)
 {
@@ -785,6 +821,7 @@ int main(void)
 		cmocka_unit_test(test_whoever_stops_draining_is_told_that_more_is_pending),
 		cmocka_unit_test(test_a_flood_of_frames_does_not_hide_that_a_peer_is_gone),
 		cmocka_unit_test(test_a_reply_names_its_peer_and_a_gone_client_is_noticed),
+		cmocka_unit_test(test_a_control_frame_passes_a_full_main_connection),
 		cmocka_unit_test(test_a_send_hides_no_frame_that_has_arrived),
 		cmocka_unit_test(test_a_failure_names_the_endpoint),
 		cmocka_unit_test(test_peers_can_come_move_and_go),

@@ -304,6 +304,7 @@ static const struct transport_ops queue_ops = {
 	.close = transport_close,
 	.prepare = transport_prepare,
 	.send = transport_send,
+	.send_control = transport_send,
 	.receive = transport_receive,
 	.pending = transport_pending,
 	.peer_stats = transport_stats,
