@@ -109,7 +109,7 @@ void engine_turn(struct engine *engine, uint64_t now_ms);
 void engine_gather(struct engine *engine, bool gathers);
 uint64_t engine_due_ms(struct engine *engine, uint64_t now_ms);
 
-/* Streams: the requests of one connection. engine.c has the rules of their order --------------------------- */
+/* Streams: the requests of one connection. stream.c has the rules of their order --------------------------- */
 
 struct stream *stream_new(struct engine *engine, void *owner); /* NULL: no memory */
 /* Frees the stream and releases its held keys. Writes that were already submitted are still completed, and all other requests are

@@ -1,8 +1,16 @@
 /*
  * The state of the engine, and the functions that its files share. Code outside the engine includes engine.h instead.
  *
- * engine.c has the streams and the turn. A stream gives each request to session.c (writes), reads.c, status.c, watch.c or holds.c. These
- * send through members.c, and answer with request_finish. timeouts.c decides when they try again, and when they give up.
+ * Calls go one way, from top to bottom:
+ *
+ *     engine.c                          the turn; passes replies and news of the cluster to the parts below
+ *     stream.c                          gives each request of a connection to one of the parts below, when the rules of order allow it
+ *     holds.c                           locks
+ *     session.c  reads.c  status.c      send requests, and interpret the replies
+ *     answers.c                         delivers the answers of a connection in order
+ *     queues.c  watch.c                 the requests that wait to be sent; watches
+ *     timeouts.c                        when to try again, and when to give up
+ *     members.c  window.c  request.c    the members and the leader; the sequence numbers of writes; a single request
  */
 #ifndef RAFT_KV_KV_CLIENT_ENGINE_INTERNAL_H
 #define RAFT_KV_KV_CLIENT_ENGINE_INTERNAL_H
@@ -61,8 +69,16 @@ struct member_link {
 	} question;	      /* the last request of engine_keep_asking to each member */
 };
 
+/* What members.c has found out, and engine.c has not acted on yet. */
+struct members_news {
+	uint32_t lost_links;   /* a bit for each member whose connection has ended */
+	bool leader_found;     /* a leader was found, which may be the same one again */
+	bool cluster_replaced; /* the cluster was founded again, restored or recovered */
+};
+
 struct members {
 	struct member_link all[RAFT_MEMBERS_MAX];
+	struct members_news news;
 
 	/* The leader's member number, or MEMBERS_NONE. It changes when that member says that it does not lead, when its connection ends,
 	 * or when another member claims a higher term. */
@@ -110,18 +126,6 @@ struct retry_state {
 	unsigned n_resends; /* resends since the last progress; each doubles the wait for the next resend */
 	uint8_t refusal;    /* the cause (enum kv_answer) of the last refusal since a request last succeeded; 0: none */
 	bool failed;	    /* a request has failed under the present leader, and no request has succeeded since */
-};
-
-/* The writes of the session whose outcome is not known yet. */
-struct window {
-	TAILQ_HEAD(window_queue, window_write) waiting; /* writes without a sequence number */
-	uint64_t n_waiting;
-	size_t waiting_bytes, numbered_bytes;
-	uint64_t head, tail; /* the sequence numbers in use: head is the lowest without an answer, and tail the next free one */
-	uint64_t next;	     /* the sequence number to be sent next in this epoch */
-	uint64_t epoch;	     /* counts how often all numbered writes were sent again */
-	uint64_t n_in_flight;
-	struct window_write *numbered[WRITES_SENT_MAX]; /* by the low bits of the sequence number; NULL once the write is done */
 };
 
 struct session {
@@ -187,6 +191,8 @@ struct engine {
 	uint64_t read_counter; /* rises with each sending of a read, to make ids unique */
 	struct watches *watches;
 	struct holds *holds;
+	/* Takes the answer to a write that has request->own. */
+	void (*own_write_done)(struct holds *holds, const struct request *request, const uint8_t *data, uint32_t size);
 	struct members members;
 	struct status status;
 	char unreachable[2][384]; /* error texts for "the leader cannot be reached": [0] for reads, [1] for writes */
@@ -202,8 +208,21 @@ static inline void expect(uint32_t *estimate, uint32_t size, uint32_t fading)
 	*estimate = size >= faded ? size + 1 : faded;
 }
 
-/* engine.c -------------------------------------------------------------------------------------------- */
+/* stream.c -------------------------------------------------------------------------------------------- */
 
+void streams_turn(struct engine *engine); /* lets the streams that were woken, or that waited for room, send their next requests */
+bool streams_are_due(const struct engine *engine);
+
+/* answers.c ------------------------------------------------------------------------------------------- */
+
+static inline size_t stream_room(const struct stream *stream)
+{
+	return stream->engine->options.streams.room(stream->owner);
+}
+
+void stream_append(struct stream *stream, struct request *request);
+/* Moves the stream to the list, or out of any list if `list` is NULL. */
+void stream_enlist(struct stream *stream, struct stream_list *list);
 /* Gives request->answer and its data to whoever waits for them. If a stream cannot take the answer to a read yet, the answer is dropped
  * and the read is sent again later. A request that is not in the session may be freed. */
 void request_finish(struct engine *engine, struct request *request, const uint8_t *data, uint32_t size);
@@ -219,6 +238,7 @@ void stream_give_up(struct stream *stream); /* ends all requests of the stream w
 
 int members_start(struct engine *engine) __attribute__((warn_unused_result));
 void members_stop(struct engine *engine);
+void members_link(struct engine *engine, unsigned member, enum engine_link link);
 
 /* Returns true if the bridge has waited at least silence_ms for an answer from the member. */
 static inline bool members_is_silent(const struct engine *engine, unsigned member)
@@ -279,7 +299,11 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
 uint8_t timeouts_note_failure(struct engine *engine, const struct request *request);
 /* Returns the time at which the timeout starts for a request that arrived at request->arrived_ms and is submitted now. */
 uint64_t timeouts_begin_ms(struct engine *engine, const struct request *request);
-void timeouts_turn(struct engine *engine);
+
+static inline struct retry_state *lane_of(struct engine *engine, const struct request *request)
+{
+	return &engine->lanes[request->kind <= REQUEST_STALE ? request->kind : REQUEST_WRITE];
+}
 
 static inline uint64_t timeout_of(const struct engine *engine, const struct request *request)
 {
@@ -315,6 +339,21 @@ uint64_t lane_next_answer_ms(const struct retry_state *lane, uint64_t now_ms);
 bool lane_is_stuck(struct engine *engine, struct retry_state *lane, int member);
 uint64_t lane_due_ms(const struct engine *engine, const struct retry_state *lane, bool in_flight);
 
+/* queues.c -------------------------------------------------------------------------------------------- */
+
+static inline struct read_queue *reads_queue_of(struct engine *engine, const struct request *request)
+{
+	return request->kind == REQUEST_READ ? &engine->reads : &engine->stale;
+}
+
+void session_submit(struct engine *engine, struct request *request);
+void session_withdraw(struct engine *engine, struct request *request); /* the write must not have a sequence number */
+void reads_submit(struct engine *engine, struct request *request);
+void reads_withdraw(struct engine *engine, struct request *request);
+/* Marks the reads in flight to this member for resending. With MEMBERS_NONE, all reads of the queue are marked. */
+void reads_restart(struct engine *engine, struct read_queue *queue, int member);
+void reads_land(struct engine *engine, struct read_queue *queue, struct request *request); /* stops counting the read as in flight */
+
 /* session.c ------------------------------------------------------------------------------------------- */
 
 /* Returns true if a write or a read may be submitted. */
@@ -324,24 +363,18 @@ static inline bool session_has_room(const struct engine *engine)
 	return window->n_waiting < WRITES_WAITING_MAX && window->waiting_bytes < WRITES_WAITING_BYTES_MAX && engine->n_reads < READS_MAX;
 }
 
-static inline bool window_is_empty(const struct window *window)
-{
-	return window->n_waiting == 0 && window->head == window->tail;
-}
-
 void session_start(struct engine *engine);
 void session_stop(struct engine *engine);
-void session_submit(struct engine *engine, struct request *request);
-void session_withdraw(struct engine *engine, struct request *request); /* the write must not have a sequence number */
 /* Fails a write that has timed out or will not be accepted. The client gets "unknown" if a copy may have been applied. */
 void session_fail(struct engine *engine, struct request *request, uint8_t cause);
 /* Adds the writes that are due to the leader's next frame. Returns false if some did not fit. */
 bool session_add(struct engine *engine, unsigned leader);
 void session_unsend(struct engine *engine, uint64_t first); /* the frame with the writes from this number on could not be sent */
 void session_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
-void session_follow_leader(struct engine *engine); /* call when a leader was found, even the same one again */
-void session_forget(struct engine *engine);	   /* call when the cluster was founded again, restored or recovered */
-void session_turn(struct engine *engine);
+/* These three may replace the session. They return true if the cluster may not be the one that had the old session. */
+bool session_follow_leader(struct engine *engine); /* call when a leader was found, even the same one again */
+bool session_forget(struct engine *engine);	   /* call when the cluster was founded again, restored or recovered */
+bool session_turn(struct engine *engine);
 
 /* reads.c --------------------------------------------------------------------------------------------- */
 
@@ -350,10 +383,6 @@ static inline bool is_question(const struct request *read) /* see base/call.h */
 	return read->type != KV_REQUEST_GET && read->type != KV_REQUEST_READ && read->type != KV_REQUEST_RANGE;
 }
 
-void reads_submit(struct engine *engine, struct request *request);
-void reads_withdraw(struct engine *engine, struct request *request);
-/* Marks the reads in flight to this member for resending. With MEMBERS_NONE, all reads of the queue are marked. */
-void reads_restart(struct engine *engine, struct read_queue *queue, int member);
 /* Adds the reads that are due to the member's next frame. Returns false if some did not fit. */
 bool reads_add(struct engine *engine, struct read_queue *queue, unsigned member);
 /* The frame with the reads that were added since engine->read_counter was `counter` could not be sent. */

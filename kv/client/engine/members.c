@@ -103,7 +103,7 @@ static void lose_link(struct engine *engine, unsigned k)
 	member->up = false;
 	member->sent_ms = member->follows = member->asked_ms = member->unanswered = 0;
 	members_deny(engine, k);
-	reads_restart(engine, &engine->stale, (int)k);
+	engine->members.news.lost_links |= 1U << k;
 }
 
 static int open_member(struct engine *engine, const struct kv_member *told)
@@ -128,11 +128,10 @@ static void close_member(struct engine *engine, unsigned k)
 	engine->members.all[k] = (struct member_link){0};
 }
 
-void engine_link(struct engine *engine, unsigned k, enum engine_link link, uint64_t now_ms)
+void members_link(struct engine *engine, unsigned k, enum engine_link link)
 {
 	struct members *members = &engine->members;
 	struct member_link *member = &members->all[k];
-	engine->now_ms = now_ms;
 	if (link == ENGINE_LINK_REFUSED) {
 		member->refused = true;
 		return;
@@ -154,7 +153,7 @@ void engine_link(struct engine *engine, unsigned k, enum engine_link link, uint6
 	}
 	engine_log(engine, (struct engine_note){.level = 7, .event = "member-connected", .peer = member->id}, "connected to member %llu",
 		   (unsigned long long)member->id);
-	send_question(engine, k, now_ms);
+	send_question(engine, k, engine->now_ms);
 }
 
 struct engine_member engine_get_member(const struct engine *engine, unsigned k, uint64_t now_ms)
@@ -257,7 +256,7 @@ static void ask_all(struct engine *engine, uint64_t pause_max_ms)
 		ask_who_leads(engine, k);
 }
 
-/* Makes the member the leader, and has all unanswered requests sent to it. */
+/* Makes the member the leader. */
 static void follow_leader(struct engine *engine, unsigned k, const struct kv_answer_body *claim)
 {
 	struct members *members = &engine->members;
@@ -276,13 +275,7 @@ static void follow_leader(struct engine *engine, unsigned k, const struct kv_ans
 	if (!members->leaderless_logged) /* if the lack of a leader was logged, note_leader logs the new leader instead */
 		engine_log(engine, (struct engine_note){.level = 6, .event = "leader-found", .term = claim->term, .leader = id, .peer = id},
 			   "member %llu leads in term %llu", (unsigned long long)id, (unsigned long long)claim->term);
-	for (struct retry_state *lane = engine->lanes; lane <= &engine->lanes[REQUEST_READ]; lane++) {
-		lane->failed = false; /* failures under the old leader say nothing about the new leader */
-		lane->paused_until_ms = 0;
-	}
-	reads_restart(engine, &engine->reads, MEMBERS_NONE);
-	session_follow_leader(engine);
-	watches_follow_leader(engine->watches);
+	members->news.leader_found = true;
 }
 
 /* Takes a member's answer to KV_REQUEST_LEADER. */
@@ -467,8 +460,7 @@ static void confirm(struct engine *engine)
 		engine_log(engine, (struct engine_note){.level = 4, .event = "cluster-replaced"},
 			   "the members belong to a cluster that was founded, restored or recovered since they were "
 			   "last heard; writes that were not answered may be lost");
-		watches_forget(engine->watches);
-		session_forget(engine);
+		members->news.cluster_replaced = true;
 	}
 	members->confirmed_by = members->heard;
 	members->unconfirmed = false;

@@ -7,47 +7,6 @@
 
 _Static_assert((READS_MAX & (READS_MAX - 1)) == 0, "the low bits of an id are those of its counter");
 
-static struct read_queue *queue_of(struct engine *engine, const struct request *request)
-{
-	return request->kind == REQUEST_READ ? &engine->reads : &engine->stale;
-}
-
-/* Stops counting the read as in flight. */
-static void land(struct engine *engine, struct read_queue *queue, struct request *request)
-{
-	if (request->id == 0)
-		return;
-	raft_assert(engine->reads_in_flight[request->id % READS_MAX] == request);
-	engine->reads_in_flight[request->id % READS_MAX] = NULL;
-	queue->n_in_flight--;
-	queue->expected_bytes -= request->expected_size;
-	request->id = 0;
-}
-
-void reads_submit(struct engine *engine, struct request *request)
-{
-	struct read_queue *queue = queue_of(engine, request);
-	TAILQ_INSERT_TAIL(&queue->all, request, entry);
-	if (queue->cursor == NULL)
-		queue->cursor = request;
-	request->in_session = true;
-	engine->n_reads++;
-	engine->counters.submitted[request->kind]++;
-	timeouts_start(engine, request);
-}
-
-void reads_withdraw(struct engine *engine, struct request *request)
-{
-	struct read_queue *queue = queue_of(engine, request);
-	land(engine, queue, request);
-	if (queue->cursor == request)
-		queue->cursor = TAILQ_NEXT(request, entry);
-	TAILQ_REMOVE(&queue->all, request, entry);
-	deadline_clear(&request->deadline);
-	request->in_session = false;
-	engine->n_reads--;
-}
-
 /* Sending ---------------------------------------------------------------------------------------------- */
 
 static bool add_read(struct engine *engine, const struct request *request, unsigned member, uint64_t id)
@@ -105,18 +64,10 @@ void reads_unsend(struct engine *engine, struct read_queue *queue, uint64_t coun
 		struct request *request = engine->reads_in_flight[k % READS_MAX];
 		if (request == NULL || request->id != request_id(ID_READ, k))
 			continue;
-		land(engine, queue, request);
+		reads_land(engine, queue, request);
 		request->copies--;
 		queue->cursor = request;
 	}
-}
-
-void reads_restart(struct engine *engine, struct read_queue *queue, int member)
-{
-	queue->cursor = TAILQ_FIRST(&queue->all);
-	for (struct request *request = queue->cursor; request != NULL && queue->n_in_flight > 0; request = TAILQ_NEXT(request, entry))
-		if (member == MEMBERS_NONE || request->member == member)
-			land(engine, queue, request);
 }
 
 static void check_stale_progress(struct engine *engine, struct read_queue *queue)
@@ -168,7 +119,7 @@ static enum answer_kind kind_of(const struct request *request, const struct kv_a
 static void finish_read(struct engine *engine, struct request *request, const struct kv_answer_body *answer)
 {
 	const struct engine_events *events = &engine->options.events;
-	const struct read_queue *queue = queue_of(engine, request);
+	const struct read_queue *queue = reads_queue_of(engine, request);
 	request->answer = (uint8_t)kind_of(request, answer);
 	if (request->answer == ANSWER_NONE)
 		return; /* a malformed answer is ignored, and the read is sent again later */
@@ -185,10 +136,10 @@ static void finish_read(struct engine *engine, struct request *request, const st
 /* Sends a refused read again: to the next leader, or after a pause. */
 static void retry(struct engine *engine, struct request *request, uint8_t cause)
 {
-	struct read_queue *queue = queue_of(engine, request);
+	struct read_queue *queue = reads_queue_of(engine, request);
 	bool is_deposed = cause == KV_ANSWER_NOT_LEADER || cause == KV_ANSWER_LOST || cause == KV_ANSWER_UNKNOWN;
 	request->cause = queue->lane->refusal = cause;
-	land(engine, queue, request);
+	reads_land(engine, queue, request);
 	queue->cursor = TAILQ_FIRST(&queue->all);
 	if (request->kind == REQUEST_STALE && cause == KV_ANSWER_NOT_READY)
 		engine->members.all[request->member].lacks_data_until_ms = engine->now_ms + LACKS_DATA_MS;

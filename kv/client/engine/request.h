@@ -10,6 +10,7 @@
 #include "kv/client/base/call.h"
 #include "kv/client/base/memory.h"
 #include "kv/client/engine/deadlines.h"
+#include "kv/client/engine/window.h"
 #include "common/base/assert.h"
 #include "kv/protocol/request.h"
 
@@ -20,17 +21,6 @@
 struct holds_write;
 struct stream;
 struct key_space;
-
-/* The state of a write in the window of the session (session.c). */
-struct window_write {
-	TAILQ_ENTRY(window_write) entry; /* while the write waits for a sequence number */
-	uint64_t sequence;		 /* 0: the write has no number */
-	uint32_t size;			 /* the size of the encoded command */
-	uint16_t copies;    /* the copies that were sent and are not known to be refused. Saturates, and then never falls again. */
-	bool abandoned : 1; /* the client was answered "unknown" */
-	bool voided : 1;    /* the client was answered a failure, and a no-op has replaced the command */
-	bool in_flight : 1; /* a copy of the current epoch is unanswered */
-};
 
 struct request {
 	struct request *next; /* in its stream */
@@ -77,7 +67,7 @@ struct request {
 	bool in_session;
 	bool overdue;	    /* the request has waited a whole timeout for room in the session */
 	uint8_t full;	    /* why the store last had no room for the write (enum full) */
-	bool again;	    /* the read must be sent again (engine.c, rule 3) */
+	bool again;	    /* the read must be sent again (stream.c, rule 3) */
 	bool follows_write; /* an earlier write of the same connection was unanswered when this request arrived */
 	/* The request's timeout counts from a time before its submission. The bridge backdates timeouts while similar requests are
 	 * failing, so that a whole pipeline fails at once. */
@@ -94,6 +84,14 @@ static inline struct request *request_of_write(struct window_write *write)
 /* Creates a request from a copy of the call and its data, and adds the key space's prefix to the keys. The call must have passed
  * key_space_allows. Returns NULL if out of memory. */
 struct request *request_new(struct pool *pool, const struct request_call *call, const struct key_space *space);
+
+/* Returns true unless the two requests each touch a single key, and these keys differ. */
+bool requests_may_share_key(struct request *a, struct request *b);
+
+static inline bool is_read(const struct request *request)
+{
+	return request->kind == REQUEST_READ || request->kind == REQUEST_STALE;
+}
 
 /* Builds the answer to the request, in the form that the connection's codec takes. */
 static inline struct answer request_answer(const struct request *request, const void *data, uint32_t size)

@@ -1,218 +1,14 @@
-/*
- * Carries writes to the leader and back, in one session of the store. The section "Writes" of bridge/README.md has the reasons.
- *
- * A write waits without a number until it is sent for the first time. Numbers are consecutive, and the store applies them without gaps.
- * So a write that failed before any member appended it gives its number back, or is replaced by a no-op if later writes may be in a log.
- *
- *     waiting --sent--> numbered --applied--> gone
- *        |                 |--- failed, in no log, nor are the later ones --> number given back, gone
- *        |                 |--- failed, in no log, but later ones may be --> voided: KV_NOTHING in its place
- *        `--- failed -->   `--- failed, may be in a log --> abandoned: stays and is resent until its outcome is known
- *
- * All numbered writes are resent together, in a new epoch. Only the refusal of a copy of the current epoch begins another one, so that one
- * cause resends them once.
- */
+/* Carries writes to the leader and back, in one session of the store. window.h has the states of a write, and the section "Writes" of
+ * bridge/README.md has the reasons. */
 #include "kv/client/engine/internal.h"
 
 #include <stdio.h>
 
-/* A session's numbers end here, well before they no longer fit into an id (request.h). Another session is then registered. */
-#define SEQUENCE_END (UINT64_C(1) << 43)
 /* After the cluster has refused a published message, none is sent for this long, because each refusal delays all writes. */
 #define MUTED_MS 1000u
 #define WRITES_ALONE 16	   /* after a marked refusal, this many writes of the stream are sent one at a time */
 #define YIELDED UINT64_MAX /* in session->yielding: the refused write has made way, and waits for the pause to end */
 #define LOST_WAIT_MS 1000u /* a lost session waits at most this long for the answers to its writes in flight */
-
-/* The window: the number of each write, and what became of its copies -------------------------------- */
-
-static void window_init(struct window *window)
-{
-	window->head = window->tail = window->next = 1;
-	TAILQ_INIT(&window->waiting);
-}
-
-static struct window_write *window_find(const struct window *window, uint64_t sequence)
-{
-	return sequence >= window->head && sequence < window->tail ? window->numbered[sequence % WRITES_SENT_MAX] : NULL;
-}
-
-/* Adds a write at the end of the waiting writes, or with `first` at their head. */
-static void window_push(struct window *window, struct window_write *write, bool first)
-{
-	raft_assert(write->sequence == 0 && write->copies == 0);
-	if (first)
-		TAILQ_INSERT_HEAD(&window->waiting, write, entry);
-	else
-		TAILQ_INSERT_TAIL(&window->waiting, write, entry);
-	window->n_waiting++;
-	window->waiting_bytes += write->size;
-}
-
-static void window_remove(struct window *window, struct window_write *write)
-{
-	raft_assert(write->sequence == 0);
-	TAILQ_REMOVE(&window->waiting, write, entry);
-	window->n_waiting--;
-	window->waiting_bytes -= write->size;
-}
-
-/* Returns the write to be sent next, and numbers it if necessary. Returns NULL if there is none, or if the window is full. */
-static struct window_write *window_next(struct window *window)
-{
-	struct window_write *write;
-	for (; window->next < window->tail; window->next++)
-		if ((write = window_find(window, window->next)) != NULL)
-			return write;
-	write = TAILQ_FIRST(&window->waiting);
-	if (write == NULL || window->tail - window->head >= WRITES_SENT_MAX || window->tail >= SEQUENCE_END)
-		return NULL;
-	if (window->tail > window->head && window->numbered_bytes + write->size > WRITES_SENT_BYTES_MAX)
-		return NULL; /* an empty window takes a write of any size */
-	window_remove(window, write);
-	write->sequence = window->tail++;
-	window->numbered[write->sequence % WRITES_SENT_MAX] = write;
-	window->numbered_bytes += write->size;
-	return write;
-}
-
-static void window_sent(struct window *window, struct window_write *write)
-{
-	raft_assert(write->sequence == window->next && !write->in_flight);
-	if (write->copies < UINT16_MAX)
-		write->copies++;
-	write->in_flight = true;
-	window->n_in_flight++;
-	window->next++;
-}
-
-/* The copy that was sent in `epoch` is no longer in flight, but may be in a log. Returns true if it was of the current epoch. */
-static bool window_doubt(struct window *window, struct window_write *write, uint64_t epoch)
-{
-	if (epoch != window->epoch || !write->in_flight)
-		return false;
-	window->n_in_flight--;
-	write->in_flight = false;
-	return true;
-}
-
-/* The copy that was sent in `epoch` has had no effect. Returns true if it was of the current epoch. */
-static bool window_reject(struct window *window, struct window_write *write, uint64_t epoch)
-{
-	if (write->copies > 0 && write->copies < UINT16_MAX)
-		write->copies--;
-	return window_doubt(window, write, epoch);
-}
-
-/* The writes from `first` on were not sent after all. */
-static void window_unsend(struct window *window, uint64_t first)
-{
-	struct window_write *write;
-	while (window->next > first)
-		if ((write = window_find(window, --window->next)) != NULL)
-			(void)window_reject(window, write, window->epoch);
-}
-
-static void window_restart(struct window *window)
-{
-	struct window_write *write;
-	for (uint64_t sequence = window->head; sequence < window->tail && window->n_in_flight > 0; sequence++)
-		if ((write = window_find(window, sequence)) != NULL)
-			(void)window_doubt(window, write, window->epoch);
-	window->epoch++;
-	window->next = window->head;
-}
-
-static void unnumber(struct window *window, struct window_write *write)
-{
-	raft_assert(window_find(window, write->sequence) == write);
-	(void)window_doubt(window, write, window->epoch);
-	window->numbered[write->sequence % WRITES_SENT_MAX] = NULL;
-	window->numbered_bytes -= write->size;
-	write->sequence = 0;
-}
-
-/* The write was applied, and leaves the window. */
-static void window_done(struct window *window, struct window_write *write)
-{
-	unnumber(window, write);
-	while (window->head < window->tail && window->numbered[window->head % WRITES_SENT_MAX] == NULL)
-		window->head++;
-	window->next = max_u64(window->next, window->head);
-}
-
-/* Frees the newest number. Its write waits again if it is in no log and its client is not answered yet. Any other write is returned. */
-static struct window_write *window_pop(struct window *window)
-{
-	struct window_write *write = window_find(window, window->tail - 1);
-	if (write != NULL)
-		unnumber(window, write);
-	window->next = min_u64(window->next, --window->tail);
-	if (write == NULL || write->copies > 0 || write->voided || write->abandoned)
-		return write;
-	window_push(window, write, true);
-	return NULL;
-}
-
-/* Returns the write with the newest number if no copy of it can be in a log, so that its number can be used again. */
-static const struct window_write *window_spare(const struct window *window)
-{
-	const struct window_write *write = window_find(window, window->tail - 1);
-	return write != NULL && write->copies == 0 ? write : NULL;
-}
-
-enum window_verdict {
-	WINDOW_FAILED,	/* the write has left the window, and no copy is or will be in a log */
-	WINDOW_VOIDED,	/* the write has failed likewise, but a no-op must use its number */
-	WINDOW_UNKNOWN, /* the write may be applied, and stays in the window until that is known */
-};
-
-/* Decides what the client of a failed write is told. */
-static enum window_verdict window_expire(struct window *window, struct window_write *write)
-{
-	const struct window_write *spare;
-	raft_assert(!write->abandoned && !write->voided);
-	if (write->copies > 0) {
-		write->abandoned = true;
-		return WINDOW_UNKNOWN;
-	}
-	while (write->sequence != 0 && (spare = window_spare(window)) != NULL && !spare->voided && !spare->abandoned)
-		(void)window_pop(window);
-	if (write->sequence != 0) {
-		write->voided = true;
-		return WINDOW_VOIDED;
-	}
-	window_remove(window, write);
-	return WINDOW_FAILED;
-}
-
-/* The members have forgotten the session. They applied its writes in order and without gaps. So from the first write that surely was not
- * applied, none was, and no copy of those is in doubt any more. */
-static void window_settle(struct window *window)
-{
-	bool unapplied = false;
-	for (uint64_t sequence = window->head; sequence < window->tail; sequence++) {
-		struct window_write *write = window_find(window, sequence);
-		unapplied |= write != NULL && write->copies == 0;
-		if (write == NULL || !unapplied)
-			continue;
-		(void)window_doubt(window, write, window->epoch);
-		write->copies = 0;
-	}
-}
-
-/* Frees all numbers, and returns the writes that cannot wait again (window_pop). Call it until it returns NULL. */
-static struct window_write *window_forget(struct window *window)
-{
-	struct window_write *write;
-	while (window->tail > window->head)
-		if ((write = window_pop(window)) != NULL)
-			return write;
-	window->head = window->tail = window->next = 1;
-	window->epoch++;
-	raft_assert(window->n_in_flight == 0 && window->numbered_bytes == 0);
-	return NULL;
-}
 
 /* Submitting and failing ------------------------------------------------------------------------------- */
 
@@ -243,29 +39,6 @@ void session_stop(struct engine *engine)
 		window_remove(window, write);
 		end_write(engine, write);
 	}
-}
-
-void session_submit(struct engine *engine, struct request *request)
-{
-	struct session *session = &engine->session;
-	if (engine->now_ms < session->muted_until_ms && request->operation == KV_TRANSACTION)
-		(void)kv_steps_mute(request->bytes, request->asked_size);
-	request->write.size = KV_COMMAND_HEADER_SIZE + request->key_size + request->value_size;
-	request->in_session = true;
-	window_push(&session->window, &request->write, request->urgent);
-	if (request->own == NULL)
-		timeouts_start(engine, request);
-	session->n_returning += request->returns;
-	engine->counters.submitted[REQUEST_WRITE]++;
-}
-
-void session_withdraw(struct engine *engine, struct request *request)
-{
-	deadline_clear(&request->deadline);
-	request->in_session = false;
-	window_remove(&engine->session.window, &request->write);
-	engine->session.n_returning -= request->returns;
-	engine->counters.submitted[REQUEST_WRITE]--;
 }
 
 /* Replaces a numbered write by a no-op, because the members accept no gap in the numbers. If an earlier copy of the write was applied,
@@ -410,8 +183,8 @@ static void make_way(struct engine *engine)
 /* A new session ---------------------------------------------------------------------------------------- */
 
 /* Moves the writes to a new session, because the old session is no longer valid or has run out of sequence numbers. Writes that may have
- * been applied in the old session are answered with "unknown". */
-static void leave_session(struct engine *engine)
+ * been applied in the old session are answered with "unknown". Returns true if the cluster may not be the one that had the old session. */
+static bool leave_session(struct engine *engine)
 {
 	static const char *const why[] = {
 		[SESSION_KNOWN] = "has no numbers left",
@@ -429,32 +202,31 @@ static void leave_session(struct engine *engine)
 	}
 	engine_log(engine, (struct engine_note){.level = 5, .event = "session-expired"}, "session %llu %s; registering another",
 		   (unsigned long long)session->id, why[session->lost]);
-	if (session->lost == SESSION_FOREIGN || session->lost == SESSION_BROKEN)
-		holds_forget(engine->holds);
+	bool is_other_cluster = session->lost == SESSION_FOREIGN || session->lost == SESSION_BROKEN;
 	session->lost = SESSION_KNOWN;
 	session->id = session->yielding = 0;
 	session->incarnation++;
 	session->nonce += UINT64_C(0x9e3779b97f4a7c15);
 	session->plain = session->registers = false;
+	return is_other_cluster;
 }
 
 /* Leaves the session, because another bridge may get the same session number in the new cluster. */
-void session_forget(struct engine *engine)
+bool session_forget(struct engine *engine)
 {
 	if (engine->session.id == 0)
-		return;
+		return false;
 	engine->session.lost = SESSION_FOREIGN;
-	leave_session(engine);
+	return leave_session(engine);
 }
 
-void session_follow_leader(struct engine *engine)
+bool session_follow_leader(struct engine *engine)
 {
 	restart_writes(engine);
-	if (engine->session.lost != SESSION_KNOWN)
-		leave_session(engine);
+	return engine->session.lost != SESSION_KNOWN && leave_session(engine);
 }
 
-void session_turn(struct engine *engine)
+bool session_turn(struct engine *engine)
 {
 	struct session *session = &engine->session;
 	struct retry_state *lane = &engine->lanes[REQUEST_WRITE];
@@ -463,11 +235,12 @@ void session_turn(struct engine *engine)
 		restart_writes(engine);
 	if (window->head >= SEQUENCE_END ||
 	    (session->lost != SESSION_KNOWN && (window->n_in_flight == 0 || engine->now_ms >= lane->progress_ms + LOST_WAIT_MS)))
-		leave_session(engine);
+		return leave_session(engine);
 	if (engine->now_ms >= lane->paused_until_ms)
 		session->yielding = 0; /* the refused write is resent now, so other writes can overtake it only after it is refused again */
 	if (session->yielding != 0)
 		make_way(engine);
+	return false;
 }
 
 /* Writes that were applied ----------------------------------------------------------------------------- */

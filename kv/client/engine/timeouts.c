@@ -113,11 +113,6 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
 
 /* Deadlines -------------------------------------------------------------------------------------------- */
 
-static struct retry_state *lane_of(struct engine *engine, const struct request *request)
-{
-	return &engine->lanes[request->kind <= REQUEST_STALE ? request->kind : REQUEST_WRITE];
-}
-
 /* A timeout normally starts now. While other requests of the same kind are failing, it starts at the request's arrival, so that
  * pipelined requests fail together instead of one timeout after another. */
 uint64_t timeouts_begin_ms(struct engine *engine, const struct request *request)
@@ -139,35 +134,4 @@ uint8_t timeouts_note_failure(struct engine *engine, const struct request *reque
 		return request->cause;
 	bool others_work = lane->worked_ms != 0 && lane->worked_ms + engine->options.timeout_ms > engine->now_ms;
 	return lane->refusal == 0 && others_work ? KV_ANSWER_BUSY : lane->refusal;
-}
-
-static void expire(struct engine *engine, struct request *request)
-{
-	const struct retry_state *lane = lane_of(engine, request);
-	bool writes = request->kind == REQUEST_WRITE;
-	uint64_t until_ms = lane->worked_ms + timeout_of(engine, request);
-	if (request->aged && until_ms > (writes ? lane_next_answer_ms(lane, engine->now_ms) : engine->now_ms)) {
-		/* Similar requests succeed again, so the request gets a full timeout from their last success, once. */
-		request->aged = false;
-		deadlines_set(&engine->deadlines, &request->deadline, until_ms);
-	} else if (!request->in_session) {
-		request->overdue = true;
-		stream_wake(request->stream);
-	} else if (writes) {
-		session_fail(engine, request, timeouts_note_failure(engine, request));
-	} else {
-		struct line_problem why = failure_of(engine, request, timeouts_note_failure(engine, request));
-		if (is_question(request))
-			why = problem(request->copies > 0 ? LINE_E_UNKNOWN : LINE_E_NO_QUORUM, "");
-		reads_withdraw(engine, request);
-		request->number = request->cause;
-		request_fail(engine, request, why);
-	}
-}
-
-void timeouts_turn(struct engine *engine)
-{
-	struct deadline *deadline;
-	while ((deadline = deadlines_take(&engine->deadlines, engine->now_ms)) != NULL)
-		expire(engine, (struct request *)(void *)((uint8_t *)deadline - offsetof(struct request, deadline)));
 }

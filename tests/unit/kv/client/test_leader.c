@@ -57,10 +57,10 @@ static int teardown(void **state)
 /* The member answers "who leads?". Returns true if the engine has found a leader by that, and so sends its requests again. */
 static bool tell(struct engine *engine, unsigned member, uint8_t answer, uint64_t term, uint64_t now_ms)
 {
-	uint64_t restarts = engine->counters.restarts;
+	engine->members.news.leader_found = false;
 	engine->now_ms = now_ms;
 	members_reply(engine, member, ID_LEADER, &(struct kv_answer_body){.answer = answer, .term = term});
-	return engine->counters.restarts > restarts;
+	return engine->members.news.leader_found;
 }
 
 static bool claim(struct engine *engine, unsigned member, uint64_t term, uint64_t now_ms)

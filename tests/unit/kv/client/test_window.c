@@ -1,5 +1,5 @@
 /* The session's window: numbers, epochs, and what is known of every write's fate. */
-#include "kv/client/engine/session.c"
+#include "kv/client/engine/internal.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,0 +1,241 @@
+/* The queue of a stream, and the delivery of its answers in order. stream.c states the rules, of which 2 and 3 are applied here. */
+#include "kv/client/engine/internal.h"
+
+#include "kv/client/base/key_space.h"
+
+/* The queue -------------------------------------------------------------------------------------------- */
+
+void stream_enlist(struct stream *stream, struct stream_list *list)
+{
+	if (stream->list == list)
+		return;
+	if (stream->list != NULL)
+		TAILQ_REMOVE(stream->list, stream, entry);
+	stream->list = list;
+	if (list != NULL)
+		TAILQ_INSERT_TAIL(list, stream, entry);
+}
+
+void stream_append(struct stream *stream, struct request *request)
+{
+	request->stream = stream;
+	*(stream->tail != NULL ? &stream->tail->next : &stream->head) = request;
+	stream->tail = request;
+	stream->n_requests++;
+}
+
+static struct request *take_head(struct stream *stream)
+{
+	struct request *request = stream->head;
+	stream->head = request->next;
+	if (stream->head == NULL)
+		stream->tail = NULL;
+	stream->n_requests--;
+	stream->kept_bytes -= request->kept_capacity;
+	stream->engine->kept_bytes -= request->kept_capacity;
+	request->next = NULL;
+	request->stream = NULL;
+	return request;
+}
+
+/* Stores the data of an answer until the earlier answers are handed out. Returns false without memory. */
+static bool keep(struct stream *stream, struct request *request, const uint8_t *data, uint32_t size)
+{
+	size_t capacity;
+	if (size == 0)
+		return true;
+	request->kept = pool_get(stream->engine->options.pool, size, &capacity);
+	if (request->kept == NULL)
+		return false;
+	memcpy(request->kept, data, size);
+	request->kept_size = size;
+	request->kept_capacity = (uint32_t)capacity;
+	stream->kept_bytes += capacity;
+	stream->engine->kept_bytes += capacity;
+	return true;
+}
+
+/* Answers ---------------------------------------------------------------------------------------------- */
+
+static void hand_out_head(struct stream *stream, const uint8_t *data, uint32_t size)
+{
+	const struct engine_options *options = &stream->engine->options;
+	const struct answer answer = request_answer(stream->head, data, size);
+	options->streams.answered(stream->owner, &answer);
+	request_release(options->pool, take_head(stream));
+}
+
+/* Takes `first` and the stream's later reads out of the session, to be sent again. If `first` is a write, later writes go with it. */
+static void rewind_to(struct stream *stream, struct request *first)
+{
+	bool is_before_next = stream->next == NULL;
+	first->answer = ANSWER_NONE;
+	first->again = is_read(first);
+	for (struct request *request = first; request != NULL; request = request->next) {
+		is_before_next |= request == stream->next;
+		if (request->in_session && is_read(request)) {
+			reads_withdraw(stream->engine, request);
+			request->again = true;
+			stream->n_reads_sent--;
+		} else if (request->in_session && !is_read(first)) {
+			session_withdraw(stream->engine, request);
+			stream->n_writes_sent--;
+		}
+	}
+	if (is_before_next)
+		stream->next = first;
+	stream->rewound = true;
+}
+
+void stream_wake(struct stream *stream)
+{
+	stream_enlist(stream, &stream->engine->resumed);
+}
+
+void stream_take_back(struct request *write)
+{
+	rewind_to(write->stream, write);
+	stream_wake(write->stream);
+}
+
+/* Returns true if the answer to this read can be accepted: all earlier requests are answered, and the connection has room. Also updates
+ * the estimates of value sizes. */
+static bool takes_value(struct stream *stream, const struct request *request, uint32_t size)
+{
+	expect(&stream->estimate, size, 8);
+	expect(&stream->engine->estimate, size, 64);
+	return request == stream->head && stream_room(stream) > 0;
+}
+
+static void finish(struct stream *stream, struct request *request, const uint8_t *data, uint32_t size)
+{
+	stream->n_writes_sent -= request->kind == REQUEST_WRITE;
+	stream->n_reads -= is_read(request);
+	stream->n_stale -= request->kind == REQUEST_STALE;
+	if (request->kind == REQUEST_HOLD || request->repeats)
+		stream->exclusive = false;
+	if (request == stream->head) {
+		hand_out_head(stream, data, size);
+		while (stream->head != NULL && stream->head->answer != ANSWER_NONE)
+			hand_out_head(stream, stream->head->kept, stream->head->kept_size);
+	} else if (!keep(stream, request, data, size)) {
+		request->answer = ANSWER_PROBLEM;
+		request->problem = (struct line_problem){
+			.error = LINE_E_UNKNOWN,
+			.text = "the transaction was executed, but there is no memory for its results; read its keys"};
+	}
+}
+
+void request_finish(struct engine *engine, struct request *request, const uint8_t *data, uint32_t size)
+{
+	struct stream *stream = request->stream;
+	raft_assert(request->answer != ANSWER_NONE);
+	deadline_clear(&request->deadline);
+	if (request->returns && request->in_session) {
+		engine->session.n_returning--;
+		expect(&engine->session.returned_bytes, size, 64);
+	}
+	if (request->own != NULL)
+		engine->own_write_done(engine->holds, request, data, size);
+	if (stream == NULL) {
+		request_release(engine->options.pool, request);
+		return;
+	}
+	stream->n_reads_sent -= is_read(request);
+	if (is_read(request) && request->answer != ANSWER_PROBLEM && !takes_value(stream, request, size))
+		rewind_to(stream, request);
+	else
+		finish(stream, request, data, size);
+	if (stream->next != NULL && stream->list != &engine->starved)
+		stream_wake(stream);
+}
+
+void request_fail(struct engine *engine, struct request *request, struct line_problem problem)
+{
+	static const struct line_problem partly = {.error = LINE_E_UNKNOWN,
+						   .text = "some of the keys were deleted, and others not; send the request again"};
+	if (request->answer != ANSWER_NONE)
+		return;
+	request->answer = ANSWER_PROBLEM;
+	request->problem = request->total > 0 ? partly : problem;
+	if (request->kind <= REQUEST_STALE)
+		*(request->problem.error == LINE_E_UNKNOWN ? &engine->counters.unknown : &engine->counters.failed) += 1;
+	request_finish(engine, request, NULL, 0);
+}
+
+bool stream_add_answer(struct stream *stream, const struct answer *answer)
+{
+	const struct engine_options *options = &stream->engine->options;
+	if (stream->head == NULL) {
+		options->streams.answered(stream->owner, answer);
+		return true;
+	}
+	struct request *request = request_new(options->pool, &(struct request_call){.kind = REQUEST_LOCAL}, &key_space_all);
+	if (request == NULL)
+		return false;
+	if (!keep(stream, request, answer->data, answer->size)) {
+		request_release(options->pool, request);
+		return false;
+	}
+	request->answer = (uint8_t)answer->kind;
+	request->form = answer->form;
+	if (answer->problem != NULL)
+		request->problem = *answer->problem;
+	stream_append(stream, request);
+	return true;
+}
+
+void stream_give_up(struct stream *stream)
+{
+	if (stream->watch != NULL)
+		(void)watch_close(stream->engine->watches, stream->watch);
+	while (stream->head != NULL) {
+		struct request *request = take_head(stream);
+		/* A write that was submitted stays in the session until it completes. */
+		if (request->in_session && is_read(request))
+			reads_withdraw(stream->engine, request);
+		if (!request->in_session)
+			deadline_clear(&request->deadline);
+		request_release(stream->engine->options.pool, request);
+	}
+	stream_enlist(stream, NULL);
+	*stream = (struct stream){.engine = stream->engine, .owner = stream->owner, .holds = stream->holds, .write_limit = REQUESTS_MAX};
+}
+
+bool stream_is_idle(const struct stream *stream)
+{
+	return stream->head == NULL;
+}
+
+bool stream_watches(const struct stream *stream)
+{
+	return stream->watch != NULL;
+}
+
+bool stream_holds(const struct stream *stream)
+{
+	return !LIST_EMPTY(&stream->holds) || (stream->next != NULL && stream->next->kind == REQUEST_HOLD);
+}
+
+bool stream_awaits_key(const struct stream *stream)
+{
+	return stream->head != NULL && stream->head->kind == REQUEST_HOLD;
+}
+
+bool stream_is_paced(const struct stream *stream)
+{
+	return stream->write_limit < REQUESTS_MAX;
+}
+
+size_t stream_request_bytes(const struct stream *stream)
+{
+	size_t bytes = 0;
+	for (const struct request *request = stream->head; request != NULL; request = request->next)
+		bytes += request->capacity;
+	return bytes;
+}
+
+size_t stream_kept_bytes(const struct stream *stream)
+{
+	return stream->kept_bytes;
+}

@@ -1,0 +1,100 @@
+/* Creates requests, and tells whether two of them may touch the same key. */
+#include "kv/client/engine/request.h"
+
+#include "kv/client/base/key_space.h"
+#include "common/base/hash.h"
+
+#define MANY_KEYS 1u /* The key_hash of a request that may touch several keys. Real hashes are larger. */
+
+/* Returns the size of the call's steps or range. */
+static size_t body_size(const struct request_call *call, const struct key_space *space)
+{
+	struct key_space_whole whole;
+	if (call->range == NULL)
+		return key_space_steps_size(space, call->steps, call->n_steps);
+	const struct kv_range *range = key_space_range(space, call->range, &whole);
+	return KV_RANGE_BODY_SIZE(range->from_size, range->end_size);
+}
+
+static void write_body(struct request *request, const struct request_call *call, const struct key_space *space)
+{
+	struct key_space_whole whole;
+	uint8_t *bytes = request->bytes + request->key_size;
+	for (size_t k = 0; k < call->n_steps; k++) {
+		const struct kv_step *step = key_space_step(space, &call->steps[k], &whole);
+		kv_step_encode(step, bytes);
+		bytes += kv_step_size(step);
+		if (call->kind == REQUEST_WRITE && ((step->flags & KV_STEP_VALUE) != 0 || step->operation == KV_STEP_PART))
+			request->returns = true;
+	}
+	if (call->range != NULL)
+		kv_range_encode(bytes, key_space_range(space, call->range, &whole));
+}
+
+struct request *request_new(struct pool *pool, const struct request_call *call, const struct key_space *space)
+{
+	size_t capacity;
+	bool is_plain = call->n_steps == 0 && call->range == NULL;
+	size_t size = is_plain ? call->value.size : body_size(call, space);
+	size_t key_size = call->key.size > 0 ? space->prefix_size + call->key.size : 0;
+	raft_assert(key_size <= KV_KEY_SIZE_MAX && size <= KV_STEPS_SIZE_MAX);
+	struct request *request = pool_get(pool, sizeof(struct request) + key_size + size + call->notes_size, &capacity);
+	if (request == NULL)
+		return NULL;
+	raft_assert(capacity <= UINT32_MAX);
+	*request = (struct request){
+		.kind = (uint8_t)call->kind,
+		.operation = call->operation,
+		.type = call->type,
+		.form = call->form,
+		.repeats = call->repeats,
+		.expected = call->expected,
+		.key_size = (uint16_t)key_size,
+		.value_size = (uint32_t)size,
+		.asked_size = (uint32_t)size,
+		.notes_size = call->notes_size,
+		.timeout_ms = call->timeout_ms,
+		.capacity = (uint32_t)capacity,
+	};
+	if (key_size > 0)
+		(void)key_space_add(space, call->key.data, call->key.size, request->bytes);
+	if (is_plain)
+		put_bytes(request->bytes + key_size, call->value.data, size);
+	else
+		write_body(request, call, space);
+	put_bytes(request->bytes + key_size + size, call->notes, call->notes_size);
+	return request;
+}
+
+static uint32_t hash_key(const uint8_t *key, size_t size)
+{
+	return (uint32_t)hash_bytes(key, size) | 2u;
+}
+
+static uint32_t hash_keys(const struct request *request)
+{
+	struct kv_steps steps = {.cursor = request->bytes, .size = request->asked_size};
+	struct kv_step step;
+	uint32_t hash = 0;
+	if (request->key_size > 0)
+		return hash_key(request->bytes, request->key_size);
+	if (request->kind != REQUEST_WRITE && request->type == KV_REQUEST_RANGE)
+		return MANY_KEYS;
+	while (kv_steps_next(&steps, &step)) {
+		uint32_t before = hash;
+		hash = hash_key(step.key, step.key_size);
+		if ((before != 0 && before != hash) ||
+		    step.operation >= KV_STEP_COPY) /* Operations from KV_STEP_COPY upwards touch other keys besides step.key. */
+			return MANY_KEYS;
+	}
+	return hash != 0 ? hash : MANY_KEYS;
+}
+
+bool requests_may_share_key(struct request *a, struct request *b)
+{
+	if (a->key_hash == 0)
+		a->key_hash = hash_keys(a);
+	if (b->key_hash == 0)
+		b->key_hash = hash_keys(b);
+	return a->key_hash == b->key_hash || a->key_hash == MANY_KEYS || b->key_hash == MANY_KEYS;
+}
