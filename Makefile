@@ -21,7 +21,7 @@ else
 OUT      := $(BUILD)
 SANFLAGS :=
 endif
-VERSION  := 0.5.0
+VERSION  := 0.6.0
 # Another number when replicator.h breaks what it promises to programs.
 SONAME   := libreplicator.so.0
 

@@ -9,7 +9,7 @@
 %bcond_without check
 
 Name:           raft-kv
-Version:        0.5.0
+Version:        0.6.0
 Release:        1%{?dist}
 Summary:        Replicated key-value store at home under systemd
 License:        MIT
@@ -182,6 +182,10 @@ exit 0
 %{_mandir}/man3/replicator.3*
 
 %changelog
+* Sat Dec 26 2026 raft-kv authors - 0.6.0-1
+- Feature level 6 begins when all members run 0.6. From then on 0.5 refuses
+  the data directories
+
 * Fri Dec 25 2026 raft-kv authors - 0.5.0-1
 - Feature level 5 begins when all members run 0.5. From then on 0.4 refuses
   the data directories

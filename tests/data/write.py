@@ -55,7 +55,7 @@ def write_requests_of_0_3(client, name):
 
 
 def write(cluster, version):
-    level = {"0.1": None, "0.2": 2, "0.3": 3, "0.4": 4}.get(version, 5)
+    level = {"0.1": None, "0.2": 2, "0.3": 3, "0.4": 4, "0.5": 5}.get(version, 6)
     new = level is not None and level >= 3
     holders = []
     if new:

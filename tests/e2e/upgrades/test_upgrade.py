@@ -334,6 +334,11 @@ def test_0_4_0_is_upgraded_under_load(env):
     upgrade_under_load(env, "0.4.0", 4)
 
 
+def test_0_5_0_is_upgraded_under_load(env):
+    """No request fails and no copy differs. A member can go back until the level rises."""
+    upgrade_under_load(env, "0.5.0", 5)
+
+
 def test_messages_while_0_4_0_is_upgraded(env):
     """A subscription of a new bridge lasts through the upgrade of the members. An old bridge goes on with its notifications beside messages."""
     old = release(env, "0.4.0")
@@ -463,7 +468,7 @@ def test_later_release_is_an_upgrade_like_any_other(env):
 
 def test_settings_have_the_release_that_brought_them(env):
     """raftd --check-release accepts exactly the settings that the raftd of that release lists."""
-    for number in range(1, 5):
+    for number in range(1, 6):
         old = dataclasses.replace(env, bin=release(env, f"0.{number}.0"))
         for section in ("cluster", "member 1", "raft", "bridge", "socket a"):
             keys = sorted(keys_of(env, section))
