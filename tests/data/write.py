@@ -86,7 +86,7 @@ def main():
     folder = HERE / version
     folder.mkdir(exist_ok=True)
     env = types.SimpleNamespace(bin=programs, san_bin=None, keep=False, logs=[], note=print)
-    with Cluster(env, n_members=1, raft=SMALL, name="stored") as cluster:
+    with Cluster(env, n_members=1, raft=SMALL, name="stored", keys=False) as cluster:
         cluster.wait_voters([1])
         write(cluster, version)
         (folder / "backup").unlink(missing_ok=True)

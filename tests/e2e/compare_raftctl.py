@@ -322,11 +322,11 @@ def main():
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # The clusters are then stopped, too.
     env = types.SimpleNamespace(bin=os.path.abspath(sys.argv[3]), logs=[], keep=False)
     c = Comparison(sys.argv[2], f"{env.bin}/raftctl")
-    with Cluster(env, 3) as cluster:
+    with Cluster(env, 3, keys=False) as cluster:
         c.enter(cluster)
         for part in (command_line, data_commands, running_cluster, stopped_cluster):
             part(c)
-    cluster = Cluster(env, 3)
+    cluster = Cluster(env, 3, keys=False)
     try:
         c.enter(cluster)
         access_keys(c)

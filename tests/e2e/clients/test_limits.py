@@ -180,25 +180,16 @@ def test_full_store_takes_deletes_and_says_so(env):
         assert cluster.member_status()[cluster.leader()]["alarms"] == []
 
 
-def become_client(cluster, endpoint):
-    """A connection that has sent a frame and got the answer. None: the member has closed it."""
-    connection = zmtp.connect(endpoint)
-    with contextlib.suppress(ConnectionError):
-        zmtp.shake_hands(connection)
-        connection.sendall(zmtp.message(zmtp.client_frame(XXH3, cluster.name, [(1, REQUEST_LEADER, b"")])))
-        if connection.recv(4096):
-            return connection
-    connection.close()
-    return None
-
-
 def open_clients(stack, cluster, count):
-    """Connects to member 1 so many times, and keeps the connections."""
+    """Connects to member 1 so many times, and keeps the connections that get a reply. The member may close the others."""
     if not XXH3:
         raise Skip("there is no libxxhash")
     for _ in range(count):
-        if connection := become_client(cluster, cluster.endpoints[1][1]):
-            stack.enter_context(connection)
+        with contextlib.suppress(ConnectionError), contextlib.ExitStack() as attempt:
+            connection = attempt.enter_context(cluster.dial(1))
+            connection.send(zmtp.client_frame(XXH3, cluster.name, [(1, REQUEST_LEADER, b"")]))
+            connection.receive()
+            stack.enter_context(attempt.pop_all())
 
 
 def count_descriptors(member):

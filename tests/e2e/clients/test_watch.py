@@ -240,17 +240,16 @@ def test_a_request_that_waits_can_come_with_others(env):
     now, wait = (struct.pack("<QIBB2xH", 0, 0, flags, 1, 1) + b"k" for flags in (4, 2))
     with Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as client:
         assert client.ask("get", b"k") == [b"NOT_FOUND"]
-        with zmtp.connect(cluster.endpoints[1][1], timeout=20) as connection:
-            zmtp.shake_hands(connection)
+        with cluster.dial(1) as connection:
             items = [(71, 2, get), (72, 17, wait), (73, 17, now), (74, 2, get)]
-            connection.sendall(zmtp.message(zmtp.client_frame(xxh3, cluster.name, items)))
+            connection.send(zmtp.client_frame(xxh3, cluster.name, items))
             received = b""
             while not all(struct.pack("<Q", number) in received for number in (71, 73, 74)):
-                received += connection.recv(4096)
+                received += connection.receive()
             assert struct.pack("<Q", 72) not in received
             client.ask("put", b"k", b"the change")
             while b"the change" not in received:
-                received += connection.recv(4096)
+                received += connection.receive()
             assert struct.pack("<Q", 72) in received
 
 

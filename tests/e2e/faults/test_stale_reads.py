@@ -129,7 +129,8 @@ def test_request_that_waited_in_a_paused_leader_is_not_answered_from_its_memory(
 
 def test_member_that_lost_its_data_answers_nothing(env):
     """Members 1 and 2 of three, without a leader, and the directory of member 1 is empty: only member 2 knows what was written."""
-    with Cluster(env, 3, bridge={"request_timeout_ms": 3000}) as cluster:
+    # With keys, member 2 would serve no reads either, because it has heard no leader since its start.
+    with Cluster(env, 3, bridge={"request_timeout_ms": 3000}, keys=False) as cluster:
         with cluster.connect() as client:
             for key in (b"a", b"b", b"c"):  # without a leader a member may not know that the last write is committed
                 words_ok(client.ask("put", key, b"1"))

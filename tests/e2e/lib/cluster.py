@@ -16,6 +16,9 @@ import subprocess
 import tempfile
 import time
 
+import access_keys
+import curve
+import zmtp
 from kvclient import Connection
 
 START_TIMEOUT_S = 30
@@ -183,9 +186,11 @@ def member_ready(process):
 
 
 class Cluster:
-    """Members 1 … n and a bridge. Use as a context manager."""
+    """Members 1 … n and a bridge. Use as a context manager.
 
-    def __init__(self, env, n_members=5, raft=None, bridge=None, name="e2e", endpoints="tcp", sanitized=False, sockets=None):
+    By default it has the shipped configuration: access keys, TCP, and default settings."""
+
+    def __init__(self, env, n_members=5, raft=None, bridge=None, name="e2e", endpoints="tcp", sanitized=False, sockets=None, keys=True):
         self.bin = env.san_bin if sanitized else env.bin
         self.env = env
         self.dir = tempfile.mkdtemp(prefix="raft-e2e-")
@@ -198,6 +203,8 @@ class Cluster:
         self.kind = endpoints
         self.endpoints = self.make_endpoints(self.ids)
         self.write_config()
+        if keys:
+            access_keys.write_keys(self.dir)
         self.members = {k: self.make_member(k) for k in self.ids}
         self.bridge = self.make_bridge("bridge", self.config, self.socket)
         self.processes = [*self.members.values(), self.bridge]
@@ -432,6 +439,14 @@ class Cluster:
 
     def connect(self, timeout=30.0):
         return Connection(self.socket, timeout)
+
+    def dial(self, k, timeout=30.0, as_member=None):
+        """Opens a ZeroMQ connection to member k, for frames that a test builds itself.
+        It goes to the client port with the operator's key, or to the peer port with the key of the member `as_member`."""
+        endpoint = self.endpoints[k][0 if as_member else 1]
+        if endpoint.startswith("ipc://") or not os.path.exists(f"{self.dir}/authorized_keys"):
+            return zmtp.Connection(endpoint, timeout)
+        return curve.Connection(endpoint, access_keys.curve_client(self.dir, f"member-{as_member}" if as_member else "operator"), timeout)
 
     @staticmethod
     def connect_to(path, timeout=30.0):

@@ -89,39 +89,28 @@ class Client:
         return command(b"\x08INITIATE" + cookie + struct.pack(">Q", 2) + box), shared
 
 
-class Connection:
+class Connection(zmtp.Connection):
     """A connection with a completed handshake. The constructor raises ConnectionError if the server refuses the key."""
 
-    def __init__(self, endpoint, client):
-        self.socket = zmtp.connect(endpoint)
-        self.socket.sendall(GREETING + client.hello)
-        answer = self.receive(len(GREETING) + WELCOME_SIZE)
-        initiate, self.shared = client.initiate(answer[len(GREETING) :])
+    def __init__(self, endpoint, client, timeout=5.0):
+        self.client = client
+        self.nonce = 3
+        super().__init__(endpoint, timeout)
+
+    def shake_hands(self):
+        self.socket.sendall(GREETING + self.client.hello)
+        answer = self.read(len(GREETING) + WELCOME_SIZE)
+        initiate, self.shared = self.client.initiate(answer[len(GREETING) :])
         self.socket.sendall(initiate)
-        size = self.receive(2)[1]
-        ready = self.receive(size)
+        ready = super().receive()
         if not ready.startswith(b"\x05READY"):
             raise ConnectionError(f"refused: {ready}")
-        self.nonce = 3
 
-    def receive(self, size):
-        data = b""
-        while len(data) < size:
-            more = self.socket.recv(size - len(data))
-            if not more:
-                raise ConnectionError("closed in the handshake")
-            data += more
-        return data
-
-    def send(self, payload):
-        """Sends the payload as a single-frame message."""
+    def encode(self, payload, flags=0):
         nonce = struct.pack(">Q", self.nonce)
         self.nonce += 1
-        body = b"\x07MESSAGE" + nonce + seal(b"\0" + payload, b"CurveZMQMESSAGEC" + nonce, self.shared)
-        self.socket.sendall(zmtp.message(body))
+        return zmtp.message(b"\x07MESSAGE" + nonce + seal(bytes([flags]) + payload, b"CurveZMQMESSAGEC" + nonce, self.shared))
 
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.socket.close()
+    def receive(self):
+        body = super().receive()
+        return unseal(body[16:], b"CurveZMQMESSAGES" + body[8:16], self.shared)[1:]

@@ -1,4 +1,4 @@
-"""Clusters that require access keys."""
+"""Clusters for tests of access keys: raftctl makes their keys, and they follow the steps that it prints."""
 
 import os
 import pathlib
@@ -14,6 +14,9 @@ FILES = {"feature_level_max": 4}  # At this feature level, each member uses its 
 
 class WithKeys(Cluster):
     """A cluster whose members, bridge and raftctl use the keys that `raftctl init` creates."""
+
+    def __init__(self, env, **options):
+        super().__init__(env, keys=False, **options)  # start() makes the keys.
 
     def start(self):
         self.expect("init", "--keys")

@@ -65,6 +65,49 @@ def message(payload, flags=0):
     return bytes([flags | 2]) + struct.pack(">Q", len(payload)) + payload
 
 
+class Connection:
+    """A connection with a completed handshake, to a port without keys. curve.Connection has the same methods."""
+
+    def __init__(self, endpoint, timeout=5.0):
+        self.socket = connect(endpoint, timeout)
+        try:
+            self.shake_hands()
+        except BaseException:
+            self.socket.close()
+            raise
+
+    def shake_hands(self):
+        shake_hands(self.socket)
+
+    def read(self, size):
+        """Returns exactly so many bytes of the stream."""
+        data = bytearray()
+        while len(data) < size:
+            more = self.socket.recv(size - len(data))
+            if not more:
+                raise ConnectionError("the member closed the connection")
+            data += more
+        return bytes(data)
+
+    def encode(self, payload, flags=0):
+        """Returns the bytes that carry the payload. They can be sent once, in the order of the calls."""
+        return message(payload, flags)
+
+    def send(self, payload, flags=0):
+        self.socket.sendall(self.encode(payload, flags))
+
+    def receive(self):
+        """Returns the payload of the next message."""
+        is_long = self.read(1)[0] & 2
+        return self.read(int.from_bytes(self.read(8 if is_long else 1), "big"))
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.socket.close()
+
+
 def load_xxh3():
     """XXH3_64bits of libxxhash, or None where it cannot be loaded."""
     try:

@@ -712,13 +712,12 @@ def test_recover_from_a_term_that_no_elections_led_to(env):
         cluster.new_member(2).start()
         entries = 2 * struct.pack("<QQII", 7, 0, 0, 1)  # of term 7, without data
         append = struct.pack("<QQQQII", 0, 0, 2, 1, 2, 0) + entries
-        with zmtp.connect(cluster.endpoints[2][0]) as connection:
-            zmtp.shake_hands(connection)
-            frame = zmtp.message(zmtp.peer_frame(xxh3, cluster.name, 1, 2, 1 << 60, 3, append))
+        with cluster.dial(2, as_member=1) as connection:
+            frame = zmtp.peer_frame(xxh3, cluster.name, 1, 2, 1 << 60, 3, append)
             follows = f"follows member 1 in term {1 << 60}"
 
             def followed():
-                connection.sendall(frame)
+                connection.send(frame)
                 return follows in cluster.members[2].log_since_start()
 
             wait_for(followed, 10, "the term to be taken over", interval=0.1)

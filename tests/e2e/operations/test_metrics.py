@@ -7,7 +7,6 @@ import subprocess
 import tempfile
 import time
 
-import zmtp
 from cluster import Cluster, alone, free_ports, wait_for, words_ok
 from scrape import Metrics, dial, get
 
@@ -26,7 +25,7 @@ def where(cluster, k):
 
 def documented(section):
     """{name: type} of the metrics that one section of the README lists. The README says that the end of a name gives the type."""
-    with open(f"{TOP}/daemon/metrics/README.md", encoding="utf-8") as file:
+    with open(f"{TOP}/common/metrics/README.md", encoding="utf-8") as file:
         text = file.read().split(f"\n## {section}\n")[1].split("\n## ")[0]
     names = re.findall(r"`((?:raftkv|process)_\w+)`", text)
     return {name: "counter" if name.endswith("_total") else "histogram" if name.endswith("_duration_seconds") else "gauge" for name in names}
@@ -148,9 +147,8 @@ def test_refused_frames_and_suppressed_lines_are_counted(env):
     """Fifty frames that nobody understands: fifty in the metrics, some lines in the journal, the rest counted."""
     with Cluster(env, n_members=1, raft=SOCKETS) as cluster:
         cluster.wait_leader()
-        with zmtp.connect(cluster.endpoints[1][1]) as connection:
-            zmtp.shake_hands(connection)
-            connection.sendall(zmtp.message(b"nonsense") * 50)
+        with cluster.dial(1) as connection:
+            connection.socket.sendall(b"".join(connection.encode(b"nonsense") for _ in range(50)))
             wait_for(
                 lambda: Metrics(where(cluster, 1)).value("raftkv_client_refused_frames_total") == 50,
                 10,

@@ -199,7 +199,7 @@ def flood(connection, frame):
     """Sends the frame again and again, until the connection ends."""
     try:
         while True:
-            connection.sendall(frame)
+            connection.send(frame)
     except OSError:
         pass
 
@@ -207,7 +207,7 @@ def flood(connection, frame):
 def swallow(connection):
     """Reads whatever comes, until the connection ends."""
     try:
-        while connection.recv(1 << 20):
+        while connection.socket.recv(1 << 20):
             pass
     except OSError:
         pass
@@ -221,9 +221,8 @@ def check_alive_under(env, readers):
     with ManagedCluster(env, n_members=1, raft={"metrics_listen": "{dir}/%i.metrics"}) as cluster:
         manager = cluster.managers[1]
         items = [(k, GET, b"\1" + b"\0" * 7 + b"none") for k in range(2000)]
-        frame = zmtp.message(zmtp.client_frame(xxh3, cluster.name, items))
-        with zmtp.connect(cluster.endpoints[1][1], timeout=60) as connection:
-            zmtp.shake_hands(connection)
+        frame = zmtp.client_frame(xxh3, cluster.name, items)
+        with cluster.dial(1, timeout=60) as connection:
             for target, arguments in [(flood, (connection, frame)), *((reader, (connection,)) for reader in readers)]:
                 threading.Thread(target=target, args=arguments, daemon=True).start()
             first = len(manager.seen)
@@ -248,11 +247,8 @@ def get_stale(number, key):
 
 def take_until(connection, pattern):
     """Reads until the bytes were seen."""
-    seen = b""
-    while pattern not in seen:
-        some = connection.recv(1 << 20)
-        assert some, "the connection ended"
-        seen = seen[-len(pattern) :] + some
+    while pattern not in connection.receive():
+        pass
 
 
 def test_a_turn_takes_no_more_than_heartbeats_can_wait_for(env):
@@ -269,13 +265,12 @@ def test_a_turn_takes_no_more_than_heartbeats_can_wait_for(env):
             return [metrics.value(name) for name in names] + [reads]
 
         n_frames = 16
-        frame = zmtp.message(zmtp.client_frame(xxh3, cluster.name, [get_stale(k, b"none") for k in range(50000)]))
+        frame = zmtp.client_frame(xxh3, cluster.name, [get_stale(k, b"none") for k in range(50000)])
         before = counters()
-        with zmtp.connect(cluster.endpoints[1][1], timeout=60) as connection:
-            zmtp.shake_hands(connection)
+        with cluster.dial(1, timeout=60) as connection:
             threading.Thread(target=swallow, args=(connection,), daemon=True).start()
             for _ in range(n_frames):
-                connection.sendall(frame)
+                connection.send(frame)
             wait_for(lambda: counters()[2] - before[2] == n_frames * 50000, 60, "all answers")
         frames, turns, reads = (now - then for now, then in zip(counters(), before))
         assert frames >= n_frames
@@ -292,19 +287,16 @@ def test_reads_go_on_when_a_client_reads_again(env):
         with cluster.connect() as client:
             words_ok(client.ask("put", b"large", b"v" * 1000000))
         cluster.bridge.stop()
-        endpoint = cluster.endpoints[1][1]
-        with zmtp.connect(endpoint, timeout=10) as connection, zmtp.connect(endpoint, timeout=10) as other:
+        with cluster.dial(1) as connection, cluster.dial(1) as other:
 
             def ask(number, key):
                 """Returns after a turn that came later: each answer is a frame of its own."""
-                connection.sendall(zmtp.message(zmtp.client_frame(xxh3, cluster.name, [get_stale(number, key)])))
+                connection.send(zmtp.client_frame(xxh3, cluster.name, [get_stale(number, key)]))
                 for _ in range(2):
-                    other.sendall(zmtp.message(zmtp.client_frame(xxh3, cluster.name, [(number, LEADER, b"")])))
+                    other.send(zmtp.client_frame(xxh3, cluster.name, [(number, LEADER, b"")]))
                     take_until(other, struct.pack("<Q", number))
 
-            connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 17)
-            zmtp.shake_hands(connection)
-            zmtp.shake_hands(other)
+            connection.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 17)
             numbers = itertools.count(0x1122334455660000)
             for _ in range(10):
                 ask(next(numbers), b"large")
@@ -319,8 +311,8 @@ def test_reads_go_on_when_a_client_reads_again(env):
             ask(last, b"none")
             # A long turn, in which the queue runs empty: no signal of ZeroMQ's is left at its end.
             threading.Thread(target=swallow, args=(other,), daemon=True).start()
-            frame = zmtp.message(zmtp.client_frame(xxh3, cluster.name, [get_stale(k, b"none") for k in range(50000)]))
-            other.sendall(frame * 8)
+            frame = zmtp.client_frame(xxh3, cluster.name, [get_stale(k, b"none") for k in range(50000)])
+            other.socket.sendall(b"".join(other.encode(frame) for _ in range(8)))
             take_until(connection, struct.pack("<Q", last))
 
 

@@ -93,7 +93,8 @@ def test_a_directory_of_another_user_is_named(env):
         member, data = cluster.members[1], cluster.data(1)
         member.command = ["setpriv", f"--reuid={user.pw_uid}", f"--regid={user.pw_gid}", "--clear-groups", *member.command]
         os.chmod(cluster.dir, 0o755)
-        os.chown(data, user.pw_uid, user.pw_gid)
+        for path in (data, f"{cluster.dir}/private", f"{cluster.dir}/private/cluster.key", f"{cluster.dir}/private/member-1.key"):
+            os.chown(path, user.pw_uid, user.pw_gid)
         member.start()
         cluster.wait_leader()
         member.stop()

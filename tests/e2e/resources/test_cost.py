@@ -140,11 +140,10 @@ def test_client_that_reads_no_answers_cannot_fill_a_member(env):
     with Cluster(env, n_members=1, raft=METRICS) as cluster, cluster.connect() as client:
         words_ok(client.ask("put", b"k" * 1000, b"v" * 1_000_000))
         get = (2, struct.pack("<B7x", 1) + b"k" * 1000)  # a GET request with the flag for stale reads
-        frame = zmtp.message(zmtp.client_frame(xxh3, cluster.name, [(k, *get) for k in range(500)]))
-        with zmtp.connect(cluster.endpoints[1][1], timeout=30) as connection:
-            zmtp.shake_hands(connection)
+        frame = zmtp.client_frame(xxh3, cluster.name, [(k, *get) for k in range(500)])
+        with cluster.dial(1) as connection:
             for _ in range(200):
-                connection.sendall(frame)
+                connection.send(frame)
             wait_for(lambda: metric(cluster, 1, "raftkv_reads_total", outcome="busy") > 0, 30, "reads to be refused")
             assert 16 * MIB < metric(cluster, 1, "raftkv_queue_bytes", queue="clients") <= 80 * MIB
             assert client.ask("get", b"k" * 1000)[0] == b"VALUE"
@@ -162,12 +161,11 @@ def test_replies_on_their_way_do_not_stop_the_writes_of_a_client(env):
         def proposals(outcome):
             return metric(cluster, 1, "raftkv_proposals_total", outcome=outcome)
 
-        with zmtp.connect(cluster.endpoints[1][1], timeout=30) as connection:
-            zmtp.shake_hands(connection)
-            connection.sendall(zmtp.message(zmtp.client_frame(xxh3, cluster.name, gets)))
+        with cluster.dial(1) as connection:
+            connection.send(zmtp.client_frame(xxh3, cluster.name, gets))
             wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") > 33 * MIB, 30, "replies to queue up")
             applied, busy = proposals("applied"), proposals("busy")
-            connection.sendall(zmtp.message(zmtp.client_frame(xxh3, cluster.name, [register])))
+            connection.send(zmtp.client_frame(xxh3, cluster.name, [register]))
             wait_for(lambda: proposals("applied") + proposals("busy") > applied + busy, 30, "the write to be answered")
             assert proposals("busy") == busy
 
@@ -180,11 +178,10 @@ def test_replies_that_nobody_reads_share_one_limit(env):
         words_ok(client.ask("put", b"large", b"v" * 1_000_000))
         words_ok(client.ask("put", b"small", b"v"))
         before = cluster.members[1].rss()
-        frame = zmtp.message(zmtp.client_frame(xxh3, cluster.name, [(k, 2, struct.pack("<B7x", 1) + b"large") for k in range(200)]))
+        frame = zmtp.client_frame(xxh3, cluster.name, [(k, 2, struct.pack("<B7x", 1) + b"large") for k in range(200)])
         for _ in range(20):
-            connection = stack.enter_context(zmtp.connect(cluster.endpoints[1][1], timeout=30))
-            zmtp.shake_hands(connection)
-            connection.sendall(frame)
+            connection = stack.enter_context(cluster.dial(1))
+            connection.send(frame)
         wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") > 100 * MIB, 30, "the account to fill")
         for _ in range(300):
             assert client.ask("get", b"small")[0] == b"VALUE"
@@ -237,11 +234,9 @@ def test_a_snapshot_adds_only_what_it_holds(env):
 
         def ask_dump(applied, start):
             """Returns the applied index of the state that the member holds for this dump."""
-            with zmtp.connect(cluster.endpoints[1][1], timeout=30) as connection:
-                zmtp.shake_hands(connection)
-                connection.sendall(zmtp.message(zmtp.client_frame(xxh3, cluster.name, [(0, 4, struct.pack("<8xQ", applied) + start)])))
-                with connection.makefile("rb") as replies:
-                    frame = replies.read(int.from_bytes(replies.read(8 if replies.read(1)[0] & 2 else 1), "big"))
+            with cluster.dial(1) as connection:
+                connection.send(zmtp.client_frame(xxh3, cluster.name, [(0, 4, struct.pack("<8xQ", applied) + start)]))
+                frame = connection.receive()
             assert frame[48] == 0, "the dump is gone"
             return struct.unpack_from("<Q", frame, 72)[0]
 

@@ -193,7 +193,7 @@ def test_every_request_keeps_its_price_and_the_budget_of_a_turn(env):
     if env.sanitized(env.bin) or shutil.which("valgrind") is None:
         raise Skip("needs valgrind, and a build without sanitizers")
     raft = {"metrics_listen": "{dir}/%i.metrics", "store_max": "1GiB", "snapshot_log_size": "10GiB"}
-    cluster = Cluster(env, n_members=1, raft=raft)
+    cluster = Cluster(env, n_members=1, raft=raft, keys=False)  # Prices do not include libzmq's encryption.
     # Without glibc's `rep movsb` and `rep stosb`, which valgrind counts as an instruction for each byte.
     tunables = "GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=0x10000000:glibc.cpu.x86_rep_stosb_threshold=0x10000000"
     # Link-time optimisation adds suffixes to names, and may inline any function that is not called through a pointer.

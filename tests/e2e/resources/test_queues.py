@@ -27,15 +27,14 @@ def frame(cluster, items):
     xxh3 = zmtp.load_xxh3()
     if not xxh3:
         raise Skip("there is no libxxhash")
-    return zmtp.message(zmtp.client_frame(xxh3, cluster.name, items))
+    return zmtp.client_frame(xxh3, cluster.name, items)
 
 
 def connect(cluster):
     """Returns a connection that has had an answer from member 1, and so is no stranger."""
-    connection = zmtp.connect(cluster.endpoints[1][1], timeout=30)
-    zmtp.shake_hands(connection)
-    connection.sendall(frame(cluster, [(1, REQUEST_LEADER, b"")]))
-    assert b"RKVC" in connection.recv(4096)
+    connection = cluster.dial(1)
+    connection.send(frame(cluster, [(1, REQUEST_LEADER, b"")]))
+    assert b"RKVC" in connection.receive()
     return connection
 
 
@@ -55,19 +54,18 @@ def bounded_member(env):
 def test_half_received_frames_share_one_limit(env):
     """300 clients each send all but the last byte of a frame of 4 MB. The member closes connections instead of keeping 1.2 GB."""
     with contextlib.ExitStack() as stack, bounded_member(env) as cluster:
-        unfinished = zmtp.message(b"x" * 4_000_000)[:-1]
+        unfinished = zmtp.message(b"x" * 4_000_000)[:-1]  # libzmq decrypts only whole messages, so these bytes need no encryption.
         for connection in [stack.enter_context(connect(cluster)) for _ in range(300)]:
             with contextlib.suppress(ConnectionError):
-                connection.sendall(unfinished)
+                connection.socket.sendall(unfinished)
 
 
 def test_a_message_of_endless_parts_ends_its_connection(env):
     """libzmq keeps the parts of a message until the last one arrives. The member closes the connection, and names its address."""
     with bounded_member(env) as cluster, connect(cluster) as connection:
-        part = zmtp.message(b"x" * MIB, flags=1)
         with contextlib.suppress(ConnectionError):
             for _ in range(1000):
-                connection.sendall(part)
+                connection.send(b"x" * MIB, flags=1)
             raise AssertionError("the member took 1,000 MiB")
         wait_for(lambda: f"from 127.0.0.1: {OVERFULL}" in cluster.members[1].log_since_start(), 10, "the journal to say it")
 
@@ -77,11 +75,10 @@ def test_frames_of_ended_connections_share_the_limit(env):
     with bounded_member(env) as cluster:
         expensive = frame(cluster, [(k, REQUEST_GET, struct.pack("<B7x", 1) + b"k") for k in range(125_000)])
         for _ in range(100):
-            with zmtp.connect(cluster.endpoints[1][1], timeout=30) as connection, contextlib.suppress(ConnectionError):
-                zmtp.shake_hands(connection)
-                connection.sendall(expensive * 3)
-                connection.shutdown(socket.SHUT_WR)
-                while connection.recv(MIB):
+            with contextlib.suppress(ConnectionError), cluster.dial(1) as connection:
+                connection.socket.sendall(b"".join(connection.encode(expensive) for _ in range(3)))
+                connection.socket.shutdown(socket.SHUT_WR)
+                while connection.socket.recv(MIB):
                     pass
 
 
@@ -93,13 +90,13 @@ def test_delivered_frames_do_not_count(env):
         others = [stack.enter_context(connect(cluster)) for _ in range(1000)]
         large = frame(cluster, [(1, REQUEST_LEADER, b"x" * 4_000_000)])
         for _ in range(150):
-            others[0].sendall(large)
-            assert b"RKVC" in others[0].recv(4096)
+            others[0].send(large)
+            assert b"RKVC" in others[0].receive()
         for words in ask_all(cluster.socket, [join("put", b"%d" % k, b"v" * MIB) for k in range(32)], connections=1, depth=16):
             words_ok(words)
         for connection in others:
-            connection.sendall(frame(cluster, [(1, REQUEST_LEADER, b"")]))
-            assert b"RKVC" in connection.recv(4096)
+            connection.send(frame(cluster, [(1, REQUEST_LEADER, b"")]))
+            assert b"RKVC" in connection.receive()
 
 
 def test_clients_that_do_not_read_lose_their_connections(env):
@@ -111,8 +108,8 @@ def test_clients_that_do_not_read_lose_their_connections(env):
         gets = frame(cluster, [(k, REQUEST_GET, struct.pack("<B7x", 1) + b"large") for k in range(200)])
         for _ in range(40):
             idler = stack.enter_context(connect(cluster))
-            idler.sendall(gets)
-            idler.recv(1)
+            idler.send(gets)
+            idler.read(1)
             for _ in range(20):  # In these turns the member gives the client all the room that it may have.
                 assert metric(cluster, "raftkv_queue_bytes", queue="clients") <= 192 * MIB
         assert client.ask("get", b"large")[0] == b"VALUE"
@@ -129,15 +126,15 @@ def test_clients_on_slow_links_keep_their_connections(env):
         gets = frame(cluster, [(k, REQUEST_GET, struct.pack("<B7x", 1) + b"large") for k in range(200)])
         readers = [stack.enter_context(connect(cluster)) for _ in range(60)]
         for reader in readers:
-            reader.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 * 1024)  # so that each read opens the window
-            reader.sendall(gets)
-            reader.setblocking(False)
+            reader.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 * 1024)  # so that each read opens the window
+            reader.send(gets)
+            reader.socket.setblocking(False)
         read_at = [time.monotonic()]
 
         def read_a_little():
             for reader in readers:
                 with contextlib.suppress(BlockingIOError):  # A client that was told "busy" has nothing more to read.
-                    assert reader.recv(128 * 1024)
+                    assert reader.socket.recv(128 * 1024)
             read_at.append(time.monotonic())
             return read_at[-1] > read_at[0] + 3
 

@@ -1,5 +1,6 @@
 """Tests what an eavesdropper can read in the traffic between hosts."""
 
+import functools
 import json
 
 from cluster import wait_for, words_ok
@@ -47,7 +48,7 @@ def test_encrypted_traffic_tells_nothing(env):
 
 def test_traffic_without_keys_can_be_read(env):
     """Without access keys, the packet capture does contain keys and values, which shows that the capture works."""
-    secrets, mechanisms = find_secrets(env, HostsCluster)
+    secrets, mechanisms = find_secrets(env, functools.partial(HostsCluster, keys=False))
     assert secrets >= {"key", "value"} and len(secrets) > 2, secrets
     assert mechanisms == {b"NULL\0"}, mechanisms
 
@@ -67,7 +68,7 @@ def shows_open_ports(cluster):
 
 def test_open_ports_are_named(env):
     """The journal, health and status warn if other hosts can connect without an access key. With access keys there is no warning."""
-    with HostsCluster(env) as cluster:
+    with HostsCluster(env, keys=False) as cluster:
         assert shows_open_ports(cluster) == [True] * 4, shows_open_ports(cluster)
     with HostsWithKeys(env) as cluster:
         assert shows_open_ports(cluster) == [False] * 4, shows_open_ports(cluster)

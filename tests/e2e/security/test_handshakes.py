@@ -9,7 +9,6 @@ import struct
 import curve
 import zmtp
 from cluster import Cluster, Skip, process_field, wait_for, words_ok
-from keyed_cluster import WithKeys
 
 MIB = 1024 * 1024
 COUNT = 1500  # number of unfinished connections that a test opens to each port
@@ -90,14 +89,14 @@ def check_large_handshakes(env, cluster, greeting):
 def test_large_unfinished_handshakes_cost_little(env):
     """The member's memory grows by less than 64 MiB when 1,500 connections per port send megabytes instead of a handshake."""
     need_descriptors(env)
-    with WithKeys(env, n_members=1) as cluster:
+    with Cluster(env, n_members=1) as cluster:
         check_large_handshakes(env, cluster, curve.GREETING)
 
 
 def test_large_unfinished_handshakes_without_keys_cost_little(env):
     """Oversized handshakes also cost little memory on ports without keys, where the member sends READY before the client does."""
     need_descriptors(env)
-    with Cluster(env, n_members=1) as cluster:
+    with Cluster(env, n_members=1, keys=False) as cluster:
         check_large_handshakes(env, cluster, zmtp.GREETING)
 
 
@@ -110,14 +109,13 @@ def test_a_large_first_frame_gets_through_among_strangers(env):
         raise Skip("there is no libxxhash")
     with Cluster(env, n_members=1) as cluster, contextlib.ExitStack() as stack:
         endpoint = cluster.endpoints[1][1]
-        frame = zmtp.message(zmtp.client_frame(xxh3, cluster.name, [(1, REQUEST_LEADER, b"x" * COMMAND_SIZE)]))
+        frame = zmtp.client_frame(xxh3, cluster.name, [(1, REQUEST_LEADER, b"x" * COMMAND_SIZE)])
         for _ in range(COUNT):
             stack.enter_context(zmtp.connect(endpoint))
-        client = stack.enter_context(zmtp.connect(endpoint))
-        zmtp.shake_hands(client)
+        client = stack.enter_context(cluster.dial(1))
         for _ in range(5):  # Five rounds exceed both limits for unfinished handshakes: bytes and connections.
-            client.sendall(frame)
-            assert b"RKVC" in client.recv(4096)
+            client.send(frame)
+            assert b"RKVC" in client.receive()
             for _ in range(STRANGERS_MAX // 2):
                 stack.enter_context(zmtp.connect(endpoint))
 

@@ -10,7 +10,6 @@ import shutil
 import subprocess
 import tempfile
 
-import curve
 import zmtp
 from cluster import Cluster, Skip, slow, wait_for, words_error, words_ok, words_value
 from hosts import HostsCluster
@@ -91,13 +90,10 @@ def test_a_reload_among_reads_harms_nobody(env):
     get, reload = (2, b"\0" * 8 + b"hello"), (13, b"")  # The request types are from kv/protocol/request.h.
     with WithKeys(env, n_members=1) as cluster:
         words_ok(cluster.connect().ask("put", "hello", "world"))
-        private = pathlib.Path(f"{cluster.dir}/private/operator.key").read_text(encoding="ascii").splitlines()
-        private = curve.parse_key(next(line for line in private if line and not line.startswith("#")))
-        client = curve.Client(curve.parse_key(public_key(cluster, "cluster.key")), private)
-        with curve.Connection(cluster.endpoints[1][1], client) as connection:
+        with cluster.dial(1) as connection:
             items = [(number, *item) for number, item in enumerate([get, reload] + [get] * 50, 1)]
             connection.send(zmtp.client_frame(xxh3, cluster.name, items))
-            assert connection.receive(1)
+            assert connection.receive()
         assert words_value(cluster.connect().ask("get", "hello"))[1] == b"world"
 
 
@@ -367,7 +363,7 @@ def test_a_bridge_follows_the_key_of_the_cluster(env):
 def test_a_running_cluster_gets_keys_under_load(env):
     """A running cluster gets access keys without a failed request, by temporarily serving on a second pair of ports.
     The ports without keys are closed at the end."""
-    with Cluster(env, n_members=3) as plain:
+    with Cluster(env, n_members=3, keys=False) as plain:
         plain.__class__ = WithKeys
         with Counting(plain.socket) as load:
             said = plain.expect("init", "--keys", "--rolling")
@@ -398,7 +394,7 @@ def test_a_running_cluster_gets_keys_under_load(env):
 @slow
 def test_a_host_for_programs_needs_no_step_when_ports_close(env):
     """A client host that is set up during the switch to access keys keeps working when the ports without keys close."""
-    with HostsCluster(env, n_members=3) as cluster:
+    with HostsCluster(env, n_members=3, keys=False) as cluster:
         cluster.__class__ = HostsWithKeys
         moves = re.findall(r"raftctl (member move .*)", cluster.expect("init", "--keys", "--rolling"))
         cluster.share_private_keys()

@@ -25,6 +25,7 @@ SLOW = True  # all tests here: other releases are built first
 RELEASES = pathlib.Path(__file__).resolve().parents[1] / "releases"
 BUILD_TIMEOUT_S = 600
 CANNOT = 77
+WITHOUT_KEYS = ("0.1.0", "0.2.0")  # These releases have no access keys.
 KEYS = [b"shared-%d" % k for k in range(3)]
 # A snapshot after little log, so that a wiped member has to be sent one.
 SMALL_LOG = {"snapshot_log_size": "64KiB", "snapshot_log_percent": 50, "segment_size": "4MiB"}
@@ -135,7 +136,7 @@ class Mixed(Cluster):
     """A cluster whose programs come from two directories: older ones first, newer ones as they are replaced."""
 
     def __init__(self, env, old, new, **arguments):
-        super().__init__(dataclasses.replace(env, bin=old), **arguments)
+        super().__init__(dataclasses.replace(env, bin=old), keys=os.path.basename(old) not in WITHOUT_KEYS, **arguments)
         self.old, self.new = old, new
 
     def tool(self, directory, *arguments):
@@ -481,15 +482,9 @@ def test_settings_have_the_release_that_brought_them(env):
             assert {key for key in keys if f"] {key}: " not in said} == known, f"0.{number}: {said}"
 
 
-class MixedWithKeys(Mixed):
-    def start(self):
-        assert self.raftctl("init", "--keys").returncode == 0
-        super().start()
-
-
 def test_members_of_0_4_0_are_asked_whether_they_accept_a_key(env):
     """They show no list. Still health, like the restart of an upgrade, finds a member's key that they would refuse."""
-    with MixedWithKeys(env, release(env, "0.4.0"), env.bin, n_members=3) as cluster:
+    with Mixed(env, release(env, "0.4.0"), env.bin, n_members=3) as cluster:
         def problems():
             return [line for line in cluster.tool(env.bin, "health").stdout.decode().splitlines() if "next start" in line]
 
