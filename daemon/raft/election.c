@@ -80,7 +80,6 @@ void raft_follow(struct raft *core, uint64_t leader)
 		raft_trace(core, RAFT_TRACE_FOLLOWER, core->hard.term, leader);
 	}
 	core->following.heard_us = core->now_us;
-	core->following.patience_us = 0;
 	core->following.sticky = true;
 	raft_promise_renew(core);
 	raft_reset_election_timer(core);
@@ -93,8 +92,7 @@ bool raft_is_sticky(const struct raft *core)
 	if (raft_promise_holds(core))
 		return true; /* whatever has become of the leader that it was given to */
 	return core->leader != RAFT_NO_MEMBER && core->following.sticky &&
-	       core->now_us - core->following.heard_us <
-		       core->options.election_timeout_min_us + core->following.patience_us;
+	       core->now_us - core->following.heard_us < core->options.election_timeout_min_us;
 }
 
 /* Paper, figure 2, rules for all servers; with the exceptions that make PreVote and stickiness work. */

@@ -112,8 +112,6 @@ void raft_on_append(struct raft *core, struct raft_peer *peer, const struct raft
 	}
 	raft_follow(core, peer->id);
 	raft_assert(core->leader == peer->id);
-	if (message->append.calm)
-		raft_wait_longer(core);
 	new_round = message->append.round > core->following.round;
 	if (new_round)
 		core->following.round = message->append.round;
@@ -160,7 +158,6 @@ void raft_flush_follower(struct raft *core)
 		following->acked = acknowledged(core);
 		message->append_reply.match = following->acked;
 		message->append_reply.promise_us = raft_promise_told_us(core);
-		message->append_reply.patience_us = raft_patience_us(core);
 	}
 	following->reply = RAFT_REPLY_NONE;
 }

@@ -47,10 +47,7 @@ struct raft_peer {
 	uint64_t losses;      /* how often that was so */
 	uint64_t round;	      /* highest round this peer has answered */
 	bool confirmed_reads; /* it was in the quorum that answered the last round for reads first */
-	bool is_spare;	      /* the last commit did not need this voter */
 	uint64_t last_sent_us;
-	uint64_t patience_us; /* what it said that it waits longer after a calm append (calm.c) */
-	uint64_t calm_us;     /* the next heartbeat may come so much later than usual */
 	uint64_t lease_us;	/* until then it keeps a promise not to vote, by this leader's clock */
 	uint64_t last_ack_us;	/* newest answer to an append of this term: what CheckQuorum counts */
 	uint64_t probe_prev;	/* prev_index of the probe under way */
@@ -105,7 +102,6 @@ struct raft_following {
 	uint64_t round;	   /* highest seen from the leader */
 	uint64_t heard_us; /* when the leader's newest append arrived */
 	bool sticky;	   /* heard_us still speaks against an election */
-	uint64_t patience_us; /* … for so much longer, as that append was a calm one */
 	enum raft_reply_kind reply;
 	uint64_t reject_prev_index;
 	uint64_t reject_conflict_index;
@@ -185,7 +181,6 @@ struct raft {
 	bool campaign_transfer; /* candidate: the leader asked for it */
 	bool disk_stalled;
 	uint64_t term_start;   /* leader: index of the no-op of its term */
-	uint64_t committed_us; /* leader: when the commit index last rose */
 
 	struct raft_following following;
 	struct raft_reads reads;
@@ -252,11 +247,6 @@ uint64_t raft_leader_deadline(const struct raft *core);
 void raft_advance_commit(struct raft *core);
 void raft_flush_leader(struct raft *core);
 uint64_t raft_peer_inflight(const struct raft *core, const struct raft_peer *peer);
-
-/* calm.c */
-uint64_t raft_patience_us(const struct raft *core);
-void raft_wait_longer(struct raft *core);
-uint64_t raft_calm_us(const struct raft *core, const struct raft_peer *peer);
 
 /* configs.c */
 int raft_configs_reserve(struct raft_configs *configs, size_t n) __attribute__((warn_unused_result));

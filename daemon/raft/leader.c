@@ -7,15 +7,9 @@
  * heartbeats included, does not fit: the peer refuses it, and is probed again from where it says. A peer that
  * needs what is compacted away gets heartbeats only, until it has a snapshot (snapshot.c).
  *
- * A commit needs only a quorum. Voters outside the last quorum therefore get new entries together, which saves frames and syncs: with a
- * heartbeat, as a full batch, or when commits pause for spare_pause_us. When a voter of the quorum fails, one commit waits for that pause,
- * and a spare voter takes the failed voter's place.
- *
  * Must not know: how a follower stores entries, and what is in them.
  */
 #include "daemon/raft/internal.h"
-
-#include "common/base/minmax.h"
 
 void raft_append_own(struct raft *core, const uint32_t *sizes, uint32_t n)
 {
@@ -49,14 +43,11 @@ void raft_reset_progress(struct raft *core, struct raft_peer *peer, uint64_t nex
 	peer->next = next;
 	peer->round = 0;
 	peer->confirmed_reads = false;
-	peer->is_spare = false;
 	peer->lease_us = 0;
 	peer->trip_us = 0;
 	peer->n_trips = 0;
 	peer->last_ack_us = core->now_us;
 	peer->last_sent_us = core->now_us;
-	peer->patience_us = 0;
-	peer->calm_us = 0;
 	peer->probing = true;
 	peer->probe_outstanding = false;
 	peer->heartbeat_due = false;
@@ -115,9 +106,6 @@ void raft_advance_commit(struct raft *core)
 	if (index <= core->commit || raft_log_term_at(&core->log, index) != core->hard.term)
 		return;
 	core->commit = index;
-	core->committed_us = core->now_us;
-	for (unsigned i = 0; i < core->n_peers; i++)
-		core->peers[i].is_spare = core->peers[i].voter && core->peers[i].match < index;
 }
 
 /* Paper, end of section 5.3: skip the whole conflicting term instead of one entry at a time. */
@@ -195,7 +183,6 @@ static bool ends_probe(const struct raft_peer *peer)
 
 static void on_accept(struct raft *core, struct raft_peer *peer, const struct raft_message *message)
 {
-	peer->patience_us = message->append_reply.patience_us;
 	if (message->append_reply.match > peer->match) {
 		peer->match = message->append_reply.match;
 		peer->match_round = core->reads.round;
@@ -268,8 +255,6 @@ static void send_append(struct raft *core, struct raft_peer *peer, uint32_t n_en
 	message->append.commit = core->commit; /* used only up to what the message itself verifies */
 	message->append.round = core->reads.round;
 	message->append.n_entries = n_entries;
-	peer->calm_us = n_entries == 0 ? raft_calm_us(core, peer) : 0;
-	message->append.calm = peer->calm_us > 0;
 	peer->last_sent_us = core->now_us;
 	peer->heartbeat_due = false;
 }
@@ -304,31 +289,8 @@ static uint32_t next_batch(const struct raft *core, const struct raft_peer *peer
 	return (uint32_t)(last - peer->next + 1);
 }
 
-static uint64_t spare_deadline(const struct raft *core, const struct raft_peer *peer)
-{
-	return max_u64(peer->last_sent_us, core->committed_us) + core->options.spare_pause_us;
-}
-
-/* Whether the peer's next entries wait for more. Full batches never wait, so a peer that is behind catches up at full speed. */
-static bool gathers_entries(const struct raft *core, const struct raft_peer *peer)
-{
-	return peer->is_spare && core->now_us < spare_deadline(core, peer) && !peer->heartbeat_due &&
-	       !peer->probing && !peer->snapshot && peer->next <= core->log.last_index &&
-	       raft_log_bytes(&core->log, peer->next - 1, core->log.last_index) < core->options.batch_bytes_max;
-}
-
-bool raft_holds_back(const struct raft *core, uint64_t index)
-{
-	for (unsigned i = 0; core->role == RAFT_LEADER && i < core->n_peers; i++)
-		if (core->peers[i].next <= index && gathers_entries(core, &core->peers[i]))
-			return true;
-	return false;
-}
-
 static void replicate(struct raft *core, struct raft_peer *peer)
 {
-	if (gathers_entries(core, peer))
-		return;
 	for (unsigned sent = 0; sent < RAFT_APPENDS_PER_STEP; sent++) {
 		uint32_t n = next_batch(core, peer);
 
@@ -374,7 +336,7 @@ static uint64_t check_quorum_deadline(const struct raft *core)
 
 static uint64_t heartbeat_deadline(const struct raft *core, const struct raft_peer *peer)
 {
-	return peer->last_sent_us + core->options.heartbeat_us + peer->calm_us;
+	return peer->last_sent_us + core->options.heartbeat_us;
 }
 
 uint64_t raft_leader_deadline(const struct raft *core)
@@ -391,8 +353,6 @@ uint64_t raft_leader_deadline(const struct raft *core)
 		const struct raft_peer *peer = &core->peers[i];
 		uint64_t due = heartbeat_deadline(core, peer);
 
-		if (gathers_entries(core, peer))
-			due = min_u64(due, spare_deadline(core, peer));
 		if (raft_peer_replicates(peer) && due < deadline)
 			deadline = due;
 	}

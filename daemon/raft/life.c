@@ -16,7 +16,6 @@ static void check_options(const struct raft_options *options)
 	raft_assert(!options->lease || options->promise_us > 0);
 	raft_assert(options->clock_drift_ppm < RAFT_CLOCK_DRIFT_PPM_MAX);
 	raft_assert(options->batch_bytes_max > 0 && options->window_bytes_max > 0);
-	raft_assert(options->spare_pause_us < options->heartbeat_us);
 }
 
 struct raft *raft_new(const struct raft_options *options, const struct raft_recovered *recovered, uint64_t now_us)

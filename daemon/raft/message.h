@@ -1,4 +1,5 @@
-/* The bodies of Raft's messages, which the core and the frames between members share. The core ignores time_ms and lost_clients. */
+/* The bodies of Raft's messages, which the core and the frames between members share. The core ignores time_ms, lost_clients,
+ * calm and patience_us. */
 #ifndef RAFT_KV_DAEMON_RAFT_MESSAGE_H
 #define RAFT_KV_DAEMON_RAFT_MESSAGE_H
 
@@ -26,7 +27,7 @@ struct raft_append {
 	uint64_t round;	    /* ReadIndex and CheckQuorum round, never reused within a term */
 	uint64_t time_ms;   /* the cluster's time at the leader; 0: it does not say */
 	uint32_t n_entries; /* entries prev_index + 1 .. prev_index + n_entries */
-	bool calm;	    /* the next append may come later: daemon/raft/calm.c */
+	bool calm;	    /* only release 0.5 sets it, for followers that report patience_us */
 	/* Not owned. NULL in the core's update: the caller takes the entries from its log, where they are still unchanged. */
 	const struct raft_entry *entries;
 };
@@ -41,7 +42,7 @@ struct raft_append_reply {
 	/* Accepted: for so long, counted from when an append of that round arrived, the follower helps
 	 * nobody to become leader whom the leader did not ask to; 0: no promise. */
 	uint64_t promise_us;
-	uint64_t patience_us;  /* accepted: how much longer the follower waits after a calm append */
+	uint64_t patience_us;  /* accepted: only release 0.5 reports it; 0 makes its leaders send every heartbeat */
 	uint64_t lost_clients; /* accepted: clients that ask the follower for a leader that they cannot reach */
 };
 

@@ -79,12 +79,11 @@ struct raft_options {
 	uint64_t id;
 	uint64_t incarnation;  /* of this member's data directory; 0: unknown, every configuration's is right */
 	uint64_t seed;	       /* for election timeouts; differ per member and start */
-	uint64_t heartbeat_us; /* a leader's silence lasts at most this long, twice as long while nothing happens */
+	uint64_t heartbeat_us; /* a leader's silence lasts at most this long */
 	uint64_t election_timeout_min_us; /* > heartbeat_us; also the window of leader stickiness */
 	uint64_t election_timeout_max_us; /* > election_timeout_min_us */
 	uint32_t batch_bytes_max;	  /* entries in one message, in bytes; one entry always fits */
 	uint32_t window_bytes_max;	  /* unacknowledged entries on their way to one follower */
-	uint64_t spare_pause_us; /* the pause in commits after which spare voters get their entries (leader.c); < heartbeat_us */
 	uint64_t uncommitted_bytes_max;	  /* a leader's entries that are not committed yet, or not durable with it:
 					   * above, RAFT_E_BUSY */
 
@@ -96,7 +95,6 @@ struct raft_options {
 	uint64_t promised_us;	  /* the longest that this data directory may have promised before this start */
 	uint32_t clock_drift_ppm; /* this member's clock runs faster or slower by at most so much */
 };
-#define RAFT_SPARE_PAUSES_PER_HEARTBEAT 25u /* members set spare_pause_us to heartbeat_us divided by this */
 #define RAFT_CLOCK_DRIFT_PPM_MAX 500000u
 #define RAFT_LEVEL_LEASES 2u /* the first feature level whose programs keep promises over a restart */
 
@@ -329,10 +327,6 @@ uint64_t raft_number_appends(struct raft *core);
 
 /* Of a leader. The next step sends that member an append, and with it the commit index: somebody there waits for it. */
 void raft_hurry_append(struct raft *core, uint64_t member);
-
-/* True while a leader holds this entry back for a spare voter's next batch, at most until that voter's next heartbeat. Compacting the
- * entry away meanwhile would make a healthy voter need a snapshot. */
-bool raft_holds_back(const struct raft *core, uint64_t index);
 
 /* The log may forget entries up to index (committed, durable here, in a durable snapshot).  Peers that still need one
  * of them are listed in the next update. */

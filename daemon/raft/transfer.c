@@ -8,7 +8,7 @@
 
 static bool heard_lately(const struct raft *core, const struct raft_peer *peer)
 {
-	return core->now_us - peer->last_contact_us < core->options.election_timeout_min_us + peer->calm_us;
+	return core->now_us - peer->last_contact_us < core->options.election_timeout_min_us;
 }
 
 /* The voter that could take over soonest: alive first, then the longest log. */
@@ -59,9 +59,6 @@ void raft_transfer_start(struct raft *core, uint64_t target)
 	raft_assert(core->transfer.target != RAFT_NO_MEMBER);
 	core->transfer.told = false;
 	core->transfer.deadline_us = core->now_us + core->options.election_timeout_max_us;
-	/* Heartbeats come as usual: TIMEOUT_NOW is repeated with them. */
-	for (unsigned i = 0; i < core->n_peers; i++)
-		core->peers[i].calm_us = 0;
 	raft_trace(core, RAFT_TRACE_TRANSFER, core->hard.term, core->transfer.target);
 }
 
@@ -140,9 +137,6 @@ void raft_on_peer_down(struct raft *core, uint64_t id)
 		peer->probing = true;
 		peer->probe_outstanding = true;
 		peer->probe_prev = peer->next - 1;
-		/* What connects next may be an older program. */
-		peer->patience_us = 0;
-		peer->calm_us = 0;
 		if (core->transfer.target == id)
 			raft_transfer_abort(core);
 		return;

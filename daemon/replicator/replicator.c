@@ -227,7 +227,6 @@ static void make_options(const struct config *config, uint64_t id, struct replic
 		.election_timeout_max_us = (uint64_t)config->election_timeout_max_ms * 1000u,
 		.batch_bytes_max = BATCH_BYTES_MAX,
 		.window_bytes_max = WINDOW_BYTES_MAX,
-		.spare_pause_us = (uint64_t)config->heartbeat_ms * 1000u / RAFT_SPARE_PAUSES_PER_HEARTBEAT,
 		.uncommitted_bytes_max = UNCOMMITTED_BYTES_MAX,
 		.lease = config->read_mode == CONFIG_READ_LEASE,
 		.clock_drift_ppm = config->clock_drift_percent * 10000u,

@@ -20,15 +20,11 @@ static bool has_answered(const struct replicator_beat *beat, uint64_t member)
 	return false;
 }
 
-/* Starts recording a new heartbeat round (a "beat") if `append` begins one. An idle leader sends heartbeats twice as often to a silent
- * member as to the others (../raft/calm.c). These extra heartbeats start no round, because the healthy members would seem to have missed
- * that round. */
+/* Starts recording a new heartbeat round (a "beat") if `append` begins one. */
 static void note_append(struct replicator *replica, const struct raft_message *append)
 {
-	uint64_t heartbeat_us = replica->options.raft.heartbeat_us;
 	const struct replica_beat *beat = newest(replica);
-	uint64_t lasts_us = has_answered(&beat->shown, append->to) ? heartbeat_us : 2 * heartbeat_us + heartbeat_us / 2;
-	if (beat->shown.term == append->term && replica->now_us - beat->began_us < lasts_us)
+	if (beat->shown.term == append->term && replica->now_us - beat->began_us < replica->options.raft.heartbeat_us)
 		return;
 	uint64_t number = ++replica->observer.newest_beat;
 	*newest(replica) = (struct replica_beat){{.number = number, .term = append->term}, .began_us = replica->now_us};

@@ -223,7 +223,7 @@ static void compact(struct replicator *replica)
 	if (!is_superfluous(replica, &index, &term))
 		return;
 	/* Wait until the entries are durable in the log, because otherwise the snapshot file would be their only copy. */
-	if (index > replica->applied || index > replica->status.durable_index || raft_holds_back(replica->core, index))
+	if (index > replica->applied || index > replica->status.durable_index)
 		return;
 	/* After a start the log on the disk begins earlier than the core's, so the core may have nothing to drop. */
 	int r = storage_compact(replica->storage, index, term);

@@ -40,7 +40,6 @@ struct raft_options sim_raft_options(const struct sim *sim, unsigned member)
 					     sim->plan.election_min_us + sim->plan.election_spread_us,
 				     .batch_bytes_max = (uint32_t)sim->plan.batch_bytes,
 				     .window_bytes_max = (uint32_t)sim->plan.window_bytes,
-				     .spare_pause_us = sim->plan.heartbeat_us / RAFT_SPARE_PAUSES_PER_HEARTBEAT,
 				     .uncommitted_bytes_max = sim->plan.uncommitted_bytes};
 }
 

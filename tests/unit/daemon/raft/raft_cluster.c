@@ -181,7 +181,6 @@ void rc_start(struct rc_cluster *cluster, uint64_t id)
 		.batch_bytes_max = o->batch_bytes_max ? o->batch_bytes_max : 1u << 20,
 		.window_bytes_max = o->window_bytes_max ? o->window_bytes_max : 4u << 20,
 		.uncommitted_bytes_max = o->uncommitted_bytes_max ? o->uncommitted_bytes_max : 64u << 20,
-		.spare_pause_us = o->spare_pause_us,
 		.lease = o->leases,
 		.promise_us = o->leases ? RC_TIMEOUT_MIN_US : 0,
 		.promised_us = o->leases ? RC_TIMEOUT_MIN_US : 0,

@@ -19,7 +19,6 @@
 #define RC_NODES_MAX 8u
 #define RC_MS 1000u
 #define RC_HEARTBEAT_US (50u * RC_MS)
-#define RC_CALM_US (2 * RC_HEARTBEAT_US) /* between two heartbeats of an idle leader */
 #define RC_TIMEOUT_MIN_US (150u * RC_MS)
 #define RC_TIMEOUT_MAX_US (300u * RC_MS)
 
@@ -100,7 +99,6 @@ struct rc_options {
 	uint64_t seed;
 	uint32_t batch_bytes_max, window_bytes_max; /* 0: generous */
 	uint64_t uncommitted_bytes_max;
-	uint64_t spare_pause_us;
 	unsigned level;		  /* feature level of the first configuration; 0: the newest */
 	bool leases;		  /* all promise RC_TIMEOUT_MIN_US and read by lease … */
 	uint32_t clock_drift_ppm; /* … with clocks that may drift so much */

@@ -279,8 +279,6 @@ static void run_seed(uint64_t seed, struct tally *tally)
 		options.batch_bytes_max = 300;
 		options.window_bytes_max = 900;
 	}
-	if (seed % 3 != 1)
-		options.spare_pause_us = RC_HEARTBEAT_US / RAFT_SPARE_PAUSES_PER_HEARTBEAT;
 	if (seed % 5 == 0)
 		options.uncommitted_bytes_max = 5000;
 	if (seed % 7 == 0) {

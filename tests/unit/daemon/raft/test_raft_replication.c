@@ -467,83 +467,18 @@ static void test_streaming_is_bounded_by_batch_and_window(void **state)
 	assert_int_equal(rc_count(&c, 1, 2, RAFT_MESSAGE_APPEND), 2);
 }
 
-#define SPARE_PAUSE_US 1000u
-
-/* Member 1 leads, and has committed its last entry with the answer of member 2 alone. */
-static void begin_with_spare_member_3(void)
+static void test_a_voter_that_the_last_commit_did_not_need_gets_entries_at_once(void **state)
 {
-	struct rc_options options = {
-		.n_nodes = 3, .batch_bytes_max = 4000, .spare_pause_us = SPARE_PAUSE_US, .seed = 1};
-
-	begin_with(&options);
+	(void)state;
+	begin(3, 0);
 	rc_elect(&c, 1);
-	rc_run_us(&c, SPARE_PAUSE_US);
 	c.disk_frozen[3] = true;
-	assert_int_equal(rc_propose(&c, 1, 1, 10), RAFT_OK);
-	rc_settle(&c);
-	c.disk_frozen[3] = false;
-	rc_persist(&c, 3);
-	rc_settle(&c);
-	assert_int_equal(c.nodes[1].status.commit, 2);
-	assert_int_equal(c.nodes[3].status.last_index, 2);
-}
-
-static void test_a_spare_voter_gets_entries_together(void **state)
-{
-	struct raft_message m;
-
-	(void)state;
-	begin_with_spare_member_3();
-	uint64_t began_us = c.now_us;
-	for (unsigned i = 0; i < 5; i++) {
+	for (uint64_t index = 2; index < 7; index++) {
 		assert_int_equal(rc_propose(&c, 1, 1, 10), RAFT_OK);
 		rc_settle(&c);
+		assert_int_equal(c.nodes[1].status.commit, index);
+		assert_int_equal(c.nodes[3].status.last_index, index);
 	}
-	assert_int_equal(c.nodes[1].status.commit, 7);
-	assert_int_equal(c.nodes[3].status.last_index, 2);
-	(void)rc_timeout(&c, 1);
-	assert_int_equal(c.now_us - began_us, SPARE_PAUSE_US);
-	assert_true(rc_take(&c, 1, 3, RAFT_MESSAGE_APPEND, &m));
-	assert_int_equal(m.append.n_entries, 5);
-}
-
-static void test_while_commits_go_on_a_spare_voter_gets_entries_with_its_heartbeat(void **state)
-{
-	(void)state;
-	begin_with_spare_member_3();
-	uint64_t began_us = c.now_us;
-	while (c.nodes[3].status.last_index == 2) {
-		assert_true(c.now_us - began_us <= RC_HEARTBEAT_US);
-		assert_int_equal(rc_propose(&c, 1, 1, 10), RAFT_OK);
-		rc_settle(&c);
-		rc_run_us(&c, SPARE_PAUSE_US - 1);
-	}
-	assert_in_range(c.now_us - began_us, RC_HEARTBEAT_US, RC_HEARTBEAT_US + SPARE_PAUSE_US);
-}
-
-static void test_a_spare_voter_gets_a_full_batch_at_once(void **state)
-{
-	(void)state;
-	begin_with_spare_member_3();
-	assert_int_equal(rc_propose(&c, 1, 1, 4000), RAFT_OK);
-	assert_int_equal(rc_count(&c, 1, 3, RAFT_MESSAGE_APPEND), 1);
-}
-
-static void test_only_one_commit_waits_when_a_voter_of_the_quorum_fails(void **state)
-{
-	(void)state;
-	begin_with_spare_member_3();
-	rc_isolate(&c, 2, true);
-	assert_int_equal(rc_propose(&c, 1, 1, 10), RAFT_OK);
-	uint64_t began_us = c.now_us;
-	rc_settle(&c);
-	(void)rc_timeout(&c, 1);
-	rc_settle(&c);
-	assert_int_equal(c.now_us - began_us, SPARE_PAUSE_US);
-	assert_int_equal(c.nodes[1].status.commit, 3);
-	assert_int_equal(rc_propose(&c, 1, 1, 10), RAFT_OK);
-	rc_settle(&c);
-	assert_int_equal(c.nodes[1].status.commit, 4);
 }
 
 static void test_entry_larger_than_batch_and_window_still_goes(void **state)
@@ -730,7 +665,7 @@ static void test_member_behind_the_leaders_base_is_asked_at_heartbeats_only(void
 	assert_int_equal(rc_leader(&c), 1);
 }
 
-static void test_idle_leader_wakes_once_per_calm_heartbeat(void **state)
+static void test_idle_leader_wakes_once_per_heartbeat(void **state)
 {
 	uint64_t before;
 
@@ -740,8 +675,8 @@ static void test_idle_leader_wakes_once_per_calm_heartbeat(void **state)
 	rc_run_us(&c, 1000 * RC_MS);
 	before = c.n_steps;
 	rc_run_us(&c, 1000 * RC_MS);
-	/* A second: 10 heartbeats, each one step here, four there, four answers; nothing besides. */
-	assert_in_range(c.n_steps - before, 9 * 9, 11 * 9);
+	/* A second: 20 heartbeats, each one step here, four there, four answers; nothing besides. */
+	assert_in_range(c.n_steps - before, 19 * 9, 21 * 9);
 }
 
 static void test_writes_under_way_may_outnumber_the_ring(void **state)
@@ -866,10 +801,7 @@ int main(void)
 		cmocka_unit_test_teardown(test_too_much_uncommitted_is_refused_until_it_commits, end),
 		cmocka_unit_test_teardown(test_what_waits_for_the_own_disk_is_bounded_although_the_others_commit, end),
 		cmocka_unit_test_teardown(test_streaming_is_bounded_by_batch_and_window, end),
-		cmocka_unit_test_teardown(test_a_spare_voter_gets_entries_together, end),
-		cmocka_unit_test_teardown(test_while_commits_go_on_a_spare_voter_gets_entries_with_its_heartbeat, end),
-		cmocka_unit_test_teardown(test_a_spare_voter_gets_a_full_batch_at_once, end),
-		cmocka_unit_test_teardown(test_only_one_commit_waits_when_a_voter_of_the_quorum_fails, end),
+		cmocka_unit_test_teardown(test_a_voter_that_the_last_commit_did_not_need_gets_entries_at_once, end),
 		cmocka_unit_test_teardown(test_entry_larger_than_batch_and_window_still_goes, end),
 		cmocka_unit_test_teardown(test_lost_append_shows_at_the_next_heartbeat, end),
 		cmocka_unit_test_teardown(test_an_answer_from_before_the_probe_does_not_end_it, end),
@@ -879,7 +811,7 @@ int main(void)
 		cmocka_unit_test_teardown(test_log_can_begin_above_one, end),
 		cmocka_unit_test_teardown(test_compaction_forgets_and_replication_goes_on, end),
 		cmocka_unit_test_teardown(test_member_behind_the_leaders_base_is_asked_at_heartbeats_only, end),
-		cmocka_unit_test_teardown(test_idle_leader_wakes_once_per_calm_heartbeat, end),
+		cmocka_unit_test_teardown(test_idle_leader_wakes_once_per_heartbeat, end),
 		cmocka_unit_test_teardown(test_writes_under_way_may_outnumber_the_ring, end),
 		cmocka_unit_test_teardown(test_follower_that_lost_what_it_acknowledged_gets_it_again, end),
 		cmocka_unit_test_teardown(test_refusal_of_the_beginning_is_no_answer, end),

@@ -71,7 +71,7 @@ static void answer(uint64_t from)
 	assert_int_equal(rc_message(&c, &m), RAFT_OK);
 }
 
-static void test_an_idle_leader_beats_less_often_and_all_answer(void **state)
+static void test_an_idle_leader_beats_regularly_and_all_answer(void **state)
 {
 	(void)state;
 	begin(3, 0);
@@ -80,13 +80,13 @@ static void test_an_idle_leader_beats_less_often_and_all_answer(void **state)
 	uint64_t leader = rc_leader(&c);
 	rc_run_us(&c, 10 * RC_HEARTBEAT_US);
 	uint64_t first = newest(leader)->number;
-	rc_run_us(&c, 10 * RC_CALM_US);
+	rc_run_us(&c, 10 * RC_HEARTBEAT_US);
 	assert_in_range(newest(leader)->number - first, 9, 11);
 	const struct replicator_beat *beat = beat_after(leader, first);
 	const struct replicator_beat before = *beat;
 	beat = beat_after(leader, beat->number);
 	assert_int_equal(beat->number, before.number + 1);
-	assert_int_equal(before.age_us - beat->age_us, RC_CALM_US);
+	assert_int_equal(before.age_us - beat->age_us, RC_HEARTBEAT_US);
 	assert_int_equal(before.n_answers, 2);
 	assert_true(before.quorum && before.quorum_us == before.answers[0].after_us);
 	assert_true(before.answers[0].id != before.answers[1].id && before.answers[0].id != leader);
@@ -104,8 +104,8 @@ static void test_a_dead_member_begins_no_beat_of_its_own(void **state)
 	rc_isolate(&c, leader % 3 + 1, true);
 	rc_run_us(&c, 10 * RC_HEARTBEAT_US + RC_HEARTBEAT_US / 3);
 	uint64_t first = newest(leader)->number;
-	rc_run_us(&c, 20 * RC_CALM_US);
-	assert_in_range(newest(leader)->number - first, 19, 41);
+	rc_run_us(&c, 20 * RC_HEARTBEAT_US);
+	assert_in_range(newest(leader)->number - first, 19, 21);
 	for (const struct replicator_beat *beat = beat_after(leader, first);
 	     beat->number < replicas[leader].observer.newest_beat; beat = beat_after(leader, beat->number))
 		assert_true(beat->quorum && beat->n_answers == 1);
@@ -116,7 +116,7 @@ static void test_the_first_answer_of_a_member_counts_once_and_a_quorum_needs_vot
 	(void)state;
 	begin(5, 1); /* members 1 to 4 vote */
 	rc_elect(&c, 1);
-	c.now_us += RC_CALM_US;
+	c.now_us += RC_HEARTBEAT_US;
 	assert_int_equal(rc_tick(&c, 1), RAFT_OK);
 	uint64_t number = newest(1)->number;
 	assert_int_equal(newest(1)->n_answers, 0);
@@ -186,7 +186,7 @@ static void test_the_newest_are_kept(void **state)
 	rc_start_all(&c);
 	assert_true(rc_run_until_leader(&c, 5000 * RC_MS));
 	uint64_t leader = rc_leader(&c);
-	rc_run_us(&c, (REPLICA_BEATS_KEPT + 20) * RC_CALM_US);
+	rc_run_us(&c, (REPLICA_BEATS_KEPT + 20) * RC_HEARTBEAT_US);
 	uint64_t last = newest(leader)->number;
 	assert_true(last > REPLICA_BEATS_KEPT);
 	assert_int_equal(beat_after(leader, 0)->number, last - REPLICA_BEATS_KEPT + 1);
@@ -199,7 +199,7 @@ static void test_the_newest_are_kept(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(test_an_idle_leader_beats_less_often_and_all_answer, end),
+		cmocka_unit_test_teardown(test_an_idle_leader_beats_regularly_and_all_answer, end),
 		cmocka_unit_test_teardown(test_a_dead_member_begins_no_beat_of_its_own, end),
 		cmocka_unit_test_teardown(test_the_first_answer_of_a_member_counts_once_and_a_quorum_needs_voters, end),
 		cmocka_unit_test_teardown(test_entries_beat_as_well_but_not_more_often, end),

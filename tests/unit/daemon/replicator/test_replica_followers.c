@@ -112,11 +112,10 @@ static void restarts_pauses_and_steady_writes_warn_nobody(void **state)
 	cluster_free(cluster);
 }
 
-static void a_spare_voter_needs_no_snapshot_although_the_log_is_short(void **state)
+static void a_healthy_voter_needs_no_snapshot_although_the_log_is_short(void **state)
 {
 	(void)state;
 	struct replica_cluster *cluster = cluster_new(3);
-	cluster->options.raft.spare_pause_us = 10000;
 	cluster->options.snapshot_log_bytes = 8192;
 	cluster_start_all(cluster);
 	assert_int_equal(cluster_elect(cluster), 1);
@@ -155,7 +154,7 @@ int main(void)
 		cmocka_unit_test(the_next_leader_warns_again_until_the_member_is_removed),
 		cmocka_unit_test(a_follower_that_answers_and_confirms_nothing_is_behind),
 		cmocka_unit_test(restarts_pauses_and_steady_writes_warn_nobody),
-		cmocka_unit_test(a_spare_voter_needs_no_snapshot_although_the_log_is_short),
+		cmocka_unit_test(a_healthy_voter_needs_no_snapshot_although_the_log_is_short),
 		cmocka_unit_test(members_write_their_snapshots_at_different_times),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
