@@ -280,8 +280,13 @@ static void kill_orphans(void)
 bool job_reap(struct job *job, bool wait, int *ret_status)
 {
 	int status;
-	if (job->keeper == 0 || waitpid(job->keeper, &status, wait ? 0 : WNOHANG) != job->keeper)
+	pid_t pid;
+	if (job->keeper == 0)
 		return false;
+	/* As process 1 of a container, raftctl also inherits orphans that are not part of the job. */
+	while ((pid = waitpid(-1, &status, wait ? 0 : WNOHANG)) != job->keeper)
+		if (pid <= 0)
+			return false;
 	if (WIFSIGNALED(status))
 		kill_orphans();
 	*ret_status = WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);

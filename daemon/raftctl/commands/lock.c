@@ -22,6 +22,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
 
@@ -301,38 +302,89 @@ static bool start_job(struct lock *lock, const sigset_t *signal_mask, void (*on_
 	       setenv("RAFT_LOCK_TOKEN", token, 1) == 0 && job_start(&lock->job, &options);
 }
 
-/* The default value of the key is "host:pid". */
-static const char *default_value(struct lock *lock)
+/* Sets the default value, "host:pid:random". A bridge gives a key back to whoever asks with the same value, and containers can share both
+ * the host name and the pid. Returns false with errno set. */
+static bool make_unique_value(struct lock *lock)
 {
 	char host[256] = "";
+	uint64_t random;
+	if (getrandom(&random, sizeof random, 0) != (ssize_t)sizeof random)
+		return false;
 	(void)gethostname(host, sizeof host - 1);
-	(void)snprintf(lock->own_value, sizeof lock->own_value, "%s:%ld", host, (long)getpid());
-	return lock->own_value;
+	(void)snprintf(lock->own_value, sizeof lock->own_value, "%s:%ld:%016llx", host, (long)getpid(), (unsigned long long)random);
+	lock->value = lock->own_value;
+	return true;
+}
+
+/* Signals ---------------------------------------------------------------------------------------------- */
+
+static void exit_on_signal(int signal_number)
+{
+	_exit(128 + signal_number);
+}
+
+/* The kernel applies no default action to process 1, so without a handler a container could not be stopped while it waits for the key. */
+static void handle_as_process_one(void)
+{
+	static const int endings[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT};
+	for (size_t k = 0; k < sizeof endings / sizeof *endings; k++)
+		if (signal(endings[k], exit_on_signal) == SIG_IGN)
+			(void)signal(endings[k], SIG_IGN);
+}
+
+/* Returns the signals that only the command can interpret, such as the request to reopen its log. */
+static sigset_t command_signals(void)
+{
+	sigset_t signals;
+	(void)sigemptyset(&signals);
+	(void)sigaddset(&signals, SIGUSR1);
+	(void)sigaddset(&signals, SIGUSR2);
+	(void)sigaddset(&signals, SIGWINCH);
+	return signals;
+}
+
+/* Returns a signalfd for the signals that take_signal handles, or -1. */
+static int open_signal_fd(bool has_command)
+{
+	sigset_t signals = command_signals();
+	/* Signals that arrived while raftctl waited for the key are discarded, because they would kill a command that is just starting. */
+	while (sigtimedwait(&signals, NULL, &(struct timespec){0}) > 0)
+		;
+	if (has_command)
+		(void)sigaddset(&signals, SIGQUIT);
+	else
+		(void)sigemptyset(&signals);
+	(void)sigaddset(&signals, SIGTERM);
+	(void)sigaddset(&signals, SIGINT);
+	(void)sigaddset(&signals, SIGHUP);
+	(void)sigaddset(&signals, SIGCHLD);
+	(void)sigprocmask(SIG_BLOCK, &signals, NULL);
+	return signalfd(-1, &signals, SFD_CLOEXEC);
 }
 
 int ctl_lock(struct ctl *ctl)
 {
-	struct lock lock = {.ctl = ctl, .key = ctl->arguments[0], .connection = {.fd = -1}};
-	sigset_t signals, before;
+	struct lock lock = {.ctl = ctl, .key = ctl->arguments[0], .value = ctl->options.value, .connection = {.fd = -1}};
+	const sigset_t deferred = command_signals();
+	bool has_command = ctl->n_arguments > 1;
+	sigset_t before;
 	int code = ctl_check_key(lock.key);
 	if (code != CTL_OK)
 		return code;
-	lock.value = ctl->options.value != NULL ? ctl->options.value : default_value(&lock);
+	if (lock.value == NULL && !make_unique_value(&lock))
+		return ctl_fail(CTL_FAILED, "cannot get random bytes for the key's value: %s; give one with --value", strerror(errno));
 	void (*on_pipe)(int) = signal(SIGPIPE, SIG_IGN);
+	(void)sigprocmask(SIG_BLOCK, has_command ? &deferred : NULL, &before);
+	if (getpid() == 1)
+		handle_as_process_one();
 	code = take(&lock);
 	if (code == CTL_OK)
 		code = confirm_first(&lock);
 	if (code == CTL_OK) {
-		(void)sigemptyset(&signals);
-		(void)sigaddset(&signals, SIGCHLD);
-		(void)sigaddset(&signals, SIGTERM);
-		(void)sigaddset(&signals, SIGINT);
-		(void)sigaddset(&signals, SIGHUP);
-		(void)sigprocmask(SIG_BLOCK, &signals, &before);
-		lock.signal_fd = signalfd(-1, &signals, SFD_CLOEXEC);
-		if (ctl->n_arguments == 1)
+		lock.signal_fd = open_signal_fd(has_command);
+		if (!has_command)
 			print_token(&lock);
-		if (lock.signal_fd < 0 || (ctl->n_arguments > 1 && !start_job(&lock, &before, on_pipe)))
+		if (lock.signal_fd < 0 || (has_command && !start_job(&lock, &before, on_pipe)))
 			code = ctl_fail(CTL_FAILED, "cannot run a command: %s", strerror(errno));
 		else
 			code = keep_key(&lock);

@@ -7,7 +7,7 @@ import signal
 import subprocess
 import sys
 
-from cluster import Cluster, slow, wait_for, words_ok
+from cluster import Cluster, Skip, slow, wait_for, words_ok
 from scrape import Metrics
 
 ONCE_A_DAY = pathlib.Path(__file__).resolve().parents[3] / "packaging/examples/locks/once-a-day"
@@ -110,7 +110,7 @@ def test_a_command_runs_while_its_host_holds_the_key(env):
 
 
 def test_quit_from_a_terminal_ends_the_whole_job(env):
-    """SIGQUIT from the terminal ends raftctl. Processes of the job that ignore it are gone before another host gets the lock."""
+    """SIGQUIT from the terminal ends the command. Processes of the job that ignore it are gone before another host gets the lock."""
     with Locks(env) as locks:
         pids = pathlib.Path(locks.cluster.dir, "pids")
         pids.touch()
@@ -214,6 +214,67 @@ def test_a_terminal_interrupts_the_command_once(env):
         assert path.read_text() == "ready interrupted "
         os.close(terminal)
         os.close(end)
+
+
+PRINTS_SIGNALS = """
+import signal
+wanted = {signal.SIGUSR1, signal.SIGUSR2, signal.SIGQUIT, signal.SIGWINCH, signal.SIGHUP}
+assert not signal.pthread_sigmask(signal.SIG_BLOCK, wanted)
+print("ready", flush=True)
+while True:
+    print(signal.sigwait(wanted).name, flush=True)
+"""
+CONTAINER = ["unshare", "--user", "--map-root-user", "--pid", "--fork", "--kill-child"]
+
+
+def start_in_container(locks, *arguments):
+    """Runs `raftctl lock` as process 1 of a pid namespace. Returns the wrapper's process, and the pid of raftctl on this host."""
+    if subprocess.run([*CONTAINER, "true"], check=False, capture_output=True).returncode != 0:
+        raise Skip("no pid namespaces")
+    process = subprocess.Popen([*CONTAINER, *locks.cluster.raftctl_command("lock", *arguments)], stdout=subprocess.PIPE, text=True)
+    locks.running.append(process)
+    children = pathlib.Path(f"/proc/{process.pid}/task/{process.pid}/children")
+    return process, int(wait_for(lambda: children.read_text(encoding="ascii"), 20, "raftctl to start"))
+
+
+def wait_for_waiters(locks, number):
+    wait_for(lambda: Metrics(locks.metrics).value("raftkv_bridge_holds", state="waiting") == number, 20, f"{number} clients to wait for a key")
+
+
+def expect_forwarding(locks, process, pid):
+    assert process.stdout.readline() == "ready\n"
+    held = locks.client.ask("get", b"job")
+    for number in signal.SIGUSR1, signal.SIGUSR2, signal.SIGQUIT, signal.SIGWINCH, signal.SIGHUP:
+        os.kill(pid, number)
+        assert process.stdout.readline() == f"{number.name}\n"
+    assert locks.client.ask("get", b"job") == held
+    os.kill(pid, signal.SIGTERM)
+    assert process.wait(20) == 128 + signal.SIGTERM
+
+
+def test_signals_reach_the_command(env):
+    """raftctl forwards signals and keeps the lock. SIGUSR1 does not end a raftctl that still waits, nor reach its command later."""
+    with Locks(env, metrics=True) as locks:
+        words_ok(locks.client.ask("hold", b"job", b"another"))
+        process = locks.start("job", "--", sys.executable, "-c", PRINTS_SIGNALS)
+        wait_for_waiters(locks, 1)
+        process.send_signal(signal.SIGUSR1)
+        words_ok(locks.client.ask("release", b"job"))
+        expect_forwarding(locks, process, process.pid)
+
+
+def test_as_process_one_of_containers(env):
+    """Containers with the same host name get different values. SIGTERM ends a process 1 that waits, and signals reach the command."""
+    with Locks(env, metrics=True) as locks:
+        values = [start_in_container(locks, "job", "--", "printenv", "RAFT_LOCK_VALUE")[0].stdout.read() for _ in range(2)]
+        assert values[0].split(":")[:2] == values[1].split(":")[:2] and values[0] != values[1], values
+        holder = start_in_container(locks, "job", "--", sys.executable, "-c", PRINTS_SIGNALS)
+        wait_for(lambda: locks.client.ask("get", b"job")[0] == b"VALUE", 20, "the key to be held")
+        waiter, pid = start_in_container(locks, "job", "--", "true")
+        wait_for_waiters(locks, 1)
+        os.kill(pid, signal.SIGTERM)
+        assert waiter.wait(20) == 128 + signal.SIGTERM
+        expect_forwarding(locks, *holder)
 
 
 def test_a_command_does_not_outlive_raftctl(env):
