@@ -13,10 +13,15 @@ static bool is_nothing(const struct kv_growth *growth)
 	return growth->bytes == 0 && !growth->moves;
 }
 
-/* A write that adds nothing fits even into a store that is above its limit. */
-static bool fits(const struct admission_limit *limit, uint64_t reserved, const struct kv_growth *growth)
+/* Returns true if `bytes` fit beside `reserved` under the limit that applies to a write of this kind. A write that adds nothing fits even
+ * into a store that is above its limit. */
+static bool fits(const struct admission_limit *limit, bool enlarges, uint64_t reserved, uint64_t bytes)
 {
-	return growth->bytes == 0 || limit->used + reserved + growth->bytes <= limit->max;
+	if (bytes == 0)
+		return true;
+	if (!enlarges)
+		return limit->used + reserved + bytes <= limit->max + limit->counters_margin;
+	return !limit->full && limit->used + reserved + bytes <= limit->max;
 }
 
 void admission_update(struct admission *admission, uint64_t term, uint64_t last_index, uint64_t applied)
@@ -47,25 +52,11 @@ static enum admission_verdict let_wait(struct admission *admission, const struct
 	return ADMISSION_WAIT;
 }
 
-/* Returns true if the write adds no memory. Also returns true if the write only adds digits to counters and the used bytes are below
- * limit->counters_below. `now` is what the write would add to the current store. */
-static bool needs_no_room(const struct admission_limit *limit, const struct kv_growth *now)
-{
-	return now->bytes == 0 || (!now->enlarges && limit->used < limit->counters_below);
-}
-
-static bool is_too_large(const struct admission_limit *limit, const struct kv_growth *growth)
-{
-	if (needs_no_room(limit, growth))
-		return false;
-	return (limit->full && growth->enlarges) || !fits(limit, 0, growth);
-}
-
 bool admission_is_too_large(const struct admission_limit *limit, const struct kv_store *store, const struct kv_command *command)
 {
 	struct kv_growth now = kv_command_growth(store, command, limit->prefix, limit->prefix_size);
 
-	return is_too_large(limit, &now) && !kv_store_has_applied(store, command);
+	return !fits(limit, now.enlarges, 0, now.bytes) && !kv_store_has_applied(store, command);
 }
 
 /* Decides whether a write is accepted, must wait, or is refused for lack of room. `any` is the room to reserve for the write: the most
@@ -75,19 +66,18 @@ static enum admission_verdict judge(const struct admission *admission, const str
 {
 	const struct kv_growth reserved = {.bytes = admission->older.bytes + admission->newer.bytes,
 					   .moves = admission->older.moves || admission->newer.moves};
-	bool reservation_fits = fits(limit, reserved.bytes, any);
 
-	if ((reservation_fits && !limit->full) || kv_store_has_applied(store, command))
+	if (fits(limit, true, reserved.bytes, any->bytes) || kv_store_has_applied(store, command))
 		return ADMISSION_ACCEPT;
 	struct kv_growth now = kv_command_growth(store, command, limit->prefix, limit->prefix_size);
-	if (is_too_large(limit, &now))
+	if (!fits(limit, now.enlarges, 0, now.bytes))
 		return ADMISSION_FULL;
-	if (reservation_fits || is_nothing(&reserved))
+	if (fits(limit, now.enlarges, reserved.bytes, any->bytes) || is_nothing(&reserved))
 		return ADMISSION_ACCEPT;
 	/* A write that needs no room in the current store is safe to accept. If an earlier write in flight shrinks the same key, the
 	 * later write only takes back the freed room, and has reserved that room. The write must still wait while a KV_STEP_MOVE is in
 	 * flight, because a move removes its source key without freeing room. */
-	return needs_no_room(limit, &now) && !reserved.moves ? ADMISSION_ACCEPT : ADMISSION_WAIT;
+	return now.bytes == 0 && !reserved.moves ? ADMISSION_ACCEPT : ADMISSION_WAIT;
 }
 
 enum admission_verdict admission_judge(struct admission *admission, const struct admission_limit *limit, const struct kv_store *store,

@@ -5,7 +5,7 @@
  * (kv/store/commands/growth.h). Far from the limit, computing this needs no lookup except for the source of a copy or move.
  *
  * If the reservation does not fit, the write is checked against the current store, without any reservations. If it does not fit there,
- * it gets ADMISSION_FULL. If it fits, it is accepted when it enlarges no key or when nothing is reserved. Otherwise it gets
+ * it gets ADMISSION_FULL. If it fits, it is accepted when it adds no memory or when nothing is reserved. Otherwise it gets
  * ADMISSION_WAIT.
  *
  * When a write must wait a second time, the writes of other sessions wait until it is decided, so that no write starves.
@@ -28,9 +28,7 @@ struct admission_limit {
 	uint64_t kept_replies; /* the result of kv_store_kept_replies; 0 for a prefix */
 	/* if true, every write that enlarges the stored data is refused, even a write that would stay within the limit */
 	bool full;
-	/* While `used` is below counters_below, an increment that adds digits to a stored number is accepted even if the increment
-	 * exceeds the size limit. */
-	uint64_t counters_below;
+	uint64_t counters_margin; /* the bytes by which increments of stored numbers may exceed `max` */
 };
 
 #define ADMISSION_WAITED_SLOTS 64U

@@ -31,7 +31,7 @@ static void set_quota(struct quota *quota, const struct config_socket *socket, c
 	quota->limit = (struct admission_limit){.prefix = (const uint8_t *)quota->prefix,
 						.prefix_size = strlen(quota->prefix),
 						.max = socket->max,
-						.counters_below = socket->max + (socket->max / COUNTERS_PARTS)};
+						.counters_margin = socket->max / COUNTERS_PARTS};
 }
 
 bool applications_configure(struct applications *applications, const struct config *config)

@@ -140,8 +140,9 @@ static bool reads_other_prefix(const struct kv_command *command)
 	return false;
 }
 
-/* Admits and applies random writes in a random interleaving, with occasional new terms. The store must stay within `max`. */
-static void write_within(bool has_prefix, uint64_t max)
+/* Admits and applies random writes in a random interleaving, with occasional new terms. The store must stay within `max`, which
+ * only counters may exceed by `margin`. */
+static void write_within(bool has_prefix, uint64_t max, uint64_t margin)
 {
 	struct bench bench = bench_new();
 	struct admission admission = {.term = 0};
@@ -152,7 +153,8 @@ static void write_within(bool has_prefix, uint64_t max)
 	for (unsigned round = 0; round < 300000; round++) {
 		struct admission_limit limit = limit_of(bench.store, has_prefix, max);
 
-		assert_true(limit.used <= limit.max);
+		limit.counters_margin = margin;
+		assert_true(limit.used <= max + margin);
 		term += pick(100) == 0;
 		admission_update(&admission, term, last, bench.index);
 		if (last > bench.index && (last - bench.index == IN_FLIGHT_MAX || pick(4) == 0)) {
@@ -184,8 +186,9 @@ static void write_within(bool has_prefix, uint64_t max)
 static void accepted_writes_never_pass_the_limit(void **state)
 {
 	(void)state;
-	write_within(false, 10000);
-	write_within(true, 1500);
+	write_within(false, 10000, 0);
+	write_within(true, 1500, 0);
+	write_within(true, 1500, 75);
 }
 
 /* Returns the store as a member has it after a restart. */
