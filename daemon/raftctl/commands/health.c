@@ -6,6 +6,7 @@
 
 #include "daemon/raftctl/setup/key_list.h"
 #include "daemon/raftctl/cluster/survey.h"
+#include "daemon/raftctl/commands/quotas.h"
 #include "daemon/raftctl/terminal.h"
 #include "common/metrics/json.h"
 
@@ -168,10 +169,14 @@ int ctl_health(struct ctl *ctl)
 	if (ctl->options.json) {
 		struct json json = ctl_json_begin();
 		write_json(&health, &json);
+		if (whole_cluster)
+			quotas_report(ctl, survey, &json);
 		is_healthy = !whole_cluster || backups_report(ctl->config.cluster_name, &json);
 		ctl_json_end(&json);
 	} else {
 		print_text(&health);
+		if (whole_cluster)
+			quotas_report(ctl, survey, NULL);
 		is_healthy = !whole_cluster || backups_report(ctl->config.cluster_name, NULL);
 	}
 	for (unsigned k = 0; k < survey->n; k++)

@@ -81,6 +81,37 @@ def test_counters_go_on_in_a_full_quota(env):
         assert redis(path, *[b"INCR n"] * 1000) == [b":%d" % k for k in range(2, 1002)]
 
 
+def test_counters_stay_within_their_margin(env):
+    """Neither one transaction nor a pipeline of increments takes an application more than 5 % above its quota."""
+    with Cluster(env, n_members=1, sockets=SOCKETS) as cluster, Connection(f"{cluster.dir}/shop.sock") as shop:
+        path = f"{cluster.dir}/shop.sock"
+        wait_for(lambda: redis(path, b"INCR n") == [b":1"], 20, "the level to rise")
+        assert set(redis(path, *[b"SET %d 1" % k for k in range(1000)])) == {b"+OK"}
+        fill(shop, b"a")
+        increments = [b"INCRBY %d 1000000000000000000" % k for k in range(1000)]
+        assert redis(path, b"MULTI", *increments, b"EXEC")[-1].startswith(b"-QUOTA ")
+        assert {reply[:6] for reply in redis(path, *increments)} == {b":10000", b"-QUOTA"}
+        assert QUOTA < by_name(cluster.status())["shop"]["bytes"] <= QUOTA * 1.05
+        assert b"[!]full: shop uses 104 % of its quota" in cluster.raftctl("health").stdout
+
+
+def test_health_names_members_whose_quotas_differ(env):
+    """A quota that only some members know, or only the application's host, is a warning until all members have reloaded it."""
+    with Cluster(env, n_members=3, sockets=SOCKETS) as cluster:
+        def warnings():
+            return [line for line in cluster.raftctl("health").stdout.decode().splitlines() if line.startswith("quotas: ")]
+
+        assert warnings() == []
+        cluster.sockets = {**SOCKETS, "mail": {**SOCKETS["mail"], "max": "64KiB"}}
+        cluster.write_config()
+        for k, lacking in zip(cluster.ids, ("members 1, 2, 3", "members 2, 3", "member 3")):
+            (line,) = warnings()
+            assert "[!]differ: [socket mail] " in line and f" of {lacking};" in line, line
+            assert json.loads(cluster.raftctl("health", "--json").stdout)["quotas_differ"] == ["mail"]
+            cluster.raftctl("--id", k, "reload")
+        assert warnings() == []
+
+
 def length_behind(cluster, path, pipeline):
     """Sends a pipeline of commands that each lengthen the value of shop/log, and then a write on another connection.
     Returns the value's length at the time of that write, which shows how much of the pipeline ran before it."""
