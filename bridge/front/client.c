@@ -54,6 +54,21 @@ void client_kill(struct bridge_client *client)
 	client_mark_dirty(client);
 }
 
+/* Ends the connection of a client that has left if it would wait indefinitely: in its last request, a watch, or for a key that another
+ * client holds. The requests after that wait are dropped, because they may rely on the lock. */
+static void end_if_abandoned(struct bridge_client *client)
+{
+	bool only_watches = stream_watches(client->stream) && client->eof && client->in.len == 0;
+	if (client->gone && (only_watches || stream_queues_for_key(client->stream)))
+		client_kill(client);
+}
+
+void client_disconnected(struct bridge_client *client)
+{
+	client->gone = true;
+	end_if_abandoned(client);
+}
+
 bool client_is_finished(const struct bridge_client *client)
 {
 	if (client->closing || client->out.len > 0 || !stream_is_idle(client->stream))
@@ -361,10 +376,10 @@ static void client_write(struct bridge_client *client)
 			continue;
 		if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK))
 			break;
-		if (n < 0 && (errno == EPIPE || errno == ECONNRESET) && stream_is_paced(client->stream))
-			/* The client has left, so discard the output. The connection stays, because its throttled writes must still be
-			 * executed. */
-			n = out->len;
+		if (n < 0 && (errno == EPIPE || errno == ECONNRESET)) {
+			client_disconnected(client);
+			n = out->len; /* only the output is discarded */
+		}
 		if (n <= 0) {
 			client_kill(client);
 			return;
@@ -558,11 +573,9 @@ static void take_end(struct bridge_client *client, ssize_t n)
 {
 	if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR))
 		return;
-	if (n < 0 || client_leaves_at_end(client)) {
-		client_kill(client);
-		return;
-	}
 	client->eof = true;
+	if (n < 0 || client_leaves_at_end(client))
+		client_disconnected(client);
 	client_watch(client, client->watched & EV_WRITE);
 	client_mark_ready(client);
 }
@@ -720,6 +733,7 @@ static void client_continue(struct bridge_client *client, uint64_t now_ms)
 		consume_own(client, now_ms);
 	if (client->eof)
 		finish_input(client);
+	end_if_abandoned(client);
 	/* The socket is polled even if the client is blocked, because the bridge must notice the disconnect of a client that watches or
 	 * holds a key. */
 	client_watch(client, is_blocked(client) || client->eof ? client->watched : (short)((client->watched & EV_WRITE) | EV_READ));

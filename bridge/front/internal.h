@@ -57,6 +57,7 @@ struct bridge_client {
 	bool is_ready : 1;
 	bool is_dirty : 1;
 	bool eof : 1;	   /* the bridge reads no more input from this connection */
+	bool gone : 1;	   /* the client has disconnected; the requests that it sent before are still executed */
 	bool quitting : 1; /* the bridge serves no more requests of this connection */
 	bool partial : 1;  /* the input buffer contains only an incomplete request */
 	bool waits : 1;	   /* the next request is parsed only after all earlier requests are answered */
@@ -164,16 +165,18 @@ void client_mark_dirty(struct bridge_client *client);
 void client_watch(struct bridge_client *client, short what);
 /* Marks the client to be freed at the end of the turn, because its connection is broken or memory for its answers is short. */
 void client_kill(struct bridge_client *client);
+/* Records that the client has closed its connection. Its keys are released when the requests that it has sent are done. */
+void client_disconnected(struct bridge_client *client);
 bool client_is_finished(const struct bridge_client *client);
 void client_readable(struct bridge_client *client);
 /* Writes an unrequested message between two answers. Closes the connection if too many messages are unread. */
 void client_push(struct bridge_client *client, const void *data, size_t size);
 
-/* Returns true if the bridge treats the end of this client's input as a disconnection. As in Redis, it does so for a TCP client that
- * waits for a lock or for changes of keys, because TCP cannot tell a close from a half-close. */
+/* Returns true if the bridge treats the end of this client's input as a disconnection. As in Redis, it does so for a TCP client, because
+ * TCP cannot tell a close from a half-close. */
 static inline bool client_leaves_at_end(const struct bridge_client *client)
 {
-	return client->place->redis && (stream_watches(client->stream) || stream_awaits_key(client->stream));
+	return client->place->redis;
 }
 
 #endif

@@ -49,7 +49,7 @@ static void on_client(evutil_socket_t fd, short what, void *arg)
 		/* A client that has closed only its sending side can still read, so its connection normally stays open. */
 		struct pollfd closed = {.fd = fd, .events = client_leaves_at_end(client) ? POLLRDHUP : 0};
 		if (poll(&closed, 1, 0) > 0)
-			client_kill(client);
+			client_disconnected(client);
 		return;
 	}
 	if ((what & EV_READ) != 0)

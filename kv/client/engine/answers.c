@@ -222,9 +222,9 @@ bool stream_awaits_key(const struct stream *stream)
 	return stream->head != NULL && stream->head->kind == REQUEST_HOLD;
 }
 
-bool stream_is_paced(const struct stream *stream)
+bool stream_queues_for_key(const struct stream *stream)
 {
-	return stream->write_limit < REQUESTS_MAX;
+	return stream_awaits_key(stream) && stream->head->expected > 0;
 }
 
 size_t stream_request_bytes(const struct stream *stream)

@@ -133,8 +133,8 @@ bool stream_is_idle(const struct stream *stream);    /* every request was answer
 bool stream_watches(const struct stream *stream);    /* True if the stream's first request is a watch that has begun. */
 bool stream_holds(const struct stream *stream);	     /* True if the stream holds a key, or waits to hold a key. */
 bool stream_awaits_key(const struct stream *stream); /* True if the stream's first request takes or releases a held key. */
-/* True if the stream may have fewer writes in flight than others, because its writes delay them. */
-bool stream_is_paced(const struct stream *stream);
+/* True if the stream's first request takes a key, and may wait until another client releases it. */
+bool stream_queues_for_key(const struct stream *stream);
 /* Returns the memory that the stream's requests use. The function walks the stream's whole queue. */
 size_t stream_request_bytes(const struct stream *stream);
 /* Returns the memory of the stream's answers that cannot be delivered until earlier requests are answered. */

@@ -87,6 +87,32 @@ def test_a_client_that_dies_while_it_waits_loses_its_keys(env):
                 words_ok(other.ask("release", b"mine"))
 
 
+def test_requests_of_a_client_that_left_are_executed(env):
+    """A pipeline is executed to its end after its client has closed the connection, with or without unread replies, and under its lock.
+    Only the requests after a wait for a key are dropped."""
+    puts = 3000
+    with Hosts(env) as hosts, hosts.here() as other:
+        def leave(name, first):
+            with hosts.here() as client:
+                client.send(first + b"".join(b"put %s/%d v\n" % (name, k) for k in range(puts)))
+
+        def count(name):
+            return int(other.ask("count", name + b"/")[2])
+
+        for name, first in (b"plain", b""), (b"unread", b"ping\n"), (b"watched", b"watch w\n"), (b"locked", b"hold mine v\n"):
+            leave(name, first)
+            wait_for(lambda name=name: count(name) > 0, 20, "the first put")
+            words_ok(other.ask("hold", "-w", "1m", b"mine", b"other"))
+            assert name != b"locked" or count(name) == puts, "the lock was released before its holder's writes"
+            wait_for(lambda name=name: count(name) == puts, 20, f"all puts of {name}")
+            words_ok(other.ask("release", b"mine"))
+        words_ok(other.ask("hold", b"busy", b"other"))
+        leave(b"waited", b"hold mine v\nput began 1\nhold -w 1h busy v\n")
+        wait_for(lambda: other.ask("get", b"began")[0] == b"VALUE", 20, "the put before the wait")
+        wait_gone(other, b"mine", 20)
+        assert count(b"waited") == 0
+
+
 def test_a_half_closed_connection_gets_the_key_that_it_waits_for(env):
     """A client that has shut down its sending side, like `nc -N`, still gets all replies, however long they take."""
     with Hosts(env) as hosts, hosts.here() as other, hosts.here() as client:

@@ -85,7 +85,8 @@ ssize_t client_socket_send(struct bridge_client *client, const uint8_t *bytes, s
 	if (!socket->open || n == 0)
 		return -1;
 	errno = ENOBUFS; /* the connection must end, because its program would otherwise take the next answer for this one */
-	if (stream_is_paced(client->stream) && !stream_holds(client->stream) && host_mishap(current, 200))
+	socket->broken = client->fd < (int)HOST_PROGRAMS && host_mishap(current, 2000);
+	if (socket->broken)
 		return -1;
 	output_add(&output, bytes, n);
 	return (ssize_t)n;
@@ -99,7 +100,11 @@ void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE])
 
 void client_socket_close(struct bridge_client *client)
 {
-	current->sockets[client->fd].client = NULL;
+	struct host_socket *socket = &current->sockets[client->fd];
+	bool has_requests = socket->requests.len + client->in.len > 0;
+	if (has_requests && client->fd < (int)HOST_PROGRAMS && !socket->broken && !client->quitting && current->clients_run)
+		sim_fail(current->sim, "host %u drops requests that program %d sent before it left", current->number, client->fd);
+	socket->client = NULL;
 }
 
 void client_socket_leave(struct bridge_client *client)
@@ -129,6 +134,7 @@ void host_connect(struct host *host, struct host_socket *socket)
 	take_front(&socket->requests, socket->requests.len);
 	take_front(&socket->answers, socket->answers.len);
 	socket->open = true;
+	socket->broken = false;
 	socket->capacity = (size_t)64 * 1024 << host_below(host, 3);
 	bool made = client_new(host->clients, host->clients->options.sockets->places, (int)(socket - host->sockets));
 	raft_assert(made);
@@ -221,6 +227,7 @@ static void start(struct host *host)
 							  .connections_max = HOST_SOCKETS},
 				&host->clients);
 	raft_assert(r == 0);
+	host->clients_run = true;
 	sim_note(sim, "host %u starts, after lease %" PRIu64, host->number, host->lease);
 }
 
@@ -231,6 +238,7 @@ static void stop(struct host *host, bool killed)
 		engine_stop(host->engine, host_now_ms(host));
 		engine_turn(host->engine, host_now_ms(host));
 	}
+	host->clients_run = false;
 	host->clients = clients_free(host->clients);
 	host->engine = engine_free(host->engine);
 	if (host->pool.used_bytes != 0)
@@ -269,7 +277,7 @@ static bool poll_socket(struct host_socket *socket)
 	bool readable = (client->watched & EV_READ) != 0 && (socket->requests.len > 0 || !socket->open);
 	bool writable = (client->watched & EV_WRITE) != 0 && (socket->answers.len < socket->capacity || !socket->open);
 	if (client->watched == WATCH_GONE && !socket->open)
-		client_kill(client);
+		client_disconnected(client);
 	if (readable)
 		client_readable(client);
 	if (writable)

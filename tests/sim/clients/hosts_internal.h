@@ -20,6 +20,7 @@
 struct host_socket {
 	struct bridge_client *client; /* the bridge's state for this connection; NULL once the bridge has closed it */
 	bool open;		      /* false once the program has closed the connection */
+	bool broken;		      /* a send of the bridge has failed with an injected error */
 	size_t capacity;	      /* size of the simulated kernel buffer for replies */
 	struct buffer requests, answers;
 	uint64_t waiting_since_us; /* the simulated client has waited for its next reply since this time */
@@ -90,6 +91,7 @@ struct host {
 	unsigned number;
 	struct engine *engine; /* NULL: the bridge is down */
 	struct bridge_clients *clients;
+	bool clients_run; /* false while the bridge closes all connections at its exit */
 	struct pool pool;
 	uint32_t timeout_ms;
 	int64_t drift_ppm;
