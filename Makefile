@@ -154,6 +154,7 @@ help:
 	@echo 'make check-all [SIM_MINUTES=0.5]  all tests: also with sanitizers, slow ones, packages; so long new seeds for the simulator'
 	@echo 'make unit | sim | e2e       one kind of test'
 	@echo 'make mutants [MUTANT=…]     deliberate bugs, which the simulator must find; make coverage: what it reaches'
+	@echo 'make soak [MINUTES=10 SEED=…]  the real programs on hosts of their own, under load and random faults; needs root'
 	@echo 'make history                what clients see under faults, for Knossos and porcupine, in $(BUILD)/history'
 	@echo 'make fuzz [FUZZ_SECONDS=20] random bytes for what parses; needs clang'
 	@echo 'make bench [PEER=etcd,redis]  measure speed and processor time, also of other stores; JSON goes to $(BUILD)/bench.json'
@@ -192,4 +193,5 @@ compile_commands.json: $(GENERATED)
 
 include tests/tests.mk
 include tests/bench/bench.mk
+include tests/soak/soak.mk
 include packaging/packages.mk

@@ -7,7 +7,7 @@ UNIT_SOURCES    := $(call sources,tests/unit)
 UNIT            := $(foreach f,$(UNIT_SOURCES),$(if $(filter test_%,$(notdir $(f))),$(f)))
 FIXTURES        := $(filter-out $(UNIT),$(UNIT_SOURCES))
 SOURCES          = $(COMMON) $(KV) $(REPLICATOR) $(RAFTD) $(RAFTCTL) $(BRIDGE) $(SIM) $(UNIT_SOURCES) $(FUZZ) \
-                   $(call sources,tests/bench tests/linearizability)
+                   $(call sources,tests/bench tests/linearizability tests/soak)
 
 .PHONY: check check-all tests unit sanitized unit-sanitized sim sim-replays sim-seeds sim-more sim-tests e2e e2e-quick e2e-slow \
 	check-layering check-journal check-style check-docs check-format lint tidy format

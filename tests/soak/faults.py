@@ -1,0 +1,325 @@
+"""The table of faults. To add one, write a generator that starts the fault, yields a description, and ends the fault."""
+
+import contextlib
+import dataclasses
+import random
+import re
+import shutil
+import signal
+import typing
+
+from deployment import BRIDGES, CLIENT_HOST, MEMBERS, SPARE_HOST, SPARE_MEMBER, Deployment
+from network import address
+from protocols import Failed, LineClient
+from registers import FILLER
+from workload import Workload
+
+SLOW_PROGRESS_TIMEOUT_S = 180
+
+
+@dataclasses.dataclass
+class Scene:
+    """What a fault works with. All random choices must come from `rng`, so that the seed repeats them."""
+
+    deployment: Deployment
+    workload: Workload
+    rng: random.Random
+    leader: int
+
+    def any_member(self):
+        """Returns the leader half of the time. The seed chooses a role, because it cannot know which member will lead."""
+        return self.rng.choice([self.leader, self.any_follower()])
+
+    def any_follower(self):
+        return self.rng.choice([member for member in MEMBERS if member != self.leader])
+
+    def role(self, member):
+        return f"{'leader' if member == self.leader else 'follower'} {member}"
+
+
+@dataclasses.dataclass(frozen=True)
+class Fault:
+    name: str
+    apply: typing.Callable
+    seconds: tuple  # The fault lasts for a random time in this range.
+    layer: str  # A "process" fault and a "network" fault can coincide. Faults of the layer "" always come alone.
+    imports: bool  # Bulk imports may run during the fault.
+    short: bool  # The fault is part of the short run in CI.
+
+
+FAULTS = {}
+
+
+def fault(seconds, layer="", imports=True, short=False):
+    def register(function):
+        name = function.__name__.replace("_", "-")
+        FAULTS[name] = Fault(name, contextlib.contextmanager(function), seconds, layer, imports, short)
+        return function
+
+    return register
+
+
+# Kills, pauses and restarts
+
+
+@contextlib.contextmanager
+def killed(*processes):
+    for process in processes:
+        process.kill(wait=False)
+    for process in processes:
+        process.reap()
+    yield
+    for process in processes:
+        process.start()
+
+
+@contextlib.contextmanager
+def paused(*processes):
+    for process in processes:
+        process.signal(signal.SIGSTOP)
+    yield
+    for process in processes:
+        process.resume()
+
+
+@contextlib.contextmanager
+def stopped(process):
+    process.stop()
+    yield
+    process.start()
+
+
+@fault((0.5, 4), "process", short=True)
+def kill_leader(scene):
+    with killed(scene.deployment.members[scene.leader]):
+        yield scene.role(scene.leader)
+
+
+@fault((0.5, 7), "process", short=True)
+def kill_quorum(scene):
+    members = sorted({scene.any_follower(), *scene.rng.choice([[scene.leader], MEMBERS])})
+    with killed(*(scene.deployment.members[member] for member in members)):
+        yield ", ".join(map(scene.role, members))
+
+
+@fault((0.2, 3), "process")
+def kill_bridge(scene):
+    host = scene.rng.choice(BRIDGES)
+    with killed(scene.deployment.bridges[host]):
+        yield f"host {host}"
+
+
+@fault((1, 12))
+def crash_host(scene):
+    """The host loses power, so its connections are not closed."""
+    host, deployment = scene.any_member(), scene.deployment
+    with deployment.network.partitioned([host]), killed(deployment.members[host], deployment.bridges[host]):
+        yield scene.role(host)
+
+
+@fault((1, 8), "process", short=True)
+def pause_member(scene):
+    member = scene.any_member()
+    with paused(scene.deployment.members[member]):
+        yield scene.role(member)
+
+
+@fault((1, 14), "process")
+def pause_bridge(scene):
+    host = scene.rng.choice(BRIDGES)
+    with paused(scene.deployment.bridges[host]):
+        yield f"host {host}"
+
+
+@fault((0, 0))
+def short_pauses(scene):
+    """An overloaded host. This should cause no election, but a busy test machine can lengthen the pauses, so that is only reported."""
+    for _ in range(5):
+        with paused(*(scene.deployment.members[member] for member in scene.rng.choice([[scene.any_member()], MEMBERS]))):
+            scene.workload.sleep(scene.rng.uniform(0.3, 0.7))
+        scene.workload.sleep(0.5)
+    yield "five, of up to 700 ms"
+
+
+@fault((0, 2), "process", short=True)
+def restart_member(scene):
+    member = scene.any_member()
+    with stopped(scene.deployment.members[member]):
+        yield scene.role(member)
+
+
+@fault((0, 2), short=True)
+def replace_disk(scene):
+    member = scene.any_member()
+    with killed(scene.deployment.members[member]):
+        shutil.rmtree(scene.deployment.data(member))
+        scene.deployment.data(member).mkdir()
+        yield scene.role(member)
+
+
+@fault((6, 12), imports=False, short=True)
+def slow_bridge_stop(scene):
+    """The bridge of the running job restarts, as in an upgrade. A client that reads nothing makes it slow to stop."""
+    jobs = scene.workload.jobs
+    jobs.endless = True
+    scene.workload.sleep(1)
+    host = jobs.running_host() or BRIDGES[0]
+    with LineClient(scene.deployment.socket(host)) as lazy:
+        scene.workload.retry(f"bridge {host} acknowledged no large write", lambda: lazy.put(b"unread", FILLER))
+        lazy.send("get", b"unread")
+        lazy.is_silent(5)
+        scene.deployment.bridges[host].stop()
+    scene.deployment.bridges[host].start()
+    yield f"host {host}"
+    jobs.endless = False
+
+
+# Partitions
+
+
+@fault((1, 14), "network", short=True)
+def isolate_host(scene):
+    """The host of a member is cut off, together with its bridge and clients."""
+    host = scene.any_member()
+    with scene.deployment.network.partitioned([host]):
+        yield scene.role(host)
+
+
+@fault((2, 14), "network")
+def split_network(scene):
+    """The leader loses its followers, but keeps the host that has only a bridge."""
+    side = [scene.leader, CLIENT_HOST]
+    with scene.deployment.network.partitioned(side):
+        yield f"{scene.role(scene.leader)} and host {CLIENT_HOST} from the others"
+
+
+@fault((2, 14), "network")
+def cut_one_link(scene):
+    other = scene.rng.choice([host for host in BRIDGES if host != scene.leader])
+    with scene.deployment.network.partitioned([scene.leader], [other]):
+        yield f"between {scene.role(scene.leader)} and host {other}"
+
+
+@fault((2, 10), "network", short=True)
+def one_way_partition(scene):
+    host, deaf = scene.any_member(), scene.rng.random() < 0.5
+    with scene.deployment.network.dropping([(other, host) if deaf else (host, other) for other in BRIDGES if other != host]):
+        yield f"{scene.role(host)} cannot {'receive' if deaf else 'send'}"
+
+
+# Slowness. The cluster must make progress while these faults last.
+
+
+@contextlib.contextmanager
+def making_progress(scene, slowness):
+    """Large values are limited to one here. A steady stream of them would exceed the capacity, and then no store could keep up."""
+    with scene.workload.large_values, slowness:
+        yield
+        scene.workload.put_watched_large_value(scene.rng.choice(BRIDGES))
+        scene.workload.check_service(SLOW_PROGRESS_TIMEOUT_S, locks=False)
+
+
+@fault((2, 6), imports=False)
+def slow_links(scene):
+    mbit, queue_ms = scene.rng.choice([2, 2, 5, 10, 50]), scene.rng.choice([50, 400])
+    hosts = scene.rng.choice([BRIDGES, [scene.any_member()]])
+    with making_progress(scene, scene.deployment.network.throttled(hosts, mbit, queue_ms)):
+        yield f"{mbit} Mbit/s with a queue of {queue_ms} ms from {'all hosts' if hosts == BRIDGES else scene.role(hosts[0])}"
+
+
+@fault((1, 4), imports=False)
+def long_round_trips(scene):
+    """A member restarts meanwhile, so that handshakes have to complete at this distance."""
+    milliseconds, member = scene.rng.choice([50, 150, 320, 600]), scene.any_member()
+    with making_progress(scene, scene.deployment.network.delayed(milliseconds)), killed(scene.deployment.members[member]):
+        yield f"{milliseconds} ms, and {scene.role(member)} is killed"
+
+
+@contextlib.contextmanager
+def delayed_syncs(deployment, members, milliseconds):
+    for member in members:
+        deployment.set_sync_delay(member, milliseconds)
+    yield
+    for member in members:
+        deployment.set_sync_delay(member, 0)
+
+
+@fault((3, 10), imports=False)
+def slow_disks(scene):
+    milliseconds = scene.rng.choice([100, 400, 1500, 3000])
+    members = scene.rng.choice([MEMBERS, MEMBERS, [scene.any_member()]])
+    with making_progress(scene, delayed_syncs(scene.deployment, members, milliseconds)):
+        yield f"syncs take {milliseconds} ms on {'all members' if members == MEMBERS else scene.role(members[0])}"
+
+
+# Foreign clusters. The real one must lose nothing, and must keep serving beside them.
+
+
+@contextlib.contextmanager
+def foreign_folder(scene, host):
+    """Yields a folder with a copy of the host's configuration and keys, and with data and a socket of its own."""
+    deployment = scene.deployment
+    folder = deployment.dir / "foreign"
+    shutil.copytree(deployment.config(host).parent, folder / "etc")
+    (folder / "etc/raft.conf").write_text(deployment.config(host).read_text().replace(str(deployment.folder(host)), str(folder)))
+    (folder / "data").mkdir()
+    yield folder
+    shutil.rmtree(folder)
+
+
+@contextlib.contextmanager
+def beside_the_cluster(scene, processes):
+    """Foreign programs may refuse to start or may exit, so they are neither awaited nor checked."""
+    for process in processes:
+        process.start(wait=False)
+    yield
+    scene.workload.check_service()
+    for process in processes:
+        process.process.kill()
+        process.reap()
+
+
+@contextlib.contextmanager
+def restored_member(scene, host, member):
+    """Restores a fresh backup as this member. Yields the process, which is not started."""
+    deployment = scene.deployment
+    with foreign_folder(scene, host) as folder:
+        config, data = folder / "etc/raft.conf", folder / "data" / str(member)
+        data.mkdir()
+        deployment.must(1, "backup", folder / "backup")
+        deployment.must(host, "--id", member, "restore", "--force", "--data", data, folder / "backup", config=config)
+        yield deployment.new_member("restored", host, config, member)
+
+
+@fault((4, 15), short=True)
+def restored_copy(scene):
+    """A restore drill on a spare host, whose raft.conf has the cluster's name and members."""
+    with restored_member(scene, SPARE_HOST, SPARE_MEMBER) as copy, beside_the_cluster(scene, [copy]):
+        yield "on the spare host"
+
+
+@fault((4, 15))
+def restored_copy_as_member(scene):
+    """A restore drill on the host of a member, which is stopped meanwhile. The copy has that member's address and keys."""
+    member = scene.any_member()
+    with restored_member(scene, member, member) as copy, stopped(scene.deployment.members[member]), beside_the_cluster(scene, [copy]):
+        yield f"in place of {scene.role(member)}"
+
+
+@fault((8, 15), imports=False)
+def cloned_cluster(scene):
+    """Copies of all disks and of a bridge's state run with new addresses. A client of the clone then deletes all keys."""
+    deployment = scene.deployment
+    with foreign_folder(scene, 1) as folder:
+        config = folder / "etc/raft.conf"
+        config.write_text(re.sub(r"tcp://10\.9\.0\.(\d):(7\d)01", rf"tcp://{address(SPARE_HOST)}:\g<2>0\1", config.read_text()))
+        shutil.copytree(deployment.folder(1) / "bridge-state", folder / "bridge-state")
+        for member in MEMBERS:
+            shutil.copytree(deployment.config(member).parent / "private", folder / "etc/private", dirs_exist_ok=True)
+            with stopped(deployment.members[member]):
+                shutil.copytree(deployment.data(member), folder / "data" / str(member))
+        clones = [deployment.new_member(f"clone-{member}", SPARE_HOST, config, member) for member in MEMBERS]
+        with beside_the_cluster(scene, [*clones, deployment.new_bridge("clone-bridge", SPARE_HOST, folder)]):
+            yield "on the spare host"
+            with LineClient(str(folder / "kv.sock")) as client, contextlib.suppress(Failed):
+                client.ask("delete", "-p", b"")

@@ -1,0 +1,189 @@
+"""Runs all clients in threads, and checks what they saw. Every client pauses between its requests, which bounds the load."""
+
+import contextlib
+import functools
+import random
+import subprocess
+import threading
+import time
+import traceback
+
+import ledger
+from deployment import BRIDGES, CLIENT_HOST
+from history import History
+from imports import Importer
+from locks import ClientLocks, Jobs
+from protocols import PROTOCOLS, Failed, LineClient
+from registers import FILLER, RegisterClient
+
+# How long the cluster may take to serve again. It is far above the usual time, so that only a stuck cluster exceeds it.
+RECOVERY_TIMEOUT_S = 60
+CHECKER_TIMEOUT_S = 600
+
+
+class Workload:
+    def __init__(self, deployment, seed, clock):
+        self.deployment, self.seed = deployment, seed
+        self.history = History()
+        self.ledger = ledger.Ledger(clock)
+        self.watchers = [ledger.Watcher(f"the watcher on host {host}", self.client(host, host)) for host in BRIDGES]
+        self.locks = ClientLocks(clock)
+        self.jobs = Jobs(deployment)
+        self.importers = {host: Importer(host, deployment.socket(host)) for host in BRIDGES}
+        self.threads, self.imports = [], []
+        self.failures = []
+        self.stopping = threading.Event()
+        self.large_values = threading.Lock()  # A client holds this while it transfers a large value.
+
+    def client(self, host, protocol=0):
+        return PROTOCOLS[protocol % len(PROTOCOLS)](self.deployment.socket(host))
+
+    def rng(self, name):
+        return random.Random(f"{self.seed}/{name}")
+
+    # Clients
+
+    def start(self):
+        for host, watcher in zip(BRIDGES, self.watchers):
+            for protocol in range(len(PROTOCOLS)):
+                name = f"registers-{host}-{protocol}"
+                self.repeat(name, 0.08, RegisterClient(self.history, self.rng(name)).small_operation, self.client(host, protocol))
+            self.repeat(f"ledger-{host}", 0.2, self.ledger.append, self.client(host, host + 1))
+            self.repeat(f"watcher-{host}", 0, watcher.poll)
+            self.repeat(f"locks-{host}", 0.3, self.locks.hold_for_a_while, f"host{host}", self.client(host, host // 2), self.rng(f"locks-{host}"))
+            self.repeat(f"jobs-{host}", 0.5, self.jobs.run_one, host, self.rng(f"jobs-{host}"), self.stopping)
+        self.repeat("large-values", 0.3, self.large_operation, RegisterClient(self.history, self.rng("large-values")))
+
+    def large_operation(self, registers):
+        with self.large_values, self.client(registers.rng.choice(BRIDGES), registers.rng.randrange(len(PROTOCOLS))) as client:
+            registers.large_operation(client)
+
+    def spawn(self, name, function):
+        def run():
+            try:
+                function()
+            except Exception as error:
+                self.failures.append(f"client {name}: {error if isinstance(error, (AssertionError, TimeoutError)) else traceback.format_exc()}")
+
+        thread = threading.Thread(target=run, name=name, daemon=True)
+        thread.start()
+        return thread
+
+    def repeat(self, name, mean_pause, step, *arguments):
+        def loop():
+            rng = self.rng(f"{name}/pauses")
+            while not self.stopping.wait(rng.uniform(0, 2 * mean_pause)):
+                try:
+                    step(*arguments)
+                except Failed:
+                    self.stopping.wait(0.1)
+
+        self.threads.append(self.spawn(name, loop))
+
+    def start_import(self, host, shape, rng):
+        self.imports.append(self.spawn(f"import-{host}", functools.partial(self.importers[host].run, shape, rng)))
+
+    def join_imports(self):
+        while self.imports:
+            self.imports.pop().join()
+
+    def put_watched_large_value(self, host):
+        """Sends one value of 1 MiB, which every watcher receives. It may fail, but must not stop the cluster."""
+        with self.client(host) as client, contextlib.suppress(Failed):
+            client.put(ledger.PREFIX + b"large", FILLER)
+
+    def stop(self):
+        self.stopping.set()
+        for thread in self.threads:
+            thread.join()
+
+    # Checks
+
+    def check_running(self):
+        assert not self.failures, self.failures[0]
+        self.deployment.check_processes()
+
+    def sleep(self, seconds):
+        end = time.monotonic() + seconds
+        while (left := end - time.monotonic()) > 0:
+            self.check_running()
+            time.sleep(min(left, 0.2))
+
+    def retry(self, what, attempt, timeout=RECOVERY_TIMEOUT_S):
+        """Repeats attempt() until it does not raise Failed, and returns its result."""
+        deadline = time.monotonic() + timeout
+        while True:
+            self.check_running()
+            try:
+                return attempt()
+            except Failed as error:
+                assert time.monotonic() < deadline, f"{what} within {timeout} s; last error: {error}"
+                time.sleep(0.1)
+
+    def check_service(self, timeout=RECOVERY_TIMEOUT_S, locks=True):
+        """Checks that every bridge serves writes, reads and locks in both protocols, and that its watcher has missed nothing."""
+        entries = list(self.ledger.acknowledged)
+        revision = 0
+        for host in BRIDGES:
+            for protocol in range(len(PROTOCOLS)):
+                with self.client(host, protocol) as client:
+                    who = f"bridge {host} ({client.name} protocol)"
+                    entry = self.retry(f"{who} acknowledged no write", lambda: self.ledger.append(client), timeout)
+                    found = self.retry(f"{who} served no read", lambda: client.get(entry.key), timeout)
+                    assert found[0] == entry.value, f"{who} acknowledged {entry.key.decode()}, and then read {found}"
+                    revision = max(revision, entry.revision or 0)
+                    if locks:
+                        self.retry(f"{who} granted no lock", lambda: take_free_lock(client, b"locks/" + entry.value), timeout)
+        for watcher in self.watchers:
+            self.retry(f"{watcher.name} did not reach revision {revision}", functools.partial(expect_position, watcher, revision), timeout)
+            watcher.check(entries)
+
+    def check_safety(self):
+        """Runs the checks that are cheap enough to follow every fault."""
+        with self.client(CLIENT_HOST) as client:
+            self.retry("the ledger could not be counted", lambda: self.ledger.check_count(client))
+            for importer in self.importers.values():
+                self.retry("an import could not be read", functools.partial(importer.check, client))
+        self.locks.check()
+        self.jobs.check()
+
+    def check_locks_change_hands(self):
+        """Checks that no fault has left the contended locks with a holder that is gone."""
+        counts = len(self.locks.tenures), self.jobs.check()
+
+        def attempt():
+            if len(self.locks.tenures) == counts[0] or self.jobs.check() == counts[1]:
+                raise Failed("no client got it" if len(self.locks.tenures) == counts[0] else "no job got it")
+
+        self.retry("a lock did not change hands", attempt)
+
+    def check_everything(self):
+        """Runs all checks after the clients have stopped. Returns a summary."""
+        self.check_safety()
+        with LineClient(self.deployment.socket(CLIENT_HOST)) as client:
+            self.retry("the ledger could not be read", lambda: self.ledger.check_store(client))
+            for importer in self.importers.values():
+                self.retry("an import could not be read", functools.partial(importer.check, client, everything=True))
+        writes = len(self.ledger.acknowledged) + sum(importer.n_acknowledged for importer in self.importers.values())
+        return f"{writes} acknowledged writes, {len(self.locks.tenures)} lock holders, {self.jobs.check()} jobs; history: {self.check_history()}"
+
+    def check_history(self):
+        path = self.deployment.dir / "history.txt"
+        self.history.write(path)
+        command = [f"{self.deployment.tools}/raft-linearizability", path]
+        result = subprocess.run(command, capture_output=True, text=True, errors="replace", timeout=CHECKER_TIMEOUT_S, check=False)
+        assert result.returncode == 0, f"raft-linearizability exited with {result.returncode}: {result.stdout}{result.stderr}"
+        return result.stdout.removeprefix(f"{path}: ").strip()
+
+
+def take_free_lock(client, key):
+    try:
+        if client.hold(key, b"probe", 1000) is None:
+            raise Failed("the key is still held after an earlier attempt")
+    finally:
+        client.close()
+
+
+def expect_position(watcher, revision):
+    if not watcher.has_reached(revision):
+        raise Failed(f"it is at revision {watcher.position}")
