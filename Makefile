@@ -9,7 +9,7 @@ PREFIX   ?= /usr/local
 SAN      ?=
 # Packages are built with compilers that nobody has seen yet, and set it empty.
 WERROR   ?= -Werror
-PKGS     := libzmq libevent libsystemd libxxhash
+PKGS     := libzmq libevent libsystemd libxxhash jansson
 PKGCONF  ?= pkg-config
 
 # A sanitizer build has objects of its own.
@@ -49,6 +49,7 @@ ZMQ_LIBS   = $(eval ZMQ_LIBS := $$(call pkg_libs,libzmq))$(ZMQ_LIBS)
 EVENT_LIBS = $(eval EVENT_LIBS := $$(call pkg_libs,libevent_core))$(EVENT_LIBS)
 HTTP_LIBS  = $(eval HTTP_LIBS := $$(call pkg_libs,libevent_extra))$(HTTP_LIBS)
 SD_LIBS    = $(eval SD_LIBS := $$(call pkg_libs,libsystemd))$(SD_LIBS)
+JSON_LIBS  = $(eval JSON_LIBS := $$(call pkg_libs,jansson))$(JSON_LIBS)
 CMOCKA_LIBS = $(eval CMOCKA_LIBS := $$(call pkg_libs,cmocka))$(CMOCKA_LIBS)
 # Debian 12 ships no .pc file for it. Only programs can be linked with its static library.
 INI_LIBS   = -liniparser
@@ -105,7 +106,7 @@ $(OUT)/raft-bridge: $(call obj,$(BRIDGE)) $(LIBKV) $(LIBCOMMON)
 	$(call link,$(SERVICE_LIBS))
 # raftctl needs the storage and the codec of configurations, because it reads and creates the data directories of stopped members.
 $(OUT)/raftctl: $(call obj,$(RAFTCTL)) $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON)
-	$(call link,$(BASE_LIBS))
+	$(call link,$(JSON_LIBS) $(BASE_LIBS))
 
 # The library has the same objects as raftd, and exports only what replicator.h declares.
 LIBRARY_FLAGS = -shared -Wl,-soname,$(SONAME) -Wl,--version-script=daemon/replicator/libreplicator.map $(if $(SAN),,-Wl$(comma)-z$(comma)defs)

@@ -1,12 +1,15 @@
 /* See fail.h. */
 #include "daemon/raftctl/fail.h"
 
+#include "daemon/raftctl/progress.h"
+
 #include <stdarg.h>
 #include <stdio.h>
 #include <unistd.h>
 
 static void __attribute__((format(printf, 1, 0))) print_line(const char *format, va_list arguments)
 {
+	progress_clear();
 	(void)fputs("raftctl: ", stderr);
 	(void)vfprintf(stderr, format, arguments);
 	(void)fputc('\n', stderr);

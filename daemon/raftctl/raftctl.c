@@ -104,9 +104,9 @@ static const struct ctl_command commands[] = {
 	{"expire", "[--json] KEY TTL", "delete the key after this time. 'never': remove its deadline", 2, 2, TAKES_KEY | MAY_ASK_BRIDGE,
 	 ctl_kv},
 	{"ttl", "[--json] KEY", "print how much time a key has left, or 'never'", 1, 1, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
-	{"delete", "[--json] KEY | -p [--yes] [--json] PREFIX",
+	{"delete", "[--json] KEY | -p [--dry-run] [--yes] [--json] PREFIX",
 	 "remove a key. -p: remove all keys that begin with the prefix, and print how many. An empty\n"
-	 "prefix needs --yes",
+	 "prefix needs --yes. --dry-run: only list the keys",
 	 1, 1, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"txn", "[--json] STEP…",
 	 "execute all steps at one moment, or none. First checks: if KEY REVISION, equal KEY VALUE. Then\n"
@@ -118,6 +118,20 @@ static const struct ctl_command commands[] = {
 	 "the value of the key; default: host name and process id. --keep-running: do not end the\n"
 	 "command when the bridge restarts; its token ends. See man 1 raftctl",
 	 1, INT_MAX, TAKES_KEY | OPTIONS_LATER | ASKS_BRIDGE, ctl_lock},
+	{"export", "[--at REVISION|TIME] [--backup FILE] [--json] PREFIX",
+	 "print the keys that begin with the prefix as of one revision, with TTLs and without locks.\n"
+	 "--at: as they were then; TIME is like '2026-01-31 14:30' or '10m ago'. --backup: start\n"
+	 "from this backup, and not from a member's snapshot on this host",
+	 1, 1, TAKES_KEY, ctl_export},
+	{"import", "[--dry-run] [--delete PREFIX] [--yes] FILE",
+	 "write the keys of an export, of 'consul kv export' or of 'etcdctl get -w json'; '-' is stdin.\n"
+	 "It is one transaction if that fits. --dry-run: only print the difference. --delete: also\n"
+	 "remove the keys with this prefix that the file lacks; --yes: even if it lacks them all",
+	 1, 1, 0, ctl_import},
+	{"history", "[--backup FILE] [--json] (KEY | -p PREFIX)",
+	 "print the changes of a key or a prefix with revision, time and value, as far back as the log\n"
+	 "reaches. --backup: as for export",
+	 1, 1, TAKES_KEY, ctl_history},
 	{"member",
 	 "list [--json] | add [--learner] ID PEER CLIENT | remove ID | promote ID |\n"
 	 "         replace OLD-ID ID PEER CLIENT | move ID PEER CLIENT",
@@ -185,6 +199,7 @@ static const struct {
 } groups[] = {
 	{"status", "Look at the cluster"},
 	{"get", "Read and write keys"},
+	{"export", "Export, import and undo"},
 	{"member", "Change the members"},
 	{"restart", "Restart and reload"},
 	{"init", "Create a cluster and its access keys"},

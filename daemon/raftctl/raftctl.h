@@ -120,6 +120,9 @@ int ctl_transfer(struct ctl *ctl);
 int ctl_time(struct ctl *ctl);
 int ctl_dump(struct ctl *ctl);
 int ctl_log(struct ctl *ctl);
+int ctl_export(struct ctl *ctl);
+int ctl_import(struct ctl *ctl);
+int ctl_history(struct ctl *ctl);
 int ctl_member(struct ctl *ctl);
 int ctl_bootstrap(struct ctl *ctl);
 int ctl_snapshot(struct ctl *ctl);
@@ -138,6 +141,8 @@ bool ctl_needs_bridge(struct ctl *ctl);
 
 /* Prints an error and returns CTL_USAGE if the key is empty or too long. */
 int ctl_check_key(const char *key);
+/* Prints an error and returns CTL_USAGE if the prefix is too long. */
+int ctl_check_prefix(const char *prefix);
 
 /* If raft-backup.timer is enabled on this host, prints the age of the newest backup: into `json`, or as text if `json` is NULL.
  * Returns false if the backup is too old. */

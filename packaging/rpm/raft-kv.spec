@@ -25,6 +25,7 @@ BuildRequires:  libevent-devel >= 2.1.12
 BuildRequires:  systemd-devel
 BuildRequires:  iniparser-devel
 BuildRequires:  xxhash-devel
+BuildRequires:  jansson-devel
 %if %{with check}
 BuildRequires:  libcmocka-devel
 %endif

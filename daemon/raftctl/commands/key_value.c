@@ -8,6 +8,7 @@
 #include "kv/client/base/key_space.h"
 #include "kv/client/line/line_protocol.h"
 #include "daemon/raftctl/cluster/bridge_connection.h"
+#include "daemon/raftctl/export/dates.h"
 #include "daemon/raftctl/files.h"
 #include "common/base/clock.h"
 #include "common/metrics/json.h"
@@ -28,7 +29,7 @@ struct key_value_client {
 	uint8_t last_key[KV_KEY_SIZE_MAX]; /* scan and range continue after this key. */
 	size_t last_key_size;		   /* 0: the scan starts at the beginning */
 	struct json json;
-	bool has_printed;
+	uint64_t n_printed;
 	int exit_code;			     /* the exit status after ask() or read_next() has returned NULL */
 	struct bridge_connection connection; /* to the bridge */
 
@@ -54,6 +55,11 @@ int ctl_check_key(const char *key)
 	if (size >= 1 && size <= KV_KEY_SIZE_MAX)
 		return CTL_OK;
 	return ctl_fail(CTL_USAGE, "the key has %zu bytes. 1 to %u are allowed", size, KV_KEY_SIZE_MAX);
+}
+
+int ctl_check_prefix(const char *prefix)
+{
+	return strlen(prefix) <= KV_KEY_SIZE_MAX ? CTL_OK : ctl_fail(CTL_USAGE, "a prefix has at most %u bytes", KV_KEY_SIZE_MAX);
 }
 
 /* Returns the argument index of the value in the txn step at *at, and advances *at to the next step. Returns 0 if the step has no value or
@@ -98,18 +104,37 @@ static int read_input(struct key_value_client *client)
 	return CTL_OK;
 }
 
+/* A date in seconds, as `date +%s` prints it, would delete the key at once. */
+static int check_ttl(const char *ttl)
+{
+	uint8_t kind = KV_DEADLINE_NONE;
+	uint64_t time = 0;
+	if (ttl == NULL || line_read_ttl(&(struct line_word){(const uint8_t *)ttl, strlen(ttl)}, &kind, &time) != NULL ||
+	    kind != KV_DEADLINE_AT || !date_is_in_seconds(time))
+		return CTL_OK;
+	return ctl_fail(CTL_USAGE, "%s: " DATE_IN_SECONDS_TEXT ". Nothing was changed", ttl);
+}
+
+static int check_ttls(const struct key_value_client *client)
+{
+	const struct ctl *ctl = client->ctl;
+	int code = check_ttl(is(client, "expire") ? ctl->arguments[1] : ctl->options.ttl);
+	for (int at = 0; code == CTL_OK && is(client, "txn") && at + 2 < ctl->n_arguments; (void)next_value(ctl, &at))
+		if (strcmp(ctl->arguments[at], "put") == 0 && strcmp(ctl->arguments[at + 1], "-t") == 0)
+			code = check_ttl(ctl->arguments[at + 2]);
+	return code;
+}
+
 static int check_delete(const struct ctl *ctl)
 {
 	const char *key = ctl->arguments[0];
-	if (!ctl->options.prefix && ctl->options.yes)
-		return ctl_fail(CTL_USAGE, "--yes is only for delete -p");
+	if (!ctl->options.prefix && (ctl->options.yes || ctl->options.dry_run))
+		return ctl_fail(CTL_USAGE, "%s is only for delete -p", ctl->options.yes ? "--yes" : "--dry-run");
 	if (!ctl->options.prefix)
 		return ctl_check_key(key);
-	if (strlen(key) > KV_KEY_SIZE_MAX)
-		return ctl_fail(CTL_USAGE, "a prefix has at most %u bytes", KV_KEY_SIZE_MAX);
-	if (*key == '\0' && !ctl->options.yes)
+	if (*key == '\0' && !ctl->options.yes && !ctl->options.dry_run)
 		return ctl_fail(CTL_USAGE, "an empty prefix means all keys. To delete everything, add --yes");
-	return CTL_OK;
+	return ctl_check_prefix(key);
 }
 
 /* Returns true if the bytes contain a control character other than a line end or a tab. C1 controls count too, both as single bytes and in
@@ -418,7 +443,7 @@ static char *print_keys(struct key_value_client *client, const char *tag, char *
 			return give_up(client, report(client, ""));
 		const struct kv_item item = item_of(&line);
 		print_item(client, tag, &item);
-		client->has_printed = true;
+		client->n_printed++;
 	}
 	return text;
 }
@@ -449,10 +474,24 @@ static int print_range(struct key_value_client *client)
 		json_begin_array(&client->json, NULL);
 	int code = print_pages(client, text);
 	if (!client->ctl->options.json)
-		return code != CTL_OK && client->has_printed ? ctl_mark_incomplete(code) : code;
+		return code != CTL_OK && client->n_printed > 0 ? ctl_mark_incomplete(code) : code;
 	if (code == CTL_OK)
 		json_end_array(&client->json);
 	(void)putchar('\n');
+	return code;
+}
+
+/* `delete -p --dry-run` is a `scan -k` of the prefix. */
+static int print_deletable(struct key_value_client *client)
+{
+	struct ctl *ctl = client->ctl;
+	ctl->command = "scan";
+	ctl->options.keys = true;
+	ctl->options.prefix = client->may_write = false;
+	int code = print_range(client);
+	(void)fflush(stdout); /* The summary follows the keys also in a pipe. raftctl checks stdout before it exits. */
+	if (code == CTL_OK)
+		ctl_note("dry run: %" PRIu64 " to delete. Nothing was changed", client->n_printed);
 	return code;
 }
 
@@ -548,9 +587,13 @@ static int run(struct key_value_client *client)
 					   "Leave out --id to ask the bridge at its socket, or run raftctl as root");
 	if (ctl->options.id != 0 && !ctl->options.stale)
 		return ctl_fail(CTL_USAGE, "this asks the leader. Leave out --id, or add -s to read the copy of one member");
-	int code = is(client, "delete") ? check_delete(ctl) : read_input(client);
+	int code = check_ttls(client);
+	if (code == CTL_OK)
+		code = is(client, "delete") ? check_delete(ctl) : read_input(client);
 	if (code != CTL_OK)
 		return code;
+	if (ctl->options.dry_run)
+		return print_deletable(client);
 	if (is(client, "status"))
 		return print_status(client);
 	if (is(client, "txn"))

@@ -9,6 +9,7 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
+#include "daemon/raftctl/export/dates.h"
 #include "daemon/raftctl/offline/data_directory.h"
 #include "common/base/minmax.h"
 #include "daemon/storage/storage.h"
@@ -17,7 +18,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #define PAGE_ENTRIES_MAX 4096u
 
@@ -28,17 +28,6 @@ struct log_view {
 };
 
 /* Printing an entry ----------------------------------------------------------------------------------- */
-
-static void print_time(uint64_t time_ms)
-{
-	time_t seconds = (time_t)(time_ms / 1000u);
-	struct tm tm;
-	char text[64];
-	if (gmtime_r(&seconds, &tm) == NULL || strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &tm) == 0)
-		printf("%" PRIu64 "ms", time_ms); /* A time too large for a calendar date is printed in milliseconds. */
-	else
-		printf("%s.%03uZ", text, (unsigned)(time_ms % 1000u));
-}
 
 static void print_value(const struct log_view *view, const uint8_t *value, uint32_t size)
 {
@@ -141,9 +130,7 @@ static int print_entry(void *arg, uint64_t index, const struct raft_entry *entry
 	struct log_view *view = arg;
 	view->has_printed = true;
 	struct kv_command command;
-	printf("%" PRIu64 " %" PRIu64 " ", index, entry->term);
-	print_time(entry->time_ms);
-	(void)putchar(' ');
+	printf("%" PRIu64 " %" PRIu64 " %s ", index, entry->term, date_format(entry->time_ms).text);
 	if (entry->type == RAFT_ENTRY_NOOP)
 		(void)fputs("- leader", stdout);
 	else if (entry->type == RAFT_ENTRY_CONFIG)

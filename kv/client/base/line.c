@@ -270,7 +270,7 @@ const char *line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, u
 
 /* Returns the length of the well-formed multi-byte UTF-8 sequence at `data`, or 0 if there is none (Unicode 15, table 3-7). The control
  * characters U+0080 to U+009F also give 0, because a terminal would act on them. */
-static size_t utf8_sequence(const uint8_t *data, size_t size)
+size_t line_utf8_length(const uint8_t *data, size_t size)
 {
 	uint8_t low = 0x80, high = 0xbf;
 	size_t length;
@@ -302,7 +302,7 @@ bool line_is_plain(const uint8_t *data, size_t size)
 	size_t at = skip_usual(data, size, 0);
 	while (at < size && (at = skip_plain(data, size, at, '~')) < size) {
 		do {
-			size_t length = utf8_sequence(data + at, size - at);
+			size_t length = line_utf8_length(data + at, size - at);
 			if (length == 0)
 				return false;
 			at += length;
@@ -352,7 +352,7 @@ static size_t write_quoted(uint8_t *buf, const uint8_t *data, size_t size)
 	size_t written = 0;
 	size_t at = 0;
 	while (at < size) {
-		size_t length = data[at] >= 0x80 ? utf8_sequence(data + at, size - at) : 0;
+		size_t length = data[at] >= 0x80 ? line_utf8_length(data + at, size - at) : 0;
 		if (length > 0) {
 			if (buf != NULL)
 				memcpy(buf + written, data + at, length);

@@ -11,6 +11,7 @@
 
 /* These sources of raftctl are included because unit tests do not link them. */
 #include "daemon/raftctl/fail.c"
+#include "daemon/raftctl/progress.c"
 #include "daemon/raftctl/files.c"
 #include "daemon/raftctl/setup/hosts.c"
 #include "daemon/raftctl/setup/keyfiles.c"

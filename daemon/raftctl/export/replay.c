@@ -1,0 +1,119 @@
+/* See replay.h. */
+#include "daemon/raftctl/export/replay.h"
+
+#include "daemon/raftctl/export/state_reader.h"
+#include "daemon/raftctl/progress.h"
+
+#include <inttypes.h>
+#include <unistd.h>
+
+#define PAGE_ENTRIES_MAX 4096u
+
+static bool has_data_here(const struct ctl *ctl, uint64_t id)
+{
+	const struct config_member *member = config_find_member(&ctl->config, id);
+	return member != NULL && access(member->data, R_OK) == 0;
+}
+
+/* Prefers a member on this host, because only its own log is sure to continue its snapshots. */
+static uint64_t choose_member(const struct ctl *ctl, uint64_t leader)
+{
+	if (ctl->options.backup != NULL || has_data_here(ctl, leader))
+		return leader;
+	for (unsigned k = 0; k < ctl->links.n; k++)
+		if (links_describe(&ctl->links, k).up && has_data_here(ctl, ctl->links.links[k].member->id))
+			return ctl->links.links[k].member->id;
+	return leader;
+}
+
+/* Reads the member's status, and waits until the member knows that `revision` is committed. */
+static int await_commit(struct replay *replay, uint64_t revision)
+{
+	struct ctl *ctl = replay->ctl;
+	uint64_t deadline_us = ctl_deadline_us(ctl);
+	do {
+		int code = ctl_ask(ctl, &(struct ctl_question){.member = replay->member, .type = KV_REQUEST_STATUS});
+		if (code != CTL_OK)
+			return code;
+		if (!kv_status_decode(ctl->answer.data, ctl->answer.size, &replay->status))
+			return ctl_unreadable_answer();
+		if (replay->status.commit >= revision)
+			return CTL_OK;
+	} while (ctl_pause(deadline_us));
+	return ctl_fail(CTL_TIMEOUT,
+			"member %" PRIu64 " lags behind the leader. Try again later, or add --id %" PRIu64 " to read what it has",
+			replay->member, replay->member);
+}
+
+static int load_empty_store(struct replay *replay)
+{
+	if (replay->status.store_bytes > replay->memory_max)
+		return replay_lacks_memory(replay, replay->status.store_bytes);
+	replay->store = kv_store_new();
+	return replay->store != NULL ? CTL_OK : ctl_out_of_memory();
+}
+
+int replay_open(struct ctl *ctl, struct replay *ret)
+{
+	uint64_t confirmed = 0, leader = 0;
+	*ret = (struct replay){.ctl = ctl, .member = ctl->options.id};
+	int code = ret->member == 0 ? state_find_leader(ctl, &leader, &confirmed) : CTL_OK;
+	if (code == CTL_OK && ret->member == 0)
+		ret->member = choose_member(ctl, leader);
+	if (code == CTL_OK)
+		code = await_commit(ret, confirmed);
+	if (code != CTL_OK)
+		return code;
+	ret->memory_max = replay_memory_max(has_data_here(ctl, ret->member) ? ret->status.rss_bytes : 0);
+	code = ctl->options.backup != NULL ? replay_load_backup(ret)
+	       : ret->status.first <= 1	   ? load_empty_store(ret)
+					   : replay_load_snapshot(ret);
+	ret->revision = ret->base.revision;
+	return code;
+}
+
+static int fetch_page(struct replay *replay, struct kv_log_page *ret_page)
+{
+	struct ctl *ctl = replay->ctl;
+	uint8_t body[KV_LOG_BODY_SIZE];
+	kv_log_encode(body, replay->revision + 1, PAGE_ENTRIES_MAX);
+	int code =
+		ctl_ask(ctl, &(struct ctl_question){.member = replay->member, .type = KV_REQUEST_LOG, .body = body, .size = sizeof body});
+	if (code != CTL_OK)
+		return code;
+	if (!kv_log_page_decode(ctl->answer.data, ctl->answer.size, ret_page))
+		return ctl_unreadable_answer();
+	if (ret_page->first != replay->revision + 1 || ret_page->count == 0)
+		return ctl_fail(CTL_FAILED,
+				"member %" PRIu64 " has dropped the log after revision %" PRIu64 " meanwhile. Run the command again",
+				replay->member, replay->revision);
+	return CTL_OK;
+}
+
+int replay_run(struct replay *replay, struct history_point end, void (*applied)(void *arg, const struct kv_log_item *entry), void *arg)
+{
+	uint64_t last = end.revision < replay->status.commit ? end.revision : replay->status.commit;
+	struct kv_log_page page = {0};
+	for (struct kv_log_item entry; replay->revision < last; replay->revision = entry.index) {
+		if (page.entries_size == 0) {
+			progress_show("log entries replayed", replay->revision - replay->base.revision, last - replay->base.revision);
+			int code = fetch_page(replay, &page);
+			if (code != CTL_OK)
+				return code;
+		}
+		if (!kv_log_item_decode(&page, &entry) || entry.index != replay->revision + 1)
+			return ctl_unreadable_answer();
+		if (entry.type != RAFT_ENTRY_COMMAND)
+			continue;
+		if (entry.time_ms > end.time_ms)
+			break;
+		(void)kv_store_apply(replay->store, entry.index, entry.time_ms, entry.data, entry.size);
+		/* The store may have been larger in the past than the check at the start could know. */
+		if (kv_store_memory(replay->store) > replay->memory_max)
+			return replay_lacks_memory(replay, kv_store_memory(replay->store));
+		if (applied != NULL)
+			applied(arg, &entry);
+	}
+	progress_clear();
+	return CTL_OK;
+}

@@ -1,0 +1,42 @@
+/*
+ * Rebuilds past states of the store in this process, for `history` and `export --at`. The store itself keeps no old versions.
+ *
+ * A replay starts from a base: the empty store while the log is complete, else the oldest snapshot in the data directory of a member on
+ * this host, or the backup of --backup. It then applies the committed log, which it fetches from a running member.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_REPLAY_H
+#define RAFT_KV_DAEMON_RAFTCTL_EXPORT_REPLAY_H
+
+#include "daemon/raftctl/export/dates.h"
+#include "daemon/raftctl/raftctl.h"
+#include "kv/store/store.h"
+
+struct replay {
+	struct ctl *ctl;
+	uint64_t member;		/* The log comes from this member. */
+	struct kv_member_status status; /* The replay ends at status.commit. */
+	struct kv_store *store;
+	uint64_t memory_max;
+	/* The base is the state at this point. Its time is 0 for the empty store. */
+	struct history_point base;
+	uint64_t revision; /* The store is the state at this revision. */
+};
+
+/* Chooses the member, checks the memory, and loads the base. The caller frees ret->store in any case. */
+int replay_open(struct ctl *ctl, struct replay *ret) __attribute__((warn_unused_result));
+
+/* Applies the log up to `end`, or all of it. `applied`, unless NULL, is called after each command. */
+int replay_run(struct replay *replay, struct history_point end, void (*applied)(void *arg, const struct kv_log_item *entry), void *arg)
+	__attribute__((warn_unused_result));
+
+/* Returns how much memory a replay may take beside the programs of this host. `member_bytes` is the memory of a member that may share this
+ * process's cgroup. The functions below are in replay_base.c. */
+uint64_t replay_memory_max(uint64_t member_bytes);
+/* Prints that a replay needs more memory than it may take, and returns CTL_FAILED. */
+int replay_lacks_memory(const struct replay *replay, uint64_t needed);
+/* Sets replay->store and replay->base from the backup of --backup. Checks its cluster unless replay->member is 0. */
+int replay_load_backup(struct replay *replay) __attribute__((warn_unused_result));
+/* Sets replay->store and replay->base from the oldest snapshot on this host that the member's log continues. */
+int replay_load_snapshot(struct replay *replay) __attribute__((warn_unused_result));
+
+#endif

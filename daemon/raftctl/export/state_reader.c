@@ -1,0 +1,118 @@
+/* See state_reader.h. */
+#include "daemon/raftctl/export/state_reader.h"
+
+#define TRIES 5u
+
+struct confirmation {
+	uint64_t revision;
+	bool answered;
+};
+
+static void take_revision(void *arg, const struct answer *answer)
+{
+	*(struct confirmation *)arg = (struct confirmation){answer->number, answer->kind == ANSWER_PAGE};
+}
+
+int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revision)
+{
+	const struct kv_range all = {.flags = KV_RANGE_COUNT, .from = (const uint8_t *)"", .end = (const uint8_t *)""};
+	struct request_call count = {.kind = REQUEST_READ, .type = KV_REQUEST_RANGE, .range = &all};
+	struct confirmation confirmation = {0};
+	ctl->deadline_us = ctl_deadline_us(ctl);
+	int code = ctl_connect(ctl, 0);
+	/* A member may believe that it leads after it was replaced. Only a read is confirmed by a quorum. */
+	if (code == CTL_OK)
+		code = ctl_submit(ctl, &count, take_revision, &confirmation);
+	if (code == CTL_OK && !confirmation.answered)
+		code = ctl_fail(CTL_TIMEOUT,
+				"no leader answered in time. Run 'raftctl status'. With --id N, export and history read the copy "
+				"of one member, which may be old");
+	if (code == CTL_OK)
+		code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER});
+	*ret_leader = ctl->answerer_id;
+	*ret_revision = confirmation.revision;
+	return code;
+}
+
+/* Fetches the page that begins at `key`, or after it, and moves to its first key. */
+static int fetch_page(struct state_reader *reader, struct line_word key, bool after)
+{
+	uint8_t body[KV_DUMP_BODY_SIZE(KV_KEY_SIZE_MAX)];
+	const struct kv_answer_body *answer = &reader->ctl->answer;
+	kv_dump_encode(body, &(struct kv_dump_request){.flags = (after ? KV_DUMP_AFTER : 0) | KV_DUMP_DEADLINES | KV_DUMP_LEASES,
+						       .applied = reader->revision,
+						       .key = key.data,
+						       .key_size = key.size});
+	reader->item.key = NULL;
+	int code = ctl_ask(reader->ctl, &(struct ctl_question){.member = reader->member,
+							       .type = KV_REQUEST_DUMP,
+							       .body = body,
+							       .size = KV_DUMP_BODY_SIZE(key.size),
+							       .handles_refusal = true});
+	if (code != CTL_OK)
+		return code;
+	if (answer->answer == KV_ANSWER_BAD_REQUEST)
+		return ctl_fail(CTL_FAILED, "member %llu is too old for this command. Upgrade it to version 0.4 or newer",
+				(unsigned long long)reader->member);
+	if (answer->answer != KV_ANSWER_OK && answer->answer != KV_ANSWER_NOT_FOUND)
+		return ctl_refused(reader->ctl);
+	if (answer->answer == KV_ANSWER_OK && !kv_dump_page_decode(answer->data, answer->size, &reader->page))
+		return ctl_unreadable_answer();
+	reader->state_dropped = answer->answer == KV_ANSWER_NOT_FOUND ||
+				(reader->revision != 0 && (reader->page.applied != reader->revision || reader->page.hash != reader->hash));
+	if (reader->state_dropped)
+		return CTL_FAILED;
+	reader->revision = reader->page.applied;
+	reader->hash = reader->page.hash;
+	return reader->page.items_size == 0 && reader->page.more ? ctl_unreadable_answer() : state_reader_next(reader);
+}
+
+int state_reader_next(struct state_reader *reader)
+{
+	struct kv_item *item = &reader->item;
+	if (reader->page.items_size > 0) {
+		bool valid = kv_dump_item_decode(&reader->page, item) && item->key_size <= KV_KEY_SIZE_MAX &&
+			     item->value_size <= KV_VALUE_SIZE_MAX;
+		return valid ? CTL_OK : ctl_unreadable_answer();
+	}
+	if (reader->page.more)
+		return fetch_page(reader, (struct line_word){item->key, item->key_size}, true);
+	item->key = NULL;
+	return CTL_OK;
+}
+
+int state_reader_seek(struct state_reader *reader, struct line_word key)
+{
+	int code = CTL_OK;
+	while (code == CTL_OK && reader->item.key != NULL &&
+	       line_compare(&(struct line_word){reader->item.key, reader->item.key_size}, &key) < 0)
+		code = reader->page.items_size == 0 && reader->page.more ? fetch_page(reader, key, false) : state_reader_next(reader);
+	return code;
+}
+
+/* A member frees the state soon after it has sent the last page, so the reader asks for the empty page after the largest possible key. */
+static int release_state(struct state_reader *reader)
+{
+	uint8_t largest[KV_KEY_SIZE_MAX];
+	memset(largest, 0xff, sizeof largest);
+	int code = reader->page.more ? fetch_page(reader, (struct line_word){largest, sizeof largest}, true) : CTL_OK;
+	return reader->state_dropped ? CTL_OK : code;
+}
+
+int state_read(struct ctl *ctl, struct line_word from, int (*attempt)(void *arg, struct state_reader *reader), void *arg)
+{
+	for (unsigned tries = 0; tries < TRIES; tries++) {
+		struct state_reader reader = {.ctl = ctl, .member = ctl->options.id};
+		uint64_t confirmed = 0;
+		int code = reader.member == 0 ? state_find_leader(ctl, &reader.member, &confirmed) : CTL_OK;
+		if (code == CTL_OK)
+			code = fetch_page(&reader, from, false);
+		if (code == CTL_OK && reader.revision < confirmed)
+			continue; /* The member has lost its leadership, and lacks acknowledged writes. */
+		if (code == CTL_OK)
+			code = attempt(arg, &reader);
+		if (!reader.state_dropped)
+			return code == CTL_OK ? release_state(&reader) : code;
+	}
+	return ctl_too_slow(ctl->command, TRIES);
+}

@@ -1,0 +1,245 @@
+"""Tests raftctl export, import and history, and the guards against deleting keys by accident."""
+
+import base64
+import json
+import os
+import pathlib
+import pty
+import re
+import subprocess
+import time
+
+from cluster import Cluster, wait_for, words_ok
+from kvclient import ask_all, join
+
+NEGATIVE, USAGE, FAILED = 1, 2, 4
+ODD = {b"cfg/binary": bytes(range(256)), b"cfg/\x00\xff": b"", b"cfg/a b": "two\r\nlines, é # \"x\"".encode(), b"cfg/#": b"#", b"-t": b"-t"}
+
+
+def ctl(cluster, *words, data=b"", code=0, config=None):
+    result = subprocess.run(cluster.raftctl_command(*words, config=config), input=data, capture_output=True, timeout=60, check=False)
+    assert result.returncode == code, result
+    return result
+
+
+def put(cluster, *words):
+    return int(ctl(cluster, "put", *words).stdout.split()[1])
+
+
+def start(cluster):
+    """Waits until the feature level allows transactions, and returns a connection."""
+    client = cluster.connect()
+    wait_for(lambda: client.ask("hold", b"probe", b"x")[0] == b"OK", 30, "the level to rise")
+    words_ok(client.ask("release", b"probe"))
+    return client
+
+
+def state(cluster, prefix=""):
+    def exact(item, name):
+        return base64.b64decode(item[name + "_base64"]) if name + "_base64" in item else item[name].encode()
+    return {exact(item, "key"): exact(item, "value") for item in json.loads(ctl(cluster, "scan", "--json", prefix).stdout)}
+
+
+def b64(data):
+    return base64.b64encode(data).decode()
+
+
+def test_export_and_import_round_trip(env):
+    """Text and JSON bring back any bytes and the exact TTLs, leave locks alone, and write nothing when nothing differs."""
+    with Cluster(env, n_members=3) as cluster, start(cluster) as client:
+        for key, value in ODD.items():
+            words_ok(client.ask("put", key, value))
+        expiry = int(time.time() * 1000) + 3600000
+        put(cluster, "-t", f"@{expiry}", "cfg/ttl", "x")
+        words_ok(client.ask("hold", b"cfg/lock", b"me"))
+        before = state(cluster)
+        for form in ([], ["--json"]):
+            text = ctl(cluster, "export", *form, "").stdout
+            assert b"cfg/lock" not in text and str(expiry).encode() in text, text
+            assert b"0 added, 0 changed, 0 deleted, 6 unchanged" in ctl(cluster, "import", "--delete", "cfg/", "-", data=text).stdout
+            assert b"5 deleted" in ctl(cluster, "import", "--delete", "cfg/", "--yes", "-").stdout
+            assert state(cluster, "cfg/") == {b"cfg/lock": b"me"}
+            ctl(cluster, "import", "-", data=text)
+            assert state(cluster) == before
+            assert ctl(cluster, "export", *form, "").stdout.splitlines()[1:] == text.splitlines()[1:]
+        assert ctl(cluster, "export", "-").stdout.splitlines()[1:] == [b"put -t -t"]
+        assert b"line 2: a client holds this key" in ctl(cluster, "import", "-", data=b"put n 1\nput cfg/lock x", code=USAGE).stderr
+        assert state(cluster) == before
+
+
+def test_import_of_an_edited_file(env):
+    """A file as editors save it is one transaction, --dry-run shows the difference, and --delete stays within its prefix."""
+    with Cluster(env, n_members=1) as cluster, start(cluster):
+        ctl(cluster, "import", "-", data=b"put a 0\nput cfg/same 1\nput cfg/old 2\nput cfg/gone 3\nput -t 1h cfg/ttl 4\nput cfh 5\nput x 6")
+        before = state(cluster)
+        lines = ["\ufeff# settings", "", "put cfg/same 1  # as before", "\tPUT\tcfg/old\t\"a\tb\" ", "put cfg/color #fff", "put cfg/ttl 4",
+                 "put -t @1000000000000 x expired", "hold cfg/lock me"]
+        for end in ("\n", "\r\n", "\r"):
+            result = ctl(cluster, "import", "-", "--dry-run", "--delete", "cfg/", data=end.join(lines).encode())
+            assert re.sub(rb"@\d{13}", b"@T", result.stdout).splitlines() == [
+                b"+put cfg/color #fff", b"-put cfg/gone 3", b"-put cfg/old 2", b'+put cfg/old "a\\tb"', b"-put -t @T cfg/ttl 4", b"+put cfg/ttl 4"], result
+            assert b"already expired: 1, the first in line 7" in result.stderr and b"1 to add, 2 to change, 1 to delete" in result.stderr, result
+        assert state(cluster) == before
+        revision = ctl(cluster, "import", "--delete", "cfg/", "-", data="\r\n".join(lines).encode()).stdout.split()[2].rstrip(b",")
+        assert state(cluster) == {b"a": b"0", b"cfg/same": b"1", b"cfg/old": b"a\tb", b"cfg/color": b"#fff", b"cfg/ttl": b"4", b"cfh": b"5", b"x": b"6"}
+        changes = [line.split() for line in ctl(cluster, "history", "-p", "").stdout.splitlines()]
+        assert [words[3] for words in changes if words[0] == revision] == [b"cfg/color", b"cfg/old", b"cfg/ttl", b"cfg/gone"], changes
+
+
+def test_import_of_consul_and_etcd(env):
+    """The JSON of `consul kv export`, `etcdctl get -w json` and `raftctl scan` is read, and what cannot be kept is named."""
+    consul = [{"key": "c/a", "flags": 2**64 - 1, "value": b64(b"\x00\xff")}, {"key": "c/dir/", "flags": 0, "value": ""}]
+    kvs = [{"key": b64(b"e/\x00"), "version": 1, "value": b64(b"1")}, {"key": b64(b"e/empty")}, {"key": b64(b"e/up"), "value": "", "lease": 7}]
+    with Cluster(env, n_members=1) as cluster, start(cluster):
+        assert b"Consul flags" in ctl(cluster, "import", "-", data=b"\xef\xbb\xbf" + json.dumps(consul, indent=1).encode()).stderr
+        assert b"lease" in ctl(cluster, "import", "-", data=json.dumps({"header": {}, "kvs": kvs, "count": 3}).encode()).stderr
+        assert state(cluster) == {b"c/a": b"\x00\xff", b"c/dir/": b"", b"e/\x00": b"1", b"e/empty": b""}
+        assert b"4 unchanged" in ctl(cluster, "import", "-", data=ctl(cluster, "scan", "--json", "").stdout).stdout
+
+
+MISTAKES = [
+    (b"put a 1\n\nput b two words\n", "line 3: there are too many words"),
+    (b"put a 1\r\nput b issue #5\r\n", "line 2: there are too many words"),
+    (b"put a 1\nput b\n", "line 2: the key or the value is missing"),
+    (b"put a 1\nb = 2\n", "line 2: a line must be put"),
+    (b"put a 1\nput b 1\nput a 2\n", "line 3: line 1 has the same key"),
+    (b"put a 1\nput -t soon b 1\n", "line 2: the time is wrong"),
+    (b"put a 1\nput -t @1790000000 b 1\n", "line 2: a date after @ is in milliseconds"),
+    (b"put a 1\nput b caf\xe9\n", "line 2: the line is not valid UTF-8"),
+    (b"put a 1\nput " + b"k" * 1025 + b" 1\n", "line 2: the key has 1025 bytes"),
+    (b"put a 1\nput b " + b"v" * (2**20 + 1), "line 2: the value has 1048577 bytes"),
+    (b'put a 1\n"incomplete: raftctl failed here', "line 2: a quoted word has no closing quote"),
+    ("put a 1\n".encode("utf-16"), "UTF-16"),
+    (b'{"keys":[\n{"key":"a","value":"1"},\n]}', "line 3: invalid JSON"),
+    (b'{"keys":[\n{"key":"a","value":"{\\"["},\n\n{"key":"b","value":2}]}', 'line 4, entry 2: "value" must be a string'),
+    (b'{"keys":[{"key":"a","value":"1","ttl":5}]}', "a field is unknown"),
+    (b'[{"key":"a","value":"abcd"}]', "unclear whether the values are in base64"),
+    (b'[{"key":"a","flags":0,"value":"plain text"}]', "must be in base64"),
+    (b'{"header":{},"kvs":[{"key":"YQ==","value":"YQ=="}],"more":true,"count":2}', "--limit"),
+    (b'{"header":{},"kvs":[{"key":"YQ=="}],"count":1}', "--keys-only"),
+]
+
+
+def test_import_rejects_mistakes(env):
+    """A mistake anywhere in a file is named with its line, and nothing is written or deleted."""
+    with Cluster(env, n_members=1) as cluster, start(cluster):
+        put(cluster, "cfg/k", "v")
+        for data, message in MISTAKES:
+            assert message in (said := ctl(cluster, "import", "-", data=data, code=USAGE).stderr.decode()), (data[:80], said)
+        for prefix, data in (("cfg/", b""), ("cfg/", b"put other/k v\n"), ("", b"put a 1\n")):
+            assert b"add --yes" in ctl(cluster, "import", "--delete", prefix, "-", data=data, code=USAGE).stderr
+        assert state(cluster) == {b"cfg/k": b"v"}
+
+
+def test_a_large_import_and_export(env):
+    """An import that exceeds a transaction says so first and shows progress, and an export of many pages has one revision under load."""
+    wanted = {b"big/%05d" % k: b"v" * 500 for k in range(9000)} | {b"big/largest": b"w" * 2**20}
+    with Cluster(env, n_members=1) as cluster, start(cluster) as client:
+        text = b"".join(b"put %s %s\n" % pair for pair in wanted.items())
+        assert b"not atomic" in ctl(cluster, "import", "--dry-run", "-", data=text).stderr
+        terminal, stderr = pty.openpty()
+        with subprocess.Popen(cluster.raftctl_command("import", "-"), stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=stderr) as run:
+            os.close(stderr)
+            run.stdin.write(text)
+            run.stdin.close()
+            shown = b""
+            while b"not atomic" not in shown:
+                shown += os.read(terminal, 4096)
+            cluster.members[1].pause()  # The import takes long, whatever the speed of the machine.
+            time.sleep(0.3)
+            cluster.members[1].resume()
+            while b"keys written" not in shown:
+                shown += os.read(terminal, 4096)
+        os.close(terminal)
+        assert run.returncode == 0 and state(cluster) == wanted
+        assert b"1 added, 1 changed, 0 deleted, 0 unchanged" in ctl(cluster, "import", "-", data=b"put a 1\nput big/08999 2").stdout
+        with open(f"{cluster.dir}/export", "w+b") as file:
+            words_ok(client.ask("txn", b"put", b"big/00000", b"0", b"put", b"big/08999", b"0"))
+            with subprocess.Popen(cluster.raftctl_command("export", "big/"), stdout=file) as run:
+                while run.poll() is None:
+                    value = b"%d" % time.monotonic_ns()
+                    words_ok(client.ask("txn", b"put", b"big/00000", value, b"put", b"big/08999", value))
+            file.seek(0)
+            lines = file.read().splitlines()
+        assert len(lines) == 9002 and lines[1].split()[2] == lines[9000].split()[2], (lines[1], lines[9000])
+
+
+def test_history_and_undo(env):
+    """history lists only changes that took effect, and an export at the revision or time before a mistake undoes it."""
+    with Cluster(env, n_members=3) as cluster, start(cluster) as client:
+        first = put(cluster, "cfg/a", "one")
+        assert client.ask("cas", b"cfg/a", b"1", b"never written")[0] == b"MISMATCH"
+        ctl(cluster, "expire", "cfg/a", "1h")
+        put(cluster, "-t", "1ms", "cfg/ab", "brief")
+        wait_for(lambda: b"cfg/ab" not in state(cluster), 10, "the key to expire")
+        good = put(cluster, "cfg/b", "two words")
+        before = ctl(cluster, "export", "cfg/").stdout.splitlines()[1:]
+        assert ctl(cluster, "delete", "-p", "--dry-run", "cfg/").stdout == b"cfg/a\ncfg/b\n" and len(state(cluster)) == 2
+        ctl(cluster, "delete", "--dry-run", "cfg/a", code=USAGE)
+        ctl(cluster, "delete", "-p", "cfg/")
+        result = ctl(cluster, "history", "-p", "cfg/")
+        changes = [line.decode().split(" ", 4) for line in result.stdout.splitlines()]
+        assert [" ".join(words[2:4]) for words in changes] == [
+            "put cfg/a", "ttl cfg/a", "put cfg/ab", "expire cfg/ab", "put cfg/b", "delete cfg/a", "delete cfg/b"], result
+        assert (int(changes[0][0]), changes[0][4], changes[4][4]) == (first, "one", '"two words"') and b"revision 0" in result.stderr, result
+        one = json.loads(ctl(cluster, "history", "--json", "cfg/a").stdout)["changes"]
+        assert [(change["event"], change["value"], change["expires_ms"] is None) for change in one] == [
+            ("put", "one", True), ("ttl", None, False), ("delete", None, True)], one
+        assert abs(one[0]["time_ms"] / 1000 - time.time()) < 600
+        for point in (good, changes[4][1], changes[4][1].replace("T", " ").replace("Z", "+00:00"), f"@{one[2]['time_ms'] - 1}"):
+            text = ctl(cluster, "export", "--at", point, "cfg/").stdout
+            assert text.splitlines()[1:] == before, (point, text)
+        ctl(cluster, "import", "--delete", "cfg/", "-", data=text)
+        assert ctl(cluster, "export", "cfg/").stdout.splitlines()[1:] == before
+        assert ctl(cluster, "export", "--at", "1h ago", "cfg/").stdout.splitlines()[1:] == []
+        for point, message in (("1790000000", "newest revision"), ("@1790000000", "append 000"), ("2999-01-01", "time zone"),
+                               ("yesterday", "write a revision"), ("2026-02-30", "write a revision")):
+            assert message in ctl(cluster, "export", "--at", point, "cfg/", code=USAGE).stderr.decode()
+
+
+def test_history_after_compaction(env):
+    """After compaction, the history starts at the older snapshot or a backup, and it and `ERR compacted` name the oldest revision."""
+    with Cluster(env, n_members=1) as cluster, start(cluster) as client:
+        def snapshot():
+            revision = put(cluster, "filler", "x")
+            ctl(cluster, "snapshot", "--id", 1)
+            wait_for(lambda: cluster.member_status()[1]["snapshot_index"] >= revision, 20, "the snapshot")
+        put(cluster, "cfg/a", "oldest")
+        old_backup, backup = f"{cluster.dir}/old.backup", f"{cluster.dir}/new.backup"
+        ctl(cluster, "backup", old_backup)
+        ask_all(cluster.socket, [join(b"put", b"cfg/a", b"older")] * 10)
+        snapshot()
+        ctl(cluster, "backup", backup)
+        changed = put(cluster, "cfg/a", "new")
+        snapshot()
+        wait_for(lambda: cluster.member_status()[1]["first"] > 1, 20, "the compaction")
+        oldest = cluster.member_status()[1]["first"] - 1
+
+        elsewhere = pathlib.Path(cluster.dir, "elsewhere.conf")
+        elsewhere.write_text(pathlib.Path(cluster.config).read_text().replace("/data\n", "/none\n"))
+        assert b"on the host of a running member" in ctl(cluster, "history", "cfg/a", config=elsewhere, code=FAILED).stderr
+        for options, config in (([], None), (["--backup", backup], elsewhere)):
+            result = ctl(cluster, "history", *options, "cfg/a", config=config)
+            assert re.fullmatch(rb"%d \S+ put cfg/a new\n" % changed, result.stdout) and b"reaches back to revision" in result.stderr, result
+            assert ctl(cluster, "export", *options, "--at", changed - 1, "cfg/", config=config).stdout.endswith(b"\nput cfg/a older\n")
+        assert b"only to revision %d " % oldest in ctl(cluster, "export", "--at", oldest - 1, "cfg/", code=NEGATIVE).stderr
+        assert b"does not continue" in ctl(cluster, "history", "--backup", old_backup, "cfg/a", code=FAILED).stderr
+        assert ctl(cluster, "export", "--backup", old_backup, "cfg/").stdout.endswith(b"\nput cfg/a oldest\n")
+        os.truncate(backup, 2**43)  # The file is sparse.
+        assert b"can be spared" in ctl(cluster, "history", "--backup", backup, "cfg/a", code=FAILED).stderr
+
+        client.send(b"watch cfg/ 0\n")
+        error = client.receive_line()
+        assert error.startswith(b"ERR compacted ") and b"oldest revision that still works is %d" % oldest in error, error
+        assert ctl(cluster, "watch", "--count", 1, "cfg/", oldest).stdout.count(b"PUT %d cfg/a new" % changed) == 1
+
+
+def test_a_date_in_seconds_is_rejected(env):
+    """put, expire and txn reject a date in seconds, which would delete the key."""
+    with Cluster(env, n_members=1) as cluster, start(cluster):
+        put(cluster, "k", "old")
+        date = f"@{int(time.time()) + 86400}"
+        for words in (["put", "-t", date, "k", "v"], ["expire", "k", date], ["txn", "get", "k", "put", "-t", date, "k", "v"]):
+            assert b"milliseconds" in ctl(cluster, *words, code=USAGE).stderr
+        assert state(cluster) == {b"k": b"old"}
+        ctl(cluster, "txn", "put", "k", date, "put", "-t", date + "000", "other", date)
