@@ -10,6 +10,8 @@
  */
 #include "kv/client/engine/internal.h"
 
+#include <stdio.h>
+
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
 #include "kv/protocol/watch.h"
@@ -65,6 +67,7 @@ struct watch {
 	uint64_t opened_ms;
 	uint64_t at_ms, at_index; /* when the subscriber was last told the current log index, and that index */
 	uint64_t refused_ms;	  /* when a member first refused to supply the changes that the watch needs */
+	uint64_t oldest;	  /* the oldest position that one of the members in `refused` can supply */
 	uint32_t refused;	  /* a bit for each member that cannot supply the changes after `position` */
 	uint32_t unknown;	  /* a bit for each member that does not support watch requests */
 	uint8_t state;
@@ -126,6 +129,7 @@ struct watches {
 	uint64_t rate_ms, rate_index; /* an earlier time and the log index at that time, from which the log's growth rate is computed */
 	uint64_t rate;		      /* the growth of the log, in entries per thousand seconds */
 	struct watches_stats stats;
+	char compacted_text[192];
 };
 
 /* Choosing the few prefixes for which the leader is asked ----------------------------------------------- */
@@ -365,9 +369,15 @@ void watch_resume(struct watches *watches, struct watch *watch)
 
 /* Watches that catch up or list the existing keys. Both read a page at a time ------------------------- */
 
-static const struct line_problem compacted = {.error = LINE_E_COMPACTED,
-					      .text = "changes after your position are gone from the log, or you read "
-						      "too slowly; begin again with 'watch -i' or 'scan'"};
+/* The text must outlive the watch, so all watches share it. A later watch can only replace it by newer information. */
+static struct line_problem compacted(struct watches *watches, const struct watch *watch)
+{
+	(void)snprintf(watches->compacted_text, sizeof watches->compacted_text,
+		       "changes after your position are gone from the log, or you read too slowly; the oldest revision that still works is "
+		       "%llu; begin again with 'watch -i' or 'scan'",
+		       (unsigned long long)watch->oldest);
+	return (struct line_problem){.error = LINE_E_COMPACTED, .text = watches->compacted_text};
+}
 
 /* Returns true if the watch reads a page of keys next, and not a page of changes. */
 static bool reads_keys(const struct watch *watch)
@@ -406,7 +416,8 @@ static bool give_up(struct watches *watches, struct watch *watch)
 		all = all && (watches->engine->members.all[k].id == 0 || (watch->refused >> k & 1) != 0);
 	if (!all && watches->engine->now_ms < watch->refused_ms + watches->engine->options.timeout_ms)
 		return false;
-	watch_end(watches, watch, watch->refused == watch->unknown ? &watch_unknown_request : &compacted);
+	const struct line_problem why = watch->refused == watch->unknown ? watch_unknown_request : compacted(watches, watch);
+	watch_end(watches, watch, &why);
 	return true;
 }
 
@@ -527,6 +538,8 @@ static void take_changes(struct watches *watches, struct watch *watch, unsigned 
 	uint64_t before = watch->position.after;
 	uint32_t skip = watch->position.skip;
 	if (page.begin > page.position.after) {
+		if (watch->refused == watch->unknown || page.begin < watch->oldest)
+			watch->oldest = page.begin;
 		note_refusal(watches, watch, member);
 		watch_resume(watches, watch);
 		return;
