@@ -11,7 +11,7 @@
 #include <stdint.h>
 #include <zmq.h>
 
-#define ZMQ_HANDSHAKE_MS 5000 /* libzmq closes a connection whose handshake takes longer than this time. */
+#define ZMQ_HANDSHAKE_MS 10000 /* libzmq closes a connection whose handshake takes longer than this time. */
 
 struct zmq_context {
 	void *handle;

@@ -20,16 +20,16 @@
 #include "common/transport/zmq_context.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <zmq.h>
 
 #define MONITOR_EVENTS                                                                                                 \
-	(ZMQ_EVENT_HANDSHAKE_SUCCEEDED | ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_HANDSHAKE_FAILED_AUTH |                    \
+	(ZMQ_EVENT_CONNECTED | ZMQ_EVENT_HANDSHAKE_SUCCEEDED | ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_HANDSHAKE_FAILED_AUTH | \
 	 ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL)
 
-/* A connection that was lost this long ago and did not come back is opened anew: see connect_again(). Longer
- * than ZMQ_CONNECT_TIMEOUT, so that an attempt of libzmq's own can end well. */
+/* If libzmq has made no new connection this long after one ended, it may have given up: see connect_again(). */
 #define REVIVE_AFTER_MS 1500
 
 /* Bad messages that one receive skips before it lets the owner do something else. */
@@ -51,10 +51,12 @@ struct zmq_socket {
 	int monitor_fd;
 	int64_t frame_size_max;
 	struct lookup *lookup; /* of the name in a DEALER's endpoint, or NULL */
+	bool connected;	       /* a connection exists: it is in its handshake, or the link is up */
 	bool link_up;
 	bool link_lost;			   /* and zmq_socket_connect_now() was not called since */
-	uint64_t revive_at_ms;		   /* monotonic clock; 0: the link is up, or never was */
+	uint64_t revive_at_ms;		   /* monotonic clock; 0: libzmq has a connection, or is sure to go on trying */
 	char endpoint[ENDPOINT_TEXT_SIZE]; /* where a DEALER connects to; "": the address is not known yet */
+	char next_endpoint[ENDPOINT_TEXT_SIZE]; /* the address to use when the present connection has ended, or "" */
 	bool keyed;			   /* ROUTER: one of its endpoints at least */
 	unsigned cluster_key;		   /* DEALER: which one of the context's it uses */
 	uint64_t cluster_key_since_ms;	   /* monotonic clock */
@@ -209,21 +211,27 @@ struct zmq_socket *zmq_socket_free(struct zmq_socket *socket)
 
 /* libzmq connects again after errors of the network, but never after one of the protocol: a peer's port on which some
  * other program answered for a while would be lost until this process restarts. It does not tell which of the two it
- * was, so a DEALER that has been without a link for long enough is connected anew by hand; that does no harm to a
- * connection that libzmq is still trying to open. */
+ * was, so a DEALER that has been without a connection for long enough is connected anew by hand. That would abort a
+ * handshake, which takes several round trips. So it is done at most once after each connection, and never during one. */
 static void connect_again(struct zmq_socket *socket)
 {
 	raft_assert(socket->kind == ZMQ_SOCKET_DEALER && !socket->link_up);
 	(void)zmq_disconnect(socket->handle, socket->endpoint); /* ENOENT when libzmq forgot it already */
-	if (set_client_keys(socket) == 0)
-		(void)zmq_connect(socket->handle, socket->endpoint); /* worked once; if not now, then the next time */
-	socket->revive_at_ms = clock_ms(CLOCK_MONOTONIC) + REVIVE_AFTER_MS;
+	bool is_trying = set_client_keys(socket) == 0 && zmq_connect(socket->handle, socket->endpoint) == 0;
+	socket->connected = false;
+	socket->revive_at_ms = is_trying ? 0 : clock_ms(CLOCK_MONOTONIC) + REVIVE_AFTER_MS;
+}
+
+/* Returns true if the monitor may report a new connection. Unlike a call of libzmq, this leaves the descriptor's signal to the owner. */
+static bool has_unread_events(const struct zmq_socket *socket)
+{
+	return poll(&(struct pollfd){.fd = socket->monitor_fd, .events = POLLIN}, 1, 0) > 0;
 }
 
 bool zmq_socket_revive(struct zmq_socket *socket)
 {
 	if (socket->revive_at_ms == 0 || clock_ms(CLOCK_MONOTONIC) < socket->revive_at_ms ||
-	    socket->endpoint[0] == '\0')
+	    socket->endpoint[0] == '\0' || has_unread_events(socket))
 		return false;
 	connect_again(socket);
 	return true;
@@ -286,7 +294,7 @@ bool zmq_socket_has_frame(struct zmq_socket *socket)
 void zmq_socket_connect_now(struct zmq_socket *socket)
 {
 	raft_assert(socket->kind == ZMQ_SOCKET_DEALER);
-	if (!socket->link_lost || socket->endpoint[0] == '\0')
+	if (!socket->link_lost || socket->connected || socket->endpoint[0] == '\0')
 		return;
 	if (socket->monitor != NULL && (read_events(socket->monitor) & ZMQ_POLLIN) != 0)
 		return; /* there may be a link again */
@@ -415,22 +423,19 @@ int zmq_socket_send_message(struct zmq_socket *socket, const struct zmq_identity
 
 /* Connections ------------------------------------------------------------------------------------------ */
 
-/* Tries the address that was found last. */
+/* Tries the address that was found last, but lets a handshake with the previous address finish first. */
 static enum zmq_socket_link follow_lookup(struct zmq_socket *socket)
 {
 	char endpoint[ENDPOINT_TEXT_SIZE];
+	enum lookup_news news = lookup_take(socket->lookup, endpoint);
 
-	switch (lookup_take(socket->lookup, endpoint)) {
-	case LOOKUP_ADDRESS:
-		raft_assert(!socket->link_up);
-		(void)connect_to(socket, endpoint); /* if not, zmq_socket_revive() tries again */
-		break;
-	case LOOKUP_UNKNOWN:
-		return ZMQ_LINK_UNKNOWN_HOST;
-	case LOOKUP_NONE:
-		break;
+	if (news == LOOKUP_ADDRESS)
+		memcpy(socket->next_endpoint, endpoint, strlen(endpoint) + 1);
+	if (socket->next_endpoint[0] != '\0' && !socket->connected) {
+		(void)connect_to(socket, socket->next_endpoint); /* if not, zmq_socket_revive() tries again */
+		socket->next_endpoint[0] = '\0';
 	}
-	return ZMQ_LINK_NONE;
+	return news == LOOKUP_UNKNOWN ? ZMQ_LINK_UNKNOWN_HOST : ZMQ_LINK_NONE;
 }
 
 /* A connection has ended before it was a link. */
@@ -465,11 +470,17 @@ static enum zmq_socket_link follow_monitor(struct zmq_socket *socket)
 	uint32_t value = 0;
 
 	while ((event = zmq_take_monitor_event(socket->monitor, &value)) != 0) {
+		if (event == ZMQ_EVENT_CONNECTED) {
+			socket->connected = true;
+			socket->revive_at_ms = 0; /* libzmq limits the handshake's time, and reports its end */
+			continue;
+		}
 		if (event != ZMQ_EVENT_HANDSHAKE_SUCCEEDED && event != ZMQ_EVENT_DISCONNECTED) {
 			note_reason(socket, event, value);
 			continue;
 		}
 		bool up = event == ZMQ_EVENT_HANDSHAKE_SUCCEEDED;
+		socket->connected = up;
 		socket->revive_at_ms = up ? 0 : clock_ms(CLOCK_MONOTONIC) + REVIVE_AFTER_MS;
 		/* DISCONNECTED without a link: keys do not fit, or what answered there is no ZeroMQ peer. */
 		if (up == socket->link_up) {

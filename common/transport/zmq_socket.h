@@ -111,8 +111,8 @@ enum zmq_socket_link zmq_socket_link_event(struct zmq_socket *socket);
 /* Does the same without looking for events. True: it has used the socket. */
 bool zmq_socket_revive(struct zmq_socket *socket);
 
-/* The other end was heard: a DEALER that has lost its link connects at once, not after libzmq's pause. Once for each lost link, so that a
- * slow handshake is not cut off again and again. */
+/* The other end was heard: a DEALER that has lost its link connects at once, not after libzmq's pause. It does so once for each lost link,
+ * and never during a handshake. */
 void zmq_socket_connect_now(struct zmq_socket *socket);
 
 /* The reason for the last ZMQ_LINK_REFUSED. */
