@@ -140,7 +140,8 @@ int transport_open(const struct transport_options *options, struct transport **r
 /* The keys after their files were read again, for the next connections. Copies them. The guard is for the owner to change. */
 void transport_set_keys(struct transport *transport, const struct transport_keys *keys);
 /* As prepare, but with the caller's bytes, which are not copied. Any thread sets *returned when they are no longer needed: also when the frame
- * is refused, and at the latest in close. False: no memory. */
+ * is refused, and at the latest in close. With keys, libzmq then keeps an encrypted copy until it takes the connection's next frame.
+ * False: no memory. */
 bool transport_lend(struct transport *transport, uint8_t *data, size_t len, atomic_bool *returned);
 /* Closes an accepted connection soon, unless it uses TCP and has taken data within stalled_ms. TRANSPORT_OVERFULL reports it. The request
  * may be lost, and can be repeated. The other end may connect again. */

@@ -118,8 +118,7 @@ uint8_t *kv_frame_add(struct kv_frame *frame, uint64_t id, uint8_t type, uint32_
 
 void kv_frame_finish(struct kv_frame *frame, uint8_t kind, uint64_t cluster)
 {
-	raft_assert(frame->n_items > 0);
-	raft_assert(frame->len > KV_FRAME_HEADER_SIZE && frame->len <= KV_FRAME_SIZE_MAX);
+	raft_assert(frame->len >= KV_FRAME_HEADER_SIZE && frame->len <= KV_FRAME_SIZE_MAX);
 	memcpy(frame->buf + OFFSET_MAGIC, FRAME_MAGIC, FRAME_MAGIC_SIZE);
 	frame->buf[OFFSET_VERSION] = KV_FRAME_VERSION;
 	frame->buf[OFFSET_KIND] = kind;

@@ -73,6 +73,13 @@ static inline void *account_alloc(struct account *account, uint64_t *part, enum 
 	return header + 1;
 }
 
+/* Frees all but the first `size` bytes of a block, which may move. The whole block stays charged until account_free. */
+static inline void *account_shrink(void *block, size_t size)
+{
+	union account_header *header = realloc((union account_header *)block - 1, sizeof *header + size);
+	return header != NULL ? header + 1 : block;
+}
+
 static inline void account_free(struct account *account, uint64_t *part, void *block)
 {
 	union account_header *header = (union account_header *)block - 1;

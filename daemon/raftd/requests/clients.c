@@ -20,11 +20,20 @@
 #define ROOM_MIN 512u
 #define FIRST_SIZE_MAX ((size_t)128 * 1024)
 
-/* The buffer of a reply frame, allocated from the account. libzmq sends it without copying. */
+/* The size of libzmq's output buffer. The allowance for each connection covers the copy of a reply that is no larger. */
+#define SMALL_REPLY_MAX 8192U
+
+/* The buffer of a reply frame, allocated from the account and lent to libzmq.
+ *
+ * With keys, libzmq returns the buffer as soon as it has made an encrypted copy, and keeps that copy until a slow client has read it. It
+ * takes the next frame only afterwards. So a large reply stays charged until its successor is returned, too. If no successor follows, the
+ * member sends a frame without replies, which clients of all versions accept. */
 struct reply {
 	STAILQ_ENTRY(reply) link;
 	uint64_t sent_us;
-	atomic_bool returned; /* set when libzmq has written the bytes, or the connection has ended */
+	atomic_bool returned; /* set when libzmq has written or copied the bytes, or the connection has ended */
+	bool is_large;	      /* larger than SMALL_REPLY_MAX */
+	bool is_shrunk;	      /* `bytes` has shrunk to a frame header, and the charge stands for libzmq's copy */
 	uint8_t bytes[];
 };
 
@@ -99,6 +108,8 @@ static bool client_send(struct client *client)
 	if (client->gone)
 		client->all->dropped_frames++; /* the client has disconnected; after reconnecting it retries in the same session */
 	reply->sent_us = clock_us(CLOCK_MONOTONIC);
+	reply->is_large = client->frame.len > SMALL_REPLY_MAX;
+	reply->is_shrunk = false;
 	STAILQ_INSERT_TAIL(&client->unwritten, reply, link);
 	client->gathering = NULL;
 	client->frame = (struct kv_frame){.len = 0};
@@ -109,9 +120,38 @@ static void client_free_written(struct client *client)
 {
 	struct reply *reply;
 	while ((reply = STAILQ_FIRST(&client->unwritten)) != NULL && atomic_load(&reply->returned)) {
+		struct reply *next = STAILQ_NEXT(reply, link);
+		bool is_written = !reply->is_large || client->gone || (next != NULL && atomic_load(&next->returned));
+		if (!is_written && reply->is_shrunk)
+			return;
 		STAILQ_REMOVE_HEAD(&client->unwritten, link);
-		account_free(&client->all->account, &client->kept, reply);
+		if (is_written) {
+			account_free(&client->all->account, &client->kept, reply);
+		} else {
+			reply = account_shrink(reply, sizeof *reply + KV_FRAME_HEADER_SIZE);
+			reply->is_shrunk = true;
+			STAILQ_INSERT_HEAD(&client->unwritten, reply, link);
+		}
 	}
+}
+
+/* Sends an empty frame after a large reply that has no successor. The frame takes the reply's place, so it needs no more memory. */
+static void client_send_successor(struct client *client, bool is_short)
+{
+	struct transport *transport = client->all->transport;
+	struct reply *last = STAILQ_FIRST(&client->unwritten);
+	if (last == NULL || !last->is_large || !last->is_shrunk || STAILQ_NEXT(last, link) != NULL)
+		return;
+	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
+	if (!is_short && client_has_room(client) && now_us < last->sent_us + WRITTEN_US)
+		return; /* The memory is not needed yet, and a real reply may follow. */
+	struct kv_frame empty = {.buf = last->bytes, .len = KV_FRAME_HEADER_SIZE};
+	kv_frame_finish(&empty, KV_FRAME_REPLIES, client->all->member->status.cluster);
+	last->sent_us = now_us;
+	if (!transport_lend(transport, empty.buf, empty.len, &last->returned))
+		atomic_store(&last->returned, true);
+	else if (transport->ops->reply(transport, client->connection) != -EAGAIN)
+		last->is_large = false;
 }
 
 /* Closes the connection of a client that does not read. libzmq then returns its replies. */
@@ -147,6 +187,7 @@ uint64_t clients_tend(struct clients *clients)
 		if (client->all == NULL)
 			continue;
 		client_free_written(client);
+		client_send_successor(client, is_short);
 		if (is_short)
 			client_close_if_unread(client);
 		if (!client_send(client) || !client_has_room(client))
@@ -167,6 +208,7 @@ void clients_fini(struct clients *clients)
 	if (clients->transport != NULL)
 		clients->transport->ops->close(clients->transport);
 	for (struct client *client = clients->slots; client < clients->slots + clients->n_slots; client++) {
+		client->gone = true;
 		client_free_written(client);
 		if (client->gathering != NULL)
 			account_free(&clients->account, &client->kept, client->gathering);
