@@ -57,9 +57,11 @@ struct accepted_connection {
 };
 
 /* What the owner has received from the newest connection with a descriptor. Descriptors that are equal modulo DESCRIPTOR_SLOTS share a
- * slot. Only the owner writes to it. */
+ * slot. Only the owner writes to the atomic fields. */
 struct slot {
 	atomic_uint_least64_t connection, cookie, received_bytes;
+	atomic_uint_least64_t frame_epoch; /* the epoch in which the owner received the last frame */
+	uint64_t drained_epoch; /* from this epoch on, no frame of an ended connection with this descriptor is left in the queues */
 };
 
 /* The owner's request to close a connection. */
@@ -79,6 +81,7 @@ struct accepted {
 	struct slot slots[DESCRIPTOR_SLOTS];
 	atomic_uint_least64_t n_refused;
 	atomic_uint_least64_t ended_bytes; /* the most that libzmq's queues hold of ended connections */
+	atomic_uint_least64_t epoch;	   /* how often the owner has found the queues empty */
 	uint64_t backlog_bytes;		   /* what the owner has received since it last found the queues empty */
 
 	/* Only the thread uses the remaining fields. */
@@ -180,6 +183,8 @@ static void note_disconnected(struct accepted *accepted, int fd)
 {
 	struct accepted_connection *connection = TAILQ_FIRST(&accepted->connections);
 
+	/* The next epoch may begin with a check that preceded the connection's last frame, but the one after it cannot. */
+	slot_of(accepted, fd)->drained_epoch = atomic_load(&accepted->epoch) + 2;
 	while (connection != NULL && connection->fd != fd)
 		connection = TAILQ_NEXT(connection, link);
 	if (connection == NULL)
@@ -271,6 +276,13 @@ static bool has_sent_within(const struct accepted_connection *connection, uint64
 	return info.tcpi_state != 0 && info.tcpi_last_data_sent < ms;
 }
 
+/* Returns true if the slot's last frame may have come from an earlier connection with the same descriptor. libzmq names only the descriptor
+ * of a frame, and keeps the frame after it has closed that descriptor. */
+static bool may_be_inherited(const struct slot *slot)
+{
+	return atomic_load(&slot->frame_epoch) < slot->drained_epoch;
+}
+
 static void mark_asked(struct accepted *accepted, const struct hang_up_request *asked)
 {
 	struct accepted_connection *connection;
@@ -279,6 +291,9 @@ static void mark_asked(struct accepted *accepted, const struct hang_up_request *
 	{
 		const struct slot *slot = find_slot(accepted, connection);
 		if (slot == NULL || atomic_load(&slot->connection) != asked->connection || has_sent_within(connection, asked->stalled_ms))
+			continue;
+		/* A connection that is reported as stalled still holds replies, so it has not ended. */
+		if (asked->stalled_ms == 0 && may_be_inherited(slot))
 			continue;
 		connection->is_stranger = false;
 		connection->to_close = true;
@@ -516,8 +531,10 @@ bool accepted_note_frame(struct accepted *accepted, uint64_t connection, int fd,
 	uint64_t body = size + (keyed ? CURVE_BYTES : 0);
 	bool is_behind = accepted->backlog_bytes > accepted->frame_size_max;
 
-	if (atomic_load(&slot->connection) == connection || take_slot(slot, connection, fd))
+	if (atomic_load(&slot->connection) == connection || take_slot(slot, connection, fd)) {
 		atomic_fetch_add(&slot->received_bytes, body + (body > UINT8_MAX ? 9 : 2)); /* ZMTP's frame header has 2 or 9 bytes */
+		atomic_store(&slot->frame_epoch, atomic_load(&accepted->epoch));
+	}
 	accepted->backlog_bytes += size + READ_BYTES;
 	/* ended_bytes includes unfinished frames, which libzmq has freed. So frames are dropped only if the owner is also behind. */
 	return !is_behind || accepted->memory_max == 0 || atomic_load(&accepted->ended_bytes) <= accepted->memory_max / MARGIN_PARTS;
@@ -526,6 +543,7 @@ bool accepted_note_frame(struct accepted *accepted, uint64_t connection, int fd,
 void accepted_note_empty(struct accepted *accepted)
 {
 	accepted->backlog_bytes = 0;
+	atomic_fetch_add(&accepted->epoch, 1);
 	atomic_store_explicit(&accepted->ended_bytes, 0, memory_order_relaxed);
 }
 

@@ -36,8 +36,9 @@ bool accepted_note_frame(struct accepted *accepted, uint64_t connection, int fd,
 /* Records that no frame waits for the owner. */
 void accepted_note_empty(struct accepted *accepted);
 
-/* Asks the thread to close a connection from which a frame has come. The request may be lost, and can be repeated. If stalled_ms is
- * not 0, a TCP connection stays open if it has taken data within that time, and a closed connection is reported. */
+/* Asks the thread to close a connection from which a frame has come. The request may be lost, or dropped because the connection's
+ * descriptor was just reused; repeat it after the next frame. If stalled_ms is not 0, a TCP connection stays open if it has taken data
+ * within that time, and a closed connection is reported. */
 void accepted_hang_up(struct accepted *accepted, uint64_t connection, uint64_t stalled_ms);
 
 /* Returns a file descriptor that is readable while accepted_take_report has a report to return. */

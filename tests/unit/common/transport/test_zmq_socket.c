@@ -487,6 +487,44 @@ static void test_hanging_up_spares_the_next_user_of_the_descriptor(void **state)
 	hang_up_after_the_end(false);
 }
 
+/* The connection of a waiting frame has ended, and the next accepted connection has its descriptor. */
+static void test_hanging_up_spares_the_next_connection_with_the_descriptor(void **state)
+{
+	(void)state;
+	struct pair pair;
+	pair_open(&pair);
+	int first = raw_connect(pair.port);
+	assert_true(raw_handshake(first, NULL, 0));
+	assert_true(raw_frame(first, 0, "last", 4));
+	for (int64_t deadline = now_ms() + DEADLINE_MS; !zmq_socket_has_frame(pair.router); sched_yield())
+		assert_true(now_ms() < deadline);
+	int accepted = find_other_end(first);
+	assert_true(accepted >= 0);
+	close(first);
+	for (int64_t deadline = now_ms() + DEADLINE_MS; fcntl(accepted, F_GETFD) >= 0; sched_yield())
+		assert_true(now_ms() < deadline);
+	int second = raw_connect(pair.port);
+	assert_true(raw_handshake(second, NULL, 0));
+	assert_int_equal(find_other_end(second), accepted);
+	hang_up(pair.router, assert_takes(pair.router, "last"));
+
+	/* Connections are closed in order, so the end of this one shows that the first request is done. */
+	assert_int_equal(send_text(pair.dealer, NULL, "next"), 0);
+	hang_up(pair.router, assert_takes(pair.router, "next"));
+	assert_int_equal(wait_link(pair.dealer), ZMQ_LINK_DOWN);
+	uint8_t byte;
+	assert_true(recv(second, &byte, 1, MSG_DONTWAIT) < 0 && errno == EAGAIN);
+
+	/* Once the queues were empty, a frame with that descriptor can only be from the second connection. */
+	for (unsigned k = 0; k < 2; k++)
+		assert_false(zmq_socket_has_frame(pair.router));
+	assert_true(raw_frame(second, 0, "own", 3));
+	hang_up(pair.router, assert_takes(pair.router, "own"));
+	assert_true(raw_is_closed(second));
+	close(second);
+	pair_close(&pair);
+}
+
 static void test_an_answer_reaches_the_asker_or_fails_with_unreachable(void **state)
 {
 	(void)state;
@@ -640,6 +678,7 @@ int main(void)
 		cmocka_unit_test(test_a_queue_of_one_never_refuses_what_it_has_room_for),
 		cmocka_unit_test(test_nobody_there_means_no_queue_when_immediate),
 		cmocka_unit_test(test_hanging_up_spares_the_next_user_of_the_descriptor),
+		cmocka_unit_test(test_hanging_up_spares_the_next_connection_with_the_descriptor),
 		cmocka_unit_test(test_an_answer_reaches_the_asker_or_fails_with_unreachable),
 		cmocka_unit_test(test_links_go_down_and_up_with_the_other_side),
 		cmocka_unit_test(test_something_else_on_the_port_is_no_link),
