@@ -5,7 +5,6 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <net/if.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <stdint.h>
@@ -235,7 +234,6 @@ static int add_local(const struct addrinfo *found, const char *port, bool link_l
 int endpoint_resolve_local(const char *endpoint, struct endpoint_addresses *ret)
 {
 	struct addrinfo *found;
-	char host[ENDPOINT_TEXT_SIZE];
 	const char *port;
 
 	ret->n = 0;
@@ -244,9 +242,7 @@ int endpoint_resolve_local(const char *endpoint, struct endpoint_addresses *ret)
 		r = check_path_free(endpoint + strlen(IPC));
 	if (r < 0)
 		return r;
-	if (has_prefix(endpoint, TCP))
-		(void)split_tcp(endpoint, host);
-	if (!has_prefix(endpoint, TCP) || if_nametoindex(host) != 0) {
+	if (!has_prefix(endpoint, TCP)) {
 		add(ret, endpoint);
 		return 0;
 	}

@@ -37,7 +37,7 @@ bool endpoint_has_name(const char *endpoint);
 int endpoint_resolve(const char *endpoint, struct endpoint_addresses *ret);
 
 /* Finds the addresses of the endpoint's host on which this machine can listen. A link-local address is used only if there is no other.
- * An ipc endpoint or an interface name is returned unchanged.
+ * An ipc endpoint is returned unchanged.
  *
  * Returns -EADDRNOTAVAIL if no address belongs to this machine, -EADDRINUSE if another process listens at the port or path, and -EEXIST
  * if the path is not a socket. */

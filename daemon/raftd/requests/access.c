@@ -8,7 +8,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <net/if.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
@@ -69,10 +68,8 @@ static void note_open(struct access *access, const char *endpoint, const struct 
 static int check_endpoint(struct access *access, const char *endpoint, char *message)
 {
 	struct endpoint_addresses addresses;
-	char host[ENDPOINT_TEXT_SIZE];
 	int r = endpoint_check(endpoint);
-	endpoint_get_host(r == 0 ? endpoint : "", host);
-	if (r == 0 && endpoint_has_name(endpoint) && if_nametoindex(host) == 0)
+	if (r == 0 && endpoint_has_name(endpoint))
 		r = wait_for_name(endpoint);
 	if (r == 0)
 		r = endpoint_resolve_local(endpoint, &addresses);

@@ -55,12 +55,11 @@ static void test_tcp_works_with_a_name_on_both_sides(void **state)
 	char endpoint[64];
 	snprintf(endpoint, sizeof(endpoint), "tcp://localhost:%u", free_port(AF_INET));
 	echo_over(endpoint);
-	snprintf(endpoint, sizeof(endpoint), "tcp://lo:%u", free_port(AF_INET)); /* libzmq: the interface */
+	snprintf(endpoint, sizeof(endpoint), "tcp://lo:%u", free_port(AF_INET)); /* an interface is not a host */
 	struct zmq_context *context;
 	struct zmq_socket *router;
 	assert_int_equal(zmq_context_new(&context), 0);
-	assert_int_equal(zmq_socket_open(context, &router_options, endpoint, &router), 0);
-	zmq_socket_free(router);
+	assert_true(zmq_socket_open(context, &router_options, endpoint, &router) < 0);
 	zmq_context_free(context);
 }
 
