@@ -20,7 +20,7 @@
 
 #define METRICS_CONNECTIONS_MAX 8u   /* at the same time; more wait to be accepted */
 #define METRICS_CONNECTION_SECONDS 3 /* from being accepted to being closed */
-#define METRICS_HEADERS_MAX 4096
+#define METRICS_HEADERS_MAX 65536 /* A browser sends the cookies of every other service on the same host. */
 #define METRICS_TEXT_MAX (256u * 1024u) /* of one answer */
 #define METRICS_CACHE_MS 100u
 #define METRICS_MESSAGE_MAX 256u

@@ -472,6 +472,15 @@ static void test_hostile_bytes(void **state)
 	expect(fixture, "GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 200 ", "ok");
 }
 
+/* Browsers send the cookies of a host to all its ports, and each cookie may have 4 KiB. */
+static void test_cookies_of_other_services_are_ignored(void **state)
+{
+	static char request[32768];
+
+	snprintf(request, sizeof request, "GET /healthz HTTP/1.1\r\nHost: x\r\nCookie: a=%030000d\r\n\r\n", 0);
+	expect(*state, request, "HTTP/1.1 200 ", "ok");
+}
+
 static void test_a_socket_left_behind_is_replaced_and_one_in_use_is_not(void **state)
 {
 	struct fixture *fixture = *state;
@@ -522,6 +531,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_client_waits_for_a_descriptor_and_the_loop_rests, set_up,
 						tear_down),
 		cmocka_unit_test_setup_teardown(test_hostile_bytes, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_cookies_of_other_services_are_ignored, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_socket_left_behind_is_replaced_and_one_in_use_is_not, set_up,
 						tear_down),
 		cmocka_unit_test_setup_teardown(test_closing_in_the_middle, set_up, tear_down),
