@@ -1,6 +1,7 @@
 #include "common/service/memory.h"
 
 #include "common/base/assert.h"
+#include "common/base/minmax.h"
 
 #include <inttypes.h>
 #include <limits.h>
@@ -11,23 +12,35 @@
 #include <sys/sysinfo.h>
 #include <unistd.h>
 
-/* Reads the process's cgroup path from the line "0::PATH". Returns false if the kernel does not use cgroup v2. */
-static bool read_path(const char *file_name, char ret_path[PATH_MAX])
+/* Where a version of cgroups keeps its memory limits. A host may use both versions, and then only one has the memory controller. */
+struct cgroup_version {
+	const char *controller; /* as /proc/self/cgroup names it; it is also the folder below the hierarchy's root */
+	const char *max;	/* the file with the limit above which the kernel kills */
+	const char *high;	/* the file with the limit above which the kernel throttles, or NULL */
+};
+
+static const struct cgroup_version versions[] = {
+	{.controller = "", .max = "memory.max", .high = "memory.high"},
+	{.controller = "memory", .max = "memory.limit_in_bytes"},
+};
+
+/* Reads the process's cgroup path from the line "ID:CONTROLLER:PATH". Returns false if there is no line for the controller. */
+static bool read_path(const char *file_name, const struct cgroup_version *version, char ret_path[PATH_MAX])
 {
-	static const char prefix[] = "0::/";
 	char line[PATH_MAX];
 	bool found = false;
 	FILE *file = fopen(file_name, "re");
 
 	while (file != NULL && !found && fgets(line, sizeof line, file) != NULL) {
-		found = strncmp(line, prefix, sizeof prefix - 1) == 0;
+		char *rest = line;
+		(void)strsep(&rest, ":");
+		const char *controller = strsep(&rest, ":");
+		found = rest != NULL && rest[0] == '/' && strcmp(controller, version->controller) == 0;
 		if (found)
-			memcpy(ret_path, line + sizeof prefix - 2, sizeof line - (sizeof prefix - 2));
+			(void)snprintf(ret_path, PATH_MAX, "%.*s", (int)strcspn(rest, "\n"), rest);
 	}
 	if (file != NULL)
 		(void)fclose(file);
-	if (found)
-		ret_path[strcspn(ret_path, "\n")] = '\0';
 	return found;
 }
 
@@ -54,27 +67,38 @@ static bool ends_with(const char *text, const char *end)
 	return size >= strlen(end) && strcmp(text + size - strlen(end), end) == 0;
 }
 
-uint64_t service_memory_from(const struct service_memory_places *places, unsigned sharing, enum service_memory_kind kind)
+/* Returns the smallest share of the limits of the process's cgroup and its ancestors. In a container, the path may name cgroups that are
+ * not visible, and the root has the container's limit. */
+static uint64_t cgroup_share(const struct service_memory_places *places, const struct cgroup_version *version, unsigned sharing,
+			     enum service_memory_kind kind)
 {
-	char path[PATH_MAX];
-	uint64_t memory = places->machine_bytes / sharing;
+	char root[PATH_MAX], path[PATH_MAX];
+	uint64_t share = UINT64_MAX;
 
-	raft_assert(sharing > 0);
-	if (!read_path(places->membership, path))
-		return memory;
-	bool own = ends_with(path, ".service");
-	for (;;) {
-		uint64_t limit = read_limit(places->hierarchy, path, "memory.max");
-		uint64_t high = kind == SERVICE_MEMORY_FAST ? read_limit(places->hierarchy, path, "memory.high") : limit;
-		limit = high < limit ? high : limit;
-		if (limit != UINT64_MAX && limit / (own ? 1 : sharing) < memory)
-			memory = limit / (own ? 1 : sharing);
+	if (!read_path(places->membership, version, path))
+		return share;
+	(void)snprintf(root, sizeof root, "%s/%s", places->hierarchy, version->controller);
+	for (bool own = ends_with(path, ".service");; own = false) {
+		uint64_t limit = read_limit(root, path, version->max);
+		if (kind == SERVICE_MEMORY_FAST && version->high != NULL)
+			limit = min_u64(limit, read_limit(root, path, version->high));
+		if (limit != UINT64_MAX)
+			share = min_u64(share, limit / (own ? 1 : sharing));
 		char *slash = strrchr(path, '/');
 		if (slash == NULL)
-			return memory;
+			return share;
 		*slash = '\0'; /* Continue with the parent cgroup. */
-		own = false;
 	}
+}
+
+uint64_t service_memory_from(const struct service_memory_places *places, unsigned sharing, enum service_memory_kind kind)
+{
+	raft_assert(sharing > 0);
+	uint64_t memory = places->machine_bytes / sharing;
+
+	for (size_t k = 0; k < sizeof versions / sizeof versions[0]; k++)
+		memory = min_u64(memory, cgroup_share(places, &versions[k], sharing, kind));
+	return memory;
 }
 
 uint64_t service_memory(unsigned sharing, enum service_memory_kind kind)

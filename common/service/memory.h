@@ -19,9 +19,9 @@ enum service_memory_kind {
 	SERVICE_MEMORY_HARD, /* the limit above which the kernel kills the process (MemoryMax=) */
 };
 
-/* Returns the memory that this process may use: the minimum of the machine's RAM and the cgroup v2 limits of the unit, its slice and the
- * container. Each of these is first divided by `sharing`, the number of processes that share it. The limit of the process's own service
- * unit is not divided. */
+/* Returns the memory that this process may use: the minimum of the machine's RAM and the cgroup limits (v1 or v2) of the unit, its slice
+ * and the container. Each of these is first divided by `sharing`, the number of processes that share it. The limit of the process's own
+ * service unit is not divided. */
 uint64_t service_memory_from(const struct service_memory_places *places, unsigned sharing, enum service_memory_kind kind);
 /* Returns the memory that this process may use, from the machine's real memory size and cgroup files. service_memory_from describes the
  * computation. */

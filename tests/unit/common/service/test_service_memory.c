@@ -71,7 +71,7 @@ static void a_machine_is_shared(void **state)
 	(void)state;
 	assert_true(memory("0::/user.scope\n", 1) == 8000 * MIB);
 	assert_true(memory("0::/user.scope\n", 5) == 1600 * MIB);
-	assert_true(memory("4:memory:/elsewhere\n", 2) == 4000 * MIB); /* cgroup v1 is ignored */
+	assert_true(memory("4:memory:/elsewhere\n", 2) == 4000 * MIB);
 	assert_true(memory("", 2) == 4000 * MIB);
 	assert_true(memory("0::/gone\n", 2) == 4000 * MIB);
 }
@@ -108,12 +108,29 @@ static void a_unit_that_is_slowed_down_has_less(void **state)
 	assert_int_equal(memory("0::/raft.slice/raft@1.service\n", 1), 1000 * MIB);
 }
 
+static void limits_of_cgroup_v1_count(void **state)
+{
+	(void)state;
+	make_group("memory", NULL);
+	make_group("memory/raft@1.service", NULL);
+	write_file("memory/memory.limit_in_bytes", "9223372036854771712\n"); /* unlimited */
+	write_file("memory/raft@1.service/memory.limit_in_bytes", "314572800\n");
+	assert_int_equal(memory("4:memory:/\n", 1), 8000 * MIB);
+	assert_int_equal(memory("5:cpu,cpuacct:/\n4:memory:/raft@1.service\n0::/raft@1.service\n", 2), 300 * MIB);
+	assert_int_equal(memory("5:cpu,cpuacct:/raft@1.service\n", 1), 8000 * MIB);
+
+	/* Docker mounts the container's cgroup as the root, but the path is that on the host. */
+	write_file("memory/memory.limit_in_bytes", "629145600\n");
+	assert_int_equal(memory("4:memory:/docker/0123abcd\n", 3), 200 * MIB);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_unit_that_is_slowed_down_has_less),
 		cmocka_unit_test(a_machine_is_shared),
 		cmocka_unit_test(a_unit_has_its_own_limit_and_shares_that_of_its_slice),
+		cmocka_unit_test(limits_of_cgroup_v1_count),
 		cmocka_unit_test(a_container_is_shared),
 	};
 	return cmocka_run_group_tests(tests, start, stop);
