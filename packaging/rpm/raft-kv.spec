@@ -16,6 +16,9 @@ License:        MIT
 Source0:        %{name}-%{version}.tar.gz
 Source1:        %{name}.sysusers
 
+# The store's data structures need 64-bit pointers.
+ExcludeArch:    %{ix86} %{arm}
+
 BuildRequires:  gcc
 BuildRequires:  make
 BuildRequires:  pkgconf-pkg-config
