@@ -1,5 +1,6 @@
 """What `make run` starts: a cluster for a person, without systemd."""
 
+import json
 import os
 import pathlib
 import re
@@ -9,8 +10,10 @@ import socket
 import subprocess
 import tempfile
 
-from cluster import Skip, wait_for, words_ok, words_value
-from kvclient import Connection
+import curve
+import zmtp
+from cluster import Skip, free_ports, wait_for, words_ok, words_value
+from kvclient import Connection, Pipeline, ask_all, join, run_pipelines, split_reply
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 SCRIPT = ROOT / "packaging" / "run-local"
@@ -87,12 +90,60 @@ def test_run_local_serves_stops_and_keeps_its_data(env):
         assert re.search(r"in a browser: +http://127\.0\.0\.1:\d+/$", output, re.M), output
 
 
+def test_run_local_encrypts_and_survives_a_killed_leader(env):
+    """Every port of run-local requires keys. A bulk import loses nothing when the leader is killed in the middle of it."""
+    pairs = [(b"import/%05d" % k, (b"%d " % k) * (20 + k % 80)) for k in range(30000)]
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-") as directory:
+        config = pathlib.Path(directory, "run", "raft.conf")
+
+        def leader_pid():
+            said = subprocess.run([f"{env.bin}/raftctl", "--config", config, "status", "--json"], capture_output=True, timeout=60, check=False)
+            members = json.loads(said.stdout)["members"]
+            listed = subprocess.run([*said.args[:3], "member", "list", "--json"], capture_output=True, timeout=60, check=False)
+            if listed.returncode != 0 or [member["role"] for member in json.loads(listed.stdout)["members"]] != 5 * ["voter"]:
+                return None
+            return next((member["pid"] for member in members if member.get("role") == "leader"), None)
+
+        local = LocalRun(env, directory, 5)
+        try:
+            words_ok(local.ask("put", b"hello", b"world"))
+            endpoints = re.findall(r"^(?:peer|client) = (.*)$", config.read_text(encoding="utf-8"), re.M)
+            assert len(endpoints) == 10, endpoints
+            for endpoint in endpoints:
+                with zmtp.connect(endpoint) as connection, connection.makefile("rb") as greeting:
+                    connection.sendall(curve.GREETING)
+                    assert b"CURVE" in greeting.read(len(curve.GREETING)), endpoint
+
+            victim = wait_for(leader_pid, 30, "five voters and a leader", interval=0.05)
+            assert victim in local.children()
+            replies = []
+
+            def take(_pipeline, _tag, line):
+                replies.append(words_ok(split_reply(line)))
+                if len(replies) == len(pairs) // 3:
+                    os.kill(victim, signal.SIGKILL)
+
+            pipelines = [Pipeline(local.socket, depth=500) for _ in range(20)]
+            for k, pipeline in enumerate(pipelines):
+                pipeline.give([(key, join("put", key, value)) for key, value in pairs[k :: len(pipelines)]])
+            run_pipelines(pipelines, take, timeout=120)
+            for pipeline in pipelines:
+                pipeline.close()
+            assert len(set(replies)) == len(pairs)
+            found = ask_all(local.socket, [join("get", key) for key, _ in pairs])
+            assert [words_value(words)[1] for words in found] == [value for _, value in pairs]
+            wait_for(lambda: f"(pid {victim}) was killed by SIGKILL" in local.output(), 10, "run-local to report the kill")
+            local.stop(signal.SIGTERM)
+        finally:
+            local.end()
+
+
 def test_run_local_starts_the_members_of_its_configuration(env):
     """After a member was replaced, the next run starts the new one, with all data."""
     with tempfile.TemporaryDirectory(prefix="raft-e2e-") as directory:
         folder = os.path.join(directory, "run")
         config = os.path.join(folder, "raft.conf")
-        endpoints = [f"ipc://{folder}/5.{use}" for use in ("peer", "client")]
+        endpoints = [f"tcp://127.0.0.1:{port}" for port in free_ports(2)]
 
         def raftctl(*words):
             subprocess.run([f"{env.bin}/raftctl", "--config", config, *words], check=True, capture_output=True, timeout=60)
