@@ -170,6 +170,7 @@ help:
 	@echo 'make bench-large [KEYS=10000000]  a million keys: memory, disk, snapshots, an empty member, a restart'
 	@echo 'make SAN=address,undefined  with sanitizers (also SAN=thread); objects in $(BUILD)/san-…'
 	@echo 'make deb | rpm               packages, in $(BUILD)/deb and $(BUILD)/rpm'
+	@echo 'make man                    the man pages, from docs/, in $(BUILD)/man'
 	@echo 'make image                  a container image, $(BUILD)/raft-kv-image.tar'
 	@echo 'make install DESTDIR=… PREFIX=/usr/local SYSCONFDIR=/etc LIBDIR=… UNITDIR=…'
 	@echo 'make lint                   clang-tidy, pyflakes and mypy on the files that are newer than this rule'

@@ -56,8 +56,11 @@ install-config:
 	sed -i '1s|^#!/usr/bin/env python3$$|#!/usr/bin/python3|' $(EXAMPLES:%=$(DESTDIR)$(DOCDIR)/raft-kv/examples/%)
 	[ -e $(DESTDIR)$(SYSCONFDIR)/raft/raft.conf ] || $(INSTALL_DATA) packaging/raft.conf $(DESTDIR)$(SYSCONFDIR)/raft/raft.conf
 
-install-man:
-	$(foreach n,1 3 5 7 8,$(call install_all,$(wildcard packaging/man/*.$(n)),$(MANDIR)/man$(n)) &&) :
+.PHONY: man
+man:
+	packaging/build-man $(BUILD)/man
+install-man: man
+	for page in $(BUILD)/man/*; do $(INSTALL_DATA) $$page $(DESTDIR)$(MANDIR)/man$${page##*.}/$${page##*/} || exit; done
 
 install-completion:
 	$(INSTALL_DATA) packaging/completion/raftctl.bash $(DESTDIR)$(BASHCOMPDIR)/raftctl

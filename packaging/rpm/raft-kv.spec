@@ -20,7 +20,9 @@ Source1:        %{name}.sysusers
 ExcludeArch:    %{ix86} %{arm}
 
 BuildRequires:  gcc
+BuildRequires:  lowdown
 BuildRequires:  make
+BuildRequires:  python3
 BuildRequires:  pkgconf-pkg-config
 BuildRequires:  systemd-rpm-macros
 BuildRequires:  zeromq-devel

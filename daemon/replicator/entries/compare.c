@@ -1,4 +1,4 @@
-/* Compares the states of the members (daemon/README.md, rule 6). ../README.md, "Comparing states", has the rules. */
+/* Compares the states of the members (docs/invariants.md, rule 6). ../README.md, "Comparing states", has the rules. */
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"

@@ -90,7 +90,7 @@ void replica_watch_disk(struct replicator *replica)
 
 /* Damaged entries ------------------------------------------------------------------------------------- */
 
-/* A snapshot replaces damaged entries that are applied (daemon/README.md, rule 4). It is taken at once, because a follower may need those
+/* A snapshot replaces damaged entries that are applied (docs/invariants.md, rule 4). It is taken at once, because a follower may need those
  * entries before it can help form a quorum. Later entries may be damaged too, so a second snapshot is taken once the present log is
  * applied. */
 void replica_on_unreadable(struct replicator *replica, uint64_t index, int error)

@@ -4,24 +4,26 @@ import pathlib
 import re
 import subprocess
 
+import manual
 from cluster import Cluster, wait_for
 from kvclient import Connection
 from system_python import PYTHON
 
-PAGE = pathlib.Path(__file__).resolve().parents[3] / "packaging/man/raft-kv.7"
 WITHOUT_EXAMPLE = {"help", "status", "ping", "quit"}  # These requests take no arguments, so the manual describes only their replies.
 
 
 def protocol():
-    return PAGE.read_text(encoding="ascii").split(".Sh THE LINE PROTOCOL\n")[1].split("\n.Sh ")[0]
+    return manual.page("line-protocol") + manual.page("locks-and-watches")
 
 
 def examples():
     """Returns the manual's examples, each as a list of (request, reply lines). Requests begin in lower case, and replies in upper case."""
     found = []
-    for block in re.findall(r"^\.Bd -literal.*\n((?:[^.].*\n)+)\.Ed$", protocol(), re.M):
+    for block in manual.blocks(protocol()):
+        if not re.match(r".*\n[A-Z]", block):
+            continue  # These are shell commands.
         dialogue = []
-        for line in block.replace(r"\e", "\\").splitlines():
+        for line in block.splitlines():
             if line[0].islower():
                 dialogue.append((line, []))
             else:
@@ -66,7 +68,7 @@ def compare(revisions, written, real):
 def test_the_examples_of_the_manual(env):
     """Every request that takes arguments has an example in raft-kv(7), and each example gets the reply that the manual shows."""
     dialogues = examples()
-    requests = set(re.findall(r"^\.It Ic ([a-z]+)", protocol(), re.M))
+    requests = {term.split()[0] for term in manual.terms(protocol())} - set(manual.terms(manual.section("line-protocol", "Errors")))
     shown = {request.split()[0] for dialogue in dialogues for request, _ in dialogue}
     assert requests - shown == WITHOUT_EXAMPLE, f"no example: {sorted(requests - shown)}"
     revisions = Revisions()
@@ -86,8 +88,7 @@ def test_the_examples_of_the_manual(env):
 
 def test_the_watcher_of_the_manual(env):
     """The watcher in raft-redis(7) prints every change, even if the bridge is stopped or killed, or the cluster is recreated."""
-    page = PAGE.with_name("raft-redis.7").read_text(encoding="ascii")
-    program = re.search(r"^\.Bd -literal\n(import redis.*?)^\.Ed$", page, re.M | re.S)[1]
+    (program,) = (block for block in manual.blocks(manual.page("redis")) if block.startswith("import redis"))
     with Cluster(env, n_members=1) as cluster, open(f"{cluster.dir}/watcher", "w+b") as output:
 
         def put(key):

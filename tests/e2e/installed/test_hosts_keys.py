@@ -1,9 +1,9 @@
 """Tests access keys on three hosts with their own systemd: adding keys to a running cluster, replacing keys, and encrypting them."""
 
 import json
-import pathlib
 import re
 
+import manual
 from cluster import wait_for
 from booted_hosts import follow, healthy, on_each, printed_steps, shows_journals
 from installed_package import Load
@@ -25,14 +25,6 @@ def carry_out(hosts, said):
                 more = follow(hosts, host, [command])
                 if command.startswith("raftctl key remove") and re.search(r"^1\. ", more, re.M):
                     carry_out([host, *(other for other in hosts if other is not host)], more)
-
-
-def commands_of_manual(heading):
-    """Returns the example commands in a section of raft-kv(7)."""
-    page = pathlib.Path(__file__, "../../../../packaging/man/raft-kv.7").resolve().read_text(encoding="utf-8")
-    text = re.search(rf"^\.Ss {heading}\n(.*?)^\.S[sh] ", page, re.M | re.S)[1]
-    blocks = re.findall(r"^\.Bd .*?\n(.*?)^\.Ed|^\.Dl ([^\n]*)$", text, re.M | re.S)
-    return [(block or line).strip() for block, line in blocks]
 
 
 def accepted_keys(host):
@@ -64,7 +56,7 @@ def test_each_key_is_replaced_under_load(env):
 def test_encrypted_private_keys(_env):
     """After "Encrypt private keys" in raft-kv(7), the member starts and reloads without any plaintext key file."""
     host = healthy()[0]
-    encrypt, lines, restart, decrypt = commands_of_manual("Encrypt private keys")
+    encrypt, lines, restart, decrypt = manual.blocks(manual.section("security", "Encrypt private keys"))
     encrypt, edit = encrypt.rsplit("\n", 1)
     assert edit == "systemctl edit raft@1"  # This command needs a terminal, so the test writes the override file itself.
     host.run("sh", "-ec", encrypt)
@@ -98,7 +90,7 @@ def test_a_cluster_without_keys_gets_them_under_load(env):
     on_each(hosts, lambda host: host.systemctl("start", f"raft@{host.k}"))
     healthy()
     with Load(hosts[0], may_reconnect=True) as first, Load(hosts[1], may_reconnect=True) as second:
-        (init,) = commands_of_manual("Give access keys to a running cluster")
+        (init,) = manual.commands("upgrading", "Give access keys to a running cluster")
         carry_out(hosts, hosts[0].raftctl(*init.removeprefix("raftctl ").split()))
         env.note(f"slowest request {max(first.slowest, second.slowest):.2f} s, {first.n_reconnects + second.n_reconnects} new connections")
     healthy()

@@ -1,4 +1,4 @@
-"""Tests the container image of `make image` with podman and runc, both as a single container (README.md) and with compose.yaml.
+"""Tests the container image of `make image` with podman and runc, both as a single container (docs/getting-started.md) and with compose.yaml.
 
 Each test has its own podman instance, with storage in a temporary directory and an isolated network."""
 
@@ -12,6 +12,7 @@ import select
 import subprocess
 import tempfile
 
+import manual
 from cluster import Skip, wait_for
 from hosts import Keeper
 from package_builds import ROOT, build, needs, run, scratch
@@ -73,10 +74,10 @@ class Engine:
         return process
 
 
-def test_the_two_commands_of_the_readme(env):
-    """The `podman run` command in README.md starts three members and an interactive shell.
+def test_the_two_commands_of_the_manual(env):
+    """The `podman run` command in docs/getting-started.md starts three members and an interactive shell.
     A write survives kill -9 of the leader, and leaving the shell ends the container."""
-    command = re.search(r"^    podman (run .*?) *(#.*)?$", (ROOT / "README.md").read_text(encoding="utf-8"), re.M)[1]
+    command = manual.commands("getting-started", "Run it in a container")[1].removeprefix("podman ")
     with contextlib.ExitStack() as stack:
         engine = Engine(env, stack)
         keyboard, terminal = (stack.enter_context(open(fd, "r+b", buffering=0)) for fd in os.openpty())

@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tempfile
 
+import manual
 from cluster import Process, Skip, free_ports, wait_for
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -218,8 +219,7 @@ def test_symbols_name_their_first_release(_env):
 
 def test_first_program_of_the_manual(env):
     """The program with which replicator(3) begins compiles, and counts its starts."""
-    page = (ROOT / "packaging/man/replicator.3").read_text(encoding="utf-8")
-    source = page.split(".Bd -literal")[1].split("\n", 1)[1].split("\n.Ed")[0].replace("\\e", "\\")
+    (source,) = manual.blocks(manual.section("library", "Description"))
     with tempfile.TemporaryDirectory(prefix="raft-e2e-library-") as directory:
         install(env, directory)
         pathlib.Path(directory, EXAMPLE).write_text(source.replace("7401", str(free_ports(1)[0])) + "\n", encoding="utf-8")

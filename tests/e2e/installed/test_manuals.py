@@ -11,18 +11,13 @@ import shutil
 import sys
 import tempfile
 
+import manual
 from cluster import Skip
 from config_keys import ask, keys_of
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-MAN = ROOT / "packaging/man"
 KEY = "A" * 42 + "E="
 COMPLETION = ROOT / "packaging/completion"
-
-
-def page(name):
-    """The source of a page, with continued lines joined."""
-    return (MAN / name).read_text(encoding="ascii").replace("\\\n", "")
 
 
 def source(*patterns):
@@ -37,7 +32,7 @@ def expect_same(what, documented, real):
 
 def flags(text):
     """The long options that a page names."""
-    return set(re.findall(r"(?:Fl|\|) -([a-z-]+)", text))
+    return set(re.findall(r"(?<![\w-])--([a-z][a-z-]*)", text))
 
 
 def commands_of(env):
@@ -50,27 +45,48 @@ def commands_of(env):
 
 
 def test_pages_are_well_formed(_env):
-    """mandoc -Tlint has nothing to say about any page."""
+    """The generated man pages pass mandoc -Tlint, show no Markdown, and show every line of the manual's code blocks unchanged."""
     if not shutil.which("mandoc"):
         raise Skip("there is no mandoc here")
-    pages = sorted(path.name for path in MAN.iterdir())
-    assert len(pages) == 7
-    result = ask("mandoc", "-Tlint", *pages, cwd=MAN)  # where it finds those that they refer to
-    assert result.stdout == "", result.stdout
+    with tempfile.TemporaryDirectory() as directory:
+        result = ask(ROOT / "packaging/build-man", directory)
+        assert result.returncode == 0, result.stderr
+        pages = sorted(path.name for path in pathlib.Path(directory).iterdir())
+        assert len(pages) == 7
+        result = ask("mandoc", "-Tlint", *pages, cwd=directory)
+        assert result.stdout == "", result.stdout
+        shown = re.sub(".\b", "", ask("mandoc", "-Tascii", "-Owidth=200", *pages, cwd=directory).stdout)
+    markup = re.findall(r".*(?:`|\w\*\*|\]\(|\| ---|^ *##|MANTAG|MANBODY).*", shown, re.M)
+    assert not markup, markup
+    lines = {line.strip() for line in shown.splitlines()}
+    for name in ("line-protocol", "installation", "security", "redis", "library", "raftctl"):
+        lost = [line for block in manual.blocks(manual.page(name)) for line in block.splitlines() if line.strip() not in lines]
+        assert not lost, f"{name}: {lost}"
+
+
+def test_readme_agrees_with_the_installation_page(_env):
+    """The README's short procedure for three hosts has only commands that the installation page explains, in the same order."""
+    short = manual.commands("README", "Install on three hosts")
+    assert short and short == [line for line in manual.commands("installation", "Start a cluster on several hosts") if line in short]
+
+
+def synopses():
+    """Returns (command, options and arguments) for each entry of raftctl(1). The options of all commands have the command ""."""
+    everywhere = manual.terms(manual.section("raftctl", "Options"))
+    own = [re.fullmatch(r"((?:[a-z][a-z-]*\b ?)+)(.*)", line) for line in re.findall(r"^### `(.*)`$", manual.page("raftctl"), re.M)]
+    return [("", option) for option in everywhere] + [(match[1].strip(), match[2]) for match in own]
 
 
 def test_raftctl_page(env):
     """raftctl(1) has every command, every option and every exit code, and no others."""
     commands = commands_of(env)
-    text = page("raftctl.1")
     real = [name for name, (_, words) in commands.items() if name and (not words or name == "help")]
     real += [f"{name} {word}" for name, (_, words) in commands.items() if name != "help" for word in words]
-    documented = re.findall(r"^\.It Ic ((?:[a-z-]+ ?)+?)(?= (?:Oo|Op|Po|Ar|Fl)\b|$)", text, re.M)
-    expect_same("commands", documented, real)
+    expect_same("commands", [command for command, _ in synopses() if command], real)
     options = {option.removeprefix("--") for wanted, _ in commands.values() for option in wanted}
-    expect_same("options", flags(text), options)
+    expect_same("options", flags(manual.FENCED.sub("", manual.page("raftctl"))), options)
     codes = re.search(r"enum ctl_exit \{(.*?)\}", source("daemon/raftctl/fail.h"), re.S)[1]
-    expect_same("exit codes", exit_statuses(text), re.findall(r"= (\d+)", codes))
+    expect_same("exit codes", exit_statuses("raftctl"), re.findall(r"= (\d+)", codes))
 
 
 def test_raftctl_options(env):
@@ -78,12 +94,11 @@ def test_raftctl_options(env):
     rows = re.findall(r'^OPTION\(([^,]+), \w+(?:, \.name = "([a-z-]+)")?(?:, \.letter = \'(\w)\')?', source("daemon/raftctl/options.def"), re.M)
     table = {(name, letter, kind != "bool") for kind, name, letter in rows}
     documented = {}
-    for line in re.findall(r"^\.It ((?:Ic|Fl) .*)$", page("raftctl.1"), re.M):
-        options = documented.setdefault(line.split()[1] if line.startswith("Ic") else "", set())
-        for letter, name, value in re.findall(r"(?:Fl (\w)\b(?: \| | , )?)?(?:(?:Fl |(?<=\| ))-([a-z][a-z-]*))?( Ar)?", line):
+    for command, line in synopses():
+        options = documented.setdefault(command.partition(" ")[0], set())
+        for letter, name, value in re.findall(r"(?<![\w-])(?:-(\w)\b(?: \| |, )?)?(?:--([a-z][a-z-]*))?( [A-Z])?", line):
             if name or letter:
-                # In "init --add host", the host is an argument of the command.
-                options.add((name, letter, bool(value) and name != "add"))
+                options.add((name, letter, bool(value)))
     everywhere = {name for name, _, _ in documented[""]}
     for command, (accepted, _) in commands_of(env).items():
         own = {name for name, _, _ in documented[command] if name and (not command or name not in everywhere)}
@@ -92,50 +107,36 @@ def test_raftctl_options(env):
     expect_same("rows", named - {(name, "", value) for name, letter, value in table if letter}, table)
 
 
-def exit_statuses(text):
-    """The numbers below EXIT STATUS, with their asterisks."""
-    section = text.split(".Sh EXIT STATUS")[1].split("\n.Sh ")[0]
-    return re.findall(r"^\.It (\d+\*?)$", section, re.M)
+def exit_statuses(name):
+    """The first column of the table under "Exit status"."""
+    return [status for status, _ in manual.rows(manual.section(name, "Exit status"))]
 
 
 def test_pages_of_the_daemons(env):
     """raftd(8) and raft-bridge(8) have the options of --help; the exit statuses that no restart can mend are the unit's."""
     for program in ("raftd", "raft-bridge"):
-        text = page(f"{program}.8")
         usage = ask(f"{env.bin}/{program}", "--help").stdout
-        expect_same(program, flags(text), set(re.findall(r"--([a-z-]+)", usage)))
+        expect_same(program, flags(manual.section(program, "Synopsis")), flags(usage))
     unit = source("systemd/raft@.service")
     prevented = re.search(r"^RestartPreventExitStatus=(.*)$", unit, re.M)[1].split()
-    statuses = exit_statuses(page("raftd.8"))
-    expect_same("exit statuses without restart", [status[:-1] for status in statuses if "*" in status], prevented)
+    statuses = exit_statuses("raftd")
+    expect_same("exit statuses without restart", [status.split()[0] for status in statuses if "no restart" in status], prevented)
     codes = set(re.findall(r"EXIT_CODE_\w+ = (\d+)", source("daemon/raftd/**/*.[ch]")))
-    expect_same("exit statuses", [status.rstrip("*") for status in statuses], codes)
+    expect_same("exit statuses", [status.split()[0] for status in statuses], codes)
 
 
-def conf_items(text, heading):
-    """{key: text} of one section of raft.conf(5); keys that share a text have all of it."""
-    section = text.split(f".Ss {heading}\n")[1]
-    section = re.split(r"^\.S[sh] ", section, flags=re.M)[0]
-    items, pending = {}, []
-    for part in re.split(r"^\.It Ic ", section, flags=re.M)[1:]:
-        head, _, body = part.partition("\n")
-        pending.append(head.split()[0])
-        if body.strip():
-            items |= dict.fromkeys(pending, body)
-            pending = []
-    return items
+def conf_items(section):
+    """{key: description} of one section of raft.conf(5)."""
+    return {term.split()[0]: text for term, text in manual.entries(manual.section("raft.conf", f"Section [{section}]"))}
 
 
 def test_raft_conf_page(env):
     """raft.conf(5) has every key of every section, no other, and the defaults that the sample shows."""
-    text = page("raft.conf.5")
-    headings = {"cluster": "Section cluster", "member 1": "Sections member N", "raft": "Section raft", "bridge": "Section bridge"}
-    headings["socket a"] = "Sections socket NAME"
-    for section, heading in headings.items():
-        expect_same(f"[{section}]", conf_items(text, heading), keys_of(env, section))
+    for heading in ("cluster", "member N", "raft", "bridge", "socket NAME"):
+        expect_same(f"[{heading}]", conf_items(heading), keys_of(env, heading.replace("NAME", "a").replace("N", "1")))
     sample = (ROOT / "packaging/raft.conf").read_text(encoding="utf-8")
     for section in ("raft", "bridge"):
-        items = conf_items(text, headings[section])
+        items = conf_items(section)
         part = re.split(r"\n(?:#     )?\[", sample.split(f"\n[{section}]\n")[1])[0]
         defaults = dict(re.findall(r"^#([a-z_]+) = (.*)$", part, re.M))
         examples = set(re.findall(r"^#     ([a-z_]+) = ", part, re.M))  # the default of store_max depends on the host
@@ -146,46 +147,41 @@ def test_raft_conf_page(env):
 
 def test_replicator_page(_env):
     """replicator(3) has every function and every result of replicator.h, and no others."""
-    text, header = page("replicator.3"), source("daemon/replicator/replicator.h")
+    text, header = manual.page("library"), source("daemon/replicator/replicator.h")
     declared = set(re.findall(r"\b(replicator_\w+)\(", re.sub(r"/\*.*?\*/", "", header, flags=re.S)))
-    expect_same("functions", re.findall(r"^\.F[no] (replicator_\w+)", text, re.M), declared)
-    described = set(re.findall(r"^\.Fn (replicator_\w+)", text.split(".Sh DESCRIPTION")[1], re.M))
-    expect_same("described functions", described, declared)
-    results = [name for item in re.findall(r"^\.It Dv (.*)$", text, re.M) for name in item.split(" , ")]
-    expect_same("results", results, re.findall(r"(REPLICATOR_E_\w+) = ", header))
+    expect_same("functions", re.findall(r"\b(replicator_\w+)\(", text), declared)
+    expect_same("described functions", re.findall(r"`(replicator_\w+)\(\)`", text), declared)
+    expect_same("results", manual.terms(manual.section("library", "Return values")), re.findall(r"(REPLICATOR_E_\w+) = ", header))
     fields = re.search(r"struct replicator_machine \{(.*?)^\};", header, re.S | re.M)[1]
-    machine = text.split(".Ss The state machine")[1].split(".Ss ")[0]
-    items = re.findall(r"^\.It Fa (.*)$", machine, re.M)
-    documented = [name for item in items for name in item.split(" , ")]
-    expect_same("functions of a machine", documented, re.findall(r"\(\*(\w+)\)", fields))
+    expect_same("functions of a machine", manual.terms(manual.section("library", "The state machine")), re.findall(r"\(\*(\w+)\)", fields))
 
 
 def test_protocol_page(_env):
     """raft-kv(7) has every command of the bridge's table, and every error that it may answer."""
-    text = page("raft-kv.7")
-    protocol = text.split(".Ss Requests")[1].split(".Ss Order")[0]
+    errors = manual.terms(manual.section("line-protocol", "Errors"))
+    terms = manual.terms(manual.page("line-protocol") + manual.page("locks-and-watches"))
     requests = re.findall(r'^COMMAND\("([a-z]+)"', source("kv/client/line/commands.def"), re.M)
-    expect_same("requests", re.findall(r"^\.It Ic ([a-z]+)", protocol, re.M), requests)
+    expect_same("requests", [term.split()[0] for term in terms if term not in errors], requests)
     answers = source("kv/client/base/line.c").split("line_error_name(")[1].split("\n}")[0]
-    expect_same("errors", re.findall(r"^\.It Er ([a-z_]+)", protocol, re.M), re.findall(r'= "([a-z_]+)"', answers))
+    expect_same("errors", errors, re.findall(r'= "([a-z_]+)"', answers))
 
 
 def test_redis_page(_env):
     """raft-redis(7) has every command that the bridge has, and no others, and every difference that the judge of tests/redis allows."""
-    text = page("raft-redis.7")
-    section = text.split(".Sh COMMANDS")[1].split("\n.Sh ")[0]
-    documented = {name for line in re.findall(r"^\.(?:It )?Ic ([A-Z. ]+)(?: Ar .*)?$", section, re.M) for name in line.split()}
+    documented = [name for _, names in manual.rows(manual.section("redis", "Commands")) for name in names.split(", ")]
+    documented += [term.split()[0] for term in manual.terms(manual.section("redis", "Commands of raft-kv"))]
     commands = re.findall(r'^COMMAND\("([a-z.]+)"', source("bridge/resp/commands/commands.def"), re.M)
     expect_same("commands", {name.lower() for name in documented}, commands)
-    differences = text.split(".Sh DIFFERENCES FROM REDIS")[1].split("\n.Sh ")[0]
+    differences = manual.section("redis", "Differences from Redis")
+    stated = [name for names, _ in manual.rows(differences) for name in names.split(", ")] + re.findall(r"^### (\w+)", differences, re.M)
     sys.path.append(str(ROOT / "tests/redis"))
-    missing = importlib.import_module("rules").in_manual() - set(re.findall(r"^\.It (.*)$", differences, re.M))
+    missing = {name.lower() for name in importlib.import_module("rules").in_manual()} - {name.lower() for name in stated}
     assert not missing, f"the judge allows {missing}, and the page does not state them"
 
 
 def test_journal_fields_in_the_page(_env):
     """raftd(8) names the fields by which journalctl finds lines as the programs write them."""
-    expect_same("fields", re.findall(r"RAFT_[A-Z]+", page("raftd.8")), re.findall(r'"(RAFT_[A-Z]+)"', source("common/service/service.c")))
+    expect_same("fields", re.findall(r"RAFT_[A-Z]+", manual.page("raftd")), re.findall(r'"(RAFT_[A-Z]+)"', source("common/service/service.c")))
 
 
 def test_alarms_page(_env):
@@ -194,8 +190,7 @@ def test_alarms_page(_env):
     checks = {f"[-]{name}" for name in re.findall(r'\bCHECK\(\w+, "([^":]+):', facts)}
     alarms = {f"[!]{name}" for name in re.findall(r'\bALARM\(\w+, "(\w+)"', facts)}
     assert checks and alarms
-    section = page("raft-kv.7").split(".Sh ALARMS")[1].split("\n.Sh ")[0]
-    documented = {name for item in re.findall(r"^\.It Li (.*)$", section, re.M) for name in item.split(" , ")}
+    documented = set(manual.terms(manual.section("troubleshooting", "Alarms")))
     expect_same("checks and alarms", documented - {"unreachable", "backups: [-]too old", "access keys: [!]differ", "access keys: [!]outdated copy",
                                                    "[-]vote", "[-]next start"}, checks | alarms)
 

@@ -13,6 +13,7 @@ import re
 import tempfile
 import time
 
+import manual
 from cluster import Skip, wait_for
 from machine import Machine, base_tree, check_host, repack, seconds_since
 from package_builds import ROOT
@@ -209,11 +210,10 @@ def test_an_application_has_a_socket_of_its_own(env):
     config = machine.path("/etc/raft/raft.conf")
     before = config.read_text(encoding="utf-8")
     config.write_text(f"{before}\n[socket billing]\nprefix = billing/\n", encoding="utf-8")
-    page = (pathlib.Path(__file__).parents[3] / "packaging/man/raft-bridge.8").read_text(encoding="ascii")
-    steps = re.findall(r"^systemctl (.*raft-socket@billing.socket)$", page, re.M)
+    steps = [line for line in manual.commands("raft-bridge", "A socket for one application") if line.startswith("systemctl ")]
     assert len(steps) == 2, steps
     for step in steps:
-        machine.systemctl(*step.split())
+        machine.systemctl(*step.split()[1:])
     try:
         with connect(machine) as client:
             assert client.ask("put", b"other", b"secret")[0] == b"OK"

@@ -3,11 +3,11 @@
 import atexit
 import concurrent.futures
 import functools
-import pathlib
 import re
 import shutil
 import subprocess
 
+import manual
 from cluster import Skip, wait_for
 from hosts import Keeper
 from kvclient import Connection
@@ -116,16 +116,9 @@ def printed_steps(said):
     return re.findall(r"^ {5}(\S.*)$", said, re.M)
 
 
-def readme_steps():
-    """Returns the commands in the section "Three hosts" of README.md."""
-    text = pathlib.Path(__file__, "../../../../README.md").resolve().read_text(encoding="utf-8")
-    text = re.search(r"^\*\*Three hosts\*\*.*?^The cluster forms", text, re.M | re.S)[0]
-    return [words[0] or words[1] for words in re.findall(r"`((?:raftctl|systemctl) [^`]+)`|^ {7}(\S.*)$", text, re.M)]
-
-
 def start(hosts, wrong=None):
-    """Sets up the cluster as "Three hosts" in README.md says. `wrong` is a mistyped address to use for the second host."""
-    *steps, enable = readme_steps()
+    """Sets up the cluster as "Install on three hosts" in README.md says. `wrong` is a mistyped address to use for the second host."""
+    *steps, enable = manual.commands("README", "Install on three hosts")
     assert len(steps) == 4 and enable.endswith("raft@1"), steps
     right = hosts[1].address
     hosts[1].address = wrong or right  # The emulated scp looks up hosts by their address.

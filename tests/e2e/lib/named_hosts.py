@@ -13,18 +13,15 @@ import signal
 import subprocess
 import tempfile
 
+import manual
 from cluster import Process, Skip, member_ready, wait_for
 from hosts import Keeper, shell
 from kvclient import Connection
 
-MANUAL = pathlib.Path(__file__).resolve().parents[3] / "packaging/man/raft-kv.7"
 
-
-def manual(heading):
-    """Returns the example command lines in a section of raft-kv(7)."""
-    text = re.search(rf"^\.Ss {heading}\n(.*?)^\.S[sh] ", MANUAL.read_text(encoding="utf-8"), re.M | re.S)[1]
-    blocks = re.findall(r"^\.Bd .*?\n(.*?)^\.Ed|^\.Dl ([^\n]*)$", text, re.M | re.S)
-    return [re.sub(r"10\.0\.0\.(\d)", r"host\1", line) for block, one in blocks for line in (block or one).splitlines()]
+def procedure(page, heading):
+    """Returns the command lines in a section of the manual, with names in place of the hosts' addresses."""
+    return [re.sub(r"10\.0\.0\.(\d)", r"host\1", line) for line in manual.commands(page, heading)]
 
 
 class Host:

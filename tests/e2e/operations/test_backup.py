@@ -16,13 +16,13 @@ import threading
 import time
 
 import zmtp
+import manual
 from cluster import Cluster, Skip, slow, wait_for, words_ok
 from load import Counting
 from steps import Steps
 from membership_commands import Unstarted, done, fill, refused, verify
 from watcher import Watcher
 
-MANUAL = pathlib.Path(__file__).resolve().parents[3] / "packaging/man/raft-kv.7"
 HINT_S = 7  # a member without a leader says so after 5 s
 
 
@@ -202,8 +202,7 @@ def test_the_manual_brings_a_deleted_key_back(env):
         words_ok(client.ask("put", "shop/price", b"12 EUR"))
         done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
         words_ok(client.ask("delete", "shop/price"))
-        section = MANUAL.read_text(encoding="ascii").split(".Ss Read single keys from a backup\n")[1].split("\n.Ss ")[0]
-        look, bring_back = re.findall(r"^\.Dl (.*)$", section, re.M)
+        look, bring_back = manual.commands("backup", "Read single keys from a backup")
         for command, said in ((look, b'put shop/price "12 EUR"\n'), (bring_back, b"OK ")):
             command = command.replace("FILE", f"{cluster.dir}/backup").replace("/run/raft/kv.sock", cluster.socket)
             result = subprocess.run(["sh", "-c", f'PATH="{os.path.abspath(env.bin)}:$PATH"; {command}'], capture_output=True, timeout=20, check=False)

@@ -2,12 +2,12 @@
 
 import json
 import os
-import pathlib
 import re
 import socket
 import subprocess
 import threading
 
+import manual
 from cluster import Cluster, wait_for, words_ok
 from held_socket import held_bridge
 from unprivileged_user import User
@@ -152,8 +152,7 @@ def test_a_user_of_one_application(env):
     with Cluster(env, n_members=1, sockets={"billing": {"prefix": "billing/", "path": "{dir}/billing.sock", "mode": "0666"}}) as cluster:
         fill(cluster)
         user = User(cluster)
-        page = (pathlib.Path(__file__).resolve().parents[3] / "packaging/man/raft-bridge.8").read_text(encoding="ascii")
-        example = re.search(r"^\[cluster\]\n.*?(?=^\.Ed)", page, re.M | re.S)[0]
+        example = manual.blocks(manual.section("raft-bridge", "A socket for one application"))[-1] + "\n"
         with open(f"{user.dir}/raft.conf", "w", encoding="ascii") as file:
             file.write(example.replace("name = shop", "name = shop\nkeyed_ports = all").replace("/run/raft", cluster.dir))
         assert user.run("put", "a", "1").returncode == 0

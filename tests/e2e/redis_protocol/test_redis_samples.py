@@ -8,6 +8,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
+import manual
 from cluster import Cluster, wait_for
 from held_socket import held_bridge
 from redis_server import RedisServer  # This import must come first, because it adds tests/redis to sys.path.
@@ -234,8 +235,7 @@ class Counter(threading.Thread):
 
 def test_the_exact_count_of_the_manual(env):
     """The recipe in raft-redis(7) counts exactly once while leaders and the bridge are killed."""
-    page = (EXAMPLES.parent / "man/raft-redis.7").read_text(encoding="ascii")
-    steps = [line.split("#")[0] for line in re.search(r"^(WATCH done/ID\n.*?^EXEC\n)", page, re.M | re.S)[1].splitlines()]
+    steps = [line.split("#")[0] for line in manual.commands("redis", "Clients that retry writes")]
     with Cluster(env, n_members=3) as cluster:
         bridge, path = held_bridge(cluster)
         counters = [Counter(path, f"c{k}", steps) for k in range(COUNTERS)]

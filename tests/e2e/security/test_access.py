@@ -6,7 +6,7 @@ import shutil
 import time
 
 from cluster import slow, wait_for
-from named_hosts import World, manual
+from named_hosts import World, procedure
 
 UNREACHABLE, FAILED = 3, 4
 FOUNDERS = {(f"host{k}", name) for k in (1, 2, 3) for name in ("bridge", "operator", f"member-{k}")}
@@ -41,7 +41,7 @@ def expect_access(world, expected):
 
 
 def connect_host9(world):
-    carry_out(world, manual("Let users and hosts connect"), [None, 1, 1, 1, 9, 9])
+    carry_out(world, procedure("installation", "Let users and hosts connect"), [None, 1, 1, 1, 9, 9])
     wait_for(world[9].writes, 20, "a write from host9")
     keep_keys(world)
 
@@ -50,7 +50,7 @@ def test_access_that_was_taken_away_stays_away(env):
     """Removing a host revokes all its keys. Neither an old authorized_keys file nor a member that was down restores the access."""
     with World(env) as world:
         connect_host9(world)
-        make, use = manual("Let an operator in from another computer")
+        make, use = procedure("security", "Let an operator in from another computer")
         world[9].follow(world[9].run(make.replace("alice", '"alice\'s"')))
         world[9].run(use)
         alice = next(key for key in world[1].keys()["authorized"] if key["name"] == "alice's")
@@ -60,7 +60,7 @@ def test_access_that_was_taken_away_stays_away(env):
         keep_keys(world)
 
         world[2].member.kill()
-        removal = world[1].attempt(*manual("Take access away"))
+        removal = world[1].attempt(*procedure("security", "Revoke access"))
         assert "on host9:\n  /etc/raft/private/bridge.key\n  /etc/raft/private/operator.key\n" in removal.stdout, removal
         assert "member 2 does not have the new list yet" in removal.stderr and "scp" not in removal.stdout, removal
         for k in (1, 3):
@@ -87,14 +87,14 @@ def test_a_member_joins_and_another_leaves(env):
         assert "First remove it from the cluster" in world[1].attempt("raftctl key remove host3").stderr
         assert "is not on this host" in world[1].attempt("raftctl key new member 2").stderr
         world[2].member.stop()
-        carry_out(world, manual("Add a member"), [1, 1, 1, 4, 4, 1, [1, 3, 4], None])
+        carry_out(world, procedure("operations", "Add a member"), [1, 1, 1, 4, 4, 1, [1, 3, 4], None])
         wait_for(lambda: world[4].attempt("raftctl health --id 4").returncode == 0, 30, "member 4 to vote")
         wait_for(lambda: world[1].attempt("raftctl transfer 4").returncode == 0, 30, "member 4 to lead")
         world[2].member.start()
         world.wait_healthy()
         assert "version 2 of the list" in world[2].member.log_since_start()
 
-        said = carry_out(world, manual("Remove a member"), [1, 3, [1, 2, 3, 4], 1])[-1]
+        said = carry_out(world, procedure("operations", "Remove a member"), [1, 3, [1, 2, 3, 4], 1])[-1]
         world[3].member.wait_exit(69)
         remains = re.findall(r"^  (/etc/\S+)$", said, re.M)
         assert sorted(map(os.path.basename, remains)) == ["cluster.key", "member-3.key", "operator.key"] and "/var/lib/raft/3" in said, said
@@ -113,7 +113,7 @@ def test_each_key_is_replaced(env):
     with World(env) as world:
         connect_host9(world)
         old_cluster = next(key["key"] for key in world[1].keys()["authorized"] if key["role"] == "cluster")
-        for command, k in zip(manual("Replace an access key"), (9, 3, 2, 1), strict=True):
+        for command, k in zip(procedure("security", "Rotate a credential"), (9, 3, 2, 1), strict=True):
             said = world[k].run(command)
             if k < 3:
                 removal = re.search(r"raftctl key remove \S+", said)[0]
@@ -150,7 +150,7 @@ def test_files_that_differ_wait_for_the_operator(env):
         for k in (1, 2, 3):
             world[k].run(f"raftctl reload --id {k}")
         wait_for(lambda: any("cannot move into the log" in world[k].member.log_since_start() for k in (1, 2, 3)), 20, "the leader to compare")
-        shown, _ = carry_out(world, manual("While the list is not in the log"), [1, 1])
+        shown, _ = carry_out(world, procedure("upgrading", "Move the list of credentials into the log"), [1, 1])
         assert re.search(r"Member 2 accepts other keys.*\n  only there  client +\S+  host9\n", shown) and "Member 3" not in shown, shown
         assert world[3].keys()["in_log"] and "[!]differ" not in world[1].run("raftctl health")
         expect_access(world, FOUNDERS | {("host9", "bridge")})
@@ -169,13 +169,13 @@ def test_new_clusters_keep_the_list(env):
             world[k].run("systemctl stop 'raft@*'")
         assert world[2].attempt("raftctl key remove host9").returncode == UNREACHABLE, "a change of the file would count for nothing"
 
-        stop, save, put_away, _, restore, start = manual("Restore a backup")
+        stop, save, put_away, _, restore, start = procedure("backup", "Restore a backup")
         carry_out(world, [stop, save, put_away, "mkdir /var/lib/raft/1", restore.replace("FILE", "/run/backup"), start], [1] * 6)
         wait_for(world[9].writes, 30, "a write to the restored cluster")
         expect_access(world, expected)
         world[1].member.stop()
 
-        recover, start = manual("Recover from the loss of a majority")[1:3]
+        recover, start = procedure("backup", "Recover from the loss of a majority")[1:3]
         carry_out(world, [recover, start], [2, 2])
         wait_for(lambda: world[2].attempt("raftctl put a b").returncode == 0, 30, "a write to the recovered cluster")
         world[1].run("raftctl init --from-cluster")
@@ -191,7 +191,7 @@ def test_an_outdated_copy_is_found(env):
         assert "[!]outdated copy" not in world[2].run("raftctl health") and "[!]outdated copy" in world[3].run("raftctl health")
         for k in (1, 2, 3):
             world[k].run("systemctl stop 'raft@*'")
-        recover, start, put_away, start_empty, add = manual("Recover from the loss of a majority")[1:6]
+        recover, start, put_away, start_empty, add = procedure("backup", "Recover from the loss of a majority")[1:6]
         carry_out(world, [recover, start], [2, 2])
         wait_for(lambda: world[2].attempt("raftctl put a b").returncode == 0, 30, "a write to the recovered cluster")
         carry_out(world, [put_away, "mkdir /var/lib/raft/3", "raftctl key save", start_empty, add], [3, 3, 3, 3, 2])

@@ -2,13 +2,13 @@
 
 import json
 import pathlib
-import re
 import shutil
 import statistics
 import subprocess
 import sys
 import time
 
+import manual
 from cluster import Skip, alone, slow
 from history import History
 from hosts import CLIENT_PORT, PEER_PORT, Keeper
@@ -25,9 +25,8 @@ PAUSE_S = 0.005
 
 def manual_rules():
     """Returns the manual's nftables rules, with the test's addresses substituted."""
-    page = pathlib.Path(__file__, "../../../../packaging/man/raft-kv.7").resolve().read_text(encoding="utf-8")
-    rules = re.search(r"^table inet .*?^}$", page, re.M | re.S)[0]
-    return rules.replace("\\e", "\\").replace("10.0.0.", "10.9.0.")
+    (rules,) = manual.blocks(manual.section("security", "Firewall rules"))
+    return rules.replace("10.0.0.", "10.9.0.")
 
 
 class Flood:
