@@ -180,7 +180,10 @@ static const struct ctl_command commands[] = {
 	 "majority. passed: deadlines keep their dates. was-wrong: keys keep the time that they have\n"
 	 "left. Without --yes it only says what would happen",
 	 0, 1, HAS_VERB, ctl_time},
-	{"check", "--data DIR", "read every byte of a stopped member's directory and report damage. Changes nothing", 0, 0, 0, ctl_check},
+	{"check", "[--json] FILE | --data DIR",
+	 "verify a backup ('-': standard input), and print its cluster, time, revision and number of keys.\n"
+	 "--data: read every byte of a stopped member's directory and report corruption. Changes nothing",
+	 0, 1, MAY_READ_FILE, ctl_check},
 	{"restore", "--data DIR [--force] FILE",
 	 "start a new cluster from a backup: fill the empty directory of its first member. Then start\n"
 	 "that member, and the others with empty directories",

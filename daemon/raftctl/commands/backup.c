@@ -6,6 +6,7 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
+#include "daemon/raftctl/offline/backup_file.h"
 #include "daemon/raftctl/offline/data_directory.h"
 #include "common/base/assert.h"
 #include "common/base/bytes.h"

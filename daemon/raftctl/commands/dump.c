@@ -6,7 +6,7 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
-#include "daemon/raftctl/offline/data_directory.h"
+#include "daemon/raftctl/offline/backup_file.h"
 #include "common/base/clock.h"
 #include "kv/protocol/backup.h"
 
@@ -29,6 +29,7 @@ struct dump_command {
 	uint64_t applied, hash;
 	uint8_t last_key[KV_KEY_SIZE_MAX];
 	size_t last_key_size;
+	uint64_t n_locks; /* the number of locks that were left out */
 };
 
 static void write_item(struct dump_command *dump, const struct kv_item *item)
@@ -139,7 +140,11 @@ static bool write_selected(void *arg, const struct kv_item *item)
 	size_t size = strlen(dump->prefix);
 	if (item->key_size < size || memcmp(item->key, dump->prefix, size) != 0)
 		return false; /* Keys are sorted, so no later key begins with the prefix. */
-	write_item(dump, item);
+	/* A `hold` line would take the lock of a program that may be long gone. Lines with revisions cannot be sent to a bridge. */
+	if (item->lease != 0 && !dump->ctl->options.revisions)
+		dump->n_locks++;
+	else
+		write_item(dump, item);
 	return true;
 }
 
@@ -159,6 +164,9 @@ static int dump_backup(struct ctl *ctl)
 		code = ctl_out_of_memory();
 	else
 		kv_snapshot_walk(snapshot, (const uint8_t *)dump.prefix, strlen(dump.prefix), false, write_selected, &dump);
+	if (dump.n_locks > 0)
+		ctl_note("left out locks, which belong to the programs that held them: %llu. --revisions shows them",
+			 (unsigned long long)dump.n_locks);
 	kv_snapshot_free(snapshot);
 	kv_store_free(store);
 	return code;

@@ -1,6 +1,7 @@
 /* raftctl check: verifies every byte of a stopped member's directory, and changes nothing. */
 #include "daemon/raftctl/raftctl.h"
 
+#include "daemon/raftctl/offline/backup_file.h"
 #include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/storage/check.h"
 
@@ -19,8 +20,12 @@ int ctl_check(struct ctl *ctl)
 {
 	struct storage_check check = {.report = print_finding};
 	struct disk *disk;
+	if (ctl->options.data != NULL && (ctl->n_arguments > 0 || ctl->options.json))
+		return ctl_fail(CTL_USAGE, "--data checks a data directory, and takes neither a file nor --json");
+	if (ctl->n_arguments > 0)
+		return ctl_check_backup(ctl);
 	if (ctl->options.data == NULL)
-		return ctl_fail(CTL_USAGE, "--data DIR is missing: the data directory of a stopped member");
+		return ctl_fail(CTL_USAGE, "the file of a backup or --data DIR is missing: the data directory of a stopped member");
 	if (ctl_data_is_in_use(ctl->options.data))
 		return CTL_FAILED;
 	int r = disk_posix_open_readonly(ctl->options.data, &disk);

@@ -56,11 +56,6 @@ struct ctl_new_data {
 int ctl_data_create(const struct ctl *ctl, const char *directory, const struct ctl_new_data *data, struct kv_store *store)
 	__attribute__((warn_unused_result));
 
-struct kv_backup_header;
-/* Reads a backup and reports damage. After CTL_OK the caller frees *ret_store. If ret_store is NULL, only the checksum is verified. The
- * function is in restore.c. */
-int ctl_read_backup(const char *path, struct kv_backup_header *ret_header, struct kv_store **ret_store) __attribute__((warn_unused_result));
-
 /* Syncs the directory that contains `path`, so that its file names survive a crash. `path` must not end with '/'.
  * Returns 0 or a negative errno. */
 int ctl_sync_parent(const char *path) __attribute__((warn_unused_result));

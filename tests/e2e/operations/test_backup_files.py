@@ -1,0 +1,71 @@
+"""Tests how raftctl verifies and reads the file of a backup."""
+
+import gzip
+import json
+import pathlib
+import subprocess
+import time
+
+from cluster import Cluster, words_ok
+from membership_commands import CTL_FAILED, CTL_NEGATIVE, done
+
+
+def make_backup(cluster):
+    """Backs up two plain keys and a lock. Returns the file and the revision."""
+    with cluster.connect() as connection:
+        words_ok(connection.ask("put", "shop/large", "x" * 100000))
+        words_ok(connection.ask("put", "shop/price", "5"))
+        words_ok(connection.ask("hold", "shop/web/old", "10.0.0.5:80"))
+        file = pathlib.Path(cluster.dir, "backup")
+        return file, int(done(cluster.raftctl("backup", file))[2].rstrip(b","))
+
+
+def piped(cluster, data, *words):
+    return subprocess.run(cluster.raftctl_command(*words), input=data, capture_output=True, timeout=20, check=False)
+
+
+def test_check_describes_a_backup(env):
+    """`raftctl check FILE` prints the cluster, time, revision and number of keys, and needs neither raft.conf nor a running member."""
+    with Cluster(env, n_members=1) as cluster:
+        file, revision = make_backup(cluster)
+        cluster.members[1].stop()
+        facts = json.loads(cluster.raftctl("check", "--json", file).stdout)
+        assert (facts["cluster"], facts["revision"], facts["keys"], facts["bytes"]) == ("e2e", revision, 3, file.stat().st_size), facts
+        assert abs(facts["time_ms"] / 1000 - time.time()) < 3600
+        text = cluster.raftctl("check", file).stdout.decode()
+        date = time.strftime("%F %T UTC", time.gmtime(facts["time_ms"] // 1000))
+        assert text == f"cluster   e2e, id {facts['identity']}\ntime      {date}\nrevision  {revision}\nkeys      3\nthe backup is intact\n"
+        elsewhere = cluster.raftctl("check", file, config=f"{cluster.dir}/missing.conf")
+        assert elsewhere.returncode == 0 and facts["name_hash"].encode() in elsewhere.stdout, elsewhere
+
+
+def test_backups_from_standard_input(env):
+    """restore, dump and check read '-', and say whether a file is compressed, truncated, empty, corrupt or no backup."""
+    with Cluster(env, n_members=1) as cluster:
+        data = make_backup(cluster)[0].read_bytes()
+        cluster.members[1].stop()
+        cluster.wipe(1)
+        restore = ("restore", "--data", cluster.data(1), "-")
+        flipped = data[:5000] + bytes([data[5000] ^ 1]) + data[5001:]
+        for bad, cause in ((gzip.compress(data), "compressed with gzip. Pipe it through zcat"), (data[:30], "truncated"), (b"", "empty"),
+                           (data[:50000], f"truncated: it has 50000 of {len(data)} bytes"), (data[:-1], "truncated"),
+                           (flipped, "damaged"), (data + b"\n", "damaged"), (b"put a 1\n", "not a backup")):
+            for words, status in ((restore, CTL_FAILED), (("dump", "-"), CTL_FAILED), (("check", "-"), CTL_NEGATIVE)):
+                result = piped(cluster, bad, *words)
+                assert (result.returncode, result.stdout) == (status, b"") and cause in result.stderr.decode(), (cause, result.stderr)
+        assert not list(pathlib.Path(cluster.data(1)).iterdir())
+        assert b"intact" in piped(cluster, data, "check", "-").stdout
+        assert piped(cluster, data, "dump", "-", "shop/p").stdout == b"put shop/price 5\n"
+        done(piped(cluster, data, *restore))
+        cluster.members[1].start()
+        assert done(cluster.raftctl("get", "shop/price")) == [b"5"]
+
+
+def test_dump_of_a_backup_takes_no_locks(env):
+    """The dump of a backup can be sent to a bridge without taking the locks of other programs. --revisions still shows them."""
+    with Cluster(env, n_members=1) as cluster:
+        file, _ = make_backup(cluster)
+        result = cluster.raftctl("dump", file, "shop/")
+        assert [line.split()[1] for line in result.stdout.splitlines()] == [b"shop/large", b"shop/price"]
+        assert b"left out locks" in result.stderr
+        assert b" hold shop/web/old " in cluster.raftctl("dump", "--revisions", file, "shop/w").stdout
