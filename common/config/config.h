@@ -51,6 +51,7 @@ struct config_member {
 	char client[CONFIG_ENDPOINT_MAX + 1];
 	char also_peer[CONFIG_ENDPOINT_MAX + 1]; /* "": none */
 	char also_client[CONFIG_ENDPOINT_MAX + 1];
+	char listen[CONFIG_LISTEN_HOST_MAX + 3]; /* a numeric address as it stands in an endpoint; "": the hosts of the endpoints */
 	char data[CONFIG_PATH_MAX + 1];
 	struct config_listen metrics;
 };
@@ -131,6 +132,10 @@ void config_compare(const struct config *a, const struct config *b, void (*repor
 
 /* The member with this id, or NULL. */
 const struct config_member *config_find_member(const struct config *config, uint64_t id);
+
+/* Returns what the member binds for one of its endpoints: the endpoint itself, or its port at the address of the setting `listen`. The
+ * result may point into `buffer`. */
+const char *config_bound_endpoint(const struct config_member *member, const char *endpoint, char buffer[CONFIG_ENDPOINT_MAX + 1]);
 
 /* Returns the TCP port of an endpoint, or 0 if the endpoint has no port. */
 unsigned config_port_of(const char *endpoint);

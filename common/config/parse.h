@@ -43,4 +43,7 @@ void config_set_default_ports(const char *config_path, struct config_ports *port
  * addresses shortened. */
 void config_endpoint_normal(const char *text, char ret[CONFIG_ENDPOINT_MAX + 64]);
 
+/* Parses a numeric IPv4 or IPv6 address, and puts the latter in brackets. Returns NULL, or what is wrong. */
+const char *config_parse_address(const char *text, char ret[CONFIG_LISTEN_HOST_MAX + 3]);
+
 #endif

@@ -28,6 +28,7 @@ enum field_kind {
 	FIELD_ACCESS,
 	FIELD_SWITCH, /* uint32_t: 0 or 1 */
 	FIELD_LOCAL_SOCKETS,
+	FIELD_ADDRESS,
 };
 
 _Static_assert(sizeof(enum config_log_level) == sizeof(uint32_t), "enums are stored and compared as uint32_t");
@@ -63,6 +64,7 @@ static const struct schema_field fields[] = {
 	{SCHEMA_MEMBER, "metrics_listen", 1, FIELD_LISTEN, IN_MEMBER(metrics), 0, 0, NULL},
 	{SCHEMA_MEMBER, "also_peer", 3, FIELD_ENDPOINT, IN_MEMBER(also_peer), 0, 0, NULL},
 	{SCHEMA_MEMBER, "also_client", 3, FIELD_ENDPOINT, IN_MEMBER(also_client), 0, 0, NULL},
+	{SCHEMA_MEMBER, "listen", 6, FIELD_ADDRESS, IN_MEMBER(listen), 0, 0, NULL},
 	{SCHEMA_RAFT, "data_root", 1, FIELD_PATH, 0, 0, CONFIG_PATH_MAX - 20, NULL}, /* room for "/" and an id */
 	{SCHEMA_RAFT, "heartbeat_ms", 1, FIELD_NUMBER, IN_CONFIG(heartbeat_ms), 1, 10000,
 	 "a whole number from 1 to 10000 (milliseconds)"},
@@ -258,6 +260,8 @@ static const char *set_field(const struct schema_field *field, const char *value
 		return set_text(value, config_parse_name(value) ? NULL : field->allowed, target);
 	case FIELD_ENDPOINT:
 		return set_text(value, config_parse_endpoint(value, &why) ? NULL : why, target);
+	case FIELD_ADDRESS:
+		return config_parse_address(value, target);
 	case FIELD_PATH: /* data_root is only checked here. config.c makes the members' directories from it. */
 		why = config_check_path(value, (uint32_t)field->max);
 		return field->section == SCHEMA_RAFT ? why : set_text(value, why, target);
@@ -347,6 +351,7 @@ static bool is_same(const struct schema_field *field, const void *a, const void 
 	case FIELD_SOCKET_PATH:
 	case FIELD_PREFIX:
 	case FIELD_LOCAL_SOCKETS:
+	case FIELD_ADDRESS:
 		break;
 	}
 	return strcmp(a, b) == 0;

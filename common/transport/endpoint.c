@@ -272,7 +272,7 @@ const char *endpoint_explain(int error)
 {
 	switch (error) {
 	case -EADDRNOTAVAIL:
-		return "this host does not have the address";
+		return "this host does not have the address (behind NAT, set listen in the member's section of raft.conf)";
 	case -EADDRINUSE:
 		return "another process listens there";
 	case -ENODEV:

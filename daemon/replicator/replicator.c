@@ -325,14 +325,15 @@ static int open_replica(const struct config *config, uint64_t id, struct member_
 			char *message)
 {
 	const struct config_member *member = config_find_member(config, id);
-	struct transport_options port = {.listen = member->peer};
+	char bound[CONFIG_ENDPOINT_MAX + 1], also_bound[CONFIG_ENDPOINT_MAX + 1];
+	struct transport_options port = {.listen = config_bound_endpoint(member, member->peer, bound)};
 	struct replica_options options;
 	struct transport *transport;
 	struct disk *disk = NULL;
 
 	make_options(config, id, &options);
 	if (member->also_peer[0] != '\0')
-		port.also_listen = member->also_peer;
+		port.also_listen = config_bound_endpoint(member, member->also_peer, also_bound);
 	if (keys != NULL)
 		member_keys_fill(keys, &port);
 	int r = open_disk(member, &disk, message);

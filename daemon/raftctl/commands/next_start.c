@@ -32,10 +32,11 @@ static const struct config_member *read_section(const struct ctl *ctl, uint64_t 
 
 /* Returns 0 if this host could listen on the endpoint, or a negative errno. A port in use is no error, because the running member holds
  * it. */
-static int check_endpoint(const char *endpoint)
+static int check_endpoint(const struct config_member *member, const char *endpoint)
 {
+	char bound[CONFIG_ENDPOINT_MAX + 1];
 	struct endpoint_addresses addresses;
-	int r = endpoint[0] != '\0' ? endpoint_resolve_local(endpoint, &addresses) : 0;
+	int r = endpoint[0] != '\0' ? endpoint_resolve_local(config_bound_endpoint(member, endpoint, bound), &addresses) : 0;
 	return r == -EADDRINUSE ? 0 : r;
 }
 
@@ -43,7 +44,8 @@ bool ctl_is_member_here(const struct ctl *ctl, uint64_t id)
 {
 	char why[KEY_WHY_SIZE];
 	const struct config_member *member = read_section(ctl, id, why);
-	return member != NULL && ctl->options.key_path == NULL && access(member->data, R_OK) == 0 && check_endpoint(member->peer) == 0;
+	return member != NULL && ctl->options.key_path == NULL && access(member->data, R_OK) == 0 &&
+	       check_endpoint(member, member->peer) == 0;
 }
 
 static bool is_encrypted(const struct ctl *ctl, const char *name)
@@ -172,7 +174,7 @@ bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 		return false;
 	const char *const endpoints[] = {member->peer, member->client, member->also_peer, member->also_client};
 	for (size_t k = 0; k < sizeof endpoints / sizeof endpoints[0]; k++) {
-		int r = check_endpoint(endpoints[k]);
+		int r = check_endpoint(member, endpoints[k]);
 		if (r == 0)
 			continue;
 		(void)snprintf(why, KEY_WHY_SIZE, "it could not listen on %s: %s", endpoints[k], endpoint_explain(r));

@@ -1,4 +1,4 @@
-/* See places.h. */
+/* Finds out which members share a host, and which host is this one. */
 #include "daemon/raftctl/setup/hosts.h"
 
 #include "daemon/raftctl/raftctl.h"
@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 bool places_is_here(const char *endpoint)
 {
@@ -15,14 +16,22 @@ bool places_is_here(const char *endpoint)
 	return r == 0 || r == -EADDRINUSE || r == -EACCES || r == -EEXIST;
 }
 
-static struct place *find_place(struct places *places, const char *endpoint)
+/* With `listen`, the address says little: several hosts may have the same private address, and all have 0.0.0.0. */
+bool places_has_member(const struct config_member *member)
+{
+	char bound[CONFIG_ENDPOINT_MAX + 1];
+	return places_is_here(config_bound_endpoint(member, member->client, bound)) &&
+	       (member->listen[0] == '\0' || access(member->data, F_OK) == 0);
+}
+
+static struct place *find_place(struct places *places, const struct config_member *member)
 {
 	char host[ENDPOINT_TEXT_SIZE];
-	endpoint_get_host(endpoint, host);
+	endpoint_get_host(member->client, host);
 	for (unsigned k = 0; k < places->n; k++)
 		if (strcmp(places->places[k].host, host) == 0)
 			return &places->places[k];
-	bool here = places_is_here(endpoint);
+	bool here = places_has_member(member);
 	for (unsigned k = 0; here && k < places->n; k++)
 		if (places->places[k].here)
 			return &places->places[k]; /* This host is already listed under another name. */
@@ -37,7 +46,7 @@ void places_find(const struct config *config, struct places *ret)
 {
 	ret->n = 0;
 	for (unsigned k = 0; k < config->n_members; k++) {
-		struct place *place = find_place(ret, config->members[k].client);
+		struct place *place = find_place(ret, &config->members[k]);
 		place->member_ids[place->n_members++] = config->members[k].id;
 	}
 }

@@ -38,6 +38,7 @@ void places_print_unusual(const char *config_path);
 
 /* Returns true if the endpoint's address belongs to this host. */
 bool places_is_here(const char *endpoint);
+bool places_has_member(const struct config_member *member); /* true if the member runs on this host */
 
 /* Returns root@HOST for an scp command, with brackets around an IPv6 address. */
 struct path places_target(const char *host);

@@ -86,10 +86,11 @@ int access_check_endpoints(struct access *access, char message[REPLICATOR_MESSAG
 {
 	const struct config_member *member = access->member->own;
 	const char *const endpoints[] = {member->peer, member->client, member->also_peer, member->also_client};
+	char bound[CONFIG_ENDPOINT_MAX + 1];
 	int r = 0;
 	for (unsigned k = 0; k < sizeof endpoints / sizeof endpoints[0] && r == 0; k++)
 		if (endpoints[k][0] != '\0')
-			r = check_endpoint(access, endpoints[k], message);
+			r = check_endpoint(access, config_bound_endpoint(member, endpoints[k], bound), message);
 	return r;
 }
 
@@ -130,8 +131,10 @@ static void follow_keys(struct access *access)
 int access_open(struct access *access, char message[REPLICATOR_MESSAGE_MAX])
 {
 	const struct member *member = access->member;
-	struct transport_options options = {
-		.use = TRANSPORT_SERVER, .listen = member->own->client, .memory_max = access->clients->transport_max};
+	char bound[CONFIG_ENDPOINT_MAX + 1], also_bound[CONFIG_ENDPOINT_MAX + 1];
+	struct transport_options options = {.use = TRANSPORT_SERVER,
+					    .listen = config_bound_endpoint(member->own, member->own->client, bound),
+					    .memory_max = access->clients->transport_max};
 	/* member_keys_new fails here only if the key files have changed since the replicator read them. */
 	const struct member_key_source files = {.config_path = member->config_path};
 	int r = member_keys_new(&files, member->config, member->own->id, CLIENT_ROLES, &access->keys, message);
@@ -140,7 +143,7 @@ int access_open(struct access *access, char message[REPLICATOR_MESSAGE_MAX])
 	replica_get_keys(access->member->replicator)->uses_log = true;
 	follow_keys(access);
 	if (member->own->also_client[0] != '\0')
-		options.also_listen = member->own->also_client;
+		options.also_listen = config_bound_endpoint(member->own, member->own->also_client, also_bound);
 	if (access->keys != NULL)
 		member_keys_fill(access->keys, &options);
 	return transport_open(&options, &access->clients->transport, message);
