@@ -73,7 +73,7 @@ static const char *find_obstacle(const struct kv_member_status *leader)
 		return "the cluster's time follows the clocks of a majority from feature level 5 on; see 'raftctl "
 		       "status'";
 	if (leader->majority_heard == 0)
-		return "the leader has not heard the clocks of a majority of the members in raft.conf. Start the "
+		return "the leader has not heard the clocks of a majority of the members. Start the "
 		       "others. "
 		       "If they are gone for good, remove them from raft.conf and restart the members that are left";
 	return NULL;

@@ -341,9 +341,9 @@ static int propose(struct ctl *ctl, const struct keyring *next)
 		.type = KV_REQUEST_CHANGE_KEYS, .body = body, .size = (uint32_t)size, .write = true, .handles_refusal = true};
 	int code = ctl_ask(ctl, &question);
 	free(body);
-	ctl->wrote = true;
 	if (code == CTL_OK && ctl->answer.answer != KV_ANSWER_OK && ctl->answer.answer != KV_ANSWER_NOT_FOUND)
 		return ctl_refused(ctl);
+	ctl->wrote = true;
 	return code;
 }
 

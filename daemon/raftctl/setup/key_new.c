@@ -201,7 +201,7 @@ static int check_member_key(const struct key_list *list, const struct fresh *fre
 {
 	const struct config_member *member = config_find_member(&list->ctl->config, fresh->line.member);
 	if (keyring_count(list->ring, KEY_MEMBER, fresh->line.member) == 0 ||
-	    (fresh->has_old_key && keyring_find(list->ring, &fresh->old) != NULL) || (member != NULL && places_is_here(member->client)))
+	    (fresh->has_old_key && keyring_find(list->ring, &fresh->old) != NULL) || (member != NULL && places_has_member(member)))
 		return CTL_OK;
 	return ctl_fail(CTL_FAILED,
 			"member %" PRIu64 " has a key, and is not on this host. Run the command on its host. If it has "
@@ -261,6 +261,9 @@ int key_new(struct key_list *list)
 	fresh.is_listed = list->in_log ? key_list_may_change(list, &change) : list->is_member_host;
 	if (fresh.is_listed)
 		code = key_list_change(list, &change);
+	/* A key that the leader has rejected is of no use, and would keep the same command from being run again. */
+	if (code == CTL_FAILED && list->in_log && fresh.is_pending && !list->ctl->wrote && unlink(fresh.path.text) == 0)
+		return code;
 	if (code != CTL_OK)
 		return ctl_fail((enum ctl_exit)code, "%s has the new key. When the cause is gone, this command prints the next steps",
 				fresh.path.text);

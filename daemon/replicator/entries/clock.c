@@ -127,10 +127,10 @@ void replica_clock_hear(struct replicator *replica, const struct wire_message *a
 
 struct tally {
 	bool has_majority;
-	bool is_clear;	  /* further clock readings would hardly narrow the range from earliest_ms to latest_ms */
-	bool counts_file; /* non-voters count too, because the file has more members than there are voters */
-	unsigned n_old;	  /* the number of members whose program is too old to answer a clock poll */
-	bool needs_old;	  /* too many members run a program that cannot answer a clock poll, so the other members are not a majority */
+	bool is_clear;	     /* further clock readings would hardly narrow the range from earliest_ms to latest_ms */
+	bool counts_joining; /* members that are still joining count too */
+	unsigned n_old;	     /* the number of members whose program is too old to answer a clock poll */
+	bool needs_old;	     /* too many members run a program that cannot answer a clock poll, so the other members are not a majority */
 	uint64_t earliest_ms, latest_ms;
 	uint64_t known_ms; /* the latest cluster time that another member reports; 0: none */
 };
@@ -164,24 +164,26 @@ static bool read_member(const struct replicator *replica, uint64_t id, struct ta
 	return true;
 }
 
-/* Normally only the voters' clocks count. But after a founding, restore or recovery there is only one voter, whose clock must not decide
- * alone. So while the configuration file has more members than there are voters, all members' clocks count, and a majority of the file's
- * members must answer. */
+/* The clocks of the voters count, and so do those of joining members that the configuration file lists: after a bootstrap or a restore
+ * there is only one voter at first, whose clock must not decide alone. Learners never count, so their absence cannot block the time. */
 static struct tally count_clocks(const struct replicator *replica)
 {
 	const struct raft_config *config = replica_config_or_file(replica);
-	unsigned n_file = replica->options.founders.n_members, n_counted = 0, n_heard = 0;
-	struct tally tally = {.counts_file = replica->status.n_voters < n_file};
+	unsigned n_counted = 0, n_heard = 0;
+	struct tally tally = {0};
 	uint64_t times[RAFT_MEMBERS_MAX] = {0}, wall_ms;
 
 	for (unsigned k = 0; k < config->n_members; k++) {
-		if (!tally.counts_file && config->members[k].role != RAFT_MEMBER_VOTER)
+		const struct raft_config_member *member = &config->members[k];
+		bool is_expected = member->role == RAFT_MEMBER_JOINING && raft_config_find(&replica->options.founders, member->id) != NULL;
+		if (member->role != RAFT_MEMBER_VOTER && !is_expected)
 			continue;
+		tally.counts_joining |= is_expected;
 		n_counted++;
-		if (read_member(replica, config->members[k].id, &tally, &wall_ms))
+		if (read_member(replica, member->id, &tally, &wall_ms))
 			insert_sorted(times, n_heard++, wall_ms);
 	}
-	unsigned majority = (n_counted > n_file ? n_counted : n_file) / 2 + 1;
+	unsigned majority = n_counted / 2 + 1;
 	tally.needs_old = n_counted - tally.n_old < majority;
 	if (n_heard < majority)
 		return tally;
@@ -274,8 +276,7 @@ bool replica_poll_allows_level(struct replicator *replica, unsigned level)
 	if (replica->level >= RAFT_LEVEL_CLOCK || level < RAFT_LEVEL_MAJORITY_TIME)
 		return true;
 	struct tally tally = count_clocks(replica);
-	/* Waiting is useless if the cluster has too few members for a majority of the file's. */
-	if (is_decided(replica, &tally) || replica_config_or_file(replica)->n_members <= replica->options.founders.n_members / 2)
+	if (is_decided(replica, &tally))
 		return true;
 	if (replica->poll.asked_us == 0 || replica->now_us - replica->poll.asked_us >= URGENT_POLL_US)
 		ask(replica);
@@ -379,7 +380,7 @@ static void find_time(struct replicator *replica, const struct tally *tally)
 		return;
 	else if (tally->n_old > 0 && (tally->needs_old || has_waited) && replica->level < RAFT_LEVEL_MAJORITY_TIME)
 		start(replica, REPLICA_TIME_KNOWN, max_u64(replica->wall_ms, own_ms));
-	else if (tally->counts_file && has_waited && replica->clock.state == REPLICA_TIME_UNKNOWN)
+	else if (tally->counts_joining && has_waited && replica->clock.state == REPLICA_TIME_UNKNOWN)
 		start(replica, REPLICA_TIME_PROVISIONAL, own_ms);
 }
 

@@ -333,6 +333,19 @@ static bool concerns(const struct keyring *list, const struct keyring *next, uin
 	return false;
 }
 
+/* True if the change adds a key that replaces one by which member `id` recognises another member. If `id` misses that change, it rejects
+ * the other member's connection, and so cannot get the list from it. The two could then not form a quorum together. */
+static bool rotates_key_of_peer(const struct keyring *list, const struct keyring *next, uint64_t id)
+{
+	for (size_t k = 0; k < keyring_size(next); k++) {
+		const struct key_line *line = keyring_at(next, k);
+		bool is_of_peer = line->role == KEY_CLUSTER || (line->role == KEY_MEMBER && line->member != id);
+		if (is_of_peer && keyring_find(list, &line->key) == NULL && keyring_count(list, line->role, line->member) > 0)
+			return true;
+	}
+	return false;
+}
+
 /* Refuses a change that would lock out member `id`, because committing its reversal may need that member. */
 static int check_member(struct replicator *replica, const struct raft_config *config, const struct keyring *next, uint64_t id,
 			char why[KEY_WHY_SIZE])
@@ -340,7 +353,8 @@ static int check_member(struct replicator *replica, const struct raft_config *co
 	const struct keyring *list = replica->keys.list;
 	struct replica_peer_keys answer;
 	const char *problem = NULL;
-	if (!concerns(list, next, id))
+	bool must_learn = raft_config_find(config, id)->role == RAFT_MEMBER_VOTER && rotates_key_of_peer(list, next, id);
+	if (!concerns(list, next, id) && !must_learn)
 		return 0;
 	ask(replica, config);
 	bool answered = find_answer(replica, id, &answer);
@@ -348,6 +362,8 @@ static int check_member(struct replicator *replica, const struct raft_config *co
 		problem = "would have no key left. First remove it from the cluster, or give it a new key";
 	else if (!answered && replica->now_us < answers_due_us(replica))
 		return REPLICATOR_E_NOT_READY;
+	else if (!answered && must_learn)
+		problem = "does not answer, and would not know the new key. First start it, or remove it from the cluster";
 	else if (!answered)
 		problem = "does not answer, and may need this key. First start it, or remove it from the cluster";
 	else if (is_lost(list, next, &answer.used.member) || is_lost(list, next, &answer.used.cluster))
@@ -451,8 +467,12 @@ static void adopt_file(struct replicator *replica, const struct raft_config *con
 	}
 	ask(replica, config);
 	keys->due_us = answers_due_us(replica) + ANSWERS_US;
-	if (files_agree(replica, config))
-		replica_stop_on_error(replica, propose_list(replica, keys->file)); /* a refused proposal is tried again */
+	if (!files_agree(replica, config))
+		return;
+	int r = propose_list(replica, keys->file);
+	if (r == 0)
+		keys->question = 0;	   /* these answers must not vouch for a member that stops before the next change */
+	replica_stop_on_error(replica, r); /* a refused proposal is tried again */
 }
 
 void replica_tend_keys(struct replicator *replica)

@@ -110,12 +110,25 @@ static int64_t most_ahead_ms(const struct sim *sim, unsigned n)
 	return found_ms;
 }
 
-/* Checks that an entry's timestamp is no further ahead than the wall clocks of a majority have been. The check counts a majority of the
- * initial members. No majority is smaller, because every configuration file lists these members. The tolerance allows for drift and
+/* Returns the smallest majority of clocks in any configuration so far. Voters count, and so do the initial members while they join. */
+static unsigned smallest_majority(const struct sim *sim)
+{
+	unsigned smallest = (unsigned)sim->plan.members;
+	for (uint32_t k = 1; k < sim->checks->n_configs; k++) {
+		const struct raft_config *config = &sim->checks->configs[k].config;
+		unsigned n = 0;
+		for (const struct raft_config_member *member = config->members; member < config->members + config->n_members; member++)
+			n += member->role == RAFT_MEMBER_VOTER || (member->role == RAFT_MEMBER_JOINING && member->id <= sim->plan.members);
+		smallest = n < smallest ? n : smallest;
+	}
+	return smallest / 2 + 1;
+}
+
+/* Checks that an entry's timestamp is no further ahead than the wall clocks of a majority have been. The tolerance allows for drift and
  * leaps of the monotonic clocks. */
 static void check_majority(struct sim *sim, const char *where, const struct sim_entry *previous, int64_t ahead_ms)
 {
-	int64_t allowed_ms = most_ahead_ms(sim, (unsigned)sim->plan.members / 2 + 1);
+	int64_t allowed_ms = most_ahead_ms(sim, smallest_majority(sim));
 	if (previous->stepped_ahead_ms > allowed_ms)
 		allowed_ms = previous->stepped_ahead_ms;
 	if (ahead_ms > allowed_ms + (int64_t)(READ_MS + sim->now_us / 1000 / 2 + sim->checks->leapt_ms))

@@ -1,0 +1,52 @@
+"""Tests that everything works after a repair by the manual, and that a key rotation cannot cost the cluster its leader."""
+
+import pathlib
+
+from cluster import Cluster, wait_for
+from keyed_cluster import WithKeys
+from membership_commands import done, refused
+
+
+def wait_ttl_works(cluster):
+    with cluster.connect() as connection:
+        wait_for(lambda: connection.ask("put", "-t", "60", "session", "x")[0] == b"OK", 30, "a write with a TTL", 0.1)
+
+
+def test_ttl_after_a_recovery(env):
+    """A recovered member accepts writes with a TTL, although raft.conf still names the lost members."""
+    with Cluster(env, n_members=3) as cluster:
+        cluster.wait_voters([1, 2, 3])
+        wait_ttl_works(cluster)
+        cluster.wait_agreement()
+        for member in cluster.members.values():
+            member.kill()
+        done(cluster.raftctl("--id", 2, "recover", "--data", cluster.data(2), "--yes"))
+        cluster.members[2].start()
+        wait_ttl_works(cluster)
+
+
+def test_ttl_without_the_learners(env):
+    """After all members were down, the voters accept writes with a TTL while the learners are still absent."""
+    with Cluster(env, n_members=1) as cluster:
+        for k in (2, 3):
+            cluster.new_member(k).start()
+            done(cluster.raftctl("member", "add", "--learner", k, *cluster.endpoints[k]))
+        for member in cluster.members.values():
+            member.stop()
+        cluster.members[1].start()
+        wait_ttl_works(cluster)
+
+
+def test_key_rotation_needs_all_voters(env):
+    """A new member or cluster key is rejected while another voter is down, names that voter, and works once it is back."""
+    with WithKeys(env, n_members=3) as cluster:
+        cluster.wait_voters([1, 2, 3])
+        cluster.members[3].stop()
+        cluster.wait_leader()
+        for role in (("member", 2), ("cluster",)):
+            refused(cluster.raftctl("key", "new", *role), "member 3 does not answer, and would not know the new key")
+        assert not list(pathlib.Path(cluster.dir, "private").glob("*.new"))
+        cluster.expect("key", "new", "member", 3)  # The member that is down may itself get a new key, as after a reinstallation.
+        cluster.members[3].start()
+        cluster.wait_agreement()
+        cluster.follow(cluster.expect("key", "new", "member", 2))
