@@ -17,7 +17,7 @@ static const struct {
 	[LINE_E_UNKNOWN] = {"UNKNOWN", "no answer in time; the write may have been applied, or may be later: read the "
 				       "key before you write it again"},
 	[LINE_E_BUSY] = {"OVERLOADED", NULL},
-	[LINE_E_DISK_FULL] = {"DISKFULL", "the leader's disk is full; nothing was written"},
+	[LINE_E_DISK_FULL] = {"DISKFULL", "the leader's disk is full, or its data was deleted; nothing was written"},
 	[LINE_E_STORE_FULL] = {"OOM", "the store has reached its memory limit; nothing was written"},
 	[LINE_E_QUOTA] = {"QUOTA", NULL},
 	[LINE_E_DENIED] = {"NOPERM", NULL},

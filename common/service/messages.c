@@ -60,6 +60,7 @@ static const struct {
 	{"log-reset", "07b22a133cbb43ba84b11a6e322625b7"},
 	{"disk-failed", "4b65420c7dfb467e80d8e8091ed55b68"},
 	{"disk-stalled", "ce4a10bac7ae4e4d8d57b57ec7582cd1"},
+	{"data-deleted", "fd72ac476d824dc680fa1343183e4f15"},
 	{"disk-full", "4dd5282908fe447abebf5c17a968fc7b"},
 	{"disk-has-room", "38b8479c3fdd4861909f2863e7f912ab"},
 	{"store-full", "184b7ef2f35b463bbe32f60a0eaac1cb"},

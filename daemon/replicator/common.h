@@ -198,9 +198,10 @@ struct replica_submitters {
 struct replica_room {
 	uint64_t tick_held_us; /* the core's ticks wait until then, because the disk has no room for their writes */
 	bool full;	       /* whether the journal last reported a full disk */
-	bool refused_entries;  /* entries found no room; smaller ones may still fit */
-	uint64_t tried;	       /* the last voter to which leadership was offered */
-	uint64_t again_us;     /* no other voter is tried before this time */
+	bool deletion_logged;
+	bool refused_entries; /* entries found no room; smaller ones may still fit */
+	uint64_t tried;	      /* the last voter to which leadership was offered */
+	uint64_t again_us;    /* no other voter is tried before this time */
 
 	uint64_t refused_us;	     /* when a proposal was answered "busy", if the disk has written nothing since; otherwise 0 */
 	uint64_t written_at_refusal; /* the bytes that the disk had written by refused_us */

@@ -292,6 +292,7 @@ struct replicator_metrics {
 	struct replicator_follower followers[RAFT_MEMBERS_MAX]; /* followers[k] describes peers[k]; all zero unless this member leads */
 	uint64_t submitted_bytes, submitted_bytes_max; /* of commands without an answer; full means REPLICATOR_E_BUSY */
 	uint64_t submitted_reads, submitted_reads_max; /* reads without an answer; full means REPLICATOR_E_BUSY */
+	bool data_deleted; /* a file of the data directory was deleted: nothing is written any more, and the state is only in memory */
 };
 
 /* A leader's beat: see replicator_get_beats. */

@@ -215,6 +215,7 @@ void replicator_get_metrics(const struct replicator *replica, struct replicator_
 	metrics.beat = replica->observer.newest_beat;
 	metrics.transferring = core.transferring;
 	metrics.disk_full = disk.full;
+	metrics.data_deleted = storage_deleted_file(replica->storage) != NULL;
 	metrics.uncommitted_bytes = core.uncommitted_bytes;
 	metrics.uncommitted_bytes_max = replica->options.raft.uncommitted_bytes_max;
 	metrics.window_bytes_max = replica->options.raft.window_bytes_max;

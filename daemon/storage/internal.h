@@ -216,6 +216,9 @@ struct storage {
 	/* When a record without entries is written behind the last entries, or a reset; or UINT64_MAX. */
 	uint64_t settle_us;
 
+	char deleted_file[DISK_NAME_MAX + 1]; /* see deletion.c; empty while no file is missing */
+	uint64_t deletion_check_us;
+
 	/* Snapshots. */
 	struct storage_snapshot *snapshots; /* by index, newest first */
 	size_t n_snapshots;
@@ -268,6 +271,10 @@ void segments_tend(struct storage *storage);
 void segments_background_done(struct storage *storage, const struct storage_background *done, int error);
 /* Hands a job to the BACKGROUND lane. Returns false on the disk's error, which is kept in storage->error. */
 bool background_submit(struct storage *storage, const struct storage_background *background, struct disk_job *job);
+
+/* deletion.c */
+bool deletion_check(struct storage *storage); /* returns true if a needed file was deleted */
+void deletion_poll(struct storage *storage);  /* checks at most once a second */
 
 /* reserve.c */
 void reserve_recover(struct storage *storage);		 /* looks which files are there */

@@ -274,7 +274,7 @@ static bool is_full(const struct storage *storage)
 /* An ordinary write is taken to be as large as the reserve: larger ones may be refused a little earlier. */
 bool storage_has_room(const struct storage *storage)
 {
-	if (storage->short_of_room)
+	if (storage->short_of_room || storage_deleted_file(storage) != NULL)
 		return false;
 	return !lacks_file(storage) || fits_without_spare(storage, 2 * reserve_bytes(storage));
 }
@@ -283,7 +283,7 @@ bool storage_has_room(const struct storage *storage)
 static bool takes_entries(const struct storage *storage, uint64_t entry_bytes, bool own)
 {
 	uint64_t reserve = entry_bytes > 0 && !own ? reserve_bytes(storage) : 0;
-	if (storage->short_of_room && entry_bytes > 0 && !own)
+	if ((storage->short_of_room || storage_deleted_file(storage) != NULL) && entry_bytes > 0 && !own)
 		return false;
 	return !lacks_file(storage) || fits_without_spare(storage, entry_bytes + reserve);
 }
@@ -400,6 +400,8 @@ static void take_completions(struct storage *storage)
 	size_t n = storage->disk->ops->take(storage->disk, done, DISK_JOBS_MAX);
 	raft_assert(n <= DISK_JOBS_MAX);
 	for (size_t i = 0; i < n; i++) {
+		if (done[i].error < 0 ? deletion_check(storage) : storage_deleted_file(storage) != NULL)
+			return;
 		if (done[i].n_reserves > 0)
 			reserve_spent(storage, done[i].n_reserves);
 		if (storage->n_background > 0 && storage->background[0].ticket == done[i].ticket)
@@ -431,8 +433,9 @@ int storage_process(struct storage *storage, uint64_t now_us)
 		return 0;
 	storage->now_us = now_us;
 	storage->options.on_trial = false;
+	deletion_poll(storage);
 	take_completions(storage);
-	if (storage->error < 0)
+	if (storage->error < 0 || storage_deleted_file(storage) != NULL)
 		return storage->error;
 	segments_retire(storage);
 	flush_submit(storage);
@@ -462,6 +465,8 @@ uint64_t storage_oldest_write_age_us(const struct storage *storage)
 
 uint64_t storage_deadline_us(const struct storage *storage)
 {
+	if (storage_deleted_file(storage) != NULL)
+		return UINT64_MAX;
 	/* While something is under way in the background, its completion is what to wait for. */
 	uint64_t full = is_full(storage) && storage->n_segment_jobs == 0 ? storage->retry_full_us : UINT64_MAX;
 	uint64_t deadline = full < storage->retry_memory_us ? full : storage->retry_memory_us;

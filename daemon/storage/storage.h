@@ -167,6 +167,10 @@ int storage_read(struct storage *storage, uint64_t first_index, uint32_t max_ent
  * compacted up to what is the last entry now. */
 const char *storage_damage(const struct storage *storage);
 
+/* Returns the name of a needed file that was deleted while the storage was open, or NULL. From then on the storage rejects entries as if
+ * the disk were full, and no write becomes durable. */
+const char *storage_deleted_file(const struct storage *storage);
+
 /* The disk is full or nearly so, and a compaction up to this index would free a segment. */
 bool storage_needs_compaction(const struct storage *storage, uint64_t index);
 

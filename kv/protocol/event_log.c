@@ -25,6 +25,7 @@ static const struct {
 	{"no-leader", SHARED},
 	{"leader-missing", OWN},
 	/* Events about the disk and memory */
+	{"data-deleted", OWN},
 	{"disk-full", OWN},
 	{"disk-has-room", OWN},
 	{"disk-stalled", OWN},

@@ -53,7 +53,7 @@ uint64_t kv_version_number(const char *text);
 	CHECK(APPLIED, "applied: up to date", "applied: too far behind the committed entries")                                             \
 	CHECK(FOUNDING, "founding: the same as that of all members",                                                                       \
 	      "founding: another cluster has the same name; the journal says what to do")                                                  \
-	CHECK(ROOM, "disk space: enough for the log", "disk space: none, this member takes no new entries")                                \
+	CHECK(ROOM, "disk space: enough for the log", "disk space: none, or the data was deleted; this member takes no new entries")       \
 	CHECK(HEARD, "replication: the leader gets its answers", "replication: its answers do not reach the leader")
 
 /* The alarms that need an operator's action, each with a name for programs and a text for people. Add new alarms at the end, because a
@@ -70,7 +70,8 @@ uint64_t kv_version_number(const char *text);
 	      "the disk has no room for a snapshot: the log grows until it is full; free some space")                                      \
 	ALARM(CLUSTER_TIME, "cluster_time", "the cluster's time differs from the hosts' clocks; 'raftctl time' says what to do")           \
 	ALARM(HOST_CLOCK, "host_clock", "the clock of this host is wrong: set it; 'raftctl time' shows by how much")                       \
-	ALARM(NEXT_START, "next_start", "with its raft.conf and keys this member could not start again; its journal says why")
+	ALARM(NEXT_START, "next_start", "with its raft.conf and keys this member could not start again; its journal says why")             \
+	ALARM(DATA_DELETED, "data_deleted", "its files were deleted; before you stop it, save its data with 'raftctl --id N backup FILE'")
 
 #define KV_CHECK_POSITION(name, succeeds, fails) KV_CHECK_POSITION_##name,
 #define KV_CHECK_BIT(name, succeeds, fails) KV_CHECK_##name = 1 << KV_CHECK_POSITION_##name,

@@ -70,7 +70,7 @@ static uint64_t alarms(const struct health *health, const struct replicator_metr
 	const struct member *member = health->member;
 	uint64_t stalled_us = (uint64_t)member->config->election_timeout_max_ms * 1000u;
 
-	return (metrics->disk_full ? KV_ALARM_DISK_FULL : 0) |
+	return (metrics->disk_full ? KV_ALARM_DISK_FULL : 0) | (metrics->data_deleted ? KV_ALARM_DATA_DELETED : 0) |
 	       (metrics->write_age_us > stalled_us ? KV_ALARM_DISK_STALLED : 0) | limit_alarms(health->limit) |
 	       time_alarms(&member->status) | (member->status.duplicate != 0 ? KV_ALARM_DUPLICATE_MEMBER : 0) |
 	       (reload_could_start_again(health->reload) ? 0 : KV_ALARM_NEXT_START) |

@@ -2,6 +2,8 @@
 #include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 
+#include <syslog.h>
+
 #define MORE_THAN_ANY ((uint64_t)1 << 40) /* a write size that is too large for the free room of any log segment */
 #define PATIENCE 4u			  /* extra election timeouts that a follower with a full disk waits before it campaigns */
 #define HELD_TICK_US 500000u
@@ -111,7 +113,14 @@ void replica_tend_room(struct replicator *replica)
 	if (!disk_is_full(replica))
 		room->refused_entries = false;
 	bool full = !takes_entries(replica);
-	if (full && !room->full)
+	const char *deleted = storage_deleted_file(replica->storage);
+	if (deleted != NULL && !room->deletion_logged)
+		replica_log(replica, LOG_ERR, "data-deleted",
+			    "the data directory or its file %s was deleted, so this member acknowledges no more writes. Its data is "
+			    "still in memory: before you stop it, save the data with 'raftctl --id %ju backup FILE'",
+			    deleted, replica->options.raft.id);
+	room->deletion_logged = deleted != NULL;
+	if (full && !room->full && deleted == NULL)
 		replica_log(replica, 3, "disk-full",
 			    "the disk is full: this member accepts no new entries until there is room for a "
 			    "segment file. Free some space");

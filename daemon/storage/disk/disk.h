@@ -98,6 +98,8 @@ struct disk_ops {
 	uint64_t (*oldest_job_age_us)(struct disk *disk);
 	/* Bytes that are free for new files; UINT64_MAX: not known. NULL: never known. */
 	uint64_t (*free_bytes)(struct disk *disk);
+	/* True if the file certainly does not exist. NULL: nobody else can delete files on this disk. */
+	bool (*is_missing)(struct disk *disk, const char *name);
 };
 
 struct disk {

@@ -211,6 +211,12 @@ static uint64_t posix_free_bytes(struct disk *base)
 	return (uint64_t)info.f_bavail * (uint64_t)info.f_frsize;
 }
 
+static bool posix_is_missing(struct disk *base, const char *name)
+{
+	struct stat info;
+	return fstatat(posix_of(base)->directory, name, &info, AT_SYMLINK_NOFOLLOW) < 0 && errno == ENOENT;
+}
+
 static uint64_t posix_oldest_job_age_us(struct disk *base)
 {
 	struct posix_disk *disk = posix_of(base);
@@ -394,6 +400,7 @@ static const struct disk_ops posix_ops = {
 	.fd = posix_fd,
 	.oldest_job_age_us = posix_oldest_job_age_us,
 	.free_bytes = posix_free_bytes,
+	.is_missing = posix_is_missing,
 };
 
 static struct posix_disk *posix_of(struct disk *disk)

@@ -18,8 +18,10 @@
 int flush_submit_job(struct storage *storage, struct disk_job *job)
 {
 	job->ticket = ++storage->next_ticket;
-	int r = storage->disk->ops->submit(storage->disk, job);
+	int r = storage_deleted_file(storage) == NULL ? storage->disk->ops->submit(storage->disk, job) : 0;
 	raft_assert(r != -EAGAIN); /* we count our jobs */
+	if (r < 0 && deletion_check(storage))
+		return 0; /* The job never completes, like all others from now on. */
 	if (r < 0 && storage->error == 0)
 		storage->error = r;
 	return r;

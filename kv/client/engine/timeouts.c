@@ -85,7 +85,8 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
 						     "written, try again later"
 						   : "the leader had no room until request_timeout_ms; try again later");
 	if (cause == KV_ANSWER_DISK_FULL)
-		return problem(LINE_E_DISK_FULL, "the leader's disk is full; nothing was written, free space there and try again");
+		return problem(LINE_E_DISK_FULL,
+			       "the leader's disk is full, or its data was deleted; nothing was written. See 'raftctl health'");
 	if (cause == KV_ANSWER_REFUSED)
 		return problem(LINE_E_DENIED, engine->session.denied);
 	if (cause == KV_ANSWER_BAD_REQUEST && (writes ? request->operation >= KV_TRANSACTION : request->type != KV_REQUEST_GET))
@@ -95,7 +96,7 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
 		return problem(LINE_E_INTERNAL, "the members refused the request as malformed; this is a bug in "
 						"raft-kv, please report it");
 	if (cause == CAUSE_STORE_FULL && request->full == FULL_NO_TIME)
-		return problem(LINE_E_BUSY, "a time to live needs the clocks of a majority of the members in raft.conf; "
+		return problem(LINE_E_BUSY, "a time to live needs the clocks of a majority of the members; "
 					    "nothing was written. Start the other members, or see 'raftctl time'");
 	if (cause == CAUSE_STORE_FULL && request->full == FULL_QUOTA)
 		return problem(LINE_E_QUOTA, "the write does not fit the quota of this application; nothing was "

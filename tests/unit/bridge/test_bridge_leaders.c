@@ -601,7 +601,7 @@ static void a_read_behind_a_write_is_answered_while_the_disk_is_full(void **stat
 	fixture_expect(f, fd, "1\r");
 	f->disk_full = true;
 	fixture_say(f, fd, "SET b 1\r\nGET a\r\n");
-	fixture_expect(f, fd, "-DISKFULL the leader's disk is full; nothing was written\r");
+	fixture_expect(f, fd, "-DISKFULL the leader's disk is full, or its data was deleted; nothing was written\r");
 	fixture_expect(f, fd, "$1\r");
 	fixture_expect(f, fd, "1\r");
 	fixture_say(f, fd, "GET a\r\nSET b 1\r\nGET a\r\n");
