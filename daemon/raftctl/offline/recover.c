@@ -129,6 +129,7 @@ static void warn(const struct recovered *recovered, const char *directory)
 		      "  - The new cluster has one member, %" PRIu64 ", and all entries up to %" PRIu64 ".\n"
 		      "  - Acknowledged writes that had not reached this member are LOST.\n"
 		      "  - Entries after %" PRIu64 " may never have been committed. They count as committed from now on.\n"
+		      "  - Keys will expire by the clock of this host alone. Check its date before you start the member.\n"
 		      "  - The other members cannot go on with their data: the new cluster ignores them. Put their data\n"
 		      "    directories away. Then add them with 'raftctl member add'.\n",
 		      directory, recovered->data.id, recovered->data.index, recovered->commit_index);

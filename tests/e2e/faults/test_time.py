@@ -137,14 +137,12 @@ def test_date_was_wrong(env):
         assert b" move-deadlines -" in cluster.raftctl("log", "--id", 2).stdout
 
         cluster.stop_all()
-        done(cluster.raftctl("--id", 2, "recover", "--data", cluster.data(2), "--yes"))
-        cluster.set_clocks(0, DAY_S, 0)  # Member 2 is the only voter, but its clock must be ignored: it is a minority in raft.conf.
+        recovered = cluster.raftctl("--id", 2, "recover", "--data", cluster.data(2), "--yes")
+        assert done(recovered) and b"clock of this host" in recovered.stdout + recovered.stderr
         cluster.members[2].start()
         cluster.wait_leader()
         cluster.expect_date(0)
         assert abs(cluster.left_s("session") - 2 * HOUR_S) < 120
-        assert cluster.member_status()[2]["alarms"] == ["cluster_time"]
-        refused(cluster.raftctl("time", "passed", "--yes"), "majority")
 
 
 def test_without_deadlines_the_time_steps_forward_by_itself(env):

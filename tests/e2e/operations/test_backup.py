@@ -510,9 +510,9 @@ def test_bad_backups_are_refused(env):
 
         for at in (5, 20, 40, 60, 64, 100, len(good) // 2, len(good) - 1):
             attempt(good[:at] + bytes([good[at] ^ 1]) + good[at + 1 :], "is")
-        attempt(good[:40], "too short")
+        attempt(good[:40], "truncated")
         refused(cluster.raftctl("restore", "--id", 1, "--data", empty, cluster.dir), "Is a directory")
-        attempt(good[:-1], "too short")
+        attempt(good[:-1], "truncated")
         attempt(good + b"x", "is damaged")
         attempt(b"x" * 1000, "not a backup")
         assert os.listdir(empty) == []
