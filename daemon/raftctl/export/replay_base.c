@@ -9,6 +9,7 @@
 #include "common/base/minmax.h"
 #include "common/service/memory.h"
 #include "daemon/raft/snapshot_meta.h"
+#include "daemon/raftctl/offline/backup_file.h"
 #include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/progress.h"
 #include "daemon/storage/snapshots/snapshot.h"
