@@ -64,6 +64,8 @@ def measure_store(options, store_class, loads, settings):
 
 def print_store(name, options, disk):
     members = "one server" if name == Redis.name else f"{options.members} members"
+    if name == RaftKv.name:
+        members += " with access keys" if options.access_keys else " without access keys"
     print(f"\n{name}, {members}, {options.key_size}-byte keys, {options.value_size}-byte values; "
           f"{describe_disk(disk)}")
     return script.Table(*COLUMNS, *([("round trip us", ">15", "{:.0f}")] if options.hosts else []))
@@ -95,7 +97,7 @@ def print_comparison(results, peer):
 def parse_options():
     parser = script.make_parser(__doc__, members=3, duration=5.0, warmup=1.0, keys=100000, key_size=16, value_size=256)
     parser.add_argument("--peer", default="", help="the same loads on these stores, comma-separated: " + ", ".join(PEERS))
-    parser.add_argument("--hosts", action="store_true", help="members and clients on hosts of their own, with access keys; etcd of Debian 13")
+    parser.add_argument("--hosts", action="store_true", help="members and clients on hosts of their own; etcd of Debian 13")
     parser.add_argument("--round-trip-us", type=int, default=500, help="between these hosts")
     parser.add_argument("--only-peer", action="store_true", help="do not measure raft-kv")
     parser.add_argument("--loads", help="comma-separated names: " + ", ".join(load[0] for load in LOADS + MORE_LOADS))
@@ -124,7 +126,7 @@ def make_hosts(options, results):
     hosts = network.Hosts(options)
     results["round_trip_us"] = hosts.idle_round_trip_us()
     print(f"a host for each member and one for the clients; round trip without load: {results['round_trip_us']:.0f} us")
-    return {RaftKv: {"hosts": hosts, "keys": True}, Etcd: {"hosts": hosts, "program": etcd}}
+    return {RaftKv: {"hosts": hosts}, Etcd: {"hosts": hosts, "program": etcd}}
 
 
 def measure(options, loads):

@@ -140,7 +140,7 @@ def measure_threads(options: argparse.Namespace, store: RaftKv) -> dict[str, flo
 
 def with_cluster(options: argparse.Namespace, members: int, use):
     with script.workspace(options) as (directory, processes):
-        store = RaftKv(argparse.Namespace(**vars(options) | {"members": members}), directory, processes, keys=options.encrypted)
+        store = RaftKv(argparse.Namespace(**vars(options) | {"members": members}), directory, processes)
         store.start()
         return use(store)
 
@@ -171,7 +171,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--idle-members", type=int, default=5, help="of the one that is not; 0: none")
     parser.add_argument("--ops", type=int, default=2000, help="puts")
     parser.add_argument("--seconds", type=float, default=10, help="for which the idle cluster is watched")
-    parser.add_argument("--encrypted", action="store_true", help="with keys")
+    parser.add_argument("--encrypted", dest="access_keys", action="store_true", help="with access keys, which is the default")
     parser.set_defaults(keys=1000, key_size=16, value_size=256)
     return script.parse(parser)
 

@@ -37,7 +37,8 @@ def pair(options, **more):
         stores = {}
         for side, programs in zip(SIDES, (options.base, options.bin)):
             directory, processes = stack.enter_context(script.workspace(options))
-            stores[side] = RaftKv(options, directory, processes, programs, keys=options.encrypted and side == "this", **more)
+            keys = side == "this" if options.encrypted else options.access_keys
+            stores[side] = RaftKv(options, directory, processes, programs, keys=keys, **more)
             stores[side].start()
         yield stores
 
@@ -260,6 +261,8 @@ def parse_options():
     parser.add_argument("--only", choices=["speed", "instructions"], help="one of the two tables")
     parser.set_defaults(distribution="uniform")
     options = script.parse(parser)
+    if options.encrypted and not options.access_keys:
+        parser.error("--encrypted measures both with and without access keys, so it cannot be combined with --no-keys")
     options.base = os.path.abspath(options.base or options.bin)
     return options, choose_loads(options, parser)
 

@@ -118,10 +118,10 @@ class RaftKv:
     """A raft-kv cluster and a bridge, with the default timeouts.
 
     `programs` is a folder with the binaries of another revision. `settings` holds extra lines for the [raft] section. `wrapper` is a
-    command prefix such as valgrind. `keys` turns on encryption."""
+    command prefix such as valgrind. `keys` overrides the option --no-keys."""
     name = "raft-kv"
 
-    def __init__(self, options, directory, processes, programs=None, settings="", wrapper=(), keys=False, hosts=Loopback()):
+    def __init__(self, options, directory, processes, programs=None, settings="", wrapper=(), keys=None, hosts=Loopback()):
         self.options = options
         self.hosts = hosts
         self.programs = programs or options.bin
@@ -138,8 +138,13 @@ class RaftKv:
                      f"client = tcp://{hosts.address(k + 1)}:{ports[2 * k + 1]}\ndata = {data}\n")
         text += f"[bridge]\nsocket = {self.socket}\n[raft]\nlog_level = warning\n{settings}"
         self.write_config(text)
-        if keys:
-            subprocess.run([self.program("raftctl"), "--config", self.config, "init", "--keys"], stdout=subprocess.DEVNULL, check=True)
+        if options.access_keys if keys is None else keys:
+            self.create_keys()
+
+    def create_keys(self):
+        done = subprocess.run([self.program("raftctl"), "--config", self.config, "init", "--keys"], capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            raise Failure(f"{self.program('raftctl')} cannot create access keys; revisions before 0.3 need --no-keys\n{done.stderr.strip()}")
 
     def write_config(self, text):
         with open(self.config, "w", encoding="utf-8") as file:
