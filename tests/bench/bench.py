@@ -57,6 +57,8 @@ def measure_store(options, store_class, loads, settings):
             row = measure_load(options, store, load, settings.get("hosts"))
             result["loads"].append(row)
             print_row(table, row)
+        if options.hosts:
+            print_limits(options, result, settings["hosts"].idle_us)
         store.end()
         result["disk_after"] = measure_disk(options, directory)
         return result
@@ -83,6 +85,21 @@ def print_row(table, row):
     if "note" in row:
         print(f"           {row['note']}")
     sys.stdout.flush()
+
+
+def print_limits(options, result, round_trip_us):
+    """Prints each latency beside its physical limit, and adds the limits to the result. A mixed load gets one row for each operation."""
+    sync_us = result["disk_before"]["p50_us"]
+    print(f"\nlatency in ms beside its physical limit, from idle round trips of {round_trip_us:.0f} us and a sync of {sync_us:.0f} us")
+    table = script.Table(("load", "<11"), ("", "<6"), *((head, ">9", "{:.3f}") for head in ("limit", "p50", "p99", "p99.9", "max")),
+                         ("p50/limit", ">11", "{:.2f}x"))
+    for row in result["loads"]:
+        for operation, title in (("put", "write"), ("get", "read")):
+            latency = row[operation]
+            if latency["count"] > 0:
+                latency["limit_us"] = network.physical_limit_us(operation, options.members, round_trip_us, sync_us)
+                table.line(row["load"], title, *(latency[name] / 1e3 for name in ("limit_us", "p50_us", "p99_us", "p999_us", "max_us")),
+                           latency["p50_us"] / latency["limit_us"])
 
 
 def print_comparison(results, peer):
@@ -124,7 +141,7 @@ def make_hosts(options, results):
         results["etcd_version"] = subprocess.run([etcd, "--version"], stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()[0]
         print(results["etcd_version"])
     hosts = network.Hosts(options)
-    results["round_trip_us"] = hosts.idle_round_trip_us()
+    results["round_trip_us"] = hosts.idle_us
     print(f"a host for each member and one for the clients; round trip without load: {results['round_trip_us']:.0f} us")
     return {RaftKv: {"hosts": hosts}, Etcd: {"hosts": hosts, "program": etcd}}
 

@@ -32,6 +32,14 @@ def unpack_etcd(build):
     return os.path.join(root, "usr/bin/etcd")
 
 
+def physical_limit_us(operation, members, round_trip_us, sync_us):
+    """Returns the lowest possible latency of a "put" or a "get".
+
+    A request takes one round trip to the leader. The leader needs another one to replicate a write or to confirm its leadership for a
+    read, unless it is the only member. A write also waits for one sync, because the members sync in parallel."""
+    return (1 if members == 1 else 2) * round_trip_us + (sync_us if operation == "put" else 0)
+
+
 class Hosts:
     """Gives each member its own network namespace, as an alternative to stores.Loopback. Also moves this process into the clients'
     namespace."""
@@ -49,6 +57,7 @@ class Hosts:
         self.delay.kill()
         self.delay.wait()
         self.delay = self.start_delay(max(0, one_way_us - excess_us / 2))
+        self.idle_us = self.idle_round_trip_us()
 
     def move_to_new_host(self, k):
         if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
