@@ -7,11 +7,12 @@ Each figure stands beside its goal, where there is one. Absolute figures say lit
 printed first. What is measured, step by step, is in the functions' first lines.
 """
 import os
+import shutil
 import sys
 import threading
 
 import script
-from members import Load, Members
+from members import CATCH_UP_SECONDS, Load, Members
 from stores import describe_disk, measure_disk, wait_for
 
 SAMPLE_SECONDS = 0.02
@@ -69,7 +70,7 @@ def measure_fill(store, options, figures):
     watch.start()
     load = Load(store, ["-c", "50", "-d", "16", "--distribution", "sequential", "--ops", str(options.keys)])
     row = load.result()
-    wait_for("until all members had applied everything", store.processes, store.settled)
+    wait_for("until all members had applied everything", store.processes, store.settled, CATCH_UP_SECONDS)
     peak = watch.end()
     rss = max(member["rss_bytes"] for member in store.status()["members"])
     figures |= {"fill_per_second": row["ops_per_second"], "fill_disk_peak_bytes": peak, "rss_bytes": rss}
@@ -84,8 +85,7 @@ def measure_overwriting(store, options, figures):
     watch.start()
     row = Load(store, ["-c", "50", "-d", "16", "--duration", str(options.seconds)]).result()
     peak = watch.end()
-    snapshot = max(os.stat(os.path.join(store.data(1), name)).st_size for name in os.listdir(store.data(1))
-                   if name.startswith("snapshot"))
+    snapshot = store.snapshot_bytes(1)
     figures |= {"overwrite_per_second": row["ops_per_second"], "overwrite_disk_peak_bytes": peak, "snapshot_bytes": snapshot,
                 "overwrite_p999_us": row["all"]["p999_us"], "overwrite_max_us": row["all"]["max_us"]}
     say("overwriting at full load, puts a second; p99.9, longest",
@@ -138,7 +138,10 @@ def parse_options():
     parser.add_argument("--seconds", type=float, default=15.0, help="of each load")
     parser.add_argument("--keep", action="store_true", help="leave data and logs")
     parser.set_defaults(duration=2.0)
-    return script.parse(parser)
+    options = script.parse(parser)
+    if options.keys < 1 or options.members < 3:
+        parser.error("--keys must be at least 1, and --members at least 3, because a follower is stopped")
+    return options
 
 
 def check_memory(options):
@@ -149,12 +152,22 @@ def check_memory(options):
         available = next(int(line.split()[1]) * 1024 for line in file if line.startswith("MemAvailable:"))
     if needed > available:
         sys.exit(f"large.py: {options.keys:,} keys on {options.members} members need about {needed / 2**30:.1f} GiB of memory, and "
-                 f"{available / 2**30:.1f} GiB are available; use fewer keys or fewer members")
+                 f"{available / 2**30:.1f} GiB are available; use fewer keys")
     return store_bytes
+
+
+def check_disk(options):
+    """Exits at once if the disk lacks the space that the manual asks for: eight times the data plus 640 MiB for each member."""
+    needed = options.members * (8 * raw_bytes(options) + 640 * 2**20)
+    free = shutil.disk_usage(options.dir).free
+    if needed > free:
+        sys.exit(f"large.py: {options.keys:,} keys on {options.members} members need up to {needed / 2**30:.1f} GiB of disk space, and "
+                 f"{options.dir} has {free / 2**30:.1f} GiB free; use fewer keys, or name another disk with --dir")
 
 
 def measure(options):
     store_max = check_memory(options)
+    check_disk(options)
     figures = {"options": vars(options), "load_average_before": os.getloadavg()}
     with script.workspace(options) as (directory, processes):
         disk = measure_disk(options, directory)

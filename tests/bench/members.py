@@ -77,7 +77,7 @@ class Members(RaftKv):
             status = self.ready()
             return status if status and not any(member["snapshot_writing"] for member in status["members"]) else None
 
-        wait_for("the last snapshot", self.processes, quiet)
+        wait_for("the last snapshot", self.processes, quiet, CATCH_UP_SECONDS)
 
     def snapshot_index(self, k):
         """Returns the last log index covered by the newest snapshot file of member k."""
@@ -93,6 +93,12 @@ class Members(RaftKv):
         if before < applied:
             wait_for("a snapshot", self.processes, lambda: self.snapshot_index(k) > before or None, CATCH_UP_SECONDS, PAUSE_SECONDS)
         return time.monotonic() - began
+
+    def snapshot_bytes(self, k):
+        """Returns the size of a snapshot of member k's present state. A small store may not have written one by itself."""
+        self.wait_quiet()
+        self.take_snapshot(k)
+        return os.path.getsize(os.path.join(self.data(k), f"snapshot-{self.snapshot_index(k):016x}"))
 
 
 class Load:
