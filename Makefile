@@ -165,6 +165,7 @@ help:
 	@echo 'make bench WATCHERS=1        how soon a change reaches 1,000 connections that watch, beside etcd'
 	@echo 'make bench DISTURBED=1       how much longer clients wait during snapshots, joins, expiry and scans'
 	@echo 'make bench FAILOVER=1        how long clients wait for another leader'
+	@echo 'make bench BUSY=1           leader changes and failed requests of raft-kv and etcd beside CPU and disk hogs'
 	@echo 'make bench-calls            the system calls of a put, and of a cluster that nobody uses'
 	@echo 'make bench REDIS=1          redis-benchmark on raft-kv and on redis-server, and the line protocol at the same loads'
 	@echo 'make bench-large [KEYS=10000000]  a million keys: memory, disk, snapshots, an empty member, a restart'

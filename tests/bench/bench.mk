@@ -9,8 +9,8 @@ $(OUT)/raft-delay: $(call obj,$(call sources,tests/bench/delay))
 	$(call link)
 
 # With BASE, this tree against another revision. With ENCRYPTED, a cluster with keys against one without. With REDIS, clients of Redis.
-# With WATCHERS, clients that watch. With DISTURBED, clients while the members are busy. With FAILOVER, clients without a leader. Otherwise this
-# tree, and beside it the stores that PEER names.
+# With WATCHERS, clients that watch. With DISTURBED, clients while the members are busy. With FAILOVER, clients without a leader. With BUSY,
+# raft-kv and etcd on an overloaded host. Otherwise this tree, and beside it the stores that PEER names.
 BASE_BIN = $(BUILD)/revisions/$(subst /,-,$(BASE))
 bench: build-deps
 	+@tests/steps 'compile=all'
@@ -29,6 +29,8 @@ else ifneq ($(DISTURBED),)
 	python3 tests/bench/disturbed.py --bin $(OUT) --json $(BUILD)/bench-disturbed.json $(BENCH_OPTIONS)
 else ifneq ($(FAILOVER),)
 	python3 tests/bench/failover.py --bin $(OUT) --json $(BUILD)/bench-failover.json $(BENCH_OPTIONS)
+else ifneq ($(BUSY),)
+	python3 tests/bench/busy.py --bin $(OUT) --json $(BUILD)/bench-busy.json $(BENCH_OPTIONS)
 else ifneq ($(REDIS),)
 	python3 tests/bench/as_redis.py --bin $(OUT) --json $(BUILD)/bench-redis.json $(BENCH_OPTIONS)
 else
