@@ -149,19 +149,19 @@ def test_clients_on_slow_links_keep_their_connections(env):
 
 
 def test_encrypted_copies_of_replies_count(env):
-    """300 slow clients each ask for 4 MB. libzmq keeps an encrypted copy of each reply, and those copies stay within the limit for replies."""
+    """200 slow clients each ask for 4 MB. libzmq keeps an encrypted copy of each reply, and those copies stay within the limit for replies."""
     with Cluster(env, n_members=1, raft=METRICS) as cluster, cluster.connect() as client, contextlib.ExitStack() as stack:
         words_ok(client.ask("put", b"large", b"v" * 1_000_000))
         before = cluster.members[1].rss()
         gets = frame(cluster, [(k, REQUEST_GET, struct.pack("<B7x", 1) + b"large") for k in range(4)])
-        for _ in range(300):
+        for _ in range(200):
             reader = stack.enter_context(cluster.dial(1))
             reader.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 32 * 1024)
             reader.send(gets)
             reader.read(1)
         growth = process_field(cluster.members[1].pid, "VmHWM") - before
         env.note(f"{growth / MIB:.0f} MiB at most")
-        assert growth < 260 * MIB or env.sanitized(cluster.bin), f"{growth // MIB} MiB"
+        assert growth < 210 * MIB or env.sanitized(cluster.bin), f"{growth // MIB} MiB"
         stack.close()
         assert client.ask("get", b"large")[0] == b"VALUE"
         wait_for(lambda: metric(cluster, "raftkv_queue_bytes", queue="clients") < 10_000, 20, "the memory to be released")

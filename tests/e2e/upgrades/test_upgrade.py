@@ -13,7 +13,8 @@ import subprocess
 import tempfile
 import time
 
-from cluster import Cluster, Skip, wait_for
+import full_frames
+from cluster import Cluster, Skip, wait_for, words_ok
 from history import History
 from kvclient import Connection, ProtocolError, ask_all, join
 from load import Load, Worker
@@ -501,6 +502,65 @@ def test_members_of_0_4_0_are_asked_whether_they_accept_a_key(env):
         key.write_bytes(key.with_name("member-3.key").read_bytes())
         (problem,) = problems()
         assert "has no line 'member 2'" in problem, problem
+
+
+def exchange_largest_frames(env, version):
+    """Sends full frames of requests and replies, the largest entries, and full snapshot chunks, to and from that release."""
+    old = release(env, version)
+    patient = {"request_timeout_ms": 30000}
+    for member, bridge in ((old, env.bin), (env.bin, old)):
+        cluster = Mixed(env, member, bridge, n_members=1, bridge=patient)
+        cluster.use(cluster.bridge, bridge)
+        with cluster:
+            for size in full_frames.CRITICAL_SIZES:
+                full_frames.write_during_a_failover(cluster, size)
+                full_frames.read_at_once(cluster, size)
+            assert "dropped an" not in cluster.bridge.log_since_start()
+
+    def write_largest_entries(count):
+        with cluster.connect() as client:
+            for _ in range(count):
+                words_ok(client.ask(*full_frames.transaction_of(full_frames.STEPS_SIZE_MAX)))
+
+    cluster = Mixed(env, old, env.bin, n_members=3, raft={"segment_size": "4MiB"}, bridge=patient)
+    cluster.use(cluster.members[1], env.bin)
+    with cluster:
+        cluster.wait_voters(cluster.ids)
+        for leader, follower in ((1, 2), (2, 1)):
+            cluster.lead(leader)
+            cluster.members[follower].stop()
+            write_largest_entries(9)  # more than one frame between members can hold
+            cluster.members[follower].start()
+            cluster.wait_agreement()
+            cluster.lead(leader)
+            for _ in range(2):  # The log is compacted up to the older of two snapshots.
+                write_largest_entries(1)
+                goal = cluster.member_status()[leader]["applied"]
+                assert cluster.raftctl("snapshot", "--id", leader).returncode == 0
+                wait_for(lambda: cluster.member_status()[leader]["snapshot_index"] >= goal, 30, "the snapshot", interval=0.05)
+            wait_for(lambda: cluster.member_status()[leader]["first"] > 2, 30, "the leader's log to be compacted", interval=0.05)
+            incarnation = cluster.wait_voters(cluster.ids)[follower]
+            cluster.members[follower].stop()
+            cluster.wipe(follower)
+            cluster.members[follower].start()
+            wait_for(lambda: (cluster.voters() or {}).get(follower, incarnation) != incarnation, 30, "the empty member to vote", interval=0.05)
+            assert "installed the snapshot" in cluster.members[follower].log_since_start()
+            cluster.wait_agreement()
+
+
+def test_the_largest_frames_pass_to_and_from_0_3_0(env):
+    """The largest frames of each kind pass over encrypted connections between this tree and 0.3.0, in both directions."""
+    exchange_largest_frames(env, "0.3.0")
+
+
+def test_the_largest_frames_pass_to_and_from_0_4_0(env):
+    """The same with 0.4.0."""
+    exchange_largest_frames(env, "0.4.0")
+
+
+def test_the_largest_frames_pass_to_and_from_0_5_0(env):
+    """The same with 0.5.0."""
+    exchange_largest_frames(env, "0.5.0")
 
 
 def test_tools_say_which_version_is_too_old(env):
