@@ -1,11 +1,15 @@
 """Tests how raftctl verifies and reads the file of a backup."""
 
+import contextlib
 import gzip
 import json
+import os
 import pathlib
+import signal
 import subprocess
 import time
 
+import manual
 from cluster import Cluster, words_ok
 from membership_commands import CTL_FAILED, CTL_NEGATIVE, done
 
@@ -69,3 +73,27 @@ def test_dump_of_a_backup_takes_no_locks(env):
         assert [line.split()[1] for line in result.stdout.splitlines()] == [b"shop/large", b"shop/price"]
         assert b"left out locks" in result.stderr
         assert b" hold shop/web/old " in cluster.raftctl("dump", "--revisions", file, "shop/w").stdout
+
+
+def test_restore_drill_beside_the_cluster(env):
+    """The manual's check and restore drill run word for word on a member's host, and leave the live cluster untouched."""
+    with Cluster(env, n_members=3) as cluster:
+        cluster.wait_voters([1, 2, 3])
+        file, _ = make_backup(cluster)
+        done(cluster.raftctl("put", "after", "the backup"))
+        term = cluster.member_status()[1]["term"]
+        begin, end = manual.blocks(manual.section("backup", "Run a restore drill"))
+        look = "raftctl --config $drill/raft.conf get shop/price; echo; echo $drill"
+        script = "\n".join([*manual.commands("backup", "Verify a backup"), begin, look, end]).replace("FILE", str(file))
+        with subprocess.Popen(["sh", "-ec", script], env={**os.environ, "PATH": f"{cluster.bin}:{os.environ['PATH']}"}, text=True,
+                              stdout=subprocess.PIPE, start_new_session=True) as shell:
+            try:
+                assert shell.wait(60) == 0
+            finally:
+                with contextlib.suppress(ProcessLookupError):
+                    os.killpg(shell.pid, signal.SIGKILL)
+            *_, count, put, price, directory = shell.stdout.read().splitlines()
+        assert count in ("2", "3") and put.startswith("OK") and price == "5" and not os.path.exists(directory), (count, put, price)
+        assert done(cluster.raftctl("get", "after")) == [b"the", b"backup"]
+        assert cluster.raftctl("get", "drill/works").returncode == CTL_NEGATIVE
+        assert cluster.raftctl("health").returncode == 0 and cluster.member_status()[1]["term"] == term
