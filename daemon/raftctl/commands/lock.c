@@ -5,9 +5,8 @@
  * restart of the bridge, raftctl takes the key again with the same value and gets a new token. The job knows only its first token, so the
  * job is ended then, unless --keep-running is given.
  *
- * The key lasts ten seconds, and the bridge renews it every three seconds. So after a read has found the key, no other host can get it for
- * seven seconds, even if the bridge or the network fails. raftctl reads the key twice a second, and each successful read extends the job's
- * deadlines.
+ * After a read has found the key, no other host can get it for seven seconds, even if the bridge or the network fails
+ * (kv/client/engine/lease.h). raftctl reads the key twice a second, and each successful read extends the job's deadlines.
  */
 #include "daemon/raftctl/raftctl.h"
 
@@ -116,6 +115,12 @@ static struct job_deadlines deadlines_of(const struct lock *lock)
 				      .kill_ms = lock->confirmed_ms + KILL_AFTER_MS};
 }
 
+/* Returns the time at which raftctl gives the key up, unless a read finds it before. A job that is already ending has until its SIGKILL. */
+static uint64_t lost_ms_of(const struct lock *lock)
+{
+	return lock->confirmed_ms + (lock->token_ended ? KILL_AFTER_MS : TERM_AFTER_MS);
+}
+
 static void confirm(struct lock *lock, uint64_t sent_ms)
 {
 	lock->confirmed_ms = sent_ms;
@@ -161,21 +166,23 @@ static bool take_again(struct lock *lock, uint64_t end_ms)
 {
 	char *answer = NULL;
 	lock->read_in_flight = false;
+	connection_close(&lock->connection);
 	for (; ms_until(end_ms) > 0; (void)usleep(CONNECTION_RETRY_US)) {
-		connection_close(&lock->connection);
 		if (!connection_open(&lock->connection, lock->ctl->options.config_path))
 			continue;
+		/* The connection must outlive the job even if raftctl gives up on it, because its end would release the key. */
+		job_guard(&lock->job, lock->connection.fd);
 		/* The wait needs a limit, because the bridge answers late if it cannot reach a majority. */
 		connection_limit(&lock->connection, (uint64_t)ms_until(end_ms) + 1);
-		uint64_t sent_ms = clock_ms(CLOCK_BOOTTIME);
-		if (!ask(lock, "get", NULL, &answer))
+		if (!ask(lock, "get", NULL, &answer)) {
+			connection_close(&lock->connection);
 			continue;
+		}
 		if (begins(answer, "NOT_FOUND") || (begins(answer, "VALUE ") && !shows_token(lock, answer)))
 			return false;
 		if (begins(answer, "VALUE ") && try_hold(lock, NULL, &answer) == CTL_OK) {
 			connection_limit(&lock->connection, 0);
-			job_guard(&lock->job, lock->connection.fd);
-			confirm(lock, sent_ms);
+			send_read(lock); /* only a read extends the job's deadlines */
 			return true;
 		}
 	}
@@ -246,7 +253,7 @@ static bool outlive_bridge(struct lock *lock, int *ret_code)
 {
 	bool has_job = lock->job.keeper != 0;
 	bool job_ended = has_job && !lock->ctl->options.keep_running && !lock->token_ended && end_with_token(lock, ret_code);
-	bool held = take_again(lock, lock->confirmed_ms + (lock->token_ended ? KILL_AFTER_MS : TERM_AFTER_MS));
+	bool held = take_again(lock, lost_ms_of(lock));
 	if (job_ended && held)
 		release(lock);
 	else if (!job_ended && !held)
@@ -261,7 +268,7 @@ static int keep_key(struct lock *lock)
 {
 	for (;;) {
 		struct pollfd polls[] = {{.fd = lock->signal_fd, .events = POLLIN}, {.fd = lock->connection.fd, .events = POLLIN}};
-		uint64_t lost_ms = lock->confirmed_ms + TERM_AFTER_MS;
+		uint64_t lost_ms = lost_ms_of(lock);
 		int code = CTL_FAILED;
 		if (!lock->read_in_flight && ms_until(lock->last_read_sent_ms + READ_EVERY_MS) == 0)
 			send_read(lock);

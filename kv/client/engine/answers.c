@@ -104,7 +104,7 @@ static bool takes_value(struct stream *stream, const struct request *request, ui
 {
 	expect(&stream->estimate, size, 8);
 	expect(&stream->engine->estimate, size, 64);
-	return request == stream->head && stream_room(stream) > 0;
+	return request == stream->head && stream_room(stream) > 0 && !awaits_renewal(stream->engine, request);
 }
 
 static void finish(struct stream *stream, struct request *request, const uint8_t *data, uint32_t size)

@@ -15,6 +15,7 @@ int engine_new(const struct engine_options *options, struct engine **ret_engine)
 	engine->options = *options;
 	engine->estimate = KV_VALUE_SIZE_MAX;
 	TAILQ_INIT(&engine->resumed);
+	TAILQ_INIT(&engine->unrenewed);
 	TAILQ_INIT(&engine->starved);
 	TAILQ_INIT(&engine->returning);
 	TAILQ_INIT(&engine->reads.all);

@@ -3,42 +3,22 @@
  * a time. Its revision is the fencing token: a write on the condition that the key still has this revision is safe, whatever happened to
  * the client.
  *
- * All held keys of a bridge are attached to one lease (kv/store/lease.h). The bridge renews it while a client holds or awaits a key.
- * If renewals fail, clients are told that they have lost their keys before the lease can end, unless the bridge itself was paused.
- * This module's writes have no deadline, so it always learns their outcome. A watch on each key reports changes by other requests.
+ * All held keys of a bridge are attached to one lease (lease.h). If renewals fail, clients are told that they have lost their keys before
+ * the lease can end, unless the bridge itself was paused. A watch on each key reports changes by other requests.
  *
  * Clients of one bridge get a key in the order in which they asked. After a restart of the bridge, a client gets its key back if it asks
- * with the same value. For that, the new bridge remembers the previous lease and renews it once.
+ * with the same value.
  *
- * Reading order: proceed() decides what a key needs next, holds_written() what an answer means, holds_lease_turn() renews the lease.
+ * Reading order: proceed() decides what a key needs next, and holds_written() what an answer means.
  */
 #include "kv/client/engine/internal.h"
 
-#include "kv/client/base/key_space.h"
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
 
 #define HOLDS_BYTES_MAX (64u * 1024u * 1024u) /* the limit for the total size of the keys and values of all holds */
-#define HOLDS_LEASE_MS 10000u
-#define HOLDS_RENEW_MS 3000u /* the interval between renewals of the lease */
-/* Clients lose their keys this long after the last confirmed renewal of the lease was submitted. The lease itself lasts two seconds
- * longer, to allow for clock drift and for a cluster outage. An outage of any length shortens a lease by one second. */
-#define HOLDS_LOST_MS 8000u
-#define HOLDS_FORMER_MAX 4u
-#define HOLDS_LEASE_WRITES_MAX 8u
 #define HOLDS_BUCKETS 4096u
-#define HOLDS_AGAIN_MS 5u   /* the delay before a write is retried if the bridge's session with the cluster had no room for the write */
 #define HOLDS_MEND_MS 1000u /* the interval between attempts to reopen the watches of keys that have lost their watch */
-
-enum holds_write_kind {
-	WRITE_OPEN,
-	WRITE_RENEW,
-	WRITE_END,
-	WRITE_TAKE,   /* creates the key, on condition that the key does not exist */
-	WRITE_RETAKE, /* overwrites a key that this host held earlier, or that the same client still holds */
-	WRITE_DROP,   /* deletes the key if the key is still attached to this bridge's lease */
-	WRITE_LOOK,   /* a write that changes nothing and only returns the key's current state */
-};
 
 /* A stream's request for a key. Once it is granted, this is the stream's hold on the key. */
 struct hold {
@@ -54,27 +34,6 @@ struct hold {
 	uint8_t value[];
 };
 
-/* A write that this module submits. These writes take effect in the order of their submission, each at most once. */
-struct holds_write {
-	struct held_key *key; /* the key that is written; NULL if the write opens, renews or ends a lease */
-	uint64_t lease;
-	uint64_t handed_ms;
-	/* The log index at which the key's watch began, if the watch began while this write was in flight. If the write gets a lower
-	 * index, the watch has missed any change between those two indexes. */
-	uint64_t began;
-	uint8_t kind;
-	bool busy;
-};
-
-struct holds_outcome {
-	/* With HOLDS_UNKNOWN the write may have taken effect. If it has not, it never will. */
-	enum { HOLDS_DONE, HOLDS_REFUSED, HOLDS_UNKNOWN } fate;
-	/* For a lease write: the lease's id, or 0 if the lease does not exist. For a write to a key: the index of its log entry. */
-	uint64_t number;
-	struct kv_result result;
-	struct line_problem problem;
-};
-
 struct held_key {
 	LIST_ENTRY(held_key) bucket;
 	TAILQ_ENTRY(held_key) all;
@@ -85,9 +44,14 @@ struct held_key {
 	struct hold *holder;
 	/* the waiting request whose put is in flight; NULL if no put is in flight, or if that request's client has left */
 	struct hold *taker;
-	struct hold *releaser; /* the hold whose release waits for the outcome of a WRITE_DROP */
+	struct hold *releaser; /* the hold whose release waits for the outcome of a OWN_DROP */
 	struct watch *watch;   /* reports changes to the key; NULL if the watch has ended or could not be opened */
-	struct holds_write write;
+	struct own_write write;
+	/* The log index at which the key's watch began, if the watch began while `write` was in flight. If the write gets a lower index,
+	 * the watch has missed any change between those two indexes. */
+	uint64_t began;
+	/* While this timer runs, the key is not deleted although it has no holder, because its former holder may still rely on it. */
+	struct deadline spared;
 	/* The revision at which the first waiting request may overwrite the key, or 0. A revision is set if this host wrote the key
 	 * earlier, with the value that the waiting request asks for. */
 	uint64_t retake;
@@ -110,20 +74,13 @@ struct holds {
 	LIST_HEAD(, held_key) buckets[HOLDS_BUCKETS];
 	TAILQ_HEAD(, held_key) keys;
 	TAILQ_HEAD(, held_key) dirty; /* the keys that must be processed in the next turn of the event loop */
-	struct deadlines deadlines;
+	struct deadlines deadlines;   /* of the holds */
+	struct deadlines spared;      /* of the keys */
 	struct holds_stats stats;
 	size_t bytes;
 	uint64_t turned_ms; /* the time of the last holds_turn */
 	bool lacks_watch;   /* at least one key has no open watch */
 	uint64_t mend_ms;   /* the earliest time for the next attempt to reopen the keys' watches */
-
-	uint64_t lease;	     /* 0: none */
-	uint64_t renewed_ms; /* the time at which the last confirmed renewal of the lease was submitted */
-	uint64_t next_ms;    /* when to renew the lease, or to open one */
-	bool opening;
-	uint64_t former[HOLDS_FORMER_MAX]; /* leases that this host had, the newest first; 0: none */
-	bool renews_former;
-	struct holds_write writes[HOLDS_LEASE_WRITES_MAX]; /* the writes that open, renew or end leases */
 };
 
 static const struct line_problem lease_ended = {
@@ -177,6 +134,7 @@ static void free_key(struct holds *holds, struct held_key *key)
 	raft_assert(key->holder == NULL && key->releaser == NULL && TAILQ_EMPTY(&key->waiting));
 	if (key->watch != NULL)
 		(void)watch_close(holds->engine->watches, key->watch);
+	deadline_clear(&key->spared);
 	LIST_REMOVE(key, bucket);
 	TAILQ_REMOVE(&holds->keys, key, all);
 	holds->bytes -= key->size;
@@ -321,157 +279,54 @@ static void holds_try_all(struct holds *holds)
 
 /* The lease -------------------------------------------------------------------------------------------- */
 
-/* Submits a write to the session. Returns false if there is no room for it. */
-static bool submit(struct holds *holds, struct holds_write *write, const struct request_call *call, bool urgent)
-{
-	struct engine *engine = holds->engine;
-	struct request *request = urgent || session_has_room(engine) ? request_new(engine->options.pool, call, &key_space_all) : NULL;
-	if (request == NULL)
-		return false;
-	request->own = write;
-	request->urgent = urgent;
-	write->busy = true;
-	session_submit(engine, request);
-	return true;
-}
-
-/* Submits a write that opens, renews or ends a lease. Returns false if there is no room. Renewals overtake all waiting writes, so that
- * clients do not lose their keys when the members are overloaded. */
-static bool hand_over_lease(struct holds *holds, enum holds_write_kind kind, uint64_t lease, uint32_t lasts_ms)
-{
-	struct holds_write *write = holds->writes;
-	uint8_t lasts[KV_LEASE_VALUE_SIZE];
-	while (write < holds->writes + HOLDS_LEASE_WRITES_MAX && write->busy)
-		write++;
-	if (write == holds->writes + HOLDS_LEASE_WRITES_MAX)
-		return false;
-	*write = (struct holds_write){.lease = lease, .handed_ms = holds->engine->now_ms, .kind = (uint8_t)kind};
-	put_le32(lasts, lasts_ms);
-	const struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_LEASE, .expected = lease, .value = {lasts, sizeof lasts}};
-	return submit(holds, write, &call, lease != 0 && lasts_ms > 0);
-}
-
-/* Passes the id of the current lease (0: none) to the `leased` callback, which saves the id for the next start of the bridge. */
-static void remember(const struct holds *holds, uint64_t lease)
-{
-	const struct engine_events *events = &holds->engine->options.events;
-	if (events->leased != NULL)
-		events->leased(events->arg, lease);
-}
-
-static bool holds_lease_is_former(const struct holds *holds, uint64_t lease)
-{
-	for (unsigned k = 0; k < HOLDS_FORMER_MAX; k++)
-		if (lease != 0 && holds->former[k] == lease)
-			return true;
-	return false;
-}
-
-/* Gives up the bridge's current lease. Submits a write that makes the lease end `lasts_ms` after the members apply that write. */
-static void leave_lease(struct holds *holds, uint32_t lasts_ms)
-{
-	for (unsigned k = HOLDS_FORMER_MAX - 1; k > 0; k--)
-		holds->former[k] = holds->former[k - 1];
-	holds->former[0] = holds->lease;
-	/* The result is ignored, because a lease that is no longer renewed expires by itself. */
-	(void)hand_over_lease(holds, WRITE_END, holds->lease, lasts_ms);
-	holds->lease = 0;
-	holds->next_ms = holds->engine->now_ms;
-}
-
 /* Handles a lost lease: the store has forgotten it, or it was not renewed in time. */
-static void holds_lease_lose(struct holds *holds, const struct line_problem *why)
+static void lose_lease(struct holds *holds, const struct line_problem *why)
 {
-	raft_assert(holds->lease != 0);
-	/* The lost lease is not ended at once, because clients need time to stop their work before other clients get their keys. */
-	leave_lease(holds, HOLDS_LEASE_MS - HOLDS_LOST_MS);
+	lease_abandon(&holds->engine->lease);
 	holds_lose_all(holds, why);
 }
 
-/* Renews the lease that the bridge had before its restart, so that clients have a whole lease period to reconnect. This is done only
- * once. */
-static void renew_former(struct holds *holds)
-{
-	holds->renews_former = !hand_over_lease(holds, WRITE_RENEW, holds->former[0], HOLDS_LEASE_MS);
-}
-
-static void renew(struct holds *holds)
-{
-	if (TAILQ_EMPTY(&holds->keys)) {
-		leave_lease(holds, 0);
-		remember(holds, 0);
-		return;
-	}
-	(void)hand_over_lease(holds, WRITE_RENEW, holds->lease, HOLDS_LEASE_MS);
-	holds->next_ms = holds->engine->now_ms + HOLDS_RENEW_MS;
-}
-
-static void holds_lease_turn(struct holds *holds)
+static void tend_lease(struct holds *holds)
 {
 	static const struct line_problem late = {.error = LINE_E_LOST,
 						 .text = "the members have not confirmed for 8 s that the key is still held; another "
 							 "client may get it"};
-	if (holds->lease != 0 && holds->engine->now_ms >= holds->renewed_ms + HOLDS_LOST_MS)
-		holds_lease_lose(holds, &late);
-	if (holds->renews_former)
-		renew_former(holds);
-	if (holds->engine->now_ms < holds->next_ms)
-		return;
-	if (holds->lease != 0)
-		renew(holds);
-	else if (!TAILQ_EMPTY(&holds->keys) && !holds->opening && !holds->engine->stopping)
-		holds->opening = hand_over_lease(holds, WRITE_OPEN, 0, HOLDS_LEASE_MS);
+	if (lease_is_late(&holds->engine->lease, holds->engine->now_ms))
+		lose_lease(holds, &late);
+	lease_turn(&holds->engine->lease, !TAILQ_EMPTY(&holds->keys));
 }
 
-static uint64_t holds_lease_due_ms(const struct holds *holds)
-{
-	uint64_t lost_ms = holds->renewed_ms + HOLDS_LOST_MS;
-	/* Without a lease, a retry is due soon only if keys need a lease and the write that opens one could not be submitted yet. */
-	if (holds->lease == 0)
-		return holds->opening || holds->engine->stopping || TAILQ_EMPTY(&holds->keys) ? UINT64_MAX
-											      : holds->turned_ms + HOLDS_AGAIN_MS;
-	return lost_ms < holds->next_ms ? lost_ms : holds->next_ms;
-}
-
-static void take_opened(struct holds *holds, const struct holds_write *write, const struct holds_outcome *outcome)
+static void take_lease_outcome(struct holds *holds, const struct own_write *write, const struct own_outcome *outcome)
 {
 	static const struct line_problem too_many = {.error = LINE_E_BUSY,
 						     .text = "clients of too many hosts hold keys; the key is not held, try again later"};
-	holds->opening = false;
-	if (outcome->fate == HOLDS_REFUSED || (outcome->fate == HOLDS_DONE && outcome->number == 0)) {
-		holds_refuse_all(holds, outcome->fate == HOLDS_REFUSED ? &outcome->problem : &too_many);
-		return;
+	switch (lease_written(&holds->engine->lease, write, outcome)) {
+	case LEASE_UNCHANGED:
+		break;
+	case LEASE_OPENED:
+		tend_lease(holds); /* the answer may have taken so long that the lease is already late */
+		holds_try_all(holds);
+		break;
+	case LEASE_REFUSED:
+		holds_refuse_all(holds, outcome->fate == OWN_REFUSED ? &outcome->problem : &too_many);
+		break;
+	case LEASE_ENDED:
+		lose_lease(holds, &lease_ended);
+		break;
 	}
-	if (outcome->fate == HOLDS_DONE) {
-		holds->lease = outcome->number;
-		holds->renewed_ms = write->handed_ms;
-		holds->next_ms = write->handed_ms + HOLDS_RENEW_MS;
-		remember(holds, holds->lease);
-	}
-	holds_lease_turn(holds);
-	holds_try_all(holds);
-}
-
-static void take_renewed(struct holds *holds, const struct holds_write *write, const struct holds_outcome *outcome)
-{
-	if (write->lease != holds->lease || outcome->fate != HOLDS_DONE)
-		return;
-	if (outcome->number == 0)
-		holds_lease_lose(holds, &lease_ended);
-	else if (write->handed_ms > holds->renewed_ms)
-		holds->renewed_ms = write->handed_ms;
 }
 
 /* Writes ----------------------------------------------------------------------------------------------- */
 
-static void hand_over(struct holds *holds, struct held_key *key, enum holds_write_kind kind, struct kv_step step)
+static void hand_over(struct holds *holds, struct held_key *key, enum own_kind kind, struct kv_step step)
 {
 	step.key = key->bytes;
 	step.key_size = key->size;
 	step.flags |= KV_STEP_VALUE;
-	key->write = (struct holds_write){.key = key, .lease = step.lease, .handed_ms = holds->engine->now_ms, .kind = (uint8_t)kind};
+	key->write = (struct own_write){.kind = kind, .key = key, .lease = step.lease};
+	key->began = 0;
 	const struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = &step, .n_steps = 1};
-	if (!submit(holds, &key->write, &call, false))
+	if (!own_write_submit(holds->engine, &key->write, &call))
 		mark(holds, key);
 }
 
@@ -483,32 +338,32 @@ static void put_key(struct holds *holds, struct held_key *key, uint64_t revision
 				     .condition = KV_IF_REVISION,
 				     .revision = revision,
 				     .flags = KV_STEP_LEASE,
-				     .lease = holds->lease,
+				     .lease = holds->engine->lease.id,
 				     .argument = first->value,
 				     .argument_size = first->value_size};
 	key->taker = first;
 	key->retake = 0;
-	hand_over(holds, key, revision != 0 ? WRITE_RETAKE : WRITE_TAKE, step);
-	if (!key->write.busy)
+	hand_over(holds, key, revision != 0 ? OWN_RETAKE : OWN_TAKE, step);
+	if (key->write.request == NULL)
 		key->taker = NULL;
 }
 
 static void drop_key(struct holds *holds, struct held_key *key)
 {
-	hand_over(holds, key, WRITE_DROP, (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_LEASED, .revision = key->lease});
+	hand_over(holds, key, OWN_DROP, (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_LEASED, .revision = key->lease});
 }
 
 /* Reads the key with the step "delete it if it is absent", which changes nothing. A write is used instead of a read so that it is
  * ordered with this module's other writes. */
 static void look_at_key(struct holds *holds, struct held_key *key)
 {
-	hand_over(holds, key, WRITE_LOOK, (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_ABSENT});
+	hand_over(holds, key, OWN_LOOK, (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_ABSENT});
 }
 
 /* Submits the write that the key needs next, or frees the key. */
 static void proceed(struct holds *holds, struct held_key *key)
 {
-	if (key->write.busy)
+	if (key->write.request != NULL)
 		return;
 	if (key->drop) {
 		drop_key(holds, key);
@@ -530,9 +385,9 @@ static void proceed(struct holds *holds, struct held_key *key)
 			look_at_key(holds, key);
 		return;
 	}
-	if (first == NULL)
+	if (first == NULL && !deadline_is_set(&key->spared))
 		free_key(holds, key);
-	else if (holds->lease != 0 && !key->foreign)
+	else if (first != NULL && holds->engine->lease.id != 0 && !key->foreign)
 		put_key(holds, key, key->retake);
 }
 
@@ -545,11 +400,12 @@ static void take_key(struct holds *holds, struct held_key *key, uint64_t token)
 		end_hold(holds, key, NULL);
 	stop_waiting(holds, taker);
 	deadline_clear(&taker->deadline);
+	deadline_clear(&key->spared);
 	taker->token = token;
 	key->holder = taker;
 	/* If the key's watch began after the key was written, a change between the write and the start of the watch may have been
 	 * missed. */
-	key->look = token < key->write.began;
+	key->look = token < key->began;
 	holds->stats.held++;
 	answer_stream(taker->owner, ANSWER_OK, token, NULL, 0);
 }
@@ -573,8 +429,8 @@ static void meet_other(struct holds *holds, struct held_key *key, const struct k
 	uint64_t lease = (uint64_t)result->number;
 	if (result->revision == 0)
 		return; /* the key has been deleted, so there is nothing to take over */
-	bool ours = lease != 0 && lease == holds->lease;
-	if (ours || holds_lease_is_former(holds, lease)) {
+	bool ours = lease != 0 && lease == holds->engine->lease.id;
+	if (ours || lease_is_former(&holds->engine->lease, lease)) {
 		struct hold *hold = find_value(key, result);
 		if (hold != NULL) {
 			TAILQ_REMOVE(&key->waiting, hold, waiting);
@@ -583,40 +439,46 @@ static void meet_other(struct holds *holds, struct held_key *key, const struct k
 			return;
 		}
 	}
-	if (ours) { /* Delete the key, because it is attached to this host's lease but the request that wrote it was abandoned. */
+	if (ours && !deadline_is_set(&key->spared)) { /* Delete the key, because it is attached to this host's lease but the request that
+							 wrote it was abandoned. */
 		key->drop = true;
 		key->lease = lease;
 		return;
 	}
-	key->foreign = index >= key->write.began && (!key->gone || key->changed < index);
+	key->foreign = index >= key->began && (!key->gone || key->changed < index);
 	if (key->foreign)
 		answer_expired(holds, key, result->revision, result->value, result->value_size);
 }
 
-static void take_put(struct holds *holds, struct held_key *key, const struct holds_outcome *outcome)
+/* Handles a put that may have written the key, but that no client was granted. A current holder loses the key, because its token may no
+ * longer be valid. A key that was overwritten is spared for as long as a read has promised to its former holder. */
+static void abandon_put(struct holds *holds, struct held_key *key)
 {
 	static const struct line_problem unsure = {.error = LINE_E_LOST, .text = "the members have forgotten what this host wrote last"};
+	if (key->holder != NULL)
+		end_hold(holds, key, &unsure);
+	if (key->write.kind == OWN_RETAKE)
+		deadlines_set(&holds->spared, &key->spared, holds->engine->now_ms + LEASE_PROMISED_MS);
+	key->drop |= !deadline_is_set(&key->spared);
+}
+
+static void take_put(struct holds *holds, struct held_key *key, const struct own_outcome *outcome)
+{
 	const struct kv_result *result = &outcome->result;
-	bool valid = key->taker != NULL && key->write.lease == holds->lease;
+	bool valid = key->taker != NULL && key->write.lease == holds->engine->lease.id;
 	key->lease = key->write.lease;
-	if (outcome->fate == HOLDS_UNKNOWN) {
-		if (key->holder != NULL)
-			end_hold(holds, key, &unsure);
-		key->drop = true;
-	} else if (outcome->fate == HOLDS_REFUSED) {
+	if (outcome->fate == OWN_UNKNOWN) {
+		abandon_put(holds, key);
+	} else if (outcome->fate == OWN_REFUSED) {
 		if (key->taker != NULL)
 			answer_problem(holds, key->taker, &outcome->problem);
 	} else if (result->status == KV_STEP_OK && valid) {
 		take_key(holds, key, result->revision);
 	} else if (result->status == KV_STEP_OK && !holds->engine->stopping) {
-		/* Any current holder loses the key, because the put that just succeeded has changed the key's revision. This happens if
-		 * the holder asked for the key again and then abandoned that request. */
-		if (key->holder != NULL)
-			end_hold(holds, key, &unsure);
-		key->drop = true;
+		abandon_put(holds, key);
 	} else if (result->status == KV_STEP_NOT_FOUND) {
-		if (key->write.lease == holds->lease)
-			holds_lease_lose(holds, &lease_ended);
+		if (key->write.lease == holds->engine->lease.id)
+			lose_lease(holds, &lease_ended);
 	} else if (result->status != KV_STEP_OK) {
 		if (key->holder != NULL) {
 			key->changed = outcome->number;
@@ -628,16 +490,16 @@ static void take_put(struct holds *holds, struct held_key *key, const struct hol
 	key->taker = NULL;
 }
 
-static void take_drop(struct holds *holds, struct held_key *key, const struct holds_outcome *outcome)
+static void take_drop(struct holds *holds, struct held_key *key, const struct own_outcome *outcome)
 {
 	const struct kv_result *result = &outcome->result;
 	struct hold *hold = key->releaser;
-	key->drop = outcome->fate == HOLDS_UNKNOWN; /* the key is deleted again if it is unknown whether the last delete took effect */
+	key->drop = outcome->fate == OWN_UNKNOWN; /* the key is deleted again if it is unknown whether the last delete took effect */
 	if (hold == NULL)
 		return;
 	if (key->drop)
 		hold->expired = true;
-	else if (outcome->fate == HOLDS_REFUSED)
+	else if (outcome->fate == OWN_REFUSED)
 		answer_problem(holds, hold, &outcome->problem);
 	else if (result->status == KV_STEP_MISMATCH)
 		answer(holds, hold, ANSWER_VALUE, result->revision, result->value, result->value_size);
@@ -645,48 +507,32 @@ static void take_drop(struct holds *holds, struct held_key *key, const struct ho
 		answer(holds, hold, result->status == KV_STEP_OK || hold->expired ? ANSWER_OK : ANSWER_NOT_FOUND, outcome->number, NULL, 0);
 }
 
-static void take_look(struct holds *holds, struct held_key *key, const struct holds_outcome *outcome)
+static void take_look(struct holds *holds, struct held_key *key, const struct own_outcome *outcome)
 {
 	const struct kv_result *result = &outcome->result;
-	key->look = outcome->fate == HOLDS_UNKNOWN || (outcome->fate == HOLDS_DONE && outcome->number < key->write.began);
-	if (outcome->fate == HOLDS_DONE && key->holder == NULL)
+	key->look = outcome->fate == OWN_UNKNOWN || (outcome->fate == OWN_DONE && outcome->number < key->began);
+	if (outcome->fate == OWN_DONE && key->holder == NULL)
 		answer_lookers(holds, key, result->revision, result->value, result->value_size);
-	while (outcome->fate == HOLDS_REFUSED && !TAILQ_EMPTY(&key->lookers))
+	while (outcome->fate == OWN_REFUSED && !TAILQ_EMPTY(&key->lookers))
 		answer_problem(holds, TAILQ_FIRST(&key->lookers), &outcome->problem);
-	if (outcome->fate != HOLDS_DONE || key->holder == NULL || outcome->result.revision == key->holder->token)
+	if (outcome->fate != OWN_DONE || key->holder == NULL || outcome->result.revision == key->holder->token)
 		return;
 	key->changed = outcome->number;
 	key->gone = outcome->result.revision == 0;
 }
 
-static struct holds_outcome outcome_of(const struct request *request, const uint8_t *data, uint32_t size)
-{
-	struct holds_outcome outcome = {.number = request->answer == ANSWER_NOT_FOUND ? 0 : request->number, .problem = request->problem};
-	struct kv_results results;
-	if (request->answer == ANSWER_PROBLEM)
-		outcome.fate = request->problem.error == LINE_E_UNKNOWN ? HOLDS_UNKNOWN : HOLDS_REFUSED;
-	else if (request->answer == ANSWER_RESULTS &&
-		 (!kv_results_decode(data, size, &results) || !kv_results_next(&results, &outcome.result)))
-		outcome.fate = HOLDS_UNKNOWN;
-	return outcome;
-}
-
 void holds_written(struct holds *holds, const struct request *request, const uint8_t *data, uint32_t size)
 {
-	const struct holds_outcome taken = outcome_of(request, data, size), *outcome = &taken;
-	struct holds_write *write = request->own;
+	const struct own_outcome taken = own_write_finish(request, data, size), *outcome = &taken;
+	const struct own_write *write = request->own;
 	struct held_key *key = write->key;
-	raft_assert(write->busy);
-	write->busy = false;
-	if (write->kind == WRITE_OPEN)
-		take_opened(holds, write, outcome);
-	else if (write->kind == WRITE_RENEW)
-		take_renewed(holds, write, outcome);
-	if (key == NULL)
+	if (key == NULL) {
+		take_lease_outcome(holds, write, outcome);
 		return;
-	if (write->kind == WRITE_DROP)
+	}
+	if (write->kind == OWN_DROP)
 		take_drop(holds, key, outcome);
-	else if (write->kind == WRITE_LOOK)
+	else if (write->kind == OWN_LOOK)
 		take_look(holds, key, outcome);
 	else
 		take_put(holds, key, outcome);
@@ -756,6 +602,28 @@ bool holds_submit(struct holds *holds, struct request *request)
 	return true;
 }
 
+static bool holds_key(struct holds *holds, const struct stream *stream, const uint8_t *bytes, size_t size)
+{
+	const struct held_key *key = find_key(holds, bytes, size);
+	return key != NULL && key->holder != NULL && key->holder->owner == stream;
+}
+
+bool holds_is_own_read(struct holds *holds, const struct request *read)
+{
+	struct kv_steps steps = {.cursor = read->bytes, .size = read->asked_size};
+	struct kv_step step;
+	if (LIST_EMPTY(&read->stream->holds) || is_question(read))
+		return false;
+	if (read->type == KV_REQUEST_RANGE)
+		return true;
+	if (read->type == KV_REQUEST_GET)
+		return holds_key(holds, read->stream, read->bytes, read->key_size);
+	while (kv_steps_next(&steps, &step))
+		if (step.operation == KV_STEP_KEYS || holds_key(holds, read->stream, step.key, step.key_size))
+			return true;
+	return false;
+}
+
 /* Ends a hold whose connection is closing. A held key is deleted, unless the bridge is stopping. */
 static void leave_hold(struct holds *holds, struct hold *hold)
 {
@@ -794,7 +662,7 @@ static void on_change(void *arg, const struct kv_event *event)
 		key->foreign = false;
 	/* While this module's own write to the key is in flight, do not decide whether the holder has lost the key. The reported change
 	 * may come from that write. */
-	if (!key->write.busy)
+	if (key->write.request == NULL)
 		judge(key->holds, key);
 	mark(key->holds, key);
 }
@@ -808,7 +676,7 @@ static void on_position(void *arg, uint64_t index)
 		return;
 	key->watch_begun = true;
 	key->look = key->holder != NULL && key->holder->token < index;
-	key->write.began = index;
+	key->began = index;
 	key->foreign = false; /* try to take the key again, because its owner may have released it before the watch began */
 	mark(key->holds, key);
 }
@@ -852,11 +720,21 @@ void holds_forget(struct holds *holds)
 	static const struct line_problem restored = {.error = LINE_E_LOST,
 						     .text = "the cluster was restored or founded anew; the key may be gone"};
 	struct held_key *key;
-	if (holds->lease != 0)
-		holds_lease_lose(holds, &restored);
-	memset(holds->former, 0, sizeof holds->former);
+	if (holds->engine->lease.id != 0)
+		lose_lease(holds, &restored);
+	lease_forget_former(&holds->engine->lease);
+	/* Lease ids, revisions and log indexes start over. So a write or a plan that names one could hit the lock of another host. */
 	TAILQ_FOREACH(key, &holds->keys, all)
-	key->changed = 0; /* forget the index of the key's last change, because the new cluster's log indexes start over */
+	{
+		if (key->write.request != NULL)
+			session_fail(holds->engine, key->write.request, KV_ANSWER_NOT_LEADER);
+		if (key->releaser != NULL)
+			answer(holds, key->releaser, ANSWER_NOT_FOUND, 0, NULL, 0);
+		deadline_clear(&key->spared);
+		key->drop = false;
+		key->changed = key->retake = 0;
+		mark(holds, key);
+	}
 }
 
 /* Turns ------------------------------------------------------------------------------------------------ */
@@ -886,9 +764,17 @@ static void expire_hold(struct holds *holds, struct hold *hold)
 	mark(holds, key);
 }
 
-static bool is_idle(const struct holds *holds)
+static void end_sparing(struct holds *holds, struct deadline *deadline)
 {
-	return TAILQ_EMPTY(&holds->keys) && holds->lease == 0 && !holds->renews_former;
+	struct held_key *key = (struct held_key *)(void *)((uint8_t *)deadline - offsetof(struct held_key, spared));
+	if (key->write.request != NULL) { /* the write may give the key back to its holder */
+		deadlines_set(&holds->spared, deadline, holds->engine->now_ms + LEASE_RENEW_MS);
+		return;
+	}
+	key->drop = true;
+	key->foreign = false;
+	key->retake = 0;
+	mark(holds, key);
 }
 
 void holds_turn(struct holds *holds)
@@ -896,13 +782,13 @@ void holds_turn(struct holds *holds)
 	TAILQ_HEAD(, held_key) dirty = TAILQ_HEAD_INITIALIZER(dirty);
 	struct deadline *deadline;
 	struct held_key *key;
-	if (is_idle(holds))
-		return;
 	if (holds->lacks_watch && holds->engine->now_ms >= holds->mend_ms)
 		mend_watches(holds);
 	while ((deadline = deadlines_take(&holds->deadlines, holds->engine->now_ms)) != NULL)
 		expire_hold(holds, hold_of_deadline(deadline));
-	holds_lease_turn(holds);
+	while ((deadline = deadlines_take(&holds->spared, holds->engine->now_ms)) != NULL)
+		end_sparing(holds, deadline);
+	tend_lease(holds);
 	/* The queued keys are moved to a separate list, so that a key that proceed() queues again waits for the next turn of the event
 	 * loop. proceed() does that if it has no room to submit a write. */
 	TAILQ_CONCAT(&dirty, &holds->dirty, dirty);
@@ -916,11 +802,11 @@ void holds_turn(struct holds *holds)
 
 uint64_t holds_due_ms(const struct holds *holds)
 {
-	if (is_idle(holds))
-		return UINT64_MAX;
-	uint64_t due_ms = min_u64(holds->deadlines.next_ms, holds_lease_due_ms(holds));
-	if (!TAILQ_EMPTY(&holds->dirty) || holds->renews_former)
-		due_ms = min_u64(due_ms, holds->turned_ms + HOLDS_AGAIN_MS);
+	if (TAILQ_EMPTY(&holds->keys))
+		return lease_due_ms(&holds->engine->lease, false);
+	uint64_t due_ms = min_u64(min_u64(holds->deadlines.next_ms, holds->spared.next_ms), lease_due_ms(&holds->engine->lease, true));
+	if (!TAILQ_EMPTY(&holds->dirty))
+		due_ms = min_u64(due_ms, holds->turned_ms + OWN_AGAIN_MS);
 	return holds->lacks_watch ? min_u64(due_ms, holds->mend_ms) : due_ms;
 }
 
@@ -932,8 +818,7 @@ struct holds *holds_new(struct engine *engine)
 	if (holds == NULL)
 		return NULL;
 	holds->engine = engine;
-	holds->former[0] = engine->options.former_lease;
-	holds->renews_former = holds->former[0] != 0;
+	lease_start(&engine->lease, engine);
 	TAILQ_INIT(&holds->keys);
 	TAILQ_INIT(&holds->dirty);
 	return holds;
@@ -951,15 +836,13 @@ void holds_stop(struct holds *holds)
 	static const struct line_problem stopping = {.error = LINE_E_BUSY,
 						     .text = "the bridge stops; the key is not held, ask the next one"};
 	holds_refuse_all(holds, &stopping);
-	if (holds->lease != 0)
-		/* renew the lease now, so that clients have a whole lease period to reconnect after the bridge restarts */
-		holds->next_ms = holds->engine->now_ms;
+	lease_stop(&holds->engine->lease);
 }
 
 struct holds_stats holds_get_stats(const struct holds *holds)
 {
 	struct holds_stats stats = holds->stats;
-	stats.renewed_ms = holds->lease != 0 ? holds->renewed_ms : 0;
+	stats.renewed_ms = holds->engine->lease.id != 0 ? holds->engine->lease.renewed_ms : 0;
 	return stats;
 }
 

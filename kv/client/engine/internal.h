@@ -5,7 +5,7 @@
  *
  *     engine.c                          the turn; passes replies and news of the cluster to the parts below
  *     stream.c                          gives each request of a connection to one of the parts below, when the rules of order allow it
- *     holds.c                           locks
+ *     holds.c  lease.c  own_write.c     locks, their lease, and the writes for both
  *     session.c  reads.c  status.c      send requests, and interpret the replies
  *     answers.c                         delivers the answers of a connection in order
  *     queues.c  watch.c                 the requests that wait to be sent; watches
@@ -16,6 +16,7 @@
 #define RAFT_KV_KV_CLIENT_ENGINE_INTERNAL_H
 
 #include "kv/client/engine/engine.h"
+#include "kv/client/engine/lease.h"
 #include "kv/client/engine/request.h"
 #include "common/base/entry.h"
 
@@ -191,6 +192,8 @@ struct engine {
 	uint64_t read_counter; /* rises with each sending of a read, to make ids unique */
 	struct watches *watches;
 	struct holds *holds;
+	struct lease lease;
+	struct stream_list unrenewed; /* streams whose next request is a read that waits for a renewal of the lease */
 	/* Takes the answer to a write that has request->own. */
 	void (*own_write_done)(struct holds *holds, const struct request *request, const uint8_t *data, uint32_t size);
 	struct members members;
@@ -200,6 +203,12 @@ struct engine {
 	struct session session;
 	struct request *reads_in_flight[READS_MAX]; /* by the low bits of their ids */
 };
+
+/* Returns true if the read must not be answered now, because its client would rely on a lock for longer than the lease may last. */
+static inline bool awaits_renewal(const struct engine *engine, const struct request *read)
+{
+	return read->reads_lock && !lease_has_margin(&engine->lease, engine->now_ms);
+}
 
 /* Updates an estimate of value sizes. The estimate rises at once and falls slowly. It never falls to 0, because 0 means "not known". */
 static inline void expect(uint32_t *estimate, uint32_t size, uint32_t fading)
@@ -414,6 +423,8 @@ void holds_free(struct holds *holds);		/* NULL is fine */
 /* Starts a request that takes or releases a key as a lock. The request must be the first in its stream, and is never answered during
  * this call. Returns false if out of memory, or if there are too many locks. */
 bool holds_submit(struct holds *holds, struct request *request);
+/* Returns true if the read may show a key that its stream holds. */
+bool holds_is_own_read(struct holds *holds, const struct request *read);
 void holds_leave(struct holds *holds, struct stream *stream); /* releases the keys that the stream holds as locks */
 /* Takes the answer to a write that holds.c submitted. For these writes, LINE_E_UNKNOWN means that the write may have been applied
  * already, but cannot be applied later. */

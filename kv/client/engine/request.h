@@ -18,7 +18,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct holds_write;
+struct own_write;
 struct stream;
 struct key_space;
 
@@ -28,7 +28,7 @@ struct request {
 	struct stream *stream;
 	/* NULL unless the bridge itself makes this write to manage the keys that clients hold as locks. Such a write has no stream and
 	 * no deadline. */
-	struct holds_write *own;
+	struct own_write *own;
 	union {
 		struct window_write write;
 		struct { /* fields that only reads and status requests use */
@@ -68,6 +68,7 @@ struct request {
 	bool overdue;	    /* the request has waited a whole timeout for room in the session */
 	uint8_t full;	    /* why the store last had no room for the write (enum full) */
 	bool again;	    /* the read must be sent again (stream.c, rule 3) */
+	bool reads_lock;    /* the read may show a key that its own stream holds, so its answer needs lease_has_margin */
 	bool follows_write; /* an earlier write of the same connection was unanswered when this request arrived */
 	/* The request's timeout counts from a time before its submission. The bridge backdates timeouts while similar requests are
 	 * failing, so that a whole pipeline fails at once. */

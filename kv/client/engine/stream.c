@@ -4,7 +4,8 @@
  * A read sees the earlier writes of its connection, and no later write. Four rules ensure that:
  *
  * 1. Requests are sent in the order of their arrival, and none overtakes a request that waits.
- * 2. The answer to a read is accepted only if all earlier requests are answered, and the connection has room for it.
+ * 2. The answer to a read is accepted only if all earlier requests are answered, and the connection has room for it. A read of
+ *    the connection's own lock also needs a recently renewed lease (lease.h).
  * 3. If the answer is not accepted, that read and all later reads are sent again.
  * 4. A write waits until the earlier reads of its keys are answered.
  *
@@ -140,7 +141,7 @@ static bool has_room_for_values(const struct engine *engine)
 
 static bool has_room_for(const struct engine *engine, const struct request *request)
 {
-	return session_has_room(engine) && (!request->returns || has_room_for_values(engine));
+	return session_has_room(engine) && (!request->returns || has_room_for_values(engine)) && !awaits_renewal(engine, request);
 }
 
 /* Returns true if the request need not wait any longer. It waits for room in the session for one timeout at most. */
@@ -155,7 +156,10 @@ static bool may_send(struct stream *stream, struct request *request)
 	}
 	if (has_room_for(engine, request) || request->overdue)
 		return true;
-	stream_enlist(stream, session_has_room(engine) ? &engine->returning : &engine->starved);
+	if (awaits_renewal(engine, request))
+		stream_enlist(stream, &engine->unrenewed);
+	else
+		stream_enlist(stream, session_has_room(engine) ? &engine->returning : &engine->starved);
 	if (!deadline_is_set(&request->deadline))
 		timeouts_start(engine, request);
 	return false;
@@ -179,6 +183,7 @@ static void send_request(struct stream *stream, struct request *request)
 		session_submit(engine, request);
 	} else if (is_read(request)) {
 		request->expected_size = stream->estimate != 0 ? stream->estimate : engine->estimate;
+		request->reads_lock = holds_is_own_read(engine->holds, request);
 		reads_submit(engine, request);
 	} else if (request->kind == REQUEST_STATUS) {
 		status_submit(engine, request);
@@ -244,6 +249,8 @@ static struct stream *next_to_resume(const struct engine *engine)
 		return TAILQ_FIRST(&engine->starved);
 	if (!TAILQ_EMPTY(&engine->returning) && has_room_for_values(engine))
 		return TAILQ_FIRST(&engine->returning);
+	if (!TAILQ_EMPTY(&engine->unrenewed) && lease_has_margin(&engine->lease, engine->now_ms))
+		return TAILQ_FIRST(&engine->unrenewed);
 	return TAILQ_FIRST(&engine->resumed);
 }
 

@@ -362,7 +362,8 @@ static void take_request(struct host *host, unsigned member, struct work *work, 
 		tell_about_itself(host, member, &status, request);
 	} else if (is_unknown(host->sim, member, &status, request)) {
 		refuse(host, member, request, KV_ANSWER_BAD_REQUEST);
-	} else if (work->refuses && request->type == KV_REQUEST_COMMAND) {
+	} else if ((work->refuses || (host->busy_us > host->sim->now_us && status.role == RAFT_LEADER)) &&
+		   request->type == KV_REQUEST_COMMAND) {
 		refuse(host, member, request, KV_ANSWER_BUSY);
 	} else if (!is_wait(request) && host_mishap(host, request->type == KV_REQUEST_COMMAND ? 50 : 200)) {
 		work->refuses |= status.role == RAFT_LEADER && request->type == KV_REQUEST_COMMAND && host_below(host, 4) > 0;

@@ -6,12 +6,15 @@
  * - A lock's fencing token only increases.
  * - No write takes effect after a write with a higher token.
  * - No bridge takes or deletes a lock key while a program on a running host believes that it holds the lock.
+ * - A lock key is not removed while a job may rely on it: for some seconds after its program has last read the key, whatever happens to
+ *   the connection and the bridge.
  * - If the saboteur changes a lock key, the holder is notified.
  * - No bridge changes a key that the saboteur has put, because that key has no lease.
  * - A lease expires only after the bridge has notified its programs, unless the host is paused or the members' clocks are wrong.
  */
 #include "tests/sim/clients/hosts_internal.h"
 
+#include "common/base/minmax.h"
 #include "kv/client/engine/engine.h"
 #include "tests/sim/checks/check.h"
 #include "tests/sim/faults/fault_steps.h"
@@ -23,6 +26,9 @@
 #define NAME_SIZE 6u /* "lock-0" */
 #define WAIT_MS_MAX 15000u
 #define TOLD_MS 8200u /* a bridge must report a lock as lost within this time after sending its last successful renewal */
+#define READ_EVERY_US 500000u
+#define JOB_US 6500000u	      /* raftctl lock kills its job this long after the last read that found the key */
+#define JOB_GRACE_US 1500000u /* raftctl lock kills its job this long after "ERR lost" */
 #define REFUSAL_US 1000000u
 #define REFUSALS_MAX 8u	  /* after this number of rejected writes, the bridge must have noticed that the lock key changed */
 #define NEWS_US 60000000u /* a bridge that can renew its lease must notice a changed lock key within this time */
@@ -75,6 +81,14 @@ static void take_token(struct host *host, struct host_locker *locker, uint64_t t
 	locker->next_us = sim->now_us + host_below(host, host_below(host, 3) == 0 ? 20000000 : 1000000);
 }
 
+/* Extends the job, because a read has found the program's key. */
+static void confirm_job(struct host *host, unsigned number)
+{
+	const struct host_locker *locker = &host->lockers[number];
+	if (host->sim->hosts->locks[locker->lock].spoilt < locker->token)
+		host->jobs[number] = (struct host_job){.lock = locker->lock, .until_us = host->sim->now_us + JOB_US};
+}
+
 void host_locker_read(struct host *host, unsigned number)
 {
 	struct host_locker *locker = &host->lockers[number];
@@ -83,10 +97,13 @@ void host_locker_read(struct host *host, unsigned number)
 	while (socket->open && (text = host_hear(host, socket, false)) != NULL) {
 		if (strncmp(text, "ERR lost ", 9) == 0) {
 			host->sim->counts.locks_lost++;
+			host->jobs[number].until_us = min_u64(host->jobs[number].until_us, host->sim->now_us + JOB_GRACE_US);
 			host_close(host, socket);
 			rest(host, locker);
-		} else if (locker->writes) {
-			locker->writes = false;
+		} else if (locker->asks) {
+			locker->asks = false;
+			if (strncmp(text, "VALUE ", 6) == 0 && strtoull(text + 6, NULL, 10) == locker->token)
+				confirm_job(host, number);
 			if (strncmp(text, "MISMATCH ", 9) == 0 && locker->changed_us != 0 && locker->next_us <= host->sim->now_us) {
 				locker->refusals++;
 				locker->next_us = host->sim->now_us + REFUSAL_US;
@@ -126,13 +143,14 @@ static bool awaits_news(struct host *host, struct host_locker *locker)
 	return true;
 }
 
-static void go_on(struct host *host, struct host_locker *locker, struct host_socket *socket)
+static void go_on(struct host *host, unsigned number, struct host_socket *socket)
 {
+	struct host_locker *locker = &host->lockers[number];
 	const struct sim *sim = host->sim;
 	/* Half of the locks are left alone while their host is cut off, so that only the end of the lease takes them away. */
 	bool stays = locker->phase == PHASE_HOLDS && locker->token % 2 == 0 && host->cut_us > sim->now_us;
 	bool is_due = sim->silent || (locker->next_us <= sim->now_us && !stays);
-	bool is_free = locker->phase == PHASE_HOLDS && !locker->writes;
+	bool is_free = locker->phase == PHASE_HOLDS && !locker->asks;
 	if (is_free)
 		socket->waiting_since_us = sim->now_us;
 	else
@@ -141,10 +159,15 @@ static void go_on(struct host *host, struct host_locker *locker, struct host_soc
 		sabotage(host, locker->lock);
 	if (is_free && (!is_due || locker->changed_us != 0) && host_below(host, 8) == 0) {
 		host_say(host, socket, "txn if lock-%u %" PRIu64 " put guarded 1", locker->lock, locker->token);
-		locker->writes = true;
+		locker->asks = true;
+	} else if (is_free && !is_due && locker->read_us + READ_EVERY_US <= sim->now_us) {
+		host_say(host, socket, "get lock-%u", locker->lock);
+		locker->read_us = sim->now_us;
+		locker->asks = true;
 	}
 	if (awaits_news(host, locker) || !is_due || locker->phase == PHASE_GIVES_BACK)
 		return;
+	host->jobs[number].until_us = 0; /* the program ends its job before it gives the lock back */
 	if (is_free && host_below(host, 2) == 0) {
 		host_say(host, socket, "release lock-%u", locker->lock);
 		locker->phase = PHASE_GIVES_BACK;
@@ -162,9 +185,9 @@ void host_locker_step(struct host *host, unsigned number)
 	if (socket->open && (socket->client == NULL || (sim->silent && locker->phase == PHASE_IDLE)))
 		host_close(host, socket);
 	if (socket->open && locker->phase != PHASE_IDLE)
-		go_on(host, locker, socket);
+		go_on(host, number, socket);
 	/* A program that held a lock when its bridge stopped asks for that lock again. */
-	else if (!sim->silent && (socket->open || socket->client == NULL) &&
+	else if (!sim->silent && host->exit_us == 0 && (socket->open || socket->client == NULL) &&
 		 (locker->phase == PHASE_HOLDS || locker->next_us <= sim->now_us))
 		ask(host, number, socket);
 }
@@ -195,6 +218,22 @@ static void check_taken_away(const struct host *host, const struct host_locker *
 			 host->number);
 }
 
+/* Checks an entry that changed the key of a lock against the jobs that run under that lock. Sabotage and wrong clocks void the promise. */
+static void check_jobs(struct sim *sim, unsigned lock, uint64_t index, const struct kv_command *command)
+{
+	bool is_excused = command->operation == KV_EXPIRE ? !clocks_are_right(sim) : command->session == 0;
+	for (unsigned k = 0; k < sim->plan.hosts * HOST_LOCKERS; k++) {
+		struct host_job *job = &sim->hosts->hosts[k / HOST_LOCKERS].jobs[k % HOST_LOCKERS];
+		if (job->lock != lock || job->until_us <= sim->now_us)
+			continue;
+		if (is_excused)
+			job->until_us = 0;
+		else if (sim->hosts->locks[lock].revision == 0)
+			sim_fail(sim, "entry %" PRIu64 " removes lock %u, on which a job of host %u relies for another %" PRIu64 " ms",
+				 index, lock, k / HOST_LOCKERS, (job->until_us - sim->now_us) / 1000);
+	}
+}
+
 static void note_changed(struct sim *sim, unsigned lock, uint64_t index, uint64_t revision, const struct kv_command *command)
 {
 	uint64_t before = sim->hosts->locks[lock].revision;
@@ -203,6 +242,7 @@ static void note_changed(struct sim *sim, unsigned lock, uint64_t index, uint64_
 		sim_fail(sim, "entry %" PRIu64 " of a bridge changes lock %u, which somebody else has put", index, lock);
 	if (command->session == 0 && command->operation != KV_EXPIRE)
 		sim->hosts->locks[lock].spoilt = index;
+	check_jobs(sim, lock, index, command);
 	for (unsigned k = 0; k < sim->plan.hosts; k++) {
 		const struct host *host = &sim->hosts->hosts[k];
 		for (unsigned n = 0; n < HOST_LOCKERS; n++) {

@@ -13,7 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define STEP_US 40000u /* the programs act at random intervals between STEP_US and 2 * STEP_US */
+#define STEP_US 40000u	      /* the programs act at random intervals between STEP_US and 2 * STEP_US */
+#define STOP_US_MAX 10500000u /* the longest time that raft-bridge takes to stop */
 #define LINE_MAX_SIZE 9000u
 #define TURNS_MAX 10000u /* the run fails as a busy loop after this many event loop iterations at one simulated instant */
 #define OUTPUT_MAX (CLIENT_OUTPUT_MAX + 64u * 1024u) /* a client's output may exceed its limit by one answer or one page of changes */
@@ -231,20 +232,32 @@ static void start(struct host *host)
 	sim_note(sim, "host %u starts, after lease %" PRIu64, host->number, host->lease);
 }
 
-/* Stops or kills the bridge. Frames that it has already sent may still reach the members. */
+/* Begins to stop the bridge, which closes the connections of lock holders at once. In half of the cases it then lingers, because other
+ * clients do not read their answers. */
+static void begin_stop(struct host *host)
+{
+	engine_stop(host->engine, host_now_ms(host));
+	host->exit_us = host->sim->now_us + (host_below(host, 2) == 0 ? host_below(host, STOP_US_MAX) : 0);
+	for (unsigned k = 0; k < HOST_SOCKETS; k++) {
+		if (k < HOST_PROGRAMS)
+			host->programs[k].deaf_us = host->exit_us;
+		else if (host->sockets[k].client != NULL)
+			client_kill(host->sockets[k].client);
+	}
+	sim_note(host->sim, "host %u is stopping", host->number);
+}
+
+/* Ends the bridge's process. Frames that it has already sent may still reach the members. */
 static void stop(struct host *host, bool killed)
 {
-	if (!killed) {
-		engine_stop(host->engine, host_now_ms(host));
-		engine_turn(host->engine, host_now_ms(host));
-	}
+	host->exit_us = 0;
 	host->clients_run = false;
 	host->clients = clients_free(host->clients);
 	host->engine = engine_free(host->engine);
 	if (host->pool.used_bytes != 0)
 		sim_fail(host->sim, "host %u has not freed %zu bytes", host->number, host->pool.used_bytes);
 	pool_fini(&host->pool);
-	host->down_us = host->sim->now_us + host_below(host, 12000000);
+	host->down_us = host->sim->now_us + host_below(host, host_below(host, 2) == 0 ? 12000000 : 1000000);
 	sim_note(host->sim, "host %u is %s", host->number, killed ? "killed" : "stopped");
 }
 
@@ -252,7 +265,9 @@ static void suffer(struct host *host)
 {
 	const struct sim *sim = host->sim;
 	uint64_t draw = host_below(host, 3000);
-	if (sim->calm || draw >= 20)
+	if (host->exit_us != 0 && (host->exit_us <= sim->now_us || sim->calm))
+		stop(host, false);
+	if (sim->calm || draw >= 26 || host->engine == NULL)
 		return;
 	if (draw < 3)
 		host->paused_us = sim->now_us + host_below(host, 15000000);
@@ -260,8 +275,12 @@ static void suffer(struct host *host)
 		host->cut_us = sim->now_us + host_below(host, 20000000);
 	else if (draw < 18)
 		host->cut_us = sim->now_us + host_below(host, 500000);
-	else
-		stop(host, draw == 18);
+	else if (draw < 21)
+		host->busy_us = sim->now_us + host_below(host, 15000000);
+	else if (draw < 23)
+		stop(host, true);
+	else if (host->exit_us == 0)
+		begin_stop(host);
 }
 
 /* The event loop ---------------------------------------------------------------------------------------- */
@@ -350,7 +369,7 @@ void sim_hosts_event(struct sim *sim, unsigned client)
 	if (sim->calm && host->paused_us > sim->now_us)
 		host->paused_us = sim->now_us;
 	if (sim->calm)
-		host->cut_us = host->down_us = 0;
+		host->cut_us = host->down_us = host->busy_us = 0;
 	if (host->engine == NULL && host->down_us <= sim->now_us)
 		start(host);
 	if (host_runs(host))

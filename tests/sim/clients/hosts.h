@@ -1,7 +1,7 @@
 /*
  * Simulated client hosts, each with a bridge and client programs. The code of raft-bridge is real. Only sockets and clocks are simulated.
  *
- *   hosts.c          the bridge's loop, its sockets, and its faults: it is paused, cut off, killed and restarted
+ *   hosts.c          the bridge's loop, its sockets, and its faults: it is paused, cut off, stopped slowly, killed and restarted
  *   host_links.c     connections between a bridge and the members, and the members' handling of requests
  *   host_programs.c  programs that pipeline requests, watch keys and subscribe, and checks of their replies
  *   host_locks.c     programs that take locks

@@ -83,7 +83,14 @@ struct host_locker {
 	uint64_t next_us;    /* time of the program's next action */
 	uint64_t changed_us; /* when the simulator noticed that the key of the program's lock had changed; 0: unchanged */
 	unsigned refusals;   /* the program's writes that were rejected since its lock's key changed; at most one counts per REFUSAL_US */
-	bool writes;	     /* a write that is conditional on the lock is in flight */
+	uint64_t read_us;    /* when the program last sent a read of its key */
+	bool asks;	     /* a read of the key, or a write that is conditional on the lock, is in flight */
+};
+
+/* The work that a program does under its lock, as the command of raftctl lock does. It outlives the program's connection. */
+struct host_job {
+	unsigned lock;
+	uint64_t until_us; /* the job may rely on the lock until this time; 0: there is no job */
 };
 
 struct host {
@@ -99,6 +106,8 @@ struct host {
 	struct kv_membership membership; /* the last member list that the bridge learned; its count is 0 if unknown */
 	uint64_t paused_us;		 /* end of the current pause; reset to 0 once the bridge has run again */
 	uint64_t cut_us, down_us;	 /* when the host's network outage ends (cut_us), and when its bridge restarts (down_us) */
+	uint64_t exit_us;		 /* when the stopping bridge exits; 0: it is not stopping */
+	uint64_t busy_us;		 /* the members reject all writes of this host as busy until this time, but answer its reads */
 	uint64_t steady_us;		 /* no minor faults are injected until this time */
 	uint64_t wake_us, step_us;
 	uint64_t ticket;
@@ -106,6 +115,7 @@ struct host {
 	struct host_socket sockets[HOST_SOCKETS];
 	struct host_program programs[HOST_PROGRAMS];
 	struct host_locker lockers[HOST_LOCKERS];
+	struct host_job jobs[HOST_LOCKERS];
 };
 
 /* A value that a program has asked to write. Values are numbered by their index in sim_hosts.values, starting at 1. */

@@ -3,9 +3,11 @@
  * The writes go to a real store. The test replaces the bridge's session and watches with fakes.
  */
 #define session_submit take_write
+#define session_fail fail_write
 #define watch_open open_fake_watch
 #define watch_close close_fake_watch
 #include "kv/client/engine/holds.c"
+#include "kv/client/engine/own_write.c"
 
 #include "tests/unit/kv/store/kv_steps.h"
 
@@ -40,6 +42,16 @@ void take_write(struct engine *engine, struct request *request)
 	(void)engine;
 	assert_true(current->n_writes < WRITES_MAX);
 	current->writes[current->n_writes++] = request;
+}
+
+void fail_write(struct engine *engine, struct request *request, uint8_t cause)
+{
+	unsigned k = 0;
+
+	while (current->writes[k] != request)
+		k++;
+	memmove(current->writes + k, current->writes + k + 1, (--current->n_writes - k) * sizeof(void *));
+	request_fail(engine, request, failure_of(engine, request, cause));
 }
 
 struct watch *open_fake_watch(struct watches *watches, const struct watch_wish *wish, uint64_t now_ms)
@@ -162,6 +174,12 @@ static void pass(struct world *world, uint64_t ms)
 	settle(world);
 }
 
+static void wait_seconds(struct world *world, unsigned seconds)
+{
+	while (seconds-- > 0)
+		pass(world, 1000);
+}
+
 /* Requests a lock for client `number`, or releases the lock if `value` is NULL. */
 static void ask(struct world *world, unsigned number, const char *key, const char *value, uint64_t wait_ms)
 {
@@ -186,7 +204,7 @@ static void teardown(struct world *world)
 	for (unsigned k = 0; k < CLIENTS; k++)
 		leave(world, k);
 	settle(world);
-	pass(world, 3000);
+	pass(world, 3001);
 	assert_int_equal(world->watched, 0);
 	assert_int_equal(world->remembered, 0);
 	assert_true(holds_due_ms(world->engine->holds) == UINT64_MAX);
@@ -321,12 +339,10 @@ static void clients_are_told_before_the_lease_can_end(void **state)
 	world.now_ms += 1;
 	turn(&world);
 	assert_true(world.clients[0].lost);
-	settle(&world); /* the renewals get answers now, but the key stays in the store for two more seconds */
-	world.bench.time_ms += 1000;
-	expire(&world.bench);
+	settle(&world); /* the renewals get answers now, and the lease then runs its full time */
+	wait_seconds(&world, 9);
 	assert_string_equal(get(&world.bench, "k"), "v");
-	world.bench.time_ms += 1000;
-	expire(&world.bench);
+	wait_seconds(&world, 1);
 	assert_string_equal(get(&world.bench, "k"), "");
 	teardown(&world);
 }
@@ -515,6 +531,97 @@ static void the_next_bridge_gives_a_key_back_to_who_had_it(void **state)
 	teardown(&world);
 }
 
+static void a_bridge_that_stops_slowly_leaves_its_keys_for_ten_seconds(void **state)
+{
+	struct world world;
+
+	(void)state;
+	setup(&world);
+	ask(&world, 0, "k", "mine", 0);
+	settle(&world);
+	pass(&world, 900);
+	engine_stop(world.engine, world.now_ms);
+	leave(&world, 0);
+	settle(&world);
+	wait_seconds(&world, 9);
+	pass(&world, 999);
+	assert_string_equal(get(&world.bench, "k"), "mine");
+	pass(&world, 1);
+	assert_string_equal(get(&world.bench, "k"), "");
+	assert_int_not_equal(world.remembered, 0);
+	world.remembered = 0;
+	teardown(&world);
+}
+
+static void short_locks_share_a_lease(void **state)
+{
+	struct world world;
+	struct kv_stats stats;
+
+	(void)state;
+	setup(&world);
+	for (unsigned k = 0; k < 10; k++) {
+		ask(&world, 0, "k", "v", 0);
+		settle(&world);
+		leave(&world, 0);
+		settle(&world);
+		wait_seconds(&world, 2);
+	}
+	kv_store_stats(world.bench.store, &stats);
+	assert_int_equal(stats.leases, 1);
+	teardown(&world);
+}
+
+/* The job of the key's former holder may still run when its attempt to take the key back times out. */
+static void a_key_whose_retaking_timed_out_is_spared(void **state)
+{
+	struct world world;
+	uint64_t token;
+
+	(void)state;
+	setup(&world);
+	ask(&world, 0, "k", "mine", 0);
+	settle(&world);
+	token = world.clients[0].number;
+	engine_stop(world.engine, world.now_ms);
+	leave(&world, 0);
+	settle(&world);
+	engine_free(world.engine);
+	start(&world);
+	ask(&world, 0, "k", "mine", 0);
+	for (turn(&world); key_k(&world)->write.kind != OWN_RETAKE; turn(&world))
+		execute(&world);
+	pass(&world, TIMEOUT_MS + 20);
+	assert_int_equal(world.clients[0].answer, ANSWER_PROBLEM);
+	ask(&world, 1, "k", "another", 0);
+	settle(&world);
+	assert_true(world.clients[1].answer == ANSWER_VALUE && world.clients[1].number > token);
+	ask(&world, 1, "k", "another", 60000);
+	wait_seconds(&world, 6);
+	assert_string_equal(get(&world.bench, "k"), "mine");
+	pass(&world, 1020);
+	assert_int_equal(world.clients[1].answer, ANSWER_OK);
+	teardown(&world);
+}
+
+/* The other host has the same key under the same lease id, as happens when both clusters are new. */
+static void a_lock_in_a_new_cluster_is_left_alone(void **state)
+{
+	struct world world;
+
+	(void)state;
+	setup(&world);
+	ask(&world, 0, "k", "theirs", 0);
+	settle(&world);
+	leave(&world, 0);
+	turn(&world); /* submits the delete, which waits for the new cluster */
+	holds_forget(world.engine->holds);
+	settle(&world);
+	wait_seconds(&world, 9);
+	assert_string_equal(get(&world.bench, "k"), "theirs");
+	teardown(&world);
+}
+
 static void a_client_changes_the_value_of_what_it_holds(void **state)
 {
 	struct world world;
@@ -566,6 +673,10 @@ int main(void)
 		cmocka_unit_test(an_answer_from_before_the_watch_does_not_hide_a_change),
 		cmocka_unit_test(who_waits_hears_of_changes_in_a_new_cluster),
 		cmocka_unit_test(the_next_bridge_gives_a_key_back_to_who_had_it),
+		cmocka_unit_test(a_bridge_that_stops_slowly_leaves_its_keys_for_ten_seconds),
+		cmocka_unit_test(short_locks_share_a_lease),
+		cmocka_unit_test(a_key_whose_retaking_timed_out_is_spared),
+		cmocka_unit_test(a_lock_in_a_new_cluster_is_left_alone),
 		cmocka_unit_test(a_client_changes_the_value_of_what_it_holds),
 		cmocka_unit_test(without_members_a_client_gets_an_answer_in_time),
 	};
