@@ -108,10 +108,10 @@ $(OUT)/raft-bridge: $(call obj,$(BRIDGE)) $(LIBKV) $(LIBCOMMON)
 $(OUT)/raftctl: $(call obj,$(RAFTCTL)) $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON)
 	$(call link,$(JSON_LIBS) $(BASE_LIBS))
 
-# The library has the same objects as raftd, and exports only what replicator.h declares.
+# The library has the same objects as raftd, and exports only what replicator.h declares. It cannot use INI_LIBS, which may be static.
 LIBRARY_FLAGS = -shared -Wl,-soname,$(SONAME) -Wl,--version-script=daemon/replicator/libreplicator.map $(if $(SAN),,-Wl$(comma)-z$(comma)defs)
 $(OUT)/$(SONAME): $(call obj,$(REPLICATOR)) $(LIBCOMMON) daemon/replicator/libreplicator.map
-	$(call link,$(LIBRARY_FLAGS) $(BASE_LIBS))
+	$(call link,$(LIBRARY_FLAGS) $(ZMQ_LIBS) -liniparser $(XXH_LIBS) -lpthread)
 $(OUT)/libreplicator.pc: packaging/libreplicator.pc.in Makefile
 	$(Q)mkdir -p $(@D)
 	$(Q)sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@LIBDIR@|$(LIBDIR)|' -e 's|@VERSION@|$(VERSION)|' $< >$@.$$$$ && mv $@.$$$$ $@
