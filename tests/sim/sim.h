@@ -1,45 +1,7 @@
 /*
  * The deterministic simulator: a whole cluster in one thread, on virtual time, over a simulated disk and network, from one
  * seed. It links the very objects of raft, storage, replicator and kv that raftd runs.
- *
- *   plan.h      what decides about a run: parameters and faults, drawn from the seed or read from a replay file
- *   sim.h       the world: time, randomness, the queue of events
- *   run.c       one run: start, events, faults, calm
- *   trace.c     events as text
- *   faults.c    faults: how they are run and end, and what those do that strike a member
- *   faults_network.c, faults_disk.c, faults_loss.c (what may cost data), faults_members.c: what the others do
- *   faults.h    what faults leave in the world, and what is counted of them
- *   disk.c      a member's disk: jobs that take time, stall, fail, land elsewhere; its parts: disk_internal.h
- *   platter.c   the files under it: a page cache, and what a killed process or a power cut leaves
- *   clock.c     members' clocks, which drift and leap
- *   faults_aimed.c  one rare situation each
- *   faults_former.c  directories that are put away and come back, and what one of them has said
- *   faults_idle.c  a log that begins anew and stays as it is
- *   faults_places.c  members that move, or get no connections
- *   faults_leader.c  faults in several steps, around the leader; fault_steps.h: what these files share
- *   stale.c     answers of earlier terms, which arrive at the worst moment
- *   trial.c     a last fault that stays while the rest must go on
- *   epilogue.c  after the run the cluster is recovered, restored or moved; epilogue.h: the world in which that happens
- *   network.c   frames between members: lost, doubled, late, garbled, held back, cut off, dropped by full queues
- *   cluster.c   members: start, crash, pause, wake-ups; member_requests.c: requests to them; membership.c: who belongs to the cluster
- *   machine.c   a member's state machine; machine_snapshots.c: its snapshots
- *   check.h     invariants after every turn, durability, sessions: which file checks what
- *   promises.c  what members must not forget of the promises that leases rest on
- *   transactions.c, transfers.c  what they put into transactions
- *   client.c    clients with sessions that retry, pipeline, duplicate and vanish; client_request.c: their requests
- *   watchers.c  clients that watch keys
- *   submitters.c  programs that submit commands and reads on any member
- *   rogue.c     a client that keeps to no rule
- *   hosts.h     hosts with a bridge and its programs
- *   protocol.c  frames between clients and members
- *   operator.c  operators: they look, dump, back up; operator_watch.c: health and beats; operator_metrics.c: what monitors ask; operator_files.c: they check directories and load backups; operator_change.c:
- *               they change the membership; pages.c: what members answer them
- *   copies.c    copies of a member's directory that come to harm; copy_disk.h: where they lie
- *   forge.c     whole frames between members that nobody may take
- *   codec.c     bodies of requests and replies that nobody may take
- *   jobs.c      runs in processes of their own, verdicts
- *   shrink.c    the smallest plan that still fails
- *   main.c      options
+ * README.md lists its files.
  */
 #ifndef RAFT_KV_SIM_H
 #define RAFT_KV_SIM_H

@@ -1,5 +1,5 @@
 /* Carries writes to the leader and back, in one session of the store. window.h has the states of a write, and the section "Writes" of
- * bridge/README.md has the reasons. */
+ * kv/client/README.md has the reasons. */
 #include "kv/client/engine/internal.h"
 
 #include <stdio.h>

@@ -137,7 +137,7 @@ def seal(xxh3, cluster, body, count, kind=KIND_REQUESTS):
 
 
 def peer_frame(xxh3, cluster, sender, receiver, term, kind, body):
-    """A frame between members (common/transport/README.md) with a good checksum, whatever it says."""
+    """A frame between members (daemon/replicator/README.md) with a good checksum, whatever it says."""
     cluster_id = xxh3(cluster.encode()) or 1
     size = 64 + len(body)
 

@@ -1,5 +1,5 @@
 /*
- * The wire codec: golden bytes of every frame in common/transport/README.md, round trips, and every way that we know
+ * The wire codec: golden bytes of every frame in daemon/replicator/README.md, round trips, and every way that we know
  * to lie to a decoder. The golden bytes were made from the README's tables by a program that shares no code with
  * wire.c: when they change, so does the format, and WIRE_VERSION must too.
  */

@@ -1,6 +1,6 @@
 /*
  * The frames of snapshots and of membership on the wire: laid out here by hand from the tables of
- * common/transport/README.md and compared with what the codec writes and reads.
+ * daemon/replicator/README.md and compared with what the codec writes and reads.
  */
 #include "daemon/replicator/wire.h"
 
