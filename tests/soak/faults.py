@@ -33,6 +33,11 @@ class Scene:
     def any_follower(self):
         return self.rng.choice([member for member in MEMBERS if member != self.leader])
 
+    def any_bridge(self):
+        """Returns the host of the job that has the lock half of the time."""
+        host = self.rng.choice(BRIDGES)
+        return self.rng.choice([host, self.workload.jobs.running_host() or host])
+
     def role(self, member):
         return f"{'leader' if member == self.leader else 'follower'} {member}"
 
@@ -104,7 +109,7 @@ def kill_quorum(scene):
 
 @fault((0.2, 3), "process")
 def kill_bridge(scene):
-    host = scene.rng.choice(BRIDGES)
+    host = scene.any_bridge()
     with killed(scene.deployment.bridges[host]):
         yield f"host {host}"
 
@@ -126,7 +131,7 @@ def pause_member(scene):
 
 @fault((1, 14), "process")
 def pause_bridge(scene):
-    host = scene.rng.choice(BRIDGES)
+    host = scene.any_bridge()
     with paused(scene.deployment.bridges[host]):
         yield f"host {host}"
 

@@ -33,7 +33,6 @@ class RegisterClient:
     def __init__(self, history, rng):
         self.history, self.rng = history, rng
         self.recorder = history.connection()
-        self.revisions = {}  # The revision that this client last saw for each key.
 
     def small_operation(self, client):
         key = self.rng.choice(SMALL_KEYS)
@@ -41,6 +40,10 @@ class RegisterClient:
         # Deletes are rare, because each one with an unknown outcome multiplies the orders that the checker must try.
         weights = [45, 35, 18, 2] if isinstance(client, LineClient) else [50, 50, 0, 0]
         self.rng.choices([self.get, self.put, self.cas, self.delete], weights)[0](client, key, value)
+
+    def small_read(self, client):
+        """A client that only reads is never blocked by a write, so it would see a deposed leader's stale values."""
+        self.get(client, self.rng.choice(SMALL_KEYS), None)
 
     def large_operation(self, client):
         self.rng.choice([self.get, self.put])(client, self.rng.choice(LARGE_KEYS), make_value(self.rng, any_size(self.rng)))
@@ -57,21 +60,21 @@ class RegisterClient:
             self.history.note(self.recorder.next, "return", "unknown")
             raise
         self.history.note(self.recorder.next, "return", *outcome)
+        return outcome
 
     def get(self, client, key, _value):
         def perform():
             value, revision = client.get(key)
-            self.revisions[key] = revision or 0
             return ["not_found"] if value is None else ["value", digest(value), revision]
 
-        self.record(["get", key], perform)
+        return self.record(["get", key], perform)
 
     def put(self, client, key, value):
         self.record(["put", key, digest(value)], lambda: ["ok", client.put(key, value)])
 
     def cas(self, client, key, value):
-        self.get(client, key, None)
-        revision = self.revisions[key]
+        found = self.get(client, key, None)
+        revision = found[2] if found[0] == "value" else 0
         self.record(["cas", key, "revision", revision, digest(value)], lambda: outcome_of(client.expect("OK MISMATCH", "cas", key, revision, value)))
 
     def delete(self, client, key, _value):

@@ -47,7 +47,8 @@ class Workload:
         for host, watcher in zip(BRIDGES, self.watchers):
             for protocol in range(len(PROTOCOLS)):
                 name = f"registers-{host}-{protocol}"
-                self.repeat(name, 0.08, RegisterClient(self.history, self.rng(name)).small_operation, self.client(host, protocol))
+                self.repeat(name, 0.12, RegisterClient(self.history, self.rng(name)).small_operation, self.client(host, protocol))
+            self.repeat(f"reader-{host}", 0.08, RegisterClient(self.history, self.rng(f"reader-{host}")).small_read, self.client(host, host))
             self.repeat(f"ledger-{host}", 0.2, self.ledger.append, self.client(host, host + 1))
             self.repeat(f"watcher-{host}", 0, watcher.poll)
             self.repeat(f"locks-{host}", 0.3, self.locks.hold_for_a_while, f"host{host}", self.client(host, host // 2), self.rng(f"locks-{host}"))
