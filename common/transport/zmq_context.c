@@ -53,6 +53,7 @@ void zmq_context_set_keys(struct zmq_context *context, const struct transport_ke
 {
 	raft_assert(keys->n_cluster_keys <= KEYRING_CLUSTER_KEYS_MAX);
 	context->keys = *keys;
+	context->keys_version++;
 }
 
 int zmq_context_set_guard(struct zmq_context *context, struct key_guard *guard)

@@ -17,7 +17,8 @@ struct zmq_context {
 	void *handle;
 	uint64_t n_monitors_opened;
 	struct transport_keys keys;
-	struct zap *zap; /* authenticates connections; NULL if no endpoint uses keys */
+	uint64_t keys_version; /* counts the calls of zmq_context_set_keys */
+	struct zap *zap;       /* authenticates connections; NULL if no endpoint uses keys */
 };
 
 /* The last error of a call that failed, as a negative errno. */

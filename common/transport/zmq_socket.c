@@ -54,12 +54,13 @@ struct zmq_socket {
 	bool connected;	       /* a connection exists: it is in its handshake, or the link is up */
 	bool link_up;
 	bool link_lost;			   /* and zmq_socket_connect_now() was not called since */
-	uint64_t revive_at_ms;		   /* monotonic clock; 0: libzmq has a connection, or is sure to go on trying */
+	uint64_t revive_at_ms;		   /* monotonic clock; 0: the link is up, or libzmq is sure to go on trying */
 	char endpoint[ENDPOINT_TEXT_SIZE]; /* where a DEALER connects to; "": the address is not known yet */
 	char next_endpoint[ENDPOINT_TEXT_SIZE]; /* the address to use when the present connection has ended, or "" */
 	bool keyed;			   /* ROUTER: one of its endpoints at least */
 	unsigned cluster_key;		   /* DEALER: which one of the context's it uses */
 	uint64_t cluster_key_since_ms;	   /* monotonic clock */
+	uint64_t keys_version; /* of the context's keys that libzmq has for this DEALER */
 	unsigned n_failed;		   /* handshakes since the last link */
 	bool refused;			   /* the handshake under way fails, for a reason that is known */
 	enum transport_refusal refusal;
@@ -85,6 +86,7 @@ static int set_server_keys(struct zmq_socket *socket, bool keyed)
 
 static int set_client_keys(struct zmq_socket *socket)
 {
+	socket->keys_version = socket->context->keys_version;
 	return socket->keyed ? zmq_set_client_keys(socket->handle, socket->context, &socket->cluster_key) : 0;
 }
 
@@ -238,12 +240,14 @@ bool zmq_socket_revive(struct zmq_socket *socket)
 }
 
 /* While the cluster's key is replaced, some members have the old one and some the new one. libzmq does not tell that a
- * handshake failed because of it: the other end just closes the connection. */
+ * handshake failed because of it: the other end just closes the connection. libzmq also retries with the keys that it had
+ * at first, even if the process has read others since. */
 static void try_other_key(struct zmq_socket *socket)
 {
 	uint64_t now = clock_ms(CLOCK_MONOTONIC);
+	bool has_other = socket->context->keys.n_cluster_keys > 1 || socket->keys_version != socket->context->keys_version;
 
-	if (!socket->keyed || socket->context->keys.n_cluster_keys < 2 || socket->endpoint[0] == '\0' ||
+	if (!socket->keyed || !has_other || socket->endpoint[0] == '\0' ||
 	    now < socket->cluster_key_since_ms + OTHER_KEY_AFTER_MS)
 		return;
 	socket->cluster_key++; /* set_client_keys wraps it */
@@ -472,7 +476,8 @@ static enum zmq_socket_link follow_monitor(struct zmq_socket *socket)
 	while ((event = zmq_take_monitor_event(socket->monitor, &value)) != 0) {
 		if (event == ZMQ_EVENT_CONNECTED) {
 			socket->connected = true;
-			socket->revive_at_ms = 0; /* libzmq limits the handshake's time, and reports its end */
+			/* libzmq reports the handshake's end in time, unless this file has just cancelled the connection. */
+			socket->revive_at_ms = clock_ms(CLOCK_MONOTONIC) + ZMQ_HANDSHAKE_MS + REVIVE_AFTER_MS;
 			continue;
 		}
 		if (event != ZMQ_EVENT_HANDSHAKE_SUCCEEDED && event != ZMQ_EVENT_DISCONNECTED) {

@@ -394,6 +394,27 @@ static void test_a_wrong_cluster_key_is_told(void **state)
 	server_close(&server);
 }
 
+/* A member was down while the cluster's key was replaced, and returns with the new key. */
+static void test_new_keys_are_used_after_a_failed_handshake(void **state)
+{
+	(void)state;
+	struct server server;
+	struct client client;
+	struct key unused;
+
+	client_new(&client);
+	server_open(&server, client.line);
+	assert_int_equal(curve_new(&unused, &client.keys.cluster_keys[0]), 0);
+	client.keys.n_cluster_keys = 1;
+	client_connect(&client, &server, true);
+	assert_int_equal(wait_link(client.dealer), ZMQ_LINK_REFUSED);
+	client.keys.cluster_keys[0] = server.cluster_public;
+	zmq_context_set_keys(client.context, &client.keys);
+	wait_up(client.dealer);
+	client_close(&client);
+	server_close(&server);
+}
+
 static void test_without_keys_a_port_with_keys_is_an_error(void **state)
 {
 	(void)state;
@@ -464,6 +485,7 @@ int main(void)
 		cmocka_unit_test(test_a_plain_connection_cannot_claim_a_key),
 		cmocka_unit_test(test_a_client_finds_the_cluster_key_that_fits),
 		cmocka_unit_test(test_a_wrong_cluster_key_is_told),
+		cmocka_unit_test(test_new_keys_are_used_after_a_failed_handshake),
 		cmocka_unit_test(test_without_keys_a_port_with_keys_is_an_error),
 		cmocka_unit_test(test_a_server_may_stop_among_handshakes),
 	};
