@@ -241,10 +241,21 @@ static void render_numbers(const struct monitor *monitor, struct metrics_text *t
 			       journal.longest_us);
 }
 
+static void render_rejections(const struct monitor *monitor, struct metrics_text *text)
+{
+	uint32_t n;
+	const struct resp_rejection *rejections = clients_get_rejections(monitor->sources.clients, &n);
+	if (n > 0)
+		metrics_family(text, FAMILY(COUNTER, "redis_rejected_total", "Commands and scripts that Redis would run, but raft-kv rejected."));
+	for (uint32_t k = 0; k < n; k++)
+		labelled(text, "command", rejections[k].name, rejections[k].count);
+}
+
 static void render(void *arg, struct metrics_text *text)
 {
 	const struct monitor *monitor = arg;
 	render_numbers(monitor, text);
+	render_rejections(monitor, text);
 	render_members(monitor, text);
 	render_sockets(monitor->sources.clients, text);
 	metrics_family(text, FAMILY(HISTOGRAM, "loop_turn_duration_seconds",

@@ -93,6 +93,7 @@ struct clients_stats {
 	uint64_t shed;				 /* connections that were closed because the total memory exceeded a limit */
 	struct resp_stats redis;
 };
+const struct resp_rejection *clients_get_rejections(const struct bridge_clients *clients, uint32_t *ret_n);
 struct clients_stats clients_get_stats(const struct bridge_clients *clients);
 /* Lists the sockets that have a section in raft.conf, always in the same order: name, prefix, connections, and requests since the start. */
 void clients_list_applications(const struct bridge_clients *clients, struct kv_applications *ret_applications,

@@ -2,6 +2,10 @@
  * delivers events to Redis subscribers. */
 #include "bridge/front/internal.h"
 
+#include "common/service/service.h"
+
+#include <syslog.h>
+
 /* Chooses Redis's protocol if the input begins with an array, or with a Redis command in capitals. Otherwise the connection keeps the codec
  * of lines, with which it begins. */
 int codecs_read_first(struct bridge_client *client, uint8_t *bytes, size_t len, struct codec_input *ret_input)
@@ -55,6 +59,19 @@ static void push(void *arg, struct speaker *speaker, const void *bytes, size_t s
 	client_push(client, bytes, size);
 }
 
+static void warn(enum resp_warning warning, const char *text)
+{
+	if (warning == RESP_WARNING_NUMSUB)
+		service_log(LOG_WARNING, "redis-numsub", "%s", text);
+	else
+		service_log(LOG_WARNING, "redis-rejected", "%s", text);
+}
+
+const struct resp_rejection *clients_get_rejections(const struct bridge_clients *clients, uint32_t *ret_n)
+{
+	return resp_get_rejections(clients->resp, ret_n);
+}
+
 bool codecs_start(struct bridge_clients *clients)
 {
 	clients->started_ms = clock_now_ms();
@@ -64,6 +81,7 @@ bool codecs_start(struct bridge_clients *clients)
 				       .get_facts = get_facts,
 				       .push = push,
 				       .describe = describe,
+				       .warn = warn,
 				       .arg = clients,
 				       .password = clients->options.sockets->redis_password};
 	line_protocol_init(&clients->line);

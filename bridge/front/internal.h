@@ -108,6 +108,7 @@ struct bridge_clients {
 	uint32_t gathered_work; /* the work of the turns whose requests are not sent yet */
 	size_t input_bytes;
 	size_t output_bytes;
+	unsigned n_rejecting;		  /* connections beyond the limit whose protocol is not known yet */
 	bool lacked_input, lacked_output; /* clients may be waiting because INPUT_BYTES_AHEAD, or OUTPUT_BYTES_SCARCE, was reached */
 	/* The bytes still held by connections that were closed because memory is short. These bytes are freed at the end of this turn of
 	 * the event loop. */
@@ -144,6 +145,10 @@ void client_drop_input(struct bridge_clients *clients, int fd);
 /* Logs the user and the process whose request on a Unix socket was refused. Each user is logged at most once in ten minutes. `name` is
  * the name of the socket's section in raft.conf, or "". */
 void client_report_refused(struct bridge_clients *clients, int fd, const char *name, const char *why);
+
+/* too_many.c */
+/* Sends the error for too many connections, and closes `fd`. With `lacks_descriptors`, the cause is the limit of open files. */
+void client_reject_too_many(struct bridge_clients *clients, const struct socket_place *place, int fd, bool lacks_descriptors);
 
 /* codecs.c */
 bool codecs_start(struct bridge_clients *clients); /* False: no memory */

@@ -287,9 +287,6 @@ void sockets_close(struct sockets *sockets)
 
 /* Accepting ------------------------------------------------------------------------------------------- */
 
-static const char too_many_text[] = "ERR busy too many connections; close some, or raise connections_max\n";
-static const char too_many_redis_text[] = "-ERR max number of clients reached\r\n";
-
 static void set_listening(struct sockets *sockets, bool on)
 {
 	for (struct socket_place *place = sockets->places; place < sockets->places + sockets->n; place++)
@@ -354,14 +351,16 @@ static void accept_client(struct bridge_clients *clients, struct socket_place *p
 		client_report_refused(clients, fd, "", "raft.conf has no section for its socket");
 		refuse(clients, fd, place->refusal);
 	} else if (clients->n >= clients->options.connections_max) {
-		service_log_lasting(4, "too-many-connections", NULL, "refused a connection: %u are open, which is connections_max",
-				    clients->options.connections_max);
-		refuse(clients, fd, place->redis ? too_many_redis_text : too_many_text);
+		bool lacks_descriptors = clients->options.connections_max < clients->options.config->connections_max;
+		service_log_lasting(
+			4, "too-many-connections", NULL, "refused a connection: %u are open, which is %s", clients->options.connections_max,
+			lacks_descriptors ? "all that the limit of open files allows; raise LimitNOFILE= or ulimit -n" : "connections_max");
+		client_reject_too_many(clients, place, fd, lacks_descriptors);
 	} else if (place->n_connections >= place->connections_max) {
 		service_log_lasting(4, "too-many-connections", NULL,
 				    "refused a connection: %u are open, which is connections_max of [socket %s]", place->connections_max,
 				    place->space.name);
-		refuse(clients, fd, place->redis ? too_many_redis_text : too_many_text);
+		client_reject_too_many(clients, place, fd, false);
 	} else {
 		if (place->redis)
 			set_tcp_options(fd);

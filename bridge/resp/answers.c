@@ -6,38 +6,6 @@
 #define EMBEDDED_SIZE_MAX 44u /* Redis reports values up to this size as "embstr" */
 #define RECORD_OVERHEAD 50u   /* approximate bytes per key, besides name and value */
 
-/* Errors --------------------------------------------------------------------------------------------------- */
-
-/* Client libraries decide by an error's first word whether to retry or throw. README.md has the rules. */
-static const struct {
-	const char *code;
-	const char *text; /* NULL: the problem's own text */
-} problems[LINE_ERRORS] = {
-	[LINE_E_NO_QUORUM] = {"NOMAJORITY", "no leader with a majority answered in time"},
-	[LINE_E_UNKNOWN] = {"UNKNOWN", "no answer in time; the write may have been applied, or may be later: read the "
-				       "key before you write it again"},
-	[LINE_E_BUSY] = {"OVERLOADED", NULL},
-	[LINE_E_DISK_FULL] = {"DISKFULL", "the leader's disk is full, or its data was deleted; nothing was written"},
-	[LINE_E_STORE_FULL] = {"OOM", "the store has reached its memory limit; nothing was written"},
-	[LINE_E_QUOTA] = {"QUOTA", NULL},
-	[LINE_E_DENIED] = {"NOPERM", NULL},
-	[LINE_E_COMPACTED] = {"COMPACTED", NULL},
-	[LINE_E_LOST] = {"LOST", NULL},
-	[LINE_E_TOO_BIG] = {"LIMIT", NULL},
-	[LINE_E_PARTIAL] = {"LIMIT", NULL},
-};
-
-static void write_problem(const struct answer *answer, struct resp_writer *writer)
-{
-	enum line_error error = answer->problem->error;
-	const char *code = problems[error].code != NULL ? problems[error].code : "UNSUPPORTED";
-	/* Every error for the incr script of django-redis gets the code LOADING. After any other code, django-redis would fall back to
-	 * GET and SET, which loses concurrent increments. */
-	resp_put_error(writer, "%s %s%s", answer->form == FORM_COUNTER ? "LOADING" : code,
-		       problems[error].text != NULL ? problems[error].text : answer->problem->text,
-		       error == LINE_E_NO_QUORUM && answer->asked == REQUEST_WRITE ? "; nothing was written" : "");
-}
-
 /* Results -------------------------------------------------------------------------------------------------- */
 
 #define NIL "_"
@@ -65,6 +33,7 @@ static const char *const fixed_replies[RESP_FORM_3][KV_STEP_MISMATCH + 1] = {
 	[FORM_OWN_TAKEN] = {"+OK", "+OK", "-ERR ERROR"},
 	[FORM_OWN_RELEASED] = {":1", "+OK", "-ERR ERROR"},
 	[FORM_OWN_TTL] = {NULL, "+OK", "-ERR ERROR"},
+	[FORM_HOLDER_PTTL] = {NULL, ":-3", ":-3"},
 	[FORM_FREQUENCY] = {"-ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that "
 			    "when switching between policies at runtime LRU and LFU data will take some time to adjust.",
 			    NIL, NIL},
@@ -108,6 +77,9 @@ static void write_result(struct resp_writer *writer, uint8_t form, const struct 
 	case FORM_PTIME:
 	case FORM_OWN_TTL:
 		resp_put_integer(writer, resp_time_of(form == FORM_OWN_TTL ? FORM_TTL : form, result, time_ms));
+		break;
+	case FORM_HOLDER_PTTL:
+		resp_put_integer(writer, resp_time_of(FORM_PTTL, result, time_ms));
 		break;
 	case FORM_RAFT_GET:
 		if (result->has_value) {
@@ -224,7 +196,8 @@ static void write_command(struct speaker *speaker, const struct answer *answer, 
 		resp_take_watched(speaker->state, answer);
 		resp_put_simple(writer, "OK");
 	} else if (resp_write_left_out(writer, results, form == FORM_VALUES)) {
-		return;
+		if (form == FORM_VALUES)
+			resp_record_rejection(speaker->codec->arg, speaker->state, "mget", "the values have more than 1 MiB together");
 	} else if (form == FORM_HELD) {
 		resp_put_simple(writer, "OK");
 	} else if (form == FORM_NOTED) {
@@ -327,6 +300,8 @@ static void write_answer(struct speaker *speaker, const struct answer *answer, s
 	/* A request that the bridge itself has refused has no notes. */
 	if ((form == FORM_SUBSCRIBE || form == FORM_PSUBSCRIBE) && answer->notes_size > 0) {
 		resp_begin_subscriptions(resp, client, answer, writer);
+	} else if (form == FORM_LONG_READ) {
+		resp_long_read_take(resp, client, answer);
 	} else if (form == FORM_INFO || (form == FORM_CONFIG && answer->notes_size > 0)) {
 		resp_write_server(resp, answer, writer);
 	} else if (is_refused_publish(answer)) {
@@ -334,7 +309,7 @@ static void write_answer(struct speaker *speaker, const struct answer *answer, s
 	} else if (answer->kind == ANSWER_PROBLEM) {
 		if (form == FORM_WATCH)
 			resp_take_watched(client, answer);
-		write_problem(answer, writer);
+		resp_write_problem(answer, writer);
 	} else if (answer->kind == ANSWER_RESULTS || answer->kind == ANSWER_CHECK_FAILED) {
 		write_transaction(speaker, answer, writer);
 	} else if (answer->kind == ANSWER_PAGE) {

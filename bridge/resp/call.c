@@ -206,6 +206,8 @@ bool resp_run(struct resp_call *call)
 	/* A command that EXEC runs is not checked against the request size limit here, because EXEC checks all its commands together. */
 	if (call->problem == NULL && !call->in_exec && !fits(resp))
 		call->problem = "LIMIT the request has more than 1 MiB; nothing was written, use several requests";
+	if (!resp_has_failed(call))
+		resp_guard_database(call, n_steps);
 	if (!TAILQ_EMPTY(&resp->monitors))
 		resp_show(call);
 	if (resp_has_failed(call)) {
@@ -213,6 +215,7 @@ bool resp_run(struct resp_call *call)
 		resp->reply.len = call->error_end > 0 ? call->error_end : call->reply_at;
 		if (call->error_end == 0)
 			resp_put_error(&call->reply, "%s", call->problem);
+		resp_record_error(call);
 		return false;
 	}
 	bool asks = resp->n_steps > n_steps || call->request.range != NULL || call->request.kind == REQUEST_HOLD ||

@@ -29,12 +29,6 @@ static bool finish_simple(const struct resp_call *call, const struct kv_step *st
 	return true;
 }
 
-static bool writes(const struct kv_step *step)
-{
-	return step->operation != KV_STEP_CHECK && step->operation != KV_STEP_GET && step->operation != KV_STEP_SIZE &&
-	       step->operation != KV_STEP_PART && step->operation != KV_STEP_KEYS;
-}
-
 static void finish(const struct resp_call *call, struct request_call *made)
 {
 	struct resp *resp = call->resp;
@@ -46,7 +40,7 @@ static void finish(const struct resp_call *call, struct request_call *made)
 	if (made->range != NULL && made->kind == REQUEST_STALE)
 		resp->range.flags |= KV_GET_STALE;
 	for (size_t k = 0; k < resp->n_steps; k++)
-		if (writes(&resp->steps[k]))
+		if (resp_step_writes(&resp->steps[k]))
 			made->kind = REQUEST_WRITE;
 	if (resp->n_steps == 0 || (resp->n_steps == 1 && finish_simple(call, &resp->steps[0], made)))
 		return;
@@ -184,6 +178,38 @@ static bool keep_line(struct resp *resp, const struct resp_client *client, const
 	return !output.failed;
 }
 
+static int reject_too_big(struct resp *resp, struct resp_client *client, struct resp_writer reply, struct codec_input *ret_input)
+{
+	static const char text[] = "the request is too big; a value has at most 1048576 bytes, a command 4096 keys, and MGET and EXISTS "
+				   "outside MULTI 100000 keys in 8 MiB";
+	client->multi_failed |= client->in_multi;
+	resp_put_error(&reply, "LIMIT %s", text);
+	resp_record_rejection(resp, client, "oversized", text);
+	return answered(resp, ret_input);
+}
+
+/* The reader's limits are those of MGET and EXISTS. Other commands are not prepared for so much work in one piece. */
+static bool is_too_big(const struct resp *resp, const struct resp_client *client, size_t size)
+{
+	return (resp->words.n > RESP_USUAL_WORDS_MAX || size > RESP_USUAL_SIZE_MAX) &&
+	       (client->in_multi || !resp_is(resp->words.words, "mget exists"));
+}
+
+/* The input begins with the last byte of the long read's request, which is consumed together with the reply. */
+static int continue_long_read(struct resp *resp, struct resp_client *client, struct resp_writer reply, struct codec_input *ret_input)
+{
+	struct resp_call call = {.resp = resp, .client = client, .reply = reply};
+	if (client->speaker->busy)
+		return CODEC_WAIT;
+	bool asks = resp_long_read_continue(&call);
+	ret_input->work = (uint32_t)(resp->effort / RESP_EFFORT_PER_WORK + resp->n_steps);
+	ret_input->taken = asks ? 0 : 1;
+	if (!asks)
+		return answered(resp, ret_input);
+	finish(&call, &ret_input->call);
+	return CODEC_CALL;
+}
+
 static int execute(struct resp *resp, struct resp_client *client, struct resp_writer reply, uint8_t *bytes, struct codec_input *ret_input)
 {
 	struct resp_call call = {.resp = resp, .client = client, .words = resp->words.words, .n = resp->words.n, .reply = reply};
@@ -195,6 +221,10 @@ static int execute(struct resp *resp, struct resp_client *client, struct resp_wr
 			memcpy(bytes, resp->line.bytes + resp->line.at, resp->line.len);
 		ret_input->taken = 0;
 		return CODEC_WAIT;
+	}
+	if (client->long_read != NULL) {
+		ret_input->taken--;
+		return CODEC_EMPTY;
 	}
 	if (!asks)
 		return answered(resp, ret_input);
@@ -251,6 +281,8 @@ static int read_request(struct speaker *speaker, uint8_t *bytes, size_t len, str
 	resp->n_steps = 0;
 	resp->effort = 0;
 	resp->overflow = false;
+	if (client->long_read != NULL)
+		return continue_long_read(resp, client, reply, ret_input);
 	if (speaker->skipping && !client->reader.in_array)
 		return skip_line(speaker, bytes, len, &ret_input->taken);
 	if (!keep_line(resp, client, bytes, len))
@@ -263,13 +295,10 @@ static int read_request(struct speaker *speaker, uint8_t *bytes, size_t len, str
 	speaker->skipping = false;
 	if (skipped && r != RESP_BROKEN)
 		return CODEC_EMPTY;
+	if (r == RESP_TOO_BIG || (r == RESP_REQUEST && is_too_big(resp, client, ret_input->taken)))
+		return reject_too_big(resp, client, reply, ret_input);
 	if (r == RESP_REQUEST)
 		return resp->words.n == 0 ? CODEC_EMPTY : execute(resp, client, reply, bytes, ret_input);
-	if (r == RESP_TOO_BIG) {
-		client->multi_failed |= client->in_multi;
-		resp_put_error(&reply, "LIMIT the request is too big; a value has at most 1048576 bytes");
-		return answered(resp, ret_input);
-	}
 	if (problem.got != 0)
 		resp_put_error(&reply, "%s '%c'", problem.text, problem.got);
 	else
@@ -311,6 +340,7 @@ static void end(struct speaker *speaker)
 		return;
 	resp_forget_monitor(resp, client);
 	resp_end_multi(resp, client);
+	resp_long_read_free(resp, client);
 	for (unsigned k = 0; k < sizeof client->names / sizeof client->names[0]; k++)
 		memory_free(client->names[k]);
 	resp->kept_bytes -= client->kept_size;

@@ -69,6 +69,7 @@ enum resp_form {
 	FORM_OWN_TAKEN,	   /* aioredlock's lock script: replies +OK, or an error if another client holds the lock */
 	FORM_OWN_RELEASED, /* aioredlock's unlock script: replies 1, +OK for a missing key, or an error for another client's lock */
 	FORM_OWN_TTL,	   /* aioredlock's TTL script: replies seconds, +OK for a missing key, or an error for another client's lock */
+	FORM_HOLDER_PTTL,  /* bsm/redislock's TTL script replies milliseconds, or -3 if the caller does not hold the lock. */
 	FORM_LIMITER,	   /* a rate limiter's reply; see script_counters.c */
 	FORM_CLEARED,	   /* the number of keys that a prefix delete removed */
 	FORM_HELD,	   /* RAFT.HELD replies +OK, or an error if the lock was lost. */
@@ -94,6 +95,7 @@ enum resp_form {
 	FORM_DBSIZE,
 	FORM_INFO,
 	FORM_CONFIG,
+	FORM_LONG_READ, /* The request is a part of a long MGET or EXISTS, and has no reply of its own. */
 };
 #define RESP_FORM_3 0x80u
 
@@ -142,6 +144,12 @@ static inline uint32_t resp_last_key(const struct resp_command *command, uint32_
 
 /* Connections -------------------------------------------------------------------------------------------- */
 
+/* The databases that a client believes it uses. See databases.c. */
+struct resp_databases {
+	int64_t selected, last_used;
+	bool has_used_any, has_used_several;
+};
+
 struct resp_client {
 	TAILQ_ENTRY(resp_client) entry;
 	TAILQ_ENTRY(resp_client) monitor; /* link in resp->monitors */
@@ -173,7 +181,9 @@ struct resp_client {
 	struct buffer queue;			 /* the commands queued since MULTI */
 	struct buffer watched;			 /* the state of each watched key at the time of WATCH */
 	const struct resp_command *last_command; /* NULL: none yet */
-	char *names[3];				 /* indexed by enum resp_name; NULL: not set */
+	struct resp_long_read *long_read;	 /* the MGET or EXISTS that is being read in chunks, or NULL */
+	struct resp_databases databases;
+	char *names[3]; /* indexed by enum resp_name; NULL: not set */
 };
 enum resp_name { NAME_CLIENT, NAME_LIBRARY, NAME_LIBRARY_VERSION };
 
@@ -185,10 +195,18 @@ struct resp_cursor {
 };
 #define RESP_CURSORS 1024u
 
+/* The parameters of a hand-written "INCR, then EXPIRE". Fields that end in _at are positions in ARGV, or 0. */
+struct script_details {
+	uint32_t window; /* The script has this literal instead of window_at. */
+	uint8_t window_at, amount_at;
+	bool in_seconds, returns_count;
+};
+
 /* An entry of the script cache for EVALSHA. `name` is the script's SHA-1 in hex. */
 struct resp_script {
 	uint8_t script; /* enum script; 0: unused slot */
 	char name[41];
+	struct script_details details;
 };
 #define RESP_SCRIPTS 64u
 
@@ -229,6 +247,9 @@ struct resp {
 	uint64_t n_hits;     /* keyspace_hits of INFO */
 	uint64_t n_misses;   /* keyspace_misses of INFO */
 	struct resp_stats stats;
+	struct resp_rejection rejections[RESP_REJECTIONS_MAX];
+	uint32_t n_rejections;
+	bool has_warned_of_numsub;
 	size_t queued_bytes; /* total size of all MULTI queues */
 	size_t kept_bytes;   /* the bytes that the subscriptions and watched keys of all clients occupy */
 	uint64_t effort;     /* estimated nanoseconds spent on the current request */
@@ -276,6 +297,7 @@ struct resp_call {
 	const struct line_word *words; /* the command's name and arguments */
 	uint32_t n;
 	bool in_exec;
+	bool is_recorded; /* The handler itself has called resp_record_rejection. */
 
 	struct resp_writer reply;     /* writes the reply in the RESP version that the client used when the request arrived */
 	const char *problem;	      /* the error for a limit that the request has passed; NULL: none */
@@ -326,6 +348,28 @@ void resp_set_time(struct resp_call *call, struct kv_step *step, enum resp_time 
 void resp_set_wanted(struct kv_step *step, uint8_t condition, const struct line_word *wanted);
 /* Runs the handler of call->command. Returns true if the command needs the cluster. */
 bool resp_run(struct resp_call *call);
+
+static inline bool resp_step_writes(const struct kv_step *step)
+{
+	return step->operation != KV_STEP_CHECK && step->operation != KV_STEP_GET && step->operation != KV_STEP_SIZE &&
+	       step->operation != KV_STEP_PART && step->operation != KV_STEP_KEYS;
+}
+
+/* rejections.c */
+/* Counts a rejection under `name`, and logs the first one with the reason. */
+void resp_record_rejection(struct resp *resp, const struct resp_client *client, const char *name, const char *why);
+/* Records the command's error reply, unless Redis would reply the same. */
+void resp_record_error(const struct resp_call *call);
+
+/* databases.c */
+/* Fails the command if its steps from `first_step` on would harm database 0 after a rejected SELECT. */
+void resp_guard_database(struct resp_call *call, size_t first_step);
+
+/* long_read.c */
+/* Prepares the next request of client->long_read and returns true, or writes the reply and frees the read. */
+bool resp_long_read_continue(struct resp_call *call);
+void resp_long_read_take(struct resp *resp, struct resp_client *client, const struct answer *answer);
+void resp_long_read_free(struct resp *resp, struct resp_client *client);
 
 /* commands.c */
 /* Returns the command or subcommand that the first words name, or NULL. */
@@ -420,6 +464,7 @@ void resp_free_cursors(struct resp *resp);
 void resp_write_server(struct resp *resp, const struct answer *answer, struct resp_writer *writer);
 
 /* results.c */
+void resp_write_problem(const struct answer *answer, struct resp_writer *writer);
 /* Writes the error reply and returns true if the step failed. A missing key or an unmet condition is not a failure here. */
 bool resp_write_failure(struct resp_writer *writer, uint8_t form, const struct kv_result *result);
 /* Returns the reply to TTL, PTTL, EXPIRETIME or PEXPIRETIME, selected by `form`, from the result of a KV_STEP_GET. */

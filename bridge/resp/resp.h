@@ -31,6 +31,8 @@ struct resp_connection {
 	char address[RESP_ADDRESS_SIZE], local_address[RESP_ADDRESS_SIZE];
 };
 
+enum resp_warning { RESP_WARNING_REJECTED, RESP_WARNING_NUMSUB };
+
 struct resp_options {
 	struct pool *pool;
 	uint64_t random;	   /* random start value for SCAN cursors */
@@ -40,6 +42,8 @@ struct resp_options {
 	/* Sends an unsolicited message to a connection. */
 	void (*push)(void *arg, struct speaker *speaker, const void *bytes, size_t size);
 	void (*describe)(void *arg, const struct speaker *speaker, struct resp_connection *ret_connection);
+	/* Logs a line about a client that may be getting wrong results. */
+	void (*warn)(enum resp_warning warning, const char *text);
 	const char *password; /* the password that AUTH requires, or "" if clients need no AUTH; the string must outlive the codec */
 };
 
@@ -57,6 +61,13 @@ struct resp_stats {
 	uint64_t subscriptions;	       /* channels and patterns that have subscribers */
 };
 struct resp_stats resp_get_stats(const struct resp *resp);
+/* How often a command or script was rejected although Redis would run it. A script's name is "script:" and the start of its SHA-1. */
+struct resp_rejection {
+	char name[40];
+	uint64_t count;
+};
+#define RESP_REJECTIONS_MAX 128u
+const struct resp_rejection *resp_get_rejections(const struct resp *resp, uint32_t *ret_n);
 /* Returns the memory used by the connection's subscriptions and watched keys. */
 size_t resp_kept_bytes(const struct resp *resp, const struct speaker *speaker);
 size_t resp_all_kept_bytes(const struct resp *resp);

@@ -1,6 +1,36 @@
 /* Writes the parts of replies that several commands share, from the results of transaction steps. */
 #include "bridge/resp/internal.h"
 
+/* Client libraries decide by an error's first word whether to retry or throw. README.md has the rules. */
+static const struct {
+	const char *code;
+	const char *text; /* NULL: the problem's own text */
+} problems[LINE_ERRORS] = {
+	[LINE_E_NO_QUORUM] = {"NOMAJORITY", "no leader with a majority answered in time"},
+	[LINE_E_UNKNOWN] = {"UNKNOWN", "no answer in time; the write may have been applied, or may be later: read the "
+				       "key before you write it again"},
+	[LINE_E_BUSY] = {"OVERLOADED", NULL},
+	[LINE_E_DISK_FULL] = {"DISKFULL", "the leader's disk is full, or its data was deleted; nothing was written"},
+	[LINE_E_STORE_FULL] = {"OOM", "the store has reached its memory limit; nothing was written"},
+	[LINE_E_QUOTA] = {"QUOTA", NULL},
+	[LINE_E_DENIED] = {"NOPERM", NULL},
+	[LINE_E_COMPACTED] = {"COMPACTED", NULL},
+	[LINE_E_LOST] = {"LOST", NULL},
+	[LINE_E_TOO_BIG] = {"LIMIT", NULL},
+	[LINE_E_PARTIAL] = {"LIMIT", NULL},
+};
+
+void resp_write_problem(const struct answer *answer, struct resp_writer *writer)
+{
+	enum line_error error = answer->problem->error;
+	const char *code = problems[error].code != NULL ? problems[error].code : "UNSUPPORTED";
+	/* Every error for the incr script of django-redis gets the code LOADING. After any other code, django-redis would fall back to
+	 * GET and SET, which loses concurrent increments. */
+	resp_put_error(writer, "%s %s%s", answer->form == FORM_COUNTER ? "LOADING" : code,
+		       problems[error].text != NULL ? problems[error].text : answer->problem->text,
+		       error == LINE_E_NO_QUORUM && answer->asked == REQUEST_WRITE ? "; nothing was written" : "");
+}
+
 /* The error stands for all results. It is not put inside an array, because client libraries would then return it as if it were a value. */
 bool resp_write_left_out(struct resp_writer *writer, struct kv_results results, bool only_gets)
 {

@@ -150,6 +150,8 @@ static const struct {
 	{"socket", "c2d15e67461f434daabe2552b13bb92f"},
 	{"accept-failed", "b276fa7e56b64b958f0448bf52a190e4"},
 	{"too-many-connections", "964165ecfcc34c1b90089636645205a7"},
+	{"redis-rejected", "6f0c7c1be2a54d0c9d43a1f57b8e2c61"},
+	{"redis-numsub", "b81d4e97a03c4f5e8a26d7c90f1b35e4"},
 	{"clients-memory", "966094ff56bc42489971fefcf3098fc7"},
 	{"descriptors", "d184b3e0fcf04aa090e604d011591411"},
 	{"loop-failed", "bd2edcc96b4c429282b483677ad1881f"},

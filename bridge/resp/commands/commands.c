@@ -29,7 +29,7 @@ static const struct {
 	 "zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion zunionstore ",
 	 "raft-kv has no sorted sets; use keys whose names have the order, and RAFT.SCAN"},
 	{" hdel hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset hsetnx hstrlen "
-	 "hvals ",
+	 "hvals hexpire hgetdel hgetex hpersist hpexpire hpttl hsetex httl ",
 	 "raft-kv has no hashes; use a key for each field, or a value with all of them"},
 	{" xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim ",
 	 "raft-kv has no streams; use keys and RAFT.WATCH"},
@@ -40,7 +40,10 @@ static const struct {
 	 "raft-kv stores strings only"},
 	{" acl ", "raft.conf says who can reach which keys, see [socket NAME] in raft.conf(5)"},
 	{" bgrewriteaof bgsave lastsave save ", "every acknowledged write is on disk already; 'raftctl backup' makes a copy"},
-	{" failover replicaof slaveof psync replconf role sync ", "'raftctl' shows and changes the members, see raftctl(1)"},
+	{" waitaof ", "every acknowledged write is already on the disks of a quorum, so there is nothing to wait for"},
+	{" increx ", "use MULTI with INCR and EXPIRE NX"},
+	{" psync replconf sync ", "'raftctl backup' and 'raftctl export' copy the data, and 'raftctl member' adds a replica"},
+	{" failover replicaof slaveof role ", "'raftctl' shows and changes the members, see raftctl(1)"},
 	{" sentinel ", "raft-kv needs no Sentinel: the bridge finds the leader. Connect to it as to a single Redis server"},
 	{" shutdown ", "systemctl stops the bridge"},
 	{" move swapdb ", "there is one database"},
@@ -222,6 +225,18 @@ static void refuse_unknown(struct resp_call *call)
 		  (const char *)call->words->data, words);
 }
 
+/* An unknown name is recorded only if it looks like a command, and never with its arguments, which may be secret. */
+static void record_unknown(struct resp_call *call, bool has_part, const char *advice)
+{
+	char name[WHOLE_NAME_SIZE_MAX];
+	bool is_name = whole_name(call->words, has_part ? &call->words[1] : NULL, name) &&
+		       strspn(name, "abcdefghijklmnopqrstuvwxyz._-|") == strlen(name) &&
+		       strlen(name) < sizeof call->resp->rejections[0].name;
+	advice = has_part && is_name ? find_refused(name) : advice;
+	resp_record_rejection(call->resp, call->client, is_name ? name : "unknown",
+			      advice != NULL ? advice : "raft-kv has no such command");
+}
+
 void resp_answer_unknown(struct resp_call *call)
 {
 	char name[WHOLE_NAME_SIZE_MAX];
@@ -238,6 +253,8 @@ void resp_answer_unknown(struct resp_call *call)
 		resp_fail(call, "UNSUPPORTED '%s' is not supported: %s", name, advice);
 	else
 		refuse_unknown(call);
+	if (resp_has_failed(call))
+		record_unknown(call, container != NULL, advice);
 }
 
 bool resp_is_command(const uint8_t *word, size_t size, bool is_partial)

@@ -267,11 +267,6 @@ void resp_echo(struct resp_call *call)
 	resp_put_string(&call->reply, call->words[1].data, call->words[1].size);
 }
 
-void resp_select(struct resp_call *call)
-{
-	resp_check_database(call, &call->words[1]);
-}
-
 /* After READONLY, any member may answer this connection's reads, so they may be stale. READWRITE is the variant that ends this. */
 void resp_readonly(struct resp_call *call)
 {
@@ -292,6 +287,7 @@ void resp_reset(struct resp_call *call)
 	set_name(client, NAME_CLIENT, &(struct line_word){0});
 	client->version = 2;
 	client->stale = false;
+	client->databases = (struct resp_databases){0};
 	client->reader.needs_auth = resp_needs_password(call->resp, client->speaker);
 	resp_put_simple(&call->reply, "RESET");
 }

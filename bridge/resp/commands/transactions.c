@@ -50,6 +50,9 @@ void resp_enqueue(struct resp_call *call)
 		resp_fail(call, "LIMIT the transaction is too big; it has at most 4096 commands and 1 MiB");
 	else
 		resp_put_simple(&call->reply, "QUEUED");
+	if (resp_has_failed(call) && !client->multi_failed)
+		resp_record_rejection(call->resp, client, call->command->name,
+				      "it is not allowed inside MULTI, or the transaction is too big");
 	client->multi_failed |= resp_has_failed(call);
 	client->n_queued += !client->multi_failed;
 	client->has_held |= call->command->run == resp_raft_held;

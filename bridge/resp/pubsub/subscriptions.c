@@ -366,6 +366,13 @@ void resp_pubsub_channels(struct resp_call *call)
 
 void resp_pubsub_numsub(struct resp_call *call)
 {
+	/* Bridges do not know of each other, so the warning cannot depend on whether other bridges exist. */
+	if (!call->resp->has_warned_of_numsub)
+		call->resp->options.warn(
+			RESP_WARNING_NUMSUB,
+			"a Redis client sent PUBSUB NUMSUB, which counts only the subscribers of this bridge. If it is Socket.IO or "
+			"Hocuspocus and runs on several hosts, it ignores the others: connect all its servers to one bridge");
+	call->resp->has_warned_of_numsub = true;
 	resp_put_array(&call->reply, 2 * ((size_t)call->n - 2));
 	for (uint32_t k = 2; k < call->n; k++) {
 		const struct resp_topic *topic = find_topic(call, &call->words[k], false);

@@ -11,10 +11,12 @@ enum start {
 	START_NEVER,
 	START_WITHOUT_DEADLINE, /* A new window starts if the counter has no TTL. */
 	START_AND_RESET,	/* A new window starts if the counter has no TTL, and the counter is then reset to 0. */
+	START_AT_ONE,		/* A new window starts if the new count is 1. */
 	START_AT_AMOUNT,	/* A new window starts if the new count equals the amount just added. */
 };
 
 enum reply {
+	REPLY_NULL,
 	REPLY_COUNT,	 /* the count, or "NEX" if the key is missing */
 	REPLY_COUNT_TTL, /* [count, TTL] */
 	/* The reply is [count, TTL, banned]. A client is banned if its count exceeds the rate limit by more hits than the script's ban
@@ -106,6 +108,8 @@ static struct arguments read_arguments(struct resp_call *call, const struct coun
 	if (counter->amount > 0 && !resp_has_failed(call))
 		arguments.amount_text = words->arguments[counter->amount - 1];
 	arguments.window_ms = read_ms(call, words, counter->window, counter->in_seconds ? RESP_EX : RESP_PX);
+	if (words->details.window > 0)
+		arguments.window_ms = (int64_t)words->details.window * (counter->in_seconds ? 1000 : 1);
 	arguments.block_ms = read_ms(call, words, counter->block, RESP_PX);
 	arguments.limit = read_limit(call, words, counter->limit);
 	arguments.ban = read_limit(call, words, counter->ban);
@@ -141,7 +145,9 @@ static void add_count(struct resp_call *call, const struct counter *counter, con
 		remove_unless_running(call, key);
 	resp_step(call, KV_STEP_ADD, key)->first = arguments->amount;
 	struct kv_step *start = expire(call, key, arguments->window_ms);
-	if (counter->start == START_AT_AMOUNT)
+	if (counter->start == START_AT_ONE)
+		resp_set_wanted(start, KV_IF_EQUAL, &(struct line_word){(const uint8_t *)"1", 1});
+	else if (counter->start == START_AT_AMOUNT)
 		resp_set_wanted(start, KV_IF_EQUAL, &arguments->amount_text);
 	else if (!arguments->renews)
 		start->flags = KV_STEP_IF_NO_DEADLINE;
@@ -190,7 +196,12 @@ static void add_decrement(struct resp_call *call, const struct line_word *key, i
 
 void resp_run_counter_script(struct resp_call *call, enum script script, const struct script_words *words)
 {
-	const struct counter *counter = &counters[script];
+	const struct counter handwritten = {.start = START_AT_ONE,
+					    .reply = words->details.returns_count ? REPLY_COUNT : REPLY_NULL,
+					    .in_seconds = words->details.in_seconds,
+					    .window = words->details.window_at,
+					    .amount = words->details.amount_at};
+	const struct counter *counter = script == SCRIPT_INCR_EXPIRE ? &handwritten : &counters[script];
 	const struct line_word *keys = words->keys;
 	bool only_reports = script == SCRIPT_FASTIFY_READ || script == SCRIPT_FASTIFY_REFUND;
 	if (words->n_keys < (counter->block > 0 ? 2 : 1))
@@ -206,7 +217,7 @@ void resp_run_counter_script(struct resp_call *call, enum script script, const s
 		add_count(call, counter, keys, &arguments);
 	if (arguments.extends || arguments.doubles)
 		add_longer_windows(call, keys, &arguments);
-	if (counter->reply != REPLY_COUNT)
+	if (counter->reply != REPLY_COUNT && counter->reply != REPLY_NULL)
 		resp_step(call, KV_STEP_GET, keys)->flags = only_reports ? KV_STEP_VALUE : 0;
 	if (counter->block > 0) {
 		add_block(call, keys, &arguments);
@@ -256,6 +267,10 @@ void resp_write_limiter(const struct answer *answer, struct kv_results results, 
 		return;
 	if (outcome.sum.status == KV_STEP_MISMATCH) {
 		resp_put_text(writer, "NEX");
+		return;
+	}
+	if (note.reply == REPLY_NULL) {
+		resp_put_null(writer);
 		return;
 	}
 	if (note.reply != REPLY_COUNT)

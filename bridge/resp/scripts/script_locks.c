@@ -43,6 +43,9 @@ static const struct plan {
 	[SCRIPT_AIO_TAKE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_OWN_TAKEN, 2, false, false, 0},
 	[SCRIPT_AIO_RELEASE] = {KV_STEP_DELETE, KV_IF_EQUAL | KV_OR_ABSENT, FORM_OWN_RELEASED, 1, false, false, 0},
 	[SCRIPT_AIO_TTL] = {KV_STEP_GET, KV_IF_EQUAL, FORM_OWN_TTL, 1, false, false, 0},
+	[SCRIPT_EXTEND_ALL] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_SET, 2, true, true, 0},
+	[SCRIPT_HOLDER_PTTL] = {KV_STEP_GET, KV_IF_EQUAL, FORM_HOLDER_PTTL, 1, false, false, 0},
+	[SCRIPT_EXTEND_OR_PERSIST] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
 	[SCRIPT_SWAP] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
 	[SCRIPT_DELETE_OTHER] = {KV_STEP_DELETE, KV_IF_DIFFERENT, FORM_FLAG, 1, false, false, 0},
 };
@@ -65,8 +68,8 @@ static void set_time(struct kv_step *step, enum script script, int64_t time)
 {
 	step->deadline = script == SCRIPT_EXTEND_BY ? KV_DEADLINE_LATER : KV_DEADLINE_AFTER;
 	step->time = (uint64_t)time;
-	if (time <= 0) { /* a TTL that is not positive deletes the key at once */
-		step->deadline = KV_DEADLINE_AT;
+	if (time <= 0) { /* a TTL that is not positive deletes the key at once, except in Laravel's refresh() */
+		step->deadline = script == SCRIPT_EXTEND_OR_PERSIST ? KV_DEADLINE_NONE : KV_DEADLINE_AT;
 		step->time = 0;
 	}
 	if (script == SCRIPT_EXTEND_BY)
@@ -152,7 +155,8 @@ static void run_plan(struct resp_call *call, enum script script, const struct li
 	}
 	if (timed)
 		time = resp_integer(call, time_word);
-	if (script == SCRIPT_EXTEND_SECONDS && __builtin_mul_overflow(time, 1000, &time))
+	if ((script == SCRIPT_EXTEND_SECONDS || (script == SCRIPT_EXTEND_OR_PERSIST && time > 0)) &&
+	    __builtin_mul_overflow(time, 1000, &time))
 		time = INT64_MAX;
 	if (extends && time > 0 && resp_valid_ms(call, RESP_PX, time) == 0) {
 		refuse_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], FORM_EXTEND_REFUSED);

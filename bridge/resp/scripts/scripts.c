@@ -47,11 +47,18 @@ static const struct {
 	{0x971f0bc95094da6a, SCRIPT_EXTEND_EACH},
 	{0xaa72f0ba0d167479, SCRIPT_RELEASE_ALL},
 	{0xdfff54b8cfc11f69, SCRIPT_SHORTEST_TTL},
+	/* bsm/redislock 0.9.4 and 0.10 */
+	{0x675290f8d7b9ee8b, SCRIPT_TAKE_AGAIN},
+	{0x3a001e53d6b93a79, SCRIPT_HOLDER_PTTL},
+	{0x62639a06d9a47811, SCRIPT_TAKE_AGAIN},
+	{0x983c9e0d3f79f06d, SCRIPT_EXTEND_ALL},
+	{0x7c228c7d9acaba8c, SCRIPT_RELEASE_ALL},
 	/* redlock-rb */
 	{0x0a6931d742e88fa0, SCRIPT_TAKE_OR_EXTEND},
 	{0x31ad5e3b6cf1b7e8, SCRIPT_SHOW},
-	/* Laravel: Cache::add */
+	/* Laravel: Cache::add, and refresh() of a lock */
 	{0xc3d81cfd3d4fa75b, SCRIPT_TAKE_SECONDS},
+	{0x701add8c77bf4a23, SCRIPT_EXTEND_OR_PERSIST},
 	/* django-redis: incr */
 	{0x1c1d9dfdbb2aa772, SCRIPT_COUNT_PRESENT},
 	{0x54c59373884bb9b0, SCRIPT_COUNT},
@@ -141,7 +148,7 @@ static struct line_word find_pattern(const struct line_word *text)
 	return quote != NULL ? (struct line_word){begin, (size_t)(quote - begin)} : (struct line_word){end, 0};
 }
 
-static enum script recognise(const struct line_word *text)
+static enum script recognise(const struct line_word *text, struct script_details *ret_details)
 {
 	uint8_t simple[SCRIPT_SIZE_MAX], digest[SHA1_SIZE];
 	uint64_t begin;
@@ -155,7 +162,7 @@ static enum script recognise(const struct line_word *text)
 	for (size_t k = 0; k < sizeof known / sizeof known[0]; k++)
 		if (known[k].digest == be64toh(begin))
 			return known[k].script;
-	return SCRIPT_NONE;
+	return pattern.size == 0 && resp_is_incr_expire((struct line_word){simple, size}, ret_details) ? SCRIPT_INCR_EXPIRE : SCRIPT_NONE;
 }
 
 static void write_hex(const uint8_t *digest, char *buf)
@@ -167,40 +174,51 @@ static void write_hex(const uint8_t *digest, char *buf)
 	buf[2 * SHA1_SIZE] = '\0';
 }
 
-/* Looks up a script in the cache by its SHA-1 in hex. */
-static enum script find_seen(struct resp *resp, const struct line_word *name)
+/* Looks up a script in the cache by its SHA-1 in hex. Returns NULL if it is not there. */
+static const struct resp_script *find_seen(struct resp *resp, const struct line_word *name)
 {
 	for (size_t k = 0; name->size == 2 * SHA1_SIZE && k < RESP_SCRIPTS && resp->scripts[k].script != SCRIPT_NONE; k++) {
 		resp->effort += 12;
 		if (strncasecmp(resp->scripts[k].name, (const char *)name->data, name->size) == 0)
-			return (enum script)resp->scripts[k].script;
+			return &resp->scripts[k];
 	}
-	return SCRIPT_NONE;
+	return NULL;
 }
 
-/* Recognises a script and caches its SHA-1. For an unknown script, fails and returns SCRIPT_NONE. */
-static enum script learn(struct resp_call *call, const struct line_word *text, char *ret_name)
+static void reject_script(struct resp_call *call, const struct line_word *text, const char *sha)
+{
+	char name[32], why[128];
+	resp_fail(call, "UNSUPPORTED only scripts of common libraries are known; use WATCH and MULTI, or SET and DELEX "
+			"with IFEQ, as SCRIPTS in raft-redis(7) shows");
+	(void)snprintf(name, sizeof name, "script:%.12s", sha);
+	(void)snprintf(why, sizeof why, "the script is not known. It begins: %.*s", (int)(text->size < 80 ? text->size : 80),
+		       (const char *)text->data);
+	resp_record_rejection(call->resp, call->client, name, why);
+	call->is_recorded = true;
+}
+
+/* Recognises a script and caches its SHA-1. For an unknown script, fails and returns false. */
+static bool learn(struct resp_call *call, const struct line_word *text, struct resp_script *ret)
 {
 	struct resp *resp = call->resp;
 	uint8_t digest[SHA1_SIZE];
-	enum script script = recognise(text);
-	resp_spend(call, text->size <= SCRIPT_SIZE_MAX ? 1500 + 20 * text->size : 0);
-	if (script == SCRIPT_NONE) {
-		resp_fail(call, "UNSUPPORTED only scripts of common libraries are known; use WATCH and MULTI, or SET and DELEX "
-				"with IFEQ, as SCRIPTS in raft-redis(7) shows");
-		return script;
+	*ret = (struct resp_script){.name = "long"}; /* Hashing a script of any length would take too long. */
+	ret->script = (uint8_t)recognise(text, &ret->details);
+	if (text->size <= SCRIPT_SIZE_MAX) {
+		resp_spend(call, 1500 + 20 * text->size);
+		sha1(text->data, text->size, digest);
+		write_hex(digest, ret->name);
 	}
-	sha1(text->data, text->size, digest);
-	write_hex(digest, ret_name);
+	if (ret->script == SCRIPT_NONE) {
+		reject_script(call, text, ret->name);
+		return false;
+	}
 	/* A script with a pattern in its text is not cached, because the cache keeps no text and EVALSHA would need the pattern. EVALSHA
 	 * then fails with NOSCRIPT, and the client sends the text again. */
-	if (script != SCRIPT_CLEAR_QUOTED &&
-	    find_seen(resp, &(struct line_word){(const uint8_t *)ret_name, strlen(ret_name)}) == SCRIPT_NONE) {
-		struct resp_script *seen = &resp->scripts[resp->n_scripts++ % RESP_SCRIPTS];
-		seen->script = (uint8_t)script;
-		memcpy(seen->name, ret_name, sizeof seen->name);
-	}
-	return script;
+	if (ret->script != SCRIPT_CLEAR_QUOTED &&
+	    find_seen(resp, &(struct line_word){(const uint8_t *)ret->name, strlen(ret->name)}) == NULL)
+		resp->scripts[resp->n_scripts++ % RESP_SCRIPTS] = *ret;
+	return true;
 }
 
 /* Running -------------------------------------------------------------------------------------------------- */
@@ -228,10 +246,14 @@ static void clear(struct resp_call *call, const struct line_word *pattern)
 	resp_clear(call, &prefix);
 }
 
-static void evaluate(struct resp_call *call, enum script script, uint32_t n_keys)
+static void evaluate(struct resp_call *call, const struct resp_script *known_script, uint32_t n_keys)
 {
-	const struct script_words words = {
-		.keys = call->words + 3, .n_keys = n_keys, .arguments = call->words + 3 + n_keys, .n_arguments = call->n - 3 - n_keys};
+	enum script script = (enum script)known_script->script;
+	const struct script_words words = {.keys = call->words + 3,
+					   .n_keys = n_keys,
+					   .arguments = call->words + 3 + n_keys,
+					   .n_arguments = call->n - 3 - n_keys,
+					   .details = known_script->details};
 	if (script == SCRIPT_CLEAR_QUOTED) {
 		const struct line_word pattern = find_pattern(&call->words[1]);
 		clear(call, &pattern);
@@ -248,35 +270,34 @@ static void evaluate(struct resp_call *call, enum script script, uint32_t n_keys
 
 void resp_eval(struct resp_call *call)
 {
-	char name[2 * SHA1_SIZE + 1];
+	struct resp_script script;
 	uint32_t n_keys = read_n_keys(call);
-	enum script script = resp_has_failed(call) ? SCRIPT_NONE : learn(call, &call->words[1], name);
-	if (script != SCRIPT_NONE)
-		evaluate(call, script, n_keys);
+	if (!resp_has_failed(call) && learn(call, &call->words[1], &script))
+		evaluate(call, &script, n_keys);
 }
 
 void resp_evalsha(struct resp_call *call)
 {
 	uint32_t n_keys = call->words[1].size == 2 * SHA1_SIZE ? read_n_keys(call) : 0;
-	enum script script = find_seen(call->resp, &call->words[1]);
-	if (script == SCRIPT_NONE)
+	const struct resp_script *script = find_seen(call->resp, &call->words[1]);
+	if (script == NULL)
 		resp_fail(call, "NOSCRIPT No matching script. Please use EVAL.");
-	if (!resp_has_failed(call))
+	else if (!resp_has_failed(call))
 		evaluate(call, script, n_keys);
 }
 
 void resp_script_load(struct resp_call *call)
 {
-	char name[2 * SHA1_SIZE + 1];
-	if (learn(call, &call->words[2], name) != SCRIPT_NONE)
-		resp_put_text(&call->reply, name);
+	struct resp_script script;
+	if (learn(call, &call->words[2], &script))
+		resp_put_text(&call->reply, script.name);
 }
 
 void resp_script_exists(struct resp_call *call)
 {
 	resp_put_array(&call->reply, call->n - 2);
 	for (uint32_t k = 2; k < call->n; k++)
-		resp_put_integer(&call->reply, find_seen(call->resp, &call->words[k]) != SCRIPT_NONE);
+		resp_put_integer(&call->reply, find_seen(call->resp, &call->words[k]) != NULL);
 }
 
 void resp_script_flush(struct resp_call *call)

@@ -47,8 +47,11 @@ enum script {
 	SCRIPT_AIO_TAKE,
 	SCRIPT_AIO_RELEASE,
 	SCRIPT_AIO_TTL,
-	SCRIPT_SWAP,	     /* sets the key to ARGV[2] if its value equals ARGV[1] */
-	SCRIPT_DELETE_OTHER, /* runs DEL if the key's value differs from ARGV[1] */
+	SCRIPT_EXTEND_ALL,	  /* This script runs PEXPIRE on all keys if each holds the lock token, and returns OK or null. */
+	SCRIPT_HOLDER_PTTL,	  /* This script returns the PTTL if the value is the lock token, and otherwise -3. */
+	SCRIPT_EXTEND_OR_PERSIST, /* This is SCRIPT_EXTEND_SECONDS, but a time that is not positive removes the TTL. */
+	SCRIPT_SWAP,		  /* sets the key to ARGV[2] if its value equals ARGV[1] */
+	SCRIPT_DELETE_OTHER,	  /* runs DEL if the key's value differs from ARGV[1] */
 
 	/* The scripts from here on include the counters and rate limiters (script_counters.c). A number in a script's name is the first
 	 * version of its client library that has the script. */
@@ -67,6 +70,7 @@ enum script {
 	SCRIPT_FASTIFY_REFUND,
 	SCRIPT_NEST_COUNT,
 	SCRIPT_NEST_BLOCK,
+	SCRIPT_INCR_EXPIRE, /* This is the hand-written limiter of incr_expire.c. */
 
 	SCRIPT_CLEAR_KEY,    /* deletes all keys that match the pattern in KEYS[1] */
 	SCRIPT_CLEAR_QUOTED, /* deletes all keys that match a pattern quoted in the script's text */
@@ -79,11 +83,15 @@ enum script {
 struct script_words {
 	const struct line_word *keys, *arguments;
 	uint32_t n_keys, n_arguments;
+	struct script_details details; /* Only SCRIPT_INCR_EXPIRE has details. */
 };
 
 /* SHA-1 only identifies scripts. No security depends on it. */
 #define SHA1_SIZE 20u
 void sha1(const uint8_t *data, size_t size, uint8_t ret_digest[SHA1_SIZE]);
+
+/* Returns true if the text, after simplify() in scripts.c, is a hand-written "INCR, then EXPIRE". */
+bool resp_is_incr_expire(struct line_word simplified, struct script_details *ret);
 
 void resp_run_lock_script(struct resp_call *call, enum script script, const struct script_words *words);
 void resp_run_counter_script(struct resp_call *call, enum script script, const struct script_words *words);

@@ -47,9 +47,12 @@ struct request_call {
 	uint32_t timeout_ms; /* this request's own timeout, which applies only if it is shorter than request_timeout_ms; 0: not set */
 };
 
-/* An operator's question is a read request whose `type` is not KV_REQUEST_GET, _READ or _RANGE. request_call.value holds the question's
- * body. A question to the leader is retried like any read, so it may be executed twice. A REQUEST_STALE question is retried only if the
- * member refuses it or the connection to the member ends.
+/* A read of type KV_REQUEST_WATCH fetches one page of changes, and gets ANSWER_PAGE. request_call.value holds its encoded body, with whole
+ * keys. The caller sends it only while its stream is idle. */
+
+/* An operator's question is a read request whose `type` is not KV_REQUEST_GET, _READ, _RANGE or _WATCH. request_call.value holds the
+ * question's body. A question to the leader is retried like any read, so it may be executed twice. A REQUEST_STALE question is retried only
+ * if the member refuses it or the connection to the member ends.
  *
  * The engine passes the member's final reply to the callback engine_events.replied, with request_call.expected as the id. The client's
  * stream then gets ANSWER_OK, and answer.number says how many earlier attempts may have been executed.

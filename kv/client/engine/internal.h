@@ -389,7 +389,8 @@ bool session_turn(struct engine *engine);
 
 static inline bool is_question(const struct request *read) /* see base/call.h */
 {
-	return read->type != KV_REQUEST_GET && read->type != KV_REQUEST_READ && read->type != KV_REQUEST_RANGE;
+	return read->type != KV_REQUEST_GET && read->type != KV_REQUEST_READ && read->type != KV_REQUEST_RANGE &&
+	       read->type != KV_REQUEST_WATCH;
 }
 
 /* Adds the reads that are due to the member's next frame. Returns false if some did not fit. */

@@ -1,6 +1,8 @@
 /* Carries reads to the members and back. A read may be sent many times; only the answer to the last attempt is used. */
 #include "kv/client/engine/internal.h"
 
+#include "kv/protocol/watch.h"
+
 /* No further read is sent while the answers to the reads in flight are expected to total this many bytes. */
 #define READS_EXPECTED_MAX ((uint64_t)64 * 1024 * 1024)
 #define LACKS_DATA_MS 1000U /* stale reads avoid a member for this long after it said that it has no data yet */
@@ -111,6 +113,8 @@ static enum answer_kind kind_of(const struct request *request, const struct kv_a
 		return answer->size <= KV_VALUE_SIZE_MAX ? ANSWER_VALUE : ANSWER_NONE;
 	if (request->type == KV_REQUEST_RANGE)
 		return kv_range_page_decode(answer->data, answer->size, &page) ? ANSWER_PAGE : ANSWER_NONE;
+	if (request->type == KV_REQUEST_WATCH)
+		return kv_watch_page_decode(answer->data, answer->size, &(struct kv_watch_page){0}) ? ANSWER_PAGE : ANSWER_NONE;
 	if (!kv_results_decode(answer->data, answer->size, &results))
 		return ANSWER_NONE;
 	return answer->status == KV_DONE ? ANSWER_RESULTS : ANSWER_CHECK_FAILED;

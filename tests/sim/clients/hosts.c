@@ -50,6 +50,11 @@ void service_log_lasting(int level, const char *event, const struct service_fiel
 	sim_note(current->sim, "host %u log %s", current->number, event);
 }
 
+void service_log(int level, const char *event, const char *format, ...)
+{
+	service_log_lasting(level, event, NULL, "%s", format);
+}
+
 bool client_socket_watch(struct bridge_client *client, short what)
 {
 	(void)client; /* nothing to do, because poll_socket() reads client->watched directly */

@@ -53,7 +53,7 @@
 	{                                                                                                                                  \
 		"k", KV_KEY_SIZE_MAX                                                                                                       \
 	}
-#define MOST_WORDS (RESP_WORDS_MAX - 8)
+#define MOST_WORDS (RESP_USUAL_WORDS_MAX - 8)
 
 static const struct command {
 	const char *name;

@@ -33,6 +33,12 @@ static void describe(void *arg, const struct speaker *speaker, struct resp_conne
 	*ret_connection = (struct resp_connection){.unread = world->out.capacity};
 }
 
+static void warn(enum resp_warning warning, const char *text)
+{
+	(void)warning;
+	raft_assert(strchr(text, '\n') == NULL);
+}
+
 void resp_world_init(struct resp_world *world, const struct key_space *space)
 {
 	*world = (struct resp_world){.store = kv_store_new()};
@@ -41,6 +47,7 @@ void resp_world_init(struct resp_world *world, const struct key_space *space)
 						      .get_facts = get_facts,
 						      .push = push,
 						      .describe = describe,
+						      .warn = warn,
 						      .arg = world,
 						      .password = ""});
 	raft_assert(world->store != NULL && world->resp != NULL);
@@ -195,7 +202,7 @@ static bool take_one(struct resp_world *world)
 		world->n_waits++;
 		return true;
 	}
-	raft_assert(r == CODEC_MORE || input.taken > 0 || input.last);
+	raft_assert(r == CODEC_MORE || r == CODEC_CALL || input.taken > 0 || input.last); /* A long MGET makes several calls. */
 	if (r == CODEC_CALL)
 		execute(world, &input.call);
 	else if (r == CODEC_ANSWERED)

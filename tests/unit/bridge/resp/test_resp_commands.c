@@ -835,9 +835,40 @@ static void others_get_their_turn_after_a_long_publish(void **state)
 static void expect_script(struct resp_world *world, enum script script, const char *words, const char *reply)
 {
 	char request[128];
-	world->resp->scripts[0] = (struct resp_script){(uint8_t)script, "0123456789012345678901234567890123456789"};
+	world->resp->scripts[0] = (struct resp_script){.script = (uint8_t)script, .name = "0123456789012345678901234567890123456789"};
 	(void)snprintf(request, sizeof request, "EVALSHA %s %s\r\n", world->resp->scripts[0].name, words);
 	expect(world, request, reply);
+}
+
+static void locks_of_redislock_and_laravel_are_extended(void **state)
+{
+	expect_script(*state, SCRIPT_TAKE_AGAIN, "2 a b mine 4 500", "+OK\r\n");
+	expect_script(*state, SCRIPT_EXTEND_ALL, "2 a c mine 700", "$-1\r\n");
+	expect_script(*state, SCRIPT_HOLDER_PTTL, "1 a mine", ":500\r\n");
+	expect_script(*state, SCRIPT_EXTEND_ALL, "2 a b mine 700", "+OK\r\n");
+	expect_script(*state, SCRIPT_HOLDER_PTTL, "1 b mine", ":700\r\n");
+	expect_script(*state, SCRIPT_HOLDER_PTTL, "1 b other", ":-3\r\n");
+	expect_script(*state, SCRIPT_EXTEND_OR_PERSIST, "1 a mine 9", ":1\r\n");
+	expect_script(*state, SCRIPT_EXTEND_OR_PERSIST, "1 a other 0", ":0\r\n");
+	expect(*state, "TTL a\r\n", ":9\r\n");
+	expect_script(*state, SCRIPT_EXTEND_OR_PERSIST, "1 a mine 0", ":1\r\n");
+	expect(*state, "TTL a\r\n", ":-1\r\n");
+}
+
+static void a_long_read_ends_with_one_reply(void **state)
+{
+	static char request[65536];
+	struct resp_world *world = *state;
+	int len = snprintf(request, sizeof request, "EXISTS 1");
+	for (unsigned k = 0; k < 9000; k++)
+		len += snprintf(request + len, sizeof request - (size_t)len, " %u", k);
+	(void)snprintf(request + len, sizeof request - (size_t)len, "\r\nPING\r\n");
+	expect(world, "MSET 1 a 8999 b\r\n", "+OK\r\n");
+	expect(world, request, ":3\r\n+PONG\r\n");
+	world->fails = true;
+	world->problem = LINE_E_NO_QUORUM;
+	expect(world, request, "-NOMAJORITY no leader with a majority answered in time\r\n+PONG\r\n");
+	assert_int_equal(resp_all_kept_bytes(world->resp), 0);
 }
 
 static void limiters_count_within_a_window(void **state)
@@ -1043,6 +1074,8 @@ int main(void)
 		TEST(a_host_has_16_monitors),
 		TEST(a_list_of_channels_has_a_limit),
 		TEST(others_get_their_turn_after_a_long_publish),
+		TEST(locks_of_redislock_and_laravel_are_extended),
+		TEST(a_long_read_ends_with_one_reply),
 		TEST(limiters_count_within_a_window),
 		TEST(limiters_punish_above_the_limit),
 		TEST(locks_reply_as_their_libraries_expect),

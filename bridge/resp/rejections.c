@@ -1,0 +1,63 @@
+/*
+ * Counts the commands and scripts that raft-kv rejects although Redis would run them, and logs each name once. Several client libraries
+ * swallow such errors, so the log may be the only sign that a rate limiter lets everything through.
+ */
+#include "bridge/resp/internal.h"
+
+#define OTHER_NAME "other"
+
+static void make_printable(char *text)
+{
+	for (; *text != '\0'; text++)
+		if (*text < ' ' || *text > '~')
+			*text = ' ';
+}
+
+/* The last row takes all names for which the table has no room, so that a client cannot flood the log or the metrics. */
+static struct resp_rejection *find_row(struct resp *resp, const char *name)
+{
+	for (uint32_t k = 0; k < resp->n_rejections; k++)
+		if (strcmp(resp->rejections[k].name, name) == 0)
+			return &resp->rejections[k];
+	if (resp->n_rejections == RESP_REJECTIONS_MAX)
+		return &resp->rejections[RESP_REJECTIONS_MAX - 1];
+	struct resp_rejection *row = &resp->rejections[resp->n_rejections++];
+	bool has_room = resp->n_rejections < RESP_REJECTIONS_MAX;
+	(void)snprintf(row->name, sizeof row->name, "%s", has_room ? name : OTHER_NAME);
+	return row;
+}
+
+void resp_record_rejection(struct resp *resp, const struct resp_client *client, const char *name, const char *why)
+{
+	char text[384];
+	if (client->reader.needs_auth)
+		return;
+	resp->effort += 10 * (uint64_t)resp->n_rejections;
+	if (find_row(resp, name)->count++ > 0)
+		return;
+	const char *socket = client->speaker->space->name;
+	(void)snprintf(text, sizeof text, "rejected %s from a Redis client%s%s: %s", name, socket[0] != '\0' ? " at socket " : "", socket,
+		       why);
+	make_printable(text);
+	resp->options.warn(RESP_WARNING_REJECTED, text);
+}
+
+void resp_record_error(const struct resp_call *call)
+{
+	static const char *const codes[] = {"-UNSUPPORTED ", "-LIMIT ", "-NOPERM "};
+	const struct buffer *reply = call->reply.output->buffer;
+	char error[256];
+	if (call->is_recorded || reply->len < call->reply_at + 2)
+		return;
+	(void)snprintf(error, sizeof error, "%.*s", (int)(reply->len - call->reply_at - 2),
+		       (const char *)reply->bytes + reply->at + call->reply_at);
+	for (size_t k = 0; k < sizeof codes / sizeof codes[0]; k++)
+		if (strncmp(error, codes[k], strlen(codes[k])) == 0)
+			resp_record_rejection(call->resp, call->client, call->command->name, error + strlen(codes[k]));
+}
+
+const struct resp_rejection *resp_get_rejections(const struct resp *resp, uint32_t *ret_n)
+{
+	*ret_n = resp->n_rejections;
+	return resp->rejections;
+}
