@@ -76,6 +76,16 @@ def test_copy_from_etcd(env):
         assert client.ask("count", b"many/")[2] == b"450"
         assert client.ask("get", b"-\xff\x01")[2] == b"-1"
 
+        for first in range(0, 270, 90):
+            steps = "".join(f'put "zero/\\x00{k}" {k}\n' for k in range(first, first + 90))
+            etcd.ask("txn", data=f"\n{steps}\n\n".encode())
+        etcd.ask("put", "--lease", etcd.ask("lease", "grant", "9000000000").split()[1].decode(), "zero/longest", "1")
+        result = copy("--leases", "zero/", "nothing/")
+        assert result.returncode == 0 and result.stdout.startswith("271 keys") and "API v2" in result.stderr, result
+        assert client.ask("get", b"zero/\x00269")[2] == b"269" and int(client.ask("ttl", b"zero/longest")[2]) > 8_999_000_000_000
+        result = copy("--user", "root:secret", "--password=secret")
+        assert result.returncode == 2 and "secret" not in result.stderr, result
+
 
 def test_follow_configuration(env):
     """follow-configuration mirrors keys to a file and runs its command after each change.

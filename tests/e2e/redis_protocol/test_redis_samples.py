@@ -9,7 +9,7 @@ import urllib.parse
 import urllib.request
 
 import manual
-from cluster import Cluster, wait_for
+from cluster import Cluster, free_ports, wait_for
 from held_socket import held_bridge
 from redis_server import RedisServer  # This import must come first, because it adds tests/redis to sys.path.
 from resp import Connection
@@ -123,6 +123,37 @@ def test_copy_takes_a_password_that_others_cannot_see(env):
         assert run_copy(redis.socket, "--to", cluster.socket, prefix=["env", "REDISCLI_AUTH=se/cr@t"]).returncode == 0
 
 
+def test_copy_prints_no_password(_env):
+    """A password that breaks the address, or is given as an argument, is not printed, and the message names --password-file."""
+    for words in (["redis://:secret#1@127.0.0.1:1"], ["redis://user:1/secret@127.0.0.1:1"], [":a/secret@127.0.0.1:1"], ["unix://:secret?@/none"],
+                  ["unix:///none?password=a&secret=b"], ["/none", "--password", "secret"], ["/none", "-a", "secret"]):
+        result = run_copy("--check", *words)
+        assert result.returncode != 0 and "secret" not in result.stdout + result.stderr and "--password-file" in result.stderr, result
+
+
+def test_copy_from_a_redis_cluster(env):
+    """copy-from-redis copies the keys of all masters of a Redis Cluster, and fails while slots are unassigned or moving."""
+    ports = free_ports(4)
+    settings = [("--bind", "127.0.0.1", "--port", str(ports[k]), "--cluster-enabled", "yes", "--cluster-port", str(ports[2 + k])) for k in (0, 1)]
+    with RedisServer(*settings[0]) as first, RedisServer(*settings[1]) as second, Cluster(env, n_members=1) as cluster:
+        with Connection(first.socket) as one, Connection(second.socket) as two, Connection(cluster.socket) as new:
+            one.ask("CLUSTER", "ADDSLOTSRANGE", 0, 8191)
+            assert "some slots have no master" in copy(first, cluster).stderr
+            two.ask("CLUSTER", "ADDSLOTSRANGE", 8192, 16383)
+            one.ask("CLUSTER", "MEET", "127.0.0.1", ports[1], ports[3])
+            wait_for(lambda: all(b"cluster_state:ok" in node.ask("CLUSTER", "INFO").content for node in (one, two)), 30, "the Redis Cluster")
+            for k in range(40):
+                assert b"OK" in [node.ask("SET", f"app:{k}", k, "EX", 1000).content for node in (one, two)]
+            new.ask("MSET", "app:{a}gone", 1, "app:{b}gone", 1)
+            result = copy(first, cluster, "--match", "app:*", "--delete")
+            assert (result.returncode, result.stdout) == (0, "40 keys copied, 2 deleted\n"), result
+            assert new.ask("DBSIZE").number() == 40 and new.ask("TTL", "app:7").number() > 900
+            assert copy(second, cluster, "--check").stdout.count("of the Redis Cluster") == 2
+            one.ask("CLUSTER", "SETSLOT", 1, "MIGRATING", two.ask("CLUSTER", "MYID").content)
+            result = copy(second, cluster)
+            assert result.returncode == 1 and "moving slots" in result.stderr, result
+
+
 def test_copy_several_patterns(env):
     """copy-from-redis accepts several --match options. It refuses to mix a Redis database other than 0 into the main socket's keys."""
     with RedisServer("--databases", "2") as redis, Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as new:
@@ -158,6 +189,7 @@ def test_check_for_a_move(_env):
             (("FLUSHDB",), "flushdb: refused without redis_flush = yes"),
             (("EVAL", "return 1", "0"), "eval: raft-kv may refuse 1 of 2 scripts"),
             (("HSET", "hash", "field", "1"), "hset: 1 calls, and raft-kv does not have it"),
+            (("PUBSUB", "NUMSUB", "channel"), "Socket.IO and Hocuspocus"),
             (("CLIENT", "UNPAUSE"), "client|unpause: 1 calls"),
         ):
             assert line not in output
