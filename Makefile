@@ -114,7 +114,7 @@ $(OUT)/$(SONAME): $(call obj,$(REPLICATOR)) $(LIBCOMMON) daemon/replicator/libre
 	$(call link,$(LIBRARY_FLAGS) $(ZMQ_LIBS) -liniparser $(XXH_LIBS) -lpthread)
 $(OUT)/libreplicator.pc: packaging/libreplicator.pc.in Makefile
 	$(Q)mkdir -p $(@D)
-	$(Q)sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@LIBDIR@|$(LIBDIR)|' -e 's|@VERSION@|$(VERSION)|' $< >$@.$$$$ && mv $@.$$$$ $@
+	$(Q)sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@LIBDIR@|$(patsubst $(PREFIX)/%,$${prefix}/%,$(LIBDIR))|' -e 's|@VERSION@|$(VERSION)|' $< >$@.$$$$ && mv $@.$$$$ $@
 
 $(OUT)/obj/%.o: %.c Makefile
 	@mkdir -p $(@D)

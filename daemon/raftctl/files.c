@@ -92,8 +92,12 @@ int file_write(const struct new_file *file, const struct file_text *text)
 	if (file->check != NULL)
 		code = file->check(file->arg, temporary.text);
 	if (code == CTL_OK && (file->replace ? rename(temporary.text, file->path) : link(temporary.text, file->path)) != 0)
-		code = errno == EEXIST ? ctl_fail(CTL_FAILED, "%s exists and was not changed", file->path)
-				       : ctl_fail(CTL_FAILED, "cannot write %s: %s", file->path, strerror(errno));
+		code = errno == EEXIST	? ctl_fail(CTL_FAILED, "%s exists and was not changed", file->path)
+		       : errno == EBUSY ? ctl_fail(CTL_FAILED,
+						   "%s was not changed: it is a mount point, and cannot be replaced. Mount its directory "
+						   "instead of the file",
+						   file->path)
+					: ctl_fail(CTL_FAILED, "cannot write %s: %s", file->path, strerror(errno));
 	(void)unlink(temporary.text); /* If the file was renamed, this unlink fails, which is harmless. */
 	return code;
 }

@@ -433,6 +433,10 @@ static int run_command(struct ctl *ctl, const struct ctl_command *command, const
 		return CTL_USAGE;
 	if (ctl->n_arguments < command->arguments_min)
 		return usage(command, "an argument is missing after ", command->name);
+	if (command->run == ctl_snapshot && ctl->n_arguments > 0)
+		return ctl_fail(CTL_USAGE,
+				"snapshot takes no arguments, and only shortens a member's log. For etcd's 'snapshot save', 'status' and "
+				"'restore', use 'raftctl backup FILE', 'check FILE' and 'restore'");
 	if (ctl->n_arguments > command->arguments_max)
 		return usage(command, "unexpected argument ", ctl->arguments[command->arguments_max]);
 	if ((command->flags & HANDLES_CONFIG) != 0 || ((command->flags & ASKS_BRIDGE) != 0 && !given[ROW_config_path]))

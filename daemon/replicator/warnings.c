@@ -87,7 +87,7 @@ static const char *describe_margin(const struct replicator *replica, const struc
 		current += status->peers[k].voter &&
 			   replica_see_follower(replica, &status->peers[k], replica->now_us).state == REPLICATOR_FOLLOWER_CURRENT;
 	if (current == status->n_voters)
-		return "All voters are up to date";
+		return "All members that have a vote are up to date";
 	return current > status->n_voters / 2 + 1 ? "The cluster can bear the loss of another voter"
 						  : "The loss of another voter stops the cluster";
 }

@@ -456,6 +456,8 @@ int ctl_backup(struct ctl *ctl)
 				target);
 	/* Without --id, the backup comes from the leader, because the leader has applied every acknowledged write. */
 	int code = ctl->options.id != 0 ? CTL_OK : ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER});
+	if (code == CTL_TIMEOUT)
+		ctl_note("without a leader, add --id N to back up the copy of a running member. It may lack the newest writes");
 	if (code != CTL_OK)
 		return code;
 	if (ctl->options.id == 0)

@@ -155,7 +155,8 @@ static int dump_backup(struct ctl *ctl)
 	struct kv_store *store = NULL;
 	struct dump_command dump = {.ctl = ctl, .file = stdout, .prefix = ctl->n_arguments > 1 ? ctl->arguments[1] : ""};
 	if (ctl->options.id != 0)
-		return ctl_fail(CTL_USAGE, "name either a member with --id, or the file of a backup");
+		return ctl_fail(CTL_USAGE, "the dump of a member takes no prefix and no backup. Use 'raftctl export PREFIX', or leave out "
+					   "--id to dump a backup");
 	int code = ctl_read_backup(ctl->arguments[0], &header, &store);
 	if (code != CTL_OK)
 		return code;

@@ -159,6 +159,10 @@ int ctl_health(struct ctl *ctl)
 	const struct survey *survey = &health.survey;
 	if (ctl->options.live && ctl->options.ready)
 		return ctl_fail(CTL_USAGE, "--live and --ready cannot be used together");
+	if (ctl_needs_bridge(ctl))
+		return ctl_fail(CTL_FAILED,
+				"health needs an access key of this host, which this user cannot read. Run it as root. For monitoring "
+				"without root, use the exit status of 'raftctl status', or /readyz at metrics_listen: see raft-kv(7)");
 	if (survey_take(ctl, &health.survey) != CTL_OK)
 		return CTL_FAILED;
 	bool whole_cluster = !ctl->options.live && ctl->options.id == 0, is_healthy;

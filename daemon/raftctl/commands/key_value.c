@@ -10,6 +10,7 @@
 #include "daemon/raftctl/cluster/bridge_connection.h"
 #include "daemon/raftctl/export/dates.h"
 #include "daemon/raftctl/files.h"
+#include "daemon/raftctl/terminal.h"
 #include "common/base/clock.h"
 #include "common/metrics/json.h"
 #include "kv/store/store.h"
@@ -205,6 +206,8 @@ static void print_ttl(const struct ctl *ctl, uint64_t revision, bool has_deadlin
 		json_u64(&json, "revision", revision);
 		json_u64_or_null(&json, "ttl_ms", has_deadline, left_ms);
 		ctl_json_end(&json);
+	} else if (has_deadline && left_ms >= 1000 && isatty(STDOUT_FILENO) == 1) {
+		printf("%" PRIu64 "ms (%s)\n", left_ms, ctl_span(left_ms).text);
 	} else if (has_deadline) {
 		printf("%" PRIu64 "ms\n", left_ms); /* `raftctl expire` accepts a duration in this format. */
 	} else {

@@ -110,8 +110,14 @@ static void print_replication(const struct survey *survey, int width)
 			       "last answer");
 		has_head = true;
 		(void)snprintf(follower, sizeof follower, "member %" PRIu64, seen->id);
-		printf("  %-19s %8s %*" PRIu64 " %10" PRIu64 " %8s %8s ago\n", follower, kv_follower_state_name(seen->state), width,
-		       seen->match, seen->lag_entries, ctl_span(seen->lag_us / 1000u).text, ctl_span(seen->silence_us / 1000u).text);
+		/* A new leader does not know what a member has until that member replies. */
+		char confirmed[TEXT_SIZE] = "unknown", lag[TEXT_SIZE] = "unknown";
+		if (seen->match > 0) {
+			(void)snprintf(confirmed, sizeof confirmed, "%" PRIu64, seen->match);
+			(void)snprintf(lag, sizeof lag, "%" PRIu64, seen->lag_entries);
+		}
+		printf("  %-19s %8s %*s %10s %8s %8s ago\n", follower, kv_follower_state_name(seen->state), width, confirmed, lag,
+		       ctl_span(seen->lag_us / 1000u).text, ctl_span(seen->silence_us / 1000u).text);
 	}
 	if (survey->replication.leader_is_old && survey->n_members > 1)
 		printf("\nwhether the leader hears all members is unknown: it tells that from version 0.5 on\n");
@@ -196,6 +202,8 @@ static void print_table(const char *cluster, const struct survey *survey, const 
 	printf("cluster %s: ", cluster);
 	if (leader != NULL)
 		printf("leader %" PRIu64 " in term %" PRIu64, leader->id, leader->term);
+	else if (survey_reachable(survey) == 0)
+		printf("state unknown");
 	else
 		printf("no leader in term %" PRIu64, page_term(survey->members, survey->n_members));
 	printf(", %u of %u members reachable", survey_reachable(survey), survey->n_members);
@@ -233,7 +241,7 @@ static void print_table(const char *cluster, const struct survey *survey, const 
 			printf("\n%u of %u copies were compared, and agree\n", n, survey->n_members);
 		break;
 	case PAGE_COPIES_INCOMPARABLE:
-		printf("\nthe copies could not all be compared, because some members lag. To compare them: raftctl "
+		printf("\nthe members are at different entries, which is normal while clients write. To compare their copies: raftctl "
 		       "verify\n");
 		break;
 	case PAGE_COPIES_DIFFER:
@@ -256,6 +264,10 @@ static void advise(const struct ctl *ctl, const struct survey *survey)
 		       "  raftctl init --from-cluster tcp://HOST:%u\n"
 		       "Members also ignore a host whose raft.conf has another name in [cluster].\n",
 		       port_of_clients(&ctl->config));
+	if (n > 0 && has_data && survey->leader == NULL && n <= survey->n_members / 2)
+		printf("\na leader needs a quorum, which is more than half of the voters. Start the missing members, or repair the "
+		       "network.\n"
+		       "If they are lost for good, see \"Recover from the loss of a majority\" in raft-kv(7).\n");
 	(void)fflush(stdout); /* The table must appear before the advice. */
 	if (n > 0 && !has_data)
 		ctl_note("no member that answers has data. A new cluster forms when all members in raft.conf run and "

@@ -99,9 +99,10 @@ static void advise_addresses(const struct layout *layout)
 static void print_local_steps(const char *path, unsigned n_members)
 {
 	if (places_is_usual(path)) {
-		printf("1. Start them:\n     systemctl enable --now raft-bridge.socket "
-		       "raft@{1..%u}\n" PLACES_RESTART_BRIDGE,
-		       n_members);
+		char units[32] = "1";
+		if (n_members > 1)
+			(void)snprintf(units, sizeof units, "{1..%u}", n_members);
+		printf("1. Start them:\n     systemctl enable --now raft-bridge.socket raft@%s\n" PLACES_RESTART_BRIDGE, units);
 		printf("2. Look at the cluster:\n     raftctl status\n");
 		return;
 	}
@@ -118,7 +119,7 @@ static void print_next_steps(const struct host_files *files, const struct layout
 	static struct ports ports;
 	const struct config *config = &files->config;
 	const char *path = files->config_path;
-	printf("%s: %u members of cluster %s, with keys\n", path, layout->n, layout->name);
+	printf("%s: %u member%s of cluster %s, with keys\n", path, layout->n, layout->n == 1 ? "" : "s", layout->name);
 	if (layout->here) {
 		print_local_steps(path, layout->n);
 		return;

@@ -192,7 +192,7 @@ static int key_add(struct key_list *list)
 		code = key_list_change(list, &(struct key_change){.added = &line, .n_added = 1});
 	if (code != CTL_OK)
 		return code;
-	printf("%s %s %s\n", where, known ? "has" : "has got", key_format(&line.key, text));
+	printf("%s %s %s\n", where, known ? "has" : "now has", key_format(&line.key, text));
 	(void)key_print_spread(list, 1);
 	return CTL_OK;
 }
@@ -368,7 +368,7 @@ static int key_adopt(struct key_list *list)
 		return ctl_fail(CTL_USAGE, "adopt takes the id of the member whose list is to count");
 	int code = key_list_adopt(list, id);
 	if (code == CTL_OK)
-		printf("the cluster has got the %zu keys of member %" PRIu64 "\n", keyring_size(list->ring), id);
+		printf("the cluster now has the %zu keys of member %" PRIu64 "\n", keyring_size(list->ring), id);
 	return code;
 }
 

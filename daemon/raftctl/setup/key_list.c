@@ -268,7 +268,7 @@ int key_list_save_from_data(const struct ctl *ctl, const char *directory, uint64
 			code = keyfiles_save(path, ring, true, &changed);
 	}
 	if (changed)
-		ctl_note("%s has got the list of keys from %s", path, directory);
+		ctl_note("%s now has the list of keys from %s", path, directory);
 	(void)keyring_free(file);
 	(void)keyring_free(ring);
 	return code;

@@ -4,6 +4,7 @@
 #include "daemon/raftctl/setup/keyfiles.h"
 #include "common/base/minmax.h"
 #include "common/metrics/json.h"
+#include "common/base/minmax.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -85,7 +86,7 @@ static void print_line(const struct key_list *list, const struct key_line *line)
 		printf("; added %s", format_time(line->added_s, text));
 	if (use.any_member_answered)
 		printf(use.last_used_s != 0 ? "; last used %s" : "; not used since %s",
-		       format_time(use.last_used_s != 0 ? use.last_used_s : use.observed_since_s, text));
+		       format_time(use.last_used_s != 0 ? use.last_used_s : max_u64(use.observed_since_s, line->added_s), text));
 	(void)putchar('\n');
 }
 
@@ -160,7 +161,7 @@ static const char *find_mark(const struct key_list *list, const char *name, bool
 		strncmp(name, "bridge.key", strlen("bridge.key")) == 0 || strncmp(name, "operator.key", strlen("operator.key")) == 0;
 	if (!is_for_programs && !list->is_member_host)
 		return "  not used on this host, can be deleted";
-	return list->in_log ? "  not accepted by the cluster" : "";
+	return list->in_log ? "  not accepted by the cluster: add it, or delete it if it is left over" : "";
 }
 
 static void show_private(const struct key_list *list, struct json *json, const char *name, const struct key *key)

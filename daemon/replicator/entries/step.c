@@ -205,7 +205,7 @@ static const struct trace_line {
 	[RAFT_TRACE_TERM] = {7, "term", NONE, B, "saw term %ju from member %ju"},
 	[RAFT_TRACE_PRE_CANDIDATE] = {6, "pre-candidate", NONE, NONE, "no leader; starting pre-vote for term %ju"},
 	[RAFT_TRACE_CANDIDATE] = {6, "candidate", NONE, NONE, "became a candidate in term %ju"},
-	[RAFT_TRACE_LEADER] = {5, "leader", NONE, NONE, "became leader of term %ju, votes: %ju"},
+	[RAFT_TRACE_LEADER] = {5, "leader", NONE, NONE, "became leader of term %ju, votes: %ju (learners and joining members do not vote)"},
 	[RAFT_TRACE_FOLLOWER] = {6, "follower", NONE, B, "follows member %2$ju in term %1$ju"},
 	[RAFT_TRACE_STEP_DOWN] = {5, "step-down", NONE, NONE, "stepped down as leader of term %ju: saw term %ju"},
 	[RAFT_TRACE_VOTE_GRANTED] = {6, "vote-granted", NONE, B, "voted for member %2$ju in term %1$ju"},

@@ -235,7 +235,8 @@ static void judge(struct holds *holds, struct held_key *key)
 	static const struct line_problem changed = {.error = LINE_E_LOST,
 						    .text = "another request has changed the key. If this machine was "
 							    "cloned while it held the key, the clone has taken it"},
-					 removed = {.error = LINE_E_LOST, .text = "another request has deleted the key"};
+					 removed = {.error = LINE_E_LOST,
+						    .text = "another request has deleted the key, or its TTL has run out"};
 	if (key->holder == NULL || key->changed <= key->holder->token)
 		return;
 	end_hold(holds, key, key->gone ? &removed : &changed);

@@ -24,6 +24,8 @@ def test_words_and_options_as_other_tools_have_them(env):
         for word, meant in (("del", b"delete"), ("set", b"put"), ("ls", b"scan -k"), ("keys", b"scan -k")):
             result = cluster.raftctl(word, "k")
             assert result.returncode == USAGE and b"Write: raftctl " + meant in result.stderr, result
+        assert b"raftctl backup FILE" in cluster.raftctl("snapshot", "save", "file").stderr
+        assert b"raftctl export PREFIX" in cluster.raftctl("dump", "--id", "1", "cfg/").stderr
         with cluster.connect() as client:
             client.send(b"*2\r\n$8\r\nSENTINEL\r\n$7\r\nmasters\r\n")
             assert b"needs no Sentinel" in client.socket.recv(1000)
@@ -36,6 +38,7 @@ def test_status_for_a_user_and_events_in_a_pipe(env):
         user, leader = User(cluster), cluster.wait_leader()
         result = user.run("status")
         assert result.returncode == 0 and f"member {leader} leader term".encode() in result.stdout, result
+        assert b"/readyz" in user.run("health").stderr
         with subprocess.Popen(cluster.raftctl_command("watch-cluster"), stdout=subprocess.PIPE) as watch:
             try:
                 assert b" beat " in cluster.raftctl("watch-cluster", "--count", 10).stdout
@@ -73,3 +76,16 @@ def test_a_start_in_odd_surroundings_says_what_to_do(env):
         cluster.endpoints[1][0] = "tcp://[fe80::1]:7401"
         cluster.write_config()
         assert "link-local" in refusal()
+
+
+def test_advice_without_a_quorum(env):
+    """Without a quorum, status and backup say what to do. Without any answer, status does not claim that there is no leader."""
+    with Cluster(env, n_members=2) as cluster:
+        cluster.wait_voters(cluster.ids)
+        cluster.members[cluster.wait_leader()].kill()
+        assert b"Recover from the loss of a majority" in cluster.raftctl("status").stdout
+        assert b"add --id N" in cluster.raftctl("--timeout", 1500, "backup", f"{cluster.dir}/backup").stderr
+        for member in cluster.members.values():
+            if member.running():
+                member.kill()
+        assert b"state unknown, 0 of 2 members reachable" in cluster.raftctl("status").stdout
