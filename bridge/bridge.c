@@ -358,6 +358,13 @@ static bool add_events(struct bridge *bridge)
 	       (watchdog_us == 0 || add_event(bridge, &bridge->watchdog, -1, 0, on_watchdog, &interval));
 }
 
+/* The first follower starts an election shortly after the shortest timeout, so the bridge looks for another leader then. */
+static uint32_t silence_ms(const struct config *config)
+{
+	uint32_t soon_ms = config->election_timeout_min_ms + 250;
+	return soon_ms < config->election_timeout_max_ms ? soon_ms : config->election_timeout_max_ms;
+}
+
 static int start_engine(struct bridge *bridge, uint64_t nonce)
 {
 	const struct config *config = &bridge->config;
@@ -377,7 +384,7 @@ static int start_engine(struct bridge *bridge, uint64_t nonce)
 					.former_lease = remember_lease_read(config->cluster_name),
 					.nonce = nonce,
 					.timeout_ms = config->request_timeout_ms,
-					.silence_ms = config->election_timeout_max_ms};
+					.silence_ms = silence_ms(config)};
 	membership_from_config(config, &configured);
 	read_keys(bridge);
 	int r = wires_new(&wires, &bridge->wires);

@@ -12,6 +12,7 @@
 #include "common/config/parse.h"
 #include "common/config/scan.h"
 #include "common/config/schema.h"
+#include "common/config/timing.h"
 
 #if __has_include(<iniparser/iniparser.h>)
 #include <iniparser/iniparser.h>
@@ -464,6 +465,7 @@ static int read_config(const char *path, const char *text, struct config *ret_co
 		check_members(reading);
 		check_endpoints(reading);
 		check_sockets(reading);
+		config_complete_timing(&reading->config);
 		check_relations(reading);
 	}
 	int count = reading->mistakes.count;

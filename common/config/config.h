@@ -88,6 +88,8 @@ struct config {
 	uint32_t heartbeat_ms;
 	uint32_t election_timeout_min_ms;
 	uint32_t election_timeout_max_ms;
+	uint32_t old_heartbeat_ms; /* no setting: the heartbeat interval while release 0.5 may be in the cluster */
+	uint32_t read_lease_ms;	   /* no setting: how long a member promises not to vote with read_mode = lease */
 	enum config_read_mode read_mode;
 	uint32_t clock_drift_percent;
 	uint32_t segment_size;

@@ -384,9 +384,6 @@ void schema_set_defaults(struct config *config)
 	raft_assert(config != NULL);
 	_Static_assert(sizeof(socket) - 1 <= CONFIG_SOCKET_PATH_MAX, "the default must be allowed");
 	memset(config, 0, sizeof(*config));
-	config->heartbeat_ms = 50;
-	config->election_timeout_min_ms = 150;
-	config->election_timeout_max_ms = 300;
 	config->read_mode = CONFIG_READ_INDEX;
 	config->clock_drift_percent = 10;
 	config->segment_size = 16 * MIB;

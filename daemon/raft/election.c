@@ -83,6 +83,7 @@ void raft_follow(struct raft *core, uint64_t leader)
 	core->following.sticky = true;
 	raft_promise_renew(core);
 	raft_reset_election_timer(core);
+	raft_failover_leader_heard(core);
 }
 
 bool raft_is_sticky(const struct raft *core)
@@ -164,8 +165,8 @@ void raft_on_election_timeout(struct raft *core)
 	} else if (raft_promise_holds(core)) {
 		/* The connection to the leader closed, which is no proof that its lease is over. */
 		core->election_deadline_us =
-			core->promise.until_us + raft_random_below(core, core->options.heartbeat_us / 4 + 1);
-	} else if (core->disk_stalled || !raft_hard_durable(core)) {
+			core->promise.until_us + raft_random_below(core, raft_quick_us(core) / 4 + 1);
+	} else if (core->disk_stalled || !raft_hard_durable(core) || raft_failover_repeat(core)) {
 		raft_reset_election_timer(core);
 	} else {
 		pre_campaign(core);
@@ -201,8 +202,8 @@ static bool may_grant(const struct raft *core, const struct raft_message *messag
  * election timeout, so that one who asks again and again without ever winning holds nobody up. */
 static void grant_pre_vote(struct raft *core)
 {
-	uint64_t heartbeat_us = core->options.heartbeat_us;
-	uint64_t later = core->now_us + heartbeat_us / 2 + raft_random_below(core, heartbeat_us / 2 + 1);
+	uint64_t quick_us = raft_quick_us(core);
+	uint64_t later = core->now_us + quick_us / 2 + raft_random_below(core, quick_us / 2 + 1);
 
 	raft_assert(core->role != RAFT_LEADER);
 	if (core->role == RAFT_FOLLOWER && later > core->election_deadline_us)
@@ -251,11 +252,12 @@ static unsigned count_ballots(const struct raft *core, enum raft_ballot ballot)
 }
 
 /* Refused in its own term: somebody else campaigns, and the votes may be split. That need not cost a whole timeout:
- * PreVote keeps a second try from disturbing whoever won. */
+ * PreVote keeps a second try from disturbing whoever won. The random delay grows with the time that the rejection took, or distant
+ * members would split their votes again. */
 static void retry_soon(struct raft *core)
 {
-	uint64_t least = core->options.heartbeat_us / 2;
-	uint64_t soon = core->now_us + least + raft_random_below(core, core->options.election_timeout_min_us / 2 + 1);
+	uint64_t spread = raft_quick_us(core) * 3 / 2 + 4 * (core->now_us - core->votes_asked_us);
+	uint64_t soon = core->now_us + raft_quick_us(core) / 2 + raft_random_below(core, spread + 1);
 
 	raft_assert(core->role == RAFT_CANDIDATE);
 	if (soon < core->election_deadline_us)
@@ -277,6 +279,8 @@ static void tally(struct raft *core)
 			raft_lead(core, granted + own);
 	} else if (core->role == RAFT_CANDIDATE && refused > 0) {
 		retry_soon(core);
+	} else if (refused > 0) {
+		raft_failover_rejected(core);
 	}
 }
 
@@ -304,6 +308,7 @@ void raft_on_own_vote_durable(struct raft *core)
 	raft_assert(core->role == RAFT_CANDIDATE && core->hard.vote == core->options.id);
 	raft_assert(raft_hard_durable(core));
 	core->own_vote = true;
+	core->votes_asked_us = core->now_us;
 	raft_reset_election_timer(core); /* the election begins now; a slow disk must not use up its time */
 	ask_for_votes(core);
 	tally(core);

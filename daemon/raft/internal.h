@@ -132,6 +132,12 @@ struct raft_promise {
 	bool unsettled;	   /* it began when now_us was read last, or later */
 };
 
+/* The leader's connection has closed (failover.c). */
+struct raft_failover {
+	uint64_t leader; /* RAFT_NO_MEMBER: a leader was heard since */
+	uint64_t closed_us;
+};
+
 struct raft_transfer {
 	uint64_t target; /* RAFT_NO_MEMBER: none under way */
 	uint64_t deadline_us;
@@ -177,6 +183,7 @@ struct raft {
 	struct raft_writes writes;
 
 	uint64_t election_deadline_us;
+	uint64_t votes_asked_us; /* candidate: when it sent its RequestVote messages */
 	bool own_vote;		/* candidate: the vote for itself is durable and counted */
 	bool campaign_transfer; /* candidate: the leader asked for it */
 	bool disk_stalled;
@@ -187,6 +194,7 @@ struct raft {
 	struct raft_lease lease;
 	struct raft_promise promise;
 	struct raft_transfer transfer;
+	struct raft_failover failover;
 	unsigned n_peers; /* slots in use, free ones among them */
 	struct raft_peer peers[RAFT_PEERS_MAX];
 
@@ -208,6 +216,10 @@ struct raft_message *raft_emit(struct raft *core, enum raft_message_type type, u
 
 /* The highest value that a quorum of voters has reached; self counts if it is a voter. */
 uint64_t raft_quorum_value(const struct raft *core, uint64_t self, uint64_t (*get)(const struct raft_peer *peer));
+
+/* timing.c */
+uint64_t raft_heartbeat_us(const struct raft *core);
+uint64_t raft_quick_us(const struct raft *core);
 
 /* check.c */
 int raft_check_message(const struct raft *core, const struct raft_message *message) __attribute__((warn_unused_result));
@@ -235,6 +247,14 @@ void raft_on_vote_request(struct raft *core, struct raft_peer *peer, const struc
 void raft_on_vote_reply(struct raft *core, struct raft_peer *peer, const struct raft_message *message);
 void raft_on_own_vote_durable(struct raft *core);
 void raft_flush_votes(struct raft *core, struct raft_peer *peer);
+
+/* failover.c */
+void raft_failover_start(struct raft *core);
+void raft_failover_leader_closed(struct raft *core);
+void raft_failover_leader_heard(struct raft *core);
+void raft_failover_rejected(struct raft *core);
+bool raft_failover_repeat(struct raft *core);
+void raft_failover_peer_up(const struct raft *core, struct raft_peer *peer);
 
 /* leader.c */
 void raft_lead(struct raft *core, unsigned n_votes);
@@ -321,6 +341,7 @@ void raft_hand_over_at_once(struct raft *core);
 void raft_flush_transfer(struct raft *core);
 void raft_on_timeout_now(struct raft *core, const struct raft_message *message);
 void raft_on_peer_down(struct raft *core, uint64_t id);
+void raft_on_peer_up(struct raft *core, uint64_t id);
 void raft_on_disk_stalled(struct raft *core);
 
 #endif

@@ -336,7 +336,7 @@ static uint64_t check_quorum_deadline(const struct raft *core)
 
 static uint64_t heartbeat_deadline(const struct raft *core, const struct raft_peer *peer)
 {
-	return peer->last_sent_us + core->options.heartbeat_us;
+	return peer->last_sent_us + raft_heartbeat_us(core);
 }
 
 uint64_t raft_leader_deadline(const struct raft *core)
@@ -364,7 +364,7 @@ uint64_t raft_leader_deadline(const struct raft *core)
 /* Heartbeats that would be due within half an interval go along, so that an idle leader wakes up once for all. */
 static void heartbeats(struct raft *core)
 {
-	uint64_t soon_us = core->now_us + core->options.heartbeat_us / 2;
+	uint64_t soon_us = core->now_us + raft_heartbeat_us(core) / 2;
 	bool due = false;
 
 	if (core->now_us >= raft_lease_deadline(core))

@@ -208,6 +208,7 @@ static int check_event(const struct raft *core, const struct raft_event *event)
 	case RAFT_EVENT_MESSAGE:
 	case RAFT_EVENT_PROPOSE:
 	case RAFT_EVENT_PEER_DOWN:
+	case RAFT_EVENT_PEER_UP:
 	case RAFT_EVENT_DISK_STALLED:
 		break;
 	}
@@ -240,6 +241,7 @@ static int prepare(struct raft *core, const struct raft_event *event)
 	case RAFT_EVENT_PERSISTED:
 	case RAFT_EVENT_TRANSFER:
 	case RAFT_EVENT_PEER_DOWN:
+	case RAFT_EVENT_PEER_UP:
 	case RAFT_EVENT_DISK_STALLED:
 		break;
 	}
@@ -303,6 +305,9 @@ static void apply(struct raft *core, const struct raft_event *event)
 		break;
 	case RAFT_EVENT_PEER_DOWN:
 		raft_on_peer_down(core, event->peer);
+		break;
+	case RAFT_EVENT_PEER_UP:
+		raft_on_peer_up(core, event->peer);
 		break;
 	case RAFT_EVENT_DISK_STALLED:
 		raft_on_disk_stalled(core);

@@ -80,6 +80,7 @@ struct raft_options {
 	uint64_t incarnation;  /* of this member's data directory; 0: unknown, every configuration's is right */
 	uint64_t seed;	       /* for election timeouts; differ per member and start */
 	uint64_t heartbeat_us; /* a leader's silence lasts at most this long */
+	uint64_t old_heartbeat_us; /* replaces heartbeat_us below RAFT_LEVEL_CONTROL, where followers may expect more heartbeats; 0: none */
 	uint64_t election_timeout_min_us; /* > heartbeat_us; also the window of leader stickiness */
 	uint64_t election_timeout_max_us; /* > election_timeout_min_us */
 	uint32_t batch_bytes_max;	  /* entries in one message, in bytes; one entry always fits */
@@ -97,6 +98,7 @@ struct raft_options {
 };
 #define RAFT_CLOCK_DRIFT_PPM_MAX 500000u
 #define RAFT_LEVEL_LEASES 2u /* the first feature level whose programs keep promises over a restart */
+#define RAFT_LEVEL_CONTROL 6u /* the first feature level whose programs expect control connections and the longer default timeouts */
 
 /* What recovery found.  The log begins after base_index, whose term is base_term (both 0 for a new log). */
 struct raft_recovered {
@@ -154,6 +156,7 @@ enum raft_event_type {
 	RAFT_EVENT_SNAPSHOT_INSTALLED, /* a snapshot of somebody else is verified and durable here.  RAFT_OK: it is
 					* committed; if update.write.reset_index is set, the log begins behind it, and the
 					* state machine must have it; otherwise the log still has all of its entries as well */
+	RAFT_EVENT_PEER_UP,	       /* a connection to peer was established; what was sent before may be lost */
 };
 
 struct raft_event {

@@ -18,8 +18,8 @@
 #include <string.h>
 
 #define READS_CAPACITY_MIN 64u
-/* An answer is late after two round trips and this part of a heartbeat interval. */
-#define LATE_PER_HEARTBEAT 10u
+/* An answer is late after two round trips and this part of raft_quick_us. */
+#define LATE_PER_QUICK 10u
 
 /* Room for one more read, so that taking it cannot fail. */
 int raft_reads_reserve(struct raft *core)
@@ -77,7 +77,7 @@ static bool ask_quickest(struct raft *core)
 		if (peer->trip_us > trip_us)
 			trip_us = peer->trip_us;
 	}
-	core->reads.ask_rest_us = core->now_us + 2 * trip_us + core->options.heartbeat_us / LATE_PER_HEARTBEAT;
+	core->reads.ask_rest_us = core->now_us + 2 * trip_us + raft_quick_us(core) / LATE_PER_QUICK;
 	return n_asked >= raft_quorum(core);
 }
 

@@ -125,7 +125,6 @@ void raft_on_timeout_now(struct raft *core, const struct raft_message *message)
 void raft_on_peer_down(struct raft *core, uint64_t id)
 {
 	struct raft_peer *peer = raft_find_peer(core, id);
-	uint64_t soon;
 
 	raft_assert(id != core->options.id);
 	if (!peer)
@@ -141,12 +140,16 @@ void raft_on_peer_down(struct raft *core, uint64_t id)
 			raft_transfer_abort(core);
 		return;
 	}
-	if (core->leader != id)
-		return;
-	core->following.sticky = false;
-	soon = core->now_us + raft_random_below(core, core->options.heartbeat_us / 4 + 1);
-	if (raft_may_campaign(core) && soon < core->election_deadline_us)
-		core->election_deadline_us = soon;
+	if (core->leader == id)
+		raft_failover_leader_closed(core);
+}
+
+void raft_on_peer_up(struct raft *core, uint64_t id)
+{
+	struct raft_peer *peer = raft_find_peer(core, id);
+
+	if (peer)
+		raft_failover_peer_up(core, peer);
 }
 
 /* A leader that cannot write is not alive, whatever its network says (a heartbeat from it would keep the others

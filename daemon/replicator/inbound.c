@@ -281,6 +281,7 @@ static void take_news(struct replicator *replica, const struct transport_event *
 		replica_send_hello(replica, id);
 		/* A removed member whose key was removed, too, cannot connect to ask. But it still accepts connections. */
 		replica_tell_unasked(replica, id);
+		replica_tell_core(replica, &(struct raft_event){.type = RAFT_EVENT_PEER_UP, .peer = id});
 		break;
 	case TRANSPORT_PEER_DOWN:
 		if (peer != NULL)

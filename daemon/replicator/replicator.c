@@ -223,6 +223,7 @@ static void make_options(const struct config *config, uint64_t id, struct replic
 		.id = id,
 		.seed = random_u64(),
 		.heartbeat_us = (uint64_t)config->heartbeat_ms * 1000u,
+		.old_heartbeat_us = (uint64_t)config->old_heartbeat_ms * 1000u,
 		.election_timeout_min_us = (uint64_t)config->election_timeout_min_ms * 1000u,
 		.election_timeout_max_us = (uint64_t)config->election_timeout_max_ms * 1000u,
 		.batch_bytes_max = BATCH_BYTES_MAX,
@@ -231,7 +232,7 @@ static void make_options(const struct config *config, uint64_t id, struct replic
 		.lease = config->read_mode == CONFIG_READ_LEASE,
 		.clock_drift_ppm = config->clock_drift_percent * 10000u,
 	};
-	ret->raft.promise_us = ret->raft.lease ? ret->raft.election_timeout_min_us : 0;
+	ret->raft.promise_us = ret->raft.lease ? (uint64_t)config->read_lease_ms * 1000u : 0;
 	ret->storage = (struct storage_options){
 		.cluster_id = cluster != 0 ? cluster : 1,
 		.member_id = id,

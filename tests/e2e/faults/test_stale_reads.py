@@ -105,7 +105,7 @@ def pause_leaders(env, read_mode):
 
 def test_request_that_waited_in_a_paused_leader_is_not_answered_from_its_memory(env):
     """A read that sits in a paused leader's socket while the next one writes is not answered with the old value."""
-    settings = {"request_timeout_ms": 1500}
+    settings = {"request_timeout_ms": 5000}
     for read_mode in ("index", "lease", "index", "lease"):
         raft = {"read_mode": read_mode}
         with Cluster(env, n_members=3, raft=raft, bridge=settings) as cluster, cluster.connect() as client:

@@ -28,7 +28,7 @@ MISTAKES = [
     ("peer = tcp://127.0.0.1:11901", "peer = udp://127.0.0.1:11901", 4, "peer"),
     ("[raft]", "[raft]\nheartbeat_ms = 50ms", 7, "heartbeat_ms"),
     ("[raft]", "[raft]\nheartbeat_ms = 0", 7, "heartbeat_ms"),
-    ("[raft]", "[raft]\nelection_timeout_min_ms = 400", 7, "election_timeout"),
+    ("[raft]", "[raft]\nelection_timeout_min_ms = 4000", 7, "election_timeout"),
     ("[raft]", "[raft]\nsegment_size = 5000", 7, "segment_size"),
     ("[raft]", "[raft]\nlog_level = loud", 7, "log_level"),
     ("[raft]", "[bridge]\nrequest_timeout_ms = 1\n[raft]", 7, "request_timeout_ms"),

@@ -71,11 +71,11 @@ static void test_smallest_file_gets_documented_defaults(void **state)
 	assert_string_equal(config->members[0].peer, "tcp://127.0.0.1:7401");
 	assert_string_equal(config->members[0].client, "tcp://127.0.0.1:7501");
 	assert_string_equal(config->members[0].data, "/var/lib/raft/1");
-	assert_int_equal(config->heartbeat_ms, 50);
-	assert_int_equal(config->election_timeout_min_ms, 150);
+	assert_int_equal(config->heartbeat_ms, 100);
+	assert_int_equal(config->election_timeout_min_ms, 1000);
 	assert_int_equal(config->read_mode, CONFIG_READ_INDEX);
 	assert_int_equal(config->clock_drift_percent, 10);
-	assert_int_equal(config->election_timeout_max_ms, 300);
+	assert_int_equal(config->election_timeout_max_ms, 2000);
 	assert_int_equal(config->segment_size, 16 << 20);
 	assert_int_equal(config->log_cache_size, 16 << 20);
 	assert_int_equal(config->snapshot_log_size, 128 << 20);
@@ -155,6 +155,9 @@ static void test_shipped_sample_is_valid_and_shows_the_defaults(void **state)
 	*out = '\0';
 	assert_non_null(strstr(changed, "\nconnections_max = "));
 	expect_valid(fixture, changed);
+	/* These two are no settings, and follow the timing values only if the file sets them. */
+	commented.old_heartbeat_ms = commented.heartbeat_ms;
+	commented.read_lease_ms = commented.election_timeout_min_ms;
 	assert_memory_equal(&commented, &fixture->config, sizeof(commented));
 }
 
@@ -434,15 +437,38 @@ static void test_timeouts_must_be_in_order(void **state)
 {
 	struct config_text *fixture = *state;
 
-	expect_only(fixture, BASE "[raft]\nheartbeat_ms = 150\n", 7,
-		    "[raft] heartbeat_ms:", "150 is not less than election_timeout_min_ms, which is 150 by default");
+	expect_only(fixture, BASE "[raft]\nheartbeat_ms = 1000\n", 7,
+		    "[raft] heartbeat_ms:", "1000 is not less than election_timeout_min_ms, which is 1000 by default");
 	expect_only(fixture, BASE "[raft]\nelection_timeout_min_ms = 50\n", 7,
-		    "[raft] election_timeout_min_ms:", "50 is not more than heartbeat_ms, which is 50 by default");
+		    "[raft] election_timeout_min_ms:", "50 is not more than heartbeat_ms, which is 100 by default");
 	expect_only(fixture, BASE "[raft]\nelection_timeout_max_ms = 500\nelection_timeout_min_ms = 500\n", 7,
 		    "[raft] election_timeout_max_ms:", "not more than election_timeout_min_ms, which is 500");
 	/* A value that was refused is not compared: its default was nobody's wish. */
 	expect_only(fixture, BASE "[raft]\nheartbeat_ms = 200\nelection_timeout_min_ms = 25O\n", 8,
 		    "[raft] election_timeout_min_ms:", "'25O'");
+}
+
+static void expect_timing(struct config_text *fixture, const char *text, const char *expected)
+{
+	const struct config *config = &fixture->config;
+	char got[64];
+
+	expect_valid(fixture, text);
+	snprintf(got, sizeof(got), "%u %u %u, old %u, lease %u", config->heartbeat_ms, config->election_timeout_min_ms,
+		 config->election_timeout_max_ms, config->old_heartbeat_ms, config->read_lease_ms);
+	assert_string_equal(got, expected);
+}
+
+static void test_a_file_that_sets_some_timeouts_keeps_its_timing(void **state)
+{
+	expect_timing(*state, BASE, "100 1000 2000, old 50, lease 150");
+	expect_timing(*state, BASE "[raft]\nread_mode = lease\n", "50 1000 2000, old 50, lease 150");
+	expect_timing(*state, BASE "[raft]\nheartbeat_ms = 70\n", "70 150 300, old 70, lease 150");
+	expect_timing(*state, BASE "[raft]\nelection_timeout_max_ms = 400\n", "50 150 400, old 50, lease 150");
+	expect_timing(*state, BASE "[raft]\nelection_timeout_min_ms = 200\n", "50 200 300, old 50, lease 200");
+	/* Release 0.5 rejected these. */
+	expect_timing(*state, BASE "[raft]\nelection_timeout_min_ms = 1500\n", "100 1500 2000, old 50, lease 1500");
+	expect_timing(*state, BASE "[raft]\nheartbeat_ms = 200\n", "200 1000 2000, old 200, lease 1000");
 }
 
 static void test_a_lease_must_outlast_the_heartbeat(void **state)
@@ -683,6 +709,7 @@ int main(void)
 		CASE(test_numbers_are_whole_in_range_and_nothing_else),
 		CASE(test_every_limit_is_the_documented_one),
 		CASE(test_timeouts_must_be_in_order),
+		CASE(test_a_file_that_sets_some_timeouts_keeps_its_timing),
 		CASE(test_a_lease_must_outlast_the_heartbeat),
 		CASE(test_cluster_names_are_limited),
 		CASE(test_socket_paths_fit_the_kernel),

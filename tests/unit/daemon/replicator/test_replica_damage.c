@@ -56,6 +56,7 @@ static void leader_heals_its_own_log(void **state)
 	/* The damaged segment is gone: started again, it finds nothing wrong. */
 	cluster_kill(cluster, leader);
 	assert_int_equal(cluster_start(cluster, leader), 0);
+	cluster_run_ms(cluster, 1000); /* a restarted member that is elected first has to learn the cluster's time */
 	cluster_write(cluster, cluster_elect(cluster), 1, 10);
 	all_equal(cluster);
 	cluster_free(cluster);

@@ -412,7 +412,7 @@ static void calls_from_a_callback_are_refused(void **state)
 static void take_long(struct program *program)
 {
 	(void)program;
-	assert_int_equal(usleep(400000), 0);
+	assert_int_equal(sleep(2) + (unsigned)usleep(100000), 0);
 }
 
 static void a_slow_apply_is_logged(void **state)
@@ -498,7 +498,7 @@ static void mistakes_in_a_struct_are_named(void **state)
 	expect_mistake(config, "directory: ");
 	config = good, config.cluster = "two words";
 	expect_mistake(config, "[cluster] name: ");
-	config = good, config.settings = "heartbeat_ms = 500";
+	config = good, config.settings = "heartbeat_ms = 5000";
 	expect_mistake(config, "[raft] heartbeat_ms: ");
 	members[1].peer = "tcp://host";
 	expect_mistake(good, "[member 2] peer: ");

@@ -1,0 +1,33 @@
+#include "common/config/timing.h"
+
+struct intervals {
+	uint32_t heartbeat_ms, min_ms, max_ms;
+};
+
+static const struct intervals defaults = {100, 1000, 2000};
+static const struct intervals defaults_of_0_5 = {50, 150, 300};
+
+static struct intervals fill(const struct config *config, const struct intervals *missing)
+{
+	return (struct intervals){
+		config->heartbeat_ms != 0 ? config->heartbeat_ms : missing->heartbeat_ms,
+		config->election_timeout_min_ms != 0 ? config->election_timeout_min_ms : missing->min_ms,
+		config->election_timeout_max_ms != 0 ? config->election_timeout_max_ms : missing->max_ms,
+	};
+}
+
+void config_complete_timing(struct config *config)
+{
+	bool sets_any = config->heartbeat_ms != 0 || config->election_timeout_min_ms != 0 || config->election_timeout_max_ms != 0;
+	struct intervals old = fill(config, &defaults_of_0_5);
+	/* A file that sets some of the values, and that release 0.5 accepted, keeps the timing that it had there. */
+	bool keeps_old = sets_any && old.heartbeat_ms < old.min_ms && old.min_ms < old.max_ms;
+	struct intervals timing = keeps_old ? old : fill(config, &defaults);
+
+	config->old_heartbeat_ms = old.heartbeat_ms;
+	/* A failover takes as long as the read lease, so the lease does not follow the longer default timeout. Heartbeats renew it. */
+	config->read_lease_ms = sets_any ? timing.min_ms : old.min_ms;
+	config->heartbeat_ms = !sets_any && config->read_mode == CONFIG_READ_LEASE ? old.heartbeat_ms : timing.heartbeat_ms;
+	config->election_timeout_min_ms = timing.min_ms;
+	config->election_timeout_max_ms = timing.max_ms;
+}
