@@ -29,7 +29,7 @@ static const struct {
 	[TRANSPORT_MEMBER] = {.router = {.send_queue_frames = 1,
 					 .receive_queue_frames = 64,
 					 .frame_size_max = TRANSPORT_MEMBER_FRAME_MAX},
-			      .dealer = {.send_queue_frames = 256, .receive_queue_frames = 1, .frame_size_max = 4096}},
+			      .dealer = {.send_queue_frames = 4096, .receive_queue_frames = 1, .frame_size_max = 4096}},
 	[TRANSPORT_SERVER] = {.router = {.send_queue_frames = 32,
 					 .receive_queue_frames = TRANSPORT_RECEIVED_FRAMES,
 					 .frame_size_max = TRANSPORT_CLIENT_FRAME_MAX}},

@@ -47,7 +47,8 @@ struct raft_peer {
 	uint64_t losses;      /* how often that was so */
 	uint64_t round;	      /* highest round this peer has answered */
 	bool confirmed_reads; /* it was in the quorum that answered the last round for reads first */
-	uint64_t last_sent_us;
+	uint64_t last_sent_us; /* of the last append that counts as a heartbeat */
+	uint64_t loss_check_us; /* when an empty append is sent after the entries, to find out whether they were lost (heartbeat.c) */
 	uint64_t lease_us;	/* until then it keeps a promise not to vote, by this leader's clock */
 	uint64_t last_ack_us;	/* newest answer to an append of this term: what CheckQuorum counts */
 	uint64_t probe_prev;	/* prev_index of the probe under way */
@@ -267,6 +268,10 @@ uint64_t raft_leader_deadline(const struct raft *core);
 void raft_advance_commit(struct raft *core);
 void raft_flush_leader(struct raft *core);
 uint64_t raft_peer_inflight(const struct raft *core, const struct raft_peer *peer);
+
+/* heartbeat.c */
+void raft_send_append(struct raft *core, struct raft_peer *peer, uint32_t n_entries);
+void raft_send_heartbeat(struct raft *core, struct raft_peer *peer);
 
 /* configs.c */
 int raft_configs_reserve(struct raft_configs *configs, size_t n) __attribute__((warn_unused_result));

@@ -48,6 +48,7 @@ void raft_reset_progress(struct raft *core, struct raft_peer *peer, uint64_t nex
 	peer->n_trips = 0;
 	peer->last_ack_us = core->now_us;
 	peer->last_sent_us = core->now_us;
+	peer->loss_check_us = 0;
 	peer->probing = true;
 	peer->probe_outstanding = false;
 	peer->heartbeat_due = false;
@@ -170,6 +171,7 @@ static void on_reject(struct raft *core, struct raft_peer *peer, const struct ra
 	peer->probing = true;
 	peer->probe_outstanding = false;
 	peer->probe_prev = next - 1;
+	peer->loss_check_us = 0; /* if there are no entries to send, the next heartbeat is the probe */
 }
 
 /* What it confirms may lie before the place that is being tried: an answer to something older, or a snapshot that it had from the
@@ -244,21 +246,6 @@ uint64_t raft_peer_inflight(const struct raft *core, const struct raft_peer *pee
 	return raft_log_bytes(&core->log, match, peer->next - 1);
 }
 
-static void send_append(struct raft *core, struct raft_peer *peer, uint32_t n_entries)
-{
-	struct raft_message *message = raft_emit(core, RAFT_MESSAGE_APPEND, peer->id, core->hard.term);
-
-	raft_assert(peer->next > core->log.base_index);
-	raft_assert(peer->next - 1 + n_entries <= core->log.last_index);
-	message->append.prev_index = peer->next - 1;
-	message->append.prev_term = raft_log_term_at(&core->log, peer->next - 1);
-	message->append.commit = core->commit; /* used only up to what the message itself verifies */
-	message->append.round = core->reads.round;
-	message->append.n_entries = n_entries;
-	peer->last_sent_us = core->now_us;
-	peer->heartbeat_due = false;
-}
-
 /* Up to where the log goes to the peer. To a learner only what a quorum holds: who takes it for a voter already, by a change that it has not
  * seen, may need its vote (membership.c), and it would refuse that to all others if it alone were left with an entry. */
 static uint64_t last_for(const struct raft *core, const struct raft_peer *peer)
@@ -296,7 +283,7 @@ static void replicate(struct raft *core, struct raft_peer *peer)
 
 		if (n == 0)
 			break;
-		send_append(core, peer, n);
+		raft_send_append(core, peer, n);
 		if (peer->probing) {
 			peer->probe_outstanding = true;
 			peer->probe_prev = peer->next - 1;
@@ -304,16 +291,20 @@ static void replicate(struct raft *core, struct raft_peer *peer)
 		peer->next += n;
 	}
 	if (peer->heartbeat_due)
-		send_append(core, peer, 0);
+		raft_send_heartbeat(core, peer);
 	raft_assert(peer->next <= core->log.last_index + 1);
 }
 
 void raft_hurry_append(struct raft *core, uint64_t member)
 {
 	raft_assert(core->role == RAFT_LEADER);
-	for (unsigned i = 0; i < core->n_peers; i++)
-		if (core->peers[i].id == member && raft_peer_replicates(&core->peers[i]))
-			core->peers[i].heartbeat_due = true;
+	struct raft_peer *peer = raft_find_peer(core, member);
+
+	if (!peer || !raft_peer_replicates(peer))
+		return;
+	peer->heartbeat_due = true;
+	if (!peer->probing)
+		peer->loss_check_us = 0; /* a heartbeat that overtakes entries cannot commit them */
 }
 
 void raft_flush_leader(struct raft *core)

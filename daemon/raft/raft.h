@@ -85,6 +85,7 @@ struct raft_options {
 	uint64_t election_timeout_max_us; /* > election_timeout_min_us */
 	uint32_t batch_bytes_max;	  /* entries in one message, in bytes; one entry always fits */
 	uint32_t window_bytes_max;	  /* unacknowledged entries on their way to one follower */
+	uint32_t bulk_bytes;		  /* more unacknowledged entries than this may delay a heartbeat (heartbeat.c); 0: none do */
 	uint64_t uncommitted_bytes_max;	  /* a leader's entries that are not committed yet, or not durable with it:
 					   * above, RAFT_E_BUSY */
 
@@ -136,6 +137,7 @@ struct raft_message {
 		struct raft_append append;
 		struct raft_append_reply append_reply;
 	};
+	bool overtakes; /* of an append in an update: it may arrive before earlier appends, and should not wait behind them */
 };
 
 /* Events ---------------------------------------------------------------------------------------------- */

@@ -148,8 +148,10 @@ void raft_on_peer_up(struct raft *core, uint64_t id)
 {
 	struct raft_peer *peer = raft_find_peer(core, id);
 
-	if (peer)
-		raft_failover_peer_up(core, peer);
+	if (!peer)
+		return;
+	peer->loss_check_us = 0;
+	raft_failover_peer_up(core, peer);
 }
 
 /* A leader that cannot write is not alive, whatever its network says (a heartbeat from it would keep the others

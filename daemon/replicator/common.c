@@ -189,16 +189,48 @@ struct wire_message replica_wire_message(const struct replicator *replica, uint8
 	};
 }
 
-void replica_send_wire(struct replicator *replica, const struct wire_message *wire)
+/* TimeoutNow must follow the entries that its receiver needs to win, and a snapshot offer the chunks that were sent before it. */
+bool replica_is_control_type(uint8_t type)
 {
+	switch (type) {
+	case WIRE_APPEND:
+	case WIRE_TIMEOUT_NOW:
+	case WIRE_SNAPSHOT_OFFER:
+	case WIRE_SNAPSHOT_CHUNK:
+	case WIRE_SUBMIT:
+	case WIRE_HASHES:
+	case WIRE_KEYS:
+		return false;
+	default:
+		return true;
+	}
+}
+
+static void send_frame(struct replicator *replica, const struct wire_message *wire, bool is_control)
+{
+	const struct transport_ops *ops = replica->transport->ops;
 	size_t size = wire_encoded_size(wire);
 	raft_assert(size > 0);
-	uint8_t *frame = replica->transport->ops->prepare(replica->transport, size);
+	uint8_t *frame = ops->prepare(replica->transport, size);
 	if (frame == NULL)
 		return; /* the frame is dropped for lack of memory, and the transport counts the loss */
 	wire_encode(wire, frame);
 	/* Best effort; the transport counts failures. */
-	(void)replica->transport->ops->send(replica->transport, wire->to);
+	(void)(is_control ? ops->send_control : ops->send)(replica->transport, wire->to);
+}
+
+/* Release 0.5 takes two connections that are in use for two processes with the same member id. */
+void replica_send_control(struct replicator *replica, const struct wire_message *wire)
+{
+	send_frame(replica, wire, replica->level >= RAFT_LEVEL_CONTROL && replica_knows_level(replica, wire->to));
+}
+
+void replica_send_wire(struct replicator *replica, const struct wire_message *wire)
+{
+	if (replica_is_control_type(wire->type))
+		replica_send_control(replica, wire);
+	else
+		send_frame(replica, wire, false);
 }
 
 void replica_send_hello(struct replicator *replica, uint64_t to)

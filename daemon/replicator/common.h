@@ -308,7 +308,8 @@ struct replica_receiving {
 	uint64_t index, term, total; /* index 0: none */
 	uint64_t from, leader_term;
 	uint64_t requested;  /* the snapshot file was requested up to this offset */
-	uint64_t again_us;   /* when the request for pieces is retried */
+	uint64_t again_us;   /* an offer that arrives after this time shows that the requested pieces were lost */
+	bool is_lost;	     /* such an offer has arrived */
 	uint64_t stalled_us; /* from this time on the transfer gives way to a newer snapshot; UINT64_MAX: pieces arrive */
 };
 
@@ -519,7 +520,12 @@ struct replica_peer *replica_find_peer(const struct replicator *replica, uint64_
 bool replica_knows_level(const struct replicator *replica, uint64_t id);
 /* Fills in the header. The term stays 0, because only the core knows when a term is durable and may be sent. */
 struct wire_message replica_wire_message(const struct replicator *replica, uint8_t type, uint64_t to);
+/* True for the types of frames that are small and need no order with entries or snapshot chunks. */
+bool replica_is_control_type(uint8_t type);
+/* Sends the frame through the connection for its type. */
 void replica_send_wire(struct replicator *replica, const struct wire_message *wire);
+/* Sends the frame through the control connection, if the receiver expects one. */
+void replica_send_control(struct replicator *replica, const struct wire_message *wire);
 void replica_send_hello(struct replicator *replica, uint64_t to);
 /* Sends a hello, at most once a second. The peer replies with its own. */
 void replica_greet(struct replicator *replica, struct replica_peer *peer);

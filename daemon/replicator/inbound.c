@@ -238,7 +238,8 @@ static void admit(struct replicator *replica, const struct transport_event *arri
 	if (!decode(replica, arrived, &frame.wire))
 		return;
 	frame.peer = replica_find_peer(replica, wire->from);
-	replica_note_connection(replica, frame.peer, arrived);
+	if (replica_is_control_type(wire->type)) /* one process sends all of these through one connection */
+		replica_note_connection(replica, frame.peer, arrived);
 	if (is_impossible(replica, wire)) {
 		replica->counted.bad_frames++;
 		log_impossible(replica, wire->from);

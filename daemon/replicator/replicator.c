@@ -19,6 +19,7 @@
 /* A batch is small enough for one frame and one disk flush. The window of bytes in flight to a follower is large enough for 10 Gbit/s at
  * a round trip of 5 ms. The limit for uncommitted entries bounds a leader's memory when the quorum is slow. */
 #define BATCH_BYTES_MAX (512u * 1024u)
+#define BULK_BYTES (16u * 1024u) /* takes 66 ms at 2 Mbit/s */
 #define WINDOW_BYTES_MAX (8u * 1024u * 1024u)
 #define UNCOMMITTED_BYTES_MAX (64u * 1024u * 1024u)
 
@@ -228,6 +229,7 @@ static void make_options(const struct config *config, uint64_t id, struct replic
 		.election_timeout_max_us = (uint64_t)config->election_timeout_max_ms * 1000u,
 		.batch_bytes_max = BATCH_BYTES_MAX,
 		.window_bytes_max = WINDOW_BYTES_MAX,
+		.bulk_bytes = BULK_BYTES,
 		.uncommitted_bytes_max = UNCOMMITTED_BYTES_MAX,
 		.lease = config->read_mode == CONFIG_READ_LEASE,
 		.clock_drift_ppm = config->clock_drift_percent * 10000u,
@@ -327,7 +329,7 @@ static int open_replica(const struct config *config, uint64_t id, struct member_
 {
 	const struct config_member *member = config_find_member(config, id);
 	char bound[CONFIG_ENDPOINT_MAX + 1], also_bound[CONFIG_ENDPOINT_MAX + 1];
-	struct transport_options port = {.listen = config_bound_endpoint(member, member->peer, bound)};
+	struct transport_options port = {.listen = config_bound_endpoint(member, member->peer, bound), .control = true};
 	struct replica_options options;
 	struct transport *transport;
 	struct disk *disk = NULL;

@@ -26,6 +26,7 @@
 #define SIM_KEY_SIZE 8u
 #define SIM_VALUE_MAX 8192u
 #define SIM_COMMAND_MAX 8448u	/* a value with key and header */
+#define SIM_SMALL_BYTES 512u /* so many bytes take no time on a slow link; simulated entries are far smaller than real ones */
 #define SIM_PROPOSAL_MAX 32768u /* commands of one proposal */
 #define SIM_SECTOR 512u
 #define SIM_CLUSTER 77u

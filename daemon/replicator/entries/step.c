@@ -127,7 +127,7 @@ _Static_assert((int)WIRE_VOTE_REQUEST == RAFT_MESSAGE_VOTE_REQUEST && (int)WIRE_
 
 struct raft_message replica_message_of(const struct wire_message *wire)
 {
-	return (struct raft_message){wire->type, wire->from, wire->to, wire->term, {.body = wire->body}};
+	return (struct raft_message){wire->type, wire->from, wire->to, wire->term, {.body = wire->body}, false};
 }
 
 /* Sends the entries of one append message. They may take several frames, because one read of the log returns only entries that are
@@ -168,6 +168,8 @@ static void replica_send(struct replicator *replica, const struct raft_message *
 		wire.append_reply.lost_clients = replica_lost_clients(replica);
 	if (is_append && message->append.n_entries > 0)
 		replica_send_entries(replica, &wire, message->append.n_entries);
+	else if (message->overtakes)
+		replica_send_control(replica, &wire);
 	else
 		replica_send_wire(replica, &wire);
 }

@@ -78,6 +78,14 @@ void replica_apply_unless_restoring(struct replicator *replica)
 static void expect_piece(struct replicator *replica)
 {
 	replica->installing.receiving.again_us = replica->now_us + 2 * replica->options.raft.election_timeout_max_us;
+	replica->installing.receiving.is_lost = false;
+}
+
+/* The sender's offers share a connection with its chunks, so none arrives while a chunk is on its way, however slow the link is. */
+static void note_offer(struct replicator *replica)
+{
+	struct replica_receiving *receiving = &replica->installing.receiving;
+	receiving->is_lost |= receiving->index != 0 && replica->now_us >= receiving->again_us;
 }
 
 /* Requests as many pieces as fit the receive buffer, but at least one. Further pieces would have to be sent again. */
@@ -113,6 +121,7 @@ void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_
 	struct replica_receiving *receiving = &replica->installing.receiving;
 	struct storage_snapshot_progress progress;
 	size_t taken = 0;
+	expect_piece(replica); /* the wanted chunk may be waiting behind this one, even if this one is useless */
 	if (receiving->index == 0 || wire->snapshot_chunk.index != receiving->index || wire->snapshot_chunk.term != receiving->term)
 		return;
 	storage_received(replica->storage, &progress);
@@ -122,7 +131,6 @@ void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_
 				      &taken);
 	if (r == 0) {
 		receiving->stalled_us = UINT64_MAX;
-		expect_piece(replica);
 		/* If the disk took only part of the snapshot piece, the rest is requested again when the disk has caught up. */
 		if (taken < wire->snapshot_chunk.size)
 			receiving->requested = wire->snapshot_chunk.offset + taken;
@@ -404,6 +412,7 @@ void replica_on_snapshot_offer(struct replicator *replica, const struct replica_
 					    .from = wire->from,
 					    .leader_term = wire->term};
 	uint64_t wanted = 0;
+	note_offer(replica);
 	if (replica->machine.restore_begin == NULL || replica_is_restoring(replica) || wire->term < replica_term(replica) ||
 	    replica_leads(replica) || offered.index <= replica->status.commit)
 		return;
@@ -462,7 +471,7 @@ void replica_tend_installing(struct replicator *replica)
 		storage_receive_abort(replica->storage); /* this sender's file is shorter than what an earlier one has sent */
 		receiving_end(replica);
 	} else {
-		if (replica->now_us >= receiving->again_us) {
+		if (receiving->is_lost) {
 			receiving->requested = progress.offset;
 			receiving->stalled_us = replica->now_us;
 		}

@@ -40,6 +40,7 @@ struct raft_options sim_raft_options(const struct sim *sim, unsigned member)
 					     sim->plan.election_min_us + sim->plan.election_spread_us,
 				     .batch_bytes_max = (uint32_t)sim->plan.batch_bytes,
 				     .window_bytes_max = (uint32_t)sim->plan.window_bytes,
+				     .bulk_bytes = SIM_SMALL_BYTES,
 				     .uncommitted_bytes_max = sim->plan.uncommitted_bytes};
 }
 

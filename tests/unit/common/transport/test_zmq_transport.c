@@ -475,7 +475,7 @@ static void test_a_peer_that_was_heard_is_connected_once_more(void **state)
 static void test_a_stopped_process_blocks_nobody_and_fills_a_bounded_queue(void **state)
 {
 	(void)state;
-	static const uint8_t frame[50000];
+	static const uint8_t frame[10000];
 	struct member members[2];
 	member_init(&members[0], 1);
 	member_init(&members[1], 2);
@@ -491,8 +491,8 @@ static void test_a_stopped_process_blocks_nobody_and_fills_a_bounded_queue(void 
 		int r = send_bytes(transport, 2, frame, sizeof(frame));
 		assert_true(r == 0 || r == -EAGAIN);
 		refused_in_a_row = r == 0 ? 0 : refused_in_a_row + 1;
-		/* 256 queued, and what the kernel's buffers take: some megabytes. */
-		assert_true(stats_of(transport, 2).sent_frames < 1000);
+		/* 4,096 queued, and what the kernel's buffers take: some megabytes. */
+		assert_true(stats_of(transport, 2).sent_frames < 8000);
 		assert_true(now_ms() - began < DEADLINE_MS);
 	}
 	assert_true(stats_of(transport, 2).sent_frames >= 256);

@@ -279,6 +279,8 @@ static void run_seed(uint64_t seed, struct tally *tally)
 		options.batch_bytes_max = 300;
 		options.window_bytes_max = 900;
 	}
+	if (seed % 3 != 1)
+		options.bulk_bytes = 200;
 	if (seed % 5 == 0)
 		options.uncommitted_bytes_max = 5000;
 	if (seed % 7 == 0) {
