@@ -68,6 +68,8 @@ static const struct {
 	{"store-has-room", "95f24e0420ed484488f781d4ac82acb6"},
 
 	/* Programs with libreplicator */
+	{"slow-cpu", "efcfda5fbc534f9381e3f1938815b67b"},
+	{"slow-link", "17d0f40473ef42628eed2094d913d6a5"},
 	{"slow-turn", "e6f54baec47247e98646a1293854b719"},
 	{"bad-machine", "ad0d6d9ab69c41d88969e692d49c8225"},
 	{"submit-level", "3058d8d31ee84b6e991bc32adf55b656"},

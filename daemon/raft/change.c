@@ -33,7 +33,7 @@ static bool new_voter_is_ready(const struct raft *core, const struct raft_config
  * longer than a slow disk explains. One whose disk is full answers heartbeats and stores nothing. */
 static bool takes_entries(const struct raft *core, const struct raft_peer *peer)
 {
-	uint64_t timeout_us = core->options.election_timeout_max_us;
+	uint64_t timeout_us = raft_timeout_max_us(core);
 
 	if (core->now_us - peer->last_ack_us >= timeout_us || peer->match < core->term_start)
 		return false;
@@ -140,9 +140,22 @@ void raft_track_catch_up(struct raft *core, struct raft_peer *peer)
 	}
 	if (peer->match < peer->round_target)
 		return;
-	peer->caught_up = core->now_us - peer->round_start_us < core->options.election_timeout_min_us;
+	uint64_t took_us = core->now_us - peer->round_start_us;
+
+	/* On slow disks a round takes up to two syncs, and the shortest timeout covers only one. */
+	peer->caught_up = took_us < raft_timeout_min_us(core) * (core->backoff.doublings > 0 ? 2 : 1);
+	if (took_us >= core->options.election_timeout_min_us)
+		peer->slow_until_us = core->now_us + core->options.backoff_max_us;
 	peer->round_target = core->log.last_index;
 	peer->round_start_us = core->now_us;
+}
+
+/* True if the peer's disk is ahead of this leader's, and stores entries within the configured election timeout: no recent round took
+ * longer, nor has the present one. */
+bool raft_keeps_up(const struct raft *core, const struct raft_peer *peer)
+{
+	return peer->match > core->writes.durable_index && core->now_us >= peer->slow_until_us &&
+	       core->now_us - peer->round_start_us < core->options.election_timeout_min_us;
 }
 
 /* One member that joins and has caught up becomes a voter, if nothing speaks against it now. */

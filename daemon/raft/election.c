@@ -16,11 +16,9 @@
 
 void raft_reset_election_timer(struct raft *core)
 {
-	const struct raft_options *options = &core->options;
-	uint64_t spread = options->election_timeout_max_us - options->election_timeout_min_us;
+	uint64_t spread = raft_timeout_max_us(core) - raft_timeout_min_us(core);
 
-	core->election_deadline_us =
-		core->now_us + options->election_timeout_min_us + raft_random_below(core, spread + 1);
+	core->election_deadline_us = core->now_us + raft_timeout_min_us(core) + raft_random_below(core, spread + 1);
 }
 
 /* Everything that was true of the old term only. Answers that were held back die with it: they would carry the
@@ -131,8 +129,10 @@ void raft_campaign(struct raft *core, bool transfer)
 	raft_assert(!core->disk_stalled && (transfer || !raft_promise_holds(core)));
 	forget_term(core);
 	raft_set_hard_state(core, core->hard.term + 1, core->options.id);
+	raft_backoff_note_vote(core);
 	core->role = RAFT_CANDIDATE;
 	core->campaign_transfer = transfer;
+	core->campaign_us = core->now_us;
 	raft_trace(core, RAFT_TRACE_CANDIDATE, core->hard.term, 0);
 	raft_reset_election_timer(core);
 }
@@ -218,6 +218,7 @@ static void grant(struct raft *core, uint64_t candidate)
 		raft_become_follower(core, core->hard.term); /* somebody is ahead of it */
 	if (core->hard.vote != candidate)
 		raft_set_hard_state(core, core->hard.term, candidate);
+	raft_backoff_note_vote(core);
 	raft_reset_election_timer(core);
 	raft_trace(core, RAFT_TRACE_VOTE_GRANTED, core->hard.term, candidate);
 }
@@ -252,12 +253,13 @@ static unsigned count_ballots(const struct raft *core, enum raft_ballot ballot)
 }
 
 /* Refused in its own term: somebody else campaigns, and the votes may be split. That need not cost a whole timeout:
- * PreVote keeps a second try from disturbing whoever won. The random delay grows with the time that the rejection took, or distant
- * members would split their votes again. */
+ * PreVote keeps a second try from disturbing whoever won. The delay grows with the time that this campaign has taken,
+ * which is a sync and a round trip: granted votes need a sync more than rejections, and distant members must not split their votes again. */
 static void retry_soon(struct raft *core)
 {
-	uint64_t spread = raft_quick_us(core) * 3 / 2 + 4 * (core->now_us - core->votes_asked_us);
-	uint64_t soon = core->now_us + raft_quick_us(core) / 2 + raft_random_below(core, spread + 1);
+	uint64_t took = core->now_us - core->campaign_us;
+	uint64_t least = raft_quick_us(core) / 2 + 2 * took;
+	uint64_t soon = core->now_us + least + raft_random_below(core, 3 * least + 1);
 
 	raft_assert(core->role == RAFT_CANDIDATE);
 	if (soon < core->election_deadline_us)
@@ -308,7 +310,6 @@ void raft_on_own_vote_durable(struct raft *core)
 	raft_assert(core->role == RAFT_CANDIDATE && core->hard.vote == core->options.id);
 	raft_assert(raft_hard_durable(core));
 	core->own_vote = true;
-	core->votes_asked_us = core->now_us;
 	raft_reset_election_timer(core); /* the election begins now; a slow disk must not use up its time */
 	ask_for_votes(core);
 	tally(core);

@@ -60,6 +60,7 @@ struct raft_peer {
 	bool caught_up;	   /* a round of catching up was short (dissertation, section 4.2.1) */
 	uint64_t round_target; /* … the last index when the round began, 0: none has begun */
 	uint64_t round_start_us;
+	uint64_t slow_until_us; /* a round took longer than the configured election timeout, which counts against it until then */
 
 	uint64_t trip_us;  /* to the peer and back; 0: not known yet */
 	uint64_t trip_min; /* of the answers that are counted now … */
@@ -133,6 +134,13 @@ struct raft_promise {
 	bool unsettled;	   /* it began when now_us was read last, or later */
 };
 
+/* How far slowness has extended the election timeouts (timing.c). */
+struct raft_backoff {
+	unsigned doublings;
+	uint64_t until_us;	       /* when one doubling is taken back */
+	uint64_t voted_term, voted_us; /* this member's latest vote since its start; term 0: none */
+};
+
 /* The leader's connection has closed (failover.c). */
 struct raft_failover {
 	uint64_t leader; /* RAFT_NO_MEMBER: a leader was heard since */
@@ -184,7 +192,7 @@ struct raft {
 	struct raft_writes writes;
 
 	uint64_t election_deadline_us;
-	uint64_t votes_asked_us; /* candidate: when it sent its RequestVote messages */
+	uint64_t campaign_us; /* candidate: when it voted for itself */
 	bool own_vote;		/* candidate: the vote for itself is durable and counted */
 	bool campaign_transfer; /* candidate: the leader asked for it */
 	bool disk_stalled;
@@ -196,6 +204,7 @@ struct raft {
 	struct raft_promise promise;
 	struct raft_transfer transfer;
 	struct raft_failover failover;
+	struct raft_backoff backoff;
 	unsigned n_peers; /* slots in use, free ones among them */
 	struct raft_peer peers[RAFT_PEERS_MAX];
 
@@ -221,6 +230,11 @@ uint64_t raft_quorum_value(const struct raft *core, uint64_t self, uint64_t (*ge
 /* timing.c */
 uint64_t raft_heartbeat_us(const struct raft *core);
 uint64_t raft_quick_us(const struct raft *core);
+uint64_t raft_timeout_min_us(const struct raft *core);
+uint64_t raft_timeout_max_us(const struct raft *core);
+void raft_backoff_note_write(struct raft *core, uint64_t age_us);
+void raft_backoff_note_vote(struct raft *core);
+void raft_backoff_decay(struct raft *core);
 
 /* check.c */
 int raft_check_message(const struct raft *core, const struct raft_message *message) __attribute__((warn_unused_result));
@@ -305,6 +319,7 @@ void raft_change(struct raft *core, const struct raft_config *config);
 int raft_bootstrap_check(const struct raft *core, const struct raft_config *config) __attribute__((warn_unused_result));
 void raft_bootstrap(struct raft *core, const struct raft_config *config);
 void raft_track_catch_up(struct raft *core, struct raft_peer *peer);
+bool raft_keeps_up(const struct raft *core, const struct raft_peer *peer);
 void raft_promote(struct raft *core);
 
 /* snapshot.c */
@@ -347,6 +362,6 @@ void raft_flush_transfer(struct raft *core);
 void raft_on_timeout_now(struct raft *core, const struct raft_message *message);
 void raft_on_peer_down(struct raft *core, uint64_t id);
 void raft_on_peer_up(struct raft *core, uint64_t id);
-void raft_on_disk_stalled(struct raft *core);
+void raft_on_disk_stalled(struct raft *core, uint64_t age_us);
 
 #endif

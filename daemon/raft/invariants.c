@@ -67,6 +67,8 @@ void raft_get_own_status(const struct raft *core, struct raft_status *ret_status
 	status->durable_index = core->writes.durable_index;
 	status->commit = core->commit;
 	status->uncommitted_bytes = leads ? raft_log_bytes(&core->log, core->commit, core->log.last_index) : 0;
+	status->election_timeout_min_us = raft_timeout_min_us(core);
+	status->election_timeout_max_us = raft_timeout_max_us(core);
 	status->transferring = leads && core->transfer.target != RAFT_NO_MEMBER;
 	status->lease_us = raft_leads_alone(core) ? 0 : raft_lease_until(core);
 	status->promise_us = core->promise.until_us;

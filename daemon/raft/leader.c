@@ -55,6 +55,7 @@ void raft_reset_progress(struct raft *core, struct raft_peer *peer, uint64_t nex
 	peer->snapshot = false;
 	peer->caught_up = false;
 	peer->round_target = 0;
+	peer->slow_until_us = 0;
 }
 
 /* A new term begins with an entry that says nothing: only entries of its own term may be counted, so without it what
@@ -322,7 +323,7 @@ static uint64_t check_quorum_deadline(const struct raft *core)
 {
 	if (raft_leads_alone(core))
 		return UINT64_MAX;
-	return raft_quorum_value(core, core->now_us, get_ack) + core->options.election_timeout_max_us;
+	return raft_quorum_value(core, core->now_us, get_ack) + raft_timeout_max_us(core);
 }
 
 static uint64_t heartbeat_deadline(const struct raft *core, const struct raft_peer *peer)

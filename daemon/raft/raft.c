@@ -209,6 +209,7 @@ static int check_event(const struct raft *core, const struct raft_event *event)
 	case RAFT_EVENT_PROPOSE:
 	case RAFT_EVENT_PEER_DOWN:
 	case RAFT_EVENT_PEER_UP:
+	case RAFT_EVENT_DISK_SLOW:
 	case RAFT_EVENT_DISK_STALLED:
 		break;
 	}
@@ -242,6 +243,7 @@ static int prepare(struct raft *core, const struct raft_event *event)
 	case RAFT_EVENT_TRANSFER:
 	case RAFT_EVENT_PEER_DOWN:
 	case RAFT_EVENT_PEER_UP:
+	case RAFT_EVENT_DISK_SLOW:
 	case RAFT_EVENT_DISK_STALLED:
 		break;
 	}
@@ -309,8 +311,11 @@ static void apply(struct raft *core, const struct raft_event *event)
 	case RAFT_EVENT_PEER_UP:
 		raft_on_peer_up(core, event->peer);
 		break;
+	case RAFT_EVENT_DISK_SLOW:
+		raft_backoff_note_write(core, event->write_age_us);
+		break;
 	case RAFT_EVENT_DISK_STALLED:
-		raft_on_disk_stalled(core);
+		raft_on_disk_stalled(core, event->write_age_us);
 		break;
 	case RAFT_EVENT_CONFIG:
 		raft_change(core, event->config.config);
@@ -374,6 +379,7 @@ int raft_step(struct raft *core, const struct raft_event *event, struct raft_upd
 	raft_reads_begin_step(core);
 	result = prepare(core, event);
 	if (result == RAFT_OK) {
+		raft_backoff_decay(core);
 		apply(core, event);
 		raft_settle_membership(core);
 		raft_write_finish(core);

@@ -83,6 +83,7 @@ struct raft_options {
 	uint64_t old_heartbeat_us; /* replaces heartbeat_us below RAFT_LEVEL_CONTROL, where followers may expect more heartbeats; 0: none */
 	uint64_t election_timeout_min_us; /* > heartbeat_us; also the window of leader stickiness */
 	uint64_t election_timeout_max_us; /* > election_timeout_min_us */
+	uint64_t backoff_max_us;	  /* slowness doubles both timeouts until the longer one reaches this (timing.c); 0: never */
 	uint32_t batch_bytes_max;	  /* entries in one message, in bytes; one entry always fits */
 	uint32_t window_bytes_max;	  /* unacknowledged entries on their way to one follower */
 	uint32_t bulk_bytes;		  /* more unacknowledged entries than this may delay a heartbeat (heartbeat.c); 0: none do */
@@ -150,7 +151,7 @@ enum raft_event_type {
 	RAFT_EVENT_PERSISTED,	 /* all writes up to seq are durable */
 	RAFT_EVENT_TRANSFER,	 /* hand leadership over to target, or to the best follower if 0 */
 	RAFT_EVENT_PEER_DOWN,	 /* the connection to peer closed: a hint, never a proof, that its process died */
-	RAFT_EVENT_DISK_STALLED, /* this member's oldest write is overdue: a leader must fall silent */
+	RAFT_EVENT_DISK_STALLED, /* this member's oldest write, of write_age_us, is overdue: a leader may have to fall silent */
 	RAFT_EVENT_CONFIG,	 /* change the configuration; update.first_index is its index.  In force at once, done
 			    * when committed.  The leader may also change it by itself: it promotes who joins */
 	RAFT_EVENT_BOOTSTRAP,	 /* this blank member founds the cluster: entry 1 of term 1, together with its own vote.
@@ -159,6 +160,7 @@ enum raft_event_type {
 					* committed; if update.write.reset_index is set, the log begins behind it, and the
 					* state machine must have it; otherwise the log still has all of its entries as well */
 	RAFT_EVENT_PEER_UP,	       /* a connection to peer was established; what was sent before may be lost */
+	RAFT_EVENT_DISK_SLOW,	       /* this member's oldest write has taken write_age_us so far: the timeouts may have to grow */
 };
 
 struct raft_event {
@@ -175,6 +177,7 @@ struct raft_event {
 		} propose;
 		uint64_t read_id; /* chosen by the caller, unique, increasing */
 		uint64_t persisted_seq;
+		uint64_t write_age_us;
 		uint64_t transfer_target;
 		uint64_t peer;
 		struct {
@@ -370,6 +373,7 @@ struct raft_status {
 	uint64_t durable_index; /* last entry that is known to be on this member's disk */
 	uint64_t commit;
 	uint64_t uncommitted_bytes; /* leader: of entries that are not committed yet */
+	uint64_t election_timeout_min_us, election_timeout_max_us; /* in effect: those of the options, or a multiple */
 	bool transferring;
 	uint64_t lease_us;     /* leader: until when its lease lasts at least; 0: it has none */
 	uint64_t promise_us;   /* until when this member helps nobody to become leader; 0: nothing was promised */

@@ -76,6 +76,7 @@ struct raft_write_need raft_write_need(const struct raft *core, const struct raf
 	case RAFT_EVENT_TRANSFER:
 	case RAFT_EVENT_PEER_DOWN:
 	case RAFT_EVENT_PEER_UP:
+	case RAFT_EVENT_DISK_SLOW:
 	case RAFT_EVENT_DISK_STALLED:
 		break;
 	}

@@ -58,7 +58,7 @@ void raft_transfer_start(struct raft *core, uint64_t target)
 	core->transfer.target = resolve_target(core, target);
 	raft_assert(core->transfer.target != RAFT_NO_MEMBER);
 	core->transfer.told = false;
-	core->transfer.deadline_us = core->now_us + core->options.election_timeout_max_us;
+	core->transfer.deadline_us = core->now_us + raft_timeout_max_us(core);
 	raft_trace(core, RAFT_TRACE_TRANSFER, core->hard.term, core->transfer.target);
 }
 
@@ -154,10 +154,23 @@ void raft_on_peer_up(struct raft *core, uint64_t id)
 	raft_failover_peer_up(core, peer);
 }
 
+/* When all disks are slow, a successor would be no faster, and leadership would go round in a circle. */
+static bool waits_for_disk(const struct raft *core, uint64_t age_us)
+{
+	if (age_us >= core->options.backoff_max_us || (core->role != RAFT_LEADER && core->role != RAFT_CANDIDATE))
+		return false;
+	for (unsigned i = 0; core->role == RAFT_LEADER && i < core->n_peers; i++)
+		if (core->peers[i].voter && raft_keeps_up(core, &core->peers[i]))
+			return false;
+	return true;
+}
+
 /* A leader that cannot write is not alive, whatever its network says (a heartbeat from it would keep the others
  * from electing one that works). It hands over as well as it can, then falls silent. */
-void raft_on_disk_stalled(struct raft *core)
+void raft_on_disk_stalled(struct raft *core, uint64_t age_us)
 {
+	if (waits_for_disk(core, age_us))
+		return;
 	core->disk_stalled = core->writes.durable_seq < core->writes.seq; /* a later confirmation ends it */
 	if (core->role == RAFT_LEADER)
 		raft_hand_over_at_once(core);

@@ -144,7 +144,7 @@ struct replica_claim {
 struct replica_steps {
 	uint64_t durable_seq;	/* the newest write that the core knows to be durable */
 	bool is_durable_held;	/* a newer durable write is kept from the core, whose reaction would find no room */
-	bool is_stall_reported; /* the core has been told that the disk does not answer */
+	uint64_t told_age_us;	/* the age of the oldest write that the core was last told; 0: none */
 	uint64_t damaged_at;	/* an applied entry that cannot be read; 0: none */
 	uint64_t damaged_until; /* the last entry of the log when the damage was found; 0: none */
 	unsigned logged_role;	/* this member's enum replicator_member_role; 0: none */
@@ -357,6 +357,15 @@ struct replica_warnings {
 	bool file_compared;
 };
 
+enum replica_slow_cause { REPLICA_SLOW_DISK, REPLICA_SLOW_CPU, REPLICA_SLOW_LINK, REPLICA_SLOW_CAUSES };
+
+struct replica_slowness {
+	uint64_t until_us[REPLICA_SLOW_CAUSES]; /* when the episode of each cause ends */
+	uint64_t due_us;			/* when the last turn wanted the next one at the latest; 0: unknown */
+	uint64_t timeout_us;			/* the shortest election timeout that was in effect in the last turn */
+	uint64_t commit, waits_since_us;	/* since when bulk data after this commit index has waited for a quorum */
+};
+
 /* One replica of the state machine. */
 struct replicator {
 	struct replica_options options;
@@ -430,6 +439,7 @@ struct replicator {
 	struct replica_taking taking;
 	/* The state of the group "turn" */
 	struct replica_door door;
+	struct replica_slowness slowness;
 	struct replica_warnings warnings;
 
 	/* Buffers. They come last and are not zeroed, so that they take memory only where they are used. */

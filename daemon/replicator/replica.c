@@ -25,6 +25,7 @@ static void (*const turn[])(struct replicator *replica) = {
 	replica_receive,
 	replica_watch_disk, /* in every turn, because a busy leader's tick never comes */
 	replica_tick,
+	replica_tend_slowness,
 	replica_tend_warnings,
 	replica_tend_membership,
 	replica_tend_level,

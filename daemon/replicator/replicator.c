@@ -20,6 +20,7 @@
  * a round trip of 5 ms. The limit for uncommitted entries bounds a leader's memory when the quorum is slow. */
 #define BATCH_BYTES_MAX (512u * 1024u)
 #define BULK_BYTES (16u * 1024u) /* takes 66 ms at 2 Mbit/s */
+#define BACKOFF_MAX_US 10000000u /* an election on disks with syncs of 3 s fits with a margin */
 #define WINDOW_BYTES_MAX (8u * 1024u * 1024u)
 #define UNCOMMITTED_BYTES_MAX (64u * 1024u * 1024u)
 
@@ -227,6 +228,7 @@ static void make_options(const struct config *config, uint64_t id, struct replic
 		.old_heartbeat_us = (uint64_t)config->old_heartbeat_ms * 1000u,
 		.election_timeout_min_us = (uint64_t)config->election_timeout_min_ms * 1000u,
 		.election_timeout_max_us = (uint64_t)config->election_timeout_max_ms * 1000u,
+		.backoff_max_us = BACKOFF_MAX_US,
 		.batch_bytes_max = BATCH_BYTES_MAX,
 		.window_bytes_max = WINDOW_BYTES_MAX,
 		.bulk_bytes = BULK_BYTES,

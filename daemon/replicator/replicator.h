@@ -293,6 +293,8 @@ struct replicator_metrics {
 	uint64_t submitted_bytes, submitted_bytes_max; /* of commands without an answer; full means REPLICATOR_E_BUSY */
 	uint64_t submitted_reads, submitted_reads_max; /* reads without an answer; full means REPLICATOR_E_BUSY */
 	bool data_deleted; /* a file of the data directory was deleted: nothing is written any more, and the state is only in memory */
+	uint64_t election_timeout_us;	     /* the shortest one in effect: election_timeout_min_ms, or a multiple after slowness */
+	bool slow_disk, slow_cpu, slow_link; /* what was slower than the election timeout within the last 30 s */
 };
 
 /* A leader's beat: see replicator_get_beats. */

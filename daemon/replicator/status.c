@@ -9,7 +9,7 @@
 #include <errno.h>
 #include <string.h>
 
-#define DISK_ALIVE_US 5000000u /* a write that waits longer says that the disk hangs */
+#define DISK_ALIVE_US 8000000u /* a write that waits longer says that the disk hangs; it may wait for two syncs of 3 s */
 /* Entries committed and not applied. One turn of the loop applies up to 8192: more than two turns' worth is a lasting delay. */
 #define LAG_MAX 16384u
 
@@ -228,6 +228,10 @@ void replicator_get_metrics(const struct replicator *replica, struct replicator_
 	metrics.write_age_us = storage_oldest_write_age_us(replica->storage);
 	metrics.n_peers = core.n_peers;
 	metrics.snapshot_no_room = replica->taking.no_room;
+	metrics.election_timeout_us = core.election_timeout_min_us;
+	metrics.slow_disk = replica_is_slow(replica, REPLICA_SLOW_DISK);
+	metrics.slow_cpu = replica_is_slow(replica, REPLICA_SLOW_CPU);
+	metrics.slow_link = replica_is_slow(replica, REPLICA_SLOW_LINK);
 	metrics.submitted_bytes = replica->submitted.commands.bytes;
 	metrics.submitted_bytes_max = replica->options.raft.uncommitted_bytes_max;
 	metrics.submitted_reads = replica->submitted.reads.requests.count;

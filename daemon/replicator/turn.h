@@ -29,4 +29,9 @@ bool replica_is_unheard(const struct replicator *replica);
 /* The id of a member that runs as two processes, or 0. */
 uint64_t replica_duplicate(const struct replicator *replica);
 
+/* slowness.c ------------------------------------------------------------------------------------------- */
+
+void replica_tend_slowness(struct replicator *replica);
+bool replica_is_slow(const struct replicator *replica, enum replica_slow_cause cause);
+
 #endif

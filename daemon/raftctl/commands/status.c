@@ -177,6 +177,23 @@ static void print_clocks(const struct survey *survey)
 		printf("\n");
 }
 
+/* Prints the election timeouts that slowness has extended. */
+static void print_timeouts(const struct survey *survey, uint64_t configured_ms)
+{
+	bool any = false;
+	for (unsigned k = 0; k < survey->n_members; k++) {
+		uint64_t timeout_ms = survey->members[k].status.election_timeout_us / 1000U;
+		if (!survey->members[k].told || timeout_ms <= configured_ms)
+			continue;
+		if (!any)
+			printf("election timeouts in effect above election_timeout_min_ms = %" PRIu64 ":", configured_ms);
+		printf("%s member %" PRIu64 " %" PRIu64 " ms", any ? "," : "", survey->members[k].id, timeout_ms);
+		any = true;
+	}
+	if (any)
+		printf("\n");
+}
+
 static void print_applications(const struct kv_applications *applications)
 {
 	if (applications->n > 0)
@@ -194,12 +211,12 @@ static void print_applications(const struct kv_applications *applications)
 	}
 }
 
-static void print_table(const char *cluster, const struct survey *survey, const struct kv_applications *applications)
+static void print_table(const struct config *config, const struct survey *survey, const struct kv_applications *applications)
 {
 	const struct kv_member_status *leader = survey->leader;
 	bool is_unheard[RAFT_MEMBERS_MAX] = {0};
 	int width = index_width(survey);
-	printf("cluster %s: ", cluster);
+	printf("cluster %s: ", config->cluster_name);
 	if (leader != NULL)
 		printf("leader %" PRIu64 " in term %" PRIu64, leader->id, leader->term);
 	else if (survey_reachable(survey) == 0)
@@ -214,6 +231,7 @@ static void print_table(const char *cluster, const struct survey *survey, const 
 	if (leader != NULL)
 		print_level(survey, page_level(leader));
 	print_clocks(survey);
+	print_timeouts(survey, config->election_timeout_min_ms);
 	printf("\n%6s  %-13s %8s %6s %*s %*s %*s %8s %10s %10s %10s %8s %8s  %s\n", "member", "role", "version", "term", width, "snapshot",
 	       width, "commit", width, "applied", "lag", "keys", "disk", "rss", "uptime", "pid", "state");
 	for (unsigned k = 0; k < survey->n; k++) {
@@ -296,7 +314,7 @@ int ctl_status(struct ctl *ctl)
 		page_write_applications(&json, &applications);
 		ctl_json_end(&json);
 	} else {
-		print_table(ctl->config.cluster_name, &survey, &applications);
+		print_table(&ctl->config, &survey, &applications);
 	}
 	if (!ctl->options.json && ctl->options.id == 0)
 		advise(ctl, &survey);

@@ -20,10 +20,10 @@
 #define START_EXTEND_US 60000000u /* systemd's start timeout is repeatedly extended by this much while the log is read */
 /* Minimum interval between status lines, because the commit index changes constantly. A new role or leader is reported at once. */
 #define STATUS_INTERVAL_US 1000000u
-/* An election takes well below a second, so five seconds without a leader need an operator. */
+/* An election takes at most about two seconds, so five seconds without a leader need an operator. */
 #define NO_LEADER_US 5000000u
-/* A disk write that takes five seconds counts as stuck, because a working disk syncs far faster. */
-#define DISK_ALIVE_US 5000000u
+/* A disk write that takes eight seconds counts as stuck. On a slow disk that works, it may wait for two syncs of three seconds. */
+#define DISK_ALIVE_US 8000000u
 
 /* Starting --------------------------------------------------------------------------------------------- */
 

@@ -104,7 +104,7 @@ static bool queue_waits_in_vain(struct replicator *replica)
 		return false;
 	if (written_bytes(replica) != room->written_at_refusal || replica->status.durable_index == replica->status.last_index)
 		room->refused_us = 0;
-	return room->refused_us != 0 && replica->now_us - room->refused_us > replica->options.raft.election_timeout_max_us;
+	return room->refused_us != 0 && replica->now_us - room->refused_us > replica->status.election_timeout_max_us;
 }
 
 void replica_tend_room(struct replicator *replica)
@@ -128,7 +128,7 @@ void replica_tend_room(struct replicator *replica)
 		replica_log(replica, 5, "disk-has-room", "the disk has room again: this member accepts new entries");
 	room->full = full;
 	bool log_waits_in_vain = replica->log_size != REPLICA_LOG_FITS &&
-				 replica->now_us - replica->snapshot_moved_us > replica->options.raft.election_timeout_max_us;
+				 replica->now_us - replica->snapshot_moved_us > replica->status.election_timeout_max_us;
 	bool refuses = full || log_waits_in_vain || queue_waits_in_vain(replica);
 	if (!refuses || replica->now_us < room->again_us || !replica_leads(replica) || replica->status.transferring)
 		return;

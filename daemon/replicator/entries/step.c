@@ -67,7 +67,6 @@ void replica_note_durable(struct replicator *replica)
 	if (durable == steps->durable_seq)
 		return;
 	raft_assert(durable > steps->durable_seq);
-	steps->is_stall_reported = false;
 	steps->is_durable_held = !replica_has_room(replica, &event);
 	if (steps->is_durable_held)
 		return;
@@ -75,17 +74,21 @@ void replica_note_durable(struct replicator *replica)
 	replica_tell_core(replica, &event);
 }
 
-/* Tells the Raft core when a disk write takes longer than an election timeout. A leader must then step down, because its heartbeats
- * would otherwise keep the followers from electing a leader that can write. */
+/* Tells the Raft core repeatedly how long a slow disk write has taken so far. After an election timeout a leader may have to step down,
+ * because its heartbeats would otherwise keep the followers from electing a leader that can write. */
 void replica_watch_disk(struct replicator *replica)
 {
+	const struct raft_options *options = &replica->options.raft;
+	struct replica_steps *steps = &replica->steps;
 	uint64_t age = storage_oldest_write_age_us(replica->storage);
-	if (age <= replica->options.raft.election_timeout_max_us || replica->steps.is_stall_reported)
+	if (age < steps->told_age_us)
+		steps->told_age_us = 0; /* this is another write */
+	if (age <= options->election_timeout_min_us / 2 || age < steps->told_age_us + options->heartbeat_us / 2)
 		return;
-	replica->steps.is_stall_reported = true;
-	replica_log(replica, 4, "disk-stalled", "the disk has not answered for %ju ms", age / 1000);
-	struct raft_event stalled = {.type = RAFT_EVENT_DISK_STALLED};
-	replica_tell_core(replica, &stalled);
+	steps->told_age_us = age;
+	replica_tell_core(replica, &(struct raft_event){.type = RAFT_EVENT_DISK_SLOW, .write_age_us = age});
+	if (age > options->election_timeout_max_us)
+		replica_tell_core(replica, &(struct raft_event){.type = RAFT_EVENT_DISK_STALLED, .write_age_us = age});
 }
 
 /* Damaged entries ------------------------------------------------------------------------------------- */
