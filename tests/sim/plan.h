@@ -76,6 +76,8 @@
 	X(access_keys, 0, 1, 1, 400000)                                                                                \
 	X(copy_on_write, 0, 1, 1, 300000)                                                                              \
 	X(epilogue, 0, 1, 4, 600000)                                                                                   \
+	X(backoff, 0, 1, 1, 300000)                                                                                    \
+	X(slowness, 0, 1, 3, 400000)                                                                                   \
 	X(hosts, 0, 1, 3, 500000)
 
 /*
@@ -176,6 +178,14 @@ enum sim_trial_kind {
 	SIM_TRIAL_TOGETHER, /* all start at once, and nothing is quicker or slower anywhere */
 	SIM_TRIAL_QUIET,    /* nothing at all: the leader stays */
 	SIM_TRIAL_FULL,	    /* the disks of the leader and of others have no room, those of a majority have */
+};
+
+/* What is too slow for the election timeouts at the end of a run: faults/slowness.c. */
+enum sim_slowness_kind {
+	SIM_SLOWNESS_NONE,
+	SIM_SLOWNESS_BANDWIDTH,
+	SIM_SLOWNESS_DISTANCE,
+	SIM_SLOWNESS_DISKS,
 };
 
 /* What an operator does after the run: epilogue.c. */

@@ -174,6 +174,12 @@ static void run_until(struct sim *sim, uint64_t end_us, size_t *fault)
 	tell_time(sim);
 }
 
+void sim_run_for(struct sim *sim, uint64_t span_us)
+{
+	size_t fault = sim->plan.n_faults;
+	run_until(sim, sim->now_us + span_us, &fault);
+}
+
 /* Where windows are small and the way is long, what hasty clients have repeated may fill a leader's log for longer than all of this.
  * As long as it goes on, that is waited for: nobody asks for anything new, so it ends. Then who has caught up becomes a voter, and the
  * feature level may rise. */
@@ -346,7 +352,8 @@ void sim_run(const struct sim_plan *plan, struct sim_result *result, bool trace)
 	fault = plan->n_faults;
 	calm_us += sim_members_apply_us(sim); /* before that nobody could be answered */
 	run_until(sim, calm_us, &fault);
-	calm_us = run_trial(sim, calm_us, &fault);
+	sim_await_usual_timeouts(sim);
+	calm_us = run_trial(sim, sim->now_us, &fault);
 	run_until(sim, calm_us + calm_span_us(plan) / 2, &fault);
 	sim_clients_silence(sim);
 	calm_us += calm_span_us(plan);
@@ -369,6 +376,7 @@ void sim_run(const struct sim_plan *plan, struct sim_result *result, bool trace)
 	sim_keys_check_calm(sim);
 	sim_watchers_check_calm(sim);
 	sim_submitters_check_calm(sim);
+	sim_slowness(sim);
 	sim_history_check(sim);
 	sim_epilogue(sim);
 	if (sim->counts.operations <= operations)

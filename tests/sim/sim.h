@@ -228,6 +228,14 @@ void sim_fail(const struct sim *sim, const char *format, ...) __attribute__((for
 /* One run: run.c. Ends the process when something does not hold. */
 void sim_run(const struct sim_plan *plan, struct sim_result *result, bool trace);
 
+/* Lets the world run for this long. Only for the time after the faults. */
+void sim_run_for(struct sim *sim, uint64_t span_us);
+
+/* Slow is not dead: faults/slowness.c */
+uint64_t sim_backoff_max_us(const struct sim *sim);
+void sim_await_usual_timeouts(struct sim *sim);
+void sim_slowness(struct sim *sim);
+
 /* Faults: faults.c. The first returns 1, or 0 when the state of the world left it nothing to do. */
 int sim_fault_run(struct sim *sim, const struct sim_fault *fault);
 void sim_fault_event(struct sim *sim, const struct sim_event *event); /* SIM_FAULT: a fault goes on or ends */
@@ -287,6 +295,7 @@ void sim_network_put(struct sim *sim, unsigned from, unsigned to, const uint8_t 
 /* key: the id of the member whose key it comes with. At once, and in a turn of its own behind what has arrived before. False: it is not looked at in this turn, or behind something that may
  * have changed what it means. */
 bool sim_network_deliver(struct sim *sim, unsigned from, uint64_t key, unsigned to, const uint8_t *data, size_t len);
+void sim_network_limit(struct sim *sim, uint64_t bytes_per_s); /* of every connection; 0: no limit */
 void sim_network_heal(struct sim *sim);				     /* all links */
 void sim_network_replay(struct sim *sim, struct sim_random *random); /* frames of long ago */
 void sim_network_member_starts(struct sim *sim, unsigned member);

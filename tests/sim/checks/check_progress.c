@@ -7,6 +7,7 @@
 #include "tests/sim/checks/check.h"
 
 #include "common/base/assert.h"
+#include "common/base/minmax.h"
 #include "daemon/replicator/wire.h"
 
 #include <inttypes.h>
@@ -253,7 +254,8 @@ static void check_disk(struct sim *sim, unsigned number, const struct raft_statu
 	struct disk *disk = sim->members[number].disk_files;
 	struct storage *storage = sim->members[number].replica->storage;
 	struct storage_stats stats;
-	uint64_t limit_us = options.election_timeout_max_us + 2 * options.heartbeat_us;
+	/* With backoff a leader waits longer if no other voter keeps up. The trial with a hanging disk shows that it goes if one does. */
+	uint64_t limit_us = max_u64(options.election_timeout_max_us, options.backoff_max_us) + 2 * options.heartbeat_us;
 	uint64_t durable_seq = storage_durable_seq(storage);
 	storage_get_stats(storage, &stats);
 	if (sim->members[number].goes_on && status->role == RAFT_LEADER && status->n_peers > 0 &&

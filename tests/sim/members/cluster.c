@@ -38,6 +38,7 @@ struct raft_options sim_raft_options(const struct sim *sim, unsigned member)
 				     .election_timeout_min_us = sim->plan.election_min_us,
 				     .election_timeout_max_us =
 					     sim->plan.election_min_us + sim->plan.election_spread_us,
+				     .backoff_max_us = sim_backoff_max_us(sim),
 				     .batch_bytes_max = (uint32_t)sim->plan.batch_bytes,
 				     .window_bytes_max = (uint32_t)sim->plan.window_bytes,
 				     .bulk_bytes = SIM_SMALL_BYTES,

@@ -1,8 +1,9 @@
 /*
  * Frames between members: lost, doubled, late, corrupted, cut off, held back by a cut link until it opens again, dropped by a
- * full queue, and sent again long after; and what the transports say about connections, late or not at all.
+ * full queue, slowed by a limited bandwidth (bandwidth.h), and sent again long after; and what the transports say about connections, late or not at all.
  */
 #include "tests/sim/model/durable.h"
+#include "tests/sim/members/bandwidth.h"
 #include "tests/sim/members/keys.h"
 #include "tests/sim/sim.h"
 
@@ -23,6 +24,7 @@ struct sim_frame {
 	unsigned life; /* of the sender */
 	uint8_t *data; /* owned */
 	size_t len;
+	bool control; /* it uses the control connection */
 };
 
 struct sim_network {
@@ -30,7 +32,8 @@ struct sim_network {
 	unsigned queued[SIM_MEMBERS_MAX][SIM_MEMBERS_MAX];     /* frames that were sent and not yet received */
 	uint64_t slow_us[SIM_MEMBERS_MAX][SIM_MEMBERS_MAX];    /* added to every delay */
 	struct sim_frame archive[ARCHIVE_MAX];		       /* frames of any time, to be sent again */
-	uint64_t arrives_us[SIM_MEMBERS_MAX][SIM_MEMBERS_MAX]; /* in the calm: the newest frame from row to column */
+	struct sim_connection connections[SIM_MEMBERS_MAX][SIM_MEMBERS_MAX][2]; /* in the calm: main and control, from row to column */
+	uint64_t bytes_per_s;
 };
 
 struct sim_arrival {
@@ -101,6 +104,11 @@ void sim_network_slow(struct sim *sim, uint64_t links, uint64_t more_us)
 				sim->network->slow_us[from][to] = more_us;
 }
 
+void sim_network_limit(struct sim *sim, uint64_t bytes_per_s)
+{
+	sim->network->bytes_per_s = bytes_per_s;
+}
+
 /* What transports say about connections ---------------------------------------------------------------- */
 
 void sim_network_peer_event(struct sim *sim, unsigned member, unsigned peer, bool up, uint64_t delay_us)
@@ -146,10 +154,8 @@ void sim_network_member_ends(struct sim *sim, unsigned member)
 /* A connection keeps the order of its frames: what overtakes belongs to the faults. */
 static uint64_t in_order(struct sim *sim, const struct sim_frame *frame, uint64_t delay_us)
 {
-	uint64_t *arrives_us = &sim->network->arrives_us[frame->from][frame->to];
-	if (*arrives_us < sim->now_us + delay_us)
-		*arrives_us = sim->now_us + delay_us;
-	return *arrives_us - sim->now_us;
+	struct sim_connection *connection = &sim->network->connections[frame->from][frame->to][frame->control];
+	return sim_connection_carry(sim, connection, sim->network->bytes_per_s, frame->data, frame->len, delay_us);
 }
 
 static void put(struct sim *sim, const struct sim_frame *frame, uint64_t delay_us)
@@ -288,9 +294,8 @@ static bool is_right(const struct sim *sim, unsigned member, unsigned known)
 	return known > sim->members[member].places_first && known <= sim->members[member].places_last + 1;
 }
 
-static int transport_send(struct transport *base, uint64_t peer)
+static int send_frame(struct sim_transport *transport, uint64_t peer, bool control)
 {
-	struct sim_transport *transport = (struct sim_transport *)base;
 	struct sim *sim = transport->sim;
 	raft_assert(transport->prepared != NULL && peer >= 1);
 	if (peer > sim_members(sim))
@@ -300,7 +305,8 @@ static int transport_send(struct transport *base, uint64_t peer)
 				  .to = to,
 				  .life = sim->members[transport->member].life,
 				  .data = transport->prepared,
-				  .len = transport->prepared_len};
+				  .len = transport->prepared_len,
+				  .control = control};
 	uint64_t room = sim->calm ? INBOX_MAX : sim->plan.queue_frames;
 	if (!sim_member_operation(sim, transport->member))
 		return 0; /* nobody will see it */
@@ -321,6 +327,16 @@ static int transport_send(struct transport *base, uint64_t peer)
 	free(transport->prepared);
 	transport->prepared = NULL;
 	return full ? -EAGAIN : 0;
+}
+
+static int transport_send(struct transport *base, uint64_t peer)
+{
+	return send_frame((struct sim_transport *)base, peer, false);
+}
+
+static int transport_send_control(struct transport *base, uint64_t peer)
+{
+	return send_frame((struct sim_transport *)base, peer, true);
 }
 
 /* Receiving ------------------------------------------------------------------------------------------- */
@@ -444,7 +460,7 @@ static const struct transport_ops sim_transport_ops = {
 	.close = transport_close,
 	.prepare = transport_prepare,
 	.send = transport_send,
-	.send_control = transport_send,
+	.send_control = transport_send_control,
 	.receive = transport_receive,
 	.pending = transport_pending,
 	.peer_stats = transport_peer_stats,
