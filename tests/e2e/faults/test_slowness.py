@@ -1,0 +1,129 @@
+"""Slow is not dead: with default settings, pauses, slow disks and slow links make the cluster slower, but do not stop it."""
+
+import time
+
+from cluster import Cluster, slow, wait_for, words_ok
+from slow_cluster import SlowDisks, SlowLinks
+
+PATIENT = {"request_timeout_ms": 60000}
+LARGE = 1000000
+
+
+def leadership(cluster):
+    return {(member["id"], member["role"], member["term"]) for member in cluster.member_status().values()}
+
+
+def settle(cluster):
+    """Waits until all members vote and have applied everything. Returns the leader."""
+    cluster.wait_voters(cluster.ids, 90)
+    cluster.wait_agreement()
+    return cluster.wait_leader()
+
+
+def test_short_pauses_cause_no_election(env):
+    """A leader that stands still for half a second keeps its term. After a long pause, its log and health name the cause."""
+    with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
+        leader = settle(cluster)
+        before = leadership(cluster)
+        for _ in range(3):
+            cluster.members[leader].pause()
+            time.sleep(0.5)
+            cluster.members[leader].resume()
+            words_ok(client.ask("put", b"k", b"v"))
+        assert leadership(cluster) == before
+
+        cluster.members[leader].pause()
+        time.sleep(1.5)
+        cluster.members[leader].resume()
+        wait_for(lambda: b"[!]slow_cpu: " in cluster.raftctl("health").stdout, 10, "the alarm")
+        assert cluster.members[leader].log_since_start().count("this member did not run for") == 1
+
+
+def test_a_leader_with_the_only_slow_disk_hands_over(env):
+    """If the followers' disks are fast, a leader whose sync takes longer than the election timeout makes way."""
+    with SlowDisks(env, bridge=PATIENT) as cluster, cluster.connect() as client:
+        leader = settle(cluster)
+        cluster.set_sync_ms(4000, [leader])
+        words_ok(client.ask("put", b"k", b"v"))
+        cluster.wait_leader(other_than=leader)
+        cluster.set_sync_ms(0)
+
+
+@slow
+def test_syncs_of_three_seconds_on_all_members(env):
+    """The leader stays and writes succeed; a killed leader is replaced; log, status and health name the cause, and the log does so once."""
+    with SlowDisks(env, bridge=PATIENT) as cluster, cluster.connect(90) as client:
+        leader = settle(cluster)
+        words_ok(client.ask("put", b"k", b"fast"))
+        before = leadership(cluster)
+        cluster.set_sync_ms(3000)
+        for _ in range(3):
+            words_ok(client.ask("put", b"k", b"slow"))
+        assert leadership(cluster) == before
+        for k, member in cluster.member_status().items():
+            assert member["election_timeout_us"] > 3000000 and "slow_disk" in member["alarms"], f"{member}"
+            assert cluster.members[k].log_since_start().count("the disk is slow") == 1
+        assert b"election timeouts in effect above election_timeout_min_ms = 1000: member 1 " in cluster.raftctl("status").stdout
+        assert b"request_timeout_ms" in cluster.raftctl("health").stdout
+
+        cluster.members[leader].kill()
+        words_ok(client.ask("put", b"k", b"after the failover"))
+        cluster.set_sync_ms(0)
+
+
+@slow
+def test_a_large_value_on_links_of_2_mbit(env):
+    """A value of 1 MB causes no election, and each entry crosses each link once. The leader's log names the links as the cause of the delay."""
+    with SlowLinks(env, bridge=PATIENT) as cluster, cluster.connect(90) as client:
+        assert settle(cluster) == 1, "the bridge is to be on the leader's host"
+        words_ok(client.ask("put", b"small", b"1"))
+        before, received = leadership(cluster), cluster.received_bytes(2)
+        written = cluster.member_status()[1]["flushed_bytes"]
+        cluster.limit(2)
+        words_ok(client.ask("put", b"large", b"x" * LARGE))
+        words_ok(client.ask("put", b"small", b"2"))
+        cluster.wait_agreement()
+        share = (cluster.received_bytes(2) - received) / (cluster.member_status()[1]["flushed_bytes"] - written)
+        env.note(f"a follower received {share:.2f} times what the leader wrote")
+        assert leadership(cluster) == before and share < 1.2
+        assert cluster.members[1].log_since_start().count("the links to the other members are slow") == 1
+
+
+@slow
+def test_a_snapshot_on_a_link_of_1_mbit(env):
+    """A snapshot crosses the link once, although each of its chunks takes longer than the receiver's timer."""
+    hasty = {"heartbeat_ms": 200, "election_timeout_min_ms": 700, "election_timeout_max_ms": 800, "snapshot_log_size": "64KiB"}
+    with SlowLinks(env, raft=hasty) as cluster, cluster.connect() as client:
+        leader = settle(cluster)
+        late = cluster.followers(leader)[-1]
+        last = cluster.member_status()[late]["last"]
+        cluster.members[late].stop()
+
+        def is_compacted():
+            for n in range(10):
+                words_ok(client.ask("put", b"key%d" % n, b"x" * (LARGE // 10)))
+            return cluster.member_status()[leader]["first"] > last + 20
+
+        wait_for(is_compacted, 60, "the leader to compact its log")
+        assert cluster.raftctl("snapshot", "--id", leader).returncode == 0
+        wait_for(lambda: (status := cluster.member_status()[leader])["snapshot_index"] == status["applied"], 30, "the last snapshot")
+        received = cluster.received_bytes(late)
+        cluster.limit(1)
+        cluster.members[late].start()
+        wait_for(lambda: "installed the snapshot" in cluster.members[late].log_since_start(), 90, "the snapshot", 0.1)
+        share = (cluster.received_bytes(late) - received) / cluster.member_status()[leader]["snapshot_bytes"]
+        env.note(f"the member received {share:.2f} times the snapshot")
+        assert share < 1.2
+
+
+@slow
+def test_a_round_trip_of_600_ms(env):
+    """Members that are 600 ms apart found a cluster, commit writes, and replace a killed leader."""
+    with SlowLinks(env, round_trip_ms=600, bridge=PATIENT) as cluster, cluster.connect(90) as client:
+        cluster.raftctl_command = lambda *arguments, config=None: SlowLinks.raftctl_command(cluster, "--timeout", 10000, *arguments)
+        leader = settle(cluster)
+        before = leadership(cluster)
+        words_ok(client.ask("put", b"k", b"1"))
+        assert leadership(cluster) == before
+        cluster.members[leader].kill()
+        words_ok(client.ask("put", b"k", b"2"))
