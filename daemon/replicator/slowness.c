@@ -72,10 +72,11 @@ static void check_links(struct replicator *replica)
 			    "their disks after %ju ms. Write smaller values, or raise request_timeout_ms",
 			    replica->status.uncommitted_bytes / 1024U, (replica->now_us - replica->slowness.waits_since_us) / 1000U);
 	else
-		replica_log(replica, LOG_WARNING, "slow-link",
-			    "an election failed although a quorum is reachable: the links or the other members are slow. The election "
-			    "timeout is now %ju ms. If this recurs, raise election_timeout_min_ms and election_timeout_max_ms on all members",
-			    timeout_us / 1000U);
+		replica_log(
+			replica, LOG_WARNING, "slow-link",
+			"an election failed although a quorum is reachable: the links or the other members are slow. The election "
+			"timeout is now %ju ms. If this recurs, raise election_timeout_min_ms and election_timeout_max_ms on all members",
+			timeout_us / 1000U);
 }
 
 void replica_tend_slowness(struct replicator *replica)

@@ -72,9 +72,10 @@ uint64_t kv_version_number(const char *text);
 	ALARM(HOST_CLOCK, "host_clock", "the clock of this host is wrong: set it; 'raftctl time' shows by how much")                       \
 	ALARM(NEXT_START, "next_start", "with its raft.conf and keys this member could not start again; its journal says why")             \
 	ALARM(DATA_DELETED, "data_deleted", "its files were deleted; before you stop it, save its data with 'raftctl --id N backup FILE'") \
-	ALARM(SLOW_DISK, "slow_disk", "a sync took longer than election_timeout_min_ms: use a faster disk, or raise request_timeout_ms") \
-	ALARM(SLOW_CPU, "slow_cpu", "the member did not run for a while: reduce the host's load, or raise election_timeout_min_ms") \
-	ALARM(SLOW_LINK, "slow_link", "the links to other members are slow: raise request_timeout_ms, or election_timeout_min_ms if elections fail")
+	ALARM(SLOW_DISK, "slow_disk", "a sync took longer than election_timeout_min_ms: use a faster disk, or raise request_timeout_ms")   \
+	ALARM(SLOW_CPU, "slow_cpu", "the member did not run for a while: reduce the host's load, or raise election_timeout_min_ms")        \
+	ALARM(SLOW_LINK, "slow_link",                                                                                                      \
+	      "the links to other members are slow: raise request_timeout_ms, or election_timeout_min_ms if elections fail")
 
 #define KV_CHECK_POSITION(name, succeeds, fails) KV_CHECK_POSITION_##name,
 #define KV_CHECK_BIT(name, succeeds, fails) KV_CHECK_##name = 1 << KV_CHECK_POSITION_##name,

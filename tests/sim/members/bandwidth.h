@@ -14,8 +14,8 @@ struct sim_connection {
 		uint64_t stream;     /* the term of entries, or the index of a snapshot */
 		uint64_t first, end; /* the indexes or offsets that the frame holds */
 		uint64_t arrives_us;
-		unsigned life;	    /* of the receiver */
-	} entries, chunk; /* the newest frame of each kind */
+		unsigned life; /* of the receiver */
+	} entries, chunk;      /* the newest frame of each kind */
 };
 
 /* Queues a frame, and returns the time from now until it arrives. bytes_per_s is 0 if the rate is unlimited. */
