@@ -60,6 +60,8 @@ static const struct {
 	{"log-reset", "07b22a133cbb43ba84b11a6e322625b7"},
 	{"disk-failed", "4b65420c7dfb467e80d8e8091ed55b68"},
 	{"disk-stalled", "ce4a10bac7ae4e4d8d57b57ec7582cd1"},
+	{"slow-cpu", "efcfda5fbc534f9381e3f1938815b67b"},
+	{"slow-link", "17d0f40473ef42628eed2094d913d6a5"},
 	{"data-deleted", "fd72ac476d824dc680fa1343183e4f15"},
 	{"disk-full", "4dd5282908fe447abebf5c17a968fc7b"},
 	{"disk-has-room", "38b8479c3fdd4861909f2863e7f912ab"},
@@ -68,8 +70,6 @@ static const struct {
 	{"store-has-room", "95f24e0420ed484488f781d4ac82acb6"},
 
 	/* Programs with libreplicator */
-	{"slow-cpu", "efcfda5fbc534f9381e3f1938815b67b"},
-	{"slow-link", "17d0f40473ef42628eed2094d913d6a5"},
 	{"slow-turn", "e6f54baec47247e98646a1293854b719"},
 	{"bad-machine", "ad0d6d9ab69c41d88969e692d49c8225"},
 	{"submit-level", "3058d8d31ee84b6e991bc32adf55b656"},

@@ -14,7 +14,7 @@
 #include <inttypes.h>
 
 #define ENTRY_SIZE 4096U
-#define BACKOFF_TIMEOUTS 5U  /* as the product's limit is to its default */
+#define BACKOFF_TIMEOUTS 7U  /* as the product's limit is to its default */
 #define WRITE_TIMEOUTS 20U   /* for a write, with a leader */
 #define ELECT_TIMEOUTS 150U  /* for an election and a write */
 #define RETURN_TIMEOUTS 900U /* for a snapshot and the log after it */
