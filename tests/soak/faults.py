@@ -14,8 +14,6 @@ from protocols import Failed, LineClient
 from registers import FILLER
 from workload import Workload
 
-SLOW_PROGRESS_TIMEOUT_S = 180
-
 
 @dataclasses.dataclass
 class Scene:
@@ -221,7 +219,7 @@ def making_progress(scene, slowness):
     with scene.workload.large_values, slowness:
         yield
         scene.workload.put_watched_large_value(scene.rng.choice(BRIDGES))
-        scene.workload.check_service(SLOW_PROGRESS_TIMEOUT_S, locks=False)
+        scene.workload.check_service(slow=True)
 
 
 @fault((2, 6), imports=False)

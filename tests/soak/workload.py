@@ -18,6 +18,7 @@ from registers import FILLER, RegisterClient
 
 # How long the cluster may take to serve again. It is far above the usual time, so that only a stuck cluster exceeds it.
 RECOVERY_TIMEOUT_S = 60
+SLOW_TIMEOUT_S = 180
 CHECKER_TIMEOUT_S = 600
 
 
@@ -121,19 +122,22 @@ class Workload:
                 assert time.monotonic() < deadline, f"{what} within {timeout} s; last error: {error}"
                 time.sleep(0.1)
 
-    def check_service(self, timeout=RECOVERY_TIMEOUT_S, locks=True):
-        """Checks that every bridge serves writes, reads and locks in both protocols, and that its watcher has missed nothing."""
+    def check_service(self, slow=False):
+        """Checks that every bridge serves writes, reads and locks in both protocols, and that its watcher has missed nothing.
+
+        A slow cluster gets more time. It need not serve locks or Redis clients, whose deadlines are fixed and shorter than its commits."""
+        timeout = SLOW_TIMEOUT_S if slow else RECOVERY_TIMEOUT_S
         entries = list(self.ledger.acknowledged)
         revision = 0
         for host in BRIDGES:
-            for protocol in range(len(PROTOCOLS)):
-                with self.client(host, protocol) as client:
+            for protocol in [LineClient] if slow else PROTOCOLS:
+                with protocol(self.deployment.socket(host)) as client:
                     who = f"bridge {host} ({client.name} protocol)"
                     entry = self.retry(f"{who} acknowledged no write", lambda: self.ledger.append(client), timeout)
                     found = self.retry(f"{who} served no read", lambda: client.get(entry.key), timeout)
                     assert found[0] == entry.value, f"{who} acknowledged {entry.key.decode()}, and then read {found}"
                     revision = max(revision, entry.revision or 0)
-                    if locks:
+                    if not slow:
                         self.retry(f"{who} granted no lock", lambda: take_free_lock(client, b"locks/" + entry.value), timeout)
         for watcher in self.watchers:
             self.retry(f"{watcher.name} did not reach revision {revision}", functools.partial(expect_position, watcher, revision), timeout)
