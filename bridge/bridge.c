@@ -369,7 +369,7 @@ static int start_engine(struct bridge *bridge, uint64_t nonce)
 {
 	const struct config *config = &bridge->config;
 	struct kv_membership configured, remembered;
-	const struct wires_options wires = {.config = config, .access = &bridge->access, .note = on_note};
+	const struct wires_options wires = {.config = config, .access = &bridge->access, .control = true, .note = on_note};
 	struct engine_options engine = {.events = {.note = on_note,
 						   .learned = on_learned,
 						   .leased = on_leased,

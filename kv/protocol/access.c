@@ -41,6 +41,7 @@ static const struct {
 	[KV_REQUEST_CHANGE_KEYS] = {"change the access keys", OPERATORS | KV_CALLER_MEMBER | KV_CALLER_ITSELF},
 	[KV_REQUEST_USAGE] = {"report the usage of applications", USERS},
 	[KV_REQUEST_APPLICATIONS] = {"see the applications", ALL},
+	[KV_REQUEST_REPLY_LIMIT] = {"read", ALL},
 };
 #define N_REQUESTS (sizeof(requests) / sizeof(requests[0]))
 

@@ -73,9 +73,16 @@ enum kv_request_type {
 				      * KV_ANSWER_OK: appended; _NOT_FOUND: that list was replaced; _REFUSED with a text */
 	KV_REQUEST_USAGE = 28, /* body: the applications of a bridge (applications.h). Reply: KV_ANSWER_OK */
 	KV_REQUEST_APPLICATIONS = 29, /* body: empty. Reply: KV_ANSWER_OK with the applications of the cluster */
+	/* body: bytes u64. Gets no reply. Limits the total size of the data in the replies to this frame's reads. A read whose data do not
+	 * fit is answered KV_ANSWER_BUSY with the status KV_BUSY_TOO_LARGE and their size as number. */
+	KV_REQUEST_REPLY_LIMIT = 30,
 };
+#define KV_REPLY_LIMIT_BODY_SIZE 8u
+#define KV_REPLY_ALWAYS_FITS 1024u /* data up to this size are sent even beyond a KV_REQUEST_REPLY_LIMIT */
+#define KV_BUSY_TOO_LARGE 1u
 #define KV_READ_LEVEL 3u /* feature level from which members answer READ and RANGE */
 #define KV_LEADER_ORDERS_READS 1u /* in `status` of the answer to KV_REQUEST_LEADER: the member knows KV_GET_ORDERED */
+#define KV_LEADER_LIMITS_REPLIES 2u /* in the same place: the member knows KV_REQUEST_REPLY_LIMIT */
 #define KV_DUMP_AFTER 1u
 #define KV_DUMP_DEADLINES 2u /* items have deadlines; members below feature level 3 refuse this */
 #define KV_DUMP_LEASES 4u    /* items have leases; members below feature level 4 refuse this */

@@ -26,7 +26,7 @@ static bool answer_leader(const struct admin *admin, struct client *client, cons
 	bool leads = member_serves_as_leader(admin->member);
 	client_answer(client, item->id,
 		      (struct kv_answer_body){.answer = leads ? KV_ANSWER_OK : KV_ANSWER_NOT_LEADER,
-					      .status = KV_LEADER_ORDERS_READS,
+					      .status = KV_LEADER_ORDERS_READS | KV_LEADER_LIMITS_REPLIES,
 					      .number = admin->member->status.leader});
 	return true;
 }

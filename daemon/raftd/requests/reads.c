@@ -1,7 +1,9 @@
 #include "daemon/raftd/requests/reads.h"
 
 #include "common/base/assert.h"
+#include "common/base/bytes.h"
 #include "common/base/clock.h"
+#include "common/base/minmax.h"
 #include "kv/store/commands/range.h"
 #include "kv/store/commands/transaction.h"
 
@@ -18,8 +20,9 @@ struct read_item {
 };
 
 struct batch {
-	uint64_t ticket; /* 0 for stale reads, which the replicator need not confirm */
-	uint64_t after;	 /* the batch waits until all writes with a lower ticket have finished */
+	uint64_t ticket;      /* 0 for stale reads, which the replicator need not confirm */
+	uint64_t after;	      /* the batch waits until all writes with a lower ticket have finished */
+	uint64_t reply_bytes; /* the data that the remaining replies may carry (KV_REQUEST_REPLY_LIMIT) */
 	struct client *client;
 	uint32_t n;	/* number of unanswered reads */
 	size_t next;	/* offset in `items` of the first unanswered read */
@@ -145,16 +148,22 @@ static struct kv_answer_body read_changes(struct member *member, const struct re
 				       .size = (uint32_t)size};
 }
 
-static void answer_item(struct member *member, struct client *client, const struct read_item *item)
+/* Returns false if the reply would exceed the limit of the batch. The client is then told its size, and asks again. */
+static bool answer_item(struct member *member, struct batch *batch, const struct read_item *item)
 {
 	struct kv_answer_body answer = item->type == KV_REQUEST_GET	? read_key(member, item)
 				       : item->type == KV_REQUEST_READ	? read_steps(member, item)
 				       : item->type == KV_REQUEST_RANGE ? read_range(member, item)
 									: read_changes(member, item);
-	client_answer(client, item->id, answer);
+	const struct kv_answer_body too_large = {.answer = KV_ANSWER_BUSY, .status = KV_BUSY_TOO_LARGE, .number = answer.size};
+	bool fits = answer.size <= max_u64(batch->reply_bytes, KV_REPLY_ALWAYS_FITS);
+	if (fits)
+		batch->reply_bytes -= min_u64(batch->reply_bytes, answer.size);
+	client_answer(batch->client, item->id, fits ? answer : too_large);
 	/* the size of a reply to a watch request is not counted as work here, because changes.c has already counted it */
 	size_t unpaid = item->type == KV_REQUEST_WATCH ? 0 : answer.size;
 	member->work += 1 + (item->size + unpaid) / WORK_BYTES;
+	return fits;
 }
 
 /* Batches ---------------------------------------------------------------------------------------------- */
@@ -217,8 +226,7 @@ static void answer_batch(struct reads *reads, struct batch *batch, uint64_t work
 		if (k % KV_EXPECTED_MAX == 0)
 			expect_keys(reads->member->store, batch);
 		struct read_item item = batch_next(reads, batch);
-		answer_item(reads->member, batch->client, &item);
-		++*answered;
+		*answered += answer_item(reads->member, batch, &item);
 	}
 	if (batch->n == 0)
 		free_items(reads, batch);
@@ -333,6 +341,8 @@ void reads_take(struct reads *reads, struct client *client, const struct kv_fram
 	if (kind != READ_KINDS) {
 		reads->frame[kind].n++;
 		reads->frame[kind].size += sizeof read + read.size;
+	} else if (item->type == KV_REQUEST_REPLY_LIMIT && item->size == KV_REPLY_LIMIT_BODY_SIZE) {
+		reads->frame_reply_limit = get_le64(item->body);
 	} else if (item->type == KV_REQUEST_WATCH && kv_watch_decode(item->body, item->size, &watch)) {
 		take_waiting_watch(reads, client, item);
 	} else {
@@ -389,10 +399,13 @@ static int start_batch(struct reads *reads, struct batch *batch, bool stale)
 
 void reads_end_frame(struct reads *reads, struct client *client, const struct kv_frame_reader *reader)
 {
+	uint64_t reply_bytes = reads->frame_reply_limit != 0 ? reads->frame_reply_limit : UINT64_MAX;
+	reads->frame_reply_limit = 0;
 	for (enum read_kind kind = 0; kind < READ_KINDS; kind++) {
 		if (reads->frame[kind].n == 0)
 			continue;
 		struct batch batch = {.after = kind == READ_ORDERED ? writes_next_ticket(reads->writes) : 0,
+				      .reply_bytes = reply_bytes,
 				      .client = client,
 				      .n = reads->frame[kind].n,
 				      .items = copy_reads(reads, client, *reader, kind)};

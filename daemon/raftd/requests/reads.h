@@ -32,12 +32,13 @@ struct reads {
 		uint32_t n;
 		size_t size; /* bytes needed to copy the current frame's reads of one enum read_kind */
 	} frame[READ_KINDS];
+	uint64_t frame_reply_limit; /* the current frame's KV_REQUEST_REPLY_LIMIT; 0: none */
 };
 
 void reads_init(struct reads *reads, struct member *member, struct clients *clients, const struct writes *writes);
 void reads_fini(struct reads *reads);
 
-/* Accepts a KV_REQUEST_GET, _READ, _RANGE or _WATCH. Reads are only counted here, and reads_end_frame starts them. */
+/* Accepts a KV_REQUEST_GET, _READ, _RANGE, _WATCH or _REPLY_LIMIT. Reads are only counted here, and reads_end_frame starts them. */
 void reads_take(struct reads *reads, struct client *client, const struct kv_frame_item *item);
 /* Starts the reads of the current frame. `reader` must point at the frame's first item. */
 void reads_end_frame(struct reads *reads, struct client *client, const struct kv_frame_reader *reader);

@@ -57,6 +57,7 @@ static uint64_t price_at_once(const struct kv_frame_item *item)
 	case KV_REQUEST_GET:
 	case KV_REQUEST_READ:
 	case KV_REQUEST_RANGE:
+	case KV_REQUEST_REPLY_LIMIT:
 		return 0;
 	case KV_REQUEST_WATCH:
 		return kv_watch_waits(item->body, item->size) ? SMALL_ANSWER_WORK : 0;
@@ -90,6 +91,7 @@ static void take_item(struct requests *requests, struct client *client, const st
 	case KV_REQUEST_READ:
 	case KV_REQUEST_RANGE:
 	case KV_REQUEST_WATCH:
+	case KV_REQUEST_REPLY_LIMIT:
 		reads_take(requests->reads, client, item);
 		break;
 	case KV_REQUEST_KEYS:

@@ -32,7 +32,7 @@ static struct request *take_head(struct stream *stream)
 		stream->tail = NULL;
 	stream->n_requests--;
 	stream->kept_bytes -= request->kept_capacity;
-	stream->engine->kept_bytes -= request->kept_capacity;
+	stream->engine->streams.kept_bytes -= request->kept_capacity;
 	request->next = NULL;
 	request->stream = NULL;
 	return request;
@@ -51,7 +51,7 @@ static bool keep(struct stream *stream, struct request *request, const uint8_t *
 	request->kept_size = size;
 	request->kept_capacity = (uint32_t)capacity;
 	stream->kept_bytes += capacity;
-	stream->engine->kept_bytes += capacity;
+	stream->engine->streams.kept_bytes += capacity;
 	return true;
 }
 
@@ -89,13 +89,27 @@ static void rewind_to(struct stream *stream, struct request *first)
 
 void stream_wake(struct stream *stream)
 {
-	stream_enlist(stream, &stream->engine->resumed);
+	stream_enlist(stream, &stream->engine->streams.resumed);
 }
 
 void stream_take_back(struct request *write)
 {
-	rewind_to(write->stream, write);
-	stream_wake(write->stream);
+	struct stream *stream = write->stream;
+	rewind_to(stream, write);
+	for (struct request *request = write; request != NULL; request = request->next)
+		if (request->kind == REQUEST_WRITE && request->answer == ANSWER_NONE)
+			timeouts_start_paced(stream->engine, request);
+	stream_wake(stream);
+}
+
+void stream_defer(struct request *read, uint32_t size)
+{
+	struct stream *stream = read->stream;
+	uint64_t deadline_ms = read->deadline.ms;
+	expect(&stream->estimate, size, 8);
+	rewind_to(stream, read);
+	deadlines_set(&stream->engine->deadlines, &read->deadline, deadline_ms);
+	stream_wake(stream);
 }
 
 /* Returns true if the answer to this read can be accepted: all earlier requests are answered, and the connection has room. Also updates
@@ -103,7 +117,7 @@ void stream_take_back(struct request *write)
 static bool takes_value(struct stream *stream, const struct request *request, uint32_t size)
 {
 	expect(&stream->estimate, size, 8);
-	expect(&stream->engine->estimate, size, 64);
+	expect(&stream->engine->streams.estimate, size, 64);
 	return request == stream->head && stream_room(stream) > 0 && !awaits_renewal(stream->engine, request);
 }
 
@@ -114,6 +128,8 @@ static void finish(struct stream *stream, struct request *request, const uint8_t
 	stream->n_stale -= request->kind == REQUEST_STALE;
 	if (request->kind == REQUEST_HOLD || request->repeats)
 		stream->exclusive = false;
+	if ((request->kind == REQUEST_HOLD || request->repeats) && request->answer != ANSWER_PROBLEM)
+		stream->room_since_ms = stream->engine->now_ms; /* it may rightly have taken long */
 	if (request == stream->head) {
 		hand_out_head(stream, data, size);
 		while (stream->head != NULL && stream->head->answer != ANSWER_NONE)
@@ -132,8 +148,8 @@ void request_finish(struct engine *engine, struct request *request, const uint8_
 	raft_assert(request->answer != ANSWER_NONE);
 	deadline_clear(&request->deadline);
 	if (request->returns && request->in_session) {
-		engine->session.n_returning--;
-		expect(&engine->session.returned_bytes, size, 64);
+		engine->sessions.n_returning--;
+		expect(&engine->sessions.returned_bytes, size, 64);
 	}
 	if (request->own != NULL)
 		engine->own_write_done(engine->holds, request, data, size);
@@ -146,7 +162,7 @@ void request_finish(struct engine *engine, struct request *request, const uint8_
 		rewind_to(stream, request);
 	else
 		finish(stream, request, data, size);
-	if (stream->next != NULL && stream->list != &engine->starved)
+	if (stream->next != NULL && stream->list != &engine->streams.starved)
 		stream_wake(stream);
 }
 

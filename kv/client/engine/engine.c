@@ -13,21 +13,14 @@ int engine_new(const struct engine_options *options, struct engine **ret_engine)
 	if (engine == NULL)
 		return -ENOMEM;
 	engine->options = *options;
-	engine->estimate = KV_VALUE_SIZE_MAX;
-	TAILQ_INIT(&engine->resumed);
-	TAILQ_INIT(&engine->unrenewed);
-	TAILQ_INIT(&engine->starved);
-	TAILQ_INIT(&engine->returning);
-	TAILQ_INIT(&engine->reads.all);
-	TAILQ_INIT(&engine->stale.all);
+	streams_start(&engine->streams);
+	TAILQ_INIT(&engine->reads.linear.all);
+	TAILQ_INIT(&engine->reads.stale.all);
 	TAILQ_INIT(&engine->status.requests);
-	engine->reads.lane = &engine->lanes[REQUEST_READ];
-	engine->stale.lane = &engine->lanes[REQUEST_STALE];
-	session_start(engine);
 	engine->watches = watches_new(engine);
 	engine->holds = holds_new(engine);
 	engine->own_write_done = holds_written;
-	int r = engine->watches == NULL || engine->holds == NULL ? -ENOMEM : members_start(engine);
+	int r = engine->watches == NULL || engine->holds == NULL || sessions_add(engine) == NULL ? -ENOMEM : members_start(engine);
 	*ret_engine = r == 0 ? engine : engine_free(engine);
 	return r;
 }
@@ -44,7 +37,7 @@ struct engine *engine_free(struct engine *engine)
 	}
 	holds_free(engine->holds);
 	memory_free(engine->watches);
-	session_stop(engine);
+	sessions_stop(engine);
 	members_stop(engine);
 	memory_free(engine);
 	return NULL;
@@ -62,12 +55,9 @@ void engine_stop(struct engine *engine, uint64_t now_ms)
 /* Has all unanswered requests sent to a leader that was just found. */
 static void follow_leader(struct engine *engine)
 {
-	for (struct retry_state *lane = engine->lanes; lane <= &engine->lanes[REQUEST_READ]; lane++) {
-		lane->failed = false; /* failures under the old leader say nothing about the new leader */
-		lane->paused_until_ms = 0;
-	}
-	reads_restart(engine, &engine->reads, MEMBERS_NONE);
-	if (session_follow_leader(engine))
+	lane_follow_leader(&engine->reads.linear.lane);
+	reads_restart(engine, &engine->reads.linear, MEMBERS_NONE);
+	if (sessions_follow_leader(engine))
 		holds_forget(engine->holds);
 	watches_follow_leader(engine->watches);
 }
@@ -79,10 +69,10 @@ static void take_news(struct engine *engine)
 	engine->members.news = (struct members_news){0};
 	for (unsigned k = 0; news.lost_links >> k != 0; k++)
 		if ((news.lost_links >> k & 1) != 0)
-			reads_restart(engine, &engine->stale, (int)k);
+			reads_restart(engine, &engine->reads.stale, (int)k);
 	if (news.cluster_replaced) {
 		watches_forget(engine->watches);
-		if (session_forget(engine))
+		if (sessions_forget(engine))
 			holds_forget(engine->holds);
 	}
 	if (news.leader_found)
@@ -111,6 +101,8 @@ static void take_reply(struct engine *engine, unsigned member, const struct kv_f
 		reads_reply(engine, member, item->id, &answer);
 	else if (type == ID_WATCH)
 		watches_reply(engine->watches, member, item->id, &answer);
+	else if (type == ID_PROBE)
+		loss_reply(engine, member, item->id, &answer);
 	else if (type == ID_STATUS)
 		status_reply(engine, member, item->id, &answer);
 	else {
@@ -138,28 +130,47 @@ void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame
 		return;
 	}
 	sender->sent_ms = 0;
+	sender->heard_ms = now_ms;
 	engine->members.news_ms = now_ms;
 	while (kv_frame_next(&replies, &item))
 		take_reply(engine, member, &item);
 }
 
-/* Sends the queue's reads to the member in as few frames as possible. The leader gets the writes first. */
-static void send_to(struct engine *engine, int member, struct read_queue *queue)
+/* Sends the session's writes and then the queue's reads to the member, in as few frames as possible. Either may be NULL. */
+static void send_to(struct engine *engine, int member, struct session *session, struct read_queue *queue)
 {
-	for (bool is_all = member == MEMBERS_NONE; !is_all && engine->send_again_ms == 0 && !engine->gathers;) {
+	bool is_control = session != NULL && session == engine->sessions.renewals;
+	for (bool is_all = member == MEMBERS_NONE; !is_all && (is_control || (engine->send_again_ms == 0 && !engine->gathers));) {
 		unsigned k = (unsigned)member;
-		uint64_t first_write = engine->session.window.next, read_counter = engine->read_counter;
-		is_all = (queue == &engine->stale || session_add(engine, k)) && reads_add(engine, queue, k);
+		uint64_t first_write = session != NULL ? session->window.next : 0, read_counter = engine->reads.counter;
+		is_all = (session == NULL || session_add(engine, session, k)) && (queue == NULL || reads_add(engine, queue, k));
 		if (is_all && engine->members.all[k].frame.n_items == 0)
 			return;
-		if (members_send(engine, k)) {
-			engine->counters.frames++;
-		} else {
-			session_unsend(engine, first_write);
-			reads_unsend(engine, queue, read_counter);
+		if (!(is_control ? members_send_control(engine, k) : members_send(engine, k))) {
+			if (session != NULL)
+				session_unsend(session, first_write);
+			if (queue != NULL)
+				reads_unsend(engine, queue, read_counter);
 			engine->send_again_ms = engine->now_ms + SEND_AGAIN_MS;
+			return;
 		}
+		engine->counters.frames++;
 	}
+}
+
+/* Each session has frames of its own, because a leader that refuses a write also refuses the later writes of that frame. Reads come after
+ * all writes, for KV_GET_ORDERED. Renewals go even to a silent leader, whose answers may only be stuck behind bulk data. */
+static void send_all(struct engine *engine)
+{
+	struct sessions *sessions = &engine->sessions;
+	int leader = members_leader(engine);
+	if (engine->now_ms >= engine->send_again_ms)
+		engine->send_again_ms = 0;
+	for (unsigned k = 1; k < sessions->n; k++)
+		send_to(engine, sessions->all[k] == sessions->renewals ? engine->members.leader : leader, sessions->all[k], NULL);
+	send_to(engine, leader, sessions->all[0], &engine->reads.linear);
+	if (engine->reads.stale.cursor != NULL)
+		send_to(engine, members_any(engine), NULL, &engine->reads.stale);
 }
 
 /* Turns ----------------------------------------------------------------------------------------------- */
@@ -197,8 +208,8 @@ static void expire_requests(struct engine *engine)
 
 static bool wants_leader(const struct engine *engine)
 {
-	return !window_is_empty(&engine->session.window) || !TAILQ_EMPTY(&engine->reads.all) || engine->wants_leader ||
-	       watches_want_leader(engine->watches);
+	return engine->sessions.n_writes > 0 || !TAILQ_EMPTY(&engine->reads.linear.all) || engine->reads.linear.orphans.bytes > 0 ||
+	       engine->wants_leader || watches_want_leader(engine->watches);
 }
 
 void engine_turn(struct engine *engine, uint64_t now_ms)
@@ -211,14 +222,10 @@ void engine_turn(struct engine *engine, uint64_t now_ms)
 	watches_turn(engine->watches);
 	expire_requests(engine);
 	status_turn(engine);
-	if (session_turn(engine))
+	if (sessions_turn(engine))
 		holds_forget(engine->holds);
 	reads_turn(engine);
-	if (now_ms >= engine->send_again_ms)
-		engine->send_again_ms = 0;
-	send_to(engine, members_leader(engine), &engine->reads);
-	if (engine->stale.cursor != NULL)
-		send_to(engine, members_any(engine), &engine->stale);
+	send_all(engine);
 	members_turn(engine, wants_leader(engine));
 	take_news(engine);
 }
@@ -230,14 +237,12 @@ void engine_gather(struct engine *engine, bool gathers)
 
 uint64_t engine_due_ms(struct engine *engine, uint64_t now_ms)
 {
-	const struct session *session = &engine->session;
 	engine->now_ms = now_ms;
 	if (streams_are_due(engine))
 		return now_ms;
 	uint64_t due_ms = min_u64(engine->deadlines.next_ms, members_due_ms(engine, wants_leader(engine)));
-	due_ms = min_u64(due_ms, lane_due_ms(engine, &engine->lanes[REQUEST_WRITE], session->window.n_in_flight > 0 || session->registers));
-	due_ms = min_u64(due_ms, lane_due_ms(engine, engine->reads.lane, engine->reads.n_in_flight > 0));
-	due_ms = min_u64(due_ms, lane_due_ms(engine, engine->stale.lane, engine->stale.n_in_flight > 0));
+	due_ms = min_u64(due_ms, sessions_due_ms(engine));
+	due_ms = min_u64(due_ms, min_u64(reads_due_ms(engine, &engine->reads.linear), reads_due_ms(engine, &engine->reads.stale)));
 	if (!TAILQ_EMPTY(&engine->status.requests))
 		due_ms = min_u64(due_ms, engine->status.deadline_ms);
 	if (engine->send_again_ms != 0)
@@ -252,18 +257,21 @@ struct watches *engine_watches(const struct engine *engine)
 
 struct engine_stats engine_get_stats(const struct engine *engine)
 {
-	const struct window *window = &engine->session.window;
-	return (struct engine_stats){.counters = engine->counters,
-				     .queues = {.writes_waiting = window->n_waiting,
-						.waiting_bytes = window->waiting_bytes,
-						.writes_sent = window->tail - window->head,
-						.sent_bytes = window->numbered_bytes,
-						.reads = engine->n_reads},
+	struct engine_stats stats = {.counters = engine->counters,
+				     .queues = {.reads = engine->reads.n},
 				     .holds = holds_get_stats(engine->holds),
 				     .watches = watches_get_stats(engine->watches)};
+	for (unsigned k = 0; k < engine->sessions.n; k++) {
+		const struct window *window = &engine->sessions.all[k]->window;
+		stats.queues.writes_waiting += window->n_waiting;
+		stats.queues.waiting_bytes += window->waiting_bytes;
+		stats.queues.writes_sent += window->tail - window->head;
+		stats.queues.sent_bytes += window->numbered_bytes;
+	}
+	return stats;
 }
 
 size_t engine_kept_bytes(const struct engine *engine)
 {
-	return engine->kept_bytes;
+	return engine->streams.kept_bytes;
 }

@@ -44,6 +44,9 @@ struct engine_links {
 	void (*disconnect)(void *arg, unsigned member);
 	/* Sends a frame to the member. Returns 0, or a negative errno if nothing was sent. */
 	int (*send)(void *arg, unsigned member, const uint8_t *frame, size_t size);
+	/* The same through a second connection, on which small frames do not wait behind those of `send` and their replies. NULL: there is
+	 * only one connection. */
+	int (*send_control)(void *arg, unsigned member, const uint8_t *frame, size_t size);
 	void *arg;
 };
 

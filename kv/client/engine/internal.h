@@ -9,12 +9,13 @@
  *     session.c  reads.c  status.c      send requests, and interpret the replies
  *     answers.c                         delivers the answers of a connection in order
  *     queues.c  watch.c                 the requests that wait to be sent; watches
- *     timeouts.c                        when to try again, and when to give up
+ *     timeouts.c  loss.c                when to give up a request, and when to send it again
  *     members.c  window.c  request.c    the members and the leader; the sequence numbers of writes; a single request
  */
 #ifndef RAFT_KV_KV_CLIENT_ENGINE_INTERNAL_H
 #define RAFT_KV_KV_CLIENT_ENGINE_INTERNAL_H
 
+#include "kv/client/engine/byte_window.h"
 #include "kv/client/engine/engine.h"
 #include "kv/client/engine/lease.h"
 #include "kv/client/engine/request.h"
@@ -36,17 +37,31 @@ struct stream {
 	LIST_HEAD(, hold) holds;
 	struct watch *watch; /* the watch that the stream's oldest request has opened, or NULL */
 	size_t kept_bytes;
-	/* The time at which the client's connection last regained room for answers. The timeouts of this stream's requests never start
-	 * before this time. */
+	/* The time at which the client's connection last regained room for answers, or its last lock request succeeded. The timeouts of
+	 * this stream's requests never start before this time. */
 	uint64_t room_since_ms;
 	uint32_t estimate; /* the expected size of the next value that this stream reads; 0: it has read no value yet */
 	int n_requests;
 	int n_reads, n_stale;		 /* numbers of unanswered reads; n_reads includes the stale reads */
 	int n_reads_sent, n_writes_sent; /* numbers of unanswered requests that the session has */
 	int write_limit;		 /* the limit for n_writes_sent (`pace` in session.c); 1 or less: one write at a time */
-	bool rewound;	  /* The stream's next request has to be sent again, and must wait until all earlier requests are answered. */
-	bool exclusive;	  /* The stream's later requests must wait, because a REQUEST_HOLD or a repeating KV_STEP_CLEAR is unanswered. */
-	bool lacked_room; /* The stream's next request was held back, because the connection had no room for the answer. */
+	uint8_t session;		 /* the slot of the session for the stream's writes; valid if has_session is set */
+	bool has_session : 1;
+	bool rewound : 1;   /* The stream's next request has to be sent again, and must wait until all earlier requests are answered. */
+	bool exclusive : 1; /* The stream's later requests must wait, because a REQUEST_HOLD or a repeating KV_STEP_CLEAR is unanswered. */
+	bool lacked_room : 1; /* The stream's next request was held back, because the connection had no room for the answer. */
+};
+
+/* The streams that wait to send their next request. */
+struct streams {
+	struct stream_list resumed;   /* streams that got an answer, and may now be able to send */
+	struct stream_list starved;   /* streams that wait for room in the session */
+	struct stream_list returning; /* streams whose next write returns stored values, while too many such writes are in flight */
+	struct stream_list unrenewed; /* streams whose next request is a read that waits for a renewal of the lease */
+	struct stream_list turns[REQUEST_STALE + 1]; /* streams that wait for room in a byte window, by enum request_kind */
+	const struct stream *has_turn;		     /* the stream that was just taken from `turns`, and may send one request; NULL: none */
+	size_t kept_bytes;
+	uint32_t estimate; /* the expected size of a value that is read, estimated from the reads of all streams */
 };
 
 /* A member keeps its number, the index in members.all, while it belongs to the cluster. */
@@ -55,7 +70,10 @@ struct member_link {
 	char endpoint[KV_ENDPOINT_MAX + 1];
 	struct kv_frame frame; /* requests that were added and not sent yet */
 	uint64_t sent_ms;      /* The time since which the bridge has waited for a reply from this member; 0: no reply is outstanding. */
+	uint64_t heard_ms;     /* when the member's last frame arrived */
 	uint64_t asked_ms;     /* when the member was last asked who leads */
+	uint64_t probed_ms;    /* when loss.c last sent a probe */
+	uint64_t flushed_ms;   /* the requests that were sent before this time and are still unanswered are lost */
 	unsigned unanswered;   /* the number of "who leads?" queries since its last answer to one */
 	uint64_t follows;      /* the id of the leader according to this member's last answer; 0: none */
 	uint64_t lacks_data_until_ms; /* stale reads avoid the member until then, because it has not received the cluster's data yet */
@@ -90,6 +108,7 @@ struct members {
 	uint64_t round_pause_ms; /* the pause until all members are asked again */
 	uint64_t passed_over_id; /* this member's claims to lead are ignored; 0: none */
 	bool orders_reads;	 /* the leader supports the read flag KV_GET_ORDERED */
+	bool limits_replies;	 /* the leader supports KV_REQUEST_REPLY_LIMIT */
 	/* A newly found leader has not reported the membership yet. Writes and watches wait for that report, because only the report
 	 * shows whether the cluster was founded again and has forgotten their session and their positions. */
 	bool unconfirmed;
@@ -117,24 +136,25 @@ struct members {
 	struct kv_membership confirmed_by; /* the membership that a leader reported last */
 };
 
-/* When requests of one kind are sent again, and how they have fared lately. Writes, reads and stale reads each have a lane. */
+/* How the requests of one session or read queue have fared lately, and when they may be sent again. */
 struct retry_state {
-	/* The last time at which the oldest request was answered, or at which a request was sent while no other was in flight. */
-	uint64_t progress_ms;
 	uint64_t paused_until_ms;
 	uint64_t worked_ms; /* when a request last succeeded */
 	unsigned n_pauses;  /* refusals since the last success; each doubles the pause */
-	unsigned n_resends; /* resends since the last progress; each doubles the wait for the next resend */
 	uint8_t refusal;    /* the cause (enum kv_answer) of the last refusal since a request last succeeded; 0: none */
 	bool failed;	    /* a request has failed under the present leader, and no request has succeeded since */
 };
 
 struct session {
+	uint8_t slot;		       /* the index in sessions.all */
+	const struct key_space *space; /* the application whose writes the session carries, or NULL; never dereferenced */
+	struct retry_state lane;
 	uint64_t id;	      /* the session's id in the store; 0: not registered */
 	uint64_t incarnation; /* counts the sessions of this process; replies for an earlier session are ignored */
 	uint64_t nonce;
-	bool plain;	/* the members are too old for nonces, so the session is registered without a nonce */
-	bool registers; /* a KV_REGISTER is in flight */
+	uint64_t register_ms; /* when the last KV_REGISTER was sent */
+	bool plain;	      /* the members are too old for nonces, so the session is registered without a nonce */
+	bool registers;	      /* a KV_REGISTER is in flight */
 	/* Unless this is SESSION_KNOWN, no writes are sent: the session waits for outstanding answers, and is then replaced. */
 	enum session_loss {
 		SESSION_KNOWN,	 /* the members know the session, as far as this process can tell */
@@ -143,22 +163,48 @@ struct session {
 		SESSION_FOREIGN, /* the cluster was founded again, restored or recovered */
 	} lost;
 	uint64_t yielding; /* The sequence number of a refused write that the writes of other streams should overtake; 0: none. */
+	struct window window;
+};
+
+#define SESSIONS_MAX 128U /* the slot of a session takes 7 bits of an id */
+
+/* A refused write holds up the later writes of its session. So each application's socket has a session of its own, and so have the renewals
+ * of the lease. All other writes use the session in slot 0. */
+struct sessions {
+	struct session *all[SESSIONS_MAX];
+	unsigned n;
+	struct session *renewals;	/* NULL until the first renewal */
+	uint64_t n_writes, write_bytes; /* of the writes in all sessions */
+	struct byte_window bytes;
 	/* The cluster has refused a transaction step that publishes a message. Until this time, such steps are disabled in new writes. */
 	uint64_t muted_until_ms;
 	uint32_t n_returning; /* unanswered writes that return stored values */
 	/* the expected size of the answer to a write that returns stored values; 0: no such write was answered yet */
 	uint32_t returned_bytes;
 	char denied[384]; /* the error text with a member's reason for refusing this host's access key */
-	struct window window;
 };
 
 struct read_queue {
-	struct retry_state *lane;
+	struct retry_state lane;
 	struct request_list all; /* the oldest first */
 	struct request *cursor;	 /* the first read that may have to be sent; NULL: none */
 	unsigned member;	 /* the member to which a read was last sent */
 	uint64_t n_in_flight;
-	uint64_t expected_bytes; /* the estimated total size of the answers to the reads in flight */
+	struct byte_window bytes;
+	/* Reads that were given up while in flight. Their replies still take up the link, so they stay in the byte window until the newest
+	 * of them is answered or lost. */
+	struct orphaned_reads {
+		uint64_t bytes;	      /* 0: there are none */
+		uint64_t id, sent_ms; /* of the newest */
+		unsigned member;
+	} orphans;
+};
+
+struct client_reads {
+	struct read_queue linear, stale;
+	uint32_t n;			      /* in both queues */
+	uint64_t counter;		      /* rises with each sending of a read, to make ids unique */
+	struct request *in_flight[READS_MAX]; /* by the low bits of their ids */
 };
 
 /* All waiting `status` requests share one round of questions to the members. */
@@ -177,31 +223,21 @@ struct engine {
 	bool wants_leader;
 	struct engine_counters counters;
 
-	struct stream_list resumed; /* streams that got an answer, and may now be able to send their next request */
-	struct stream_list starved; /* streams that wait for room in the session */
-	/* Streams whose next write returns stored values, and must wait because too many such writes are in flight. */
-	struct stream_list returning;
-	size_t kept_bytes;
-	uint32_t estimate;	/* the expected size of a value that is read, estimated from the reads of all streams */
 	uint64_t send_again_ms; /* when to retry after a frame could not be sent; 0: no retry is due */
 	bool gathers;		/* see engine_gather */
 
-	struct retry_state lanes[REQUEST_STALE + 1]; /* by enum request_kind */
-	struct read_queue reads, stale;
-	uint32_t n_reads;      /* in both queues */
-	uint64_t read_counter; /* rises with each sending of a read, to make ids unique */
+	struct streams streams;
+	struct sessions sessions;
 	struct watches *watches;
 	struct holds *holds;
 	struct lease lease;
-	struct stream_list unrenewed; /* streams whose next request is a read that waits for a renewal of the lease */
 	/* Takes the answer to a write that has request->own. */
 	void (*own_write_done)(struct holds *holds, const struct request *request, const uint8_t *data, uint32_t size);
 	struct members members;
 	struct status status;
 	char unreachable[2][384]; /* error texts for "the leader cannot be reached": [0] for reads, [1] for writes */
 	struct deadlines deadlines;
-	struct session session;
-	struct request *reads_in_flight[READS_MAX]; /* by the low bits of their ids */
+	struct client_reads reads;
 };
 
 /* Returns true if the read must not be answered now, because its client would rely on a lock for longer than the lease may last. */
@@ -219,6 +255,7 @@ static inline void expect(uint32_t *estimate, uint32_t size, uint32_t fading)
 
 /* stream.c -------------------------------------------------------------------------------------------- */
 
+void streams_start(struct streams *streams);
 void streams_turn(struct engine *engine); /* lets the streams that were woken, or that waited for room, send their next requests */
 bool streams_are_due(const struct engine *engine);
 
@@ -240,6 +277,8 @@ void request_fail(struct engine *engine, struct request *request, struct line_pr
 /* Moves a write from the session back to its stream, together with all later requests of that stream. The write must not have a sequence
  * number. */
 void stream_take_back(struct request *write);
+/* Moves a read from the session back to its stream, because its answer has `size` bytes and must wait for room in the byte window. */
+void stream_defer(struct request *read, uint32_t size);
 void stream_wake(struct stream *stream);    /* the stream tries to send its next request in this turn or the next */
 void stream_give_up(struct stream *stream); /* ends all requests of the stream without answering them */
 
@@ -254,6 +293,12 @@ static inline bool members_is_silent(const struct engine *engine, unsigned membe
 {
 	uint64_t sent_ms = engine->members.all[member].sent_ms;
 	return sent_ms != 0 && engine->now_ms >= sent_ms + engine->options.silence_ms;
+}
+
+/* Returns how long the bridge waits for an answer before it asks for a sign of life. The rest of silence_ms is for the round trip. */
+static inline uint64_t members_poke_ms(const struct engine *engine)
+{
+	return (engine->options.silence_ms / 4) + 1;
 }
 
 static inline bool members_is_heard(const struct engine *engine, unsigned member)
@@ -276,12 +321,16 @@ static inline uint8_t *members_add(struct engine *engine, unsigned member, uint6
 
 /* Sends the added requests. Returns false if nothing was sent; the requests are then dropped. */
 bool members_send(struct engine *engine, unsigned member) __attribute__((warn_unused_result));
-/* Adds one request to the member's next frame, and sends that frame. Returns false if the request was not sent. */
+/* The same through the control connection, for small requests that must not wait behind bulk data. */
+bool members_send_control(struct engine *engine, unsigned member) __attribute__((warn_unused_result));
+/* Limits the replies to the reads in the member's next frame, if the member supports that (KV_REQUEST_REPLY_LIMIT). */
+void members_limit_replies(struct engine *engine, unsigned member, uint64_t bytes);
+/* Sends one request through the control connection. Returns false if the request was not sent. */
 bool members_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size);
 /* Handles the reply to a request with an id of the type ID_MEMBERS or ID_OWNER. */
 void members_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
 void members_deny(struct engine *engine, unsigned member); /* the member has answered that it does not lead */
-void members_poke(struct engine *engine, unsigned member); /* asks for a sign of life, at most twice in silence_ms */
+void members_poke(struct engine *engine, unsigned member); /* asks for a sign of life, at most once in members_poke_ms */
 int members_any(const struct engine *engine); /* Chooses a member for a stale read. Returns MEMBERS_NONE if no member is connected. */
 /* Returns the leader that other members name but that this host cannot reach, or NULL. */
 const struct member_link *members_unreachable_leader(const struct engine *engine);
@@ -295,11 +344,21 @@ uint64_t members_due_ms(const struct engine *engine, bool wanted);
 /* Passes a line for the journal to the engine's owner. `note` has all but the text. */
 void engine_log(const struct engine *engine, struct engine_note note, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
+/* loss.c ---------------------------------------------------------------------------------------------- */
+
+/* Returns true if an unanswered request that was sent to the member at sent_ms is lost. Otherwise, asks the member for a sign of life and
+ * sends a probe when these are due. Call it again at loss_due_ms. */
+bool loss_check(struct engine *engine, unsigned member, uint64_t sent_ms);
+uint64_t loss_due_ms(const struct engine *engine, uint64_t sent_ms);
+void loss_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
+
 /* timeouts.c ------------------------------------------------------------------------------------------ */
 
 /* The cause of a failed write if the store has no room. The value lies outside enum kv_answer, because members answer KV_ANSWER_DISK_FULL
  * for both a full store and a full disk. request.full has the details. */
 #define CAUSE_STORE_FULL KV_ANSWERS
+#define CAUSE_LINK_FULL (KV_ANSWERS + 1) /* the request found no room in its byte window */
+#define CAUSE_PACED (KV_ANSWERS + 2)	 /* the write waited for earlier, expensive writes of its stream */
 enum full { FULL_STORE, FULL_QUOTA, FULL_NO_TIME };
 
 /* Returns the error for a request that has failed and has had no effect. `cause` is its last refusal, or 0. */
@@ -309,9 +368,16 @@ uint8_t timeouts_note_failure(struct engine *engine, const struct request *reque
 /* Returns the time at which the timeout starts for a request that arrived at request->arrived_ms and is submitted now. */
 uint64_t timeouts_begin_ms(struct engine *engine, const struct request *request);
 
+static inline struct session *session_of(const struct engine *engine, const struct request *request)
+{
+	return engine->sessions.all[request->session];
+}
+
 static inline struct retry_state *lane_of(struct engine *engine, const struct request *request)
 {
-	return &engine->lanes[request->kind <= REQUEST_STALE ? request->kind : REQUEST_WRITE];
+	if (!is_read(request))
+		return &session_of(engine, request)->lane;
+	return request->kind == REQUEST_READ ? &engine->reads.linear.lane : &engine->reads.stale.lane;
 }
 
 static inline uint64_t timeout_of(const struct engine *engine, const struct request *request)
@@ -327,40 +393,59 @@ static inline void timeouts_start(struct engine *engine, struct request *request
 	deadlines_set(&engine->deadlines, &request->deadline, begin_ms + timeout_of(engine, request));
 }
 
-/* Records a success. Only an answer to the oldest request counts as progress, because that request may have been dropped even if later
- * ones are answered. */
-static inline void lane_worked(struct retry_state *lane, bool is_oldest, uint64_t now_ms)
+/* Starts the timeout of a write that waits for expensive writes of its stream. It counts from the write's arrival, because otherwise each
+ * write of a pipeline would add its own timeout to the wait of the last one. */
+static inline void timeouts_start_paced(struct engine *engine, struct request *request)
 {
-	lane->worked_ms = now_ms;
-	lane->n_pauses = 0;
-	lane->refusal = 0;
+	uint64_t deadline_ms = max_u64(request->arrived_ms, request->stream->room_since_ms) + timeout_of(engine, request);
+	request->paced = true;
+	request->aged = false;
+	request->overdue = deadline_ms <= engine->now_ms;
+	if (!request->overdue)
+		deadlines_set(&engine->deadlines, &request->deadline, deadline_ms);
+}
+
+static inline void lane_worked(struct retry_state *lane, uint64_t now_ms)
+{
+	*lane = (struct retry_state){.paused_until_ms = lane->paused_until_ms, .worked_ms = now_ms};
+}
+
+/* Failures and refusals under the old leader say nothing about a new leader. */
+static inline void lane_follow_leader(struct retry_state *lane)
+{
 	lane->failed = false;
-	if (is_oldest) {
-		lane->progress_ms = now_ms;
-		lane->n_resends = 0;
-	}
+	lane->paused_until_ms = 0;
+}
+
+/* Returns the end of the lane's pause, or UINT64_MAX. */
+static inline uint64_t lane_due_ms(const struct retry_state *lane, uint64_t now_ms)
+{
+	return lane->paused_until_ms > now_ms ? lane->paused_until_ms : UINT64_MAX;
 }
 
 void lane_pause(struct retry_state *lane, uint64_t now_ms); /* call when a member has answered "try again" */
 /* Returns the earliest time at which a request that is sent again could be answered. */
 uint64_t lane_next_answer_ms(const struct retry_state *lane, uint64_t now_ms);
-/* Call this while the lane has requests in flight to the member. Returns true if they must be sent again. */
-bool lane_is_stuck(struct engine *engine, struct retry_state *lane, int member);
-uint64_t lane_due_ms(const struct engine *engine, const struct retry_state *lane, bool in_flight);
 
 /* queues.c -------------------------------------------------------------------------------------------- */
 
 static inline struct read_queue *reads_queue_of(struct engine *engine, const struct request *request)
 {
-	return request->kind == REQUEST_READ ? &engine->reads : &engine->stale;
+	return request->kind == REQUEST_READ ? &engine->reads.linear : &engine->reads.stale;
 }
 
+/* Adds a session, and returns it. Returns NULL without memory or a free slot. */
+struct session *sessions_add(struct engine *engine);
+/* Returns the slot of the session for writes in this key space. */
+uint8_t sessions_choose(struct engine *engine, const struct key_space *space);
+void session_release(struct engine *engine, struct request *request); /* call when a write has left its session's window */
 void session_submit(struct engine *engine, struct request *request);
 void session_withdraw(struct engine *engine, struct request *request); /* the write must not have a sequence number */
 void reads_submit(struct engine *engine, struct request *request);
 void reads_withdraw(struct engine *engine, struct request *request);
 /* Marks the reads in flight to this member for resending. With MEMBERS_NONE, all reads of the queue are marked. */
 void reads_restart(struct engine *engine, struct read_queue *queue, int member);
+void reads_forget_orphans(struct read_queue *queue);
 void reads_land(struct engine *engine, struct read_queue *queue, struct request *request); /* stops counting the read as in flight */
 
 /* session.c ------------------------------------------------------------------------------------------- */
@@ -368,22 +453,22 @@ void reads_land(struct engine *engine, struct read_queue *queue, struct request 
 /* Returns true if a write or a read may be submitted. */
 static inline bool session_has_room(const struct engine *engine)
 {
-	const struct window *window = &engine->session.window;
-	return window->n_waiting < WRITES_WAITING_MAX && window->waiting_bytes < WRITES_WAITING_BYTES_MAX && engine->n_reads < READS_MAX;
+	const struct sessions *sessions = &engine->sessions;
+	return sessions->n_writes < WRITES_WAITING_MAX && sessions->write_bytes < WRITES_WAITING_BYTES_MAX && engine->reads.n < READS_MAX;
 }
 
-void session_start(struct engine *engine);
-void session_stop(struct engine *engine);
+void sessions_stop(struct engine *engine);
 /* Fails a write that has timed out or will not be accepted. The client gets "unknown" if a copy may have been applied. */
 void session_fail(struct engine *engine, struct request *request, uint8_t cause);
 /* Adds the writes that are due to the leader's next frame. Returns false if some did not fit. */
-bool session_add(struct engine *engine, unsigned leader);
-void session_unsend(struct engine *engine, uint64_t first); /* the frame with the writes from this number on could not be sent */
+bool session_add(struct engine *engine, struct session *session, unsigned leader);
+void session_unsend(struct session *session, uint64_t first); /* the frame with the writes from this number on could not be sent */
 void session_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
-/* These three may replace the session. They return true if the cluster may not be the one that had the old session. */
-bool session_follow_leader(struct engine *engine); /* call when a leader was found, even the same one again */
-bool session_forget(struct engine *engine);	   /* call when the cluster was founded again, restored or recovered */
-bool session_turn(struct engine *engine);
+/* These three may replace sessions. They return true if the cluster may not be the one that had the old sessions. */
+bool sessions_follow_leader(struct engine *engine); /* call when a leader was found, even the same one again */
+bool sessions_forget(struct engine *engine);	    /* call when the cluster was founded again, restored or recovered */
+bool sessions_turn(struct engine *engine);
+uint64_t sessions_due_ms(const struct engine *engine);
 
 /* reads.c --------------------------------------------------------------------------------------------- */
 
@@ -395,10 +480,11 @@ static inline bool is_question(const struct request *read) /* see base/call.h */
 
 /* Adds the reads that are due to the member's next frame. Returns false if some did not fit. */
 bool reads_add(struct engine *engine, struct read_queue *queue, unsigned member);
-/* The frame with the reads that were added since engine->read_counter was `counter` could not be sent. */
+/* The frame with the reads that were added since engine->reads.counter was `counter` could not be sent. */
 void reads_unsend(struct engine *engine, struct read_queue *queue, uint64_t counter);
 void reads_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
 void reads_turn(struct engine *engine);
+uint64_t reads_due_ms(const struct engine *engine, const struct read_queue *queue);
 
 /* status.c -------------------------------------------------------------------------------------------- */
 

@@ -7,6 +7,8 @@
  */
 #include "kv/client/engine/internal.h"
 
+#include "common/base/bytes.h"
+
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -52,18 +54,38 @@ void engine_log(const struct engine *engine, struct engine_note note, const char
 
 /* Frames ---------------------------------------------------------------------------------------------- */
 
-bool members_send(struct engine *engine, unsigned k)
+static bool send_frame(struct engine *engine, unsigned k, bool is_control)
 {
 	const struct engine_links *links = &engine->options.links;
 	struct member_link *member = &engine->members.all[k];
 	if (member->frame.n_items == 0)
 		return false;
 	kv_frame_finish(&member->frame, KV_FRAME_REQUESTS, engine->options.cluster);
-	bool sent = links->send(links->arg, k, member->frame.buf, member->frame.len) == 0;
+	int r = (is_control && links->send_control != NULL ? links->send_control : links->send)(links->arg, k, member->frame.buf,
+												member->frame.len);
 	kv_frame_begin(&member->frame);
-	if (sent && member->sent_ms == 0)
+	if (r == 0 && member->sent_ms == 0)
 		member->sent_ms = engine->now_ms;
-	return sent;
+	return r == 0;
+}
+
+bool members_send(struct engine *engine, unsigned k)
+{
+	return send_frame(engine, k, false);
+}
+
+bool members_send_control(struct engine *engine, unsigned k)
+{
+	return send_frame(engine, k, true);
+}
+
+void members_limit_replies(struct engine *engine, unsigned k, uint64_t bytes)
+{
+	if (engine->members.leader != (int)k || !engine->members.limits_replies)
+		return;
+	uint8_t *body = members_add(engine, k, request_id(ID_PROBE, 0), KV_REQUEST_REPLY_LIMIT, KV_REPLY_LIMIT_BODY_SIZE);
+	if (body != NULL)
+		put_le64(body, bytes);
 }
 
 bool members_ask(struct engine *engine, unsigned k, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size)
@@ -71,7 +93,7 @@ bool members_ask(struct engine *engine, unsigned k, uint64_t id, uint8_t type, c
 	uint8_t *room = members_add(engine, k, id, type, size);
 	if (room != NULL && size > 0)
 		memcpy(room, body, size);
-	return room != NULL && members_send(engine, k);
+	return room != NULL && members_send_control(engine, k);
 }
 
 bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size, uint64_t now_ms)
@@ -230,7 +252,7 @@ static void ask_who_leads(struct engine *engine, unsigned k)
 
 void members_poke(struct engine *engine, unsigned k)
 {
-	if (engine->now_ms >= engine->members.all[k].asked_ms + engine->options.silence_ms / 2)
+	if (engine->now_ms >= engine->members.all[k].asked_ms + members_poke_ms(engine))
 		ask_who_leads(engine, k);
 }
 
@@ -269,6 +291,7 @@ static void follow_leader(struct engine *engine, unsigned k, const struct kv_ans
 	members->term = claim->term;
 	members->round_pause_ms = ROUND_MS_MIN;
 	members->orders_reads = (claim->status & KV_LEADER_ORDERS_READS) != 0;
+	members->limits_replies = (claim->status & KV_LEADER_LIMITS_REPLIES) != 0;
 	members->unconfirmed = !engine->options.only_configured;
 	members->wanted = true;
 	members->asked_ms = 0;		 /* ask at once, because writes wait for the membership */
@@ -567,8 +590,13 @@ void members_turn(struct engine *engine, bool wanted)
 	if (!engine->options.only_configured)
 		ask_membership(engine, leader);
 	note_leader(engine, leader);
-	if (leader != MEMBERS_NONE)
+	if (leader != MEMBERS_NONE) {
+		/* The leader may rightly delay an answer, as it does for a watch. It must not be taken for silent then. */
+		uint64_t sent_ms = engine->members.all[leader].sent_ms;
+		if (sent_ms != 0 && engine->now_ms >= sent_ms + members_poke_ms(engine))
+			members_poke(engine, (unsigned)leader);
 		return;
+	}
 	try_others(engine);
 	ask_all(engine, wanted ? ROUND_MS_MAX : ROUND_IDLE_MS_MAX);
 }
@@ -582,7 +610,10 @@ uint64_t members_due_ms(const struct engine *engine, bool wanted)
 		return members->round_ms + members->round_pause_ms;
 	uint64_t sent_ms = members->all[members->leader].sent_ms;
 	uint64_t due_ms = engine->options.only_configured ? UINT64_MAX : membership_due_ms(members);
-	return wanted && sent_ms != 0 ? min_u64(due_ms, sent_ms + engine->options.silence_ms) : due_ms;
+	uint64_t poke_ms = sent_ms + members_poke_ms(engine);
+	if (!wanted || sent_ms == 0)
+		return due_ms;
+	return min_u64(due_ms, poke_ms > engine->now_ms ? poke_ms : sent_ms + engine->options.silence_ms);
 }
 
 int members_start(struct engine *engine)

@@ -1,10 +1,8 @@
-/* Carries reads to the members and back. A read may be sent many times; only the answer to the last attempt is used. */
+/* Carries reads to the members and back. A read is sent again only if it was refused or lost, or if another member must answer it. */
 #include "kv/client/engine/internal.h"
 
 #include "kv/protocol/watch.h"
 
-/* No further read is sent while the answers to the reads in flight are expected to total this many bytes. */
-#define READS_EXPECTED_MAX ((uint64_t)64 * 1024 * 1024)
 #define LACKS_DATA_MS 1000U /* stale reads avoid a member for this long after it said that it has no data yet */
 
 _Static_assert((READS_MAX & (READS_MAX - 1)) == 0, "the low bits of an id are those of its counter");
@@ -35,35 +33,46 @@ static bool add_read(struct engine *engine, const struct request *request, unsig
 	return true;
 }
 
+/* Returns by how much the replies to a frame may exceed their expected size. On an idle link there is room for any one reply. */
+static uint64_t reply_slack(const struct engine *engine, const struct read_queue *queue)
+{
+	if (queue->n_in_flight == 0 && queue->orphans.bytes == 0)
+		return KV_RESULTS_SIZE_MAX;
+	return BYTE_WINDOW_SHARE + (byte_window_recent(&queue->bytes, engine->now_ms) / 4);
+}
+
 bool reads_add(struct engine *engine, struct read_queue *queue, unsigned member)
 {
-	if (engine->now_ms < queue->lane->paused_until_ms)
+	if (queue->cursor == NULL || engine->now_ms < queue->lane.paused_until_ms)
 		return true;
-	for (; queue->cursor != NULL && queue->expected_bytes < READS_EXPECTED_MAX; queue->cursor = TAILQ_NEXT(queue->cursor, entry)) {
+	uint64_t n_before = queue->n_in_flight, reply_bytes = reply_slack(engine, queue);
+	for (; queue->cursor != NULL; queue->cursor = TAILQ_NEXT(queue->cursor, entry)) {
 		struct request *request = queue->cursor;
 		if (request->id != 0)
 			continue;
-		while (engine->reads_in_flight[++engine->read_counter % READS_MAX] != NULL)
+		while (engine->reads.in_flight[++engine->reads.counter % READS_MAX] != NULL)
 			; /* a slot is free, because there are at most READS_MAX reads */
-		uint64_t id = request_id(ID_READ, engine->read_counter);
+		uint64_t id = request_id(ID_READ, engine->reads.counter);
 		if (!add_read(engine, request, member, id))
 			return false;
-		engine->reads_in_flight[id % READS_MAX] = request;
-		if (queue->n_in_flight++ == 0)
-			queue->lane->progress_ms = engine->now_ms;
-		queue->expected_bytes += request->expected_size;
+		engine->reads.in_flight[id % READS_MAX] = request;
+		queue->n_in_flight++;
+		reply_bytes += request->expected_size;
+		request->sent_ms = engine->now_ms;
 		queue->member = member;
 		request->member = (uint8_t)member;
 		request->id = id;
 		request->copies++;
 	}
+	if (queue->n_in_flight > n_before)
+		members_limit_replies(engine, member, reply_bytes);
 	return true;
 }
 
 void reads_unsend(struct engine *engine, struct read_queue *queue, uint64_t counter)
 {
-	for (uint64_t k = engine->read_counter; k > counter; k--) {
-		struct request *request = engine->reads_in_flight[k % READS_MAX];
+	for (uint64_t k = engine->reads.counter; k > counter; k--) {
+		struct request *request = engine->reads.in_flight[k % READS_MAX];
 		if (request == NULL || request->id != request_id(ID_READ, k))
 			continue;
 		reads_land(engine, queue, request);
@@ -72,28 +81,70 @@ void reads_unsend(struct engine *engine, struct read_queue *queue, uint64_t coun
 	}
 }
 
-static void check_stale_progress(struct engine *engine, struct read_queue *queue)
+/* Turns ------------------------------------------------------------------------------------------------ */
+
+static const struct request *oldest_in_flight(const struct read_queue *queue)
 {
-	const struct request *oldest = TAILQ_FIRST(&queue->all);
-	while (oldest->id == 0)
+	const struct request *oldest = queue->n_in_flight > 0 ? TAILQ_FIRST(&queue->all) : NULL;
+	while (oldest != NULL && oldest->id == 0)
 		oldest = TAILQ_NEXT(oldest, entry);
-	if (is_question(oldest))
-		/* An operator's question is not resent, because its answer (a page of a backup, a snapshot) may take a long time. */
-		return;
-	int other = members_any(engine);
-	if (lane_is_stuck(engine, queue->lane, oldest->member))
-		reads_restart(engine, queue, MEMBERS_NONE);
-	else if (members_is_silent(engine, oldest->member) && other != MEMBERS_NONE && !members_is_silent(engine, (unsigned)other))
-		/* The reads are resent only to a member that answers, because a silent member would just queue them. */
-		reads_restart(engine, queue, oldest->member);
+	return oldest;
+}
+
+/* Returns true if stale reads should leave a silent member. Another member must have answered since it fell silent, because all members
+ * seem silent while a large reply fills this host's link. */
+static bool has_replacement(struct engine *engine, unsigned member)
+{
+	int other = members_is_silent(engine, member) ? members_any(engine) : MEMBERS_NONE;
+	if (other == MEMBERS_NONE || !members_is_heard(engine, (unsigned)other))
+		return false;
+	if (engine->members.all[other].heard_ms >= engine->members.all[member].sent_ms + engine->options.silence_ms)
+		return true;
+	members_poke(engine, (unsigned)other);
+	return false;
+}
+
+/* Sends the reads again that the member has lost. `sent_ms` is the time at which one of the unanswered reads was sent to it. */
+static void check_member(struct engine *engine, struct read_queue *queue, unsigned member, uint64_t sent_ms)
+{
+	uint64_t flushed_ms = engine->members.all[member].flushed_ms;
+	struct request *request;
+	if (queue == &engine->reads.stale && has_replacement(engine, member)) {
+		reads_restart(engine, queue, (int)member);
+	} else if (loss_check(engine, member, sent_ms)) {
+		if (queue->orphans.member == member && queue->orphans.sent_ms < flushed_ms)
+			reads_forget_orphans(queue);
+		queue->cursor = TAILQ_FIRST(&queue->all);
+		for (request = queue->cursor; request != NULL; request = TAILQ_NEXT(request, entry))
+			if (request->member == member && request->sent_ms < flushed_ms)
+				reads_land(engine, queue, request);
+	}
+}
+
+static void check_queue(struct engine *engine, struct read_queue *queue)
+{
+	const struct request *oldest = oldest_in_flight(queue);
+	/* An operator's question to one member is not resent, because its answer (a page of a backup, a snapshot) may take a long time. */
+	if (oldest != NULL && (oldest->kind != REQUEST_STALE || !is_question(oldest)))
+		check_member(engine, queue, oldest->member, oldest->sent_ms);
+	if (queue->orphans.bytes > 0)
+		check_member(engine, queue, queue->orphans.member, queue->orphans.sent_ms);
 }
 
 void reads_turn(struct engine *engine)
 {
-	if (engine->reads.n_in_flight > 0 && lane_is_stuck(engine, engine->reads.lane, members_leader(engine)))
-		reads_restart(engine, &engine->reads, MEMBERS_NONE);
-	if (engine->stale.n_in_flight > 0 && engine->now_ms >= engine->stale.lane->progress_ms + (engine->options.silence_ms / 2))
-		check_stale_progress(engine, &engine->stale);
+	if (engine->members.leader != MEMBERS_NONE)
+		check_queue(engine, &engine->reads.linear);
+	check_queue(engine, &engine->reads.stale);
+}
+
+uint64_t reads_due_ms(const struct engine *engine, const struct read_queue *queue)
+{
+	const struct request *oldest = oldest_in_flight(queue);
+	uint64_t due_ms = lane_due_ms(&queue->lane, engine->now_ms);
+	if (oldest != NULL)
+		due_ms = min_u64(due_ms, loss_due_ms(engine, oldest->sent_ms));
+	return queue->orphans.bytes > 0 ? min_u64(due_ms, loss_due_ms(engine, queue->orphans.sent_ms)) : due_ms;
 }
 
 /* Replies ---------------------------------------------------------------------------------------------- */
@@ -123,11 +174,13 @@ static enum answer_kind kind_of(const struct request *request, const struct kv_a
 static void finish_read(struct engine *engine, struct request *request, const struct kv_answer_body *answer)
 {
 	const struct engine_events *events = &engine->options.events;
-	const struct read_queue *queue = reads_queue_of(engine, request);
+	struct read_queue *queue = reads_queue_of(engine, request);
 	request->answer = (uint8_t)kind_of(request, answer);
 	if (request->answer == ANSWER_NONE)
 		return; /* a malformed answer is ignored, and the read is sent again later */
-	lane_worked(queue->lane, request == TAILQ_FIRST(&queue->all), engine->now_ms);
+	lane_worked(&queue->lane, engine->now_ms);
+	byte_window_delivered(&queue->bytes, answer->size, engine->now_ms);
+	reads_land(engine, queue, request);
 	reads_withdraw(engine, request);
 	request->number = answer->number;
 	if (request->answer == ANSWER_OK) {
@@ -142,20 +195,24 @@ static void retry(struct engine *engine, struct request *request, uint8_t cause)
 {
 	struct read_queue *queue = reads_queue_of(engine, request);
 	bool is_deposed = cause == KV_ANSWER_NOT_LEADER || cause == KV_ANSWER_LOST || cause == KV_ANSWER_UNKNOWN;
-	request->cause = queue->lane->refusal = cause;
+	request->cause = queue->lane.refusal = cause;
 	reads_land(engine, queue, request);
 	queue->cursor = TAILQ_FIRST(&queue->all);
 	if (request->kind == REQUEST_STALE && cause == KV_ANSWER_NOT_READY)
 		engine->members.all[request->member].lacks_data_until_ms = engine->now_ms + LACKS_DATA_MS;
 	if (request->kind == REQUEST_READ && is_deposed)
 		members_deny(engine, request->member);
-	else if (queue->lane->paused_until_ms <= engine->now_ms) /* an earlier refusal in the same frame may have begun the pause */
-		lane_pause(queue->lane, engine->now_ms);
+	else if (queue->lane.paused_until_ms <= engine->now_ms) /* an earlier refusal in the same frame may have begun the pause */
+		lane_pause(&queue->lane, engine->now_ms);
 }
 
 void reads_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
-	struct request *request = engine->reads_in_flight[id % READS_MAX];
+	struct request *request = engine->reads.in_flight[id % READS_MAX];
+	if (id == engine->reads.linear.orphans.id)
+		reads_forget_orphans(&engine->reads.linear);
+	if (id == engine->reads.stale.orphans.id)
+		reads_forget_orphans(&engine->reads.stale);
 	if (request == NULL || request->id != id || request->member != member)
 		return; /* the read was sent again since, or its client is gone */
 	bool is_invalid = answer->answer == KV_ANSWER_BAD_REQUEST || answer->answer == KV_ANSWER_REFUSED;
@@ -163,7 +220,11 @@ void reads_reply(struct engine *engine, unsigned member, uint64_t id, const stru
 		request->copies--;
 	if (answer->answer == KV_ANSWER_OK || answer->answer == KV_ANSWER_NOT_FOUND || (is_invalid && is_question(request))) {
 		finish_read(engine, request, answer);
+	} else if (answer->answer == KV_ANSWER_BUSY && answer->status == KV_BUSY_TOO_LARGE) {
+		reads_land(engine, reads_queue_of(engine, request), request);
+		stream_defer(request, (uint32_t)min_u64(answer->number, KV_RESULTS_SIZE_MAX));
 	} else if (is_invalid) {
+		reads_land(engine, reads_queue_of(engine, request), request);
 		reads_withdraw(engine, request);
 		request_fail(engine, request, failure_of(engine, request, KV_ANSWER_BAD_REQUEST));
 	} else {

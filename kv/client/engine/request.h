@@ -42,6 +42,7 @@ struct request {
 	/* the timer for the request's timeout; it runs while the request waits for room in the session, and again while it is there */
 	struct deadline deadline;
 	uint64_t arrived_ms;
+	uint64_t sent_ms;  /* when the latest copy was sent */
 	uint64_t expected; /* for cas, the expected revision; for a hold, the time to wait for the key, in ms */
 	/* the number that the answer to this request carries, usually a revision; its meaning depends on the kind of answer */
 	uint64_t number;
@@ -52,9 +53,10 @@ struct request {
 	uint32_t key_hash; /* A hash of the key, used to make a write wait for earlier reads of that key; 0: not computed yet. */
 	/* the size of the request's payload (a value, transaction steps or a range), which follows the key in bytes[] */
 	uint32_t asked_size;
-	uint32_t value_size; /* the number of bytes sent after the key: asked_size, or 0 once the write is replaced by a no-op */
-	uint32_t notes_size; /* the size of the codec's private data, which is stored at the end of bytes[] */
-	uint32_t capacity;   /* the allocated size of this object, which pool_put needs */
+	uint32_t value_size;   /* the number of bytes sent after the key: asked_size, or 0 once the write is replaced by a no-op */
+	uint32_t window_bytes; /* what the request takes of its byte window while it is in the session */
+	uint32_t notes_size;   /* the size of the codec's private data, which is stored at the end of bytes[] */
+	uint32_t capacity;     /* the allocated size of this object, which pool_put needs */
 	/* The fields from timeout_ms to `repeats` are copies of the fields with the same names in struct request_call. */
 	uint32_t timeout_ms;
 	uint8_t kind, operation, type, form;
@@ -63,9 +65,11 @@ struct request {
 	uint16_t key_size;
 	uint8_t cause; /* why a member last refused the request (enum kv_answer); 0: no member has */
 	bool returns; /* The answer to this write contains stored values. The members keep them until the bridge acknowledges the answer. */
-	bool urgent;  /* the write is sent ahead of all queued writes */
+	bool urgent;  /* the write renews a lease, so it gets a session of its own on the control connection */
+	uint8_t session; /* the slot of the write's session */
+	bool paced;	 /* the write was held back, because the writes of its stream are expensive */
 	bool in_session;
-	bool overdue;	    /* the request has waited a whole timeout for room in the session */
+	bool overdue;	    /* the request has waited a whole timeout to be submitted */
 	uint8_t full;	    /* why the store last had no room for the write (enum full) */
 	bool again;	    /* the read must be sent again (stream.c, rule 3) */
 	bool reads_lock;    /* the read may show a key that its own stream holds, so its answer needs lease_has_margin */
@@ -125,11 +129,12 @@ static inline void request_release(struct pool *pool, struct request *request)
 /* A request to a member has a 64-bit id, whose top three bits are one of these types. The other bits depend on the type. */
 enum request_id_type {
 	ID_MEMBERS = 0,	 /* questions of members.c */
-	ID_REGISTER = 1, /* a request that registers the bridge's session; the low bits of the id hold the session's incarnation */
-	ID_WRITE = 2,	 /* the id holds the session's incarnation (5 bits), an epoch (12 bits) and a sequence number (44 bits) */
+	ID_REGISTER = 1, /* the id holds the session's slot (7 bits) and incarnation (5 bits) */
+	ID_WRITE = 2,	 /* the id holds the same, an epoch (12 bits) and a sequence number (37 bits) */
 	ID_READ = 3,	 /* the id holds a counter, whose low bits are the read's slot in the engine's table */
 	ID_STATUS = 4,	 /* the low bits of the id count the rounds of status requests */
 	ID_WATCH = 5,	 /* the id holds a counter and the watch's slot (8 bits) */
+	ID_PROBE = 6,	 /* the id holds the time at which loss.c sent the probe */
 	ID_OWNER = 7,	 /* engine_ask */
 };
 #define ID_TYPE_SHIFT 61u

@@ -1,4 +1,4 @@
-/* Carries writes to the leader and back, in one session of the store. window.h has the states of a write, and the section "Writes" of
+/* Carries writes to the leader and back, in sessions of the store. window.h has the states of a write, and the section "Writes" of
  * kv/client/README.md has the reasons. */
 #include "kv/client/engine/internal.h"
 
@@ -8,7 +8,13 @@
 #define MUTED_MS 1000u
 #define WRITES_ALONE 16	   /* after a marked refusal, this many writes of the stream are sent one at a time */
 #define YIELDED UINT64_MAX /* in session->yielding: the refused write has made way, and waits for the pause to end */
-#define LOST_WAIT_MS 1000u /* a lost session waits at most this long for the answers to its writes in flight */
+/* Leaders before 0.5 may answer a probe (loss.c) before they commit earlier writes. Their commits are assumed to take at most this long. */
+#define UNORDERED_COMMIT_MS 4000U
+
+/* The layout of an id (request.h). */
+#define ID_EPOCH_SHIFT 37U
+#define ID_INCARNATION_SHIFT 49U
+#define ID_SLOT_SHIFT 54U
 
 /* Submitting and failing ------------------------------------------------------------------------------- */
 
@@ -16,28 +22,25 @@ static const struct line_problem unknown = {.error = LINE_E_UNKNOWN,
 					    .text = "no answer within request_timeout_ms; the write may have been "
 						    "applied, or may be later: read the key before you write it again"};
 
-void session_start(struct engine *engine)
-{
-	engine->session.nonce = engine->options.nonce;
-	window_init(&engine->session.window);
-}
-
 /* Frees a write that has left the window, unless its stream still holds it. */
 static void end_write(struct engine *engine, struct window_write *write)
 {
-	request_of_write(write)->in_session = false;
+	session_release(engine, request_of_write(write));
 	request_release(engine->options.pool, request_of_write(write));
 }
 
-void session_stop(struct engine *engine)
+void sessions_stop(struct engine *engine)
 {
-	struct window *window = &engine->session.window;
 	struct window_write *write;
-	while ((write = window_forget(window)) != NULL)
-		end_write(engine, write);
-	while ((write = TAILQ_FIRST(&window->waiting)) != NULL) {
-		window_remove(window, write);
-		end_write(engine, write);
+	for (unsigned k = 0; k < engine->sessions.n; k++) {
+		struct window *window = &engine->sessions.all[k]->window;
+		while ((write = window_forget(window)) != NULL)
+			end_write(engine, write);
+		while ((write = TAILQ_FIRST(&window->waiting)) != NULL) {
+			window_remove(window, write);
+			end_write(engine, write);
+		}
+		memory_free(engine->sessions.all[k]);
 	}
 }
 
@@ -45,23 +48,23 @@ void session_stop(struct engine *engine)
  * the members answer the no-op with the result of that copy. */
 static void make_nothing(struct engine *engine, struct request *request)
 {
-	engine->session.window.numbered_bytes -= request->write.size - KV_COMMAND_HEADER_SIZE;
+	session_of(engine, request)->window.numbered_bytes -= request->write.size - KV_COMMAND_HEADER_SIZE;
 	request->write.size = KV_COMMAND_HEADER_SIZE;
 	request->write.voided = request->write.voided || request->write.copies == 0;
 	request->operation = KV_NOTHING;
 	request->expected = 0;
-	request->key_size = 0;
 	request->value_size = 0;
 }
 
 void session_fail(struct engine *engine, struct request *request, uint8_t cause)
 {
-	enum window_verdict verdict = window_expire(&engine->session.window, &request->write);
+	enum window_verdict verdict = window_expire(&session_of(engine, request)->window, &request->write);
 	request_fail(engine, request, verdict == WINDOW_UNKNOWN ? unknown : failure_of(engine, request, cause));
-	if (verdict == WINDOW_VOIDED)
-		make_nothing(engine, request);
-	else if (verdict == WINDOW_FAILED)
+	/* A value is never sent again after "unknown". It may be what made the write time out, and its client no longer waits for it. */
+	if (verdict == WINDOW_FAILED)
 		end_write(engine, &request->write);
+	else
+		make_nothing(engine, request);
 }
 
 /* Sending ---------------------------------------------------------------------------------------------- */
@@ -71,35 +74,35 @@ static uint64_t nonce_of(const struct session *session)
 	return RAFT_LEVEL_MAX < KV_COMMAND_LEVEL_NONCE || session->plain ? 0 : session->nonce;
 }
 
-static bool add_register(struct engine *engine, unsigned leader)
+static uint64_t id_of(const struct session *session, enum request_id_type type)
 {
-	struct session *session = &engine->session;
+	return request_id(type, (uint64_t)session->slot << ID_SLOT_SHIFT | (session->incarnation & 31) << ID_INCARNATION_SHIFT);
+}
+
+static bool add_register(struct engine *engine, struct session *session, unsigned leader)
+{
 	struct kv_command command = {.operation = KV_REGISTER, .expected = session->nonce, .nonce = nonce_of(session)};
-	uint8_t *body = members_add(engine, leader, request_id(ID_REGISTER, session->incarnation), KV_REQUEST_COMMAND,
-				    (uint32_t)kv_command_size(&command));
+	uint8_t *body = members_add(engine, leader, id_of(session, ID_REGISTER), KV_REQUEST_COMMAND, (uint32_t)kv_command_size(&command));
 	session->registers = body != NULL;
+	session->register_ms = engine->now_ms;
 	if (body != NULL)
 		kv_command_encode(&command, body);
 	return body != NULL;
 }
 
-bool session_add(struct engine *engine, unsigned leader)
+bool session_add(struct engine *engine, struct session *session, unsigned leader)
 {
-	struct session *session = &engine->session;
 	struct window *window = &session->window;
-	struct retry_state *lane = &engine->lanes[REQUEST_WRITE];
 	struct window_write *write;
 	if (window_is_empty(window) || session->lost != SESSION_KNOWN || session->registers || engine->members.unconfirmed ||
-	    engine->now_ms < lane->paused_until_ms)
+	    engine->now_ms < session->lane.paused_until_ms)
 		return true;
-	if (window->n_in_flight == 0)
-		lane->progress_ms = engine->now_ms;
 	if (session->id == 0)
-		return add_register(engine, leader);
-	uint64_t id = request_id(ID_WRITE, (session->incarnation & 31) << 56 | (window->epoch & 0xfff) << 44);
+		return add_register(engine, session, leader);
+	uint64_t id = id_of(session, ID_WRITE) | (window->epoch & 0xfff) << ID_EPOCH_SHIFT;
 	struct kv_command command = {.session = session->id, .acknowledged = window->head, .nonce = nonce_of(session)};
 	while ((write = window_next(window)) != NULL) {
-		const struct request *request = request_of_write(write);
+		struct request *request = request_of_write(write);
 		uint8_t *body = members_add(engine, leader, id | write->sequence, KV_REQUEST_COMMAND, write->size);
 		if (body == NULL)
 			return false;
@@ -107,34 +110,34 @@ bool session_add(struct engine *engine, unsigned leader)
 		command.sequence = write->sequence;
 		command.expected = request->expected;
 		command.key = request->bytes;
-		command.key_size = request->key_size;
+		command.key_size = request->operation == KV_NOTHING ? 0 : request->key_size;
 		command.value = request->bytes + request->key_size;
 		command.value_size = request->value_size;
 		kv_command_encode(&command, body);
 		window_sent(window, write);
+		request->sent_ms = engine->now_ms;
 	}
 	return true;
 }
 
-void session_unsend(struct engine *engine, uint64_t first)
+void session_unsend(struct session *session, uint64_t first)
 {
-	engine->session.registers = false; /* registering twice does no harm */
-	window_unsend(&engine->session.window, first);
+	session->registers = false; /* registering twice does no harm */
+	window_unsend(&session->window, first);
 }
 
-static void restart_writes(struct engine *engine)
+static void restart_writes(struct engine *engine, struct session *session)
 {
-	window_restart(&engine->session.window);
-	engine->session.registers = false;
-	engine->lanes[REQUEST_WRITE].progress_ms = engine->now_ms;
+	window_restart(&session->window);
+	session->registers = false;
 	engine->counters.restarts++;
 }
 
 /* Sends all unanswered writes again after a pause. */
-static void pause_writes(struct engine *engine)
+static void pause_writes(struct engine *engine, struct session *session)
 {
-	restart_writes(engine);
-	lane_pause(&engine->lanes[REQUEST_WRITE], engine->now_ms);
+	restart_writes(engine, session);
+	lane_pause(&session->lane, engine->now_ms);
 }
 
 /* Pacing ---------------------------------------------------------------------------------------------- */
@@ -153,18 +156,18 @@ static void pace(struct stream *stream, const struct kv_answer_body *answer)
 /* Lets the writes of other streams overtake a write that the leader has refused and marked (session->yielding). That is possible once
  * neither this write nor a later one can be in a log. A stream with such a write keeps only its oldest request in the session, behind the
  * writes of other streams. These need not wait for the end of the pause. */
-static void make_way(struct engine *engine)
+static void make_way(struct engine *engine, struct session *session)
 {
-	struct window *window = &engine->session.window;
-	struct retry_state *lane = &engine->lanes[REQUEST_WRITE];
+	struct window *window = &session->window;
+	struct retry_state *lane = &session->lane;
 	struct window_queue last = TAILQ_HEAD_INITIALIZER(last);
 	struct window_write *write, *kept = NULL;
 	while (window_spare(window) != NULL)
 		if ((write = window_pop(window)) != NULL)
 			end_write(engine, write);
-	if (window->tail > engine->session.yielding)
+	if (window->tail > session->yielding)
 		return;
-	engine->session.yielding = YIELDED;
+	session->yielding = YIELDED;
 	while ((write = kept != NULL ? TAILQ_NEXT(kept, entry) : TAILQ_FIRST(&window->waiting)) != NULL) {
 		struct request *request = request_of_write(write);
 		if (request->stream == NULL || request->stream->write_limit > 0) {
@@ -184,7 +187,7 @@ static void make_way(struct engine *engine)
 
 /* Moves the writes to a new session, because the old session is no longer valid or has run out of sequence numbers. Writes that may have
  * been applied in the old session are answered with "unknown". Returns true if the cluster may not be the one that had the old session. */
-static bool leave_session(struct engine *engine)
+static bool leave_session(struct engine *engine, struct session *session)
 {
 	static const char *const why[] = {
 		[SESSION_KNOWN] = "has no numbers left",
@@ -192,7 +195,6 @@ static bool leave_session(struct engine *engine)
 		[SESSION_BROKEN] = "does not fit what the members know of it",
 		[SESSION_FOREIGN] = "belongs to the cluster as it was before",
 	};
-	struct session *session = &engine->session;
 	struct window_write *write;
 	if (session->lost == SESSION_EXPIRED)
 		window_settle(&session->window);
@@ -211,36 +213,91 @@ static bool leave_session(struct engine *engine)
 	return is_other_cluster;
 }
 
-/* Leaves the session, because another bridge may get the same session number in the new cluster. */
-bool session_forget(struct engine *engine)
+/* Leaves the sessions, because another bridge may get the same session numbers in the new cluster. */
+bool sessions_forget(struct engine *engine)
 {
-	if (engine->session.id == 0)
+	bool had_session = false;
+	for (unsigned k = 0; k < engine->sessions.n; k++) {
+		struct session *session = engine->sessions.all[k];
+		if (session->id == 0)
+			continue;
+		session->lost = SESSION_FOREIGN;
+		had_session |= leave_session(engine, session);
+	}
+	return had_session;
+}
+
+bool sessions_follow_leader(struct engine *engine)
+{
+	bool is_other_cluster = false;
+	for (unsigned k = 0; k < engine->sessions.n; k++) {
+		struct session *session = engine->sessions.all[k];
+		lane_follow_leader(&session->lane);
+		restart_writes(engine, session);
+		is_other_cluster |= session->lost != SESSION_KNOWN && leave_session(engine, session);
+	}
+	return is_other_cluster;
+}
+
+/* Turns ------------------------------------------------------------------------------------------------ */
+
+static bool is_in_flight(const struct session *session)
+{
+	return session->window.n_in_flight > 0 || session->registers;
+}
+
+/* Returns when the session's oldest request in flight was sent. */
+static uint64_t oldest_sent_ms(const struct session *session)
+{
+	for (uint64_t sequence = session->window.head; session->window.n_in_flight > 0; sequence++) {
+		struct window_write *write = window_find(&session->window, sequence);
+		if (write != NULL && write->in_flight)
+			return request_of_write(write)->sent_ms;
+	}
+	return session->register_ms;
+}
+
+static bool has_lost_request(struct engine *engine, const struct session *session)
+{
+	int leader = engine->members.leader;
+	if (leader == MEMBERS_NONE || !is_in_flight(session))
 		return false;
-	engine->session.lost = SESSION_FOREIGN;
-	return leave_session(engine);
+	uint64_t sent_ms = oldest_sent_ms(session);
+	return loss_check(engine, (unsigned)leader, sent_ms) &&
+	       (engine->members.orders_reads || engine->now_ms >= sent_ms + UNORDERED_COMMIT_MS);
 }
 
-bool session_follow_leader(struct engine *engine)
+static bool session_turn(struct engine *engine, struct session *session)
 {
-	restart_writes(engine);
-	return engine->session.lost != SESSION_KNOWN && leave_session(engine);
-}
-
-bool session_turn(struct engine *engine)
-{
-	struct session *session = &engine->session;
-	struct retry_state *lane = &engine->lanes[REQUEST_WRITE];
-	const struct window *window = &session->window;
-	if ((window->n_in_flight > 0 || session->registers) && lane_is_stuck(engine, lane, members_leader(engine)))
-		restart_writes(engine);
-	if (window->head >= SEQUENCE_END ||
-	    (session->lost != SESSION_KNOWN && (window->n_in_flight == 0 || engine->now_ms >= lane->progress_ms + LOST_WAIT_MS)))
-		return leave_session(engine);
-	if (engine->now_ms >= lane->paused_until_ms)
+	if (has_lost_request(engine, session))
+		restart_writes(engine, session);
+	if (session->window.head >= SEQUENCE_END || (session->lost != SESSION_KNOWN && session->window.n_in_flight == 0))
+		return leave_session(engine, session);
+	if (engine->now_ms >= session->lane.paused_until_ms)
 		session->yielding = 0; /* the refused write is resent now, so other writes can overtake it only after it is refused again */
 	if (session->yielding != 0)
-		make_way(engine);
+		make_way(engine, session);
 	return false;
+}
+
+bool sessions_turn(struct engine *engine)
+{
+	bool is_other_cluster = false;
+	for (unsigned k = 0; k < engine->sessions.n; k++)
+		is_other_cluster |= session_turn(engine, engine->sessions.all[k]);
+	return is_other_cluster;
+}
+
+uint64_t sessions_due_ms(const struct engine *engine)
+{
+	uint64_t due_ms = UINT64_MAX;
+	for (unsigned k = 0; k < engine->sessions.n; k++) {
+		const struct session *session = engine->sessions.all[k];
+		due_ms = min_u64(due_ms, lane_due_ms(&session->lane, engine->now_ms));
+		if (is_in_flight(session))
+			due_ms = min_u64(due_ms, loss_due_ms(engine, oldest_sent_ms(session)));
+	}
+	return due_ms;
 }
 
 /* Writes that were applied ----------------------------------------------------------------------------- */
@@ -275,9 +332,10 @@ static bool finish_transaction(struct engine *engine, struct request *request, c
 
 static void finish_write(struct engine *engine, struct request *request, const struct kv_answer_body *answer)
 {
-	struct retry_state *lane = &engine->lanes[REQUEST_WRITE];
-	lane_worked(lane, request->write.sequence == engine->session.window.head, engine->now_ms);
-	window_done(&engine->session.window, &request->write);
+	struct session *session = session_of(engine, request);
+	lane_worked(&session->lane, engine->now_ms);
+	byte_window_delivered(&engine->sessions.bytes, request->write.size, engine->now_ms);
+	window_done(&session->window, &request->write);
 	if (request->answer == ANSWER_NONE && answer->status >= KV_DONE) {
 		if (finish_transaction(engine, request, answer))
 			return;
@@ -297,13 +355,9 @@ static void finish_write(struct engine *engine, struct request *request, const s
 /* Notes that one copy of the write has had no effect. Returns true if all unanswered writes must be sent again. */
 static bool reject_write(struct engine *engine, struct request *request, uint64_t epoch, uint8_t cause)
 {
-	bool current = window_reject(&engine->session.window, &request->write, epoch);
-	request->cause = engine->lanes[REQUEST_WRITE].refusal = cause;
-	/* The client was already told "unknown", and now every copy has been refused. Replace the write by a no-op, so that it cannot
-	 * take effect much later. */
-	if (request->write.abandoned && request->write.copies == 0)
-		make_nothing(engine, request);
-	return current;
+	struct session *session = session_of(engine, request);
+	request->cause = session->lane.refusal = cause;
+	return window_reject(&session->window, &request->write, epoch);
 }
 
 /* Handles a write that will never be accepted. A no-op replaces it, because the members would otherwise refuse it and all later writes for
@@ -317,10 +371,10 @@ static void refuse_write(struct engine *engine, struct request *request, uint64_
 			"you write it again"};
 	/* A write that times out later must not blame this refusal, so the cause is "not the leader", which has no error of its own. */
 	if (reject_write(engine, request, epoch, KV_ANSWER_NOT_LEADER))
-		pause_writes(engine);
+		pause_writes(engine, session_of(engine, request));
 	bool in_doubt = request->write.copies > 0;
 	if (!in_doubt && request->operation == KV_TRANSACTION && kv_steps_mute(request->bytes, request->asked_size)) {
-		engine->session.muted_until_ms = engine->now_ms + MUTED_MS;
+		engine->sessions.muted_until_ms = engine->now_ms + MUTED_MS;
 		return;
 	}
 	request_fail(engine, request, in_doubt ? taken_before : failure_of(engine, request, KV_ANSWER_BAD_REQUEST));
@@ -336,19 +390,19 @@ static void take_store_full(struct engine *engine, struct request *request, uint
 		request->full = FULL_NO_TIME;
 	/* Resend the later writes without a pause, because they may come from an application whose quota is not full. */
 	if (reject_write(engine, request, epoch, CAUSE_STORE_FULL))
-		restart_writes(engine);
+		restart_writes(engine, session_of(engine, request));
 	if (request->write.copies > 0)
 		make_nothing(engine, request);
-	else if (!request->write.voided)
+	else if (!request->write.voided && !request->write.abandoned)
 		session_fail(engine, request, CAUSE_STORE_FULL);
 }
 
 /* Handles a write that the leader has refused for now: all writes are retried after a pause. */
 static void take_no_room(struct engine *engine, struct request *request, uint64_t epoch, uint8_t cause)
 {
-	const struct retry_state *lane = &engine->lanes[REQUEST_WRITE];
+	const struct retry_state *lane = lane_of(engine, request);
 	if (reject_write(engine, request, epoch, cause))
-		pause_writes(engine);
+		pause_writes(engine, session_of(engine, request));
 	if (request->write.copies > 0 || !deadline_is_set(&request->deadline))
 		return;
 	/* While the disk stays full, writes fail at once, so that reads go on. */
@@ -366,7 +420,7 @@ static void take_no_room(struct engine *engine, struct request *request, uint64_
  * happen after the cluster was founded again. */
 static void break_session(struct engine *engine, struct request *request, uint64_t epoch, const char *why)
 {
-	struct session *session = &engine->session;
+	struct session *session = session_of(engine, request);
 	if (session->lost == SESSION_KNOWN)
 		engine_log(engine, (struct engine_note){.level = 3, .event = "session-broken"},
 			   "session %llu: the members refuse write %llu, because %s; registering another session",
@@ -377,7 +431,7 @@ static void break_session(struct engine *engine, struct request *request, uint64
 
 static void take_executed(struct engine *engine, struct request *request, uint64_t epoch, const struct kv_answer_body *answer)
 {
-	struct session *session = &engine->session;
+	struct session *session = session_of(engine, request);
 	switch ((enum kv_status)answer->status) { /* kv_reply_decode refuses other values */
 	case KV_OK:
 	case KV_NOT_FOUND:
@@ -387,7 +441,7 @@ static void take_executed(struct engine *engine, struct request *request, uint64
 	case KV_RESULTS_GONE:
 		if (session->yielding ==
 		    YIELDED) /* The write has made room, so the writes that yield need not wait for the pause to end. */
-			engine->lanes[REQUEST_WRITE].paused_until_ms = 0;
+			session->lane.paused_until_ms = 0;
 		finish_write(engine, request, answer);
 		break;
 	case KV_NO_SESSION:
@@ -416,24 +470,23 @@ static void take_executed(struct engine *engine, struct request *request, uint64
 
 /* Replies ---------------------------------------------------------------------------------------------- */
 
-static void take_write(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer)
+static void take_write(struct engine *engine, struct session *session, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
-	struct session *session = &engine->session;
 	struct window *window = &session->window;
-	struct window_write *write = window_find(window, id & ((UINT64_C(1) << 44) - 1));
-	if (((id >> 56) & 31) != (session->incarnation & 31) || write == NULL)
+	struct window_write *write = window_find(window, id & ((UINT64_C(1) << ID_EPOCH_SHIFT) - 1));
+	if (((id >> ID_INCARNATION_SHIFT) & 31) != (session->incarnation & 31) || write == NULL)
 		return; /* the write belongs to an earlier session, or is answered already */
 	struct request *request = request_of_write(write);
 	/* An id holds only the low 12 bits of the epoch. They are enough to tell whether the reply belongs to the current epoch. */
-	uint64_t epoch = ((id >> 44) & 0xfff) == (window->epoch & 0xfff) ? window->epoch : window->epoch - 1;
+	uint64_t epoch = ((id >> ID_EPOCH_SHIFT) & 0xfff) == (window->epoch & 0xfff) ? window->epoch : window->epoch - 1;
 	if (request->stream != NULL)
 		pace(request->stream, answer);
 	switch ((enum kv_answer)answer->answer) {
 	case KV_ANSWER_OK:
 		/* Resend reads that went to another member. That member may have executed them before this write, and answers from
 		 * different members arrive in any order. */
-		if (engine->reads.n_in_flight > 0 && member != engine->reads.member)
-			reads_restart(engine, &engine->reads, MEMBERS_NONE);
+		if (engine->reads.linear.n_in_flight > 0 && member != engine->reads.linear.member)
+			reads_restart(engine, &engine->reads.linear, MEMBERS_NONE);
 		take_executed(engine, request, epoch, answer);
 		break;
 	case KV_ANSWER_NOT_LEADER:
@@ -464,10 +517,9 @@ static void take_write(struct engine *engine, unsigned member, uint64_t id, cons
 	}
 }
 
-static void take_register(struct engine *engine, unsigned member, const struct kv_answer_body *answer)
+static void take_register(struct engine *engine, struct session *session, unsigned member, const struct kv_answer_body *answer)
 {
-	struct session *session = &engine->session;
-	struct retry_state *lane = &engine->lanes[REQUEST_WRITE];
+	struct retry_state *lane = &session->lane;
 	struct window_write *write;
 	session->registers = false;
 	if (answer->answer == KV_ANSWER_DISK_FULL || answer->answer == KV_ANSWER_BUSY)
@@ -476,12 +528,12 @@ static void take_register(struct engine *engine, unsigned member, const struct k
 	if (answer->answer == KV_ANSWER_OK && answer->status == KV_OK && answer->number != 0) {
 		session->id = answer->number;
 		engine->counters.sessions++;
-		lane->n_pauses = lane->n_resends = 0;
+		lane->n_pauses = 0;
 		engine_log(engine, (struct engine_note){.level = 6, .event = "session-registered"}, "registered session %llu",
 			   (unsigned long long)session->id);
 	} else if (answer->answer == KV_ANSWER_REFUSED) { /* this host's access key does not allow writing */
-		(void)snprintf(session->denied, sizeof session->denied, "the member refused the request: %.*s", (int)answer->size,
-			       (const char *)answer->data);
+		(void)snprintf(engine->sessions.denied, sizeof engine->sessions.denied, "the member refused the request: %.*s",
+			       (int)answer->size, (const char *)answer->data);
 		while ((write = TAILQ_FIRST(&session->window.waiting)) != NULL)
 			session_fail(engine, request_of_write(write), KV_ANSWER_REFUSED);
 	} else if (answer->answer == KV_ANSWER_NOT_LEADER || answer->answer == KV_ANSWER_UNKNOWN) {
@@ -489,14 +541,17 @@ static void take_register(struct engine *engine, unsigned member, const struct k
 	} else if (answer->answer == KV_ANSWER_BAD_REQUEST && !session->plain) {
 		session->plain = true; /* register again without a nonce, because the cluster's feature level does not support nonces */
 	} else {
-		pause_writes(engine);
+		pause_writes(engine, session);
 	}
 }
 
 void session_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
+	struct session *session = engine->sessions.all[(id & ID_REST_MASK) >> ID_SLOT_SHIFT];
+	if (session == NULL)
+		return;
 	if (request_id_type(id) == ID_WRITE)
-		take_write(engine, member, id, answer);
-	else if (id == request_id(ID_REGISTER, engine->session.incarnation) && engine->session.id == 0)
-		take_register(engine, member, answer);
+		take_write(engine, session, member, id, answer);
+	else if (id == id_of(session, ID_REGISTER) && session->id == 0)
+		take_register(engine, session, member, answer);
 }

@@ -11,6 +11,8 @@
  *
  * A member sends its answers in the order in which it executed the requests. So rule 2 proves that the read was executed after all
  * earlier requests. A read that follows a write asks the leader to wait for that write (KV_GET_ORDERED). That flag only saves a retry.
+ *
+ * Streams share the link by taking turns at the byte windows (byte_window.h), one request at a time.
  */
 #include "kv/client/engine/internal.h"
 
@@ -25,6 +27,8 @@
  * MiB that members keep for results. */
 #define RETURNING_MIN 16u
 #define RETURNING_BYTES_EXPECTED (16u * 1024u * 1024u)
+
+#define REQUEST_OVERHEAD 64U /* about the bytes of the headers of a request or reply */
 
 static void refuse_as_busy(struct request *request, const char *text)
 {
@@ -129,13 +133,13 @@ static bool waits_for_earlier(const struct stream *stream, struct request *reque
 	if (stream->exclusive || stream->rewound)
 		return true;
 	if (request->kind == REQUEST_WRITE)
-		return stream->n_writes_sent >= stream->write_limit || follows_read_of_its_key(stream, request);
+		return follows_read_of_its_key(stream, request);
 	return !is_read(request) || would_be_early(stream, request) || expects_enough(stream, request);
 }
 
 static bool has_room_for_values(const struct engine *engine)
 {
-	uint64_t n = engine->session.n_returning, size = engine->session.returned_bytes;
+	uint64_t n = engine->sessions.n_returning, size = engine->sessions.returned_bytes;
 	return n < RETURNING_MIN || (size > 0 && n * size < RETURNING_BYTES_EXPECTED);
 }
 
@@ -144,31 +148,89 @@ static bool has_room_for(const struct engine *engine, const struct request *requ
 	return session_has_room(engine) && (!request->returns || has_room_for_values(engine)) && !awaits_renewal(engine, request);
 }
 
-/* Returns true if the request need not wait any longer. It waits for room in the session for one timeout at most. */
+/* Returns the expected size of the answer to the stream's next read. A leader that limits replies corrects a guess that is too low. */
+static uint32_t expected_size(const struct stream *stream)
+{
+	const struct engine *engine = stream->engine;
+	return stream->estimate != 0 || engine->members.limits_replies ? stream->estimate : engine->streams.estimate;
+}
+
+/* Returns the bytes that the stream's next request takes of its byte window. That is 0 while the stream stays within its share. */
+static uint32_t window_bytes(const struct stream *stream, const struct request *request)
+{
+	bool writes = request->kind == REQUEST_WRITE;
+	if (!writes && (!is_read(request) || is_question(request)))
+		return 0;
+	uint32_t size = REQUEST_OVERHEAD + (writes ? request->key_size + request->value_size : expected_size(stream));
+	uint64_t n = 1 + (uint64_t)(writes ? stream->n_writes_sent : stream->n_reads_sent);
+	return n * size <= BYTE_WINDOW_SHARE ? 0 : size;
+}
+
+static bool fits_window(const struct engine *engine, const struct request *request, uint32_t bytes)
+{
+	const struct read_queue *queue = request->kind == REQUEST_STALE ? &engine->reads.stale : &engine->reads.linear;
+	return bytes == 0 || byte_window_admits(is_read(request) ? &queue->bytes : &engine->sessions.bytes, bytes, engine->now_ms);
+}
+
+/* Returns the list in which the stream must wait before it sends the request, or NULL. */
+static struct stream_list *waiting_list(const struct stream *stream, const struct request *request)
+{
+	struct engine *engine = stream->engine;
+	if (awaits_renewal(engine, request))
+		return &engine->streams.unrenewed;
+	if (!has_room_for(engine, request))
+		return session_has_room(engine) ? &engine->streams.returning : &engine->streams.starved;
+	if (request->window_bytes == 0)
+		return NULL;
+	struct stream_list *turns = &engine->streams.turns[request->kind];
+	bool has_turn = TAILQ_EMPTY(turns) || engine->streams.has_turn == stream;
+	return has_turn && fits_window(engine, request, request->window_bytes) ? NULL : turns;
+}
+
+/* Returns true if the request need not wait any longer. It waits for the stream's pace and for room for one timeout at most. */
 static bool may_send(struct stream *stream, struct request *request)
 {
 	struct engine *engine = stream->engine;
-	if (waits_for_earlier(stream, request))
+	bool is_paced = request->kind == REQUEST_WRITE && request != stream->head && stream->n_writes_sent >= stream->write_limit;
+	if (is_paced && stream->n_writes_sent > 0 && !stream->exclusive && !request->paced)
+		timeouts_start_paced(engine, request);
+	if (request->paced && request->overdue)
+		return true;
+	if (is_paced || waits_for_earlier(stream, request))
 		return false;
 	if (request->again && stream_room(stream) == 0) {
 		stream->lacked_room = true;
+		request->overdue = false; /* no timeout runs while the client does not read */
+		deadline_clear(&request->deadline);
 		return false;
 	}
-	if (has_room_for(engine, request) || request->overdue)
+	request->window_bytes = window_bytes(stream, request);
+	struct stream_list *list = waiting_list(stream, request);
+	if (list == NULL || request->overdue)
 		return true;
-	if (awaits_renewal(engine, request))
-		stream_enlist(stream, &engine->unrenewed);
-	else
-		stream_enlist(stream, session_has_room(engine) ? &engine->returning : &engine->starved);
+	stream_enlist(stream, list);
 	if (!deadline_is_set(&request->deadline))
 		timeouts_start(engine, request);
 	return false;
 }
 
+/* Fails a request that has waited for a whole timeout and still cannot be sent. Returns false if it can be sent after all. */
+static bool fail_overdue(struct engine *engine, struct request *request)
+{
+	bool has_room = has_room_for(engine, request);
+	if (!request->paced && has_room && fits_window(engine, request, request->window_bytes))
+		return false;
+	uint8_t cause = timeouts_note_failure(engine, request);
+	if (members_leader(engine) != MEMBERS_NONE && request->cause == 0 && lane_of(engine, request)->refusal == 0 && has_room)
+		cause = request->paced ? CAUSE_PACED : CAUSE_LINK_FULL;
+	request_fail(engine, request, failure_of(engine, request, cause));
+	return true;
+}
+
 static void send_request(struct stream *stream, struct request *request)
 {
 	struct engine *engine = stream->engine;
-	bool fails = request->overdue && !has_room_for(engine, request);
+	bool was_overdue = request->overdue;
 	if (stream->lacked_room)
 		stream->room_since_ms = engine->now_ms;
 	request->arrived_ms = max_u64(request->arrived_ms, stream->room_since_ms);
@@ -177,12 +239,13 @@ static void send_request(struct stream *stream, struct request *request)
 	stream->exclusive = request->kind == REQUEST_HOLD || request->repeats;
 	stream->n_writes_sent += request->kind == REQUEST_WRITE;
 	stream->n_reads_sent += is_read(request);
-	if (fails) {
-		request_fail(engine, request, failure_of(engine, request, timeouts_note_failure(engine, request)));
-	} else if (request->kind == REQUEST_WRITE) {
+	engine->streams.has_turn = NULL;
+	if (was_overdue && fail_overdue(engine, request))
+		return;
+	if (request->kind == REQUEST_WRITE) {
 		session_submit(engine, request);
 	} else if (is_read(request)) {
-		request->expected_size = stream->estimate != 0 ? stream->estimate : engine->estimate;
+		request->expected_size = expected_size(stream);
 		request->reads_lock = holds_is_own_read(engine->holds, request);
 		reads_submit(engine, request);
 	} else if (request->kind == REQUEST_STATUS) {
@@ -213,8 +276,19 @@ bool stream_takes(struct stream *stream)
 		return false;
 	if (session_has_room(stream->engine))
 		return true;
-	stream_enlist(stream, &stream->engine->starved);
+	stream_enlist(stream, &stream->engine->streams.starved);
 	return false;
+}
+
+/* A stream that uses locks writes in the session that takes and releases them, so that a release cannot overtake its writes. */
+static void choose_session(struct stream *stream, struct request *request, const struct key_space *space)
+{
+	if (request->kind == REQUEST_HOLD)
+		stream->session = 0;
+	else if (!stream->has_session)
+		stream->session = sessions_choose(stream->engine, space);
+	stream->has_session = true;
+	request->session = stream->session;
 }
 
 bool stream_submit(struct stream *stream, const struct request_call *call, const struct key_space *space, uint64_t read_ms, uint64_t now_ms)
@@ -226,6 +300,8 @@ bool stream_submit(struct stream *stream, const struct request_call *call, const
 	stream->engine->now_ms = now_ms;
 	request->arrived_ms = read_ms;
 	request->follows_write = stream->n_writes_sent > 0;
+	if (request->kind == REQUEST_WRITE || request->kind == REQUEST_HOLD)
+		choose_session(stream, request, space);
 	stream_append(stream, request);
 	stream->n_reads += is_read(request);
 	stream->n_stale += request->kind == REQUEST_STALE;
@@ -245,13 +321,30 @@ void stream_resume(struct stream *stream)
 /* Returns a stream that may be able to send its next request now, or NULL. */
 static struct stream *next_to_resume(const struct engine *engine)
 {
-	if (!TAILQ_EMPTY(&engine->starved) && session_has_room(engine))
-		return TAILQ_FIRST(&engine->starved);
-	if (!TAILQ_EMPTY(&engine->returning) && has_room_for_values(engine))
-		return TAILQ_FIRST(&engine->returning);
-	if (!TAILQ_EMPTY(&engine->unrenewed) && lease_has_margin(&engine->lease, engine->now_ms))
-		return TAILQ_FIRST(&engine->unrenewed);
-	return TAILQ_FIRST(&engine->resumed);
+	const struct streams *streams = &engine->streams;
+	if (!TAILQ_EMPTY(&streams->starved) && session_has_room(engine))
+		return TAILQ_FIRST(&streams->starved);
+	if (!TAILQ_EMPTY(&streams->returning) && has_room_for_values(engine))
+		return TAILQ_FIRST(&streams->returning);
+	if (!TAILQ_EMPTY(&streams->unrenewed) && lease_has_margin(&engine->lease, engine->now_ms))
+		return TAILQ_FIRST(&streams->unrenewed);
+	for (unsigned kind = 0; kind <= REQUEST_STALE; kind++) {
+		struct stream *first = TAILQ_FIRST(&streams->turns[kind]);
+		if (first != NULL && fits_window(engine, first->next, window_bytes(first, first->next)))
+			return first;
+	}
+	return TAILQ_FIRST(&streams->resumed);
+}
+
+void streams_start(struct streams *streams)
+{
+	streams->estimate = KV_VALUE_SIZE_MAX;
+	TAILQ_INIT(&streams->resumed);
+	TAILQ_INIT(&streams->starved);
+	TAILQ_INIT(&streams->returning);
+	TAILQ_INIT(&streams->unrenewed);
+	for (unsigned kind = 0; kind <= REQUEST_STALE; kind++)
+		TAILQ_INIT(&streams->turns[kind]);
 }
 
 bool streams_are_due(const struct engine *engine)
@@ -263,8 +356,11 @@ void streams_turn(struct engine *engine)
 {
 	struct stream *stream;
 	while ((stream = next_to_resume(engine)) != NULL) {
+		bool has_turn = stream->list != &engine->streams.resumed;
+		engine->streams.has_turn = has_turn ? stream : NULL;
 		stream_enlist(stream, NULL);
 		send_next(stream);
+		engine->streams.has_turn = NULL;
 		if (engine->options.streams.ready != NULL)
 			engine->options.streams.ready(stream->owner);
 	}

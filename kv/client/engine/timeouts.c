@@ -1,12 +1,10 @@
-/* When requests are sent again, when they are given up, and what their clients are then told. */
+/* When refused requests are sent again, when they are given up, and what their clients are then told. */
 #include "kv/client/engine/internal.h"
 
 #include <stdio.h>
 
 #define PAUSE_MS_MIN 5U /* the pause before requests are sent again after a member has answered "try again" */
 #define PAUSE_MS_MAX 50U
-#define RESEND_MS_MIN 1000U /* requests are sent again after this time without progress */
-#define RESEND_MS_MAX 8000U
 
 /* Sending again ---------------------------------------------------------------------------------------- */
 
@@ -24,31 +22,6 @@ void lane_pause(struct retry_state *lane, uint64_t now_ms)
 uint64_t lane_next_answer_ms(const struct retry_state *lane, uint64_t now_ms)
 {
 	return now_ms < lane->paused_until_ms ? lane->paused_until_ms + pause_of(lane) : now_ms;
-}
-
-/* Asks the member for a sign of life if the requests make no progress. If the stall continues, they are sent again, because a member may
- * drop answers when its queues are full. */
-bool lane_is_stuck(struct engine *engine, struct retry_state *lane, int member)
-{
-	uint64_t resend_ms = RESEND_MS_MIN << lane->n_resends;
-	if (member == MEMBERS_NONE)
-		return false;
-	if (engine->now_ms >= lane->progress_ms + (engine->options.silence_ms / 2))
-		members_poke(engine, (unsigned)member);
-	if (engine->now_ms < lane->progress_ms + resend_ms)
-		return false;
-	lane->n_resends += resend_ms < RESEND_MS_MAX;
-	lane->progress_ms = engine->now_ms;
-	return true;
-}
-
-uint64_t lane_due_ms(const struct engine *engine, const struct retry_state *lane, bool in_flight)
-{
-	uint64_t now_ms = engine->now_ms, poke_ms = (engine->options.silence_ms / 2) + 1;
-	uint64_t due_ms = lane->paused_until_ms > now_ms ? lane->paused_until_ms : UINT64_MAX;
-	if (!in_flight)
-		return due_ms;
-	return min_u64(due_ms, lane->progress_ms + poke_ms > now_ms ? lane->progress_ms + poke_ms : now_ms + poke_ms);
 }
 
 /* Errors ----------------------------------------------------------------------------------------------- */
@@ -84,11 +57,21 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
 		return problem(LINE_E_BUSY, writes ? "the leader had no room until request_timeout_ms; nothing was "
 						     "written, try again later"
 						   : "the leader had no room until request_timeout_ms; try again later");
+	if (cause == CAUSE_LINK_FULL)
+		return problem(LINE_E_BUSY,
+			       writes ? "large writes of this host took all of request_timeout_ms on a slow link or disk; nothing was "
+					"written, try again or raise that setting"
+				      : "large reads of this host took all of request_timeout_ms on a slow link; try again or raise "
+					"that setting");
+	if (cause == CAUSE_PACED)
+		return problem(LINE_E_BUSY,
+			       "earlier writes of this connection took all of request_timeout_ms, because they change large values or "
+			       "wait for a quota; nothing was written, send fewer at once");
 	if (cause == KV_ANSWER_DISK_FULL)
 		return problem(LINE_E_DISK_FULL,
 			       "the leader's disk is full, or its data was deleted; nothing was written. See 'raftctl health'");
 	if (cause == KV_ANSWER_REFUSED)
-		return problem(LINE_E_DENIED, engine->session.denied);
+		return problem(LINE_E_DENIED, engine->sessions.denied);
 	if (cause == KV_ANSWER_BAD_REQUEST && (writes ? request->operation >= KV_TRANSACTION : request->type != KV_REQUEST_GET))
 		return problem(LINE_E_UNKNOWN_COMMAND, "not all members know this request, or feature_level_max holds it "
 						       "back; nothing was written. See 'raftctl status'");

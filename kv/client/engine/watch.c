@@ -2,8 +2,9 @@
  * Delivers changes of keys to subscribers, which are clients of any protocol or parts of the bridge itself.
  *
  * All watches that are up to date share one request, which the leader answers as soon as there is a change. Once a second, and after a
- * watch was opened, the bridge instead asks for a "confirmation": an answer that the leader has checked with a majority. Only a
- * confirmation proves that there were no further changes.
+ * watch was opened, the bridge also asks for a "confirmation": an answer that the leader has checked with a majority. Only a
+ * confirmation proves that there were no further changes. Both requests continue at the same position, so the first page of changes
+ * counts and makes the other request obsolete. A large page is not sent twice, because the confirmation limits the size of its reply.
  *
  * A subscriber that wants older changes, or whose connection is slow, is "behind". It reads from the members' logs at its own pace, so the
  * bridge buffers nothing for it and other subscribers do not wait.
@@ -19,7 +20,7 @@
 #define WATCH_CONFIRM_MS 1000u /* The bridge asks the leader at this interval to confirm that no change was missed. */
 #define WATCH_AT_MS 5000u      /* at this interval a subscriber that gets no changes is told the current log index */
 #define WATCH_RETRY_MS 20u     /* the pause before a refused or failed watch request is retried */
-#define WATCH_ANSWER_MS 1000u  /* a watch that is catching up repeats its unanswered request after this time */
+#define WATCH_RENEW_MS 30000u  /* the waiting request is replaced at this interval, because a member forgets it after a minute */
 #define WATCH_READS_MAX 8u     /* the limit for requests in flight of all watches that are catching up */
 /* Each request id contains a slot number. This slot number marks the request that all up-to-date watches share. */
 #define WATCH_STREAM_SLOT 255u
@@ -86,23 +87,28 @@ struct watch_cover {
 	uint8_t prefix[KV_WATCH_PREFIXES_MAX][KV_KEY_SIZE_MAX];
 };
 
+/* One of the two requests that the up-to-date watches share. */
+struct watch_request {
+	uint64_t id; /* 0: none is in flight */
+	uint64_t sent_ms;
+	bool asks_messages; /* the request has KV_WATCH_MESSAGES */
+};
+
 /* All watches that are up to date share one request to the leader. This struct holds the state of that request. */
 struct watch_stream {
 	bool known; /* `position` is valid */
 	struct kv_watch_position position;
 	struct watch_cover cover;
-	bool uncovered;	     /* a subscriber's prefix is missing from the prefixes that the bridge requests from the leader */
-	bool may_narrow;     /* a watch has ended since `cover` was chosen */
-	uint64_t cover_ms;   /* when `cover` was chosen */
-	uint64_t id;	     /* the id of the request in flight; 0: none */
-	uint64_t told_bytes; /* the bytes of the leader's last answer that were delivered, summed over all subscribers */
+	bool uncovered;		   /* a subscriber's prefix is missing from the prefixes that the bridge requests from the leader */
+	bool may_narrow;	   /* a watch has ended since `cover` was chosen */
+	uint64_t cover_ms;	   /* when `cover` was chosen */
+	struct watch_request wait; /* the leader delays its answer until there is a change */
+	struct watch_request confirmation;
+	bool wait_is_outdated; /* `wait` does not ask for all that new watches need, so it must be replaced before they start */
+	uint64_t told_bytes;   /* the bytes of the leader's last answer that were delivered, summed over all subscribers */
 	/* The leader's release is too old for KV_WATCH_MESSAGES, so requests omit the flag. This loses nothing, because no messages are
 	 * published under such a leader. */
 	bool leader_is_old;
-	uint64_t sent_ms;
-	bool asks_messages;    /* the request in flight has KV_WATCH_MESSAGES */
-	bool waits;	       /* the leader delays its answer to the request in flight until there is a change */
-	bool poked;	       /* the bridge has asked the leader for a sign of life since it sent the watch request in flight */
 	uint64_t serial;       /* the number of requests so far that asked for a majority-confirmed answer */
 	uint64_t confirmed_ms; /* the time of the last answer that a majority confirmed */
 	uint64_t retry_ms;     /* the next watch request to the leader is not sent before this time */
@@ -172,7 +178,7 @@ static void choose_cover(struct watches *watches)
 		raft_assert(sizes[k] > 0);
 	stream->cover_ms = watches->engine->now_ms;
 	stream->uncovered = stream->may_narrow = false;
-	stream->id = 0; /* the request in flight must be replaced, because it asks for the old prefixes */
+	stream->wait_is_outdated = true;
 }
 
 /* Subscribers ----------------------------------------------------------------------------------------- */
@@ -190,6 +196,12 @@ static bool watch_has_room(const struct watch *watch)
 static uint8_t watch_messages_flag(const struct watches *watches, const struct watch *watch)
 {
 	return watch != NULL && watch == watches->listener && !watches->stream.leader_is_old ? KV_WATCH_MESSAGES : 0;
+}
+
+/* Ignores the answers to the shared requests in flight, and has a confirmation sent next. */
+static void drop_requests(struct watch_stream *stream)
+{
+	stream->wait.id = stream->confirmation.id = stream->confirmed_ms = 0;
 }
 
 static uint64_t watch_next_id(struct watches *watches, unsigned slot)
@@ -302,7 +314,7 @@ struct watch *watch_open(struct watches *watches, const struct watch_wish *wish,
 	if (wish->messages) {
 		raft_assert(watches->listener == NULL);
 		watches->listener = watch;
-		stream->id = 0; /* drop the watch request in flight, because it does not ask the leader for published messages */
+		stream->wait_is_outdated = true;
 	}
 	watch_enlist(watches, watch, WATCH_STARTING);
 	return watch;
@@ -322,8 +334,7 @@ void watch_use_prefix(struct watches *watches, struct watch *watch, size_t size)
 	index_add(watches, watch, size);
 	/* The watch requests in flight are dropped, because they ask for the watch's old prefix. */
 	watches->stream.uncovered = true;
-	watches->stream.id = 0;
-	watches->stream.confirmed_ms = 0;
+	drop_requests(&watches->stream);
 	if (watch->slot > 0)
 		watch_resume(watches, end_read(&watches->reads[watch->slot - 1]));
 }
@@ -343,7 +354,7 @@ uint64_t watch_close(struct watches *watches, struct watch *watch)
 	watches->stream.may_narrow = true;
 	if (--watches->stats.watches == 0) { /* the shared request stops, so its position and its prefixes will be out of date */
 		watches->stream.known = false;
-		watches->stream.id = 0;
+		drop_requests(&watches->stream);
 		watches->stream.cover.n = 0;
 	}
 	memory_free(watch->listing);
@@ -460,12 +471,27 @@ static void ask(struct watches *watches, struct watch *watch, unsigned slot, uns
 	watches->reads[slot] = (struct watch_read){.watch = watch, .id = id, .member = member, .sent_ms = watches->engine->now_ms};
 }
 
+/* Returns true if the read should leave a silent member for the leader. */
+static bool is_left(const struct watches *watches, const struct watch_read *read)
+{
+	int leader = members_leader(watches->engine);
+	return members_is_silent(watches->engine, read->member) && leader != MEMBERS_NONE &&
+	       watches->engine->members.all[leader].heard_ms >= read->sent_ms + watches->engine->options.timeout_ms;
+}
+
+/* Returns how many pages may be on their way at once. */
+static unsigned reads_max(const struct watches *watches)
+{
+	uint64_t size = byte_window_size(&watches->engine->reads.linear.bytes, watches->engine->now_ms);
+	return (unsigned)min_u64(size / RAFT_ENTRY_SIZE_MAX, WATCH_READS_MAX);
+}
+
 static void check_reads(struct watches *watches)
 {
 	for (unsigned k = 0; k < WATCH_READS_MAX; k++) {
 		struct watch_read *read = &watches->reads[k];
-		if (read->watch != NULL &&
-		    (!watches->engine->members.all[read->member].up || watches->engine->now_ms >= read->sent_ms + WATCH_ANSWER_MS))
+		if (read->watch != NULL && (!watches->engine->members.all[read->member].up ||
+					    loss_check(watches->engine, read->member, read->sent_ms) || is_left(watches, read)))
 			watch_resume(watches, end_read(read));
 	}
 }
@@ -473,7 +499,7 @@ static void check_reads(struct watches *watches)
 static void watch_behind_turn(struct watches *watches)
 {
 	check_reads(watches);
-	for (unsigned slot = 0; slot < WATCH_READS_MAX && watches->engine->now_ms >= watches->behind_retry_ms; slot++) {
+	for (unsigned slot = 0; slot < reads_max(watches) && watches->engine->now_ms >= watches->behind_retry_ms; slot++) {
 		struct watch *watch;
 		while (watches->reads[slot].watch == NULL && watches->engine->now_ms >= watches->behind_retry_ms &&
 		       (watch = TAILQ_FIRST(&watches->behind)) != NULL) {
@@ -494,11 +520,12 @@ static void watch_behind_turn(struct watches *watches)
 static uint64_t watch_behind_due_ms(const struct watches *watches)
 {
 	uint64_t due = UINT64_MAX;
-	if (!TAILQ_EMPTY(&watches->behind))
-		due = watches->behind_retry_ms;
-	for (unsigned k = 0; k < WATCH_READS_MAX; k++)
-		if (watches->reads[k].watch != NULL && watches->reads[k].sent_ms + WATCH_ANSWER_MS < due)
-			due = watches->reads[k].sent_ms + WATCH_ANSWER_MS;
+	for (unsigned k = 0; k < WATCH_READS_MAX; k++) {
+		if (watches->reads[k].watch != NULL)
+			due = min_u64(due, loss_due_ms(watches->engine, watches->reads[k].sent_ms));
+		else if (k < reads_max(watches) && !TAILQ_EMPTY(&watches->behind))
+			due = min_u64(due, watches->behind_retry_ms);
+	}
 	return due;
 }
 
@@ -643,48 +670,42 @@ static void send_stream(struct watches *watches, unsigned member, bool waits)
 	for (unsigned k = 0; k < watch.n_prefixes; k++)
 		watch.prefixes[k] = (struct kv_watch_prefix){stream->cover.prefix[k], stream->cover.size[k]};
 	uint64_t id = watch_next_id(watches, WATCH_STREAM_SLOT);
+	if (!waits && stream->wait.id != 0)
+		members_limit_replies(watches->engine, member, BYTE_WINDOW_SHARE);
 	if (!ask_changes(watches, &watch, member, id)) {
 		stream->retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
 		return;
 	}
-	stream->id = id;
-	stream->asks_messages = (watch.flags & KV_WATCH_MESSAGES) != 0;
-	stream->waits = waits;
-	stream->poked = false;
-	stream->sent_ms = watches->engine->now_ms;
+	*(waits ? &stream->wait : &stream->confirmation) = (struct watch_request){
+		.id = id, .sent_ms = watches->engine->now_ms, .asks_messages = (watch.flags & KV_WATCH_MESSAGES) != 0};
+	stream->wait_is_outdated &= !waits;
 	stream->serial += !waits;
 }
 
 static void watch_stream_turn(struct watches *watches)
 {
 	struct watch_stream *stream = &watches->stream;
+	uint64_t now_ms = watches->engine->now_ms;
 	int leader = members_leader(watches->engine);
 	choose_cover(watches);
-	if (leader == MEMBERS_NONE || watches->engine->now_ms < stream->retry_ms)
+	if (leader == MEMBERS_NONE || now_ms < stream->retry_ms)
+		return;
+	if (stream->confirmation.id != 0 && !loss_check(watches->engine, (unsigned)leader, stream->confirmation.sent_ms))
 		return;
 	const struct watch *newest = TAILQ_LAST(&watches->starting, watch_queue);
-	bool asked = stream->id != 0 && !stream->waits && watches->engine->now_ms < stream->sent_ms + WATCH_CONFIRM_MS;
-	bool confirm = !stream->known || watches->engine->now_ms >= stream->confirmed_ms + WATCH_CONFIRM_MS ||
+	bool confirm = !stream->known || stream->confirmation.id != 0 || now_ms >= stream->confirmed_ms + WATCH_CONFIRM_MS ||
 		       (newest != NULL && newest->serial > stream->serial);
-	if (confirm ? !asked : stream->id == 0)
+	if (confirm || stream->wait.id == 0)
 		send_stream(watches, (unsigned)leader, !confirm);
-	/* The leader may rightly delay its answer for a long time. Ask it for a sign of life, so that it is not taken for unresponsive. */
-	if (stream->id != 0 && !stream->poked && watches->engine->now_ms >= stream->sent_ms + watches->engine->options.silence_ms / 2) {
-		members_poke(watches->engine, (unsigned)leader);
-		stream->poked = true;
-	}
 }
 
 static uint64_t watch_stream_due_ms(const struct watches *watches)
 {
 	const struct watch_stream *stream = &watches->stream;
-	uint64_t due = stream->confirmed_ms + WATCH_CONFIRM_MS;
-	uint64_t poke = stream->sent_ms + watches->engine->options.silence_ms / 2;
-	if (stream->id != 0 && !stream->waits)
-		due = stream->sent_ms + WATCH_CONFIRM_MS;
-	if (stream->id != 0 && !stream->poked && poke < due)
-		due = poke;
-	return due > stream->retry_ms ? due : stream->retry_ms;
+	uint64_t due = stream->wait.id != 0 ? stream->confirmed_ms + WATCH_CONFIRM_MS : 0;
+	if (stream->confirmation.id != 0)
+		due = loss_due_ms(watches->engine, stream->confirmation.sent_ms);
+	return max_u64(due, stream->retry_ms);
 }
 
 /* Answers to the shared request ----------------------------------------------------------------------- */
@@ -806,6 +827,7 @@ static void lose_history(struct watches *watches)
 		watch->is_touched = false;
 	}
 	watches->stream.known = false;
+	drop_requests(&watches->stream);
 }
 
 static void note_rate(struct watches *watches, uint64_t begin)
@@ -820,15 +842,26 @@ static void note_rate(struct watches *watches, uint64_t begin)
 	watches->rate_index = after;
 }
 
-static void take_page(struct watches *watches, struct kv_watch_page page, uint64_t applied)
+static bool is_before(struct kv_watch_position a, struct kv_watch_position b)
+{
+	return a.after < b.after || (a.after == b.after && a.skip < b.skip);
+}
+
+static void take_page(struct watches *watches, struct kv_watch_page page, uint64_t applied, bool waited)
 {
 	struct watch_stream *stream = &watches->stream;
 	struct kv_event event;
-	bool waited = stream->waits;
+	if (waited && is_before(page.position, stream->position))
+		return; /* a confirmation has shown since that the entries of this page have no changes */
 	if (stream->known && page.begin > page.position.after) {
 		lose_history(watches);
 		return;
 	}
+	/* The waiting request stays valid after a confirmation without changes, because its page will begin after that confirmation's. */
+	if (waited && stream->confirmation.id != 0)
+		drop_requests(stream);
+	else if (page.count > 0 || stream->wait_is_outdated || watches->engine->now_ms >= stream->wait.sent_ms + WATCH_RENEW_MS)
+		stream->wait.id = 0;
 	stream->told_bytes = 0;
 	while (kv_watch_event_decode(&page, &event))
 		tell_event(watches, &event);
@@ -851,15 +884,17 @@ static void end_unknown(struct watches *watches)
 		watch_end(watches, watch, &watch_unknown_request);
 }
 
-static void watch_stream_take(struct watches *watches, unsigned member, const struct kv_answer_body *answer)
+static void watch_stream_take(struct watches *watches, struct watch_request *request, unsigned member, const struct kv_answer_body *answer)
 {
 	struct watch_stream *stream = &watches->stream;
 	struct kv_watch_page page;
-	stream->id = 0;
+	request->id = 0;
+	if (request == &stream->confirmation)
+		stream->confirmed_ms = 0; /* until the answer has turned out to be one */
 	switch ((enum kv_answer)answer->answer) {
 	case KV_ANSWER_OK:
 		if (kv_watch_page_decode(answer->data, answer->size, &page)) {
-			take_page(watches, page, answer->number);
+			take_page(watches, page, answer->number, request == &stream->wait);
 			return;
 		}
 		break;
@@ -871,7 +906,7 @@ static void watch_stream_take(struct watches *watches, unsigned member, const st
 	/* The leader's release is too old for this request. Running watches stay open, and continue under a later leader. */
 	case KV_ANSWER_BAD_REQUEST:
 	case KV_ANSWER_REFUSED:
-		if (stream->asks_messages) {
+		if (request->asks_messages) {
 			stream->leader_is_old = true;
 			stream->confirmed_ms = 0; /* makes the bridge ask the leader again at once, without KV_WATCH_MESSAGES */
 			return;
@@ -880,6 +915,9 @@ static void watch_stream_take(struct watches *watches, unsigned member, const st
 		stream->retry_ms = watches->engine->now_ms + WATCH_CONFIRM_MS;
 		return;
 	case KV_ANSWER_BUSY:
+		if (answer->status == KV_BUSY_TOO_LARGE)
+			stream->wait.id = 0; /* it was lost, or its page would have arrived before this answer */
+		break;
 	case KV_ANSWER_NOT_READY:
 	case KV_ANSWER_NOT_FOUND:
 	case KV_ANSWER_DISK_FULL:
@@ -893,15 +931,17 @@ static void watch_stream_take(struct watches *watches, unsigned member, const st
 void watches_reply(struct watches *watches, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
 	unsigned slot = (unsigned)(id & 0xff);
-	if (slot == WATCH_STREAM_SLOT && id == watches->stream.id)
-		watch_stream_take(watches, member, answer);
+	struct watch_stream *stream = &watches->stream;
+	byte_window_delivered(&watches->engine->reads.linear.bytes, answer->size, watches->engine->now_ms);
+	if (id == stream->wait.id || id == stream->confirmation.id)
+		watch_stream_take(watches, id == stream->wait.id ? &stream->wait : &stream->confirmation, member, answer);
 	else if (slot < WATCH_READS_MAX && watches->reads[slot].watch != NULL && watches->reads[slot].id == id)
 		watch_behind_take(watches, &watches->reads[slot], answer);
 }
 
 void watches_follow_leader(struct watches *watches)
 {
-	watches->stream.id = 0;
+	drop_requests(&watches->stream);
 	watches->stream.leader_is_old = false;
 	for (unsigned k = 0; k < WATCH_READS_MAX; k++)
 		if (watches->reads[k].watch != NULL)
@@ -915,7 +955,7 @@ void watches_forget(struct watches *watches)
 		.error = LINE_E_COMPACTED,
 		.text = "the cluster was founded anew, restored or recovered; begin again with 'watch -i' or 'scan'"};
 	watches->stream.known = false;
-	watches->stream.id = 0;
+	drop_requests(&watches->stream);
 	watches->rate_ms = 0;
 	for (struct watch *next, *watch = LIST_FIRST(&watches->all); watch != NULL; watch = next) {
 		next = LIST_NEXT(watch, in_all);

@@ -7,7 +7,7 @@
  *     waiting --sent--> numbered --applied--> gone
  *        |                 |--- failed, in no log, nor are the later ones --> number given back, gone
  *        |                 |--- failed, in no log, but later ones may be --> voided: KV_NOTHING in its place
- *        `--- failed -->   `--- failed, may be in a log --> abandoned: stays and is resent until its outcome is known
+ *        `--- failed -->   `--- failed, may be in a log --> abandoned: only KV_NOTHING is resent, until the outcome is known
  *
  * All numbered writes are resent together, in a new epoch. Only the refusal of a copy of the current epoch begins another one, so that one
  * cause resends them once.
@@ -20,7 +20,7 @@
 #include <sys/queue.h>
 
 /* A session's numbers end here, well before they no longer fit into an id (request.h). Another session is then registered. */
-#define SEQUENCE_END (UINT64_C(1) << 43)
+#define SEQUENCE_END (UINT64_C(1) << 36)
 
 /* The state of a write in the window of the session. */
 struct window_write {

@@ -9,6 +9,8 @@
 
 #define UNSENT_BYTES_MAX ((size_t)64 * 1024 * 1024) /* for one member; the engine tries again later */
 
+#define N_QUEUES ((size_t)2 * RAFT_MEMBERS_MAX)
+
 /* A frame that libzmq sends without copying, so that it stays in the account of memory. */
 struct unsent {
 	STAILQ_ENTRY(unsent) link;
@@ -35,13 +37,14 @@ struct wires {
 	struct wires_options options;
 	struct transport *transport;
 	struct wire all[RAFT_MEMBERS_MAX];
-	struct unsent_queue unsent[RAFT_MEMBERS_MAX]; /* libzmq may return a frame after its wire has ended */
+	/* Two for each member, because libzmq returns frames in order only within a connection. It may do so after the wire has ended. */
+	struct unsent_queue unsent[N_QUEUES];
 };
 
 static void free_sent(struct wires *wires)
 {
 	struct unsent *frame;
-	for (struct unsent_queue *queue = wires->unsent; queue < wires->unsent + RAFT_MEMBERS_MAX; queue++) {
+	for (struct unsent_queue *queue = wires->unsent; queue < wires->unsent + N_QUEUES; queue++) {
 		while ((frame = STAILQ_FIRST(&queue->frames)) != NULL && atomic_load(&frame->returned)) {
 			STAILQ_REMOVE_HEAD(&queue->frames, link);
 			queue->bytes -= frame->size;
@@ -74,8 +77,11 @@ static void follow_config(const struct wires *wires, struct wire *wire)
 int wires_new(const struct wires_options *options, struct wires **ret_wires)
 {
 	char message[TRANSPORT_MESSAGE_SIZE];
-	const struct transport_options transport = {
-		.use = TRANSPORT_CLIENT, .is_keyed = is_keyed, .arg = options->config, .keys = &options->access->keys};
+	const struct transport_options transport = {.use = TRANSPORT_CLIENT,
+						    .control = options->control,
+						    .is_keyed = is_keyed,
+						    .arg = options->config,
+						    .keys = &options->access->keys};
 	struct wires *wires = memory_zero(1, sizeof *wires);
 	int r = wires != NULL ? transport_open(&transport, &wires->transport, message) : -ENOMEM;
 	if (r < 0) {
@@ -83,7 +89,7 @@ int wires_new(const struct wires_options *options, struct wires **ret_wires)
 		return r;
 	}
 	wires->options = *options;
-	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
+	for (unsigned k = 0; k < N_QUEUES; k++)
 		STAILQ_INIT(&wires->unsent[k].frames);
 	*ret_wires = wires;
 	return 0;
@@ -131,10 +137,10 @@ static void on_disconnect(void *arg, unsigned member)
 	wires->all[member].id = 0;
 }
 
-static int on_send(void *arg, unsigned member, const uint8_t *frame, size_t size)
+static int send_frame(struct wires *wires, unsigned member, bool is_control, const uint8_t *frame, size_t size)
 {
-	struct wires *wires = arg;
-	struct unsent_queue *queue = &wires->unsent[member];
+	const struct transport_ops *ops = wires->transport->ops;
+	struct unsent_queue *queue = &wires->unsent[(2 * member) + is_control];
 	free_sent(wires);
 	if (queue->bytes + size > UNSENT_BYTES_MAX)
 		return -EAGAIN;
@@ -145,7 +151,7 @@ static int on_send(void *arg, unsigned member, const uint8_t *frame, size_t size
 	}
 	memcpy(copy->bytes, frame, size);
 	copy->size = size;
-	int r = wires->transport->ops->send(wires->transport, wires->all[member].id);
+	int r = (is_control ? ops->send_control : ops->send)(wires->transport, wires->all[member].id);
 	if (r < 0) {
 		memory_free(copy); /* libzmq has returned it already */
 		return r;
@@ -155,9 +161,20 @@ static int on_send(void *arg, unsigned member, const uint8_t *frame, size_t size
 	return 0;
 }
 
+static int on_send(void *arg, unsigned member, const uint8_t *frame, size_t size)
+{
+	return send_frame(arg, member, false, frame, size);
+}
+
+static int on_send_control(void *arg, unsigned member, const uint8_t *frame, size_t size)
+{
+	return send_frame(arg, member, true, frame, size);
+}
+
 struct engine_links wires_links(struct wires *wires)
 {
-	return (struct engine_links){.connect = on_connect, .disconnect = on_disconnect, .send = on_send, .arg = wires};
+	return (struct engine_links){
+		.connect = on_connect, .disconnect = on_disconnect, .send = on_send, .send_control = on_send_control, .arg = wires};
 }
 
 /* Receiving -------------------------------------------------------------------------------------------- */

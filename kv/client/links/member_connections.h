@@ -18,6 +18,7 @@ struct wires;
 struct wires_options {
 	const struct config *config; /* `config` and `access` must outlive the wires */
 	const struct client_credentials *access;
+	bool control;						 /* each member gets a second connection, for engine_links.send_control */
 	void (*note)(void *arg, const struct engine_note *note); /* may be NULL */
 	void *arg;
 };

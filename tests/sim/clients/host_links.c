@@ -1,6 +1,7 @@
 /*
  * Simulates the connections between bridges and members, and raftd's handling of client requests. Frames arrive in order, but some are
- * lost, and connections break. Like a busy raftd, a member may delay a confirmed read, and execute a later read first.
+ * lost, and connections break. At times the main connection is slow, and frames on the control connection overtake its frames. Like a busy
+ * raftd, a member may delay a confirmed read, and execute a later read first.
  */
 #include "tests/sim/clients/hosts_internal.h"
 #include "tests/sim/members/machine.h"
@@ -10,6 +11,8 @@
 
 #include "daemon/raftd/operations/answers.h"
 #include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "common/base/minmax.h"
 #include "common/base/role.h"
 #include "tests/sim/operators/operator.h"
 
@@ -18,7 +21,7 @@
 #include <string.h>
 
 #define PROPOSAL_MAX 16u
-#define LEVEL_ORDERS_READS 5u /* raftd versions with at least this feature level support KV_GET_ORDERED */
+#define SLOW_US_PER_BYTE 4U /* 2 Mbit/s */
 
 static struct host_item *add_item(struct host_items *items, const uint8_t *bytes, size_t size)
 {
@@ -48,14 +51,21 @@ static void drop_all(struct host_items *items)
 
 /* Frames ----------------------------------------------------------------------------------------------- */
 
-static void put_frame(struct host *host, struct host_items *way, uint64_t connection, const uint8_t *frame, size_t size)
+static void put_frame(struct host *host, struct host_items ways[2], bool control, uint64_t connection, const uint8_t *frame, size_t size)
 {
 	const struct sim *sim = host->sim;
+	const struct host_item *before = TAILQ_LAST(&ways[control], host_items);
 	if (host->cut_us > sim->now_us || host_mishap(host, 300))
 		return;
-	struct host_item *item = add_item(way, frame, size);
+	struct host_item *item = add_item(&ways[control], frame, size);
+	item->control = control;
+	item->sent_us = sim->now_us;
 	item->connection = connection;
 	item->at_us = sim->now_us + sim->plan.delay_min_us + host_below(host, sim->plan.delay_spread_us + 1);
+	if (host_mishap(host, 5000))
+		host->slow_us = sim->now_us + host_below(host, 5000000);
+	if (!control && host->slow_us > sim->now_us && !sim->calm)
+		item->at_us = min_u64(max_u64(item->at_us, before != NULL ? before->at_us : 0) + (size * SLOW_US_PER_BYTE), host->slow_us);
 	if (host_mishap(host, 1000))
 		item->at_us += host_below(host, 3000000);
 	host_wake(host, item->at_us);
@@ -103,14 +113,25 @@ static void on_disconnect(void *arg, unsigned member)
 	link->connection++;
 }
 
-static int on_send(void *arg, unsigned member, const uint8_t *frame, size_t size)
+static int send_frame(struct host *host, unsigned member, bool control, const uint8_t *frame, size_t size)
 {
-	struct host *host = arg;
 	struct host_link *link = find_link(host, member);
 	if (!link->up || host_mishap(host, 500))
 		return -EAGAIN;
-	put_frame(host, &link->requests, link->connection, frame, size);
+	if (!control)
+		host_check_retries(host, (unsigned)(link - host->links), frame, size);
+	put_frame(host, link->requests, control, link->connection, frame, size);
 	return 0;
+}
+
+static int on_send(void *arg, unsigned member, const uint8_t *frame, size_t size)
+{
+	return send_frame(arg, member, false, frame, size);
+}
+
+static int on_send_control(void *arg, unsigned member, const uint8_t *frame, size_t size)
+{
+	return send_frame(arg, member, true, frame, size);
 }
 
 static void on_note(void *arg, const struct engine_note *note)
@@ -133,7 +154,8 @@ static void on_leased(void *arg, uint64_t lease)
 
 void host_links_attach(struct host *host, struct engine_options *options)
 {
-	options->links = (struct engine_links){.connect = on_connect, .disconnect = on_disconnect, .send = on_send, .arg = host};
+	options->links = (struct engine_links){
+		.connect = on_connect, .disconnect = on_disconnect, .send = on_send, .send_control = on_send_control, .arg = host};
 	options->events = (struct engine_events){.note = on_note, .learned = on_learned, .leased = on_leased, .arg = host};
 }
 
@@ -147,7 +169,8 @@ static void follow_member(struct host *host, unsigned member)
 	    (link->up ? reachable && !restarted && !host_mishap(host, 20000) : !reachable))
 		return;
 	if (restarted) {
-		drop_all(&link->requests);
+		drop_all(&link->requests[0]);
+		drop_all(&link->requests[1]);
 		drop_all(&link->taken);
 		link->life = sim->members[member].life;
 	}
@@ -156,16 +179,24 @@ static void follow_member(struct host *host, unsigned member)
 	engine_link(host->engine, (unsigned)link->number, link->up ? ENGINE_LINK_UP : ENGINE_LINK_DOWN, host_now_ms(host));
 }
 
+static void receive_frames(struct host *host, struct host_link *link, bool control)
+{
+	struct host_item *frame;
+	while ((frame = take_frame(host, &link->replies[control])) != NULL) {
+		uint64_t leader = engine_leader_id(host->engine);
+		if (frame->connection == link->connection)
+			engine_receive(host->engine, (unsigned)link->number, frame->bytes, frame->size, host_now_ms(host));
+		if (!control || engine_leader_id(host->engine) != leader)
+			host->news_us = host->sim->now_us;
+		free(frame);
+	}
+}
+
 void host_links_receive(struct host *host)
 {
 	for (unsigned k = 0; k < sim_members(host->sim); k++) {
-		struct host_link *link = &host->links[k];
-		struct host_item *frame;
-		while ((frame = take_frame(host, &link->replies)) != NULL) {
-			if (frame->connection == link->connection)
-				engine_receive(host->engine, (unsigned)link->number, frame->bytes, frame->size, host_now_ms(host));
-			free(frame);
-		}
+		receive_frames(host, &host->links[k], true);
+		receive_frames(host, &host->links[k], false);
 		follow_member(host, k);
 	}
 }
@@ -184,7 +215,7 @@ static void reply(struct host *host, unsigned member, struct host_item *request,
 	raft_assert(body != NULL);
 	kv_reply_encode(body, &answer);
 	kv_frame_finish(&frame, KV_FRAME_REPLIES, SIM_CLUSTER);
-	put_frame(host, &link->replies, request->connection, frame.buf, frame.len);
+	put_frame(host, link->replies, request->control, request->connection, frame.buf, frame.len);
 	kv_frame_free(&frame);
 	drop_item(&link->taken, request);
 }
@@ -236,6 +267,11 @@ static bool read_changes(struct host *host, unsigned member, struct host_item *r
 	       page.position.after != source.applied;
 }
 
+static bool is_wait(const struct host_item *request)
+{
+	return request->type == KV_REQUEST_WATCH && (request->flags & KV_WATCH_WAIT) != 0;
+}
+
 static void execute(struct host *host, unsigned member, struct host_item *request)
 {
 	struct sim *sim = host->sim;
@@ -264,12 +300,10 @@ static void execute(struct host *host, unsigned member, struct host_item *reques
 	} else if (!read_changes(host, member, request, &answer)) {
 		return;
 	}
+	/* Other reads of the frame may have used up the limit. */
+	if (request->reply_limit != 0 && !is_wait(request) && (answer.size > request->reply_limit || host_mishap(host, 200)))
+		answer = (struct kv_answer_body){.answer = KV_ANSWER_BUSY, .status = KV_BUSY_TOO_LARGE, .number = answer.size};
 	reply(host, member, request, answer);
-}
-
-static bool is_wait(const struct host_item *request)
-{
-	return request->type == KV_REQUEST_WATCH && (request->flags & KV_WATCH_WAIT) != 0;
 }
 
 static void execute_reads(struct host *host, unsigned member, bool leads)
@@ -298,7 +332,7 @@ static bool is_unknown(const struct sim *sim, unsigned member, const struct repl
 		       status->level < kv_command_level(&command);
 	if (request->type == KV_REQUEST_WATCH)
 		return program < ((request->flags & KV_WATCH_MESSAGES) != 0 ? KV_COMMAND_LEVEL_MESSAGE : KV_READ_LEVEL);
-	if ((request->flags & KV_GET_ORDERED) != 0 && program < LEVEL_ORDERS_READS)
+	if ((request->flags & KV_GET_ORDERED) != 0 && program < HOST_LEVEL_ORDERS_READS)
 		return true;
 	return (request->type == KV_REQUEST_READ || request->type == KV_REQUEST_RANGE) && status->level < KV_READ_LEVEL;
 }
@@ -310,7 +344,9 @@ static void tell_about_itself(struct host *host, unsigned member, const struct r
 	struct kv_membership membership;
 	if (request->type == KV_REQUEST_LEADER) {
 		answer.answer = status->role == RAFT_LEADER && !status->former ? KV_ANSWER_OK : KV_ANSWER_NOT_LEADER;
-		answer.status = sim_level_of_program(host->sim, member) >= LEVEL_ORDERS_READS ? KV_LEADER_ORDERS_READS : 0;
+		answer.status = sim_level_of_program(host->sim, member) >= HOST_LEVEL_ORDERS_READS ? KV_LEADER_ORDERS_READS : 0;
+		if (sim_level_of_program(host->sim, member) >= HOST_LEVEL_LIMITS_REPLIES)
+			answer.status |= KV_LEADER_LIMITS_REPLIES;
 	} else if (request->type == KV_REQUEST_STATUS) {
 		kv_status_encode(host->sim->hosts->page, &(struct kv_member_status){.id = member + 1, .role = status->role});
 		answer.size = KV_STATUS_SIZE;
@@ -389,6 +425,15 @@ static uint8_t flags_of(const struct kv_frame_item *item)
 	return item->type != KV_REQUEST_COMMAND && item->size > 0 ? item->body[0] : 0;
 }
 
+static uint64_t find_reply_limit(struct kv_frame_reader reader)
+{
+	struct kv_frame_item item;
+	while (kv_frame_next(&reader, &item))
+		if (item.type == KV_REQUEST_REPLY_LIMIT)
+			return get_le64(item.body);
+	return 0;
+}
+
 /* Hands the requests of a frame to the member. If the member stops midway, the remaining requests are lost. */
 static void take_requests(struct host *host, unsigned member, const struct host_item *frame)
 {
@@ -398,9 +443,14 @@ static void take_requests(struct host *host, unsigned member, const struct host_
 	struct kv_frame_item item;
 	int r = kv_frame_read(frame->bytes, frame->size, KV_FRAME_REQUESTS, SIM_CLUSTER, &reader);
 	raft_assert(r == KV_FRAME_OK);
+	uint64_t reply_limit = find_reply_limit(reader);
 	while (sim_member_listens(sim, member) && kv_frame_next(&reader, &item)) {
+		if (item.type == KV_REQUEST_REPLY_LIMIT)
+			continue;
 		struct host_item *request = add_item(&host->links[member].taken, item.body, item.size);
 		request->connection = frame->connection;
+		request->control = frame->control;
+		request->reply_limit = reply_limit;
 		request->id = item.id;
 		request->type = item.type;
 		request->flags = flags_of(&item);
@@ -426,7 +476,8 @@ void host_links_serve(struct host *host)
 		struct host_link *link = &host->links[k];
 		struct host_item *frame;
 		struct raft_status status;
-		while (serves(host, k) && (frame = take_frame(host, &link->requests)) != NULL) {
+		while (serves(host, k) &&
+		       ((frame = take_frame(host, &link->requests[1])) != NULL || (frame = take_frame(host, &link->requests[0])) != NULL)) {
 			take_requests(host, k, frame);
 			free(frame);
 		}
@@ -447,8 +498,10 @@ void host_links_init(struct host *host)
 	raft_assert(hosts->page != NULL);
 	for (unsigned k = 0; k < SIM_MEMBERS_MAX; k++) {
 		host->links[k].number = -1;
-		TAILQ_INIT(&host->links[k].requests);
-		TAILQ_INIT(&host->links[k].replies);
+		for (unsigned way = 0; way < 2; way++) {
+			TAILQ_INIT(&host->links[k].requests[way]);
+			TAILQ_INIT(&host->links[k].replies[way]);
+		}
 		TAILQ_INIT(&host->links[k].taken);
 	}
 }
@@ -456,8 +509,10 @@ void host_links_init(struct host *host)
 void host_links_fini(struct host *host)
 {
 	for (unsigned k = 0; k < SIM_MEMBERS_MAX; k++) {
-		drop_all(&host->links[k].requests);
-		drop_all(&host->links[k].replies);
+		for (unsigned way = 0; way < 2; way++) {
+			drop_all(&host->links[k].requests[way]);
+			drop_all(&host->links[k].replies[way]);
+		}
 		drop_all(&host->links[k].taken);
 	}
 }

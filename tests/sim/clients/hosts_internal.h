@@ -27,12 +27,18 @@ struct host_socket {
 };
 
 /* A frame in flight, or a request that a member has accepted but not yet answered. */
+#define HOST_LEVEL_ORDERS_READS 5U   /* raftd versions with at least this feature level support KV_GET_ORDERED */
+#define HOST_LEVEL_LIMITS_REPLIES 6U /* and from this one on, KV_REQUEST_REPLY_LIMIT */
+
 struct host_item {
 	TAILQ_ENTRY(host_item) entry;
 	uint64_t at_us;
 	uint64_t connection;
 	uint64_t id, ticket;
+	uint64_t sent_us;     /* of a frame */
+	uint64_t reply_limit; /* of a request: the KV_REQUEST_REPLY_LIMIT of its frame; 0: none */
 	uint8_t type, flags;
+	bool control;	/* it came through the control connection */
 	bool confirmed; /* the member has confirmed its leadership for this read, and may execute it */
 	size_t size;
 	uint8_t bytes[];
@@ -41,11 +47,12 @@ TAILQ_HEAD(host_items, host_item);
 
 /* The simulated connection between a host's bridge and one member. */
 struct host_link {
-	int number;	     /* the member's index in the bridge's engine; -1 if the engine wants no connection */
-	bool up;	     /* the connection state last reported to the engine */
-	uint64_t connection; /* incremented on each connect and disconnect */
-	unsigned life;	     /* the member's restart count when it accepted this link's pending requests (`taken`) */
-	struct host_items requests, replies, taken;
+	int number;				   /* the member's index in the bridge's engine; -1 if the engine wants no connection */
+	bool up;				   /* the connection state last reported to the engine */
+	uint64_t connection;			   /* incremented on each connect and disconnect */
+	unsigned life;				   /* the member's restart count when it accepted this link's pending requests (`taken`) */
+	struct host_items requests[2], replies[2]; /* the frames on the main and on the control connection */
+	struct host_items taken;
 };
 
 struct host_op {
@@ -111,6 +118,9 @@ struct host {
 	uint64_t steady_us;		 /* no minor faults are injected until this time */
 	uint64_t wake_us, step_us;
 	uint64_t ticket;
+	uint64_t news_us;	   /* when a reply or a change of leader last gave the bridge a reason to send writes again */
+	uint64_t slow_us;	   /* until this time, the main connections have little bandwidth */
+	uint64_t put_hash, put_ms; /* the last put that was the oldest write of its session, and when it was first sent as that */
 	struct host_link links[SIM_MEMBERS_MAX];
 	struct host_socket sockets[HOST_SOCKETS];
 	struct host_program programs[HOST_PROGRAMS];
@@ -173,6 +183,10 @@ void host_say(struct host *host, struct host_socket *socket, const char *format,
 char *host_hear(struct host *host, struct host_socket *socket, bool redis);
 /* Fails the simulation if the program on this socket has waited for a reply for longer than the request timeout plus `more_ms`. */
 void host_check_patience(const struct host *host, const struct host_socket *socket, uint64_t more_ms);
+
+/* host_retries.c */
+/* Fails the simulation if the frame, which the bridge is about to send to the member, repeats load without a reason. */
+void host_check_retries(struct host *host, unsigned member, const uint8_t *frame, size_t size);
 
 /* host_links.c */
 void host_links_attach(struct host *host, struct engine_options *options);

@@ -95,7 +95,7 @@ static void a_write_at_a_silent_leader_is_unknown_and_its_fate_is_found_out(void
 	close(fd);
 }
 
-static void an_unknown_write_that_is_answered_behind_a_status_is_sent_again_whole(void **state)
+static void an_unknown_write_is_settled_by_a_no_op(void **state)
 {
 	struct fixture *f = *state;
 	int fd = fixture_connect(f);
@@ -117,7 +117,7 @@ static void an_unknown_write_that_is_answered_behind_a_status_is_sent_again_whol
 	fixture_elect(f, 2);
 	fixture_say(f, fd, "put b 3\nget a\n");
 	fixture_expect(f, fd, "OK 4");
-	fixture_expect(f, fd, "VALUE 3 2");
+	fixture_expect(f, fd, "VALUE 2 1");
 	close(fd);
 }
 
@@ -668,7 +668,7 @@ int main(void)
 		TEST(without_a_leader_requests_fail_at_their_deadline_and_stale_reads_work),
 		PATIENT_TEST(requests_are_held_while_a_leader_is_elected),
 		TEST(a_write_at_a_silent_leader_is_unknown_and_its_fate_is_found_out),
-		TEST(an_unknown_write_that_is_answered_behind_a_status_is_sent_again_whole),
+		TEST(an_unknown_write_is_settled_by_a_no_op),
 		TEST(an_unknown_write_that_was_refused_after_all_is_not_applied_later),
 		PATIENT_TEST(a_silent_leader_is_left_for_one_of_a_higher_term),
 		PATIENT_TEST(a_leader_that_falls_silent_after_an_answer_is_found_out),

@@ -76,11 +76,23 @@ static unsigned pick(unsigned below)
 	return (unsigned)((world->seed >> 20) % below);
 }
 
-/* Instead of members.c --------------------------------------------------------------------------------- */
+/* Instead of members.c and loss.c ------------------------------------------------------------------------- */
 
-void members_poke(struct engine *engine, unsigned member)
+bool loss_check(struct engine *engine, unsigned member, uint64_t sent_ms)
 {
-	(void)engine, (void)member;
+	(void)member;
+	return engine->now_ms >= sent_ms + 1000;
+}
+
+uint64_t loss_due_ms(const struct engine *engine, uint64_t sent_ms)
+{
+	(void)engine;
+	return sent_ms + 1000;
+}
+
+void members_limit_replies(struct engine *engine, unsigned member, uint64_t bytes)
+{
+	(void)engine, (void)member, (void)bytes;
 }
 
 void members_deny(struct engine *engine, unsigned member)

@@ -1,5 +1,7 @@
 /* The session's window: numbers, epochs, and what is known of every write's fate. */
-#include "kv/client/engine/internal.h"
+#include "kv/client/engine/window.h"
+
+#include "common/base/assert.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,7 +13,7 @@
 #define N 200u
 
 struct fixture {
-	struct engine engine;
+	struct window window;
 	struct window_write writes[N];
 	unsigned n;
 };
@@ -47,7 +49,7 @@ static void window_check(const struct window *window)
 static int setup(void **state)
 {
 	struct fixture *fixture = calloc(1, sizeof *fixture);
-	window_init(&fixture->engine.session.window);
+	window_init(&fixture->window);
 	*state = fixture;
 	return fixture == NULL;
 }
@@ -55,7 +57,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
 	struct fixture *fixture = *state;
-	window_check(&fixture->engine.session.window);
+	window_check(&fixture->window);
 	free(fixture);
 	return 0;
 }
@@ -65,9 +67,9 @@ static void push(struct fixture *fixture, unsigned n)
 	for (unsigned k = 0; k < n; k++) {
 		struct window_write *write = &fixture->writes[fixture->n++];
 		write->size = 100;
-		window_push(&fixture->engine.session.window, write, false);
+		window_push(&fixture->window, write, false);
 	}
-	window_check(&fixture->engine.session.window);
+	window_check(&fixture->window);
 }
 
 /* Takes and sends all that there is; returns how many. */
@@ -75,30 +77,30 @@ static unsigned send_all(struct fixture *fixture)
 {
 	struct window_write *write;
 	unsigned n = 0;
-	for (; (write = window_next(&fixture->engine.session.window)) != NULL; n++)
-		window_sent(&fixture->engine.session.window, write);
-	window_check(&fixture->engine.session.window);
+	for (; (write = window_next(&fixture->window)) != NULL; n++)
+		window_sent(&fixture->window, write);
+	window_check(&fixture->window);
 	return n;
 }
 
 static void reject(struct fixture *fixture, unsigned k, bool expect_current)
 {
-	bool current = window_reject(&fixture->engine.session.window, &fixture->writes[k],
-				     fixture->engine.session.window.epoch);
+	bool current = window_reject(&fixture->window, &fixture->writes[k],
+				     fixture->window.epoch);
 	assert_int_equal(current, expect_current);
-	window_check(&fixture->engine.session.window);
+	window_check(&fixture->window);
 }
 
 static void done(struct fixture *fixture, unsigned k)
 {
-	window_done(&fixture->engine.session.window, &fixture->writes[k]);
-	window_check(&fixture->engine.session.window);
+	window_done(&fixture->window, &fixture->writes[k]);
+	window_check(&fixture->window);
 }
 
 static void expect_expiry(struct fixture *fixture, unsigned k, enum window_verdict verdict)
 {
-	assert_int_equal(window_expire(&fixture->engine.session.window, &fixture->writes[k]), verdict);
-	window_check(&fixture->engine.session.window);
+	assert_int_equal(window_expire(&fixture->window, &fixture->writes[k]), verdict);
+	window_check(&fixture->window);
 }
 
 static void writes_are_numbered_in_order_when_first_sent(void **state)
@@ -109,11 +111,11 @@ static void writes_are_numbered_in_order_when_first_sent(void **state)
 	assert_int_equal(send_all(fixture), 3);
 	for (unsigned k = 0; k < 3; k++) {
 		assert_int_equal(fixture->writes[k].sequence, k + 1);
-		assert_ptr_equal(window_find(&fixture->engine.session.window, k + 1), &fixture->writes[k]);
+		assert_ptr_equal(window_find(&fixture->window, k + 1), &fixture->writes[k]);
 	}
 	assert_int_equal(send_all(fixture), 0);
-	assert_null(window_find(&fixture->engine.session.window, 0));
-	assert_null(window_find(&fixture->engine.session.window, 4));
+	assert_null(window_find(&fixture->window, 0));
+	assert_null(window_find(&fixture->window, 4));
 }
 
 static void an_urgent_write_goes_before_those_that_wait(void **state)
@@ -123,7 +125,7 @@ static void an_urgent_write_goes_before_those_that_wait(void **state)
 	assert_int_equal(send_all(fixture), 1);
 	push(fixture, 2);
 	fixture->writes[3].size = 100;
-	window_push(&fixture->engine.session.window, &fixture->writes[3], true);
+	window_push(&fixture->window, &fixture->writes[3], true);
 	fixture->n = 4;
 	assert_int_equal(send_all(fixture), 3);
 	assert_int_equal(fixture->writes[3].sequence, 2);
@@ -137,14 +139,14 @@ static void acknowledged_is_the_lowest_unanswered(void **state)
 	struct fixture *fixture = *state;
 	push(fixture, 3);
 	assert_int_equal(send_all(fixture), 3);
-	assert_int_equal(fixture->engine.session.window.head, 1);
+	assert_int_equal(fixture->window.head, 1);
 	done(fixture, 1);
-	assert_int_equal(fixture->engine.session.window.head, 1);
+	assert_int_equal(fixture->window.head, 1);
 	done(fixture, 0);
-	assert_int_equal(fixture->engine.session.window.head, 3);
+	assert_int_equal(fixture->window.head, 3);
 	done(fixture, 2);
-	assert_int_equal(fixture->engine.session.window.head, 4);
-	assert_true(window_is_empty(&fixture->engine.session.window));
+	assert_int_equal(fixture->window.head, 4);
+	assert_true(window_is_empty(&fixture->window));
 }
 
 static void a_restart_sends_everything_unanswered_again_once(void **state)
@@ -154,7 +156,7 @@ static void a_restart_sends_everything_unanswered_again_once(void **state)
 	assert_int_equal(send_all(fixture), 5);
 	done(fixture, 0);
 	done(fixture, 2);
-	window_restart(&fixture->engine.session.window);
+	window_restart(&fixture->window);
 	assert_int_equal(send_all(fixture), 3);
 	assert_int_equal(fixture->writes[1].copies, 2);
 	assert_int_equal(send_all(fixture), 0);
@@ -165,10 +167,10 @@ static void a_rejection_of_an_old_copy_is_no_cause_to_restart(void **state)
 	struct fixture *fixture = *state;
 	push(fixture, 2);
 	assert_int_equal(send_all(fixture), 2);
-	uint64_t old = fixture->engine.session.window.epoch;
-	window_restart(&fixture->engine.session.window);
+	uint64_t old = fixture->window.epoch;
+	window_restart(&fixture->window);
 	assert_int_equal(send_all(fixture), 2);
-	assert_false(window_reject(&fixture->engine.session.window, &fixture->writes[0], old));
+	assert_false(window_reject(&fixture->window, &fixture->writes[0], old));
 	assert_int_equal(fixture->writes[0].copies, 1);
 	reject(fixture, 0, true);
 	assert_int_equal(fixture->writes[0].copies, 0);
@@ -180,11 +182,11 @@ static void a_frame_that_could_not_be_sent_leaves_no_trace(void **state)
 	struct fixture *fixture = *state;
 	push(fixture, 2);
 	assert_int_equal(send_all(fixture), 2);
-	window_unsend(&fixture->engine.session.window, 1);
-	window_check(&fixture->engine.session.window);
+	window_unsend(&fixture->window, 1);
+	window_check(&fixture->window);
 	expect_expiry(fixture, 0, WINDOW_FAILED);
 	expect_expiry(fixture, 1, WINDOW_FAILED);
-	assert_true(window_is_empty(&fixture->engine.session.window));
+	assert_true(window_is_empty(&fixture->window));
 }
 
 static void a_write_never_sent_fails_and_takes_no_number(void **state)
@@ -203,10 +205,10 @@ static void a_write_sent_and_unanswered_is_unknown_and_stays(void **state)
 	push(fixture, 1);
 	assert_int_equal(send_all(fixture), 1);
 	expect_expiry(fixture, 0, WINDOW_UNKNOWN);
-	window_restart(&fixture->engine.session.window);
+	window_restart(&fixture->window);
 	assert_int_equal(send_all(fixture), 1);
 	done(fixture, 0);
-	assert_true(window_is_empty(&fixture->engine.session.window));
+	assert_true(window_is_empty(&fixture->window));
 }
 
 static void a_write_rejected_everywhere_fails_and_gives_its_number_back(void **state)
@@ -218,7 +220,7 @@ static void a_write_rejected_everywhere_fails_and_gives_its_number_back(void **s
 		reject(fixture, k, true);
 	expect_expiry(fixture, 0, WINDOW_FAILED);
 	expect_expiry(fixture, 1, WINDOW_FAILED);
-	window_restart(&fixture->engine.session.window);
+	window_restart(&fixture->window);
 	assert_int_equal(send_all(fixture), 1);
 	assert_int_equal(fixture->writes[2].sequence, 1);
 }
@@ -230,9 +232,9 @@ static void a_rejected_write_before_one_in_doubt_is_voided(void **state)
 	assert_int_equal(send_all(fixture), 2);
 	reject(fixture, 0, true);
 	expect_expiry(fixture, 0, WINDOW_VOIDED);
-	window_check(&fixture->engine.session.window);
+	window_check(&fixture->window);
 	expect_expiry(fixture, 1, WINDOW_UNKNOWN);
-	window_restart(&fixture->engine.session.window);
+	window_restart(&fixture->window);
 	assert_int_equal(send_all(fixture), 2); /* both numbers are used */
 	assert_int_equal(fixture->writes[0].sequence, 1);
 }
@@ -243,7 +245,7 @@ static void one_rejection_does_not_clear_an_earlier_doubt(void **state)
 	struct fixture *fixture = *state;
 	push(fixture, 1);
 	assert_int_equal(send_all(fixture), 1);
-	window_restart(&fixture->engine.session.window);
+	window_restart(&fixture->window);
 	assert_int_equal(send_all(fixture), 1);
 	reject(fixture, 0, true);
 	expect_expiry(fixture, 0, WINDOW_UNKNOWN);
@@ -254,10 +256,10 @@ static void an_answer_of_unknown_keeps_the_doubt(void **state)
 	struct fixture *fixture = *state;
 	push(fixture, 1);
 	assert_int_equal(send_all(fixture), 1);
-	assert_true(window_doubt(&fixture->engine.session.window, &fixture->writes[0],
-				 fixture->engine.session.window.epoch));
-	assert_false(window_doubt(&fixture->engine.session.window, &fixture->writes[0],
-				  fixture->engine.session.window.epoch));
+	assert_true(window_doubt(&fixture->window, &fixture->writes[0],
+				 fixture->window.epoch));
+	assert_false(window_doubt(&fixture->window, &fixture->writes[0],
+				  fixture->window.epoch));
 	expect_expiry(fixture, 0, WINDOW_UNKNOWN);
 }
 
@@ -283,10 +285,10 @@ static void a_forgotten_session_hands_out_the_doubtful_and_keeps_the_others_in_o
 	reject(fixture, 4, true);
 	done(fixture, 2);
 	push(fixture, 1);
-	assert_ptr_equal(window_forget(&fixture->engine.session.window), &fixture->writes[5]);
-	assert_ptr_equal(window_forget(&fixture->engine.session.window), &fixture->writes[0]);
-	assert_null(window_forget(&fixture->engine.session.window));
-	window_check(&fixture->engine.session.window);
+	assert_ptr_equal(window_forget(&fixture->window), &fixture->writes[5]);
+	assert_ptr_equal(window_forget(&fixture->window), &fixture->writes[0]);
+	assert_null(window_forget(&fixture->window));
+	window_check(&fixture->window);
 	assert_int_equal(send_all(fixture), 4);
 	assert_int_equal(fixture->writes[1].sequence, 1);
 	assert_int_equal(fixture->writes[3].sequence, 2);
@@ -307,7 +309,7 @@ static void writes_expire_in_any_order(void **state)
 	expect_expiry(fixture, 4, WINDOW_FAILED); /* the last one: gives its number back */
 	expect_expiry(fixture, 1, WINDOW_VOIDED);
 	expect_expiry(fixture, 0, WINDOW_UNKNOWN);
-	window_restart(&fixture->engine.session.window);
+	window_restart(&fixture->window);
 	assert_int_equal(send_all(fixture), 3);
 }
 
@@ -319,11 +321,11 @@ static void an_expired_session_leaves_no_doubt_behind_a_write_that_was_not_appli
 	assert_int_equal(send_all(fixture), 5);
 	reject(fixture, 1, true);
 	expect_expiry(fixture, 3, WINDOW_UNKNOWN);
-	window_settle(&fixture->engine.session.window);
-	window_check(&fixture->engine.session.window);
-	assert_ptr_equal(window_forget(&fixture->engine.session.window), &fixture->writes[3]); /* answered already */
-	assert_ptr_equal(window_forget(&fixture->engine.session.window), &fixture->writes[0]);
-	assert_null(window_forget(&fixture->engine.session.window));
+	window_settle(&fixture->window);
+	window_check(&fixture->window);
+	assert_ptr_equal(window_forget(&fixture->window), &fixture->writes[3]); /* answered already */
+	assert_ptr_equal(window_forget(&fixture->window), &fixture->writes[0]);
+	assert_null(window_forget(&fixture->window));
 	assert_int_equal(send_all(fixture), 3);
 	assert_int_equal(fixture->writes[1].sequence, 1);
 	assert_int_equal(fixture->writes[2].sequence, 2);
@@ -333,7 +335,7 @@ static void an_expired_session_leaves_no_doubt_behind_a_write_that_was_not_appli
 static void a_session_without_numbers_left_is_done_when_all_fates_are_known(void **state)
 {
 	struct fixture *f = *state;
-	struct window *w = &f->engine.session.window;
+	struct window *w = &f->window;
 	w->head = w->tail = w->next = SEQUENCE_END - 2;
 	push(f, 5);
 	assert_int_equal(send_all(f), 2);
@@ -353,17 +355,11 @@ static void the_window_is_bounded_in_bytes_but_lets_one_of_any_size_through(void
 	struct fixture *fixture = *state;
 	for (unsigned k = 0; k < 3; k++) {
 		fixture->writes[k].size = WRITES_SENT_BYTES_MAX - 10;
-		window_push(&fixture->engine.session.window, &fixture->writes[k], false);
+		window_push(&fixture->window, &fixture->writes[k], false);
 	}
 	assert_int_equal(send_all(fixture), 1);
 	done(fixture, 0);
 	assert_int_equal(send_all(fixture), 1);
-	assert_true(session_has_room(&fixture->engine));
-	for (unsigned k = 3; k < 9; k++) {
-		fixture->writes[k].size = WRITES_SENT_BYTES_MAX;
-		window_push(&fixture->engine.session.window, &fixture->writes[k], false);
-	}
-	assert_false(session_has_room(&fixture->engine));
 }
 
 static void the_window_is_bounded_in_number(void **state)
@@ -372,14 +368,14 @@ static void the_window_is_bounded_in_number(void **state)
 	struct window_write *writes = calloc(WRITES_SENT_MAX + 5, sizeof *writes);
 	assert_non_null(writes);
 	for (unsigned k = 0; k < WRITES_SENT_MAX + 5; k++)
-		window_push(&fixture->engine.session.window, &writes[k], false);
+		window_push(&fixture->window, &writes[k], false);
 	assert_int_equal(send_all(fixture), WRITES_SENT_MAX);
-	window_done(&fixture->engine.session.window, &writes[1]); /* not the first: its place is not free yet */
+	window_done(&fixture->window, &writes[1]); /* not the first: its place is not free yet */
 	assert_int_equal(send_all(fixture), 0);
-	window_done(&fixture->engine.session.window, &writes[0]);
+	window_done(&fixture->window, &writes[0]);
 	assert_int_equal(send_all(fixture), 2);
-	fixture->engine.session.window = (struct window){0};
-	window_init(&fixture->engine.session.window);
+	fixture->window = (struct window){0};
+	window_init(&fixture->window);
 	free(writes);
 }
 
@@ -395,7 +391,7 @@ static void expire(struct fixture *fixture, struct model *model, struct window_w
 {
 	if (write >= fixture->writes + fixture->n || model->answered || model->gone)
 		return;
-	enum window_verdict verdict = window_expire(&fixture->engine.session.window, write);
+	enum window_verdict verdict = window_expire(&fixture->window, write);
 	assert_int_equal(verdict == WINDOW_UNKNOWN, model->doubtful > 0);
 	model->answered = true;
 	model->gone = verdict == WINDOW_FAILED;
@@ -403,7 +399,7 @@ static void expire(struct fixture *fixture, struct model *model, struct window_w
 
 static void step(struct fixture *fixture, struct model *models, unsigned *seed)
 {
-	struct window *window = &fixture->engine.session.window;
+	struct window *window = &fixture->window;
 	unsigned k = (unsigned)rand_r(seed) % N;
 	struct window_write *write = &fixture->writes[k];
 	switch ((unsigned)rand_r(seed) % 8) {

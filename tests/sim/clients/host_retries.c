@@ -1,0 +1,66 @@
+/* Checks that a bridge's retries do not repeat the load that made it slow (daemon/README.md, rule 14). */
+#include "tests/sim/clients/hosts_internal.h"
+
+#include "common/base/assert.h"
+#include "common/base/hash.h"
+
+#include <inttypes.h>
+
+/* A write is answered within this many request timeouts after it was first sent, even if it had to make way for others. */
+#define TIMEOUTS_MAX 3U
+
+static struct kv_frame_reader read_frame(const uint8_t *frame, size_t size)
+{
+	struct kv_frame_reader reader;
+	int r = kv_frame_read(frame, size, KV_FRAME_REQUESTS, SIM_CLUSTER, &reader);
+	raft_assert(r == KV_FRAME_OK);
+	return reader;
+}
+
+/* Finds the frame's next numbered write. */
+static bool next_write(struct kv_frame_reader *reader, struct kv_command *ret_command)
+{
+	struct kv_frame_item item;
+	while (kv_frame_next(reader, &item))
+		if (item.type == KV_REQUEST_COMMAND && kv_command_decode(item.body, item.size, ret_command) == KV_DECODE_OK &&
+		    ret_command->sequence != 0)
+			return true;
+	return false;
+}
+
+static void check_first_copy(const struct host *host, const struct host_link *link, const struct kv_command *command)
+{
+	struct kv_command earlier;
+	for (const struct host_item *frame = TAILQ_FIRST(&link->requests[0]); frame != NULL; frame = TAILQ_NEXT(frame, entry)) {
+		if (frame->connection != link->connection || frame->sent_us <= host->news_us)
+			continue;
+		for (struct kv_frame_reader reader = read_frame(frame->bytes, frame->size); next_write(&reader, &earlier);)
+			if (earlier.session == command->session && earlier.sequence == command->sequence)
+				sim_fail(host->sim, "host %u sends write %" PRIu64 " again while its first copy is on the way",
+					 host->number, command->sequence);
+	}
+}
+
+static void check_age(struct host *host, const struct kv_command *put)
+{
+	uint64_t hash = hash_bytes(put->value, put->value_size) ^ (put->session << 32 | put->sequence);
+	if (hash != host->put_hash)
+		host->put_ms = host_now_ms(host);
+	host->put_hash = hash;
+	if (host_now_ms(host) > host->put_ms + ((uint64_t)TIMEOUTS_MAX * host->timeout_ms))
+		sim_fail(host->sim, "host %u still sends the value of write %" PRIu64 ", long after its client was answered", host->number,
+			 put->sequence);
+}
+
+void host_check_retries(struct host *host, unsigned member, const uint8_t *frame, size_t size)
+{
+	struct kv_frame_reader reader = read_frame(frame, size);
+	struct kv_command command;
+	if (!next_write(&reader, &command))
+		return;
+	/* With older members the bridge also needs a timer. */
+	if (sim_level_of_program(host->sim, member) >= HOST_LEVEL_ORDERS_READS)
+		check_first_copy(host, &host->links[member], &command);
+	if (command.operation == KV_PUT)
+		check_age(host, &command);
+}
