@@ -15,8 +15,10 @@
 /* For every this many stored bytes that a write rewrites, one byte is added to the write's estimated reply size. The limit on a client's
  * pending reply bytes thus also limits rewrites of large values, which delay all clients. */
 #define REWRITTEN_PER_RETURNED 4U
-/* if a write rewrites this many stored bytes, its reply tells the bridge to slow down (KV_REPLY_PACE) */
+/* If a write rewrites this many stored bytes, its reply tells the bridge to slow down (KV_REPLY_PACE). That is only necessary once the
+ * client's pending writes have used PACED_FROM of RETURNING_MAX; fewer do not delay others noticeably. */
 #define PACED_SIZE (256U * 1024U)
+#define PACED_FROM (RETURNING_MAX / 4U)
 #define RETURNING_SMALL 4096U /* while a client's reply buffer is full, a write whose reply would exceed this size is answered "busy" */
 #define UNSEEN_MAX 16U	      /* normally the reply size is estimated for only one in this many transactions */
 #define LOOKS 1000U	      /* after a transaction with a large reply, the reply size is estimated for this many transactions in a row */
@@ -146,7 +148,7 @@ static void measure(struct writes *writes, const struct kv_command *command, str
 	if (size > RETURNING_SMALL)
 		writes->looks = LOOKS;
 	proposal->returning = (uint32_t)size;
-	proposal->pace = traffic.rewritten >= PACED_SIZE;
+	proposal->pace = traffic.rewritten >= PACED_SIZE && proposal->client->returning + size >= PACED_FROM;
 }
 
 /* Returns true if the write must wait, because its client reads replies too slowly or already awaits too many reply bytes. A client
