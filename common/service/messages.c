@@ -12,6 +12,8 @@ static const struct {
 	const char *id;
 } messages[] = {
 	/* A member's life */
+	{"bridge-recovered", "31440bae39674273b1f775a20113e8db"},
+	{"bridge-stuck", "6716f2f8903743b7aaf153fb88f94f8e"},
 	{"ready", "468ecf76996e4c5d857d7ad5d2543d7b"},
 	{"stopping", "7734f63b31634bf6a7a593bdfef0bf96"},
 	{"stopped", "c0d65d690469483a81b8ab90a1460755"},

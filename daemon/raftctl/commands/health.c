@@ -4,6 +4,7 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
+#include "daemon/raftctl/commands/service_checks.h"
 #include "daemon/raftctl/setup/key_list.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/commands/quotas.h"
@@ -166,6 +167,7 @@ int ctl_health(struct ctl *ctl)
 	if (survey_take(ctl, &health.survey) != CTL_OK)
 		return CTL_FAILED;
 	bool whole_cluster = !ctl->options.live && ctl->options.id == 0, is_healthy;
+	bool checks_service = whole_cluster && !ctl->options.ready;
 	if (whole_cluster && ctl->config.keyed_ports.n_ranges > 0)
 		health.keys = key_lists_compare(ctl);
 	if (!ctl->options.live)
@@ -176,12 +178,14 @@ int ctl_health(struct ctl *ctl)
 		if (whole_cluster)
 			quotas_report(ctl, survey, &json);
 		is_healthy = !whole_cluster || backups_report(ctl->config.cluster_name, &json);
+		is_healthy &= !checks_service || service_report(ctl, survey, &json);
 		ctl_json_end(&json);
 	} else {
 		print_text(&health);
 		if (whole_cluster)
 			quotas_report(ctl, survey, NULL);
 		is_healthy = !whole_cluster || backups_report(ctl->config.cluster_name, NULL);
+		is_healthy &= !checks_service || service_report(ctl, survey, NULL);
 	}
 	for (unsigned k = 0; k < survey->n; k++)
 		is_healthy &= !survey_shows(survey, k) || judge(&health, k) == PAGE_PASSES;

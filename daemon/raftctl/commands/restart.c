@@ -6,6 +6,7 @@
 #include "daemon/raftctl/raftctl.h"
 
 #include "daemon/raftctl/commands/rolling.h"
+#include "daemon/raftctl/commands/service_checks.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "common/base/assert.h"
 #include "common/base/clock.h"
@@ -37,6 +38,7 @@
 struct restart {
 	struct ctl *ctl;
 	struct rolling_view view;
+	uint64_t rejects_writes[RAFT_MEMBERS_MAX]; /* service_rejects_writes for each member of the view */
 	/* Members must reach this index, which the leader had committed when the wait began. 0: no leader was seen. */
 	uint64_t target;
 	uint64_t target_term;
@@ -175,8 +177,10 @@ static void refresh_view(struct restart *restart)
 	struct survey survey;
 	survey_ask(&restart->ctl->links, restart->ctl->links.n, ANSWER_US, ANSWER_US, &survey);
 	restart->view.n = survey.n;
-	for (unsigned k = 0; k < survey.n; k++)
+	for (unsigned k = 0; k < survey.n; k++) {
 		restart->view.members[k] = describe(restart->ctl, &survey.members[k]);
+		restart->rejects_writes[k] = service_rejects_writes(&survey.members[k]);
+	}
 	const struct rolling_member *leader = rolling_find_leader(&restart->view);
 	if (leader != NULL && restart->target_term != leader->term) {
 		restart->target = leader->commit;
@@ -299,6 +303,31 @@ static uint64_t member_us(const struct ctl *ctl)
 	return ctl->options.timeout_given ? ctl->options.timeout_ms * 1000u : MEMBER_TIMEOUT_US;
 }
 
+/* Returns the alarm that makes this member of the view reject writes while it leads, or 0. `member` may be NULL. */
+static uint64_t rejects_writes(const struct restart *restart, const struct rolling_member *member)
+{
+	return member != NULL ? restart->rejects_writes[member - restart->view.members] : 0;
+}
+
+/* Fails if the restarted member, or the present leader, rejects writes and did not do so before the restart. A follower counts too, because
+ * the same would happen to the remaining members, and one of them must lead. */
+static int check_writes(const struct restart *restart, uint64_t id, uint64_t own_before, uint64_t leaders_before)
+{
+	const struct rolling_member *member = rolling_find_member(&restart->view, id);
+	uint64_t alarm = own_before == 0 ? rejects_writes(restart, member) : 0;
+	if (alarm == 0 && leaders_before == 0) {
+		member = rolling_find_leader(&restart->view);
+		alarm = rejects_writes(restart, member);
+	}
+	if (alarm == 0 || restart->ctl->options.force)
+		return CTL_OK;
+	return ctl_fail(
+		CTL_NEGATIVE,
+		"since member %" PRIu64 " was restarted, member %" PRIu64 " has the alarm %s, and %s. Nothing else was restarted. See "
+		"'raftctl health'. --force continues anyway",
+		id, member->id, kv_alarm_name(alarm), member->leads ? "the cluster rejects writes" : "would reject writes as leader");
+}
+
 static int restart_member(struct restart *restart, uint64_t id)
 {
 	char unit[64];
@@ -311,8 +340,12 @@ static int restart_member(struct restart *restart, uint64_t id)
 	if (restart->ctl->options.dry_run)
 		return CTL_OK;
 	uint64_t deadline_us = clock_us(CLOCK_MONOTONIC) + member_us(restart->ctl);
+	uint64_t own_before = rejects_writes(restart, rolling_find_member(&restart->view, id));
+	uint64_t leaders_before = rejects_writes(restart, leader);
 	int code = restart_unit("restart", unit, deadline_us);
-	return code == CTL_OK ? await_return(restart, id, deadline_us) : code;
+	if (code == CTL_OK)
+		code = await_return(restart, id, deadline_us);
+	return code == CTL_OK ? check_writes(restart, id, own_before, leaders_before) : code;
 }
 
 static int restart_members(struct restart *restart)

@@ -63,6 +63,7 @@ struct request_call {
 /* A REQUEST_STATUS with this `type` is answered with the leader's encoded kv_member_status. Without a leader, the status comes from the
  * member that has applied the most entries. The answer is empty if no member replied. */
 #define STATUS_CALL_FACTS 1u
+#define STATUS_CALL_HEALTH 2u /* is answered with a line that says whether the bridge is stuck */
 
 /* The WATCH_CALL_* flags go into the `type` of a REQUEST_WATCH. The watched key prefix is in request_call.range->from. */
 #define WATCH_CALL_LIST 1u  /* the watch first reports the keys that already exist */

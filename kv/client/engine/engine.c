@@ -228,6 +228,7 @@ void engine_turn(struct engine *engine, uint64_t now_ms)
 	send_all(engine);
 	members_turn(engine, wants_leader(engine));
 	take_news(engine);
+	stuck_turn(engine);
 }
 
 void engine_gather(struct engine *engine, bool gathers)
@@ -257,7 +258,8 @@ struct watches *engine_watches(const struct engine *engine)
 
 struct engine_stats engine_get_stats(const struct engine *engine)
 {
-	struct engine_stats stats = {.counters = engine->counters,
+	struct engine_stats stats = {.stuck = engine->stuck.cause,
+				     .counters = engine->counters,
 				     .queues = {.reads = engine->reads.n},
 				     .holds = holds_get_stats(engine->holds),
 				     .watches = watches_get_stats(engine->watches)};

@@ -224,7 +224,18 @@ void watch_resume(struct watches *watches, struct watch *watch);
 #define HOLDS_MAX 65536u /* held and awaited keys together */
 #define WATCHES_MAX 262144u
 
+/* Why requests of one kind keep timing out while none succeeds. */
+enum engine_stuck {
+	ENGINE_STUCK_NOT,
+	ENGINE_STUCK_NO_LEADER,
+	ENGINE_STUCK_CONNECTION,
+	ENGINE_STUCK_DISK_FULL,
+	ENGINE_STUCK_BUSY,
+	ENGINE_STUCK_SLOW,
+};
+
 struct engine_stats {
+	enum engine_stuck stuck;
 	struct engine_counters {
 		uint64_t submitted[REQUEST_STALE + 1]; /* by enum request_kind; a repeated read is counted each time */
 		uint64_t frames;		       /* frames of reads and writes that were sent */

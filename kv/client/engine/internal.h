@@ -10,6 +10,7 @@
  *     answers.c                         delivers the answers of a connection in order
  *     queues.c  watch.c                 the requests that wait to be sent; watches
  *     timeouts.c  loss.c                when to give up a request, and when to send it again
+ *     stuck.c                           notices that requests keep failing
  *     members.c  window.c  request.c    the members and the leader; the sequence numbers of writes; a single request
  */
 #ifndef RAFT_KV_KV_CLIENT_ENGINE_INTERNAL_H
@@ -22,6 +23,7 @@
 #include "common/base/entry.h"
 
 #define MEMBERS_NONE (-1)
+#define MEMBERS_TEXT_MAX 4096U
 #define REQUESTS_MAX 1024 /* the limit on the unanswered requests of one stream */
 
 TAILQ_HEAD(stream_list, stream);
@@ -139,10 +141,12 @@ struct members {
 /* How the requests of one session or read queue have fared lately, and when they may be sent again. */
 struct retry_state {
 	uint64_t paused_until_ms;
-	uint64_t worked_ms; /* when a request last succeeded */
-	unsigned n_pauses;  /* refusals since the last success; each doubles the pause */
-	uint8_t refusal;    /* the cause (enum kv_answer) of the last refusal since a request last succeeded; 0: none */
-	bool failed;	    /* a request has failed under the present leader, and no request has succeeded since */
+	uint64_t worked_ms;		      /* when a request last succeeded */
+	uint64_t failing_since_ms, failed_ms; /* the first and the latest timeout since then; 0: none */
+	uint64_t connections;		      /* how many connections to members had been established at failing_since_ms */
+	unsigned n_pauses;		      /* refusals since the last success; each doubles the pause */
+	uint8_t refusal;		      /* the cause (enum kv_answer) of the last refusal since a request last succeeded; 0: none */
+	bool failed;			      /* a request has failed under the present leader, and no request has succeeded since */
 };
 
 struct session {
@@ -216,6 +220,15 @@ struct status {
 	struct kv_member_status members[RAFT_MEMBERS_MAX];
 };
 
+struct stuck {
+	enum engine_stuck cause;
+	const struct retry_state *lane; /* the requests that keep failing */
+	char text[MEMBERS_TEXT_MAX + 256];
+	bool is_logged;
+	bool lacked_leader;
+	uint64_t outage_end_ms; /* when a long lack of a leader last ended; earlier failures no longer count */
+};
+
 struct engine {
 	struct engine_options options;
 	uint64_t now_ms; /* the current time, as given by the caller in its latest call of the engine */
@@ -235,6 +248,7 @@ struct engine {
 	void (*own_write_done)(struct holds *holds, const struct request *request, const uint8_t *data, uint32_t size);
 	struct members members;
 	struct status status;
+	struct stuck stuck;
 	char unreachable[2][384]; /* error texts for "the leader cannot be reached": [0] for reads, [1] for writes */
 	struct deadlines deadlines;
 	struct client_reads reads;
@@ -336,6 +350,7 @@ int members_any(const struct engine *engine); /* Chooses a member for a stale re
 const struct member_link *members_unreachable_leader(const struct engine *engine);
 /* Returns true if no member is connected and access keys are a cause: this host has none, or a member rejects them. */
 bool members_refuse(const struct engine *engine);
+void members_explain(const struct engine *engine, char text[MEMBERS_TEXT_MAX]); /* says for each member why it is not the leader */
 /* Connects to the members in the latest membership that the cluster has reported, and disconnects from all others. */
 void members_follow(struct engine *engine);
 /* Asks who leads and who the members are, if those requests are due. `wanted` says that a client's request waits for a leader. */
@@ -343,6 +358,11 @@ void members_turn(struct engine *engine, bool wanted);
 uint64_t members_due_ms(const struct engine *engine, bool wanted);
 /* Passes a line for the journal to the engine's owner. `note` has all but the text. */
 void engine_log(const struct engine *engine, struct engine_note note, const char *format, ...) __attribute__((format(printf, 3, 4)));
+
+/* stuck.c --------------------------------------------------------------------------------------------- */
+
+void stuck_note_failure(struct engine *engine, const struct request *request, struct retry_state *lane); /* the request has timed out */
+void stuck_turn(struct engine *engine);
 
 /* loss.c ---------------------------------------------------------------------------------------------- */
 
@@ -407,7 +427,11 @@ static inline void timeouts_start_paced(struct engine *engine, struct request *r
 
 static inline void lane_worked(struct retry_state *lane, uint64_t now_ms)
 {
-	*lane = (struct retry_state){.paused_until_ms = lane->paused_until_ms, .worked_ms = now_ms};
+	lane->worked_ms = now_ms;
+	lane->failing_since_ms = 0;
+	lane->n_pauses = 0;
+	lane->refusal = 0;
+	lane->failed = false;
 }
 
 /* Failures and refusals under the old leader say nothing about a new leader. */

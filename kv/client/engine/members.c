@@ -31,7 +31,6 @@
 /* A member that claims to lead in a lower term is believed only after this time without a leader, as the cluster may then have been
  * founded again. An earlier claim may come from a leader that was paused and does not know that it was replaced. */
 #define LOWER_TERM_MS 1000u
-#define TEXT_MAX 4096u
 
 /* The request ids of this module's own queries. ID_LEADER marks a "who leads?" query, and ID_MEMBERSHIP marks a query for the
  * membership. */
@@ -41,7 +40,7 @@
 void engine_log(const struct engine *engine, struct engine_note note, const char *format, ...)
 {
 	const struct engine_events *events = &engine->options.events;
-	char text[TEXT_MAX];
+	char text[MEMBERS_TEXT_MAX];
 	va_list arguments;
 	if (events->note == NULL)
 		return;
@@ -348,19 +347,18 @@ static void __attribute__((format(printf, 3, 4))) add_text(char *text, size_t *l
 {
 	va_list arguments;
 	va_start(arguments, format);
-	int n = vsnprintf(text + *len, TEXT_MAX - *len, format, arguments);
+	int n = vsnprintf(text + *len, MEMBERS_TEXT_MAX - *len, format, arguments);
 	va_end(arguments);
 	raft_assert(n >= 0);
-	*len = *len + (size_t)n < TEXT_MAX ? *len + (size_t)n : TEXT_MAX - 1; /* text that does not fit is truncated */
+	*len = *len + (size_t)n < MEMBERS_TEXT_MAX ? *len + (size_t)n : MEMBERS_TEXT_MAX - 1; /* text that does not fit is truncated */
 }
 
-static void explain(const struct engine *engine, char text[TEXT_MAX])
+void members_explain(const struct engine *engine, char text[MEMBERS_TEXT_MAX])
 {
 	size_t len = 0;
-	bool is_stuck = false; /* other members name a leader that is connected to this bridge, but does not answer it */
 	text[0] = '\0';
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
-		const struct member_link *member = &engine->members.all[k], *named = find_member(engine, member->follows);
+		const struct member_link *member = &engine->members.all[k];
 		if (member->id == 0)
 			continue;
 		add_text(text, &len, "%smember %llu at %s ", len > 0 ? "; " : "", (unsigned long long)member->id, member->endpoint);
@@ -374,18 +372,14 @@ static void explain(const struct engine *engine, char text[TEXT_MAX])
 			add_text(text, &len, "says that member %llu leads", (unsigned long long)member->follows);
 		else
 			add_text(text, &len, "knows no leader");
-		is_stuck |= members_is_heard(engine, k) && named != NULL && named->up &&
-			    members_is_silent(engine, (unsigned)(named - engine->members.all));
 	}
-	if (is_stuck)
-		add_text(text, &len, ". If this follows large writes, large packets get lost on the way there (MTU)");
 }
 
 /* Logs once that there is no leader, and once that there is a leader again. */
 static void note_leader(struct engine *engine, int leader)
 {
 	struct members *members = &engine->members;
-	char why[TEXT_MAX];
+	char why[MEMBERS_TEXT_MAX];
 	if (leader != MEMBERS_NONE) {
 		uint64_t id = engine_leader_id(engine);
 		if (members->leaderless_logged)
@@ -401,7 +395,7 @@ static void note_leader(struct engine *engine, int leader)
 	if (members->leaderless_logged || engine->now_ms < members->leaderless_since_ms + MISSED_MS)
 		return;
 	members->leaderless_logged = true;
-	explain(engine, why);
+	members_explain(engine, why);
 	engine_log(engine, (struct engine_note){.level = 4, .event = "leader-missing"}, "no leader for %u s: %s", MISSED_MS / 1000, why);
 }
 

@@ -333,7 +333,9 @@ static bool finish_transaction(struct engine *engine, struct request *request, c
 static void finish_write(struct engine *engine, struct request *request, const struct kv_answer_body *answer)
 {
 	struct session *session = session_of(engine, request);
+	uint64_t failing_since_ms = request->answer != ANSWER_NONE ? session->lane.failing_since_ms : 0;
 	lane_worked(&session->lane, engine->now_ms);
+	session->lane.failing_since_ms = failing_since_ms; /* a write whose client was told an error does not end a series of failures */
 	byte_window_delivered(&engine->sessions.bytes, request->write.size, engine->now_ms);
 	window_done(&session->window, &request->write);
 	if (request->answer == ANSWER_NONE && answer->status >= KV_DONE) {

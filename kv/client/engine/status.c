@@ -1,4 +1,4 @@
-/* The answer to a client's `status`: asks every member for its facts, and writes one line of text for each member. */
+/* Answers a client's `health` and `status`. For the latter, it asks every member for its facts, and writes one line for each. */
 #include "kv/client/engine/internal.h"
 
 #include "common/base/role.h"
@@ -8,9 +8,22 @@
 #define STATUS_WAIT_MS 500U
 #define STATUS_TEXT_MAX ((size_t)RAFT_MEMBERS_MAX * 512U)
 
+static void answer_health(struct engine *engine, struct request *request)
+{
+	char text[sizeof engine->stuck.text + sizeof "STUCK \n"] = "OK\n";
+	if (engine->stuck.cause != ENGINE_STUCK_NOT)
+		(void)snprintf(text, sizeof text, "STUCK %s\n", engine->stuck.text);
+	request->answer = ANSWER_TEXT;
+	request_finish(engine, request, (const uint8_t *)text, (uint32_t)strlen(text));
+}
+
 void status_submit(struct engine *engine, struct request *request)
 {
 	struct status *status = &engine->status;
+	if (request->type == STATUS_CALL_HEALTH) {
+		answer_health(engine, request);
+		return;
+	}
 	TAILQ_INSERT_TAIL(&status->requests, request, entry);
 	request->in_session = true;
 	if (request != TAILQ_FIRST(&status->requests))

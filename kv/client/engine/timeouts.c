@@ -114,6 +114,7 @@ uint8_t timeouts_note_failure(struct engine *engine, const struct request *reque
 {
 	struct retry_state *lane = lane_of(engine, request);
 	lane->failed = true;
+	stuck_note_failure(engine, request, lane);
 	if (request->cause != 0 || members_leader(engine) == MEMBERS_NONE)
 		return request->cause;
 	bool others_work = lane->worked_ms != 0 && lane->worked_ms + engine->options.timeout_ms > engine->now_ms;

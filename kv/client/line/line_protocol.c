@@ -441,6 +441,12 @@ static void parse_status(struct parser *parser)
 	parser->call->kind = REQUEST_STATUS;
 }
 
+static void parse_health(struct parser *parser)
+{
+	parser->call->kind = REQUEST_STATUS;
+	parser->call->type = STATUS_CALL_HEALTH;
+}
+
 static void answer_text(struct parser *parser, const char *text)
 {
 	parser->call->kind = REQUEST_LOCAL;

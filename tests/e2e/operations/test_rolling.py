@@ -1,8 +1,9 @@
 """raftctl restart --rolling, with a systemctl of the test's own that starts and stops this cluster's members."""
 
+import json
 import time
 
-from cluster import Cluster, wait_for
+from cluster import Cluster, wait_for, words_ok
 from load import Counting
 from fake_systemctl import Systemd
 
@@ -52,6 +53,33 @@ def test_dry_run_and_one_member(env):
         systemd.units = {}
         assert "no member is running" in systemd.raftctl("restart", "--rolling").stdout
         assert systemd.raftctl("restart").returncode == USAGE
+
+
+def test_a_restart_that_fills_the_store_stops_the_rest(env):
+    """If a restarted member finds its store full, no other is restarted. Once such a member leads, plain health fails, but no other form."""
+    with Cluster(env, n_members=3, raft={"store_max": "4MiB"}) as cluster, cluster.connect() as client:
+        systemd = Systemd(cluster)
+        cluster.wait_voters(cluster.ids)
+        for n in range(30):
+            words_ok(client.ask("put", b"k%d" % n, b"v" * 50_000))
+        cluster.settings["raft"]["store_max"] = "1MiB"
+        cluster.write_config()
+        result = systemd.raftctl("restart", "--rolling")
+        assert result.returncode == NEGATIVE and "alarm store_full" in result.stderr and len(systemd.restarted()) == 1, f"{result}"
+        wait_for(lambda: cluster.raftctl("health").returncode == 0, 10, "a healthy cluster, whose leader still takes writes")
+
+        assert systemd.raftctl("restart", "--rolling", "--force").returncode == 0
+        wait_for(lambda: cluster.raftctl("health", "--ready").returncode == 0, 20, "all members to be ready")
+        health = cluster.raftctl("health")
+        assert health.returncode == NEGATIVE and b"cluster: [-]writes: " in health.stdout, f"{health}"
+        assert json.loads(cluster.raftctl("health", "--json").stdout)["writes_rejected"] == "store_full"
+        assert cluster.raftctl("health", "--id", cluster.wait_leader()).returncode == 0
+
+        cluster.settings["raft"]["store_max"] = "4MiB"
+        cluster.write_config()
+        result = systemd.raftctl("restart", "--rolling")
+        assert result.returncode == 0, f"a store that was full before must not stop its own repair: {result}"
+        wait_for(lambda: cluster.raftctl("health").returncode == 0, 10, "a healthy cluster")
 
 
 def test_not_while_a_majority_would_be_lost(env):

@@ -1,0 +1,15 @@
+/* The checks of plain `raftctl health` that ask whether clients are served, although every member may be healthy by itself. */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_COMMANDS_SERVICE_CHECKS_H
+#define RAFT_KV_DAEMON_RAFTCTL_COMMANDS_SERVICE_CHECKS_H
+
+#include "common/metrics/json.h"
+#include "daemon/raftctl/cluster/survey.h"
+#include "daemon/raftctl/raftctl.h"
+
+/* Returns the alarm that makes this member reject writes while it leads, or 0. */
+uint64_t service_rejects_writes(const struct page_member *member);
+/* Reports that the cluster rejects writes, or that the bridge on this host is stuck. Prints text if `json` is NULL. Returns true if there
+ * is nothing to report. */
+bool service_report(const struct ctl *ctl, const struct survey *survey, struct json *json);
+
+#endif
