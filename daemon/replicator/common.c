@@ -233,7 +233,7 @@ void replica_send_wire(struct replicator *replica, const struct wire_message *wi
 		send_frame(replica, wire, false);
 }
 
-void replica_send_hello(struct replicator *replica, uint64_t to)
+static struct wire_message make_hello(const struct replicator *replica, uint64_t to)
 {
 	struct wire_message wire = replica_wire_message(replica, WIRE_HELLO, to);
 	const struct replica_peer *peer = replica_find_peer(replica, to);
@@ -245,7 +245,21 @@ void replica_send_hello(struct replicator *replica, uint64_t to)
 		wire.term = replica->founding_number;
 	else if (peer != NULL)
 		wire.term = peer->hello.number;
+	return wire;
+}
+
+void replica_send_hello(struct replicator *replica, uint64_t to)
+{
+	struct wire_message wire = make_hello(replica, to);
 	replica_send_wire(replica, &wire);
+}
+
+/* The receiver watches a connection closely until its first frame, which costs processor time. */
+void replica_send_first_hello(struct replicator *replica, uint64_t to)
+{
+	struct wire_message wire = make_hello(replica, to);
+	send_frame(replica, &wire, false);
+	send_frame(replica, &wire, true);
 }
 
 void replica_greet(struct replicator *replica, struct replica_peer *peer)

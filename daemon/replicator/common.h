@@ -537,6 +537,8 @@ void replica_send_wire(struct replicator *replica, const struct wire_message *wi
 /* Sends the frame through the control connection, if the receiver expects one. */
 void replica_send_control(struct replicator *replica, const struct wire_message *wire);
 void replica_send_hello(struct replicator *replica, uint64_t to);
+/* Sends a hello through each of the two new connections to a peer. */
+void replica_send_first_hello(struct replicator *replica, uint64_t to);
 /* Sends a hello, at most once a second. The peer replies with its own. */
 void replica_greet(struct replicator *replica, struct replica_peer *peer);
 

@@ -279,7 +279,7 @@ static void take_news(struct replicator *replica, const struct transport_event *
 		break;
 	case TRANSPORT_PEER_UP:
 		replica_log_about(replica, about, 7, "peer-up", "connected to member %ju", id);
-		replica_send_hello(replica, id);
+		replica_send_first_hello(replica, id);
 		/* A removed member whose key was removed, too, cannot connect to ask. But it still accepts connections. */
 		replica_tell_unasked(replica, id);
 		replica_tell_core(replica, &(struct raft_event){.type = RAFT_EVENT_PEER_UP, .peer = id});
