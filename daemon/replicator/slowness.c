@@ -2,6 +2,7 @@
  * Names the cause when this member is slower than its election timeout: its disk, its CPU or its links. The journal gets one line for
  * each episode, and status.c reports the causes while the episode lasts. No decision depends on them.
  */
+#include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/turn.h"
 
 #include <syslog.h>
@@ -84,5 +85,6 @@ void replica_tend_slowness(struct replicator *replica)
 	check_disk(replica);
 	check_cpu(replica);
 	check_links(replica);
-	replica->slowness.due_us = replica->core_deadline_us > replica->now_us ? replica->core_deadline_us : 0;
+	uint64_t due_us = replica_tick_deadline_us(replica);
+	replica->slowness.due_us = due_us > replica->now_us ? due_us : 0;
 }
