@@ -73,18 +73,17 @@ def test_syncs_of_three_seconds_on_all_members(env):
 
 @slow
 def test_a_large_value_on_links_of_2_mbit(env):
-    """A value of 1 MB causes no election, and each entry crosses each link once. The leader's log names the links as the cause of the delay."""
+    """A value of 1 MB causes no election, and crosses each link once. The leader's log names the links as the cause of the delay."""
     with SlowLinks(env, bridge=PATIENT) as cluster, cluster.connect(90) as client:
         assert settle(cluster) == 1, "the bridge is to be on the leader's host"
         words_ok(client.ask("put", b"small", b"1"))
         before, received = leadership(cluster), cluster.received_bytes(2)
-        written = cluster.member_status()[1]["flushed_bytes"]
         cluster.limit(2)
         words_ok(client.ask("put", b"large", b"x" * LARGE))
         words_ok(client.ask("put", b"small", b"2"))
         cluster.wait_agreement()
-        share = (cluster.received_bytes(2) - received) / (cluster.member_status()[1]["flushed_bytes"] - written)
-        env.note(f"a follower received {share:.2f} times what the leader wrote")
+        share = (cluster.received_bytes(2) - received) / LARGE
+        env.note(f"a follower received {share:.2f} times the value")
         assert leadership(cluster) == before and share < 1.2
         assert cluster.members[1].log_since_start().count("the links to the other members are slow") == 1
 

@@ -127,10 +127,11 @@ void sim_slowness(struct sim *sim)
 
 	sim_member_crash(sim, leader, SIM_KILL);
 	await(sim, has_committed_all, ELECT_TIMEOUTS, "no leader lasts");
-	/* Two snapshots let the leader compact its log, so the member that returns needs one. */
+	/* Two snapshots let the leader compact its log, so that in half of the runs the member that returns needs one. */
 	for (unsigned k = 0; k < 3; k++) {
 		write_entries(sim, ELECT_TIMEOUTS);
-		sim_member_snapshot(sim, sim_fault_leader(sim));
+		if (sim->plan.seed % 2 != 0)
+			sim_member_snapshot(sim, sim_fault_leader(sim));
 	}
 	sim_member_start(sim, leader);
 	await(sim, is_settled, RETURN_TIMEOUTS, "a member does not catch up");

@@ -1,0 +1,75 @@
+/* Heartbeats and loss checks while bulk data is on its way: daemon/raft/heartbeat.c. */
+#include "tests/unit/daemon/raft/raft_cluster.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+static struct rc_cluster c;
+
+/* Member 1 leads, and has sent entry 2, which is large and does not arrive. */
+static void begin(unsigned level)
+{
+	rc_init(&c, &(struct rc_options){.n_nodes = 3, .seed = 1, .bulk_bytes = 200, .level = level});
+	rc_elect(&c, 1);
+	assert_int_equal(rc_propose(&c, 1, 1, 1000), RAFT_OK);
+	rc_lose(&c, 1, 0, 0);
+}
+
+static int end(void **state)
+{
+	(void)state;
+	rc_fini(&c);
+	return 0;
+}
+
+static void expect_empty_append(uint64_t prev_index, bool overtakes)
+{
+	struct raft_message message;
+	assert_true(rc_take(&c, 1, 2, RAFT_MESSAGE_APPEND, &message));
+	assert_int_equal(message.append.n_entries, 0);
+	assert_int_equal(message.append.prev_index, prev_index);
+	assert_int_equal(message.overtakes, overtakes);
+}
+
+static void test_one_loss_check_follows_bulk_data_in_each_election_timeout(void **state)
+{
+	(void)state;
+	begin(RAFT_LEVEL_CONTROL);
+	for (unsigned beat = 1; beat <= 5; beat++) {
+		assert_int_equal(rc_timeout(&c, 1), RAFT_OK);
+		if (beat * RC_HEARTBEAT_US == RC_TIMEOUT_MIN_US)
+			expect_empty_append(2, false);
+		expect_empty_append(1, true);
+		assert_int_equal(rc_count(&c, 1, 2, 0), 0);
+	}
+}
+
+static void test_a_reconnect_brings_the_loss_check_forward(void **state)
+{
+	(void)state;
+	begin(RAFT_LEVEL_CONTROL);
+	assert_int_equal(rc_step(&c, 1, &(struct raft_event){.type = RAFT_EVENT_PEER_UP, .peer = 2}), RAFT_OK);
+	assert_int_equal(rc_timeout(&c, 1), RAFT_OK);
+	expect_empty_append(2, false);
+}
+
+static void test_older_members_get_heartbeats_in_order(void **state)
+{
+	(void)state;
+	begin(RAFT_LEVEL_CONTROL - 1);
+	assert_int_equal(rc_timeout(&c, 1), RAFT_OK);
+	expect_empty_append(2, false);
+	assert_int_equal(rc_count(&c, 1, 2, 0), 0);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(test_one_loss_check_follows_bulk_data_in_each_election_timeout, end),
+		cmocka_unit_test_teardown(test_a_reconnect_brings_the_loss_check_forward, end),
+		cmocka_unit_test_teardown(test_older_members_get_heartbeats_in_order, end),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
