@@ -14,6 +14,8 @@ from protocols import Failed, LineClient
 from registers import FILLER
 from workload import Workload
 
+REQUEST_TIMEOUT_MS = 5000  # The default of request_timeout_ms.
+
 
 @dataclasses.dataclass
 class Scene:
@@ -203,7 +205,7 @@ def cut_one_link(scene):
         yield f"between {scene.role(scene.leader)} and host {other}"
 
 
-@fault((2, 10), "network", short=True)
+@fault((2, 10), "network")
 def one_way_partition(scene):
     host, deaf = scene.any_member(), scene.rng.random() < 0.5
     with scene.deployment.network.dropping([(other, host) if deaf else (host, other) for other in BRIDGES if other != host]):
@@ -249,9 +251,11 @@ def delayed_syncs(deployment, members, milliseconds):
 
 @fault((3, 10), imports=False)
 def slow_disks(scene):
-    milliseconds = scene.rng.choice([100, 400, 1500, 3000])
+    milliseconds = scene.rng.choice([100, 400, 2000, 3000])
     members = scene.rng.choice([MEMBERS, MEMBERS, [scene.any_member()]])
-    with making_progress(scene, delayed_syncs(scene.deployment, members, milliseconds)):
+    slowness = delayed_syncs(scene.deployment, members, milliseconds)
+    # A write can wait for two syncs. Where these exceed the request timeout, the cluster only has to recover afterwards.
+    with making_progress(scene, slowness) if 2 * milliseconds < REQUEST_TIMEOUT_MS else slowness:
         yield f"syncs take {milliseconds} ms on {'all members' if members == MEMBERS else scene.role(members[0])}"
 
 
