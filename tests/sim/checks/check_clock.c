@@ -114,7 +114,7 @@ static int64_t most_ahead_ms(const struct sim *sim, unsigned n)
 static unsigned smallest_majority(const struct sim *sim)
 {
 	unsigned smallest = (unsigned)sim->plan.members;
-	for (uint32_t k = 1; k < sim->checks->n_configs; k++) {
+	for (uint32_t k = 1; k <= sim->checks->n_configs; k++) {
 		const struct raft_config *config = &sim->checks->configs[k].config;
 		unsigned n = 0;
 		for (const struct raft_config_member *member = config->members; member < config->members + config->n_members; member++)
