@@ -77,6 +77,7 @@ bool codecs_start(struct bridge_clients *clients)
 	clients->started_ms = clock_now_ms();
 	struct resp_options options = {.pool = clients->options.pool,
 				       .random = clients->options.random,
+				       .timeout_ms = clients->options.config->redis_timeout_ms,
 				       .time_us = clock_wall_us,
 				       .get_facts = get_facts,
 				       .push = push,

@@ -34,7 +34,7 @@ static void finish(const struct resp_call *call, struct request_call *made)
 	struct resp *resp = call->resp;
 	*made = call->request;
 	made->form = (uint8_t)(call->form | (call->client->version == 3 ? RESP_FORM_3 : 0));
-	made->timeout_ms = RESP_TIMEOUT_MS;
+	made->timeout_ms = resp->options.timeout_ms != 0 ? resp->options.timeout_ms : RESP_TIMEOUT_MS;
 	made->notes = resp->notes.bytes;
 	made->notes_size = resp->notes.len;
 	if (made->range != NULL && made->kind == REQUEST_STALE)

@@ -16,7 +16,7 @@
 #include <stdio.h>
 
 #define RESP_VERSION "7.2.4" /* the Redis version reported to clients */
-/* A Redis request times out after this time, which is shorter than the time after which client libraries resend a request. */
+/* The default timeout of a Redis request, which is shorter than the time after which client libraries resend a request. */
 #define RESP_TIMEOUT_MS 1500u
 /* A buffer with more capacity than this limit is freed after the request, instead of being reused. */
 #define RESP_KEPT_BUFFER_MAX (64u * 1024u)

@@ -36,6 +36,7 @@ enum resp_warning { RESP_WARNING_REJECTED, RESP_WARNING_NUMSUB };
 struct resp_options {
 	struct pool *pool;
 	uint64_t random;	   /* random start value for SCAN cursors */
+	uint32_t timeout_ms;	   /* the deadline of a request; 0: RESP_TIMEOUT_MS */
 	uint64_t (*time_us)(void); /* Unix time */
 	void (*get_facts)(void *arg, struct resp_facts *ret_facts);
 	void *arg;

@@ -103,6 +103,7 @@ struct config {
 	char bridge_socket[CONFIG_PATH_MAX + 1];
 	uint32_t bridge_socket_mode;
 	uint32_t request_timeout_ms;
+	uint32_t redis_timeout_ms;
 	uint32_t connections_max;
 	struct config_listen bridge_metrics;
 	uint32_t redis_flush;		   /* FLUSHALL and FLUSHDB are allowed */

@@ -95,6 +95,8 @@ static const struct schema_field fields[] = {
 	 "an octal number from 0 to 0777, like 0660"},
 	{SCHEMA_BRIDGE, "request_timeout_ms", 1, FIELD_NUMBER, IN_CONFIG(request_timeout_ms), 10, 3600000,
 	 "a whole number from 10 to 3600000 (milliseconds)"},
+	{SCHEMA_BRIDGE, "redis_timeout_ms", 6, FIELD_NUMBER, IN_CONFIG(redis_timeout_ms), 10, 3600000,
+	 "a whole number from 10 to 3600000 (milliseconds)"},
 	{SCHEMA_BRIDGE, "connections_max", 1, FIELD_NUMBER, IN_CONFIG(connections_max), 1, 1000000,
 	 "a whole number from 1 to 1000000"},
 	{SCHEMA_BRIDGE, "metrics_listen", 1, FIELD_LISTEN, IN_CONFIG(bridge_metrics), 0, 0, NULL},
@@ -394,6 +396,7 @@ void schema_set_defaults(struct config *config)
 	memcpy(config->bridge_socket, socket, sizeof(socket));
 	config->bridge_socket_mode = 0660;
 	config->request_timeout_ms = 5000;
+	config->redis_timeout_ms = 1500;
 	config->connections_max = 16384;
 }
 

@@ -1,5 +1,6 @@
 """Slow is not dead: with default settings, pauses, slow disks and slow links make the cluster slower, but do not stop it."""
 
+import socket
 import time
 
 from cluster import Cluster, slow, wait_for, words_ok
@@ -46,6 +47,19 @@ def test_a_leader_with_the_only_slow_disk_hands_over(env):
         cluster.set_sync_ms(4000, [leader])
         words_ok(client.ask("put", b"k", b"v"))
         cluster.wait_leader(other_than=leader)
+        cluster.set_sync_ms(0)
+
+
+def test_redis_clients_can_wait_for_slow_disks(env):
+    """With redis_timeout_ms raised, a SET succeeds although a sync takes longer than the default timeout of Redis clients."""
+    with SlowDisks(env, bridge={**PATIENT, "redis_timeout_ms": 30000}) as cluster, socket.socket(socket.AF_UNIX) as client:
+        settle(cluster)
+        client.settimeout(60)
+        client.connect(cluster.socket)
+        for sync_ms in (0, 1700):
+            cluster.set_sync_ms(sync_ms)
+            client.sendall(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n")
+            assert client.recv(1000) == b"+OK\r\n"
         cluster.set_sync_ms(0)
 
 
