@@ -5,7 +5,7 @@
  *
  *     engine.c                          the turn; passes replies and news of the cluster to the parts below
  *     stream.c                          gives each request of a connection to one of the parts below, when the rules of order allow it
- *     holds.c  lease.c  own_write.c     locks, their lease, and the writes for both
+ *     holds.c  lease.c  own_write.c     locks (holds_internal.h names their other files), their lease, and the writes for both
  *     session.c  reads.c  status.c      send requests, and interpret the replies
  *     answers.c                         delivers the answers of a connection in order
  *     queues.c  watch.c                 the requests that wait to be sent; watches
@@ -535,7 +535,7 @@ void holds_free(struct holds *holds);		/* NULL is fine */
  * this call. Returns false if out of memory, or if there are too many locks. */
 bool holds_submit(struct holds *holds, struct request *request);
 /* Returns true if the read may show a key that its stream holds. */
-bool holds_is_own_read(struct holds *holds, const struct request *read);
+bool holds_is_own_read(const struct holds *holds, const struct request *read);
 void holds_leave(struct holds *holds, struct stream *stream); /* releases the keys that the stream holds as locks */
 /* Takes the answer to a write that holds.c submitted. For these writes, LINE_E_UNKNOWN means that the write may have been applied
  * already, but cannot be applied later. */

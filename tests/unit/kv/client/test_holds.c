@@ -6,7 +6,7 @@
 #define session_fail fail_write
 #define watch_open open_fake_watch
 #define watch_close close_fake_watch
-#include "kv/client/engine/holds.c"
+#include "kv/client/engine/held_key.c"
 #include "kv/client/engine/own_write.c"
 
 #include "tests/unit/kv/store/kv_steps.h"
@@ -109,7 +109,7 @@ static void setup(struct world *world)
 
 static struct held_key *key_k(const struct world *world)
 {
-	return find_key(world->engine->holds, (const uint8_t *)"k", 1);
+	return held_key_find(world->engine->holds, (const uint8_t *)"k", 1);
 }
 
 static void tell_change(struct world *world, enum kv_event_kind kind, uint64_t index)
@@ -119,7 +119,7 @@ static void tell_change(struct world *world, enum kv_event_kind kind, uint64_t i
 
 static void begin_watch(struct world *world, uint64_t index)
 {
-	key_k(world)->watch_begun = false;
+	key_k(world)->watched_from = 0;
 	on_position(key_k(world), index);
 }
 

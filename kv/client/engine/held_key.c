@@ -1,0 +1,417 @@
+/*
+ * The state machine of one key that clients hold or wait for. A key has at most one write in flight, and a watch that reports its changes.
+ *
+ * Reading order: held_key_proceed decides what a key needs next, held_key_written what an outcome means, and on_change what a change means.
+ */
+#include "kv/client/engine/holds_internal.h"
+
+#include "common/base/hash.h"
+
+/* NOLINTBEGIN(clang-analyzer-unix.Malloc): clang 14 does not follow TAILQ_REMOVE */
+
+static bool is_writing(const struct held_key *key)
+{
+	return key->write.request != NULL;
+}
+
+void held_key_mark(struct held_key *key)
+{
+	if (key->dirty.tqe_prev == NULL)
+		TAILQ_INSERT_TAIL(&key->holds->dirty, key, dirty);
+}
+
+void held_key_retry(struct held_key *key)
+{
+	if (key->state == KEY_FOREIGN)
+		key->state = KEY_FREE;
+	held_key_mark(key);
+}
+
+/* Changes ---------------------------------------------------------------------------------------------- */
+
+/* Takes the key from its holder if the key has changed since the holder got it. */
+static void check_holder(struct held_key *key)
+{
+	static const struct line_problem changed = {.error = LINE_E_LOST,
+						    .text = "another request has changed the key. If this machine was "
+							    "cloned while it held the key, the clone has taken it"};
+	static const struct line_problem removed = {.error = LINE_E_LOST, .text = "another request has deleted the key"};
+	if (key->holder == NULL || key->change.index <= key->holder->token)
+		return;
+	hold_lose(key->holder, key->change.removed ? &removed : &changed);
+	if (!key->change.removed)
+		key->state = KEY_ABANDONED; /* an overwritten key may still be attached to this bridge's lease */
+}
+
+/* Records that the key had its holder's revision at log index `index`. It must be checked again if the watch began later. */
+static void note_verified(struct held_key *key, uint64_t index)
+{
+	key->state = index < key->watched_from ? KEY_UNVERIFIED : KEY_HELD;
+}
+
+/* Records a change that the outcome of a write has shown. */
+static void note_change(struct held_key *key, const struct own_outcome *outcome)
+{
+	key->change = (struct key_change){.index = outcome->number, .removed = outcome->result.revision == 0};
+}
+
+static void on_change(void *arg, const struct kv_event *event)
+{
+	struct held_key *key = arg;
+	/* An event with the same index as the last one counts, because one transaction may change a key more than once. */
+	if (event->key_size != key->size || event->kind > KV_EVENT_EXPIRE || event->index < key->change.index)
+		return;
+	key->change = (struct key_change){.index = event->index, .removed = event->kind != KV_EVENT_PUT};
+	/* While the key's own write is in flight, the change may come from that write. */
+	if (!is_writing(key))
+		check_holder(key);
+	if (key->change.removed)
+		held_key_retry(key);
+	else
+		held_key_mark(key);
+}
+
+/* The first call says that the watch has begun. Its key may have been changed or released before. */
+static void on_position(void *arg, uint64_t index)
+{
+	struct held_key *key = arg;
+	if (key->watched_from != 0)
+		return;
+	key->watched_from = index;
+	if (key->holder != NULL)
+		note_verified(key, key->holder->token);
+	held_key_retry(key);
+}
+
+static void on_watch_ended(void *arg, const struct line_problem *why)
+{
+	struct held_key *key = arg;
+	(void)why;
+	key->watch = NULL;
+	key->holds->lacks_watch = true;
+}
+
+static void open_watch(struct held_key *key)
+{
+	static const struct watch_events events = {.event = on_change, .at = on_position, .ended = on_watch_ended};
+	const struct watch_wish wish = {.events = &events, .arg = key, .prefix = key->bytes, .prefix_size = key->size};
+	key->watched_from = 0;
+	key->watch = watch_open(key->holds->engine->watches, &wish, key->holds->engine->now_ms);
+	key->holds->lacks_watch |= key->watch == NULL;
+}
+
+void held_key_reopen_watch(struct held_key *key)
+{
+	open_watch(key);
+	if (key->holder != NULL)
+		key->state = KEY_UNVERIFIED;
+	held_key_retry(key);
+}
+
+/* The table of keys ------------------------------------------------------------------------------------ */
+
+struct held_key *held_key_find(const struct holds *holds, const uint8_t *bytes, size_t size)
+{
+	struct held_key *key;
+	LIST_FOREACH(key, &holds->buckets[hash_bytes(bytes, size) % HOLDS_BUCKETS], bucket)
+	{
+		if (key->size == size && memcmp(key->bytes, bytes, size) == 0)
+			return key;
+	}
+	return NULL;
+}
+
+struct held_key *held_key_new(struct holds *holds, const uint8_t *bytes, size_t size)
+{
+	struct held_key *key = memory_zero(1, sizeof *key + size);
+	if (key == NULL)
+		return NULL;
+	key->holds = holds;
+	TAILQ_INIT(&key->waiting);
+	TAILQ_INIT(&key->inquiring);
+	key->size = (uint16_t)size;
+	memcpy(key->bytes, bytes, size);
+	LIST_INSERT_HEAD(&holds->buckets[hash_bytes(bytes, size) % HOLDS_BUCKETS], key, bucket);
+	TAILQ_INSERT_TAIL(&holds->keys, key, all);
+	holds->bytes += size;
+	open_watch(key);
+	return key;
+}
+
+void held_key_free(struct held_key *key)
+{
+	struct holds *holds = key->holds;
+	raft_assert(key->holder == NULL && key->releaser == NULL && TAILQ_EMPTY(&key->waiting));
+	if (key->watch != NULL)
+		(void)watch_close(holds->engine->watches, key->watch);
+	deadline_clear(&key->spared);
+	LIST_REMOVE(key, bucket);
+	TAILQ_REMOVE(&holds->keys, key, all);
+	holds->bytes -= key->size;
+	memory_free(key);
+}
+
+/* Writes ----------------------------------------------------------------------------------------------- */
+
+static void submit(struct held_key *key, enum own_kind kind, struct kv_step step)
+{
+	step.key = key->bytes;
+	step.key_size = key->size;
+	step.flags |= KV_STEP_VALUE;
+	key->write = (struct own_write){.kind = kind, .key = key, .lease = step.lease};
+	const struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = &step, .n_steps = 1};
+	if (own_write_submit(key->holds->engine, &key->write, &call))
+		return;
+	key->taker = NULL;
+	held_key_mark(key);
+}
+
+/* Writes the key with the value of the first waiting hold, on condition that the key's revision is `revision`. */
+static void put_key(struct held_key *key, uint64_t revision)
+{
+	struct hold *first = TAILQ_FIRST(&key->waiting);
+	const struct kv_step step = {.operation = KV_STEP_PUT,
+				     .condition = KV_IF_REVISION,
+				     .revision = revision,
+				     .flags = KV_STEP_LEASE,
+				     .lease = key->holds->engine->lease.id,
+				     .argument = first->value,
+				     .argument_size = first->value_size};
+	key->taker = first;
+	key->retake = 0;
+	submit(key, revision != 0 ? OWN_RETAKE : OWN_TAKE, step);
+}
+
+static void drop_key(struct held_key *key)
+{
+	submit(key, OWN_DROP, (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_LEASED, .revision = key->lease});
+}
+
+/* Reads the key with the step "delete it if it is absent", which changes nothing. A write is used instead of a read so that it is
+ * ordered with the key's other writes. */
+static void look_at_key(struct held_key *key)
+{
+	submit(key, OWN_LOOK, (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_ABSENT});
+}
+
+/* Tells the clients that do not wait any longer who has the key. */
+static void answer_impatient(struct held_key *key, uint64_t revision, const uint8_t *value, uint32_t value_size)
+{
+	struct hold *next;
+	for (struct hold *hold = TAILQ_FIRST(&key->waiting); hold != NULL; hold = next) {
+		next = TAILQ_NEXT(hold, waiting);
+		if (hold->state == HOLD_IMPATIENT && (key->holder == NULL || hold->owner != key->holder->owner))
+			hold_answer(hold, ANSWER_VALUE, revision, value, value_size);
+	}
+}
+
+/* Revision 0 means that the key does not exist. */
+static void answer_inquiring(struct held_key *key, uint64_t revision, const uint8_t *value, uint32_t value_size)
+{
+	while (!TAILQ_EMPTY(&key->inquiring))
+		hold_answer(TAILQ_FIRST(&key->inquiring), revision != 0 ? ANSWER_VALUE : ANSWER_NOT_FOUND, revision, value, value_size);
+}
+
+static bool has_value(const struct hold *hold, const uint8_t *value, uint32_t size)
+{
+	return hold->value_size == size && (size == 0 || memcmp(hold->value, value, size) == 0);
+}
+
+static void proceed_with_holder(struct held_key *key)
+{
+	const struct hold *holder = key->holder;
+	answer_impatient(key, holder->token, holder->value, holder->value_size);
+	answer_inquiring(key, holder->token, holder->value, holder->value_size);
+	struct hold *first = TAILQ_FIRST(&key->waiting);
+	if (first != NULL && first->owner == holder->owner)
+		put_key(key, holder->token);
+	else if (key->state == KEY_UNVERIFIED)
+		look_at_key(key);
+}
+
+static void proceed_without_holder(struct held_key *key)
+{
+	if (!TAILQ_EMPTY(&key->inquiring))
+		look_at_key(key);
+	else if (TAILQ_EMPTY(&key->waiting) && !deadline_is_set(&key->spared))
+		held_key_free(key);
+	else if (!TAILQ_EMPTY(&key->waiting) && key->state == KEY_FREE && key->holds->engine->lease.id != 0)
+		put_key(key, key->retake);
+}
+
+void held_key_proceed(struct held_key *key)
+{
+	raft_assert((key->holder != NULL) == (key->state == KEY_HELD || key->state == KEY_UNVERIFIED));
+	if (is_writing(key))
+		return;
+	if (key->state == KEY_ABANDONED)
+		drop_key(key);
+	else if (key->holder != NULL)
+		proceed_with_holder(key);
+	else
+		proceed_without_holder(key);
+}
+
+/* Outcomes --------------------------------------------------------------------------------------------- */
+
+/* Lets the first client that asks for the key's present value overwrite the key next. Returns false if there is no such client. */
+static bool plan_retake(struct held_key *key, const struct kv_result *result)
+{
+	struct hold *hold = TAILQ_FIRST(&key->waiting);
+	while (hold != NULL && !has_value(hold, result->value, result->value_size))
+		hold = TAILQ_NEXT(hold, waiting);
+	if (hold == NULL)
+		return false;
+	TAILQ_REMOVE(&key->waiting, hold, waiting);
+	TAILQ_INSERT_HEAD(&key->waiting, hold, waiting);
+	key->retake = result->revision;
+	return true;
+}
+
+/* Handles a put that failed because the key has another revision than expected. */
+static void take_mismatch(struct held_key *key, const struct own_outcome *outcome)
+{
+	const struct kv_result *result = &outcome->result;
+	const struct lease *own = &key->holds->engine->lease;
+	uint64_t lease = (uint64_t)result->number;
+	bool ours = lease != 0 && lease == own->id;
+	if (key->holder != NULL)
+		note_change(key, outcome);
+	check_holder(key);
+	if (result->revision == 0 || ((ours || lease_is_former(own, lease)) && plan_retake(key, result)))
+		return;
+	if (ours && !deadline_is_set(&key->spared)) { /* the request that wrote the key was abandoned */
+		key->state = KEY_ABANDONED;
+		key->lease = lease;
+		return;
+	}
+	/* The outcome is out of date if the key was removed since, or if the watch may have missed that. */
+	if (outcome->number < key->watched_from || (key->change.removed && key->change.index >= outcome->number))
+		return;
+	if (key->state == KEY_FREE)
+		key->state = KEY_FOREIGN;
+	answer_impatient(key, result->revision, result->value, result->value_size);
+}
+
+/* Handles a put that may have written the key, but that no client was granted. A current holder loses the key, because its token may no
+ * longer be valid. A key that was overwritten is spared for as long as a read has promised to its former holder. */
+static void abandon_put(struct held_key *key)
+{
+	static const struct line_problem unsure = {.error = LINE_E_LOST, .text = "the members have forgotten what this host wrote last"};
+	if (key->holder != NULL)
+		hold_lose(key->holder, &unsure);
+	if (key->write.kind == OWN_RETAKE)
+		deadlines_set(&key->holds->spared, &key->spared, key->holds->engine->now_ms + LEASE_PROMISED_MS);
+	if (!deadline_is_set(&key->spared))
+		key->state = KEY_ABANDONED;
+}
+
+static void grant(struct held_key *key, const struct own_outcome *outcome)
+{
+	deadline_clear(&key->spared);
+	hold_grant(key->taker, outcome->result.revision);
+	note_verified(key, outcome->number);
+}
+
+/* Returns false if the put has failed because the current lease no longer exists. */
+static bool take_put(struct held_key *key, const struct own_outcome *outcome)
+{
+	const struct engine *engine = key->holds->engine;
+	bool has_current_lease = key->write.lease == engine->lease.id;
+	key->lease = key->write.lease;
+	if (outcome->fate == OWN_UNKNOWN) {
+		abandon_put(key);
+	} else if (outcome->fate == OWN_REFUSED) {
+		if (key->taker != NULL)
+			hold_fail(key->taker, &outcome->problem);
+	} else if (outcome->result.status == KV_STEP_NOT_FOUND) {
+		return !has_current_lease;
+	} else if (outcome->result.status != KV_STEP_OK) {
+		take_mismatch(key, outcome);
+	} else if (key->taker != NULL && has_current_lease) {
+		grant(key, outcome);
+	} else if (!engine->stopping) {
+		abandon_put(key);
+	}
+	return true;
+}
+
+static void take_drop(struct held_key *key, const struct own_outcome *outcome)
+{
+	const struct kv_result *result = &outcome->result;
+	struct hold *hold = key->releaser;
+	key->state = outcome->fate == OWN_UNKNOWN ? KEY_ABANDONED : KEY_FREE;
+	if (hold == NULL)
+		return;
+	bool is_released = result->status == KV_STEP_OK || hold->state == HOLD_RELEASING_AGAIN;
+	if (outcome->fate == OWN_UNKNOWN)
+		hold->state = HOLD_RELEASING_AGAIN;
+	else if (outcome->fate == OWN_REFUSED)
+		hold_fail(hold, &outcome->problem);
+	else if (result->status == KV_STEP_MISMATCH)
+		hold_answer(hold, ANSWER_VALUE, result->revision, result->value, result->value_size);
+	else
+		hold_answer(hold, is_released ? ANSWER_OK : ANSWER_NOT_FOUND, outcome->number, NULL, 0);
+}
+
+static void take_look(struct held_key *key, const struct own_outcome *outcome)
+{
+	const struct kv_result *result = &outcome->result;
+	if (outcome->fate == OWN_UNKNOWN)
+		return; /* the key's state is unchanged, so it is looked at again */
+	if (outcome->fate == OWN_REFUSED) {
+		while (!TAILQ_EMPTY(&key->inquiring))
+			hold_fail(TAILQ_FIRST(&key->inquiring), &outcome->problem);
+		if (key->holder != NULL)
+			key->state = KEY_HELD;
+	} else if (key->holder == NULL) {
+		answer_inquiring(key, result->revision, result->value, result->value_size);
+	} else if (result->revision == key->holder->token) {
+		note_verified(key, outcome->number);
+	} else {
+		note_change(key, outcome);
+	}
+}
+
+bool held_key_written(struct held_key *key, const struct own_outcome *outcome)
+{
+	bool has_lease = true;
+	if (key->write.kind == OWN_DROP)
+		take_drop(key, outcome);
+	else if (key->write.kind == OWN_LOOK)
+		take_look(key, outcome);
+	else
+		has_lease = take_put(key, outcome);
+	key->taker = NULL;
+	check_holder(key);
+	held_key_mark(key);
+	return has_lease;
+}
+
+/* Timers, and a new cluster ---------------------------------------------------------------------------- */
+
+void held_key_end_sparing(struct held_key *key)
+{
+	if (is_writing(key)) { /* the write may give the key back to its holder */
+		deadlines_set(&key->holds->spared, &key->spared, key->holds->engine->now_ms + LEASE_RENEW_MS);
+		return;
+	}
+	key->state = KEY_ABANDONED;
+	key->retake = 0;
+	held_key_mark(key);
+}
+
+/* Lease ids, revisions and log indexes start over in a new cluster. So a write or a plan that names one could hit another host's lock. */
+void held_key_forget(struct held_key *key)
+{
+	if (is_writing(key))
+		session_fail(key->holds->engine, key->write.request, KV_ANSWER_NOT_LEADER);
+	if (key->releaser != NULL)
+		hold_answer(key->releaser, ANSWER_NOT_FOUND, 0, NULL, 0);
+	deadline_clear(&key->spared);
+	key->state = KEY_FREE;
+	key->change.index = key->watched_from = key->retake = 0;
+	held_key_mark(key);
+}
+
+/* NOLINTEND(clang-analyzer-unix.Malloc) */
