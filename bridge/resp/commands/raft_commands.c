@@ -122,20 +122,33 @@ void resp_raft_watch(struct resp_call *call)
 		resp_syntax_error(call);
 }
 
-/* RAFT.HOLD key value [WAIT milliseconds] */
+/* RAFT.HOLD key value [WAIT milliseconds] [EX seconds | PX milliseconds] */
 void resp_raft_hold(struct resp_call *call)
 {
 	const struct line_word *words = call->words;
+	const struct line_word *wait = NULL;
+	struct kv_step ttl = {.time = 0};
 	resp_check_key(call, &words[1]);
-	if (call->n != 3 && (call->n != 5 || !resp_is(&words[3], "wait")))
-		resp_syntax_error(call);
-	int64_t wait_ms = call->n == 5 ? resp_integer(call, &words[4]) : 0;
+	for (uint32_t k = 3; k < call->n && !resp_has_failed(call); k += 2) {
+		enum resp_time unit = resp_choice(&words[k], "ex px");
+		if (k + 1 < call->n && wait == NULL && resp_is(&words[k], "wait"))
+			wait = &words[k + 1];
+		else if (k + 1 < call->n && ttl.time == 0 && unit != RESP_TIME_NONE)
+			resp_set_time(call, &ttl, unit, &words[k + 1]);
+		else
+			resp_syntax_error(call);
+	}
+	int64_t wait_ms = wait != NULL ? resp_integer(call, wait) : 0;
 	if (wait_ms < 0)
 		resp_fail(call, "ERR timeout is negative");
 	if (words[2].size > KV_VALUE_SIZE_MAX)
 		call->problem = RESP_VALUE_TOO_LONG;
-	call->request = (struct request_call){
-		.kind = REQUEST_HOLD, .operation = KV_PUT, .key = words[1], .value = words[2], .expected = (uint64_t)wait_ms};
+	call->request = (struct request_call){.kind = REQUEST_HOLD,
+					      .operation = KV_PUT,
+					      .key = words[1],
+					      .value = words[2],
+					      .expected = (uint64_t)wait_ms,
+					      .ttl_ms = ttl.time};
 }
 
 void resp_add_held_check(struct resp_call *call, const struct line_word *words)

@@ -37,6 +37,7 @@ struct request_call {
 	uint8_t form;	   /* tells the codec how to format the answer; opaque to the engine */
 	bool repeats;	   /* the write is a single KV_STEP_CLEAR, which the bridge repeats until no matching keys remain */
 	uint64_t expected; /* for cas, the expected revision; for REQUEST_HOLD, how many ms to wait for the locked key */
+	uint64_t ttl_ms;   /* for REQUEST_HOLD, the key expires after this time unless the request is repeated; 0: it has no TTL */
 	struct line_word key;
 	struct line_word value;
 	const struct kv_step *steps; /* KV_TRANSACTION, KV_REQUEST_READ */

@@ -36,9 +36,14 @@ static void check_holder(struct held_key *key)
 						    .text = "another request has changed the key. If this machine was "
 							    "cloned while it held the key, the clone has taken it"};
 	static const struct line_problem removed = {.error = LINE_E_LOST, .text = "another request has deleted the key"};
+	static const struct line_problem expired = {
+		.error = LINE_E_LOST, .text = "the key has expired, because it was not renewed in time; another client may have it"};
 	if (key->holder == NULL || key->change.index <= key->holder->token)
 		return;
-	hold_lose(key->holder, key->change.removed ? &removed : &changed);
+	if (key->holds->engine->now_ms >= key->holder->expires_ms)
+		hold_lose(key->holder, &expired);
+	else
+		hold_lose(key->holder, key->change.removed ? &removed : &changed);
 	if (!key->change.removed)
 		key->state = KEY_ABANDONED; /* an overwritten key may still be attached to this bridge's lease */
 }
@@ -61,6 +66,9 @@ static void on_change(void *arg, const struct kv_event *event)
 	/* An event with the same index as the last one counts, because one transaction may change a key more than once. */
 	if (event->key_size != key->size || event->kind > KV_EVENT_EXPIRE || event->index < key->change.index)
 		return;
+	bool ends_hold = key->holder != NULL && key->change.index <= key->holder->token && event->index > key->holder->token;
+	if (ends_hold && event->kind != KV_EVENT_PUT)
+		key->holder->expires_ms = event->kind == KV_EVENT_EXPIRE ? 0 : UINT64_MAX;
 	key->change = (struct key_change){.index = event->index, .removed = event->kind != KV_EVENT_PUT};
 	/* While the key's own write is in flight, the change may come from that write. */
 	if (!is_writing(key))
@@ -173,6 +181,8 @@ static void put_key(struct held_key *key, uint64_t revision)
 	const struct kv_step step = {.operation = KV_STEP_PUT,
 				     .condition = KV_IF_REVISION,
 				     .revision = revision,
+				     .deadline = first->ttl_ms > 0 ? KV_DEADLINE_AFTER : KV_DEADLINE_NONE,
+				     .time = first->ttl_ms,
 				     .flags = KV_STEP_LEASE,
 				     .lease = key->holds->engine->lease.id,
 				     .argument = first->value,
@@ -180,6 +190,18 @@ static void put_key(struct held_key *key, uint64_t revision)
 	key->taker = first;
 	key->retake = 0;
 	submit(key, revision != 0 ? OWN_RETAKE : OWN_TAKE, step);
+}
+
+/* Restarts the TTL for the first waiting hold, which is the holder's repeated request. */
+static void extend_key(struct held_key *key)
+{
+	key->taker = TAILQ_FIRST(&key->waiting);
+	submit(key, OWN_EXTEND,
+	       (struct kv_step){.operation = KV_STEP_EXPIRE,
+				.condition = KV_IF_REVISION,
+				.revision = key->holder->token,
+				.deadline = KV_DEADLINE_AFTER,
+				.time = key->taker->ttl_ms});
 }
 
 static void drop_key(struct held_key *key)
@@ -222,8 +244,11 @@ static void proceed_with_holder(struct held_key *key)
 	const struct hold *holder = key->holder;
 	answer_impatient(key, holder->token, holder->value, holder->value_size);
 	answer_inquiring(key, holder->token, holder->value, holder->value_size);
-	struct hold *first = TAILQ_FIRST(&key->waiting);
-	if (first != NULL && first->owner == holder->owner)
+	const struct hold *first = TAILQ_FIRST(&key->waiting);
+	bool asks_again = first != NULL && first->owner == holder->owner;
+	if (asks_again && first->ttl_ms > 0 && has_value(first, holder->value, holder->value_size))
+		extend_key(key);
+	else if (asks_again)
 		put_key(key, holder->token);
 	else if (key->state == KEY_UNVERIFIED)
 		look_at_key(key);
@@ -309,6 +334,7 @@ static void abandon_put(struct held_key *key)
 static void grant(struct held_key *key, const struct own_outcome *outcome)
 {
 	deadline_clear(&key->spared);
+	key->taker->expires_ms = key->taker->ttl_ms > 0 ? key->write.submitted_ms + key->taker->ttl_ms : UINT64_MAX;
 	hold_grant(key->taker, outcome->result.revision);
 	note_verified(key, outcome->number);
 }
@@ -334,6 +360,17 @@ static bool take_put(struct held_key *key, const struct own_outcome *outcome)
 		abandon_put(key);
 	}
 	return true;
+}
+
+/* A failed extension leaves the holder its key. After an unknown outcome the extension is repeated, which does no harm. */
+static void take_extend(struct held_key *key, const struct own_outcome *outcome)
+{
+	if (outcome->fate == OWN_DONE && outcome->result.status != KV_STEP_OK)
+		note_change(key, outcome);
+	else if (outcome->fate == OWN_DONE && key->taker != NULL)
+		grant(key, outcome);
+	else if (outcome->fate == OWN_REFUSED && key->taker != NULL)
+		hold_fail(key->taker, &outcome->problem);
 }
 
 static void take_drop(struct held_key *key, const struct own_outcome *outcome)
@@ -380,6 +417,8 @@ bool held_key_written(struct held_key *key, const struct own_outcome *outcome)
 		take_drop(key, outcome);
 	else if (key->write.kind == OWN_LOOK)
 		take_look(key, outcome);
+	else if (key->write.kind == OWN_EXTEND)
+		take_extend(key, outcome);
 	else
 		has_lease = take_put(key, outcome);
 	key->taker = NULL;

@@ -11,6 +11,7 @@ struct hold *hold_new(struct held_key *key, const struct request *request)
 	LIST_INSERT_HEAD(&request->stream->holds, hold, owned);
 	hold->owner = request->stream;
 	hold->key = key;
+	hold->ttl_ms = request->ttl_ms;
 	hold->value_size = request->value_size;
 	put_bytes(hold->value, request->bytes + request->key_size, request->value_size);
 	key->holds->bytes += request->value_size;

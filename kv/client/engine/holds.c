@@ -6,6 +6,8 @@
  * All held keys of a bridge are attached to one lease (lease.h). If renewals fail, clients are told that they have lost their keys before
  * the lease can end, unless the bridge itself was paused.
  *
+ * A key may also have a TTL in the store, which its holder restarts by repeating the request. That takes the key from a client that hangs.
+ *
  * Clients of one bridge get a key in the order in which they asked. After a restart of the bridge, a client gets its key back if it asks
  * with the same value. holds_internal.h has the state, and names the other files.
  */
@@ -176,6 +178,8 @@ static void time_out(struct holds *holds, struct hold *hold)
 	static const struct line_problem no_quorum = {.error = LINE_E_NO_QUORUM,
 						      .text = "no leader with a majority within request_timeout_ms; "
 							      "the key is not held, see 'status' and try again"};
+	static const struct line_problem unconfirmed = {
+		.error = LINE_E_UNKNOWN, .text = "no answer within request_timeout_ms; the key's TTL may not have been renewed, try again"};
 	struct held_key *key = hold->key;
 	if (hold->state == HOLD_WAITING) {
 		hold->state = HOLD_IMPATIENT;
@@ -183,7 +187,10 @@ static void time_out(struct holds *holds, struct hold *hold)
 		held_key_retry(key);
 		return;
 	}
-	hold_fail(hold, key->releaser == hold || key->taker == hold ? &unknown : &no_quorum);
+	if (hold->ttl_ms > 0 && is_held_by(key, hold->owner))
+		hold_fail(hold, &unconfirmed);
+	else
+		hold_fail(hold, key->releaser == hold || key->taker == hold ? &unknown : &no_quorum);
 	held_key_mark(key);
 }
 

@@ -29,7 +29,10 @@ struct hold {
 	struct held_key *key;
 	enum hold_state state;
 	struct deadline deadline;
-	uint64_t token; /* the key's revision at the time when the client got the key; 0 while the client waits */
+	uint64_t token;	 /* the key's revision at the time when the client got the key; 0 while the client waits */
+	uint64_t ttl_ms; /* 0: the key has no TTL */
+	/* From this time on, a loss of the granted key is reported as its expiry. The members decide when it expires. */
+	uint64_t expires_ms;
 	uint32_t value_size;
 	uint8_t value[];
 };

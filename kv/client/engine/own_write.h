@@ -15,6 +15,7 @@ enum own_kind {
 	OWN_RENEW_LEASE,
 	OWN_TAKE,   /* creates the key, on condition that the key does not exist */
 	OWN_RETAKE, /* overwrites a key that this host held earlier, or that the same client still holds */
+	OWN_EXTEND, /* restarts the TTL of a held key, and keeps its revision */
 	OWN_DROP,   /* deletes the key if the key is still attached to this bridge's lease */
 	OWN_LOOK,   /* changes nothing, and only returns the key's current state */
 };

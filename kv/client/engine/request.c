@@ -56,6 +56,8 @@ struct request *request_new(struct pool *pool, const struct request_call *call, 
 		.timeout_ms = call->timeout_ms,
 		.capacity = (uint32_t)capacity,
 	};
+	if (call->kind == REQUEST_HOLD)
+		request->ttl_ms = call->ttl_ms;
 	if (key_size > 0)
 		(void)key_space_add(space, call->key.data, call->key.size, request->bytes);
 	if (is_plain)

@@ -31,7 +31,8 @@ struct request {
 	struct own_write *own;
 	union {
 		struct window_write write;
-		struct { /* fields that only reads and status requests use */
+		uint64_t ttl_ms; /* of a REQUEST_HOLD */
+		struct {	 /* fields that only reads and status requests use */
 			TAILQ_ENTRY(request) entry;
 			uint64_t id;		/* the id with which the read was last sent; 0: the read is not in flight */
 			uint32_t expected_size; /* the size of the answer, estimated from earlier answers */

@@ -245,16 +245,26 @@ static void parse_ttl(struct parser *parser)
 
 static const char hold_option_text[] = "there is no such option; write -- before a key that begins with a minus sign";
 
-static void parse_hold(struct parser *parser)
+/* Reads a span of time. A date is not accepted, because the request may wait or be repeated. */
+static uint64_t read_span(struct parser *parser, struct line_word word)
 {
 	uint8_t deadline = KV_DEADLINE_AFTER;
+	uint64_t ms = 0;
+	object(parser, line_read_ttl(&word, &deadline, &ms));
+	if (deadline != KV_DEADLINE_AFTER)
+		object(parser, parser->usage);
+	return ms;
+}
+
+static void parse_hold(struct parser *parser)
+{
 	struct line_word word = need(parser);
-	if (line_word_is(&word, "-w")) {
-		word = need(parser);
-		if (!line_word_is(&word, "0"))
-			object(parser, line_read_ttl(&word, &deadline, &parser->call->expected));
-		if (deadline != KV_DEADLINE_AFTER)
-			object(parser, parser->usage);
+	for (unsigned k = 0; k < 2 && (line_word_is(&word, "-w") || line_word_is(&word, "-t")); k++) {
+		struct line_word time = need(parser);
+		if (line_word_is(&word, "-t"))
+			parser->call->ttl_ms = read_span(parser, time);
+		else if (!line_word_is(&time, "0"))
+			parser->call->expected = read_span(parser, time);
 		word = need(parser);
 	}
 	word = as_key(parser, after_options(parser, word, hold_option_text));

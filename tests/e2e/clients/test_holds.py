@@ -44,6 +44,10 @@ def wait_gone(client, key, timeout=5):
     wait_for(lambda: client.ask("get", key) == [b"NOT_FOUND"], timeout, f"{key!r} to be released")
 
 
+def ttl_ms(client, key):
+    return int(client.ask("ttl", key)[-1])
+
+
 def test_a_key_is_held_as_long_as_its_connection_lives(env):
     """Only one client can hold a key. Other clients that try to hold it receive the key's value.
     A hold ends with `release` or when the connection closes, and each hold gets a new token."""
@@ -224,6 +228,70 @@ def test_a_client_is_told_at_once_when_its_key_is_changed(env):
                 words_error(client.receive(timeout=5), "lost")
                 assert client.receive_line(timeout=5) is None
             other.ask("delete", b"k")
+
+
+def test_a_lock_with_a_ttl_must_be_renewed(env):
+    """Repeating `hold -t` restarts the TTL and keeps the token. A holder that stops renewing loses the key, and is told that it expired."""
+    with Hosts(env) as hosts, hosts.here() as holder, hosts.there() as rival:
+        token = words_ok(holder.ask("hold", "-t", "1m", b"k", b"mine"))
+        assert rival.ask("hold", "-t", "1h", b"k", b"mine") == [b"HELD", b"%d" % token, b"mine"]
+        assert 0 < ttl_ms(rival, b"k") <= 60000
+        assert words_ok(holder.ask("hold", "-t", "1h", "-w", "1s", b"k", b"mine")) == token
+        assert ttl_ms(rival, b"k") > 60000
+        rival.send(b"hold -w 1m -t 1h k theirs\n")
+        assert words_ok(holder.ask("hold", "-t", "1s", b"k", b"mine")) == token
+        assert words_ok(rival.receive()) > token
+        assert "expired" in words_error(holder.receive(), "lost")
+        assert holder.receive_line() is None
+        with hosts.here() as other:
+            words_ok(rival.ask("hold", "-t", "1h", b"k", b"theirs"))
+            words_ok(other.ask("delete", b"k"))
+            assert "deleted" in words_error(rival.receive(), "lost")
+            for wrong in "0", "soon", "@1900000000000":
+                words_error(other.ask("hold", "-t", wrong, b"k", b"v"), "bad_request")
+            with hosts.there() as leaver:
+                for _ in range(2):
+                    words_ok(leaver.ask("hold", "-t", "1h", b"k", b"v"))
+            wait_gone(other, b"k", 20)
+
+
+def test_a_redis_lock_with_a_ttl(env):
+    """RAFT.HOLD takes EX or PX, and is renewed and expires like `hold -t`."""
+    with Hosts(env) as hosts, hosts.here() as client:
+        def ask(command, n_lines=1):
+            client.send(command + b"\r\n")
+            return [client.receive_line().strip() for _ in range(n_lines)]
+
+        for wrong in b"PX 0", b"EX -1", b"PX soon", b"PX", b"PX 1 EX 1", b"PXAT 1", b"WAIT 1 WAIT 1", b"EX 9223372036854775807":
+            assert ask(b"RAFT.HOLD k v " + wrong)[0].startswith(b"-ERR "), wrong
+        granted = ask(b"RAFT.HOLD k v EX 3600 WAIT 100", 3)
+        assert granted[:2] == [b"*2", b":1"] and 60 < int(ask(b"TTL k")[0][1:]) <= 3600
+        assert ask(b"RAFT.HOLD k v px 500", 3) == granted
+        assert client.receive_line().startswith(b"-LOST the key has expired")
+
+
+def test_a_stopping_bridge_leaves_its_keys_to_their_lease(env):
+    """A bridge that lingers for a client that reads nothing does not end its lease. Its successor gives the key back to the holder."""
+    with Hosts(env) as hosts, hosts.here() as holder, hosts.here() as deaf, hosts.there() as other:
+        token = words_ok(holder.ask("hold", b"k", b"mine"))
+        words_ok(deaf.ask("put", b"big", b"x" * 900000))
+        deaf.send(b"get big\n")
+        assert holder.ask("ping") == [b"PONG"]
+        hosts.cluster.bridge.stop()
+        hosts.cluster.bridge.start()
+        assert other.ask("get", b"k") == [b"VALUE", b"%d" % token, b"mine"]
+        with hosts.here() as again:
+            assert words_ok(again.ask("hold", b"k", b"mine")) > token
+
+
+def test_a_lock_survives_a_silent_leader(env):
+    """While the leader is replaced, a holder's reads of its key wait for the next renewal of the lease, and the key stays."""
+    with Hosts(env) as hosts, hosts.here() as holder:
+        token = words_ok(holder.ask("hold", b"k", b"mine"))
+        leader = hosts.cluster.members[hosts.cluster.wait_leader()]
+        leader.pause()
+        wait_for(lambda: holder.ask("get", b"k") == [b"VALUE", b"%d" % token, b"mine"], 20, "a read to find the key")
+        leader.resume()
 
 
 def test_holds_are_refused_before_all_members_know_them(env):

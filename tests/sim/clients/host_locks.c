@@ -8,6 +8,7 @@
  * - No bridge takes or deletes a lock key while a program on a running host believes that it holds the lock.
  * - A lock key is not removed while a job may rely on it: for some seconds after its program has last read the key, whatever happens to
  *   the connection and the bridge.
+ * - A lock with a TTL keeps its token when it is renewed, and lasts for its TTL from the last renewal.
  * - If the saboteur changes a lock key, the holder is notified.
  * - No bridge changes a key that the saboteur has put, because that key has no lease.
  * - A lease expires only after the bridge has notified its programs, unless the host is paused or the members' clocks are wrong.
@@ -20,6 +21,7 @@
 #include "tests/sim/faults/fault_steps.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -29,6 +31,8 @@
 #define READ_EVERY_US 500000u
 #define JOB_US 6500000u	      /* raftctl lock kills its job this long after the last read that found the key */
 #define JOB_GRACE_US 1500000u /* raftctl lock kills its job this long after "ERR lost" */
+#define TTL_MS_MAX 6000u
+#define TTL_SLACK_US 300000u /* the time of a new leader may be ahead of the old one's */
 #define REFUSAL_US 1000000u
 #define REFUSALS_MAX 8u	  /* after this number of rejected writes, the bridge must have noticed that the lock key changed */
 #define NEWS_US 60000000u /* a bridge that can renew its lease must notice a changed lock key within this time */
@@ -81,12 +85,25 @@ static void take_token(struct host *host, struct host_locker *locker, uint64_t t
 	locker->next_us = sim->now_us + host_below(host, host_below(host, 3) == 0 ? 20000000 : 1000000);
 }
 
-/* Extends the job, because a read has found the program's key. */
-static void confirm_job(struct host *host, unsigned number)
+/* Extends the job, because a read has found the program's key or its TTL was renewed. */
+static void confirm_job(struct host *host, unsigned number, uint64_t until_us)
 {
 	const struct host_locker *locker = &host->lockers[number];
 	if (host->sim->hosts->locks[locker->lock].spoilt < locker->token)
-		host->jobs[number] = (struct host_job){.lock = locker->lock, .until_us = host->sim->now_us + JOB_US};
+		host->jobs[number] = (struct host_job){.lock = locker->lock, .until_us = until_us};
+}
+
+static void take_renewal(struct host *host, unsigned number, const char *text)
+{
+	struct host_locker *locker = &host->lockers[number];
+	locker->asks = locker->renews = false;
+	if (strncmp(text, "ERR ", 4) == 0)
+		return;
+	if (strncmp(text, "OK ", 3) != 0 || strtoull(text + 3, NULL, 10) != locker->token)
+		sim_fail(host->sim, "the renewal of lock %u with token %" PRIu64 " is answered with %.40s", locker->lock, locker->token,
+			 text);
+	locker->expires_us = locker->read_us + (locker->ttl_ms * 1000) - TTL_SLACK_US;
+	confirm_job(host, number, locker->expires_us);
 }
 
 void host_locker_read(struct host *host, unsigned number)
@@ -100,10 +117,12 @@ void host_locker_read(struct host *host, unsigned number)
 			host->jobs[number].until_us = min_u64(host->jobs[number].until_us, host->sim->now_us + JOB_GRACE_US);
 			host_close(host, socket);
 			rest(host, locker);
+		} else if (locker->renews) {
+			take_renewal(host, number, text);
 		} else if (locker->asks) {
 			locker->asks = false;
 			if (strncmp(text, "VALUE ", 6) == 0 && strtoull(text + 6, NULL, 10) == locker->token)
-				confirm_job(host, number);
+				confirm_job(host, number, host->sim->now_us + JOB_US);
 			if (strncmp(text, "MISMATCH ", 9) == 0 && locker->changed_us != 0 && locker->next_us <= host->sim->now_us) {
 				locker->refusals++;
 				locker->next_us = host->sim->now_us + REFUSAL_US;
@@ -121,11 +140,36 @@ static void ask(struct host *host, unsigned number, struct host_socket *socket)
 	struct host_locker *locker = &host->lockers[number];
 	uint64_t wait_ms = host_below(host, 2) == 0 ? 1 + host_below(host, WAIT_MS_MAX) : 0;
 	unsigned lock = locker->phase == PHASE_HOLDS ? locker->lock : (unsigned)host_below(host, HOST_LOCKS);
+	uint64_t ttl_ms = host_below(host, 4) == 0 ? 1000 + host_below(host, TTL_MS_MAX - 1000) : 0;
+	char ttl[32] = "";
+	if (ttl_ms > 0) {
+		(void)snprintf(ttl, sizeof ttl, " -t %" PRIu64 "ms", ttl_ms);
+		host->jobs[number].until_us = 0; /* the TTL may be shorter than what an earlier job relies on */
+	}
 	if (!socket->open)
 		host_connect(host, socket);
-	host_say(host, socket, "hold -w %" PRIu64 "%s lock-%u %u.%u", wait_ms, wait_ms > 0 ? "ms" : "", lock, host->number, number);
+	host_say(host, socket, "hold -w %" PRIu64 "%s%s lock-%u %u.%u", wait_ms, wait_ms > 0 ? "ms" : "", ttl, lock, host->number, number);
 	socket->waiting_since_us = host->sim->now_us;
-	*locker = (struct host_locker){.phase = PHASE_ASKED, .lock = lock, .next_us = host->sim->now_us + host_below(host, 30000000)};
+	*locker = (struct host_locker){.phase = PHASE_ASKED,
+				       .lock = lock,
+				       .next_us = host->sim->now_us + host_below(host, 30000000),
+				       .ttl_ms = ttl_ms,
+				       .expires_us = host->sim->now_us + (ttl_ms * 1000) - TTL_SLACK_US};
+}
+
+/* Reads the key, or renews its TTL. Programs with a TTL and an odd token hang instead. */
+static void keep_lock(struct host *host, unsigned number, struct host_socket *socket)
+{
+	struct host_locker *locker = &host->lockers[number];
+	if (locker->ttl_ms > 0 && locker->token % 2 == 1)
+		return;
+	if (locker->ttl_ms > 0)
+		host_say(host, socket, "hold -t %" PRIu64 "ms lock-%u %u.%u", locker->ttl_ms, locker->lock, host->number, number);
+	else
+		host_say(host, socket, "get lock-%u", locker->lock);
+	locker->read_us = host->sim->now_us;
+	locker->asks = true;
+	locker->renews = locker->ttl_ms > 0;
 }
 
 /* Returns true if the key of the program's lock has changed and the bridge has not yet notified the program. Fails the run if the
@@ -161,9 +205,7 @@ static void go_on(struct host *host, unsigned number, struct host_socket *socket
 		host_say(host, socket, "txn if lock-%u %" PRIu64 " put guarded 1", locker->lock, locker->token);
 		locker->asks = true;
 	} else if (is_free && !is_due && locker->read_us + READ_EVERY_US <= sim->now_us) {
-		host_say(host, socket, "get lock-%u", locker->lock);
-		locker->read_us = sim->now_us;
-		locker->asks = true;
+		keep_lock(host, number, socket);
 	}
 	if (awaits_news(host, locker) || !is_due || locker->phase == PHASE_GIVES_BACK)
 		return;
@@ -207,6 +249,8 @@ static void check_taken_away(const struct host *host, const struct host_locker *
 {
 	const struct sim *sim = host->sim;
 	uint64_t age_ms = host_now_ms(host) - engine_get_stats(host->engine).holds.renewed_ms;
+	if (locker->ttl_ms > 0 && (sim->now_us >= locker->expires_us || !clocks_are_right(sim)) && command->operation == KV_EXPIRE)
+		return;
 	/* A lock must not expire before the bridge has told its program. A paused bridge is exempt, because it cannot have noticed the
 	 * expiry. */
 	if (command->operation == KV_EXPIRE && host->paused_us == 0 && (clocks_are_right(sim) || age_ms > TOLD_MS))
