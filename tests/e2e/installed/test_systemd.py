@@ -400,6 +400,23 @@ def test_the_socket_outlives_the_bridge(env):
 
 
 @shows_journal
+def test_the_socket_outlives_an_error_in_the_configuration(_env):
+    """A client that connects while raft.conf has an error is served once the file is corrected, without any systemctl command."""
+    machine = healthy()
+    config = machine.path("/etc/raft/raft.conf")
+    before = config.read_text(encoding="utf-8")
+    machine.systemctl("stop", "raft-bridge.service")
+    config.write_text(f"{before}\nthis is no setting\n", encoding="utf-8")
+    try:
+        with connect(machine) as client:
+            wait_for(lambda: int(machine.show("raft-bridge.service", "NRestarts")) > 5, 60, "more starts than systemd allows by default")
+            config.write_text(before, encoding="utf-8")
+            assert client.ask("ping") == [b"PONG"]
+    finally:
+        config.write_text(before, encoding="utf-8")
+
+
+@shows_journal
 def test_reload_waits_for_the_result(env):
     """systemctl reload takes a changed log level over, names what needs a restart, and fails when the file has mistakes."""
     machine = healthy()
