@@ -15,6 +15,7 @@
 
 #include <event2/event.h>
 #include <event2/event_struct.h>
+#include <sys/un.h>
 
 struct bridge_clients;
 
@@ -23,14 +24,25 @@ struct bridge_clients;
 #define REDIS_PASSWORD_MAX 512u
 #define SOCKETS_MAX 128u /* the limit for listening sockets; one socket unit may pass several */
 
+enum socket_file_state { SOCKET_FILE_OURS, SOCKET_FILE_MISSING, SOCKET_FILE_REPLACED, SOCKET_FILE_UNKNOWN };
+
+/* The file of a listening Unix socket. */
+struct socket_file {
+	struct sockaddr_un address;
+	uint64_t device, inode; /* inode 0: the socket has no file that this process can see */
+	mode_t mode;
+	enum socket_file_state seen; /* the result of the last periodic check */
+};
+
 struct socket_place {
 	int fd; /* a non-blocking listening socket; negative while the TCP port of the setting redis_listen cannot be opened */
 	struct key_space space;
 	uint32_t connections_max; /* the limit for this socket; the bridge's overall limit applies as well */
 	const char *path;	  /* the socket file that sockets_close removes; NULL if this process made none */
-	bool redis;		  /* only Redis's protocol is spoken here, over TCP */
-	bool may_flush;		  /* FLUSHALL and FLUSHDB are allowed */
-	char refusal[200];	  /* if not "", every client gets this error and is disconnected */
+	struct socket_file file;
+	bool redis;	   /* only Redis's protocol is spoken here, over TCP */
+	bool may_flush;	   /* FLUSHALL and FLUSHDB are allowed */
+	char refusal[200]; /* if not "", every client gets this error and is disconnected */
 	struct event event;
 	uint32_t n_connections;
 	uint64_t requests; /* requests since the start, not counting those that the bridge answers itself */
@@ -43,6 +55,7 @@ struct sockets {
 	const char *config_path;
 	struct event accept_again;
 	struct event open_again;  /* a timer that retries opening the address redis_listen */
+	struct event check_files; /* a timer that checks whether the socket files still exist */
 	struct event drain_timer; /* While the bridge stops, this timer checks whether the clients have read their last answers. */
 	struct socket_place places[SOCKETS_MAX];
 };

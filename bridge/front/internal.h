@@ -1,5 +1,6 @@
 /*
- * Declarations that the files of front/ share. Only socket.c and listen.c make system calls, so the simulator can run the other files.
+ * Declarations that the files of front/ share. Only socket.c, socket_file.c and listen.c make system calls, so the simulator can run the
+ * other files.
  */
 #ifndef RAFT_KV_BRIDGE_FRONT_INTERNAL_H
 #define RAFT_KV_BRIDGE_FRONT_INTERNAL_H
@@ -126,6 +127,10 @@ struct bridge_clients {
 void sockets_stop(struct sockets *sockets); /* stops accepting connections */
 /* Sets a TCP timeout while the client holds a key as a lock, so that the bridge soon notices if the client's host dies. */
 void client_limit_silence(const struct bridge_client *client);
+
+/* socket_file.c */
+void socket_file_record(struct socket_file *file, int fd);
+enum socket_file_state socket_file_check(const struct socket_file *file);
 
 /* socket.c */
 /* Sets the events for which the client's socket is polled. `what` is a mask of EV_READ and EV_WRITE, or WATCH_GONE. Returns false if out

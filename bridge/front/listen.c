@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <strings.h>
 #include <sys/stat.h>
+#include <syslog.h>
 #include <unistd.h>
 
 #define PASSWORD_FILE "redis.password"
@@ -24,7 +25,8 @@
 #define PROBE_AFTER_S 15 /* TCP keepalive: the idle time before the first probe */
 #define PROBE_AGAIN_S 5
 #define PROBES 3
-#define OPEN_PAUSE_S 1 /* the interval between attempts to open the address redis_listen */
+#define CHECK_FILES_S 2 /* the interval between checks whether the socket files still exist */
+#define OPEN_PAUSE_S 1	/* the interval between attempts to open the address redis_listen */
 /* Accepting pauses this long when descriptors or memory are short. The listening socket stays readable, so the loop would otherwise
  * spin. */
 #define ACCEPT_PAUSE_US 100000
@@ -173,7 +175,7 @@ static int listen_at(const char *path, mode_t mode)
 		r = -errno;
 	if (r == 0)
 		return fd;
-	service_log(3, "socket", "cannot listen at %s: %s", path, strerror(-r));
+	service_log_lasting(3, "socket", NULL, "cannot listen at %s: %s", path, strerror(-r));
 	if (fd >= 0)
 		close(fd);
 	return r;
@@ -187,6 +189,7 @@ static struct socket_place *add_place(struct sockets *sockets, const struct conf
 	struct socket_place *place = &sockets->places[sockets->n++];
 	*place = (struct socket_place){
 		.fd = fd, .space = key_space_all, .connections_max = UINT32_MAX, .path = path, .may_flush = config->redis_flush != 0};
+	socket_file_record(&place->file, fd);
 	return place;
 }
 
@@ -277,7 +280,7 @@ void sockets_close(struct sockets *sockets)
 {
 	for (unsigned k = 0; k < sockets->n; k++) {
 		/* Unlink before closing, because a new bridge may take over the path as soon as nobody listens there. */
-		if (sockets->places[k].path != NULL)
+		if (sockets->places[k].path != NULL && socket_file_check(&sockets->places[k].file) == SOCKET_FILE_OURS)
 			unlink(sockets->places[k].path);
 		if (sockets->places[k].fd >= 0)
 			close(sockets->places[k].fd);
@@ -415,11 +418,51 @@ static void on_open_again(evutil_socket_t fd, short what, void *arg)
 			    sockets->config->redis_listen.port);
 }
 
+/* Replaces a listening socket whose file was deleted. After a failure the old socket stays, and the next check tries again. */
+static void reopen(struct bridge_clients *clients, struct socket_place *place)
+{
+	int fd = listen_at(place->path, place->file.mode);
+	if (fd < 0)
+		return;
+	event_del(&place->event);
+	close(place->fd);
+	place->fd = fd;
+	socket_file_record(&place->file, fd);
+	if (serve(clients, place))
+		service_log(LOG_WARNING, "socket", "the socket file %s was deleted; created it again", place->path);
+	else
+		service_log(LOG_ERR, "socket", "cannot listen at %s: out of memory", place->path);
+}
+
+/* A file counts as deleted when two checks have missed it, so that a successor that removes the file has time to create its own. */
+static void on_check_files(evutil_socket_t fd, short what, void *arg)
+{
+	struct bridge_clients *clients = arg;
+	struct sockets *sockets = clients->options.sockets;
+	(void)fd;
+	(void)what;
+	for (struct socket_place *place = sockets->places; place < sockets->places + sockets->n; place++) {
+		enum socket_file_state before = place->file.seen;
+		const char *path = place->file.address.sun_path;
+		place->file.seen = socket_file_check(&place->file);
+		bool is_deleted = before == SOCKET_FILE_MISSING && place->file.seen == SOCKET_FILE_MISSING;
+		if (is_deleted && place->path != NULL)
+			reopen(clients, place);
+		else if (is_deleted)
+			service_log_lasting(LOG_ERR, "socket", NULL,
+					    "the socket file %s was deleted, so no client can connect; restart its socket unit", path);
+		else if (place->file.seen == SOCKET_FILE_REPLACED && before != SOCKET_FILE_REPLACED)
+			service_log(LOG_WARNING, "socket", "another program has replaced the socket file %s; new clients go there", path);
+	}
+}
+
 bool sockets_serve(struct bridge_clients *clients)
 {
 	struct sockets *sockets = clients->options.sockets;
 	bool serves = event_assign(&sockets->accept_again, clients->options.base, -1, 0, on_accept_again, clients) == 0 &&
-		      event_assign(&sockets->open_again, clients->options.base, -1, 0, on_open_again, clients) == 0;
+		      event_assign(&sockets->open_again, clients->options.base, -1, 0, on_open_again, clients) == 0 &&
+		      event_assign(&sockets->check_files, clients->options.base, -1, EV_PERSIST, on_check_files, clients) == 0 &&
+		      event_add(&sockets->check_files, &(struct timeval){.tv_sec = CHECK_FILES_S}) == 0;
 	for (unsigned k = 0; serves && k < sockets->n; k++)
 		serves = serve(clients, &sockets->places[k]);
 	return serves;
@@ -449,4 +492,5 @@ void sockets_stop(struct sockets *sockets)
 	set_listening(sockets, false);
 	event_del(&sockets->accept_again);
 	event_del(&sockets->open_again);
+	event_del(&sockets->check_files);
 }

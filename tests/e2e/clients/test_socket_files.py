@@ -1,0 +1,41 @@
+"""Tests the socket files of a bridge that runs without systemd."""
+
+import os
+
+from cluster import Cluster, wait_for
+from kvclient import Connection
+
+
+def test_deleted_socket_files_are_created_again(env):
+    """The bridge recreates the main socket and an application's socket, with their modes and their key prefixes."""
+    sockets = {"shop": {"prefix": "shop/", "path": "{dir}/shop.sock", "mode": "0600"}}
+    with Cluster(env, n_members=1, sockets=sockets) as cluster:
+        modes = {path: os.stat(path).st_mode for path in (cluster.socket, f"{cluster.dir}/shop.sock")}
+        for path in modes:
+            os.unlink(path)
+        wait_for(lambda: all(map(os.path.exists, modes)), 20, "the socket files")
+        assert modes == {path: os.stat(path).st_mode for path in modes}
+
+        def put():
+            try:
+                with Connection(f"{cluster.dir}/shop.sock") as shop:
+                    return shop.ask("put", b"k", b"v")[0] == b"OK"
+            except ConnectionRefusedError:  # The file exists a moment before the bridge listens.
+                return False
+
+        wait_for(put, 20, "a write through the new socket")
+        with cluster.connect() as client:
+            assert client.ask("get", b"shop/k")[2:] == [b"v"]
+        cluster.bridge.stop()
+        assert not any(map(os.path.exists, modes))
+        cluster.bridge.start()
+
+
+def test_a_bridge_leaves_the_socket_file_of_its_successor(env):
+    """A stopping bridge does not delete a socket file that another bridge has put in the place of its own."""
+    with Cluster(env, n_members=1) as cluster:
+        _, path = cluster.add_bridge("next")
+        os.rename(path, cluster.socket)
+        cluster.bridge.stop()
+        with cluster.connect() as client:
+            assert client.ask("ping") == [b"PONG"]
