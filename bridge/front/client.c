@@ -378,6 +378,7 @@ static void client_write(struct bridge_client *client)
 			break;
 		if (n < 0 && (errno == EPIPE || errno == ECONNRESET)) {
 			client_disconnected(client);
+			client->deaf = true;
 			n = out->len; /* only the output is discarded */
 		}
 		if (n <= 0) {
@@ -416,6 +417,11 @@ static void take_call(struct bridge_client *client, struct request_call *call, u
 		if (problem.error == LINE_E_DENIED)
 			client_report_refused(client->clients, client->fd, space->name, problem.text);
 		refuse(client, call->form, problem);
+		return;
+	}
+	if (client->deaf && (call->kind == REQUEST_READ || call->kind == REQUEST_STALE)) {
+		/* A read has no effect, so the members are spared the backlog of a client that will never see the values. */
+		refuse(client, call->form, (struct line_problem){.error = LINE_E_BUSY, .text = "gone"});
 		return;
 	}
 	if (!stream_submit(client->stream, call, space, client->read_ms, now_ms))

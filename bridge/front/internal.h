@@ -59,6 +59,7 @@ struct bridge_client {
 	bool is_dirty : 1;
 	bool eof : 1;	   /* the bridge reads no more input from this connection */
 	bool gone : 1;	   /* the client has disconnected; the requests that it sent before are still executed */
+	bool deaf : 1;	   /* the client can no longer receive, so its answers are discarded */
 	bool quitting : 1; /* the bridge serves no more requests of this connection */
 	bool partial : 1;  /* the input buffer contains only an incomplete request */
 	bool waits : 1;	   /* the next request is parsed only after all earlier requests are answered */
