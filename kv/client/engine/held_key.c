@@ -192,9 +192,14 @@ static void put_key(struct held_key *key, uint64_t revision)
 	submit(key, revision != 0 ? OWN_RETAKE : OWN_TAKE, step);
 }
 
-/* Restarts the TTL for the first waiting hold, which is the holder's repeated request. */
+/* Restarts the TTL for the first waiting hold, which is the holder's repeated request. Its answer is a promise like that to a read, so
+ * it needs the lease's margin too. */
 static void extend_key(struct held_key *key)
 {
+	if (!lease_has_margin(&key->holds->engine->lease, key->holds->engine->now_ms)) {
+		held_key_mark(key);
+		return;
+	}
 	key->taker = TAILQ_FIRST(&key->waiting);
 	submit(key, OWN_EXTEND,
 	       (struct kv_step){.operation = KV_STEP_EXPIRE,

@@ -91,8 +91,6 @@ enum lease_news lease_written(struct lease *lease, const struct own_write *write
 {
 	if (write->kind == OWN_OPEN_LEASE)
 		return take_opened(lease, write, outcome);
-	if (write->lease == lease->id && outcome->fate == OWN_UNKNOWN)
-		lease->next_ms = lease->engine->now_ms; /* no later write of a lock may be confirmed before a renewal is */
 	if (write->lease != lease->id || outcome->fate != OWN_DONE)
 		return LEASE_UNCHANGED;
 	if (outcome->number == 0)
