@@ -28,7 +28,6 @@ def test_deleted_socket_files_are_created_again(env):
             assert client.ask("get", b"shop/k")[2:] == [b"v"]
         cluster.bridge.stop()
         assert not any(map(os.path.exists, modes))
-        cluster.bridge.start()
 
 
 def test_a_bridge_leaves_the_socket_file_of_its_successor(env):
