@@ -412,12 +412,15 @@ static void clients_that_were_held_back_go_on(void **state)
 	struct fixture *f = *state;
 	enum { GREEDY = 8 };
 	int greedy[GREEDY], fd = fixture_connect(f), redis = fixture_connect(f);
+	/* The requests are long, because the bridge works through all of them after their clients have left. */
+	char padded[256];
+	(void)snprintf(padded, sizeof padded, "GET k%121s\r\n", "");
 	put_value(f, fd, 1, 1000);
 	for (unsigned k = 0; k < GREEDY; k++) {
 		greedy[k] = fixture_connect(f);
 		/* On a busy machine the bridge pauses for longer than flood() waits. */
 		for (unsigned stuck = 0; stuck < 3;)
-			stuck = flood(f, greedy[k], "GET k\r\n", 100 << 20) == 0 ? stuck + 1 : 0;
+			stuck = flood(f, greedy[k], padded, 100 << 20) == 0 ? stuck + 1 : 0;
 	}
 	assert_true(flood(f, redis, "GET k\r\n", 4 << 20) < 4 << 20);
 	for (unsigned k = 0; k < GREEDY; k++)
