@@ -57,7 +57,7 @@ static void note_verified(struct held_key *key, uint64_t index)
 /* Records a change that the outcome of a write has shown. */
 static void note_change(struct held_key *key, const struct own_outcome *outcome)
 {
-	key->change = (struct key_change){.index = outcome->number, .removed = outcome->result.revision == 0};
+	key->change = (struct known_change){.index = outcome->number, .removed = outcome->result.revision == 0};
 }
 
 static void on_change(void *arg, const struct kv_event *event)
@@ -69,7 +69,7 @@ static void on_change(void *arg, const struct kv_event *event)
 	bool ends_hold = key->holder != NULL && key->change.index <= key->holder->token && event->index > key->holder->token;
 	if (ends_hold && event->kind != KV_EVENT_PUT)
 		key->holder->expires_ms = event->kind == KV_EVENT_EXPIRE ? 0 : UINT64_MAX;
-	key->change = (struct key_change){.index = event->index, .removed = event->kind != KV_EVENT_PUT};
+	key->change = (struct known_change){.index = event->index, .removed = event->kind != KV_EVENT_PUT};
 	/* While the key's own write is in flight, the change may come from that write. */
 	if (!is_writing(key))
 		check_holder(key);

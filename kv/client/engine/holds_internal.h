@@ -69,7 +69,7 @@ struct held_key {
 
 	struct watch *watch;   /* reports changes to the key; NULL if the watch has ended or could not be opened */
 	uint64_t watched_from; /* the watch reports all changes after this log index; 0: it has not begun */
-	struct key_change {
+	struct known_change {
 		uint64_t index;
 		bool removed;
 	} change; /* the newest known change to the key */
