@@ -33,6 +33,11 @@ struct lookup {
 	bool unknown_told;
 	enum lookup_news news;
 	char address[ENDPOINT_TEXT_SIZE]; /* the endpoint with the IP address that is being tried; "": none */
+	/* A wrong peer accepts each reconnection at once and then closes it, so the rounds above never get their turn. Therefore each
+	 * closed connection causes one lookup, whose result is kept until the socket is next without a connection. */
+	bool must_check;
+	char taken[ENDPOINT_TEXT_SIZE];	      /* the address that the socket uses */
+	char replacement[ENDPOINT_TEXT_SIZE]; /* an address of the name, if `taken` no longer is one; otherwise "" */
 };
 
 static void tell(struct lookup *lookup, enum lookup_news news)
@@ -89,6 +94,33 @@ static void look_up(struct lookup *lookup)
 	lookup->round_ms = lookup->round_ms * 2 < ROUND_MS_MAX ? lookup->round_ms * 2 : ROUND_MS_MAX;
 }
 
+static void tell_replacement(struct lookup *lookup)
+{
+	if (lookup->connected || lookup->replacement[0] == '\0')
+		return;
+	memcpy(lookup->address, lookup->replacement, sizeof(lookup->address));
+	tell(lookup, LOOKUP_ADDRESS);
+}
+
+/* Checks whether the name still has the address that the socket uses. Releases the mutex while the resolver works. */
+static void check_taken(struct lookup *lookup)
+{
+	struct endpoint_addresses addresses;
+
+	lookup->must_check = false;
+	(void)pthread_mutex_unlock(&lookup->mutex);
+	int r = endpoint_resolve(lookup->name, &addresses);
+	(void)pthread_mutex_lock(&lookup->mutex);
+	lookup->replacement[0] = '\0';
+	if (r < 0)
+		return;
+	for (unsigned k = 0; k < addresses.n; k++)
+		if (strcmp(addresses.endpoints[k], lookup->taken) == 0)
+			return;
+	memcpy(lookup->replacement, addresses.endpoints[0], sizeof(lookup->replacement));
+	tell_replacement(lookup);
+}
+
 static void destroy(struct lookup *lookup)
 {
 	(void)pthread_cond_destroy(&lookup->changed); /* This call cannot fail, because no thread waits for the condition any more. */
@@ -104,7 +136,9 @@ static void *run(void *arg)
 	(void)pthread_mutex_lock(&lookup->mutex);
 	while (!lookup->freed) {
 		struct timespec due = {.tv_sec = (time_t)(lookup->due_ms / 1000u), .tv_nsec = (long)(lookup->due_ms % 1000u * 1000000u)};
-		if (lookup->connected)
+		if (lookup->must_check)
+			check_taken(lookup);
+		else if (lookup->connected)
 			(void)pthread_cond_wait(&lookup->changed, &lookup->mutex);
 		else if (clock_ms(CLOCK_MONOTONIC) < lookup->due_ms)
 			(void)pthread_cond_clockwait(&lookup->changed, &lookup->mutex, CLOCK_MONOTONIC, &due);
@@ -169,6 +203,10 @@ enum lookup_news lookup_take(struct lookup *lookup, char ret_endpoint[ENDPOINT_T
 	ssize_t n = read(lookup->fd, &count, sizeof(count));
 	raft_assert(n == (ssize_t)sizeof(count) || errno == EAGAIN); /* EAGAIN: the thread has reported nothing new */
 	memcpy(ret_endpoint, lookup->address, sizeof(lookup->address));
+	if (news == LOOKUP_ADDRESS) {
+		memcpy(lookup->taken, lookup->address, sizeof(lookup->taken));
+		lookup->replacement[0] = '\0';
+	}
 	lookup->news = LOOKUP_NONE;
 	(void)pthread_mutex_unlock(&lookup->mutex);
 	return news;
@@ -183,6 +221,8 @@ void lookup_set_connected(struct lookup *lookup, bool connected)
 	lookup->failing_since_ms = 0;
 	lookup->round_ms = ROUND_MS_MIN;
 	lookup->due_ms = clock_ms(CLOCK_MONOTONIC) + ROUND_MS_MIN;
+	lookup->must_check |= !connected;
+	tell_replacement(lookup);
 	(void)pthread_cond_signal(&lookup->changed);
 	(void)pthread_mutex_unlock(&lookup->mutex);
 }

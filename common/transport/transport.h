@@ -84,6 +84,8 @@ struct transport_ops {
 	/* The peer was heard, so it runs. If the connection to it was lost, the next attempt is made now, not after the usual pause.
 	 * Not between prepare and send. NULL: this transport has no such pause. */
 	void (*connect_now)(struct transport *transport, uint64_t peer);
+	/* Closes the accepted connection that a frame came with. The other end may connect again. NULL: this transport cannot. */
+	void (*hang_up)(struct transport *transport, uint64_t connection);
 };
 struct transport {
 	const struct transport_ops *ops; /* first member of every implementation */

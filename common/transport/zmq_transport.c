@@ -541,6 +541,11 @@ static void transport_connect_now(struct transport *base, uint64_t id)
 	note_link_ready(transport, peer_bits(transport, peer));
 }
 
+static void transport_hang_up(struct transport *base, uint64_t connection)
+{
+	accepted_hang_up(zmq_socket_accepted(from_base(base)->router), connection, 0);
+}
+
 static const struct transport_ops zmq_transport_ops = {
 	.close = transport_close,
 	.prepare = transport_prepare,
@@ -554,6 +559,7 @@ static const struct transport_ops zmq_transport_ops = {
 	.set_peer = transport_set_peer,
 	.remove_peer = transport_remove_peer,
 	.connect_now = transport_connect_now,
+	.hang_up = transport_hang_up,
 };
 
 static int open_all(struct zmq_transport *transport, const struct transport_options *options, char *ret_message)
