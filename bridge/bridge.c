@@ -39,6 +39,7 @@
 
 struct bridge {
 	struct config config;
+	struct kv_membership configured_at_start; /* the members of the file that led this process to its cluster */
 	const char *config_path;
 	const char *socket_path; /* NULL: the one in the configuration */
 	bool checks_config;
@@ -166,6 +167,12 @@ static void on_replied(void *arg, unsigned member, uint64_t id, const struct kv_
 	monitor_reply(bridge->monitor, member, id, answer, bridge->now_ms);
 }
 
+static void on_chose_cluster(void *arg, const struct cluster_ids *ids)
+{
+	const struct bridge *bridge = arg;
+	remember_cluster_write(bridge->config.cluster_name, ids);
+}
+
 static void on_leased(void *arg, uint64_t lease)
 {
 	const struct bridge *bridge = arg;
@@ -189,7 +196,7 @@ static bool take_cluster_keys(struct bridge *bridge, const struct kv_membership 
 static void on_learned(void *arg, const struct kv_membership *membership)
 {
 	struct bridge *bridge = arg;
-	remember_write(bridge->config.cluster_name, membership);
+	remember_write(bridge->config.cluster_name, membership, &bridge->configured_at_start);
 	if (!take_cluster_keys(bridge, membership))
 		return;
 	wires_set_keys(bridge->wires);
@@ -373,19 +380,22 @@ static int start_engine(struct bridge *bridge, uint64_t nonce)
 	struct engine_options engine = {.events = {.note = on_note,
 						   .learned = on_learned,
 						   .leased = on_leased,
+						   .chose_cluster = on_chose_cluster,
 						   .replied = on_replied,
 						   .arg = bridge},
 					.streams = clients_stream_events,
 					.pool = &bridge->pool,
 					.cluster = kv_cluster_id(config->cluster_name),
 					.configured = &configured,
-					.remembered =
-						remember_read(config->cluster_name, &remembered) ? &remembered : NULL,
+					.cluster_ids = remember_cluster_read(config->cluster_name),
 					.former_lease = remember_lease_read(config->cluster_name),
 					.nonce = nonce,
 					.timeout_ms = config->request_timeout_ms,
 					.silence_ms = silence_ms(config)};
 	membership_from_config(config, &configured);
+	bridge->configured_at_start = configured;
+	if (!remember_is_outdated(config->cluster_name, &configured) && remember_read(config->cluster_name, &remembered))
+		engine.remembered = &remembered;
 	read_keys(bridge);
 	int r = wires_new(&wires, &bridge->wires);
 	if (r < 0)

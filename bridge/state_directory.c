@@ -4,14 +4,16 @@
 #include "kv/protocol/request.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <syslog.h>
 #include <unistd.h>
 
-#define FILE_SIZE_MAX 16384u /* twice the size of 15 members with the longest endpoints */
+#define FILE_SIZE_MAX 16384u /* more than two lists of 15 members with the longest endpoints */
 #define PATH_SIZE 4096u
 
 /* Builds the path of a file in $STATE_DIRECTORY. Returns false if there is no such directory. */
@@ -25,17 +27,21 @@ static bool find_path(const char *name, char path[PATH_SIZE])
 
 /* The file that lists the members -------------------------------------------------------------------- */
 
+/* The items of the file. Programs before 0.6 write and read only the first. */
+enum item { ITEM_MEMBERS, ITEM_CONFIGURED };
+
 /* Decodes the file that lists the cluster's members. The file holds a reply frame, so a wrong checksum or cluster id reveals an unusable
  * file. */
-static bool decode(const char *cluster_name, const uint8_t *data, size_t size, struct kv_membership *ret)
+static bool decode(const char *cluster_name, const uint8_t *data, size_t size, enum item which, struct kv_membership *ret)
 {
 	struct kv_frame_reader reader;
 	struct kv_frame_item item;
 	return kv_frame_read(data, size, KV_FRAME_REPLIES, kv_cluster_id(cluster_name), &reader) == KV_FRAME_OK &&
-	       kv_frame_next(&reader, &item) && kv_membership_decode(item.body, item.size, ret) && ret->count > 0;
+	       kv_frame_next(&reader, &item) && (which == ITEM_MEMBERS || kv_frame_next(&reader, &item)) &&
+	       kv_membership_decode(item.body, item.size, ret) && ret->count > 0;
 }
 
-bool remember_read(const char *cluster_name, struct kv_membership *ret_membership)
+static bool read_item(const char *cluster_name, enum item which, struct kv_membership *ret_membership)
 {
 	uint64_t data[FILE_SIZE_MAX / sizeof(uint64_t)];
 	char path[PATH_SIZE];
@@ -45,11 +51,29 @@ bool remember_read(const char *cluster_name, struct kv_membership *ret_membershi
 	if (file == NULL)
 		return false;
 	size_t size = fread(data, 1, sizeof data, file);
-	fclose(file);
-	if (decode(cluster_name, (const uint8_t *)data, size, ret_membership))
+	(void)fclose(file);
+	if (decode(cluster_name, (const uint8_t *)data, size, which, ret_membership))
 		return true;
-	service_log(5, "memory-ignored", "ignored %s: it is damaged, or of another cluster than %s", path, cluster_name);
+	if (which == ITEM_MEMBERS)
+		service_log(LOG_NOTICE, "memory-ignored", "ignored %s: it is damaged, or of another cluster than %s", path, cluster_name);
 	return false;
+}
+
+bool remember_read(const char *cluster_name, struct kv_membership *ret_membership)
+{
+	return read_item(cluster_name, ITEM_MEMBERS, ret_membership);
+}
+
+bool remember_is_outdated(const char *cluster_name, const struct kv_membership *configured)
+{
+	struct kv_membership before;
+	if (!read_item(cluster_name, ITEM_CONFIGURED, &before))
+		return false;
+	for (uint32_t k = 0; k < before.count && before.count == configured->count; k++)
+		if (before.members[k].id != configured->members[k].id ||
+		    strcmp(before.members[k].client, configured->members[k].client) != 0)
+			return true;
+	return before.count != configured->count;
 }
 
 bool remember_is_newer(const char *file)
@@ -71,17 +95,26 @@ static bool write_file(const char *path, const struct kv_frame *frame)
 	return fclose(file) == 0 && written;
 }
 
+static bool add_item(struct kv_frame *frame, const struct kv_membership *membership)
+{
+	uint8_t *body = kv_frame_add(frame, 0, KV_REQUEST_MEMBERS, (uint32_t)kv_membership_size(membership));
+	if (body != NULL)
+		kv_membership_encode(body, membership);
+	return body != NULL;
+}
+
 /* The file is not synced, because clients would wait for the disk. A file that a power failure truncated is detected and ignored. */
-void remember_write(const char *cluster_name, const struct kv_membership *membership)
+void remember_write(const char *cluster_name, const struct kv_membership *membership, const struct kv_membership *configured)
 {
 	struct kv_frame frame = {0};
 	char path[PATH_SIZE], fresh[PATH_SIZE];
 	if (!find_path("members", path) || !find_path("members.new", fresh))
 		return;
+	struct kv_membership listed = *configured;
+	for (uint32_t k = 0; k < listed.count; k++)
+		listed.members[k].role = KV_MEMBER_VOTER; /* The encoding needs a role, and the configuration file has none. */
 	kv_frame_begin(&frame);
-	uint8_t *body = kv_frame_add(&frame, 0, KV_REQUEST_MEMBERS, (uint32_t)kv_membership_size(membership));
-	if (body != NULL) {
-		kv_membership_encode(body, membership);
+	if (add_item(&frame, membership) && add_item(&frame, &listed)) {
 		kv_frame_finish(&frame, KV_FRAME_REPLIES, kv_cluster_id(cluster_name));
 		if (!write_file(fresh, &frame) || rename(fresh, path) < 0)
 			service_log_lasting(4, "memory-failed", NULL,
@@ -90,6 +123,64 @@ void remember_write(const char *cluster_name, const struct kv_membership *member
 					    path, strerror(errno));
 	}
 	kv_frame_free(&frame);
+}
+
+/* The cluster ids: lines of hexadecimal numbers with the hash of the name, the own id, and the ids that were left */
+
+static uint64_t read_number(FILE *file)
+{
+	char line[32];
+	return fgets(line, sizeof line, file) != NULL ? strtoull(line, NULL, 16) : 0;
+}
+
+struct cluster_ids remember_cluster_read(const char *cluster_name)
+{
+	struct cluster_ids ids = {0};
+	char path[PATH_SIZE];
+	FILE *file = find_path("cluster", path) ? fopen(path, "re") : NULL;
+	if (file == NULL)
+		return ids;
+	if (read_number(file) == kv_cluster_id(cluster_name)) {
+		ids.own = read_number(file);
+		for (unsigned k = 0; k < CLUSTER_IDS_LEFT_MAX; k++)
+			ids.left[k] = read_number(file);
+	}
+	(void)fclose(file);
+	return ids;
+}
+
+static bool write_ids(const char *path, const char *cluster_name, const struct cluster_ids *ids)
+{
+	FILE *file = fopen(path, "we");
+	if (file == NULL)
+		return false;
+	(void)fprintf(file, "%016" PRIx64 "\n%016" PRIx64 "\n", kv_cluster_id(cluster_name), ids->own);
+	for (unsigned k = 0; k < CLUSTER_IDS_LEFT_MAX && ids->left[k] != 0; k++)
+		(void)fprintf(file, "%016" PRIx64 "\n", ids->left[k]);
+	bool written = fflush(file) == 0 && ferror(file) == 0 && fsync(fileno(file)) == 0;
+	return fclose(file) == 0 && written;
+}
+
+static bool sync_directory(void)
+{
+	char path[PATH_SIZE];
+	int fd = find_path(".", path) ? open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+	bool synced = fd >= 0 && fsync(fd) == 0;
+	if (fd >= 0)
+		(void)close(fd);
+	return synced;
+}
+
+/* The file is synced, because a bridge that forgot it could return to older data. It is written only once for each cluster. */
+void remember_cluster_write(const char *cluster_name, const struct cluster_ids *ids)
+{
+	char path[PATH_SIZE], fresh[PATH_SIZE];
+	if (!find_path("cluster", path) || !find_path("cluster.new", fresh))
+		return;
+	if (!write_ids(fresh, cluster_name, ids) || rename(fresh, path) < 0 || !sync_directory())
+		service_log_lasting(LOG_WARNING, "memory-failed", NULL,
+				    "cannot write %s: %s; after a restart the bridge may use another cluster with the same name", path,
+				    strerror(errno));
 }
 
 /* The lease: one line with the id of the cluster and the number of the lease -------------------------- */

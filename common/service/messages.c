@@ -138,6 +138,7 @@ static const struct {
 	{"leader-found", "2e6d44aa71b54acfabcfd3285c81dc9b"},
 	{"leader-missing", "73d2a57972454a70b6a59e3f54dd3ef8"},
 	{"cluster-replaced", "e03dc38f130644f19f80afc135795a99"},
+	{"other-cluster", "5d0b7c1e9a4f4b62a3c8e17f60d2b945"},
 	{"memory-ignored", "a6df827dd88b4c67aaf94a50fc6faa36"},
 	{"memory-failed", "35e5b4e6f8c54bcf9bd5ecd72bc1b815"},
 	{"member-joined", "c28e28316e7c4ddb9beb70e7a4f76822"},

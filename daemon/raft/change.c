@@ -178,6 +178,7 @@ void raft_promote(struct raft *core)
 			continue;
 		config = latest->config;
 		config.members[i].role = RAFT_MEMBER_VOTER;
+		raft_config_complete(&config);
 		if (raft_change_check(core, &config, latest->index) != RAFT_OK)
 			continue;
 		raft_trace(core, RAFT_TRACE_PROMOTE, core->log.last_index + 1, member->id);

@@ -4,7 +4,6 @@
 #include "daemon/raft/config_codec.h"
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
-#include "common/base/minmax.h"
 
 #include <string.h>
 
@@ -12,6 +11,10 @@
 #define CONFIG_VERSION_1 1u
 #define CONFIG_VERSION_LEVEL 2u
 #define CONFIG_VERSION_IDENTITY 3u
+#define CONFIG_VERSION_ORIGIN 4u /* the origin precedes the members */
+
+/* Release 0.5 reads the low bits of an identity as a generation, and gives up its data for a higher one. So they stay 0. */
+#define IDENTITY_ZERO_BITS 24u
 
 /* The header. Version and level keep their places in every version to come. */
 enum { AT_VERSION = 0, AT_N_MEMBERS = 1, AT_LEVEL = 2, AT_FLAGS = 3 };
@@ -35,6 +38,11 @@ static const char *member_problem(const struct raft_config_member *member)
 	return NULL;
 }
 
+static bool has_origin(const struct raft_config *config)
+{
+	return (config->origin.recovered_incarnation | config->origin.recovered_identity | config->origin.voters_needed) != 0;
+}
+
 const char *raft_config_problem(const struct raft_config *config)
 {
 	unsigned n_voters = 0;
@@ -49,6 +57,10 @@ const char *raft_config_problem(const struct raft_config *config)
 		return "the feature level is too low for an identity";
 	if (config->keys_size > 0 && config->identity == 0)
 		return "the feature level is too low for a list of access keys";
+	if (has_origin(config) && (config->level < RAFT_LEVEL_ORIGIN || config->identity == 0))
+		return "the feature level is too low for an origin";
+	if (config->origin.voters_needed > RAFT_MEMBERS_MAX)
+		return "the cluster needs more voters than it can have";
 	if (config->keys_size > RAFT_CONFIG_KEYS_MAX)
 		return "there are too many access keys";
 	for (unsigned i = 0; i < config->n_members; i++) {
@@ -63,13 +75,30 @@ const char *raft_config_problem(const struct raft_config *config)
 	return n_voters == 0 ? "there is no voter" : NULL;
 }
 
-/* A recovery and a restore let the log continue at least RAFT_RECOVERY_GAP entries later. The highest bit keeps the identity from being 0. */
-void raft_config_identify(struct raft_config *config, uint64_t own_incarnation, uint64_t index)
+/* The highest bit keeps the identity from being 0. */
+void raft_config_identify(struct raft_config *config, uint64_t own_incarnation)
 {
-	uint64_t generation = min_u64(index / RAFT_RECOVERY_GAP, RAFT_GENERATION_MAX);
-
 	if (config->level >= RAFT_LEVEL_IDENTITY && config->identity == 0)
-		config->identity = UINT64_C(1) << 63 | own_incarnation << RAFT_GENERATION_BITS | generation;
+		config->identity = UINT64_C(1) << 63 | own_incarnation << IDENTITY_ZERO_BITS;
+}
+
+void raft_config_begin(struct raft_config *config, uint64_t own_incarnation, unsigned n_listed)
+{
+	raft_config_identify(config, own_incarnation);
+	config->origin.voters_needed = n_listed / 2 + 1;
+	raft_config_complete(config);
+	if (config->level < RAFT_LEVEL_ORIGIN)
+		config->origin = (struct raft_origin){0};
+}
+
+void raft_config_complete(struct raft_config *config)
+{
+	unsigned n_voters = 0;
+
+	for (unsigned i = 0; i < config->n_members; i++)
+		n_voters += config->members[i].role == RAFT_MEMBER_VOTER;
+	if (n_voters >= config->origin.voters_needed)
+		config->origin.voters_needed = 0;
 }
 
 const struct raft_config_member *raft_config_find(const struct raft_config *config, uint64_t id)
@@ -182,6 +211,13 @@ size_t raft_config_encode(const struct raft_config *config, uint8_t *buf)
 	}
 	for (unsigned i = 0; config->keys_size > 0 && i < RAFT_CONFIG_KEYS_HEADER_SIZE; i++)
 		*at++ = (uint8_t)(config->keys_size >> (8 * i));
+	if (has_origin(config)) {
+		buf[AT_VERSION] = CONFIG_VERSION_ORIGIN;
+		put_le64(at, config->origin.recovered_incarnation);
+		put_le64(at + 8, config->origin.recovered_identity);
+		at[16] = (uint8_t)config->origin.voters_needed;
+		at += RAFT_CONFIG_ORIGIN_SIZE;
+	}
 	for (unsigned i = 0; i < config->n_members; i++) {
 		const struct raft_config_member *member = &config->members[i];
 		size_t peer_len = strlen(member->peer_endpoint);
@@ -236,7 +272,7 @@ static size_t decode_member(const uint8_t *at, size_t left, struct raft_config_m
 static bool header_is_known(const uint8_t *bytes)
 {
 	bool first = bytes[AT_VERSION] == CONFIG_VERSION_1;
-	unsigned flags_max = bytes[AT_VERSION] == CONFIG_VERSION_IDENTITY ? FLAG_KEYS : 0;
+	unsigned flags_max = bytes[AT_VERSION] >= CONFIG_VERSION_IDENTITY ? FLAG_KEYS : 0;
 
 	return bytes[AT_VERSION] > 0 && bytes[AT_N_MEMBERS] <= RAFT_MEMBERS_MAX && bytes[AT_FLAGS] <= flags_max &&
 	       (first ? bytes[AT_LEVEL] == 0 : bytes[AT_LEVEL] > RAFT_LEVEL_MIN);
@@ -257,11 +293,11 @@ int raft_config_decode(const uint8_t *bytes, size_t len, struct raft_config *ret
 	memset(&config, 0, sizeof(config));
 	if (len < RAFT_CONFIG_HEADER_SIZE)
 		return RAFT_CONFIG_E_FORMAT;
-	if (bytes[AT_VERSION] > CONFIG_VERSION_IDENTITY)
+	if (bytes[AT_VERSION] > CONFIG_VERSION_ORIGIN)
 		return RAFT_CONFIG_E_VERSION;
 	if (!header_is_known(bytes))
 		return RAFT_CONFIG_E_FORMAT;
-	if (bytes[AT_VERSION] == CONFIG_VERSION_IDENTITY) {
+	if (bytes[AT_VERSION] >= CONFIG_VERSION_IDENTITY) {
 		if (len - at < RAFT_CONFIG_IDENTITY_SIZE || get_le64(bytes + at) == 0)
 			return RAFT_CONFIG_E_FORMAT;
 		config.identity = get_le64(bytes + at);
@@ -274,6 +310,14 @@ int raft_config_decode(const uint8_t *bytes, size_t len, struct raft_config *ret
 		at += RAFT_CONFIG_KEYS_HEADER_SIZE;
 		len -= config.keys_size;
 		config.keys = bytes + len;
+	}
+	if (bytes[AT_VERSION] == CONFIG_VERSION_ORIGIN) {
+		if (len - at < RAFT_CONFIG_ORIGIN_SIZE || all_zero(bytes + at, RAFT_CONFIG_ORIGIN_SIZE))
+			return RAFT_CONFIG_E_FORMAT;
+		config.origin.recovered_incarnation = get_le64(bytes + at);
+		config.origin.recovered_identity = get_le64(bytes + at + 8);
+		config.origin.voters_needed = bytes[at + 16];
+		at += RAFT_CONFIG_ORIGIN_SIZE;
 	}
 	for (unsigned i = 0; i < bytes[AT_N_MEMBERS]; i++) {
 		size_t n = decode_member(bytes + at, len - at, &config.members[i]);

@@ -19,18 +19,18 @@
 #define RAFT_ENDPOINT_MAX 200u /* bytes of an endpoint, without the terminating zero */
 
 #define RAFT_LEVEL_IDENTITY 5u /* the first feature level whose configurations have an identity */
-#define RAFT_GENERATION_BITS 24u
-#define RAFT_GENERATION_MAX ((UINT64_C(1) << RAFT_GENERATION_BITS) - 1)
+#define RAFT_LEVEL_ORIGIN 6u   /* the first feature level whose configurations can have an origin */
 
 #define RAFT_CONFIG_KEYS_MAX (128u * 1024u) /* bytes of the list of access keys */
 
 #define RAFT_CONFIG_HEADER_SIZE 4u
 #define RAFT_CONFIG_KEYS_HEADER_SIZE 4u
 #define RAFT_CONFIG_IDENTITY_SIZE 8u
+#define RAFT_CONFIG_ORIGIN_SIZE 17u
 #define RAFT_CONFIG_MEMBER_SIZE 20u /* without the two endpoints */
 /* Without a list of access keys. */
 #define RAFT_CONFIG_SIZE_MAX                                                                                           \
-	(RAFT_CONFIG_HEADER_SIZE + RAFT_CONFIG_IDENTITY_SIZE +                                                         \
+	(RAFT_CONFIG_HEADER_SIZE + RAFT_CONFIG_IDENTITY_SIZE + RAFT_CONFIG_ORIGIN_SIZE +                               \
 	 RAFT_MEMBERS_MAX * (RAFT_CONFIG_MEMBER_SIZE + 2u * RAFT_ENDPOINT_MAX))
 
 _Static_assert(RAFT_CONFIG_SIZE_MAX + RAFT_CONFIG_KEYS_HEADER_SIZE + RAFT_CONFIG_KEYS_MAX <= RAFT_ENTRY_SIZE_MAX,
@@ -50,12 +50,21 @@ struct raft_config_member {
 	char client_endpoint[RAFT_ENDPOINT_MAX + 1]; /* where clients reach it; opaque here, may be empty */
 };
 
+/* How a cluster came to be. All fields are 0 for a complete cluster that was not recovered, and below RAFT_LEVEL_ORIGIN. */
+struct raft_origin {
+	/* The data directory that `raftctl recover` made this cluster from, and the identity of that directory's cluster, if it had one. */
+	uint64_t recovered_incarnation, recovered_identity;
+	/* The cluster is incomplete until it first has this many voters. From then on the field is 0. */
+	unsigned voters_needed;
+};
+
 /* Valid when raft_config_problem finds nothing: 1 to RAFT_MEMBERS_MAX members in ascending order of id, at least one
  * voter, a level. As a blank member's (nobody has told it yet): n_members is 0. */
 struct raft_config {
 	unsigned level; /* feature level of the cluster: nothing above it is used, and every member knows it */
 	unsigned n_members;
 	uint64_t identity; /* random number that tells the cluster from others with its name; 0: none yet */
+	struct raft_origin origin;
 	/* The list of access keys, opaque here. Not owned: it lives as long as the bytes that were decoded, or as the core's record. */
 	const uint8_t *keys;
 	size_t keys_size; /* 0: there is no list */
@@ -80,15 +89,16 @@ const char *raft_config_problem(const struct raft_config *config);
  * never changes. */
 const char *raft_config_step_problem(const struct raft_config *before, const struct raft_config *after);
 
-/* Gives a configuration its identity, if its level has one and it has none yet. The identity is part of the incarnation of the member that
- * writes the configuration, which is random, followed by 24 bits of generation. index: of the configuration's entry. */
-void raft_config_identify(struct raft_config *config, uint64_t own_incarnation, uint64_t index);
+/* Gives a configuration its identity, if its level has one and it has none yet. The identity is made from the incarnation of the member
+ * that writes the configuration, which is random. */
+void raft_config_identify(struct raft_config *config, uint64_t own_incarnation);
 
-/* A cluster that was recovered or restored has a higher generation than the cluster that its data came from. */
-static inline uint64_t raft_identity_generation(uint64_t identity)
-{
-	return identity & RAFT_GENERATION_MAX;
-}
+/* Makes this the first configuration of a new cluster, whose configuration file names n_listed members. The cluster gets its identity and
+ * its origin, as far as its level has them. It is incomplete until its voters are a majority of n_listed. */
+void raft_config_begin(struct raft_config *config, uint64_t own_incarnation, unsigned n_listed);
+
+/* Ends the incomplete state if the configuration has enough voters. */
+void raft_config_complete(struct raft_config *config);
 
 /* The member, or NULL. */
 const struct raft_config_member *raft_config_find(const struct raft_config *config, uint64_t id);

@@ -143,13 +143,28 @@ unsigned replica_agreed_level(const struct replicator *replica)
 
 bool replica_is_former(const struct replicator *replica)
 {
-	return replica_believes(replica, &replica->successor);
+	return replica->is_fenced;
+}
+
+/* Below RAFT_LEVEL_ORIGIN the log does not record this state, so the present voters are compared with the present file. */
+static bool is_incomplete(const struct replicator *replica)
+{
+	const struct raft_config *config = replica_config(replica);
+	unsigned n_expected = replica->options.founders.n_members;
+
+	if (config == NULL)
+		return false;
+	if (config->level >= RAFT_LEVEL_ORIGIN)
+		return config->origin.voters_needed != 0;
+	for (unsigned k = 0; k < config->n_members; k++)
+		n_expected -= config->members[k].role == RAFT_MEMBER_LEARNER &&
+			      raft_config_find(&replica->options.founders, config->members[k].id) != NULL;
+	return 2 * replica->status.n_voters <= n_expected;
 }
 
 bool replica_yields(const struct replicator *replica)
 {
-	return replica_is_former(replica) ||
-	       (replica_believes(replica, &replica->other_founding) && 2 * replica->status.n_voters <= replica->options.founders.n_members);
+	return replica->is_fenced || (replica_believes(replica, &replica->other_leader) && is_incomplete(replica));
 }
 
 /* Peers, and frames to them --------------------------------------------------------------------------- */
@@ -173,11 +188,19 @@ bool replica_knows_level(const struct replicator *replica, uint64_t id)
 	return replica->level == RAFT_LEVEL_MIN || (member != NULL && (member->incarnation != 0 || member->role == RAFT_MEMBER_VOTER));
 }
 
-/* A frame to an older program omits the cluster identity, because that program would drop the frame. Older programs must still receive
- * endpoint announcements and "not a member" frames. */
+/* A program below RAFT_LEVEL_IDENTITY drops frames with an identity. Announcements and rejections also go to processes that were never
+ * heard. They carry the identity unless a hello has shown such a program, because a member of another cluster must recognise them. */
+static bool reads_identity(const struct replicator *replica, uint8_t type, uint64_t to)
+{
+	if (type != WIRE_ENDPOINT && type != WIRE_NOT_A_MEMBER)
+		return type != WIRE_HELLO && replica_knows_level(replica, to);
+	const struct replica_peer *peer = replica_find_peer(replica, to);
+	return peer == NULL || peer->level == 0 || peer->level >= RAFT_LEVEL_IDENTITY;
+}
+
 struct wire_message replica_wire_message(const struct replicator *replica, uint8_t type, uint64_t to)
 {
-	bool has_identity = replica->identity != 0 && type != WIRE_HELLO && replica_knows_level(replica, to);
+	bool has_identity = replica->identity != 0 && reads_identity(replica, type, to);
 
 	return (struct wire_message){
 		.type = type,

@@ -25,13 +25,14 @@
 #define REPLICA_CHECKPOINTS 64u /* the kept hashes last for several heartbeats under the heaviest load */
 
 struct replica_options {
-	struct raft_config founders;   /* the members of the configuration file; their roles do not matter */
-	uint64_t snapshot_log_bytes;   /* a snapshot is due when the log since the last one is larger than this */
-	uint32_t snapshot_log_percent; /* a snapshot is due only when the log is also larger than this share of the last one */
-	uint64_t checkpoint_entries;   /* states are compared at multiples of this index, which all members share; 0: 1024 */
-	uint32_t apply_entries_max;    /* one turn applies at most this number of entries; 0: the usual limit */
-	unsigned level_max;	       /* newest feature level that this member knows; 0: RAFT_LEVEL_MAX */
-	unsigned level_limit;	       /* this member lets the cluster rise no further; 0: as far as it knows */
+	struct raft_config founders;	       /* the members of the configuration file; their roles do not matter */
+	char also_peer[RAFT_ENDPOINT_MAX + 1]; /* this member's second peer endpoint; may be empty */
+	uint64_t snapshot_log_bytes;	       /* a snapshot is due when the log since the last one is larger than this */
+	uint32_t snapshot_log_percent;	       /* a snapshot is due only when the log is also larger than this share of the last one */
+	uint64_t checkpoint_entries;	       /* states are compared at multiples of this index, which all members share; 0: 1024 */
+	uint32_t apply_entries_max;	       /* one turn applies at most this number of entries; 0: the usual limit */
+	unsigned level_max;		       /* newest feature level that this member knows; 0: RAFT_LEVEL_MAX */
+	unsigned level_limit;		       /* this member lets the cluster rise no further; 0: as far as it knows */
 	/* Reads CLOCK_BOOTTIME or CLOCK_REALTIME. `arg` is the state machine's. NULL: the system's clocks are read. */
 	uint64_t (*read_clock_us)(void *arg, clockid_t clock);
 	bool heal;		  /* a damaged data directory is set aside, and the member rejoins as a new one (README.md says when) */
@@ -46,9 +47,7 @@ enum replica_sender {
 	SENDER_OTHER_DIRECTORY,
 	SENDER_LISTED,
 	SENDER_STRANGER,
-	SENDER_FORMER, /* this kind and the next two belong to other clusters */
-	SENDER_SUCCESSOR,
-	SENDER_OTHER_FOUNDING,
+	SENDER_OTHER_CLUSTER,
 };
 
 /* A time in milliseconds that was read at the monotonic time at_us, and advances with the monotonic clock. */
@@ -70,6 +69,7 @@ struct replica_peer {
 	uint64_t named_us; /* when the data directory that the configuration names last sent a Raft message */
 	uint64_t greeted_us;
 	uint64_t told_us; /* when the peer was last told that it is no member */
+	uint64_t origin_asked_us;
 	uint64_t snapshot_offered_us;
 	uint64_t next_keys_offer_us;
 	uint64_t lost_clients; /* clients that cannot reach the leader, and keep asking this peer for it */
@@ -106,7 +106,6 @@ struct replica_peer {
 	char endpoints[ENDPOINT_SOURCES][RAFT_ENDPOINT_MAX + 1];
 	enum replica_endpoint_source source; /* the endpoint in use is endpoints[source] */
 	uint64_t tried_us;		     /* when the endpoint in use was chosen or last checked */
-	bool answered_at_file;		     /* the file's endpoint is newer and worked, but this leader has returned to the log's */
 
 	/* What warnings.c has seen of the peer as a follower, and of the connections over which the peer sends to this member. */
 	struct replica_follower {
@@ -128,6 +127,7 @@ struct replica_frame {
 	enum replica_sender by_config; /* the sender's kind by the configuration alone, even if it is of another cluster */
 	bool is_inferred;	       /* the frame or this member has no identity */
 	struct replica_peer *peer;     /* the state for the sender's id; NULL: there is none */
+	const char *address;	       /* of the sender's host; NULL: unknown */
 };
 
 /* Something that frames say or show, such as a very high term or another cluster. One frame may come from a faulty program, so a claim is
@@ -269,19 +269,25 @@ struct replica_membership {
 	uint64_t leader_incarnation; /* the data directory of the last leader that this member followed */
 	unsigned logged_level;
 	struct replica_claim newer; /* a peer says that the cluster's level is too high for this program */
-	uint64_t missing_logged_us, former_logged_us, too_old_logged_us, too_new_logged_us;
+	uint64_t missing_logged_us, too_old_logged_us, too_new_logged_us;
 };
 
 struct replica_connections {
 	uint64_t review_us;  /* when removed peers are disconnected and failed connections are retried; UINT64_MAX: never */
 	uint64_t settled_us; /* when this member last knew a leader */
 	uint64_t announced_us;
-	uint64_t corrected_us; /* when the log's endpoints were last compared with the file's */
-	bool doubts_log;       /* the log's endpoints may be outdated, so the file's are tried, too */
-	bool has_strayed;      /* some peer may be connected at an endpoint that is not in the log */
+	uint64_t first_config_index; /* of the configuration that this member started with */
+	uint64_t move_tried_us;	     /* when this leader last tried to log the addresses of the configuration file */
+	uint64_t hung_up_us;	     /* when a misdirected connection was last closed */
+	bool has_strayed;	     /* some peer may be connected at an endpoint that is not in the log */
 
 	uint64_t guest; /* the one connected peer that neither the log nor the file names; 0: none */
 	uint64_t guest_since_us, guest_heard_us;
+};
+
+struct replica_fence {
+	bool is_saved; /* the file FENCE_FILE exists */
+	uint64_t save_tried_us;
 };
 
 /* The snapshot file that is open for sending to other members. */
@@ -384,9 +390,12 @@ struct replicator {
 
 	uint64_t identity; /* the cluster's identity; 0 until a configuration with it is known to be committed */
 	bool is_removed;
-	uint64_t followed_config_index; /* the configuration that the connections match; UINT64_MAX: they need an update */
-	uint64_t founding_number;	/* the nonce in a founder's hellos; a reply that echoes it is fresh */
-	struct replica_claim successor, other_founding;
+	uint64_t followed_config_index;	    /* the configuration that the connections match; UINT64_MAX: they need an update */
+	uint64_t founding_number;	    /* the nonce in a founder's hellos; a reply that echoes it is fresh */
+	struct replica_claim other_cluster; /* a member of another cluster with this name is heard */
+	struct replica_claim other_leader;  /* the leader of such a cluster is heard, and this cluster was not recovered from it */
+	bool is_fenced;			    /* the cluster was recovered without this member (members/fence.c) */
+	bool is_displaced;		    /* this member has started at another address than its log gives it, and may be a clone */
 	struct replica_peer peers[REPLICA_PEERS_MAX];
 
 	unsigned level;		/* the feature level of the configuration in force */
@@ -431,6 +440,7 @@ struct replicator {
 	struct replica_submitters submitters;
 	/* The state of the group "members" */
 	struct replica_connections connections;
+	struct replica_fence fence;
 	struct replica_keys keys;
 	struct replica_membership membership;
 	/* The state of the group "snapshots" */
@@ -517,7 +527,7 @@ bool replica_is_first_founder(const struct replicator *replica);
 /* The highest feature level that this member accepts for the cluster. */
 unsigned replica_agreed_level(const struct replicator *replica);
 
-/* True if this member has data from before a recovery or a restore. Such a member serves no requests. */
+/* True if this member has data from before a recovery, and is fenced. Such a member serves no requests. */
 bool replica_is_former(const struct replicator *replica);
 /* True if this member must refuse reads and writes (README.md, "Several clusters with one name"). */
 bool replica_yields(const struct replicator *replica);

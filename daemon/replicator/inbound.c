@@ -10,6 +10,7 @@
 
 #define FRAMES_MAX 256u /* the most frames that one call of replica_process receives */
 #define FAR_TERM_LOG_US 60000000u
+#define HANG_UP_US 500000u /* limits how often a sender with a wrong address has to reconnect */
 
 /* Who may send what ----------------------------------------------------------------------------------- */
 
@@ -30,9 +31,7 @@ static const enum verdict verdicts[][PURPOSES] = {
 	[SENDER_OTHER_DIRECTORY] = { TAKE,    TAKE,     TAKE,   PROBE,  TAKE,   DROP   },
 	[SENDER_LISTED]          = { TAKE,    TAKE,     TAKE,   TAKE,   TAKE,   DROP   },
 	[SENDER_STRANGER]        = { TAKE,    TAKE,     TAKE,   TAKE,   DROP,   DROP   },
-	[SENDER_FORMER]          = { REFUSE,  REFUSE,   REFUSE, REFUSE, REFUSE, REFUSE },
-	[SENDER_SUCCESSOR]       = { TAKE,    REFUSE,   TAKE,   DROP,   TAKE,   DROP   },
-	[SENDER_OTHER_FOUNDING]  = { REFUSE,  REFUSE,   REFUSE, REFUSE, REFUSE, REFUSE },
+	[SENDER_OTHER_CLUSTER]   = { REFUSE,  REFUSE,   REFUSE, REFUSE, REFUSE, REFUSE },
 };
 /* clang-format on */
 
@@ -50,22 +49,21 @@ static enum replica_sender name_by_config(const struct replicator *replica, cons
 static void name_sender(const struct replicator *replica, struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
-	uint64_t generation = raft_identity_generation(wire->identity), own = raft_identity_generation(replica->identity);
 
 	frame->sender = frame->by_config = name_by_config(replica, wire);
 	frame->is_inferred = replica->identity == 0 || wire->identity == 0;
-	if (frame->is_inferred)
-		frame->sender = replica_infer_sender(replica, frame);
-	else if (generation > own)
-		frame->sender = SENDER_SUCCESSOR;
-	else if (generation == own && wire->identity != replica->identity)
-		frame->sender = SENDER_OTHER_FOUNDING;
-	/* After a restore, a member keeps the old identity until it installs a snapshot. If it sends entries, it leads the old cluster. */
-	else if (generation < own && (frame->sender != SENDER_MEMBER || wire->type == WIRE_APPEND))
-		frame->sender = SENDER_FORMER;
+	if (frame->is_inferred ? replica_infer_other_cluster(replica, frame) : wire->identity != replica->identity)
+		frame->sender = SENDER_OTHER_CLUSTER;
 }
 
 /* Frames that no correct member sends ----------------------------------------------------------------- */
+
+/* Closes a connection that was meant for another process. The sender then reconnects, and looks the host's name up again. */
+static void hang_up(struct replicator *replica, const struct transport_event *arrived)
+{
+	if (replica->transport->ops->hang_up != NULL && replica_is_due(replica, &replica->connections.hung_up_us, HANG_UP_US))
+		replica->transport->ops->hang_up(replica->transport, arrived->connection);
+}
 
 /* Logs the reason and returns false if the frame is damaged, is misaddressed, or came with another member's key. */
 static bool decode(struct replicator *replica, const struct transport_event *arrived, struct wire_message *ret_wire)
@@ -87,7 +85,7 @@ static bool decode(struct replicator *replica, const struct transport_event *arr
 	else if (ret_wire->to != self || from == RAFT_NO_MEMBER)
 		replica_log_lasting(replica, about, 4, "bad-frame",
 				    "ignored a frame from member %ju to member %ju: raft.conf on its host has the "
-				    "address of this member, %ju, for that one",
+				    "address of this member, %ju, for that one, or a host name still resolves to it",
 				    from, ret_wire->to, self);
 	else if (arrived->sender != 0 && arrived->sender != from)
 		replica_log_about(replica, ABOUT_PEER(arrived->sender), 3, "wrong-sender",
@@ -96,6 +94,8 @@ static bool decode(struct replicator *replica, const struct transport_event *arr
 				  arrived->address, from, arrived->sender);
 	else
 		return true;
+	if (r == WIRE_OK && (ret_wire->cluster != replica->options.storage.cluster_id || ret_wire->to != self))
+		hang_up(replica, arrived);
 	replica->counted.bad_frames++;
 	return false;
 }
@@ -143,10 +143,8 @@ static void note_refusal(struct replicator *replica, const struct replica_frame 
 	const struct wire_message *wire = &frame->wire;
 
 	replica->counted.bad_frames++;
-	if (frame->sender >= SENDER_FORMER)
-		replica_meet_other_cluster(replica, frame);
-	else if (result == RAFT_E_INVALID && raft_contradicts(replica->core, message) &&
-		 replica_is_repeated(replica, &replica->door.contradiction, wire->from))
+	if (result == RAFT_E_INVALID && raft_contradicts(replica->core, message) &&
+	    replica_is_repeated(replica, &replica->door.contradiction, wire->from))
 		replica_log_lasting(replica, ABOUT_PEER(wire->from), 2, "bad-message",
 				    "member %ju leads this cluster with entries that contradict committed ones: data "
 				    "directories were copied or rolled back, or a member is faulty. Stop the member "
@@ -225,6 +223,8 @@ static const struct {
 	[WIRE_READ_REQUEST] = {SERVICE, replica_on_submission},
 	[WIRE_CHECKPOINT] = {SERVICE, replica_on_checkpoint},
 	[WIRE_HASHES] = {SERVICE, replica_on_hashes},
+	[WIRE_ORIGIN_QUERY] = {GREETING, replica_on_origin_query},
+	[WIRE_ORIGIN_REPLY] = {GREETING, replica_on_origin_reply},
 };
 _Static_assert(sizeof types / sizeof *types == WIRE_TYPES, "the newest type of frame has a row");
 
@@ -238,14 +238,16 @@ static void admit(struct replicator *replica, const struct transport_event *arri
 	if (!decode(replica, arrived, &frame.wire))
 		return;
 	frame.peer = replica_find_peer(replica, wire->from);
-	if (replica_is_control_type(wire->type)) /* one process sends all of these through one connection */
-		replica_note_connection(replica, frame.peer, arrived);
+	frame.address = arrived->address;
 	if (is_impossible(replica, wire)) {
 		replica->counted.bad_frames++;
 		log_impossible(replica, wire->from);
 		return;
 	}
 	name_sender(replica, &frame);
+	/* One process sends all control frames through one connection. */
+	if (frame.sender != SENDER_OTHER_CLUSTER && replica_is_control_type(wire->type))
+		replica_note_connection(replica, frame.peer, arrived);
 	enum verdict verdict = verdicts[frame.sender][types[wire->type].purpose];
 	/* A new directory with a higher term cannot follow this leader, so it can rejoin only if this leader steps down. */
 	bool unseats = wire->type == WIRE_APPEND_REPLY && replica_leads(replica) && wire->term > replica_term(replica);
@@ -255,7 +257,7 @@ static void admit(struct replicator *replica, const struct transport_event *arri
 		types[wire->type].take(replica, &frame);
 		return;
 	}
-	if (frame.is_inferred && frame.sender == SENDER_OTHER_FOUNDING && wire->type == WIRE_APPEND)
+	if (frame.is_inferred && frame.sender == SENDER_OTHER_CLUSTER && wire->type == WIRE_APPEND)
 		replica->counted.bad_frames++; /* a contradiction is an impossible message, with or without an identity */
 	else
 		replica->measured.stale_frames++;

@@ -221,6 +221,7 @@ static void make_options(const struct config *config, uint64_t id, struct replic
 		.heal = true,
 	};
 	make_founders(config, &ret->founders);
+	(void)snprintf(ret->also_peer, sizeof ret->also_peer, "%s", config_find_member(config, id)->also_peer);
 	ret->raft = (struct raft_options){
 		.id = id,
 		.seed = random_u64(),

@@ -227,7 +227,7 @@ struct replicator_status {
 	uint64_t round_trip_us;	 /* leader: to the farthest member and back; 0: not known */
 	uint64_t leased_reads;	 /* confirmed by a lease since start */
 	uint64_t other_founding; /* a member that belongs to another founding of this cluster; 0: none is known */
-	bool yields; /* and this founding has no majority of the configured members: it takes no proposals and reads */
+	bool yields; /* this member is fenced, or its cluster is incomplete and hears another leader: it takes no proposals and reads */
 	uint64_t missing;   /* while there is no cluster: a configured member that was not heard; 0: none */
 	uint64_t duplicate; /* another member as which two processes run; 0: none */
 	bool former; /* the cluster was recovered without this member, which has the data from before and serves nobody */
@@ -239,6 +239,7 @@ struct replicator_status {
 	bool majority_heard;	   /* the leader has lately heard the wall clocks of a majority */
 	int64_t majority_ahead_ms; /* they are ahead of the cluster's time by so much; 0 if they were not heard */
 	int64_t clock_ahead_ms;	   /* the wall clock of this host is ahead of the cluster's time by so much */
+	bool displaced; /* it listens at another address than its log gives it. It may be a clone, and avoids the log's addresses */
 };
 
 /* Which timeouts raft.conf needs when a message and its answer take so long: a sentence. */
@@ -468,7 +469,7 @@ enum replicator_check {
 	REPLICATOR_CHECK_MEMBER = 4,	/* fails: the member belongs to no cluster yet */
 	REPLICATOR_CHECK_LEADER = 8,	/* fails: it knows no leader */
 	REPLICATOR_CHECK_APPLIED = 16, /* fails: its state is more than 16384 entries behind what the leader has committed */
-	REPLICATOR_CHECK_FOUNDING = 32, /* fails: another cluster has the same name, and this one is the smaller */
+	REPLICATOR_CHECK_FOUNDING = 32, /* fails: it yields, or knows only the leader of another cluster with the same name */
 	REPLICATOR_CHECK_ROOM = 64,	/* fails: its disk is full, and it takes no new entries */
 	REPLICATOR_CHECK_HEARD = 128,	/* fails: its leader gets no answers from it */
 };

@@ -250,6 +250,8 @@ static int start(struct replicator *replica, char *message)
 		r = recover_state(replica, &state, &recovered, message);
 	if (r == 0)
 		r = start_core(replica, &state, &recovered, message);
+	if (r == 0)
+		r = replica_fence_start(replica, message);
 	if (r != 0)
 		return r;
 	log_recovery(replica, &state);

@@ -97,8 +97,8 @@ static void describe(const struct replicator *replica, struct replicator_status 
 	ret_status->voter = core.self_voter;
 	ret_status->n_voters = core.n_voters;
 	ret_status->n_peers = core.n_peers;
-	ret_status->other_founding =
-		replica_believes(replica, &replica->other_founding) ? replica->other_founding.from : 0;
+	ret_status->other_founding = replica_believes(replica, &replica->other_cluster) ? replica->other_cluster.from : 0;
+	ret_status->displaced = replica->is_displaced;
 	ret_status->yields = replica_yields(replica);
 	ret_status->missing = replica_missing_founder(replica);
 	ret_status->duplicate = replica_duplicate(replica);
@@ -173,7 +173,7 @@ uint64_t replicator_failed_checks(const struct replicator *replica)
 		failed |= REPLICATOR_CHECK_LEADER;
 	if (committed - replica->applied > LAG_MAX)
 		failed |= REPLICATOR_CHECK_APPLIED;
-	if (replica_yields(replica))
+	if (replica_yields(replica) || (replica->status.leader == RAFT_NO_MEMBER && replica_believes(replica, &replica->other_leader)))
 		failed |= REPLICATOR_CHECK_FOUNDING;
 	if (replica->room.full)
 		failed |= REPLICATOR_CHECK_ROOM;

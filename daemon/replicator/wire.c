@@ -458,6 +458,11 @@ INLINE void code_body(struct codec *codec, struct wire_message *m)
 		code_u64(codec, &m->submit_refusal.next);
 		code_u64(codec, &m->submit_refusal.refusals);
 		return;
+	case WIRE_ORIGIN_QUERY:
+	case WIRE_ORIGIN_REPLY:
+		code_u64(codec, &m->origin.nonce);
+		code_u64(codec, &m->origin.recovered_incarnation);
+		return;
 	}
 	raft_assert(codec->mode == READ);
 	codec->result = WIRE_E_FORMAT;

@@ -45,8 +45,10 @@ enum wire_type {
 	WIRE_HASHES = 18,       /* in tests of programs: the hashes of my state after these entries */
 	WIRE_KEYS = 19,	      /* which access keys the sender uses, and the newest list that it knows */
 	WIRE_SUBMIT_REFUSAL = 20, /* leader: I append nothing more of what you have sent so far */
+	WIRE_ORIGIN_QUERY = 21,	  /* to a member of another cluster: was your cluster recovered from a directory of mine? */
+	WIRE_ORIGIN_REPLY = 22,
 };
-#define WIRE_TYPES 21u /* the highest type, plus one */
+#define WIRE_TYPES 23u /* the highest type, plus one */
 
 struct wire_message {
 	uint8_t type; /* enum wire_type */
@@ -134,6 +136,10 @@ struct wire_message {
 			uint32_t size;					   /* of the list; 0: none follows */
 			const uint8_t *list; /* encode: not owned. decode: points into the frame */
 		} keys;
+		struct {
+			uint64_t nonce;			/* the reply echoes the query's */
+			uint64_t recovered_incarnation; /* of a reply: as in struct raft_origin */
+		} origin;
 	};
 };
 

@@ -35,6 +35,14 @@ static bool take_endpoint(const uint8_t *at, size_t size, char *ret_endpoint)
 
 /* The membership ------------------------------------------------------------------------------------------- */
 
+bool kv_membership_lacks_endpoints(const struct kv_membership *membership)
+{
+	for (uint32_t i = 0; i < membership->count; i++)
+		if (membership->members[i].peer[0] != '\0' || membership->members[i].client[0] != '\0')
+			return false;
+	return true;
+}
+
 const struct kv_member *kv_membership_find(const struct kv_membership *membership, uint64_t id)
 {
 	for (uint32_t i = 0; i < membership->count; i++)

@@ -41,6 +41,8 @@ struct kv_membership {
 size_t kv_membership_size(const struct kv_membership *membership);
 void kv_membership_encode(uint8_t *data, const struct kv_membership *membership); /* kv_membership_size bytes */
 bool kv_membership_decode(const uint8_t *data, size_t size, struct kv_membership *ret_membership);
+/* True if no member has an endpoint. A member that may be a clone reports its membership in this way. */
+bool kv_membership_lacks_endpoints(const struct kv_membership *membership);
 const struct kv_member *kv_membership_find(const struct kv_membership *membership, uint64_t id); /* NULL: no member */
 
 /* Body of KV_REQUEST_CHANGE: type u8, flags u8 (KV_CHANGE_STAY_LEARNER), peer size u16, client size u16, 2 zero, id u64,

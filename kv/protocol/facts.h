@@ -75,7 +75,9 @@ uint64_t kv_version_number(const char *text);
 	ALARM(SLOW_DISK, "slow_disk", "a sync took longer than election_timeout_min_ms: use a faster disk, or raise request_timeout_ms")   \
 	ALARM(SLOW_CPU, "slow_cpu", "the member did not run for a while: reduce the host's load, or raise election_timeout_min_ms")        \
 	ALARM(SLOW_LINK, "slow_link",                                                                                                      \
-	      "the links to other members are slow: raise request_timeout_ms, or election_timeout_min_ms if elections fail")
+	      "the links to other members are slow: raise request_timeout_ms, or election_timeout_min_ms if elections fail")               \
+	ALARM(OTHER_CLUSTER, "other_cluster", "a member of another cluster with the same name is running; the journal says where")         \
+	ALARM(DISPLACED, "displaced", "this member's address in raft.conf differs from the one in its log; the journal says what to do")
 
 #define KV_CHECK_POSITION(name, succeeds, fails) KV_CHECK_POSITION_##name,
 #define KV_CHECK_BIT(name, succeeds, fails) KV_CHECK_##name = 1 << KV_CHECK_POSITION_##name,

@@ -75,7 +75,7 @@
 	X(effort_us, 0, 1, 200, 300000)                                                                                \
 	X(access_keys, 0, 1, 1, 400000)                                                                                \
 	X(copy_on_write, 0, 1, 1, 300000)                                                                              \
-	X(epilogue, 0, 1, 4, 600000)                                                                                   \
+	X(epilogue, 0, 1, 7, 600000)                                                                                   \
 	X(backoff, 0, 1, 1, 300000)                                                                                    \
 	X(slowness, 0, 1, 3, 400000)                                                                                   \
 	X(hosts, 0, 1, 3, 500000)
@@ -195,6 +195,9 @@ enum sim_epilogue_kind {
 	SIM_EPILOGUE_RESTORE,
 	SIM_EPILOGUE_MOVE_WHILE_DOWN,
 	SIM_EPILOGUE_MOVE_WHILE_AWAY,
+	SIM_EPILOGUE_RESTORED_BESIDE,
+	SIM_EPILOGUE_RECOVERED_BESIDE,
+	SIM_EPILOGUE_CLONED_BESIDE,
 };
 
 /* trial_background: the whole disk hangs, or all but the log … and the log has no file to go on in long before it has its share */

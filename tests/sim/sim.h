@@ -305,6 +305,8 @@ struct transport *sim_transport_new(struct sim *sim, unsigned member);
 #define SIM_ENDPOINT_SIZE 24u
 /* Where it is to be reached, the newest of these. */
 void sim_endpoint_name(const struct sim *sim, unsigned member, char ret_name[SIM_ENDPOINT_SIZE]);
+/* The endpoint at which a member also listens while it moves. Otherwise this is its only one. */
+void sim_earlier_endpoint_name(const struct sim *sim, unsigned member, char ret_name[SIM_ENDPOINT_SIZE]);
 bool sim_endpoint_is_of(const struct sim *sim, unsigned member, const char *name); /* or was */
 /* Is the member connected to the other one, there or where that has moved to since? */
 bool sim_network_knows(const struct sim *sim, unsigned number, unsigned other, const char *endpoint);

@@ -120,9 +120,10 @@ static void ask_for_members(struct ctl *ctl, bool first_will_do)
 		if (!membership_from_answer(&link->answer, &told))
 			continue;
 		answered[link - links->links] = true;
-		if (ctl->membership.count == 0 || told.index > ctl->membership.index)
+		bool adds_endpoints = told.index == ctl->membership.index && kv_membership_lacks_endpoints(&ctl->membership);
+		if (ctl->membership.count == 0 || told.index > ctl->membership.index || adds_endpoints)
 			ctl->membership = told;
-		if (first_will_do)
+		if (first_will_do && !kv_membership_lacks_endpoints(&told))
 			break;
 	}
 	if (ctl->membership.count == 0)

@@ -201,7 +201,8 @@ static void fill_config(const struct ctl *ctl, const struct ctl_new_data *data, 
 {
 	memset(ret, 0, sizeof *ret);
 	ret->level = data->level > RAFT_LEVEL_MIN ? data->level : RAFT_LEVEL_MIN;
-	raft_config_identify(ret, incarnation, data->index);
+	ret->origin.recovered_incarnation = data->recovered_incarnation;
+	ret->origin.recovered_identity = data->recovered_identity;
 	for (unsigned k = 0; k < ctl->config.n_members; k++) {
 		const struct config_member *from = &ctl->config.members[k];
 		bool self = from->id == data->id;
@@ -214,7 +215,16 @@ static void fill_config(const struct ctl *ctl, const struct ctl_new_data *data, 
 		memcpy(to->peer_endpoint, from->peer, strlen(from->peer) + 1);
 		memcpy(to->client_endpoint, from->client, strlen(from->client) + 1);
 	}
+	raft_config_begin(ret, incarnation, ctl->config.n_members);
 	raft_assert(raft_config_problem(ret) == NULL);
+}
+
+unsigned ctl_data_choose_level(const struct ctl *ctl, unsigned needed)
+{
+	unsigned limit = ctl->config.feature_level_max;
+	if (limit == 0 || limit > RAFT_LEVEL_MAX)
+		return RAFT_LEVEL_MAX;
+	return limit > needed ? limit : needed;
 }
 
 /* Waits until the disk has finished some work. Returns 0 or a negative errno. */
@@ -314,7 +324,8 @@ static int give_to_owner(const char *directory)
  * give_to_owner changes the owner of all files. An unreadable directory passes, because opening it reports the error. */
 static int check_nothing_foreign(const char *directory)
 {
-	static const char *const ours[] = {"lock", "lost+found", "promise", "segment-", "snapshot-", "spare-", "removed-", "reserve-"};
+	static const char *const ours[] = {"lock",	"lost+found", "promise",  "fenced",  "segment-",
+					   "snapshot-", "spare-",     "removed-", "reserve-"};
 	const struct dirent *entry;
 	int code = CTL_OK;
 	DIR *dir = opendir(directory);

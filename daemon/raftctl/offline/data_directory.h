@@ -49,7 +49,13 @@ struct ctl_new_data {
 	unsigned level;	     /* the feature level of the new data directory; 0: the lowest level */
 	/* True: the other members in raft.conf join with empty directories. False: the member is alone. */
 	bool others_join;
+	uint64_t recovered_incarnation, recovered_identity; /* as in struct raft_origin; 0 for a restore */
 };
+
+/* Returns the feature level of a new cluster whose data need the level `needed`. That is this program's level, unless feature_level_max
+ * limits it. So clients can use all requests even while some members have not started yet. Members with an older program report that they
+ * need an upgrade. */
+unsigned ctl_data_choose_level(const struct ctl *ctl, unsigned needed);
 
 /* Fills an empty data directory with the state in `store`. The directory's member becomes the only voter, with a new incarnation. Prints
  * any error. */

@@ -61,7 +61,7 @@ static void note_time(struct recovered *recovered, uint64_t time_ms, unsigned le
 
 static int load_snapshot(struct storage *storage, uint64_t index, struct recovered *recovered)
 {
-	struct raft_config config; /* Only the feature level of the old configuration is used. */
+	struct raft_config config;
 	uint64_t time_ms;
 	struct snapshot_reader *reader;
 	struct kv_store_loader *loader = kv_store_load_new();
@@ -70,6 +70,7 @@ static int load_snapshot(struct storage *storage, uint64_t index, struct recover
 	int code = ctl_data_open_snapshot(storage, index, &reader, &time_ms, &config);
 	if (code == CTL_OK) {
 		note_time(recovered, time_ms, config.level);
+		recovered->data.recovered_identity = config.identity;
 		/* The snapshot must contain nothing newer than `index`, because the log entries after `index` are applied next. */
 		kv_store_load_between(loader, 0, index);
 		code = feed_snapshot(reader, loader, &recovered->store);
@@ -86,6 +87,9 @@ static int apply_entry(void *arg, uint64_t index, const struct raft_entry *tagge
 	recovered->data.index = index;
 	recovered->data.entry_term = tagged->term;
 	note_time(recovered, tagged->time_ms, tagged->type == RAFT_ENTRY_CONFIG ? raft_config_level(tagged->data, tagged->size) : 0);
+	struct raft_config config;
+	if (entry.type == RAFT_ENTRY_CONFIG && raft_config_decode(entry.data, entry.size, &config) == RAFT_CONFIG_OK)
+		recovered->data.recovered_identity = config.identity;
 	if (entry.type == RAFT_ENTRY_COMMAND) /* No client waits for the result. */
 		(void)kv_store_apply(recovered->store, index, entry.time_ms, entry.data, entry.size);
 	return CTL_OK;
@@ -105,6 +109,7 @@ static int read_directory(const struct ctl *ctl, struct storage *storage, const 
 	recovered->data.index = state->snapshot_index;
 	recovered->data.entry_term = state->snapshot_term;
 	recovered->data.level = state->level;
+	recovered->data.recovered_incarnation = state->incarnation;
 	recovered->data.term = max_u64(state->term, state->snapshot_term);
 	recovered->commit_index = max_u64(state->commit, state->snapshot_index);
 	if (state->snapshot_index > 0)
@@ -130,8 +135,8 @@ static void warn(const struct recovered *recovered, const char *directory)
 		      "  - Acknowledged writes that had not reached this member are LOST.\n"
 		      "  - Entries after %" PRIu64 " may never have been committed. They count as committed from now on.\n"
 		      "  - Keys will expire by the clock of this host alone. Check its date before you start the member.\n"
-		      "  - The other members cannot go on with their data: the new cluster ignores them. Put their data\n"
-		      "    directories away. Then add them with 'raftctl member add'.\n",
+		      "  - The other members cannot go on with their data: they stop serving when they reach this member at its\n"
+		      "    present address. Move their data directories aside. Then add them with 'raftctl member add'.\n",
 		      directory, recovered->data.id, recovered->data.index, recovered->commit_index);
 }
 
@@ -141,8 +146,9 @@ static int check_neighbours(const struct ctl *ctl, const struct ctl_new_data *da
 {
 	const struct neighbour_advice advice = {
 		.far_index = data->index + RAFT_RECOVERY_GAP / 2,
-		.far_ahead = "The cluster was recovered or restored without this data directory, and goes on. Put this "
-			     "directory away, start the member with an empty one, and add it with 'raftctl member add'",
+		.far_ahead = "The cluster was recovered or restored without this data directory, and goes on. If that "
+			     "cluster is the one to keep, move this directory aside, start the member with an empty one, and add "
+			     "it with 'raftctl member add'. If it is only a test, stop it",
 		.with_leader = "The cluster has a leader, so it must not be recovered. Start this member: it joins the "
 			       "others",
 		.text = "If it is one of the members that are left, stop it, too, and recover the one with the newest "
@@ -168,6 +174,10 @@ static int write_directory(const struct ctl *ctl, const char *directory, const s
 	struct ctl_new_data data = recovered->data;
 	/* The log skips many indexes, so that the recovered cluster can recognise members that still have data from before the recovery. */
 	data.index += RAFT_RECOVERY_GAP;
+	/* A sole member would raise the level as soon as it runs, and the origin needs the newer level now. Data from before the cluster's
+	 * clock keep their level, because the entry that raises it also corrects a wrong date. */
+	if (data.level >= RAFT_LEVEL_CLOCK)
+		data.level = ctl_data_choose_level(ctl, data.level);
 	code = ctl_data_create(ctl, replacement.fresh.text, &data, recovered->store);
 	if (code == CTL_OK)
 		code = replace_finish(&replacement);

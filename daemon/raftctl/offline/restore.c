@@ -21,17 +21,6 @@
 #define RESTORE_GAP UINT64_C(1000000000000)
 _Static_assert(RESTORE_GAP >= RAFT_RECOVERY_GAP, "members with the data from before recognise the restored cluster");
 
-/* The new cluster starts at this program's feature level, unless feature_level_max limits it. So clients can use all requests even while
- * some members have not started yet. Members with an older program report that they need an upgrade. */
-static unsigned choose_level(const struct ctl *ctl, const struct kv_store *store)
-{
-	unsigned limit = ctl->config.feature_level_max;
-	unsigned needed = kv_store_level(store);
-	if (limit == 0 || limit > RAFT_LEVEL_MAX)
-		return RAFT_LEVEL_MAX;
-	return limit > needed ? limit : needed;
-}
-
 /* Returns the time at which the restored cluster starts. This host's clock is never used, because it may be wrong.
  * A backup below feature level 5 contains no time. If its keys expire after 2001, the cluster starts in 2001 and not at 0. The reason is
  * that members take a time before 2001 for a clock that was never set, and would not advance it to the real date after a restart. */
@@ -75,7 +64,7 @@ int ctl_restore(struct ctl *ctl)
 					  .entry_term = 1,
 					  .term = 1,
 					  .time_ms = choose_time_ms(&header, store),
-					  .level = choose_level(ctl, store),
+					  .level = ctl_data_choose_level(ctl, kv_store_level(store)),
 					  .others_join = true};
 	code = ctl_data_create(ctl, ctl->options.data, &data, store);
 	kv_store_free(store);

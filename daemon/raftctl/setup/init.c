@@ -189,7 +189,12 @@ static int ask_cluster(struct ctl *ctl, struct kv_membership *ret)
 				"that runs: raftctl init --from-cluster tcp://HOST:%u",
 				ctl->config.cluster_name, ctl->options.config_path, port_of_clients(&ctl->config));
 	ctl->deadline_us = ctl_deadline_us(ctl);
-	return ctl_ask_membership(ctl, ret);
+	int code = ctl_ask_membership(ctl, ret);
+	if (code == CTL_OK && kv_membership_lacks_endpoints(ret))
+		return ctl_fail(CTL_FAILED,
+				"the leader runs at another address than its log has, and reports no addresses. If this cluster "
+				"is no clone, correct them with 'raftctl member move' first");
+	return code;
 }
 
 /* Returns true if authorized_keys exists and all TCP ports of the members use keys. That is the default, so raft.conf then needs no

@@ -23,11 +23,8 @@ _Static_assert(LOG_PAGE_ENTRIES_MAX * sizeof(struct raft_entry) <= CLIENTS_PAGE_
 
 static bool answer_leader(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
 {
-	bool leads = member_serves_as_leader(admin->member);
-	client_answer(client, item->id,
-		      (struct kv_answer_body){.answer = leads ? KV_ANSWER_OK : KV_ANSWER_NOT_LEADER,
-					      .status = KV_LEADER_ORDERS_READS | KV_LEADER_LIMITS_REPLIES,
-					      .number = admin->member->status.leader});
+	uint8_t data[KV_LEADER_DATA_SIZE];
+	client_answer(client, item->id, answers_leader(&admin->member->status, data));
 	return true;
 }
 
@@ -49,6 +46,7 @@ static bool answer_members(const struct admin *admin, struct client *client, con
 	struct kv_membership to;
 	replicator_get_membership(admin->member->replicator, &from);
 	answers_membership(&from, &to);
+	answers_hide_endpoints(&admin->member->status, &to);
 	if (item->size == 1 && item->body[0] == KV_MEMBERS_WITH_KEYS)
 		access_add_cluster_keys(admin->access, &to);
 	uint8_t *data = client_answer_data(client, item->id, kv_membership_size(&to));

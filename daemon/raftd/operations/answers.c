@@ -1,6 +1,7 @@
 /* See answers.h. */
 #include "daemon/raftd/operations/answers.h"
 
+#include "common/base/bytes.h"
 #include "common/base/assert.h"
 #include "common/base/role.h"
 
@@ -65,6 +66,23 @@ void answers_membership(const struct replicator_membership *membership, struct k
 		memcpy(ret_answer->members[k].client, membership->members[k].client,
 		       sizeof ret_answer->members[k].client);
 	}
+}
+
+void answers_hide_endpoints(const struct replicator_status *status, struct kv_membership *answer)
+{
+	for (uint32_t k = 0; status->displaced && k < answer->count; k++)
+		answer->members[k].peer[0] = answer->members[k].client[0] = '\0';
+}
+
+struct kv_answer_body answers_leader(const struct replicator_status *status, uint8_t data[KV_LEADER_DATA_SIZE])
+{
+	put_le64(data, status->identity);
+	data[KV_LEADER_AT_YIELDS] = status->yields;
+	return (struct kv_answer_body){.answer = status->role == RAFT_LEADER && !status->former ? KV_ANSWER_OK : KV_ANSWER_NOT_LEADER,
+				       .status = KV_LEADER_ORDERS_READS | KV_LEADER_LIMITS_REPLIES,
+				       .number = status->leader,
+				       .data = data,
+				       .size = KV_LEADER_DATA_SIZE};
 }
 
 void answers_beats(const struct replicator_beat *beats, unsigned n, struct kv_beats *answer)

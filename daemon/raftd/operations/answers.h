@@ -22,6 +22,10 @@ uint64_t answers_missing_followers(const struct replicator_metrics *metrics);
 void answers_replication(const struct replicator_status *status, const struct replicator_metrics *metrics,
 			 struct kv_replication *ret_answer);
 void answers_membership(const struct replicator_membership *membership, struct kv_membership *ret_answer);
+/* Removes all endpoints if the member may be a clone, whose log leads to the original cluster. Clients then keep their own addresses. */
+void answers_hide_endpoints(const struct replicator_status *status, struct kv_membership *answer);
+/* Returns the answer to KV_REQUEST_LEADER, which points to `data`. */
+struct kv_answer_body answers_leader(const struct replicator_status *status, uint8_t data[KV_LEADER_DATA_SIZE]);
 
 /* `n` beats, at most KV_BEATS_MAX, and their count; the rest of *answer is the caller's. */
 void answers_beats(const struct replicator_beat *beats, unsigned n, struct kv_beats *answer);

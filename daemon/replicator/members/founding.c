@@ -1,21 +1,8 @@
-/*
- * Founds a cluster, and detects other clusters with the same name. ../README.md, "Founding" and "Several clusters with one name", has the
- * rules. At most one of those clusters serves requests, so that no acknowledged write is lost when the operator chooses among them.
- */
-#include "common/base/minmax.h"
+/* Bootstraps a cluster. ../README.md, "Founding", has the rules. */
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 
 #define MISSING_US 5000000u /* a member that has no cluster yet logs a warning about each other member that is silent for this long */
-/* a member concludes that another cluster exists once two frames from that cluster have arrived at least this far apart */
-#define CERTAIN_US 1000000u
-#define OTHER_FOUNDING_KEPT_US 15000000u
-/* Reminders of a successor are rare, because it has only one guest slot for answering all former members. */
-#define SUCCESSOR_KEPT_US 60000000u
-#define LOOK_US 5000000u
-#define LOG_US 1000000u
-
-/* Founding -------------------------------------------------------------------------------------------- */
 
 /* The founder is the only voter. The others are joining, with the incarnation of their hello, or 0. */
 static void founding_config(const struct replicator *replica, struct raft_config *ret)
@@ -28,7 +15,7 @@ static void founding_config(const struct replicator *replica, struct raft_config
 		member->incarnation = peer == NULL ? replica->incarnation : peer->hello.incarnation;
 	}
 	ret->level = replica_level_of_all(replica, ret);
-	raft_config_identify(ret, replica->incarnation, 1);
+	raft_config_begin(ret, replica->incarnation, ret->n_members);
 }
 
 static int found(struct replicator *replica, const struct raft_config *config)
@@ -112,83 +99,4 @@ void replica_tend_founding(struct replicator *replica)
 	founding_config(replica, &config);
 	if (replica_poll_allows_level(replica, config.level))
 		replica_stop_on_error(replica, found(replica, &config));
-}
-
-/* Other clusters with this name ----------------------------------------------------------------------- */
-
-/* Above 0 for a cluster that was recovered or restored. */
-static uint64_t own_generation(const struct replicator *replica)
-{
-	return replica->identity != 0 ? raft_identity_generation(replica->identity) : replica_infer_generation(replica);
-}
-
-/* After `raftctl restore` the configuration names members before they are heard. Such a member may still run with its old data, and may
- * not know the restored leader's endpoint. It is sent "not a member", or the old cluster would go on serving. The index in that frame is
- * rounded down to a multiple of the gap, so that a member of this cluster that is being added again does not take it for its removal. */
-static void tell_unheard(struct replicator *replica, const struct raft_config_member *member)
-{
-	const struct replica_frame unasked = {.wire.from = member->id, .peer = replica_find_peer(replica, member->id)};
-	uint64_t index = own_generation(replica) * RAFT_RECOVERY_GAP;
-
-	if (index != 0 && replica_leads(replica) && member->incarnation == 0 && unasked.peer != NULL && unasked.peer->hello.heard_us == 0)
-		replica_tell_outsider(replica, &unasked, index);
-}
-
-/* Greets members that are only in the file. Two clusters without a common member would otherwise never exchange a frame. */
-void replica_look_for_other_clusters(struct replicator *replica)
-{
-	const struct raft_config *founders = &replica->options.founders;
-
-	if (replica->status.config_index == 0 || !replica_is_due(replica, &replica->membership.unlisted_greeted_us, LOOK_US))
-		return;
-	for (unsigned k = 0; k < founders->n_members; k++) {
-		const struct raft_config_member *member = replica_find_member(replica, founders->members[k].id);
-		if (member != NULL) {
-			tell_unheard(replica, member);
-			continue;
-		}
-		replica_send_hello(replica, founders->members[k].id);
-		/* A cluster made by `raftctl recover` sends "not a member" to its former members unasked. They may be unable to reply to
-		 * a hello, because they lack this member's new endpoint or an accepted access key. */
-		if (own_generation(replica) > 0)
-			replica_tell_unasked(replica, founders->members[k].id);
-	}
-}
-
-void replica_meet_other_cluster(struct replicator *replica, const struct replica_frame *frame)
-{
-	const struct replica_about about = {.peer = frame->wire.from};
-	/* Wait out an election before believing in another cluster, because members of one cluster can briefly follow different leaders. */
-	uint64_t election_us = max_u64(CERTAIN_US, 4 * replica->options.raft.election_timeout_max_us);
-
-	if (frame->sender == SENDER_SUCCESSOR) {
-		if (replica_note_claim(replica, &replica->successor, about.peer, CERTAIN_US, SUCCESSOR_KEPT_US))
-			replica_log_about(replica, about, 2, "former-data",
-					  "the cluster was recovered without this member, which has the data from "
-					  "before. This member refuses writes and reads. Stop it, put its data "
-					  "directory away, start it again, and add it with 'raftctl member add'");
-		return;
-	}
-	bool is_former = frame->sender == SENDER_FORMER;
-	if (is_former && replica_is_due(replica, &replica->membership.former_logged_us, LOG_US))
-		replica_log_lasting(replica, about, 4, "former-data",
-				    "ignored member %ju: it has the data from before this cluster was recovered. Stop "
-				    "it, put its data directory away and start it again",
-				    about.peer);
-	if (!is_former && replica_note_claim(replica, &replica->other_founding, about.peer, election_us, OTHER_FOUNDING_KEPT_US))
-		replica_log_about(replica, about, 2, "other-founding",
-				  "member %ju belongs to another cluster with the same name and different data. %sSee "
-				  "\"Repair a cluster that was begun twice\" in raft-kv(7)",
-				  about.peer, replica_yields(replica) ? "This member refuses writes and reads. " : "");
-	if (frame->wire.type == WIRE_ENDPOINT)
-		replica_on_endpoint(replica, frame); /* the reply needs a connection */
-	/* Without identities, a former member recognises its successor by the index in the reply. */
-	bool needs_index = is_former && frame->is_inferred;
-	if (frame->wire.type != WIRE_NOT_A_MEMBER)
-		replica_tell_outsider(replica, frame, needs_index ? replica_index_for_former(replica, frame) : 0);
-}
-
-bool replica_lets_others_ask(const struct replicator *replica)
-{
-	return replica_is_former(replica) && replica->now_us + SUCCESSOR_KEPT_US / 2 < replica->successor.until_us;
 }

@@ -1,14 +1,16 @@
 /*
  * Recognises frames from other clusters when the frame or this member has no cluster identity. All such heuristics are in this file.
  *
- * `raftctl recover` and `restore` skip at least RAFT_RECOVERY_GAP indexes. So if the indexes of two logs are far apart, the higher ones
- * belong to the recovered cluster.
+ * They only ever lead to a refusal, and never say which cluster is the right one.
+ *
+ * `raftctl recover` and `restore` skip at least RAFT_RECOVERY_GAP indexes. So logs whose indexes are far apart belong to different
+ * clusters.
  *
  * Within one cluster a leader has all committed entries (Raft paper, section 5.4), and one term has one leader (section 5.2). A frame
  * that contradicts either rule comes from a separately founded cluster.
  *
  * The receiver of a "not a member" frame can apply these heuristics, too. That frame carries the log index of the sender's
- * configuration, or 0 if the sender has seen one of the two rules contradicted. The frame's term field holds the id of the data
+ * configuration, or 0 if the sender has recognised another cluster. The frame's term field holds the id of the data
  * directory of the sender's leader.
  */
 #include "common/base/minmax.h"
@@ -24,11 +26,6 @@ static bool is_far_behind(uint64_t index, uint64_t other)
 	return other >= FAR && index <= other - FAR;
 }
 
-uint64_t replica_infer_generation(const struct replicator *replica)
-{
-	return replica->status.config_index / RAFT_RECOVERY_GAP;
-}
-
 void replica_note_leader_directory(struct replicator *replica, const struct wire_message *append)
 {
 	if (replica->status.leader == append->from && replica_term(replica) == append->term)
@@ -42,24 +39,35 @@ uint64_t replica_leader_directory(const struct replicator *replica)
 	return replica_leads(replica) ? replica->incarnation : replica->membership.leader_incarnation;
 }
 
-static enum replica_sender infer_from_not_a_member(const struct replicator *replica, const struct replica_frame *frame)
+/* True if an index from the frame cannot belong to this member's log. An empty log fits every cluster. A member that the configuration
+ * names may be far ahead, because this one may have been away for long. */
+static bool is_far_ahead(const struct replicator *replica, const struct replica_frame *frame, uint64_t index)
+{
+	return frame->by_config != SENDER_MEMBER && replica->status.last_index != 0 && is_far_behind(replica->status.last_index, index);
+}
+
+static bool infer_from_not_a_member(const struct replicator *replica, const struct replica_frame *frame)
 {
 	uint64_t index = frame->wire.not_a_member.config_index;
 	uint64_t leader = frame->wire.term, own_leader = replica_leader_directory(replica);
 
-	if (index == 0)
-		return SENDER_OTHER_FOUNDING;
-	if (frame->sender != SENDER_MEMBER && is_far_behind(replica->status.last_index, index))
-		return SENDER_SUCCESSOR;
-	if (frame->sender != SENDER_MEMBER && is_far_behind(index, replica->status.config_index))
-		return SENDER_FORMER;
-	return leader != 0 && own_leader != 0 && leader != own_leader ? SENDER_OTHER_FOUNDING : frame->sender;
+	if (index == 0 || is_far_ahead(replica, frame, index))
+		return true;
+	if (frame->by_config != SENDER_MEMBER && is_far_behind(index, replica->status.config_index))
+		return true;
+	return leader != 0 && own_leader != 0 && leader != own_leader;
 }
 
-/* The last index that the sender of an append or a vote request is known to have. */
-static uint64_t last_known(const struct wire_message *wire)
+/* Every leader of a cluster with an identity sends it, once it knows that the configuration with the identity is committed.
+ * One that does not know this yet is a member of the present or of the committed configuration. */
+static bool lacks_identity(const struct replicator *replica, const struct replica_frame *frame)
 {
-	return wire->type == WIRE_APPEND ? max_u64(wire->append.commit, wire->append.prev_index) : wire->vote_request.last_index;
+	uint64_t index = 0;
+
+	if (replica->identity == 0 || frame->by_config == SENDER_MEMBER)
+		return false;
+	const struct raft_config_member *member = raft_config_find(replica_committed_config(replica, &index), frame->wire.from);
+	return member == NULL || member->incarnation != frame->wire.from_incarnation;
 }
 
 /* An append of a newer program, or with an impossible term, is refused for that reason, and shows no other cluster. */
@@ -70,31 +78,28 @@ static bool contradicts(const struct replicator *replica, const struct wire_mess
 	       replica_entries_level(wire) <= replica->options.level_max;
 }
 
-enum replica_sender replica_infer_sender(const struct replicator *replica, const struct replica_frame *frame)
+bool replica_infer_other_cluster(const struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
+	uint64_t index = 0;
 
-	if (wire->type == WIRE_NOT_A_MEMBER && replica->status.config_index != 0)
-		return infer_from_not_a_member(replica, frame);
-	/* A member that was away may campaign with a short log. But a member that leads with such a log leads the cluster from before a
-	 * restore. */
-	if (wire->type != WIRE_APPEND && (wire->type != WIRE_VOTE_REQUEST || frame->sender == SENDER_MEMBER))
-		return frame->sender;
-	if (is_far_behind(last_known(wire), replica->status.commit))
-		return SENDER_FORMER;
-	if (!contradicts(replica, wire))
-		return frame->sender;
-	return is_far_behind(replica->status.last_index, wire->append.commit) ? SENDER_SUCCESSOR : SENDER_OTHER_FOUNDING;
-}
-
-/* Returns the configuration index to send in a "not a member" frame to a former member, whose data is from before a recovery.
- *
- * If a current member has the same id, the frame may reach the current member instead. An index newer than its configuration would make
- * it stop as removed. So in that case the returned index lies in the range that the recovery skipped, but still far ahead of the former
- * member's log. */
-uint64_t replica_index_for_former(const struct replicator *replica, const struct replica_frame *request)
-{
-	if (request->by_config >= SENDER_LISTED)
-		return replica->status.config_index;
-	return min_u64(replica->status.config_index, last_known(&request->wire) + FAR + FAR / 2);
+	switch (wire->type) {
+	case WIRE_NOT_A_MEMBER:
+		return replica->status.config_index != 0 && infer_from_not_a_member(replica, frame);
+	case WIRE_SNAPSHOT_OFFER:
+		return lacks_identity(replica, frame) || is_far_ahead(replica, frame, wire->snapshot_offer.index);
+	case WIRE_VOTE_REQUEST:
+		/* A member that was away may campaign with a short log. */
+		index = wire->vote_request.last_index;
+		if (index > RAFT_INDEX_MAX)
+			return false; /* The core refuses the request as impossible. */
+		return frame->by_config != SENDER_MEMBER &&
+		       (is_far_behind(index, replica->status.commit) || is_far_ahead(replica, frame, index));
+	case WIRE_APPEND:
+		index = max_u64(wire->append.commit, wire->append.prev_index);
+		return lacks_identity(replica, frame) || is_far_behind(index, replica->status.commit) ||
+		       is_far_ahead(replica, frame, index) || contradicts(replica, wire);
+	default:
+		return false;
+	}
 }

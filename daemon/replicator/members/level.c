@@ -146,6 +146,14 @@ unsigned replica_level_of_all(const struct replicator *replica, const struct raf
 	return lowest;
 }
 
+static unsigned count_expected_voters(const struct raft_config *config)
+{
+	unsigned n = 0;
+	for (unsigned k = 0; k < config->n_members; k++)
+		n += config->members[k].role != RAFT_MEMBER_LEARNER;
+	return n;
+}
+
 static void raise_level(struct replicator *replica)
 {
 	struct raft_config raised = *replica_config(replica);
@@ -153,7 +161,9 @@ static void raise_level(struct replicator *replica)
 	raised.level = replica_level_of_all(replica, &raised);
 	if (replica->status.config_pending || raised.level <= replica->level || !replica_poll_allows_level(replica, raised.level))
 		return;
-	raft_config_identify(&raised, replica->incarnation, replica->status.last_index + 1);
+	/* A cluster that was bootstrapped while members were missing begins at the lowest level, and may still be incomplete. */
+	if (replica->level < RAFT_LEVEL_ORIGIN)
+		raft_config_begin(&raised, replica->incarnation, count_expected_voters(&raised));
 	if (replica_try_config(replica, &raised))
 		replica_log(replica, 5, "raises-feature-level", "all %u members support feature level %u: raising the cluster to it",
 			    raised.n_members, raised.level);

@@ -31,18 +31,29 @@ bool replica_try_config(struct replicator *replica, const struct raft_config *co
 void replica_tend_founding(struct replicator *replica);
 /* While this member is blank, a member of the file that was not heard recently; 0: none. */
 uint64_t replica_missing_founder(const struct replicator *replica);
+
+/* other_clusters.c ------------------------------------------------------------------------------------ */
+
 void replica_look_for_other_clusters(struct replicator *replica);
-/* Handles a frame from SENDER_FORMER, SENDER_SUCCESSOR or SENDER_OTHER_FOUNDING. */
+/* Handles a frame from SENDER_OTHER_CLUSTER. */
 void replica_meet_other_cluster(struct replicator *replica, const struct replica_frame *frame);
-/* True if a successor has recently rejected this member. It then announces nothing, because the successor has one guest slot. */
-bool replica_lets_others_ask(const struct replicator *replica);
+/* Ends the alarm about member `id`, which now runs with an empty directory. */
+void replica_forget_other_cluster(struct replicator *replica, uint64_t id);
+
+/* fence.c --------------------------------------------------------------------------------------------- */
+
+/* Reads whether this member is fenced. Returns 0, or a negative errno with a message. */
+int replica_fence_start(struct replicator *replica, char *message) __attribute__((warn_unused_result));
+void replica_tend_fence(struct replicator *replica);
+/* Asks the process at the logged address of this member of another cluster whether it was recovered from this cluster. */
+void replica_ask_origin(struct replicator *replica, const struct replica_frame *frame);
+void replica_on_origin_query(struct replicator *replica, const struct replica_frame *frame);
+void replica_on_origin_reply(struct replicator *replica, const struct replica_frame *frame);
 
 /* inference.c: for frames without an identity, and for members without one ---------------------------- */
 
-/* Returns frame->by_config, unless the frame's contents show that it comes from another cluster. */
-enum replica_sender replica_infer_sender(const struct replicator *replica, const struct replica_frame *frame);
-uint64_t replica_infer_generation(const struct replicator *replica);
-uint64_t replica_index_for_former(const struct replicator *replica, const struct replica_frame *request);
+/* Returns true if the frame's contents show that it comes from another cluster. */
+bool replica_infer_other_cluster(const struct replicator *replica, const struct replica_frame *frame);
 /* Call this after the core has accepted the append. */
 void replica_note_leader_directory(struct replicator *replica, const struct wire_message *append);
 /* The incarnation of the leader's data directory; 0: no leader is known. */
@@ -52,10 +63,18 @@ uint64_t replica_leader_directory(const struct replicator *replica);
 
 void replica_connect_members(struct replicator *replica, const struct raft_config *config, enum replica_endpoint_source source);
 bool replica_is_connected(const struct replicator *replica, uint64_t id);
-/* Returns the member's entry in the configuration file if its endpoints differ from the log's. Otherwise returns NULL. */
-const struct raft_config_member *replica_find_listed(const struct replicator *replica, const struct raft_config_member *member);
 void replica_on_endpoint(struct replicator *replica, const struct replica_frame *frame);
 void replica_tend_connections(struct replicator *replica);
+
+/* displaced.c ----------------------------------------------------------------------------------------- */
+
+/* Returns the member's entry in the configuration file if its endpoints differ from the log's. Otherwise returns NULL. */
+const struct raft_config_member *replica_find_listed(const struct replicator *replica, const struct raft_config_member *member);
+/* Decides whether this member is displaced. Call this before it connects to anybody. */
+void replica_displaced_start(struct replicator *replica);
+/* True if the configuration file gives the member another peer endpoint than the committed configuration. */
+bool replica_file_moves(const struct replicator *replica, uint64_t id);
+void replica_tend_displaced(struct replicator *replica);
 
 /* level.c --------------------------------------------------------------------------------------------- */
 

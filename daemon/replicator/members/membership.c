@@ -232,6 +232,8 @@ void replica_on_hello(struct replicator *replica, const struct replica_frame *fr
 	peer->hello.incarnation = wire->from_incarnation;
 	peer->hello.number = wire->term;
 	peer->hello.blank = wire->hello.blank;
+	if (wire->hello.blank)
+		replica_forget_other_cluster(replica, wire->from);
 	/* Connect at once, because the transport retries only rarely after a peer was down for long. */
 	if (replica->transport->ops->connect_now != NULL && !replica_is_connected(replica, wire->from))
 		replica->transport->ops->connect_now(replica->transport, wire->from);
@@ -269,10 +271,9 @@ void replica_membership_start(struct replicator *replica)
 	replica->founding_number = replica->options.raft.seed | 1;
 	replica->connections.review_us = UINT64_MAX;
 	replica->connections.settled_us = replica->now_us;
+	replica_displaced_start(replica);
 	replica_connect_members(replica, &replica->options.founders, ENDPOINT_FILE);
 	follow_config(replica);
-	/* A sole member can always lead, so it replaces the log's endpoints with those of its file at once. */
-	replica->connections.doubts_log = replica->status.member && replica_config(replica)->n_members == 1;
 }
 
 void replica_tend_membership(struct replicator *replica)
@@ -280,6 +281,7 @@ void replica_tend_membership(struct replicator *replica)
 	struct replica_membership *membership = &replica->membership;
 
 	follow_config(replica);
+	replica_tend_fence(replica);
 	replica_look_for_other_clusters(replica);
 	replica_tend_connections(replica);
 	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);

@@ -16,6 +16,7 @@
 
 #include "kv/client/base/call.h"
 #include "kv/client/base/memory.h"
+#include "kv/client/engine/cluster_id.h"
 #include "kv/protocol/admin.h"
 #include "kv/store/changes.h"
 #include "kv/protocol/request.h"
@@ -57,6 +58,8 @@ struct engine_events {
 	 * them to the next engine on this host as the options `remembered` and `former_lease`. */
 	void (*learned)(void *arg, const struct kv_membership *membership);
 	void (*leased)(void *arg, uint64_t lease);
+	/* Reports that the engine has chosen a cluster. The owner saves this for the option `cluster_ids`, before the call returns. */
+	void (*chose_cluster)(void *arg, const struct cluster_ids *ids);
 	/* The reply to engine_ask, or to an operator's question in a stream (base/call.h). */
 	void (*replied)(void *arg, unsigned member, uint64_t id, const struct kv_answer_body *answer);
 	void *arg;
@@ -87,6 +90,7 @@ struct engine_options {
 	const struct kv_membership *configured; /* the members to ask first; the actual membership is learned from their answers */
 	/* The members that an earlier engine learned, or NULL. The engine tries these and the configured members alternately. */
 	const struct kv_membership *remembered;
+	struct cluster_ids cluster_ids; /* what an earlier engine has reported with chose_cluster, or zeros */
 	/* If set, the engine uses only the configured members, in their order, and looks for the leader only on demand. raftctl sets
 	 * this option. */
 	bool only_configured;

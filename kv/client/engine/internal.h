@@ -12,6 +12,7 @@
  *     timeouts.c  loss.c                when to give up a request, and when to send it again
  *     stuck.c                           notices that requests keep failing
  *     members.c  window.c  request.c    the members and the leader; the sequence numbers of writes; a single request
+ *     cluster_id.c                      which of several clusters with one name is used
  */
 #ifndef RAFT_KV_KV_CLIENT_ENGINE_INTERNAL_H
 #define RAFT_KV_KV_CLIENT_ENGINE_INTERNAL_H
@@ -81,7 +82,9 @@ struct member_link {
 	uint64_t lacks_data_until_ms; /* stale reads avoid the member until then, because it has not received the cluster's data yet */
 	uint64_t connection;	      /* the number of times that a connection to the member was established */
 	bool up;
-	bool refused; /* the last connection failed because the access keys were rejected */
+	bool refused;	/* the last connection failed because the access keys were rejected */
+	bool has_claim; /* the member has answered a "who leads?" query on this connection */
+	struct cluster_claim claim;
 	struct question {
 		uint64_t id;
 		const uint8_t *body;
@@ -135,6 +138,9 @@ struct members {
 	bool file_is_new;
 	/* the time of the last received frame, or of the last switch between the configured and the remembered members */
 	uint64_t news_ms;
+	struct cluster_ids cluster_ids;
+	uint64_t moved_ms;		   /* when the bridge last moved to another cluster */
+	uint64_t excluded_logged_ms;	   /* when the journal last named a leader of another cluster; 0: never */
 	struct kv_membership confirmed_by; /* the membership that a leader reported last */
 };
 

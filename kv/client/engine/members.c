@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <syslog.h>
 
 #define ROUND_MS_MIN 5u
 /* the longest pause between two rounds of "who leads?" queries, while a client's request waits for a leader */
@@ -31,6 +32,7 @@
 /* A member that claims to lead in a lower term is believed only after this time without a leader, as the cluster may then have been
  * founded again. An earlier claim may come from a leader that was paused and does not know that it was replaced. */
 #define LOWER_TERM_MS 1000u
+#define EXCLUDED_LOG_MS 60000U
 
 /* The request ids of this module's own queries. ID_LEADER marks a "who leads?" query, and ID_MEMBERSHIP marks a query for the
  * membership. */
@@ -121,7 +123,8 @@ void engine_keep_asking(struct engine *engine, unsigned member, uint64_t id, uin
 static void lose_link(struct engine *engine, unsigned k)
 {
 	struct member_link *member = &engine->members.all[k];
-	member->up = false;
+	member->up = member->has_claim = false;
+	member->claim = (struct cluster_claim){0};
 	member->sent_ms = member->follows = member->asked_ms = member->unanswered = 0;
 	members_deny(engine, k);
 	engine->members.news.lost_links |= 1U << k;
@@ -207,7 +210,7 @@ int members_any(const struct engine *engine)
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
 		const struct member_link *member = &engine->members.all[k];
 		int rank = members_is_heard(engine, k) ? 2 + (engine->now_ms >= member->lacks_data_until_ms) : member->up;
-		if (rank > best_rank) {
+		if (rank > best_rank && !cluster_ids_exclude(&engine->members.cluster_ids, &member->claim)) {
 			best = (int)k;
 			best_rank = rank;
 		}
@@ -300,6 +303,58 @@ static void follow_leader(struct engine *engine, unsigned k, const struct kv_ans
 	members->news.leader_found = true;
 }
 
+static void note_replaced_cluster(struct engine *engine)
+{
+	engine_log(engine, (struct engine_note){.level = LOG_WARNING, .event = "cluster-replaced"},
+		   "the members belong to a cluster that was founded, restored or recovered since they were "
+		   "last heard; writes that were not answered may be lost");
+	engine->members.news.cluster_replaced = true;
+}
+
+static void log_excluded(struct engine *engine, const struct member_link *member)
+{
+	struct members *members = &engine->members;
+	if (members->excluded_logged_ms != 0 && engine->now_ms < members->excluded_logged_ms + EXCLUDED_LOG_MS)
+		return;
+	members->excluded_logged_ms = engine->now_ms;
+	engine_log(engine, (struct engine_note){.level = LOG_WARNING, .event = "other-cluster", .peer = member->id},
+		   "ignored member %llu at %s: it leads another cluster with the same name. %s", (unsigned long long)member->id,
+		   member->endpoint,
+		   cluster_ids_have_left(&members->cluster_ids, member->claim.id)
+			   ? "This bridge has left that cluster. To return to it, delete the file \"cluster\" in the bridge's state "
+			     "directory, and restart the bridge"
+			   : "This bridge moves there only after its own cluster has had no leader for 10 s");
+}
+
+/* Applies the rules of cluster_id.h to the member's claim. Returns false if the member must not be followed. */
+static bool choose_cluster(struct engine *engine, const struct member_link *member, bool leads)
+{
+	struct members *members = &engine->members;
+	const struct engine_events *events = &engine->options.events;
+	bool is_leaderless = members_leader(engine) == MEMBERS_NONE && members->leaderless_since_ms != 0;
+	uint64_t leaderless_ms = is_leaderless ? engine->now_ms - max_u64(members->leaderless_since_ms, members->moved_ms) : 0;
+	uint64_t before = members->cluster_ids.own;
+
+	if (cluster_ids_follow(&members->cluster_ids, &member->claim, leaderless_ms)) {
+		if (events->chose_cluster != NULL)
+			events->chose_cluster(events->arg, &members->cluster_ids);
+		if (before != 0) {
+			if (members->leader != MEMBERS_NONE)
+				members_deny(engine, (unsigned)members->leader);
+			/* Terms and log indexes of different clusters cannot be compared. */
+			members->term = members->index = members->confirmed_by.index = 0;
+			members->has_heard = false;
+			members->moved_ms = engine->now_ms;
+			note_replaced_cluster(engine);
+		}
+	}
+	if (!cluster_ids_exclude(&members->cluster_ids, &member->claim))
+		return members->cluster_ids.own != 0 || !member->claim.has_id || member->claim.serves;
+	if (leads && member->claim.id != 0)
+		log_excluded(engine, member);
+	return false;
+}
+
 /* Takes a member's answer to KV_REQUEST_LEADER. */
 static void take_claim(struct engine *engine, unsigned k, const struct kv_answer_body *answer)
 {
@@ -309,9 +364,12 @@ static void take_claim(struct engine *engine, unsigned k, const struct kv_answer
 		return;
 	member->unanswered = 0;
 	member->follows = answer->answer == KV_ANSWER_NOT_LEADER ? answer->number : 0;
-	if (answer->answer == KV_ANSWER_NOT_LEADER)
+	member->has_claim = true;
+	member->claim = cluster_claim_decode(answer);
+	bool is_usable = engine->options.only_configured || choose_cluster(engine, member, answer->answer == KV_ANSWER_OK);
+	if (answer->answer == KV_ANSWER_NOT_LEADER || !is_usable)
 		members_deny(engine, k);
-	if (answer->answer != KV_ANSWER_OK)
+	if (answer->answer != KV_ANSWER_OK || !is_usable)
 		return;
 	bool believable = answer->term == members->term || engine->now_ms >= members->lost_ms + LOWER_TERM_MS;
 	if (members->leader == (int)k)
@@ -368,6 +426,8 @@ void members_explain(const struct engine *engine, char text[MEMBERS_TEXT_MAX])
 			add_text(text, &len, "cannot be reached");
 		else if (members_is_silent(engine, k))
 			add_text(text, &len, "does not answer");
+		else if (member->claim.id != 0 && cluster_ids_exclude(&engine->members.cluster_ids, &member->claim))
+			add_text(text, &len, "belongs to another cluster with the same name");
 		else if (member->follows != 0)
 			add_text(text, &len, "says that member %llu leads", (unsigned long long)member->follows);
 		else
@@ -436,8 +496,23 @@ static int connect_to(struct engine *engine, const struct kv_membership *members
 	return result;
 }
 
+static bool is_same(const struct kv_membership *a, const struct kv_membership *b)
+{
+	bool same = a->index == b->index && a->count == b->count && a->n_cluster_keys == b->n_cluster_keys &&
+		    memcmp(a->cluster_keys, b->cluster_keys, sizeof a->cluster_keys) == 0;
+	for (uint32_t k = 0; same && k < a->count; k++) {
+		const struct kv_member *one = &a->members[k];
+		const struct kv_member *other = &b->members[k];
+		same = one->id == other->id && one->incarnation == other->incarnation && one->role == other->role &&
+		       strcmp(one->peer, other->peer) == 0 && strcmp(one->client, other->client) == 0;
+	}
+	return same;
+}
+
 void engine_configure(struct engine *engine, const struct kv_membership *configured)
 {
+	if (!is_same(&engine->members.file, configured))
+		engine->members.known = (struct kv_membership){0}; /* The host may be a clone, which must not return to the original. */
 	engine->members.file = *configured;
 	engine->members.file_is_new = true;
 }
@@ -458,42 +533,13 @@ static void try_others(struct engine *engine)
 	members->partial = connect_to(engine, members->uses_known ? &members->known : &members->file, true) < 0;
 }
 
-/* Returns true if some member has the same id and incarnation in both memberships. A cluster that was founded again has no such member,
- * because all its incarnations are new. */
-static bool is_same_cluster(const struct kv_membership *before, const struct kv_membership *now)
-{
-	for (uint32_t k = 0; k < now->count; k++) {
-		const struct kv_member *member = kv_membership_find(before, now->members[k].id);
-		if (member != NULL && member->incarnation == now->members[k].incarnation)
-			return true;
-	}
-	return before->index == 0; /* if no earlier membership is known, the cluster counts as the same */
-}
-
 static void confirm(struct engine *engine)
 {
 	struct members *members = &engine->members;
-	if (!is_same_cluster(&members->confirmed_by, &members->heard)) {
-		engine_log(engine, (struct engine_note){.level = 4, .event = "cluster-replaced"},
-			   "the members belong to a cluster that was founded, restored or recovered since they were "
-			   "last heard; writes that were not answered may be lost");
-		members->news.cluster_replaced = true;
-	}
+	if (!cluster_shares_member(&members->confirmed_by, &members->heard))
+		note_replaced_cluster(engine);
 	members->confirmed_by = members->heard;
 	members->unconfirmed = false;
-}
-
-static bool is_same(const struct kv_membership *a, const struct kv_membership *b)
-{
-	bool same = a->index == b->index && a->count == b->count && a->n_cluster_keys == b->n_cluster_keys &&
-		    memcmp(a->cluster_keys, b->cluster_keys, sizeof a->cluster_keys) == 0;
-	for (uint32_t k = 0; same && k < a->count; k++) {
-		const struct kv_member *one = &a->members[k];
-		const struct kv_member *other = &b->members[k];
-		same = one->id == other->id && one->incarnation == other->incarnation && one->role == other->role &&
-		       strcmp(one->peer, other->peer) == 0 && strcmp(one->client, other->client) == 0;
-	}
-	return same;
 }
 
 void members_follow(struct engine *engine)
@@ -506,7 +552,7 @@ void members_follow(struct engine *engine)
 	if (members->heard_from == members->leader)
 		confirm(engine);
 	bool again = members->partial && heard->index == members->index;
-	if (!heard->committed || (heard->index <= members->index && !again))
+	if (!heard->committed || kv_membership_lacks_endpoints(heard) || (heard->index <= members->index && !again))
 		return;
 	members->index = heard->index;
 	members->partial = connect_to(engine, heard, false) < 0;
@@ -522,8 +568,10 @@ void members_follow(struct engine *engine)
 static void take_membership(struct members *members, unsigned k, const struct kv_answer_body *answer)
 {
 	struct kv_membership heard = {0};
+	if (!members->all[k].has_claim || cluster_ids_exclude(&members->cluster_ids, &members->all[k].claim))
+		return; /* The membership of another cluster would lead the bridge away from its own. */
 	if (answer->answer != KV_ANSWER_OK || !kv_membership_decode(answer->data, answer->size, &heard) || heard.count == 0) {
-		if (members->leader == (int)k)
+		if (members->leader == (int)k && answer->answer != KV_ANSWER_BUSY)
 			/* The leader's release is too old to report the membership, so do not wait for it. */
 			members->unconfirmed = false;
 		return;
@@ -550,6 +598,8 @@ static void ask_membership(struct engine *engine, int leader)
 		return;
 	members->asked_ms = engine->now_ms;
 	members->wanted = leader == MEMBERS_NONE;
+	if (leader != MEMBERS_NONE && members->cluster_ids.own == 0 && members->all[leader].claim.has_id)
+		ask_who_leads(engine, (unsigned)leader); /* The cluster gets its id when its feature level rises. */
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
 		if (members->all[k].up && (leader == MEMBERS_NONE || leader == (int)k))
 			members->wanted |=
@@ -581,18 +631,20 @@ void members_turn(struct engine *engine, bool wanted)
 	int leader = members_leader(engine);
 	if (engine->options.only_configured && !wanted)
 		return;
+	note_leader(engine, leader);
+	if (leader == MEMBERS_NONE) {
+		try_others(engine);
+		ask_all(engine, wanted ? ROUND_MS_MAX : ROUND_IDLE_MS_MAX);
+	}
+	/* This follows ask_all, because a membership counts only after its sender has named its cluster. */
 	if (!engine->options.only_configured)
 		ask_membership(engine, leader);
-	note_leader(engine, leader);
-	if (leader != MEMBERS_NONE) {
-		/* The leader may rightly delay an answer, as it does for a watch. It must not be taken for silent then. */
-		uint64_t sent_ms = engine->members.all[leader].sent_ms;
-		if (sent_ms != 0 && engine->now_ms >= sent_ms + members_poke_ms(engine))
-			members_poke(engine, (unsigned)leader);
+	if (leader == MEMBERS_NONE)
 		return;
-	}
-	try_others(engine);
-	ask_all(engine, wanted ? ROUND_MS_MAX : ROUND_IDLE_MS_MAX);
+	/* The leader may rightly delay an answer, as it does for a watch. It must not be taken for silent then. */
+	uint64_t sent_ms = engine->members.all[leader].sent_ms;
+	if (sent_ms != 0 && engine->now_ms >= sent_ms + members_poke_ms(engine))
+		members_poke(engine, (unsigned)leader);
 }
 
 uint64_t members_due_ms(const struct engine *engine, bool wanted)
@@ -616,6 +668,7 @@ int members_start(struct engine *engine)
 	members->leader = MEMBERS_NONE;
 	members->round_pause_ms = ROUND_MS_MIN;
 	members->file = *engine->options.configured;
+	members->cluster_ids = engine->options.cluster_ids;
 	if (engine->options.remembered != NULL)
 		members->known = *engine->options.remembered;
 	int r = connect_to(engine, &members->file, true);

@@ -465,10 +465,7 @@ struct kv_store_loader *kv_store_load_new(void)
 void kv_store_load_between(struct kv_store_loader *loader, uint64_t applied_min, uint64_t applied_max)
 {
 	raft_assert(loader->offset == 0 && loader->have == 0);
-	/* `raftctl restore` and `recover` skip indexes, and go back to an older state on purpose. The old cluster may have gone on since.
-	 */
-	bool skips = applied_max < KV_REVISION_MAX && applied_max > applied_min + RAFT_RECOVERY_GAP / 2;
-	loader->applied_min = skips ? 0 : applied_min;
+	loader->applied_min = applied_min;
 	loader->applied_max = applied_max;
 }
 

@@ -121,6 +121,7 @@ def test_the_watcher_of_the_manual(env):
                 cluster.members[1].stop()
                 cluster.wipe(1)
                 cluster.members[1].start()
+                cluster.wait_bridge_moved()
                 put("e")
                 wait_told("a", "b", "c", "d", "e")
                 assert watcher.poll() is None

@@ -141,6 +141,7 @@ def test_date_was_wrong(env):
         assert done(recovered) and b"clock of this host" in recovered.stdout + recovered.stderr
         cluster.members[2].start()
         cluster.wait_leader()
+        cluster.restart_bridge()
         cluster.expect_date(0)
         assert abs(cluster.left_s("session") - 2 * HOUR_S) < 120
 
@@ -217,6 +218,7 @@ def test_restored_member_waits_for_the_clocks_of_others(env):
         done(cluster.raftctl("--id", 1, "restore", "--data", cluster.data(1), f"{cluster.dir}/backup"))
         cluster.members[1].start()
         cluster.wait_leader()
+        cluster.restart_bridge()
         assert cluster.left_s("hour") is not None
         cluster.members[2].start()
         cluster.members[3].start()

@@ -416,6 +416,20 @@ class Cluster:
 
         return wait_for(found, timeout, f"a leader{f' other than {other_than}' if other_than else ''}")
 
+    def wait_bridge_moved(self):
+        """Waits until the bridge serves again. It leaves its cluster for a new one only after ten seconds without a leader."""
+
+        def serves():
+            with self.connect() as client:
+                return client.ask("get", b"any")[0] != b"ERR"
+
+        wait_for(serves, 60, "the bridge to move to the new cluster")
+
+    def restart_bridge(self):
+        """Spares a test the wait of wait_bridge_moved: a new bridge without a state directory uses the first cluster that it finds."""
+        self.bridge.stop()
+        self.bridge.start()
+
     def followers(self, leader):
         return [k for k in self.ids if k != leader and self.members[k].running()]
 

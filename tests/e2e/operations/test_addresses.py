@@ -98,6 +98,27 @@ def test_all_hosts_get_new_addresses(env):
         )
 
 
+def test_members_that_swap_addresses(env):
+    """Two members restart with each other's IP addresses, and the third learns that late. It has reached the wrong peers by then."""
+    with HostsCluster(env) as cluster:
+        cluster.wait_voters(cluster.ids)
+        swapped = cluster.names() | {"kv2": "10.9.0.3", "kv3": "10.9.0.2"}
+        for k in (2, 3):
+            cluster.members[k].kill()
+        for k in (2, 3):
+            cluster.set_address(k, swapped[f"kv{k}"])
+            cluster.write_names(k, swapped)
+        for k in cluster.ids:
+            cluster.on(k, "ip neighbour flush all")
+        for k in (2, 3):
+            cluster.members[k].start()
+        for k in (2, 3):
+            log = cluster.members[k].log_since_start
+            wait_for(lambda log=log: "ignored a frame from member 1" in log(), 30, f"member 1 to reach member {k} by mistake")
+        cluster.write_names(1, swapped)
+        wait_for(lambda: cluster.raftctl("health").returncode == 0, 60, "member 1 to look the names up again", interval=0.2)
+
+
 def test_an_address_is_corrected_before_the_cluster_is_founded(env):
     """Before the cluster has formed, correcting an address in raft.conf is enough.
     Once the cluster has formed, `raftctl reload` reports that it ignores a changed address."""

@@ -246,50 +246,29 @@ def restore_only_member_1(cluster):
     done(cluster.raftctl("--id", 1, "restore", "--data", cluster.data(1), file))
 
 
-def test_members_with_old_data_do_not_take_over_a_restored_cluster(env):
-    """Nobody put their directories away, and they come back together: what was written since the restore is there."""
-    with Cluster(env, n_members=3) as cluster:
-        for _election in range(2):  # their terms are higher than that of a new cluster
-            leader = cluster.wait_leader()
-            cluster.members[leader].kill()
-            cluster.wait_leader(other_than=leader)
-            cluster.members[leader].start()
-        restore_only_member_1(cluster)
-        cluster.members[1].start()
-        with cluster.connect() as client:
-            words_ok(client.ask("put", b"after", b"1"))
-            for k in (2, 3):
-                cluster.members[k].start(wait=False)
-
-            def follow():
-                members = json.loads(cluster.raftctl("status", "--json").stdout)["members"]
-                return len({member.get("follows") for member in members}) == 1 and all(member["reachable"] and member["follows"] for member in members)
-
-            wait_for(follow, 30, "one leader for all")
-            words_ok(client.ask("put", b"later", b"1"))
-            assert [client.ask("get", key)[0] for key in (b"after", b"later")] == [b"VALUE"] * 2
-
-
-def test_running_members_go_back_to_a_restored_backup(env):
-    """Two members run with their old data, and have writes from after the backup. They take the restored state without a restart."""
+def test_members_with_old_data_neither_join_nor_take_over_a_restored_cluster(env):
+    """Two members keep their old data and elect a leader. They keep these data, and the restored cluster waits until they are emptied."""
     with Cluster(env, n_members=3) as cluster:
         restore_only_member_1(cluster)
         for k in (2, 3):
             cluster.members[k].start(wait=False)
         cluster.wait_leader()
-
-        def restored():
-            return all(member.get("applied", 0) > 10**12 for member in cluster.status()["members"])
-
         with cluster.connect() as client, Watcher(cluster.socket, "watch", b"after") as watcher:
             watcher.wait_at()
             words_ok(client.ask("put", b"after", b"1"))
             assert watcher.texts(1) == ["PUT after 1"]
-            done(cluster.raftctl("backup", f"{cluster.dir}/newer"))  # a member keeps that state for two seconds
             cluster.members[1].start()
-            wait_for(restored, 30, "the restored state on all members")
+            wait_for(lambda: b"[-]founding" in cluster.raftctl("health", "--id", 1).stdout, 30, "the restored member to restrain itself")
+            assert client.ask("get", b"after")[0] == b"VALUE"
+            for k in (2, 3):
+                cluster.members[k].stop()
+            for k in (2, 3):
+                cluster.wipe(k)
+                cluster.members[k].start()
+            cluster.wait_voters(cluster.ids)
+            cluster.wait_bridge_moved()
             assert next(words for words in iter(watcher.line, None) if words[0] != b"AT")[:2] == [b"ERR", b"compacted"]
-            assert client.ask("get", b"after")[0] != b"VALUE"
+            assert client.ask("get", b"after")[0] == b"NOT_FOUND"
             assert int(words_ok(client.ask("put", b"later", b"1"))) > 10**12
 
 
@@ -654,6 +633,7 @@ def test_recover_makes_a_cluster_of_one(env):
         cluster.members[survivor].start()
         voters = cluster.wait_voters([survivor])
         assert voters[survivor] != old
+        cluster.wait_bridge_moved()
         verify(cluster, pairs)
         for k in cluster.ids:
             if k != survivor:
@@ -675,6 +655,7 @@ def test_lost_members_that_come_back_after_a_recovery(env):
         done(cluster.raftctl("recover", "--data", cluster.data(1), "--yes"))
         cluster.members[1].start()
         cluster.wait_voters([1])
+        cluster.restart_bridge()
         pairs |= fill(cluster, 100, prefix=b"recovered")
         with Counting(cluster.socket) as load:
             for k in (2, 3):
@@ -735,6 +716,7 @@ def test_recover_where_nothing_is_renamed_without_replacing(env):
         cluster.members[1].kill()
         done(raftctl_on_nfs(cluster, "recover", "--data", cluster.data(1), "--yes"))
         cluster.members[1].start()
+        cluster.restart_bridge()
         verify(cluster, pairs)
 
 
@@ -752,6 +734,7 @@ def test_no_member_starts_while_its_directory_is_recovered(env):
             done(recover.finish())
         member.wait_ready()
         assert cluster.wait_voters([1])[1] != old
+        cluster.restart_bridge()
         verify(cluster, pairs)
 
 
@@ -779,6 +762,7 @@ def test_recover_works_after_one_that_was_killed(env):
         done(cluster.raftctl("recover", "--data", data, "--yes"))
         assert sorted(os.listdir(f"{cluster.dir}/data")) == ["1", "1.before-recovery"]
         cluster.members[1].start()
+        cluster.restart_bridge()
         verify(cluster, pairs)
 
 
@@ -823,6 +807,7 @@ def test_recover_on_a_mount_point(env):
         assert sorted(os.listdir(f"{cluster.dir}/data")) == ["1", "2", "3"]
         cluster.members[1].start()
         cluster.wait_voters([1])
+        cluster.restart_bridge()
         verify(cluster, pairs)
         for k in (2, 3):
             cluster.wipe(k)

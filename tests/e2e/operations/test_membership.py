@@ -88,6 +88,7 @@ def test_bootstrap_is_refused_beside_a_member_with_data(env):
         done(cluster.raftctl("recover", "--data", data, "--yes"))
         cluster.members[1].start()
         cluster.wait_voters([1])
+        cluster.restart_bridge()
         verify(cluster, pairs)
         for k in (2, 3):
             cluster.wipe(k)
@@ -120,6 +121,7 @@ def test_one_of_two_clusters_is_kept_without_a_backup(env):
         # The recovered member may be committing a change of its own.
         wait_for(lambda: cluster.raftctl("member", "add", 1, *cluster.endpoints[1]).returncode == 0, 20, "member 1 to be added")
         cluster.wait_voters([1, 2])
+        cluster.restart_bridge()
         verify(cluster, pairs)
         cluster.wait_agreement()
 

@@ -192,11 +192,13 @@ static void check_not_a_member(struct sim *sim, unsigned from, unsigned to, cons
 			 index);
 }
 
-/* An identity counts once its configuration is committed, and goes only to programs that can read it. */
-static void check_identity(struct sim *sim, unsigned from, unsigned to, uint64_t identity)
+/* An identity counts once its configuration is committed, and goes only to programs that can read it. The sender of an
+ * announcement or a rejection may not know its receiver's program. */
+static void check_identity(struct sim *sim, unsigned from, unsigned to, const struct wire_message *message)
 {
 	struct sim_checks *checks = sim->checks;
-	if (sim->members[to].level < RAFT_LEVEL_IDENTITY)
+	uint64_t identity = message->identity;
+	if (sim->members[to].level < RAFT_LEVEL_IDENTITY && message->type != WIRE_ENDPOINT && message->type != WIRE_NOT_A_MEMBER)
 		sim_fail(sim, "member %u sends an identity to member %u, which cannot read it", from + 1, to + 1);
 	if (identity == checks->identity)
 		return;
@@ -235,6 +237,8 @@ static bool promises_term(const struct wire_message *message)
 	case WIRE_SUBMIT_REFUSAL:
 	case WIRE_HASHES:
 	case WIRE_KEYS:
+	case WIRE_ORIGIN_QUERY:
+	case WIRE_ORIGIN_REPLY:
 		return false;
 	}
 	return true;
@@ -253,7 +257,7 @@ void sim_check_frame(struct sim *sim, unsigned from, unsigned to, const uint8_t 
 	if (message.from_incarnation != watch->shadow.identity.incarnation)
 		sim_fail(sim, "member %u sends a frame under another incarnation than its platter's", from + 1);
 	if (message.identity != 0)
-		check_identity(sim, from, to, message.identity);
+		check_identity(sim, from, to, &message);
 	bool promises = promises_term(&message);
 	sim_duties_said(sim, from, to, &message);
 	sim_check_asks(sim, from, &message);
@@ -322,6 +326,8 @@ void sim_check_frame(struct sim *sim, unsigned from, unsigned to, const uint8_t 
 		sim->counts.submit_refusals++;
 		break;
 	case WIRE_KEYS:
+	case WIRE_ORIGIN_QUERY:
+	case WIRE_ORIGIN_REPLY:
 	case WIRE_SNAPSHOT_REQUEST:
 	case WIRE_CHECKPOINT:
 	case WIRE_CLOCK_QUESTION:

@@ -257,6 +257,8 @@ void sim_leases_sent(struct sim *sim, unsigned from, unsigned to, const struct w
 	case WIRE_READ_REPLY:
 	case WIRE_HASHES:
 	case WIRE_KEYS:
+	case WIRE_ORIGIN_QUERY:
+	case WIRE_ORIGIN_REPLY:
 		return;
 	}
 }

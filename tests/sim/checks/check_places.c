@@ -24,6 +24,8 @@ void sim_places_turn(struct sim *sim, unsigned number)
 		return;
 	if (status.leader == RAFT_NO_MEMBER || !status.member)
 		return; /* whoever would be elected is believed, and may be behind; one that is not taken in yet believes anybody */
+	if (member->replica->is_displaced)
+		return; /* A possible clone stays away from the endpoints of its log. */
 	member->unconnected_us = 0;
 	member->follows_anew = false;
 	for (unsigned k = 0; k < config->n_members; k++)

@@ -343,10 +343,12 @@ static void tell_about_itself(struct host *host, unsigned member, const struct r
 	struct replicator_membership from;
 	struct kv_membership membership;
 	if (request->type == KV_REQUEST_LEADER) {
-		answer.answer = status->role == RAFT_LEADER && !status->former ? KV_ANSWER_OK : KV_ANSWER_NOT_LEADER;
-		answer.status = sim_level_of_program(host->sim, member) >= HOST_LEVEL_ORDERS_READS ? KV_LEADER_ORDERS_READS : 0;
-		if (sim_level_of_program(host->sim, member) >= HOST_LEVEL_LIMITS_REPLIES)
-			answer.status |= KV_LEADER_LIMITS_REPLIES;
+		unsigned program = sim_level_of_program(host->sim, member);
+		answer = answers_leader(status, host->sim->hosts->page);
+		if (program < RAFT_LEVEL_ORIGIN) { /* Older programs do not name their cluster. */
+			answer.status = program >= HOST_LEVEL_ORDERS_READS ? KV_LEADER_ORDERS_READS : 0;
+			answer.size = 0;
+		}
 	} else if (request->type == KV_REQUEST_STATUS) {
 		kv_status_encode(host->sim->hosts->page, &(struct kv_member_status){.id = member + 1, .role = status->role});
 		answer.size = KV_STATUS_SIZE;

@@ -62,6 +62,7 @@ struct replica_options sim_member_options(const struct sim *sim, unsigned member
 	for (unsigned k = 0; k < sim_members(sim); k++)
 		if (all || k < sim->plan.members || (k == member && sim->founded))
 			add_founder(sim, &options.founders, k);
+	sim_earlier_endpoint_name(sim, member, options.also_peer);
 	options.snapshot_log_bytes = sim->plan.snapshot_log_bytes;
 	options.snapshot_log_percent = 100;
 	options.apply_entries_max = (uint32_t)sim->plan.apply_entries;

@@ -372,8 +372,10 @@ static bool transport_peer_stats(struct transport *base, uint64_t peer, struct t
 	const struct sim_transport *transport = (const struct sim_transport *)base;
 	if (peer > sim_members(transport->sim))
 		return false;
+	/* A connection fails only at an endpoint that the peer has left. */
+	bool connected = transport->known[peer - 1] > transport->sim->members[peer - 1].places_first;
 	*ret = (struct transport_peer_stats){
-		.id = peer, .connected = true, .dropped_frames = transport->dropped[peer - 1]};
+		.id = peer, .connected = connected, .dropped_frames = transport->dropped[peer - 1]};
 	return true;
 }
 
@@ -400,6 +402,11 @@ static void place_name(unsigned member, unsigned place, char ret_name[SIM_ENDPOI
 void sim_endpoint_name(const struct sim *sim, unsigned member, char ret_name[SIM_ENDPOINT_SIZE])
 {
 	place_name(member, sim->members[member].places_last, ret_name);
+}
+
+void sim_earlier_endpoint_name(const struct sim *sim, unsigned member, char ret_name[SIM_ENDPOINT_SIZE])
+{
+	place_name(member, sim->members[member].places_first, ret_name);
 }
 
 /* 1 + the place; 0: it never was one of the member's. */

@@ -1,10 +1,11 @@
 /*
- * After a run an operator does something to the whole cluster: he recovers it, restores it, or gives members new addresses. The
- * parameter `epilogue` says which. All of it happens to copies of the voters' directories, in the world of epilogue.h.
+ * After a run an operator does something to the whole cluster: he recovers it, restores it, or gives members new addresses.
+ * second_cluster.c has more epilogues. The parameter `epilogue` says which. All of it happens to copies of the voters' directories, in the
+ * world of epilogue.h.
  *
  * Only a process with old data may stop, as removed. Each epilogue ends with a leader that stays and commits, and that all members follow.
  */
-#include "tests/sim/operators/epilogue.h"
+#include "tests/sim/operators/epilogue_bridge.h"
 
 #include "common/base/assert.h"
 
@@ -14,7 +15,7 @@
 #define STREAM UINT64_C(0x7265636f76657279)
 #define SECOND UINT64_C(1000000)
 #define LOOK_US (10 * EPILOGUE_STEP_US)
-#define PATIENCE_US (100 * SECOND) /* a member that was told that its data are old stays silent for a minute */
+#define PATIENCE_US (100 * SECOND) /* far longer than a member needs to try all endpoints */
 #define BESIDE_US (30 * SECOND)	   /* how long the members with old data run alongside the recovered member */
 #define LASTING_US (6 * SECOND)	   /* longer than a member tries one endpoint */
 
@@ -33,7 +34,7 @@ static bool takes_part(const struct process *process)
 	return process->replica != NULL && !process->is_former;
 }
 
-static void start_all(struct world *world)
+void world_start_all(struct world *world)
 {
 	for (unsigned k = 0; k < world->n_processes; k++)
 		if (world->processes[k].replica == NULL)
@@ -57,13 +58,9 @@ static void elect_without(const struct process *absent)
 	stop_all(world);
 }
 
-/* Changes only the operator's file. No process and no log knows the address yet. */
 static void give_new_address(struct world *world, uint64_t id)
 {
-	struct raft_config_member member = *raft_config_find(&world->file, id);
-	(void)snprintf(member.peer_endpoint, sizeof member.peer_endpoint, "tcp://new-%u:7401", ++world->n_addresses);
-	bool is_set = raft_config_set(&world->file, &member);
-	raft_assert(is_set);
+	world_give_address(world, &world->file, id);
 }
 
 /* Starts a process with an empty directory and the id of `old`. If it gets a new address, `old` keeps running. */
@@ -107,8 +104,7 @@ static bool all_follow(const struct process *leader, uint64_t index)
 	return true;
 }
 
-/* Waits for a leader that has stayed for lasting_us, and whose write has reached all. `when` is for the message of a failure. */
-static struct process *await_leader(struct world *world, uint64_t lasting_us, const char *when)
+struct process *world_await_leader(struct world *world, uint64_t lasting_us, const char *when)
 {
 	uint64_t term = 0, since_us = 0, written = 0;
 	for (uint64_t end_us = world->now_us + PATIENCE_US; world->now_us < end_us; world_run(world, LOOK_US)) {
@@ -163,6 +159,36 @@ static void expect_refusals(struct world *world)
 			sim_fail(world->sim, "member %" PRIu64 " has the data from before a recovery, and does not know it", process->id);
 }
 
+/* The old members return while the recovered one is down, and may form a quorum. A bridge that has used the recovered cluster must not
+ * read their data, even after its own restart. */
+static void return_unfenced(struct process *survivor, struct world_bridge *bridge)
+{
+	struct world *world = survivor->world;
+	process_stop(survivor);
+	for (struct process *process = world->processes; process < world->processes + world->n_processes; process++)
+		if (process->is_former)
+			process_start(process);
+	if (toss(world))
+		world_bridge_restart(bridge);
+	for (uint64_t end_us = world->now_us + UINT64_C(1500) * CLUSTER_ID_MOVE_MS; world->now_us < end_us;)
+		(void)world_bridge_read(bridge);
+	process_start(survivor);
+	(void)world_await_leader(world, 0, "after a recovered member has restarted");
+}
+
+/* The fence outlasts a restart of the old members, while the recovered member is down. */
+static void restart_fenced(struct process *survivor)
+{
+	struct world *world = survivor->world;
+	stop_all(world);
+	for (struct process *process = world->processes; process < world->processes + world->n_processes; process++)
+		if (process->is_former)
+			process_start(process);
+	world_run(world, SECOND);
+	expect_refusals(world);
+	process_start(survivor);
+}
+
 /* A replacement misses a configuration, and returns while no leader can be elected. The former process with its id restarts and
  * campaigns. The rejection of that campaign goes to the replacement, which must not take it for its removal. */
 static void campaign_beside_replacement(struct process *former, struct process *replacement, struct process *survivor)
@@ -188,8 +214,14 @@ static void recover(struct world *world)
 	unsigned n_old = world->n_processes;
 	bool moves = toss(world);
 	bool lists_others = toss(world); /* otherwise the operator has removed the lost members from the survivor's file */
-	bool can_meet = lists_others || !moves;
+	struct world_bridge bridge;
 
+	/* The bridge learns the old cluster's identity, if that cluster can elect a leader. */
+	world_bridge_start(&bridge, world, &world->file);
+	world_start_all(world);
+	world_bridge_run(&bridge, 3 * SECOND);
+	bool knows_old_cluster = bridge.cluster_ids.own != 0;
+	stop_all(world);
 	if (moves)
 		give_new_address(world, survivor->id);
 	survivor->file = world->file;
@@ -202,18 +234,29 @@ static void recover(struct world *world)
 		elect_without(survivor);
 	process_recover(survivor);
 	process_start(survivor);
-	(void)await_leader(world, 0, "after a recovery");
-	if (can_meet) {
-		start_all(world);
+	(void)world_await_leader(world, 0, "after a recovery");
+	if (knows_old_cluster && !moves) {
+		world_bridge_expect_service(&bridge, PATIENCE_US, "after a recovery");
+		if (toss(world))
+			return_unfenced(survivor, &bridge);
+	}
+	world_bridge_stop(&bridge);
+	/* Below this level the recovered cluster does not know its origin, and refuses requests while the old one has a leader. */
+	bool has_origin = process_status(survivor).level >= RAFT_LEVEL_ORIGIN;
+	if (has_origin) {
+		world_start_all(world);
 		serve_beside(survivor);
+	}
+	if (has_origin && !moves) {
 		expect_refusals(world);
+		restart_fenced(survivor);
 	}
 	for (struct process *old = world->processes; old < world->processes + n_old; old++) {
 		if (old == survivor)
 			continue;
 		struct process *process = replace(old, toss(world));
 		change(world, REPLICATOR_ADD, old->id);
-		(void)await_leader(world, 0, "after a member was added to a recovered cluster");
+		(void)world_await_leader(world, 0, "after a member was added to a recovered cluster");
 		if (old->replica != NULL) {
 			outlived = old;
 			replacement = process;
@@ -221,45 +264,42 @@ static void recover(struct world *world)
 	}
 	if (outlived != NULL && n_old >= 3)
 		campaign_beside_replacement(outlived, replacement, survivor);
-	(void)await_leader(world, LASTING_US, "beside former members");
+	(void)world_await_leader(world, LASTING_US, "beside former members");
 }
 
 /* `raftctl restore` ---------------------------------------------------------------------------------------- */
 
-/* Each other member starts with its old data, or empty at its old address, or empty at a new one while its old process runs too. The
- * restored cluster cannot tell such old processes to give way, so the operator stops them after a while. */
+/* Some other members run with their old data at first, at their old addresses or beside their replacements. They keep these data until the
+ * operator stops them, and empties their directories. */
 static void restore(struct world *world)
 {
-	struct process *first = any_process(world);
-	unsigned n_old = world->n_processes;
+	struct process *first = any_process(world), *const end = world->processes + world->n_processes;
 
 	if (toss(world))
 		give_new_address(world, first->id);
-	for (struct process *old = world->processes; old < world->processes + n_old; old++) {
-		old->is_former = old != first && sim_random_below(&world->random, 4) == 0;
-		if (old->is_former)
+	for (struct process *old = world->processes; old < end; old++) {
+		old->is_former = old != first;
+		if (old->is_former && sim_random_below(&world->random, 4) == 0)
 			give_new_address(world, old->id);
-		else if (old != first && sim_random_below(&world->random, 4) == 0)
-			copy_fini(&old->directory);
+		if (old->is_former && toss(world))
+			process_start(old);
 	}
-	for (struct process *old = world->processes; old < world->processes + n_old; old++)
-		if (old->is_former)
-			(void)world_add_process(world, old->id);
-		else
-			old->file = world->file;
-	if (toss(world)) { /* the old cluster has a leader before the restored member starts */
-		for (struct process *old = world->processes; old < world->processes + n_old; old++)
-			if (old != first && old->directory.n_files > 0)
-				process_start(old);
+	if (toss(world)) /* the old cluster has a leader before the restored member starts */
 		world_run(world, 2 * SECOND);
-	}
+	first->file = world->file;
 	process_restore(first);
-	start_all(world);
-	world_run(world, 3 * SECOND);
-	for (struct process *old = world->processes; old < world->processes + n_old; old++)
+	process_start(first);
+	world_run(world, 6 * SECOND);
+	for (struct process *old = world->processes; old < end; old++) {
+		if (old->is_former && old->replica != NULL && process_status(old).last_index >= RAFT_RECOVERY_GAP)
+			sim_fail(world->sim, "epilogue: a restored cluster has replaced the data of member %" PRIu64, old->id);
 		if (old->is_former)
 			process_stop(old);
-	if (process_status(await_leader(world, LASTING_US, "after a restore")).commit < RAFT_RECOVERY_GAP)
+	}
+	for (struct process *old = world->processes; old < end; old++)
+		if (old->is_former)
+			(void)replace(old, false);
+	if (process_status(world_await_leader(world, LASTING_US, "after a restore")).commit < RAFT_RECOVERY_GAP)
 		sim_fail(world->sim, "epilogue: the data from before a restore have won");
 }
 
@@ -269,8 +309,8 @@ static void restore(struct world *world)
  * One of these lacks the newest entry, and so cannot be elected. */
 static void move_while_down(struct world *world)
 {
-	start_all(world);
-	struct process *leader = await_leader(world, 0, "after a restart");
+	world_start_all(world);
+	struct process *leader = world_await_leader(world, 0, "after a restart");
 	unsigned n_voters = process_status(leader).n_voters;
 	struct process *behind = any_process(world);
 	if (behind != leader)
@@ -291,42 +331,42 @@ static void move_while_down(struct world *world)
 		next = next + 1 < world->processes + world->n_processes ? next + 1 : world->processes;
 		world_run(world, sim_random_below(&world->random, 8 * SECOND));
 	}
-	(void)await_leader(world, LASTING_US, "after members have moved while all were down");
-	/* If some have stayed, the leader may have been elected without a doubt of the log's addresses. So the operator corrects them. */
+	(void)world_await_leader(world, LASTING_US, "after members have moved while all were down");
+	/* The leader logs the new addresses only if all members have one. Otherwise the operator does. */
 	for (unsigned k = 0; k < world->n_processes && !all_move; k++)
 		change(world, REPLICATOR_MOVE, world->processes[k].id);
-	start_all(world);
-	(void)await_leader(world, LASTING_US, "after the last moved members have started");
+	world_start_all(world);
+	(void)world_await_leader(world, LASTING_US, "after the last moved members have started");
 }
 
 /* While a member is down, another one moves, perhaps with a new directory, and becomes the leader. The first one returns with its old
  * file. */
 static void move_while_away(struct world *world)
 {
-	start_all(world);
-	unsigned n_voters = process_status(await_leader(world, 0, "after a restart")).n_voters;
+	world_start_all(world);
+	unsigned n_voters = process_status(world_await_leader(world, 0, "after a restart")).n_voters;
 	struct process *away = any_process(world);
 	struct process *moved = away == world->processes ? away + 1 : away - 1;
 	if (2 * (world->n_processes - 1) <= n_voters)
 		return;
 	process_stop(away);
-	(void)await_leader(world, 0, "after a member has stopped");
+	(void)world_await_leader(world, 0, "after a member has stopped");
 	give_new_address(world, moved->id);
 	change(world, REPLICATOR_MOVE, moved->id);
 	world_run(world, LOOK_US);
 	process_stop(moved);
 	moved->file = world->file;
 	process_start(moved);
-	struct process *leader = await_leader(world, 0, "after a member has moved");
+	struct process *leader = world_await_leader(world, 0, "after a member has moved");
 	/* A new directory joins only if the other voters are a majority without the old one. */
 	if (2 * (world->n_processes - 2) > n_voters && toss(world)) {
 		moved = replace(moved, false);
-		leader = await_leader(world, 0, "after a moved member has got a new directory");
+		leader = world_await_leader(world, 0, "after a moved member has got a new directory");
 	}
 	if (leader != moved && replicator_transfer(leader->replica, moved->id) == 0)
 		world_run(world, SECOND);
 	process_start(away);
-	(void)await_leader(world, LASTING_US, "after a member has returned to a leader that has moved");
+	(void)world_await_leader(world, LASTING_US, "after a member has returned to a leader that has moved");
 }
 
 /* The beginning ------------------------------------------------------------------------------------------- */
@@ -376,7 +416,10 @@ void sim_epilogue(struct sim *sim)
 	static void (*const epilogues[])(struct world *) = {[SIM_EPILOGUE_RECOVER] = recover,
 							    [SIM_EPILOGUE_RESTORE] = restore,
 							    [SIM_EPILOGUE_MOVE_WHILE_DOWN] = move_while_down,
-							    [SIM_EPILOGUE_MOVE_WHILE_AWAY] = move_while_away};
+							    [SIM_EPILOGUE_MOVE_WHILE_AWAY] = move_while_away,
+							    [SIM_EPILOGUE_RESTORED_BESIDE] = epilogue_second_cluster,
+							    [SIM_EPILOGUE_RECOVERED_BESIDE] = epilogue_second_cluster,
+							    [SIM_EPILOGUE_CLONED_BESIDE] = epilogue_second_cluster};
 	if (sim->plan.epilogue == SIM_EPILOGUE_NONE)
 		return;
 	struct world *world = calloc(1, sizeof *world);

@@ -22,8 +22,9 @@ struct process {
 	struct raft_config file; /* its configuration file; the process listens at its own endpoint in there */
 	struct copy directory;
 	struct replicator *replica; /* NULL while the process is down */
-	bool is_former;		    /* it is left over from before a recovery or a restore */
-	bool is_mute;		    /* all frames that it sends are lost */
+	bool is_former;		    /* it is left over from before a recovery or a restore, or belongs to a second cluster */
+	uint64_t n_starts;
+	bool is_mute; /* all frames that it sends are lost */
 	struct process_link links[SIM_MEMBERS_MAX];
 	struct parcel *inbox, *arrived, *outgoing;
 	struct kv_store *store;
@@ -35,7 +36,9 @@ struct world {
 	struct sim *sim;
 	struct sim_random random;
 	uint64_t now_us, n_steps, ticket;
-	bool is_begun_anew;	 /* a directory was recovered or restored */
+	uint64_t answered_ticket; /* of the last write that was applied, or the last read that was confirmed */
+	uint64_t read_number;	  /* the result of that read */
+	uint64_t n_writes;
 	unsigned n_addresses;	 /* how many new addresses were given out */
 	struct raft_config file; /* what the operator writes into configuration files: all members at their newest addresses */
 	unsigned n_processes;
@@ -45,6 +48,12 @@ struct world {
 /* Adds a process that is down, with an empty directory and the operator's present file. */
 struct process *world_add_process(struct world *world, uint64_t id);
 void world_run(struct world *world, uint64_t span_us);
+struct process *world_find_listener(struct world *world, const char *endpoint); /* NULL: none */
+/* Gives the member a new address in this file, and adds it if it is missing. No process and no log knows the address yet. */
+void world_give_address(struct world *world, struct raft_config *file, uint64_t id);
+void world_start_all(struct world *world);
+/* Waits for a leader that has stayed for lasting_us, and whose write has reached all. `when` is for the message of a failure. */
+struct process *world_await_leader(struct world *world, uint64_t lasting_us, const char *when);
 
 void process_start(struct process *process);
 void process_stop(struct process *process);
@@ -52,8 +61,14 @@ struct replicator_status process_status(const struct process *process);
 /* These two return 0, or an enum replicator_result. A change uses the member's endpoints in the operator's file. */
 int process_propose(struct process *process);
 int process_change(struct process *process, enum replicator_change_type type, uint64_t id);
+/* These two write and read the number in one key. They return 0 if the member has accepted the request, with the world's next ticket. */
+int process_write(struct process *process, uint64_t number);
+int process_read(struct process *process);
+uint64_t process_number(const struct process *process); /* in the process's store; 0: the key is missing */
 /* These two rewrite the directory of a process that is down, as `raftctl recover` and `raftctl restore` do. */
 void process_recover(struct process *process);
 void process_restore(struct process *process);
+
+void epilogue_second_cluster(struct world *world);
 
 #endif

@@ -2,6 +2,7 @@
 #include "tests/sim/operators/epilogue.h"
 
 #include "common/base/assert.h"
+#include "common/base/bytes.h"
 #include "daemon/raft/snapshot_meta.h"
 #include "daemon/storage/snapshots/snapshots.h"
 #include "kv/store/snapshots/snapshot_stream.h"
@@ -14,6 +15,8 @@
 #define TURNS_MAX 10u
 #define CONNECT_STEPS 8u /* missing connections are tried once in so many steps */
 #define COMMAND_BYTES 20u
+#define KEY "epilogue"
+#define TERM_GAP 100000U		    /* as in daemon/raftctl/offline/data_directory.c */
 #define RESTORE_GAP UINT64_C(1000000000000) /* as in daemon/raftctl/offline/restore.c */
 
 struct parcel {
@@ -26,8 +29,9 @@ struct parcel {
 
 static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size, uint64_t ticket)
 {
-	(void)ticket;
-	(void)kv_store_apply(((struct process *)arg)->store, index, time_ms, data, size);
+	struct process *process = arg;
+	if (kv_store_apply(process->store, index, time_ms, data, size).status == KV_OK && ticket != 0)
+		process->world->answered_ticket = ticket;
 }
 
 static void answer_not(void *arg, uint64_t ticket, int why)
@@ -37,7 +41,9 @@ static void answer_not(void *arg, uint64_t ticket, int why)
 
 static void answer(void *arg, uint64_t ticket)
 {
-	(void)arg, (void)ticket;
+	const struct process *process = arg;
+	process->world->answered_ticket = ticket;
+	process->world->read_number = process_number(process);
 }
 
 static void report(void *arg, const struct replicator_event *event)
@@ -143,7 +149,7 @@ static void deliver(struct process *to, struct parcel *parcel)
 	*end = parcel;
 }
 
-static struct process *find_listener(struct world *world, const char *endpoint)
+struct process *world_find_listener(struct world *world, const char *endpoint)
 {
 	for (struct process *process = world->processes; process < world->processes + world->n_processes; process++)
 		if (process->replica != NULL && strcmp(raft_config_find(&process->file, process->id)->peer_endpoint, endpoint) == 0)
@@ -157,7 +163,7 @@ static void connect_links(struct process *process)
 		struct process_link *link = &process->links[k];
 		if (link->connected != NULL || link->endpoint[0] == '\0')
 			continue;
-		link->connected = find_listener(process->world, link->endpoint);
+		link->connected = world_find_listener(process->world, link->endpoint);
 		if (link->connected != NULL)
 			deliver(process, parcel_new(TRANSPORT_PEER_UP, k + 1, 0));
 	}
@@ -274,6 +280,15 @@ struct process *world_add_process(struct world *world, uint64_t id)
 	return process;
 }
 
+void world_give_address(struct world *world, struct raft_config *file, uint64_t id)
+{
+	const struct raft_config_member *known = raft_config_find(file, id);
+	struct raft_config_member member = known != NULL ? *known : (struct raft_config_member){.id = id, .role = RAFT_MEMBER_JOINING};
+	(void)snprintf(member.peer_endpoint, sizeof member.peer_endpoint, "tcp://new-%u:7401", ++world->n_addresses);
+	bool is_set = raft_config_set(file, &member);
+	raft_assert(is_set);
+}
+
 static uint64_t read_clock_us(void *arg, clockid_t clock)
 {
 	(void)clock;
@@ -286,6 +301,7 @@ static struct replica_options options_of(struct process *process)
 	struct replica_options options = sim_member_options(world->sim, (unsigned)process->id - 1);
 	options.read_clock_us = read_clock_us;
 	options.founders = process->file;
+	options.also_peer[0] = '\0';
 	options.level_max = SIM_LEVEL_MAX;
 	options.raft.seed = sim_random_u64(&world->random);
 	options.storage.incarnation = sim_random_u64(&world->random) | 1;
@@ -300,8 +316,9 @@ void process_start(struct process *process)
 	struct replica_options options = options_of(process);
 	const char *endpoint = raft_config_find(&process->file, process->id)->peer_endpoint;
 	char message[REPLICATOR_MESSAGE_MAX];
-	raft_assert(process->replica == NULL && find_listener(world, endpoint) == NULL);
+	raft_assert(process->replica == NULL && world_find_listener(world, endpoint) == NULL);
 	sim_note(world->sim, "epilogue at %" PRIu64 ": %" PRIu64 " starts at %s", world->now_us, process->id, endpoint);
+	process->n_starts++;
 	process->store = kv_store_new();
 	raft_assert(process->store != NULL);
 	int r = replica_open(&options, &process->directory.base, &process->base, &machine, process, &process->replica, message);
@@ -323,16 +340,11 @@ static bool has_work(const struct process *process)
 	       (process->inbox != NULL || process->directory.n_done > 0 || replica_deadline_us(process->replica) <= process->world->now_us);
 }
 
-static bool has_old_data(const struct process *process)
-{
-	return process->is_former || (process->world->is_begun_anew && process_status(process).commit < RAFT_RECOVERY_GAP);
-}
-
 static void turn(struct process *process)
 {
 	const struct world *world = process->world;
 	int r = replica_process(process->replica, world->now_us, world->now_us / 1000);
-	if (r == REPLICATOR_E_REMOVED && has_old_data(process))
+	if (r == REPLICATOR_E_REMOVED && process->is_former)
 		process_stop(process);
 	else if (r != 0)
 		sim_fail(world->sim, "epilogue: member %" PRIu64 " stops: %s", process->id, replicator_result_name(r));
@@ -369,6 +381,43 @@ int process_propose(struct process *process)
 	int r = replicator_propose(process->replica, &command, 1, ++world->ticket);
 	turn(process);
 	return r;
+}
+
+/* Each write opens a session of its own, whose id is the index of the entry before the write. */
+int process_write(struct process *process, uint64_t number)
+{
+	uint8_t value[sizeof number], bytes[2][2 * KV_COMMAND_HEADER_SIZE];
+	struct replicator_command encoded[2];
+	const struct kv_command commands[] = {{.operation = KV_REGISTER},
+					      {.operation = KV_PUT,
+					       .session = process_status(process).last_index + 1,
+					       .sequence = 1,
+					       .key = (const uint8_t *)KEY,
+					       .key_size = sizeof KEY - 1,
+					       .value = value,
+					       .value_size = sizeof value}};
+	put_le64(value, number);
+	for (unsigned k = 0; k < 2; k++) {
+		kv_command_encode(&commands[k], bytes[k]);
+		encoded[k] = (struct replicator_command){.data = bytes[k], .size = (uint32_t)kv_command_size(&commands[k])};
+	}
+	process->world->ticket += 2;
+	int r = replicator_propose(process->replica, encoded, 2, process->world->ticket - 1);
+	turn(process);
+	return r;
+}
+
+int process_read(struct process *process)
+{
+	int r = replicator_read(process->replica, ++process->world->ticket);
+	turn(process);
+	return r;
+}
+
+uint64_t process_number(const struct process *process)
+{
+	struct kv_value value;
+	return kv_store_get(process->store, (const uint8_t *)KEY, sizeof KEY - 1, &value) ? get_le64(value.data) : 0;
 }
 
 int process_change(struct process *process, enum replicator_change_type type, uint64_t id)
@@ -429,7 +478,7 @@ static void write_snapshot(struct storage *storage, const struct storage_snapsho
 	raft_assert(progress.result == 0);
 }
 
-static void begin_cluster(struct process *process, bool is_restore)
+static void begin_cluster(struct process *process, bool is_restore, uint64_t identity)
 {
 	struct storage_options options = options_of(process).storage;
 	struct storage_state before, state;
@@ -438,7 +487,11 @@ static void begin_cluster(struct process *process, bool is_restore)
 	storage_free(open_storage(process->world, &process->directory, &options, &before));
 	copy_fini(&process->directory);
 	struct storage *storage = open_storage(process->world, &process->directory, &options, &state);
-	struct raft_config config = {.level = before.level > RAFT_LEVEL_MIN ? before.level : RAFT_LEVEL_MIN};
+	/* As raftctl does, the new cluster takes the highest level that its file allows. */
+	unsigned limit = options_of(process).level_limit;
+	struct raft_config config = {.level = limit == 0 ? SIM_LEVEL_MAX : limit > before.level ? limit : before.level};
+	if (!is_restore)
+		config.origin = (struct raft_origin){.recovered_incarnation = before.incarnation, .recovered_identity = identity};
 	for (unsigned k = 0; k < process->file.n_members; k++) {
 		struct raft_config_member member = process->file.members[k];
 		bool is_self = member.id == process->id;
@@ -449,7 +502,7 @@ static void begin_cluster(struct process *process, bool is_restore)
 	}
 	uint64_t index = before.last_index + (is_restore ? RESTORE_GAP : RAFT_RECOVERY_GAP);
 	uint64_t term = is_restore ? 1 : before.term;
-	raft_config_identify(&config, options.incarnation, index);
+	raft_config_begin(&config, options.incarnation, process->file.n_members);
 	const struct storage_snapshot_begin begin = {.index = index,
 						     .term = term,
 						     .config_index = index,
@@ -458,19 +511,21 @@ static void begin_cluster(struct process *process, bool is_restore)
 						     .level = config.level};
 	write_snapshot(storage, &begin);
 	storage_raise_level(storage, config.level);
-	const struct storage_write write = {.seq = 1, .term = term, .commit = index, .reset_index = index, .reset_term = term};
+	const struct storage_write write = {.seq = 1, .term = term + TERM_GAP, .commit = index, .reset_index = index, .reset_term = term};
 	finish(storage, &write);
 	storage_free(storage);
 	process->directory.n_done = 0;
-	process->world->is_begun_anew = true;
 }
 
 void process_recover(struct process *process)
 {
-	begin_cluster(process, false);
+	process_start(process);
+	uint64_t identity = replica_config(process->replica)->identity;
+	process_stop(process);
+	begin_cluster(process, false, identity);
 }
 
 void process_restore(struct process *process)
 {
-	begin_cluster(process, true);
+	begin_cluster(process, true, 0);
 }

@@ -135,6 +135,29 @@ static void the_membership_of_a_cluster_that_was_made_anew_is_followed(void **st
 	close(fd);
 }
 
+/* Rewrites the state file as release 0.5 wrote it: without the addresses that the configuration file had. */
+static void forget_configured_addresses(const struct fixture *f)
+{
+	uint64_t data[2048];
+	char path[128];
+	struct kv_frame_reader reader;
+	struct kv_frame_item item;
+	struct kv_frame frame = {0};
+	(void)snprintf(path, sizeof path, "%s/members", f->dir);
+	FILE *file = fopen(path, "re");
+	assert_non_null(file);
+	size_t size = fread(data, 1, sizeof data, file);
+	assert_int_equal(kv_frame_read((const uint8_t *)data, size, KV_FRAME_REPLIES, f->cluster, &reader), KV_FRAME_OK);
+	assert_true(kv_frame_next(&reader, &item));
+	kv_frame_begin(&frame);
+	memcpy(kv_frame_add(&frame, item.id, item.type, item.size), item.body, item.size);
+	kv_frame_finish(&frame, KV_FRAME_REPLIES, f->cluster);
+	assert_non_null(freopen(path, "we", file));
+	assert_int_equal(fwrite(frame.buf, 1, frame.len, file), frame.len);
+	assert_int_equal(fclose(file), 0);
+	kv_frame_free(&frame);
+}
+
 static void the_members_are_remembered_when_the_file_is_out_of_date(void **state)
 {
 	struct fixture *f = *state;
@@ -144,6 +167,7 @@ static void the_members_are_remembered_when_the_file_is_out_of_date(void **state
 	fixture_expect(f, fd, "OK 2");
 	wait_for_members(f, fd, 2);
 	close(fd);
+	forget_configured_addresses(f);
 	fixture_restart_bridge_elsewhere(f);
 	fd = fixture_connect(f);
 	fixture_say(f, fd, "get a\n");

@@ -89,16 +89,16 @@ static void test_identity_is_set_once_at_its_level(void **state)
 
 	(void)state;
 	before.level = RAFT_LEVEL_IDENTITY - 1;
-	raft_config_identify(&before, 77, 1);
+	raft_config_identify(&before, 77);
 	assert_int_equal(before.identity, 0);
 	struct raft_config raised = before;
 	raised.level = RAFT_LEVEL_IDENTITY;
-	raft_config_identify(&raised, 0x0102030405060708u, 3 * (uint64_t)RAFT_RECOVERY_GAP + 5);
-	raft_config_identify(&raised, 77, 1);
-	assert_int_equal(raft_identity_generation(raised.identity), 3);
+	raft_config_identify(&raised, 0x0102030405060708u);
+	raft_config_identify(&raised, 77);
+	assert_int_equal(raised.identity & 0xffffff, 0); /* Release 0.5 would take these bits for a generation. */
 	assert_null(raft_config_step_problem(&before, &raised));
 	size_t len = raft_config_encode(&raised, bytes);
-	assert_memory_equal(bytes, "\x03\x03\x05\x00\x03\x00\x00\x08\x07\x06\x05\x84\x01", 13);
+	assert_memory_equal(bytes, "\x03\x03\x05\x00\x00\x00\x00\x08\x07\x06\x05\x84\x01", 13);
 	assert_int_equal(raft_config_decode(bytes, len, &back), RAFT_CONFIG_OK);
 	assert_memory_equal(&back, &raised, sizeof(raised));
 	assert_int_equal(raft_config_decode(bytes, 11, &back), RAFT_CONFIG_E_FORMAT);
@@ -109,6 +109,36 @@ static void test_identity_is_set_once_at_its_level(void **state)
 	assert_non_null(raft_config_step_problem(&raised, &back));
 	before.identity = 77;
 	assert_non_null(raft_config_problem(&before));
+}
+
+static void test_origin_ends_its_incomplete_state_for_good(void **state)
+{
+	struct raft_config config = config_of("VJJ"), older = config, back;
+	uint8_t bytes[RAFT_CONFIG_SIZE_MAX];
+
+	(void)state;
+	config.level = RAFT_LEVEL_ORIGIN;
+	older.level = RAFT_LEVEL_ORIGIN - 1;
+	older.origin = config.origin = (struct raft_origin){.recovered_incarnation = 7, .recovered_identity = 9};
+	raft_config_begin(&config, 1, 3);
+	size_t len = raft_config_encode(&config, bytes);
+	assert_memory_equal(bytes, "\4\3\6\0" "\0\0\0\1\0\0\0\x80" "\7\0\0\0\0\0\0\0" "\x09\0\0\0\0\0\0\0" "\2" "\1", 30);
+	assert_int_equal(raft_config_decode(bytes, len, &back), RAFT_CONFIG_OK);
+	assert_memory_equal(&back.origin, &config.origin, offsetof(struct raft_origin, voters_needed) + sizeof(unsigned));
+	assert_int_equal(raft_config_decode(bytes, 28, &back), RAFT_CONFIG_E_FORMAT);
+	bytes[2] = RAFT_LEVEL_ORIGIN - 1;
+	assert_int_equal(raft_config_decode(bytes, len, &back), RAFT_CONFIG_E_INVALID);
+
+	config.members[1].role = RAFT_MEMBER_VOTER;
+	raft_config_complete(&config);
+	config.members[1].role = RAFT_MEMBER_JOINING;
+	raft_config_complete(&config);
+	assert_int_equal(config.origin.voters_needed, 0);
+	assert_int_equal(config.origin.recovered_incarnation, 7);
+
+	raft_config_begin(&older, 1, 3);
+	(void)raft_config_encode(&older, bytes);
+	assert_int_equal(bytes[0], 3);
 }
 
 /* Whatever the version of the rest: who cannot read it can still say which level it needs. */
@@ -127,7 +157,7 @@ static void test_level_is_read_without_the_rest(void **state)
 	assert_int_equal(raft_config_level(bytes, len), 7);
 	assert_int_equal(raft_config_decode(bytes, len, &back), RAFT_CONFIG_OK);
 	assert_int_equal(back.level, 7);
-	bytes[0] = 4;
+	bytes[0] = 5;
 	assert_int_equal(raft_config_decode(bytes, len, &back), RAFT_CONFIG_E_VERSION);
 	assert_int_equal(raft_config_level(bytes, len), 7);
 	assert_int_equal(raft_config_level(bytes, 3), 0);
@@ -140,8 +170,8 @@ static void test_round_trip_at_full_size(void **state)
 	uint8_t bytes[RAFT_CONFIG_SIZE_MAX];
 
 	(void)state;
-	config.level = RAFT_LEVEL_IDENTITY;
-	config.identity = 1;
+	config.level = RAFT_LEVEL_ORIGIN;
+	config.identity = config.origin.recovered_incarnation = 1;
 	for (unsigned i = 0; i < config.n_members; i++) {
 		memset(config.members[i].peer_endpoint, 'p', RAFT_ENDPOINT_MAX);
 		memset(config.members[i].client_endpoint, 'c', RAFT_ENDPOINT_MAX);
@@ -191,7 +221,7 @@ static void test_no_bytes_do_harm(void **state)
 			bytes[at] = was;
 		}
 	}
-	bytes[0] = 4;
+	bytes[0] = 5;
 	assert_int_equal(decode_copy(bytes, len, &back), RAFT_CONFIG_E_VERSION);
 	bytes[0] = 0;
 	assert_int_equal(decode_copy(bytes, len, &back), RAFT_CONFIG_E_FORMAT);
@@ -299,6 +329,7 @@ int main(void)
 		cmocka_unit_test(test_bytes_are_as_documented), cmocka_unit_test(test_round_trip_at_full_size),
 		cmocka_unit_test(test_no_bytes_do_harm),	cmocka_unit_test(test_what_is_valid),
 		cmocka_unit_test(test_one_voter_at_a_time),	cmocka_unit_test(test_members_are_kept_in_order),
+		cmocka_unit_test(test_origin_ends_its_incomplete_state_for_good),
 		cmocka_unit_test(test_identity_is_set_once_at_its_level),
 		cmocka_unit_test(test_a_list_of_keys_follows_the_members),
 	};

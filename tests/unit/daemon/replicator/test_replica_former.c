@@ -8,7 +8,7 @@
 
 #define RECOVERED_INCARNATION 0xecu
 
-static unsigned recovered_level;
+static unsigned old_level; /* of the cluster before the recovery; 0: the newest */
 
 static void run_disk(struct memory_disk *disk, struct storage *storage)
 {
@@ -16,15 +16,17 @@ static void run_disk(struct memory_disk *disk, struct storage *storage)
 	assert_int_equal(storage_process(storage, 1), 0);
 }
 
-static void write_state(struct node *node, struct storage *storage, uint64_t index, uint64_t term)
+static void write_state(struct node *node, struct storage *storage, uint64_t index, const struct replicator_status *before)
 {
+	uint64_t term = before->term;
 	uint8_t meta[SNAPSHOT_META_SIZE_MAX], state[NODE_STATE_SIZE] = {0};
 	struct storage_snapshot_progress progress;
 	size_t taken = 0;
-	struct raft_config config = {.level = recovered_level, .n_members = 1};
-	raft_config_identify(&config, RECOVERED_INCARNATION, index);
+	struct raft_config config = {.level = RAFT_LEVEL_MAX, .n_members = 1};
+	config.origin = (struct raft_origin){.recovered_incarnation = before->incarnation, .recovered_identity = before->identity};
 	config.members[0] = (struct raft_config_member){.id = node->id, .incarnation = RECOVERED_INCARNATION, .role = RAFT_MEMBER_VOTER};
-	(void)snprintf(config.members[0].peer_endpoint, RAFT_ENDPOINT_MAX, "test:%u", node->id);
+	(void)snprintf(config.members[0].peer_endpoint, RAFT_ENDPOINT_MAX, "%s:%u", node->moved ? "moved" : "test", node->id);
+	raft_config_begin(&config, RECOVERED_INCARNATION, node->cluster->n);
 	const struct storage_snapshot_begin begin = {.index = index,
 						     .term = term,
 						     .config_index = index,
@@ -57,13 +59,12 @@ static void recover(struct replica_cluster *cluster, unsigned id)
 	cluster_kill(cluster, id);
 	memory_disk_free(node->disk);
 	node->disk = memory_disk_new();
-	node->level_max = recovered_level;
 	options.member_id = id;
 	options.incarnation = RECOVERED_INCARNATION;
 	assert_int_equal(storage_open(memory_disk_open(node->disk), &options, &storage, &state, message), 0);
 	uint64_t index = before.last_index + RAFT_RECOVERY_GAP;
-	write_state(node, storage, index, before.term);
-	storage_raise_level(storage, recovered_level);
+	write_state(node, storage, index, &before);
+	storage_raise_level(storage, RAFT_LEVEL_MAX);
 	const struct storage_write write = {
 		.seq = 1, .term = before.term, .commit = index, .reset_index = index, .reset_term = before.term};
 	assert_int_equal(storage_append(storage, &write), 0);
@@ -75,7 +76,11 @@ static void recover(struct replica_cluster *cluster, unsigned id)
 
 static struct replica_cluster *recovered_while_others_were_away(void)
 {
-	struct replica_cluster *cluster = cluster_led_by_first(3);
+	struct replica_cluster *cluster = cluster_new(3);
+	cluster_node(cluster, 2)->level_limit = old_level;
+	cluster_start_all(cluster);
+	assert_int_equal(cluster_elect(cluster), 1);
+	cluster_run_ms(cluster, 2000);
 	cluster_write(cluster, 1, 20, 100);
 	cluster_node(cluster, 1)->cut = true;
 	cluster_run_ms(cluster, 1000);
@@ -113,7 +118,8 @@ static void recovered_cluster_serves_beside_the_majority(void **state)
 	}
 	cluster_run_ms(cluster, 100);
 	assert_true(cluster_status(cluster, 1).commit == cluster_status(cluster, 1).last_index);
-	assert_true(cluster_journal_has(cluster, 1, "4 former-data ignored member "));
+	if (old_level == 0) /* Members without an identity are fenced before the signs of their cluster are certain. */
+		assert_true(cluster_journal_has(cluster, 1, "4 former-data ignored member "));
 	assert_false(cluster_status(cluster, 1).former);
 	expect_former(cluster, 2);
 	expect_former(cluster, 3);
@@ -137,18 +143,54 @@ static void former_members_that_no_file_names(void **state)
 	cluster_free(cluster);
 }
 
-/* The recovered member has a new address, so no frame from the old members reaches it. It must contact them itself to tell them of the
- * recovery. */
-static void former_members_that_cannot_reach_the_recovered_one(void **state)
+/* A copy of a directory can be recovered anywhere, for example as a test. So a member at another address raises an alarm, and no more. */
+static void recovery_at_another_address_fences_nobody(void **state)
 {
 	struct replica_cluster *cluster = recovered_while_others_were_away();
 	(void)state;
 	cluster_node(cluster, 1)->moved = true;
 	cluster_node(cluster, 1)->cut = false;
+	cluster_run_ms(cluster, 30000);
+	for (unsigned id = 2; id <= 3; id++) {
+		assert_int_equal(cluster_status(cluster, id).other_founding, 1);
+		assert_int_equal(replicator_failed_checks(cluster_node(cluster, id)->replica), 0);
+	}
+	assert_int_equal(cluster_propose(cluster, (unsigned)cluster_status(cluster, 2).leader, 1, 10), 0);
+	assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
+	cluster_free(cluster);
+}
+
+/* The reply names the right directory, but its sender has not seen the nonce that went to that member's address. */
+static void reply_without_the_nonce_fences_nobody(void **state)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	(void)state;
+	cluster_arrives(cluster,
+			(struct wire_message){.type = WIRE_ORIGIN_REPLY,
+					      .identity = 1,
+					      .from = 2,
+					      .from_incarnation = RECOVERED_INCARNATION,
+					      .to = 1,
+					      .origin = {.nonce = 5, .recovered_incarnation = cluster_status(cluster, 2).incarnation}});
+	cluster_run_ms(cluster, 100);
+	assert_false(cluster_status(cluster, 1).former);
+	cluster_free(cluster);
+}
+
+static void fence_outlasts_a_restart(void **state)
+{
+	struct replica_cluster *cluster = recovered_while_others_were_away();
+	(void)state;
+	cluster_node(cluster, 1)->cut = false;
 	cluster_run_ms(cluster, 15000);
+	for (unsigned id = 1; id <= 3; id++)
+		cluster_kill(cluster, id);
+	for (unsigned id = 2; id <= 3; id++)
+		assert_int_equal(cluster_start(cluster, id), 0);
+	cluster_run_ms(cluster, 90000);
 	expect_former(cluster, 2);
 	expect_former(cluster, 3);
-	assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
+	assert_int_equal(cluster_leader(cluster), 0);
 	cluster_free(cluster);
 }
 
@@ -226,26 +268,6 @@ static void one_claim_makes_no_former_member(void **state)
 	cluster_free(cluster);
 }
 
-static void distance_counts_only_without_an_identity(void **state)
-{
-	struct replica_cluster *cluster = cluster_led_by_first(3);
-	struct wire_message claim = {.type = WIRE_NOT_A_MEMBER,
-				     .identity = cluster_status(cluster, 1).identity,
-				     .from = 2,
-				     .from_incarnation = 77,
-				     .to = 1,
-				     .not_a_member = {.config_index = 2 * (uint64_t)RAFT_RECOVERY_GAP}};
-
-	(void)state;
-	assert_int_equal(claim.identity != 0, cluster_level_max == 0);
-	for (unsigned k = 0; k < 10; k++) {
-		cluster_arrives(cluster, claim);
-		cluster_run_ms(cluster, 500);
-	}
-	assert_int_equal(cluster_status(cluster, 1).former, claim.identity == 0);
-	cluster_free(cluster);
-}
-
 /* Member 2 is replaced after `raftctl recover`. The old member 2 then asks for a vote, but the leader's rejection reaches the new member
  * 2. The new member 2 must keep running, although it has missed a configuration change. */
 static void rejection_of_a_former_member_does_not_remove_its_replacement(void **state)
@@ -277,38 +299,13 @@ static void rejection_of_a_former_member_does_not_remove_its_replacement(void **
 	cluster_free(cluster);
 }
 
-/* Member 2 is replaced after `raftctl recover`. Its host then starts with the old data directory while the leader is down, and must
- * still learn that this directory is obsolete. */
-static void former_directory_in_the_place_of_its_replacement_is_told(void **state)
-{
-	struct replica_cluster *cluster = recovered_while_others_were_away();
-	struct node *node = cluster_node(cluster, 2);
-	struct memory_disk *former = node->disk;
-	(void)state;
-	cluster_kill(cluster, 2);
-	node->disk = memory_disk_new();
-	cluster_node(cluster, 1)->cut = false;
-	for (unsigned id = 3; id >= 2; id--) {
-		cluster_start_empty(cluster, id);
-		cluster_change(cluster, 1, REPLICATOR_ADD, id);
-		cluster_run_ms(cluster, 5000);
-	}
-	cluster_kill(cluster, 2);
-	memory_disk_free(node->disk);
-	node->disk = former;
-	cluster_kill(cluster, 1);
-	assert_int_equal(cluster_start(cluster, 2), 0);
-	cluster_run_ms(cluster, 10000);
-	expect_former(cluster, 2);
-	cluster_free(cluster);
-}
-
-/* A backup is restored as member `stray` on a host that no file of the running cluster names. No member may answer there, because the
- * restored member's snapshot would replace its data. The cluster serves again a minute after the restored member has stopped. */
-static void restore_elsewhere(unsigned stray)
+/* A backup is restored as member `stray` on a host that no file of the running cluster names. Its frames have the generation of a
+ * restore by release 0.5, or no identity. No member may answer there, and the cluster serves all the time. */
+static void restore_elsewhere(unsigned stray, uint64_t identity)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);
-	struct wire_message claim = {.type = WIRE_NOT_A_MEMBER, .from = stray, .from_incarnation = RECOVERED_INCARNATION};
+	struct wire_message claim = {
+		.type = WIRE_NOT_A_MEMBER, .identity = identity, .from = stray, .from_incarnation = RECOVERED_INCARNATION};
 	struct wire_message announcement = claim;
 
 	claim.not_a_member.config_index = 2 * (uint64_t)RAFT_RECOVERY_GAP;
@@ -329,17 +326,19 @@ static void restore_elsewhere(unsigned stray)
 				assert_int_equal(cluster_node(cluster, id)->told_moved, 0);
 		}
 	}
-	assert_true(cluster_status(cluster, 3).former);
-	cluster_run_ms(cluster, 60000);
-	cluster_write(cluster, cluster_elect(cluster), 1, 10);
+	assert_int_equal(cluster_status(cluster, 3).other_founding, stray);
+	assert_int_equal(cluster_status(cluster, 1).term, announcement.term - 100000);
+	cluster_write(cluster, 1, 1, 10);
 	cluster_free(cluster);
 }
 
 static void member_that_was_restored_elsewhere_gets_no_answer(void **state)
 {
 	(void)state;
-	restore_elsewhere(2);
-	restore_elsewhere(1);
+	for (unsigned stray = 1; stray <= 2; stray++) {
+		restore_elsewhere(stray, 0);
+		restore_elsewhere(stray, UINT64_C(1) << 63 | 1000);
+	}
 }
 
 int main(void)
@@ -347,26 +346,17 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(recovered_cluster_serves_beside_the_majority),
 		cmocka_unit_test(former_members_that_no_file_names),
-		cmocka_unit_test(former_members_that_cannot_reach_the_recovered_one),
+		cmocka_unit_test(recovery_at_another_address_fences_nobody),
+		cmocka_unit_test(reply_without_the_nonce_fences_nobody),
+		cmocka_unit_test(fence_outlasts_a_restart),
 		cmocka_unit_test(former_member_that_comes_back_alone),
 		cmocka_unit_test(former_members_join_with_empty_directories),
 		cmocka_unit_test(former_member_that_is_added_with_its_data),
 		cmocka_unit_test(one_claim_makes_no_former_member),
-		cmocka_unit_test(distance_counts_only_without_an_identity),
 		cmocka_unit_test(rejection_of_a_former_member_does_not_remove_its_replacement),
-		cmocka_unit_test(former_directory_in_the_place_of_its_replacement_is_told),
 		cmocka_unit_test(member_that_was_restored_elsewhere_gets_no_answer),
 	};
-	recovered_level = RAFT_LEVEL_MAX;
 	int n_failed = cmocka_run_group_tests_name("both clusters have an identity", tests, NULL, NULL);
-	cluster_level_max = recovered_level = RAFT_LEVEL_IDENTITY - 1;
-	n_failed += cmocka_run_group_tests_name("neither has one", tests, NULL, NULL);
-	const struct CMUnitTest with_old_programs[] = {
-		cmocka_unit_test(recovered_cluster_serves_beside_the_majority),
-		cmocka_unit_test(former_members_that_no_file_names),
-		cmocka_unit_test(former_members_that_cannot_reach_the_recovered_one),
-		cmocka_unit_test(former_member_that_comes_back_alone),
-	};
-	recovered_level = RAFT_LEVEL_MAX;
-	return n_failed + cmocka_run_group_tests_name("only the recovered one has one", with_old_programs, NULL, NULL);
+	old_level = RAFT_LEVEL_IDENTITY - 1;
+	return n_failed + cmocka_run_group_tests_name("only the recovered one has one", tests, NULL, NULL);
 }

@@ -83,6 +83,28 @@ static void founded_again_on_one_member(void **state)
 	cluster_free(cluster);
 }
 
+/* The cluster once had all its voters. It stays in service beside another leader, although only one of its configured members is left. */
+static void complete_cluster_never_yields(void **state)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	(void)state;
+	for (unsigned id = 2; id <= 3; id++) {
+		cluster_change(cluster, 1, REPLICATOR_REMOVE, id);
+		cluster_run_ms(cluster, 100);
+		if (cluster_node(cluster, id)->replica != NULL)
+			cluster_kill(cluster, id);
+	}
+	memory_disk_free(cluster_node(cluster, 3)->disk);
+	cluster_node(cluster, 3)->disk = memory_disk_new();
+	found_apart(cluster, 3, 5);
+	connect_all(cluster);
+	cluster_run_ms(cluster, 20000);
+	assert_int_equal(cluster_status(cluster, 1).other_founding, 3);
+	assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
+	assert_true(cluster_status(cluster, 3).yields);
+	cluster_free(cluster);
+}
+
 /* Each member's configuration lists only itself, as after `raftctl recover`, so no entries are sent between them. */
 static void recovered_on_two_members(void **state)
 {
@@ -90,6 +112,7 @@ static void recovered_on_two_members(void **state)
 	(void)state;
 	for (unsigned id = 1; id <= 2; id++) {
 		cluster_node(cluster, id)->file = 1u << id;
+		cluster_node(cluster, id)->level_limit = RAFT_LEVEL_IDENTITY; /* At this level only the present file counts. */
 		found_apart(cluster, id, id);
 		cluster_kill(cluster, id);
 		cluster_node(cluster, id)->file = 0;
@@ -172,6 +195,8 @@ int main(void)
 		cmocka_unit_test(another_identity_changes_no_term),
 	};
 	int n_failed = cmocka_run_group_tests_name("with identities", tests, NULL, NULL);
+	const struct CMUnitTest with_origins[] = {cmocka_unit_test(complete_cluster_never_yields)};
+	n_failed += cmocka_run_group_tests_name("with origins", with_origins, NULL, NULL);
 	cluster_level_max = RAFT_LEVEL_IDENTITY - 1;
 	return n_failed + cmocka_run_group_tests_name("without", tests, NULL, NULL);
 }

@@ -256,8 +256,9 @@ static void member_that_was_away_votes_for_one_with_another_directory_and_place(
 	cluster_free(cluster);
 }
 
-/* The second of three does not know yet that it is to move, and says where it was when nobody leads. The third knows better. */
-static void member_that_knows_where_another_one_moves_to_is_not_misled(void **state)
+/* The second of three does not know yet that it is to move, and says where it was when nobody leads. The third keeps its
+ * quorum there, and goes by its log once the second has moved. */
+static void leader_keeps_a_follower_that_has_not_moved_yet(void **state)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);
 	(void)state;
@@ -268,9 +269,9 @@ static void member_that_knows_where_another_one_moves_to_is_not_misled(void **st
 	cluster_kill(cluster, 1);
 	cluster_node(cluster, 2)->cut = false;
 	cluster_run_ms(cluster, 5000);
-	for (unsigned ms = 0; ms < 2000 && cluster_leader(cluster) == 0; ms++)
-		cluster_run_ms(cluster,
-			       1); /* the second has not moved, so the third loses it and is elected again and again */
+	cluster_write(cluster, 3, 1, 10);
+	cluster_node(cluster, 2)->moved = true;
+	cluster_run_ms(cluster, 100);
 	assert_int_equal(cluster_leader(cluster), 3);
 	assert_true(cluster_node(cluster, 3)->told_moved >> 2 & 1);
 	cluster_free(cluster);
@@ -382,7 +383,7 @@ static void member_that_reads_of_old_places_stays_with_its_leader(void **state)
 	}
 }
 
-/* The second does not know yet that it is to move, and is believed until somebody leads: then there is no descriptor for the way back. */
+/* The second does not know yet that it is to move, and is believed until it moves: then there is no descriptor for the way back. */
 static void connection_to_where_a_member_moves_is_tried_again(void **state)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);
@@ -398,6 +399,8 @@ static void connection_to_where_a_member_moves_is_tried_again(void **state)
 	third->places = 1;
 	cluster_run_ms(cluster, 5000);
 	assert_int_equal(cluster_leader(cluster), 3);
+	cluster_node(cluster, 2)->moved = true;
+	cluster_run_ms(cluster, 100);
 	assert_false(third->told_moved >> 2 & 1);
 	third->places = 0;
 	cluster_run_ms(cluster, 10000);
@@ -522,8 +525,8 @@ static void leader_that_did_not_move_keeps_followers_that_did(void **state)
 	expect_lasting_leader_after_moves(2, 3);
 }
 
-/* Member 2 has no reason to doubt its log, so it announces its old endpoint every second. */
-static void voter_that_announces_its_old_endpoint_is_found_by_the_file(void **state)
+/* Member 2 may be a clone, so it waits until member 1 contacts it. */
+static void moved_voter_is_found_by_the_file(void **state)
 {
 	(void)state;
 	expect_lasting_leader_after_moves(2, 2);
@@ -533,6 +536,27 @@ static void moved_candidate_is_found_by_the_file(void **state)
 {
 	(void)state;
 	expect_lasting_leader_after_moves(1, 1);
+}
+
+/* Member 3 starts at a new address that only its own file has, as a clone would. It sends nothing until the log has that address. */
+static void possible_clone_stays_away_from_its_cluster(void **state)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	struct node *third = cluster_node(cluster, 3);
+	(void)state;
+	cluster_kill(cluster, 3);
+	(void)snprintf(cluster->options.founders.members[2].peer_endpoint, RAFT_ENDPOINT_MAX, "moved:3");
+	third->moved = true;
+	third->sent = 0;
+	assert_int_equal(cluster_start(cluster, 3), 0);
+	cluster_run_ms(cluster, 30000);
+	assert_true(cluster_status(cluster, 3).displaced);
+	assert_int_equal(third->sent, 0);
+	cluster_change(cluster, 1, REPLICATOR_MOVE, 3);
+	cluster_write(cluster, 1, 1, 10);
+	assert_false(cluster_status(cluster, 3).displaced);
+	assert_int_equal(third->connected, 1u << 1 | 1u << 2);
+	cluster_free(cluster);
 }
 
 static void count_clients(struct replica_cluster *cluster, const unsigned *n_served, const unsigned *n_lost,
@@ -580,7 +604,7 @@ int main(void)
 		cmocka_unit_test(connections_follow_another_change_at_the_same_entry),
 		cmocka_unit_test(member_that_was_away_finds_one_that_has_moved),
 		cmocka_unit_test(member_that_was_away_finds_a_leader_with_another_directory_and_place),
-		cmocka_unit_test(member_that_knows_where_another_one_moves_to_is_not_misled),
+		cmocka_unit_test(leader_keeps_a_follower_that_has_not_moved_yet),
 		cmocka_unit_test(member_that_was_away_votes_for_one_with_another_directory_and_place),
 		cmocka_unit_test(member_that_is_being_removed_says_where_it_is),
 		cmocka_unit_test(member_that_moved_while_it_was_down_votes),
@@ -591,7 +615,8 @@ int main(void)
 		cmocka_unit_test(members_that_all_moved_find_each_other_by_their_files),
 		cmocka_unit_test(member_that_starts_last_after_all_moved_keeps_its_followers),
 		cmocka_unit_test(leader_that_did_not_move_keeps_followers_that_did),
-		cmocka_unit_test(voter_that_announces_its_old_endpoint_is_found_by_the_file),
+		cmocka_unit_test(moved_voter_is_found_by_the_file),
+		cmocka_unit_test(possible_clone_stays_away_from_its_cluster),
 		cmocka_unit_test(moved_candidate_is_found_by_the_file),
 		cmocka_unit_test(strangers_do_not_part_a_wiped_member_from_its_leader),
 	};

@@ -1,0 +1,131 @@
+/*
+ * `raftctl recover` fences the members that kept their old data. ../README.md, "Several clusters with one name", has the rule.
+ *
+ * A copy of a data directory can be recovered anywhere, so the claim alone proves nothing. A member believes it only from the process
+ * that has taken the recovered member's place: that process echoes a nonce which was sent to the member's address in the log.
+ */
+#include "common/base/bytes.h"
+#include "common/base/hash.h"
+#include "daemon/replicator/members/members.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <syslog.h>
+
+/* The file holds the incarnation of the fenced directory, so that it does not apply to a directory that was quarantined and begun anew. */
+#define FENCE_FILE "fenced"
+#define FENCE_FILE_SIZE 8U
+#define ASK_US 250000U
+#define SAVE_AGAIN_US 10000000U
+
+static void report(struct replicator *replica, uint64_t recovered_id)
+{
+	replica_log_about(replica, ABOUT_PEER(recovered_id), LOG_CRIT, "former-data",
+			  "the cluster was recovered without this member, which has the data from before and refuses writes and reads. To "
+			  "join the recovered cluster, stop this member, move its data directory aside, start it again, and add it with "
+			  "'raftctl member add'. If the recovery was a mistake, stop the recovered member, delete the file \"" FENCE_FILE
+			  "\" in this data directory, and restart this member");
+}
+
+int replica_fence_start(struct replicator *replica, char *message)
+{
+	uint8_t bytes[FENCE_FILE_SIZE];
+	int64_t n = replica->disk->ops->read(replica->disk, FENCE_FILE, 0, bytes, sizeof bytes);
+
+	if (n == -ENOENT)
+		return 0;
+	if (n < 0) {
+		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot read the file \"" FENCE_FILE "\" in the data directory: %s",
+			       strerror((int)-n));
+		return (int)n;
+	}
+	replica->is_fenced = replica->fence.is_saved = n < (int64_t)sizeof bytes || get_le64(bytes) == replica->incarnation;
+	if (replica->is_fenced)
+		report(replica, 0);
+	return 0;
+}
+
+/* The member waits for the disk here, because it serves nobody any more. */
+static int save(struct replicator *replica)
+{
+	static const enum disk_job_type steps[] = {DISK_JOB_STREAM, DISK_JOB_SYNC, DISK_JOB_RENAME};
+	uint8_t bytes[FENCE_FILE_SIZE];
+	struct disk_job job = {.lane = DISK_LANE_BACKGROUND,
+			       .name = FENCE_FILE DISK_TEMPORARY_SUFFIX,
+			       .new_name = FENCE_FILE,
+			       .size = sizeof bytes,
+			       .buf = bytes};
+	int r = 0;
+
+	put_le64(bytes, replica->incarnation);
+	for (size_t k = 0; r == 0 && k < sizeof steps / sizeof *steps; k++) {
+		job.type = steps[k];
+		r = replica->disk->ops->run(replica->disk, &job);
+	}
+	return r;
+}
+
+void replica_tend_fence(struct replicator *replica)
+{
+	if (!replica->is_fenced || replica->fence.is_saved || !replica_is_due(replica, &replica->fence.save_tried_us, SAVE_AGAIN_US))
+		return;
+	int r = save(replica);
+	replica->fence.is_saved = r == 0;
+	if (r != 0)
+		replica_log_lasting(replica, ABOUT_NOTHING, LOG_ERR, "former-data",
+				    "cannot write the file \"" FENCE_FILE
+				    "\" in the data directory: %s. After a restart this member may serve "
+				    "the data from before the recovery",
+				    strerror(-r));
+}
+
+/* The nonce differs for each peer and each start of this member. */
+static uint64_t nonce_for(const struct replicator *replica, uint64_t id)
+{
+	uint8_t bytes[16];
+
+	put_le64(bytes, replica->options.raft.seed);
+	put_le64(bytes + 8, id);
+	return hash_bytes(bytes, sizeof bytes);
+}
+
+void replica_ask_origin(struct replicator *replica, const struct replica_frame *frame)
+{
+	struct replica_peer *peer = frame->peer;
+
+	if (replica->is_fenced || frame->by_config != SENDER_OTHER_DIRECTORY || peer == NULL || replica->is_displaced ||
+	    strcmp(peer->endpoints[peer->source], peer->endpoints[ENDPOINT_LOG]) != 0)
+		return;
+	if (peer->level == 0)
+		replica_greet(replica, peer); /* The reply says whether the peer's program knows the query. */
+	if (peer->level < RAFT_LEVEL_ORIGIN || replica->options.level_max < RAFT_LEVEL_ORIGIN ||
+	    !replica_is_due(replica, &peer->origin_asked_us, ASK_US))
+		return;
+	struct wire_message query = replica_wire_message(replica, WIRE_ORIGIN_QUERY, peer->id);
+	query.origin.nonce = nonce_for(replica, peer->id);
+	replica_send_wire(replica, &query);
+}
+
+void replica_on_origin_query(struct replicator *replica, const struct replica_frame *frame)
+{
+	const struct raft_config *config = replica_config(replica);
+
+	if (config == NULL || config->origin.recovered_incarnation == 0)
+		return;
+	struct wire_message reply = replica_wire_message(replica, WIRE_ORIGIN_REPLY, frame->wire.from);
+	reply.origin.nonce = frame->wire.origin.nonce;
+	reply.origin.recovered_incarnation = config->origin.recovered_incarnation;
+	replica_send_wire(replica, &reply);
+}
+
+void replica_on_origin_reply(struct replicator *replica, const struct replica_frame *frame)
+{
+	const struct wire_message *wire = &frame->wire;
+
+	if (replica->is_fenced || frame->by_config != SENDER_OTHER_DIRECTORY || wire->origin.nonce != nonce_for(replica, wire->from) ||
+	    wire->origin.recovered_incarnation != replica_find_member(replica, wire->from)->incarnation)
+		return;
+	replica->is_fenced = true;
+	report(replica, wire->from);
+}

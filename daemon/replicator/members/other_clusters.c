@@ -1,0 +1,111 @@
+/*
+ * Other clusters with this name: restored, recovered or bootstrapped beside this one. ../README.md, "Several clusters with one name", has
+ * the rules. Their frames raise an alarm, and restrain this cluster only while it is incomplete.
+ */
+#include "common/base/minmax.h"
+#include "daemon/replicator/members/members.h"
+
+#include <syslog.h>
+
+#define CERTAIN_US 1000000U /* Without identities, signs of another cluster must keep arriving for at least this long. */
+#define KEPT_US 15000000U   /* The alarm ends after this time without a sign. */
+#define LOOK_US 5000000U
+
+static bool was_recovered(const struct replicator *replica)
+{
+	const struct raft_config *config = replica_config(replica);
+	return config != NULL && config->origin.recovered_incarnation != 0;
+}
+
+/* Greets members that are only in the file. Two clusters without a common member would otherwise never exchange a frame. */
+void replica_look_for_other_clusters(struct replicator *replica)
+{
+	const struct raft_config *founders = &replica->options.founders;
+
+	if (replica->status.config_index == 0 || !replica_is_due(replica, &replica->membership.unlisted_greeted_us, LOOK_US))
+		return;
+	for (unsigned k = 0; k < founders->n_members; k++) {
+		if (replica_find_member(replica, founders->members[k].id) != NULL)
+			continue;
+		replica_send_hello(replica, founders->members[k].id);
+		/* Members from before a recovery may be unable to reply to a hello, because they lack this member's new endpoint or an
+		 * accepted access key. A rejection raises their alarm all the same. */
+		if (was_recovered(replica))
+			replica_tell_unasked(replica, founders->members[k].id);
+	}
+}
+
+static bool is_from_leader(const struct wire_message *wire)
+{
+	switch (wire->type) {
+	case WIRE_APPEND:
+	case WIRE_SNAPSHOT_OFFER:
+		return true;
+	case WIRE_ENDPOINT:
+		return wire->term != 0;
+	case WIRE_NOT_A_MEMBER:
+		/* Without identities, the other cluster's leader may have taken this cluster's heartbeats for its own, and stepped down. */
+		return wire->term == wire->from_incarnation || wire->identity == 0;
+	default:
+		return false;
+	}
+}
+
+static bool is_from_origin(const struct replicator *replica, const struct wire_message *wire)
+{
+	return was_recovered(replica) && wire->identity == replica_config(replica)->origin.recovered_identity;
+}
+
+/* No message says which data to discard, because only the operator knows which cluster is the right one. */
+static void report(struct replicator *replica, const struct replica_frame *frame)
+{
+	const struct wire_message *wire = &frame->wire;
+	const char *address = wire->type == WIRE_ENDPOINT ? wire->endpoint.peer : frame->address;
+
+	if (address == NULL || address[0] == '\0')
+		address = "an unknown address";
+	if (is_from_origin(replica, wire))
+		replica_log_about(replica, ABOUT_PEER(wire->from), LOG_WARNING, "former-data",
+				  "ignored member %ju at %s: it belongs to the cluster from which this one was recovered", wire->from,
+				  address);
+	else
+		replica_log_about(replica, ABOUT_PEER(wire->from), LOG_CRIT, "other-founding",
+				  "member %ju at %s belongs to another cluster with the same name and different data. %s. If the other "
+				  "cluster is a test, stop it. Otherwise see \"Repair a cluster that was begun twice\" in the manual",
+				  wire->from, address,
+				  replica_yields(replica)
+					  ? "This cluster has never had a quorum of its configured members, so it refuses writes "
+					    "and reads while it hears the other leader"
+					  : "This member ignores it");
+}
+
+void replica_meet_other_cluster(struct replicator *replica, const struct replica_frame *frame)
+{
+	const struct wire_message *wire = &frame->wire;
+	/* Without identities an election has to pass first, because members of one cluster can briefly follow different leaders. */
+	uint64_t certain_us = frame->is_inferred ? max_u64(CERTAIN_US, 4 * replica->options.raft.election_timeout_max_us) : 0;
+	bool did_yield = replica_yields(replica);
+
+	bool is_news = replica_note_claim(replica, &replica->other_cluster, wire->from, certain_us, KEPT_US);
+	if (is_from_leader(wire) && !is_from_origin(replica, wire))
+		(void)replica_note_claim(replica, &replica->other_leader, wire->from, certain_us, KEPT_US);
+	if (!replica->is_fenced && (is_news || did_yield != replica_yields(replica)))
+		report(replica, frame);
+	if (wire->type == WIRE_ENDPOINT)
+		replica_on_endpoint(replica, frame); /* A stranger needs the guest connection for the reply. */
+	else if (wire->type == WIRE_ORIGIN_QUERY)
+		replica_on_origin_query(replica, frame);
+	else if (wire->type == WIRE_ORIGIN_REPLY)
+		replica_on_origin_reply(replica, frame);
+	if (wire->type != WIRE_NOT_A_MEMBER)
+		replica_tell_outsider(replica, frame, 0);
+	replica_ask_origin(replica, frame);
+}
+
+void replica_forget_other_cluster(struct replicator *replica, uint64_t id)
+{
+	if (replica->other_cluster.from == id)
+		replica->other_cluster.until_us = 0;
+	if (replica->other_leader.from == id)
+		replica->other_leader.until_us = 0;
+}
