@@ -250,11 +250,13 @@ static int apply(struct import *import)
 	return CTL_OK;
 }
 
-/* An empty or wrong file, as after a failed export into a pipe, must not empty the prefix by accident. */
-static int check_delete(const struct import *import)
+/* An empty or wrong file, as after a failed export into a pipe, must neither pass as a success nor empty the prefix. */
+static int check_intent(const struct import *import)
 {
 	const struct ctl_options *options = &import->ctl->options;
 	bool has_key = false;
+	if (import->file.size == 0 && !options->yes)
+		return ctl_fail(CTL_USAGE, "%s is empty, as after an export that failed. If that is intended, add --yes", import->file.name);
 	if (options->delete_prefix == NULL || options->yes || options->dry_run)
 		return CTL_OK;
 	if (import->delete_prefix.size == 0)
@@ -278,7 +280,7 @@ int ctl_import(struct ctl *ctl)
 		return CTL_USAGE;
 	int code = key_file_read(ctl->arguments[0], clock_ms(CLOCK_REALTIME), &import.file);
 	if (code == CTL_OK)
-		code = check_delete(&import);
+		code = check_intent(&import);
 	struct line_word first = next_relevant_key(&import, 0, prefix != NULL);
 	if (code == CTL_OK)
 		code = state_read(ctl, first.data != NULL ? first : word_of_text(""), compare, &import);
