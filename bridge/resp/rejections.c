@@ -5,6 +5,8 @@
 #include "bridge/resp/internal.h"
 
 #define OTHER_NAME "other"
+#define RECORD_EFFORT 500u /* estimated nanoseconds to record a rejection, apart from the search for its row */
+#define LOG_EFFORT 5000u
 
 static void make_printable(char *text)
 {
@@ -32,9 +34,10 @@ void resp_record_rejection(struct resp *resp, const struct resp_client *client, 
 	char text[384];
 	if (client->reader.needs_auth)
 		return;
-	resp->effort += 10 * (uint64_t)resp->n_rejections;
+	resp->effort += RECORD_EFFORT + 10 * (uint64_t)resp->n_rejections;
 	if (find_row(resp, name)->count++ > 0)
 		return;
+	resp->effort += LOG_EFFORT;
 	const char *socket = client->speaker->space->name;
 	(void)snprintf(text, sizeof text, "rejected %s from a Redis client%s%s: %s", name, socket[0] != '\0' ? " at socket " : "", socket,
 		       why);

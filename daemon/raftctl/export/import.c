@@ -256,7 +256,8 @@ static int check_intent(const struct import *import)
 	const struct ctl_options *options = &import->ctl->options;
 	bool has_key = false;
 	if (import->file.size == 0 && !options->yes)
-		return ctl_fail(CTL_USAGE, "%s is empty, as after an export that failed. If that is intended, add --yes", import->file.name);
+		return ctl_fail(CTL_USAGE, "%s is empty, as after an export that failed. If that is intended, add --yes",
+				import->file.name);
 	if (options->delete_prefix == NULL || options->yes || options->dry_run)
 		return CTL_OK;
 	if (import->delete_prefix.size == 0)

@@ -94,7 +94,9 @@ static int parse_line(struct key_file *file, uint8_t *text, size_t len, uint32_t
 	if (is_command(&command, "delete"))
 		return key_file_reject(file, &key, "a file only lists keys. To delete a key, remove its line and add --delete PREFIX");
 	if (!is_command(&command, "put"))
-		return key_file_reject(file, &key, "a line must be put [-t TTL] KEY VALUE, or a comment that begins with #; JSON must have nothing before its first bracket");
+		return key_file_reject(file, &key,
+				       "a line must be put [-t TTL] KEY VALUE, or a comment that begins with #; JSON must have nothing "
+				       "before its first bracket");
 	const char *problem = parse_put(text, len, at, &key);
 	return problem != NULL ? key_file_reject(file, &key, "%s", problem) : key_file_add(file, &key);
 }
