@@ -81,7 +81,8 @@ static int compare_key(struct import *import, const struct file_key *wanted, con
  * left. */
 static struct line_word next_relevant_key(const struct import *import, size_t next, bool prefix_is_ahead)
 {
-	struct line_word key = next < import->file.n_keys ? import->file.keys[next].key : (struct line_word){0};
+	struct line_word key =
+		import->file.keys != NULL && next < import->file.n_keys ? import->file.keys[next].key : (struct line_word){0};
 	if (prefix_is_ahead && (key.data == NULL || line_compare(&import->delete_prefix, &key) < 0))
 		return import->delete_prefix;
 	return key;
@@ -129,9 +130,10 @@ static size_t next_transaction(const struct import *import, size_t *position, st
 {
 	size_t n = 0, size = 0, touched = 0;
 	for (; *position < 2 * import->n_changes && n < KV_STEPS_MAX; (*position)++) {
-		const struct change *change = &import->changes[*position % import->n_changes];
+		bool is_first_pass = *position < import->n_changes;
+		const struct change *change = &import->changes[is_first_pass ? *position : *position - import->n_changes];
 		const struct file_key *wanted = change->wanted;
-		if ((wanted != NULL) != (*position < import->n_changes))
+		if ((wanted != NULL) != is_first_pass)
 			continue;
 		if (wanted != NULL)
 			steps[n] = (struct kv_step){.operation = KV_STEP_PUT,
