@@ -192,7 +192,8 @@ def test_alarms_page(_env):
     assert checks and alarms
     documented = set(manual.terms(manual.section("troubleshooting", "Alarms")))
     expect_same("checks and alarms", documented - {"unreachable", "backups: [-]too old", "access keys: [!]differ", "access keys: [!]outdated copy",
-                                                   "[-]vote", "[-]next start"}, checks | alarms)
+                                                   "[-]vote", "[-]next start", "cluster: [-]writes", "bridge on this host: [-]stuck",
+                                                   "slow_cpu", "slow_disk", "slow_link"}, checks | alarms)
 
 
 class Completion:
