@@ -47,7 +47,7 @@ $(TESTS): $(OUT)/libunit.a $(OUT)/libfront.a $(LIBREPLICATOR) $(LIBKV) $(LIBCOMM
 CHECK := 'compile=all tests' 'rules for layers, journal, style and pages=check-layering check-journal check-style check-format check-docs' 'unit tests=unit' \
 	'simulator: plans that once failed, the same 100 seeds=sim-replays sim-seeds' 'end-to-end tests=e2e-quick'
 CHECK_MORE := 'compile with sanitizers=sanitized' 'unit tests with sanitizers=unit-sanitized' 'simulator: more seeds, its own tests=sim-more sim-tests' \
-	'slow end-to-end tests=e2e-slow' 'linters=lint'
+	'slow end-to-end tests=e2e-slow' 'short soak test=soak-short' 'linters=lint'
 
 check: deps
 	+@tests/steps $(CHECK)
