@@ -348,6 +348,24 @@ static void after_unknown_only_a_no_op_is_sent(void **state)
 	assert_int_equal(oldest()->size, KV_COMMAND_HEADER_SIZE);
 }
 
+static void a_no_op_that_makes_way_stays_well_formed(void **state)
+{
+	(void)state;
+	put(0, 2);
+	pass(1000);
+	receive(world.probe, (struct kv_answer_body){.answer = KV_ANSWER_NOT_FOUND});
+	pass(0); /* both writes now have two copies */
+	reply(KV_ANSWER_BUSY, false);
+	reply_with((struct kv_answer_body){.answer = KV_ANSWER_DISK_FULL, .number = KV_FULL_STORE});
+	reply(KV_ANSWER_BUSY, true);
+	reply(KV_ANSWER_BUSY, false);
+	pass(0);
+	pass(100);
+	reply(KV_ANSWER_OK, false);
+	pass(0);
+	assert_int_equal(oldest()->size, KV_COMMAND_HEADER_SIZE);
+}
+
 static void large_writes_take_turns_and_small_ones_pass(void **state)
 {
 	static const unsigned order[] = {0, 0, 9, 1, 2, 0};
@@ -451,6 +469,7 @@ int main(void)
 		TEST(paced_writes_time_out_from_their_arrival),
 		PATIENT_TEST(a_request_is_sent_again_only_if_a_probe_has_overtaken_it),
 		TEST(after_unknown_only_a_no_op_is_sent),
+		PATIENT_TEST(a_no_op_that_makes_way_stays_well_formed),
 		PATIENT_TEST(large_writes_take_turns_and_small_ones_pass),
 		TEST(a_fast_link_gets_a_larger_window),
 		PATIENT_TEST(reads_that_turn_out_large_wait_for_the_window),
