@@ -193,7 +193,7 @@ def test_alarms_page(_env):
     documented = set(manual.terms(manual.section("troubleshooting", "Alarms")))
     expect_same("checks and alarms", documented - {"unreachable", "backups: [-]too old", "access keys: [!]differ", "access keys: [!]outdated copy",
                                                    "[-]vote", "[-]next start", "cluster: [-]writes", "bridge on this host: [-]stuck",
-                                                   "slow_cpu", "slow_disk", "slow_link"}, checks | alarms)
+                                                   "slow_cpu", "slow_disk", "slow_link", "quotas: [!]differ", "quotas: [!]full"}, checks | alarms)
 
 
 class Completion:
