@@ -8,6 +8,7 @@
 /* The interval at which followers report their highest supported feature level, while the cluster's level can still rise. */
 #define LOOK_US 1000000u
 #define LOG_US 10000000u
+#define HELLO_VALID_US 5000000u /* how long a leader believes, without confirmation, that a member is too old */
 
 /* The journal ----------------------------------------------------------------------------------------- */
 
@@ -180,6 +181,11 @@ static bool ask_again(struct replicator *replica)
 		if (replica_knows_level(replica, status.peers[k].id))
 			continue;
 		any = true;
+		/* An old program repeats its hello when it is asked. A member that cannot reach a leader which has moved does not, and
+		 * only the leader's appends would show it the way. */
+		struct replica_peer *peer = replica_find_peer(replica, status.peers[k].id);
+		if (peer != NULL && replica_leads(replica) && replica->now_us >= peer->hello.heard_us + HELLO_VALID_US)
+			peer->level = 0;
 		if (replica_leads(replica))
 			replica_send_hello(replica, status.peers[k].id);
 	}

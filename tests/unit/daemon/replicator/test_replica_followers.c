@@ -49,7 +49,7 @@ static void lost_answers_are_noticed_on_both_sides(void **state)
 	assert_int_equal(count(cluster, 1, "follower-back"), 0);
 	cluster_node(cluster, 3)->mute = false;
 	cluster_run_ms(cluster, 3000);
-	assert_int_equal(count(cluster, 1, "4 follower-back member 3 answers and is up to date again. All voters"), 1);
+	assert_int_equal(count(cluster, 1, "4 follower-back member 3 answers and is up to date again. All members"), 1);
 	assert_int_equal(failed_checks(cluster, 3), 0);
 	cluster_free(cluster);
 }

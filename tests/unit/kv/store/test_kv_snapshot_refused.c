@@ -223,7 +223,7 @@ static void state_of_another_entry_is_refused(void **state)
 		{6, 6, KV_LOAD_APPLIED},
 		{6, UINT64_MAX, KV_LOAD_APPLIED},
 		{6, 1000000, KV_LOAD_APPLIED},
-		{6, 5 + 1000000000, KV_LOAD_OK}, /* after a recovery */
+		{6, 5 + 1000000000, KV_LOAD_APPLIED}, /* not even a recovered cluster takes a member back */
 	};
 
 	(void)state;
