@@ -545,6 +545,7 @@ def test_restore_takes_the_directory_of_a_member_that_waited_for_a_cluster(env):
         done(cluster.raftctl("restore", "--id", 1, "--data", cluster.data(1), f"{cluster.dir}/backup"))
         for k in cluster.ids:
             cluster.members[k].start()
+        cluster.restart_bridge()
         verify(cluster, pairs)
 
 
@@ -600,7 +601,7 @@ def test_verify_compares_all_members_under_load(env):
         missing = cluster.raftctl("verify")
         assert missing.returncode == 3 and b"member 3 does not answer" in missing.stderr, missing
         cluster.members[3].start()
-        done(cluster.raftctl("snapshot", "--id", 3))
+        wait_for(lambda: cluster.raftctl("snapshot", "--id", 3).returncode == 0, 20, "member 3 to hear the leader", 0.05)
         wait_for(lambda: snapshots(cluster, 3), 20, "a snapshot")
         cluster.members[3].kill()
         cluster.members[3].start()  # begins in the middle of the entries
@@ -858,6 +859,7 @@ def test_recover_on_a_mount_point_can_be_killed_anywhere(env):
         assert list(seen.values()).count(None) > 5, seen
         env.note(f"{len(seen)} states of the directory")
         cluster.members[1].start()
+        cluster.restart_bridge()
         verify(cluster, pairs)
 
 
