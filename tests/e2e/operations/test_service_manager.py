@@ -317,7 +317,7 @@ def test_reads_go_on_when_a_client_reads_again(env):
 
 
 def test_copied_machine_is_named(env):
-    """A member's data directory runs a second time, on a host with another address: the leader names the member and both addresses."""
+    """A member's data directory runs a second time under the same public address, as behind NAT: the leader names the member and both addresses."""
     with ManagedCluster(env, 3) as cluster:
         leader = cluster.wait_leader()
         victim = next(k for k in cluster.ids if k != leader)
@@ -325,12 +325,10 @@ def test_copied_machine_is_named(env):
         shutil.copytree(f"{cluster.dir}/data", f"{cluster.dir}/copy")
         cluster.members[victim].start()
         config = f"{cluster.dir}/copy.conf"
-        endpoints = cluster.endpoints
-        cluster.endpoints = endpoints | cluster.make_endpoints([victim])
         cluster.write_config(config)
-        cluster.endpoints = endpoints
         with open(config, encoding="ascii") as file:
             text = file.read().replace(f"{cluster.dir}/data", f"{cluster.dir}/copy")
+        text = text.replace(f"[member {victim}]\n", f"[member {victim}]\nlisten = 127.0.0.2\n")
         with open(config, "w", encoding="ascii") as file:
             file.write(text)
         command = [cluster.program("raftd"), "--config", config, "--id", str(victim)]
