@@ -129,4 +129,4 @@ def test_a_majority_is_lost(_env):
         host.raftctl("init", "--from-cluster")
     healthy()
     with lost[0].connect() as client:
-        assert client.ask("get", b"k")[2] == b"v"
+        wait_for(lambda: client.ask("get", b"k")[2] == b"v", 60, "the bridge to move to the recovered cluster")

@@ -88,6 +88,8 @@ def test_a_cluster_without_keys_gets_them_under_load(env):
         host.write_config("[cluster]\nname = shop\n" + "".join(sections))
         host.systemctl("daemon-reload")
     on_each(hosts, lambda host: host.systemctl("start", f"raft@{host.k}"))
+    for k, address in enumerate(addresses[1:], 2):  # Member 1 has kept its ports, so the others must be moved by hand.
+        hosts[0].raftctl("--timeout", "30000", "member", "move", k, f"tcp://{address}:{7400 + k}", f"tcp://{address}:{7500 + k}")
     healthy()
     with Load(hosts[0], may_reconnect=True) as first, Load(hosts[1], may_reconnect=True) as second:
         (init,) = manual.commands("upgrading", "Give access keys to a running cluster")

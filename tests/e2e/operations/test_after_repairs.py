@@ -50,3 +50,24 @@ def test_key_rotation_needs_all_voters(env):
         cluster.members[3].start()
         cluster.wait_agreement()
         cluster.follow(cluster.expect("key", "new", "member", 2))
+
+
+def test_most_members_move_at_once(env):
+    """When two of three members start at new addresses and one of them leads, `member move` still reaches the leader."""
+    with Cluster(env, n_members=3) as cluster:
+        cluster.wait_voters([1, 2, 3])
+        cluster.wait_agreement()
+        for member in cluster.members.values():
+            member.kill()
+        cluster.endpoints |= cluster.make_endpoints([2, 3])
+        cluster.write_config()
+        for k in (2, 3):
+            cluster.members[k].start()
+        wait_for(lambda: any("became leader" in cluster.members[k].log_since_start() for k in (2, 3)), 60, "a leader")
+        cluster.members[1].start()
+        wait_for(lambda: "follows member" in cluster.members[1].log_since_start(), 60, "member 1 to follow")
+        for k in (2, 3):
+            done(cluster.raftctl("member", "move", k, *cluster.endpoints[k]))
+        cluster.restart_bridge()
+        wait_ttl_works(cluster)
+        assert all("displaced" not in member["alarms"] for member in cluster.wait_agreement())

@@ -219,7 +219,7 @@ def test_every_request_keeps_its_price_and_the_budget_of_a_turn(env):
                 too_long.append(name)
             seen.add(request)
         member.connection.close()
-    assert seen == REQUESTS.keys()
+    assert seen == REQUESTS.keys() - {"reply_limit"}  # That request only sets a number, and gets no reply.
     median = statistics.median(per_unit.values())
     if "PRICES" in os.environ:
         print("\n".join(lines))
