@@ -126,19 +126,19 @@ void resp_raft_watch(struct resp_call *call)
 void resp_raft_hold(struct resp_call *call)
 {
 	const struct line_word *words = call->words;
-	const struct line_word *wait = NULL;
+	uint32_t wait_at = 0; /* the position of the value of WAIT */
 	struct kv_step ttl = {.time = 0};
 	resp_check_key(call, &words[1]);
 	for (uint32_t k = 3; k < call->n && !resp_has_failed(call); k += 2) {
 		enum resp_time unit = resp_choice(&words[k], "ex px");
-		if (k + 1 < call->n && wait == NULL && resp_is(&words[k], "wait"))
-			wait = &words[k + 1];
+		if (k + 1 < call->n && wait_at == 0 && resp_is(&words[k], "wait"))
+			wait_at = k + 1;
 		else if (k + 1 < call->n && ttl.time == 0 && unit != RESP_TIME_NONE)
 			resp_set_time(call, &ttl, unit, &words[k + 1]);
 		else
 			resp_syntax_error(call);
 	}
-	int64_t wait_ms = wait != NULL ? resp_integer(call, wait) : 0;
+	int64_t wait_ms = wait_at != 0 ? resp_integer(call, &words[wait_at]) : 0;
 	if (wait_ms < 0)
 		resp_fail(call, "ERR timeout is negative");
 	if (words[2].size > KV_VALUE_SIZE_MAX)
