@@ -151,7 +151,7 @@ DIR   ?= $(BUILD)/run
 help:
 	@echo 'make                        build everything, optimised, assertions on'
 	@echo 'make run [NODES=5 DIR=…]    install what is missing, build, start a local cluster with a bridge for nc'
-	@echo 'make check                  install what is missing, build, run the tests that a change usually breaks: five minutes on two cores'
+	@echo 'make check                  install what is missing, build, run the tests that a change usually breaks: about 12 minutes on two cores'
 	@echo 'make check-all [SIM_MINUTES=0.5]  all tests: also with sanitizers, slow ones, packages; so long new seeds for the simulator'
 	@echo 'make unit | sim | e2e       one kind of test'
 	@echo 'make mutants [MUTANT=…]     deliberate bugs, which the simulator must find; make coverage: what it reaches'
