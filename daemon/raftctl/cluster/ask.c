@@ -110,7 +110,7 @@ static void ask_for_members(struct ctl *ctl, bool first_will_do)
 {
 	static struct config file;
 	struct links *links = &ctl->links;
-	bool answered[RAFT_MEMBERS_MAX] = {false};
+	bool answered[RAFT_MEMBERS_MAX] = {false}, is_displaced[RAFT_MEMBERS_MAX] = {false};
 	links_ask_all(links, KV_REQUEST_MEMBERS, links->connect_us, links->connect_us);
 	links->leader_will_do = !first_will_do;
 	if (!first_will_do)
@@ -120,6 +120,7 @@ static void ask_for_members(struct ctl *ctl, bool first_will_do)
 		if (!membership_from_answer(&link->answer, &told))
 			continue;
 		answered[link - links->links] = true;
+		is_displaced[link - links->links] = kv_membership_lacks_endpoints(&told);
 		bool adds_endpoints = told.index == ctl->membership.index && kv_membership_lacks_endpoints(&ctl->membership);
 		if (ctl->membership.count == 0 || told.index > ctl->membership.index || adds_endpoints)
 			ctl->membership = told;
@@ -133,9 +134,9 @@ static void ask_for_members(struct ctl *ctl, bool first_will_do)
 	file = ctl->config;
 	membership_to_config(&ctl->membership, &ctl->config);
 	/* Without a leader, a member keeps its address from raft.conf if it answered there. The member list can be outdated: after all
-	 * hosts have moved, it keeps their old addresses until a leader is elected. */
-	for (unsigned k = 0; k < file.n_members && !has_leader; k++)
-		for (unsigned j = 0; answered[k] && j < ctl->config.n_members; j++)
+	 * hosts have moved, it keeps their old addresses until a leader is elected. A displaced member is never at its listed address. */
+	for (unsigned k = 0; k < file.n_members; k++)
+		for (unsigned j = 0; answered[k] && (!has_leader || is_displaced[k]) && j < ctl->config.n_members; j++)
 			if (ctl->config.members[j].id == file.members[k].id)
 				ctl->config.members[j] = file.members[k];
 	ctl->known = ctl->config;
