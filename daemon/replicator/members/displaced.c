@@ -35,7 +35,8 @@ bool replica_file_moves(const struct replicator *replica, uint64_t id)
 static bool listens_elsewhere(const struct replicator *replica)
 {
 	uint64_t id = replica->options.raft.id;
-	return replica_file_moves(replica, id) && strcmp(find_committed(replica, id)->peer_endpoint, replica->options.also_peer) != 0;
+	const struct raft_config_member *logged = find_committed(replica, id);
+	return logged != NULL && replica_file_moves(replica, id) && strcmp(logged->peer_endpoint, replica->options.also_peer) != 0;
 }
 
 void replica_displaced_start(struct replicator *replica)

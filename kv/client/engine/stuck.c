@@ -48,8 +48,8 @@ static void describe(struct engine *engine, const struct request *request, const
 			"its connections to the members keep closing; see the leader's journal, and check the network and its MTU",
 		[ENGINE_STUCK_DISK_FULL] = "the leader's disk is full; free space there",
 		[ENGINE_STUCK_BUSY] = "the leader rejects them as busy; reduce the load, or see 'raftctl health' for slow members",
-		[ENGINE_STUCK_SLOW] = "the leader does not answer them in time. If the link or the members' disks are slow, raise "
-				      "request_timeout_ms. Otherwise, check whether large packets get lost on the way (MTU)",
+		[ENGINE_STUCK_SLOW] = ("the leader does not answer them in time. If the link or the members' disks are slow, raise "
+				       "request_timeout_ms. Otherwise, check whether large packets get lost on the way (MTU)"),
 	};
 	struct stuck *stuck = &engine->stuck;
 	char members[MEMBERS_TEXT_MAX] = "";
