@@ -105,7 +105,9 @@ static int await_change(struct ctl *ctl, const struct kv_change *change, uint64_
 		int code = ctl_ask_membership(ctl, &membership);
 		if (code != CTL_OK)
 			return code;
-		if (membership.committed && membership.index >= index && is_made(change, &membership)) {
+		/* A displaced leader reports no addresses, so only the index can show that its membership is the one with the change. */
+		bool is_hidden = membership.index == index && kv_membership_lacks_endpoints(&membership);
+		if (membership.committed && membership.index >= index && (is_hidden || is_made(change, &membership))) {
 			printf("OK %" PRIu64 "\n", index);
 			(void)fflush(stdout); /* The next step may take long, so the user should see this line now. */
 			ctl->wrote = true;

@@ -82,14 +82,14 @@ def test_a_cluster_without_keys_gets_them_under_load(env):
     for host in hosts:
         host.systemctl("stop", "raft@*", "raft-bridge.service")
         host.run("rm", "-r", "/etc/raft/authorized_keys", "/etc/raft/private", "/etc/systemd/system/raft@1.service.d", check=False)
+        # The old data would name other ports, and the bridge would remember the old cluster.
+        host.run("sh", "-c", f"rm -rf /var/lib/raft/{host.k}/* /var/lib/raft-bridge/*")
         sections = [
             f"[member {k}]\npeer = tcp://{address}:{7400 + k}\nclient = tcp://{address}:{7500 + k}\n" for k, address in enumerate(addresses, 1)
         ]
         host.write_config("[cluster]\nname = shop\n" + "".join(sections))
         host.systemctl("daemon-reload")
     on_each(hosts, lambda host: host.systemctl("start", f"raft@{host.k}"))
-    for k, address in enumerate(addresses[1:], 2):  # Member 1 has kept its ports, so the others must be moved by hand.
-        hosts[0].raftctl("--timeout", "30000", "member", "move", k, f"tcp://{address}:{7400 + k}", f"tcp://{address}:{7500 + k}")
     healthy()
     with Load(hosts[0], may_reconnect=True) as first, Load(hosts[1], may_reconnect=True) as second:
         (init,) = manual.commands("upgrading", "Give access keys to a running cluster")

@@ -66,7 +66,8 @@ def test_most_members_move_at_once(env):
         wait_for(lambda: any("became leader" in cluster.members[k].log_since_start() for k in (2, 3)), 60, "a leader")
         cluster.members[1].start()
         wait_for(lambda: "follows member" in cluster.members[1].log_since_start(), 60, "member 1 to follow")
-        for k in (2, 3):
+        # The leader moves last, so that it is still displaced while it moves the other member.
+        for k in sorted((2, 3), key=lambda k: "became leader" in cluster.members[k].log_since_start()):
             done(cluster.raftctl("member", "move", k, *cluster.endpoints[k]))
         cluster.restart_bridge()
         wait_ttl_works(cluster)
