@@ -144,7 +144,7 @@ struct replica_claim {
 struct replica_steps {
 	uint64_t durable_seq;	/* the newest write that the core knows to be durable */
 	bool is_durable_held;	/* a newer durable write is kept from the core, whose reaction would find no room */
-	uint64_t told_age_us;	/* the age of the oldest write that the core was last told; 0: none */
+	uint64_t told_age_us;	/* the age of the oldest pending disk write, as last reported to the core; 0: none */
 	uint64_t damaged_at;	/* an applied entry that cannot be read; 0: none */
 	uint64_t damaged_until; /* the last entry of the log when the damage was found; 0: none */
 	unsigned logged_role;	/* this member's enum replicator_member_role; 0: none */

@@ -135,7 +135,8 @@ static void client_free_written(struct client *client)
 	}
 }
 
-/* Sends an empty frame after a large reply that has no successor. The frame takes the reply's place, so it needs no more memory. */
+/* libzmq holds the encrypted copy of a reply until it takes the next frame. If no reply follows a large one, an empty frame is sent
+ * instead, so that the large reply stops counting against the memory limit once it is written. */
 static void client_send_successor(struct client *client, bool is_short)
 {
 	struct transport *transport = client->all->transport;

@@ -123,7 +123,7 @@ struct host {
 	uint64_t ticket;
 	uint64_t news_us;	   /* when a reply or a change of leader last gave the bridge a reason to send writes again */
 	uint64_t slow_us;	   /* until this time, the main connections have little bandwidth */
-	uint64_t put_hash, put_ms; /* the last put that was the oldest write of its session, and when it was first sent as that */
+	uint64_t put_hash, put_ms; /* the put at the head of its session's window, and when it was first sent from there */
 	struct host_link links[SIM_MEMBERS_MAX];
 	struct host_socket sockets[HOST_SOCKETS];
 	struct host_program programs[HOST_PROGRAMS];

@@ -32,7 +32,7 @@ static bool is_alive(const struct bridge_link *link)
 	return link->process != NULL && link->process->replica != NULL && link->process->n_starts == link->start;
 }
 
-/* A process serves clients at its peer endpoint. */
+/* Answers a bridge's request. A simulated member has one endpoint for both peers and clients. */
 static void answer(struct bridge_link *link, const struct kv_frame_item *item)
 {
 	uint8_t data[sizeof(struct kv_membership)];

@@ -184,7 +184,7 @@ static int start(uint32_t timeout_ms)
 	put(STREAMS - 1, 1);
 	assert_true(oldest()->control); /* "who leads?" */
 	reply_with((struct kv_answer_body){.status = KV_LEADER_ORDERS_READS | KV_LEADER_LIMITS_REPLIES});
-	for (pass(0); in_flight() > 0; pass(0)) /* the registration and the put */
+	for (pass(0); in_flight() > 0; pass(0)) /* answers the session's registration, and then the put */
 		reply(KV_ANSWER_OK, false);
 	assert_int_equal(world.clients[STREAMS - 1].n_done, 1);
 	return 0;
