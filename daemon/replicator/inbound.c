@@ -2,6 +2,8 @@
  * The door: every frame from the transport enters here. name_sender classifies the sender, and the table `verdicts` decides what happens
  * to the frame. README.md, "The door", has the same table with its reasons.
  */
+#include <syslog.h>
+
 #include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
@@ -73,22 +75,23 @@ static bool decode(struct replicator *replica, const struct transport_event *arr
 	uint64_t from = about.peer, self = replica->options.raft.id;
 
 	if (r != WIRE_OK)
-		replica_log_lasting(replica, about, 4, "bad-frame", "ignored a frame of %zu bytes: %s", arrived->len, wire_result_name(r));
+		replica_log_lasting(replica, about, LOG_WARNING, "bad-frame", "ignored a frame of %zu bytes: %s", arrived->len,
+				    wire_result_name(r));
 	else if (ret_wire->cluster != replica->options.storage.cluster_id)
-		replica_log_lasting(replica, about, 4, "bad-frame",
+		replica_log_lasting(replica, about, LOG_WARNING, "bad-frame",
 				    "ignored member %ju of another cluster: its raft.conf has the address of this member", from);
 	else if (from == self)
-		replica_log_lasting(replica, about, 3, "bad-frame",
+		replica_log_lasting(replica, about, LOG_ERR, "bad-frame",
 				    "another process runs as member %ju, too: stop one of them. A copied machine "
 				    "needs an id of its own",
 				    from);
 	else if (ret_wire->to != self || from == RAFT_NO_MEMBER)
-		replica_log_lasting(replica, about, 4, "bad-frame",
+		replica_log_lasting(replica, about, LOG_WARNING, "bad-frame",
 				    "ignored a frame from member %ju to member %ju: raft.conf on its host has the "
 				    "address of this member, %ju, for that one, or a host name still resolves to it",
 				    from, ret_wire->to, self);
 	else if (arrived->sender != 0 && arrived->sender != from)
-		replica_log_about(replica, ABOUT_PEER(arrived->sender), 3, "wrong-sender",
+		replica_log_about(replica, ABOUT_PEER(arrived->sender), LOG_ERR, "wrong-sender",
 				  "ignored a message from %s: it names member %ju as its sender, and came with the "
 				  "key of member %ju",
 				  arrived->address, from, arrived->sender);
@@ -134,7 +137,7 @@ static bool is_impossible(const struct replicator *replica, const struct wire_me
 
 static void log_impossible(struct replicator *replica, uint64_t from)
 {
-	replica_log_lasting(replica, ABOUT_PEER(from), 4, "bad-message", "ignored an impossible message from member %ju", from);
+	replica_log_lasting(replica, ABOUT_PEER(from), LOG_WARNING, "bad-message", "ignored an impossible message from member %ju", from);
 }
 
 /* Handles a message that the core has refused as impossible, or because its term is too far ahead. */
@@ -145,7 +148,7 @@ static void note_refusal(struct replicator *replica, const struct replica_frame 
 	replica->counted.bad_frames++;
 	if (result == RAFT_E_INVALID && raft_contradicts(replica->core, message) &&
 	    replica_is_repeated(replica, &replica->door.contradiction, wire->from))
-		replica_log_lasting(replica, ABOUT_PEER(wire->from), 2, "bad-message",
+		replica_log_lasting(replica, ABOUT_PEER(wire->from), LOG_CRIT, "bad-message",
 				    "member %ju leads this cluster with entries that contradict committed ones: data "
 				    "directories were copied or rolled back, or a member is faulty. Stop the member "
 				    "that the others do not follow, put its data directory away and start it again",
@@ -153,7 +156,7 @@ static void note_refusal(struct replicator *replica, const struct replica_frame 
 	else if (result == RAFT_E_INVALID)
 		log_impossible(replica, wire->from);
 	else if (replica_is_due(replica, &replica->door.far_term_logged_us, FAR_TERM_LOG_US))
-		replica_log_lasting(replica, ABOUT_PEER(wire->from), 3, "far-term",
+		replica_log_lasting(replica, ABOUT_PEER(wire->from), LOG_ERR, "far-term",
 				    "ignored member %ju: it is at term %ju, this member at term %ju, and no "
 				    "elections lead from one to the other. Stop the one that the other members do not "
 				    "follow, put its data directory away and start it again",
@@ -280,7 +283,7 @@ static void take_news(struct replicator *replica, const struct transport_event *
 	case TRANSPORT_FRAME:
 		break;
 	case TRANSPORT_PEER_UP:
-		replica_log_about(replica, about, 7, "peer-up", "connected to member %ju", id);
+		replica_log_about(replica, about, LOG_DEBUG, "peer-up", "connected to member %ju", id);
 		replica_send_first_hello(replica, id);
 		/* A removed member whose key was removed, too, cannot connect to ask. But it still accepts connections. */
 		replica_tell_unasked(replica, id);
@@ -289,16 +292,16 @@ static void take_news(struct replicator *replica, const struct transport_event *
 	case TRANSPORT_PEER_DOWN:
 		if (peer != NULL)
 			peer->level = 0; /* forget the peer's feature level, because the peer may restart with another version */
-		replica_log_about(replica, about, 6, "peer-down", "the connection to member %ju closed", id);
+		replica_log_about(replica, about, LOG_INFO, "peer-down", "the connection to member %ju closed", id);
 		replica_tell_core(replica, &down);
 		break;
 	case TRANSPORT_PEER_UNKNOWN_HOST:
-		replica_log_lasting(replica, about, 4, "unreachable",
+		replica_log_lasting(replica, about, LOG_WARNING, "unreachable",
 				    "cannot connect to member %ju at %s: its host's name cannot be looked up; trying again", id,
 				    peer != NULL ? peer->endpoints[peer->source] : "its endpoint");
 		break;
 	case TRANSPORT_PEER_REFUSED:
-		replica_log_lasting(replica, about, 4, "refused-by-member", "member %ju refuses the connection: %s", id,
+		replica_log_lasting(replica, about, LOG_WARNING, "refused-by-member", "member %ju refuses the connection: %s", id,
 				    news->refusal == TRANSPORT_REFUSAL_KEY
 					    ? "it does not accept this member's key. Run 'raftctl member list' on its host. If "
 					      "this member is not in the list, it was removed: disable its unit. Otherwise make "
@@ -306,11 +309,12 @@ static void take_news(struct replicator *replica, const struct transport_event *
 					    : "only one of the two ports uses keys, or the two hosts have different cluster keys");
 		break;
 	case TRANSPORT_KEY_REMOVED:
-		replica_log(replica, 5, "refused-key", "closed the connection of a member at %s: its key %s was removed", news->address,
-			    news->text);
+		replica_log(replica, LOG_NOTICE, "refused-key", "closed the connection of a member at %s: its key %s was removed",
+			    news->address, news->text);
 		break;
 	case TRANSPORT_STRANGER_CLOSED:
-		replica_log(replica, 4, "refused-handshake", "closed a connection from %s in its handshake: %s", news->address, news->text);
+		replica_log(replica, LOG_WARNING, "refused-handshake", "closed a connection from %s in its handshake: %s", news->address,
+			    news->text);
 		break;
 	case TRANSPORT_OVERFULL: /* only at the port for clients */
 		break;

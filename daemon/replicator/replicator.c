@@ -14,6 +14,7 @@
 #include <sys/epoll.h>
 #include <sys/random.h>
 #include <sys/timerfd.h>
+#include <syslog.h>
 #include <unistd.h>
 
 /* A batch is small enough for one frame and one disk flush. The window of bytes in flight to a follower is large enough for 10 Gbit/s at
@@ -442,13 +443,13 @@ static void report_slow_turn(struct replicator *replica, uint64_t took_us)
 	static const char advice[] = "Other members hear nothing meanwhile, and may elect another leader";
 	uint64_t tenths = (took_us + 50000) / 100000, last = replica->applied;
 	if (replica->requests.n_applied_in_turn > 0)
-		replica_log_lasting(replica, ABOUT_ENTRY(last), 4, "slow-turn",
+		replica_log_lasting(replica, ABOUT_ENTRY(last), LOG_WARNING, "slow-turn",
 				    "apply took %ju.%ju s for entries %ju to %ju, together with the rest of one call "
 				    "of replicator_process. %s",
 				    tenths / 10, tenths % 10, last - replica->requests.n_applied_in_turn + 1, last,
 				    advice);
 	else
-		replica_log_lasting(replica, ABOUT_NOTHING, 4, "slow-turn",
+		replica_log_lasting(replica, ABOUT_NOTHING, LOG_WARNING, "slow-turn",
 				    "one call of replicator_process took %ju.%ju s, and applied nothing. %s",
 				    tenths / 10, tenths % 10, advice);
 }
@@ -462,7 +463,7 @@ int replicator_process(struct replicator *replica)
 		return r;
 	uint64_t now = replica->now_us;
 	if (replica->port_keys != NULL && key_guard_take_refused(replica->port_keys->guard, now, &refused))
-		replica_log(replica, 4, "refused-key", "refused a connection from %s to the members' port: key %s %s",
+		replica_log(replica, LOG_WARNING, "refused-key", "refused a connection from %s to the members' port: key %s %s",
 			    refused.address, key_format(&refused.key, text),
 			    refused.has_line ? "is not a member's" : "is not in the list of access keys");
 	r = replica_process(replica, now, replica->wall_ms);

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <syslog.h>
 
 #define CHECKPOINT_ENTRIES 1024u
 #define READ_BYTES_MAX (2u * 1024u * 1024u) /* bytes of the log that are read at once */
@@ -122,7 +123,7 @@ static int recover_entries(struct replicator *replica, const struct storage_stat
 static void log_healed(struct replicator *replica, const struct storage_state *state)
 {
 	if (state->healed[0] != '\0')
-		replica_log(replica, 2, "damaged", "%s%s", state->healed,
+		replica_log(replica, LOG_CRIT, "damaged", "%s%s", state->healed,
 			    state->gave_up ? ". This member rejoins as a new one. Delete the files that were set aside "
 					     "when you no longer need them"
 					   : "");
@@ -132,7 +133,7 @@ static void log_healed(struct replicator *replica, const struct storage_state *s
 static void log_repairs(struct replicator *replica, const struct storage_state *state)
 {
 	if (state->torn_bytes > 0)
-		replica_log(replica, 4, "torn-tail", "cut off %ju bytes of an incomplete write: %s", state->torn_bytes,
+		replica_log(replica, LOG_WARNING, "torn-tail", "cut off %ju bytes of an incomplete write: %s", state->torn_bytes,
 			    state->torn_where);
 	log_healed(replica, state);
 }
@@ -141,14 +142,14 @@ static void log_recovery(struct replicator *replica, const struct storage_state 
 {
 	log_repairs(replica, state);
 	if (state->snapshot_damage[0] != '\0')
-		replica_log(replica, 2, "damaged", "skipped an unusable snapshot: %s", state->snapshot_damage);
+		replica_log(replica, LOG_CRIT, "damaged", "skipped an unusable snapshot: %s", state->snapshot_damage);
 	if (state->blank)
-		replica_log(replica, 5, "blank", "starting with an empty log");
+		replica_log(replica, LOG_NOTICE, "blank", "starting with an empty log");
 	else if (state->base_index == state->last_index)
-		replica_log(replica, 6, "recovered", "recovered the state of entry %ju, term %ju; no entries follow",
+		replica_log(replica, LOG_INFO, "recovered", "recovered the state of entry %ju, term %ju; no entries follow",
 			    state->last_index, state->term);
 	else
-		replica_log(replica, 6, "recovered", "recovered entries %ju to %ju, term %ju", state->base_index + 1,
+		replica_log(replica, LOG_INFO, "recovered", "recovered entries %ju to %ju, term %ju", state->base_index + 1,
 			    state->last_index, state->term);
 }
 

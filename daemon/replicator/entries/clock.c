@@ -6,6 +6,7 @@
 #include "daemon/replicator/entries/entries.h"
 
 #include <stdlib.h>
+#include <syslog.h>
 
 #define SLEW_DIVISOR 1000u
 /* If a command's timestamp is more than this far behind this member's cluster time, the cluster time may have been set back. */
@@ -344,7 +345,7 @@ static void slew(struct replicator *replica, uint64_t target_ms)
 
 void replica_clock_step(struct replicator *replica, int64_t step_ms)
 {
-	replica_log(replica, 5, "time-stepped", "stepped the cluster's time %s by %lld s", step_ms < 0 ? "back" : "forward",
+	replica_log(replica, LOG_NOTICE, "time-stepped", "stepped the cluster's time %s by %lld s", step_ms < 0 ? "back" : "forward",
 		    llabs(step_ms) / 1000);
 	replica->poll.due_us = replica->now_us; /* poll at once, so that the followers learn of the time change */
 	start(replica, REPLICA_TIME_KNOWN, replica->clock.last_ms);

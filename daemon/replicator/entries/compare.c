@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <syslog.h>
 
 #define ROUND_US 5000000u /* how long answers are waited for */
 #define HASHES_KEPT 65536u
@@ -84,7 +85,7 @@ static void on_verdict(struct replicator *replica, const struct wire_message *wi
 	const uint64_t *hash = recall(replica, wire->checkpoint.index);
 	if (hash == NULL || *hash == wire->checkpoint.hash)
 		return;
-	replica_log(replica, 2, "diverged", "the state after entry %ju has hash %016jx here, but %016jx %s. " REMEDY,
+	replica_log(replica, LOG_CRIT, "diverged", "the state after entry %ju has hash %016jx here, but %016jx %s. " REMEDY,
 		    wire->checkpoint.index, *hash, wire->checkpoint.hash,
 		    wire->checkpoint.majority ? "on most voters" : "on the leader; no majority of the voters agrees on a hash");
 	replica->failed = REPLICATOR_E_DIVERGED;
@@ -141,8 +142,9 @@ static void tell(struct replicator *replica, const struct raft_config *config, u
 		wire.checkpoint.majority = majority;
 		wire.checkpoint.undecided = !majority;
 		if (divergence->reported != divergence->asked)
-			replica_log(replica, 2, "diverged", "the state of member %ju after entry %ju has hash %016jx instead of %016jx",
-				    wire.to, divergence->asked, *hash, right_hash);
+			replica_log(replica, LOG_CRIT, "diverged",
+				    "the state of member %ju after entry %ju has hash %016jx instead of %016jx", wire.to, divergence->asked,
+				    *hash, right_hash);
 		replica_send_wire(replica, &wire);
 	}
 	divergence->reported = divergence->asked;
@@ -169,8 +171,9 @@ static bool judge(struct replicator *replica, const struct raft_config *config)
 	tell(replica, config, majority ? most : own, majority);
 	if (majority && most == own)
 		return false;
-	replica_log(replica, 2, "diverged", "this leader's state after entry %ju has hash %016jx; %s%016jx. " REMEDY, divergence->asked,
-		    own, majority ? "most voters have " : "no majority of the voters agrees on a hash; the most frequent one is ", most);
+	replica_log(replica, LOG_CRIT, "diverged", "this leader's state after entry %ju has hash %016jx; %s%016jx. " REMEDY,
+		    divergence->asked, own,
+		    majority ? "most voters have " : "no majority of the voters agrees on a hash; the most frequent one is ", most);
 	replica->failed = REPLICATOR_E_DIVERGED;
 	return false;
 }
@@ -279,7 +282,7 @@ void replica_on_hashes(struct replicator *replica, const struct replica_frame *f
 		uint64_t own = get_le64(kept->hashes[index % HASHES_KEPT]), other = get_le64(wire->hashes.data + k * sizeof other);
 		if (index < kept->first || index >= kept->end || other == own)
 			continue;
-		replica_log_about(replica, ABOUT(index, wire->from), 2, "diverged",
+		replica_log_about(replica, ABOUT(index, wire->from), LOG_CRIT, "diverged",
 				  "the state after entry %ju has hash %016jx here, but %016jx"
 				  " on member %ju. This member stops, because it compares after every entry",
 				  index, own, other, wire->from);

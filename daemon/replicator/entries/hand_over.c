@@ -121,11 +121,11 @@ void replica_tend_room(struct replicator *replica)
 			    deleted, replica->options.raft.id);
 	room->deletion_logged = deleted != NULL;
 	if (full && !room->full && deleted == NULL)
-		replica_log(replica, 3, "disk-full",
+		replica_log(replica, LOG_ERR, "disk-full",
 			    "the disk is full: this member accepts no new entries until there is room for a "
 			    "segment file. Free some space");
 	if (!full && room->full)
-		replica_log(replica, 5, "disk-has-room", "the disk has room again: this member accepts new entries");
+		replica_log(replica, LOG_NOTICE, "disk-has-room", "the disk has room again: this member accepts new entries");
 	room->full = full;
 	bool log_waits_in_vain = replica->log_size != REPLICA_LOG_FITS &&
 				 replica->now_us - replica->snapshot_moved_us > replica->status.election_timeout_max_us;
@@ -182,7 +182,7 @@ void replica_tend_reach(struct replicator *replica)
 	uint64_t served = replica->now_us < room->counted_us + SERVED_KEPT_US ? room->n_served : 0;
 	if (!replica_leads(replica) || replica->status.transferring || target == NULL || target->lost_clients <= served)
 		return;
-	replica_log_about(replica, ABOUT_PEER(target->id), 4, "leader-unreachable",
+	replica_log_about(replica, ABOUT_PEER(target->id), LOG_WARNING, "leader-unreachable",
 			  "clients cannot connect to the client endpoint of this leader (%ju ask member %ju instead, %ju are "
 			  "connected here): handing leadership over. Open its port to the other hosts",
 			  target->lost_clients, target->id, served);

@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <syslog.h>
 
 /* Writes ---------------------------------------------------------------------------------------------- */
 
@@ -99,12 +100,12 @@ void replica_watch_disk(struct replicator *replica)
 void replica_on_unreadable(struct replicator *replica, uint64_t index, int error)
 {
 	if (error != STORAGE_E_CORRUPT && error != -EIO) {
-		replica_log_lasting(replica, ABOUT_NOTHING, 3, "log-unreadable", "cannot read entry %ju: %s; retrying", index,
+		replica_log_lasting(replica, ABOUT_NOTHING, LOG_ERR, "log-unreadable", "cannot read entry %ju: %s; retrying", index,
 				    error > 0 ? storage_result_name(error) : strerror(-error));
 		return; /* the entry is not damaged (memory may have been short), so the caller retries the read */
 	}
 	if (index > replica->applied || replica->machine.snapshot_take == NULL) {
-		replica_log(replica, 2, "damaged",
+		replica_log(replica, LOG_CRIT, "damaged",
 			    "cannot read entry %ju, which is not applied yet: %s. This member stops; after a restart "
 			    "it gets the lost entries from the other members",
 			    index, storage_damage(replica->storage));
@@ -115,7 +116,7 @@ void replica_on_unreadable(struct replicator *replica, uint64_t index, int error
 	if (index <= replica->steps.damaged_until)
 		return;
 	replica->steps.damaged_until = replica->status.last_index;
-	replica_log(replica, 2, "damaged",
+	replica_log(replica, LOG_CRIT, "damaged",
 		    "cannot read entry %ju: %s. The state already contains this entry; a new snapshot will replace "
 		    "the log up to entry %ju",
 		    index, storage_damage(replica->storage), replica->steps.damaged_until);
@@ -207,28 +208,30 @@ static const struct trace_line {
 	enum { NONE, A, B } entry, peer; /* which of the two numbers is the entry, and which the member, that the line is about */
 	const char *format;		 /* a printf format for the event's two numbers, `a` and `b` */
 } trace_lines[] = {
-	[RAFT_TRACE_TERM] = {7, "term", NONE, B, "saw term %ju from member %ju"},
-	[RAFT_TRACE_PRE_CANDIDATE] = {6, "pre-candidate", NONE, NONE, "no leader; starting pre-vote for term %ju"},
-	[RAFT_TRACE_CANDIDATE] = {6, "candidate", NONE, NONE, "became a candidate in term %ju"},
-	[RAFT_TRACE_LEADER] = {5, "leader", NONE, NONE, "became leader of term %ju, votes: %ju (learners and joining members do not vote)"},
-	[RAFT_TRACE_FOLLOWER] = {6, "follower", NONE, B, "follows member %2$ju in term %1$ju"},
-	[RAFT_TRACE_STEP_DOWN] = {5, "step-down", NONE, NONE, "stepped down as leader of term %ju: saw term %ju"},
-	[RAFT_TRACE_VOTE_GRANTED] = {6, "vote-granted", NONE, B, "voted for member %2$ju in term %1$ju"},
-	[RAFT_TRACE_VOTE_REFUSED] = {7, "vote-refused", NONE, B, "refused to vote for member %2$ju in term %1$ju"},
-	[RAFT_TRACE_TRUNCATE] = {6, "truncate", A, NONE, "truncated entries %ju to %ju: they conflict with the leader's log"},
-	[RAFT_TRACE_TRANSFER] = {5, "transfer", NONE, B, "transferring leadership to member %2$ju in term %1$ju"},
-	[RAFT_TRACE_TRANSFER_ABORTED] = {4, "transfer-aborted", NONE, B,
+	[RAFT_TRACE_TERM] = {LOG_DEBUG, "term", NONE, B, "saw term %ju from member %ju"},
+	[RAFT_TRACE_PRE_CANDIDATE] = {LOG_INFO, "pre-candidate", NONE, NONE, "no leader; starting pre-vote for term %ju"},
+	[RAFT_TRACE_CANDIDATE] = {LOG_INFO, "candidate", NONE, NONE, "became a candidate in term %ju"},
+	[RAFT_TRACE_LEADER] = {LOG_NOTICE, "leader", NONE, NONE,
+			       "became leader of term %ju, votes: %ju (learners and joining members do not vote)"},
+	[RAFT_TRACE_FOLLOWER] = {LOG_INFO, "follower", NONE, B, "follows member %2$ju in term %1$ju"},
+	[RAFT_TRACE_STEP_DOWN] = {LOG_NOTICE, "step-down", NONE, NONE, "stepped down as leader of term %ju: saw term %ju"},
+	[RAFT_TRACE_VOTE_GRANTED] = {LOG_INFO, "vote-granted", NONE, B, "voted for member %2$ju in term %1$ju"},
+	[RAFT_TRACE_VOTE_REFUSED] = {LOG_DEBUG, "vote-refused", NONE, B, "refused to vote for member %2$ju in term %1$ju"},
+	[RAFT_TRACE_TRUNCATE] = {LOG_INFO, "truncate", A, NONE, "truncated entries %ju to %ju: they conflict with the leader's log"},
+	[RAFT_TRACE_TRANSFER] = {LOG_NOTICE, "transfer", NONE, B, "transferring leadership to member %2$ju in term %1$ju"},
+	[RAFT_TRACE_TRANSFER_ABORTED] = {LOG_WARNING, "transfer-aborted", NONE, B,
 					 "leadership transfer to member %2$ju timed out; this member still leads term %1$ju"},
-	[RAFT_TRACE_CONFIG] = {7, "membership", A, NONE, "using the membership from entry %ju, voters: %ju"},
-	[RAFT_TRACE_PROMOTE] = {5, "promoted", A, B, "member %2$ju has caught up and becomes a voter with entry %1$ju"},
-	[RAFT_TRACE_REMOVED] = {4, "removed", A, NONE, "entry %ju removed this member from the cluster"},
-	[RAFT_TRACE_SNAPSHOT_NEEDED] = {6, "snapshot-needed", B, A,
+	[RAFT_TRACE_CONFIG] = {LOG_DEBUG, "membership", A, NONE, "using the membership from entry %ju, voters: %ju"},
+	[RAFT_TRACE_PROMOTE] = {LOG_NOTICE, "promoted", A, B, "member %2$ju has caught up and becomes a voter with entry %1$ju"},
+	[RAFT_TRACE_REMOVED] = {LOG_WARNING, "removed", A, NONE, "entry %ju removed this member from the cluster"},
+	[RAFT_TRACE_SNAPSHOT_NEEDED] = {LOG_INFO, "snapshot-needed", B, A,
 					"sending a snapshot to member %ju: it needs entries that were compacted; the "
 					"log begins after entry %ju"},
-	[RAFT_TRACE_LOST] = {3, "lost-entries", A, B,
+	[RAFT_TRACE_LOST] = {LOG_ERR, "lost-entries", A, B,
 			     "member %2$ju has lost entry %1$ju, which it had acknowledged. Sending it the entries "
 			     "again; check its disk"},
-	[RAFT_TRACE_RESET] = {5, "log-reset", A, NONE, "discarded the log; it continues after the snapshot of entry %ju, term %ju"},
+	[RAFT_TRACE_RESET] = {LOG_NOTICE, "log-reset", A, NONE,
+			      "discarded the log; it continues after the snapshot of entry %ju, term %ju"},
 };
 
 static void report_role(struct replicator *replica, uint64_t index, uint64_t n_voters)
@@ -238,9 +241,9 @@ static void report_role(struct replicator *replica, uint64_t index, uint64_t n_v
 	struct replica_about about = {.index = index};
 
 	if (role != replica->steps.logged_role && role == REPLICATOR_VOTER && n_voters > 1)
-		replica_log_about(replica, about, 5, "voter", "became a voter with entry %ju", index);
+		replica_log_about(replica, about, LOG_NOTICE, "voter", "became a voter with entry %ju", index);
 	else if (role != replica->steps.logged_role && role == REPLICATOR_LEARNER)
-		replica_log_about(replica, about, 5, "learner", "became a learner, which has no vote, with entry %ju", index);
+		replica_log_about(replica, about, LOG_NOTICE, "learner", "became a learner, which has no vote, with entry %ju", index);
 	replica->steps.logged_role = role;
 }
 
@@ -256,12 +259,12 @@ static void trace(struct replicator *replica, enum raft_trace_type type, uint64_
 		replica->steps.leaderless_logged = false;
 	} else if (type == RAFT_TRACE_PRE_CANDIDATE) {
 		/* An isolated member repeats pre-votes, so later ones are logged for debugging only. */
-		line.level = replica->steps.leaderless_logged ? 7 : line.level;
+		line.level = replica->steps.leaderless_logged ? LOG_DEBUG : line.level;
 		replica->steps.leaderless_logged = true;
 	} else if (type == RAFT_TRACE_CANDIDATE) {
 		replica->counted.elections++;
 	} else if (type == RAFT_TRACE_STEP_DOWN && a == b) {
-		line.level = 4;
+		line.level = LOG_WARNING;
 		line.format = "stepped down as leader of term %ju: no quorum answers, the disk hangs, or this member "
 			      "is no longer a voter";
 	}

@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <syslog.h>
 
 #define TIMEOUT_US 5000000u
 #define COMMAND_OVERHEAD 64u /* bytes added to each command's size when the queue limit is checked */
@@ -264,7 +265,7 @@ void replica_answer_submitted(struct replicator *replica)
 		}
 	}
 	if (timed_out && replica->status.leader != RAFT_NO_MEMBER && replica->level < RAFT_LEVEL_SUBMIT)
-		replica_log_lasting(replica, ABOUT_NOTHING, 4, "submit-level",
+		replica_log_lasting(replica, ABOUT_NOTHING, LOG_WARNING, "submit-level",
 				    "submitted requests time out: they need feature level %u, and the cluster is at "
 				    "level %u. Upgrade and start all members, and remove feature_level_max",
 				    RAFT_LEVEL_SUBMIT, replica->level);

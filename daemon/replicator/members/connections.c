@@ -4,6 +4,7 @@
 #include "daemon/replicator/members/members.h"
 
 #include <string.h>
+#include <syslog.h>
 
 _Static_assert(RAFT_ENDPOINT_MAX == WIRE_ENDPOINT_MAX, "a list has room for endpoints of configurations and of frames");
 _Static_assert(REPLICA_PEERS_MAX <= TRANSPORT_PEERS_MAX, "each peer can have a connection");
@@ -75,7 +76,7 @@ static void connect_at(struct replicator *replica, struct replica_peer *peer, en
 	int r = replica->transport->ops->set_peer(replica->transport, peer->id, endpoint);
 	if (r == 0)
 		return;
-	replica_log_lasting(replica, ABOUT_PEER(peer->id), source == ENDPOINT_ANNOUNCED ? 4 : 3, "unreachable",
+	replica_log_lasting(replica, ABOUT_PEER(peer->id), source == ENDPOINT_ANNOUNCED ? LOG_WARNING : LOG_ERR, "unreachable",
 			    "cannot connect to member %ju at %s: %s", peer->id, endpoint, strerror(-r));
 	if (connections->review_us == UINT64_MAX)
 		connections->review_us = replica->now_us + CONNECT_AGAIN_US;

@@ -1,4 +1,6 @@
 /* Bootstraps a cluster. ../README.md, "Founding", has the rules. */
+#include <syslog.h>
+
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 
@@ -24,7 +26,7 @@ static int found(struct replicator *replica, const struct raft_config *config)
 	int r = replica_request(replica, &event, NULL);
 
 	if (r == 0)
-		replica_log(replica, 5, "founded", "founds the cluster with %u members", config->n_members);
+		replica_log(replica, LOG_NOTICE, "founded", "founds the cluster with %u members", config->n_members);
 	return r;
 }
 
@@ -81,7 +83,7 @@ static void name_missing(struct replicator *replica)
 		return;
 	for (const struct raft_config_member *member = founders->members; member < founders->members + founders->n_members; member++)
 		if (is_missing(replica, member->id))
-			replica_log_lasting(replica, ABOUT_PEER(member->id), 4, "member-missing",
+			replica_log_lasting(replica, ABOUT_PEER(member->id), LOG_WARNING, "member-missing",
 					    "waits for a cluster to be founded, or to be added to one: member %ju at "
 					    "%s was not heard",
 					    member->id, member->peer_endpoint);

@@ -4,6 +4,7 @@
 #include "daemon/replicator/members/members.h"
 
 #include <stdio.h>
+#include <syslog.h>
 
 /* The interval at which followers report their highest supported feature level, while the cluster's level can still rise. */
 #define LOOK_US 1000000u
@@ -18,10 +19,10 @@ static void report_limit(struct replicator *replica, unsigned level)
 	if (limit == 0 || limit >= replica->options.level_max)
 		return;
 	if (limit >= level)
-		replica_log(replica, 5, "feature-level",
+		replica_log(replica, LOG_NOTICE, "feature-level",
 			    "feature_level_max = %u: this member does not let the cluster rise above that feature level", limit);
 	else
-		replica_log(replica, 4, "feature-level",
+		replica_log(replica, LOG_WARNING, "feature-level",
 			    "feature_level_max = %u has no effect: the cluster is at feature level %u, and a level "
 			    "never goes back",
 			    limit, level);
@@ -42,7 +43,7 @@ static void report_level(struct replicator *replica)
 	if (replica->status.config_pending || replica->status.config_index == 0 || replica->membership.logged_level == replica->level)
 		return;
 	/* A rise of the feature level is logged as a notice. The level found at startup is logged as a debug message. */
-	replica_log(replica, replica->membership.logged_level != 0 ? 5 : 7, "feature-level",
+	replica_log(replica, replica->membership.logged_level != 0 ? LOG_NOTICE : LOG_DEBUG, "feature-level",
 		    "the cluster is at feature level %u; this program supports levels %u to %u", replica->level, RAFT_LEVEL_MIN,
 		    replica->options.level_max);
 	report_limit(replica, replica->level);
@@ -62,7 +63,7 @@ void replica_fail_level(struct replicator *replica, unsigned level)
 	char of_cluster[24] = "a newer level";
 	if (level != 0)
 		(void)snprintf(of_cluster, sizeof of_cluster, "level %u", level);
-	replica_log(replica, 2, "too-old",
+	replica_log(replica, LOG_CRIT, "too-old",
 		    "the cluster is at feature %s, but this program, raft-kv " RAFT_KV_VERSION
 		    ", supports levels up to %u. Install the version that the other members run, then start this "
 		    "member again. Its data is unchanged",
@@ -93,7 +94,7 @@ bool replica_may_take(struct replicator *replica, const struct replica_frame *ap
 			replica_fail_level(replica, level);
 	} else if (replica_is_due(replica, &replica->membership.too_new_logged_us, LOG_US)) {
 		/* The sender may be a leader that the configuration does not name yet. Nothing else would show why this member lags. */
-		replica_log_lasting(replica, ABOUT_PEER(from), 4, "too-old",
+		replica_log_lasting(replica, ABOUT_PEER(from), LOG_WARNING, "too-old",
 				    "ignored entries of feature level %u from the unknown member %ju: this program, "
 				    "raft-kv " RAFT_KV_VERSION ", supports levels up to %u. If that member belongs to "
 				    "this cluster, install the version that it runs",
@@ -122,7 +123,7 @@ bool replica_note_level(struct replicator *replica, const struct replica_frame *
 	if (wire->hello.version_max >= replica->level)
 		return true;
 	if (replica_is_due(replica, &replica->membership.too_old_logged_us, LOG_US))
-		replica_log_lasting(replica, ABOUT_PEER(wire->from), 4, "member-too-old",
+		replica_log_lasting(replica, ABOUT_PEER(wire->from), LOG_WARNING, "member-too-old",
 				    "sending nothing to member %ju: it supports feature levels up to %u, and the cluster is at "
 				    "%u. Install the version of the other members there; this one runs raft-kv " RAFT_KV_VERSION,
 				    wire->from, (unsigned)wire->hello.version_max, replica->level);
@@ -166,8 +167,8 @@ static void raise_level(struct replicator *replica)
 	if (replica->level < RAFT_LEVEL_ORIGIN)
 		raft_config_begin(&raised, replica->incarnation, count_expected_voters(&raised));
 	if (replica_try_config(replica, &raised))
-		replica_log(replica, 5, "raises-feature-level", "all %u members support feature level %u: raising the cluster to it",
-			    raised.n_members, raised.level);
+		replica_log(replica, LOG_NOTICE, "raises-feature-level",
+			    "all %u members support feature level %u: raising the cluster to it", raised.n_members, raised.level);
 }
 
 /* True if some member seems not to support the cluster's level. A leader asks it again, because its hello may be old. */

@@ -9,6 +9,7 @@
 #include "daemon/replicator/members/members.h"
 
 #include <string.h>
+#include <syslog.h>
 
 #define HELLO_US 200000u	     /* interval between hellos while no configuration records this member's data directory */
 #define LEADERLESS_HELLO_US 1000000u /* the interval of hellos from a member without a leader */
@@ -96,7 +97,7 @@ int replica_change(struct replicator *replica, const struct replicator_change *c
 	if (r != 0)
 		return r;
 	*ret_index = replica->status.config_index;
-	replica_log_about(replica, ABOUT(*ret_index, change->id), 5, "membership-change",
+	replica_log_about(replica, ABOUT(*ret_index, change->id), LOG_NOTICE, "membership-change",
 			  "entry %ju changes the membership: member %ju is %s", *ret_index, change->id, outcomes[change->type]);
 	return 0;
 }
@@ -116,7 +117,7 @@ static void take_incarnation(struct replicator *replica, const struct wire_messa
 	bool set = raft_config_set(&config, &member);
 	raft_assert(set); /* raft_config_set() cannot fail, because replacing a member needs no free slot. */
 	if (replica_try_config(replica, &config) && before != 0)
-		replica_log_about(replica, ABOUT_PEER(wire->from), 4, "incarnation-changed",
+		replica_log_about(replica, ABOUT_PEER(wire->from), LOG_WARNING, "incarnation-changed",
 				  "member %ju came back with another data directory: it rejoins as a learner", wire->from);
 }
 
@@ -208,7 +209,7 @@ void replica_on_not_a_member(struct replicator *replica, const struct replica_fr
 	const struct raft_config_member *self = replica_find_earlier(replica, replica->options.raft.id, &named_index);
 
 	if (replica_config(replica) == NULL)
-		replica_log_lasting(replica, ABOUT_PEER(frame->wire.from), 4, "not-a-member",
+		replica_log_lasting(replica, ABOUT_PEER(frame->wire.from), LOG_WARNING, "not-a-member",
 				    "member %ju belongs to a cluster that this one is not part of: 'raftctl member "
 				    "add' makes it a member",
 				    frame->wire.from);

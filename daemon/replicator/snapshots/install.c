@@ -13,6 +13,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <syslog.h>
 
 #define VERIFIED_FASTER 4u   /* blocks that are only verified, not loaded, are read 4 times faster */
 #define REFUSED_DOUBLINGS 6u /* the pause before retrying a refused snapshot doubles up to 6 times */
@@ -139,7 +140,7 @@ void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_
 		return;
 	}
 	if (r > 0)
-		replica_log_lasting(replica, ABOUT(receiving->index, wire->from), 4, "snapshot-refused",
+		replica_log_lasting(replica, ABOUT(receiving->index, wire->from), LOG_WARNING, "snapshot-refused",
 				    "discarded the snapshot of entry %ju from member %ju: %s", receiving->index, wire->from,
 				    storage_result_name(r));
 	if (r == STORAGE_E_VERSION)
@@ -290,7 +291,7 @@ static void give_up(struct replicator *replica, int r)
 		wait_after(replica, received);
 	if (r == REPLICA_E_REFUSED) {
 		(void)storage_snapshot_distrust(replica->storage, index); /* else the next retry loads it again */
-		replica_log_lasting(replica, ABOUT(index, from), 2, "snapshot-refused",
+		replica_log_lasting(replica, ABOUT(index, from), LOG_CRIT, "snapshot-refused",
 				    "the snapshot of entry %ju from member %ju arrived intact, but the state machine rejects the "
 				    "state in it. This member's data is unchanged, and it requests a snapshot again in %ju s. "
 				    "Member %ju may have faulty memory: restart that member, and test its memory if this happens "
@@ -298,8 +299,8 @@ static void give_up(struct replicator *replica, int r)
 				    index, from, (refused->after_us - replica->now_us) / 1000000u, from);
 		return;
 	}
-	replica_log_lasting(replica, ABOUT(index, from), 4, "snapshot-refused", "cannot install the snapshot of entry %ju: %s", index,
-			    load_result_name(r));
+	replica_log_lasting(replica, ABOUT(index, from), LOG_WARNING, "snapshot-refused", "cannot install the snapshot of entry %ju: %s",
+			    index, load_result_name(r));
 	if (r == STORAGE_E_VERSION)
 		replica_fail_level(replica, level > replica->options.level_max ? level : 0);
 	if (is_damaged) /* the local copy is received again */
@@ -358,8 +359,8 @@ static int finish(struct replicator *replica, const struct raft_event *event)
 	replica->counted.installed++;
 	/* The leader does not know of the installation yet, and may needlessly offer a newer snapshot. */
 	replica->installing.receive_after_us = replica->now_us + replica->options.raft.election_timeout_min_us;
-	replica_log_about(replica, ABOUT_ENTRY(index), 5, "snapshot-installed", "installed the snapshot of entry %ju, term %ju", index,
-			  event->snapshot.term);
+	replica_log_about(replica, ABOUT_ENTRY(index), LOG_NOTICE, "snapshot-installed", "installed the snapshot of entry %ju, term %ju",
+			  index, event->snapshot.term);
 	replica_answer_installed(replica, applied_before);
 	return 0;
 }
@@ -444,7 +445,7 @@ void replica_on_snapshot_offer(struct replicator *replica, const struct replica_
 	/* A leader sends a requested piece within an election timeout, but sends nothing if it has deleted the file. */
 	offered.stalled_us = wanted == 0 ? replica->now_us + replica->options.raft.election_timeout_min_us : UINT64_MAX;
 	*receiving = offered;
-	replica_log_about(replica, ABOUT(receiving->index, receiving->from), 6, "snapshot-receive",
+	replica_log_about(replica, ABOUT(receiving->index, receiving->from), LOG_INFO, "snapshot-receive",
 			  "receiving the snapshot of entry %ju, %ju bytes, from member %ju, starting at byte %ju", receiving->index,
 			  receiving->total, receiving->from, wanted);
 	ask_ahead(replica);

@@ -10,6 +10,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <syslog.h>
 
 /* The pause between two slices limits the writing to 320 MiB/s, which leaves CPU and disk time for clients. */
 #define PACE_US 800u
@@ -112,7 +113,8 @@ static void tend_log_size(struct replicator *replica)
 	if (before != REPLICA_LOG_FITS || replica->log_size == REPLICA_LOG_FITS)
 		return;
 	replica->snapshot_moved_us = replica->now_us;
-	replica_log(replica, 5, "log-outgrown", "the log exceeds its share of the disk: new entries wait until a snapshot is written");
+	replica_log(replica, LOG_NOTICE, "log-outgrown",
+		    "the log exceeds its share of the disk: new entries wait until a snapshot is written");
 }
 
 _Static_assert(SNAPSHOT_META_SIZE_MAX + sizeof(struct snapshot_runs) + RAFT_CONFIG_KEYS_HEADER_SIZE + RAFT_CONFIG_KEYS_MAX <=
@@ -144,7 +146,7 @@ static void taking_begin(struct replicator *replica)
 	taking->filled = taking->taken = 0;
 	taking->next_us = replica->now_us;
 	taking->wanted = false;
-	replica_log_about(replica, ABOUT_ENTRY(begin.index), taking->no_room ? 7 : 6, "snapshot",
+	replica_log_about(replica, ABOUT_ENTRY(begin.index), taking->no_room ? LOG_DEBUG : LOG_INFO, "snapshot",
 			  "writing a snapshot of the state after entry %ju", begin.index);
 }
 
@@ -167,7 +169,7 @@ static bool produce_slice(struct replicator *replica)
 	struct replica_taking *taking = &replica->taking;
 	taking->filled = replica->machine.snapshot_read(replica->machine_arg, taking->snapshot, replica->slice, REPLICA_SNAPSHOT_SLICE);
 	if (taking->filled > (size_t)REPLICA_SNAPSHOT_SLICE) {
-		replica_log(replica, 2, "bad-machine",
+		replica_log(replica, LOG_CRIT, "bad-machine",
 			    "snapshot_read returned %zu for a buffer of %u bytes. This member stops; its data is intact", taking->filled,
 			    REPLICA_SNAPSHOT_SLICE);
 		replica->failed = -EOVERFLOW;
@@ -235,7 +237,7 @@ static void compact(struct replicator *replica)
 		replica->steps.damaged_until = replica->steps.damaged_at = 0;
 	raft_compact(replica->core, index);
 	raft_get_own_status(replica->core, &replica->status);
-	replica_log_about(replica, ABOUT_ENTRY(index), 7, "compacted", "compacted the log; it begins after entry %ju", index);
+	replica_log_about(replica, ABOUT_ENTRY(index), LOG_DEBUG, "compacted", "compacted the log; it begins after entry %ju", index);
 }
 
 static void note_given_up(struct replicator *replica, const struct storage_snapshot_progress *progress)
@@ -244,7 +246,7 @@ static void note_given_up(struct replicator *replica, const struct storage_snaps
 		return; /* this member's snapshot was given up because the leader sent a newer snapshot, so no retry is needed */
 	replica->taking.retry_us = replica->now_us + REPLICA_RETRY_US;
 	if (!replica->taking.no_room)
-		replica_log_lasting(replica, ABOUT_NOTHING, 4, "snapshot-no-room",
+		replica_log_lasting(replica, ABOUT_NOTHING, LOG_WARNING, "snapshot-no-room",
 				    "the disk has no room for a snapshot; retrying every second. Free some space");
 	/* `wanted` forces a retry of the snapshot, because the log may be too small to make a snapshot due */
 	replica->taking.no_room = replica->taking.wanted = true;
@@ -265,7 +267,7 @@ static void note_finished(struct replicator *replica, const struct storage_snaps
 	replica->taking.no_room = false;
 	/* The next snapshot may begin as soon as the log is large enough. */
 	replica->taking.retry_us = replica->now_us;
-	replica_log_about(replica, ABOUT_ENTRY(newest.index), 6, "snapshot-durable", "wrote the snapshot of entry %ju, %ju bytes",
+	replica_log_about(replica, ABOUT_ENTRY(newest.index), LOG_INFO, "snapshot-durable", "wrote the snapshot of entry %ju, %ju bytes",
 			  newest.index, newest.file_bytes);
 }
 
@@ -316,7 +318,7 @@ static void replace_damaged(struct replicator *replica, uint64_t index)
 	sending_end(replica);
 	if (!storage_snapshot_distrust(replica->storage, index))
 		return; /* another reader has the file open; the next request finds the damage again */
-	replica_log_about(replica, ABOUT_ENTRY(index), 2, "damaged",
+	replica_log_about(replica, ABOUT_ENTRY(index), LOG_CRIT, "damaged",
 			  "the file snapshot-%016jx is damaged or unreadable at offset %ju. This member sends it to "
 			  "nobody and writes a new snapshot",
 			  index, offset);
@@ -336,7 +338,7 @@ static bool sending_open(struct replicator *replica, uint64_t index, uint64_t te
 	if (is_damage(r))
 		replace_damaged(replica, index);
 	else if (r != 0)
-		replica_log(replica, 6, "snapshot-gone", "cannot send the snapshot of entry %ju: %s", index,
+		replica_log(replica, LOG_INFO, "snapshot-gone", "cannot send the snapshot of entry %ju: %s", index,
 			    r > 0 ? storage_result_name(r) : strerror(-r));
 	return r == 0 && sending->info.term == term;
 }
@@ -372,7 +374,7 @@ void replica_on_snapshot_request(struct replicator *replica, const struct replic
 		return;
 	}
 	if (r != 0 || n == 0) {
-		replica_log_lasting(replica, ABOUT_NOTHING, 3, "snapshot-unreadable",
+		replica_log_lasting(replica, ABOUT_NOTHING, LOG_ERR, "snapshot-unreadable",
 				    "cannot read the snapshot of entry %ju at offset %ju: %s", sending->info.index, offset, strerror(-r));
 		return;
 	}
