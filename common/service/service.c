@@ -39,6 +39,7 @@
 #define STATUS_MAX 256u
 #define FIELDS_MAX 11
 #define FIELD_SIZE_MAX 96u /* of all fields but MESSAGE */
+#define LEVEL_ERR 3
 #define LEVEL_WARNING 4
 #define LEVEL_NOTICE 5
 #define LEVEL_INFO 6
@@ -64,7 +65,7 @@ static struct {
 	uint64_t unreported_drops; /* lines that were dropped since the last line that said so */
 	service_observer observer; /* NULL: none */
 	void *observer_arg;
-} service = {.name = "raft", .identifier = "raft", .level_max = 6};
+} service = {.name = "raft", .identifier = "raft", .level_max = LEVEL_INFO};
 
 /* Where log lines go -------------------------------------------------------------------------------------- */
 
@@ -477,7 +478,7 @@ static int prepare_listen_fd(int fd)
 
 static int invalid_sockets(char **names, const char *why, const char *detail)
 {
-	service_log(3, "socket-invalid", "cannot use the sockets that systemd passed: %s%s", why, detail);
+	service_log(LEVEL_ERR, "socket-invalid", "cannot use the sockets that systemd passed: %s%s", why, detail);
 	for (unsigned k = 0; names != NULL && names[k] != NULL; k++)
 		free(names[k]);
 	free((void *)names);

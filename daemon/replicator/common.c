@@ -55,7 +55,8 @@ bool replica_is_due(const struct replicator *replica, uint64_t *last_us, uint64_
 	return true;
 }
 
-bool replica_note_claim(const struct replicator *replica, struct replica_claim *claim, uint64_t from, uint64_t certain_us, uint64_t kept_us)
+bool replica_record_claim(const struct replicator *replica, struct replica_claim *claim, uint64_t from, uint64_t certain_us,
+			  uint64_t kept_us)
 {
 	if (replica->now_us >= claim->until_us)
 		*claim = (struct replica_claim){.first_us = replica->now_us};
@@ -76,7 +77,7 @@ bool replica_is_repeated(const struct replicator *replica, struct replica_claim 
 {
 	if (claim->from != from)
 		claim->until_us = 0;
-	return replica_note_claim(replica, claim, from, REPEATED_US, CLAIM_KEPT_US) || claim->is_certain;
+	return replica_record_claim(replica, claim, from, REPEATED_US, CLAIM_KEPT_US) || claim->is_certain;
 }
 
 /* The configuration ----------------------------------------------------------------------------------- */
@@ -126,7 +127,7 @@ bool replica_is_blank(const struct replicator *replica)
 	return received.phase != STORAGE_SNAPSHOT_FINISHING && !storage_snapshot_any(replica->storage);
 }
 
-bool replica_is_first_founder(const struct replicator *replica)
+bool replica_is_bootstrap_member(const struct replicator *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
 	return founders->n_members > 0 && founders->members[0].id == replica->options.raft.id;
@@ -141,7 +142,7 @@ unsigned replica_agreed_level(const struct replicator *replica)
 	return (unsigned)max_u64(limit, max_u64(replica->level, replica->heard_level));
 }
 
-bool replica_is_former(const struct replicator *replica)
+bool replica_is_fenced(const struct replicator *replica)
 {
 	return replica->is_fenced;
 }
@@ -162,7 +163,7 @@ static bool is_incomplete(const struct replicator *replica)
 	return 2 * replica->status.n_voters <= n_expected;
 }
 
-bool replica_yields(const struct replicator *replica)
+bool replica_is_suspended(const struct replicator *replica)
 {
 	return replica->is_fenced || (replica_believes(replica, &replica->other_leader) && is_incomplete(replica));
 }
@@ -263,9 +264,9 @@ static struct wire_message make_hello(const struct replicator *replica, uint64_t
 
 	wire.hello.version_min = (uint16_t)replica->level; /* a program below this feature level would misread the log */
 	wire.hello.version_max = (uint16_t)replica_agreed_level(replica);
-	wire.hello.blank = replica_is_blank(replica) && !replica->has_set_aside;
-	if (wire.hello.blank && replica_is_first_founder(replica))
-		wire.term = replica->founding_number;
+	wire.hello.blank = replica_is_blank(replica) && !replica->has_quarantined;
+	if (wire.hello.blank && replica_is_bootstrap_member(replica))
+		wire.term = replica->bootstrap_nonce;
 	else if (peer != NULL)
 		wire.term = peer->hello.number;
 	return wire;

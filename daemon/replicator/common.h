@@ -19,7 +19,7 @@
 /* struct replicator_machine of release 0.1. Its log has other parameters. Its restore_begin lacks the last one, which harms no call. */
 #define REPLICA_MACHINE_SIZE_0_1 (offsetof(struct replicator_machine, state_hash) + sizeof(void *))
 /* Bytes of a snapshot that are produced or loaded in one turn. This bounds the delay of heartbeats. */
-#define REPLICA_SNAPSHOT_SLICE (256u * 1024u)
+#define REPLICA_SNAPSHOT_CHUNK (256u * 1024u)
 #define REPLICA_INCOMING_MAX 4u /* incoming connections remembered for each peer */
 #define REPLICA_BEATS_KEPT 64u
 #define REPLICA_CHECKPOINTS 64u /* the kept hashes last for several heartbeats under the heaviest load */
@@ -46,7 +46,7 @@ enum replica_sender {
 	SENDER_INVITED,
 	SENDER_OTHER_DIRECTORY,
 	SENDER_LISTED,
-	SENDER_STRANGER,
+	SENDER_UNKNOWN,
 	SENDER_OTHER_CLUSTER,
 };
 
@@ -68,7 +68,7 @@ struct replica_peer {
 	unsigned level;	   /* the highest feature level that the peer accepts; 0: no hello has come on this connection */
 	uint64_t named_us; /* when the data directory that the configuration names last sent a Raft message */
 	uint64_t greeted_us;
-	uint64_t told_us; /* when the peer was last told that it is no member */
+	uint64_t notified_us; /* when the peer was last told that it is no member */
 	uint64_t origin_asked_us;
 	uint64_t snapshot_offered_us;
 	uint64_t next_keys_offer_us;
@@ -142,22 +142,22 @@ struct replica_claim {
 /* The parts of a replica ------------------------------------------------------------------------------ */
 
 struct replica_steps {
-	uint64_t durable_seq;	/* the newest write that the core knows to be durable */
-	bool is_durable_held;	/* a newer durable write is kept from the core, whose reaction would find no room */
-	uint64_t told_age_us;	/* the age of the oldest pending disk write, as last reported to the core; 0: none */
-	uint64_t damaged_at;	/* an applied entry that cannot be read; 0: none */
-	uint64_t damaged_until; /* the last entry of the log when the damage was found; 0: none */
-	unsigned logged_role;	/* this member's enum replicator_member_role; 0: none */
+	uint64_t durable_seq;	  /* the newest write that the core knows to be durable */
+	bool is_durable_held;	  /* a newer durable write is kept from the core, whose reaction would find no room */
+	uint64_t reported_age_us; /* the age of the oldest pending disk write, as last reported to the core; 0: none */
+	uint64_t damaged_at;	  /* an applied entry that cannot be read; 0: none */
+	uint64_t damaged_until;	  /* the last entry of the log when the damage was found; 0: none */
+	unsigned logged_role;	  /* this member's enum replicator_member_role; 0: none */
 	bool leaderless_logged;
 };
 
 struct replica_requests {
-	struct pending_queue runs;  /* struct pending_run */
-	struct pending_queue reads; /* struct pending_read */
-	uint64_t n_released_reads;  /* reads that were answered or failed; the oldest waiting read has this count plus one as its id */
+	struct pending_queue proposals; /* struct pending_range */
+	struct pending_queue reads;	/* struct pending_read */
+	uint64_t n_released_reads;	/* reads that were answered or failed; the oldest waiting read has this count plus one as its id */
 	uint64_t n_applied_in_turn;
-	uint64_t apply_retry_us;	      /* when applying resumes after an entry could not be read */
-	struct replicator_member told_leader; /* the leader that leader_changed last reported; id 0: none */
+	uint64_t apply_retry_us;		  /* when applying resumes after an entry could not be read */
+	struct replicator_member reported_leader; /* the leader that leader_changed last reported; id 0: none */
 };
 
 /* The commands, or the reads, that were submitted on this member and have no outcome yet. The n_ fields count from the front. */
@@ -185,9 +185,9 @@ struct replica_submitters {
 	uint64_t term; /* `runs` and `refusals` are valid only in this term */
 	struct replica_run {
 		uint64_t run, member;
-		uint64_t next;	     /* commands with a lower number are not appended */
-		uint64_t last_index; /* the index of the run's newest command; 0: this slot is free */
-		uint64_t told_index; /* the member needs no notice of commits up to this index */
+		uint64_t next;		 /* commands with a lower number are not appended */
+		uint64_t last_index;	 /* the index of the run's newest command; 0: this slot is free */
+		uint64_t notified_index; /* the member needs no notice of commits up to this index */
 	} runs[REPLICA_RUNS_MAX];
 	uint64_t refusals[REPLICA_RUNS_MAX]; /* a count for each member id modulo REPLICA_RUNS_MAX */
 	uint32_t n_reads;		     /* submitted reads in replica_requests.reads */
@@ -195,16 +195,16 @@ struct replica_submitters {
 	uint32_t readers;		     /* bit k: peers[k] may not know yet that its read index is committed */
 };
 
-struct replica_room {
+struct replica_space {
 	uint64_t tick_held_us; /* the core's ticks wait until then, because the disk has no room for their writes */
 	bool full;	       /* whether the journal last reported a full disk */
 	bool deletion_logged;
-	bool refused_entries; /* entries found no room; smaller ones may still fit */
-	uint64_t tried;	      /* the last voter to which leadership was offered */
-	uint64_t again_us;    /* no other voter is tried before this time */
+	bool rejected_entries; /* entries found no room; smaller ones may still fit */
+	uint64_t tried;	       /* the last voter to which leadership was offered */
+	uint64_t retry_us;     /* no other voter is tried before this time */
 
-	uint64_t refused_us;	     /* when a proposal was answered "busy", if the disk has written nothing since; otherwise 0 */
-	uint64_t written_at_refusal; /* the bytes that the disk had written by refused_us */
+	uint64_t busy_us;	  /* when a proposal was answered "busy", if the disk has written nothing since; otherwise 0 */
+	uint64_t written_at_busy; /* the bytes that the disk had written by busy_us */
 
 	unsigned n_served, n_lost; /* the clients that the program has counted */
 	uint64_t counted_us, next_check_us;
@@ -229,7 +229,7 @@ struct replica_divergence {
 
 	bool open; /* this leader is comparing; the asked fields describe the current or last comparison */
 	uint64_t asked, asked_hash, asked_us, asked_term;
-	uint64_t again_us;
+	uint64_t retry_us;
 	uint64_t reported; /* the last entry for which differing hashes were logged */
 };
 
@@ -247,7 +247,7 @@ struct replica_clock {
 	int64_t slew_ms; /* the correction that the leader still has to apply gradually */
 
 	bool has_led;				    /* this member has led since it last heard another leader's time */
-	uint64_t tell_index;			    /* appends carry the time only after this entry is committed */
+	uint64_t publish_index;			    /* appends carry the time only after this entry is committed */
 	uint64_t heard_term, heard_round, heard_ms; /* the newest append that gave the time; term 0: none */
 };
 
@@ -256,7 +256,7 @@ struct replica_poll {
 	uint64_t term; /* 0: this member is not polling */
 	uint64_t began_us, asked_us, due_us;
 	uint64_t majority_us; /* when a majority of the members had first told their clocks; 0: not yet */
-	bool has_news;	      /* an answer has come since the clocks were last counted */
+	bool has_new_reply;   /* an answer has come since the clocks were last counted */
 
 	struct replica_running_time majority; /* the majority's time; followers copy it from the leader's poll; at_us 0: none */
 	bool is_provisional;
@@ -264,7 +264,7 @@ struct replica_poll {
 
 struct replica_membership {
 	uint64_t hello_us;    /* when the next hellos are due; UINT64_MAX: none are needed */
-	uint64_t numbered_us; /* when replica->founding_number last changed */
+	uint64_t numbered_us; /* when replica->bootstrap_nonce last changed */
 	uint64_t unlisted_greeted_us;
 	uint64_t leader_incarnation; /* the data directory of the last leader that this member followed */
 	unsigned logged_level;
@@ -281,8 +281,8 @@ struct replica_connections {
 	uint64_t hung_up_us;	     /* when a misdirected connection was last closed */
 	bool has_strayed;	     /* some peer may be connected at an endpoint that is not in the log */
 
-	uint64_t guest; /* the one connected peer that neither the log nor the file names; 0: none */
-	uint64_t guest_since_us, guest_heard_us;
+	uint64_t temporary_peer; /* the one connected peer that neither the log nor the file names; 0: none */
+	uint64_t temporary_since_us, temporary_heard_us;
 };
 
 struct replica_fence {
@@ -314,7 +314,7 @@ struct replica_receiving {
 	uint64_t index, term, total; /* index 0: none */
 	uint64_t from, leader_term;
 	uint64_t requested;  /* the snapshot file was requested up to this offset */
-	uint64_t again_us;   /* an offer that arrives after this time shows that the requested pieces were lost */
+	uint64_t retry_us;   /* an offer that arrives after this time shows that the requested pieces were lost */
 	bool is_lost;	     /* such an offer has arrived */
 	uint64_t stalled_us; /* from this time on the transfer gives way to a newer snapshot; UINT64_MAX: pieces arrive */
 };
@@ -340,15 +340,15 @@ struct replica_installing {
 	struct replica_load load;
 	struct replica_restoring restoring;
 	/* The last offer whose snapshot failed to load, `times` times in a row. The same offer is ignored until after_us. */
-	struct replica_refused {
+	struct replica_rejected {
 		uint64_t index, from, term, after_us;
 		unsigned times;
-	} refused;
+	} rejected;
 	uint64_t receive_after_us; /* the end of a pause after a full disk, a failed load or an installation */
 	uint64_t unloaded_index;   /* a received snapshot that was not loaded because the log caught up; 0: none */
 };
 
-struct replica_door {
+struct replica_inbound {
 	struct replica_claim far_term; /* a leader sends a very high term to this member, which has no data */
 	uint64_t far_term_logged_us;
 	struct replica_claim contradiction; /* a leader of this cluster contradicts committed entries */
@@ -385,22 +385,22 @@ struct replicator {
 	void *machine_arg;
 
 	uint64_t incarnation;
-	bool has_set_aside;	  /* damaged files were set aside, so this member must not found a cluster */
+	bool has_quarantined;	  /* damaged files were set aside, so this member must not found a cluster */
 	uint64_t promises_end_us; /* when the longer promises from before this start expire; 0: there are none */
 
 	uint64_t identity; /* the cluster's identity; 0 until a configuration with it is known to be committed */
 	bool is_removed;
 	uint64_t followed_config_index;	    /* the configuration that the connections match; UINT64_MAX: they need an update */
-	uint64_t founding_number;	    /* the nonce in a founder's hellos; a reply that echoes it is fresh */
+	uint64_t bootstrap_nonce;	    /* the nonce in a founder's hellos; a reply that echoes it is fresh */
 	struct replica_claim other_cluster; /* a member of another cluster with this name is heard */
 	struct replica_claim other_leader;  /* the leader of such a cluster is heard, and this cluster was not recovered from it */
 	bool is_fenced;			    /* the cluster was recovered without this member (members/fence.c) */
 	bool is_displaced;		    /* this member has started at another address than its log gives it, and may be a clone */
 	struct replica_peer peers[REPLICA_PEERS_MAX];
 
-	unsigned level;		/* the feature level of the configuration in force */
-	unsigned heard_level;	/* the cluster's feature level, as reported by a member with a newer log */
-	uint64_t level_look_us; /* when to check whether the feature level can rise; UINT64_MAX: never */
+	unsigned level;		 /* the feature level of the configuration in force */
+	unsigned heard_level;	 /* the cluster's feature level, as reported by a member with a newer log */
+	uint64_t level_check_us; /* when to check whether the feature level can rise; UINT64_MAX: never */
 
 	uint64_t leader_commit; /* the commit index in the leader's last append; it may be past the local log */
 	uint64_t applied;
@@ -434,7 +434,7 @@ struct replicator {
 	struct replica_observer observer;
 	struct replica_poll poll;
 	struct replica_requests requests;
-	struct replica_room room;
+	struct replica_space space;
 	struct replica_steps steps;
 	struct replica_submitted submitted;
 	struct replica_submitters submitters;
@@ -448,15 +448,15 @@ struct replicator {
 	struct replica_sending sending;
 	struct replica_taking taking;
 	/* The state of the group "turn" */
-	struct replica_door door;
+	struct replica_inbound inbound;
 	struct replica_slowness slowness;
 	struct replica_warnings warnings;
 
 	/* Buffers. They come last and are not zeroed, so that they take memory only where they are used. */
 	struct raft_entry entries[WIRE_ENTRIES_MAX];
 	uint32_t sizes[WIRE_ENTRIES_MAX];
-	uint8_t piece_to_send[WIRE_CHUNK_BYTES_MAX];
-	uint8_t slice[REPLICA_SNAPSHOT_SLICE];
+	uint8_t chunk_to_send[WIRE_CHUNK_BYTES_MAX];
+	uint8_t chunk[REPLICA_SNAPSHOT_CHUNK];
 };
 
 /* Neither the threads of a replica nor its ZeroMQ sockets are there after a fork, and libzmq would wait for ever. */
@@ -507,8 +507,8 @@ static inline uint64_t span_us(uint64_t from_us, uint64_t to_us)
 /* A rate limit. Returns true and sets *last_us to now if the interval has passed, or if *last_us is 0. */
 bool replica_is_due(const struct replicator *replica, uint64_t *last_us, uint64_t interval_us);
 /* Records a frame that makes the claim. Returns true once, when such frames have kept arriving for certain_us. */
-bool replica_note_claim(const struct replicator *replica, struct replica_claim *claim, uint64_t from, uint64_t certain_us,
-			uint64_t kept_us);
+bool replica_record_claim(const struct replicator *replica, struct replica_claim *claim, uint64_t from, uint64_t certain_us,
+			  uint64_t kept_us);
 bool replica_believes(const struct replicator *replica, const struct replica_claim *claim);
 /* Records a claim that one sender must repeat for half a second. Returns true if it has. */
 bool replica_is_repeated(const struct replicator *replica, struct replica_claim *claim, uint64_t from);
@@ -523,14 +523,14 @@ const struct raft_config *replica_committed_config(const struct replicator *repl
 const struct raft_config_member *replica_find_member(const struct replicator *replica, uint64_t id);
 /* True if this member's data directory never belonged to a cluster, and has no term, entries or snapshot. */
 bool replica_is_blank(const struct replicator *replica);
-bool replica_is_first_founder(const struct replicator *replica);
+bool replica_is_bootstrap_member(const struct replicator *replica);
 /* The highest feature level that this member accepts for the cluster. */
 unsigned replica_agreed_level(const struct replicator *replica);
 
 /* True if this member has data from before a recovery, and is fenced. Such a member serves no requests. */
-bool replica_is_former(const struct replicator *replica);
+bool replica_is_fenced(const struct replicator *replica);
 /* True if this member must refuse reads and writes (README.md, "Several clusters with one name"). */
-bool replica_yields(const struct replicator *replica);
+bool replica_is_suspended(const struct replicator *replica);
 
 /* Peers, and frames to them --------------------------------------------------------------------------- */
 

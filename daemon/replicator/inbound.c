@@ -1,6 +1,6 @@
 /*
- * The door: every frame from the transport enters here. name_sender classifies the sender, and the table `verdicts` decides what happens
- * to the frame. README.md, "The door", has the same table with its reasons.
+ * The door: every frame from the transport enters here. classify_sender classifies the sender, and the table `verdicts` decides what
+ * happens to the frame. README.md, "The door", has the same table with its reasons.
  */
 #include <syslog.h>
 
@@ -16,43 +16,43 @@
 
 /* Who may send what ----------------------------------------------------------------------------------- */
 
-enum purpose { GREETING, REJECTION, REQUEST, ANSWER, CLOCK, SERVICE, PURPOSES };
+enum purpose { GREETING, NON_MEMBER, REQUEST, REPLY, CLOCK, SERVICE, PURPOSES };
 
 enum verdict {
-	TAKE,	/* the frame goes to the function that handles its type */
+	ACCEPT, /* the frame goes to the function that handles its type */
 	DROP,	/* the frame is counted and otherwise ignored */
 	PROBE,	/* the frame only shows that its sender has a new data directory */
-	REFUSE, /* the frame only shows that another cluster exists, which is told "not a member" */
+	REJECT, /* the frame only shows that another cluster exists, which is told "not a member" */
 };
 
 /* clang-format off */
 static const enum verdict verdicts[][PURPOSES] = {
 	/*                           greeting rejection request answer  clock   service */
-	[SENDER_MEMBER]          = { TAKE,    TAKE,     TAKE,   TAKE,   TAKE,   TAKE   },
-	[SENDER_INVITED]         = { TAKE,    TAKE,     TAKE,   TAKE,   TAKE,   TAKE   },
-	[SENDER_OTHER_DIRECTORY] = { TAKE,    TAKE,     TAKE,   PROBE,  TAKE,   DROP   },
-	[SENDER_LISTED]          = { TAKE,    TAKE,     TAKE,   TAKE,   TAKE,   DROP   },
-	[SENDER_STRANGER]        = { TAKE,    TAKE,     TAKE,   TAKE,   DROP,   DROP   },
-	[SENDER_OTHER_CLUSTER]   = { REFUSE,  REFUSE,   REFUSE, REFUSE, REFUSE, REFUSE },
+	[SENDER_MEMBER]          = { ACCEPT,    ACCEPT,     ACCEPT,   ACCEPT,   ACCEPT,   ACCEPT   },
+	[SENDER_INVITED]         = { ACCEPT,    ACCEPT,     ACCEPT,   ACCEPT,   ACCEPT,   ACCEPT   },
+	[SENDER_OTHER_DIRECTORY] = { ACCEPT,    ACCEPT,     ACCEPT,   PROBE,  ACCEPT,   DROP   },
+	[SENDER_LISTED]          = { ACCEPT,    ACCEPT,     ACCEPT,   ACCEPT,   ACCEPT,   DROP   },
+	[SENDER_UNKNOWN]        = { ACCEPT,    ACCEPT,     ACCEPT,   ACCEPT,   DROP,   DROP   },
+	[SENDER_OTHER_CLUSTER]   = { REJECT,  REJECT,   REJECT, REJECT, REJECT, REJECT },
 };
 /* clang-format on */
 
-static enum replica_sender name_by_config(const struct replicator *replica, const struct wire_message *wire)
+static enum replica_sender classify_by_config(const struct replicator *replica, const struct wire_message *wire)
 {
 	const struct raft_config_member *member = replica_find_member(replica, wire->from);
 
 	if (member == NULL)
-		return raft_config_find(&replica->options.founders, wire->from) != NULL ? SENDER_LISTED : SENDER_STRANGER;
+		return raft_config_find(&replica->options.founders, wire->from) != NULL ? SENDER_LISTED : SENDER_UNKNOWN;
 	if (member->incarnation == 0)
 		return SENDER_INVITED;
 	return member->incarnation == wire->from_incarnation ? SENDER_MEMBER : SENDER_OTHER_DIRECTORY;
 }
 
-static void name_sender(const struct replicator *replica, struct replica_frame *frame)
+static void classify_sender(const struct replicator *replica, struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 
-	frame->sender = frame->by_config = name_by_config(replica, wire);
+	frame->sender = frame->by_config = classify_by_config(replica, wire);
 	frame->is_inferred = replica->identity == 0 || wire->identity == 0;
 	if (frame->is_inferred ? replica_infer_other_cluster(replica, frame) : wire->identity != replica->identity)
 		frame->sender = SENDER_OTHER_CLUSTER;
@@ -141,13 +141,14 @@ static void log_impossible(struct replicator *replica, uint64_t from)
 }
 
 /* Handles a message that the core has refused as impossible, or because its term is too far ahead. */
-static void note_refusal(struct replicator *replica, const struct replica_frame *frame, const struct raft_message *message, int result)
+static void on_rejected_message(struct replicator *replica, const struct replica_frame *frame, const struct raft_message *message,
+				int result)
 {
 	const struct wire_message *wire = &frame->wire;
 
 	replica->counted.bad_frames++;
 	if (result == RAFT_E_INVALID && raft_contradicts(replica->core, message) &&
-	    replica_is_repeated(replica, &replica->door.contradiction, wire->from))
+	    replica_is_repeated(replica, &replica->inbound.contradiction, wire->from))
 		replica_log_lasting(replica, ABOUT_PEER(wire->from), LOG_CRIT, "bad-message",
 				    "member %ju leads this cluster with entries that contradict committed ones: data "
 				    "directories were copied or rolled back, or a member is faulty. Stop the member "
@@ -155,7 +156,7 @@ static void note_refusal(struct replicator *replica, const struct replica_frame 
 				    wire->from);
 	else if (result == RAFT_E_INVALID)
 		log_impossible(replica, wire->from);
-	else if (replica_is_due(replica, &replica->door.far_term_logged_us, FAR_TERM_LOG_US))
+	else if (replica_is_due(replica, &replica->inbound.far_term_logged_us, FAR_TERM_LOG_US))
 		replica_log_lasting(replica, ABOUT_PEER(wire->from), LOG_ERR, "far-term",
 				    "ignored member %ju: it is at term %ju, this member at term %ju, and no "
 				    "elections lead from one to the other. Stop the one that the other members do not "
@@ -170,33 +171,33 @@ static void note_refusal(struct replicator *replica, const struct replica_frame 
 static bool doubts_term(struct replicator *replica, const struct wire_message *append)
 {
 	return append->term > RAFT_TERMS_AHEAD_MAX && replica_is_blank(replica) &&
-	       !replica_is_repeated(replica, &replica->door.far_term, append->from);
+	       !replica_is_repeated(replica, &replica->inbound.far_term, append->from);
 }
 
 /* Passes a Raft message to the core. If the disk has no room for the resulting write, the message is dropped and the sender retries.
  * Heartbeats cause no write, so a member with a full disk still hears its leader. */
-static void take_message(struct replicator *replica, const struct replica_frame *frame)
+static void on_raft_message(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	bool is_append = wire->type == WIRE_APPEND, has_entries = is_append && wire->append.n_entries > 0;
 	struct raft_message message = replica_message_of(wire);
 	struct raft_event event = {.type = RAFT_EVENT_MESSAGE, .message = &message};
 
-	if (is_append && (!replica_may_take(replica, frame) || doubts_term(replica, wire)))
+	if (is_append && (!replica_may_accept(replica, frame) || doubts_term(replica, wire)))
 		return;
 	if (frame->sender == SENDER_MEMBER && frame->peer != NULL) {
 		frame->peer->named_us = replica->now_us;
 		if (wire->type == WIRE_APPEND_REPLY && !wire->append_reply.rejected)
 			frame->peer->lost_clients = wire->append_reply.lost_clients;
 	}
-	bool has_room = replica_has_room(replica, &event) && !(has_entries && replica->log_size == REPLICA_LOG_LIMIT);
-	int r = has_room ? replica_step(replica, &event, has_entries ? wire->append.entries : NULL) : RAFT_E_BUSY;
+	bool has_space = replica_has_space(replica, &event) && !(has_entries && replica->log_size == REPLICA_LOG_LIMIT);
+	int r = has_space ? replica_step(replica, &event, has_entries ? wire->append.entries : NULL) : RAFT_E_BUSY;
 	if (r == RAFT_OK && is_append) {
-		replica_clock_hear(replica, wire);
-		replica_note_leader_directory(replica, wire);
+		replica_clock_receive(replica, wire);
+		replica_record_leader_directory(replica, wire);
 	}
 	if (r == RAFT_E_INVALID || r == RAFT_E_FAR_TERM)
-		note_refusal(replica, frame, &message, r);
+		on_rejected_message(replica, frame, &message, r);
 	else if (is_append)
 		replica->leader_commit = wire->append.commit;
 	replica_stop_on_error(replica, r);
@@ -204,24 +205,24 @@ static void take_message(struct replicator *replica, const struct replica_frame 
 
 static const struct {
 	enum purpose purpose;
-	void (*take)(struct replicator *replica, const struct replica_frame *frame);
+	void (*handle)(struct replicator *replica, const struct replica_frame *frame);
 } types[] = {
 	[WIRE_HELLO] = {GREETING, replica_on_hello},
 	[WIRE_ENDPOINT] = {GREETING, replica_on_endpoint},
-	[WIRE_NOT_A_MEMBER] = {REJECTION, replica_on_not_a_member},
-	[WIRE_VOTE_REQUEST] = {REQUEST, take_message},
-	[WIRE_APPEND] = {REQUEST, take_message},
-	[WIRE_TIMEOUT_NOW] = {REQUEST, take_message},
+	[WIRE_NOT_A_MEMBER] = {NON_MEMBER, replica_on_not_a_member},
+	[WIRE_VOTE_REQUEST] = {REQUEST, on_raft_message},
+	[WIRE_APPEND] = {REQUEST, on_raft_message},
+	[WIRE_TIMEOUT_NOW] = {REQUEST, on_raft_message},
 	[WIRE_SNAPSHOT_OFFER] = {REQUEST, replica_on_snapshot_offer},
 	[WIRE_SNAPSHOT_REQUEST] = {REQUEST, replica_on_snapshot_request},
 	[WIRE_SNAPSHOT_CHUNK] = {REQUEST, replica_on_snapshot_chunk},
 	[WIRE_KEYS] = {REQUEST, replica_on_keys},
 	[WIRE_SUBMIT_REFUSAL] = {REQUEST, replica_on_submit_refusal},
 	[WIRE_READ_REPLY] = {REQUEST, replica_on_read_reply},
-	[WIRE_VOTE_REPLY] = {ANSWER, take_message},
-	[WIRE_APPEND_REPLY] = {ANSWER, take_message},
-	[WIRE_CLOCK_QUESTION] = {CLOCK, replica_on_clock_question},
-	[WIRE_CLOCK_ANSWER] = {CLOCK, replica_on_clock_answer},
+	[WIRE_VOTE_REPLY] = {REPLY, on_raft_message},
+	[WIRE_APPEND_REPLY] = {REPLY, on_raft_message},
+	[WIRE_CLOCK_QUESTION] = {CLOCK, replica_on_clock_query},
+	[WIRE_CLOCK_ANSWER] = {CLOCK, replica_on_clock_reply},
 	[WIRE_SUBMIT] = {SERVICE, replica_on_submission},
 	[WIRE_READ_REQUEST] = {SERVICE, replica_on_submission},
 	[WIRE_CHECKPOINT] = {SERVICE, replica_on_checkpoint},
@@ -231,7 +232,7 @@ static const struct {
 };
 _Static_assert(sizeof types / sizeof *types == WIRE_TYPES, "the newest type of frame has a row");
 
-static void admit(struct replicator *replica, const struct transport_event *arrived)
+static void dispatch(struct replicator *replica, const struct transport_event *arrived)
 {
 	struct replica_frame frame;
 	const struct wire_message *wire = &frame.wire;
@@ -247,53 +248,53 @@ static void admit(struct replicator *replica, const struct transport_event *arri
 		log_impossible(replica, wire->from);
 		return;
 	}
-	name_sender(replica, &frame);
+	classify_sender(replica, &frame);
 	/* One process sends all control frames through one connection. */
 	if (frame.sender != SENDER_OTHER_CLUSTER && replica_is_control_type(wire->type))
 		replica_note_connection(replica, frame.peer, arrived);
 	enum verdict verdict = verdicts[frame.sender][types[wire->type].purpose];
 	/* A new directory with a higher term cannot follow this leader, so it can rejoin only if this leader steps down. */
-	bool unseats = wire->type == WIRE_APPEND_REPLY && replica_leads(replica) && wire->term > replica_term(replica);
-	if (verdict == TAKE || (verdict == PROBE && unseats)) {
+	bool deposes = wire->type == WIRE_APPEND_REPLY && replica_leads(replica) && wire->term > replica_term(replica);
+	if (verdict == ACCEPT || (verdict == PROBE && deposes)) {
 		if (wire->type == WIRE_ENDPOINT)
 			replica_note_unheard(replica, wire);
-		types[wire->type].take(replica, &frame);
+		types[wire->type].handle(replica, &frame);
 		return;
 	}
 	if (frame.is_inferred && frame.sender == SENDER_OTHER_CLUSTER && wire->type == WIRE_APPEND)
 		replica->counted.bad_frames++; /* a contradiction is an impossible message, with or without an identity */
 	else
 		replica->measured.stale_frames++;
-	if (verdict == REFUSE)
-		replica_meet_other_cluster(replica, &frame);
+	if (verdict == REJECT)
+		replica_on_other_cluster(replica, &frame);
 	if (verdict == PROBE)
 		replica_probe_directory(replica, &frame);
 }
 
 /* Connection events ----------------------------------------------------------------------------------- */
 
-static void take_news(struct replicator *replica, const struct transport_event *news)
+static void on_connection_event(struct replicator *replica, const struct transport_event *event)
 {
-	const struct raft_event down = {.type = RAFT_EVENT_PEER_DOWN, .peer = news->peer};
-	const struct replica_about about = {.peer = news->peer};
-	struct replica_peer *peer = replica_find_peer(replica, news->peer);
-	uint64_t id = news->peer;
+	const struct raft_event down = {.type = RAFT_EVENT_PEER_DOWN, .peer = event->peer};
+	const struct replica_about about = {.peer = event->peer};
+	struct replica_peer *peer = replica_find_peer(replica, event->peer);
+	uint64_t id = event->peer;
 
-	switch (news->type) {
+	switch (event->type) {
 	case TRANSPORT_FRAME:
 		break;
 	case TRANSPORT_PEER_UP:
 		replica_log_about(replica, about, LOG_DEBUG, "peer-up", "connected to member %ju", id);
 		replica_send_first_hello(replica, id);
 		/* A removed member whose key was removed, too, cannot connect to ask. But it still accepts connections. */
-		replica_tell_unasked(replica, id);
-		replica_tell_core(replica, &(struct raft_event){.type = RAFT_EVENT_PEER_UP, .peer = id});
+		replica_notify_if_non_member(replica, id);
+		replica_notify_core(replica, &(struct raft_event){.type = RAFT_EVENT_PEER_UP, .peer = id});
 		break;
 	case TRANSPORT_PEER_DOWN:
 		if (peer != NULL)
 			peer->level = 0; /* forget the peer's feature level, because the peer may restart with another version */
 		replica_log_about(replica, about, LOG_INFO, "peer-down", "the connection to member %ju closed", id);
-		replica_tell_core(replica, &down);
+		replica_notify_core(replica, &down);
 		break;
 	case TRANSPORT_PEER_UNKNOWN_HOST:
 		replica_log_lasting(replica, about, LOG_WARNING, "unreachable",
@@ -302,7 +303,7 @@ static void take_news(struct replicator *replica, const struct transport_event *
 		break;
 	case TRANSPORT_PEER_REFUSED:
 		replica_log_lasting(replica, about, LOG_WARNING, "refused-by-member", "member %ju refuses the connection: %s", id,
-				    news->refusal == TRANSPORT_REFUSAL_KEY
+				    event->refusal == TRANSPORT_REFUSAL_KEY
 					    ? "it does not accept this member's key. Run 'raftctl member list' on its host. If "
 					      "this member is not in the list, it was removed: disable its unit. Otherwise make "
 					      "that member accept the key"
@@ -310,11 +311,11 @@ static void take_news(struct replicator *replica, const struct transport_event *
 		break;
 	case TRANSPORT_KEY_REMOVED:
 		replica_log(replica, LOG_NOTICE, "refused-key", "closed the connection of a member at %s: its key %s was removed",
-			    news->address, news->text);
+			    event->address, event->text);
 		break;
 	case TRANSPORT_STRANGER_CLOSED:
-		replica_log(replica, LOG_WARNING, "refused-handshake", "closed a connection from %s in its handshake: %s", news->address,
-			    news->text);
+		replica_log(replica, LOG_WARNING, "refused-handshake", "closed a connection from %s in its handshake: %s", event->address,
+			    event->text);
 		break;
 	case TRANSPORT_OVERFULL: /* only at the port for clients */
 		break;
@@ -329,9 +330,9 @@ void replica_receive(struct replicator *replica)
 		if (replica->transport->ops->receive(replica->transport, &arrived) == 0)
 			return;
 		if (arrived.type == TRANSPORT_FRAME)
-			admit(replica, &arrived);
+			dispatch(replica, &arrived);
 		else
-			take_news(replica, &arrived);
+			on_connection_event(replica, &arrived);
 	}
 	replica->work_left = true;
 }

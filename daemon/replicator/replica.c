@@ -21,31 +21,31 @@ static void flush(struct replicator *replica)
 /* One turn. A part that meets a fatal error sets replica->failed, and no part follows it, in this turn or a later one. */
 static void (*const turn[])(struct replicator *replica) = {
 	process_disk,
-	replica_note_durable,
+	replica_check_durable,
 	replica_receive,
 	replica_watch_disk, /* in every turn, because a busy leader's tick never comes */
 	replica_tick,
-	replica_tend_slowness,
-	replica_tend_warnings,
-	replica_tend_membership,
-	replica_tend_level,
-	replica_tend_room,
-	replica_tend_reach,
-	replica_tend_installing,
-	replica_tend_keys,
-	replica_tend_taking,
-	replica_tend_poll,
-	replica_pass_on_submitted,
-	replica_tell_submitters,
-	replica_tend_sending,
-	replica_tend_divergence,
+	replica_tick_slowness,
+	replica_tick_warnings,
+	replica_tick_membership,
+	replica_tick_level,
+	replica_tick_space,
+	replica_tick_reachability,
+	replica_tick_installing,
+	replica_tick_keys,
+	replica_tick_taking,
+	replica_tick_clock_poll,
+	replica_forward_submitted,
+	replica_notify_submitters,
+	replica_tick_sending,
+	replica_tick_divergence,
 	flush, /* what the steps queued goes to the disk before the time-consuming part */
 	replica_drop_proposals,
 	replica_apply_unless_restoring,
 	replica_release_reads,
-	replica_answer_submitted,
+	replica_complete_submitted,
 	replica_send_hashes,
-	replica_tell_leader_news,
+	replica_notify_leader_change,
 };
 
 int replica_process(struct replicator *replica, uint64_t now_us, uint64_t wall_ms)
@@ -71,7 +71,7 @@ uint64_t replica_deadline_us(const struct replicator *replica)
 	if (replica->work_left || replica->transport->ops->pending(replica->transport))
 		return 0;
 	deadline = min_u64(deadline, min_u64(replica->membership.hello_us, replica->connections.review_us));
-	deadline = min_u64(deadline, min_u64(replica->level_look_us, replica_taking_deadline_us(replica)));
+	deadline = min_u64(deadline, min_u64(replica->level_check_us, replica_taking_deadline_us(replica)));
 	deadline = min_u64(deadline, min_u64(replica->keys.due_us, replica_submitted_deadline_us(replica)));
 	if (replica->poll.term != 0 && replica->poll.due_us > replica->now_us)
 		deadline = min_u64(deadline, replica->poll.due_us);

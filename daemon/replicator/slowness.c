@@ -15,7 +15,7 @@ bool replica_is_slow(const struct replicator *replica, enum replica_slow_cause c
 }
 
 /* Returns true if this begins an episode. */
-static bool note_cause(struct replicator *replica, enum replica_slow_cause cause)
+static bool record_cause(struct replicator *replica, enum replica_slow_cause cause)
 {
 	bool is_new = !replica_is_slow(replica, cause);
 	replica->slowness.until_us[cause] = replica->now_us + EPISODE_US;
@@ -25,7 +25,7 @@ static bool note_cause(struct replicator *replica, enum replica_slow_cause cause
 static void check_disk(struct replicator *replica)
 {
 	uint64_t timeout_us = replica->options.raft.election_timeout_min_us;
-	if (replica->steps.told_age_us > timeout_us && note_cause(replica, REPLICA_SLOW_DISK))
+	if (replica->steps.reported_age_us > timeout_us && record_cause(replica, REPLICA_SLOW_DISK))
 		replica_log(replica, LOG_WARNING, "disk-stalled",
 			    "the disk is slow: a write is taking longer than election_timeout_min_ms = %ju, so this member extends its "
 			    "election timeouts. Use a faster disk, or raise request_timeout_ms above two syncs",
@@ -36,7 +36,7 @@ static void check_cpu(struct replicator *replica)
 {
 	uint64_t timeout_us = replica->options.raft.election_timeout_min_us;
 	uint64_t late_us = span_us(replica->slowness.due_us, replica->now_us);
-	if (replica->slowness.due_us != 0 && late_us > timeout_us && note_cause(replica, REPLICA_SLOW_CPU))
+	if (replica->slowness.due_us != 0 && late_us > timeout_us && record_cause(replica, REPLICA_SLOW_CPU))
 		replica_log(replica, LOG_WARNING, "slow-cpu",
 			    "this member did not run for at least %ju ms, which is longer than election_timeout_min_ms = %ju: its host "
 			    "lacks CPU time, swaps, or was paused. Reduce the load, or raise the election timeouts on all members",
@@ -65,7 +65,7 @@ static void check_links(struct replicator *replica)
 
 	replica->slowness.timeout_us = timeout_us;
 	if ((!waits && !has_backed_off) || replica_is_slow(replica, REPLICA_SLOW_DISK) || replica_is_slow(replica, REPLICA_SLOW_CPU) ||
-	    !note_cause(replica, REPLICA_SLOW_LINK))
+	    !record_cause(replica, REPLICA_SLOW_LINK))
 		return;
 	if (waits)
 		replica_log(replica, LOG_WARNING, "slow-link",
@@ -80,7 +80,7 @@ static void check_links(struct replicator *replica)
 			timeout_us / 1000U);
 }
 
-void replica_tend_slowness(struct replicator *replica)
+void replica_tick_slowness(struct replicator *replica)
 {
 	check_disk(replica);
 	check_cpu(replica);

@@ -201,9 +201,9 @@ static int recover_state(struct replicator *replica, struct storage_state *ret_s
 			return result_from_storage(r);
 		}
 		r = recover_snapshot(replica, ret_state, ret_recovered, message);
-		if (r == 0 || (r != REPLICA_E_REFUSED && !options.verifies_newest))
+		if (r == 0 || (r != REPLICA_E_REJECTED && !options.verifies_newest))
 			return r;
-		if (r == REPLICA_E_REFUSED) {
+		if (r == REPLICA_E_REJECTED) {
 			uint64_t index = ret_state->snapshot_index;
 			raft_assert(index < options.unusable_from || index > options.unusable_until);
 			if (options.unusable_from == 0 || index < options.unusable_from)
@@ -235,7 +235,7 @@ static int start_core(struct replicator *replica, struct storage_state *state, s
 		return r;
 	raft_start(replica->core, replica->now_us);
 	replica_follow_core(replica);
-	replica->has_set_aside = state->aside;
+	replica->has_quarantined = state->aside;
 	replica->applied = state->base_index;
 	replica->core_deadline_us = replica->now_us; /* the first tick brings the real deadline */
 	return 0;
@@ -291,7 +291,7 @@ int replica_open(const struct replica_options *options, struct disk *disk, struc
 	replica->epoll_fd = replica->timer_fd = -1;
 	replica->armed_us = UINT64_MAX;
 	replica->keys.due_us = UINT64_MAX;
-	replica->requests.runs.element_size = sizeof(struct pending_run);
+	replica->requests.proposals.element_size = sizeof(struct pending_range);
 	replica->requests.reads.element_size = sizeof(struct pending_read);
 	replica_submitted_start(replica);
 	int r = start(replica, message);
@@ -314,7 +314,7 @@ struct replicator *replica_free(struct replicator *replica)
 	(void)snapshot_reader_free(replica->installing.restoring.reader);
 	storage_free(replica->storage);
 	raft_free(replica->core);
-	pending_free(&replica->requests.runs);
+	pending_free(&replica->requests.proposals);
 	pending_free(&replica->requests.reads);
 	replica_submitted_fini(replica);
 	free(replica->every_entry);

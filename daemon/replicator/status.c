@@ -99,10 +99,10 @@ static void describe(const struct replicator *replica, struct replicator_status 
 	ret_status->n_peers = core.n_peers;
 	ret_status->other_founding = replica_believes(replica, &replica->other_cluster) ? replica->other_cluster.from : 0;
 	ret_status->displaced = replica->is_displaced;
-	ret_status->yields = replica_yields(replica);
-	ret_status->missing = replica_missing_founder(replica);
+	ret_status->yields = replica_is_suspended(replica);
+	ret_status->missing = replica_missing_initial_member(replica);
 	ret_status->duplicate = replica_duplicate(replica);
-	ret_status->former = replica_is_former(replica);
+	ret_status->former = replica_is_fenced(replica);
 	ret_status->level_held =
 		replica_agreed_level(replica) < replica->options.level_max ? replica_agreed_level(replica) : 0;
 	describe_time(replica, ret_status);
@@ -173,9 +173,9 @@ uint64_t replicator_failed_checks(const struct replicator *replica)
 		failed |= REPLICATOR_CHECK_LEADER;
 	if (committed - replica->applied > LAG_MAX)
 		failed |= REPLICATOR_CHECK_APPLIED;
-	if (replica_yields(replica) || (replica->status.leader == RAFT_NO_MEMBER && replica_believes(replica, &replica->other_leader)))
+	if (replica_is_suspended(replica) || (replica->status.leader == RAFT_NO_MEMBER && replica_believes(replica, &replica->other_leader)))
 		failed |= REPLICATOR_CHECK_FOUNDING;
-	if (replica->room.full)
+	if (replica->space.full)
 		failed |= REPLICATOR_CHECK_ROOM;
 	if (replica->status.role != RAFT_LEADER && replica_is_unheard(replica))
 		failed |= REPLICATOR_CHECK_HEARD;

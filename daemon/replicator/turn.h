@@ -20,7 +20,7 @@ void replica_receive(struct replicator *replica);
 
 /* warnings.c. Only status.c asks for its findings ------------------------------------------------------ */
 
-void replica_tend_warnings(struct replicator *replica);
+void replica_tick_warnings(struct replicator *replica);
 void replica_note_unheard(struct replicator *replica, const struct wire_message *announcement);
 void replica_note_connection(struct replicator *replica, struct replica_peer *peer, const struct transport_event *arrived);
 struct replicator_follower replica_see_follower(const struct replicator *replica, const struct raft_progress *progress, uint64_t now_us);
@@ -31,7 +31,7 @@ uint64_t replica_duplicate(const struct replicator *replica);
 
 /* slowness.c ------------------------------------------------------------------------------------------- */
 
-void replica_tend_slowness(struct replicator *replica);
+void replica_tick_slowness(struct replicator *replica);
 bool replica_is_slow(const struct replicator *replica, enum replica_slow_cause cause);
 
 #endif

@@ -254,7 +254,7 @@ static void report_difference(struct replicator *replica, const struct raft_conf
 				    file->members[k].id);
 }
 
-void replica_tend_warnings(struct replicator *replica)
+void replica_tick_warnings(struct replicator *replica)
 {
 	struct replica_warnings *warnings = &replica->warnings;
 

@@ -117,17 +117,17 @@ REASONS += [
     (NONSENSE, "daemon/replicator/snapshots/install.c", "restoring_open", "EBADMSG|E_VERSION"),
     (NONSENSE, "daemon/replicator/start.c", "may_give_up|recover_entry", "return (false|STORAGE_E_VERSION|r);"),
     ("damage that could cost the cluster its data is not drawn", "daemon/replicator/start.c", "may_give_up", "return false"),
-    ("a state machine that has no snapshots", "daemon/replicator/", "replicator_snapshot|replica_load_snapshot|replica_tend_taking", "EOPNOTSUPP|cannot load |\"snapshots\"|snprintf|return;"),
+    ("a state machine that has no snapshots", "daemon/replicator/", "replicator_snapshot|replica_load_snapshot|replica_tick_taking", "EOPNOTSUPP|cannot load |\"snapshots\"|snprintf|return;"),
     ("the simulator's transport takes every endpoint", "daemon/replicator/members/connections.c", "connect_at", "unreachable|cannot connect|endpoint"),
-    (ALL_ALIKE, "daemon/replicator/entries/compare.c", "on_question", "other checkpoints"),
+    (ALL_ALIKE, "daemon/replicator/entries/compare.c", "on_query", "other checkpoints"),
     (NEVER_BROKEN, "daemon/replicator/entries/requests.c", "propose_at", "EINVAL"),  # of its size
-    (NEVER_BROKEN, "daemon/replicator/inbound.c", "take_message|admit|take_news", "return;"),
+    (NEVER_BROKEN, "daemon/replicator/inbound.c", "on_raft_message|dispatch|on_connection_event", "return;"),
     (SELDOM, "daemon/replicator/entries/step.c", "replica_step", "return result;"),  # the disk fails between two writes
-    (SELDOM, "daemon/replicator/", "replica_note_durable|replica_release_reads|replica_receive", "once there is room|read.failed = true|return replica->failed"),
+    (SELDOM, "daemon/replicator/", "replica_check_durable|replica_release_reads|replica_receive", "once there is room|read.failed = true|return replica->failed"),
     (SELDOM, "daemon/replicator/entries/hand_over.c", "replica_tick", "tick_held_us"),  # a full disk when an election is due
-    (SELDOM, "daemon/replicator/members/founding.c", "found|replicator_bootstrap", r"DISK_FULL|return found"),  # told before it is founded
+    (SELDOM, "daemon/replicator/members/founding.c", "bootstrap|replicator_bootstrap", r"DISK_FULL|return bootstrap"),  # told before it is founded
     (SELDOM, "daemon/replicator/entries/requests.c", "replica_request", "DISK_FULL"),
-    (SELDOM, "daemon/replicator/snapshots/install.c", "ask_ahead|is_here|replica_on_snapshot_offer", "requested = wanted|newest.term|install"),
+    (SELDOM, "daemon/replicator/snapshots/install.c", "request_chunks|is_on_disk|replica_on_snapshot_offer", "requested = wanted|newest.term|install"),
     (SELDOM, "daemon/replicator/snapshots/install.c", "install|replica_on_snapshot_chunk", "replica_fail_level|return replica->failed"),  # an older program meets a newer snapshot
     (SELDOM, "daemon/storage/log/flush.c", "plan", "return 0;"),  # no spare file, and the record just fits
     (SELDOM, "daemon/storage/recovery/recovery_repair.c", "adopt_part", "return 0;"),  # a part that does not begin like one
@@ -139,12 +139,12 @@ REASONS += [
     (NO_MEMORY, "daemon/replicator/replica.c", "replica_deadline_us", "apply_retry_us"),
     (READ_FAILS, "daemon/storage/", "see|find_configs_in|find_later_configs", "return r;"),
     (LOCKED, "daemon/storage/recovery/recovery_repair.c", "rewrite_part", "recovery_refuse_error"),
-    ("no program sends what a newer one alone knows: tests/unit", "daemon/replicator/members/level.c", "replica_may_take", ""),
-    (NONSENSE, "daemon/replicator/snapshots/install.c", "restoring_open", "REPLICA_E_REFUSED"),
+    ("no program sends what a newer one alone knows: tests/unit", "daemon/replicator/members/level.c", "replica_may_accept", ""),
+    (NONSENSE, "daemon/replicator/snapshots/install.c", "restoring_open", "REPLICA_E_REJECTED"),
     (SELDOM, "daemon/storage/snapshots/snapshot_list.c", "storage_snapshot_distrust|storage_snapshot_drop", "return false"),  # it is being read
-    (SELDOM, "daemon/replicator/snapshots/take.c", "replace_damaged", "is being read"),
-    (SELDOM, "daemon/replicator/snapshots/install.c", "is_here", r"newest.index|struct replica_receiving"),  # unit: older_offer_brings_…
-    (SELDOM, "daemon/replicator/snapshots/install.c", "replica_tend_installing", "storage_receive_abort|receiving_end"),  # unit: …_may_be_shorter
+    (SELDOM, "daemon/replicator/snapshots/take.c", "replace_corrupted", "is being read"),
+    (SELDOM, "daemon/replicator/snapshots/install.c", "is_on_disk", r"newest.index|struct replica_receiving"),  # unit: older_offer_brings_…
+    (SELDOM, "daemon/replicator/snapshots/install.c", "replica_tick_installing", "storage_receive_abort|receiving_end"),  # unit: …_may_be_shorter
 ]
 
 

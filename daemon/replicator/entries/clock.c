@@ -13,9 +13,9 @@
 #define STEP_BACK_MS 2000u
 
 #define POLL_US 2000000u
-#define URGENT_POLL_US 100000u /* while the time is unknown, or is a recent provisional guess */
-#define READING_US 10000000u   /* a clock reading stays valid for this time after it was requested */
-#define PATIENCE_US 1000000u   /* how long a leader waits for more readings if the clocks disagree */
+#define URGENT_POLL_US 100000u	      /* while the time is unknown, or is a recent provisional guess */
+#define READING_US 10000000u	      /* a clock reading stays valid for this time after it was requested */
+#define DISAGREEMENT_WAIT_US 1000000u /* how long a leader waits for more readings if the clocks disagree */
 #define AGREEMENT_MS 1000u
 #define PLAUSIBLE_MS 1000000000000u /* the year 2001; an earlier date comes from a clock that was never set */
 
@@ -100,7 +100,7 @@ void replica_clock_restore(struct replicator *replica, uint64_t time_ms, unsigne
 
 /* Takes the cluster time only from the leader's newest append. A late or repeated append would set this member's clock back, or undo a
  * deliberate change of the cluster time. Without a leader, nothing would correct that error. */
-void replica_clock_hear(struct replicator *replica, const struct wire_message *append)
+void replica_clock_receive(struct replicator *replica, const struct wire_message *append)
 {
 	struct replica_clock *clock = &replica->clock;
 	uint64_t round = append->append.round, time_ms = append->append.time_ms;
@@ -204,7 +204,7 @@ static bool is_decided(struct replicator *replica, const struct tally *tally)
 		poll->majority_us = 0;
 	else if (poll->majority_us == 0)
 		poll->majority_us = replica->now_us;
-	return tally->has_majority && (tally->is_clear || replica->now_us - poll->majority_us >= PATIENCE_US);
+	return tally->has_majority && (tally->is_clear || replica->now_us - poll->majority_us >= DISAGREEMENT_WAIT_US);
 }
 
 uint64_t replica_poll_majority_ms(const struct replicator *replica)
@@ -215,7 +215,7 @@ uint64_t replica_poll_majority_ms(const struct replicator *replica)
 /* Asking for wall clocks, and answering --------------------------------------------------------------- */
 
 /* Until the cluster reaches RAFT_LEVEL_MAJORITY_TIME, only members that support that level are asked for their clocks. */
-static void ask(struct replicator *replica)
+static void send_queries(struct replicator *replica)
 {
 	const struct raft_config *config = replica_config_or_file(replica);
 
@@ -236,26 +236,26 @@ static void ask(struct replicator *replica)
 	}
 }
 
-void replica_on_clock_question(struct replicator *replica, const struct replica_frame *frame)
+void replica_on_clock_query(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_poll *poll = &replica->poll;
-	struct wire_message answer = replica_wire_message(replica, WIRE_CLOCK_ANSWER, wire->from);
+	struct wire_message reply = replica_wire_message(replica, WIRE_CLOCK_ANSWER, wire->from);
 
 	if (replica->status.leader == wire->from && replica_term(replica) == wire->term) {
 		uint64_t majority_ms = wire->clock_question.majority_ms;
 		poll->majority = (struct replica_running_time){majority_ms, majority_ms != 0 ? replica->now_us : 0};
 		poll->is_provisional = wire->clock_question.provisional;
 	}
-	answer.clock_answer.number = wire->clock_question.number;
-	answer.clock_answer.wall_ms = min_u64(replica->wall_ms, REPLICA_TIME_MAX_MS);
-	answer.clock_answer.log_ms = replica->clock.last_ms;
+	reply.clock_answer.number = wire->clock_question.number;
+	reply.clock_answer.wall_ms = min_u64(replica->wall_ms, REPLICA_TIME_MAX_MS);
+	reply.clock_answer.log_ms = replica->clock.last_ms;
 	if (replica->level >= RAFT_LEVEL_CLOCK && replica->clock.state == REPLICA_TIME_KNOWN)
-		answer.clock_answer.time_ms = replica_clock_now_ms(replica);
-	replica_send_wire(replica, &answer);
+		reply.clock_answer.time_ms = replica_clock_now_ms(replica);
+	replica_send_wire(replica, &reply);
 }
 
-void replica_on_clock_answer(struct replicator *replica, const struct replica_frame *frame)
+void replica_on_clock_reply(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_peer *peer = frame->peer;
@@ -267,9 +267,9 @@ void replica_on_clock_answer(struct replicator *replica, const struct replica_fr
 	uint64_t time_ms = wire->clock_answer.log_ms == replica->clock.last_ms ? wire->clock_answer.time_ms : 0;
 	peer->reading = (struct replica_reading){
 		.asked_us = asked_us, .wall = {wire->clock_answer.wall_ms, replica->now_us}, .time = {time_ms, replica->now_us}};
-	replica->poll.has_news = true;
+	replica->poll.has_new_reply = true;
 	if (replica->level < RAFT_LEVEL_CLOCK)
-		replica->level_look_us = replica->now_us; /* raising the level may have waited for this reading */
+		replica->level_check_us = replica->now_us; /* raising the level may have waited for this reading */
 }
 
 bool replica_poll_allows_level(struct replicator *replica, unsigned level)
@@ -280,15 +280,15 @@ bool replica_poll_allows_level(struct replicator *replica, unsigned level)
 	if (is_decided(replica, &tally))
 		return true;
 	if (replica->poll.asked_us == 0 || replica->now_us - replica->poll.asked_us >= URGENT_POLL_US)
-		ask(replica);
+		send_queries(replica);
 	return false;
 }
 
 /* Leading --------------------------------------------------------------------------------------------- */
 
-uint64_t replica_clock_tell(const struct replicator *replica, uint64_t commit)
+uint64_t replica_clock_for_append(const struct replicator *replica, uint64_t commit)
 {
-	if (replica->level < RAFT_LEVEL_CLOCK || replica_clock_is_waiting(replica) || commit < replica->clock.tell_index)
+	if (replica->level < RAFT_LEVEL_CLOCK || replica_clock_is_waiting(replica) || commit < replica->clock.publish_index)
 		return 0;
 	return replica_clock_now_ms(replica);
 }
@@ -308,7 +308,7 @@ static void begin_term(struct replicator *replica, uint64_t index)
 
 	clock->has_led = true;
 	/* Appends carry no time until this entry commits, because uncommitted entries of earlier terms may have stepped it. */
-	clock->tell_index = has_steps(replica) ? index : 0;
+	clock->publish_index = has_steps(replica) ? index : 0;
 	if (clock->state != REPLICA_TIME_UNKNOWN)
 		set(replica, replica_clock_now_ms(replica));
 	else if (replica->level >= RAFT_LEVEL_CLOCK && replica_agreed_level(replica) < RAFT_LEVEL_MAJORITY_TIME)
@@ -372,7 +372,7 @@ static void start_time(struct replicator *replica, const struct tally *tally)
 static void find_time(struct replicator *replica, const struct tally *tally)
 {
 	const struct replica_poll *poll = &replica->poll;
-	bool has_waited = replica->status.n_voters == 1 || replica->now_us - poll->began_us >= PATIENCE_US;
+	bool has_waited = replica->status.n_voters == 1 || replica->now_us - poll->began_us >= DISAGREEMENT_WAIT_US;
 	uint64_t own_ms = replica_clock_now_ms(replica);
 
 	if (is_decided(replica, tally))
@@ -407,7 +407,7 @@ static bool is_polling(const struct replicator *replica)
 	return replica->status.term_committed || replica->status.n_voters == 1;
 }
 
-void replica_tend_poll(struct replicator *replica)
+void replica_tick_clock_poll(struct replicator *replica)
 {
 	struct replica_poll *poll = &replica->poll;
 
@@ -420,9 +420,9 @@ void replica_tend_poll(struct replicator *replica)
 		poll->began_us = poll->due_us = replica->now_us;
 		poll->majority_us = 0;
 	}
-	if (!poll->has_news && replica->now_us < poll->due_us)
+	if (!poll->has_new_reply && replica->now_us < poll->due_us)
 		return;
-	poll->has_news = false;
+	poll->has_new_reply = false;
 	struct tally tally = count_clocks(replica);
 	if (replica->clock.state != REPLICA_TIME_KNOWN)
 		find_time(replica, &tally);
@@ -436,5 +436,5 @@ void replica_tend_poll(struct replicator *replica)
 		return;
 	bool is_urgent = !is_known && (!poll->is_provisional || is_fresh(replica, poll->began_us));
 	poll->due_us = replica->now_us + (is_urgent ? URGENT_POLL_US : POLL_US);
-	ask(replica);
+	send_queries(replica);
 }

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <syslog.h>
 
-#define ROUND_US 5000000u /* how long answers are waited for */
+#define COMPARISON_US 5000000u /* how long answers are waited for */
 #define HASHES_KEPT 65536u
 #define REMEDY                                                                                                                             \
 	"This member stops and serves nothing. If the others have a leader, put the data directory of "                                    \
@@ -25,7 +25,7 @@ static size_t slot_of(const struct replicator *replica, uint64_t index)
 }
 
 /* The hash as of that entry; NULL: it is no longer, or not yet, known. */
-static const uint64_t *recall(const struct replicator *replica, uint64_t index)
+static const uint64_t *find_hash(const struct replicator *replica, uint64_t index)
 {
 	const struct replica_checkpoint *checkpoint = &replica->divergence.ring[slot_of(replica, index)];
 	return index != 0 && checkpoint->index == index ? &checkpoint->hash : NULL;
@@ -44,18 +44,18 @@ static void send_checkpoint(struct replicator *replica, uint64_t to, uint64_t te
 /* Members ---------------------------------------------------------------------------------------------- */
 
 /* Answers the leader's question once its entry is applied. */
-static void answer(struct replicator *replica)
+static void reply_if_applied(struct replicator *replica)
 {
 	struct replica_divergence *divergence = &replica->divergence;
 	if (replica->applied < divergence->wanted)
 		return;
-	const uint64_t *hash = recall(replica, divergence->wanted);
+	const uint64_t *hash = find_hash(replica, divergence->wanted);
 	if (hash != NULL)
 		send_checkpoint(replica, divergence->wanted_by, divergence->wanted_term, divergence->wanted, *hash);
 	divergence->wanted = 0;
 }
 
-static void note_hash(struct replicator *replica)
+static void record_hash(struct replicator *replica)
 {
 	struct replica_every_entry *kept = replica->every_entry;
 	uint64_t index = replica->applied;
@@ -67,22 +67,22 @@ static void note_hash(struct replicator *replica)
 	put_le64(kept->hashes[index % HASHES_KEPT], replica->machine.state_hash(replica->machine_arg));
 }
 
-void replica_note_checkpoint(struct replicator *replica)
+void replica_record_checkpoint(struct replicator *replica)
 {
 	uint64_t index = replica->applied;
 	if (replica->every_entry != NULL)
-		note_hash(replica);
+		record_hash(replica);
 	if (index % replica->options.checkpoint_entries != 0 || replica->machine.state_hash == NULL)
 		return;
 	replica->divergence.ring[slot_of(replica, index)] =
 		(struct replica_checkpoint){index, replica->machine.state_hash(replica->machine_arg)};
 	replica->divergence.newest = index;
-	answer(replica);
+	reply_if_applied(replica);
 }
 
 static void on_verdict(struct replicator *replica, const struct wire_message *wire)
 {
-	const uint64_t *hash = recall(replica, wire->checkpoint.index);
+	const uint64_t *hash = find_hash(replica, wire->checkpoint.index);
 	if (hash == NULL || *hash == wire->checkpoint.hash)
 		return;
 	replica_log(replica, LOG_CRIT, "diverged", "the state after entry %ju has hash %016jx here, but %016jx %s. " REMEDY,
@@ -91,7 +91,7 @@ static void on_verdict(struct replicator *replica, const struct wire_message *wi
 	replica->failed = REPLICATOR_E_DIVERGED;
 }
 
-static void on_question(struct replicator *replica, const struct wire_message *wire)
+static void on_query(struct replicator *replica, const struct wire_message *wire)
 {
 	struct replica_divergence *divergence = &replica->divergence;
 	if (wire->checkpoint.index % replica->options.checkpoint_entries != 0)
@@ -103,13 +103,13 @@ static void on_question(struct replicator *replica, const struct wire_message *w
 	divergence->wanted = wire->checkpoint.index;
 	divergence->wanted_by = wire->from;
 	divergence->wanted_term = wire->term;
-	answer(replica);
+	reply_if_applied(replica);
 }
 
 /* The leader ------------------------------------------------------------------------------------------- */
 
 /* The answer of a member in this round; NULL: none yet. The leader's own hash counts as its answer. */
-static const uint64_t *answer_of(const struct replicator *replica, uint64_t id)
+static const uint64_t *reported_hash(const struct replicator *replica, uint64_t id)
 {
 	if (id == replica->status.id)
 		return &replica->divergence.asked_hash;
@@ -122,17 +122,17 @@ static unsigned count(struct replicator *replica, const struct raft_config *conf
 {
 	unsigned n = 0;
 	for (unsigned k = 0; k < config->n_members; k++) {
-		const uint64_t *other = answer_of(replica, config->members[k].id);
+		const uint64_t *other = reported_hash(replica, config->members[k].id);
 		n += config->members[k].role == RAFT_MEMBER_VOTER && other != NULL && (hash == NULL || *hash == *other);
 	}
 	return n;
 }
 
-static void tell(struct replicator *replica, const struct raft_config *config, uint64_t right_hash, bool majority)
+static void send_verdicts(struct replicator *replica, const struct raft_config *config, uint64_t right_hash, bool majority)
 {
 	struct replica_divergence *divergence = &replica->divergence;
 	for (unsigned k = 0; k < config->n_members; k++) {
-		const uint64_t *hash = answer_of(replica, config->members[k].id);
+		const uint64_t *hash = reported_hash(replica, config->members[k].id);
 		if (hash == NULL || *hash == right_hash || config->members[k].id == replica->status.id)
 			continue;
 		struct wire_message wire = replica_wire_message(replica, WIRE_CHECKPOINT, config->members[k].id);
@@ -152,23 +152,23 @@ static void tell(struct replicator *replica, const struct raft_config *config, u
 
 /* Tells members with a wrong hash, and stops this leader if its own is wrong or no hash has a majority. Returns true if every member has
  * answered with the leader's hash. */
-static bool judge(struct replicator *replica, const struct raft_config *config)
+static bool evaluate_replies(struct replicator *replica, const struct raft_config *config)
 {
 	struct replica_divergence *divergence = &replica->divergence;
 	uint64_t own = divergence->asked_hash, most = own;
-	bool all_answered = true, differs = false;
+	bool all_replied = true, differs = false;
 	for (unsigned k = 0; k < config->n_members; k++) {
-		const uint64_t *hash = answer_of(replica, config->members[k].id);
-		all_answered &= hash != NULL;
+		const uint64_t *hash = reported_hash(replica, config->members[k].id);
+		all_replied &= hash != NULL;
 		differs |= hash != NULL && *hash != own;
 		if (hash != NULL && count(replica, config, hash) > count(replica, config, &most))
 			most = *hash;
 	}
 	bool majority = count(replica, config, &most) > replica->status.n_voters / 2;
-	bool last = count(replica, config, NULL) == replica->status.n_voters || replica->now_us >= divergence->asked_us + ROUND_US;
+	bool last = count(replica, config, NULL) == replica->status.n_voters || replica->now_us >= divergence->asked_us + COMPARISON_US;
 	if (!differs || (!majority && !last))
-		return all_answered && !differs;
-	tell(replica, config, majority ? most : own, majority);
+		return all_replied && !differs;
+	send_verdicts(replica, config, majority ? most : own, majority);
 	if (majority && most == own)
 		return false;
 	replica_log(replica, LOG_CRIT, "diverged", "this leader's state after entry %ju has hash %016jx; %s%016jx. " REMEDY,
@@ -178,7 +178,7 @@ static bool judge(struct replicator *replica, const struct raft_config *config)
 	return false;
 }
 
-static void begin_round(struct replicator *replica)
+static void begin_comparison(struct replicator *replica)
 {
 	struct replica_divergence *divergence = &replica->divergence;
 	divergence->asked = divergence->newest;
@@ -191,31 +191,31 @@ static void begin_round(struct replicator *replica)
 		replica->peers[k].checkpoint = (struct replica_checkpoint){0};
 }
 
-void replica_tend_divergence(struct replicator *replica)
+void replica_tick_divergence(struct replicator *replica)
 {
 	struct replica_divergence *divergence = &replica->divergence;
-	if (replica->now_us < divergence->again_us || divergence->newest == 0)
+	if (replica->now_us < divergence->retry_us || divergence->newest == 0)
 		return;
-	divergence->again_us = replica->now_us + replica->options.raft.heartbeat_us;
+	divergence->retry_us = replica->now_us + replica->options.raft.heartbeat_us;
 	if (!replica_leads(replica))
 		return;
 	if (divergence->asked_term != replica_term(replica) || (!divergence->open && divergence->newest > divergence->asked))
-		begin_round(replica);
+		begin_comparison(replica);
 	const struct raft_config *config = replica_config(replica);
-	if (divergence->open && (judge(replica, config) || replica->now_us >= divergence->asked_us + ROUND_US))
+	if (divergence->open && (evaluate_replies(replica, config) || replica->now_us >= divergence->asked_us + COMPARISON_US))
 		divergence->open = false;
 	for (unsigned k = 0; divergence->open && k < config->n_members; k++)
-		if (answer_of(replica, config->members[k].id) == NULL)
+		if (reported_hash(replica, config->members[k].id) == NULL)
 			send_checkpoint(replica, config->members[k].id, divergence->asked_term, divergence->asked, divergence->asked_hash);
 }
 
-static void on_answer(struct replicator *replica, struct replica_peer *peer, const struct wire_message *wire)
+static void on_reply(struct replicator *replica, struct replica_peer *peer, const struct wire_message *wire)
 {
 	if (peer == NULL || !replica->divergence.open || wire->checkpoint.index != replica->divergence.asked ||
 	    replica->divergence.asked_term != wire->term)
 		return;
 	peer->checkpoint = (struct replica_checkpoint){wire->checkpoint.index, wire->checkpoint.hash};
-	(void)judge(replica, replica_config(replica)); /* the next heartbeat ends the round */
+	(void)evaluate_replies(replica, replica_config(replica)); /* the next heartbeat ends the round */
 }
 
 void replica_on_checkpoint(struct replicator *replica, const struct replica_frame *frame)
@@ -226,12 +226,12 @@ void replica_on_checkpoint(struct replicator *replica, const struct replica_fram
 	if (wire->term != replica_term(replica))
 		return;
 	if (replica_leads(replica) && !verdict)
-		on_answer(replica, frame->peer, wire);
+		on_reply(replica, frame->peer, wire);
 	/* A leader sends its verdict and stops. The end of its connection may be seen before the verdict arrives. */
 	else if ((leader == wire->from || leader == RAFT_NO_MEMBER) && verdict)
 		on_verdict(replica, wire);
 	else if (leader == wire->from)
-		on_question(replica, wire);
+		on_query(replica, wire);
 }
 
 /* After every entry ----------------------------------------------------------------------------------- */

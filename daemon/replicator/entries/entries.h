@@ -13,10 +13,10 @@ void replica_follow_core(struct replicator *replica);
 int replica_step(struct replicator *replica, const struct raft_event *event, const struct raft_entry *entries)
 	__attribute__((warn_unused_result));
 /* A step without entries, for which no caller waits. A refusal is ignored, and an error stops the member. */
-void replica_tell_core(struct replicator *replica, const struct raft_event *event);
+void replica_notify_core(struct replicator *replica, const struct raft_event *event);
 /* Handles an error of storage_read. Unless this stops the member, the caller retries later. */
 void replica_on_unreadable(struct replicator *replica, uint64_t index, int error);
-void replica_note_durable(struct replicator *replica);
+void replica_check_durable(struct replicator *replica);
 void replica_watch_disk(struct replicator *replica);
 /* Converts a frame of one of the five types that carry Raft messages. */
 struct raft_message replica_message_of(const struct wire_message *wire);
@@ -24,7 +24,7 @@ struct raft_message replica_message_of(const struct wire_message *wire);
 /* requests.c ------------------------------------------------------------------------------------------ */
 
 /* Consecutive entries proposed together: index first_index + k has ticket first_ticket + k. */
-struct pending_run {
+struct pending_range {
 	uint64_t first_index;
 	uint64_t n;
 	uint64_t term;
@@ -59,7 +59,7 @@ void replica_drop_proposals(struct replicator *replica);
 void replica_mark_reads(struct replicator *replica, const struct raft_update *update);
 void replica_release_reads(struct replicator *replica);
 void replica_apply(struct replicator *replica);
-void replica_tell_leader_news(struct replicator *replica);
+void replica_notify_leader_change(struct replicator *replica);
 
 /* submit.c -------------------------------------------------------------------------------------------- */
 
@@ -67,12 +67,12 @@ void replica_tell_leader_news(struct replicator *replica);
 
 void replica_submitted_start(struct replicator *replica);
 void replica_submitted_fini(struct replicator *replica);
-void replica_pass_on_submitted(struct replicator *replica);
+void replica_forward_submitted(struct replicator *replica);
 /* Records that a submitted command is about to be applied. Returns its ticket, or 0 if nobody here waits for it. */
-uint64_t replica_take_submitted_ticket(struct replicator *replica, uint64_t index, const struct raft_entry *entry);
+uint64_t replica_pop_submitted_ticket(struct replicator *replica, uint64_t index, const struct raft_entry *entry);
 /* Answers the submitted commands that a newly installed snapshot contains. */
-void replica_answer_installed(struct replicator *replica, uint64_t applied_before);
-void replica_answer_submitted(struct replicator *replica);
+void replica_complete_installed(struct replicator *replica, uint64_t applied_before);
+void replica_complete_submitted(struct replicator *replica);
 uint64_t replica_submitted_deadline_us(const struct replicator *replica);
 /* True if the entries of a WIRE_SUBMIT are commands of one run, with consecutive numbers. */
 bool replica_is_submission(const struct wire_message *wire);
@@ -80,19 +80,19 @@ void replica_on_submission(struct replicator *replica, const struct replica_fram
 void replica_on_submit_refusal(struct replicator *replica, const struct replica_frame *frame);
 void replica_on_read_reply(struct replicator *replica, const struct replica_frame *frame);
 void replica_reply_to_read(struct replicator *replica, const struct pending_read *read);
-void replica_tell_submitters(struct replicator *replica);
+void replica_notify_submitters(struct replicator *replica);
 
 /* hand_over.c ----------------------------------------------------------------------------------------- */
 
 uint64_t replica_lost_clients(const struct replicator *replica);
-void replica_tend_reach(struct replicator *replica);
+void replica_tick_reachability(struct replicator *replica);
 /* Returns false if the disk may lack room for the write that this event causes. */
-bool replica_has_room(struct replicator *replica, const struct raft_event *event);
+bool replica_has_space(struct replicator *replica, const struct raft_event *event);
 uint64_t replica_tick_deadline_us(const struct replicator *replica);
 void replica_tick(struct replicator *replica);
-void replica_tend_room(struct replicator *replica);
+void replica_tick_space(struct replicator *replica);
 /* Records that the core refused a proposal as "busy", and starts watching the disk for progress. */
-void replica_note_refusal(struct replicator *replica);
+void replica_record_busy(struct replicator *replica);
 
 /* observer.c ------------------------------------------------------------------------------------------ */
 
@@ -102,9 +102,9 @@ void replica_observe(struct replicator *replica, const struct raft_event *event,
 /* compare.c ------------------------------------------------------------------------------------------- */
 
 /* Records the state's hash if it is to be compared. Call this after each applied entry. */
-void replica_note_checkpoint(struct replicator *replica);
+void replica_record_checkpoint(struct replicator *replica);
 void replica_on_checkpoint(struct replicator *replica, const struct replica_frame *frame);
-void replica_tend_divergence(struct replicator *replica);
+void replica_tick_divergence(struct replicator *replica);
 void replica_send_hashes(struct replicator *replica);
 void replica_on_hashes(struct replicator *replica, const struct replica_frame *frame);
 
@@ -118,20 +118,20 @@ void replica_clock_entries(struct replicator *replica, const struct raft_entry *
 void replica_clock_truncate(struct replicator *replica);
 void replica_clock_restore(struct replicator *replica, uint64_t time_ms, unsigned level);
 /* Takes the leader's time from an append that the core has accepted. */
-void replica_clock_hear(struct replicator *replica, const struct wire_message *append);
+void replica_clock_receive(struct replicator *replica, const struct wire_message *append);
 /* The cluster's time now, as far as this member knows it. */
 uint64_t replica_clock_now_ms(const struct replicator *replica);
 /* True while a leader does not know the time, and so cannot accept commands. */
 bool replica_clock_is_waiting(const struct replicator *replica);
 /* The time for an append with this commit index; 0: it must carry none. */
-uint64_t replica_clock_tell(const struct replicator *replica, uint64_t commit);
+uint64_t replica_clock_for_append(const struct replicator *replica, uint64_t commit);
 /* The time for the leader's no-op or configuration entry at `index`. */
 uint64_t replica_clock_stamp(struct replicator *replica, uint64_t index, const struct raft_entry *entry);
 /* Moves the leader's clock after it has appended an entry that steps the time. */
 void replica_clock_step(struct replicator *replica, int64_t step_ms);
-void replica_tend_poll(struct replicator *replica);
-void replica_on_clock_question(struct replicator *replica, const struct replica_frame *frame);
-void replica_on_clock_answer(struct replicator *replica, const struct replica_frame *frame);
+void replica_tick_clock_poll(struct replicator *replica);
+void replica_on_clock_query(struct replicator *replica, const struct replica_frame *frame);
+void replica_on_clock_reply(struct replicator *replica, const struct replica_frame *frame);
 /* The time in the majority's range that is nearest to the cluster's time; 0: too few clocks were heard recently. */
 uint64_t replica_poll_majority_ms(const struct replicator *replica);
 /* False while a level that starts the cluster's clock waits for a majority's wall clocks. They are being polled then. */

@@ -12,7 +12,7 @@ static struct replica_beat *newest(struct replicator *replica)
 	return &replica->observer.beats[replica->observer.newest_beat % REPLICA_BEATS_KEPT];
 }
 
-static bool has_answered(const struct replicator_beat *beat, uint64_t member)
+static bool has_replied(const struct replicator_beat *beat, uint64_t member)
 {
 	for (unsigned k = 0; k < beat->n_answers; k++)
 		if (beat->answers[k].id == member)
@@ -21,7 +21,7 @@ static bool has_answered(const struct replicator_beat *beat, uint64_t member)
 }
 
 /* Starts recording a new heartbeat round (a "beat") if `append` begins one. */
-static void note_append(struct replicator *replica, const struct raft_message *append)
+static void record_append(struct replicator *replica, const struct raft_message *append)
 {
 	const struct replica_beat *beat = newest(replica);
 	if (beat->shown.term == append->term && replica->now_us - beat->began_us < replica->options.raft.heartbeat_us)
@@ -30,11 +30,11 @@ static void note_append(struct replicator *replica, const struct raft_message *a
 	*newest(replica) = (struct replica_beat){{.number = number, .term = append->term}, .began_us = replica->now_us};
 }
 
-static void note_append_reply(struct replicator *replica, const struct raft_message *reply)
+static void record_append_reply(struct replicator *replica, const struct raft_message *reply)
 {
 	struct replicator_beat *beat = &newest(replica)->shown;
-	bool only_tells_term = reply->append_reply.rejected && reply->append_reply.prev_index == 0;
-	if (reply->term != beat->term || only_tells_term || has_answered(beat, reply->from) || beat->n_answers == RAFT_MEMBERS_MAX)
+	bool only_reports_term = reply->append_reply.rejected && reply->append_reply.prev_index == 0;
+	if (reply->term != beat->term || only_reports_term || has_replied(beat, reply->from) || beat->n_answers == RAFT_MEMBERS_MAX)
 		return;
 	const struct raft_config_member *member = replica_find_member(replica, reply->from);
 	if (!replica_leads(replica) || replica_term(replica) != beat->term || member == NULL)
@@ -50,24 +50,24 @@ static void note_append_reply(struct replicator *replica, const struct raft_mess
 	}
 }
 
-static void note_vote(struct replicator *replica, const struct raft_vote_reply *vote)
+static void record_vote(struct replicator *replica, const struct raft_vote_reply *vote)
 {
-	uint64_t trip_us = replica->now_us - replica->observer.votes_asked_us;
+	uint64_t rtt_us = replica->now_us - replica->observer.votes_asked_us;
 	if (!vote->pre_vote && vote->request_term == replica->observer.campaign_term && replica->status.leader == RAFT_NO_MEMBER &&
-	    trip_us > replica->options.raft.election_timeout_min_us)
-		replica->counted.late_vote_us = trip_us;
+	    rtt_us > replica->options.raft.election_timeout_min_us)
+		replica->counted.late_vote_us = rtt_us;
 }
 
 void replica_observe(struct replicator *replica, const struct raft_event *event, const struct raft_update *update)
 {
 	if (event->type == RAFT_EVENT_MESSAGE && event->message->type == RAFT_MESSAGE_APPEND_REPLY)
-		note_append_reply(replica, event->message);
+		record_append_reply(replica, event->message);
 	if (event->type == RAFT_EVENT_MESSAGE && event->message->type == RAFT_MESSAGE_VOTE_REPLY)
-		note_vote(replica, &event->message->vote_reply);
+		record_vote(replica, &event->message->vote_reply);
 	for (size_t k = 0; k < update->n_messages; k++) {
 		const struct raft_message *sent = &update->messages[k];
 		if (sent->type == RAFT_MESSAGE_APPEND)
-			note_append(replica, sent);
+			record_append(replica, sent);
 		if (sent->type == RAFT_MESSAGE_VOTE_REQUEST && !sent->vote_request.pre_vote &&
 		    sent->term != replica->observer.campaign_term) {
 			replica->observer.campaign_term = sent->term;

@@ -15,7 +15,7 @@
 /* The APPLY_* limits bound how much of the log is read and applied at a time, because the network is not served meanwhile. */
 #define APPLY_ENTRIES_MAX 1024u
 #define APPLY_BYTES_MAX (2u * 1024u * 1024u)
-#define APPLY_ROUNDS_MAX 8u
+#define APPLY_BATCHES_MAX 8u
 #define REMINDER_US 50000u
 
 /* The program may forget to call replicator_process after a request. With other members the next heartbeat wakes it. A member that is
@@ -36,7 +36,7 @@ int replica_request(struct replicator *replica, const struct raft_event *event, 
 		[RAFT_E_CONFIG_PENDING] = REPLICATOR_E_PENDING, [RAFT_E_STALE] = REPLICATOR_E_STALE,
 		[RAFT_E_NO_QUORUM] = REPLICATOR_E_BUSY,
 	};
-	if (!replica_has_room(replica, event))
+	if (!replica_has_space(replica, event))
 		return REPLICATOR_E_DISK_FULL;
 	int r = replica_step(replica, event, entries);
 	if (r == 0)
@@ -51,13 +51,13 @@ int replica_request(struct replicator *replica, const struct raft_event *event, 
 int replica_admit(const struct replicator *replica)
 {
 	/* The role comes first, because a client that is answered "disk full" or "busy" would not look for the leader. */
-	if (!replica_leads(replica) || replica_is_former(replica))
+	if (!replica_leads(replica) || replica_is_fenced(replica))
 		return REPLICATOR_E_NOT_LEADER;
 	if (!storage_has_room(replica->storage))
 		return REPLICATOR_E_DISK_FULL;
 	if (replica->log_size != REPLICA_LOG_FITS)
 		return REPLICATOR_E_BUSY;
-	if (replica_yields(replica))
+	if (replica_is_suspended(replica))
 		return REPLICATOR_E_NOT_READY;
 	if (replica_clock_is_waiting(replica))
 		return REPLICATOR_E_BUSY;
@@ -69,7 +69,7 @@ int replica_append_commands(struct replicator *replica, const struct raft_entry 
 	struct raft_event event = {.type = RAFT_EVENT_PROPOSE, .propose = {.sizes = replica->sizes, .n_entries = n}};
 	int r = replica_request(replica, &event, entries);
 	if (r == REPLICATOR_E_BUSY)
-		replica_note_refusal(replica);
+		replica_record_busy(replica);
 	if (r == 0)
 		replica->counted.proposals += n;
 	return r;
@@ -95,13 +95,13 @@ static int propose_at(struct replicator *replica, const struct replicator_comman
 			.data = commands[k].data,
 		};
 	}
-	struct pending_run run = {replica->status.last_index + 1, n, replica_term(replica), first_ticket};
-	r = pending_push(&replica->requests.runs, &run);
+	struct pending_range range = {replica->status.last_index + 1, n, replica_term(replica), first_ticket};
+	r = pending_push(&replica->requests.proposals, &range);
 	if (r < 0)
 		return r;
 	r = replica_append_commands(replica, replica->entries, n);
 	if (r != 0)
-		replica->requests.runs.count--; /* the commands were not appended */
+		replica->requests.proposals.count--; /* the commands were not appended */
 	return r;
 }
 
@@ -123,14 +123,14 @@ int replicator_step_time(struct replicator *replica, int64_t step_ms, const stru
 		return REPLICATOR_E_LEVEL;
 	if (replica_leads(replica) && (time_ms == 0 || time_ms > REPLICA_TIME_MAX_MS))
 		return -EINVAL;
-	/* tell_index is set first, so that the append with this proposal does not carry the old time. */
-	uint64_t tell_index = replica->clock.tell_index;
-	replica->clock.tell_index = replica->status.last_index + 1;
+	/* publish_index is set first, so that the append with this proposal does not carry the old time. */
+	uint64_t publish_index = replica->clock.publish_index;
+	replica->clock.publish_index = replica->status.last_index + 1;
 	r = propose_at(replica, command, 1, ticket, time_ms);
 	if (r == 0)
 		replica_clock_step(replica, step_ms);
 	else
-		replica->clock.tell_index = tell_index;
+		replica->clock.publish_index = publish_index;
 	return r;
 }
 
@@ -144,8 +144,8 @@ uint64_t replicator_time_ms(struct replicator *replica)
 int replica_start_read(struct replicator *replica, struct pending_read read)
 {
 	struct replica_requests *requests = &replica->requests;
-	if (replica_yields(replica))
-		return replica_is_former(replica) ? REPLICATOR_E_NOT_LEADER : REPLICATOR_E_NOT_READY;
+	if (replica_is_suspended(replica))
+		return replica_is_fenced(replica) ? REPLICATOR_E_NOT_LEADER : REPLICATOR_E_NOT_READY;
 	read.read_index = UINT64_MAX;
 	if (pending_push(&requests->reads, &read) != 0)
 		return -ENOMEM;
@@ -174,30 +174,30 @@ int replicator_transfer(struct replicator *replica, uint64_t target)
 /* A member that has lost its leadership cannot know whether its pending proposals will be committed. */
 void replica_drop_proposals(struct replicator *replica)
 {
-	const struct pending_run *run;
-	while ((run = pending_front(&replica->requests.runs)) != NULL) {
-		if (replica_leads(replica) && replica_term(replica) == run->term)
+	const struct pending_range *range;
+	while ((range = pending_front(&replica->requests.proposals)) != NULL) {
+		if (replica_leads(replica) && replica_term(replica) == range->term)
 			return;
-		struct pending_run dropped = *run;
-		pending_pop(&replica->requests.runs);
+		struct pending_range dropped = *range;
+		pending_pop(&replica->requests.proposals);
 		for (uint64_t k = 0; k < dropped.n; k++)
 			replica->machine.dropped(replica->machine_arg, dropped.first_ticket + k, REPLICATOR_E_UNKNOWN);
 	}
 }
 
 /* Removes and returns the entry's ticket. Returns 0 if another member proposed the entry. */
-static uint64_t replica_take_ticket(struct replicator *replica, uint64_t index, uint64_t term)
+static uint64_t pop_ticket(struct replicator *replica, uint64_t index, uint64_t term)
 {
-	struct pending_run *run = pending_front(&replica->requests.runs);
-	if (run == NULL || run->first_index != index)
+	struct pending_range *range = pending_front(&replica->requests.proposals);
+	if (range == NULL || range->first_index != index)
 		return 0;
-	raft_assert(run->term == term);
-	uint64_t ticket = run->first_ticket;
-	run->first_index++;
-	run->first_ticket++;
-	run->n--;
-	if (run->n == 0)
-		pending_pop(&replica->requests.runs);
+	raft_assert(range->term == term);
+	uint64_t ticket = range->first_ticket;
+	range->first_index++;
+	range->first_ticket++;
+	range->n--;
+	if (range->n == 0)
+		pending_pop(&replica->requests.proposals);
 	return ticket;
 }
 
@@ -242,7 +242,7 @@ void replica_mark_reads(struct replicator *replica, const struct raft_update *up
 
 /* Applying -------------------------------------------------------------------------------------------- */
 
-static void replica_look_ahead(const struct replicator *replica, const struct raft_entry *entries, uint32_t n)
+static void prefetch_commands(const struct replicator *replica, const struct raft_entry *entries, uint32_t n)
 {
 	struct replicator_command commands[REPLICATOR_AHEAD_MAX];
 	uint32_t n_commands = 0;
@@ -273,17 +273,17 @@ static bool apply_some(struct replicator *replica, uint64_t stop)
 	for (uint32_t k = 0; k < n; k++) {
 		const struct raft_entry *entry = &replica->entries[k];
 		if (k % REPLICATOR_AHEAD_MAX == 0)
-			replica_look_ahead(replica, entry, n - k);
+			prefetch_commands(replica, entry, n - k);
 		uint64_t index = replica->applied + 1;
-		uint64_t ticket = replica_take_ticket(replica, index, entry->term);
+		uint64_t ticket = pop_ticket(replica, index, entry->term);
 		struct raft_entry command = raft_entry_untagged(*entry);
 		if (command.type == RAFT_ENTRY_COMMAND && entry->type == RAFT_ENTRY_SUBMITTED)
-			ticket = replica_take_submitted_ticket(replica, index, entry);
+			ticket = replica_pop_submitted_ticket(replica, index, entry);
 		if (command.type == RAFT_ENTRY_COMMAND)
 			replica->machine.apply(replica->machine_arg, index, command.time_ms, command.data, command.size, ticket);
 		replica->applied = index;
 		replica->applied_ms = entry->time_ms;
-		replica_note_checkpoint(replica);
+		replica_record_checkpoint(replica);
 		if (replica->machine.turn_over != NULL && replica->machine.turn_over(replica->machine_arg))
 			return false;
 	}
@@ -294,28 +294,28 @@ void replica_apply(struct replicator *replica)
 {
 	uint64_t before = replica->applied, most = replica->options.apply_entries_max;
 	uint64_t stop = most > 0 ? min_u64(before + most, replica->status.commit) : replica->status.commit;
-	bool goes_on = replica->now_us >= replica->requests.apply_retry_us;
-	for (unsigned k = 0; k < APPLY_ROUNDS_MAX && replica->applied < stop && goes_on; k++)
-		goes_on = apply_some(replica, stop);
+	bool continues = replica->now_us >= replica->requests.apply_retry_us;
+	for (unsigned k = 0; k < APPLY_BATCHES_MAX && replica->applied < stop && continues; k++)
+		continues = apply_some(replica, stop);
 	replica->requests.n_applied_in_turn = replica->applied - before;
 	if (replica->applied < replica->status.commit && replica->now_us >= replica->requests.apply_retry_us)
 		replica->work_left = true;
 }
 
-void replica_tell_leader_news(struct replicator *replica)
+void replica_notify_leader_change(struct replicator *replica)
 {
 	static const struct raft_config_member unnamed;
-	struct replicator_member *told = &replica->requests.told_leader;
+	struct replicator_member *reported = &replica->requests.reported_leader;
 	if (replica->machine.leader_changed == NULL)
 		return;
 	const struct raft_config_member *leader = replica_find_member(replica, replica->status.leader);
 	if (leader == NULL)
 		leader = &unnamed;
-	if (told->id == replica->status.leader && strcmp(told->peer, leader->peer_endpoint) == 0 &&
-	    strcmp(told->client, leader->client_endpoint) == 0)
+	if (reported->id == replica->status.leader && strcmp(reported->peer, leader->peer_endpoint) == 0 &&
+	    strcmp(reported->client, leader->client_endpoint) == 0)
 		return;
-	*told = (struct replicator_member){.id = replica->status.leader, .role = REPLICATOR_VOTER, .incarnation = leader->incarnation};
-	memcpy(told->peer, leader->peer_endpoint, sizeof leader->peer_endpoint);
-	memcpy(told->client, leader->client_endpoint, sizeof leader->client_endpoint);
-	replica->machine.leader_changed(replica->machine_arg, replica->status.leader != RAFT_NO_MEMBER ? told : NULL);
+	*reported = (struct replicator_member){.id = replica->status.leader, .role = REPLICATOR_VOTER, .incarnation = leader->incarnation};
+	memcpy(reported->peer, leader->peer_endpoint, sizeof leader->peer_endpoint);
+	memcpy(reported->client, leader->client_endpoint, sizeof leader->client_endpoint);
+	replica->machine.leader_changed(replica->machine_arg, replica->status.leader != RAFT_NO_MEMBER ? reported : NULL);
 }

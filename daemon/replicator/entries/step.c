@@ -56,11 +56,11 @@ static int replica_write(struct replicator *replica, const struct raft_update *u
 		replica_clock_entries(replica, write.entries, write.n_entries);
 	}
 	int r = storage_append(replica->storage, &write);
-	raft_assert(r <= 0); /* replica_has_room was asked before the step */
+	raft_assert(r <= 0); /* replica_has_space was asked before the step */
 	return r;
 }
 
-void replica_note_durable(struct replicator *replica)
+void replica_check_durable(struct replicator *replica)
 {
 	struct replica_steps *steps = &replica->steps;
 	uint64_t durable = storage_durable_seq(replica->storage);
@@ -68,11 +68,11 @@ void replica_note_durable(struct replicator *replica)
 	if (durable == steps->durable_seq)
 		return;
 	raft_assert(durable > steps->durable_seq);
-	steps->is_durable_held = !replica_has_room(replica, &event);
+	steps->is_durable_held = !replica_has_space(replica, &event);
 	if (steps->is_durable_held)
 		return;
 	steps->durable_seq = durable;
-	replica_tell_core(replica, &event);
+	replica_notify_core(replica, &event);
 }
 
 /* Tells the Raft core repeatedly how long a slow disk write has taken so far. After an election timeout a leader may have to step down,
@@ -82,14 +82,14 @@ void replica_watch_disk(struct replicator *replica)
 	const struct raft_options *options = &replica->options.raft;
 	struct replica_steps *steps = &replica->steps;
 	uint64_t age = storage_oldest_write_age_us(replica->storage);
-	if (age < steps->told_age_us)
-		steps->told_age_us = 0; /* this is another write */
-	if (age <= options->election_timeout_min_us / 2 || age < steps->told_age_us + options->heartbeat_us / 2)
+	if (age < steps->reported_age_us)
+		steps->reported_age_us = 0; /* this is another write */
+	if (age <= options->election_timeout_min_us / 2 || age < steps->reported_age_us + options->heartbeat_us / 2)
 		return;
-	steps->told_age_us = age;
-	replica_tell_core(replica, &(struct raft_event){.type = RAFT_EVENT_DISK_SLOW, .write_age_us = age});
+	steps->reported_age_us = age;
+	replica_notify_core(replica, &(struct raft_event){.type = RAFT_EVENT_DISK_SLOW, .write_age_us = age});
 	if (age > options->election_timeout_max_us)
-		replica_tell_core(replica, &(struct raft_event){.type = RAFT_EVENT_DISK_STALLED, .write_age_us = age});
+		replica_notify_core(replica, &(struct raft_event){.type = RAFT_EVENT_DISK_STALLED, .write_age_us = age});
 }
 
 /* Damaged entries ------------------------------------------------------------------------------------- */
@@ -161,13 +161,13 @@ static void replica_send(struct replicator *replica, const struct raft_message *
 {
 	bool is_append = message->type == RAFT_MESSAGE_APPEND;
 
-	if (replica_is_former(replica) || (is_append && !replica_knows_level(replica, message->to)))
+	if (replica_is_fenced(replica) || (is_append && !replica_knows_level(replica, message->to)))
 		return;
 	struct wire_message wire = replica_wire_message(replica, (uint8_t)message->type, message->to);
 	wire.term = message->term;
 	wire.body = message->body;
 	if (is_append)
-		wire.append.time_ms = replica_clock_tell(replica, message->append.commit);
+		wire.append.time_ms = replica_clock_for_append(replica, message->append.commit);
 	if (message->type == RAFT_MESSAGE_APPEND_REPLY)
 		wire.append_reply.lost_clients = replica_lost_clients(replica);
 	if (is_append && message->append.n_entries > 0)
@@ -281,10 +281,10 @@ void replica_follow_core(struct replicator *replica)
 
 	raft_get_own_status(replica->core, &replica->status);
 	if (replica->level != replica->status.level) {
-		/* replica_may_take and the storage refuse entries and files of a higher level. */
+		/* replica_may_accept and the storage refuse entries and files of a higher level. */
 		raft_assert(replica->status.level <= replica->options.level_max);
 		replica->level = replica->status.level;
-		replica->level_look_us = replica->now_us;
+		replica->level_check_us = replica->now_us;
 		storage_raise_level(replica->storage, replica->level);
 	}
 	/* Take the cluster identity only from a committed configuration. An uncommitted one may be truncated, and the next leader may
@@ -296,11 +296,11 @@ void replica_follow_core(struct replicator *replica)
 int replica_step(struct replicator *replica, const struct raft_event *event, const struct raft_entry *entries)
 {
 	struct raft_update update;
-	struct raft_event told = *event;
+	struct raft_event stamped = *event;
 
-	told.now_us = replica->now_us;
-	told.no_room = !storage_takes(replica->storage, 1, raft_own_config_size_max(replica->core), true);
-	int result = raft_step(replica->core, &told, &update);
+	stamped.now_us = replica->now_us;
+	stamped.no_room = !storage_takes(replica->storage, 1, raft_own_config_size_max(replica->core), true);
+	int result = raft_step(replica->core, &stamped, &update);
 
 	replica->core_deadline_us = update.deadline_us;
 	replica_follow_core(replica);
@@ -323,7 +323,7 @@ int replica_step(struct replicator *replica, const struct raft_event *event, con
 	return RAFT_OK;
 }
 
-void replica_tell_core(struct replicator *replica, const struct raft_event *event)
+void replica_notify_core(struct replicator *replica, const struct raft_event *event)
 {
 	replica_stop_on_error(replica, replica_step(replica, event, NULL));
 }

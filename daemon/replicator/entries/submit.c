@@ -15,7 +15,7 @@
 #define RETRY_DOUBLINGS 3u
 
 /* The leader ignores further read requests while this number waits. Their senders retry. */
-#define ASKERS_MAX 16384u
+#define READ_REQUESTS_MAX 16384u
 
 struct submission {
 	uint64_t ticket;
@@ -169,7 +169,7 @@ static uint32_t find_run(const struct snapshot_runs *runs, uint64_t run)
 }
 
 /* Moves the run to the front of `runs`. If that is full, a new run evicts the last one. */
-static void note_applied(struct snapshot_runs *runs, struct submit_tag tag, uint64_t index)
+static void record_applied(struct snapshot_runs *runs, struct submit_tag tag, uint64_t index)
 {
 	uint32_t k = find_run(runs, tag.run);
 	if (k == SNAPSHOT_RUNS_MAX)
@@ -180,11 +180,11 @@ static void note_applied(struct snapshot_runs *runs, struct submit_tag tag, uint
 	runs->at[0] = (struct snapshot_run){.run = tag.run, .number = tag.number, .index = index};
 }
 
-uint64_t replica_take_submitted_ticket(struct replicator *replica, uint64_t index, const struct raft_entry *entry)
+uint64_t replica_pop_submitted_ticket(struct replicator *replica, uint64_t index, const struct raft_entry *entry)
 {
 	struct replica_submitted *submitted = &replica->submitted;
 	struct submit_tag tag = submit_tag_read(entry);
-	note_applied(&submitted->applied_runs, tag, index);
+	record_applied(&submitted->applied_runs, tag, index);
 	if (submitted->commands.n_at_leader == 0 || tag.run != submitted->run || tag.number != submitted->commands.first_number)
 		return 0;
 	submitted->n_retries = 0;
@@ -193,7 +193,7 @@ uint64_t replica_take_submitted_ticket(struct replicator *replica, uint64_t inde
 }
 
 /* A leader appends a run's commands in order. So a snapshot contains exactly those up to the number that it names. */
-void replica_answer_installed(struct replicator *replica, uint64_t applied_before)
+void replica_complete_installed(struct replicator *replica, uint64_t applied_before)
 {
 	struct replica_submitted *submitted = &replica->submitted;
 	const struct snapshot_runs *runs = &submitted->applied_runs;
@@ -242,7 +242,7 @@ static uint64_t end_us(const struct replica_submitted *submitted, const struct r
 	return oldest != NULL && submitted->timeout_us != 0 ? oldest->submitted_us + submitted->timeout_us : UINT64_MAX;
 }
 
-void replica_answer_submitted(struct replicator *replica)
+void replica_complete_submitted(struct replicator *replica)
 {
 	struct replica_submitted *submitted = &replica->submitted;
 	const struct submission *read;
@@ -315,30 +315,30 @@ static struct replica_run *find_slot(struct replica_submitters *submitters, uint
 	return oldest;
 }
 
-static uint64_t *refusals_of(struct replicator *replica, uint64_t member)
+static uint64_t *rejection_count(struct replicator *replica, uint64_t member)
 {
 	return &replica->submitters.refusals[member % REPLICA_RUNS_MAX];
 }
 
 /* True if the frame was sent before its sender learned of a refusal. The leader's own commands are never in flight. */
-static bool is_refused(struct replicator *replica, const struct wire_message *wire)
+static bool is_rejected(struct replicator *replica, const struct wire_message *wire)
 {
-	return wire->from != wire->to && wire->submit.refusals != *refusals_of(replica, wire->from);
+	return wire->from != wire->to && wire->submit.refusals != *rejection_count(replica, wire->from);
 }
 
 /* Returns `why`. The sender's later frames are refused too, until they show that it has seen this refusal. */
-static int refuse(struct replicator *replica, const struct wire_message *wire, uint64_t next, int why)
+static int reject(struct replicator *replica, const struct wire_message *wire, uint64_t next, int why)
 {
 	if (wire->from == wire->to)
 		return why;
-	if (!is_refused(replica, wire))
-		++*refusals_of(replica, wire->from);
-	struct wire_message refusal = replica_wire_message(replica, WIRE_SUBMIT_REFUSAL, wire->from);
-	refusal.term = wire->term;
-	refusal.submit_refusal.run = submit_tag_read(&wire->submit.entries[0]).run;
-	refusal.submit_refusal.next = next;
-	refusal.submit_refusal.refusals = *refusals_of(replica, wire->from);
-	replica_send_wire(replica, &refusal);
+	if (!is_rejected(replica, wire))
+		++*rejection_count(replica, wire->from);
+	struct wire_message rejection = replica_wire_message(replica, WIRE_SUBMIT_REFUSAL, wire->from);
+	rejection.term = wire->term;
+	rejection.submit_refusal.run = submit_tag_read(&wire->submit.entries[0]).run;
+	rejection.submit_refusal.next = next;
+	rejection.submit_refusal.refusals = *rejection_count(replica, wire->from);
+	replica_send_wire(replica, &rejection);
 	return why;
 }
 
@@ -364,10 +364,10 @@ static int append_submitted(struct replicator *replica, const struct wire_messag
 	uint64_t next = is_known && slot->next > wire->submit.oldest ? slot->next : wire->submit.oldest;
 	if (first.number + wire->submit.n_entries <= next)
 		return 0;
-	if (r == 0 && is_refused(replica, wire))
+	if (r == 0 && is_rejected(replica, wire))
 		r = REPLICATOR_E_BUSY;
 	if (r != 0)
-		return refuse(replica, wire, next, r);
+		return reject(replica, wire, next, r);
 	if (first.number > next)
 		return REPLICATOR_E_NOT_READY; /* an earlier frame of commands from this sender has not arrived */
 	uint32_t n_old = (uint32_t)(next - first.number), n = wire->submit.n_entries - n_old;
@@ -380,13 +380,13 @@ static int append_submitted(struct replicator *replica, const struct wire_messag
 	}
 	r = replica_append_commands(replica, entries, n);
 	if (r != 0)
-		return r > 0 ? refuse(replica, wire, next, r) : r;
-	bool waits_already = is_known && slot->told_index < slot->last_index;
+		return r > 0 ? reject(replica, wire, next, r) : r;
+	bool waits_already = is_known && slot->notified_index < slot->last_index;
 	*slot = (struct replica_run){.run = first.run,
 				     .member = wire->from,
 				     .next = next + n,
 				     .last_index = last_index + n,
-				     .told_index = waits_already ? slot->told_index : last_index};
+				     .notified_index = waits_already ? slot->notified_index : last_index};
 	submitters->some_wait = true;
 	return 0;
 }
@@ -401,7 +401,7 @@ static int serve(struct replicator *replica, const struct wire_message *wire)
 	if (wire->type == WIRE_SUBMIT)
 		return append_submitted(replica, wire);
 	const struct pending_read read = {.ticket = wire->read.number, .asker = wire->from, .run = wire->read.run};
-	int r = replica->submitters.n_reads < ASKERS_MAX ? replica_start_read(replica, read) : REPLICATOR_E_BUSY;
+	int r = replica->submitters.n_reads < READ_REQUESTS_MAX ? replica_start_read(replica, read) : REPLICATOR_E_BUSY;
 	replica->submitters.n_reads += r == 0;
 	return r;
 }
@@ -432,7 +432,7 @@ void replica_reply_to_read(struct replicator *replica, const struct pending_read
 }
 
 /* Sends the commit index to waiting members at once, instead of with the next heartbeat. */
-void replica_tell_submitters(struct replicator *replica)
+void replica_notify_submitters(struct replicator *replica)
 {
 	struct replica_submitters *submitters = &replica->submitters;
 	const struct raft_event tick = {.type = RAFT_EVENT_TICK};
@@ -442,22 +442,23 @@ void replica_tell_submitters(struct replicator *replica)
 		return;
 	submitters->some_wait = false;
 	submitters->readers = 0;
-	if (!replica_leads(replica) || !replica_has_room(replica, &tick))
+	if (!replica_leads(replica) || !replica_has_space(replica, &tick))
 		return;
 	for (; readers != 0; readers &= readers - 1)
 		raft_hurry_append(replica->core, replica->peers[__builtin_ctz(readers)].id);
 	for (struct replica_run *slot = submitters->runs; slot < submitters->runs + REPLICA_RUNS_MAX; slot++) {
-		if (submitters->term != replica_term(replica) || slot->member == replica->status.id || slot->told_index >= slot->last_index)
+		if (submitters->term != replica_term(replica) || slot->member == replica->status.id ||
+		    slot->notified_index >= slot->last_index)
 			continue;
-		if (replica->status.commit > slot->told_index) {
+		if (replica->status.commit > slot->notified_index) {
 			raft_hurry_append(replica->core, slot->member);
-			slot->told_index = replica->status.commit;
+			slot->notified_index = replica->status.commit;
 			any = true;
 		}
-		submitters->some_wait |= slot->told_index < slot->last_index;
+		submitters->some_wait |= slot->notified_index < slot->last_index;
 	}
 	if (any)
-		replica_tell_core(replica, &tick);
+		replica_notify_core(replica, &tick);
 }
 
 /* Sending requests to the leader ---------------------------------------------------------------------- */
@@ -525,7 +526,7 @@ static void send_commands(struct replicator *replica, uint64_t leader)
 }
 
 /* Sends one request that covers all reads submitted so far. */
-static void ask_for_reads(struct replicator *replica, uint64_t leader)
+static void send_read_request(struct replicator *replica, uint64_t leader)
 {
 	struct replica_queue *reads = &replica->submitted.reads;
 	if (reads->n_sent == reads->requests.count)
@@ -539,7 +540,7 @@ static void ask_for_reads(struct replicator *replica, uint64_t leader)
 	}
 }
 
-void replica_pass_on_submitted(struct replicator *replica)
+void replica_forward_submitted(struct replicator *replica)
 {
 	struct replica_submitted *submitted = &replica->submitted;
 	if (is_idle(submitted))
@@ -557,7 +558,7 @@ void replica_pass_on_submitted(struct replicator *replica)
 		return;
 	send_commands(replica, leader);
 	if (replica->failed == 0)
-		ask_for_reads(replica, leader);
+		send_read_request(replica, leader);
 }
 
 uint64_t replica_submitted_deadline_us(const struct replicator *replica)

@@ -94,7 +94,7 @@ static int put_in_force(struct replicator *replica, const struct keyring *commit
  * commits of earlier terms. */
 static bool has_all_committed(const struct replicator *replica)
 {
-	return replica->status.leader != RAFT_NO_MEMBER && !replica_is_former(replica) &&
+	return replica->status.leader != RAFT_NO_MEMBER && !replica_is_fenced(replica) &&
 	       raft_term_at(replica->core, replica->status.commit) == replica_term(replica) &&
 	       (replica_leads(replica) || replica->status.commit >= replica->leader_commit);
 }
@@ -195,7 +195,7 @@ static void add_committed_list(const struct replicator *replica, struct wire_mes
 void replica_offer_keys(struct replicator *replica, struct replica_peer *peer)
 {
 	if (replica->keys.file == NULL || peer->level < RAFT_LEVEL_KEYS || replica->now_us < peer->next_keys_offer_us ||
-	    replica_is_former(replica))
+	    replica_is_fenced(replica))
 		return;
 	struct wire_message wire = keys_message(replica, peer->id);
 	add_committed_list(replica, &wire);
@@ -254,7 +254,7 @@ void replica_on_keys(struct replicator *replica, const struct replica_frame *fra
 {
 	const struct wire_message *wire = &frame->wire;
 	struct replica_keys *keys = &replica->keys;
-	struct replica_peer *peer = frame->sender != SENDER_STRANGER ? frame->peer : NULL;
+	struct replica_peer *peer = frame->sender != SENDER_UNKNOWN ? frame->peer : NULL;
 	if (wire->keys.asks != 0 && peer != NULL) {
 		struct wire_message answer = keys_message(replica, wire->from);
 		answer.keys.answers = wire->keys.asks;
@@ -422,7 +422,7 @@ int replica_change_keys(struct replicator *replica, const struct keyring *next, 
 	int r = replica_enter(replica, true);
 	if (r != 0)
 		return r;
-	if (!replica_leads(replica) || config == NULL || replica_is_former(replica))
+	if (!replica_leads(replica) || config == NULL || replica_is_fenced(replica))
 		return REPLICATOR_E_NOT_LEADER;
 	if (replica->status.config_pending)
 		return REPLICATOR_E_PENDING;
@@ -475,7 +475,7 @@ static void adopt_file(struct replicator *replica, const struct raft_config *con
 	replica_stop_on_error(replica, r); /* a refused proposal is tried again */
 }
 
-void replica_tend_keys(struct replicator *replica)
+void replica_tick_keys(struct replicator *replica)
 {
 	struct replica_keys *keys = &replica->keys;
 	keys->due_us = UINT64_MAX;
@@ -490,6 +490,6 @@ void replica_tend_keys(struct replicator *replica)
 	if (keys->log_has_list || !keys->uses_log || !replica_leads(replica) || replica->status.config_pending)
 		return;
 	const struct raft_config *config = replica_config(replica);
-	if (config->identity != 0 && !replica_is_former(replica))
+	if (config->identity != 0 && !replica_is_fenced(replica))
 		adopt_file(replica, config);
 }

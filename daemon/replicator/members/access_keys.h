@@ -30,7 +30,7 @@ struct replica_keys {
 
 	uint64_t question; /* the number of the leader's poll of the keys in use; 0: no poll is open */
 	uint64_t n_questions, asked_us;
-	uint64_t due_us; /* when replica_tend_keys next has work; UINT64_MAX: never */
+	uint64_t due_us; /* when replica_tick_keys next has work; UINT64_MAX: never */
 };
 
 /* Call this after the start and after rereading authorized_keys. Takes ownership of `file`. Returns 0 or -ENOMEM. */

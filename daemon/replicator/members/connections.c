@@ -11,8 +11,8 @@ _Static_assert(REPLICA_PEERS_MAX <= TRANSPORT_PEERS_MAX, "each peer can have a c
 
 #define ANNOUNCE_US 1000000u
 #define TRY_US 5000000u		   /* how long one endpoint is tried; connecting and an election each take well under a second */
-#define CONNECT_AGAIN_US 10000000u /* retry delay after a connection could not be opened */
-#define GUEST_US 3000000u	   /* one turn of a guest; enough for a removed member to send several hellos */
+#define CONNECT_RETRY_US 10000000u /* retry delay after a connection could not be opened */
+#define TEMPORARY_PEER_US 3000000u /* one turn of a guest; enough for a removed member to send several hellos */
 
 /* Peers ----------------------------------------------------------------------------------------------- */
 
@@ -30,7 +30,7 @@ static bool is_known(const struct replicator *replica, uint64_t id)
 /* A removed peer that the file still lists stays connected, so that it can be told "not a member" when it returns. */
 static bool has_left(const struct replicator *replica, const struct replica_peer *peer)
 {
-	return peer->id != 0 && peer->id != replica->connections.guest && !is_known(replica, peer->id);
+	return peer->id != 0 && peer->id != replica->connections.temporary_peer && !is_known(replica, peer->id);
 }
 
 static void disconnect(struct replicator *replica, struct replica_peer *peer)
@@ -79,7 +79,7 @@ static void connect_at(struct replicator *replica, struct replica_peer *peer, en
 	replica_log_lasting(replica, ABOUT_PEER(peer->id), source == ENDPOINT_ANNOUNCED ? LOG_WARNING : LOG_ERR, "unreachable",
 			    "cannot connect to member %ju at %s: %s", peer->id, endpoint, strerror(-r));
 	if (connections->review_us == UINT64_MAX)
-		connections->review_us = replica->now_us + CONNECT_AGAIN_US;
+		connections->review_us = replica->now_us + CONNECT_RETRY_US;
 }
 
 /* A peer is reconnected only if its endpoint has changed, because a member that was down replays many old configurations. */
@@ -119,31 +119,31 @@ static void review_peers(struct replicator *replica)
 
 /* The guest ------------------------------------------------------------------------------------------- */
 
-static void dismiss_guest(struct replicator *replica)
+static void drop_temporary_peer(struct replicator *replica)
 {
-	struct replica_peer *guest = replica_find_peer(replica, replica->connections.guest);
+	struct replica_peer *temporary_peer = replica_find_peer(replica, replica->connections.temporary_peer);
 
-	replica->connections.guest = 0;
-	if (guest != NULL && has_left(replica, guest))
-		disconnect(replica, guest);
+	replica->connections.temporary_peer = 0;
+	if (temporary_peer != NULL && has_left(replica, temporary_peer))
+		disconnect(replica, temporary_peer);
 }
 
 /* A guest is a new leader or candidate, or a removed or former member. Guests take turns at one slot, so that forged ids cannot use up the
  * members' slots. Returns true if it is the turn of `id`. */
-static bool admit_guest(struct replicator *replica, uint64_t id)
+static bool admit_temporary_peer(struct replicator *replica, uint64_t id)
 {
 	struct replica_connections *connections = &replica->connections;
-	uint64_t guest = connections->guest, leader = replica->status.leader;
+	uint64_t temporary_peer = connections->temporary_peer, leader = replica->status.leader;
 
-	if (id != guest) {
-		bool has_turn = guest == leader || replica->now_us < connections->guest_since_us + GUEST_US;
-		if (guest != 0 && has_turn && id != leader && !is_known(replica, guest))
+	if (id != temporary_peer) {
+		bool keeps_slot = temporary_peer == leader || replica->now_us < connections->temporary_since_us + TEMPORARY_PEER_US;
+		if (temporary_peer != 0 && keeps_slot && id != leader && !is_known(replica, temporary_peer))
 			return false;
-		dismiss_guest(replica);
-		connections->guest = id;
-		connections->guest_since_us = replica->now_us;
+		drop_temporary_peer(replica);
+		connections->temporary_peer = id;
+		connections->temporary_since_us = replica->now_us;
 	}
-	connections->guest_heard_us = replica->now_us;
+	connections->temporary_heard_us = replica->now_us;
 	return true;
 }
 
@@ -240,9 +240,9 @@ static bool follows_announcement(const struct replicator *replica, const struct 
 void replica_on_endpoint(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
-	bool is_stranger = frame->by_config == SENDER_STRANGER;
+	bool is_unknown = frame->by_config == SENDER_UNKNOWN;
 
-	if (is_stranger ? !admit_guest(replica, wire->from) : frame->peer == NULL || !follows_announcement(replica, frame))
+	if (is_unknown ? !admit_temporary_peer(replica, wire->from) : frame->peer == NULL || !follows_announcement(replica, frame))
 		return;
 	struct replica_peer *peer = make_peer(replica, wire->from);
 	memcpy(peer->endpoints[ENDPOINT_ANNOUNCED], wire->endpoint.peer, sizeof wire->endpoint.peer);
@@ -289,14 +289,14 @@ static void announce_endpoint(struct replicator *replica)
 	}
 }
 
-void replica_tend_connections(struct replicator *replica)
+void replica_tick_connections(struct replicator *replica)
 {
 	struct replica_connections *connections = &replica->connections;
 	uint64_t leader = replica->status.leader;
 
 	if (leader != RAFT_NO_MEMBER)
 		connections->settled_us = replica->now_us;
-	replica_tend_displaced(replica);
+	replica_tick_displaced(replica);
 	if (leader == RAFT_NO_MEMBER || connections->has_strayed)
 		choose_endpoints(replica);
 	/* A fenced member announces nothing, because the others need the recovered member's one guest connection. */
@@ -304,7 +304,7 @@ void replica_tend_connections(struct replicator *replica)
 		announce_endpoint(replica);
 	if (replica->now_us >= connections->review_us)
 		review_peers(replica);
-	if (connections->guest != 0 && leader != RAFT_NO_MEMBER && leader != connections->guest &&
-	    replica->now_us >= connections->guest_heard_us + GUEST_US)
-		dismiss_guest(replica);
+	if (connections->temporary_peer != 0 && leader != RAFT_NO_MEMBER && leader != connections->temporary_peer &&
+	    replica->now_us >= connections->temporary_heard_us + TEMPORARY_PEER_US)
+		drop_temporary_peer(replica);
 }

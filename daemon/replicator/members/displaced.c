@@ -71,7 +71,7 @@ static void log_new_addresses(struct replicator *replica)
 				  "entry %ju changes the membership: all members have the addresses of the configuration file", index);
 }
 
-void replica_tend_displaced(struct replicator *replica)
+void replica_tick_displaced(struct replicator *replica)
 {
 	struct replica_connections *connections = &replica->connections;
 

@@ -16,8 +16,8 @@
 /* The file holds the incarnation of the fenced directory, so that it does not apply to a directory that was quarantined and begun anew. */
 #define FENCE_FILE "fenced"
 #define FENCE_FILE_SIZE 8U
-#define ASK_US 250000U
-#define SAVE_AGAIN_US 10000000U
+#define QUERY_US 250000U
+#define SAVE_RETRY_US 10000000U
 
 static void report(struct replicator *replica, uint64_t recovered_id)
 {
@@ -49,7 +49,7 @@ int replica_fence_start(struct replicator *replica, char *message)
 /* The member waits for the disk here, because it serves nobody any more. */
 static int save(struct replicator *replica)
 {
-	static const enum disk_job_type steps[] = {DISK_JOB_STREAM, DISK_JOB_SYNC, DISK_JOB_RENAME};
+	static const enum disk_job_type jobs[] = {DISK_JOB_STREAM, DISK_JOB_SYNC, DISK_JOB_RENAME};
 	uint8_t bytes[FENCE_FILE_SIZE];
 	struct disk_job job = {.lane = DISK_LANE_BACKGROUND,
 			       .name = FENCE_FILE DISK_TEMPORARY_SUFFIX,
@@ -59,16 +59,16 @@ static int save(struct replicator *replica)
 	int r = 0;
 
 	put_le64(bytes, replica->incarnation);
-	for (size_t k = 0; r == 0 && k < sizeof steps / sizeof *steps; k++) {
-		job.type = steps[k];
+	for (size_t k = 0; r == 0 && k < sizeof jobs / sizeof *jobs; k++) {
+		job.type = jobs[k];
 		r = replica->disk->ops->run(replica->disk, &job);
 	}
 	return r;
 }
 
-void replica_tend_fence(struct replicator *replica)
+void replica_tick_fence(struct replicator *replica)
 {
-	if (!replica->is_fenced || replica->fence.is_saved || !replica_is_due(replica, &replica->fence.save_tried_us, SAVE_AGAIN_US))
+	if (!replica->is_fenced || replica->fence.is_saved || !replica_is_due(replica, &replica->fence.save_tried_us, SAVE_RETRY_US))
 		return;
 	int r = save(replica);
 	replica->fence.is_saved = r == 0;
@@ -90,7 +90,7 @@ static uint64_t nonce_for(const struct replicator *replica, uint64_t id)
 	return hash_bytes(bytes, sizeof bytes);
 }
 
-void replica_ask_origin(struct replicator *replica, const struct replica_frame *frame)
+void replica_query_origin(struct replicator *replica, const struct replica_frame *frame)
 {
 	struct replica_peer *peer = frame->peer;
 
@@ -100,7 +100,7 @@ void replica_ask_origin(struct replicator *replica, const struct replica_frame *
 	if (peer->level == 0)
 		replica_greet(replica, peer); /* The reply says whether the peer's program knows the query. */
 	if (peer->level < RAFT_LEVEL_ORIGIN || replica->options.level_max < RAFT_LEVEL_ORIGIN ||
-	    !replica_is_due(replica, &peer->origin_asked_us, ASK_US))
+	    !replica_is_due(replica, &peer->origin_asked_us, QUERY_US))
 		return;
 	struct wire_message query = replica_wire_message(replica, WIRE_ORIGIN_QUERY, peer->id);
 	query.origin.nonce = nonce_for(replica, peer->id);

@@ -7,7 +7,7 @@
 #define MISSING_US 5000000u /* a member that has no cluster yet logs a warning about each other member that is silent for this long */
 
 /* The founder is the only voter. The others are joining, with the incarnation of their hello, or 0. */
-static void founding_config(const struct replicator *replica, struct raft_config *ret)
+static void initial_config(const struct replicator *replica, struct raft_config *ret)
 {
 	*ret = replica->options.founders;
 	for (unsigned k = 0; k < ret->n_members; k++) {
@@ -20,7 +20,7 @@ static void founding_config(const struct replicator *replica, struct raft_config
 	raft_config_begin(ret, replica->incarnation, ret->n_members);
 }
 
-static int found(struct replicator *replica, const struct raft_config *config)
+static int bootstrap(struct replicator *replica, const struct raft_config *config)
 {
 	struct raft_event event = {.type = RAFT_EVENT_BOOTSTRAP, .bootstrap = config};
 	int r = replica_request(replica, &event, NULL);
@@ -31,14 +31,14 @@ static int found(struct replicator *replica, const struct raft_config *config)
 }
 
 /* Only the lowest id founds, and only when all others are blank. So a founder that loses its disk founds no second cluster. */
-static bool may_found(const struct replicator *replica)
+static bool may_bootstrap(const struct replicator *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
-	if (!replica_is_first_founder(replica))
+	if (!replica_is_bootstrap_member(replica))
 		return false;
 	for (unsigned k = 1; k < founders->n_members; k++) {
 		const struct replica_peer *peer = replica_find_peer(replica, founders->members[k].id);
-		if (peer == NULL || peer->hello.incarnation == 0 || !peer->hello.blank || peer->hello.number != replica->founding_number)
+		if (peer == NULL || peer->hello.incarnation == 0 || !peer->hello.blank || peer->hello.number != replica->bootstrap_nonce)
 			return false;
 	}
 	return true;
@@ -53,8 +53,8 @@ int replicator_bootstrap(struct replicator *replica)
 		return r;
 	if (!replica_is_blank(replica) || raft_config_find(&replica->options.founders, replica->options.raft.id) == NULL)
 		return REPLICATOR_E_MEMBERSHIP;
-	founding_config(replica, &config);
-	return found(replica, &config);
+	initial_config(replica, &config);
+	return bootstrap(replica, &config);
 }
 
 static bool is_missing(const struct replicator *replica, uint64_t id)
@@ -63,7 +63,7 @@ static bool is_missing(const struct replicator *replica, uint64_t id)
 	return peer != NULL && (peer->hello.heard_us == 0 || replica->now_us >= peer->hello.heard_us + MISSING_US);
 }
 
-uint64_t replica_missing_founder(const struct replicator *replica)
+uint64_t replica_missing_initial_member(const struct replicator *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
 	if (!replica_is_blank(replica))
@@ -74,7 +74,7 @@ uint64_t replica_missing_founder(const struct replicator *replica)
 	return 0;
 }
 
-static void name_missing(struct replicator *replica)
+static void log_missing(struct replicator *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
 	bool begins_to_wait = replica->membership.missing_logged_us == 0;
@@ -89,16 +89,16 @@ static void name_missing(struct replicator *replica)
 					    member->id, member->peer_endpoint);
 }
 
-void replica_tend_founding(struct replicator *replica)
+void replica_tick_bootstrap(struct replicator *replica)
 {
 	struct raft_config config;
 
 	if (!replica_is_blank(replica))
 		return;
-	name_missing(replica);
-	if (replica->has_set_aside || !may_found(replica))
+	log_missing(replica);
+	if (replica->has_quarantined || !may_bootstrap(replica))
 		return;
-	founding_config(replica, &config);
+	initial_config(replica, &config);
 	if (replica_poll_allows_level(replica, config.level))
-		replica_stop_on_error(replica, found(replica, &config));
+		replica_stop_on_error(replica, bootstrap(replica, &config));
 }

@@ -26,7 +26,7 @@ static bool is_far_behind(uint64_t index, uint64_t other)
 	return other >= FAR && index <= other - FAR;
 }
 
-void replica_note_leader_directory(struct replicator *replica, const struct wire_message *append)
+void replica_record_leader_directory(struct replicator *replica, const struct wire_message *append)
 {
 	if (replica->status.leader == append->from && replica_term(replica) == append->term)
 		replica->membership.leader_incarnation = append->from_incarnation;

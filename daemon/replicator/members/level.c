@@ -7,7 +7,7 @@
 #include <syslog.h>
 
 /* The interval at which followers report their highest supported feature level, while the cluster's level can still rise. */
-#define LOOK_US 1000000u
+#define CHECK_US 1000000u
 #define LOG_US 10000000u
 #define HELLO_VALID_US 5000000u /* how long a leader believes, without confirmation, that a member is too old */
 
@@ -33,7 +33,7 @@ void replicator_set_feature_level_max(struct replicator *replica, unsigned level
 	if (replica->options.level_limit == level)
 		return;
 	replica->options.level_limit = level;
-	replica->level_look_us = replica->now_us; /* makes this member report its new feature level limit to the leader at once */
+	replica->level_check_us = replica->now_us; /* makes this member report its new feature level limit to the leader at once */
 	if (replica->membership.logged_level != 0)
 		report_limit(replica, replica->membership.logged_level);
 }
@@ -82,7 +82,7 @@ unsigned replica_entries_level(const struct wire_message *append)
 	return highest;
 }
 
-bool replica_may_take(struct replicator *replica, const struct replica_frame *append)
+bool replica_may_accept(struct replicator *replica, const struct replica_frame *append)
 {
 	unsigned level = replica_entries_level(&append->wire);
 	uint64_t from = append->wire.from;
@@ -103,7 +103,7 @@ bool replica_may_take(struct replicator *replica, const struct replica_frame *ap
 	return false;
 }
 
-bool replica_note_level(struct replicator *replica, const struct replica_frame *hello)
+bool replica_record_level(struct replicator *replica, const struct replica_frame *hello)
 {
 	const struct wire_message *wire = &hello->wire;
 
@@ -119,7 +119,7 @@ bool replica_note_level(struct replicator *replica, const struct replica_frame *
 		replica->heard_level = wire->hello.version_min;
 		replica_send_hello(replica, wire->from);
 	}
-	replica->level_look_us = replica->now_us; /* check at once whether this hello allows the feature level to rise */
+	replica->level_check_us = replica->now_us; /* check at once whether this hello allows the feature level to rise */
 	if (wire->hello.version_max >= replica->level)
 		return true;
 	if (replica_is_due(replica, &replica->membership.too_old_logged_us, LOG_US))
@@ -172,7 +172,7 @@ static void raise_level(struct replicator *replica)
 }
 
 /* True if some member seems not to support the cluster's level. A leader asks it again, because its hello may be old. */
-static bool ask_again(struct replicator *replica)
+static bool query_outdated_members(struct replicator *replica)
 {
 	struct raft_status status;
 	bool any = false;
@@ -193,14 +193,14 @@ static bool ask_again(struct replicator *replica)
 	return any;
 }
 
-void replica_tend_level(struct replicator *replica)
+void replica_tick_level(struct replicator *replica)
 {
 	report_level(replica);
-	if (replica->now_us < replica->level_look_us)
+	if (replica->now_us < replica->level_check_us)
 		return;
 	bool can_rise = replica->status.config_index > 0 && replica->level < replica->options.level_max;
-	bool asks = ask_again(replica);
-	replica->level_look_us = can_rise || asks ? replica->now_us + LOOK_US : UINT64_MAX;
+	bool has_outdated = query_outdated_members(replica);
+	replica->level_check_us = can_rise || has_outdated ? replica->now_us + CHECK_US : UINT64_MAX;
 	if (can_rise && replica_leads(replica))
 		raise_level(replica);
 	else if (can_rise && replica->status.leader != RAFT_NO_MEMBER)

@@ -7,15 +7,15 @@
 /* membership.c ---------------------------------------------------------------------------------------- */
 
 void replica_membership_start(struct replicator *replica);
-void replica_tend_membership(struct replicator *replica);
+void replica_tick_membership(struct replicator *replica);
 void replica_on_hello(struct replicator *replica, const struct replica_frame *frame);
 /* Handles a reply from a data directory that is not in the configuration. The reply may prove that the member has a new directory. */
 void replica_probe_directory(struct replicator *replica, const struct replica_frame *frame);
 /* Sends "not a member" with config_index to the sender of the frame, at most once a second. */
-void replica_tell_outsider(struct replicator *replica, const struct replica_frame *frame, uint64_t config_index);
+void replica_notify_non_member(struct replicator *replica, const struct replica_frame *frame, uint64_t config_index);
 void replica_on_not_a_member(struct replicator *replica, const struct replica_frame *frame);
 /* Sends "not a member" to a peer that the committed configuration lacks. Does nothing for members, or without a leader. */
-void replica_tell_unasked(struct replicator *replica, uint64_t id);
+void replica_notify_if_non_member(struct replicator *replica, uint64_t id);
 /* The member in the newest configuration before *index that has it; NULL: none has. Sets *index to that configuration's index. */
 const struct raft_config_member *replica_find_earlier(const struct replicator *replica, uint64_t id, uint64_t *index);
 /* As replicator_change, but any text that fits a configuration is an endpoint. */
@@ -28,15 +28,15 @@ bool replica_try_config(struct replicator *replica, const struct raft_config *co
 
 /* founding.c ------------------------------------------------------------------------------------------ */
 
-void replica_tend_founding(struct replicator *replica);
+void replica_tick_bootstrap(struct replicator *replica);
 /* While this member is blank, a member of the file that was not heard recently; 0: none. */
-uint64_t replica_missing_founder(const struct replicator *replica);
+uint64_t replica_missing_initial_member(const struct replicator *replica);
 
 /* other_clusters.c ------------------------------------------------------------------------------------ */
 
-void replica_look_for_other_clusters(struct replicator *replica);
+void replica_probe_other_clusters(struct replicator *replica);
 /* Handles a frame from SENDER_OTHER_CLUSTER. */
-void replica_meet_other_cluster(struct replicator *replica, const struct replica_frame *frame);
+void replica_on_other_cluster(struct replicator *replica, const struct replica_frame *frame);
 /* Ends the alarm about member `id`, which now runs with an empty directory. */
 void replica_forget_other_cluster(struct replicator *replica, uint64_t id);
 
@@ -44,9 +44,9 @@ void replica_forget_other_cluster(struct replicator *replica, uint64_t id);
 
 /* Reads whether this member is fenced. Returns 0, or a negative errno with a message. */
 int replica_fence_start(struct replicator *replica, char *message) __attribute__((warn_unused_result));
-void replica_tend_fence(struct replicator *replica);
+void replica_tick_fence(struct replicator *replica);
 /* Asks the process at the logged address of this member of another cluster whether it was recovered from this cluster. */
-void replica_ask_origin(struct replicator *replica, const struct replica_frame *frame);
+void replica_query_origin(struct replicator *replica, const struct replica_frame *frame);
 void replica_on_origin_query(struct replicator *replica, const struct replica_frame *frame);
 void replica_on_origin_reply(struct replicator *replica, const struct replica_frame *frame);
 
@@ -55,7 +55,7 @@ void replica_on_origin_reply(struct replicator *replica, const struct replica_fr
 /* Returns true if the frame's contents show that it comes from another cluster. */
 bool replica_infer_other_cluster(const struct replicator *replica, const struct replica_frame *frame);
 /* Call this after the core has accepted the append. */
-void replica_note_leader_directory(struct replicator *replica, const struct wire_message *append);
+void replica_record_leader_directory(struct replicator *replica, const struct wire_message *append);
 /* The incarnation of the leader's data directory; 0: no leader is known. */
 uint64_t replica_leader_directory(const struct replicator *replica);
 
@@ -64,7 +64,7 @@ uint64_t replica_leader_directory(const struct replicator *replica);
 void replica_connect_members(struct replicator *replica, const struct raft_config *config, enum replica_endpoint_source source);
 bool replica_is_connected(const struct replicator *replica, uint64_t id);
 void replica_on_endpoint(struct replicator *replica, const struct replica_frame *frame);
-void replica_tend_connections(struct replicator *replica);
+void replica_tick_connections(struct replicator *replica);
 
 /* displaced.c ----------------------------------------------------------------------------------------- */
 
@@ -74,25 +74,25 @@ const struct raft_config_member *replica_find_listed(const struct replicator *re
 void replica_displaced_start(struct replicator *replica);
 /* True if the configuration file gives the member another peer endpoint than the committed configuration. */
 bool replica_file_moves(const struct replicator *replica, uint64_t id);
-void replica_tend_displaced(struct replicator *replica);
+void replica_tick_displaced(struct replicator *replica);
 
 /* level.c --------------------------------------------------------------------------------------------- */
 
 /* The highest feature level of the configurations in an append. */
 unsigned replica_entries_level(const struct wire_message *append);
 /* Returns false if the append needs a newer program and must be ignored. May stop the member. */
-bool replica_may_take(struct replicator *replica, const struct replica_frame *append);
+bool replica_may_accept(struct replicator *replica, const struct replica_frame *append);
 /* Stops the member because this program is too old for the cluster. `level` is 0 if the cluster's exact level is unknown. */
 void replica_fail_level(struct replicator *replica, unsigned level);
 /* Records the feature levels in a hello. Returns false if the sender and this member are incompatible. */
-bool replica_note_level(struct replicator *replica, const struct replica_frame *hello);
+bool replica_record_level(struct replicator *replica, const struct replica_frame *hello);
 /* The highest feature level that all members accept. Only hellos from the data directories in `config` count. */
 unsigned replica_level_of_all(const struct replicator *replica, const struct raft_config *config);
-void replica_tend_level(struct replicator *replica);
+void replica_tick_level(struct replicator *replica);
 
 /* access_keys.c --------------------------------------------------------------------------------------- */
 
-void replica_tend_keys(struct replicator *replica);
+void replica_tick_keys(struct replicator *replica);
 void replica_offer_keys(struct replicator *replica, struct replica_peer *peer);
 void replica_on_keys(struct replicator *replica, const struct replica_frame *frame);
 void replica_keys_fini(struct replicator *replica);

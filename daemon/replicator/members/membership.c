@@ -13,8 +13,8 @@
 
 #define HELLO_US 200000u	     /* interval between hellos while no configuration records this member's data directory */
 #define LEADERLESS_HELLO_US 1000000u /* the interval of hellos from a member without a leader */
-#define NUMBER_US 2000000u	     /* a founder changes its nonce, because a member may have joined a cluster since its last echo */
-#define TELL_US 1000000u	     /* the minimum time between two "not a member" messages to the same peer */
+#define NONCE_US 2000000u	     /* a founder changes its nonce, because a member may have joined a cluster since its last echo */
+#define NOTIFY_US 1000000u	     /* the minimum time between two "not a member" messages to the same peer */
 
 /* Changes --------------------------------------------------------------------------------------------- */
 
@@ -86,7 +86,7 @@ int replica_change(struct replicator *replica, const struct replicator_change *c
 	int r = replica_enter(replica, true);
 	if (r != 0)
 		return r;
-	if (!replica_leads(replica) || replica_is_former(replica))
+	if (!replica_leads(replica) || replica_is_fenced(replica))
 		return REPLICATOR_E_NOT_LEADER;
 	if (change->if_index != 0 && change->if_index != replica->status.config_index)
 		return REPLICATOR_E_STALE;
@@ -105,7 +105,7 @@ int replica_change(struct replicator *replica, const struct replicator_change *c
 /* A member with a new directory. ../README.md has the conditions and their reasons -------------------- */
 
 /* Records the sender's new data directory, which never inherits a vote (../../raft/README.md, "Incarnations"). */
-static void take_incarnation(struct replicator *replica, const struct wire_message *wire)
+static void accept_incarnation(struct replicator *replica, const struct wire_message *wire)
 {
 	struct raft_config config = *replica_config(replica);
 	struct raft_config_member member = *raft_config_find(&config, wire->from);
@@ -122,7 +122,7 @@ static void take_incarnation(struct replicator *replica, const struct wire_messa
 }
 
 /* Begins a new round of appends. Only an answer to that round proves that the peer now uses the data directory `incarnation`. */
-static void expect_answer(struct replicator *replica, struct replica_peer *peer, uint64_t incarnation)
+static void expect_reply(struct replicator *replica, struct replica_peer *peer, uint64_t incarnation)
 {
 	peer->returned = (struct replica_returned){.incarnation = incarnation,
 						   .term = replica_term(replica),
@@ -156,20 +156,20 @@ void replica_probe_directory(struct replicator *replica, const struct replica_fr
 		return;
 	/* The peer may have gone back to the configured directory while its reply was in flight. */
 	if (peer->named_us >= peer->returned.numbered_us || replica->now_us >= peer->returned.numbered_us + timeout_us) {
-		expect_answer(replica, peer, wire->from_incarnation);
+		expect_reply(replica, peer, wire->from_incarnation);
 		return;
 	}
 	peer->returned = (struct replica_returned){0};
-	take_incarnation(replica, wire);
+	accept_incarnation(replica, wire);
 }
 
 /* Removed members ------------------------------------------------------------------------------------- */
 
-void replica_tell_outsider(struct replicator *replica, const struct replica_frame *frame, uint64_t config_index)
+void replica_notify_non_member(struct replicator *replica, const struct replica_frame *frame, uint64_t config_index)
 {
 	struct wire_message wire = replica_wire_message(replica, WIRE_NOT_A_MEMBER, frame->wire.from);
 
-	if (frame->peer == NULL || !replica_is_due(replica, &frame->peer->told_us, TELL_US))
+	if (frame->peer == NULL || !replica_is_due(replica, &frame->peer->notified_us, NOTIFY_US))
 		return;
 	if (frame->wire.identity != 0)
 		wire.identity = replica->identity; /* the sender understands one, even if it has sent no hello */
@@ -178,14 +178,14 @@ void replica_tell_outsider(struct replicator *replica, const struct replica_fram
 	replica_send_wire(replica, &wire);
 }
 
-void replica_tell_unasked(struct replicator *replica, uint64_t id)
+void replica_notify_if_non_member(struct replicator *replica, uint64_t id)
 {
 	const struct replica_frame unasked = {.wire.from = id, .peer = replica_find_peer(replica, id)};
 	const struct raft_status *status = &replica->status;
 
 	if (status->config_index != 0 && !status->config_pending && replica_find_member(replica, id) == NULL &&
 	    status->leader != RAFT_NO_MEMBER && status->leader != id)
-		replica_tell_outsider(replica, &unasked, status->config_index);
+		replica_notify_non_member(replica, &unasked, status->config_index);
 }
 
 const struct raft_config_member *replica_find_earlier(const struct replicator *replica, uint64_t id, uint64_t *index)
@@ -226,7 +226,7 @@ void replica_on_hello(struct replicator *replica, const struct replica_frame *fr
 	struct replica_peer *peer = frame->peer;
 
 	if (peer == NULL) {
-		(void)replica_note_level(replica, frame);
+		(void)replica_record_level(replica, frame);
 		return;
 	}
 	peer->hello.heard_us = replica->now_us;
@@ -239,20 +239,20 @@ void replica_on_hello(struct replicator *replica, const struct replica_frame *fr
 	if (replica->transport->ops->connect_now != NULL && !replica_is_connected(replica, wire->from))
 		replica->transport->ops->connect_now(replica->transport, wire->from);
 	replica_greet(replica, peer); /* Reply with a hello, so that a peer with outdated software learns the cluster's feature level. */
-	bool works_together = replica_note_level(replica, frame);
-	bool is_outsider = frame->sender == SENDER_LISTED || frame->sender == SENDER_STRANGER;
-	if (is_outsider && replica->status.config_index != 0 && !replica->status.config_pending)
-		replica_tell_outsider(replica, frame, replica->status.config_index);
+	bool works_together = replica_record_level(replica, frame);
+	bool is_non_member = frame->sender == SENDER_LISTED || frame->sender == SENDER_UNKNOWN;
+	if (is_non_member && replica->status.config_index != 0 && !replica->status.config_pending)
+		replica_notify_non_member(replica, frame, replica->status.config_index);
 	if (!works_together)
 		return;
-	if (frame->sender != SENDER_STRANGER)
+	if (frame->sender != SENDER_UNKNOWN)
 		replica_offer_keys(replica, peer);
 	if (!replica_leads(replica) || wire->from_incarnation == 0)
 		return;
 	if (frame->sender == SENDER_INVITED)
-		take_incarnation(replica, wire);
+		accept_incarnation(replica, wire);
 	else if (frame->sender == SENDER_OTHER_DIRECTORY && !is_awaited(peer, wire->from_incarnation, replica_term(replica)))
-		expect_answer(replica, peer, wire->from_incarnation);
+		expect_reply(replica, peer, wire->from_incarnation);
 }
 
 static void follow_config(struct replicator *replica)
@@ -262,14 +262,14 @@ static void follow_config(struct replicator *replica)
 	replica->followed_config_index = replica->status.config_index;
 	replica_connect_members(replica, replica_config(replica), ENDPOINT_LOG);
 	replica->membership.hello_us = 0; /* Check at once whether to send hellos, because the new configuration may lack this member. */
-	if (replica->level_look_us == UINT64_MAX)
-		replica->level_look_us = replica->now_us; /* the leader may have to ask a new member for its levels */
+	if (replica->level_check_us == UINT64_MAX)
+		replica->level_check_us = replica->now_us; /* the leader may have to ask a new member for its levels */
 }
 
 void replica_membership_start(struct replicator *replica)
 {
 	replica->followed_config_index = UINT64_MAX;
-	replica->founding_number = replica->options.raft.seed | 1;
+	replica->bootstrap_nonce = replica->options.raft.seed | 1;
 	replica->connections.review_us = UINT64_MAX;
 	replica->connections.settled_us = replica->now_us;
 	replica_displaced_start(replica);
@@ -277,14 +277,14 @@ void replica_membership_start(struct replicator *replica)
 	follow_config(replica);
 }
 
-void replica_tend_membership(struct replicator *replica)
+void replica_tick_membership(struct replicator *replica)
 {
 	struct replica_membership *membership = &replica->membership;
 
 	follow_config(replica);
-	replica_tend_fence(replica);
-	replica_look_for_other_clusters(replica);
-	replica_tend_connections(replica);
+	replica_tick_fence(replica);
+	replica_probe_other_clusters(replica);
+	replica_tick_connections(replica);
 	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);
 	bool is_named = replica->status.member && self != NULL && self->incarnation != 0;
 	if (is_named && replica->status.leader != RAFT_NO_MEMBER) {
@@ -297,11 +297,11 @@ void replica_tend_membership(struct replicator *replica)
 	if (replica->now_us < membership->hello_us)
 		return;
 	membership->hello_us = replica->now_us + (is_named ? LEADERLESS_HELLO_US : HELLO_US);
-	if (replica_is_due(replica, &membership->numbered_us, NUMBER_US))
-		replica->founding_number += 2; /* the nonce stays odd, because 0 means none */
+	if (replica_is_due(replica, &membership->numbered_us, NONCE_US))
+		replica->bootstrap_nonce += 2; /* the nonce stays odd, because 0 means none */
 	const struct raft_config *config = replica_config_or_file(replica);
 	for (unsigned k = 0; k < config->n_members; k++)
 		if (config->members[k].id != replica->options.raft.id)
 			replica_send_hello(replica, config->members[k].id);
-	replica_tend_founding(replica);
+	replica_tick_bootstrap(replica);
 }

@@ -9,7 +9,7 @@
 
 #define CERTAIN_US 1000000U /* Without identities, signs of another cluster must keep arriving for at least this long. */
 #define KEPT_US 15000000U   /* The alarm ends after this time without a sign. */
-#define LOOK_US 5000000U
+#define PROBE_US 5000000U
 
 static bool was_recovered(const struct replicator *replica)
 {
@@ -18,11 +18,11 @@ static bool was_recovered(const struct replicator *replica)
 }
 
 /* Greets members that are only in the file. Two clusters without a common member would otherwise never exchange a frame. */
-void replica_look_for_other_clusters(struct replicator *replica)
+void replica_probe_other_clusters(struct replicator *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
 
-	if (replica->status.config_index == 0 || !replica_is_due(replica, &replica->membership.unlisted_greeted_us, LOOK_US))
+	if (replica->status.config_index == 0 || !replica_is_due(replica, &replica->membership.unlisted_greeted_us, PROBE_US))
 		return;
 	for (unsigned k = 0; k < founders->n_members; k++) {
 		if (replica_find_member(replica, founders->members[k].id) != NULL)
@@ -31,7 +31,7 @@ void replica_look_for_other_clusters(struct replicator *replica)
 		/* Members from before a recovery may be unable to reply to a hello, because they lack this member's new endpoint or an
 		 * accepted access key. A rejection raises their alarm all the same. */
 		if (was_recovered(replica))
-			replica_tell_unasked(replica, founders->members[k].id);
+			replica_notify_if_non_member(replica, founders->members[k].id);
 	}
 }
 
@@ -73,23 +73,23 @@ static void report(struct replicator *replica, const struct replica_frame *frame
 				  "member %ju at %s belongs to another cluster with the same name and different data. %s. If the other "
 				  "cluster is a test, stop it. Otherwise see \"Repair a cluster that was begun twice\" in the manual",
 				  wire->from, address,
-				  replica_yields(replica)
+				  replica_is_suspended(replica)
 					  ? "This cluster has never had a quorum of its configured members, so it refuses writes "
 					    "and reads while it hears the other leader"
 					  : "This member ignores it");
 }
 
-void replica_meet_other_cluster(struct replicator *replica, const struct replica_frame *frame)
+void replica_on_other_cluster(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
 	/* Without identities an election has to pass first, because members of one cluster can briefly follow different leaders. */
 	uint64_t certain_us = frame->is_inferred ? max_u64(CERTAIN_US, 4 * replica->options.raft.election_timeout_max_us) : 0;
-	bool did_yield = replica_yields(replica);
+	bool was_suspended = replica_is_suspended(replica);
 
-	bool is_news = replica_note_claim(replica, &replica->other_cluster, wire->from, certain_us, KEPT_US);
+	bool is_new = replica_record_claim(replica, &replica->other_cluster, wire->from, certain_us, KEPT_US);
 	if (is_from_leader(wire) && !is_from_origin(replica, wire))
-		(void)replica_note_claim(replica, &replica->other_leader, wire->from, certain_us, KEPT_US);
-	if (!replica->is_fenced && (is_news || did_yield != replica_yields(replica)))
+		(void)replica_record_claim(replica, &replica->other_leader, wire->from, certain_us, KEPT_US);
+	if (!replica->is_fenced && (is_new || was_suspended != replica_is_suspended(replica)))
 		report(replica, frame);
 	if (wire->type == WIRE_ENDPOINT)
 		replica_on_endpoint(replica, frame); /* A stranger needs the guest connection for the reply. */
@@ -98,8 +98,8 @@ void replica_meet_other_cluster(struct replicator *replica, const struct replica
 	else if (wire->type == WIRE_ORIGIN_REPLY)
 		replica_on_origin_reply(replica, frame);
 	if (wire->type != WIRE_NOT_A_MEMBER)
-		replica_tell_outsider(replica, frame, 0);
-	replica_ask_origin(replica, frame);
+		replica_notify_non_member(replica, frame, 0);
+	replica_query_origin(replica, frame);
 }
 
 void replica_forget_other_cluster(struct replicator *replica, uint64_t id)

@@ -15,8 +15,8 @@
 #include <string.h>
 #include <syslog.h>
 
-#define VERIFIED_FASTER 4u   /* blocks that are only verified, not loaded, are read 4 times faster */
-#define REFUSED_DOUBLINGS 6u /* the pause before retrying a refused snapshot doubles up to 6 times */
+#define VERIFIED_FASTER 4u    /* blocks that are only verified, not loaded, are read 4 times faster */
+#define REJECTED_DOUBLINGS 6u /* the pause before retrying a refused snapshot doubles up to 6 times */
 
 /* The state machine's load ---------------------------------------------------------------------------- */
 
@@ -24,7 +24,7 @@ static int machine_result(int r)
 {
 	if (r == -EPROTONOSUPPORT)
 		return STORAGE_E_VERSION;
-	return r < 0 && r != -ENOMEM ? REPLICA_E_REFUSED : r;
+	return r < 0 && r != -ENOMEM ? REPLICA_E_REJECTED : r;
 }
 
 /* Stops loading a snapshot into the state machine, if one is being loaded. The machine keeps its present state. */
@@ -76,21 +76,21 @@ void replica_apply_unless_restoring(struct replicator *replica)
 
 /* Receiving ------------------------------------------------------------------------------------------- */
 
-static void expect_piece(struct replicator *replica)
+static void expect_chunk(struct replicator *replica)
 {
-	replica->installing.receiving.again_us = replica->now_us + 2 * replica->options.raft.election_timeout_max_us;
+	replica->installing.receiving.retry_us = replica->now_us + 2 * replica->options.raft.election_timeout_max_us;
 	replica->installing.receiving.is_lost = false;
 }
 
 /* The sender's offers share a connection with its chunks, so none arrives while a chunk is on its way, however slow the link is. */
-static void note_offer(struct replicator *replica)
+static void record_offer(struct replicator *replica)
 {
 	struct replica_receiving *receiving = &replica->installing.receiving;
-	receiving->is_lost |= receiving->index != 0 && replica->now_us >= receiving->again_us;
+	receiving->is_lost |= receiving->index != 0 && replica->now_us >= receiving->retry_us;
 }
 
 /* Requests as many pieces as fit the receive buffer, but at least one. Further pieces would have to be sent again. */
-static void ask_ahead(struct replicator *replica)
+static void request_chunks(struct replicator *replica)
 {
 	struct replica_receiving *receiving = &replica->installing.receiving;
 	struct storage_snapshot_progress progress;
@@ -106,7 +106,7 @@ static void ask_ahead(struct replicator *replica)
 		wire.snapshot_request.size = WIRE_CHUNK_BYTES_MAX;
 		replica_send_wire(replica, &wire);
 		receiving->requested += WIRE_CHUNK_BYTES_MAX;
-		expect_piece(replica);
+		expect_chunk(replica);
 	}
 }
 
@@ -122,7 +122,7 @@ void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_
 	struct replica_receiving *receiving = &replica->installing.receiving;
 	struct storage_snapshot_progress progress;
 	size_t taken = 0;
-	expect_piece(replica); /* the wanted chunk may be waiting behind this one, even if this one is useless */
+	expect_chunk(replica); /* the wanted chunk may be waiting behind this one, even if this one is useless */
 	if (receiving->index == 0 || wire->snapshot_chunk.index != receiving->index || wire->snapshot_chunk.term != receiving->term)
 		return;
 	storage_received(replica->storage, &progress);
@@ -136,7 +136,7 @@ void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_
 		if (taken < wire->snapshot_chunk.size)
 			receiving->requested = wire->snapshot_chunk.offset + taken;
 		else
-			ask_ahead(replica);
+			request_chunks(replica);
 		return;
 	}
 	if (r > 0)
@@ -153,7 +153,7 @@ void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_
 
 static const char *load_result_name(int r)
 {
-	if (r == REPLICA_E_REFUSED)
+	if (r == REPLICA_E_REJECTED)
 		return "the file is intact, but the state machine rejects the state in it";
 	return r > 0 ? storage_result_name(r) : strerror(-r);
 }
@@ -212,7 +212,7 @@ static int restoring_open(struct replicator *replica, struct replica_receiving r
 	if (r != 0)
 		return r;
 	if (!snapshot_meta_decode_with_runs(meta, restoring->info.config_size, &restoring->time_ms, &restoring->runs, &restoring->config))
-		return REPLICA_E_REFUSED;
+		return REPLICA_E_REJECTED;
 	/* The configuration may need a higher level than the file's header says. */
 	return restoring->config.level > replica->options.level_max ? STORAGE_E_VERSION : 0;
 }
@@ -267,15 +267,15 @@ static bool is_to_be_loaded(const struct replicator *replica, const struct raft_
 /* Ignores offers of this snapshot for a while, and twice as long each time that it fails again. */
 static void wait_after(struct replicator *replica, const struct replica_receiving *received)
 {
-	struct replica_refused *refused = &replica->installing.refused;
-	bool again = refused->index == received->index && refused->from == received->from;
-	unsigned times = again ? refused->times + 1 : 1;
-	uint64_t pause_us = (uint64_t)REPLICA_RETRY_US << min_u64(times - 1, REFUSED_DOUBLINGS);
-	*refused = (struct replica_refused){.index = received->index,
-					    .from = received->from,
-					    .times = times,
-					    .term = received->leader_term,
-					    .after_us = replica->now_us + pause_us};
+	struct replica_rejected *rejected = &replica->installing.rejected;
+	bool again = rejected->index == received->index && rejected->from == received->from;
+	unsigned times = again ? rejected->times + 1 : 1;
+	uint64_t pause_us = (uint64_t)REPLICA_RETRY_US << min_u64(times - 1, REJECTED_DOUBLINGS);
+	*rejected = (struct replica_rejected){.index = received->index,
+					      .from = received->from,
+					      .times = times,
+					      .term = received->leader_term,
+					      .after_us = replica->now_us + pause_us};
 	replica->installing.receive_after_us = replica->now_us + REPLICA_RETRY_US;
 }
 
@@ -283,31 +283,31 @@ static void wait_after(struct replicator *replica, const struct replica_receivin
 static void give_up(struct replicator *replica, int r)
 {
 	const struct replica_receiving *received = &replica->installing.restoring.received;
-	struct replica_refused *refused = &replica->installing.refused;
+	struct replica_rejected *rejected = &replica->installing.rejected;
 	uint64_t index = received->index, from = received->from;
 	unsigned level = replica->installing.restoring.config.level;
-	bool is_damaged = r == STORAGE_E_CORRUPT || r == -EIO;
-	if (r == REPLICA_E_REFUSED || r == -ENOMEM || is_damaged)
+	bool is_corrupted = r == STORAGE_E_CORRUPT || r == -EIO;
+	if (r == REPLICA_E_REJECTED || r == -ENOMEM || is_corrupted)
 		wait_after(replica, received);
-	if (r == REPLICA_E_REFUSED) {
+	if (r == REPLICA_E_REJECTED) {
 		(void)storage_snapshot_distrust(replica->storage, index); /* else the next retry loads it again */
 		replica_log_lasting(replica, ABOUT(index, from), LOG_CRIT, "snapshot-refused",
 				    "the snapshot of entry %ju from member %ju arrived intact, but the state machine rejects the "
 				    "state in it. This member's data is unchanged, and it requests a snapshot again in %ju s. "
 				    "Member %ju may have faulty memory: restart that member, and test its memory if this happens "
 				    "again",
-				    index, from, (refused->after_us - replica->now_us) / 1000000u, from);
+				    index, from, (rejected->after_us - replica->now_us) / 1000000u, from);
 		return;
 	}
 	replica_log_lasting(replica, ABOUT(index, from), LOG_WARNING, "snapshot-refused", "cannot install the snapshot of entry %ju: %s",
 			    index, load_result_name(r));
 	if (r == STORAGE_E_VERSION)
 		replica_fail_level(replica, level > replica->options.level_max ? level : 0);
-	if (is_damaged) /* the local copy is received again */
+	if (is_corrupted) /* the local copy is received again */
 		(void)storage_snapshot_drop(replica->storage, index);
 	/* Only the first damaged copy of a snapshot is replaced without a pause, because the disk may keep failing. */
-	if (is_damaged && refused->times == 1)
-		refused->after_us = replica->installing.receive_after_us = replica->now_us;
+	if (is_corrupted && rejected->times == 1)
+		rejected->after_us = replica->installing.receive_after_us = replica->now_us;
 }
 
 /* Ends an installation, whatever became of it. Without room on the disk nothing happens, and the leader's next offer retries. */
@@ -316,8 +316,8 @@ static void conclude(struct replicator *replica, const struct raft_event *event,
 	if (r == 0 && !is_needed) {
 		/* The snapshot is not loaded, but the core learns from it that its entries are committed. */
 		replica->installing.unloaded_index = event->snapshot.index;
-		if (raft_snapshot_check(replica->core, event) == RAFT_OK && replica_has_room(replica, event))
-			replica_tell_core(replica, event);
+		if (raft_snapshot_check(replica->core, event) == RAFT_OK && replica_has_space(replica, event))
+			replica_notify_core(replica, event);
 	}
 	replica_close_snapshot(replica);
 	if (r != 0 && r != -ENOENT) /* the storage may have deleted the file in favour of a newer one */
@@ -331,9 +331,9 @@ static void install(struct replicator *replica, struct replica_receiving receive
 	int r = restoring_open(replica, received);
 	struct raft_event event = installed_event(replica);
 	if (r == 0 && raft_snapshot_check(replica->core, &event) == RAFT_E_INVALID)
-		r = REPLICA_E_REFUSED;
+		r = REPLICA_E_REJECTED;
 	bool is_needed = r == 0 && is_to_be_loaded(replica, &event);
-	bool begins = is_needed && replica_has_room(replica, &event);
+	bool begins = is_needed && replica_has_space(replica, &event);
 	if (begins) {
 		storage_snapshot_abort(replica->storage); /* a snapshot of this member's own, older state */
 		r = begin_load(replica, received.index, replica->installing.restoring.info.term);
@@ -350,38 +350,38 @@ static int finish(struct replicator *replica, const struct raft_event *event)
 	uint64_t index = event->snapshot.index, applied_before = replica->applied;
 	int r = restoring_end(replica);
 	if (r == 0)
-		replica_tell_core(replica, event);
+		replica_notify_core(replica, event);
 	if (r != 0 || replica->failed != 0)
 		return r;
 	raft_assert(replica->status.base_index == index && replica->applied < index);
 	replica->applied = index;
-	replica->installing.refused = (struct replica_refused){0};
+	replica->installing.rejected = (struct replica_rejected){0};
 	replica->counted.installed++;
 	/* The leader does not know of the installation yet, and may needlessly offer a newer snapshot. */
 	replica->installing.receive_after_us = replica->now_us + replica->options.raft.election_timeout_min_us;
 	replica_log_about(replica, ABOUT_ENTRY(index), LOG_NOTICE, "snapshot-installed", "installed the snapshot of entry %ju, term %ju",
 			  index, event->snapshot.term);
-	replica_answer_installed(replica, applied_before);
+	replica_complete_installed(replica, applied_before);
 	return 0;
 }
 
 /* Loads the next slice. Abandons the snapshot if the log has caught up meanwhile, or if this member leads. */
-static void restoring_go_on(struct replicator *replica)
+static void restoring_continue(struct replicator *replica)
 {
 	struct raft_event event = installed_event(replica);
 	bool done = false, is_needed = is_to_be_loaded(replica, &event);
-	int r = is_needed ? restoring_feed(replica, REPLICA_SNAPSHOT_SLICE, &done) : 0;
+	int r = is_needed ? restoring_feed(replica, REPLICA_SNAPSHOT_CHUNK, &done) : 0;
 	replica->work_left = true;
 	if (is_needed && r == 0 && !done)
 		return;
-	if (done && replica_has_room(replica, &event))
+	if (done && replica_has_space(replica, &event))
 		r = finish(replica, &event);
 	conclude(replica, &event, is_needed, r);
 }
 
 /* True if the offered snapshot is already on the disk, but not installed. If the disk has an even newer snapshot, *offered is changed to
  * that one, because the leader may have nothing newer to offer until this member catches up. */
-static bool is_here(const struct replicator *replica, struct replica_receiving *offered)
+static bool is_on_disk(const struct replicator *replica, struct replica_receiving *offered)
 {
 	const struct replica_receiving *last = &replica->installing.restoring.received;
 	struct storage_snapshot_info newest;
@@ -396,11 +396,11 @@ static bool is_here(const struct replicator *replica, struct replica_receiving *
 
 /* True if this snapshot from this sender failed to load recently. A new term ends the pause, because a restarted sender may have written
  * a good snapshot of the same entry. */
-static bool is_refused(const struct replicator *replica, const struct replica_receiving *offered)
+static bool is_rejected(const struct replicator *replica, const struct replica_receiving *offered)
 {
-	const struct replica_refused *refused = &replica->installing.refused;
-	return refused->index == offered->index && refused->from == offered->from && refused->term == offered->leader_term &&
-	       replica->now_us < refused->after_us;
+	const struct replica_rejected *rejected = &replica->installing.rejected;
+	return rejected->index == offered->index && rejected->from == offered->from && rejected->term == offered->leader_term &&
+	       replica->now_us < rejected->after_us;
 }
 
 void replica_on_snapshot_offer(struct replicator *replica, const struct replica_frame *frame)
@@ -413,7 +413,7 @@ void replica_on_snapshot_offer(struct replicator *replica, const struct replica_
 					    .from = wire->from,
 					    .leader_term = wire->term};
 	uint64_t wanted = 0;
-	note_offer(replica);
+	record_offer(replica);
 	if (replica->machine.restore_begin == NULL || replica_is_restoring(replica) || wire->term < replica_term(replica) ||
 	    replica_leads(replica) || offered.index <= replica->status.commit)
 		return;
@@ -426,10 +426,10 @@ void replica_on_snapshot_offer(struct replicator *replica, const struct replica_
 	}
 	if (receiving->index > replica->status.commit && receiving->index < offered.index && replica->now_us < receiving->stalled_us)
 		return; /* frequent new snapshots must not keep restarting the transfer */
-	bool here = is_here(replica, &offered);
-	if (is_refused(replica, &offered))
+	bool on_disk = is_on_disk(replica, &offered);
+	if (is_rejected(replica, &offered))
 		return;
-	if (here) {
+	if (on_disk) {
 		install(replica, offered);
 		return;
 	}
@@ -448,15 +448,15 @@ void replica_on_snapshot_offer(struct replicator *replica, const struct replica_
 	replica_log_about(replica, ABOUT(receiving->index, receiving->from), LOG_INFO, "snapshot-receive",
 			  "receiving the snapshot of entry %ju, %ju bytes, from member %ju, starting at byte %ju", receiving->index,
 			  receiving->total, receiving->from, wanted);
-	ask_ahead(replica);
+	request_chunks(replica);
 }
 
-void replica_tend_installing(struct replicator *replica)
+void replica_tick_installing(struct replicator *replica)
 {
 	struct replica_receiving *receiving = &replica->installing.receiving;
 	struct storage_snapshot_progress progress;
 	if (replica_is_restoring(replica))
-		restoring_go_on(replica);
+		restoring_continue(replica);
 	if (receiving->index == 0)
 		return;
 	storage_received(replica->storage, &progress);
@@ -467,7 +467,7 @@ void replica_tend_installing(struct replicator *replica)
 			replica->installing.receive_after_us = replica->now_us + REPLICA_RETRY_US;
 		receiving_end(replica); /* the disk was full or the file was invalid; the leader will offer again */
 	} else if (progress.phase != STORAGE_SNAPSHOT_WRITING || progress.waits) {
-		expect_piece(replica); /* the transfer continues when the disk has caught up */
+		expect_chunk(replica); /* the transfer continues when the disk has caught up */
 	} else if (progress.offset >= receiving->total) {
 		storage_receive_abort(replica->storage); /* this sender's file is shorter than what an earlier one has sent */
 		receiving_end(replica);
@@ -476,13 +476,13 @@ void replica_tend_installing(struct replicator *replica)
 			receiving->requested = progress.offset;
 			receiving->stalled_us = replica->now_us;
 		}
-		ask_ahead(replica);
+		request_chunks(replica);
 	}
 }
 
 /* Aborts receiving a snapshot whose entries this member has already applied. The transfer would never end, because the leader stops
  * offering such a snapshot. The partial file would also block a local snapshot of the same entry. */
-void replica_drop_outrun(struct replicator *replica)
+void replica_abort_obsolete_transfer(struct replicator *replica)
 {
 	struct storage_snapshot_progress progress;
 	storage_received(replica->storage, &progress);

@@ -17,7 +17,7 @@
 
 #define SENDING_KEEP_US 10000000u /* an idle snapshot file is closed after this time, so that its space can be freed */
 /* Blocks verified for each piece sent. A piece holds fewer, so the verification catches up if the receiver skips ahead. */
-#define BLOCKS_PER_PIECE 2u
+#define BLOCKS_PER_CHUNK 2u
 
 static void taking_end(struct replicator *replica)
 {
@@ -106,7 +106,7 @@ static enum replica_log_size measure_log(const struct replicator *replica)
 	return bytes / 2 >= share ? REPLICA_LOG_LONG : REPLICA_LOG_FITS;
 }
 
-static void tend_log_size(struct replicator *replica)
+static void update_log_size(struct replicator *replica)
 {
 	enum replica_log_size before = replica->log_size;
 	replica->log_size = measure_log(replica);
@@ -118,7 +118,7 @@ static void tend_log_size(struct replicator *replica)
 }
 
 _Static_assert(SNAPSHOT_META_SIZE_MAX + sizeof(struct snapshot_runs) + RAFT_CONFIG_KEYS_HEADER_SIZE + RAFT_CONFIG_KEYS_MAX <=
-		       (size_t)REPLICA_SNAPSHOT_SLICE,
+		       (size_t)REPLICA_SNAPSHOT_CHUNK,
 	       "the buffer for a slice holds the meta data");
 
 /* Begins a snapshot. If memory or room is short, or a received snapshot is being removed, it is retried a second later. */
@@ -131,10 +131,10 @@ static void taking_begin(struct replicator *replica)
 	begin.level = config != NULL ? config->level : RAFT_LEVEL_MIN;
 	raft_assert(begin.term > 0);
 	taking->retry_us = replica->now_us + REPLICA_RETRY_US;
-	replica_drop_outrun(replica);
+	replica_abort_obsolete_transfer(replica);
 	/* The snapshot's metadata is encoded into the slice buffer, which is still unused. The storage copies the metadata. */
-	begin.config = replica->slice;
-	begin.config_size = snapshot_meta_encode_with_runs(replica->applied_ms, &replica->submitted.applied_runs, config, replica->slice);
+	begin.config = replica->chunk;
+	begin.config_size = snapshot_meta_encode_with_runs(replica->applied_ms, &replica->submitted.applied_runs, config, replica->chunk);
 	taking->snapshot = replica->machine.snapshot_take(replica->machine_arg);
 	int r = taking->snapshot != NULL ? storage_snapshot_begin(replica->storage, &begin) : -ENOMEM;
 	if (r != 0) {
@@ -150,7 +150,7 @@ static void taking_begin(struct replicator *replica)
 			  "writing a snapshot of the state after entry %ju", begin.index);
 }
 
-static bool needs_slice(const struct replica_taking *taking)
+static bool needs_chunk(const struct replica_taking *taking)
 {
 	return taking->snapshot != NULL && taking->taken == taking->filled;
 }
@@ -158,20 +158,20 @@ static bool needs_slice(const struct replica_taking *taking)
 uint64_t replica_taking_deadline_us(const struct replicator *replica)
 {
 	const struct replica_taking *taking = &replica->taking;
-	if (needs_slice(taking))
+	if (needs_chunk(taking))
 		return taking->next_us;
 	/* A cluster of one member may have no other event that triggers the retry on a full disk. */
 	return taking->no_room && taking->retry_us > replica->now_us ? taking->retry_us : UINT64_MAX;
 }
 
-static bool produce_slice(struct replicator *replica)
+static bool produce_chunk(struct replicator *replica)
 {
 	struct replica_taking *taking = &replica->taking;
-	taking->filled = replica->machine.snapshot_read(replica->machine_arg, taking->snapshot, replica->slice, REPLICA_SNAPSHOT_SLICE);
-	if (taking->filled > (size_t)REPLICA_SNAPSHOT_SLICE) {
+	taking->filled = replica->machine.snapshot_read(replica->machine_arg, taking->snapshot, replica->chunk, REPLICA_SNAPSHOT_CHUNK);
+	if (taking->filled > (size_t)REPLICA_SNAPSHOT_CHUNK) {
 		replica_log(replica, LOG_CRIT, "bad-machine",
 			    "snapshot_read returned %zu for a buffer of %u bytes. This member stops; its data is intact", taking->filled,
-			    REPLICA_SNAPSHOT_SLICE);
+			    REPLICA_SNAPSHOT_CHUNK);
 		replica->failed = -EOVERFLOW;
 		return false;
 	}
@@ -186,10 +186,10 @@ static void taking_feed(struct replicator *replica)
 	struct replica_taking *taking = &replica->taking;
 	size_t n = 0;
 	int r;
-	if (needs_slice(taking) && (replica->now_us < taking->next_us || !produce_slice(replica)))
+	if (needs_chunk(taking) && (replica->now_us < taking->next_us || !produce_chunk(replica)))
 		return;
 	if (taking->taken < taking->filled) {
-		r = storage_snapshot_write(replica->storage, replica->slice + taking->taken, taking->filled - taking->taken, &n);
+		r = storage_snapshot_write(replica->storage, replica->chunk + taking->taken, taking->filled - taking->taken, &n);
 		taking->taken += n;
 		if (n > 0)
 			replica->snapshot_moved_us = replica->now_us;
@@ -207,12 +207,12 @@ static void taking_feed(struct replicator *replica)
 
 /* Finds the entry up to which the log can be compacted. Usually that is the last entry of the older of the two stored snapshots. The
  * newer snapshot is used if the log between the two snapshots is damaged, or if disk space is short. */
-static bool is_superfluous(struct replicator *replica, uint64_t *ret_index, uint64_t *ret_term)
+static bool find_compaction_point(struct replicator *replica, uint64_t *ret_index, uint64_t *ret_term)
 {
 	struct storage_snapshot_info newest = replica_newest_snapshot(replica);
-	bool skips_damage = replica->steps.damaged_until != 0 && newest.index >= replica->steps.damaged_at;
-	bool makes_room = newest.index == replica->taking.known_index && storage_needs_compaction(replica->storage, replica->applied);
-	if (newest.index == 0 || (!skips_damage && !makes_room))
+	bool skips_corruption = replica->steps.damaged_until != 0 && newest.index >= replica->steps.damaged_at;
+	bool frees_space = newest.index == replica->taking.known_index && storage_needs_compaction(replica->storage, replica->applied);
+	if (newest.index == 0 || (!skips_corruption && !frees_space))
 		return storage_snapshot_keeps(replica->storage, ret_index, ret_term);
 	*ret_index = newest.index;
 	*ret_term = newest.term;
@@ -222,7 +222,7 @@ static bool is_superfluous(struct replicator *replica, uint64_t *ret_index, uint
 static void compact(struct replicator *replica)
 {
 	uint64_t index, term;
-	if (!is_superfluous(replica, &index, &term))
+	if (!find_compaction_point(replica, &index, &term))
 		return;
 	/* Wait until the entries are durable in the log, because otherwise the snapshot file would be their only copy. */
 	if (index > replica->applied || index > replica->status.durable_index)
@@ -240,7 +240,7 @@ static void compact(struct replicator *replica)
 	replica_log_about(replica, ABOUT_ENTRY(index), LOG_DEBUG, "compacted", "compacted the log; it begins after entry %ju", index);
 }
 
-static void note_given_up(struct replicator *replica, const struct storage_snapshot_progress *progress)
+static void on_aborted(struct replicator *replica, const struct storage_snapshot_progress *progress)
 {
 	if (progress->result != STORAGE_E_FULL)
 		return; /* this member's snapshot was given up because the leader sent a newer snapshot, so no retry is needed */
@@ -252,14 +252,14 @@ static void note_given_up(struct replicator *replica, const struct storage_snaps
 	replica->taking.no_room = replica->taking.wanted = true;
 }
 
-static void note_finished(struct replicator *replica, const struct storage_snapshot_progress *progress)
+static void check_finished(struct replicator *replica, const struct storage_snapshot_progress *progress)
 {
 	struct storage_snapshot_info newest;
 	if (!replica->taking.finishing || progress->phase != STORAGE_SNAPSHOT_IDLE)
 		return;
 	replica->taking.finishing = false;
 	if (progress->result != 0 || !storage_snapshot_newest(replica->storage, &newest)) {
-		note_given_up(replica, progress);
+		on_aborted(replica, progress);
 		return;
 	}
 	replica->counted.snapshots++;
@@ -271,7 +271,7 @@ static void note_finished(struct replicator *replica, const struct storage_snaps
 			  newest.index, newest.file_bytes);
 }
 
-void replica_tend_taking(struct replicator *replica)
+void replica_tick_taking(struct replicator *replica)
 {
 	struct storage_snapshot_progress progress;
 	if (replica->machine.snapshot_take == NULL)
@@ -279,9 +279,9 @@ void replica_tend_taking(struct replicator *replica)
 	storage_snapshot_written(replica->storage, &progress);
 	if (replica->taking.snapshot != NULL && progress.phase != STORAGE_SNAPSHOT_WRITING) {
 		taking_end(replica); /* the storage has aborted the snapshot */
-		note_given_up(replica, &progress);
+		on_aborted(replica, &progress);
 	}
-	note_finished(replica, &progress);
+	check_finished(replica, &progress);
 	/* The log is compacted before a snapshot begins, because the freed disk space may make the snapshot unnecessary. */
 	compact(replica);
 	if (replica->failed != 0)
@@ -291,7 +291,7 @@ void replica_tend_taking(struct replicator *replica)
 	else if (progress.phase == STORAGE_SNAPSHOT_IDLE && !replica_is_restoring(replica) && replica->now_us >= replica->taking.retry_us &&
 		 is_due(replica))
 		taking_begin(replica);
-	tend_log_size(replica);
+	update_log_size(replica);
 }
 
 /* Sending --------------------------------------------------------------------------------------------- */
@@ -306,12 +306,12 @@ static void sending_end(struct replicator *replica)
 }
 
 /* Disks and checksumming file systems report damage as EIO. */
-static bool is_damage(int r)
+static bool is_corruption(int r)
 {
 	return r == STORAGE_E_CORRUPT || r == -EIO;
 }
 
-static void replace_damaged(struct replicator *replica, uint64_t index)
+static void replace_corrupted(struct replicator *replica, uint64_t index)
 {
 	const struct snapshot_reader *reader = replica->sending.reader;
 	uint64_t offset = reader != NULL ? snapshot_reader_offset(reader) : 0;
@@ -335,8 +335,8 @@ static bool sending_open(struct replicator *replica, uint64_t index, uint64_t te
 		return sending->info.term == term;
 	sending_end(replica);
 	int r = snapshot_reader_new(replica->storage, index, &sending->reader, &sending->info, &config);
-	if (is_damage(r))
-		replace_damaged(replica, index);
+	if (is_corruption(r))
+		replace_corrupted(replica, index);
 	else if (r != 0)
 		replica_log(replica, LOG_INFO, "snapshot-gone", "cannot send the snapshot of entry %ju: %s", index,
 			    r > 0 ? storage_result_name(r) : strerror(-r));
@@ -344,9 +344,9 @@ static bool sending_open(struct replicator *replica, uint64_t index, uint64_t te
 }
 
 /* Verifies the file, at most up to `end`. A resumed transfer may send unverified pieces, but the receiver verifies them, too. */
-static int verify_piece(struct snapshot_reader *reader, uint64_t end)
+static int verify_chunk(struct snapshot_reader *reader, uint64_t end)
 {
-	for (unsigned k = 0; k < BLOCKS_PER_PIECE && snapshot_reader_offset(reader) < end; k++) {
+	for (unsigned k = 0; k < BLOCKS_PER_CHUNK && snapshot_reader_offset(reader) < end; k++) {
 		const uint8_t *buf;
 		size_t len;
 		int r = snapshot_reader_next(reader, &buf, &len);
@@ -366,11 +366,11 @@ void replica_on_snapshot_request(struct replicator *replica, const struct replic
 		return;
 	sending->used_us = replica->now_us;
 	uint32_t wanted = (uint32_t)min_u64(wire->snapshot_request.size, sending->info.file_bytes - offset);
-	int r = snapshot_reader_raw(sending->reader, offset, replica->piece_to_send, wanted, &n);
+	int r = snapshot_reader_raw(sending->reader, offset, replica->chunk_to_send, wanted, &n);
 	if (r == 0)
-		r = verify_piece(sending->reader, offset + n);
-	if (is_damage(r)) {
-		replace_damaged(replica, sending->info.index);
+		r = verify_chunk(sending->reader, offset + n);
+	if (is_corruption(r)) {
+		replace_corrupted(replica, sending->info.index);
 		return;
 	}
 	if (r != 0 || n == 0) {
@@ -384,11 +384,11 @@ void replica_on_snapshot_request(struct replicator *replica, const struct replic
 	chunk.snapshot_chunk.offset = offset;
 	chunk.snapshot_chunk.total = sending->info.file_bytes;
 	chunk.snapshot_chunk.size = (uint32_t)n;
-	chunk.snapshot_chunk.data = replica->piece_to_send;
+	chunk.snapshot_chunk.data = replica->chunk_to_send;
 	replica_send_wire(replica, &chunk);
 }
 
-void replica_tend_sending(struct replicator *replica)
+void replica_tick_sending(struct replicator *replica)
 {
 	if (replica->sending.reader != NULL && replica->now_us >= replica->sending.used_us + SENDING_KEEP_US)
 		sending_end(replica);
