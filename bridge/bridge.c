@@ -27,6 +27,7 @@
 #include <string.h>
 #include <sys/random.h>
 #include <sys/resource.h>
+#include <syslog.h>
 #include <unistd.h>
 
 #define EXIT_USAGE 64
@@ -69,11 +70,11 @@ static void print_usage(FILE *file)
 	fputs("usage: raft-bridge --config FILE [--socket PATH]\n"
 	      "       raft-bridge --check-config --config FILE\n"
 	      "\n"
-	      "Serves the line protocol of raft-kv on a Unix socket; see raft-bridge(8).\n"
+	      "The local proxy of raft-kv. It serves the line protocol and the Redis protocol; see raft-bridge(8).\n"
 	      "\n"
 	      "  -c, --config FILE   the configuration of the cluster, raft.conf(5)\n"
 	      "  -s, --socket PATH   listen here instead of at [bridge] socket; under systemd the socket unit decides\n"
-	      "      --check-config  report every mistake in the configuration, and exit\n"
+	      "      --check-config  report every error in the configuration, and exit\n"
 	      "  -h, --help          show these options\n"
 	      "      --version       show the version\n",
 	      file);
@@ -120,7 +121,7 @@ static int parse_options(int argc, char **argv, struct bridge *bridge)
 static void report_mistake(void *arg, const char *line)
 {
 	(void)arg;
-	service_log(3, "config", "%s", line);
+	service_log(LOG_ERR, "config", "%s", line);
 }
 
 static void print_mistake(void *arg, const char *line)
@@ -143,7 +144,7 @@ static uint32_t fit_descriptors(uint32_t connections_max)
 		return connections_max;
 	uint64_t fits = limit.rlim_cur > 2 * DESCRIPTORS_RESERVED ? limit.rlim_cur - DESCRIPTORS_RESERVED
 								  : DESCRIPTORS_RESERVED;
-	service_log(4, "descriptors",
+	service_log(LOG_WARNING, "descriptors",
 		    "connections_max is %u, but LimitNOFILE= allows only %llu connections; using that limit",
 		    connections_max, (unsigned long long)fits);
 	return (uint32_t)fits;
@@ -200,7 +201,7 @@ static void on_learned(void *arg, const struct kv_membership *membership)
 	if (!take_cluster_keys(bridge, membership))
 		return;
 	wires_set_keys(bridge->wires);
-	service_log(5, "keys-changed", "the cluster's public keys have changed; it has %u", membership->n_cluster_keys);
+	service_log(LOG_NOTICE, "keys-changed", "the cluster's public keys have changed; it has %u", membership->n_cluster_keys);
 }
 
 static void on_frames(evutil_socket_t fd, short what, void *arg)
@@ -239,7 +240,7 @@ static void on_stop(evutil_socket_t signal_number, short what, void *arg)
 		bridge->config.request_timeout_ms < STOP_MS_MAX ? bridge->config.request_timeout_ms : STOP_MS_MAX;
 	bridge->stop_ms = clock_now_ms() + bound + 500;
 	bridge->hurry_ms = bridge->stop_ms - bound / 2;
-	service_log(5, "stopping", "stopping on signal %d; answering what %u connections have sent", (int)signal_number,
+	service_log(LOG_NOTICE, "stopping", "stopping on signal %d; finishing the pending requests of %u connections", (int)signal_number,
 		    clients_count(bridge->clients));
 	service_notify_stopping();
 	service_notify_extend_us((bound + 1000) * 1000);
@@ -285,12 +286,12 @@ static void take_over(const char *path, struct config *config, const struct conf
 	memcpy(config->members, fresh->members, sizeof config->members);
 	service_set_level((int)config->log_level);
 	if (changes.now[0] != '\0')
-		service_log(5, "reloaded", "%s: reloaded %s", path, changes.now);
+		service_log(LOG_NOTICE, "reloaded", "%s: reloaded %s", path, changes.now);
 	else if (changes.later[0] == '\0')
-		service_log(5, "reloaded", "%s: nothing has changed%s", path,
+		service_log(LOG_NOTICE, "reloaded", "%s: nothing has changed%s", path,
 			    fresh->redis_listen.port != 0 ? "; a new password for Redis clients needs a restart" : "");
 	if (changes.later[0] != '\0')
-		service_log(4, "restart-needed", "%s: restart the bridge for these changes to take effect: %s", path,
+		service_log(LOG_WARNING, "restart-needed", "%s: restart the bridge for these changes to take effect: %s", path,
 			    changes.later);
 }
 
@@ -302,7 +303,7 @@ static void bridge_reload(const char *path, struct config *config)
 	if (fresh != NULL && config_read(path, fresh, report_mistake, NULL) == 0)
 		take_over(path, config, fresh);
 	else
-		service_log(3, "reload-failed", "%s has mistakes; the bridge keeps its configuration", path);
+		service_log(LOG_ERR, "reload-failed", "%s has errors; the bridge keeps its current configuration", path);
 	service_notify_ready();
 	free(fresh);
 }
@@ -317,7 +318,7 @@ static void read_keys(struct bridge *bridge)
 	char path[KEY_PATH_SIZE];
 	bool ready = access_read(&access, bridge->config_path, &bridge->config, names);
 	if (!ready)
-		service_log(3, "key-missing", "cannot use the keys for the members: %s", access.why);
+		service_log(LOG_ERR, "key-missing", "cannot load the credential for connecting to the members: %s", access.why);
 	if (ready || bridge->access.keys.n_cluster_keys == 0)
 		bridge->access = access;
 	if (key_path(bridge->config_path, "authorized_keys", path) != NULL && remember_is_newer(path) &&
@@ -471,7 +472,7 @@ static void show_leader(struct bridge *bridge)
 		return;
 	bridge->leader_shown = leader;
 	if (leader != 0)
-		service_notify_status("member %llu leads", (unsigned long long)leader);
+		service_notify_status("member %llu is the leader", (unsigned long long)leader);
 	else
 		service_notify_status("no leader can be reached");
 }
@@ -514,13 +515,13 @@ static int bridge_run(struct bridge *bridge)
 	bool pending = bridge_turn(bridge);
 	while (!bridge->stopping || (bridge->now_ms < bridge->stop_ms && clients_count(bridge->clients) > 0)) {
 		if (event_base_loop(bridge->base, EVLOOP_ONCE | (pending ? EVLOOP_NONBLOCK : 0)) < 0) {
-			service_log(3, "loop-failed", "the event loop failed: %s", strerror(errno));
+			service_log(LOG_ERR, "loop-failed", "the event loop failed: %s", strerror(errno));
 			return EXIT_IO;
 		}
 		pending = bridge_turn(bridge);
 	}
 	if (clients_count(bridge->clients) > 0)
-		service_log(4, "connections-cut", "stopped, and closed %u connections that still waited for answers",
+		service_log(LOG_WARNING, "connections-cut", "stopped, and closed %u connections that were still waiting for replies",
 			    clients_count(bridge->clients));
 	return 0;
 }
@@ -555,12 +556,12 @@ int main(int argc, char **argv)
 	r = bridge_start(&bridge);
 	if (r == 0) {
 		const char *path = bridge.sockets.places[0].path;
-		service_log(5, "started", "serving clients at %s; %u members configured",
+		service_log(LOG_NOTICE, "started", "serving clients at %s; %u members configured",
 			    path != NULL ? path : "the socket passed by systemd", bridge.config.n_members);
 		service_notify_ready();
 		r = bridge_run(&bridge);
 	} else {
-		service_log(3, "start-failed", "cannot start: %s", strerror(-r));
+		service_log(LOG_ERR, "start-failed", "cannot start: %s", strerror(-r));
 		r = EXIT_IO;
 	}
 	bridge_fini(&bridge);

@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <syslog.h>
 
 #define SOCKET_MODE 0660u
 
@@ -94,7 +95,7 @@ static void render_members(const struct monitor *monitor, struct metrics_text *t
 			text,
 			pass == 0 ? FAMILY(GAUGE, "member_connected", "1 while the bridge is connected to the member.")
 				  : FAMILY(GAUGE, "member_silent",
-					   "1 while the member has not answered a request for an election timeout."));
+					   "1 while the member has not replied for an election timeout."));
 		for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
 			struct engine_member member = engine_get_member(engine, k, now_ms);
 			(void)snprintf(id, sizeof id, "%" PRIu64, member.id);
@@ -110,11 +111,11 @@ static void render_sockets(const struct bridge_clients *clients, struct metrics_
 	uint64_t requests[KV_APPLICATIONS_MAX];
 	clients_list_applications(clients, &applications, requests);
 	metrics_family(text, FAMILY(GAUGE, "socket_connections",
-				    "Connections of clients to each socket that raft.conf has a section for."));
+				    "Client connections to each socket that has a section in raft.conf."));
 	for (unsigned k = 0; k < applications.n; k++)
 		labelled(text, "socket", applications.rows[k].name, applications.rows[k].connections);
 	metrics_family(text, FAMILY(COUNTER, "socket_requests_total",
-				    "Requests for the cluster at each socket that raft.conf has a section for."));
+				    "Requests to the cluster from each socket that has a section in raft.conf."));
 	for (unsigned k = 0; k < applications.n; k++)
 		labelled(text, "socket", applications.rows[k].name, requests[k]);
 }
@@ -147,60 +148,60 @@ static void render_numbers(const struct monitor *monitor, struct metrics_text *t
 		{NULL, engine.stuck == ENGINE_STUCK_DISK_FULL, "cause", "disk_full"},
 		{NULL, engine.stuck == ENGINE_STUCK_BUSY, "cause", "busy"},
 		{NULL, engine.stuck == ENGINE_STUCK_SLOW, "cause", "slow"},
-		{FAMILY(GAUGE, "leader", "Id of the last known leader; 0: none."),
+		{FAMILY(GAUGE, "leader", "ID of the last known leader, or 0 if there is none."),
 		 .number = engine_leader_id(monitor->sources.engine)},
-		{FAMILY(GAUGE, "connections", "Connections of clients."), .number = clients.connections},
-		{FAMILY(GAUGE, "connections_limit", "Limit of raftkv_bridge_connections. Further connections are refused."),
+		{FAMILY(GAUGE, "connections", "Open client connections."), .number = clients.connections},
+		{FAMILY(GAUGE, "connections_limit", "Limit of raftkv_bridge_connections. Further connections are rejected."),
 		 .number = clients.connections_max},
 		{FAMILY(COUNTER, "accepted_connections_total", "Connections accepted."), .number = clients.accepted},
 		{FAMILY(COUNTER, "closed_slow_connections_total",
-			"Connections closed because too much waited for clients that did not read."),
+			"Connections closed because a client memory limit was reached."),
 		 .number = clients.shed},
-		{FAMILY(GAUGE, "protocol_connections", "Connections that speak Redis's protocol, and all others."),
+		{FAMILY(GAUGE, "protocol_connections", "Open client connections, by protocol."),
 		 clients.redis.connections, "protocol", "redis"},
 		{NULL, clients.connections - clients.redis.connections, "protocol", "line"},
-		{FAMILY(COUNTER, "redis_commands_total", "Commands of Redis clients: on values, on channels, and others."),
+		{FAMILY(COUNTER, "redis_commands_total", "Redis commands received: reads, writes, Pub/Sub commands and others."),
 		 clients.redis.commands[RESP_KIND_READ], "kind", "read"},
 		{NULL, clients.redis.commands[RESP_KIND_WRITE], "kind", "write"},
 		{NULL, clients.redis.commands[RESP_KIND_PUBSUB], "kind", "channel"},
 		{NULL, clients.redis.commands[RESP_KIND_OTHER], "kind", "other"},
-		{FAMILY(COUNTER, "redis_errors_total", "Replies to Redis clients that are errors."),
+		{FAMILY(COUNTER, "redis_errors_total", "Error replies sent to Redis clients."),
 		 .number = clients.redis.errors},
-		{FAMILY(GAUGE, "holds", "Keys that clients hold, and requests that wait for a key."),
+		{FAMILY(GAUGE, "holds", "Locks (ephemeral keys) that clients hold or wait for."),
 		 engine.holds.held, "state", "held"},
 		{NULL, engine.holds.waiting, "state", "waiting"},
-		{FAMILY(GAUGE, "holds_limit", "Limit of both raftkv_bridge_holds together. Further requests are refused."),
+		{FAMILY(GAUGE, "holds_limit", "Limit of the sum of raftkv_bridge_holds. Further requests are rejected."),
 		 .number = HOLDS_MAX},
-		{FAMILY(COUNTER, "lost_holds_total", "Keys that clients lost while they held them."),
+		{FAMILY(COUNTER, "lost_holds_total", "Locks that clients lost without releasing them."),
 		 .number = engine.holds.lost},
 		{FAMILY(COUNTER, "requests_total", "Requests received from clients: writes, linearizable reads, stale reads."),
 		 engine.counters.submitted[REQUEST_WRITE], "kind", "write"},
 		{NULL, engine.counters.submitted[REQUEST_READ], "kind", "read"},
 		{NULL, engine.counters.submitted[REQUEST_STALE], "kind", "stale_read"},
 		{FAMILY(COUNTER, "failed_requests_total",
-			"Requests answered with an error at their deadline: certainly failed, or with an unknown outcome."),
+			"Requests that ended with an error, by outcome: certainly failed, or unknown."),
 		 engine.counters.failed, "outcome", "failed"},
 		{NULL, engine.counters.unknown, "outcome", "unknown"},
 		{FAMILY(COUNTER, "sent_frames_total", "Frames of requests sent to members."),
 		 .number = engine.counters.frames},
 		{FAMILY(COUNTER, "window_restarts_total",
-			"Times that all unanswered writes were sent again, for example after a change of the leader."),
+			"Times that all unacknowledged writes were resent, for example after a leader change."),
 		 .number = engine.counters.restarts},
 		{FAMILY(COUNTER, "registered_sessions_total", "Sessions registered with the store."),
 		 .number = engine.counters.sessions},
-		{FAMILY(GAUGE, "queue_items", "Items that wait: writes to be sent, writes to be answered, reads."),
+		{FAMILY(GAUGE, "queue_items", "Queued requests: unsent writes, unacknowledged writes, and reads."),
 		 engine.queues.writes_waiting, "queue", "writes_waiting"},
 		{NULL, engine.queues.writes_sent, "queue", "writes_sent"},
 		{NULL, engine.queues.reads, "queue", "reads"},
 		{FAMILY(GAUGE, "queue_limit_items",
-			"Limit of raftkv_bridge_queue_items. When a queue is full, the input of connections waits."),
+			"Limit of raftkv_bridge_queue_items. A full queue applies backpressure to clients."),
 		 WRITES_WAITING_MAX, "queue", "writes_waiting"},
 		{NULL, WRITES_SENT_MAX, "queue", "writes_sent"},
 		{NULL, READS_MAX, "queue", "reads"},
 		{FAMILY(GAUGE, "queue_bytes",
-			"Bytes that wait: writes to be sent, writes to be answered, unfinished requests and those of "
-			"clients that do not read, unread answers with subscriptions; all that clients cause, with the "
-			"most that libzmq may hold."),
+			"Queued bytes: unsent writes, unacknowledged writes, buffered input, unread replies and "
+			"subscriptions (output), and all memory used for clients, including the most that libzmq may "
+			"buffer (all_clients)."),
 		 engine.queues.waiting_bytes, "queue", "writes_waiting"},
 		{NULL, engine.queues.sent_bytes, "queue", "writes_sent"},
 		{NULL, clients.input_bytes, "queue", "input"},
@@ -212,27 +213,27 @@ static void render_numbers(const struct monitor *monitor, struct metrics_text *t
 		{NULL, clients.input_bytes_max, "queue", "input"},
 		{NULL, clients.output_bytes_max, "queue", "output"},
 		{NULL, clients.memory_max + frames_bytes, "queue", "all_clients"},
-		{FAMILY(GAUGE, "watches", "Watches of clients, and of the bridge itself for keys that are held."),
+		{FAMILY(GAUGE, "watches", "Open watches, including the bridge's own watches on locks."),
 		 .number = engine.watches.watches},
-		{FAMILY(GAUGE, "watches_limit", "Limit of raftkv_bridge_watches. Further watches are refused."),
+		{FAMILY(GAUGE, "watches_limit", "Limit of raftkv_bridge_watches. Further watches are rejected."),
 		 .number = WATCHES_MAX},
-		{FAMILY(GAUGE, "watches_behind", "Watches that are behind and read changes from the logs of the members."),
+		{FAMILY(GAUGE, "watches_behind", "Watches that are catching up from the members' logs."),
 		 .number = engine.watches.behind},
-		{FAMILY(COUNTER, "compacted_watches_total", "Watches that ended because changes were gone from the logs."),
+		{FAMILY(COUNTER, "compacted_watches_total", "Watches that ended because their changes were compacted."),
 		 .number = engine.watches.compacted},
-		{FAMILY(COUNTER, "told_changes_total", "Changes told to watches."), .number = engine.watches.told},
+		{FAMILY(COUNTER, "told_changes_total", "Changes delivered to watches."), .number = engine.watches.told},
 		{FAMILY(GAUGE, "changes_reach_entries",
-			"How far back the leader can tell changes, in entries of its log. 0 while nobody watches."),
+			"Length of the leader's change history in log entries, or 0 without watches."),
 		 .number = engine.watches.reach_entries},
 		{FAMILY(GAUGE, "changes_reach_seconds",
-			"The same in seconds at the rate of the last minute. 0: unknown, or no entries were written."),
+			"Length of the leader's change history at the last minute's write rate, or 0 if unknown or idle."),
 		 .number = engine.watches.reach_seconds},
 		{FAMILY(GAUGE, "pool_bytes", "Memory in use for requests and buffers."),
 		 .number = monitor->sources.pool->used_bytes},
 		{FAMILY(COUNTER, "journal_lines_total", "Lines written to the journal or stderr."), .number = journal.lines},
-		{FAMILY(COUNTER, "journal_suppressed_lines_total", "Repeated lines that were left out."),
+		{FAMILY(COUNTER, "journal_suppressed_lines_total", "Repeated log lines that were suppressed."),
 		 .number = journal.suppressed},
-		{FAMILY(COUNTER, "journal_dropped_lines_total", "Lines that were lost because nobody read the log."),
+		{FAMILY(COUNTER, "journal_dropped_lines_total", "Log lines that were dropped because the log was not being read."),
 		 .number = journal.dropped},
 	};
 	/* clang-format on */
@@ -265,10 +266,10 @@ static void render(void *arg, struct metrics_text *text)
 	render_members(monitor, text);
 	render_sockets(monitor->sources.clients, text);
 	metrics_family(text, FAMILY(HISTOGRAM, "loop_turn_duration_seconds",
-				    "Duration of each turn of the event loop, after its events."));
+				    "Duration of each event loop iteration, excluding its callbacks."));
 	metrics_histogram(text, &monitor->turns);
 	metrics_single_seconds(text,
-			       FAMILY(GAUGE, "loop_stall_seconds", "Longest turn of the event loop since the start."),
+			       FAMILY(GAUGE, "loop_stall_seconds", "Longest event loop iteration since the start."),
 			       monitor->turn_us_max);
 	metrics_process(text, monitor->started_us);
 }
@@ -452,10 +453,10 @@ static bool check(void *arg, bool ready, struct metrics_text *text)
 	const struct monitor *monitor = arg;
 	bool leader = has_leader(monitor), stopping = *monitor->sources.stopping;
 
-	metrics_line(text, "[+]loop: turns");
+	metrics_line(text, "[+]loop: running");
 	if (!ready)
 		return true;
-	metrics_line(text, "[%c]clients: %s", stopping ? '-' : '+', stopping ? "it stops" : "served");
+	metrics_line(text, "[%c]clients: %s", stopping ? '-' : '+', stopping ? "the bridge is stopping" : "served");
 	metrics_line(text, "[%c]leader: %s", leader ? '+' : '-', leader ? "known" : "none can be reached");
 	return leader && !stopping;
 }
@@ -482,11 +483,11 @@ static void open_endpoint(evutil_socket_t fd, short what, void *arg)
 	(void)what;
 	if (metrics_endpoint_open(&options, &monitor->endpoint, message) < 0) {
 		if (!monitor->failed)
-			service_log(3, "metrics-failed", "%s; see metrics_listen in raft.conf; trying again", message);
+			service_log(LOG_ERR, "metrics-failed", "%s; see metrics_listen in raft.conf; trying again", message);
 		monitor->failed = true;
 		(void)event_add(&monitor->retry, &pause); /* an event that was added once can be added again */
 	} else if (monitor->failed) {
-		service_log(5, "start-resumed", "metrics are served: the address can be had");
+		service_log(LOG_NOTICE, "start-resumed", "the address of metrics_listen is now available; serving metrics");
 	}
 }
 

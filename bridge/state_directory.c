@@ -55,7 +55,8 @@ static bool read_item(const char *cluster_name, enum item which, struct kv_membe
 	if (decode(cluster_name, (const uint8_t *)data, size, which, ret_membership))
 		return true;
 	if (which == ITEM_MEMBERS)
-		service_log(LOG_NOTICE, "memory-ignored", "ignored %s: it is damaged, or of another cluster than %s", path, cluster_name);
+		service_log(LOG_NOTICE, "memory-ignored", "ignored %s: it is corrupt, or does not belong to the cluster %s", path,
+			    cluster_name);
 	return false;
 }
 
@@ -117,10 +118,10 @@ void remember_write(const char *cluster_name, const struct kv_membership *member
 	if (add_item(&frame, membership) && add_item(&frame, &listed)) {
 		kv_frame_finish(&frame, KV_FRAME_REPLIES, kv_cluster_id(cluster_name));
 		if (!write_file(fresh, &frame) || rename(fresh, path) < 0)
-			service_log_lasting(4, "memory-failed", NULL,
-					    "cannot write %s: %s; after a restart the bridge looks for the "
-					    "members of the configuration file",
-					    path, strerror(errno));
+			service_log_lasting(
+				LOG_WARNING, "memory-failed", NULL,
+				"cannot write %s: %s; after a restart the bridge will know only the members in the configuration file",
+				path, strerror(errno));
 	}
 	kv_frame_free(&frame);
 }
@@ -210,8 +211,8 @@ void remember_lease_write(const char *cluster_name, uint64_t lease)
 	FILE *file = fopen(path, "we");
 	bool written = file != NULL && fprintf(file, "%" PRIu64 " %" PRIu64 "\n", kv_cluster_id(cluster_name), lease) > 0;
 	if (file == NULL || fclose(file) != 0 || !written)
-		service_log_lasting(4, "memory-failed", NULL,
-				    "cannot write %s: %s; after a restart of the bridge its clients wait for the keys "
-				    "that they held",
-				    path, strerror(errno));
+		service_log_lasting(
+			LOG_WARNING, "memory-failed", NULL,
+			"cannot write %s: %s; after a restart of the bridge, its clients must wait for their old locks to expire", path,
+			strerror(errno));
 }

@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <syslog.h>
 
 static bool client_may_run_ahead(const struct bridge_client *client);
 static void client_continue(struct bridge_client *client, uint64_t now_ms);
@@ -167,8 +168,9 @@ static void shed(struct bridge_client *client)
 
 static void report_shed(uint64_t n, size_t limit, const char *what)
 {
-	service_log_lasting(4, "clients-memory", NULL, "closed %llu connections: all together had %zu MiB of %s, and these the most",
-			    (unsigned long long)n, limit / 1024 / 1024, what);
+	service_log_lasting(LOG_WARNING, "clients-memory", NULL,
+			    "client memory limit reached (%zu MiB of %s); closed the %llu largest connections", limit / 1024 / 1024, what,
+			    (unsigned long long)n);
 }
 
 /* Closes the connections that use most memory. Each pass closes the connections above a size threshold, and then halves the threshold.
@@ -185,7 +187,7 @@ static void shed_largest(struct bridge_clients *clients)
 				shed(client);
 		}
 	}
-	report_shed(clients->shed - before, OUTPUT_BYTES_MAX, "unread answers, messages and subscriptions");
+	report_shed(clients->shed - before, OUTPUT_BYTES_MAX, "unread replies, messages and subscriptions");
 }
 
 /* Adds the growth of the output buffer to the total; `before` is its previous capacity. This may close connections, including this
@@ -223,7 +225,7 @@ static void clients_limit_memory(struct bridge_clients *clients)
 			clients->shed++;
 		}
 	}
-	report_shed(clients->shed - before, MEMORY_MAX, "requests and answers");
+	report_shed(clients->shed - before, MEMORY_MAX, "requests and replies");
 }
 
 /* Output ----------------------------------------------------------------------------------------------- */
@@ -357,8 +359,8 @@ void client_push(struct bridge_client *client, const void *data, size_t size)
 		return;
 	}
 	shed(client);
-	service_log_lasting(4, "clients-memory", NULL,
-			    "closed a connection: it had more than %u MiB of messages that its client did not read",
+	service_log_lasting(LOG_WARNING, "clients-memory", NULL,
+			    "closed the connection of a slow subscriber with more than %u MiB of unread messages",
 			    CLIENT_UNREAD_MAX / 1024 / 1024);
 }
 

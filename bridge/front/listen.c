@@ -66,27 +66,30 @@ static int read_password(const char *config_path, char password[REDIS_PASSWORD_M
 	if (fd >= 0)
 		(void)close(fd); /* the file was only read, so an error does not matter */
 	if (size < 0) {
-		service_log_lasting(3, "redis-password", NULL, "cannot read %s: %s", path, strerror(error));
+		service_log_lasting(LOG_ERR, "redis-password", NULL, "cannot read %s: %s", path, strerror(error));
 		return -error;
 	}
 	if (!guarded && (st.st_mode & 077) != 0) {
-		service_log_lasting(3, "redis-password", NULL, "others can read the password in %s; chmod 600 %s", path, path);
+		service_log_lasting(LOG_ERR, "redis-password", NULL, "other users can read the password in %s; run chmod 600 %s", path,
+				    path);
 		return -EPERM;
 	}
 	text[size] = '\0';
 	const char *line = text + (strncmp(text, BYTE_ORDER_MARK, 3) == 0 ? 3 : 0);
 	size_t length = strcspn(line, "\r\n");
 	if (length > REDIS_PASSWORD_MAX) {
-		service_log_lasting(3, "redis-password", NULL, "the password in %s is longer than %u bytes", path, REDIS_PASSWORD_MAX);
+		service_log_lasting(LOG_ERR, "redis-password", NULL, "the password in %s is longer than %u bytes", path,
+				    REDIS_PASSWORD_MAX);
 		return -EINVAL;
 	}
 	if (length == 0) {
-		service_log_lasting(3, "redis-password", NULL, "the first line of %s is empty; write a password there, or delete the file",
-				    path);
+		service_log_lasting(LOG_ERR, "redis-password", NULL,
+				    "the first line of %s is empty; write a password there, or delete the file", path);
 		return -EINVAL;
 	}
 	if (line[0] == '#' && (line[1] == ' ' || line[1] == '\t')) {
-		service_log_lasting(3, "redis-password", NULL, "the first line of %s looks like a comment; it must be the password", path);
+		service_log_lasting(LOG_ERR, "redis-password", NULL, "the first line of %s looks like a comment; it must be the password",
+				    path);
 		return -EINVAL;
 	}
 	if (guarded && strcmp(text, NO_PASSWORD) == 0)
@@ -139,9 +142,9 @@ static int redis_listen_open(struct sockets *sockets)
 	if (r < 0)
 		return r;
 	if (size > 0 && sockets->redis_password[0] == '\0' && !is_loopback(&address)) {
-		service_log_lasting(3, "redis-password", NULL,
-				    "redis_listen = %s would let other hosts in without a password; write one to private/%s "
-				    "beside %s, or use 127.0.0.1",
+		service_log_lasting(LOG_ERR, "redis-password", NULL,
+				    "redis_listen = %s would let other hosts connect without a password; write one to private/%s next to "
+				    "%s, or use 127.0.0.1",
 				    listen_at->host, PASSWORD_FILE, sockets->config_path);
 		return -EPERM;
 	}
@@ -150,9 +153,9 @@ static int redis_listen_open(struct sockets *sockets)
 	    listen(fd, SOMAXCONN) == 0)
 		return fd;
 	r = size == 0 ? -EINVAL : -errno;
-	service_log_lasting(3, "redis-listen", NULL, "no Redis clients over TCP: cannot listen at %s, port %u: %s%s", listen_at->host,
+	service_log_lasting(LOG_ERR, "redis-listen", NULL, "cannot listen for Redis clients at %s, port %u: %s%s", listen_at->host,
 			    listen_at->port, strerror(-r),
-			    r == -EADDRINUSE ? "; redis-server may have the port, 'ss -ltnp' shows the program" : "");
+			    r == -EADDRINUSE ? "; redis-server may be using the port. 'ss -ltnp' shows which program does" : "");
 	if (fd >= 0)
 		close(fd);
 	return r;
@@ -165,7 +168,7 @@ static int listen_at(const char *path, mode_t mode)
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	size_t len = strlen(path);
 	if (len == 0 || len >= sizeof address.sun_path) {
-		service_log(3, "socket", "the socket's path '%s' must have 1 to %zu bytes", path, sizeof address.sun_path - 1);
+		service_log(LOG_ERR, "socket", "the socket's path '%s' must have 1 to %zu bytes", path, sizeof address.sun_path - 1);
 		return -ENAMETOOLONG;
 	}
 	memcpy(address.sun_path, path, len);
@@ -175,7 +178,7 @@ static int listen_at(const char *path, mode_t mode)
 		r = -errno;
 	if (r == 0)
 		return fd;
-	service_log_lasting(3, "socket", NULL, "cannot listen at %s: %s", path, strerror(-r));
+	service_log_lasting(LOG_ERR, "socket", NULL, "cannot listen at %s: %s", path, strerror(-r));
 	if (fd >= 0)
 		close(fd);
 	return r;
@@ -234,9 +237,8 @@ static void take_passed(struct sockets *sockets, const struct config *config, co
 				       "ERR denied raft.conf has no section [socket %s] for this socket; add it and restart "
 				       "the bridge\n",
 				       name);
-			service_log(3, "socket-unknown",
-				    "systemd passed the socket '%s', and raft.conf has no section [socket %s]; its clients "
-				    "are refused",
+			service_log(LOG_ERR, "socket-unknown",
+				    "systemd passed the socket '%s', and raft.conf has no section [socket %s]; its clients are rejected",
 				    name, name);
 		}
 	}
@@ -308,7 +310,7 @@ static void on_accept_again(evutil_socket_t fd, short what, void *arg)
 static void pause_accepting(struct bridge_clients *clients, int error)
 {
 	const struct timeval pause = {.tv_usec = ACCEPT_PAUSE_US};
-	service_log_lasting(4, "accept-failed", NULL, "cannot accept a connection: %s; trying again in %d ms (%u are open)",
+	service_log_lasting(LOG_WARNING, "accept-failed", NULL, "cannot accept a connection: %s; trying again in %d ms (%u are open)",
 			    strerror(error), ACCEPT_PAUSE_US / 1000, clients->n);
 	set_listening(clients->options.sockets, false);
 	event_add(&clients->options.sockets->accept_again, &pause);
@@ -355,13 +357,14 @@ static void accept_client(struct bridge_clients *clients, struct socket_place *p
 		refuse(clients, fd, place->refusal);
 	} else if (clients->n >= clients->options.connections_max) {
 		bool lacks_descriptors = clients->options.connections_max < clients->options.config->connections_max;
-		service_log_lasting(
-			4, "too-many-connections", NULL, "refused a connection: %u are open, which is %s", clients->options.connections_max,
-			lacks_descriptors ? "all that the limit of open files allows; raise LimitNOFILE= or ulimit -n" : "connections_max");
+		service_log_lasting(LOG_WARNING, "too-many-connections", NULL, "rejected a connection: %u are open, which is %s",
+				    clients->options.connections_max,
+				    lacks_descriptors ? "all that the limit of open files allows; raise LimitNOFILE= or ulimit -n"
+						      : "connections_max");
 		client_reject_too_many(clients, place, fd, lacks_descriptors);
 	} else if (place->n_connections >= place->connections_max) {
-		service_log_lasting(4, "too-many-connections", NULL,
-				    "refused a connection: %u are open, which is connections_max of [socket %s]", place->connections_max,
+		service_log_lasting(LOG_WARNING, "too-many-connections", NULL,
+				    "rejected a connection: %u are open, which is connections_max of [socket %s]", place->connections_max,
 				    place->space.name);
 		client_reject_too_many(clients, place, fd, false);
 	} else {
@@ -412,9 +415,9 @@ static void on_open_again(evutil_socket_t fd, short what, void *arg)
 	(void)what;
 	place->fd = redis_listen_open(sockets);
 	if (!serve(clients, place))
-		service_log(3, "redis-listen", "no Redis clients over TCP: out of memory");
+		service_log(LOG_ERR, "redis-listen", "cannot listen for Redis clients: out of memory");
 	else if (place->fd >= 0)
-		service_log(5, "redis-listen", "listening for Redis clients at %s, port %u", sockets->config->redis_listen.host,
+		service_log(LOG_NOTICE, "redis-listen", "listening for Redis clients at %s, port %u", sockets->config->redis_listen.host,
 			    sockets->config->redis_listen.port);
 }
 

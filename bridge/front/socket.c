@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
+#include <syslog.h>
 #include <unistd.h>
 
 /* Before closing a connection, the bridge discards the client's input with at most this many reads. That is far more data than a Unix
@@ -119,7 +120,7 @@ void client_report_refused(struct bridge_clients *clients, int fd, const char *n
 		return;
 	if (name[0] != '\0')
 		(void)snprintf(socket, sizeof socket, " at [socket %s]", name);
-	service_log(5, "refused-user", "refused a request of user %u, process %d%s: %s", from.uid, (int)from.pid, socket, why);
+	service_log(LOG_NOTICE, "refused-user", "rejected a request from user %u, process %d%s: %s", from.uid, (int)from.pid, socket, why);
 }
 
 /* The end of the bridge --------------------------------------------------------------------------------- */

@@ -175,7 +175,7 @@ static void write_failed_check(const struct speaker *speaker, uint8_t form, cons
 	if (form == FORM_RAFT_TXN)
 		resp_write_raft_mismatch(speaker, check, result, writer);
 	else if (form == FORM_HELD || (form == FORM_EXEC && check->condition == KV_IF_REVISION))
-		resp_put_error(writer, "LOST the lock does not have this token any more; nothing was written, take the lock again");
+		resp_put_error(writer, "LOST the lock no longer has this fencing token; nothing was written. Acquire the lock again");
 	else if (form == FORM_EXEC)
 		resp_put_null_array(writer);
 	else if (form == FORM_SET || form == FORM_SHORTEST_TTL || form == FORM_NOTED)

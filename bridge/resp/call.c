@@ -21,7 +21,7 @@ static struct kv_step *new_step(struct resp *resp)
 void resp_check_key(struct resp_call *call, const struct line_word *key)
 {
 	if (key->size == 0)
-		call->problem = "LIMIT the key is empty; raft-kv has no such key";
+		call->problem = "LIMIT the key is empty; raft-kv does not support empty keys";
 	else if (key->size > KV_KEY_SIZE_MAX)
 		call->problem = "LIMIT the key is longer than 1024 bytes";
 }
@@ -33,9 +33,9 @@ struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operati
 	struct kv_step *step = resp->n_steps < KV_STEPS_MAX ? new_step(resp) : NULL;
 	resp_check_key(call, key);
 	if (step == NULL) {
-		call->problem = resp->n_steps < KV_STEPS_MAX ? RESP_NO_MEMORY
-							     : "LIMIT the request has more than 4096 keys; nothing was "
-							       "written, use several requests";
+		call->problem = resp->n_steps < KV_STEPS_MAX
+					? RESP_NO_MEMORY
+					: "LIMIT the request has more than 4096 keys; nothing was written. Split it into several requests";
 		resp->overflow = true;
 		step = &nowhere;
 	}
@@ -159,8 +159,8 @@ int64_t resp_integer(struct resp_call *call, const struct line_word *word)
 void resp_check_database(struct resp_call *call, const struct line_word *word)
 {
 	if (resp_integer(call, word) != 0)
-		resp_fail(call, "UNSUPPORTED DB index is out of range: raft-kv has only number 0, see MOVING FROM "
-				"REDIS in raft-redis(7)");
+		resp_fail(call,
+			  "UNSUPPORTED DB index is out of range: raft-kv has only database 0. See MOVING FROM REDIS in raft-redis(7)");
 }
 
 int64_t resp_valid_ms(const struct resp_call *call, enum resp_time unit, int64_t time)
@@ -198,14 +198,14 @@ bool resp_run(struct resp_call *call)
 	call->form = call->command->form;
 	call->request.kind = call->client->stale ? REQUEST_STALE : REQUEST_READ;
 	if ((call->command->flags & RESP_SHORT) != 0 && call->n > RESP_SHORT_WORDS_MAX)
-		call->problem = "LIMIT this command has at most 1000 words; use several requests";
+		call->problem = "LIMIT this command accepts at most 1000 words; use several requests";
 	else
 		call->command->run(call);
 	if (call->waits)
 		return false;
 	/* A command that EXEC runs is not checked against the request size limit here, because EXEC checks all its commands together. */
 	if (call->problem == NULL && !call->in_exec && !fits(resp))
-		call->problem = "LIMIT the request has more than 1 MiB; nothing was written, use several requests";
+		call->problem = "LIMIT the request is larger than 1 MiB; nothing was written. Split it into several requests";
 	if (!resp_has_failed(call))
 		resp_guard_database(call, n_steps);
 	if (!TAILQ_EMPTY(&resp->monitors))

@@ -271,7 +271,7 @@ static int read_request(struct speaker *speaker, uint8_t *bytes, size_t len, str
 	struct resp_problem problem = {0};
 	if (client == NULL) {
 		ret_input->last = true;
-		ret_input->problem = (struct line_problem){.error = LINE_E_BUSY, .text = "the bridge is short of memory"};
+		ret_input->problem = (struct line_problem){.error = LINE_E_BUSY, .text = "the bridge is out of memory"};
 		return CODEC_PROBLEM;
 	}
 	reply.version = client->version;

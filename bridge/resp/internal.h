@@ -22,7 +22,7 @@
 #define RESP_KEPT_BUFFER_MAX (64u * 1024u)
 #define RESP_NO_INTEGER "ERR value is not an integer or out of range"
 #define RESP_VALUE_TOO_LONG "LIMIT string exceeds maximum allowed size (proto-max-bulk-len)"
-#define RESP_NO_MEMORY "OVERLOADED the bridge is short of memory; nothing was written, try again"
+#define RESP_NO_MEMORY "OVERLOADED the bridge is out of memory; nothing was written. Try again"
 #define RESP_WORD(word) (int)(word)->size, (const char *)(word)->data /* the arguments for %.*s */
 #define RESP_SHORT_WORDS_MAX 1000u
 /* Limit on the estimated nanoseconds of work for one transaction, or for the patterns of one request. */

@@ -6,9 +6,10 @@ static const struct {
 	const char *code;
 	const char *text; /* NULL: the problem's own text */
 } problems[LINE_ERRORS] = {
-	[LINE_E_NO_QUORUM] = {"NOMAJORITY", "no leader with a majority answered in time"},
-	[LINE_E_UNKNOWN] = {"UNKNOWN", "no answer in time; the write may have been applied, or may be later: read the "
-				       "key before you write it again"},
+	[LINE_E_NO_QUORUM] = {"NOMAJORITY", "no leader with a quorum replied in time"},
+	[LINE_E_UNKNOWN] =
+		{"UNKNOWN",
+		 "no reply in time; the write may have been applied, or may still be applied. Read the key before you write it again"},
 	[LINE_E_BUSY] = {"OVERLOADED", NULL},
 	[LINE_E_DISK_FULL] = {"DISKFULL", "the leader's disk is full, or its data was deleted; nothing was written"},
 	[LINE_E_STORE_FULL] = {"OOM", "the store has reached its memory limit; nothing was written"},
@@ -43,11 +44,11 @@ bool resp_write_left_out(struct resp_writer *writer, struct kv_results results, 
 	if (n_left_out == 0)
 		return false;
 	if (only_gets)
-		resp_put_error(writer, "LIMIT the values have more than 1 MiB together; ask for fewer keys in one request");
+		resp_put_error(writer, "LIMIT the values have more than 1 MiB together; read fewer keys in one request");
 	else if (n == 1)
-		resp_put_error(writer, "LIMIT not done: %s", text);
+		resp_put_error(writer, "LIMIT the operation was skipped: %s", text);
 	else
-		resp_put_error(writer, "LIMIT not done for %u of %u keys, but for all others: %s", n_left_out, n, text);
+		resp_put_error(writer, "LIMIT %u of %u keys were skipped, and all others were processed: %s", n_left_out, n, text);
 	return true;
 }
 

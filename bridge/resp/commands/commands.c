@@ -27,7 +27,7 @@ static const struct {
 	 "zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem zremrangebylex "
 	 "zremrangebyrank "
 	 "zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion zunionstore ",
-	 "raft-kv has no sorted sets; use keys whose names have the order, and RAFT.SCAN"},
+	 "raft-kv has no sorted sets; encode the order in the key names, and use RAFT.SCAN"},
 	{" hdel hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset hsetnx hstrlen "
 	 "hvals hexpire hgetdel hgetex hpersist hpexpire hpttl hsetex httl ",
 	 "raft-kv has no hashes; use a key for each field, or a value with all of them"},
@@ -38,24 +38,24 @@ static const struct {
 	 "geosearchstore "
 	 "pfadd pfcount pfdebug pfmerge pfselftest ",
 	 "raft-kv stores strings only"},
-	{" acl ", "raft.conf says who can reach which keys, see [socket NAME] in raft.conf(5)"},
+	{" acl ", "raft.conf controls the access to keys; see [socket NAME] in raft.conf(5)"},
 	{" bgrewriteaof bgsave lastsave save ", "every acknowledged write is on disk already; 'raftctl backup' makes a copy"},
 	{" waitaof ", "every acknowledged write is already on the disks of a quorum, so there is nothing to wait for"},
 	{" increx ", "use MULTI with INCR and EXPIRE NX"},
 	{" psync replconf sync ", "'raftctl backup' and 'raftctl export' copy the data, and 'raftctl member' adds a replica"},
 	{" failover replicaof slaveof role ", "'raftctl' shows and changes the members, see raftctl(1)"},
 	{" sentinel ", "raft-kv needs no Sentinel: the bridge finds the leader. Connect to it as to a single Redis server"},
-	{" shutdown ", "systemctl stops the bridge"},
-	{" move swapdb ", "there is one database"},
+	{" shutdown ", "use systemctl to stop the bridge"},
+	{" move swapdb ", "raft-kv has only one database"},
 	{" dump migrate restore restore-asking ", "read the value and write it with SET"},
-	{" lcs sort sort_ro ", "read the values and do this in the program"},
-	{" debug module pfselftest ", "there is no such command here; 'raftctl status' shows the cluster"},
+	{" lcs sort sort_ro ", "read the values and do this in the client"},
+	{" debug module pfselftest ", "raft-kv has no such command; 'raftctl status' shows the cluster"},
 	{" spublish ssubscribe sunsubscribe ", "use PUBLISH and SUBSCRIBE"},
 	{" eval_ro evalsha_ro fcall fcall_ro function ", "there are no functions; use MULTI, or SET with IFEQ"},
 	{" client|caching client|getredir client|tracking client|trackinginfo ",
 	 "raft-kv keeps no list of the keys that a client has read; use RAFT.WATCH to follow changes"},
 	{" client|kill client|pause client|unblock client|unpause ",
-	 "a connection cannot stop others; close the connection in the program that opened it"},
+	 "a connection cannot control other connections; close it in the client that opened it"},
 	{" client|reply ", "read the reply to each command; several commands can be sent before their replies are read"},
 	{" command|docs command|getkeysandflags ", "raft-redis(7) describes the commands"},
 	{" config|rewrite ", "settings are in /etc/raft/raft.conf, see raft.conf(5)"},
@@ -244,7 +244,8 @@ void resp_answer_unknown(struct resp_call *call)
 	const char *advice = whole_name(call->words, NULL, name) ? find_refused(name) : NULL;
 	resp_spend(call, 1500);
 	if (resp_is(call->words, "put delete cas status help txn range count hold release"))
-		advice = "this connection speaks Redis's protocol, because it began so; connect again to type lines";
+		advice = "this connection uses the Redis protocol, because it began with a Redis command; reconnect to use the line "
+			 "protocol";
 	if (container != NULL)
 		answer_unknown_part(call, container);
 	else if (resp_is(call->words, "post host:"))

@@ -99,9 +99,7 @@ void resp_clear(struct resp_call *call, const struct line_word *prefix)
 	const struct speaker *speaker = call->client->speaker;
 	const char *name = speaker->space->name;
 	if (prefix->size == 0 && !speaker->may_flush)
-		resp_fail(call,
-			  "NOPERM '%s' is switched off; redis_flush = yes in section [%s%s] of /etc/raft/raft.conf "
-			  "allows it",
+		resp_fail(call, "NOPERM '%s' is disabled; to allow it, set redis_flush = yes in section [%s%s] of /etc/raft/raft.conf",
 			  call->form == FORM_OK ? call->command->name : "flushdb", name[0] != '\0' ? "socket " : "bridge", name);
 	resp_prefix_step(call, KV_STEP_CLEAR, prefix)->first = KV_REMOVED_KEYS_MAX;
 	call->request.repeats = true;

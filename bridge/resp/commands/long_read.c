@@ -18,8 +18,8 @@
 #define SHORT_KEYS_MAX 1000u
 #define VALUES_SIZE_MAX (16u * 1024u * 1024u)
 #define KEY_EFFORT 150u /* estimated nanoseconds to index a key, or to write its value */
-#define TOO_LARGE "LIMIT the values have more than 16 MiB together; ask for fewer keys in one request"
-#define CHANGES_LOST "OVERLOADED the keys could not be read as of one moment, because too much was written meanwhile; try again"
+#define TOO_LARGE "LIMIT the values have more than 16 MiB together; read fewer keys in one request"
+#define CHANGES_LOST "OVERLOADED the keys could not be read at a single revision, because there were too many concurrent writes; try again"
 
 struct read_key {
 	const uint8_t *key;

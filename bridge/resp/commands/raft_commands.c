@@ -10,7 +10,7 @@ static uint64_t read_revision(struct resp_call *call, const struct line_word *wo
 {
 	int64_t number = resp_integer(call, word);
 	if (number < 0)
-		resp_fail(call, "ERR a revision is not negative");
+		resp_fail(call, "ERR a revision must not be negative");
 	return (uint64_t)number;
 }
 
@@ -53,8 +53,7 @@ static uint32_t read_step(struct resp_call *call, uint32_t k)
 	unsigned kind = resp_choice(words, "if equal put delete get");
 	uint32_t next = k + (kind < DELETE ? 3 : 2);
 	if (kind == NONE || next > call->n) {
-		resp_fail(call, "ERR the steps are IF key revision, EQUAL key value, PUT key value [EX seconds], "
-				"DELETE key, GET key");
+		resp_fail(call, "ERR the operations are IF key revision, EQUAL key value, PUT key value [EX seconds], DELETE key, GET key");
 		return next;
 	}
 	struct kv_step *step = resp_step(call, operations[kind], &words[1]);
@@ -74,7 +73,7 @@ void resp_raft_txn(struct resp_call *call)
 		bool checks = resp_is(&call->words[k], "if equal");
 		k = read_step(call, k);
 		if (checks && operates)
-			call->problem = "ERR IF and EQUAL must stand before the other steps; nothing was written";
+			call->problem = "ERR IF and EQUAL must come before all other operations; nothing was written";
 		operates |= !checks;
 	}
 }
@@ -155,7 +154,7 @@ void resp_add_held_check(struct resp_call *call, const struct line_word *words)
 {
 	int64_t token = 0;
 	if (!kv_integer_parse(words[2].data, words[2].size, &token) || token <= 0)
-		call->problem = "ERR the token is the number that RAFT.HOLD has replied; nothing was written";
+		call->problem = "ERR the token must be the number that RAFT.HOLD returned; nothing was written";
 	(void)if_revision(resp_step(call, KV_STEP_CHECK, &words[1]), (uint64_t)token);
 	call->request.kind = REQUEST_READ; /* never stale */
 }

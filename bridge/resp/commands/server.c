@@ -207,7 +207,7 @@ void resp_config_resetstat(struct resp_call *call)
 	if (call->client->speaker->space->may_write)
 		call->resp->n_commands = call->resp->n_hits = call->resp->n_misses = 0;
 	else
-		resp_fail(call, "NOPERM this socket is read-only; the statistics stay");
+		resp_fail(call, "NOPERM this socket is read-only; the statistics were not reset");
 }
 
 void resp_write_server(struct resp *resp, const struct answer *answer, struct resp_writer *writer)

@@ -47,7 +47,7 @@ void resp_enqueue(struct resp_call *call)
 	/* After an error inside MULTI, EXEC will fail anyway. Later commands get QUEUED, so that a pipelining client sees no further
 	 * errors. */
 	else if (!client->multi_failed && (client->n_queued == KV_STEPS_MAX || !keep_words(call->resp, client, call->words, call->n)))
-		resp_fail(call, "LIMIT the transaction is too big; it has at most 4096 commands and 1 MiB");
+		resp_fail(call, "LIMIT the transaction is too big; it can have at most 4096 commands and 1 MiB");
 	else
 		resp_put_simple(&call->reply, "QUEUED");
 	if (resp_has_failed(call) && !client->multi_failed)
@@ -159,7 +159,7 @@ static void add_commands(struct resp_call *call)
 	}
 	resp->overflow |= notes.failed;
 	if (resp->overflow)
-		call->problem = "LIMIT the transaction is too big; nothing was written, use several";
+		call->problem = "LIMIT the transaction is too big; nothing was written. Split it into several transactions";
 	else if (resp->n_steps == 0) /* the bridge itself has answered all commands */
 		resp_write_exec(call->client->speaker, &(struct answer){.notes = resp->notes.bytes, .notes_size = resp->notes.len},
 				(struct kv_results){0}, &call->reply);

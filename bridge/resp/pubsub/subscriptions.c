@@ -246,7 +246,7 @@ static bool add(struct resp_call *call, const struct line_word *name, bool is_pa
 	if (find(call, topic) != NULL)
 		return true;
 	if (client->n_subscriptions == SUBSCRIPTIONS_MAX || name->size > RESP_CHANNEL_SIZE_MAX)
-		resp_fail(call, "LIMIT a connection has at most 10000 subscriptions, of 4096 bytes each");
+		resp_fail(call, "LIMIT a connection can have at most 10000 subscriptions, of 4096 bytes each");
 	if (resp_has_failed(call) || (is_pattern && !resp_check_pattern(call, name, false)))
 		return false;
 	struct resp_subscription *subscription = memory_get(sizeof *subscription);

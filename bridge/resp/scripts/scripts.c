@@ -241,7 +241,7 @@ static void clear(struct resp_call *call, const struct line_word *pattern)
 		resp_fail(call, "UNSUPPORTED this script deletes only by a pattern of the form prefix*; use SCAN "
 				"and DEL, or see WordPress in raft-redis(7)");
 	else if (call->in_exec)
-		resp_fail(call, "UNSUPPORTED this script is not possible between MULTI and EXEC");
+		resp_fail(call, "UNSUPPORTED this script cannot run between MULTI and EXEC");
 	call->form = FORM_CLEARED;
 	resp_clear(call, &prefix);
 }

@@ -284,7 +284,7 @@ static int report(const struct key_value_client *client, const char *error)
 				"the request failed. %" PRIu64 " keys were deleted before that. Run the command again for the others",
 				client->deleted);
 	/* The engine's messages for timeouts are worded for the bridge, so raftctl replaces them. */
-	if (!client->ctl->asks_bridge && begins(error, "ERR unknown no answer"))
+	if (!client->ctl->asks_bridge && begins(error, "ERR unknown no reply"))
 		return ctl_fail(CTL_TIMEOUT, "no answer in time. The change may or may not have taken effect: check before "
 					     "you repeat it");
 	if (!client->ctl->asks_bridge && !begins(error, "ERR unknown ") && strstr(error, "request_timeout_ms") != NULL)

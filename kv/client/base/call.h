@@ -13,7 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define CALL_NO_MEMORY_TEXT "the bridge is short of memory; the request was not executed, try again"
+#define CALL_NO_MEMORY_TEXT "the bridge is out of memory; the request was not executed. Try again"
 
 enum request_kind {
 	REQUEST_WRITE,	/* a put, delete or cas; the bridge numbers each write, so that it is applied at most once (engine/session.c) */

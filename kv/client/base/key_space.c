@@ -10,7 +10,7 @@ void key_space_init(struct key_space *space, const char *name, const uint8_t *pr
 	raft_assert(prefix_size < KV_KEY_SIZE_MAX);
 	*space = (struct key_space){.prefix = prefix, .prefix_size = prefix_size, .may_write = may_write, .name = name};
 	(void)snprintf(space->too_long, sizeof space->too_long,
-		       "the key is longer than %zu bytes, which is the limit at this socket; shorten it", KV_KEY_SIZE_MAX - prefix_size);
+		       "the key is longer than %zu bytes, which is the limit on this socket; shorten it", KV_KEY_SIZE_MAX - prefix_size);
 }
 
 bool key_space_is_same(const struct key_space *a, const struct key_space *b)
@@ -88,13 +88,13 @@ bool key_space_allows(const struct key_space *space, const struct request_call *
 		return true;
 	if (call->kind == REQUEST_STATUS)
 		return refuse(LINE_E_DENIED,
-			      "the status is that of the whole store, and this socket shows a part of it; use 'ping' "
-			      "to see whether the bridge answers",
+			      "'status' describes the whole store, but this socket is restricted to a key prefix; use 'ping' to check that "
+			      "the bridge is running",
 			      ret_problem);
 	if (!keys_fit(space, call))
 		return refuse(LINE_E_TOO_BIG, space->too_long, ret_problem);
 	if (key_space_steps_size(space, call->steps, call->n_steps) > KV_STEPS_SIZE_MAX)
-		return refuse(LINE_E_TOO_BIG, "the transaction has more than 1 MiB; nothing was written, use several transactions",
-			      ret_problem);
+		return refuse(LINE_E_TOO_BIG,
+			      "the transaction is larger than 1 MiB; nothing was written. Split it into several transactions", ret_problem);
 	return true;
 }

@@ -33,22 +33,21 @@ const char *line_result_text(int result)
 	case LINE_OK:
 		return "fine";
 	case LINE_CONTROL:
-		return "a control character stands outside quotes; write the word in double quotes, a tab as \\t, "
-		       "others as \\xHH";
+		return "the line has an unquoted control character; put the word in double quotes, and write a tab as \\t and others as "
+		       "\\xHH";
 	case LINE_ZERO:
-		return "a zero byte stands outside quotes; save text as UTF-8, not as UTF-16; write a zero byte in "
-		       "double quotes, as \\x00";
+		return "the line has an unquoted zero byte; save the text as UTF-8 instead of UTF-16, or write the byte as \\x00 in double "
+		       "quotes";
 	case LINE_QUOTE:
-		return "a double quote stands inside an unquoted word; write the whole word in double quotes and the "
-		       "quote as \\\"";
+		return "an unquoted word contains a double quote; put the whole word in double quotes, and escape the quote as \\\"";
 	case LINE_UNTERMINATED:
-		return "a quoted word has no closing quote; a newline in a word is written \\n";
+		return "a quoted word has no closing quote; escape a newline inside a word as \\n";
 	case LINE_ESCAPE:
-		return "an escape in quotes is not known; use \\\" \\\\ \\n \\r \\t or \\xHH";
+		return "a quoted word has an unknown escape sequence; use \\\" \\\\ \\n \\r \\t or \\xHH";
 	case LINE_AFTER_QUOTE:
-		return "a closing quote is not followed by a space; a quote in a word is written \\\"";
+		return "a closing quote is not followed by a space; escape a quote inside a word as \\\"";
 	case LINE_WORDS:
-		return "too many words; write a word that holds spaces in double quotes, see 'help'";
+		return "too many words; put a word that contains spaces in double quotes. See 'help'";
 	}
 	return "not a result";
 }
@@ -263,7 +262,7 @@ const char *line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, u
 		*ret_deadline = KV_DEADLINE_AFTER;
 		return number > 0 ? NULL : "the time must be more than 0";
 	}
-	return "the time is wrong; write 30 (seconds), 500ms, 10m, 2h or 7d";
+	return "the time is invalid; use a form such as 30 (seconds), 500ms, 10m, 2h or 7d";
 }
 
 /* Writing words --------------------------------------------------------------------------------------- */

@@ -136,9 +136,9 @@ static void finish(struct stream *stream, struct request *request, const uint8_t
 			hand_out_head(stream, stream->head->kept, stream->head->kept_size);
 	} else if (!keep(stream, request, data, size)) {
 		request->answer = ANSWER_PROBLEM;
-		request->problem = (struct line_problem){
-			.error = LINE_E_UNKNOWN,
-			.text = "the transaction was executed, but there is no memory for its results; read its keys"};
+		request->problem = (struct line_problem){.error = LINE_E_UNKNOWN,
+							 .text = "the transaction was executed, but the bridge has no memory for its "
+								 "results; read its keys to see the outcome"};
 	}
 }
 
@@ -169,7 +169,7 @@ void request_finish(struct engine *engine, struct request *request, const uint8_
 void request_fail(struct engine *engine, struct request *request, struct line_problem problem)
 {
 	static const struct line_problem partly = {.error = LINE_E_UNKNOWN,
-						   .text = "some of the keys were deleted, and others not; send the request again"};
+						   .text = "only some of the keys were deleted; send the request again"};
 	if (request->answer != ANSWER_NONE)
 		return;
 	request->answer = ANSWER_PROBLEM;

@@ -2,6 +2,7 @@
 #include "kv/client/engine/internal.h"
 
 #include <errno.h>
+#include <syslog.h>
 
 #define SEND_AGAIN_MS 2u
 
@@ -123,9 +124,10 @@ void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame
 		holds_turn(engine->holds);
 	int r = kv_frame_read(frame, size, KV_FRAME_REPLIES, engine->options.cluster, &replies);
 	if (r != KV_FRAME_OK) {
-		engine_log(engine, (struct engine_note){.level = 4, .event = "bad-reply-frame", .lasting = true, .peer = sender->id},
-			   "dropped an answer of %zu bytes from member %llu at %s: %s; check that both are of "
-			   "the same cluster and version",
+		engine_log(engine,
+			   (struct engine_note){.level = LOG_WARNING, .event = "bad-reply-frame", .lasting = true, .peer = sender->id},
+			   "dropped a reply of %zu bytes from member %llu at %s: %s; check that the member belongs to this cluster and "
+			   "runs a compatible version",
 			   size, (unsigned long long)sender->id, sender->endpoint, kv_frame_result_name(r));
 		return;
 	}

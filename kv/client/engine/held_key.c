@@ -37,7 +37,7 @@ static void check_holder(struct held_key *key)
 							    "cloned while it held the key, the clone has taken it"};
 	static const struct line_problem removed = {.error = LINE_E_LOST, .text = "another request has deleted the key"};
 	static const struct line_problem expired = {
-		.error = LINE_E_LOST, .text = "the key has expired, because it was not renewed in time; another client may have it"};
+		.error = LINE_E_LOST, .text = "the key has expired, because it was not renewed in time; another client may hold it"};
 	if (key->holder == NULL || key->change.index <= key->holder->token)
 		return;
 	if (key->holds->engine->now_ms >= key->holder->expires_ms)
@@ -327,7 +327,9 @@ static void take_mismatch(struct held_key *key, const struct own_outcome *outcom
  * longer be valid. A key that was overwritten is spared for as long as a read has promised to its former holder. */
 static void abandon_put(struct held_key *key)
 {
-	static const struct line_problem unsure = {.error = LINE_E_LOST, .text = "the members have forgotten what this host wrote last"};
+	static const struct line_problem unsure = {
+		.error = LINE_E_LOST,
+		.text = "the outcome of this host's last write to the key is unknown, so the fencing token may be invalid"};
 	if (key->holder != NULL)
 		hold_lose(key->holder, &unsure);
 	if (key->write.kind == OWN_RETAKE)

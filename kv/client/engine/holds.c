@@ -49,9 +49,8 @@ static void refuse_all(struct holds *holds, const struct line_problem *problem)
 
 static void tend_lease(struct holds *holds)
 {
-	static const struct line_problem late = {.error = LINE_E_LOST,
-						 .text = "the members have not confirmed for 8 s that the key is still held; another "
-							 "client may get it"};
+	static const struct line_problem late = {
+		.error = LINE_E_LOST, .text = "the key's lease could not be renewed for 8 s; another client may acquire the key"};
 	if (lease_is_late(&holds->engine->lease, holds->engine->now_ms))
 		lose_lease(holds, &late);
 	lease_turn(&holds->engine->lease, !TAILQ_EMPTY(&holds->keys));
@@ -60,9 +59,10 @@ static void tend_lease(struct holds *holds)
 void holds_written(struct holds *holds, const struct request *request, const uint8_t *data, uint32_t size)
 {
 	static const struct line_problem ended = {
-		.error = LINE_E_LOST, .text = "the members have not heard of this host for 10 s; another client may have the key"};
-	static const struct line_problem too_many = {.error = LINE_E_BUSY,
-						     .text = "clients of too many hosts hold keys; the key is not held, try again later"};
+		.error = LINE_E_LOST,
+		.text = "the key's lease has expired, because this host did not renew it for 10 s; another client may hold the key"};
+	static const struct line_problem too_many = {
+		.error = LINE_E_BUSY, .text = "the cluster has too many client leases; the key was not acquired. Try again later"};
 	const struct own_outcome outcome = own_write_finish(request, data, size);
 	const struct own_write *write = request->own;
 	if (write->key != NULL) {
@@ -90,7 +90,7 @@ void holds_written(struct holds *holds, const struct request *request, const uin
 void holds_forget(struct holds *holds)
 {
 	static const struct line_problem restored = {.error = LINE_E_LOST,
-						     .text = "the cluster was restored or founded anew; the key may be gone"};
+						     .text = "the cluster was restored or bootstrapped again; the key may no longer exist"};
 	if (holds->engine->lease.id != 0)
 		lose_lease(holds, &restored);
 	lease_forget_former(&holds->engine->lease);
@@ -174,12 +174,12 @@ static void time_out(struct holds *holds, struct hold *hold)
 {
 	static const struct line_problem unknown = {
 		.error = LINE_E_UNKNOWN,
-		.text = "no answer within request_timeout_ms; the key may be there for a moment, and is then released"};
-	static const struct line_problem no_quorum = {.error = LINE_E_NO_QUORUM,
-						      .text = "no leader with a majority within request_timeout_ms; "
-							      "the key is not held, see 'status' and try again"};
+		.text = "no reply within request_timeout_ms; the key may exist for a moment, and is then released"};
+	static const struct line_problem no_quorum = {
+		.error = LINE_E_NO_QUORUM,
+		.text = "no leader with a quorum replied within request_timeout_ms; the key is not held. Check 'status' and try again"};
 	static const struct line_problem unconfirmed = {
-		.error = LINE_E_UNKNOWN, .text = "no answer within request_timeout_ms; the key's TTL may not have been renewed, try again"};
+		.error = LINE_E_UNKNOWN, .text = "no reply within request_timeout_ms; the key's TTL may not have been renewed. Try again"};
 	struct held_key *key = hold->key;
 	if (hold->state == HOLD_WAITING) {
 		hold->state = HOLD_IMPATIENT;
@@ -260,7 +260,7 @@ void holds_free(struct holds *holds)
 void holds_stop(struct holds *holds)
 {
 	static const struct line_problem stopping = {.error = LINE_E_BUSY,
-						     .text = "the bridge stops; the key is not held, ask the next one"};
+						     .text = "the bridge is stopping; the key is not held. Reconnect and try again"};
 	refuse_all(holds, &stopping);
 	lease_stop(&holds->engine->lease);
 }

@@ -163,7 +163,7 @@ void members_link(struct engine *engine, unsigned k, enum engine_link link)
 	members->wanted = true;
 	if (link == ENGINE_LINK_DOWN) {
 		lose_link(engine, k);
-		engine_log(engine, (struct engine_note){.level = 7, .event = "member-disconnected", .peer = member->id},
+		engine_log(engine, (struct engine_note){.level = LOG_DEBUG, .event = "member-disconnected", .peer = member->id},
 			   "lost the connection to member %llu", (unsigned long long)member->id);
 		return;
 	}
@@ -175,8 +175,8 @@ void members_link(struct engine *engine, unsigned k, enum engine_link link)
 		members->round_ms = 0;
 		members->round_pause_ms = ROUND_MS_MIN;
 	}
-	engine_log(engine, (struct engine_note){.level = 7, .event = "member-connected", .peer = member->id}, "connected to member %llu",
-		   (unsigned long long)member->id);
+	engine_log(engine, (struct engine_note){.level = LOG_DEBUG, .event = "member-connected", .peer = member->id},
+		   "connected to member %llu", (unsigned long long)member->id);
 	send_question(engine, k, engine->now_ms);
 }
 
@@ -298,16 +298,16 @@ static void follow_leader(struct engine *engine, unsigned k, const struct kv_ans
 	members->wanted = true;
 	members->asked_ms = 0;		 /* ask at once, because writes wait for the membership */
 	if (!members->leaderless_logged) /* if the lack of a leader was logged, note_leader logs the new leader instead */
-		engine_log(engine, (struct engine_note){.level = 6, .event = "leader-found", .term = claim->term, .leader = id, .peer = id},
-			   "member %llu leads in term %llu", (unsigned long long)id, (unsigned long long)claim->term);
+		engine_log(engine,
+			   (struct engine_note){.level = LOG_INFO, .event = "leader-found", .term = claim->term, .leader = id, .peer = id},
+			   "member %llu is the leader in term %llu", (unsigned long long)id, (unsigned long long)claim->term);
 	members->news.leader_found = true;
 }
 
 static void note_replaced_cluster(struct engine *engine)
 {
 	engine_log(engine, (struct engine_note){.level = LOG_WARNING, .event = "cluster-replaced"},
-		   "the members belong to a cluster that was founded, restored or recovered since they were "
-		   "last heard; writes that were not answered may be lost");
+		   "the cluster was bootstrapped again, restored or recovered since the last contact; unacknowledged writes may be lost");
 	engine->members.news.cluster_replaced = true;
 }
 
@@ -318,8 +318,8 @@ static void log_excluded(struct engine *engine, const struct member_link *member
 		return;
 	members->excluded_logged_ms = engine->now_ms;
 	engine_log(engine, (struct engine_note){.level = LOG_WARNING, .event = "other-cluster", .peer = member->id},
-		   "ignored member %llu at %s: it leads another cluster with the same name. %s", (unsigned long long)member->id,
-		   member->endpoint,
+		   "ignored member %llu at %s: it leads another cluster with the same name (cluster ID mismatch). %s",
+		   (unsigned long long)member->id, member->endpoint,
 		   cluster_ids_have_left(&members->cluster_ids, member->claim.id)
 			   ? "This bridge has left that cluster. To return to it, delete the file \"cluster\" in the bridge's state "
 			     "directory, and restart the bridge"
@@ -421,7 +421,7 @@ void members_explain(const struct engine *engine, char text[MEMBERS_TEXT_MAX])
 			continue;
 		add_text(text, &len, "%smember %llu at %s ", len > 0 ? "; " : "", (unsigned long long)member->id, member->endpoint);
 		if (member->refused)
-			add_text(text, &len, "refuses the keys of this host");
+			add_text(text, &len, "rejects this host's credential");
 		else if (!member->up)
 			add_text(text, &len, "cannot be reached");
 		else if (members_is_silent(engine, k))
@@ -429,7 +429,7 @@ void members_explain(const struct engine *engine, char text[MEMBERS_TEXT_MAX])
 		else if (member->claim.id != 0 && cluster_ids_exclude(&engine->members.cluster_ids, &member->claim))
 			add_text(text, &len, "belongs to another cluster with the same name");
 		else if (member->follows != 0)
-			add_text(text, &len, "says that member %llu leads", (unsigned long long)member->follows);
+			add_text(text, &len, "reports member %llu as the leader", (unsigned long long)member->follows);
 		else
 			add_text(text, &len, "knows no leader");
 	}
@@ -443,8 +443,8 @@ static void note_leader(struct engine *engine, int leader)
 	if (leader != MEMBERS_NONE) {
 		uint64_t id = engine_leader_id(engine);
 		if (members->leaderless_logged)
-			engine_log(engine, (struct engine_note){.level = 5, .event = "leader-found", .leader = id},
-				   "member %llu leads, after %llu s without a leader", (unsigned long long)id,
+			engine_log(engine, (struct engine_note){.level = LOG_NOTICE, .event = "leader-found", .leader = id},
+				   "member %llu is the leader, after %llu s without a leader", (unsigned long long)id,
 				   (unsigned long long)(engine->now_ms - members->leaderless_since_ms) / 1000);
 		members->leaderless_logged = false;
 		members->leaderless_since_ms = 0;
@@ -456,7 +456,8 @@ static void note_leader(struct engine *engine, int leader)
 		return;
 	members->leaderless_logged = true;
 	members_explain(engine, why);
-	engine_log(engine, (struct engine_note){.level = 4, .event = "leader-missing"}, "no leader for %u s: %s", MISSED_MS / 1000, why);
+	engine_log(engine, (struct engine_note){.level = LOG_WARNING, .event = "leader-missing"}, "no leader for %u s: %s",
+		   MISSED_MS / 1000, why);
 }
 
 /* Who belongs to the cluster -------------------------------------------------------------------------- */
@@ -472,7 +473,7 @@ static int connect_to(struct engine *engine, const struct kv_membership *members
 		if (member->id == 0 || (now != NULL && !moved))
 			continue;
 		if (!quiet)
-			engine_log(engine, (struct engine_note){.level = 6, .event = "member-left"}, "member %llu at %s %s",
+			engine_log(engine, (struct engine_note){.level = LOG_INFO, .event = "member-left"}, "member %llu at %s %s",
 				   (unsigned long long)member->id, member->endpoint, moved ? "moved" : "left the cluster");
 		close_member(engine, k);
 	}
@@ -485,12 +486,12 @@ static int connect_to(struct engine *engine, const struct kv_membership *members
 			result = r;
 		/* Only the first failure is logged. Missing access keys are not logged here, because the program reports them itself. */
 		if (r < 0 && r != -ENOKEY && !engine->members.partial)
-			engine_log(engine, (struct engine_note){.level = 3, .event = "member-unreachable"},
+			engine_log(engine, (struct engine_note){.level = LOG_ERR, .event = "member-unreachable"},
 				   "cannot connect to member %llu at %s: %s; trying again", (unsigned long long)member->id, member->client,
 				   strerror(-r));
 		else if (r == 0 && !quiet)
-			engine_log(engine, (struct engine_note){.level = 6, .event = "member-joined"},
-				   "member %llu at %s belongs to the cluster", (unsigned long long)member->id, member->client);
+			engine_log(engine, (struct engine_note){.level = LOG_INFO, .event = "member-joined"},
+				   "member %llu at %s is part of the cluster", (unsigned long long)member->id, member->client);
 	}
 	engine->members.lacks_keys = result == -ENOKEY;
 	return result;

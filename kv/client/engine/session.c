@@ -3,6 +3,7 @@
 #include "kv/client/engine/internal.h"
 
 #include <stdio.h>
+#include <syslog.h>
 
 /* After the cluster has refused a published message, none is sent for this long, because each refusal delays all writes. */
 #define MUTED_MS 1000u
@@ -19,8 +20,8 @@
 /* Submitting and failing ------------------------------------------------------------------------------- */
 
 static const struct line_problem unknown = {.error = LINE_E_UNKNOWN,
-					    .text = "no answer within request_timeout_ms; the write may have been "
-						    "applied, or may be later: read the key before you write it again"};
+					    .text = "no reply within request_timeout_ms; the write may have been applied, or may still be "
+						    "applied. Read the key before you write it again"};
 
 /* Frees a write that has left the window, unless its stream still holds it. */
 static void end_write(struct engine *engine, struct window_write *write)
@@ -190,10 +191,10 @@ static void make_way(struct engine *engine, struct session *session)
 static bool leave_session(struct engine *engine, struct session *session)
 {
 	static const char *const why[] = {
-		[SESSION_KNOWN] = "has no numbers left",
+		[SESSION_KNOWN] = "has run out of sequence numbers",
 		[SESSION_EXPIRED] = "has expired",
-		[SESSION_BROKEN] = "does not fit what the members know of it",
-		[SESSION_FOREIGN] = "belongs to the cluster as it was before",
+		[SESSION_BROKEN] = "does not match its state on the members",
+		[SESSION_FOREIGN] = "belongs to the previous cluster",
 	};
 	struct window_write *write;
 	if (session->lost == SESSION_EXPIRED)
@@ -202,8 +203,8 @@ static bool leave_session(struct engine *engine, struct session *session)
 		request_fail(engine, request_of_write(write), unknown);
 		end_write(engine, write);
 	}
-	engine_log(engine, (struct engine_note){.level = 5, .event = "session-expired"}, "session %llu %s; registering another",
-		   (unsigned long long)session->id, why[session->lost]);
+	engine_log(engine, (struct engine_note){.level = LOG_NOTICE, .event = "session-expired"},
+		   "session %llu %s; registering a new session", (unsigned long long)session->id, why[session->lost]);
 	bool is_other_cluster = session->lost == SESSION_FOREIGN || session->lost == SESSION_BROKEN;
 	session->lost = SESSION_KNOWN;
 	session->id = session->yielding = 0;
@@ -307,7 +308,8 @@ uint64_t sessions_due_ms(const struct engine *engine)
 static bool finish_transaction(struct engine *engine, struct request *request, const struct kv_answer_body *answer)
 {
 	static const struct line_problem gone = {
-		.error = LINE_E_UNKNOWN, .text = "the transaction was executed, but the members no longer know its results; read its keys"};
+		.error = LINE_E_UNKNOWN,
+		.text = "the transaction was executed, but its results are no longer in the reply cache; read its keys to see the outcome"};
 	struct kv_results results;
 	struct kv_result result;
 	if (answer->status == KV_RESULTS_GONE || !kv_results_decode(answer->data, answer->size, &results)) {
@@ -369,8 +371,7 @@ static void refuse_write(struct engine *engine, struct request *request, uint64_
 {
 	static const struct line_problem taken_before = {
 		.error = LINE_E_UNKNOWN,
-		.text = "a member refused the write, but an earlier leader may have taken it: read the key before "
-			"you write it again"};
+		.text = "a member rejected the write, but an earlier leader may have accepted it. Read the key before you write it again"};
 	/* A write that times out later must not blame this refusal, so the cause is "not the leader", which has no error of its own. */
 	if (reject_write(engine, request, epoch, KV_ANSWER_NOT_LEADER))
 		pause_writes(engine, session_of(engine, request));
@@ -424,8 +425,8 @@ static void break_session(struct engine *engine, struct request *request, uint64
 {
 	struct session *session = session_of(engine, request);
 	if (session->lost == SESSION_KNOWN)
-		engine_log(engine, (struct engine_note){.level = 3, .event = "session-broken"},
-			   "session %llu: the members refuse write %llu, because %s; registering another session",
+		engine_log(engine, (struct engine_note){.level = LOG_ERR, .event = "session-broken"},
+			   "session %llu: the members rejected write %llu, because %s; registering a new session",
 			   (unsigned long long)session->id, (unsigned long long)request->write.sequence, why);
 	(void)reject_write(engine, request, epoch, KV_ANSWER_OK); /* nothing is resent, because the session will be replaced */
 	session->lost = SESSION_BROKEN;
@@ -454,7 +455,7 @@ static void take_executed(struct engine *engine, struct request *request, uint64
 	case KV_OUT_OF_ORDER: /* an earlier write was refused or did not reach the log; `number` is the write that the members expect */
 		if (epoch == session->window.epoch && request->write.in_flight &&
 		    (answer->number < session->window.head || answer->number > request->write.sequence))
-			break_session(engine, request, epoch, "they expect one that was answered already, or a later one");
+			break_session(engine, request, epoch, "they expect a different sequence number");
 		else
 			take_no_room(engine, request, epoch, KV_ANSWER_BUSY);
 		break;
@@ -531,10 +532,10 @@ static void take_register(struct engine *engine, struct session *session, unsign
 		session->id = answer->number;
 		engine->counters.sessions++;
 		lane->n_pauses = 0;
-		engine_log(engine, (struct engine_note){.level = 6, .event = "session-registered"}, "registered session %llu",
+		engine_log(engine, (struct engine_note){.level = LOG_INFO, .event = "session-registered"}, "registered session %llu",
 			   (unsigned long long)session->id);
 	} else if (answer->answer == KV_ANSWER_REFUSED) { /* this host's access key does not allow writing */
-		(void)snprintf(engine->sessions.denied, sizeof engine->sessions.denied, "the member refused the request: %.*s",
+		(void)snprintf(engine->sessions.denied, sizeof engine->sessions.denied, "the member rejected the request: %.*s",
 			       (int)answer->size, (const char *)answer->data);
 		while ((write = TAILQ_FIRST(&session->window.waiting)) != NULL)
 			session_fail(engine, request_of_write(write), KV_ANSWER_REFUSED);

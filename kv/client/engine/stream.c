@@ -79,7 +79,7 @@ static void begin_watch(struct stream *stream, struct request *request)
 	stream->watch = engine->stopping ? NULL : watch_open(engine->watches, &wish, engine->now_ms);
 	if (stream->watch == NULL)
 		refuse_as_busy(request, engine->stopping ? "the bridge is stopping; connect again"
-							 : "the bridge has no room for another watch; try again later");
+							 : "the bridge has too many watches or is out of memory; try again later");
 }
 
 void stream_end_watch(struct stream *stream)
@@ -253,8 +253,7 @@ static void send_request(struct stream *stream, struct request *request)
 	} else if (request->kind == REQUEST_WATCH) {
 		begin_watch(stream, request);
 	} else if (!holds_submit(engine->holds, request)) {
-		refuse_as_busy(request, "the clients of this host hold or wait for too many keys; the key is not held, "
-					"try again later");
+		refuse_as_busy(request, "the clients of this host hold or wait for too many keys; the key is not held. Try again later");
 	}
 }
 

@@ -48,7 +48,7 @@ static void describe(struct engine *engine, const struct request *request, const
 			"its connections to the members keep closing; see the leader's journal, and check the network and its MTU",
 		[ENGINE_STUCK_DISK_FULL] = "the leader's disk is full; free space there",
 		[ENGINE_STUCK_BUSY] = "the leader rejects them as busy; reduce the load, or see 'raftctl health' for slow members",
-		[ENGINE_STUCK_SLOW] = ("the leader does not answer them in time. If the link or the members' disks are slow, raise "
+		[ENGINE_STUCK_SLOW] = ("the leader does not reply in time. If the link or the members' disks are slow, raise "
 				       "request_timeout_ms. Otherwise, check whether large packets get lost on the way (MTU)"),
 	};
 	struct stuck *stuck = &engine->stuck;
@@ -89,8 +89,7 @@ void stuck_turn(struct engine *engine)
 	if (stuck->cause == ENGINE_STUCK_NOT || is_failing(engine, stuck->lane))
 		return;
 	if (stuck->is_logged)
-		engine_log(engine, (struct engine_note){.level = LOG_NOTICE, .event = "bridge-recovered"},
-			   "requests no longer keep failing");
+		engine_log(engine, (struct engine_note){.level = LOG_NOTICE, .event = "bridge-recovered"}, "the bridge is no longer stuck");
 	stuck->cause = ENGINE_STUCK_NOT;
 	stuck->is_logged = false;
 }

@@ -31,17 +31,16 @@ static const char *no_leader_text(struct engine *engine, bool writes)
 {
 	const struct member_link *leader = members_unreachable_leader(engine);
 	if (leader == NULL && members_refuse(engine))
-		return writes ? "the members do not accept the keys of this host, see 'journalctl -u raft-bridge'; "
-				"nothing was written"
-			      : "the members do not accept the keys of this host, see 'journalctl -u raft-bridge'";
+		return writes ? "the members reject this host's credential; nothing was written. See 'journalctl -u raft-bridge'"
+			      : "the members reject this host's credential; see 'journalctl -u raft-bridge'";
 	if (leader == NULL)
-		return writes ? "no leader with a majority within request_timeout_ms; nothing was written, see "
-				"'status' and try again"
-			      : "no leader with a majority within request_timeout_ms; try again, or 'get -s KEY' for a "
-				"read that may be stale";
+		return writes ? "no leader with a quorum replied within request_timeout_ms; nothing was written. Check 'status' and try "
+				"again"
+			      : "no leader with a quorum replied within request_timeout_ms; try again, or use 'get -s KEY' for a read that "
+				"may be stale";
 	(void)snprintf(engine->unreachable[writes], sizeof engine->unreachable[0],
-		       "member %llu leads, but this host cannot reach it at %s; %s", (unsigned long long)leader->id, leader->endpoint,
-		       writes ? "nothing was written" : "'get -s KEY' reads from another member");
+		       "member %llu is the leader, but this host cannot reach it at %s; %s", (unsigned long long)leader->id,
+		       leader->endpoint, writes ? "nothing was written" : "'get -s KEY' reads from another member");
 	return engine->unreachable[writes];
 }
 
@@ -54,45 +53,43 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
 {
 	bool writes = request->kind == REQUEST_WRITE;
 	if (cause == KV_ANSWER_BUSY)
-		return problem(LINE_E_BUSY, writes ? "the leader had no room until request_timeout_ms; nothing was "
-						     "written, try again later"
-						   : "the leader had no room until request_timeout_ms; try again later");
+		return problem(LINE_E_BUSY,
+			       writes ? "the leader stayed overloaded for all of request_timeout_ms; nothing was written. Try again later"
+				      : "the leader stayed overloaded for all of request_timeout_ms; try again later");
 	if (cause == CAUSE_LINK_FULL)
-		return problem(LINE_E_BUSY,
-			       writes ? "large writes of this host took all of request_timeout_ms on a slow link or disk; nothing was "
-					"written, try again or raise that setting"
-				      : "large reads of this host took all of request_timeout_ms on a slow link; try again or raise "
-					"that setting");
+		return problem(LINE_E_BUSY, writes ? "large writes from this host took all of request_timeout_ms on a slow link or disk; "
+						     "nothing was written. Try again, or raise that setting"
+						   : "large reads from this host took all of request_timeout_ms on a slow link; try again, "
+						     "or raise that setting");
 	if (cause == CAUSE_PACED)
-		return problem(LINE_E_BUSY,
-			       "earlier writes of this connection took all of request_timeout_ms, because they change large values or "
-			       "wait for a quota; nothing was written, send fewer at once");
+		return problem(LINE_E_BUSY, "earlier writes of this connection took all of request_timeout_ms, because they change large "
+					    "values or wait for a quota; nothing was written. Send fewer writes at once");
 	if (cause == KV_ANSWER_DISK_FULL)
 		return problem(LINE_E_DISK_FULL,
 			       "the leader's disk is full, or its data was deleted; nothing was written. See 'raftctl health'");
 	if (cause == KV_ANSWER_REFUSED)
 		return problem(LINE_E_DENIED, engine->sessions.denied);
 	if (cause == KV_ANSWER_BAD_REQUEST && (writes ? request->operation >= KV_TRANSACTION : request->type != KV_REQUEST_GET))
-		return problem(LINE_E_UNKNOWN_COMMAND, "not all members know this request, or feature_level_max holds it "
-						       "back; nothing was written. See 'raftctl status'");
+		return problem(LINE_E_UNKNOWN_COMMAND, "not all members support this request, or feature_level_max disables it; nothing "
+						       "was written. See 'raftctl status'");
 	if (cause == KV_ANSWER_BAD_REQUEST)
-		return problem(LINE_E_INTERNAL, "the members refused the request as malformed; this is a bug in "
-						"raft-kv, please report it");
+		return problem(LINE_E_INTERNAL,
+			       "the members rejected the request as malformed; this is a bug in raft-kv. Please report it");
 	if (cause == CAUSE_STORE_FULL && request->full == FULL_NO_TIME)
-		return problem(LINE_E_BUSY, "a time to live needs the clocks of a majority of the members; "
-					    "nothing was written. Start the other members, or see 'raftctl time'");
+		return problem(LINE_E_BUSY, "setting a TTL needs the clocks of a quorum of the members; nothing was written. Start the "
+					    "other members, or see 'raftctl time'");
 	if (cause == CAUSE_STORE_FULL && request->full == FULL_QUOTA)
-		return problem(LINE_E_QUOTA, "the write does not fit the quota of this application; nothing was "
-					     "written. Delete keys, or raise max in its [socket] section of raft.conf");
+		return problem(LINE_E_QUOTA, "the write exceeds the quota of this application; nothing was written. Delete keys, or raise "
+					     "max in its [socket] section of raft.conf");
 	if (cause == CAUSE_STORE_FULL)
 		return problem(LINE_E_STORE_FULL, "the store has reached its memory limit; nothing was written. Delete "
 						  "keys, or raise store_max in raft.conf");
 	if (request->kind != REQUEST_STALE)
 		return problem(LINE_E_NO_QUORUM, no_leader_text(engine, writes));
 	if (cause == KV_ANSWER_NOT_READY)
-		return problem(LINE_E_NO_QUORUM, "the members that answer have not received the data yet; start the "
-						 "others, or try again later");
-	return problem(LINE_E_NO_QUORUM, "no member could answer within request_timeout_ms; see 'status' and try again");
+		return problem(LINE_E_NO_QUORUM,
+			       "the reachable members have not received the data yet; start the others, or try again later");
+	return problem(LINE_E_NO_QUORUM, "no member replied within request_timeout_ms; check 'status' and try again");
 }
 
 /* Deadlines -------------------------------------------------------------------------------------------- */

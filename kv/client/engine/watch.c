@@ -185,7 +185,7 @@ static void choose_cover(struct watches *watches)
 
 static const struct line_problem watch_unknown_request = {
 	.error = LINE_E_UNKNOWN_COMMAND,
-	.text = "not all members know this request, or feature_level_max holds it back. See 'raftctl status'"};
+	.text = "not all members support this request, or feature_level_max disables it. See 'raftctl status'"};
 
 static bool watch_has_room(const struct watch *watch)
 {
@@ -384,8 +384,8 @@ void watch_resume(struct watches *watches, struct watch *watch)
 static struct line_problem compacted(struct watches *watches, const struct watch *watch)
 {
 	(void)snprintf(watches->compacted_text, sizeof watches->compacted_text,
-		       "changes after your position are gone from the log, or you read too slowly; the oldest revision that still works is "
-		       "%llu; begin again with 'watch -i' or 'scan'",
+		       "the changes after your revision were compacted, or you read too slowly; the oldest available revision is %llu; "
+		       "start over with 'watch -i' or 'scan'",
 		       (unsigned long long)watch->oldest);
 	return (struct line_problem){.error = LINE_E_COMPACTED, .text = watches->compacted_text};
 }
@@ -795,10 +795,9 @@ static void start_watches(struct watches *watches, uint64_t applied)
 {
 	/* The error for a watch that asks to start beyond the store's newest revision. Such a position cannot come from this cluster,
 	 * because the newest revision was read after the watch was opened. */
-	static const struct line_problem ahead = {
-		.error = LINE_E_COMPACTED,
-		.text = "your position is larger than the revision of the store, as after the cluster was created "
-			"again; begin again with 'watch -i' or 'scan'"};
+	static const struct line_problem ahead = {.error = LINE_E_COMPACTED,
+						  .text = "your revision is newer than the store's, so the cluster may have been "
+							  "bootstrapped again; start over with 'watch -i' or 'scan'"};
 	struct watch *watch;
 	while ((watch = TAILQ_FIRST(&watches->starting)) != NULL && watch->serial <= watches->stream.serial) {
 		if (watch->has_after && watch->position.after > applied) {
@@ -953,7 +952,7 @@ void watches_forget(struct watches *watches)
 {
 	static const struct line_problem replaced = {
 		.error = LINE_E_COMPACTED,
-		.text = "the cluster was founded anew, restored or recovered; begin again with 'watch -i' or 'scan'"};
+		.text = "the cluster was bootstrapped again, restored or recovered; start over with 'watch -i' or 'scan'"};
 	watches->stream.known = false;
 	drop_requests(&watches->stream);
 	watches->rate_ms = 0;
@@ -966,8 +965,9 @@ void watches_forget(struct watches *watches)
 
 void watches_turn(struct watches *watches)
 {
-	static const struct line_problem late = {.error = LINE_E_NO_QUORUM,
-						 .text = "no leader with a majority within request_timeout_ms; see 'status' and try again"};
+	static const struct line_problem late = {
+		.error = LINE_E_NO_QUORUM,
+		.text = "no leader with a quorum replied within request_timeout_ms; check 'status' and try again"};
 	struct watch *watch;
 	while ((watch = TAILQ_FIRST(&watches->starting)) != NULL &&
 	       watches->engine->now_ms >= watch->opened_ms + watches->engine->options.timeout_ms)

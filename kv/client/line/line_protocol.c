@@ -147,7 +147,7 @@ static void add_step(struct parser *parser, struct kv_step step, struct line_wor
 		size_t capacity = 2 * protocol->steps_capacity + 16;
 		struct kv_step *steps = memory_resize(protocol->steps, capacity, sizeof *steps);
 		if (steps == NULL) {
-			refuse(parser, LINE_E_BUSY, "the bridge is short of memory; nothing was written, try again");
+			refuse(parser, LINE_E_BUSY, "the bridge is out of memory; nothing was written. Try again");
 			return;
 		}
 		protocol->steps = steps;
@@ -224,7 +224,7 @@ static void parse_cas(struct parser *parser)
 	if (read_arguments(parser, words, 3, "", 0) == NULL)
 		return;
 	if (!line_read_u64(&words[1], &parser->call->expected))
-		object(parser, "the revision is not a number from 0 to 2^64-1; it is the number that get and put answer with");
+		object(parser, "the revision is not a number from 0 to 2^64-1; use the number that get or put has returned");
 	make_write(parser, KV_CAS, words[0], words[2]);
 }
 
@@ -243,7 +243,7 @@ static void parse_ttl(struct parser *parser)
 	add_step(parser, (struct kv_step){.operation = KV_STEP_GET}, as_key(parser, after_options(parser, need(parser), NULL)), FORM_TTL);
 }
 
-static const char hold_option_text[] = "there is no such option; write -- before a key that begins with a minus sign";
+static const char hold_option_text[] = "unknown option; write -- before a key that begins with a minus sign";
 
 /* Reads a span of time. A date is not accepted, because the request may wait or be repeated. */
 static uint64_t read_span(struct parser *parser, struct line_word word)
@@ -306,27 +306,27 @@ static void read_check(struct parser *parser, enum kv_condition condition)
 		object(parser, parser->usage);
 	}
 	if (parser->call->n_steps > 0 && parser->call->steps[parser->call->n_steps - 1].operation != KV_STEP_CHECK)
-		object(parser, "if and equal stand before get, put and delete; nothing was written");
+		object(parser, "if and equal must come before all other operations; nothing was written");
 	add_step(parser, step, key, FORM_STEPS);
 }
 
 static void read_step(struct parser *parser, const struct line_word *name)
 {
 	if (line_word_is(name, "if")) {
-		parser->usage = "write: if KEY REVISION; 0 means that the key must not exist";
+		parser->usage = "usage: if KEY REVISION; 0 means that the key must not exist";
 		read_check(parser, KV_IF_REVISION);
 	} else if (line_word_is(name, "equal")) {
-		parser->usage = "write: equal KEY VALUE";
+		parser->usage = "usage: equal KEY VALUE";
 		read_check(parser, KV_IF_EQUAL);
 	} else if (line_word_is(name, "put")) {
-		parser->usage = "write: put KEY VALUE, or put -t TTL KEY VALUE";
+		parser->usage = "usage: put KEY VALUE, or put -t TTL KEY VALUE";
 		read_put(parser);
 	} else if (line_word_is(name, "get")) {
-		parser->usage = "write: get KEY";
+		parser->usage = "usage: get KEY";
 		add_step(parser, (struct kv_step){.operation = KV_STEP_GET, .flags = KV_STEP_VALUE}, as_key(parser, need(parser)),
 			 FORM_STEPS);
 	} else if (line_word_is(name, "delete")) {
-		parser->usage = "write: delete KEY";
+		parser->usage = "usage: delete KEY";
 		add_step(parser, (struct kv_step){.operation = KV_STEP_DELETE}, as_key(parser, need(parser)), FORM_STEPS);
 	} else {
 		object(parser, "a step begins with if, equal, get, put or delete; a value with spaces stands in double quotes");
@@ -343,9 +343,10 @@ static void parse_txn(struct parser *parser)
 		size += parser->failed ? 0 : kv_step_size(&parser->call->steps[number - 1]);
 		if (number > KV_STEPS_MAX)
 			refuse(parser, LINE_E_TOO_BIG,
-			       "a transaction has at most 4096 steps; nothing was written, use several transactions");
+			       "the transaction has more than 4096 operations; nothing was written. Split it into several transactions");
 		if (size > KV_STEPS_SIZE_MAX)
-			refuse(parser, LINE_E_TOO_BIG, "a transaction has at most 1 MiB; nothing was written, use several transactions");
+			refuse(parser, LINE_E_TOO_BIG,
+			       "the transaction is larger than 1 MiB; nothing was written. Split it into several transactions");
 		if (!parser->failed)
 			number++;
 	}
@@ -399,7 +400,7 @@ static void read_limit(struct parser *parser, struct kv_range *range)
 	struct line_word word = next(parser);
 	uint64_t limit = 0;
 	if (word.data != NULL && (!line_read_u64(&word, &limit) || limit == 0 || limit > UINT32_MAX))
-		object(parser, "the last word is not a limit, a number from 1 to 4294967295; options stand in front");
+		object(parser, "LIMIT must be a number from 1 to 4294967295, and options must come before the other arguments");
 	range->limit = (uint32_t)limit;
 }
 
@@ -438,9 +439,9 @@ static void parse_watch(struct parser *parser)
 	if (word.data == NULL)
 		return;
 	if (call->type == WATCH_CALL_LIST)
-		object(parser, "-i begins with the present keys; leave AFTER out");
+		object(parser, "-i starts with the existing keys, so it cannot be combined with AFTER");
 	if (!line_read_u64(&word, &call->expected) || call->expected > KV_REVISION_MAX)
-		object(parser, "AFTER is not a revision, a whole number; options stand in front");
+		object(parser, "AFTER must be a revision (a whole number), and options must come before the other arguments");
 	call->type = WATCH_CALL_AFTER;
 }
 
@@ -470,7 +471,7 @@ static void parse_help(struct parser *parser)
 #define COMMAND(name, level, parse, usage, help) help
 #include "kv/client/line/commands.def"
 #undef COMMAND
-		    "# words with spaces stand \"in double quotes\", with \\\" \\\\ \\n \\r \\t \\xHH\n"
+		    "# put words with spaces \"in double quotes\"; the escapes are \\\" \\\\ \\n \\r \\t \\xHH\n"
 		    "# errors: ERR CODE TEXT. After ERR unknown, read the key before you write it again\n"
 		    "OK\n");
 }
@@ -524,10 +525,9 @@ static void parse_command(struct parser *parser, const struct line_word *name)
 	(void)read_words(parser, rest);
 	refuse(parser, LINE_E_UNKNOWN_COMMAND,
 	       is_redis_command(parser->protocol, name)
-		       ? "this is a command of Redis, and the connection speaks lines: 'put KEY VALUE' writes and 'get "
-			 "KEY' reads, see 'help'. Redis's commands work on a new connection that begins with one in "
-			 "capitals, like SET KEY VALUE"
-		       : "the first word is not a command (all are in lower case); try 'help'");
+		       ? "this is a Redis command, but this connection uses the line protocol: 'put KEY VALUE' writes and 'get KEY' reads "
+			 "(see 'help'). To use Redis commands, open a new connection and begin with one in uppercase, such as SET KEY VALUE"
+		       : "the first word is not a command (commands are lowercase); try 'help'");
 }
 
 /* Returns true if the line has curly quotes or non-breaking spaces, as pasted from a word processor or a web page. The parser treats
@@ -576,9 +576,8 @@ static int read_input(struct speaker *speaker, uint8_t *bytes, size_t len, struc
 		ret_input->taken = len;
 	if (too_big) {
 		ret_input->problem = (struct line_problem){.error = LINE_E_TOO_BIG,
-							   .text = "the line is longer than 4198464 bytes and was "
-								   "skipped; a key has at most 1024 bytes, a "
-								   "value 1048576"};
+							   .text = "the line is longer than 4198464 bytes and was skipped; a key has at "
+								   "most 1024 bytes, and a value at most 1048576"};
 		return CODEC_PROBLEM;
 	}
 	if (newline == NULL)
@@ -678,8 +677,8 @@ static void put_left_out(struct output *output, struct kv_steps steps, struct kv
 		put_number(output, text, number, --n_left_out > 0 ? ',' : ':');
 		text = " ";
 	}
-	put_text(output, " not executed; all other steps were. A transaction changes at most 64 MiB of values, old and "
-			 "new, and returns at most 1 MiB; use several transactions\n");
+	put_text(output, " not executed; all other operations were. A transaction changes at most 64 MiB of values, old and new, and "
+			 "returns at most 1 MiB; use several transactions\n");
 }
 
 /* Writes the answer to a `txn`: one line for each `get` step, and then a final line with the outcome. */
@@ -763,7 +762,8 @@ static void put_problem(struct output *output, const struct line_problem *proble
 	put_text(output, " ");
 	put_text(output, problem->text);
 	if (problem->typographic)
-		put_text(output, ". The line has quotes or blanks as word processors and web pages write them; type plain ones");
+		put_text(output, ". The line contains curly quotes or non-breaking spaces, as pasted from a word processor or a web page; "
+				 "replace them with plain ones");
 	put_text(output, "\n");
 }
 

@@ -28,8 +28,9 @@ static void note_missing(struct client_credentials *access, const char *config_p
 			       "program. Otherwise run as root: raftctl key new %.*s",
 			       folder, name, (int)strcspn(name, "."), name);
 	else
-		(void)snprintf(access->why, sizeof access->why, "%.1000s/%s is missing. To make a key, run as root: raftctl key new %.*s",
-			       folder, name, (int)strcspn(name, "."), name);
+		(void)snprintf(access->why, sizeof access->why,
+			       "%.1000s/%s is missing. To create a credential, run as root: raftctl key new %.*s", folder, name,
+			       (int)strcspn(name, "."), name);
 }
 
 static bool is_listed(const struct keyring *ring, const struct key *private_key)
@@ -89,23 +90,21 @@ const char *access_explain(const struct client_credentials *access, enum transpo
 	case TRANSPORT_REFUSAL_KEY:
 		/* systemd copies the key when the service starts, so the host may have a newer key by now. */
 		(void)snprintf(ret, ACCESS_TEXT_SIZE,
-			       "it does not accept the key of this host.%s If this host was removed or its access "
-			       "was taken away, stop raft-bridge.socket and raft-bridge here. Otherwise run on the host of a "
-			       "member: raftctl key add %s %s NAME",
+			       "it does not accept this host's credential.%s If this host was removed or its access was revoked, stop "
+			       "raft-bridge.socket and raft-bridge here. Otherwise run on the host of a member: raftctl key add %s %s NAME",
 			       getenv("CREDENTIALS_DIRECTORY") != NULL
-				       ? " If the host has got a new key, run 'systemctl restart raft-bridge'."
+				       ? " If the host has a new credential, run 'systemctl restart raft-bridge'."
 			       : strcmp(access->role, "operator") == 0
-				       ? " If only this key was removed, 'raftctl key save' makes raftctl use another one."
+				       ? " If only this credential was revoked, 'raftctl key save' makes raftctl use another one."
 				       : "",
 			       access->role, key_format(&access->keys.own_public, text));
 		break;
 	case TRANSPORT_REFUSAL_HANDSHAKE:
 		(void)snprintf(ret, ACCESS_TEXT_SIZE,
 			       access->keys.n_cluster_keys == 0
-				       ? "it wants a key, and this host has none for the port. raft-kv(7), \"Access keys\", "
-					 "has the steps"
-				       : "only one of the two uses keys for this port, or the cluster has a new key. Compare "
-					 "keyed_ports in raft.conf, and the lines 'cluster' in authorized_keys");
+				       ? "it requires a credential, but this host has none for the port. See raft-kv(7), \"Credentials\""
+				       : "only one side uses credentials on this port, or the cluster key has changed. Compare keyed_ports "
+					 "in raft.conf and the 'cluster' lines in authorized_keys on both hosts");
 		break;
 	}
 	return ret;

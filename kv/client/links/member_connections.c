@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/queue.h>
+#include <syslog.h>
 
 #define UNSENT_BYTES_MAX ((size_t)64 * 1024 * 1024) /* for one member; the engine tries again later */
 
@@ -201,12 +202,12 @@ static void take_event(struct wires *wires, struct engine *engine, unsigned memb
 		follow_config(wires, wire);
 	} else if (event->type == TRANSPORT_PEER_REFUSED) {
 		wire->refusal = event->refusal;
-		note_problem(wires, wire, 4, "access-refused", "refuses the connection",
+		note_problem(wires, wire, LOG_WARNING, "access-refused", "rejected the connection",
 			     access_explain(wires->options.access, event->refusal, text));
 		engine_link(engine, member, ENGINE_LINK_REFUSED, now_ms);
 	} else if (event->type == TRANSPORT_PEER_UNKNOWN_HOST) {
-		note_problem(wires, wire, 4, "member-unreachable", "cannot be reached",
-			     "the name of its host cannot be looked up; trying again");
+		note_problem(wires, wire, LOG_WARNING, "member-unreachable", "cannot be reached",
+			     "its host name cannot be resolved; trying again");
 	}
 }
 

@@ -76,7 +76,7 @@ def test_an_application_sees_only_its_keys(env):
             expect_error(monitor.ask("delete", b"aaa"), "denied", "read-only")
             monitor.send(b"status\n")
             assert monitor.receive()[0] == b"member"
-        refused = f"refused a request of user {os.geteuid()}, process {os.getpid()} at [socket "
+        refused = f"rejected a request from user {os.geteuid()}, process {os.getpid()} at [socket "
         assert cluster.bridge.log_since_start().count(f"{refused}reports]: this socket is read-only") == 1, "the journal names who was refused, once"
         assert f"{refused}monitor]" in cluster.bridge.log_since_start()
         assert os.stat(f"{cluster.dir}/reports.sock").st_mode & 0o777 == 0o600

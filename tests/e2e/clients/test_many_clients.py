@@ -56,7 +56,7 @@ def test_connections_over_the_limit_are_refused_and_room_is_found_again(env):
             text = words_error(split_reply(sockets[-1].recv(1000).rstrip(b"\n")), "busy")
             assert "connections_max" in text, f"{text!r}"
             log = cluster.bridge.log_since_start()
-            assert log.count("refused a connection") == 1, log  # not once for each
+            assert log.count("rejected a connection") == 1, log  # not once for each
         finally:
             for client in sockets:
                 client.close()

@@ -35,7 +35,7 @@ def test_a_quota_holds_on_whichever_member_leads(env):
             assert used["keys"] == written and QUOTA - 2 * len(VALUE) < used["bytes"] <= used["max_bytes"] == QUOTA, used
             assert {answer[0] for answer in fill(mail, b"a")} == {b"OK"}
             refused = cluster.raftctl("put", "shop/other", "v" * 2000)
-            assert refused.returncode == 4 and b"does not fit the quota" in refused.stderr, refused
+            assert refused.returncode == 4 and b"exceeds the quota" in refused.stderr, refused
             words_ok(shop.ask("put", b"a0", VALUE))
             for k in range(3):
                 words_ok(shop.ask("delete", b"a%d" % k))

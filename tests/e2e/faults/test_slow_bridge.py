@@ -108,4 +108,4 @@ def test_a_stuck_bridge_says_so(env):
         cluster.on(2, "tc qdisc delete dev eth0 root")
         wait_for(lambda: client.ask("put", b"k", b"v")[0] == b"OK", 60, "a write to succeed")
         assert cluster.raftctl("health").returncode == 0
-        wait_for(lambda: "no longer keep failing" in cluster.bridge.log_since_start(), 10, "the log line")
+        wait_for(lambda: "no longer stuck" in cluster.bridge.log_since_start(), 10, "the log line")

@@ -51,7 +51,7 @@ def test_the_next_address_of_a_name_cuts_off_no_handshake(env):
 def test_a_bridge_connects_through_a_full_queue(env):
     """Other traffic keeps a second's worth of packets in the link's queue. The timeouts for connecting and for the handshake allow for it."""
     with DistantCluster(env, round_trip_s=1.6) as cluster:
-        wait_for(lambda: "member 1 leads" in cluster.bridge.log_since_start(), 40, "the bridge to hear the leader", interval=0.1)
+        wait_for(lambda: "member 1 is the leader" in cluster.bridge.log_since_start(), 40, "the bridge to hear the leader", interval=0.1)
 
 
 def test_an_idle_connection_survives_two_lost_probes(env):

@@ -104,7 +104,7 @@ MISTAKES = [
     (b"put a 1\nput b\n", "line 2: the key or the value is missing"),
     (b"put a 1\nb = 2\n", "line 2: a line must be put"),
     (b"put a 1\nput b 1\nput a 2\n", "line 3: line 1 has the same key"),
-    (b"put a 1\nput -t soon b 1\n", "line 2: the time is wrong"),
+    (b"put a 1\nput -t soon b 1\n", "line 2: the time is invalid"),
     (b"put a 1\nput -t @1790000000 b 1\n", "line 2: a date after @ is in milliseconds"),
     (b"put a 1\nput b caf\xe9\n", "line 2: the line is not valid UTF-8"),
     (b"put a 1\nput " + b"k" * 1025 + b" 1\n", "line 2: the key has 1025 bytes"),
@@ -231,7 +231,7 @@ def test_history_after_compaction(env):
 
         client.send(b"watch cfg/ 0\n")
         error = client.receive_line()
-        assert error.startswith(b"ERR compacted ") and b"oldest revision that still works is %d" % oldest in error, error
+        assert error.startswith(b"ERR compacted ") and b"oldest available revision is %d" % oldest in error, error
         assert ctl(cluster, "watch", "--count", 1, "cfg/", oldest).stdout.count(b"PUT %d cfg/a new" % changed) == 1
 
 

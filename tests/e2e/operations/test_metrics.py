@@ -190,7 +190,7 @@ def test_the_bridge_tells_what_its_clients_do(env):
             assert get(place, "/healthz", timeout=30)[0] == 200
             for connection in crowd:
                 connection.close()
-            assert get(place, "/readyz") == (200, "[+]loop: turns\n[+]clients: served\n[+]leader: known\nok\n")
+            assert get(place, "/readyz") == (200, "[+]loop: running\n[+]clients: served\n[+]leader: known\nok\n")
             assert cluster.raftctl("transfer", "3").returncode == 0  # it lives on, without a majority
             for k in (1, 2):
                 cluster.members[k].kill()

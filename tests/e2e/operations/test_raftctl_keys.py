@@ -97,7 +97,7 @@ def test_transactions(env):
         assert ctl("get", "k2") == "x"
         shown = ctl("txn", "get", "big/1", "get", "big/2", code=FAILED)
         assert "KEY" in shown and "big/2" not in shown and "OK" not in shown, shown[-300:]
-        assert "step 2: write: put KEY VALUE" in ctl("txn", "get", "k", "put", "k", code=USAGE)
+        assert "step 2: usage: put KEY VALUE" in ctl("txn", "get", "k", "put", "k", code=USAGE)
         leader = cluster.wait_leader()
         assert 'txn if k 0 put -t 3600000ms k "a b" put -t ""\n' in ctl("log", "--id", leader, "--values")
         assert "txn if k 0 delete k\n" in ctl("log", "--id", leader)

@@ -119,7 +119,7 @@ def test_a_bridge_serves_without_its_metrics(env):
             log = cluster.bridge.log_since_start
             assert "trying again" in log(), log()
             taken.close()
-            wait_for(lambda: "metrics are served" in log(), 10, "the metrics")
+            wait_for(lambda: "serving metrics" in log(), 10, "the metrics")
             assert get(("127.0.0.1", port), "/metrics")[0] == 200
 
 

@@ -165,7 +165,7 @@ def test_encrypted_copies_of_replies_count(env):
         stack.close()
         assert client.ask("get", b"large")[0] == b"VALUE"
         wait_for(lambda: metric(cluster, "raftkv_queue_bytes", queue="clients") < 10_000, 20, "the memory to be released")
-        assert "dropped an answer" not in cluster.bridge.log_since_start()
+        assert "dropped a reply" not in cluster.bridge.log_since_start()
 
 
 def test_a_bridge_shows_its_sum_and_its_limit(env):

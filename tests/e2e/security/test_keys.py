@@ -62,7 +62,7 @@ def test_who_has_no_key_gets_nothing(env):
         for words in commands:
             result = ask(*words)
             assert result.returncode == UNREACHABLE and "world" not in result.stdout, result
-            assert "it wants a key" in result.stderr, result
+            assert "it requires a credential" in result.stderr, result
         after = cluster.status()
         assert (after["leader"], after["term"]) == (before["leader"], before["term"])
         assert words_value(cluster.connect().ask("get", "hello"))[1] == b"world"
@@ -107,7 +107,7 @@ def test_a_bridge_without_a_key_says_what_to_do(env):
         os.rename(path, f"{path}.away")
         cluster.bridge.start()
         text = words_error(cluster.connect().ask("put", "a", "b"), "no_quorum")
-        assert "do not accept the keys of this host" in text and "journalctl -u raft-bridge" in text, text
+        assert "reject this host's credential" in text and "journalctl -u raft-bridge" in text, text
         assert f"{path} is missing" in cluster.bridge.log_since_start()
         os.rename(f"{path}.away", path)
         cluster.reload_bridge()

@@ -274,7 +274,7 @@ def check_new_requests(cluster, served):
     if served:
         assert [reply[0] for reply in replies] == list(NEW_REQUESTS.values()), f"{replies}"
     for reply in replies:
-        assert served or (reply[:2] == [b"ERR", b"unknown_command"] and b"not all members know this request" in reply[2]), f"{reply}"
+        assert served or (reply[:2] == [b"ERR", b"unknown_command"] and b"not all members " in reply[2]), f"{reply}"
 
 
 def upgrade_under_load(env, version, level):
@@ -515,7 +515,7 @@ def exchange_largest_frames(env, version):
             for size in full_frames.CRITICAL_SIZES:
                 full_frames.write_during_a_failover(cluster, size)
                 full_frames.read_at_once(cluster, size)
-            assert "dropped an" not in cluster.bridge.log_since_start()
+            assert not any(text in cluster.bridge.log_since_start() for text in ("dropped an answer", "dropped a reply"))
 
     def write_largest_entries(count):
         with cluster.connect() as client:

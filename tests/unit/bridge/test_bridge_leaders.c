@@ -204,7 +204,7 @@ static void a_stale_read_without_an_answer_is_not_advised_to_be_stale(void **sta
 	for (unsigned k = 0; k < FAKE_MEMBERS; k++)
 		fixture_close_member(f, k);
 	fixture_say(f, fd, "get -s a\n");
-	fixture_expect_start(f, fd, "ERR no_quorum no member could answer ");
+	fixture_expect_start(f, fd, "ERR no_quorum no member replied ");
 	close(fd);
 }
 
@@ -552,7 +552,7 @@ static void a_leader_that_cannot_be_reached_is_named(void **state)
 	f->members[0].socket = zmq_socket_free(f->members[0].socket); /* the others still follow it */
 	wait_until_unreachable(f, fd, "member 1 unreachable");
 	snprintf(expected, sizeof expected,
-		 "ERR no_quorum member 1 leads, but this host cannot reach it at ipc://%s/m0; nothing was written",
+		 "ERR no_quorum member 1 is the leader, but this host cannot reach it at ipc://%s/m0; nothing was written",
 		 f->dir);
 	char *line = insist(f, fd, "put a 2\n", "ERR no_quorum member "); /* once the others were asked */
 	assert_string_equal(line, expected);

@@ -105,7 +105,7 @@ static void steps_that_were_left_out_are_an_error(void **state)
 	fixture_say(f, fd, steps);
 	fixture_expect_start(f, fd, "KEY 3 11 vvv");
 	fixture_expect(f, fd, "KEY 0 last");
-	fixture_expect_start(f, fd, "ERR partial step 2, 67, 68, 69: not executed; all other steps were. ");
+	fixture_expect_start(f, fd, "ERR partial step 2, 67, 68, 69: not executed; all other operations were. ");
 	CONVERSE(f, fd, "> txn get 72 get last", "KEY 68 72 x", "KEY 68 last x", "OK 68");
 	free(text);
 	close(fd);
@@ -171,7 +171,7 @@ static void old_members_are_named_as_the_reason(void **state)
 	f->is_old = true;
 	for (size_t k = 0; k < sizeof lines / sizeof lines[0]; k++) {
 		fixture_say(f, fd, lines[k]);
-		fixture_expect_start(f, fd, "ERR unknown_command not all members know this request");
+		fixture_expect_start(f, fd, "ERR unknown_command not all members support this request");
 	}
 	fixture_say(f, fd, "put a 1\nget a\n");
 	fixture_expect_start(f, fd, "OK ");

@@ -71,7 +71,7 @@ static void the_first_error_is_the_whole_reply(void **state)
 	expect(*state, "COMMAND LIST x\r\nPING a b\r\nSCAN x TYPE list\r\n",
 	       "-ERR syntax error\r\n-ERR wrong number of arguments for 'ping' command\r\n-ERR invalid cursor\r\n");
 	expect(*state, "SET \"\" 1 EX x\r\nSETRANGE \"\" -1 x\r\n",
-	       "-LIMIT the key is empty; raft-kv has no such key\r\n-ERR offset is out of range\r\n");
+	       "-LIMIT the key is empty; raft-kv does not support empty keys\r\n-ERR offset is out of range\r\n");
 	expect(*state, "MULTI\r\nSET a 1 EX x\r\nMSET b 1 c\r\nEXISTS a b\r\nEXEC\r\n",
 	       "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n-ERR value is not an integer or out of range\r\n"
 	       "-ERR wrong number of arguments for 'mset' command\r\n:0\r\n");
@@ -119,7 +119,7 @@ static void a_watch_without_an_answer_ends_the_transaction(void **state)
 	struct resp_world *world = *state;
 	world->fails = true;
 	world->problem = LINE_E_NO_QUORUM;
-	expect(world, "WATCH a\r\n", "-NOMAJORITY no leader with a majority answered in time\r\n");
+	expect(world, "WATCH a\r\n", "-NOMAJORITY no leader with a quorum replied in time\r\n");
 	world->fails = false;
 	expect(world, "MULTI\r\nSET a 1\r\nEXEC\r\nGET a\r\n", "+OK\r\n+QUEUED\r\n*-1\r\n$-1\r\n");
 }
@@ -191,7 +191,7 @@ static void a_scan_returns_every_key_once(void **state)
 	} while (strcmp(cursor, "0") != 0);
 	assert_int_equal(n, 5);
 	expect(world, "SCAN 77\r\nKEYS k[1-2]\r\nDBSIZE\r\n",
-	       "-LIMIT invalid cursor; begin again with 0\r\n*2\r\n$2\r\nk1\r\n$2\r\nk2\r\n:6\r\n");
+	       "-LIMIT invalid cursor; start over with cursor 0\r\n*2\r\n$2\r\nk1\r\n$2\r\nk2\r\n:6\r\n");
 }
 
 static void locks_compare_tokens(void **state)
@@ -356,7 +356,7 @@ static void a_transaction_may_be_as_large_as_a_value(void **state)
 	feed_set(world, "d", KV_VALUE_SIZE_MAX / 2);
 	feed_set(world, "e", KV_VALUE_SIZE_MAX / 2 + 8192);
 	expect(world, "EXEC\r\nEXISTS d e\r\nMULTI\r\nSET d 1\r\nEXEC\r\n",
-	       "+QUEUED\r\n+QUEUED\r\n-LIMIT the request has more than 1 MiB; nothing was written, use several "
+	       "+QUEUED\r\n+QUEUED\r\n-LIMIT the request is larger than 1 MiB; nothing was written. Split it into several "
 	       "requests\r\n:0\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
 }
 
@@ -369,19 +369,20 @@ static void writes_that_were_left_out_are_an_error(void **state)
 	set_large(world);
 	feed_large(world, "MSET", " %u x", " last x");
 	expect(world, "STRLEN 72\r\nSTRLEN 73\r\nGET last\r\n",
-	       "-LIMIT not done for 7 of 71 keys, but for all others: " LIMIT_TEXT ":1\r\n:1048576\r\n$1\r\nx\r\n");
+	       "-LIMIT 7 of 71 keys were skipped, and all others were processed: " LIMIT_TEXT ":1\r\n:1048576\r\n$1\r\nx\r\n");
 	set_large(world);
 	feed_large(world, "RAFT.TXN", " PUT %u x", " GET last");
-	expect(world, "", "-LIMIT not done for 7 of 71 keys, but for all others: " LIMIT_TEXT);
+	expect(world, "", "-LIMIT 7 of 71 keys were skipped, and all others were processed: " LIMIT_TEXT);
 	set_large(world);
 	feed_large(world, "MULTI\r\nDEL", " %u", "\r\nGET last\r\nEXEC");
 	expect(world, "",
-	       "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n-LIMIT not done for 6 of 70 keys, but for all others: " LIMIT_TEXT "$1\r\nx\r\n");
+	       "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n-LIMIT 6 of 70 keys were skipped, and all others were processed: " LIMIT_TEXT
+	       "$1\r\nx\r\n");
 	feed_large(world, "DEL", " %u", "");
 	expect(world, "", ":6\r\n");
 }
 
-#define VALUES_TEXT "-LIMIT the values have more than 1 MiB together; ask for fewer keys in one request\r\n"
+#define VALUES_TEXT "-LIMIT the values have more than 1 MiB together; read fewer keys in one request\r\n"
 
 /* The whole reply is an error, because client libraries would return an error inside an array as a value. */
 static void values_that_were_left_out_are_an_error(void **state)
@@ -391,7 +392,7 @@ static void values_that_were_left_out_are_an_error(void **state)
 	expect(world, "MGET a b c\r\nRAFT.TXN GET a GET b GET c\r\n", VALUES_TEXT VALUES_TEXT);
 	expect(world, "MULTI\r\nMGET a b\r\nINCR n\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n" VALUES_TEXT ":1\r\n");
 	expect(world, "RAFT.TXN PUT c d GET a GET b\r\nGET c\r\n",
-	       "-LIMIT not done for 1 of 3 keys, but for all others: " LIMIT_TEXT "$1\r\nd\r\n");
+	       "-LIMIT 1 of 3 keys were skipped, and all others were processed: " LIMIT_TEXT "$1\r\nd\r\n");
 	expect(world, "MGET c n\r\n", "*2\r\n$1\r\nd\r\n$1\r\n1\r\n");
 }
 
@@ -631,7 +632,7 @@ static void exec_publishes_what_it_did(void **state)
 	expect(world, "MULTI\r\nSET k 1\r\nPUBLISH a x\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n");
 	world->fails = true;
 	world->problem = LINE_E_NO_QUORUM;
-	expect(world, "EXEC\r\n", "-NOMAJORITY no leader with a majority answered in time; nothing was written\r\n");
+	expect(world, "EXEC\r\n", "-NOMAJORITY no leader with a quorum replied in time; nothing was written\r\n");
 	world->fails = false;
 	expect(world, "MULTI\r\nSET k 1\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
 }
@@ -643,7 +644,7 @@ static void replies_of_a_transaction_have_a_limit(void **state)
 	for (unsigned k = 0; k < 1000; k++)
 		resp_world_feed(world, "COMMAND\r\n", 9);
 	buffer_release(&world->pool, &world->out);
-	expect(world, "EXEC\r\n", "-LIMIT the transaction is too big; nothing was written, use several\r\n");
+	expect(world, "EXEC\r\n", "-LIMIT the transaction is too big; nothing was written. Split it into several transactions\r\n");
 }
 
 /* A pipelining client gets a single error for an oversized transaction, not an error for each further command. */
@@ -653,7 +654,7 @@ static void a_transaction_that_is_too_long_has_one_error(void **state)
 	expect(world, "MULTI\r\n", "+OK\r\n");
 	for (unsigned k = 0; k < 4096; k++)
 		expect(world, "SET a 1\r\n", "+QUEUED\r\n");
-	expect(world, "SET a 1\r\n", "-LIMIT the transaction is too big; it has at most 4096 commands and 1 MiB\r\n");
+	expect(world, "SET a 1\r\n", "-LIMIT the transaction is too big; it can have at most 4096 commands and 1 MiB\r\n");
 	expect(world, "SET a 1\r\nEXEC\r\nGET a\r\n", "+QUEUED\r\n-EXECABORT Transaction discarded because of previous errors.\r\n$-1\r\n");
 }
 
@@ -828,7 +829,7 @@ static void others_get_their_turn_after_a_long_publish(void **state)
 	expect(world, "MULTI\r\n", "+OK\r\n");
 	for (unsigned k = 0; k < 500; k++)
 		expect(world, "PUBLISH a x\r\n", "+QUEUED\r\n");
-	expect(world, "EXEC\r\n", "-LIMIT the transaction is too big; nothing was written, use several\r\n");
+	expect(world, "EXEC\r\n", "-LIMIT the transaction is too big; nothing was written. Split it into several transactions\r\n");
 }
 
 /* Runs a script that the bridge knows. It is registered under a made-up SHA-1, because this project has no copy of the script's text. */
@@ -867,7 +868,7 @@ static void a_long_read_ends_with_one_reply(void **state)
 	expect(world, request, ":3\r\n+PONG\r\n");
 	world->fails = true;
 	world->problem = LINE_E_NO_QUORUM;
-	expect(world, request, "-NOMAJORITY no leader with a majority answered in time\r\n+PONG\r\n");
+	expect(world, request, "-NOMAJORITY no leader with a quorum replied in time\r\n+PONG\r\n");
 	assert_int_equal(resp_all_kept_bytes(world->resp), 0);
 }
 
@@ -947,8 +948,7 @@ static void caches_compare_and_clear(void **state)
 	expect_script(*state, SCRIPT_CLEAR_KEY, "1 g:**", ":2\r\n");
 	((struct resp_world *)*state)->speaker.may_flush = false;
 	expect_script(*state, SCRIPT_CLEAR_KEY, "1 *",
-		      "-NOPERM 'flushdb' is switched off; redis_flush = yes in section [bridge] of /etc/raft/raft.conf "
-		      "allows it\r\n");
+		      "-NOPERM 'flushdb' is disabled; to allow it, set redis_flush = yes in section [bridge] of /etc/raft/raft.conf\r\n");
 	expect(*state, "KEYS *\r\n", "*1\r\n$1\r\nh\r\n");
 }
 
@@ -965,14 +965,13 @@ static void writes_with_revisions_have_deadlines(void **state)
 static void a_lost_lock_stops_a_transaction(void **state)
 {
 	expect(*state, "SET lock me\r\nRAFT.HELD lock 1\r\nRAFT.HELD lock 2\r\n",
-	       "+OK\r\n+OK\r\n-LOST the lock does not have this token any more; nothing was written, take the lock "
-	       "again\r\n");
+	       "+OK\r\n+OK\r\n-LOST the lock no longer has this fencing token; nothing was written. Acquire the lock again\r\n");
 	expect(*state, "MULTI\r\nINCR n\r\nRAFT.HELD lock 1\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n+OK\r\n");
 	expect(*state, "WATCH lock\r\nDEL lock\r\nMULTI\r\nINCR n\r\nRAFT.HELD lock 1\r\nEXEC\r\n",
-	       "+OK\r\n:1\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n-LOST the lock does not have this token any more; nothing "
-	       "was written, take the lock again\r\n");
+	       "+OK\r\n:1\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n-LOST the lock no longer has this fencing token; nothing was written. Acquire "
+	       "the lock again\r\n");
 	expect(*state, "MULTI\r\nINCR n\r\nRAFT.HELD lock 0\r\nEXEC\r\nGET n\r\n",
-	       "+OK\r\n+QUEUED\r\n+QUEUED\r\n-ERR the token is the number that RAFT.HOLD has replied; nothing was "
+	       "+OK\r\n+QUEUED\r\n+QUEUED\r\n-ERR the token must be the number that RAFT.HOLD returned; nothing was "
 	       "written\r\n$1\r\n1\r\n");
 }
 
@@ -1021,7 +1020,7 @@ static void long_lists_of_names_are_refused(void **state)
 		expect(*state, commands[k], "");
 		for (unsigned n = 3; n <= 1000; n++)
 			expect(*state, " 7", "");
-		expect(*state, "\r\n", "-LIMIT this command has at most 1000 words; use several requests\r\n");
+		expect(*state, "\r\n", "-LIMIT this command accepts at most 1000 words; use several requests\r\n");
 	}
 }
 

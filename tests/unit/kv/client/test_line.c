@@ -342,7 +342,7 @@ static void wrong_requests_say_what_to_do(void **state)
 		const char *part;
 	} cases[] = {
 		{"fetch k", LINE_E_UNKNOWN_COMMAND, 0, "help"},
-		{"PUT k v", LINE_E_UNKNOWN_COMMAND, 0, "lower case"},
+		{"PUT k v", LINE_E_UNKNOWN_COMMAND, 0, "lowercase"},
 		{"put k", LINE_E_BAD_REQUEST, 0, "put KEY VALUE"},
 		{"put k v w", LINE_E_BAD_REQUEST, 0, "put KEY VALUE"},
 		{"put k v -t 30", LINE_E_BAD_REQUEST, 0, "put -t TTL KEY VALUE"},
@@ -364,7 +364,7 @@ static void wrong_requests_say_what_to_do(void **state)
 		{"quit now", LINE_E_BAD_REQUEST, 0, "quit"},
 		{"get \"a", LINE_E_BAD_REQUEST, 0, "quote"},
 		{"scan", LINE_E_BAD_REQUEST, 0, "\"\" as PREFIX means all keys"},
-		{"scan k -k", LINE_E_BAD_REQUEST, 0, "options stand in front"},
+		{"scan k -k", LINE_E_BAD_REQUEST, 0, "options must come before"},
 		{"scan k 0", LINE_E_BAD_REQUEST, 0, "from 1 to 4294967295"},
 		{"scan -x k", LINE_E_BAD_REQUEST, 0, "-s, -k and -a LAST"},
 		{"count -k k", LINE_E_BAD_REQUEST, 0, "only option is -s"},
@@ -374,7 +374,7 @@ static void wrong_requests_say_what_to_do(void **state)
 		{"txn get k put k", LINE_E_BAD_REQUEST, 2, "put KEY VALUE"},
 		{"txn put k v w", LINE_E_BAD_REQUEST, 2, "a step begins with"},
 		{"txn if k v", LINE_E_BAD_REQUEST, 1, "if KEY REVISION"},
-		{"txn get k if k 1", LINE_E_BAD_REQUEST, 2, "before get"},
+		{"txn get k if k 1", LINE_E_BAD_REQUEST, 2, "before all other operations"},
 		{"txn equal k", LINE_E_BAD_REQUEST, 1, "equal KEY VALUE"},
 	};
 	(void)state;
@@ -425,7 +425,7 @@ static void the_steps_of_a_line_fit_a_transaction(void **state)
 	}
 	assert_int_equal(problem->error, LINE_E_TOO_BIG);
 	assert_int_equal(problem->step, 4097);
-	assert_non_null(strstr(problem->text, "4096 steps"));
+	assert_non_null(strstr(problem->text, "4096 operations"));
 	free(text);
 }
 
