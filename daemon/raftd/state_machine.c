@@ -1,17 +1,11 @@
 #include "daemon/raftd/state_machine.h"
 
 #include "common/base/assert.h"
-#include "common/base/clock.h"
 #include "daemon/raftd/operations/manager.h"
 
 #include <errno.h>
-#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
-
-#define YIELD_EVERY_US 50u
-#define YIELD_SLOW_US 2000u /* a yield this long means that a busy program took the core for a whole time slice */
-#define YIELD_PAUSE_US 100000u
 
 /* Records the state hash each time the log index reaches a multiple of KV_MARK_ENTRIES, so that members can be compared. The hash is
  * taken just before the first command at or after that multiple, because all members have the same state there. */
@@ -40,25 +34,11 @@ static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *da
 		writes_applied(machine->writes, ticket, &reply);
 }
 
-/* No write waits for a follower's store, but writes do wait for its log and network threads, which may need the same core. So a follower
- * offers its core while it applies many entries. It stops offering for a while if another program takes the core and keeps it. */
-static void offer_core(struct machine *machine)
-{
-	uint64_t began_us = clock_us(CLOCK_MONOTONIC);
-	if (began_us < machine->next_yield_us)
-		return;
-	(void)sched_yield(); /* sched_yield never fails on Linux */
-	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
-	machine->next_yield_us = now_us + (now_us - began_us < YIELD_SLOW_US ? YIELD_EVERY_US : YIELD_PAUSE_US);
-}
-
 static void ahead(void *arg, const struct replicator_command *commands, uint32_t n)
 {
 	struct machine *machine = arg;
 	struct kv_expected expected[REPLICATOR_AHEAD_MAX];
 	_Static_assert(REPLICATOR_AHEAD_MAX <= KV_EXPECTED_MAX, "the store takes them all");
-	if (n == REPLICATOR_AHEAD_MAX && machine->member->status.role != RAFT_LEADER)
-		offer_core(machine);
 	for (uint32_t k = 0; k < n; k++)
 		expected[k] = (struct kv_expected){commands[k].data, commands[k].size};
 	kv_store_expect(machine->member->store, expected, n);

@@ -14,7 +14,6 @@ struct machine {
 	struct reads *reads;
 	uint64_t mark_index, mark_hash; /* the last index at which the state hash was recorded, and that hash (see kv_member_status) */
 	uint64_t mark_passed;		/* the last multiple of KV_MARK_ENTRIES that the applied index has reached */
-	uint64_t next_yield_us;		/* the earliest time at which the member offers its core to other threads again */
 };
 
 /* The `arg` of these callbacks is a struct machine. */
