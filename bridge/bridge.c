@@ -4,7 +4,7 @@
  *
  * One thread, one loop. A turn: take what the descriptors have (lines from clients are parsed and submitted, answers of
  * members go to their requests), then let those go on that waited, then send to the members, then write to the clients.
- * While turns follow each other without a pause, a few of them send together (`gather` in front/client.c).
+ * While turns follow each other without a pause, a few of them send together (front/gather.c).
  */
 #include "bridge/front/client.h"
 #include "kv/client/links/membership.h"

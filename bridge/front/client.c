@@ -814,21 +814,6 @@ struct clients_stats clients_get_stats(const struct bridge_clients *clients)
 
 /* Turns ------------------------------------------------------------------------------------------------ */
 
-#define GATHER_TURN_WORK 32u /* added to the work of each gathering turn, to bound the number of these turns */
-
-/* A frame wakes a dozen threads on its way, however few requests it has. So after a turn that did some `work` for clients, the bridge looks
- * for more requests before it sends. It never waits: it sends in the first turn without work, or when the turns have spent a sixteenth
- * of one turn's budget. That sixteenth is about 500 small requests with their answers. A single connection shares no frame, so its
- * requests are sent at once. */
-static void gather(struct bridge_clients *clients, uint32_t work)
-{
-	uint32_t most = clients->options.turn_work / 16;
-	clients->gathered_work += work + GATHER_TURN_WORK;
-	if (work == 0 || clients->gathered_work >= most || clients->n < 2 || clients->stopping)
-		clients->gathered_work = 0;
-	engine_gather(clients->options.engine, clients->gathered_work > 0);
-}
-
 void clients_resume(struct bridge_clients *clients, uint64_t now_ms)
 {
 	struct client_queue ready = TAILQ_HEAD_INITIALIZER(ready);
@@ -847,7 +832,7 @@ void clients_resume(struct bridge_clients *clients, uint64_t now_ms)
 	TAILQ_CONCAT(&ready, &clients->ready, ready);
 	TAILQ_CONCAT(&clients->ready, &ready, ready);
 	client_notify_turn(clients, now_ms);
-	gather(clients, input_work + clients->work);
+	gather_decide(clients, input_work + clients->work);
 }
 
 void clients_flush(struct bridge_clients *clients)
@@ -865,8 +850,7 @@ void clients_flush(struct bridge_clients *clients)
 		STAILQ_REMOVE(&clients->dirty, client, bridge_client, dirty);
 		client->is_dirty = false;
 	}
-	if (clients->gathered_work > 0)
-		clients->gathered_work += clients->work; /* the engine has handed out answers since gather() */
+	gather_add_reply_work(clients);
 	clients->leaving_bytes = clients->work = 0;
 	clients_limit_memory(clients);
 	clients_let_run_ahead(clients);
@@ -874,6 +858,5 @@ void clients_flush(struct bridge_clients *clients)
 
 bool clients_pending(const struct bridge_clients *clients)
 {
-	return !TAILQ_EMPTY(&clients->ready) || !STAILQ_EMPTY(&clients->dirty) || client_notify_pending(clients) ||
-	       clients->gathered_work > 0;
+	return !TAILQ_EMPTY(&clients->ready) || !STAILQ_EMPTY(&clients->dirty) || client_notify_pending(clients) || gather_pending(clients);
 }

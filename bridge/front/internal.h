@@ -152,6 +152,14 @@ void client_drop_input(struct bridge_clients *clients, int fd);
  * the name of the socket's section in raft.conf, or "". */
 void client_report_refused(struct bridge_clients *clients, int fd, const char *name, const char *why);
 
+/* gather.c */
+/* Tells the engine whether to hold requests back for one more iteration. `work` is the work that this iteration has done for clients. */
+void gather_decide(struct bridge_clients *clients, uint32_t work);
+/* Counts the work for the replies that the engine has delivered since gather_decide. */
+void gather_add_reply_work(struct bridge_clients *clients);
+/* Returns true while requests are held back. The event loop must not sleep then. */
+bool gather_pending(const struct bridge_clients *clients);
+
 /* too_many.c */
 /* Sends the error for too many connections, and closes `fd`. With `lacks_descriptors`, the cause is the limit of open files. */
 void client_reject_too_many(struct bridge_clients *clients, const struct socket_place *place, int fd, bool lacks_descriptors);
