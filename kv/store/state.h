@@ -9,7 +9,7 @@
 #include "kv/store/lease.h"
 #include "kv/store/session.h"
 #include "kv/store/store.h"
-#include "kv/store/tree/tree.h"
+#include "kv/store/tree/prefetch.h"
 
 /* A growable scratch buffer that is reused between commands. */
 struct kv_buffer {

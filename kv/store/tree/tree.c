@@ -18,12 +18,6 @@
 /* A full leaf moves records only to a neighbour with at most this many. A move reads every record of both, so it must free many slots. */
 #define ROOMY_SLOTS_MAX (KV_NODE_SLOTS * 5 / 8)
 
-#define CACHE_LINE_SIZE 64u
-#define RECORD_LINES 6u /* prefetched lines of a record; the processor fetches those of a longer one by itself */
-/* A guess prefetches only the first line of each record, so that the processor looks all their pages up at once. The other lines are
- * prefetched this many searches before they are needed. */
-#define RECORDS_AHEAD 2u
-
 /* Searching ------------------------------------------------------------------------------------------- */
 
 /* The first slot in [slot, end) with a prefix >= / > the given one. Without branches on what is compared: for a random
@@ -94,8 +88,7 @@ static unsigned slot_of(const struct kv_node *node, unsigned begin, const uint8_
 	return slot;
 }
 
-/* The child of an inner node under which the key belongs: the last whose separator is not above it. */
-static unsigned child_slot_of(const struct kv_node *node, const uint8_t *key, size_t key_size)
+unsigned kv_tree_child_slot(const struct kv_node *node, const uint8_t *key, size_t key_size)
 {
 	bool found;
 	unsigned slot = slot_of(node, 1, key, key_size, &found);
@@ -109,17 +102,8 @@ static void prefetch_node(const struct kv_node *node)
 {
 	const uint8_t *bytes = (const uint8_t *)node;
 
-	for (size_t at = 0; at < offsetof(struct kv_node, records); at += CACHE_LINE_SIZE)
+	for (size_t at = 0; at < offsetof(struct kv_node, records); at += KV_CACHE_LINE_SIZE)
 		__builtin_prefetch(bytes + at);
-}
-
-/* The first lines of a record: key, sizes, and the beginning of the value. */
-static void prefetch_record(const struct kv_record *record)
-{
-	const uint8_t *bytes = (const uint8_t *)record;
-
-	for (size_t at = 0; at < RECORD_LINES * CACHE_LINE_SIZE; at += CACHE_LINE_SIZE)
-		__builtin_prefetch(bytes + at, 1);
 }
 
 const struct kv_record *kv_tree_find(const struct kv_node *root, const uint8_t *key, size_t key_size)
@@ -131,96 +115,11 @@ const struct kv_record *kv_tree_find(const struct kv_node *root, const uint8_t *
 	if (node == NULL)
 		return NULL;
 	while (node->level > 0) {
-		node = node->children[child_slot_of(node, key, key_size)];
+		node = node->children[kv_tree_child_slot(node, key, key_size)];
 		prefetch_node(node);
 	}
 	slot = slot_of(node, 0, key, key_size, &found);
 	return found ? node->records[slot] : NULL;
-}
-
-/* For each key, finds the last slot of its node whose prefix is not above the key's. The searches take each step together, so that their
- * cache misses overlap. The skipped bytes are not compared, because a wrong guess only prefetches in vain. */
-static void guess_slots(const struct kv_node *const *nodes, const struct kv_expected *keys, unsigned n, unsigned *ret_slots)
-{
-	uint64_t prefixes[KV_EXPECTED_MAX];
-
-	for (unsigned i = 0; i < n; i++) {
-		prefixes[i] = kv_prefix(keys[i].bytes, keys[i].size, nodes[i]->skip);
-		ret_slots[i] = 0;
-	}
-	for (unsigned step = KV_NODE_SLOTS / 2; step > 0; step /= 2)
-		for (unsigned i = 0; i < n; i++) {
-			unsigned next = (unsigned)min_u64(ret_slots[i] + step, nodes[i]->count - 1U);
-
-			ret_slots[i] += (next - ret_slots[i]) & -(unsigned)(nodes[i]->prefixes[next] <= prefixes[i]);
-			if (step == CACHE_LINE_SIZE / sizeof(void *) / 2) /* the slot's cache line is known by now */
-				__builtin_prefetch(nodes[i]->records + ret_slots[i]);
-		}
-	for (unsigned i = 0; i < n; i++)
-		if (nodes[i]->level > 0 && nodes[i]->prefixes[ret_slots[i]] == prefixes[i])
-			ret_slots[i] = child_slot_of(nodes[i], keys[i].bytes, keys[i].size);
-}
-
-void kv_tree_guess(const struct kv_node *root, const struct kv_expected *keys, unsigned n, struct kv_guesses *guesses)
-{
-	const struct kv_node *nodes[KV_EXPECTED_MAX];
-	unsigned slots[KV_EXPECTED_MAX];
-
-	raft_assert(n <= KV_EXPECTED_MAX);
-	if (root == NULL || n == 0)
-		return;
-	guesses->n = n;
-	for (unsigned i = 0; i < n; i++) {
-		nodes[i] = root;
-		guesses->addresses[i] = (uintptr_t)keys[i].bytes;
-	}
-	for (unsigned level = root->level; level > 0; level--) {
-		guess_slots(nodes, keys, n, slots);
-		for (unsigned i = 0; i < n; i++) {
-			guesses->slots[i][level] = (uint8_t)slots[i];
-			__builtin_prefetch(nodes[i]->records[0]);
-			nodes[i] = nodes[i]->children[slots[i]];
-			__builtin_prefetch(nodes[i]);
-			__builtin_prefetch(nodes[i]->prefixes + (KV_NODE_SLOTS / 2));
-		}
-	}
-	guess_slots(nodes, keys, n, slots);
-	for (unsigned i = 0; i < n; i++) {
-		guesses->slots[i][0] = (uint8_t)slots[i];
-		guesses->records[i] = nodes[i]->records[slots[i]];
-		__builtin_prefetch(guesses->records[i]);
-	}
-	for (unsigned i = 0; i < n && i < RECORDS_AHEAD; i++)
-		prefetch_record(guesses->records[i]);
-}
-
-/* Returns true if the slots lead to the key's record. */
-static bool follow(struct kv_node *node, const uint8_t *slots, const uint8_t *key, size_t key_size, struct kv_path *ret_path)
-{
-	for (ret_path->height = 0; node != NULL && slots[node->level] < node->count;) {
-		unsigned slot = slots[node->level];
-
-		ret_path->steps[ret_path->height].node = node;
-		ret_path->steps[ret_path->height++].slot = slot;
-		if (node->level == 0)
-			return kv_record_compare(node->records[slot], key, key_size, 0) == 0;
-		node = node->children[slot];
-	}
-	return false;
-}
-
-void kv_tree_seek_guessed(struct kv_node *root, const struct kv_guesses *guesses, const uint8_t *key, size_t key_size,
-			  struct kv_path *ret_path)
-{
-	unsigned i = 0;
-
-	while (i < KV_EXPECTED_MAX && guesses->addresses[i] != (uintptr_t)key)
-		i++;
-	if (i + RECORDS_AHEAD < guesses->n)
-		prefetch_record(guesses->records[i + RECORDS_AHEAD]);
-	ret_path->found = i < KV_EXPECTED_MAX && follow(root, guesses->slots[i], key, key_size, ret_path);
-	if (!ret_path->found)
-		kv_tree_seek(root, key, key_size, ret_path);
 }
 
 void kv_tree_seek(struct kv_node *root, const uint8_t *key, size_t key_size, struct kv_path *ret_path)
@@ -236,7 +135,7 @@ void kv_tree_seek(struct kv_node *root, const uint8_t *key, size_t key_size, str
 			ret_path->steps[height++].slot = slot_of(node, 0, key, key_size, &ret_path->found);
 			break;
 		}
-		ret_path->steps[height].slot = child_slot_of(node, key, key_size);
+		ret_path->steps[height].slot = kv_tree_child_slot(node, key, key_size);
 		node = node->children[ret_path->steps[height++].slot];
 		prefetch_node(node);
 	}
@@ -259,15 +158,6 @@ bool kv_path_next(struct kv_path *path)
 	raft_assert(path->height > 0);
 	path->steps[path->height - 1].slot++;
 	return kv_path_settle(path);
-}
-
-void kv_path_prefetch_ahead(const struct kv_path *path)
-{
-	const struct kv_node *leaf = path->steps[path->height - 1].node;
-	unsigned slot = path->steps[path->height - 1].slot + 4;
-
-	if (slot < leaf->count)
-		prefetch_record(leaf->records[slot]);
 }
 
 bool kv_path_settle(struct kv_path *path)

@@ -13,6 +13,8 @@
 #include "kv/store/tree/node.h"
 #include "kv/store/store.h"
 
+#define KV_CACHE_LINE_SIZE 64u
+
 struct kv_tree {
 	struct kv_node *root; /* NULL when empty */
 	uint64_t node_bytes;  /* the memory of all nodes that are reachable from the root */
@@ -43,27 +45,14 @@ struct kv_path {
 /* The record with this key, or NULL. */
 const struct kv_record *kv_tree_find(const struct kv_node *root, const uint8_t *key, size_t key_size);
 
-/* The places in the tree at which kv_tree_guess has found some keys. A wrong or outdated guess only costs a little time. */
-struct kv_guesses {
-	unsigned n;					  /* the number of keys that were guessed */
-	uintptr_t addresses[KV_EXPECTED_MAX];		  /* the keys' addresses, by which a search finds its guess */
-	uint8_t slots[KV_EXPECTED_MAX][KV_LEVELS_MAX];	  /* for each key, its slot in the node of each level */
-	const struct kv_record *records[KV_EXPECTED_MAX]; /* each key's record, perhaps freed by now: prefetch it, never read it */
-};
-
-/* Guesses the places of keys that will be searched soon, and prefetches their nodes and records, so that the cache misses overlap. */
-void kv_tree_guess(const struct kv_node *root, const struct kv_expected *keys, unsigned n, struct kv_guesses *guesses);
-/* Like kv_tree_seek, but saves the search if the key is where it was guessed. */
-void kv_tree_seek_guessed(struct kv_node *root, const struct kv_guesses *guesses, const uint8_t *key, size_t key_size,
-			  struct kv_path *ret_path);
+/* Returns the slot of the child of an inner node under which the key belongs: the last one whose separator is not above the key. */
+unsigned kv_tree_child_slot(const struct kv_node *node, const uint8_t *key, size_t key_size);
 
 void kv_tree_seek(struct kv_node *root, const uint8_t *key, size_t key_size, struct kv_path *ret_path);
 /* The record at the path, or NULL past the end of a leaf. */
 struct kv_record *kv_path_record(const struct kv_path *path);
 /* Moves to the next record: from a path past the end of a leaf, or from a record to its successor. False: no more. */
 bool kv_path_next(struct kv_path *path);
-/* Prefetches a record that one of the next calls of kv_path_next will reach. */
-void kv_path_prefetch_ahead(const struct kv_path *path);
 /* Moves onto a record if the path is past the end of a leaf. False: there is none up to the end of the tree. */
 bool kv_path_settle(struct kv_path *path);
 
