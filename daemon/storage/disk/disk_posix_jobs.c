@@ -16,7 +16,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#define ZERO_BYTES ((size_t)1024 * 1024) /* written out piece by piece, so that the log's syncs never wait long */
+/* Zeros are written in chunks of this size, one at a time, because a sync of the log can wait for the chunk in flight. */
+#define ZERO_BYTES ((size_t)256 * 1024)
 #define DESCRIPTOR_PAUSE_NS 10000000
 
 void disk_posix_close_fd(int *fd)
