@@ -134,7 +134,7 @@ $(OUT)/generated/$(1).inc: $(2)
 	@mkdir -p $$(@D)
 	$$(Q)sed -e 's/[\\"]/\\&/g' -e 's/^/"/' -e 's/$$$$/\\n"/' $$< >$$@
 endef
-$(eval $(call embed,raft_conf,packaging/raft.conf,daemon/raftctl/setup/init.c))
+$(eval $(call embed,raft_conf,packaging/raft.conf,daemon/raftctl/setup/conf_file.c))
 $(eval $(call embed,raft_catalog,systemd/raft.catalog,kv/dashboard/catalogue.c))
 $(foreach f,index.html page.css page.js icon.svg,$(eval $(call embed,page_$(subst .,_,$(f)),kv/dashboard/$(f),kv/dashboard/files.c)))
 

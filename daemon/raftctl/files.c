@@ -12,6 +12,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define SYMLINKS_MAX 40U /* This is also the kernel's limit. */
+
 struct path path_format(const char *format, ...)
 {
 	struct path path;
@@ -36,6 +38,19 @@ struct path path_beside(const char *config_path, const char *name)
 bool path_exists(struct path path)
 {
 	return access(path.text, F_OK) == 0;
+}
+
+struct path path_quote(const char *path)
+{
+	static const char escaped_quote[] = "'\\''";
+	if (path[strspn(path, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+:,@")] == '\0')
+		return path_format("%s", path);
+	struct path quoted = {"'"};
+	char *end = quoted.text + 1;
+	for (; *path != '\0' && end + sizeof escaped_quote < quoted.text + sizeof quoted.text; path++)
+		end = stpcpy(end, *path == '\'' ? escaped_quote : (char[]){*path, '\0'});
+	*end = '\'';
+	return quoted;
 }
 
 FILE *file_text_open(struct file_text *text)
@@ -83,21 +98,79 @@ static int create(const char *path, mode_t mode, const struct file_text *text)
 	return ctl_fail(CTL_FAILED, "cannot write %s: %s", path, strerror(error));
 }
 
-int file_write(const struct new_file *file, const struct file_text *text)
+/* Follows symbolic links to the name that they end at, which need not exist. */
+static int follow_links(const char *path, struct path *ret)
+{
+	*ret = path_format("%s", path);
+	for (unsigned k = 0; k < SYMLINKS_MAX; k++) {
+		struct path target = {""};
+		if (readlink(ret->text, target.text, sizeof target.text - 1) < 0)
+			return CTL_OK;
+		*ret = target.text[0] == '/' ? target : path_beside(ret->text, target.text);
+	}
+	return ctl_fail(CTL_FAILED, "cannot write %s: %s", path, strerror(ELOOP));
+}
+
+/* Linux reports this from 5.8 on. On older kernels, the rename fails with EBUSY instead. */
+static bool is_mount_point(const char *path)
+{
+	struct statx status;
+	return statx(AT_FDCWD, path, 0, 0, &status) == 0 && (status.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+}
+
+static int report_unchanged(const char *path, int error)
+{
+	if (error == EEXIST)
+		return ctl_fail(CTL_FAILED, "%s exists and was not changed", path);
+	if (error == EBUSY)
+		return ctl_fail(CTL_FAILED,
+				"%s was not changed: it is a mount point, and cannot be replaced. Mount its directory instead of the file",
+				path);
+	return ctl_fail(CTL_FAILED, "cannot write %s: %s", path, strerror(error));
+}
+
+/* Runs the callback on a file beside the link, because the meaning of raft.conf depends on the files in its directory. */
+static int check_beside_link(const struct new_file *file, const struct file_text *text)
 {
 	const struct path temporary = path_format("%s.new", file->path);
 	int code = create(temporary.text, file->mode, text);
 	if (code != CTL_OK)
 		return code;
-	if (file->check != NULL)
-		code = file->check(file->arg, temporary.text);
-	if (code == CTL_OK && (file->replace ? rename(temporary.text, file->path) : link(temporary.text, file->path)) != 0)
-		code = errno == EEXIST	? ctl_fail(CTL_FAILED, "%s exists and was not changed", file->path)
-		       : errno == EBUSY ? ctl_fail(CTL_FAILED,
-						   "%s was not changed: it is a mount point, and cannot be replaced. Mount its directory "
-						   "instead of the file",
-						   file->path)
-					: ctl_fail(CTL_FAILED, "cannot write %s: %s", file->path, strerror(errno));
+	code = file->check(file->arg, temporary.text);
+	(void)unlink(temporary.text);
+	return code;
+}
+
+static int copy_permissions(const char *from, const char *to)
+{
+	struct stat status;
+	if (stat(from, &status) != 0)
+		return CTL_OK;
+	/* A user other than root may be unable to give the file away, and then becomes its owner. */
+	if ((chown(to, status.st_uid, status.st_gid) != 0 && errno != EPERM && errno != EINVAL) || chmod(to, status.st_mode & 0777U) != 0)
+		return report_unchanged(from, errno);
+	return CTL_OK;
+}
+
+int file_write(const struct new_file *file, const struct file_text *text)
+{
+	struct path target;
+	int code = follow_links(file->path, &target);
+	if (code != CTL_OK)
+		return code;
+	if (file->replace && is_mount_point(target.text))
+		return report_unchanged(file->path, EBUSY);
+	const struct path temporary = path_format("%s.new", target.text);
+	code = create(temporary.text, file->mode, text);
+	if (code != CTL_OK)
+		return code;
+	if (file->keep_permissions)
+		code = copy_permissions(target.text, temporary.text);
+	if (code == CTL_OK && file->check != NULL)
+		code = strcmp(target.text, file->path) == 0 ? file->check(file->arg, temporary.text) : check_beside_link(file, text);
+	if (code == CTL_OK && !file->dry_run &&
+	    (file->replace ? rename(temporary.text, target.text) : link(temporary.text, target.text)) != 0)
+		code = report_unchanged(file->path, errno);
 	(void)unlink(temporary.text); /* If the file was renamed, this unlink fails, which is harmless. */
 	return code;
 }

@@ -22,6 +22,8 @@ struct path path_folder(const char *path);
 /* Returns the path of the file `name` in the folder of raft.conf. */
 struct path path_beside(const char *config_path, const char *name);
 bool path_exists(struct path path);
+/* Returns the path as one word of a shell command. Quotes are added only if they are needed. */
+struct path path_quote(const char *path);
 
 struct file_text {
 	char *bytes; /* The owner frees the bytes, also after an error. */
@@ -34,14 +36,17 @@ void file_text_close(FILE *file);
 
 struct new_file {
 	const char *path;
-	mode_t mode;  /* The new file gets exactly these permissions, whatever the umask. */
-	bool replace; /* If this is false, an existing file is an error. */
+	mode_t mode;	       /* The new file gets exactly these permissions, whatever the umask. */
+	bool replace;	       /* If this is false, an existing file is an error. */
+	bool keep_permissions; /* A replaced file keeps its owner and mode. */
+	bool dry_run;	       /* Everything is checked, but the file is left as it is. */
 	/* This optional callback validates the temporary file. The file gets its final name only if the callback returns CTL_OK. */
 	int (*check)(void *arg, const char *path);
 	void *arg;
 };
 
-/* Writes the text to a temporary file, validates that file, and then gives it its final name. */
+/* Writes the text to a temporary file, validates that file, and then gives it its final name. If the path is a symbolic link, the
+ * link stays and its target is written. A mount point cannot be replaced, and is rejected before the callback runs. */
 int file_write(const struct new_file *file, const struct file_text *text) __attribute__((warn_unused_result));
 
 /* Reads at most `max` bytes of the file and appends a NUL. */

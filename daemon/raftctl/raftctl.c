@@ -152,8 +152,9 @@ static const struct ctl_command commands[] = {
 	 "[--name NAME] [--force] (N | HOST…) | --from-cluster [ENDPOINT] |\n"
 	 "         --add HOST… | --add --id N HOST | --keys [--rolling]",
 	 "write raft.conf and access keys for a new cluster: N members here, or one on each HOST.\n"
-	 "--force replaces existing files. --from-cluster updates the members in an existing\n"
-	 "file; ENDPOINT: ask the member there. --add: make the files of a further host, for\n"
+	 "--force replaces another cluster's files, and keeps dated copies of them.\n"
+	 "--from-cluster updates the members in an existing file;\n"
+	 "ENDPOINT: ask the member there. --add: make the files of a further host, for\n"
 	 "programs or for new member N. --keys: make access keys for an existing raft.conf;\n"
 	 "--rolling: while the cluster runs",
 	 0, RAFT_MEMBERS_MAX, HANDLES_CONFIG, ctl_init},

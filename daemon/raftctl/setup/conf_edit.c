@@ -20,11 +20,11 @@ static size_t line_size(const char *text, const char *end)
 /* Updating the members -------------------------------------------------------------------------------- */
 
 struct refresh {
+	const struct conf_edit *edit;
 	const struct kv_membership *membership;
-	bool drop_keyed_ports;
 	struct scan scan;
 	FILE *file;
-	unsigned changes;
+	FILE *changes;
 	unsigned last_member_line;  /* Sections for new members are inserted after this line of raft.conf. */
 	bool previous_line_dropped; /* A blank line after a dropped line is dropped, too. */
 	bool found[KV_MEMBERS_MAX];
@@ -93,21 +93,37 @@ static bool change_endpoint(struct refresh *refresh, const char *line, size_t le
 	const char *endpoint = strcmp(item->key, "peer") == 0 ? member->peer : strcmp(item->key, "client") == 0 ? member->client : "";
 	if (endpoint[0] == '\0' || strcmp(endpoint, item->value) == 0)
 		return false;
-	printf("member %" PRIu64 ": %s = %s (was %s)\n", member->id, item->key, endpoint, item->value);
+	fprintf(refresh->changes, "member %" PRIu64 ": %s = %s (was %s)\n", member->id, item->key, endpoint, item->value);
 	write_with_value(refresh->file, line, len, item, endpoint);
-	refresh->changes++;
 	return true;
 }
 
-/* Returns true for a keyed_ports, also_peer or also_client line that is no longer needed. */
-static bool is_superfluous(const struct refresh *refresh, const struct scan_item *item, const struct kv_member *member)
+/* Writes the line with the new cluster's name. Returns false and writes nothing for any other line. */
+static bool change_name(struct refresh *refresh, const char *line, size_t len, const struct scan_item *item)
+{
+	const struct conf_edit *edit = refresh->edit;
+	if (edit->new_name == NULL || item == NULL || item->key == NULL || strcmp(item->section, "cluster") != 0 ||
+	    strcmp(item->key, "name") != 0)
+		return false;
+	write_with_value(refresh->file, line, len, item, edit->new_name);
+	if (edit->cluster_lines != NULL)
+		fprintf(refresh->file, "%s%s", line[len - 1] == '\n' ? "" : "\n", edit->cluster_lines);
+	return true;
+}
+
+/* Returns true for a setting that the edit drops. */
+static bool is_superfluous(const struct conf_edit *edit, const struct scan_item *item, const struct kv_member *member)
 {
 	if (item == NULL || item->key == NULL || item->value == NULL)
 		return false;
+	bool is_new = edit->new_name != NULL;
+	if (strcmp(item->section, "cluster") == 0)
+		return is_new ? strcmp(item->key, "name") != 0 : edit->drop_keyed_ports && strcmp(item->key, "keyed_ports") == 0;
 	if (member == NULL)
-		return refresh->drop_keyed_ports && strcmp(item->key, "keyed_ports") == 0;
-	return (strcmp(item->key, "also_peer") == 0 && strcmp(item->value, member->peer) == 0) ||
-	       (strcmp(item->key, "also_client") == 0 && strcmp(item->value, member->client) == 0);
+		return false;
+	return (strcmp(item->key, "also_peer") == 0 && (is_new || strcmp(item->value, member->peer) == 0)) ||
+	       (strcmp(item->key, "also_client") == 0 && (is_new || strcmp(item->value, member->client) == 0)) ||
+	       (strcmp(item->key, "listen") == 0 && is_new) || (strcmp(item->key, "data") == 0 && edit->drop_data);
 }
 
 static void add_missing(struct refresh *refresh)
@@ -116,9 +132,10 @@ static void add_missing(struct refresh *refresh)
 		const struct kv_member *member = &refresh->membership->members[k];
 		if (refresh->found[k])
 			continue;
-		printf("member %" PRIu64 ": added\n", member->id);
-		fprintf(refresh->file, "\n[member %" PRIu64 "]\npeer = %s\nclient = %s\n", member->id, member->peer, member->client);
-		refresh->changes++;
+		fprintf(refresh->changes, "member %" PRIu64 ": added\n", member->id);
+		fprintf(refresh->file, "%s[member %" PRIu64 "]\npeer = %s\nclient = %s\n", refresh->previous_line_dropped ? "" : "\n",
+			member->id, member->peer, member->client);
+		refresh->previous_line_dropped = false;
 	}
 }
 
@@ -129,15 +146,12 @@ static void write_line(struct refresh *refresh, unsigned number, const char *lin
 	const struct kv_member *member = id != 0 ? find_member(refresh, id) : NULL;
 	bool blank = len == strspn(line, " \t\r\n");
 	if ((id != 0 && member == NULL) || (refresh->previous_line_dropped && blank)) {
-		if (item != NULL && item->key == NULL) {
-			printf("member %" PRIu64 ": removed\n", id);
-			refresh->changes++;
-		}
+		if (item != NULL && item->key == NULL)
+			fprintf(refresh->changes, "member %" PRIu64 ": removed\n", id);
 		refresh->previous_line_dropped = !blank;
-	} else if (is_superfluous(refresh, item, member)) {
-		printf("[%s] %s: removed\n", item->section, item->key);
-		refresh->changes++;
-	} else if (member == NULL || !change_endpoint(refresh, line, len, item, member)) {
+	} else if (is_superfluous(refresh->edit, item, member)) {
+		fprintf(refresh->changes, "[%s] %s: removed\n", item->section, item->key);
+	} else if (!(member != NULL ? change_endpoint(refresh, line, len, item, member) : change_name(refresh, line, len, item))) {
 		refresh->previous_line_dropped = false;
 		(void)fwrite(line, 1, len, refresh->file);
 	}
@@ -161,17 +175,27 @@ static int write_members(struct refresh *refresh, const char *text, size_t len)
 	return CTL_OK;
 }
 
-int conf_edit_members(const char *path, const struct kv_membership *membership, bool drop_keyed_ports, struct file_text *ret,
-		      bool *ret_changed)
+int conf_edit_text(const struct file_text *old, const struct conf_edit *edit, struct file_text *ret, struct file_text *ret_changes)
 {
-	struct refresh refresh = {.membership = membership, .drop_keyed_ports = drop_keyed_ports, .file = file_text_open(ret)};
+	struct file_text unwanted = {0};
+	struct refresh refresh = {.edit = edit,
+				  .membership = edit->membership,
+				  .file = file_text_open(ret),
+				  .changes = file_text_open(ret_changes != NULL ? ret_changes : &unwanted)};
+	int code = write_members(&refresh, old->bytes, old->len);
+	file_text_close(refresh.file);
+	file_text_close(refresh.changes);
+	free(unwanted.bytes);
+	return code;
+}
+
+int conf_edit_file(const char *path, const struct conf_edit *edit, struct file_text *ret, struct file_text *ret_changes)
+{
 	struct file_text old;
 	int code = file_read(path, CONFIG_FILE_SIZE_MAX, &old);
 	if (code == CTL_OK)
-		code = write_members(&refresh, old.bytes, old.len);
+		code = conf_edit_text(&old, edit, ret, ret_changes);
 	free(old.bytes);
-	file_text_close(refresh.file);
-	*ret_changed = refresh.changes > 0;
 	return code;
 }
 

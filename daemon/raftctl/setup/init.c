@@ -5,6 +5,7 @@
 #include "daemon/raftctl/setup/init.h"
 
 #include "common/base/assert.h"
+#include "daemon/raftctl/setup/previous.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,15 +16,6 @@
 /* The first member on a host gets these ports. Each further member on that host gets the next higher ports. */
 #define PEER_PORT 7401u
 #define CLIENT_PORT 7501u
-
-/* The build turns packaging/raft.conf into this string. */
-static const char sample[] =
-#include "raft_conf.inc"
-	;
-/* These strings locate the members and the cluster's name in the sample. */
-static const char members_begin[] = "\n[member 1]\n";
-static const char members_end[] = "\n# Everything below is optional";
-static const char sample_name[] = "\nname = " NAME_DEFAULT "\n";
 
 struct layout {
 	const char *name;
@@ -54,31 +46,28 @@ static unsigned neighbours_before(const struct layout *layout, unsigned member)
 	return n;
 }
 
-static void write_member(FILE *file, const struct layout *layout, unsigned member)
+static int format_endpoint(const char *host, unsigned port, char ret[KV_ENDPOINT_MAX + 1])
 {
-	const char *host = layout->hosts[member];
-	unsigned shift = neighbours_before(layout, member);
+	const char *why = "it is too long";
 	bool ipv6 = strchr(host, ':') != NULL && host[0] != '[';
-	const char *open = ipv6 ? "[" : "";
-	const char *close = ipv6 ? "]" : "";
-	fprintf(file, "\n[member %u]\npeer = tcp://%s%s%s:%u\nclient = tcp://%s%s%s:%u\n", member + 1, open, host, close, PEER_PORT + shift,
-		open, host, close, CLIENT_PORT + shift);
+	int len = snprintf(ret, KV_ENDPOINT_MAX + 1, ipv6 ? "tcp://[%s]:%u" : "tcp://%s:%u", host, port);
+	if (len > (int)KV_ENDPOINT_MAX || !config_parse_endpoint(ret, &why))
+		return ctl_fail(CTL_USAGE, "'%s' is not the address of a host: %s", host, why);
+	return CTL_OK;
 }
 
-/* Writes the sample raft.conf, with the cluster name and the members taken from `layout`. */
-static void write_layout(FILE *file, const struct layout *layout)
+static int make_membership(const struct layout *layout, struct kv_membership *ret)
 {
-	const char *name = strstr(sample, sample_name);
-	const char *begin = strstr(sample, members_begin);
-	const char *end = strstr(sample, members_end);
-	raft_assert(name != NULL && begin != NULL && end != NULL && name < begin && begin < end);
-	const char *after_name = name + strlen(sample_name);
-	fwrite(sample, 1, (size_t)(name - sample), file);
-	fprintf(file, "\nname = %s\n", layout->name);
-	fwrite(after_name, 1, (size_t)(begin - after_name), file);
-	for (unsigned k = 0; k < layout->n; k++)
-		write_member(file, layout, k);
-	fputs(end, file);
+	int code = CTL_OK;
+	*ret = (struct kv_membership){.count = layout->n};
+	for (unsigned k = 0; k < layout->n && code == CTL_OK; k++) {
+		unsigned shift = neighbours_before(layout, k);
+		ret->members[k].id = k + 1;
+		code = format_endpoint(layout->hosts[k], PEER_PORT + shift, ret->members[k].peer);
+		if (code == CTL_OK)
+			code = format_endpoint(layout->hosts[k], CLIENT_PORT + shift, ret->members[k].client);
+	}
+	return code;
 }
 
 /* Creating a new cluster ------------------------------------------------------------------------------ */
@@ -140,25 +129,63 @@ static void print_next_steps(const struct host_files *files, const struct layout
 	printf("%u. Look at the cluster, on any of the hosts. It forms when all members run:\n     raftctl status\n", step);
 }
 
+/* Returns true if an earlier run with the same arguments has set this host up. */
+static bool is_set_up(const struct previous_setup *previous, const char *name, const struct kv_membership *membership)
+{
+	const struct config *config = &previous->config;
+	bool same = previous->has_config && strcmp(config->cluster_name, name) == 0 && config->n_members == membership->count;
+	for (unsigned k = 0; same && k < config->n_members; k++) {
+		const struct kv_member *wanted = &membership->members[k];
+		same = config->members[k].id == wanted->id && strcmp(config->members[k].peer, wanted->peer) == 0 &&
+		       strcmp(config->members[k].client, wanted->client) == 0;
+	}
+	return same && previous_has_credentials(previous);
+}
+
+static void print_unchanged(const struct previous_setup *previous, bool force)
+{
+	const struct path hosts = path_beside(previous->config_path, "hosts");
+	printf("%s already describes this cluster, so nothing was changed.\n", previous->config_path);
+	if (path_exists(hosts))
+		printf("The files for the other hosts are still in %s.\n", hosts.text);
+	if (force)
+		printf("To replace the credentials of all hosts, stop the members and run: raftctl init --keys --force\n");
+}
+
+static int write_new(const struct ctl *ctl, struct host_files *files, struct previous_setup *previous, const struct conf_edit *edit)
+{
+	int code = previous_check(previous, ctl->options.force);
+	if (code == CTL_OK)
+		code = conf_make(previous, *edit, &files->conf);
+	if (code == CTL_OK)
+		code = conf_check(files->config_path, &files->conf, &files->config);
+	if (code == CTL_OK)
+		code = previous_save(previous);
+	files->cluster_name = edit->new_name;
+	files->replace = ctl->options.force || previous->kind == PREVIOUS_SAMPLE;
+	return code == CTL_OK ? host_files_install(files, files->replace) : code;
+}
+
 static int init_new(const struct ctl *ctl, struct host_files *files)
 {
+	static struct previous_setup previous;
 	const char *path = ctl->options.config_path;
-	const struct path existing = access(path, F_OK) == 0 ? path_format("%s", path) : path_beside(path, "authorized_keys");
 	struct layout layout = {.n = 0};
-	if (parse_layout(ctl, &layout) != CTL_OK)
+	struct kv_membership membership;
+	if (parse_layout(ctl, &layout) != CTL_OK || make_membership(&layout, &membership) != CTL_OK)
 		return CTL_USAGE;
 	if (strlen(path_beside(path, "authorized_keys").text) >= KEY_PATH_SIZE)
 		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
-	if (path_exists(existing) && !ctl->options.force)
-		return ctl_fail(CTL_FAILED, "%s exists and was not changed. Add --force to replace the configuration and its keys",
-				existing.text);
-	files->cluster_name = layout.name;
-	FILE *file = file_text_open(&files->conf);
-	write_layout(file, &layout);
-	file_text_close(file);
-	int code = host_files_install(files, ctl->options.force);
+	previous_inspect(path, &previous);
+	/* This also holds with --force, which is often part of a playbook or comes from the shell's history. */
+	if (is_set_up(&previous, layout.name, &membership)) {
+		print_unchanged(&previous, ctl->options.force);
+		return CTL_OK;
+	}
+	int code = write_new(ctl, files, &previous, &(struct conf_edit){.membership = &membership, .new_name = layout.name});
 	if (code == CTL_OK)
 		print_next_steps(files, &layout);
+	previous_print_undo(&previous);
 	return code;
 }
 
@@ -216,7 +243,7 @@ static int init_from_cluster(struct ctl *ctl, struct file_text *conf)
 {
 	struct kv_membership membership = {0};
 	const char *target = ctl->options.config_path;
-	bool is_changed = false;
+	struct file_text changes = {0};
 	if (ctl->options.name != NULL || ctl->n_arguments > 1)
 		return ctl_fail(CTL_USAGE, "--from-cluster takes at most one argument, the client endpoint of a member");
 	if (config_read(target, &ctl->config, ctl_print_mistake, NULL) != 0)
@@ -225,11 +252,16 @@ static int init_from_cluster(struct ctl *ctl, struct file_text *conf)
 				"another host first",
 				target);
 	int code = ask_cluster(ctl, &membership);
-	if (code == CTL_OK)
-		code = conf_edit_members(target, &membership, is_all_keyed(ctl, &membership), conf, &is_changed);
-	struct new_file config = {.path = target, .mode = 0644, .replace = true, .check = host_files_check_config, .arg = &ctl->config};
+	if (code != CTL_OK)
+		return code;
+	const struct conf_edit edit = {.membership = &membership, .drop_keyed_ports = is_all_keyed(ctl, &membership)};
+	code = conf_edit_file(target, &edit, conf, &changes);
+	bool is_changed = changes.len > 0;
 	if (code == CTL_OK && is_changed)
-		code = file_write(&config, conf);
+		code = conf_write(target, conf, &ctl->config);
+	if (code == CTL_OK)
+		(void)fputs(changes.bytes, stdout);
+	free(changes.bytes);
 	if (code == CTL_OK)
 		printf(!is_changed		 ? "%s was up to date\n"
 		       : places_is_usual(target) ? "%s is up to date. Programs that run read it after: systemctl reload 'raft@*' "

@@ -40,10 +40,25 @@ int host_files_check_config(void *arg, const char *path);
 
 /* Editing a valid raft.conf (conf_edit.c). Unrelated lines and comments stay as they are ------------- */
 
-/* Reads the raft.conf at `path`, and returns its text edited to list the members in `membership`. Prints each edit on stdout. An
- * also_peer or also_client line gives a member a second address, and is dropped if that address has become the member's main address. */
-int conf_edit_members(const char *path, const struct kv_membership *membership, bool drop_keyed_ports, struct file_text *ret,
-		      bool *ret_changed) __attribute__((warn_unused_result));
+struct conf_edit {
+	/* The result lists exactly these members. An also_peer or also_client line gives a member a second address, and is dropped if that
+	 * address has become the member's main address. */
+	const struct kv_membership *membership;
+	bool drop_keyed_ports;
+	/* If this is set, the text is for another cluster, with this name. The other settings in [cluster] and the members' additional
+	 * addresses belong to the previous cluster, and are dropped. */
+	const char *new_name;
+	const char *cluster_lines; /* Optional lines that follow new_name in [cluster]. Each ends with a line feed. */
+	bool drop_data;		   /* The members' `data` settings are dropped, so that data_root applies. */
+};
+
+/* Applies the edit to the text. If ret_changes is not NULL, it gets one line for each change, which the caller prints once the file is
+ * written. */
+int conf_edit_text(const struct file_text *old, const struct conf_edit *edit, struct file_text *ret, struct file_text *ret_changes)
+	__attribute__((warn_unused_result));
+/* Works like conf_edit_text on the text of the file at `path`. */
+int conf_edit_file(const char *path, const struct conf_edit *edit, struct file_text *ret, struct file_text *ret_changes)
+	__attribute__((warn_unused_result));
 
 /* Gives each member a second peer port and client port, `shift` above its present ports, by adding the settings keyed_ports, also_peer
  * and also_client. A running cluster needs both pairs of ports while it switches to authentication by access keys. */
@@ -56,5 +71,20 @@ unsigned conf_edit_find_shift(const struct config *config);
 
 /* Copies the endpoint with its port raised by `shift`. Returns false if the endpoint has no port. */
 bool conf_edit_shift(const char *endpoint, unsigned shift, char ret[CONFIG_ENDPOINT_MAX + 1]);
+
+/* The raft.conf of this host (conf_file.c) ------------------------------------------------------------ */
+
+/* Returns true if the file has exactly the settings of the package's sample. Comments may differ. */
+bool conf_has_sample_settings(const char *path);
+
+struct previous_setup;
+/* Makes the text for a host that gets a new cluster, which edit.new_name names. The text is based on the previous raft.conf if that is
+ * valid, so that sockets, settings and comments are kept, and otherwise on the sample. */
+int conf_make(const struct previous_setup *previous, struct conf_edit edit, struct file_text *ret) __attribute__((warn_unused_result));
+
+/* Checks that raftd would accept the text and that the file can be replaced, without changing it. *ret gets the parsed text. */
+int conf_check(const char *path, const struct file_text *text, struct config *ret) __attribute__((warn_unused_result));
+/* Works like conf_check, and then replaces the file. Its owner, its mode and a symbolic link to it are kept. */
+int conf_write(const char *path, const struct file_text *text, struct config *ret) __attribute__((warn_unused_result));
 
 #endif

@@ -5,6 +5,7 @@
 
 #include "kv/client/links/membership.h"
 #include "common/config/scan.h"
+#include "daemon/raftctl/setup/previous.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -23,12 +24,21 @@ static void print_program_hosts(unsigned step)
 	       step);
 }
 
+/* Keeps copies of the credentials that --force replaces. The data stay in use, so they need no warning. */
+static int save_credentials(struct previous_setup *previous)
+{
+	previous->with_data = NULL;
+	return path_exists(path_beside(previous->config_path, "authorized_keys")) ? previous_save(previous) : CTL_OK;
+}
+
 /* Gives keys to a stopped cluster. All ports use keys from the next start on, so raft.conf stays unchanged. */
-static int add_keys(const struct ctl *ctl, struct host_files *files)
+static int add_keys(const struct ctl *ctl, struct host_files *files, struct previous_setup *previous)
 {
 	const struct places *places = &files->places;
 	places_find(&ctl->config, &files->places);
 	int code = file_read(ctl->options.config_path, CONFIG_FILE_SIZE_MAX, &files->conf);
+	if (code == CTL_OK)
+		code = save_credentials(previous);
 	if (code == CTL_OK)
 		code = host_files_write_cluster(files);
 	if (code != CTL_OK)
@@ -87,17 +97,21 @@ static void print_stages(const struct host_files *files, unsigned shift)
 }
 
 /* Prepares a running cluster for access keys. Its members then move to the ports with keys one after another. */
-static int add_keys_rolling(const struct ctl *ctl, struct host_files *files)
+static int add_keys_rolling(const struct ctl *ctl, struct host_files *files, struct previous_setup *previous)
 {
 	struct kv_membership membership;
-	struct file_text present;
+	struct file_text present = {0};
 	unsigned shift = conf_edit_find_shift(&ctl->config);
 	if (shift == 0)
 		return ctl_fail(CTL_FAILED, "there are no free ports above those of the members");
 	membership_from_config(&ctl->config, &membership);
-	int code = conf_edit_members(ctl->options.config_path, &membership, false, &present, &(bool){false});
+	int code = conf_edit_file(ctl->options.config_path, &(struct conf_edit){.membership = &membership}, &present, NULL);
 	if (code == CTL_OK)
 		code = conf_edit_second_ports(&present, &ctl->config, shift, &files->conf);
+	if (code == CTL_OK)
+		code = conf_check(files->config_path, &files->conf, &files->config);
+	if (code == CTL_OK)
+		code = save_credentials(previous);
 	if (code == CTL_OK)
 		code = host_files_install(files, true);
 	if (code == CTL_OK)
@@ -108,6 +122,7 @@ static int add_keys_rolling(const struct ctl *ctl, struct host_files *files)
 
 int ctl_init_keys(struct ctl *ctl, struct host_files *files)
 {
+	static struct previous_setup previous;
 	if (ctl->n_arguments > 0 || ctl->options.name != NULL)
 		return ctl_fail(CTL_USAGE, "--keys is for the cluster in %s and takes no names", ctl->options.config_path);
 	if (ctl_read_config(ctl) != CTL_OK)
@@ -117,12 +132,13 @@ int ctl_init_keys(struct ctl *ctl, struct host_files *files)
 		ctl_discover(ctl, CTL_LIST_NEWEST);
 	if (path_exists(path_beside(ctl->options.config_path, "authorized_keys")) && !ctl->options.force)
 		return ctl_fail(CTL_FAILED, "this cluster has keys already. 'raftctl key new' replaces them one at a time");
-	if (ctl->options.rolling)
-		return add_keys_rolling(ctl, files);
-	if (ctl->membership.count > 0)
+	if (!ctl->options.rolling && ctl->membership.count > 0)
 		return ctl_fail(CTL_FAILED, "the cluster runs. Add --rolling: its members then change to ports with keys one "
 					    "after another, while clients go on");
-	return add_keys(ctl, files);
+	previous_inspect(ctl->options.config_path, &previous);
+	int code = ctl->options.rolling ? add_keys_rolling(ctl, files, &previous) : add_keys(ctl, files, &previous);
+	previous_print_undo(&previous);
+	return code;
 }
 
 /* Adding a host --------------------------------------------------------------------------------------- */
@@ -288,7 +304,7 @@ static int make_member_config(const struct ctl *ctl, const struct kv_member *mem
 		return ctl_fail(CTL_USAGE, "the cluster has a member %" PRIu64 " already, or %u members", member->id, RAFT_MEMBERS_MAX);
 	membership_from_config(&ctl->config, &membership);
 	membership.members[membership.count++] = *member;
-	return conf_edit_members(ctl->options.config_path, &membership, false, ret, &(bool){false});
+	return conf_edit_file(ctl->options.config_path, &(struct conf_edit){.membership = &membership}, ret, NULL);
 }
 
 int ctl_init_add(struct ctl *ctl, struct host_files *files)

@@ -315,7 +315,7 @@ def test_init_writes_a_configuration(env):
             assert line in written, f"no {line}"
         for wrong in (["16"], ["0"], [], ["--name", "two words", "3"], ["a b"], ["--json", "3"]):
             assert init("--force", *wrong).returncode == USAGE and lines() == written, f"{wrong}"
-        assert sorted(os.listdir(directory)) == ["authorized_keys", "hosts", "private", "raft.conf"]
+        assert sorted(name.split("-")[0] for name in os.listdir(directory)) == ["authorized_keys", "hosts", "private", "raft.conf", "replaced", "replaced"]
         with open(f"{path}.new", "w", encoding="ascii") as file:
             file.write("the operator's next one")
         assert init("--force", "3").returncode == FAILED and lines() == written

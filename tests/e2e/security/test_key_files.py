@@ -27,7 +27,7 @@ def test_init_makes_keys_for_one_host(env):
         }
         assert [len(here.lines(role)) for role in ("cluster", "member 2", "client", "operator")] == [1, 1, 1, 1]
         kept = here.authorized.read_bytes()
-        assert here.run("init", "3").returncode == FAILED and here.run("init", "--keys").returncode == FAILED
+        assert here.run("init", "4").returncode == FAILED and here.run("init", "--keys").returncode == FAILED
         os.remove(here.path / "raft.conf")
         assert here.run("init", "3").returncode == FAILED, "keys without a configuration stay, too"
         assert here.authorized.read_bytes() == kept

@@ -1,0 +1,47 @@
+/*
+ * Protects the setup that a host has before a command gives it a new one. The setup is raft.conf, authorized_keys, private/ and hosts/.
+ *
+ * A command calls previous_inspect and previous_check first, previous_save just before it replaces a file, and previous_print_undo last.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SETUP_PREVIOUS_H
+#define RAFT_KV_DAEMON_RAFTCTL_SETUP_PREVIOUS_H
+
+#include "common/config/config.h"
+#include "daemon/raftctl/files.h"
+
+enum previous_kind {
+	PREVIOUS_NONE, /* The host has neither raft.conf nor authorized_keys. */
+	/* The host has the settings of the package's sample, no credentials other than the sample's, and no member that has ever run. */
+	PREVIOUS_SAMPLE,
+	PREVIOUS_CLUSTER, /* The host has anything else, which only --force replaces. */
+};
+
+/* The struct is too large for the stack. */
+struct previous_setup {
+	const char *config_path;
+	enum previous_kind kind;
+	bool has_config; /* raft.conf exists and is valid, and `config` has its contents. */
+	bool has_sample_settings;
+	struct config config;
+	const struct config_member *running;   /* A member that runs on this host, or NULL. */
+	const struct config_member *with_data; /* A member whose data directory on this host is not empty, or NULL. */
+	struct path copies;		       /* The directory that previous_save has filled, or "". */
+};
+
+/* Reads the host's setup. It changes nothing. */
+void previous_inspect(const char *config_path, struct previous_setup *ret);
+
+/* Returns true if authorized_keys is valid, and this host has the private keys of its bridge and its members. */
+bool previous_has_credentials(const struct previous_setup *previous);
+
+/* Returns CTL_OK if the setup may be replaced. Otherwise prints why it needs --force, and returns CTL_FAILED. */
+int previous_check(const struct previous_setup *previous, bool force) __attribute__((warn_unused_result));
+
+/* Prepares the replacement. The files of a cluster are copied to a dated directory beside raft.conf, with a warning if a member runs or has
+ * data on this host. The sample's cluster key and member keys are deleted. */
+int previous_save(struct previous_setup *previous) __attribute__((warn_unused_result));
+
+/* Prints the commands that bring the copied files back. Prints nothing if previous_save has made no copies. */
+void previous_print_undo(const struct previous_setup *previous);
+
+#endif
