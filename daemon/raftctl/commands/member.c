@@ -146,7 +146,10 @@ static int check_change(const struct kv_membership *membership, const struct kv_
 	const struct kv_member *member = kv_membership_find(membership, change->id);
 	bool adds = change->type == KV_CHANGE_ADD;
 	if (adds && member != NULL)
-		return ctl_fail(CTL_FAILED, "member %" PRIu64 " exists already. A new member needs an id that was never used", change->id);
+		return ctl_fail(CTL_FAILED,
+				"member %" PRIu64 " exists already, at %s. A new member needs an id that was never used. To correct the "
+				"addresses of this one, use 'raftctl member move'",
+				change->id, member->peer);
 	if (!adds && member == NULL)
 		return ctl_fail(CTL_FAILED, "there is no member %" PRIu64 ". See 'raftctl member list'", change->id);
 	if (adds && membership->count == KV_MEMBERS_MAX)
@@ -264,9 +267,9 @@ static int await_voter(struct ctl *ctl, uint64_t id)
 		if (!ctl_pause(ctl->deadline_us - ANSWER_MARGIN_US))
 			return ctl_fail(CTL_TIMEOUT,
 					"member %" PRIu64
-					" was added, but has no vote yet. Is it running? Then run the same command again; "
-					"--timeout lets it wait longer",
-					id);
+					" was added, but has no vote yet. Is it running? The cluster expects it at %s and %s. Run "
+					"the command again, with other addresses if these are wrong; --timeout lets it wait longer",
+					id, member->peer, member->client);
 	}
 }
 
@@ -274,8 +277,12 @@ static int await_voter(struct ctl *ctl, uint64_t id)
 static void reach_new_member(struct ctl *ctl, const struct kv_change *add)
 {
 	struct config *config = &ctl->config;
-	if (config_find_member(config, add->id) == NULL && config->n_members < RAFT_MEMBERS_MAX) {
-		struct config_member *member = &config->members[config->n_members++];
+	unsigned k = 0;
+	while (k < config->n_members && config->members[k].id != add->id)
+		k++;
+	if (k < RAFT_MEMBERS_MAX) {
+		struct config_member *member = &config->members[k];
+		config->n_members += k == config->n_members;
 		*member = (struct config_member){.id = add->id};
 		memcpy(member->peer, add->peer, sizeof add->peer);
 		memcpy(member->client, add->client, sizeof add->client);
@@ -317,6 +324,20 @@ static int find_out_if_gone(struct ctl *ctl, const struct kv_member *member, boo
 	}
 }
 
+/* Returns true if an earlier attempt has added the new member with other addresses. A displaced leader reports no addresses. */
+static bool needs_correction(const struct kv_change *add, const struct kv_membership *membership)
+{
+	return kv_membership_find(membership, add->id) != NULL && !kv_membership_lacks_endpoints(membership) && !is_made(add, membership);
+}
+
+static int correct_addresses(struct ctl *ctl, const struct kv_change *add, const struct kv_member *added)
+{
+	struct kv_change move = *add;
+	move.type = KV_CHANGE_MOVE;
+	printf("member %" PRIu64 " was added at %s and %s, so it is moved to the new addresses\n", add->id, added->peer, added->client);
+	return ask_change(ctl, &move);
+}
+
 /* Replaces member `old` by a new member, and skips the steps that an earlier attempt has completed.
  * If the old member works, it is removed only after the new member has a vote, so that the number of copies never drops. If the old
  * member is gone, it is removed first, because it makes the required majority larger but never votes (Raft dissertation, section 4.1). */
@@ -334,9 +355,16 @@ static int replace_member(struct ctl *ctl, const struct kv_change *add, uint64_t
 		return code;
 	const struct kv_member *old_member = kv_membership_find(&membership, old);
 	bool old_is_there = old_member != NULL;
-	bool new_is_there = kv_membership_find(&membership, add->id) != NULL;
+	const struct kv_member *new_member = kv_membership_find(&membership, add->id);
+	bool new_is_there = new_member != NULL;
 	if (!old_is_there && !new_is_there)
 		return ctl_fail(CTL_FAILED, "there is no member %" PRIu64 ". See 'raftctl member list'", old);
+	/* A voter has been reached at its addresses, so other addresses mean that the command names the wrong id. */
+	if (new_is_there && needs_correction(add, &membership) && new_member->role == KV_MEMBER_VOTER)
+		return ctl_fail(CTL_FAILED,
+				"member %" PRIu64 " is already a voter, at %s and %s. Give the new member an id that was never used, or "
+				"change these addresses with 'raftctl member move'",
+				add->id, new_member->peer, new_member->client);
 	bool is_gone = false;
 	if (old_is_there)
 		code = find_out_if_gone(ctl, old_member, &is_gone);
@@ -351,6 +379,8 @@ static int replace_member(struct ctl *ctl, const struct kv_change *add, uint64_t
 	}
 	if (code == CTL_OK && !new_is_there)
 		code = ask_change(ctl, add);
+	else if (code == CTL_OK && needs_correction(add, &membership))
+		code = correct_addresses(ctl, add, new_member);
 	if (code != CTL_OK)
 		return code;
 	check_new_address(ctl, add);

@@ -393,6 +393,23 @@ def test_two_changes_at_once(env):
         done(cluster.raftctl("member", "remove", 9))
 
 
+def test_replace_takes_corrected_addresses(env):
+    """A repeated `member replace` moves a new member that was added with wrong addresses, but never a voter."""
+    with Cluster(env, n_members=3) as cluster:
+        cluster.wait_voters(cluster.ids)
+        old, other = cluster.followers(cluster.wait_leader())
+        cluster.new_member(4).start()
+        wrong = [f"ipc://{cluster.dir}/wrong-{name}" for name in ("peer", "client")]
+        result = cluster.raftctl("member", "replace", old, other, *wrong)
+        assert result.returncode == 4 and b"already a voter" in result.stderr, result
+        done(cluster.raftctl("member", "add", 4, *wrong))
+        result = cluster.raftctl("--timeout", 30000, "member", "replace", old, 4, *cluster.endpoints[4], timeout=40)
+        assert result.returncode == 0 and b"moved to the new addresses" in result.stdout, result
+        cluster.members[old].wait_exit(69)
+        cluster.forget_member(old)
+        cluster.wait_voters(cluster.ids)
+
+
 def test_a_bridge_follows_when_all_members_are_replaced(env):
     """A bridge whose file names only the first three keeps serving when all of them were replaced, one by one."""
     with Cluster(env, n_members=3) as cluster:
