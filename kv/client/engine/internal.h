@@ -222,6 +222,8 @@ struct status {
 	struct request_list requests;
 	uint64_t round; /* late answers to earlier rounds are ignored */
 	uint64_t deadline_ms;
+	uint64_t startup_end_ms; /* Until this time, members that were never connected are waited for. 0: the engine has not run yet. */
+	bool asked[RAFT_MEMBERS_MAX];
 	bool answered[RAFT_MEMBERS_MAX];
 	struct kv_member_status members[RAFT_MEMBERS_MAX];
 };

@@ -1,11 +1,14 @@
 /* Answers a client's `health` and `status`. For the latter, it asks every member for its facts, and writes one line for each. */
 #include "kv/client/engine/internal.h"
 
+#include "common/base/minmax.h"
 #include "common/base/role.h"
 
 #include <stdio.h>
 
 #define STATUS_WAIT_MS 500U
+/* A socket-activated bridge gets its first request before it has connected to any member. This is the time that connecting may take. */
+#define STARTUP_MS 2000U
 #define STATUS_TEXT_MAX ((size_t)RAFT_MEMBERS_MAX * 512U)
 
 static void answer_health(struct engine *engine, struct request *request)
@@ -15,6 +18,20 @@ static void answer_health(struct engine *engine, struct request *request)
 		(void)snprintf(text, sizeof text, "STUCK %s\n", engine->stuck.text);
 	request->answer = ANSWER_TEXT;
 	request_finish(engine, request, (const uint8_t *)text, (uint32_t)strlen(text));
+}
+
+/* Asks the connected members that have not been asked in this round. */
+static void ask_members(struct engine *engine)
+{
+	struct status *status = &engine->status;
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
+		if (!engine->members.all[k].up || status->asked[k])
+			continue;
+		status->asked[k] = true;
+		status->deadline_ms = max_u64(status->deadline_ms, engine->now_ms + STATUS_WAIT_MS);
+		/* A failure is ignored, because the status then shows that member as silent. */
+		(void)members_ask(engine, k, request_id(ID_STATUS, status->round), KV_REQUEST_STATUS, NULL, 0);
+	}
 }
 
 void status_submit(struct engine *engine, struct request *request)
@@ -30,11 +47,9 @@ void status_submit(struct engine *engine, struct request *request)
 		return;
 	status->round++;
 	status->deadline_ms = engine->now_ms + STATUS_WAIT_MS;
+	memset(status->asked, 0, sizeof status->asked);
 	memset(status->answered, 0, sizeof status->answered);
-	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
-		/* A failure of members_ask is ignored, because the status then shows that member as unreachable or silent. */
-		if (engine->members.all[k].id != 0)
-			(void)members_ask(engine, k, request_id(ID_STATUS, status->round), KV_REQUEST_STATUS, NULL, 0);
+	ask_members(engine);
 }
 
 void status_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer)
@@ -89,6 +104,24 @@ static const struct kv_member_status *find_newest(const struct status *status)
 	return newest;
 }
 
+/* Returns true if a new engine should wait for a member that it has not connected to yet, or whose address it has not learned yet. */
+static bool awaits_connections(const struct engine *engine)
+{
+	const struct kv_member_status *newest = find_newest(&engine->status);
+	const struct request *request;
+	bool needs_all = newest == NULL;
+	TAILQ_FOREACH(request, &engine->status.requests, entry)
+	needs_all |= request->type != STATUS_CALL_FACTS;
+	unsigned n_known = 0;
+	bool is_connecting = false;
+	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
+		const struct member_link *member = &engine->members.all[k];
+		n_known += member->id != 0;
+		is_connecting |= member->id != 0 && member->connection == 0 && !member->refused;
+	}
+	return needs_all && (is_connecting || (newest != NULL && newest->members > n_known));
+}
+
 /* Answers the waiting requests once every connected member has answered, or the deadline has passed. */
 void status_turn(struct engine *engine)
 {
@@ -96,8 +129,15 @@ void status_turn(struct engine *engine)
 	char text[STATUS_TEXT_MAX];
 	uint8_t facts[KV_STATUS_SIZE];
 	struct request *request;
+	if (status->startup_end_ms == 0)
+		status->startup_end_ms = engine->now_ms + STARTUP_MS;
 	if (TAILQ_EMPTY(&status->requests))
 		return;
+	ask_members(engine);
+	if (engine->now_ms < status->startup_end_ms && awaits_connections(engine)) {
+		status->deadline_ms = max_u64(status->deadline_ms, status->startup_end_ms);
+		return;
+	}
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
 		if (engine->members.all[k].up && !status->answered[k] && engine->now_ms < status->deadline_ms)
 			return;
