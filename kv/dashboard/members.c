@@ -1,6 +1,7 @@
 #include "kv/dashboard/members.h"
 
 #include "common/base/entry.h"
+#include "common/base/minmax.h"
 #include "common/base/role.h"
 
 #include <stdio.h>
@@ -73,6 +74,44 @@ enum page_verdict page_judge(const struct page_member *member, uint64_t checks)
 	if (!member->told || (page_failed_checks(member) & checks) != 0)
 		return PAGE_FAILS;
 	return kv_status_tells(&member->status, KV_FACT_failed_checks) ? PAGE_PASSES : PAGE_UNKNOWN;
+}
+
+const struct kv_member_status *page_find_informed(const struct page_member *members, unsigned n)
+{
+	const struct kv_member_status *found = page_leader(members, n);
+	uint64_t term = page_term(members, n);
+	for (unsigned k = 0; k < n && found == NULL; k++)
+		if (members[k].told && members[k].status.leader != 0 && members[k].status.term == term)
+			found = &members[k].status;
+	return found;
+}
+
+static bool is_healthy(const struct page_member *member)
+{
+	if (member->told)
+		return (page_failed_checks(member) & ~(uint64_t)KV_CHECK_LEADER) == 0;
+	return member->replication == NULL || member->replication->state == KV_FOLLOWER_CURRENT;
+}
+
+struct page_quorum page_count_quorum(const struct page_member *members, unsigned n)
+{
+	const struct kv_member_status *informed = page_find_informed(members, n);
+	const struct kv_member_status *newest = informed;
+	struct page_quorum quorum = {.tolerated = -1};
+	for (const struct page_member *member = members; member < members + n; member++) {
+		bool votes = member->reachable && (member->told ? member->status.role != RAFT_LEARNER : member->is_voter);
+		quorum.reachable += votes;
+		quorum.healthy += votes && is_healthy(member);
+		if (informed == NULL && member->told && (newest == NULL || member->status.last > newest->last))
+			newest = &member->status;
+	}
+	if (newest != NULL && newest->voters <= n)
+		quorum.voters = (unsigned)newest->voters;
+	unsigned needed = quorum.voters / 2 + 1;
+	/* A leader has a quorum. If fewer voters are reachable, the viewer is cut off from some, and their state is unknown. */
+	if (informed != NULL && quorum.voters > 0 && quorum.reachable >= needed)
+		quorum.tolerated = quorum.healthy > needed ? (int)(min_u64(quorum.healthy, quorum.voters) - needed) : 0;
+	return quorum;
 }
 
 uint64_t page_level(const struct kv_member_status *status)
@@ -180,10 +219,13 @@ void page_write_members(struct json *json, const char *cluster, const struct pag
 {
 	const struct kv_member_status *leader = page_leader(members, n);
 	enum page_copies copies = page_compare_copies(members, n);
+	const struct page_quorum quorum = page_count_quorum(members, n);
 	json_string(json, "cluster", cluster);
 	json_u64_or_null(json, "leader", leader != NULL, leader != NULL ? leader->id : 0);
 	json_u64(json, "term", page_term(members, n));
 	json_u64_or_null(json, "feature_level", leader != NULL, leader != NULL ? page_level(leader) : 0);
+	json_u64_or_null(json, "voters", quorum.voters > 0, quorum.voters);
+	json_u64_or_null(json, "failures_tolerated", quorum.tolerated >= 0, (uint64_t)quorum.tolerated);
 	if (copies == PAGE_COPIES_INCOMPARABLE)
 		json_null(json, "copies_agree");
 	else

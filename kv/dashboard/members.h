@@ -14,7 +14,8 @@ struct page_member {
 	uint64_t id;
 	const char *client; /* the endpoint at which the member serves clients */
 	bool reachable;
-	bool told; /* The member has reported its status, so `status` is valid. */
+	bool is_voter; /* The membership lists it as a voter. This is used only if the member has reported no status. */
+	bool told;     /* The member has reported its status, so `status` is valid. */
 	struct kv_member_status status;
 	uint64_t lag; /* the lag according to the leader, used if the member reported no status; may be PAGE_LAG_UNKNOWN */
 	const struct kv_follower *replication; /* the leader's view of this member; NULL if unknown, or if this member leads */
@@ -40,13 +41,24 @@ enum page_verdict { PAGE_FAILS, PAGE_UNKNOWN, PAGE_PASSES };
 enum page_verdict page_judge(const struct page_member *member, uint64_t checks);
 /* Writes the verdict as JSON: false for PAGE_FAILS, null for PAGE_UNKNOWN, true for PAGE_PASSES. */
 void page_write_verdict(struct json *json, const char *key, enum page_verdict verdict);
+
+struct page_quorum {
+	unsigned voters;    /* The number of voters in the cluster, or 0 if no member has reported it. */
+	unsigned reachable; /* The number of voters that are reachable. */
+	unsigned healthy;   /* The number of reachable voters that have the committed entries and reply to the leader. */
+	int tolerated;	    /* How many more voters can fail before the quorum is lost, or -1 if that is unknown or there is no leader. */
+};
+struct page_quorum page_count_quorum(const struct page_member *members, unsigned n);
+/* Returns the status of the current leader. If that is missing, returns the status of one of its followers, or else NULL. */
+const struct kv_member_status *page_find_informed(const struct page_member *members, unsigned n);
+
 /* page_level() and page_level_known() return 1 for members before version 0.2, because those members report no feature levels. */
 uint64_t page_level(const struct kv_member_status *status);
 uint64_t page_level_known(const struct kv_member_status *status);
 #define PAGE_VERSION_SIZE 32u
 void page_format_version(char text[PAGE_VERSION_SIZE], uint64_t version);
 
-/* Adds cluster, leader, term, feature_level, copies_agree and members to an open JSON object. */
+/* Adds cluster, leader, term, feature_level, voters, failures_tolerated, copies_agree and members to an open JSON object. */
 void page_write_members(struct json *json, const char *cluster, const struct page_member *members, unsigned n);
 /* Adds the array "applications" to an open JSON object. */
 void page_write_applications(struct json *json, const struct kv_applications *applications);

@@ -7,22 +7,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Returns the status of the current leader. If that is missing, returns the status of one of its followers, or else NULL. */
-static const struct kv_member_status *find_informed(const struct page_state *state)
-{
-	const struct kv_member_status *found = page_leader(state->members, state->n_members);
-	uint64_t term = page_term(state->members, state->n_members);
-	for (unsigned k = 0; k < state->n_members && found == NULL; k++) {
-		const struct page_member *member = &state->members[k];
-		if (member->told && member->status.leader != 0 && member->status.term == term)
-			found = &member->status;
-	}
-	return found;
-}
-
 static void write_led_by(struct json *json, const struct page_state *state, uint64_t time_ms)
 {
-	const struct kv_member_status *informed = find_informed(state);
+	const struct kv_member_status *informed = page_find_informed(state->members, state->n_members);
 	if (informed == NULL) {
 		json_null(json, "led_by");
 		return;
@@ -78,7 +65,7 @@ static void write_unreachable(struct json *json, const struct page_member *membe
 
 static void write_problems(struct json *json, const struct page_state *state)
 {
-	bool led = find_informed(state) != NULL;
+	bool led = page_find_informed(state->members, state->n_members) != NULL;
 	json_begin_array(json, "problems");
 	for (unsigned k = 0; k < state->n_members; k++) {
 		const struct page_member *member = &state->members[k];

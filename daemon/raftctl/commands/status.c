@@ -211,23 +211,53 @@ static void print_applications(const struct kv_applications *applications)
 	}
 }
 
-static void print_table(const struct config *config, const struct survey *survey, const struct kv_applications *applications)
+/* Prints the leader, or why none is shown. "No leader" is reserved for members that have data and know of no leader. */
+static void print_headline(const struct config *config, const struct survey *survey)
 {
-	const struct kv_member_status *leader = survey->leader;
+	const struct kv_member_status *informed = page_find_informed(survey->members, survey->n_members);
+	uint64_t term = page_term(survey->members, survey->n_members);
+	unsigned n_reachable = survey_reachable(survey);
 	bool is_unheard[RAFT_MEMBERS_MAX] = {0};
-	int width = index_width(survey);
 	printf("cluster %s: ", config->cluster_name);
-	if (leader != NULL)
-		printf("leader %" PRIu64 " in term %" PRIu64, leader->id, leader->term);
-	else if (survey_reachable(survey) == 0)
-		printf("state unknown");
+	if (survey->leader != NULL)
+		printf("leader %" PRIu64 " in term %" PRIu64, survey->leader->id, term);
+	else if (n_reachable == 0)
+		printf("cannot ask any member, state unknown");
+	else if (informed != NULL)
+		printf("%s (member %" PRIu64 " in term %" PRIu64 ")",
+		       survey->n_members == 1 ? "the leader was not asked" : "cannot ask the leader", informed->leader, term);
+	else if (term == 0)
+		printf("%s", n_reachable < survey->n_members ? "cannot ask any member that has data" : "no member has data yet");
 	else
-		printf("no leader in term %" PRIu64, page_term(survey->members, survey->n_members));
-	printf(", %u of %u members reachable", survey_reachable(survey), survey->n_members);
+		printf("no leader in term %" PRIu64, term);
+	printf(", %u of %u members reachable", n_reachable, survey->n_members);
 	for (unsigned k = 0; k < survey->n_members; k++)
 		is_unheard[k] = survey->members[k].told && (page_failed_checks(&survey->members[k]) & KV_CHECK_HEARD) != 0;
 	print_ids(survey, ", but the leader does not hear member", is_unheard);
 	printf("\n");
+}
+
+static void print_tolerance(const struct survey *survey)
+{
+	const struct page_quorum quorum = page_count_quorum(survey->members, survey->n_members);
+	if (quorum.tolerated < 0)
+		return;
+	if (quorum.voters < 3)
+		printf("no failure is tolerated: the cluster has %u voter%s, and needs three to survive the loss of one\n", quorum.voters,
+		       quorum.voters == 1 ? "" : "s");
+	else if (quorum.tolerated == 0)
+		printf("no further failure is tolerated: %u of %u voters are healthy\n", quorum.healthy, quorum.voters);
+	else
+		printf("%d failure%s tolerated: %u of %u voters are healthy\n", quorum.tolerated, quorum.tolerated == 1 ? " is" : "s are",
+		       quorum.healthy, quorum.voters);
+}
+
+static void print_table(const struct config *config, const struct survey *survey, const struct kv_applications *applications)
+{
+	const struct kv_member_status *leader = survey->leader;
+	int width = index_width(survey);
+	print_headline(config, survey);
+	print_tolerance(survey);
 	if (leader != NULL)
 		print_level(survey, page_level(leader));
 	print_clocks(survey);
@@ -282,7 +312,12 @@ static void advise(const struct ctl *ctl, const struct survey *survey)
 		       "  raftctl init --from-cluster tcp://HOST:%u\n"
 		       "Members also ignore a host whose raft.conf has another name in [cluster].\n",
 		       port_of_clients(&ctl->config));
-	if (n > 0 && has_data && survey->leader == NULL && n <= survey->n_members / 2)
+	const struct page_quorum quorum = page_count_quorum(survey->members, survey->n_members);
+	bool has_leader = page_find_informed(survey->members, survey->n_members) != NULL;
+	if (has_leader && survey->leader == NULL)
+		printf("\nthe other members follow a leader that this host cannot ask. If this lasts, check the firewall of the leader's\n"
+		       "client port, and the credentials of this host.\n");
+	if (n > 0 && has_data && !has_leader && quorum.reachable <= (quorum.voters > 0 ? quorum.voters : survey->n_members) / 2)
 		printf("\na leader needs a quorum, which is more than half of the voters. Start the missing members, or repair the "
 		       "network.\n"
 		       "If they are lost for good, see \"Recover from the loss of a majority\" in raft-kv(7).\n");

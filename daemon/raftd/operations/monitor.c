@@ -374,8 +374,9 @@ static unsigned list_members(const struct health *health, struct replicator_memb
 	unsigned n = 0;
 	replicator_get_membership(health->member->replicator, membership);
 	for (; n < membership->n_members; n++)
-		members[n] =
-			(struct page_member){.id = membership->members[n].id, .client = membership->members[n].client};
+		members[n] = (struct page_member){.id = membership->members[n].id,
+						  .client = membership->members[n].client,
+						  .is_voter = membership->members[n].role == REPLICATOR_VOTER};
 	for (; membership->n_members == 0 && n < config->n_members; n++)
 		members[n] = (struct page_member){.id = config->members[n].id, .client = config->members[n].client};
 	return n;

@@ -1,5 +1,6 @@
 """Tests what `status` concludes when members are missing, or cannot be asked yet."""
 
+import os
 import socket
 import subprocess
 
@@ -31,3 +32,39 @@ def test_the_first_status_of_a_new_bridge_is_complete(env):
                 bridge.terminate()
         assert lines[-1] == "OK" and sorted(line.split()[1] for line in lines[:-1]) == ["1", "2", "3"], lines
         assert not any("unreachable" in line for line in lines), lines
+
+
+def wait_for_status(cluster, text):
+    return wait_for(lambda: text in (result := cluster.raftctl("status")).stdout.decode() and result, 30, f"status to say {text!r}")
+
+
+def test_status_says_how_many_failures_are_tolerated(env):
+    """Only healthy voters count. Without a quorum, status names the procedure for the recovery."""
+    with Cluster(env, n_members=3) as cluster:
+        cluster.wait_voters(cluster.ids)
+        wait_for_status(cluster, "1 failure is tolerated: 3 of 3 voters are healthy")
+        assert cluster.status()["failures_tolerated"] == 1
+        first, second = cluster.followers(cluster.wait_leader())
+        cluster.members[first].stop()
+        wait_for_status(cluster, "no further failure is tolerated: 2 of 3 voters are healthy")
+        assert cluster.raftctl("member", "remove", first).returncode == 0
+        cluster.forget_member(first)
+        cluster.new_member(4).start()
+        assert cluster.raftctl("member", "add", "--learner", 4, *cluster.endpoints[4]).returncode == 0
+        wait_for_status(cluster, "no failure is tolerated: the cluster has 2 voters")
+        cluster.members[second].stop()
+        result = wait_for_status(cluster, '"Recover from ')
+        assert b"no leader in term" in result.stdout and b"tolerated" not in result.stdout, result
+        cluster.members[second].start()
+
+
+def test_status_tells_an_unreachable_leader_from_none(env):
+    """If only this host cannot reach the leader, status neither says "no leader" nor suggests a recovery."""
+    with Cluster(env, n_members=3, endpoints="ipc") as cluster:
+        cluster.wait_voters(cluster.ids)
+        leader = cluster.wait_leader()
+        path = cluster.endpoints[leader][1].removeprefix("ipc://")
+        os.rename(path, f"{path}.hidden")
+        result = wait_for_status(cluster, f"cannot ask the leader (member {leader} in term")
+        os.rename(f"{path}.hidden", path)
+        assert result.returncode == NEGATIVE and b"Recover from" not in result.stdout, result
