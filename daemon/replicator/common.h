@@ -112,6 +112,9 @@ struct replica_peer {
 		uint64_t due_term, due_index, due_us; /* a follower that lacks entry due_index at due_us, in due_term, is behind */
 		uint64_t warned_term; /* the term in which the leader warned that this follower is silent or behind; 0: no warning */
 		bool far_logged;
+		/* In stall_term, the follower has had entries to acknowledge since stall_us, but its match index has stayed at stall_match.
+		 */
+		uint64_t stall_term, stall_match, stall_us;
 	} follower;
 	struct replica_incoming {
 		uint64_t number; /* the transport's number for the connection; 0: this slot holds no connection */

@@ -8,6 +8,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <syslog.h>
 
 #define LOOK_US 250000u
 #define SILENT_US 1000000u    /* with an election timeout added; even a busy follower answers sooner */
@@ -79,17 +80,47 @@ struct replicator_follower replica_see_follower(const struct replicator *replica
 	return seen;
 }
 
+/* Restarts the stall timer unless the follower has unacknowledged entries and has made no progress. The lag does not cover this case,
+ * because it counts only committed entries, and nothing commits if all followers are stalled. */
+static void track_stall(struct replicator *replica, const struct raft_status *status, const struct raft_progress *progress,
+			struct replica_follower *follower)
+{
+	enum replicator_follower_state state = replica_see_follower(replica, progress, replica->now_us).state;
+	bool expects_entries = progress->voter && progress->match < status->last_index && state != REPLICATOR_FOLLOWER_SILENT &&
+			       state != REPLICATOR_FOLLOWER_SNAPSHOT;
+	if (expects_entries && follower->stall_term == replica_term(replica) && follower->stall_match == progress->match)
+		return;
+	follower->stall_term = replica_term(replica);
+	follower->stall_match = progress->match;
+	follower->stall_us = replica->now_us;
+}
+
+/* Returns how long the follower has replied to heartbeats without acknowledging an entry. */
+static uint64_t get_stall_us(const struct replicator *replica, const struct raft_progress *progress)
+{
+	const struct replica_peer *peer = replica_find_peer(replica, progress->id);
+	return peer != NULL ? span_us(peer->follower.stall_us, progress->last_ack_us) : 0;
+}
+
+/* The lower threshold makes the first warning count a second follower that stalled a moment later. */
+static bool is_up_to_date(const struct replicator *replica, const struct raft_progress *progress)
+{
+	return replica_see_follower(replica, progress, replica->now_us).state == REPLICATOR_FOLLOWER_CURRENT &&
+	       get_stall_us(replica, progress) <= LASTING_US / 2;
+}
+
 /* Returns a sentence for the journal that says whether the cluster can lose another voter. */
 static const char *describe_margin(const struct replicator *replica, const struct raft_status *status)
 {
 	unsigned current = status->self_voter;
+	unsigned quorum = status->n_voters / 2 + 1;
 	for (unsigned k = 0; k < status->n_peers; k++)
-		current += status->peers[k].voter &&
-			   replica_see_follower(replica, &status->peers[k], replica->now_us).state == REPLICATOR_FOLLOWER_CURRENT;
+		current += status->peers[k].voter && is_up_to_date(replica, &status->peers[k]);
 	if (current == status->n_voters)
-		return "All members that have a vote are up to date";
-	return current > status->n_voters / 2 + 1 ? "The cluster can bear the loss of another voter"
-						  : "The loss of another voter stops the cluster";
+		return "All voters are up to date";
+	if (current < quorum)
+		return "Writes wait until a quorum is up to date";
+	return current > quorum ? "The cluster tolerates the loss of another voter" : "The loss of another voter stops the cluster";
 }
 
 static void report_follower(struct replicator *replica, const struct raft_status *status, const struct raft_progress *progress,
@@ -98,21 +129,26 @@ static void report_follower(struct replicator *replica, const struct raft_status
 	const struct replica_about about = {.peer = progress->id};
 	struct replicator_follower seen = replica_see_follower(replica, progress, replica->now_us);
 	bool is_silent = seen.state == REPLICATOR_FOLLOWER_SILENT;
-	uint64_t missing_us = is_silent ? seen.silence_us : seen.lag_us;
+	uint64_t stall_us = get_stall_us(replica, progress);
+	uint64_t missing_us = is_silent ? seen.silence_us : max_u64(seen.lag_us, stall_us);
 	/* A lagging non-voter causes no warning, because a new member may need a long time to copy the cluster's data. */
-	bool is_new = progress->role != RAFT_MEMBER_VOTER && !is_silent;
+	bool is_new = !progress->voter && !is_silent;
 	if (missing_us > LASTING_US && !is_new && follower->warned_term != status->hard_state.term) {
 		follower->warned_term = status->hard_state.term;
-		replica_log_about(replica, about, 4, "follower-missing", "member %ju has %s for %ju s%s. %s", progress->id,
-				  is_silent ? "not answered the leader" : "lacked committed entries", missing_us / 1000000u,
-				  is_silent ? "" : ": its disk is slow or full, or large packets get lost (MTU)",
+		replica_log_about(replica, about, LOG_WARNING, "follower-missing", "member %ju %s for %ju s. %s%s", progress->id,
+				  is_silent		  ? "has not replied to the leader"
+				  : stall_us > LASTING_US ? "replies to heartbeats, but has acknowledged no entry"
+							  : "has lacked committed entries",
+				  missing_us / 1000000u,
+				  is_silent ? ""
+					    : "Its disk may be slow or full, the link may be slow, or large packets may get lost (MTU). ",
 				  describe_margin(replica, status));
 	}
-	if (follower->warned_term != 0 && seen.state == REPLICATOR_FOLLOWER_CURRENT && !lacks_due_entry(replica, progress, follower) &&
-	    progress->match > 0) {
+	if (follower->warned_term != 0 && is_up_to_date(replica, progress) && !lacks_due_entry(replica, progress, follower) &&
+	    progress->match > 0 && stall_us == 0) {
 		follower->warned_term = 0;
-		replica_log_about(replica, about, 4, "follower-back", "member %ju answers and is up to date again. %s", progress->id,
-				  describe_margin(replica, status));
+		replica_log_about(replica, about, LOG_WARNING, "follower-back", "member %ju replies and is up to date again. %s",
+				  progress->id, describe_margin(replica, status));
 	}
 }
 
@@ -121,6 +157,11 @@ static void look_at_followers(struct replicator *replica)
 	struct raft_status status;
 
 	raft_get_status(replica->core, &status);
+	for (const struct raft_progress *progress = status.peers; progress < status.peers + status.n_peers; progress++) {
+		struct replica_peer *peer = replica_find_peer(replica, progress->id);
+		if (peer != NULL)
+			track_stall(replica, &status, progress, &peer->follower);
+	}
 	for (struct replica_peer *peer = replica->peers; peer < replica->peers + REPLICA_PEERS_MAX; peer++) {
 		if (replica_find_member(replica, peer->id) != NULL)
 			continue;

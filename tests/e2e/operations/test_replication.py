@@ -64,11 +64,11 @@ def test_a_member_whose_answers_are_lost(env):
         page = json.loads(get(f"{cluster.dir}/{leader}.metrics", "/state.json")[1])
         assert [problem["member"] for problem in page["problems"]] == [lost], page["problems"]
         log = cluster.members[leader].log_since_start
-        wait_for(lambda: f"member {lost} has not answered the leader" in log(), 15, "the warning")
+        wait_for(lambda: f"member {lost} has not replied to the leader" in log(), 15, "the warning")
 
         for k in (leader, other):
             cluster.expect("reload", "--id", k)
-        wait_for(lambda: f"member {lost} answers and is up to date again" in log(), 30, "the end of the warning")
+        wait_for(lambda: f"member {lost} replies and is up to date again" in log(), 30, "the end of the warning")
         wait_for(lambda: cluster.raftctl("health").returncode == 0, 10, "a healthy cluster")
         wait_for(lambda: get(f"{cluster.dir}/{lost}.metrics", "/readyz")[0] == 200, 10, "/readyz to pass")
 
