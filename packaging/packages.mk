@@ -52,7 +52,7 @@ install-config:
 	$(INSTALL_DATA) packaging/raft.conf $(DESTDIR)$(DOCDIR)/raft-kv/raft.conf
 	$(foreach e,$(EXAMPLES),$(INSTALL_PROGRAM) packaging/examples/$(e)/$(e) $(DESTDIR)$(DOCDIR)/raft-kv/examples/$(e) &&) :
 	$(INSTALL_PROGRAM) packaging/examples/locks/once-a-day $(DESTDIR)$(DOCDIR)/raft-kv/examples/once-a-day
-	$(call install_all,$(wildcard packaging/examples/locks/*.service packaging/examples/locks/*.timer) packaging/examples/prometheus/prometheus-alerts.yml,$(DOCDIR)/raft-kv/examples)
+	$(call install_all,$(wildcard packaging/examples/locks/*.service packaging/examples/locks/*.timer) $(wildcard packaging/examples/prometheus/*),$(DOCDIR)/raft-kv/examples)
 	sed -i '1s|^#!/usr/bin/env python3$$|#!/usr/bin/python3|' $(EXAMPLES:%=$(DESTDIR)$(DOCDIR)/raft-kv/examples/%)
 	[ -e $(DESTDIR)$(SYSCONFDIR)/raft/raft.conf ] || $(INSTALL_DATA) packaging/raft.conf $(DESTDIR)$(SYSCONFDIR)/raft/raft.conf
 

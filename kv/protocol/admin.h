@@ -68,6 +68,9 @@ bool kv_change_decode(const uint8_t *body, size_t size, struct kv_change *ret_ch
  * pin is gone, begin anew. A pin is the applied index of the state. */
 #define KV_BACKUP_BODY_SIZE 24u
 #define KV_BACKUP_DATA_HEADER_SIZE 8u
+/* A request with this offset reads nothing. It reports that the backup of `pin` is stored, and gets KV_ANSWER_OK without data. Members
+ * know it from release 0.6 on. */
+#define KV_BACKUP_OFFSET_STORED UINT64_MAX
 struct kv_backup_request {
 	uint64_t pin;
 	uint64_t offset;

@@ -126,6 +126,21 @@ static int fetch(struct ctl *ctl, FILE *file, struct kv_backup_header *ret_heade
 	return code;
 }
 
+/* Tells the member that the backup is stored, for its metric of the last backup. The member cannot conclude that from the last chunk,
+ * because writing or verifying the file can still fail. */
+static void report_stored(struct ctl *ctl, const struct kv_backup_header *header)
+{
+	uint8_t body[KV_BACKUP_BODY_SIZE];
+	struct kv_member_status status;
+	const struct ctl_question question = {.member = ctl->options.id, .type = KV_REQUEST_BACKUP, .body = body, .size = sizeof body};
+	kv_backup_encode(body, &(struct kv_backup_request){.pin = header->applied, .offset = KV_BACKUP_OFFSET_STORED, .size = 1});
+	int code = ctl_ask_status(ctl, &status);
+	if (code == CTL_OK && status.version >= kv_version_number("0.6.0"))
+		code = ctl_ask(ctl, &question);
+	if (code != CTL_OK)
+		ctl_note("the backup is complete, but the member's metrics do not show it");
+}
+
 static void print_result(FILE *to, const struct kv_backup_header *header, const char *path)
 {
 	(void)fprintf(to, "OK revision %" PRIu64 ", %" PRIu64 " bytes, %s\n", header->applied, header->size + KV_BACKUP_HEADER_SIZE, path);
@@ -174,11 +189,13 @@ static int backup_file(struct ctl *ctl, const char *path, struct kv_backup_heade
 		code = ctl_read_backup(temporary, &(struct kv_backup_header){0}, NULL);
 	if (code == CTL_OK)
 		code = publish_backup(ctl, temporary, path);
-	if (code == CTL_OK)
-		print_result(stdout, ret_header, path);
-	else
+	if (code != CTL_OK) {
 		(void)unlink(temporary); /* If this fails, the next backup reports the leftover file. */
-	return code;
+		return code;
+	}
+	print_result(stdout, ret_header, path);
+	report_stored(ctl, ret_header);
+	return CTL_OK;
 }
 
 /* Backup into a pipe ---------------------------------------------------------------------------------- */
@@ -224,9 +241,11 @@ static int backup_stream(struct ctl *ctl, FILE *to, const char *path)
 	if (code == CTL_OK)
 		code = copy_out(memory, to, path);
 	(void)fclose(memory);
-	if (code == CTL_OK)
-		print_result(stderr, &header, path);
-	return code;
+	if (code != CTL_OK)
+		return code;
+	print_result(stderr, &header, path);
+	report_stored(ctl, &header);
+	return CTL_OK;
 }
 
 /* Opens the path for writing, and waits until a named pipe has a reader. Returns a descriptor, or -1 with errno set. */

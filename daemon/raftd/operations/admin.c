@@ -222,6 +222,11 @@ static bool answer_backup(const struct admin *admin, struct client *client, cons
 	struct kv_backup_request request;
 	if (!kv_backup_decode(item->body, item->size, &request) || (request.pin == 0 && request.offset != 0))
 		return false;
+	if (request.offset == KV_BACKUP_OFFSET_STORED) {
+		admin->health->last_backup_s = clock_ms(CLOCK_REALTIME) / 1000u;
+		client_answer_plain(client, item->id, KV_ANSWER_OK, request.pin);
+		return true;
+	}
 	const struct kv_snapshot *snapshot = pin(admin, client, item->id, request.pin);
 	if (snapshot == NULL)
 		return true;

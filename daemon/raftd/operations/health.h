@@ -22,6 +22,7 @@ struct health {
 	uint64_t leader, leader_term, leader_since_us;
 	struct metrics_histogram turns; /* durations of the event loop's turns */
 	uint64_t turn_us_max, turn_work_max, total_work;
+	uint64_t last_backup_s; /* When raftctl last reported a stored backup, in seconds since 1970; 0: never. */
 };
 
 /* Starts copying journal lines into health.story, the list of recent events. */

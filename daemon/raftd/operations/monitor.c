@@ -106,6 +106,9 @@ static void render_identity(const struct view *view)
 	single(view, METRICS_GAUGE, "raftkv_disk_full",
 	       "1 while the disk has no room for the log to go on. Large writes are refused first, then all.",
 	       view->more.disk_full);
+	single(view, METRICS_GAUGE, "raftkv_last_backup_timestamp_seconds",
+	       "When raftctl last stored a backup from this member, in seconds since 1970; 0: not since the member started.",
+	       view->health->last_backup_s);
 }
 
 /* Other members --------------------------------------------------------------------------------------- */

@@ -8,7 +8,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} does not respond"
           description: "Run systemctl status 'raft@*' on its host. Three members survive the loss of one, five the loss of two."
 
       - alert: RaftNoLeader
@@ -17,7 +17,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "No member reports a leader: the cluster takes no writes, or all metrics are lost"
+          summary: "No member reports a leader: the cluster accepts no writes, or all metrics are lost"
           description: "Start the members that are down, and check the network between the hosts."
 
       - alert: RaftMemberNotHeard
@@ -25,8 +25,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The leader gets no answers from member {{ $labels.peer }}"
-          description: "It does not count for a majority, even if it runs. See raftctl status, and the journal on its host."
+          summary: "The leader gets no replies from member {{ $labels.peer }}"
+          description: "It does not count towards the quorum, even if it runs. See raftctl status, and the journal on its host."
 
       - alert: RaftAlarm
         expr: raftkv_alarm{job="raft-kv"} == 1
@@ -34,7 +34,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: alarm {{ $labels.alarm }}"
-          description: "ALARMS in raft-kv(7) says what to do."
+          description: "The section ALARMS in raft-kv(7) says what to do."
 
       - alert: RaftMemberBehind
         expr: >-
@@ -59,4 +59,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the disk takes {{ $value | humanizeDuration }} for a write"
-          description: "Every write waits for the disks of a majority. Use faster disks, or move other load away."
+          description: "Every write waits for the disks of a quorum. Use faster disks, or move other load away."
+
+      - alert: RaftBackupTooOld
+        # A member forgets the time when it restarts, so the rule looks at earlier samples, too.
+        expr: time() - max by (job) (max_over_time(raftkv_last_backup_timestamp_seconds{job="raft-kv"}[2d])) > 2 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "No backup has been stored in the last two days"
+          description: "Enable raft-backup.timer on a host with a member. If it is enabled, see journalctl -u raft-backup."

@@ -78,9 +78,9 @@ def test_alerts_for_prometheus(env):
         assert names and names <= set(metrics.types), names - set(metrics.types)
         assert 'raftkv_alarm{alarm="disk_full"} 0' in metrics.text
     shown = {
-        "RaftMemberDown": ({"severity": "warning", "job": "raft-kv", "instance": "c"}, "c does not answer"),
+        "RaftMemberDown": ({"severity": "warning", "job": "raft-kv", "instance": "c"}, "c does not respond"),
         "RaftAlarm": ({"severity": "warning", "job": "raft-kv", "instance": "a", "alarm": "disk_full"}, "a: alarm disk_full"),
-        "RaftMemberNotHeard": ({"severity": "warning", "job": "raft-kv", "instance": "a", "peer": "2"}, "The leader gets no answers from member 2"),
+        "RaftMemberNotHeard": ({"severity": "warning", "job": "raft-kv", "instance": "a", "peer": "2"}, "The leader gets no replies from member 2"),
         "RaftNoLeader": ({"severity": "critical", "job": "raft-kv"}, re.search(r'summary: "(No member reports.*)"', text)[1]),
     }
     expected = []

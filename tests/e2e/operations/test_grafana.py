@@ -1,0 +1,87 @@
+"""Tests the Grafana dashboard, and the metric and the alert for the age of the last backup."""
+
+import json
+import pathlib
+import re
+import subprocess
+import tempfile
+import time
+
+from cluster import Cluster, Skip
+from scrape import Metrics
+
+TOP = pathlib.Path(__file__).resolve().parents[3]
+EXAMPLES = TOP / "packaging/examples/prometheus"
+SOCKETS = {"metrics_listen": "{dir}/%i.metrics"}
+BACKUP = "raftkv_last_backup_timestamp_seconds"
+
+
+def read_queries():
+    """Returns the queries of each panel, with Grafana's variables filled in."""
+    panels = json.loads((EXAMPLES / "grafana-dashboard.json").read_text(encoding="utf-8"))["panels"]
+    return {p["title"]: [t["expr"].replace("$job", "raft-kv").replace("$__rate_interval", "1m") for t in p["targets"]] for p in panels}
+
+
+def run_promtool(tests):
+    with tempfile.NamedTemporaryFile("w", suffix=".yml", encoding="utf-8") as file:
+        json.dump({"rule_files": [str(EXAMPLES / "prometheus-alerts.yml")], "evaluation_interval": "10m", "tests": tests}, file)
+        file.flush()
+        command = [TOP / "tests/promtool", TOP / "build/promtool", "test", "rules", file.name]
+        result = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
+    if result.returncode == 77:
+        raise Skip("promtool is not available")
+    assert result.returncode == 0, result
+
+
+def test_the_dashboard_uses_metrics_that_exist(env):
+    """Every metric and label in the dashboard is one that a leader exports."""
+    text = (EXAMPLES / "grafana-dashboard.json").read_text(encoding="utf-8")
+    with Cluster(env, n_members=2, raft=SOCKETS, sockets={"shop": {"prefix": "shop/", "max": "1MiB", "path": "{dir}/shop.sock"}}) as cluster:
+        cluster.wait_voters(cluster.ids)
+        metrics = Metrics(f"{cluster.dir}/{cluster.wait_leader()}.metrics")
+    names = set(re.findall(r"\b(?:raftkv|process)_\w+", text))
+    assert len(names) > 20 and names <= set(re.findall(r"^\w+", metrics.text, re.M)), names
+    labels = set(re.findall(r"(?:by \(|\{\{)(\w+)", text)) - {"instance"}
+    assert labels <= set(re.findall(r'(\w+)="', metrics.text)), labels
+
+
+def test_the_dashboard_queries_are_valid(_env):
+    """Prometheus accepts every query, and the number of tolerated failures counts only healthy voters."""
+    queries = read_queries()
+    empty = [{"expr": f"({query}) unless ({query})", "exp_samples": []} for panel in queries.values() for query in panel]
+    tests = [{"interval": "1m", "promql_expr_test": empty}]
+    # Each follower is (votes, silent).
+    for followers, tolerated in (([], 0), ([(1, 0)] * 2, 1), ([(1, 0), (1, 1), (0, 0)], 0), ([(1, 0)] * 4, 2), ([(1, 0)] * 3 + [(1, 1)], 1)):
+        samples = {"raftkv_is_leader{%s}": 1, "raftkv_voters{%s}": 1 + sum(votes for votes, _ in followers)}
+        for peer, (votes, silent) in enumerate(followers):
+            for name, value in (("voter", votes), ("silent", silent), ("behind", 0), ("needs_snapshot", 0)):
+                samples[f'raftkv_peer_{name}{{%s,peer="{peer}"}}'] = value
+        series = [{"series": name % 'job="raft-kv",instance="a"', "values": str(value)} for name, value in samples.items()]
+        check = {"expr": queries["Failures tolerated"][0], "exp_samples": [{"labels": "{}", "value": tolerated}]}
+        tests.append({"interval": "1m", "input_series": series, "promql_expr_test": [check]})
+    run_promtool(tests)
+
+
+def test_only_a_stored_backup_sets_the_metric(env):
+    """A backup that was fetched but could not be written does not count."""
+    with Cluster(env, n_members=1, raft=SOCKETS) as cluster:
+        cluster.wait_leader()
+        assert cluster.raftctl("put", "a", "1").returncode == 0
+        assert b"cannot write to /dev/full" in cluster.raftctl("backup", "/dev/full").stderr
+        assert Metrics(f"{cluster.dir}/1.metrics").value(BACKUP) == 0
+        began = int(time.time())
+        result = cluster.raftctl("backup", f"{cluster.dir}/backup")
+        assert result.returncode == 0 and result.stderr == b"", result
+        time.sleep(0.2)  # The member caches its metrics for 100 ms.
+        assert began <= Metrics(f"{cluster.dir}/1.metrics").value(BACKUP) <= time.time()
+
+
+def test_an_old_backup_raises_an_alert(_env):
+    """The alert fires two days after the last backup, and not earlier if the member restarts and forgets it."""
+    rules = (EXAMPLES / "prometheus-alerts.yml").read_text(encoding="utf-8").partition("RaftBackupTooOld")[2]
+    annotations = dict(re.findall(r'(summary|description): "(.*)"', rules)[:2])
+    alert = {"exp_labels": {"severity": "warning", "job": "raft-kv"}, "exp_annotations": annotations}
+    # The test's clock begins in 1970, so the backup is taken on day 3. The member restarts an hour later.
+    series = [{"series": f'{BACKUP}{{job="raft-kv",instance="a"}}', "values": f"0x71 {72 * 3600} 0x60"}]
+    checks = [{"eval_time": at, "alertname": "RaftBackupTooOld", "exp_alerts": alerts} for at, alerts in (("71h", [alert]), ("119h", []), ("122h", [alert]))]
+    run_promtool([{"interval": "1h", "input_series": series, "alert_rule_test": checks}])
