@@ -5,7 +5,9 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 static void write_led_by(struct json *json, const struct page_state *state, uint64_t time_ms)
 {
@@ -52,15 +54,30 @@ static void write_alarm(struct json *json, const struct page_member *member, uin
 	write_problem(json, member, &problem);
 }
 
+/* The members are assumed to be started in the same way as the program that serves the page. INVOCATION_ID would not identify a service,
+ * because the shells of a desktop session inherit it. */
+static void advise_start(uint64_t id, char *text, size_t size)
+{
+	const char *service_pid = getenv("SYSTEMD_EXEC_PID");
+	if (service_pid != NULL && strtol(service_pid, NULL, 10) == getpid())
+		(void)snprintf(text, size,
+			       "On its host, run \"systemctl start raft@%" PRIu64 "\", and read \"journalctl -u raft@%" PRIu64
+			       "\". If it is running, check the network and the firewalls between the hosts.",
+			       id, id);
+	else if (getenv("RAFT_RUN_LOCAL") != NULL)
+		(void)snprintf(text, size, "Press Ctrl-C in the terminal of \"make run\", and run it again. The data are kept.");
+	else
+		(void)snprintf(text, size,
+			       "Start its container or its process (raftd --id %" PRIu64
+			       ") again. If it is running, check the network and the firewalls between the hosts.",
+			       id);
+}
+
 static void write_unreachable(struct json *json, const struct page_member *member)
 {
 	char advice[256];
-	struct problem problem = {"unreachable", "no answer", advice};
-	(void)snprintf(advice, sizeof advice,
-		       "Start it again. With \"make run\", press Ctrl-C there and run that again. On an installed "
-		       "host, run \"systemctl start raft@%" PRIu64 "\". If it runs, check the network between the hosts.",
-		       member->id);
-	write_problem(json, member, &problem);
+	advise_start(member->id, advice, sizeof advice);
+	write_problem(json, member, &(const struct problem){"unreachable", "unreachable", advice});
 }
 
 static void write_problems(struct json *json, const struct page_state *state)

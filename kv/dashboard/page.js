@@ -18,7 +18,7 @@ function element(name, className, ...content) {
 }
 
 // Sets the text only if it differs, because a screen reader announces every assignment.
-function say(target, text) {
+function setText(target, text) {
 	if (target.textContent !== text) target.textContent = text;
 }
 
@@ -74,29 +74,40 @@ function groupProblems(problems) {
 	return [...groups.values()];
 }
 
-function judge(state, groups) {
+function summarize(state, groups) {
+	if (!state.members.some((member) => member.reachable)) return ["bad", "Cannot ask any member"];
 	if (state.led_by === null) return ["bad", "No leader"];
 	if (state.copies_agree === false) return ["bad", "Copies differ"];
-	if (groups.length > 0) return ["warn", `Works, with ${groups.length === 1 ? "a problem" : `${groups.length} problems`}`];
+	if (groups.length > 0) return ["warn", `Available, with ${groups.length === 1 ? "a problem" : `${groups.length} problems`}`];
 	return ["good", "Healthy"];
 }
 
+function describeTolerance(state) {
+	const count = state.failures_tolerated;
+	if (count === null) return "";
+	if (state.voters < 3) return `With ${state.voters === 1 ? "one voter" : "two voters"}, the cluster survives no failure. It needs three to survive one.`;
+	if (count === 0) return "The cluster survives no further failure: it stops if another voter fails.";
+	return `The cluster survives ${count} more ${count === 1 ? "failure" : "failures"}.`;
+}
+
 function showHead(state, groups) {
-	const [className, verdict] = judge(state, groups);
+	byId("tolerance").className = state.failures_tolerated === 0 ? "warn" : "";
+	setText(byId("tolerance"), describeTolerance(state));
+	const [className, verdict] = summarize(state, groups);
 	const viewer = state.seen_by === null ? "a bridge" : `member ${state.seen_by}`;
 	byId("verdict").className = className;
-	say(byId("verdict"), verdict);
-	say(byId("place"), `Cluster ${state.cluster}, seen by ${viewer}`);
+	setText(byId("verdict"), verdict);
+	setText(byId("place"), `Cluster ${state.cluster}, seen by ${viewer}`);
 	document.title = `${className === "good" ? "" : "! "}${state.cluster}: ${verdict}`;
 	if (state.led_by === null) {
-		const answering = state.members.filter((member) => member.reachable).length;
-		const needed = Math.floor(state.members.length / 2) + 1;
-		say(byId("leader"), `Reads and writes wait. ${answering} of ${state.members.length} members answer, ${needed} are needed.`);
+		const reachable = state.members.filter((member) => member.reachable).length;
+		const quorum = state.voters === null ? "" : ` A quorum needs ${Math.floor(state.voters / 2) + 1} of the ${state.voters} voters.`;
+		setText(byId("leader"), `Reads and writes wait. Reachable members: ${reachable} of ${state.members.length}.${quorum}`);
 		return;
 	}
 	const since = state.led_by.since;
 	const how = since === null ? "" : ` since ${when(since, state.time)}, for ${duration(state.time - since)}`;
-	say(byId("leader"), `Member ${state.led_by.member} leads in term ${state.term}${how}`);
+	setText(byId("leader"), `Member ${state.led_by.member} leads in term ${state.term}${how}`);
 }
 
 function paragraphs(text) {
@@ -153,21 +164,21 @@ class Chart {
 		const last = this.points.length > 0 ? this.points[this.points.length - 1][1] : null;
 		const x = (at) => (WINDOW_S - (time - at)).toFixed(1);
 		const y = (value) => (1 - (most > 0 ? value / most : 0) * 0.94).toFixed(3);
-		const runs = [];
+		const segments = [];
 		let before = null;
 		for (const [at, value] of this.points) {
 			if (value !== null) {
-				if (before === null || at - before > 5) runs.push([]);
-				runs[runs.length - 1].push([x(at), y(value)]);
+				if (before === null || at - before > 5) segments.push([]);
+				segments[segments.length - 1].push([x(at), y(value)]);
 			}
 			before = value === null ? null : at;
 		}
-		const lines = runs.map((run) => run.map((point) => point.join(",")).join("L"));
+		const lines = segments.map((segment) => segment.map((point) => point.join(",")).join("L"));
 		this.line.setAttribute("d", lines.map((line) => `M${line}`).join(""));
-		this.area.setAttribute("d", runs.map((run, k) => `M${run[0][0]},1L${lines[k]}L${run[run.length - 1][0]},1Z`).join(""));
+		this.area.setAttribute("d", segments.map((segment, k) => `M${segment[0][0]},1L${lines[k]}L${segment.at(-1)[0]},1Z`).join(""));
 		this.marks.setAttribute("d", elections.map((at) => `M${x(at)},0V1`).join(""));
-		say(this.now, last === null ? "–" : digits.format(last < 100 ? last : Math.round(last)));
-		say(this.top, values.length > 1 && most > 0 ? `max ${digits.format(most)}` : "");
+		setText(this.now, last === null ? "–" : digits.format(last < 100 ? last : Math.round(last)));
+		setText(this.top, values.length > 1 && most > 0 ? `max ${digits.format(most)}` : "");
 	}
 }
 
@@ -200,7 +211,7 @@ function mean(state, name) {
 }
 
 function showCharts(state) {
-	charts ||= [new Chart("Writes", "a second"), new Chart("Reads", "a second"), new Chart("Write time", "ms"), new Chart("Read time", "ms")];
+	charts ||= [new Chart("Writes", "per second"), new Chart("Reads", "per second"), new Chart("Write latency", "ms"), new Chart("Read latency", "ms")];
 	const seconds = last === null ? 0 : state.time - last.time;
 	if (seconds > 0 && seconds < 5) {
 		const written = highest(state, "commit") - highest(last, "commit");
@@ -218,7 +229,7 @@ function showCharts(state) {
 
 // Members ------------------------------------------------------------------------------------------------
 
-function behind(member) {
+function describeLag(member) {
 	if (member.snapshot_receiving_bytes > 0) {
 		return `copying, ${whole.format((100 * member.snapshot_received_bytes) / member.snapshot_receiving_bytes)} %`;
 	}
@@ -226,7 +237,7 @@ function behind(member) {
 }
 
 function roleOf(member, state) {
-	if (!member.reachable) return ["bad", "no answer"];
+	if (!member.reachable) return ["bad", "unreachable"];
 	if (state.led_by !== null && state.led_by.member === member.id) return ["leads", "leader"];
 	return ["", member.role === null ? "connected" : member.role];
 }
@@ -234,23 +245,23 @@ function roleOf(member, state) {
 function showMembers(state) {
 	const rows = state.members.map((member) => {
 		const [className, role] = roleOf(member, state);
-		const told = member.role !== null;
-		const full = told && member.alarms.includes("disk_full");
+		const hasStatus = member.role !== null;
+		const full = hasStatus && member.alarms.includes("disk_full");
 		const id = element("th", "", String(member.id));
 		id.scope = "row";
 		return element("tr", "", id,
 			element("td", className, role),
-			element("td", "number", member.reachable ? behind(member) : "–"),
-			element("td", full ? "number bad" : "number", told ? `${size(member.disk_bytes || 0)}${full ? ", full" : ""}` : "–"),
-			element("td", "number", told ? size(member.rss_bytes) : "–"),
-			element("td", "number", told ? member.version : "–"),
-			element("td", "number wide", told ? duration(member.uptime_seconds) : "–"),
+			element("td", "number", member.reachable ? describeLag(member) : "–"),
+			element("td", full ? "number bad" : "number", hasStatus ? `${size(member.disk_bytes || 0)}${full ? ", full" : ""}` : "–"),
+			element("td", "number", hasStatus ? size(member.rss_bytes) : "–"),
+			element("td", "number", hasStatus ? member.version : "–"),
+			element("td", "number wide", hasStatus ? duration(member.uptime_seconds) : "–"),
 			element("td", "wide soft", member.client));
 	});
 	document.querySelector("#members tbody").replaceChildren(...rows);
 	const best = state.members.filter((member) => member.role !== null).sort((a, b) => b.applied - a.applied)[0];
 	const limit = best !== undefined && best.store_max_bytes > 0 ? ` of ${size(best.store_max_bytes)}` : "";
-	say(byId("data"), best === undefined ? "" : `${whole.format(best.keys)} keys use ${size(best.store_bytes)}${limit} in each member's memory`);
+	setText(byId("data"), best === undefined ? "" : `${whole.format(best.keys)} keys use ${size(best.store_bytes)}${limit} in each member's memory`);
 }
 
 function showApplications(applications) {
@@ -272,27 +283,48 @@ function showApplications(applications) {
 
 // Event history ------------------------------------------------------------------------------------------
 
-const shownEvents = new Map(); // Elements are reused, so that expanded events stay expanded.
-
-function makeEvent(event, now) {
-	const className = event.level <= 3 ? "title bad" : event.level === 4 ? "title warn" : "title";
-	const time = element("time", "", when(event.time, now));
-	time.dateTime = new Date(event.time * 1000).toISOString();
-	const who = event.member === null ? "A bridge" : `Member ${event.member}`;
-	const line = event.text === "" ? null : element("p", "soft", `${who}: ${event.text}`);
-	return element("li", "", element("details", "",
-		element("summary", "", time, element("span", className, event.title)),
-		element("div", "", line, ...paragraphs(event.advice))));
+// Groups the events that have the same title, which names the member that they concern. Both lists have the newest first.
+function foldEvents(events) {
+	const groups = new Map();
+	for (const event of events) {
+		if (!groups.has(event.title)) groups.set(event.title, []);
+		groups.get(event.title).push(event);
+	}
+	return [...groups.values()];
 }
 
-function showStory(state) {
-	const keys = state.events.map((event) => `${event.event} ${event.member} ${event.number} ${event.text === ""}`);
-	const made = state.events.map((event, k) => shownEvents.get(keys[k]) || makeEvent(event, state.time));
-	const changed = made.length !== shownEvents.size || made.some((item, k) => shownEvents.get(keys[k]) !== item);
-	if (!changed) return;
-	shownEvents.clear();
-	made.forEach((item, k) => shownEvents.set(keys[k], item));
-	document.querySelector("#story ol").replaceChildren(...made);
+function makeEvent(group, now) {
+	const [newest] = group;
+	const level = Math.min(...group.map((event) => event.level));
+	const className = level <= 3 ? "title bad" : level === 4 ? "title warn" : "title";
+	const time = element("time", "", when(newest.time, now));
+	time.dateTime = new Date(newest.time * 1000).toISOString();
+	const repeats = group.length > 1 ? element("span", "soft", ` · ${group.length} times since ${when(group.at(-1).time, now)}`) : null;
+	const lines = group.filter((event) => event.text !== "").map((event) => {
+		const source = event.member === null ? "A bridge" : `Member ${event.member}`;
+		return element("p", "soft", `${group.length > 1 ? `${when(event.time, now)} ` : ""}${source}: ${event.text}`);
+	});
+	return element("li", "", element("details", "",
+		element("summary", "", time, element("span", "", element("span", className, newest.title), repeats)),
+		element("div", "", ...lines, ...paragraphs(newest.advice))));
+}
+
+// Maps each title to its element. Elements are reused, so that the focus and the selection survive a poll.
+let shownEvents = new Map();
+
+function showEvents(state) {
+	const shown = new Map();
+	for (const group of foldEvents(state.events)) {
+		const key = group.map((event) => `${event.member} ${event.number} ${event.text === ""}`).join();
+		const before = shownEvents.get(group[0].title);
+		const item = before?.key === key ? before.item : makeEvent(group, state.time);
+		if (before !== undefined) item.firstChild.open = before.item.firstChild.open;
+		shown.set(group[0].title, { key, item });
+	}
+	shownEvents = shown;
+	const items = [...shown.values()].map(({ item }) => item);
+	const parent = document.querySelector("#events ol");
+	if (items.length !== parent.children.length || items.some((item, k) => item !== parent.children[k])) parent.replaceChildren(...items);
 }
 
 // Polling ------------------------------------------------------------------------------------------------
@@ -306,36 +338,37 @@ function show(state) {
 	showCharts(state);
 	showMembers(state);
 	showApplications(state.applications || []);
-	showStory(state);
-	say(byId("version"), `raft-kv ${state.version}`);
+	showEvents(state);
+	setText(byId("version"), `raft-kv ${state.version}`);
 	last = state;
 }
 
-function showSilence() {
+function showOffline() {
 	const since = last === null ? "" : ` since ${clock.format(new Date(last.time * 1000))}`;
 	byId("verdict").className = "bad";
-	say(byId("verdict"), `No answer${since}`);
-	say(byId("leader"), "The program that serves this page has stopped, or cannot be reached. Asking again.");
+	setText(byId("verdict"), `No response${since}`);
+	setText(byId("leader"), "The program that serves this page has stopped or is unreachable. Retrying.");
+	setText(byId("tolerance"), "");
 	document.querySelector("main").className = "old";
-	document.title = "! raft-kv: no answer";
+	document.title = "! raft-kv: no response";
 }
 
 let timer = 0;
-let asking = false;
+let polling = false;
 
 async function poll() {
 	clearTimeout(timer);
-	if (document.hidden || asking) return;
-	asking = true;
+	if (document.hidden || polling) return;
+	polling = true;
 	try {
-		const answer = await fetch("state.json", { signal: AbortSignal.timeout(GIVE_UP_MS) });
-		if (!answer.ok) throw new Error(answer.statusText);
-		show(await answer.json());
+		const response = await fetch("state.json", { signal: AbortSignal.timeout(GIVE_UP_MS) });
+		if (!response.ok) throw new Error(response.statusText);
+		show(await response.json());
 	} catch (error) {
 		console.warn(error);
-		showSilence();
+		showOffline();
 	}
-	asking = false;
+	polling = false;
 	timer = setTimeout(poll, POLL_MS);
 }
 

@@ -7,13 +7,14 @@ import json
 import os
 import pty
 import re
+import shutil
 import signal
 import struct
 import subprocess
 import termios
 import threading
 
-from cluster import Cluster, free_ports, wait_for, words_ok
+from cluster import Cluster, Skip, free_ports, wait_for, words_ok
 from scrape import Metrics, exchange, get
 
 PLACES = {"raft": {"metrics_listen": "{dir}/%i.metrics"}, "bridge": {"metrics_listen": "{dir}/bridge.metrics"}}
@@ -65,7 +66,7 @@ def test_a_bridge_shows_all_members_and_what_happened(env):
         cluster.wait_agreement()
         where = bridge_place(cluster)
         state = wait_for(lambda: (s := state_of(where)) and s["problems"] == [] and s, 15, "a state without problems")
-        assert state["seen_by"] is None and state["cluster"] == "e2e"
+        assert state["seen_by"] is None and state["cluster"] == "e2e" and state["failures_tolerated"] == 1
         assert state["led_by"]["member"] == state["leader"] == leader
         assert 0 <= state["time"] - state["led_by"]["since"] < 600
         status = cluster.status()
@@ -84,7 +85,7 @@ def test_a_bridge_shows_all_members_and_what_happened(env):
 
         now = wait_for(told, 15, "the new leader to be shown")
         assert [problem["member"] for problem in now["problems"]] == [leader], f"{now['problems']}"
-        assert f"systemctl start raft@{leader}" in now["problems"][0]["advice"]
+        assert f"raftd --id {leader}" in now["problems"][0]["advice"] and now["failures_tolerated"] == 0
         [election] = [event for event in events(now, "leader") if event["term"] == now["term"]]
         assert election["title"] == f"Member {other} leads in term {now['term']}" and "A majority voted" in election["advice"]
         assert [event["peer"] for event in events(now, "peer-down")] == [leader], "several members saw it: it stands once"
@@ -110,7 +111,7 @@ def test_a_member_shows_what_it_knows(env):
                 lambda k=viewer: (s := state_of(f"{cluster.dir}/{k}.metrics")) and all(m["reachable"] for m in s["members"]) and s,
                 15, "all members to be connected",
             )
-            assert state["seen_by"] == viewer and state["led_by"]["member"] == leader
+            assert state["seen_by"] == viewer and state["led_by"]["member"] == leader and state["failures_tolerated"] == 1
             for member in state["members"]:
                 if member["id"] == viewer:
                     assert member["role"] == ("leader" if viewer == leader else "follower") and member["rss_bytes"] > 0
@@ -138,6 +139,20 @@ def test_text_of_users_stays_text(env):
         assert path in events(state, "reload-failed")[0]["text"]
         assert state["events"][0]["level"] == 3 and "Correct the file" in state["events"][0]["advice"]
         assert get(where, "/")[0] == 200
+
+
+def test_repeated_events_are_folded(env):
+    """The page's script groups the events with one title, also if others lie between them."""
+    if not shutil.which("node"):
+        raise Skip("running the page's script needs node")
+    with Cluster(env, n_members=1, **PLACES) as cluster:
+        script = exchange(bridge_place(cluster), "/page.js")[2]
+    titles = ["disk 1", "disk 2", "disk 1", "leader", "disk 1"]
+    program = f"""globalThis.document = {{hidden: true, addEventListener() {{}}}};\n{script}
+        const groups = foldEvents({json.dumps(titles)}.map((title, number) => ({{title, number}})));
+        console.log(JSON.stringify(groups.map((group) => group.map((event) => event.number))));"""
+    result = subprocess.run(["node"], input=program, capture_output=True, text=True, timeout=60, check=True)
+    assert json.loads(result.stdout) == [[0, 2, 4], [1], [3]]
 
 
 class Terminal:

@@ -10,6 +10,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -89,6 +90,22 @@ static void test_the_document_escapes_all_text_and_has_a_limit(void **state)
 	assert_null(write_page(&member, 1, 1000));
 }
 
+static void test_the_advice_fits_the_way_that_the_program_was_started(void **state)
+{
+	const struct page_member member = {.id = 3, .client = ""};
+	char pid[32];
+	(void)state;
+	assert_int_equal(setenv("SYSTEMD_EXEC_PID", "0", 1), 0); /* The variable was inherited from another process. */
+	assert_non_null(strstr(write_page(&member, 1, sizeof buffer), "raftd --id 3"));
+	assert_int_equal(setenv("RAFT_RUN_LOCAL", "1", 1), 0);
+	assert_non_null(strstr(write_page(&member, 1, sizeof buffer), "make run"));
+	assert_null(strstr(buffer, "systemctl start raft@3"));
+	(void)snprintf(pid, sizeof pid, "%d", (int)getpid());
+	assert_int_equal(setenv("SYSTEMD_EXEC_PID", pid, 1), 0);
+	assert_non_null(strstr(write_page(&member, 1, sizeof buffer), "systemctl start raft@3"));
+	assert_null(strstr(buffer, "make run"));
+}
+
 static void expect_wrapped(const char *text, unsigned indent, unsigned columns, const char *expected)
 {
 	char out[512] = "";
@@ -118,6 +135,7 @@ int main(void)
 		cmocka_unit_test(test_events_are_explained_with_their_numbers),
 		cmocka_unit_test(test_no_entry_is_cut),
 		cmocka_unit_test(test_the_document_escapes_all_text_and_has_a_limit),
+		cmocka_unit_test(test_the_advice_fits_the_way_that_the_program_was_started),
 		cmocka_unit_test(test_lines_fit),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
