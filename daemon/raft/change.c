@@ -97,17 +97,11 @@ int raft_change_check(const struct raft *core, const struct raft_config *config,
 	return check_quorum(core, config);
 }
 
-/* Where the configuration is encoded for this step's write. */
-static uint8_t *bytes_for(struct raft *core, const struct raft_config *config)
-{
-	return config->keys_size > 0 ? core->configs.keyed_bytes : core->config_bytes;
-}
-
 /* The entry is in the log and in this step's write. */
 static void note_config(struct raft *core, const struct raft_config *config, uint32_t size)
 {
 	raft_assert(core->out->write.config == NULL && core->out->write.first_index == core->log.last_index);
-	core->out->write.config = bytes_for(core, config);
+	core->out->write.config = core->config_bytes;
 	core->out->write.config_size = size;
 	raft_configs_push(&core->configs, core->log.last_index, config);
 	raft_adopt_config(core);
@@ -116,7 +110,7 @@ static void note_config(struct raft *core, const struct raft_config *config, uin
 /* In force at once (dissertation, section 4.1). */
 void raft_change(struct raft *core, const struct raft_config *config)
 {
-	uint32_t size = (uint32_t)raft_config_encode(config, bytes_for(core, config));
+	uint32_t size = (uint32_t)raft_config_encode(config, core->config_bytes);
 
 	raft_assert(core->role == RAFT_LEADER && core->commit >= core->term_start);
 	raft_assert(!raft_config_pending(core));
@@ -211,7 +205,7 @@ int raft_bootstrap_check(const struct raft *core, const struct raft_config *conf
  * configuration. */
 void raft_bootstrap(struct raft *core, const struct raft_config *config)
 {
-	uint32_t size = (uint32_t)raft_config_encode(config, bytes_for(core, config));
+	uint32_t size = (uint32_t)raft_config_encode(config, core->config_bytes);
 
 	raft_assert(core->role == RAFT_LEARNER && core->hard.term == 0);
 	raft_log_append(&core->log, 1, size);

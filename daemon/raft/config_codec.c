@@ -185,12 +185,10 @@ size_t raft_config_size_max(size_t keys_size)
 
 size_t raft_config_keys_size(const uint8_t *bytes, size_t len)
 {
-	size_t size = 0;
-
 	if (len < AT_KEYS_SIZE + RAFT_CONFIG_KEYS_HEADER_SIZE || bytes[AT_FLAGS] != FLAG_KEYS)
 		return 0;
-	for (unsigned i = 0; i < RAFT_CONFIG_KEYS_HEADER_SIZE; i++)
-		size |= (size_t)bytes[AT_KEYS_SIZE + i] << (8 * i);
+	size_t size = get_le32(bytes + AT_KEYS_SIZE);
+
 	return size <= len - AT_KEYS_SIZE - RAFT_CONFIG_KEYS_HEADER_SIZE ? size : 0;
 }
 

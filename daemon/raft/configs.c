@@ -14,82 +14,17 @@
 
 #define CONFIGS_CAPACITY_MIN 4u
 
-/* A copy of a list of access keys. Configurations that follow one another with the same list share it. */
-struct raft_keys {
-	struct raft_keys *next_spare;
-	size_t n_users;
-	size_t size;
-	uint8_t bytes[];
-};
-
-/* Makes room for one more list of access keys of this size, so that pushing its configuration cannot fail. 0 or -ENOMEM. */
-int raft_configs_reserve_keys(struct raft_configs *configs, size_t keys_size)
-{
-	size_t encoded_size = raft_config_size_max(keys_size);
-	struct raft_keys *keys;
-
-	if (keys_size == 0)
-		return 0;
-	if (encoded_size > configs->keyed_bytes_size) {
-		uint8_t *bytes = realloc(configs->keyed_bytes, encoded_size);
-
-		if (!bytes)
-			return -ENOMEM;
-		configs->keyed_bytes = bytes;
-		configs->keyed_bytes_size = encoded_size;
-	}
-	keys = malloc(sizeof(*keys) + keys_size);
-	if (!keys)
-		return -ENOMEM;
-	*keys = (struct raft_keys){.next_spare = configs->spare_keys, .size = keys_size};
-	configs->spare_keys = keys;
-	return 0;
-}
-
-void raft_configs_drop_spares(struct raft_configs *configs)
-{
-	while (configs->spare_keys) {
-		struct raft_keys *keys = configs->spare_keys;
-
-		configs->spare_keys = keys->next_spare;
-		free(keys);
-	}
-}
-
-/* The copy of the newest record if it is equal, otherwise a reserved one. A leader's own change therefore needs no memory. */
-static struct raft_keys *keep_keys(struct raft_configs *configs, const struct raft_config *config)
-{
-	struct raft_keys *keys = configs->n > 0 ? configs->records[configs->n - 1].keys : NULL;
-	struct raft_keys **link = &configs->spare_keys;
-
-	if (!keys || keys->size != config->keys_size || memcmp(keys->bytes, config->keys, keys->size) != 0) {
-		while (*link && (*link)->size != config->keys_size)
-			link = &(*link)->next_spare;
-		keys = *link;
-		raft_assert(keys);
-		*link = keys->next_spare;
-		memcpy(keys->bytes, config->keys, keys->size);
-	}
-	keys->n_users++;
-	return keys;
-}
-
 /* Of the records from `first` to before `end`. */
 static void release_keys(struct raft_configs *configs, size_t first, size_t end)
 {
-	for (size_t i = first; i < end; i++) {
-		struct raft_keys *keys = configs->records[i].keys;
-
-		if (keys && --keys->n_users == 0)
-			free(keys);
-	}
+	for (size_t i = first; i < end; i++)
+		raft_opaque_release(configs->records[i].opaque);
 }
 
 void raft_configs_fini(struct raft_configs *configs)
 {
 	release_keys(configs, 0, configs->n);
-	raft_configs_drop_spares(configs);
-	free(configs->keyed_bytes);
+	raft_opaque_drop_reserved(&configs->pool);
 	free(configs->records);
 }
 
@@ -122,8 +57,8 @@ void raft_configs_push(struct raft_configs *configs, uint64_t index, const struc
 
 	record->index = index;
 	record->config = *config;
-	record->keys = config->keys_size > 0 ? keep_keys(configs, config) : NULL;
-	record->config.keys = record->keys ? record->keys->bytes : NULL;
+	record->opaque = raft_opaque_copy(&configs->pool, configs->n > 0 ? record[-1].opaque : NULL, config->keys, config->keys_size);
+	record->config.keys = record->opaque ? record->opaque->bytes : NULL;
 	configs->n++;
 }
 

@@ -7,8 +7,6 @@
  */
 #include "daemon/raft/internal.h"
 
-#include "common/base/minmax.h"
-
 static void campaign_within(struct raft *core, uint64_t least_us, uint64_t spread_us)
 {
 	uint64_t soon_us = core->now_us + least_us + raft_random_below(core, spread_us + 1);

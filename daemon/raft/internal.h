@@ -11,6 +11,7 @@
 #include "daemon/raft/raft.h"
 
 #include "common/base/assert.h"
+#include "common/base/minmax.h"
 
 #define RAFT_WRITES_MAX 64u		       /* writes told apart while under way; more are merged */
 #define RAFT_APPENDS_PER_STEP 8u	       /* messages with entries to one peer in one step */
@@ -154,19 +155,28 @@ struct raft_transfer {
 	uint64_t timeout_now_due; /* send it in this step, whatever the role: a leader with a stalled disk */
 };
 
+/* A reference-counted copy of the bytes that a configuration carries for the caller (opaque.c). */
+struct raft_opaque {
+	struct raft_opaque *next_reserved;
+	size_t n_references, size;
+	uint8_t bytes[];
+};
+struct raft_opaque_pool {
+	struct raft_opaque *reserved; /* the list of unused copies that this step may fill */
+	size_t size_max;	      /* the largest size that was ever reserved */
+};
+
 /* The configurations that the log knows, oldest first: the one as of the base, if there is one, and all after it. The
  * newest is in force from the moment it is appended, and the one before returns when it is truncated. */
 struct raft_configs {
 	struct raft_config_record {
 		uint64_t index; /* of the entry that holds it; 0: no entry does */
 		struct raft_config config;
-		struct raft_keys *keys; /* holds config.keys; NULL: there is no list */
+		struct raft_opaque *opaque; /* owns the bytes of config.keys, or is NULL if there are none */
 	} * records;
 	size_t n;
 	size_t capacity;
-	struct raft_keys *spare_keys; /* reserved for the lists of access keys that this step may push */
-	uint8_t *keyed_bytes;	      /* room to encode a configuration with the largest list so far; NULL: there was none */
-	size_t keyed_bytes_size;
+	struct raft_opaque_pool pool;
 };
 
 struct raft {
@@ -213,7 +223,7 @@ struct raft {
 	size_t n_messages;
 	struct raft_message messages[RAFT_MESSAGES_MAX];
 	uint64_t snapshots[RAFT_MEMBERS_MAX]; /* for the update */
-	uint8_t config_bytes[RAFT_CONFIG_SIZE_MAX];
+	uint8_t config_bytes[RAFT_CONFIG_SIZE_MAX + RAFT_CONFIG_KEYS_HEADER_SIZE + RAFT_CONFIG_KEYS_MAX];
 };
 
 /* raft.c */
@@ -287,10 +297,14 @@ uint64_t raft_peer_inflight(const struct raft *core, const struct raft_peer *pee
 void raft_send_append(struct raft *core, struct raft_peer *peer, uint32_t n_entries);
 void raft_send_heartbeat(struct raft *core, struct raft_peer *peer);
 
+/* opaque.c */
+int raft_opaque_reserve(struct raft_opaque_pool *pool, size_t size) __attribute__((warn_unused_result));
+void raft_opaque_drop_reserved(struct raft_opaque_pool *pool);
+struct raft_opaque *raft_opaque_copy(struct raft_opaque_pool *pool, struct raft_opaque *previous, const uint8_t *bytes, size_t size);
+void raft_opaque_release(struct raft_opaque *opaque);
+
 /* configs.c */
 int raft_configs_reserve(struct raft_configs *configs, size_t n) __attribute__((warn_unused_result));
-int raft_configs_reserve_keys(struct raft_configs *configs, size_t keys_size) __attribute__((warn_unused_result));
-void raft_configs_drop_spares(struct raft_configs *configs);
 void raft_configs_fini(struct raft_configs *configs);
 void raft_configs_push(struct raft_configs *configs, uint64_t index, const struct raft_config *config);
 bool raft_configs_truncate(struct raft_configs *configs, uint64_t from);

@@ -41,7 +41,7 @@ struct raft *raft_new(const struct raft_options *options, const struct raft_reco
 		return core;
 	raft_assert(!raft_config_problem(&recovered->config) && recovered->config_index <= recovered->base_index);
 	if (raft_configs_reserve(&core->configs, 1) != 0 ||
-	    raft_configs_reserve_keys(&core->configs, recovered->config.keys_size) != 0)
+	    raft_opaque_reserve(&core->configs.pool, recovered->config.keys_size) != 0)
 		return raft_free(core);
 	raft_configs_push(&core->configs, recovered->config_index, &recovered->config);
 	return core;
@@ -79,10 +79,10 @@ int raft_recover_config(struct raft *core, uint64_t index, const struct raft_con
 	if (raft_config_problem(config) || (latest && raft_config_step_problem(&latest->config, config)))
 		return RAFT_E_CONFIG_INVALID;
 	if (raft_configs_reserve(&core->configs, 1) != 0 ||
-	    raft_configs_reserve_keys(&core->configs, config->keys_size) != 0)
+	    raft_opaque_reserve(&core->configs.pool, config->keys_size) != 0)
 		return -ENOMEM;
 	raft_configs_push(&core->configs, index, config);
-	raft_configs_drop_spares(&core->configs);
+	raft_opaque_drop_reserved(&core->configs.pool);
 	return 0;
 }
 

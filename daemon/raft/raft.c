@@ -130,7 +130,7 @@ static size_t count_configs(const struct raft_message *message)
 /* For a configuration that the event brings. */
 static int reserve_config(struct raft *core, const struct raft_config *config)
 {
-	return raft_configs_reserve_keys(&core->configs, config->keys_size) != 0 ? -ENOMEM : reserve_own(core);
+	return raft_opaque_reserve(&core->configs.pool, config->keys_size) != 0 ? -ENOMEM : reserve_own(core);
 }
 
 static int reserve_entries(struct raft *core, const struct raft_message *message)
@@ -141,7 +141,7 @@ static int reserve_entries(struct raft *core, const struct raft_message *message
 		const struct raft_entry *entry = &message->append.entries[i];
 
 		if (entry->type == RAFT_ENTRY_CONFIG && entry->data &&
-		    raft_configs_reserve_keys(&core->configs, raft_config_keys_size(entry->data, entry->size)) != 0)
+		    raft_opaque_reserve(&core->configs.pool, raft_config_keys_size(entry->data, entry->size)) != 0)
 			return -ENOMEM;
 	}
 	return reserve(core, message->append.n_entries, count_terms(message), n_configs);
@@ -223,8 +223,7 @@ static int prepare(struct raft *core, const struct raft_event *event)
 
 	if (result != RAFT_OK)
 		return result;
-	if (core->configs.spare_keys)
-		raft_configs_drop_spares(&core->configs);
+	raft_opaque_drop_reserved(&core->configs.pool);
 	switch (event->type) {
 	case RAFT_EVENT_MESSAGE:
 		return prepare_message(core, event->message);

@@ -85,5 +85,5 @@ struct raft_write_need raft_write_need(const struct raft *core, const struct raf
 
 size_t raft_own_config_size_max(const struct raft *core)
 {
-	return core->configs.keyed_bytes ? core->configs.keyed_bytes_size : RAFT_CONFIG_SIZE_MAX;
+	return raft_config_size_max(core->configs.pool.size_max);
 }

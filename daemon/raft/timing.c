@@ -11,8 +11,6 @@
  */
 #include "daemon/raft/internal.h"
 
-#include "common/base/minmax.h"
-
 #define QUICK_US 50000U
 #define HOLD_TIMEOUTS 15U /* a doubling lasts for this many of the configured longest timeouts */
 
