@@ -173,6 +173,20 @@ void raft_on_election_timeout(struct raft *core)
 	}
 }
 
+/* No PreVote: the leader itself has given up its claim. */
+void raft_on_timeout_now(struct raft *core, const struct raft_message *message)
+{
+	raft_assert(message->term <= core->hard.term);
+	raft_assert(core->role != RAFT_LEADER || message->term < core->hard.term);
+	if (message->term < core->hard.term || !raft_may_campaign(core) || core->role == RAFT_CANDIDATE)
+		return;
+	if (core->leader != RAFT_NO_MEMBER && core->leader != message->from)
+		return;
+	if (core->disk_stalled)
+		return;
+	raft_campaign(core, true);
+}
+
 /* Paper, section 5.4.1. The log in memory may end after the durable one, but what leaves here (request or vote) waits
  * for a write that is queued behind those entries. */
 static bool log_is_up_to_date(const struct raft *core, const struct raft_message *message)

@@ -226,13 +226,39 @@ struct raft {
 	uint8_t config_bytes[RAFT_CONFIG_SIZE_MAX + RAFT_CONFIG_KEYS_HEADER_SIZE + RAFT_CONFIG_KEYS_MAX];
 };
 
-/* raft.c */
+/* The files follow from the bottom up, and each calls only those before it. The exceptions are election.c, leader.c and membership.c, which
+ * call each other because Raft's roles do: a candidate becomes leader, a leader steps down, and a configuration can change the role. */
+
+/* opaque.c */
+int raft_opaque_reserve(struct raft_opaque_pool *pool, size_t size) __attribute__((warn_unused_result));
+void raft_opaque_drop_reserved(struct raft_opaque_pool *pool);
+struct raft_opaque *raft_opaque_copy(struct raft_opaque_pool *pool, struct raft_opaque *previous, const uint8_t *bytes, size_t size);
+void raft_opaque_release(struct raft_opaque *opaque);
+
+/* configs.c */
+int raft_configs_reserve(struct raft_configs *configs, size_t n) __attribute__((warn_unused_result));
+void raft_configs_fini(struct raft_configs *configs);
+void raft_configs_push(struct raft_configs *configs, uint64_t index, const struct raft_config *config);
+bool raft_configs_truncate(struct raft_configs *configs, uint64_t from);
+void raft_configs_compact(struct raft_configs *configs, uint64_t index);
+void raft_configs_reset(struct raft_configs *configs, uint64_t index, const struct raft_config *config);
+const struct raft_config_record *raft_configs_at(const struct raft_configs *configs, uint64_t index);
+const struct raft_config_record *raft_configs_latest(const struct raft_configs *configs);
+unsigned raft_level(const struct raft *core);
+
+/* state.c */
 void raft_trace(struct raft *core, enum raft_trace_type type, uint64_t a, uint64_t b);
 struct raft_peer *raft_find_peer(struct raft *core, uint64_t id);
 const struct raft_peer *raft_find_peer_const(const struct raft *core, uint64_t id);
 unsigned raft_quorum(const struct raft *core);
 uint64_t raft_random_below(struct raft *core, uint64_t n);
 struct raft_message *raft_emit(struct raft *core, enum raft_message_type type, uint64_t to, uint64_t term);
+const struct raft_config_member *raft_find_self(const struct raft *core, const struct raft_config *config);
+bool raft_peer_replicates(const struct raft_peer *peer);
+bool raft_may_campaign(const struct raft *core);
+bool raft_may_vote(const struct raft *core);
+bool raft_leads_alone(const struct raft *core);
+bool raft_config_pending(const struct raft *core);
 
 /* The highest value that a quorum of voters has reached; self counts if it is a voter. */
 uint64_t raft_quorum_value(const struct raft *core, uint64_t self, uint64_t (*get)(const struct raft_peer *peer));
@@ -258,102 +284,7 @@ void raft_write_truncate(struct raft *core, uint64_t from);
 void raft_write_reset(struct raft *core, uint64_t index, uint64_t term);
 void raft_writes_resume_reset(struct raft_writes *writes, uint64_t index);
 void raft_write_finish(struct raft *core);
-void raft_on_persisted(struct raft *core, uint64_t seq);
-
-/* election.c */
-void raft_reset_election_timer(struct raft *core);
-void raft_become_follower(struct raft *core, uint64_t term);
-void raft_follow(struct raft *core, uint64_t leader);
-void raft_campaign(struct raft *core, bool transfer);
-bool raft_is_sticky(const struct raft *core);
-bool raft_adopts_term(const struct raft *core, const struct raft_message *message);
-void raft_on_election_timeout(struct raft *core);
-void raft_on_vote_request(struct raft *core, struct raft_peer *peer, const struct raft_message *message);
-void raft_on_vote_reply(struct raft *core, struct raft_peer *peer, const struct raft_message *message);
-void raft_on_own_vote_durable(struct raft *core);
-void raft_flush_votes(struct raft *core, struct raft_peer *peer);
-
-/* failover.c */
-void raft_failover_start(struct raft *core);
-void raft_failover_leader_closed(struct raft *core);
-void raft_failover_leader_heard(struct raft *core);
-void raft_failover_rejected(struct raft *core);
-bool raft_failover_repeat(struct raft *core);
-void raft_failover_peer_up(const struct raft *core, struct raft_peer *peer);
-
-/* leader.c */
-void raft_lead(struct raft *core, unsigned n_votes);
-void raft_reset_progress(struct raft *core, struct raft_peer *peer, uint64_t next);
-void raft_append_own(struct raft *core, const uint32_t *sizes, uint32_t n);
-void raft_propose(struct raft *core, const uint32_t *sizes, uint32_t n);
-void raft_on_append_reply(struct raft *core, struct raft_peer *peer, const struct raft_message *message);
-void raft_leader_tick(struct raft *core);
-uint64_t raft_leader_deadline(const struct raft *core);
-void raft_advance_commit(struct raft *core);
-void raft_flush_leader(struct raft *core);
-uint64_t raft_peer_inflight(const struct raft *core, const struct raft_peer *peer);
-
-/* heartbeat.c */
-void raft_send_append(struct raft *core, struct raft_peer *peer, uint32_t n_entries);
-void raft_send_heartbeat(struct raft *core, struct raft_peer *peer);
-
-/* opaque.c */
-int raft_opaque_reserve(struct raft_opaque_pool *pool, size_t size) __attribute__((warn_unused_result));
-void raft_opaque_drop_reserved(struct raft_opaque_pool *pool);
-struct raft_opaque *raft_opaque_copy(struct raft_opaque_pool *pool, struct raft_opaque *previous, const uint8_t *bytes, size_t size);
-void raft_opaque_release(struct raft_opaque *opaque);
-
-/* configs.c */
-int raft_configs_reserve(struct raft_configs *configs, size_t n) __attribute__((warn_unused_result));
-void raft_configs_fini(struct raft_configs *configs);
-void raft_configs_push(struct raft_configs *configs, uint64_t index, const struct raft_config *config);
-bool raft_configs_truncate(struct raft_configs *configs, uint64_t from);
-void raft_configs_compact(struct raft_configs *configs, uint64_t index);
-void raft_configs_reset(struct raft_configs *configs, uint64_t index, const struct raft_config *config);
-const struct raft_config_record *raft_configs_at(const struct raft_configs *configs, uint64_t index);
-const struct raft_config_record *raft_configs_latest(const struct raft_configs *configs);
-unsigned raft_level(const struct raft *core);
-
-/* membership.c */
-bool raft_peer_replicates(const struct raft_peer *peer);
-bool raft_may_campaign(const struct raft *core);
-bool raft_may_vote(const struct raft *core);
-bool raft_leads_alone(const struct raft *core);
-bool raft_config_pending(const struct raft *core);
-struct raft_peer *raft_add_stranger(struct raft *core, uint64_t id);
-void raft_adopt_config(struct raft *core);
-void raft_mark_leaving(struct raft *core);
-void raft_forget_leaving(struct raft *core);
-void raft_settle_membership(struct raft *core);
-
-/* change.c */
-int raft_change_check(const struct raft *core, const struct raft_config *config, uint64_t previous_index)
-	__attribute__((warn_unused_result));
-void raft_change(struct raft *core, const struct raft_config *config);
-int raft_bootstrap_check(const struct raft *core, const struct raft_config *config) __attribute__((warn_unused_result));
-void raft_bootstrap(struct raft *core, const struct raft_config *config);
-void raft_track_catch_up(struct raft *core, struct raft_peer *peer);
-bool raft_keeps_up(const struct raft *core, const struct raft_peer *peer);
-void raft_promote(struct raft *core);
-
-/* snapshot.c */
-void raft_on_snapshot(struct raft *core, const struct raft_event *event);
-void raft_need_snapshot(struct raft *core, struct raft_peer *peer);
-void raft_list_snapshots(struct raft *core);
-
-/* follower.c */
-void raft_on_append(struct raft *core, struct raft_peer *peer, const struct raft_message *message);
-void raft_follower_persisted(struct raft *core);
-void raft_flush_follower(struct raft *core);
-
-/* read.c */
-int raft_reads_reserve(struct raft *core) __attribute__((warn_unused_result));
-void raft_reads_begin_step(struct raft *core);
-void raft_on_read(struct raft *core, uint64_t read_id);
-void raft_reads_advance(struct raft *core);
-uint64_t raft_reads_deadline(const struct raft *core);
-void raft_reads_tick(struct raft *core);
-void raft_reads_fail(struct raft *core);
+void raft_write_confirm(struct raft *core, uint64_t seq);
 
 /* lease.c; raft_settle_promise is in raft.h */
 void raft_promise_recover(struct raft *core);
@@ -367,13 +298,88 @@ void raft_lease_on_reply(struct raft *core, struct raft_peer *peer, const struct
 void raft_lease_give_up(struct raft *core);
 uint64_t raft_lease_until(const struct raft *core);
 
+/* read.c */
+int raft_reads_reserve(struct raft *core) __attribute__((warn_unused_result));
+void raft_reads_begin_step(struct raft *core);
+void raft_on_read(struct raft *core, uint64_t read_id);
+void raft_reads_advance(struct raft *core);
+uint64_t raft_reads_deadline(const struct raft *core);
+void raft_reads_tick(struct raft *core);
+void raft_reads_fail(struct raft *core);
+
+/* failover.c */
+void raft_failover_start(struct raft *core);
+void raft_failover_leader_closed(struct raft *core);
+void raft_failover_leader_heard(struct raft *core);
+void raft_failover_rejected(struct raft *core);
+bool raft_failover_repeat(struct raft *core);
+void raft_failover_peer_up(const struct raft *core, struct raft_peer *peer);
+
 /* transfer.c */
 int raft_transfer_check(const struct raft *core, uint64_t target) __attribute__((warn_unused_result));
 void raft_transfer_start(struct raft *core, uint64_t target);
 void raft_transfer_abort(struct raft *core);
 void raft_hand_over_at_once(struct raft *core);
 void raft_flush_transfer(struct raft *core);
+
+/* heartbeat.c */
+void raft_send_append(struct raft *core, struct raft_peer *peer, uint32_t n_entries);
+void raft_send_heartbeat(struct raft *core, struct raft_peer *peer);
+
+/* election.c */
+void raft_reset_election_timer(struct raft *core);
+void raft_become_follower(struct raft *core, uint64_t term);
+void raft_follow(struct raft *core, uint64_t leader);
+void raft_campaign(struct raft *core, bool transfer);
+bool raft_is_sticky(const struct raft *core);
+bool raft_adopts_term(const struct raft *core, const struct raft_message *message);
+void raft_on_election_timeout(struct raft *core);
+void raft_on_vote_request(struct raft *core, struct raft_peer *peer, const struct raft_message *message);
+void raft_on_vote_reply(struct raft *core, struct raft_peer *peer, const struct raft_message *message);
+void raft_on_own_vote_durable(struct raft *core);
+void raft_flush_votes(struct raft *core, struct raft_peer *peer);
 void raft_on_timeout_now(struct raft *core, const struct raft_message *message);
+
+/* leader.c */
+void raft_lead(struct raft *core, unsigned n_votes);
+void raft_reset_progress(struct raft *core, struct raft_peer *peer, uint64_t next);
+void raft_append_own(struct raft *core, const uint32_t *sizes, uint32_t n);
+void raft_propose(struct raft *core, const uint32_t *sizes, uint32_t n);
+void raft_on_append_reply(struct raft *core, struct raft_peer *peer, const struct raft_message *message);
+void raft_leader_tick(struct raft *core);
+uint64_t raft_leader_deadline(const struct raft *core);
+void raft_advance_commit(struct raft *core);
+void raft_flush_leader(struct raft *core);
+uint64_t raft_peer_inflight(const struct raft *core, const struct raft_peer *peer);
+void raft_need_snapshot(struct raft *core, struct raft_peer *peer);
+
+/* membership.c */
+struct raft_peer *raft_add_stranger(struct raft *core, uint64_t id);
+void raft_adopt_config(struct raft *core);
+void raft_mark_leaving(struct raft *core);
+void raft_forget_leaving(struct raft *core);
+void raft_settle_membership(struct raft *core);
+
+/* follower.c */
+void raft_on_append(struct raft *core, struct raft_peer *peer, const struct raft_message *message);
+void raft_follower_persisted(struct raft *core);
+void raft_flush_follower(struct raft *core);
+
+/* snapshot.c */
+void raft_on_snapshot(struct raft *core, const struct raft_event *event);
+void raft_list_snapshots(struct raft *core);
+
+/* change.c */
+int raft_change_check(const struct raft *core, const struct raft_config *config, uint64_t previous_index)
+	__attribute__((warn_unused_result));
+void raft_change(struct raft *core, const struct raft_config *config);
+int raft_bootstrap_check(const struct raft *core, const struct raft_config *config) __attribute__((warn_unused_result));
+void raft_bootstrap(struct raft *core, const struct raft_config *config);
+void raft_track_catch_up(struct raft *core, struct raft_peer *peer);
+bool raft_keeps_up(const struct raft *core, const struct raft_peer *peer);
+void raft_promote(struct raft *core);
+
+/* hints.c */
 void raft_on_peer_down(struct raft *core, uint64_t id);
 void raft_on_peer_up(struct raft *core, uint64_t id);
 void raft_on_disk_stalled(struct raft *core, uint64_t age_us);

@@ -141,6 +141,20 @@ static bool has_lost(struct raft *core, const struct raft_peer *peer, const stru
 	return false;
 }
 
+/* What the peer needs next is compacted away. It gets heartbeats that begin at the base: one of them fits when the snapshot
+ * is installed, or if the peer had those entries after all. */
+void raft_need_snapshot(struct raft *core, struct raft_peer *peer)
+{
+	raft_assert(core->role == RAFT_LEADER && raft_peer_replicates(peer));
+	if (!peer->snapshot && core->out)
+		raft_trace(core, RAFT_TRACE_SNAPSHOT_NEEDED, peer->id, core->log.base_index);
+	peer->snapshot = true;
+	peer->next = core->log.base_index + 1;
+	peer->probing = true;
+	peer->probe_outstanding = false;
+	raft_assert(peer->match < peer->next);
+}
+
 static void on_loss(struct raft *core, struct raft_peer *peer)
 {
 	raft_trace(core, RAFT_TRACE_LOST, peer->match, peer->id);
@@ -248,7 +262,7 @@ uint64_t raft_peer_inflight(const struct raft *core, const struct raft_peer *pee
 }
 
 /* Up to where the log goes to the peer. To a learner only what a quorum holds: who takes it for a voter already, by a change that it has not
- * seen, may need its vote (membership.c), and it would refuse that to all others if it alone were left with an entry. */
+ * seen, may need its vote (raft_may_vote), and it would refuse that to all others if it alone were left with an entry. */
 static uint64_t last_for(const struct raft *core, const struct raft_peer *peer)
 {
 	uint64_t held;

@@ -1,5 +1,5 @@
 /*
- * What the configuration in force means: who the peers are, who counts, what this member may do, and what changes when a
+ * What the configuration in force means: who the peers are, who counts, and what changes when a
  * configuration comes, goes or is committed (dissertation, chapter 4).
  *
  * A configuration is in force from the moment it is in the log, committed or not. Requests are judged without
@@ -10,62 +10,6 @@
  * Must not know: how a change is proposed (change.c), how entries travel.
  */
 #include "daemon/raft/internal.h"
-
-/* Does the log go to it? */
-bool raft_peer_replicates(const struct raft_peer *peer)
-{
-	return peer->kind == RAFT_PEER_MEMBER || peer->kind == RAFT_PEER_LEAVING;
-}
-
-/* This member's own place in a configuration, or NULL. Under another incarnation it is somebody else's. */
-static const struct raft_config_member *find_self(const struct raft *core, const struct raft_config *config)
-{
-	const struct raft_config_member *member = raft_config_find(config, core->options.id);
-
-	if (member && member->incarnation != 0 && core->options.incarnation != 0 &&
-	    member->incarnation != core->options.incarnation)
-		return NULL;
-	return member;
-}
-
-/* Is the configuration in force not known to be committed? */
-bool raft_config_pending(const struct raft *core)
-{
-	const struct raft_config_record *latest = raft_configs_latest(&core->configs);
-
-	return latest && latest->index > core->commit;
-}
-
-/* The voter that the newest change takes the vote from may lead until the change is committed: it may hold entries that
- * the others need, the change itself among them. It does not count itself. */
-static bool was_voter_before_change(const struct raft *core)
-{
-	const struct raft_config_member *member;
-
-	if (core->configs.n < 2 || !raft_config_pending(core))
-		return false;
-	member = find_self(core, &core->configs.records[core->configs.n - 2].config);
-	return member && member->role == RAFT_MEMBER_VOTER;
-}
-
-bool raft_may_campaign(const struct raft *core)
-{
-	return core->self_voter || was_voter_before_change(core);
-}
-
-/* Whoever asks believes that this member is a voter, and may know better: a learner whose promotion it has not seen must
- * vote, or one voter that fails could stop the cluster for ever. A blank member, and one whose id now belongs to another
- * incarnation, have forgotten or lost what a voter must remember. */
-bool raft_may_vote(const struct raft *core)
-{
-	return core->self_member || was_voter_before_change(core);
-}
-
-/* Nobody else could have been elected, nobody has to be asked. */
-bool raft_leads_alone(const struct raft *core)
-{
-	return core->self_voter && core->n_voters == 1;
-}
 
 /* Slots ------------------------------------------------------------------------------------------------ */
 
@@ -86,7 +30,7 @@ static struct raft_peer *find_victim(struct raft *core)
 }
 
 /* A slot for somebody who has none. What is owed to the peer that loses its slot is lost, like any message may be. */
-static struct raft_peer *take_slot(struct raft *core, uint64_t id)
+struct raft_peer *raft_add_stranger(struct raft *core, uint64_t id)
 {
 	struct raft_peer *peer;
 
@@ -98,11 +42,6 @@ static struct raft_peer *take_slot(struct raft *core, uint64_t id)
 		peer = find_victim(core);
 	*peer = (struct raft_peer){.id = id, .kind = RAFT_PEER_STRANGER, .next = 1};
 	return peer;
-}
-
-struct raft_peer *raft_add_stranger(struct raft *core, uint64_t id)
-{
-	return take_slot(core, id);
 }
 
 /* Configurations that come and go ---------------------------------------------------------------------- */
@@ -159,7 +98,7 @@ static void adopt_peers(struct raft *core, const struct raft_config *config)
 		if (member->id == core->options.id)
 			continue;
 		peer = raft_find_peer(core, member->id);
-		join(core, peer ? peer : take_slot(core, member->id), member);
+		join(core, peer ? peer : raft_add_stranger(core, member->id), member);
 	}
 	raft_assert(core->n_voters > 0);
 }
@@ -187,7 +126,7 @@ static void adopt_role(struct raft *core)
 void raft_adopt_config(struct raft *core)
 {
 	const struct raft_config_record *latest = raft_configs_latest(&core->configs);
-	const struct raft_config_member *self = latest ? find_self(core, &latest->config) : NULL;
+	const struct raft_config_member *self = latest ? raft_find_self(core, &latest->config) : NULL;
 
 	core->self_member = self != NULL;
 	core->self_voter = self && self->role == RAFT_MEMBER_VOTER;
@@ -221,7 +160,7 @@ void raft_mark_leaving(struct raft *core)
 		if (id == core->options.id || (peer && peer->kind == RAFT_PEER_MEMBER))
 			continue;
 		if (!peer)
-			peer = take_slot(core, id);
+			peer = raft_add_stranger(core, id);
 		peer->kind = RAFT_PEER_LEAVING;
 		peer->leave_us = UINT64_MAX;
 	}
@@ -258,7 +197,7 @@ static void see_off(struct raft *core)
 /* Named as a member before its incarnation was heard: that may have been meant for an earlier directory. */
 static bool named_only(const struct raft *core, const struct raft_config *config)
 {
-	const struct raft_config_member *member = find_self(core, config);
+	const struct raft_config_member *member = raft_find_self(core, config);
 
 	return member && member->incarnation == 0 && core->options.incarnation != 0;
 }
@@ -276,7 +215,7 @@ static void note_removal(struct raft *core)
 	for (size_t i = 0; !core->was_member && i < configs->n && configs->records[i].index <= core->commit; i++) {
 		const struct raft_config *config = &configs->records[i].config;
 
-		core->was_member = find_self(core, config) && !named_only(core, config);
+		core->was_member = raft_find_self(core, config) && !named_only(core, config);
 	}
 	/* Under another incarnation it is still named: an old hello may have made it so, and its next one puts it right. */
 	removed = !core->self_member && committed && core->was_member &&
@@ -297,8 +236,6 @@ void raft_settle_membership(struct raft *core)
 		raft_become_follower(core, core->hard.term);
 	}
 	adopt_role(core);
-	if (core->role != RAFT_LEADER)
-		return;
-	see_off(core);
-	raft_promote(core);
+	if (core->role == RAFT_LEADER)
+		see_off(core);
 }

@@ -105,13 +105,11 @@ void raft_write_finish(struct raft *core)
 	raft_assert(writes->durable_index <= core->log.last_index);
 }
 
-void raft_on_persisted(struct raft *core, uint64_t seq)
+void raft_write_confirm(struct raft *core, uint64_t seq)
 {
 	struct raft_writes *writes = &core->writes;
 
-	raft_assert(seq <= writes->seq);
-	if (seq <= writes->durable_seq)
-		return;
+	raft_assert(seq > writes->durable_seq && seq <= writes->seq);
 	writes->durable_seq = seq;
 	core->disk_stalled = false;
 	while (writes->n > 0 && writes->ring[writes->head].seq <= seq) {
@@ -123,10 +121,4 @@ void raft_on_persisted(struct raft *core, uint64_t seq)
 		writes->n--;
 	}
 	raft_assert(writes->durable_index <= core->log.last_index);
-	if (core->role == RAFT_CANDIDATE && !core->own_vote && raft_hard_durable(core))
-		raft_on_own_vote_durable(core);
-	if (core->role == RAFT_LEADER)
-		raft_advance_commit(core);
-	else
-		raft_follower_persisted(core);
 }

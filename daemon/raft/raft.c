@@ -10,87 +10,6 @@
 #include <errno.h>
 #include <string.h>
 
-/* Words that all files share --------------------------------------------------------------------------- */
-
-void raft_trace(struct raft *core, enum raft_trace_type type, uint64_t a, uint64_t b)
-{
-	struct raft_update *out = core->out;
-
-	raft_assert(out);
-	if (out->n_traces < RAFT_TRACES_MAX)
-		out->traces[out->n_traces++] = (struct raft_trace){.type = type, .a = a, .b = b};
-}
-
-const struct raft_peer *raft_find_peer_const(const struct raft *core, uint64_t id)
-{
-	for (unsigned i = 0; i < core->n_peers; i++)
-		if (core->peers[i].kind != RAFT_PEER_FREE && core->peers[i].id == id)
-			return &core->peers[i];
-	return NULL;
-}
-
-struct raft_peer *raft_find_peer(struct raft *core, uint64_t id)
-{
-	for (unsigned i = 0; i < core->n_peers; i++)
-		if (core->peers[i].kind != RAFT_PEER_FREE && core->peers[i].id == id)
-			return &core->peers[i];
-	return NULL;
-}
-
-unsigned raft_quorum(const struct raft *core)
-{
-	return core->n_voters / 2 + 1;
-}
-
-/* splitmix64 (Vigna). The bias of the remainder is below 2^-40 for intervals of seconds: no matter here. */
-uint64_t raft_random_below(struct raft *core, uint64_t n)
-{
-	uint64_t z = core->random += 0x9e3779b97f4a7c15u;
-
-	raft_assert(n > 0);
-	z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9u;
-	z = (z ^ (z >> 27)) * 0x94d049bb133111ebu;
-	return (z ^ (z >> 31)) % n;
-}
-
-struct raft_message *raft_emit(struct raft *core, enum raft_message_type type, uint64_t to, uint64_t term)
-{
-	struct raft_message *message = &core->messages[core->n_messages];
-
-	raft_assert(core->n_messages < RAFT_MESSAGES_MAX);
-	raft_assert(to != core->options.id);
-	core->n_messages++;
-	memset(message, 0, sizeof(*message));
-	message->type = type;
-	message->from = core->options.id;
-	message->to = to;
-	message->term = term;
-	return message;
-}
-
-uint64_t raft_quorum_value(const struct raft *core, uint64_t self, uint64_t (*get)(const struct raft_peer *peer))
-{
-	uint64_t values[RAFT_MEMBERS_MAX + 1]; /* ascending */
-	unsigned n = 0;
-
-	for (unsigned i = 0; i <= core->n_peers; i++) {
-		bool is_self = i == core->n_peers;
-		uint64_t value = is_self ? self : get(&core->peers[i]);
-		unsigned at = n;
-
-		if (is_self ? !core->self_voter : !core->peers[i].voter)
-			continue;
-		for (; at > 0 && values[at - 1] > value; at--)
-			values[at] = values[at - 1];
-		values[at] = value;
-		n++;
-	}
-	raft_assert(n == core->n_voters && n > 0);
-	return values[n - raft_quorum(core)];
-}
-
-/* The step --------------------------------------------------------------------------------------------- */
-
 /* Room for n more entries of n_terms new terms, n_configs of them configurations, so that nothing can fail later. */
 static int reserve(struct raft *core, size_t n, size_t n_terms, size_t n_configs)
 {
@@ -280,6 +199,20 @@ static void apply_message(struct raft *core, const struct raft_message *message)
 	}
 }
 
+/* A durable write may release a candidate's RequestVote, a leader's commit or a follower's acknowledgement. */
+static void raft_on_persisted(struct raft *core, uint64_t seq)
+{
+	if (seq <= core->writes.durable_seq)
+		return;
+	raft_write_confirm(core, seq);
+	if (core->role == RAFT_CANDIDATE && !core->own_vote && raft_hard_durable(core))
+		raft_on_own_vote_durable(core);
+	if (core->role == RAFT_LEADER)
+		raft_advance_commit(core);
+	else
+		raft_follower_persisted(core);
+}
+
 static void apply(struct raft *core, const struct raft_event *event)
 {
 	switch (event->type) {
@@ -381,6 +314,8 @@ int raft_step(struct raft *core, const struct raft_event *event, struct raft_upd
 		raft_backoff_decay(core);
 		apply(core, event);
 		raft_settle_membership(core);
+		if (core->role == RAFT_LEADER)
+			raft_promote(core);
 		raft_write_finish(core);
 		flush(core);
 	}

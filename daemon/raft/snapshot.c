@@ -6,20 +6,6 @@
  */
 #include "daemon/raft/internal.h"
 
-/* What the peer needs next is compacted away. It gets heartbeats that begin at the base: one of them fits when the snapshot
- * is installed, or if the peer had those entries after all. */
-void raft_need_snapshot(struct raft *core, struct raft_peer *peer)
-{
-	raft_assert(core->role == RAFT_LEADER && raft_peer_replicates(peer));
-	if (!peer->snapshot && core->out)
-		raft_trace(core, RAFT_TRACE_SNAPSHOT_NEEDED, peer->id, core->log.base_index);
-	peer->snapshot = true;
-	peer->next = core->log.base_index + 1;
-	peer->probing = true;
-	peer->probe_outstanding = false;
-	raft_assert(peer->match < peer->next);
-}
-
 void raft_list_snapshots(struct raft *core)
 {
 	struct raft_update *out = core->out;

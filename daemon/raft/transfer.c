@@ -1,6 +1,5 @@
 /*
- * Leadership leaves on purpose (dissertation, section 3.10), or on a hint: handing over to a chosen member, a peer whose
- * connection closed, a leader whose own disk hangs.
+ * Leadership leaves on purpose (dissertation, section 3.10): handing over to a chosen member.
  *
  * Must not know: who asks for a transfer, or why.
  */
@@ -104,77 +103,4 @@ void raft_flush_transfer(struct raft *core)
 	raft_lease_give_up(
 		core); /* for this term: whoever hears of it, however late, may be elected in spite of promises */
 	(void)raft_emit(core, RAFT_MESSAGE_TIMEOUT_NOW, peer->id, core->hard.term);
-}
-
-/* No PreVote: the leader itself has given up its claim. */
-void raft_on_timeout_now(struct raft *core, const struct raft_message *message)
-{
-	raft_assert(message->term <= core->hard.term);
-	raft_assert(core->role != RAFT_LEADER || message->term < core->hard.term);
-	if (message->term < core->hard.term || !raft_may_campaign(core) || core->role == RAFT_CANDIDATE)
-		return;
-	if (core->leader != RAFT_NO_MEMBER && core->leader != message->from)
-		return;
-	if (core->disk_stalled)
-		return;
-	raft_campaign(core, true);
-}
-
-/* The kernel closes the connections of a process that died, so this is usually true and comes long before the
- * timeout. When it is false, PreVote finds that the others still hear the leader, and nothing happens. */
-void raft_on_peer_down(struct raft *core, uint64_t id)
-{
-	struct raft_peer *peer = raft_find_peer(core, id);
-
-	raft_assert(id != core->options.id);
-	if (!peer)
-		return;
-	if (core->role == RAFT_LEADER && !raft_peer_replicates(peer))
-		return;
-	if (core->role == RAFT_LEADER) {
-		/* What was under way may be lost: wait for its answer to a heartbeat before sending more. */
-		peer->probing = true;
-		peer->probe_outstanding = true;
-		peer->probe_prev = peer->next - 1;
-		if (core->transfer.target == id)
-			raft_transfer_abort(core);
-		return;
-	}
-	if (core->leader == id)
-		raft_failover_leader_closed(core);
-}
-
-void raft_on_peer_up(struct raft *core, uint64_t id)
-{
-	struct raft_peer *peer = raft_find_peer(core, id);
-
-	if (!peer)
-		return;
-	peer->loss_check_us = 0;
-	raft_failover_peer_up(core, peer);
-}
-
-/* When all disks are slow, a successor would be no faster, and leadership would go round in a circle. */
-static bool waits_for_disk(const struct raft *core, uint64_t age_us)
-{
-	if (age_us >= core->options.backoff_max_us || (core->role != RAFT_LEADER && core->role != RAFT_CANDIDATE))
-		return false;
-	for (unsigned i = 0; core->role == RAFT_LEADER && i < core->n_peers; i++)
-		if (core->peers[i].voter && raft_keeps_up(core, &core->peers[i]))
-			return false;
-	return true;
-}
-
-/* A leader that cannot write is not alive, whatever its network says (a heartbeat from it would keep the others
- * from electing one that works). It hands over as well as it can, then falls silent. */
-void raft_on_disk_stalled(struct raft *core, uint64_t age_us)
-{
-	if (waits_for_disk(core, age_us))
-		return;
-	core->disk_stalled = core->writes.durable_seq < core->writes.seq; /* a later confirmation ends it */
-	if (core->role == RAFT_LEADER)
-		raft_hand_over_at_once(core);
-	if (core->role != RAFT_FOLLOWER && core->role != RAFT_LEARNER)
-		raft_become_follower(core, core->hard.term);
-	raft_assert(core->role == RAFT_FOLLOWER || core->role == RAFT_LEARNER);
 }
