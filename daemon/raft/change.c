@@ -12,7 +12,7 @@
 /* Is the member fit to be made a voter now? Heard a moment ago, and a round of catching up was short. */
 static bool is_ready(const struct raft *core, const struct raft_peer *peer)
 {
-	return peer->caught_up && !peer->snapshot &&
+	return peer->caught_up && peer->progress.state != RAFT_PROGRESS_SNAPSHOT &&
 	       core->now_us - peer->last_ack_us < core->options.election_timeout_min_us;
 }
 
@@ -35,9 +35,9 @@ static bool takes_entries(const struct raft *core, const struct raft_peer *peer)
 {
 	uint64_t timeout_us = raft_timeout_max_us(core);
 
-	if (core->now_us - peer->last_ack_us >= timeout_us || peer->match < core->term_start)
+	if (core->now_us - peer->last_ack_us >= timeout_us || peer->progress.match < core->term_start)
 		return false;
-	return peer->match >= peer->round_target || core->now_us - peer->round_start_us < LAG_TIMEOUTS * timeout_us;
+	return peer->progress.match >= peer->round_target || core->now_us - peer->round_start_us < LAG_TIMEOUTS * timeout_us;
 }
 
 /* Would enough of the configuration's voters store the change? One that cannot be committed blocks the next one, and perhaps
@@ -126,13 +126,13 @@ void raft_change(struct raft *core, const struct raft_config *config)
 void raft_track_catch_up(struct raft *core, struct raft_peer *peer)
 {
 	raft_assert(core->role == RAFT_LEADER);
-	if (peer->kind != RAFT_PEER_MEMBER || peer->snapshot)
+	if (peer->kind != RAFT_PEER_MEMBER || peer->progress.state == RAFT_PROGRESS_SNAPSHOT)
 		return;
 	if (peer->round_target == 0) {
 		peer->round_target = core->log.last_index;
 		peer->round_start_us = core->now_us;
 	}
-	if (peer->match < peer->round_target)
+	if (peer->progress.match < peer->round_target)
 		return;
 	uint64_t took_us = core->now_us - peer->round_start_us;
 
@@ -148,7 +148,7 @@ void raft_track_catch_up(struct raft *core, struct raft_peer *peer)
  * longer, nor has the present one. */
 bool raft_keeps_up(const struct raft *core, const struct raft_peer *peer)
 {
-	return peer->match > core->writes.durable_index && core->now_us >= peer->slow_until_us &&
+	return peer->progress.match > core->writes.durable_index && core->now_us >= peer->slow_until_us &&
 	       core->now_us - peer->round_start_us < core->options.election_timeout_min_us;
 }
 

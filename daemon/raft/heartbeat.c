@@ -15,11 +15,11 @@
 /* Until a probe is answered, entries of an earlier term or chunks of a snapshot may fill the connection. */
 static bool may_be_congested(const struct raft *core, const struct raft_peer *peer, uint32_t n_new_entries)
 {
-	uint64_t last = peer->next - 1;
+	uint64_t last = peer->progress.next - 1;
 
 	if (core->options.bulk_bytes == 0 || raft_level(core) < RAFT_LEVEL_CONTROL)
 		return false;
-	return peer->probing ||
+	return peer->progress.state != RAFT_PROGRESS_REPLICATE ||
 	       raft_peer_inflight(core, peer) + raft_log_bytes(&core->log, last, last + n_new_entries) > core->options.bulk_bytes;
 }
 
@@ -43,9 +43,9 @@ static void note_heartbeat(const struct raft *core, struct raft_peer *peer)
 /* Sends entries from nextIndex on, in order with all earlier ones. The caller advances nextIndex. */
 void raft_send_append(struct raft *core, struct raft_peer *peer, uint32_t n_entries)
 {
-	raft_assert(peer->next > core->log.base_index);
-	raft_assert(peer->next - 1 + n_entries <= core->log.last_index);
-	emit_append(core, peer, peer->next - 1)->append.n_entries = n_entries;
+	raft_assert(peer->progress.next > core->log.base_index);
+	raft_assert(peer->progress.next - 1 + n_entries <= core->log.last_index);
+	emit_append(core, peer, peer->progress.next - 1)->append.n_entries = n_entries;
 	peer->loss_check_us = core->now_us + core->options.election_timeout_min_us;
 	if (!may_be_congested(core, peer, n_entries))
 		note_heartbeat(core, peer);
@@ -58,6 +58,6 @@ void raft_send_heartbeat(struct raft *core, struct raft_peer *peer)
 	if (!peer->heartbeat_due)
 		return;
 	/* Every log matches at index 0, which serves if the term of matchIndex is compacted away. */
-	emit_append(core, peer, peer->match >= core->log.base_index ? peer->match : 0)->overtakes = true;
+	emit_append(core, peer, peer->progress.match >= core->log.base_index ? peer->progress.match : 0)->overtakes = true;
 	note_heartbeat(core, peer);
 }

@@ -16,10 +16,7 @@ void raft_on_peer_down(struct raft *core, uint64_t id)
 	if (core->role == RAFT_LEADER && !raft_peer_replicates(peer))
 		return;
 	if (core->role == RAFT_LEADER) {
-		/* The entries in flight may be lost, so the leader sends no more until the peer replies. */
-		peer->probing = true;
-		peer->probe_outstanding = true;
-		peer->probe_prev = peer->next - 1;
+		raft_progress_disconnected(&peer->progress);
 		if (core->transfer.target == id)
 			raft_transfer_abort(core);
 		return;

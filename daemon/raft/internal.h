@@ -8,6 +8,7 @@
 #define RAFT_KV_RAFT_INTERNAL_H
 
 #include "daemon/raft/log.h"
+#include "daemon/raft/progress.h"
 #include "daemon/raft/raft.h"
 
 #include "common/base/assert.h"
@@ -42,8 +43,7 @@ struct raft_peer {
 	uint64_t last_contact_us;	   /* any message */
 
 	/* While this member leads (paper, figure 2: volatile state on leaders). */
-	uint64_t match;
-	uint64_t next;
+	struct raft_peer_progress progress;
 	uint64_t match_round; /* newest round when match last grew: who refuses it in a later one has lost it */
 	uint64_t losses;      /* how often that was so */
 	uint64_t round;	      /* highest round this peer has answered */
@@ -52,11 +52,7 @@ struct raft_peer {
 	uint64_t loss_check_us; /* when an empty append is sent after the entries, to find out whether they were lost (heartbeat.c) */
 	uint64_t lease_us;	/* until then it keeps a promise not to vote, by this leader's clock */
 	uint64_t last_ack_us;	/* newest answer to an append of this term: what CheckQuorum counts */
-	uint64_t probe_prev;	/* prev_index of the probe under way */
-	bool probing;		/* next is a guess: one message, then wait for the answer */
-	bool probe_outstanding; /* that message was sent */
 	bool heartbeat_due;
-	bool snapshot;	   /* needs entries that are compacted away: heartbeats only, from the base on */
 	uint64_t leave_us; /* leaving: when the log no longer goes to it; UINT64_MAX: its removal is not committed */
 	bool caught_up;	   /* a round of catching up was short (dissertation, section 4.2.1) */
 	uint64_t round_target; /* … the last index when the round began, 0: none has begun */

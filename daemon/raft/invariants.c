@@ -15,12 +15,12 @@ static void get_progress(const struct raft *core, const struct raft_peer *peer, 
 					   .last_contact_us = peer->last_contact_us};
 	if (core->role != RAFT_LEADER)
 		return;
-	progress->match = peer->match;
-	progress->next = peer->next;
+	progress->match = peer->progress.match;
+	progress->next = peer->progress.next;
 	progress->last_ack_us = peer->last_ack_us;
 	progress->inflight_bytes = raft_peer_inflight(core, peer);
-	progress->probing = peer->probing;
-	progress->snapshot = peer->snapshot;
+	progress->probing = peer->progress.state != RAFT_PROGRESS_REPLICATE;
+	progress->snapshot = peer->progress.state == RAFT_PROGRESS_SNAPSHOT;
 	progress->caught_up = peer->caught_up;
 	progress->losses = peer->losses;
 	progress->trip_us = peer->trip_us;
@@ -201,9 +201,9 @@ static void check_leader(const struct raft *core)
 
 		if (!raft_peer_replicates(peer))
 			continue;
-		raft_assert(!peer->snapshot || peer->next == core->log.base_index + 1);
-		raft_assert(peer->match < peer->next && peer->next <= core->log.last_index + 1);
-		raft_assert(peer->next > core->log.base_index);
+		raft_assert(peer->progress.state != RAFT_PROGRESS_SNAPSHOT || peer->progress.next == core->log.base_index + 1);
+		raft_assert(peer->progress.match < peer->progress.next && peer->progress.next <= core->log.last_index + 1);
+		raft_assert(peer->progress.next > core->log.base_index);
 		raft_assert(peer->round <= core->reads.round);
 		raft_assert(!peer->vote_request_due && !peer->heartbeat_due);
 	}

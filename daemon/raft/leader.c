@@ -38,9 +38,9 @@ void raft_reset_progress(struct raft *core, struct raft_peer *peer, uint64_t nex
 {
 	raft_assert(core->role == RAFT_LEADER && raft_peer_replicates(peer));
 	raft_assert(next > core->log.base_index);
-	peer->match = 0;
+	peer->progress.match = 0;
+	raft_progress_probe(&peer->progress, next);
 	peer->match_round = 0;
-	peer->next = next;
 	peer->round = 0;
 	peer->confirmed_reads = false;
 	peer->lease_us = 0;
@@ -49,10 +49,7 @@ void raft_reset_progress(struct raft *core, struct raft_peer *peer, uint64_t nex
 	peer->last_ack_us = core->now_us;
 	peer->last_sent_us = core->now_us;
 	peer->loss_check_us = 0;
-	peer->probing = true;
-	peer->probe_outstanding = false;
 	peer->heartbeat_due = false;
-	peer->snapshot = false;
 	peer->caught_up = false;
 	peer->round_target = 0;
 	peer->slow_until_us = 0;
@@ -89,7 +86,7 @@ void raft_lead(struct raft *core, unsigned n_votes)
 
 static uint64_t get_match(const struct raft_peer *peer)
 {
-	return peer->match;
+	return peer->progress.match;
 }
 
 static uint64_t get_ack(const struct raft_peer *peer)
@@ -123,8 +120,8 @@ static uint64_t next_after_reject(const struct raft *core, const struct raft_pee
 		next = last + 1; /* both have that term: they agree at most up to its end here */
 	if (next > prev)
 		next = prev;
-	if (next <= peer->match)
-		next = peer->match + 1;
+	if (next <= peer->progress.match)
+		next = peer->progress.match + 1;
 	raft_assert(next <= core->log.last_index + 1);
 	return next;
 }
@@ -146,21 +143,16 @@ static bool has_lost(struct raft *core, const struct raft_peer *peer, const stru
 void raft_need_snapshot(struct raft *core, struct raft_peer *peer)
 {
 	raft_assert(core->role == RAFT_LEADER && raft_peer_replicates(peer));
-	if (!peer->snapshot && core->out)
+	if (peer->progress.state != RAFT_PROGRESS_SNAPSHOT && core->out)
 		raft_trace(core, RAFT_TRACE_SNAPSHOT_NEEDED, peer->id, core->log.base_index);
-	peer->snapshot = true;
-	peer->next = core->log.base_index + 1;
-	peer->probing = true;
-	peer->probe_outstanding = false;
-	raft_assert(peer->match < peer->next);
+	raft_progress_snapshot(&peer->progress, core->log.base_index);
 }
 
 static void on_loss(struct raft *core, struct raft_peer *peer)
 {
-	raft_trace(core, RAFT_TRACE_LOST, peer->match, peer->id);
+	raft_trace(core, RAFT_TRACE_LOST, peer->progress.match, peer->id);
 	peer->losses++;
-	raft_reset_progress(core, peer, peer->next);
-	peer->probing = false; /* the answer at hand says where to begin */
+	raft_reset_progress(core, peer, peer->progress.next);
 }
 
 static void on_reject(struct raft *core, struct raft_peer *peer, const struct raft_message *message)
@@ -170,49 +162,29 @@ static void on_reject(struct raft *core, struct raft_peer *peer, const struct ra
 
 	if (prev > core->log.last_index)
 		return;
-	if (prev <= peer->match && !has_lost(core, peer, message))
+	if (prev <= peer->progress.match && !has_lost(core, peer, message))
 		return; /* it has confirmed that entry since */
-	if (prev <= peer->match)
+	if (prev <= peer->progress.match)
 		on_loss(core, peer);
-	if (peer->probing && prev != peer->next - 1 && !(peer->probe_outstanding && prev == peer->probe_prev))
+	else if (raft_progress_is_stale_rejection(&peer->progress, prev))
 		return; /* answers an older guess */
 	next = next_after_reject(core, peer, message);
 	if (next <= core->log.base_index) {
 		raft_need_snapshot(core, peer);
 		return;
 	}
-	raft_assert(next > peer->match && next - 1 < prev);
-	peer->next = next;
-	peer->probing = true;
-	peer->probe_outstanding = false;
-	peer->probe_prev = next - 1;
+	raft_assert(next - 1 < prev);
+	raft_progress_probe(&peer->progress, next);
 	peer->loss_check_us = 0; /* if there are no entries to send, the next heartbeat is the probe */
-}
-
-/* What it confirms may lie before the place that is being tried: an answer to something older, or a snapshot that it had from the
- * leader before. Whether it has the entries in between only the probe tells; taken for sent, they would fill the window. */
-static bool ends_probe(const struct raft_peer *peer)
-{
-	uint64_t prev = peer->probe_outstanding ? peer->probe_prev : peer->next - 1;
-
-	return peer->match >= prev;
 }
 
 static void on_accept(struct raft *core, struct raft_peer *peer, const struct raft_message *message)
 {
-	if (message->append_reply.match > peer->match) {
-		peer->match = message->append_reply.match;
+	if (message->append_reply.match > peer->progress.match)
 		peer->match_round = core->reads.round;
-	}
-	if (peer->snapshot && peer->match < core->log.base_index)
+	raft_progress_acknowledged(&peer->progress, message->append_reply.match);
+	if (peer->progress.state == RAFT_PROGRESS_SNAPSHOT)
 		return; /* it still lacks what only the snapshot has */
-	peer->snapshot = false;
-	if (ends_probe(peer)) {
-		peer->probing = false;
-		peer->probe_outstanding = false;
-	}
-	if (peer->next <= peer->match)
-		peer->next = peer->match + 1;
 	raft_track_catch_up(core, peer);
 	raft_advance_commit(core);
 }
@@ -255,10 +227,10 @@ void raft_on_append_reply(struct raft *core, struct raft_peer *peer, const struc
 
 uint64_t raft_peer_inflight(const struct raft *core, const struct raft_peer *peer)
 {
-	uint64_t match = peer->match > core->log.base_index ? peer->match : core->log.base_index;
+	uint64_t match = peer->progress.match > core->log.base_index ? peer->progress.match : core->log.base_index;
 
-	raft_assert(peer->next > match);
-	return raft_log_bytes(&core->log, match, peer->next - 1);
+	raft_assert(peer->progress.next > match);
+	return raft_log_bytes(&core->log, match, peer->progress.next - 1);
 }
 
 /* Up to where the log goes to the peer. To a learner only what a quorum holds: who takes it for a voter already, by a change that it has not
@@ -279,16 +251,16 @@ static uint32_t next_batch(const struct raft *core, const struct raft_peer *peer
 	uint64_t end = last_for(core, peer);
 	uint64_t inflight, last;
 
-	if (peer->snapshot || peer->next > end || (peer->probing && peer->probe_outstanding))
+	if (peer->progress.paused || peer->progress.next > end)
 		return 0;
-	last = raft_log_fit(&core->log, peer->next, core->options.batch_bytes_max, RAFT_BATCH_ENTRIES_MAX);
+	last = raft_log_fit(&core->log, peer->progress.next, core->options.batch_bytes_max, RAFT_BATCH_ENTRIES_MAX);
 	if (last > end)
 		last = end;
 	inflight = raft_peer_inflight(core, peer);
-	if (!peer->probing && inflight > 0 &&
-	    inflight + raft_log_bytes(&core->log, peer->next - 1, last) > core->options.window_bytes_max)
+	if (peer->progress.state == RAFT_PROGRESS_REPLICATE && inflight > 0 &&
+	    inflight + raft_log_bytes(&core->log, peer->progress.next - 1, last) > core->options.window_bytes_max)
 		return 0;
-	return (uint32_t)(last - peer->next + 1);
+	return (uint32_t)(last - peer->progress.next + 1);
 }
 
 static void replicate(struct raft *core, struct raft_peer *peer)
@@ -299,15 +271,11 @@ static void replicate(struct raft *core, struct raft_peer *peer)
 		if (n == 0)
 			break;
 		raft_send_append(core, peer, n);
-		if (peer->probing) {
-			peer->probe_outstanding = true;
-			peer->probe_prev = peer->next - 1;
-		}
-		peer->next += n;
+		raft_progress_sent(&peer->progress, n);
 	}
 	if (peer->heartbeat_due)
 		raft_send_heartbeat(core, peer);
-	raft_assert(peer->next <= core->log.last_index + 1);
+	raft_assert(peer->progress.next <= core->log.last_index + 1);
 }
 
 void raft_hurry_append(struct raft *core, uint64_t member)
@@ -318,7 +286,7 @@ void raft_hurry_append(struct raft *core, uint64_t member)
 	if (!peer || !raft_peer_replicates(peer))
 		return;
 	peer->heartbeat_due = true;
-	if (!peer->probing)
+	if (peer->progress.state == RAFT_PROGRESS_REPLICATE)
 		peer->loss_check_us = 0; /* a heartbeat that overtakes entries cannot commit them */
 }
 

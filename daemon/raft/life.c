@@ -114,7 +114,7 @@ void raft_compact(struct raft *core, uint64_t index)
 	raft_log_compact(&core->log, index);
 	raft_configs_compact(&core->configs, index);
 	for (unsigned i = 0; core->role == RAFT_LEADER && i < core->n_peers; i++)
-		if (raft_peer_replicates(&core->peers[i]) && core->peers[i].next <= index)
+		if (raft_peer_replicates(&core->peers[i]) && core->peers[i].progress.next <= index)
 			raft_need_snapshot(core, &core->peers[i]);
 	raft_assert(core->log.base_index == index);
 }

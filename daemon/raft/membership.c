@@ -40,7 +40,7 @@ struct raft_peer *raft_add_stranger(struct raft *core, uint64_t id)
 		peer = &core->peers[core->n_peers++];
 	else
 		peer = find_victim(core);
-	*peer = (struct raft_peer){.id = id, .kind = RAFT_PEER_STRANGER, .next = 1};
+	*peer = (struct raft_peer){.id = id, .kind = RAFT_PEER_STRANGER};
 	return peer;
 }
 
@@ -50,7 +50,6 @@ static void become_stranger(struct raft_peer *peer)
 {
 	peer->kind = RAFT_PEER_STRANGER;
 	peer->voter = false;
-	peer->snapshot = false;
 	peer->ballot = RAFT_BALLOT_NONE;
 	peer->vote_request_due = false;
 	peer->heartbeat_due = false;

@@ -14,7 +14,7 @@ void raft_list_snapshots(struct raft *core)
 	if (core->role != RAFT_LEADER)
 		return;
 	for (unsigned i = 0; i < core->n_peers; i++) {
-		if (core->peers[i].kind != RAFT_PEER_MEMBER || !core->peers[i].snapshot)
+		if (core->peers[i].kind != RAFT_PEER_MEMBER || core->peers[i].progress.state != RAFT_PROGRESS_SNAPSHOT)
 			continue;
 		raft_assert(out->n_snapshots < RAFT_MEMBERS_MAX);
 		core->snapshots[out->n_snapshots++] = core->peers[i].id;

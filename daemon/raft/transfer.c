@@ -22,7 +22,7 @@ static const struct raft_peer *best_follower(const struct raft *core)
 		if (!peer->voter)
 			continue;
 		if (!best || heard_lately(core, peer) > heard_lately(core, best) ||
-		    (heard_lately(core, peer) == heard_lately(core, best) && peer->match > best->match))
+		    (heard_lately(core, peer) == heard_lately(core, best) && peer->progress.match > best->progress.match))
 			best = peer;
 	}
 	raft_assert(best || raft_leads_alone(core));
@@ -97,7 +97,7 @@ void raft_flush_transfer(struct raft *core)
 	const struct raft_peer *peer = raft_find_peer_const(core, transfer->target);
 
 	raft_assert(peer && peer->voter);
-	if (peer->match != core->log.last_index)
+	if (peer->progress.match != core->log.last_index)
 		return;
 	transfer->told = true;
 	raft_lease_give_up(
