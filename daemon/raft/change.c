@@ -7,15 +7,6 @@
  */
 #include "daemon/raft/internal.h"
 
-#define LAG_TIMEOUTS 4u /* election timeouts: a voter that is behind for longer stores nothing at present */
-
-/* Is the member fit to be made a voter now? Heard a moment ago, and a round of catching up was short. */
-static bool is_ready(const struct raft *core, const struct raft_peer *peer)
-{
-	return peer->caught_up && peer->progress.state != RAFT_PROGRESS_SNAPSHOT &&
-	       core->now_us - peer->last_ack_us < core->options.election_timeout_min_us;
-}
-
 /* Nobody becomes a voter who could not help to commit at once: the cluster would be one voter weaker. */
 static bool new_voter_is_ready(const struct raft *core, const struct raft_config *config)
 {
@@ -23,21 +14,10 @@ static bool new_voter_is_ready(const struct raft *core, const struct raft_config
 		const struct raft_config_member *member = &config->members[i];
 		const struct raft_peer *peer = raft_find_peer_const(core, member->id);
 
-		if (member->role == RAFT_MEMBER_VOTER && peer && !peer->voter && !is_ready(core, peer))
+		if (member->role == RAFT_MEMBER_VOTER && peer && !peer->voter && !raft_is_ready(core, peer))
 			return false;
 	}
 	return true;
-}
-
-/* Does the voter take what this leader appends? It holds an entry of this term, answered a moment ago, and lags behind for no
- * longer than a slow disk explains. One whose disk is full answers heartbeats and stores nothing. */
-static bool takes_entries(const struct raft *core, const struct raft_peer *peer)
-{
-	uint64_t timeout_us = raft_timeout_max_us(core);
-
-	if (core->now_us - peer->last_ack_us >= timeout_us || peer->progress.match < core->term_start)
-		return false;
-	return peer->progress.match >= peer->round_target || core->now_us - peer->round_start_us < LAG_TIMEOUTS * timeout_us;
 }
 
 /* Would enough of the configuration's voters store the change? One that cannot be committed blocks the next one, and perhaps
@@ -57,7 +37,7 @@ static int check_quorum(const struct raft *core, const struct raft_config *confi
 		if (member->role != RAFT_MEMBER_VOTER)
 			continue;
 		n_voters++;
-		n_able += self || (peer && takes_entries(core, peer));
+		n_able += self || (peer && raft_takes_entries(core, peer));
 		n_hopeful += self || (peer && core->now_us - peer->last_ack_us < core->options.election_timeout_max_us);
 	}
 	if (n_able >= n_voters / 2 + 1)
@@ -119,39 +99,6 @@ void raft_change(struct raft *core, const struct raft_config *config)
 	note_config(core, config, size);
 }
 
-/* Catching up ------------------------------------------------------------------------------------------ */
-
-/* Rounds: each brings the member what the log had when the round began. A new member has caught up when a round took less than an
- * election timeout: what it lacks then can be made good in that time as well. Of a voter they tell whether it stores anything. */
-void raft_track_catch_up(struct raft *core, struct raft_peer *peer)
-{
-	raft_assert(core->role == RAFT_LEADER);
-	if (peer->kind != RAFT_PEER_MEMBER || peer->progress.state == RAFT_PROGRESS_SNAPSHOT)
-		return;
-	if (peer->round_target == 0) {
-		peer->round_target = core->log.last_index;
-		peer->round_start_us = core->now_us;
-	}
-	if (peer->progress.match < peer->round_target)
-		return;
-	uint64_t took_us = core->now_us - peer->round_start_us;
-
-	/* On slow disks a round takes up to two syncs, and the shortest timeout covers only one. */
-	peer->caught_up = took_us < raft_timeout_min_us(core) * (core->backoff.doublings > 0 ? 2 : 1);
-	if (took_us >= core->options.election_timeout_min_us)
-		peer->slow_until_us = core->now_us + core->options.backoff_max_us;
-	peer->round_target = core->log.last_index;
-	peer->round_start_us = core->now_us;
-}
-
-/* True if the peer's disk is ahead of this leader's, and stores entries within the configured election timeout: no recent round took
- * longer, nor has the present one. */
-bool raft_keeps_up(const struct raft *core, const struct raft_peer *peer)
-{
-	return peer->progress.match > core->writes.durable_index && core->now_us >= peer->slow_until_us &&
-	       core->now_us - peer->round_start_us < core->options.election_timeout_min_us;
-}
-
 /* One member that joins and has caught up becomes a voter, if nothing speaks against it now. */
 void raft_promote(struct raft *core)
 {
@@ -168,7 +115,7 @@ void raft_promote(struct raft *core)
 		/* A voter whose directory is not known could lose it, and nobody would notice. */
 		if (core->options.incarnation != 0 && member->incarnation == 0)
 			continue;
-		if (member->role != RAFT_MEMBER_JOINING || !peer || !is_ready(core, peer))
+		if (member->role != RAFT_MEMBER_JOINING || !peer || !raft_is_ready(core, peer))
 			continue;
 		config = latest->config;
 		config.members[i].role = RAFT_MEMBER_VOTER;

@@ -1,5 +1,5 @@
 /*
- * Sends AppendEntries messages, and keeps heartbeats from waiting behind bulk data.
+ * Sends AppendEntries messages, schedules heartbeats, and keeps heartbeats from waiting behind bulk data.
  *
  * In the paper a heartbeat is an empty AppendEntries at nextIndex. It follows the entries on their connection, so the follower rejects it
  * if entries were lost. On a slow link it may wait there for longer than an election timeout. While that can happen, the two jobs are
@@ -60,4 +60,47 @@ void raft_send_heartbeat(struct raft *core, struct raft_peer *peer)
 	/* Every log matches at index 0, which serves if the term of matchIndex is compacted away. */
 	emit_append(core, peer, peer->progress.match >= core->log.base_index ? peer->progress.match : 0)->overtakes = true;
 	note_heartbeat(core, peer);
+}
+
+void raft_hurry_append(struct raft *core, uint64_t member)
+{
+	raft_assert(core->role == RAFT_LEADER);
+	struct raft_peer *peer = raft_find_peer(core, member);
+
+	if (!peer || !raft_peer_replicates(peer))
+		return;
+	peer->heartbeat_due = true;
+	if (peer->progress.state == RAFT_PROGRESS_REPLICATE)
+		peer->loss_check_us = 0; /* a heartbeat that overtakes entries cannot commit them */
+}
+
+/* Returns the time at which the next heartbeat to any peer is due. */
+uint64_t raft_heartbeat_deadline(const struct raft *core)
+{
+	uint64_t deadline_us = UINT64_MAX;
+
+	for (unsigned i = 0; i < core->n_peers; i++)
+		if (raft_peer_replicates(&core->peers[i]))
+			deadline_us = min_u64(deadline_us, core->peers[i].last_sent_us + raft_heartbeat_us(core));
+	return deadline_us;
+}
+
+/* A leader sends an empty AppendEntries to each follower that has had none for an interval, to prevent elections (figure 2). Heartbeats
+ * that would be due within half an interval are sent as well, so that an idle leader wakes up once for all of them. */
+void raft_heartbeat_tick(struct raft *core)
+{
+	uint64_t interval_us = raft_heartbeat_us(core);
+
+	if (core->now_us >= raft_lease_deadline(core))
+		raft_begin_round(core);
+	if (core->now_us < raft_heartbeat_deadline(core))
+		return;
+	(void)raft_number_appends(core); /* the replies then give samples of the round-trip time */
+	core->transfer.told = false;	 /* TimeoutNow is repeated with the heartbeats, in case it was lost */
+	for (unsigned i = 0; i < core->n_peers; i++) {
+		struct raft_peer *peer = &core->peers[i];
+
+		if (raft_peer_replicates(peer) && core->now_us + (interval_us / 2) >= peer->last_sent_us + interval_us)
+			peer->heartbeat_due = true;
+	}
 }

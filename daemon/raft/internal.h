@@ -20,7 +20,6 @@
 #define RAFT_PEERS_MAX (RAFT_MEMBERS_MAX + 9u) /* members, and others that are answered */
 #define RAFT_MESSAGES_PER_PEER (RAFT_APPENDS_PER_STEP + 5u)
 #define RAFT_MESSAGES_MAX (RAFT_PEERS_MAX * RAFT_MESSAGES_PER_PEER)
-#define RAFT_TRIPS 8u	     /* the quickest of so many answers says how far a peer is: others wait for a disk */
 #define RAFT_ROUNDS_KEPT 64u /* whose beginning a leader remembers: an answer to an older one gives no lease */
 
 enum raft_ballot { RAFT_BALLOT_NONE, RAFT_BALLOT_GRANTED, RAFT_BALLOT_REFUSED };
@@ -30,6 +29,26 @@ enum raft_peer_kind {
 	RAFT_PEER_STRANGER, /* not in the configuration, but it spoke and is answered (dissertation, section 4.1) */
 	RAFT_PEER_LEAVING,  /* this leader removed it: the log goes on to it for a while, so that it learns of that */
 	RAFT_PEER_MEMBER,   /* in the configuration in force */
+};
+
+/* The round-trip time to a follower (rtt.c). */
+struct raft_rtt {
+	uint64_t us;	 /* the result, or 0 until there are enough samples */
+	uint64_t min_us; /* the lowest of the n_samples that the next result will be made from */
+	unsigned n_samples;
+};
+
+/* Whether a follower has lost entries that it had acknowledged (loss.c). */
+struct raft_loss {
+	uint64_t match_round; /* the heartbeat sequence number at the time when matchIndex last grew */
+	uint64_t count;	      /* the number of losses, which survives a reset of the progress */
+};
+
+/* How quickly a follower stores entries (catch_up.c). */
+struct raft_catch_up {
+	uint64_t target, start_us; /* the last index and the time when the current catch-up round began, or 0 before the first */
+	bool caught_up;		   /* the latest completed catch-up round was short */
+	uint64_t slow_until_us;	   /* a slow catch-up round counts against the follower until this time */
 };
 
 /* Another member, as this one sees it. It keeps its slot as long as it is of any interest, so pointers to it survive a
@@ -44,8 +63,6 @@ struct raft_peer {
 
 	/* While this member leads (paper, figure 2: volatile state on leaders). */
 	struct raft_peer_progress progress;
-	uint64_t match_round; /* newest round when match last grew: who refuses it in a later one has lost it */
-	uint64_t losses;      /* how often that was so */
 	uint64_t round;	      /* highest round this peer has answered */
 	bool confirmed_reads; /* it was in the quorum that answered the last round for reads first */
 	uint64_t last_sent_us; /* of the last append that counts as a heartbeat */
@@ -54,14 +71,9 @@ struct raft_peer {
 	uint64_t last_ack_us;	/* newest answer to an append of this term: what CheckQuorum counts */
 	bool heartbeat_due;
 	uint64_t leave_us; /* leaving: when the log no longer goes to it; UINT64_MAX: its removal is not committed */
-	bool caught_up;	   /* a round of catching up was short (dissertation, section 4.2.1) */
-	uint64_t round_target; /* … the last index when the round began, 0: none has begun */
-	uint64_t round_start_us;
-	uint64_t slow_until_us; /* a round took longer than the configured election timeout, which counts against it until then */
-
-	uint64_t trip_us;  /* to the peer and back; 0: not known yet */
-	uint64_t trip_min; /* of the answers that are counted now … */
-	unsigned n_trips;  /* … and how many they are */
+	struct raft_rtt rtt;
+	struct raft_loss loss;
+	struct raft_catch_up catch_up;
 
 	/* While this member campaigns. */
 	enum raft_ballot ballot;
@@ -251,6 +263,7 @@ uint64_t raft_random_below(struct raft *core, uint64_t n);
 struct raft_message *raft_emit(struct raft *core, enum raft_message_type type, uint64_t to, uint64_t term);
 const struct raft_config_member *raft_find_self(const struct raft *core, const struct raft_config *config);
 bool raft_peer_replicates(const struct raft_peer *peer);
+uint64_t raft_peer_inflight(const struct raft *core, const struct raft_peer *peer);
 bool raft_may_campaign(const struct raft *core);
 bool raft_may_vote(const struct raft *core);
 bool raft_leads_alone(const struct raft *core);
@@ -318,7 +331,22 @@ void raft_transfer_abort(struct raft *core);
 void raft_hand_over_at_once(struct raft *core);
 void raft_flush_transfer(struct raft *core);
 
+/* rtt.c */
+void raft_rtt_sample(const struct raft *core, struct raft_peer *peer);
+
+/* loss.c */
+void raft_loss_note_ack(const struct raft *core, struct raft_peer *peer, uint64_t match);
+bool raft_loss_detect(struct raft *core, struct raft_peer *peer, uint64_t round);
+
+/* catch_up.c */
+void raft_track_catch_up(const struct raft *core, struct raft_peer *peer);
+bool raft_is_ready(const struct raft *core, const struct raft_peer *peer);
+bool raft_takes_entries(const struct raft *core, const struct raft_peer *peer);
+bool raft_keeps_up(const struct raft *core, const struct raft_peer *peer);
+
 /* heartbeat.c */
+uint64_t raft_heartbeat_deadline(const struct raft *core);
+void raft_heartbeat_tick(struct raft *core);
 void raft_send_append(struct raft *core, struct raft_peer *peer, uint32_t n_entries);
 void raft_send_heartbeat(struct raft *core, struct raft_peer *peer);
 
@@ -346,7 +374,6 @@ void raft_leader_tick(struct raft *core);
 uint64_t raft_leader_deadline(const struct raft *core);
 void raft_advance_commit(struct raft *core);
 void raft_flush_leader(struct raft *core);
-uint64_t raft_peer_inflight(const struct raft *core, const struct raft_peer *peer);
 void raft_need_snapshot(struct raft *core, struct raft_peer *peer);
 
 /* membership.c */
@@ -371,8 +398,6 @@ int raft_change_check(const struct raft *core, const struct raft_config *config,
 void raft_change(struct raft *core, const struct raft_config *config);
 int raft_bootstrap_check(const struct raft *core, const struct raft_config *config) __attribute__((warn_unused_result));
 void raft_bootstrap(struct raft *core, const struct raft_config *config);
-void raft_track_catch_up(struct raft *core, struct raft_peer *peer);
-bool raft_keeps_up(const struct raft *core, const struct raft_peer *peer);
 void raft_promote(struct raft *core);
 
 /* hints.c */

@@ -21,9 +21,9 @@ static void get_progress(const struct raft *core, const struct raft_peer *peer, 
 	progress->inflight_bytes = raft_peer_inflight(core, peer);
 	progress->probing = peer->progress.state != RAFT_PROGRESS_REPLICATE;
 	progress->snapshot = peer->progress.state == RAFT_PROGRESS_SNAPSHOT;
-	progress->caught_up = peer->caught_up;
-	progress->losses = peer->losses;
-	progress->trip_us = peer->trip_us;
+	progress->caught_up = peer->catch_up.caught_up;
+	progress->losses = peer->loss.count;
+	progress->trip_us = peer->rtt.us;
 }
 
 static void get_membership(const struct raft *core, struct raft_status *status)

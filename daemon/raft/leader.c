@@ -40,19 +40,16 @@ void raft_reset_progress(struct raft *core, struct raft_peer *peer, uint64_t nex
 	raft_assert(next > core->log.base_index);
 	peer->progress.match = 0;
 	raft_progress_probe(&peer->progress, next);
-	peer->match_round = 0;
 	peer->round = 0;
 	peer->confirmed_reads = false;
 	peer->lease_us = 0;
-	peer->trip_us = 0;
-	peer->n_trips = 0;
 	peer->last_ack_us = core->now_us;
 	peer->last_sent_us = core->now_us;
 	peer->loss_check_us = 0;
 	peer->heartbeat_due = false;
-	peer->caught_up = false;
-	peer->round_target = 0;
-	peer->slow_until_us = 0;
+	peer->rtt = (struct raft_rtt){0};
+	peer->loss.match_round = 0;
+	peer->catch_up = (struct raft_catch_up){0};
 }
 
 /* A new term begins with an entry that says nothing: only entries of its own term may be counted, so without it what
@@ -126,18 +123,6 @@ static uint64_t next_after_reject(const struct raft *core, const struct raft_pee
 	return next;
 }
 
-/* It refuses what it has confirmed. Nearly always that is an answer which was overtaken. But a disk may lose what it had promised
- * to keep, without a trace (the newest record: daemon/storage/README.md), and then this goes on until somebody else leads: so
- * there must be a round that began after the confirmation, and whoever refuses in that one does not hold the entry any more. */
-static bool has_lost(struct raft *core, const struct raft_peer *peer, const struct raft_message *message)
-{
-	if (message->append_reply.round > peer->match_round)
-		return true;
-	if (core->reads.round == peer->match_round)
-		raft_begin_round(core);
-	return false;
-}
-
 /* What the peer needs next is compacted away. It gets heartbeats that begin at the base: one of them fits when the snapshot
  * is installed, or if the peer had those entries after all. */
 void raft_need_snapshot(struct raft *core, struct raft_peer *peer)
@@ -148,13 +133,6 @@ void raft_need_snapshot(struct raft *core, struct raft_peer *peer)
 	raft_progress_snapshot(&peer->progress, core->log.base_index);
 }
 
-static void on_loss(struct raft *core, struct raft_peer *peer)
-{
-	raft_trace(core, RAFT_TRACE_LOST, peer->progress.match, peer->id);
-	peer->losses++;
-	raft_reset_progress(core, peer, peer->progress.next);
-}
-
 static void on_reject(struct raft *core, struct raft_peer *peer, const struct raft_message *message)
 {
 	uint64_t prev = message->append_reply.prev_index;
@@ -162,10 +140,10 @@ static void on_reject(struct raft *core, struct raft_peer *peer, const struct ra
 
 	if (prev > core->log.last_index)
 		return;
-	if (prev <= peer->progress.match && !has_lost(core, peer, message))
+	if (prev <= peer->progress.match && !raft_loss_detect(core, peer, message->append_reply.round))
 		return; /* it has confirmed that entry since */
 	if (prev <= peer->progress.match)
-		on_loss(core, peer);
+		raft_reset_progress(core, peer, peer->progress.next);
 	else if (raft_progress_is_stale_rejection(&peer->progress, prev))
 		return; /* answers an older guess */
 	next = next_after_reject(core, peer, message);
@@ -180,28 +158,12 @@ static void on_reject(struct raft *core, struct raft_peer *peer, const struct ra
 
 static void on_accept(struct raft *core, struct raft_peer *peer, const struct raft_message *message)
 {
-	if (message->append_reply.match > peer->progress.match)
-		peer->match_round = core->reads.round;
+	raft_loss_note_ack(core, peer, message->append_reply.match);
 	raft_progress_acknowledged(&peer->progress, message->append_reply.match);
 	if (peer->progress.state == RAFT_PROGRESS_SNAPSHOT)
 		return; /* it still lacks what only the snapshot has */
 	raft_track_catch_up(core, peer);
 	raft_advance_commit(core);
-}
-
-/* The first answer to a round: it left at once (follower.c). */
-static void measure_trip(const struct raft *core, struct raft_peer *peer, uint64_t round)
-{
-	uint64_t trip_us = core->now_us - core->lease.began_us[round % RAFT_ROUNDS_KEPT];
-
-	if (core->reads.round - round >= RAFT_ROUNDS_KEPT)
-		return;
-	if (peer->n_trips == 0 || trip_us < peer->trip_min)
-		peer->trip_min = trip_us;
-	if (++peer->n_trips < RAFT_TRIPS)
-		return;
-	peer->trip_us = peer->trip_min;
-	peer->n_trips = 0;
 }
 
 void raft_on_append_reply(struct raft *core, struct raft_peer *peer, const struct raft_message *message)
@@ -215,7 +177,7 @@ void raft_on_append_reply(struct raft *core, struct raft_peer *peer, const struc
 	peer->last_ack_us = core->now_us;
 	if (message->append_reply.round > peer->round) {
 		peer->round = message->append_reply.round;
-		measure_trip(core, peer, peer->round);
+		raft_rtt_sample(core, peer);
 	}
 	raft_lease_on_reply(core, peer, message);
 	if (message->append_reply.rejected)
@@ -223,14 +185,6 @@ void raft_on_append_reply(struct raft *core, struct raft_peer *peer, const struc
 	else
 		on_accept(core, peer, message);
 	raft_reads_advance(core);
-}
-
-uint64_t raft_peer_inflight(const struct raft *core, const struct raft_peer *peer)
-{
-	uint64_t match = peer->progress.match > core->log.base_index ? peer->progress.match : core->log.base_index;
-
-	raft_assert(peer->progress.next > match);
-	return raft_log_bytes(&core->log, match, peer->progress.next - 1);
 }
 
 /* Up to where the log goes to the peer. To a learner only what a quorum holds: who takes it for a voter already, by a change that it has not
@@ -278,18 +232,6 @@ static void replicate(struct raft *core, struct raft_peer *peer)
 	raft_assert(peer->progress.next <= core->log.last_index + 1);
 }
 
-void raft_hurry_append(struct raft *core, uint64_t member)
-{
-	raft_assert(core->role == RAFT_LEADER);
-	struct raft_peer *peer = raft_find_peer(core, member);
-
-	if (!peer || !raft_peer_replicates(peer))
-		return;
-	peer->heartbeat_due = true;
-	if (peer->progress.state == RAFT_PROGRESS_REPLICATE)
-		peer->loss_check_us = 0; /* a heartbeat that overtakes entries cannot commit them */
-}
-
 void raft_flush_leader(struct raft *core)
 {
 	raft_assert(core->role == RAFT_LEADER);
@@ -308,54 +250,16 @@ static uint64_t check_quorum_deadline(const struct raft *core)
 	return raft_quorum_value(core, core->now_us, get_ack) + raft_timeout_max_us(core);
 }
 
-static uint64_t heartbeat_deadline(const struct raft *core, const struct raft_peer *peer)
-{
-	return peer->last_sent_us + raft_heartbeat_us(core);
-}
-
 uint64_t raft_leader_deadline(const struct raft *core)
 {
-	uint64_t deadline = check_quorum_deadline(core);
-	uint64_t lease_deadline = raft_lease_deadline(core);
+	uint64_t deadline = min_u64(check_quorum_deadline(core), raft_heartbeat_deadline(core));
 
 	raft_assert(core->role == RAFT_LEADER);
-	if (lease_deadline < deadline)
-		deadline = lease_deadline;
-	if (raft_reads_deadline(core) < deadline)
-		deadline = raft_reads_deadline(core);
-	for (unsigned i = 0; i < core->n_peers; i++) {
-		const struct raft_peer *peer = &core->peers[i];
-		uint64_t due = heartbeat_deadline(core, peer);
-
-		if (raft_peer_replicates(peer) && due < deadline)
-			deadline = due;
-	}
+	deadline = min_u64(deadline, raft_lease_deadline(core));
+	deadline = min_u64(deadline, raft_reads_deadline(core));
 	if (core->transfer.target != RAFT_NO_MEMBER && core->transfer.deadline_us < deadline)
 		deadline = core->transfer.deadline_us;
 	return deadline;
-}
-
-/* Heartbeats that would be due within half an interval go along, so that an idle leader wakes up once for all. */
-static void heartbeats(struct raft *core)
-{
-	uint64_t soon_us = core->now_us + raft_heartbeat_us(core) / 2;
-	bool due = false;
-
-	if (core->now_us >= raft_lease_deadline(core))
-		raft_begin_round(core);
-	for (unsigned i = 0; i < core->n_peers; i++)
-		due |= raft_peer_replicates(&core->peers[i]) &&
-		       core->now_us >= heartbeat_deadline(core, &core->peers[i]);
-	if (!due)
-		return;
-	(void)raft_number_appends(core); /* so that answers tell how long they took */
-	core->transfer.told = false;	 /* TIMEOUT_NOW may have been lost as well */
-	for (unsigned i = 0; i < core->n_peers; i++) {
-		struct raft_peer *peer = &core->peers[i];
-
-		if (raft_peer_replicates(peer) && soon_us >= heartbeat_deadline(core, peer))
-			peer->heartbeat_due = true;
-	}
 }
 
 void raft_leader_tick(struct raft *core)
@@ -369,5 +273,5 @@ void raft_leader_tick(struct raft *core)
 	if (core->transfer.target != RAFT_NO_MEMBER && core->now_us >= core->transfer.deadline_us)
 		raft_transfer_abort(core);
 	raft_reads_tick(core);
-	heartbeats(core);
+	raft_heartbeat_tick(core);
 }

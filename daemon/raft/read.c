@@ -74,8 +74,7 @@ static bool ask_quickest(struct raft *core)
 			continue;
 		peer->heartbeat_due = true;
 		n_asked++;
-		if (peer->trip_us > trip_us)
-			trip_us = peer->trip_us;
+		trip_us = max_u64(trip_us, peer->rtt.us);
 	}
 	core->reads.ask_rest_us = core->now_us + 2 * trip_us + raft_quick_us(core) / LATE_PER_QUICK;
 	return n_asked >= raft_quorum(core);

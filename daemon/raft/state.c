@@ -61,6 +61,15 @@ bool raft_peer_replicates(const struct raft_peer *peer)
 	return peer->kind == RAFT_PEER_MEMBER || peer->kind == RAFT_PEER_LEAVING;
 }
 
+/* Returns the bytes of the entries that were sent to the peer and are not acknowledged yet. */
+uint64_t raft_peer_inflight(const struct raft *core, const struct raft_peer *peer)
+{
+	uint64_t match = peer->progress.match > core->log.base_index ? peer->progress.match : core->log.base_index;
+
+	raft_assert(peer->progress.next > match);
+	return raft_log_bytes(&core->log, match, peer->progress.next - 1);
+}
+
 unsigned raft_quorum(const struct raft *core)
 {
 	return core->n_voters / 2 + 1;
