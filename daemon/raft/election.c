@@ -21,6 +21,14 @@ void raft_reset_election_timer(struct raft *core)
 	core->election_deadline_us = core->now_us + raft_timeout_min_us(core) + raft_random_below(core, spread + 1);
 }
 
+static void clear_ballots(struct raft *core)
+{
+	for (unsigned i = 0; i < core->n_peers; i++) {
+		core->peers[i].ballot = RAFT_BALLOT_NONE;
+		core->peers[i].vote_request_due = false;
+	}
+}
+
 /* Everything that was true of the old term only. Answers that were held back die with it: they would carry the
  * new term and say something about the old one, and a lost answer is always legal. */
 static void forget_term(struct raft *core)
@@ -31,12 +39,11 @@ static void forget_term(struct raft *core)
 	for (unsigned i = 0; i < core->n_peers; i++) {
 		struct raft_peer *peer = &core->peers[i];
 
-		peer->vote_request_due = false;
 		peer->vote_reply.due = false;
 		peer->stale_reply_due = false;
 		peer->heartbeat_due = false;
-		peer->ballot = RAFT_BALLOT_NONE;
 	}
+	clear_ballots(core);
 }
 
 static void step_down(struct raft *core, uint64_t new_term)
@@ -103,14 +110,6 @@ bool raft_adopts_term(const struct raft *core, const struct raft_message *messag
 	if (message->vote_request.pre_vote)
 		return false;
 	return message->vote_request.transfer || !raft_is_sticky(core);
-}
-
-static void clear_ballots(struct raft *core)
-{
-	for (unsigned i = 0; i < core->n_peers; i++) {
-		core->peers[i].ballot = RAFT_BALLOT_NONE;
-		core->peers[i].vote_request_due = false;
-	}
 }
 
 static void ask_for_votes(struct raft *core)

@@ -13,16 +13,13 @@ void raft_on_peer_down(struct raft *core, uint64_t id)
 	raft_assert(id != core->options.id);
 	if (!peer)
 		return;
-	if (core->role == RAFT_LEADER && !raft_peer_replicates(peer))
-		return;
-	if (core->role == RAFT_LEADER) {
+	if (core->leader == id) {
+		raft_failover_leader_closed(core);
+	} else if (core->role == RAFT_LEADER && raft_peer_replicates(peer)) {
 		raft_progress_disconnected(&peer->progress);
 		if (core->transfer.target == id)
 			raft_transfer_abort(core);
-		return;
 	}
-	if (core->leader == id)
-		raft_failover_leader_closed(core);
 }
 
 void raft_on_peer_up(struct raft *core, uint64_t id)

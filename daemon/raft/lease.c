@@ -48,25 +48,19 @@ bool raft_promise_holds(const struct raft *core)
  * stopped between the two. So the promise begins anew at the next time that is read. */
 void raft_promise_renew(struct raft *core)
 {
-	uint64_t until_us = core->now_us + core->options.promise_us;
-
 	if (core->options.promise_us == 0)
 		return;
-	if (until_us > core->promise.until_us)
-		core->promise.until_us = until_us;
+	core->promise.until_us = max_u64(core->promise.until_us, core->now_us + core->options.promise_us);
 	core->promise.unsettled = true;
 }
 
 void raft_settle_promise(struct raft *core, uint64_t now_us)
 {
-	uint64_t until_us = now_us + core->options.promise_us;
-
 	raft_assert(now_us >= core->now_us);
 	if (!core->promise.unsettled)
 		return;
 	core->promise.unsettled = false;
-	if (until_us > core->promise.until_us)
-		core->promise.until_us = until_us;
+	core->promise.until_us = max_u64(core->promise.until_us, now_us + core->options.promise_us);
 }
 
 /* What the acknowledgement says: real time, of which this member's clock may count up to drift too much. */

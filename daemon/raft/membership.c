@@ -158,10 +158,7 @@ void raft_mark_leaving(struct raft *core)
 
 		if (id == core->options.id || (peer && peer->kind == RAFT_PEER_MEMBER))
 			continue;
-		if (!peer)
-			peer = raft_add_stranger(core, id);
-		peer->kind = RAFT_PEER_LEAVING;
-		peer->leave_us = UINT64_MAX;
+		leave(core, peer ? peer : raft_add_stranger(core, id));
 	}
 }
 

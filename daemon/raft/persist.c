@@ -86,7 +86,6 @@ void raft_write_finish(struct raft *core)
 	struct raft_writes *writes = &core->writes;
 	struct raft_update *out = core->out;
 
-	out->write.hard_state = core->hard;
 	out->write.needed = core->hard_dirty || out->write.first_index != 0 || out->write.reset_index != 0;
 	if (!out->write.needed)
 		return;

@@ -24,28 +24,6 @@ static int reserve_own(struct raft *core)
 	return reserve(core, 1, 1, 1);
 }
 
-/* Distinct terms among the entries, for reserving. The message was checked. */
-static size_t count_terms(const struct raft_message *message)
-{
-	size_t n = 0;
-	uint64_t term = 0;
-
-	for (uint32_t i = 0; i < message->append.n_entries; i++) {
-		n += message->append.entries[i].term != term;
-		term = message->append.entries[i].term;
-	}
-	return n;
-}
-
-static size_t count_configs(const struct raft_message *message)
-{
-	size_t n = 0;
-
-	for (uint32_t i = 0; i < message->append.n_entries; i++)
-		n += message->append.entries[i].type == RAFT_ENTRY_CONFIG;
-	return n;
-}
-
 /* For a configuration that the event brings. */
 static int reserve_config(struct raft *core, const struct raft_config *config)
 {
@@ -54,16 +32,18 @@ static int reserve_config(struct raft *core, const struct raft_config *config)
 
 static int reserve_entries(struct raft *core, const struct raft_message *message)
 {
-	size_t n_configs = count_configs(message);
+	size_t n_terms = 0, n_configs = 0;
 
-	for (uint32_t i = 0; n_configs > 0 && i < message->append.n_entries; i++) {
+	for (uint32_t i = 0; i < message->append.n_entries; i++) {
 		const struct raft_entry *entry = &message->append.entries[i];
 
+		n_terms += i == 0 || entry->term != entry[-1].term;
+		n_configs += entry->type == RAFT_ENTRY_CONFIG;
 		if (entry->type == RAFT_ENTRY_CONFIG && entry->data &&
 		    raft_opaque_reserve(&core->configs.pool, raft_config_keys_size(entry->data, entry->size)) != 0)
 			return -ENOMEM;
 	}
-	return reserve(core, message->append.n_entries, count_terms(message), n_configs);
+	return reserve(core, message->append.n_entries, n_terms, n_configs);
 }
 
 static int prepare_message(struct raft *core, const struct raft_message *message)

@@ -54,10 +54,8 @@ static void begin_anew(struct raft *core, const struct raft_event *event)
 		raft_become_follower(core, core->hard.term); /* it asked for votes with another log */
 	raft_write_reset(core, index, event->snapshot.term);
 	raft_configs_reset(&core->configs, event->snapshot.config_index, event->snapshot.config);
-	if (following->verified > index)
-		following->verified = index;
-	if (following->acked > index)
-		following->acked = index;
+	following->verified = min_u64(following->verified, index);
+	following->acked = min_u64(following->acked, index);
 	core->commit = index;
 	raft_trace(core, RAFT_TRACE_RESET, index, event->snapshot.term);
 	raft_adopt_config(core);
