@@ -129,8 +129,12 @@ struct raft_reads {
 	size_t n_in_flight;
 	uint64_t round;	       /* newest round started in this leadership */
 	uint64_t round_wanted; /* with reads in flight: an answer to this one or a later one will do */
-	uint64_t asked_all_us; /* when all voters were last asked for a round */
-	uint64_t ask_rest_us;  /* with reads in flight: when the other voters are asked; UINT64_MAX: all were */
+};
+
+/* When the voters outside the quickest quorum get a read's heartbeat (read_quorum.c). */
+struct raft_read_quorum {
+	uint64_t asked_all_us; /* when all voters were last asked */
+	uint64_t ask_rest_us;  /* when the others are asked if the reads still wait, or UINT64_MAX if all have been */
 };
 
 /* A leader's claim to be the only one for a while, and a voter's promise that it rests on: lease.c. */
@@ -218,6 +222,7 @@ struct raft {
 
 	struct raft_following following;
 	struct raft_reads reads;
+	struct raft_read_quorum read_quorum;
 	struct raft_lease lease;
 	struct raft_promise promise;
 	struct raft_transfer transfer;
@@ -307,13 +312,17 @@ void raft_lease_on_reply(struct raft *core, struct raft_peer *peer, const struct
 void raft_lease_give_up(struct raft *core);
 uint64_t raft_lease_until(const struct raft *core);
 
+/* read_quorum.c */
+void raft_read_quorum_ask(struct raft *core);
+void raft_read_quorum_confirmed(struct raft *core);
+uint64_t raft_reads_deadline(const struct raft *core);
+void raft_reads_tick(struct raft *core);
+
 /* read.c */
 int raft_reads_reserve(struct raft *core) __attribute__((warn_unused_result));
 void raft_reads_begin_step(struct raft *core);
 void raft_on_read(struct raft *core, uint64_t read_id);
 void raft_reads_advance(struct raft *core);
-uint64_t raft_reads_deadline(const struct raft *core);
-void raft_reads_tick(struct raft *core);
 void raft_reads_fail(struct raft *core);
 
 /* failover.c */

@@ -7,9 +7,6 @@
  * elected. All reads that arrive during a round share the next one. While a lease holds (lease.c) there is nothing to
  * wait for.
  *
- * A quorum's answers are enough, so most rounds go only to the voters that answered first the last time. The others are asked when
- * an answer is late. Once in a heartbeat interval a round goes to all, to find the quickest voters again.
- *
  * Must not know: what is read, and when it is applied.
  */
 #include "daemon/raft/internal.h"
@@ -18,8 +15,6 @@
 #include <string.h>
 
 #define READS_CAPACITY_MIN 64u
-/* An answer is late after two round trips and this part of raft_quick_us. */
-#define LATE_PER_QUICK 10u
 
 /* Room for one more read, so that taking it cannot fail. */
 int raft_reads_reserve(struct raft *core)
@@ -59,55 +54,13 @@ void raft_reads_begin_step(struct raft *core)
 	reads->n_done = 0;
 }
 
-/* Makes a heartbeat due for the voters that confirmed the last reads. False: they are no quorum, or all are to be asked. */
-static bool ask_quickest(struct raft *core)
-{
-	unsigned n_asked = core->self_voter;
-	uint64_t trip_us = 0;
-
-	if (core->now_us >= core->reads.asked_all_us + core->options.heartbeat_us)
-		return false;
-	for (unsigned i = 0; i < core->n_peers; i++) {
-		struct raft_peer *peer = &core->peers[i];
-
-		if (!peer->voter || !peer->confirmed_reads)
-			continue;
-		peer->heartbeat_due = true;
-		n_asked++;
-		trip_us = max_u64(trip_us, peer->rtt.us);
-	}
-	core->reads.ask_rest_us = core->now_us + 2 * trip_us + raft_quick_us(core) / LATE_PER_QUICK;
-	return n_asked >= raft_quorum(core);
-}
-
-static void ask_all(struct raft *core)
-{
-	core->reads.asked_all_us = core->now_us;
-	core->reads.ask_rest_us = UINT64_MAX;
-	for (unsigned i = 0; i < core->n_peers; i++)
-		if (core->peers[i].voter && core->peers[i].round < core->reads.round_wanted)
-			core->peers[i].heartbeat_due = true;
-}
-
-uint64_t raft_reads_deadline(const struct raft *core)
-{
-	return core->reads.n_in_flight > 0 ? core->reads.ask_rest_us : UINT64_MAX;
-}
-
-void raft_reads_tick(struct raft *core)
-{
-	if (core->now_us >= raft_reads_deadline(core))
-		ask_all(core);
-}
-
 static void start_round(struct raft *core)
 {
 	struct raft_reads *reads = &core->reads;
 
 	raft_assert(reads->n_in_flight == 0 && reads->n > reads->n_done);
 	reads->round_wanted = raft_number_appends(core);
-	if (!ask_quickest(core))
-		ask_all(core);
+	raft_read_quorum_ask(core);
 	reads->n_in_flight = reads->n - reads->n_done;
 }
 
@@ -142,8 +95,7 @@ void raft_reads_advance(struct raft *core)
 
 	raft_assert(core->role == RAFT_LEADER);
 	while (reads->n_in_flight > 0 && raft_quorum_value(core, reads->round, get_round) >= reads->round_wanted) {
-		for (unsigned i = 0; i < core->n_peers; i++)
-			core->peers[i].confirmed_reads = core->peers[i].round >= reads->round_wanted;
+		raft_read_quorum_confirmed(core);
 		hand_out(core, reads->n_in_flight);
 		reads->n_in_flight = 0;
 		if (reads->n > reads->n_done)
