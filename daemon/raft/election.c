@@ -275,8 +275,7 @@ static void retry_soon(struct raft *core)
 	uint64_t soon = core->now_us + least + raft_random_below(core, 3 * least + 1);
 
 	raft_assert(core->role == RAFT_CANDIDATE);
-	if (soon < core->election_deadline_us)
-		core->election_deadline_us = soon;
+	core->election_deadline_us = min_u64(core->election_deadline_us, soon);
 }
 
 static void tally(struct raft *core)

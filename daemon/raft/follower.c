@@ -87,12 +87,10 @@ static void accept(struct raft *core, const struct raft_message *message, bool n
 
 	if (message->append.n_entries > 0 && upto > core->log.base_index)
 		store(core, message);
-	if (upto > following->verified)
-		following->verified = upto;
+	following->verified = max_u64(following->verified, upto);
 	/* Not its own last index: what follows the verified entries may yet be replaced. */
 	commit = message->append.commit < following->verified ? message->append.commit : following->verified;
-	if (commit > core->commit)
-		core->commit = commit;
+	core->commit = max_u64(core->commit, commit);
 	raft_assert(core->commit <= core->log.last_index);
 	if (message->append.n_entries == 0 || new_round || acknowledged(core) >= following->verified)
 		following->reply = RAFT_REPLY_ACCEPT;

@@ -208,8 +208,7 @@ static uint32_t next_batch(const struct raft *core, const struct raft_peer *peer
 	if (peer->progress.paused || peer->progress.next > end)
 		return 0;
 	last = raft_log_fit(&core->log, peer->progress.next, core->options.batch_bytes_max, RAFT_BATCH_ENTRIES_MAX);
-	if (last > end)
-		last = end;
+	last = min_u64(last, end);
 	inflight = raft_peer_inflight(core, peer);
 	if (peer->progress.state == RAFT_PROGRESS_REPLICATE && inflight > 0 &&
 	    inflight + raft_log_bytes(&core->log, peer->progress.next - 1, last) > core->options.window_bytes_max)

@@ -26,8 +26,6 @@
  */
 #include "daemon/raft/internal.h"
 
-#include <string.h>
-
 #define MILLION 1000000u
 
 /* The voter -------------------------------------------------------------------------------------------- */
@@ -126,12 +124,10 @@ void raft_lease_on_reply(struct raft *core, struct raft_peer *peer, const struct
 	if (message->append_reply.rejected || promise_us == 0 || core->reads.round - round >= RAFT_ROUNDS_KEPT ||
 	    !will_remember(core, message))
 		return;
-	if (promise_us > core->options.election_timeout_min_us)
-		promise_us = core->options.election_timeout_min_us;
+	promise_us = min_u64(promise_us, core->options.election_timeout_min_us);
 	until_us = core->lease.began_us[round % RAFT_ROUNDS_KEPT] +
 		   promise_us * (MILLION - core->options.clock_drift_ppm) / MILLION;
-	if (until_us > peer->lease_us)
-		peer->lease_us = until_us;
+	peer->lease_us = max_u64(peer->lease_us, until_us);
 }
 
 void raft_lease_give_up(struct raft *core)

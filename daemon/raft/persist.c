@@ -112,10 +112,7 @@ void raft_write_confirm(struct raft *core, uint64_t seq)
 	writes->durable_seq = seq;
 	core->disk_stalled = false;
 	while (writes->n > 0 && writes->ring[writes->head].seq <= seq) {
-		uint64_t last_index = writes->ring[writes->head].last_index;
-
-		if (last_index > writes->durable_index)
-			writes->durable_index = last_index;
+		writes->durable_index = max_u64(writes->durable_index, writes->ring[writes->head].last_index);
 		writes->head = (writes->head + 1) % RAFT_WRITES_MAX;
 		writes->n--;
 	}
