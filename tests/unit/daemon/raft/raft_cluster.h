@@ -194,6 +194,8 @@ void rc_persist_at_once(struct rc_cluster *cluster, uint64_t id); /* all that is
 size_t rc_count(const struct rc_cluster *cluster, uint64_t from, uint64_t to, int type); /* 0: any */
 bool rc_take(struct rc_cluster *cluster, uint64_t from, uint64_t to, int type, struct raft_message *ret_message);
 void rc_lose(struct rc_cluster *cluster, uint64_t from, uint64_t to, int type);
+/* Delivers the oldest message in flight, or drops it if its link is cut. */
+void rc_deliver_next(struct rc_cluster *cluster);
 /* Delivers and persists at once, all that there is and all that follows from it, without time passing. */
 void rc_settle(struct rc_cluster *cluster);
 

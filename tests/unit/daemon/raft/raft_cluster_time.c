@@ -124,6 +124,16 @@ static void deliver(struct rc_cluster *cluster, size_t i, bool keep)
 	}
 }
 
+void rc_deliver_next(struct rc_cluster *cluster)
+{
+	const struct raft_message *message = &cluster->flights[0].message;
+
+	if (cluster->cut[message->from][message->to])
+		remove_flight(cluster, 0);
+	else
+		deliver(cluster, 0, false);
+}
+
 void rc_settle(struct rc_cluster *cluster)
 {
 	unsigned limit = 100000;
@@ -137,13 +147,8 @@ void rc_settle(struct rc_cluster *cluster)
 				rc_persist(cluster, id);
 		}
 		if (cluster->n_flights > 0) {
-			const struct raft_message *message = &cluster->flights[0].message;
-
 			busy = true;
-			if (cluster->cut[message->from][message->to])
-				remove_flight(cluster, 0);
-			else
-				deliver(cluster, 0, false);
+			rc_deliver_next(cluster);
 		}
 	}
 }

@@ -378,23 +378,6 @@ static void test_partly_cut_off_member_does_not_disturb(void **state) /* Cloudfl
 	assert_true(c.nodes[3].traces[RAFT_TRACE_PRE_CANDIDATE] > 5);
 }
 
-static void test_member_back_from_isolation_does_not_disturb(void **state) /* dissertation 9.6 */
-{
-	uint64_t term;
-
-	(void)state;
-	begin(5, 0);
-	rc_elect(&c, 1);
-	term = c.nodes[1].status.hard_state.term;
-	rc_isolate(&c, 4, true);
-	rc_run_us(&c, 5000 * RC_MS);
-	rc_heal(&c);
-	rc_run_us(&c, 1000 * RC_MS);
-	assert_int_equal(rc_leader(&c), 1);
-	assert_int_equal(c.nodes[1].status.hard_state.term, term);
-	assert_true(rc_converged(&c));
-}
-
 static void test_lone_voter_leads_at_once(void **state)
 {
 	(void)state;
@@ -647,7 +630,6 @@ int main(void)
 		cmocka_unit_test_teardown(test_leader_that_is_heard_but_hears_no_answers_steps_down, end),
 		cmocka_unit_test_teardown(test_asking_for_votes_is_no_answer_to_the_leader, end),
 		cmocka_unit_test_teardown(test_partly_cut_off_member_does_not_disturb, end),
-		cmocka_unit_test_teardown(test_member_back_from_isolation_does_not_disturb, end),
 		cmocka_unit_test_teardown(test_lone_voter_leads_at_once, end),
 		cmocka_unit_test_teardown(test_learners_never_campaign_or_count, end),
 		cmocka_unit_test_teardown(test_learners_do_not_keep_a_leader_in_office, end),

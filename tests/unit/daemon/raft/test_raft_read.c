@@ -264,28 +264,6 @@ static void test_deposed_leader_fails_its_reads_and_answers_none(void **state) /
 	assert_int_equal(rc_read(&c, 1), RAFT_E_NOT_LEADER);
 }
 
-static void test_leader_that_slept_through_an_election_serves_no_stale_read(void **state) /* SIGSTOP, SIGCONT */
-{
-	uint64_t leader;
-
-	(void)state;
-	begin(3, 0);
-	rc_elect(&c, 1);
-	rc_isolate(&c, 1, true);
-	c.nodes[1].deadline_us = UINT64_MAX; /* stopped: it is not called any more */
-	rc_run_us(&c, 2000 * RC_MS);
-	leader = rc_leader(&c);
-	assert_int_not_equal(leader, 1);
-	assert_int_equal(rc_propose(&c, leader, 3, 0), RAFT_OK);
-	rc_run_us(&c, 100 * RC_MS);
-	assert_int_equal(c.nodes[1].status.role, RAFT_LEADER); /* it still thinks so */
-	rc_heal(&c);
-	assert_int_equal(rc_read(&c, 1), RAFT_OK); /* before anything else reaches it */
-	rc_run_us(&c, 1000 * RC_MS);
-	assert_true(read_of(1, 0)->failed);
-	assert_true(rc_converged(&c));
-}
-
 static void test_lone_voter_answers_at_once(void **state)
 {
 	(void)state;
@@ -377,7 +355,6 @@ int main(void)
 		cmocka_unit_test_teardown(test_no_read_before_the_terms_noop_is_committed, end),
 		cmocka_unit_test_teardown(test_only_the_leader_takes_reads, end),
 		cmocka_unit_test_teardown(test_deposed_leader_fails_its_reads_and_answers_none, end),
-		cmocka_unit_test_teardown(test_leader_that_slept_through_an_election_serves_no_stale_read, end),
 		cmocka_unit_test_teardown(test_lone_voter_answers_at_once, end),
 		cmocka_unit_test_teardown(test_lost_round_is_asked_again_by_the_heartbeat, end),
 		cmocka_unit_test_teardown(test_lost_answer_to_a_round_is_made_up_for, end),

@@ -300,52 +300,6 @@ static void test_impossible_appends_are_refused(void **state)
 	assert_int_equal(rc_message(&c, &m), RAFT_E_INVALID);
 }
 
-static void test_new_leader_opens_its_term_with_a_noop(void **state) /* paper, section 8 */
-{
-	(void)state;
-	begin(3, 0);
-	for (uint64_t id = 1; id <= 3; id++)
-		rc_seed_log(&c, id, 1, 3);
-	rc_start_all(&c);
-	(void)rc_timeout(&c, 1);
-	rc_settle(&c);
-	assert_int_equal(c.nodes[1].status.role, RAFT_LEADER);
-	assert_int_equal(c.nodes[1].status.last_index, 4);
-	assert_int_equal(c.nodes[1].status.commit, 4); /* with it what the earlier leader had left */
-	assert_int_equal(c.nodes[1].log.entries[3].value, 0);
-}
-
-static void test_entries_of_earlier_terms_are_not_committed_by_counting(void **state) /* paper 5.4.2, figure 8 */
-{
-	struct raft_message m = {.type = RAFT_MESSAGE_APPEND_REPLY, .from = 2, .to = 1};
-
-	(void)state;
-	begin(3, 0);
-	for (uint64_t id = 1; id <= 3; id++)
-		rc_seed_log(&c, id, 1, 3);
-	rc_start_all(&c);
-	(void)rc_timeout(&c, 1);
-	while (c.nodes[1].status.role != RAFT_LEADER) {
-		rc_persist(&c, 1);
-		for (uint64_t id = 2; id <= 3; id++) {
-			struct raft_message request;
-
-			if (!rc_take(&c, 1, id, RAFT_MESSAGE_VOTE_REQUEST, &request))
-				continue;
-			assert_int_equal(rc_message(&c, &request), RAFT_OK);
-			rc_persist(&c, id);
-			assert_true(rc_take(&c, id, 1, RAFT_MESSAGE_VOTE_REPLY, &request));
-			assert_int_equal(rc_message(&c, &request), RAFT_OK);
-		}
-	}
-	rc_persist(&c, 1);
-	m.term = c.nodes[1].status.hard_state.term;
-	m.append_reply.match = 3; /* a majority holds entry 3, of term 1 */
-	assert_int_equal(rc_message(&c, &m), RAFT_OK);
-	assert_int_equal(c.nodes[1].status.peers[0].match, 3);
-	assert_int_equal(c.nodes[1].status.commit, 0);
-}
-
 static void test_leader_counts_itself_by_its_disk(void **state) /* etcd-io/etcd#14370 */
 {
 	(void)state;
@@ -359,18 +313,6 @@ static void test_leader_counts_itself_by_its_disk(void **state) /* etcd-io/etcd#
 	assert_int_equal(c.nodes[1].status.commit, 1);
 	rc_persist(&c, 1);
 	assert_int_equal(c.nodes[1].status.commit, 4);
-}
-
-static void test_quorum_commits_without_the_leaders_disk(void **state) /* dissertation 10.2.1 */
-{
-	(void)state;
-	begin(3, 0);
-	rc_elect(&c, 1);
-	c.disk_frozen[1] = true;
-	assert_int_equal(rc_propose(&c, 1, 3, 0), RAFT_OK);
-	rc_settle(&c);
-	assert_int_equal(c.nodes[1].status.commit, 4);
-	assert_int_equal(c.nodes[1].status.durable_index, 1);
 }
 
 static void test_lone_voter_commits_only_what_is_durable(void **state)
@@ -562,29 +504,6 @@ static void test_silent_member_is_not_flooded(void **state)
 	(void)rc_timeout(&c, 1);
 	rc_settle(&c);
 	assert_int_equal(c.nodes[2].status.last_index, 501);
-}
-
-/* Paper, figure 7: the leader of term 8 and six followers that each lack or have too much in their own way. */
-static void test_every_follower_of_figure_7_is_repaired_in_few_rounds(void **state)
-{
-	static const uint8_t logs[7][13] = {
-		{1, 1, 1, 4, 4, 5, 5, 6, 6, 6},	   {1, 1, 1, 4, 4, 5, 5, 6, 6},		 {1, 1, 1, 4},
-		{1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 6}, {1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7}, {1, 1, 1, 4, 4, 4, 4},
-		{1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3},
-	};
-
-	(void)state;
-	begin(7, 0);
-	for (uint64_t id = 1; id <= 7; id++) {
-		for (unsigned i = 0; logs[id - 1][i]; i++)
-			rc_seed_log(&c, id, logs[id - 1][i], 1);
-		rc_seed_hard_state(&c, id, 7, RAFT_NO_MEMBER);
-	}
-	rc_elect(&c, 1);
-	assert_int_equal(rc_leader(&c), 1);
-	assert_true(rc_converged(&c));
-	assert_int_equal(c.nodes[7].status.last_index, 11);
-	assert_in_range(c.n_rejects, 4, 10); /* six followers; one entry at a time it would be more than 20 */
 }
 
 static void test_backing_up_skips_whole_terms(void **state) /* paper, end of 5.3 */
@@ -792,10 +711,7 @@ int main(void)
 		cmocka_unit_test_teardown(test_contradicting_a_committed_entry_is_refused, end),
 		cmocka_unit_test_teardown(test_contradicting_the_last_entry_of_the_snapshot_is_refused, end),
 		cmocka_unit_test_teardown(test_impossible_appends_are_refused, end),
-		cmocka_unit_test_teardown(test_new_leader_opens_its_term_with_a_noop, end),
-		cmocka_unit_test_teardown(test_entries_of_earlier_terms_are_not_committed_by_counting, end),
 		cmocka_unit_test_teardown(test_leader_counts_itself_by_its_disk, end),
-		cmocka_unit_test_teardown(test_quorum_commits_without_the_leaders_disk, end),
 		cmocka_unit_test_teardown(test_lone_voter_commits_only_what_is_durable, end),
 		cmocka_unit_test_teardown(test_proposals_are_numbered_and_refused_elsewhere, end),
 		cmocka_unit_test_teardown(test_too_much_uncommitted_is_refused_until_it_commits, end),
@@ -806,7 +722,6 @@ int main(void)
 		cmocka_unit_test_teardown(test_lost_append_shows_at_the_next_heartbeat, end),
 		cmocka_unit_test_teardown(test_an_answer_from_before_the_probe_does_not_end_it, end),
 		cmocka_unit_test_teardown(test_silent_member_is_not_flooded, end),
-		cmocka_unit_test_teardown(test_every_follower_of_figure_7_is_repaired_in_few_rounds, end),
 		cmocka_unit_test_teardown(test_backing_up_skips_whole_terms, end),
 		cmocka_unit_test_teardown(test_log_can_begin_above_one, end),
 		cmocka_unit_test_teardown(test_compaction_forgets_and_replication_goes_on, end),

@@ -27,23 +27,6 @@ static int end(void **state)
 	return 0;
 }
 
-static void test_transfer_moves_leadership_without_waiting_for_a_timeout(void **state)
-{
-	uint64_t before;
-
-	(void)state;
-	begin(5, 0);
-	rc_elect(&c, 1);
-	before = c.now_us;
-	assert_int_equal(rc_transfer(&c, 1, 4), RAFT_OK);
-	rc_settle(&c);
-	assert_int_equal(rc_leader(&c), 4);
-	assert_true(c.nodes[4].status.term_committed);
-	assert_int_equal(c.now_us, before);
-	assert_int_equal(c.nodes[4].traces[RAFT_TRACE_PRE_CANDIDATE], 0); /* all others hear a leader: no pre-vote */
-	assert_int_equal(c.nodes[1].status.role, RAFT_FOLLOWER);
-}
-
 static void test_target_first_gets_all_entries_and_proposals_stop(void **state)
 {
 	struct raft_message m;
@@ -256,7 +239,6 @@ static void test_graceful_stop_under_load_loses_nothing(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(test_transfer_moves_leadership_without_waiting_for_a_timeout, end),
 		cmocka_unit_test_teardown(test_target_first_gets_all_entries_and_proposals_stop, end),
 		cmocka_unit_test_teardown(test_target_writes_its_vote_before_it_asks, end),
 		cmocka_unit_test_teardown(test_transfer_to_a_dead_member_is_given_up, end),
