@@ -183,6 +183,20 @@ static void test_one_vote_a_term_and_the_same_again(void **state) /* paper 5.2 *
 	assert_true(answer(&m, RAFT_MESSAGE_VOTE_REPLY).vote_reply.granted);
 }
 
+static void test_vote_is_not_granted_in_an_older_term(void **state) /* paper, figure 2 */
+{
+	struct raft_message m = vote_request(1, 2, 4, 0, 0);
+
+	(void)state;
+	begin(3, 0);
+	rc_seed_hard_state(&c, 2, 5, RAFT_NO_MEMBER);
+	rc_start(&c, 2);
+	m = answer(&m, RAFT_MESSAGE_VOTE_REPLY);
+	assert_false(m.vote_reply.granted);
+	assert_int_equal(m.term, 5);
+	assert_int_equal(c.nodes[2].status.hard_state.vote, RAFT_NO_MEMBER);
+}
+
 static void test_vote_only_for_a_log_at_least_as_new(void **state) /* paper 5.4.1 */
 {
 	static const struct {
@@ -619,6 +633,7 @@ int main(void)
 		cmocka_unit_test_teardown(test_vote_waits_for_disk, end),
 		cmocka_unit_test_teardown(test_refusal_with_a_new_term_waits_for_disk, end),
 		cmocka_unit_test_teardown(test_one_vote_a_term_and_the_same_again, end),
+		cmocka_unit_test_teardown(test_vote_is_not_granted_in_an_older_term, end),
 		cmocka_unit_test_teardown(test_vote_only_for_a_log_at_least_as_new, end),
 		cmocka_unit_test_teardown(test_follower_of_a_live_leader_neither_votes_nor_takes_the_term, end),
 		cmocka_unit_test_teardown(test_stickiness_ends_with_the_shortest_election_timeout, end),
