@@ -59,7 +59,7 @@ REASONS += [
     (NOT_ASKED, "daemon/raft/config_codec.c", "raft_config_remove", "return false"),
     (NOT_ASKED, "daemon/raft/life.c", "raft_recover_config", "E_CONFIG_INVALID"),  # its entry's checksum holds
     (NOT_ASKED, "daemon/raft/life.c", "raft_compact", "return"),
-    (NOT_ASKED, "daemon/raft/persist.c", "raft_on_persisted", "return"),
+    (NOT_ASKED, "daemon/raft/raft.c", "raft_on_persisted", "return"),
     (NOT_ASKED, "daemon/raft/raft.c", "prepare_propose", "E_NOT_LEADER"),
     (NOT_ASKED, "daemon/raft/room.c", "raft_write_need", "EVENT_READ|break|return nothing"),  # they write nothing
     (NOT_ASKED, "daemon/raft/snapshot.c", "raft_snapshot_check", "return"),  # it looks at them before it fetches them
@@ -67,13 +67,11 @@ REASONS += [
     ("a configuration that no bytes decode to: tests/unit", "daemon/raft/config_codec.c", "member_problem|raft_config_problem", "no known role|too long|too many|feature level"),
     (NEVER_SENT, "daemon/raft/check.c", "check_append", "return false"),
     (NEVER_SENT, "daemon/raft/election.c", "raft_on_vote_reply", "nobody can have granted that"),
-    (NEVER_SENT, "daemon/raft/snapshot.c", "begin_anew", "following->(verified|acked) = index"),
     (RARE, "daemon/raft/membership.c", "adopt_role", "raft_become_follower"),  # a snapshot takes a candidate's vote
     (RARE, "daemon/raft/snapshot.c", "raft_on_snapshot", "core->commit = index"),  # the log had all of it
-    (RARE, "daemon/raft/transfer.c", "raft_on_timeout_now", "return"),  # whoever is to lead has a disk that stalls
+    (RARE, "daemon/raft/election.c", "raft_on_timeout_now", "return"),  # whoever is to lead has a disk that stalls
     ("loading a state takes no simulated time: nobody can look meanwhile", "kv/protocol/facts.c", "kv_check_text", "RECOVERED|state: "),
     ("a founding entry is committed when it comes", "daemon/raft/membership.c", "raft_adopt_config", "become_stranger"),
-    ("all members of a run have the same timeouts: tests/unit", "daemon/raft/lease.c", "raft_lease_on_reply", "promise_us ="),
 ]
 
 # storage and replicator, line by line.
