@@ -167,7 +167,7 @@ def test_five_members_elect_a_leader(env):
 
     assert story(machine) == [(leader, found[leader]["term"])]
     text = machine.journal_text("--catalog", "-u", "raft@*")
-    assert f"Subject: Member {leader} leads in term" in text and "A majority voted for it." in text
+    assert f"Subject: Member {leader} leads in term" in text and "A quorum voted for it." in text
     lines = machine.journal("-u", "raft@*", "_COMM=raftd")
     assert lines and all(int(line["PRIORITY"]) <= 6 and "MESSAGE_ID" in line for line in lines)
     assert {line["RAFT_NODE"] for line in lines} == {str(k) for k in IDS}

@@ -87,7 +87,7 @@ def test_a_bridge_shows_all_members_and_what_happened(env):
         assert [problem["member"] for problem in now["problems"]] == [leader], f"{now['problems']}"
         assert f"raftd --id {leader}" in now["problems"][0]["advice"] and now["failures_tolerated"] == 0
         [election] = [event for event in events(now, "leader") if event["term"] == now["term"]]
-        assert election["title"] == f"Member {other} leads in term {now['term']}" and "A majority voted" in election["advice"]
+        assert election["title"] == f"Member {other} leads in term {now['term']}" and "A quorum voted" in election["advice"]
         assert [event["peer"] for event in events(now, "peer-down")] == [leader], "several members saw it: it stands once"
         times = [event["time"] for event in now["events"]]
         assert times == sorted(times, reverse=True)
