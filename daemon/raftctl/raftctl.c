@@ -1,7 +1,8 @@
 /*
- * The command line of raftctl. Parsing, help and shell completion come from two tables: the options in options.def, and the commands below.
+ * Parses the command line of raftctl. Parsing, help and shell completion come from two tables: the options in options.def, and the commands
+ * below.
  *
- * Options stand before the command, right after it, or after all its arguments. `--` stands before a key that begins with '-'.
+ * Options can stand before the command, right after it, or after all its arguments. A key that begins with '-' must follow `--`.
  */
 #include "daemon/raftctl/raftctl.h"
 
@@ -15,13 +16,13 @@
 enum option_type { OPTION_FLAG, OPTION_NUMBER, OPTION_TEXT };
 
 struct option_row {
-	const char *name; /* The name has no leading "--". NULL: the option has only a letter. */
-	/* NULL unless all commands accept the option. Otherwise the placeholder that the help shows for the option's value, or "" if the
-	 * option takes no value. */
+	const char *name; /* The name has no leading "--". It is NULL if the option has only a letter. */
+	/* This is NULL unless all commands accept the option. Otherwise it is the placeholder that the help shows for the option's value,
+	 * or "" if the option takes no value. */
 	const char *everywhere;
 	const char *preset;  /* This value applies if the option is not given. */
-	const char *must_be; /* Description of the valid numbers, for the error message. */
-	const char *help;    /* the option's help text; NULL if the commands' descriptions explain the option */
+	const char *must_be; /* This describes the valid numbers, for the error message. */
+	const char *help;    /* This is NULL if the commands' descriptions explain the option. */
 	uint64_t max;
 	size_t offset; /* The value is stored at this offset in struct ctl_options. */
 	enum option_type type;
@@ -50,7 +51,7 @@ static const struct option_row option_rows[N_OPTIONS] = {
 #define OPTIONS_LATER 8u  /* Options may also follow the first argument. */
 /* The command is a client of the bridge. If raft.conf is unreadable, it uses the default socket. */
 #define ASKS_BRIDGE 16u
-#define MAY_ASK_BRIDGE 32u /* The command uses the bridge if the user has no access key. */
+#define MAY_ASK_BRIDGE 32u /* The command uses the bridge if the user has no credential. */
 #define MAY_READ_FILE 64u  /* With arguments, the command reads a backup and needs neither a member nor raft.conf. */
 
 struct ctl_command {
@@ -63,135 +64,138 @@ struct ctl_command {
 };
 
 static const struct ctl_command commands[] = {
-	{"status", "[--json]", "show the leader, the state of each member, and whether all copies agree", 0, 0, 0, ctl_status},
+	{"status", "[--json]", "Shows the leader, the state of each member, and whether all copies agree.", 0, 0, 0, ctl_status},
 	{"health", "[--live | --ready] [--json]",
-	 "check every member, or only --id. --ready (default): it can serve requests. --live: its\n"
-	 "process responds and its disk works. What to do about each alarm: man 7 raft-kv",
+	 "Checks every member, or only --id. --ready (the default) checks that it can serve requests,\n"
+	 "and --live that its process responds and its disk works. raft-kv(7) explains each alarm.",
 	 0, 0, 0, ctl_health},
 	{"watch-cluster", "[--json] [--count N]",
-	 "follow the leader's heartbeats: which members answered each one, and how fast; and changes\n"
-	 "of the leader. Ends after N heartbeats, or with Ctrl-C",
+	 "Follows elections, alarms and the leader's heartbeats, with each member's round-trip time.\n"
+	 "It runs for N heartbeats, or until Ctrl-C.",
 	 0, 0, 0, ctl_watch_cluster},
-	{"verify", "", "compare the copies of all members while clients write", 0, 0, 0, ctl_verify},
+	{"verify", "", "Runs a consistency check, which compares the data of all members while clients write.", 0, 0, 0, ctl_verify},
 	{"log", "(--id N | --data DIR) [--from I] [--to I] [--values]",
-	 "print a member's log, one entry a line: index, term, time, session:sequence, operation, key,\n"
-	 "size. --data: read the directory of a stopped member",
+	 "Prints a member's Raft log. Each line has the index, term, time, session:sequence,\n"
+	 "operation, key and size of an entry. --data reads the directory of a stopped member.",
 	 0, 0, 0, ctl_log},
 	{"dump", "[--revisions] (--id N | FILE [PREFIX])",
-	 "print all keys and values of one member, as put commands; or those of a backup, or its keys that\n"
-	 "begin with the prefix",
+	 "Prints all keys and values of a member or of a backup as put commands. PREFIX selects\n"
+	 "some of a backup's keys.",
 	 0, 2, MAY_READ_FILE, ctl_dump},
 	{"get", "[-s] [--json] KEY",
-	 "print the value of a key. -s: from the copy of one member (--id, or the first that answers);\n"
-	 "the value may be old",
+	 "Prints the value of a key. -s allows a stale read from one member, which is --id or the\n"
+	 "first that replies.",
 	 1, 1, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"scan", "[-k] [-s] [--revisions] [--json] PREFIX",
-	 "print the keys that begin with the prefix, with their values. '' means all keys. -k: without\n"
-	 "values. -s: from the copy of one member; the values may be old",
+	 "Prints the keys with the prefix, and their values. The prefix '' matches all keys.\n"
+	 "-k leaves out the values, and -s allows a stale read from one member.",
 	 1, 1, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
-	{"range", "[-k] [-s] [--revisions] [--json] FROM TO", "the same for FROM <= key < TO. '' as TO: up to the last key", 2, 2,
+	{"range", "[-k] [-s] [--revisions] [--json] FROM TO",
+	 "Works like scan, for FROM <= key < TO. If TO is '', there is no upper bound.", 2, 2, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
+	{"count", "[-s] [--json] PREFIX", "Prints the number of keys with the prefix. -s allows a stale read.", 1, 1,
 	 TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
-	{"count", "[-s] [--json] PREFIX", "print how many keys begin with the prefix. -s: as for scan", 1, 1, TAKES_KEY | MAY_ASK_BRIDGE,
-	 ctl_kv},
 	{"watch", "[-i] [--count N] [--json] PREFIX [AFTER]",
-	 "print changes of the keys that begin with the prefix, from now on or after a revision. -i: print\n"
-	 "the present keys first. Ends after N changes, or with Ctrl-C",
+	 "Prints the changes of the keys with the prefix, from now on or after a revision. -i prints\n"
+	 "the existing keys first. It runs for N changes, or until Ctrl-C.",
 	 1, 2, TAKES_KEY | ASKS_BRIDGE, ctl_watch_keys},
 	{"put", "[-t TTL] [--json] KEY VALUE",
-	 "store a value. If VALUE is '-', it is read from stdin. -t: the key is deleted after this time:\n"
-	 "30 (seconds), 500ms, 10m, 2h, 7d",
+	 "Stores a value, which is read from standard input if VALUE is '-'. With -t, the key expires\n"
+	 "after a TTL such as 30 (seconds), 500ms, 10m, 2h or 7d.",
 	 2, 2, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
-	{"expire", "[--json] KEY TTL", "delete the key after this time. 'never': remove its deadline", 2, 2, TAKES_KEY | MAY_ASK_BRIDGE,
+	{"expire", "[--json] KEY TTL", "Sets the TTL of a key. The TTL 'never' makes the key permanent.", 2, 2, TAKES_KEY | MAY_ASK_BRIDGE,
 	 ctl_kv},
-	{"ttl", "[--json] KEY", "print how much time a key has left, or 'never'", 1, 1, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
+	{"ttl", "[--json] KEY", "Prints the remaining TTL of a key, or 'never'.", 1, 1, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"delete", "[--json] KEY | -p [--dry-run] [--yes] [--json] PREFIX",
-	 "remove a key. -p: remove all keys that begin with the prefix, and print how many. An empty\n"
-	 "prefix needs --yes. --dry-run: only list the keys",
+	 "Deletes a key. -p deletes all keys with the prefix, and prints their number. An empty\n"
+	 "prefix needs --yes. --dry-run only lists the keys.",
 	 1, 1, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"txn", "[--json] STEP…",
-	 "execute all steps at one moment, or none. First checks: if KEY REVISION, equal KEY VALUE. Then\n"
-	 "get KEY, put [-t TTL] KEY VALUE, delete KEY. One VALUE can be '-', as for put",
+	 "Executes a transaction atomically. Its conditions come first: 'if KEY REVISION' and\n"
+	 "'equal KEY VALUE'. Its operations follow: 'get KEY', 'put [-t TTL] KEY VALUE' and\n"
+	 "'delete KEY'. One VALUE can be '-', as with put.",
 	 1, INT_MAX, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"lock", "[--value V] [--wait TIME] [--keep-running] KEY [-- COMMAND…]",
-	 "run the command while this host holds the key, and end with its exit status. Without a command:\n"
-	 "hold the key until a signal comes. --wait: give up after this time, 0: at once. --value:\n"
-	 "the value of the key; default: host name and process id. --keep-running: do not end the\n"
-	 "command when the bridge restarts; its token ends. See man 1 raftctl",
+	 "Runs the command under a lock, and exits with its status. Without a command, it holds the\n"
+	 "lock until it gets a signal. --wait gives up after this time, or at once with 0. --value\n"
+	 "sets the key's value, by default the host name and process id. --keep-running lets the\n"
+	 "command outlive a restart of the bridge, which ends its fencing token; see raftctl(1).",
 	 1, INT_MAX, TAKES_KEY | OPTIONS_LATER | ASKS_BRIDGE, ctl_lock},
 	{"export", "[--at REVISION|TIME] [--backup FILE] [--json] PREFIX",
-	 "print the keys that begin with the prefix as of one revision, with TTLs and without locks.\n"
-	 "--at: as they were then; TIME is like '2026-01-31 14:30' or '10m ago'. --backup: start\n"
-	 "from this backup, and not from a member's snapshot on this host",
+	 "Prints the keys with the prefix as of one revision, with their TTLs and without locks.\n"
+	 "--at selects an earlier revision, or a time such as '2026-01-31 14:30' or '10m ago'.\n"
+	 "--backup starts from this backup instead of a member's snapshot on this host.",
 	 1, 1, TAKES_KEY, ctl_export},
 	{"import", "[--dry-run] [--delete PREFIX] [--yes] FILE",
-	 "write the keys of an export, of 'consul kv export' or of 'etcdctl get -w json'; '-' is stdin.\n"
-	 "It is one transaction if that fits. --dry-run: only print the difference. --delete: also\n"
-	 "remove the keys with this prefix that the file lacks; --yes: even if it lacks them all",
+	 "Writes the keys of an export, of 'consul kv export' or of 'etcdctl get -w json', in one\n"
+	 "transaction if they fit. '-' is standard input. --dry-run only prints the difference.\n"
+	 "--delete also removes the keys with this prefix that the file lacks, and needs --yes\n"
+	 "if the file lacks them all.",
 	 1, 1, 0, ctl_import},
 	{"history", "[--backup FILE] [--json] (KEY | -p PREFIX)",
-	 "print the changes of a key or a prefix with revision, time and value, as far back as the log\n"
-	 "reaches. --backup: as for export",
+	 "Prints the changes of a key or a prefix with their revision, time and value, as far back\n"
+	 "as the log reaches. --backup works as it does for export.",
 	 1, 1, TAKES_KEY, ctl_history},
 	{"member",
 	 "list [--json] | add [--learner] ID PEER CLIENT | remove ID | promote ID |\n"
 	 "         replace OLD-ID ID PEER CLIENT | move ID PEER CLIENT",
-	 "show or change who belongs to the cluster. A new member copies the data, then gets a vote;\n"
-	 "with --learner only after promote. replace: add a member, wait until it has a vote, then\n"
-	 "remove the old one. move: a member has new addresses",
+	 "Shows or changes the membership. A new member becomes a voter when it has caught up, or\n"
+	 "with --learner when it is promoted. 'replace' adds a member, waits until it is a voter,\n"
+	 "and removes the old one. 'move' changes the addresses of a member.",
 	 1, 5, HAS_VERB, ctl_member},
-	{"transfer", "[N]", "make member N the leader, or the most up-to-date one", 0, 1, 0, ctl_transfer},
+	{"transfer", "[N]", "Transfers the leadership to member N, or to the most up-to-date member.", 0, 1, 0, ctl_transfer},
 	{"restart", "--rolling [--bridge] [--dry-run] [--force]",
-	 "restart the members of this host (or only --id) one at a time, the leader last, each after the\n"
-	 "one before has caught up. Stops at the first problem. --bridge: then the bridge, too.\n"
-	 "--force: do not check for a majority, or wait until a member has caught up.\n"
-	 "--dry-run: only print the steps",
+	 "Restarts the members on this host, or only --id, one at a time and the leader last. It\n"
+	 "waits until each has caught up, and stops at the first problem. --bridge then restarts\n"
+	 "the bridge. --force skips the quorum check and the waiting. --dry-run only prints the steps.",
 	 0, 0, 0, ctl_restart},
-	{"reload", "--id N", "make member N read raft.conf and authorized_keys again. Shows what needs a restart", 0, 0, 0, ctl_reload},
-	{"snapshot", "--id N", "make member N write a snapshot now", 0, 0, 0, ctl_snapshot},
+	{"reload", "--id N", "Makes member N read raft.conf and authorized_keys again, and shows what needs a restart.", 0, 0, 0,
+	 ctl_reload},
+	{"snapshot", "--id N", "Makes member N write a snapshot now.", 0, 0, 0, ctl_snapshot},
 	{"init",
 	 "[--name NAME] [--force] (N | HOST…) | --from-cluster [ENDPOINT] |\n"
 	 "         --add HOST… | --add --id N HOST | --keys [--rolling]",
-	 "write raft.conf and access keys for a new cluster: N members here, or one on each HOST.\n"
-	 "--force replaces another cluster's files, and keeps dated copies of them.\n"
-	 "--from-cluster updates the members in an existing file;\n"
-	 "ENDPOINT: ask the member there. --add: make the files of a further host, for\n"
-	 "programs or for new member N. --keys: make access keys for an existing raft.conf;\n"
-	 "--rolling: while the cluster runs",
+	 "Writes raft.conf and the credentials of a new cluster, with N members on this host or one\n"
+	 "on each HOST. --force replaces another cluster's files, and keeps dated copies of them.\n"
+	 "--from-cluster updates the members in raft.conf, and asks the member at ENDPOINT if given.\n"
+	 "--add generates the files for another client host, or for the host of new member N.\n"
+	 "--keys generates credentials for an existing raft.conf; add --rolling if the cluster runs.",
 	 0, RAFT_MEMBERS_MAX, HANDLES_CONFIG, ctl_init},
 	{"key",
-	 "new ROLE [NAME] | show [--json] | add ROLE KEY [NAME] [on HOST] | "
-	 "remove [--force] WHAT | adopt N | save [--data DIR]",
-	 "show or change the access keys of the cluster. new: make one for this host; ROLE is cluster,\n"
-	 "member N, bridge or operator. add: accept a public key; ROLE is cluster, member N,\n"
-	 "client or operator. remove: WHAT is a key, a name, a host or member N. adopt: where\n"
-	 "lists differ, take that of member N. save: bring authorized_keys up to date",
+	 "new ROLE [NAME] | show [--json] | add ROLE KEY [NAME] [on HOST] |\n"
+	 "         remove [--force] WHAT | adopt N | save [--data DIR]",
+	 "Shows or changes the credentials (access keys) of the cluster.\n"
+	 "'new' generates a key on this host. ROLE is cluster, member N, bridge or operator.\n"
+	 "'add' authorizes a public key. ROLE is cluster, member N, client or operator.\n"
+	 "'remove' revokes keys. WHAT is a public key, a name, a host or member N.\n"
+	 "'adopt' chooses the list of member N if the members' lists differ.\n"
+	 "'save' updates authorized_keys on this host.",
 	 1, 7, HAS_VERB | HANDLES_CONFIG, ctl_key},
 	{"bootstrap", "--id N",
-	 "create the cluster on member N although other members are missing. Only for the first\n"
-	 "start, and on one member only",
+	 "Creates the cluster on member N although other members are missing. Use it only for the\n"
+	 "very first start, and on one member only.",
 	 0, 0, 0, ctl_bootstrap},
 	{"backup", "[--force] FILE | --keep N DIR",
-	 "write all data to a new file, or with '-' into a pipe, from the leader or from --id. --force\n"
-	 "replaces an existing file.\n"
-	 "--keep: write a file with the date in its name to DIR, check it, and delete all but\n"
-	 "the newest N",
+	 "Writes all data of the leader, or of --id, to a new file, or with '-' to standard output.\n"
+	 "--force replaces an existing file. --keep writes a dated file to DIR, verifies it, and\n"
+	 "deletes all but the newest N backups.",
 	 1, 1, 0, ctl_backup},
 	{"time", "show | passed [--yes] | was-wrong [--yes]",
-	 "compare the cluster's time with the clocks of the hosts (the default), or set it to that of a\n"
-	 "majority. passed: deadlines keep their dates. was-wrong: keys keep the time that they have\n"
-	 "left. Without --yes it only says what would happen",
+	 "Compares the cluster time with the hosts' clocks (the default), or sets it to the time of\n"
+	 "a quorum. With 'passed', keys keep their absolute expiry times, and with 'was-wrong' their\n"
+	 "remaining TTLs. Without --yes, it only says what would happen.",
 	 0, 1, HAS_VERB, ctl_time},
 	{"check", "[--json] FILE | --data DIR",
-	 "verify a backup ('-': standard input), and print its cluster, time, revision and number of keys.\n"
-	 "--data: read every byte of a stopped member's directory and report corruption. Changes nothing",
+	 "Verifies a backup, and prints its cluster, time, revision and number of keys. '-' is\n"
+	 "standard input. --data reads every byte of a stopped member's directory, and reports\n"
+	 "corruption. It changes nothing.",
 	 0, 1, MAY_READ_FILE, ctl_check},
 	{"restore", "--data DIR [--force] FILE",
-	 "start a new cluster from a backup: fill the empty directory of its first member. Then start\n"
-	 "that member, and the others with empty directories",
+	 "Fills the empty directory of a new cluster's first member from a backup. Afterwards, start\n"
+	 "that member, and start the others with empty directories.",
 	 1, 1, 0, ctl_restore},
 	{"recover", "--data DIR --yes [--force]",
-	 "when a majority is lost for good: make a new cluster from the directory of one stopped member.\n"
-	 "Without --yes it only says what would be lost. The old files are kept",
+	 "Makes a new cluster from the directory of one stopped member, after the quorum is lost for\n"
+	 "good. It keeps the old files. Without --yes, it only says what would be lost.",
 	 0, 0, 0, ctl_recover},
 };
 #define N_COMMANDS (sizeof commands / sizeof commands[0])
@@ -201,12 +205,12 @@ static const struct {
 	const char *command;
 	const char *title;
 } groups[] = {
-	{"status", "Look at the cluster"},
+	{"status", "Inspect the cluster"},
 	{"get", "Read and write keys"},
 	{"export", "Export, import and undo"},
 	{"member", "Change the members"},
 	{"restart", "Restart and reload"},
-	{"init", "Create a cluster and its access keys"},
+	{"init", "Create a cluster and its credentials"},
 	{"backup", "Back up and repair. Before restore and recover, read the steps in raft-kv(7)"},
 };
 
@@ -255,7 +259,7 @@ static void print_help(void)
 	for (size_t k = 0; k < N_COMMANDS; k++)
 		print_command(&commands[k]);
 	printf("\nHelp:\n"
-	       "  help [commands]\n                 print this text. commands: a table for programs, with tabs\n\n");
+	       "  help [commands]\n                 Prints this text, or with 'commands' a tab-separated table for scripts.\n\n");
 	for (const struct option_row *row = option_rows; row < option_rows + N_OPTIONS; row++) {
 		char label[32];
 		if (row->help == NULL)
@@ -263,11 +267,15 @@ static void print_help(void)
 		(void)snprintf(label, sizeof label, "--%s", row->name);
 		print_indented(label, 11, row->help);
 	}
-	printf("--         the end of the options. Write it before a key that begins with a dash\n\n"
-	       "Exit status: 0 done. 1 not found, not healthy, no leader, or damaged. 2 wrong command line or\n"
-	       "configuration. 3 no connection to a member. 4 refused by a member, or an error on this host. 5 no "
-	       "answer\n"
-	       "in time: a change may or may not have taken effect. 75 lock: another client has the key.\n");
+	printf("--         Ends the options. Write it before a key that begins with a dash.\n\n"
+	       "Exit status:\n"
+	       "  0   The command succeeded.\n"
+	       "  1   The key was not found, a member is unhealthy, there is no leader, or data are corrupt.\n"
+	       "  2   The command line or the configuration is wrong.\n"
+	       "  3   There is no connection to a member.\n"
+	       "  4   A member rejected the request, or there was an error on this host.\n"
+	       "  5   The request timed out. A change may or may not have taken effect.\n"
+	       "  75  Another client holds the lock.\n");
 }
 
 /* Prints the command's own long options. If `command` is NULL, prints the options that all commands accept. */
@@ -313,7 +321,7 @@ static void print_commands(void)
 			(void)putchar(*c == '\n' ? ' ' : *c);
 		printf("\n");
 	}
-	printf("help\t\tcommands\tprint all commands\n");
+	printf("help\t\tcommands\tLists all commands.\n");
 }
 
 /* Parsing --------------------------------------------------------------------------------------------- */
@@ -363,7 +371,7 @@ static int next_option(int argc, char **argv)
 	return found;
 }
 
-static int refuse_option(const struct ctl_command *command, const char *word)
+static int reject_option(const struct ctl_command *command, const char *word)
 {
 	if (command == NULL || (command->flags & TAKES_KEY) == 0)
 		return usage(command, "unknown option ", word);
@@ -384,7 +392,7 @@ static int parse_options(int argc, char **argv, const struct ctl_command *comman
 		if (k == -1)
 			return CTL_OK;
 		if (k == '?')
-			return refuse_option(command, word);
+			return reject_option(command, word);
 		if (k == ':')
 			return usage(command, "a value is missing after ", word);
 		given[k] = true;
@@ -411,7 +419,7 @@ static int check_options(const struct ctl_command *command, const bool given[N_O
 		if (!given[k] || row->everywhere != NULL || synopsis_names(command, row))
 			continue;
 		if (row->name == NULL)
-			return refuse_option(command, (char[]){'-', row->letter, '\0'});
+			return reject_option(command, (char[]){'-', row->letter, '\0'});
 		return usage(command,
 			     (command->flags & TAKES_KEY) != 0
 				     ? "write -- before a key that begins with a dash; this command has no option --"
@@ -485,7 +493,7 @@ static int parse_last_options(const struct ctl_command *command, struct ctl *ctl
 }
 
 /* Reports an unknown command. For command names from Redis and etcd, it suggests the raftctl equivalent. */
-static int refuse_command(const char *name)
+static int reject_command(const char *name)
 {
 	static const struct {
 		const char *name, *meant;
@@ -512,7 +520,7 @@ static int parse_arguments(int argc, char **argv, const struct ctl_command *comm
 		argv += optind - 1;
 		if ((command->flags & OPTIONS_LATER) != 0 && argc == 1 && argv[0] != verb && strcmp(argv[0], "--") == 0)
 			return usage(command, "a command is missing after ", "--");
-		argv[0] = verb; /* Move the first argument behind the options that followed it, so that all arguments are adjacent. */
+		argv[0] = verb; /* Move the first argument after the options that followed it, so that all arguments are adjacent. */
 	}
 	ctl->n_arguments = argc;
 	ctl->arguments = argv;
@@ -553,7 +561,7 @@ int main(int argc, char **argv)
 		return CTL_OK;
 	}
 	if (command == NULL)
-		return refuse_command(name);
+		return reject_command(name);
 	ctl.options.timeout_given = given[ROW_timeout_ms];
 	code = run_command(&ctl, command, given);
 	links_close(&ctl.links);
