@@ -49,7 +49,7 @@ static int load_pair(const char *config_path, const char *name, struct key *ret_
 
 	if (r == -ENOENT) {
 		(void)snprintf(ret_why, KEY_WHY_SIZE,
-			       "there is no private key %s for %.1000s; raft-kv(7), \"Access keys\", says how to get one", name,
+			       "there is no private key %s for %.1000s; raft-kv(7), \"Credentials\", says how to get one", name,
 			       config_path);
 		return -ENOKEY;
 	}

@@ -65,7 +65,7 @@ uint64_t kv_version_number(const char *text);
 	ALARM(STORE_FULL, "store_full", "the store has reached store_max: writes that add to it are refused")                              \
 	ALARM(DUPLICATE_MEMBER, "duplicate_member", "two processes run as one member: stop the copy; the journal says where")              \
 	ALARM(OPEN_TO_NETWORK, "open_to_network",                                                                                          \
-	      "other hosts can read and write everything without a key; raft-kv(7), \"Access keys\", has the steps")                       \
+	      "other hosts can read and write everything without a key; raft-kv(7), \"Credentials\", has the steps")                       \
 	ALARM(SNAPSHOT_NO_ROOM, "snapshot_no_room",                                                                                        \
 	      "the disk has no room for a snapshot: the log grows until it is full; free some space")                                      \
 	ALARM(CLUSTER_TIME, "cluster_time", "the cluster's time differs from the hosts' clocks; 'raftctl time' says what to do")           \

@@ -474,8 +474,7 @@ int ctl_bootstrap(struct ctl *ctl)
 {
 	static const struct neighbour_advice advice = {
 		.text = "The cluster exists already, and bootstrap would create a second, empty one. Start the other "
-			"members. If most members have lost their data for good, see \"Recover from the loss of a "
-			"majority\" in raft-kv(7)"};
+			"members. If most members have lost their data for good, see \"Recover from quorum loss\" in raft-kv(7)"};
 	int code = ctl->options.id != 0 ? ctl_check_neighbours(ctl, ctl->options.id, &advice) : CTL_OK;
 	return code != CTL_OK ? code : ask_one(ctl, KV_REQUEST_BOOTSTRAP, "the cluster is created");
 }

@@ -320,7 +320,7 @@ static void advise(const struct ctl *ctl, const struct survey *survey)
 	if (n > 0 && has_data && !has_leader && quorum.reachable <= (quorum.voters > 0 ? quorum.voters : survey->n_members) / 2)
 		printf("\na leader needs a quorum, which is more than half of the voters. Start the missing members, or repair the "
 		       "network.\n"
-		       "If they are lost for good, see \"Recover from the loss of a majority\" in raft-kv(7).\n");
+		       "If they are lost for good, see \"Recover from quorum loss\" in raft-kv(7).\n");
 	(void)fflush(stdout); /* The table must appear before the advice. */
 	if (n > 0 && !has_data)
 		ctl_note("no member that answers has data. A new cluster forms when all members in raft.conf run and "

@@ -152,7 +152,7 @@ static int check_neighbours(const struct ctl *ctl, const struct ctl_new_data *da
 		.with_leader = "The cluster has a leader, so it must not be recovered. Start this member: it joins the "
 			       "others",
 		.text = "If it is one of the members that are left, stop it, too, and recover the one with the newest "
-			"entry: see \"Recover from the loss of a majority\" in raft-kv(7). --force skips this check"};
+			"entry: see \"Recover from quorum loss\" in raft-kv(7). --force skips this check"};
 	return ctl_check_neighbours(ctl, data->id, &advice);
 }
 

@@ -160,7 +160,7 @@ int key_list_open(struct ctl *ctl, struct key_list *ret)
 		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
 	if (access(ret->file_path, F_OK) != 0)
 		return ctl_fail(CTL_NEGATIVE,
-				"there is no %s: this cluster has no access keys. 'man raft-kv', \"Give access keys to a "
+				"there is no %s: this cluster has no access keys. 'man raft-kv', \"Add credentials to a "
 				"running cluster\", has the steps",
 				ret->file_path);
 	int code = keyfiles_read_ring(ret->file_path, &ret->file);

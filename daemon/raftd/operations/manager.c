@@ -233,7 +233,7 @@ static void watch_leader(struct manager *manager)
 			4, "no-leader", &fields,
 			"no leader for %u s, although enough voters are connected. 'raftctl health' shows "
 			"what each member lacks. One that lost its data cannot vote before it has received "
-			"them again: if a majority lost them, see \"Recover from the loss of a majority\" in "
+			"them again: if a majority lost them, see \"Recover from quorum loss\" in "
 			"raft-kv(7). If this machine is a copy of another one, the answers go there: stop "
 			"this member",
 			NO_LEADER_US / 1000000u);

@@ -110,7 +110,7 @@ void access_warn(const struct access *access)
 	if (access->n_open_endpoints > 0)
 		service_log(4, "open-to-network",
 			    "every user of every host that reaches %s can read and write everything: no keys are used "
-			    "there. raft-kv(7), \"Access keys\", has the steps that close it",
+			    "there. raft-kv(7), \"Credentials\", has the steps that close it",
 			    access->open_endpoints);
 }
 

@@ -106,7 +106,7 @@ def test_the_disk_of_the_leader_is_full(env):
 
 @shows_journals
 def test_a_majority_is_lost(_env):
-    """One member recovers as a new cluster and the other hosts rejoin, as in "Recover from the loss of a majority" in raft-kv(7)."""
+    """One member recovers as a new cluster and the other hosts rejoin, as in "Recover from quorum loss" in raft-kv(7)."""
     hosts = healthy()
     left, *lost = hosts
     assert left.writes()

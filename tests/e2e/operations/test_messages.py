@@ -83,7 +83,7 @@ def test_advice_without_a_quorum(env):
     with Cluster(env, n_members=2) as cluster:
         cluster.wait_voters(cluster.ids)
         cluster.members[cluster.wait_leader()].kill()
-        assert b"Recover from the loss of a majority" in cluster.raftctl("status").stdout
+        assert b"Recover from quorum loss" in cluster.raftctl("status").stdout
         assert b"add --id N" in cluster.raftctl("--timeout", 1500, "backup", f"{cluster.dir}/backup").stderr
         for member in cluster.members.values():
             if member.running():

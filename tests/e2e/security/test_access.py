@@ -175,7 +175,7 @@ def test_new_clusters_keep_the_list(env):
         expect_access(world, expected)
         world[1].member.stop()
 
-        recover, start = procedure("backup", "Recover from the loss of a majority")[1:3]
+        recover, start = procedure("backup", "Recover from quorum loss")[1:3]
         carry_out(world, [recover, start], [2, 2])
         wait_for(lambda: world[2].attempt("raftctl put a b").returncode == 0, 30, "a write to the recovered cluster")
         world[1].run("raftctl init --from-cluster")
@@ -191,7 +191,7 @@ def test_an_outdated_copy_is_found(env):
         assert "[!]outdated copy" not in world[2].run("raftctl health") and "[!]outdated copy" in world[3].run("raftctl health")
         for k in (1, 2, 3):
             world[k].run("systemctl stop 'raft@*'")
-        recover, start, put_away, start_empty, add = procedure("backup", "Recover from the loss of a majority")[1:6]
+        recover, start, put_away, start_empty, add = procedure("backup", "Recover from quorum loss")[1:6]
         carry_out(world, [recover, start], [2, 2])
         wait_for(lambda: world[2].attempt("raftctl put a b").returncode == 0, 30, "a write to the recovered cluster")
         carry_out(world, [put_away, "mkdir /var/lib/raft/3", "raftctl key save", start_empty, add], [3, 3, 3, 3, 2])
