@@ -45,8 +45,8 @@ int ctl_unreadable_answer(void)
 int ctl_too_slow(const char *what, unsigned tries)
 {
 	return ctl_fail(CTL_FAILED,
-			"the %s was too slow: in %u attempts, too many writes came meanwhile. Try again when there is "
-			"less load",
+			"the %s was too slow: in each of %u attempts, too many writes arrived before it finished. Try again when there "
+			"is less load",
 			what, tries);
 }
 

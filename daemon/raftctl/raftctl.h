@@ -94,7 +94,7 @@ int ctl_ask_status(struct ctl *ctl, struct kv_member_status *ret) __attribute__(
 int ctl_ask_membership(struct ctl *ctl, struct kv_membership *ret) __attribute__((warn_unused_result));
 
 /* Error messages end with this advice when raftctl cannot connect to any member. */
-#define CTL_ARE_THEY_RUNNING "Are they running, and does the packet filter there let this host through?"
+#define CTL_ARE_THEY_RUNNING "Are they running, and does their firewall allow this host?"
 
 /* Printing (print.c). The caller checks ferror ------------------------------------------------------- */
 

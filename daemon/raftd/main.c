@@ -83,15 +83,15 @@ static void server_stop_for(struct server *server, int why)
 	switch (why) {
 	case REPLICATOR_E_REMOVED:
 		service_log(4, "removed",
-			    "stopped: this member was removed from the cluster. Disable its unit. To use the host "
-			    "again, put the data directory away and add a member with a new id");
+			    "stopped: this member was removed from the cluster. Disable its unit. To use the host again, move the data "
+			    "directory aside and add a member with a new id");
 		exit_code = EXIT_CODE_REMOVED;
 		break;
 	case REPLICATOR_E_DIVERGED:
 		service_log(
 			2, "stopped",
-			"stopped: the state of this member differs from the others'. If they have a leader, put the "
-			"data directory of this member away and start it: it copies the data from them");
+			"stopped: the state of this member differs from that of the others. If they have a leader, move this member's "
+			"data directory aside and start it again, so that it copies their data");
 		exit_code = EXIT_CODE_DAMAGED;
 		break;
 	case REPLICATOR_E_LEVEL: /* the replicator has already logged the required level */
@@ -100,17 +100,17 @@ static void server_stop_for(struct server *server, int why)
 		break;
 	case REPLICATOR_E_DAMAGED:
 		service_log(2, "stopped",
-			    "stopped: the log is damaged. The next start repairs it from the other members");
+			    "stopped: the log is corrupt. The next start repairs it from the other members");
 		break;
 	case -ENOSPC:
 		service_log(2, "disk-failed",
-			    "stopped: the disk is full, and its file system needs room to overwrite a file. Free some "
-			    "space; this member starts when there is room");
+			    "stopped: the disk is full, and its file system needs free space to overwrite a file. Free some space, and "
+			    "this member will start by itself");
 		break;
 	case -EFBIG:
 		service_log(2, "disk-failed",
-			    "stopped: a file has reached the limit for the size of files. Raise it (ulimit -f, "
-			    "LimitFSIZE=): a snapshot is as large as all data");
+			    "stopped: a file has reached the file size limit. Raise the limit with ulimit -f or LimitFSIZE=, because a "
+			    "snapshot is as large as all data");
 		break;
 	default:
 		service_log(2, "disk-failed",
@@ -338,7 +338,7 @@ static int server_open(struct server *server, struct wait *wait)
 	server->base = event_base_new();
 	if (!server_join_parts(server) || member->store == NULL || server->base == NULL ||
 	    event_base_priority_init(server->base, n_priorities) != 0) {
-		wait_note(wait, "no-memory", "there is no memory");
+		wait_note(wait, "no-memory", "out of memory");
 		return EXIT_CODE_AGAIN;
 	}
 	int r = access_check_endpoints(&server->access, message);
@@ -423,10 +423,11 @@ static void print_usage(FILE *out)
 	fputs("usage: raftd --config FILE --id N\n"
 	      "       raftd --config FILE [--id N] --check-config\n"
 	      "       raftd --config FILE --check-release 0.N\n"
-	      "  --config FILE    the configuration of the cluster, raft.conf(5)\n"
-	      "  --id N           the id of this member\n"
-	      "  --check-config   report every mistake in the configuration, and exit\n"
-	      "  --check-release 0.N   report the settings that version 0.N does not know, and exit\n"
+	      "Runs one member of a raft-kv cluster; see raftd(8).\n"
+	      "  --config FILE         Names the cluster's configuration file; see raft.conf(5).\n"
+	      "  --id N                Names the member to run.\n"
+	      "  --check-config        Reports every error in the configuration, and exits.\n"
+	      "  --check-release 0.N   Reports the settings that release 0.N rejects, and exits.\n"
 	      "  --help, --version\n",
 	      out);
 }
@@ -449,7 +450,7 @@ static int parse_options(int argc, char **argv, struct options *options)
 			break;
 		case 'i':
 			if (!config_parse_u64(optarg, 1, INT64_MAX, &options->id)) {
-				fprintf(stderr, "raftd: --id %s: a member's id is a whole number from 1 on\n", optarg);
+				fprintf(stderr, "raftd: --id %s: a member's id must be a positive integer\n", optarg);
 				return EXIT_CODE_USAGE;
 			}
 			break;
@@ -459,7 +460,7 @@ static int parse_options(int argc, char **argv, struct options *options)
 		case 'r':
 			if (strncmp(optarg, "0.", 2) != 0 ||
 			    !config_parse_u64(optarg + 2, 1, UINT16_MAX, &options->release)) {
-				fprintf(stderr, "raftd: --check-release %s: write a version like 0.4\n", optarg);
+				fprintf(stderr, "raftd: --check-release %s: expected a version such as 0.4\n", optarg);
 				return EXIT_CODE_USAGE;
 			}
 			break;
@@ -543,8 +544,8 @@ static int check_file_size_limit(const struct config *config)
 		return EXIT_CODE_OK;
 	service_log(
 		2, "start-failed",
-		"the limit for the size of files is %llu KiB, but a file of the log has %u KiB, and a snapshot is as "
-		"large as all data. Raise the limit: ulimit -f, LimitFSIZE= in a unit, or the ulimits of a container",
+		"the file size limit is %llu KiB, but a log segment has %u KiB, and a snapshot is as large as all data. Raise the "
+		"limit with ulimit -f, with LimitFSIZE= in the unit, or in the container's ulimits",
 		(unsigned long long)limit.rlim_cur / 1024u, config->segment_size / 1024u);
 	return EXIT_CODE_CONFIG;
 }

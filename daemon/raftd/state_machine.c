@@ -154,7 +154,7 @@ static int check_loaded(struct limit *limit, int result)
 		return 0;
 	if (result == KV_LOAD_MEMORY)
 		limit_judge_snapshot(limit);
-	service_log(2, "snapshot-refused", "refused a snapshot at byte %llu: %s", (unsigned long long)kv_store_load_offset(limit->loader),
+	service_log(2, "snapshot-refused", "rejected a snapshot at byte %llu: %s", (unsigned long long)kv_store_load_offset(limit->loader),
 		    kv_load_result_name(result));
 	return result == KV_LOAD_MEMORY ? -ENOMEM : result == KV_LOAD_VERSION ? -EPROTONOSUPPORT : -EBADMSG;
 }

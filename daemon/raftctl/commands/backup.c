@@ -173,14 +173,15 @@ static int backup_file(struct ctl *ctl, const char *path, struct kv_backup_heade
 {
 	char temporary[BACKUPS_PATH_SIZE + 8];
 	if (snprintf(temporary, sizeof temporary, "%s.partial", path) >= (int)sizeof temporary)
-		return ctl_fail(CTL_USAGE, "the name of the file is too long");
+		return ctl_fail(CTL_USAGE, "the file name is too long");
 	if (!ctl->options.force && access(path, F_OK) == 0)
-		return ctl_fail(CTL_FAILED, "%s exists already. Add --force to replace it", path);
+		return ctl_fail(CTL_FAILED, "%s already exists. Add --force to replace it", path);
 	int fd = open(temporary, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	FILE *file = fd < 0 ? NULL : fdopen(fd, "w+");
 	if (file == NULL)
 		return ctl_fail(CTL_FAILED, "cannot create %s: %s%s", temporary, strerror(errno),
-				errno == EEXIST ? ". It belongs to another backup that is running, or was interrupted: then delete it"
+				errno == EEXIST ? ". It belongs to another backup. If that backup was interrupted and is no longer "
+						  "running, delete the file"
 						: "");
 	int code = fetch(ctl, file, ret_header);
 	if (fclose(file) != 0 && code == CTL_OK)
@@ -406,8 +407,8 @@ static int backups_prune(const char *directory, const char *new_path, const char
 	if (code == CTL_OK)
 		code = delete_oldest(&old, dirfd(dir), directory, keep - 1);
 	if (code == CTL_OK && old.n_without_identity > 0)
-		ctl_note("kept %zu backups in %s that were made below feature level 5: they may be those of "
-			 "another cluster with this name. Delete them when you do not need them",
+		ctl_note("kept %zu backups in %s that were made below feature level 5, because they may belong to another cluster with "
+			 "this name. Delete them when you no longer need them",
 			 old.n_without_identity, directory);
 	free(old.items);
 	(void)closedir(dir);
@@ -446,7 +447,7 @@ static void print_age(struct json *json, bool any, uint64_t age_s, bool fresh)
 	else
 		printf("backups: none yet in " TIMER_DIRECTORY "\n");
 	if (!fresh)
-		printf("  [-]too old: the timer runs daily. See: journalctl -u raft-backup\n");
+		printf("  [-]too old: the timer should run daily. See 'journalctl -u raft-backup'\n");
 }
 
 bool backups_report(const char *cluster, struct json *json)
@@ -470,8 +471,8 @@ int ctl_backup(struct ctl *ctl)
 	struct stat status;
 	if (ctl->options.keep == 0 && stat(target, &status) == 0 && S_ISDIR(status.st_mode))
 		return ctl_fail(CTL_FAILED,
-				"%s is a directory. Name a new file in it. Or add --keep N: then the file gets a name "
-				"with the date, and the newest N backups are kept",
+				"%s is a directory. Name a new file in it, or add --keep N to write a dated file there and keep the "
+				"newest N backups",
 				target);
 	/* Without --id, the backup comes from the leader, because the leader has applied every acknowledged write. */
 	int code = ctl->options.id != 0 ? CTL_OK : ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER});
@@ -484,7 +485,7 @@ int ctl_backup(struct ctl *ctl)
 	if (ctl->options.keep == 0)
 		return is_stream(target) ? open_stream(ctl, target) : backup_file(ctl, target, &header);
 	if (strlen(target) > CONFIG_PATH_MAX)
-		return ctl_fail(CTL_USAGE, "the name of the directory is too long");
+		return ctl_fail(CTL_USAGE, "the directory name is too long");
 	backups_name(target, ctl->config.cluster_name, path);
 	code = backup_file(ctl, path, &header);
 	return code == CTL_OK ? backups_prune(target, path, ctl->config.cluster_name, header.identity, ctl->options.keep) : code;

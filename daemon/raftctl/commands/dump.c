@@ -166,7 +166,7 @@ static int dump_backup(struct ctl *ctl)
 	else
 		kv_snapshot_walk(snapshot, (const uint8_t *)dump.prefix, strlen(dump.prefix), false, write_selected, &dump);
 	if (dump.n_locks > 0)
-		ctl_note("left out locks, which belong to the programs that held them: %llu. --revisions shows them",
+		ctl_note("left out locks, which belong to the clients that held them: %llu. --revisions shows them",
 			 (unsigned long long)dump.n_locks);
 	kv_snapshot_free(snapshot);
 	kv_store_free(store);
@@ -180,7 +180,7 @@ int ctl_dump(struct ctl *ctl)
 	if (ctl->n_arguments > 0)
 		return dump_backup(ctl);
 	if (ctl->options.id == 0)
-		return ctl_fail(CTL_USAGE, "--id N is missing: the member whose data to print. Or name a backup");
+		return ctl_fail(CTL_USAGE, "--id N is missing. Name the member whose data to print, or a backup file");
 	for (bool changed; tries < TRIES_MIN || clock_us(CLOCK_MONOTONIC) < end_us; tries++) {
 		int code = try_dump(ctl, &changed);
 		if (code != CTL_OK || !changed)

@@ -68,7 +68,7 @@ static void print_checks(const struct page_member *member, uint64_t checks)
 		uint64_t check = checks & -checks;
 		bool failed = (page_failed_checks(member) & check) != 0;
 		if ((page_unknown_checks(member) & check) != 0)
-			printf("  [?]%s: unknown, version %s does not tell\n", name_check(check, name), version);
+			printf("  [?]%s: unknown, version %s does not report it\n", name_check(check, name), version);
 		else
 			printf("  [%c]%s\n", failed ? '-' : '+', kv_check_text(check, failed));
 	}
@@ -96,19 +96,19 @@ static void print_text(const struct health_command *health)
 		printf("member %" PRIu64 ": %s%s\n", member->id, verdicts[judge(health, k)], health->healthy_word);
 		print_checks(member, health->checks);
 		if (health->joining[k])
-			printf("  [-]" JOINING_NAME ": the member copies the data and has no vote yet\n");
+			printf("  [-]" JOINING_NAME ": the member is copying the data and is not a voter yet\n");
 		if ((member->status.alarms & (KV_ALARM_CLUSTER_TIME | KV_ALARM_HOST_CLOCK)) != 0)
-			printf("  the clock at %s differs from the cluster's time by %s\n", member->client,
+			printf("  the clock at %s differs from the cluster time by %s\n", member->client,
 			       ctl_signed_span((int64_t)member->status.clock_ahead_ms).text);
 		print_next_start(health, k);
 		for (uint64_t alarms = member->status.alarms; alarms != 0; alarms &= alarms - 1)
 			printf("  [!]%s: %s\n", kv_alarm_name(alarms & -alarms), kv_alarm_text(alarms & -alarms));
 	}
 	if (health->keys == KEY_LISTS_DIFFER)
-		puts("access keys: [!]differ: the members accept different keys; 'raftctl key show' prints which");
+		puts("access keys: [!]differ: the members accept different credentials; 'raftctl key show' prints the differences");
 	if (health->keys == KEY_LISTS_COPY_OUTDATED)
-		puts("access keys: [!]outdated copy: a restore would take the old authorized_keys of this host; run "
-		     "'raftctl key save'");
+		puts("access keys: [!]outdated copy: a restore would use the outdated authorized_keys of this host; run 'raftctl key "
+		     "save'");
 }
 
 static void write_json(const struct health_command *health, struct json *json)
@@ -162,8 +162,8 @@ int ctl_health(struct ctl *ctl)
 		return ctl_fail(CTL_USAGE, "--live and --ready cannot be used together");
 	if (ctl_needs_bridge(ctl))
 		return ctl_fail(CTL_FAILED,
-				"health needs an access key of this host, which this user cannot read. Run it as root. For monitoring "
-				"without root, use the exit status of 'raftctl status', or /readyz at metrics_listen: see raft-kv(7)");
+				"health needs a credential of this host, which this user cannot read. Run it as root. For monitoring "
+				"without root, use the exit status of 'raftctl status', or /readyz at metrics_listen; see raft-kv(7)");
 	if (survey_take(ctl, &health.survey) != CTL_OK)
 		return CTL_FAILED;
 	bool whole_cluster = !ctl->options.live && ctl->options.id == 0, is_healthy;

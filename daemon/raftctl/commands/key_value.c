@@ -55,7 +55,7 @@ int ctl_check_key(const char *key)
 	size_t size = strlen(key);
 	if (size >= 1 && size <= KV_KEY_SIZE_MAX)
 		return CTL_OK;
-	return ctl_fail(CTL_USAGE, "the key has %zu bytes. 1 to %u are allowed", size, KV_KEY_SIZE_MAX);
+	return ctl_fail(CTL_USAGE, "the key has %zu bytes, but 1 to %u are allowed", size, KV_KEY_SIZE_MAX);
 }
 
 int ctl_check_prefix(const char *prefix)
@@ -220,8 +220,8 @@ static int refuse_steps(const struct ctl *ctl, const char *problem)
 	const char *first = ctl->arguments[0];
 	if (begins(first, "if ") || begins(first, "equal ") || begins(first, "get ") || begins(first, "put ") || begins(first, "delete "))
 		return ctl_fail(CTL_USAGE,
-				"'%.60s' is one argument. Write each word of a step as an argument of its own, for "
-				"example: raftctl txn put KEY 'a value'",
+				"'%.60s' is one argument. Pass each word of an operation as a separate argument, for example: raftctl "
+				"txn put KEY 'a value'",
 				first);
 	return ctl_fail(CTL_USAGE, "%s", problem);
 }
@@ -273,22 +273,22 @@ static int report(const struct key_value_client *client, const char *error)
 {
 	if (error == NULL)
 		return ctl_fail(CTL_TIMEOUT, "%s%s", client->connection.error_text,
-				client->may_write ? ". A change may or may not have taken effect: check before you repeat it" : "");
+				client->may_write ? ". A change may or may not have taken effect, so check before you retry it" : "");
 	const char *text = begins(error, "ERR ") ? strchr(error + strlen("ERR "), ' ') : NULL;
 	if (text == NULL)
-		return ctl_fail(CTL_FAILED, "the bridge sent an answer that this version of raftctl cannot read");
+		return ctl_fail(CTL_FAILED, "the bridge sent a reply that this version of raftctl cannot read");
 	if (is(client, "txn") && begins(error, "ERR bad_request "))
 		return refuse_steps(client->ctl, text + 1);
 	if (client->deleted > 0)
 		return ctl_fail(CTL_TIMEOUT,
-				"the request failed. %" PRIu64 " keys were deleted before that. Run the command again for the others",
+				"the request failed after %" PRIu64 " keys had been deleted. Run the command again to delete the rest",
 				client->deleted);
 	/* The engine's messages for timeouts are worded for the bridge, so raftctl replaces them. */
 	if (!client->ctl->asks_bridge && begins(error, "ERR unknown no reply"))
-		return ctl_fail(CTL_TIMEOUT, "no answer in time. The change may or may not have taken effect: check before "
-					     "you repeat it");
+		return ctl_fail(CTL_TIMEOUT, "the request timed out. The change may or may not have taken effect, so check before you "
+					     "retry it");
 	if (!client->ctl->asks_bridge && !begins(error, "ERR unknown ") && strstr(error, "request_timeout_ms") != NULL)
-		return ctl_fail(CTL_TIMEOUT, "no %s answered in time.%s Run 'raftctl status'",
+		return ctl_fail(CTL_TIMEOUT, "no %s replied in time.%s Run 'raftctl status'",
 				client->ctl->options.stale ? "member" : "leader", client->may_write ? " Nothing was changed." : "");
 	if (begins(error, "ERR bad_request ") || begins(error, "ERR too_big "))
 		return ctl_fail(CTL_USAGE, "%s", text + 1);
@@ -586,10 +586,10 @@ static int run(struct key_value_client *client)
 {
 	const struct ctl *ctl = client->ctl;
 	if (ctl->options.id != 0 && ctl->asks_bridge)
-		return ctl_fail(CTL_USAGE, "--id asks a member, and this user cannot read an access key of this host. "
-					   "Leave out --id to ask the bridge at its socket, or run raftctl as root");
+		return ctl_fail(CTL_USAGE, "--id queries a member directly, but this user cannot read a credential of this host. Leave "
+					   "out --id to use the bridge, or run raftctl as root");
 	if (ctl->options.id != 0 && !ctl->options.stale)
-		return ctl_fail(CTL_USAGE, "this asks the leader. Leave out --id, or add -s to read the copy of one member");
+		return ctl_fail(CTL_USAGE, "this command goes to the leader. Leave out --id, or add -s for a stale read from that member");
 	int code = check_ttls(client);
 	if (code == CTL_OK)
 		code = is(client, "delete") ? check_delete(ctl) : read_input(client);

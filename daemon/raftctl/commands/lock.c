@@ -91,13 +91,13 @@ static int take(struct lock *lock)
 		return ctl_fail(CTL_USAGE, "--wait %s: %s", wait, mistake);
 	while ((code = try_hold(lock, waits ? WAIT_LONG : wait, &answer)) != CTL_OK) {
 		if (code == CTL_FAILED)
-			return ctl_fail(CTL_FAILED, "cannot hold %s: %s", lock->key, connection_explain(answer));
+			return ctl_fail(CTL_FAILED, "cannot acquire the lock %s: %s", lock->key, connection_explain(answer));
 		if (code == CTL_HELD && !waits)
 			return ctl_fail(CTL_HELD, "another client holds %s: %s", lock->key, answer + 5);
 		bool is_denied = lock->connection.fd < 0 && lock->connection.last_errno == EACCES;
 		if (code == CTL_UNREACHABLE && (!waits || is_denied))
-			return ctl_fail(lock->connection.fd < 0 ? CTL_UNREACHABLE : CTL_TIMEOUT, "cannot hold %s: %s", lock->key,
-					lock->connection.fd < 0 ? lock->connection.error_text : answer);
+			return ctl_fail(lock->connection.fd < 0 ? CTL_UNREACHABLE : CTL_TIMEOUT, "cannot acquire the lock %s: %s",
+					lock->key, lock->connection.fd < 0 ? lock->connection.error_text : answer);
 		if (code == CTL_UNREACHABLE && !told)
 			ctl_note("waiting for the bridge: %s", lock->connection.fd < 0 ? lock->connection.error_text : answer);
 		told = true;
@@ -149,7 +149,7 @@ static int confirm_first(struct lock *lock)
 	connection_limit(&lock->connection, 0);
 	if (answered && shows_token(lock, answer))
 		return CTL_OK;
-	return ctl_fail(CTL_FAILED, "lost %s at once: %s", lock->key, answered ? answer : lock->connection.error_text);
+	return ctl_fail(CTL_FAILED, "lost %s right after acquiring it: %s", lock->key, answered ? answer : lock->connection.error_text);
 }
 
 static void send_read(struct lock *lock)
@@ -234,7 +234,7 @@ static bool end_with_token(struct lock *lock, int *ret_code)
 	struct pollfd signals = {.fd = lock->signal_fd, .events = POLLIN};
 	lock->token_ended = true;
 	job_set_deadlines(&lock->job, deadlines_of(lock));
-	ctl_note("the token of %s ends, because the bridge of this host has stopped: ending the command", lock->key);
+	ctl_note("the fencing token of %s ends, because the bridge on this host has stopped; terminating the command", lock->key);
 	while (poll(&signals, 1, ms_until(lock->confirmed_ms + TERM_AFTER_MS)) > 0)
 		if (take_signal(lock, ret_code))
 			return true;
@@ -257,7 +257,7 @@ static bool outlive_bridge(struct lock *lock, int *ret_code)
 	if (job_ended && held)
 		release(lock);
 	else if (!job_ended && !held)
-		*ret_code = give_up(lock, "the bridge has ended, and did not give the key back");
+		*ret_code = give_up(lock, "the bridge has stopped, and the lock could not be acquired again");
 	else if (!has_job)
 		print_token(lock);
 	return held && !job_ended;
@@ -274,7 +274,7 @@ static int keep_key(struct lock *lock)
 			send_read(lock);
 		(void)poll(polls, 2, ms_until(lock->read_in_flight ? lost_ms : lock->last_read_sent_ms + READ_EVERY_MS));
 		if (ms_until(lost_ms) == 0)
-			return give_up(lock, "the bridge of this host does not answer, or reaches no majority");
+			return give_up(lock, "the bridge on this host does not reply, or cannot reach a quorum");
 		if (polls[0].revents != 0 && take_signal(lock, &code)) {
 			release(lock);
 			return code;

@@ -162,7 +162,7 @@ static void report_missing(const struct ctl_options *options, const struct exten
 	else if (log->last < log->first)
 		ctl_note("the log has no entries");
 	else if ((options->from != 0 && options->from < log->first) || (options->to != 0 && options->to < log->first))
-		ctl_note("the log begins with entry %" PRIu64 ". What the entries before it did is in the snapshot", log->first);
+		ctl_note("the log begins with entry %" PRIu64 ". Earlier entries were compacted into the snapshot", log->first);
 	else if (options->from > log->last)
 		ctl_note("the log ends with entry %" PRIu64, log->last);
 }
@@ -249,7 +249,7 @@ int ctl_log(struct ctl *ctl)
 {
 	struct log_view view = {.values = ctl->options.values};
 	if (ctl->options.id == 0 && ctl->options.data == NULL)
-		return ctl_fail(CTL_USAGE, "--id N or --data DIR is missing: the member whose log to print");
+		return ctl_fail(CTL_USAGE, "--id N or --data DIR is missing. Name the member whose log to print");
 	if (ctl->options.to != 0 && ctl->options.to < ctl->options.from)
 		return ctl_fail(CTL_USAGE, "--to must not be less than --from");
 	int code = ctl->options.data != NULL ? log_by_directory(ctl, &view) : log_of_member(ctl, &view);

@@ -181,7 +181,7 @@ bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 		return false;
 	}
 	if (access(member->data, F_OK) != 0 && errno == ENOENT) {
-		(void)snprintf(why, KEY_WHY_SIZE, "its data are not in %.1000s, which raft.conf names", member->data);
+		(void)snprintf(why, KEY_WHY_SIZE, "its data directory %.1000s, which raft.conf names, does not exist", member->data);
 		return false;
 	}
 	return check_key_file(ctl, why) && check_keys(ctl, id, why);

@@ -129,7 +129,7 @@ static int find_units(struct restart *restart)
 	char *rest = NULL;
 	int code = systemctl(list, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, listing, sizeof listing);
 	if (code == CTL_TIMEOUT)
-		return ctl_fail((enum ctl_exit)code, "systemctl does not answer");
+		return ctl_fail((enum ctl_exit)code, "systemctl does not respond");
 	for (char *line = strtok_r(listing, "\n", &rest); code == CTL_OK && line != NULL; line = strtok_r(NULL, "\n", &rest))
 		code = take_unit(restart, line);
 	return code;
@@ -208,13 +208,13 @@ static int refuse(const struct restart *restart, uint64_t id, const struct rolli
 				id);
 	if (verdict->joining && verdict->well >= verdict->needed)
 		return ctl_fail(CTL_NEGATIVE,
-				"member %" PRIu64 " was not restarted: another member is joining and has no vote yet. Try "
-				"again when 'raftctl member list' shows it as voter. --force restarts it anyway",
+				"member %" PRIu64 " was not restarted: another member is joining and is not a voter yet. Try again "
+				"when 'raftctl member list' shows it as a voter. --force restarts it anyway",
 				id);
 	return ctl_fail(CTL_NEGATIVE,
-			"member %" PRIu64 " was not restarted: without it the cluster would have no majority. %u of the other "
-			"voters must be up to date (entry %" PRIu64 "); %u are, %u do not answer, and the leader has no "
-			"confirmation from %u. See 'raftctl status'. --force restarts it anyway",
+			"member %" PRIu64 " was not restarted: without it the cluster would have no quorum. %u of the other voters "
+			"must be up to date (entry %" PRIu64 "); %u are, %u do not reply, and the leader has no acknowledgement "
+			"from %u. See 'raftctl status'. --force restarts it anyway",
 			id, verdict->needed, restart->target, verdict->well, verdict->silent, verdict->unheard);
 }
 
@@ -253,10 +253,10 @@ static int await_return(struct restart *restart, uint64_t id, uint64_t deadline_
 					"member %" PRIu64 " was restarted, but has not reached entry %" PRIu64
 					" in time: %s. No other member was restarted. See 'raftctl status'",
 					id, restart->target,
-					!member->answered		    ? "it does not answer"
+					!member->answered		    ? "it does not reply"
 					: member->leader == 0		    ? "it knows no leader"
 					: member->applied < restart->target ? "it lags"
-									    : "its answers do not reach the leader");
+									    : "its replies do not reach the leader");
 	}
 }
 
@@ -287,13 +287,12 @@ static int restart_unit(const char *verb, const char *unit, uint64_t deadline_us
 	int code = systemctl(arguments, deadline_us, output, sizeof output);
 	if (code == CTL_TIMEOUT)
 		return ctl_fail((enum ctl_exit)code,
-				"%s is not ready in time. systemd is still starting it. See: systemctl status %s; "
-				"journalctl -u %s. Nothing else was restarted",
+				"%s did not become ready in time, and systemd is still starting it. See 'systemctl status %s' and "
+				"'journalctl -u %s'. Nothing else was restarted",
 				unit, unit, unit);
 	if (code != CTL_OK && !starts_later(unit, ordered_us, deadline_us))
 		return ctl_fail((enum ctl_exit)code,
-				"%s did not start again. See: systemctl status %s; journalctl -u %s. Nothing else "
-				"was restarted",
+				"%s did not start again. See 'systemctl status %s' and 'journalctl -u %s'. Nothing else was restarted",
 				unit, unit, unit);
 	return CTL_OK;
 }
@@ -335,7 +334,7 @@ static int restart_member(struct restart *restart, uint64_t id)
 	const struct rolling_member *leader = rolling_find_leader(&restart->view);
 	bool leads = leader != NULL && leader->id == id;
 	printf("member %" PRIu64 ": %s%s\n", id, restart->ctl->options.dry_run ? "would restart" : "restarting",
-	       leads ? ", the leader; it hands over first" : "");
+	       leads ? ", the leader; it transfers the leadership first" : "");
 	(void)fflush(stdout); /* The operator should see this line before the wait. */
 	if (restart->ctl->options.dry_run)
 		return CTL_OK;
@@ -403,8 +402,8 @@ int ctl_restart(struct ctl *ctl)
 	static struct restart restart;
 	restart.ctl = ctl;
 	if (!ctl->options.rolling)
-		return ctl_fail(CTL_USAGE, "--rolling is missing. To restart all members at once, which interrupts clients: "
-					   "systemctl restart raft.target");
+		return ctl_fail(CTL_USAGE, "--rolling is missing. To restart all members at once, which interrupts clients, run "
+					   "'systemctl restart raft.target'");
 	int code = find_units(&restart);
 	if (code == CTL_OK)
 		code = check_next_starts(&restart);

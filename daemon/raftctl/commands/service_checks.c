@@ -25,7 +25,7 @@ static const char *ask_bridge(const struct ctl *ctl)
 	const char *answer = connection_write(&connection, request, strlen(request)) ? connection_read(&connection) : NULL;
 	connection_close(&connection);
 	if (answer == NULL)
-		return connection.last_errno == EAGAIN ? "it does not answer; see 'systemctl status raft-bridge'" : NULL;
+		return connection.last_errno == EAGAIN ? "it does not reply; see 'systemctl status raft-bridge'" : NULL;
 	return begins(answer, stuck) ? answer + strlen(stuck) : NULL;
 }
 

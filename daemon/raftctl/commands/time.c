@@ -28,7 +28,7 @@ static void print_date(uint64_t time_ms)
 	char text[40] = "beyond the calendar";
 	if (gmtime_r(&seconds, &date) != NULL)
 		(void)strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S UTC", &date);
-	printf("the cluster's time: %s\n", text);
+	printf("cluster time: %s\n", text);
 }
 
 /* Prints each member's clock. Returns false if any clock is known to be wrong. */
@@ -55,27 +55,24 @@ static void print_effect(const struct kv_member_status *leader, bool moves_deadl
 {
 	int64_t step_ms = (int64_t)leader->majority_ahead_ms;
 	const char *direction = step_ms > 0 ? "forward" : "back";
-	printf("The cluster's time steps %s by %s. Keys with a deadline: %" PRIu64 ".\n", direction, size_of(step_ms).text,
-	       leader->deadline_keys);
+	printf("The cluster time steps %s by %s. Keys with a TTL: %" PRIu64 ".\n", direction, size_of(step_ms).text, leader->deadline_keys);
 	if (moves_deadlines)
-		printf("Their deadlines move %s by as much, also those that were given as dates. Each key keeps the "
-		       "time\n"
-		       "that it has left, and none is deleted now.\n",
+		printf("Their expiry times move %s by the same amount, including those that were given as dates.\n"
+		       "Each key keeps its remaining TTL, and none is deleted now.\n",
 		       direction);
 	else
-		printf("Their deadlines keep their dates. Every key with less than %s left is DELETED now.\n", size_of(step_ms).text);
+		printf("Their absolute expiry times stay. Every key with a remaining TTL below %s is DELETED now.\n",
+		       size_of(step_ms).text);
 }
 
 /* Returns the reason why the leader does not know the majority's time, or NULL if the leader knows it. */
 static const char *find_obstacle(const struct kv_member_status *leader)
 {
 	if (page_level(leader) < RAFT_LEVEL_MAJORITY_TIME)
-		return "the cluster's time follows the clocks of a majority from feature level 5 on; see 'raftctl "
-		       "status'";
+		return "the cluster time follows the clocks of a quorum only from feature level 5 on; see 'raftctl status'";
 	if (leader->majority_heard == 0)
-		return "the leader has not heard the clocks of a majority of the members. Start the "
-		       "others. "
-		       "If they are gone for good, remove them from raft.conf and restart the members that are left";
+		return "the leader does not know the clocks of a quorum of the members. Start the others. If they are gone for good, "
+		       "remove them from raft.conf and restart the remaining members";
 	return NULL;
 }
 
@@ -84,15 +81,15 @@ static bool print_advice(const struct kv_member_status *leader)
 {
 	int64_t ahead_ms = (int64_t)leader->majority_ahead_ms;
 	if (llabs(ahead_ms) <= KV_TIME_TOLERANCE_MS) {
-		printf("The cluster's time agrees with the clocks of a majority.\n");
+		printf("The cluster time agrees with the clocks of a quorum.\n");
 		return true;
 	}
-	printf("The cluster's time is %s %s the clocks of a majority. By itself it comes right in %s.\n", size_of(ahead_ms).text,
+	printf("The cluster time is %s %s the clocks of a quorum. It will converge by itself in %s.\n", size_of(ahead_ms).text,
 	       ahead_ms > 0 ? "behind" : "ahead of", ctl_span((uint64_t)llabs(ahead_ms) * 1000u).text);
-	printf("If those clocks are wrong, set them. Otherwise correct the cluster's time:\n");
+	printf("If those clocks are wrong, set them. Otherwise correct the cluster time:\n");
 	if (ahead_ms > 0)
-		printf("  raftctl time passed       the hosts were suspended or off: deadlines keep their dates\n");
-	printf("  raftctl time was-wrong    the date was wrong: keys keep the time that they have left\n");
+		printf("  raftctl time passed       if the hosts were suspended or off; keys keep their absolute expiry times\n");
+	printf("  raftctl time was-wrong    if the date was wrong; keys keep their remaining TTL\n");
 	return llabs(ahead_ms) <= KV_TIME_ALARM_MS;
 }
 
@@ -103,7 +100,7 @@ static int show(const struct survey *survey, const struct kv_member_status *lead
 		print_date(leader->time_ms);
 	bool are_right = print_clocks(survey);
 	if (obstacle != NULL)
-		printf("Not compared with a majority: %s.\n", obstacle);
+		printf("Not compared with a quorum: %s.\n", obstacle);
 	return obstacle == NULL && print_advice(leader) && are_right ? CTL_OK : CTL_NEGATIVE;
 }
 
@@ -120,7 +117,7 @@ static int ask_step(struct ctl *ctl, const struct kv_time_step *step)
 							     "see 'raftctl time'")
 				     : ctl_refused(ctl);
 	if (code == CTL_OK)
-		printf("OK the cluster's time is that of a majority\n");
+		printf("OK the cluster time is now that of a quorum\n");
 	return code;
 }
 
@@ -131,13 +128,13 @@ static int correct(struct ctl *ctl, const struct kv_member_status *leader, bool 
 	if (obstacle != NULL)
 		return ctl_fail(CTL_FAILED, "%s", obstacle);
 	if (llabs(step.step_ms) <= KV_TIME_TOLERANCE_MS) {
-		printf("OK the cluster's time agrees with the clocks of a majority; nothing was changed\n");
+		printf("OK the cluster time agrees with the clocks of a quorum; nothing was changed\n");
 		return CTL_OK;
 	}
 	if (step.step_ms < 0 && !moves_deadlines)
 		return ctl_fail(CTL_FAILED,
-				"the cluster's time is %s ahead of the clocks, so no time has passed unnoticed. See "
-				"'raftctl time was-wrong'",
+				"the cluster time is %s ahead of the clocks, so no time has passed unnoticed. See 'raftctl time "
+				"was-wrong'",
 				size_of(step.step_ms).text);
 	print_effect(leader, moves_deadlines);
 	(void)fflush(stdout); /* The explanation of the time step on stdout must appear before any message on stderr. */
@@ -150,13 +147,13 @@ int ctl_time(struct ctl *ctl)
 	bool shows = strcmp(verb, "show") == 0, was_wrong = strcmp(verb, "was-wrong") == 0;
 	struct survey survey;
 	if (!shows && !was_wrong && strcmp(verb, "passed") != 0)
-		return ctl_fail(CTL_USAGE, "time is followed by show, passed or was-wrong, not by '%s'", verb);
+		return ctl_fail(CTL_USAGE, "time must be followed by show, passed or was-wrong, not by '%s'", verb);
 	if (ctl->options.id != 0)
-		return ctl_fail(CTL_USAGE, "time asks all members, and takes no --id");
+		return ctl_fail(CTL_USAGE, "time queries all members, and takes no --id");
 	if (survey_take(ctl, &survey) != CTL_OK)
 		return CTL_FAILED;
 	if (survey_reachable(&survey) == 0)
-		return ctl_fail(CTL_UNREACHABLE, "no member answers; see 'raftctl status'");
+		return ctl_fail(CTL_UNREACHABLE, "no member replies; see 'raftctl status'");
 	if (survey.leader == NULL)
 		return ctl_fail(CTL_NEGATIVE, "the cluster has no leader; see 'raftctl status'");
 	return shows ? show(&survey, survey.leader) : correct(ctl, survey.leader, was_wrong);

@@ -54,10 +54,10 @@ static int report_difference(const struct verification *verification, const unsi
 				       index);
 		}
 	}
-	return ctl_fail(CTL_NEGATIVE, n < 3 ? "the copies differ, and two cannot show which one is wrong. Start the other members, if "
-					      "there are any, and run the command again"
+	return ctl_fail(CTL_NEGATIVE, n < 3 ? "the copies differ, and two copies cannot show which one is wrong. Start the other "
+					      "members, if there are any, and run the command again"
 					    : "the copies differ. The one that differs from most others is wrong. Stop that member, "
-					      "put its data directory away, and start it again");
+					      "move its data directory aside, and start it again");
 }
 
 /* Reports the members that did not answer. n is the number of members that answered. */
@@ -75,8 +75,8 @@ static int report_missing(const struct verification *verification, enum compare_
 		before = --left == 1 ? " and" : ",";
 	}
 	if (n == 1)
-		return ctl_fail(CTL_UNREACHABLE, "%s %s not answer. One copy is left, so nothing was compared", missing, verb);
-	return ctl_fail(CTL_UNREACHABLE, "%s %s not answer. The other %u copies %s", missing, verb, n,
+		return ctl_fail(CTL_UNREACHABLE, "%s %s not reply. Only one copy is left, so nothing was compared", missing, verb);
+	return ctl_fail(CTL_UNREACHABLE, "%s %s not reply. The other %u copies %s", missing, verb, n,
 			verdict == COMPARE_SAME ? "are the same" : "could not be compared in time");
 }
 
@@ -93,8 +93,8 @@ static int report(const struct verification *verification, enum compare_verdict 
 		return CTL_OK;
 	}
 	if (verdict == COMPARE_UNKNOWN)
-		return ctl_fail(CTL_TIMEOUT, "the copies could not be compared in time. See in 'raftctl status' whether a "
-					     "member lags, or give more time with --timeout");
+		return ctl_fail(CTL_TIMEOUT, "the copies could not be compared in time. Check with 'raftctl status' whether a member "
+					     "lags, or raise --timeout");
 	for (unsigned k = 0; k < n; k++)
 		printf("member %" PRIu64 ": compared up to entry %" PRIu64 "\n", verification->links->links[members[k]].member->id,
 		       verification->last[members[k]].applied);

@@ -192,9 +192,9 @@ static void show_silence(struct cluster_watch *watch)
 		struct json json = begin_event("stopped", clock_ms(CLOCK_REALTIME));
 		ctl_json_end(&json);
 	} else if (terminal_columns() != 0) {
-		show_line(watch, "NO HEARTBEATS: no leader answers");
+		show_line(watch, "NO HEARTBEATS: no leader replies");
 	} else {
-		show_line(watch, "NO HEARTBEATS: no leader with a majority answers");
+		show_line(watch, "NO HEARTBEATS: no leader with a quorum replies");
 	}
 }
 

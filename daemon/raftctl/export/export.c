@@ -110,7 +110,7 @@ static int check_reach(const struct replay *replay, struct history_point point)
 		return ctl_fail(CTL_USAGE, "--at %s: the newest revision is %" PRIu64 ". For a time since 1970, write @MILLISECONDS", at,
 				replay->status.commit);
 	if (point.time_ms != UINT64_MAX && point.time_ms > replay->status.time_ms + KV_TIME_TOLERANCE_MS)
-		return ctl_fail(CTL_USAGE, "--at %s means %s, but the cluster's time is only %s. Check the time zone", at,
+		return ctl_fail(CTL_USAGE, "--at %s means %s, but the cluster time is only %s. Check the time zone", at,
 				date_format(point.time_ms).text, date_format(replay->status.time_ms).text);
 	if (point.revision < replay->base.revision || point.time_ms < replay->base.time_ms)
 		return ctl_fail(CTL_NEGATIVE,

@@ -170,7 +170,7 @@ static void take_outcome(void *arg, const struct answer *answer)
 		enum line_error error = answer->problem->error;
 		outcome->in_doubt = error == LINE_E_UNKNOWN;
 		if (error == LINE_E_UNKNOWN || error == LINE_E_NO_QUORUM)
-			outcome->code = ctl_fail(CTL_TIMEOUT, "no leader answered in time. Run 'raftctl status', or raise --timeout");
+			outcome->code = ctl_fail(CTL_TIMEOUT, "no leader replied in time. Run 'raftctl status', or raise --timeout");
 		else
 			outcome->code = ctl_fail(error == LINE_E_BUSY ? CTL_TIMEOUT : CTL_FAILED, "%s", answer->problem->text);
 		return;
@@ -180,7 +180,8 @@ static void take_outcome(void *arg, const struct answer *answer)
 	while (!outcome->in_doubt && kv_results_next(&results, &result))
 		outcome->in_doubt = result.status == KV_STEP_LIMIT;
 	if (outcome->in_doubt)
-		outcome->code = ctl_fail(CTL_FAILED, "other clients have enlarged the old values meanwhile, so some keys were not written");
+		outcome->code = ctl_fail(CTL_FAILED, "other clients have enlarged the old values in the meantime, so some keys were "
+						     "not written");
 }
 
 static int write_changes(struct import *import, struct kv_step *steps)
@@ -233,8 +234,7 @@ static int apply(struct import *import)
 		n_transactions++;
 	if (n_transactions > 1)
 		ctl_note("this import is not atomic: its %zu changes need %zu transactions, as each holds at most 4096 keys and 1 MiB. "
-			 "Clients "
-			 "can see the states in between",
+			 "Clients can see the states in between",
 			 import->n_changes, n_transactions);
 	int code = dry_run ? CTL_OK : write_changes(import, steps);
 	if (code != CTL_OK)

@@ -85,7 +85,8 @@ static int fetch_page(struct replay *replay, struct kv_log_page *ret_page)
 		return ctl_unreadable_answer();
 	if (ret_page->first != replay->revision + 1 || ret_page->count == 0)
 		return ctl_fail(CTL_FAILED,
-				"member %" PRIu64 " has dropped the log after revision %" PRIu64 " meanwhile. Run the command again",
+				"member %" PRIu64 " has compacted the log after revision %" PRIu64
+				" in the meantime. Run the command again",
 				replay->member, replay->revision);
 	return CTL_OK;
 }

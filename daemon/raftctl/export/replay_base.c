@@ -62,7 +62,7 @@ int replay_lacks_memory(const struct replay *replay, uint64_t needed)
 {
 	return ctl_fail(CTL_FAILED,
 			"this needs a copy of the store in memory, about %" PRIu64 " MiB, but only %" PRIu64
-			" MiB can be spared here. Run it on a host with more free memory, with --backup FILE",
+			" MiB are available here. Run it on a host with more free memory, with --backup FILE",
 			needed / MIB + 1, replay->memory_max / MIB);
 }
 

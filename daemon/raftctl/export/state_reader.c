@@ -25,8 +25,8 @@ int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revis
 		code = ctl_submit(ctl, &count, take_revision, &confirmation);
 	if (code == CTL_OK && !confirmation.answered)
 		code = ctl_fail(CTL_TIMEOUT,
-				"no leader answered in time. Run 'raftctl status'. With --id N, export and history read the copy "
-				"of one member, which may be old");
+				"no leader replied in time. Run 'raftctl status'. With --id N, export and history read the copy of one "
+				"member, which may be stale");
 	if (code == CTL_OK)
 		code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER});
 	*ret_leader = ctl->answerer_id;

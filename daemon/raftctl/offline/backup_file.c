@@ -68,7 +68,7 @@ static int read_body(const struct backup_file *backup, const struct kv_backup_he
 		if (r == KV_LOAD_MEMORY)
 			code = ctl_out_of_memory();
 		else if (r != KV_LOAD_OK)
-			code = ctl_fail(backup->invalid, "%s is damaged at byte %" PRIu64 ": %s", backup->name,
+			code = ctl_fail(backup->invalid, "%s is corrupt at byte %" PRIu64 ": %s", backup->name,
 					KV_BACKUP_HEADER_SIZE + kv_store_load_offset(loader), kv_load_result_name(r));
 	}
 	if (code == CTL_OK && ferror(backup->file) != 0)

@@ -25,7 +25,8 @@ int ctl_check(struct ctl *ctl)
 	if (ctl->n_arguments > 0)
 		return ctl_check_backup(ctl);
 	if (ctl->options.data == NULL)
-		return ctl_fail(CTL_USAGE, "the file of a backup or --data DIR is missing: the data directory of a stopped member");
+		return ctl_fail(CTL_USAGE, "an argument is missing. Name a backup file, or with --data DIR the data directory of a "
+					   "stopped member");
 	if (ctl_data_is_in_use(ctl->options.data))
 		return CTL_FAILED;
 	int r = disk_posix_open_readonly(ctl->options.data, &disk);
@@ -37,7 +38,7 @@ int ctl_check(struct ctl *ctl)
 		return ctl_fail(CTL_FAILED, "cannot read %s: %s", ctl->options.data, strerror(-r));
 	if (r == 0 && check.segments == 0 && check.snapshots == 0)
 		return ctl_fail(CTL_FAILED,
-				"%s has no log of a member: there is nothing to check. Is it the right directory?",
+				"%s contains no member's log, so there is nothing to check. Is it the right directory?",
 				ctl->options.data);
 	printf("%" PRIu64 " bytes in %" PRIu64 " segments and %" PRIu64 " good snapshots; ", check.bytes,
 	       check.segments, check.snapshots);
@@ -51,7 +52,7 @@ int ctl_check(struct ctl *ctl)
 	}
 	return ctl_fail(CTL_NEGATIVE,
 			"%" PRIu64
-			" damaged places. If a majority of the other members runs: copy the directory, empty it, and "
-			"start the member. It copies the data from the others",
+			" corrupt places were found. If a quorum of the other members is running, keep a copy of the directory, empty "
+			"it, and start the member. It copies the data from the others",
 			check.damages);
 }

@@ -121,7 +121,7 @@ static int read_directory(const struct ctl *ctl, struct storage *storage, const 
 	if (code == CTL_OK)
 		lower_term(&recovered->data);
 	if (code == CTL_OK && recovered->data.index == 0)
-		code = ctl_fail(CTL_FAILED, "%s has no data of a member: there is nothing to recover", ctl->options.data);
+		code = ctl_fail(CTL_FAILED, "%s contains no member's data, so there is nothing to recover", ctl->options.data);
 	return code;
 }
 
@@ -135,7 +135,7 @@ static void warn(const struct recovered *recovered, const char *directory)
 		      "  - Acknowledged writes that had not reached this member are LOST.\n"
 		      "  - Entries after %" PRIu64 " may never have been committed. They count as committed from now on.\n"
 		      "  - Keys will expire by the clock of this host alone. Check its date before you start the member.\n"
-		      "  - The other members cannot go on with their data: they stop serving when they reach this member at its\n"
+		      "  - The other members cannot keep their data. They stop serving when they reach this member at its\n"
 		      "    present address. Move their data directories aside. Then add them with 'raftctl member add'.\n",
 		      directory, recovered->data.id, recovered->data.index, recovered->commit_index);
 }
@@ -146,13 +146,12 @@ static int check_neighbours(const struct ctl *ctl, const struct ctl_new_data *da
 {
 	const struct neighbour_advice advice = {
 		.far_index = data->index + RAFT_RECOVERY_GAP / 2,
-		.far_ahead = "The cluster was recovered or restored without this data directory, and goes on. If that "
-			     "cluster is the one to keep, move this directory aside, start the member with an empty one, and add "
-			     "it with 'raftctl member add'. If it is only a test, stop it",
-		.with_leader = "The cluster has a leader, so it must not be recovered. Start this member: it joins the "
-			       "others",
-		.text = "If it is one of the members that are left, stop it, too, and recover the one with the newest "
-			"entry: see \"Recover from quorum loss\" in raft-kv(7). --force skips this check"};
+		.far_ahead = "The cluster was recovered or restored without this data directory, and is still running. To keep that "
+			     "cluster, move this directory aside, start the member with an empty one, and add it with 'raftctl member "
+			     "add'. If it is only a test, stop it",
+		.with_leader = "The cluster has a leader, so it must not be recovered. Start this member, and it will rejoin the others",
+		.text = "If it is one of the surviving members, stop it too, and recover the one with the newest "
+			"entry; see \"Recover from quorum loss\" in raft-kv(7). --force skips this check"};
 	return ctl_check_neighbours(ctl, data->id, &advice);
 }
 
@@ -217,7 +216,7 @@ int ctl_recover(struct ctl *ctl)
 	struct recovered recovered = {0};
 	int lock = -1;
 	if (ctl->options.data == NULL)
-		return ctl_fail(CTL_USAGE, "--data DIR is missing: the data directory of the stopped member");
+		return ctl_fail(CTL_USAGE, "--data DIR is missing. Name the data directory of the stopped member");
 	recovered.data.id = ctl_data_owner(ctl);
 	if (recovered.data.id == 0)
 		return CTL_USAGE;

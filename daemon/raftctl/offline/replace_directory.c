@@ -62,7 +62,8 @@ int replace_begin(const char *directory, struct replacement *ret)
 	ret->aside = path_format(ret->in_place ? "%s/" ASIDE_NAME : "%s." ASIDE_NAME, directory);
 	ret->fresh = path_format(ret->in_place ? "%s/" WRITING_NAME : "%s." INSTALLING_NAME, directory);
 	if (access(ret->aside.text, F_OK) == 0)
-		return ctl_fail(CTL_FAILED, "%s exists already, from an earlier recovery. Move it away, then try again", ret->aside.text);
+		return ctl_fail(CTL_FAILED, "%s already exists, from an earlier recovery. Move it elsewhere, and try again",
+				ret->aside.text);
 	if (access(ret->fresh.text, F_OK) == 0 && ctl_data_is_in_use(ret->fresh.text))
 		return CTL_FAILED;
 	int r = remove_directory(ret->fresh.text);

@@ -33,10 +33,9 @@ static uint64_t choose_time_ms(const struct kv_backup_header *header, const stru
 }
 
 static const struct neighbour_advice advice = {
-	.text = "If the backup is to replace this cluster, first stop all members and put their data directories away: "
-		"see \"Restore a backup\" in raft-kv(7). If the cluster is to go on, and you need single keys of the "
-		"backup, run 'raftctl dump FILE'. A second cluster needs a configuration file of its own, with another "
-		"name: --config. --force skips this check"};
+	.text = "If the backup is to replace this cluster, first stop all members and move their data directories aside; see \"Restore "
+		"a backup\" in raft-kv(7). If you need only some keys from the backup, run 'raftctl dump FILE'. A second cluster needs "
+		"its own configuration file (--config) with another cluster name. --force skips this check"};
 
 int ctl_restore(struct ctl *ctl)
 {
@@ -44,7 +43,7 @@ int ctl_restore(struct ctl *ctl)
 	struct kv_store *store = NULL;
 	struct kv_stats stats;
 	if (ctl->options.data == NULL)
-		return ctl_fail(CTL_USAGE, "--data DIR is missing: an empty data directory for the first member");
+		return ctl_fail(CTL_USAGE, "--data DIR is missing. Name an empty data directory for the first member");
 	uint64_t id = ctl_data_owner(ctl);
 	if (id == 0)
 		return CTL_USAGE;
@@ -52,7 +51,9 @@ int ctl_restore(struct ctl *ctl)
 	if (code == CTL_OK)
 		code = ctl_read_backup(ctl->arguments[0], &header, &store);
 	if (code == CTL_OK && kv_store_level(store) > RAFT_LEVEL_MAX)
-		code = ctl_fail(CTL_FAILED, "%s needs feature level %u, and this version of raft-kv has %u: install a newer one",
+		code = ctl_fail(CTL_FAILED,
+				"%s needs feature level %u, but this version of raft-kv supports only %u. Install a newer "
+				"version",
 				ctl->arguments[0], kv_store_level(store), RAFT_LEVEL_MAX);
 	if (code != CTL_OK) {
 		kv_store_free(store);

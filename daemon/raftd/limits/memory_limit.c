@@ -106,8 +106,8 @@ static uint64_t expect_growth(struct limit *limit)
 static void stop_for_memory(struct limit *limit, uint64_t data_bytes, uint64_t needed_bytes)
 {
 	service_log(2, "too-little-memory",
-		    "stopped: the data take %llu MiB, and this member has too little memory for them: it needs up to %llu "
-		    "MiB. Give it that memory (the host's, MemoryMax=, LimitAS=) and start it again; then delete keys",
+		    "stopped: the data take %llu MiB, and this member has too little memory for them: it needs up to %llu MiB. Add "
+		    "memory to the host, or raise MemoryMax= or LimitAS=. Then start the member and delete keys",
 		    (unsigned long long)(data_bytes / MIB), (unsigned long long)((needed_bytes + REST_MAX) / MIB));
 	limit->lacks_memory = true;
 }
@@ -154,8 +154,8 @@ static void log_fullness(struct limit *limit)
 	struct service_fields fields = member_log_fields(limit->member);
 	if (full)
 		service_log_fields(3, "store-full", &fields,
-				   "the store has reached its memory limit of %llu MiB: the leader refuses writes that "
-				   "add to it. Delete keys, or raise store_max in raft.conf on all hosts and reload",
+				   "the store has reached its memory limit of %llu MiB, so the leader rejects writes that would grow "
+				   "it. Delete keys, or raise store_max in raft.conf on all hosts and reload",
 				   (unsigned long long)(limit->store_max / MIB));
 	else
 		service_log_fields(5, "store-has-room", &fields, "the store is below its memory limit again: %llu of %llu MiB",

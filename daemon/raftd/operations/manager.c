@@ -89,7 +89,7 @@ bool wait_for_next_attempt(struct wait *wait)
 	(void)sigprocmask(SIG_SETMASK, &before, NULL);
 	if (!stopped)
 		return true;
-	service_log(5, "stopping", "stopped before it had started");
+	service_log(5, "stopping", "stopped while waiting to start");
 	service_notify_stopping();
 	return false;
 }
@@ -97,7 +97,7 @@ bool wait_for_next_attempt(struct wait *wait)
 void wait_end(struct wait *wait)
 {
 	if (wait->since_us != 0)
-		service_log(5, "start-resumed", "started after %llu s; this was missing: %s",
+		service_log(5, "start-resumed", "started after %llu s; it had been waiting because of this problem: %s",
 			    (unsigned long long)((clock_us(CLOCK_MONOTONIC) - wait->since_us) / 1000000u),
 			    wait->reason);
 	*wait = (struct wait){0};
@@ -141,15 +141,15 @@ static void write_status(const struct manager *manager, const struct manager_tol
 	char notice[80] = "";
 	if (told->former)
 		(void)snprintf(notice, sizeof notice,
-			       "; refuses requests: the cluster was recovered without it, see the journal");
+			       "; rejects requests: the cluster was recovered without it, see the journal");
 	else if (told->duplicate != 0)
 		(void)snprintf(notice, sizeof notice, "; two processes run as member %llu, see the journal",
 			       (unsigned long long)told->duplicate);
 	if (told->blank && missing != NULL)
-		service_notify_status("no cluster yet: member %llu at %s was not heard%s",
+		service_notify_status("no cluster yet: waiting for member %llu at %s%s",
 				      (unsigned long long)missing->id, missing->peer, loopback);
 	else if (told->blank)
-		service_notify_status("waiting for the cluster to be founded, %u members configured%s",
+		service_notify_status("waiting for the cluster to bootstrap, %u members configured%s",
 				      manager->member->config->n_members, loopback);
 	else if (told->role == RAFT_LEADER)
 		service_notify_status("leader of %u, term %llu, commit %llu, %u of %u voters answer%s", told->n_voters,
@@ -199,7 +199,7 @@ static void tell_late_votes(uint64_t late_us, const struct service_fields *field
 	replicator_advise_timeouts(late_us, advice);
 	service_log_fields(
 		4, "no-leader", fields,
-		"no leader for %u s: votes arrive %llu ms after they are asked for, when the election is over. %s",
+		"no leader for %u s: votes arrive %llu ms after they are requested, when the election has timed out. %s",
 		NO_LEADER_US / 1000000u, (unsigned long long)(late_us / 1000u), advice);
 }
 
@@ -223,19 +223,18 @@ static void watch_leader(struct manager *manager)
 	unsigned connected = count_answering(manager), needed = status->n_voters / 2 + 1;
 	if (connected < needed)
 		service_log_fields(4, "no-leader", &fields,
-				   "no leader for %u s: %u of %u voters are connected, this one included, and %u are "
-				   "needed. Start the others, or repair the network",
+				   "no leader for %u s: %u of %u voters are connected, including this one, but a quorum needs %u. "
+				   "Start the others, or repair the network",
 				   NO_LEADER_US / 1000000u, connected, status->n_voters, needed);
 	else if (status->late_vote_us != 0)
 		tell_late_votes(status->late_vote_us, &fields);
 	else
 		service_log_fields(
 			4, "no-leader", &fields,
-			"no leader for %u s, although enough voters are connected. 'raftctl health' shows "
-			"what each member lacks. One that lost its data cannot vote before it has received "
-			"them again: if a majority lost them, see \"Recover from quorum loss\" in "
-			"raft-kv(7). If this machine is a copy of another one, the answers go there: stop "
-			"this member",
+			"no leader for %u s, although enough voters are connected. Run 'raftctl health'. A member "
+			"that lost its data cannot vote until it has copied them again; if most members lost "
+			"theirs, see \"Recover from quorum loss\" in raft-kv(7). If this machine is a clone, the "
+			"replies go to the original, so stop this member",
 			NO_LEADER_US / 1000000u);
 }
 
@@ -252,7 +251,7 @@ void manager_feed_watchdog(struct manager *manager)
 	}
 	if (!manager->watchdog_withheld)
 		service_log_fields(3, "watchdog-withheld", &fields,
-				   "the disk has not finished a write for %llu ms: no watchdog ping until it does",
+				   "the disk has not finished a write for %llu ms; watchdog pings are suspended until it does",
 				   (unsigned long long)(age_us / 1000u));
 	manager->watchdog_withheld = true;
 }

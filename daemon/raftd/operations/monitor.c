@@ -104,7 +104,7 @@ static void render_identity(const struct view *view)
 	for (uint64_t alarm = 1; alarm <= KV_ALARMS_ALL; alarm <<= 1)
 		labelled(view, "alarm", kv_alarm_name(alarm), (view->facts.alarms & alarm) != 0);
 	single(view, METRICS_GAUGE, "raftkv_disk_full",
-	       "1 while the disk has no room for the log to go on. Large writes are refused first, then all.",
+	       "1 while the disk has no free space for the log. Large writes are rejected first, then all.",
 	       view->more.disk_full);
 	single(view, METRICS_GAUGE, "raftkv_last_backup_timestamp_seconds",
 	       "When raftctl last stored a backup from this member, in seconds since 1970; 0: not since the member started.",
@@ -156,10 +156,10 @@ static void render_followers(const struct view *view)
 	      "Leader: bytes of entries sent to the other member and not acknowledged.", more->inflight_bytes);
 	PEERS(GAUGE, "raftkv_peer_needs_snapshot",
 	      "Leader: 1 when the log no longer has the entries that the other member needs.", more->needs_snapshot);
-	PEERS(GAUGE, "raftkv_peer_silent", "Leader: 1 while the other member does not answer.",
+	PEERS(GAUGE, "raftkv_peer_silent", "Leader: 1 while the other member does not reply.",
 	      view->more.followers[k].state == REPLICATOR_FOLLOWER_SILENT);
 	PEERS(GAUGE, "raftkv_peer_behind",
-	      "Leader: 1 while the other member answers, but has lacked a committed entry for five seconds.",
+	      "Leader: 1 while the other member replies, but has lacked a committed entry for five seconds.",
 	      view->more.followers[k].state == REPLICATOR_FOLLOWER_BEHIND);
 }
 
@@ -176,7 +176,7 @@ static void render_messages(const struct view *view)
 			metrics_seconds(view->text, METRICS_LABEL("peer", id), peer->silence_us);
 	}
 	begin(view, METRICS_COUNTER, "raftkv_peer_dropped_messages_total",
-	      "Messages to the other member that were dropped, by reason. Raft repeats what matters.");
+	      "Messages to the other member that were dropped, by reason. Raft retransmits them if necessary.");
 	for (unsigned k = 0; k < view->more.n_peers; k++) {
 		const struct replicator_peer_metrics *peer = &view->more.peers[k];
 		(void)snprintf(id, sizeof id, "%" PRIu64, peer->id);
@@ -185,7 +185,7 @@ static void render_messages(const struct view *view)
 			      peer->dropped_unconnected);
 	}
 	begin(view, METRICS_COUNTER, "raftkv_refused_messages_total",
-	      "Messages received and refused: malformed, or from a data directory that is no member.");
+	      "Messages that were received and rejected: malformed, or from a data directory that is not a member's.");
 	labelled(view, "reason", "malformed", view->status->bad_frames);
 	labelled(view, "reason", "no_member", view->more.stale_frames);
 }
@@ -197,19 +197,18 @@ static void render_queues(const struct view *view)
 	const struct health *health = view->health;
 
 	begin(view, METRICS_GAUGE, "raftkv_queue_items",
-	      "Items that wait: clients for an answer, proposals for their commit, reads for their turn.");
+	      "Queue lengths: clients that await a reply, proposals that await their commit, and pending reads.");
 	labelled(view, "queue", "clients", clients_count(health->clients));
 	labelled(view, "queue", "proposals", health->writes->proposals.count);
 	labelled(view, "queue", "reads", health->reads->waiting);
 	begin(view, METRICS_GAUGE, "raftkv_queue_limit_items",
-	      "Limit of raftkv_queue_items. When a queue is full, clients are answered busy.");
+	      "Limit of raftkv_queue_items. When a queue is full, clients get the error busy.");
 	labelled(view, "queue", "clients", CLIENTS_MAX);
 	labelled(view, "queue", "proposals", CLIENTS_WAITING_MAX);
 	labelled(view, "queue", "reads", CLIENTS_WAITING_MAX);
 	begin(view, METRICS_GAUGE, "raftkv_queue_bytes",
-	      "Bytes of entries that are uncommitted, wait to be written or are cached; of clients' requests and "
-	      "replies that wait; of replies and changes that the store keeps; of all that clients cause, with the "
-	      "most that libzmq may hold.");
+	      "Memory use by queue: uncommitted, unwritten and cached log entries; clients' queued requests and replies; the reply "
+	      "cache and change history (sessions); and the total for clients, including libzmq's maximum.");
 	labelled(view, "queue", "uncommitted", view->more.uncommitted_bytes);
 	labelled(view, "queue", "log_writes", view->more.write_queue_bytes);
 	labelled(view, "queue", "log_cache", view->status->log_cache_bytes);
@@ -276,18 +275,18 @@ static void render_applications(const struct view *view)
 	struct kv_applications list;
 
 	applications_list(applications, view->health->member->store, clock_us(CLOCK_MONOTONIC), &list);
-	begin(view, METRICS_GAUGE, "raftkv_application_bytes", "Memory of the keys with the prefix of each socket.");
+	begin(view, METRICS_GAUGE, "raftkv_application_bytes", "Memory used by the keys in the namespace (key prefix) of each socket.");
 	for (unsigned k = 0; k < list.n; k++)
 		labelled(view, "socket", list.rows[k].name, list.rows[k].bytes);
-	begin(view, METRICS_GAUGE, "raftkv_application_keys", "Keys with the prefix of each socket.");
+	begin(view, METRICS_GAUGE, "raftkv_application_keys", "Number of keys in the namespace (key prefix) of each socket.");
 	for (unsigned k = 0; k < list.n; k++)
 		labelled(view, "socket", list.rows[k].name, list.rows[k].keys);
 	begin(view, METRICS_GAUGE, "raftkv_application_limit_bytes",
-	      "Limit of raftkv_application_bytes: max in raft.conf.");
+	      "Quota for raftkv_application_bytes, which is max in raft.conf.");
 	for (unsigned k = 0; k < applications->n_quotas; k++)
 		labelled(view, "socket", applications->quotas[k].name, applications->quotas[k].limit.max);
 	begin(view, METRICS_COUNTER, "raftkv_application_refused_total",
-	      "Writes that did not fit the limit of a socket.");
+	      "Writes that were rejected because of the quota of a socket.");
 	for (unsigned k = 0; k < applications->n_quotas; k++)
 		labelled(view, "socket", applications->quotas[k].name, applications->quotas[k].refused);
 }
@@ -295,9 +294,10 @@ static void render_applications(const struct view *view)
 static void render_timings(const struct view *view)
 {
 	begin(view, METRICS_HISTOGRAM, "raftkv_write_duration_seconds",
-	      "Leader: time from the arrival of a write to its answer. Measured for one write at a time.");
+	      "Leader: time from the arrival of a write to its reply. Sampled for one write at a time.");
 	metrics_histogram(view->text, &view->health->writes->timing.durations);
-	begin(view, METRICS_HISTOGRAM, "raftkv_read_duration_seconds", "Leader: the same for linearizable reads.");
+	begin(view, METRICS_HISTOGRAM, "raftkv_read_duration_seconds", "Leader: time from the arrival of a linearizable read to its "
+								       "reply. Sampled for one batch at a time.");
 	metrics_histogram(view->text, &view->health->reads->timing.durations);
 }
 
@@ -308,23 +308,23 @@ static void render_process(const struct view *view, const struct metrics_endpoin
 	struct service_stats journal;
 
 	begin(view, METRICS_HISTOGRAM, "raftkv_loop_turn_duration_seconds",
-	      "Duration of each turn of the event loop. The member does nothing else meanwhile.");
+	      "Duration of each event loop iteration, during which the member does nothing else.");
 	metrics_histogram(view->text, &health->turns);
 	single(view, METRICS_GAUGE, "raftkv_loop_turn_work_max",
-	       "Most work of one turn since the start, in units of about a small put.", health->turn_work_max);
-	single(view, METRICS_COUNTER, "raftkv_loop_work_total", "Work of all turns, in the same units.", health->total_work);
+	       "Highest cost of one event loop iteration since the start, in units of about one small put.", health->turn_work_max);
+	single(view, METRICS_COUNTER, "raftkv_loop_work_total", "Cost of all event loop iterations, in units of about one small put.", health->total_work);
 	service_get_stats(&journal);
 	single(view, METRICS_COUNTER, "raftkv_journal_lines_total", "Lines written to the journal or stderr.",
 	       journal.lines);
-	single(view, METRICS_COUNTER, "raftkv_journal_suppressed_lines_total", "Repeated lines that were left out.",
+	single(view, METRICS_COUNTER, "raftkv_journal_suppressed_lines_total", "Repeated log lines that were suppressed.",
 	       journal.suppressed);
 	single(view, METRICS_COUNTER, "raftkv_journal_dropped_lines_total",
-	       "Lines that were lost because nobody read the log.", journal.dropped);
+	       "Log lines that were dropped because the journal or stderr was blocked.", journal.dropped);
 	single_us(view, "raftkv_journal_longest_write_seconds",
 		  "Longest time that the process waited for one line to be written.", journal.longest_us);
 	metrics_process(view->text, health->member->started_ms * 1000u);
 	metrics_endpoint_get_stats(served, &endpoint);
-	single_us(view, "raftkv_metrics_longest_render_seconds", "Longest time that it took to write these metrics.",
+	single_us(view, "raftkv_metrics_longest_render_seconds", "Longest time that it took to render these metrics.",
 		  endpoint.render_us_max);
 }
 
@@ -453,7 +453,7 @@ static void open_endpoint(evutil_socket_t fd, short what, void *arg)
 			service_log(3, "metrics-failed", "%s; see metrics_listen in raft.conf; trying again", message);
 		(void)event_add(monitor->retry, &pause); /* fails only without memory: then there are no metrics */
 	} else if (is_retry) {
-		service_log(5, "start-resumed", "metrics are served: the address can be had");
+		service_log(5, "start-resumed", "the metrics address has become available, and metrics are served");
 	}
 }
 

@@ -105,7 +105,7 @@ static void take_over(struct reload *reload, const struct config *config)
 	reload->member->config->n_sockets = config->n_sockets;
 	memcpy(reload->member->config->sockets, config->sockets, sizeof config->sockets);
 	if (!applications_configure(reload->applications, reload->member->config))
-		service_log(3, "reload-failed", "the quotas stay as they were: out of memory");
+		service_log(3, "reload-failed", "the quotas were not reloaded: out of memory");
 	limit_configure(reload->limit);
 	replicator_set_feature_level_max(reload->member->replicator, config->feature_level_max);
 	service_set_level((int)config->log_level);
@@ -121,7 +121,7 @@ static void reload_members(struct reload *reload, const struct config *config, s
 	if (membership.index == 0) {
 		int r = replicator_reload_members(reload->member->replicator, reload->member->config_path);
 		if (r != 0)
-			service_log(4, "reload-failed", "the members' addresses were not read again: %s", replicator_result_name(r));
+			service_log(4, "reload-failed", "the members' addresses were not reloaded: %s", replicator_result_name(r));
 		else
 			take_over_addresses(reload, config);
 		return;
@@ -146,9 +146,10 @@ static void name_ignored_members(const struct reload *reload, struct report *rep
 	if (report->members[0] == '\0')
 		return;
 	service_log_fields(4, "configuration-differs", &fields,
-			   "%s: the cluster has other addresses for %s, and they count; 'raftctl member move' changes them",
+			   "%s: the addresses of %s differ from those in the cluster's log and are ignored; use 'raftctl member move' "
+			   "to change them",
 			   reload->member->config_path, report->members);
-	add_text(text, "\n", "not used, 'raftctl member move' changes it: ");
+	add_text(text, "\n", "not used, because only 'raftctl member move' changes addresses: ");
 	add_text(text, "", report->members);
 }
 
@@ -167,7 +168,7 @@ static void apply(struct reload *reload, const struct config *config, struct rep
 	name_ignored_members(reload, report);
 	if (report->later[0] == '\0')
 		return;
-	service_log_fields(4, "restart-needed", &fields, "%s: changed, and needs a restart of this member: %s", reload->member->config_path,
+	service_log_fields(4, "restart-needed", &fields, "%s: these changes need a restart of this member: %s", reload->member->config_path,
 			   report->later);
 	add_text(text, "\n", "needs a restart: ");
 	add_text(text, "", report->later);
@@ -195,7 +196,7 @@ bool reload_now(struct reload *reload, char ret_text[RELOAD_TEXT_SIZE])
 	if (keys_good)
 		apply(reload, config, &report);
 	else
-		service_log(3, "reload-failed", "%s has mistakes: this member keeps its configuration and its list of keys",
+		service_log(3, "reload-failed", "%s has errors, so this member keeps its current configuration and credentials",
 			    good ? "authorized_keys" : reload->member->config_path);
 	service_notify_ready();
 	free(config);

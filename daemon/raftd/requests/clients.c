@@ -175,7 +175,7 @@ static void log_refused_connections(struct clients *clients)
 	struct service_fields fields = member_log_fields(clients->member);
 	clients->refused_connections = refused;
 	service_log_lasting(4, "connections-refused", &fields,
-			    "refused connections: this member has too many. See which hosts they come from: ss -tnp");
+			    "rejected connections because this member has too many. Run 'ss -tnp' to see which hosts they come from");
 }
 
 uint64_t clients_tend(struct clients *clients)
@@ -348,19 +348,18 @@ const char *clients_explain(int result)
 {
 	switch (result) {
 	case -EINVAL:
-		return "the member's number or an endpoint is not valid";
+		return "the member's id or an endpoint is not valid";
 	case REPLICATOR_E_BUSY:
-		return "too few members answer to commit the change; start the missing members first";
+		return "too few members reply to commit the change; start the missing members first";
 	case REPLICATOR_E_NOT_READY:
-		return "voters have not answered the leader yet, or do not have its newest entries; try again";
+		return "some voters have not replied to the leader yet, or lack its newest entries; try again";
 	case REPLICATOR_E_PENDING:
-		return "the previous change of the membership is not committed yet; try again";
+		return "the previous membership change is not committed yet; try again";
 	case REPLICATOR_E_MEMBERSHIP:
-		return "the membership does not allow this: add needs a new id; remove, promote and move need an id of "
-		       "'raftctl member list'; the last voter cannot be removed; no two members can have the same "
-		       "address";
+		return "the membership does not allow this change. 'add' needs a new id, and 'remove', 'promote' and 'move' need an id "
+		       "from 'raftctl member list'. The last voter cannot be removed, and no two members can have the same address";
 	case REPLICATOR_E_STALE:
-		return "the membership has changed meanwhile; see 'raftctl member list'";
+		return "the membership has changed in the meantime; see 'raftctl member list'";
 	default:
 		return answer_from(result) != KV_ANSWER_UNKNOWN ? kv_answer_text((uint8_t)answer_from(result))
 								: "the leader cannot do this now; see its journal";

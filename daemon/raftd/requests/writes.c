@@ -310,12 +310,12 @@ static const char *step_refusal(const struct replicator_status *status, const st
 	if (status->level < RAFT_LEVEL_MAJORITY_TIME)
 		return "the cluster is below feature level 5";
 	if (!status->majority_heard || status->time_provisional)
-		return "the leader has not heard the clocks of a majority; start the other members";
+		return "the leader does not know the clocks of a quorum; start the other members";
 	if (llabs(ahead_ms) <= KV_TIME_TOLERANCE_MS || step->step_ms < ahead_ms - KV_TIME_TOLERANCE_MS ||
 	    step->step_ms > ahead_ms + KV_TIME_TOLERANCE_MS)
-		return "the difference has changed meanwhile; see 'raftctl time'";
+		return "the clock difference has changed in the meantime; see 'raftctl time'";
 	if (ahead_ms < 0 && !step->moves_deadlines)
-		return "the cluster's time is ahead, so no time has passed unnoticed";
+		return "the cluster time is ahead, so no time has passed unnoticed";
 	return NULL;
 }
 

@@ -365,7 +365,7 @@ def test_a_command_has_ended_before_another_host_gets_the_key(env):
             assert process.communicate(timeout=60) == ("one\n", ""), "the commands of two hosts ran at the same time"
         for process, status in zip(here, (3, 128 + 9)):
             _, error = process.communicate(timeout=60)
-            assert process.returncode == status and "does not answer" in error, (process.returncode, error)
+            assert process.returncode == status and "does not reply" in error, (process.returncode, error)
 
 
 def test_no_command_begins_with_an_old_answer(env):

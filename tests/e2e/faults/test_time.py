@@ -113,7 +113,7 @@ def test_time_has_passed(env):
         cluster.set_clocks(*[8 * HOUR_S] * 3)
         cluster.wait_alarms(*[["cluster_time"]] * 3)
         asked = cluster.raftctl("time", "passed")
-        assert asked.returncode == 2 and b"deadline: 2." in asked.stdout and b"DELETED" in asked.stdout, asked
+        assert asked.returncode == 2 and b"TTL: 2." in asked.stdout and b"DELETED" in asked.stdout, asked
         assert cluster.left_s("short") is not None
         done(cluster.raftctl("time", "passed", "--yes"))
         wait_for(lambda: cluster.left_s("short") is None, 10, "the key to go")

@@ -24,7 +24,7 @@ def test_first_start_with_a_wrong_address(_env):
     start(hosts, wrong="10.0.0.22")
     assert "cannot listen on tcp://10.0.0.22:7401: this host does not have the address" in hosts[1].status_line()
     for host in (hosts[0], hosts[2]):
-        wait_for(lambda host=host: "member 2 at tcp://10.0.0.22:7401 was not heard" in host.status_line(), 10, "the status line")
+        wait_for(lambda host=host: "waiting for member 2 at tcp://10.0.0.22:7401" in host.status_line(), 10, "the status line")
     for host in hosts:
         host.write_config(host.read_config().replace("10.0.0.22", "10.0.0.2"))
     healthy()

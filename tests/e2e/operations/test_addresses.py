@@ -138,7 +138,7 @@ def test_an_address_is_corrected_before_the_cluster_is_founded(env):
         cluster.endpoints[2] = [endpoint.replace(".2:", ".22:") for endpoint in right]
         cluster.write_config()
         result = cluster.raftctl("reload", "--id", 1)
-        assert b"not used, 'raftctl member move' changes it: [member 2]" in result.stdout, result
+        assert b"not used, because only 'raftctl member move' changes addresses: [member 2]" in result.stdout, result
 
 
 def test_dns_server_that_is_gone(env):

@@ -191,7 +191,7 @@ def test_single_keys_are_read_from_a_backup(env):
             damaged.seek(-1, os.SEEK_END)
             damaged.write(b"?")
         result = dump(file)
-        assert result.returncode == 4 and result.stdout == b"" and b"damaged" in result.stderr, result
+        assert result.returncode == 4 and result.stdout == b"" and b"is corrupt" in result.stderr, result
 
 
 def test_the_manual_brings_a_deleted_key_back(env):
@@ -361,7 +361,7 @@ def test_backup_into_a_pipe(env):
         check(file.read_bytes())
         with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
             os.symlink(file, f"{directory}/latest")
-            refused(cluster.raftctl("backup", f"{directory}/latest"), "exists already")
+            refused(cluster.raftctl("backup", f"{directory}/latest"), "already exists")
 
 
 def test_restore_takes_the_time_of_the_backup(env):
@@ -476,7 +476,7 @@ def test_bad_backups_are_refused(env):
         fill(cluster, 500)
         refused(cluster.raftctl("backup", f"{cluster.dir}/missing/backup"), "cannot create")
         for options in ([], ["--force"]):
-            refused(cluster.raftctl("backup", *options, cluster.dir), "is a directory. Name a new file in it. Or add --keep")
+            refused(cluster.raftctl("backup", *options, cluster.dir), "is a directory. Name a new file in it, or add --keep")
         done(cluster.raftctl("backup", file))
         good = open(file, "rb").read()
         empty = f"{cluster.dir}/empty"
@@ -492,7 +492,7 @@ def test_bad_backups_are_refused(env):
         attempt(good[:40], "truncated")
         refused(cluster.raftctl("restore", "--id", 1, "--data", empty, cluster.dir), "Is a directory")
         attempt(good[:-1], "truncated")
-        attempt(good + b"x", "is damaged")
+        attempt(good + b"x", "is corrupt")
         attempt(b"x" * 1000, "not a backup")
         assert os.listdir(empty) == []
         cluster.new_member(2)
@@ -599,7 +599,7 @@ def test_verify_compares_all_members_under_load(env):
                 assert result.returncode == 0 and b"all 3 copies are the same" in result.stdout, result
         cluster.members[3].kill()
         missing = cluster.raftctl("verify")
-        assert missing.returncode == 3 and b"member 3 does not answer" in missing.stderr, missing
+        assert missing.returncode == 3 and b"member 3 does not reply" in missing.stderr, missing
         cluster.members[3].start()
         wait_for(lambda: cluster.raftctl("snapshot", "--id", 3).returncode == 0, 20, "member 3 to hear the leader", 0.05)
         wait_for(lambda: snapshots(cluster, 3), 20, "a snapshot")
@@ -804,7 +804,7 @@ def test_recover_on_a_mount_point(env):
             if place:
                 assert f"old files are in {place}".encode() in result.stdout, result
                 assert set(os.listdir(place)) == before
-        refused(result, "Move it away")
+        refused(result, "Move it elsewhere")
         assert sorted(os.listdir(f"{cluster.dir}/data")) == ["1", "2", "3"]
         cluster.members[1].start()
         cluster.wait_voters([1])

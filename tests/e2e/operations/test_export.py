@@ -227,7 +227,7 @@ def test_history_after_compaction(env):
         assert b"does not continue" in ctl(cluster, "history", "--backup", old_backup, "cfg/a", code=FAILED).stderr
         assert ctl(cluster, "export", "--backup", old_backup, "cfg/").stdout.endswith(b"\nput cfg/a oldest\n")
         os.truncate(backup, 2**43)  # The file is sparse.
-        assert b"can be spared" in ctl(cluster, "history", "--backup", backup, "cfg/a", code=FAILED).stderr
+        assert b"are available here" in ctl(cluster, "history", "--backup", backup, "cfg/a", code=FAILED).stderr
 
         client.send(b"watch cfg/ 0\n")
         error = client.receive_line()

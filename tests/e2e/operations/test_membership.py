@@ -353,7 +353,7 @@ def test_impossible_changes_are_refused(env):
         done(cluster.raftctl("member", "remove", 9))
         for k in list(cluster.ids)[:2]:
             remove(cluster, k)
-        refused(cluster.raftctl("member", "remove", 3), "the last voter cannot be removed")
+        refused(cluster.raftctl("member", "remove", 3), "last voter cannot be removed")
         with cluster.connect() as client:
             words_ok(client.ask("put", b"alone", b"1"))
 
@@ -384,7 +384,7 @@ def test_two_changes_at_once(env):
         command = cluster.raftctl_command("--timeout", 20000, "member", "add", 9, *cluster.make_endpoints([9])[9])
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as first:
             wait_for(lambda: not (cluster.membership() or {}).get("committed", True), 5, "the first change")
-            refused(cluster.raftctl("member", "remove", 2), "the previous change of the membership is not committed yet")
+            refused(cluster.raftctl("member", "remove", 2), "the previous membership change is not committed yet")
             for k in (2, 3):
                 cluster.members[k].resume()
             output = first.communicate(timeout=20)

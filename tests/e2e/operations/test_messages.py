@@ -66,7 +66,7 @@ def test_a_start_in_odd_surroundings_says_what_to_do(env):
             assert result.returncode == CONFIG, result
             return result.stderr
 
-        assert "limit for the size of files is 1024 KiB" in refusal("prlimit", f"--fsize={1 << 20}")
+        assert "file size limit is 1024 KiB" in refusal("prlimit", f"--fsize={1 << 20}")
         os.chmod(f"{cluster.dir}/private/member-1.key", 0o440)
         assert "CREDENTIALS_DIRECTORY" in refusal()
         cluster.members[1].command[:0] = ["env", f"CREDENTIALS_DIRECTORY={cluster.dir}/private"]

@@ -53,10 +53,10 @@ def test_verify_names_all_copies_that_it_did_not_compare(env):
         assert result.returncode == 0 and result.stdout.endswith(b"all 3 copies are the same\n"), result
         cluster.members[1].kill()
         result = cluster.raftctl("verify")
-        assert result.returncode == UNREACHABLE and b"member 1 does not answer. The other 2 copies are the same\n" in result.stderr, result
+        assert result.returncode == UNREACHABLE and b"member 1 does not reply. The other 2 copies are the same\n" in result.stderr, result
         cluster.members[3].kill()
         result = cluster.raftctl("verify")
-        assert result.returncode == UNREACHABLE and b"members 1 and 3 do not answer. One copy is left, so nothing was compared\n" in result.stderr, result
+        assert result.returncode == UNREACHABLE and b"members 1 and 3 do not reply. Only one copy is left, so nothing was compared\n" in result.stderr, result
 
 
 class Incomplete(Cluster):
@@ -182,7 +182,7 @@ def test_delete_of_a_prefix_that_is_cut_off(env):
             command.until(lambda: int(client.ask("count", b"many/")[2]) <= 1500)  # it has the answer for the first 1000
             cluster.members[cluster.wait_leader()].kill()
             result = command.finish()
-        assert result.returncode == TIMEOUT and b"000 keys were deleted before that" in result.stderr, result
+        assert result.returncode == TIMEOUT and b"000 keys had been deleted" in result.stderr, result
         assert b"Nothing was changed" not in result.stderr, result
 
 

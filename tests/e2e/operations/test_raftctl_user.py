@@ -86,7 +86,7 @@ def test_a_step_in_quotes(env):
         user = User(cluster)
         for run in (lambda *words: operator(cluster, *words), user.run):
             result = run("txn", 'put a "b c"')
-            assert result.returncode == USAGE and b"Write each word of a step as an argument of its own" in result.stderr, result
+            assert result.returncode == USAGE and b"Pass each word of an operation as a separate argument" in result.stderr, result
             result = run("txn", "put", "a", "put b", "d")
             assert result.returncode == USAGE and b"step 2: a step begins with" in result.stderr, result
             assert run("txn", "put", "a", "put b").returncode == 0, "a value may look like a step"
@@ -131,7 +131,7 @@ def test_a_user_is_told_about_the_socket(env):
     with Cluster(env, n_members=1) as cluster:
         user = User(cluster)
         result = user.run("--id", 1, "get", "-s", "k")
-        assert result.returncode == USAGE and b"cannot read an access key" in result.stderr and b"socket" in result.stderr, result
+        assert result.returncode == USAGE and b"cannot read a credential" in result.stderr and b"use the bridge" in result.stderr, result
         if os.geteuid() == 0:
             os.chmod(cluster.socket, 0o600)
             result = user.run("get", "k")

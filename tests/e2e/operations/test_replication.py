@@ -39,9 +39,9 @@ def test_a_member_whose_answers_are_lost(env):
 
         systemd.restart = restart_with_unknown_key
         result = systemd.raftctl("--timeout", 3000, "--id", lost, "restart", "--rolling")
-        assert result.returncode == TIMEOUT and "its answers do not reach the leader" in result.stderr, result
+        assert result.returncode == TIMEOUT and "its replies do not reach the leader" in result.stderr, result
         result = systemd.raftctl("--timeout", 1000, "--id", other, "restart", "--rolling")
-        assert result.returncode == NEGATIVE and "no confirmation from 1." in result.stderr, result
+        assert result.returncode == NEGATIVE and "no acknowledgement from 1." in result.stderr, result
         assert systemd.restarted() == [lost]
 
         words_ok(cluster.connect().ask("put", "a", "1"))
@@ -158,7 +158,7 @@ def test_no_member_is_stopped_that_could_not_start_again(env):
         os.rename(f"{path}.encrypted", path)
         config = pathlib.Path(cluster.config)
         text = config.read_text(encoding="ascii")
-        for old, new, reason in (("[member 2]", "[member 7]", "no section [member 2]"), ("/data\n", "/other\n", "its data are not in")):
+        for old, new, reason in (("[member 2]", "[member 7]", "no section [member 2]"), ("/data\n", "/other\n", "which raft.conf names, does not exist")):
             config.write_text(text.replace(old, new), encoding="ascii")
             result = systemd.raftctl("restart", "--rolling")
             assert result.returncode == NEGATIVE and reason in result.stderr, result

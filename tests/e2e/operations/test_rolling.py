@@ -92,7 +92,7 @@ def test_not_while_a_majority_would_be_lost(env):
         del systemd.units[f"raft@{victim}.service"]
         result = systemd.raftctl("--timeout", "500", "restart", "--rolling", "--bridge")
         assert result.returncode == NEGATIVE and "was not restarted" in result.stderr, f"{result}"
-        assert "1 do not answer" in result.stderr, f"{result}"
+        assert "1 do not reply" in result.stderr, f"{result}"
         assert systemd.restarted() == [] and not any("bridge" in words for words in systemd.asked)
         result = systemd.raftctl("--id", other, "restart", "--rolling", "--force")
         assert result.returncode == 0 and systemd.restarted() == [other], f"{result}"
@@ -103,7 +103,7 @@ def test_not_while_a_majority_would_be_lost(env):
 
 
 def test_stops_at_the_first_that_does_not_come_back(env):
-    """A member that does not start, is not ready in time or does not catch up ends the restart; the others are untouched."""
+    """A member that does not start, did not become ready in time or does not catch up ends the restart; the others are untouched."""
     with Cluster(env, n_members=3) as cluster:
         systemd = Systemd(cluster)
         cluster.wait_leader()
@@ -115,7 +115,7 @@ def test_stops_at_the_first_that_does_not_come_back(env):
         systemd.restart = lambda unit: None  # never ends
         began = time.monotonic()
         result = systemd.raftctl("--timeout", "300", "restart", "--rolling")
-        assert result.returncode == TIMEOUT and "is not ready in time" in result.stderr, f"{result}"
+        assert result.returncode == TIMEOUT and "did not become ready in time" in result.stderr, f"{result}"
         assert time.monotonic() - began < 60 and len(systemd.restarted()) == 2
 
         def restart_and_pause(unit):

@@ -45,7 +45,7 @@ def test_the_status_line_follows_the_member(env):
         wait_for(
             lambda: "no leader: 1 of 3 voters connected, 2 needed" in managers[leader].status(), 10, "the loss of the quorum to show"
         )
-        text = "no leader for 5 s: 1 of 3 voters are connected, this one included, and 2 are needed"
+        text = "no leader for 5 s: 1 of 3 voters are connected, including this one, but a quorum needs 2"
         wait_for(lambda: text in cluster.members[leader].log_since_start(), 20, "a line on what is missing")
         for k in (victim, other):
             cluster.members[k].start()
@@ -96,7 +96,7 @@ def test_reload_says_what_took_effect(env):
         began = next(n for n, message in enumerate(messages) if "RELOADING" in message)
         assert int(messages[began]["MONOTONIC_USEC"]) > 0
         assert any("READY" in message for message in messages[began:]), messages
-        assert "needs a restart of this member: [raft] heartbeat_ms" in member.log_since_start()
+        assert "need a restart of this member: [raft] heartbeat_ms" in member.log_since_start()
         with cluster.connect() as client:
             for n in range(80):
                 words_ok(client.ask("put", b"k%d" % n, b"v" * 2000))
@@ -109,7 +109,7 @@ def test_reload_says_what_took_effect(env):
         result = cluster.raftctl("reload", "--id", leader, config=good)
         assert result.returncode == 4 and b"nonsense" in result.stderr, f"{result}"
         os.kill(member.pid, signal.SIGHUP)
-        wait_for(lambda: member.log_since_start().count("keeps its configuration") == 2, 10, "SIGHUP to be seen")
+        wait_for(lambda: member.log_since_start().count("keeps its current configuration") == 2, 10, "SIGHUP to be seen")
         cluster.write_config()
         assert cluster.raftctl("put", "k", "v").returncode == 0
 
@@ -165,7 +165,7 @@ def hang_follower(cluster, client, watchdog_s):
     with open(path, "w", encoding="ascii"):
         pass
     words_ok(client.ask("put", b"k", b"v"))
-    wait_for(lambda: "no watchdog ping until" in member.log_since_start(), 30, "the watchdog to be left alone")
+    wait_for(lambda: "watchdog pings are suspended" in member.log_since_start(), 30, "the watchdog to be left alone")
     return victim, path
 
 
@@ -178,7 +178,7 @@ def test_a_hanging_disk_is_not_alive(env):
         began = time.monotonic()
         wait_for(lambda: time.monotonic() - began > 2 * WATCHDOG_S, 10, "two times the watchdog's time")
         assert len(manager.find("WATCHDOG")) == pings
-        assert member.log_since_start().count("no watchdog ping until") == 1
+        assert member.log_since_start().count("watchdog pings are suspended") == 1
         os.unlink(path)
         wait_for(lambda: len(manager.find("WATCHDOG")) > pings, 10, "a ping after the disk answered")
 

@@ -58,7 +58,7 @@ def test_what_may_pass_is_waited_for(env):
         cluster.wait_leader()
         log = member.log_since_start()
         assert log.count("cannot start yet") == 3, log
-        assert f"this was missing: {missing}" in log, log
+        assert f"because of this problem: {missing}" in log, log
 
 
 def test_the_data_directory_is_waited_for(env):
