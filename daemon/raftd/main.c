@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <syslog.h>
 
 enum exit_code {
 	EXIT_CODE_OK = 0,
@@ -82,38 +83,38 @@ static void server_stop_for(struct server *server, int why)
 	int exit_code = EXIT_CODE_IO;
 	switch (why) {
 	case REPLICATOR_E_REMOVED:
-		service_log(4, "removed",
+		service_log(LOG_WARNING, "removed",
 			    "stopped: this member was removed from the cluster. Disable its unit. To use the host again, move the data "
 			    "directory aside and add a member with a new id");
 		exit_code = EXIT_CODE_REMOVED;
 		break;
 	case REPLICATOR_E_DIVERGED:
 		service_log(
-			2, "stopped",
+			LOG_CRIT, "stopped",
 			"stopped: the state of this member differs from that of the others. If they have a leader, move this member's "
 			"data directory aside and start it again, so that it copies their data");
 		exit_code = EXIT_CODE_DAMAGED;
 		break;
 	case REPLICATOR_E_LEVEL: /* the replicator has already logged the required level */
-		service_log(2, "stopped", "stopped: the cluster needs a newer version of raftd");
+		service_log(LOG_CRIT, "stopped", "stopped: the cluster needs a newer version of raftd");
 		exit_code = EXIT_CODE_CONFIG;
 		break;
 	case REPLICATOR_E_DAMAGED:
-		service_log(2, "stopped",
+		service_log(LOG_CRIT, "stopped",
 			    "stopped: the log is corrupt. The next start repairs it from the other members");
 		break;
 	case -ENOSPC:
-		service_log(2, "disk-failed",
+		service_log(LOG_CRIT, "disk-failed",
 			    "stopped: the disk is full, and its file system needs free space to overwrite a file. Free some space, and "
 			    "this member will start by itself");
 		break;
 	case -EFBIG:
-		service_log(2, "disk-failed",
+		service_log(LOG_CRIT, "disk-failed",
 			    "stopped: a file has reached the file size limit. Raise the limit with ulimit -f or LimitFSIZE=, because a "
 			    "snapshot is as large as all data");
 		break;
 	default:
-		service_log(2, "disk-failed",
+		service_log(LOG_CRIT, "disk-failed",
 			    "stopped: the disk failed: %s. Check the disk, then start this member again. It uses only "
 			    "data that it can read back",
 			    strerror(-why));
@@ -189,7 +190,7 @@ static void on_terminate(evutil_socket_t fd, short what, void *arg)
 	struct server *server = arg;
 	struct member *member = &server->member;
 	struct service_fields fields = member_log_fields(member);
-	service_log_fields(5, "stopping", &fields, "stopping on %s", strsignal((int)fd));
+	service_log_fields(LOG_NOTICE, "stopping", &fields, "stopping on %s", strsignal((int)fd));
 	service_notify_stopping();
 	bool hands_over = member->status.role == RAFT_LEADER && !member->hands_over && member_count(member) > 1 &&
 			  replicator_transfer(member->replicator, 0) == 0;
@@ -324,7 +325,7 @@ static int fail_start(struct wait *wait, const char *event, int result, char *me
 		return EXIT_CODE_AGAIN;
 	}
 	for (char *line = strtok_r(message, "\n", &rest); line != NULL; line = strtok_r(NULL, "\n", &rest))
-		service_log(2, "start-failed", "%s", line);
+		service_log(LOG_CRIT, "start-failed", "%s", line);
 	return exit_code_from_result(result);
 }
 
@@ -389,7 +390,7 @@ static void server_loop(struct server *server, struct wait *wait)
 	struct service_fields fields = member_log_fields(member);
 	wait_end(wait);
 	access_warn(&server->access);
-	service_log_fields(5, "ready", &fields, "member %llu of cluster %s is ready",
+	service_log_fields(LOG_NOTICE, "ready", &fields, "member %llu of cluster %s is ready",
 			   (unsigned long long)member->own->id, member->config->cluster_name);
 	service_notify_ready();
 	server_work(server);
@@ -486,7 +487,7 @@ static int parse_options(int argc, char **argv, struct options *options)
 static void print_mistake(void *arg, const char *line)
 {
 	(void)arg;
-	service_log(3, "config", "%s", line);
+	service_log(LOG_ERR, "config", "%s", line);
 }
 
 static void print_setting(void *arg, const char *line)
@@ -502,7 +503,7 @@ static int read_config(const struct options *options, struct config *config, con
 	service_set_level((int)config->log_level);
 	*ret_member = options->id == 0 ? NULL : config_find_member(config, options->id);
 	if (options->id != 0 && *ret_member == NULL) {
-		service_log(3, "config", "%s has no section [member %llu]", options->config,
+		service_log(LOG_ERR, "config", "%s has no section [member %llu]", options->config,
 			    (unsigned long long)options->id);
 		return EXIT_CODE_CONFIG;
 	}
@@ -543,7 +544,7 @@ static int check_file_size_limit(const struct config *config)
 	if (getrlimit(RLIMIT_FSIZE, &limit) != 0 || limit.rlim_cur >= config->segment_size)
 		return EXIT_CODE_OK;
 	service_log(
-		2, "start-failed",
+		LOG_CRIT, "start-failed",
 		"the file size limit is %llu KiB, but a log segment has %u KiB, and a snapshot is as large as all data. Raise the "
 		"limit with ulimit -f, with LimitFSIZE= in the unit, or in the container's ulimits",
 		(unsigned long long)limit.rlim_cur / 1024u, config->segment_size / 1024u);

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <syslog.h>
 
 /* Records the state hash each time the log index reaches a multiple of KV_MARK_ENTRIES, so that members can be compared. The hash is
  * taken just before the first command at or after that multiple, because all members have the same state there. */
@@ -154,8 +155,8 @@ static int check_loaded(struct limit *limit, int result)
 		return 0;
 	if (result == KV_LOAD_MEMORY)
 		limit_judge_snapshot(limit);
-	service_log(2, "snapshot-refused", "rejected a snapshot at byte %llu: %s", (unsigned long long)kv_store_load_offset(limit->loader),
-		    kv_load_result_name(result));
+	service_log(LOG_CRIT, "snapshot-refused", "rejected a snapshot at byte %llu: %s",
+		    (unsigned long long)kv_store_load_offset(limit->loader), kv_load_result_name(result));
 	return result == KV_LOAD_MEMORY ? -ENOMEM : result == KV_LOAD_VERSION ? -EPROTONOSUPPORT : -EBADMSG;
 }
 

@@ -20,6 +20,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <syslog.h>
 #include <time.h>
 
 #define POLL_US_MIN 20000u /* raftctl polls once per heartbeat interval, within these two limits. */
@@ -59,7 +60,6 @@ struct cluster_watch {
 };
 
 #define TEXT_SIZE 512u
-#define WARNING 4u /* Events at this syslog level or a more severe level may need an operator. */
 #define INDENT 10u /* Text below a title is indented by the width of the time column. */
 
 /* Printing lines -------------------------------------------------------------------------------------- */
@@ -214,7 +214,7 @@ static void show_event_json(const struct kv_story_event *event, const struct cat
  * contain no member id. */
 static bool wants_text(const struct kv_story_event *event, const struct catalogue_entry *entry)
 {
-	return event->text[0] != '\0' && (event->level <= WARNING || strpbrk(entry->title, "0123456789") == NULL);
+	return event->text[0] != '\0' && (event->level <= LOG_WARNING || strpbrk(entry->title, "0123456789") == NULL);
 }
 
 /* Prints an event wrapped to the terminal. If `explain` is set, a warning is followed by its meaning and by advice. */
@@ -226,7 +226,7 @@ static void show_event_fitted(const struct kv_story_event *event, const struct c
 	terminal_wrap(stdout, title, 0, columns);
 	if (wants_text(event, entry))
 		terminal_wrap(stdout, event->text, INDENT, columns);
-	if (event->level <= WARNING && explain)
+	if (event->level <= LOG_WARNING && explain)
 		terminal_wrap(stdout, entry->advice, INDENT, columns);
 }
 

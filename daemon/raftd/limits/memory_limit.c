@@ -10,6 +10,7 @@
 #include <malloc.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <syslog.h>
 #include <unistd.h>
 
 /* The default store_max, as a percentage of the member's memory. The rest is for a second state while a snapshot is installed, for old
@@ -105,7 +106,7 @@ static uint64_t expect_growth(struct limit *limit)
 
 static void stop_for_memory(struct limit *limit, uint64_t data_bytes, uint64_t needed_bytes)
 {
-	service_log(2, "too-little-memory",
+	service_log(LOG_CRIT, "too-little-memory",
 		    "stopped: the data take %llu MiB, and this member has too little memory for them: it needs up to %llu MiB. Add "
 		    "memory to the host, or raise MemoryMax= or LimitAS=. Then start the member and delete keys",
 		    (unsigned long long)(data_bytes / MIB), (unsigned long long)((needed_bytes + REST_MAX) / MIB));
@@ -153,12 +154,12 @@ static void log_fullness(struct limit *limit)
 	limit->full_logged = full;
 	struct service_fields fields = member_log_fields(limit->member);
 	if (full)
-		service_log_fields(3, "store-full", &fields,
+		service_log_fields(LOG_ERR, "store-full", &fields,
 				   "the store has reached its memory limit of %llu MiB, so the leader rejects writes that would grow "
 				   "it. Delete keys, or raise store_max in raft.conf on all hosts and reload",
 				   (unsigned long long)(limit->store_max / MIB));
 	else
-		service_log_fields(5, "store-has-room", &fields, "the store is below its memory limit again: %llu of %llu MiB",
+		service_log_fields(LOG_NOTICE, "store-has-room", &fields, "the store is below its memory limit again: %llu of %llu MiB",
 				   (unsigned long long)(bytes / MIB), (unsigned long long)(limit->store_max / MIB));
 }
 

@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <syslog.h>
 
 /* The pause between start attempts is PAUSE_PER_ATTEMPT times the last attempt's duration, from PAUSE_US to PAUSE_US_MAX. So an attempt
  * that reads a large directory is repeated less often. */
@@ -42,7 +43,7 @@ void wait_note(struct wait *wait, const char *event, const char *format, ...)
 	if (strcmp(wait->reason, reason) == 0)
 		return;
 	memcpy(wait->reason, reason, sizeof reason);
-	service_log(4, event, "cannot start yet, trying again: %s", reason);
+	service_log(LOG_WARNING, event, "cannot start yet, trying again: %s", reason);
 	service_notify_status("cannot start yet, trying again: %s", reason);
 }
 
@@ -89,7 +90,7 @@ bool wait_for_next_attempt(struct wait *wait)
 	(void)sigprocmask(SIG_SETMASK, &before, NULL);
 	if (!stopped)
 		return true;
-	service_log(5, "stopping", "stopped while waiting to start");
+	service_log(LOG_NOTICE, "stopping", "stopped while waiting to start");
 	service_notify_stopping();
 	return false;
 }
@@ -97,7 +98,7 @@ bool wait_for_next_attempt(struct wait *wait)
 void wait_end(struct wait *wait)
 {
 	if (wait->since_us != 0)
-		service_log(5, "start-resumed", "started after %llu s; it had been waiting because of this problem: %s",
+		service_log(LOG_NOTICE, "start-resumed", "started after %llu s; it had been waiting because of this problem: %s",
 			    (unsigned long long)((clock_us(CLOCK_MONOTONIC) - wait->since_us) / 1000000u),
 			    wait->reason);
 	*wait = (struct wait){0};
@@ -198,7 +199,7 @@ static void tell_late_votes(uint64_t late_us, const struct service_fields *field
 	char advice[REPLICATOR_ADVICE_MAX];
 	replicator_advise_timeouts(late_us, advice);
 	service_log_fields(
-		4, "no-leader", fields,
+		LOG_WARNING, "no-leader", fields,
 		"no leader for %u s: votes arrive %llu ms after they are requested, when the election has timed out. %s",
 		NO_LEADER_US / 1000000u, (unsigned long long)(late_us / 1000u), advice);
 }
@@ -222,7 +223,7 @@ static void watch_leader(struct manager *manager)
 	manager->leaderless_logged = true;
 	unsigned connected = count_answering(manager), needed = status->n_voters / 2 + 1;
 	if (connected < needed)
-		service_log_fields(4, "no-leader", &fields,
+		service_log_fields(LOG_WARNING, "no-leader", &fields,
 				   "no leader for %u s: %u of %u voters are connected, including this one, but a quorum needs %u. "
 				   "Start the others, or repair the network",
 				   NO_LEADER_US / 1000000u, connected, status->n_voters, needed);
@@ -230,7 +231,7 @@ static void watch_leader(struct manager *manager)
 		tell_late_votes(status->late_vote_us, &fields);
 	else
 		service_log_fields(
-			4, "no-leader", &fields,
+			LOG_WARNING, "no-leader", &fields,
 			"no leader for %u s, although enough voters are connected. Run 'raftctl health'. A member "
 			"that lost its data cannot vote until it has copied them again; if most members lost "
 			"theirs, see \"Recover from quorum loss\" in raft-kv(7). If this machine is a clone, the "
@@ -250,7 +251,7 @@ void manager_feed_watchdog(struct manager *manager)
 		return;
 	}
 	if (!manager->watchdog_withheld)
-		service_log_fields(3, "watchdog-withheld", &fields,
+		service_log_fields(LOG_ERR, "watchdog-withheld", &fields,
 				   "the disk has not finished a write for %llu ms; watchdog pings are suspended until it does",
 				   (unsigned long long)(age_us / 1000u));
 	manager->watchdog_withheld = true;

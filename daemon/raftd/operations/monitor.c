@@ -14,6 +14,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <syslog.h>
 
 #define SOCKET_MODE 0660u
 
@@ -450,10 +451,10 @@ static void open_endpoint(evutil_socket_t fd, short what, void *arg)
 	(void)fd;
 	if (metrics_endpoint_open(&options, &monitor->endpoint, message) < 0) {
 		if (!is_retry)
-			service_log(3, "metrics-failed", "%s; see metrics_listen in raft.conf; trying again", message);
+			service_log(LOG_ERR, "metrics-failed", "%s; see metrics_listen in raft.conf; trying again", message);
 		(void)event_add(monitor->retry, &pause); /* fails only without memory: then there are no metrics */
 	} else if (is_retry) {
-		service_log(5, "start-resumed", "the metrics address has become available, and metrics are served");
+		service_log(LOG_NOTICE, "start-resumed", "the metrics address has become available, and metrics are served");
 	}
 }
 

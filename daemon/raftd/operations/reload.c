@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <syslog.h>
 
 /* Settings that a running member can change. Changes of other settings are only reported. */
 static const char *const reloadable[] = {"[raft] log_level", "[raft] snapshot_log_size", "[raft] snapshot_log_percent", "[raft] store_max",
@@ -29,7 +30,7 @@ static void add_text(char text[RELOAD_TEXT_SIZE], const char *separator, const c
 static void note_mistake(void *arg, const char *line)
 {
 	struct report *report = arg;
-	service_log(3, "config", "%s", line);
+	service_log(LOG_ERR, "config", "%s", line);
 	add_text(report->text, "\n", line);
 }
 
@@ -105,7 +106,7 @@ static void take_over(struct reload *reload, const struct config *config)
 	reload->member->config->n_sockets = config->n_sockets;
 	memcpy(reload->member->config->sockets, config->sockets, sizeof config->sockets);
 	if (!applications_configure(reload->applications, reload->member->config))
-		service_log(3, "reload-failed", "the quotas were not reloaded: out of memory");
+		service_log(LOG_ERR, "reload-failed", "the quotas were not reloaded: out of memory");
 	limit_configure(reload->limit);
 	replicator_set_feature_level_max(reload->member->replicator, config->feature_level_max);
 	service_set_level((int)config->log_level);
@@ -121,7 +122,8 @@ static void reload_members(struct reload *reload, const struct config *config, s
 	if (membership.index == 0) {
 		int r = replicator_reload_members(reload->member->replicator, reload->member->config_path);
 		if (r != 0)
-			service_log(4, "reload-failed", "the members' addresses were not reloaded: %s", replicator_result_name(r));
+			service_log(LOG_WARNING, "reload-failed", "the members' addresses were not reloaded: %s",
+				    replicator_result_name(r));
 		else
 			take_over_addresses(reload, config);
 		return;
@@ -145,7 +147,7 @@ static void name_ignored_members(const struct reload *reload, struct report *rep
 	char *text = report->text;
 	if (report->members[0] == '\0')
 		return;
-	service_log_fields(4, "configuration-differs", &fields,
+	service_log_fields(LOG_WARNING, "configuration-differs", &fields,
 			   "%s: the addresses of %s differ from those in the cluster's log and are ignored; use 'raftctl member move' "
 			   "to change them",
 			   reload->member->config_path, report->members);
@@ -164,12 +166,12 @@ static void apply(struct reload *reload, const struct config *config, struct rep
 	if (text[0] == '\0' && report->later[0] == '\0' && report->members[0] == '\0')
 		add_text(text, "", access_explain_reload(reload->access));
 	if (text[0] != '\0')
-		service_log_fields(5, "reloaded", &fields, "%s: %s", reload->member->config_path, text);
+		service_log_fields(LOG_NOTICE, "reloaded", &fields, "%s: %s", reload->member->config_path, text);
 	name_ignored_members(reload, report);
 	if (report->later[0] == '\0')
 		return;
-	service_log_fields(4, "restart-needed", &fields, "%s: these changes need a restart of this member: %s", reload->member->config_path,
-			   report->later);
+	service_log_fields(LOG_WARNING, "restart-needed", &fields, "%s: these changes need a restart of this member: %s",
+			   reload->member->config_path, report->later);
 	add_text(text, "\n", "needs a restart: ");
 	add_text(text, "", report->later);
 }
@@ -196,7 +198,7 @@ bool reload_now(struct reload *reload, char ret_text[RELOAD_TEXT_SIZE])
 	if (keys_good)
 		apply(reload, config, &report);
 	else
-		service_log(3, "reload-failed", "%s has errors, so this member keeps its current configuration and credentials",
+		service_log(LOG_ERR, "reload-failed", "%s has errors, so this member keeps its current configuration and credentials",
 			    good ? "authorized_keys" : reload->member->config_path);
 	service_notify_ready();
 	free(config);
@@ -270,7 +272,7 @@ bool reload_could_start_again(struct reload *reload)
 	reload->checked_stamp = stamp;
 	reload->could_start = can_start(reload, attempt);
 	if (!reload->could_start)
-		service_log(4, "next-start", "this member could not start again: %s", attempt->why);
+		service_log(LOG_WARNING, "next-start", "this member could not start again: %s", attempt->why);
 	free(attempt);
 	return reload->could_start;
 }

@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <syslog.h>
 
 /* Retry interval for a client whose send queue is full. ZeroMQ does not signal when a single connection's queue has room again. */
 #define RETRY_US 1000u
@@ -174,7 +175,7 @@ static void log_refused_connections(struct clients *clients)
 		return;
 	struct service_fields fields = member_log_fields(clients->member);
 	clients->refused_connections = refused;
-	service_log_lasting(4, "connections-refused", &fields,
+	service_log_lasting(LOG_WARNING, "connections-refused", &fields,
 			    "rejected connections because this member has too many. Run 'ss -tnp' to see which hosts they come from");
 }
 

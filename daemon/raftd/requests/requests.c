@@ -3,6 +3,8 @@
 #include "common/base/clock.h"
 #include "kv/protocol/access.h"
 
+#include <syslog.h>
+
 #define FRAME_WORK 16u	      /* fixed work for each frame, added to the work for its bytes */
 #define SMALL_ANSWER_WORK 32u /* work for a short reply, such as the status or the membership */
 
@@ -116,7 +118,7 @@ static void take_frame(struct requests *requests, const struct transport_event *
 	int r = kv_frame_read(frame->data, frame->len, KV_FRAME_REQUESTS, requests->member->status.cluster, &first);
 	if (r != KV_FRAME_OK) {
 		clients->bad_frames++;
-		service_log_lasting(4, "bad-request-frame", NULL, "ignored a request of %zu bytes from a client: %s",
+		service_log_lasting(LOG_WARNING, "bad-request-frame", NULL, "ignored a request of %zu bytes from a client: %s",
 				    frame->len, kv_frame_result_name(r));
 		return;
 	}
