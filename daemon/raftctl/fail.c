@@ -62,8 +62,8 @@ void ctl_ignore_mistake(void *arg, const char *line)
 	(void)line;
 }
 
-/* Ends the output with a marker that shows the failure, because a pipe hides the exit status. The marker has an unclosed quote and no
- * line feed, so that no program takes it for an item: `while read` skips it, and xargs and the line protocol refuse it. */
+/* Ends the output with a marker that shows the failure, because a pipe hides the exit status. The marker has an unclosed quote and no line
+ * feed, so that no program takes it for an item: `while read` skips it, and xargs and the line protocol reject it. */
 int ctl_mark_incomplete(int code)
 {
 	(void)fputs(isatty(STDOUT_FILENO) ? "" : "\"incomplete: raftctl failed here", stdout);

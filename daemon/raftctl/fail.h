@@ -7,12 +7,12 @@
 /* The exit statuses of raftctl. They are documented in raftctl(1) and `raftctl help`. */
 enum ctl_exit {
 	CTL_OK = 0,
-	/* The result is negative: a key is missing, no member leads, copies differ, a member is unhealthy, or data is damaged. */
+	/* The result is negative: a key is missing, no member leads, copies differ, a member is unhealthy, or data is corrupt. */
 	CTL_NEGATIVE = 1,
 	CTL_USAGE = 2,	     /* The command line or the configuration is wrong. */
 	CTL_UNREACHABLE = 3, /* raftctl cannot connect to any member that it needs. */
-	CTL_FAILED = 4,	     /* A member refused the request, or an error occurred on this host. */
-	CTL_TIMEOUT = 5,     /* No answer came in time. A write may or may not take effect. */
+	CTL_FAILED = 4,	     /* A member rejected the request, or an error occurred on this host. */
+	CTL_TIMEOUT = 5,     /* No reply came in time. A write may or may not take effect. */
 	/* Another client holds the lock that `raftctl lock` wants. The value is EX_TEMPFAIL, which the user's command is unlikely to
 	 * return. */
 	CTL_HELD = 75,
@@ -28,7 +28,7 @@ int ctl_out_of_memory(void);
 int ctl_unreadable_answer(void);
 int ctl_too_slow(const char *what, unsigned tries);
 
-/* The next two functions are callbacks for config_read and keyring_read, which call them for each mistake in a file. */
+/* The next two functions are callbacks for config_read and keyring_read, which call them for each error in a file. */
 void ctl_print_mistake(void *arg, const char *line);
 void ctl_ignore_mistake(void *arg, const char *line);
 

@@ -26,11 +26,11 @@ struct ctl_options {
 
 struct ctl {
 	struct ctl_options options;
-	struct client_credentials access; /* Connections use these access keys. */
+	struct client_credentials access; /* Connections use these credentials. */
 	/* `config` is read from raft.conf. ctl_discover then replaces its members by the cluster's current members. */
 	struct config config;
 	struct config known;		 /* The members of `config`, plus those that appear only in raft.conf. */
-	struct kv_membership membership; /* membership.count is 0 if no member has answered. */
+	struct kv_membership membership; /* membership.count is 0 if no member has replied. */
 	const char *command;
 	bool asks_bridge; /* Requests go to the bridge instead of the members. */
 	int n_arguments;  /* The arguments exclude the command's name and all options. */
@@ -41,7 +41,7 @@ struct ctl {
 	/* The result of the last successful ctl_ask. answer.data is valid until the next request. */
 	struct kv_answer_body answer;
 	uint64_t answerer_id;
-	bool repeated; /* The question was resent, and may have been executed twice. */
+	bool repeated; /* The query was resent, and may have been executed twice. */
 };
 
 /* Asking the cluster (ask.c) ------------------------------------------------------------------------- */
@@ -51,9 +51,9 @@ uint64_t ctl_deadline_us(const struct ctl *ctl);
 /* Sleeps briefly before a condition is checked again. Returns false at once if the deadline has passed. */
 bool ctl_pause(uint64_t deadline_us);
 
-/* Reads raft.conf into ctl->config. Returns CTL_OK, or prints the mistakes and returns CTL_USAGE. */
+/* Reads raft.conf into ctl->config. Returns CTL_OK, or prints the errors and returns CTL_USAGE. */
 int ctl_read_config(struct ctl *ctl) __attribute__((warn_unused_result));
-/* Reads the access keys that the configuration requires, and closes ctl->links. Returns false if a key is missing; the error is printed
+/* Reads the credentials that the configuration requires, and closes ctl->links. Returns false if a key is missing; the error is printed
  * when a connection is opened. */
 bool ctl_read_access(struct ctl *ctl);
 /* Works like links_open, but --timeout sets how long connecting may take. */
@@ -62,32 +62,32 @@ int ctl_open(const struct ctl *ctl, const struct config *config, uint64_t only_i
 int ctl_connect(struct ctl *ctl, uint64_t only_id) __attribute__((warn_unused_result));
 
 enum ctl_list {
-	CTL_LIST_FIRST, /* Takes the first member list that arrives, which is enough to find the leader or one member. */
+	CTL_LIST_FIRST, /* Uses the first member list that arrives, which is enough to find the leader or one member. */
 	/* Waits for the leader, or for all members if there is no leader. A member has an outdated list if it was down, or if its data is
 	 * from before a recovery. */
 	CTL_LIST_NEWEST,
 };
-/* Asks the members in raft.conf for the cluster's current members, and stores these in ctl->config. If no member answers, ctl->links stays
+/* Asks the members in raft.conf for the cluster's current members, and stores these in ctl->config. If no member replies, ctl->links stays
  * open. */
 void ctl_discover(struct ctl *ctl, enum ctl_list which);
 
-/* Submits a request on ctl->links with ctl->deadline_us. Returns CTL_OK once `take` has got the engine's answer or error. Prints an error
- * if no member can be reached. */
+/* Submits a request on ctl->links with ctl->deadline_us. Returns CTL_OK once `take` has got the engine's reply or error. Prints an error if
+ * no member can be reached. */
 int ctl_submit(struct ctl *ctl, struct request_call *request, void (*take)(void *arg, const struct answer *answer), void *arg)
 	__attribute__((warn_unused_result));
 
 struct ctl_question {
-	uint64_t member;	/* 0: the leader. Each question to a single member has the whole --timeout. */
-	uint64_t former_leader; /* If set, the question waits for another leader than this member. */
+	uint64_t member;	/* 0: the leader. Each query to a single member has the whole --timeout. */
+	uint64_t former_leader; /* If set, the query waits for another leader than this member. */
 	uint8_t type;		/* enum kv_request_type */
 	const uint8_t *body;
 	uint32_t size;
-	bool write; /* The question modifies the cluster. After a timeout, the error message then says whether it may have taken effect. */
-	bool handles_refusal; /* KV_ANSWER_NOT_FOUND, _REFUSED and _BAD_REQUEST are no errors, and the caller looks at them. */
+	bool write; /* The query modifies the cluster. After a timeout, the error message then says whether it may have taken effect. */
+	bool handles_refusal; /* KV_ANSWER_NOT_FOUND, _REFUSED and _BAD_REQUEST are not errors, and the caller handles them. */
 };
-/* Asks an operator's question, and sets ctl->answer. On failure, prints the error and returns its exit status. */
+/* Sends an operator's query, and sets ctl->answer. On failure, prints the error and returns its exit status. */
 int ctl_ask(struct ctl *ctl, const struct ctl_question *question) __attribute__((warn_unused_result));
-/* Prints that ctl->answer is a refusal, with the member's explanation if it sent one. Returns CTL_FAILED. */
+/* Prints that the member rejected the query, with its explanation if ctl->answer has one. Returns CTL_FAILED. */
 int ctl_refused(const struct ctl *ctl);
 /* ctl_ask_status asks the member of --id, and ctl_ask_membership asks the leader. */
 int ctl_ask_status(struct ctl *ctl, struct kv_member_status *ret) __attribute__((warn_unused_result));
@@ -136,7 +136,7 @@ int ctl_restart(struct ctl *ctl);
 int ctl_init(struct ctl *ctl);
 int ctl_key(struct ctl *ctl);
 
-/* Returns true if the members require an access key, and this user may not read the key files of this host. */
+/* Returns true if the members require a credential, and this user may not read the key files of this host. */
 bool ctl_needs_bridge(struct ctl *ctl);
 
 /* Prints an error and returns CTL_USAGE if the key is empty or too long. */
@@ -153,11 +153,11 @@ bool backups_report(const char *cluster, struct json *json);
 /* Returns true if the member's data directory and address are on this host, and this user may read its files. */
 bool ctl_is_member_here(const struct ctl *ctl, uint64_t id);
 
-/* Returns false if the member would not start, would start without its data, or would be refused by the other members. `why` gets the
+/* Returns false if the member would not start, would start without its data, or would be rejected by the other members. `why` gets the
  * reason. */
 bool ctl_check_next_start(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE]);
 
-/* Checks only raft.conf and authorized_keys, for a member that does not answer. A missing authorized_keys may be the reason why raftctl
+/* Checks only raft.conf and authorized_keys, for a member that does not reply. A missing authorized_keys may be the reason why raftctl
  * cannot reach it. */
 bool ctl_check_start_files(const struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE]);
 

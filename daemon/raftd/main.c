@@ -131,28 +131,28 @@ static uint64_t server_turn(struct server *server)
 	member->work = 0;
 	member->effort_before = kv_store_effort(member->store);
 	if (server->clients_ready)
-		requests_take(&server->requests);
+		requests_receive(&server->requests);
 	int r = replicator_process(member->replicator);
 	if (r != 0) {
 		server_stop_for(server, r);
-		return NO_TURN;
+		return NO_TIMER;
 	}
 	member_refresh(member);
-	limit_judge_store(&server->limit);
+	limit_check_store(&server->limit);
 	if (server->limit.lacks_memory) {
 		server_stop_now(server, EXIT_CODE_CONFIG); /* a restart would end in the same way */
-		return NO_TURN;
+		return NO_TIMER;
 	}
-	reload_tend(&server->reload);
+	reload_tick(&server->reload);
 	access_tend(&server->access);
-	uint64_t wait_us = manager_tend(&server->manager);
-	wait_us = min_u64(wait_us, writes_tend(&server->writes));
-	reads_tend(&server->reads);
+	uint64_t wait_us = manager_tick(&server->manager);
+	wait_us = min_u64(wait_us, writes_tick(&server->writes));
+	reads_tick(&server->reads);
 	wait_us = min_u64(wait_us, clients_tend(&server->clients));
 	wait_us = min_u64(wait_us, reads_wait_us(&server->reads));
-	wait_us = min_u64(wait_us, limit_tend(&server->limit));
-	if (member->hands_over && member->status.role != RAFT_LEADER) {
-		member->hands_over = false;
+	wait_us = min_u64(wait_us, limit_tick(&server->limit));
+	if (member->transfers_leadership && member->status.role != RAFT_LEADER) {
+		member->transfers_leadership = false;
 		server_arm(server, ON_STOP, STOP_LINGER_US);
 	}
 	server->clients_ready = transport->ops->pending(transport);
@@ -165,8 +165,8 @@ static void server_work(struct server *server)
 {
 	uint64_t began_us = clock_us(CLOCK_MONOTONIC);
 	uint64_t wait_us = server_turn(server);
-	health_note_turn(&server->health, began_us);
-	if (wait_us != NO_TURN)
+	health_record_iteration(&server->health, began_us);
+	if (wait_us != NO_TIMER)
 		server_arm(server, ON_TURN, wait_us);
 }
 
@@ -192,13 +192,13 @@ static void on_terminate(evutil_socket_t fd, short what, void *arg)
 	struct service_fields fields = member_log_fields(member);
 	service_log_fields(LOG_NOTICE, "stopping", &fields, "stopping on %s", strsignal((int)fd));
 	service_notify_stopping();
-	bool hands_over = member->status.role == RAFT_LEADER && !member->hands_over && member_count(member) > 1 &&
+	bool transfers_leadership = member->status.role == RAFT_LEADER && !member->transfers_leadership && member_count(member) > 1 &&
 			  replicator_transfer(member->replicator, 0) == 0;
-	member->hands_over |= hands_over;
-	if (hands_over)
+	member->transfers_leadership |= transfers_leadership;
+	if (transfers_leadership)
 		event_active(server->events[ON_TURN], what, 0);
 	/* Give up the leadership transfer after two election timeouts. */
-	server_arm(server, ON_STOP, hands_over ? (uint64_t)member->config->election_timeout_max_ms * 2000u : 0);
+	server_arm(server, ON_STOP, transfers_leadership ? (uint64_t)member->config->election_timeout_max_ms * 2000u : 0);
 }
 
 static void on_stop(evutil_socket_t fd, short what, void *arg)
@@ -297,7 +297,7 @@ static bool server_join_parts(struct server *server)
 					     .reads = reads,
 					     .admin = &server->admin};
 	config_watch_begin(&server->reload.file, member->config_path);
-	health_begin_story(&server->health);
+	health_begin_event_log(&server->health);
 	return writes_init(writes, member, limit);
 }
 
@@ -321,7 +321,7 @@ static int fail_start(struct wait *wait, const char *event, int result, char *me
 {
 	char *rest = NULL;
 	if (wait_may_help(result)) {
-		wait_note(wait, event, "%s", message);
+		wait_report(wait, event, "%s", message);
 		return EXIT_CODE_AGAIN;
 	}
 	for (char *line = strtok_r(message, "\n", &rest); line != NULL; line = strtok_r(NULL, "\n", &rest))
@@ -339,7 +339,7 @@ static int server_open(struct server *server, struct wait *wait)
 	server->base = event_base_new();
 	if (!server_join_parts(server) || member->store == NULL || server->base == NULL ||
 	    event_base_priority_init(server->base, n_priorities) != 0) {
-		wait_note(wait, "no-memory", "out of memory");
+		wait_report(wait, "no-memory", "out of memory");
 		return EXIT_CODE_AGAIN;
 	}
 	int r = access_check_endpoints(&server->access, message);
@@ -519,7 +519,7 @@ static void note_mistake(void *arg, const char *line)
 {
 	struct first_mistake *first = arg;
 	if (!first->noted)
-		wait_note(first->wait, "config", "%s", line);
+		wait_report(first->wait, "config", "%s", line);
 	first->noted = true;
 }
 
@@ -533,7 +533,7 @@ static bool read_config_again(const struct options *options, struct config *conf
 		return false;
 	*ret_member = config_find_member(config, options->id);
 	if (*ret_member == NULL)
-		wait_note(wait, "config", "%s has no section [member %llu]", options->config,
+		wait_report(wait, "config", "%s has no section [member %llu]", options->config,
 			  (unsigned long long)options->id);
 	return *ret_member != NULL;
 }

@@ -1,6 +1,6 @@
 /*
- * The state that all parts of raftd share: the configuration, the replicator, the store, and the work done in the current turn of the
- * event loop.
+ * The state that all parts of raftd share: the configuration, the replicator, the store, and the work done in the current event loop
+ * iteration.
  */
 #ifndef RAFT_KV_DAEMON_RAFTD_MEMBER_H
 #define RAFT_KV_DAEMON_RAFTD_MEMBER_H
@@ -11,16 +11,16 @@
 #include "common/service/service.h"
 #include "kv/store/store.h"
 
-/* One "share" of work: the amount that each activity may do in one turn of the event loop, in units of kv_store_effort. The activities
- * are receiving frames, applying entries, waking watchers, answering reads, and maintaining the heap. An activity that reaches this
- * limit finishes its current request, and continues in the next turn. */
-#define WORK_SHARE 1000U
-/* this many bytes of frames and replies count as one unit of work, because they are copied and hashed several times */
+/* Each activity may do this much work in one event loop iteration, in units of kv_store_effort. The activities are receiving frames,
+ * applying entries, waking watchers, serving reads, and maintaining the heap. An activity that has used up its budget finishes its current
+ * request, and continues in the next iteration. */
+#define WORK_BUDGET 1000U
+/* This many bytes of frames and replies count as one unit of work, because they are copied and hashed several times. */
 #define WORK_BYTES 1024U
 
-/* The *_tend functions run once per turn of the event loop. They return the microseconds until they must run again, or NO_TURN if they
- * need no timer. */
-#define NO_TURN UINT64_MAX
+/* The *_tick functions and clients_tend run once per event loop iteration. They return the microseconds until they must run again, or
+ * NO_TIMER if they need no timer. */
+#define NO_TIMER UINT64_MAX
 
 struct member {
 	struct config *config;
@@ -28,16 +28,16 @@ struct member {
 	const struct config_member *own;
 	uint64_t started_ms;
 	struct replicator *replicator;
-	/* a copy of the replicator's status; member_refresh updates it in each turn of the event loop, and for operators' requests */
+	/* member_refresh updates this copy of the replicator's status in each event loop iteration, and for operators' requests. */
 	struct replicator_status status;
-	struct kv_store *store; /* the store is replaced by a new object when a snapshot is installed, so this pointer changes */
-	bool has_data;		/* cached result of member_has_data */
-	bool hands_over;	/* the process is stopping, and exits once it no longer leads */
-	uint64_t work;		/* work done in this turn of the event loop that kv_store_effort does not count */
-	uint64_t effort_before; /* value of kv_store_effort when this turn of the event loop began */
+	struct kv_store *store;	   /* the store is replaced by a new object when a snapshot is installed, so this pointer changes */
+	bool has_data;		   /* cached result of member_has_data */
+	bool transfers_leadership; /* the process is stopping, and exits once it has transferred the leadership */
+	uint64_t work;		   /* work done in this event loop iteration that kv_store_effort does not count */
+	uint64_t effort_before;	   /* value of kv_store_effort when this event loop iteration began */
 };
 
-static inline uint64_t member_turn_work(const struct member *member)
+static inline uint64_t member_iteration_work(const struct member *member)
 {
 	return member->work + kv_store_effort(member->store) - member->effort_before;
 }
@@ -52,7 +52,7 @@ static inline bool member_serves_as_leader(const struct member *member)
 	return member->status.role == RAFT_LEADER && !member->status.former;
 }
 
-/* Returns the number of members in the log's membership. Before the cluster is founded, returns the number in raft.conf. */
+/* Returns the number of members in the log's membership. Before the cluster has bootstrapped, returns the number in raft.conf. */
 static inline unsigned member_count(const struct member *member)
 {
 	return member->status.blank ? member->config->n_members : member->status.n_peers + 1;
@@ -66,8 +66,7 @@ static inline struct service_fields member_log_fields(const struct member *membe
 				       .index = member->status.commit};
 }
 
-/* Returns false if this member began with an empty directory and has not received the cluster's data yet. Its store must then answer no
- * reads. */
+/* Returns false if this member began with an empty directory and has not received the cluster's data yet. It must then serve no reads. */
 bool member_has_data(struct member *member);
 
 #endif

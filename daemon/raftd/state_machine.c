@@ -10,7 +10,7 @@
 
 /* Records the state hash each time the log index reaches a multiple of KV_MARK_ENTRIES, so that members can be compared. The hash is
  * taken just before the first command at or after that multiple, because all members have the same state there. */
-static void note_mark(struct machine *machine, uint64_t index)
+static void record_state_hash(struct machine *machine, uint64_t index)
 {
 	uint64_t mark = index / KV_MARK_ENTRIES * KV_MARK_ENTRIES;
 	struct kv_stats stats;
@@ -29,7 +29,7 @@ static void note_mark(struct machine *machine, uint64_t index)
 static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *data, uint32_t size, uint64_t ticket)
 {
 	struct machine *machine = arg;
-	note_mark(machine, index);
+	record_state_hash(machine, index);
 	struct kv_reply reply = kv_store_apply(machine->member->store, index, time_ms, data, size);
 	if (ticket != 0)
 		writes_applied(machine->writes, ticket, &reply);
@@ -48,7 +48,7 @@ static void ahead(void *arg, const struct replicator_command *commands, uint32_t
 static bool turn_over(void *arg)
 {
 	const struct member *member = ((const struct machine *)arg)->member;
-	return kv_store_effort(member->store) - member->effort_before >= WORK_SHARE;
+	return kv_store_effort(member->store) - member->effort_before >= WORK_BUDGET;
 }
 
 static void dropped(void *arg, uint64_t ticket, int why)
@@ -80,8 +80,8 @@ static void log_event(void *arg, const struct replicator_event *event)
 					.peer = event->peer};
 	(void)arg;
 	if (strcmp(event->name, "slow-turn") == 0)
-		/* raftd drops the "slow-turn" warning, because raftd itself limits the work per turn of its event loop. The warning is
-		 * meant for other users of the replicator. */
+		/* raftd drops the "slow-turn" warning, because it limits the work per event loop iteration itself. The warning is meant for
+		 * other users of the replicator. */
 		return;
 	if (event->lasts)
 		service_log_lasting(event->level, event->name, &fields, "%s", event->text);
@@ -92,7 +92,7 @@ static void log_event(void *arg, const struct replicator_event *event)
 static void starting(void *arg, uint64_t read_bytes, uint64_t bytes_max)
 {
 	(void)arg;
-	manager_tell_progress(read_bytes, bytes_max);
+	manager_report_progress(read_bytes, bytes_max);
 }
 
 /* Snapshots -------------------------------------------------------------------------------------------- */
@@ -144,7 +144,7 @@ static int restore_begin(void *arg, uint64_t index)
 		return -ENOMEM;
 	kv_store_stats(machine->member->store, &stats);
 	kv_store_load_between(machine->limit->loader, stats.applied, index);
-	kv_store_load_limit(machine->limit->loader, machine->limit->bearable_bytes);
+	kv_store_load_limit(machine->limit->loader, machine->limit->capacity_bytes);
 	return 0;
 }
 
@@ -154,7 +154,7 @@ static int check_loaded(struct limit *limit, int result)
 	if (result == KV_LOAD_OK)
 		return 0;
 	if (result == KV_LOAD_MEMORY)
-		limit_judge_snapshot(limit);
+		limit_check_snapshot(limit);
 	service_log(LOG_CRIT, "snapshot-refused", "rejected a snapshot at byte %llu: %s",
 		    (unsigned long long)kv_store_load_offset(limit->loader), kv_load_result_name(result));
 	return result == KV_LOAD_MEMORY ? -ENOMEM : result == KV_LOAD_VERSION ? -EPROTONOSUPPORT : -EBADMSG;

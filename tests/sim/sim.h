@@ -121,7 +121,7 @@ struct sim_member {
 	struct transport *transport;
 	struct machine *machine;    /* owned; what the state machine's functions get */
 	struct kv_pins pins;	    /* states that operators read page by page */
-	struct account account;
+	struct budget account;
 	struct changes_waits waits; /* watchers that it is to answer */
 	struct admission admission; /* what the writes that it accepted may add */
 	struct expiry expiry;	    /* of keys whose deadline has passed */

@@ -1,6 +1,6 @@
 /*
  * raftctl backup: writes the state of one member at one index to a file. The member keeps that state while it continues to work, and sends
- * it in pieces. The file gets its final name after it was synced and read back without an error.
+ * it in chunks. The file gets its final name after it was synced and read back without an error.
  *
  * The header contains the checksum of the data that follows. A pipe cannot seek, so a backup for a pipe is collected in memory first.
  */
@@ -33,21 +33,21 @@ struct backup {
 	struct ctl *ctl;
 	FILE *file;
 	XXH3_state_t *hash;
-	struct kv_backup_header header; /* header.applied identifies the snapshot of the store that the member keeps for this backup. */
+	struct kv_backup_header header; /* header.applied identifies the state that the member keeps for this backup. */
 	uint64_t offset;
 };
 
-/* Fetches the next piece of the backup and writes it to the file. Sets *ret_state_dropped if the member has dropped the snapshot that is
+/* Fetches the next chunk of the backup and writes it to the file. Sets *ret_state_dropped if the member has dropped the snapshot that is
  * being copied. */
-static int take_piece(struct backup *backup, bool *ret_state_dropped)
+static int fetch_chunk(struct backup *backup, bool *ret_state_dropped)
 {
 	uint8_t body[KV_BACKUP_BODY_SIZE];
 	const struct kv_backup_request request = {.pin = backup->header.applied, .offset = backup->offset, .size = KV_PAGE_SIZE_MAX};
-	const struct ctl_question question = {
+	const struct ctl_question query = {
 		.member = backup->ctl->options.id, .type = KV_REQUEST_BACKUP, .body = body, .size = sizeof body, .handles_refusal = true};
 	const struct kv_answer_body *answer = &backup->ctl->answer;
 	kv_backup_encode(body, &request);
-	int code = ctl_ask(backup->ctl, &question);
+	int code = ctl_ask(backup->ctl, &query);
 	if (code != CTL_OK)
 		return code;
 	*ret_state_dropped = answer->answer == KV_ANSWER_NOT_FOUND;
@@ -81,7 +81,7 @@ static int fetch_from_start(struct backup *backup, bool *ret_state_dropped)
 	    fwrite(header, 1, sizeof header, backup->file) != sizeof header)
 		return ctl_fail(CTL_FAILED, "cannot write the file: %s", strerror(errno));
 	do {
-		int code = take_piece(backup, ret_state_dropped);
+		int code = fetch_chunk(backup, ret_state_dropped);
 		if (code != CTL_OK || *ret_state_dropped)
 			return code;
 	} while (backup->offset < backup->header.size);
@@ -93,7 +93,7 @@ static int write_header(struct backup *backup)
 {
 	uint8_t buf[KV_BACKUP_HEADER_SIZE];
 	struct kv_member_status status;
-	/* raftctl asks for the member's status after the last piece, so that the time in the status is not earlier than any entry in the
+	/* raftctl asks for the member's status after the last chunk, so that the time in the status is not earlier than any entry in the
 	 * backup. */
 	int code = ctl_ask_status(backup->ctl, &status);
 	if (code != CTL_OK)

@@ -20,9 +20,9 @@
 
 struct dump_command {
 	struct ctl *ctl;
-	const char *prefix;    /* selects the keys of a backup */
-	FILE *file;	       /* A member's dump goes to a temporary file, and a backup's dump to stdout. */
-	uint8_t refused_flags; /* KV_DUMP_ flags that are no longer sent, because an older member refused them. */
+	const char *prefix;	/* selects the keys of a backup */
+	FILE *file;		/* A member's dump goes to a temporary file, and a backup's dump to stdout. */
+	uint8_t rejected_flags; /* KV_DUMP_ flags that are no longer sent, because an older member rejected them. */
 	bool begun;
 	bool more;
 	/* The store's applied index and hash, as the dump's first page reported them. Every later page must report the same values. */
@@ -36,7 +36,7 @@ static void write_item(struct dump_command *dump, const struct kv_item *item)
 {
 	if (dump->ctl->options.revisions)
 		(void)fprintf(dump->file, "%llu ", (unsigned long long)item->revision);
-	/* A key with a lease belongs to a client, so it is printed as a `hold` request and not as `put`. */
+	/* A key with a client lease is a lock, so it is printed as a `hold` request and not as `put`. */
 	(void)fputs(item->lease == 0 ? "put " : item->key[0] == '-' ? "hold -- " : "hold ", dump->file);
 	if (item->deadline != 0 && item->lease == 0)
 		(void)fprintf(dump->file, "-t @%llu ", (unsigned long long)item->deadline);
@@ -62,31 +62,31 @@ static bool write_page(struct dump_command *dump, struct kv_dump_page *page)
 }
 
 /* Fetches and writes one page. Sets *ret_changed if the member no longer has the state of the first page. */
-static int take_page(struct dump_command *dump, bool *ret_changed)
+static int fetch_page(struct dump_command *dump, bool *ret_changed)
 {
 	uint8_t body[KV_DUMP_BODY_SIZE(KV_KEY_SIZE_MAX)];
 	const struct kv_dump_request request = {
-		.flags = (uint8_t)((dump->begun ? KV_DUMP_AFTER : 0) | ((KV_DUMP_DEADLINES | KV_DUMP_LEASES) & ~dump->refused_flags)),
+		.flags = (uint8_t)((dump->begun ? KV_DUMP_AFTER : 0) | ((KV_DUMP_DEADLINES | KV_DUMP_LEASES) & ~dump->rejected_flags)),
 		.applied = dump->begun ? dump->applied : 0,
 		.key = dump->last_key,
 		.key_size = dump->last_key_size};
 	kv_dump_encode(body, &request);
-	const struct ctl_question question = {.member = dump->ctl->options.id,
-					      .type = KV_REQUEST_DUMP,
-					      .body = body,
-					      .size = KV_DUMP_BODY_SIZE(dump->last_key_size),
-					      .handles_refusal = true};
+	const struct ctl_question query = {.member = dump->ctl->options.id,
+					   .type = KV_REQUEST_DUMP,
+					   .body = body,
+					   .size = KV_DUMP_BODY_SIZE(dump->last_key_size),
+					   .handles_refusal = true};
 	const struct kv_answer_body *answer = &dump->ctl->answer;
 	struct kv_dump_page page;
-	int code = ctl_ask(dump->ctl, &question);
+	int code = ctl_ask(dump->ctl, &query);
 	if (code != CTL_OK)
 		return code;
 	*ret_changed = dump->begun && answer->answer == KV_ANSWER_NOT_FOUND;
 	if (*ret_changed)
 		return CTL_OK;
-	if (answer->answer == KV_ANSWER_BAD_REQUEST && (dump->refused_flags & KV_DUMP_DEADLINES) == 0) {
-		dump->refused_flags |= dump->refused_flags == 0 ? KV_DUMP_LEASES : KV_DUMP_DEADLINES;
-		return take_page(dump, ret_changed);
+	if (answer->answer == KV_ANSWER_BAD_REQUEST && (dump->rejected_flags & KV_DUMP_DEADLINES) == 0) {
+		dump->rejected_flags |= dump->rejected_flags == 0 ? KV_DUMP_LEASES : KV_DUMP_DEADLINES;
+		return fetch_page(dump, ret_changed);
 	}
 	if (answer->answer != KV_ANSWER_OK)
 		return ctl_refused(dump->ctl);
@@ -125,7 +125,7 @@ static int try_dump(struct ctl *ctl, bool *ret_changed)
 	if (dump.file == NULL)
 		return ctl_fail(CTL_FAILED, "cannot create a temporary file: %s", strerror(errno));
 	while (code == CTL_OK && !*ret_changed && dump.more)
-		code = take_page(&dump, ret_changed);
+		code = fetch_page(&dump, ret_changed);
 	if (code == CTL_OK && !*ret_changed)
 		code = print_file(dump.file);
 	(void)fclose(dump.file);
@@ -140,7 +140,7 @@ static bool write_selected(void *arg, const struct kv_item *item)
 	size_t size = strlen(dump->prefix);
 	if (item->key_size < size || memcmp(item->key, dump->prefix, size) != 0)
 		return false; /* Keys are sorted, so no later key begins with the prefix. */
-	/* A `hold` line would take the lock of a program that may be long gone. Lines with revisions cannot be sent to a bridge. */
+	/* A `hold` line would acquire the lock of a client that may be long gone. Lines with revisions cannot be sent to a bridge. */
 	if (item->lease != 0 && !dump->ctl->options.revisions)
 		dump->n_locks++;
 	else

@@ -26,7 +26,7 @@ struct health_command {
 	/* A member that is still joining counts as unhealthy, because the cluster may not survive another failure until that member
 	 * votes. */
 	bool joining[RAFT_MEMBERS_MAX];
-	/* Reason why a member on this host could not start again. The text is empty for all other members. */
+	/* This says why a member on this host could not start again. The text is empty for all other members. */
 	char next_start_problem[RAFT_MEMBERS_MAX][KEY_WHY_SIZE];
 	enum key_lists keys;
 };
@@ -45,14 +45,14 @@ static void check_members(struct ctl *ctl, struct health_command *health)
 	}
 }
 
-static enum page_verdict judge(const struct health_command *health, unsigned k)
+static enum page_verdict evaluate(const struct health_command *health, unsigned k)
 {
 	if (health->joining[k] || health->next_start_problem[k][0] != '\0')
 		return PAGE_FAILS;
 	return page_judge(&health->survey.members[k], health->checks);
 }
 
-/* Returns the name of a check, which is its text before the colon: "disk" for "disk: answers". */
+/* Returns the name of a check, which is its text before the colon, such as "disk". */
 static const char *name_check(uint64_t check, char ret[NAME_SIZE])
 {
 	const char *text = kv_check_text(check, false);
@@ -93,7 +93,7 @@ static void print_text(const struct health_command *health)
 			print_next_start(health, k);
 			continue;
 		}
-		printf("member %" PRIu64 ": %s%s\n", member->id, verdicts[judge(health, k)], health->healthy_word);
+		printf("member %" PRIu64 ": %s%s\n", member->id, verdicts[evaluate(health, k)], health->healthy_word);
 		print_checks(member, health->checks);
 		if (health->joining[k])
 			printf("  [-]" JOINING_NAME ": the member is copying the data and is not a voter yet\n");
@@ -126,7 +126,7 @@ static void write_json(const struct health_command *health, struct json *json)
 		json_begin_object(json, NULL);
 		json_u64(json, "id", member->id);
 		json_bool(json, "reachable", survey->members[k].told);
-		page_write_verdict(json, health->healthy_word, judge(health, k));
+		page_write_verdict(json, health->healthy_word, evaluate(health, k));
 		json_begin_array(json, "failed");
 		for (uint64_t check = 1; check <= checks; check <<= 1)
 			if ((failed & check) != 0)
@@ -188,6 +188,6 @@ int ctl_health(struct ctl *ctl)
 		is_healthy &= !checks_service || service_report(ctl, survey, NULL);
 	}
 	for (unsigned k = 0; k < survey->n; k++)
-		is_healthy &= !survey_shows(survey, k) || judge(&health, k) == PAGE_PASSES;
+		is_healthy &= !survey_shows(survey, k) || evaluate(&health, k) == PAGE_PASSES;
 	return survey_reachable(survey) == 0 ? CTL_UNREACHABLE : is_healthy ? CTL_OK : CTL_NEGATIVE;
 }

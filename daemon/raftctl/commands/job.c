@@ -114,7 +114,7 @@ static void signal_all(pid_t command, int signal_number)
 
 struct keeper {
 	struct job_options options;
-	int orders;    /* Socket for messages from raftctl. -1: raftctl was killed. */
+	int orders;    /* raftctl's messages arrive on this socket, which is -1 after raftctl was killed. */
 	pid_t command; /* 0: the command has ended */
 	int status;
 	uint64_t grace_end_ms; /* 0: the job has not received SIGTERM yet */
@@ -171,7 +171,7 @@ static int enforce_deadlines(struct keeper *keeper)
 	return KILL_AGAIN_MS;
 }
 
-static void take_order(struct keeper *keeper)
+static void receive_order(struct keeper *keeper)
 {
 	struct order order;
 	union descriptor_space space;
@@ -215,7 +215,7 @@ static _Noreturn void keep(const struct job_options *options, int orders, pid_t 
 		while (read(children, &info, sizeof info) > 0)
 			;
 		if (polls[1].revents != 0)
-			take_order(&keeper);
+			receive_order(&keeper);
 	}
 	_exit(keeper.status);
 }

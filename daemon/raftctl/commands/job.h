@@ -23,7 +23,7 @@ struct job_options {
 	char *const *command;
 	const sigset_t *signal_mask; /* The command starts with this signal mask. */
 	void (*on_pipe)(int);	     /* The command starts with this SIGPIPE handler. */
-	uint64_t grace_ms;	     /* Longest delay between SIGTERM and SIGKILL. */
+	uint64_t grace_ms;	     /* SIGKILL follows SIGTERM after at most this long. */
 	struct job_deadlines deadlines;
 	int guarded_fd; /* The job's keeper process holds this descriptor open until the job has ended, even if raftctl is killed. */
 };

@@ -1,7 +1,7 @@
 /*
  * raftctl get, scan, range, count, put, expire, ttl, delete and txn. The command line is turned into a request of the line protocol, and
- * the answer is printed. Normally an engine in this process executes the request. If the user cannot read an access key, the bridge
- * executes it instead. Such a user's `status` also goes to the bridge.
+ * the reply is printed. Normally an engine in this process executes the request. If the user cannot read a credential, the bridge executes
+ * it instead. Such a user's `status` also goes to the bridge.
  */
 #include "daemon/raftctl/raftctl.h"
 
@@ -40,7 +40,7 @@ struct key_value_client {
 	struct pool pool;
 	struct buffer unread_lines;
 	bool has_connected;
-	uint64_t revision, deleted; /* The revision and the number of deleted keys from the engine's last answer. */
+	uint64_t revision, deleted; /* These come from the engine's last reply. */
 };
 
 static bool is(const struct key_value_client *client, const char *command)
@@ -63,23 +63,23 @@ int ctl_check_prefix(const char *prefix)
 	return strlen(prefix) <= KV_KEY_SIZE_MAX ? CTL_OK : ctl_fail(CTL_USAGE, "a prefix has at most %u bytes", KV_KEY_SIZE_MAX);
 }
 
-/* Returns the argument index of the value in the txn step at *at, and advances *at to the next step. Returns 0 if the step has no value or
- * is malformed. The parser of the line protocol reports malformed steps later. */
+/* Returns the argument index of the value in the txn operation at *at, and advances *at to the next operation. Returns 0 if the operation
+ * has no value or is malformed. The parser of the line protocol reports malformed operations later. */
 static int next_value(const struct ctl *ctl, int *at)
 {
-	const char *step = ctl->arguments[*at];
-	bool puts = strcmp(step, "put") == 0;
+	const char *operation = ctl->arguments[*at];
+	bool puts = strcmp(operation, "put") == 0;
 	int key = *at + 1;
 	if (puts && key < ctl->n_arguments && strcmp(ctl->arguments[key], "-t") == 0)
 		key += 2;
 	if (puts && key < ctl->n_arguments && strcmp(ctl->arguments[key], "--") == 0)
 		key++;
-	bool has_value = puts || strcmp(step, "equal") == 0;
-	*at = key + (has_value || strcmp(step, "if") == 0 ? 2 : 1);
+	bool has_value = puts || strcmp(operation, "equal") == 0;
+	*at = key + (has_value || strcmp(operation, "if") == 0 ? 2 : 1);
 	return has_value && key + 1 < ctl->n_arguments ? key + 1 : 0;
 }
 
-/* Reads standard input if the value of put, or one value in the steps of txn, is "-". */
+/* Reads standard input if the value of put, or one value in the operations of txn, is "-". */
 static int read_input(struct key_value_client *client)
 {
 	static uint8_t data[KV_VALUE_SIZE_MAX + 1u];
@@ -142,7 +142,7 @@ static int check_delete(const struct ctl *ctl)
  * UTF-8. */
 static bool controls_terminal(const uint8_t *data, size_t size)
 {
-	unsigned n_following = 0; /* Number of continuation bytes that the current UTF-8 character still needs. */
+	unsigned n_following = 0; /* The current UTF-8 character still needs this many continuation bytes. */
 	for (size_t k = 0; k < size; k++) {
 		uint8_t byte = data[k];
 		bool follows = n_following > 0 && (byte & 0xc0) == 0x80;
@@ -199,23 +199,23 @@ static void print_value(struct key_value_client *client, const struct kv_item *i
 		(void)putchar('\n');
 }
 
-static void print_ttl(const struct ctl *ctl, uint64_t revision, bool has_deadline, uint64_t left_ms)
+static void print_ttl(const struct ctl *ctl, uint64_t revision, bool has_ttl, uint64_t left_ms)
 {
 	if (ctl->options.json) {
 		struct json json = ctl_json_begin();
 		json_u64(&json, "revision", revision);
-		json_u64_or_null(&json, "ttl_ms", has_deadline, left_ms);
+		json_u64_or_null(&json, "ttl_ms", has_ttl, left_ms);
 		ctl_json_end(&json);
-	} else if (has_deadline && left_ms >= 1000 && isatty(STDOUT_FILENO) == 1) {
+	} else if (has_ttl && left_ms >= 1000 && isatty(STDOUT_FILENO) == 1) {
 		printf("%" PRIu64 "ms (%s)\n", left_ms, ctl_span(left_ms).text);
-	} else if (has_deadline) {
+	} else if (has_ttl) {
 		printf("%" PRIu64 "ms\n", left_ms); /* `raftctl expire` accepts a duration in this format. */
 	} else {
 		puts("never");
 	}
 }
 
-static int refuse_steps(const struct ctl *ctl, const char *problem)
+static int reject_operations(const struct ctl *ctl, const char *problem)
 {
 	const char *first = ctl->arguments[0];
 	if (begins(first, "if ") || begins(first, "equal ") || begins(first, "get ") || begins(first, "put ") || begins(first, "delete "))
@@ -268,7 +268,7 @@ static void format_request(const struct key_value_client *client, struct file_te
 	file_text_close(file);
 }
 
-/* Prints the error and returns its exit status. `error` is the answer line, or NULL if the bridge did not answer. */
+/* Prints the error and returns its exit status. `error` is the reply line, or NULL if the bridge did not reply. */
 static int report(const struct key_value_client *client, const char *error)
 {
 	if (error == NULL)
@@ -278,7 +278,7 @@ static int report(const struct key_value_client *client, const char *error)
 	if (text == NULL)
 		return ctl_fail(CTL_FAILED, "the bridge sent a reply that this version of raftctl cannot read");
 	if (is(client, "txn") && begins(error, "ERR bad_request "))
-		return refuse_steps(client->ctl, text + 1);
+		return reject_operations(client->ctl, text + 1);
 	if (client->deleted > 0)
 		return ctl_fail(CTL_TIMEOUT,
 				"the request failed after %" PRIu64 " keys had been deleted. Run the command again to delete the rest",
@@ -324,7 +324,7 @@ static char *ask_bridge(struct key_value_client *client, const struct file_text 
 {
 	const struct ctl_options *options = &client->ctl->options;
 	uint64_t end_us = ctl_deadline_us(client->ctl);
-	/* Without a bridge, `status` fails with CTL_FAILED. CTL_UNREACHABLE would claim that no member answers, although no member was
+	/* Without a bridge, `status` fails with CTL_FAILED. CTL_UNREACHABLE would claim that no member replies, although no member was
 	 * asked. */
 	enum ctl_exit without_bridge = is(client, "status") ? CTL_FAILED : CTL_UNREACHABLE;
 	char *line;
@@ -332,7 +332,7 @@ static char *ask_bridge(struct key_value_client *client, const struct file_text 
 		connection_close(&client->connection);
 		if (!connection_open(&client->connection, options->config_path))
 			return give_up(client, ctl_fail(without_bridge, "%s", client->connection.error_text));
-		/* Without --timeout, raftctl waits longer so that the bridge times out first. Only the bridge's answer can say whether a
+		/* Without --timeout, raftctl waits longer so that the bridge times out first. Only the bridge's reply can say whether a
 		 * write took effect. */
 		connection_limit(&client->connection, options->timeout_given ? options->timeout_ms : 4u * options->timeout_ms);
 		if (connection_write(&client->connection, request->bytes, request->len) &&
@@ -342,7 +342,7 @@ static char *ask_bridge(struct key_value_client *client, const struct file_text 
 	return give_up(client, report(client, NULL));
 }
 
-static void take_answer(void *arg, const struct answer *answer)
+static void receive_reply(void *arg, const struct answer *answer)
 {
 	struct key_value_client *client = arg;
 	struct output output = {.pool = &client->pool, .buffer = &client->unread_lines};
@@ -358,15 +358,15 @@ static char *ask_engine(struct key_value_client *client, const struct file_text 
 	int code = CTL_OK;
 	ctl->deadline_us = ctl_deadline_us(ctl);
 	if (client->protocol.codec.read(&client->speaker, (uint8_t *)request->bytes, request->len, &input) != CODEC_CALL) {
-		take_answer(client, &(struct answer){.kind = ANSWER_PROBLEM, .problem = &input.problem});
+		receive_reply(client, &(struct answer){.kind = ANSWER_PROBLEM, .problem = &input.problem});
 	} else if ((code = ctl_connect(ctl, ctl->options.id)) == CTL_OK) {
 		client->has_connected = true;
-		code = ctl_submit(ctl, &input.call, take_answer, client);
+		code = ctl_submit(ctl, &input.call, receive_reply, client);
 	}
 	return code == CTL_OK ? read_next(client) : give_up(client, code);
 }
 
-/* Sends the request and returns the first line of the answer. After an error it sets client->exit_code and returns NULL. */
+/* Sends the request and returns the first line of the reply. After an error it sets client->exit_code and returns NULL. */
 static char *ask(struct key_value_client *client)
 {
 	struct file_text request;
@@ -378,7 +378,7 @@ static char *ask(struct key_value_client *client)
 	return line;
 }
 
-/* Printing the answer --------------------------------------------------------------------------------- */
+/* Printing the reply --------------------------------------------------------------------------------- */
 
 /* Splits the text into words and decodes them in place. Returns false if the text is malformed or empty. */
 static bool split(char *text, struct line *ret_line)
@@ -430,7 +430,7 @@ static int print_single(struct key_value_client *client)
 	} else if (is_count) {
 		printf(ctl->options.json ? "{\"count\":%" PRIu64 "}\n" : "%" PRIu64 "\n", number);
 	} else if (is_ttl) {
-		/* The answer's third word is either the TTL as a number or the word "never". */
+		/* The reply's third word is either the TTL as a number or the word "never". */
 		print_ttl(ctl, revision, line.words[2].data[0] != 'n', number);
 	} else {
 		printf(ctl->options.json ? "{\"revision\":%" PRIu64 "}\n" : "OK %" PRIu64 "\n", revision);
@@ -438,7 +438,7 @@ static int print_single(struct key_value_client *client)
 	return CTL_OK;
 }
 
-/* Prints the keys of an answer that begins with the line `text`. Returns the first line after them, or NULL as read_next does. */
+/* Prints the keys of a reply that begins with the line `text`. Returns the first line after them, or NULL as read_next does. */
 static char *print_keys(struct key_value_client *client, const char *tag, char *text)
 {
 	for (struct line line; text != NULL && begins(text, "KEY "); text = read_next(client)) {
@@ -515,7 +515,7 @@ static int print_status(struct key_value_client *client)
 
 /* txn ------------------------------------------------------------------------------------------------------- */
 
-/* Adds the numbers of the steps that were not executed. The text looks like "ERR partial step 65, 66: not executed …". */
+/* Adds the numbers of the operations that were not executed. The text looks like "ERR partial step 65, 66: not executed …". */
 static void write_left_out(struct json *json, char *text)
 {
 	json_begin_array(json, "left_out");
@@ -524,7 +524,7 @@ static void write_left_out(struct json *json, char *text)
 	json_end_array(json);
 }
 
-/* Prints the key whose condition has failed. `text` is the MISMATCH line of a transaction's answer. */
+/* Prints the key whose condition has failed. `text` is the MISMATCH line of a transaction's reply. */
 static int print_mismatch(struct key_value_client *client, char *text)
 {
 	struct line line;
@@ -544,7 +544,7 @@ static int print_mismatch(struct key_value_client *client, char *text)
 	return CTL_NEGATIVE;
 }
 
-/* Prints the last line of a transaction's answer. `keys` holds the JSON array elements for the keys that were read. */
+/* Prints the last line of a transaction's reply. `keys` holds the JSON array elements for the keys that were read. */
 static int print_end(struct key_value_client *client, char *text, const struct file_text *keys)
 {
 	bool done = begins(text, "OK ");
@@ -568,7 +568,7 @@ static int print_end(struct key_value_client *client, char *text, const struct f
 	return done ? CTL_OK : ctl_fail(CTL_FAILED, "%s", text + strlen("ERR partial "));
 }
 
-/* The JSON document has the revision before the keys, but the answer has the revision last. So the keys are collected in memory first. */
+/* The JSON document has the revision before the keys, but the reply has the revision last. So the keys are collected in memory first. */
 static int print_transaction(struct key_value_client *client)
 {
 	struct file_text keys;

@@ -1,11 +1,12 @@
 /*
- * raftctl lock: runs a job (job.h) while holding a key. Without a command, raftctl holds the key until it gets a signal.
+ * raftctl lock: runs a job (job.h) while holding a lock, which is an ephemeral key. Without a command, raftctl holds the lock until it gets
+ * a signal.
  *
  * raftctl is a client of the bridge on this host. The bridge removes the key when the connection ends (kv/client/engine/holds.c). After a
- * restart of the bridge, raftctl takes the key again with the same value and gets a new token. The job knows only its first token, so the
- * job is ended then, unless --keep-running is given.
+ * restart of the bridge, raftctl acquires the lock again with the same value and gets a new fencing token. The job knows only its first
+ * token, so the job is terminated then, unless --keep-running is given.
  *
- * After a read has found the key, no other host can get it for seven seconds, even if the bridge or the network fails
+ * After a read has found the key, no other host can acquire the lock for seven seconds, even if the bridge or the network fails
  * (kv/client/engine/lease.h). raftctl reads the key twice a second, and each successful read extends the job's deadlines.
  */
 #include "daemon/raftctl/raftctl.h"
@@ -25,7 +26,7 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
-#define WAIT_LONG "1h" /* Without --wait, raftctl waits for the key forever, in requests of one hour each. */
+#define WAIT_LONG "1h" /* Without --wait, raftctl waits for the lock forever, in requests of one hour each. */
 #define READ_EVERY_MS 500u
 #define TERM_AFTER_MS 5000u /* The job gets SIGTERM five seconds after the last read that found the key. */
 #define KILL_AFTER_MS 6500u /* The job gets SIGKILL 6.5 seconds after the last read that found the key. */
@@ -46,68 +47,68 @@ struct lock {
 	char own_value[VALUE_SIZE];
 };
 
-/* Taking the key --------------------------------------------------------------------------------------- */
+/* Acquiring the lock ----------------------------------------------------------------------------------- */
 
-/* Sends the request with the key and the optional value, and reads the answer. Returns false if the connection is broken. */
-static bool ask(struct lock *lock, const char *request, const char *value, char **ret_answer)
+/* Sends the request with the key and the optional value, and reads the reply. Returns false if the connection is broken. */
+static bool ask(struct lock *lock, const char *request, const char *value, char **ret_reply)
 {
-	return connection_send(&lock->connection, request, lock->key, value) && (*ret_answer = connection_read(&lock->connection)) != NULL;
+	return connection_send(&lock->connection, request, lock->key, value) && (*ret_reply = connection_read(&lock->connection)) != NULL;
 }
 
-/* Tries once to take the key. Returns CTL_OK, CTL_HELD if another client has the key, CTL_UNREACHABLE if a retry may help, or
+/* Tries once to acquire the lock. Returns CTL_OK, CTL_HELD if another client holds it, CTL_UNREACHABLE if a retry may help, or
  * CTL_FAILED. */
-static int try_hold(struct lock *lock, const char *wait, char **ret_answer)
+static int try_acquire(struct lock *lock, const char *wait, char **ret_reply)
 {
 	char request[64];
 	if (!connection_open(&lock->connection, lock->ctl->options.config_path))
 		return CTL_UNREACHABLE;
 	(void)snprintf(request, sizeof request, wait != NULL ? "hold -w %s --" : "hold --", wait);
-	if (!ask(lock, request, lock->value, ret_answer)) {
+	if (!ask(lock, request, lock->value, ret_reply)) {
 		connection_close(&lock->connection);
 		return CTL_UNREACHABLE;
 	}
-	if (begins(*ret_answer, "OK ")) {
-		lock->token = strtoull(*ret_answer + 3, NULL, 10);
+	if (begins(*ret_reply, "OK ")) {
+		lock->token = strtoull(*ret_reply + 3, NULL, 10);
 		return CTL_OK;
 	}
-	if (begins(*ret_answer, "HELD "))
+	if (begins(*ret_reply, "HELD "))
 		return CTL_HELD;
-	return connection_is_temporary_error(*ret_answer) ? CTL_UNREACHABLE : CTL_FAILED;
+	return connection_is_temporary_error(*ret_reply) ? CTL_UNREACHABLE : CTL_FAILED;
 }
 
-static int take(struct lock *lock)
+static int acquire(struct lock *lock)
 {
 	const char *wait = lock->ctl->options.wait;
 	const struct line_word word = {(const uint8_t *)wait, wait != NULL ? strlen(wait) : 0};
-	const char *mistake;
+	const char *problem;
 	uint8_t deadline;
 	uint64_t time;
-	bool waits = wait == NULL, told = false;
-	char *answer = NULL;
+	bool waits = wait == NULL, wait_reported = false;
+	char *reply = NULL;
 	int code;
 	if (wait != NULL && strspn(wait, "0") == strlen(wait))
 		wait = NULL;
-	else if (wait != NULL && (mistake = line_read_ttl(&word, &deadline, &time)) != NULL)
-		return ctl_fail(CTL_USAGE, "--wait %s: %s", wait, mistake);
-	while ((code = try_hold(lock, waits ? WAIT_LONG : wait, &answer)) != CTL_OK) {
+	else if (wait != NULL && (problem = line_read_ttl(&word, &deadline, &time)) != NULL)
+		return ctl_fail(CTL_USAGE, "--wait %s: %s", wait, problem);
+	while ((code = try_acquire(lock, waits ? WAIT_LONG : wait, &reply)) != CTL_OK) {
 		if (code == CTL_FAILED)
-			return ctl_fail(CTL_FAILED, "cannot acquire the lock %s: %s", lock->key, connection_explain(answer));
+			return ctl_fail(CTL_FAILED, "cannot acquire the lock %s: %s", lock->key, connection_explain(reply));
 		if (code == CTL_HELD && !waits)
-			return ctl_fail(CTL_HELD, "another client holds %s: %s", lock->key, answer + 5);
+			return ctl_fail(CTL_HELD, "another client holds %s: %s", lock->key, reply + 5);
 		bool is_denied = lock->connection.fd < 0 && lock->connection.last_errno == EACCES;
 		if (code == CTL_UNREACHABLE && (!waits || is_denied))
 			return ctl_fail(lock->connection.fd < 0 ? CTL_UNREACHABLE : CTL_TIMEOUT, "cannot acquire the lock %s: %s",
-					lock->key, lock->connection.fd < 0 ? lock->connection.error_text : answer);
-		if (code == CTL_UNREACHABLE && !told)
-			ctl_note("waiting for the bridge: %s", lock->connection.fd < 0 ? lock->connection.error_text : answer);
-		told = true;
+					lock->key, lock->connection.fd < 0 ? lock->connection.error_text : reply);
+		if (code == CTL_UNREACHABLE && !wait_reported)
+			ctl_note("waiting for the bridge: %s", lock->connection.fd < 0 ? lock->connection.error_text : reply);
+		wait_reported = true;
 		if (code == CTL_UNREACHABLE)
 			(void)usleep(CONNECTION_RETRY_US);
 	}
 	return CTL_OK;
 }
 
-/* Keeping the key -------------------------------------------------------------------------------------- */
+/* Keeping the lock ------------------------------------------------------------------------------------- */
 
 static struct job_deadlines deadlines_of(const struct lock *lock)
 {
@@ -115,7 +116,8 @@ static struct job_deadlines deadlines_of(const struct lock *lock)
 				      .kill_ms = lock->confirmed_ms + KILL_AFTER_MS};
 }
 
-/* Returns the time at which raftctl gives the key up, unless a read finds it before. A job that is already ending has until its SIGKILL. */
+/* Returns the time at which raftctl considers the lock lost, unless a read finds its key before. A job that is already ending has until its
+ * SIGKILL. */
 static uint64_t lost_ms_of(const struct lock *lock)
 {
 	return lock->confirmed_ms + (lock->token_ended ? KILL_AFTER_MS : TERM_AFTER_MS);
@@ -133,54 +135,55 @@ static int ms_until(uint64_t end_ms)
 	return end_ms > now_ms ? (int)(end_ms - now_ms) : 0;
 }
 
-static bool shows_token(const struct lock *lock, const char *answer)
+static bool shows_token(const struct lock *lock, const char *reply)
 {
-	return begins(answer, "VALUE ") && strtoull(answer + 6, NULL, 10) == lock->token;
+	return begins(reply, "VALUE ") && strtoull(reply + 6, NULL, 10) == lock->token;
 }
 
-/* Checks that raftctl still holds the key before the job starts. The answer to `hold` may be outdated, because the bridge or raftctl may
+/* Checks that raftctl still holds the lock before the job starts. The reply to `hold` may be outdated, because the bridge or raftctl may
  * have been paused. */
 static int confirm_first(struct lock *lock)
 {
-	char *answer = NULL;
+	char *reply = NULL;
 	lock->confirmed_ms = lock->last_read_sent_ms = clock_ms(CLOCK_BOOTTIME);
 	connection_limit(&lock->connection, TERM_AFTER_MS);
-	bool answered = ask(lock, "get", NULL, &answer);
+	bool replied = ask(lock, "get", NULL, &reply);
 	connection_limit(&lock->connection, 0);
-	if (answered && shows_token(lock, answer))
+	if (replied && shows_token(lock, reply))
 		return CTL_OK;
-	return ctl_fail(CTL_FAILED, "lost %s right after acquiring it: %s", lock->key, answered ? answer : lock->connection.error_text);
+	return ctl_fail(CTL_FAILED, "lost %s right after acquiring it: %s", lock->key, replied ? reply : lock->connection.error_text);
 }
 
 static void send_read(struct lock *lock)
 {
 	lock->read_in_flight = true;
 	lock->last_read_sent_ms = clock_ms(CLOCK_BOOTTIME);
-	/* A failed send is ignored, because reading the answer detects a closed connection. */
+	/* A failed send is ignored, because reading the reply detects a closed connection. */
 	(void)connection_send(&lock->connection, "get", lock->key, NULL);
 }
 
-/* Takes the key again after the bridge has ended or restarted. That is possible because the key expires only some seconds after the
- * bridge ends. Returns false if the key is lost: it is gone, or a new revision shows that another client has held it meanwhile. */
-static bool take_again(struct lock *lock, uint64_t end_ms)
+/* Acquires the lock again after the bridge has stopped or restarted. That is possible because the key expires only some seconds after the
+ * bridge stops. Returns false if the lock is lost: its key is gone, or a new revision shows that another client has held it in the
+ * meantime. */
+static bool reacquire(struct lock *lock, uint64_t end_ms)
 {
-	char *answer = NULL;
+	char *reply = NULL;
 	lock->read_in_flight = false;
 	connection_close(&lock->connection);
 	for (; ms_until(end_ms) > 0; (void)usleep(CONNECTION_RETRY_US)) {
 		if (!connection_open(&lock->connection, lock->ctl->options.config_path))
 			continue;
-		/* The connection must outlive the job even if raftctl gives up on it, because its end would release the key. */
+		/* The connection must outlive the job even if raftctl gives up on it, because its end would release the lock. */
 		job_guard(&lock->job, lock->connection.fd);
-		/* The wait needs a limit, because the bridge answers late if it cannot reach a majority. */
+		/* The wait needs a limit, because the bridge replies late if it cannot reach a quorum. */
 		connection_limit(&lock->connection, (uint64_t)ms_until(end_ms) + 1);
-		if (!ask(lock, "get", NULL, &answer)) {
+		if (!ask(lock, "get", NULL, &reply)) {
 			connection_close(&lock->connection);
 			continue;
 		}
-		if (begins(answer, "NOT_FOUND") || (begins(answer, "VALUE ") && !shows_token(lock, answer)))
+		if (begins(reply, "NOT_FOUND") || (begins(reply, "VALUE ") && !shows_token(lock, reply)))
 			return false;
-		if (begins(answer, "VALUE ") && try_hold(lock, NULL, &answer) == CTL_OK) {
+		if (begins(reply, "VALUE ") && try_acquire(lock, NULL, &reply) == CTL_OK) {
 			connection_limit(&lock->connection, 0);
 			send_read(lock); /* only a read extends the job's deadlines */
 			return true;
@@ -189,19 +192,19 @@ static bool take_again(struct lock *lock, uint64_t end_ms)
 	return false;
 }
 
-/* Releases the key and waits for the answer, so that the key is free when raftctl exits. */
+/* Releases the lock and waits for the reply, so that the lock is free when raftctl exits. */
 static void release(struct lock *lock)
 {
 	char *line;
-	/* Limit the wait for the answer, because the bridge may hang. */
+	/* Limit the wait for the reply, because the bridge may hang. */
 	connection_limit(&lock->connection, lock->ctl->options.timeout_ms);
 	if (ask(lock, "release --", NULL, &line) && lock->read_in_flight)
-		/* The first answer belonged to an earlier `get`, so the answer to `release` is still to be read. */
+		/* The first reply belonged to an earlier `get`, so the reply to `release` is still to be read. */
 		(void)connection_read(&lock->connection);
 }
 
-/* Ends the job after the key was lost. The connection stays open until the job has ended, because closing it would make the bridge release
- * the key. */
+/* Terminates the job after the lock was lost. The connection stays open until the job has ended, because closing it would make the bridge
+ * release the lock. */
 static int give_up(struct lock *lock, const char *why)
 {
 	uint64_t kill_ms = clock_ms(CLOCK_BOOTTIME) + KILL_AFTER_MS - TERM_AFTER_MS, latest_ms = deadlines_of(lock).kill_ms;
@@ -214,7 +217,7 @@ static int give_up(struct lock *lock, const char *why)
 
 /* Handles one signal: reaps the job on SIGCHLD, and forwards other signals to the command. Returns true if raftctl should exit with
  * *ret_code. */
-static bool take_signal(struct lock *lock, int *ret_code)
+static bool handle_signal(struct lock *lock, int *ret_code)
 {
 	struct signalfd_siginfo info;
 	if (read(lock->signal_fd, &info, sizeof info) != (ssize_t)sizeof info)
@@ -227,8 +230,8 @@ static bool take_signal(struct lock *lock, int *ret_code)
 	return lock->job.keeper == 0;
 }
 
-/* Ends the job because the bridge restarts. The job's token stays valid until the key is taken again, so the job can still write while it
- * ends. Returns true if the job has ended, with its exit status in *ret_code. */
+/* Terminates the job because the bridge restarts. The job's token stays valid until the lock is acquired again, so the job can still write
+ * while it ends. Returns true if the job has ended, with its exit status in *ret_code. */
 static bool end_with_token(struct lock *lock, int *ret_code)
 {
 	struct pollfd signals = {.fd = lock->signal_fd, .events = POLLIN};
@@ -236,7 +239,7 @@ static bool end_with_token(struct lock *lock, int *ret_code)
 	job_set_deadlines(&lock->job, deadlines_of(lock));
 	ctl_note("the fencing token of %s ends, because the bridge on this host has stopped; terminating the command", lock->key);
 	while (poll(&signals, 1, ms_until(lock->confirmed_ms + TERM_AFTER_MS)) > 0)
-		if (take_signal(lock, ret_code))
+		if (handle_signal(lock, ret_code))
 			return true;
 	return false;
 }
@@ -247,13 +250,13 @@ static void print_token(const struct lock *lock)
 	(void)fflush(stdout);
 }
 
-/* Handles the loss of the connection to the bridge. Returns true if the key is held again, and false if raftctl should exit with
+/* Handles the loss of the connection to the bridge. Returns true if the lock is held again, and false if raftctl should exit with
  * *ret_code. */
 static bool outlive_bridge(struct lock *lock, int *ret_code)
 {
 	bool has_job = lock->job.keeper != 0;
 	bool job_ended = has_job && !lock->ctl->options.keep_running && !lock->token_ended && end_with_token(lock, ret_code);
-	bool held = take_again(lock, lost_ms_of(lock));
+	bool held = reacquire(lock, lost_ms_of(lock));
 	if (job_ended && held)
 		release(lock);
 	else if (!job_ended && !held)
@@ -263,8 +266,8 @@ static bool outlive_bridge(struct lock *lock, int *ret_code)
 	return held && !job_ended;
 }
 
-/* Holds the key until the job has ended, a signal ends raftctl, or the key is lost. Returns the exit status. */
-static int keep_key(struct lock *lock)
+/* Holds the lock until the job has ended, a signal ends raftctl, or the lock is lost. Returns the exit status. */
+static int keep_lock(struct lock *lock)
 {
 	for (;;) {
 		struct pollfd polls[] = {{.fd = lock->signal_fd, .events = POLLIN}, {.fd = lock->connection.fd, .events = POLLIN}};
@@ -275,7 +278,7 @@ static int keep_key(struct lock *lock)
 		(void)poll(polls, 2, ms_until(lock->read_in_flight ? lost_ms : lock->last_read_sent_ms + READ_EVERY_MS));
 		if (ms_until(lost_ms) == 0)
 			return give_up(lock, "the bridge on this host does not reply, or cannot reach a quorum");
-		if (polls[0].revents != 0 && take_signal(lock, &code)) {
+		if (polls[0].revents != 0 && handle_signal(lock, &code)) {
 			release(lock);
 			return code;
 		}
@@ -309,8 +312,8 @@ static bool start_job(struct lock *lock, const sigset_t *signal_mask, void (*on_
 	       setenv("RAFT_LOCK_TOKEN", token, 1) == 0 && job_start(&lock->job, &options);
 }
 
-/* Sets the default value, "host:pid:random". A bridge gives a key back to whoever asks with the same value, and containers can share both
- * the host name and the pid. Returns false with errno set. */
+/* Sets the default value, "host:pid:random". A bridge gives a lock back to any client that asks with the same value, and containers can
+ * share both the host name and the pid. Returns false with errno set. */
 static bool make_unique_value(struct lock *lock)
 {
 	char host[256] = "";
@@ -330,7 +333,7 @@ static void exit_on_signal(int signal_number)
 	_exit(128 + signal_number);
 }
 
-/* The kernel applies no default action to process 1, so without a handler a container could not be stopped while it waits for the key. */
+/* The kernel applies no default action to process 1, so without a handler a container could not be stopped while it waits for the lock. */
 static void handle_as_process_one(void)
 {
 	static const int endings[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT};
@@ -350,11 +353,11 @@ static sigset_t command_signals(void)
 	return signals;
 }
 
-/* Returns a signalfd for the signals that take_signal handles, or -1. */
+/* Returns a signalfd for the signals that handle_signal handles, or -1. */
 static int open_signal_fd(bool has_command)
 {
 	sigset_t signals = command_signals();
-	/* Signals that arrived while raftctl waited for the key are discarded, because they would kill a command that is just starting. */
+	/* Signals that arrived while raftctl waited for the lock are discarded, because they would kill a command that is just starting. */
 	while (sigtimedwait(&signals, NULL, &(struct timespec){0}) > 0)
 		;
 	if (has_command)
@@ -384,7 +387,7 @@ int ctl_lock(struct ctl *ctl)
 	(void)sigprocmask(SIG_BLOCK, has_command ? &deferred : NULL, &before);
 	if (getpid() == 1)
 		handle_as_process_one();
-	code = take(&lock);
+	code = acquire(&lock);
 	if (code == CTL_OK)
 		code = confirm_first(&lock);
 	if (code == CTL_OK) {
@@ -394,7 +397,7 @@ int ctl_lock(struct ctl *ctl)
 		if (lock.signal_fd < 0 || (has_command && !start_job(&lock, &before, on_pipe)))
 			code = ctl_fail(CTL_FAILED, "cannot run a command: %s", strerror(errno));
 		else
-			code = keep_key(&lock);
+			code = keep_lock(&lock);
 	}
 	connection_close(&lock.connection);
 	return code;

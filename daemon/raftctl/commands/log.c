@@ -3,8 +3,8 @@
  *
  *     INDEX TERM TIME SESSION:SEQUENCE put KEY SIZE
  *
- * An entry without a session shows "-". With --values, the value replaces its size. The steps of a transaction are printed as in a txn of
- * the line protocol. A lease entry shows the lease's number and duration; the number is 0 when the entry opens a new lease. Uncommitted
+ * An entry without a session shows "-". With --values, the value replaces its size. The operations of a transaction are printed as in a txn
+ * of the line protocol. A lease entry shows the lease's number and duration; the number is 0 when the entry opens a new lease. Uncommitted
  * entries are printed too, although a leader may replace them later.
  */
 #include "daemon/raftctl/raftctl.h"
@@ -38,9 +38,9 @@ static void print_value(const struct log_view *view, const uint8_t *value, uint3
 		printf("%" PRIu32, size);
 }
 
-/* Prints a step's deadline in the syntax of the line protocol. That protocol cannot express KV_DEADLINE_KEEP and KV_DEADLINE_LATER,
- * which are printed as "kept" and "<n>ms-later". */
-static void print_deadline(const struct kv_step *step)
+/* Prints an operation's TTL in the syntax of the line protocol. That protocol cannot express KV_DEADLINE_KEEP and KV_DEADLINE_LATER, which
+ * are printed as "kept" and "<n>ms-later". */
+static void print_ttl(const struct kv_step *step)
 {
 	switch ((enum kv_deadline)step->deadline) {
 	case KV_DEADLINE_NONE:
@@ -77,7 +77,7 @@ static void print_operation(struct log_view *view, const struct kv_step *step)
 	printf(" %s ", kv_step_name(step->operation));
 	if (step->operation == KV_STEP_PUT && step->deadline != KV_DEADLINE_NONE) {
 		(void)fputs("-t ", stdout);
-		print_deadline(step);
+		print_ttl(step);
 		(void)putchar(' ');
 	}
 	ctl_print_word(stdout, step->key, step->key_size);
@@ -85,11 +85,11 @@ static void print_operation(struct log_view *view, const struct kv_step *step)
 		print_value(view, step->argument, step->argument_size);
 	if (step->operation == KV_STEP_EXPIRE) {
 		(void)putchar(' ');
-		print_deadline(step);
+		print_ttl(step);
 	}
 }
 
-static void print_steps(struct log_view *view, const struct kv_command *command)
+static void print_transaction(struct log_view *view, const struct kv_command *command)
 {
 	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
 	struct kv_step step;
@@ -119,7 +119,7 @@ static void print_command(struct log_view *view, const struct kv_command *comman
 	if (command->operation == KV_PUT || command->operation == KV_CAS)
 		print_value(view, command->value, command->value_size);
 	if (command->operation == KV_TRANSACTION)
-		print_steps(view, command);
+		print_transaction(view, command);
 	if (command->operation == KV_LEASE)
 		printf(" %" PRIu64 " %" PRIu32 "ms", command->expected, kv_command_lease_ms(command));
 }

@@ -1,4 +1,4 @@
-/* Checks whether a member on this host could start again with the host's present files, addresses and access keys. */
+/* Checks whether a member on this host could start again with the host's present files, addresses and credentials. */
 #include "daemon/raftctl/raftctl.h"
 
 #include "daemon/raftctl/setup/key_list.h"
@@ -15,7 +15,7 @@
 
 static struct config file; /* The contents of raft.conf, as read_section last parsed them. */
 
-static void keep_mistake(void *arg, const char *line)
+static void keep_error(void *arg, const char *line)
 {
 	(void)snprintf(arg, KEY_WHY_SIZE, "%s", line);
 }
@@ -24,7 +24,7 @@ static void keep_mistake(void *arg, const char *line)
  * cluster's current members, whereas a starting member uses the file. */
 static const struct config_member *read_section(const struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 {
-	if (config_read(ctl->options.config_path, &file, keep_mistake, why) != 0)
+	if (config_read(ctl->options.config_path, &file, keep_error, why) != 0)
 		return NULL;
 	(void)snprintf(why, KEY_WHY_SIZE, "%.1000s has no section [member %" PRIu64 "]", ctl->options.config_path, id);
 	return config_find_member(&file, id);
@@ -53,8 +53,8 @@ static bool is_encrypted(const struct ctl *ctl, const char *name)
 	return path_exists(path_beside(ctl->options.config_path, path_format("private/%s.encrypted", name).text));
 }
 
-/* Returns true if raftd would refuse to start because authorized_keys is missing. A host needs that file if it has the private cluster
- * key, unless raft.conf has a keyed_ports line. */
+/* Returns true if raftd would reject to start because authorized_keys is missing. A host needs that file if it has the private cluster key,
+ * unless raft.conf has a keyed_ports line. */
 static bool lacks_key_file(const struct ctl *ctl)
 {
 	char why[KEY_WHY_SIZE];
@@ -75,12 +75,12 @@ static bool check_key_file(const struct ctl *ctl, char why[KEY_WHY_SIZE])
 		(void)snprintf(why, KEY_WHY_SIZE, "%.1000s is missing: copy it from the host of another member", path.text);
 		return false;
 	}
-	bool is_well = file.keyed_ports.n_ranges == 0 || keyring_read(path.text, &ring, keep_mistake, why) == 0;
+	bool is_valid = file.keyed_ports.n_ranges == 0 || keyring_read(path.text, &ring, keep_error, why) == 0;
 	(void)keyring_free(ring);
-	return is_well;
+	return is_valid;
 }
 
-/* Checks that members before version 0.5 accept the access key of member `id`. They do not send their list of keys, so raftctl tests the
+/* Checks that members before version 0.5 accept the credential of member `id`. They do not send their list of keys, so raftctl tests the
  * key by connecting with it. Also checks that this host's authorized_keys lists the key for member `id`. */
 static void check_old_members(const struct ctl *ctl, uint64_t id, const struct keyring *own_list, const struct transport_keys *keys,
 			      char why[KEY_WHY_SIZE])
@@ -141,7 +141,7 @@ static void check_accepted(struct ctl *ctl, uint64_t id, const struct keyring *o
 	key_views_forget(&members);
 }
 
-/* Returns false if the member could not start with the keys on this host, or if other members would refuse its keys. raftctl cannot check
+/* Returns false if the member could not start with the keys on this host, or if other members would reject its keys. raftctl cannot check
  * an encrypted key, because only systemd can decrypt it. See "Encrypt private keys" in raft-kv(7). */
 static bool check_keys(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 {
@@ -153,7 +153,7 @@ static bool check_keys(struct ctl *ctl, uint64_t id, char why[KEY_WHY_SIZE])
 	why[0] = '\0';
 	if (ctl->config.keyed_ports.n_ranges == 0 || is_encrypted(ctl, "cluster.key") || is_encrypted(ctl, name.text))
 		return true;
-	if (keyring_read(path_beside(config_path, "authorized_keys").text, &ring, keep_mistake, why) == 0 &&
+	if (keyring_read(path_beside(config_path, "authorized_keys").text, &ring, keep_error, why) == 0 &&
 	    curve_load(config_path, ring, name.text, true, &keys, why) == 0 && member != NULL &&
 	    config_is_keyed(&ctl->config, member->peer))
 		check_accepted(ctl, id, ring, &keys, why);

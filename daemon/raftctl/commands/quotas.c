@@ -9,7 +9,7 @@
 
 #define FULL_PERCENT 95U
 
-/* The applications that one member knows, or those in the raft.conf of this host. */
+/* A source has the applications that one member knows, or those in the raft.conf of this host. */
 struct source {
 	uint64_t id; /* 0: this host */
 	struct kv_applications applications;
@@ -19,7 +19,7 @@ struct source {
 struct sources {
 	unsigned n;
 	struct source all[1 + RAFT_MEMBERS_MAX];
-	const struct source *leader; /* NULL: no leader has answered */
+	const struct source *leader; /* NULL: no leader has replied */
 };
 
 static void gather(struct ctl *ctl, const struct survey *survey, struct sources *sources)

@@ -1,6 +1,6 @@
 /*
  * raftctl restart --rolling: restarts the members that systemd runs on this host, one after another. A member is restarted only while the
- * cluster has a majority without it (see rolling.h). raftctl then waits until that member has caught up. A leader hands over its leadership
+ * cluster has a quorum without it (see rolling.h). raftctl then waits until that member has caught up. A leader transfers its leadership
  * when it stops. The first problem ends the command, and the remaining members keep running.
  */
 #include "daemon/raftctl/raftctl.h"
@@ -32,8 +32,8 @@
 #define MEMBER_TIMEOUT_US 120000000u
 /* Before the first restart, raftctl waits at most ten seconds for a healthy cluster. That is enough for an election to finish. */
 #define FIRST_WAIT_US 10000000u
-/* Each round of status requests waits half a second for the answers. */
-#define ANSWER_US 500000u
+/* Each status poll waits half a second for the replies. */
+#define REPLY_US 500000u
 
 struct restart {
 	struct ctl *ctl;
@@ -100,7 +100,7 @@ static int systemctl(const char *const *arguments, uint64_t deadline_us, char *r
 /* Finding the members that systemd runs on this host -------------------------------------------------- */
 
 /* Handles one line of `systemctl list-units`. Its first three columns are the unit, the load state and the active state. */
-static int take_unit(struct restart *restart, const char *line)
+static int parse_unit(struct restart *restart, const char *line)
 {
 	uint64_t id;
 	char unit[64], number[32], active[32];
@@ -131,14 +131,14 @@ static int find_units(struct restart *restart)
 	if (code == CTL_TIMEOUT)
 		return ctl_fail((enum ctl_exit)code, "systemctl does not respond");
 	for (char *line = strtok_r(listing, "\n", &rest); code == CTL_OK && line != NULL; line = strtok_r(NULL, "\n", &rest))
-		code = take_unit(restart, line);
+		code = parse_unit(restart, line);
 	return code;
 }
 
 /* Asking for the state of the cluster ----------------------------------------------------------------- */
 
-/* Describes a member for rolling.h. ctl->membership has its role from the time when raftctl started. Its status shows whether it has
- * gained or lost its vote since then. If no member answered at the start, all members in raft.conf count as voters. */
+/* Describes a member for rolling.h. ctl->membership has its role from the time when raftctl started. Its status shows whether it has gained
+ * or lost its vote since then. If no member replied at the start, all members in raft.conf count as voters. */
 static struct rolling_member describe(const struct ctl *ctl, const struct page_member *member)
 {
 	const struct kv_member *listed = kv_membership_find(&ctl->membership, member->id);
@@ -158,7 +158,7 @@ static struct rolling_member describe(const struct ctl *ctl, const struct page_m
 				       .applied = status->applied};
 }
 
-/* Marks the members from which the leader gets no answers. A leader before version 0.5 cannot report them. In that case no member is
+/* Marks the members from which the leader gets no replies. A leader before version 0.5 cannot report them. In that case no member is
  * marked, because otherwise such a cluster could never be restarted for an upgrade. */
 static void ask_leader(struct restart *restart, uint64_t leader)
 {
@@ -171,11 +171,11 @@ static void ask_leader(struct restart *restart, uint64_t leader)
 	}
 }
 
-/* Asks all members for their status again, and discards their earlier answers. */
+/* Asks all members for their status again, and discards their earlier replies. */
 static void refresh_view(struct restart *restart)
 {
 	struct survey survey;
-	survey_ask(&restart->ctl->links, restart->ctl->links.n, ANSWER_US, ANSWER_US, &survey);
+	survey_ask(&restart->ctl->links, restart->ctl->links.n, REPLY_US, REPLY_US, &survey);
 	restart->view.n = survey.n;
 	for (unsigned k = 0; k < survey.n; k++) {
 		restart->view.members[k] = describe(restart->ctl, &survey.members[k]);
@@ -199,14 +199,14 @@ static void begin_wait(struct restart *restart)
 
 /* Restarting the members ------------------------------------------------------------------------------ */
 
-static int refuse(const struct restart *restart, uint64_t id, const struct rolling_verdict *verdict)
+static int report_unsafe(const struct restart *restart, uint64_t id, const struct rolling_verdict *verdict)
 {
 	if (!verdict->led)
 		return ctl_fail(CTL_NEGATIVE,
 				"member %" PRIu64 " was not restarted: the cluster has no leader. See 'raftctl status'. "
 				"--force restarts it anyway",
 				id);
-	if (verdict->joining && verdict->well >= verdict->needed)
+	if (verdict->joining && verdict->healthy >= verdict->needed)
 		return ctl_fail(CTL_NEGATIVE,
 				"member %" PRIu64 " was not restarted: another member is joining and is not a voter yet. Try again "
 				"when 'raftctl member list' shows it as a voter. --force restarts it anyway",
@@ -215,21 +215,21 @@ static int refuse(const struct restart *restart, uint64_t id, const struct rolli
 			"member %" PRIu64 " was not restarted: without it the cluster would have no quorum. %u of the other voters "
 			"must be up to date (entry %" PRIu64 "); %u are, %u do not reply, and the leader has no acknowledgement "
 			"from %u. See 'raftctl status'. --force restarts it anyway",
-			id, verdict->needed, restart->target, verdict->well, verdict->silent, verdict->unheard);
+			id, verdict->needed, restart->target, verdict->healthy, verdict->silent, verdict->unheard);
 }
 
 /* Waits until the cluster can work without this member. */
-static int await_turn(struct restart *restart, uint64_t id, uint64_t deadline_us)
+static int await_safe_moment(struct restart *restart, uint64_t id, uint64_t deadline_us)
 {
 	struct rolling_verdict verdict;
 	begin_wait(restart);
 	do {
 		refresh_view(restart);
-		rolling_judge(&restart->view, id, restart->target, &verdict);
-		if (verdict.can_be_spared || restart->ctl->options.force)
+		rolling_evaluate(&restart->view, id, restart->target, &verdict);
+		if (verdict.can_restart || restart->ctl->options.force)
 			return CTL_OK;
 	} while (ctl_pause(deadline_us));
-	return refuse(restart, id, &verdict);
+	return report_unsafe(restart, id, &verdict);
 }
 
 /* Waits until the restarted member follows the leader and has applied all committed entries. */
@@ -239,7 +239,7 @@ static int await_return(struct restart *restart, uint64_t id, uint64_t deadline_
 	for (;;) {
 		refresh_view(restart);
 		const struct rolling_member *member = rolling_find_member(&restart->view, id);
-		if (rolling_is_well(&restart->view, id, restart->target)) {
+		if (rolling_is_healthy(&restart->view, id, restart->target)) {
 			printf("member %" PRIu64 ": back, %s in term %" PRIu64 ", up to date at entry %" PRIu64 "\n", id,
 			       member->leads ? "leader" : "follower", member->term, member->applied);
 			return CTL_OK;
@@ -260,9 +260,9 @@ static int await_return(struct restart *restart, uint64_t id, uint64_t deadline_
 	}
 }
 
-/* Waits for a unit whose first start failed, because systemd retries by itself. Returns true if the unit became active after ordered_us. A
- * unit that has been active for longer was never restarted: permission was denied, or the job was cancelled. */
-static bool starts_later(const char *unit, uint64_t ordered_us, uint64_t deadline_us)
+/* Waits for a unit whose first start failed, because systemd retries by itself. Returns true if the unit became active after requested_us.
+ * A unit that has been active for longer was never restarted: permission was denied, or the job was cancelled. */
+static bool starts_later(const char *unit, uint64_t requested_us, uint64_t deadline_us)
 {
 	const char *const show[] = {"show", "--property=ActiveState", "--property=ActiveEnterTimestampMonotonic", unit, NULL};
 	static const char since[] = "ActiveEnterTimestampMonotonic=";
@@ -272,7 +272,7 @@ static bool starts_later(const char *unit, uint64_t ordered_us, uint64_t deadlin
 			return false;
 		const char *entered = strstr(state, since);
 		if (strstr(state, "ActiveState=active\n") != NULL)
-			return entered != NULL && strtoull(entered + strlen(since), NULL, 10) >= ordered_us;
+			return entered != NULL && strtoull(entered + strlen(since), NULL, 10) >= requested_us;
 		if (strstr(state, "ActiveState=activating\n") == NULL && strstr(state, "ActiveState=deactivating\n") == NULL)
 			return false;
 	}
@@ -283,14 +283,14 @@ static int restart_unit(const char *verb, const char *unit, uint64_t deadline_us
 {
 	char output[512];
 	const char *const arguments[] = {verb, unit, NULL};
-	uint64_t ordered_us = clock_us(CLOCK_MONOTONIC);
+	uint64_t requested_us = clock_us(CLOCK_MONOTONIC);
 	int code = systemctl(arguments, deadline_us, output, sizeof output);
 	if (code == CTL_TIMEOUT)
 		return ctl_fail((enum ctl_exit)code,
 				"%s did not become ready in time, and systemd is still starting it. See 'systemctl status %s' and "
 				"'journalctl -u %s'. Nothing else was restarted",
 				unit, unit, unit);
-	if (code != CTL_OK && !starts_later(unit, ordered_us, deadline_us))
+	if (code != CTL_OK && !starts_later(unit, requested_us, deadline_us))
 		return ctl_fail((enum ctl_exit)code,
 				"%s did not start again. See 'systemctl status %s' and 'journalctl -u %s'. Nothing else was restarted",
 				unit, unit, unit);
@@ -355,7 +355,7 @@ static int restart_members(struct restart *restart)
 		refresh_view(restart);
 		unsigned next = rolling_choose(&restart->view, restart->remaining_ids, restart->n);
 		uint64_t id = restart->remaining_ids[next];
-		code = await_turn(restart, id, clock_us(CLOCK_MONOTONIC) + wait_us);
+		code = await_safe_moment(restart, id, clock_us(CLOCK_MONOTONIC) + wait_us);
 		if (code == CTL_OK)
 			code = restart_member(restart, id);
 		restart->remaining_ids[next] = restart->remaining_ids[--restart->n];
@@ -372,7 +372,7 @@ static int restart_bridge(const struct restart *restart)
 		printf("bridge: would restart if it is running\n");
 		return CTL_OK;
 	}
-	/* A stopped bridge is skipped. An operator who needs no bridge may have masked its unit, and systemd refuses to restart it then. */
+	/* A stopped bridge is skipped. An operator who needs no bridge may have masked its unit, and systemd rejects to restart it then. */
 	if (systemctl(show, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, state, sizeof state) == CTL_OK &&
 	    (strcmp(state, "ActiveState=inactive\n") == 0 || strcmp(state, "ActiveState=failed\n") == 0)) {
 		printf("bridge: is not running\n");

@@ -26,7 +26,7 @@ const struct rolling_member *rolling_find_member(const struct rolling_view *view
 	return NULL;
 }
 
-bool rolling_is_well(const struct rolling_view *view, uint64_t id, uint64_t target)
+bool rolling_is_healthy(const struct rolling_view *view, uint64_t id, uint64_t target)
 {
 	const struct rolling_member *leader = rolling_find_leader(view);
 	const struct rolling_member *member = rolling_find_member(view, id);
@@ -36,7 +36,7 @@ bool rolling_is_well(const struct rolling_view *view, uint64_t id, uint64_t targ
 	       member->term == leader->term && member->applied >= target;
 }
 
-void rolling_judge(const struct rolling_view *view, uint64_t id, uint64_t target, struct rolling_verdict *ret_verdict)
+void rolling_evaluate(const struct rolling_view *view, uint64_t id, uint64_t target, struct rolling_verdict *ret_verdict)
 {
 	struct rolling_verdict verdict = {.led = rolling_find_leader(view) != NULL};
 	unsigned voters = 0;
@@ -51,13 +51,13 @@ void rolling_judge(const struct rolling_view *view, uint64_t id, uint64_t target
 		others++;
 		verdict.silent += member->answered ? 0 : 1;
 		verdict.unheard += member->answered && member->unheard ? 1 : 0;
-		verdict.well += !joins && rolling_is_well(view, member->id, target) ? 1 : 0;
+		verdict.healthy += !joins && rolling_is_healthy(view, member->id, target) ? 1 : 0;
 	}
 	unsigned majority = voters / 2 + 1;
 	verdict.needed = majority < others ? majority : others;
-	raft_assert(verdict.well + verdict.silent <= others);
+	raft_assert(verdict.healthy + verdict.silent <= others);
 	verdict.joining = verdict.joining && majority > others;
-	verdict.can_be_spared = verdict.led && verdict.well >= verdict.needed && !verdict.joining;
+	verdict.can_restart = verdict.led && verdict.healthy >= verdict.needed && !verdict.joining;
 	*ret_verdict = verdict;
 }
 

@@ -1,4 +1,4 @@
-/* The checks of plain `raftctl health` that ask whether clients are served, although every member may be healthy by itself. */
+/* These checks of plain `raftctl health` ask whether clients are served, which can fail although every member is healthy by itself. */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_COMMANDS_SERVICE_CHECKS_H
 #define RAFT_KV_DAEMON_RAFTCTL_COMMANDS_SERVICE_CHECKS_H
 

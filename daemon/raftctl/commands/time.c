@@ -1,8 +1,8 @@
 /*
- * raftctl time: compares the cluster's time with the clocks of the hosts, and sets it to the time of a majority.
+ * raftctl time: compares the cluster time with the clocks of the hosts, and sets it to the time of a quorum.
  *
  * The two can differ because time passed that the cluster did not notice, or because the cluster's date was wrong. Keys should age in
- * the first case, but keep their remaining time in the second. No program can tell the cases apart, so the operator must say which one
+ * the first case, but keep their remaining TTL in the second. No program can tell the cases apart, so the operator must say which one
  * applies.
  */
 #include "daemon/raftctl/raftctl.h"
@@ -65,7 +65,7 @@ static void print_effect(const struct kv_member_status *leader, bool moves_deadl
 		       size_of(step_ms).text);
 }
 
-/* Returns the reason why the leader does not know the majority's time, or NULL if the leader knows it. */
+/* Returns the reason why the leader does not know the quorum's time, or NULL if the leader knows it. */
 static const char *find_obstacle(const struct kv_member_status *leader)
 {
 	if (page_level(leader) < RAFT_LEVEL_MAJORITY_TIME)
@@ -76,7 +76,7 @@ static const char *find_obstacle(const struct kv_member_status *leader)
 	return NULL;
 }
 
-/* Prints how the cluster's time compares with the majority's clocks. Returns false if the operator should correct it. */
+/* Prints how the cluster time compares with the quorum's clocks. Returns false if the operator should correct it. */
 static bool print_advice(const struct kv_member_status *leader)
 {
 	int64_t ahead_ms = (int64_t)leader->majority_ahead_ms;
@@ -107,11 +107,11 @@ static int show(const struct survey *survey, const struct kv_member_status *lead
 static int ask_step(struct ctl *ctl, const struct kv_time_step *step)
 {
 	uint8_t body[KV_TIME_STEP_SIZE];
-	const struct ctl_question question = {
+	const struct ctl_question query = {
 		.type = KV_REQUEST_STEP_TIME, .body = body, .size = sizeof body, .write = true, .handles_refusal = true};
 	kv_time_step_encode(body, step);
 	ctl->deadline_us = ctl_deadline_us(ctl);
-	int code = ctl_ask(ctl, &question);
+	int code = ctl_ask(ctl, &query);
 	if (code == CTL_OK && ctl->answer.answer != KV_ANSWER_OK)
 		code = ctl->repeated ? ctl_fail(CTL_TIMEOUT, "the leader changed, and the time may have been stepped; "
 							     "see 'raftctl time'")

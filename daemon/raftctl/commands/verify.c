@@ -1,7 +1,7 @@
 /*
- * raftctl verify: compares the members' copies of the data while clients write. Each member is asked repeatedly for two hashes: that of
- * its current state, and that of its state at the last "mark". A mark is a log index at which every member records its hash. The command
- * ends when all copies could be compared.
+ * raftctl verify: compares the members' copies of the data while clients write. Each member is asked repeatedly for two state hashes: the
+ * current one, and the one at the last log index at which every member records its hash (mark_index). The command ends when all copies
+ * could be compared.
  */
 #include "daemon/raftctl/raftctl.h"
 
@@ -16,12 +16,12 @@
 struct verification {
 	struct links *links;
 	struct compare compare;
-	bool answered[RAFT_MEMBERS_MAX];
+	bool replied[RAFT_MEMBERS_MAX];
 	struct kv_member_status last[RAFT_MEMBERS_MAX];
 };
 
-/* Asks each member that has no question in flight, and collects answers for PAUSE_US. */
-static void take_samples(struct verification *verification)
+/* Asks each member that has no query in flight, and collects replies for PAUSE_US. */
+static void collect_samples(struct verification *verification)
 {
 	struct links *links = verification->links;
 	uint64_t end_us = clock_us(CLOCK_MONOTONIC) + PAUSE_US;
@@ -35,7 +35,7 @@ static void take_samples(struct verification *verification)
 		const struct kv_answer_body *answer = links_take(links, k);
 		if (answer == NULL || answer->answer != KV_ANSWER_OK || !kv_status_decode(answer->data, answer->size, status))
 			continue;
-		verification->answered[k] = true;
+		verification->replied[k] = true;
 		compare_add(&verification->compare, k, status->applied, status->state_hash);
 		/* mark_hash is the hash of the state just before the entry at mark_index. */
 		if (status->mark_index > 0)
@@ -60,7 +60,7 @@ static int report_difference(const struct verification *verification, const unsi
 					      "move its data directory aside, and start it again");
 }
 
-/* Reports the members that did not answer. n is the number of members that answered. */
+/* Reports the members that did not reply. n is the number of members that replied. */
 static int report_missing(const struct verification *verification, enum compare_verdict verdict, unsigned n)
 {
 	char missing[RAFT_MEMBERS_MAX * 24];
@@ -68,7 +68,7 @@ static int report_missing(const struct verification *verification, enum compare_
 	unsigned left = verification->links->n - n;
 	const char *verb = left == 1 ? "does" : "do", *before = left == 1 ? "member" : "members";
 	for (unsigned k = 0; k < verification->links->n; k++) {
-		if (verification->answered[k])
+		if (verification->replied[k])
 			continue;
 		len += (size_t)snprintf(missing + len, sizeof missing - len, "%s %" PRIu64, before,
 					verification->links->links[k].member->id);
@@ -110,13 +110,13 @@ int ctl_verify(struct ctl *ctl)
 		return CTL_FAILED;
 	for (uint64_t connect_end_us = clock_us(CLOCK_MONOTONIC) + 2 * ctl->links.connect_us;;) {
 		unsigned members[RAFT_MEMBERS_MAX], n = 0;
-		take_samples(&verification);
+		collect_samples(&verification);
 		for (unsigned k = 0; k < ctl->links.n; k++)
-			if (verification.answered[k])
+			if (verification.replied[k])
 				members[n++] = k;
 		enum compare_verdict verdict = compare_all(&verification.compare, members, n);
 		bool waits = n < ctl->links.n && clock_us(CLOCK_MONOTONIC) < connect_end_us;
-		/* The verdict is also COMPARE_SAME if no member has answered. */
+		/* The verdict is also COMPARE_SAME if no member has replied. */
 		if (verdict == COMPARE_DIFFERENT || (verdict == COMPARE_SAME && !waits) || clock_us(CLOCK_MONOTONIC) >= ctl->deadline_us)
 			return report(&verification, verdict, members, n);
 	}

@@ -1,10 +1,10 @@
 /*
- * raftctl watch-cluster: shows the leader's heartbeats, which members answered each heartbeat and how fast, and the events of the cluster.
- * The output begins with the recent events.
+ * raftctl watch-cluster: shows the leader's heartbeats, which members acknowledged each heartbeat and how fast, and the events of the
+ * cluster. The output begins with the recent events.
  *
  * A leader keeps its recent heartbeats. Several times a second, raftctl asks every member for its role and for the new heartbeats. Once a
- * second it asks for the member's events instead. Each poll costs a member one small request, and members do nothing extra while nobody
- * watches.
+ * second it asks for the member's events instead. Each poll costs a member one small request, and members do nothing extra unless the
+ * command runs.
  */
 #include "daemon/raftctl/raftctl.h"
 
@@ -26,24 +26,24 @@
 #define POLL_US_MIN 20000u /* raftctl polls once per heartbeat interval, within these two limits. */
 #define POLL_US_MAX 500000u
 /* raftctl reports silence after four intervals without a heartbeat, because a busy leader may be one or two intervals late. */
-#define SILENT_BEATS 4u
+#define SILENT_HEARTBEATS 4u
 #define SILENT_US_MIN 500000u
-#define STORY_US 1000000u
+#define EVENTS_US 1000000u
 #define HISTORY_US 500000u /* Past events are shown first, and raftctl waits at most half a second for them. */
 
 struct watched_member {
-	bool has_answered;   /* The member has answered on its current connection. */
+	bool has_replied;    /* The member has replied on its current connection. */
 	uint64_t connection; /* the engine's number for that connection */
 	bool sent_history;
 	uint64_t role, term;
-	uint64_t last_beat_number;
-	bool asked_for_events; /* The question in flight asks for events and not for heartbeats. */
+	uint64_t last_heartbeat_number;
+	bool asked_for_events; /* The query in flight asks for events and not for heartbeats. */
 	bool lacks_events;     /* Members before version 0.3 keep no events. */
 	/* The member is older than version 0.2, so it keeps no record of heartbeats. raftctl has already told the user so. */
-	bool lacks_beats;
+	bool lacks_heartbeats;
 	uint64_t events_asked_us;
 	uint64_t last_event_number;
-	uint8_t question[KV_BEATS_BODY_SIZE];
+	uint8_t query[KV_BEATS_BODY_SIZE];
 };
 
 struct cluster_watch {
@@ -52,10 +52,10 @@ struct cluster_watch {
 	struct watched_member members[RAFT_MEMBERS_MAX];
 	bool history_shown;
 	uint64_t heartbeat_us;
-	uint64_t last_beat_us;
+	uint64_t last_heartbeat_us;
 	bool silence_reported;
-	uint64_t n_beats_shown;
-	bool cursor_in_beat_line;
+	uint64_t n_heartbeats_shown;
+	bool cursor_in_heartbeat_line;
 	struct kv_story story;
 };
 
@@ -78,9 +78,9 @@ static void format_time(char text[32], uint64_t ms, bool with_ms)
 /* Erases the heartbeat line, so that other output can take its place. */
 static void clear_line(struct cluster_watch *watch)
 {
-	if (watch->cursor_in_beat_line)
+	if (watch->cursor_in_heartbeat_line)
 		(void)fputs("\r\033[K", stdout);
-	watch->cursor_in_beat_line = false;
+	watch->cursor_in_heartbeat_line = false;
 }
 
 static struct json begin_event(const char *event, uint64_t ms)
@@ -106,7 +106,7 @@ static void __attribute__((format(printf, 2, 3))) show_line(struct cluster_watch
 
 /* Printing heartbeats --------------------------------------------------------------------------------- */
 
-static void show_beat_json(const struct kv_beats *beats, const struct kv_beat *beat)
+static void show_heartbeat_json(const struct kv_beats *beats, const struct kv_beat *beat)
 {
 	struct json json = begin_event("beat", clock_ms(CLOCK_REALTIME));
 	json_u64(&json, "leader", beats->id);
@@ -124,7 +124,7 @@ static void show_beat_json(const struct kv_beats *beats, const struct kv_beat *b
 	ctl_json_end(&json);
 }
 
-static bool has_answered(const struct kv_beat *beat, uint64_t id)
+static bool has_replied(const struct kv_beat *beat, uint64_t id)
 {
 	for (uint64_t k = 0; k < beat->n_answers; k++)
 		if (beat->answers[k].id == id)
@@ -132,7 +132,7 @@ static bool has_answered(const struct kv_beat *beat, uint64_t id)
 	return false;
 }
 
-static void format_answers(const struct links *links, uint64_t leader, const struct kv_beat *beat, char text[TEXT_SIZE])
+static void format_replies(const struct links *links, uint64_t leader, const struct kv_beat *beat, char text[TEXT_SIZE])
 {
 	size_t len = 0;
 	text[0] = '\0';
@@ -141,19 +141,19 @@ static void format_answers(const struct links *links, uint64_t leader, const str
 					(double)beat->answers[k].after_us / 1000.0);
 	for (unsigned k = 0; k < links->n && len < TEXT_SIZE; k++) {
 		uint64_t id = links->links[k].member->id;
-		if (id != leader && !has_answered(beat, id))
+		if (id != leader && !has_replied(beat, id))
 			len += (size_t)snprintf(text + len, TEXT_SIZE - len, "  %" PRIu64 " -", id);
 	}
 }
 
 /* A terminal has one heartbeat line, which is rewritten. A pipe or a file gets a line for each heartbeat, but only with --count. */
-static void show_beat(struct cluster_watch *watch, const struct kv_beats *beats, const struct kv_beat *beat)
+static void show_heartbeat(struct cluster_watch *watch, const struct kv_beats *beats, const struct kv_beat *beat)
 {
 	char answers[TEXT_SIZE], line[2 * TEXT_SIZE];
 	unsigned columns = terminal_columns();
-	format_answers(watch->links, beats->id, beat, answers);
+	format_replies(watch->links, beats->id, beat, answers);
 	if (watch->options->json) {
-		show_beat_json(beats, beat);
+		show_heartbeat_json(beats, beat);
 	} else if (columns != 0) {
 		/* The most important fields come first, because a narrow terminal cuts off the end. */
 		(void)snprintf(line, sizeof line, "%sleader %" PRIu64 "  term %" PRIu64 " %s  beat %" PRIu64,
@@ -161,7 +161,7 @@ static void show_beat(struct cluster_watch *watch, const struct kv_beats *beats,
 		terminal_cut(line, columns - 1); /* Some terminals start a new line when the last column is written. */
 		clear_line(watch);
 		(void)fputs(line, stdout);
-		watch->cursor_in_beat_line = true;
+		watch->cursor_in_heartbeat_line = true;
 	} else if (watch->options->count != 0) {
 		show_line(watch, "beat %-6" PRIu64 " leader %" PRIu64 "  term %" PRIu64 " %s%s", beat->number, beats->id, beat->term,
 			  answers, beat->quorum == 0 ? "   NO MAJORITY" : "");
@@ -247,7 +247,7 @@ static void show_event(const struct cluster_watch *watch, const struct kv_story_
 		printf("%s  %s\n", time, entry.title);
 }
 
-static void show_story(struct cluster_watch *watch)
+static void show_events(struct cluster_watch *watch)
 {
 	struct kv_story *story = &watch->story;
 	uint64_t time_ms = clock_ms(CLOCK_REALTIME), now_ms = clock_ms(CLOCK_MONOTONIC);
@@ -268,36 +268,36 @@ static void show_story(struct cluster_watch *watch)
 
 static bool is_done(const struct cluster_watch *watch)
 {
-	return watch->options->count != 0 && watch->n_beats_shown >= watch->options->count;
+	return watch->options->count != 0 && watch->n_heartbeats_shown >= watch->options->count;
 }
 
-/* Prints the new heartbeats. The newest heartbeat is held back for one interval, because answers to it may still arrive. */
-static void show_beats(struct cluster_watch *watch, struct watched_member *member, const struct kv_beats *beats)
+/* Prints the new heartbeats. The newest heartbeat is held back for one interval, because replies to it may still arrive. */
+static void show_heartbeats(struct cluster_watch *watch, struct watched_member *member, const struct kv_beats *beats)
 {
-	if (beats->newest < member->last_beat_number)
-		member->last_beat_number = 0; /* The member was restarted. */
+	if (beats->newest < member->last_heartbeat_number)
+		member->last_heartbeat_number = 0; /* The member was restarted. */
 	if (beats->voters <= 1)
 		/* A single voter needs no heartbeats, so their absence is not reported. */
-		watch->last_beat_us = clock_us(CLOCK_MONOTONIC);
+		watch->last_heartbeat_us = clock_us(CLOCK_MONOTONIC);
 	for (uint64_t k = 0; k < beats->count && !is_done(watch); k++) {
 		const struct kv_beat *beat = &beats->beats[k];
-		if (beat->number <= member->last_beat_number || (beat->age_us < beats->heartbeat_us && beat->number == beats->newest))
+		if (beat->number <= member->last_heartbeat_number || (beat->age_us < beats->heartbeat_us && beat->number == beats->newest))
 			continue;
 		/* Skips heartbeats that are old or belong to an earlier term. */
-		bool news = beat->age_us < SILENT_US_MIN && beat->term == beats->term;
-		member->last_beat_number = beat->number;
-		if (!news)
+		bool is_fresh = beat->age_us < SILENT_US_MIN && beat->term == beats->term;
+		member->last_heartbeat_number = beat->number;
+		if (!is_fresh)
 			continue;
 		watch->silence_reported = false;
-		watch->last_beat_us = clock_us(CLOCK_MONOTONIC);
-		watch->n_beats_shown++;
-		show_beat(watch, beats, beat);
+		watch->last_heartbeat_us = clock_us(CLOCK_MONOTONIC);
+		watch->n_heartbeats_shown++;
+		show_heartbeat(watch, beats, beat);
 	}
 }
 
 /* Asking the members ---------------------------------------------------------------------------------- */
 
-static void take_story(struct cluster_watch *watch, unsigned k, const struct kv_answer_body *answer)
+static void receive_events(struct cluster_watch *watch, unsigned k, const struct kv_answer_body *answer)
 {
 	struct watched_member *member = &watch->members[k];
 	uint64_t id = watch->links->links[k].member->id;
@@ -305,56 +305,56 @@ static void take_story(struct cluster_watch *watch, unsigned k, const struct kv_
 	member->sent_history = true;
 	member->lacks_events = answer->answer == KV_ANSWER_BAD_REQUEST;
 	if (answer->answer == KV_ANSWER_OK)
-		/* A malformed answer adds no events. */
+		/* A malformed reply adds no events. */
 		(void)kv_story_merge(&watch->story, id, answer->data, answer->size, clock_ms(CLOCK_MONOTONIC), &member->last_event_number);
 }
 
-static void take_beats(struct cluster_watch *watch, unsigned k, const struct kv_answer_body *answer)
+static void receive_heartbeats(struct cluster_watch *watch, unsigned k, const struct kv_answer_body *answer)
 {
 	static struct kv_beats beats; /* The struct is too large for the stack. */
 	struct watched_member *member = &watch->members[k];
-	if (answer->answer == KV_ANSWER_BAD_REQUEST && !member->lacks_beats) {
-		member->lacks_beats = true;
+	if (answer->answer == KV_ANSWER_BAD_REQUEST && !member->lacks_heartbeats) {
+		member->lacks_heartbeats = true;
 		ctl_note("member %llu is too old to be watched: it runs version 0.1, and 0.2 is needed",
 			 (unsigned long long)watch->links->links[k].member->id);
 	}
 	if (answer->answer != KV_ANSWER_OK || !kv_beats_decode(answer->data, answer->size, &beats))
 		return;
-	if (watch->n_beats_shown == 0 && !member->has_answered)
-		member->last_beat_number = beats.newest; /* skips the heartbeats that were sent before raftctl started */
-	if (!member->has_answered || member->role != beats.role || member->term != beats.term) {
+	if (watch->n_heartbeats_shown == 0 && !member->has_replied)
+		member->last_heartbeat_number = beats.newest; /* skips the heartbeats that were sent before raftctl started */
+	if (!member->has_replied || member->role != beats.role || member->term != beats.term) {
 		show_role(watch, beats.id, raft_role_name(beats.role), beats.term);
 		member->events_asked_us = 0; /* The member's events are fetched at once, because they explain why its role has changed. */
 	}
-	member->has_answered = true;
+	member->has_replied = true;
 	member->role = beats.role;
 	member->term = beats.term;
 	watch->heartbeat_us = beats.heartbeat_us;
 	if (beats.role == RAFT_LEADER)
-		show_beats(watch, member, &beats);
+		show_heartbeats(watch, member, &beats);
 }
 
-/* Handles the member's answer first, and a lost connection second. The answer counts even if the member has died since. */
-static void take_news(struct cluster_watch *watch, unsigned k)
+/* Handles the member's reply first, and a lost connection second. The reply counts even if the member has died since. */
+static void poll_member(struct cluster_watch *watch, unsigned k)
 {
 	struct watched_member *member = &watch->members[k];
 	const struct kv_answer_body *answer = links_take(watch->links, k);
 	const struct engine_member link = links_describe(watch->links, k);
 	if (answer != NULL && member->asked_for_events)
-		take_story(watch, k, answer);
+		receive_events(watch, k, answer);
 	else if (answer != NULL)
-		take_beats(watch, k, answer);
+		receive_heartbeats(watch, k, answer);
 	if (link.up && link.connection == member->connection)
 		return;
-	if (member->has_answered)
+	if (member->has_replied)
 		show_role(watch, link.id, "unreachable", 0);
 	watch->links->links[k].asked_id = 0;
 	*member = (struct watched_member){.connection = link.connection,
-					  .last_beat_number = member->last_beat_number,
+					  .last_heartbeat_number = member->last_heartbeat_number,
 					  .last_event_number = member->last_event_number};
 }
 
-/* Sends each connected member its next question. A late answer to the previous question is dropped, and its content is requested again. */
+/* Sends each connected member its next query. A late reply to the previous query is dropped, and its content is requested again. */
 static void ask_all(struct cluster_watch *watch)
 {
 	_Static_assert(KV_BEATS_BODY_SIZE == KV_STORY_BODY_SIZE, "one buffer for both");
@@ -366,23 +366,23 @@ static void ask_all(struct cluster_watch *watch)
 		if (!watch->history_shown && (member->sent_history || member->asked_for_events))
 			continue;
 		member->asked_for_events = !watch->history_shown ||
-					   (member->has_answered && !member->lacks_events && now_us >= member->events_asked_us + STORY_US);
+					   (member->has_replied && !member->lacks_events && now_us >= member->events_asked_us + EVENTS_US);
 		if (member->asked_for_events) {
 			member->events_asked_us = now_us;
-			kv_story_request_encode(member->question, member->last_event_number);
+			kv_story_request_encode(member->query, member->last_event_number);
 		} else {
-			kv_beats_request_encode(member->question, member->last_beat_number);
+			kv_beats_request_encode(member->query, member->last_heartbeat_number);
 		}
-		links_ask(watch->links, k, member->asked_for_events ? KV_REQUEST_STORY : KV_REQUEST_BEATS, member->question,
-			  sizeof member->question);
+		links_ask(watch->links, k, member->asked_for_events ? KV_REQUEST_STORY : KV_REQUEST_BEATS, member->query,
+			  sizeof member->query);
 	}
 }
 
-static void tell_silence(struct cluster_watch *watch)
+static void report_silence(struct cluster_watch *watch)
 {
-	uint64_t limit_us = watch->heartbeat_us * SILENT_BEATS;
+	uint64_t limit_us = watch->heartbeat_us * SILENT_HEARTBEATS;
 	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
-	if (watch->silence_reported || now_us - watch->last_beat_us < max_u64(limit_us, SILENT_US_MIN))
+	if (watch->silence_reported || now_us - watch->last_heartbeat_us < max_u64(limit_us, SILENT_US_MIN))
 		return;
 	watch->silence_reported = true;
 	show_silence(watch);
@@ -393,16 +393,16 @@ static int run(struct cluster_watch *watch, uint64_t give_up_us)
 {
 	uint64_t next_us = 0, history_end_us = clock_us(CLOCK_MONOTONIC) + HISTORY_US;
 	while (!is_done(watch)) {
-		unsigned n = watch->links->n, n_answered = 0, n_too_old = 0, n_histories = 0, n_asked_for_events = 0;
+		unsigned n = watch->links->n, n_replied = 0, n_too_old = 0, n_histories = 0, n_asked_for_events = 0;
 		if (clock_us(CLOCK_MONOTONIC) >= next_us) {
 			ask_all(watch);
 			next_us = clock_us(CLOCK_MONOTONIC) + min_u64(max_u64(watch->heartbeat_us, POLL_US_MIN), POLL_US_MAX);
 		}
 		links_wait(watch->links, next_us);
 		for (unsigned k = 0; k < n; k++) {
-			take_news(watch, k);
-			n_answered += watch->members[k].has_answered;
-			n_too_old += watch->members[k].lacks_beats;
+			poll_member(watch, k);
+			n_replied += watch->members[k].has_replied;
+			n_too_old += watch->members[k].lacks_heartbeats;
 			n_histories += watch->members[k].sent_history;
 			n_asked_for_events += watch->members[k].asked_for_events;
 		}
@@ -410,22 +410,22 @@ static int run(struct cluster_watch *watch, uint64_t give_up_us)
 			if (n_histories < n && clock_us(CLOCK_MONOTONIC) < history_end_us)
 				continue;
 			watch->history_shown = true;
-			watch->last_beat_us = clock_us(CLOCK_MONOTONIC);
-			show_story(watch);
+			watch->last_heartbeat_us = clock_us(CLOCK_MONOTONIC);
+			show_events(watch);
 			next_us = 0;
 			continue;
 		}
-		/* Waiting for all answers makes the events of all members appear in order. */
+		/* Waiting for all replies makes the events of all members appear in order. */
 		if (n_asked_for_events == 0)
-			show_story(watch);
-		bool gives_up = n_answered == 0 && (clock_us(CLOCK_MONOTONIC) >= give_up_us || n_too_old == n);
+			show_events(watch);
+		bool gives_up = n_replied == 0 && (clock_us(CLOCK_MONOTONIC) >= give_up_us || n_too_old == n);
 		if (gives_up && n_too_old > 0)
-			return CTL_FAILED; /* take_beats has printed the error. */
+			return CTL_FAILED; /* receive_heartbeats has printed the error. */
 		if (gives_up)
 			return ctl_fail(CTL_UNREACHABLE, "cannot connect to any member. " CTL_ARE_THEY_RUNNING);
 		/* Silence is not reported if a member is too old to show its heartbeats, because that member may be the leader. */
-		if (n_answered > 0 && n_too_old == 0)
-			tell_silence(watch);
+		if (n_replied > 0 && n_too_old == 0)
+			report_silence(watch);
 		if (fflush(stdout) != 0 || ferror(stdout) != 0)
 			return CTL_FAILED; /* The program that reads stdout has exited. */
 	}
@@ -438,7 +438,7 @@ int ctl_watch_cluster(struct ctl *ctl)
 	watch = (struct cluster_watch){
 		.options = &ctl->options, .links = &ctl->links, .heartbeat_us = (uint64_t)ctl->config.heartbeat_ms * 1000u};
 	int code = ctl_connect(ctl, ctl->options.id) == CTL_OK ? run(&watch, ctl->deadline_us) : CTL_FAILED;
-	if (watch.cursor_in_beat_line)
+	if (watch.cursor_in_heartbeat_line)
 		(void)putchar('\n');
 	return code;
 }

@@ -124,8 +124,8 @@ static int compare(void *arg, struct state_reader *reader)
 
 /* Writing --------------------------------------------------------------------------------------------- */
 
-/* Fills `steps` with the next transaction, and returns its number of steps. *position runs over the changes twice, first for the puts and
- * then for the deletes, so that an interrupted import has deleted nothing before its replacement exists. */
+/* Fills `steps` with the next transaction, and returns its number of operations. *position runs over the changes twice, first for the puts
+ * and then for the deletes, so that an interrupted import has deleted nothing before its replacement exists. */
 static size_t next_transaction(const struct import *import, size_t *position, struct kv_step steps[KV_STEPS_MAX])
 {
 	size_t n = 0, size = 0, touched = 0;
@@ -161,7 +161,7 @@ struct write_outcome {
 	bool in_doubt; /* Some or all of the transaction may have taken effect. */
 };
 
-static void take_outcome(void *arg, const struct answer *answer)
+static void receive_outcome(void *arg, const struct answer *answer)
 {
 	struct write_outcome *outcome = arg;
 	struct kv_results results;
@@ -194,7 +194,7 @@ static int write_changes(struct import *import, struct kv_step *steps)
 		struct write_outcome outcome = {0};
 		progress_show("keys written", n_written, import->n_changes);
 		ctl->deadline_us = ctl_deadline_us(ctl);
-		code = ctl_submit(ctl, &call, take_outcome, &outcome);
+		code = ctl_submit(ctl, &call, receive_outcome, &outcome);
 		code = code != CTL_OK ? code : outcome.code;
 		if (code == CTL_OK) {
 			n_written += n;

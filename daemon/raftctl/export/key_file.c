@@ -88,7 +88,7 @@ static int parse(struct key_file *file)
 	return is_json ? key_file_parse_json(file) : key_file_parse_text(file);
 }
 
-static int by_key_and_place(const void *first, const void *second)
+static int by_key_and_offset(const void *first, const void *second)
 {
 	const struct file_key *a = first, *b = second;
 	int order = line_compare(&a->key, &b->key);
@@ -98,7 +98,7 @@ static int by_key_and_place(const void *first, const void *second)
 static int sort_keys(struct key_file *file)
 {
 	if (file->n_keys > 0)
-		qsort(file->keys, file->n_keys, sizeof *file->keys, by_key_and_place);
+		qsort(file->keys, file->n_keys, sizeof *file->keys, by_key_and_offset);
 	for (size_t k = 1; k < file->n_keys; k++) {
 		const struct file_key *earlier = &file->keys[k - 1];
 		if (line_compare(&earlier->key, &file->keys[k].key) == 0)

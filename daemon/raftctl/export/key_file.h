@@ -29,7 +29,7 @@ struct key_file {
 int key_file_read(const char *path, uint64_t now_ms, struct key_file *ret) __attribute__((warn_unused_result));
 void key_file_free(struct key_file *file);
 
-/* Prints an error about the key's place in the file, and returns CTL_USAGE. */
+/* Prints an error about the key's position in the file, and returns CTL_USAGE. */
 int key_file_reject(const struct key_file *file, const struct file_key *where, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 

@@ -1,8 +1,9 @@
 /*
  * Rebuilds past states of the store in this process, for `history` and `export --at`. The store itself keeps no old versions.
  *
- * A replay starts from a base: the empty store while the log is complete, else the oldest snapshot in the data directory of a member on
- * this host, or the backup of --backup. It then applies the committed log, which it fetches from a running member.
+ * A replay starts from a base. That is the backup of --backup if given, the empty store while the log is complete, and otherwise the oldest
+ * snapshot in the data directory of a member on this host. The replay then applies the committed log, which it fetches from a running
+ * member.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_REPLAY_H
 #define RAFT_KV_DAEMON_RAFTCTL_EXPORT_REPLAY_H

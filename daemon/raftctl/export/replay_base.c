@@ -2,7 +2,7 @@
  * Loads the state from which a replay starts, if this host has the memory for it. See replay.h.
  *
  * The member keeps running, so its snapshot is read as a plain file, without opening its storage. The checksums of the blocks show if the
- * member removes the file meanwhile.
+ * member removes the file in the meantime.
  */
 #include "daemon/raftctl/export/replay.h"
 

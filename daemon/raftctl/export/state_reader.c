@@ -8,7 +8,7 @@ struct confirmation {
 	bool answered;
 };
 
-static void take_revision(void *arg, const struct answer *answer)
+static void receive_revision(void *arg, const struct answer *answer)
 {
 	*(struct confirmation *)arg = (struct confirmation){answer->number, answer->kind == ANSWER_PAGE};
 }
@@ -22,7 +22,7 @@ int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revis
 	int code = ctl_connect(ctl, 0);
 	/* A member may believe that it leads after it was replaced. Only a read is confirmed by a quorum. */
 	if (code == CTL_OK)
-		code = ctl_submit(ctl, &count, take_revision, &confirmation);
+		code = ctl_submit(ctl, &count, receive_revision, &confirmation);
 	if (code == CTL_OK && !confirmation.answered)
 		code = ctl_fail(CTL_TIMEOUT,
 				"no leader replied in time. Run 'raftctl status'. With --id N, export and history read the copy of one "

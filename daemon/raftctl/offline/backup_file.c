@@ -134,7 +134,7 @@ int ctl_read_backup(const char *path, struct kv_backup_header *ret_header, struc
 
 /* raftctl check FILE ---------------------------------------------------------------------------------- */
 
-static void ignore_mistake(void *arg, const char *line)
+static void ignore_error(void *arg, const char *line)
 {
 	(void)arg, (void)line;
 }
@@ -142,7 +142,7 @@ static void ignore_mistake(void *arg, const char *line)
 /* A backup has only a hash of its cluster's name. Returns the name from raft.conf if the hash matches, or else NULL. */
 static const char *find_cluster_name(struct ctl *ctl, const struct kv_backup_header *header)
 {
-	if (config_read(ctl->options.config_path, &ctl->config, ignore_mistake, NULL) != 0)
+	if (config_read(ctl->options.config_path, &ctl->config, ignore_error, NULL) != 0)
 		return NULL;
 	return kv_cluster_id(ctl->config.cluster_name) == header->cluster ? ctl->config.cluster_name : NULL;
 }

@@ -1,4 +1,4 @@
-/* See data.h. */
+/* See data_directory.h. */
 #include "daemon/raftctl/offline/data_directory.h"
 
 #include "common/base/assert.h"
@@ -21,7 +21,7 @@
 #include <unistd.h>
 
 #define CACHE_BYTES (1024u * 1024u)
-#define PIECE_BYTES (256u * 1024u)
+#define CHUNK_BYTES (256u * 1024u)
 /* The new data directory starts 100,000 terms above the old term. Former members may come back and hold elections of their own. The
  * highest term wins, so the member with the new data must stay ahead of them. */
 #define TERM_GAP 100000u
@@ -153,8 +153,8 @@ int ctl_data_open_snapshot(struct storage *storage, uint64_t index, struct snaps
 	return r == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot open the snapshot: %s", ctl_data_error(r));
 }
 
-/* Replaces *ring by the list of access keys in this configuration. Does nothing if the configuration has no list. */
-static int take_list(const struct raft_config *config, struct keyring **ring)
+/* Replaces *ring by the list of credentials in this configuration. Does nothing if the configuration has no list. */
+static int load_list(const struct raft_config *config, struct keyring **ring)
 {
 	if (config->keys_size == 0)
 		return CTL_OK;
@@ -162,12 +162,12 @@ static int take_list(const struct raft_config *config, struct keyring **ring)
 	return keyring_decode(config->keys, config->keys_size, ring) == -ENOMEM ? ctl_out_of_memory() : CTL_OK;
 }
 
-static int take_list_of_entry(void *ring, uint64_t index, const struct raft_entry *entry)
+static int load_list_of_entry(void *ring, uint64_t index, const struct raft_entry *entry)
 {
 	struct raft_config config;
 	(void)index;
 	bool is_config = entry->type == RAFT_ENTRY_CONFIG && raft_config_decode(entry->data, entry->size, &config) == RAFT_CONFIG_OK;
-	return is_config ? take_list(&config, (struct keyring **)ring) : CTL_OK;
+	return is_config ? load_list(&config, (struct keyring **)ring) : CTL_OK;
 }
 
 int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id, struct keyring **ret)
@@ -183,11 +183,11 @@ int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id
 		struct raft_config config = {0};
 		code = ctl_data_open_snapshot(storage, state.snapshot_index, &reader, &(uint64_t){0}, &config);
 		if (code == CTL_OK)
-			code = take_list(&config, ret);
+			code = load_list(&config, ret);
 		(void)snapshot_reader_free(reader);
 	}
 	if (code == CTL_OK && !state.snapshot_beyond_log)
-		code = ctl_data_walk(storage, state.snapshot_index + 1, state.last_index, take_list_of_entry, (void *)ret);
+		code = ctl_data_walk(storage, state.snapshot_index + 1, state.last_index, load_list_of_entry, (void *)ret);
 	storage_free(storage);
 	if (code == CTL_OK)
 		return CTL_OK;
@@ -243,7 +243,7 @@ static int write_bytes(struct storage *storage, struct kv_snapshot_stream *strea
 {
 	size_t size;
 	int r = 0;
-	while (r == 0 && (size = kv_snapshot_stream_read(stream, buf, PIECE_BYTES)) > 0) {
+	while (r == 0 && (size = kv_snapshot_stream_read(stream, buf, CHUNK_BYTES)) > 0) {
 		for (size_t at = 0; r == 0 && at < size;) {
 			size_t taken = 0;
 			r = storage_snapshot_write(storage, buf + at, size - at, &taken);
@@ -259,7 +259,7 @@ static int write_bytes(struct storage *storage, struct kv_snapshot_stream *strea
 static int write_snapshot(struct storage *storage, const struct storage_snapshot_begin *begin, struct kv_store *store)
 {
 	struct storage_snapshot_progress progress;
-	uint8_t *buf = malloc(PIECE_BYTES);
+	uint8_t *buf = malloc(CHUNK_BYTES);
 	struct kv_snapshot *snapshot = kv_store_snapshot(store);
 	struct kv_snapshot_stream *stream = snapshot != NULL ? kv_snapshot_stream_new(snapshot) : NULL;
 	int r = buf != NULL && stream != NULL ? storage_snapshot_begin(storage, begin) : -ENOMEM;
@@ -320,7 +320,7 @@ static int give_to_owner(const char *directory)
 	return r;
 }
 
-/* Refuses a directory with files that do not belong to a member. Such files are in danger: opening the storage removes temporary files, and
+/* Rejects a directory with files that do not belong to a member. Such files are in danger: opening the storage removes temporary files, and
  * give_to_owner changes the owner of all files. An unreadable directory passes, because opening it reports the error. */
 static int check_nothing_foreign(const char *directory)
 {

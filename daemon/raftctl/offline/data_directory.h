@@ -37,7 +37,7 @@ struct snapshot_reader;
 int ctl_data_open_snapshot(struct storage *storage, uint64_t index, struct snapshot_reader **ret_reader, uint64_t *ret_time_ms,
 			   struct raft_config *ret_config) __attribute__((warn_unused_result));
 
-/* Reads the newest list of access keys from the directory of a stopped member. *ret is NULL if its log has no list. */
+/* Reads the newest list of credentials from the directory of a stopped member. *ret is NULL if its log has no list. */
 int ctl_data_read_keys(const struct ctl *ctl, const char *directory, uint64_t id, struct keyring **ret) __attribute__((warn_unused_result));
 
 struct ctl_new_data {
@@ -47,7 +47,7 @@ struct ctl_new_data {
 	uint64_t term;	     /* the highest known term; the member starts with a higher term */
 	uint64_t time_ms;    /* an upper bound for the times of all log entries that the state includes */
 	unsigned level;	     /* the feature level of the new data directory; 0: the lowest level */
-	/* True: the other members in raft.conf join with empty directories. False: the member is alone. */
+	/* If this is true, the other members in raft.conf join with empty directories. Otherwise the member is alone. */
 	bool others_join;
 	uint64_t recovered_incarnation, recovered_identity; /* as in struct raft_origin; 0 for a restore */
 };
@@ -66,7 +66,7 @@ int ctl_data_create(const struct ctl *ctl, const char *directory, const struct c
  * Returns 0 or a negative errno. */
 int ctl_sync_parent(const char *path) __attribute__((warn_unused_result));
 
-/* Replacing a data directory by a new directory (replace.c) ------------------------------------------ */
+/* Replacing a data directory by a new directory (replace_directory.c) -------------------------------- */
 
 struct replacement {
 	const char *directory;

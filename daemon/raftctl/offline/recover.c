@@ -1,5 +1,5 @@
 /*
- * raftctl recover: makes a new cluster of one member from a stopped member's data, after a majority is lost for good.
+ * raftctl recover: makes a new cluster of one member from a stopped member's data, after a quorum is lost for good.
  *
  * The old files are read and kept. The new files have a new incarnation, and the state after the last entry of the old log. Acknowledged
  * writes may be missing, because other members may have had more entries. Entries that were never committed may be included. raftctl cannot
@@ -27,7 +27,7 @@ struct recovered {
 	struct kv_store *store;
 	struct ctl_new_data data;
 	uint64_t commit_index; /* The entries up to this index are known to be committed. */
-	/* True once a configuration has reset the cluster's clock. From then on, the cluster's time is the time of the last log entry.
+	/* True once a configuration has reset the cluster's clock. From then on, the cluster time is the time of the last log entry.
 	 * Before, it is the highest time of any entry. */
 	bool clock_was_reset;
 };
@@ -50,9 +50,9 @@ static int feed_snapshot(struct snapshot_reader *reader, struct kv_store_loader 
 	}
 }
 
-/* Updates the cluster's time from the time of the snapshot or of a log entry. `level` is the feature level if the entry is a
- * configuration, and otherwise 0. The first configuration with RAFT_LEVEL_CLOCK resets the clock (daemon/replicator/entries/clock.c). */
-static void note_time(struct recovered *recovered, uint64_t time_ms, unsigned level)
+/* Updates the cluster time from the time of the snapshot or of a log entry. `level` is the feature level if the entry is a configuration,
+ * and otherwise 0. The first configuration with RAFT_LEVEL_CLOCK resets the clock (daemon/replicator/entries/clock.c). */
+static void update_time(struct recovered *recovered, uint64_t time_ms, unsigned level)
 {
 	recovered->clock_was_reset |= level >= RAFT_LEVEL_CLOCK;
 	if (recovered->clock_was_reset || time_ms > recovered->data.time_ms)
@@ -69,7 +69,7 @@ static int load_snapshot(struct storage *storage, uint64_t index, struct recover
 		return ctl_out_of_memory();
 	int code = ctl_data_open_snapshot(storage, index, &reader, &time_ms, &config);
 	if (code == CTL_OK) {
-		note_time(recovered, time_ms, config.level);
+		update_time(recovered, time_ms, config.level);
 		recovered->data.recovered_identity = config.identity;
 		/* The snapshot must contain nothing newer than `index`, because the log entries after `index` are applied next. */
 		kv_store_load_between(loader, 0, index);
@@ -86,7 +86,7 @@ static int apply_entry(void *arg, uint64_t index, const struct raft_entry *tagge
 	const struct raft_entry entry = raft_entry_untagged(*tagged);
 	recovered->data.index = index;
 	recovered->data.entry_term = tagged->term;
-	note_time(recovered, tagged->time_ms, tagged->type == RAFT_ENTRY_CONFIG ? raft_config_level(tagged->data, tagged->size) : 0);
+	update_time(recovered, tagged->time_ms, tagged->type == RAFT_ENTRY_CONFIG ? raft_config_level(tagged->data, tagged->size) : 0);
 	struct raft_config config;
 	if (entry.type == RAFT_ENTRY_CONFIG && raft_config_decode(entry.data, entry.size, &config) == RAFT_CONFIG_OK)
 		recovered->data.recovered_identity = config.identity;
@@ -95,7 +95,7 @@ static int apply_entry(void *arg, uint64_t index, const struct raft_entry *tagge
 	return CTL_OK;
 }
 
-/* Resets an implausibly high term to just above the last entry's term. Such a term comes from a bug and not from elections. Members refuse
+/* Resets an implausibly high term to just above the last entry's term. Such a term comes from a bug and not from elections. Members reject
  * it (common/base/entry.h), and members of version 0.2.0 and older may be unable to campaign in it. */
 static void lower_term(struct ctl_new_data *data)
 {
@@ -140,7 +140,7 @@ static void warn(const struct recovered *recovered, const char *directory)
 		      directory, recovered->data.id, recovered->data.index, recovered->commit_index);
 }
 
-/* Refuses to recover while another member is running, because that member's cluster may still work without this directory. The error
+/* Rejects to recover while another member is running, because that member's cluster may still work without this directory. The error
  * messages must never advise deleting the running member's data. */
 static int check_neighbours(const struct ctl *ctl, const struct ctl_new_data *data)
 {
@@ -164,7 +164,7 @@ static int write_directory(const struct ctl *ctl, const char *directory, const s
 	warn(recovered, directory);
 	if (!ctl->options.yes)
 		return ctl_fail(CTL_USAGE, "nothing was changed. Add --yes to do it");
-	/* The old data's list of access keys is saved to authorized_keys, because the recovered cluster takes its list from that file. */
+	/* The old data's list of credentials is saved to authorized_keys, because the recovered cluster takes its list from that file. */
 	code = key_list_save_from_data(ctl, directory, recovered->data.id);
 	if (code == CTL_OK)
 		code = replace_begin(directory, &replacement);

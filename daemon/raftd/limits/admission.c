@@ -38,7 +38,7 @@ void admission_update(struct admission *admission, uint64_t term, uint64_t last_
 	admission->newer = (struct kv_growth){.moves = false};
 }
 
-static enum admission_verdict let_wait(struct admission *admission, const struct kv_command *command, uint64_t now_us)
+static enum admission_verdict postpone(struct admission *admission, const struct kv_command *command, uint64_t now_us)
 {
 	const uint64_t request[] = {command->session, command->sequence};
 	uint64_t hash = hash_bytes(request, sizeof request);
@@ -59,10 +59,10 @@ bool admission_is_too_large(const struct admission_limit *limit, const struct kv
 	return !fits(limit, now.enlarges, 0, now.bytes) && !kv_store_has_applied(store, command);
 }
 
-/* Decides whether a write is accepted, must wait, or is refused for lack of room. `any` is the room to reserve for the write: the most
- * that it can add to the store, whatever the earlier writes in flight do. */
-static enum admission_verdict judge(const struct admission *admission, const struct admission_limit *limit, const struct kv_store *store,
-				    const struct kv_command *command, const struct kv_growth *any)
+/* Decides whether a write is accepted, must wait, or is rejected because it does not fit. `any` is the memory to reserve for the write,
+ * which is the most that it can add to the store, whatever the earlier writes in flight do. */
+static enum admission_verdict decide(const struct admission *admission, const struct admission_limit *limit, const struct kv_store *store,
+				     const struct kv_command *command, const struct kv_growth *any)
 {
 	const struct kv_growth reserved = {.bytes = admission->older.bytes + admission->newer.bytes,
 					   .moves = admission->older.moves || admission->newer.moves};
@@ -74,13 +74,13 @@ static enum admission_verdict judge(const struct admission *admission, const str
 		return ADMISSION_FULL;
 	if (fits(limit, now.enlarges, reserved.bytes, any->bytes) || is_nothing(&reserved))
 		return ADMISSION_ACCEPT;
-	/* A write that needs no room in the current store is safe to accept. If an earlier write in flight shrinks the same key, the
-	 * later write only takes back the freed room, and has reserved that room. The write must still wait while a KV_STEP_MOVE is in
-	 * flight, because a move removes its source key without freeing room. */
+	/* A write that does not grow the current store is safe to accept. If an earlier write in flight shrinks the same key, the later
+	 * write only uses the freed memory again, and has reserved it. The write must still wait while a KV_STEP_MOVE is in flight, because
+	 * a move removes its source key without freeing memory. */
 	return now.bytes == 0 && !reserved.moves ? ADMISSION_ACCEPT : ADMISSION_WAIT;
 }
 
-enum admission_verdict admission_judge(struct admission *admission, const struct admission_limit *limit, const struct kv_store *store,
+enum admission_verdict admission_check(struct admission *admission, const struct admission_limit *limit, const struct kv_store *store,
 				       const struct kv_command *command, uint64_t now_us)
 {
 	uint64_t largest = max_u64(admission->older.largest, admission->newer.largest);
@@ -93,9 +93,9 @@ enum admission_verdict admission_judge(struct admission *admission, const struct
 		return ADMISSION_ACCEPT;
 	if (admission->inherited != 0 || (now_us < admission->priority_until_us && command->session != admission->priority_session))
 		return ADMISSION_WAIT;
-	enum admission_verdict verdict = judge(admission, limit, store, command, &any);
+	enum admission_verdict verdict = decide(admission, limit, store, command, &any);
 	if (verdict == ADMISSION_WAIT)
-		return let_wait(admission, command, now_us);
+		return postpone(admission, command, now_us);
 	admission->priority_until_us = 0;
 	if (verdict == ADMISSION_ACCEPT) {
 		admission->newer.bytes += any.bytes;

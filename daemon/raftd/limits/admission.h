@@ -1,19 +1,17 @@
 /*
- * Decides whether a leader may accept a write without the state exceeding a limit. The simulator's members use this too.
+ * Admission control decides whether a leader may accept a write without the state exceeding a limit. The simulator's members use it too.
  *
  * An accepted write reserves memory until it is applied. It reserves the most that it can add, whatever the writes in flight do first
  * (kv/store/commands/growth.h). Far from the limit, computing this needs no lookup except for the source of a copy or move.
  *
- * If the reservation does not fit, the write is checked against the current store, without any reservations. If it does not fit there,
- * it gets ADMISSION_FULL. If it fits, it is accepted when it adds no memory or when nothing is reserved. Otherwise it gets
- * ADMISSION_WAIT.
+ * If the reservation does not fit, the write is checked against the current store, without any reservations. If it does not fit there, it
+ * gets ADMISSION_FULL. If it fits, it is accepted when it adds no memory or when nothing is reserved. Otherwise it gets ADMISSION_WAIT.
  *
  * When a write must wait a second time, the writes of other sessions wait until it is decided, so that no write starves.
  *
- * A new leader does not know how much the entries of earlier terms add. So writes that can add data wait until those entries are
- * applied.
+ * A new leader does not know how much the entries of earlier terms add. So writes that can add data wait until those entries are applied.
  *
- * What this must not know: clients, sockets, the event loop.
+ * This module must not depend on clients, sockets or the event loop.
  */
 #ifndef RAFT_KV_DAEMON_RAFTD_LIMITS_ADMISSION_H
 #define RAFT_KV_DAEMON_RAFTD_LIMITS_ADMISSION_H
@@ -25,8 +23,8 @@ struct admission_limit {
 	const uint8_t *prefix; /* NULL: the whole store */
 	size_t prefix_size;
 	uint64_t used, max;    /* bytes, counted as by kv_command_growth */
-	uint64_t kept_replies; /* the result of kv_store_kept_replies; 0 for a prefix */
-	/* if true, every write that enlarges the stored data is refused, even a write that would stay within the limit */
+	uint64_t kept_replies; /* the size of the reply cache (kv_store_kept_replies); 0 for a prefix */
+	/* if true, every write that enlarges the stored data is rejected, even a write that would stay within the limit */
 	bool full;
 	uint64_t counters_margin; /* the bytes by which increments of stored numbers may exceed `max` */
 };
@@ -57,17 +55,17 @@ void admission_update(struct admission *admission, uint64_t term, uint64_t last_
 
 enum admission_verdict {
 	ADMISSION_ACCEPT = 0,
-	ADMISSION_WAIT = 1, /* the write is refused for now, and the client must send it again */
+	ADMISSION_WAIT = 1, /* the write is rejected for now, and the client must send it again */
 	ADMISSION_FULL = 2,
 };
 /* Decides whether a write fits within `limit`, and reserves memory for an accepted write. Only a leader may call this function. */
-enum admission_verdict admission_judge(struct admission *admission, const struct admission_limit *limit, const struct kv_store *store,
+enum admission_verdict admission_check(struct admission *admission, const struct admission_limit *limit, const struct kv_store *store,
 				       const struct kv_command *command, uint64_t now_us);
 /* Returns true if the write would exceed `limit` in the store as it is now, even without the memory reserved for other writes. */
 bool admission_is_too_large(const struct admission_limit *limit, const struct kv_store *store, const struct kv_command *command);
 
-/* Returns the memory usage at which a store counts as full, a little below store_max. The margin leaves room for the last accepted
- * writes, and for numbers that get longer when incremented. */
+/* Returns the memory usage at which a store counts as full, a little below store_max. The margin is for the last accepted writes, and for
+ * numbers that get longer when they are incremented. */
 uint64_t admission_full_from(uint64_t store_max);
 /* Returns the limit on the memory of the whole store. */
 struct admission_limit admission_store_limit(const struct kv_store *store, uint64_t store_max);

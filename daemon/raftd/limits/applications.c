@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* a bridge's usage report stays valid for 2.5 reporting intervals, so that one lost report does no harm */
+/* A bridge's usage report stays valid for 2.5 reporting intervals, so that one lost report does no harm. */
 #define REPORT_COUNTS_US (UINT64_C(2500) * KV_USAGE_EVERY_MS)
 /* Writes that increment a stored number may exceed a storage quota by 1/20. Without this margin, increments near the quota would be
  * accepted only one at a time, and would delay all writes from the same host. */
@@ -63,7 +63,7 @@ void applications_update(struct applications *applications, uint64_t term, uint6
 		admission_update(&applications->quotas[k].admission, term, last_index, applied);
 }
 
-static void count(struct quota *quota, const struct kv_store *store)
+static void update_usage(struct quota *quota, const struct kv_store *store)
 {
 	struct kv_stats stats;
 	kv_store_stats(store, &stats);
@@ -73,25 +73,25 @@ static void count(struct quota *quota, const struct kv_store *store)
 	quota->limit.used = kv_prefix_usage(store, quota->limit.prefix, quota->limit.prefix_size).bytes;
 }
 
-static enum admission_verdict judge(struct quota *quota, const struct kv_store *store, const struct kv_command *command, bool waits,
-				    uint64_t now_us)
+static enum admission_verdict check_quota(struct quota *quota, const struct kv_store *store, const struct kv_command *command, bool waits,
+					  uint64_t now_us)
 {
 	const struct admission_limit *limit = &quota->limit;
 	struct kv_growth growth = kv_command_growth(NULL, command, limit->prefix, limit->prefix_size);
 	if (growth.bytes == 0 && !growth.moves)
 		return ADMISSION_ACCEPT;
-	count(quota, store);
+	update_usage(quota, store);
 	if (!waits)
-		return admission_judge(&quota->admission, limit, store, command, now_us);
+		return admission_check(&quota->admission, limit, store, command, now_us);
 	return admission_is_too_large(limit, store, command) ? ADMISSION_FULL : ADMISSION_WAIT;
 }
 
-enum admission_verdict applications_judge(struct applications *applications, const struct kv_store *store, const struct kv_command *command,
+enum admission_verdict applications_check(struct applications *applications, const struct kv_store *store, const struct kv_command *command,
 					  bool waits, uint64_t now_us, const char **ret_name)
 {
 	for (unsigned k = 0; k < applications->n_quotas; k++) {
 		struct quota *quota = &applications->quotas[k];
-		enum admission_verdict verdict = judge(quota, store, command, waits, now_us);
+		enum admission_verdict verdict = check_quota(quota, store, command, waits, now_us);
 		if (verdict == ADMISSION_FULL) {
 			quota->refused++;
 			*ret_name = quota->name;
@@ -108,7 +108,7 @@ enum admission_verdict applications_judge(struct applications *applications, con
 
 /* Usage ------------------------------------------------------------------------------------------------ */
 
-bool applications_take_report(struct applications *applications, uint64_t bridge, const uint8_t *body, size_t size, uint64_t now_us)
+bool applications_receive_report(struct applications *applications, uint64_t bridge, const uint8_t *body, size_t size, uint64_t now_us)
 {
 	struct kv_applications rows;
 	struct usage_report *report = &applications->reports[0];
@@ -130,7 +130,7 @@ bool applications_take_report(struct applications *applications, uint64_t bridge
 static void add_report(struct kv_applications *list, const struct usage_report *report)
 {
 	struct kv_applications reported;
-	(void)kv_applications_decode(report->rows, report->size, &reported); /* applications_take_report has validated the report */
+	(void)kv_applications_decode(report->rows, report->size, &reported); /* applications_receive_report has validated the report */
 	for (unsigned k = 0; k < reported.n; k++) {
 		const struct kv_application *from = &reported.rows[k];
 		struct kv_application *row = kv_applications_add(list, from->name, from->prefix);

@@ -1,8 +1,8 @@
 /*
- * Tracks the cluster's applications: their quotas from raft.conf, and the connection and request counts that bridges report. A quota is
- * an admission limit (admission.h) for the keys with one prefix. Only the leader's raft.conf takes effect.
+ * Tracks the cluster's applications (tenants): their quotas from raft.conf, and the connection and request counts that bridges report. A
+ * quota is an admission limit (admission.h) for the keys with one prefix. Only the leader's raft.conf takes effect.
  *
- * What this must not know: clients, sockets, the event loop.
+ * This module must not depend on clients, sockets or the event loop.
  */
 #ifndef RAFT_KV_DAEMON_RAFTD_LIMITS_APPLICATIONS_H
 #define RAFT_KV_DAEMON_RAFTD_LIMITS_APPLICATIONS_H
@@ -12,7 +12,7 @@
 #include "common/config/config.h"
 #include "kv/protocol/applications.h"
 
-/* The most bridges whose usage reports are kept. With more bridges, the oldest report is dropped. */
+/* Usage reports are kept for this many bridges. With more bridges, the oldest report is dropped. */
 #define APPLICATIONS_BRIDGES_MAX 128U
 
 struct quota {
@@ -20,10 +20,10 @@ struct quota {
 	char prefix[CONFIG_PREFIX_MAX + 1];
 	struct admission_limit limit;
 	struct admission admission;
-	uint64_t counted_at; /* The store's applied index when limit.used was last computed, plus 1. 0: limit.used was never computed. */
-	/* The time at which a write last had to wait for room in this quota. The time also identifies the frame that carried the write. */
+	uint64_t counted_at; /* the store's applied index when limit.used was last computed, plus 1; 0 if it was never computed */
+	/* A write last had to wait for capacity in this quota at this time, which also identifies the frame that carried the write. */
 	uint64_t crowded_us;
-	uint64_t refused; /* writes refused since the quota was set */
+	uint64_t refused; /* writes rejected since the quota was set */
 };
 
 struct usage_report {
@@ -41,24 +41,24 @@ struct applications {
 	struct usage_report reports[APPLICATIONS_BRIDGES_MAX];
 };
 
-/* Takes the applications' quotas from *config. Call this function at startup, and after the sockets in *config have changed. If out of
- * memory, keeps the old quotas and returns false. */
+/* Loads the applications' quotas from *config. Call this function at startup, and after the sockets in *config have changed. If memory runs
+ * out, it keeps the old quotas and returns false. */
 bool applications_configure(struct applications *applications, const struct config *config) __attribute__((warn_unused_result));
 void applications_fini(struct applications *applications);
 
 /* Calls admission_update for each quota. */
 void applications_update(struct applications *applications, uint64_t term, uint64_t last_index, uint64_t applied);
-/* Checks a write against each quota with admission_judge. The caller sets `waits` if the write must wait anyway; the write then reserves
- * no room. `now_us` must be the same for all writes of a frame, because that time identifies the frame.
+/* Checks a write against each quota with admission_check. The caller sets `waits` if the write must wait anyway; the write then reserves no
+ * memory. `now_us` must be the same for all writes of a frame, because that time identifies the frame.
  *
- * With ADMISSION_FULL, *ret_name is the application whose quota is exceeded. With ADMISSION_WAIT, *ret_name is set only if a write of
- * this frame waits for room in a quota, and names that quota's application. */
-enum admission_verdict applications_judge(struct applications *applications, const struct kv_store *store, const struct kv_command *command,
+ * With ADMISSION_FULL, *ret_name is the application whose quota is exceeded. With ADMISSION_WAIT, *ret_name is set only if a write of this
+ * frame waits for capacity in a quota, and names that quota's application. */
+enum admission_verdict applications_check(struct applications *applications, const struct kv_store *store, const struct kv_command *command,
 					  bool waits, uint64_t now_us, const char **ret_name);
 
 /* Stores the body of a KV_REQUEST_USAGE, replacing the bridge's previous report. Returns false if the body is malformed or memory runs
  * out. */
-bool applications_take_report(struct applications *applications, uint64_t bridge, const uint8_t *body, size_t size, uint64_t now_us);
+bool applications_receive_report(struct applications *applications, uint64_t bridge, const uint8_t *body, size_t size, uint64_t now_us);
 /* Lists the applications of raft.conf, followed by those that bridges report but raft.conf lacks. */
 void applications_list(const struct applications *applications, const struct kv_store *store, uint64_t now_us,
 		       struct kv_applications *ret_list);

@@ -20,22 +20,22 @@
 /* A member needs a quarter of its memory for things other than the store, but at most this many bytes. */
 #define REST_MAX (256 * MIB)
 #define THREADS_MAPPED (512 * MIB) /* address space for the stacks and malloc arenas of threads, which LimitAS= counts */
-/* The most memory that one turn of the event loop can add: the writes that fit into WORK_SHARE, plus one maximum transaction. That
+/* The most memory that one event loop iteration can add: the writes that fit into WORK_BUDGET, plus one maximum transaction. That
  * transaction counts twice, because its values are also kept for watchers. */
-#define TURN_GROWTH_MAX (2 * (uint64_t)KV_TOUCHED_SIZE_MAX + 16 * MIB)
+#define ITERATION_GROWTH_MAX (2 * (uint64_t)KV_TOUCHED_SIZE_MAX + 16 * MIB)
 /* The store is defragmented when the unused part of the heap has grown by store_max / PACK_PARTS. */
 #define PACK_PARTS 8u
-#define LOOK_EFFORT 4000u /* work (in units of kv_store_effort) between two measurements of the resident memory */
+#define MEASURE_EVERY_EFFORT 4000u /* The resident memory is measured after each such amount of work (kv_store_effort). */
 #define RELEASED_SIZE MIB
 #define RELEASED_AT_ONCE 4u
 #define PINS_US 900000u /* interval at which an idle member checks whether the states held for dumps and backups have expired */
 #define LOG_ENTRIES_AT_ONCE 256u
 #define NEARLY_FULL_PERCENT 90u
 /* "store-has-room" is logged only below this percentage of the limit, so that a store near its limit does not flood the journal. */
-#define ROOM_AGAIN_PERCENT 95u
+#define BELOW_LIMIT_PERCENT 95u
 
 /* Counts the members on this member's host, including itself, because they share the host's memory. */
-static unsigned count_neighbours(const struct config *config, const struct config_member *member)
+static unsigned count_members_on_host(const struct config *config, const struct config_member *member)
 {
 	const char *colon = strrchr(member->peer, ':');
 	size_t host = colon != NULL ? (size_t)(colon - member->peer) + 1 : 0;
@@ -74,7 +74,7 @@ void limit_fini(struct limit *limit)
 void limit_configure(struct limit *limit)
 {
 	const struct config *config = limit->member->config;
-	unsigned sharing = count_neighbours(config, limit->member->own);
+	unsigned sharing = count_members_on_host(config, limit->member->own);
 	uint64_t memory = service_memory(sharing, SERVICE_MEMORY_HARD);
 
 	limit->fast_bytes = service_memory(sharing, SERVICE_MEMORY_FAST);
@@ -83,7 +83,7 @@ void limit_configure(struct limit *limit)
 		limit->store_max = limit->fast_bytes / 100u * DEFAULT_PERCENT;
 	/* The store may use this member's estimated share of the host's memory, or store_max if that is larger. In both cases it must
 	 * fit into the host's total memory. */
-	limit->bearable_bytes = min_u64(max_u64(limit->store_max, memory - min_u64(memory / 4, REST_MAX)),
+	limit->capacity_bytes = min_u64(max_u64(limit->store_max, memory - min_u64(memory / 4, REST_MAX)),
 					service_memory(1, SERVICE_MEMORY_HARD) / 16 * 15);
 }
 
@@ -113,26 +113,26 @@ static void stop_for_memory(struct limit *limit, uint64_t data_bytes, uint64_t n
 	limit->lacks_memory = true;
 }
 
-void limit_judge_store(struct limit *limit)
+void limit_check_store(struct limit *limit)
 {
 	uint64_t bytes = kv_store_heap(limit->member->store);
 
-	if (bytes <= min_u64(limit->store_max, limit->bearable_bytes) || bytes < limit->checked_bytes + MIB)
+	if (bytes <= min_u64(limit->store_max, limit->capacity_bytes) || bytes < limit->checked_bytes + MIB)
 		return;
 	limit->checked_bytes = bytes;
-	if (bytes > limit->bearable_bytes || !service_memory_can_map(TURN_GROWTH_MAX))
+	if (bytes > limit->capacity_bytes || !service_memory_can_map(ITERATION_GROWTH_MAX))
 		stop_for_memory(limit, bytes, max_u64(service_memory_mapped(), bytes) + expect_growth(limit));
 }
 
 /* Call this when loading a snapshot has run out of memory. Stops the member if it is still starting, or if the snapshot's data alone are
  * too large for its memory. Otherwise the member keeps its old state and retries the snapshot, because it merely cannot hold the old and
  * the new state together. */
-void limit_judge_snapshot(struct limit *limit)
+void limit_check_snapshot(struct limit *limit)
 {
 	uint64_t bytes = kv_store_load_memory(limit->loader);
 
-	if (limit->member->replicator == NULL || bytes > limit->bearable_bytes)
-		stop_for_memory(limit, bytes, bytes + TURN_GROWTH_MAX + (service_memory_can_map(bytes) ? 0 : THREADS_MAPPED));
+	if (limit->member->replicator == NULL || bytes > limit->capacity_bytes)
+		stop_for_memory(limit, bytes, bytes + ITERATION_GROWTH_MAX + (service_memory_can_map(bytes) ? 0 : THREADS_MAPPED));
 }
 
 uint64_t limit_alarms(const struct limit *limit)
@@ -147,7 +147,7 @@ uint64_t limit_alarms(const struct limit *limit)
 static void log_fullness(struct limit *limit)
 {
 	uint64_t bytes = kv_store_memory(limit->member->store), full_from = admission_full_from(limit->store_max);
-	bool full = limit->full_logged ? bytes / ROOM_AGAIN_PERCENT >= full_from / 100u : bytes >= full_from;
+	bool full = limit->full_logged ? bytes / BELOW_LIMIT_PERCENT >= full_from / 100u : bytes >= full_from;
 
 	if (full == limit->full_logged)
 		return;
@@ -232,22 +232,22 @@ static bool release_some(struct limit *limit)
 	return true;
 }
 
-/* Returns how much of the process's resident memory is not used by the store. Sets *ret_taken to the total resident memory. */
-static uint64_t unused_bytes(const struct limit *limit, uint64_t *ret_taken)
+/* Returns how much of the process's resident memory is not used by the store. Sets *ret_resident to the total resident memory. */
+static uint64_t unused_bytes(const struct limit *limit, uint64_t *ret_resident)
 {
 	uint64_t resident = metrics_resident_bytes(), bytes = kv_store_heap(limit->member->store);
-	*ret_taken = resident != 0 ? resident : heap_end - heap_begin;
-	return *ret_taken > bytes ? *ret_taken - bytes : 0;
+	*ret_resident = resident != 0 ? resident : heap_end - heap_begin;
+	return *ret_resident > bytes ? *ret_resident - bytes : 0;
 }
 
-/* Returns true if work is left for the next turn. */
-static bool tend_heap(struct limit *limit)
+/* Returns true if work is left for the next iteration. */
+static bool maintain_heap(struct limit *limit)
 {
 	struct kv_store *store = limit->member->store;
-	uint64_t taken;
+	uint64_t resident;
 	if (limit->garbage.n > 0) {
-		limit->member->work += kv_garbage_collect(&limit->garbage, WORK_SHARE);
-		limit->look_at_effort = 0;
+		limit->member->work += kv_garbage_collect(&limit->garbage, WORK_BUDGET);
+		limit->measure_at_effort = 0;
 		return true;
 	}
 	if (limit->heap_work == HEAP_RELEASES) {
@@ -260,16 +260,16 @@ static bool tend_heap(struct limit *limit)
 		return false;
 	if (limit->heap_work == HEAP_PACKS) {
 		if (!kv_store_pack(store, &limit->pack)) {
-			(void)unused_bytes(limit, &taken); /* called only to measure the resident memory into `taken` */
-			limit->heap_work = taken > limit->store_max / 4 * 5 ? HEAP_RELEASES : HEAP_IDLE;
-			limit->look_at_effort = 0;
+			(void)unused_bytes(limit, &resident); /* called only to measure the resident memory into `resident` */
+			limit->heap_work = resident > limit->store_max / 4 * 5 ? HEAP_RELEASES : HEAP_IDLE;
+			limit->measure_at_effort = 0;
 		}
 		return true;
 	}
-	if (heap_end < heap_begin + limit->store_max / 2 || kv_store_effort(store) < limit->look_at_effort)
+	if (heap_end < heap_begin + limit->store_max / 2 || kv_store_effort(store) < limit->measure_at_effort)
 		return false;
-	limit->look_at_effort = kv_store_effort(store) + LOOK_EFFORT;
-	uint64_t unused = unused_bytes(limit, &taken);
+	limit->measure_at_effort = kv_store_effort(store) + MEASURE_EVERY_EFFORT;
+	uint64_t unused = unused_bytes(limit, &resident);
 	limit->least_unused = min_u64(limit->least_unused, unused);
 	if (unused - limit->least_unused <= limit->store_max / PACK_PARTS)
 		return false;
@@ -279,10 +279,10 @@ static bool tend_heap(struct limit *limit)
 	return true;
 }
 
-uint64_t limit_tend(struct limit *limit)
+uint64_t limit_tick(struct limit *limit)
 {
 	log_fullness(limit);
 	limit_follow_heap();
 	bool pins_wait = kv_pins_any(&limit->pins) && kv_pins_tend(&limit->pins, limit->member->store, clock_ms(CLOCK_MONOTONIC));
-	return tend_heap(limit) ? 0 : pins_wait ? PINS_US : NO_TURN;
+	return maintain_heap(limit) ? 0 : pins_wait ? PINS_US : NO_TIMER;
 }

@@ -32,7 +32,7 @@ static bool answer_status(const struct admin *admin, struct client *client, cons
 {
 	struct replicator_metrics metrics;
 	struct kv_member_status facts;
-	health_get_facts(admin->health, &metrics, &facts);
+	health_get_status(admin->health, &metrics, &facts);
 	admin->member->work += facts.leases / LEASES_PER_WORK;
 	uint8_t *data = client_answer_data(client, item->id, KV_STATUS_SIZE);
 	if (data != NULL)
@@ -120,7 +120,7 @@ static bool answer_applications(const struct admin *admin, struct client *client
 
 static bool take_usage(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
 {
-	if (!applications_take_report(admin->applications, client->connection, item->body, item->size,
+	if (!applications_receive_report(admin->applications, client->connection, item->body, item->size,
 				      clock_us(CLOCK_MONOTONIC)))
 		return false;
 	client_answer_plain(client, item->id, KV_ANSWER_OK, 0);
@@ -276,7 +276,7 @@ static bool answer_log(const struct admin *admin, struct client *client, const s
 	return true;
 }
 
-void admin_take(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
+void admin_receive(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
 {
 	static bool (*const serve[UINT8_MAX + 1])(const struct admin *, struct client *,
 						  const struct kv_frame_item *) = {

@@ -1,6 +1,6 @@
 /*
- * Serves the requests that are answered immediately: the leader's id, status, membership and its changes, snapshots, reloads, and pages
- * of the store and the log.
+ * Serves the requests that get an immediate reply: the leader's id, status, membership and its changes, snapshots, reloads, and pages of
+ * the store and the log.
  */
 #ifndef RAFT_KV_DAEMON_RAFTD_OPERATIONS_ADMIN_H
 #define RAFT_KV_DAEMON_RAFTD_OPERATIONS_ADMIN_H
@@ -16,7 +16,7 @@ struct admin {
 	struct health *health;
 };
 
-/* Serves one request. An unknown type is answered with KV_ANSWER_BAD_REQUEST. */
-void admin_take(const struct admin *admin, struct client *client, const struct kv_frame_item *item);
+/* Serves one request. An unknown type gets KV_ANSWER_BAD_REQUEST. */
+void admin_receive(const struct admin *admin, struct client *client, const struct kv_frame_item *item);
 
 #endif

@@ -31,17 +31,17 @@ static void observe(void *arg, int level, const char *event, const struct servic
 	kv_story_note_line(&health->story, event, text, &about);
 }
 
-void health_begin_story(struct health *health)
+void health_begin_event_log(struct health *health)
 {
 	/* Event numbers start from the wall clock, so that they keep rising across restarts and a reader misses no event. */
 	health->story.newest = clock_ms(CLOCK_REALTIME) / 1000 << 20;
 	service_set_observer(observe, health);
 }
 
-void health_note_turn(struct health *health, uint64_t began_us)
+void health_record_iteration(struct health *health, uint64_t began_us)
 {
 	const struct replicator_status *status = &health->member->status;
-	uint64_t now_us = clock_us(CLOCK_MONOTONIC), work = member_turn_work(health->member);
+	uint64_t now_us = clock_us(CLOCK_MONOTONIC), work = member_iteration_work(health->member);
 	metrics_count(&health->turns, now_us - began_us);
 	if (now_us - began_us > health->turn_us_max)
 		health->turn_us_max = now_us - began_us;
@@ -81,7 +81,7 @@ static uint64_t alarms(const struct health *health, const struct replicator_metr
 	       (metrics->snapshot_no_room ? KV_ALARM_SNAPSHOT_NO_ROOM : 0);
 }
 
-void health_get_facts(struct health *health, struct replicator_metrics *ret_metrics, struct kv_member_status *ret_facts)
+void health_get_status(struct health *health, struct replicator_metrics *ret_metrics, struct kv_member_status *ret_facts)
 {
 	const struct replicator_metrics *metrics = ret_metrics;
 	struct member *member = health->member;

@@ -33,7 +33,7 @@ bool wait_may_help(int result)
 	return result < 0 || result == REPLICATOR_E_DISK_FULL;
 }
 
-void wait_note(struct wait *wait, const char *event, const char *format, ...)
+void wait_report(struct wait *wait, const char *event, const char *format, ...)
 {
 	char reason[sizeof wait->reason];
 	va_list args;
@@ -104,7 +104,7 @@ void wait_end(struct wait *wait)
 	*wait = (struct wait){0};
 }
 
-void manager_tell_progress(uint64_t read_bytes, uint64_t bytes_max)
+void manager_report_progress(uint64_t read_bytes, uint64_t bytes_max)
 {
 	static const uint64_t mib = 1024 * 1024;
 	static uint64_t told_us;
@@ -133,7 +133,7 @@ static unsigned count_answering(const struct manager *manager)
 	return n;
 }
 
-static void write_status(const struct manager *manager, const struct manager_told *told)
+static void write_status(const struct manager *manager, const struct manager_status *told)
 {
 	unsigned long long term = told->term, commit = told->commit;
 	unsigned quorum = told->n_voters / 2 + 1;
@@ -169,8 +169,8 @@ static void write_status(const struct manager *manager, const struct manager_tol
 static uint64_t tell_status(struct manager *manager)
 {
 	const struct replicator_status *status = &manager->member->status;
-	struct manager_told *told = &manager->told;
-	struct manager_told now = {
+	struct manager_status *told = &manager->told;
+	struct manager_status now = {
 		.role = status->role,
 		.blank = status->blank,
 		.n_voters = status->n_voters,
@@ -183,7 +183,7 @@ static uint64_t tell_status(struct manager *manager)
 		.former = status->former,
 		.at_us = told->at_us};
 	if (memcmp(&now, told, sizeof now) == 0)
-		return NO_TURN;
+		return NO_TIMER;
 	bool at_once = now.role != told->role || now.leader != told->leader || now.blank != told->blank;
 	now.at_us = clock_us(CLOCK_MONOTONIC);
 	uint64_t due_us = told->at_us + STATUS_INTERVAL_US;
@@ -191,7 +191,7 @@ static uint64_t tell_status(struct manager *manager)
 		return due_us - now.at_us;
 	*told = now;
 	write_status(manager, &now);
-	return NO_TURN;
+	return NO_TIMER;
 }
 
 static void tell_late_votes(uint64_t late_us, const struct service_fields *fields)
@@ -210,7 +210,7 @@ static void watch_leader(struct manager *manager)
 	const struct replicator_status *status = &manager->member->status;
 	struct service_fields fields = member_log_fields(manager->member);
 	bool told_why = status->yields; /* the event former-data or other-founding says what to do */
-	if (status->leader != 0 || status->blank || told_why || manager->member->hands_over) {
+	if (status->leader != 0 || status->blank || told_why || manager->member->transfers_leadership) {
 		manager->leaderless_since_us = 0;
 		manager->leaderless_logged = false;
 		return;
@@ -257,7 +257,7 @@ void manager_feed_watchdog(struct manager *manager)
 	manager->watchdog_withheld = true;
 }
 
-uint64_t manager_tend(struct manager *manager)
+uint64_t manager_tick(struct manager *manager)
 {
 	if (manager->watchdog_withheld) /* ping as soon as the disk recovers, because the next regular ping may be too late */
 		manager_feed_watchdog(manager);

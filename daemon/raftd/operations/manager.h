@@ -1,7 +1,7 @@
 /*
  * Reports to systemd: the progress of a slow or waiting start, the status line, and watchdog pings.
  *
- * What this must not know: clients, how a member is started.
+ * This module must not depend on clients, or on how a member is started.
  */
 #ifndef RAFT_KV_DAEMON_RAFTD_OPERATIONS_MANAGER_H
 #define RAFT_KV_DAEMON_RAFTD_OPERATIONS_MANAGER_H
@@ -20,20 +20,20 @@ struct wait {
 /* Returns true if a start may succeed later. `result` comes from replicator_new, or is a negative errno. */
 bool wait_may_help(int result);
 /* Writes the reason for a failed start to the status line and the journal, unless the reason is unchanged. */
-void wait_note(struct wait *wait, const char *event, const char *format, ...) __attribute__((format(printf, 3, 4)));
+void wait_report(struct wait *wait, const char *event, const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* Sleeps until the next start attempt is due. Returns false if SIGTERM or SIGINT arrived, and the process must exit. */
 bool wait_for_next_attempt(struct wait *wait);
 /* Logs how long the start had to wait. Call this function after the start has succeeded. */
 void wait_end(struct wait *wait);
 
 /* Reports progress to systemd while the log is read at startup. */
-void manager_tell_progress(uint64_t read_bytes, uint64_t bytes_max);
+void manager_report_progress(uint64_t read_bytes, uint64_t bytes_max);
 
 struct manager {
 	const struct member *member;
 	bool is_loopback_only; /* other hosts cannot reach this member */
-	/* The values in the last status line. The struct is compared with memcmp, so it must have no padding. */
-	struct manager_told {
+	/* These values were sent in the last status line. The struct is compared with memcmp, so it must have no padding. */
+	struct manager_status {
 		uint32_t role, blank, n_voters, n_answering;
 		uint64_t leader, term, commit, missing, duplicate, former;
 		uint64_t at_us; /* time at which the status line was sent; 0: never */
@@ -44,7 +44,7 @@ struct manager {
 };
 
 /* Updates the status line, and logs a warning after a long time without a leader. */
-uint64_t manager_tend(struct manager *manager);
+uint64_t manager_tick(struct manager *manager);
 /* Pings systemd's watchdog, unless a disk write is stuck. */
 void manager_feed_watchdog(struct manager *manager);
 

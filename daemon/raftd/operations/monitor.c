@@ -261,7 +261,7 @@ static void render_requests(const struct view *view)
 	for (unsigned k = 0; k < N_OUTCOMES; k++)
 		if (outcomes[k].command)
 			label_outcome(view, outcomes[k].answer, writes->outcomes);
-	labelled(view, "outcome", "store_full", writes->refused_growth);
+	labelled(view, "outcome", "store_full", writes->rejected_growth);
 	begin(view, METRICS_COUNTER, "raftkv_reads_total", "Reads by outcome. Stale reads need no other member.");
 	labelled(view, "outcome", "answered", reads->outcomes[KV_ANSWER_OK]);
 	labelled(view, "outcome", "answered_stale", reads->stale_answers);
@@ -335,7 +335,7 @@ static void render_metrics(void *arg, struct metrics_text *text)
 	struct health *health = monitor->health;
 	struct view view = {.health = health, .status = &health->member->status, .text = text};
 
-	health_get_facts(health, &view.more, &view.facts);
+	health_get_status(health, &view.more, &view.facts);
 	render_identity(&view);
 	render_facts(&view);
 	render_peers(&view);
@@ -404,7 +404,7 @@ static bool write_state(void *arg, struct metrics_text *text)
 				   .applications = &applications,
 				   .story = &health->story,
 				   .now_ms = clock_ms(CLOCK_MONOTONIC)};
-	health_get_facts(health, &metrics, &facts);
+	health_get_status(health, &metrics, &facts);
 	answers_replication(&health->member->status, &metrics, &replication);
 	for (unsigned k = 0; k < n; k++) {
 		if (members[k].id != state.member) {

@@ -1,6 +1,5 @@
 /*
- * The member's HTTP endpoint: metrics for Prometheus, health checks, and the page for browsers. All of them are rendered only on
- * request.
+ * The member's HTTP endpoint serves metrics for Prometheus, health checks, and the dashboard. All of them are rendered only on request.
  */
 #ifndef RAFT_KV_DAEMON_RAFTD_OPERATIONS_MONITOR_H
 #define RAFT_KV_DAEMON_RAFTD_OPERATIONS_MONITOR_H

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <syslog.h>
 
-/* Settings that a running member can change. Changes of other settings are only reported. */
+/* A running member can change these settings. Changes of other settings are only reported. */
 static const char *const reloadable[] = {"[raft] log_level", "[raft] snapshot_log_size", "[raft] snapshot_log_percent", "[raft] store_max",
 					 "[raft] feature_level_max"};
 
@@ -27,7 +27,7 @@ static void add_text(char text[RELOAD_TEXT_SIZE], const char *separator, const c
 	(void)snprintf(text + used, RELOAD_TEXT_SIZE - used, "%s%s", used > 0 ? separator : "", what); /* truncation is acceptable */
 }
 
-static void note_mistake(void *arg, const char *line)
+static void report_error(void *arg, const char *line)
 {
 	struct report *report = arg;
 	service_log(LOG_ERR, "config", "%s", line);
@@ -40,7 +40,7 @@ static bool is_socket(const char *name)
 }
 
 /* Returns true if the setting is a socket's name, key prefix or quota. These are the only socket settings that members use. */
-static bool is_of_application(const char *name)
+static bool is_application_setting(const char *name)
 {
 	const char *key = strchr(name, ']');
 	return is_socket(name) && (strcmp(key, "]") == 0 || strcmp(key, "] prefix") == 0 || strcmp(key, "] max") == 0);
@@ -49,7 +49,7 @@ static bool is_of_application(const char *name)
 /* Returns true for settings that only raft-bridge reads. */
 static bool is_for_bridge(const char *name)
 {
-	return strncmp(name, "[bridge]", strlen("[bridge]")) == 0 || (is_socket(name) && !is_of_application(name));
+	return strncmp(name, "[bridge]", strlen("[bridge]")) == 0 || (is_socket(name) && !is_application_setting(name));
 }
 
 /* Returns true for settings that this member uses. The [member] sections of other members are excluded, because their addresses come
@@ -63,15 +63,15 @@ static bool is_ours(const struct member *member, const char *name)
 	return !is_for_bridge(name);
 }
 
-static void note_difference(void *arg, const char *name)
+static void classify_change(void *arg, const char *name)
 {
 	struct report *report = arg;
 	bool now = false;
-	bool founded = !report->member->status.blank;
-	if (is_for_bridge(name) || (founded && !is_ours(report->member, name)))
+	bool bootstrapped = !report->member->status.blank;
+	if (is_for_bridge(name) || (bootstrapped && !is_ours(report->member, name)))
 		return;
-	now = !is_ours(report->member, name); /* other members' addresses can be reloaded as long as the cluster is not founded */
-	now |= is_of_application(name);
+	now = !is_ours(report->member, name); /* other members' addresses can be reloaded until the cluster has bootstrapped */
+	now |= is_application_setting(name);
 	for (size_t k = 0; k < sizeof reloadable / sizeof reloadable[0]; k++)
 		now |= strcmp(name, reloadable[k]) == 0;
 	if (now && report->text[0] == '\0')
@@ -83,7 +83,7 @@ static void note_difference(void *arg, const char *name)
 }
 
 /* Copies the other members' addresses, because the status line shows the address of a missing member. */
-static void take_over_addresses(struct reload *reload, const struct config *config)
+static void apply_addresses(struct reload *reload, const struct config *config)
 {
 	for (unsigned k = 0; k < reload->member->config->n_members; k++) {
 		struct config_member *member = &reload->member->config->members[k];
@@ -93,10 +93,10 @@ static void take_over_addresses(struct reload *reload, const struct config *conf
 		memcpy(member->peer, listed->peer, sizeof member->peer);
 		memcpy(member->client, listed->client, sizeof member->client);
 	}
-	reload->manager->told = (struct manager_told){0}; /* forces a new status line */
+	reload->manager->told = (struct manager_status){0}; /* forces a new status line */
 }
 
-static void take_over(struct reload *reload, const struct config *config)
+static void apply_settings(struct reload *reload, const struct config *config)
 {
 	reload->member->config->log_level = config->log_level;
 	reload->member->config->snapshot_log_size = config->snapshot_log_size;
@@ -113,8 +113,8 @@ static void take_over(struct reload *reload, const struct config *config)
 	replicator_set_snapshot_limits(reload->member->replicator, config->snapshot_log_size, config->snapshot_log_percent);
 }
 
-/* Applies the other members' addresses from the file if the cluster is not founded yet. In a founded cluster the addresses come from the
- * log, so differences are only reported. */
+/* Applies the other members' addresses from the file if the cluster has not bootstrapped yet. Afterwards the addresses come from the log,
+ * so differences are only reported. */
 static void reload_members(struct reload *reload, const struct config *config, struct report *report)
 {
 	struct replicator_membership membership = {0};
@@ -125,7 +125,7 @@ static void reload_members(struct reload *reload, const struct config *config, s
 			service_log(LOG_WARNING, "reload-failed", "the members' addresses were not reloaded: %s",
 				    replicator_result_name(r));
 		else
-			take_over_addresses(reload, config);
+			apply_addresses(reload, config);
 		return;
 	}
 	for (unsigned k = 0; k < membership.n_members; k++) {
@@ -141,7 +141,7 @@ static void reload_members(struct reload *reload, const struct config *config, s
 }
 
 /* Reports the members whose addresses in the file are ignored, in the reply and in the journal. */
-static void name_ignored_members(const struct reload *reload, struct report *report)
+static void report_ignored_members(const struct reload *reload, struct report *report)
 {
 	struct service_fields fields = member_log_fields(reload->member);
 	char *text = report->text;
@@ -160,14 +160,14 @@ static void apply(struct reload *reload, const struct config *config, struct rep
 {
 	struct service_fields fields = member_log_fields(reload->member);
 	char *text = report->text;
-	config_compare(reload->member->config, config, note_difference, report);
-	take_over(reload, config);
+	config_compare(reload->member->config, config, classify_change, report);
+	apply_settings(reload, config);
 	reload_members(reload, config, report);
 	if (text[0] == '\0' && report->later[0] == '\0' && report->members[0] == '\0')
 		add_text(text, "", access_explain_reload(reload->access));
 	if (text[0] != '\0')
 		service_log_fields(LOG_NOTICE, "reloaded", &fields, "%s: %s", reload->member->config_path, text);
-	name_ignored_members(reload, report);
+	report_ignored_members(reload, report);
 	if (report->later[0] == '\0')
 		return;
 	service_log_fields(LOG_WARNING, "restart-needed", &fields, "%s: these changes need a restart of this member: %s",
@@ -183,7 +183,7 @@ static bool reload_keys(struct reload *reload, struct report *report)
 	char *rest = NULL, message[REPLICATOR_MESSAGE_MAX];
 	bool good = access_reload(reload->access, message);
 	for (char *line = good ? NULL : strtok_r(message, "\n", &rest); line != NULL; line = strtok_r(NULL, "\n", &rest))
-		note_mistake(report, line);
+		report_error(report, line);
 	return good;
 }
 
@@ -193,7 +193,7 @@ bool reload_now(struct reload *reload, char ret_text[RELOAD_TEXT_SIZE])
 	struct report report = {.member = reload->member, .text = ret_text};
 	ret_text[0] = '\0';
 	service_notify_reloading();
-	bool good = config != NULL && config_read(reload->member->config_path, config, note_mistake, &report) == 0;
+	bool good = config != NULL && config_read(reload->member->config_path, config, report_error, &report) == 0;
 	bool keys_good = good && reload_keys(reload, &report);
 	if (keys_good)
 		apply(reload, config, &report);
@@ -205,12 +205,12 @@ bool reload_now(struct reload *reload, char ret_text[RELOAD_TEXT_SIZE])
 	return keys_good;
 }
 
-/* Until the cluster is founded, every member reloads raft.conf automatically when the file changes. The file is then the only source of
- * addresses, and a corrected address often has to reach members on other hosts. */
-void reload_tend(struct reload *reload)
+/* Until the cluster has bootstrapped, every member reloads raft.conf automatically when the file changes. The file is then the only source
+ * of addresses, and a corrected address often has to reach members on other hosts. */
+void reload_tick(struct reload *reload)
 {
 	char text[RELOAD_TEXT_SIZE];
-	if (reload->member->status.blank && !reload->member->hands_over &&
+	if (reload->member->status.blank && !reload->member->transfers_leadership &&
 	    config_watch_changed(&reload->file, reload->member->config_path, clock_ms(CLOCK_MONOTONIC)))
 		(void)reload_now(reload, text); /* the result is not needed, because reload_now logs it */
 }
@@ -242,7 +242,7 @@ struct attempt {
 	char why[REPLICATOR_MESSAGE_MAX];
 };
 
-static void keep_mistake(void *arg, const char *line)
+static void keep_error(void *arg, const char *line)
 {
 	struct attempt *attempt = arg;
 	(void)snprintf(attempt->why, sizeof attempt->why, "%s", line);
@@ -251,10 +251,10 @@ static void keep_mistake(void *arg, const char *line)
 static bool can_start(const struct reload *reload, struct attempt *attempt)
 {
 	struct member_keys *keys = NULL;
-	if (config_read(reload->member->config_path, &attempt->config, keep_mistake, attempt) != 0)
+	if (config_read(reload->member->config_path, &attempt->config, keep_error, attempt) != 0)
 		return false;
 	if (config_find_member(&attempt->config, reload->member->own->id) == NULL) {
-		keep_mistake(attempt, "raft.conf has no section for it");
+		keep_error(attempt, "raft.conf has no section for it");
 		return false;
 	}
 	const struct member_key_source files = {.config_path = reload->member->config_path};

@@ -1,5 +1,5 @@
 /*
- * Reloads a running member's configuration and keys, and checks whether the member could restart with the current files.
+ * Reloads a running member's configuration and credentials, and checks whether the member could restart with the current files.
  */
 #ifndef RAFT_KV_DAEMON_RAFTD_OPERATIONS_RELOAD_H
 #define RAFT_KV_DAEMON_RAFTD_OPERATIONS_RELOAD_H
@@ -26,8 +26,8 @@ struct reload {
 /* Applies the settings that can change at run time, and describes the result in ret_text. Returns false, and changes nothing, if the
  * files have errors. */
 bool reload_now(struct reload *reload, char ret_text[RELOAD_TEXT_SIZE]);
-/* Until the cluster is founded, reloads raft.conf automatically when it changes. */
-void reload_tend(struct reload *reload);
+/* Until the cluster has bootstrapped, this function reloads raft.conf automatically when it changes. */
+void reload_tick(struct reload *reload);
 /* Returns whether the member could restart with its current files, and reads them only if they have changed. Under systemd this process
  * sees only copies of the private keys, so raftctl checks the originals. */
 bool reload_could_start_again(struct reload *reload);

@@ -15,7 +15,7 @@
 
 /* Clients may cause half of a member's memory, but within these bounds. */
 #define MEMORY_MIN (KV_KEPT_MEMORY_MAX + (UINT64_C(256) << 20))
-#define MEMORY_MAX (KV_KEPT_MEMORY_MAX + ACCOUNT_MAX + TRANSPORT_MAX)
+#define MEMORY_MAX (KV_KEPT_MEMORY_MAX + BUDGET_MAX + TRANSPORT_MAX)
 #define TRANSPORT_MAX (UINT64_C(512) << 20) /* enough for 4,096 connections */
 
 #define ROOM_MIN 512u
@@ -45,7 +45,7 @@ void clients_init(struct clients *clients, const struct member *member, uint64_t
 	/* All members keep the same for sessions and watches, so only the other two parts shrink on a small host. */
 	uint64_t rest = min_u64(max_u64(memory / 2, MEMORY_MIN), MEMORY_MAX) - KV_KEPT_MEMORY_MAX;
 	clients->member = member;
-	clients->account.max = rest * ACCOUNT_MAX / (ACCOUNT_MAX + TRANSPORT_MAX);
+	clients->account.max = rest * BUDGET_MAX / (BUDGET_MAX + TRANSPORT_MAX);
 	clients->transport_max = rest - clients->account.max;
 }
 
@@ -127,9 +127,9 @@ static void client_free_written(struct client *client)
 			return;
 		STAILQ_REMOVE_HEAD(&client->unwritten, link);
 		if (is_written) {
-			account_free(&client->all->account, &client->kept, reply);
+			budget_free(&client->all->account, &client->kept, reply);
 		} else {
-			reply = account_shrink(reply, sizeof *reply + KV_FRAME_HEADER_SIZE);
+			reply = budget_shrink(reply, sizeof *reply + KV_FRAME_HEADER_SIZE);
 			reply->is_shrunk = true;
 			STAILQ_INSERT_HEAD(&client->unwritten, reply, link);
 		}
@@ -181,9 +181,9 @@ static void log_refused_connections(struct clients *clients)
 
 uint64_t clients_tend(struct clients *clients)
 {
-	uint64_t wait_us = NO_TURN;
+	uint64_t wait_us = NO_TIMER;
 	bool is_short = clients->n_slots == CLIENTS_MAX ||
-			!account_has_room(&clients->account, 0, ACCOUNT_REQUEST, KV_FRAME_SIZE_MAX);
+			!budget_allows(&clients->account, 0, BUDGET_REQUEST, KV_FRAME_SIZE_MAX);
 	for (unsigned k = 0; k < clients->n_slots; k++) {
 		struct client *client = &clients->slots[k];
 		if (client->all == NULL)
@@ -194,7 +194,7 @@ uint64_t clients_tend(struct clients *clients)
 			client_close_if_unread(client);
 		if (!client_send(client) || !client_has_room(client))
 			wait_us = RETRY_US;
-		else if (client->kept > ACCOUNT_LITTLE && !STAILQ_EMPTY(&client->unwritten))
+		else if (client->kept > BUDGET_LITTLE && !STAILQ_EMPTY(&client->unwritten))
 			wait_us = min_u64(wait_us, WRITTEN_US);
 		else if (client->waiting == 0 && client->kept == 0)
 			client->all = NULL;
@@ -213,7 +213,7 @@ void clients_fini(struct clients *clients)
 		client->gone = true;
 		client_free_written(client);
 		if (client->gathering != NULL)
-			account_free(&clients->account, &client->kept, client->gathering);
+			budget_free(&clients->account, &client->kept, client->gathering);
 	}
 }
 
@@ -222,18 +222,18 @@ void clients_fini(struct clients *clients)
 /* Moves the frame to a larger block, so that kv_frame_add never allocates. A new frame starts with the size of the previous frame. */
 static bool client_grow(struct client *client, size_t size)
 {
-	struct account *account = &client->all->account;
+	struct budget *account = &client->all->account;
 	struct kv_frame *frame = &client->frame;
 	size_t wanted = frame->len > 0 ? 2 * frame->len : min_u64(client->last_size, FIRST_SIZE_MAX);
 	size_t capacity = min_u64(max_u64(size, wanted + ROOM_MIN), KV_FRAME_SIZE_MAX);
-	struct reply *reply = account_alloc(account, &client->kept, ACCOUNT_REPLY, sizeof *reply + capacity);
+	struct reply *reply = budget_alloc(account, &client->kept, BUDGET_REPLY, sizeof *reply + capacity);
 	if (reply == NULL && frame->len == 0)
-		reply = account_alloc(account, &client->kept, ACCOUNT_REPLY, sizeof *reply + (capacity = size));
+		reply = budget_alloc(account, &client->kept, BUDGET_REPLY, sizeof *reply + (capacity = size));
 	if (reply == NULL)
 		return false;
 	if (client->gathering != NULL) {
 		memcpy(reply->bytes, frame->buf, frame->len);
-		account_free(account, &client->kept, client->gathering);
+		budget_free(account, &client->kept, client->gathering);
 	}
 	client->gathering = reply;
 	frame->buf = reply->bytes;

@@ -7,7 +7,7 @@
 #ifndef RAFT_KV_CLIENTS_H
 #define RAFT_KV_CLIENTS_H
 
-#include "daemon/raftd/limits/account.h"
+#include "daemon/raftd/limits/budget.h"
 #include "daemon/raftd/member.h"
 #include "common/metrics/text.h"
 #include "common/transport/transport.h"
@@ -25,7 +25,7 @@ struct client {
 	bool gone;	    /* the connection had ended at the last attempt */
 	uint32_t waiting;   /* number of pending requests; reads.c and writes.c update it */
 	uint64_t returning; /* expected bytes of values in the replies to the client's pending writes */
-	uint64_t read_round;	 /* the last value of reads.round in which the client used up a turn's share of work */
+	uint64_t read_round;	 /* the last value of reads.pass in which the client used up a turn's share of work */
 	uint64_t kept;		 /* bytes of the client's pending reads and replies in the account */
 	uint64_t write_bytes;	 /* bytes of its pending writes; counted separately, so that queued replies do not block writes */
 	struct reply *gathering; /* holds the bytes of `frame`; NULL: there are no replies */
@@ -37,7 +37,7 @@ struct client {
 struct clients {
 	const struct member *member;
 	struct transport *transport;
-	struct account account;
+	struct budget account;
 	uint64_t transport_max; /* the most that libzmq keeps for clients, besides the replies in the account */
 	uint64_t frames, frame_bytes, bad_frames; /* received */
 	uint64_t dropped_frames;		  /* replies dropped because the client is gone or does not read */
@@ -65,7 +65,7 @@ static inline bool client_has_room(const struct client *client)
 {
 	return !client->blocked &&
 	       (STAILQ_EMPTY(&client->unwritten) ||
-		account_has_room(&client->all->account, client->kept, ACCOUNT_REPLY, 2 * (uint64_t)KV_FRAME_SIZE_MAX));
+		budget_allows(&client->all->account, client->kept, BUDGET_REPLY, 2 * (uint64_t)KV_FRAME_SIZE_MAX));
 }
 
 /* The client_answer functions add the member's term to each reply. If there is no room for a reply, they send a short one that makes the

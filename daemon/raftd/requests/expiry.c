@@ -4,36 +4,36 @@
 #include "common/base/role.h"
 #include "kv/protocol/admin.h"
 
-/* Delay before a proposal is retried after a full queue or disk has refused it. */
+/* Delay before a proposal is retried after a full queue or disk has rejected it. */
 #define RETRY_MS 20u
 
-/* Returns the earliest time at which a refused proposal may be retried. Returns 0 if the cluster's time was set back since the refusal. */
+/* Returns the earliest time at which a rejected proposal may be retried. Returns 0 if the cluster time was set back since the rejection. */
 static uint64_t retry_ms(const struct expiry *expiry, const struct replicator_status *status)
 {
-	return status->time_ms != 0 && expiry->again_ms > status->time_ms + KV_TIME_TOLERANCE_MS ? 0 : expiry->again_ms;
+	return status->time_ms != 0 && expiry->retry_at_ms > status->time_ms + KV_TIME_TOLERANCE_MS ? 0 : expiry->retry_at_ms;
 }
 
 uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_status *status, const struct kv_store *store)
 {
 	const struct kv_command command = {.operation = KV_EXPIRE};
 
-	if (status->role != RAFT_LEADER || status->level < kv_command_level(&command) || expiry->under_way > expiry->more)
+	if (status->role != RAFT_LEADER || status->level < kv_command_level(&command) || expiry->in_flight > expiry->more)
 		return EXPIRY_NEVER;
 	/* Skip the keys that will be removed by KV_EXPIRE commands that are already proposed. */
-	uint64_t due_ms = kv_store_next_deadline(store, expiry->under_way * KV_REMOVED_KEYS_MAX);
-	uint64_t lease_ms = expiry->under_way == 0 ? kv_store_lease_due(store) : EXPIRY_NEVER;
+	uint64_t due_ms = kv_store_next_deadline(store, expiry->in_flight * KV_REMOVED_KEYS_MAX);
+	uint64_t lease_ms = expiry->in_flight == 0 ? kv_store_lease_due(store) : EXPIRY_NEVER;
 	if (lease_ms < due_ms)
 		due_ms = lease_ms;
 	return due_ms > retry_ms(expiry, status) ? due_ms : retry_ms(expiry, status);
 }
 
-/* Returns how far the leader should step the cluster's time forward now, or 0. The leader never steps the time back automatically,
- * because hosts without a clock battery start in 1970 after a power cut. If the cluster's time followed such clocks, new keys would get
- * wrong deadlines, and an operator would later have to correct the time. */
+/* Returns how far the leader should step the cluster time forward now, or 0. The leader never steps the time back automatically, because
+ * hosts without a clock battery start in 1970 after a power cut. If the cluster time followed such clocks, new keys would get wrong expiry
+ * times, and an operator would later have to correct the time. */
 int64_t expiry_step_ms(const struct expiry *expiry, const struct replicator_status *status, const struct kv_store *store)
 {
 	bool is_due = status->majority_ahead_ms > KV_TIME_TOLERANCE_MS && status->role == RAFT_LEADER && !status->time_provisional &&
-		      status->applied == status->commit && expiry->under_way == 0 && kv_store_next_deadline(store, 0) == UINT64_MAX;
+		      status->applied == status->commit && expiry->in_flight == 0 && kv_store_next_deadline(store, 0) == UINT64_MAX;
 	return is_due && status->time_ms >= retry_ms(expiry, status) ? status->majority_ahead_ms : 0;
 }
 
@@ -47,16 +47,16 @@ void expiry_encode(int64_t move_ms, uint8_t ret_command[EXPIRY_COMMAND_SIZE])
 
 void expiry_proposed(struct expiry *expiry, int result, uint64_t time_ms)
 {
-	expiry->under_way += result == 0;
-	expiry->again_ms = result == 0 ? 0 : time_ms + RETRY_MS;
+	expiry->in_flight += result == 0;
+	expiry->retry_at_ms = result == 0 ? 0 : time_ms + RETRY_MS;
 }
 
 void expiry_finished(struct expiry *expiry, bool clients_wait)
 {
-	raft_assert(expiry->under_way > 0);
-	expiry->under_way--;
+	raft_assert(expiry->in_flight > 0);
+	expiry->in_flight--;
 	if (clients_wait)
 		expiry->more = 0;
-	else if (expiry->more < EXPIRY_UNDER_WAY_MAX - 1)
+	else if (expiry->more < EXPIRY_IN_FLIGHT_MAX - 1)
 		expiry->more++;
 }

@@ -1,13 +1,13 @@
 /*
- * Decides when the leader proposes the command that removes keys whose deadline has passed or whose lease has ended. While a lease
- * exists, the leader writes one entry per second, because lease time advances only with entries (kv/store/lease.h). The simulator's
- * members use this too.
+ * Decides when the leader proposes the command that removes keys whose TTL or client lease has run out. While a client lease exists, the
+ * leader writes one entry per second, because lease time advances only with entries (kv/store/lease.h). The simulator's members use this
+ * too.
  *
- * Each command removes a limited number of keys, so that turns of the event loop stay short. While more keys are due, several commands
- * are in flight, so that removal does not wait for the disk and the network. While clients write, only one command is in flight, because
- * their writes queue behind it.
+ * Each command removes a limited number of keys, so that event loop iterations stay short. While more keys are due, several commands are in
+ * flight, so that removal does not wait for the disk and the network. While clients write, only one command is in flight, because their
+ * writes queue behind it.
  *
- * What this must not know: timers, tickets, clients.
+ * This module must not depend on timers, request ids or clients.
  */
 #ifndef RAFT_KV_DAEMON_RAFTD_REQUESTS_EXPIRY_H
 #define RAFT_KV_DAEMON_RAFTD_REQUESTS_EXPIRY_H
@@ -20,24 +20,24 @@
 #include <stdint.h>
 
 struct expiry {
-	unsigned under_way; /* the number of expiry commands that were proposed and are not yet applied or dropped */
-	unsigned more;	    /* how many expiry commands may be in flight besides the first; the number grows while no client writes */
-	uint64_t again_ms;  /* the earliest time to retry a refused proposal */
+	unsigned in_flight;   /* the number of expiry commands that were proposed and are not yet applied or dropped */
+	unsigned more;	      /* how many expiry commands may be in flight besides the first; the number grows while no client writes */
+	uint64_t retry_at_ms; /* the earliest time to retry a rejected proposal */
 };
 
 #define EXPIRY_NEVER UINT64_MAX
-#define EXPIRY_UNDER_WAY_MAX 8u
+#define EXPIRY_IN_FLIGHT_MAX 8u
 #define EXPIRY_COMMAND_SIZE KV_COMMAND_HEADER_SIZE
 
-/* Returns the cluster's time at which the next expiry command is due, or EXPIRY_NEVER if this member has nothing to propose. */
+/* Returns the cluster time at which the next expiry command is due, or EXPIRY_NEVER if this member has nothing to propose. */
 uint64_t expiry_due_ms(const struct expiry *expiry, const struct replicator_status *status, const struct kv_store *store);
-/* Returns the milliseconds by which the leader should advance the cluster's time automatically, or 0. The result is 0 while any key has
- * a deadline, because a wrong system date would then make keys expire early. Deadlines set by writes in flight move by the same amount
+/* Returns the milliseconds by which the leader should advance the cluster time automatically, or 0. The result is 0 while any key has a
+ * TTL, because a wrong system date would then make keys expire early. Expiry times that are set by writes in flight move by the same amount
  * as the time. */
 int64_t expiry_step_ms(const struct expiry *expiry, const struct replicator_status *status, const struct kv_store *store);
-/* Encodes a command that moves all deadlines by move_ms. If move_ms is 0, the command removes expired keys instead. */
+/* Encodes a command that moves all expiry times by move_ms. If move_ms is 0, the command removes expired keys instead. */
 void expiry_encode(int64_t move_ms, uint8_t ret_command[EXPIRY_COMMAND_SIZE]);
-/* Records that an expiry command was proposed. `result` is 0, or the reason why the proposal was refused. */
+/* Records that an expiry command was proposed. `result` is 0, or the reason why the proposal was rejected. */
 void expiry_proposed(struct expiry *expiry, int result, uint64_t time_ms);
 /* Records that an expiry command was applied or dropped. `clients_wait` is true if writes of clients follow that command in the log. */
 void expiry_finished(struct expiry *expiry, bool clients_wait);

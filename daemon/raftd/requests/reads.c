@@ -14,7 +14,7 @@ _Static_assert(KV_WATCH_DATA_SIZE_MAX <= CLIENTS_PAGE_SIZE && KV_RANGE_DATA_SIZE
 /* One read of a frame. In batch.items, each read_item is followed by its bytes. */
 struct read_item {
 	uint64_t id;
-	const uint8_t *bytes; /* the key of a get, the steps of a transaction, or the whole body of a range or watch request */
+	const uint8_t *bytes; /* the key of a get, the operations of a transaction, or the whole body of a range or watch request */
 	size_t size;
 	uint8_t type; /* enum kv_request_type */
 };
@@ -33,13 +33,13 @@ void reads_init(struct reads *reads, struct member *member, struct clients *clie
 {
 	const struct pending_queue empty = {.element_size = sizeof(struct batch)};
 	*reads = (struct reads){.member = member, .clients = clients, .writes = writes, .next_ticket = 1};
-	reads->watches.account = &clients->account;
+	reads->watches.budget = &clients->account;
 	reads->unconfirmed = reads->ordered = reads->ready = empty;
 }
 
 static void free_items(struct reads *reads, const struct batch *batch)
 {
-	account_free(&reads->clients->account, &batch->client->kept, batch->items);
+	budget_free(&reads->clients->account, &batch->client->kept, batch->items);
 }
 
 void reads_fini(struct reads *reads)
@@ -71,7 +71,7 @@ static struct changes_source changes_source(struct member *member)
 				       .arg = member->replicator};
 }
 
-static void take_waiting_watch(struct reads *reads, struct client *client, const struct kv_frame_item *item)
+static void receive_waiting_watch(struct reads *reads, struct client *client, const struct kv_frame_item *item)
 {
 	if (!member_serves_as_leader(reads->member))
 		client_answer_result(client, item->id, REPLICATOR_E_NOT_LEADER);
@@ -94,7 +94,7 @@ static void answer_waiting_watch(void *arg, uint64_t connection, uint64_t id, co
 				.answer = KV_ANSWER_OK, .number = reads->member->status.applied, .data = page, .size = (uint32_t)size});
 }
 
-/* Returns true if work is left for the next turn. */
+/* Returns true if work is left for the next iteration. */
 static bool wake_watchers(struct reads *reads)
 {
 	struct changes_source source = changes_source(reads->member);
@@ -114,7 +114,7 @@ static struct kv_answer_body read_key(const struct member *member, const struct 
 	return (struct kv_answer_body){.answer = KV_ANSWER_OK, .number = value.revision, .data = value.data, .size = value.size};
 }
 
-static struct kv_answer_body read_steps(const struct member *member, const struct read_item *item)
+static struct kv_answer_body read_transaction(const struct member *member, const struct read_item *item)
 {
 	struct kv_reply reply = kv_store_read(member->store, replicator_time_ms(member->replicator), item->bytes, item->size);
 	return (struct kv_answer_body){.answer = KV_ANSWER_OK,
@@ -148,11 +148,11 @@ static struct kv_answer_body read_changes(struct member *member, const struct re
 				       .size = (uint32_t)size};
 }
 
-/* Returns false if the reply would exceed the limit of the batch. The client is then told its size, and asks again. */
-static bool answer_item(struct member *member, struct batch *batch, const struct read_item *item)
+/* Returns false if the reply would exceed the limit of the batch. The client then gets only the size, and retries. */
+static bool serve_item(struct member *member, struct batch *batch, const struct read_item *item)
 {
 	struct kv_answer_body answer = item->type == KV_REQUEST_GET	? read_key(member, item)
-				       : item->type == KV_REQUEST_READ	? read_steps(member, item)
+				       : item->type == KV_REQUEST_READ	? read_transaction(member, item)
 				       : item->type == KV_REQUEST_RANGE ? read_range(member, item)
 									: read_changes(member, item);
 	const struct kv_answer_body too_large = {.answer = KV_ANSWER_BUSY, .status = KV_BUSY_TOO_LARGE, .number = answer.size};
@@ -160,9 +160,9 @@ static bool answer_item(struct member *member, struct batch *batch, const struct
 	if (fits)
 		batch->reply_bytes -= min_u64(batch->reply_bytes, answer.size);
 	client_answer(batch->client, item->id, fits ? answer : too_large);
-	/* the size of a reply to a watch request is not counted as work here, because changes.c has already counted it */
-	size_t unpaid = item->type == KV_REQUEST_WATCH ? 0 : answer.size;
-	member->work += 1 + (item->size + unpaid) / WORK_BYTES;
+	/* The size of a reply to a watch request is not counted as work here, because watches.c has already counted it. */
+	size_t uncounted = item->type == KV_REQUEST_WATCH ? 0 : answer.size;
+	member->work += 1 + (item->size + uncounted) / WORK_BYTES;
 	return fits;
 }
 
@@ -179,7 +179,7 @@ static struct read_item batch_item(const struct batch *batch, size_t *at)
 }
 
 /* Lets the store prefetch the keys of the batch's next gets. */
-static void expect_keys(struct kv_store *store, const struct batch *batch)
+static void prefetch_keys(struct kv_store *store, const struct batch *batch)
 {
 	struct kv_expected keys[KV_EXPECTED_MAX];
 	unsigned n = 0;
@@ -193,7 +193,7 @@ static void expect_keys(struct kv_store *store, const struct batch *batch)
 		kv_store_expect_keys(store, keys, n);
 }
 
-/* Takes the next read out of the batch. */
+/* Removes the next read from the batch. */
 static struct read_item batch_next(struct reads *reads, struct batch *batch)
 {
 	raft_assert(batch->n > 0);
@@ -204,7 +204,7 @@ static struct read_item batch_next(struct reads *reads, struct batch *batch)
 	return item;
 }
 
-static void refuse_batch(struct reads *reads, struct batch *batch, int why)
+static void reject_batch(struct reads *reads, struct batch *batch, int why)
 {
 	timing_end(&reads->timing, batch->ticket, false);
 	while (batch->n > 0)
@@ -212,56 +212,56 @@ static void refuse_batch(struct reads *reads, struct batch *batch, int why)
 	free_items(reads, batch);
 }
 
-/* Answers reads until the batch is empty, the client has no room for replies, or the turn's work reaches work_end. */
-static void answer_batch(struct reads *reads, struct batch *batch, uint64_t work_end)
+/* Serves reads until the batch is empty, the client's reply buffer is full, or the iteration's work reaches work_end. */
+static void serve_batch(struct reads *reads, struct batch *batch, uint64_t work_end)
 {
 	uint64_t *answered = batch->ticket != 0 ? &reads->outcomes[KV_ANSWER_OK] : &reads->stale_answers;
-	if (batch->client->gone) { /* nobody would get the values */
+	if (batch->client->gone) { /* the client has disconnected, so the values are not needed */
 		reads->member->work += batch->n;
-		refuse_batch(reads, batch, REPLICATOR_E_LOST);
+		reject_batch(reads, batch, REPLICATOR_E_LOST);
 		return;
 	}
 	timing_end(&reads->timing, batch->ticket, true);
-	for (unsigned k = 0; batch->n > 0 && client_has_room(batch->client) && member_turn_work(reads->member) < work_end; k++) {
+	for (unsigned k = 0; batch->n > 0 && client_has_room(batch->client) && member_iteration_work(reads->member) < work_end; k++) {
 		if (k % KV_EXPECTED_MAX == 0)
-			expect_keys(reads->member->store, batch);
+			prefetch_keys(reads->member->store, batch);
 		struct read_item item = batch_next(reads, batch);
-		*answered += answer_item(reads->member, batch, &item);
+		*answered += serve_item(reads->member, batch, &item);
 	}
 	if (batch->n == 0)
 		free_items(reads, batch);
 }
 
-/* Answers ready batches in order, and returns true if the work reached work_end. The client whose batch reached work_end is skipped
- * until the next round, so that other clients get their turn. */
-static bool answer_round(struct reads *reads, uint64_t work_end, bool *ret_passed_over)
+/* Serves ready batches in order, and returns true if the work reached work_end. The client whose batch reached work_end is skipped until
+ * the next round-robin pass, so that other clients are served too. */
+static bool serve_pass(struct reads *reads, uint64_t work_end, bool *ret_skipped)
 {
 	for (size_t k = 0; k < reads->ready.count; k++) {
 		struct batch *batch = pending_at(&reads->ready, k);
 		if (batch->n == 0)
 			continue;
-		if (batch->client->read_round == reads->round) {
-			*ret_passed_over = true;
+		if (batch->client->read_round == reads->pass) {
+			*ret_skipped = true;
 			continue;
 		}
-		answer_batch(reads, batch, work_end);
-		if (member_turn_work(reads->member) >= work_end) {
-			batch->client->read_round = reads->round;
+		serve_batch(reads, batch, work_end);
+		if (member_iteration_work(reads->member) >= work_end) {
+			batch->client->read_round = reads->pass;
 			return true;
 		}
 	}
 	return false;
 }
 
-static void answer_ready(struct reads *reads)
+static void serve_ready(struct reads *reads)
 {
-	uint64_t work_end = member_turn_work(reads->member) + WORK_SHARE;
-	bool passed_over = false;
-	if (!answer_round(reads, work_end, &passed_over) && passed_over) {
-		reads->round++;
-		(void)answer_round(reads, work_end, &passed_over); /* unanswered batches stay in the queue */
+	uint64_t work_end = member_iteration_work(reads->member) + WORK_BUDGET;
+	bool skipped = false;
+	if (!serve_pass(reads, work_end, &skipped) && skipped) {
+		reads->pass++;
+		(void)serve_pass(reads, work_end, &skipped); /* unanswered batches stay in the queue */
 	}
-	/* remove finished batches from the whole queue, because they may sit behind the unfinished batch of a blocked client */
+	/* Finished batches are removed from the whole queue, because they may come after the unfinished batch of a blocked client. */
 	size_t kept = 0;
 	for (size_t k = 0; k < reads->ready.count; k++) {
 		const struct batch *batch = pending_at(&reads->ready, k);
@@ -271,17 +271,17 @@ static void answer_ready(struct reads *reads)
 	reads->ready.count = kept;
 }
 
-void reads_tend(struct reads *reads)
+void reads_tick(struct reads *reads)
 {
 	const struct batch *batch;
 	reads->more_to_wake = reads->watches.n > 0 && wake_watchers(reads);
 	/* Moves batches to the ready queue once the writes that they wait for have finished. If memory runs out, a batch is moved in a
-	 * later turn. */
+	 * later iteration. */
 	while ((batch = pending_front(&reads->ordered)) != NULL && batch->after <= reads->writes->first_ticket &&
 	       pending_push(&reads->ready, batch) == 0)
 		pending_pop(&reads->ordered);
 	if (reads->ready.count > 0)
-		answer_ready(reads);
+		serve_ready(reads);
 }
 
 uint64_t reads_wait_us(const struct reads *reads)
@@ -289,7 +289,7 @@ uint64_t reads_wait_us(const struct reads *reads)
 	for (size_t k = 0; k < reads->ready.count; k++)
 		if (client_has_room(((const struct batch *)pending_at(&reads->ready, k))->client))
 			return 0;
-	return reads->more_to_wake ? 0 : NO_TURN;
+	return reads->more_to_wake ? 0 : NO_TIMER;
 }
 
 void reads_confirmed(struct reads *reads, uint64_t ticket, int result)
@@ -301,7 +301,7 @@ void reads_confirmed(struct reads *reads, uint64_t ticket, int result)
 	if (result == 0 && pending_push(batch.after != 0 ? &reads->ordered : &reads->ready, &batch) != 0)
 		result = REPLICATOR_E_LOST; /* the batch could not be queued for lack of memory; REPLICATOR_E_LOST makes the client retry */
 	if (result != 0)
-		refuse_batch(reads, &batch, result);
+		reject_batch(reads, &batch, result);
 }
 
 /* Requests --------------------------------------------------------------------------------------------- */
@@ -320,7 +320,7 @@ static enum read_kind decode_read(const struct member *member, const struct kv_f
 		valid = kv_watch_decode(item->body, item->size, &watch) && (watch.flags & KV_WATCH_WAIT) == 0;
 		flags = valid ? watch.flags : 0;
 	} else if (member->status.level < KV_READ_LEVEL) {
-		/* Members of older versions support only gets, so other reads are refused until the feature level has risen. */
+		/* Members of older versions support only gets, so other reads are rejected until the feature level has risen. */
 	} else if (item->type == KV_REQUEST_READ) {
 		valid = kv_read_decode(item->body, item->size, &flags, &ret_read->bytes, &ret_read->size) &&
 			kv_steps_valid(ret_read->bytes, ret_read->size) && !kv_steps_write(ret_read->bytes, ret_read->size);
@@ -333,7 +333,7 @@ static enum read_kind decode_read(const struct member *member, const struct kv_f
 	return (flags & KV_GET_STALE) != 0 ? READ_STALE : (flags & KV_GET_ORDERED) != 0 ? READ_ORDERED : READ_LINEARIZABLE;
 }
 
-void reads_take(struct reads *reads, struct client *client, const struct kv_frame_item *item)
+void reads_receive(struct reads *reads, struct client *client, const struct kv_frame_item *item)
 {
 	struct read_item read;
 	struct kv_watch watch;
@@ -344,22 +344,22 @@ void reads_take(struct reads *reads, struct client *client, const struct kv_fram
 	} else if (item->type == KV_REQUEST_REPLY_LIMIT && item->size == KV_REPLY_LIMIT_BODY_SIZE) {
 		reads->frame_reply_limit = get_le64(item->body);
 	} else if (item->type == KV_REQUEST_WATCH && kv_watch_decode(item->body, item->size, &watch)) {
-		take_waiting_watch(reads, client, item);
+		receive_waiting_watch(reads, client, item);
 	} else {
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
 	}
 }
 
-/* Copies the frame's reads of one kind, because the frame is freed after this turn of the event loop. If the client may allocate no more
- * memory, answers "busy" and returns NULL.
+/* Copies the frame's reads of one kind, because the frame is freed after this event loop iteration. If the client may allocate no more
+ * memory, it replies "busy" and returns NULL.
  *
- * Only as many reads are copied as reads_take has accepted. Later reads may have been refused, if a request in the same frame reloaded
- * the access keys. */
+ * Only as many reads are copied as reads_receive has accepted. Later reads may have been rejected, if a request in the same frame reloaded
+ * the credentials. */
 static uint8_t *copy_reads(struct reads *reads, struct client *client, struct kv_frame_reader reader, enum read_kind kind)
 {
 	struct kv_frame_item item;
 	struct read_item read;
-	uint8_t *items = account_alloc(&reads->clients->account, &client->kept, ACCOUNT_REQUEST, reads->frame[kind].size);
+	uint8_t *items = budget_alloc(&reads->clients->account, &client->kept, BUDGET_REQUEST, reads->frame[kind].size);
 	uint8_t *cursor = items;
 	for (uint32_t left = reads->frame[kind].n; left > 0 && kv_frame_next(&reader, &item);) {
 		if (decode_read(reads->member, &item, &read) != kind)
@@ -416,6 +416,6 @@ void reads_end_frame(struct reads *reads, struct client *client, const struct kv
 		client->waiting += batch.n;
 		int r = start_batch(reads, &batch, kind == READ_STALE);
 		if (r != 0)
-			refuse_batch(reads, &batch, r);
+			reject_batch(reads, &batch, r);
 	}
 }

@@ -1,7 +1,7 @@
 /*
- * Handles reads from request to reply: gets, read-only transactions, ranges, and changes of watched keys (changes.h). The reads of a
- * frame form a batch, which waits until the replicator confirms it. A batch is answered over several turns if necessary, so that turns
- * stay short and a slow client delays no other client.
+ * Handles reads from request to reply: gets, read-only transactions, ranges, and changes of watched keys (watches.h). The reads of a frame
+ * form a batch, which waits until the replicator confirms it. A batch is served over several event loop iterations if necessary, so that
+ * iterations stay short and a slow client delays no other client.
  */
 #ifndef RAFT_KV_DAEMON_RAFTD_REQUESTS_READS_H
 #define RAFT_KV_DAEMON_RAFTD_REQUESTS_READS_H
@@ -17,13 +17,13 @@ struct reads {
 	struct clients *clients;
 	const struct writes *writes;
 	/* A batch of reads passes through these queues. It waits in `unconfirmed` for the replicator's confirmation, in `ordered` for
-	 * earlier writes (only with KV_GET_ORDERED), and in `ready` to be answered. */
+	 * earlier writes (only with KV_GET_ORDERED), and in `ready` to be served. */
 	struct pending_queue unconfirmed, ordered, ready;
 	uint64_t next_ticket;
 	uint64_t waiting; /* number of reads in all batches */
-	/* Counts the rounds in which reads are answered. A client whose reads use up a turn's work budget (WORK_SHARE) must wait for the
-	 * next round. */
-	uint64_t round;
+	/* This counts the round-robin passes over the ready batches. A client whose reads use up an iteration's WORK_BUDGET must wait for
+	 * the next pass. */
+	uint64_t pass;
 	struct changes_waits watches; /* watch requests that wait for a key to change */
 	bool more_to_wake;
 	uint64_t outcomes[KV_ANSWERS], stale_answers;
@@ -39,15 +39,16 @@ void reads_init(struct reads *reads, struct member *member, struct clients *clie
 void reads_fini(struct reads *reads);
 
 /* Accepts a KV_REQUEST_GET, _READ, _RANGE, _WATCH or _REPLY_LIMIT. Reads are only counted here, and reads_end_frame starts them. */
-void reads_take(struct reads *reads, struct client *client, const struct kv_frame_item *item);
+void reads_receive(struct reads *reads, struct client *client, const struct kv_frame_item *item);
 /* Starts the reads of the current frame. `reader` must point at the frame's first item. */
 void reads_end_frame(struct reads *reads, struct client *client, const struct kv_frame_reader *reader);
-/* Called exactly once for each batch's ticket. `result` is 0, or the reason why the replicator cannot confirm the reads. */
+/* This is called exactly once for each batch's ticket (request id). `result` is 0, or the reason why the replicator cannot confirm the
+ * reads. */
 void reads_confirmed(struct reads *reads, uint64_t ticket, int result);
 
-/* Wakes watchers and answers reads. Each of the two activities stops when its work reaches WORK_SHARE. */
-void reads_tend(struct reads *reads);
-/* Returns the microseconds until reads_tend must run again. Call it after clients_tend, which may free room for replies. */
+/* Wakes watchers and serves reads. Each of the two activities stops when its work reaches WORK_BUDGET. */
+void reads_tick(struct reads *reads);
+/* Returns the microseconds until reads_tick must run again. Call it after clients_tend, which may free memory for replies. */
 uint64_t reads_wait_us(const struct reads *reads);
 
 #endif

@@ -66,15 +66,15 @@ static uint64_t price_at_once(const struct kv_frame_item *item)
 	case KV_REQUEST_LEADER:
 		return 1;
 	case KV_REQUEST_APPLICATIONS:
-		return WORK_SHARE / 2; /* the reply adds up the reports of all bridges */
+		return WORK_BUDGET / 2; /* the reply adds up the reports of all bridges */
 	case KV_REQUEST_DUMP:
 	case KV_REQUEST_LOG:
 	case KV_REQUEST_BACKUP:
-		return WORK_SHARE; /* these requests copy up to a mebibyte */
+		return WORK_BUDGET; /* these requests copy up to a mebibyte */
 	case KV_REQUEST_RELOAD:
 	case KV_REQUEST_KEYS:
 	case KV_REQUEST_CHANGE_KEYS:
-		return 3 * WORK_SHARE; /* these requests read files, or handle the list of access keys */
+		return 3 * WORK_BUDGET; /* these requests read files, or handle the list of access keys */
 	default:
 		return SMALL_ANSWER_WORK;
 	}
@@ -84,17 +84,17 @@ static void take_item(struct requests *requests, struct client *client, const st
 {
 	switch (item->type) {
 	case KV_REQUEST_COMMAND:
-		writes_take(requests->writes, client, item);
+		writes_receive(requests->writes, client, item);
 		break;
 	case KV_REQUEST_STEP_TIME:
-		writes_take_time_step(requests->writes, client, item);
+		writes_receive_time_step(requests->writes, client, item);
 		break;
 	case KV_REQUEST_GET:
 	case KV_REQUEST_READ:
 	case KV_REQUEST_RANGE:
 	case KV_REQUEST_WATCH:
 	case KV_REQUEST_REPLY_LIMIT:
-		reads_take(requests->reads, client, item);
+		reads_receive(requests->reads, client, item);
 		break;
 	case KV_REQUEST_KEYS:
 		access_answer_keys(requests->access, client, item);
@@ -105,7 +105,7 @@ static void take_item(struct requests *requests, struct client *client, const st
 	default:
 		if (item->type == KV_REQUEST_LEADER || item->type == KV_REQUEST_MEMBERS)
 			note_caller(requests, client->connection, item->type == KV_REQUEST_LEADER);
-		admin_take(requests->admin, client, item);
+		admin_receive(requests->admin, client, item);
 	}
 }
 
@@ -114,7 +114,7 @@ static void take_frame(struct requests *requests, const struct transport_event *
 	struct clients *clients = requests->clients;
 	struct kv_frame_reader first;
 	struct kv_frame_item item;
-	uint64_t work_end = requests->member->work + WORK_SHARE;
+	uint64_t work_end = requests->member->work + WORK_BUDGET;
 	int r = kv_frame_read(frame->data, frame->len, KV_FRAME_REQUESTS, requests->member->status.cluster, &first);
 	if (r != KV_FRAME_OK) {
 		clients->bad_frames++;
@@ -143,11 +143,11 @@ static void take_frame(struct requests *requests, const struct transport_event *
 	reads_end_frame(requests->reads, client, &first);
 }
 
-void requests_take(struct requests *requests)
+void requests_receive(struct requests *requests)
 {
 	struct transport *transport = requests->clients->transport;
 	struct transport_event event;
-	while (requests->member->work < WORK_SHARE && transport->ops->receive(transport, &event) != 0) {
+	while (requests->member->work < WORK_BUDGET && transport->ops->receive(transport, &event) != 0) {
 		requests->member->work += FRAME_WORK + event.len / WORK_BYTES;
 		if (access_identify(requests->access, &event))
 			take_frame(requests, &event);

@@ -27,7 +27,7 @@ struct requests {
 	uint64_t callers_leader; /* the id of the member that led when a client last asked for the leader or the membership */
 };
 
-/* Receives and handles frames until none is left, or until the work reaches WORK_SHARE. */
-void requests_take(struct requests *requests);
+/* Receives and handles frames until none is left, or until the work reaches WORK_BUDGET. */
+void requests_receive(struct requests *requests);
 
 #endif

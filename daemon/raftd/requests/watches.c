@@ -7,7 +7,7 @@
 #define READ_ENTRIES_MAX 512u
 
 /* This file counts work in key comparisons (kv_watch_comparisons). */
-/* the cost, in key comparisons, of finding where a reply to a watch request starts in the log and in the store's change history */
+/* This is the cost of finding where a reply to a watch request starts in the log and in the store's change history. */
 #define BEGIN_COMPARISONS (8u * KV_WATCH_COMPARISONS_PER_EFFORT)
 #define ENTRY_COMPARISONS 16u
 #define EVENT_COMPARISONS 8u
@@ -17,7 +17,7 @@ struct changes_wait {
 	uint64_t client;
 	uint64_t id;
 	uint64_t since_us;
-	uint64_t kept; /* bytes charged to the memory account for this request */
+	uint64_t kept; /* bytes charged to the memory budget for this request */
 	struct kv_watch watch;
 	uint32_t comparisons; /* cost of matching one change against this request */
 	/* The request is skipped until this log index is applied. The field is set if the client has seen more changes than this member
@@ -26,7 +26,7 @@ struct changes_wait {
 	/* The watch request matched no change in the log entries searched so far. Later entries are checked in one search that all
 	 * waiting requests share. */
 	bool searched;
-	/* the search of new log entries found a change that matches this watch request, right after the request's position */
+	/* The search of new log entries found a change that matches this watch request, right after the request's position. */
 	bool found;
 	uint8_t body[]; /* `watch` points into these bytes */
 };
@@ -52,16 +52,16 @@ static bool read_entries(const struct changes_source *source, uint64_t after,
 	struct raft_entry entries[READ_ENTRIES_MAX];
 	uint64_t left = source->applied - after < CHANGES_ENTRIES_MAX ? source->applied - after : CHANGES_ENTRIES_MAX;
 	uint64_t bytes = 0;
-	bool goes_on = true, readable = true;
-	while (goes_on && left > 0 && bytes < CHANGES_LOG_BYTES_MAX) {
+	bool continues = true, readable = true;
+	while (continues && left > 0 && bytes < CHANGES_LOG_BYTES_MAX) {
 		uint32_t n = 0;
 		uint32_t max = left < READ_ENTRIES_MAX ? (uint32_t)left : READ_ENTRIES_MAX;
 		readable = source->read_log(source->arg, after + 1, entries, max, CHANGES_LOG_BYTES_MAX - bytes, &n) == 0 && n > 0;
-		goes_on = readable;
-		for (uint32_t k = 0; k < n && goes_on; k++) {
+		continues = readable;
+		for (uint32_t k = 0; k < n && continues; k++) {
 			const struct raft_entry *entry = &entries[k];
 			bytes += entry->size;
-			goes_on = visit(arg, ++after, entry->type == RAFT_ENTRY_COMMAND ? entry->data : NULL, entry->size);
+			continues = visit(arg, ++after, entry->type == RAFT_ENTRY_COMMAND ? entry->data : NULL, entry->size);
 		}
 		left -= n;
 	}
@@ -80,9 +80,9 @@ static bool add_entry(void *arg, uint64_t index, const uint8_t *command, size_t 
 	struct page *page = arg;
 	struct kv_watch_writer *writer = &page->writer;
 	raft_assert(writer->page.position.after + 1 == index);
-	bool has_room = kv_watch_page_add(writer, command, size);
+	bool fits = kv_watch_page_add(writer, command, size);
 	page->comparisons += ENTRY_COMPARISONS + size / BYTES_PER_COMPARISON + writer->passed * page->per_event;
-	return has_room && page->comparisons < page->comparisons_max;
+	return fits && page->comparisons < page->comparisons_max;
 }
 
 /* Returns false if the log cannot be read now. */
@@ -115,13 +115,13 @@ size_t changes_write_page(const struct changes_source *source, const struct kv_w
 static void remove_wait(struct changes_waits *waits, unsigned number)
 {
 	struct changes_wait *wait = waits->waits[number];
-	account_free(waits->account, &wait->kept, wait);
+	budget_free(waits->budget, &wait->kept, wait);
 	waits->waits[number] = waits->waits[--waits->n];
 	if (waits->n == 0)
 		waits->searched = waits->searched_events = waits->unvisited = 0;
 }
 
-static void remove_former(struct changes_waits *waits, uint64_t client, uint64_t now_us)
+static void remove_stale_waits(struct changes_waits *waits, uint64_t client, uint64_t now_us)
 {
 	for (unsigned k = waits->n; k > 0; k--) {
 		const struct changes_wait *wait = waits->waits[k - 1];
@@ -132,10 +132,10 @@ static void remove_former(struct changes_waits *waits, uint64_t client, uint64_t
 
 bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, const uint8_t *body, size_t size, uint64_t now_us)
 {
-	remove_former(waits, client, now_us);
+	remove_stale_waits(waits, client, now_us);
 	uint64_t kept = 0;
 	struct changes_wait *wait =
-		waits->n < CHANGES_WAITS_MAX ? account_alloc(waits->account, &kept, ACCOUNT_REQUEST, sizeof *wait + size) : NULL;
+		waits->n < CHANGES_WAITS_MAX ? budget_alloc(waits->budget, &kept, BUDGET_REQUEST, sizeof *wait + size) : NULL;
 	if (wait == NULL)
 		return false;
 	*wait = (struct changes_wait){.client = client, .id = id, .since_us = now_us, .kept = kept};
@@ -230,7 +230,7 @@ static uint64_t visit_wait(struct changes_waits *waits, unsigned number, const s
 	if ((wait->searched && !wait->found) || source->applied < wait->ahead_of)
 		return 0;
 	if (!write_page(source, &wait->watch, data, &page))
-		return page.comparisons; /* the log cannot be read now; retry in the next turn */
+		return page.comparisons; /* the log cannot be read now; retry in the next iteration */
 	const struct kv_watch_position *position = &page.writer.page.position;
 	/* A watch request keeps waiting if no change matches it. After a change of leader, the client may even have seen more changes
 	 * than this member has applied, possibly only a part of one more log entry. */

@@ -1,16 +1,16 @@
 /*
- * Answers watch requests: builds pages of changes from the log, and holds the requests that wait for a change. The simulator's members
+ * Serves watch requests: builds pages of changes from the log, and holds the requests that wait for a change. The simulator's members
  * use this too. kv/protocol/watch.h defines the format.
  *
- * This costs nothing while nobody watches. After entries are applied, a single pass over them finds all waiting requests that match a
+ * This costs nothing while there is no watch. After entries are applied, a single pass over them finds all waiting requests that match a
  * change.
  *
- * What this must not know: sockets, who leads, the event loop.
+ * This module must not depend on sockets, on who leads, or on the event loop.
  */
 #ifndef RAFT_KV_DAEMON_RAFTD_REQUESTS_WATCHES_H
 #define RAFT_KV_DAEMON_RAFTD_REQUESTS_WATCHES_H
 
-#include "daemon/raftd/limits/account.h"
+#include "daemon/raftd/limits/budget.h"
 #include "common/base/entry.h"
 #include "kv/store/store.h"
 #include "kv/protocol/watch.h"
@@ -41,21 +41,21 @@ struct changes_source {
 /* Writes a page of changes into `data`, which holds KV_WATCH_DATA_SIZE_MAX bytes. Returns its size, or 0 if the log cannot be read now. */
 size_t changes_write_page(const struct changes_source *source, const struct kv_watch *watch, uint8_t *data);
 
-/* Limit of waiting watch requests (KV_WATCH_WAIT). Each client has at most one. */
+/* This many watch requests (KV_WATCH_WAIT) can wait. Each client has at most one. */
 #define CHANGES_WAITS_MAX 1024u
 #define CHANGES_FORGOTTEN_US                                                                                                               \
 	60000000u /* a request that has waited this long is dropped, because a live client would have repeated it by then */
 
 struct changes_wait;
 
-/* The watch requests that wait for a change. The caller zero-initialises this struct and sets `account`. */
+/* The watch requests that wait for a change. The caller zero-initialises this struct and sets `budget`. */
 struct changes_waits {
-	struct account *account;
+	struct budget *budget;
 	struct changes_wait *waits[CHANGES_WAITS_MAX];
 	unsigned n;
 	uint64_t searched;	  /* index of the last log entry that was checked against the waiting requests */
 	uint32_t searched_events; /* how many changes of the log entry after `searched` were already checked against the waiting requests */
-	/* number of requests, at the start of `waits`, that the last changes_wake skipped because it reached its work limit */
+	/* The last changes_wake skipped this many requests at the start of `waits`, because it reached its work limit. */
 	unsigned unvisited;
 };
 
@@ -63,7 +63,7 @@ struct changes_waits {
  * out. */
 bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, const uint8_t *body, size_t size, uint64_t now_us);
 
-/* Callback that sends the reply to a waiting request. The request is removed afterwards. */
+/* This callback sends the reply to a waiting request. The request is removed afterwards. */
 typedef void changes_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *page, size_t size);
 /* Answers the waiting requests that match a change. Call it after entries were applied or requests arrived. `data` is a buffer as for
  * changes_write_page. work_max limits the search and the writing of pages separately. Returns true if work is left for another call. */

@@ -9,26 +9,28 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Limit on the total size of the values in the replies to one client's pending writes. Beyond it, the client is answered "busy" and
- * retries. Without the limit, replies would queue up in this process, delay heartbeats, and finally be dropped. */
+/* This limits the total size of the values in the replies to one client's pending writes. Beyond it, the client gets "busy" and retries.
+ * Without the limit, replies would queue up in this process, delay heartbeats, and finally be dropped. */
 #define RETURNING_MAX (16U * 1024U * 1024U)
 /* For every this many stored bytes that a write rewrites, one byte is added to the write's estimated reply size. The limit on a client's
  * pending reply bytes thus also limits rewrites of large values, which delay all clients. */
 #define REWRITTEN_PER_RETURNED 4U
-/* If a write rewrites this many stored bytes, its reply tells the bridge to slow down (KV_REPLY_PACE). That is only necessary once the
- * client's pending writes have used PACED_FROM of RETURNING_MAX; fewer do not delay others noticeably. */
-#define PACED_SIZE (256U * 1024U)
-#define PACED_FROM (RETURNING_MAX / 4U)
-#define RETURNING_SMALL 4096U /* while a client's reply buffer is full, a write whose reply would exceed this size is answered "busy" */
-#define UNSEEN_MAX 16U	      /* normally the reply size is estimated for only one in this many transactions */
-#define LOOKS 1000U	      /* after a transaction with a large reply, the reply size is estimated for this many transactions in a row */
-/* Maximum duration of the timer that waits for a key's deadline. The cluster's time may run 0.1 % faster than the timer, so this limit
+/* If a write rewrites this many stored bytes, its reply asks the bridge to apply backpressure (KV_REPLY_PACE). That is only necessary once
+ * the client's pending writes have used BACKPRESSURE_FROM of RETURNING_MAX; fewer do not delay others noticeably. */
+#define BACKPRESSURE_SIZE (256U * 1024U)
+#define BACKPRESSURE_FROM (RETURNING_MAX / 4U)
+#define RETURNING_SMALL 4096U /* while a client's reply buffer is full, a write whose reply would exceed this size gets "busy" */
+#define ESTIMATE_EVERY 16U    /* normally the reply size is estimated for only one in this many transactions */
+#define ESTIMATES_IN_A_ROW                                                                                                                 \
+	1000U /* after a transaction with a large reply, the reply size is estimated for this many transactions in a row */
+/* The timer that waits for a key's expiry runs for at most this long. The cluster time may run 0.1 % faster than the timer, so this limit
  * keeps expiry at most 10 ms late. */
 #define WAIT_MAX_MS 10000U
-/* The leader visits each step of a transaction to decode it, to estimate its growth, and once for each quota. */
+/* The leader visits each operation of a transaction to decode it, to estimate its growth, and once for each quota. */
 #define VISITS_PER_WORK 4U
-/* A frame is handled in one turn. After this number of visits, its next transaction of several steps and all later writes get "busy". */
-#define FRAME_VISITS_MAX (32U * WORK_SHARE * VISITS_PER_WORK)
+/* A frame is handled in one event loop iteration. After this number of visits, its next transaction of several operations and all later
+ * writes get "busy". */
+#define FRAME_VISITS_MAX (32U * WORK_BUDGET * VISITS_PER_WORK)
 
 struct proposal {
 	struct client *client; /* NULL: a command of the leader itself */
@@ -37,7 +39,7 @@ struct proposal {
 	bool pace;
 };
 
-/* memory charged per proposal; twice its size, because the queue doubles when it grows */
+/* Each proposal is charged twice its size, because the queue doubles when it grows. */
 #define PROPOSAL_MEMORY (2 * sizeof(struct proposal))
 
 bool writes_init(struct writes *writes, struct member *member, const struct limit *limit)
@@ -62,7 +64,7 @@ static void release(const struct proposal *proposal)
 	struct client *client = proposal->client;
 	if (client == NULL)
 		return;
-	account_give(&client->all->account, &client->write_bytes, PROPOSAL_MEMORY);
+	budget_release(&client->all->account, &client->write_bytes, PROPOSAL_MEMORY);
 	client->waiting--;
 	client->returning -= proposal->returning;
 }
@@ -71,7 +73,7 @@ static bool push(struct writes *writes, const struct proposal *proposal)
 {
 	struct client *client = proposal->client;
 	if (client != NULL) {
-		if (!account_take(&client->all->account, &client->write_bytes, ACCOUNT_REQUEST, PROPOSAL_MEMORY))
+		if (!budget_charge(&client->all->account, &client->write_bytes, BUDGET_REQUEST, PROPOSAL_MEMORY))
 			return false;
 		client->waiting++;
 		client->returning += proposal->returning;
@@ -92,7 +94,7 @@ static struct proposal finish(struct writes *writes, uint64_t ticket, bool succe
 	writes->first_ticket++;
 	timing_end(&writes->timing, ticket, success);
 	if (proposal.client == NULL)
-		expiry_finished(&writes->expiry, writes->proposals.count >= writes->expiry.under_way);
+		expiry_finished(&writes->expiry, writes->proposals.count >= writes->expiry.in_flight);
 	return proposal;
 }
 
@@ -112,14 +114,14 @@ void writes_dropped(struct writes *writes, uint64_t ticket, int why)
 		writes->outcomes[client_answer_result(proposal.client, proposal.id, why)]++;
 }
 
-static void propose_taken(struct writes *writes)
+static void propose_accepted(struct writes *writes)
 {
-	uint32_t n = writes->frame.n_taken;
+	uint32_t n = writes->frame.n_accepted;
 	uint64_t ticket = writes_next_ticket(writes) - n;
 	if (n == 0)
 		return;
-	writes->frame.n_taken = 0;
-	int r = writes->frame.refusal = replicator_propose(writes->member->replicator, writes->taken, n, ticket);
+	writes->frame.n_accepted = 0;
+	int r = writes->frame.rejection = replicator_propose(writes->member->replicator, writes->accepted, n, ticket);
 	if (r == 0) {
 		timing_begin(&writes->timing, ticket);
 		return;
@@ -136,19 +138,19 @@ static void propose_taken(struct writes *writes)
 
 /* Estimates the size of a transaction's reply. Only a sample of the transactions gets an estimate, because an estimate costs as much as
  * a small read. After a large reply is found, every transaction gets an estimate for a while. */
-static void measure(struct writes *writes, const struct kv_command *command, struct proposal *proposal)
+static void estimate_reply(struct writes *writes, const struct kv_command *command, struct proposal *proposal)
 {
-	if (writes->looks > 0)
-		writes->looks--;
-	else if (++writes->unseen < UNSEEN_MAX)
+	if (writes->estimates_left > 0)
+		writes->estimates_left--;
+	else if (++writes->unestimated < ESTIMATE_EVERY)
 		return;
-	writes->unseen = 0;
+	writes->unestimated = 0;
 	struct kv_traffic traffic = kv_command_traffic(writes->member->store, command);
 	uint64_t size = traffic.returned + (traffic.rewritten / REWRITTEN_PER_RETURNED);
 	if (size > RETURNING_SMALL)
-		writes->looks = LOOKS;
+		writes->estimates_left = ESTIMATES_IN_A_ROW;
 	proposal->returning = (uint32_t)size;
-	proposal->pace = traffic.rewritten >= PACED_SIZE && proposal->client->returning + size >= PACED_FROM;
+	proposal->pace = traffic.rewritten >= BACKPRESSURE_SIZE && proposal->client->returning + size >= BACKPRESSURE_FROM;
 }
 
 /* Returns true if the write must wait, because its client reads replies too slowly or already awaits too many reply bytes. A client
@@ -160,7 +162,7 @@ static bool returns_too_much(const struct client *client, uint64_t returning)
 	return returning > 0 && client->returning > 0 && client->returning + returning > RETURNING_MAX;
 }
 
-static bool has_time_to_live(const struct kv_command *command)
+static bool has_ttl(const struct kv_command *command)
 {
 	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
 	struct kv_step step;
@@ -170,48 +172,48 @@ static bool has_time_to_live(const struct kv_command *command)
 	return false;
 }
 
-/* Returns false, and sets *ret_refusal to the reply, if the leader does not accept the write. */
-static bool admit(struct writes *writes, const struct kv_command *command, bool waits, struct kv_answer_body *ret_refusal)
+/* Returns false, and sets *ret_rejection to the reply, if the leader does not accept the write. */
+static bool admit(struct writes *writes, const struct kv_command *command, bool waits, struct kv_answer_body *ret_rejection)
 {
 	const struct kv_store *store = writes->member->store;
 	const struct writes_frame *frame = &writes->frame;
 	const char *application = NULL;
-	*ret_refusal = (struct kv_answer_body){.answer = KV_ANSWER_DISK_FULL, .number = KV_FULL_STORE};
-	/* Refuse a time to live while the cluster's time is provisional, because that time may be far behind. The key would expire as
-	 * soon as the time is corrected. */
-	if (writes->member->status.time_provisional && has_time_to_live(command)) {
-		ret_refusal->status = KV_FULL_NO_TIME;
+	*ret_rejection = (struct kv_answer_body){.answer = KV_ANSWER_DISK_FULL, .number = KV_FULL_STORE};
+	/* A TTL is rejected while the cluster time is provisional, because that time may be far behind. The key would expire as soon as the
+	 * time is corrected. */
+	if (writes->member->status.time_provisional && has_ttl(command)) {
+		ret_rejection->status = KV_FULL_NO_TIME;
 		return false;
 	}
-	enum admission_verdict verdict = applications_judge(&writes->applications, store, command, waits, frame->now_us, &application);
+	enum admission_verdict verdict = applications_check(&writes->applications, store, command, waits, frame->now_us, &application);
 	if (verdict == ADMISSION_FULL) {
-		ret_refusal->data = (const uint8_t *)application;
-		ret_refusal->size = (uint32_t)strlen(application);
+		ret_rejection->data = (const uint8_t *)application;
+		ret_rejection->size = (uint32_t)strlen(application);
 		return false;
 	}
 	if (verdict == ADMISSION_ACCEPT)
-		verdict = admission_judge(&writes->admission, &frame->store_limit, store, command, frame->now_us);
+		verdict = admission_check(&writes->admission, &frame->store_limit, store, command, frame->now_us);
 	else if (admission_is_too_large(&frame->store_limit, store, command))
-		/* A write that is too large for the store is refused as "full" at once, even if it would have to wait for room in a
-		 * quota. Waiting means the answer "busy", after which the client would need one retry for each of its pipelined writes. */
+		/* A write that is too large for the store is rejected as "full" at once, even if it would have to wait for capacity in a
+		 * quota. Waiting means the reply "busy", after which the client would need one retry for each of its pipelined writes. */
 		verdict = ADMISSION_FULL;
 	if (verdict == ADMISSION_FULL)
-		writes->refused_growth++;
+		writes->rejected_growth++;
 	if (verdict == ADMISSION_WAIT) {
 		writes->outcomes[KV_ANSWER_BUSY]++;
-		*ret_refusal = (struct kv_answer_body){.answer = KV_ANSWER_BUSY, .pace = application != NULL};
+		*ret_rejection = (struct kv_answer_body){.answer = KV_ANSWER_BUSY, .pace = application != NULL};
 	}
 	return verdict == ADMISSION_ACCEPT;
 }
 
-void writes_take(struct writes *writes, struct client *client, const struct kv_frame_item *item)
+void writes_receive(struct writes *writes, struct client *client, const struct kv_frame_item *item)
 {
 	const struct member *member = writes->member;
 	struct writes_frame *frame = &writes->frame;
 	struct proposal proposal = {.client = client, .id = item->id};
 	struct kv_command command;
-	/* Refuse malformed commands, commands that only the leader may create, and commands above the cluster's feature level, which
-	 * older members cannot decode. */
+	/* Reject malformed commands, commands that only the leader may create, and commands above the cluster's feature level, which older
+	 * members cannot decode. */
 	if (kv_command_decode(item->body, item->size, &command) != KV_DECODE_OK || command.operation == KV_EXPIRE ||
 	    command.operation == KV_MOVE_DEADLINES || member->status.level < kv_command_level(&command)) {
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
@@ -221,50 +223,50 @@ void writes_take(struct writes *writes, struct client *client, const struct kv_f
 		frame->now_us = clock_us(CLOCK_MONOTONIC);
 		frame->store_limit = admission_store_limit(member->store, writes->limit->store_max);
 	}
-	bool leads = member->status.role == RAFT_LEADER; /* on a follower, replicator_propose refuses the write */
-	if (leads && command.n_steps > 1 && frame->step_visits >= FRAME_VISITS_MAX && frame->refusal == 0) {
-		propose_taken(writes);
-		frame->refusal = REPLICATOR_E_BUSY;
+	bool leads = member->status.role == RAFT_LEADER; /* on a follower, replicator_propose rejects the write */
+	if (leads && command.n_steps > 1 && frame->operation_visits >= FRAME_VISITS_MAX && frame->rejection == 0) {
+		propose_accepted(writes);
+		frame->rejection = REPLICATOR_E_BUSY;
 	}
-	frame->step_visits += command.n_steps;
-	if (leads && frame->refusal == 0) {
-		struct kv_answer_body refusal;
-		frame->step_visits += command.n_steps + (max_u64(command.n_steps, 1) * writes->applications.n_quotas);
+	frame->operation_visits += command.n_steps;
+	if (leads && frame->rejection == 0) {
+		struct kv_answer_body rejection;
+		frame->operation_visits += command.n_steps + (max_u64(command.n_steps, 1) * writes->applications.n_quotas);
 		if (command.operation == KV_TRANSACTION)
-			measure(writes, &command, &proposal);
+			estimate_reply(writes, &command, &proposal);
 		bool waits = returns_too_much(client, proposal.returning) || (frame->out_of_order && command.session != 0);
-		if (!admit(writes, &command, waits, &refusal)) {
+		if (!admit(writes, &command, waits, &rejection)) {
 			frame->out_of_order |= command.session != 0;
-			refusal.pace |= proposal.pace;
-			client_answer(client, item->id, refusal);
+			rejection.pace |= proposal.pace;
+			client_answer(client, item->id, rejection);
 			return;
 		}
 	}
-	if (frame->refusal == 0 && !push(writes, &proposal)) {
-		propose_taken(writes);
-		frame->refusal = REPLICATOR_E_BUSY;
+	if (frame->rejection == 0 && !push(writes, &proposal)) {
+		propose_accepted(writes);
+		frame->rejection = REPLICATOR_E_BUSY;
 	}
-	if (frame->refusal != 0) {
-		writes->outcomes[client_answer_result(client, item->id, frame->refusal)]++;
+	if (frame->rejection != 0) {
+		writes->outcomes[client_answer_result(client, item->id, frame->rejection)]++;
 		return;
 	}
-	writes->taken[frame->n_taken++] = (struct replicator_command){item->body, item->size};
-	if (frame->n_taken == WRITES_AT_ONCE)
-		propose_taken(writes);
+	writes->accepted[frame->n_accepted++] = (struct replicator_command){item->body, item->size};
+	if (frame->n_accepted == WRITES_AT_ONCE)
+		propose_accepted(writes);
 }
 
 void writes_end_frame(struct writes *writes)
 {
 	if (writes->frame.now_us == 0)
 		return;
-	propose_taken(writes);
-	writes->member->work += writes->frame.step_visits / VISITS_PER_WORK;
+	propose_accepted(writes);
+	writes->member->work += writes->frame.operation_visits / VISITS_PER_WORK;
 	writes->frame = (struct writes_frame){.now_us = 0};
 }
 
-/* Expiry and steps of the cluster's time ---------------------------------------------------------------- */
+/* Expiry and steps of the cluster time ---------------------------------------------------------------- */
 
-/* Proposes a step of the cluster's time. If step.step_ms is 0, proposes the removal of expired keys instead. */
+/* Proposes a step of the cluster time. If step.step_ms is 0, proposes the removal of expired keys instead. */
 static int propose_expiry(struct writes *writes, const struct proposal *proposal, struct kv_time_step step)
 {
 	struct replicator *replicator = writes->member->replicator;
@@ -283,7 +285,7 @@ static int propose_expiry(struct writes *writes, const struct proposal *proposal
 	return r;
 }
 
-uint64_t writes_tend(struct writes *writes)
+uint64_t writes_tick(struct writes *writes)
 {
 	const struct member *member = writes->member;
 	const struct replicator_status *status = &member->status;
@@ -294,17 +296,17 @@ uint64_t writes_tend(struct writes *writes)
 	struct kv_time_step step = {.step_ms = expiry_step_ms(&writes->expiry, status, member->store), .moves_deadlines = true};
 	uint64_t due_ms = step.step_ms != 0 ? 0 : expiry_due_ms(&writes->expiry, status, member->store);
 	if (due_ms == EXPIRY_NEVER)
-		return NO_TURN;
+		return NO_TIMER;
 	uint64_t time_ms = replicator_time_ms(member->replicator);
 	if (due_ms > time_ms)
 		return (due_ms - time_ms < WAIT_MAX_MS ? due_ms - time_ms : WAIT_MAX_MS) * 1000U;
 	expiry_proposed(&writes->expiry, propose_expiry(writes, &(struct proposal){.client = NULL}, step), time_ms);
-	return 0; /* the next turn has a fresh status, and proposes the next command if one is due */
+	return 0; /* the next iteration has a fresh status, and proposes the next command if one is due */
 }
 
-/* Returns why the leader must not step the cluster's time, or NULL if it may. A repeated request for the same step is refused, because
- * after the first step the cluster's time no longer differs from the members' clocks. */
-static const char *step_refusal(const struct replicator_status *status, const struct kv_time_step *step)
+/* Returns why the leader must not step the cluster time, or NULL if it may. A repeated request for the same step is rejected, because after
+ * the first step the cluster time no longer differs from the members' clocks. */
+static const char *check_time_step(const struct replicator_status *status, const struct kv_time_step *step)
 {
 	int64_t ahead_ms = status->majority_ahead_ms;
 	if (status->level < RAFT_LEVEL_MAJORITY_TIME)
@@ -319,20 +321,21 @@ static const char *step_refusal(const struct replicator_status *status, const st
 	return NULL;
 }
 
-void writes_take_time_step(struct writes *writes, struct client *client, const struct kv_frame_item *item)
+void writes_receive_time_step(struct writes *writes, struct client *client, const struct kv_frame_item *item)
 {
-	/* member->status is not used here, because an earlier request in this turn of the event loop may have stepped the cluster's time */
+	/* member->status is not used here, because an earlier request in this event loop iteration may have stepped the cluster time. */
 	struct replicator_status status;
 	struct kv_time_step step;
 	if (!kv_time_step_decode(item->body, item->size, &step)) {
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
 		return;
 	}
-	propose_taken(writes); /* propose the frame's earlier writes first, because proposals must reach the replicator in ticket order */
+	propose_accepted(
+		writes); /* propose the frame's earlier writes first, because proposals must reach the replicator in ticket order */
 	replicator_get_status(writes->member->replicator, &status, sizeof status);
-	const char *refusal = status.role == RAFT_LEADER ? step_refusal(&status, &step) : NULL;
-	if (refusal != NULL) {
-		client_refuse(client, item->id, refusal);
+	const char *rejection = status.role == RAFT_LEADER ? check_time_step(&status, &step) : NULL;
+	if (rejection != NULL) {
+		client_refuse(client, item->id, rejection);
 		return;
 	}
 	step.step_ms = status.majority_ahead_ms;

@@ -1,6 +1,6 @@
 /*
- * Handles writes from request to reply: decides whether the leader accepts a write, and remembers which client waits for it. Also
- * proposes the leader's own commands, which remove expired keys or step the cluster's time (expiry.h).
+ * Handles writes from request to reply: decides whether the leader accepts a write, and remembers which client waits for it. Also proposes
+ * the leader's own commands, which remove expired keys or step the cluster time (expiry.h).
  */
 #ifndef RAFT_KV_DAEMON_RAFTD_REQUESTS_WRITES_H
 #define RAFT_KV_DAEMON_RAFTD_REQUESTS_WRITES_H
@@ -11,7 +11,7 @@
 #include "daemon/raftd/limits/memory_limit.h"
 #include "common/base/pending.h"
 
-/* maximum number of writes in one replicator_propose call, which accepts all of them or none; a frame may need several calls */
+/* One call of replicator_propose gets at most this many writes, and accepts all of them or none. A frame may need several calls. */
 #define WRITES_AT_ONCE 8192U
 
 struct writes {
@@ -20,46 +20,45 @@ struct writes {
 	struct admission admission;
 	struct applications applications;
 	struct expiry expiry;
-	struct pending_queue proposals; /* a queue of struct proposal, in the order of their tickets */
-	/* To save time, the size of the reply is estimated only for some transactions. Each of the next `looks` transactions gets an
-	 * estimate. `unseen` counts the transactions that were skipped since the last estimate. */
-	uint16_t looks, unseen;
+	struct pending_queue proposals; /* a queue of struct proposal, in the order of their tickets (request ids) */
+	/* To save time, the size of the reply is estimated only for some transactions. Each of the next `estimates_left` transactions gets
+	 * an estimate. `unestimated` counts the transactions that were skipped since the last estimate. */
+	uint16_t estimates_left, unestimated;
 	uint64_t first_ticket;
-	uint64_t outcomes[KV_ANSWERS], refused_growth;
+	uint64_t outcomes[KV_ANSWERS], rejected_growth;
 	struct timing timing;
 	struct writes_frame {
 		uint64_t now_us; /* the time of the current frame's first write; 0: the frame has had no write yet */
 		struct admission_limit store_limit;
-		/* A write with a session was refused. The frame's later writes with a session are then refused too, to keep the writes
-		 * in order. */
+		/* A write with a session was rejected. The frame's later writes with a session are then rejected too, to keep the writes in
+		 * order. */
 		bool out_of_order;
-		/* the error with which the replicator refused a write; the frame's remaining writes get the same error */
-		int refusal;
-		uint64_t step_visits; /* the number of times that steps of this frame were decoded */
-		uint32_t n_taken;     /* number of queued proposals that were not passed to the replicator yet */
+		/* The replicator rejected a write with this error. The frame's remaining writes get the same error. */
+		int rejection;
+		uint64_t operation_visits; /* the number of times that transaction operations of this frame were decoded */
+		uint32_t n_accepted;	   /* number of queued proposals that were not passed to the replicator yet */
 	} frame;
-	struct replicator_command taken[WRITES_AT_ONCE];
+	struct replicator_command accepted[WRITES_AT_ONCE];
 };
 
 /* Returns false if out of memory. */
 bool writes_init(struct writes *writes, struct member *member, const struct limit *limit);
 void writes_fini(struct writes *writes);
 
-/* Accepts or refuses a KV_REQUEST_COMMAND. The frame must stay valid until writes_end_frame, which proposes the accepted writes
+/* Accepts or rejects a KV_REQUEST_COMMAND. The frame must stay valid until writes_end_frame, which proposes the accepted writes
  * together. */
-void writes_take(struct writes *writes, struct client *client, const struct kv_frame_item *item);
+void writes_receive(struct writes *writes, struct client *client, const struct kv_frame_item *item);
 void writes_end_frame(struct writes *writes);
-void writes_take_time_step(struct writes *writes, struct client *client, const struct kv_frame_item *item);
+void writes_receive_time_step(struct writes *writes, struct client *client, const struct kv_frame_item *item);
 
 /* For each proposed ticket, either writes_applied or writes_dropped is called exactly once. */
 void writes_applied(struct writes *writes, uint64_t ticket, const struct kv_reply *reply);
 void writes_dropped(struct writes *writes, uint64_t ticket, int why);
 
 /* Releases the memory reservations of applied writes, and proposes the leader's own commands. */
-uint64_t writes_tend(struct writes *writes);
+uint64_t writes_tick(struct writes *writes);
 
-/* Returns the ticket (sequence number) of the next write. When first_ticket reaches this value, all writes accepted so far have
- * finished. */
+/* Returns the ticket of the next write. When first_ticket reaches this value, all writes accepted so far have finished. */
 static inline uint64_t writes_next_ticket(const struct writes *writes)
 {
 	return writes->first_ticket + writes->proposals.count;

@@ -10,7 +10,7 @@ from kvclient import ask_all, join
 from scrape import Metrics
 
 MIB = 1 << 20
-SHARE = 1000  # work budget of each activity in one event loop turn; must equal WORK_SHARE in daemon/raftd/member.h
+SHARE = 1000  # work budget of each activity in one event loop turn; must equal WORK_BUDGET in daemon/raftd/member.h
 METRICS = {"metrics_listen": "{dir}/%i.metrics"}
 PATIENT = {"request_timeout_ms": 30000}
 

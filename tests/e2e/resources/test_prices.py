@@ -15,7 +15,7 @@ import zmtp
 from cluster import Cluster, Skip, slow, wait_for
 from scrape import Metrics
 
-SHARE = 1000  # WORK_SHARE in daemon/raftd/member.h
+SHARE = 1000  # WORK_BUDGET in daemon/raftd/member.h
 PARTS = 5  # of a turn, each with one share
 MEDIANS_MAX = 4
 MIB = 1 << 20

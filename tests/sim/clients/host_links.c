@@ -229,7 +229,7 @@ static void take_result(struct host *host, unsigned member, struct host_item *re
 {
 	const struct sim *sim = host->sim;
 	if (answer.answer == KV_ANSWER_DISK_FULL)
-		answer.number = sim->counts.growth_refused != sim->hosts->refused_growth ? KV_FULL_STORE : KV_FULL_DISK;
+		answer.number = sim->counts.growth_refused != sim->hosts->rejected_growth ? KV_FULL_STORE : KV_FULL_DISK;
 	request->confirmed = request->type != KV_REQUEST_COMMAND && answer.answer <= KV_ANSWER_NOT_FOUND;
 	host_wake(host, sim->now_us + host_below(host, 2000));
 	if (!request->confirmed)
@@ -375,7 +375,7 @@ struct work {
 static void propose(struct host *host, unsigned member, struct work *work)
 {
 	uint64_t first = sim_ticket_write(SIM_HOST_CLIENT + host->number, host->ticket + 1 - work->n_commands);
-	host->sim->hosts->refused_growth = host->sim->counts.growth_refused;
+	host->sim->hosts->rejected_growth = host->sim->counts.growth_refused;
 	if (work->n_commands > 0)
 		sim_member_write(host->sim, member, first, work->commands, work->n_commands);
 	work->n_commands = 0;

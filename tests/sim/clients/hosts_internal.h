@@ -147,7 +147,8 @@ struct sim_hosts {
 	struct sockets sockets;
 	struct pool pool; /* memory for the programs' socket buffers */
 	uint8_t *page;
-	uint64_t refused_growth; /* sim_counts.growth_refused before the current proposal; a later increase means that the store was full */
+	uint64_t
+		rejected_growth; /* sim_counts.growth_refused before the current proposal; a later increase means that the store was full */
 
 	struct host_value *values;
 	uint32_t *effects; /* the applied writes in log order, as indexes into `values` */

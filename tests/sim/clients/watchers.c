@@ -212,8 +212,8 @@ static void wait(struct sim *sim, unsigned number, struct watcher *watcher)
 	uint64_t client = (uint64_t)(watcher - sim->watchers->watchers);
 	uint8_t body[BODY_MAX];
 	kv_watch_encode(body, &watcher->watch);
-	member->account.max = ACCOUNT_MAX;
-	member->waits.account = &member->account;
+	member->account.max = BUDGET_MAX;
+	member->waits.budget = &member->account;
 	bool taken = changes_wait(&member->waits, client, client, body, kv_watch_size(&watcher->watch), 0);
 	raft_assert(taken);
 	watcher->waits_at = number + 1;

@@ -110,7 +110,7 @@ static uint32_t count_admitted(struct sim *sim, unsigned number, const struct re
 	for (uint32_t k = 0; k < n; k++) {
 		if (kv_command_decode(commands[k].data, commands[k].size, &command) != KV_DECODE_OK)
 			continue;
-		*ret_verdict = admission_judge(&member->admission, &limit, member->store, &command, sim_clock_us(sim, number));
+		*ret_verdict = admission_check(&member->admission, &limit, member->store, &command, sim_clock_us(sim, number));
 		sim->counts.growth_refused += *ret_verdict == ADMISSION_FULL;
 		if (*ret_verdict != ADMISSION_ACCEPT)
 			return k;

@@ -28,8 +28,8 @@ static struct rolling_view healthy(unsigned n)
 static bool spared(const struct rolling_view *view, uint64_t id)
 {
 	struct rolling_verdict verdict;
-	rolling_judge(view, id, 100, &verdict);
-	return verdict.can_be_spared;
+	rolling_evaluate(view, id, 100, &verdict);
+	return verdict.can_restart;
 }
 
 static void a_majority_must_go_on_without_it(void **state)
@@ -83,9 +83,9 @@ static void nobody_is_spared_without_a_leader(void **state)
 	(void)state;
 	struct rolling_view view = healthy(5);
 	view.members[0].leads = false;
-	rolling_judge(&view, 3, 100, &verdict);
+	rolling_evaluate(&view, 3, 100, &verdict);
 	assert_false(verdict.led);
-	assert_false(verdict.can_be_spared);
+	assert_false(verdict.can_restart);
 	view = healthy(5);
 	view.members[4].term = 6; /* somebody knows of a newer term: who leads in 5 has been replaced */
 	assert_null(rolling_find_leader(&view));
@@ -98,9 +98,9 @@ static void learners_do_not_count(void **state)
 	(void)state;
 	struct rolling_view view = healthy(4);
 	view.members[3].voter = false;
-	rolling_judge(&view, 2, 100, &verdict);
+	rolling_evaluate(&view, 2, 100, &verdict);
 	assert_int_equal(verdict.needed, 2);
-	assert_int_equal(verdict.well, 2);
+	assert_int_equal(verdict.healthy, 2);
 	view.members[2].answered = false;
 	assert_false(spared(&view, 2)); /* the leader is one of three; the learner has no vote */
 	assert_true(spared(&view, 4));	/* two of three voters remain */
@@ -111,9 +111,9 @@ static void small_clusters_cannot_keep_a_majority_and_are_restarted_all_the_same
 	struct rolling_verdict verdict;
 	(void)state;
 	struct rolling_view view = healthy(1);
-	rolling_judge(&view, 1, 100, &verdict);
+	rolling_evaluate(&view, 1, 100, &verdict);
 	assert_int_equal(verdict.needed, 0);
-	assert_true(verdict.can_be_spared);
+	assert_true(verdict.can_restart);
 	view = healthy(2);
 	assert_true(spared(&view, 1));
 	view.members[1].answered = false;
@@ -128,9 +128,9 @@ static void nobody_is_spared_for_a_pause_while_another_joins(void **state)
 	struct rolling_view view = healthy(3);
 	view.members[2].voter = false;
 	view.members[2].joins = true;
-	rolling_judge(&view, 2, 100, &verdict);
+	rolling_evaluate(&view, 2, 100, &verdict);
 	assert_true(verdict.joining);
-	assert_false(verdict.can_be_spared);
+	assert_false(verdict.can_restart);
 	assert_true(spared(&view, 3)); /* the two go on without it */
 	view.members[2].voter = true;  /* it was one when we began */
 	assert_false(spared(&view, 2));
@@ -155,12 +155,12 @@ static void one_that_is_back_follows_and_has_applied(void **state)
 {
 	(void)state;
 	struct rolling_view view = healthy(3);
-	assert_true(rolling_is_well(&view, 1, 100));
-	assert_true(rolling_is_well(&view, 2, 100));
-	assert_false(rolling_is_well(&view, 2, 101));
-	assert_false(rolling_is_well(&view, 9, 0));
+	assert_true(rolling_is_healthy(&view, 1, 100));
+	assert_true(rolling_is_healthy(&view, 2, 100));
+	assert_false(rolling_is_healthy(&view, 2, 101));
+	assert_false(rolling_is_healthy(&view, 9, 0));
 	view.members[1].answered = false;
-	assert_false(rolling_is_well(&view, 2, 0));
+	assert_false(rolling_is_healthy(&view, 2, 0));
 }
 
 int main(void)

@@ -168,7 +168,7 @@ static void write_within(bool has_prefix, uint64_t max, uint64_t margin)
 			free_command(&command);
 			continue;
 		}
-		enum admission_verdict verdict = admission_judge(&admission, &limit, bench.store, &command, 1);
+		enum admission_verdict verdict = admission_check(&admission, &limit, bench.store, &command, 1);
 		assert_true(verdict != ADMISSION_WAIT || last > bench.index);
 		verdicts[verdict]++;
 		if (verdict == ADMISSION_ACCEPT)
@@ -222,7 +222,7 @@ static bool commit(struct members *members, struct kv_step step)
 	const struct kv_store *store = members->benches[members->leader].store;
 	struct admission_limit limit = admission_store_limit(store, members->store_max);
 	struct kv_command command = command_of(&step, 1);
-	bool accepted = admission_judge(&(struct admission){.term = 1}, &limit, store, &command, 1) == ADMISSION_ACCEPT;
+	bool accepted = admission_check(&(struct admission){.term = 1}, &limit, store, &command, 1) == ADMISSION_ACCEPT;
 
 	for (unsigned k = 0; accepted && k < 2; k++) {
 		(void)bench_apply(&members->benches[k], &command);
@@ -297,7 +297,7 @@ static enum admission_verdict offer(struct leader *leader, uint64_t session, str
 
 	command.session = session;
 	command.sequence = 1;
-	enum admission_verdict verdict = admission_judge(&leader->admission, &limit, leader->bench.store, &command, leader->now_us);
+	enum admission_verdict verdict = admission_check(&leader->admission, &limit, leader->bench.store, &command, leader->now_us);
 	free_command(&command);
 	return verdict;
 }
@@ -365,7 +365,7 @@ static void nodes_that_split_stay_within_the_limit(void **state)
 	struct admission_limit limit = admission_store_limit(bench.store, before);
 	uint64_t heap_before = kv_store_heap(bench.store);
 	limit.full = false;
-	while (admission_judge(&admission, &limit, bench.store, &command, 1) != ADMISSION_ACCEPT)
+	while (admission_check(&admission, &limit, bench.store, &command, 1) != ADMISSION_ACCEPT)
 		limit.max += 1000;
 	(void)bench_apply(&bench, &command);
 	assert_in_range(kv_store_heap(bench.store), heap_before + (LEAVES / 2 * sizeof(struct kv_node)), limit.max);
@@ -389,14 +389,14 @@ static void what_sessions_keep_has_a_limit_of_its_own(void **state)
 	assert_int_equal(offer(&leader, 1, STEP(KV_STEP_PUT, "new", ARGUMENT(""))), ADMISSION_ACCEPT);
 
 	struct admission_limit limit = admission_store_limit(leader.bench.store, leader.store_max);
-	assert_int_equal(admission_judge(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_ACCEPT);
+	assert_int_equal(admission_check(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_ACCEPT);
 	assert_int_equal(limit.kept_replies, 99);
 	admission_update(&leader.admission, 1, 200, 190);
 	limit.kept_replies = KV_KEPT_REPLIES_MAX - 11; /* ten entries are in flight, so one more reply has room */
-	assert_int_equal(admission_judge(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_ACCEPT);
-	assert_int_equal(admission_judge(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_WAIT);
+	assert_int_equal(admission_check(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_ACCEPT);
+	assert_int_equal(admission_check(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_WAIT);
 	get.acknowledged = get.sequence;
-	assert_int_equal(admission_judge(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_ACCEPT);
+	assert_int_equal(admission_check(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_ACCEPT);
 	free_command(&get);
 	bench_free(&leader.bench);
 }

@@ -40,7 +40,7 @@ static enum admission_verdict judge_put(struct applications *applications, const
 {
 	const struct kv_command command = put_of(key);
 	const char *name = "";
-	enum admission_verdict verdict = applications_judge(applications, store, &command, false, 1, &name);
+	enum admission_verdict verdict = applications_check(applications, store, &command, false, 1, &name);
 	bool is_new_leader = applications->quotas[0].admission.inherited != 0;
 	assert_string_equal(name, verdict != ADMISSION_ACCEPT && !is_new_leader ? "shop" : "");
 	return verdict;
@@ -95,8 +95,8 @@ static bool report(struct applications *applications, uint64_t bridge, const cha
 	row->connections = 2;
 	row->requests_per_s = 10;
 	kv_applications_encode(bytes, &rows);
-	assert_false(applications_take_report(applications, bridge, bytes, sizeof bytes - 1, now_us));
-	return applications_take_report(applications, bridge, bytes, sizeof bytes, now_us);
+	assert_false(applications_receive_report(applications, bridge, bytes, sizeof bytes - 1, now_us));
+	return applications_receive_report(applications, bridge, bytes, sizeof bytes, now_us);
 }
 
 static void the_last_report_of_each_bridge_counts_for_a_while(void **state)

@@ -74,7 +74,7 @@ static void a_new_leader_tells_no_change_again(void **state)
 {
 	struct member member = {.store = kv_store_new()};
 	struct kv_watch watch = {.position = {.after = 1, .skip = 1}, .flags = KV_WATCH_WAIT, .n_prefixes = 1};
-	struct changes_waits waits = {.account = &(struct account){.max = ACCOUNT_MAX}};
+	struct changes_waits waits = {.budget = &(struct budget){.max = BUDGET_MAX}};
 	struct changes_source source;
 	uint8_t body[64], *data = malloc(KV_WATCH_DATA_SIZE_MAX);
 	char told[16] = "";
@@ -113,7 +113,7 @@ static void many_watchers_take_many_short_calls(void **state)
 	static unsigned answers[CHANGES_WAITS_MAX];
 	struct member member = {.store = kv_store_new()};
 	struct kv_watch watch = {.flags = KV_WATCH_WAIT, .n_prefixes = KV_WATCH_PREFIXES_MAX};
-	struct changes_waits waits = {.account = &(struct account){.max = ACCOUNT_MAX}};
+	struct changes_waits waits = {.budget = &(struct budget){.max = BUDGET_MAX}};
 	struct changes_source source = source_of(&member, 0);
 	uint8_t body[256], *data = malloc(KV_WATCH_DATA_SIZE_MAX);
 

@@ -36,7 +36,7 @@ static void only_a_leader_proposes_and_only_at_its_level(void **state)
 static void the_next_command_follows_only_for_further_keys(void **state)
 {
 	struct bench bench = bench_new();
-	struct expiry expiry = {.more = EXPIRY_UNDER_WAY_MAX - 1};
+	struct expiry expiry = {.more = EXPIRY_IN_FLIGHT_MAX - 1};
 	const struct replicator_status status = {.role = RAFT_LEADER, .level = 3};
 
 	(void)state;
@@ -48,13 +48,13 @@ static void the_next_command_follows_only_for_further_keys(void **state)
 	expiry_proposed(&expiry, 0, NOW + 60);
 	add_keys(&bench, KV_REMOVED_KEYS_MAX, 70);
 	assert_true(expiry_due_ms(&expiry, &status, bench.store) == NOW + 70);
-	while (expiry.under_way < EXPIRY_UNDER_WAY_MAX)
+	while (expiry.in_flight < EXPIRY_IN_FLIGHT_MAX)
 		expiry_proposed(&expiry, 0, NOW + 70);
-	add_keys(&bench, EXPIRY_UNDER_WAY_MAX * KV_REMOVED_KEYS_MAX, 80);
+	add_keys(&bench, EXPIRY_IN_FLIGHT_MAX * KV_REMOVED_KEYS_MAX, 80);
 	assert_true(expiry_due_ms(&expiry, &status, bench.store) == EXPIRY_NEVER);
 	expiry_finished(&expiry, false);
 	assert_true(expiry_due_ms(&expiry, &status, bench.store) == NOW + 80);
-	while (expiry.under_way > 1)
+	while (expiry.in_flight > 1)
 		expiry_finished(&expiry, false);
 	assert_true(expiry_due_ms(&expiry, &status, bench.store) == NOW + 60);
 	expiry_finished(&expiry, false);

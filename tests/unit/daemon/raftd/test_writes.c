@@ -42,15 +42,15 @@ static void a_refusal_ends_the_turn_even_if_the_status_is_old(void **state)
 	n_proposals = 0;
 	proposal_result = REPLICATOR_E_BUSY;
 	cluster_time_ms = NOW + 60000;
-	assert_int_equal(writes_tend(&writes), 0);
+	assert_int_equal(writes_tick(&writes), 0);
 	assert_int_equal(n_proposals, 1);
 
 	member.status.time_ms = cluster_time_ms;
-	uint64_t wait_us = writes_tend(&writes);
+	uint64_t wait_us = writes_tick(&writes);
 	assert_in_range(wait_us, 1, 1000000);
 	assert_int_equal(n_proposals, 1);
 	cluster_time_ms += wait_us / 1000;
-	assert_int_equal(writes_tend(&writes), 0);
+	assert_int_equal(writes_tick(&writes), 0);
 	assert_int_equal(n_proposals, 2);
 	writes_fini(&writes);
 	bench_free(&bench);
@@ -71,7 +71,7 @@ static void take_transaction(struct writes *writes, struct client *client, uint6
 	const struct kv_command command = {.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size};
 	kv_command_encode(&command, body);
 	free(bytes);
-	writes_take(writes, client, &(struct kv_frame_item){.id = id, .body = body, .size = (uint32_t)kv_command_size(&command)});
+	writes_receive(writes, client, &(struct kv_frame_item){.id = id, .body = body, .size = (uint32_t)kv_command_size(&command)});
 }
 
 /* Expects that the client's only replies are "busy" for the requests from first_id to last_id. */

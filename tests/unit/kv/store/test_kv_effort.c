@@ -236,7 +236,7 @@ static uint64_t collect_some(struct trial *trial, const void *arg)
 {
 	(void)trial;
 	(void)arg;
-	return kv_garbage_collect(&garbage, WORK_SHARE);
+	return kv_garbage_collect(&garbage, WORK_BUDGET);
 }
 
 static void count_reads(struct trial *trial)
