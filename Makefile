@@ -7,12 +7,12 @@ CC       ?= gcc
 BUILD    ?= build
 PREFIX   ?= /usr/local
 SAN      ?=
-# Packages are built with compilers that nobody has seen yet, and set it empty.
+# Packages set this empty, because they may be built with newer compilers that warn about more.
 WERROR   ?= -Werror
 PKGS     := libzmq libevent libsystemd libxxhash jansson
 PKGCONF  ?= pkg-config
 
-# A sanitizer build has objects of its own.
+# A sanitizer build has its own object directory.
 comma    := ,
 ifneq ($(SAN),)
 OUT      := $(BUILD)/san-$(subst $(comma),-,$(SAN))
@@ -22,7 +22,7 @@ OUT      := $(BUILD)
 SANFLAGS :=
 endif
 VERSION  := 0.6.0
-# Another number when replicator.h breaks what it promises to programs.
+# Raise this number when a change of replicator.h breaks the ABI.
 SONAME   := libreplicator.so.0
 
 WARN := -Wall -Wextra -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wswitch-enum -Wvla \
@@ -40,7 +40,7 @@ endif
 LTO_COMPILE  = $(if $(and $(LTO),$(filter-out tests/%,$<)),-flto -ffat-lto-objects)
 LTO_LINK     = $(if $(filter $(PROGRAMS) $(OUT)/$(SONAME),$@),-flto=auto '-ffile-prefix-map=$(CURDIR)=.',-fno-lto)
 
-# Asked for once a run and only when something is compiled.
+# pkg-config runs at most once for each variable, and only when something is compiled.
 PKG_CFLAGS = $(eval PKG_CFLAGS := $$(or $$(shell $(PKGCONF) --cflags $(PKGS) && echo ' '),$$(error \
              packages for building are missing: run packaging/install-deps build)))$(PKG_CFLAGS)
 pkg_libs   = $(shell $(PKGCONF) --libs $(1))
@@ -51,7 +51,7 @@ HTTP_LIBS  = $(eval HTTP_LIBS := $$(call pkg_libs,libevent_extra))$(HTTP_LIBS)
 SD_LIBS    = $(eval SD_LIBS := $$(call pkg_libs,libsystemd))$(SD_LIBS)
 JSON_LIBS  = $(eval JSON_LIBS := $$(call pkg_libs,jansson))$(JSON_LIBS)
 CMOCKA_LIBS = $(eval CMOCKA_LIBS := $$(call pkg_libs,cmocka))$(CMOCKA_LIBS)
-# Debian 12 ships no .pc file for it. Only programs can be linked with its static library.
+# Debian 12 ships no .pc file for iniparser. Only programs can be linked with its static library.
 INI_LIBS   = -liniparser
 
 # V=1 shows the commands.
@@ -141,7 +141,7 @@ $(foreach f,index.html page.css page.js icon.svg,$(eval $(call embed,page_$(subs
 -include $(shell find $(OUT)/obj -name '*.d' 2>/dev/null)
 .SECONDARY:
 
-# For people -------------------------------------------------------------------------------------------
+# Targets for developers -------------------------------------------------------------------------------
 
 NODES ?= 5
 DIR   ?= $(BUILD)/run
@@ -149,34 +149,41 @@ DIR   ?= $(BUILD)/run
 .PHONY: help deps build-deps run clean compile_commands.json
 
 help:
-	@echo 'make                        build everything, optimised, assertions on'
-	@echo 'make run [NODES=5 DIR=…]    install what is missing, build, start a local cluster with a bridge for nc'
-	@echo 'make check                  install what is missing, build, run the tests that a change usually breaks: about 12 minutes on two cores'
-	@echo 'make check-all [SIM_MINUTES=0.5]  all tests: also with sanitizers, slow ones, packages; so long new seeds for the simulator'
-	@echo 'make unit | sim | e2e       one kind of test'
-	@echo 'make mutants [MUTANT=…]     deliberate bugs, which the simulator must find; make coverage: what it reaches'
-	@echo 'make soak [MINUTES=10 SEED=…]  the real programs on hosts of their own, under load and random faults; needs root'
-	@echo 'make history                what clients see under faults, for Knossos and porcupine, in $(BUILD)/history'
-	@echo 'make fuzz [FUZZ_SECONDS=20] random bytes for what parses; needs clang'
-	@echo 'make bench [PEER=etcd,redis]  measure speed and processor time, also of other stores; JSON goes to $(BUILD)/bench.json'
-	@echo 'make bench HOSTS=1          members on hosts of their own with a round trip of 0.5 ms, beside the etcd of Debian 13; needs root'
-	@echo 'make bench BASE=REVISION    what a change did: another revision and this tree in turn, and instructions for one operation'
-	@echo 'make bench ENCRYPTED=1      what encryption costs: a cluster with keys and one without in turn'
-	@echo 'make bench WATCHERS=1        how soon a change reaches 1,000 connections that watch, beside etcd'
-	@echo 'make bench DISTURBED=1       how much longer clients wait during snapshots, joins, expiry and scans'
-	@echo 'make bench FAILOVER=1        how long clients wait for another leader'
-	@echo 'make bench BUSY=1           leader changes and failed requests of raft-kv and etcd beside CPU and disk hogs'
-	@echo 'make bench-calls            the system calls of a put, and of a cluster that nobody uses'
-	@echo 'make bench REDIS=1          redis-benchmark on raft-kv and on redis-server, and the line protocol at the same loads'
-	@echo 'make bench-large [KEYS=10000000]  a million keys: memory, disk, snapshots, an empty member, a restart'
-	@echo 'make SAN=address,undefined  with sanitizers (also SAN=thread); objects in $(BUILD)/san-…'
-	@echo 'make deb | rpm               packages, in $(BUILD)/deb and $(BUILD)/rpm'
-	@echo 'make man                    the man pages, from docs/, in $(BUILD)/man'
-	@echo 'make image                  a container image, $(BUILD)/raft-kv-image.tar'
-	@echo 'make install DESTDIR=… PREFIX=/usr/local SYSCONFDIR=/etc LIBDIR=… UNITDIR=…'
-	@echo 'make lint                   clang-tidy, pyflakes and mypy on the files that are newer than this rule'
-	@echo 'make compile_commands.json  the compilation database for clangd and other tools'
-	@echo 'make check-layering check-journal check-style check-docs check-format tidy format clean deps'
+	@echo 'Build, run and install:'
+	@echo '  make                          Builds everything, optimised and with assertions.'
+	@echo '  make run [NODES=5 DIR=…]      Installs missing packages, builds, and starts a local cluster with a bridge.'
+	@echo '  make SAN=address,undefined    Builds with sanitizers (also SAN=thread), into $(BUILD)/san-….'
+	@echo '  make deb | rpm                Builds the packages, into $(BUILD)/deb and $(BUILD)/rpm.'
+	@echo '  make image                    Builds a container image, $(BUILD)/raft-kv-image.tar.'
+	@echo '  make man                      Generates the man pages from docs/, into $(BUILD)/man.'
+	@echo '  make install                  Installs raft-kv. It honours DESTDIR, PREFIX, SYSCONFDIR, LIBDIR and UNITDIR.'
+	@echo '  make deps | clean             Installs all packages for building and testing, or removes $(BUILD).'
+	@echo 'Test:'
+	@echo '  make check                    Installs missing packages, builds, and runs the usual tests: about 12 minutes on two cores.'
+	@echo '  make check-all                Also runs sanitizers, slow tests, packages, and new simulator seeds for SIM_MINUTES=0.5.'
+	@echo '  make unit | sim | e2e         Runs one kind of test.'
+	@echo '  make mutants [MUTANT=…]       Checks that the simulator finds deliberate bugs.'
+	@echo '  make coverage                 Shows which code the simulator reaches.'
+	@echo '  make soak [MINUTES=10 SEED=…] Runs the real programs on separate hosts under load and random faults. It needs root.'
+	@echo '  make history                  Records client histories under faults for Knossos and Porcupine, in $(BUILD)/history.'
+	@echo '  make fuzz [FUZZ_SECONDS=20]   Fuzzes the parsers. It needs clang.'
+	@echo 'Measure:'
+	@echo '  make bench [PEER=etcd,redis]  Measures throughput, latency and CPU time, also of other stores, into $(BUILD)/bench.json.'
+	@echo '  make bench HOSTS=1            Uses separate hosts with an RTT of 0.5 ms, and compares with the etcd of Debian 13. It needs root.'
+	@echo '  make bench BASE=REVISION      Compares this tree with another revision, also in instructions per operation.'
+	@echo '  make bench ENCRYPTED=1        Compares an encrypted cluster with an unencrypted one.'
+	@echo '  make bench WATCHERS=1         Measures how soon a change reaches 1,000 watchers, and compares with etcd.'
+	@echo '  make bench DISTURBED=1        Measures the added latency during snapshots, joins, expiry and scans.'
+	@echo '  make bench FAILOVER=1         Measures how long clients wait for a new leader.'
+	@echo '  make bench BUSY=1             Counts leader changes and failed requests of raft-kv and etcd beside CPU and disk hogs.'
+	@echo '  make bench REDIS=1            Runs redis-benchmark on raft-kv and redis-server, and the same loads over the line protocol.'
+	@echo '  make bench-calls              Counts the system calls of a put, and of an idle cluster.'
+	@echo '  make bench-large [KEYS=N]     Measures memory, disk, snapshots, a join and a restart with N keys, by default a million.'
+	@echo 'Check the sources:'
+	@echo '  make lint                     Runs clang-tidy, pyflakes and mypy on the files that tests/older-files.txt does not list.'
+	@echo '  make tidy | format            Runs only clang-tidy, or formats the C files.'
+	@echo '  make check-layering | check-journal | check-style | check-docs | check-format   Runs one static check.'
+	@echo '  make compile_commands.json    Writes the compilation database for clangd and other tools.'
 
 deps:
 	@packaging/install-deps

@@ -1,5 +1,5 @@
-# Part of the Makefile: what is installed where, and the packages. `make install DESTDIR=… PREFIX=…` puts in place what the
-# packages hold; the packages themselves call it. Nothing here starts, enables or creates anything on the host.
+# This part of the Makefile installs the files and builds the packages. `make install DESTDIR=… PREFIX=…` installs what the packages
+# contain, and the packages themselves call it. Nothing here starts, enables or creates anything on the host.
 
 BINDIR      ?= $(PREFIX)/bin
 SBINDIR     ?= $(PREFIX)/sbin
@@ -20,9 +20,9 @@ ZSHCOMPDIR  ?= $(SHAREDIR)/zsh/site-functions
 INSTALL_DATA    := install -D -m 0644
 INSTALL_PROGRAM := install -D -m 0755
 
-# $(call install_all,FILES,DIRECTORY): by their own names.
+# $(call install_all,FILES,DIRECTORY) installs the files under their own names.
 install_all = $(foreach f,$(1),$(INSTALL_DATA) $(f) $(DESTDIR)$(2)/$(notdir $(f)) &&) :
-# $(call install_as,FILES,DIRECTORY,SUFFIX): systemd wants files of these folders to end in SUFFIX.
+# $(call install_as,FILES,DIRECTORY,SUFFIX) replaces their suffix, because systemd requires SUFFIX in these directories.
 install_as = $(foreach f,$(1),$(INSTALL_DATA) $(f) $(DESTDIR)$(2)/$(basename $(notdir $(f)))$(3) &&) :
 
 # systemd knows the units, the user and the groups only after these two commands; a package runs them itself.
@@ -35,7 +35,7 @@ install-programs: $(PROGRAMS)
 	$(INSTALL_PROGRAM) $(OUT)/raft-bridge $(DESTDIR)$(SBINDIR)/raft-bridge
 	$(INSTALL_PROGRAM) $(OUT)/raftctl $(DESTDIR)$(BINDIR)/raftctl
 
-# The units name /usr/sbin and /usr/bin; installed elsewhere they name the place.
+# The units name /usr/sbin, /usr/bin and /etc/raft, which are replaced by the actual installation paths.
 UNITS := $(wildcard systemd/*.service systemd/*.socket systemd/*.target systemd/*.timer)
 install-units:
 	$(call install_all,$(UNITS),$(UNITDIR))
@@ -47,7 +47,7 @@ install-units:
 	$(call install_all,$(wildcard systemd/*.catalog),$(CATALOGDIR))
 
 EXAMPLES := student-register follow-configuration web-sessions copy-from-etcd copy-from-redis
-# What the operator has changed stays; a package decides for itself, with an empty DESTDIR of its own.
+# An existing raft.conf is kept. A package installs into an empty DESTDIR, and handles that case itself.
 install-config:
 	$(INSTALL_DATA) packaging/raft.conf $(DESTDIR)$(DOCDIR)/raft-kv/raft.conf
 	$(foreach e,$(EXAMPLES),$(INSTALL_PROGRAM) packaging/examples/$(e)/$(e) $(DESTDIR)$(DOCDIR)/raft-kv/examples/$(e) &&) :
@@ -79,8 +79,8 @@ install-library: $(OUT)/$(SONAME) $(OUT)/libreplicator.pc
 	$(INSTALL_DATA) packaging/examples/bank/bank.c $(DESTDIR)$(DOCDIR)/libreplicator-dev/examples/bank.c
 	$(INSTALL_DATA) packaging/examples/bank/bank.py $(DESTDIR)$(DOCDIR)/libreplicator-dev/examples/bank.py
 
-# Packages are made from a copy of the tree as it is, changes included. PACKAGE_VERSION=0.1.1 gives it another version, to try
-# an upgrade.
+# Packages are built from a copy of the working tree, including uncommitted changes. PACKAGE_VERSION=0.1.1 sets another version, to test an
+# upgrade.
 PACKAGE_VERSION ?= $(VERSION)
 .PHONY: deb rpm image
 deb:

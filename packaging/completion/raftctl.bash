@@ -1,6 +1,6 @@
-# bash completion for raftctl. Commands, options and words come from raftctl itself, ids of members from the configuration file.
+# This is the bash completion for raftctl. Commands, options and subcommands come from raftctl itself, and member ids from raft.conf.
 
-# The field of a line of `raftctl help commands`: 2 options, 3 words.
+# Prints a field of the command's line in `raftctl help commands`. Field 2 has the options, and field 3 the subcommands.
 _raftctl_field() {
 	local name options words line
 	while IFS= read -r line; do

@@ -1,5 +1,5 @@
 #compdef raftctl
-# zsh completion for raftctl. Commands, options and words come from raftctl itself, ids of members from the configuration file.
+# This is the zsh completion for raftctl. Commands, options and subcommands come from raftctl itself, and member ids from raft.conf.
 
 _raftctl() {
 	local -a lines fields commands options verbs ids

@@ -1,4 +1,4 @@
-# Three members and a bridge, each in a container of its own, with access keys and encrypted connections. No port is published.
+# Three members and a bridge, each in a container of its own, with credentials and encrypted connections. No port is published.
 #
 #     make image && docker load -i build/raft-kv-image.tar
 #     docker compose -f packaging/image/compose.yaml up -d

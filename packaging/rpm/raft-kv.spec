@@ -1,4 +1,4 @@
-# Where systemd's macros are not known (Debian's rpm), these places stand in for them.
+# These paths stand in for systemd's macros where they are not defined, as in Debian's rpm.
 %{!?_unitdir:%global _unitdir %{_prefix}/lib/systemd/system}
 %{!?_presetdir:%global _presetdir %{_prefix}/lib/systemd/system-preset}
 %{!?_sysusersdir:%global _sysusersdir %{_prefix}/lib/sysusers.d}
@@ -11,7 +11,7 @@
 Name:           raft-kv
 Version:        0.6.0
 Release:        1%{?dist}
-Summary:        Replicated key-value store at home under systemd
+Summary:        Replicated key-value store for hosts with systemd
 License:        MIT
 Source0:        %{name}-%{version}.tar.gz
 Source1:        %{name}.sysusers
@@ -43,10 +43,10 @@ Requires(pre):  shadow-utils
 
 %description
 A cluster of raftd members elects a leader and replicates every change with
-the Raft algorithm over ZeroMQ. A bridge on each host takes clients on a Unix
-socket, where a person with nc types put, get and delete, and a program
-pipelines. Any minority of members may be killed at any moment: what was
-acknowledged is there, once, in one order, on every member.
+the Raft algorithm over ZeroMQ. A write is acknowledged only after a quorum
+has fsynced it, so losing a minority of the members never loses an
+acknowledged write. Clients connect to a local proxy, the bridge, on a Unix
+socket, and use a line protocol or the Redis protocol.
 
 This package has the daemon, the bridge, the operator's tool raftctl and the
 systemd units.
@@ -56,8 +56,8 @@ Summary:        Embeddable Raft replicator
 
 %description -n libreplicator0
 Replicates the state machine of a program on several hosts: the program
-proposes commands and is told, on every member, which of them are committed,
-in one order.
+proposes commands and receives the committed ones on every member, in the
+same order.
 
 %package -n libreplicator-devel
 Summary:        Development files of the embeddable Raft replicator
@@ -71,7 +71,7 @@ than 100 lines, and a bank in C and in Python.
 %prep
 %setup -q
 
-# Where things go; the Makefile does the work.
+# The Makefile does the work, and gets the installation paths from this macro.
 %global places PREFIX=%{_prefix} BINDIR=%{_bindir} SBINDIR=%{_sbindir} LIBDIR=%{_libdir} SYSCONFDIR=%{_sysconfdir} UNITDIR=%{_unitdir} \\\
   PRESETDIR=%{_presetdir} SYSUSERSDIR=%{_sysusersdir} TMPFILESDIR=%{_tmpfilesdir} CATALOGDIR=%{_journalcatalogdir} \\\
   DOCDIR=%{_docdir} MANDIR=%{_mandir} WERROR=
@@ -91,9 +91,9 @@ export CFLAGS="%{?build_cflags}%{!?build_cflags:%{optflags}}" LDFLAGS="%{?build_
 %make_build %{places} unit
 %endif
 
-# No script creates, formats or deletes a data directory, and none starts, stops or restarts several members together but on removal.
+# No script creates, formats or deletes a data directory. Only a removal stops several members at the same time.
 %pre
-# The configuration of this package gets keys. One that is here already may belong to a cluster without keys.
+# Credentials are generated only for the package's own configuration. An existing one may belong to a cluster without credentials.
 if [ $1 -eq 1 ] && [ ! -e %{_sysconfdir}/raft/raft.conf ]; then
   : >/run/raft-kv.keys
 fi
@@ -111,7 +111,7 @@ exit 0
 if [ -e /run/raft-kv.keys ]; then
   unlink /run/raft-kv.keys
   if [ ! -e %{_sysconfdir}/raft/authorized_keys ] && ! raftctl init --force --keys >/dev/null; then
-    echo 'raft-kv: there are no keys: every user of this host can use the store. Try again: raftctl init --keys' >&2
+    echo 'raft-kv: no credentials were generated, so every user of this host can use the store. Run "raftctl init --keys".' >&2
   fi
 fi
 %if 0%{?systemd_post:1}
@@ -137,11 +137,11 @@ if [ $1 -eq 0 ] && [ -d /run/systemd/system ]; then
   systemctl stop 'raft@*.service' 'raft-socket@*.socket' || :
 fi
 
-# After an upgrade, when the old files are gone: the members that run are restarted one after another, the bridge last.
+# After an upgrade has removed the old files, the running members are restarted one at a time, and the bridge last.
 %postun
 if [ $1 -ge 1 ] && [ -d /run/systemd/system ]; then
   raftctl restart --rolling --bridge || cat >&2 <<MESSAGE
-raft-kv: not all of what runs here was restarted; the rest goes on with the program from before the upgrade.
+raft-kv: the rolling restart did not finish, so some services on this host still run the previous version.
 When "raftctl status" shows a healthy cluster, run "raftctl restart --rolling --bridge".
 MESSAGE
 fi

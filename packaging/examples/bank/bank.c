@@ -4,7 +4,7 @@
  *     cc bank.c -o bank $(pkg-config --cflags --libs libreplicator)
  *     ./bank 1 DIRECTORY 1=tcp://127.0.0.1:7401 2=tcp://127.0.0.1:7402 3=tcp://127.0.0.1:7403
  *
- * Each line of the input gets one answer, which begins with the number of that line:
+ * Each line of the input gets one reply, which begins with the number of that line:
  *
  *     move FROM TO AMOUNT    ok INDEX | poor INDEX | refused: WHY | unknown
  *                           applied                          the move arrived in a snapshot, so its result is not known
@@ -12,9 +12,9 @@
  *     add ID PEER            begun INDEX | refused: WHY       on the leader; then start that member
  *     remove ID              begun INDEX | refused: WHY       on the leader
  *
- * Output lines that begin with 0 are not answers: they report the leader.
+ * Output lines that begin with 0 are not replies: they report the leader.
  *
- * Members on several hosts need keys, in the environment variables BANK_CLUSTER_KEY, BANK_MEMBER_KEY and BANK_AUTHORIZED.
+ * Members on several hosts need credentials, in the environment variables BANK_CLUSTER_KEY, BANK_MEMBER_KEY and BANK_AUTHORIZED.
  * BANK_SETTINGS may contain settings from the section [raft] of raft.conf(5). bank.py is the same program in Python.
  */
 #include <endian.h>
@@ -25,6 +25,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <syslog.h>
 
 #define ACCOUNTS 16u
 #define OPENING 1000000u
@@ -37,7 +38,7 @@ struct image {
 	size_t at; /* offset of the next byte to read or write */
 };
 
-static void refuse(void *arg, uint64_t ticket, int why)
+static void reject(void *arg, uint64_t ticket, int why)
 {
 	(void)arg;
 	if (why == REPLICATOR_E_UNKNOWN)
@@ -67,7 +68,7 @@ static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *da
 		printf("%" PRIu64 " %s %" PRIu64 "\n", ticket, is_covered ? "ok" : "poor", index);
 }
 
-/* Answers a balance query. The ticket encodes both the input line's number and the account. */
+/* Replies to a balance query. The ticket (request id) encodes both the input line's number and the account. */
 static void readable(void *arg, uint64_t ticket)
 {
 	(void)arg;
@@ -76,7 +77,7 @@ static void readable(void *arg, uint64_t ticket)
 
 static void unreadable(void *arg, uint64_t ticket, int why)
 {
-	refuse(arg, ticket / ACCOUNTS, why);
+	reject(arg, ticket / ACCOUNTS, why);
 }
 
 static void leader_changed(void *arg, const struct replicator_member *leader)
@@ -88,10 +89,10 @@ static void leader_changed(void *arg, const struct replicator_member *leader)
 		printf("0 no leader\n");
 }
 
-static void say(void *arg, const struct replicator_event *event)
+static void log_event(void *arg, const struct replicator_event *event)
 {
 	(void)arg;
-	if (event->level <= 6)
+	if (event->level <= LOG_INFO)
 		(void)fprintf(stderr, "<%d>%s: %s\n", event->level, event->name, event->text);
 }
 
@@ -181,7 +182,7 @@ static int change(struct replicator *replicator, uint64_t line, uint64_t id, con
 	return r;
 }
 
-static int take_line(struct replicator *replicator, char *text, uint64_t line)
+static int handle_line(struct replicator *replicator, char *text, uint64_t line)
 {
 	const char *words[4];
 	uint64_t a = 0, b = 0, c = 0;
@@ -214,9 +215,9 @@ static int serve(struct replicator *replicator)
 			continue;
 		if (fgets(text, sizeof text, stdin) == NULL)
 			break;
-		int why = take_line(replicator, text, ++line);
+		int why = handle_line(replicator, text, ++line);
 		if (why != 0)
-			refuse(NULL, line, why);
+			reject(NULL, line, why);
 	}
 	return r;
 }
@@ -224,10 +225,10 @@ static int serve(struct replicator *replicator)
 static const struct replicator_machine machine = {
 	.size = sizeof machine,
 	.apply = apply,
-	.dropped = refuse,
+	.dropped = reject,
 	.readable = readable,
 	.unreadable = unreadable,
-	.log = say,
+	.log = log_event,
 	.snapshot_take = snapshot_take,
 	.snapshot_read = snapshot_read,
 	.snapshot_free = snapshot_free,

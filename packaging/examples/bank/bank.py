@@ -8,6 +8,7 @@ import os
 import select
 import struct
 import sys
+import syslog
 import traceback
 from typing import Any, NoReturn
 
@@ -74,13 +75,13 @@ def from_c(text: Any) -> str:
     return os.fsdecode(ffi.string(text))
 
 
-def answer(line: int, text: str) -> None:
+def reply(line: int, text: str) -> None:
     print(line, text, flush=True)
 
 
-def refuse(line: int, why: int) -> None:
+def reject(line: int, why: int) -> None:
     words = {E_UNKNOWN: "unknown", E_APPLIED: "applied"}
-    answer(line, words.get(why, f"refused: {from_c(lib.replicator_result_name(why))}"))
+    reply(line, words.get(why, f"refused: {from_c(lib.replicator_result_name(why))}"))
 
 
 class Bank:
@@ -99,23 +100,23 @@ class Bank:
             self.balances[source] -= amount
             self.balances[target] += amount
         if ticket != 0:
-            answer(ticket, f"{'ok' if is_covered else 'poor'} {index}")
+            reply(ticket, f"{'ok' if is_covered else 'poor'} {index}")
 
     def dropped(self, _arg: Any, ticket: int, why: int) -> None:
-        refuse(ticket, why)
+        reject(ticket, why)
 
     def readable(self, _arg: Any, ticket: int) -> None:
-        answer(ticket // ACCOUNTS, f"balance {self.balances[ticket % ACCOUNTS]}")
+        reply(ticket // ACCOUNTS, f"balance {self.balances[ticket % ACCOUNTS]}")
 
     def unreadable(self, _arg: Any, ticket: int, why: int) -> None:
-        refuse(ticket // ACCOUNTS, why)
+        reject(ticket // ACCOUNTS, why)
 
     def log(self, _arg: Any, event: Any) -> None:
-        if event.level <= 6:
+        if event.level <= syslog.LOG_INFO:
             print(f"<{event.level}>{from_c(event.name)}: {from_c(event.text)}", file=sys.stderr)
 
     def leader_changed(self, _arg: Any, leader: Any) -> None:
-        answer(0, f"leader {leader.id} {from_c(leader.peer)}" if leader != ffi.NULL else "no leader")
+        reply(0, f"leader {leader.id} {from_c(leader.peer)}" if leader != ffi.NULL else "no leader")
 
     def snapshot_take(self, _arg: Any) -> Any:
         self.outgoing = STATE.pack(*self.balances)
@@ -123,9 +124,9 @@ class Bank:
         return ffi.cast("void *", 1)  # type: ignore[arg-type]
 
     def snapshot_read(self, _arg: Any, _snapshot: Any, buf: Any, capacity: int) -> int:
-        piece, self.outgoing = self.outgoing[:capacity], self.outgoing[capacity:]
-        ffi.memmove(buf, piece, len(piece))
-        return len(piece)
+        chunk, self.outgoing = self.outgoing[:capacity], self.outgoing[capacity:]
+        ffi.memmove(buf, chunk, len(chunk))
+        return len(chunk)
 
     def snapshot_free(self, _arg: Any, _snapshot: Any) -> None:
         self.outgoing = b""
@@ -186,11 +187,11 @@ def change(replicator: Any, line: int, kind: int, member: int, peer: bytes) -> i
     index = ffi.new("uint64_t *")
     result = lib.replicator_change(replicator, ffi.new("struct replicator_change *", {"type": kind, "id": member, **texts}), index)
     if result == 0:
-        answer(line, f"begun {index[0]}")
+        reply(line, f"begun {index[0]}")
     return result
 
 
-def take_line(replicator: Any, text: bytes, line: int) -> int:
+def handle_line(replicator: Any, text: bytes, line: int) -> int:
     match [int(word) if word.isdigit() and len(word) < 20 else word for word in text.split()]:
         case [b"move", int(source), int(target), int(amount)] if source < ACCOUNTS and target < ACCOUNTS:
             data = ffi.from_buffer("uint8_t[]", COMMAND.pack(source, target, amount))
@@ -213,8 +214,8 @@ def serve(replicator: Any) -> int:
             break
         *texts, rest = (rest + arrived).split(b"\n")
         for line, text in enumerate(texts, line + 1):
-            if (why := take_line(replicator, text, line)) != 0:
-                refuse(line, why)
+            if (why := handle_line(replicator, text, line)) != 0:
+                reject(line, why)
     return result
 
 

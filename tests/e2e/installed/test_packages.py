@@ -189,7 +189,7 @@ def test_debian_scripts(env):
             scripts.policy = 104
         scripts.answers["raftctl"] = "exit 1"
         status, calls, left, said = scripts.run(script["postinst"], "configure", "0.2.0")
-        assert status == 0 and "not all of what runs here was restarted" in said, f"{status} {said}"
+        assert status == 0 and "the rolling restart did not finish" in said, f"{status} {said}"
 
         status, calls, left, _ = scripts.run(script["prerm"], "remove")
         assert status == 0 and len(stops_or_restarts(calls)) == 1 and "raft@*.service" in stops_or_restarts(calls)[0] and left == DATA, f"{calls} {left}"
@@ -289,7 +289,7 @@ def test_debian_downgrade_to_the_first_version(env):
         run(*dpkg, directory / "0.2.0.deb", env=environ)
         said = run(*dpkg, directory / "0.1.0.deb", env=environ).stderr
         assert "version 0.1.0 cannot read" in said and "It is not installed" not in said, said
-        assert "install the version from before again" in " ".join(said.split()), said
+        assert "reinstall the newer version" in " ".join(said.split()), said
 
 
 # A copy of this host's file system, in memory, where packages are installed: no service manager runs in it.
@@ -416,7 +416,7 @@ def check_rpm_scripts(directory, package):
     assert (status, calls, left) == (0, ["raftctl restart --rolling --bridge"], DATA), f"{status} {calls} {left} {said}"
     scripts.answers["raftctl"] = "exit 4"
     status, calls, left, said = scripts.run(name["POSTUN"], "1")
-    assert status == 0 and "not all of what runs here was restarted" in said, said
+    assert status == 0 and "the rolling restart did not finish" in said, said
     status, calls, left, said = scripts.run(name["PREUN"], "0")
     assert status == 0 and left == DATA and "systemctl stop raft@*.service raft-socket@*.socket" in calls, f"{calls} {left} {said}"
     assert scripts.run(name["POSTUN"], "0")[:3] == (0, [], DATA)

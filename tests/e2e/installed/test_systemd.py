@@ -475,7 +475,7 @@ def test_an_upgrade_fails_no_request(env):
         with Load(machine, may_reconnect=True) as load:
             result = install(machine, newer)
     env.note(f"{load.n_requests} requests in {seconds_since(began):.0f} s, the slowest {load.slowest:.2f} s")
-    assert "not all of what runs here was restarted" not in result.stderr, result.stderr
+    assert "the rolling restart did not finish" not in result.stderr, result.stderr
     assert all(pid_of(machine, k) not in (0, pid) for k, pid in zip(IDS, pids)), "a member was not restarted"
     wait_healthy(machine)
 

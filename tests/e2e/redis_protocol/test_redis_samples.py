@@ -186,8 +186,8 @@ def test_check_for_a_move(_env):
         assert status == 0, f"the script of Laravel's locks: {output}"
         for words, line in (
             (("SELECT", "2"), "select: raft-kv has only database 0, and programs use 2;"),
-            (("FLUSHDB",), "flushdb: refused without redis_flush = yes"),
-            (("EVAL", "return 1", "0"), "eval: raft-kv may refuse 1 of 2 scripts"),
+            (("FLUSHDB",), "flushdb: rejected without redis_flush = yes"),
+            (("EVAL", "return 1", "0"), "eval: raft-kv may reject 1 of 2 scripts"),
             (("HSET", "hash", "field", "1"), "hset: 1 calls, and raft-kv does not have it"),
             (("PUBSUB", "NUMSUB", "channel"), "Socket.IO and Hocuspocus"),
             (("CLIENT", "UNPAUSE"), "client|unpause: 1 calls"),
@@ -215,8 +215,8 @@ def test_check_of_keys_and_eviction(env):
         old.ask("SADD", "members", "1")
         result = copy(redis, cluster, "--check")
         assert result.returncode == 1 and "maxmemory-policy" not in result.stdout, result
-        for line in ("keys: 2 refused, such as .*: the key does not have 1 to 1024 bytes", "keys: 1 refused, such as b'too large': the value",
-                     "keys: 1 refused, such as b'members': type set", "Redis started 0:0.* ago"):
+        for line in ("keys: 2 rejected, such as .*: the key does not have 1 to 1024 bytes", "keys: 1 rejected, such as b'too large': the value",
+                     "keys: 1 rejected, such as b'members': type set", "Redis started 0:0.* ago"):
             assert re.search(f"^{line}", result.stdout, re.M), (line, result)
         assert "2 keys copied" in copy(redis, cluster).stdout
         assert "keys: " not in copy(redis, cluster, "--check", "--match", "largest").stdout
