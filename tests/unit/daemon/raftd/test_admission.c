@@ -20,7 +20,7 @@ static unsigned pick(unsigned below)
 	return (unsigned)((random_state >> 33) % below);
 }
 
-/* Picks from only a few keys, so that steps collide. Half of the keys begin with "a". */
+/* Picks from only a few keys, so that operations collide. Half of the keys begin with "a". */
 static const char *pick_key(void)
 {
 	static const char *const keys[] = {"a", "a1", "a-key-with-a-name-that-is-much-longer-than-the-others",
@@ -183,7 +183,7 @@ static void write_within(bool has_prefix, uint64_t max, uint64_t margin)
 	bench_free(&bench);
 }
 
-static void accepted_writes_never_pass_the_limit(void **state)
+static void accepted_writes_never_exceed_the_limit(void **state)
 {
 	(void)state;
 	write_within(false, 10000, 0);
@@ -209,14 +209,14 @@ static struct kv_store *reloaded(struct kv_store *store)
 	return store;
 }
 
-/* Two members with the same log. Their trees differ in shape, because they load snapshots at different times. */
+/* Two members have the same log. Their trees differ in shape, because they load snapshots at different times. */
 struct members {
 	struct bench benches[2];
 	unsigned leader;
 	uint64_t store_max;
 };
 
-/* Applies the step on both members if the leader accepts it, and returns whether it did. */
+/* Applies the operation on both members if the leader accepts it, and returns whether it did. */
 static bool commit(struct members *members, struct kv_step step)
 {
 	const struct kv_store *store = members->benches[members->leader].store;
@@ -232,8 +232,8 @@ static bool commit(struct members *members, struct kv_step step)
 	return accepted;
 }
 
-/* Walks over the keys of one letter in a random order, and does the same to a random share of them. That leaves nodes as empty or as
- * full as they can be. Only new keys and first deadlines may be refused. */
+/* Walks over the keys of one letter in a random order, and does the same to a random share of them. That leaves nodes as empty or as full
+ * as they can be. Only new keys and first TTLs may be rejected. */
 static void sweep(struct members *members, int digits, uint8_t operation)
 {
 	enum { KEYS = 4999 };
@@ -257,7 +257,7 @@ static void sweep(struct members *members, int digits, uint8_t operation)
 }
 
 /* kv_store_check() compares kv_store_memory() with the blocks that the trees really have. */
-static void no_member_passes_store_max_whatever_shape_its_trees_take(void **state)
+static void no_member_exceeds_store_max_with_any_tree_shape(void **state)
 {
 	static const uint8_t operations[] = {KV_STEP_PUT,  KV_STEP_PUT,	   KV_STEP_PUT,	  KV_STEP_MOVE,
 					     KV_STEP_MOVE, KV_STEP_EXPIRE, KV_STEP_DELETE};
@@ -302,7 +302,7 @@ static enum admission_verdict offer(struct leader *leader, uint64_t session, str
 	return verdict;
 }
 
-static void a_full_store_takes_what_enlarges_nothing(void **state)
+static void a_full_store_accepts_writes_that_add_nothing(void **state)
 {
 	struct leader leader = {.bench = bench_new(), .admission = {.term = 1}};
 
@@ -339,7 +339,7 @@ static void copies_of_small_values_do_not_wait(void **state)
 	bench_free(&leader.bench);
 }
 
-/* Every leaf of the tree is full, and one transaction puts a key into every second leaf, so that no neighbour has room. */
+/* Every leaf of the tree is full, and one transaction puts a key into every second leaf, so that no neighbour has a free slot. */
 static void nodes_that_split_stay_within_the_limit(void **state)
 {
 	enum { LEAVES = 200, IN_ORDER = KV_NODE_SLOTS * 7 / 8 };
@@ -373,9 +373,9 @@ static void nodes_that_split_stay_within_the_limit(void **state)
 	bench_free(&bench);
 }
 
-/* The results that sessions keep do not count against the store's limit, because a dead bridge leaves its results behind and an operator
+/* The sessions' reply cache does not count against the store's limit, because a dead bridge leaves its replies behind and an operator
  * cannot delete them. */
-static void what_sessions_keep_has_a_limit_of_its_own(void **state)
+static void the_reply_cache_has_its_own_limit(void **state)
 {
 	struct leader leader = {.bench = bench_new(), .admission = {.term = 1}, .store_max = 4 * MIB};
 	struct kv_command get = command_of(&STEP(KV_STEP_GET, "large", .flags = KV_STEP_VALUE), 1);
@@ -392,7 +392,7 @@ static void what_sessions_keep_has_a_limit_of_its_own(void **state)
 	assert_int_equal(admission_check(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_ACCEPT);
 	assert_int_equal(limit.kept_replies, 99);
 	admission_update(&leader.admission, 1, 200, 190);
-	limit.kept_replies = KV_KEPT_REPLIES_MAX - 11; /* ten entries are in flight, so one more reply has room */
+	limit.kept_replies = KV_KEPT_REPLIES_MAX - 11; /* ten entries are in flight, so one more reply fits */
 	assert_int_equal(admission_check(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_ACCEPT);
 	assert_int_equal(admission_check(&leader.admission, &limit, leader.bench.store, &get, 1), ADMISSION_WAIT);
 	get.acknowledged = get.sequence;
@@ -428,12 +428,12 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(no_command_adds_more_than_its_growth),
 		cmocka_unit_test(new_keys_pay_for_their_nodes),
-		cmocka_unit_test(accepted_writes_never_pass_the_limit),
-		cmocka_unit_test(no_member_passes_store_max_whatever_shape_its_trees_take),
-		cmocka_unit_test(a_full_store_takes_what_enlarges_nothing),
+		cmocka_unit_test(accepted_writes_never_exceed_the_limit),
+		cmocka_unit_test(no_member_exceeds_store_max_with_any_tree_shape),
+		cmocka_unit_test(a_full_store_accepts_writes_that_add_nothing),
 		cmocka_unit_test(copies_of_small_values_do_not_wait),
 		cmocka_unit_test(nodes_that_split_stay_within_the_limit),
-		cmocka_unit_test(what_sessions_keep_has_a_limit_of_its_own),
+		cmocka_unit_test(the_reply_cache_has_its_own_limit),
 		cmocka_unit_test(a_write_that_waits_twice_goes_first),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

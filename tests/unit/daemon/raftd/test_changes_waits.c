@@ -54,7 +54,7 @@ static struct changes_source source_of(struct member *member, uint64_t applied)
 	return (struct changes_source){.store = member->store, .first_index = 1, .applied = applied, .read_log = read_log, .arg = member};
 }
 
-/* Appends the keys of the answer's events to the string `arg`. */
+/* Appends the keys of the reply's events to the string `arg`. */
 static void take_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *data, size_t size)
 {
 	char *told = arg;
@@ -70,7 +70,7 @@ static void take_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *
 
 /* A watcher has received only the first change of a transaction from the old leader. The new leader applies that transaction later, and
  * must send only the remaining change. */
-static void a_new_leader_tells_no_change_again(void **state)
+static void a_new_leader_repeats_no_change(void **state)
 {
 	struct member member = {.store = kv_store_new()};
 	struct kv_watch watch = {.position = {.after = 1, .skip = 1}, .flags = KV_WATCH_WAIT, .n_prefixes = 1};
@@ -147,7 +147,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(many_watchers_take_many_short_calls),
-		cmocka_unit_test(a_new_leader_tells_no_change_again),
+		cmocka_unit_test(a_new_leader_repeats_no_change),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

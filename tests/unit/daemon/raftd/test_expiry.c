@@ -81,7 +81,7 @@ static void one_command_at_a_time_while_clients_write(void **state)
 	bench_free(&bench);
 }
 
-static void a_refused_command_is_proposed_again_a_little_later(void **state)
+static void a_rejected_command_is_retried_after_a_delay(void **state)
 {
 	struct bench bench = bench_new();
 	struct expiry expiry = {0};
@@ -98,7 +98,7 @@ static void a_refused_command_is_proposed_again_a_little_later(void **state)
 	bench_free(&bench);
 }
 
-static void the_command_is_the_one_of_the_store(void **state)
+static void the_store_decodes_the_command(void **state)
 {
 	uint8_t bytes[EXPIRY_COMMAND_SIZE];
 	struct kv_command command;
@@ -109,7 +109,7 @@ static void the_command_is_the_one_of_the_store(void **state)
 	assert_int_equal(command.operation, KV_EXPIRE);
 }
 
-static void the_leader_steps_only_forward_and_only_without_deadlines(void **state)
+static void the_leader_steps_only_forward_and_only_without_ttls(void **state)
 {
 	struct bench bench = bench_new();
 	struct expiry expiry = {0};
@@ -134,11 +134,11 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_a_leader_proposes_and_only_at_its_level),
-		cmocka_unit_test(the_leader_steps_only_forward_and_only_without_deadlines),
+		cmocka_unit_test(the_leader_steps_only_forward_and_only_without_ttls),
 		cmocka_unit_test(the_next_command_follows_only_for_further_keys),
 		cmocka_unit_test(one_command_at_a_time_while_clients_write),
-		cmocka_unit_test(a_refused_command_is_proposed_again_a_little_later),
-		cmocka_unit_test(the_command_is_the_one_of_the_store),
+		cmocka_unit_test(a_rejected_command_is_retried_after_a_delay),
+		cmocka_unit_test(the_store_decodes_the_command),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

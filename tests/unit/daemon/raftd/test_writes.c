@@ -1,5 +1,5 @@
 /*
- * Tests which commands raftd proposes (daemon/raftd/requests/writes.h). The test is the replicator.
+ * Tests which commands raftd proposes (daemon/raftd/requests/writes.h). The test mocks the replicator.
  */
 #define replicator_propose count_proposals
 #define replicator_time_ms read_time_ms
@@ -27,9 +27,9 @@ uint64_t read_time_ms(struct replicator *replicator)
 	return cluster_time_ms;
 }
 
-/* The process was stopped for a minute after it had read its status. To that old status, the pause after a refusal looks like a step
- * back of the time, and does not count. */
-static void a_refusal_ends_the_turn_even_if_the_status_is_old(void **state)
+/* The process was stopped for a minute after it had read its status. To that old status, the pause after a rejection looks like a step back
+ * of the time, and does not count. */
+static void a_rejection_ends_the_iteration_even_if_the_status_is_old(void **state)
 {
 	static struct writes writes;
 	static struct config config;
@@ -57,7 +57,7 @@ static void a_refusal_ends_the_turn_even_if_the_status_is_old(void **state)
 }
 
 #define N_STEPS 4000U
-#define TRANSACTIONS_IN_FRAME 16U /* The leader visits each step twice, so this many transactions reach FRAME_VISITS_MAX. */
+#define TRANSACTIONS_IN_FRAME 16U /* The leader visits each operation twice, so this many transactions reach FRAME_VISITS_MAX. */
 
 /* Hands a transaction of `n_steps` gets to the leader, as the next request of the current frame. */
 static void take_transaction(struct writes *writes, struct client *client, uint64_t id, unsigned n_steps)
@@ -91,7 +91,7 @@ static void expect_busy(struct client *client, uint64_t first_id, uint64_t last_
 	assert_false(kv_frame_next(&reader, &item));
 }
 
-static void writes_beyond_the_visits_of_a_frame_are_told_busy(void **state)
+static void writes_beyond_the_visits_of_a_frame_get_busy(void **state)
 {
 	static struct writes writes;
 	static struct config config;
@@ -109,9 +109,9 @@ static void writes_beyond_the_visits_of_a_frame_are_told_busy(void **state)
 	assert_true(writes_init(&writes, &member, &limit));
 	while (id < TRANSACTIONS_IN_FRAME)
 		take_transaction(&writes, client, ++id, N_STEPS);
-	take_transaction(&writes, client, ++id, 1); /* A single step is cheap, and still accepted. */
+	take_transaction(&writes, client, ++id, 1); /* A single operation is cheap, and still accepted. */
 	take_transaction(&writes, client, ++id, 2);
-	take_transaction(&writes, client, ++id, 1); /* It must not overtake the refused transaction. */
+	take_transaction(&writes, client, ++id, 1); /* This write must not overtake the rejected transaction. */
 	writes_end_frame(&writes);
 	assert_int_equal(n_proposals, TRANSACTIONS_IN_FRAME + 1);
 
@@ -126,8 +126,8 @@ static void writes_beyond_the_visits_of_a_frame_are_told_busy(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(a_refusal_ends_the_turn_even_if_the_status_is_old),
-					   cmocka_unit_test(writes_beyond_the_visits_of_a_frame_are_told_busy)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(a_rejection_ends_the_iteration_even_if_the_status_is_old),
+					   cmocka_unit_test(writes_beyond_the_visits_of_a_frame_get_busy)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
