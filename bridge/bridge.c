@@ -47,7 +47,7 @@ struct bridge {
 	struct sockets sockets;
 	struct event_base *base;
 	struct client_credentials access; /* the keys for the members */
-	struct wires *wires;
+	struct member_connections *wires;
 	struct pool pool;
 	struct engine *engine;
 	struct bridge_clients *clients;
@@ -55,7 +55,7 @@ struct bridge {
 	struct event timer, terminate, interrupt, reload, watchdog, frames; /* event_base_free removes them */
 	uint64_t timer_ms;						    /* when the timer fires; UINT64_MAX: it is not set */
 	struct config_watch file;
-	bool has_frames; /* wires_receive is due */
+	bool has_frames; /* member_connections_receive is due */
 	uint64_t now_ms;
 	bool stopping;
 	uint64_t stop_ms;      /* when to end in any case; UINT64_MAX while the bridge is not stopping */
@@ -152,7 +152,7 @@ static uint32_t fit_descriptors(uint32_t connections_max)
 
 /* Events ----------------------------------------------------------------------------------------------- */
 
-static void on_note(void *arg, const struct engine_note *note)
+static void on_note(void *arg, const struct engine_log_entry *note)
 {
 	const struct service_fields fields = {.term = note->term, .leader = note->leader, .peer = note->peer};
 	(void)arg;
@@ -171,13 +171,13 @@ static void on_replied(void *arg, unsigned member, uint64_t id, const struct kv_
 static void on_chose_cluster(void *arg, const struct cluster_ids *ids)
 {
 	const struct bridge *bridge = arg;
-	remember_cluster_write(bridge->config.cluster_name, ids);
+	state_write_cluster(bridge->config.cluster_name, ids);
 }
 
 static void on_leased(void *arg, uint64_t lease)
 {
 	const struct bridge *bridge = arg;
-	remember_lease_write(bridge->config.cluster_name, lease);
+	state_write_lease(bridge->config.cluster_name, lease);
 }
 
 /* The cluster's log says which keys its members serve with. False: that changes nothing. */
@@ -197,10 +197,10 @@ static bool take_cluster_keys(struct bridge *bridge, const struct kv_membership 
 static void on_learned(void *arg, const struct kv_membership *membership)
 {
 	struct bridge *bridge = arg;
-	remember_write(bridge->config.cluster_name, membership, &bridge->configured_at_start);
+	state_write_members(bridge->config.cluster_name, membership, &bridge->configured_at_start);
 	if (!take_cluster_keys(bridge, membership))
 		return;
-	wires_set_keys(bridge->wires);
+	member_connections_set_keys(bridge->wires);
 	service_log(LOG_NOTICE, "keys-changed", "the cluster's public keys have changed; it has %u", membership->n_cluster_keys);
 }
 
@@ -321,8 +321,8 @@ static void read_keys(struct bridge *bridge)
 		service_log(LOG_ERR, "key-missing", "cannot load the credential for connecting to the members: %s", access.why);
 	if (ready || bridge->access.keys.n_cluster_keys == 0)
 		bridge->access = access;
-	if (key_path(bridge->config_path, "authorized_keys", path) != NULL && remember_is_newer(path) &&
-	    bridge->access.keys.n_cluster_keys > 0 && remember_read(bridge->config.cluster_name, &remembered))
+	if (key_path(bridge->config_path, "authorized_keys", path) != NULL && state_members_are_newer(path) &&
+	    bridge->access.keys.n_cluster_keys > 0 && state_read_members(bridge->config.cluster_name, &remembered))
 		(void)take_cluster_keys(bridge, &remembered); /* the caller tells the wires in any case */
 }
 
@@ -332,7 +332,7 @@ static void read_again(struct bridge *bridge)
 	config_watch_begin(&bridge->file, bridge->config_path);
 	bridge_reload(bridge->config_path, &bridge->config);
 	read_keys(bridge);
-	wires_configure(bridge->wires);
+	member_connections_configure(bridge->wires);
 	membership_from_config(&bridge->config, &configured);
 	engine_configure(bridge->engine, &configured);
 }
@@ -359,7 +359,7 @@ static bool add_events(struct bridge *bridge)
 	struct timeval interval = {.tv_sec = (time_t)(watchdog_us / 1000000),
 				   .tv_usec = (suseconds_t)(watchdog_us % 1000000)};
 	return event_assign(&bridge->timer, bridge->base, -1, 0, on_timer, bridge) == 0 &&
-	       add_event(bridge, &bridge->frames, wires_fd(bridge->wires), EV_READ, on_frames, NULL) &&
+	       add_event(bridge, &bridge->frames, member_connections_fd(bridge->wires), EV_READ, on_frames, NULL) &&
 	       add_event(bridge, &bridge->terminate, SIGTERM, EV_SIGNAL, on_stop, NULL) &&
 	       add_event(bridge, &bridge->interrupt, SIGINT, EV_SIGNAL, on_stop, NULL) &&
 	       add_event(bridge, &bridge->reload, SIGHUP, EV_SIGNAL, on_reload, NULL) &&
@@ -377,8 +377,8 @@ static int start_engine(struct bridge *bridge, uint64_t nonce)
 {
 	const struct config *config = &bridge->config;
 	struct kv_membership configured, remembered;
-	const struct wires_options wires = {.config = config, .access = &bridge->access, .control = true, .note = on_note};
-	struct engine_options engine = {.events = {.note = on_note,
+	const struct member_connections_options wires = {.config = config, .access = &bridge->access, .control = true, .log = on_note};
+	struct engine_options engine = {.events = {.log = on_note,
 						   .learned = on_learned,
 						   .leased = on_leased,
 						   .chose_cluster = on_chose_cluster,
@@ -388,20 +388,20 @@ static int start_engine(struct bridge *bridge, uint64_t nonce)
 					.pool = &bridge->pool,
 					.cluster = kv_cluster_id(config->cluster_name),
 					.configured = &configured,
-					.cluster_ids = remember_cluster_read(config->cluster_name),
-					.former_lease = remember_lease_read(config->cluster_name),
+					.cluster_ids = state_read_cluster(config->cluster_name),
+					.former_lease = state_read_lease(config->cluster_name),
 					.nonce = nonce,
 					.timeout_ms = config->request_timeout_ms,
 					.silence_ms = silence_ms(config)};
 	membership_from_config(config, &configured);
 	bridge->configured_at_start = configured;
-	if (!remember_is_outdated(config->cluster_name, &configured) && remember_read(config->cluster_name, &remembered))
+	if (!state_members_are_outdated(config->cluster_name, &configured) && state_read_members(config->cluster_name, &remembered))
 		engine.remembered = &remembered;
 	read_keys(bridge);
-	int r = wires_new(&wires, &bridge->wires);
+	int r = member_connections_new(&wires, &bridge->wires);
 	if (r < 0)
 		return r;
-	engine.links = wires_links(bridge->wires);
+	engine.links = member_connections_links(bridge->wires);
 	return engine_new(&engine, &bridge->engine);
 }
 
@@ -425,7 +425,7 @@ static int bridge_start(struct bridge *bridge)
 					  .engine = bridge->engine,
 					  .sockets = &bridge->sockets,
 					  .connections_max = connections_max,
-					  .turn_work = CLIENTS_TURN_WORK,
+					  .work_budget = CLIENTS_WORK_BUDGET,
 					  .random = random[1]};
 	r = clients_new(&clients, &bridge->clients);
 	if (r < 0)
@@ -447,7 +447,7 @@ static void bridge_fini(struct bridge *bridge)
 	engine_free(bridge->engine);
 	if (bridge->base != NULL)
 		event_base_free(bridge->base);
-	wires_free(bridge->wires);
+	member_connections_free(bridge->wires);
 	pool_fini(&bridge->pool);
 	sockets_close(&bridge->sockets);
 }
@@ -490,23 +490,23 @@ static bool bridge_turn(struct bridge *bridge)
 {
 	uint64_t begin = monitor_begin_turn(bridge->monitor);
 	bridge->now_ms = clock_now_ms();
-	uint32_t work_max = clients_work(bridge->clients) + CLIENTS_TURN_WORK;
+	uint32_t work_max = clients_work(bridge->clients) + CLIENTS_WORK_BUDGET;
 	for (unsigned n = 0;
-	     bridge->has_frames && n < WIRES_EVENTS_PER_TURN && clients_work(bridge->clients) < work_max; n++)
-		bridge->has_frames = wires_receive(bridge->wires, bridge->engine, bridge->now_ms);
+	     bridge->has_frames && n < MEMBER_CONNECTIONS_EVENTS_MAX && clients_work(bridge->clients) < work_max; n++)
+		bridge->has_frames = member_connections_receive(bridge->wires, bridge->engine, bridge->now_ms);
 	if (bridge->now_ms >= bridge->hurry_ms) {
 		bridge->hurry_ms = UINT64_MAX;
-		clients_hurry(bridge->clients);
+		clients_stop_reading(bridge->clients);
 	}
 	clients_resume(bridge->clients, bridge->now_ms);
-	engine_turn(bridge->engine, bridge->now_ms);
+	engine_tick(bridge->engine, bridge->now_ms);
 	clients_flush(bridge->clients);
 	show_leader(bridge);
 	watch_file(bridge);
 	uint64_t monitor_ms = monitor_end_turn(bridge->monitor, begin, bridge->now_ms);
 	uint64_t due_ms = engine_due_ms(bridge->engine, bridge->now_ms);
 	set_timer(bridge, min_u64(min_u64(due_ms, monitor_ms), min_u64(bridge->hurry_ms, bridge->stop_ms)));
-	bridge->has_frames = wires_pending(bridge->wires);
+	bridge->has_frames = member_connections_pending(bridge->wires);
 	return clients_pending(bridge->clients) || bridge->has_frames || due_ms <= bridge->now_ms;
 }
 
@@ -555,7 +555,7 @@ int main(int argc, char **argv)
 	signal(SIGHUP, SIG_IGN); /* until there is something to reload */
 	r = bridge_start(&bridge);
 	if (r == 0) {
-		const char *path = bridge.sockets.places[0].path;
+		const char *path = bridge.sockets.listeners[0].path;
 		service_log(LOG_NOTICE, "started", "serving clients at %s; %u members configured",
 			    path != NULL ? path : "the socket passed by systemd", bridge.config.n_members);
 		service_notify_ready();

@@ -134,7 +134,7 @@ static void render_numbers(const struct monitor *monitor, struct metrics_text *t
 	struct service_stats journal;
 	uint64_t frames_bytes = 0;
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
-		frames_bytes += engine_get_member(monitor->sources.engine, k, 0).id != 0 ? WIRES_MEMBER_BYTES : 0;
+		frames_bytes += engine_get_member(monitor->sources.engine, k, 0).id != 0 ? MEMBER_FRAMES_BYTES : 0;
 	service_get_stats(&journal);
 	/* clang-format off */
 	const struct sample samples[] = {
@@ -221,7 +221,7 @@ static void render_numbers(const struct monitor *monitor, struct metrics_text *t
 		 .number = engine.watches.behind},
 		{FAMILY(COUNTER, "compacted_watches_total", "Watches that ended because their changes were compacted."),
 		 .number = engine.watches.compacted},
-		{FAMILY(COUNTER, "told_changes_total", "Changes delivered to watches."), .number = engine.watches.told},
+		{FAMILY(COUNTER, "told_changes_total", "Changes delivered to watches."), .number = engine.watches.delivered},
 		{FAMILY(GAUGE, "changes_reach_entries",
 			"Length of the leader's change history in log entries, or 0 without watches."),
 		 .number = engine.watches.reach_entries},

@@ -13,7 +13,7 @@
 #include <syslog.h>
 #include <unistd.h>
 
-#define FILE_SIZE_MAX 16384u /* more than two lists of 15 members with the longest endpoints */
+#define FILE_SIZE_MAX 16384u /* This is enough for two lists of 15 members with the longest endpoints. */
 #define PATH_SIZE 4096u
 
 /* Builds the path of a file in $STATE_DIRECTORY. Returns false if there is no such directory. */
@@ -27,7 +27,7 @@ static bool find_path(const char *name, char path[PATH_SIZE])
 
 /* The file that lists the members -------------------------------------------------------------------- */
 
-/* The items of the file. Programs before 0.6 write and read only the first. */
+/* The items of the file. Releases before 0.6 write and read only the first. */
 enum item { ITEM_MEMBERS, ITEM_CONFIGURED };
 
 /* Decodes the file that lists the cluster's members. The file holds a reply frame, so a wrong checksum or cluster id reveals an unusable
@@ -60,12 +60,12 @@ static bool read_item(const char *cluster_name, enum item which, struct kv_membe
 	return false;
 }
 
-bool remember_read(const char *cluster_name, struct kv_membership *ret_membership)
+bool state_read_members(const char *cluster_name, struct kv_membership *ret_membership)
 {
 	return read_item(cluster_name, ITEM_MEMBERS, ret_membership);
 }
 
-bool remember_is_outdated(const char *cluster_name, const struct kv_membership *configured)
+bool state_members_are_outdated(const char *cluster_name, const struct kv_membership *configured)
 {
 	struct kv_membership before;
 	if (!read_item(cluster_name, ITEM_CONFIGURED, &before))
@@ -77,7 +77,7 @@ bool remember_is_outdated(const char *cluster_name, const struct kv_membership *
 	return before.count != configured->count;
 }
 
-bool remember_is_newer(const char *file)
+bool state_members_are_newer(const char *file)
 {
 	char path[PATH_SIZE];
 	struct stat own, other;
@@ -105,7 +105,7 @@ static bool add_item(struct kv_frame *frame, const struct kv_membership *members
 }
 
 /* The file is not synced, because clients would wait for the disk. A file that a power failure truncated is detected and ignored. */
-void remember_write(const char *cluster_name, const struct kv_membership *membership, const struct kv_membership *configured)
+void state_write_members(const char *cluster_name, const struct kv_membership *membership, const struct kv_membership *configured)
 {
 	struct kv_frame frame = {0};
 	char path[PATH_SIZE], fresh[PATH_SIZE];
@@ -126,7 +126,7 @@ void remember_write(const char *cluster_name, const struct kv_membership *member
 	kv_frame_free(&frame);
 }
 
-/* The cluster ids: lines of hexadecimal numbers with the hash of the name, the own id, and the ids that were left */
+/* The file "cluster" has one hexadecimal number a line: the hash of the name, the cluster's id, and the ids of the clusters left. */
 
 static uint64_t read_number(FILE *file)
 {
@@ -134,7 +134,7 @@ static uint64_t read_number(FILE *file)
 	return fgets(line, sizeof line, file) != NULL ? strtoull(line, NULL, 16) : 0;
 }
 
-struct cluster_ids remember_cluster_read(const char *cluster_name)
+struct cluster_ids state_read_cluster(const char *cluster_name)
 {
 	struct cluster_ids ids = {0};
 	char path[PATH_SIZE];
@@ -173,7 +173,7 @@ static bool sync_directory(void)
 }
 
 /* The file is synced, because a bridge that forgot it could return to older data. It is written only once for each cluster. */
-void remember_cluster_write(const char *cluster_name, const struct cluster_ids *ids)
+void state_write_cluster(const char *cluster_name, const struct cluster_ids *ids)
 {
 	char path[PATH_SIZE], fresh[PATH_SIZE];
 	if (!find_path("cluster", path) || !find_path("cluster.new", fresh))
@@ -184,9 +184,9 @@ void remember_cluster_write(const char *cluster_name, const struct cluster_ids *
 				    strerror(errno));
 }
 
-/* The lease: one line with the id of the cluster and the number of the lease -------------------------- */
+/* The file "lease" has one line with the hash of the cluster's name and the lease's id. */
 
-uint64_t remember_lease_read(const char *cluster_name)
+uint64_t state_read_lease(const char *cluster_name)
 {
 	char path[PATH_SIZE];
 	uint64_t cluster = 0, lease = 0;
@@ -199,7 +199,7 @@ uint64_t remember_lease_read(const char *cluster_name)
 }
 
 /* The file is not synced, because a lease does not outlive a reboot. */
-void remember_lease_write(const char *cluster_name, uint64_t lease)
+void state_write_lease(const char *cluster_name, uint64_t lease)
 {
 	char path[PATH_SIZE];
 	if (!find_path("lease", path))

@@ -1,4 +1,4 @@
-/* Takes a connection's bytes to the engine and its answers back, and limits the memory of all connections. */
+/* Passes a connection's input to the engine, writes the replies, and limits the memory of all connections. */
 #include "bridge/front/internal.h"
 
 #include "kv/client/base/memory.h"
@@ -10,7 +10,7 @@
 #include <string.h>
 #include <syslog.h>
 
-static bool client_may_run_ahead(const struct bridge_client *client);
+static bool client_may_read_ahead(const struct bridge_client *client);
 static void client_continue(struct bridge_client *client, uint64_t now_ms);
 
 /* Lists ------------------------------------------------------------------------------------------------ */
@@ -94,8 +94,8 @@ static void client_free(struct bridge_client *client)
 {
 	struct bridge_clients *clients = client->clients;
 	client_kill(client);
-	if (client->speaker.codec->end != NULL)
-		client->speaker.codec->end(&client->speaker);
+	if (client->codec_state.codec->end != NULL)
+		client->codec_state.codec->end(&client->codec_state);
 	stream_free(client->stream);
 	if (client->is_ready)
 		TAILQ_REMOVE(&clients->ready, client, ready);
@@ -104,14 +104,14 @@ static void client_free(struct bridge_client *client)
 	TAILQ_REMOVE(&clients->all, client, all);
 	raft_assert(clients->n > 0);
 	clients->n--;
-	client->place->n_connections--;
+	client->listener->n_connections--;
 	release_input(client);
 	release_output(client);
 	client_socket_close(client);
 	memory_free(client);
 }
 
-bool client_new(struct bridge_clients *clients, struct socket_place *place, int fd)
+bool client_new(struct bridge_clients *clients, struct socket_listener *listener, int fd)
 {
 	struct bridge_client *client = memory_zero(1, sizeof *client);
 	if (client != NULL)
@@ -121,16 +121,16 @@ bool client_new(struct bridge_clients *clients, struct socket_place *place, int 
 		return false;
 	}
 	client->clients = clients;
-	client->place = place;
-	client->is_new = !place->redis;
-	client->speaker = (struct speaker){.codec = place->redis ? resp_codec(clients->resp) : &clients->line.codec,
-					   .space = &place->space,
-					   .guarded = place->redis,
-					   .may_flush = place->may_flush};
+	client->listener = listener;
+	client->is_new = !listener->redis;
+	client->codec_state = (struct codec_state){.codec = listener->redis ? resp_codec(clients->resp) : &clients->line.codec,
+						   .space = &listener->space,
+						   .guarded = listener->redis,
+						   .may_flush = listener->may_flush};
 	client->fd = fd;
 	TAILQ_INSERT_TAIL(&clients->all, client, all);
 	clients->n++;
-	place->n_connections++;
+	listener->n_connections++;
 	clients->accepted++;
 	client_watch(client, EV_READ);
 	return true;
@@ -139,28 +139,29 @@ bool client_new(struct bridge_clients *clients, struct socket_place *place, int 
 /* Memory ----------------------------------------------------------------------------------------------- */
 
 /*
- * Two memory limits apply to all connections together. The first limit covers answers, messages, subscriptions and watched keys, and is
- * checked whenever they grow. The second limit covers all memory of the bridge (base/memory.h), and is checked after each turn of the
- * event loop. When either limit is exceeded, the connections that use most memory are closed.
+ * Two memory limits apply to all connections together. The first limit covers replies, messages, subscriptions and watched keys, and is
+ * checked whenever they grow. The second limit covers all memory of the bridge (base/memory.h), and is checked after each event loop
+ * iteration. When either limit is exceeded, the connections that use most memory are closed.
  */
 #define SHED_MAX (OUTPUT_BYTES_MAX - OUTPUT_BYTES_MAX / 8) /* connections are closed until their total memory is below this size */
 
 static size_t size_of(const struct bridge_client *client)
 {
-	return client->out.capacity + stream_kept_bytes(client->stream) + resp_kept_bytes(client->clients->resp, &client->speaker);
+	return client->out.capacity + stream_buffered_bytes(client->stream) +
+	       resp_client_memory(client->clients->resp, &client->codec_state);
 }
 
 static size_t sum_of(const struct bridge_clients *clients)
 {
-	size_t kept = resp_all_kept_bytes(clients->resp) + engine_kept_bytes(clients->options.engine);
+	size_t kept = resp_total_memory(clients->resp) + engine_buffered_bytes(clients->options.engine);
 	return clients->output_bytes + (kept > clients->leaving_bytes ? kept - clients->leaving_bytes : 0);
 }
 
-/* Ends a connection to save memory. Its output buffer is freed at once, and its other memory at the end of the event loop's turn. */
+/* Ends a connection to save memory. Its output buffer is freed at once, and its other memory at the end of the event loop iteration. */
 static void shed(struct bridge_client *client)
 {
 	struct bridge_clients *clients = client->clients;
-	clients->leaving_bytes += stream_kept_bytes(client->stream) + resp_kept_bytes(clients->resp, &client->speaker);
+	clients->leaving_bytes += stream_buffered_bytes(client->stream) + resp_client_memory(clients->resp, &client->codec_state);
 	release_output(client);
 	clients->shed++;
 	client_kill(client);
@@ -234,10 +235,10 @@ static size_t client_output_max(const struct bridge_client *client)
 {
 	if (client->clients->output_bytes >= OUTPUT_BYTES_SCARCE)
 		return CLIENT_OUTPUT_MIN;
-	return client->stuffed ? CLIENT_STUFFED_OUTPUT : CLIENT_OUTPUT_MAX;
+	return client->input_blocked ? CLIENT_PIPELINE_OUTPUT_MAX : CLIENT_OUTPUT_MAX;
 }
 
-static size_t get_room(const void *owner)
+static size_t get_capacity(const void *owner)
 {
 	const struct bridge_client *client = owner;
 	size_t max = client_output_max(client);
@@ -267,7 +268,7 @@ static void end_output(struct bridge_client *client, const struct output *output
 		client_count_growth(client, before->capacity);
 }
 
-/* Writes an answer to the output. A text that the bridge made itself is copied unchanged; the codec formats every other answer. */
+/* Writes a reply to the output. A text that the bridge made itself is copied unchanged; the codec formats every other reply. */
 static void emit(struct bridge_client *client, const struct answer *answer)
 {
 	struct output output;
@@ -275,28 +276,28 @@ static void emit(struct bridge_client *client, const struct answer *answer)
 	raft_assert(answer->kind != ANSWER_NONE);
 	if (!begin_output(client, &output))
 		return;
-	if (answer->asked == REQUEST_LOCAL && answer->kind == ANSWER_TEXT)
+	if (answer->request_kind == REQUEST_LOCAL && answer->kind == ANSWER_TEXT)
 		output_add(&output, answer->data, answer->size);
 	else
-		client->speaker.codec->write(&client->speaker, answer, &output);
-	end_output(client, &output, &before, (size_t)answer->size + answer->body_size + answer->notes_size);
+		client->codec_state.codec->write(&client->codec_state, answer, &output);
+	end_output(client, &output, &before, (size_t)answer->size + answer->body_size + answer->context_size);
 }
 
 static void on_answered(void *owner, const struct answer *answer)
 {
 	struct bridge_client *client = owner;
-	bool ends = answer->asked == REQUEST_WATCH && client->speaker.codec->ends_with_watch;
-	/* In some protocols the answer to a watch request ends the connection. While the bridge is stopping, it closes such a connection
-	 * without sending that answer. */
+	bool ends = answer->request_kind == REQUEST_WATCH && client->codec_state.codec->ends_with_watch;
+	/* In some protocols the reply to a watch request ends the connection. While the bridge is stopping, it closes such a connection
+	 * without sending that reply. */
 	if (!ends || !client->clients->stopping)
 		emit(client, answer);
 	if (ends) {
 		client->quitting = true;
 		client_mark_dirty(client);
 	}
-	if (answer->asked == REQUEST_HOLD)
+	if (answer->request_kind == REQUEST_HOLD)
 		client_limit_silence(client);
-	if (answer->asked != REQUEST_LOCAL && (client->in.len > 0 || (client->watched & EV_READ) == 0))
+	if (answer->request_kind != REQUEST_LOCAL && (client->in.len > 0 || (client->watched & EV_READ) == 0))
 		client_mark_ready(client);
 }
 
@@ -307,16 +308,16 @@ static void on_changed(void *owner, uint8_t form, const struct kv_event *event, 
 	const struct buffer before = client->out;
 	if (!begin_output(client, &output))
 		return;
-	client->speaker.codec->change(&client->speaker, form, event, at, &output);
+	client->codec_state.codec->change(&client->codec_state, form, event, at, &output);
 	end_output(client, &output, &before, 0);
 }
 
 static void on_lost(void *owner, const struct line_problem *why)
 {
 	struct bridge_client *client = owner;
-	/* Tell the client that it has lost a key that it held. A client that has quit and already got its last answer is not told. */
+	/* Notify the client that it has lost a lock, unless it has quit and already got its last reply. */
 	if (!client->quitting || !stream_is_idle(client->stream))
-		emit(client, &(struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .problem = why});
+		emit(client, &(struct answer){.request_kind = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .problem = why});
 	client->quitting = true;
 }
 
@@ -326,29 +327,29 @@ static void on_ready(void *owner)
 }
 
 const struct stream_events clients_stream_events = {
-	.answered = on_answered, .changed = on_changed, .lost = on_lost, .room = get_room, .ready = on_ready};
+	.answered = on_answered, .changed = on_changed, .lost = on_lost, .capacity = get_capacity, .ready = on_ready};
 
-/* The bridge's own answers ----------------------------------------------------------------------------- */
+/* The bridge's own replies ----------------------------------------------------------------------------- */
 
 static void answer_local(struct bridge_client *client, struct answer answer)
 {
 	if (!stream_add_answer(client->stream, &answer))
 		client_kill(client);
 	else if (!stream_is_idle(client->stream))
-		/* checks the memory limit of all connections, because an answer that was just queued in the stream takes memory */
+		/* checks the memory limit of all connections, because a reply that was just queued in the stream takes memory */
 		client_count_growth(client, client->out.capacity);
 }
 
 static struct answer local_text(const void *data, size_t size)
 {
 	raft_assert(size <= UINT32_MAX);
-	return (struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_TEXT, .data = data, .size = (uint32_t)size};
+	return (struct answer){.request_kind = REQUEST_LOCAL, .kind = ANSWER_TEXT, .data = data, .size = (uint32_t)size};
 }
 
-/* Answers a request with an error. `form` tells the codec how to format the answer, and is 0 if the request was rejected during parsing. */
-static void refuse(struct bridge_client *client, uint8_t form, struct line_problem problem)
+/* Answers a request with an error. `form` tells the codec how to format the reply, and is 0 if the request was rejected during parsing. */
+static void reject(struct bridge_client *client, uint8_t form, struct line_problem problem)
 {
-	answer_local(client, (struct answer){.asked = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .form = form, .problem = &problem});
+	answer_local(client, (struct answer){.request_kind = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .form = form, .problem = &problem});
 }
 
 void client_push(struct bridge_client *client, const void *data, size_t size)
@@ -366,11 +367,11 @@ void client_push(struct bridge_client *client, const void *data, size_t size)
 
 /* Writing ---------------------------------------------------------------------------------------------- */
 
-/* Writes as much as the socket takes. */
+/* Writes as much output as the socket accepts. */
 static void client_write(struct bridge_client *client)
 {
 	struct buffer *out = &client->out;
-	bool was_full = stream_kept_bytes(client->stream) >= get_room(client);
+	bool was_full = stream_buffered_bytes(client->stream) >= get_capacity(client);
 	raft_assert(!client->dead);
 	while (out->len > 0) {
 		ssize_t n = client_socket_send(client, out->bytes + out->at, out->len);
@@ -380,7 +381,7 @@ static void client_write(struct bridge_client *client)
 			break;
 		if (n < 0 && (errno == EPIPE || errno == ECONNRESET)) {
 			client_disconnected(client);
-			client->deaf = true;
+			client->discards_output = true;
 			n = out->len; /* only the output is discarded */
 		}
 		if (n <= 0) {
@@ -392,9 +393,9 @@ static void client_write(struct bridge_client *client)
 		out->len -= (uint32_t)n;
 	}
 	stream_resume(client->stream);
-	client->stuffed = client->stuffed && out->len > 0;
-	client->drained |= was_full && stream_kept_bytes(client->stream) < get_room(client);
-	short reads = client_may_run_ahead(client) ? EV_READ : client->watched & EV_READ;
+	client->input_blocked = client->input_blocked && out->len > 0;
+	client->drained |= was_full && stream_buffered_bytes(client->stream) < get_capacity(client);
+	short reads = client_may_read_ahead(client) ? EV_READ : client->watched & EV_READ;
 	client_watch(client, (short)(reads | (out->len > 0 ? EV_WRITE : 0)));
 	if (out->len == 0)
 		release_output(client);
@@ -406,53 +407,54 @@ static void client_write(struct bridge_client *client)
 
 static bool is_blocked(const struct bridge_client *client)
 {
-	return client->dead || client->quitting || (client->waits && !stream_is_idle(client->stream)) || !stream_takes(client->stream);
+	return client->dead || client->quitting || (client->waits && !stream_is_idle(client->stream)) || !stream_accepts(client->stream);
 }
 
-static void take_call(struct bridge_client *client, struct request_call *call, uint64_t now_ms)
+static void handle_call(struct bridge_client *client, struct request_call *call, uint64_t now_ms)
 {
-	const struct key_space *space = client->speaker.space;
+	const struct key_space *space = client->codec_state.space;
 	struct line_problem problem;
 	if (call->kind == REQUEST_WATCH || call->kind == REQUEST_HOLD || call->kind == REQUEST_STATUS)
-		client->clients->work += ERRAND_WORK;
+		client->clients->work += SPECIAL_REQUEST_WORK;
 	if (!key_space_is_all(space) && !key_space_allows(space, call, &problem)) {
 		if (problem.error == LINE_E_DENIED)
-			client_report_refused(client->clients, client->fd, space->name, problem.text);
-		refuse(client, call->form, problem);
+			client_log_rejection(client->clients, client->fd, space->name, problem.text);
+		reject(client, call->form, problem);
 		return;
 	}
-	if (client->deaf && (call->kind == REQUEST_READ || call->kind == REQUEST_STALE)) {
-		/* A read has no effect, so the members are spared the backlog of a client that will never see the values. */
-		refuse(client, call->form, (struct line_problem){.error = LINE_E_BUSY, .text = "gone"});
+	if (client->discards_output && (call->kind == REQUEST_READ || call->kind == REQUEST_STALE)) {
+		/* A read has no effect, so the members need not serve the backlog of a client that will never see the values. */
+		reject(client, call->form, (struct line_problem){.error = LINE_E_BUSY, .text = "gone"});
 		return;
 	}
 	if (!stream_submit(client->stream, call, space, client->read_ms, now_ms))
-		refuse(client, call->form, (struct line_problem){.error = LINE_E_BUSY, .text = CALL_NO_MEMORY_TEXT});
+		reject(client, call->form, (struct line_problem){.error = LINE_E_BUSY, .text = CALL_NO_MEMORY_TEXT});
 	if (call->kind == REQUEST_HOLD)
 		client_limit_silence(client);
 }
 
-/* Handles complete requests until the client is blocked or has used up its budget for this turn. Returns the number of bytes consumed. */
+/* Handles complete requests until the client is blocked or has used up its budget for this event loop iteration. Returns the number of
+ * bytes consumed. */
 static size_t consume(struct bridge_client *client, uint8_t *bytes, size_t len, uint64_t now_ms)
 {
 	struct bridge_clients *clients = client->clients;
 	struct codec_input input;
 	size_t at = 0;
 	client->partial = false;
-	uint32_t work_max = (uint32_t)min_u64(clients->work + CLIENT_TURN_WORK, clients->options.turn_work);
+	uint32_t work_max = (uint32_t)min_u64(clients->work + CONNECTION_WORK_BUDGET, clients->options.work_budget);
 	while (at < len && clients->work < work_max && !client->partial && !is_blocked(client)) {
-		if (stream_watches(client->stream) && client->speaker.codec->ends_with_watch) {
+		if (stream_watches(client->stream) && client->codec_state.codec->ends_with_watch) {
 			stream_end_watch(client->stream);
 			return len;
 		}
-		input.taken = input.work = 0;
+		input.consumed = input.work = 0;
 		input.last = client->waits = false;
-		client->speaker.busy = !stream_is_idle(client->stream);
+		client->codec_state.busy = !stream_is_idle(client->stream);
 		int r = client->is_new ? codecs_read_first(client, bytes + at, len - at, &input)
-				       : client->speaker.codec->read(&client->speaker, bytes + at, len - at, &input);
-		raft_assert(input.taken <= len - at);
-		at += input.taken;
-		clients->work += 1 + (uint32_t)(input.taken / BYTES_PER_WORK) + input.work;
+				       : client->codec_state.codec->read(&client->codec_state, bytes + at, len - at, &input);
+		raft_assert(input.consumed <= len - at);
+		at += input.consumed;
+		clients->work += 1 + (uint32_t)(input.consumed / BYTES_PER_WORK) + input.work;
 		if (stream_watches(client->stream) && r != CODEC_MORE && r != CODEC_EMPTY)
 			stream_end_watch(client->stream);
 		switch ((enum codec_verdict)r) {
@@ -462,17 +464,17 @@ static size_t consume(struct bridge_client *client, uint8_t *bytes, size_t len, 
 		case CODEC_EMPTY:
 			break;
 		case CODEC_CALL:
-			client->place->requests++;
-			take_call(client, &input.call, now_ms);
+			client->listener->requests++;
+			handle_call(client, &input.call, now_ms);
 			break;
 		case CODEC_ANSWERED:
 			answer_local(client, local_text(input.answer, input.answer_size));
 			break;
 		case CODEC_PROBLEM:
-			refuse(client, 0, input.problem);
+			reject(client, 0, input.problem);
 			break;
 		case CODEC_WAIT:
-			raft_assert(input.taken == 0);
+			raft_assert(input.consumed == 0);
 			/* Parsing pauses until the client's earlier requests have ended. A watch request causes no pause, because new
 			 * input from the client ends its watch. */
 			client->waits = !stream_is_idle(client->stream);
@@ -490,7 +492,7 @@ static size_t consume(struct bridge_client *client, uint8_t *bytes, size_t len, 
 
 /* Input ------------------------------------------------------------------------------------------------ */
 
-/* Makes room for `size` more bytes in the client's own buffer. Returns false without memory, or if all connections together have too
+/* Reserves space for `size` more bytes in the client's own buffer. Returns false if out of memory, or if all connections together have too
  * much input. */
 static bool reserve_input(struct bridge_client *client, size_t size)
 {
@@ -550,7 +552,7 @@ static void consume_own(struct bridge_client *client, uint64_t now_ms)
 
 /* Returns the buffer for the next read, with the unconsumed input at its start. If that input is short, it is copied to the shared
  * buffer, and that buffer is returned. */
-static uint8_t *choose_buffer(struct bridge_client *client, size_t *ret_room)
+static uint8_t *choose_buffer(struct bridge_client *client, size_t *ret_capacity)
 {
 	struct bridge_clients *clients = client->clients;
 	size_t rest = client->in.len;
@@ -558,26 +560,26 @@ static uint8_t *choose_buffer(struct bridge_client *client, size_t *ret_room)
 		if (rest > 0)
 			memcpy(clients->shared, client->in.bytes + client->in.at, rest);
 		release_input(client);
-		*ret_room = SHARED_SIZE - rest;
+		*ret_capacity = SHARED_SIZE - rest;
 		return clients->shared;
 	}
 	if (!reserve_input(client, SHARED_SIZE))
 		return NULL;
-	*ret_room = client->in.capacity - client->in.at - rest;
+	*ret_capacity = client->in.capacity - client->in.at - rest;
 	return client->in.bytes + client->in.at;
 }
 
-/* Refuses the unfinished request for lack of memory, and skips the rest of it. */
-static void give_request_up(struct bridge_client *client)
+/* Rejects the unfinished request for lack of memory, and skips the rest of it. */
+static void reject_unfinished(struct bridge_client *client)
 {
-	struct speaker *speaker = &client->speaker;
+	struct codec_state *codec_state = &client->codec_state;
 	raft_assert(client->partial);
-	refuse(client, 0, (struct line_problem){.error = LINE_E_BUSY, .text = CALL_NO_MEMORY_TEXT});
-	speaker->codec->skip(speaker, client->in.bytes + client->in.at, client->in.len);
+	reject(client, 0, (struct line_problem){.error = LINE_E_BUSY, .text = CALL_NO_MEMORY_TEXT});
+	codec_state->codec->skip(codec_state, client->in.bytes + client->in.at, client->in.len);
 	release_input(client);
 }
 
-static void take_end(struct bridge_client *client, ssize_t n)
+static void handle_end(struct bridge_client *client, ssize_t n)
 {
 	if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR))
 		return;
@@ -588,39 +590,39 @@ static void take_end(struct bridge_client *client, ssize_t n)
 	client_mark_ready(client);
 }
 
-/* Most Redis clients write a whole pipeline before they read the first answer. If the bridge stopped reading, both sides would wait for
- * ever. So the bridge reads such requests ahead and buffers them. Requests after QUIT are dropped. */
-static bool client_may_run_ahead(const struct bridge_client *client)
+/* Most Redis clients write a whole pipeline before they read the first reply. If the bridge stopped reading, both sides would wait forever.
+ * So the bridge reads such requests ahead and buffers them. Requests after QUIT are dropped. */
+static bool client_may_read_ahead(const struct bridge_client *client)
 {
 	/* After the client's input buffer has filled up, the socket is read again only when the buffer is less than half full. This
 	 * avoids many tiny reads. */
-	size_t max = client->stuffed ? CLIENT_AHEAD_MAX / 2 : CLIENT_AHEAD_MAX;
-	bool keeps = client->speaker.codec->writes_first && client->in.len < max;
+	size_t max = client->input_blocked ? CLIENT_AHEAD_MAX / 2 : CLIENT_AHEAD_MAX;
+	bool keeps = client->codec_state.codec->writes_first && client->in.len < max;
 	return client->out.len > 0 && !client->eof && (keeps || client->quitting);
 }
 
-/* Raises the client's limit for unread answers. Otherwise a client that reads only after sending its last request would deadlock with
- * the bridge. */
-static void stuff(struct bridge_client *client)
+/* Raises the client's limit for unread replies. Otherwise a client that reads only after sending its last request would deadlock with the
+ * bridge. */
+static void raise_output_limit(struct bridge_client *client)
 {
-	if (client->stuffed || !client->speaker.codec->writes_first)
+	if (client->input_blocked || !client->codec_state.codec->writes_first)
 		return;
-	client->stuffed = client->drained = true;
+	client->input_blocked = client->drained = true;
 	client_mark_ready(client);
 }
 
-/* Buffers more input of a client whose requests cannot be served now. Returns false if reading must wait, either for the client to read
- * its answers or for memory to become free. */
-static bool run_ahead(struct bridge_client *client)
+/* Buffers more input of a client whose requests cannot be served now. Returns false if reading must wait, either for the client to read its
+ * replies or for memory to become free. */
+static bool read_ahead(struct bridge_client *client)
 {
 	struct bridge_clients *clients = client->clients;
 	struct buffer *in = &client->in;
 	uint8_t *bytes = clients->shared;
-	size_t room = SHARED_SIZE;
+	size_t capacity = SHARED_SIZE;
 	if ((client->watched & EV_WRITE) == 0)
 		return false;
-	if (!client_may_run_ahead(client)) {
-		stuff(client);
+	if (!client_may_read_ahead(client)) {
+		raise_output_limit(client);
 		return false;
 	}
 	if (client->quitting) {
@@ -628,7 +630,7 @@ static bool run_ahead(struct bridge_client *client)
 	} else {
 		if (clients->input_bytes >= INPUT_BYTES_AHEAD) {
 			clients->lacked_input = true;
-			stuff(client);
+			raise_output_limit(client);
 			return false;
 		}
 		if (!reserve_input(client, SHARED_REST_MAX)) {
@@ -636,13 +638,13 @@ static bool run_ahead(struct bridge_client *client)
 			return true;
 		}
 		bytes = in->bytes + in->at + in->len;
-		room = in->capacity - in->at - in->len;
+		capacity = in->capacity - in->at - in->len;
 	}
-	ssize_t n = client_socket_receive(client, bytes, room);
+	ssize_t n = client_socket_receive(client, bytes, capacity);
 	if (n <= 0) {
 		if (in->len == 0)
 			release_input(client);
-		take_end(client, n);
+		handle_end(client, n);
 	} else if (!client->quitting) {
 		in->len += (uint32_t)n;
 		client->partial = client->late = false;
@@ -650,8 +652,8 @@ static bool run_ahead(struct bridge_client *client)
 	return true;
 }
 
-/* Resumes the connections with unread answers when a shortage of memory has ended. They may have more answers and input again. */
-static void clients_let_run_ahead(struct bridge_clients *clients)
+/* Resumes the connections with unread replies when a shortage of memory has ended. They may have more replies and input again. */
+static void clients_resume_read_ahead(struct bridge_clients *clients)
 {
 	bool lacks_output = clients->output_bytes >= OUTPUT_BYTES_SCARCE, lacks_input = clients->input_bytes >= INPUT_BYTES_AHEAD;
 	bool has_ended = (clients->lacked_output && !lacks_output) || (clients->lacked_input && !lacks_input);
@@ -661,7 +663,7 @@ static void clients_let_run_ahead(struct bridge_clients *clients)
 		if (client->dead || client->out.len == 0)
 			continue;
 		client_mark_ready(client);
-		if (client_may_run_ahead(client))
+		if (client_may_read_ahead(client))
 			client_watch(client, EV_READ | EV_WRITE);
 	}
 }
@@ -679,7 +681,7 @@ void client_readable(struct bridge_client *client)
 		client->late = true;
 		/* The bridge stops polling a blocked client's socket only when input arrives that it cannot buffer. It does not stop
 		 * earlier, because most clients are unblocked before they send more input. */
-		if (!run_ahead(client))
+		if (!read_ahead(client))
 			client_watch(client, client->watched & EV_WRITE);
 		return;
 	}
@@ -687,13 +689,13 @@ void client_readable(struct bridge_client *client)
 		client_mark_ready(client); /* nothing is read now, because the client's buffer still has complete requests */
 		return;
 	}
-	size_t room, rest = client->in.len;
-	uint8_t *bytes = choose_buffer(client, &room);
+	size_t capacity, rest = client->in.len;
+	uint8_t *bytes = choose_buffer(client, &capacity);
 	if (bytes == NULL) {
-		give_request_up(client);
+		reject_unfinished(client);
 		return;
 	}
-	ssize_t n = client_socket_receive(client, bytes + rest, room);
+	ssize_t n = client_socket_receive(client, bytes + rest, capacity);
 	size_t len = rest + (n > 0 ? (size_t)n : 0);
 	uint64_t now_ms = clock_now_ms();
 	if (!client->late)
@@ -707,12 +709,13 @@ void client_readable(struct bridge_client *client)
 		consume_own(client, now_ms);
 	}
 	if (n <= 0)
-		take_end(client, n);
-	else if (client->partial) /* scanning and copying an unfinished request count against the work budget of this turn */
+		handle_end(client, n);
+	else if (client->partial) /* scanning and copying an unfinished request count against the work budget of this event loop iteration
+				   */
 		clients->work += (uint32_t)n / (BYTES_PER_WORK / 2);
 }
 
-/* Going on --------------------------------------------------------------------------------------------- */
+/* Resuming --------------------------------------------------------------------------------------------- */
 
 static void finish_input(struct bridge_client *client)
 {
@@ -720,9 +723,9 @@ static void finish_input(struct bridge_client *client)
 		return;
 	/* The client's input has ended in the middle of a request. A stopping bridge sends no error for this, because the bridge itself
 	 * stopped reading. */
-	const char *text = client->speaker.codec->unfinished;
+	const char *text = client->codec_state.codec->unfinished;
 	if (!client->clients->stopping && text != NULL)
-		refuse(client, 0, (struct line_problem){.error = LINE_E_BAD_REQUEST, .text = text});
+		reject(client, 0, (struct line_problem){.error = LINE_E_BAD_REQUEST, .text = text});
 	release_input(client);
 }
 
@@ -804,7 +807,7 @@ struct clients_stats clients_get_stats(const struct bridge_clients *clients)
 		.accepted = clients->accepted,
 		.input_bytes = clients->input_bytes,
 		.input_bytes_max = INPUT_BYTES_MAX,
-		.output_bytes = clients->output_bytes + engine_kept_bytes(clients->options.engine) + resp_all_kept_bytes(clients->resp),
+		.output_bytes = clients->output_bytes + engine_buffered_bytes(clients->options.engine) + resp_total_memory(clients->resp),
 		.output_bytes_max = OUTPUT_BYTES_MAX,
 		.memory_max = MEMORY_MAX,
 		.shed = clients->shed,
@@ -812,26 +815,26 @@ struct clients_stats clients_get_stats(const struct bridge_clients *clients)
 	};
 }
 
-/* Turns ------------------------------------------------------------------------------------------------ */
+/* Event loop iterations -------------------------------------------------------------------------------- */
 
 void clients_resume(struct bridge_clients *clients, uint64_t now_ms)
 {
 	struct client_queue ready = TAILQ_HEAD_INITIALIZER(ready);
 	struct bridge_client *client;
 	uint32_t input_work = clients->work;
-	/* Only the connections that are ready now are resumed, so that no connection can monopolise a turn of the event loop. They get a
-	 * fresh work budget, because they would starve if new input used up the budget in every turn. */
+	/* Only the connections that are ready now are resumed, so that no connection can monopolise an event loop iteration. They get a
+	 * fresh work budget, because they would starve if new input used up the budget in every iteration. */
 	TAILQ_CONCAT(&ready, &clients->ready, ready);
 	clients->work = 0;
 	clients->now_ms = now_ms;
-	while ((client = TAILQ_FIRST(&ready)) != NULL && clients->work < clients->options.turn_work) {
+	while ((client = TAILQ_FIRST(&ready)) != NULL && clients->work < clients->options.work_budget) {
 		TAILQ_REMOVE(&ready, client, ready);
 		client->is_ready = false;
 		client_continue(client, now_ms);
 	}
 	TAILQ_CONCAT(&ready, &clients->ready, ready);
 	TAILQ_CONCAT(&clients->ready, &ready, ready);
-	client_notify_turn(clients, now_ms);
+	client_notify_tick(clients, now_ms);
 	gather_decide(clients, input_work + clients->work);
 }
 
@@ -853,7 +856,7 @@ void clients_flush(struct bridge_clients *clients)
 	gather_add_reply_work(clients);
 	clients->leaving_bytes = clients->work = 0;
 	clients_limit_memory(clients);
-	clients_let_run_ahead(clients);
+	clients_resume_read_ahead(clients);
 }
 
 bool clients_pending(const struct bridge_clients *clients)

@@ -1,8 +1,8 @@
 /*
- * The clients' connections: bytes in, requests to the engine, answers out.
+ * The clients' connections. This module reads their requests, passes them to the engine, and writes the replies.
  *
- * An idle connection costs a few hundred bytes, because buffers exist only while they have content. Connections wait for each other only
- * at the engine's shared limits. This module must not know members, leaders or sequence numbers.
+ * An idle connection costs a few hundred bytes, because buffers exist only while they have content. Connections wait for each other only at
+ * the engine's shared limits. This module must not know members, leaders or sequence numbers.
  */
 #ifndef RAFT_KV_BRIDGE_FRONT_CLIENT_H
 #define RAFT_KV_BRIDGE_FRONT_CLIENT_H
@@ -19,7 +19,7 @@
 
 struct bridge_clients;
 
-/* The listening sockets: those that systemd passes, or else those that raft.conf describes ------------ */
+/* The listening sockets, which systemd passes or raft.conf describes ---------------------------------- */
 
 #define REDIS_PASSWORD_MAX 512u
 #define SOCKETS_MAX 128u /* the limit for listening sockets; one socket unit may pass several */
@@ -29,20 +29,20 @@ enum socket_file_state { SOCKET_FILE_OURS, SOCKET_FILE_MISSING, SOCKET_FILE_REPL
 /* The file of a listening Unix socket. */
 struct socket_file {
 	struct sockaddr_un address;
-	uint64_t device, inode; /* inode 0: the socket has no file that this process can see */
+	uint64_t device, inode; /* The inode is 0 if the socket has no file that this process can see. */
 	mode_t mode;
 	enum socket_file_state seen; /* the result of the last periodic check */
 };
 
-struct socket_place {
+struct socket_listener {
 	int fd; /* a non-blocking listening socket; negative while the TCP port of the setting redis_listen cannot be opened */
 	struct key_space space;
 	uint32_t connections_max; /* the limit for this socket; the bridge's overall limit applies as well */
 	const char *path;	  /* the socket file that sockets_close removes; NULL if this process made none */
 	struct socket_file file;
-	bool redis;	   /* only Redis's protocol is spoken here, over TCP */
-	bool may_flush;	   /* FLUSHALL and FLUSHDB are allowed */
-	char refusal[200]; /* if not "", every client gets this error and is disconnected */
+	bool redis;	     /* this is the TCP socket, which serves only the Redis protocol */
+	bool may_flush;	     /* FLUSHALL and FLUSHDB are allowed */
+	char rejection[200]; /* if not "", every client gets this error and is disconnected */
 	struct event event;
 	uint32_t n_connections;
 	uint64_t requests; /* requests since the start, not counting those that the bridge answers itself */
@@ -50,38 +50,38 @@ struct socket_place {
 
 struct sockets {
 	unsigned n;
-	char redis_password[REDIS_PASSWORD_MAX + 1]; /* "": none */
+	char redis_password[REDIS_PASSWORD_MAX + 1]; /* This is "" if no password is set. */
 	const struct config *config;
 	const char *config_path;
-	struct event accept_again;
-	struct event open_again;  /* a timer that retries opening the address redis_listen */
+	struct event accept_retry;
+	struct event open_retry;  /* a timer that retries opening the address redis_listen */
 	struct event check_files; /* a timer that checks whether the socket files still exist */
-	struct event drain_timer; /* While the bridge stops, this timer checks whether the clients have read their last answers. */
-	struct socket_place places[SOCKETS_MAX];
+	struct event drain_timer; /* While the bridge stops, this timer checks whether the clients have read their last replies. */
+	struct socket_listener listeners[SOCKETS_MAX];
 };
 
 /* `path` names the main socket, for a start without systemd. The password file is found relative to `config_path`. Both paths and the
  * configuration must outlive the sockets. Returns 0, or logs and returns a negative errno; sockets_close must be called in both cases. */
 int sockets_open(struct sockets *sockets, const struct config *config, const char *path, const char *config_path)
 	__attribute__((warn_unused_result));
-bool sockets_serve(struct bridge_clients *clients); /* Begins to accept connections. Returns false without memory. */
+bool sockets_serve(struct bridge_clients *clients); /* Begins to accept connections. Returns false if out of memory. */
 void sockets_close(struct sockets *sockets);	    /* Closes the listening sockets. Call this after event_base_free. */
 
 /* Connections ----------------------------------------------------------------------------------------- */
 
-/* The work budget of one turn of the event loop. New requests, answers, and connections that had to wait each get this much. A unit of
- * work is about a thousand instructions. A request costs 1 unit, plus 1 per 256 bytes, plus what its codec adds. An answer costs 1 unit,
- * plus 1 per 128 bytes. */
-#define CLIENTS_TURN_WORK 16384u
+/* The work budget of one event loop iteration. New requests, replies, and connections that had to wait each get this much. A unit of work
+ * is about a thousand instructions. A request costs 1 unit, plus 1 per 256 bytes, plus what its codec adds. A reply costs 1 unit, plus 1
+ * per 128 bytes. */
+#define CLIENTS_WORK_BUDGET 16384u
 
 struct clients_options {
 	struct event_base *base;
 	struct pool *pool;
-	struct engine *engine; /* made with clients_stream_events */
+	struct engine *engine; /* The engine must have been created with clients_stream_events. */
 	const struct config *config;
 	struct sockets *sockets; /* the listening sockets, at least one; clients_free does not close them */
 	uint32_t connections_max;
-	uint32_t turn_work; /* after this much work in a turn, further requests wait for the next turn */
+	uint32_t work_budget; /* after this much work in an event loop iteration, further requests wait for the next event loop iteration */
 	uint64_t random;
 };
 
@@ -94,14 +94,14 @@ uint64_t clock_wall_us(void); /* Returns the microseconds since 1970. Use it onl
 int clients_new(const struct clients_options *options, struct bridge_clients **ret_clients) __attribute__((warn_unused_result));
 struct bridge_clients *clients_free(struct bridge_clients *clients); /* Closes all connections. Accepts NULL, and returns NULL. */
 uint32_t clients_count(const struct bridge_clients *clients);
-/* Returns the units of work spent on requests and answers in this turn of the event loop. */
+/* Returns the units of work spent on requests and replies in this event loop iteration. */
 uint32_t clients_work(const struct bridge_clients *clients);
 struct clients_stats {
 	uint64_t connections, connections_max;
-	uint64_t accepted; /* since the start */
-	/* memory of requests that are incomplete, or that wait until their client reads its answers */
+	uint64_t accepted; /* the connections accepted since the start */
+	/* memory of requests that are incomplete, or that wait until their client reads its replies */
 	uint64_t input_bytes, input_bytes_max;
-	uint64_t output_bytes, output_bytes_max; /* memory used for unread answers, subscriptions and watched keys */
+	uint64_t output_bytes, output_bytes_max; /* memory used for unread replies, subscriptions and watched keys */
 	uint64_t memory_max;			 /* the limit for memory_used() */
 	uint64_t shed;				 /* connections that were closed because the total memory exceeded a limit */
 	struct resp_stats redis;
@@ -112,19 +112,19 @@ struct clients_stats clients_get_stats(const struct bridge_clients *clients);
 void clients_list_applications(const struct bridge_clients *clients, struct kv_applications *ret_applications,
 			       uint64_t ret_requests[KV_APPLICATIONS_MAX]);
 
-/* Resumes serving the connections that had to wait. Call it in each turn of the event loop, before the engine runs. */
+/* Resumes serving the connections that had to wait. Call it in each event loop iteration, before the engine runs. */
 void clients_resume(struct bridge_clients *clients, uint64_t now_ms);
-/* Writes each connection's pending output, and closes the finished connections. Call it at the end of a turn. */
+/* Writes each connection's pending output, and closes the finished connections. Call it at the end of an event loop iteration. */
 void clients_flush(struct bridge_clients *clients);
-/* True when the next turn must come at once, even if no socket is ready. */
+/* True when the next event loop iteration must come at once, even if no socket is ready. */
 bool clients_pending(const struct bridge_clients *clients);
 
-/* clients_stop stops accepting connections and input. Requests that were already sent are served, and each connection is closed after
- * its answers.
+/* clients_stop stops accepting connections and input. Requests that were already sent are served, and each connection is closed after its
+ * replies.
  *
- * If a connection's codec has `ends_quietly`, new requests are still served until the connection is idle or clients_hurry is called. The
- * connection is then closed once its client has read the answers. */
+ * If a connection's codec has `ends_quietly`, new requests are still served until the connection is idle or clients_stop_reading is called.
+ * The connection is then closed once its client has read the replies. */
 void clients_stop(struct bridge_clients *clients);
-void clients_hurry(struct bridge_clients *clients);
+void clients_stop_reading(struct bridge_clients *clients);
 
 #endif

@@ -6,14 +6,14 @@
 
 #include <syslog.h>
 
-/* Chooses Redis's protocol if the input begins with an array, or with a Redis command in capitals. Otherwise the connection keeps the codec
- * of lines, with which it begins. */
+/* Chooses the Redis protocol if the input begins with an array, or with a Redis command in uppercase. Otherwise the connection keeps its
+ * initial codec, that of the line protocol. */
 int codecs_read_first(struct bridge_client *client, uint8_t *bytes, size_t len, struct codec_input *ret_input)
 {
 	size_t size = 0;
-	while (ret_input->taken < len && (bytes[ret_input->taken] == '\r' || bytes[ret_input->taken] == '\n'))
-		ret_input->taken++; /* empty lines ask for nothing, whatever the protocol */
-	if (ret_input->taken > 0)
+	while (ret_input->consumed < len && (bytes[ret_input->consumed] == '\r' || bytes[ret_input->consumed] == '\n'))
+		ret_input->consumed++; /* empty lines are ignored in both protocols */
+	if (ret_input->consumed > 0)
 		return CODEC_EMPTY;
 	while (size < len && bytes[size] != ' ' && bytes[size] != '\t' && bytes[size] != '\r' && bytes[size] != '\n')
 		size++;
@@ -21,40 +21,41 @@ int codecs_read_first(struct bridge_client *client, uint8_t *bytes, size_t len, 
 	if (is_redis && bytes[0] != '*' && size == len)
 		return CODEC_MORE;
 	if (is_redis)
-		client->speaker.codec = resp_codec(client->clients->resp);
+		client->codec_state.codec = resp_codec(client->clients->resp);
 	client->is_new = false;
-	return client->speaker.codec->read(&client->speaker, bytes, len, ret_input);
+	return client->codec_state.codec->read(&client->codec_state, bytes, len, ret_input);
 }
 
-/* What Redis's codec asks of the bridge --------------------------------------------------------------- */
+/* Callbacks of the Redis codec ------------------------------------------------------------------------ */
 
-static void get_facts(void *arg, struct resp_facts *ret_facts)
+static void get_server_stats(void *arg, struct resp_server_stats *ret_stats)
 {
 	const struct bridge_clients *clients = arg;
-	*ret_facts = (struct resp_facts){.connections = clients->n,
-					 .connections_max = clients->options.connections_max,
-					 .accepted = clients->accepted,
-					 .waiting = engine_get_stats(clients->options.engine).holds.waiting,
-					 .members = clients->options.config->n_members,
-					 .uptime_s = (clock_now_ms() - clients->started_ms) / 1000,
-					 .has_leader = engine_leader_id(clients->options.engine) != 0};
+	*ret_stats = (struct resp_server_stats){.connections = clients->n,
+						.connections_max = clients->options.connections_max,
+						.accepted = clients->accepted,
+						.waiting = engine_get_stats(clients->options.engine).holds.waiting,
+						.members = clients->options.config->n_members,
+						.uptime_s = (clock_now_ms() - clients->started_ms) / 1000,
+						.has_leader = engine_leader_id(clients->options.engine) != 0};
 }
 
-static void describe(void *arg, const struct speaker *speaker, struct resp_connection *ret_connection)
+static void describe(void *arg, const struct codec_state *codec_state, struct resp_connection *ret_connection)
 {
 	const struct bridge_client *client =
-		(const struct bridge_client *)(const void *)((const uint8_t *)speaker - offsetof(struct bridge_client, speaker));
+		(const struct bridge_client *)(const void *)((const uint8_t *)codec_state - offsetof(struct bridge_client, codec_state));
 	(void)arg;
 	*ret_connection = (struct resp_connection){.unread = client->out.capacity, .idle_ms = clock_now_ms() - client->read_ms};
-	if (client->place->redis) {
+	if (client->listener->redis) {
 		client_socket_address(client->fd, true, ret_connection->address);
 		client_socket_address(client->fd, false, ret_connection->local_address);
 	}
 }
 
-static void push(void *arg, struct speaker *speaker, const void *bytes, size_t size)
+static void push(void *arg, struct codec_state *codec_state, const void *bytes, size_t size)
 {
-	struct bridge_client *client = (struct bridge_client *)(void *)((uint8_t *)speaker - offsetof(struct bridge_client, speaker));
+	struct bridge_client *client =
+		(struct bridge_client *)(void *)((uint8_t *)codec_state - offsetof(struct bridge_client, codec_state));
 	(void)arg;
 	client_push(client, bytes, size);
 }
@@ -79,7 +80,7 @@ bool codecs_start(struct bridge_clients *clients)
 				       .random = clients->options.random,
 				       .timeout_ms = clients->options.config->redis_timeout_ms,
 				       .time_us = clock_wall_us,
-				       .get_facts = get_facts,
+				       .get_server_stats = get_server_stats,
 				       .push = push,
 				       .describe = describe,
 				       .warn = warn,
@@ -94,28 +95,28 @@ bool codecs_start(struct bridge_clients *clients)
 /* Events for subscribers ------------------------------------------------------------------------------ */
 
 /* While any Redis client is subscribed, the bridge runs one watch that receives all published messages in log order. The watch also
- * receives all changes of keys if a subscriber wants them. The events wait in the backlog of the Redis codec, which knows the
- * subscribers. Each turn of the event loop lets the codec deliver a part. */
+ * receives all changes of keys if a subscriber wants them. The events wait in the backlog of the Redis codec, which knows the subscribers.
+ * Each event loop iteration lets the codec deliver a part. */
 
 /* The watch that serves Redis subscribers pauses when this many bytes of events wait for delivery. The watch later catches up from the
  * members' logs. */
 #define BACKLOG_MAX (1024u * 1024u)
-#define CROWDED_BYTES (OUTPUT_BYTES_MAX / 4)
+#define CONGESTED_BYTES (OUTPUT_BYTES_MAX / 4)
 /* the longest time that delivery of events to Redis subscribers pauses so that clients can read their output */
-#define CROWDED_WAIT_MS 2000u
-#define OPEN_AGAIN_MS 1000u /* the pause between attempts to open the watch that serves Redis subscribers */
+#define CONGESTED_WAIT_MS 2000u
+#define OPEN_RETRY_MS 1000u /* the pause between attempts to open the watch that serves Redis subscribers */
 
 /* A watch needs a key prefix even if it wants only published messages, so it gets this prefix, which hardly any key has. The Redis codec
  * drops the changes of any key that does have it. */
 static const uint8_t no_keys[] = {0xff, 0xff, 0xff, 0xff, 0, 0xff};
 
-static bool has_room(void *arg)
+static bool has_capacity(void *arg)
 {
 	const struct bridge_clients *clients = arg;
-	return resp_get_wish(clients->resp).backlog < BACKLOG_MAX;
+	return resp_get_demand(clients->resp).backlog < BACKLOG_MAX;
 }
 
-static void take_event(void *arg, const struct kv_event *event)
+static void handle_event(void *arg, const struct kv_event *event)
 {
 	struct bridge_clients *clients = arg;
 	clients->notify.has_begun = true;
@@ -123,14 +124,14 @@ static void take_event(void *arg, const struct kv_event *event)
 	clients->notify.has_gap |= !resp_changed(clients->resp, event);
 }
 
-static void take_at(void *arg, uint64_t index)
+static void handle_progress(void *arg, uint64_t index)
 {
 	struct bridge_clients *clients = arg;
 	(void)index;
 	clients->notify.has_begun = true;
 }
 
-static void take_end(void *arg, const struct line_problem *why)
+static void handle_end(void *arg, const struct line_problem *why)
 {
 	struct notify *notify = &((struct bridge_clients *)arg)->notify;
 	notify->watch = NULL;
@@ -145,28 +146,29 @@ static void close_watch(struct bridge_clients *clients)
 	clients->notify.open_ms = 0;
 }
 
-static void follow_wish(struct bridge_clients *clients, const struct resp_wish *wish, uint64_t now_ms)
+static void follow_demand(struct bridge_clients *clients, const struct resp_demand *demand, uint64_t now_ms)
 {
-	static const struct watch_events events = {.event = take_event, .at = take_at, .ended = take_end, .has_room = has_room};
+	static const struct watch_events events = {
+		.event = handle_event, .at = handle_progress, .ended = handle_end, .has_capacity = has_capacity};
 	struct notify *notify = &clients->notify;
-	if (!notify->has_begun && wish->after < notify->after)
+	if (!notify->has_begun && demand->after < notify->after)
 		close_watch(clients);
 	if (notify->watch == NULL && now_ms >= notify->open_ms) {
-		const struct watch_wish wanted = {.events = &events,
-						  .arg = clients,
-						  .prefix = no_keys,
-						  .prefix_size = sizeof no_keys,
-						  .messages = true,
-						  .has_after = wish->after != RESP_AFTER_NOW,
-						  .after = wish->after != RESP_AFTER_NOW ? wish->after : 0};
+		const struct watch_options wanted = {.events = &events,
+						     .arg = clients,
+						     .prefix = no_keys,
+						     .prefix_size = sizeof no_keys,
+						     .messages = true,
+						     .has_after = demand->after != RESP_AFTER_NOW,
+						     .after = demand->after != RESP_AFTER_NOW ? demand->after : 0};
 		notify->watch = watch_open(engine_watches(clients->options.engine), &wanted, now_ms);
-		notify->after = wish->after;
-		notify->open_ms = now_ms + OPEN_AGAIN_MS;
+		notify->after = demand->after;
+		notify->open_ms = now_ms + OPEN_RETRY_MS;
 		notify->has_keys = false;
 	}
-	if (notify->watch != NULL && notify->has_keys != wish->keys)
-		watch_use_prefix(engine_watches(clients->options.engine), notify->watch, wish->keys ? 0 : sizeof no_keys);
-	notify->has_keys = wish->keys;
+	if (notify->watch != NULL && notify->has_keys != demand->keys)
+		watch_use_prefix(engine_watches(clients->options.engine), notify->watch, demand->keys ? 0 : sizeof no_keys);
+	notify->has_keys = demand->keys;
 }
 
 /* Closes the connections of all subscribers after events were lost, because Redis clients expect to miss messages only while they are
@@ -176,16 +178,16 @@ static void close_subscribers(struct bridge_clients *clients)
 	struct bridge_client *client;
 	TAILQ_FOREACH(client, &clients->all, all)
 	{
-		if (!resp_end_subscriptions(clients->resp, &client->speaker))
+		if (!resp_end_subscriptions(clients->resp, &client->codec_state))
 			continue;
 		client->quitting = true;
 		client_mark_dirty(client);
 	}
 }
 
-static bool is_crowded(const struct bridge_clients *clients)
+static bool is_congested(const struct bridge_clients *clients)
 {
-	return clients->output_bytes > CROWDED_BYTES;
+	return clients->output_bytes > CONGESTED_BYTES;
 }
 
 /* Delays delivery for a while if much output is unread. Otherwise a burst of messages to many subscribers would reach the output limit
@@ -193,37 +195,37 @@ static bool is_crowded(const struct bridge_clients *clients)
 static bool may_deliver(struct bridge_clients *clients, uint64_t now_ms)
 {
 	struct notify *notify = &clients->notify;
-	if (!is_crowded(clients))
-		notify->crowded_ms = 0;
-	else if (notify->crowded_ms == 0)
-		notify->crowded_ms = now_ms;
-	notify->waits = notify->crowded_ms != 0 && now_ms < notify->crowded_ms + CROWDED_WAIT_MS;
+	if (!is_congested(clients))
+		notify->congested_ms = 0;
+	else if (notify->congested_ms == 0)
+		notify->congested_ms = now_ms;
+	notify->waits = notify->congested_ms != 0 && now_ms < notify->congested_ms + CONGESTED_WAIT_MS;
 	return !notify->waits;
 }
 
-void client_notify_turn(struct bridge_clients *clients, uint64_t now_ms)
+void client_notify_tick(struct bridge_clients *clients, uint64_t now_ms)
 {
-	uint32_t work_max = clients->options.turn_work / 4 + 1;
+	uint32_t work_max = clients->options.work_budget / 4 + 1;
 	if (clients->notify.has_gap)
 		close_subscribers(clients);
 	clients->work += resp_sweep(clients->resp, work_max);
-	const struct resp_wish wish = resp_get_wish(clients->resp);
-	if (!wish.messages) {
+	const struct resp_demand demand = resp_get_demand(clients->resp);
+	if (!demand.messages) {
 		client_notify_stop(clients);
 		return;
 	}
-	follow_wish(clients, &wish, now_ms);
+	follow_demand(clients, &demand, now_ms);
 	uint32_t work = may_deliver(clients, now_ms) ? resp_deliver(clients->resp, work_max) : 0;
 	clients->work += work;
-	if (clients->notify.watch != NULL && has_room(clients))
+	if (clients->notify.watch != NULL && has_capacity(clients))
 		watch_resume(engine_watches(clients->options.engine), clients->notify.watch);
 }
 
 bool client_notify_pending(const struct bridge_clients *clients)
 {
 	const struct notify *notify = &clients->notify;
-	const struct resp_wish wish = resp_get_wish(clients->resp);
-	return notify->has_gap || wish.sweeps || (wish.backlog > 0 && !(notify->waits && is_crowded(clients)));
+	const struct resp_demand demand = resp_get_demand(clients->resp);
+	return notify->has_gap || demand.sweeps || (demand.backlog > 0 && !(notify->waits && is_congested(clients)));
 }
 
 void client_notify_stop(struct bridge_clients *clients)

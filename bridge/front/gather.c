@@ -12,7 +12,7 @@
 
 void gather_decide(struct bridge_clients *clients, uint32_t work)
 {
-	uint32_t work_max = clients->options.turn_work / 16;
+	uint32_t work_max = clients->options.work_budget / 16;
 	clients->gathered_work += work + ITERATION_WORK;
 	if (work == 0 || clients->gathered_work >= work_max || clients->n < 2 || clients->stopping)
 		clients->gathered_work = 0;

@@ -11,10 +11,10 @@
 
 #include <sys/queue.h>
 
-/* The limit for the unread answers of one connection. The last answer may exceed it by any amount. */
+/* The limit for the unread replies of one connection. The last reply may exceed it by any amount. */
 #define CLIENT_OUTPUT_MAX (1024u * 1024u)
-/* The higher limit for unread answers, for a client that sends a huge pipeline before it reads. */
-#define CLIENT_STUFFED_OUTPUT (30u * 1024u * 1024u)
+/* The higher limit for unread replies, for a client that sends a huge pipeline before it reads. */
+#define CLIENT_PIPELINE_OUTPUT_MAX (30u * 1024u * 1024u)
 #define SHARED_SIZE (64u * 1024u) /* the size of the read buffer that all connections share */
 /* A connection's unparsed input up to this size is copied to the start of the shared read buffer, and the next read appends to it there. */
 #define SHARED_REST_MAX (16u * 1024u)
@@ -22,21 +22,21 @@
 #define INPUT_BYTES_MAX (256u * 1024u * 1024u)
 /* Above this total of buffered input, the bridge stops reading from clients whose requests cannot be served yet. */
 #define INPUT_BYTES_AHEAD (INPUT_BYTES_MAX / 4 * 3)
-/* The limit for the buffered requests of one Redis client that is not reading its answers yet. */
+/* The limit for the buffered requests of one Redis client that is not reading its replies yet. */
 #define CLIENT_AHEAD_MAX (32u * 1024u * 1024u)
 /* An input buffer above this size is replaced by a smaller buffer when it is nearly empty. */
 #define INPUT_KEPT_MAX (1024u * 1024u)
-/* The memory limit for the unread answers and the subscriptions of all connections together. */
+/* The memory limit for the unread replies and the subscriptions of all connections together. */
 #define OUTPUT_BYTES_MAX (512u * 1024u * 1024u)
 /* Above this total of unread output, the limit for each connection drops to CLIENT_OUTPUT_MIN. */
 #define OUTPUT_BYTES_SCARCE (384u * 1024u * 1024u)
 /* Published messages may raise a connection's unread output this far above its usual limit. */
 #define CLIENT_UNREAD_MAX (32u * 1024u * 1024u)
 #define MEMORY_MAX ((size_t)INPUT_BYTES_MAX + OUTPUT_BYTES_MAX) /* the limit for memory_used() */
-#define CLIENT_TURN_WORK 1024u					/* after this much work for one connection, other connections are served */
+#define CONNECTION_WORK_BUDGET 1024u				/* after this much work for one connection, other connections are served */
 #define BYTES_PER_WORK 256u					/* bytes of a request that cost one unit of work */
 #define ANSWER_BYTES_PER_WORK 128u
-#define ERRAND_WORK 12u /* the extra work of a watch, a held key or a status query */
+#define SPECIAL_REQUEST_WORK 12u /* the extra work of a watch, a lock or a status query */
 #define CLIENT_OUTPUT_MIN (64u * 1024u)
 /* An event mask that polls a socket only for the client's disconnection. A disconnection releases the keys that the client holds, and
  * ends its watch. */
@@ -48,36 +48,36 @@ struct bridge_client {
 	TAILQ_ENTRY(bridge_client) ready;  /* entry in the queue clients->ready, while is_ready is set */
 	STAILQ_ENTRY(bridge_client) dirty; /* entry in the queue clients->dirty, while is_dirty is set */
 	struct bridge_clients *clients;
-	struct socket_place *place; /* the socket that accepted this connection */
+	struct socket_listener *listener; /* the socket that accepted this connection */
 	struct stream *stream;
-	struct speaker speaker;
+	struct codec_state codec_state;
 	struct event event;
 	int fd;
 	short watched;	 /* the events for which the socket is polled: a mask of EV_READ and EV_WRITE, or WATCH_GONE */
-	bool is_new : 1; /* the client has not shown yet which protocol it speaks */
+	bool is_new : 1; /* the client's protocol is not known yet */
 	bool is_ready : 1;
 	bool is_dirty : 1;
-	bool eof : 1;	   /* the bridge reads no more input from this connection */
-	bool gone : 1;	   /* the client has disconnected; the requests that it sent before are still executed */
-	bool deaf : 1;	   /* the client can no longer receive, so its answers are discarded */
-	bool quitting : 1; /* the bridge serves no more requests of this connection */
-	bool partial : 1;  /* the input buffer contains only an incomplete request */
-	bool waits : 1;	   /* the next request is parsed only after all earlier requests are answered */
-	bool leaving : 1;  /* the bridge is stopping, and accepts no further input from this client */
-	bool closing : 1;  /* the bridge is stopping, and waits for the client to read its last answers */
-	bool dead : 1;	   /* the client will be freed at the end of this turn of the event loop */
-	/* Input arrived while the connection was blocked, and is still in the socket. Reading that input must not update read_ms,
-	 * because read_ms already holds the input's time of arrival. */
+	bool eof : 1;		  /* the bridge reads no more input from this connection */
+	bool gone : 1;		  /* the client has disconnected; the requests that it sent before are still executed */
+	bool discards_output : 1; /* the client can no longer receive, so its replies are discarded */
+	bool quitting : 1;	  /* the bridge serves no more requests of this connection */
+	bool partial : 1;	  /* the input buffer contains only an incomplete request */
+	bool waits : 1;		  /* the next request is parsed only after all earlier requests are answered */
+	bool leaving : 1;	  /* the bridge is stopping, and accepts no further input from this client */
+	bool closing : 1;	  /* the bridge is stopping, and waits for the client to read its last replies */
+	bool dead : 1;		  /* the client will be freed at the end of this event loop iteration */
+	/* Input arrived while the connection was blocked, and is still in the socket. Reading that input must not update read_ms, because
+	 * read_ms already holds the input's arrival time. */
 	bool late : 1;
-	bool drained : 1; /* the connection was blocked by too many unread answers, and the client has now read enough of them */
-	/* The client has filled its input buffer without reading any answer. Its limit for unread answers is raised, so that the bridge
-	 * can go on serving its requests. */
-	bool stuffed : 1;
+	bool drained : 1; /* the connection was blocked by too many unread replies, and the client has now read enough of them */
+	/* The client has filled its input buffer without reading any reply. Its limit for unread replies is raised, so that the bridge can
+	 * continue serving its requests. */
+	bool input_blocked : 1;
 	bool writing : 1; /* a codec is appending to the output buffer right now */
 
 	struct buffer in;
 	/* The time at which the complete requests in the buffer `in` were read from the socket. If serving them was delayed until the
-	 * client had read earlier answers, this field is the end of that delay. */
+	 * client had read earlier replies, this field is the end of that delay. */
 	uint64_t read_ms;
 	struct buffer out;
 };
@@ -91,8 +91,8 @@ struct notify {
 	bool has_begun;	     /* the watch that fetches events for subscribers has reported its first event or log index */
 	bool has_gap;	     /* events are missing */
 	uint64_t open_ms;    /* the watch that fetches events for subscribers is not opened before this time */
-	/* The time at which the unread output of all clients rose above CROWDED_BYTES; 0 while the output is within that limit. */
-	uint64_t crowded_ms;
+	/* The time at which the unread output of all clients rose above CONGESTED_BYTES; 0 while the output is within that limit. */
+	uint64_t congested_ms;
 	bool waits; /* delivery waits until the clients have read some of their output */
 };
 
@@ -104,29 +104,29 @@ struct bridge_clients {
 	uint32_t n;
 	uint64_t accepted;
 	uint64_t started_ms;
-	uint64_t now_ms; /* the time of this turn of the event loop */
+	uint64_t now_ms; /* the time of this event loop iteration */
 	bool stopping;
-	uint32_t work;		/* the units of work spent in this turn of the event loop; options.turn_work is the limit */
-	uint32_t gathered_work; /* the work of the turns whose requests are not sent yet */
+	uint32_t work;		/* the units of work spent in this event loop iteration; options.work_budget is the limit */
+	uint32_t gathered_work; /* the work of the iterations whose requests are not sent yet */
 	size_t input_bytes;
 	size_t output_bytes;
 	unsigned n_rejecting;		  /* connections beyond the limit whose protocol is not known yet */
 	bool lacked_input, lacked_output; /* clients may be waiting because INPUT_BYTES_AHEAD, or OUTPUT_BYTES_SCARCE, was reached */
-	/* The bytes still held by connections that were closed because memory is short. These bytes are freed at the end of this turn of
-	 * the event loop. */
+	/* The bytes still held by connections that were closed because memory is short. These bytes are freed at the end of this event loop
+	 * iteration. */
 	size_t leaving_bytes;
 	uint64_t shed;	 /* the number of connections that were closed to save memory */
 	uint8_t *shared; /* the read buffer that all connections share, of SHARED_SIZE bytes */
 	struct line_protocol line;
 	struct resp *resp;
 	struct notify notify;
-	/* limits the journal lines about refused requests, by remembering each pair of user and socket that was logged recently */
-	struct reports refused;
+	/* limits the journal lines about rejected requests, by remembering each pair of user and socket that was logged recently */
+	struct reports rejections;
 };
 
 /* listen.c */
 void sockets_stop(struct sockets *sockets); /* stops accepting connections */
-/* Sets a TCP timeout while the client holds a key as a lock, so that the bridge soon notices if the client's host dies. */
+/* Sets a TCP timeout while the client holds a lock, so that the bridge soon notices if the client's host dies. */
 void client_limit_silence(const struct bridge_client *client);
 
 /* socket_file.c */
@@ -145,12 +145,12 @@ void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE]);
 void client_socket_close(struct bridge_client *client);
 /* Ends the client's connection as soon as its protocol allows. Called while the bridge is stopping. */
 void client_socket_leave(struct bridge_client *client);
-/* Discards unread input before a close. Otherwise the client gets a connection reset, and nc then drops the answers that it has not read
+/* Discards unread input before a close. Otherwise the client gets a connection reset, and nc then drops the replies that it has not read
  * yet. */
 void client_drop_input(struct bridge_clients *clients, int fd);
-/* Logs the user and the process whose request on a Unix socket was refused. Each user is logged at most once in ten minutes. `name` is
- * the name of the socket's section in raft.conf, or "". */
-void client_report_refused(struct bridge_clients *clients, int fd, const char *name, const char *why);
+/* Logs the user and the process whose request on a Unix socket was rejected. Each user is logged at most once in ten minutes. `name` is the
+ * name of the socket's section in raft.conf, or "". */
+void client_log_rejection(struct bridge_clients *clients, int fd, const char *name, const char *why);
 
 /* gather.c */
 /* Tells the engine whether to hold requests back for one more iteration. `work` is the work that this iteration has done for clients. */
@@ -162,40 +162,41 @@ bool gather_pending(const struct bridge_clients *clients);
 
 /* too_many.c */
 /* Sends the error for too many connections, and closes `fd`. With `lacks_descriptors`, the cause is the limit of open files. */
-void client_reject_too_many(struct bridge_clients *clients, const struct socket_place *place, int fd, bool lacks_descriptors);
+void client_reject_too_many(struct bridge_clients *clients, const struct socket_listener *listener, int fd, bool lacks_descriptors);
 
 /* codecs.c */
-bool codecs_start(struct bridge_clients *clients); /* False: no memory */
+bool codecs_start(struct bridge_clients *clients); /* Returns false if out of memory. */
 /* Works like codec.read for a client that is_new, and chooses its codec as soon as the input shows the protocol. */
 int codecs_read_first(struct bridge_client *client, uint8_t *bytes, size_t len, struct codec_input *ret_input);
-/* Delivers events to subscribed Redis clients. Call it in each turn of the event loop, after the requests are served. */
-void client_notify_turn(struct bridge_clients *clients, uint64_t now_ms);
-/* Returns true if the next turn of the event loop has events to deliver to subscribers. */
+/* Delivers events to subscribed Redis clients. Call it in each event loop iteration, after the requests are served. */
+void client_notify_tick(struct bridge_clients *clients, uint64_t now_ms);
+/* Returns true if the next event loop iteration has events to deliver to subscribers. */
 bool client_notify_pending(const struct bridge_clients *clients);
 void client_notify_stop(struct bridge_clients *clients);
 
 /* client.c */
 /* Creates a client for an accepted connection. Returns false if out of memory, and then leaves `fd` open. */
-bool client_new(struct bridge_clients *clients, struct socket_place *place, int fd);
+bool client_new(struct bridge_clients *clients, struct socket_listener *listener, int fd);
 void client_mark_ready(struct bridge_client *client);
 void client_mark_dirty(struct bridge_client *client);
 /* Sets the events for which the socket is polled: EV_READ, EV_WRITE, both or neither. With neither, a client that holds or watches keys
  * is still polled for disconnection. */
 void client_watch(struct bridge_client *client, short what);
-/* Marks the client to be freed at the end of the turn, because its connection is broken or memory for its answers is short. */
+/* Marks the client to be freed at the end of the event loop iteration, because its connection is broken or memory for its replies is
+ * short. */
 void client_kill(struct bridge_client *client);
 /* Records that the client has closed its connection. Its keys are released when the requests that it has sent are done. */
 void client_disconnected(struct bridge_client *client);
 bool client_is_finished(const struct bridge_client *client);
 void client_readable(struct bridge_client *client);
-/* Writes an unrequested message between two answers. Closes the connection if too many messages are unread. */
+/* Writes an unrequested message between two replies. Closes the connection if too many messages are unread. */
 void client_push(struct bridge_client *client, const void *data, size_t size);
 
 /* Returns true if the bridge treats the end of this client's input as a disconnection. As in Redis, it does so for a TCP client, because
  * TCP cannot tell a close from a half-close. */
 static inline bool client_leaves_at_end(const struct bridge_client *client)
 {
-	return client->place->redis;
+	return client->listener->redis;
 }
 
 #endif

@@ -1,4 +1,4 @@
-/* The sockets at which clients connect, and accepting their connections. */
+/* Opens the listening sockets, and accepts the clients' connections. */
 #include "bridge/front/internal.h"
 
 #include "common/base/assert.h"
@@ -21,9 +21,9 @@
 #define NO_PASSWORD "#no-file" /* the credential that raft-bridge.service passes when there is no password file */
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define MAIN_UNIT "raft-bridge.socket"
-#define ACCEPTS_PER_TURN 64u
+#define ACCEPTS_PER_ITERATION 64u
 #define PROBE_AFTER_S 15 /* TCP keepalive: the idle time before the first probe */
-#define PROBE_AGAIN_S 5
+#define PROBE_INTERVAL_S 5
 #define PROBES 3
 #define CHECK_FILES_S 2 /* the interval between checks whether the socket files still exist */
 #define OPEN_PAUSE_S 1	/* the interval between attempts to open the address redis_listen */
@@ -186,23 +186,23 @@ static int listen_at(const char *path, mode_t mode)
 
 /* Setting up each listening socket ---------------------------------------------------------------------- */
 
-static struct socket_place *add_place(struct sockets *sockets, const struct config *config, int fd, const char *path)
+static struct socket_listener *add_listener(struct sockets *sockets, const struct config *config, int fd, const char *path)
 {
 	raft_assert(sockets->n < SOCKETS_MAX);
-	struct socket_place *place = &sockets->places[sockets->n++];
-	*place = (struct socket_place){
+	struct socket_listener *listener = &sockets->listeners[sockets->n++];
+	*listener = (struct socket_listener){
 		.fd = fd, .space = key_space_all, .connections_max = UINT32_MAX, .path = path, .may_flush = config->redis_flush != 0};
-	socket_file_record(&place->file, fd);
-	return place;
+	socket_file_record(&listener->file, fd);
+	return listener;
 }
 
-static void restrict_place(struct socket_place *place, const struct config_socket *socket)
+static void restrict_listener(struct socket_listener *listener, const struct config_socket *socket)
 {
-	key_space_init(&place->space, socket->name, (const uint8_t *)socket->prefix, strlen(socket->prefix),
+	key_space_init(&listener->space, socket->name, (const uint8_t *)socket->prefix, strlen(socket->prefix),
 		       socket->access == CONFIG_ACCESS_WRITE);
-	place->connections_max = socket->connections_max;
+	listener->connections_max = socket->connections_max;
 	if (socket->redis_flush != CONFIG_AS_IN_BRIDGE)
-		place->may_flush = socket->redis_flush != 0;
+		listener->may_flush = socket->redis_flush != 0;
 }
 
 /* Returns the section [socket NAME], or NULL. */
@@ -214,8 +214,8 @@ static const struct config_socket *find_socket(const struct config *config, cons
 	return NULL;
 }
 
-/* Returns true only if the socket is certainly the main socket, which reaches all keys. An application's socket must not gain that
- * access when its section in raft.conf is removed or renamed. */
+/* Returns true only if the socket is certainly the main socket, which reaches all keys. A tenant's socket must not gain that access when
+ * its section in raft.conf is removed or renamed. */
 static bool is_main(const struct config *config, const char *name, unsigned n_passed)
 {
 	size_t size = strlen(name);
@@ -224,16 +224,16 @@ static bool is_main(const struct config *config, const char *name, unsigned n_pa
 	return n_passed == 1 && config->n_sockets == 0 && size > 7 && strcmp(name + size - 7, ".socket") == 0;
 }
 
-static void take_passed(struct sockets *sockets, const struct config *config, const struct service_socket *passed, unsigned n_passed)
+static void adopt_passed(struct sockets *sockets, const struct config *config, const struct service_socket *passed, unsigned n_passed)
 {
 	for (unsigned k = 0; k < n_passed; k++) {
 		const char *name = passed[k].name;
 		const struct config_socket *socket = find_socket(config, name);
-		struct socket_place *place = add_place(sockets, config, passed[k].fd, NULL);
+		struct socket_listener *listener = add_listener(sockets, config, passed[k].fd, NULL);
 		if (socket != NULL) {
-			restrict_place(place, socket);
+			restrict_listener(listener, socket);
 		} else if (!is_main(config, name, n_passed)) {
-			(void)snprintf(place->refusal, sizeof place->refusal,
+			(void)snprintf(listener->rejection, sizeof listener->rejection,
 				       "ERR denied raft.conf has no section [socket %s] for this socket; add it and restart "
 				       "the bridge\n",
 				       name);
@@ -249,13 +249,13 @@ static int open_own(struct sockets *sockets, const struct config *config, const 
 	int fd = listen_at(path, (mode_t)config->bridge_socket_mode);
 	if (fd < 0)
 		return fd;
-	(void)add_place(sockets, config, fd, path);
+	(void)add_listener(sockets, config, fd, path);
 	for (unsigned k = 0; k < config->n_sockets; k++) {
 		const struct config_socket *socket = &config->sockets[k];
 		fd = listen_at(socket->path, (mode_t)socket->mode);
 		if (fd < 0)
 			return fd;
-		restrict_place(add_place(sockets, config, fd, socket->path), socket);
+		restrict_listener(add_listener(sockets, config, fd, socket->path), socket);
 	}
 	return 0;
 }
@@ -271,21 +271,21 @@ int sockets_open(struct sockets *sockets, const struct config *config, const cha
 	if (n < 0)
 		return n;
 	if (n > 0)
-		take_passed(sockets, config, passed, (unsigned)n);
+		adopt_passed(sockets, config, passed, (unsigned)n);
 	int r = n == 0 ? open_own(sockets, config, path) : 0;
 	if (r == 0 && config->redis_listen.port != 0) /* if this socket cannot be opened, the others are still served */
-		add_place(sockets, config, redis_listen_open(sockets), NULL)->redis = true;
+		add_listener(sockets, config, redis_listen_open(sockets), NULL)->redis = true;
 	return r;
 }
 
 void sockets_close(struct sockets *sockets)
 {
 	for (unsigned k = 0; k < sockets->n; k++) {
-		/* Unlink before closing, because a new bridge may take over the path as soon as nobody listens there. */
-		if (sockets->places[k].path != NULL && socket_file_check(&sockets->places[k].file) == SOCKET_FILE_OURS)
-			unlink(sockets->places[k].path);
-		if (sockets->places[k].fd >= 0)
-			close(sockets->places[k].fd);
+		/* Unlink before closing, because a new bridge may take over the path as soon as no process listens there. */
+		if (sockets->listeners[k].path != NULL && socket_file_check(&sockets->listeners[k].file) == SOCKET_FILE_OURS)
+			unlink(sockets->listeners[k].path);
+		if (sockets->listeners[k].fd >= 0)
+			close(sockets->listeners[k].fd);
 	}
 	sockets->n = 0;
 }
@@ -294,12 +294,12 @@ void sockets_close(struct sockets *sockets)
 
 static void set_listening(struct sockets *sockets, bool on)
 {
-	for (struct socket_place *place = sockets->places; place < sockets->places + sockets->n; place++)
-		if (place->fd >= 0)
-			(void)(on ? event_add(&place->event, NULL) : event_del(&place->event));
+	for (struct socket_listener *listener = sockets->listeners; listener < sockets->listeners + sockets->n; listener++)
+		if (listener->fd >= 0)
+			(void)(on ? event_add(&listener->event, NULL) : event_del(&listener->event));
 }
 
-static void on_accept_again(evutil_socket_t fd, short what, void *arg)
+static void on_accept_retry(evutil_socket_t fd, short what, void *arg)
 {
 	struct bridge_clients *clients = arg;
 	(void)fd;
@@ -313,10 +313,10 @@ static void pause_accepting(struct bridge_clients *clients, int error)
 	service_log_lasting(LOG_WARNING, "accept-failed", NULL, "cannot accept a connection: %s; trying again in %d ms (%u are open)",
 			    strerror(error), ACCEPT_PAUSE_US / 1000, clients->n);
 	set_listening(clients->options.sockets, false);
-	event_add(&clients->options.sockets->accept_again, &pause);
+	event_add(&clients->options.sockets->accept_retry, &pause);
 }
 
-static void refuse(struct bridge_clients *clients, int fd, const char *text)
+static void reject(struct bridge_clients *clients, int fd, const char *text)
 {
 	(void)send(fd, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT); /* errors are ignored, because the connection is closed anyway */
 	client_drop_input(clients, fd);
@@ -335,42 +335,42 @@ static void set_tcp_options(int fd)
 {
 	set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
 	set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, PROBE_AFTER_S);
-	set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, PROBE_AGAIN_S);
+	set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, PROBE_INTERVAL_S);
 	set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, PROBES);
 	set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
 }
 
-/* Sets TCP_USER_TIMEOUT while the client holds a key as a lock, and clears it otherwise. Keepalive alone can miss a dead client host,
- * because the kernel sends no probes while sent data is unacknowledged. The option is not always set, because it also disconnects live
- * clients that do not read. */
+/* Sets TCP_USER_TIMEOUT while the client holds a lock, and clears it otherwise. Keepalive alone can miss a dead client host, because the
+ * kernel sends no probes while sent data is unacknowledged. The option is not always set, because it also disconnects live clients that do
+ * not read. */
 void client_limit_silence(const struct bridge_client *client)
 {
-	int limit_ms = stream_holds(client->stream) ? (PROBE_AFTER_S + PROBE_AGAIN_S * PROBES) * 1000 : 0;
-	if (client->place->redis)
+	int limit_ms = stream_holds(client->stream) ? (PROBE_AFTER_S + PROBE_INTERVAL_S * PROBES) * 1000 : 0;
+	if (client->listener->redis)
 		set_option(client->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, limit_ms);
 }
 
-static void accept_client(struct bridge_clients *clients, struct socket_place *place, int fd)
+static void accept_client(struct bridge_clients *clients, struct socket_listener *listener, int fd)
 {
-	if (place->refusal[0] != '\0') {
-		client_report_refused(clients, fd, "", "raft.conf has no section for its socket");
-		refuse(clients, fd, place->refusal);
+	if (listener->rejection[0] != '\0') {
+		client_log_rejection(clients, fd, "", "raft.conf has no section for its socket");
+		reject(clients, fd, listener->rejection);
 	} else if (clients->n >= clients->options.connections_max) {
 		bool lacks_descriptors = clients->options.connections_max < clients->options.config->connections_max;
 		service_log_lasting(LOG_WARNING, "too-many-connections", NULL, "rejected a connection: %u are open, which is %s",
 				    clients->options.connections_max,
 				    lacks_descriptors ? "all that the limit of open files allows; raise LimitNOFILE= or ulimit -n"
 						      : "connections_max");
-		client_reject_too_many(clients, place, fd, lacks_descriptors);
-	} else if (place->n_connections >= place->connections_max) {
+		client_reject_too_many(clients, listener, fd, lacks_descriptors);
+	} else if (listener->n_connections >= listener->connections_max) {
 		service_log_lasting(LOG_WARNING, "too-many-connections", NULL,
-				    "rejected a connection: %u are open, which is connections_max of [socket %s]", place->connections_max,
-				    place->space.name);
-		client_reject_too_many(clients, place, fd, false);
+				    "rejected a connection: %u are open, which is connections_max of [socket %s]",
+				    listener->connections_max, listener->space.name);
+		client_reject_too_many(clients, listener, fd, false);
 	} else {
-		if (place->redis)
+		if (listener->redis)
 			set_tcp_options(fd);
-		if (!client_new(clients, place, fd))
+		if (!client_new(clients, listener, fd))
 			close(fd);
 	}
 }
@@ -378,11 +378,11 @@ static void accept_client(struct bridge_clients *clients, struct socket_place *p
 static void on_listener(evutil_socket_t listen_fd, short what, void *arg)
 {
 	struct bridge_clients *clients = arg;
-	struct socket_place *place = clients->options.sockets->places;
+	struct socket_listener *listener = clients->options.sockets->listeners;
 	(void)what;
-	while (place->fd != listen_fd)
-		place++;
-	for (unsigned k = 0; k < ACCEPTS_PER_TURN; k++) {
+	while (listener->fd != listen_fd)
+		listener++;
+	for (unsigned k = 0; k < ACCEPTS_PER_ITERATION; k++) {
 		int fd = accept4(listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 		if (fd < 0 && (errno == EINTR || errno == ECONNABORTED))
 			continue;
@@ -391,50 +391,50 @@ static void on_listener(evutil_socket_t listen_fd, short what, void *arg)
 				pause_accepting(clients, errno);
 			return;
 		}
-		accept_client(clients, place, fd);
+		accept_client(clients, listener, fd);
 	}
 }
 
 /* Begins to accept connections at the socket. If the socket is not open, starts the timer that tries to open it. */
-static bool serve(struct bridge_clients *clients, struct socket_place *place)
+static bool serve(struct bridge_clients *clients, struct socket_listener *listener)
 {
 	const struct timeval pause = {.tv_sec = OPEN_PAUSE_S};
-	if (place->fd < 0)
-		return event_add(&clients->options.sockets->open_again, &pause) == 0;
-	return event_assign(&place->event, clients->options.base, place->fd, EV_READ | EV_PERSIST, on_listener, clients) == 0 &&
-	       event_add(&place->event, NULL) == 0;
+	if (listener->fd < 0)
+		return event_add(&clients->options.sockets->open_retry, &pause) == 0;
+	return event_assign(&listener->event, clients->options.base, listener->fd, EV_READ | EV_PERSIST, on_listener, clients) == 0 &&
+	       event_add(&listener->event, NULL) == 0;
 }
 
-/* Tries again to listen at redis_listen, because another program may have freed the port. That socket is the last of sockets->places. */
-static void on_open_again(evutil_socket_t fd, short what, void *arg)
+/* Tries again to listen at redis_listen, because another program may have freed the port. That socket is the last of sockets->listeners. */
+static void on_open_retry(evutil_socket_t fd, short what, void *arg)
 {
 	struct bridge_clients *clients = arg;
 	struct sockets *sockets = clients->options.sockets;
-	struct socket_place *place = &sockets->places[sockets->n - 1];
+	struct socket_listener *listener = &sockets->listeners[sockets->n - 1];
 	(void)fd;
 	(void)what;
-	place->fd = redis_listen_open(sockets);
-	if (!serve(clients, place))
+	listener->fd = redis_listen_open(sockets);
+	if (!serve(clients, listener))
 		service_log(LOG_ERR, "redis-listen", "cannot listen for Redis clients: out of memory");
-	else if (place->fd >= 0)
+	else if (listener->fd >= 0)
 		service_log(LOG_NOTICE, "redis-listen", "listening for Redis clients at %s, port %u", sockets->config->redis_listen.host,
 			    sockets->config->redis_listen.port);
 }
 
 /* Replaces a listening socket whose file was deleted. After a failure the old socket stays, and the next check tries again. */
-static void reopen(struct bridge_clients *clients, struct socket_place *place)
+static void reopen(struct bridge_clients *clients, struct socket_listener *listener)
 {
-	int fd = listen_at(place->path, place->file.mode);
+	int fd = listen_at(listener->path, listener->file.mode);
 	if (fd < 0)
 		return;
-	event_del(&place->event);
-	close(place->fd);
-	place->fd = fd;
-	socket_file_record(&place->file, fd);
-	if (serve(clients, place))
-		service_log(LOG_WARNING, "socket", "the socket file %s was deleted; created it again", place->path);
+	event_del(&listener->event);
+	close(listener->fd);
+	listener->fd = fd;
+	socket_file_record(&listener->file, fd);
+	if (serve(clients, listener))
+		service_log(LOG_WARNING, "socket", "the socket file %s was deleted; created it again", listener->path);
 	else
-		service_log(LOG_ERR, "socket", "cannot listen at %s: out of memory", place->path);
+		service_log(LOG_ERR, "socket", "cannot listen at %s: out of memory", listener->path);
 }
 
 /* A file counts as deleted when two checks have missed it, so that a successor that removes the file has time to create its own. */
@@ -444,17 +444,17 @@ static void on_check_files(evutil_socket_t fd, short what, void *arg)
 	struct sockets *sockets = clients->options.sockets;
 	(void)fd;
 	(void)what;
-	for (struct socket_place *place = sockets->places; place < sockets->places + sockets->n; place++) {
-		enum socket_file_state before = place->file.seen;
-		const char *path = place->file.address.sun_path;
-		place->file.seen = socket_file_check(&place->file);
-		bool is_deleted = before == SOCKET_FILE_MISSING && place->file.seen == SOCKET_FILE_MISSING;
-		if (is_deleted && place->path != NULL)
-			reopen(clients, place);
+	for (struct socket_listener *listener = sockets->listeners; listener < sockets->listeners + sockets->n; listener++) {
+		enum socket_file_state before = listener->file.seen;
+		const char *path = listener->file.address.sun_path;
+		listener->file.seen = socket_file_check(&listener->file);
+		bool is_deleted = before == SOCKET_FILE_MISSING && listener->file.seen == SOCKET_FILE_MISSING;
+		if (is_deleted && listener->path != NULL)
+			reopen(clients, listener);
 		else if (is_deleted)
 			service_log_lasting(LOG_ERR, "socket", NULL,
 					    "the socket file %s was deleted, so no client can connect; restart its socket unit", path);
-		else if (place->file.seen == SOCKET_FILE_REPLACED && before != SOCKET_FILE_REPLACED)
+		else if (listener->file.seen == SOCKET_FILE_REPLACED && before != SOCKET_FILE_REPLACED)
 			service_log(LOG_WARNING, "socket", "another program has replaced the socket file %s; new clients go there", path);
 	}
 }
@@ -462,38 +462,37 @@ static void on_check_files(evutil_socket_t fd, short what, void *arg)
 bool sockets_serve(struct bridge_clients *clients)
 {
 	struct sockets *sockets = clients->options.sockets;
-	bool serves = event_assign(&sockets->accept_again, clients->options.base, -1, 0, on_accept_again, clients) == 0 &&
-		      event_assign(&sockets->open_again, clients->options.base, -1, 0, on_open_again, clients) == 0 &&
+	bool serves = event_assign(&sockets->accept_retry, clients->options.base, -1, 0, on_accept_retry, clients) == 0 &&
+		      event_assign(&sockets->open_retry, clients->options.base, -1, 0, on_open_retry, clients) == 0 &&
 		      event_assign(&sockets->check_files, clients->options.base, -1, EV_PERSIST, on_check_files, clients) == 0 &&
 		      event_add(&sockets->check_files, &(struct timeval){.tv_sec = CHECK_FILES_S}) == 0;
 	for (unsigned k = 0; serves && k < sockets->n; k++)
-		serves = serve(clients, &sockets->places[k]);
+		serves = serve(clients, &sockets->listeners[k]);
 	return serves;
 }
 
-/* Sockets with the same name are added up, because a socket unit with several ListenStream= lines gives one application several
- * sockets. */
+/* Sockets with the same name are added up, because a socket unit with several ListenStream= lines gives one tenant several sockets. */
 void clients_list_applications(const struct bridge_clients *clients, struct kv_applications *ret_applications,
 			       uint64_t ret_requests[KV_APPLICATIONS_MAX])
 {
 	ret_applications->n = 0;
 	memset(ret_requests, 0, KV_APPLICATIONS_MAX * sizeof *ret_requests);
 	for (unsigned k = 0; k < clients->options.sockets->n; k++) {
-		const struct socket_place *place = &clients->options.sockets->places[k];
-		const struct key_space *space = &place->space;
+		const struct socket_listener *listener = &clients->options.sockets->listeners[k];
+		const struct key_space *space = &listener->space;
 		const char *prefix = space->prefix_size > 0 ? (const char *)space->prefix : "";
 		struct kv_application *row = space->name[0] != '\0' ? kv_applications_add(ret_applications, space->name, prefix) : NULL;
 		if (row == NULL)
 			continue;
-		row->connections += place->n_connections;
-		ret_requests[row - ret_applications->rows] += place->requests;
+		row->connections += listener->n_connections;
+		ret_requests[row - ret_applications->rows] += listener->requests;
 	}
 }
 
 void sockets_stop(struct sockets *sockets)
 {
 	set_listening(sockets, false);
-	event_del(&sockets->accept_again);
-	event_del(&sockets->open_again);
+	event_del(&sockets->accept_retry);
+	event_del(&sockets->open_retry);
 	event_del(&sockets->check_files);
 }

@@ -16,9 +16,9 @@
 
 /* Before closing a connection, the bridge discards the client's input with at most this many reads. That is far more data than a Unix
  * socket buffers. */
-#define DROPPED_PIECES_MAX 64u
-#define LOOK_AGAIN_US 10000    /* the interval between checks whether closing clients have read their answers */
-#define REMOTE_READING_MS 500u /* the time that a TCP client gets to read an answer when the bridge stops */
+#define DROPPED_CHUNKS_MAX 64u
+#define DRAIN_CHECK_US 10000   /* the interval between checks whether closing clients have read their replies */
+#define REMOTE_READING_MS 500u /* the time that a TCP client gets to read a reply when the bridge stops */
 
 uint64_t clock_now_ms(void)
 {
@@ -31,7 +31,7 @@ uint64_t clock_wall_us(void)
 }
 
 /* Discards input of a closing client, and notices when the client has closed the connection. */
-static void drop_piece(struct bridge_client *client)
+static void drop_chunk(struct bridge_client *client)
 {
 	ssize_t n = recv(client->fd, client->clients->shared, SHARED_SIZE, MSG_DONTWAIT);
 	if (n == 0 || (n < 0 && errno != EAGAIN && errno != EWOULDBLOCK && errno != EINTR))
@@ -43,7 +43,7 @@ static void on_client(evutil_socket_t fd, short what, void *arg)
 	struct bridge_client *client = arg;
 	raft_assert(client->fd == fd);
 	if (client->closing) {
-		drop_piece(client);
+		drop_chunk(client);
 		return;
 	}
 	if (client->watched == WATCH_GONE) {
@@ -83,7 +83,7 @@ void client_drop_input(struct bridge_clients *clients, int fd)
 {
 	if (shutdown(fd, SHUT_RD) < 0) /* After this call the client cannot send more, unless the socket is TCP. */
 		return;
-	for (unsigned k = 0; k < DROPPED_PIECES_MAX && recv(fd, clients->shared, SHARED_SIZE, MSG_DONTWAIT) > 0; k++)
+	for (unsigned k = 0; k < DROPPED_CHUNKS_MAX && recv(fd, clients->shared, SHARED_SIZE, MSG_DONTWAIT) > 0; k++)
 		;
 }
 
@@ -105,7 +105,7 @@ void client_socket_close(struct bridge_client *client)
 	close(client->fd);
 }
 
-void client_report_refused(struct bridge_clients *clients, int fd, const char *name, const char *why)
+void client_log_rejection(struct bridge_clients *clients, int fd, const char *name, const char *why)
 {
 	struct ucred from;
 	socklen_t size = sizeof from;
@@ -115,15 +115,15 @@ void client_report_refused(struct bridge_clients *clients, int fd, const char *n
 	if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &from, &size) < 0)
 		return; /* not a Unix socket */
 	(void)snprintf(subject, sizeof subject, "%u %s", from.uid, name);
-	reports_expire(&clients->refused, now_us);
-	if (reports_has(&clients->refused, subject) || !reports_add(&clients->refused, subject, now_us))
+	reports_expire(&clients->rejections, now_us);
+	if (reports_has(&clients->rejections, subject) || !reports_add(&clients->rejections, subject, now_us))
 		return;
 	if (name[0] != '\0')
 		(void)snprintf(socket, sizeof socket, " at [socket %s]", name);
 	service_log(LOG_NOTICE, "refused-user", "rejected a request from user %u, process %d%s: %s", from.uid, (int)from.pid, socket, why);
 }
 
-/* The end of the bridge --------------------------------------------------------------------------------- */
+/* Shutdown ---------------------------------------------------------------------------------------------- */
 
 /* Shuts down the reading side of a client's connection. The bridge still reads the requests that the client has already sent. The
  * client's later sends fail with EPIPE, so the client knows that those requests are not executed. */
@@ -139,14 +139,14 @@ static bool has_read_all(const struct bridge_client *client)
 	struct tcp_info info;
 	socklen_t size = sizeof info;
 	int unread = 0;
-	if (!client->place->redis)
+	if (!client->listener->redis)
 		return ioctl(client->fd, TIOCOUTQ, &unread) < 0 || unread == 0;
-	/* TCP does not show whether the client has read its answers, so they count as read a fixed time after the last send. */
+	/* TCP does not show whether the client has read its replies, so they count as read a fixed time after the last send. */
 	return getsockopt(client->fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0 || info.tcpi_last_data_sent >= REMOTE_READING_MS;
 }
 
-/* Shuts down only the output, so that the client's writes still succeed until it has read all answers. That matters because some
- * libraries react to a failed write by dropping unread answers and sending those requests again. */
+/* Shuts down only the output, so that the client's writes still succeed until it has read all replies. That matters because some libraries
+ * react to a failed write by dropping unread replies and sending those requests again. */
 static void begin_close(struct bridge_client *client)
 {
 	client->leaving = client->closing = true;
@@ -176,7 +176,7 @@ void client_socket_leave(struct bridge_client *client)
 	int unread = 0;
 	if (client->dead)
 		return;
-	if (!client->speaker.codec->ends_quietly) {
+	if (!client->codec_state.codec->ends_quietly) {
 		if (!client->leaving)
 			end_input(client);
 	} else if (client->leaving) {
@@ -198,13 +198,13 @@ static void stop_reading(struct bridge_client *client)
 
 void clients_stop(struct bridge_clients *clients)
 {
-	const struct timeval interval = {.tv_usec = LOOK_AGAIN_US};
+	const struct timeval interval = {.tv_usec = DRAIN_CHECK_US};
 	struct event *timer = &clients->options.sockets->drain_timer;
 	struct bridge_client *client;
 	raft_assert(!clients->stopping);
 	sockets_stop(clients->options.sockets);
 	clients->stopping = true;
-	/* If the timer for closing finished connections cannot be started, clients_hurry closes them later. */
+	/* If the timer for closing finished connections cannot be started, clients_stop_reading closes them later. */
 	if (event_assign(timer, clients->options.base, -1, EV_PERSIST, on_drain_timer, clients) == 0)
 		(void)event_add(timer, &interval);
 	engine_stop(clients->options.engine, clock_now_ms());
@@ -216,14 +216,14 @@ void clients_stop(struct bridge_clients *clients)
 	}
 }
 
-void clients_hurry(struct bridge_clients *clients)
+void clients_stop_reading(struct bridge_clients *clients)
 {
 	struct bridge_client *client;
 	raft_assert(clients->stopping);
 	TAILQ_FOREACH(client, &clients->all, all)
 	{
 		if (client->closing)
-			client_kill(client); /* the client has not read its last answers in time */
+			client_kill(client); /* the client has not read its last replies in time */
 		else if (!client->leaving && !client->dead)
 			stop_reading(client);
 	}

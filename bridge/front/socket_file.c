@@ -1,4 +1,5 @@
-/* Tells whether the file of a listening Unix socket is still there. Cleaners delete such files, and the next bridge may replace them. */
+/* Checks whether the file of a listening Unix socket still exists. Temporary-file cleaners delete such files, and the next bridge may
+ * replace them. */
 #include "bridge/front/internal.h"
 
 #include <errno.h>

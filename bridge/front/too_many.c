@@ -1,5 +1,5 @@
 /*
- * Tells a client beyond the connection limit why it is disconnected, in its own protocol. A Unix socket serves both protocols, so the
+ * Sends a client beyond the connection limit an error in its own protocol, and disconnects it. A Unix socket serves both protocols, so the
  * bridge waits briefly for the client's first bytes.
  */
 #include "bridge/front/internal.h"
@@ -49,13 +49,13 @@ static void on_beyond_descriptors(evutil_socket_t fd, short what, void *arg)
 	reject(clients, fd, false, true);
 }
 
-void client_reject_too_many(struct bridge_clients *clients, const struct socket_place *place, int fd, bool lacks_descriptors)
+void client_reject_too_many(struct bridge_clients *clients, const struct socket_listener *listener, int fd, bool lacks_descriptors)
 {
 	const struct timeval wait = {.tv_usec = WAIT_US};
-	if (!place->redis && clients->n_rejecting < WAITING_MAX &&
-	    event_base_once(event_get_base(&place->event), fd, EV_READ, lacks_descriptors ? on_beyond_descriptors : on_beyond_setting,
+	if (!listener->redis && clients->n_rejecting < WAITING_MAX &&
+	    event_base_once(event_get_base(&listener->event), fd, EV_READ, lacks_descriptors ? on_beyond_descriptors : on_beyond_setting,
 			    clients, &wait) == 0)
 		clients->n_rejecting++;
 	else
-		reject(clients, fd, place->redis, lacks_descriptors);
+		reject(clients, fd, listener->redis, lacks_descriptors);
 }

@@ -1,4 +1,4 @@
-/* Translates the cluster's answers into Redis replies. The request's enum resp_form selects the format. */
+/* Translates the engine's results (struct answer) into Redis replies. The request's enum resp_form selects the format. */
 #include "bridge/resp/internal.h"
 
 #include "common/base/hash.h"
@@ -25,12 +25,12 @@ static const char *const fixed_replies[RESP_FORM_3][KV_STEP_MISMATCH + 1] = {
 	[FORM_PRESENT] = {":0", NIL, NIL},
 	[FORM_SIGN] = {":1", ":-1", ":-1"},
 	[FORM_OK_OR_ZERO] = {"+OK", ":0", ":0"},
-	[FORM_GETEX_REFUSED] = {"-ERR invalid expire time in 'getex' command", NIL, NIL},
+	[FORM_GETEX_INVALID] = {"-ERR invalid expire time in 'getex' command", NIL, NIL},
 	[FORM_GETEX_NO_TIME] = {NO_INTEGER, NIL, NIL},
-	[FORM_EXTEND_REFUSED] = {"-ERR invalid expire time in 'pexpire' command", ":0", ":0"},
+	[FORM_EXTEND_INVALID] = {"-ERR invalid expire time in 'pexpire' command", ":0", ":0"},
 	[FORM_EXTEND_NO_TIME] = {NO_INTEGER, ":0", ":0"},
-	[FORM_ARGUMENT_REFUSED] = {BAD_ARGUMENT, BAD_ARGUMENT, NIL},
-	[FORM_OWN_TAKEN] = {"+OK", "+OK", "-ERR ERROR"},
+	[FORM_ARGUMENT_INVALID] = {BAD_ARGUMENT, BAD_ARGUMENT, NIL},
+	[FORM_OWN_ACQUIRED] = {"+OK", "+OK", "-ERR ERROR"},
 	[FORM_OWN_RELEASED] = {":1", "+OK", "-ERR ERROR"},
 	[FORM_OWN_TTL] = {NULL, "+OK", "-ERR ERROR"},
 	[FORM_HOLDER_PTTL] = {NULL, ":-3", ":-3"},
@@ -42,7 +42,7 @@ static const char *const fixed_replies[RESP_FORM_3][KV_STEP_MISMATCH + 1] = {
 	[FORM_COUNTER] = {NULL, NIL, NIL},
 };
 
-/* Writes the reply for a single step's result. */
+/* Writes the reply for a single operation's result. */
 static void write_result(struct resp_writer *writer, uint8_t form, const struct kv_result *result, uint64_t time_ms)
 {
 	const char *fixed = fixed_replies[form][result->status < KV_STEP_MISMATCH ? result->status : KV_STEP_MISMATCH];
@@ -169,39 +169,41 @@ static void write_results(struct resp *resp, struct resp_writer *writer, uint8_t
 		resp_put_integer(writer, n_done);
 }
 
-static void write_failed_check(const struct speaker *speaker, uint8_t form, const struct kv_step *check, const struct kv_result *result,
-			       struct resp_writer *writer)
+static void write_failed_check(const struct codec_state *codec_state, uint8_t form, const struct kv_step *check,
+			       const struct kv_result *result, struct resp_writer *writer)
 {
 	if (form == FORM_RAFT_TXN)
-		resp_write_raft_mismatch(speaker, check, result, writer);
+		resp_write_raft_mismatch(codec_state, check, result, writer);
 	else if (form == FORM_HELD || (form == FORM_EXEC && check->condition == KV_IF_REVISION))
 		resp_put_error(writer, "LOST the lock no longer has this fencing token; nothing was written. Acquire the lock again");
 	else if (form == FORM_EXEC)
 		resp_put_null_array(writer);
-	else if (form == FORM_SET || form == FORM_SHORTEST_TTL || form == FORM_NOTED)
+	else if (form == FORM_SET || form == FORM_SHORTEST_TTL || form == FORM_SAVED_INTEGER)
 		resp_put_null(writer);
 	else
 		resp_put_integer(writer, 0);
 }
 
-/* Writes the reply to one command whose check steps passed. `answer` must hold only that command's data, not that of a whole EXEC. */
-static void write_command(struct speaker *speaker, const struct answer *answer, struct kv_results results, struct resp_writer *writer)
+/* Writes the reply to one command whose check operations passed. `answer` must hold only that command's data, not that of a whole EXEC. */
+static void write_command(struct codec_state *codec_state, const struct answer *answer, struct kv_results results,
+			  struct resp_writer *writer)
 {
 	uint8_t form = answer->form;
 	struct kv_result result = {0};
 	int64_t number;
 	if (form == FORM_RAFT_TXN) {
-		resp_write_raft_txn(speaker, answer, results, writer);
+		resp_write_raft_txn(codec_state, answer, results, writer);
 	} else if (form == FORM_WATCH) {
-		resp_take_watched(speaker->state, answer);
+		resp_record_watched(codec_state->data, answer);
 		resp_put_simple(writer, "OK");
-	} else if (resp_write_left_out(writer, results, form == FORM_VALUES)) {
+	} else if (resp_write_skipped(writer, results, form == FORM_VALUES)) {
 		if (form == FORM_VALUES)
-			resp_record_rejection(speaker->codec->arg, speaker->state, "mget", "the values have more than 1 MiB together");
+			resp_record_rejection(codec_state->codec->arg, codec_state->data, "mget",
+					      "the values have more than 1 MiB together");
 	} else if (form == FORM_HELD) {
 		resp_put_simple(writer, "OK");
-	} else if (form == FORM_NOTED) {
-		memcpy(&number, answer->notes, sizeof number);
+	} else if (form == FORM_SAVED_INTEGER) {
+		memcpy(&number, answer->context, sizeof number);
 		resp_put_integer(writer, number);
 	} else if (form == FORM_CLEARED) {
 		resp_put_integer(writer, (int64_t)answer->total);
@@ -209,117 +211,118 @@ static void write_command(struct speaker *speaker, const struct answer *answer, 
 		resp_write_limiter(answer, results, writer);
 	} else if (form == FORM_SCAN || form == FORM_KEYS || form == FORM_RANDOM || form == FORM_DBSIZE) {
 		(void)kv_results_next(&results, &result);
-		resp_write_listed(speaker, answer, &result, writer);
+		resp_write_listed(codec_state, answer, &result, writer);
 	} else if (form == FORM_ENCODING) {
 		write_encoding(writer, results);
 	} else if (form == FORM_SHORTEST_TTL) {
 		write_shortest_ttl(writer, results);
 	} else {
-		write_results(speaker->codec->arg, writer, form, results);
+		write_results(codec_state->codec->arg, writer, form, results);
 	}
 }
 
-/* Consumes the steps and results of a command inside EXEC, and writes that command's reply. */
-static void write_queued(struct speaker *speaker, struct answer *part, const struct resp_note *note, struct kv_steps *steps,
-			 struct kv_results *results, struct resp_writer *writer)
+/* Consumes the operations and results of a command inside EXEC, and writes that command's reply. */
+static void write_queued(struct codec_state *codec_state, struct answer *part, const struct resp_exec_record *record,
+			 struct kv_steps *steps, struct kv_results *results, struct resp_writer *writer)
 {
 	struct kv_results own = *results;
 	struct kv_step step;
 	struct kv_result result;
 	bool failed = false;
 	part->body = steps->cursor;
-	for (unsigned k = 0; k < note->n_steps && kv_steps_next(steps, &step) && kv_results_next(results, &result); k++) {
-		if (k >= note->n_checks || failed)
+	for (unsigned k = 0; k < record->n_steps && kv_steps_next(steps, &step) && kv_results_next(results, &result); k++) {
+		if (k >= record->n_checks || failed)
 			continue;
 		failed = result.status == KV_STEP_MISMATCH;
 		if (failed)
-			write_failed_check(speaker, part->form, &step, &result, writer);
+			write_failed_check(codec_state, part->form, &step, &result, writer);
 		part->body = steps->cursor;
 		own = *results;
 	}
 	part->body_size = (uint32_t)(steps->cursor - part->body);
 	own.size -= results->size;
 	if (!failed)
-		write_command(speaker, part, own, writer);
+		write_command(codec_state, part, own, writer);
 }
 
-void resp_write_exec(struct speaker *speaker, const struct answer *answer, struct kv_results results, struct resp_writer *writer)
+void resp_write_exec(struct codec_state *codec_state, const struct answer *answer, struct kv_results results, struct resp_writer *writer)
 {
-	const uint8_t *notes = answer->notes, *end = notes + answer->notes_size;
+	const uint8_t *context = answer->context, *end = context + answer->context_size;
 	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size}, rest = steps;
 	struct answer part = *answer;
 	struct kv_step step;
-	struct resp_note note;
+	struct resp_exec_record record;
 	uint32_t n;
 	while (kv_steps_next(&rest, &step) && step.operation == KV_STEP_CHECK)
-		steps = rest; /* Skip the leading check steps, because a check that passes has no result. */
-	memcpy(&n, notes, sizeof n);
+		steps = rest; /* Skip the leading check operations, because a check that passes has no result. */
+	memcpy(&n, context, sizeof n);
 	resp_put_array(writer, n);
-	for (notes += sizeof n; notes < end; notes += sizeof note + note.size) {
-		memcpy(&note, notes, sizeof note);
-		part.form = note.form;
-		part.notes = notes + sizeof note;
-		part.notes_size = note.size;
-		if (note.n_steps > 0)
-			write_queued(speaker, &part, &note, &steps, &results, writer);
+	for (context += sizeof n; context < end; context += sizeof record + record.size) {
+		memcpy(&record, context, sizeof record);
+		part.form = record.form;
+		part.context = context + sizeof record;
+		part.context_size = record.size;
+		if (record.n_steps > 0)
+			write_queued(codec_state, &part, &record, &steps, &results, writer);
 		else
-			resp_put_bytes(writer, part.notes, note.size);
+			resp_put_bytes(writer, part.context, record.size);
 	}
 }
 
-static void write_transaction(struct speaker *speaker, const struct answer *answer, struct resp_writer *writer)
+static void write_transaction(struct codec_state *codec_state, const struct answer *answer, struct resp_writer *writer)
 {
 	struct kv_results results;
 	bool valid = kv_results_decode(answer->data, answer->size, &results);
-	raft_assert(valid); /* Decoding cannot fail, because the session has already validated the answer. */
+	raft_assert(valid); /* Decoding cannot fail, because the session has already validated the reply. */
 	if (answer->kind == ANSWER_CHECK_FAILED) {
 		struct kv_result result = {0};
 		(void)kv_results_next(&results, &result);
 		const struct kv_step check = answer_step(answer, result.number);
-		write_failed_check(speaker, answer->form, &check, &result, writer);
+		write_failed_check(codec_state, answer->form, &check, &result, writer);
 	} else if (answer->form == FORM_EXEC) {
-		resp_write_exec(speaker, answer, results, writer);
+		resp_write_exec(codec_state, answer, results, writer);
 	} else {
-		write_command(speaker, answer, results, writer);
+		write_command(codec_state, answer, results, writer);
 	}
 }
 
-/* Returns true if the answer is the refusal of a PUBLISH by a cluster that knows no transactions (below feature level 3). The message is
- * then delivered on this host, as in other old clusters. */
-static bool is_refused_publish(const struct answer *answer)
+/* Returns true if a PUBLISH was rejected by a cluster that does not support transactions (below feature level 3). The message is then
+ * delivered on this host, as in other old clusters. */
+static bool is_rejected_publish(const struct answer *answer)
 {
-	return answer->form == FORM_NOTED && answer->kind == ANSWER_PROBLEM && answer->problem->error == LINE_E_UNKNOWN_COMMAND &&
+	return answer->form == FORM_SAVED_INTEGER && answer->kind == ANSWER_PROBLEM && answer->problem->error == LINE_E_UNKNOWN_COMMAND &&
 	       answer_step(answer, 0).operation == KV_MUTED_OPERATION;
 }
 
-static void write_answer(struct speaker *speaker, const struct answer *answer, struct resp_writer *writer)
+static void write_answer(struct codec_state *codec_state, const struct answer *answer, struct resp_writer *writer)
 {
-	struct resp *resp = speaker->codec->arg;
-	struct resp_client *client = speaker->state;
+	struct resp *resp = codec_state->codec->arg;
+	struct resp_client *client = codec_state->data;
 	uint8_t form = answer->form;
-	/* A request that the bridge itself has refused has no notes. */
-	if ((form == FORM_SUBSCRIBE || form == FORM_PSUBSCRIBE) && answer->notes_size > 0) {
+	/* A request that the bridge itself has rejected has no saved context. */
+	if ((form == FORM_SUBSCRIBE || form == FORM_PSUBSCRIBE) && answer->context_size > 0) {
 		resp_begin_subscriptions(resp, client, answer, writer);
 	} else if (form == FORM_LONG_READ) {
-		resp_long_read_take(resp, client, answer);
-	} else if (form == FORM_INFO || (form == FORM_CONFIG && answer->notes_size > 0)) {
+		resp_long_read_handle(resp, client, answer);
+	} else if (form == FORM_INFO || (form == FORM_CONFIG && answer->context_size > 0)) {
 		resp_write_server(resp, answer, writer);
-	} else if (is_refused_publish(answer)) {
-		write_command(speaker, answer, (struct kv_results){0}, writer);
+	} else if (is_rejected_publish(answer)) {
+		write_command(codec_state, answer, (struct kv_results){0}, writer);
 	} else if (answer->kind == ANSWER_PROBLEM) {
 		if (form == FORM_WATCH)
-			resp_take_watched(client, answer);
+			resp_record_watched(client, answer);
 		resp_write_problem(answer, writer);
 	} else if (answer->kind == ANSWER_RESULTS || answer->kind == ANSWER_CHECK_FAILED) {
-		write_transaction(speaker, answer, writer);
+		write_transaction(codec_state, answer, writer);
 	} else if (answer->kind == ANSWER_PAGE) {
-		resp_write_page(speaker, answer, writer);
+		resp_write_page(codec_state, answer, writer);
 	} else if (form == FORM_HOLD && answer->kind != ANSWER_NOT_FOUND) {
 		const uint8_t *value = answer->data != NULL ? answer->data : (const uint8_t *)"";
 		bool is_done = answer->kind == ANSWER_OK;
 		resp_write_raft_pair(writer, is_done, answer->number, is_done ? NULL : value, answer->size);
-	} else if (form != FORM_RAFT_WATCH) { /* A client would mistake an OK for RAFT.WATCH for the reply to its next command. */
-		/* The answer to a plain put, get or delete is written like the result of its step. */
+	} else if (form !=
+		   FORM_RAFT_WATCH) { /* RAFT.WATCH gets no OK, because a client would mistake it for the reply to its next command. */
+		/* The reply to a plain put, get or delete is written like the result of its step. */
 		const struct kv_result result = {.status = answer->kind == ANSWER_NOT_FOUND ? KV_STEP_NOT_FOUND : KV_STEP_OK,
 						 .has_value = answer->kind == ANSWER_VALUE,
 						 .revision = answer->number,
@@ -331,20 +334,21 @@ static void write_answer(struct speaker *speaker, const struct answer *answer, s
 }
 
 /* If the request published messages that the cluster is too old to replicate, they go to this bridge's subscribers before the reply. */
-void resp_write_answer(struct speaker *speaker, const struct answer *answer, struct output *output)
+void resp_write_answer(struct codec_state *codec_state, const struct answer *answer, struct output *output)
 {
-	struct resp *resp = speaker->codec->arg;
-	struct resp_client *client = speaker->state;
+	struct resp *resp = codec_state->codec->arg;
+	struct resp_client *client = codec_state->data;
 	struct resp_writer writer = {.output = output, .version = (answer->form & RESP_FORM_3) != 0 ? 3 : 2};
 	struct answer plain = *answer;
 	plain.form &= (uint8_t)~RESP_FORM_3;
-	resp->effort = 0;
+	resp->cost_ns = 0;
 	if (plain.form == FORM_SUBSCRIBE || plain.form == FORM_PSUBSCRIBE)
 		client->subscribing = false;
-	if (((plain.form == FORM_EXEC || plain.form == FORM_NOTED) && answer->kind == ANSWER_RESULTS) || is_refused_publish(&plain))
+	if (((plain.form == FORM_EXEC || plain.form == FORM_SAVED_INTEGER) && answer->kind == ANSWER_RESULTS) ||
+	    is_rejected_publish(&plain))
 		resp_send_muted(resp, client, answer, output);
 	uint32_t mark = resp_mark(&writer);
-	write_answer(speaker, &plain, &writer);
-	output->work += (uint32_t)(resp->effort / RESP_EFFORT_PER_WORK);
+	write_answer(codec_state, &plain, &writer);
+	output->work += (uint32_t)(resp->cost_ns / RESP_NS_PER_WORK);
 	resp->stats.errors += !output->failed && resp_mark(&writer) > mark && output->buffer->bytes[output->buffer->at + mark] == '-';
 }

@@ -1,9 +1,10 @@
-/* Runs a command's handler, and has what handlers share: errors, arguments and steps. The error texts match Redis 7.0. */
+/* Runs a command's handler, and provides the helpers that handlers share for errors, arguments and operations. The error texts match Redis
+ * 7.0. */
 #include "bridge/resp/internal.h"
 
 const struct line_word resp_message_key = {(const uint8_t *)"!", 1};
 
-/* Steps ---------------------------------------------------------------------------------------------------- */
+/* Operations ----------------------------------------------------------------------------------------------- */
 
 static struct kv_step *new_step(struct resp *resp)
 {
@@ -28,7 +29,7 @@ void resp_check_key(struct resp_call *call, const struct line_word *key)
 
 struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *key)
 {
-	static struct kv_step nowhere; /* If no step can be added, this dummy is returned, so that callers need no NULL check. */
+	static struct kv_step nowhere; /* If no operation can be added, this dummy is returned, so that callers need no NULL check. */
 	struct resp *resp = call->resp;
 	struct kv_step *step = resp->n_steps < KV_STEPS_MAX ? new_step(resp) : NULL;
 	resp_check_key(call, key);
@@ -78,19 +79,19 @@ uint8_t *resp_scratch(struct resp_call *call, size_t size)
 	return (uint8_t *)(scratch + 1);
 }
 
-void resp_add_note(struct resp_call *call, const void *bytes, size_t size)
+void resp_add_context(struct resp_call *call, const void *bytes, size_t size)
 {
-	struct output notes = {.pool = call->resp->options.pool, .buffer = &call->resp->notes};
-	output_add(&notes, bytes, size);
-	call->resp->overflow |= notes.failed;
-	if (notes.failed)
+	struct output context = {.pool = call->resp->options.pool, .buffer = &call->resp->context};
+	output_add(&context, bytes, size);
+	call->resp->overflow |= context.failed;
+	if (context.failed)
 		call->problem = RESP_NO_MEMORY;
 }
 
-void resp_spend(struct resp_call *call, uint64_t effort)
+void resp_add_cost(struct resp_call *call, uint64_t cost_ns)
 {
-	call->resp->effort += effort;
-	call->resp->overflow |= call->in_exec && call->resp->effort > RESP_EFFORT_MAX;
+	call->resp->cost_ns += cost_ns;
+	call->resp->overflow |= call->in_exec && call->resp->cost_ns > RESP_BUDGET_NS;
 }
 
 struct kv_range *resp_range(struct resp_call *call, const uint8_t *prefix, size_t prefix_size)
@@ -181,7 +182,7 @@ void resp_set_time(struct resp_call *call, struct kv_step *step, enum resp_time 
 
 /* Running -------------------------------------------------------------------------------------------------- */
 
-/* Returns true if all steps fit into a log entry. */
+/* Returns true if all operations fit into a log entry. */
 static bool fits(const struct resp *resp)
 {
 	size_t size = 0;
@@ -209,7 +210,7 @@ bool resp_run(struct resp_call *call)
 	if (!resp_has_failed(call))
 		resp_guard_database(call, n_steps);
 	if (!TAILQ_EMPTY(&resp->monitors))
-		resp_show(call);
+		resp_feed_monitors(call);
 	if (resp_has_failed(call)) {
 		resp->n_steps = n_steps;
 		resp->reply.len = call->error_end > 0 ? call->error_end : call->reply_at;
@@ -218,9 +219,9 @@ bool resp_run(struct resp_call *call)
 		resp_record_error(call);
 		return false;
 	}
-	bool asks = resp->n_steps > n_steps || call->request.range != NULL || call->request.kind == REQUEST_HOLD ||
-		    call->request.kind == REQUEST_STATUS;
-	if (!asks && resp->reply.len == call->reply_at)
+	bool needs_cluster = resp->n_steps > n_steps || call->request.range != NULL || call->request.kind == REQUEST_HOLD ||
+			     call->request.kind == REQUEST_STATUS;
+	if (!needs_cluster && resp->reply.len == call->reply_at)
 		resp_put_simple(&call->reply, "OK");
-	return asks;
+	return needs_cluster;
 }

@@ -4,12 +4,12 @@
  */
 #include "bridge/resp/internal.h"
 
-#define TRANSACTION_WORK 2u /* what a transaction costs more than a plain request, apart from its steps */
+#define TRANSACTION_WORK 2u /* the extra cost of a transaction over a plain request, not counting its operations */
 #define END_WORK 16u	    /* the subscriptions that are freed at once when a connection ends */
 
 /* From a command to a cluster request ---------------------------------------------------------------------- */
 
-/* Turns a transaction of one step into a plain put, get or delete request, which is cheaper. Returns false if no plain request is
+/* Turns a transaction of one operation into a plain put, get or delete request, which is cheaper. Returns false if no plain request is
  * equivalent. */
 static bool finish_simple(const struct resp_call *call, const struct kv_step *step, struct request_call *ret_call)
 {
@@ -35,8 +35,8 @@ static void finish(const struct resp_call *call, struct request_call *made)
 	*made = call->request;
 	made->form = (uint8_t)(call->form | (call->client->version == 3 ? RESP_FORM_3 : 0));
 	made->timeout_ms = resp->options.timeout_ms != 0 ? resp->options.timeout_ms : RESP_TIMEOUT_MS;
-	made->notes = resp->notes.bytes;
-	made->notes_size = resp->notes.len;
+	made->context = resp->context.bytes;
+	made->context_size = resp->context.len;
 	if (made->range != NULL && made->kind == REQUEST_STALE)
 		resp->range.flags |= KV_GET_STALE;
 	for (size_t k = 0; k < resp->n_steps; k++)
@@ -97,7 +97,7 @@ static bool reject(struct resp_call *call)
 static bool dispatch(struct resp_call *call)
 {
 	struct resp_client *client = call->client;
-	bool asks = false;
+	bool needs_cluster = false;
 	call->waits = client->subscribing;
 	if (call->waits)
 		return false;
@@ -110,21 +110,21 @@ static bool dispatch(struct resp_call *call)
 	uint16_t flags = call->command->flags;
 	client->last_command = call->command;
 	call->waits = ((flags & RESP_UNWATCHES) != 0 && client->pending_watches > 0) ||
-		      ((flags & RESP_ALONE) != 0 && client->speaker->busy) || resp_waits_for_subscribers(call);
+		      ((flags & RESP_ALONE) != 0 && client->codec_state->busy) || resp_waits_for_subscribers(call);
 	if (call->waits || reject(call))
 		return false;
 	if (client->in_multi && (flags & RESP_NOT_QUEUED) == 0)
 		resp_enqueue(call);
 	else
-		asks = resp_run(call);
+		needs_cluster = resp_run(call);
 	if (!call->waits)
 		count(call);
-	return asks;
+	return needs_cluster;
 }
 
 /* Bytes ---------------------------------------------------------------------------------------------------- */
 
-/* Frees the memory that the previous request's steps pointed to. */
+/* Frees the memory that the previous request's operations pointed to. */
 static void free_parts(struct resp *resp)
 {
 	resp_free_spent(resp);
@@ -135,24 +135,24 @@ static void free_parts(struct resp *resp)
 	}
 }
 
-static struct resp_client *client_of(struct speaker *speaker)
+static struct resp_client *client_of(struct codec_state *codec_state)
 {
-	struct resp *resp = speaker->codec->arg;
-	struct resp_client *client = speaker->state;
+	struct resp *resp = codec_state->codec->arg;
+	struct resp_client *client = codec_state->data;
 	if (client != NULL)
 		return client;
 	client = memory_zero(1, sizeof *client);
 	if (client == NULL)
 		return NULL;
-	client->speaker = speaker;
+	client->codec_state = codec_state;
 	client->version = 2;
 	TAILQ_INIT(&client->subscriptions);
-	client->reader.needs_auth = resp_needs_password(resp, speaker);
+	client->reader.needs_auth = resp_needs_password(resp, codec_state);
 	client->id = ++resp->last_id;
 	client->since_us = resp->options.time_us();
 	TAILQ_INSERT_TAIL(&resp->clients, client, entry);
 	resp->stats.connections++;
-	speaker->state = client;
+	codec_state->data = client;
 	return client;
 }
 
@@ -188,7 +188,7 @@ static int reject_too_big(struct resp *resp, struct resp_client *client, struct 
 	return answered(resp, ret_input);
 }
 
-/* The reader's limits are those of MGET and EXISTS. Other commands are not prepared for so much work in one piece. */
+/* The reader's limits are those of MGET and EXISTS. Other commands cannot split their work, so they have lower limits. */
 static bool is_too_big(const struct resp *resp, const struct resp_client *client, size_t size)
 {
 	return (resp->words.n > RESP_USUAL_WORDS_MAX || size > RESP_USUAL_SIZE_MAX) &&
@@ -199,12 +199,12 @@ static bool is_too_big(const struct resp *resp, const struct resp_client *client
 static int continue_long_read(struct resp *resp, struct resp_client *client, struct resp_writer reply, struct codec_input *ret_input)
 {
 	struct resp_call call = {.resp = resp, .client = client, .reply = reply};
-	if (client->speaker->busy)
+	if (client->codec_state->busy)
 		return CODEC_WAIT;
-	bool asks = resp_long_read_continue(&call);
-	ret_input->work = (uint32_t)(resp->effort / RESP_EFFORT_PER_WORK + resp->n_steps);
-	ret_input->taken = asks ? 0 : 1;
-	if (!asks)
+	bool needs_cluster = resp_long_read_continue(&call);
+	ret_input->work = (uint32_t)(resp->cost_ns / RESP_NS_PER_WORK + resp->n_steps);
+	ret_input->consumed = needs_cluster ? 0 : 1;
+	if (!needs_cluster)
 		return answered(resp, ret_input);
 	finish(&call, &ret_input->call);
 	return CODEC_CALL;
@@ -213,20 +213,20 @@ static int continue_long_read(struct resp *resp, struct resp_client *client, str
 static int execute(struct resp *resp, struct resp_client *client, struct resp_writer reply, uint8_t *bytes, struct codec_input *ret_input)
 {
 	struct resp_call call = {.resp = resp, .client = client, .words = resp->words.words, .n = resp->words.n, .reply = reply};
-	bool asks = dispatch(&call);
+	bool needs_cluster = dispatch(&call);
 	ret_input->last = call.last;
-	ret_input->work = (uint32_t)(resp->effort / RESP_EFFORT_PER_WORK + call.n / 4 + resp->n_steps / 2);
+	ret_input->work = (uint32_t)(resp->cost_ns / RESP_NS_PER_WORK + call.n / 4 + resp->n_steps / 2);
 	if (call.waits) {
 		if (resp->line.len > 0)
 			memcpy(bytes, resp->line.bytes + resp->line.at, resp->line.len);
-		ret_input->taken = 0;
+		ret_input->consumed = 0;
 		return CODEC_WAIT;
 	}
 	if (client->long_read != NULL) {
-		ret_input->taken--;
+		ret_input->consumed--;
 		return CODEC_EMPTY;
 	}
-	if (!asks)
+	if (!needs_cluster)
 		return answered(resp, ret_input);
 	finish(&call, &ret_input->call);
 	ret_input->work += ret_input->call.n_steps > 0 ? TRANSACTION_WORK : 0;
@@ -234,38 +234,38 @@ static int execute(struct resp *resp, struct resp_client *client, struct resp_wr
 }
 
 /* Discards the rest of an inline request. */
-static int skip_line(struct speaker *speaker, const uint8_t *bytes, size_t len, size_t *ret_taken)
+static int skip_line(struct codec_state *codec_state, const uint8_t *bytes, size_t len, size_t *ret_consumed)
 {
 	const uint8_t *newline = memchr(bytes, '\n', len);
-	speaker->skipping = newline == NULL;
-	*ret_taken = newline != NULL ? (size_t)(newline - bytes) + 1 : len;
+	codec_state->skipping = newline == NULL;
+	*ret_consumed = newline != NULL ? (size_t)(newline - bytes) + 1 : len;
 	return newline != NULL ? CODEC_EMPTY : CODEC_MORE;
 }
 
-/* Completes a "$length" line of a discarded request, if the line was split between two reads. The first part is in client->cut. Resets
- * client->cut_size once the line is complete. */
-static int join_cut(struct resp *resp, struct resp_client *client, const uint8_t *bytes, size_t len, size_t *ret_taken,
-		    struct resp_problem *ret_problem)
+/* Completes a "$length" line of a discarded request, if the line was split between two reads. The first part is in client->split_length.
+ * Resets client->split_length_size once the line is complete. */
+static int join_split_length(struct resp *resp, struct resp_client *client, const uint8_t *bytes, size_t len, size_t *ret_consumed,
+			     struct resp_problem *ret_problem)
 {
 	const uint8_t *newline = memchr(bytes, '\n', len);
-	size_t size = newline != NULL ? (size_t)(newline - bytes) + 1 : len, taken;
+	size_t size = newline != NULL ? (size_t)(newline - bytes) + 1 : len, consumed;
 	*ret_problem = (struct resp_problem){.text = "ERR Protocol error: invalid bulk length"};
-	if (size > sizeof client->cut - client->cut_size)
+	if (size > sizeof client->split_length - client->split_length_size)
 		return RESP_BROKEN;
-	memcpy(client->cut + client->cut_size, bytes, size);
-	client->cut_size = (uint8_t)(client->cut_size + size);
-	*ret_taken = size;
+	memcpy(client->split_length + client->split_length_size, bytes, size);
+	client->split_length_size = (uint8_t)(client->split_length_size + size);
+	*ret_consumed = size;
 	if (newline == NULL)
 		return RESP_MORE;
-	int r = resp_read(&client->reader, client->cut, client->cut_size, &resp->words, &taken, ret_problem);
-	client->cut_size = 0;
+	int r = resp_read(&client->reader, client->split_length, client->split_length_size, &resp->words, &consumed, ret_problem);
+	client->split_length_size = 0;
 	return r;
 }
 
-static int read_request(struct speaker *speaker, uint8_t *bytes, size_t len, struct codec_input *ret_input)
+static int read_request(struct codec_state *codec_state, uint8_t *bytes, size_t len, struct codec_input *ret_input)
 {
-	struct resp *resp = speaker->codec->arg;
-	struct resp_client *client = client_of(speaker);
+	struct resp *resp = codec_state->codec->arg;
+	struct resp_client *client = client_of(codec_state);
 	struct output output = {.pool = resp->options.pool, .buffer = &resp->reply};
 	struct resp_writer reply = {.output = &output, .version = 2};
 	struct resp_problem problem = {0};
@@ -277,25 +277,25 @@ static int read_request(struct speaker *speaker, uint8_t *bytes, size_t len, str
 	reply.version = client->version;
 	free_parts(resp);
 	resp_empty(resp, &resp->reply);
-	resp_empty(resp, &resp->notes);
+	resp_empty(resp, &resp->context);
 	resp->n_steps = 0;
-	resp->effort = 0;
+	resp->cost_ns = 0;
 	resp->overflow = false;
 	if (client->long_read != NULL)
 		return continue_long_read(resp, client, reply, ret_input);
-	if (speaker->skipping && !client->reader.in_array)
-		return skip_line(speaker, bytes, len, &ret_input->taken);
+	if (codec_state->skipping && !client->reader.in_array)
+		return skip_line(codec_state, bytes, len, &ret_input->consumed);
 	if (!keep_line(resp, client, bytes, len))
 		return CODEC_WAIT; /* out of memory: the request is read again after earlier requests are answered */
-	bool skipped = speaker->skipping, was_cut = client->cut_size > 0;
-	int r = was_cut ? join_cut(resp, client, bytes, len, &ret_input->taken, &problem)
-			: resp_read(&client->reader, bytes, len, &resp->words, &ret_input->taken, &problem);
+	bool skipped = codec_state->skipping, was_split = client->split_length_size > 0;
+	int r = was_split ? join_split_length(resp, client, bytes, len, &ret_input->consumed, &problem)
+			  : resp_read(&client->reader, bytes, len, &resp->words, &ret_input->consumed, &problem);
 	if (r == RESP_MORE)
-		return was_cut && client->cut_size == 0 ? CODEC_EMPTY : CODEC_MORE;
-	speaker->skipping = false;
+		return was_split && client->split_length_size == 0 ? CODEC_EMPTY : CODEC_MORE;
+	codec_state->skipping = false;
 	if (skipped && r != RESP_BROKEN)
 		return CODEC_EMPTY;
-	if (r == RESP_TOO_BIG || (r == RESP_REQUEST && is_too_big(resp, client, ret_input->taken)))
+	if (r == RESP_TOO_BIG || (r == RESP_REQUEST && is_too_big(resp, client, ret_input->consumed)))
 		return reject_too_big(resp, client, reply, ret_input);
 	if (r == RESP_REQUEST)
 		return resp->words.n == 0 ? CODEC_EMPTY : execute(resp, client, reply, bytes, ret_input);
@@ -308,34 +308,34 @@ static int read_request(struct speaker *speaker, uint8_t *bytes, size_t len, str
 }
 
 /* Starts discarding an incomplete request. The caller drops all `len` bytes afterwards. */
-static void skip(struct speaker *speaker, uint8_t *bytes, size_t len)
+static void skip(struct codec_state *codec_state, uint8_t *bytes, size_t len)
 {
-	struct resp *resp = speaker->codec->arg;
-	struct resp_client *client = speaker->state;
+	struct resp *resp = codec_state->codec->arg;
+	struct resp_client *client = codec_state->data;
 	struct resp_reader *reader = &client->reader;
 	struct resp_problem problem;
-	size_t taken = len;
+	size_t consumed = len;
 	client->multi_failed |= client->in_multi;
-	speaker->skipping = true;
+	codec_state->skipping = true;
 	if (reader->in_array) {
 		reader->too_big = true;
-		if (resp_read(reader, bytes, len, &resp->words, &taken, &problem) != RESP_MORE)
-			taken = len; /* the request is malformed, so keep nothing of it */
+		if (resp_read(reader, bytes, len, &resp->words, &consumed, &problem) != RESP_MORE)
+			consumed = len; /* the request is malformed, so keep nothing of it */
 	} else if (bytes[0] == '*') {
 		reader->in_array = reader->too_big = true; /* The array's length line is incomplete, and already too long to be valid. */
 		reader->left = 1;
 	}
 	reader->at = 0;
-	client->cut_size = len - taken <= sizeof client->cut ? (uint8_t)(len - taken) : 0;
-	memcpy(client->cut, bytes + taken, client->cut_size);
+	client->split_length_size = len - consumed <= sizeof client->split_length ? (uint8_t)(len - consumed) : 0;
+	memcpy(client->split_length, bytes + consumed, client->split_length_size);
 }
 
 /* Creation and teardown ------------------------------------------------------------------------------------ */
 
-static void end(struct speaker *speaker)
+static void end(struct codec_state *codec_state)
 {
-	struct resp *resp = speaker->codec->arg;
-	struct resp_client *client = speaker->state;
+	struct resp *resp = codec_state->codec->arg;
+	struct resp_client *client = codec_state->data;
 	if (client == NULL)
 		return;
 	resp_forget_monitor(resp, client);
@@ -343,10 +343,10 @@ static void end(struct speaker *speaker)
 	resp_long_read_free(resp, client);
 	for (unsigned k = 0; k < sizeof client->names / sizeof client->names[0]; k++)
 		memory_free(client->names[k]);
-	resp->kept_bytes -= client->kept_size;
+	resp->memory_bytes -= client->memory_bytes;
 	TAILQ_REMOVE(&resp->clients, client, entry);
 	resp->stats.connections--;
-	speaker->state = client->speaker = NULL;
+	codec_state->data = client->codec_state = NULL;
 	resp_leave(resp, client);
 	(void)resp_sweep(resp, END_WORK);
 }
@@ -383,7 +383,7 @@ struct resp *resp_free(struct resp *resp)
 	resp_free_topics(resp);
 	resp_drop_backlog(resp);
 	buffer_release(resp->options.pool, &resp->reply);
-	buffer_release(resp->options.pool, &resp->notes);
+	buffer_release(resp->options.pool, &resp->context);
 	buffer_release(resp->options.pool, &resp->message);
 	buffer_release(resp->options.pool, &resp->line);
 	resp_words_fini(&resp->words);
@@ -400,15 +400,15 @@ struct resp_stats resp_get_stats(const struct resp *resp)
 	return stats;
 }
 
-size_t resp_kept_bytes(const struct resp *resp, const struct speaker *speaker)
+size_t resp_client_memory(const struct resp *resp, const struct codec_state *codec_state)
 {
-	const struct resp_client *client = speaker->codec == &resp->codec ? speaker->state : NULL;
-	return client != NULL ? client->kept_size : 0;
+	const struct resp_client *client = codec_state->codec == &resp->codec ? codec_state->data : NULL;
+	return client != NULL ? client->memory_bytes : 0;
 }
 
-size_t resp_all_kept_bytes(const struct resp *resp)
+size_t resp_total_memory(const struct resp *resp)
 {
-	return resp->kept_bytes;
+	return resp->memory_bytes;
 }
 
 const struct client_codec *resp_codec(const struct resp *resp)

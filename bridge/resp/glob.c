@@ -22,7 +22,7 @@ static void add_bytes(struct resp_glob *glob, uint8_t first, uint8_t last)
 	unsigned a = fold(glob, first), b = fold(glob, last), low = a < b ? a : b, high = a < b ? b : a;
 	for (unsigned c = low; c <= high; c++)
 		glob->rows[token / 64].masks[c] |= UINT64_C(1) << token % 64;
-	glob->effort += high - low;
+	glob->cost_ns += high - low;
 }
 
 static void invert(struct resp_glob *glob)
@@ -53,7 +53,7 @@ bool resp_glob_compile(struct resp_glob *glob, const struct line_word *pattern, 
 	const uint8_t *bytes = pattern->data;
 	glob->any_case = any_case;
 	glob->n_tokens = glob->n_stars = 0;
-	glob->effort = 100 + 15 * pattern->size;
+	glob->cost_ns = 100 + 15 * pattern->size;
 	for (size_t at = 0; at < pattern->size && glob->n_tokens <= RESP_CHANNEL_SIZE_MAX; at++) {
 		if (bytes[at] == '*') {
 			size_t part = glob->n_stars > 0 ? glob->n_tokens - glob->stars[glob->n_stars - 1] : 1;
@@ -112,7 +112,7 @@ static const uint8_t *search(const struct resp_glob *glob, size_t first, size_t 
 /* Each part between two stars takes its leftmost match, which leaves the most text for later parts. So no backtracking is needed. */
 bool resp_glob_matches(struct resp_glob *glob, const uint8_t *text, size_t size)
 {
-	glob->effort += 10 + 10 * (glob->n_stars > 1 ? size : min_u64(size, glob->n_tokens));
+	glob->cost_ns += 10 + 10 * (glob->n_stars > 1 ? size : min_u64(size, glob->n_tokens));
 	if (glob->n_tokens > size || size > RESP_CHANNEL_SIZE_MAX)
 		return false;
 	if (glob->n_stars == 0)
@@ -155,7 +155,7 @@ bool resp_glob_is_prefix(const struct line_word *pattern, uint8_t buf[KV_KEY_SIZ
 	size_t at = 0, n = 0;
 	for (; at < pattern->size && bytes[at] != '*'; at++) {
 		bool is_single = bytes[at] == '[' && at + 2 < pattern->size && bytes[at + 2] == ']' &&
-				 /* A class such as [x] counts as the literal x, because some programs escape characters that way. The
+				 /* A class such as [x] counts as the literal x, because some clients escape characters that way. The
 				  * characters ], ^ and \ are excepted. */
 				 !is_one_of(bytes[at + 1], "]^\\");
 		if (n == KV_KEY_SIZE_MAX || (!is_single && is_one_of(bytes[at], "?[\\")))

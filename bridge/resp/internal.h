@@ -26,9 +26,9 @@
 #define RESP_WORD(word) (int)(word)->size, (const char *)(word)->data /* the arguments for %.*s */
 #define RESP_SHORT_WORDS_MAX 1000u
 /* Limit on the estimated nanoseconds of work for one transaction, or for the patterns of one request. */
-#define RESP_EFFORT_MAX 50000000u
-#define RESP_EFFORT_PER_WORK 250u /* converts estimated nanoseconds to units of codec_input.work */
-#define RESP_PART_WORK 4000u	  /* After this much work, a request that can be divided goes on in a later turn. */
+#define RESP_BUDGET_NS 50000000u
+#define RESP_NS_PER_WORK 250u /* converts estimated nanoseconds to units of codec_input.work */
+#define RESP_PART_WORK 4000u  /* After this much work, a request that can be split continues in a later event loop iteration. */
 #define RESP_CHANNEL_SIZE_MAX 4096u
 #define RESP_NAME_MAX 64u /* the size limit of a name given to CLIENT SETNAME or CLIENT SETINFO */
 
@@ -47,12 +47,12 @@ enum resp_form {
 	FORM_TIME,	  /* expiry as Unix time in seconds */
 	FORM_PTIME,	  /* expiry as Unix time in milliseconds */
 	FORM_TYPE,
-	FORM_GETEX_REFUSED, /* GETEX with an out-of-range time: replies "invalid expire time" if the key exists, else null */
+	FORM_GETEX_INVALID, /* GETEX with an out-of-range time: replies "invalid expire time" if the key exists, else null */
 	FORM_GETEX_NO_TIME, /* GETEX with a non-numeric time: replies "not an integer" if the key exists, else null */
 	/* A script extends a lock by a non-numeric time. The reply is "not an integer" if the caller holds the lock, else 0. */
 	FORM_EXTEND_NO_TIME,
 	/* A script extends a lock by an out-of-range time. The reply is "invalid expire time" if the caller holds the lock, else 0. */
-	FORM_EXTEND_REFUSED,
+	FORM_EXTEND_INVALID,
 	FORM_PART,	 /* a substring; empty if the key is missing */
 	FORM_DECIMAL,	 /* the result of INCRBYFLOAT */
 	FORM_RENAME,	 /* +OK, or an error if the key is missing */
@@ -61,33 +61,33 @@ enum resp_form {
 	FORM_TRUE,	 /* a Lua boolean: 1 or null */
 	FORM_VALUE_PTTL, /* [value or null, time to live in milliseconds] */
 	/* A lock script got an invalid number. The reply is null if the script's condition on the key fails, else an error. */
-	FORM_ARGUMENT_REFUSED,
+	FORM_ARGUMENT_INVALID,
 	/* A script releases a lock. The reply is 1 on success, 0 if another client holds the lock, or -1 if the key is missing. */
 	FORM_FLAG_OR_MISSING,
 	FORM_OK_OR_ZERO,
-	FORM_SIGN,	   /* A script extends a lock. The reply is 1 on success, or -1 if another client holds the lock. */
-	FORM_OWN_TAKEN,	   /* aioredlock's lock script: replies +OK, or an error if another client holds the lock */
-	FORM_OWN_RELEASED, /* aioredlock's unlock script: replies 1, +OK for a missing key, or an error for another client's lock */
-	FORM_OWN_TTL,	   /* aioredlock's TTL script: replies seconds, +OK for a missing key, or an error for another client's lock */
-	FORM_HOLDER_PTTL,  /* bsm/redislock's TTL script replies milliseconds, or -3 if the caller does not hold the lock. */
-	FORM_LIMITER,	   /* a rate limiter's reply; see script_counters.c */
-	FORM_CLEARED,	   /* the number of keys that a prefix delete removed */
-	FORM_HELD,	   /* RAFT.HELD replies +OK, or an error if the lock was lost. */
-	FORM_SHORTEST_TTL, /* the keys' lowest PTTL, or null if a check failed */
-	FORM_DIGEST,	   /* The reply is a hash of the key's value in hex, or null if the key is missing. */
-	FORM_PRESENT,	   /* The reply is 0 if the key exists, else null. */
-	FORM_FREQUENCY,	   /* OBJECT FREQ: an error if the key exists, else null. raft-kv never evicts, so it counts no uses. */
-	FORM_MEMORY,	   /* The reply to MEMORY USAGE is the number of bytes that the key and its value occupy. */
-	FORM_NOTED,	   /* The reply is the int64_t that the command saved with resp_add_note(), or null if a check failed. */
-	FORM_RAFT_GET,	   /* [revision, value], or null */
-	FORM_RAFT_CAS,	   /* RAFT.CAS replies [1, revision] on success, and [0, revision] on a mismatch. */
+	FORM_SIGN,	    /* A script extends a lock. The reply is 1 on success, or -1 if another client holds the lock. */
+	FORM_OWN_ACQUIRED,  /* aioredlock's lock script: replies +OK, or an error if another client holds the lock */
+	FORM_OWN_RELEASED,  /* aioredlock's unlock script: replies 1, +OK for a missing key, or an error for another client's lock */
+	FORM_OWN_TTL,	    /* aioredlock's TTL script: replies seconds, +OK for a missing key, or an error for another client's lock */
+	FORM_HOLDER_PTTL,   /* bsm/redislock's TTL script replies milliseconds, or -3 if the caller does not hold the lock. */
+	FORM_LIMITER,	    /* a rate limiter's reply; see script_counters.c */
+	FORM_CLEARED,	    /* the number of keys that a prefix delete removed */
+	FORM_HELD,	    /* RAFT.HELD replies +OK, or an error if the lock was lost. */
+	FORM_SHORTEST_TTL,  /* the keys' lowest PTTL, or null if a check failed */
+	FORM_DIGEST,	    /* The reply is a hash of the key's value in hex, or null if the key is missing. */
+	FORM_PRESENT,	    /* The reply is 0 if the key exists, else null. */
+	FORM_FREQUENCY,	    /* OBJECT FREQ: an error if the key exists, else null. raft-kv never evicts, so it counts no uses. */
+	FORM_MEMORY,	    /* The reply to MEMORY USAGE is the number of bytes that the key and its value occupy. */
+	FORM_SAVED_INTEGER, /* The reply is the int64_t that the command saved with resp_add_context(), or null if a check failed. */
+	FORM_RAFT_GET,	    /* [revision, value], or null */
+	FORM_RAFT_CAS,	    /* RAFT.CAS replies [1, revision] on success, and [0, revision] on a mismatch. */
 	FORM_RAFT_TXN,
 	FORM_RAFT_SCAN,
 	FORM_HOLD,
 	FORM_RAFT_WATCH,
 	FORM_EXEC, /* EXEC replies with an array that holds the reply of each queued command. */
 	FORM_WATCH,
-	FORM_SUBSCRIBE, /* A request of this form keeps its channel names, saved with resp_add_note(), for the reply. */
+	FORM_SUBSCRIBE, /* A request of this form keeps its channel names, saved with resp_add_context(), for the reply. */
 	FORM_PSUBSCRIBE,
 	FORM_SCAN,
 	FORM_KEYS,
@@ -155,14 +155,14 @@ struct resp_client {
 	TAILQ_ENTRY(resp_client) monitor; /* link in resp->monitors */
 	SLIST_ENTRY(resp_client) leaving;
 	TAILQ_HEAD(, resp_subscription) subscriptions;
-	struct resp_place counted; /* the progress of a PUBLISH that counts its receivers */
-	uint32_t n_subscriptions;  /* counts both channels and patterns */
+	struct resp_position counted; /* the progress of a PUBLISH that counts its receivers */
+	uint32_t n_subscriptions;     /* counts both channels and patterns */
 	uint32_t n_patterns;
-	uint32_t kept_size;	 /* the bytes that this client's subscriptions and watched keys occupy */
-	struct speaker *speaker; /* NULL: the connection has ended, and resp_sweep frees this struct */
+	uint32_t memory_bytes;		 /* the bytes that this client's subscriptions and watched keys occupy */
+	struct codec_state *codec_state; /* This is NULL if the connection has ended; resp_sweep then frees this struct. */
 	struct resp_reader reader;
-	uint8_t cut[24]; /* While an oversized request is discarded, holds a "$length" line that has arrived only in part. */
-	uint8_t cut_size;
+	uint8_t split_length[24]; /* While an oversized request is discarded, holds a "$length" line that has arrived only in part. */
+	uint8_t split_length_size;
 	uint64_t id;
 	uint64_t since_us;
 	uint8_t version; /* RESP version, 2 or 3 */
@@ -172,7 +172,7 @@ struct resp_client {
 	bool sends_muted;
 	bool subscribing; /* a SUBSCRIBE is in flight, so later commands wait */
 	bool in_multi;
-	bool multi_failed;	  /* a command was refused since MULTI */
+	bool multi_failed;	  /* a command was rejected since MULTI */
 	bool watch_lost;	  /* a WATCH failed, so EXEC must abort */
 	uint32_t pending_watches; /* WATCH commands in flight */
 	uint32_t n_watched;
@@ -180,31 +180,31 @@ struct resp_client {
 	bool has_held;				 /* the queue contains a RAFT.HELD */
 	struct buffer queue;			 /* the commands queued since MULTI */
 	struct buffer watched;			 /* the state of each watched key at the time of WATCH */
-	const struct resp_command *last_command; /* NULL: none yet */
+	const struct resp_command *last_command; /* This is NULL before the first command. */
 	struct resp_long_read *long_read;	 /* the MGET or EXISTS that is being read in chunks, or NULL */
 	struct resp_databases databases;
-	char *names[3]; /* indexed by enum resp_name; NULL: not set */
+	char *names[3]; /* indexed by enum resp_name; an element is NULL if it is not set */
 };
 enum resp_name { NAME_CLIENT, NAME_LIBRARY, NAME_LIBRARY_VERSION };
 
 struct resp_cursor {
-	uint64_t number; /* 0: unused slot */
+	uint64_t number; /* This is 0 if the slot is unused. */
 	const struct key_space *space;
-	uint8_t *key; /* the last key that SCAN returned; owned */
+	uint8_t *key; /* the last key that SCAN returned; the cursor owns this memory */
 	uint16_t key_size;
 };
 #define RESP_CURSORS 1024u
 
 /* The parameters of a hand-written "INCR, then EXPIRE". Fields that end in _at are positions in ARGV, or 0. */
 struct script_details {
-	uint32_t window; /* The script has this literal instead of window_at. */
+	uint32_t window; /* the window's length if the script has it as a literal, instead of in ARGV */
 	uint8_t window_at, amount_at;
 	bool in_seconds, returns_count;
 };
 
 /* An entry of the script cache for EVALSHA. `name` is the script's SHA-1 in hex. */
 struct resp_script {
-	uint8_t script; /* enum script; 0: unused slot */
+	uint8_t script; /* an enum script, or 0 if the slot is unused */
 	char name[41];
 	struct script_details details;
 };
@@ -214,7 +214,7 @@ struct resp_script {
 struct resp_glob {
 	bool any_case;
 	size_t n_tokens, n_stars;
-	uint64_t effort;			   /* estimated nanoseconds spent on compiling and matching */
+	uint64_t cost_ns;			   /* estimated nanoseconds spent on compiling and matching */
 	uint16_t stars[RESP_CHANNEL_SIZE_MAX + 1]; /* the position of each '*', counted in tokens */
 	/* Each row describes 64 tokens of the pattern, with one bit per token. A token matches a single byte. The rows suffice for the
 	 * longest channel name; a pattern with more tokens can never match. */
@@ -234,10 +234,10 @@ struct resp {
 	SLIST_HEAD(, resp_client) leaving;
 	struct resp_topics topics;
 	struct buffer backlog;		  /* events that wait for delivery */
-	struct resp_place place;	  /* the progress of the backlog's first event */
+	struct resp_position position;	  /* the progress of the backlog's first event */
 	uint64_t first_after;		  /* the log index at which the bridge's first subscription began */
 	uint8_t renamed[KV_KEY_SIZE_MAX]; /* the new name of the key that is being renamed */
-	uint16_t renamed_size;		  /* the size of the new name of the key that is being renamed; 0: no rename is in progress */
+	uint16_t renamed_size;		  /* the size of the new name of the key that is being renamed, or 0 if no rename is in progress */
 	struct buffer message;		  /* holds a push message while it is sent */
 	/* the client whose reply is being written, or NULL; push messages for that client are added to the reply */
 	struct resp_client *answered;
@@ -251,14 +251,14 @@ struct resp {
 	uint32_t n_rejections;
 	bool has_warned_of_numsub;
 	size_t queued_bytes; /* total size of all MULTI queues */
-	size_t kept_bytes;   /* the bytes that the subscriptions and watched keys of all clients occupy */
-	uint64_t effort;     /* estimated nanoseconds spent on the current request */
+	size_t memory_bytes; /* the bytes that the subscriptions and watched keys of all clients occupy */
+	uint64_t cost_ns;    /* estimated nanoseconds spent on the current request */
 	struct resp_cursor cursors[RESP_CURSORS];
 	uint64_t last_cursor;
 	struct resp_script scripts[RESP_SCRIPTS];
 	uint32_t n_scripts; /* the number of scripts cached so far; the next script goes into slot n_scripts % RESP_SCRIPTS */
 
-	/* The steps of the last EXEC point into these buffers, so they are freed when the next request is read. */
+	/* The operations of the last EXEC point into these buffers, so they are freed when the next request is read. */
 	struct buffer spent_queue, spent_watched;
 
 	/* The fields from here to the end of the struct describe the request that is being read. */
@@ -267,7 +267,7 @@ struct resp {
 	/* a copy of the current inline request, because parsing modifies the original and a deferred command is parsed again */
 	struct buffer line;
 	struct buffer reply; /* a reply that the bridge gives without asking the cluster */
-	struct buffer notes;
+	struct buffer context;
 	struct resp_scratch {
 		struct resp_scratch *next;
 	} * scratch; /* a list of allocations; the bytes of each follow its link */
@@ -280,15 +280,15 @@ struct resp {
 };
 
 /* Returns true if a new connection must authenticate. */
-static inline bool resp_needs_password(const struct resp *resp, const struct speaker *speaker)
+static inline bool resp_needs_password(const struct resp *resp, const struct codec_state *codec_state)
 {
-	return speaker->guarded && resp->options.password[0] != '\0';
+	return codec_state->guarded && resp->options.password[0] != '\0';
 }
 
-/* A command that is being executed. Its handler writes the reply, adds transaction steps, or fills in `request`. If it does none of
+/* A command that is being executed. Its handler writes the reply, adds transaction operations, or fills in `request`. If it does none of
  * these, the reply is OK.
  *
- * A handler may go on after resp_fail or a problem. The first error is the whole reply, and nothing is sent to the cluster. So a handler
+ * A handler may continue after resp_fail or a problem. The first error is the whole reply, and nothing is sent to the cluster. So a handler
  * asks resp_has_failed only before it changes the state of the bridge. */
 struct resp_call {
 	struct resp *resp;
@@ -300,12 +300,13 @@ struct resp_call {
 	bool is_recorded; /* The handler itself has called resp_record_rejection. */
 
 	struct resp_writer reply;     /* writes the reply in the RESP version that the client used when the request arrived */
-	const char *problem;	      /* the error for a limit that the request has passed; NULL: none */
-	uint32_t reply_at, error_end; /* places in the reply's buffer; error_end is 0 before resp_fail */
+	const char *problem;	      /* the error for a limit that the request has passed, or NULL if there is none */
+	uint32_t reply_at, error_end; /* offsets in the reply's buffer; error_end is 0 before resp_fail */
 	uint8_t form;
 	struct request_call request; /* Its kind is REQUEST_READ at first, or REQUEST_STALE after READONLY. */
 	bool last;		     /* close the connection after the reply */
-	bool waits; /* The command is deferred. It runs again in a later turn, when the client's earlier requests are answered. */
+	/* The command is deferred. It runs again in a later event loop iteration, when the client's earlier requests are answered. */
+	bool waits;
 };
 
 static inline bool resp_has_failed(const struct resp_call *call)
@@ -314,23 +315,23 @@ static inline bool resp_has_failed(const struct resp_call *call)
 }
 
 /* call.c */
-/* a dummy key for transaction steps that touch no key, because every step must name a key */
+/* a dummy key for transaction operations that touch no key, because every operation must name a key */
 extern const struct line_word resp_message_key;
 /* Makes the error the command's reply, unless the command has failed already. */
 void resp_fail(struct resp_call *call, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Adds a step on `key` to the command's transaction. The pointer is valid until the next step is added. */
+/* Adds an operation on `key` to the command's transaction. The pointer is valid until the next operation is added. */
 struct kv_step *resp_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *key);
-/* Adds a step that works on a key prefix to the call. The prefix may be empty. */
+/* Adds an operation that works on a key prefix to the call. The prefix may be empty. */
 struct kv_step *resp_prefix_step(struct resp_call *call, enum kv_step_operation operation, const struct line_word *prefix);
 void resp_check_key(struct resp_call *call, const struct line_word *key); /* Sets call->problem if the key is empty or too long. */
 void resp_set_value(struct resp_call *call, struct kv_step *step, const struct line_word *value);
 /* Allocates memory that lives until the next request is read. On failure, sets call->problem and returns NULL. */
 uint8_t *resp_scratch(struct resp_call *call, size_t size);
 /* Saves bytes that are needed later to write the command's reply. */
-void resp_add_note(struct resp_call *call, const void *bytes, size_t size);
-/* Records that the command took about `effort` nanoseconds. A costly command yields to other connections, and a costly transaction is
- * refused. */
-void resp_spend(struct resp_call *call, uint64_t effort);
+void resp_add_context(struct resp_call *call, const void *bytes, size_t size);
+/* Records that the command took about `cost_ns` nanoseconds. A costly command yields to other connections, and a costly transaction is
+ * rejected. */
+void resp_add_cost(struct resp_call *call, uint64_t cost_ns);
 /* Makes the command read all keys that begin with the prefix. */
 struct kv_range *resp_range(struct resp_call *call, const uint8_t *prefix, size_t prefix_size);
 void resp_range_after(struct kv_range *range, const struct line_word *key); /* leaves out the keys up to `key` */
@@ -341,9 +342,9 @@ unsigned resp_choice(const struct line_word *word, const char *choices);
 #define resp_is(word, choices) (resp_choice(word, choices) != 0)
 int64_t resp_integer(struct resp_call *call, const struct line_word *word); /* Fails and returns 0 if the word is no integer. */
 void resp_check_database(struct resp_call *call, const struct line_word *word);
-/* Returns the time in milliseconds, or 0 if it is not positive or the deadline would overflow. */
+/* Returns the time in milliseconds, or 0 if it is not positive or the expiry time would overflow. */
 int64_t resp_valid_ms(const struct resp_call *call, enum resp_time unit, int64_t time);
-/* Sets the step's deadline from the time in `word`. Fails if the time is invalid or not positive. */
+/* Sets the operation's expiry from the time in `word`. Fails if the time is invalid or not positive. */
 void resp_set_time(struct resp_call *call, struct kv_step *step, enum resp_time unit, const struct line_word *word);
 void resp_set_wanted(struct kv_step *step, uint8_t condition, const struct line_word *wanted);
 /* Runs the handler of call->command. Returns true if the command needs the cluster. */
@@ -362,39 +363,39 @@ void resp_record_rejection(struct resp *resp, const struct resp_client *client, 
 void resp_record_error(const struct resp_call *call);
 
 /* databases.c */
-/* Fails the command if its steps from `first_step` on would harm database 0 after a rejected SELECT. */
+/* Fails the command if its operations from `first_step` on would harm database 0 after a rejected SELECT. */
 void resp_guard_database(struct resp_call *call, size_t first_step);
 
 /* long_read.c */
 /* Prepares the next request of client->long_read and returns true, or writes the reply and frees the read. */
 bool resp_long_read_continue(struct resp_call *call);
-void resp_long_read_take(struct resp *resp, struct resp_client *client, const struct answer *answer);
+void resp_long_read_handle(struct resp *resp, struct resp_client *client, const struct answer *answer);
 void resp_long_read_free(struct resp *resp, struct resp_client *client);
 
 /* commands.c */
 /* Returns the command or subcommand that the first words name, or NULL. */
 const struct resp_command *resp_command_find(const struct line_word *words, uint32_t n);
 bool resp_has_arity(const struct resp_command *command, uint32_t n);
-void resp_answer_unknown(struct resp_call *call); /* answers a request for which resp_command_find has no command */
+void resp_answer_unknown(struct resp_call *call); /* Answers a request for which resp_command_find has no command. */
 
 /* transactions.c */
 void resp_enqueue(struct resp_call *call);
 void resp_end_multi(struct resp *resp, struct resp_client *client); /* also forgets the watched keys */
 void resp_free_spent(struct resp *resp);
-void resp_take_watched(struct resp_client *client, const struct answer *answer);
-struct resp_note {
+void resp_record_watched(struct resp_client *client, const struct answer *answer);
+struct resp_exec_record {
 	uint8_t form;
 	uint16_t n_steps;
-	uint16_t n_checks; /* number of leading steps that are conditions for the command's other steps */
+	uint16_t n_checks; /* number of leading operations that are conditions for the command's other operations */
 	uint32_t size;	   /* the number of bytes that follow this struct; they hold the command's saved data or its finished reply */
 };
 
 /* Adds `size` bytes, which may be negative, to the memory that is accounted to the connection. */
-static inline void resp_keep(struct resp *resp, struct resp_client *client, int64_t size)
+static inline void resp_track_memory(struct resp *resp, struct resp_client *client, int64_t size)
 {
-	client->kept_size = (uint32_t)(client->kept_size + size);
-	if (client->speaker != NULL)
-		resp->kept_bytes = (size_t)((int64_t)resp->kept_bytes + size);
+	client->memory_bytes = (uint32_t)(client->memory_bytes + size);
+	if (client->codec_state != NULL)
+		resp->memory_bytes = (size_t)((int64_t)resp->memory_bytes + size);
 }
 
 /* push.c */
@@ -403,18 +404,18 @@ void resp_empty(struct resp *resp, struct buffer *buffer); /* Empties the buffer
 void resp_push(struct resp *resp, struct resp_client *client, const struct output *output);
 
 /* Shows an executed command to the MONITOR clients. */
-void resp_show(const struct resp_call *call);
+void resp_feed_monitors(const struct resp_call *call);
 void resp_forget_monitor(struct resp *resp, struct resp_client *client);
 
 /* subscriptions.c */
 void resp_forget_subscriptions(struct resp *resp, struct resp_client *client);
-void resp_leave(struct resp *resp, struct resp_client *client); /* Hands the client to resp_sweep. */
+void resp_leave(struct resp *resp, struct resp_client *client); /* Queues the client for resp_sweep. */
 void resp_free_topics(struct resp *resp);
 /* Adds the subscriptions of an answered SUBSCRIBE or PSUBSCRIBE, and writes the confirmations. */
 void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, const struct answer *answer, struct resp_writer *writer);
 
 /* messages.c */
-void resp_add_message(struct resp_call *call, const struct line_word *channel, const struct line_word *text); /* adds a PUBLISH step */
+void resp_add_message(struct resp_call *call, const struct line_word *channel, const struct line_word *text); /* adds a PUBLISH operation */
 /* Delivers a finished transaction's unreplicated PUBLISH messages to this bridge's subscribers. Messages stay unreplicated ("muted") if
  * the cluster's version is too old to replicate them. */
 void resp_send_muted(struct resp *resp, struct resp_client *client, const struct answer *answer, struct output *output);
@@ -422,15 +423,16 @@ void resp_send_muted(struct resp *resp, struct resp_client *client, const struct
  * commands wait for resp_sweep, so that neither their counts nor their limits include closed connections. */
 bool resp_waits_for_subscribers(struct resp_call *call);
 
-/* raft.c */
-/* Adds a step that checks the lock named in the RAFT.HELD command `words`. */
+/* raft_commands.c */
+/* Adds an operation that checks the lock named in the RAFT.HELD command `words`. */
 void resp_add_held_check(struct resp_call *call, const struct line_word *words);
-void resp_write_raft_page(const struct speaker *speaker, const struct answer *answer, struct kv_range_page page,
+void resp_write_raft_page(const struct codec_state *codec_state, const struct answer *answer, struct kv_range_page page,
 			  struct resp_writer *writer);
-void resp_write_raft_txn(const struct speaker *speaker, const struct answer *answer, struct kv_results results, struct resp_writer *writer);
-void resp_write_raft_mismatch(const struct speaker *speaker, const struct kv_step *check, const struct kv_result *result,
+void resp_write_raft_txn(const struct codec_state *codec_state, const struct answer *answer, struct kv_results results,
+			 struct resp_writer *writer);
+void resp_write_raft_mismatch(const struct codec_state *codec_state, const struct kv_step *check, const struct kv_result *result,
 			      struct resp_writer *writer);
-void resp_write_change(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at, struct output *output);
+void resp_write_change(struct codec_state *codec_state, uint8_t form, const struct kv_event *event, uint64_t at, struct output *output);
 void resp_write_raft_pair(struct resp_writer *writer, bool done, uint64_t revision, const uint8_t *value, uint32_t size);
 
 /* glob.c */
@@ -453,29 +455,29 @@ void resp_write_limiter(const struct answer *answer, struct kv_results results, 
 bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern, bool any_case);
 /* Like resp_check_pattern, for a pattern that may be only as long as a key. */
 bool resp_check_short_pattern(struct resp_call *call, const struct line_word *pattern, bool any_case);
-void resp_write_page(const struct speaker *speaker, const struct answer *answer, struct resp_writer *writer);
+void resp_write_page(const struct codec_state *codec_state, const struct answer *answer, struct resp_writer *writer);
 /* Writes the reply of SCAN, KEYS, RANDOMKEY or DBSIZE inside MULTI, from the result of a KV_STEP_KEYS. */
-void resp_write_listed(const struct speaker *speaker, const struct answer *answer, const struct kv_result *result,
+void resp_write_listed(const struct codec_state *codec_state, const struct answer *answer, const struct kv_result *result,
 		       struct resp_writer *writer);
 void resp_free_cursors(struct resp *resp);
 
 /* server.c */
-/* Writes the reply to INFO or CONFIG GET. The answer may be a member's status, a count of keys, or a problem. */
+/* Writes the reply to INFO or CONFIG GET. The reply may be a member's status, a count of keys, or a problem. */
 void resp_write_server(struct resp *resp, const struct answer *answer, struct resp_writer *writer);
 
 /* results.c */
 void resp_write_problem(const struct answer *answer, struct resp_writer *writer);
-/* Writes the error reply and returns true if the step failed. A missing key or an unmet condition is not a failure here. */
+/* Writes the error reply and returns true if the operation failed. A missing key or an unmet condition is not a failure here. */
 bool resp_write_failure(struct resp_writer *writer, uint8_t form, const struct kv_result *result);
 /* Returns the reply to TTL, PTTL, EXPIRETIME or PEXPIRETIME, selected by `form`, from the result of a KV_STEP_GET. */
 int64_t resp_time_of(uint8_t form, const struct kv_result *result, uint64_t time_ms);
 void resp_write_value(struct resp_writer *writer, const struct kv_result *result);
-/* If the store skipped any step because of a size limit, writes the error and returns true. */
-bool resp_write_left_out(struct resp_writer *writer, struct kv_results results, bool only_gets);
+/* If the store skipped any operation because of a size limit, writes the error and returns true. */
+bool resp_write_skipped(struct resp_writer *writer, struct kv_results results, bool only_gets);
 
 /* answers.c */
-void resp_write_exec(struct speaker *speaker, const struct answer *answer, struct kv_results results, struct resp_writer *writer);
-void resp_write_answer(struct speaker *speaker, const struct answer *answer, struct output *output);
+void resp_write_exec(struct codec_state *codec_state, const struct answer *answer, struct kv_results results, struct resp_writer *writer);
+void resp_write_answer(struct codec_state *codec_state, const struct answer *answer, struct output *output);
 
 /* Declares the handler of every command in commands.def. */
 #define COMMAND(name, run, ...) void run(struct resp_call *call);

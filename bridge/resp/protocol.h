@@ -22,8 +22,8 @@
 #define RESP_USUAL_WORDS_MAX 16384u
 #define RESP_USUAL_SIZE_MAX (4u * 1024u * 1024u)
 /* Limits for clients that have not authenticated, as in Redis. */
-#define RESP_STRANGER_WORDS_MAX 10u
-#define RESP_STRANGER_STRING_MAX 16384u
+#define RESP_UNAUTHENTICATED_WORDS_MAX 10u
+#define RESP_UNAUTHENTICATED_STRING_MAX 16384u
 
 /* The parser's position in a connection's incomplete request. Zero-initialise it. */
 struct resp_reader {
@@ -42,7 +42,7 @@ struct resp_words {
 	uint32_t capacity;
 };
 void resp_words_fini(struct resp_words *words);
-bool resp_words_add(struct resp_words *words, const uint8_t *data, size_t size); /* false: out of memory */
+bool resp_words_add(struct resp_words *words, const uint8_t *data, size_t size); /* Returns false if out of memory. */
 
 enum resp_verdict {
 	RESP_MORE = 0,	  /* the request is not complete */
@@ -53,11 +53,11 @@ enum resp_verdict {
 /* The text of a protocol error, as Redis words it. */
 struct resp_problem {
 	const char *text;
-	char got; /* the unexpected byte of the request, which is appended in quotes to the error text; 0: none */
+	char got; /* the unexpected byte of the request, which is appended in quotes to the error text, or 0 if there is none */
 };
-/* Continues parsing the request that starts at `bytes`, from offset reader->at. The caller may discard the first *ret_taken bytes, even
+/* Continues parsing the request that starts at `bytes`, from offset reader->at. The caller may discard the first *ret_consumed bytes, even
  * if the request is incomplete. An inline command is decoded in place. */
-int resp_read(struct resp_reader *reader, uint8_t *bytes, size_t len, struct resp_words *words, size_t *ret_taken,
+int resp_read(struct resp_reader *reader, uint8_t *bytes, size_t len, struct resp_words *words, size_t *ret_consumed,
 	      struct resp_problem *ret_problem) __attribute__((warn_unused_result));
 
 /* Replies ------------------------------------------------------------------------------------------------- */

@@ -15,6 +15,6 @@ void resp_push(struct resp *resp, struct resp_client *client, const struct outpu
 		resp->answer->failed |= output->failed;
 		output_add(resp->answer, bytes, resp->message.len);
 	} else if (!output->failed) {
-		resp->options.push(resp->options.arg, client->speaker, bytes, resp->message.len);
+		resp->options.push(resp->options.arg, client->codec_state, bytes, resp->message.len);
 	}
 }

@@ -16,8 +16,8 @@ static const char array_count_text[] = "ERR Protocol error: too big mbulk count 
 static const char string_text[] = "ERR Protocol error: invalid bulk length";
 static const char string_count_text[] = "ERR Protocol error: too big bulk count string";
 static const char type_text[] = "ERR Protocol error: expected '$', got";
-static const char stranger_array_text[] = "ERR Protocol error: unauthenticated multibulk length";
-static const char stranger_string_text[] = "ERR Protocol error: unauthenticated bulk length";
+static const char unauthenticated_array_text[] = "ERR Protocol error: unauthenticated multibulk length";
+static const char unauthenticated_string_text[] = "ERR Protocol error: unauthenticated bulk length";
 
 void resp_words_fini(struct resp_words *words)
 {
@@ -102,7 +102,7 @@ static bool split_line(uint8_t *text, size_t len, struct resp_words *words)
 	}
 }
 
-static int read_line(struct resp_reader *reader, uint8_t *bytes, size_t len, struct resp_words *words, size_t *ret_taken,
+static int read_line(struct resp_reader *reader, uint8_t *bytes, size_t len, struct resp_words *words, size_t *ret_consumed,
 		     struct resp_problem *ret_problem)
 {
 	raft_assert(reader->at <= len);
@@ -112,11 +112,11 @@ static int read_line(struct resp_reader *reader, uint8_t *bytes, size_t len, str
 		*ret_problem = (struct resp_problem){.text = too_big_inline_text};
 		return len > RESP_LINE_SIZE_MAX ? RESP_BROKEN : RESP_MORE;
 	}
-	*ret_taken = (size_t)(newline - bytes) + 1;
+	*ret_consumed = (size_t)(newline - bytes) + 1;
 	reader->at = 0;
 	*ret_problem = (struct resp_problem){.text = quotes_text};
 	/* As in Redis, an inline request is cut off at its first zero byte. */
-	return split_line(bytes, strnlen((const char *)bytes, *ret_taken - 1), words) ? RESP_REQUEST : RESP_BROKEN;
+	return split_line(bytes, strnlen((const char *)bytes, *ret_consumed - 1), words) ? RESP_REQUEST : RESP_BROKEN;
 }
 
 /* Arrays --------------------------------------------------------------------------------------------------- */
@@ -158,8 +158,8 @@ static int begin_array(struct resp_reader *reader, const uint8_t *bytes, size_t 
 		return RESP_MORE;
 	if (r != RESP_REQUEST || n > INT32_MAX)
 		return RESP_BROKEN;
-	if (reader->needs_auth && n > RESP_STRANGER_WORDS_MAX) {
-		*ret_problem = (struct resp_problem){.text = stranger_array_text};
+	if (reader->needs_auth && n > RESP_UNAUTHENTICATED_WORDS_MAX) {
+		*ret_problem = (struct resp_problem){.text = unauthenticated_array_text};
 		return RESP_BROKEN;
 	}
 	reader->left = n > 0 ? (uint32_t)n : 0;
@@ -186,8 +186,8 @@ static int begin_string(struct resp_reader *reader, const uint8_t *bytes, size_t
 	}
 	if (r != RESP_REQUEST || size < 0 || (uint64_t)size > RESP_STRING_SIZE_MAX)
 		return RESP_BROKEN;
-	if (reader->needs_auth && size > RESP_STRANGER_STRING_MAX) {
-		*ret_problem = (struct resp_problem){.text = stranger_string_text};
+	if (reader->needs_auth && size > RESP_UNAUTHENTICATED_STRING_MAX) {
+		*ret_problem = (struct resp_problem){.text = unauthenticated_string_text};
 		return RESP_BROKEN;
 	}
 	reader->at = at;
@@ -196,7 +196,7 @@ static int begin_string(struct resp_reader *reader, const uint8_t *bytes, size_t
 }
 
 /* Discards as much of an oversized request as has arrived. */
-static int drop(struct resp_reader *reader, const uint8_t *bytes, size_t len, size_t *ret_taken, struct resp_problem *ret_problem)
+static int drop(struct resp_reader *reader, const uint8_t *bytes, size_t len, size_t *ret_consumed, struct resp_problem *ret_problem)
 {
 	for (;;) {
 		uint64_t size = len - reader->at < reader->dropping ? len - reader->at : reader->dropping;
@@ -212,7 +212,7 @@ static int drop(struct resp_reader *reader, const uint8_t *bytes, size_t len, si
 		reader->dropping += 2;
 		reader->left--;
 	}
-	*ret_taken = reader->at;
+	*ret_consumed = reader->at;
 	reader->at = 0;
 	if (reader->dropping > 0 || reader->left > 0)
 		return RESP_MORE;
@@ -248,7 +248,7 @@ static int read_strings(struct resp_reader *reader, const uint8_t *bytes, size_t
 	return RESP_REQUEST;
 }
 
-static int read_array(struct resp_reader *reader, uint8_t *bytes, size_t len, struct resp_words *words, size_t *ret_taken,
+static int read_array(struct resp_reader *reader, uint8_t *bytes, size_t len, struct resp_words *words, size_t *ret_consumed,
 		      struct resp_problem *ret_problem)
 {
 	bool resumed = reader->in_array;
@@ -258,27 +258,27 @@ static int read_array(struct resp_reader *reader, uint8_t *bytes, size_t len, st
 	if (r == RESP_TOO_BIG)
 		reader->too_big = true;
 	if (reader->too_big && r != RESP_BROKEN)
-		return drop(reader, bytes, len, ret_taken, ret_problem);
+		return drop(reader, bytes, len, ret_consumed, ret_problem);
 	if (r != RESP_REQUEST)
 		return r;
-	*ret_taken = reader->at;
+	*ret_consumed = reader->at;
 	*reader = (struct resp_reader){.needs_auth = reader->needs_auth};
 	return RESP_REQUEST;
 }
 
-int resp_read(struct resp_reader *reader, uint8_t *bytes, size_t len, struct resp_words *words, size_t *ret_taken,
+int resp_read(struct resp_reader *reader, uint8_t *bytes, size_t len, struct resp_words *words, size_t *ret_consumed,
 	      struct resp_problem *ret_problem)
 {
 	words->n = 0;
-	*ret_taken = 0;
+	*ret_consumed = 0;
 	if (len == 0)
 		return RESP_MORE;
 	if (!reader->in_array && bytes[0] != '*')
-		return read_line(reader, bytes, len, words, ret_taken, ret_problem);
+		return read_line(reader, bytes, len, words, ret_consumed, ret_problem);
 	bool resumed = reader->in_array;
-	int r = read_array(reader, bytes, len, words, ret_taken, ret_problem);
-	/* A request that arrived in pieces is now complete, so parse it again to collect its words. */
+	int r = read_array(reader, bytes, len, words, ret_consumed, ret_problem);
+	/* A request that arrived in several chunks is now complete, so parse it again to collect its words. */
 	if (r == RESP_REQUEST && resumed)
-		r = read_array(reader, bytes, *ret_taken, words, ret_taken, ret_problem);
+		r = read_array(reader, bytes, *ret_consumed, words, ret_consumed, ret_problem);
 	return r;
 }

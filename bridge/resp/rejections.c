@@ -5,8 +5,8 @@
 #include "bridge/resp/internal.h"
 
 #define OTHER_NAME "other"
-#define RECORD_EFFORT 500u /* estimated nanoseconds to record a rejection, apart from the search for its row */
-#define LOG_EFFORT 5000u
+#define RECORD_COST_NS 500u /* estimated nanoseconds to record a rejection, apart from the search for its row */
+#define LOG_COST_NS 5000u
 
 static void make_printable(char *text)
 {
@@ -15,7 +15,7 @@ static void make_printable(char *text)
 			*text = ' ';
 }
 
-/* The last row takes all names for which the table has no room, so that a client cannot flood the log or the metrics. */
+/* The last row collects all names that do not fit into the table, so that a client cannot flood the log or the metrics. */
 static struct resp_rejection *find_row(struct resp *resp, const char *name)
 {
 	for (uint32_t k = 0; k < resp->n_rejections; k++)
@@ -24,8 +24,8 @@ static struct resp_rejection *find_row(struct resp *resp, const char *name)
 	if (resp->n_rejections == RESP_REJECTIONS_MAX)
 		return &resp->rejections[RESP_REJECTIONS_MAX - 1];
 	struct resp_rejection *row = &resp->rejections[resp->n_rejections++];
-	bool has_room = resp->n_rejections < RESP_REJECTIONS_MAX;
-	(void)snprintf(row->name, sizeof row->name, "%s", has_room ? name : OTHER_NAME);
+	bool has_capacity = resp->n_rejections < RESP_REJECTIONS_MAX;
+	(void)snprintf(row->name, sizeof row->name, "%s", has_capacity ? name : OTHER_NAME);
 	return row;
 }
 
@@ -34,11 +34,11 @@ void resp_record_rejection(struct resp *resp, const struct resp_client *client, 
 	char text[384];
 	if (client->reader.needs_auth)
 		return;
-	resp->effort += RECORD_EFFORT + 10 * (uint64_t)resp->n_rejections;
+	resp->cost_ns += RECORD_COST_NS + 10 * (uint64_t)resp->n_rejections;
 	if (find_row(resp, name)->count++ > 0)
 		return;
-	resp->effort += LOG_EFFORT;
-	const char *socket = client->speaker->space->name;
+	resp->cost_ns += LOG_COST_NS;
+	const char *socket = client->codec_state->space->name;
 	(void)snprintf(text, sizeof text, "rejected %s from a Redis client%s%s: %s", name, socket[0] != '\0' ? " at socket " : "", socket,
 		       why);
 	make_printable(text);

@@ -14,7 +14,7 @@
 struct resp;
 
 /* The bridge's statistics for INFO. */
-struct resp_facts {
+struct resp_server_stats {
 	uint64_t connections, connections_max, accepted;
 	uint64_t waiting; /* connections that wait for a lock */
 	uint64_t members; /* number of cluster members */
@@ -36,13 +36,13 @@ enum resp_warning { RESP_WARNING_REJECTED, RESP_WARNING_NUMSUB };
 struct resp_options {
 	struct pool *pool;
 	uint64_t random;	   /* random start value for SCAN cursors */
-	uint32_t timeout_ms;	   /* the deadline of a request; 0: RESP_TIMEOUT_MS */
+	uint32_t timeout_ms;	   /* the timeout of a request, or 0 for RESP_TIMEOUT_MS */
 	uint64_t (*time_us)(void); /* Unix time */
-	void (*get_facts)(void *arg, struct resp_facts *ret_facts);
+	void (*get_server_stats)(void *arg, struct resp_server_stats *ret_stats);
 	void *arg;
 	/* Sends an unsolicited message to a connection. */
-	void (*push)(void *arg, struct speaker *speaker, const void *bytes, size_t size);
-	void (*describe)(void *arg, const struct speaker *speaker, struct resp_connection *ret_connection);
+	void (*push)(void *arg, struct codec_state *codec_state, const void *bytes, size_t size);
+	void (*describe)(void *arg, const struct codec_state *codec_state, struct resp_connection *ret_connection);
 	/* Logs a line about a client that may be getting wrong results. */
 	void (*warn)(enum resp_warning warning, const char *text);
 	const char *password; /* the password that AUTH requires, or "" if clients need no AUTH; the string must outlive the codec */
@@ -70,19 +70,19 @@ struct resp_rejection {
 #define RESP_REJECTIONS_MAX 128u
 const struct resp_rejection *resp_get_rejections(const struct resp *resp, uint32_t *ret_n);
 /* Returns the memory used by the connection's subscriptions and watched keys. */
-size_t resp_kept_bytes(const struct resp *resp, const struct speaker *speaker);
-size_t resp_all_kept_bytes(const struct resp *resp);
+size_t resp_client_memory(const struct resp *resp, const struct codec_state *codec_state);
+size_t resp_total_memory(const struct resp *resp);
 
-/* resp_wish.after has this value if the log index at which the subscriptions began is unknown. */
+/* resp_demand.after has this value if the log index at which the subscriptions began is unknown. */
 #define RESP_AFTER_NOW UINT64_MAX
-struct resp_wish {
+struct resp_demand {
 	bool messages;	/* some client has a subscription, so the bridge must fetch published messages from the log */
 	bool keys;	/* some subscription needs keyspace notifications, so the bridge must also fetch changes of keys */
-	uint64_t after; /* log index at which the first subscription began; RESP_AFTER_NOW: unknown */
+	uint64_t after; /* the log index at which the first subscription began, or RESP_AFTER_NOW if it is unknown */
 	size_t backlog; /* the bytes of the events that wait for resp_deliver */
 	bool sweeps;	/* resp_sweep has work to do */
 };
-struct resp_wish resp_get_wish(const struct resp *resp);
+struct resp_demand resp_get_demand(const struct resp *resp);
 /* Adds an event to the backlog. Events must be passed in log order. Returns false if out of memory. */
 bool resp_changed(struct resp *resp, const struct kv_event *event);
 void resp_drop_backlog(struct resp *resp);
@@ -91,7 +91,7 @@ void resp_drop_backlog(struct resp *resp);
 uint32_t resp_deliver(struct resp *resp, uint32_t work_max);
 uint32_t resp_sweep(struct resp *resp, uint32_t work_max);
 /* Removes the connection's subscriptions. Returns false if there were none, or if it is not a Redis connection. */
-bool resp_end_subscriptions(struct resp *resp, const struct speaker *speaker);
+bool resp_end_subscriptions(struct resp *resp, const struct codec_state *codec_state);
 
 /* Returns true if the word is a Redis command in uppercase. With `is_partial`, a prefix of a command also counts. */
 bool resp_is_command(const uint8_t *word, size_t size, bool is_partial);

@@ -4,7 +4,7 @@
 /* Client libraries decide by an error's first word whether to retry or throw. README.md has the rules. */
 static const struct {
 	const char *code;
-	const char *text; /* NULL: the problem's own text */
+	const char *text; /* If this is NULL, the problem's own text is used. */
 } problems[LINE_ERRORS] = {
 	[LINE_E_NO_QUORUM] = {"NOMAJORITY", "no leader with a quorum replied in time"},
 	[LINE_E_UNKNOWN] =
@@ -29,30 +29,30 @@ void resp_write_problem(const struct answer *answer, struct resp_writer *writer)
 	 * GET and SET, which loses concurrent increments. */
 	resp_put_error(writer, "%s %s%s", answer->form == FORM_COUNTER ? "LOADING" : code,
 		       problems[error].text != NULL ? problems[error].text : answer->problem->text,
-		       error == LINE_E_NO_QUORUM && answer->asked == REQUEST_WRITE ? "; nothing was written" : "");
+		       error == LINE_E_NO_QUORUM && answer->request_kind == REQUEST_WRITE ? "; nothing was written" : "");
 }
 
-/* The error stands for all results. It is not put inside an array, because client libraries would then return it as if it were a value. */
-bool resp_write_left_out(struct resp_writer *writer, struct kv_results results, bool only_gets)
+/* The error replaces all results. It is not put inside an array, because client libraries would then return it as if it were a value. */
+bool resp_write_skipped(struct resp_writer *writer, struct kv_results results, bool only_gets)
 {
 	static const char text[] = "a request changes at most 64 MiB of values, old and new, and returns at most 1 "
 				   "MiB; use several requests";
 	struct kv_result result;
-	uint32_t n = 0, n_left_out = 0;
+	uint32_t n = 0, n_skipped = 0;
 	for (; kv_results_next(&results, &result); n++)
-		n_left_out += result.status == KV_STEP_LIMIT;
-	if (n_left_out == 0)
+		n_skipped += result.status == KV_STEP_LIMIT;
+	if (n_skipped == 0)
 		return false;
 	if (only_gets)
 		resp_put_error(writer, "LIMIT the values have more than 1 MiB together; read fewer keys in one request");
 	else if (n == 1)
 		resp_put_error(writer, "LIMIT the operation was skipped: %s", text);
 	else
-		resp_put_error(writer, "LIMIT %u of %u keys were skipped, and all others were processed: %s", n_left_out, n, text);
+		resp_put_error(writer, "LIMIT %u of %u keys were skipped, and all others were processed: %s", n_skipped, n, text);
 	return true;
 }
 
-/* KV_STEP_LIMIT is missing here, because resp_write_left_out has already reported it. */
+/* KV_STEP_LIMIT is missing here, because resp_write_skipped has already reported it. */
 bool resp_write_failure(struct resp_writer *writer, uint8_t form, const struct kv_result *result)
 {
 	if (result->status == KV_STEP_NO_NUMBER)

@@ -17,10 +17,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	size_t piece = size > 0 ? data[0] + 1u : 1;
 	resp_world_init(&world, &key_space_all);
 	for (size_t at = 1; at < size && !world.ended; at += piece) {
-		world.speaker.busy = piece % 2 == 0;
+		world.codec_state.busy = piece % 2 == 0;
 		resp_world_feed(&world, data + at, size - at < piece ? size - at : piece);
 		if (world.in.len > 0 && !world.ended && piece % 8 == 7) {
-			world.speaker.codec->skip(&world.speaker, world.in.bytes + world.in.at, world.in.len);
+			world.codec_state.codec->skip(&world.codec_state, world.in.bytes + world.in.at, world.in.len);
 			buffer_release(&world.pool, &world.in);
 		}
 		raft_assert(world.in.len <= RESP_REQUEST_SIZE_MAX + RESP_LINE_SIZE_MAX);

@@ -13,7 +13,7 @@ static const struct resp_command resp_commands[] = {
 static const struct {
 	const char *names;
 	const char *text;
-} refused[] = {
+} unsupported[] = {
 	{" blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange lrem "
 	 "lset ltrim rpop "
 	 "rpoplpush rpush rpushx ",
@@ -65,7 +65,7 @@ static const struct {
 	{" pubsub|shardchannels pubsub|shardnumsub ", "use PUBSUB CHANNELS and PUBSUB NUMSUB"},
 	{" script|debug script|kill ", "there is no Lua; see SCRIPTS in raft-redis(7)"},
 };
-#define N_REFUSED (sizeof refused / sizeof refused[0])
+#define N_UNSUPPORTED (sizeof unsupported / sizeof unsupported[0])
 
 /* Redis's ACL categories. A command belongs to a category if it has the category's `flag` or appears in `names`. Each name in `names` is
  * surrounded by spaces. */
@@ -95,8 +95,8 @@ static const struct {
 	{"write", RESP_WRITE, ""},
 };
 #define N_CATEGORIES (sizeof categories / sizeof categories[0])
-#define COMMAND_EFFORT 2000u /* estimated nanoseconds to describe a command */
-#define SHOWN_SIZE_MAX 128u  /* An error message quotes at most this many bytes of a request, as in Redis. */
+#define COMMAND_COST_NS 2000u /* estimated nanoseconds to describe a command */
+#define SHOWN_SIZE_MAX 128u   /* An error message quotes at most this many bytes of a request, as in Redis. */
 #define NAME_SIZE_MAX 32u
 #define WHOLE_NAME_SIZE_MAX (2u * NAME_SIZE_MAX + 1u)
 
@@ -179,11 +179,11 @@ static bool is_among(const char *names, const char *name)
 }
 
 /* Returns the advice for an unsupported command, or NULL. `name` must be lowercase. */
-static const char *find_refused(const char *name)
+static const char *find_unsupported(const char *name)
 {
-	for (size_t k = 0; k < N_REFUSED; k++)
-		if (is_among(refused[k].names, name))
-			return refused[k].text;
+	for (size_t k = 0; k < N_UNSUPPORTED; k++)
+		if (is_among(unsupported[k].names, name))
+			return unsupported[k].text;
 	return NULL;
 }
 
@@ -192,13 +192,13 @@ static int shown_size(const struct line_word *word, size_t max)
 	return (int)(word->size < max ? word->size : max);
 }
 
-/* Answers HELP, or refuses a subcommand. The error begins with the same words as Redis's error, because clients recognise those words
- * and continue without the subcommand. */
+/* Answers HELP, or rejects a subcommand. The error begins with the same words as Redis's error, because clients recognise those words and
+ * continue without the subcommand. */
 static void answer_unknown_part(struct resp_call *call, const struct resp_command *command)
 {
 	const struct line_word part = {call->words[1].data, (size_t)shown_size(&call->words[1], SHOWN_SIZE_MAX)};
 	char name[WHOLE_NAME_SIZE_MAX], capitals[NAME_SIZE_MAX] = "";
-	const char *advice = whole_name(call->words, &part, name) ? find_refused(name) : NULL;
+	const char *advice = whole_name(call->words, &part, name) ? find_unsupported(name) : NULL;
 	for (size_t k = 0; command->name[k] != '\0'; k++)
 		capitals[k] = (char)(command->name[k] - ('a' - 'A'));
 	if (advice != NULL)
@@ -214,7 +214,7 @@ static void answer_unknown_part(struct resp_call *call, const struct resp_comman
 		resp_put_simple(&call->reply, strchr(command[k].name, '|') + 1);
 }
 
-static void refuse_unknown(struct resp_call *call)
+static void reject_unknown(struct resp_call *call)
 {
 	char words[SHOWN_SIZE_MAX + 8] = "";
 	size_t size = 0;
@@ -232,7 +232,7 @@ static void record_unknown(struct resp_call *call, bool has_part, const char *ad
 	bool is_name = whole_name(call->words, has_part ? &call->words[1] : NULL, name) &&
 		       strspn(name, "abcdefghijklmnopqrstuvwxyz._-|") == strlen(name) &&
 		       strlen(name) < sizeof call->resp->rejections[0].name;
-	advice = has_part && is_name ? find_refused(name) : advice;
+	advice = has_part && is_name ? find_unsupported(name) : advice;
 	resp_record_rejection(call->resp, call->client, is_name ? name : "unknown",
 			      advice != NULL ? advice : "raft-kv has no such command");
 }
@@ -241,8 +241,8 @@ void resp_answer_unknown(struct resp_call *call)
 {
 	char name[WHOLE_NAME_SIZE_MAX];
 	const struct resp_command *container = resp_command_find(call->words, 1);
-	const char *advice = whole_name(call->words, NULL, name) ? find_refused(name) : NULL;
-	resp_spend(call, 1500);
+	const char *advice = whole_name(call->words, NULL, name) ? find_unsupported(name) : NULL;
+	resp_add_cost(call, 1500);
 	if (resp_is(call->words, "put delete cas status help txn range count hold release"))
 		advice = "this connection uses the Redis protocol, because it began with a Redis command; reconnect to use the line "
 			 "protocol";
@@ -253,7 +253,7 @@ void resp_answer_unknown(struct resp_call *call)
 	else if (advice != NULL)
 		resp_fail(call, "UNSUPPORTED '%s' is not supported: %s", name, advice);
 	else
-		refuse_unknown(call);
+		reject_unknown(call);
 	if (resp_has_failed(call))
 		record_unknown(call, container != NULL, advice);
 }
@@ -267,12 +267,12 @@ bool resp_is_command(const uint8_t *word, size_t size, bool is_partial)
 	if (lower(&(struct line_word){word, size}, name, sizeof name) == 0)
 		return false;
 	if (!is_partial)
-		return find(name) != NULL || find_refused(name) != NULL;
+		return find(name) != NULL || find_unsupported(name) != NULL;
 	for (size_t k = 0; k < N_COMMANDS; k++)
 		if (strncmp(resp_commands[k].name, name, size) == 0)
 			return true;
-	for (size_t k = 0; k < N_REFUSED; k++)
-		for (const char *at = refused[k].names; (at = strstr(at, name)) != NULL; at += size)
+	for (size_t k = 0; k < N_UNSUPPORTED; k++)
+		for (const char *at = unsupported[k].names; (at = strstr(at, name)) != NULL; at += size)
 			if (at[-1] == ' ')
 				return true;
 	return false;
@@ -333,7 +333,7 @@ static size_t count_commands(void)
 
 void resp_command_all(struct resp_call *call)
 {
-	resp_spend(call, N_COMMANDS * COMMAND_EFFORT);
+	resp_add_cost(call, N_COMMANDS * COMMAND_COST_NS);
 	resp_put_array(&call->reply, count_commands());
 	for (size_t k = 0; k < N_COMMANDS; k++)
 		if (!is_part(&resp_commands[k]))
@@ -342,7 +342,7 @@ void resp_command_all(struct resp_call *call)
 
 void resp_command_count(struct resp_call *call)
 {
-	resp_spend(call, 10 * N_COMMANDS);
+	resp_add_cost(call, 10 * N_COMMANDS);
 	resp_put_integer(&call->reply, (int64_t)count_commands());
 }
 
@@ -352,7 +352,7 @@ void resp_command_info(struct resp_call *call)
 		resp_command_all(call);
 		return;
 	}
-	resp_spend(call, (uint64_t)call->n * COMMAND_EFFORT);
+	resp_add_cost(call, (uint64_t)call->n * COMMAND_COST_NS);
 	resp_put_array(&call->reply, call->n - 2);
 	for (uint32_t k = 2; k < call->n; k++) {
 		const struct resp_command *command = resp_command_find(&call->words[k], 1);
@@ -385,7 +385,7 @@ void resp_command_list(struct resp_call *call)
 		resp_syntax_error(call);
 	if (resp_has_failed(call) || (filter == PATTERN && !resp_check_short_pattern(call, &call->words[4], true)))
 		return;
-	resp_spend(call, N_COMMANDS * COMMAND_EFFORT);
+	resp_add_cost(call, N_COMMANDS * COMMAND_COST_NS);
 	for (const struct resp_command *command = resp_commands; command < resp_commands + N_COMMANDS; command++) {
 		if (filter == MODULE || (filter == CATEGORY && !has_category(command, &call->words[4])) ||
 		    (filter == PATTERN && !resp_glob_matches(glob, (const uint8_t *)command->name, strlen(command->name))))

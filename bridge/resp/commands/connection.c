@@ -160,10 +160,10 @@ void resp_client_ignored(struct resp_call *call)
 static size_t describe(const struct resp_call *call, const struct resp_client *client, char *text)
 {
 	const struct resp_options *options = &call->resp->options;
-	const char *space = client->speaker->space->name;
+	const char *space = client->codec_state->space->name;
 	uint64_t age_s = (options->time_us() - client->since_us) / 1000000;
 	struct resp_connection connection;
-	options->describe(options->arg, client->speaker, &connection);
+	options->describe(options->arg, client->codec_state, &connection);
 	size_t unread = connection.unread, queued = client->queue.capacity;
 	bool is_tcp = connection.address[0] != '\0';
 	const char *flags = client->monitors ? "O" : client->n_subscriptions > 0 ? "P" : "N";
@@ -175,7 +175,7 @@ static size_t describe(const struct resp_call *call, const struct resp_client *c
 			    is_tcp ? connection.local_address : space, is_tcp ? "" : ":0", name_of(client, NAME_CLIENT),
 			    (unsigned long long)age_s, (unsigned long long)connection.idle_ms / 1000, flags,
 			    client->n_subscriptions - client->n_patterns, client->n_patterns, client->in_multi ? (int)client->n_queued : -1,
-			    queued, unread, unread + queued + client->kept_size, unread > 0 ? "rw" : "r",
+			    queued, unread, unread + queued + client->memory_bytes, unread > 0 ? "rw" : "r",
 			    client->last_command != NULL ? client->last_command->name : "NULL", client->version,
 			    name_of(client, NAME_LIBRARY), name_of(client, NAME_LIBRARY_VERSION));
 	return size < 0 ? 0 : size < (int)DESCRIPTION_SIZE_MAX ? (size_t)size : DESCRIPTION_SIZE_MAX - 1;
@@ -221,7 +221,7 @@ static bool is_listed(const struct resp_call *call, const int64_t *ids, const st
 	return bsearch(&id, ids, call->n - 3, sizeof *ids, compare_ids) != NULL;
 }
 
-/* Lists only connections of the caller's socket, so that applications cannot see each other's clients. */
+/* Lists only connections of the caller's socket, so that tenants cannot see each other's clients. */
 void resp_client_list(struct resp_call *call)
 {
 	struct buffer list = {0};
@@ -234,10 +234,10 @@ void resp_client_list(struct resp_call *call)
 		return;
 	TAILQ_FOREACH(client, &call->resp->clients, entry)
 	{
-		if (client->speaker->space == call->client->speaker->space && is_listed(call, ids, client))
+		if (client->codec_state->space == call->client->codec_state->space && is_listed(call, ids, client))
 			output_add(&output, text, describe(call, client, text));
 	}
-	resp_spend(call, 100 * call->resp->stats.connections + 10 * (uint64_t)list.len);
+	resp_add_cost(call, 100 * call->resp->stats.connections + 10 * (uint64_t)list.len);
 	resp_put_verbatim(&call->reply, list.bytes, list.len);
 	buffer_release(call->resp->options.pool, &list);
 }
@@ -288,6 +288,6 @@ void resp_reset(struct resp_call *call)
 	client->version = 2;
 	client->stale = false;
 	client->databases = (struct resp_databases){0};
-	client->reader.needs_auth = resp_needs_password(call->resp, client->speaker);
+	client->reader.needs_auth = resp_needs_password(call->resp, client->codec_state);
 	resp_put_simple(&call->reply, "RESET");
 }

@@ -1,9 +1,9 @@
 /*
- * SELECT. raft-kv has only database 0, and rejects the others. But some clients, such as redis-cli, go on after that error, and their
- * commands then reach database 0.
+ * Implements SELECT. raft-kv has only database 0, and rejects the others. But some clients, such as redis-cli, continue after that error,
+ * and their commands then reach database 0.
  *
- * A program that keeps all its keys in one other database works all the same, so it may go on. Two things would destroy data of database 0
- * silently, and are rejected: a flush that is meant for another database, and the writes of a connection that relies on databases to keep
+ * A client that keeps all its keys in one other database still works, so it may continue. Two things would silently destroy data of
+ * database 0, and are rejected: a flush that is meant for another database, and the writes of a connection that relies on databases to keep
  * its keys apart.
  */
 #include "bridge/resp/internal.h"

@@ -1,7 +1,7 @@
 /* Generic key commands: DEL, EXISTS, EXPIRE, TTL, RENAME, FLUSHDB, OBJECT and their relatives. */
 #include "bridge/resp/internal.h"
 
-/* The handler of the commands that make the same step for each of their keys. A value follows its key. */
+/* Handles the commands that apply the same operation to each of their keys. If there are values, each follows its key. */
 void resp_on_keys(struct resp_call *call)
 {
 	const struct resp_command *command = call->command;
@@ -19,14 +19,14 @@ void resp_on_keys(struct resp_call *call)
 	}
 }
 
-/* Deadlines ------------------------------------------------------------------------------------------------ */
+/* Expiry --------------------------------------------------------------------------------------------------- */
 
 void resp_persist(struct resp_call *call)
 {
 	resp_step(call, KV_STEP_EXPIRE, &call->words[1])->flags = KV_STEP_IF_DEADLINE;
 }
 
-/* Converts the options NX, XX, GT and LT to step flags. */
+/* Converts the options NX, XX, GT and LT to operation flags. */
 static uint8_t read_rules(struct resp_call *call)
 {
 	static const uint8_t rules[] = {0, KV_STEP_IF_NO_DEADLINE, KV_STEP_IF_DEADLINE, KV_STEP_IF_LATER, KV_STEP_IF_EARLIER};
@@ -96,9 +96,9 @@ void resp_copy(struct resp_call *call)
 /* The request repeats until no key is left, and deletes up to 1000 keys per transaction. */
 void resp_clear(struct resp_call *call, const struct line_word *prefix)
 {
-	const struct speaker *speaker = call->client->speaker;
-	const char *name = speaker->space->name;
-	if (prefix->size == 0 && !speaker->may_flush)
+	const struct codec_state *codec_state = call->client->codec_state;
+	const char *name = codec_state->space->name;
+	if (prefix->size == 0 && !codec_state->may_flush)
 		resp_fail(call, "NOPERM '%s' is disabled; to allow it, set redis_flush = yes in section [%s%s] of /etc/raft/raft.conf",
 			  call->form == FORM_OK ? call->command->name : "flushdb", name[0] != '\0' ? "socket " : "bridge", name);
 	resp_prefix_step(call, KV_STEP_CLEAR, prefix)->first = KV_REMOVED_KEYS_MAX;

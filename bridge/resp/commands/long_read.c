@@ -17,7 +17,7 @@
 /* Smaller reads remain single transactions, which can be pipelined. This many keys of the largest size fit into one. */
 #define SHORT_KEYS_MAX 1000u
 #define VALUES_SIZE_MAX (16u * 1024u * 1024u)
-#define KEY_EFFORT 150u /* estimated nanoseconds to index a key, or to write its value */
+#define KEY_COST_NS 150u /* estimated nanoseconds to index a key, or to write its value */
 #define TOO_LARGE "LIMIT the values have more than 16 MiB together; read fewer keys in one request"
 #define CHANGES_LOST "OVERLOADED the keys could not be read at a single revision, because there were too many concurrent writes; try again"
 
@@ -39,12 +39,12 @@ struct resp_long_read {
 	uint64_t seed;
 	size_t prefix_size; /* All keys share this many bytes at their start. */
 	uint64_t reply_size;
-	int64_t kept_size;
+	int64_t memory_bytes;
 	/* The values are complete when the changes from `position` up to the revision `newest` have been applied. */
 	struct kv_watch_position position;
 	uint64_t newest;
 	const char *error;
-	struct line_problem problem; /* The cluster's refusal, if problem.text is set. */
+	struct line_problem problem; /* This is the cluster's error if problem.text is set. */
 	struct read_key keys[];
 };
 
@@ -104,14 +104,14 @@ void resp_read_keys(struct resp_call *call)
 					.n_slots = n_slots,
 					.seed = call->resp->options.random,
 					.prefix_size = KV_KEY_SIZE_MAX,
-					.kept_size = (int64_t)size,
+					.memory_bytes = (int64_t)size,
 					.position.after = UINT64_MAX};
 	memset(read->slots, 0, n_slots * sizeof *read->slots);
 	uint8_t *free_bytes = (uint8_t *)(read->slots + n_slots);
 	for (uint32_t k = 1; k <= n; k++)
 		add_argument(read, &call->words[k], &free_bytes);
-	resp_spend(call, (uint64_t)n * KEY_EFFORT);
-	resp_keep(call->resp, call->client, read->kept_size);
+	resp_add_cost(call, (uint64_t)n * KEY_COST_NS);
+	resp_track_memory(call->resp, call->client, read->memory_bytes);
 	call->client->long_read = read;
 }
 
@@ -122,18 +122,18 @@ void resp_long_read_free(struct resp *resp, struct resp_client *client)
 		return;
 	for (uint32_t k = 0; k < read->n_keys; k++)
 		memory_free(read->keys[k].value);
-	resp_keep(resp, client, -read->kept_size);
+	resp_track_memory(resp, client, -read->memory_bytes);
 	memory_free(read);
 	client->long_read = NULL;
 }
 
-/* Answers from the cluster --------------------------------------------------------------------------------- */
+/* Replies from the cluster --------------------------------------------------------------------------------- */
 
 static void set_value(struct resp_long_read *read, struct read_key *key, bool exists, const uint8_t *value, uint32_t size)
 {
 	size = exists && read->wants_values && read->error == NULL ? size : 0;
 	read->reply_size += ((uint64_t)size - key->value_size) * key->n_uses;
-	read->kept_size += (int64_t)size - key->value_size;
+	read->memory_bytes += (int64_t)size - key->value_size;
 	memory_free(key->value);
 	key->exists = exists;
 	key->value_size = size;
@@ -146,25 +146,25 @@ static void set_value(struct resp_long_read *read, struct read_key *key, bool ex
 		read->error = TOO_LARGE;
 }
 
-/* The store leaves out the values beyond 1 MiB, so the next chunk begins at the first of those. */
-static void take_chunk(struct resp_long_read *read, const struct answer *answer)
+/* The store omits the values beyond 1 MiB, so the next chunk begins at the first omitted one. */
+static void handle_chunk(struct resp_long_read *read, const struct answer *answer)
 {
 	struct kv_results results;
 	struct kv_result result;
 	bool valid = kv_results_decode(answer->data, answer->size, &results);
-	raft_assert(valid); /* The engine has validated the answer. */
+	raft_assert(valid); /* The engine has validated the reply. */
 	read->position.after = min_u64(read->position.after, answer->number);
 	read->newest = max_u64(read->newest, answer->number);
 	while (read->n_read < read->n_keys && kv_results_next(&results, &result) && result.status != KV_STEP_LIMIT)
 		set_value(read, &read->keys[read->n_read++], result.status == KV_STEP_OK, result.value, result.value_size);
 }
 
-static void take_changes(struct resp_long_read *read, const struct key_space *space, const struct answer *answer)
+static void handle_changes(struct resp_long_read *read, const struct key_space *space, const struct answer *answer)
 {
 	struct kv_watch_page page;
 	struct kv_event event;
 	bool valid = kv_watch_page_decode(answer->data, answer->size, &page);
-	raft_assert(valid); /* The engine has validated the answer. */
+	raft_assert(valid); /* The engine has validated the reply. */
 	if (page.begin > page.position.after || (page.position.after == read->position.after && page.position.skip == read->position.skip))
 		read->error = CHANGES_LOST;
 	read->position = page.position;
@@ -179,27 +179,27 @@ static void take_changes(struct resp_long_read *read, const struct key_space *sp
 	}
 }
 
-void resp_long_read_take(struct resp *resp, struct resp_client *client, const struct answer *answer)
+void resp_long_read_handle(struct resp *resp, struct resp_client *client, const struct answer *answer)
 {
 	struct resp_long_read *read = client->long_read;
-	int64_t before = read->kept_size;
+	int64_t before = read->memory_bytes;
 	read->is_asking = false;
 	if (answer->kind == ANSWER_PROBLEM)
 		read->problem = *answer->problem;
 	else if (answer->kind == ANSWER_RESULTS)
-		take_chunk(read, answer);
+		handle_chunk(read, answer);
 	else if (answer->kind == ANSWER_PAGE)
-		take_changes(read, client->speaker->space, answer);
+		handle_changes(read, client->codec_state->space, answer);
 	else
 		read->error = CHANGES_LOST;
-	resp_keep(resp, client, read->kept_size - before);
+	resp_track_memory(resp, client, read->memory_bytes - before);
 }
 
 /* Requests to the cluster, and the reply ------------------------------------------------------------------- */
 
 static void ask_for_chunk(struct resp_call *call, const struct resp_long_read *read)
 {
-	size_t size = 0, prefix_size = call->client->speaker->space->prefix_size;
+	size_t size = 0, prefix_size = call->client->codec_state->space->prefix_size;
 	for (uint32_t k = read->n_read; k < read->n_keys && call->resp->n_steps < KV_STEPS_MAX; k++) {
 		const struct read_key *key = &read->keys[k];
 		size += KV_STEP_HEADER_SIZE + prefix_size + key->key_size;
@@ -212,7 +212,7 @@ static void ask_for_chunk(struct resp_call *call, const struct resp_long_read *r
 static void ask_for_changes(struct resp_call *call, const struct resp_long_read *read)
 {
 	uint8_t prefix[KV_KEY_SIZE_MAX];
-	size_t size = key_space_add(call->client->speaker->space, read->keys[0].key, read->prefix_size, prefix);
+	size_t size = key_space_add(call->client->codec_state->space, read->keys[0].key, read->prefix_size, prefix);
 	const struct kv_watch watch = {.position = read->position,
 				       .flags = call->client->stale ? KV_WATCH_STALE : 0,
 				       .n_prefixes = 1,
@@ -243,7 +243,7 @@ static void write_reply(struct resp_call *call, const struct resp_long_read *rea
 	} else {
 		resp_put_integer(&call->reply, n_present);
 	}
-	resp_spend(call, (uint64_t)read->n_arguments * KEY_EFFORT + read->reply_size / 4);
+	resp_add_cost(call, (uint64_t)read->n_arguments * KEY_COST_NS + read->reply_size / 4);
 	if (call->reply.output->failed)
 		call->problem = RESP_NO_MEMORY;
 }
@@ -254,7 +254,7 @@ bool resp_long_read_continue(struct resp_call *call)
 	call->command = call->client->last_command;
 	call->form = FORM_LONG_READ;
 	call->request.kind = call->client->stale ? REQUEST_STALE : REQUEST_READ;
-	call->problem = read->is_asking ? RESP_NO_MEMORY : read->error; /* The bridge drops an answer only if it has no memory. */
+	call->problem = read->is_asking ? RESP_NO_MEMORY : read->error; /* The bridge drops a reply only if it has no memory. */
 	bool has_failed = call->problem != NULL || read->problem.text != NULL;
 	read->is_asking = !has_failed && (read->n_read < read->n_keys || read->position.after < read->newest);
 	if (read->is_asking && read->n_read < read->n_keys)
@@ -271,7 +271,7 @@ bool resp_long_read_continue(struct resp_call *call)
 		resp_put_error(&call->reply, "%s", call->problem);
 		resp_record_error(call);
 	} else if (has_failed) {
-		resp_write_problem(&(struct answer){.asked = REQUEST_READ, .problem = &read->problem}, &call->reply);
+		resp_write_problem(&(struct answer){.request_kind = REQUEST_READ, .problem = &read->problem}, &call->reply);
 	}
 	resp_long_read_free(call->resp, call->client);
 	return false;

@@ -1,7 +1,7 @@
 /* MONITOR shows a client the commands of all connections that have its key prefix. */
 #include "bridge/resp/internal.h"
 
-#define MONITORS_MAX 16u /* A command is copied for all monitors in one turn. */
+#define MONITORS_MAX 16u /* The limit is low, because a command is copied for all monitors in one event loop iteration. */
 
 /* Appends the word quoted and escaped, as redis-cli prints strings. */
 static void add_quoted(struct output *output, const struct line_word *word)
@@ -37,7 +37,7 @@ static void write_line(const struct resp_call *call, struct output *output)
 	char begin[128];
 	uint64_t now_us = call->resp->options.time_us();
 	int size = snprintf(begin, sizeof begin, "+%llu.%06llu [0 unix:%s]", (unsigned long long)(now_us / 1000000),
-			    (unsigned long long)(now_us % 1000000), call->client->speaker->space->name);
+			    (unsigned long long)(now_us % 1000000), call->client->codec_state->space->name);
 	output_add(output, begin, size > 0 ? strnlen(begin, sizeof begin) : 0);
 	for (uint32_t k = 0; k < call->n; k++)
 		add_quoted(output, &call->words[k]);
@@ -45,7 +45,7 @@ static void write_line(const struct resp_call *call, struct output *output)
 }
 
 /* Admin commands and commands that may contain a password are not shown. */
-void resp_show(const struct resp_call *call)
+void resp_feed_monitors(const struct resp_call *call)
 {
 	struct resp *resp = call->resp;
 	struct output output = {.pool = resp->options.pool, .buffer = &resp->message};
@@ -54,7 +54,7 @@ void resp_show(const struct resp_call *call)
 		return;
 	TAILQ_FOREACH(client, &resp->monitors, monitor)
 	{
-		if (!key_space_is_same(client->speaker->space, call->client->speaker->space))
+		if (!key_space_is_same(client->codec_state->space, call->client->codec_state->space))
 			continue;
 		if (resp->message.len == 0)
 			write_line(call, &output);

@@ -36,7 +36,7 @@ static uint32_t read_value(struct resp_call *call, struct kv_step *step, uint32_
 	return k + 1;
 }
 
-/* RAFT.CAS key revision value [deadline] */
+/* RAFT.CAS key revision value [expiry] */
 void resp_raft_cas(struct resp_call *call)
 {
 	uint64_t revision = read_revision(call, &call->words[2]);
@@ -44,7 +44,7 @@ void resp_raft_cas(struct resp_call *call)
 		resp_syntax_error(call);
 }
 
-/* Parses the RAFT.TXN step at word `k`. Returns the position of the next word. */
+/* Parses the RAFT.TXN operation at word `k`. Returns the position of the next word. */
 static uint32_t read_step(struct resp_call *call, uint32_t k)
 {
 	enum { NONE, IF, EQUAL, PUT, DELETE, GET };
@@ -65,7 +65,7 @@ static uint32_t read_step(struct resp_call *call, uint32_t k)
 	return kind == PUT ? read_value(call, step, k + 2) : next;
 }
 
-/* RAFT.TXN step … */
+/* RAFT.TXN operation … */
 void resp_raft_txn(struct resp_call *call)
 {
 	bool operates = false;
@@ -156,7 +156,7 @@ void resp_add_held_check(struct resp_call *call, const struct line_word *words)
 	if (!kv_integer_parse(words[2].data, words[2].size, &token) || token <= 0)
 		call->problem = "ERR the token must be the number that RAFT.HOLD returned; nothing was written";
 	(void)if_revision(resp_step(call, KV_STEP_CHECK, &words[1]), (uint64_t)token);
-	call->request.kind = REQUEST_READ; /* never stale */
+	call->request.kind = REQUEST_READ; /* This read must not be stale, even after READONLY. */
 }
 
 /* RAFT.HELD key token. Inside MULTI the command only replies OK, because EXEC has already added the token check as a guard for the whole
@@ -173,15 +173,16 @@ void resp_raft_release(struct resp_call *call)
 	call->request = (struct request_call){.kind = REQUEST_HOLD, .operation = KV_DELETE, .key = call->words[1]};
 }
 
-/* Answers -------------------------------------------------------------------------------------------------- */
+/* Replies -------------------------------------------------------------------------------------------------- */
 
-static void write_key(const struct speaker *speaker, struct resp_writer *writer, const uint8_t *key, size_t size)
+static void write_key(const struct codec_state *codec_state, struct resp_writer *writer, const uint8_t *key, size_t size)
 {
-	key_space_strip(speaker->space, &key, &size);
+	key_space_strip(codec_state->space, &key, &size);
 	resp_put_string(writer, key, size);
 }
 
-void resp_write_raft_page(const struct speaker *speaker, const struct answer *answer, struct kv_range_page page, struct resp_writer *writer)
+void resp_write_raft_page(const struct codec_state *codec_state, const struct answer *answer, struct kv_range_page page,
+			  struct resp_writer *writer)
 {
 	struct kv_item item = {0};
 	struct kv_range range;
@@ -192,29 +193,30 @@ void resp_write_raft_page(const struct speaker *speaker, const struct answer *an
 	resp_put_array(writer, page.count);
 	while (kv_range_item_decode(&page, &item)) {
 		resp_put_array(writer, values ? 3 : 2);
-		write_key(speaker, writer, item.key, item.key_size);
+		write_key(codec_state, writer, item.key, item.key_size);
 		resp_put_integer(writer, (int64_t)item.revision);
 		if (values)
 			resp_put_string(writer, item.value, item.value_size);
 	}
 	if (more)
-		write_key(speaker, writer, item.key, item.key_size);
+		write_key(codec_state, writer, item.key, item.key_size);
 	else
 		resp_put_null(writer);
 }
 
 /* Writes [0, revision, key] for the first check that failed. */
-void resp_write_raft_mismatch(const struct speaker *speaker, const struct kv_step *check, const struct kv_result *result,
+void resp_write_raft_mismatch(const struct codec_state *codec_state, const struct kv_step *check, const struct kv_result *result,
 			      struct resp_writer *writer)
 {
 	resp_put_array(writer, 3);
 	resp_put_integer(writer, 0);
 	resp_put_integer(writer, (int64_t)result->revision);
-	write_key(speaker, writer, check->key, check->key_size);
+	write_key(codec_state, writer, check->key, check->key_size);
 }
 
 /* Writes [1, revision, [[key, revision, value], …]], with an inner element for each GET. */
-void resp_write_raft_txn(const struct speaker *speaker, const struct answer *answer, struct kv_results results, struct resp_writer *writer)
+void resp_write_raft_txn(const struct codec_state *codec_state, const struct answer *answer, struct kv_results results,
+			 struct resp_writer *writer)
 {
 	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size}, rest = steps;
 	struct kv_step step;
@@ -225,7 +227,7 @@ void resp_write_raft_txn(const struct speaker *speaker, const struct answer *ans
 		n += step.operation == KV_STEP_GET;
 		only_gets &= step.operation == KV_STEP_GET || step.operation == KV_STEP_CHECK;
 	}
-	if (resp_write_left_out(writer, results, only_gets))
+	if (resp_write_skipped(writer, results, only_gets))
 		return;
 	resp_put_array(writer, 3);
 	resp_put_integer(writer, 1);
@@ -235,7 +237,7 @@ void resp_write_raft_txn(const struct speaker *speaker, const struct answer *ans
 		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result) || step.operation != KV_STEP_GET)
 			continue;
 		resp_put_array(writer, 3);
-		write_key(speaker, writer, step.key, step.key_size);
+		write_key(codec_state, writer, step.key, step.key_size);
 		resp_put_integer(writer, (int64_t)result.revision);
 		resp_write_value(writer, &result);
 	}
@@ -243,18 +245,18 @@ void resp_write_raft_txn(const struct speaker *speaker, const struct answer *ans
 
 /* Writes a RAFT.WATCH push message: "put" with revision, key and value, or "delete" or "expire" with revision and key. Without an event,
  * writes "at" and a revision. */
-void resp_write_change(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at, struct output *output)
+void resp_write_change(struct codec_state *codec_state, uint8_t form, const struct kv_event *event, uint64_t at, struct output *output)
 {
 	struct resp_writer writer = {.output = output, .version = (form & RESP_FORM_3) != 0 ? 3 : 2};
 	if (event != NULL && event->kind > KV_EVENT_EXPIRE)
-		return; /* RAFT.WATCH does not report an event that changes only the key's deadline */
+		return; /* RAFT.WATCH does not report an event that changes only the key's TTL */
 	bool is_put = event != NULL && event->kind == KV_EVENT_PUT;
 	resp_put_push(&writer, event == NULL ? 3 : is_put ? 5 : 4);
 	resp_put_text(&writer, "raft.watch");
 	resp_put_text(&writer, event == NULL ? "at" : is_put ? "put" : event->kind == KV_EVENT_DELETE ? "delete" : "expire");
 	resp_put_integer(&writer, (int64_t)(event == NULL ? at : event->index));
 	if (event != NULL)
-		write_key(speaker, &writer, event->key, event->key_size);
+		write_key(codec_state, &writer, event->key, event->key_size);
 	if (is_put)
 		resp_put_string(&writer, event->value, event->value_size);
 }

@@ -28,7 +28,7 @@ static uint64_t add_cursor(struct resp *resp, const struct key_space *space, con
 static const struct resp_cursor *find_cursor(const struct resp_call *call, uint64_t number)
 {
 	const struct resp_cursor *cursor = &call->resp->cursors[number % RESP_CURSORS];
-	bool found = cursor->number == number && key_space_is_same(cursor->space, call->client->speaker->space);
+	bool found = cursor->number == number && key_space_is_same(cursor->space, call->client->codec_state->space);
 	return found ? cursor : NULL;
 }
 
@@ -43,13 +43,13 @@ void resp_free_cursors(struct resp *resp)
 bool resp_check_pattern(struct resp_call *call, const struct line_word *pattern, bool any_case)
 {
 	struct resp *resp = call->resp;
-	if (pattern->size > PATTERN_SIZE_MAX || resp->effort > RESP_EFFORT_MAX)
+	if (pattern->size > PATTERN_SIZE_MAX || resp->cost_ns > RESP_BUDGET_NS)
 		resp_fail(call, "LIMIT the patterns are too long; a pattern has at most 16384 bytes, use several requests");
 	if (resp_has_failed(call))
 		return false;
 	if (!resp_glob_compile(&resp->glob, pattern, any_case))
 		resp_fail(call, "LIMIT the pattern has more than 64 characters between two asterisks");
-	resp_spend(call, resp->glob.effort);
+	resp_add_cost(call, resp->glob.cost_ns);
 	return !resp_has_failed(call);
 }
 
@@ -60,12 +60,12 @@ bool resp_check_short_pattern(struct resp_call *call, const struct line_word *pa
 	return resp_check_pattern(call, pattern, any_case);
 }
 
-/* Asks for the keys that begin with the pattern's literal prefix, and saves the pattern for filtering the answer. A `limit` of 0 means
- * all keys. `after` may be NULL. Inside MULTI, a step lists the keys. */
+/* Asks for the keys that begin with the pattern's literal prefix, and saves the pattern for filtering the reply. A `limit` of 0 means all
+ * keys. `after` may be NULL. Inside MULTI, an operation lists the keys. */
 static void list_keys(struct resp_call *call, const struct line_word *pattern, uint32_t limit, const struct line_word *after)
 {
 	struct resp *resp = call->resp;
-	resp_spend(call, 500);
+	resp_add_cost(call, 500);
 	if (!resp_check_short_pattern(call, pattern, false))
 		return;
 	/* Inside MULTI the prefix needs memory of its own, because the next command overwrites resp->range_from. */
@@ -74,7 +74,7 @@ static void list_keys(struct resp_call *call, const struct line_word *pattern, u
 		return;
 	size_t size = resp_glob_prefix(pattern->data, pattern->size, prefix, pattern->size);
 	struct kv_range *range = resp_range(call, prefix, size);
-	resp_add_note(call, pattern->data, pattern->size);
+	resp_add_context(call, pattern->data, pattern->size);
 	range->flags = call->form == FORM_DBSIZE ? KV_RANGE_COUNT : KV_RANGE_KEYS;
 	range->limit = limit;
 	if (after != NULL)
@@ -139,13 +139,13 @@ void resp_dbsize(struct resp_call *call)
 	list_keys(call, &all_keys, 0, NULL);
 }
 
-/* Answers -------------------------------------------------------------------------------------------------- */
+/* Replies -------------------------------------------------------------------------------------------------- */
 
 /* An iterator over the keys of a range page or of a KV_STEP_KEYS result. */
 struct keys {
 	const struct key_space *space;
 	struct kv_range_page page;
-	bool is_result; /* the keys come from the result of a KV_STEP_KEYS step, whose format differs from a range page */
+	bool is_result; /* the keys come from the result of a KV_STEP_KEYS operation, whose format differs from a range page */
 };
 
 /* Gets the next key, without the socket's key prefix. Returns false after the last key. */
@@ -174,14 +174,14 @@ static void write_matching(struct resp *resp, const struct answer *answer, struc
 	uint32_t mark = resp_mark(writer);
 	struct line_word key;
 	size_t n = 0;
-	(void)resp_glob_compile(&resp->glob, &(struct line_word){answer->notes, answer->notes_size}, false);
+	(void)resp_glob_compile(&resp->glob, &(struct line_word){answer->context, answer->context_size}, false);
 	while (next_key(&keys, &key)) {
 		if (!resp_glob_matches(&resp->glob, key.data, key.size))
 			continue;
 		resp_put_string(writer, key.data, key.size);
 		n++;
 	}
-	resp->effort += resp->glob.effort;
+	resp->cost_ns += resp->glob.cost_ns;
 	resp_put_before(writer, mark, resp_put_array, n);
 }
 
@@ -234,21 +234,21 @@ static void write_keys(struct resp *resp, const struct answer *answer, struct ke
 	}
 }
 
-void resp_write_listed(const struct speaker *speaker, const struct answer *answer, const struct kv_result *result,
+void resp_write_listed(const struct codec_state *codec_state, const struct answer *answer, const struct kv_result *result,
 		       struct resp_writer *writer)
 {
 	const struct kv_range_page page = {
 		.count = (uint64_t)result->number, .more = result->more, .items = result->value, .items_size = result->value_size};
-	write_keys(speaker->codec->arg, answer, (struct keys){speaker->space, page, true}, writer);
+	write_keys(codec_state->codec->arg, answer, (struct keys){codec_state->space, page, true}, writer);
 }
 
-void resp_write_page(const struct speaker *speaker, const struct answer *answer, struct resp_writer *writer)
+void resp_write_page(const struct codec_state *codec_state, const struct answer *answer, struct resp_writer *writer)
 {
 	struct kv_range_page page;
 	bool valid = kv_range_page_decode(answer->data, answer->size, &page);
-	raft_assert(valid); /* decoding cannot fail, because session.c has already validated the answer */
+	raft_assert(valid); /* decoding cannot fail, because the engine has already validated the reply */
 	if (answer->form == FORM_RAFT_SCAN)
-		resp_write_raft_page(speaker, answer, page, writer);
+		resp_write_raft_page(codec_state, answer, page, writer);
 	else
-		write_keys(speaker->codec->arg, answer, (struct keys){speaker->space, page, false}, writer);
+		write_keys(codec_state->codec->arg, answer, (struct keys){codec_state->space, page, false}, writer);
 }

@@ -16,11 +16,11 @@ struct store {
 enum section { SERVER = 1, CLIENTS, MEMORY, PERSISTENCE, STATS, REPLICATION, CLUSTER, KEYSPACE };
 #define SECTIONS_ALL UINT32_MAX
 
-/* Returns a bit for each section that is asked for. */
+/* Returns a bit for each requested section. */
 static uint32_t sections_of(struct resp_call *call)
 {
 	uint32_t sections = call->n == 1 ? SECTIONS_ALL : 0;
-	resp_spend(call, 100 * (uint64_t)call->n);
+	resp_add_cost(call, 100 * (uint64_t)call->n);
 	for (uint32_t k = 1; k < call->n; k++) {
 		sections |= 1u << resp_choice(&call->words[k], "server clients memory persistence stats replication cluster keyspace");
 		if (resp_is(&call->words[k], "all default everything"))
@@ -63,17 +63,17 @@ static void add_number(struct text *text, const char *name, uint64_t number)
 static void write_info(struct resp *resp, struct resp_writer *writer, uint32_t sections, const struct store *store)
 {
 	struct text text = {.sections = sections};
-	struct resp_facts facts = {0};
+	struct resp_server_stats stats = {0};
 	unsigned long long keys = store->status.keys;
-	resp->options.get_facts(resp->options.arg, &facts);
+	resp->options.get_server_stats(resp->options.arg, &stats);
 	begin_section(&text, SERVER, "Server");
 	add_text(&text, "redis_version:" RESP_VERSION "\r\nredis_mode:standalone\r\narch_bits:64\r\n"
 			"raft_kv_version:" RAFT_KV_VERSION "\r\n");
-	add_number(&text, "uptime_in_seconds", facts.uptime_s);
+	add_number(&text, "uptime_in_seconds", stats.uptime_s);
 	begin_section(&text, CLIENTS, "Clients");
-	add_number(&text, "connected_clients", facts.connections);
-	add_number(&text, "maxclients", facts.connections_max);
-	add_number(&text, "blocked_clients", facts.waiting);
+	add_number(&text, "connected_clients", stats.connections);
+	add_number(&text, "maxclients", stats.connections_max);
+	add_number(&text, "blocked_clients", stats.waiting);
 	begin_section(&text, MEMORY, "Memory");
 	if (store->is_whole) {
 		add_number(&text, "used_memory", store->status.store_bytes);
@@ -83,7 +83,7 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint32_t s
 	begin_section(&text, PERSISTENCE, "Persistence");
 	add_number(&text, "loading", 0);
 	begin_section(&text, STATS, "Stats");
-	add_number(&text, "total_connections_received", facts.accepted);
+	add_number(&text, "total_connections_received", stats.accepted);
 	add_number(&text, "total_commands_processed", resp->n_commands);
 	add_number(&text, "total_error_replies", resp->stats.errors);
 	add_number(&text, "keyspace_hits", resp->n_hits);
@@ -91,7 +91,7 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint32_t s
 	add_number(&text, "evicted_keys", 0);
 	/* Without a leader the role is omitted, because "role:slave" would make some clients stop writing for a minute. */
 	begin_section(&text, REPLICATION, "Replication");
-	add_text(&text, "%s", facts.has_leader ? "role:master\r\n" : "");
+	add_text(&text, "%s", stats.has_leader ? "role:master\r\n" : "");
 	begin_section(&text, CLUSTER, "Cluster");
 	add_number(&text, "cluster_enabled", 0);
 	/* For a socket with a key prefix, the number of expiring keys is unknown. The line then has subexpiry=0 instead of that number,
@@ -100,26 +100,26 @@ static void write_info(struct resp *resp, struct resp_writer *writer, uint32_t s
 	if (keys > 0)
 		add_text(&text, "db0:keys=%llu,%s=%llu\r\n", keys, store->is_whole ? "expires" : "subexpiry",
 			 (unsigned long long)store->status.deadline_keys);
-	resp->effort += 10 * text.size;
+	resp->cost_ns += 10 * text.size;
 	resp_put_verbatim(writer, text.bytes, text.size);
 }
 
 /* Returns true if the client may see statistics of the whole store, which requires that its socket has no key prefix. */
 static bool shows_all(const struct resp_call *call)
 {
-	return call->client->speaker->space->prefix_size == 0;
+	return call->client->codec_state->space->prefix_size == 0;
 }
 
 static void ask_status(struct resp_call *call)
 {
-	call->request = (struct request_call){.kind = REQUEST_STATUS, .type = STATUS_CALL_FACTS};
+	call->request = (struct request_call){.kind = REQUEST_STATUS, .type = STATUS_CALL_ENCODED};
 }
 
 /* Only the memory and keyspace sections need the cluster. If no member answers, the other sections are still shown. */
 void resp_info(struct resp_call *call)
 {
 	uint32_t sections = sections_of(call), asked = 1u << KEYSPACE | (shows_all(call) ? 1u << MEMORY : 0);
-	resp_add_note(call, &sections, sizeof sections);
+	resp_add_context(call, &sections, sizeof sections);
 	if ((sections & asked) == 0 || call->in_exec) {
 		write_info(call->resp, &call->reply, sections, &(struct store){0});
 	} else if (shows_all(call)) {
@@ -171,7 +171,7 @@ void resp_config_get(struct resp_call *call)
 {
 	struct resp_glob *glob = &call->resp->glob;
 	uint32_t wanted = 0;
-	bool asks = false;
+	bool needs_cluster = false;
 	_Static_assert(N_SETTINGS <= 32, "a bit for each");
 	for (uint32_t k = 2; k < call->n; k++) {
 		if (!resp_check_pattern(call, &call->words[k], true))
@@ -179,19 +179,19 @@ void resp_config_get(struct resp_call *call)
 		for (size_t j = 0; j < N_SETTINGS; j++)
 			if (resp_glob_matches(glob, (const uint8_t *)settings[j][0], strlen(settings[j][0])))
 				wanted |= 1u << j;
-		resp_spend(call, glob->effort);
+		resp_add_cost(call, glob->cost_ns);
 	}
 	for (size_t j = 0; j < N_SETTINGS; j++) {
 		if (strcmp(settings[j][0], "redis_flush") == 0 &&
-		    strcmp(settings[j][1], call->client->speaker->may_flush ? "yes" : "no") != 0)
+		    strcmp(settings[j][1], call->client->codec_state->may_flush ? "yes" : "no") != 0)
 			wanted &= ~(1u << j);
-		asks |= (wanted >> j & 1) != 0 && settings[j][1] == NULL;
+		needs_cluster |= (wanted >> j & 1) != 0 && settings[j][1] == NULL;
 	}
-	if (!asks || !shows_all(call) || call->in_exec) {
+	if (!needs_cluster || !shows_all(call) || call->in_exec) {
 		write_settings(&call->reply, wanted, &(struct store){0});
 		return;
 	}
-	resp_add_note(call, &wanted, sizeof wanted);
+	resp_add_context(call, &wanted, sizeof wanted);
 	ask_status(call);
 }
 
@@ -204,7 +204,7 @@ void resp_config_set(struct resp_call *call)
 
 void resp_config_resetstat(struct resp_call *call)
 {
-	if (call->client->speaker->space->may_write)
+	if (call->client->codec_state->space->may_write)
 		call->resp->n_commands = call->resp->n_hits = call->resp->n_misses = 0;
 	else
 		resp_fail(call, "NOPERM this socket is read-only; the statistics were not reset");
@@ -214,11 +214,11 @@ void resp_write_server(struct resp *resp, const struct answer *answer, struct re
 {
 	struct store store = {0};
 	struct kv_range_page page;
-	uint32_t wanted = SECTIONS_ALL; /* a request that the bridge itself has refused has no notes */
+	uint32_t wanted = SECTIONS_ALL; /* a request that the bridge itself has rejected has no saved context */
 	store.is_whole = answer->kind == ANSWER_TEXT && kv_status_decode(answer->data, answer->size, &store.status);
 	if (answer->kind == ANSWER_PAGE && kv_range_page_decode(answer->data, answer->size, &page))
 		store.status.keys = page.count;
-	put_bytes((uint8_t *)&wanted, answer->notes, answer->notes_size > 0 ? sizeof wanted : 0);
+	put_bytes((uint8_t *)&wanted, answer->context, answer->context_size > 0 ? sizeof wanted : 0);
 	if (answer->form == FORM_INFO)
 		write_info(resp, writer, wanted, &store);
 	else
@@ -267,16 +267,16 @@ void resp_slowlog_get(struct resp_call *call)
 	resp_no_entries(call);
 }
 
-/* WAIT replies at once, because acknowledged writes are already on a majority. The reply is the number of followers in a majority. */
+/* WAIT replies at once, because acknowledged writes are already on a quorum. The reply is the number of followers in a quorum. */
 void resp_wait(struct resp_call *call)
 {
 	int64_t timeout;
-	struct resp_facts facts = {0};
+	struct resp_server_stats stats = {0};
 	(void)resp_integer(call, &call->words[1]);
 	if (!kv_integer_parse(call->words[2].data, call->words[2].size, &timeout))
 		resp_fail(call, "ERR timeout is not an integer or out of range");
 	else if (timeout < 0)
 		resp_fail(call, "ERR timeout is negative");
-	call->resp->options.get_facts(call->resp->options.arg, &facts);
-	resp_put_integer(&call->reply, (int64_t)facts.members / 2);
+	call->resp->options.get_server_stats(call->resp->options.arg, &stats);
+	resp_put_integer(&call->reply, (int64_t)stats.members / 2);
 }

@@ -172,7 +172,7 @@ void resp_getex(struct resp_call *call)
 	if (options.time != NULL && !kv_integer_parse(options.time->data, options.time->size, &time))
 		call->form = FORM_GETEX_NO_TIME;
 	else if (options.time != NULL && resp_valid_ms(call, options.unit, time) == 0)
-		call->form = FORM_GETEX_REFUSED;
+		call->form = FORM_GETEX_INVALID;
 	bool expires = call->n > 2 && call->form == FORM_VALUE;
 	struct kv_step *step = resp_step(call, expires ? KV_STEP_EXPIRE : KV_STEP_GET, &call->words[1]);
 	step->flags = call->form == FORM_VALUE ? KV_STEP_VALUE : 0;
@@ -210,10 +210,10 @@ void resp_incrbyfloat(struct resp_call *call)
 
 void resp_setrange(struct resp_call *call)
 {
-	int64_t place = resp_integer(call, &call->words[2]);
-	if (place < 0)
+	int64_t position = resp_integer(call, &call->words[2]);
+	if (position < 0)
 		resp_fail(call, "ERR offset is out of range");
 	struct kv_step *step = resp_step(call, KV_STEP_OVERWRITE, &call->words[1]);
-	step->first = place;
+	step->first = position;
 	resp_set_value(call, step, &call->words[3]);
 }

@@ -1,7 +1,7 @@
 /*
- * MULTI, EXEC, DISCARD, WATCH and UNWATCH. Commands after MULTI are queued, and EXEC turns them into a single transaction. That begins
- * with a check for each RAFT.HELD and each watched key, followed by the steps of all commands. A struct resp_note per command records
- * which results belong to it.
+ * MULTI, EXEC, DISCARD, WATCH and UNWATCH. Commands after MULTI are queued, and EXEC turns them into a single transaction. That begins with
+ * a check for each RAFT.HELD and each watched key, followed by the operations of all commands. A struct resp_exec_record per command
+ * records which results belong to it.
  */
 #include "bridge/resp/internal.h"
 
@@ -14,13 +14,14 @@
 
 /* The state of a key at the time of WATCH. The key's name follows. */
 struct watched {
-	uint64_t revision, deadline; /* The revision is 0 if the key did not exist. The deadline is 0 if the key had no deadline. */
+	/* The revision is 0 if the key did not exist. The expiry time (`deadline`) is 0 if the key had no TTL. */
+	uint64_t revision, deadline;
 	size_t key_size;
 };
 
 /* Commands that wait for EXEC ------------------------------------------------------------------------------ */
 
-static bool keep_words(struct resp *resp, struct resp_client *client, const struct line_word *words, uint32_t n)
+static bool enqueue_words(struct resp *resp, struct resp_client *client, const struct line_word *words, uint32_t n)
 {
 	struct output output = {.pool = resp->options.pool, .buffer = &client->queue};
 	size_t size = sizeof n + n * sizeof(uint32_t), before = client->queue.capacity;
@@ -46,7 +47,7 @@ void resp_enqueue(struct resp_call *call)
 		resp_fail(call, "ERR Command not allowed inside a transaction");
 	/* After an error inside MULTI, EXEC will fail anyway. Later commands get QUEUED, so that a pipelining client sees no further
 	 * errors. */
-	else if (!client->multi_failed && (client->n_queued == KV_STEPS_MAX || !keep_words(call->resp, client, call->words, call->n)))
+	else if (!client->multi_failed && (client->n_queued == KV_STEPS_MAX || !enqueue_words(call->resp, client, call->words, call->n)))
 		resp_fail(call, "LIMIT the transaction is too big; it can have at most 4096 commands and 1 MiB");
 	else
 		resp_put_simple(&call->reply, "QUEUED");
@@ -59,7 +60,7 @@ void resp_enqueue(struct resp_call *call)
 }
 
 /* Reads the queued command at offset *at into resp->queued, and advances *at. Returns false if out of memory. */
-static bool take_words(struct resp *resp, const struct resp_client *client, size_t *at)
+static bool dequeue_words(struct resp *resp, const struct resp_client *client, size_t *at)
 {
 	const uint8_t *bytes = client->queue.bytes + client->queue.at;
 	uint32_t n, size;
@@ -79,12 +80,12 @@ static bool take_words(struct resp *resp, const struct resp_client *client, size
 /* EXEC ----------------------------------------------------------------------------------------------------- */
 
 /* Locks are checked before watched keys, so that EXEC reports a lost lock as an error. Otherwise a changed key could hide the loss: EXEC
- * would reply null, and the program would just retry. */
+ * would reply null, and the client would just retry. */
 static void add_checks(struct resp_call *call)
 {
 	struct resp *resp = call->resp;
 	for (size_t at = 0; call->client->has_held && at < call->client->queue.len && !resp->overflow;) {
-		if (!take_words(resp, call->client, &at))
+		if (!dequeue_words(resp, call->client, &at))
 			resp->overflow = true;
 		else if (resp_is(&resp->queued.words[0], "raft.held"))
 			resp_add_held_check(call, resp->queued.words);
@@ -100,8 +101,8 @@ static void add_checks(struct resp_call *call)
 	}
 }
 
-/* Turns a command's checks into conditional reads, and makes each of its steps run only if the previous step succeeded. This is needed
- * inside EXEC, where a failed check must not abort the other commands. */
+/* Turns a command's checks into conditional reads, and makes each of its operations run only if the previous operation succeeded. This is
+ * needed inside EXEC, where a failed check must not abort the other commands. */
 static uint16_t chain_checks(struct kv_step *steps, size_t n)
 {
 	uint16_t n_checks = 0;
@@ -112,57 +113,58 @@ static uint16_t chain_checks(struct kv_step *steps, size_t n)
 	return n_checks;
 }
 
-/* Runs one command that was queued after MULTI. Either the command adds steps to the transaction, or the bridge answers it directly and
- * saves the reply in `notes`. */
-static void add_command(struct resp_call *call, struct output *notes)
+/* Runs one command that was queued after MULTI. Either the command adds operations to the transaction, or the bridge answers it directly
+ * and saves the reply in `context`. */
+static void add_command(struct resp_call *call, struct output *context)
 {
 	struct resp *resp = call->resp;
-	size_t n_steps = resp->n_steps, reply_size = resp->reply.len, note_at = resp->notes.len;
+	size_t n_steps = resp->n_steps, reply_size = resp->reply.len, record_at = resp->context.len;
 	struct resp_call part = {.resp = resp,
 				 .client = call->client,
 				 .words = resp->queued.words,
 				 .n = resp->queued.n,
 				 .in_exec = true,
 				 .reply = call->reply};
-	struct resp_note note = {.size = 0};
+	struct resp_exec_record record = {.size = 0};
 	part.command = resp_command_find(part.words, part.n);
-	output_add(notes, &note, sizeof note);
-	resp->overflow |= notes->failed;
+	output_add(context, &record, sizeof record);
+	resp->overflow |= context->failed;
 	if (resp->overflow)
 		return;
 	(void)resp_run(&part);
-	note.form = part.form;
-	note.n_steps = (uint16_t)(resp->n_steps - n_steps);
-	if (note.n_steps > 0) {
-		note.n_checks = chain_checks(resp->steps + n_steps, note.n_steps);
+	record.form = part.form;
+	record.n_steps = (uint16_t)(resp->n_steps - n_steps);
+	if (record.n_steps > 0) {
+		record.n_checks = chain_checks(resp->steps + n_steps, record.n_steps);
 	} else {
-		resp->notes.len = (uint32_t)(note_at + sizeof note);
-		output_add(notes, resp->reply.bytes + resp->reply.at + reply_size, resp->reply.len - reply_size);
+		resp->context.len = (uint32_t)(record_at + sizeof record);
+		output_add(context, resp->reply.bytes + resp->reply.at + reply_size, resp->reply.len - reply_size);
 	}
-	note.size = (uint32_t)(resp->notes.len - note_at - sizeof note);
-	memcpy(resp->notes.bytes + resp->notes.at + note_at, &note, sizeof note);
+	record.size = (uint32_t)(resp->context.len - record_at - sizeof record);
+	memcpy(resp->context.bytes + resp->context.at + record_at, &record, sizeof record);
 	resp->reply.len = (uint32_t)reply_size;
 }
 
 static void add_commands(struct resp_call *call)
 {
 	struct resp *resp = call->resp;
-	struct output notes = {.pool = resp->options.pool, .buffer = &resp->notes};
+	struct output context = {.pool = resp->options.pool, .buffer = &resp->context};
 	size_t at = 0;
 	add_checks(call);
-	output_add(&notes, &call->client->n_queued, sizeof call->client->n_queued);
+	output_add(&context, &call->client->n_queued, sizeof call->client->n_queued);
 	while (at < call->client->queue.len && !resp->overflow) {
-		if (resp->notes.len <= REPLIES_SIZE_MAX && take_words(resp, call->client, &at))
-			add_command(call, &notes);
+		if (resp->context.len <= REPLIES_SIZE_MAX && dequeue_words(resp, call->client, &at))
+			add_command(call, &context);
 		else
 			resp->overflow = true;
 	}
-	resp->overflow |= notes.failed;
+	resp->overflow |= context.failed;
 	if (resp->overflow)
 		call->problem = "LIMIT the transaction is too big; nothing was written. Split it into several transactions";
 	else if (resp->n_steps == 0) /* the bridge itself has answered all commands */
-		resp_write_exec(call->client->speaker, &(struct answer){.notes = resp->notes.bytes, .notes_size = resp->notes.len},
-				(struct kv_results){0}, &call->reply);
+		resp_write_exec(call->client->codec_state,
+				&(struct answer){.context = resp->context.bytes, .context_size = resp->context.len}, (struct kv_results){0},
+				&call->reply);
 }
 
 void resp_free_spent(struct resp *resp)
@@ -175,7 +177,7 @@ void resp_end_multi(struct resp *resp, struct resp_client *client)
 {
 	resp_free_spent(resp);
 	resp->queued_bytes -= client->queue.capacity;
-	resp_keep(resp, client, -(int64_t)client->watched.capacity);
+	resp_track_memory(resp, client, -(int64_t)client->watched.capacity);
 	resp->spent_queue = client->queue;
 	resp->spent_watched = client->watched;
 	client->queue = client->watched = (struct buffer){0};
@@ -242,10 +244,10 @@ void resp_unwatch(struct resp_call *call)
 }
 
 /* If a key is watched twice, EXEC checks both recorded states. So any change since the first WATCH aborts the transaction. */
-void resp_take_watched(struct resp_client *client, const struct answer *answer)
+void resp_record_watched(struct resp_client *client, const struct answer *answer)
 {
 	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
-	struct resp *resp = client->speaker->codec->arg;
+	struct resp *resp = client->codec_state->codec->arg;
 	struct output output = {.pool = resp->options.pool, .buffer = &client->watched};
 	int64_t before = client->watched.capacity;
 	struct kv_results results;
@@ -260,11 +262,11 @@ void resp_take_watched(struct resp_client *client, const struct answer *answer)
 	while (kv_steps_next(&steps, &step) && kv_results_next(&results, &result)) {
 		const uint8_t *bytes = step.key;
 		size_t key_size = step.key_size;
-		key_space_strip(client->speaker->space, &bytes, &key_size);
+		key_space_strip(client->codec_state->space, &bytes, &key_size);
 		(void)output_reserve(&output, sizeof(struct watched) + key_size);
 		output_add(&output, &(struct watched){result.revision, (uint64_t)result.number, key_size}, sizeof(struct watched));
 		output_add(&output, bytes, key_size);
 	}
 	client->watch_lost |= output.failed;
-	resp_keep(resp, client, client->watched.capacity - before);
+	resp_track_memory(resp, client, client->watched.capacity - before);
 }

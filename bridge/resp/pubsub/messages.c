@@ -1,12 +1,12 @@
 /*
- * Implements PUBLISH, and delivers three things to subscribers: published messages, keyspace notifications, and key changes with
- * revision and value. All three come from the Raft log, so every host delivers them once and in the same order.
+ * Implements PUBLISH, and delivers three things to subscribers: published messages, keyspace notifications, and key changes with revision
+ * and value. All three come from the Raft log, so every host delivers them once and in the same order.
  *
  * A published message is a KV_STEP_PUBLISH that holds a u16 channel size, the channel and the text. If the cluster is too old for that
- * step, the message is "muted": its step is replaced by one without effect (kv/store/commands/transaction.h). A muted message reaches only
- * this bridge's subscribers, when its request is answered.
+ * operation, the message is "muted": its operation is replaced by one without effect (kv/store/commands/transaction.h). A muted message
+ * reaches only this bridge's subscribers, when its request is answered.
  *
- * Events wait in a backlog. One message can cost seconds, so its delivery pauses whenever the budget is spent (struct resp_place).
+ * Events wait in a backlog. One message can cost seconds, so its delivery pauses whenever the budget is spent (struct resp_position).
  */
 #include "bridge/resp/internal.h"
 
@@ -17,7 +17,7 @@
 #define NOT_LOGGED UINT64_MAX
 /* While the backlog is above this size, the requests of a client that sends muted messages wait. */
 #define MUTED_BACKLOG_MAX (1024u * 1024u)
-#define SKIP_EFFORT 10u /* the cost of skipping a pattern or a subscription */
+#define SKIP_COST_NS 10u /* the cost of skipping a pattern or a subscription */
 
 static const char keyspace_text[] = "__keyspace@0__:";
 static const char keyevent_text[] = "__keyevent@0__:";
@@ -33,9 +33,9 @@ struct delivery {
 	bool only_counts;	      /* count the receivers, but send nothing */
 	struct line_word channel;
 	struct line_word heading, text; /* subscribers get `heading` followed by `text` */
-	struct resp_place *place;
-	uint32_t n_messages;	     /* the messages of the event so far, including those that earlier turns delivered */
-	uint64_t effort, effort_max; /* the estimated cost of this delivery in nanoseconds, and its budget */
+	struct resp_position *position;
+	uint32_t n_messages;	     /* the messages of the event so far, including those that earlier event loop iterations delivered */
+	uint64_t cost_ns, budget_ns; /* the estimated cost of this delivery in nanoseconds, and its budget */
 	bool is_paused;
 };
 
@@ -54,99 +54,101 @@ static void send(const struct delivery *delivery, struct resp_client *client, co
 	resp_empty(resp, &resp->message);
 }
 
-/* Charges for a step. If the budget is spent, the delivery pauses before the next step. */
-static void spend(struct delivery *delivery, uint64_t effort)
+/* Adds to the delivery's cost. If the budget is spent, the delivery pauses before the next pattern or subscriber. */
+static void add_cost(struct delivery *delivery, uint64_t cost_ns)
 {
-	delivery->effort += effort;
-	delivery->is_paused |= delivery->effort >= delivery->effort_max;
+	delivery->cost_ns += cost_ns;
+	delivery->is_paused |= delivery->cost_ns >= delivery->budget_ns;
 }
 
 /* Charges for a skipped pattern or subscription. The budget grows by this cost, so that a resumed delivery always makes progress. */
 static void skip(struct delivery *delivery)
 {
-	delivery->effort += SKIP_EFFORT;
-	delivery->effort_max += SKIP_EFFORT;
+	delivery->cost_ns += SKIP_COST_NS;
+	delivery->budget_ns += SKIP_COST_NS;
 }
 
 /* Returns false if the delivery pauses before the topic's last subscriber. */
-static bool tell_topic(struct delivery *delivery, const struct resp_topic *topic)
+static bool deliver_to_topic(struct delivery *delivery, const struct resp_topic *topic)
 {
-	struct resp_place *place = delivery->place;
+	struct resp_position *position = delivery->position;
 	const struct resp_subscription *one;
 	if ((topic->source == RESP_FROM_CHANGES) != delivery->is_change)
 		return true;
 	TAILQ_FOREACH(one, &topic->subscriptions, of_topic)
 	{
-		if (topic->rank == place->rank && one->number <= place->subscription) {
+		if (topic->rank == position->rank && one->number <= position->subscription) {
 			skip(delivery);
 			continue;
 		}
 		if (delivery->is_paused)
 			return false;
-		place->rank = topic->rank;
-		place->subscription = one->number;
-		spend(delivery, 300 + (topic->size + delivery->channel.size + delivery->text.size) / 4);
+		position->rank = topic->rank;
+		position->subscription = one->number;
+		add_cost(delivery, 300 + (topic->size + delivery->channel.size + delivery->text.size) / 4);
 		if (delivery->index <= one->after || one->client->is_leaving ||
-		    (delivery->only != NULL && one->client->speaker->space != delivery->only))
+		    (delivery->only != NULL && one->client->codec_state->space != delivery->only))
 			continue;
 		if (!delivery->only_counts)
 			send(delivery, one->client, topic);
-		place->n_reached++;
+		position->n_reached++;
 	}
 	return true;
 }
 
-/* Tells the patterns whose literal start is the first `size` bytes of the channel. Returns false if the delivery pauses. */
-static bool tell_patterns(struct delivery *delivery, size_t size)
+/* Delivers to the patterns whose literal start is the first `size` bytes of the channel. Returns false if the delivery pauses. */
+static bool deliver_to_patterns(struct delivery *delivery, size_t size)
 {
 	struct resp_glob *glob = &delivery->resp->glob;
-	struct resp_place *place = delivery->place;
+	struct resp_position *position = delivery->position;
 	const struct resp_topic *topic;
 	uint64_t hash = hash_bytes(delivery->channel.data, size);
-	delivery->effort += 50;
+	delivery->cost_ns += 50;
 	LIST_FOREACH(topic, &delivery->resp->topics.tables->starts[hash % RESP_START_BUCKETS], of_kind)
 	{
-		if (topic->rank < place->rank || topic->start_hash != hash || topic->audience != delivery->audience) {
+		if (topic->rank < position->rank || topic->start_hash != hash || topic->audience != delivery->audience) {
 			skip(delivery);
 			continue;
 		}
 		if (delivery->is_paused)
 			return false;
 		(void)resp_glob_compile(glob, &(struct line_word){topic->name, topic->size}, false);
-		bool is_done = !resp_glob_matches(glob, delivery->channel.data, delivery->channel.size) || tell_topic(delivery, topic);
-		spend(delivery, glob->effort);
+		bool is_done =
+			!resp_glob_matches(glob, delivery->channel.data, delivery->channel.size) || deliver_to_topic(delivery, topic);
+		add_cost(delivery, glob->cost_ns);
 		if (!is_done)
 			return false;
-		place->rank = topic->rank + 1;
-		place->subscription = 0;
+		position->rank = topic->rank + 1;
+		position->subscription = 0;
 	}
 	return true;
 }
 
-/* Tells the channel's subscribers, and then those of each matching pattern. The message is complete if place->n_messages counts it. */
+/* Delivers to the channel's subscribers, and then to those of each matching pattern. The message is complete if position->n_messages counts
+ * it. */
 static void deliver(struct delivery *delivery, struct line_word channel, struct line_word text)
 {
 	const struct resp_topics *topics = &delivery->resp->topics;
-	struct resp_place *place = delivery->place;
-	if (delivery->n_messages++ != place->n_messages)
+	struct resp_position *position = delivery->position;
+	if (delivery->n_messages++ != position->n_messages)
 		return;
 	delivery->channel = channel;
 	delivery->text = text;
-	delivery->effort += 100 + channel.size;
+	delivery->cost_ns += 100 + channel.size;
 	const struct resp_topic *topic = resp_topic_find(topics, delivery->audience, &channel, false);
-	if (place->list == 0 && topic != NULL && !tell_topic(delivery, topic))
+	if (position->list == 0 && topic != NULL && !deliver_to_topic(delivery, topic))
 		return;
 	bool has_patterns = delivery->audience != NULL && delivery->audience->n_patterns > 0 &&
 			    (!delivery->is_change || topics->n_of_source[RESP_FROM_CHANGES] > 0);
 	for (uint32_t size = 0; has_patterns && size <= channel.size && size <= RESP_START_SIZE_MAX; size++) {
-		if (topics->n_of_start_size[size] == 0 || size + 1 < place->list)
+		if (topics->n_of_start_size[size] == 0 || size + 1 < position->list)
 			continue;
-		if (size + 1 > place->list)
-			*place = (struct resp_place){place->n_messages, size + 1, 0, 0, place->n_reached};
-		if (!tell_patterns(delivery, size))
+		if (size + 1 > position->list)
+			*position = (struct resp_position){position->n_messages, size + 1, 0, 0, position->n_reached};
+		if (!deliver_to_patterns(delivery, size))
 			return;
 	}
-	*place = (struct resp_place){.n_messages = delivery->n_messages, .n_reached = place->n_reached};
+	*position = (struct resp_position){.n_messages = delivery->n_messages, .n_reached = position->n_reached};
 }
 
 /* Published messages --------------------------------------------------------------------------------------- */
@@ -183,31 +185,31 @@ void resp_add_message(struct resp_call *call, const struct line_word *channel, c
 	put_le16(bytes, (uint16_t)channel->size);
 	put_bytes(bytes + CHANNEL_AT, channel->data, channel->size);
 	put_bytes(bytes + CHANNEL_AT + channel->size, text->data, text->size);
-	if (call->client->speaker->space->may_write) {
+	if (call->client->codec_state->space->may_write) {
 		resp_set_value(call, resp_step(call, KV_STEP_PUBLISH, &resp_message_key), &(struct line_word){bytes, size});
 		return;
 	}
 	resp_set_wanted(resp_step(call, KV_MUTED_OPERATION, &resp_message_key), KV_MUTED_CONDITION, &(struct line_word){bytes, size});
 }
 
-/* The reply counts only this bridge's subscribers, as a Redis Cluster node does. If the count pauses, the command runs again in a
- * later turn. Inside EXEC that is not possible, so the count goes on up to the limit for a transaction. */
+/* The reply counts only this bridge's subscribers, as a Redis Cluster node does. If the count pauses, the command runs again in a later
+ * event loop iteration. Inside EXEC that is not possible, so the count continues up to the limit for a transaction. */
 void resp_publish(struct resp_call *call)
 {
-	struct resp_place *place = &call->client->counted;
+	struct resp_position *position = &call->client->counted;
 	struct delivery delivery = {
-		.resp = call->resp, .only_counts = true, .place = place, .effort_max = RESP_PART_WORK * RESP_EFFORT_PER_WORK};
-	keep_local(&delivery, call->client->speaker->space);
+		.resp = call->resp, .only_counts = true, .position = position, .budget_ns = RESP_PART_WORK * RESP_NS_PER_WORK};
+	keep_local(&delivery, call->client->codec_state->space);
 	if (call->in_exec)
-		delivery.effort_max = RESP_EFFORT_MAX + 1 - call->resp->effort;
+		delivery.budget_ns = RESP_BUDGET_NS + 1 - call->resp->cost_ns;
 	deliver(&delivery, call->words[1], call->words[2]);
-	resp_spend(call, delivery.effort);
-	call->waits = place->n_messages == 0 && !call->in_exec;
+	resp_add_cost(call, delivery.cost_ns);
+	call->waits = position->n_messages == 0 && !call->in_exec;
 	if (call->waits)
 		return;
 	resp_add_message(call, &call->words[1], &call->words[2]);
-	resp_add_note(call, &place->n_reached, sizeof place->n_reached);
-	*place = (struct resp_place){0};
+	resp_add_context(call, &position->n_reached, sizeof position->n_reached);
+	*position = (struct resp_position){0};
 }
 
 /* Changes of keys ------------------------------------------------------------------------------------------ */
@@ -257,12 +259,12 @@ static const char *name_of(const struct kv_event *event)
 }
 
 /* Sends "put REVISION VALUE", "delete REVISION" or "expire REVISION" on the key's __changes__ channel. */
-static void tell_change(struct delivery *delivery, struct line_word key, const struct kv_event *event)
+static void deliver_change(struct delivery *delivery, struct line_word key, const struct kv_event *event)
 {
 	static const char *const kinds[] = {[KV_EVENT_PUT] = "put ", [KV_EVENT_DELETE] = "delete ", [KV_EVENT_EXPIRE] = "expire "};
 	uint8_t heading[32];
 	if (event->kind > KV_EVENT_EXPIRE)
-		return; /* the event changed only the key's deadline, so no message is sent */
+		return; /* the event changed only the key's TTL, so no message is sent */
 	size_t size = (size_t)(stpcpy((char *)heading, kinds[event->kind]) - (char *)heading);
 	size += line_write_u64(heading + size, event->index);
 	heading[size] = ' ';
@@ -275,7 +277,7 @@ static void tell_change(struct delivery *delivery, struct line_word key, const s
 
 /* Sends the keyspace notifications for an event, except "rename_to". The caller sends "rename_to" after the old key's delete event,
  * because Redis reports a RENAME's old key first, while the store reports the new key first. */
-static void tell_keyspace(struct delivery *delivery, struct line_word key, const struct kv_event *event)
+static void notify_keyspace(struct delivery *delivery, struct line_word key, const struct kv_event *event)
 {
 	if (event->kind == KV_EVENT_PUT && event->cause == KV_STEP_MOVE)
 		return;
@@ -294,7 +296,7 @@ static bool strip(const struct resp_audience *audience, struct line_word *key)
 	return true;
 }
 
-static void tell_audience(struct delivery *delivery, const struct kv_event *event)
+static void deliver_to_audience(struct delivery *delivery, const struct kv_event *event)
 {
 	const struct resp *resp = delivery->resp;
 	struct line_word key = {event->key, event->key_size}, renamed = {resp->renamed, resp->renamed_size};
@@ -306,8 +308,8 @@ static void tell_audience(struct delivery *delivery, const struct kv_event *even
 		return;
 	}
 	if (sees) {
-		tell_change(delivery, key, event);
-		tell_keyspace(delivery, key, event);
+		deliver_change(delivery, key, event);
+		notify_keyspace(delivery, key, event);
 	}
 	if (renamed.size > 0 && event->cause == KV_STEP_MOVE && event->kind == KV_EVENT_DELETE && strip(delivery->audience, &renamed))
 		notify(delivery, renamed, "rename_to");
@@ -318,7 +320,7 @@ static void tell_audience(struct delivery *delivery, const struct kv_event *even
 /* An event in the backlog. Its key and value follow. */
 struct queued {
 	struct kv_event event;
-	const struct key_space *muted_from; /* NULL: the event comes from the log */
+	const struct key_space *muted_from; /* This is NULL if the event comes from the log. */
 };
 
 static bool add_to_backlog(struct resp *resp, const struct kv_event *event, const struct key_space *muted_from)
@@ -351,12 +353,12 @@ static void deliver_first(struct resp *resp, struct delivery *delivery)
 	} else {
 		STAILQ_FOREACH(delivery->audience, &resp->topics.audiences, entry)
 		{
-			tell_audience(delivery, event);
+			deliver_to_audience(delivery, event);
 		}
 	}
-	if (resp->place.n_messages < delivery->n_messages)
+	if (resp->position.n_messages < delivery->n_messages)
 		return;
-	resp->place = (struct resp_place){0};
+	resp->position = (struct resp_position){0};
 	resp->renamed_size = event->kind == KV_EVENT_PUT && event->cause == KV_STEP_MOVE ? event->key_size : 0;
 	put_bytes(resp->renamed, event->key, resp->renamed_size);
 	uint32_t size = (uint32_t)sizeof queued + event->key_size + event->value_size;
@@ -366,21 +368,21 @@ static void deliver_first(struct resp *resp, struct delivery *delivery)
 
 uint32_t resp_deliver(struct resp *resp, uint32_t work_max)
 {
-	uint64_t effort = 0, effort_max = (uint64_t)work_max * RESP_EFFORT_PER_WORK;
-	while (resp->backlog.len > 0 && effort < effort_max) {
-		struct delivery delivery = {.resp = resp, .place = &resp->place, .effort = 50, .effort_max = effort_max - effort};
+	uint64_t cost_ns = 0, budget_ns = (uint64_t)work_max * RESP_NS_PER_WORK;
+	while (resp->backlog.len > 0 && cost_ns < budget_ns) {
+		struct delivery delivery = {.resp = resp, .position = &resp->position, .cost_ns = 50, .budget_ns = budget_ns - cost_ns};
 		deliver_first(resp, &delivery);
-		effort += delivery.effort;
+		cost_ns += delivery.cost_ns;
 	}
 	if (resp->backlog.len == 0)
 		resp_drop_backlog(resp);
-	return (uint32_t)(effort / RESP_EFFORT_PER_WORK);
+	return (uint32_t)(cost_ns / RESP_NS_PER_WORK);
 }
 
 void resp_drop_backlog(struct resp *resp)
 {
 	buffer_release(resp->options.pool, &resp->backlog);
-	resp->place = (struct resp_place){0};
+	resp->position = (struct resp_position){0};
 }
 
 void resp_send_muted(struct resp *resp, struct resp_client *client, const struct answer *answer, struct output *output)
@@ -391,7 +393,7 @@ void resp_send_muted(struct resp *resp, struct resp_client *client, const struct
 	while (resp->topics.n_subscriptions > 0 && kv_steps_next(&steps, &step))
 		if (step.operation == KV_MUTED_OPERATION && step.condition == KV_MUTED_CONDITION)
 			(void)add_to_backlog(resp, &(struct kv_event){.value = step.wanted, .value_size = step.wanted_size},
-					     client->speaker->space);
+					     client->codec_state->space);
 	client->sends_muted |= resp->backlog.len > before;
 	if (before > 0)
 		return;
@@ -405,7 +407,7 @@ bool resp_waits_for_subscribers(struct resp_call *call)
 {
 	struct resp *resp = call->resp;
 	if (call->client->sends_muted && resp->backlog.len > MUTED_BACKLOG_MAX) {
-		resp_spend(call, (uint64_t)resp_deliver(resp, RESP_PART_WORK) * RESP_EFFORT_PER_WORK);
+		resp_add_cost(call, (uint64_t)resp_deliver(resp, RESP_PART_WORK) * RESP_NS_PER_WORK);
 		return resp->backlog.len > MUTED_BACKLOG_MAX;
 	}
 	if ((call->command->flags & RESP_PUBSUB) == 0)

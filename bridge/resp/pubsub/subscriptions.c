@@ -77,8 +77,8 @@ static struct resp_topic *add_topic(struct resp_topics *topics, const struct key
 				    bool is_pattern)
 {
 	struct resp_audience *audience = get_audience(topics, space);
-	bool has_room = audience != NULL && (!is_pattern || topics->n_patterns < RESP_PATTERNS_MAX);
-	struct resp_topic *topic = has_room ? memory_get(sizeof *topic + name->size) : NULL;
+	bool has_capacity = audience != NULL && (!is_pattern || topics->n_patterns < RESP_PATTERNS_MAX);
+	struct resp_topic *topic = has_capacity ? memory_get(sizeof *topic + name->size) : NULL;
 	if (topic == NULL)
 		return NULL;
 	*topic = (struct resp_topic){.rank = UINT64_MAX - ++topics->last_number,
@@ -118,7 +118,7 @@ static void remove_topic(struct resp_topics *topics, struct resp_topic *topic)
 static struct resp_topic *find_topic(const struct resp_call *call, const struct line_word *name, bool is_pattern)
 {
 	const struct resp_topics *topics = &call->resp->topics;
-	return resp_topic_find(topics, resp_audience_find(topics, call->client->speaker->space), name, is_pattern);
+	return resp_topic_find(topics, resp_audience_find(topics, call->client->codec_state->space), name, is_pattern);
 }
 
 static struct resp_pair_list *pairs_of(const struct resp_call *call, const struct resp_topic *topic)
@@ -152,8 +152,8 @@ static void drop(struct resp *resp, struct resp_subscription *subscription)
 	client->n_subscriptions--;
 	client->n_patterns -= topic->is_pattern;
 	resp->topics.n_subscriptions -= !client->is_leaving;
-	resp->effort += RESP_EFFORT_PER_WORK;
-	resp_keep(resp, client, -(int64_t)size_of(subscription));
+	resp->cost_ns += RESP_NS_PER_WORK;
+	resp_track_memory(resp, client, -(int64_t)size_of(subscription));
 	memory_free(subscription);
 	if (--topic->n == 0)
 		remove_topic(&resp->topics, topic);
@@ -185,15 +185,15 @@ uint32_t resp_sweep(struct resp *resp, uint32_t work_max)
 			break;
 		SLIST_REMOVE_HEAD(&resp->leaving, leaving);
 		client->is_leaving = false;
-		if (client->speaker == NULL)
+		if (client->codec_state == NULL)
 			memory_free(client);
 	}
 	return work;
 }
 
-bool resp_end_subscriptions(struct resp *resp, const struct speaker *speaker)
+bool resp_end_subscriptions(struct resp *resp, const struct codec_state *codec_state)
 {
-	struct resp_client *client = speaker->codec == &resp->codec ? speaker->state : NULL;
+	struct resp_client *client = codec_state->codec == &resp->codec ? codec_state->data : NULL;
 	if (client == NULL || client->n_subscriptions == 0)
 		return false;
 	resp_leave(resp, client);
@@ -212,14 +212,14 @@ void resp_free_topics(struct resp *resp)
 	memory_free(resp->topics.tables);
 }
 
-struct resp_wish resp_get_wish(const struct resp *resp)
+struct resp_demand resp_get_demand(const struct resp *resp)
 {
 	const struct resp_topics *topics = &resp->topics;
-	return (struct resp_wish){.messages = topics->n_subscriptions > 0,
-				  .keys = topics->n_topics > topics->n_of_source[RESP_FROM_PUBLISH],
-				  .after = resp->first_after,
-				  .backlog = resp->backlog.len,
-				  .sweeps = !SLIST_EMPTY(&resp->leaving)};
+	return (struct resp_demand){.messages = topics->n_subscriptions > 0,
+				    .keys = topics->n_topics > topics->n_of_source[RESP_FROM_PUBLISH],
+				    .after = resp->first_after,
+				    .backlog = resp->backlog.len,
+				    .sweeps = !SLIST_EMPTY(&resp->leaving)};
 }
 
 /* Requests ------------------------------------------------------------------------------------------------- */
@@ -241,7 +241,7 @@ static bool add(struct resp_call *call, const struct line_word *name, bool is_pa
 {
 	struct resp *resp = call->resp;
 	struct resp_client *client = call->client;
-	resp_spend(call, 400);
+	resp_add_cost(call, 400);
 	struct resp_topic *topic = find_topic(call, name, is_pattern);
 	if (find(call, topic) != NULL)
 		return true;
@@ -251,7 +251,7 @@ static bool add(struct resp_call *call, const struct line_word *name, bool is_pa
 		return false;
 	struct resp_subscription *subscription = memory_get(sizeof *subscription);
 	if (subscription != NULL && topic == NULL)
-		topic = add_topic(&resp->topics, client->speaker->space, name, is_pattern);
+		topic = add_topic(&resp->topics, client->codec_state->space, name, is_pattern);
 	if (subscription == NULL || topic == NULL) {
 		memory_free(subscription);
 		resp_fail(call, "OVERLOADED the clients of this host have too many subscriptions; they "
@@ -267,7 +267,7 @@ static bool add(struct resp_call *call, const struct line_word *name, bool is_pa
 	resp->topics.n_subscriptions += !client->is_leaving;
 	client->n_subscriptions++;
 	client->n_patterns += is_pattern;
-	resp_keep(resp, client, (int64_t)size_of(subscription));
+	resp_track_memory(resp, client, (int64_t)size_of(subscription));
 	return true;
 }
 
@@ -277,12 +277,12 @@ void resp_subscribe(struct resp_call *call)
 {
 	for (uint32_t k = 1; k < call->n; k++) {
 		uint32_t size = (uint32_t)call->words[k].size;
-		resp_add_note(call, &size, sizeof size);
-		resp_add_note(call, call->words[k].data, size);
+		resp_add_context(call, &size, sizeof size);
+		resp_add_context(call, call->words[k].data, size);
 	}
 	(void)resp_step(call, KV_STEP_SIZE, &resp_message_key);
 	call->client->subscribing = call->problem == NULL;
-	call->request.kind = REQUEST_READ; /* never stale */
+	call->request.kind = REQUEST_READ; /* This read must not be stale, even after READONLY. */
 }
 
 /* Subscribes even if the leader did not answer, because client libraries do not retry. Messages start once there is a leader. */
@@ -295,9 +295,9 @@ void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, con
 		resp->first_after = RESP_AFTER_NOW;
 	if (has_revision && answer->number < resp->first_after)
 		resp->first_after = answer->number;
-	for (size_t at = 0; at < answer->notes_size; at += sizeof size + size) {
-		memcpy(&size, answer->notes + at, sizeof size);
-		const struct line_word name = {answer->notes + at + sizeof size, size};
+	for (size_t at = 0; at < answer->context_size; at += sizeof size + size) {
+		memcpy(&size, answer->context + at, sizeof size);
+		const struct line_word name = {answer->context + at + sizeof size, size};
 		call.reply_at = resp_mark(writer);
 		if (!add(&call, &name, is_pattern, has_revision ? answer->number : 0))
 			return;
@@ -313,7 +313,7 @@ static void unsubscribe_all(struct resp_call *call, bool is_pattern)
 	for (; subscription != NULL; subscription = next) {
 		const struct resp_topic *topic = subscription->topic;
 		next = TAILQ_NEXT(subscription, of_client);
-		resp_spend(call, 10);
+		resp_add_cost(call, 10);
 		if (topic->is_pattern != is_pattern)
 			continue;
 		confirm(call, call->command->name, &(struct line_word){topic->name, topic->size}, client->n_subscriptions - 1);
@@ -342,7 +342,7 @@ void resp_unsubscribe(struct resp_call *call)
 void resp_pubsub_channels(struct resp_call *call)
 {
 	struct resp *resp = call->resp;
-	const struct resp_audience *audience = resp_audience_find(&resp->topics, call->client->speaker->space);
+	const struct resp_audience *audience = resp_audience_find(&resp->topics, call->client->codec_state->space);
 	const struct resp_topic *topic = audience != NULL ? LIST_FIRST(&audience->channels) : NULL;
 	size_t n = 0;
 	if (call->n > 3)
@@ -350,15 +350,15 @@ void resp_pubsub_channels(struct resp_call *call)
 			  RESP_WORD(&call->words[1]));
 	if (call->n > 2 && !resp_check_pattern(call, &call->words[2], false))
 		return;
-	for (resp->glob.effort = 0; topic != NULL && resp->glob.effort <= RESP_EFFORT_MAX; topic = LIST_NEXT(topic, of_kind)) {
-		resp->glob.effort += 20;
+	for (resp->glob.cost_ns = 0; topic != NULL && resp->glob.cost_ns <= RESP_BUDGET_NS; topic = LIST_NEXT(topic, of_kind)) {
+		resp->glob.cost_ns += 20;
 		if (call->n == 3 && !resp_glob_matches(&resp->glob, topic->name, topic->size))
 			continue;
-		resp->glob.effort += 30 + 2 * topic->size;
+		resp->glob.cost_ns += 30 + 2 * topic->size;
 		resp_put_string(&call->reply, topic->name, topic->size);
 		n++;
 	}
-	resp_spend(call, resp->glob.effort);
+	resp_add_cost(call, resp->glob.cost_ns);
 	resp_put_before(&call->reply, call->reply_at, resp_put_array, n);
 	if (topic != NULL)
 		call->problem = "LIMIT this host has too many channels to list; use PUBSUB NUMSUB";
@@ -383,6 +383,6 @@ void resp_pubsub_numsub(struct resp_call *call)
 
 void resp_pubsub_numpat(struct resp_call *call)
 {
-	const struct resp_audience *audience = resp_audience_find(&call->resp->topics, call->client->speaker->space);
+	const struct resp_audience *audience = resp_audience_find(&call->resp->topics, call->client->codec_state->space);
 	resp_put_integer(&call->reply, audience != NULL ? audience->n_patterns : 0);
 }

@@ -18,7 +18,7 @@
 
 LIST_HEAD(resp_topic_list, resp_topic);
 
-/* An audience stays after its last subscription, so that a paused delivery finds all audiences in their places. */
+/* An audience outlives its last subscription, so that the list of audiences has the same order when a paused delivery resumes. */
 struct resp_audience {
 	STAILQ_ENTRY(resp_audience) entry;
 	const struct key_space *space; /* the key prefix that all subscribed connections in this audience share */
@@ -73,16 +73,16 @@ struct resp_topics {
 	} * tables;								  /* NULL before the first subscription */
 	size_t n_topics;
 	size_t n_of_source[RESP_SOURCES];
-	size_t n_subscriptions; /* without those of clients that are leaving */
+	size_t n_subscriptions; /* the number of subscriptions, not counting those of clients that are leaving */
 	uint64_t last_number;
 	uint32_t n_patterns;
 	uint16_t n_of_start_size[RESP_START_SIZE_MAX + 1];
 };
 
-/* The place at which a paused delivery goes on. It holds no pointers, because subscriptions come and go during the pause. */
-struct resp_place {
+/* The position at which a paused delivery resumes. It holds no pointers, because subscriptions come and go during the pause. */
+struct resp_position {
 	uint32_t n_messages;   /* the messages of the event that are delivered completely */
-	uint32_t list;	       /* 0: the channel itself; otherwise the patterns whose literal start has list - 1 bytes */
+	uint32_t list;	       /* 0 for the channel itself, and otherwise the patterns whose literal start has list - 1 bytes */
 	uint64_t rank;	       /* the list's topics with a lower rank have received the message */
 	uint64_t subscription; /* in the topic at `rank`, the subscriptions up to this number have received the message */
 	int64_t n_reached;

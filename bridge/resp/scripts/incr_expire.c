@@ -11,7 +11,7 @@
 #include "bridge/resp/scripts/scripts.h"
 
 #define WINDOW_DIGITS_MAX 9u
-#define PLACE_MAX 9u
+#define POSITION_MAX 9u
 
 /* The parser consumes the simplified text, which has no whitespace or semicolons, from the front. */
 static bool skip_word(struct line_word *rest, struct line_word word)
@@ -40,8 +40,8 @@ static uint32_t read_number(struct line_word *rest)
 static uint8_t read_argument(struct line_word *rest)
 {
 	bool converts = skip(rest, "tonumber(");
-	uint32_t place = skip(rest, "argv[") ? read_number(rest) : 0;
-	return place <= PLACE_MAX && skip(rest, converts ? "])" : "]") ? (uint8_t)place : 0;
+	uint32_t position = skip(rest, "argv[") ? read_number(rest) : 0;
+	return position <= POSITION_MAX && skip(rest, converts ? "])" : "]") ? (uint8_t)position : 0;
 }
 
 /* Reads "local NAME =". After "local NAME NAME =" the name appears twice, so *ret_name may be the name doubled. */

@@ -9,10 +9,10 @@
 /* How a script detects that a new rate-limit window starts. */
 enum start {
 	START_NEVER,
-	START_WITHOUT_DEADLINE, /* A new window starts if the counter has no TTL. */
-	START_AND_RESET,	/* A new window starts if the counter has no TTL, and the counter is then reset to 0. */
-	START_AT_ONE,		/* A new window starts if the new count is 1. */
-	START_AT_AMOUNT,	/* A new window starts if the new count equals the amount just added. */
+	START_WITHOUT_TTL, /* A new window starts if the counter has no TTL. */
+	START_AND_RESET,   /* A new window starts if the counter has no TTL, and the counter is then reset to 0. */
+	START_AT_ONE,	   /* A new window starts if the new count is 1. */
+	START_AT_AMOUNT,   /* A new window starts if the new count equals the amount just added. */
 };
 
 enum reply {
@@ -41,23 +41,22 @@ static const struct counter {
 	[SCRIPT_DECREMENT_PRESENT] = {.start = START_NEVER, .reply = REPLY_COUNT, .amount = 1},
 	[SCRIPT_LIMITS_INCREMENT] = {.start = START_AT_AMOUNT, .reply = REPLY_COUNT, .in_seconds = true, .window = 1},
 	[SCRIPT_LIMITS_ADD] = {.start = START_AT_AMOUNT, .reply = REPLY_COUNT, .in_seconds = true, .window = 1, .amount = 2},
-	[SCRIPT_EXPRESS_3] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .renews = 1, .window = 2},
+	[SCRIPT_EXPRESS_3] = {.start = START_WITHOUT_TTL, .reply = REPLY_COUNT_TTL, .renews = 1, .window = 2},
 	[SCRIPT_EXPRESS_4] = {.start = START_AND_RESET, .reply = REPLY_COUNT_TTL, .renews = 1, .window = 2},
 	[SCRIPT_EXPRESS_6] = {.start = START_AND_RESET, .reply = REPLY_COUNT_TTL, .window = 1},
-	[SCRIPT_FLEXIBLE] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .in_seconds = true, .amount = 1, .window = 2},
-	[SCRIPT_FASTIFY_9] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_BAN, .window = 1, .limit = 2, .ban = 3, .extends = 4},
-	[SCRIPT_FASTIFY_10] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .window = 1, .limit = 2, .extends = 3},
-	[SCRIPT_FASTIFY_10_2] =
-		{.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .window = 1, .limit = 2, .extends = 3, .doubles = 4},
+	[SCRIPT_FLEXIBLE] = {.start = START_WITHOUT_TTL, .reply = REPLY_COUNT_TTL, .in_seconds = true, .amount = 1, .window = 2},
+	[SCRIPT_FASTIFY_9] = {.start = START_WITHOUT_TTL, .reply = REPLY_BAN, .window = 1, .limit = 2, .ban = 3, .extends = 4},
+	[SCRIPT_FASTIFY_10] = {.start = START_WITHOUT_TTL, .reply = REPLY_COUNT_TTL, .window = 1, .limit = 2, .extends = 3},
+	[SCRIPT_FASTIFY_10_2] = {.start = START_WITHOUT_TTL, .reply = REPLY_COUNT_TTL, .window = 1, .limit = 2, .extends = 3, .doubles = 4},
 	[SCRIPT_FASTIFY_10_3] = {.start = START_AT_AMOUNT, .reply = REPLY_COUNT_TTL, .window = 1, .limit = 2, .extends = 3, .doubles = 4},
 	[SCRIPT_FASTIFY_READ] = {.start = START_NEVER, .reply = REPLY_COUNT_TTL},
 	[SCRIPT_FASTIFY_REFUND] = {.start = START_NEVER, .reply = REPLY_COUNT_TTL, .window = 1},
-	[SCRIPT_NEST_COUNT] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_COUNT_TTL, .window = 1},
-	[SCRIPT_NEST_BLOCK] = {.start = START_WITHOUT_DEADLINE, .reply = REPLY_BLOCK, .window = 2, .limit = 3, .block = 4},
+	[SCRIPT_NEST_COUNT] = {.start = START_WITHOUT_TTL, .reply = REPLY_COUNT_TTL, .window = 1},
+	[SCRIPT_NEST_BLOCK] = {.start = START_WITHOUT_TTL, .reply = REPLY_BLOCK, .window = 2, .limit = 3, .block = 4},
 };
 
 /* Data that is saved with the request for writing its reply. */
-struct counter_note {
+struct counter_context {
 	int64_t reply;	      /* enum reply */
 	int64_t banned_above; /* A client is reported as banned if its count exceeds this number. Only REPLY_BAN uses the field. */
 };
@@ -70,31 +69,31 @@ struct arguments {
 	bool renews, extends, doubles;
 };
 
-static bool has_text(const struct script_words *words, uint8_t place, const char *text)
+static bool has_text(const struct script_words *words, uint8_t position, const char *text)
 {
-	return place > 0 && place <= words->n_arguments && line_word_is(&words->arguments[place - 1], text);
+	return position > 0 && position <= words->n_arguments && line_word_is(&words->arguments[position - 1], text);
 }
 
-/* Reads ARGV[place]. Returns `otherwise` if `place` is 0 or the argument is missing. */
-static int64_t read_number(struct resp_call *call, const struct script_words *words, uint8_t place, int64_t otherwise)
+/* Reads ARGV[position]. Returns `otherwise` if `position` is 0 or the argument is missing. */
+static int64_t read_number(struct resp_call *call, const struct script_words *words, uint8_t position, int64_t otherwise)
 {
-	if (place > words->n_arguments)
+	if (position > words->n_arguments)
 		resp_fail(call, SCRIPT_TOO_FEW_WORDS);
-	return place > 0 && place <= words->n_arguments ? resp_integer(call, &words->arguments[place - 1]) : otherwise;
+	return position > 0 && position <= words->n_arguments ? resp_integer(call, &words->arguments[position - 1]) : otherwise;
 }
 
-static int64_t read_ms(struct resp_call *call, const struct script_words *words, uint8_t place, enum resp_time unit)
+static int64_t read_ms(struct resp_call *call, const struct script_words *words, uint8_t position, enum resp_time unit)
 {
-	int64_t ms = resp_valid_ms(call, unit, read_number(call, words, place, 0));
-	if (place > 0 && ms == 0)
+	int64_t ms = resp_valid_ms(call, unit, read_number(call, words, position, 0));
+	if (position > 0 && ms == 0)
 		resp_fail(call, "ERR invalid expire time in script");
 	return ms;
 }
 
 /* JavaScript clients send "Infinity" to mean no limit. */
-static int64_t read_limit(struct resp_call *call, const struct script_words *words, uint8_t place)
+static int64_t read_limit(struct resp_call *call, const struct script_words *words, uint8_t position)
 {
-	int64_t limit = read_number(call, words, has_text(words, place, "Infinity") ? 0 : place, LUA_INTEGER_MAX);
+	int64_t limit = read_number(call, words, has_text(words, position, "Infinity") ? 0 : position, LUA_INTEGER_MAX);
 	return limit > LUA_INTEGER_MAX ? LUA_INTEGER_MAX : limit < -LUA_INTEGER_MAX ? -LUA_INTEGER_MAX : limit;
 }
 
@@ -116,7 +115,7 @@ static struct arguments read_arguments(struct resp_call *call, const struct coun
 	return arguments;
 }
 
-/* Steps ---------------------------------------------------------------------------------------------------- */
+/* Operations ----------------------------------------------------------------------------------------------- */
 
 static struct kv_step *expire(struct resp_call *call, const struct line_word *key, int64_t ms)
 {
@@ -132,8 +131,8 @@ static void set_above(struct kv_step *step, int64_t limit)
 	step->revision = (uint64_t)limit;
 }
 
-/* Deletes the counter if it has no deadline, which means that no window is running. The step adds 0 ms to the deadline: an existing
- * deadline stays unchanged, and a key without a deadline expires at once. */
+/* Deletes the counter if it has no TTL, which means that no window is running. The operation adds 0 ms to the TTL, so an existing TTL stays
+ * unchanged, and a key without one expires at once. */
 static void remove_unless_running(struct resp_call *call, const struct line_word *key)
 {
 	resp_step(call, KV_STEP_EXPIRE, key)->deadline = KV_DEADLINE_LATER;
@@ -153,8 +152,8 @@ static void add_count(struct resp_call *call, const struct counter *counter, con
 		start->flags = KV_STEP_IF_NO_DEADLINE;
 }
 
-/* Emulates a window that doubles with each hit over the limit. Adds one EXPIRE step for each possible length, which runs only if the
- * count is high enough. The last step that runs decides the length. */
+/* Emulates a window that doubles with each hit over the limit. Adds one EXPIRE operation for each possible length, which runs only if the
+ * count is high enough. The last operation that runs decides the length. */
 static void add_longer_windows(struct resp_call *call, const struct line_word *key, const struct arguments *arguments)
 {
 	int64_t limit = arguments->limit, ms = arguments->window_ms;
@@ -223,8 +222,8 @@ void resp_run_counter_script(struct resp_call *call, enum script script, const s
 		add_block(call, keys, &arguments);
 		(void)resp_step(call, KV_STEP_GET, &keys[1]);
 	}
-	const struct counter_note note = {counter->reply, arguments.ban == -1 ? INT64_MAX : arguments.limit + arguments.ban};
-	resp_add_note(call, &note, sizeof note);
+	const struct counter_context record = {counter->reply, arguments.ban == -1 ? INT64_MAX : arguments.limit + arguments.ban};
+	resp_add_context(call, &record, sizeof record);
 	call->form = FORM_LIMITER;
 }
 
@@ -236,7 +235,7 @@ struct counter_outcome {
 	unsigned n_ttls;
 };
 
-static void take_result(struct counter_outcome *outcome, const struct kv_step *step, const struct kv_result *result, uint64_t time_ms)
+static void handle_result(struct counter_outcome *outcome, const struct kv_step *step, const struct kv_result *result, uint64_t time_ms)
 {
 	if (step->operation == KV_STEP_ADD)
 		outcome->sum = *result;
@@ -257,32 +256,32 @@ void resp_write_limiter(const struct answer *answer, struct kv_results results, 
 {
 	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
 	struct counter_outcome outcome = {.n_ttls = 0};
-	struct counter_note note;
+	struct counter_context record;
 	struct kv_step step;
 	struct kv_result result;
-	memcpy(&note, answer->notes, sizeof note);
+	memcpy(&record, answer->context, sizeof record);
 	while (kv_steps_next(&steps, &step) && kv_results_next(&results, &result))
-		take_result(&outcome, &step, &result, results.time_ms);
+		handle_result(&outcome, &step, &result, results.time_ms);
 	if (resp_write_failure(writer, FORM_LIMITER, &outcome.sum))
 		return;
 	if (outcome.sum.status == KV_STEP_MISMATCH) {
 		resp_put_text(writer, "NEX");
 		return;
 	}
-	if (note.reply == REPLY_NULL) {
+	if (record.reply == REPLY_NULL) {
 		resp_put_null(writer);
 		return;
 	}
-	if (note.reply != REPLY_COUNT)
-		resp_put_array(writer, note.reply == REPLY_COUNT_TTL ? 2 : note.reply == REPLY_BAN ? 3 : 4);
+	if (record.reply != REPLY_COUNT)
+		resp_put_array(writer, record.reply == REPLY_COUNT_TTL ? 2 : record.reply == REPLY_BAN ? 3 : 4);
 	resp_put_integer(writer, outcome.sum.number);
-	if (note.reply != REPLY_COUNT)
+	if (record.reply != REPLY_COUNT)
 		resp_put_integer(writer, outcome.ttls[0]);
-	if (note.reply == REPLY_BAN && outcome.sum.number > note.banned_above)
+	if (record.reply == REPLY_BAN && outcome.sum.number > record.banned_above)
 		resp_put_integer(writer, 1);
-	else if (note.reply == REPLY_BAN)
+	else if (record.reply == REPLY_BAN)
 		resp_put_null(writer);
-	if (note.reply == REPLY_BLOCK) {
+	if (record.reply == REPLY_BLOCK) {
 		resp_put_integer(writer, outcome.ttls[1] >= 0);
 		resp_put_integer(writer, outcome.ttls[1] >= 0 ? outcome.ttls[1] : 0);
 	}

@@ -9,13 +9,13 @@ static const struct plan {
 	bool all;	     /* the script changes or reads its keys only if its condition holds for every key */
 	uint8_t n_skipped;   /* the number of ignored script arguments before the lock's token */
 } plans[SCRIPT_FIRST_COUNTER] = {
-	[SCRIPT_TAKE] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_SET, 2, false, false, 0},
-	[SCRIPT_TAKE_ALL] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_COUNT, 2, true, true, 0},
-	[SCRIPT_TAKE_AGAIN] = {KV_STEP_PUT, KV_IF_BEGINS | KV_OR_ABSENT, FORM_SET, 3, true, true, 0},
+	[SCRIPT_ACQUIRE] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_SET, 2, false, false, 0},
+	[SCRIPT_ACQUIRE_ALL] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_COUNT, 2, true, true, 0},
+	[SCRIPT_REACQUIRE] = {KV_STEP_PUT, KV_IF_BEGINS | KV_OR_ABSENT, FORM_SET, 3, true, true, 0},
 	[SCRIPT_EXTEND] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
 	[SCRIPT_EXTEND_SECONDS] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
 	[SCRIPT_EXTEND_BY] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_FLAG, 2, false, false, 0},
-	[SCRIPT_EXTEND_OR_TAKE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_FLAG, 2, false, false, 0},
+	[SCRIPT_EXTEND_OR_ACQUIRE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_FLAG, 2, false, false, 0},
 	[SCRIPT_EXTEND_EACH] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_COUNT, 2, true, false, 0},
 	[SCRIPT_RENEW_ALL] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_COUNT, 2, true, true, 0},
 	[SCRIPT_RELEASE] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_FLAG, 1, false, false, 0},
@@ -23,24 +23,24 @@ static const struct plan {
 	[SCRIPT_RELEASE_EACH] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_COUNT, 1, true, false, 0},
 	[SCRIPT_RELEASE_ALL] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_SET, 1, true, true, 0},
 	[SCRIPT_SHORTEST_TTL] = {KV_STEP_GET, KV_IF_EQUAL, FORM_SHORTEST_TTL, 1, true, true, 0},
-	[SCRIPT_TAKE_SECONDS] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_SET, 2, false, false, 0},
-	[SCRIPT_TAKE_OR_EXTEND] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_SET, 2, false, false, 0},
+	[SCRIPT_ACQUIRE_SECONDS] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_SET, 2, false, false, 0},
+	[SCRIPT_ACQUIRE_OR_EXTEND] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_SET, 2, false, false, 0},
 	[SCRIPT_SHOW] = {KV_STEP_GET, KV_IF_ANY, FORM_VALUE_PTTL, 0, false, false, 0},
 	[SCRIPT_COUNT] = {KV_STEP_ADD, KV_IF_ANY, FORM_COUNTER, 1, false, false, 0},
 	[SCRIPT_COUNT_PRESENT] = {KV_STEP_ADD, KV_IF_PRESENT, FORM_COUNTER, 1, false, false, 0},
-	[SCRIPT_SELECT_TAKE_ALL] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_COUNT, 2, true, true, 1},
+	[SCRIPT_SELECT_ACQUIRE_ALL] = {KV_STEP_PUT, KV_IF_ABSENT, FORM_COUNT, 2, true, true, 1},
 	[SCRIPT_SELECT_RENEW_ALL] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_COUNT, 2, true, true, 1},
 	[SCRIPT_SELECT_RELEASE_EACH] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_COUNT, 1, true, false, 1},
-	[SCRIPT_SYMFONY_TAKE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_TRUE, 2, false, false, 1},
+	[SCRIPT_SYMFONY_ACQUIRE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_TRUE, 2, false, false, 1},
 	[SCRIPT_SYMFONY_EXTEND] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_TRUE, 2, false, false, 1},
 	[SCRIPT_SYMFONY_TEST] = {KV_STEP_GET, KV_IF_EQUAL, FORM_TRUE, 1, false, false, 1},
-	[SCRIPT_TAKE_TRUE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_TRUE, 2, false, false, 0},
+	[SCRIPT_ACQUIRE_TRUE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_TRUE, 2, false, false, 0},
 	[SCRIPT_EXTEND_TRUE] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_TRUE, 2, false, false, 0},
 	[SCRIPT_RELEASE_TRUE] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_TRUE, 1, false, false, 0},
-	[SCRIPT_RELEASE_AND_PUBLISH] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_NOTED, 2, false, false, 0},
+	[SCRIPT_RELEASE_AND_PUBLISH] = {KV_STEP_DELETE, KV_IF_EQUAL, FORM_SAVED_INTEGER, 2, false, false, 0},
 	[SCRIPT_WARLOCK_TOUCH] = {KV_STEP_PUT, KV_IF_EQUAL, FORM_OK_OR_ZERO, 2, false, false, 0},
 	[SCRIPT_REDLOCK_NET_EXTEND] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_SIGN, 2, false, false, 0},
-	[SCRIPT_AIO_TAKE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_OWN_TAKEN, 2, false, false, 0},
+	[SCRIPT_AIO_ACQUIRE] = {KV_STEP_PUT, KV_IF_EQUAL | KV_OR_ABSENT, FORM_OWN_ACQUIRED, 2, false, false, 0},
 	[SCRIPT_AIO_RELEASE] = {KV_STEP_DELETE, KV_IF_EQUAL | KV_OR_ABSENT, FORM_OWN_RELEASED, 1, false, false, 0},
 	[SCRIPT_AIO_TTL] = {KV_STEP_GET, KV_IF_EQUAL, FORM_OWN_TTL, 1, false, false, 0},
 	[SCRIPT_EXTEND_ALL] = {KV_STEP_EXPIRE, KV_IF_EQUAL, FORM_SET, 2, true, true, 0},
@@ -77,8 +77,8 @@ static void set_time(struct kv_step *step, enum script script, int64_t time)
 }
 
 /* Handles an invalid TTL or number. The real Lua script would reach that argument, and fail, only if its condition is true. So a GET
- * step tests the condition, and its result decides whether the reply is an error. */
-static void refuse_argument(struct resp_call *call, const struct line_word *key, uint8_t condition, const struct line_word *token,
+ * operation tests the condition, and its result decides whether the reply is an error. */
+static void reject_argument(struct resp_call *call, const struct line_word *key, uint8_t condition, const struct line_word *token,
 			    enum resp_form form)
 {
 	set_condition(resp_step(call, KV_STEP_GET, key), condition, token);
@@ -89,7 +89,7 @@ static void run_count(struct resp_call *call, const struct plan *plan, const str
 {
 	int64_t number;
 	if (!kv_integer_parse(argument->data, argument->size, &number)) {
-		refuse_argument(call, key, plan->condition, argument, FORM_ARGUMENT_REFUSED);
+		reject_argument(call, key, plan->condition, argument, FORM_ARGUMENT_INVALID);
 		return;
 	}
 	struct kv_step *step = resp_step(call, KV_STEP_ADD, key);
@@ -98,17 +98,17 @@ static void run_count(struct resp_call *call, const struct plan *plan, const str
 }
 
 /* Emulates scripts that test a condition and then call SET or SETEX. */
-static void run_take(struct resp_call *call, enum script script, const struct line_word *key, const struct line_word *arguments,
-		     uint32_t n_arguments)
+static void run_acquire(struct resp_call *call, enum script script, const struct line_word *key, const struct line_word *arguments,
+			uint32_t n_arguments)
 {
 	const struct plan *plan = &plans[script];
-	enum resp_time unit = script == SCRIPT_TAKE_SECONDS ? RESP_EX : RESP_PX;
+	enum resp_time unit = script == SCRIPT_ACQUIRE_SECONDS ? RESP_EX : RESP_PX;
 	uint8_t condition = plan->condition;
 	int64_t time;
-	if (script == SCRIPT_TAKE_OR_EXTEND && n_arguments > 2 && line_word_is(&arguments[2], "yes"))
+	if (script == SCRIPT_ACQUIRE_OR_EXTEND && n_arguments > 2 && line_word_is(&arguments[2], "yes"))
 		condition |= KV_OR_ABSENT;
 	if (!kv_integer_parse(arguments[1].data, arguments[1].size, &time) || resp_valid_ms(call, unit, time) == 0) {
-		refuse_argument(call, key, condition, arguments, FORM_ARGUMENT_REFUSED);
+		reject_argument(call, key, condition, arguments, FORM_ARGUMENT_INVALID);
 		return;
 	}
 	struct kv_step *step = resp_step(call, KV_STEP_PUT, key);
@@ -130,7 +130,7 @@ static void run_release_and_publish(struct resp_call *call, const struct line_wo
 	set_condition(resp_step(call, KV_STEP_CHECK, key), KV_IF_EQUAL, arguments);
 	(void)resp_step(call, KV_STEP_DELETE, key);
 	resp_add_message(call, &arguments[1], key);
-	resp_add_note(call, &reply, sizeof reply);
+	resp_add_context(call, &reply, sizeof reply);
 }
 
 static void run_plan(struct resp_call *call, enum script script, const struct line_word *keys, uint32_t n_keys,
@@ -143,14 +143,14 @@ static void run_plan(struct resp_call *call, enum script script, const struct li
 		run_count(call, plan, &keys[0], &arguments[0]);
 		return;
 	}
-	if (script == SCRIPT_TAKE_SECONDS || script == SCRIPT_TAKE_OR_EXTEND) {
-		run_take(call, script, &keys[0], arguments, n_arguments);
+	if (script == SCRIPT_ACQUIRE_SECONDS || script == SCRIPT_ACQUIRE_OR_EXTEND) {
+		run_acquire(call, script, &keys[0], arguments, n_arguments);
 		return;
 	}
 	const struct line_word *time_word = &arguments[plan->n_arguments - 1];
 	bool extends = plan->operation == KV_STEP_EXPIRE && plan->form == FORM_FLAG;
 	if (extends && !kv_integer_parse(time_word->data, time_word->size, &time)) {
-		refuse_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], FORM_EXTEND_NO_TIME);
+		reject_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], FORM_EXTEND_NO_TIME);
 		return;
 	}
 	if (timed)
@@ -159,7 +159,7 @@ static void run_plan(struct resp_call *call, enum script script, const struct li
 	    __builtin_mul_overflow(time, 1000, &time))
 		time = INT64_MAX;
 	if (extends && time > 0 && resp_valid_ms(call, RESP_PX, time) == 0) {
-		refuse_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], FORM_EXTEND_REFUSED);
+		reject_argument(call, &keys[0], KV_IF_EQUAL, &arguments[0], FORM_EXTEND_INVALID);
 		return;
 	}
 	if (timed && (time > 0 || plan->operation == KV_STEP_PUT) && resp_valid_ms(call, RESP_PX, time) == 0)

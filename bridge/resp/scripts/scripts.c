@@ -22,18 +22,18 @@ static const struct {
 	{0x8562ab51ecc585c5, SCRIPT_EXTEND},
 	{0x8d5c9bebd5f6232d, SCRIPT_EXTEND_SECONDS},
 	{0x5d2d39138ab56145, SCRIPT_EXTEND_SECONDS},
-	{0xab598d8e2ae31e26, SCRIPT_TAKE},
-	{0x211f55177ed7d101, SCRIPT_TAKE},
+	{0xab598d8e2ae31e26, SCRIPT_ACQUIRE},
+	{0x211f55177ed7d101, SCRIPT_ACQUIRE},
 	/* redis-py */
 	{0x1f37489385113287, SCRIPT_RELEASE},
 	{0x549c5774470b9ecc, SCRIPT_EXTEND_BY},
 	{0xadd55a5216bb8b2a, SCRIPT_EXTEND},
 	/* node-redlock */
-	{0xf14c4d39c6b54ea9, SCRIPT_TAKE_ALL},
+	{0xf14c4d39c6b54ea9, SCRIPT_ACQUIRE_ALL},
 	{0xfc85e1c73468e80d, SCRIPT_RELEASE_EACH},
 	{0x436aef7398e1893f, SCRIPT_RENEW_ALL},
 	/* @sesamecare-oss/redlock */
-	{0x2d6133b25d69954d, SCRIPT_SELECT_TAKE_ALL},
+	{0x2d6133b25d69954d, SCRIPT_SELECT_ACQUIRE_ALL},
 	{0x9f8cc32d266f44c6, SCRIPT_SELECT_RENEW_ALL},
 	{0x1b32c90b3761e900, SCRIPT_SELECT_RELEASE_EACH},
 	/* redis-semaphore: Mutex */
@@ -41,31 +41,31 @@ static const struct {
 	{0x14619301787c6360, SCRIPT_EXTEND},
 	/* go-redsync */
 	{0x08e2de7fbde503fa, SCRIPT_RELEASE_OR_MISSING},
-	{0xe68009d59ef1782f, SCRIPT_EXTEND_OR_TAKE},
+	{0xe68009d59ef1782f, SCRIPT_EXTEND_OR_ACQUIRE},
 	/* bsm/redislock */
-	{0x6f68ae02ec91db27, SCRIPT_TAKE_AGAIN},
+	{0x6f68ae02ec91db27, SCRIPT_REACQUIRE},
 	{0x971f0bc95094da6a, SCRIPT_EXTEND_EACH},
 	{0xaa72f0ba0d167479, SCRIPT_RELEASE_ALL},
 	{0xdfff54b8cfc11f69, SCRIPT_SHORTEST_TTL},
 	/* bsm/redislock 0.9.4 and 0.10 */
-	{0x675290f8d7b9ee8b, SCRIPT_TAKE_AGAIN},
+	{0x675290f8d7b9ee8b, SCRIPT_REACQUIRE},
 	{0x3a001e53d6b93a79, SCRIPT_HOLDER_PTTL},
-	{0x62639a06d9a47811, SCRIPT_TAKE_AGAIN},
+	{0x62639a06d9a47811, SCRIPT_REACQUIRE},
 	{0x983c9e0d3f79f06d, SCRIPT_EXTEND_ALL},
 	{0x7c228c7d9acaba8c, SCRIPT_RELEASE_ALL},
 	/* redlock-rb */
-	{0x0a6931d742e88fa0, SCRIPT_TAKE_OR_EXTEND},
+	{0x0a6931d742e88fa0, SCRIPT_ACQUIRE_OR_EXTEND},
 	{0x31ad5e3b6cf1b7e8, SCRIPT_SHOW},
 	/* Laravel: Cache::add, and refresh() of a lock */
-	{0xc3d81cfd3d4fa75b, SCRIPT_TAKE_SECONDS},
+	{0xc3d81cfd3d4fa75b, SCRIPT_ACQUIRE_SECONDS},
 	{0x701add8c77bf4a23, SCRIPT_EXTEND_OR_PERSIST},
 	/* django-redis: incr */
 	{0x1c1d9dfdbb2aa772, SCRIPT_COUNT_PRESENT},
 	{0x54c59373884bb9b0, SCRIPT_COUNT},
 	/* Symfony Lock. Some versions ask Redis for the time, others send the client's. */
 	{0xcb31872f10b3006a, SCRIPT_SYMFONY_TIME},
-	{0x7ec19831d5aca053, SCRIPT_SYMFONY_TAKE},
-	{0xa64aeccf7bc9166e, SCRIPT_SYMFONY_TAKE},
+	{0x7ec19831d5aca053, SCRIPT_SYMFONY_ACQUIRE},
+	{0xa64aeccf7bc9166e, SCRIPT_SYMFONY_ACQUIRE},
 	{0xccf92a189cc356fe, SCRIPT_SYMFONY_EXTEND},
 	{0x1fe5fcf5c8aa27c6, SCRIPT_SYMFONY_EXTEND},
 	{0xaa42813f8b17044f, SCRIPT_SYMFONY_TEST},
@@ -75,7 +75,7 @@ static const struct {
 	{0x328387cb2acd12de, SCRIPT_RELEASE},
 	{0x26297b8b97505105, SCRIPT_WARLOCK_TOUCH},
 	/* Spring Integration: RedisLockRegistry */
-	{0xa7ad552197e9f20f, SCRIPT_TAKE_TRUE},
+	{0xa7ad552197e9f20f, SCRIPT_ACQUIRE_TRUE},
 	{0x3387f32275b828f6, SCRIPT_EXTEND_TRUE},
 	{0x6f8380057160e342, SCRIPT_RELEASE_TRUE},
 	{0x395b585e352f2515, SCRIPT_RELEASE_TRUE},
@@ -84,7 +84,7 @@ static const struct {
 	/* RedLock.net */
 	{0x787de25de14ae66c, SCRIPT_REDLOCK_NET_EXTEND},
 	/* aioredlock */
-	{0xa97d9efb57782c76, SCRIPT_AIO_TAKE},
+	{0xa97d9efb57782c76, SCRIPT_AIO_ACQUIRE},
 	{0x4f8d7abd41f5a7ba, SCRIPT_AIO_RELEASE},
 	{0x762b9ddbde5b597b, SCRIPT_AIO_TTL},
 	/* Nextcloud */
@@ -178,7 +178,7 @@ static void write_hex(const uint8_t *digest, char *buf)
 static const struct resp_script *find_seen(struct resp *resp, const struct line_word *name)
 {
 	for (size_t k = 0; name->size == 2 * SHA1_SIZE && k < RESP_SCRIPTS && resp->scripts[k].script != SCRIPT_NONE; k++) {
-		resp->effort += 12;
+		resp->cost_ns += 12;
 		if (strncasecmp(resp->scripts[k].name, (const char *)name->data, name->size) == 0)
 			return &resp->scripts[k];
 	}
@@ -205,7 +205,7 @@ static bool learn(struct resp_call *call, const struct line_word *text, struct r
 	*ret = (struct resp_script){.name = "long"}; /* Hashing a script of any length would take too long. */
 	ret->script = (uint8_t)recognise(text, &ret->details);
 	if (text->size <= SCRIPT_SIZE_MAX) {
-		resp_spend(call, 1500 + 20 * text->size);
+		resp_add_cost(call, 1500 + 20 * text->size);
 		sha1(text->data, text->size, digest);
 		write_hex(digest, ret->name);
 	}

@@ -6,13 +6,13 @@
 
 enum script {
 	SCRIPT_NONE,
-	SCRIPT_TAKE,		   /* SET key token NX PX time */
-	SCRIPT_TAKE_ALL,	   /* runs SET NX PX on all keys, or on none if any key exists; returns the number of keys set */
-	SCRIPT_TAKE_AGAIN,	   /* runs SET PX on all keys if each key is missing or has a value that starts with the lock token */
+	SCRIPT_ACQUIRE,		   /* SET key token NX PX time */
+	SCRIPT_ACQUIRE_ALL,	   /* runs SET NX PX on all keys, or on none if any key exists; returns the number of keys set */
+	SCRIPT_REACQUIRE,	   /* runs SET PX on all keys if each key is missing or has a value that starts with the lock token */
 	SCRIPT_EXTEND,		   /* runs PEXPIRE if the key's value is the lock token */
 	SCRIPT_EXTEND_SECONDS,	   /* runs EXPIRE if the key's value is the lock token */
 	SCRIPT_EXTEND_BY,	   /* adds to the key's TTL if the key's value is the lock token */
-	SCRIPT_EXTEND_OR_TAKE,	   /* runs SET PX if the key is missing or its value is the lock token */
+	SCRIPT_EXTEND_OR_ACQUIRE,  /* runs SET PX if the key is missing or its value is the lock token */
 	SCRIPT_EXTEND_EACH,	   /* runs PEXPIRE on each key whose value is the lock token; returns the number of those keys */
 	SCRIPT_RENEW_ALL,	   /* runs SET PX on all keys if every value is the lock token; returns the number of keys set */
 	SCRIPT_RELEASE,		   /* runs DEL if the key's value is the lock token */
@@ -20,31 +20,31 @@ enum script {
 	SCRIPT_RELEASE_EACH,	   /* this script deletes each key that holds the lock token, and counts these keys */
 	SCRIPT_RELEASE_ALL,	   /* this script deletes all keys if each holds the lock token; it returns OK or null */
 	SCRIPT_SHORTEST_TTL,	   /* returns the lowest PTTL of the keys if every value is the lock token */
-	SCRIPT_TAKE_SECONDS,	   /* SETEX if the key is missing */
-	SCRIPT_TAKE_OR_EXTEND,	   /* runs SET PX if the value is the lock token, or if the key is missing and ARGV[3] is "yes" */
+	SCRIPT_ACQUIRE_SECONDS,	   /* SETEX if the key is missing */
+	SCRIPT_ACQUIRE_OR_EXTEND,  /* runs SET PX if the value is the lock token, or if the key is missing and ARGV[3] is "yes" */
 	SCRIPT_SHOW,		   /* GET and PTTL */
 	SCRIPT_COUNT,		   /* INCRBY */
 	SCRIPT_COUNT_PRESENT,	   /* INCRBY if the key exists */
-	/* The scripts of @sesamecare-oss/redlock take a database number before the lock token. The bridge ignores that number, because
+	/* The scripts of @sesamecare-oss/redlock expect a database number before the lock token. The bridge ignores that number, because
 	 * the original scripts also stay in the current database if SELECT fails. */
-	SCRIPT_SELECT_TAKE_ALL,
+	SCRIPT_SELECT_ACQUIRE_ALL,
 	SCRIPT_SELECT_RENEW_ALL,
 	SCRIPT_SELECT_RELEASE_EACH,
-	/* Symfony's lock scripts take a timestamp before the lock token. Symfony's locks are sorted sets in Redis, but strings in
+	/* Symfony's lock scripts expect a timestamp before the lock token. Symfony's locks are sorted sets in Redis, but strings in
 	 * raft-kv. */
 	SCRIPT_SYMFONY_TIME, /* probes whether scripts may call TIME */
-	SCRIPT_SYMFONY_TAKE,
+	SCRIPT_SYMFONY_ACQUIRE,
 	SCRIPT_SYMFONY_EXTEND,
 	SCRIPT_SYMFONY_TEST,
 	/* The scripts whose names end in _TRUE return a Lua boolean. */
-	SCRIPT_TAKE_TRUE,
+	SCRIPT_ACQUIRE_TRUE,
 	SCRIPT_EXTEND_TRUE,
 	SCRIPT_RELEASE_TRUE,
 	SCRIPT_RELEASE_AND_PUBLISH, /* releases the lock, and publishes the key's name on channel ARGV[2] */
 	SCRIPT_WARLOCK_TOUCH,	    /* renews a lock; the TTL is KEYS[2] and the lock token is KEYS[3]; returns OK or 0 */
-	SCRIPT_REDLOCK_NET_EXTEND,  /* takes or extends a lock; returns 1, or -1 if another client holds the lock */
+	SCRIPT_REDLOCK_NET_EXTEND,  /* acquires or extends a lock; returns 1, or -1 if another client holds the lock */
 	/* aioredlock's scripts return an error if another client holds the lock. */
-	SCRIPT_AIO_TAKE,
+	SCRIPT_AIO_ACQUIRE,
 	SCRIPT_AIO_RELEASE,
 	SCRIPT_AIO_TTL,
 	SCRIPT_EXTEND_ALL,	  /* This script runs PEXPIRE on all keys if each holds the lock token, and returns OK or null. */

@@ -39,7 +39,7 @@ static void on_replied(void *arg, unsigned member, uint64_t id, const struct kv_
 	link->asked_id = 0;
 }
 
-static void on_note(void *arg, const struct engine_note *note)
+static void on_note(void *arg, const struct engine_log_entry *note)
 {
 	(void)arg;
 	if (strcmp(note->event, "bad-reply-frame") == 0 || note->level <= 3)
@@ -73,8 +73,8 @@ static bool is_local(const char *endpoint)
 
 static int start_engine(struct links *links, const struct kv_membership *members)
 {
-	struct engine_options options = {.events = {.note = on_note, .replied = on_replied, .arg = links},
-					 .streams = {.answered = on_answered, .room = get_room},
+	struct engine_options options = {.events = {.log = on_note, .replied = on_replied, .arg = links},
+					 .streams = {.answered = on_answered, .capacity = get_room},
 					 .pool = &links->pool,
 					 .cluster = kv_cluster_id(links->config->cluster_name),
 					 .configured = members,
@@ -84,10 +84,11 @@ static int start_engine(struct links *links, const struct kv_membership *members
 					 .silence_ms = SILENCE_MS};
 	if (getrandom(&options.nonce, sizeof options.nonce, 0) != (ssize_t)sizeof options.nonce)
 		return -errno;
-	int r = wires_new(&(struct wires_options){.config = links->config, .access = links->access}, &links->wires);
+	int r = member_connections_new(&(struct member_connections_options){.config = links->config, .access = links->access},
+				       &links->wires);
 	if (r < 0)
 		return r;
-	options.links = wires_links(links->wires);
+	options.links = member_connections_links(links->wires);
 	return engine_new(&options, &links->engine);
 }
 
@@ -117,7 +118,7 @@ int links_open(const struct client_credentials *access, const struct config *con
 void links_close(struct links *links)
 {
 	engine_free(links->engine);
-	wires_free(links->wires);
+	member_connections_free(links->wires);
 	for (unsigned k = 0; k < links->n; k++)
 		buffer_release(&links->pool, &links->links[k].data);
 	buffer_release(&links->pool, &links->stream_reply.data);
@@ -142,7 +143,7 @@ unsigned links_count_refused(const struct links *links)
 {
 	unsigned n = 0;
 	for (unsigned k = 0; k < links->n; k++)
-		n += links_describe(links, k).refused;
+		n += links_describe(links, k).rejected;
 	return n;
 }
 
@@ -151,10 +152,10 @@ bool links_report_refusal(const struct links *links)
 	char text[ACCESS_TEXT_SIZE];
 	for (unsigned k = 0; k < links->n; k++) {
 		const struct config_member *member = links->links[k].member;
-		if (!links_describe(links, k).refused)
+		if (!links_describe(links, k).rejected)
 			continue;
 		ctl_note("member %" PRIu64 " at %s refuses the connection: %s", member->id, member->client,
-			 access_explain(links->access, wires_refusal(links->wires, k), text));
+			 access_explain(links->access, member_connections_refusal(links->wires, k), text));
 		return true;
 	}
 	return false;
@@ -164,16 +165,16 @@ bool links_report_refusal(const struct links *links)
 
 void links_wait(struct links *links, uint64_t until_us)
 {
-	struct pollfd fd = {.fd = wires_fd(links->wires), .events = POLLIN};
+	struct pollfd fd = {.fd = member_connections_fd(links->wires), .events = POLLIN};
 	uint64_t now_ms = clock_ms(CLOCK_MONOTONIC);
 	uint64_t until_ms = min_u64(engine_due_ms(links->engine, now_ms), until_us / 1000u + 1);
-	if (until_ms > now_ms && !wires_pending(links->wires))
+	if (until_ms > now_ms && !member_connections_pending(links->wires))
 		/* A failure of poll only ends the sleep early. */
 		(void)poll(&fd, 1, (int)min_u64(until_ms - now_ms, INT32_MAX));
 	now_ms = clock_ms(CLOCK_MONOTONIC);
-	for (unsigned n = 0; n < WIRES_EVENTS_PER_TURN && wires_receive(links->wires, links->engine, now_ms); n++)
+	for (unsigned n = 0; n < MEMBER_CONNECTIONS_EVENTS_MAX && member_connections_receive(links->wires, links->engine, now_ms); n++)
 		;
-	engine_turn(links->engine, now_ms);
+	engine_tick(links->engine, now_ms);
 }
 
 bool links_run(struct links *links, const struct request_call *request, void (*take)(void *arg, const struct answer *answer), void *arg)
@@ -233,7 +234,7 @@ const struct link *links_next_answer(struct links *links)
 			const struct engine_member member = links_describe(links, k);
 			if (links_take(links, k) != NULL && link->answer.answer == KV_ANSWER_OK)
 				return link;
-			if (link->asked_id != 0 && !member.refused)
+			if (link->asked_id != 0 && !member.rejected)
 				until_us = max_u64(until_us, member.up ? links->answer_end_us : links->connect_end_us);
 			leader_answered |= member.leads && link->asked_id == 0;
 		}

@@ -26,7 +26,7 @@ struct links {
 	uint64_t only_id;
 	const struct client_credentials *access;
 	struct engine *engine;
-	struct wires *wires;
+	struct member_connections *wires;
 	struct pool pool;
 	uint64_t connect_us; /* A member that is not connected after this time counts as unreachable. */
 	unsigned n;

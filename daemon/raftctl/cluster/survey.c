@@ -29,8 +29,8 @@ void survey_ask(struct links *links, unsigned n_members, uint64_t connect_us, ui
 	for (unsigned k = 0; k < links->n; k++) {
 		ret->members[k].id = links->links[k].member->id;
 		ret->members[k].client = links->links[k].member->client;
-		ret->refuses[k] = links_describe(links, k).refused;
-		ret->refusals[k] = wires_refusal(links->wires, k);
+		ret->refuses[k] = links_describe(links, k).rejected;
+		ret->refusals[k] = member_connections_refusal(links->wires, k);
 	}
 }
 

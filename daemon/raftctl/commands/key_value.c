@@ -36,7 +36,7 @@ struct key_value_client {
 
 	/* The remaining fields are used with the engine in this process. */
 	struct line_protocol protocol;
-	struct speaker speaker;
+	struct codec_state codec_state;
 	struct pool pool;
 	struct buffer unread_lines;
 	bool has_connected;
@@ -348,7 +348,7 @@ static void receive_reply(void *arg, const struct answer *answer)
 	struct output output = {.pool = &client->pool, .buffer = &client->unread_lines};
 	client->revision = answer->number;
 	client->deleted = answer->total;
-	client->protocol.codec.write(&client->speaker, answer, &output);
+	client->protocol.codec.write(&client->codec_state, answer, &output);
 }
 
 static char *ask_engine(struct key_value_client *client, const struct file_text *request)
@@ -357,7 +357,7 @@ static char *ask_engine(struct key_value_client *client, const struct file_text 
 	struct codec_input input = {0};
 	int code = CTL_OK;
 	ctl->deadline_us = ctl_deadline_us(ctl);
-	if (client->protocol.codec.read(&client->speaker, (uint8_t *)request->bytes, request->len, &input) != CODEC_CALL) {
+	if (client->protocol.codec.read(&client->codec_state, (uint8_t *)request->bytes, request->len, &input) != CODEC_CALL) {
 		receive_reply(client, &(struct answer){.kind = ANSWER_PROBLEM, .problem = &input.problem});
 	} else if ((code = ctl_connect(ctl, ctl->options.id)) == CTL_OK) {
 		client->has_connected = true;
@@ -609,7 +609,7 @@ int ctl_kv(struct ctl *ctl)
 	struct key_value_client client = {.ctl = ctl, .json.file = stdout, .connection.fd = -1};
 	client.may_write = is(&client, "put") || is(&client, "expire") || is(&client, "delete") || is(&client, "txn");
 	line_protocol_init(&client.protocol);
-	client.speaker = (struct speaker){.codec = &client.protocol.codec, .space = &key_space_all};
+	client.codec_state = (struct codec_state){.codec = &client.protocol.codec, .space = &key_space_all};
 	int code = run(&client);
 	buffer_release(&client.pool, &client.unread_lines);
 	pool_fini(&client.pool);

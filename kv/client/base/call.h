@@ -1,6 +1,6 @@
 /*
- * The requests of clients and their answers, in the form that codecs and the rest of the bridge exchange. This form depends neither on
- * the client's protocol nor on the cluster's members.
+ * The requests of clients and their replies, in the form that codecs and the rest of the bridge exchange. This form depends neither on the
+ * client's protocol nor on the cluster's members.
  */
 #ifndef RAFT_KV_KV_CLIENT_BASE_CALL_H
 #define RAFT_KV_KV_CLIENT_BASE_CALL_H
@@ -16,7 +16,7 @@
 #define CALL_NO_MEMORY_TEXT "the bridge is out of memory; the request was not executed. Try again"
 
 enum request_kind {
-	REQUEST_WRITE,	/* a put, delete or cas; the bridge numbers each write, so that it is applied at most once (engine/session.c) */
+	REQUEST_WRITE,	/* a put, delete or cas, which gets a sequence number so that it is applied at most once (engine/session.c) */
 	REQUEST_READ,	/* a read that the leader must answer, such as `get` */
 	REQUEST_STALE,	/* a read that any member may answer, such as `get -s` */
 	REQUEST_STATUS, /* a status query, which is sent to every member */
@@ -27,44 +27,44 @@ enum request_kind {
 };
 
 /*
- * A client's request, independent of its protocol. A codec (codec.h) parses bytes into a call, and formats the answer. No code between
- * these two steps knows the protocol.
+ * A client's request, independent of its protocol. A codec (codec.h) parses bytes into a call, and formats the reply. No code in between
+ * knows the protocol.
  */
 struct request_call {
 	enum request_kind kind;
 	uint8_t operation; /* for a write, the enum kv_operation */
 	uint8_t type;	   /* for a read, KV_REQUEST_GET, _READ or _RANGE; for a watch or a status query, WATCH_CALL_* or STATUS_CALL_* */
-	uint8_t form;	   /* tells the codec how to format the answer; opaque to the engine */
+	uint8_t form;	   /* tells the codec how to format the reply; opaque to the engine */
 	bool repeats;	   /* the write is a single KV_STEP_CLEAR, which the bridge repeats until no matching keys remain */
 	uint64_t expected; /* for cas, the expected revision; for REQUEST_HOLD, how many ms to wait for the locked key */
-	uint64_t ttl_ms;   /* for REQUEST_HOLD, the key expires after this time unless the request is repeated; 0: it has no TTL */
+	uint64_t ttl_ms;   /* for REQUEST_HOLD, the key's TTL, which a repeated request restarts, or 0 for no TTL */
 	struct line_word key;
 	struct line_word value;
-	const struct kv_step *steps; /* KV_TRANSACTION, KV_REQUEST_READ */
+	const struct kv_step *steps; /* the operations of a KV_TRANSACTION or KV_REQUEST_READ */
 	size_t n_steps;
-	const struct kv_range *range; /* KV_REQUEST_RANGE, REQUEST_WATCH */
-	const void *notes;	      /* the codec's own data, which it gets back with the answer */
-	uint32_t notes_size;
-	uint32_t timeout_ms; /* this request's own timeout, which applies only if it is shorter than request_timeout_ms; 0: not set */
+	const struct kv_range *range; /* the key range of a KV_REQUEST_RANGE or REQUEST_WATCH */
+	const void *context;	      /* the codec's own data, which it gets back with the reply */
+	uint32_t context_size;
+	uint32_t timeout_ms; /* This timeout applies to the request if it is shorter than request_timeout_ms and not 0. */
 };
 
 /* A read of type KV_REQUEST_WATCH fetches one page of changes, and gets ANSWER_PAGE. request_call.value holds its encoded body, with whole
  * keys. The caller sends it only while its stream is idle. */
 
-/* An operator's question is a read request whose `type` is not KV_REQUEST_GET, _READ, _RANGE or _WATCH. request_call.value holds the
- * question's body. A question to the leader is retried like any read, so it may be executed twice. A REQUEST_STALE question is retried only
- * if the member refuses it or the connection to the member ends.
+/* An operator's query is a read request whose `type` is not KV_REQUEST_GET, _READ, _RANGE or _WATCH. request_call.value holds the query's
+ * body. A query to the leader is retried like any read, so it may be executed twice. A REQUEST_STALE query is retried only if the member
+ * rejects it or the connection to the member ends.
  *
  * The engine passes the member's final reply to the callback engine_events.replied, with request_call.expected as the id. The client's
  * stream then gets ANSWER_OK, and answer.number says how many earlier attempts may have been executed.
  *
  * If no final reply comes, the stream gets LINE_E_UNKNOWN when an attempt may have been executed, and otherwise LINE_E_NO_QUORUM.
- * answer.number is then the last refusal (enum kv_answer), or 0. */
+ * answer.number is then the last rejection (enum kv_answer), or 0. */
 
 /* A REQUEST_STATUS with this `type` is answered with the leader's encoded kv_member_status. Without a leader, the status comes from the
- * member that has applied the most entries. The answer is empty if no member replied. */
-#define STATUS_CALL_FACTS 1u
-#define STATUS_CALL_HEALTH 2u /* is answered with a line that says whether the bridge is stuck */
+ * member that has applied the most entries. The reply is empty if no member replied. */
+#define STATUS_CALL_ENCODED 1u
+#define STATUS_CALL_HEALTH 2u /* The reply is a line that says whether the bridge is stuck. */
 
 /* The WATCH_CALL_* flags go into the `type` of a REQUEST_WATCH. The watched key prefix is in request_call.range->from. */
 #define WATCH_CALL_LIST 1u  /* the watch first reports the keys that already exist */
@@ -72,34 +72,34 @@ struct request_call {
 
 enum answer_kind {
 	ANSWER_NONE,
-	ANSWER_OK,	 /* number: revision */
-	ANSWER_MISMATCH, /* number: revision */
+	ANSWER_OK,	 /* `number` is the key's current revision. */
+	ANSWER_MISMATCH, /* `number` is the key's current revision. */
 	ANSWER_NOT_FOUND,
-	ANSWER_VALUE, /* `number` is the revision and `data` the value. A REQUEST_HOLD gets this answer when another client has the key. */
-	ANSWER_RESULTS,	     /* `data` holds the results of a transaction's steps; `number` is the revision that was written or read */
+	ANSWER_VALUE,	/* `number` is the revision and `data` the value. A REQUEST_HOLD gets this reply when another client has the key. */
+	ANSWER_RESULTS, /* `data` holds the results of a transaction's operations; `number` is the revision that was written or read */
 	ANSWER_CHECK_FAILED, /* a transaction's check failed; `data` holds only the result of that check, and `number` is the revision */
 	ANSWER_PAGE,	     /* `data` holds one page of a range read; `number` is the store's revision at that read */
 	ANSWER_PROBLEM,
-	ANSWER_TEXT, /* data: complete lines */
+	ANSWER_TEXT, /* `data` holds complete lines. */
 };
 
-/* The answer to a client's request, before a codec formats it. Keys in the answer still begin with the socket's key prefix. */
+/* The reply to a client's request, before a codec formats it. Keys in the reply still begin with the socket's key prefix. */
 struct answer {
 	enum answer_kind kind;
-	enum request_kind asked;
-	uint8_t form; /* a copy of request_call.form, which tells the codec how to format the answer */
+	enum request_kind request_kind;
+	uint8_t form; /* a copy of request_call.form, which tells the codec how to format the reply */
 	uint64_t number;
 	uint64_t total;			    /* the number of keys that a repeated KV_STEP_CLEAR has deleted in all */
-	const struct line_problem *problem; /* ANSWER_PROBLEM */
+	const struct line_problem *problem; /* the error of an ANSWER_PROBLEM */
 	const uint8_t *data;		    /* depending on `kind`: a key's value, a transaction's results, a page of a range, or text */
 	uint32_t size;
 	uint32_t body_size;
-	const uint8_t *body; /* the request's encoded transaction steps or key range */
-	const uint8_t *notes;
-	uint32_t notes_size;
+	const uint8_t *body; /* the request's encoded transaction operations or key range */
+	const uint8_t *context;
+	uint32_t context_size;
 };
 
-/* Returns the step with this number, counted from 0, of the transaction that was asked for. */
+/* Returns the operation with this zero-based index in the request's transaction. */
 static inline struct kv_step answer_step(const struct answer *answer, int64_t number)
 {
 	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};

@@ -18,7 +18,7 @@ bool key_space_is_same(const struct key_space *a, const struct key_space *b)
 	return a->prefix_size == b->prefix_size && (a->prefix_size == 0 || memcmp(a->prefix, b->prefix, a->prefix_size) == 0);
 }
 
-/* Returns true if the step's argument is a key, too. */
+/* Returns true if the operation's argument is a key, too. */
 static bool has_other_key(const struct kv_step *step)
 {
 	return step->operation == KV_STEP_COPY || step->operation == KV_STEP_MOVE ||
@@ -62,7 +62,7 @@ size_t key_space_steps_size(const struct key_space *space, const struct kv_step 
 
 /* Checking that a call is allowed ------------------------------------------------------------------------- */
 
-static bool refuse(enum line_error error, const char *text, struct line_problem *ret_problem)
+static bool reject(enum line_error error, const char *text, struct line_problem *ret_problem)
 {
 	*ret_problem = (struct line_problem){.error = error, .text = text};
 	return false;
@@ -83,18 +83,18 @@ static bool keys_fit(const struct key_space *space, const struct request_call *c
 bool key_space_allows(const struct key_space *space, const struct request_call *call, struct line_problem *ret_problem)
 {
 	if (!space->may_write && (call->kind == REQUEST_WRITE || call->kind == REQUEST_HOLD))
-		return refuse(LINE_E_DENIED, "this socket is read-only; nothing was written", ret_problem);
+		return reject(LINE_E_DENIED, "this socket is read-only; nothing was written", ret_problem);
 	if (space->prefix_size == 0)
 		return true;
 	if (call->kind == REQUEST_STATUS)
-		return refuse(LINE_E_DENIED,
+		return reject(LINE_E_DENIED,
 			      "'status' describes the whole store, but this socket is restricted to a key prefix; use 'ping' to check that "
 			      "the bridge is running",
 			      ret_problem);
 	if (!keys_fit(space, call))
-		return refuse(LINE_E_TOO_BIG, space->too_long, ret_problem);
+		return reject(LINE_E_TOO_BIG, space->too_long, ret_problem);
 	if (key_space_steps_size(space, call->steps, call->n_steps) > KV_STEPS_SIZE_MAX)
-		return refuse(LINE_E_TOO_BIG,
+		return reject(LINE_E_TOO_BIG,
 			      "the transaction is larger than 1 MiB; nothing was written. Split it into several transactions", ret_problem);
 	return true;
 }

@@ -1,8 +1,8 @@
 /*
- * A key space is what a connection can reach: the keys that begin with a prefix, and whether it may change them.
+ * A key space is a connection's namespace: the key prefix that it can access, and whether it may write.
  *
- * The client does not see the prefix. request_new adds it to every key of a request, and the codec strips it from the keys of answers.
- * All code between these two sees whole keys, with the prefix. The space of all keys has no prefix, and costs nothing.
+ * The client does not see the prefix. request_new adds it to every key of a request, and the codec strips it from the keys of replies. All
+ * code between these two sees whole keys, with the prefix. The space of all keys has no prefix, and costs nothing.
  */
 #ifndef RAFT_KV_KV_CLIENT_BASE_KEY_SPACE_H
 #define RAFT_KV_KV_CLIENT_BASE_KEY_SPACE_H
@@ -16,7 +16,7 @@
 #include <stdint.h>
 
 struct key_space {
-	const uint8_t *prefix; /* not owned */
+	const uint8_t *prefix; /* The caller owns these bytes. */
 	size_t prefix_size;
 	bool may_write;
 	const char *name;   /* the name of the socket's section in raft.conf; "" for the main socket */
@@ -48,14 +48,14 @@ static inline size_t key_space_add(const struct key_space *space, const uint8_t 
 	return space->prefix_size + size;
 }
 
-/* Strips the prefix from a key of an answer. */
+/* Strips the prefix from a key of a reply. */
 static inline void key_space_strip(const struct key_space *space, const uint8_t **key, size_t *size)
 {
 	*key += space->prefix_size;
 	*size -= space->prefix_size;
 }
 
-/* Room for one step or range whose keys have the prefix added. */
+/* Storage for one operation or range whose keys have the prefix added. */
 struct key_space_whole {
 	union {
 		struct kv_step step;
@@ -63,11 +63,11 @@ struct key_space_whole {
 	};
 	uint8_t keys[2][KV_KEY_SIZE_MAX];
 };
-/* key_space_step and key_space_range return a copy of the step or range, stored in *whole, whose keys have the space's prefix. If the
+/* key_space_step and key_space_range return a copy of the operation or range, stored in *whole, whose keys have the space's prefix. If the
  * space has no prefix, they return the original. */
 const struct kv_step *key_space_step(const struct key_space *space, const struct kv_step *step, struct key_space_whole *whole);
 const struct kv_range *key_space_range(const struct key_space *space, const struct kv_range *range, struct key_space_whole *whole);
-/* Returns the encoded size of the steps, with the prefix added to their keys. */
+/* Returns the encoded size of the operations, with the prefix added to their keys. */
 size_t key_space_steps_size(const struct key_space *space, const struct kv_step *steps, size_t n_steps);
 
 #endif

@@ -63,7 +63,8 @@ struct pool_item {
 	struct pool_item *next;
 };
 
-/* Returns the smallest size class whose items have at least `size` bytes. From POOL_CLASSES on there is no such class. */
+/* Returns the smallest size class whose items have at least `size` bytes. A result of POOL_CLASSES or more means that no class is large
+ * enough. */
 static unsigned class_of(size_t size)
 {
 	return 64 - (unsigned)__builtin_clzll((size - 1) | (POOL_SIZE_MIN - 1)) - __builtin_ctz(POOL_SIZE_MIN);

@@ -37,25 +37,25 @@ void pool_fini(struct pool *pool);
 
 /* A buffer is a queue of bytes in memory of the pool. */
 struct buffer {
-	uint8_t *bytes; /* NULL: the buffer has no memory */
+	uint8_t *bytes; /* This is NULL if the buffer has no memory. */
 	uint32_t at;	/* the offset of the first unconsumed byte */
 	uint32_t len;	/* the number of unconsumed bytes */
 	uint32_t capacity;
 };
 
 void buffer_release(struct pool *pool, struct buffer *buffer);
-/* Makes room for `size` more bytes after the content. False: no memory. */
+/* Reserves space for `size` more bytes after the content. Returns false if out of memory. */
 bool buffer_reserve(struct pool *pool, struct buffer *buffer, size_t size);
 
 /* An output appends to a buffer and remembers a failed allocation, so that writers need not check each append. */
 struct output {
 	struct pool *pool;
 	struct buffer *buffer;
-	bool failed;   /* memory was short, and the buffer's content is incomplete */
+	bool failed;   /* an allocation has failed, so the buffer's content is incomplete */
 	uint32_t work; /* the CPU cost of formatting, in addition to the cost of the bytes; same unit as codec_input.work */
 };
 
-/* Returns room for `size` more bytes, or NULL. The caller says with output_use how many of them it has filled. */
+/* Returns space for `size` more bytes, or NULL. The caller then passes the number of bytes that it has filled to output_use. */
 static inline uint8_t *output_reserve(struct output *output, size_t size)
 {
 	struct buffer *buffer = output->buffer;

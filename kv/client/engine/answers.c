@@ -1,4 +1,4 @@
-/* The queue of a stream, and the delivery of its answers in order. stream.c states the rules, of which 2 and 3 are applied here. */
+/* The queue of a stream, and the delivery of its replies in order. stream.c states the rules, of which 2 and 3 are applied here. */
 #include "kv/client/engine/internal.h"
 
 #include "kv/client/base/key_space.h"
@@ -24,58 +24,59 @@ void stream_append(struct stream *stream, struct request *request)
 	stream->n_requests++;
 }
 
-static struct request *take_head(struct stream *stream)
+static struct request *pop_head(struct stream *stream)
 {
 	struct request *request = stream->head;
 	stream->head = request->next;
 	if (stream->head == NULL)
 		stream->tail = NULL;
 	stream->n_requests--;
-	stream->kept_bytes -= request->kept_capacity;
-	stream->engine->streams.kept_bytes -= request->kept_capacity;
+	stream->buffered_bytes -= request->buffered_capacity;
+	stream->engine->streams.buffered_bytes -= request->buffered_capacity;
 	request->next = NULL;
 	request->stream = NULL;
 	return request;
 }
 
-/* Stores the data of an answer until the earlier answers are handed out. Returns false without memory. */
-static bool keep(struct stream *stream, struct request *request, const uint8_t *data, uint32_t size)
+/* Stores the data of a reply until the earlier replies are delivered. Returns false if out of memory. */
+static bool buffer_answer(struct stream *stream, struct request *request, const uint8_t *data, uint32_t size)
 {
 	size_t capacity;
 	if (size == 0)
 		return true;
-	request->kept = pool_get(stream->engine->options.pool, size, &capacity);
-	if (request->kept == NULL)
+	request->buffered = pool_get(stream->engine->options.pool, size, &capacity);
+	if (request->buffered == NULL)
 		return false;
-	memcpy(request->kept, data, size);
-	request->kept_size = size;
-	request->kept_capacity = (uint32_t)capacity;
-	stream->kept_bytes += capacity;
-	stream->engine->streams.kept_bytes += capacity;
+	memcpy(request->buffered, data, size);
+	request->buffered_size = size;
+	request->buffered_capacity = (uint32_t)capacity;
+	stream->buffered_bytes += capacity;
+	stream->engine->streams.buffered_bytes += capacity;
 	return true;
 }
 
-/* Answers ---------------------------------------------------------------------------------------------- */
+/* Replies ---------------------------------------------------------------------------------------------- */
 
-static void hand_out_head(struct stream *stream, const uint8_t *data, uint32_t size)
+static void deliver_head(struct stream *stream, const uint8_t *data, uint32_t size)
 {
 	const struct engine_options *options = &stream->engine->options;
 	const struct answer answer = request_answer(stream->head, data, size);
 	options->streams.answered(stream->owner, &answer);
-	request_release(options->pool, take_head(stream));
+	request_release(options->pool, pop_head(stream));
 }
 
-/* Takes `first` and the stream's later reads out of the session, to be sent again. If `first` is a write, later writes go with it. */
+/* Removes `first` and the stream's later reads from the session, so that they are resent. If `first` is a write, later writes are removed
+ * too. */
 static void rewind_to(struct stream *stream, struct request *first)
 {
 	bool is_before_next = stream->next == NULL;
 	first->answer = ANSWER_NONE;
-	first->again = is_read(first);
+	first->resend = is_read(first);
 	for (struct request *request = first; request != NULL; request = request->next) {
 		is_before_next |= request == stream->next;
 		if (request->in_session && is_read(request)) {
 			reads_withdraw(stream->engine, request);
-			request->again = true;
+			request->resend = true;
 			stream->n_reads_sent--;
 		} else if (request->in_session && !is_read(first)) {
 			session_withdraw(stream->engine, request);
@@ -92,13 +93,13 @@ void stream_wake(struct stream *stream)
 	stream_enlist(stream, &stream->engine->streams.resumed);
 }
 
-void stream_take_back(struct request *write)
+void stream_requeue(struct request *write)
 {
 	struct stream *stream = write->stream;
 	rewind_to(stream, write);
 	for (struct request *request = write; request != NULL; request = request->next)
 		if (request->kind == REQUEST_WRITE && request->answer == ANSWER_NONE)
-			timeouts_start_paced(stream->engine, request);
+			timeouts_start_throttled(stream->engine, request);
 	stream_wake(stream);
 }
 
@@ -106,19 +107,19 @@ void stream_defer(struct request *read, uint32_t size)
 {
 	struct stream *stream = read->stream;
 	uint64_t deadline_ms = read->deadline.ms;
-	expect(&stream->estimate, size, 8);
+	update_estimate(&stream->estimate, size, 8);
 	rewind_to(stream, read);
 	deadlines_set(&stream->engine->deadlines, &read->deadline, deadline_ms);
 	stream_wake(stream);
 }
 
-/* Returns true if the answer to this read can be accepted: all earlier requests are answered, and the connection has room. Also updates
+/* Returns true if the reply to this read can be accepted: all earlier requests are answered, and the connection has capacity. Also updates
  * the estimates of value sizes. */
-static bool takes_value(struct stream *stream, const struct request *request, uint32_t size)
+static bool accepts_value(struct stream *stream, const struct request *request, uint32_t size)
 {
-	expect(&stream->estimate, size, 8);
-	expect(&stream->engine->streams.estimate, size, 64);
-	return request == stream->head && stream_room(stream) > 0 && !awaits_renewal(stream->engine, request);
+	update_estimate(&stream->estimate, size, 8);
+	update_estimate(&stream->engine->streams.estimate, size, 64);
+	return request == stream->head && stream_capacity(stream) > 0 && !awaits_renewal(stream->engine, request);
 }
 
 static void finish(struct stream *stream, struct request *request, const uint8_t *data, uint32_t size)
@@ -129,12 +130,12 @@ static void finish(struct stream *stream, struct request *request, const uint8_t
 	if (request->kind == REQUEST_HOLD || request->repeats)
 		stream->exclusive = false;
 	if ((request->kind == REQUEST_HOLD || request->repeats) && request->answer != ANSWER_PROBLEM)
-		stream->room_since_ms = stream->engine->now_ms; /* it may rightly have taken long */
+		stream->unblocked_ms = stream->engine->now_ms; /* Such a request may legitimately take long, so later timeouts start now. */
 	if (request == stream->head) {
-		hand_out_head(stream, data, size);
+		deliver_head(stream, data, size);
 		while (stream->head != NULL && stream->head->answer != ANSWER_NONE)
-			hand_out_head(stream, stream->head->kept, stream->head->kept_size);
-	} else if (!keep(stream, request, data, size)) {
+			deliver_head(stream, stream->head->buffered, stream->head->buffered_size);
+	} else if (!buffer_answer(stream, request, data, size)) {
 		request->answer = ANSWER_PROBLEM;
 		request->problem = (struct line_problem){.error = LINE_E_UNKNOWN,
 							 .text = "the transaction was executed, but the bridge has no memory for its "
@@ -149,7 +150,7 @@ void request_finish(struct engine *engine, struct request *request, const uint8_
 	deadline_clear(&request->deadline);
 	if (request->returns && request->in_session) {
 		engine->sessions.n_returning--;
-		expect(&engine->sessions.returned_bytes, size, 64);
+		update_estimate(&engine->sessions.returned_bytes, size, 64);
 	}
 	if (request->own != NULL)
 		engine->own_write_done(engine->holds, request, data, size);
@@ -158,7 +159,7 @@ void request_finish(struct engine *engine, struct request *request, const uint8_
 		return;
 	}
 	stream->n_reads_sent -= is_read(request);
-	if (is_read(request) && request->answer != ANSWER_PROBLEM && !takes_value(stream, request, size))
+	if (is_read(request) && request->answer != ANSWER_PROBLEM && !accepts_value(stream, request, size))
 		rewind_to(stream, request);
 	else
 		finish(stream, request, data, size);
@@ -189,7 +190,7 @@ bool stream_add_answer(struct stream *stream, const struct answer *answer)
 	struct request *request = request_new(options->pool, &(struct request_call){.kind = REQUEST_LOCAL}, &key_space_all);
 	if (request == NULL)
 		return false;
-	if (!keep(stream, request, answer->data, answer->size)) {
+	if (!buffer_answer(stream, request, answer->data, answer->size)) {
 		request_release(options->pool, request);
 		return false;
 	}
@@ -201,12 +202,12 @@ bool stream_add_answer(struct stream *stream, const struct answer *answer)
 	return true;
 }
 
-void stream_give_up(struct stream *stream)
+void stream_abort(struct stream *stream)
 {
 	if (stream->watch != NULL)
 		(void)watch_close(stream->engine->watches, stream->watch);
 	while (stream->head != NULL) {
-		struct request *request = take_head(stream);
+		struct request *request = pop_head(stream);
 		/* A write that was submitted stays in the session until it completes. */
 		if (request->in_session && is_read(request))
 			reads_withdraw(stream->engine, request);
@@ -251,7 +252,7 @@ size_t stream_request_bytes(const struct stream *stream)
 	return bytes;
 }
 
-size_t stream_kept_bytes(const struct stream *stream)
+size_t stream_buffered_bytes(const struct stream *stream)
 {
-	return stream->kept_bytes;
+	return stream->buffered_bytes;
 }

@@ -1,9 +1,9 @@
 /*
- * Limits the bytes that are on their way between the bridge and the members, so that a small request never waits behind much bulk data.
- * Writes, reads and stale reads each have a window. stream.c lets connections take turns when it is full.
+ * Limits the bytes in flight between the bridge and the members, so that a small request never waits behind much bulk data. Writes, reads
+ * and stale reads each have a window. When a window is full, stream.c serves the connections round-robin.
  *
- * The window holds two of the largest values. A link that has delivered more than that in the last quarter of a second may carry as much
- * again, because a fast link would otherwise be idle most of the time.
+ * The window holds two of the largest values. If the link has delivered more than that in the last quarter of a second, the window grows to
+ * that amount, because a fast link would otherwise be idle most of the time.
  */
 #ifndef RAFT_KV_KV_CLIENT_ENGINE_BYTE_WINDOW_H
 #define RAFT_KV_KV_CLIENT_ENGINE_BYTE_WINDOW_H
@@ -14,7 +14,7 @@
 #define BYTE_WINDOW_MIN (UINT64_C(2) * RAFT_ENTRY_SIZE_MAX)
 #define BYTE_WINDOW_MAX ((uint64_t)WRITES_SENT_BYTES_MAX)
 #define BYTE_WINDOW_PERIOD_MS 125U
-/* Each connection may have this many bytes on their way in each direction, outside the window. */
+/* Each connection may have this many bytes in flight in each direction, outside the window. */
 #define BYTE_WINDOW_SHARE (UINT64_C(16) * 1024)
 
 struct byte_window {

@@ -20,7 +20,7 @@ struct deadline {
 struct deadlines {
 	/* A deadline that is more than one revolution away shares its slot with earlier deadlines, and is checked in each revolution. */
 	LIST_HEAD(, deadline) slots[DEADLINES_SLOTS];
-	LIST_HEAD(, deadline) passed; /* the expired deadlines that deadlines_take has not returned yet, the oldest first */
+	LIST_HEAD(, deadline) passed; /* the expired deadlines that deadlines_pop has not returned yet, the oldest first */
 	uint64_t next_ms;	      /* no deadline in `slots` is due before this time, which is a multiple of DEADLINES_SLOT_MS */
 };
 
@@ -46,7 +46,7 @@ static inline void deadlines_set(struct deadlines *deadlines, struct deadline *d
 }
 
 /* Clears and returns a deadline that has passed. Call it until it returns NULL, and again at deadlines->next_ms. */
-static inline struct deadline *deadlines_take(struct deadlines *deadlines, uint64_t now_ms)
+static inline struct deadline *deadlines_pop(struct deadlines *deadlines, uint64_t now_ms)
 {
 	struct deadline *deadline, *later;
 	while (LIST_EMPTY(&deadlines->passed) && deadlines->next_ms <= now_ms) {

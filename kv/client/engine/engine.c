@@ -1,12 +1,13 @@
-/* The life of the engine and its turn. This file passes replies and news of the cluster to the other parts, which never call it. */
+/* Creates and frees the engine, and implements engine_tick. This file passes replies and cluster events to the other parts, which never
+ * call it. */
 #include "kv/client/engine/internal.h"
 
 #include <errno.h>
 #include <syslog.h>
 
-#define SEND_AGAIN_MS 2u
+#define SEND_RETRY_MS 2u
 
-/* The life of the engine ------------------------------------------------------------------------------ */
+/* Creation and teardown ------------------------------------------------------------------------------- */
 
 int engine_new(const struct engine_options *options, struct engine **ret_engine)
 {
@@ -51,32 +52,32 @@ void engine_stop(struct engine *engine, uint64_t now_ms)
 	holds_stop(engine->holds);
 }
 
-/* News of the cluster ---------------------------------------------------------------------------------- */
+/* Cluster events --------------------------------------------------------------------------------------- */
 
-/* Has all unanswered requests sent to a leader that was just found. */
+/* Resends all pending requests to a leader that was just found. */
 static void follow_leader(struct engine *engine)
 {
-	lane_follow_leader(&engine->reads.linear.lane);
+	retry_follow_leader(&engine->reads.linear.retry);
 	reads_restart(engine, &engine->reads.linear, MEMBERS_NONE);
 	if (sessions_follow_leader(engine))
 		holds_forget(engine->holds);
 	watches_follow_leader(engine->watches);
 }
 
-/* Acts on what members.c has found out. Call this after each of its functions that can add news. */
-static void take_news(struct engine *engine)
+/* Handles the events that members.c has detected. Call this after each of its functions that can add one. */
+static void handle_changes(struct engine *engine)
 {
-	const struct members_news news = engine->members.news;
-	engine->members.news = (struct members_news){0};
-	for (unsigned k = 0; news.lost_links >> k != 0; k++)
-		if ((news.lost_links >> k & 1) != 0)
+	const struct members_changes changes = engine->members.changes;
+	engine->members.changes = (struct members_changes){0};
+	for (unsigned k = 0; changes.lost_links >> k != 0; k++)
+		if ((changes.lost_links >> k & 1) != 0)
 			reads_restart(engine, &engine->reads.stale, (int)k);
-	if (news.cluster_replaced) {
+	if (changes.cluster_replaced) {
 		watches_forget(engine->watches);
 		if (sessions_forget(engine))
 			holds_forget(engine->holds);
 	}
-	if (news.leader_found)
+	if (changes.leader_found)
 		follow_leader(engine);
 }
 
@@ -84,12 +85,12 @@ void engine_link(struct engine *engine, unsigned member, enum engine_link link, 
 {
 	engine->now_ms = now_ms;
 	members_link(engine, member, link);
-	take_news(engine);
+	handle_changes(engine);
 }
 
 /* Frames ---------------------------------------------------------------------------------------------- */
 
-static void take_reply(struct engine *engine, unsigned member, const struct kv_frame_item *item)
+static void handle_reply(struct engine *engine, unsigned member, const struct kv_frame_item *item)
 {
 	struct kv_answer_body answer;
 	unsigned type = request_id_type(item->id);
@@ -108,7 +109,7 @@ static void take_reply(struct engine *engine, unsigned member, const struct kv_f
 		status_reply(engine, member, item->id, &answer);
 	else {
 		members_reply(engine, member, item->id, &answer);
-		take_news(engine);
+		handle_changes(engine);
 	}
 }
 
@@ -119,13 +120,13 @@ void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame
 	struct kv_frame_item item;
 	engine->now_ms = now_ms;
 	/* Check the lease of the held keys before reading a member's frame. The lease may have expired while the process was paused. A
-	 * client must then learn that it has lost its key before it gets any other answer. */
+	 * client must then learn that it has lost its key before it gets any other reply. */
 	if (holds_due_ms(engine->holds) <= now_ms)
-		holds_turn(engine->holds);
+		holds_tick(engine->holds);
 	int r = kv_frame_read(frame, size, KV_FRAME_REPLIES, engine->options.cluster, &replies);
 	if (r != KV_FRAME_OK) {
 		engine_log(engine,
-			   (struct engine_note){.level = LOG_WARNING, .event = "bad-reply-frame", .lasting = true, .peer = sender->id},
+			   (struct engine_log_entry){.level = LOG_WARNING, .event = "bad-reply-frame", .lasting = true, .peer = sender->id},
 			   "dropped a reply of %zu bytes from member %llu at %s: %s; check that the member belongs to this cluster and "
 			   "runs a compatible version",
 			   size, (unsigned long long)sender->id, sender->endpoint, kv_frame_result_name(r));
@@ -133,16 +134,16 @@ void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame
 	}
 	sender->sent_ms = 0;
 	sender->heard_ms = now_ms;
-	engine->members.news_ms = now_ms;
+	engine->members.activity_ms = now_ms;
 	while (kv_frame_next(&replies, &item))
-		take_reply(engine, member, &item);
+		handle_reply(engine, member, &item);
 }
 
 /* Sends the session's writes and then the queue's reads to the member, in as few frames as possible. Either may be NULL. */
 static void send_to(struct engine *engine, int member, struct session *session, struct read_queue *queue)
 {
 	bool is_control = session != NULL && session == engine->sessions.renewals;
-	for (bool is_all = member == MEMBERS_NONE; !is_all && (is_control || (engine->send_again_ms == 0 && !engine->gathers));) {
+	for (bool is_all = member == MEMBERS_NONE; !is_all && (is_control || (engine->send_retry_ms == 0 && !engine->gathers));) {
 		unsigned k = (unsigned)member;
 		uint64_t first_write = session != NULL ? session->window.next : 0, read_counter = engine->reads.counter;
 		is_all = (session == NULL || session_add(engine, session, k)) && (queue == NULL || reads_add(engine, queue, k));
@@ -153,21 +154,21 @@ static void send_to(struct engine *engine, int member, struct session *session, 
 				session_unsend(session, first_write);
 			if (queue != NULL)
 				reads_unsend(engine, queue, read_counter);
-			engine->send_again_ms = engine->now_ms + SEND_AGAIN_MS;
+			engine->send_retry_ms = engine->now_ms + SEND_RETRY_MS;
 			return;
 		}
 		engine->counters.frames++;
 	}
 }
 
-/* Each session has frames of its own, because a leader that refuses a write also refuses the later writes of that frame. Reads come after
- * all writes, for KV_GET_ORDERED. Renewals go even to a silent leader, whose answers may only be stuck behind bulk data. */
+/* Each session has its own frames, because a leader that rejects a write also rejects the later writes of that frame. Reads come after all
+ * writes, for KV_GET_ORDERED. Renewals go even to a silent leader, whose replies may only be stuck behind bulk data. */
 static void send_all(struct engine *engine)
 {
 	struct sessions *sessions = &engine->sessions;
 	int leader = members_leader(engine);
-	if (engine->now_ms >= engine->send_again_ms)
-		engine->send_again_ms = 0;
+	if (engine->now_ms >= engine->send_retry_ms)
+		engine->send_retry_ms = 0;
 	for (unsigned k = 1; k < sessions->n; k++)
 		send_to(engine, sessions->all[k] == sessions->renewals ? engine->members.leader : leader, sessions->all[k], NULL);
 	send_to(engine, leader, sessions->all[0], &engine->reads.linear);
@@ -175,14 +176,14 @@ static void send_all(struct engine *engine)
 		send_to(engine, members_any(engine), NULL, &engine->reads.stale);
 }
 
-/* Turns ----------------------------------------------------------------------------------------------- */
+/* Timers ---------------------------------------------------------------------------------------------- */
 
 static void expire(struct engine *engine, struct request *request)
 {
-	const struct retry_state *lane = lane_of(engine, request);
+	const struct retry_state *retry = retry_state_of(engine, request);
 	bool writes = request->kind == REQUEST_WRITE;
-	uint64_t until_ms = lane->worked_ms + timeout_of(engine, request);
-	if (request->aged && until_ms > (writes ? lane_next_answer_ms(lane, engine->now_ms) : engine->now_ms)) {
+	uint64_t until_ms = retry->succeeded_ms + timeout_of(engine, request);
+	if (request->aged && until_ms > (writes ? retry_next_reply_ms(retry, engine->now_ms) : engine->now_ms)) {
 		/* Similar requests succeed again, so the request gets a full timeout from their last success, once. */
 		request->aged = false;
 		deadlines_set(&engine->deadlines, &request->deadline, until_ms);
@@ -190,10 +191,10 @@ static void expire(struct engine *engine, struct request *request)
 		request->overdue = true;
 		stream_wake(request->stream);
 	} else if (writes) {
-		session_fail(engine, request, timeouts_note_failure(engine, request));
+		session_fail(engine, request, timeouts_record_failure(engine, request));
 	} else {
-		struct line_problem why = failure_of(engine, request, timeouts_note_failure(engine, request));
-		if (is_question(request))
+		struct line_problem why = failure_of(engine, request, timeouts_record_failure(engine, request));
+		if (is_operator_query(request))
 			why = (struct line_problem){.error = request->copies > 0 ? LINE_E_UNKNOWN : LINE_E_NO_QUORUM, .text = ""};
 		reads_withdraw(engine, request);
 		request->number = request->cause;
@@ -204,7 +205,7 @@ static void expire(struct engine *engine, struct request *request)
 static void expire_requests(struct engine *engine)
 {
 	struct deadline *deadline;
-	while ((deadline = deadlines_take(&engine->deadlines, engine->now_ms)) != NULL)
+	while ((deadline = deadlines_pop(&engine->deadlines, engine->now_ms)) != NULL)
 		expire(engine, (struct request *)(void *)((uint8_t *)deadline - offsetof(struct request, deadline)));
 }
 
@@ -214,23 +215,23 @@ static bool wants_leader(const struct engine *engine)
 	       engine->wants_leader || watches_want_leader(engine->watches);
 }
 
-void engine_turn(struct engine *engine, uint64_t now_ms)
+void engine_tick(struct engine *engine, uint64_t now_ms)
 {
 	engine->now_ms = now_ms;
 	members_follow(engine);
-	take_news(engine);
-	streams_turn(engine);
-	holds_turn(engine->holds);
-	watches_turn(engine->watches);
+	handle_changes(engine);
+	streams_tick(engine);
+	holds_tick(engine->holds);
+	watches_tick(engine->watches);
 	expire_requests(engine);
-	status_turn(engine);
-	if (sessions_turn(engine))
+	status_tick(engine);
+	if (sessions_tick(engine))
 		holds_forget(engine->holds);
-	reads_turn(engine);
+	reads_tick(engine);
 	send_all(engine);
-	members_turn(engine, wants_leader(engine));
-	take_news(engine);
-	stuck_turn(engine);
+	members_tick(engine, wants_leader(engine));
+	handle_changes(engine);
+	stuck_tick(engine);
 }
 
 void engine_gather(struct engine *engine, bool gathers)
@@ -248,8 +249,8 @@ uint64_t engine_due_ms(struct engine *engine, uint64_t now_ms)
 	due_ms = min_u64(due_ms, min_u64(reads_due_ms(engine, &engine->reads.linear), reads_due_ms(engine, &engine->reads.stale)));
 	if (!TAILQ_EMPTY(&engine->status.requests))
 		due_ms = min_u64(due_ms, engine->status.deadline_ms);
-	if (engine->send_again_ms != 0)
-		due_ms = min_u64(due_ms, engine->send_again_ms);
+	if (engine->send_retry_ms != 0)
+		due_ms = min_u64(due_ms, engine->send_retry_ms);
 	return min_u64(due_ms, min_u64(watches_due_ms(engine->watches), holds_due_ms(engine->holds)));
 }
 
@@ -275,7 +276,7 @@ struct engine_stats engine_get_stats(const struct engine *engine)
 	return stats;
 }
 
-size_t engine_kept_bytes(const struct engine *engine)
+size_t engine_buffered_bytes(const struct engine *engine)
 {
-	return engine->streams.kept_bytes;
+	return engine->streams.buffered_bytes;
 }

@@ -1,7 +1,8 @@
 /*
  * The state machine of one key that clients hold or wait for. A key has at most one write in flight, and a watch that reports its changes.
  *
- * Reading order: held_key_proceed decides what a key needs next, held_key_written what an outcome means, and on_change what a change means.
+ * Reading order: held_key_proceed decides what a key needs next, held_key_written handles the outcome of a write, and on_change handles a
+ * watch event.
  */
 #include "kv/client/engine/holds_internal.h"
 
@@ -29,7 +30,7 @@ void held_key_retry(struct held_key *key)
 
 /* Changes ---------------------------------------------------------------------------------------------- */
 
-/* Takes the key from its holder if the key has changed since the holder got it. */
+/* Revokes the lock if the key has changed since its holder acquired it. */
 static void check_holder(struct held_key *key)
 {
 	static const struct line_problem changed = {.error = LINE_E_LOST,
@@ -49,13 +50,13 @@ static void check_holder(struct held_key *key)
 }
 
 /* Records that the key had its holder's revision at log index `index`. It must be checked again if the watch began later. */
-static void note_verified(struct held_key *key, uint64_t index)
+static void record_verified(struct held_key *key, uint64_t index)
 {
 	key->state = index < key->watched_from ? KEY_UNVERIFIED : KEY_HELD;
 }
 
 /* Records a change that the outcome of a write has shown. */
-static void note_change(struct held_key *key, const struct own_outcome *outcome)
+static void record_change(struct held_key *key, const struct own_outcome *outcome)
 {
 	key->change = (struct known_change){.index = outcome->number, .removed = outcome->result.revision == 0};
 }
@@ -79,7 +80,7 @@ static void on_change(void *arg, const struct kv_event *event)
 		held_key_mark(key);
 }
 
-/* The first call says that the watch has begun. Its key may have been changed or released before. */
+/* The first call reports that the watch has begun. The key may have been changed or released before that. */
 static void on_position(void *arg, uint64_t index)
 {
 	struct held_key *key = arg;
@@ -87,7 +88,7 @@ static void on_position(void *arg, uint64_t index)
 		return;
 	key->watched_from = index;
 	if (key->holder != NULL)
-		note_verified(key, key->holder->token);
+		record_verified(key, key->holder->token);
 	held_key_retry(key);
 }
 
@@ -102,9 +103,9 @@ static void on_watch_ended(void *arg, const struct line_problem *why)
 static void open_watch(struct held_key *key)
 {
 	static const struct watch_events events = {.event = on_change, .at = on_position, .ended = on_watch_ended};
-	const struct watch_wish wish = {.events = &events, .arg = key, .prefix = key->bytes, .prefix_size = key->size};
+	const struct watch_options options = {.events = &events, .arg = key, .prefix = key->bytes, .prefix_size = key->size};
 	key->watched_from = 0;
-	key->watch = watch_open(key->holds->engine->watches, &wish, key->holds->engine->now_ms);
+	key->watch = watch_open(key->holds->engine->watches, &options, key->holds->engine->now_ms);
 	key->holds->lacks_watch |= key->watch == NULL;
 }
 
@@ -152,7 +153,7 @@ void held_key_free(struct held_key *key)
 	raft_assert(key->holder == NULL && key->releaser == NULL && TAILQ_EMPTY(&key->waiting));
 	if (key->watch != NULL)
 		(void)watch_close(holds->engine->watches, key->watch);
-	deadline_clear(&key->spared);
+	deadline_clear(&key->grace);
 	LIST_REMOVE(key, bucket);
 	TAILQ_REMOVE(&holds->keys, key, all);
 	holds->bytes -= key->size;
@@ -170,7 +171,7 @@ static void submit(struct held_key *key, enum own_kind kind, struct kv_step step
 	const struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = &step, .n_steps = 1};
 	if (own_write_submit(key->holds->engine, &key->write, &call))
 		return;
-	key->taker = NULL;
+	key->acquirer = NULL;
 	held_key_mark(key);
 }
 
@@ -187,26 +188,26 @@ static void put_key(struct held_key *key, uint64_t revision)
 				     .lease = key->holds->engine->lease.id,
 				     .argument = first->value,
 				     .argument_size = first->value_size};
-	key->taker = first;
-	key->retake = 0;
-	submit(key, revision != 0 ? OWN_RETAKE : OWN_TAKE, step);
+	key->acquirer = first;
+	key->reacquire_revision = 0;
+	submit(key, revision != 0 ? OWN_REACQUIRE : OWN_ACQUIRE, step);
 }
 
-/* Restarts the TTL for the first waiting hold, which is the holder's repeated request. Its answer is a promise like that to a read, so
- * it needs the lease's margin too. */
+/* Restarts the TTL for the first waiting hold, which is the holder's repeated request. Like the reply to a read, the reply guarantees the
+ * lock for a while, so it needs lease_has_margin too. */
 static void extend_key(struct held_key *key)
 {
 	if (!lease_has_margin(&key->holds->engine->lease, key->holds->engine->now_ms)) {
 		held_key_mark(key);
 		return;
 	}
-	key->taker = TAILQ_FIRST(&key->waiting);
+	key->acquirer = TAILQ_FIRST(&key->waiting);
 	submit(key, OWN_EXTEND,
 	       (struct kv_step){.operation = KV_STEP_EXPIRE,
 				.condition = KV_IF_REVISION,
 				.revision = key->holder->token,
 				.deadline = KV_DEADLINE_AFTER,
-				.time = key->taker->ttl_ms});
+				.time = key->acquirer->ttl_ms});
 }
 
 static void drop_key(struct held_key *key)
@@ -214,20 +215,20 @@ static void drop_key(struct held_key *key)
 	submit(key, OWN_DROP, (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_LEASED, .revision = key->lease});
 }
 
-/* Reads the key with the step "delete it if it is absent", which changes nothing. A write is used instead of a read so that it is
+/* Reads the key with the operation "delete it if it is absent", which changes nothing. A write is used instead of a read so that it is
  * ordered with the key's other writes. */
-static void look_at_key(struct held_key *key)
+static void check_key(struct held_key *key)
 {
-	submit(key, OWN_LOOK, (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_ABSENT});
+	submit(key, OWN_CHECK, (struct kv_step){.operation = KV_STEP_DELETE, .condition = KV_IF_ABSENT});
 }
 
-/* Tells the clients that do not wait any longer who has the key. */
-static void answer_impatient(struct held_key *key, uint64_t revision, const uint8_t *value, uint32_t value_size)
+/* Reports the key's holder to the clients that do not wait, or no longer wait. */
+static void answer_trying(struct held_key *key, uint64_t revision, const uint8_t *value, uint32_t value_size)
 {
 	struct hold *next;
 	for (struct hold *hold = TAILQ_FIRST(&key->waiting); hold != NULL; hold = next) {
 		next = TAILQ_NEXT(hold, waiting);
-		if (hold->state == HOLD_IMPATIENT && (key->holder == NULL || hold->owner != key->holder->owner))
+		if (hold->state == HOLD_TRYING && (key->holder == NULL || hold->owner != key->holder->owner))
 			hold_answer(hold, ANSWER_VALUE, revision, value, value_size);
 	}
 }
@@ -247,7 +248,7 @@ static bool has_value(const struct hold *hold, const uint8_t *value, uint32_t si
 static void proceed_with_holder(struct held_key *key)
 {
 	const struct hold *holder = key->holder;
-	answer_impatient(key, holder->token, holder->value, holder->value_size);
+	answer_trying(key, holder->token, holder->value, holder->value_size);
 	answer_inquiring(key, holder->token, holder->value, holder->value_size);
 	const struct hold *first = TAILQ_FIRST(&key->waiting);
 	bool asks_again = first != NULL && first->owner == holder->owner;
@@ -256,17 +257,17 @@ static void proceed_with_holder(struct held_key *key)
 	else if (asks_again)
 		put_key(key, holder->token);
 	else if (key->state == KEY_UNVERIFIED)
-		look_at_key(key);
+		check_key(key);
 }
 
 static void proceed_without_holder(struct held_key *key)
 {
 	if (!TAILQ_EMPTY(&key->inquiring))
-		look_at_key(key);
-	else if (TAILQ_EMPTY(&key->waiting) && !deadline_is_set(&key->spared))
+		check_key(key);
+	else if (TAILQ_EMPTY(&key->waiting) && !deadline_is_set(&key->grace))
 		held_key_free(key);
 	else if (!TAILQ_EMPTY(&key->waiting) && key->state == KEY_FREE && key->holds->engine->lease.id != 0)
-		put_key(key, key->retake);
+		put_key(key, key->reacquire_revision);
 }
 
 void held_key_proceed(struct held_key *key)
@@ -285,7 +286,7 @@ void held_key_proceed(struct held_key *key)
 /* Outcomes --------------------------------------------------------------------------------------------- */
 
 /* Lets the first client that asks for the key's present value overwrite the key next. Returns false if there is no such client. */
-static bool plan_retake(struct held_key *key, const struct kv_result *result)
+static bool plan_reacquire(struct held_key *key, const struct kv_result *result)
 {
 	struct hold *hold = TAILQ_FIRST(&key->waiting);
 	while (hold != NULL && !has_value(hold, result->value, result->value_size))
@@ -294,23 +295,23 @@ static bool plan_retake(struct held_key *key, const struct kv_result *result)
 		return false;
 	TAILQ_REMOVE(&key->waiting, hold, waiting);
 	TAILQ_INSERT_HEAD(&key->waiting, hold, waiting);
-	key->retake = result->revision;
+	key->reacquire_revision = result->revision;
 	return true;
 }
 
 /* Handles a put that failed because the key has another revision than expected. */
-static void take_mismatch(struct held_key *key, const struct own_outcome *outcome)
+static void handle_mismatch(struct held_key *key, const struct own_outcome *outcome)
 {
 	const struct kv_result *result = &outcome->result;
 	const struct lease *own = &key->holds->engine->lease;
 	uint64_t lease = (uint64_t)result->number;
 	bool ours = lease != 0 && lease == own->id;
 	if (key->holder != NULL)
-		note_change(key, outcome);
+		record_change(key, outcome);
 	check_holder(key);
-	if (result->revision == 0 || ((ours || lease_is_former(own, lease)) && plan_retake(key, result)))
+	if (result->revision == 0 || ((ours || lease_is_former(own, lease)) && plan_reacquire(key, result)))
 		return;
-	if (ours && !deadline_is_set(&key->spared)) { /* the request that wrote the key was abandoned */
+	if (ours && !deadline_is_set(&key->grace)) { /* the request that wrote the key was abandoned */
 		key->state = KEY_ABANDONED;
 		key->lease = lease;
 		return;
@@ -320,11 +321,12 @@ static void take_mismatch(struct held_key *key, const struct own_outcome *outcom
 		return;
 	if (key->state == KEY_FREE)
 		key->state = KEY_FOREIGN;
-	answer_impatient(key, result->revision, result->value, result->value_size);
+	answer_trying(key, result->revision, result->value, result->value_size);
 }
 
-/* Handles a put that may have written the key, but that no client was granted. A current holder loses the key, because its token may no
- * longer be valid. A key that was overwritten is spared for as long as a read has promised to its former holder. */
+/* Handles a put that may have written the key, although the lock was granted to no client. A current holder loses the key, because its
+ * fencing token may no longer be valid. An overwritten key gets a grace period, for as long as a read has guaranteed the lock to its former
+ * holder. */
 static void abandon_put(struct held_key *key)
 {
 	static const struct line_problem unsure = {
@@ -332,36 +334,36 @@ static void abandon_put(struct held_key *key)
 		.text = "the outcome of this host's last write to the key is unknown, so the fencing token may be invalid"};
 	if (key->holder != NULL)
 		hold_lose(key->holder, &unsure);
-	if (key->write.kind == OWN_RETAKE)
-		deadlines_set(&key->holds->spared, &key->spared, key->holds->engine->now_ms + LEASE_PROMISED_MS);
-	if (!deadline_is_set(&key->spared))
+	if (key->write.kind == OWN_REACQUIRE)
+		deadlines_set(&key->holds->grace, &key->grace, key->holds->engine->now_ms + LEASE_GUARANTEED_MS);
+	if (!deadline_is_set(&key->grace))
 		key->state = KEY_ABANDONED;
 }
 
 static void grant(struct held_key *key, const struct own_outcome *outcome)
 {
-	deadline_clear(&key->spared);
-	key->taker->expires_ms = key->taker->ttl_ms > 0 ? key->write.submitted_ms + key->taker->ttl_ms : UINT64_MAX;
-	hold_grant(key->taker, outcome->result.revision);
-	note_verified(key, outcome->number);
+	deadline_clear(&key->grace);
+	key->acquirer->expires_ms = key->acquirer->ttl_ms > 0 ? key->write.submitted_ms + key->acquirer->ttl_ms : UINT64_MAX;
+	hold_grant(key->acquirer, outcome->result.revision);
+	record_verified(key, outcome->number);
 }
 
 /* Returns false if the put has failed because the current lease no longer exists. */
-static bool take_put(struct held_key *key, const struct own_outcome *outcome)
+static bool handle_put(struct held_key *key, const struct own_outcome *outcome)
 {
 	const struct engine *engine = key->holds->engine;
 	bool has_current_lease = key->write.lease == engine->lease.id;
 	key->lease = key->write.lease;
-	if (outcome->fate == OWN_UNKNOWN) {
+	if (outcome->status == OWN_UNKNOWN) {
 		abandon_put(key);
-	} else if (outcome->fate == OWN_REFUSED) {
-		if (key->taker != NULL)
-			hold_fail(key->taker, &outcome->problem);
+	} else if (outcome->status == OWN_REJECTED) {
+		if (key->acquirer != NULL)
+			hold_fail(key->acquirer, &outcome->problem);
 	} else if (outcome->result.status == KV_STEP_NOT_FOUND) {
 		return !has_current_lease;
 	} else if (outcome->result.status != KV_STEP_OK) {
-		take_mismatch(key, outcome);
-	} else if (key->taker != NULL && has_current_lease) {
+		handle_mismatch(key, outcome);
+	} else if (key->acquirer != NULL && has_current_lease) {
 		grant(key, outcome);
 	} else if (!engine->stopping) {
 		abandon_put(key);
@@ -369,28 +371,28 @@ static bool take_put(struct held_key *key, const struct own_outcome *outcome)
 	return true;
 }
 
-/* A failed extension leaves the holder its key. After an unknown outcome the extension is repeated, which does no harm. */
-static void take_extend(struct held_key *key, const struct own_outcome *outcome)
+/* If an extension fails, the holder keeps its key. After an unknown outcome the extension is retried, which is harmless. */
+static void handle_extend(struct held_key *key, const struct own_outcome *outcome)
 {
-	if (outcome->fate == OWN_DONE && outcome->result.status != KV_STEP_OK)
-		note_change(key, outcome);
-	else if (outcome->fate == OWN_DONE && key->taker != NULL)
+	if (outcome->status == OWN_DONE && outcome->result.status != KV_STEP_OK)
+		record_change(key, outcome);
+	else if (outcome->status == OWN_DONE && key->acquirer != NULL)
 		grant(key, outcome);
-	else if (outcome->fate == OWN_REFUSED && key->taker != NULL)
-		hold_fail(key->taker, &outcome->problem);
+	else if (outcome->status == OWN_REJECTED && key->acquirer != NULL)
+		hold_fail(key->acquirer, &outcome->problem);
 }
 
-static void take_drop(struct held_key *key, const struct own_outcome *outcome)
+static void handle_drop(struct held_key *key, const struct own_outcome *outcome)
 {
 	const struct kv_result *result = &outcome->result;
 	struct hold *hold = key->releaser;
-	key->state = outcome->fate == OWN_UNKNOWN ? KEY_ABANDONED : KEY_FREE;
+	key->state = outcome->status == OWN_UNKNOWN ? KEY_ABANDONED : KEY_FREE;
 	if (hold == NULL)
 		return;
 	bool is_released = result->status == KV_STEP_OK || hold->state == HOLD_RELEASING_AGAIN;
-	if (outcome->fate == OWN_UNKNOWN)
+	if (outcome->status == OWN_UNKNOWN)
 		hold->state = HOLD_RELEASING_AGAIN;
-	else if (outcome->fate == OWN_REFUSED)
+	else if (outcome->status == OWN_REJECTED)
 		hold_fail(hold, &outcome->problem);
 	else if (result->status == KV_STEP_MISMATCH)
 		hold_answer(hold, ANSWER_VALUE, result->revision, result->value, result->value_size);
@@ -398,12 +400,12 @@ static void take_drop(struct held_key *key, const struct own_outcome *outcome)
 		hold_answer(hold, is_released ? ANSWER_OK : ANSWER_NOT_FOUND, outcome->number, NULL, 0);
 }
 
-static void take_look(struct held_key *key, const struct own_outcome *outcome)
+static void handle_check(struct held_key *key, const struct own_outcome *outcome)
 {
 	const struct kv_result *result = &outcome->result;
-	if (outcome->fate == OWN_UNKNOWN)
-		return; /* the key's state is unchanged, so it is looked at again */
-	if (outcome->fate == OWN_REFUSED) {
+	if (outcome->status == OWN_UNKNOWN)
+		return; /* the key's state is unchanged, so the check is repeated */
+	if (outcome->status == OWN_REJECTED) {
 		while (!TAILQ_EMPTY(&key->inquiring))
 			hold_fail(TAILQ_FIRST(&key->inquiring), &outcome->problem);
 		if (key->holder != NULL)
@@ -411,9 +413,9 @@ static void take_look(struct held_key *key, const struct own_outcome *outcome)
 	} else if (key->holder == NULL) {
 		answer_inquiring(key, result->revision, result->value, result->value_size);
 	} else if (result->revision == key->holder->token) {
-		note_verified(key, outcome->number);
+		record_verified(key, outcome->number);
 	} else {
-		note_change(key, outcome);
+		record_change(key, outcome);
 	}
 }
 
@@ -421,14 +423,14 @@ bool held_key_written(struct held_key *key, const struct own_outcome *outcome)
 {
 	bool has_lease = true;
 	if (key->write.kind == OWN_DROP)
-		take_drop(key, outcome);
-	else if (key->write.kind == OWN_LOOK)
-		take_look(key, outcome);
+		handle_drop(key, outcome);
+	else if (key->write.kind == OWN_CHECK)
+		handle_check(key, outcome);
 	else if (key->write.kind == OWN_EXTEND)
-		take_extend(key, outcome);
+		handle_extend(key, outcome);
 	else
-		has_lease = take_put(key, outcome);
-	key->taker = NULL;
+		has_lease = handle_put(key, outcome);
+	key->acquirer = NULL;
 	check_holder(key);
 	held_key_mark(key);
 	return has_lease;
@@ -436,27 +438,28 @@ bool held_key_written(struct held_key *key, const struct own_outcome *outcome)
 
 /* Timers, and a new cluster ---------------------------------------------------------------------------- */
 
-void held_key_end_sparing(struct held_key *key)
+void held_key_end_grace(struct held_key *key)
 {
 	if (is_writing(key)) { /* the write may give the key back to its holder */
-		deadlines_set(&key->holds->spared, &key->spared, key->holds->engine->now_ms + LEASE_RENEW_MS);
+		deadlines_set(&key->holds->grace, &key->grace, key->holds->engine->now_ms + LEASE_RENEW_MS);
 		return;
 	}
 	key->state = KEY_ABANDONED;
-	key->retake = 0;
+	key->reacquire_revision = 0;
 	held_key_mark(key);
 }
 
-/* Lease ids, revisions and log indexes start over in a new cluster. So a write or a plan that names one could hit another host's lock. */
+/* Lease ids, revisions and log indexes start over in a new cluster. So a pending or planned write that refers to one could affect another
+ * host's lock. */
 void held_key_forget(struct held_key *key)
 {
 	if (is_writing(key))
 		session_fail(key->holds->engine, key->write.request, KV_ANSWER_NOT_LEADER);
 	if (key->releaser != NULL)
 		hold_answer(key->releaser, ANSWER_NOT_FOUND, 0, NULL, 0);
-	deadline_clear(&key->spared);
+	deadline_clear(&key->grace);
 	key->state = KEY_FREE;
-	key->change.index = key->watched_from = key->retake = 0;
+	key->change.index = key->watched_from = key->reacquire_revision = 0;
 	held_key_mark(key);
 }
 

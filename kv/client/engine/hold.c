@@ -1,4 +1,4 @@
-/* One client's request for a key: its place in the key's queues, and its answer. */
+/* Queues and answers one client's request for a lock. */
 #include "kv/client/engine/holds_internal.h"
 
 #include "common/base/bytes.h"
@@ -21,7 +21,7 @@ struct hold *hold_new(struct held_key *key, const struct request *request)
 		TAILQ_INSERT_TAIL(&key->inquiring, hold, waiting);
 		return hold;
 	}
-	hold->state = request->expected > 0 ? HOLD_WAITING : HOLD_IMPATIENT;
+	hold->state = request->expected > 0 ? HOLD_WAITING : HOLD_TRYING;
 	if (key->holder != NULL && key->holder->owner == hold->owner)
 		TAILQ_INSERT_HEAD(&key->waiting, hold, waiting);
 	else
@@ -29,7 +29,7 @@ struct hold *hold_new(struct held_key *key, const struct request *request)
 	return hold;
 }
 
-/* Removes the hold from the place in its key that belongs to its state. */
+/* Removes the hold from the queue or field of its key that corresponds to its state. */
 static void detach(struct hold *hold)
 {
 	struct held_key *key = hold->key;
@@ -37,11 +37,11 @@ static void detach(struct hold *hold)
 	deadline_clear(&hold->deadline);
 	switch (hold->state) {
 	case HOLD_WAITING:
-	case HOLD_IMPATIENT:
+	case HOLD_TRYING:
 		TAILQ_REMOVE(&key->waiting, hold, waiting);
-		if (key->taker == hold)
-			key->taker = NULL;
-		key->retake = 0; /* the next waiting request may want another value */
+		if (key->acquirer == hold)
+			key->acquirer = NULL;
+		key->reacquire_revision = 0; /* the next waiting request may want another value */
 		stats->waiting--;
 		break;
 	case HOLD_INQUIRING:
@@ -68,11 +68,11 @@ void hold_free(struct hold *hold)
 	memory_free(hold);
 }
 
-/* Answers the stream's first request, which takes or releases a key. Such a request stays first until it is answered or dropped. */
+/* Answers the stream's first request, which acquires or releases a lock. Such a request stays first until it is answered or dropped. */
 static void answer_stream(const struct stream *stream, enum answer_kind kind, uint64_t number, const uint8_t *value, uint32_t value_size)
 {
 	if (!stream_awaits_key(stream))
-		return; /* no request awaits an answer, because the stream's requests were dropped when its client lost another key */
+		return; /* no request awaits a reply, because the stream's requests were dropped when its client lost another key */
 	stream->head->answer = (uint8_t)kind;
 	stream->head->number = number;
 	request_finish(stream->engine, stream->head, value, value_size);
@@ -111,7 +111,7 @@ void hold_lose(struct hold *holder, const struct line_problem *why)
 	if (again != NULL && again->owner == stream)
 		hold_free(again); /* the holder has asked for the key again, and that request is dropped with the others */
 	stream->engine->options.streams.lost(stream->owner, why);
-	stream_give_up(stream);
+	stream_abort(stream);
 }
 
 void hold_answer(struct hold *hold, enum answer_kind kind, uint64_t number, const uint8_t *value, uint32_t value_size)

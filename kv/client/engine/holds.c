@@ -1,12 +1,12 @@
 /*
- * Keys that streams hold: locks and registrations. A key is in the store as long as its client is connected, and one client holds it at
- * a time. Its revision is the fencing token: a write on the condition that the key still has this revision is safe, whatever happened to
- * the client.
+ * Locks and service registrations, which are ephemeral keys that a stream holds. Such a key is in the store as long as its client is
+ * connected, and one client holds it at a time. Its revision is the fencing token: a write on the condition that the key still has this
+ * revision is safe, whatever happened to the client.
  *
- * All held keys of a bridge are attached to one lease (lease.h). If renewals fail, clients are told that they have lost their keys before
- * the lease can end, unless the bridge itself was paused.
+ * All held keys of a bridge are attached to one lease (lease.h). If renewals fail, clients are notified that they have lost their keys
+ * before the lease can end, unless the bridge itself was paused.
  *
- * A key may also have a TTL in the store, which its holder restarts by repeating the request. That takes the key from a client that hangs.
+ * A key may also have a TTL in the store, which its holder restarts by repeating the request. So a client that hangs loses its key.
  *
  * Clients of one bridge get a key in the order in which they asked. After a restart of the bridge, a client gets its key back if it asks
  * with the same value. holds_internal.h has the state, and names the other files.
@@ -14,13 +14,13 @@
 #include "kv/client/engine/holds_internal.h"
 
 #define HOLDS_BYTES_MAX ((size_t)64 * 1024 * 1024) /* the limit for the total size of the keys and values of all holds */
-#define MEND_MS 1000U /* the interval between attempts to reopen the watches of keys that have lost their watch */
+#define REOPEN_MS 1000U /* the interval between attempts to reopen the watches of keys that have lost their watch */
 
 /* NOLINTBEGIN(clang-analyzer-unix.Malloc): clang 14 does not follow TAILQ_REMOVE */
 
 /* The lease -------------------------------------------------------------------------------------------- */
 
-/* Takes all keys from their holders. The keys stay in the store until the lease expires. Clients that wait go on under a new lease. */
+/* Revokes all locks. The keys stay in the store until the lease expires. Waiting clients continue under a new lease. */
 static void lose_lease(struct holds *holds, const struct line_problem *why)
 {
 	struct held_key *key;
@@ -34,7 +34,7 @@ static void lose_lease(struct holds *holds, const struct line_problem *why)
 }
 
 /* Answers all waiting requests with this error. */
-static void refuse_all(struct holds *holds, const struct line_problem *problem)
+static void reject_all(struct holds *holds, const struct line_problem *problem)
 {
 	struct held_key *key;
 	TAILQ_FOREACH(key, &holds->keys, all)
@@ -47,13 +47,13 @@ static void refuse_all(struct holds *holds, const struct line_problem *problem)
 	}
 }
 
-static void tend_lease(struct holds *holds)
+static void check_lease(struct holds *holds)
 {
 	static const struct line_problem late = {
 		.error = LINE_E_LOST, .text = "the key's lease could not be renewed for 8 s; another client may acquire the key"};
 	if (lease_is_late(&holds->engine->lease, holds->engine->now_ms))
 		lose_lease(holds, &late);
-	lease_turn(&holds->engine->lease, !TAILQ_EMPTY(&holds->keys));
+	lease_tick(&holds->engine->lease, !TAILQ_EMPTY(&holds->keys));
 }
 
 void holds_written(struct holds *holds, const struct request *request, const uint8_t *data, uint32_t size)
@@ -74,12 +74,12 @@ void holds_written(struct holds *holds, const struct request *request, const uin
 	case LEASE_UNCHANGED:
 		break;
 	case LEASE_OPENED:
-		tend_lease(holds); /* the answer may have taken so long that the lease is already late */
+		check_lease(holds); /* the reply may have taken so long that the lease is already late */
 		for (struct held_key *key = TAILQ_FIRST(&holds->keys); key != NULL; key = TAILQ_NEXT(key, all))
 			held_key_mark(key);
 		break;
-	case LEASE_REFUSED:
-		refuse_all(holds, outcome.fate == OWN_REFUSED ? &outcome.problem : &too_many);
+	case LEASE_REJECTED:
+		reject_all(holds, outcome.status == OWN_REJECTED ? &outcome.problem : &too_many);
 		break;
 	case LEASE_ENDED:
 		lose_lease(holds, &ended);
@@ -140,9 +140,9 @@ bool holds_submit(struct holds *holds, struct request *request)
 
 bool holds_is_own_read(const struct holds *holds, const struct request *read)
 {
-	struct kv_steps steps = {.cursor = read->bytes, .size = read->asked_size};
+	struct kv_steps steps = {.cursor = read->bytes, .size = read->payload_size};
 	struct kv_step step;
-	if (LIST_EMPTY(&read->stream->holds) || is_question(read))
+	if (LIST_EMPTY(&read->stream->holds) || is_operator_query(read))
 		return false;
 	if (read->type == KV_REQUEST_RANGE)
 		return true;
@@ -168,7 +168,7 @@ void holds_leave(struct holds *holds, struct stream *stream)
 	}
 }
 
-/* Turns ------------------------------------------------------------------------------------------------ */
+/* Timers ----------------------------------------------------------------------------------------------- */
 
 static void time_out(struct holds *holds, struct hold *hold)
 {
@@ -182,7 +182,7 @@ static void time_out(struct holds *holds, struct hold *hold)
 		.error = LINE_E_UNKNOWN, .text = "no reply within request_timeout_ms; the key's TTL may not have been renewed. Try again"};
 	struct held_key *key = hold->key;
 	if (hold->state == HOLD_WAITING) {
-		hold->state = HOLD_IMPATIENT;
+		hold->state = HOLD_TRYING;
 		deadlines_set(&holds->deadlines, &hold->deadline, hold->deadline.ms + holds->engine->options.timeout_ms);
 		held_key_retry(key);
 		return;
@@ -190,53 +190,53 @@ static void time_out(struct holds *holds, struct hold *hold)
 	if (hold->ttl_ms > 0 && is_held_by(key, hold->owner))
 		hold_fail(hold, &unconfirmed);
 	else
-		hold_fail(hold, key->releaser == hold || key->taker == hold ? &unknown : &no_quorum);
+		hold_fail(hold, key->releaser == hold || key->acquirer == hold ? &unknown : &no_quorum);
 	held_key_mark(key);
 }
 
-static void mend_watches(struct holds *holds)
+static void reopen_watches(struct holds *holds)
 {
 	holds->lacks_watch = false;
-	holds->mend_ms = holds->engine->now_ms + MEND_MS;
+	holds->reopen_ms = holds->engine->now_ms + REOPEN_MS;
 	for (struct held_key *key = TAILQ_FIRST(&holds->keys); key != NULL; key = TAILQ_NEXT(key, all))
 		if (key->watch == NULL)
 			held_key_reopen_watch(key);
 }
 
-void holds_turn(struct holds *holds)
+void holds_tick(struct holds *holds)
 {
 	TAILQ_HEAD(, held_key) dirty = TAILQ_HEAD_INITIALIZER(dirty);
 	uint64_t now_ms = holds->engine->now_ms;
 	struct deadline *deadline;
 	struct held_key *key;
-	if (holds->lacks_watch && now_ms >= holds->mend_ms)
-		mend_watches(holds);
-	while ((deadline = deadlines_take(&holds->deadlines, now_ms)) != NULL)
+	if (holds->lacks_watch && now_ms >= holds->reopen_ms)
+		reopen_watches(holds);
+	while ((deadline = deadlines_pop(&holds->deadlines, now_ms)) != NULL)
 		time_out(holds, (struct hold *)(void *)((uint8_t *)deadline - offsetof(struct hold, deadline)));
-	while ((deadline = deadlines_take(&holds->spared, now_ms)) != NULL)
-		held_key_end_sparing((struct held_key *)(void *)((uint8_t *)deadline - offsetof(struct held_key, spared)));
-	tend_lease(holds);
-	/* The marked keys are moved to a separate list, so that a key that finds no room for its write waits for the next turn. */
+	while ((deadline = deadlines_pop(&holds->grace, now_ms)) != NULL)
+		held_key_end_grace((struct held_key *)(void *)((uint8_t *)deadline - offsetof(struct held_key, grace)));
+	check_lease(holds);
+	/* The marked keys are moved to a separate list, so that a key whose write cannot be submitted waits for the next call. */
 	TAILQ_CONCAT(&dirty, &holds->dirty, dirty);
 	while ((key = TAILQ_FIRST(&dirty)) != NULL) {
 		TAILQ_REMOVE(&dirty, key, dirty);
 		key->dirty.tqe_prev = NULL;
 		held_key_proceed(key);
 	}
-	holds->turned_ms = now_ms;
+	holds->ticked_ms = now_ms;
 }
 
 uint64_t holds_due_ms(const struct holds *holds)
 {
 	if (TAILQ_EMPTY(&holds->keys))
 		return lease_due_ms(&holds->engine->lease, false);
-	uint64_t due_ms = min_u64(min_u64(holds->deadlines.next_ms, holds->spared.next_ms), lease_due_ms(&holds->engine->lease, true));
+	uint64_t due_ms = min_u64(min_u64(holds->deadlines.next_ms, holds->grace.next_ms), lease_due_ms(&holds->engine->lease, true));
 	if (!TAILQ_EMPTY(&holds->dirty))
-		due_ms = min_u64(due_ms, holds->turned_ms + OWN_AGAIN_MS);
-	return holds->lacks_watch ? min_u64(due_ms, holds->mend_ms) : due_ms;
+		due_ms = min_u64(due_ms, holds->ticked_ms + OWN_RETRY_MS);
+	return holds->lacks_watch ? min_u64(due_ms, holds->reopen_ms) : due_ms;
 }
 
-/* Life ------------------------------------------------------------------------------------------------- */
+/* Creation and teardown -------------------------------------------------------------------------------- */
 
 struct holds *holds_new(struct engine *engine)
 {
@@ -261,7 +261,7 @@ void holds_stop(struct holds *holds)
 {
 	static const struct line_problem stopping = {.error = LINE_E_BUSY,
 						     .text = "the bridge is stopping; the key is not held. Reconnect and try again"};
-	refuse_all(holds, &stopping);
+	reject_all(holds, &stopping);
 	lease_stop(&holds->engine->lease);
 }
 

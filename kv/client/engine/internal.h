@@ -3,16 +3,16 @@
  *
  * Calls go one way, from top to bottom:
  *
- *     engine.c                          the turn; passes replies and news of the cluster to the parts below
- *     stream.c                          gives each request of a connection to one of the parts below, when the rules of order allow it
- *     holds.c  lease.c  own_write.c     locks (holds_internal.h names their other files), their lease, and the writes for both
+ *     engine.c                          has engine_tick, and passes replies and cluster events to the parts below
+ *     stream.c                          dispatches each request of a connection, when the ordering rules allow it
+ *     holds.c  lease.c  own_write.c     implement locks (holds_internal.h names more files), their lease, and the writes for both
  *     session.c  reads.c  status.c      send requests, and interpret the replies
- *     answers.c                         delivers the answers of a connection in order
- *     queues.c  watch.c                 the requests that wait to be sent; watches
- *     timeouts.c  loss.c                when to give up a request, and when to send it again
- *     stuck.c                           notices that requests keep failing
- *     members.c  window.c  request.c    the members and the leader; the sequence numbers of writes; a single request
- *     cluster_id.c                      which of several clusters with one name is used
+ *     answers.c                         delivers the replies of a connection in order
+ *     queues.c  watch.c                 hold the requests that wait to be sent, and the watches
+ *     timeouts.c  loss.c                decide when a request fails, and when it is resent
+ *     stuck.c                           detects that requests keep failing
+ *     members.c  window.c  request.c    track the members and the leader, the sequence numbers of writes, and a single request
+ *     cluster_id.c                      chooses among clusters that have the same name
  */
 #ifndef RAFT_KV_KV_CLIENT_ENGINE_INTERNAL_H
 #define RAFT_KV_KV_CLIENT_ENGINE_INTERNAL_H
@@ -33,89 +33,89 @@ TAILQ_HEAD(stream_list, stream);
 struct stream {
 	struct engine *engine;
 	void *owner;
-	struct request *head, *tail; /* the requests that are unanswered, or whose answers wait for earlier answers */
-	struct request *next;	     /* the first request that has to be sent, or sent again; NULL: none */
-	struct stream_list *list;    /* the engine's list in which the stream waits; NULL: none */
+	struct request *head, *tail; /* the requests that are unanswered, or whose replies wait for earlier replies */
+	struct request *next;	     /* the first request that must be sent or resent, or NULL */
+	struct stream_list *list;    /* the engine's list in which the stream waits, or NULL if there is none */
 	TAILQ_ENTRY(stream) entry;
 	LIST_HEAD(, hold) holds;
 	struct watch *watch; /* the watch that the stream's oldest request has opened, or NULL */
-	size_t kept_bytes;
-	/* The time at which the client's connection last regained room for answers, or its last lock request succeeded. The timeouts of
+	size_t buffered_bytes;
+	/* The time at which the client's connection could last accept replies again, or its last lock request succeeded. The timeouts of
 	 * this stream's requests never start before this time. */
-	uint64_t room_since_ms;
-	uint32_t estimate; /* the expected size of the next value that this stream reads; 0: it has read no value yet */
+	uint64_t unblocked_ms;
+	uint32_t estimate; /* the expected size of the next value that this stream reads, or 0 if it has read no value yet */
 	int n_requests;
 	int n_reads, n_stale;		 /* numbers of unanswered reads; n_reads includes the stale reads */
 	int n_reads_sent, n_writes_sent; /* numbers of unanswered requests that the session has */
-	int write_limit;		 /* the limit for n_writes_sent (`pace` in session.c); 1 or less: one write at a time */
-	uint8_t session;		 /* the slot of the session for the stream's writes; valid if has_session is set */
+	int write_limit; /* the limit for n_writes_sent (apply_backpressure in session.c); 1 or less means one write at a time */
+	uint8_t session; /* the slot of the session for the stream's writes; valid if has_session is set */
 	bool has_session : 1;
-	bool rewound : 1;   /* The stream's next request has to be sent again, and must wait until all earlier requests are answered. */
+	bool rewound : 1;   /* The stream's next request has to be resent, and must wait until all earlier requests are answered. */
 	bool exclusive : 1; /* The stream's later requests must wait, because a REQUEST_HOLD or a repeating KV_STEP_CLEAR is unanswered. */
-	bool lacked_room : 1; /* The stream's next request was held back, because the connection had no room for the answer. */
+	bool output_was_full : 1; /* The stream's next request was held back, because the connection's output buffer was full. */
 };
 
 /* The streams that wait to send their next request. */
 struct streams {
-	struct stream_list resumed;   /* streams that got an answer, and may now be able to send */
-	struct stream_list starved;   /* streams that wait for room in the session */
+	struct stream_list resumed;   /* streams that got a reply, and may now be able to send */
+	struct stream_list starved;   /* streams that wait for capacity in the session */
 	struct stream_list returning; /* streams whose next write returns stored values, while too many such writes are in flight */
 	struct stream_list unrenewed; /* streams whose next request is a read that waits for a renewal of the lease */
-	struct stream_list turns[REQUEST_STALE + 1]; /* streams that wait for room in a byte window, by enum request_kind */
-	const struct stream *has_turn;		     /* the stream that was just taken from `turns`, and may send one request; NULL: none */
-	size_t kept_bytes;
+	struct stream_list turns[REQUEST_STALE + 1]; /* streams that wait for capacity in a byte window, by enum request_kind */
+	const struct stream *has_turn; /* the stream that was just taken from `turns`, and may send one request, or NULL if there is none */
+	size_t buffered_bytes;
 	uint32_t estimate; /* the expected size of a value that is read, estimated from the reads of all streams */
 };
 
 /* A member keeps its number, the index in members.all, while it belongs to the cluster. */
 struct member_link {
-	uint64_t id; /* 0: this array element is unused */
+	uint64_t id; /* The id is 0 if this array element is unused. */
 	char endpoint[KV_ENDPOINT_MAX + 1];
 	struct kv_frame frame; /* requests that were added and not sent yet */
-	uint64_t sent_ms;      /* The time since which the bridge has waited for a reply from this member; 0: no reply is outstanding. */
-	uint64_t heard_ms;     /* when the member's last frame arrived */
-	uint64_t asked_ms;     /* when the member was last asked who leads */
-	uint64_t probed_ms;    /* when loss.c last sent a probe */
-	uint64_t flushed_ms;   /* the requests that were sent before this time and are still unanswered are lost */
-	unsigned unanswered;   /* the number of "who leads?" queries since its last answer to one */
-	uint64_t follows;      /* the id of the leader according to this member's last answer; 0: none */
+	uint64_t sent_ms;    /* The time since which the bridge has waited for a reply from this member, or 0 if no reply is outstanding. */
+	uint64_t heard_ms;   /* when the member's last frame arrived */
+	uint64_t asked_ms;   /* when the last leader query was sent to the member */
+	uint64_t probed_ms;  /* when loss.c last sent a probe */
+	uint64_t flushed_ms; /* the requests that were sent before this time and are still unanswered are lost */
+	unsigned unanswered; /* the number of leader queries since the member last replied to one */
+	uint64_t follows;    /* the id of the leader according to this member's last reply, or 0 if there is none */
 	uint64_t lacks_data_until_ms; /* stale reads avoid the member until then, because it has not received the cluster's data yet */
 	uint64_t connection;	      /* the number of times that a connection to the member was established */
 	bool up;
-	bool refused;	/* the last connection failed because the access keys were rejected */
-	bool has_claim; /* the member has answered a "who leads?" query on this connection */
+	bool rejected;	/* the last connection failed because the credential was rejected */
+	bool has_claim; /* the member has replied to a leader query on this connection */
 	struct cluster_claim claim;
-	struct question {
+	struct query {
 		uint64_t id;
 		const uint8_t *body;
 		uint32_t size;
-		uint8_t type; /* 0: the member has replied */
-	} question;	      /* the last request of engine_keep_asking to each member */
+		uint8_t type; /* This is 0 once the member has replied. */
+	} query;	      /* the last request of engine_keep_asking to each member */
 };
 
-/* What members.c has found out, and engine.c has not acted on yet. */
-struct members_news {
+/* The events that members.c has detected, and that engine.c has not handled yet. */
+struct members_changes {
 	uint32_t lost_links;   /* a bit for each member whose connection has ended */
 	bool leader_found;     /* a leader was found, which may be the same one again */
-	bool cluster_replaced; /* the cluster was founded again, restored or recovered */
+	bool cluster_replaced; /* the cluster was bootstrapped again, restored or recovered */
 };
 
 struct members {
 	struct member_link all[RAFT_MEMBERS_MAX];
-	struct members_news news;
+	struct members_changes changes;
 
 	/* The leader's member number, or MEMBERS_NONE. It changes when that member says that it does not lead, when its connection ends,
 	 * or when another member claims a higher term. */
 	int leader;
 	uint64_t term;		 /* the term of the most recent known leader */
 	uint64_t lost_ms;	 /* the time at which the bridge stopped regarding the last leader as leader */
-	uint64_t round_ms;	 /* the time at which all members were last asked who leads */
-	uint64_t round_pause_ms; /* the pause until all members are asked again */
-	uint64_t passed_over_id; /* this member's claims to lead are ignored; 0: none */
+	uint64_t polled_ms;	 /* the time of the last poll, in which all members are asked who leads */
+	uint64_t poll_pause_ms;	 /* the pause until the next poll */
+	uint64_t passed_over_id; /* the id of a member whose claims to lead are ignored, or 0 */
 	bool orders_reads;	 /* the leader supports the read flag KV_GET_ORDERED */
 	bool limits_replies;	 /* the leader supports KV_REQUEST_REPLY_LIMIT */
-	/* A newly found leader has not reported the membership yet. Writes and watches wait for that report, because only the report
-	 * shows whether the cluster was founded again and has forgotten their session and their positions. */
+	/* A newly found leader has not reported the membership yet. Writes and watches wait for that report, because only the report shows
+	 * whether the cluster was bootstrapped again and has forgotten their session and their positions. */
 	bool unconfirmed;
 	uint64_t leaderless_since_ms; /* 0 while the bridge knows a leader */
 	bool leaderless_logged;
@@ -132,95 +132,97 @@ struct members {
 	uint64_t asked_ms; /* the time of the last request for the membership */
 	bool wanted;	   /* the bridge must ask for the membership soon, without waiting for the regular poll */
 	bool partial;	   /* a connection could not be opened; it is retried when a membership is next received */
-	bool lacks_keys;   /* a connection failed because this host has no access keys */
+	bool lacks_keys;   /* a connection failed because this host has no credential */
 	bool uses_known;   /* the bridge connects to the members that the cluster last reported, not to those in the configuration file */
 	/* the configuration file has changed, and the bridge has not yet tried to connect to the members that it lists */
 	bool file_is_new;
-	/* the time of the last received frame, or of the last switch between the configured and the remembered members */
-	uint64_t news_ms;
+	/* the time of the last received frame, or of the last switch between the configured and the saved members */
+	uint64_t activity_ms;
 	struct cluster_ids cluster_ids;
 	uint64_t moved_ms;		   /* when the bridge last moved to another cluster */
-	uint64_t excluded_logged_ms;	   /* when the journal last named a leader of another cluster; 0: never */
+	uint64_t excluded_logged_ms;	   /* when a leader of another cluster was last logged, or 0 */
 	struct kv_membership confirmed_by; /* the membership that a leader reported last */
 };
 
-/* How the requests of one session or read queue have fared lately, and when they may be sent again. */
+/* The recent successes and failures of one session or read queue, and the backoff before its next retry. */
 struct retry_state {
-	uint64_t paused_until_ms;
-	uint64_t worked_ms;		      /* when a request last succeeded */
-	uint64_t failing_since_ms, failed_ms; /* the first and the latest timeout since then; 0: none */
+	uint64_t backoff_until_ms;
+	uint64_t succeeded_ms;		      /* when a request last succeeded */
+	uint64_t failing_since_ms, failed_ms; /* the first and the latest timeout since the last success, or 0 */
 	uint64_t connections;		      /* how many connections to members had been established at failing_since_ms */
-	unsigned n_pauses;		      /* refusals since the last success; each doubles the pause */
-	uint8_t refusal;		      /* the cause (enum kv_answer) of the last refusal since a request last succeeded; 0: none */
-	bool failed;			      /* a request has failed under the present leader, and no request has succeeded since */
+	unsigned n_backoffs;		      /* the number of rejections since the last success; each doubles the backoff */
+	uint8_t rejection; /* the cause (enum kv_answer) of the last rejection since a request last succeeded, or 0 if there is none */
+	bool failed;	   /* a request has failed under the present leader, and no request has succeeded since */
 };
 
 struct session {
 	uint8_t slot;		       /* the index in sessions.all */
-	const struct key_space *space; /* the application whose writes the session carries, or NULL; never dereferenced */
-	struct retry_state lane;
-	uint64_t id;	      /* the session's id in the store; 0: not registered */
+	const struct key_space *space; /* the tenant whose writes the session carries, or NULL; the pointer is only compared */
+	struct retry_state retry;
+	uint64_t id;	      /* the session's id in the store, or 0 if it is not registered */
 	uint64_t incarnation; /* counts the sessions of this process; replies for an earlier session are ignored */
 	uint64_t nonce;
 	uint64_t register_ms; /* when the last KV_REGISTER was sent */
 	bool plain;	      /* the members are too old for nonces, so the session is registered without a nonce */
 	bool registers;	      /* a KV_REGISTER is in flight */
-	/* Unless this is SESSION_KNOWN, no writes are sent: the session waits for outstanding answers, and is then replaced. */
+	/* Unless this is SESSION_KNOWN, no writes are sent: the session waits for outstanding replies, and is then replaced. */
 	enum session_loss {
 		SESSION_KNOWN,	 /* the members know the session, as far as this process can tell */
 		SESSION_EXPIRED, /* the members have forgotten the session */
 		SESSION_BROKEN,	 /* the members' state of the session does not match what this process has sent */
-		SESSION_FOREIGN, /* the cluster was founded again, restored or recovered */
+		SESSION_FOREIGN, /* the cluster was bootstrapped again, restored or recovered */
 	} lost;
-	uint64_t yielding; /* The sequence number of a refused write that the writes of other streams should overtake; 0: none. */
+	/* The sequence number of a rejected write that the writes of other streams should overtake, or 0 if there is none. */
+	uint64_t yielding;
 	struct window window;
 };
 
-#define SESSIONS_MAX 128U /* the slot of a session takes 7 bits of an id */
+#define SESSIONS_MAX 128U /* The slot of a session occupies 7 bits of a request id. */
 
-/* A refused write holds up the later writes of its session. So each application's socket has a session of its own, and so have the renewals
- * of the lease. All other writes use the session in slot 0. */
+/* A rejected write blocks the later writes of its session. So each tenant's socket has its own session, and so do the lease renewals. All
+ * other writes use the session in slot 0. */
 struct sessions {
 	struct session *all[SESSIONS_MAX];
 	unsigned n;
 	struct session *renewals;	/* NULL until the first renewal */
-	uint64_t n_writes, write_bytes; /* of the writes in all sessions */
+	uint64_t n_writes, write_bytes; /* the totals over all sessions */
 	struct byte_window bytes;
-	/* The cluster has refused a transaction step that publishes a message. Until this time, such steps are disabled in new writes. */
+	/* The cluster has rejected a transaction operation that publishes a message. Until this time, such operations are disabled in new
+	 * writes. */
 	uint64_t muted_until_ms;
-	uint32_t n_returning; /* unanswered writes that return stored values */
-	/* the expected size of the answer to a write that returns stored values; 0: no such write was answered yet */
+	uint32_t n_returning; /* unacknowledged writes that return stored values */
+	/* the expected size of the reply to a write that returns stored values, or 0 if no such write was answered yet */
 	uint32_t returned_bytes;
-	char denied[384]; /* the error text with a member's reason for refusing this host's access key */
+	char denied[384]; /* the error text with a member's reason for rejecting this host's credential */
 };
 
 struct read_queue {
-	struct retry_state lane;
-	struct request_list all; /* the oldest first */
-	struct request *cursor;	 /* the first read that may have to be sent; NULL: none */
+	struct retry_state retry;
+	struct request_list all; /* the reads, oldest first */
+	struct request *cursor;	 /* the first read that may have to be sent, or NULL if there is none */
 	unsigned member;	 /* the member to which a read was last sent */
 	uint64_t n_in_flight;
 	struct byte_window bytes;
-	/* Reads that were given up while in flight. Their replies still take up the link, so they stay in the byte window until the newest
+	/* Reads that were abandoned while in flight. Their replies still occupy the link, so they stay in the byte window until the newest
 	 * of them is answered or lost. */
 	struct orphaned_reads {
-		uint64_t bytes;	      /* 0: there are none */
-		uint64_t id, sent_ms; /* of the newest */
+		uint64_t bytes;	      /* This is 0 if there are no such reads. */
+		uint64_t id, sent_ms; /* the id and the send time of the newest such read */
 		unsigned member;
 	} orphans;
 };
 
 struct client_reads {
 	struct read_queue linear, stale;
-	uint32_t n;			      /* in both queues */
-	uint64_t counter;		      /* rises with each sending of a read, to make ids unique */
-	struct request *in_flight[READS_MAX]; /* by the low bits of their ids */
+	uint32_t n;			      /* the number of reads in both queues */
+	uint64_t counter;		      /* incremented whenever a read is sent, to make request ids unique */
+	struct request *in_flight[READS_MAX]; /* indexed by the low bits of the request id */
 };
 
-/* All waiting `status` requests share one round of questions to the members. */
+/* All waiting `status` requests share one poll of the members. */
 struct status {
 	struct request_list requests;
-	uint64_t round; /* late answers to earlier rounds are ignored */
+	uint64_t poll; /* the number of the poll, so that late replies to earlier polls are ignored */
 	uint64_t deadline_ms;
 	uint64_t startup_end_ms; /* Until this time, members that were never connected are waited for. 0: the engine has not run yet. */
 	bool asked[RAFT_MEMBERS_MAX];
@@ -230,11 +232,11 @@ struct status {
 
 struct stuck {
 	enum engine_stuck cause;
-	const struct retry_state *lane; /* the requests that keep failing */
+	const struct retry_state *retry; /* the requests that keep failing */
 	char text[MEMBERS_TEXT_MAX + 256];
 	bool is_logged;
 	bool lacked_leader;
-	uint64_t outage_end_ms; /* when a long lack of a leader last ended; earlier failures no longer count */
+	uint64_t outage_end_ms; /* when the last long leader outage ended; earlier failures no longer count */
 };
 
 struct engine {
@@ -244,7 +246,7 @@ struct engine {
 	bool wants_leader;
 	struct engine_counters counters;
 
-	uint64_t send_again_ms; /* when to retry after a frame could not be sent; 0: no retry is due */
+	uint64_t send_retry_ms; /* when to retry after a frame could not be sent, or 0 if no retry is due */
 	bool gathers;		/* see engine_gather */
 
 	struct streams streams;
@@ -252,7 +254,7 @@ struct engine {
 	struct watches *watches;
 	struct holds *holds;
 	struct lease lease;
-	/* Takes the answer to a write that has request->own. */
+	/* Handles the reply to a write that has request->own. */
 	void (*own_write_done)(struct holds *holds, const struct request *request, const uint8_t *data, uint32_t size);
 	struct members members;
 	struct status status;
@@ -269,7 +271,7 @@ static inline bool awaits_renewal(const struct engine *engine, const struct requ
 }
 
 /* Updates an estimate of value sizes. The estimate rises at once and falls slowly. It never falls to 0, because 0 means "not known". */
-static inline void expect(uint32_t *estimate, uint32_t size, uint32_t fading)
+static inline void update_estimate(uint32_t *estimate, uint32_t size, uint32_t fading)
 {
 	uint32_t faded = *estimate - *estimate / fading;
 	*estimate = size >= faded ? size + 1 : faded;
@@ -278,31 +280,31 @@ static inline void expect(uint32_t *estimate, uint32_t size, uint32_t fading)
 /* stream.c -------------------------------------------------------------------------------------------- */
 
 void streams_start(struct streams *streams);
-void streams_turn(struct engine *engine); /* lets the streams that were woken, or that waited for room, send their next requests */
+void streams_tick(struct engine *engine); /* lets the streams that were woken, or that waited for capacity, send their next requests */
 bool streams_are_due(const struct engine *engine);
 
 /* answers.c ------------------------------------------------------------------------------------------- */
 
-static inline size_t stream_room(const struct stream *stream)
+static inline size_t stream_capacity(const struct stream *stream)
 {
-	return stream->engine->options.streams.room(stream->owner);
+	return stream->engine->options.streams.capacity(stream->owner);
 }
 
 void stream_append(struct stream *stream, struct request *request);
 /* Moves the stream to the list, or out of any list if `list` is NULL. */
 void stream_enlist(struct stream *stream, struct stream_list *list);
-/* Gives request->answer and its data to whoever waits for them. If a stream cannot take the answer to a read yet, the answer is dropped
- * and the read is sent again later. A request that is not in the session may be freed. */
+/* Delivers request->answer and its data to the stream or the lock that waits for them. If a stream cannot accept the reply to a read yet,
+ * the reply is dropped and the read is resent later. A request that is not in the session may be freed. */
 void request_finish(struct engine *engine, struct request *request, const uint8_t *data, uint32_t size);
 /* Answers a request with an error, unless it was answered before, for example when it timed out. */
 void request_fail(struct engine *engine, struct request *request, struct line_problem problem);
 /* Moves a write from the session back to its stream, together with all later requests of that stream. The write must not have a sequence
  * number. */
-void stream_take_back(struct request *write);
-/* Moves a read from the session back to its stream, because its answer has `size` bytes and must wait for room in the byte window. */
+void stream_requeue(struct request *write);
+/* Moves a read from the session back to its stream, because its reply has `size` bytes and must wait for capacity in the byte window. */
 void stream_defer(struct request *read, uint32_t size);
-void stream_wake(struct stream *stream);    /* the stream tries to send its next request in this turn or the next */
-void stream_give_up(struct stream *stream); /* ends all requests of the stream without answering them */
+void stream_wake(struct stream *stream);  /* makes the stream try to send its next request in this event loop iteration or the next */
+void stream_abort(struct stream *stream); /* ends all requests of the stream without answering them */
 
 /* members.c ------------------------------------------------------------------------------------------- */
 
@@ -310,15 +312,15 @@ int members_start(struct engine *engine) __attribute__((warn_unused_result));
 void members_stop(struct engine *engine);
 void members_link(struct engine *engine, unsigned member, enum engine_link link);
 
-/* Returns true if the bridge has waited at least silence_ms for an answer from the member. */
+/* Returns true if the bridge has waited at least silence_ms for a reply from the member. */
 static inline bool members_is_silent(const struct engine *engine, unsigned member)
 {
 	uint64_t sent_ms = engine->members.all[member].sent_ms;
 	return sent_ms != 0 && engine->now_ms >= sent_ms + engine->options.silence_ms;
 }
 
-/* Returns how long the bridge waits for an answer before it asks for a sign of life. The rest of silence_ms is for the round trip. */
-static inline uint64_t members_poke_ms(const struct engine *engine)
+/* Returns how long the bridge waits for a reply before it pings the member. The rest of silence_ms is left for the round trip. */
+static inline uint64_t members_ping_ms(const struct engine *engine)
 {
 	return (engine->options.silence_ms / 4) + 1;
 }
@@ -335,7 +337,7 @@ static inline int members_leader(const struct engine *engine)
 	return leader == MEMBERS_NONE || members_is_silent(engine, (unsigned)leader) ? MEMBERS_NONE : leader;
 }
 
-/* Adds a request to the member's next frame. Returns NULL if the frame is full and must be sent first, or if memory is short. */
+/* Adds a request to the member's next frame. Returns NULL if the frame is full and must be sent first, or if out of memory. */
 static inline uint8_t *members_add(struct engine *engine, unsigned member, uint64_t id, uint8_t type, uint32_t size)
 {
 	return kv_frame_add(&engine->members.all[member].frame, id, type, size);
@@ -343,7 +345,7 @@ static inline uint8_t *members_add(struct engine *engine, unsigned member, uint6
 
 /* Sends the added requests. Returns false if nothing was sent; the requests are then dropped. */
 bool members_send(struct engine *engine, unsigned member) __attribute__((warn_unused_result));
-/* The same through the control connection, for small requests that must not wait behind bulk data. */
+/* Works like members_send, but uses the control connection. It is for small requests that must not wait behind bulk data. */
 bool members_send_control(struct engine *engine, unsigned member) __attribute__((warn_unused_result));
 /* Limits the replies to the reads in the member's next frame, if the member supports that (KV_REQUEST_REPLY_LIMIT). */
 void members_limit_replies(struct engine *engine, unsigned member, uint64_t bytes);
@@ -351,48 +353,49 @@ void members_limit_replies(struct engine *engine, unsigned member, uint64_t byte
 bool members_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size);
 /* Handles the reply to a request with an id of the type ID_MEMBERS or ID_OWNER. */
 void members_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
-void members_deny(struct engine *engine, unsigned member); /* the member has answered that it does not lead */
-void members_poke(struct engine *engine, unsigned member); /* asks for a sign of life, at most once in members_poke_ms */
+void members_demote(struct engine *engine, unsigned member); /* Call this when the member has replied that it is not the leader. */
+void members_ping(struct engine *engine, unsigned member);   /* pings the member, at most once in members_ping_ms */
 int members_any(const struct engine *engine); /* Chooses a member for a stale read. Returns MEMBERS_NONE if no member is connected. */
 /* Returns the leader that other members name but that this host cannot reach, or NULL. */
 const struct member_link *members_unreachable_leader(const struct engine *engine);
-/* Returns true if no member is connected and access keys are a cause: this host has none, or a member rejects them. */
-bool members_refuse(const struct engine *engine);
+/* Returns true if no member is connected and credentials are a cause: this host has none, or a member rejects it. */
+bool members_reject_credential(const struct engine *engine);
 void members_explain(const struct engine *engine, char text[MEMBERS_TEXT_MAX]); /* says for each member why it is not the leader */
 /* Connects to the members in the latest membership that the cluster has reported, and disconnects from all others. */
 void members_follow(struct engine *engine);
-/* Asks who leads and who the members are, if those requests are due. `wanted` says that a client's request waits for a leader. */
-void members_turn(struct engine *engine, bool wanted);
+/* Sends the leader and membership queries that are due. `wanted` says that a client's request waits for a leader. */
+void members_tick(struct engine *engine, bool wanted);
 uint64_t members_due_ms(const struct engine *engine, bool wanted);
-/* Passes a line for the journal to the engine's owner. `note` has all but the text. */
-void engine_log(const struct engine *engine, struct engine_note note, const char *format, ...) __attribute__((format(printf, 3, 4)));
+/* Passes a log line to the engine's owner. The caller fills in all fields of `entry` except the text. */
+void engine_log(const struct engine *engine, struct engine_log_entry entry, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
 /* stuck.c --------------------------------------------------------------------------------------------- */
 
-void stuck_note_failure(struct engine *engine, const struct request *request, struct retry_state *lane); /* the request has timed out */
-void stuck_turn(struct engine *engine);
+/* Call this when the request has timed out. */
+void stuck_record_failure(struct engine *engine, const struct request *request, struct retry_state *retry);
+void stuck_tick(struct engine *engine);
 
 /* loss.c ---------------------------------------------------------------------------------------------- */
 
-/* Returns true if an unanswered request that was sent to the member at sent_ms is lost. Otherwise, asks the member for a sign of life and
- * sends a probe when these are due. Call it again at loss_due_ms. */
+/* Returns true if an unanswered request that was sent to the member at sent_ms is lost. Otherwise, pings the member and sends a probe when
+ * these are due. Call it again at loss_due_ms. */
 bool loss_check(struct engine *engine, unsigned member, uint64_t sent_ms);
 uint64_t loss_due_ms(const struct engine *engine, uint64_t sent_ms);
 void loss_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
 
 /* timeouts.c ------------------------------------------------------------------------------------------ */
 
-/* The cause of a failed write if the store has no room. The value lies outside enum kv_answer, because members answer KV_ANSWER_DISK_FULL
- * for both a full store and a full disk. request.full has the details. */
+/* The cause of a failed write if the store is full. The value lies outside enum kv_answer, because members answer KV_ANSWER_DISK_FULL for
+ * both a full store and a full disk. request.full has the details. */
 #define CAUSE_STORE_FULL KV_ANSWERS
-#define CAUSE_LINK_FULL (KV_ANSWERS + 1) /* the request found no room in its byte window */
-#define CAUSE_PACED (KV_ANSWERS + 2)	 /* the write waited for earlier, expensive writes of its stream */
+#define CAUSE_LINK_FULL (KV_ANSWERS + 1) /* the request did not fit into its byte window */
+#define CAUSE_THROTTLED (KV_ANSWERS + 2) /* the write waited for earlier, expensive writes of its stream */
 enum full { FULL_STORE, FULL_QUOTA, FULL_NO_TIME };
 
-/* Returns the error for a request that has failed and has had no effect. `cause` is its last refusal, or 0. */
+/* Returns the error for a request that has failed and has had no effect. `cause` is its last rejection, or 0. */
 struct line_problem failure_of(struct engine *engine, const struct request *request, uint8_t cause);
 /* Records that a request has timed out, and returns the cause to report. */
-uint8_t timeouts_note_failure(struct engine *engine, const struct request *request);
+uint8_t timeouts_record_failure(struct engine *engine, const struct request *request);
 /* Returns the time at which the timeout starts for a request that arrived at request->arrived_ms and is submitted now. */
 uint64_t timeouts_begin_ms(struct engine *engine, const struct request *request);
 
@@ -401,11 +404,11 @@ static inline struct session *session_of(const struct engine *engine, const stru
 	return engine->sessions.all[request->session];
 }
 
-static inline struct retry_state *lane_of(struct engine *engine, const struct request *request)
+static inline struct retry_state *retry_state_of(struct engine *engine, const struct request *request)
 {
 	if (!is_read(request))
-		return &session_of(engine, request)->lane;
-	return request->kind == REQUEST_READ ? &engine->reads.linear.lane : &engine->reads.stale.lane;
+		return &session_of(engine, request)->retry;
+	return request->kind == REQUEST_READ ? &engine->reads.linear.retry : &engine->reads.stale.retry;
 }
 
 static inline uint64_t timeout_of(const struct engine *engine, const struct request *request)
@@ -423,41 +426,41 @@ static inline void timeouts_start(struct engine *engine, struct request *request
 
 /* Starts the timeout of a write that waits for expensive writes of its stream. It counts from the write's arrival, because otherwise each
  * write of a pipeline would add its own timeout to the wait of the last one. */
-static inline void timeouts_start_paced(struct engine *engine, struct request *request)
+static inline void timeouts_start_throttled(struct engine *engine, struct request *request)
 {
-	uint64_t deadline_ms = max_u64(request->arrived_ms, request->stream->room_since_ms) + timeout_of(engine, request);
-	request->paced = true;
+	uint64_t deadline_ms = max_u64(request->arrived_ms, request->stream->unblocked_ms) + timeout_of(engine, request);
+	request->throttled = true;
 	request->aged = false;
 	request->overdue = deadline_ms <= engine->now_ms;
 	if (!request->overdue)
 		deadlines_set(&engine->deadlines, &request->deadline, deadline_ms);
 }
 
-static inline void lane_worked(struct retry_state *lane, uint64_t now_ms)
+static inline void retry_record_success(struct retry_state *retry, uint64_t now_ms)
 {
-	lane->worked_ms = now_ms;
-	lane->failing_since_ms = 0;
-	lane->n_pauses = 0;
-	lane->refusal = 0;
-	lane->failed = false;
+	retry->succeeded_ms = now_ms;
+	retry->failing_since_ms = 0;
+	retry->n_backoffs = 0;
+	retry->rejection = 0;
+	retry->failed = false;
 }
 
-/* Failures and refusals under the old leader say nothing about a new leader. */
-static inline void lane_follow_leader(struct retry_state *lane)
+/* Resets the backoff, because failures and rejections under the old leader say nothing about a new leader. */
+static inline void retry_follow_leader(struct retry_state *retry)
 {
-	lane->failed = false;
-	lane->paused_until_ms = 0;
+	retry->failed = false;
+	retry->backoff_until_ms = 0;
 }
 
-/* Returns the end of the lane's pause, or UINT64_MAX. */
-static inline uint64_t lane_due_ms(const struct retry_state *lane, uint64_t now_ms)
+/* Returns the end of the backoff, or UINT64_MAX if there is none. */
+static inline uint64_t retry_due_ms(const struct retry_state *retry, uint64_t now_ms)
 {
-	return lane->paused_until_ms > now_ms ? lane->paused_until_ms : UINT64_MAX;
+	return retry->backoff_until_ms > now_ms ? retry->backoff_until_ms : UINT64_MAX;
 }
 
-void lane_pause(struct retry_state *lane, uint64_t now_ms); /* call when a member has answered "try again" */
-/* Returns the earliest time at which a request that is sent again could be answered. */
-uint64_t lane_next_answer_ms(const struct retry_state *lane, uint64_t now_ms);
+void retry_back_off(struct retry_state *retry, uint64_t now_ms); /* starts a backoff after a member has replied "try again" */
+/* Returns the earliest time at which a request that is resent could be answered. */
+uint64_t retry_next_reply_ms(const struct retry_state *retry, uint64_t now_ms);
 
 /* queues.c -------------------------------------------------------------------------------------------- */
 
@@ -466,7 +469,7 @@ static inline struct read_queue *reads_queue_of(struct engine *engine, const str
 	return request->kind == REQUEST_READ ? &engine->reads.linear : &engine->reads.stale;
 }
 
-/* Adds a session, and returns it. Returns NULL without memory or a free slot. */
+/* Adds a session, and returns it. Returns NULL if out of memory, or if no slot is free. */
 struct session *sessions_add(struct engine *engine);
 /* Returns the slot of the session for writes in this key space. */
 uint8_t sessions_choose(struct engine *engine, const struct key_space *space);
@@ -478,12 +481,13 @@ void reads_withdraw(struct engine *engine, struct request *request);
 /* Marks the reads in flight to this member for resending. With MEMBERS_NONE, all reads of the queue are marked. */
 void reads_restart(struct engine *engine, struct read_queue *queue, int member);
 void reads_forget_orphans(struct read_queue *queue);
-void reads_land(struct engine *engine, struct read_queue *queue, struct request *request); /* stops counting the read as in flight */
+/* Stops counting the read as in flight. */
+void reads_clear_in_flight(struct engine *engine, struct read_queue *queue, struct request *request);
 
 /* session.c ------------------------------------------------------------------------------------------- */
 
 /* Returns true if a write or a read may be submitted. */
-static inline bool session_has_room(const struct engine *engine)
+static inline bool session_has_capacity(const struct engine *engine)
 {
 	const struct sessions *sessions = &engine->sessions;
 	return sessions->n_writes < WRITES_WAITING_MAX && sessions->write_bytes < WRITES_WAITING_BYTES_MAX && engine->reads.n < READS_MAX;
@@ -494,17 +498,18 @@ void sessions_stop(struct engine *engine);
 void session_fail(struct engine *engine, struct request *request, uint8_t cause);
 /* Adds the writes that are due to the leader's next frame. Returns false if some did not fit. */
 bool session_add(struct engine *engine, struct session *session, unsigned leader);
-void session_unsend(struct session *session, uint64_t first); /* the frame with the writes from this number on could not be sent */
+/* Call this if the frame with the writes from `first` on could not be sent. */
+void session_unsend(struct session *session, uint64_t first);
 void session_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
-/* These three may replace sessions. They return true if the cluster may not be the one that had the old sessions. */
+/* The next three functions may replace sessions. They return true if the cluster may not be the one that had the old sessions. */
 bool sessions_follow_leader(struct engine *engine); /* call when a leader was found, even the same one again */
-bool sessions_forget(struct engine *engine);	    /* call when the cluster was founded again, restored or recovered */
-bool sessions_turn(struct engine *engine);
+bool sessions_forget(struct engine *engine);	    /* call when the cluster was bootstrapped again, restored or recovered */
+bool sessions_tick(struct engine *engine);
 uint64_t sessions_due_ms(const struct engine *engine);
 
 /* reads.c --------------------------------------------------------------------------------------------- */
 
-static inline bool is_question(const struct request *read) /* see base/call.h */
+static inline bool is_operator_query(const struct request *read) /* base/call.h describes operators' queries. */
 {
 	return read->type != KV_REQUEST_GET && read->type != KV_REQUEST_READ && read->type != KV_REQUEST_RANGE &&
 	       read->type != KV_REQUEST_WATCH;
@@ -512,44 +517,44 @@ static inline bool is_question(const struct request *read) /* see base/call.h */
 
 /* Adds the reads that are due to the member's next frame. Returns false if some did not fit. */
 bool reads_add(struct engine *engine, struct read_queue *queue, unsigned member);
-/* The frame with the reads that were added since engine->reads.counter was `counter` could not be sent. */
+/* Call this if a frame could not be sent. `counter` is the value of engine->reads.counter before its reads were added. */
 void reads_unsend(struct engine *engine, struct read_queue *queue, uint64_t counter);
 void reads_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
-void reads_turn(struct engine *engine);
+void reads_tick(struct engine *engine);
 uint64_t reads_due_ms(const struct engine *engine, const struct read_queue *queue);
 
 /* status.c -------------------------------------------------------------------------------------------- */
 
 void status_submit(struct engine *engine, struct request *request);
 void status_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
-void status_turn(struct engine *engine);
+void status_tick(struct engine *engine);
 
 /* watch.c --------------------------------------------------------------------------------------------- */
 
-struct watches *watches_new(struct engine *engine); /* NULL: no memory */
+struct watches *watches_new(struct engine *engine); /* Returns NULL if out of memory. */
 void watches_reply(struct watches *watches, unsigned member, uint64_t id, const struct kv_answer_body *answer);
 void watches_follow_leader(struct watches *watches); /* call when a leader was found */
-void watches_forget(struct watches *watches);	     /* call when the cluster was founded again, restored or recovered */
-void watches_turn(struct watches *watches);
+void watches_forget(struct watches *watches);	     /* call when the cluster was bootstrapped again, restored or recovered */
+void watches_tick(struct watches *watches);
 uint64_t watches_due_ms(const struct watches *watches);
 bool watches_want_leader(const struct watches *watches);
 struct watches_stats watches_get_stats(const struct watches *watches);
 
 /* holds.c --------------------------------------------------------------------------------------------- */
 
-struct holds *holds_new(struct engine *engine); /* NULL: no memory */
-void holds_free(struct holds *holds);		/* NULL is fine */
-/* Starts a request that takes or releases a key as a lock. The request must be the first in its stream, and is never answered during
- * this call. Returns false if out of memory, or if there are too many locks. */
+struct holds *holds_new(struct engine *engine); /* Returns NULL if out of memory. */
+void holds_free(struct holds *holds);		/* accepts NULL */
+/* Starts a request that acquires or releases a lock. The request must be the first in its stream, and is never answered during this call.
+ * Returns false if out of memory, or if there are too many locks. */
 bool holds_submit(struct holds *holds, struct request *request);
 /* Returns true if the read may show a key that its stream holds. */
 bool holds_is_own_read(const struct holds *holds, const struct request *read);
 void holds_leave(struct holds *holds, struct stream *stream); /* releases the keys that the stream holds as locks */
-/* Takes the answer to a write that holds.c submitted. For these writes, LINE_E_UNKNOWN means that the write may have been applied
- * already, but cannot be applied later. */
+/* Handles the reply to a write that holds.c submitted. For these writes, LINE_E_UNKNOWN means that the write may have been applied already,
+ * but cannot be applied later. */
 void holds_written(struct holds *holds, const struct request *request, const uint8_t *data, uint32_t size);
-void holds_forget(struct holds *holds); /* call when the cluster was founded again, restored or recovered */
-void holds_turn(struct holds *holds);
+void holds_forget(struct holds *holds); /* call when the cluster was bootstrapped again, restored or recovered */
+void holds_tick(struct holds *holds);
 uint64_t holds_due_ms(const struct holds *holds);
 void holds_stop(struct holds *holds); /* see engine_stop */
 struct holds_stats holds_get_stats(const struct holds *holds);

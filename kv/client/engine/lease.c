@@ -10,15 +10,15 @@ void lease_start(struct lease *lease, struct engine *engine)
 	*lease = (struct lease){.engine = engine, .former = {former}, .renews_former = former != 0};
 }
 
-/* Passes the id of a lease (0: none) to the engine's owner, which saves it for the next start of the bridge. */
-static void remember(const struct lease *lease, uint64_t id)
+/* Passes the id of a lease, or 0, to the engine's owner, which saves it for the next start of the bridge. */
+static void save_lease(const struct lease *lease, uint64_t id)
 {
 	const struct engine_events *events = &lease->engine->options.events;
 	if (events->leased != NULL)
 		events->leased(events->arg, id);
 }
 
-/* Opens a lease if `id` is 0, and otherwise renews that lease. Returns false if the session has no room. */
+/* Opens a lease if `id` is 0, and otherwise renews that lease. Returns false if the session has no capacity. */
 static bool submit(struct lease *lease, struct own_write *write, uint64_t id)
 {
 	uint8_t lasts[KV_LEASE_VALUE_SIZE];
@@ -28,7 +28,7 @@ static bool submit(struct lease *lease, struct own_write *write, uint64_t id)
 	return own_write_submit(lease->engine, write, &call);
 }
 
-/* Renewals do not wait for each other, so that slow commits do not space them out. Returns false if too many are in flight. */
+/* Renewals do not wait for each other, so that slow commits do not reduce their rate. Returns false if too many are in flight. */
 static bool renew(struct lease *lease, uint64_t id)
 {
 	for (size_t k = 0; k < sizeof lease->renewals / sizeof *lease->renewals; k++)
@@ -42,56 +42,56 @@ static bool may_open(const struct lease *lease)
 	return lease->opening.request == NULL && !lease->engine->stopping;
 }
 
-void lease_turn(struct lease *lease, bool needed)
+void lease_tick(struct lease *lease, bool needed)
 {
 	const struct engine *engine = lease->engine;
 	/* The previous bridge's lease is renewed once, so that its clients have a whole lease period to reconnect. */
 	if (lease->renews_former)
 		lease->renews_former = !renew(lease, lease->former[0]);
 	if (!needed) {
-		/* An idle lease serves the next lock while it has its margin, so that short locks do not open a lease each. The lease
-		 * of a stopping bridge stays on record, because the keys of the closed connections are attached to it. */
+		/* An idle lease is reused for the next lock while lease_has_margin holds, so that short locks do not each open a lease. A
+		 * stopping bridge keeps its lease's id saved, because the keys of the closed connections are attached to it. */
 		if (lease->id != 0 && !lease_has_margin(lease, engine->now_ms)) {
 			lease->id = 0;
 			if (!engine->stopping)
-				remember(lease, 0);
+				save_lease(lease, 0);
 		}
 	} else if (lease->id != 0 && engine->now_ms >= lease->next_ms) {
 		(void)renew(lease, lease->id);
 		lease->next_ms = engine->now_ms + LEASE_RENEW_MS;
 	} else if (lease->id == 0 && may_open(lease) && !submit(lease, &lease->opening, 0)) {
-		lease->next_ms = engine->now_ms + OWN_AGAIN_MS;
+		lease->next_ms = engine->now_ms + OWN_RETRY_MS;
 	}
 }
 
 uint64_t lease_due_ms(const struct lease *lease, bool needed)
 {
-	uint64_t due_ms = lease->renews_former ? lease->engine->now_ms + OWN_AGAIN_MS : UINT64_MAX;
+	uint64_t due_ms = lease->renews_former ? lease->engine->now_ms + OWN_RETRY_MS : UINT64_MAX;
 	if (needed && (lease->id != 0 || may_open(lease)))
 		due_ms = min_u64(due_ms, lease->next_ms);
 	if (lease->id != 0)
-		due_ms = min_u64(due_ms, lease->renewed_ms + (needed ? LEASE_LOST_MS : LEASE_MS - LEASE_PROMISED_MS + 1));
+		due_ms = min_u64(due_ms, lease->renewed_ms + (needed ? LEASE_LOST_MS : LEASE_MS - LEASE_GUARANTEED_MS + 1));
 	return due_ms;
 }
 
-static enum lease_news take_opened(struct lease *lease, const struct own_write *write, const struct own_outcome *outcome)
+static enum lease_event handle_opened(struct lease *lease, const struct own_write *write, const struct own_outcome *outcome)
 {
-	if (outcome->fate == OWN_UNKNOWN)
-		return LEASE_UNCHANGED; /* the next turn opens another lease */
-	if (outcome->fate == OWN_REFUSED || outcome->number == 0)
-		return LEASE_REFUSED;
+	if (outcome->status == OWN_UNKNOWN)
+		return LEASE_UNCHANGED; /* the next lease_tick opens another lease */
+	if (outcome->status == OWN_REJECTED || outcome->number == 0)
+		return LEASE_REJECTED;
 	lease->id = outcome->number;
 	lease->renewed_ms = write->submitted_ms;
 	lease->next_ms = write->submitted_ms + LEASE_RENEW_MS;
-	remember(lease, lease->id);
+	save_lease(lease, lease->id);
 	return LEASE_OPENED;
 }
 
-enum lease_news lease_written(struct lease *lease, const struct own_write *write, const struct own_outcome *outcome)
+enum lease_event lease_written(struct lease *lease, const struct own_write *write, const struct own_outcome *outcome)
 {
 	if (write->kind == OWN_OPEN_LEASE)
-		return take_opened(lease, write, outcome);
-	if (write->lease != lease->id || outcome->fate != OWN_DONE)
+		return handle_opened(lease, write, outcome);
+	if (write->lease != lease->id || outcome->status != OWN_DONE)
 		return LEASE_UNCHANGED;
 	if (outcome->number == 0)
 		return LEASE_ENDED;
@@ -112,7 +112,7 @@ void lease_forget_former(struct lease *lease)
 {
 	memset(lease->former, 0, sizeof lease->former);
 	lease->renews_former = false;
-	remember(lease, 0);
+	save_lease(lease, 0);
 }
 
 bool lease_is_former(const struct lease *lease, uint64_t id)

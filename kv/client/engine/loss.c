@@ -1,8 +1,8 @@
 /*
- * Tells a lost request from a slow one.
+ * Distinguishes a lost request from a slow one.
  *
  * TCP loses nothing while a connection lives, but a member drops requests and replies when it runs out of memory. No timer can detect that,
- * because a reply may rightly take many seconds on a slow link or disk. So a request that is unanswered for a second is followed by a
+ * because a reply may legitimately take many seconds on a slow link or disk. So a request that is unanswered for a second is followed by a
  * probe: a tiny read on the same connection, which the member answers after all earlier requests. Only a request that a probe has overtaken
  * is lost.
  */
@@ -10,7 +10,7 @@
 
 #define PROBE_MS 1000U
 
-/* The id of a probe holds the time at which it was sent, so the answer to any probe counts. */
+/* The id of a probe holds the time at which it was sent, so the reply to any probe counts. */
 static void send_probe(struct engine *engine, unsigned member)
 {
 	static const uint8_t key[] = "\0probe";
@@ -27,8 +27,8 @@ bool loss_check(struct engine *engine, unsigned member, uint64_t sent_ms)
 	const struct member_link *link = &engine->members.all[member];
 	if (sent_ms < link->flushed_ms)
 		return true;
-	if (engine->now_ms >= sent_ms + members_poke_ms(engine))
-		members_poke(engine, member);
+	if (engine->now_ms >= sent_ms + members_ping_ms(engine))
+		members_ping(engine, member);
 	if (engine->now_ms >= max_u64(sent_ms, link->probed_ms) + PROBE_MS && members_is_heard(engine, member))
 		send_probe(engine, member);
 	return false;
@@ -36,14 +36,14 @@ bool loss_check(struct engine *engine, unsigned member, uint64_t sent_ms)
 
 uint64_t loss_due_ms(const struct engine *engine, uint64_t sent_ms)
 {
-	uint64_t step_ms = min_u64(members_poke_ms(engine), PROBE_MS);
+	uint64_t step_ms = min_u64(members_ping_ms(engine), PROBE_MS);
 	return sent_ms + step_ms > engine->now_ms ? sent_ms + step_ms : engine->now_ms + step_ms;
 }
 
 void loss_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
 	struct member_link *link = &engine->members.all[member];
-	/* A refusal proves nothing, because the member sends it at once. */
+	/* A rejection proves nothing, because the member sends it at once. */
 	if (answer->answer == KV_ANSWER_OK || answer->answer == KV_ANSWER_NOT_FOUND)
 		link->flushed_ms = max_u64(link->flushed_ms, id & ID_REST_MASK);
 }

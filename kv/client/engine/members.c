@@ -1,9 +1,9 @@
 /*
- * The members of a cluster: frames to them, the leader, and the membership.
+ * Tracks the members of a cluster, sends frames to them, and finds the leader and the membership.
  *
- * A member counts as the leader only if it says so itself. While no leader is known, or the leader is silent, all reachable members are
- * asked at growing intervals. The log decides who the members are. The configuration file and the remembered membership only say whom to
- * ask first.
+ * A member counts as the leader only if it claims that itself. While no leader is known, or the leader is silent, the bridge polls all
+ * reachable members with exponential backoff. The membership in the log is authoritative. The configuration file and the saved membership
+ * only say whom to ask first.
  */
 #include "kv/client/engine/internal.h"
 
@@ -14,43 +14,42 @@
 #include <stdio.h>
 #include <syslog.h>
 
-#define ROUND_MS_MIN 5u
-/* the longest pause between two rounds of "who leads?" queries, while a client's request waits for a leader */
-#define ROUND_MS_MAX 50u
-/* the longest pause between two rounds of "who leads?" queries, while no client's request waits for a leader */
-#define ROUND_IDLE_MS_MAX 1000u
-#define MISSED_MS 3000u /* after this time without a known leader, the bridge logs why it finds no leader */
-#define ASK_MS 500u	/* the shortest time between two questions for the membership */
+#define POLL_MS_MIN 5u
+/* the longest pause between two polls for the leader, while a client's request waits */
+#define POLL_MS_MAX 50u
+/* the longest pause between two polls for the leader, while no request waits */
+#define POLL_IDLE_MS_MAX 1000u
+#define LEADERLESS_LOG_MS 3000u /* after this time without a known leader, the bridge logs why it finds no leader */
+#define MEMBERSHIP_MS_MIN 500u	/* the shortest time between two queries for the membership */
 /* The longest interval between requests for the membership. It must be polled, because new members are not announced. */
-#define ASK_AGAIN_MS 5000u
-/* After this time without an answer from any member, the bridge switches between two member lists: the list in the configuration file,
- * and the list that the cluster last reported. */
-#define OTHERS_MS 2000u
-/* The limit for unanswered "who leads?" requests to one member. It keeps a stopped member's queue from filling up. */
+#define MEMBERSHIP_MS_MAX 5000u
+/* After this time without a reply from any member, the bridge switches between two member lists: the list in the configuration file, and
+ * the list that the cluster last reported. */
+#define SWITCH_LIST_MS 2000u
+/* The limit for unanswered leader queries to one member. It keeps a stopped member's queue from filling up. */
 #define UNANSWERED_MAX 3u
-#define UNANSWERED_MS 1000u /* a member that leaves too many "who leads?" queries unanswered is asked only once per this interval */
+#define UNANSWERED_MS 1000u /* the interval between leader queries to a member that has reached UNANSWERED_MAX */
 /* A member that claims to lead in a lower term is believed only after this time without a leader, as the cluster may then have been
- * founded again. An earlier claim may come from a leader that was paused and does not know that it was replaced. */
+ * bootstrapped again. An earlier claim may come from a leader that was paused and does not know that it was replaced. */
 #define LOWER_TERM_MS 1000u
 #define EXCLUDED_LOG_MS 60000U
 
-/* The request ids of this module's own queries. ID_LEADER marks a "who leads?" query, and ID_MEMBERSHIP marks a query for the
- * membership. */
+/* The request ids of this module's own queries for the leader and for the membership. */
 #define ID_LEADER 0u
 #define ID_MEMBERSHIP 1u
 
-void engine_log(const struct engine *engine, struct engine_note note, const char *format, ...)
+void engine_log(const struct engine *engine, struct engine_log_entry entry, const char *format, ...)
 {
 	const struct engine_events *events = &engine->options.events;
 	char text[MEMBERS_TEXT_MAX];
 	va_list arguments;
-	if (events->note == NULL)
+	if (events->log == NULL)
 		return;
 	va_start(arguments, format);
 	(void)vsnprintf(text, sizeof text, format, arguments);
 	va_end(arguments);
-	note.text = text;
-	events->note(events->arg, &note);
+	entry.text = text;
+	events->log(events->arg, &entry);
 }
 
 /* Frames ---------------------------------------------------------------------------------------------- */
@@ -91,10 +90,10 @@ void members_limit_replies(struct engine *engine, unsigned k, uint64_t bytes)
 
 bool members_ask(struct engine *engine, unsigned k, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size)
 {
-	uint8_t *room = members_add(engine, k, id, type, size);
-	if (room != NULL && size > 0)
-		memcpy(room, body, size);
-	return room != NULL && members_send_control(engine, k);
+	uint8_t *buf = members_add(engine, k, id, type, size);
+	if (buf != NULL && size > 0)
+		memcpy(buf, body, size);
+	return buf != NULL && members_send_control(engine, k);
 }
 
 bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size, uint64_t now_ms)
@@ -103,44 +102,44 @@ bool engine_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t typ
 	return members_ask(engine, member, request_id(ID_OWNER, id), type, body, size);
 }
 
-static void send_question(struct engine *engine, unsigned k, uint64_t now_ms)
+static void send_query(struct engine *engine, unsigned k, uint64_t now_ms)
 {
-	const struct question *question = &engine->members.all[k].question;
-	if (question->type != 0 && engine->members.all[k].up)
-		(void)engine_ask(engine, k, question->id, question->type, question->body, question->size, now_ms);
+	const struct query *query = &engine->members.all[k].query;
+	if (query->type != 0 && engine->members.all[k].up)
+		(void)engine_ask(engine, k, query->id, query->type, query->body, query->size, now_ms);
 }
 
 void engine_keep_asking(struct engine *engine, unsigned member, uint64_t id, uint8_t type, const uint8_t *body, uint32_t size,
 			uint64_t now_ms)
 {
-	engine->members.all[member].question = (struct question){.id = id, .body = body, .size = size, .type = type};
-	send_question(engine, member, now_ms);
+	engine->members.all[member].query = (struct query){.id = id, .body = body, .size = size, .type = type};
+	send_query(engine, member, now_ms);
 }
 
 /* Connections ----------------------------------------------------------------------------------------- */
 
-/* The member no longer counts as leader, and no answers are expected from it. */
+/* Handles a closed connection. The member no longer counts as the leader, and no replies are expected from it. */
 static void lose_link(struct engine *engine, unsigned k)
 {
 	struct member_link *member = &engine->members.all[k];
 	member->up = member->has_claim = false;
 	member->claim = (struct cluster_claim){0};
 	member->sent_ms = member->follows = member->asked_ms = member->unanswered = 0;
-	members_deny(engine, k);
-	engine->members.news.lost_links |= 1U << k;
+	members_demote(engine, k);
+	engine->members.changes.lost_links |= 1U << k;
 }
 
-static int open_member(struct engine *engine, const struct kv_member *told)
+static int open_member(struct engine *engine, const struct kv_member *reported)
 {
 	const struct engine_links *links = &engine->options.links;
 	unsigned k = 0;
 	while (k < RAFT_MEMBERS_MAX && engine->members.all[k].id != 0)
 		k++;
-	int r = k < RAFT_MEMBERS_MAX ? links->connect(links->arg, k, told->id, told->client) : -E2BIG;
+	int r = k < RAFT_MEMBERS_MAX ? links->connect(links->arg, k, reported->id, reported->client) : -E2BIG;
 	if (r < 0)
 		return r;
-	engine->members.all[k].id = told->id;
-	memcpy(engine->members.all[k].endpoint, told->client, sizeof told->client);
+	engine->members.all[k].id = reported->id;
+	memcpy(engine->members.all[k].endpoint, reported->client, sizeof reported->client);
 	return 0;
 }
 
@@ -156,28 +155,28 @@ void members_link(struct engine *engine, unsigned k, enum engine_link link)
 {
 	struct members *members = &engine->members;
 	struct member_link *member = &members->all[k];
-	if (link == ENGINE_LINK_REFUSED) {
-		member->refused = true;
+	if (link == ENGINE_LINK_REJECTED) {
+		member->rejected = true;
 		return;
 	}
 	members->wanted = true;
 	if (link == ENGINE_LINK_DOWN) {
 		lose_link(engine, k);
-		engine_log(engine, (struct engine_note){.level = LOG_DEBUG, .event = "member-disconnected", .peer = member->id},
+		engine_log(engine, (struct engine_log_entry){.level = LOG_DEBUG, .event = "member-disconnected", .peer = member->id},
 			   "lost the connection to member %llu", (unsigned long long)member->id);
 		return;
 	}
 	member->up = true;
 	member->connection++;
-	member->refused = false;
+	member->rejected = false;
 	member->sent_ms = 0;
 	if (members->leader == MEMBERS_NONE) { /* without a leader, ask all members again at once */
-		members->round_ms = 0;
-		members->round_pause_ms = ROUND_MS_MIN;
+		members->polled_ms = 0;
+		members->poll_pause_ms = POLL_MS_MIN;
 	}
-	engine_log(engine, (struct engine_note){.level = LOG_DEBUG, .event = "member-connected", .peer = member->id},
+	engine_log(engine, (struct engine_log_entry){.level = LOG_DEBUG, .event = "member-connected", .peer = member->id},
 		   "connected to member %llu", (unsigned long long)member->id);
-	send_question(engine, k, engine->now_ms);
+	send_query(engine, k, engine->now_ms);
 }
 
 struct engine_member engine_get_member(const struct engine *engine, unsigned k, uint64_t now_ms)
@@ -187,7 +186,7 @@ struct engine_member engine_get_member(const struct engine *engine, unsigned k, 
 				      .endpoint = member->endpoint,
 				      .connection = member->connection,
 				      .up = member->up,
-				      .refused = member->refused,
+				      .rejected = member->rejected,
 				      .silent = member->sent_ms != 0 && now_ms >= member->sent_ms + engine->options.silence_ms,
 				      .leads = engine->members.leader == (int)k};
 }
@@ -201,7 +200,7 @@ static const struct member_link *find_member(const struct engine *engine, uint64
 	return NULL;
 }
 
-/* Prefers the leader, then a member that answers and has the data, then one that answers. */
+/* Prefers the leader, then a responsive member that has the data, and then any responsive member. */
 int members_any(const struct engine *engine)
 {
 	int best = members_leader(engine), best_rank = 0;
@@ -218,21 +217,21 @@ int members_any(const struct engine *engine)
 	return best;
 }
 
-/* The search for a leader: whom to ask, when, and whose claim to believe ------------------------------ */
+/* Leader discovery ------------------------------------------------------------------------------------ */
 
 uint64_t engine_leader_id(const struct engine *engine)
 {
 	return engine->members.leader == MEMBERS_NONE ? 0 : engine->members.all[engine->members.leader].id;
 }
 
-void members_deny(struct engine *engine, unsigned member)
+void members_demote(struct engine *engine, unsigned member)
 {
 	struct members *members = &engine->members;
 	if (members->leader != (int)member)
 		return;
 	members->leader = MEMBERS_NONE;
 	members->lost_ms = engine->now_ms;
-	members->round_pause_ms = ROUND_MS_MIN;
+	members->poll_pause_ms = POLL_MS_MIN;
 }
 
 void engine_want_leader(struct engine *engine, uint64_t not_id)
@@ -240,10 +239,10 @@ void engine_want_leader(struct engine *engine, uint64_t not_id)
 	engine->wants_leader = true;
 	engine->members.passed_over_id = not_id;
 	if (not_id != 0 && engine_leader_id(engine) == not_id)
-		members_deny(engine, (unsigned)engine->members.leader);
+		members_demote(engine, (unsigned)engine->members.leader);
 }
 
-static void ask_who_leads(struct engine *engine, unsigned k)
+static void query_leader(struct engine *engine, unsigned k)
 {
 	struct member_link *member = &engine->members.all[k];
 	if (member->id == 0 || (member->unanswered >= UNANSWERED_MAX && engine->now_ms < member->asked_ms + UNANSWERED_MS))
@@ -252,35 +251,35 @@ static void ask_who_leads(struct engine *engine, unsigned k)
 	member->unanswered += members_ask(engine, k, ID_LEADER, KV_REQUEST_LEADER, NULL, 0);
 }
 
-void members_poke(struct engine *engine, unsigned k)
+void members_ping(struct engine *engine, unsigned k)
 {
-	if (engine->now_ms >= engine->members.all[k].asked_ms + members_poke_ms(engine))
-		ask_who_leads(engine, k);
+	if (engine->now_ms >= engine->members.all[k].asked_ms + members_ping_ms(engine))
+		query_leader(engine, k);
 }
 
 void engine_probe(struct engine *engine, uint64_t now_ms)
 {
 	engine->now_ms = now_ms;
 	if (members_leader(engine) != MEMBERS_NONE)
-		members_poke(engine, (unsigned)engine->members.leader);
+		members_ping(engine, (unsigned)engine->members.leader);
 }
 
-/* Asks all members who leads, if that is due. The pause between two rounds doubles up to `pause_max_ms`. */
-static void ask_all(struct engine *engine, uint64_t pause_max_ms)
+/* Polls all members for the leader, if that is due. The pause between two polls doubles up to `pause_max_ms`. */
+static void poll_members(struct engine *engine, uint64_t pause_max_ms)
 {
 	struct members *members = &engine->members;
-	if (members->round_pause_ms > pause_max_ms)
+	if (members->poll_pause_ms > pause_max_ms)
 		/* restart with the shortest pause, because a client's request has begun to wait for a leader */
-		members->round_pause_ms = ROUND_MS_MIN;
-	if (engine->now_ms < members->round_ms + members->round_pause_ms)
+		members->poll_pause_ms = POLL_MS_MIN;
+	if (engine->now_ms < members->polled_ms + members->poll_pause_ms)
 		return;
-	members->round_ms = engine->now_ms;
-	members->round_pause_ms = min_u64(2 * members->round_pause_ms, pause_max_ms);
+	members->polled_ms = engine->now_ms;
+	members->poll_pause_ms = min_u64(2 * members->poll_pause_ms, pause_max_ms);
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
-		ask_who_leads(engine, k);
+		query_leader(engine, k);
 }
 
-/* Makes the member the leader. */
+/* Starts using the member as the leader. */
 static void follow_leader(struct engine *engine, unsigned k, const struct kv_answer_body *claim)
 {
 	struct members *members = &engine->members;
@@ -291,24 +290,25 @@ static void follow_leader(struct engine *engine, unsigned k, const struct kv_ans
 		members->index = 0;
 	members->leader = (int)k;
 	members->term = claim->term;
-	members->round_pause_ms = ROUND_MS_MIN;
+	members->poll_pause_ms = POLL_MS_MIN;
 	members->orders_reads = (claim->status & KV_LEADER_ORDERS_READS) != 0;
 	members->limits_replies = (claim->status & KV_LEADER_LIMITS_REPLIES) != 0;
 	members->unconfirmed = !engine->options.only_configured;
 	members->wanted = true;
 	members->asked_ms = 0;		 /* ask at once, because writes wait for the membership */
-	if (!members->leaderless_logged) /* if the lack of a leader was logged, note_leader logs the new leader instead */
+	if (!members->leaderless_logged) /* if the lack of a leader was logged, log_leader_change logs the new leader instead */
 		engine_log(engine,
-			   (struct engine_note){.level = LOG_INFO, .event = "leader-found", .term = claim->term, .leader = id, .peer = id},
+			   (struct engine_log_entry){
+				   .level = LOG_INFO, .event = "leader-found", .term = claim->term, .leader = id, .peer = id},
 			   "member %llu is the leader in term %llu", (unsigned long long)id, (unsigned long long)claim->term);
-	members->news.leader_found = true;
+	members->changes.leader_found = true;
 }
 
-static void note_replaced_cluster(struct engine *engine)
+static void record_replaced_cluster(struct engine *engine)
 {
-	engine_log(engine, (struct engine_note){.level = LOG_WARNING, .event = "cluster-replaced"},
+	engine_log(engine, (struct engine_log_entry){.level = LOG_WARNING, .event = "cluster-replaced"},
 		   "the cluster was bootstrapped again, restored or recovered since the last contact; unacknowledged writes may be lost");
-	engine->members.news.cluster_replaced = true;
+	engine->members.changes.cluster_replaced = true;
 }
 
 static void log_excluded(struct engine *engine, const struct member_link *member)
@@ -317,7 +317,7 @@ static void log_excluded(struct engine *engine, const struct member_link *member
 	if (members->excluded_logged_ms != 0 && engine->now_ms < members->excluded_logged_ms + EXCLUDED_LOG_MS)
 		return;
 	members->excluded_logged_ms = engine->now_ms;
-	engine_log(engine, (struct engine_note){.level = LOG_WARNING, .event = "other-cluster", .peer = member->id},
+	engine_log(engine, (struct engine_log_entry){.level = LOG_WARNING, .event = "other-cluster", .peer = member->id},
 		   "ignored member %llu at %s: it leads another cluster with the same name (cluster ID mismatch). %s",
 		   (unsigned long long)member->id, member->endpoint,
 		   cluster_ids_have_left(&members->cluster_ids, member->claim.id)
@@ -340,12 +340,12 @@ static bool choose_cluster(struct engine *engine, const struct member_link *memb
 			events->chose_cluster(events->arg, &members->cluster_ids);
 		if (before != 0) {
 			if (members->leader != MEMBERS_NONE)
-				members_deny(engine, (unsigned)members->leader);
+				members_demote(engine, (unsigned)members->leader);
 			/* Terms and log indexes of different clusters cannot be compared. */
 			members->term = members->index = members->confirmed_by.index = 0;
 			members->has_heard = false;
 			members->moved_ms = engine->now_ms;
-			note_replaced_cluster(engine);
+			record_replaced_cluster(engine);
 		}
 	}
 	if (!cluster_ids_exclude(&members->cluster_ids, &member->claim))
@@ -355,8 +355,8 @@ static bool choose_cluster(struct engine *engine, const struct member_link *memb
 	return false;
 }
 
-/* Takes a member's answer to KV_REQUEST_LEADER. */
-static void take_claim(struct engine *engine, unsigned k, const struct kv_answer_body *answer)
+/* Handles a member's reply to KV_REQUEST_LEADER. */
+static void handle_claim(struct engine *engine, unsigned k, const struct kv_answer_body *answer)
 {
 	struct members *members = &engine->members;
 	struct member_link *member = &members->all[k];
@@ -368,7 +368,7 @@ static void take_claim(struct engine *engine, unsigned k, const struct kv_answer
 	member->claim = cluster_claim_decode(answer);
 	bool is_usable = engine->options.only_configured || choose_cluster(engine, member, answer->answer == KV_ANSWER_OK);
 	if (answer->answer == KV_ANSWER_NOT_LEADER || !is_usable)
-		members_deny(engine, k);
+		members_demote(engine, k);
 	if (answer->answer != KV_ANSWER_OK || !is_usable)
 		return;
 	bool believable = answer->term == members->term || engine->now_ms >= members->lost_ms + LOWER_TERM_MS;
@@ -378,7 +378,7 @@ static void take_claim(struct engine *engine, unsigned k, const struct kv_answer
 		follow_leader(engine, k, answer);
 }
 
-/* Why there is no leader ------------------------------------------------------------------------------ */
+/* Explaining why there is no leader ------------------------------------------------------------------- */
 
 const struct member_link *members_unreachable_leader(const struct engine *engine)
 {
@@ -390,15 +390,15 @@ const struct member_link *members_unreachable_leader(const struct engine *engine
 	return NULL;
 }
 
-bool members_refuse(const struct engine *engine)
+bool members_reject_credential(const struct engine *engine)
 {
-	bool refuse = engine->members.lacks_keys;
+	bool rejects = engine->members.lacks_keys;
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
 		if (engine->members.all[k].up)
 			return false;
-		refuse = refuse || engine->members.all[k].refused;
+		rejects = rejects || engine->members.all[k].rejected;
 	}
-	return refuse;
+	return rejects;
 }
 
 static void __attribute__((format(printf, 3, 4))) add_text(char *text, size_t *len, const char *format, ...)
@@ -420,7 +420,7 @@ void members_explain(const struct engine *engine, char text[MEMBERS_TEXT_MAX])
 		if (member->id == 0)
 			continue;
 		add_text(text, &len, "%smember %llu at %s ", len > 0 ? "; " : "", (unsigned long long)member->id, member->endpoint);
-		if (member->refused)
+		if (member->rejected)
 			add_text(text, &len, "rejects this host's credential");
 		else if (!member->up)
 			add_text(text, &len, "cannot be reached");
@@ -436,14 +436,14 @@ void members_explain(const struct engine *engine, char text[MEMBERS_TEXT_MAX])
 }
 
 /* Logs once that there is no leader, and once that there is a leader again. */
-static void note_leader(struct engine *engine, int leader)
+static void log_leader_change(struct engine *engine, int leader)
 {
 	struct members *members = &engine->members;
 	char why[MEMBERS_TEXT_MAX];
 	if (leader != MEMBERS_NONE) {
 		uint64_t id = engine_leader_id(engine);
 		if (members->leaderless_logged)
-			engine_log(engine, (struct engine_note){.level = LOG_NOTICE, .event = "leader-found", .leader = id},
+			engine_log(engine, (struct engine_log_entry){.level = LOG_NOTICE, .event = "leader-found", .leader = id},
 				   "member %llu is the leader, after %llu s without a leader", (unsigned long long)id,
 				   (unsigned long long)(engine->now_ms - members->leaderless_since_ms) / 1000);
 		members->leaderless_logged = false;
@@ -452,15 +452,15 @@ static void note_leader(struct engine *engine, int leader)
 	}
 	if (members->leaderless_since_ms == 0)
 		members->leaderless_since_ms = engine->now_ms;
-	if (members->leaderless_logged || engine->now_ms < members->leaderless_since_ms + MISSED_MS)
+	if (members->leaderless_logged || engine->now_ms < members->leaderless_since_ms + LEADERLESS_LOG_MS)
 		return;
 	members->leaderless_logged = true;
 	members_explain(engine, why);
-	engine_log(engine, (struct engine_note){.level = LOG_WARNING, .event = "leader-missing"}, "no leader for %u s: %s",
-		   MISSED_MS / 1000, why);
+	engine_log(engine, (struct engine_log_entry){.level = LOG_WARNING, .event = "leader-missing"}, "no leader for %u s: %s",
+		   LEADERLESS_LOG_MS / 1000, why);
 }
 
-/* Who belongs to the cluster -------------------------------------------------------------------------- */
+/* Membership ------------------------------------------------------------------------------------------ */
 
 /* Connects to these members and disconnects from the rest. Returns 0, or the negative errno of the last connection that failed. */
 static int connect_to(struct engine *engine, const struct kv_membership *membership, bool quiet)
@@ -473,7 +473,7 @@ static int connect_to(struct engine *engine, const struct kv_membership *members
 		if (member->id == 0 || (now != NULL && !moved))
 			continue;
 		if (!quiet)
-			engine_log(engine, (struct engine_note){.level = LOG_INFO, .event = "member-left"}, "member %llu at %s %s",
+			engine_log(engine, (struct engine_log_entry){.level = LOG_INFO, .event = "member-left"}, "member %llu at %s %s",
 				   (unsigned long long)member->id, member->endpoint, moved ? "moved" : "left the cluster");
 		close_member(engine, k);
 	}
@@ -484,13 +484,13 @@ static int connect_to(struct engine *engine, const struct kv_membership *members
 		int r = open_member(engine, member);
 		if (r < 0)
 			result = r;
-		/* Only the first failure is logged. Missing access keys are not logged here, because the program reports them itself. */
+		/* Only the first failure is logged. A missing credential is not logged here, because the engine's owner reports it. */
 		if (r < 0 && r != -ENOKEY && !engine->members.partial)
-			engine_log(engine, (struct engine_note){.level = LOG_ERR, .event = "member-unreachable"},
+			engine_log(engine, (struct engine_log_entry){.level = LOG_ERR, .event = "member-unreachable"},
 				   "cannot connect to member %llu at %s: %s; trying again", (unsigned long long)member->id, member->client,
 				   strerror(-r));
 		else if (r == 0 && !quiet)
-			engine_log(engine, (struct engine_note){.level = LOG_INFO, .event = "member-joined"},
+			engine_log(engine, (struct engine_log_entry){.level = LOG_INFO, .event = "member-joined"},
 				   "member %llu at %s is part of the cluster", (unsigned long long)member->id, member->client);
 	}
 	engine->members.lacks_keys = result == -ENOKEY;
@@ -520,14 +520,14 @@ void engine_configure(struct engine *engine, const struct kv_membership *configu
 
 /* Switches to the other member list when no member answers, because either list may be out of date. One list comes from the
  * configuration file, and the other is the membership that the cluster last reported. */
-static void try_others(struct engine *engine)
+static void switch_member_list(struct engine *engine)
 {
 	struct members *members = &engine->members;
-	if (members->news_ms == 0)
-		members->news_ms = engine->now_ms; /* the timeout OTHERS_MS starts at the first call of this function */
-	if ((members->known.count == 0 && !members->file_is_new) || engine->now_ms < members->news_ms + OTHERS_MS)
+	if (members->activity_ms == 0)
+		members->activity_ms = engine->now_ms; /* the timeout SWITCH_LIST_MS starts at the first call of this function */
+	if ((members->known.count == 0 && !members->file_is_new) || engine->now_ms < members->activity_ms + SWITCH_LIST_MS)
 		return;
-	members->news_ms = engine->now_ms;
+	members->activity_ms = engine->now_ms;
 	members->uses_known = !members->uses_known && !members->file_is_new;
 	members->file_is_new = false;
 	members->index = 0; /* accept the next reported membership, whatever its log index */
@@ -538,7 +538,7 @@ static void confirm(struct engine *engine)
 {
 	struct members *members = &engine->members;
 	if (!cluster_shares_member(&members->confirmed_by, &members->heard))
-		note_replaced_cluster(engine);
+		record_replaced_cluster(engine);
 	members->confirmed_by = members->heard;
 	members->unconfirmed = false;
 }
@@ -566,7 +566,7 @@ void members_follow(struct engine *engine)
 }
 
 /* Stores a received membership for members_follow to apply later. Applying it here could close the connection whose frame is being read. */
-static void take_membership(struct members *members, unsigned k, const struct kv_answer_body *answer)
+static void handle_membership(struct members *members, unsigned k, const struct kv_answer_body *answer)
 {
 	struct kv_membership heard = {0};
 	if (!members->all[k].has_claim || cluster_ids_exclude(&members->cluster_ids, &members->all[k].claim))
@@ -586,12 +586,12 @@ static void take_membership(struct members *members, unsigned k, const struct kv
 
 static uint64_t membership_due_ms(const struct members *members)
 {
-	return members->asked_ms + (members->wanted ? ASK_MS : ASK_AGAIN_MS);
+	return members->asked_ms + (members->wanted ? MEMBERSHIP_MS_MIN : MEMBERSHIP_MS_MAX);
 }
 
 /* Asks the leader for the membership. Without a leader all members are asked, because the leader may be a member that this bridge does
  * not know. */
-static void ask_membership(struct engine *engine, int leader)
+static void query_membership(struct engine *engine, int leader)
 {
 	struct members *members = &engine->members;
 	members->wanted |= leader == MEMBERS_NONE || members->unconfirmed;
@@ -600,52 +600,52 @@ static void ask_membership(struct engine *engine, int leader)
 	members->asked_ms = engine->now_ms;
 	members->wanted = leader == MEMBERS_NONE;
 	if (leader != MEMBERS_NONE && members->cluster_ids.own == 0 && members->all[leader].claim.has_id)
-		ask_who_leads(engine, (unsigned)leader); /* The cluster gets its id when its feature level rises. */
+		query_leader(engine, (unsigned)leader); /* The cluster gets its id when its feature level rises. */
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
 		if (members->all[k].up && (leader == MEMBERS_NONE || leader == (int)k))
 			members->wanted |=
 				!members_ask(engine, k, ID_MEMBERSHIP, KV_REQUEST_MEMBERS, (const uint8_t[]){KV_MEMBERS_WITH_KEYS}, 1);
 }
 
-/* Replies and turns ----------------------------------------------------------------------------------- */
+/* Replies and timers ---------------------------------------------------------------------------------- */
 
 void members_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
 	const struct engine_events *events = &engine->options.events;
-	struct question *question = &engine->members.all[member].question;
+	struct query *query = &engine->members.all[member].query;
 	if (id == ID_MEMBERSHIP)
-		take_membership(&engine->members, member, answer);
+		handle_membership(&engine->members, member, answer);
 	else if (id == ID_LEADER)
-		take_claim(engine, member, answer);
+		handle_claim(engine, member, answer);
 	if (request_id_type(id) != ID_OWNER)
 		return;
-	if (question->id == (id & ID_REST_MASK))
-		question->type = 0;
+	if (query->id == (id & ID_REST_MASK))
+		query->type = 0;
 	if (answer->answer == KV_ANSWER_NOT_LEADER || answer->answer == KV_ANSWER_UNKNOWN || answer->answer == KV_ANSWER_LOST)
-		members_deny(engine, member);
+		members_demote(engine, member);
 	if (events->replied != NULL)
 		events->replied(events->arg, member, id & ID_REST_MASK, answer);
 }
 
-void members_turn(struct engine *engine, bool wanted)
+void members_tick(struct engine *engine, bool wanted)
 {
 	int leader = members_leader(engine);
 	if (engine->options.only_configured && !wanted)
 		return;
-	note_leader(engine, leader);
+	log_leader_change(engine, leader);
 	if (leader == MEMBERS_NONE) {
-		try_others(engine);
-		ask_all(engine, wanted ? ROUND_MS_MAX : ROUND_IDLE_MS_MAX);
+		switch_member_list(engine);
+		poll_members(engine, wanted ? POLL_MS_MAX : POLL_IDLE_MS_MAX);
 	}
-	/* This follows ask_all, because a membership counts only after its sender has named its cluster. */
+	/* This must follow poll_members, because a membership is accepted only after its sender has reported its cluster id. */
 	if (!engine->options.only_configured)
-		ask_membership(engine, leader);
+		query_membership(engine, leader);
 	if (leader == MEMBERS_NONE)
 		return;
-	/* The leader may rightly delay an answer, as it does for a watch. It must not be taken for silent then. */
+	/* The leader may legitimately delay a reply, as it does for a watch. The ping keeps it from counting as silent then. */
 	uint64_t sent_ms = engine->members.all[leader].sent_ms;
-	if (sent_ms != 0 && engine->now_ms >= sent_ms + members_poke_ms(engine))
-		members_poke(engine, (unsigned)leader);
+	if (sent_ms != 0 && engine->now_ms >= sent_ms + members_ping_ms(engine))
+		members_ping(engine, (unsigned)leader);
 }
 
 uint64_t members_due_ms(const struct engine *engine, bool wanted)
@@ -654,26 +654,26 @@ uint64_t members_due_ms(const struct engine *engine, bool wanted)
 	if (engine->options.only_configured && !wanted)
 		return UINT64_MAX;
 	if (members_leader(engine) == MEMBERS_NONE)
-		return members->round_ms + members->round_pause_ms;
+		return members->polled_ms + members->poll_pause_ms;
 	uint64_t sent_ms = members->all[members->leader].sent_ms;
 	uint64_t due_ms = engine->options.only_configured ? UINT64_MAX : membership_due_ms(members);
-	uint64_t poke_ms = sent_ms + members_poke_ms(engine);
+	uint64_t ping_ms = sent_ms + members_ping_ms(engine);
 	if (!wanted || sent_ms == 0)
 		return due_ms;
-	return min_u64(due_ms, poke_ms > engine->now_ms ? poke_ms : sent_ms + engine->options.silence_ms);
+	return min_u64(due_ms, ping_ms > engine->now_ms ? ping_ms : sent_ms + engine->options.silence_ms);
 }
 
 int members_start(struct engine *engine)
 {
 	struct members *members = &engine->members;
 	members->leader = MEMBERS_NONE;
-	members->round_pause_ms = ROUND_MS_MIN;
+	members->poll_pause_ms = POLL_MS_MIN;
 	members->file = *engine->options.configured;
 	members->cluster_ids = engine->options.cluster_ids;
 	if (engine->options.remembered != NULL)
 		members->known = *engine->options.remembered;
 	int r = connect_to(engine, &members->file, true);
-	/* missing access keys are not fatal for the bridge, because a reload may supply them */
+	/* a missing credential is not fatal for the bridge, because a reload may supply it */
 	return r == -ENOKEY && !engine->options.only_configured ? 0 : r;
 }
 

@@ -8,7 +8,7 @@ bool own_write_submit(struct engine *engine, struct own_write *write, const stru
 {
 	bool urgent = write->kind == OWN_RENEW_LEASE;
 	raft_assert(write->request == NULL);
-	struct request *request = urgent || session_has_room(engine) ? request_new(engine->options.pool, call, &key_space_all) : NULL;
+	struct request *request = urgent || session_has_capacity(engine) ? request_new(engine->options.pool, call, &key_space_all) : NULL;
 	if (request == NULL)
 		return false;
 	request->own = write;
@@ -26,9 +26,9 @@ struct own_outcome own_write_finish(const struct request *request, const uint8_t
 	raft_assert(request->own->request == request);
 	request->own->request = NULL;
 	if (request->answer == ANSWER_PROBLEM)
-		outcome.fate = request->problem.error == LINE_E_UNKNOWN ? OWN_UNKNOWN : OWN_REFUSED;
+		outcome.status = request->problem.error == LINE_E_UNKNOWN ? OWN_UNKNOWN : OWN_REJECTED;
 	else if (request->answer == ANSWER_RESULTS &&
 		 (!kv_results_decode(data, size, &results) || !kv_results_next(&results, &outcome.result)))
-		outcome.fate = OWN_UNKNOWN;
+		outcome.status = OWN_UNKNOWN;
 	return outcome;
 }

@@ -1,4 +1,4 @@
-/* Puts writes and reads into the queues from which session.c and reads.c send them, and takes them out again. */
+/* Maintains the queues from which session.c and reads.c send writes and reads. */
 #include "kv/client/engine/internal.h"
 
 #include "kv/client/base/key_space.h"
@@ -40,11 +40,11 @@ void session_submit(struct engine *engine, struct request *request)
 	if (request->urgent && sessions->renewals != NULL)
 		request->session = sessions->renewals->slot;
 	if (engine->now_ms < sessions->muted_until_ms && request->operation == KV_TRANSACTION)
-		(void)kv_steps_mute(request->bytes, request->asked_size);
+		(void)kv_steps_mute(request->bytes, request->payload_size);
 	request->write.size = KV_COMMAND_HEADER_SIZE + (request->operation == KV_NOTHING ? 0 : request->key_size + request->value_size);
 	if (!request->in_session) {
 		sessions->n_writes++;
-		sessions->write_bytes += (uint64_t)request->key_size + request->asked_size;
+		sessions->write_bytes += (uint64_t)request->key_size + request->payload_size;
 		sessions->bytes.used += request->window_bytes;
 	}
 	request->in_session = true;
@@ -58,7 +58,7 @@ void session_submit(struct engine *engine, struct request *request)
 void session_release(struct engine *engine, struct request *request)
 {
 	engine->sessions.n_writes--;
-	engine->sessions.write_bytes -= (uint64_t)request->key_size + request->asked_size;
+	engine->sessions.write_bytes -= (uint64_t)request->key_size + request->payload_size;
 	engine->sessions.bytes.used -= request->window_bytes;
 	request->in_session = false;
 }
@@ -74,7 +74,7 @@ void session_withdraw(struct engine *engine, struct request *request)
 
 /* Reads ------------------------------------------------------------------------------------------------ */
 
-void reads_land(struct engine *engine, struct read_queue *queue, struct request *request)
+void reads_clear_in_flight(struct engine *engine, struct read_queue *queue, struct request *request)
 {
 	if (request->id == 0)
 		return;
@@ -118,7 +118,7 @@ void reads_withdraw(struct engine *engine, struct request *request)
 		add_orphan(&queue->orphans, request);
 	else
 		queue->bytes.used -= request->window_bytes;
-	reads_land(engine, queue, request);
+	reads_clear_in_flight(engine, queue, request);
 	if (queue->cursor == request)
 		queue->cursor = TAILQ_NEXT(request, entry);
 	TAILQ_REMOVE(&queue->all, request, entry);
@@ -134,5 +134,5 @@ void reads_restart(struct engine *engine, struct read_queue *queue, int member)
 	queue->cursor = TAILQ_FIRST(&queue->all);
 	for (struct request *request = queue->cursor; request != NULL && queue->n_in_flight > 0; request = TAILQ_NEXT(request, entry))
 		if (member == MEMBERS_NONE || request->member == member)
-			reads_land(engine, queue, request);
+			reads_clear_in_flight(engine, queue, request);
 }

@@ -1,4 +1,5 @@
-/* Carries reads to the members and back. A read is sent again only if it was refused or lost, or if another member must answer it. */
+/* Sends reads to the members and handles their replies. A read is resent only if it was rejected or lost, or if another member must serve
+ * it. */
 #include "kv/client/engine/internal.h"
 
 #include "kv/protocol/watch.h"
@@ -11,21 +12,21 @@ _Static_assert((READS_MAX & (READS_MAX - 1)) == 0, "the low bits of an id are th
 
 static bool add_read(struct engine *engine, const struct request *request, unsigned member, uint64_t id)
 {
-	uint32_t size = request->asked_size;
+	uint32_t size = request->payload_size;
 	uint8_t flags = request->follows_write && engine->members.orders_reads ? KV_GET_ORDERED : 0;
 	if (request->kind == REQUEST_STALE)
 		flags = KV_GET_STALE;
 	if (request->type == KV_REQUEST_GET)
 		size = KV_GET_BODY_SIZE(request->key_size);
 	else if (request->type == KV_REQUEST_READ)
-		size = KV_READ_BODY_SIZE(request->asked_size);
+		size = KV_READ_BODY_SIZE(request->payload_size);
 	uint8_t *body = members_add(engine, member, id, request->type, size);
 	if (body == NULL)
 		return false;
 	if (request->type == KV_REQUEST_GET)
 		kv_get_encode(body, flags, request->bytes, request->key_size);
 	else if (request->type == KV_REQUEST_READ)
-		kv_read_encode(body, flags, request->bytes, request->asked_size);
+		kv_read_encode(body, flags, request->bytes, request->payload_size);
 	else
 		memcpy(body, request->bytes, size);
 	if (request->type == KV_REQUEST_RANGE)
@@ -33,7 +34,7 @@ static bool add_read(struct engine *engine, const struct request *request, unsig
 	return true;
 }
 
-/* Returns by how much the replies to a frame may exceed their expected size. On an idle link there is room for any one reply. */
+/* Returns by how much the replies to a frame may exceed their expected size. On an idle link, one reply of any size is allowed. */
 static uint64_t reply_slack(const struct engine *engine, const struct read_queue *queue)
 {
 	if (queue->n_in_flight == 0 && queue->orphans.bytes == 0)
@@ -43,7 +44,7 @@ static uint64_t reply_slack(const struct engine *engine, const struct read_queue
 
 bool reads_add(struct engine *engine, struct read_queue *queue, unsigned member)
 {
-	if (queue->cursor == NULL || engine->now_ms < queue->lane.paused_until_ms)
+	if (queue->cursor == NULL || engine->now_ms < queue->retry.backoff_until_ms)
 		return true;
 	uint64_t n_before = queue->n_in_flight, reply_bytes = reply_slack(engine, queue);
 	for (; queue->cursor != NULL; queue->cursor = TAILQ_NEXT(queue->cursor, entry)) {
@@ -75,13 +76,13 @@ void reads_unsend(struct engine *engine, struct read_queue *queue, uint64_t coun
 		struct request *request = engine->reads.in_flight[k % READS_MAX];
 		if (request == NULL || request->id != request_id(ID_READ, k))
 			continue;
-		reads_land(engine, queue, request);
+		reads_clear_in_flight(engine, queue, request);
 		request->copies--;
 		queue->cursor = request;
 	}
 }
 
-/* Turns ------------------------------------------------------------------------------------------------ */
+/* Timers ----------------------------------------------------------------------------------------------- */
 
 static const struct request *oldest_in_flight(const struct read_queue *queue)
 {
@@ -91,8 +92,8 @@ static const struct request *oldest_in_flight(const struct read_queue *queue)
 	return oldest;
 }
 
-/* Returns true if stale reads should leave a silent member. Another member must have answered since it fell silent, because all members
- * seem silent while a large reply fills this host's link. */
+/* Returns true if stale reads should move away from a silent member. Another member must have answered since it fell silent, because all
+ * members seem silent while a large reply fills this host's link. */
 static bool has_replacement(struct engine *engine, unsigned member)
 {
 	int other = members_is_silent(engine, member) ? members_any(engine) : MEMBERS_NONE;
@@ -100,11 +101,11 @@ static bool has_replacement(struct engine *engine, unsigned member)
 		return false;
 	if (engine->members.all[other].heard_ms >= engine->members.all[member].sent_ms + engine->options.silence_ms)
 		return true;
-	members_poke(engine, (unsigned)other);
+	members_ping(engine, (unsigned)other);
 	return false;
 }
 
-/* Sends the reads again that the member has lost. `sent_ms` is the time at which one of the unanswered reads was sent to it. */
+/* Resends the reads that the member has lost. `sent_ms` is the time at which one of the unanswered reads was sent to it. */
 static void check_member(struct engine *engine, struct read_queue *queue, unsigned member, uint64_t sent_ms)
 {
 	uint64_t flushed_ms = engine->members.all[member].flushed_ms;
@@ -117,21 +118,21 @@ static void check_member(struct engine *engine, struct read_queue *queue, unsign
 		queue->cursor = TAILQ_FIRST(&queue->all);
 		for (request = queue->cursor; request != NULL; request = TAILQ_NEXT(request, entry))
 			if (request->member == member && request->sent_ms < flushed_ms)
-				reads_land(engine, queue, request);
+				reads_clear_in_flight(engine, queue, request);
 	}
 }
 
 static void check_queue(struct engine *engine, struct read_queue *queue)
 {
 	const struct request *oldest = oldest_in_flight(queue);
-	/* An operator's question to one member is not resent, because its answer (a page of a backup, a snapshot) may take a long time. */
-	if (oldest != NULL && (oldest->kind != REQUEST_STALE || !is_question(oldest)))
+	/* An operator's query to one member is not resent, because its reply (a page of a backup, a snapshot) may take a long time. */
+	if (oldest != NULL && (oldest->kind != REQUEST_STALE || !is_operator_query(oldest)))
 		check_member(engine, queue, oldest->member, oldest->sent_ms);
 	if (queue->orphans.bytes > 0)
 		check_member(engine, queue, queue->orphans.member, queue->orphans.sent_ms);
 }
 
-void reads_turn(struct engine *engine)
+void reads_tick(struct engine *engine)
 {
 	if (engine->members.leader != MEMBERS_NONE)
 		check_queue(engine, &engine->reads.linear);
@@ -141,7 +142,7 @@ void reads_turn(struct engine *engine)
 uint64_t reads_due_ms(const struct engine *engine, const struct read_queue *queue)
 {
 	const struct request *oldest = oldest_in_flight(queue);
-	uint64_t due_ms = lane_due_ms(&queue->lane, engine->now_ms);
+	uint64_t due_ms = retry_due_ms(&queue->retry, engine->now_ms);
 	if (oldest != NULL)
 		due_ms = min_u64(due_ms, loss_due_ms(engine, oldest->sent_ms));
 	return queue->orphans.bytes > 0 ? min_u64(due_ms, loss_due_ms(engine, queue->orphans.sent_ms)) : due_ms;
@@ -149,12 +150,12 @@ uint64_t reads_due_ms(const struct engine *engine, const struct read_queue *queu
 
 /* Replies ---------------------------------------------------------------------------------------------- */
 
-/* Returns the kind of the answer to a read, or ANSWER_NONE if the answer is malformed. */
+/* Returns the kind of the reply to a read, or ANSWER_NONE if the reply is malformed. */
 static enum answer_kind kind_of(const struct request *request, const struct kv_answer_body *answer)
 {
 	struct kv_results results;
 	struct kv_range_page page;
-	if (is_question(request))
+	if (is_operator_query(request))
 		return ANSWER_OK;
 	if (answer->size > KV_RESULTS_SIZE_MAX)
 		return ANSWER_NONE;
@@ -177,10 +178,10 @@ static void finish_read(struct engine *engine, struct request *request, const st
 	struct read_queue *queue = reads_queue_of(engine, request);
 	request->answer = (uint8_t)kind_of(request, answer);
 	if (request->answer == ANSWER_NONE)
-		return; /* a malformed answer is ignored, and the read is sent again later */
-	lane_worked(&queue->lane, engine->now_ms);
+		return; /* a malformed reply is ignored, and the read is resent later */
+	retry_record_success(&queue->retry, engine->now_ms);
 	byte_window_delivered(&queue->bytes, answer->size, engine->now_ms);
-	reads_land(engine, queue, request);
+	reads_clear_in_flight(engine, queue, request);
 	reads_withdraw(engine, request);
 	request->number = answer->number;
 	if (request->answer == ANSWER_OK) {
@@ -190,20 +191,20 @@ static void finish_read(struct engine *engine, struct request *request, const st
 	request_finish(engine, request, answer->data, answer->size);
 }
 
-/* Sends a refused read again: to the next leader, or after a pause. */
-static void retry(struct engine *engine, struct request *request, uint8_t cause)
+/* Retries a rejected read, either at the next leader or after a backoff. */
+static void retry_read(struct engine *engine, struct request *request, uint8_t cause)
 {
 	struct read_queue *queue = reads_queue_of(engine, request);
 	bool is_deposed = cause == KV_ANSWER_NOT_LEADER || cause == KV_ANSWER_LOST || cause == KV_ANSWER_UNKNOWN;
-	request->cause = queue->lane.refusal = cause;
-	reads_land(engine, queue, request);
+	request->cause = queue->retry.rejection = cause;
+	reads_clear_in_flight(engine, queue, request);
 	queue->cursor = TAILQ_FIRST(&queue->all);
 	if (request->kind == REQUEST_STALE && cause == KV_ANSWER_NOT_READY)
 		engine->members.all[request->member].lacks_data_until_ms = engine->now_ms + LACKS_DATA_MS;
 	if (request->kind == REQUEST_READ && is_deposed)
-		members_deny(engine, request->member);
-	else if (queue->lane.paused_until_ms <= engine->now_ms) /* an earlier refusal in the same frame may have begun the pause */
-		lane_pause(&queue->lane, engine->now_ms);
+		members_demote(engine, request->member);
+	else if (queue->retry.backoff_until_ms <= engine->now_ms) /* an earlier rejection in the same frame may have begun the pause */
+		retry_back_off(&queue->retry, engine->now_ms);
 }
 
 void reads_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer)
@@ -214,20 +215,20 @@ void reads_reply(struct engine *engine, unsigned member, uint64_t id, const stru
 	if (id == engine->reads.stale.orphans.id)
 		reads_forget_orphans(&engine->reads.stale);
 	if (request == NULL || request->id != id || request->member != member)
-		return; /* the read was sent again since, or its client is gone */
+		return; /* the read was resent since, or its client is gone */
 	bool is_invalid = answer->answer == KV_ANSWER_BAD_REQUEST || answer->answer == KV_ANSWER_REFUSED;
 	if (answer->answer != KV_ANSWER_UNKNOWN)
 		request->copies--;
-	if (answer->answer == KV_ANSWER_OK || answer->answer == KV_ANSWER_NOT_FOUND || (is_invalid && is_question(request))) {
+	if (answer->answer == KV_ANSWER_OK || answer->answer == KV_ANSWER_NOT_FOUND || (is_invalid && is_operator_query(request))) {
 		finish_read(engine, request, answer);
 	} else if (answer->answer == KV_ANSWER_BUSY && answer->status == KV_BUSY_TOO_LARGE) {
-		reads_land(engine, reads_queue_of(engine, request), request);
+		reads_clear_in_flight(engine, reads_queue_of(engine, request), request);
 		stream_defer(request, (uint32_t)min_u64(answer->number, KV_RESULTS_SIZE_MAX));
 	} else if (is_invalid) {
-		reads_land(engine, reads_queue_of(engine, request), request);
+		reads_clear_in_flight(engine, reads_queue_of(engine, request), request);
 		reads_withdraw(engine, request);
 		request_fail(engine, request, failure_of(engine, request, KV_ANSWER_BAD_REQUEST));
 	} else {
-		retry(engine, request, answer->answer);
+		retry_read(engine, request, answer->answer);
 	}
 }

@@ -1,4 +1,4 @@
-/* Creates requests, and tells whether two of them may touch the same key. */
+/* Creates requests, and checks whether two of them may touch the same key. */
 #include "kv/client/engine/request.h"
 
 #include "kv/client/base/key_space.h"
@@ -6,7 +6,7 @@
 
 #define MANY_KEYS 1u /* The key_hash of a request that may touch several keys. Real hashes are larger. */
 
-/* Returns the size of the call's steps or range. */
+/* Returns the size of the call's operations or range. */
 static size_t body_size(const struct request_call *call, const struct key_space *space)
 {
 	struct key_space_whole whole;
@@ -38,7 +38,7 @@ struct request *request_new(struct pool *pool, const struct request_call *call, 
 	size_t size = is_plain ? call->value.size : body_size(call, space);
 	size_t key_size = call->key.size > 0 ? space->prefix_size + call->key.size : 0;
 	raft_assert(key_size <= KV_KEY_SIZE_MAX && size <= KV_STEPS_SIZE_MAX);
-	struct request *request = pool_get(pool, sizeof(struct request) + key_size + size + call->notes_size, &capacity);
+	struct request *request = pool_get(pool, sizeof(struct request) + key_size + size + call->context_size, &capacity);
 	if (request == NULL)
 		return NULL;
 	raft_assert(capacity <= UINT32_MAX);
@@ -51,8 +51,8 @@ struct request *request_new(struct pool *pool, const struct request_call *call, 
 		.expected = call->expected,
 		.key_size = (uint16_t)key_size,
 		.value_size = (uint32_t)size,
-		.asked_size = (uint32_t)size,
-		.notes_size = call->notes_size,
+		.payload_size = (uint32_t)size,
+		.context_size = call->context_size,
 		.timeout_ms = call->timeout_ms,
 		.capacity = (uint32_t)capacity,
 	};
@@ -64,7 +64,7 @@ struct request *request_new(struct pool *pool, const struct request_call *call, 
 		put_bytes(request->bytes + key_size, call->value.data, size);
 	else
 		write_body(request, call, space);
-	put_bytes(request->bytes + key_size + size, call->notes, call->notes_size);
+	put_bytes(request->bytes + key_size + size, call->context, call->context_size);
 	return request;
 }
 
@@ -75,7 +75,7 @@ static uint32_t hash_key(const uint8_t *key, size_t size)
 
 static uint32_t hash_keys(const struct request *request)
 {
-	struct kv_steps steps = {.cursor = request->bytes, .size = request->asked_size};
+	struct kv_steps steps = {.cursor = request->bytes, .size = request->payload_size};
 	struct kv_step step;
 	uint32_t hash = 0;
 	if (request->key_size > 0)

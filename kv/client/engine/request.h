@@ -1,8 +1,8 @@
 /*
- * One request of a client on its way through the bridge, and the layout of the ids of requests to members.
+ * One request of a client while it passes through the bridge, and the layout of the ids of requests to members.
  *
- * A request belongs to its stream until its answer is handed out, and to the session until its outcome is known. It is freed when it has
- * left both.
+ * A request belongs to its stream until its reply is delivered, and to the session until its outcome is known. It is freed when it has left
+ * both.
  */
 #ifndef RAFT_KV_KV_CLIENT_ENGINE_REQUEST_H
 #define RAFT_KV_KV_CLIENT_ENGINE_REQUEST_H
@@ -23,40 +23,40 @@ struct stream;
 struct key_space;
 
 struct request {
-	struct request *next; /* in its stream */
-	/* the request queue of the client's connection; NULL if the connection is gone or no longer needs the answer */
+	struct request *next; /* the next request of the same stream */
+	/* the request queue of the client's connection; NULL if the connection is gone or no longer needs the reply */
 	struct stream *stream;
 	/* NULL unless the bridge itself makes this write to manage the keys that clients hold as locks. Such a write has no stream and
 	 * no deadline. */
 	struct own_write *own;
 	union {
 		struct window_write write;
-		uint64_t ttl_ms; /* of a REQUEST_HOLD */
+		uint64_t ttl_ms; /* the TTL of a REQUEST_HOLD */
 		struct {	 /* fields that only reads and status requests use */
 			TAILQ_ENTRY(request) entry;
-			uint64_t id;		/* the id with which the read was last sent; 0: the read is not in flight */
-			uint32_t expected_size; /* the size of the answer, estimated from earlier answers */
-			uint16_t copies;	/* the number of times the read was sent, minus the number of refusals */
+			uint64_t id;		/* the id with which the read was last sent, or 0 if the read is not in flight */
+			uint32_t expected_size; /* the size of the reply, estimated from earlier replies */
+			uint16_t copies;	/* the number of times the read was sent, minus the number of rejections */
 			uint8_t member;		/* the member to which the read was last sent */
 		};
 	};
-	/* the timer for the request's timeout; it runs while the request waits for room in the session, and again while it is there */
+	/* the timer for the request's timeout; it runs while the request waits for capacity in the session, and again while it is there */
 	struct deadline deadline;
 	uint64_t arrived_ms;
 	uint64_t sent_ms;  /* when the latest copy was sent */
 	uint64_t expected; /* for cas, the expected revision; for a hold, the time to wait for the key, in ms */
-	/* the number that the answer to this request carries, usually a revision; its meaning depends on the kind of answer */
+	/* the number that the reply to this request carries, usually a revision; its meaning depends on the kind of reply */
 	uint64_t number;
 	uint64_t total; /* the number of keys that a delete by prefix has removed so far */
 	struct line_problem problem;
-	uint8_t *kept; /* a copy of the answer's data, kept until all earlier requests are answered; allocated from the pool */
-	uint32_t kept_size, kept_capacity;
-	uint32_t key_hash; /* A hash of the key, used to make a write wait for earlier reads of that key; 0: not computed yet. */
-	/* the size of the request's payload (a value, transaction steps or a range), which follows the key in bytes[] */
-	uint32_t asked_size;
-	uint32_t value_size;   /* the number of bytes sent after the key: asked_size, or 0 once the write is replaced by a no-op */
-	uint32_t window_bytes; /* what the request takes of its byte window while it is in the session */
-	uint32_t notes_size;   /* the size of the codec's private data, which is stored at the end of bytes[] */
+	uint8_t *buffered; /* a copy of the reply's data, kept until all earlier requests are answered; allocated from the pool */
+	uint32_t buffered_size, buffered_capacity;
+	uint32_t key_hash; /* A hash of the key, used to make a write wait for earlier reads of that key, or 0 if it is not computed yet. */
+	/* the size of the request's payload (a value, transaction operations or a range), which follows the key in bytes[] */
+	uint32_t payload_size;
+	uint32_t value_size;   /* the number of bytes sent after the key: payload_size, or 0 once the write is replaced by a no-op */
+	uint32_t window_bytes; /* the bytes that the request occupies in its byte window while it is in the session */
+	uint32_t context_size; /* the size of the codec's private data, which is stored at the end of bytes[] */
 	uint32_t capacity;     /* the allocated size of this object, which pool_put needs */
 	/* The fields from timeout_ms to `repeats` are copies of the fields with the same names in struct request_call. */
 	uint32_t timeout_ms;
@@ -64,16 +64,16 @@ struct request {
 	bool repeats;
 	uint8_t answer; /* enum answer_kind */
 	uint16_t key_size;
-	uint8_t cause; /* why a member last refused the request (enum kv_answer); 0: no member has */
-	bool returns; /* The answer to this write contains stored values. The members keep them until the bridge acknowledges the answer. */
-	bool urgent;  /* the write renews a lease, so it gets a session of its own on the control connection */
+	uint8_t cause; /* why a member last rejected the request (enum kv_answer), or 0 if none has */
+	bool returns;  /* The reply to this write contains stored values. The members keep them until the bridge acknowledges the reply. */
+	bool urgent;   /* the write renews a lease, so it gets a session of its own on the control connection */
 	uint8_t session; /* the slot of the write's session */
-	bool paced;	 /* the write was held back, because the writes of its stream are expensive */
+	bool throttled;	 /* the write was held back by backpressure, because the writes of its stream are expensive */
 	bool in_session;
 	bool overdue;	    /* the request has waited a whole timeout to be submitted */
-	uint8_t full;	    /* why the store last had no room for the write (enum full) */
-	bool again;	    /* the read must be sent again (stream.c, rule 3) */
-	bool reads_lock;    /* the read may show a key that its own stream holds, so its answer needs lease_has_margin */
+	uint8_t full;	    /* which limit of the store last rejected the write (enum full) */
+	bool resend;	    /* the read must be resent (stream.c, rule 3) */
+	bool reads_lock;    /* the read may show a key that its own stream holds, so its reply needs lease_has_margin */
 	bool follows_write; /* an earlier write of the same connection was unanswered when this request arrived */
 	/* The request's timeout counts from a time before its submission. The bridge backdates timeouts while similar requests are
 	 * failing, so that a whole pipeline fails at once. */
@@ -99,12 +99,12 @@ static inline bool is_read(const struct request *request)
 	return request->kind == REQUEST_READ || request->kind == REQUEST_STALE;
 }
 
-/* Builds the answer to the request, in the form that the connection's codec takes. */
+/* Builds the reply to the request, in the form that the connection's codec expects. */
 static inline struct answer request_answer(const struct request *request, const void *data, uint32_t size)
 {
 	const uint8_t *body = request->bytes + request->key_size;
 	return (struct answer){.kind = (enum answer_kind)request->answer,
-			       .asked = (enum request_kind)request->kind,
+			       .request_kind = (enum request_kind)request->kind,
 			       .form = request->form,
 			       .number = request->number,
 			       .total = request->total,
@@ -112,9 +112,9 @@ static inline struct answer request_answer(const struct request *request, const 
 			       .data = data,
 			       .size = size,
 			       .body = body,
-			       .body_size = request->asked_size,
-			       .notes = body + request->asked_size,
-			       .notes_size = request->notes_size};
+			       .body_size = request->payload_size,
+			       .context = body + request->payload_size,
+			       .context_size = request->context_size};
 }
 
 /* Frees the request if neither its stream nor the session holds it. */
@@ -122,21 +122,21 @@ static inline void request_release(struct pool *pool, struct request *request)
 {
 	if (request->in_session || request->stream != NULL)
 		return;
-	if (request->kept != NULL)
-		pool_put(pool, request->kept, request->kept_capacity);
+	if (request->buffered != NULL)
+		pool_put(pool, request->buffered, request->buffered_capacity);
 	pool_put(pool, request, request->capacity);
 }
 
 /* A request to a member has a 64-bit id, whose top three bits are one of these types. The other bits depend on the type. */
 enum request_id_type {
-	ID_MEMBERS = 0,	 /* questions of members.c */
+	ID_MEMBERS = 0,	 /* the id belongs to a query of members.c */
 	ID_REGISTER = 1, /* the id holds the session's slot (7 bits) and incarnation (5 bits) */
-	ID_WRITE = 2,	 /* the id holds the same, an epoch (12 bits) and a sequence number (37 bits) */
+	ID_WRITE = 2,	 /* the id holds the session's slot and incarnation, an epoch (12 bits) and a sequence number (37 bits) */
 	ID_READ = 3,	 /* the id holds a counter, whose low bits are the read's slot in the engine's table */
-	ID_STATUS = 4,	 /* the low bits of the id count the rounds of status requests */
+	ID_STATUS = 4,	 /* the low bits of the id count the status polls */
 	ID_WATCH = 5,	 /* the id holds a counter and the watch's slot (8 bits) */
 	ID_PROBE = 6,	 /* the id holds the time at which loss.c sent the probe */
-	ID_OWNER = 7,	 /* engine_ask */
+	ID_OWNER = 7,	 /* the id comes from the caller of engine_ask */
 };
 #define ID_TYPE_SHIFT 61u
 #define ID_REST_MASK ((UINT64_C(1) << ID_TYPE_SHIFT) - 1)

@@ -1,14 +1,15 @@
-/* Carries writes to the leader and back, in sessions of the store. window.h has the states of a write, and the section "Writes" of
- * kv/client/README.md has the reasons. */
+/* Sends writes to the leader in client sessions, which deduplicate retries, and handles their replies. window.h has the states of a write,
+ * and the section "Writes" of kv/client/README.md has the reasons. */
 #include "kv/client/engine/internal.h"
 
 #include <stdio.h>
 #include <syslog.h>
 
-/* After the cluster has refused a published message, none is sent for this long, because each refusal delays all writes. */
+/* After the cluster has rejected a published message, none is sent for this long, because each rejection delays all writes. */
 #define MUTED_MS 1000u
-#define WRITES_ALONE 16	   /* after a marked refusal, this many writes of the stream are sent one at a time */
-#define YIELDED UINT64_MAX /* in session->yielding: the refused write has made way, and waits for the pause to end */
+#define SERIAL_WRITES 16 /* after a rejection with the backpressure flag, this many writes of the stream are sent one at a time */
+/* In session->yielding, this means that the rejected write has let others pass, and waits for the backoff to end. */
+#define YIELDED UINT64_MAX
 /* Leaders before 0.5 may answer a probe (loss.c) before they commit earlier writes. Their commits are assumed to take at most this long. */
 #define UNORDERED_COMMIT_MS 4000U
 
@@ -47,7 +48,7 @@ void sessions_stop(struct engine *engine)
 
 /* Replaces a numbered write by a no-op, because the members accept no gap in the numbers. If an earlier copy of the write was applied,
  * the members answer the no-op with the result of that copy. */
-static void make_nothing(struct engine *engine, struct request *request)
+static void replace_with_noop(struct engine *engine, struct request *request)
 {
 	session_of(engine, request)->window.numbered_bytes -= request->write.size - KV_COMMAND_HEADER_SIZE;
 	request->write.size = KV_COMMAND_HEADER_SIZE;
@@ -61,11 +62,12 @@ void session_fail(struct engine *engine, struct request *request, uint8_t cause)
 {
 	enum window_verdict verdict = window_expire(&session_of(engine, request)->window, &request->write);
 	request_fail(engine, request, verdict == WINDOW_UNKNOWN ? unknown : failure_of(engine, request, cause));
-	/* A value is never sent again after "unknown". It may be what made the write time out, and its client no longer waits for it. */
+	/* A value is never resent after the error "unknown". Its size may have caused the timeout, and its client no longer waits for
+	 * it. */
 	if (verdict == WINDOW_FAILED)
 		end_write(engine, &request->write);
 	else
-		make_nothing(engine, request);
+		replace_with_noop(engine, request);
 }
 
 /* Sending ---------------------------------------------------------------------------------------------- */
@@ -96,7 +98,7 @@ bool session_add(struct engine *engine, struct session *session, unsigned leader
 	struct window *window = &session->window;
 	struct window_write *write;
 	if (window_is_empty(window) || session->lost != SESSION_KNOWN || session->registers || engine->members.unconfirmed ||
-	    engine->now_ms < session->lane.paused_until_ms)
+	    engine->now_ms < session->retry.backoff_until_ms)
 		return true;
 	if (session->id == 0)
 		return add_register(engine, session, leader);
@@ -134,36 +136,36 @@ static void restart_writes(struct engine *engine, struct session *session)
 	engine->counters.restarts++;
 }
 
-/* Sends all unanswered writes again after a pause. */
-static void pause_writes(struct engine *engine, struct session *session)
+/* Resends all unacknowledged writes after a backoff. */
+static void back_off_writes(struct engine *engine, struct session *session)
 {
 	restart_writes(engine, session);
-	lane_pause(&session->lane, engine->now_ms);
+	retry_back_off(&session->retry, engine->now_ms);
 }
 
-/* Pacing ---------------------------------------------------------------------------------------------- */
+/* Backpressure ---------------------------------------------------------------------------------------- */
 
 /* A write of 50 bytes can make every member rewrite a megabyte, or wait because a quota is nearly full. That delays all later writes of the
- * session, so the leader marks its reply. Each mark halves the number of writes that the stream may have in flight, and each other
- * success adds one. So a stream has one or two such writes in flight, however many cheap ones are between them. */
-static void pace(struct stream *stream, const struct kv_answer_body *answer)
+ * session, so the leader sets a backpressure flag in its reply. Each flag halves the number of writes that the stream may have in flight,
+ * and each other success adds one (AIMD). So a stream has one or two such writes in flight, however many cheap ones are between them. */
+static void apply_backpressure(struct stream *stream, const struct kv_answer_body *answer)
 {
 	if (answer->pace)
-		stream->write_limit = answer->answer == KV_ANSWER_BUSY ? -WRITES_ALONE : stream->write_limit / 2;
+		stream->write_limit = answer->answer == KV_ANSWER_BUSY ? -SERIAL_WRITES : stream->write_limit / 2;
 	else if (answer->answer == KV_ANSWER_OK && stream->write_limit < REQUESTS_MAX)
 		stream->write_limit++;
 }
 
-/* Lets the writes of other streams overtake a write that the leader has refused and marked (session->yielding). That is possible once
- * neither this write nor a later one can be in a log. A stream with such a write keeps only its oldest request in the session, behind the
- * writes of other streams. These need not wait for the end of the pause. */
-static void make_way(struct engine *engine, struct session *session)
+/* Lets the writes of other streams overtake a write that the leader has rejected with the backpressure flag (session->yielding). That is
+ * possible once neither this write nor a later one can be in a log. A stream with such a write keeps only its oldest request in the
+ * session, after the writes of other streams. Those writes need not wait for the end of the backoff. */
+static void let_others_overtake(struct engine *engine, struct session *session)
 {
 	struct window *window = &session->window;
-	struct retry_state *lane = &session->lane;
+	struct retry_state *retry = &session->retry;
 	struct window_queue last = TAILQ_HEAD_INITIALIZER(last);
 	struct window_write *write, *kept = NULL;
-	while (window_spare(window) != NULL)
+	while (window_reusable(window) != NULL)
 		if ((write = window_pop(window)) != NULL)
 			end_write(engine, write);
 	if (window->tail > session->yielding)
@@ -173,9 +175,9 @@ static void make_way(struct engine *engine, struct session *session)
 		struct request *request = request_of_write(write);
 		if (request->stream == NULL || request->stream->write_limit > 0) {
 			kept = write;
-			lane->paused_until_ms = 0;
+			retry->backoff_until_ms = 0;
 		} else if (request != request->stream->head) {
-			stream_take_back(request);
+			stream_requeue(request);
 		} else {
 			TAILQ_REMOVE(&window->waiting, write, entry);
 			TAILQ_INSERT_TAIL(&last, write, entry);
@@ -203,7 +205,7 @@ static bool leave_session(struct engine *engine, struct session *session)
 		request_fail(engine, request_of_write(write), unknown);
 		end_write(engine, write);
 	}
-	engine_log(engine, (struct engine_note){.level = LOG_NOTICE, .event = "session-expired"},
+	engine_log(engine, (struct engine_log_entry){.level = LOG_NOTICE, .event = "session-expired"},
 		   "session %llu %s; registering a new session", (unsigned long long)session->id, why[session->lost]);
 	bool is_other_cluster = session->lost == SESSION_FOREIGN || session->lost == SESSION_BROKEN;
 	session->lost = SESSION_KNOWN;
@@ -214,7 +216,7 @@ static bool leave_session(struct engine *engine, struct session *session)
 	return is_other_cluster;
 }
 
-/* Leaves the sessions, because another bridge may get the same session numbers in the new cluster. */
+/* Abandons the sessions, because another bridge may get the same session ids in the new cluster. */
 bool sessions_forget(struct engine *engine)
 {
 	bool had_session = false;
@@ -233,14 +235,14 @@ bool sessions_follow_leader(struct engine *engine)
 	bool is_other_cluster = false;
 	for (unsigned k = 0; k < engine->sessions.n; k++) {
 		struct session *session = engine->sessions.all[k];
-		lane_follow_leader(&session->lane);
+		retry_follow_leader(&session->retry);
 		restart_writes(engine, session);
 		is_other_cluster |= session->lost != SESSION_KNOWN && leave_session(engine, session);
 	}
 	return is_other_cluster;
 }
 
-/* Turns ------------------------------------------------------------------------------------------------ */
+/* Timers ----------------------------------------------------------------------------------------------- */
 
 static bool is_in_flight(const struct session *session)
 {
@@ -268,24 +270,25 @@ static bool has_lost_request(struct engine *engine, const struct session *sessio
 	       (engine->members.orders_reads || engine->now_ms >= sent_ms + UNORDERED_COMMIT_MS);
 }
 
-static bool session_turn(struct engine *engine, struct session *session)
+static bool session_tick(struct engine *engine, struct session *session)
 {
 	if (has_lost_request(engine, session))
 		restart_writes(engine, session);
 	if (session->window.head >= SEQUENCE_END || (session->lost != SESSION_KNOWN && session->window.n_in_flight == 0))
 		return leave_session(engine, session);
-	if (engine->now_ms >= session->lane.paused_until_ms)
-		session->yielding = 0; /* the refused write is resent now, so other writes can overtake it only after it is refused again */
+	if (engine->now_ms >= session->retry.backoff_until_ms)
+		/* The rejected write is resent now, so other writes can overtake it only after it is rejected again. */
+		session->yielding = 0;
 	if (session->yielding != 0)
-		make_way(engine, session);
+		let_others_overtake(engine, session);
 	return false;
 }
 
-bool sessions_turn(struct engine *engine)
+bool sessions_tick(struct engine *engine)
 {
 	bool is_other_cluster = false;
 	for (unsigned k = 0; k < engine->sessions.n; k++)
-		is_other_cluster |= session_turn(engine, engine->sessions.all[k]);
+		is_other_cluster |= session_tick(engine, engine->sessions.all[k]);
 	return is_other_cluster;
 }
 
@@ -294,7 +297,7 @@ uint64_t sessions_due_ms(const struct engine *engine)
 	uint64_t due_ms = UINT64_MAX;
 	for (unsigned k = 0; k < engine->sessions.n; k++) {
 		const struct session *session = engine->sessions.all[k];
-		due_ms = min_u64(due_ms, lane_due_ms(&session->lane, engine->now_ms));
+		due_ms = min_u64(due_ms, retry_due_ms(&session->retry, engine->now_ms));
 		if (is_in_flight(session))
 			due_ms = min_u64(due_ms, loss_due_ms(engine, oldest_sent_ms(session)));
 	}
@@ -335,9 +338,10 @@ static bool finish_transaction(struct engine *engine, struct request *request, c
 static void finish_write(struct engine *engine, struct request *request, const struct kv_answer_body *answer)
 {
 	struct session *session = session_of(engine, request);
-	uint64_t failing_since_ms = request->answer != ANSWER_NONE ? session->lane.failing_since_ms : 0;
-	lane_worked(&session->lane, engine->now_ms);
-	session->lane.failing_since_ms = failing_since_ms; /* a write whose client was told an error does not end a series of failures */
+	uint64_t failing_since_ms = request->answer != ANSWER_NONE ? session->retry.failing_since_ms : 0;
+	retry_record_success(&session->retry, engine->now_ms);
+	/* A write whose client has already got an error does not end a series of failures. */
+	session->retry.failing_since_ms = failing_since_ms;
 	byte_window_delivered(&engine->sessions.bytes, request->write.size, engine->now_ms);
 	window_done(&session->window, &request->write);
 	if (request->answer == ANSWER_NONE && answer->status >= KV_DONE) {
@@ -354,88 +358,88 @@ static void finish_write(struct engine *engine, struct request *request, const s
 	end_write(engine, &request->write);
 }
 
-/* Writes that were refused ----------------------------------------------------------------------------- */
+/* Writes that were rejected ---------------------------------------------------------------------------- */
 
-/* Notes that one copy of the write has had no effect. Returns true if all unanswered writes must be sent again. */
-static bool reject_write(struct engine *engine, struct request *request, uint64_t epoch, uint8_t cause)
+/* Records that one copy of the write has had no effect. Returns true if all unacknowledged writes must be resent. */
+static bool record_rejection(struct engine *engine, struct request *request, uint64_t epoch, uint8_t cause)
 {
 	struct session *session = session_of(engine, request);
-	request->cause = session->lane.refusal = cause;
+	request->cause = session->retry.rejection = cause;
 	return window_reject(&session->window, &request->write, epoch);
 }
 
-/* Handles a write that will never be accepted. A no-op replaces it, because the members would otherwise refuse it and all later writes for
- * ever. A transaction that publishes messages is first retried without them, because clusters below KV_COMMAND_LEVEL_MESSAGE refuse them.
- */
-static void refuse_write(struct engine *engine, struct request *request, uint64_t epoch)
+/* Handles a write that will never be accepted. A no-op replaces it, because the members would otherwise reject it and all later writes
+ * forever. A transaction that publishes messages is first retried without them, because clusters below KV_COMMAND_LEVEL_MESSAGE reject
+ * them. */
+static void reject_for_good(struct engine *engine, struct request *request, uint64_t epoch)
 {
-	static const struct line_problem taken_before = {
+	static const struct line_problem accepted_before = {
 		.error = LINE_E_UNKNOWN,
 		.text = "a member rejected the write, but an earlier leader may have accepted it. Read the key before you write it again"};
-	/* A write that times out later must not blame this refusal, so the cause is "not the leader", which has no error of its own. */
-	if (reject_write(engine, request, epoch, KV_ANSWER_NOT_LEADER))
-		pause_writes(engine, session_of(engine, request));
+	/* A write that times out later must not report this rejection, so the cause is "not the leader", which has no error of its own. */
+	if (record_rejection(engine, request, epoch, KV_ANSWER_NOT_LEADER))
+		back_off_writes(engine, session_of(engine, request));
 	bool in_doubt = request->write.copies > 0;
-	if (!in_doubt && request->operation == KV_TRANSACTION && kv_steps_mute(request->bytes, request->asked_size)) {
+	if (!in_doubt && request->operation == KV_TRANSACTION && kv_steps_mute(request->bytes, request->payload_size)) {
 		engine->sessions.muted_until_ms = engine->now_ms + MUTED_MS;
 		return;
 	}
-	request_fail(engine, request, in_doubt ? taken_before : failure_of(engine, request, KV_ANSWER_BAD_REQUEST));
+	request_fail(engine, request, in_doubt ? accepted_before : failure_of(engine, request, KV_ANSWER_BAD_REQUEST));
 	request->write.abandoned = request->write.abandoned || in_doubt;
-	make_nothing(engine, request);
+	replace_with_noop(engine, request);
 }
 
-/* Fails a write at once because the store is full. Waiting would hold up the deletes that follow it. */
-static void take_store_full(struct engine *engine, struct request *request, uint64_t epoch, const struct kv_answer_body *answer)
+/* Fails a write at once because the store is full. Waiting would block the deletes that follow it. */
+static void handle_store_full(struct engine *engine, struct request *request, uint64_t epoch, const struct kv_answer_body *answer)
 {
 	request->full = answer->size > 0 ? FULL_QUOTA : FULL_STORE;
 	if (answer->status == KV_FULL_NO_TIME)
 		request->full = FULL_NO_TIME;
-	/* Resend the later writes without a pause, because they may come from an application whose quota is not full. */
-	if (reject_write(engine, request, epoch, CAUSE_STORE_FULL))
+	/* Resend the later writes without a pause, because they may come from a tenant whose quota is not full. */
+	if (record_rejection(engine, request, epoch, CAUSE_STORE_FULL))
 		restart_writes(engine, session_of(engine, request));
 	if (request->write.copies > 0)
-		make_nothing(engine, request);
+		replace_with_noop(engine, request);
 	else if (!request->write.voided && !request->write.abandoned)
 		session_fail(engine, request, CAUSE_STORE_FULL);
 }
 
-/* Handles a write that the leader has refused for now: all writes are retried after a pause. */
-static void take_no_room(struct engine *engine, struct request *request, uint64_t epoch, uint8_t cause)
+/* Handles a write that the leader has rejected temporarily. All writes are retried after a backoff. */
+static void handle_busy(struct engine *engine, struct request *request, uint64_t epoch, uint8_t cause)
 {
-	const struct retry_state *lane = lane_of(engine, request);
-	if (reject_write(engine, request, epoch, cause))
-		pause_writes(engine, session_of(engine, request));
+	const struct retry_state *retry = retry_state_of(engine, request);
+	if (record_rejection(engine, request, epoch, cause))
+		back_off_writes(engine, session_of(engine, request));
 	if (request->write.copies > 0 || !deadline_is_set(&request->deadline))
 		return;
-	/* While the disk stays full, writes fail at once, so that reads go on. */
-	bool stays_full = cause == KV_ANSWER_DISK_FULL && lane->failed;
-	/* A write that returns stored values may be refused only because earlier such writes are pending. It gets more time if they
+	/* While the disk stays full, writes fail at once, so that reads continue. */
+	bool stays_full = cause == KV_ANSWER_DISK_FULL && retry->failed;
+	/* A write that returns stored values may be rejected only because earlier such writes are pending. It gets more time if they
 	 * succeed. */
 	request->aged |= request->returns && !stays_full;
-	/* The write also fails early if a retry could not be answered in time, because its client would then be told "unknown". Only the
-	 * deadline moves here, because the rest of this frame may refuse later writes too. */
-	if (stays_full || request->deadline.ms <= lane_next_answer_ms(lane, engine->now_ms))
+	/* The write also fails early if a retry could not be answered in time, because its client would then get the error "unknown". Only
+	 * the deadline moves here, because the rest of this frame may reject later writes too. */
+	if (stays_full || request->deadline.ms <= retry_next_reply_ms(retry, engine->now_ms))
 		deadlines_set(&engine->deadlines, &request->deadline, engine->now_ms);
 }
 
-/* Handles an answer that shows that the members' state of the session is wrong, or that another bridge has the same session id. That can
- * happen after the cluster was founded again. */
+/* Handles a reply that shows that the members' state of the session is wrong, or that another bridge has the same session id. That can
+ * happen after the cluster was bootstrapped again. */
 static void break_session(struct engine *engine, struct request *request, uint64_t epoch, const char *why)
 {
 	struct session *session = session_of(engine, request);
 	if (session->lost == SESSION_KNOWN)
-		engine_log(engine, (struct engine_note){.level = LOG_ERR, .event = "session-broken"},
+		engine_log(engine, (struct engine_log_entry){.level = LOG_ERR, .event = "session-broken"},
 			   "session %llu: the members rejected write %llu, because %s; registering a new session",
 			   (unsigned long long)session->id, (unsigned long long)request->write.sequence, why);
-	(void)reject_write(engine, request, epoch, KV_ANSWER_OK); /* nothing is resent, because the session will be replaced */
+	(void)record_rejection(engine, request, epoch, KV_ANSWER_OK); /* nothing is resent, because the session will be replaced */
 	session->lost = SESSION_BROKEN;
 }
 
-static void take_executed(struct engine *engine, struct request *request, uint64_t epoch, const struct kv_answer_body *answer)
+static void handle_executed(struct engine *engine, struct request *request, uint64_t epoch, const struct kv_answer_body *answer)
 {
 	struct session *session = session_of(engine, request);
-	switch ((enum kv_status)answer->status) { /* kv_reply_decode refuses other values */
+	switch ((enum kv_status)answer->status) { /* kv_reply_decode rejects other values */
 	case KV_OK:
 	case KV_NOT_FOUND:
 	case KV_CAS_MISMATCH:
@@ -443,62 +447,63 @@ static void take_executed(struct engine *engine, struct request *request, uint64
 	case KV_CHECK_FAILED:
 	case KV_RESULTS_GONE:
 		if (session->yielding ==
-		    YIELDED) /* The write has made room, so the writes that yield need not wait for the pause to end. */
-			session->lane.paused_until_ms = 0;
+		    YIELDED) /* The write has freed capacity, so the yielding writes need not wait for the backoff to end. */
+			session->retry.backoff_until_ms = 0;
 		finish_write(engine, request, answer);
 		break;
 	case KV_NO_SESSION:
-		(void)reject_write(engine, request, epoch, KV_ANSWER_OK); /* nothing is resent, because the session will be replaced */
+		(void)record_rejection(engine, request, epoch, KV_ANSWER_OK); /* nothing is resent, because the session will be replaced */
 		if (session->lost == SESSION_KNOWN)
 			session->lost = SESSION_EXPIRED;
 		break;
-	case KV_OUT_OF_ORDER: /* an earlier write was refused or did not reach the log; `number` is the write that the members expect */
+	case KV_OUT_OF_ORDER: /* an earlier write was rejected or did not reach the log; `number` is the write that the members expect */
 		if (epoch == session->window.epoch && request->write.in_flight &&
 		    (answer->number < session->window.head || answer->number > request->write.sequence))
 			break_session(engine, request, epoch, "they expect a different sequence number");
 		else
-			take_no_room(engine, request, epoch, KV_ANSWER_BUSY);
+			handle_busy(engine, request, epoch, KV_ANSWER_BUSY);
 		break;
 	case KV_WINDOW_FULL:
-		take_no_room(engine, request, epoch, KV_ANSWER_BUSY);
+		handle_busy(engine, request, epoch, KV_ANSWER_BUSY);
 		break;
 	case KV_ALREADY_ACKNOWLEDGED:
 		break_session(engine, request, epoch, "another client uses the session and has acknowledged it");
 		break;
 	case KV_BAD_COMMAND:
-		refuse_write(engine, request, epoch);
+		reject_for_good(engine, request, epoch);
 		break;
 	}
 }
 
 /* Replies ---------------------------------------------------------------------------------------------- */
 
-static void take_write(struct engine *engine, struct session *session, unsigned member, uint64_t id, const struct kv_answer_body *answer)
+static void handle_write_reply(struct engine *engine, struct session *session, unsigned member, uint64_t id,
+			       const struct kv_answer_body *answer)
 {
 	struct window *window = &session->window;
 	struct window_write *write = window_find(window, id & ((UINT64_C(1) << ID_EPOCH_SHIFT) - 1));
 	if (((id >> ID_INCARNATION_SHIFT) & 31) != (session->incarnation & 31) || write == NULL)
 		return; /* the write belongs to an earlier session, or is answered already */
 	struct request *request = request_of_write(write);
-	/* An id holds only the low 12 bits of the epoch. They are enough to tell whether the reply belongs to the current epoch. */
+	/* An id holds only the low 12 bits of the epoch. They are enough to decide whether the reply belongs to the current epoch. */
 	uint64_t epoch = ((id >> ID_EPOCH_SHIFT) & 0xfff) == (window->epoch & 0xfff) ? window->epoch : window->epoch - 1;
 	if (request->stream != NULL)
-		pace(request->stream, answer);
+		apply_backpressure(request->stream, answer);
 	switch ((enum kv_answer)answer->answer) {
 	case KV_ANSWER_OK:
-		/* Resend reads that went to another member. That member may have executed them before this write, and answers from
+		/* Resend reads that went to another member. That member may have executed them before this write, and replies from
 		 * different members arrive in any order. */
 		if (engine->reads.linear.n_in_flight > 0 && member != engine->reads.linear.member)
 			reads_restart(engine, &engine->reads.linear, MEMBERS_NONE);
-		take_executed(engine, request, epoch, answer);
+		handle_executed(engine, request, epoch, answer);
 		break;
 	case KV_ANSWER_NOT_LEADER:
-		if (reject_write(engine, request, epoch, KV_ANSWER_NOT_LEADER))
-			members_deny(engine, member);
+		if (record_rejection(engine, request, epoch, KV_ANSWER_NOT_LEADER))
+			members_demote(engine, member);
 		break;
 	case KV_ANSWER_UNKNOWN:
 		if (window_doubt(window, write, epoch))
-			members_deny(engine, member);
+			members_demote(engine, member);
 		break;
 	case KV_ANSWER_DISK_FULL:
 	case KV_ANSWER_BUSY:
@@ -506,45 +511,45 @@ static void take_write(struct engine *engine, struct session *session, unsigned 
 		if (answer->pace && answer->answer == KV_ANSWER_BUSY && epoch == window->epoch)
 			session->yielding = write->sequence;
 		if (answer->answer == KV_ANSWER_DISK_FULL && answer->number == KV_FULL_STORE)
-			take_store_full(engine, request, epoch, answer);
+			handle_store_full(engine, request, epoch, answer);
 		else
-			take_no_room(engine, request, epoch, answer->answer);
+			handle_busy(engine, request, epoch, answer->answer);
 		break;
 	case KV_ANSWER_BAD_REQUEST:
-		refuse_write(engine, request, epoch);
+		reject_for_good(engine, request, epoch);
 		break;
 	case KV_ANSWER_NOT_FOUND:
 	case KV_ANSWER_LOST:
 	case KV_ANSWER_REFUSED:
-		break; /* a member never gives these answers to a write, so they are ignored */
+		break; /* a member never gives these replies to a write, so they are ignored */
 	}
 }
 
-static void take_register(struct engine *engine, struct session *session, unsigned member, const struct kv_answer_body *answer)
+static void handle_register_reply(struct engine *engine, struct session *session, unsigned member, const struct kv_answer_body *answer)
 {
-	struct retry_state *lane = &session->lane;
+	struct retry_state *retry = &session->retry;
 	struct window_write *write;
 	session->registers = false;
 	if (answer->answer == KV_ANSWER_DISK_FULL || answer->answer == KV_ANSWER_BUSY)
-		/* if the writes that wait for the session's registration time out, they report this refusal as the cause */
-		lane->refusal = answer->answer;
+		/* if the writes that wait for the session's registration time out, they report this rejection as the cause */
+		retry->rejection = answer->answer;
 	if (answer->answer == KV_ANSWER_OK && answer->status == KV_OK && answer->number != 0) {
 		session->id = answer->number;
 		engine->counters.sessions++;
-		lane->n_pauses = 0;
-		engine_log(engine, (struct engine_note){.level = LOG_INFO, .event = "session-registered"}, "registered session %llu",
+		retry->n_backoffs = 0;
+		engine_log(engine, (struct engine_log_entry){.level = LOG_INFO, .event = "session-registered"}, "registered session %llu",
 			   (unsigned long long)session->id);
-	} else if (answer->answer == KV_ANSWER_REFUSED) { /* this host's access key does not allow writing */
+	} else if (answer->answer == KV_ANSWER_REFUSED) { /* this host's credential does not allow writing */
 		(void)snprintf(engine->sessions.denied, sizeof engine->sessions.denied, "the member rejected the request: %.*s",
 			       (int)answer->size, (const char *)answer->data);
 		while ((write = TAILQ_FIRST(&session->window.waiting)) != NULL)
 			session_fail(engine, request_of_write(write), KV_ANSWER_REFUSED);
 	} else if (answer->answer == KV_ANSWER_NOT_LEADER || answer->answer == KV_ANSWER_UNKNOWN) {
-		members_deny(engine, member);
+		members_demote(engine, member);
 	} else if (answer->answer == KV_ANSWER_BAD_REQUEST && !session->plain) {
 		session->plain = true; /* register again without a nonce, because the cluster's feature level does not support nonces */
 	} else {
-		pause_writes(engine, session);
+		back_off_writes(engine, session);
 	}
 }
 
@@ -554,7 +559,7 @@ void session_reply(struct engine *engine, unsigned member, uint64_t id, const st
 	if (session == NULL)
 		return;
 	if (request_id_type(id) == ID_WRITE)
-		take_write(engine, session, member, id, answer);
+		handle_write_reply(engine, session, member, id, answer);
 	else if (id == id_of(session, ID_REGISTER) && session->id == 0)
-		take_register(engine, session, member, answer);
+		handle_register_reply(engine, session, member, answer);
 }

@@ -1,4 +1,4 @@
-/* Answers a client's `health` and `status`. For the latter, it asks every member for its facts, and writes one line for each. */
+/* Answers a client's `health` and `status` requests. For `status`, it polls every member and writes one line for each. */
 #include "kv/client/engine/internal.h"
 
 #include "common/base/minmax.h"
@@ -30,7 +30,7 @@ static void ask_members(struct engine *engine)
 		status->asked[k] = true;
 		status->deadline_ms = max_u64(status->deadline_ms, engine->now_ms + STATUS_WAIT_MS);
 		/* A failure is ignored, because the status then shows that member as silent. */
-		(void)members_ask(engine, k, request_id(ID_STATUS, status->round), KV_REQUEST_STATUS, NULL, 0);
+		(void)members_ask(engine, k, request_id(ID_STATUS, status->poll), KV_REQUEST_STATUS, NULL, 0);
 	}
 }
 
@@ -45,7 +45,7 @@ void status_submit(struct engine *engine, struct request *request)
 	request->in_session = true;
 	if (request != TAILQ_FIRST(&status->requests))
 		return;
-	status->round++;
+	status->poll++;
 	status->deadline_ms = engine->now_ms + STATUS_WAIT_MS;
 	memset(status->asked, 0, sizeof status->asked);
 	memset(status->answered, 0, sizeof status->answered);
@@ -55,7 +55,7 @@ void status_submit(struct engine *engine, struct request *request)
 void status_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
 	struct status *status = &engine->status;
-	if ((id & ID_REST_MASK) == status->round && answer->answer == KV_ANSWER_OK)
+	if ((id & ID_REST_MASK) == status->poll && answer->answer == KV_ANSWER_OK)
 		status->answered[member] |= kv_status_decode(answer->data, answer->size, &status->members[member]);
 }
 
@@ -111,23 +111,23 @@ static bool awaits_connections(const struct engine *engine)
 	const struct request *request;
 	bool needs_all = newest == NULL;
 	TAILQ_FOREACH(request, &engine->status.requests, entry)
-	needs_all |= request->type != STATUS_CALL_FACTS;
+	needs_all |= request->type != STATUS_CALL_ENCODED;
 	unsigned n_known = 0;
 	bool is_connecting = false;
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {
 		const struct member_link *member = &engine->members.all[k];
 		n_known += member->id != 0;
-		is_connecting |= member->id != 0 && member->connection == 0 && !member->refused;
+		is_connecting |= member->id != 0 && member->connection == 0 && !member->rejected;
 	}
 	return needs_all && (is_connecting || (newest != NULL && newest->members > n_known));
 }
 
 /* Answers the waiting requests once every connected member has answered, or the deadline has passed. */
-void status_turn(struct engine *engine)
+void status_tick(struct engine *engine)
 {
 	struct status *status = &engine->status;
 	char text[STATUS_TEXT_MAX];
-	uint8_t facts[KV_STATUS_SIZE];
+	uint8_t encoded[KV_STATUS_SIZE];
 	struct request *request;
 	if (status->startup_end_ms == 0)
 		status->startup_end_ms = engine->now_ms + STARTUP_MS;
@@ -143,14 +143,14 @@ void status_turn(struct engine *engine)
 			return;
 	const struct kv_member_status *newest = find_newest(status);
 	if (newest != NULL)
-		kv_status_encode(facts, newest);
+		kv_status_encode(encoded, newest);
 	size_t size = write_text(engine, text);
 	while ((request = TAILQ_FIRST(&status->requests)) != NULL) {
 		TAILQ_REMOVE(&status->requests, request, entry);
 		request->in_session = false;
 		request->answer = ANSWER_TEXT;
-		if (request->type == STATUS_CALL_FACTS)
-			request_finish(engine, request, facts, newest != NULL ? sizeof facts : 0);
+		if (request->type == STATUS_CALL_ENCODED)
+			request_finish(engine, request, encoded, newest != NULL ? sizeof encoded : 0);
 		else
 			request_finish(engine, request, (const uint8_t *)text, (uint32_t)size);
 	}

@@ -4,38 +4,38 @@
  * A read sees the earlier writes of its connection, and no later write. Four rules ensure that:
  *
  * 1. Requests are sent in the order of their arrival, and none overtakes a request that waits.
- * 2. The answer to a read is accepted only if all earlier requests are answered, and the connection has room for it. A read of
+ * 2. The reply to a read is accepted only if all earlier requests are answered, and the connection has capacity for it. A read of
  *    the connection's own lock also needs a recently renewed lease (lease.h).
- * 3. If the answer is not accepted, that read and all later reads are sent again.
+ * 3. If the reply is not accepted, that read and all later reads are resent.
  * 4. A write waits until the earlier reads of its keys are answered.
  *
- * A member sends its answers in the order in which it executed the requests. So rule 2 proves that the read was executed after all
- * earlier requests. A read that follows a write asks the leader to wait for that write (KV_GET_ORDERED). That flag only saves a retry.
+ * A member sends its replies in the order in which it executed the requests. So rule 2 proves that the read was executed after all earlier
+ * requests. A read that follows a write asks the leader to wait for that write (KV_GET_ORDERED). That flag only saves a retry.
  *
- * Streams share the link by taking turns at the byte windows (byte_window.h), one request at a time.
+ * When a byte window (byte_window.h) is full, the streams send round-robin, one request at a time.
  */
 #include "kv/client/engine/internal.h"
 
-/* A stream stops sending reads while the expected size of its outstanding answers reaches this many bytes. */
+/* A stream stops sending reads while the expected size of its outstanding replies reaches this many bytes. */
 #define VALUES_EXPECTED (2u * 1024u * 1024u)
 /* A stream may always have this many reads in flight, however large the expected values are. */
 #define READS_MIN 4u
 /* The most reads that a stream may have in flight after a write. The number is limited because a write may have made the values much
  * larger than the stream expects. */
 #define READS_AFTER_WRITES_MAX 200u
-/* A bridge may always have this many unanswered writes that return stored values. Four bridges with 16 results of 1 MiB each fill the 64
- * MiB that members keep for results. */
+/* A bridge may always have this many unacknowledged writes that return stored values. Four bridges with 16 results of 1 MiB each fill the
+ * 64 MiB that members keep for results. */
 #define RETURNING_MIN 16u
 #define RETURNING_BYTES_EXPECTED (16u * 1024u * 1024u)
 
-#define REQUEST_OVERHEAD 64U /* about the bytes of the headers of a request or reply */
+#define REQUEST_OVERHEAD 64U /* the approximate size of the headers of a request or reply */
 
-static void refuse_as_busy(struct request *request, const char *text)
+static void reject_as_busy(struct request *request, const char *text)
 {
 	request_fail(request->stream->engine, request, (struct line_problem){.error = LINE_E_BUSY, .text = text});
 }
 
-/* A watch stays at the head of the queue until it ends ------------------------------------------------- */
+/* Watches, which stay at the head of the queue until they end ------------------------------------------ */
 
 static void on_change(void *arg, const struct kv_event *event)
 {
@@ -56,29 +56,29 @@ static void on_watch_ended(void *arg, const struct line_problem *why)
 	request_fail(stream->engine, stream->head, *why);
 }
 
-static bool watch_has_room(void *arg)
+static bool watch_has_capacity(void *arg)
 {
-	return stream_room(arg) > 0;
+	return stream_capacity(arg) > 0;
 }
 
 static void begin_watch(struct stream *stream, struct request *request)
 {
 	static const struct watch_events events = {
-		.event = on_change, .at = on_position, .ended = on_watch_ended, .has_room = watch_has_room};
+		.event = on_change, .at = on_position, .ended = on_watch_ended, .has_capacity = watch_has_capacity};
 	const struct engine *engine = stream->engine;
 	struct kv_range range;
-	bool valid = kv_range_decode(request->bytes, request->asked_size, &range);
+	bool valid = kv_range_decode(request->bytes, request->payload_size, &range);
 	raft_assert(valid && stream->head == request);
-	const struct watch_wish wish = {.events = &events,
-					.arg = stream,
-					.prefix = range.from,
-					.prefix_size = range.from_size,
-					.list = (request->type & WATCH_CALL_LIST) != 0,
-					.has_after = (request->type & WATCH_CALL_AFTER) != 0,
-					.after = request->expected};
-	stream->watch = engine->stopping ? NULL : watch_open(engine->watches, &wish, engine->now_ms);
+	const struct watch_options options = {.events = &events,
+					      .arg = stream,
+					      .prefix = range.from,
+					      .prefix_size = range.from_size,
+					      .list = (request->type & WATCH_CALL_LIST) != 0,
+					      .has_after = (request->type & WATCH_CALL_AFTER) != 0,
+					      .after = request->expected};
+	stream->watch = engine->stopping ? NULL : watch_open(engine->watches, &options, engine->now_ms);
 	if (stream->watch == NULL)
-		refuse_as_busy(request, engine->stopping ? "the bridge is stopping; connect again"
+		reject_as_busy(request, engine->stopping ? "the bridge is stopping; connect again"
 							 : "the bridge has too many watches or is out of memory; try again later");
 }
 
@@ -107,12 +107,12 @@ static bool follows_read_of_its_key(const struct stream *stream, struct request 
 }
 
 /* Returns true if the stream must not send another read yet. Reads in flight are limited, because a value that does not fit the
- * connection's output buffer must be read again. Until the stream's first answer arrives, all values are assumed to be large. */
+ * connection's output buffer must be read again. Until the stream's first reply arrives, all values are assumed to be large. */
 static bool expects_enough(const struct stream *stream, const struct request *read)
 {
 	uint64_t n = (uint64_t)stream->n_reads_sent;
-	if (read->again)
-		return n > 0 && (n + 1) * stream->estimate > stream_room(stream);
+	if (read->resend)
+		return n > 0 && (n + 1) * stream->estimate > stream_capacity(stream);
 	if (read->follows_write && n >= READS_AFTER_WRITES_MAX)
 		return true;
 	return n >= READS_MIN && (stream->estimate == 0 || n * stream->estimate >= VALUES_EXPECTED);
@@ -137,29 +137,29 @@ static bool waits_for_earlier(const struct stream *stream, struct request *reque
 	return !is_read(request) || would_be_early(stream, request) || expects_enough(stream, request);
 }
 
-static bool has_room_for_values(const struct engine *engine)
+static bool has_capacity_for_values(const struct engine *engine)
 {
 	uint64_t n = engine->sessions.n_returning, size = engine->sessions.returned_bytes;
 	return n < RETURNING_MIN || (size > 0 && n * size < RETURNING_BYTES_EXPECTED);
 }
 
-static bool has_room_for(const struct engine *engine, const struct request *request)
+static bool has_capacity_for(const struct engine *engine, const struct request *request)
 {
-	return session_has_room(engine) && (!request->returns || has_room_for_values(engine)) && !awaits_renewal(engine, request);
+	return session_has_capacity(engine) && (!request->returns || has_capacity_for_values(engine)) && !awaits_renewal(engine, request);
 }
 
-/* Returns the expected size of the answer to the stream's next read. A leader that limits replies corrects a guess that is too low. */
+/* Returns the expected size of the reply to the stream's next read. A leader that limits replies corrects a guess that is too low. */
 static uint32_t expected_size(const struct stream *stream)
 {
 	const struct engine *engine = stream->engine;
 	return stream->estimate != 0 || engine->members.limits_replies ? stream->estimate : engine->streams.estimate;
 }
 
-/* Returns the bytes that the stream's next request takes of its byte window. That is 0 while the stream stays within its share. */
+/* Returns the bytes that the stream's next request occupies in its byte window. That is 0 while the stream stays within its share. */
 static uint32_t window_bytes(const struct stream *stream, const struct request *request)
 {
 	bool writes = request->kind == REQUEST_WRITE;
-	if (!writes && (!is_read(request) || is_question(request)))
+	if (!writes && (!is_read(request) || is_operator_query(request)))
 		return 0;
 	uint32_t size = REQUEST_OVERHEAD + (writes ? request->key_size + request->value_size : expected_size(stream));
 	uint64_t n = 1 + (uint64_t)(writes ? stream->n_writes_sent : stream->n_reads_sent);
@@ -178,8 +178,8 @@ static struct stream_list *waiting_list(const struct stream *stream, const struc
 	struct engine *engine = stream->engine;
 	if (awaits_renewal(engine, request))
 		return &engine->streams.unrenewed;
-	if (!has_room_for(engine, request))
-		return session_has_room(engine) ? &engine->streams.returning : &engine->streams.starved;
+	if (!has_capacity_for(engine, request))
+		return session_has_capacity(engine) ? &engine->streams.returning : &engine->streams.starved;
 	if (request->window_bytes == 0)
 		return NULL;
 	struct stream_list *turns = &engine->streams.turns[request->kind];
@@ -187,19 +187,19 @@ static struct stream_list *waiting_list(const struct stream *stream, const struc
 	return has_turn && fits_window(engine, request, request->window_bytes) ? NULL : turns;
 }
 
-/* Returns true if the request need not wait any longer. It waits for the stream's pace and for room for one timeout at most. */
+/* Returns true if the request need not wait any longer. Backpressure and a lack of capacity delay it by at most one timeout. */
 static bool may_send(struct stream *stream, struct request *request)
 {
 	struct engine *engine = stream->engine;
-	bool is_paced = request->kind == REQUEST_WRITE && request != stream->head && stream->n_writes_sent >= stream->write_limit;
-	if (is_paced && stream->n_writes_sent > 0 && !stream->exclusive && !request->paced)
-		timeouts_start_paced(engine, request);
-	if (request->paced && request->overdue)
+	bool is_throttled = request->kind == REQUEST_WRITE && request != stream->head && stream->n_writes_sent >= stream->write_limit;
+	if (is_throttled && stream->n_writes_sent > 0 && !stream->exclusive && !request->throttled)
+		timeouts_start_throttled(engine, request);
+	if (request->throttled && request->overdue)
 		return true;
-	if (is_paced || waits_for_earlier(stream, request))
+	if (is_throttled || waits_for_earlier(stream, request))
 		return false;
-	if (request->again && stream_room(stream) == 0) {
-		stream->lacked_room = true;
+	if (request->resend && stream_capacity(stream) == 0) {
+		stream->output_was_full = true;
 		request->overdue = false; /* no timeout runs while the client does not read */
 		deadline_clear(&request->deadline);
 		return false;
@@ -217,12 +217,13 @@ static bool may_send(struct stream *stream, struct request *request)
 /* Fails a request that has waited for a whole timeout and still cannot be sent. Returns false if it can be sent after all. */
 static bool fail_overdue(struct engine *engine, struct request *request)
 {
-	bool has_room = has_room_for(engine, request);
-	if (!request->paced && has_room && fits_window(engine, request, request->window_bytes))
+	bool has_capacity = has_capacity_for(engine, request);
+	if (!request->throttled && has_capacity && fits_window(engine, request, request->window_bytes))
 		return false;
-	uint8_t cause = timeouts_note_failure(engine, request);
-	if (members_leader(engine) != MEMBERS_NONE && request->cause == 0 && lane_of(engine, request)->refusal == 0 && has_room)
-		cause = request->paced ? CAUSE_PACED : CAUSE_LINK_FULL;
+	uint8_t cause = timeouts_record_failure(engine, request);
+	if (members_leader(engine) != MEMBERS_NONE && request->cause == 0 && retry_state_of(engine, request)->rejection == 0 &&
+	    has_capacity)
+		cause = request->throttled ? CAUSE_THROTTLED : CAUSE_LINK_FULL;
 	request_fail(engine, request, failure_of(engine, request, cause));
 	return true;
 }
@@ -231,10 +232,10 @@ static void send_request(struct stream *stream, struct request *request)
 {
 	struct engine *engine = stream->engine;
 	bool was_overdue = request->overdue;
-	if (stream->lacked_room)
-		stream->room_since_ms = engine->now_ms;
-	request->arrived_ms = max_u64(request->arrived_ms, stream->room_since_ms);
-	request->overdue = stream->rewound = stream->lacked_room = false;
+	if (stream->output_was_full)
+		stream->unblocked_ms = engine->now_ms;
+	request->arrived_ms = max_u64(request->arrived_ms, stream->unblocked_ms);
+	request->overdue = stream->rewound = stream->output_was_full = false;
 	deadline_clear(&request->deadline);
 	stream->exclusive = request->kind == REQUEST_HOLD || request->repeats;
 	stream->n_writes_sent += request->kind == REQUEST_WRITE;
@@ -253,7 +254,7 @@ static void send_request(struct stream *stream, struct request *request)
 	} else if (request->kind == REQUEST_WATCH) {
 		begin_watch(stream, request);
 	} else if (!holds_submit(engine->holds, request)) {
-		refuse_as_busy(request, "the clients of this host hold or wait for too many keys; the key is not held. Try again later");
+		reject_as_busy(request, "the clients of this host hold or wait for too many keys; the key is not held. Try again later");
 	}
 }
 
@@ -269,17 +270,17 @@ static void send_next(struct stream *stream)
 	}
 }
 
-bool stream_takes(struct stream *stream)
+bool stream_accepts(struct stream *stream)
 {
-	if (stream->next != NULL || stream->n_requests >= REQUESTS_MAX || stream->kept_bytes >= stream_room(stream))
+	if (stream->next != NULL || stream->n_requests >= REQUESTS_MAX || stream->buffered_bytes >= stream_capacity(stream))
 		return false;
-	if (session_has_room(stream->engine))
+	if (session_has_capacity(stream->engine))
 		return true;
 	stream_enlist(stream, &stream->engine->streams.starved);
 	return false;
 }
 
-/* A stream that uses locks writes in the session that takes and releases them, so that a release cannot overtake its writes. */
+/* A stream that uses locks writes in the session that acquires and releases them, so that a release cannot overtake its writes. */
 static void choose_session(struct stream *stream, struct request *request, const struct key_space *space)
 {
 	if (request->kind == REQUEST_HOLD)
@@ -311,9 +312,9 @@ bool stream_submit(struct stream *stream, const struct request_call *call, const
 
 void stream_resume(struct stream *stream)
 {
-	if (stream->watch != NULL && stream_room(stream) > 0)
+	if (stream->watch != NULL && stream_capacity(stream) > 0)
 		watch_resume(stream->engine->watches, stream->watch);
-	if (stream->lacked_room && stream->list == NULL && stream_room(stream) > 0)
+	if (stream->output_was_full && stream->list == NULL && stream_capacity(stream) > 0)
 		stream_wake(stream);
 }
 
@@ -321,9 +322,9 @@ void stream_resume(struct stream *stream)
 static struct stream *next_to_resume(const struct engine *engine)
 {
 	const struct streams *streams = &engine->streams;
-	if (!TAILQ_EMPTY(&streams->starved) && session_has_room(engine))
+	if (!TAILQ_EMPTY(&streams->starved) && session_has_capacity(engine))
 		return TAILQ_FIRST(&streams->starved);
-	if (!TAILQ_EMPTY(&streams->returning) && has_room_for_values(engine))
+	if (!TAILQ_EMPTY(&streams->returning) && has_capacity_for_values(engine))
 		return TAILQ_FIRST(&streams->returning);
 	if (!TAILQ_EMPTY(&streams->unrenewed) && lease_has_margin(&engine->lease, engine->now_ms))
 		return TAILQ_FIRST(&streams->unrenewed);
@@ -351,7 +352,7 @@ bool streams_are_due(const struct engine *engine)
 	return next_to_resume(engine) != NULL;
 }
 
-void streams_turn(struct engine *engine)
+void streams_tick(struct engine *engine)
 {
 	struct stream *stream;
 	while ((stream = next_to_resume(engine)) != NULL) {
@@ -365,7 +366,7 @@ void streams_turn(struct engine *engine)
 	}
 }
 
-/* The life of a stream -------------------------------------------------------------------------------- */
+/* Creation and teardown ------------------------------------------------------------------------------- */
 
 struct stream *stream_new(struct engine *engine, void *owner)
 {
@@ -382,7 +383,7 @@ struct stream *stream_free(struct stream *stream)
 	if (stream == NULL)
 		return NULL;
 	holds_leave(stream->engine->holds, stream);
-	stream_give_up(stream);
+	stream_abort(stream);
 	pool_put(stream->engine->options.pool, stream, POOL_SIZE_MIN);
 	return NULL;
 }

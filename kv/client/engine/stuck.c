@@ -1,5 +1,5 @@
 /*
- * Notices that the bridge is stuck: requests of one kind keep timing out, and none succeeds. The members cannot see that, so the bridge
+ * Detects that the bridge is stuck: requests of one kind keep timing out, and none succeeds. The members cannot see that, so the bridge
  * reports it in its log, in its metrics and to `raftctl health`.
  */
 #include "kv/client/engine/internal.h"
@@ -12,9 +12,9 @@
 #define FORGET_MS 60000U /* failures no longer count when no request has failed for this long */
 #define RECONNECTS_MIN 2U
 
-static bool is_failing(const struct engine *engine, const struct retry_state *lane)
+static bool is_failing(const struct engine *engine, const struct retry_state *retry)
 {
-	return lane->failing_since_ms > engine->stuck.outage_end_ms && engine->now_ms < lane->failed_ms + FORGET_MS;
+	return retry->failing_since_ms > engine->stuck.outage_end_ms && engine->now_ms < retry->failed_ms + FORGET_MS;
 }
 
 static uint64_t count_connections(const struct engine *engine)
@@ -25,21 +25,21 @@ static uint64_t count_connections(const struct engine *engine)
 	return n;
 }
 
-static enum engine_stuck find_cause(const struct engine *engine, const struct retry_state *lane)
+static enum engine_stuck find_cause(const struct engine *engine, const struct retry_state *retry)
 {
 	const struct members *members = &engine->members;
 	if (members->leaderless_logged)
 		return ENGINE_STUCK_NO_LEADER;
-	if (count_connections(engine) >= lane->connections + RECONNECTS_MIN)
+	if (count_connections(engine) >= retry->connections + RECONNECTS_MIN)
 		return ENGINE_STUCK_CONNECTION;
-	if (lane->refusal == KV_ANSWER_DISK_FULL)
+	if (retry->rejection == KV_ANSWER_DISK_FULL)
 		return ENGINE_STUCK_DISK_FULL;
-	if (lane->refusal == KV_ANSWER_BUSY || lane->refusal == KV_ANSWER_NOT_READY)
+	if (retry->rejection == KV_ANSWER_BUSY || retry->rejection == KV_ANSWER_NOT_READY)
 		return ENGINE_STUCK_BUSY;
 	return members->leader != MEMBERS_NONE ? ENGINE_STUCK_SLOW : ENGINE_STUCK_NO_LEADER;
 }
 
-static void describe(struct engine *engine, const struct request *request, const struct retry_state *lane)
+static void describe(struct engine *engine, const struct request *request, const struct retry_state *retry)
 {
 	static const char *const kinds[] = {[REQUEST_WRITE] = "writes", [REQUEST_READ] = "reads", [REQUEST_STALE] = "stale reads"};
 	static const char *const causes[] = {
@@ -56,40 +56,41 @@ static void describe(struct engine *engine, const struct request *request, const
 	if (stuck->cause == ENGINE_STUCK_NO_LEADER)
 		members_explain(engine, members);
 	(void)snprintf(stuck->text, sizeof stuck->text, "%s have failed for %" PRIu64 " s, because %s%s", kinds[request->kind],
-		       (engine->now_ms - lane->failing_since_ms) / 1000, causes[stuck->cause], members);
+		       (engine->now_ms - retry->failing_since_ms) / 1000, causes[stuck->cause], members);
 }
 
-void stuck_note_failure(struct engine *engine, const struct request *request, struct retry_state *lane)
+void stuck_record_failure(struct engine *engine, const struct request *request, struct retry_state *retry)
 {
 	struct stuck *stuck = &engine->stuck;
-	if (!is_failing(engine, lane)) {
-		lane->failing_since_ms = engine->now_ms;
-		lane->connections = count_connections(engine);
+	if (!is_failing(engine, retry)) {
+		retry->failing_since_ms = engine->now_ms;
+		retry->connections = count_connections(engine);
 	}
-	bool is_repeated = lane->failed_ms == engine->now_ms;
-	lane->failed_ms = engine->now_ms;
-	if (is_repeated || request->kind > REQUEST_STALE || engine->now_ms < lane->failing_since_ms + STUCK_MS)
+	bool is_repeated = retry->failed_ms == engine->now_ms;
+	retry->failed_ms = engine->now_ms;
+	if (is_repeated || request->kind > REQUEST_STALE || engine->now_ms < retry->failing_since_ms + STUCK_MS)
 		return;
-	stuck->lane = lane;
-	stuck->cause = find_cause(engine, lane);
-	describe(engine, request, lane);
+	stuck->retry = retry;
+	stuck->cause = find_cause(engine, retry);
+	describe(engine, request, retry);
 	/* members.c has already logged the lack of a leader. */
 	if (!stuck->is_logged && !engine->members.leaderless_logged) {
-		engine_log(engine, (struct engine_note){.level = LOG_WARNING, .event = "bridge-stuck"}, "%s", stuck->text);
+		engine_log(engine, (struct engine_log_entry){.level = LOG_WARNING, .event = "bridge-stuck"}, "%s", stuck->text);
 		stuck->is_logged = true;
 	}
 }
 
-void stuck_turn(struct engine *engine)
+void stuck_tick(struct engine *engine)
 {
 	struct stuck *stuck = &engine->stuck;
 	if (stuck->lacked_leader && !engine->members.leaderless_logged)
 		stuck->outage_end_ms = engine->now_ms;
 	stuck->lacked_leader = engine->members.leaderless_logged;
-	if (stuck->cause == ENGINE_STUCK_NOT || is_failing(engine, stuck->lane))
+	if (stuck->cause == ENGINE_STUCK_NOT || is_failing(engine, stuck->retry))
 		return;
 	if (stuck->is_logged)
-		engine_log(engine, (struct engine_note){.level = LOG_NOTICE, .event = "bridge-recovered"}, "the bridge is no longer stuck");
+		engine_log(engine, (struct engine_log_entry){.level = LOG_NOTICE, .event = "bridge-recovered"},
+			   "the bridge is no longer stuck");
 	stuck->cause = ENGINE_STUCK_NOT;
 	stuck->is_logged = false;
 }

@@ -1,27 +1,27 @@
-/* When refused requests are sent again, when they are given up, and what their clients are then told. */
+/* Decides when rejected requests are retried, when they fail, and which error their clients get. */
 #include "kv/client/engine/internal.h"
 
 #include <stdio.h>
 
-#define PAUSE_MS_MIN 5U /* the pause before requests are sent again after a member has answered "try again" */
-#define PAUSE_MS_MAX 50U
+#define BACKOFF_MS_MIN 5U /* the first backoff after a member has replied "try again" */
+#define BACKOFF_MS_MAX 50U
 
-/* Sending again ---------------------------------------------------------------------------------------- */
+/* Backoff ---------------------------------------------------------------------------------------------- */
 
-static uint64_t pause_of(const struct retry_state *lane)
+static uint64_t backoff_of(const struct retry_state *retry)
 {
-	return min_u64(PAUSE_MS_MIN << lane->n_pauses, PAUSE_MS_MAX);
+	return min_u64(BACKOFF_MS_MIN << retry->n_backoffs, BACKOFF_MS_MAX);
 }
 
-void lane_pause(struct retry_state *lane, uint64_t now_ms)
+void retry_back_off(struct retry_state *retry, uint64_t now_ms)
 {
-	lane->paused_until_ms = now_ms + pause_of(lane);
-	lane->n_pauses += pause_of(lane) < PAUSE_MS_MAX;
+	retry->backoff_until_ms = now_ms + backoff_of(retry);
+	retry->n_backoffs += backoff_of(retry) < BACKOFF_MS_MAX;
 }
 
-uint64_t lane_next_answer_ms(const struct retry_state *lane, uint64_t now_ms)
+uint64_t retry_next_reply_ms(const struct retry_state *retry, uint64_t now_ms)
 {
-	return now_ms < lane->paused_until_ms ? lane->paused_until_ms + pause_of(lane) : now_ms;
+	return now_ms < retry->backoff_until_ms ? retry->backoff_until_ms + backoff_of(retry) : now_ms;
 }
 
 /* Errors ----------------------------------------------------------------------------------------------- */
@@ -30,7 +30,7 @@ uint64_t lane_next_answer_ms(const struct retry_state *lane, uint64_t now_ms)
 static const char *no_leader_text(struct engine *engine, bool writes)
 {
 	const struct member_link *leader = members_unreachable_leader(engine);
-	if (leader == NULL && members_refuse(engine))
+	if (leader == NULL && members_reject_credential(engine))
 		return writes ? "the members reject this host's credential; nothing was written. See 'journalctl -u raft-bridge'"
 			      : "the members reject this host's credential; see 'journalctl -u raft-bridge'";
 	if (leader == NULL)
@@ -61,7 +61,7 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
 						     "nothing was written. Try again, or raise that setting"
 						   : "large reads from this host took all of request_timeout_ms on a slow link; try again, "
 						     "or raise that setting");
-	if (cause == CAUSE_PACED)
+	if (cause == CAUSE_THROTTLED)
 		return problem(LINE_E_BUSY, "earlier writes of this connection took all of request_timeout_ms, because they change large "
 					    "values or wait for a quota; nothing was written. Send fewer writes at once");
 	if (cause == KV_ANSWER_DISK_FULL)
@@ -98,22 +98,22 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
  * pipelined requests fail together instead of one timeout after another. */
 uint64_t timeouts_begin_ms(struct engine *engine, const struct request *request)
 {
-	const struct retry_state *lane = lane_of(engine, request);
+	const struct retry_state *retry = retry_state_of(engine, request);
 	if (request->arrived_ms < engine->now_ms &&
-	    (lane->failed || (request->kind != REQUEST_STALE && members_leader(engine) == MEMBERS_NONE)))
-		return max_u64(request->arrived_ms, lane->worked_ms);
+	    (retry->failed || (request->kind != REQUEST_STALE && members_leader(engine) == MEMBERS_NONE)))
+		return max_u64(request->arrived_ms, retry->succeeded_ms);
 	return engine->now_ms;
 }
 
-/* A request that was never refused itself gets the cause of the leader's last refusal of a similar request. If the leader has refused none
- * and similar requests succeed, the cause is "busy". */
-uint8_t timeouts_note_failure(struct engine *engine, const struct request *request)
+/* A request that was never rejected itself gets the cause of the leader's last rejection of a similar request. If the leader has rejected
+ * none and similar requests succeed, the cause is "busy". */
+uint8_t timeouts_record_failure(struct engine *engine, const struct request *request)
 {
-	struct retry_state *lane = lane_of(engine, request);
-	lane->failed = true;
-	stuck_note_failure(engine, request, lane);
+	struct retry_state *retry = retry_state_of(engine, request);
+	retry->failed = true;
+	stuck_record_failure(engine, request, retry);
 	if (request->cause != 0 || members_leader(engine) == MEMBERS_NONE)
 		return request->cause;
-	bool others_work = lane->worked_ms != 0 && lane->worked_ms + engine->options.timeout_ms > engine->now_ms;
-	return lane->refusal == 0 && others_work ? KV_ANSWER_BUSY : lane->refusal;
+	bool others_work = retry->succeeded_ms != 0 && retry->succeeded_ms + engine->options.timeout_ms > engine->now_ms;
+	return retry->rejection == 0 && others_work ? KV_ANSWER_BUSY : retry->rejection;
 }

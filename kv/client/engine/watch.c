@@ -2,12 +2,12 @@
  * Delivers changes of keys to subscribers, which are clients of any protocol or parts of the bridge itself.
  *
  * All watches that are up to date share one request, which the leader answers as soon as there is a change. Once a second, and after a
- * watch was opened, the bridge also asks for a "confirmation": an answer that the leader has checked with a majority. Only a
- * confirmation proves that there were no further changes. Both requests continue at the same position, so the first page of changes
- * counts and makes the other request obsolete. A large page is not sent twice, because the confirmation limits the size of its reply.
+ * watch was opened, the bridge also asks for a "confirmation": a reply that the leader has checked with a quorum. Only a confirmation
+ * proves that there were no further changes. Both requests continue at the same position, so the first page of changes counts and makes the
+ * other request obsolete. A large page is not sent twice, because the confirmation limits the size of its reply.
  *
- * A subscriber that wants older changes, or whose connection is slow, is "behind". It reads from the members' logs at its own pace, so the
- * bridge buffers nothing for it and other subscribers do not wait.
+ * A subscriber that wants older changes, or whose connection is slow, is "behind" and must catch up. It reads from the members' logs at its
+ * own pace, so the bridge buffers nothing for it and other subscribers do not wait.
  */
 #include "kv/client/engine/internal.h"
 
@@ -18,23 +18,23 @@
 #include "kv/protocol/watch.h"
 
 #define WATCH_CONFIRM_MS 1000u /* The bridge asks the leader at this interval to confirm that no change was missed. */
-#define WATCH_AT_MS 5000u      /* at this interval a subscriber that gets no changes is told the current log index */
-#define WATCH_RETRY_MS 20u     /* the pause before a refused or failed watch request is retried */
+#define WATCH_AT_MS 5000u      /* a subscriber that gets no changes is notified of the current log index at this interval */
+#define WATCH_RETRY_MS 20u     /* the pause before a rejected or failed watch request is retried */
 #define WATCH_RENEW_MS 30000u  /* the waiting request is replaced at this interval, because a member forgets it after a minute */
 #define WATCH_READS_MAX 8u     /* the limit for requests in flight of all watches that are catching up */
 /* Each request id contains a slot number. This slot number marks the request that all up-to-date watches share. */
 #define WATCH_STREAM_SLOT 255u
 #define WATCH_BUCKETS 16384u
 #define RATE_MS 60000u
-/* The most bytes that one answer from the leader may deliver to all subscribers together. More would stall the bridge. */
-#define TOLD_BYTES_MAX (64u * 1024u * 1024u)
-/* A subscriber is told the current log index whenever that has advanced by 1/REACH_PARTS of the leader's history of changes. */
+/* The most bytes that one reply from the leader may deliver to all subscribers together. More would stall the bridge. */
+#define DELIVERED_BYTES_MAX (64u * 1024u * 1024u)
+/* A subscriber is notified of the current log index whenever that has advanced by 1/REACH_PARTS of the leader's change history. */
 #define REACH_PARTS 4u
 
 enum watch_state {
-	WATCH_STARTING,	 /* the watch waits for the leader to name the log index at which the watch begins */
-	WATCH_FOLLOWING, /* the watch is up to date, and gets changes from the one request that such watches share */
-	WATCH_BEHIND,	 /* the watch reads its changes from the members' logs */
+	WATCH_STARTING,	   /* the watch waits for the leader to name the log index at which the watch begins */
+	WATCH_FOLLOWING,   /* the watch is up to date, and gets changes from the one request that such watches share */
+	WATCH_CATCHING_UP, /* the watch reads its changes from the members' logs */
 	/* The watch reads the existing keys page by page. Between pages, it reads the changes to the keys that it has already delivered. */
 	WATCH_LISTING,
 };
@@ -53,29 +53,30 @@ struct watch_listing {
 
 struct watch {
 	LIST_ENTRY(watch) in_all, in_bucket;
-	/* Links the watch into the list for its state. It is unlinked while it has a request in flight, or its subscriber has no room. */
+	/* Links the watch into the list for its state. It is unlinked while it has a request in flight, or its subscriber has no
+	 * capacity. */
 	TAILQ_ENTRY(watch) in_list;
-	/* Links the watch into the list of watches that got changes and must still be told the log index that they have reached. */
+	/* Links the watch into the list of watches that got changes and must still be notified of the log index that they have reached. */
 	TAILQ_ENTRY(watch) in_touched;
 	const struct watch_events *events;
 	void *arg;
 	struct watch_listing *listing;
-	/* In WATCH_FOLLOWING, changes up to this position were delivered. In WATCH_BEHIND, reading continues at this position. */
+	/* In WATCH_FOLLOWING, changes up to this position were delivered. In WATCH_CATCHING_UP, reading continues at this position. */
 	struct kv_watch_position position;
-	/* The bridge numbers its requests for a majority-confirmed answer from the leader. A new watch waits for the request with this
-	 * number, which is the first one sent after the watch was opened. */
+	/* The bridge numbers its requests for a quorum-confirmed reply from the leader. A new watch waits for the request with this number,
+	 * which is the first one sent after the watch was opened. */
 	uint64_t serial;
 	uint64_t opened_ms;
-	uint64_t at_ms, at_index; /* when the subscriber was last told the current log index, and that index */
-	uint64_t refused_ms;	  /* when a member first refused to supply the changes that the watch needs */
-	uint64_t oldest;	  /* the oldest position that one of the members in `refused` can supply */
-	uint32_t refused;	  /* a bit for each member that cannot supply the changes after `position` */
+	uint64_t at_ms, at_index; /* the time and the log index of the subscriber's last progress notification */
+	uint64_t rejected_ms;	  /* when a member first reported that it cannot supply the changes that the watch needs */
+	uint64_t oldest;	  /* the oldest position that one of the members in `rejected` can supply */
+	uint32_t rejected;	  /* a bit for each member that cannot supply the changes after `position` */
 	uint32_t unknown;	  /* a bit for each member that does not support watch requests */
 	uint8_t state;
-	uint8_t slot; /* 1 + the index of the watch's request in watches->reads; 0: no request is in flight */
+	uint8_t slot; /* 1 + the index of the watch's request in watches->reads, or 0 if no request is in flight */
 	bool is_listed, is_touched;
 	bool has_after;
-	uint16_t size; /* of the prefix */
+	uint16_t size; /* the size of the prefix */
 	uint8_t prefix[];
 };
 TAILQ_HEAD(watch_queue, watch);
@@ -89,7 +90,7 @@ struct watch_cover {
 
 /* One of the two requests that the up-to-date watches share. */
 struct watch_request {
-	uint64_t id; /* 0: none is in flight */
+	uint64_t id; /* This is 0 if no request is in flight. */
 	uint64_t sent_ms;
 	bool asks_messages; /* the request has KV_WATCH_MESSAGES */
 };
@@ -102,20 +103,20 @@ struct watch_stream {
 	bool uncovered;		   /* a subscriber's prefix is missing from the prefixes that the bridge requests from the leader */
 	bool may_narrow;	   /* a watch has ended since `cover` was chosen */
 	uint64_t cover_ms;	   /* when `cover` was chosen */
-	struct watch_request wait; /* the leader delays its answer until there is a change */
+	struct watch_request wait; /* the leader delays its reply until there is a change */
 	struct watch_request confirmation;
-	bool wait_is_outdated; /* `wait` does not ask for all that new watches need, so it must be replaced before they start */
-	uint64_t told_bytes;   /* the bytes of the leader's last answer that were delivered, summed over all subscribers */
+	bool wait_is_outdated;	  /* `wait` does not ask for all that new watches need, so it must be replaced before they start */
+	uint64_t delivered_bytes; /* the bytes of the leader's last reply that were delivered, summed over all subscribers */
 	/* The leader's release is too old for KV_WATCH_MESSAGES, so requests omit the flag. This loses nothing, because no messages are
 	 * published under such a leader. */
 	bool leader_is_old;
-	uint64_t serial;       /* the number of requests so far that asked for a majority-confirmed answer */
-	uint64_t confirmed_ms; /* the time of the last answer that a majority confirmed */
+	uint64_t serial;       /* the number of requests so far that asked for a quorum-confirmed reply */
+	uint64_t confirmed_ms; /* the time of the last reply that a quorum confirmed */
 	uint64_t retry_ms;     /* the next watch request to the leader is not sent before this time */
 };
 
 struct watch_read {
-	struct watch *watch; /* the watch that sent this request; NULL: this slot holds no request */
+	struct watch *watch; /* the watch that sent this request, or NULL if this slot holds no request */
 	uint64_t id;
 	unsigned member;
 	uint64_t sent_ms;
@@ -125,13 +126,13 @@ struct watches {
 	struct engine *engine;
 	LIST_HEAD(, watch) all, buckets[WATCH_BUCKETS]; /* the buckets are a hash table of the watches, by their prefixes */
 	uint32_t of_size[KV_KEY_SIZE_MAX + 1];		/* for each length, the number of watches whose prefix has that length */
-	/* The queue `following` is sorted by the time at which each watch was last told the log index, oldest first. */
+	/* The queue `following` is sorted by the time of each watch's last progress notification, oldest first. */
 	struct watch_queue starting, following, behind, touched;
-	struct watch *listener; /* the one watch that receives published (pub/sub) messages; NULL: there is none */
+	struct watch *message_watch; /* the one watch that receives published (pub/sub) messages, or NULL if there is none */
 	struct watch_stream stream;
 	struct watch_read reads[WATCH_READS_MAX];
 	uint64_t counter; /* a counter that gives each watch request a unique id */
-	uint64_t behind_retry_ms;
+	uint64_t catch_up_retry_ms;
 	uint64_t rate_ms, rate_index; /* an earlier time and the log index at that time, from which the log's growth rate is computed */
 	uint64_t rate;		      /* the growth of the log, in entries per thousand seconds */
 	struct watches_stats stats;
@@ -187,18 +188,18 @@ static const struct line_problem watch_unknown_request = {
 	.error = LINE_E_UNKNOWN_COMMAND,
 	.text = "not all members support this request, or feature_level_max disables it. See 'raftctl status'"};
 
-static bool watch_has_room(const struct watch *watch)
+static bool watch_has_capacity(const struct watch *watch)
 {
-	return watch->events->has_room == NULL || watch->events->has_room(watch->arg);
+	return watch->events->has_capacity == NULL || watch->events->has_capacity(watch->arg);
 }
 
 /* Returns KV_WATCH_MESSAGES if a request for this watch needs that flag. The watch may be NULL. */
 static uint8_t watch_messages_flag(const struct watches *watches, const struct watch *watch)
 {
-	return watch != NULL && watch == watches->listener && !watches->stream.leader_is_old ? KV_WATCH_MESSAGES : 0;
+	return watch != NULL && watch == watches->message_watch && !watches->stream.leader_is_old ? KV_WATCH_MESSAGES : 0;
 }
 
-/* Ignores the answers to the shared requests in flight, and has a confirmation sent next. */
+/* Ignores the replies to the shared requests in flight, so that a confirmation is sent next. */
 static void drop_requests(struct watch_stream *stream)
 {
 	stream->wait.id = stream->confirmation.id = stream->confirmed_ms = 0;
@@ -229,13 +230,13 @@ static void watch_enlist(struct watches *watches, struct watch *watch, enum watc
 	TAILQ_INSERT_TAIL(list_of(watches, state), watch, in_list);
 }
 
-static void watch_tell(struct watches *watches, struct watch *watch, const struct kv_event *event)
+static void deliver_event(struct watches *watches, struct watch *watch, const struct kv_event *event)
 {
-	watches->stats.told++;
+	watches->stats.delivered++;
 	watch->events->event(watch->arg, event);
 }
 
-static void watch_tell_at(struct watches *watches, struct watch *watch, uint64_t index)
+static void notify_progress(struct watches *watches, struct watch *watch, uint64_t index)
 {
 	watch->at_ms = watches->engine->now_ms;
 	watch->at_index = index;
@@ -248,7 +249,7 @@ static void watch_tell_at(struct watches *watches, struct watch *watch, uint64_t
 
 /* Continues the watch from its position. An up-to-date watch joins the request to the leader that such watches share. Any other watch
  * catches up from the members' logs. */
-static void watch_go_on(struct watches *watches, struct watch *watch)
+static void watch_continue(struct watches *watches, struct watch *watch)
 {
 	const struct watch_stream *stream = &watches->stream;
 	/* All up-to-date watches share one request to the leader. This watch can join them if that request covers the watch's prefix and
@@ -256,9 +257,9 @@ static void watch_go_on(struct watches *watches, struct watch *watch)
 	bool joins = stream->known && watch->position.skip == 0 &&
 		     watch->position.after >= stream->position.after + (stream->position.skip > 0) &&
 		     watch_cover_has(&stream->cover, watch->prefix, watch->size);
-	watch_enlist(watches, watch, joins ? WATCH_FOLLOWING : WATCH_BEHIND);
+	watch_enlist(watches, watch, joins ? WATCH_FOLLOWING : WATCH_CATCHING_UP);
 	if (joins)
-		watch_tell_at(watches, watch, watch->position.after);
+		notify_progress(watches, watch, watch->position.after);
 }
 
 /* Opening and ending ----------------------------------------------------------------------------------- */
@@ -289,31 +290,31 @@ static void index_remove(struct watches *watches, struct watch *watch)
 	LIST_REMOVE(watch, in_bucket);
 }
 
-struct watch *watch_open(struct watches *watches, const struct watch_wish *wish, uint64_t now_ms)
+struct watch *watch_open(struct watches *watches, const struct watch_options *options, uint64_t now_ms)
 {
 	struct watch_stream *stream = &watches->stream;
-	raft_assert(wish->prefix_size <= KV_KEY_SIZE_MAX);
-	struct watch *watch = watches->stats.watches < WATCHES_MAX ? memory_zero(1, sizeof *watch + wish->prefix_size) : NULL;
-	if (watch != NULL && wish->list)
+	raft_assert(options->prefix_size <= KV_KEY_SIZE_MAX);
+	struct watch *watch = watches->stats.watches < WATCHES_MAX ? memory_zero(1, sizeof *watch + options->prefix_size) : NULL;
+	if (watch != NULL && options->list)
 		watch->listing = memory_zero(1, sizeof *watch->listing);
-	if (watch == NULL || (wish->list && watch->listing == NULL)) {
+	if (watch == NULL || (options->list && watch->listing == NULL)) {
 		memory_free(watch);
 		return NULL;
 	}
-	watch->events = wish->events;
-	watch->arg = wish->arg;
-	watch->has_after = wish->has_after;
-	watch->position.after = wish->after;
+	watch->events = options->events;
+	watch->arg = options->arg;
+	watch->has_after = options->has_after;
+	watch->position.after = options->after;
 	watch->opened_ms = now_ms;
 	watch->serial = stream->serial + 1;
-	put_bytes(watch->prefix, wish->prefix, wish->prefix_size);
-	index_add(watches, watch, wish->prefix_size);
+	put_bytes(watch->prefix, options->prefix, options->prefix_size);
+	index_add(watches, watch, options->prefix_size);
 	LIST_INSERT_HEAD(&watches->all, watch, in_all);
 	stream->uncovered |= !watch_cover_has(&stream->cover, watch->prefix, watch->size);
 	watches->stats.watches++;
-	if (wish->messages) {
-		raft_assert(watches->listener == NULL);
-		watches->listener = watch;
+	if (options->messages) {
+		raft_assert(watches->message_watch == NULL);
+		watches->message_watch = watch;
 		stream->wait_is_outdated = true;
 	}
 	watch_enlist(watches, watch, WATCH_STARTING);
@@ -342,8 +343,8 @@ void watch_use_prefix(struct watches *watches, struct watch *watch, size_t size)
 uint64_t watch_close(struct watches *watches, struct watch *watch)
 {
 	uint64_t at = watch->at_index;
-	if (watch == watches->listener)
-		watches->listener = NULL;
+	if (watch == watches->message_watch)
+		watches->message_watch = NULL;
 	if (watch->slot > 0)
 		watches->reads[watch->slot - 1].watch = NULL;
 	if (watch->is_touched)
@@ -400,34 +401,34 @@ static bool reads_keys(const struct watch *watch)
 static int choose_member(const struct watches *watches, const struct watch *watch)
 {
 	int leader = members_leader(watches->engine);
-	if (reads_keys(watch) || (leader != MEMBERS_NONE && (watch->refused >> leader & 1) == 0))
+	if (reads_keys(watch) || (leader != MEMBERS_NONE && (watch->rejected >> leader & 1) == 0))
 		return leader;
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
-		if ((watch->refused >> k & 1) == 0 && members_is_heard(watches->engine, k))
+		if ((watch->rejected >> k & 1) == 0 && members_is_heard(watches->engine, k))
 			return (int)k;
 	return MEMBERS_NONE;
 }
 
-/* Notes that the member cannot supply the changes that the watch needs next. */
-static void note_refusal(struct watches *watches, struct watch *watch, unsigned member)
+/* Records that the member cannot supply the changes that the watch needs next. */
+static void record_rejection(struct watches *watches, struct watch *watch, unsigned member)
 {
-	if (watch->refused == 0)
-		watch->refused_ms = watches->engine->now_ms;
-	watch->refused |= 1u << member;
+	if (watch->rejected == 0)
+		watch->rejected_ms = watches->engine->now_ms;
+	watch->rejected |= 1u << member;
 }
 
-/* Ends a watch whose changes no member can supply: all members have refused it, or some have and the rest did not help within the
- * timeout. Returns true if the watch has ended. */
+/* Ends a watch whose changes no member can supply: all members have rejected it, or some have and the rest did not help within the timeout.
+ * Returns true if the watch has ended. */
 static bool give_up(struct watches *watches, struct watch *watch)
 {
 	bool all = true;
-	if (watch->refused == 0)
-		return false; /* the watch keeps waiting, because no member has refused to supply its changes */
+	if (watch->rejected == 0)
+		return false; /* the watch keeps waiting, because no member has rejected it */
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
-		all = all && (watches->engine->members.all[k].id == 0 || (watch->refused >> k & 1) != 0);
-	if (!all && watches->engine->now_ms < watch->refused_ms + watches->engine->options.timeout_ms)
+		all = all && (watches->engine->members.all[k].id == 0 || (watch->rejected >> k & 1) != 0);
+	if (!all && watches->engine->now_ms < watch->rejected_ms + watches->engine->options.timeout_ms)
 		return false;
-	const struct line_problem why = watch->refused == watch->unknown ? watch_unknown_request : compacted(watches, watch);
+	const struct line_problem why = watch->rejected == watch->unknown ? watch_unknown_request : compacted(watches, watch);
 	watch_end(watches, watch, &why);
 	return true;
 }
@@ -463,7 +464,7 @@ static void ask(struct watches *watches, struct watch *watch, unsigned slot, uns
 					 .n_prefixes = 1,
 					 .prefixes = {{watch->prefix, watch->size}}};
 	if (!(reads_keys(watch) ? ask_keys(watches, watch, member, id) : ask_changes(watches, &request, member, id))) {
-		watches->behind_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
+		watches->catch_up_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
 		return;
 	}
 	watch_unlist(watches, watch);
@@ -471,15 +472,15 @@ static void ask(struct watches *watches, struct watch *watch, unsigned slot, uns
 	watches->reads[slot] = (struct watch_read){.watch = watch, .id = id, .member = member, .sent_ms = watches->engine->now_ms};
 }
 
-/* Returns true if the read should leave a silent member for the leader. */
-static bool is_left(const struct watches *watches, const struct watch_read *read)
+/* Returns true if the read should move from a silent member to the leader. */
+static bool should_move(const struct watches *watches, const struct watch_read *read)
 {
 	int leader = members_leader(watches->engine);
 	return members_is_silent(watches->engine, read->member) && leader != MEMBERS_NONE &&
 	       watches->engine->members.all[leader].heard_ms >= read->sent_ms + watches->engine->options.timeout_ms;
 }
 
-/* Returns how many pages may be on their way at once. */
+/* Returns how many pages may be in flight at once. */
 static unsigned reads_max(const struct watches *watches)
 {
 	uint64_t size = byte_window_size(&watches->engine->reads.linear.bytes, watches->engine->now_ms);
@@ -491,20 +492,20 @@ static void check_reads(struct watches *watches)
 	for (unsigned k = 0; k < WATCH_READS_MAX; k++) {
 		struct watch_read *read = &watches->reads[k];
 		if (read->watch != NULL && (!watches->engine->members.all[read->member].up ||
-					    loss_check(watches->engine, read->member, read->sent_ms) || is_left(watches, read)))
+					    loss_check(watches->engine, read->member, read->sent_ms) || should_move(watches, read)))
 			watch_resume(watches, end_read(read));
 	}
 }
 
-static void watch_behind_turn(struct watches *watches)
+static void catch_up_tick(struct watches *watches)
 {
 	check_reads(watches);
-	for (unsigned slot = 0; slot < reads_max(watches) && watches->engine->now_ms >= watches->behind_retry_ms; slot++) {
+	for (unsigned slot = 0; slot < reads_max(watches) && watches->engine->now_ms >= watches->catch_up_retry_ms; slot++) {
 		struct watch *watch;
-		while (watches->reads[slot].watch == NULL && watches->engine->now_ms >= watches->behind_retry_ms &&
+		while (watches->reads[slot].watch == NULL && watches->engine->now_ms >= watches->catch_up_retry_ms &&
 		       (watch = TAILQ_FIRST(&watches->behind)) != NULL) {
-			if (!watch_has_room(watch)) {
-				/* watch_resume puts the watch back into its list when the subscriber has room for more changes */
+			if (!watch_has_capacity(watch)) {
+				/* watch_resume puts the watch back into its list when the subscriber has capacity for more changes */
 				watch_unlist(watches, watch);
 				continue;
 			}
@@ -512,28 +513,28 @@ static void watch_behind_turn(struct watches *watches)
 			if (member != MEMBERS_NONE)
 				ask(watches, watch, slot, (unsigned)member);
 			else if (!give_up(watches, watch))
-				watches->behind_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
+				watches->catch_up_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
 		}
 	}
 }
 
-static uint64_t watch_behind_due_ms(const struct watches *watches)
+static uint64_t catch_up_due_ms(const struct watches *watches)
 {
 	uint64_t due = UINT64_MAX;
 	for (unsigned k = 0; k < WATCH_READS_MAX; k++) {
 		if (watches->reads[k].watch != NULL)
 			due = min_u64(due, loss_due_ms(watches->engine, watches->reads[k].sent_ms));
 		else if (k < reads_max(watches) && !TAILQ_EMPTY(&watches->behind))
-			due = min_u64(due, watches->behind_retry_ms);
+			due = min_u64(due, watches->catch_up_retry_ms);
 	}
 	return due;
 }
 
-/* Answers for watches that are behind ----------------------------------------------------------------- */
+/* Replies for watches that are catching up ------------------------------------------------------------ */
 
 /* Returns true if the watch's subscriber should get the event. A watch that is still listing keys gets an event only if the key was on
  * an earlier page, and the event is not newer than the latest page. */
-static bool is_told(const struct watch *watch, const struct kv_event *event)
+static bool is_wanted(const struct watch *watch, const struct kv_event *event)
 {
 	const struct watch_listing *listing = watch->listing;
 	if (listing == NULL)
@@ -556,29 +557,29 @@ static void finish_changes(struct watches *watches, struct watch *watch)
 	}
 	memory_free(watch->listing);
 	watch->listing = NULL;
-	watch_go_on(watches, watch);
+	watch_continue(watches, watch);
 }
 
-static void take_changes(struct watches *watches, struct watch *watch, unsigned member, struct kv_watch_page page)
+static void handle_changes_page(struct watches *watches, struct watch *watch, unsigned member, struct kv_watch_page page)
 {
 	struct kv_event event;
 	uint64_t before = watch->position.after;
 	uint32_t skip = watch->position.skip;
 	if (page.begin > page.position.after) {
-		if (watch->refused == watch->unknown || page.begin < watch->oldest)
+		if (watch->rejected == watch->unknown || page.begin < watch->oldest)
 			watch->oldest = page.begin;
-		note_refusal(watches, watch, member);
+		record_rejection(watches, watch, member);
 		watch_resume(watches, watch);
 		return;
 	}
 	bool has_moved = page.position.after != before || page.position.skip != skip;
 	if (has_moved)
-		watch->refused = watch->unknown = 0;
+		watch->rejected = watch->unknown = 0;
 	else if (give_up(watches, watch))
 		return; /* give_up has ended the watch, because no member can supply the watch's changes */
 	while (kv_watch_event_decode(&page, &event))
-		if (is_told(watch, &event))
-			watch_tell(watches, watch, &event);
+		if (is_wanted(watch, &event))
+			deliver_event(watches, watch, &event);
 	watch->position = page.position;
 	if (watch->listing != NULL && page.position.after >= watch->listing->until) {
 		finish_changes(watches, watch);
@@ -587,14 +588,14 @@ static void take_changes(struct watches *watches, struct watch *watch, unsigned 
 	if (watch->listing != NULL)
 		watch_enlist(watches, watch, WATCH_LISTING);
 	else
-		watch_go_on(watches, watch);
+		watch_continue(watches, watch);
 	/* A member that has no new changes for a watch that is catching up lags behind the leader. So the bridge pauses before it asks
 	 * again. */
 	if (watch->state != WATCH_FOLLOWING && !has_moved)
-		watches->behind_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
+		watches->catch_up_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
 }
 
-static void take_keys(struct watches *watches, struct watch *watch, struct kv_range_page page, uint64_t applied)
+static void handle_keys_page(struct watches *watches, struct watch *watch, struct kv_range_page page, uint64_t applied)
 {
 	struct watch_listing *listing = watch->listing;
 	struct kv_item item;
@@ -608,14 +609,14 @@ static void take_keys(struct watches *watches, struct watch *watch, struct kv_ra
 					       .key_size = item.key_size,
 					       .value = item.value,
 					       .value_size = item.value_size};
-		watch_tell(watches, watch, &event);
+		deliver_event(watches, watch, &event);
 		memcpy(listing->last, item.key, item.key_size);
 		listing->last_size = item.key_size;
 		listing->begun = true;
 	}
 	listing->more = page.more;
 	listing->until = applied;
-	/* The watch goes on at once if this page of keys is the first, or if the store has not advanced since the previous page.
+	/* The watch continues at once if this page of keys is the first, or if the store has not advanced since the previous page.
 	 * Otherwise the watch first reads the changes to the keys that it has already listed. */
 	if (first || listing->applied >= applied)
 		finish_changes(watches, watch);
@@ -623,7 +624,7 @@ static void take_keys(struct watches *watches, struct watch *watch, struct kv_ra
 		watch_enlist(watches, watch, WATCH_LISTING);
 }
 
-static void take_refusal(struct watches *watches, struct watch *watch, unsigned member, uint8_t why)
+static void handle_rejection(struct watches *watches, struct watch *watch, unsigned member, uint8_t why)
 {
 	bool is_unknown = why == KV_ANSWER_BAD_REQUEST || why == KV_ANSWER_REFUSED;
 	if (is_unknown && reads_keys(watch)) {
@@ -631,27 +632,27 @@ static void take_refusal(struct watches *watches, struct watch *watch, unsigned 
 		return;
 	}
 	if (is_unknown) {
-		note_refusal(watches, watch, member);
+		record_rejection(watches, watch, member);
 		watch->unknown |= 1u << member;
 	} else if (why == KV_ANSWER_NOT_LEADER || why == KV_ANSWER_LOST) {
-		members_deny(watches->engine, member);
+		members_demote(watches->engine, member);
 	}
 	watch_resume(watches, watch);
-	watches->behind_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
+	watches->catch_up_retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
 }
 
-static void watch_behind_take(struct watches *watches, struct watch_read *read, const struct kv_answer_body *answer)
+static void catch_up_handle_reply(struct watches *watches, struct watch_read *read, const struct kv_answer_body *answer)
 {
 	struct watch *watch = end_read(read);
 	bool lists = reads_keys(watch);
 	struct kv_watch_page changes;
 	struct kv_range_page keys;
 	if (answer->answer != KV_ANSWER_OK)
-		take_refusal(watches, watch, read->member, answer->answer);
+		handle_rejection(watches, watch, read->member, answer->answer);
 	else if (lists && kv_range_page_decode(answer->data, answer->size, &keys))
-		take_keys(watches, watch, keys, answer->number);
+		handle_keys_page(watches, watch, keys, answer->number);
 	else if (!lists && kv_watch_page_decode(answer->data, answer->size, &changes))
-		take_changes(watches, watch, read->member, changes);
+		handle_changes_page(watches, watch, read->member, changes);
 	else
 		watch_resume(watches, watch);
 }
@@ -666,7 +667,7 @@ static void send_stream(struct watches *watches, unsigned member, bool waits)
 		watch.position = stream->position;
 	else
 		watch.flags = KV_WATCH_NOW;
-	watch.flags |= watch_messages_flag(watches, watches->listener);
+	watch.flags |= watch_messages_flag(watches, watches->message_watch);
 	for (unsigned k = 0; k < watch.n_prefixes; k++)
 		watch.prefixes[k] = (struct kv_watch_prefix){stream->cover.prefix[k], stream->cover.size[k]};
 	uint64_t id = watch_next_id(watches, WATCH_STREAM_SLOT);
@@ -682,7 +683,7 @@ static void send_stream(struct watches *watches, unsigned member, bool waits)
 	stream->serial += !waits;
 }
 
-static void watch_stream_turn(struct watches *watches)
+static void watch_stream_tick(struct watches *watches)
 {
 	struct watch_stream *stream = &watches->stream;
 	uint64_t now_ms = watches->engine->now_ms;
@@ -708,50 +709,51 @@ static uint64_t watch_stream_due_ms(const struct watches *watches)
 	return max_u64(due, stream->retry_ms);
 }
 
-/* Answers to the shared request ----------------------------------------------------------------------- */
+/* Replies to the shared request ----------------------------------------------------------------------- */
 
 /* Stops serving the watch from the request that all up-to-date watches share. It will catch up from the members' logs. */
-static void leave_behind(struct watches *watches, struct watch *watch)
+static void start_catching_up(struct watches *watches, struct watch *watch)
 {
 	if (watch->position.after <= watches->stream.position.after)
 		watch->position = watches->stream.position;
 	watch_unlist(watches, watch);
-	watch->state = WATCH_BEHIND;
+	watch->state = WATCH_CATCHING_UP;
 }
 
-/* Returns true if delivering the event would take the total for this answer above TOLD_BYTES_MAX. Subscribers without a has_room
+/* Returns true if delivering the event would take the total for this reply above DELIVERED_BYTES_MAX. Subscribers without a has_capacity
  * callback are exempt, because they buffer nothing. */
 static bool is_too_much(const struct watches *watches, const struct watch *watch, const struct kv_event *event)
 {
-	return watch->events->has_room != NULL && watches->stream.told_bytes + event->key_size + event->value_size > TOLD_BYTES_MAX;
+	return watch->events->has_capacity != NULL &&
+	       watches->stream.delivered_bytes + event->key_size + event->value_size > DELIVERED_BYTES_MAX;
 }
 
-static void tell_follower(struct watches *watches, struct watch *watch, const struct kv_event *event)
+static void deliver_to_follower(struct watches *watches, struct watch *watch, const struct kv_event *event)
 {
 	if (watch->state != WATCH_FOLLOWING || event->index <= watch->position.after)
 		return;
-	if (!watch->is_touched && !watch_has_room(watch)) {
-		leave_behind(watches, watch);
+	if (!watch->is_touched && !watch_has_capacity(watch)) {
+		start_catching_up(watches, watch);
 		return;
 	}
 	if (!watch->is_touched && is_too_much(watches, watch, event)) {
-		leave_behind(watches, watch);
-		/* the watch starts catching up at once, because its subscriber has room for more changes */
-		watch_enlist(watches, watch, WATCH_BEHIND);
+		start_catching_up(watches, watch);
+		/* the watch starts catching up at once, because its subscriber has capacity for more changes */
+		watch_enlist(watches, watch, WATCH_CATCHING_UP);
 		return;
 	}
 	if (!watch->is_touched)
 		TAILQ_INSERT_TAIL(&watches->touched, watch, in_touched);
 	watch->is_touched = true;
-	watches->stream.told_bytes += event->key_size + event->value_size;
-	watch_tell(watches, watch, event);
+	watches->stream.delivered_bytes += event->key_size + event->value_size;
+	deliver_event(watches, watch, event);
 }
 
-static void tell_event(struct watches *watches, const struct kv_event *event)
+static void dispatch_event(struct watches *watches, const struct kv_event *event)
 {
 	if (event->kind == KV_EVENT_MESSAGE) {
-		if (watches->listener != NULL)
-			tell_follower(watches, watches->listener, event);
+		if (watches->message_watch != NULL)
+			deliver_to_follower(watches, watches->message_watch, event);
 		return;
 	}
 	for (size_t size = 0; size <= event->key_size; size++) {
@@ -760,37 +762,37 @@ static void tell_event(struct watches *watches, const struct kv_event *event)
 		struct watch *watch = LIST_FIRST(&watches->buckets[hash_bytes(event->key, size) % WATCH_BUCKETS]);
 		for (; watch != NULL; watch = LIST_NEXT(watch, in_bucket))
 			if (watch->size == size && memcmp(watch->prefix, event->key, size) == 0)
-				tell_follower(watches, watch, event);
+				deliver_to_follower(watches, watch, event);
 	}
 }
 
-/* Tells the watches that got changes which log index they have reached. If the page ends inside a log entry, they are told after a later
- * page. */
-static void tell_end(struct watches *watches)
+/* Notifies the watches that got changes of the log index that they have reached. If the page ends inside a log entry, they are notified
+ * after a later page. */
+static void notify_touched(struct watches *watches)
 {
 	const struct kv_watch_position *position = &watches->stream.position;
 	struct watch *watch;
 	while (position->skip == 0 && (watch = TAILQ_FIRST(&watches->touched)) != NULL) {
 		TAILQ_REMOVE(&watches->touched, watch, in_touched);
 		watch->is_touched = false;
-		watch_tell_at(watches, watch, position->after);
+		notify_progress(watches, watch, position->after);
 	}
 }
 
-/* Tells the current log index to watches that got no changes for a while. Call this only after the leader has confirmed that no change
+/* Reports the current log index to watches that got no changes for a while. Call this only after the leader has confirmed that no change
  * was missed. */
-static void tell_idle(struct watches *watches)
+static void notify_idle(struct watches *watches)
 {
 	uint64_t after = watches->stream.position.after;
 	uint64_t reach = watches->stats.reach_entries / REACH_PARTS;
 	struct watch *watch;
 	while ((watch = TAILQ_FIRST(&watches->following)) != NULL && watch->at_ms < watches->engine->now_ms &&
 	       (watches->engine->now_ms >= watch->at_ms + WATCH_AT_MS || after > watch->at_index + reach))
-		watch_tell_at(watches, watch, after > watch->position.after ? after : watch->position.after);
+		notify_progress(watches, watch, after > watch->position.after ? after : watch->position.after);
 }
 
-/* Starts the watches that wait for a majority-confirmed answer, which has now arrived. A watch that was opened after the answer was
- * requested keeps waiting. */
+/* Starts the watches that wait for a quorum-confirmed reply, which has now arrived. A watch that was opened after the reply was requested
+ * keeps waiting. */
 static void start_watches(struct watches *watches, uint64_t applied)
 {
 	/* The error for a watch that asks to start beyond the store's newest revision. Such a position cannot come from this cluster,
@@ -809,7 +811,7 @@ static void start_watches(struct watches *watches, uint64_t applied)
 		if (watch->listing != NULL)
 			watch_enlist(watches, watch, WATCH_LISTING);
 		else
-			watch_go_on(watches, watch);
+			watch_continue(watches, watch);
 	}
 }
 
@@ -818,8 +820,8 @@ static void lose_history(struct watches *watches)
 {
 	struct watch *watch;
 	while ((watch = TAILQ_FIRST(&watches->following)) != NULL) {
-		leave_behind(watches, watch);
-		watch_enlist(watches, watch, WATCH_BEHIND);
+		start_catching_up(watches, watch);
+		watch_enlist(watches, watch, WATCH_CATCHING_UP);
 	}
 	while ((watch = TAILQ_FIRST(&watches->touched)) != NULL) {
 		TAILQ_REMOVE(&watches->touched, watch, in_touched);
@@ -829,7 +831,7 @@ static void lose_history(struct watches *watches)
 	drop_requests(&watches->stream);
 }
 
-static void note_rate(struct watches *watches, uint64_t begin)
+static void record_rate(struct watches *watches, uint64_t begin)
 {
 	uint64_t after = watches->stream.position.after;
 	watches->stats.reach_entries = after > begin ? after - begin : 0;
@@ -846,7 +848,7 @@ static bool is_before(struct kv_watch_position a, struct kv_watch_position b)
 	return a.after < b.after || (a.after == b.after && a.skip < b.skip);
 }
 
-static void take_page(struct watches *watches, struct kv_watch_page page, uint64_t applied, bool waited)
+static void handle_page(struct watches *watches, struct kv_watch_page page, uint64_t applied, bool waited)
 {
 	struct watch_stream *stream = &watches->stream;
 	struct kv_event event;
@@ -861,19 +863,19 @@ static void take_page(struct watches *watches, struct kv_watch_page page, uint64
 		drop_requests(stream);
 	else if (page.count > 0 || stream->wait_is_outdated || watches->engine->now_ms >= stream->wait.sent_ms + WATCH_RENEW_MS)
 		stream->wait.id = 0;
-	stream->told_bytes = 0;
+	stream->delivered_bytes = 0;
 	while (kv_watch_event_decode(&page, &event))
-		tell_event(watches, &event);
+		dispatch_event(watches, &event);
 	stream->position = page.position;
 	stream->known = true;
-	note_rate(watches, page.begin);
-	tell_end(watches);
+	record_rate(watches, page.begin);
+	notify_touched(watches);
 	if (waited)
 		return;
 	stream->confirmed_ms = watches->engine->now_ms;
 	start_watches(watches, applied);
 	if (page.position.skip == 0 && page.position.after >= applied)
-		tell_idle(watches);
+		notify_idle(watches);
 }
 
 static void end_unknown(struct watches *watches)
@@ -883,24 +885,25 @@ static void end_unknown(struct watches *watches)
 		watch_end(watches, watch, &watch_unknown_request);
 }
 
-static void watch_stream_take(struct watches *watches, struct watch_request *request, unsigned member, const struct kv_answer_body *answer)
+static void watch_stream_handle_reply(struct watches *watches, struct watch_request *request, unsigned member,
+				      const struct kv_answer_body *answer)
 {
 	struct watch_stream *stream = &watches->stream;
 	struct kv_watch_page page;
 	request->id = 0;
 	if (request == &stream->confirmation)
-		stream->confirmed_ms = 0; /* until the answer has turned out to be one */
+		stream->confirmed_ms = 0; /* handle_page sets the time again if the reply is a valid confirmation */
 	switch ((enum kv_answer)answer->answer) {
 	case KV_ANSWER_OK:
 		if (kv_watch_page_decode(answer->data, answer->size, &page)) {
-			take_page(watches, page, answer->number, request == &stream->wait);
+			handle_page(watches, page, answer->number, request == &stream->wait);
 			return;
 		}
 		break;
 	case KV_ANSWER_NOT_LEADER:
 	case KV_ANSWER_LOST:
 	case KV_ANSWER_UNKNOWN:
-		members_deny(watches->engine, member);
+		members_demote(watches->engine, member);
 		return;
 	/* The leader's release is too old for this request. Running watches stay open, and continue under a later leader. */
 	case KV_ANSWER_BAD_REQUEST:
@@ -915,7 +918,7 @@ static void watch_stream_take(struct watches *watches, struct watch_request *req
 		return;
 	case KV_ANSWER_BUSY:
 		if (answer->status == KV_BUSY_TOO_LARGE)
-			stream->wait.id = 0; /* it was lost, or its page would have arrived before this answer */
+			stream->wait.id = 0; /* the waiting request was lost, or its page would have arrived before this reply */
 		break;
 	case KV_ANSWER_NOT_READY:
 	case KV_ANSWER_NOT_FOUND:
@@ -925,7 +928,7 @@ static void watch_stream_take(struct watches *watches, struct watch_request *req
 	stream->retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
 }
 
-/* Turns ------------------------------------------------------------------------------------------------ */
+/* Entry points ----------------------------------------------------------------------------------------- */
 
 void watches_reply(struct watches *watches, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
@@ -933,9 +936,9 @@ void watches_reply(struct watches *watches, unsigned member, uint64_t id, const 
 	struct watch_stream *stream = &watches->stream;
 	byte_window_delivered(&watches->engine->reads.linear.bytes, answer->size, watches->engine->now_ms);
 	if (id == stream->wait.id || id == stream->confirmation.id)
-		watch_stream_take(watches, id == stream->wait.id ? &stream->wait : &stream->confirmation, member, answer);
+		watch_stream_handle_reply(watches, id == stream->wait.id ? &stream->wait : &stream->confirmation, member, answer);
 	else if (slot < WATCH_READS_MAX && watches->reads[slot].watch != NULL && watches->reads[slot].id == id)
-		watch_behind_take(watches, &watches->reads[slot], answer);
+		catch_up_handle_reply(watches, &watches->reads[slot], answer);
 }
 
 void watches_follow_leader(struct watches *watches)
@@ -963,7 +966,7 @@ void watches_forget(struct watches *watches)
 	}
 }
 
-void watches_turn(struct watches *watches)
+void watches_tick(struct watches *watches)
 {
 	static const struct line_problem late = {
 		.error = LINE_E_NO_QUORUM,
@@ -974,8 +977,8 @@ void watches_turn(struct watches *watches)
 		watch_end(watches, watch, &late);
 	if (watches->stats.watches == 0 || watches->engine->members.unconfirmed)
 		return;
-	watch_stream_turn(watches);
-	watch_behind_turn(watches);
+	watch_stream_tick(watches);
+	catch_up_tick(watches);
 }
 
 uint64_t watches_due_ms(const struct watches *watches)
@@ -986,7 +989,7 @@ uint64_t watches_due_ms(const struct watches *watches)
 	uint64_t due = first != NULL ? first->opened_ms + watches->engine->options.timeout_ms : UINT64_MAX;
 	/* Waiting for the leader and for its report of the membership needs no timer, because a reply wakes the engine. */
 	if (!watches->engine->members.unconfirmed)
-		due = min_u64(due, watch_behind_due_ms(watches));
+		due = min_u64(due, catch_up_due_ms(watches));
 	if (!watches->engine->members.unconfirmed && members_leader(watches->engine) != MEMBERS_NONE)
 		due = min_u64(due, watch_stream_due_ms(watches));
 	return max_u64(due, watches->engine->now_ms + 1);

@@ -124,7 +124,7 @@ struct window_write *window_pop(struct window *window)
 	return NULL;
 }
 
-const struct window_write *window_spare(const struct window *window)
+const struct window_write *window_reusable(const struct window *window)
 {
 	const struct window_write *write = window_find(window, window->tail - 1);
 	return write != NULL && write->copies == 0 ? write : NULL;
@@ -138,7 +138,7 @@ enum window_verdict window_expire(struct window *window, struct window_write *wr
 		write->abandoned = true;
 		return WINDOW_UNKNOWN;
 	}
-	while (write->sequence != 0 && (spare = window_spare(window)) != NULL && !spare->voided && !spare->abandoned)
+	while (write->sequence != 0 && (spare = window_reusable(window)) != NULL && !spare->voided && !spare->abandoned)
 		(void)window_pop(window);
 	if (write->sequence != 0) {
 		write->voided = true;

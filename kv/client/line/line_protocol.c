@@ -16,27 +16,27 @@ _Static_assert(KV_KEY_SIZE_MAX == 1024 && KV_VALUE_SIZE_MAX == 1048576 && LINE_S
 
 /* The output formats for the results of a transaction. The form of a range is its flags. */
 enum form {
-	FORM_STEPS, /* the answer has a line for each `get` step, and then OK or MISMATCH */
-	FORM_WRITE, /* the answer is "OK REVISION" or "NOT_FOUND" */
+	FORM_STEPS, /* the reply has a line for each `get` operation, and then OK or MISMATCH */
+	FORM_WRITE, /* the reply is "OK REVISION" or "NOT_FOUND" */
 	FORM_TTL,
-	FORM_DELETED, /* COUNT AT N */
+	FORM_DELETED, /* the reply is "COUNT AT N" */
 };
 
 /* Reading words ---------------------------------------------------------------------------------------- */
 
-/* Only the first mistake in a line is reported. After it the parser returns no more words, so the commands' functions need not check
- * each step. */
+/* Only the first error in a line is reported. After it the parser returns no more words, so the commands' functions need not check each
+ * call. */
 struct parser {
 	struct line_protocol *protocol;
 	uint8_t *text;
 	size_t len, at;
-	const char *usage; /* the usage text of the command or step that is being parsed */
+	const char *usage; /* the usage text of the command or operation that is being parsed */
 	struct codec_input *input;
 	struct request_call *call;
 	bool failed;
 };
 
-static void refuse(struct parser *parser, enum line_error error, const char *text)
+static void reject(struct parser *parser, enum line_error error, const char *text)
 {
 	if (!parser->failed)
 		parser->input->problem = (struct line_problem){.error = error, .text = text};
@@ -44,11 +44,11 @@ static void refuse(struct parser *parser, enum line_error error, const char *tex
 	parser->at = parser->len;
 }
 
-/* Refuses the line as a bad request, unless `mistake` is NULL. */
-static void object(struct parser *parser, const char *mistake)
+/* Rejects the line as a bad request, unless `error_text` is NULL. */
+static void reject_if(struct parser *parser, const char *error_text)
 {
-	if (mistake != NULL)
-		refuse(parser, LINE_E_BAD_REQUEST, mistake);
+	if (error_text != NULL)
+		reject(parser, LINE_E_BAD_REQUEST, error_text);
 }
 
 /* Returns the next word. At the end of the line, the word's data are NULL. */
@@ -59,7 +59,7 @@ static inline struct line_word next(struct parser *parser)
 		return (struct line_word){0};
 	int r = line_next_word(parser->text, parser->len, &parser->at, &word);
 	if (r != LINE_OK)
-		object(parser, line_result_text(r));
+		reject_if(parser, line_result_text(r));
 	else if (word.data != NULL && parser->text[parser->at - 1] == '"')
 		/* Charge extra work for a quoted word, because its escapes had to be decoded. */
 		parser->input->work += (uint32_t)(parser->text + parser->at - word.data) / 128;
@@ -70,14 +70,14 @@ static struct line_word need(struct parser *parser)
 {
 	struct line_word word = next(parser);
 	if (word.data == NULL)
-		object(parser, parser->usage);
+		reject_if(parser, parser->usage);
 	return word;
 }
 
 static void need_end(struct parser *parser)
 {
 	if (next(parser).data != NULL)
-		object(parser, parser->usage);
+		reject_if(parser, parser->usage);
 }
 
 /* Reads the rest of the line, and returns the number of its words. */
@@ -86,31 +86,31 @@ static unsigned read_words(struct parser *parser, struct line_word ret_words[LIN
 	unsigned n = 0;
 	while ((ret_words[n] = next(parser)).data != NULL)
 		if (++n == LINE_WORDS_MAX) {
-			object(parser, line_result_text(LINE_WORDS));
+			reject_if(parser, line_result_text(LINE_WORDS));
 			break;
 		}
 	return n;
 }
 
 /* Reads n arguments, which `option` may precede. The option takes `option_words` words, including its own argument. Only the number of
- * words shows whether the option is there, so a key may look like an option. Returns the first argument, or NULL after a mistake. */
+ * words shows whether the option is there, so a key may look like an option. Returns the first argument, or NULL after an error. */
 static const struct line_word *read_arguments(struct parser *parser, struct line_word words[LINE_WORDS_MAX], unsigned n, const char *option,
 					      unsigned option_words)
 {
 	unsigned found = read_words(parser, words);
 	if (found != n && (found != option_words + n || !line_word_is(&words[0], option)))
-		object(parser, parser->usage);
+		reject_if(parser, parser->usage);
 	return parser->failed ? NULL : &words[found - n];
 }
 
-/* Returns the first word after the options, and skips "--". Without "--", a word that begins with a minus sign is refused with the text
+/* Returns the first word after the options, and skips "--". Without "--", a word that begins with a minus sign is rejected with the text
  * `unknown_option`, unless that is NULL. */
 static struct line_word after_options(struct parser *parser, struct line_word word, const char *unknown_option)
 {
 	if (line_word_is(&word, "--"))
 		return need(parser);
 	if (word.size > 0 && word.data[0] == '-')
-		object(parser, unknown_option);
+		reject_if(parser, unknown_option);
 	return word;
 }
 
@@ -118,27 +118,27 @@ static struct line_word after_options(struct parser *parser, struct line_word wo
 static struct line_word as_bound(struct parser *parser, struct line_word word)
 {
 	if (word.size > KV_KEY_SIZE_MAX)
-		refuse(parser, LINE_E_TOO_BIG, "the key is longer than 1024 bytes; shorten it");
+		reject(parser, LINE_E_TOO_BIG, "the key is longer than 1024 bytes; shorten it");
 	return word;
 }
 
 static struct line_word as_key(struct parser *parser, struct line_word word)
 {
 	if (word.size == 0)
-		object(parser, "the key is empty; a key has 1 to 1024 bytes");
+		reject_if(parser, "the key is empty; a key has 1 to 1024 bytes");
 	return as_bound(parser, word);
 }
 
 static struct line_word as_value(struct parser *parser, struct line_word word)
 {
 	if (word.size > KV_VALUE_SIZE_MAX)
-		refuse(parser, LINE_E_TOO_BIG, "the value is longer than 1048576 bytes; split it over several keys");
+		reject(parser, LINE_E_TOO_BIG, "the value is longer than 1048576 bytes; split it over several keys");
 	return word;
 }
 
 /* Commands with one key -------------------------------------------------------------------------------- */
 
-/* Adds a step to the call, which makes the call a transaction. */
+/* Adds an operation to the call, which makes the call a transaction. */
 static void add_step(struct parser *parser, struct kv_step step, struct line_word key, enum form form)
 {
 	struct line_protocol *protocol = parser->protocol;
@@ -147,7 +147,7 @@ static void add_step(struct parser *parser, struct kv_step step, struct line_wor
 		size_t capacity = 2 * protocol->steps_capacity + 16;
 		struct kv_step *steps = memory_resize(protocol->steps, capacity, sizeof *steps);
 		if (steps == NULL) {
-			refuse(parser, LINE_E_BUSY, "the bridge is out of memory; nothing was written. Try again");
+			reject(parser, LINE_E_BUSY, "the bridge is out of memory; nothing was written. Try again");
 			return;
 		}
 		protocol->steps = steps;
@@ -189,7 +189,7 @@ static void parse_put(struct parser *parser)
 		make_write(parser, KV_PUT, arguments[0], arguments[1]);
 	} else if (arguments != NULL) {
 		struct kv_step step = {0};
-		object(parser, line_read_ttl(&words[1], &step.deadline, &step.time));
+		reject_if(parser, line_read_ttl(&words[1], &step.deadline, &step.time));
 		add_put(parser, step, as_key(parser, arguments[0]), arguments[1], FORM_WRITE);
 	}
 }
@@ -224,7 +224,7 @@ static void parse_cas(struct parser *parser)
 	if (read_arguments(parser, words, 3, "", 0) == NULL)
 		return;
 	if (!line_read_u64(&words[1], &parser->call->expected))
-		object(parser, "the revision is not a number from 0 to 2^64-1; use the number that get or put has returned");
+		reject_if(parser, "the revision is not a number from 0 to 2^64-1; use the number that get or put has returned");
 	make_write(parser, KV_CAS, words[0], words[2]);
 }
 
@@ -232,9 +232,9 @@ static void parse_expire(struct parser *parser)
 {
 	struct kv_step step = {.operation = KV_STEP_EXPIRE};
 	struct line_word key = as_key(parser, after_options(parser, need(parser), NULL)), ttl = need(parser);
-	const char *mistake = line_word_is(&ttl, "never") ? NULL : line_read_ttl(&ttl, &step.deadline, &step.time);
-	bool is_no_time = mistake != NULL && ttl.size > 0 && (ttl.data[0] | 0x20) >= 'a';
-	object(parser, is_no_time ? parser->usage : mistake);
+	const char *error_text = line_word_is(&ttl, "never") ? NULL : line_read_ttl(&ttl, &step.deadline, &step.time);
+	bool is_no_time = error_text != NULL && ttl.size > 0 && (ttl.data[0] | 0x20) >= 'a';
+	reject_if(parser, is_no_time ? parser->usage : error_text);
 	add_step(parser, step, key, FORM_WRITE);
 }
 
@@ -245,14 +245,14 @@ static void parse_ttl(struct parser *parser)
 
 static const char hold_option_text[] = "unknown option; write -- before a key that begins with a minus sign";
 
-/* Reads a span of time. A date is not accepted, because the request may wait or be repeated. */
-static uint64_t read_span(struct parser *parser, struct line_word word)
+/* Reads a duration. An absolute time is not accepted, because the request may wait or be repeated. */
+static uint64_t read_duration(struct parser *parser, struct line_word word)
 {
 	uint8_t deadline = KV_DEADLINE_AFTER;
 	uint64_t ms = 0;
-	object(parser, line_read_ttl(&word, &deadline, &ms));
+	reject_if(parser, line_read_ttl(&word, &deadline, &ms));
 	if (deadline != KV_DEADLINE_AFTER)
-		object(parser, parser->usage);
+		reject_if(parser, parser->usage);
 	return ms;
 }
 
@@ -262,9 +262,9 @@ static void parse_hold(struct parser *parser)
 	for (unsigned k = 0; k < 2 && (line_word_is(&word, "-w") || line_word_is(&word, "-t")); k++) {
 		struct line_word time = need(parser);
 		if (line_word_is(&word, "-t"))
-			parser->call->ttl_ms = read_span(parser, time);
+			parser->call->ttl_ms = read_duration(parser, time);
 		else if (!line_word_is(&time, "0"))
-			parser->call->expected = read_span(parser, time);
+			parser->call->expected = read_duration(parser, time);
 		word = need(parser);
 	}
 	word = as_key(parser, after_options(parser, word, hold_option_text));
@@ -287,7 +287,7 @@ static void read_put(struct parser *parser)
 	struct line_word word = need(parser);
 	if (line_word_is(&word, "-t")) {
 		word = need(parser);
-		object(parser, line_read_ttl(&word, &step.deadline, &step.time));
+		reject_if(parser, line_read_ttl(&word, &step.deadline, &step.time));
 		word = need(parser);
 	}
 	word = as_key(parser, after_options(parser, word, NULL));
@@ -303,10 +303,10 @@ static void read_check(struct parser *parser, enum kv_condition condition)
 		step.wanted = word.data;
 		step.wanted_size = (uint32_t)as_value(parser, word).size;
 	} else if (!line_read_u64(&word, &step.revision)) {
-		object(parser, parser->usage);
+		reject_if(parser, parser->usage);
 	}
 	if (parser->call->n_steps > 0 && parser->call->steps[parser->call->n_steps - 1].operation != KV_STEP_CHECK)
-		object(parser, "if and equal must come before all other operations; nothing was written");
+		reject_if(parser, "if and equal must come before all other operations; nothing was written");
 	add_step(parser, step, key, FORM_STEPS);
 }
 
@@ -329,7 +329,7 @@ static void read_step(struct parser *parser, const struct line_word *name)
 		parser->usage = "usage: delete KEY";
 		add_step(parser, (struct kv_step){.operation = KV_STEP_DELETE}, as_key(parser, need(parser)), FORM_STEPS);
 	} else {
-		object(parser, "a step begins with if, equal, get, put or delete; a value with spaces stands in double quotes");
+		reject_if(parser, "a step begins with if, equal, get, put or delete; a value with spaces stands in double quotes");
 	}
 }
 
@@ -342,10 +342,10 @@ static void parse_txn(struct parser *parser)
 		read_step(parser, &name);
 		size += parser->failed ? 0 : kv_step_size(&parser->call->steps[number - 1]);
 		if (number > KV_STEPS_MAX)
-			refuse(parser, LINE_E_TOO_BIG,
+			reject(parser, LINE_E_TOO_BIG,
 			       "the transaction has more than 4096 operations; nothing was written. Split it into several transactions");
 		if (size > KV_STEPS_SIZE_MAX)
-			refuse(parser, LINE_E_TOO_BIG,
+			reject(parser, LINE_E_TOO_BIG,
 			       "the transaction is larger than 1 MiB; nothing was written. Split it into several transactions");
 		if (!parser->failed)
 			number++;
@@ -353,7 +353,7 @@ static void parse_txn(struct parser *parser)
 	if (parser->failed)
 		parser->input->problem.step = number;
 	else if (number == 1)
-		object(parser, parser->usage);
+		reject_if(parser, parser->usage);
 }
 
 /* Ranges and watches ----------------------------------------------------------------------------------- */
@@ -400,7 +400,7 @@ static void read_limit(struct parser *parser, struct kv_range *range)
 	struct line_word word = next(parser);
 	uint64_t limit = 0;
 	if (word.data != NULL && (!line_read_u64(&word, &limit) || limit == 0 || limit > UINT32_MAX))
-		object(parser, "LIMIT must be a number from 1 to 4294967295, and options must come before the other arguments");
+		reject_if(parser, "LIMIT must be a number from 1 to 4294967295, and options must come before the other arguments");
 	range->limit = (uint32_t)limit;
 }
 
@@ -439,9 +439,9 @@ static void parse_watch(struct parser *parser)
 	if (word.data == NULL)
 		return;
 	if (call->type == WATCH_CALL_LIST)
-		object(parser, "-i starts with the existing keys, so it cannot be combined with AFTER");
+		reject_if(parser, "-i starts with the existing keys, so it cannot be combined with AFTER");
 	if (!line_read_u64(&word, &call->expected) || call->expected > KV_REVISION_MAX)
-		object(parser, "AFTER must be a revision (a whole number), and options must come before the other arguments");
+		reject_if(parser, "AFTER must be a revision (a whole number), and options must come before the other arguments");
 	call->type = WATCH_CALL_AFTER;
 }
 
@@ -523,7 +523,7 @@ static void parse_command(struct parser *parser, const struct line_word *name)
 		return;
 	}
 	(void)read_words(parser, rest);
-	refuse(parser, LINE_E_UNKNOWN_COMMAND,
+	reject(parser, LINE_E_UNKNOWN_COMMAND,
 	       is_redis_command(parser->protocol, name)
 		       ? "this is a Redis command, but this connection uses the line protocol: 'put KEY VALUE' writes and 'get KEY' reads "
 			 "(see 'help'). To use Redis commands, open a new connection and begin with one in uppercase, such as SET KEY VALUE"
@@ -561,19 +561,19 @@ static int read_line(struct line_protocol *protocol, uint8_t *text, size_t len, 
 	return CODEC_PROBLEM;
 }
 
-static int read_input(struct speaker *speaker, uint8_t *bytes, size_t len, struct codec_input *ret_input)
+static int read_input(struct codec_state *codec_state, uint8_t *bytes, size_t len, struct codec_input *ret_input)
 {
-	raft_assert(speaker->scanned <= len);
-	const uint8_t *newline = memchr(bytes + speaker->scanned, '\n', len - speaker->scanned);
+	raft_assert(codec_state->scanned <= len);
+	const uint8_t *newline = memchr(bytes + codec_state->scanned, '\n', len - codec_state->scanned);
 	size_t size = newline == NULL ? len : (size_t)(newline - bytes);
-	bool skipped = speaker->skipping;
+	bool skipped = codec_state->skipping;
 	bool too_big = size > LINE_SIZE_MAX && !skipped;
-	speaker->skipping = newline == NULL && (skipped || too_big);
-	speaker->scanned = newline == NULL && !speaker->skipping ? (uint32_t)len : 0;
+	codec_state->skipping = newline == NULL && (skipped || too_big);
+	codec_state->scanned = newline == NULL && !codec_state->skipping ? (uint32_t)len : 0;
 	if (newline != NULL)
-		ret_input->taken = size + 1;
-	else if (speaker->skipping)
-		ret_input->taken = len;
+		ret_input->consumed = size + 1;
+	else if (codec_state->skipping)
+		ret_input->consumed = len;
 	if (too_big) {
 		ret_input->problem = (struct line_problem){.error = LINE_E_TOO_BIG,
 							   .text = "the line is longer than 4198464 bytes and was skipped; a key has at "
@@ -582,18 +582,18 @@ static int read_input(struct speaker *speaker, uint8_t *bytes, size_t len, struc
 	}
 	if (newline == NULL)
 		return CODEC_MORE;
-	return skipped ? CODEC_EMPTY : read_line(speaker->codec->arg, bytes, size, ret_input);
+	return skipped ? CODEC_EMPTY : read_line(codec_state->codec->arg, bytes, size, ret_input);
 }
 
-static void skip(struct speaker *speaker, uint8_t *bytes, size_t len)
+static void skip(struct codec_state *codec_state, uint8_t *bytes, size_t len)
 {
 	(void)bytes; /* the bytes received so far contain no newline, so they need no scan */
 	(void)len;
-	speaker->skipping = true;
-	speaker->scanned = 0;
+	codec_state->skipping = true;
+	codec_state->scanned = 0;
 }
 
-/* Answers ---------------------------------------------------------------------------------------------- */
+/* Replies ---------------------------------------------------------------------------------------------- */
 
 static inline void put_text(struct output *output, const char *text)
 {
@@ -630,10 +630,10 @@ static void put_word(struct output *output, const uint8_t *data, size_t size, ch
 }
 
 /* Writes "KEY 17 name value", with the key as the client knows it. */
-static void put_item(const struct speaker *speaker, struct output *output, const char *text, struct kv_item item, bool has_value)
+static void put_item(const struct codec_state *codec_state, struct output *output, const char *text, struct kv_item item, bool has_value)
 {
 	size_t key_size = item.key_size;
-	key_space_strip(speaker->space, &item.key, &key_size);
+	key_space_strip(codec_state->space, &item.key, &key_size);
 	put_number(output, text, item.revision, ' ');
 	put_word(output, item.key, key_size, has_value ? ' ' : '\n');
 	if (has_value)
@@ -646,7 +646,7 @@ static void put_count(struct output *output, uint64_t revision, uint64_t count)
 	put_number(output, "", count, '\n');
 }
 
-static void put_page(const struct speaker *speaker, struct output *output, const struct answer *answer)
+static void put_page(const struct codec_state *codec_state, struct output *output, const struct answer *answer)
 {
 	struct kv_range_page page;
 	struct kv_item item = {0};
@@ -657,16 +657,16 @@ static void put_page(const struct speaker *speaker, struct output *output, const
 		return;
 	}
 	while (kv_range_item_decode(&page, &item))
-		put_item(speaker, output, "KEY ", item, (answer->form & KV_RANGE_KEYS) == 0);
+		put_item(codec_state, output, "KEY ", item, (answer->form & KV_RANGE_KEYS) == 0);
 	item.revision = answer->number;
 	if (more)
-		put_item(speaker, output, "MORE ", item, false);
+		put_item(codec_state, output, "MORE ", item, false);
 	else
 		put_number(output, "OK ", answer->number, '\n');
 }
 
-/* Writes "ERR partial step 65, 66: …", which lists the steps of a transaction that the store skipped while it executed the other steps. */
-static void put_left_out(struct output *output, struct kv_steps steps, struct kv_results results, unsigned n_left_out)
+/* Writes "ERR partial step 65, 66: …", which lists the operations of a transaction that the store skipped while it executed the others. */
+static void put_skipped(struct output *output, struct kv_steps steps, struct kv_results results, unsigned n_skipped)
 {
 	const char *text = "ERR partial step ";
 	struct kv_step step;
@@ -674,15 +674,15 @@ static void put_left_out(struct output *output, struct kv_steps steps, struct kv
 	for (unsigned number = 1; kv_steps_next(&steps, &step); number++) {
 		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result) || result.status != KV_STEP_LIMIT)
 			continue;
-		put_number(output, text, number, --n_left_out > 0 ? ',' : ':');
+		put_number(output, text, number, --n_skipped > 0 ? ',' : ':');
 		text = " ";
 	}
 	put_text(output, " not executed; all other operations were. A transaction changes at most 64 MiB of values, old and new, and "
 			 "returns at most 1 MiB; use several transactions\n");
 }
 
-/* Writes the answer to a `txn`: one line for each `get` step, and then a final line with the outcome. */
-static void put_steps(const struct speaker *speaker, struct output *output, const struct answer *answer,
+/* Writes the reply to a `txn`: one line for each `get` operation, and then a final line with the outcome. */
+static void put_steps(const struct codec_state *codec_state, struct output *output, const struct answer *answer,
 		      const struct kv_results all_results)
 {
 	const struct kv_steps all_steps = {.cursor = answer->body, .size = answer->body_size};
@@ -690,7 +690,7 @@ static void put_steps(const struct speaker *speaker, struct output *output, cons
 	struct kv_results results = all_results;
 	struct kv_step step;
 	struct kv_result result;
-	unsigned n_left_out = 0;
+	unsigned n_skipped = 0;
 	while (kv_steps_next(&steps, &step)) {
 		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result))
 			continue;
@@ -700,12 +700,12 @@ static void put_steps(const struct speaker *speaker, struct output *output, cons
 					     .value_size = result.value_size,
 					     .revision = result.revision};
 		if (result.status == KV_STEP_LIMIT)
-			n_left_out++;
+			n_skipped++;
 		else if (step.operation == KV_STEP_GET)
-			put_item(speaker, output, "KEY ", item, result.has_value);
+			put_item(codec_state, output, "KEY ", item, result.has_value);
 	}
-	if (n_left_out > 0)
-		put_left_out(output, all_steps, all_results, n_left_out);
+	if (n_skipped > 0)
+		put_skipped(output, all_steps, all_results, n_skipped);
 	else
 		put_number(output, "OK ", answer->number, '\n');
 }
@@ -720,7 +720,7 @@ static void put_ttl(struct output *output, const struct kv_result *result, uint6
 		put_number(output, "", deadline > now_ms ? deadline - now_ms : 0, '\n');
 }
 
-static void put_results(const struct speaker *speaker, struct output *output, const struct answer *answer)
+static void put_results(const struct codec_state *codec_state, struct output *output, const struct answer *answer)
 {
 	struct kv_results all_results;
 	bool valid = kv_results_decode(answer->data, answer->size, &all_results);
@@ -730,13 +730,13 @@ static void put_results(const struct speaker *speaker, struct output *output, co
 	(void)kv_results_next(&results, &result);
 	if (answer->kind == ANSWER_CHECK_FAILED) {
 		const struct kv_step check = answer_step(answer, result.number);
-		put_item(speaker, output, "MISMATCH ",
+		put_item(codec_state, output, "MISMATCH ",
 			 (struct kv_item){.key = check.key, .key_size = check.key_size, .revision = result.revision}, false);
 		return;
 	}
 	switch ((enum form)answer->form) { /* no default, so that the compiler warns of a forgotten form */
 	case FORM_STEPS:
-		put_steps(speaker, output, answer, all_results);
+		put_steps(codec_state, output, answer, all_results);
 		break;
 	case FORM_DELETED:
 		put_count(output, answer->number, answer->total);
@@ -767,7 +767,7 @@ static void put_problem(struct output *output, const struct line_problem *proble
 	put_text(output, "\n");
 }
 
-static void write_answer(struct speaker *speaker, const struct answer *answer, struct output *output)
+static void write_answer(struct codec_state *codec_state, const struct answer *answer, struct output *output)
 {
 	switch (answer->kind) {
 	case ANSWER_OK:
@@ -780,7 +780,7 @@ static void write_answer(struct speaker *speaker, const struct answer *answer, s
 		put_text(output, "NOT_FOUND\n");
 		break;
 	case ANSWER_VALUE:
-		if (answer->asked == REQUEST_HOLD)
+		if (answer->request_kind == REQUEST_HOLD)
 			put_number(output, "HELD ", answer->number, ' ');
 		else
 			put_number(output, "VALUE ", answer->number, ' ');
@@ -788,10 +788,10 @@ static void write_answer(struct speaker *speaker, const struct answer *answer, s
 		break;
 	case ANSWER_RESULTS:
 	case ANSWER_CHECK_FAILED:
-		put_results(speaker, output, answer);
+		put_results(codec_state, output, answer);
 		break;
 	case ANSWER_PAGE:
-		put_page(speaker, output, answer);
+		put_page(codec_state, output, answer);
 		break;
 	case ANSWER_PROBLEM:
 		put_problem(output, answer->problem);
@@ -804,15 +804,15 @@ static void write_answer(struct speaker *speaker, const struct answer *answer, s
 	}
 }
 
-/* Formats a change for a watch. Changed deadlines and published messages are left out. */
-static void write_change(struct speaker *speaker, uint8_t form, const struct kv_event *event, uint64_t at, struct output *output)
+/* Formats a change for a watch. TTL changes and published messages are omitted. */
+static void write_change(struct codec_state *codec_state, uint8_t form, const struct kv_event *event, uint64_t at, struct output *output)
 {
 	static const char *const kinds[] = {[KV_EVENT_PUT] = "PUT ", [KV_EVENT_DELETE] = "DELETE ", [KV_EVENT_EXPIRE] = "EXPIRE "};
 	(void)form;
 	if (event == NULL)
 		put_number(output, "AT ", at, '\n');
 	else if (event->kind <= KV_EVENT_EXPIRE)
-		put_item(speaker, output, kinds[event->kind],
+		put_item(codec_state, output, kinds[event->kind],
 			 (struct kv_item){.key = event->key,
 					  .key_size = event->key_size,
 					  .value = event->value,

@@ -1,4 +1,4 @@
-/* The line protocol as a codec (base/codec.h): from lines to calls, and from answers to lines. Pure. */
+/* The codec (base/codec.h) of the line protocol, which parses lines into calls and formats replies as lines. It is pure. */
 #ifndef RAFT_KV_KV_CLIENT_LINE_LINE_PROTOCOL_H
 #define RAFT_KV_KV_CLIENT_LINE_LINE_PROTOCOL_H
 

@@ -9,14 +9,14 @@
 #include <string.h>
 
 /* Stores the first error message in access->why, and ignores later messages. */
-static void note_mistake(void *arg, const char *line)
+static void record_error(void *arg, const char *line)
 {
 	struct client_credentials *access = arg;
 	if (access->why[0] == '\0')
 		(void)snprintf(access->why, sizeof access->why, "%.1000s", line);
 }
 
-static void note_missing(struct client_credentials *access, const char *config_path, const char *name)
+static void record_missing(struct client_credentials *access, const char *config_path, const char *name)
 {
 	char folder[KEY_PATH_SIZE];
 	if (strchr(name, '/') != NULL || key_path(config_path, "private", folder) == NULL)
@@ -58,7 +58,7 @@ static const char *find_name(const char *config_path, const struct keyring *ring
 			break;
 	}
 	if (found == NULL)
-		note_missing(access, config_path, names[0]);
+		record_missing(access, config_path, names[0]);
 	return found;
 }
 
@@ -74,7 +74,7 @@ bool access_read(struct client_credentials *ret, const char *config_path, const 
 		(void)snprintf(ret->why, sizeof ret->why, "the path of the configuration is too long");
 		return false;
 	}
-	if (keyring_read(path, &ring, note_mistake, ret) != 0)
+	if (keyring_read(path, &ring, record_error, ret) != 0)
 		return false;
 	const char *name = find_name(config_path, ring, names, ret);
 	if (name != NULL && curve_load(config_path, ring, name, false, &ret->keys, ret->why) == 0)

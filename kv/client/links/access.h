@@ -1,5 +1,5 @@
 /*
- * The keys with which a bridge or raftctl connects to members: its private key and the cluster's public keys.
+ * The credential with which a bridge or raftctl connects to members: its private key and the cluster's public keys.
  *
  * This module must not know who the members are, or where problems are reported.
  */
@@ -14,7 +14,7 @@
 
 struct client_credentials {
 	const char *role;	    /* the role of the private key: "client" or "operator" */
-	struct transport_keys keys; /* the access keys for connections; keys.n_cluster_keys is 0 if a required key is missing */
+	struct transport_keys keys; /* the keys for the transport; keys.n_cluster_keys is 0 if a required key is missing */
 	char why[KEY_WHY_SIZE];	    /* an error message that names the missing key and says what to do; "" if no key is missing */
 };
 
@@ -24,8 +24,8 @@ struct client_credentials {
  * members no key is listed there. Then the last existing file is used, because earlier files may be left from another cluster. */
 bool access_read(struct client_credentials *ret, const char *config_path, const struct config *config, const char *const names[]);
 
-/* The size of the buffer for access_explain. That function writes why a member has refused the connection and what to do, and returns
- * the buffer. */
+/* The size of the buffer for access_explain. That function writes why a member has rejected the connection and what to do, and returns the
+ * buffer. */
 #define ACCESS_TEXT_SIZE 400u
 const char *access_explain(const struct client_credentials *access, enum transport_refusal refusal, char ret[ACCESS_TEXT_SIZE]);
 

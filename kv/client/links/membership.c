@@ -9,10 +9,10 @@ _Static_assert(RAFT_MEMBERS_MAX == KV_MEMBERS_MAX, "and all members do");
 
 bool membership_from_answer(const struct kv_answer_body *answer, struct kv_membership *ret)
 {
-	struct kv_membership told;
-	if (answer->answer != KV_ANSWER_OK || !kv_membership_decode(answer->data, answer->size, &told) || told.count == 0)
+	struct kv_membership reported;
+	if (answer->answer != KV_ANSWER_OK || !kv_membership_decode(answer->data, answer->size, &reported) || reported.count == 0)
 		return false;
-	*ret = told;
+	*ret = reported;
 	return true;
 }
 

@@ -11,7 +11,7 @@
 
 #include <stdbool.h>
 
-/* Decodes the answer to KV_REQUEST_MEMBERS. Returns false and leaves *ret unchanged if the answer is malformed or names no members. */
+/* Decodes the reply to KV_REQUEST_MEMBERS. Returns false and leaves *ret unchanged if the reply is malformed or names no members. */
 bool membership_from_answer(const struct kv_answer_body *answer, struct kv_membership *ret);
 
 /* Makes a membership of the configured members. Its log index is 0. */

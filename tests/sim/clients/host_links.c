@@ -134,7 +134,7 @@ static int on_send_control(void *arg, unsigned member, const uint8_t *frame, siz
 	return send_frame(arg, member, true, frame, size);
 }
 
-static void on_note(void *arg, const struct engine_note *note)
+static void on_note(void *arg, const struct engine_log_entry *note)
 {
 	const struct host *host = arg;
 	sim_note(host->sim, "host %u log %s: %s", host->number, note->event, note->text);
@@ -156,7 +156,7 @@ void host_links_attach(struct host *host, struct engine_options *options)
 {
 	options->links = (struct engine_links){
 		.connect = on_connect, .disconnect = on_disconnect, .send = on_send, .send_control = on_send_control, .arg = host};
-	options->events = (struct engine_events){.note = on_note, .learned = on_learned, .leased = on_leased, .arg = host};
+	options->events = (struct engine_events){.log = on_note, .learned = on_learned, .leased = on_leased, .arg = host};
 }
 
 static void follow_member(struct host *host, unsigned member)

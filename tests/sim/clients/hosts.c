@@ -124,7 +124,7 @@ void client_limit_silence(const struct bridge_client *client)
 	(void)client; /* keepalive applies only to TCP, which is not simulated */
 }
 
-void client_report_refused(struct bridge_clients *clients, int fd, const char *name, const char *why)
+void client_log_rejection(struct bridge_clients *clients, int fd, const char *name, const char *why)
 {
 	(void)clients;
 	(void)name;
@@ -142,7 +142,7 @@ void host_connect(struct host *host, struct host_socket *socket)
 	socket->open = true;
 	socket->broken = false;
 	socket->capacity = (size_t)64 * 1024 << host_below(host, 3);
-	bool made = client_new(host->clients, host->clients->options.sockets->places, (int)(socket - host->sockets));
+	bool made = client_new(host->clients, host->clients->options.sockets->listeners, (int)(socket - host->sockets));
 	raft_assert(made);
 	socket->client = TAILQ_LAST(&host->clients->all, client_queue);
 }
@@ -229,7 +229,7 @@ static void start(struct host *host)
 							  .engine = host->engine,
 							  .config = &sim->hosts->config,
 							  .sockets = &sim->hosts->sockets,
-							  .turn_work = host_below(host, 2) == 0 ? CLIENTS_TURN_WORK : 1,
+							  .work_budget = host_below(host, 2) == 0 ? CLIENTS_WORK_BUDGET : 1,
 							  .connections_max = HOST_SOCKETS},
 				&host->clients);
 	raft_assert(r == 0);
@@ -318,7 +318,7 @@ static bool turn(struct host *host)
 		again |= poll_socket(&host->sockets[k]);
 	host_links_receive(host);
 	clients_resume(host->clients, now_ms);
-	engine_turn(host->engine, now_ms);
+	engine_tick(host->engine, now_ms);
 	again |= clients_pending(host->clients);
 	clients_flush(host->clients);
 	if (host->pool.used_bytes > POOL_MAX)
@@ -408,7 +408,7 @@ void sim_hosts_new(struct sim *sim)
 	raft_assert(hosts != NULL);
 	hosts->random = (struct sim_random){sim->plan.seed ^ 0x686f737473u};
 	hosts->sockets.n = 1;
-	hosts->sockets.places[0].space = key_space_all;
+	hosts->sockets.listeners[0].space = key_space_all;
 	hosts->n_values = 1;
 	for (unsigned k = 0; k < sim->plan.hosts; k++) {
 		struct host *host = &hosts->hosts[k];

@@ -76,7 +76,7 @@ static int send_frame(void *arg, unsigned member, const uint8_t *frame, size_t s
 	return 0;
 }
 
-static void on_note(void *arg, const struct engine_note *note)
+static void on_note(void *arg, const struct engine_log_entry *note)
 {
 	const struct world *world = ((struct world_bridge *)arg)->world;
 	sim_note(world->sim, "epilogue at %" PRIu64 ": bridge: %s", world->now_us, note->text);
@@ -96,7 +96,7 @@ void world_bridge_restart(struct world_bridge *bridge)
 {
 	const struct engine_options options = {
 		.links = {.connect = open_link, .disconnect = close_link, .send = send_frame, .arg = bridge},
-		.events = {.note = on_note, .learned = on_learned, .chose_cluster = on_chose_cluster, .arg = bridge},
+		.events = {.log = on_note, .learned = on_learned, .chose_cluster = on_chose_cluster, .arg = bridge},
 		.pool = &bridge->pool,
 		.cluster = SIM_CLUSTER,
 		.configured = &bridge->file,
@@ -160,7 +160,7 @@ void world_bridge_run(struct world_bridge *bridge, uint64_t span_us)
 		world_run(world, UINT64_C(2) * EPILOGUE_STEP_US);
 		for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
 			tend_link(bridge, k, world->now_us / 1000);
-		engine_turn(bridge->engine, world->now_us / 1000);
+		engine_tick(bridge->engine, world->now_us / 1000);
 	}
 }
 

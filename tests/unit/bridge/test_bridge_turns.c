@@ -38,9 +38,9 @@
 #define CASES_MAX 4096u
 
 /* The work by which a turn may exceed its budget, because the last piece of work cannot be divided. */
-#define BEYOND_REQUEST (4u * CLIENTS_TURN_WORK) /* the largest request or answer */
-#define BEYOND_LIMIT 250000u			/* a request that goes up to the limit for patterns and transactions */
-#define BEYOND_PART 5000u			/* one part of the work for a message or for a closed connection */
+#define BEYOND_REQUEST (4u * CLIENTS_WORK_BUDGET) /* the largest request or answer */
+#define BEYOND_LIMIT 250000u			  /* a request that goes up to the limit for patterns and transactions */
+#define BEYOND_PART 5000u			  /* one part of the work for a message or for a closed connection */
 #define BEYOND_CHEAP 1u
 
 #define RELEASE_SCRIPT "if redis.call('get',KEYS[1]) == ARGV[1] then return redis.call('del',KEYS[1]) else return 0 end"
@@ -268,7 +268,7 @@ void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE])
 	(void)fd, (void)is_peer, (void)text;
 }
 
-void client_report_refused(struct bridge_clients *clients, int fd, const char *name, const char *why)
+void client_log_rejection(struct bridge_clients *clients, int fd, const char *name, const char *why)
 {
 	(void)clients, (void)fd, (void)name, (void)why;
 }
@@ -414,7 +414,7 @@ static uint32_t turn(void)
 		engine_receive(world.engine, 0, world.replies.buf, world.replies.len, world.now_ms);
 	uint32_t first = world.clients->work;
 	clients_resume(world.clients, world.now_ms);
-	engine_turn(world.engine, world.now_ms);
+	engine_tick(world.engine, world.now_ms);
 	uint32_t second = world.clients->work;
 	clients_flush(world.clients);
 	return first + second;
@@ -455,7 +455,7 @@ static void count_turns(const char *kind)
 
 static void connect_client(void)
 {
-	raft_assert(client_new(world.clients, world.clients->options.sockets->places, 0));
+	raft_assert(client_new(world.clients, world.clients->options.sockets->listeners, 0));
 	world.client = TAILQ_LAST(&world.clients->all, client_queue);
 	world.input.len = 0;
 	memset(world.reply, 0, sizeof world.reply);
@@ -580,7 +580,7 @@ static void add_matching_patterns(void)
 static void add_patterns_on_read_only_socket(void)
 {
 	add_similar_patterns();
-	sockets.places[0].space.may_write = false;
+	sockets.listeners[0].space.may_write = false;
 }
 
 static void add_watchers(void)
@@ -597,8 +597,8 @@ static void add_monitors(void)
 static void cache_scripts(void)
 {
 	for (unsigned k = 0; k < RESP_SCRIPTS; k++)
-		world.clients->resp->scripts[k] = (struct resp_script){SCRIPT_TAKE_ALL, "fffffffffffffffffffffffffffffffffffffff0"};
-	world.clients->resp->scripts[RESP_SCRIPTS - 1] = (struct resp_script){SCRIPT_TAKE_ALL, TAKE_ALL_SHA1};
+		world.clients->resp->scripts[k] = (struct resp_script){SCRIPT_ACQUIRE_ALL, "fffffffffffffffffffffffffffffffffffffff0"};
+	world.clients->resp->scripts[RESP_SCRIPTS - 1] = (struct resp_script){SCRIPT_ACQUIRE_ALL, TAKE_ALL_SHA1};
 }
 
 /* Cases ----------------------------------------------------------------------------------------------- */
@@ -640,14 +640,14 @@ static void start(void)
 	(void)mallopt(M_MXFAST, 0); /* as in bridge.c */
 	world.store = kv_store_new();
 	world.now_ms = 1000000;
-	sockets.places[0] = (struct socket_place){.space = key_space_all, .may_flush = true};
+	sockets.listeners[0] = (struct socket_listener){.space = key_space_all, .may_flush = true};
 	raft_assert(engine_new(&engine, &world.engine) == 0);
 	const struct clients_options clients = {.pool = &world.pool,
 						.engine = world.engine,
 						.config = &config,
 						.sockets = &sockets,
 						.connections_max = 1000,
-						.turn_work = TURN_WORK};
+						.work_budget = TURN_WORK};
 	raft_assert(clients_new(&clients, &world.clients) == 0);
 	engine_link(world.engine, 0, ENGINE_LINK_UP, world.now_ms);
 	/* These subscribers stay connected for the whole test. */
@@ -664,7 +664,7 @@ static void count_case(const struct command *command, const struct shape *shape)
 {
 	struct bridge_client *last_kept = TAILQ_LAST(&world.clients->all, client_queue);
 	uint32_t budget = shape->prepare != NULL ? PREPARED_TURN_WORK : TURN_WORK;
-	world.clients->options.turn_work = budget;
+	world.clients->options.work_budget = budget;
 	fill_store();
 	for (unsigned k = 0; k < 3; k++) { /* In a second, the bridge finishes all that earlier cases have left. */
 		world.now_ms += 400;
@@ -685,7 +685,7 @@ static void count_case(const struct command *command, const struct shape *shape)
 		count_turns("closing");
 	else
 		settle();
-	sockets.places[0].space.may_write = true;
+	sockets.listeners[0].space.may_write = true;
 	raft_assert(resp_get_stats(world.clients->resp).subscriptions == 1001);
 	/* A turn has a budget for new requests, for answers, for connections that had to wait, and for subscribers. */
 	printf("case %u %d %td %s %s/%s\n", 4 * budget + (shape->beyond != 0 ? shape->beyond : BEYOND_REQUEST), is_accepted,
@@ -841,7 +841,7 @@ static void requests_of_a_few_busy_turns_share_a_frame(void **state)
 	start();
 	world.now_ms += 100; /* the key that start() has held is released meanwhile */
 	settle();
-	world.clients->options.turn_work = CLIENTS_TURN_WORK;
+	world.clients->options.work_budget = CLIENTS_WORK_BUDGET;
 	connect_client();
 	uint64_t index = world.index;
 	assert_int_equal(request_until_sent(3), 3);

@@ -11,25 +11,25 @@ static uint64_t get_time_us(void)
 	return RESP_WORLD_TIME_MS * 1000;
 }
 
-static void get_facts(void *arg, struct resp_facts *ret_facts)
+static void get_server_stats(void *arg, struct resp_server_stats *ret_stats)
 {
 	(void)arg;
-	*ret_facts = (struct resp_facts){.connections = 1, .connections_max = 10, .accepted = 1, .uptime_s = 90};
+	*ret_stats = (struct resp_server_stats){.connections = 1, .connections_max = 10, .accepted = 1, .uptime_s = 90};
 }
 
 /* Only the fixture's own connection may receive pushed messages. */
-static void push(void *arg, struct speaker *speaker, const void *bytes, size_t size)
+static void push(void *arg, struct codec_state *codec_state, const void *bytes, size_t size)
 {
 	struct resp_world *world = arg;
 	struct output output = {.pool = &world->pool, .buffer = &world->out};
-	raft_assert(speaker == &world->speaker);
+	raft_assert(codec_state == &world->codec_state);
 	output_add(&output, bytes, size);
 }
 
-static void describe(void *arg, const struct speaker *speaker, struct resp_connection *ret_connection)
+static void describe(void *arg, const struct codec_state *codec_state, struct resp_connection *ret_connection)
 {
 	const struct resp_world *world = arg;
-	(void)speaker;
+	(void)codec_state;
 	*ret_connection = (struct resp_connection){.unread = world->out.capacity};
 }
 
@@ -44,21 +44,21 @@ void resp_world_init(struct resp_world *world, const struct key_space *space)
 	*world = (struct resp_world){.store = kv_store_new()};
 	world->resp = resp_new(&(struct resp_options){.pool = &world->pool,
 						      .time_us = get_time_us,
-						      .get_facts = get_facts,
+						      .get_server_stats = get_server_stats,
 						      .push = push,
 						      .describe = describe,
 						      .warn = warn,
 						      .arg = world,
 						      .password = ""});
 	raft_assert(world->store != NULL && world->resp != NULL);
-	world->speaker = (struct speaker){.codec = resp_codec(world->resp), .space = space, .may_flush = true};
-	world->asker = &world->speaker;
+	world->codec_state = (struct codec_state){.codec = resp_codec(world->resp), .space = space, .may_flush = true};
+	world->asker = &world->codec_state;
 	world->replies = &world->out;
 }
 
 void resp_world_fini(struct resp_world *world)
 {
-	world->speaker.codec->end(&world->speaker);
+	world->codec_state.codec->end(&world->codec_state);
 	resp_free(world->resp);
 	kv_store_free(world->store);
 	buffer_release(&world->pool, &world->in);
@@ -93,7 +93,7 @@ static void answer_status(struct resp_world *world, struct request *request)
 	uint8_t data[KV_STATUS_SIZE];
 	struct kv_stats stats;
 	kv_store_stats(world->store, &stats);
-	raft_assert(request->type == STATUS_CALL_FACTS);
+	raft_assert(request->type == STATUS_CALL_ENCODED);
 	kv_status_encode(data, &(struct kv_member_status){
 				       .keys = stats.keys, .deadline_keys = stats.deadlines, .store_bytes = 5000, .store_max_bytes = 9000});
 	answer(world, request, ANSWER_TEXT, data, sizeof data);
@@ -102,7 +102,7 @@ static void answer_status(struct resp_world *world, struct request *request)
 static bool tell_event(void *arg, const struct kv_event *event)
 {
 	raft_assert(resp_changed(arg, event));
-	while (resp_get_wish(arg).backlog > 0)
+	while (resp_get_demand(arg).backlog > 0)
 		(void)resp_deliver(arg, 1); /* pauses after every step */
 	return true;
 }
@@ -123,7 +123,7 @@ static void write_store(struct resp_world *world, struct request *request)
 	raft_assert(bytes != NULL);
 	kv_command_encode(&command, bytes);
 	struct kv_reply reply = kv_store_apply(world->store, ++world->index, RESP_WORLD_TIME_MS, bytes, size);
-	if (resp_get_wish(world->resp).messages) {
+	if (resp_get_demand(world->resp).messages) {
 		kv_changes_read(world->store, world->index - 1, &reader);
 		(void)kv_changes_visit(&reader, world->index, bytes, size, tell_event, world->resp);
 	}
@@ -139,7 +139,7 @@ static void read_range(struct resp_world *world, struct request *request)
 	struct kv_range range;
 	struct kv_range_page page;
 	uint8_t *data = malloc(KV_RANGE_DATA_SIZE_MAX);
-	bool valid = kv_range_decode(request->bytes, request->asked_size, &range);
+	bool valid = kv_range_decode(request->bytes, request->payload_size, &range);
 	raft_assert(data != NULL && valid);
 	answer(world, request, ANSWER_PAGE, data, kv_range_read(world->store, &range, data, &page));
 	free(data);
@@ -153,7 +153,7 @@ static void read_store(struct resp_world *world, struct request *request)
 		return;
 	}
 	if (request->type == KV_REQUEST_READ) {
-		struct kv_reply reply = kv_store_read(world->store, RESP_WORLD_TIME_MS, request->bytes, request->asked_size);
+		struct kv_reply reply = kv_store_read(world->store, RESP_WORLD_TIME_MS, request->bytes, request->payload_size);
 		answer_results(world, request, &reply);
 		return;
 	}
@@ -192,23 +192,23 @@ static bool take_one(struct resp_world *world)
 {
 	struct output output = {.pool = &world->pool, .buffer = world->replies};
 	struct codec_input input;
-	input.taken = input.work = 0;
+	input.consumed = input.work = 0;
 	input.last = false;
 	int r = world->asker->codec->read(world->asker, world->in.bytes + world->in.at, world->in.len, &input);
-	raft_assert(input.taken <= world->in.len && r != CODEC_PROBLEM);
+	raft_assert(input.consumed <= world->in.len && r != CODEC_PROBLEM);
 	if (r == CODEC_WAIT) {
-		raft_assert((world->asker->busy || input.work > 0) && input.taken == 0);
+		raft_assert((world->asker->busy || input.work > 0) && input.consumed == 0);
 		world->asker->busy = false;
 		world->n_waits++;
 		return true;
 	}
-	raft_assert(r == CODEC_MORE || r == CODEC_CALL || input.taken > 0 || input.last); /* A long MGET makes several calls. */
+	raft_assert(r == CODEC_MORE || r == CODEC_CALL || input.consumed > 0 || input.last); /* A long MGET makes several calls. */
 	if (r == CODEC_CALL)
 		execute(world, &input.call);
 	else if (r == CODEC_ANSWERED)
 		output_add(&output, input.answer, input.answer_size);
-	world->in.at += (uint32_t)input.taken;
-	world->in.len -= (uint32_t)input.taken;
+	world->in.at += (uint32_t)input.consumed;
+	world->in.len -= (uint32_t)input.consumed;
 	world->ended |= input.last;
 	return r != CODEC_MORE;
 }

@@ -12,16 +12,16 @@
 struct resp_world {
 	struct pool pool;
 	struct resp *resp;
-	struct speaker speaker;
+	struct codec_state codec_state;
 	struct kv_store *store;
 	uint64_t index;
 	struct buffer in;
-	struct buffer out;	 /* replies */
-	struct speaker *asker;	 /* the connection that sends requests; default: `speaker` */
-	struct buffer *replies;	 /* receives the replies to the requests that the test sends; default: `out` */
-	unsigned n_waits;	 /* counts requests that had to wait because the connection was busy */
-	bool ended;		 /* the codec has asked to close the connection */
-	enum line_error problem; /* the error that every request gets while `fails` is set */
+	struct buffer out;	   /* replies */
+	struct codec_state *asker; /* the connection that sends requests; default: `codec_state` */
+	struct buffer *replies;	   /* receives the replies to the requests that the test sends; default: `out` */
+	unsigned n_waits;	   /* counts requests that had to wait because the connection was busy */
+	bool ended;		   /* the codec has asked to close the connection */
+	enum line_error problem;   /* the error that every request gets while `fails` is set */
 	bool fails;
 	bool mutes; /* PUBLISH is not replicated, as in a cluster of an older version */
 };

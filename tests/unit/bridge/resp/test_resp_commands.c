@@ -235,7 +235,7 @@ static void info_has_only_what_is_asked_and_known(void **state)
 	expect(world, "INFO server\r\n", server);
 	/* The replication section is empty, because this bridge knows no leader. */
 	expect(world, "INFO replication\r\nINFO commandstats\r\n", "$15\r\n# Replication\r\n\r\n$0\r\n\r\n");
-	world->speaker.space = &part;
+	world->codec_state.space = &part;
 	expect(world, "INFO keyspace memory\r\n",
 	       "$77\r\n# Memory\r\nmaxmemory_policy:noeviction\r\n\r\n# Keyspace\r\ndb0:keys=2,subexpiry=0\r\n\r\n");
 }
@@ -262,9 +262,9 @@ static void config_has_the_memory_limit_of_info(void **state)
 	       "*4\r\n$9\r\nmaxmemory\r\n$4\r\n9000\r\n$4\r\nsave\r\n$0\r\n\r\n*0\r\n");
 	expect(world, "CONFIG GET requirepass\r\n", "*2\r\n$11\r\nrequirepass\r\n$0\r\n\r\n");
 	expect(world, "MULTI\r\nCONFIG GET maxmemory\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n*0\r\n");
-	world->speaker.space = &part;
+	world->codec_state.space = &part;
 	expect(world, "CONFIG GET maxmemory\r\n", "*0\r\n");
-	world->speaker.space = &key_space_all;
+	world->codec_state.space = &key_space_all;
 	world->fails = true;
 	expect(world, "CONFIG GET maxmemory*\r\n", "*2\r\n$16\r\nmaxmemory-policy\r\n$10\r\nnoeviction\r\n");
 }
@@ -302,7 +302,7 @@ static void a_key_space_is_not_seen(void **state)
 	resp_world_init(&world, &space);
 	expect(&world, "SET a 1\r\nKEYS *\r\nWATCH a\r\nMULTI\r\nINCR a\r\nEXEC\r\nRENAME a b\r\nRANDOMKEY\r\n",
 	       "+OK\r\n*1\r\n$1\r\na\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n:2\r\n+OK\r\n$1\r\nb\r\n");
-	world.speaker.space = &key_space_all;
+	world.codec_state.space = &key_space_all;
 	expect(&world, "KEYS *\r\n", "*1\r\n$5\r\napp/b\r\n");
 	resp_world_fini(&world);
 }
@@ -467,7 +467,7 @@ static void expect_skipped(const char *begin, const char *rest, size_t piece, co
 	resp_world_init(&world, &key_space_all);
 	resp_world_feed(&world, begin, strlen(begin));
 	assert_true(world.in.len > 0);
-	(world.speaker.codec->skip)(&world.speaker, world.in.bytes + world.in.at, world.in.len);
+	(world.codec_state.codec->skip)(&world.codec_state, world.in.bytes + world.in.at, world.in.len);
 	buffer_release(&world.pool, &world.in);
 	for (size_t at = 0, len = strlen(rest); at < len; at += piece)
 		resp_world_feed(&world, rest + at, len - at < piece ? len - at : piece);
@@ -493,7 +493,7 @@ static void a_skipped_request_ends_where_it_ends(void **state)
 static void expect_waits(struct resp_world *world, const char *request, const char *reply)
 {
 	unsigned n_waits = world->n_waits;
-	world->speaker.busy = true;
+	world->codec_state.busy = true;
 	expect(world, request, reply);
 	assert_int_equal(world->n_waits, n_waits + 1);
 }
@@ -522,7 +522,7 @@ static void a_subscription_gets_the_events_after_its_revision(void **state)
 {
 	struct resp_world *world = *state;
 	expect(world, "SET a 1\r\nSET a 2\r\nSUBSCRIBE __keyspace@0__:a\r\n", NULL);
-	assert_int_equal(resp_get_wish(world->resp).after, 2);
+	assert_int_equal(resp_get_demand(world->resp).after, 2);
 	tell(world, 2, KV_EVENT_PUT, "a", "2");
 	expect(world, "", "");
 	tell(world, 3, KV_EVENT_DELETE, "a", "");
@@ -536,7 +536,7 @@ static void a_subscription_needs_no_leader(void **state)
 	world->fails = true;
 	world->problem = LINE_E_NO_QUORUM;
 	expect(world, "SUBSCRIBE a\r\n", "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n");
-	const struct resp_wish wish = resp_get_wish(world->resp);
+	const struct resp_demand wish = resp_get_demand(world->resp);
 	assert_true(wish.messages && !wish.keys && wish.after == RESP_AFTER_NOW);
 }
 
@@ -582,7 +582,7 @@ static void a_paused_message_reaches_each_subscription_once(void **state)
 		(void)resp_deliver(world->resp, 1);
 	expect(world, "", "*4\r\n$8\r\npmessage\r\n$2\r\n??\r\n$2\r\nab\r\n$1\r\nx\r\n");
 	expect(world, "PUNSUBSCRIBE ?? *x\r\nPSUBSCRIBE ?b\r\n", NULL);
-	while (resp_get_wish(world->resp).backlog > 0)
+	while (resp_get_demand(world->resp).backlog > 0)
 		(void)resp_deliver(world->resp, 1);
 	expect(world, "",
 	       "*4\r\n$8\r\npmessage\r\n$2\r\n*b\r\n$2\r\nab\r\n$1\r\nx\r\n"
@@ -595,9 +595,9 @@ static void patterns_of_a_closed_connection_do_not_count(void **state)
 	struct resp_world *world = *state;
 	char request[64];
 	for (unsigned round = 0; round < 2; round++) {
-		world->speaker.codec->end(&world->speaker);
-		assert_int_equal(resp_get_wish(world->resp).sweeps, round == 1);
-		assert_int_equal(resp_all_kept_bytes(world->resp), 0);
+		world->codec_state.codec->end(&world->codec_state);
+		assert_int_equal(resp_get_demand(world->resp).sweeps, round == 1);
+		assert_int_equal(resp_total_memory(world->resp), 0);
 		expect(world, "HELLO 3\r\n", NULL);
 		expect(world, "PUBSUB NUMPAT\r\n", ":0\r\n");
 		for (unsigned k = 0; k < 10000; k++) {
@@ -738,7 +738,7 @@ static void subscriptions_are_counted_once(void **state)
 	expect(*state, "UNSUBSCRIBE b\r\nPUNSUBSCRIBE\r\nPUBSUB CHANNELS\r\nUNSUBSCRIBE\r\nPUBSUB CHANNELS\r\n",
 	       ">3\r\n$11\r\nunsubscribe\r\n$1\r\nb\r\n:2\r\n>3\r\n$12\r\npunsubscribe\r\n$2\r\na*\r\n:1\r\n"
 	       "*1\r\n$1\r\na\r\n>3\r\n$11\r\nunsubscribe\r\n$1\r\na\r\n:0\r\n*0\r\n");
-	assert_int_equal(resp_all_kept_bytes(((struct resp_world *)*state)->resp), 0);
+	assert_int_equal(resp_total_memory(((struct resp_world *)*state)->resp), 0);
 }
 
 static void who_monitors_sees_commands(void **state)
@@ -752,13 +752,13 @@ static void who_monitors_sees_commands(void **state)
 static void a_host_has_16_monitors(void **state)
 {
 	struct resp_world *world = *state;
-	struct speaker others[16];
+	struct codec_state others[16];
 	for (unsigned k = 0; k < 16; k++) {
-		others[k] = (struct speaker){.codec = resp_codec(world->resp), .space = &key_space_all};
+		others[k] = (struct codec_state){.codec = resp_codec(world->resp), .space = &key_space_all};
 		world->asker = &others[k];
 		expect(world, "MONITOR\r\nMONITOR\r\n", "+OK\r\n+OK\r\n");
 	}
-	world->asker = &world->speaker;
+	world->asker = &world->codec_state;
 	expect(world, "MONITOR\r\n", "-OVERLOADED this host has 16 monitors already\r\n");
 	for (unsigned k = 0; k < 16; k++)
 		others[k].codec->end(&others[k]);
@@ -781,12 +781,12 @@ static void a_list_of_channels_has_a_limit(void **state)
 static const char *ask_at(struct resp_world *world, const struct key_space *space, const char *request)
 {
 	static char text[256];
-	struct speaker other = {.codec = resp_codec(world->resp), .space = space};
+	struct codec_state other = {.codec = resp_codec(world->resp), .space = space};
 	struct buffer replies = {0};
 	world->asker = &other;
 	world->replies = &replies;
 	resp_world_feed(world, request, strlen(request));
-	world->asker = &world->speaker;
+	world->asker = &world->codec_state;
 	world->replies = &world->out;
 	(void)snprintf(text, sizeof text, "%.*s", (int)replies.len, (const char *)replies.bytes);
 	buffer_release(&world->pool, &replies);
@@ -821,10 +821,10 @@ static void others_get_their_turn_after_a_long_publish(void **state)
 		expect(world, request, NULL);
 	}
 	(void)snprintf(request, sizeof request, "ECHO a\r\n");
-	assert_int_equal(world->speaker.codec->read(&world->speaker, (uint8_t *)request, strlen(request), &input), CODEC_ANSWERED);
+	assert_int_equal(world->codec_state.codec->read(&world->codec_state, (uint8_t *)request, strlen(request), &input), CODEC_ANSWERED);
 	assert_int_equal(input.work, 0);
 	(void)snprintf(request, sizeof request, "PUBLISH a x\r\n");
-	assert_int_equal(world->speaker.codec->read(&world->speaker, (uint8_t *)request, strlen(request), &input), CODEC_CALL);
+	assert_int_equal(world->codec_state.codec->read(&world->codec_state, (uint8_t *)request, strlen(request), &input), CODEC_CALL);
 	assert_true(input.work > 1024);
 	expect(world, "MULTI\r\n", "+OK\r\n");
 	for (unsigned k = 0; k < 500; k++)
@@ -843,7 +843,7 @@ static void expect_script(struct resp_world *world, enum script script, const ch
 
 static void locks_of_redislock_and_laravel_are_extended(void **state)
 {
-	expect_script(*state, SCRIPT_TAKE_AGAIN, "2 a b mine 4 500", "+OK\r\n");
+	expect_script(*state, SCRIPT_REACQUIRE, "2 a b mine 4 500", "+OK\r\n");
 	expect_script(*state, SCRIPT_EXTEND_ALL, "2 a c mine 700", "$-1\r\n");
 	expect_script(*state, SCRIPT_HOLDER_PTTL, "1 a mine", ":500\r\n");
 	expect_script(*state, SCRIPT_EXTEND_ALL, "2 a b mine 700", "+OK\r\n");
@@ -869,7 +869,7 @@ static void a_long_read_ends_with_one_reply(void **state)
 	world->fails = true;
 	world->problem = LINE_E_NO_QUORUM;
 	expect(world, request, "-NOMAJORITY no leader with a quorum replied in time\r\n+PONG\r\n");
-	assert_int_equal(resp_all_kept_bytes(world->resp), 0);
+	assert_int_equal(resp_total_memory(world->resp), 0);
 }
 
 static void limiters_count_within_a_window(void **state)
@@ -914,11 +914,11 @@ static void limiters_punish_above_the_limit(void **state)
 
 static void locks_reply_as_their_libraries_expect(void **state)
 {
-	expect_script(*state, SCRIPT_TAKE_TRUE, "1 l me 100", ":1\r\n");
-	expect_script(*state, SCRIPT_TAKE_TRUE, "1 l you 100", "$-1\r\n");
+	expect_script(*state, SCRIPT_ACQUIRE_TRUE, "1 l me 100", ":1\r\n");
+	expect_script(*state, SCRIPT_ACQUIRE_TRUE, "1 l you 100", "$-1\r\n");
 	expect_script(*state, SCRIPT_EXTEND_TRUE, "1 l me 9000", ":1\r\n");
 	expect_script(*state, SCRIPT_AIO_TTL, "1 l me", ":9\r\n");
-	expect_script(*state, SCRIPT_AIO_TAKE, "1 l you 100", "-ERR ERROR\r\n");
+	expect_script(*state, SCRIPT_AIO_ACQUIRE, "1 l you 100", "-ERR ERROR\r\n");
 	expect_script(*state, SCRIPT_AIO_RELEASE, "1 l you", "-ERR ERROR\r\n");
 	expect_script(*state, SCRIPT_REDLOCK_NET_EXTEND, "1 l you 100", ":-1\r\n");
 	expect_script(*state, SCRIPT_WARLOCK_TOUCH, "3 l 100 you", ":0\r\n");
@@ -946,7 +946,7 @@ static void caches_compare_and_clear(void **state)
 		      "-UNSUPPORTED this script deletes only by a pattern of the form prefix*; use SCAN and DEL, or "
 		      "see WordPress in raft-redis(7)\r\n");
 	expect_script(*state, SCRIPT_CLEAR_KEY, "1 g:**", ":2\r\n");
-	((struct resp_world *)*state)->speaker.may_flush = false;
+	((struct resp_world *)*state)->codec_state.may_flush = false;
 	expect_script(*state, SCRIPT_CLEAR_KEY, "1 *",
 		      "-NOPERM 'flushdb' is disabled; to allow it, set redis_flush = yes in section [bridge] of /etc/raft/raft.conf\r\n");
 	expect(*state, "KEYS *\r\n", "*1\r\n$1\r\nh\r\n");
@@ -992,13 +992,13 @@ static void a_transaction_lists_the_keys_of_its_socket(void **state)
 	struct key_space app;
 	key_space_init(&app, "app", (const uint8_t *)"app/", 4, true);
 	expect(*state, "MSET a 1 z 1\r\n", "+OK\r\n");
-	world->speaker.space = &app;
+	world->codec_state.space = &app;
 	expect(*state, "MULTI\r\nRANDOMKEY\r\nMSET a 1 b1 1 b2 1\r\nDBSIZE\r\nKEYS b*\r\nKEYS *1\r\nSCAN 0 COUNT 2\r\n", NULL);
 	expect(*state, "EXEC\r\n",
 	       "*6\r\n$-1\r\n+OK\r\n:3\r\n*2\r\n$2\r\nb1\r\n$2\r\nb2\r\n*1\r\n$2\r\nb1\r\n*2\r\n$1\r\n1\r\n*2\r\n$"
 	       "1\r\na\r\n$2\r\nb1\r\n");
 	expect(*state, "MULTI\r\nSCAN 1\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n*2\r\n$1\r\n0\r\n*1\r\n$2\r\nb2\r\n");
-	world->speaker.space = &key_space_all;
+	world->codec_state.space = &key_space_all;
 }
 
 static void rare_commands_reply_as_redis_does(void **state)

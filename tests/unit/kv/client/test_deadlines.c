@@ -16,20 +16,20 @@ static void deadlines_pass_in_their_order_not_in_that_of_arrival(void **state)
 	struct deadlines *deadlines = calloc(1, sizeof *deadlines);
 	struct deadline late = {0}, soon = {0}, past = {0};
 	(void)state;
-	assert_null(deadlines_take(deadlines, START_MS));
+	assert_null(deadlines_pop(deadlines, START_MS));
 	assert_int_equal(deadlines->next_ms, UINT64_MAX);
 	deadlines_set(deadlines, &late, START_MS + 3600000);
 	deadlines_set(deadlines, &soon, START_MS + 100);
 	assert_in_range(deadlines->next_ms, START_MS + 1, START_MS + 100 + DEADLINES_SLOT_MS);
-	assert_null(deadlines_take(deadlines, START_MS + 99));
-	assert_ptr_equal(deadlines_take(deadlines, START_MS + 100 + DEADLINES_SLOT_MS), &soon);
+	assert_null(deadlines_pop(deadlines, START_MS + 99));
+	assert_ptr_equal(deadlines_pop(deadlines, START_MS + 100 + DEADLINES_SLOT_MS), &soon);
 	deadlines_set(deadlines, &past, START_MS - 1);
 	assert_true(deadlines->next_ms <= START_MS + DEADLINES_SLOT_MS);
-	assert_ptr_equal(deadlines_take(deadlines, START_MS + 200), &past);
-	assert_null(deadlines_take(deadlines, START_MS + 3599999));
+	assert_ptr_equal(deadlines_pop(deadlines, START_MS + 200), &past);
+	assert_null(deadlines_pop(deadlines, START_MS + 3599999));
 	deadline_clear(&late);
 	deadline_clear(&late);
-	assert_null(deadlines_take(deadlines, START_MS + 9999999));
+	assert_null(deadlines_pop(deadlines, START_MS + 9999999));
 	free(deadlines);
 }
 
@@ -49,7 +49,7 @@ static void none_is_forgotten_and_none_is_early(void **state)
 		if (rand_r(&seed) % 8 != 0)
 			continue;
 		now_ms += (unsigned)rand_r(&seed) % (rand_r(&seed) % 64 == 0 ? 30000 : 30);
-		for (; (deadline = deadlines_take(deadlines, now_ms)) != NULL; taken++)
+		for (; (deadline = deadlines_pop(deadlines, now_ms)) != NULL; taken++)
 			assert_true(!deadline_is_set(deadline) && deadline->ms <= now_ms);
 		uint64_t due_ms = deadlines->next_ms;
 		for (k = 0; k < N; k++)
@@ -67,14 +67,14 @@ static void those_that_were_cleared_wake_nobody(void **state)
 	struct deadline deadline = {0};
 	unsigned wakes = 0;
 	(void)state;
-	assert_null(deadlines_take(deadlines, START_MS));
+	assert_null(deadlines_pop(deadlines, START_MS));
 	for (uint64_t now_ms = START_MS; now_ms < START_MS + 1000; now_ms += DEADLINES_SLOT_MS) {
 		deadlines_set(deadlines, &deadline, now_ms + 5000);
-		assert_null(deadlines_take(deadlines, now_ms));
+		assert_null(deadlines_pop(deadlines, now_ms));
 		deadline_clear(&deadline);
 	}
 	for (; deadlines->next_ms != UINT64_MAX; wakes++)
-		assert_null(deadlines_take(deadlines, deadlines->next_ms));
+		assert_null(deadlines_pop(deadlines, deadlines->next_ms));
 	assert_int_equal(wakes, 1);
 	free(deadlines);
 }

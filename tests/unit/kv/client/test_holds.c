@@ -54,7 +54,7 @@ void fail_write(struct engine *engine, struct request *request, uint8_t cause)
 	request_fail(engine, request, failure_of(engine, request, cause));
 }
 
-struct watch *open_fake_watch(struct watches *watches, const struct watch_wish *wish, uint64_t now_ms)
+struct watch *open_fake_watch(struct watches *watches, const struct watch_options *wish, uint64_t now_ms)
 {
 	(void)watches, (void)now_ms;
 	current->watched++;
@@ -156,7 +156,7 @@ static void execute(struct world *world)
 static void turn(struct world *world)
 {
 	world->engine->now_ms = world->now_ms;
-	holds_turn(world->engine->holds);
+	holds_tick(world->engine->holds);
 }
 
 /* Runs the bridge and executes its writes until nothing is pending. The clock does not advance. */
@@ -589,7 +589,7 @@ static void a_key_whose_retaking_timed_out_is_spared(void **state)
 	engine_free(world.engine);
 	start(&world);
 	ask(&world, 0, "k", "mine", 0);
-	for (turn(&world); key_k(&world)->write.kind != OWN_RETAKE; turn(&world))
+	for (turn(&world); key_k(&world)->write.kind != OWN_REACQUIRE; turn(&world))
 		execute(&world);
 	pass(&world, TIMEOUT_MS + 20);
 	assert_int_equal(world.clients[0].answer, ANSWER_PROBLEM);

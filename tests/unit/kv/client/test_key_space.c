@@ -15,7 +15,7 @@
 struct world {
 	struct key_space space;
 	struct line_protocol protocol;
-	struct speaker speaker;
+	struct codec_state codec_state;
 	struct pool pool;
 	uint8_t text[8192];
 	struct line_problem problem;
@@ -27,7 +27,7 @@ static int start(void **state)
 	assert_non_null(world);
 	key_space_init(&world->space, "app", (const uint8_t *)"app/", 4, true);
 	line_protocol_init(&world->protocol);
-	world->speaker = (struct speaker){.codec = &world->protocol.codec, .space = &world->space};
+	world->codec_state = (struct codec_state){.codec = &world->protocol.codec, .space = &world->space};
 	*state = world;
 	return 0;
 }
@@ -46,7 +46,7 @@ static bool read_call(struct world *world, size_t size, struct request_call *ret
 {
 	struct codec_input input = {0};
 	world->text[size] = '\n';
-	int r = world->protocol.codec.read(&world->speaker, world->text, size + 1, &input);
+	int r = world->protocol.codec.read(&world->codec_state, world->text, size + 1, &input);
 	*ret_call = input.call;
 	return r == CODEC_CALL;
 }
@@ -86,8 +86,8 @@ static void expect_steps(struct world *world, const char *text, const char *cons
 	struct kv_step step;
 	assert_non_null(request);
 	assert_int_equal(request->key_size, 0);
-	assert_true(kv_steps_valid(request->bytes, request->asked_size));
-	struct kv_steps steps = {request->bytes, request->asked_size};
+	assert_true(kv_steps_valid(request->bytes, request->payload_size));
+	struct kv_steps steps = {request->bytes, request->payload_size};
 	while (kv_steps_next(&steps, &step)) {
 		if (*keys == NULL) {
 			fail_msg("more steps than keys");
@@ -105,7 +105,7 @@ static void expect_range(struct world *world, const char *text, const char *from
 	struct request *request = ask(world, text);
 	struct kv_range range;
 	assert_non_null(request);
-	assert_true(kv_range_decode(request->bytes, request->asked_size, &range));
+	assert_true(kv_range_decode(request->bytes, request->payload_size, &range));
 	expect_bytes(range.from, range.from_size, from);
 	expect_bytes(range.end, range.end_size, end);
 	request_release(&world->pool, request);
@@ -154,8 +154,8 @@ static void a_copy_has_two_whole_keys(void **state)
 		struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = &step, .n_steps = 1};
 		struct request *request = request_new(&world->pool, &call, &world->space);
 		assert_non_null(request);
-		struct kv_steps steps = {request->bytes, request->asked_size};
-		assert_true(kv_steps_valid(request->bytes, request->asked_size));
+		struct kv_steps steps = {request->bytes, request->payload_size};
+		assert_true(kv_steps_valid(request->bytes, request->payload_size));
 		assert_true(kv_steps_next(&steps, &step));
 		expect_bytes(step.key, step.key_size, "app/to");
 		expect_bytes(step.argument, step.argument_size, "app/from");
@@ -167,7 +167,7 @@ static void expect_answer(struct world *world, const struct request *request, co
 {
 	struct buffer text = {0};
 	const struct answer answer = request_answer(request, data, (uint32_t)size);
-	world->protocol.codec.write(&world->speaker, &answer, &(struct output){.pool = &world->pool, .buffer = &text});
+	world->protocol.codec.write(&world->codec_state, &answer, &(struct output){.pool = &world->pool, .buffer = &text});
 	expect_bytes(text.bytes, text.len, expected);
 	buffer_release(&world->pool, &text);
 }
@@ -195,7 +195,7 @@ static void answers_have_the_names_of_the_client(void **state)
 	put_key(store, 3, "app/l");
 	put_key(store, 4, "app0");
 	struct request *request = ask(world, "scan \"\" 1");
-	assert_true(kv_range_decode(request->bytes, request->asked_size, &range));
+	assert_true(kv_range_decode(request->bytes, request->payload_size, &range));
 	size_t size = kv_range_read(store, &range, data, &page);
 	request->answer = ANSWER_PAGE;
 	request->number = 4;
@@ -292,20 +292,20 @@ static void check_request(const struct key_space *space, const struct request *r
 {
 	const uint8_t *prefix = space->prefix;
 	size_t size = space->prefix_size;
-	struct kv_steps steps = {request->bytes, request->asked_size};
+	struct kv_steps steps = {request->bytes, request->payload_size};
 	struct kv_step step;
 	struct kv_range range;
 	if (request->key_size > 0) {
 		assert_true(request->key_size > size);
 		assert_memory_equal(request->bytes, prefix, size);
 	} else if (request->kind != REQUEST_WRITE && request->type == KV_REQUEST_RANGE) {
-		assert_true(kv_range_decode(request->bytes, request->asked_size, &range));
+		assert_true(kv_range_decode(request->bytes, request->payload_size, &range));
 		assert_true(range.from_size >= size && memcmp(range.from, prefix, size) == 0);
 		assert_true(range.end_size > 0);
 		assert_true(memcmp(range.end, "app0", range.end_size < 4 ? range.end_size : 4) <= 0);
 		assert_true(range.end_size <= 4 || memcmp(range.end, "app0", 4) < 0);
-	} else if (request->asked_size > 0) {
-		assert_true(kv_steps_valid(request->bytes, request->asked_size));
+	} else if (request->payload_size > 0) {
+		assert_true(kv_steps_valid(request->bytes, request->payload_size));
 		while (kv_steps_next(&steps, &step))
 			assert_true(step.key_size >= size && memcmp(step.key, prefix, size) == 0);
 	}

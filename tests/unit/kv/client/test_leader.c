@@ -57,10 +57,10 @@ static int teardown(void **state)
 /* The member answers "who leads?". Returns true if the engine has found a leader by that, and so sends its requests again. */
 static bool tell(struct engine *engine, unsigned member, uint8_t answer, uint64_t term, uint64_t now_ms)
 {
-	engine->members.news.leader_found = false;
+	engine->members.changes.leader_found = false;
 	engine->now_ms = now_ms;
 	members_reply(engine, member, ID_LEADER, &(struct kv_answer_body){.answer = answer, .term = term});
-	return engine->members.news.leader_found;
+	return engine->members.changes.leader_found;
 }
 
 static bool claim(struct engine *engine, unsigned member, uint64_t term, uint64_t now_ms)
@@ -104,10 +104,10 @@ static void rounds_become_rarer_until_something_changes(void **state)
 {
 	struct engine *engine = *state;
 	for (uint64_t now_ms = 1000; now_ms < 2000; now_ms++) {
-		engine_turn(engine, now_ms);
+		engine_tick(engine, now_ms);
 		assert_false(refuse(engine, 0, 1, now_ms));
 	}
-	assert_in_range(n_sent[0], 1000 / ROUND_MS_MAX, 1000 / ROUND_MS_MAX + 4);
+	assert_in_range(n_sent[0], 1000 / POLL_MS_MAX, 1000 / POLL_MS_MAX + 4);
 	assert_true(engine_due_ms(engine, 2000) > 2000);
 	assert_true(claim(engine, 0, 1, 2000));
 	assert_false(refuse(engine, 0, 1, 2000));
@@ -118,11 +118,11 @@ static void a_stopped_member_is_asked_rarely(void **state)
 {
 	struct engine *engine = *state;
 	for (uint64_t now_ms = 10000; now_ms <= 13000; now_ms += 10)
-		engine_turn(engine, now_ms);
+		engine_tick(engine, now_ms);
 	assert_int_equal(n_sent[3], 3 + 2);
 	engine_link(engine, 3, ENGINE_LINK_DOWN, 13000);
 	engine_link(engine, 3, ENGINE_LINK_UP, 13000);
-	engine_turn(engine, 13000);
+	engine_tick(engine, 13000);
 	assert_int_equal(n_sent[3], 3 + 2 + 1);
 	assert_int_equal(n_sent[2], 3 + 2);
 }

@@ -266,7 +266,7 @@ static const struct line_problem *const problem = &input.problem;
 /* Adds the newline: the text has room for it. */
 static int parse_bytes(uint8_t *text, size_t len)
 {
-	struct speaker speaker = {.codec = &protocol.codec};
+	struct codec_state speaker = {.codec = &protocol.codec};
 	text[len] = '\n';
 	input = (struct codec_input){0};
 	return protocol.codec.read(&speaker, text, len + 1, &input);

@@ -98,7 +98,7 @@ static size_t get_room(const void *owner)
 static void pass(uint64_t ms)
 {
 	world.now_ms += ms;
-	engine_turn(world.engine, world.now_ms);
+	engine_tick(world.engine, world.now_ms);
 }
 
 static unsigned in_flight(void)
@@ -142,7 +142,7 @@ static const struct sent *oldest(void)
 /* Submits `n` calls, or as many as the stream takes. */
 static void submit(unsigned client, const struct request_call *call, unsigned n)
 {
-	for (struct stream *stream = world.clients[client].stream; n > 0 && stream_takes(stream); n--)
+	for (struct stream *stream = world.clients[client].stream; n > 0 && stream_accepts(stream); n--)
 		assert_true(stream_submit(stream, call, &key_space_all, world.now_ms, world.now_ms));
 	pass(0);
 }
@@ -169,7 +169,7 @@ static int start(uint32_t timeout_ms)
 {
 	const struct engine_options options = {
 		.links = {.connect = on_connect, .disconnect = on_disconnect, .send = on_send, .send_control = on_send_control},
-		.streams = {.answered = on_answered, .room = get_room},
+		.streams = {.answered = on_answered, .capacity = get_room},
 		.pool = &world.pool,
 		.cluster = CLUSTER,
 		.configured = &(struct kv_membership){.count = 1, .members = {{.id = 1}}},
@@ -307,7 +307,7 @@ static void paced_writes_time_out_from_their_arrival(void **state)
 	for (unsigned left = 20; client->n_done + client->n_failed < 12 + 20; pass(TIMEOUT_MS / 2)) {
 		if (in_flight() > 0)
 			reply(KV_ANSWER_OK, true);
-		for (pass(0); left > 0 && stream_takes(client->stream); left--)
+		for (pass(0); left > 0 && stream_accepts(client->stream); left--)
 			assert_true(stream_submit(client->stream, &call, &key_space_all, arrived_ms, world.now_ms));
 		assert_true(world.now_ms <= arrived_ms + (UINT64_C(2) * TIMEOUT_MS));
 	}

@@ -95,7 +95,7 @@ void members_limit_replies(struct engine *engine, unsigned member, uint64_t byte
 	(void)engine, (void)member, (void)bytes;
 }
 
-void members_deny(struct engine *engine, unsigned member)
+void members_demote(struct engine *engine, unsigned member)
 {
 	(void)engine, (void)member;
 }
@@ -327,7 +327,7 @@ static bool has_room_now(void *arg)
 
 static void subscribe(struct subscriber *subscriber)
 {
-	static const struct watch_events events = {.event = take_event, .at = take_at, .ended = take_end, .has_room = has_room_now};
+	static const struct watch_events events = {.event = take_event, .at = take_at, .ended = take_end, .has_capacity = has_room_now};
 	static const char *const prefixes[] = {"", "a", "b", "a1", "b7", "c3", "nothing"};
 	uint64_t at = subscriber->started && !subscriber->lists && pick(2) == 0 ? subscriber->at : 0;
 	if (at == 0)
@@ -338,14 +338,14 @@ static void subscribe(struct subscriber *subscriber)
 		subscriber->copy[k][0] = '-';
 	subscriber->next = 0; /* a reopened watch delivers again the events after its last reported position */
 	subscriber->opened = world->last;
-	const struct watch_wish wish = {.events = &events,
-					.arg = subscriber,
-					.prefix = (const uint8_t *)subscriber->prefix,
-					.prefix_size = strlen(subscriber->prefix),
-					.list = subscriber->lists,
-					.has_after = at > 0,
-					.after = at};
-	subscriber->watch = watch_open(world->watches, &wish, world->engine.now_ms);
+	const struct watch_options options = {.events = &events,
+					      .arg = subscriber,
+					      .prefix = (const uint8_t *)subscriber->prefix,
+					      .prefix_size = strlen(subscriber->prefix),
+					      .list = subscriber->lists,
+					      .has_after = at > 0,
+					      .after = at};
+	subscriber->watch = watch_open(world->watches, &options, world->engine.now_ms);
 	assert_non_null(subscriber->watch);
 }
 
@@ -397,7 +397,7 @@ static void step(void)
 		world->engine.members.unconfirmed = false;
 	for (unsigned k = 0; k < SUBSCRIBERS; k++)
 		tend_subscriber(&world->subscribers[k]);
-	watches_turn(world->watches);
+	watches_tick(world->watches);
 	(void)watches_due_ms(world->watches);
 }
 
@@ -460,7 +460,7 @@ static void run_world(uint64_t seed)
 			compare_copy(subscriber);
 		assert_int_equal(watch_close(world->watches, subscriber->watch), world->last);
 	}
-	watches_turn(world->watches);
+	watches_tick(world->watches);
 	memory_free(world->watches);
 	forget_log();
 }
@@ -507,7 +507,7 @@ static void a_new_founding_ends_what_has_begun(void **state)
 		found_anew(seed % 2 == 0 ? 20 : 800);
 		for (unsigned k = 0; k < 5; k++) { /* no request is sent until the cluster is identified */
 			world->engine.now_ms += 300;
-			watches_turn(world->watches);
+			watches_tick(world->watches);
 		}
 		assert_int_equal(world->n_flights, 0);
 		struct watches_stats before = watches_get_stats(world->watches);
@@ -517,11 +517,11 @@ static void a_new_founding_ends_what_has_begun(void **state)
 		}
 		watches_forget(world->watches);
 		world->engine.members.unconfirmed = false;
-		watches_turn(world->watches);
+		watches_tick(world->watches);
 		struct watches_stats after = watches_get_stats(world->watches);
 		assert_int_equal(after.compacted - before.compacted, begun);
 		assert_int_equal(after.watches, before.watches - begun);
-		assert_int_equal(after.told, before.told);
+		assert_int_equal(after.delivered, before.delivered);
 		for (unsigned k = 0; k < SUBSCRIBERS; k++)
 			if (world->subscribers[k].watch != NULL)
 				(void)watch_close(world->watches, world->subscribers[k].watch);
@@ -547,7 +547,7 @@ static bool has_always_room(void *arg)
 static void a_large_value_is_told_to_few_at_once(void **state)
 {
 	enum { READERS = 200 };
-	static const struct watch_events events = {.event = count_event, .has_room = has_always_room};
+	static const struct watch_events events = {.event = count_event, .has_capacity = has_always_room};
 	const struct kv_event event = {
 		.index = 1, .kind = KV_EVENT_PUT, .key = (const uint8_t *)"k", .key_size = 1, .value_size = 1024 * 1024};
 	struct watch *all[READERS];
@@ -555,14 +555,14 @@ static void a_large_value_is_told_to_few_at_once(void **state)
 	(void)state;
 	begin_world(0);
 	struct watches *watches = world->watches;
-	const struct watch_wish wish = {.events = &events, .arg = &told, .prefix = (const uint8_t *)"k", .prefix_size = 1};
+	const struct watch_options options = {.events = &events, .arg = &told, .prefix = (const uint8_t *)"k", .prefix_size = 1};
 	for (unsigned k = 0; k < READERS; k++) {
-		all[k] = watch_open(watches, &wish, 1000);
+		all[k] = watch_open(watches, &options, 1000);
 		watch_enlist(watches, all[k], WATCH_FOLLOWING);
 	}
-	tell_event(watches, &event);
+	dispatch_event(watches, &event);
 	for (unsigned k = 0; k < READERS; k++) {
-		behind += all[k]->state == WATCH_BEHIND && all[k]->is_listed;
+		behind += all[k]->state == WATCH_CATCHING_UP && all[k]->is_listed;
 		(void)watch_close(watches, all[k]);
 	}
 	assert_in_range(told, 1, 64);
@@ -581,7 +581,7 @@ static void few_prefixes_cover_all(void **state)
 	(void)state;
 	for (unsigned k = 0; k < 1000; k++) {
 		size_t size = (size_t)snprintf(name, sizeof name, "%s/service-%u", k % 2 == 0 ? "blue" : "green", k);
-		assert_non_null(watch_open(watches, &(struct watch_wish){.prefix = (const uint8_t *)name, .prefix_size = size}, 1));
+		assert_non_null(watch_open(watches, &(struct watch_options){.prefix = (const uint8_t *)name, .prefix_size = size}, 1));
 		choose_cover(watches);
 		assert_true(cover->n <= KV_WATCH_PREFIXES_MAX && cover->n > 0);
 		assert_true(watch_cover_has(cover, (const uint8_t *)name, size));

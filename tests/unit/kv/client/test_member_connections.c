@@ -18,7 +18,7 @@ struct fixture {
 	struct zmq_context *context;
 	struct zmq_socket *member;
 	struct zmq_identity bridge;
-	struct wires *wires;
+	struct member_connections *connections;
 	struct engine_links links;
 };
 
@@ -59,8 +59,10 @@ static int open_fixture(void **state)
 	(void)snprintf(endpoint, sizeof endpoint, "tcp://127.0.0.1:%u", free_port(AF_INET));
 	assert_int_equal(zmq_context_new(&fixture.context), 0);
 	assert_int_equal(zmq_socket_open(fixture.context, &options, endpoint, &fixture.member), 0);
-	assert_int_equal(wires_new(&(struct wires_options){.config = &config, .access = &access}, &fixture.wires), 0);
-	fixture.links = wires_links(fixture.wires);
+	assert_int_equal(
+		member_connections_new(&(struct member_connections_options){.config = &config, .access = &access}, &fixture.connections),
+		0);
+	fixture.links = member_connections_links(fixture.connections);
 	assert_int_equal(fixture.links.connect(fixture.links.arg, 0, 1, endpoint), 0);
 	for (int64_t deadline = now_ms() + DEADLINE_MS; send_request(&fixture) == -EAGAIN; (void)poll(NULL, 0, 1))
 		assert_true(now_ms() < deadline);
@@ -73,7 +75,7 @@ static int close_fixture(void **state)
 {
 	struct fixture *fixture = *state;
 
-	assert_null(wires_free(fixture->wires));
+	assert_null(member_connections_free(fixture->connections));
 	assert_null(zmq_socket_free(fixture->member));
 	assert_null(zmq_context_free(fixture->context));
 	assert_int_equal(memory_used(), 0);
@@ -88,7 +90,7 @@ static void test_requests_for_a_member_that_does_not_read_are_counted_and_limite
 
 static void test_a_busy_bridge_holds_few_replies(void **state)
 {
-	assert_in_range(fill(*state, send_reply), 1, (WIRES_MEMBER_BYTES / (4 * MIB)) + KERNEL_FRAMES);
+	assert_in_range(fill(*state, send_reply), 1, (MEMBER_FRAMES_BYTES / (4 * MIB)) + KERNEL_FRAMES);
 }
 
 int main(void)
