@@ -71,7 +71,7 @@ void file_text_close(FILE *file)
 static const char *advice(int error)
 {
 	if (error == EEXIST)
-		return ". Move it away first";
+		return ". Move it aside first";
 	return error == EACCES || error == EPERM ? ". Run the command as root" : "";
 }
 

@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <sys/types.h>
 
-/* A path that does not fit is cut to a length that every system call refuses, so callers need not check the length. */
+/* A path that does not fit is truncated to a length that every system call rejects, so callers need not check the length. */
 struct path {
 	char text[PATH_MAX + 1];
 };

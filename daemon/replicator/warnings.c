@@ -10,12 +10,12 @@
 #include <string.h>
 #include <syslog.h>
 
-#define LOOK_US 250000u
-#define SILENT_US 1000000u    /* with an election timeout added; even a busy follower answers sooner */
+#define CHECK_US 250000u
+#define SILENT_US 1000000u    /* with an election timeout added; even a busy follower replies sooner */
 #define LASTING_US 5000000u   /* a restart or a burst of writes delays a follower for less */
 #define ANNOUNCED_US 2000000u /* with an election timeout added: the longest gap between consecutive announcements */
 #define TOGETHER_US 500000u   /* announcements that arrive within this time have waited in a queue, and count as one */
-#define ROUND_MS 50u	      /* suggested timeouts are multiples of this */
+#define STEP_MS 50u	      /* suggested timeouts are multiples of this */
 #define TRIP_US_MIN 10000u    /* suggested timeouts assume at least this round trip */
 #define OVERLAP_US 5000000u   /* a shorter overlap of two connections may come from the queued frames of a closed one */
 #define CLOSED_US 10000000u   /* a connection without a frame for this time is closed, or its process has stopped */
@@ -26,7 +26,7 @@
 
 static uint64_t suggest_ms(uint64_t trip_us, unsigned times)
 {
-	return (trip_us * times / 1000u / ROUND_MS + 1) * ROUND_MS;
+	return (trip_us * times / 1000u / STEP_MS + 1) * STEP_MS;
 }
 
 void replicator_advise_timeouts(uint64_t round_trip_us, char ret_text[REPLICATOR_ADVICE_MAX])
@@ -50,9 +50,9 @@ static void report_distance(struct replicator *replica, const struct raft_progre
 		return;
 	follower->far_logged = true;
 	replicator_advise_timeouts(progress->trip_us, advice);
-	replica_log_about(replica, ABOUT_PEER(progress->id), 4, "member-far",
-			  "member %ju answers after %ju ms: with election_timeout_min_ms = %ju no other leader may "
-			  "be elected when this one fails. %s",
+	replica_log_about(replica, ABOUT_PEER(progress->id), LOG_WARNING, "member-far",
+			  "the round-trip time to member %ju is %ju ms. With election_timeout_min_ms = %ju, an election may never succeed "
+			  "if this leader fails. %s",
 			  progress->id, progress->trip_us / 1000u, timeout_us / 1000u, advice);
 }
 
@@ -152,7 +152,7 @@ static void report_follower(struct replicator *replica, const struct raft_status
 	}
 }
 
-static void look_at_followers(struct replicator *replica)
+static void check_followers(struct replicator *replica)
 {
 	struct raft_status status;
 
@@ -166,7 +166,7 @@ static void look_at_followers(struct replicator *replica)
 		if (replica_find_member(replica, peer->id) != NULL)
 			continue;
 		if (peer->follower.warned_term != 0)
-			replica_log_about(replica, ABOUT_PEER(peer->id), 4, "follower-back",
+			replica_log_about(replica, ABOUT_PEER(peer->id), LOG_WARNING, "follower-back",
 					  "member %ju, which was missing, was removed. %s", peer->id, describe_margin(replica, &status));
 		peer->follower = (struct replica_follower){0};
 	}
@@ -198,10 +198,10 @@ void replica_note_unheard(struct replicator *replica, const struct wire_message 
 	warnings->unheard_before_us = warnings->unheard_us;
 	warnings->unheard_us = replica->now_us;
 	if (replica_is_unheard(replica))
-		replica_log_lasting(replica, ABOUT_PEER(leader), 4, "not-heard",
-				    "the leader, member %ju, gets no answers from this member. Check that this host "
-				    "can connect to the peer ports of the others, and that they accept its key. If it "
-				    "began with a large write, large packets get lost (MTU)",
+		replica_log_lasting(replica, ABOUT_PEER(leader), LOG_WARNING, "not-heard",
+				    "the leader, member %ju, gets no replies from this member. Check that this host "
+				    "can connect to the peer ports of the others, and that they accept its credential. If this began with "
+				    "a large write, large packets may get lost (MTU)",
 				    leader);
 }
 
@@ -243,9 +243,9 @@ void replica_note_connection(struct replicator *replica, struct replica_peer *pe
 		    !replica_is_due(replica, &warnings->duplicate_logged_us, DUPLICATE_LOG_US))
 			continue;
 		warnings->duplicate = peer->id;
-		replica_log_lasting(replica, ABOUT_PEER(peer->id), 2, "duplicate-member",
-				    "two processes run as member %ju, at %s and %s. Stop one of them at once: writes "
-				    "can be lost. A copied machine needs an id of its own and an empty data directory",
+		replica_log_lasting(replica, ABOUT_PEER(peer->id), LOG_CRIT, "duplicate-member",
+				    "two processes run as member %ju, at %s and %s. Stop one of them at once, or acknowledged writes can "
+				    "be lost. A copied machine needs an id of its own and an empty data directory",
 				    peer->id, all[k].address, used->address);
 	}
 }
@@ -264,10 +264,10 @@ static void report_own_difference(struct replicator *replica, const struct raft_
 	const struct raft_config_member *listed = replica_find_listed(replica, member);
 	if (listed == NULL)
 		return;
-	replica_log(replica, 4, "configuration-differs",
-		    "this member listens at %s and %s, as its configuration file says, but the cluster looks for it at %s "
-		    "and %s. To take the addresses of the cluster, run 'raftctl init --from-cluster' and restart the "
-		    "member. Only if the file is right, and no other process runs as member %ju: raftctl member move %ju "
+	replica_log(replica, LOG_WARNING, "configuration-differs",
+		    "this member listens at %s and %s, as its configuration file says, but the cluster expects it at %s "
+		    "and %s. To use the cluster's addresses, run 'raftctl init --from-cluster' and restart the "
+		    "member. Only if the file is right, and no other process runs as member %ju, run: raftctl member move %ju "
 		    "%s %s",
 		    listed->peer_endpoint, listed->client_endpoint, member->peer_endpoint, member->client_endpoint, member->id, member->id,
 		    listed->peer_endpoint, listed->client_endpoint);
@@ -282,16 +282,15 @@ static void report_difference(struct replicator *replica, const struct raft_conf
 		if (member->id == replica->options.raft.id && other != NULL)
 			report_own_difference(replica, member);
 		else if (other == NULL || strcmp(other->peer_endpoint, member->peer_endpoint) != 0)
-			replica_log(replica, 5, "configuration-differs",
-				    "the cluster has member %ju at %s, the configuration file has it at %s: the "
-				    "cluster decides",
-				    member->id, member->peer_endpoint, other != NULL ? other->peer_endpoint : "no address");
+			replica_log(
+				replica, LOG_NOTICE, "configuration-differs",
+				"the cluster has member %ju at %s, but the configuration file has it at %s. The cluster's address is used",
+				member->id, member->peer_endpoint, other != NULL ? other->peer_endpoint : "no address");
 	}
 	for (unsigned k = 0; k < file->n_members; k++)
 		if (raft_config_find(config, file->members[k].id) == NULL)
-			replica_log(replica, 5, "configuration-differs",
-				    "the configuration file has a member %ju, and the cluster has none: the cluster "
-				    "decides",
+			replica_log(replica, LOG_NOTICE, "configuration-differs",
+				    "the configuration file lists member %ju, which is not in the cluster and is ignored",
 				    file->members[k].id);
 }
 
@@ -299,10 +298,10 @@ void replica_tick_warnings(struct replicator *replica)
 {
 	struct replica_warnings *warnings = &replica->warnings;
 
-	if (!replica_is_due(replica, &warnings->looked_us, LOOK_US))
+	if (!replica_is_due(replica, &warnings->looked_us, CHECK_US))
 		return;
 	if (replica_leads(replica))
-		look_at_followers(replica);
+		check_followers(replica);
 	if (warnings->config_index != replica->status.config_index) {
 		warnings->config_index = replica->status.config_index;
 		warnings->config_since_us = replica->now_us;

@@ -136,7 +136,7 @@ void page_format_version(char text[PAGE_VERSION_SIZE], uint64_t version)
 /* JSON output ----------------------------------------------------------------------------------------- */
 
 /* Writes the status fields that need no special formatting. A field is null if the member's version does not report it. */
-static void write_facts(struct json *json, const struct kv_member_status *status)
+static void write_status_fields(struct json *json, const struct kv_member_status *status)
 {
 	for (unsigned k = 0; k < KV_FACTS; k++) {
 		const struct kv_fact_info *info = &kv_fact_infos[k];
@@ -189,7 +189,7 @@ static void write_status(struct json *json, const struct page_member *member, co
 	json_string(json, "read_mode", status->lease != 0 ? "lease" : "index");
 	json_u64(json, "feature_level", page_level(status));
 	json_u64(json, "feature_level_known", page_level_known(status));
-	write_facts(json, status);
+	write_status_fields(json, status);
 	json_milli(json, "uptime_seconds", status->uptime_ms);
 	page_write_verdict(json, "ready", page_judge(member, UINT64_MAX));
 	json_begin_array(json, "alarms");

@@ -1,8 +1,8 @@
 /*
- * Finds out who the members are, sends a command's requests to them through the engine, and explains why no answer came.
+ * Finds out who the members are, sends a command's requests to them through the engine, and explains why no reply came.
  *
  * The cluster's log decides who the members are, and raft.conf may be outdated. So raftctl asks the members in raft.conf for the current
- * list. If no member answers in time, raftctl uses the list in raft.conf.
+ * list. If no member responds in time, raftctl uses the list in raft.conf.
  */
 #include "daemon/raftctl/raftctl.h"
 
@@ -62,7 +62,7 @@ bool ctl_read_access(struct ctl *ctl)
 	size_t len = strlen(ctl->access.why);
 	if (file == NULL && geteuid() != 0)
 		(void)snprintf(ctl->access.why + len, sizeof ctl->access.why - len,
-			       ". Run raftctl as root, or name a key of your own with --key");
+			       ". Run raftctl as root, or name a credential of your own with --key");
 	return false;
 }
 
@@ -95,8 +95,7 @@ static int await_connection(struct links *links, uint64_t deadline_us)
 		return CTL_UNREACHABLE;
 	if (links->n == 1)
 		return ctl_fail(CTL_UNREACHABLE,
-				"cannot connect to member %" PRIu64 " at %s. Is it running, and does the packet filter "
-				"there let this host through?",
+				"cannot connect to member %" PRIu64 " at %s. Is it running, and does its firewall let this host through?",
 				first->id, first->client);
 	return ctl_fail(CTL_UNREACHABLE, "cannot connect to any of the %u members (the first is at %s). " CTL_ARE_THEY_RUNNING, links->n,
 			first->client);
@@ -133,7 +132,7 @@ static void ask_for_members(struct ctl *ctl, bool first_will_do)
 	links_close(links);
 	file = ctl->config;
 	membership_to_config(&ctl->membership, &ctl->config);
-	/* Without a leader, a member keeps its address from raft.conf if it answered there. The member list can be outdated: after all
+	/* Without a leader, a member keeps its address from raft.conf if it responded there. The member list can be outdated: after all
 	 * hosts have moved, it keeps their old addresses until a leader is elected. A displaced member is never at its listed address. */
 	for (unsigned k = 0; k < file.n_members; k++)
 		for (unsigned j = 0; answered[k] && (!has_leader || is_displaced[k]) && j < ctl->config.n_members; j++)
@@ -166,11 +165,11 @@ int ctl_submit(struct ctl *ctl, struct request_call *request, void (*take)(void 
 
 struct outcome {
 	bool replied;
-	bool in_doubt;	 /* An attempt to send the request got no answer, so the request may have been executed. */
-	uint8_t refusal; /* The last refusal, as an enum kv_answer. 0: there was no refusal. */
+	bool in_doubt;	 /* An attempt to send the request got no reply, so the request may have been executed. */
+	uint8_t refusal; /* The last rejection, as an enum kv_answer. 0: there was none. */
 };
 
-static void take_outcome(void *arg, const struct answer *answer)
+static void record_outcome(void *arg, const struct answer *answer)
 {
 	struct outcome *outcome = arg;
 	outcome->replied = answer->kind == ANSWER_OK;
@@ -192,14 +191,14 @@ static int report_no_reply(struct ctl *ctl, const struct ctl_question *question,
 		return ctl_fail(CTL_TIMEOUT, "the member has not received the data of the cluster yet. Try again "
 					     "later, or ask another member");
 	if (outcome->in_doubt)
-		return ctl_fail(CTL_TIMEOUT, "no answer in time. %s",
-				writes ? "The change may or may not have taken effect: check before you repeat it"
+		return ctl_fail(CTL_TIMEOUT, "no reply in time. %s",
+				writes ? "The change may or may not have taken effect, so check before you repeat it"
 				       : "Try again, or run 'raftctl status'");
 	if (outcome->refusal == KV_ANSWER_DISK_FULL)
 		return ctl_fail(CTL_FAILED, "%s.%s Free some space there, then try again", refusal, unchanged);
 	if (!to_leader)
-		return ctl_fail(CTL_TIMEOUT, "no answer in time%s%s", colon, refusal);
-	return ctl_fail(CTL_TIMEOUT, "no leader answered in time%s%s.%s Run 'raftctl status'", colon, refusal, unchanged);
+		return ctl_fail(CTL_TIMEOUT, "no reply in time%s%s", colon, refusal);
+	return ctl_fail(CTL_TIMEOUT, "no leader replied in time%s%s.%s Run 'raftctl status'", colon, refusal, unchanged);
 }
 
 int ctl_ask(struct ctl *ctl, const struct ctl_question *question)
@@ -216,7 +215,7 @@ int ctl_ask(struct ctl *ctl, const struct ctl_question *question)
 		ctl->deadline_us = ctl_deadline_us(ctl);
 	else
 		engine_want_leader(ctl->links.engine, question->former_leader);
-	code = ctl_submit(ctl, &request, take_outcome, &outcome);
+	code = ctl_submit(ctl, &request, record_outcome, &outcome);
 	if (code != CTL_OK)
 		return code;
 	if (!outcome.replied)
@@ -232,8 +231,8 @@ int ctl_ask(struct ctl *ctl, const struct ctl_question *question)
 int ctl_refused(const struct ctl *ctl)
 {
 	if (ctl->answer.answer == KV_ANSWER_REFUSED && ctl->answer.size > 0)
-		return ctl_fail(CTL_FAILED, "the member refused the request: %.*s", (int)ctl->answer.size, (const char *)ctl->answer.data);
-	return ctl_fail(CTL_FAILED, "the member refused the request: %s", kv_answer_text(ctl->answer.answer));
+		return ctl_fail(CTL_FAILED, "the member rejected the request: %.*s", (int)ctl->answer.size, (const char *)ctl->answer.data);
+	return ctl_fail(CTL_FAILED, "the member rejected the request: %s", kv_answer_text(ctl->answer.answer));
 }
 
 int ctl_ask_status(struct ctl *ctl, struct kv_member_status *ret)

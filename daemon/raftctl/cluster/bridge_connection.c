@@ -1,4 +1,4 @@
-/* See connection.h. */
+/* See bridge_connection.h. */
 #include "daemon/raftctl/cluster/bridge_connection.h"
 
 #include "kv/client/base/line.h"
@@ -63,7 +63,7 @@ static bool fail(struct bridge_connection *connection, int error)
 {
 	connection->last_errno = error;
 	(void)snprintf(connection->error_text, sizeof connection->error_text, "%s",
-		       error == EAGAIN ? "the bridge has not answered in time" : "the bridge has closed the connection");
+		       error == EAGAIN ? "the bridge has not replied in time" : "the bridge has closed the connection");
 	return false;
 }
 
@@ -130,6 +130,6 @@ const char *connection_explain(const char *answer)
 	/* An old bridge may answer an unknown command with "too many words", because it counts the words before it looks up the command. */
 	if (!begins(answer, "ERR unknown_command the first word is not a command") && !begins(answer, "ERR bad_request too many words"))
 		return answer;
-	return "the bridge of this host is too old: this needs version 0.3 or newer. After an upgrade, run 'systemctl "
+	return "the bridge of this host is too old. This command needs version 0.3 or newer. After an upgrade, run 'systemctl "
 	       "restart raft-bridge'";
 }

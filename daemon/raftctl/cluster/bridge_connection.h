@@ -1,6 +1,6 @@
 /*
  * A connection to the bridge on this host. It speaks the line protocol, with one request at a time. `raftctl lock` and `raftctl watch`
- * always use the bridge. Other commands use the bridge only if the user has no access key.
+ * always use the bridge. Other commands use the bridge only if the user has no credential.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_BRIDGE_CONNECTION_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_BRIDGE_CONNECTION_H

@@ -14,8 +14,9 @@
 #include <poll.h>
 #include <string.h>
 #include <sys/random.h>
+#include <syslog.h>
 
-/* The timeouts for reaching local and remote members must each cover four round trips: three to connect, and one for the answer. */
+/* The timeouts for reaching local and remote members must each cover four round trips: three to connect, and one for the reply. */
 #define CONNECT_LOCAL_US 500000u
 #define CONNECT_REMOTE_US 2000000u
 /* A leader that is silent for this time may be stopped, so the engine looks for another leader. */
@@ -35,14 +36,14 @@ static void on_replied(void *arg, unsigned member, uint64_t id, const struct kv_
 	link->member = links->links[member].member;
 	link->answer = *answer;
 	link->answer.data = output.failed ? NULL : answer->size > 0 ? link->data.bytes : (const uint8_t *)"";
-	link->has_news = !output.failed; /* If memory is short, the answer counts as lost. */
+	link->has_reply = !output.failed; /* If memory is short, the reply counts as lost. */
 	link->asked_id = 0;
 }
 
-static void on_note(void *arg, const struct engine_log_entry *note)
+static void on_log(void *arg, const struct engine_log_entry *note)
 {
 	(void)arg;
-	if (strcmp(note->event, "bad-reply-frame") == 0 || note->level <= 3)
+	if (strcmp(note->event, "bad-reply-frame") == 0 || note->level <= LOG_ERR)
 		ctl_note("%s", note->text);
 }
 
@@ -53,7 +54,7 @@ static void on_answered(void *owner, const struct answer *answer)
 	links->take = NULL;
 }
 
-static size_t get_room(const void *owner)
+static size_t get_capacity(const void *owner)
 {
 	(void)owner;
 	return SIZE_MAX;
@@ -73,8 +74,8 @@ static bool is_local(const char *endpoint)
 
 static int start_engine(struct links *links, const struct kv_membership *members)
 {
-	struct engine_options options = {.events = {.log = on_note, .replied = on_replied, .arg = links},
-					 .streams = {.answered = on_answered, .capacity = get_room},
+	struct engine_options options = {.events = {.log = on_log, .replied = on_replied, .arg = links},
+					 .streams = {.answered = on_answered, .capacity = get_capacity},
 					 .pool = &links->pool,
 					 .cluster = kv_cluster_id(links->config->cluster_name),
 					 .configured = members,
@@ -154,7 +155,7 @@ bool links_report_refusal(const struct links *links)
 		const struct config_member *member = links->links[k].member;
 		if (!links_describe(links, k).rejected)
 			continue;
-		ctl_note("member %" PRIu64 " at %s refuses the connection: %s", member->id, member->client,
+		ctl_note("member %" PRIu64 " at %s rejects the connection: %s", member->id, member->client,
 			 access_explain(links->access, member_connections_refusal(links->wires, k), text));
 		return true;
 	}
@@ -185,7 +186,7 @@ bool links_run(struct links *links, const struct request_call *request, void (*t
 	struct stream *stream = stream_new(links->engine, links);
 	bool submitted = stream != NULL && stream_submit(stream, request, &key_space_all, now_ms, now_ms);
 	for (uint64_t until_us = 0; submitted && links->take != NULL; until_us = UINT64_MAX)
-		links_wait(links, until_us); /* The first turn sends the request, so it must not sleep. */
+		links_wait(links, until_us); /* The first iteration sends the request, so it must not sleep. */
 	stream_free(stream);
 	return submitted;
 }
@@ -193,27 +194,27 @@ bool links_run(struct links *links, const struct request_call *request, void (*t
 void links_ask(struct links *links, unsigned k, uint8_t type, const uint8_t *body, uint32_t size)
 {
 	links->links[k].asked_id = ++links->last_asked_id;
-	links->links[k].has_news = false;
+	links->links[k].has_reply = false;
 	engine_keep_asking(links->engine, k, links->last_asked_id, type, body, size, clock_ms(CLOCK_MONOTONIC));
 }
 
 const struct kv_answer_body *links_take(struct links *links, unsigned k)
 {
-	if (!links->links[k].has_news)
+	if (!links->links[k].has_reply)
 		return NULL;
-	links->links[k].has_news = false;
+	links->links[k].has_reply = false;
 	return &links->links[k].answer;
 }
 
-/* Asks member `id`, or all members if `id` is 0. The earlier questions to all members are forgotten. */
-static void begin_round(struct links *links, uint64_t id, uint8_t type, uint64_t connect_us, uint64_t answer_us)
+/* Asks member `id`, or all members if `id` is 0. The earlier queries to all members are forgotten. */
+static void begin_poll(struct links *links, uint64_t id, uint8_t type, uint64_t connect_us, uint64_t answer_us)
 {
 	links->connect_end_us = clock_us(CLOCK_MONOTONIC) + connect_us;
 	links->answer_end_us = clock_us(CLOCK_MONOTONIC) + answer_us;
 	links->leader_will_do = false;
 	for (unsigned k = 0; k < links->n; k++) {
 		links->links[k].asked_id = 0;
-		links->links[k].has_news = false;
+		links->links[k].has_reply = false;
 		if (id == 0 || links->links[k].member->id == id)
 			links_ask(links, k, type, NULL, 0);
 	}
@@ -221,7 +222,7 @@ static void begin_round(struct links *links, uint64_t id, uint8_t type, uint64_t
 
 void links_ask_all(struct links *links, uint8_t type, uint64_t connect_us, uint64_t answer_us)
 {
-	begin_round(links, 0, type, connect_us, answer_us);
+	begin_poll(links, 0, type, connect_us, answer_us);
 }
 
 const struct link *links_next_answer(struct links *links)
@@ -246,7 +247,7 @@ const struct link *links_next_answer(struct links *links)
 
 const struct kv_answer_body *links_ask_one(struct links *links, uint64_t id, uint8_t type, uint64_t wait_us)
 {
-	begin_round(links, id, type, wait_us, wait_us);
+	begin_poll(links, id, type, wait_us, wait_us);
 	const struct link *link = links_next_answer(links);
 	return link != NULL ? &link->answer : NULL;
 }

@@ -1,6 +1,6 @@
 /*
  * Runs an engine in this process, with a connection, called a link, to each member of a configuration. The engine finds the leader and
- * repeats requests. This module waits for the engine and keeps its answers, but does not interpret them.
+ * retries requests. This module waits for the engine and keeps its replies, but does not interpret them.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_LINKS_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_LINKS_H
@@ -9,13 +9,13 @@
 #include "kv/client/engine/engine.h"
 #include "common/config/config.h"
 
-/* The id for an operator's question in a stream. Its reply is kept in links.stream_reply. */
+/* The id for an operator's query in a stream. Its reply is kept in links.stream_reply. */
 #define LINKS_STREAM_ID UINT64_MAX
 
 struct link {
 	const struct config_member *member;
-	uint64_t asked_id;	      /* 0: no question waits for its answer */
-	bool has_news;		      /* `answer` has arrived, and links_take has not returned it yet. */
+	uint64_t asked_id;	      /* The id of the query that waits for its reply, or 0. */
+	bool has_reply;		      /* `answer` has arrived, and links_take has not returned it yet. */
 	struct kv_answer_body answer; /* answer.data points into `data`, and is NULL if memory was short. */
 	struct buffer data;
 };
@@ -35,7 +35,7 @@ struct links {
 	uint64_t last_asked_id;
 	/* The next three fields say when links_next_answer stops waiting. The caller may change them after links_ask_all. */
 	uint64_t connect_end_us, answer_end_us;
-	bool leader_will_do;				      /* The leader's answer ends the wait. */
+	bool leader_will_do;				      /* The leader's reply ends the wait. */
 	void (*take)(void *arg, const struct answer *answer); /* NULL: links_run has delivered its answer */
 	void *arg;
 };
@@ -49,27 +49,27 @@ void links_close(struct links *links);
 struct engine_member links_describe(const struct links *links, unsigned k);
 unsigned links_count_up(const struct links *links);
 unsigned links_count_refused(const struct links *links);
-/* If a member refuses this host's keys, prints which member and what to do, and returns true. */
+/* If a member rejects this host's credentials, prints which member and what to do, and returns true. */
 bool links_report_refusal(const struct links *links);
 
-/* Lets the engine work, after sleeping until it has work or until until_us of CLOCK_MONOTONIC. Earlier answers become invalid. */
+/* Lets the engine work, after sleeping until it has work or until until_us of CLOCK_MONOTONIC. Earlier replies become invalid. */
 void links_wait(struct links *links, uint64_t until_us);
 
 /* Submits the request to the engine, and waits until `take` has got the answer or the error. Returns false if memory is short. */
 bool links_run(struct links *links, const struct request_call *request, void (*take)(void *arg, const struct answer *answer), void *arg)
 	__attribute__((warn_unused_result));
 
-/* Asks the member of link k, as engine_keep_asking does. A late answer to an earlier question is dropped. */
+/* Asks the member of link k, as engine_keep_asking does. A late reply to an earlier query is dropped. */
 void links_ask(struct links *links, unsigned k, uint8_t type, const uint8_t *body, uint32_t size);
-/* Returns the answer to links_ask. Returns NULL if the answer has not arrived, or was already returned. */
+/* Returns the reply to links_ask. Returns NULL if the reply has not arrived, or was already returned. */
 const struct kv_answer_body *links_take(struct links *links, unsigned k);
 
 /* Sends a request without a body to all members. links_next_answer then waits connect_us for members that are not connected, and answer_us
  * for the others. */
 void links_ask_all(struct links *links, uint8_t type, uint64_t connect_us, uint64_t answer_us);
-/* Returns the next link with a successful answer, or NULL when the wait is over. */
+/* Returns the next link with a successful reply, or NULL when the wait is over. */
 const struct link *links_next_answer(struct links *links);
-/* Sends a request without a body to one member. Returns NULL unless a successful answer comes within wait_us. */
+/* Sends a request without a body to one member. Returns NULL unless a successful reply comes within wait_us. */
 const struct kv_answer_body *links_ask_one(struct links *links, uint64_t id, uint8_t type, uint64_t wait_us);
 
 #endif

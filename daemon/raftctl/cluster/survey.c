@@ -7,11 +7,11 @@
 
 #include <inttypes.h>
 
-/* A connected member gets this extra time to answer, because its host may be busy. */
-#define ANSWER_US 500000u
+/* A connected member gets this extra time to reply, because its host may be busy. */
+#define REPLY_US 500000u
 
 /* A member that is in raft.conf but not in the cluster was usually removed and does not run, so raftctl waits only briefly for it. Once
- * the cluster's members have answered, raftctl waits as long again as they took, but at least 200 ms. */
+ * the cluster's members have replied, raftctl waits as long again as they took, but at least 200 ms. */
 #define OTHERS_US_MIN 200000u
 
 void survey_ask(struct links *links, unsigned n_members, uint64_t connect_us, uint64_t answer_us, struct survey *ret)
@@ -66,7 +66,7 @@ void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_repl
 }
 
 /* A short silence_us does not prove that the leader has heard from the member, because a new leader starts counting at its election. So
- * the member must also have confirmed an entry, or be receiving a snapshot. */
+ * the member must also have acknowledged an entry, or be receiving a snapshot. */
 const struct kv_follower *ctl_heard_since(const struct ctl_replication *replication, uint64_t id, uint64_t since_us)
 {
 	const struct kv_follower *row = kv_replication_find(&replication->table, id);
@@ -83,7 +83,7 @@ int survey_take(struct ctl *ctl, struct survey *ret)
 	if (ctl_open(ctl, &ctl->known, id, links) != CTL_OK)
 		return CTL_FAILED;
 	survey_ask(links, id != 0 ? 1 : ctl->config.n_members, min_u64(timeout_us, links->connect_us),
-		   min_u64(timeout_us, links->connect_us + ANSWER_US), ret);
+		   min_u64(timeout_us, links->connect_us + REPLY_US), ret);
 	(void)links_report_refusal(links);
 	ret->leader = page_leader(ret->members, ret->n_members);
 	uint64_t leader_id = ret->leader != NULL ? ret->leader->id : id != 0 ? ret->members[0].status.leader : 0;
@@ -93,7 +93,7 @@ int survey_take(struct ctl *ctl, struct survey *ret)
 	return CTL_OK;
 }
 
-/* Evaluating the answers ------------------------------------------------------------------------------ */
+/* Evaluating the replies ------------------------------------------------------------------------------ */
 
 unsigned survey_reachable(const struct survey *survey)
 {
@@ -105,7 +105,7 @@ unsigned survey_reachable(const struct survey *survey)
 
 const char *survey_explain_absence(const struct survey *survey, unsigned link)
 {
-	return survey->refuses[link] ? "runs, but refuses the keys of this host," : "unreachable";
+	return survey->refuses[link] ? "is running, but rejects the credentials of this host," : "unreachable";
 }
 
 bool survey_shows(const struct survey *survey, unsigned link)

@@ -1,6 +1,6 @@
 /*
  * Asks every member for its status, and asks the leader how replication to each member is going. Both views are needed, because a member
- * that answers raftctl may be unable to reach the leader.
+ * that responds to raftctl may be unable to reach the leader.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_SURVEY_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_SURVEY_H
@@ -26,10 +26,10 @@ struct survey {
 	/* The first n_members of the n entries are the cluster's members. Further entries appear only in raft.conf. */
 	unsigned n, n_members;
 	struct page_member members[RAFT_MEMBERS_MAX];
-	bool refuses[RAFT_MEMBERS_MAX]; /* The member refuses this host's keys, and `refusals` has the reason. */
+	bool refuses[RAFT_MEMBERS_MAX]; /* The member rejects this host's credentials, and `refusals` has the reason. */
 	enum transport_refusal refusals[RAFT_MEMBERS_MAX];
 	/* Only survey_take fills the remaining fields. */
-	const struct kv_member_status *leader; /* NULL: no member that answered leads */
+	const struct kv_member_status *leader; /* NULL: no member that replied is the leader */
 	struct ctl_replication replication;    /* members[k].replication points into this table. */
 };
 
@@ -40,11 +40,11 @@ int survey_others(const struct client_credentials *access, const struct config *
 /* Connects ctl->links to the members of ctl->known, or to the member of --id, and asks them and the leader. Prints any error. */
 int survey_take(struct ctl *ctl, struct survey *ret) __attribute__((warn_unused_result));
 
-unsigned survey_reachable(const struct survey *survey); /* Counts the cluster's members that answered. */
+unsigned survey_reachable(const struct survey *survey); /* Counts the cluster's members that replied. */
 /* Returns the reason why a member's status is missing. The caller appends " at ADDRESS". */
 const char *survey_explain_absence(const struct survey *survey, unsigned link);
 /* Returns true if the member belongs in the output. A member that appears only in raft.conf may have been removed, so it is shown only
- * if it answers. */
+ * if it replies. */
 bool survey_shows(const struct survey *survey, unsigned link);
 
 /* A neighbour is another member that is running and has data. */

@@ -1,7 +1,7 @@
 /*
  * raftctl member, bootstrap, snapshot, reload and transfer.
  *
- * A change of the members is sent to the leader. The change is done when the leader shows it as committed.
+ * A membership change is sent to the leader. The change is done when the leader shows it as committed.
  */
 #include "daemon/raftctl/raftctl.h"
 
@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define ANSWER_MARGIN_US 500000u /* raftctl stops asking this long before the deadline, because a further answer might come too late. */
+#define REPLY_MARGIN_US 500000u /* raftctl stops asking this long before the deadline, because a further reply might come too late. */
 /* A member counts as gone after this silence. A shorter silence may be a pause or a restart. */
 #define GONE_US 10000000u
 
@@ -147,7 +147,7 @@ static int check_change(const struct kv_membership *membership, const struct kv_
 	bool adds = change->type == KV_CHANGE_ADD;
 	if (adds && member != NULL)
 		return ctl_fail(CTL_FAILED,
-				"member %" PRIu64 " exists already, at %s. A new member needs an id that was never used. To correct the "
+				"member %" PRIu64 " already exists, at %s. A new member needs an id that was never used. To correct the "
 				"addresses of this one, use 'raftctl member move'",
 				change->id, member->peer);
 	if (!adds && member == NULL)
@@ -155,22 +155,22 @@ static int check_change(const struct kv_membership *membership, const struct kv_
 	if (adds && membership->count == KV_MEMBERS_MAX)
 		return ctl_fail(CTL_FAILED, "the cluster has %u members, and cannot have more", KV_MEMBERS_MAX);
 	if (change->type == KV_CHANGE_PROMOTE && member->role == KV_MEMBER_VOTER)
-		return ctl_fail(CTL_FAILED, "member %" PRIu64 " is a voter already", change->id);
+		return ctl_fail(CTL_FAILED, "member %" PRIu64 " is already a voter", change->id);
 	if (change->type == KV_CHANGE_REMOVE && is_only_voter(membership, change->id))
-		return ctl_fail(CTL_FAILED, "member %" PRIu64 " is the only voter: the last voter cannot be removed", change->id);
+		return ctl_fail(CTL_FAILED, "member %" PRIu64 " is the only voter, and the last voter cannot be removed", change->id);
 	if (!adds && change->type != KV_CHANGE_MOVE)
 		return CTL_OK;
 	int code = check_address(membership, change->id, change->peer);
 	return code == CTL_OK ? check_address(membership, change->id, change->client) : code;
 }
 
-/* Handles a change that the leader refused. A repeated request is refused if its first copy was executed and only the answer was lost. That
+/* Handles a change that the leader rejected. A retried request is rejected if its first copy was executed and only the reply was lost. That
  * counts as success. It happens mostly when the leader removes itself. */
-static int take_refusal(struct ctl *ctl, const struct kv_change *change)
+static int handle_rejection(struct ctl *ctl, const struct kv_change *change)
 {
 	struct kv_membership membership;
 	bool repeated = ctl->repeated;
-	char why[256]; /* The text is copied, because the next question overwrites the answer. */
+	char why[256]; /* The text is copied, because the next request overwrites the reply. */
 	(void)snprintf(why, sizeof why, "%.*s", (int)ctl->answer.size, (const char *)ctl->answer.data);
 	if (ctl_ask_membership(ctl, &membership) == CTL_OK) {
 		if (repeated && is_made(change, &membership))
@@ -179,7 +179,7 @@ static int take_refusal(struct ctl *ctl, const struct kv_change *change)
 		if (code != CTL_OK)
 			return code;
 	}
-	return ctl_fail(CTL_FAILED, "the leader refused the change: %s", why);
+	return ctl_fail(CTL_FAILED, "the leader rejected the change: %s", why);
 }
 
 static int ask_change(struct ctl *ctl, const struct kv_change *change)
@@ -192,7 +192,7 @@ static int ask_change(struct ctl *ctl, const struct kv_change *change)
 	if (code != CTL_OK)
 		return code;
 	if (ctl->answer.answer == KV_ANSWER_REFUSED)
-		return take_refusal(ctl, change);
+		return handle_rejection(ctl, change);
 	return ctl->answer.answer == KV_ANSWER_OK ? await_change(ctl, change, ctl->answer.number) : ctl_refused(ctl);
 }
 
@@ -209,9 +209,9 @@ static int set_endpoint(char *target, const char *text)
 
 /* member replace -------------------------------------------------------------------------------------- */
 
-/* Returns the id of the member that answers at the address `client`, or 0 if no member answers in time. If `client` is empty, the
+/* Returns the id of the member that responds at the address `client`, or 0 if no member responds in time. If `client` is empty, the
  * configured address of member `id` is used. */
-static uint64_t who_answers(const struct ctl *ctl, uint64_t id, const char *client)
+static uint64_t who_responds(const struct ctl *ctl, uint64_t id, const char *client)
 {
 	static struct config alone;
 	struct survey survey;
@@ -225,29 +225,30 @@ static uint64_t who_answers(const struct ctl *ctl, uint64_t id, const char *clie
 	return survey.members[0].told ? survey.members[0].status.id : 0;
 }
 
-/* Warns unless the added or moved member answers at its new address. This is no error, because the operator may start the member later.
+/* Warns unless the added or moved member responds at its new address. This is no error, because the operator may start the member later.
  * Comparing the addresses as text would miss another member at that address, because an address can have several spellings. */
 static void check_new_address(const struct ctl *ctl, const struct kv_change *change)
 {
 	const struct config_member *before = config_find_member(&ctl->config, change->id);
 	bool moves = change->type == KV_CHANGE_MOVE;
-	/* If only the peer address changed, an answer at the client address proves nothing. */
+	/* If only the peer address changed, a reply from the client address proves nothing. */
 	if (moves && before != NULL && strcmp(before->client, change->client) == 0 && strcmp(before->peer, change->peer) != 0) {
 		printf("The member itself listens at the addresses in raft.conf on its host. Run 'raftctl init "
 		       "--from-cluster' there, then restart it\n");
 		return;
 	}
-	uint64_t answered = who_answers(ctl, change->id, change->client);
-	if (answered == 0 && moves)
-		ctl_note("member %" PRIu64 " does not answer at %s. On its host, run 'raftctl init --from-cluster', "
+	uint64_t responder = who_responds(ctl, change->id, change->client);
+	if (responder == 0 && moves)
+		ctl_note("member %" PRIu64 " does not respond at %s. On its host, run 'raftctl init --from-cluster', "
 			 "then restart the member",
 			 change->id, change->client);
-	else if (answered == 0)
-		ctl_note("nobody answers at %s. Start member %" PRIu64 ". If it runs, compare its addresses in raft.conf on its host",
+	else if (responder == 0)
+		ctl_note("no member responds at %s. Start member %" PRIu64
+			 ". If it is running, check its addresses in raft.conf on its host",
 			 change->client, change->id);
-	else if (answered != change->id)
-		ctl_note("member %" PRIu64 " answers at %s. Give member %" PRIu64 " its own addresses with 'raftctl member move'", answered,
-			 change->client, change->id);
+	else if (responder != change->id)
+		ctl_note("member %" PRIu64 " responds at %s. Give member %" PRIu64 " its own addresses with 'raftctl member move'",
+			 responder, change->client, change->id);
 }
 
 static int await_voter(struct ctl *ctl, uint64_t id)
@@ -264,7 +265,7 @@ static int await_voter(struct ctl *ctl, uint64_t id)
 			return CTL_OK;
 		if (member->role == KV_MEMBER_LEARNER)
 			return ctl_fail(CTL_FAILED, "member %" PRIu64 " is a learner. Give it a vote with 'raftctl member promote'", id);
-		if (!ctl_pause(ctl->deadline_us - ANSWER_MARGIN_US))
+		if (!ctl_pause(ctl->deadline_us - REPLY_MARGIN_US))
 			return ctl_fail(CTL_TIMEOUT,
 					"member %" PRIu64
 					" was added, but has no vote yet. Is it running? The cluster expects it at %s and %s. Run "
@@ -314,7 +315,7 @@ static int find_out_if_gone(struct ctl *ctl, const struct kv_member *member, boo
 		uint64_t leader = ctl->answerer_id;
 		ctl_ask_replication(ctl, leader, &replication);
 		const struct kv_follower *row = kv_replication_find(&replication.table, member->id);
-		bool heard = leader == member->id || (row == NULL ? who_answers(ctl, member->id, member->client) == member->id
+		bool heard = leader == member->id || (row == NULL ? who_responds(ctl, member->id, member->client) == member->id
 								  : ctl_heard_since(&replication, member->id, began_us) != NULL);
 		*ret_gone = !heard && (clock_us(CLOCK_MONOTONIC) - began_us >= GONE_US || (row != NULL && row->silence_us >= GONE_US));
 		ctl->deadline_us = clock_us(CLOCK_MONOTONIC) + left_us;
@@ -340,7 +341,7 @@ static int correct_addresses(struct ctl *ctl, const struct kv_change *add, const
 
 /* Replaces member `old` by a new member, and skips the steps that an earlier attempt has completed.
  * If the old member works, it is removed only after the new member has a vote, so that the number of copies never drops. If the old
- * member is gone, it is removed first, because it makes the required majority larger but never votes (Raft dissertation, section 4.1). */
+ * member is gone, it is removed first, because it makes the quorum larger but never votes (Raft dissertation, section 4.1). */
 static int replace_member(struct ctl *ctl, const struct kv_change *add, uint64_t old)
 {
 	const struct kv_change remove = {.type = KV_CHANGE_REMOVE, .id = old};
@@ -373,7 +374,7 @@ static int replace_member(struct ctl *ctl, const struct kv_change *add, uint64_t
 			code = check_change_without(&membership, add, old);
 		if (code != CTL_OK)
 			return code;
-		printf("member %" PRIu64 " does not answer, so it is removed first\n", old);
+		printf("member %" PRIu64 " does not respond, so it is removed first\n", old);
 		code = ask_change(ctl, &remove);
 		old_is_there = false;
 	}
@@ -449,7 +450,7 @@ int ctl_member(struct ctl *ctl)
 		check_new_address(ctl, &change);
 	/* The keys are not removed automatically: the member needs its key to learn of its removal, and may be added again. */
 	if ((replaces || change.type == KV_CHANGE_REMOVE) && ctl->config.keyed_ports.n_ranges > 0)
-		ctl_note("the host of member %s still has its access keys. Take them away: raftctl key remove "
+		ctl_note("the host of member %s still has its credentials. To revoke them, run: raftctl key remove "
 			 "member %s",
 			 ctl->arguments[1], ctl->arguments[1]);
 	return CTL_OK;
@@ -461,7 +462,7 @@ int ctl_member(struct ctl *ctl)
 static int ask_one(struct ctl *ctl, uint8_t type, const char *done)
 {
 	if (ctl->options.id == 0)
-		return ctl_fail(CTL_USAGE, "--id N is missing: the member to ask");
+		return ctl_fail(CTL_USAGE, "--id N is missing. It names the member to ask");
 	int code = ctl_ask(ctl, &(struct ctl_question){.member = ctl->options.id, .type = type, .write = true});
 	if (code == CTL_OK)
 		printf("OK %s\n", done);
@@ -473,7 +474,7 @@ static int ask_one(struct ctl *ctl, uint8_t type, const char *done)
 int ctl_bootstrap(struct ctl *ctl)
 {
 	static const struct neighbour_advice advice = {
-		.text = "The cluster exists already, and bootstrap would create a second, empty one. Start the other "
+		.text = "The cluster already exists, and bootstrap would create a second, empty one. Start the other "
 			"members. If most members have lost their data for good, see \"Recover from quorum loss\" in raft-kv(7)"};
 	int code = ctl->options.id != 0 ? ctl_check_neighbours(ctl, ctl->options.id, &advice) : CTL_OK;
 	return code != CTL_OK ? code : ask_one(ctl, KV_REQUEST_BOOTSTRAP, "the cluster is created");
@@ -491,8 +492,9 @@ int ctl_snapshot(struct ctl *ctl)
 
 /* transfer -------------------------------------------------------------------------------------------- */
 
-/* Asks the leader to hand over to `target`, or to any member if `target` is 0. Then waits for an answer from the next leader. */
-static int hand_over(struct ctl *ctl, uint64_t target)
+/* Asks the leader to transfer its leadership to `target`, or to any member if `target` is 0. Then waits for a reply from the next leader.
+ */
+static int transfer_leadership(struct ctl *ctl, uint64_t target)
 {
 	uint8_t body[KV_TRANSFER_BODY_SIZE];
 	const struct ctl_question question = {.type = KV_REQUEST_TRANSFER, .body = body, .size = sizeof body, .handles_refusal = true};
@@ -504,7 +506,9 @@ static int hand_over(struct ctl *ctl, uint64_t target)
 		return ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER, .former_leader = ctl->answerer_id});
 	if (ctl->answer.size > 0)
 		return ctl_refused(ctl);
-	return ctl_fail(CTL_FAILED, "the leader, member %" PRIu64 ", refused: the other member has no vote, or is not up to date",
+	return ctl_fail(CTL_FAILED,
+			"the leader, member %" PRIu64
+			", rejected the transfer, because the other member is not a voter or is not up to date",
 			ctl->answerer_id);
 }
 
@@ -519,7 +523,7 @@ int ctl_transfer(struct ctl *ctl)
 					   "leader: raftctl transfer N");
 	int code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER});
 	if (code == CTL_OK && ctl->answerer_id != target)
-		code = hand_over(ctl, target);
+		code = transfer_leadership(ctl, target);
 	if (code == CTL_OK && target != 0 && ctl->answerer_id != target)
 		return ctl_fail(CTL_FAILED, "member %" PRIu64 " became the leader, not member %" PRIu64, ctl->answerer_id, target);
 	if (code == CTL_OK)

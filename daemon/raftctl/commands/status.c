@@ -1,5 +1,5 @@
 /*
- * raftctl status: asks every member for its status, and prints the answers as a table or as one JSON object.
+ * raftctl status: asks every member for its status, and prints the replies as a table or as one JSON object.
  */
 #include "daemon/raftctl/raftctl.h"
 
@@ -107,7 +107,7 @@ static void print_replication(const struct survey *survey, int width)
 			continue;
 		if (!has_head)
 			printf("\n%-21s %8s %*s %10s %8s %12s\n", "as the leader sees", "state", width, "confirmed", "lag", "lag time",
-			       "last answer");
+			       "last reply");
 		has_head = true;
 		(void)snprintf(follower, sizeof follower, "member %" PRIu64, seen->id);
 		/* A new leader does not know what a member has until that member replies. */
@@ -120,7 +120,7 @@ static void print_replication(const struct survey *survey, int width)
 		       ctl_span(seen->lag_us / 1000u).text, ctl_span(seen->silence_us / 1000u).text);
 	}
 	if (survey->replication.leader_is_old && survey->n_members > 1)
-		printf("\nwhether the leader hears all members is unknown: it tells that from version 0.5 on\n");
+		printf("\nthe leader is older than version 0.5, so it does not report whether all members reply to it\n");
 }
 
 /* Prints the problems of all members. Every set bit is visited, so that checks and alarms of newer members are shown too. */
@@ -133,7 +133,7 @@ static void print_warnings(const struct survey *survey)
 		uint64_t alarms = survey->members[k].told ? status->alarms : 0;
 		/* A running member outside the cluster was removed, was not added yet, or has data from before a recovery. */
 		if (k >= survey->n_members && survey_shows(survey, k)) {
-			printf("%smember %" PRIu64 " runs, but does not belong to the cluster\n", before, status->id);
+			printf("%smember %" PRIu64 " is running, but does not belong to the cluster\n", before, status->id);
 			before = "";
 		}
 		for (; failed != 0; failed &= failed - 1) {
@@ -156,9 +156,8 @@ static void print_lease(const struct kv_member_status *leader)
 	if (leader->lease_us > 0)
 		printf("reads use the leader's lease, which is valid for %" PRIu64 " ms\n", leader->lease_us / 1000u);
 	else
-		printf("read_mode is lease, but the leader has no lease now, so each read asks a majority. Too few "
-		       "members "
-		       "have promised one, or a hand-over was tried in this term\n");
+		printf("read_mode is lease, but the leader has no lease now, so each read asks a quorum. Too few members have granted a "
+		       "lease, or a leadership transfer was tried in this term\n");
 }
 
 /* Prints the members whose clocks differ from the cluster's time by a second or more. */
@@ -227,7 +226,8 @@ static void print_headline(const struct config *config, const struct survey *sur
 		printf("%s (member %" PRIu64 " in term %" PRIu64 ")",
 		       survey->n_members == 1 ? "the leader was not asked" : "cannot ask the leader", informed->leader, term);
 	else if (term == 0)
-		printf("%s", n_reachable < survey->n_members ? "cannot ask any member that has data" : "no member has data yet");
+		printf("%s", n_reachable < survey->n_members ? "no leader is known (cannot ask any member that has data)"
+							     : "no leader, because no member has data yet");
 	else
 		printf("no leader in term %" PRIu64, term);
 	printf(", %u of %u members reachable", n_reachable, survey->n_members);
@@ -278,7 +278,7 @@ static void print_table(const struct config *config, const struct survey *survey
 		print_lease(leader);
 	unsigned n = survey_reachable(survey);
 	switch (page_compare_copies(survey->members, survey->n_members)) {
-	/* Agreement is reported only with a leader and at least two answers. Without a leader the members may have no data, and a single
+	/* Agreement is reported only with a leader and at least two replies. Without a leader the members may have no data, and a single
 	 * copy proves nothing. */
 	case PAGE_COPIES_AGREE:
 		if (leader == NULL || n < 2)
@@ -298,7 +298,7 @@ static void print_table(const struct config *config, const struct survey *survey
 	}
 }
 
-/* Says what to do if no member answers, or if no member that answers has ever seen a cluster. */
+/* Says what to do if no member responds, or if no member that responds has ever seen a cluster. */
 static void advise(const struct ctl *ctl, const struct survey *survey)
 {
 	bool has_data = false;
@@ -306,9 +306,9 @@ static void advise(const struct ctl *ctl, const struct survey *survey)
 	for (unsigned k = 0; k < survey->n; k++)
 		has_data |= survey->members[k].status.term != 0 || survey->members[k].status.last != 0;
 	if (n == 0 && links_count_refused(&ctl->links) == 0)
-		printf("\nno member answers. On their hosts, 'systemctl status raft@N' shows whether they run. If they "
-		       "run,\nlet this host through the packet filter there, to their client ports. If raft.conf has "
-		       "old addresses,\ngive the client endpoint of a member that runs:\n"
+		printf("\nno member responds. On their hosts, 'systemctl status raft@N' shows whether they are running. If they are,\nopen "
+		       "their client ports for this host in their firewalls. If raft.conf has old addresses,\ngive the client endpoint of "
+		       "a running member:\n"
 		       "  raftctl init --from-cluster tcp://HOST:%u\n"
 		       "Members also ignore a host whose raft.conf has another name in [cluster].\n",
 		       port_of_clients(&ctl->config));
@@ -323,19 +323,19 @@ static void advise(const struct ctl *ctl, const struct survey *survey)
 		       "If they are lost for good, see \"Recover from quorum loss\" in raft-kv(7).\n");
 	(void)fflush(stdout); /* The table must appear before the advice. */
 	if (n > 0 && !has_data)
-		ctl_note("no member that answers has data. A new cluster forms when all members in raft.conf run and "
-			 "reach each other. %s",
-			 n < survey->n_members ? "Start the missing members. To begin without them, and only if this cluster has "
+		ctl_note("no member that responds has data. A new cluster bootstraps when all members in raft.conf are running and reach "
+			 "each other. %s",
+			 n < survey->n_members ? "Start the missing members. To bootstrap without them, and only if this cluster has "
 						 "never run: raftctl bootstrap --id N"
-					       : "If this lasts, compare raft.conf on all hosts, open the peer ports in their packet "
-						 "filters, and see: journalctl -u 'raft@*'");
+					       : "If this lasts, compare raft.conf on all hosts, open the peer ports in their firewalls, "
+						 "and see: journalctl -u 'raft@*'");
 }
 
 int ctl_status(struct ctl *ctl)
 {
 	ctl->asks_bridge = ctl_needs_bridge(ctl);
 	if (ctl->asks_bridge)
-		return ctl->options.json ? ctl_fail(CTL_FAILED, "status --json needs an access key of this host. Run it as root, or "
+		return ctl->options.json ? ctl_fail(CTL_FAILED, "status --json needs a credential of this host. Run it as root, or "
 								"leave out --json to ask the bridge")
 					 : ctl_kv(ctl);
 	struct survey survey;

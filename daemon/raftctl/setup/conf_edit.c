@@ -203,7 +203,7 @@ int conf_edit_file(const char *path, const struct conf_edit *edit, struct file_t
 
 #define SHIFT_STEP 10u
 
-static void note_ports(const struct config *config, bool used[CONFIG_PORT_MAX + 1])
+static void mark_used_ports(const struct config *config, bool used[CONFIG_PORT_MAX + 1])
 {
 	for (unsigned k = 0; k < config->n_members; k++) {
 		used[config_port_of(config->members[k].peer)] = true;
@@ -216,7 +216,7 @@ static void note_ports(const struct config *config, bool used[CONFIG_PORT_MAX + 
 unsigned conf_edit_find_shift(const struct config *config)
 {
 	static bool used[CONFIG_PORT_MAX + 1];
-	note_ports(config, used);
+	mark_used_ports(config, used);
 	for (unsigned shift = SHIFT_STEP; shift < CONFIG_PORT_MAX; shift += SHIFT_STEP) {
 		bool free = true;
 		for (unsigned k = 0; k < config->n_members; k++) {

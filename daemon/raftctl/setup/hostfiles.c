@@ -1,4 +1,4 @@
-/* Makes the access keys of hosts, and writes each host's files. See init.h. */
+/* Generates the credentials of hosts, and writes each host's files. See init.h. */
 #include "daemon/raftctl/setup/init.h"
 
 #include "daemon/raftctl/setup/keyfiles.h"
@@ -11,7 +11,7 @@
 
 #define HOST_KEYS_MAX (RAFT_MEMBERS_MAX + 2)
 
-/* A host with its own access keys. Hosts share only the cluster key, which is not in this struct. */
+/* A host with its own credentials. Hosts share only the cluster key, which is not in this struct. */
 struct host {
 	struct place place;
 	struct path folder; /* The host's files are written to this folder. */
@@ -92,8 +92,8 @@ static void format_authorized(const char *cluster_name, const struct key *cluste
 	struct key_line cluster = {.role = KEY_CLUSTER, .key = *cluster_key};
 	FILE *file = file_text_open(ret);
 	fprintf(file,
-		"# Who may connect to the members of cluster %s when it is founded. Afterwards its log has the list.\n"
-		"# Each line has a role, a public key and a name. To change it: man raftctl, \"key\".\n\n",
+		"# These keys may connect to the members of cluster %s when it bootstraps. Afterwards the list is in its log.\n"
+		"# Each line has a role, a public key and a name. To change the list, see \"key\" in raftctl(1).\n\n",
 		cluster_name);
 	(void)snprintf(cluster.comment, sizeof cluster.comment, "%s", cluster_name);
 	keyfiles_print_line(file, &cluster);
@@ -140,7 +140,7 @@ int host_files_check_config(void *arg, const char *path)
 {
 	if (config_read(path, arg, ctl_print_mistake, NULL) == 0)
 		return CTL_OK;
-	return ctl_fail(CTL_USAGE, "raftd would refuse this file: nothing was written");
+	return ctl_fail(CTL_USAGE, "raftd would reject this file, so nothing was written");
 }
 
 static int install_keys(void *arg, const char *path)
@@ -168,8 +168,8 @@ static int read_cluster_key(const struct key_list *list, struct key_pair *ret)
 	if (code == CTL_OK && !found)
 		return ctl_fail(CTL_FAILED, "this host has no private/cluster.key. Run the command on the host of a member");
 	if (code == CTL_OK && !keyring_has(list->ring, &ret->public_key, KEY_CLUSTER, 0))
-		return ctl_fail(CTL_FAILED, "private/cluster.key of this host belongs to another cluster: the list of keys does not "
-					    "have its public key. Run the command on the host of a member");
+		return ctl_fail(CTL_FAILED, "private/cluster.key of this host belongs to another cluster: its public key is not among the "
+					    "authorized keys. Run the command on the host of a member");
 	return code;
 }
 
@@ -186,7 +186,7 @@ int host_files_write_host(const struct host_files *files, struct key_list *list,
 		code = make_folder(files, &host);
 	/* The keys of an earlier run are not overwritten, because the operator may not have copied them yet. */
 	if (code == CTL_OK && !files->replace && path_exists(path_format("%sauthorized_keys", host.folder.text)))
-		code = ctl_fail(CTL_FAILED, "%s has keys that were made before. Delete the folder, or add --force", host.folder.text);
+		code = ctl_fail(CTL_FAILED, "%s has credentials from an earlier run. Delete the folder, or add --force", host.folder.text);
 	if (code == CTL_OK)
 		code = make_keys(&host, has_member);
 	if (code == CTL_OK)
@@ -223,6 +223,6 @@ unsigned host_files_print_copy(const struct host_files *files, bool in_use, unsi
 		if (!place->here)
 			printf("     scp -rp %s/%s/* %s:" CTL_CONFIG_FOLDER "\n", folder.text, place->host, target.text);
 	}
-	printf("   They hold private keys. Delete them here afterwards:\n     rm -r %s\n", folder.text);
+	printf("   They contain private keys. Delete them here afterwards:\n     rm -r %s\n", folder.text);
 	return step + 1;
 }

@@ -79,7 +79,8 @@ static void advise_addresses(const struct layout *layout)
 		(void)snprintf(endpoint, sizeof endpoint, "tcp://%s:%u", layout->hosts[k], PEER_PORT);
 		if (strchr(layout->hosts[k], ':') != NULL || !endpoint_has_name(endpoint))
 			continue;
-		printf("%s is a name. IP addresses are safer: with names, the cluster depends on /etc/hosts or DNS.\n", layout->hosts[k]);
+		printf("%s is a name. IP addresses are safer, because names make the cluster depend on /etc/hosts or DNS.\n",
+		       layout->hosts[k]);
 		return;
 	}
 }
@@ -91,16 +92,16 @@ static void print_local_steps(const char *path, unsigned n_members)
 		char units[32] = "1";
 		if (n_members > 1)
 			(void)snprintf(units, sizeof units, "{1..%u}", n_members);
-		printf("1. Start them:\n     systemctl enable --now raft-bridge.socket raft@%s\n" PLACES_RESTART_BRIDGE, units);
-		printf("2. Look at the cluster:\n     raftctl status\n");
+		printf("1. Start the members:\n     systemctl enable --now raft-bridge.socket raft@%s\n" PLACES_RESTART_BRIDGE, units);
+		printf("2. Check the cluster:\n     raftctl status\n");
 		return;
 	}
 	printf("1. If this host has another cluster, change the ports, data_root and socket in this file.\n"
-	       "2. Make the data directories, and start each member and the bridge. The systemd units do not use this "
+	       "2. Create the data directories, and start each member and the bridge. The systemd units do not use this "
 	       "file:\n");
 	for (unsigned k = 0; k < n_members; k++)
 		printf("     raftd --config %s --id %u\n", path, k + 1);
-	printf("     raft-bridge --config %s\n3. Look at the cluster:\n     raftctl --config %s status\n", path, path);
+	printf("     raft-bridge --config %s\n3. Check the cluster:\n     raftctl --config %s status\n", path, path);
 }
 
 static void print_next_steps(const struct host_files *files, const struct layout *layout)
@@ -108,7 +109,7 @@ static void print_next_steps(const struct host_files *files, const struct layout
 	static struct ports ports;
 	const struct config *config = &files->config;
 	const char *path = files->config_path;
-	printf("%s: %u member%s of cluster %s, with keys\n", path, layout->n, layout->n == 1 ? "" : "s", layout->name);
+	printf("%s: %u member%s of cluster %s, with credentials\n", path, layout->n, layout->n == 1 ? "" : "s", layout->name);
 	if (layout->here) {
 		print_local_steps(path, layout->n);
 		return;
@@ -120,13 +121,13 @@ static void print_next_steps(const struct host_files *files, const struct layout
 		ports_add(&ports, config->members[k].peer);
 		ports_add(&ports, config->members[k].client);
 	}
-	printf("%u. In the packet filter of each host, allow ", step++);
+	printf("%u. In the firewall of each host, allow ", step++);
 	ports_print(&ports);
 	printf(" from the hosts of the cluster.\n%u. Start each member, on its own host:\n", step++);
 	for (unsigned k = 0; k < layout->n; k++)
 		printf("     on %s:  systemctl enable --now raft-bridge.socket raft@%u\n", layout->hosts[k], k + 1);
-	printf("   If a host was in use before, its bridge needs the new key. There, run:\n" PLACES_RESTART_BRIDGE);
-	printf("%u. Look at the cluster, on any of the hosts. It forms when all members run:\n     raftctl status\n", step);
+	printf("   If a host was in use before, its bridge must load the new credential. Run this on that host:\n" PLACES_RESTART_BRIDGE);
+	printf("%u. Check the cluster from any host. It bootstraps when all members are running:\n     raftctl status\n", step);
 }
 
 /* Returns true if an earlier run with the same arguments has set this host up. */
@@ -207,20 +208,19 @@ static int ask_cluster(struct ctl *ctl, struct kv_membership *ret)
 		return CTL_UNREACHABLE;
 	if (ctl->membership.count == 0 && ctl->n_arguments == 1)
 		return ctl_fail(CTL_UNREACHABLE,
-				"%s does not answer. If a member of another cluster runs there, this host needs the "
+				"%s does not respond. If a member of another cluster runs there, this host needs the "
 				"files of that cluster: on the host of the member, run 'raftctl init --add HOST'",
 				ctl->arguments[0]);
 	if (ctl->membership.count == 0)
 		return ctl_fail(CTL_UNREACHABLE,
-				"no member of cluster %s answers at the addresses in %s. Give the client endpoint of a member "
-				"that runs: raftctl init --from-cluster tcp://HOST:%u",
+				"no member of cluster %s responds at the addresses in %s. Give the client endpoint of a running member: "
+				"raftctl init --from-cluster tcp://HOST:%u",
 				ctl->config.cluster_name, ctl->options.config_path, port_of_clients(&ctl->config));
 	ctl->deadline_us = ctl_deadline_us(ctl);
 	int code = ctl_ask_membership(ctl, ret);
 	if (code == CTL_OK && kv_membership_lacks_endpoints(ret))
-		return ctl_fail(CTL_FAILED,
-				"the leader runs at another address than its log has, and reports no addresses. If this cluster "
-				"is no clone, correct them with 'raftctl member move' first");
+		return ctl_fail(CTL_FAILED, "the leader's address differs from the one in its log, so it reports no addresses. If this "
+					    "cluster is not a clone, correct them with 'raftctl member move' first");
 	return code;
 }
 
@@ -237,6 +237,21 @@ static bool is_all_keyed(const struct ctl *ctl, const struct kv_membership *memb
 				return false;
 	}
 	return true;
+}
+
+/* Running programs learn the membership from any member that they can reach. An endpoint on the command line suggests that there is none.
+ */
+static void print_updated(const struct ctl *ctl, bool is_changed)
+{
+	const char *path = ctl->options.config_path;
+	if (!is_changed)
+		printf("%s was up to date\n", path);
+	else if (ctl->n_arguments == 0)
+		printf("%s is up to date. Running members and bridges learn the members from the cluster, and need no reload\n", path);
+	else if (places_is_usual(path))
+		printf("%s is up to date. To let running programs read it: systemctl reload 'raft@*' raft-bridge\n", path);
+	else
+		printf("%s is up to date. Running programs read it again after SIGHUP\n", path);
 }
 
 static int init_from_cluster(struct ctl *ctl, struct file_text *conf)
@@ -263,11 +278,7 @@ static int init_from_cluster(struct ctl *ctl, struct file_text *conf)
 		(void)fputs(changes.bytes, stdout);
 	free(changes.bytes);
 	if (code == CTL_OK)
-		printf(!is_changed		 ? "%s was up to date\n"
-		       : places_is_usual(target) ? "%s is up to date. Programs that run read it after: systemctl reload 'raft@*' "
-						   "raft-bridge\n"
-						 : "%s is up to date. Programs that run with this file read it after SIGHUP\n",
-		       target);
+		print_updated(ctl, is_changed);
 	/* authorized_keys is updated too, because a member with an empty directory starts with that file. */
 	return code == CTL_OK ? key_list_refresh(ctl) : code;
 }
@@ -278,7 +289,7 @@ int ctl_init(struct ctl *ctl)
 	const struct ctl_options *options = &ctl->options;
 	int n_modes = options->from_cluster + options->keys + options->add;
 	if (n_modes > 1)
-		return ctl_fail(CTL_USAGE, "--from-cluster, --keys and --add are used one at a time");
+		return ctl_fail(CTL_USAGE, "--from-cluster, --keys and --add cannot be combined");
 	if (n_modes == 0 && ctl->n_arguments == 0)
 		return ctl_fail(CTL_USAGE, "init needs the number of members on this host, or the address of each host");
 	files = (struct host_files){

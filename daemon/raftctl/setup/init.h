@@ -35,7 +35,7 @@ int host_files_write_host(const struct host_files *files, struct key_list *list,
 /* Prints the step that copies the files to the other hosts and then deletes them here. With in_use, the step first saves each host's old
  * raft.conf. Prints nothing if there is no other host. Returns the number of the next step. */
 unsigned host_files_print_copy(const struct host_files *files, bool in_use, unsigned step);
-/* A check for file_write: reads the file into the struct config at `arg`, and fails if raftd would refuse the file. */
+/* A check for file_write: reads the file into the struct config at `arg`, and fails if raftd would reject the file. */
 int host_files_check_config(void *arg, const char *path);
 
 /* Editing a valid raft.conf (conf_edit.c). Unrelated lines and comments stay as they are ------------- */
@@ -61,7 +61,7 @@ int conf_edit_file(const char *path, const struct conf_edit *edit, struct file_t
 	__attribute__((warn_unused_result));
 
 /* Gives each member a second peer port and client port, `shift` above its present ports, by adding the settings keyed_ports, also_peer
- * and also_client. A running cluster needs both pairs of ports while it switches to authentication by access keys. */
+ * and also_client. A running cluster needs both pairs of ports while it switches to authentication by credentials. */
 int conf_edit_second_ports(const struct file_text *old, const struct config *config, unsigned shift, struct file_text *ret)
 	__attribute__((warn_unused_result));
 

@@ -1,5 +1,5 @@
 /*
- * raftctl init for an existing cluster: --keys gives the cluster access keys, and --add writes the files of an additional host.
+ * raftctl init for an existing cluster: --keys gives the cluster credentials, and --add writes the files of an additional host.
  */
 #include "daemon/raftctl/setup/init.h"
 
@@ -14,12 +14,12 @@
 
 #define SHIFT_MAX 1000u
 
-/* Giving access keys to a cluster --------------------------------------------------------------------- */
+/* Giving credentials to a cluster --------------------------------------------------------------------- */
 
 /* Tells the operator to run `init --add` for each host that has no member, because raft.conf does not list such hosts. */
-static void print_program_hosts(unsigned step)
+static void print_client_hosts(unsigned step)
 {
-	printf("%u. Make the files of each host that has programs and no member, and follow the steps printed there:\n"
+	printf("%u. Generate the files for each host that has clients but no member, and follow the printed steps:\n"
 	       "     raftctl init --add HOST\n",
 	       step);
 }
@@ -43,22 +43,22 @@ static int add_keys(const struct ctl *ctl, struct host_files *files, struct prev
 		code = host_files_write_cluster(files);
 	if (code != CTL_OK)
 		return code;
-	printf("Cluster %s has keys\n", ctl->config.cluster_name);
+	printf("Cluster %s now has credentials\n", ctl->config.cluster_name);
 	places_print_unusual(ctl->options.config_path);
 	unsigned step = host_files_print_copy(files, true, 1);
 	printf("%u. Start the members, each on its own host:\n", step);
 	for (unsigned k = 0; k < places->n; k++)
 		for (unsigned j = 0; j < places->places[k].n_members; j++)
 			printf("     systemctl enable --now raft-bridge.socket raft@%" PRIu64 "\n", places->places[k].member_ids[j]);
-	printf("%u. On each of these hosts, give the bridge its key:\n" PLACES_RESTART_BRIDGE, step + 1);
-	print_program_hosts(step + 2);
+	printf("%u. On each of these hosts, let the bridge load its credential:\n" PLACES_RESTART_BRIDGE, step + 1);
+	print_client_hosts(step + 2);
 	return CTL_OK;
 }
 
 static void print_moves(const struct config *config, unsigned shift, unsigned step)
 {
 	char peer[CONFIG_ENDPOINT_MAX + 1], client[CONFIG_ENDPOINT_MAX + 1];
-	printf("%u. Move the members to the ports with keys, on any host:\n", step);
+	printf("%u. On any host, move the members to the authenticated ports:\n", step);
 	for (unsigned k = 0; k < config->n_members; k++) {
 		const struct config_member *member = &config->members[k];
 		printf("     raftctl member move %" PRIu64 " %s %s\n", member->id,
@@ -77,26 +77,26 @@ static void print_stages(const struct host_files *files, unsigned shift)
 		ports_add(&after, config->members[k].also_peer);
 		ports_add(&after, config->members[k].also_client);
 	}
-	printf("%s: each member gets a second pair of ports, with keys: its present ones + %u\n", files->config_path, shift);
+	printf("%s: each member gets a second, authenticated pair of ports, %u above its present ones\n", files->config_path, shift);
 	places_print_unusual(files->config_path);
 	unsigned step = host_files_print_copy(files, true, 1);
-	printf("%u. In the packet filter of each host, allow ", step++);
+	printf("%u. In the firewall of each host, allow ", step++);
 	ports_print(&after);
 	printf(" in the same way as ");
 	ports_write(&before, ", ", " and ", stdout);
 	puts(".");
 	printf("%u. On each host with a member, one after another:\n     raftctl restart --rolling --bridge\n", step++);
-	print_program_hosts(step++);
+	print_client_hosts(step++);
 	print_moves(config, shift, step++);
-	printf("%u. Close the ports without keys. On each host with a member, one after another:\n"
+	printf("%u. Close the unauthenticated ports. On each host with a member, one after another:\n"
 	       "     raftctl init --from-cluster && raftctl restart --rolling --bridge\n",
 	       step++);
-	printf("%u. In the packet filters, close ", step);
+	printf("%u. In the firewalls, close ", step);
 	ports_print(&before);
 	puts(".");
 }
 
-/* Prepares a running cluster for access keys. Its members then move to the ports with keys one after another. */
+/* Prepares a running cluster for credentials. Its members then move to the authenticated ports one after another. */
 static int add_keys_rolling(const struct ctl *ctl, struct host_files *files, struct previous_setup *previous)
 {
 	struct kv_membership membership;
@@ -124,17 +124,17 @@ int ctl_init_keys(struct ctl *ctl, struct host_files *files)
 {
 	static struct previous_setup previous;
 	if (ctl->n_arguments > 0 || ctl->options.name != NULL)
-		return ctl_fail(CTL_USAGE, "--keys is for the cluster in %s and takes no names", ctl->options.config_path);
+		return ctl_fail(CTL_USAGE, "--keys is for the cluster in %s and takes no arguments", ctl->options.config_path);
 	if (ctl_read_config(ctl) != CTL_OK)
 		return CTL_USAGE;
 	/* --force skips asking the members, because the packages' install scripts pass it at a time when no member can run yet. */
 	if (ctl->options.rolling || !ctl->options.force)
 		ctl_discover(ctl, CTL_LIST_NEWEST);
 	if (path_exists(path_beside(ctl->options.config_path, "authorized_keys")) && !ctl->options.force)
-		return ctl_fail(CTL_FAILED, "this cluster has keys already. 'raftctl key new' replaces them one at a time");
+		return ctl_fail(CTL_FAILED, "this cluster already has credentials. 'raftctl key new' replaces them one at a time");
 	if (!ctl->options.rolling && ctl->membership.count > 0)
-		return ctl_fail(CTL_FAILED, "the cluster runs. Add --rolling: its members then change to ports with keys one "
-					    "after another, while clients go on");
+		return ctl_fail(CTL_FAILED, "the cluster is running. Add --rolling to move its members to authenticated ports one at a "
+					    "time, while clients keep working");
 	previous_inspect(ctl->options.config_path, &previous);
 	int code = ctl->options.rolling ? add_keys_rolling(ctl, files, &previous) : add_keys(ctl, files, &previous);
 	previous_print_undo(&previous);
@@ -163,8 +163,8 @@ static void make_short_config(const struct config *config, struct file_text *ret
 {
 	FILE *file = file_text_open(ret);
 	fprintf(file,
-		"# Where raft-bridge and raftctl find the members of cluster %s. This host has no member.\n"
-		"# 'raftctl init --from-cluster' brings the file up to date. raft.conf(5) has more settings.\n\n"
+		"# This file tells raft-bridge and raftctl where the members of cluster %s are. This host has no member.\n"
+		"# 'raftctl init --from-cluster' updates the file. raft.conf(5) describes more settings.\n\n"
 		"[cluster]\nname = %s\n",
 		config->cluster_name, config->cluster_name);
 	if (config->keyed_ports.is_given)
@@ -213,22 +213,23 @@ static int choose_endpoints(const struct ctl *ctl, const char *host, struct kv_m
 	unsigned peer = lowest_port(config, false), client = lowest_port(config, true);
 	const char *why;
 	if (peer == 0 || client == 0)
-		return ctl_fail(CTL_FAILED, "no member has a port with access keys. Compare keyed_ports in %s", ctl->options.config_path);
+		return ctl_fail(CTL_FAILED, "no member has a port that requires credentials. Check keyed_ports in %s",
+				ctl->options.config_path);
 	for (unsigned shift = 0; shift < SHIFT_MAX && peer + shift <= CONFIG_PORT_MAX && client + shift <= CONFIG_PORT_MAX; shift++) {
 		(void)snprintf(ret->peer, CONFIG_ENDPOINT_MAX + 1, format, host, peer + shift);
 		(void)snprintf(ret->client, CONFIG_ENDPOINT_MAX + 1, format, host, client + shift);
 		if (!config_parse_endpoint(ret->peer, &why))
-			return ctl_fail(CTL_USAGE, "'%s' is no host: %s", host, why);
+			return ctl_fail(CTL_USAGE, "'%s' is not the address of a host: %s", host, why);
 		if (!is_taken(config, ret->peer) && !is_taken(config, ret->client) && config_is_keyed(config, ret->peer) &&
 		    config_is_keyed(config, ret->client))
 			return CTL_OK;
 	}
-	return ctl_fail(CTL_FAILED, "all ports of %s are taken, or keyed_ports in %s leaves them out", host, ctl->options.config_path);
+	return ctl_fail(CTL_FAILED, "all ports of %s are in use, or keyed_ports in %s excludes them", host, ctl->options.config_path);
 }
 
-/* Prints the step that opens the ports in the packet filters. `member` is the new member, or NULL if the new hosts only run client
+/* Prints the step that opens the ports in the firewalls. `member` is the new member, or NULL if the new hosts only run client
  * programs. */
-static void print_filter_step(const struct config *config, const struct kv_member *member, unsigned step)
+static void print_firewall_step(const struct config *config, const struct kv_member *member, unsigned step)
 {
 	static struct ports ports;
 	for (unsigned k = 0; k < config->n_members; k++) {
@@ -243,7 +244,7 @@ static void print_filter_step(const struct config *config, const struct kv_membe
 		ports_add(&ports, member->peer);
 		ports_add(&ports, member->client);
 	}
-	printf("%u. In the packet filters, allow ", step);
+	printf("%u. In the firewalls, allow ", step);
 	ports_print(&ports);
 	puts(member != NULL ? " between the new host and all others." : " of the members from the new hosts.");
 }
@@ -253,14 +254,14 @@ static void print_host_steps(const struct key_list *list, const struct host_file
 	const struct ctl *ctl = list->ctl;
 	places_print_unusual(ctl->options.config_path);
 	unsigned step = host_files_print_copy(files, false, key_print_spread(list, 1));
-	print_filter_step(&ctl->config, member, step++);
+	print_firewall_step(&ctl->config, member, step++);
 	if (member == NULL) {
 		printf("%u. On each new host:\n     systemctl enable --now raft-bridge.socket\n" PLACES_RESTART_BRIDGE, step);
 		return;
 	}
 	printf("%u. On the new host:\n     systemctl enable --now raft-bridge.socket raft@%" PRIu64 "\n" PLACES_RESTART_BRIDGE, step++,
 	       member->id);
-	printf("%u. Here, add the member. If it replaces another one, write 'replace OLD-ID' in place of 'add':\n"
+	printf("%u. On this host, add the member. If it replaces another one, write 'replace OLD-ID' in place of 'add':\n"
 	       "     raftctl member add %" PRIu64 " %s %s\n",
 	       step++, member->id, member->peer, member->client);
 	printf("%u. On every host:\n     raftctl init --from-cluster\n", step);
@@ -278,7 +279,7 @@ static bool is_local(const struct config *config)
 }
 
 /* Fills *ret with the hosts on the command line, and chooses the endpoints for a member there. Fails if a host is this host. */
-static int take_hosts(const struct ctl *ctl, struct kv_member *member, struct places *ret)
+static int parse_hosts(const struct ctl *ctl, struct kv_member *member, struct places *ret)
 {
 	for (int k = 0; k < ctl->n_arguments; k++) {
 		struct place *place = &ret->places[ret->n++];
@@ -286,10 +287,10 @@ static int take_hosts(const struct ctl *ctl, struct kv_member *member, struct pl
 		if (code != CTL_OK)
 			return code;
 		if (places_is_here(member->client))
-			return ctl_fail(CTL_USAGE,
-					"%s is this host, which has its files. For another member here: raftctl "
-					"key new member N",
-					ctl->arguments[k]);
+			return ctl_fail(
+				CTL_USAGE,
+				"%s is this host, which already has its files. For another member on it, run 'raftctl key new member N'",
+				ctl->arguments[k]);
 		*place = (struct place){.n_members = member->id != 0 ? 1 : 0, .member_ids = {member->id}};
 		(void)snprintf(place->host, sizeof place->host, "%.200s", ctl->arguments[k]);
 	}
@@ -300,8 +301,13 @@ static int take_hosts(const struct ctl *ctl, struct kv_member *member, struct pl
 static int make_member_config(const struct ctl *ctl, const struct kv_member *member, struct file_text *ret)
 {
 	struct kv_membership membership;
-	if (config_find_member(&ctl->config, member->id) != NULL || ctl->config.n_members == RAFT_MEMBERS_MAX)
-		return ctl_fail(CTL_USAGE, "the cluster has a member %" PRIu64 " already, or %u members", member->id, RAFT_MEMBERS_MAX);
+	if (config_find_member(&ctl->config, member->id) != NULL)
+		return ctl_fail(CTL_USAGE,
+				"the cluster already has a member %" PRIu64
+				". If its host was lost or reinstalled, see \"Replace a host\" in raft-kv(7)",
+				member->id);
+	if (ctl->config.n_members == RAFT_MEMBERS_MAX)
+		return ctl_fail(CTL_USAGE, "the cluster has %u members, and cannot have more", RAFT_MEMBERS_MAX);
 	membership_from_config(&ctl->config, &membership);
 	membership.members[membership.count++] = *member;
 	return conf_edit_file(ctl->options.config_path, &(struct conf_edit){.membership = &membership}, ret, NULL);
@@ -316,16 +322,16 @@ int ctl_init_add(struct ctl *ctl, struct host_files *files)
 	int code = ctl_read_config(ctl);
 	if (code == CTL_OK && !path_exists(path_beside(ctl->options.config_path, "authorized_keys")))
 		return ctl_fail(CTL_FAILED,
-				"this cluster has no access keys. Copy %s to the new host and delete authorized_keys "
-				"and private/ there, or first give the cluster access keys: raftctl init --keys "
+				"this cluster has no credentials. Copy %s to the new host and delete authorized_keys "
+				"and private/ there, or first give the cluster credentials: raftctl init --keys "
 				"--rolling",
 				ctl->options.config_path);
 	if (code == CTL_OK)
 		code = key_list_open(ctl, &list);
 	if (code == CTL_OK && is_local(&ctl->config))
-		code = ctl_fail(CTL_FAILED, "all members listen on the loopback interface: no other host can reach them");
+		code = ctl_fail(CTL_FAILED, "all members listen on the loopback interface, so no other host can reach them");
 	if (code == CTL_OK)
-		code = take_hosts(ctl, &member, &files->places);
+		code = parse_hosts(ctl, &member, &files->places);
 	if (code == CTL_OK)
 		code = key_list_check(&list);
 	if (code == CTL_OK && member.id != 0)

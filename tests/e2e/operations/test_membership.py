@@ -58,10 +58,10 @@ def test_bootstrap_founds_without_the_one_that_never_comes(env):
         done(cluster.raftctl("bootstrap", "--id", 3))
         cluster.wait_voters([2, 3])
         assert cluster.raftctl("status").stderr == b""
-        refused(cluster.raftctl("bootstrap", "--id", 3), "The cluster exists already")
+        refused(cluster.raftctl("bootstrap", "--id", 3), "The cluster already exists")
         pairs = fill(cluster, 100)
         assert b"feature level 1; to raise it, start member 1\n" in cluster.raftctl("status").stdout
-        refused(cluster.raftctl("bootstrap", "--id", 2), "The cluster exists already")
+        refused(cluster.raftctl("bootstrap", "--id", 2), "The cluster already exists")
         cluster.members[1].start()
         cluster.wait_voters([1, 2, 3])
         verify(cluster, pairs)
@@ -145,7 +145,7 @@ def test_an_old_member_runs_beside_a_recovered_cluster(env):
             assert b"member 3" not in health.stdout, health
             status = cluster.raftctl("status")
             assert status.returncode == 0 and b"leader 2 in" in status.stdout and b"1 of 1 members reachable" in status.stdout, status
-            assert b"member 1 runs, but does not belong to the cluster\n" in status.stdout, status
+            assert b"member 1 is running, but does not belong to the cluster\n" in status.stdout, status
             verify_copies = cluster.raftctl("verify")
             assert verify_copies.returncode == 0 and b"member 1" not in verify_copies.stdout, verify_copies
         cluster.members[1].stop()
@@ -275,7 +275,7 @@ def test_members_are_replaced_the_living_and_the_dead(env):
             leader = cluster.wait_leader()
             cluster.new_member(4).start()
             result = cluster.raftctl("--timeout", 30000, "member", "replace", leader, 4, *cluster.endpoints[4], timeout=40)
-            assert result.returncode == 0 and b"does not answer" not in result.stdout, result
+            assert result.returncode == 0 and b"removed first" not in result.stdout, result
             cluster.members[leader].wait_exit(69)
             cluster.forget_member(leader)
             cluster.wait_voters(cluster.ids)
@@ -341,15 +341,15 @@ def test_impossible_changes_are_refused(env):
     with Cluster(env, n_members=3) as cluster:
         cluster.wait_voters([1, 2, 3])
         endpoints = cluster.make_endpoints([9])[9]
-        refused(cluster.raftctl("member", "add", 2, *endpoints), "member 2 exists already")
+        refused(cluster.raftctl("member", "add", 2, *endpoints), "member 2 already exists")
         refused(cluster.raftctl("member", "remove", 9), "there is no member 9")
-        refused(cluster.raftctl("member", "promote", 1), "member 1 is a voter already")
+        refused(cluster.raftctl("member", "promote", 1), "member 1 is already a voter")
         refused(cluster.raftctl("member", "move", 3, *cluster.endpoints[2]), f"member 2 has the address {cluster.endpoints[2][0]}")
         refused(cluster.raftctl("member", "add", 9, endpoints[0], cluster.endpoints[2][1]), "member 2 has the address")
         assert cluster.raftctl("member", "add", 9, "tcp://nowhere", endpoints[1]).returncode == 2
         spelled = cluster.endpoints[2][1].replace("127.0.0.1", "localhost")  # the leader cannot know that this is member 2
         result = cluster.raftctl("member", "add", 9, endpoints[0], spelled)
-        assert result.returncode == 0 and f"member 2 answers at {spelled}" in result.stderr.decode(), result
+        assert result.returncode == 0 and f"member 2 responds at {spelled}" in result.stderr.decode(), result
         done(cluster.raftctl("member", "remove", 9))
         for k in list(cluster.ids)[:2]:
             remove(cluster, k)
@@ -389,7 +389,7 @@ def test_two_changes_at_once(env):
                 cluster.members[k].resume()
             output = first.communicate(timeout=20)
             assert first.returncode == 0 and output[0].startswith(b"OK "), output
-            assert b"nobody answers at tcp://" in output[1] and b"Start member 9" in output[1], output
+            assert b"no member responds at tcp://" in output[1] and b"Start member 9" in output[1], output
         done(cluster.raftctl("member", "remove", 9))
 
 

@@ -58,7 +58,7 @@ def test_a_start_in_odd_surroundings_says_what_to_do(env):
         assert cluster.raftctl("init", 1, config=stranger / "raft.conf").returncode == 0
         for command in ("status", "health"):
             said = cluster.raftctl("--key", stranger / "private/operator.key", command).stdout
-            assert b"refuses the keys of this host" in said and b"unreachable" not in said, said
+            assert b"rejects the credentials of this host" in said and b"unreachable" not in said, said
         cluster.members[1].stop()
 
         def refusal(*before):

@@ -120,7 +120,7 @@ def test_timeout_reaches_a_member_on_a_slow_link(env):
         link = SlowLink(int(client.rsplit(":", 1)[1]), 0.25)
         link.start()
         moved = cluster.raftctl("member", "move", 1, peer, link.endpoint())
-        assert moved.returncode == 0 and b"member 1 does not answer at " in moved.stderr, moved
+        assert moved.returncode == 0 and b"member 1 does not respond at " in moved.stderr, moved
         assert b"unreachable" in cluster.raftctl("status").stdout
         for command in (["status"], ["verify"], ["get", "k"], ["member", "move", 1, peer, client]):
             result = cluster.raftctl("--timeout", 20000, *command)
@@ -384,7 +384,7 @@ def test_init_from_cluster_brings_a_stale_file_up_to_date(env):
         result = cluster.raftctl("status", config=path)
         assert result.returncode == UNREACHABLE and example in result.stdout, result
         result, text = refresh("tcp://127.0.0.1:1")
-        assert result.returncode == UNREACHABLE and b"tcp://127.0.0.1:1 does not answer" in result.stderr and text == gone, result
+        assert result.returncode == UNREACHABLE and b"tcp://127.0.0.1:1 does not respond" in result.stderr and text == gone, result
         result, text = refresh(ends[3][1])
         assert result.returncode == 0 and "[member 1]" not in text and ends[2][0] in text and ends[3][0] in text, text
         assert cluster.raftctl("status", config=path).returncode == 0

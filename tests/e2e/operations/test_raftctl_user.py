@@ -222,7 +222,7 @@ def test_a_bridge_that_hangs(env):
         cluster.bridge.pause()
         for words, writes in ((["put", "k", "-"], True), (["get", "k"], False)):
             result = user.run("--timeout", 500, *words, data=b"v" * 1_000_000)
-            assert result.returncode == TIMEOUT and b"has not answered in time" in result.stderr, result
+            assert result.returncode == TIMEOUT and b"has not replied in time" in result.stderr, result
             assert (b"may or may not have taken effect" in result.stderr) == writes, result
 
 

@@ -35,7 +35,7 @@ def expect_access(world, expected):
         accepted = []
         for path in world[1].path("/run").glob("host*"):
             result = world[1].attempt(f"raftctl --key /run/{path.name} --id {member.k} count -s ''")
-            assert result.returncode == 0 or "refuses the connection" in result.stderr, result
+            assert result.returncode == 0 or "rejects the connection" in result.stderr, result
             accepted += [tuple(path.name.split(",")[:2])] * (result.returncode == 0)
         assert sorted(accepted) == sorted(expected), f"member {member.k}: {set(accepted) ^ set(expected) or accepted}"
 

@@ -57,7 +57,7 @@ def test_who_has_no_key_gets_nothing(env):
         for words in commands:
             result = ask("--key", f"{other}/private/operator.key", *words)
             assert result.returncode == UNREACHABLE and "world" not in result.stdout, result
-            assert "refuses the connection" in result.stderr and "raftctl key add operator" in result.stderr, result
+            assert "rejects the connection" in result.stderr and "raftctl key add operator" in result.stderr, result
         os.remove(f"{folder}/authorized_keys")
         for words in commands:
             result = ask(*words)

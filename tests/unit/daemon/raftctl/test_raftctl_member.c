@@ -240,7 +240,7 @@ static void test_replace_finds_a_member_that_only_the_cluster_knows(void **state
 	f.more[1] = peer;
 	f.more[2] = client;
 	assert_int_equal(run(&f, "replace", "3"), 0);
-	assert_non_null(strstr(f.output, "member 3 does not answer, so it is removed first"));
+	assert_non_null(strstr(f.output, "member 3 does not respond, so it is removed first"));
 	assert_non_null(strstr(f.output, "member 4 has a vote"));
 	assert_int_equal(f.n_changes, 2);
 	teardown(&f);
@@ -256,12 +256,12 @@ static void test_the_reason_of_a_refusal_is_named(void **state)
 	} rows[] = {
 		{"remove", "9", false, "there is no member 9"},
 		{"promote", "9", false, "there is no member 9"},
-		{"promote", "2", false, "member 2 is a voter already"},
+		{"promote", "2", false, "member 2 is already a voter"},
 		{"move", "9", true, "there is no member 9"},
 		{"move", "3", true, "member 2 has the address ipc://"},
 		{"add", "9", true, "member 2 has the address ipc://"},
-		{"add", "2", true, "member 2 exists already"},
-		{"remove", "2", false, "the leader refused the change: a text"}, /* for another reason */
+		{"add", "2", true, "member 2 already exists"},
+		{"remove", "2", false, "the leader rejected the change: a text"}, /* for another reason */
 	};
 	(void)state;
 	for (size_t k = 0; k < sizeof rows / sizeof rows[0]; k++) {

@@ -29,8 +29,8 @@ static void leader_names_far_members_once(void **state)
 	struct replica_cluster *cluster = led_from_afar(110);
 	const struct node *leader = cluster_node(cluster, 1);
 	assert_in_range(cluster_status(cluster, 1).round_trip_us, 220000, 224000);
-	assert_int_equal(count(leader, "4 member-far member 2 answers after 19"), 1);
-	assert_int_equal(count(leader, "4 member-far member 3 answers after 19"), 1);
+	assert_int_equal(count(leader, "4 member-far the round-trip time to member 2 is 19"), 1);
+	assert_int_equal(count(leader, "4 member-far the round-trip time to member 3 is 19"), 1);
 	assert_int_equal(count(leader, "heartbeat_ms = 400, election_timeout_min_ms = 2000 and "
 				       "election_timeout_max_ms = 4000 on all members"),
 			 2);
