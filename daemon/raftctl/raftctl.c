@@ -111,8 +111,8 @@ static const struct ctl_command commands[] = {
 	 1, 1, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"txn", "[--json] STEP…",
 	 "Executes a transaction atomically. Its conditions come first: 'if KEY REVISION' and\n"
-	 "'equal KEY VALUE'. Its operations follow: 'get KEY', 'put [-t TTL] KEY VALUE' and\n"
-	 "'delete KEY'. One VALUE can be '-', as with put.",
+	 "'equal KEY VALUE'. Its operations follow: 'get KEY', 'put [-t TTL] KEY VALUE',\n"
+	 "'delete KEY' and 'expire KEY TTL'. One VALUE can be '-', as with put.",
 	 1, INT_MAX, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"lock", "[--value V] [--wait TIME] [--keep-running] KEY [-- COMMAND…]",
 	 "Runs the command under a lock, and exits with its status. Without a command, it holds the\n"

@@ -68,14 +68,14 @@ int ctl_check_prefix(const char *prefix)
 static int next_value(const struct ctl *ctl, int *at)
 {
 	const char *operation = ctl->arguments[*at];
-	bool puts = strcmp(operation, "put") == 0;
+	bool puts = strcmp(operation, "put") == 0, expires = strcmp(operation, "expire") == 0;
 	int key = *at + 1;
 	if (puts && key < ctl->n_arguments && strcmp(ctl->arguments[key], "-t") == 0)
 		key += 2;
-	if (puts && key < ctl->n_arguments && strcmp(ctl->arguments[key], "--") == 0)
+	if ((puts || expires) && key < ctl->n_arguments && strcmp(ctl->arguments[key], "--") == 0)
 		key++;
 	bool has_value = puts || strcmp(operation, "equal") == 0;
-	*at = key + (has_value || strcmp(operation, "if") == 0 ? 2 : 1);
+	*at = key + (has_value || expires || strcmp(operation, "if") == 0 ? 2 : 1);
 	return has_value && key + 1 < ctl->n_arguments ? key + 1 : 0;
 }
 
@@ -120,9 +120,13 @@ static int check_ttls(const struct key_value_client *client)
 {
 	const struct ctl *ctl = client->ctl;
 	int code = check_ttl(is(client, "expire") ? ctl->arguments[1] : ctl->options.ttl);
-	for (int at = 0; code == CTL_OK && is(client, "txn") && at + 2 < ctl->n_arguments; (void)next_value(ctl, &at))
-		if (strcmp(ctl->arguments[at], "put") == 0 && strcmp(ctl->arguments[at + 1], "-t") == 0)
-			code = check_ttl(ctl->arguments[at + 2]);
+	for (int at = 0; code == CTL_OK && is(client, "txn") && at + 2 < ctl->n_arguments; (void)next_value(ctl, &at)) {
+		char *const *step = &ctl->arguments[at];
+		if (strcmp(step[0], "put") == 0 && strcmp(step[1], "-t") == 0)
+			code = check_ttl(step[2]);
+		else if (strcmp(step[0], "expire") == 0)
+			code = check_ttl(step[strcmp(step[1], "--") == 0 && at + 3 < ctl->n_arguments ? 3 : 2]);
+	}
 	return code;
 }
 

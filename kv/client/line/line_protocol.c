@@ -228,14 +228,20 @@ static void parse_cas(struct parser *parser)
 	make_write(parser, KV_CAS, words[0], words[2]);
 }
 
-static void parse_expire(struct parser *parser)
+/* expire [--] KEY TTL, as a request or as an operation of a transaction */
+static void read_expire(struct parser *parser, enum form form)
 {
 	struct kv_step step = {.operation = KV_STEP_EXPIRE};
 	struct line_word key = as_key(parser, after_options(parser, need(parser), NULL)), ttl = need(parser);
 	const char *error_text = line_word_is(&ttl, "never") ? NULL : line_read_ttl(&ttl, &step.deadline, &step.time);
 	bool is_no_time = error_text != NULL && ttl.size > 0 && (ttl.data[0] | 0x20) >= 'a';
 	reject_if(parser, is_no_time ? parser->usage : error_text);
-	add_step(parser, step, key, FORM_WRITE);
+	add_step(parser, step, key, form);
+}
+
+static void parse_expire(struct parser *parser)
+{
+	read_expire(parser, FORM_WRITE);
 }
 
 static void parse_ttl(struct parser *parser)
@@ -328,8 +334,12 @@ static void read_step(struct parser *parser, const struct line_word *name)
 	} else if (line_word_is(name, "delete")) {
 		parser->usage = "usage: delete KEY";
 		add_step(parser, (struct kv_step){.operation = KV_STEP_DELETE}, as_key(parser, need(parser)), FORM_STEPS);
+	} else if (line_word_is(name, "expire")) {
+		parser->usage = "usage: expire KEY TTL, or expire KEY never";
+		read_expire(parser, FORM_STEPS);
 	} else {
-		reject_if(parser, "a step begins with if, equal, get, put or delete; a value with spaces stands in double quotes");
+		reject_if(parser,
+			  "an operation begins with if, equal, get, put, delete or expire; put a value with spaces in double quotes");
 	}
 }
 

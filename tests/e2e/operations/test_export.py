@@ -240,7 +240,8 @@ def test_a_date_in_seconds_is_rejected(env):
     with Cluster(env, n_members=1) as cluster, start(cluster):
         put(cluster, "k", "old")
         date = f"@{int(time.time()) + 86400}"
-        for words in (["put", "-t", date, "k", "v"], ["expire", "k", date], ["txn", "get", "k", "put", "-t", date, "k", "v"]):
+        for words in (["put", "-t", date, "k", "v"], ["expire", "k", date], ["txn", "get", "k", "put", "-t", date, "k", "v"],
+                      ["txn", "expire", "a", "5", "expire", "--", "k", date]):
             assert b"milliseconds" in ctl(cluster, *words, code=USAGE).stderr
         assert state(cluster) == {b"k": b"old"}
         ctl(cluster, "txn", "put", "k", date, "put", "-t", date + "000", "other", date)

@@ -88,7 +88,7 @@ def test_a_step_in_quotes(env):
             result = run("txn", 'put a "b c"')
             assert result.returncode == USAGE and b"Pass each word of an operation as a separate argument" in result.stderr, result
             result = run("txn", "put", "a", "put b", "d")
-            assert result.returncode == USAGE and b"step 2: a step begins with" in result.stderr, result
+            assert result.returncode == USAGE and b"step 2: an operation begins with" in result.stderr, result
             assert run("txn", "put", "a", "put b").returncode == 0, "a value may look like a step"
 
 

@@ -80,6 +80,9 @@ static void transactions_do_all_or_nothing(void **state)
 	CONVERSE(f, fd, "> txn get a get b", "KEY 3 a 3", "KEY 0 b", "OK 3");
 	CONVERSE(f, fd, "> txn if a 3 if b 7 put a 4", "MISMATCH 0 b", "> txn equal a 4 get a", "MISMATCH 3 a");
 	CONVERSE(f, fd, "> txn if c 0 put -t 5 c x put -- -t y", "OK 5", "> get -t", "VALUE 5 y", "> ttl c", "TTL 5 5000");
+	CONVERSE(f, fd, "> txn if c 5 expire c 1m expire none 1m expire -t 9", "OK 6", "> ttl c", "TTL 5 60000", "> ttl -t", "TTL 5 9000");
+	CONVERSE(f, fd, "> txn if c 4 expire c never", "MISMATCH 5 c", "> ttl c", "TTL 5 60000", "> get none", "NOT_FOUND");
+	CONVERSE(f, fd, "> txn expire c never expire -- -t @1 get -t", "KEY 0 -t", "OK 8", "> ttl c", "TTL 5 never");
 	close(fd);
 }
 

@@ -372,9 +372,10 @@ static void wrong_requests_say_what_to_do(void **state)
 		{"delete -p a b", LINE_E_BAD_REQUEST, 0, "delete -p PREFIX"},
 		{"txn", LINE_E_BAD_REQUEST, 0, "txn STEP"},
 		{"txn get k put k", LINE_E_BAD_REQUEST, 2, "put KEY VALUE"},
-		{"txn put k v w", LINE_E_BAD_REQUEST, 2, "a step begins with"},
+		{"txn put k v w", LINE_E_BAD_REQUEST, 2, "an operation begins with"},
 		{"txn if k v", LINE_E_BAD_REQUEST, 1, "if KEY REVISION"},
 		{"txn get k if k 1", LINE_E_BAD_REQUEST, 2, "before all other operations"},
+		{"txn get k expire k", LINE_E_BAD_REQUEST, 2, "expire KEY TTL"},
 		{"txn equal k", LINE_E_BAD_REQUEST, 1, "equal KEY VALUE"},
 	};
 	(void)state;
