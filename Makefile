@@ -74,9 +74,10 @@ KV         := $(call sources,kv)
 REPLICATOR := $(call sources,daemon/raft daemon/storage daemon/replicator)
 RAFTD      := $(call sources,daemon/raftd)
 RAFTCTL    := $(call sources,daemon/raftctl)
-BRIDGE     := $(call sources,bridge)
+HTTP       := $(call sources,bridge/http)
+BRIDGE     := $(filter-out $(HTTP),$(call sources,bridge))
 
-PROGRAMS := $(addprefix $(OUT)/,raftd raft-bridge raftctl)
+PROGRAMS := $(addprefix $(OUT)/,raftd raft-bridge raft-http raftctl)
 
 # `programs` is what gets installed. The included files add the tools for tests and benchmarks to `all`.
 .PHONY: all programs
@@ -104,6 +105,8 @@ $(OUT)/raftd: $(call obj,$(RAFTD)) $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON)
 	$(call link,$(SERVICE_LIBS))
 $(OUT)/raft-bridge: $(call obj,$(BRIDGE)) $(LIBKV) $(LIBCOMMON)
 	$(call link,$(SERVICE_LIBS))
+$(OUT)/raft-http: $(call obj,$(HTTP)) $(LIBKV) $(LIBCOMMON)
+	$(call link,$(HTTP_LIBS) $(EVENT_LIBS) $(JSON_LIBS) $(SD_LIBS) $(XXH_LIBS) -lpthread)
 # raftctl needs the storage and the codec of configurations, because it reads and creates the data directories of stopped members.
 $(OUT)/raftctl: $(call obj,$(RAFTCTL)) $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON)
 	$(call link,$(JSON_LIBS) $(BASE_LIBS))

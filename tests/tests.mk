@@ -6,7 +6,7 @@ FUZZ            := $(wildcard tests/fuzz/fuzz_*.c)
 UNIT_SOURCES    := $(call sources,tests/unit)
 UNIT            := $(foreach f,$(UNIT_SOURCES),$(if $(filter test_%,$(notdir $(f))),$(f)))
 FIXTURES        := $(filter-out $(UNIT),$(UNIT_SOURCES))
-SOURCES          = $(COMMON) $(KV) $(REPLICATOR) $(RAFTD) $(RAFTCTL) $(BRIDGE) $(SIM) $(UNIT_SOURCES) $(FUZZ) \
+SOURCES          = $(COMMON) $(KV) $(REPLICATOR) $(RAFTD) $(RAFTCTL) $(BRIDGE) $(HTTP) $(SIM) $(UNIT_SOURCES) $(FUZZ) \
                    $(call sources,tests/bench tests/linearizability tests/soak)
 
 .PHONY: check check-all tests unit sanitized unit-sanitized sim sim-replays sim-seeds sim-more sim-tests e2e e2e-quick e2e-slow \
@@ -36,10 +36,12 @@ $(foreach f,$(UNIT),$(eval $(call test_program,$(f)): $(call obj,$(f))))
 $(OUT)/tests/test_sim_plan: $(call obj,tests/sim/plan.c tests/sim/world.c)
 $(OUT)/tests/test_applications: $(call obj,daemon/raftd/limits/applications.c daemon/raftd/limits/admission.c)
 $(OUT)/tests/test_writes: $(call obj,$(filter-out %/main.c %/writes.c,$(RAFTD)))
+HTTP_PURE := $(addprefix bridge/http/,arena.c decode.c encode.c plan.c records.c)
+$(OUT)/tests/test_http: $(call obj,$(HTTP_PURE))
 # Unit tests are linked after every change, so they use the linker that takes a quarter of the time.
 FAST_LINKER = $(eval FAST_LINKER := $$(if $$(shell command -v ld.gold),-fuse-ld=gold))$(FAST_LINKER)
 $(TESTS): $(OUT)/libunit.a $(OUT)/libfront.a $(LIBREPLICATOR) $(LIBKV) $(LIBCOMMON) $(OUT)/liblinearizability.a
-	$(call link,$(FAST_LINKER) $(CMOCKA_LIBS) $(SERVICE_LIBS))
+	$(call link,$(FAST_LINKER) $(CMOCKA_LIBS) $(JSON_LIBS) $(SERVICE_LIBS))
 
 # Running the tests ------------------------------------------------------------------------------------
 
@@ -123,10 +125,11 @@ FUZZED  := $(filter-out kv/dashboard/% kv/client/links/%,$(KV)) $(call sources,c
 fuzz: $(FUZZERS)
 	@for f in $(FUZZERS); do mkdir -p $$f.corpus && \
 		$$f -max_total_time=$(FUZZ_SECONDS) -max_len=65536 -print_final_stats=0 -verbosity=0 $$f.corpus || exit 1; done
+$(BUILD)/fuzz/fuzz_http: $(HTTP_PURE)
 $(BUILD)/fuzz/%: tests/fuzz/%.c $(FUZZED)
 	@mkdir -p $(@D)
 	$(call say,FUZZ $@)
-	$(Q)clang $(ALL_CPPFLAGS) -std=gnu11 -g -O1 -fsanitize=fuzzer,address,undefined $^ $(INI_LIBS) $(XXH_LIBS) -o $@
+	$(Q)clang $(ALL_CPPFLAGS) -std=gnu11 -g -O1 -fsanitize=fuzzer,address,undefined $^ $(INI_LIBS) $(XXH_LIBS) $(JSON_LIBS) $(EVENT_LIBS) -o $@
 
 # The simulator against deliberate bugs (tests/sim/mutants/README.md), and how much of the code it reaches (tests/sim/README.md).
 # make mutants [MUTANT='name …'] [MUTANT_OPTIONS='--jobs 2 --max-seconds 60']

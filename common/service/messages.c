@@ -159,6 +159,8 @@ static const struct {
 	{"redis-numsub", "b81d4e97a03c4f5e8a26d7c90f1b35e4"},
 	{"clients-memory", "966094ff56bc42489971fefcf3098fc7"},
 	{"descriptors", "d184b3e0fcf04aa090e604d011591411"},
+	{"http-no-bridge", "482741837c2f4e228c7b6e158547139c"},
+	{"http-connections", "57e6232c7c874ae58baa0999b04ff1ef"},
 	{"loop-failed", "bd2edcc96b4c429282b483677ad1881f"},
 	{"connections-cut", "21d887a333284d2ebe3d97a061fda7c6"},
 };

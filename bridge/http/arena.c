@@ -1,0 +1,35 @@
+#include "bridge/http/arena.h"
+
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "kv/client/base/memory.h"
+
+struct arena_block {
+	struct arena_block *next;
+	max_align_t bytes[];
+};
+
+void *arena_get(struct arena *arena, size_t size)
+{
+	struct arena_block *block = memory_zero(1, sizeof *block + size);
+	raft_assert(block != NULL);
+	block->next = arena->blocks;
+	arena->blocks = block;
+	return block->bytes;
+}
+
+struct line_word arena_copy(struct arena *arena, struct line_word word)
+{
+	uint8_t *copy = arena_get(arena, word.size + 1);
+	put_bytes(copy, word.data, word.size);
+	return (struct line_word){copy, word.size};
+}
+
+void arena_release(struct arena *arena)
+{
+	while (arena->blocks != NULL) {
+		struct arena_block *block = arena->blocks;
+		arena->blocks = block->next;
+		memory_free(block);
+	}
+}

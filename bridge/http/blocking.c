@@ -1,0 +1,250 @@
+/*
+ * Blocking queries. Each watched key or prefix has a connection to the bridge with a `watch`, which all its queries share. A watch starts
+ * at a revision, and resumes at its last AT after a reconnect, so no change after that revision is missed.
+ */
+#include "bridge/http/call.h"
+
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "common/base/hash.h"
+#include "common/base/minmax.h"
+#include "kv/client/base/memory.h"
+
+#include <errno.h>
+#include <event2/bufferevent.h>
+#include <sys/queue.h>
+#include <sys/socket.h>
+
+#define BUCKETS 16384u
+#define WAITERS_MAX 12000u /* This leaves connections for the writes that the queries wait for. */
+#define LINGER_MS 2000u	   /* A watch outlasts its last query by this time, because clients usually ask again at once. */
+#define RECONNECT_MS 500u
+
+struct subscription {
+	LIST_ENTRY(subscription) in_watch;
+	struct shared_watch *watch;
+	struct waiter *waiter;
+	uint64_t after;
+};
+
+struct waiter {
+	LIST_ENTRY(waiter) in_all;
+	struct http_call *call;
+	struct subscription keys, locks;
+	struct event *timer;  /* Every wait ends in this event, so waking a query never changes a list. */
+	struct event *hangup; /* evhttp does not read from a connection whose request is being served, and would not notice its end. */
+};
+
+struct shared_watch {
+	struct bridge_link link; /* It comes first, so that on_watch_line finds the watch. */
+	LIST_ENTRY(shared_watch) in_bucket;
+	LIST_HEAD(, subscription) subscriptions;
+	struct event *timer;
+	uint64_t start, position;
+	uint64_t changed; /* This is the revision of the latest change, or 0. */
+	bool is_prefix, has_ended;
+	struct line_word key;
+	uint8_t key_bytes[];
+};
+
+static struct event_base *event_base;
+static LIST_HEAD(watch_bucket, shared_watch) buckets[BUCKETS];
+static LIST_HEAD(, waiter) waiters;
+static unsigned n_watches, n_watches_max, n_waiters;
+static bool stopping;
+
+static void set_timer(struct event *timer, uint64_t ms)
+{
+	event_add(timer, &(struct timeval){.tv_sec = (time_t)(ms / 1000), .tv_usec = (suseconds_t)(ms % 1000 * 1000)});
+}
+
+static void wake(struct waiter *waiter, bool changed)
+{
+	waiter->call->changed |= changed;
+	event_active(waiter->timer, EV_TIMEOUT, 0);
+}
+
+/* Watches ---------------------------------------------------------------------------------------------- */
+
+static void on_watch_line(struct bridge_link *link, const struct link_line *line)
+{
+	struct shared_watch *watch = (struct shared_watch *)link;
+	struct subscription *subscription;
+	if (line->kind == LINK_AT) {
+		watch->position = max_u64(watch->position, line->revision);
+	} else if (line->kind == LINK_CHANGE) {
+		if (watch->is_prefix ? key_is_reserved(line->key) != key_is_reserved(watch->key) : line->key.size != watch->key.size)
+			return;
+		watch->changed = max_u64(watch->changed, line->revision);
+		LIST_FOREACH(subscription, &watch->subscriptions, in_watch)
+		if (line->revision > subscription->after)
+			wake(subscription->waiter, true);
+	} else if (line->kind == LINK_ERROR) {
+		/* After "compacted" nobody knows what has changed, so the queries return early with the current state and a new index. */
+		LIST_FOREACH(subscription, &watch->subscriptions, in_watch)
+		{
+			if (!line_word_is(&line->key, "compacted"))
+				(void)call_record_error(subscription->waiter->call, line, false);
+			wake(subscription->waiter, true);
+		}
+		watch->has_ended = true;
+		link_close(link);
+	} else {
+		link_close(link);
+		set_timer(watch->timer, RECONNECT_MS);
+	}
+}
+
+static void connect_watch(struct shared_watch *watch)
+{
+	struct evbuffer *out = link_output(&watch->link);
+	append_text(out, "watch --");
+	write_word(out, watch->key);
+	write_number(out, watch->position);
+	append_text(out, "\n");
+}
+
+static void on_watch_timer(evutil_socket_t fd, short what, void *arg)
+{
+	struct shared_watch *watch = arg;
+	(void)fd;
+	(void)what;
+	if (LIST_EMPTY(&watch->subscriptions)) {
+		LIST_REMOVE(watch, in_bucket);
+		link_close(&watch->link);
+		event_free(watch->timer);
+		memory_free(watch);
+		n_watches--;
+	} else if (watch->link.stream == NULL && !watch->has_ended) {
+		connect_watch(watch);
+	}
+}
+
+/* Returns a watch that knows or will learn whether the key has changed after the revision. Returns NULL if there are too many watches. */
+static struct shared_watch *get_watch(struct line_word key, bool is_prefix, uint64_t after)
+{
+	struct watch_bucket *bucket = &buckets[hash_bytes(key.data, key.size) % BUCKETS];
+	struct shared_watch *watch;
+	LIST_FOREACH(watch, bucket, in_bucket)
+	if (!watch->has_ended && watch->is_prefix == is_prefix && word_equals(watch->key, key) &&
+	    (watch->start <= after || watch->changed > after))
+		return watch;
+	if (n_watches == n_watches_max)
+		return NULL;
+	watch = memory_zero(1, sizeof *watch + key.size);
+	raft_assert(watch != NULL);
+	put_bytes(watch->key_bytes, key.data, key.size);
+	watch->key = (struct line_word){watch->key_bytes, key.size};
+	watch->is_prefix = is_prefix;
+	watch->start = watch->position = after;
+	watch->link.handler = on_watch_line;
+	watch->timer = evtimer_new(event_base, on_watch_timer, watch);
+	raft_assert(watch->timer != NULL);
+	LIST_INSERT_HEAD(bucket, watch, in_bucket);
+	n_watches++;
+	connect_watch(watch);
+	return watch;
+}
+
+/* Queries ---------------------------------------------------------------------------------------------- */
+
+static void reject(struct waiter *waiter)
+{
+	waiter->call->problem = (struct http_problem){429, "there are too many blocking queries; try again later"};
+	wake(waiter, false);
+}
+
+static void subscribe(struct waiter *waiter, struct subscription *subscription, struct line_word key, const struct blocking_query *query)
+{
+	struct shared_watch *watch = get_watch(key, query->is_prefix, query->after);
+	if (watch == NULL) {
+		reject(waiter);
+		return;
+	}
+	*subscription = (struct subscription){.watch = watch, .waiter = waiter, .after = query->after};
+	LIST_INSERT_HEAD(&watch->subscriptions, subscription, in_watch);
+	if (watch->changed > query->after)
+		wake(waiter, true);
+}
+
+static void unsubscribe(struct subscription *subscription)
+{
+	struct shared_watch *watch = subscription->watch;
+	if (watch == NULL)
+		return;
+	LIST_REMOVE(subscription, in_watch);
+	/* A pending reconnect is not postponed, or queries with short waits could postpone it for ever. */
+	if (LIST_EMPTY(&watch->subscriptions) && (watch->link.stream != NULL || !evtimer_pending(watch->timer, NULL)))
+		set_timer(watch->timer, LINGER_MS);
+}
+
+static void on_wait_end(evutil_socket_t fd, short what, void *arg)
+{
+	struct waiter *waiter = arg;
+	struct http_call *call = waiter->call;
+	(void)fd;
+	(void)what;
+	unsubscribe(&waiter->keys);
+	unsubscribe(&waiter->locks);
+	LIST_REMOVE(waiter, in_all);
+	n_waiters--;
+	event_free(waiter->timer);
+	event_free(waiter->hangup);
+	if (call->problem.status != 0)
+		call_reject(call, call->problem);
+	else
+		call->read(call);
+}
+
+static void on_client_input(evutil_socket_t fd, short what, void *arg)
+{
+	char byte;
+	(void)what;
+	ssize_t n = recv(fd, &byte, 1, MSG_PEEK);
+	if (n == 0 || (n < 0 && errno != EAGAIN))
+		wake(arg, false);
+}
+
+void blocking_wait(struct http_call *call, const struct blocking_query *query)
+{
+	struct evhttp_connection *connection = evhttp_request_get_connection(call->request);
+	struct waiter *waiter = arena_get(&call->arena, sizeof *waiter);
+	int fd = connection != NULL ? bufferevent_getfd(evhttp_connection_get_bufferevent(connection)) : -1;
+	waiter->call = call;
+	waiter->timer = evtimer_new(event_base, on_wait_end, waiter);
+	waiter->hangup = event_new(event_base, fd, EV_READ, on_client_input, waiter);
+	raft_assert(waiter->timer != NULL && waiter->hangup != NULL);
+	LIST_INSERT_HEAD(&waiters, waiter, in_all);
+	call->waited = true;
+	arena_release(&call->scratch);
+	set_timer(waiter->timer, call->target.wait_ms);
+	if (++n_waiters > WAITERS_MAX) {
+		reject(waiter);
+		return;
+	}
+	if (stopping || fd < 0) {
+		wake(waiter, false);
+		return;
+	}
+	event_add(waiter->hangup, NULL);
+	subscribe(waiter, &waiter->keys, query->key, query);
+	if (query->has_locks) {
+		uint8_t name[sizeof LOCK_PREFIX + KV_KEY_SIZE_MAX] = LOCK_PREFIX;
+		put_bytes(name + strlen(LOCK_PREFIX), query->key.data, query->key.size);
+		subscribe(waiter, &waiter->locks, (struct line_word){name, strlen(LOCK_PREFIX) + query->key.size}, query);
+	}
+}
+
+void blocking_stop(void)
+{
+	struct waiter *waiter;
+	stopping = true;
+	LIST_FOREACH(waiter, &waiters, in_all)
+	wake(waiter, false);
+}
+
+void blocking_init(struct event_base *base, unsigned watches_max)
+{
+	event_base = base;
+	n_watches_max = watches_max;
+}

@@ -1,0 +1,87 @@
+#include "bridge/http/call.h"
+
+#include "common/base/assert.h"
+#include "kv/client/base/memory.h"
+
+const struct http_problem call_memory_problem = {429, "raft-http has reached its memory limit of 512 MiB; try again later"};
+
+static unsigned n_calls;
+
+struct http_call *call_new(struct evhttp_request *request, const char *address)
+{
+	struct http_call *call = memory_zero(1, sizeof *call);
+	raft_assert(call != NULL);
+	call->request = request;
+	call->address = address;
+	n_calls++;
+	return call;
+}
+
+unsigned calls_count(void)
+{
+	return n_calls;
+}
+
+struct line_word call_body(struct http_call *call)
+{
+	struct evbuffer *body = evhttp_request_get_input_buffer(call->request);
+	size_t size = evbuffer_get_length(body);
+	/* A body beyond every limit is rejected for its size alone, so it need not be made contiguous. */
+	return (struct line_word){size <= JSON_SIZE_MAX ? evbuffer_pullup(body, -1) : NULL, size};
+}
+
+struct evbuffer *call_output(struct http_call *call)
+{
+	return evhttp_request_get_output_buffer(call->request);
+}
+
+void call_reply(struct http_call *call, int status, const char *content_type)
+{
+	struct evkeyvalq *headers = evhttp_request_get_output_headers(call->request);
+	evhttp_add_header(headers, "Content-Type", content_type);
+	evhttp_add_header(headers, "X-Content-Type-Options", "nosniff");
+	evhttp_send_reply(call->request, status, status == 429 ? "Too Many Requests" : NULL, NULL);
+	arena_release(&call->scratch);
+	arena_release(&call->arena);
+	memory_free(call);
+	n_calls--;
+}
+
+void call_reject(struct http_call *call, struct http_problem problem)
+{
+	evhttp_add_header(evhttp_request_get_output_headers(call->request), "X-Raft-Outcome", call->in_doubt ? "unknown" : "not-executed");
+	evbuffer_add_printf(call_output(call), "%s%s\n", call->in_doubt ? "outcome unknown, the write may have been executed: " : "",
+			    problem.text);
+	call_reply(call, problem.status, "text/plain; charset=utf-8");
+}
+
+bool call_record_error(struct http_call *call, const struct link_line *line, bool is_write)
+{
+	/* These codes promise that nothing was written. Any other code, also one of a later release, leaves a write in doubt. */
+	static const struct {
+		const char *code;
+		int status;
+	} definite[] = {{"denied", 403}, {"too_big", 413},   {"no_quorum", 500},  {"busy", 500},	{"disk_full", 500},
+			{"quota", 500},	 {"no_bridge", 500}, {"store_full", 500}, {"bad_request", 500}, {"unknown_command", 500}};
+	if (line->kind != LINK_ERROR && line->kind != LINK_CLOSED)
+		return false;
+	if (call->problem.status != 0)
+		return true;
+	int status = 0;
+	for (size_t k = 0; k < sizeof definite / sizeof *definite; k++)
+		if (line_word_is(&line->key, definite[k].code))
+			status = definite[k].status;
+	call->in_doubt |= is_write && status == 0;
+	char text[512];
+	(void)snprintf(text, sizeof text, "%s%.*s (%.*s)", status == 413 ? "the request is too large: " : "", (int)line->value.size,
+		       line->value.data, (int)line->key.size, line->key.data);
+	call->problem = (struct http_problem){status != 0 ? status : 500, (const char *)arena_copy(&call->arena, word_of(text)).data};
+	return true;
+}
+
+struct line_word call_keep(struct http_call *call, struct line_word word)
+{
+	if (call->problem.status == 0 && word.size > SMALL_SIZE_MAX && memory_used() > MEMORY_MAX)
+		call->problem = call_memory_problem;
+	return call->problem.status == 0 ? arena_copy(&call->scratch, word) : (struct line_word){0};
+}

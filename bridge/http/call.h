@@ -1,0 +1,83 @@
+/* A call is one HTTP request, from its arrival to its reply. This header also declares the steps that work on a call. */
+#ifndef RAFT_KV_BRIDGE_HTTP_CALL_H
+#define RAFT_KV_BRIDGE_HTTP_CALL_H
+
+#include "bridge/http/decode.h"
+#include "bridge/http/link.h"
+
+#include <event2/http.h>
+
+/* Above this much memory in use, requests and replies that are larger than SMALL_SIZE_MAX are rejected. */
+#define MEMORY_MAX (512u * 1024u * 1024u)
+#define SMALL_SIZE_MAX (16u * 1024u)
+extern const struct http_problem call_memory_problem;
+
+typedef void (*call_step)(struct http_call *call);
+
+struct http_call {
+	struct evhttp_request *request;
+	const char *address;  /* This is the address at which the request arrived. */
+	struct arena arena;   /* It lasts as long as the call. */
+	struct arena scratch; /* It holds what the latest attempt has read from the store. */
+	struct http_target target;
+	struct line_word key; /* This is the rest of the path after the endpoint: a key, a prefix or a session ID. */
+	struct http_plan plan;
+
+	/* These fields are the outcome of transaction_run or listing_run. Both leave the keys that they have read in plan.entries. */
+	struct http_problem problem;
+	bool in_doubt;	   /* Despite the problem, something may have been written. */
+	uint64_t revision; /* This is the store's revision at the read, or the revision of the write. */
+
+	/* These fields belong to the step that is running. */
+	call_step done, retry;
+	unsigned n_pending, n_attempts;
+	bool reads_differ;  /* The reads of this attempt saw different revisions of the store. */
+	bool expiry_failed; /* The store rejects the writes that complete an expiry, for example on a read-only socket. */
+	struct listing *listing;
+	struct tree_delete *tree;
+
+	/* These fields belong to a blocking query. */
+	call_step read;
+	bool waited, changed;
+};
+
+/* call.c: A call ends with exactly one reply, which frees it. */
+struct http_call *call_new(struct evhttp_request *request, const char *address);
+unsigned calls_count(void);
+struct line_word call_body(struct http_call *call);
+struct evbuffer *call_output(struct http_call *call);
+void call_reply(struct http_call *call, int status, const char *content_type);
+void call_reject(struct http_call *call, struct http_problem problem);
+/* Records the problem of a LINK_ERROR or LINK_CLOSED line, unless the call has one already. Returns false for other lines. */
+bool call_record_error(struct http_call *call, const struct link_line *line, bool is_write);
+/* Copies a word to the scratch arena. If memory is short, it records a problem and returns an empty word. */
+struct line_word call_keep(struct http_call *call, struct line_word word);
+
+/* transaction.c: Reads the keys of call->plan, evaluates it and commits it, and begins again if the keys have changed meanwhile. */
+void transaction_run(struct http_call *call, call_step done);
+/* Completes the expiry of entries whose holder is gone, and then calls call->retry. Returns false if there is nothing to do. */
+bool transaction_complete_expiry(struct http_call *call);
+
+/* listing.c: Reads all keys with a prefix as of one revision. */
+enum listing_content { LISTING_KEYS, LISTING_VALUES, LISTING_ENTRIES };
+void listing_run(struct http_call *call, struct line_word prefix, enum listing_content content, call_step done);
+
+/* tree_delete.c: Deletes the keys with the prefix call->key, in transactions of OPERATIONS_MAX keys. */
+void tree_delete_run(struct http_call *call, call_step done);
+
+/* blocking.c: Parks a call until a key changes after the revision `after`, its wait is over or its client leaves. Then it calls call->read.
+ */
+struct blocking_query {
+	struct line_word key;
+	bool is_prefix;
+	bool has_locks; /* The end of a session changes the result, although it does not write the key. */
+	uint64_t after;
+};
+void blocking_init(struct event_base *base, unsigned watches_max);
+void blocking_wait(struct http_call *call, const struct blocking_query *query);
+void blocking_stop(void); /* Ends all waits, and lets no new one begin. */
+
+/* endpoints.c: Serves a request that has passed the access checks. */
+void endpoints_serve(struct http_call *call);
+
+#endif

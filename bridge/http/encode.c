@@ -1,0 +1,108 @@
+#include "bridge/http/encode.h"
+
+#include "common/base/assert.h"
+
+#include <inttypes.h>
+
+void encode_string(struct evbuffer *out, struct line_word text)
+{
+	size_t copied = 0;
+	append_text(out, "\"");
+	for (size_t at = 0, length; at < text.size; at += length) {
+		uint8_t c = text.data[at];
+		length = c < 0x80 ? c >= ' ' && c != '"' && c != '\\' : line_utf8_length(text.data + at, text.size - at);
+		if (length > 0)
+			continue;
+		/* line_utf8_length rejects the control characters U+0080 to U+009F, which are valid UTF-8. */
+		bool is_control = c == 0xc2 && at + 1 < text.size && (text.data[at + 1] & 0xe0) == 0x80;
+		evbuffer_add(out, text.data + copied, at - copied);
+		evbuffer_add_printf(out, "\\u%04x", is_control ? text.data[at + 1] : c < 0x80 ? c : 0xfffd);
+		length = is_control ? 2 : 1;
+		copied = at + length;
+	}
+	if (copied < text.size)
+		evbuffer_add(out, text.data + copied, text.size - copied);
+	append_text(out, "\"");
+}
+
+static void encode_base64(struct evbuffer *out, struct line_word value)
+{
+	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+	struct evbuffer_iovec space;
+	size_t size = (value.size + 2) / 3 * 4 + 2;
+	int n = evbuffer_reserve_space(out, (ev_ssize_t)size, &space, 1);
+	raft_assert(n == 1);
+	char *text = space.iov_base;
+	*text++ = '"';
+	for (size_t at = 0; at < value.size; at += 3) {
+		size_t left = value.size - at;
+		unsigned bits = (unsigned)value.data[at] << 16 | (left > 1 ? (unsigned)value.data[at + 1] << 8 : 0) |
+				(left > 2 ? value.data[at + 2] : 0);
+		*text++ = digits[bits >> 18];
+		*text++ = digits[bits >> 12 & 63];
+		*text++ = left > 1 ? digits[bits >> 6 & 63] : '=';
+		*text++ = left > 2 ? digits[bits & 63] : '=';
+	}
+	*text = '"';
+	space.iov_len = size;
+	evbuffer_commit_space(out, &space, 1);
+}
+
+void encode_entry(struct evbuffer *out, const struct http_entry *entry)
+{
+	append_text(out, "{\"Key\":");
+	encode_string(out, entry->key);
+	append_text(out, ",\"Value\":");
+	if (entry->value.size > 0)
+		encode_base64(out, entry->value);
+	else
+		append_text(out, "null");
+	if (entry->holder.size > 0) {
+		append_text(out, ",\"Session\":");
+		encode_string(out, entry->holder);
+	}
+	evbuffer_add_printf(out,
+			    ",\"Flags\":%" PRIu64 ",\"LockIndex\":%" PRIu64 ",\"CreateIndex\":%" PRIu64 ",\"ModifyIndex\":%" PRIu64 "}",
+			    entry->flags, entry->lock_index, entry->revision, entry->revision);
+}
+
+void encode_session(struct evbuffer *out, const struct http_session *session)
+{
+	append_text(out, "{\"ID\":");
+	encode_string(out, session->id);
+	append_text(out, ",\"Name\":");
+	encode_string(out, session->name);
+	append_text(out, ",\"Node\":");
+	encode_string(out, session->node);
+	append_text(out, ",\"TTL\":");
+	encode_string(out, session->ttl);
+	evbuffer_add_printf(
+		out,
+		",\"LockDelay\":%" PRIu64 ",\"Behavior\":\"%s\",\"NodeChecks\":[],\"ServiceChecks\":null,\"CreateIndex\":%" PRIu64
+		",\"ModifyIndex\":%" PRIu64 "}",
+		session->delay_ms * 1000000, session->deletes ? "delete" : "release", session->create_index, session->create_index);
+}
+
+void encode_transaction(struct evbuffer *out, const struct http_plan *plan, uint64_t revision)
+{
+	const char *comma = "";
+	append_text(out, plan->failed ? "{\"Results\":null,\"Errors\":[" : "{\"Errors\":null,\"Results\":[");
+	for (unsigned k = 0; k < plan->n_operations; k++) {
+		const struct http_operation *operation = &plan->operations[k];
+		struct http_entry entry = operation->result;
+		if (plan->failed ? operation->error == NULL : !entry.exists)
+			continue;
+		if (plan->failed) {
+			evbuffer_add_printf(out, "%s{\"OpIndex\":%u,\"What\":", comma, k);
+			encode_string(out, word_of(operation->error));
+		} else {
+			entry.revision = entry.written ? revision : entry.revision;
+			entry.value.size = operation->verb == VERB_GET ? entry.value.size : 0;
+			evbuffer_add_printf(out, "%s{\"KV\":", comma);
+			encode_entry(out, &entry);
+		}
+		append_text(out, "}");
+		comma = ",";
+	}
+	append_text(out, "]}");
+}

@@ -1,0 +1,50 @@
+/* Connections to the bridge, which speak the line protocol. */
+#ifndef RAFT_KV_BRIDGE_HTTP_LINK_H
+#define RAFT_KV_BRIDGE_HTTP_LINK_H
+
+#include "bridge/http/records.h"
+
+#include <event2/event.h>
+
+enum link_line_kind {
+	LINK_KEY, /* This is the only kind of line that does not end the reply to a request. */
+	LINK_OK,
+	LINK_MORE,
+	LINK_COUNT,
+	LINK_MISMATCH,
+	LINK_AT,
+	LINK_CHANGE, /* A watch reports a PUT, a DELETE or an EXPIRE. */
+	LINK_ERROR,  /* The key of the line is the error's code, and its value is the text. */
+	LINK_CLOSED, /* The connection has ended. The line has a code and a text like an error. */
+};
+
+/* A line from the bridge. Its words are valid only during the call of a handler. */
+struct link_line {
+	enum link_line_kind kind;
+	uint64_t revision;
+	struct line_word key, value;
+};
+
+struct bridge_link {
+	struct bufferevent *stream; /* It is NULL while the link is closed. */
+	size_t scanned;		    /* This much of the input is known to have no newline. */
+	int connect_error;
+	void (*handler)(struct bridge_link *link, const struct link_line *line);
+};
+
+void links_init(struct event_base *base, const char *socket_path);
+/* Connects if necessary, and returns the buffer for requests. The handler learns of a failure later, from the event loop. */
+struct evbuffer *link_output(struct bridge_link *link);
+void link_close(struct bridge_link *link);
+
+/* The bridge answers a connection's requests in order. So each kind of request has a connection of its own, which all clients share, and
+ * a read or a renewal never waits for a large write. */
+enum lane_id { LANE_READS, LANE_LISTS, LANE_WRITES, LANE_LARGE_WRITES, LANE_SESSIONS, LANE_COUNT };
+
+struct http_call;
+typedef void (*lane_handler)(struct http_call *call, void *context, const struct link_line *line);
+
+/* Returns the buffer to which the caller must append one request. The handler gets each line of the reply, or else LINK_CLOSED. */
+struct evbuffer *lane_request(enum lane_id id, lane_handler handler, struct http_call *call, void *context);
+
+#endif

@@ -1,0 +1,64 @@
+/*
+ * The semantics of all writes, without I/O. A plan applies operations to keys that were read from the store. It then becomes one `txn` of
+ * the line protocol, whose conditions fail if anything that the outcome depends on has changed since those reads.
+ */
+#ifndef RAFT_KV_BRIDGE_HTTP_PLAN_H
+#define RAFT_KV_BRIDGE_HTTP_PLAN_H
+
+#include "bridge/http/records.h"
+
+#define OPERATIONS_MAX 128u
+
+enum http_verb {
+	VERB_GET,
+	VERB_SET,
+	VERB_CAS,
+	VERB_LOCK,
+	VERB_UNLOCK,
+	VERB_DELETE,
+	VERB_DELETE_CAS,
+	VERB_CHECK_INDEX,
+	VERB_CHECK_SESSION,
+	VERB_CHECK_NOT_EXISTS,
+};
+
+struct http_operation {
+	enum http_verb verb;
+	struct line_word key, value, session;
+	uint64_t flags, index;
+	const char *error;	  /* plan_evaluate says here why the operation failed, or sets NULL. */
+	struct http_entry result; /* This is the key as the operation left it. */
+};
+
+enum plan_session_action {
+	PLAN_SESSION_NONE,
+	PLAN_SESSION_READ,
+	PLAN_SESSION_CREATE,
+	PLAN_SESSION_RENEW, /* A plan with VERB_LOCK has this action, because a lock and its session must expire together. */
+	PLAN_SESSION_DESTROY,
+};
+
+struct http_plan {
+	struct http_operation *operations;
+	unsigned n_operations;
+	enum plan_session_action action;
+	struct http_session session; /* Its revision is 0 if the session does not exist. */
+	struct http_entry *entries;
+	unsigned n_entries;
+	bool failed; /* An operation has failed, so nothing is written. */
+	bool session_changed;
+};
+
+/* These are values of http_operation.error. Patroni recognises the first by its beginning. */
+extern const char plan_invalid_session[], plan_too_many_locks[];
+
+/* Makes an entry for each key that must be read. The caller has read the session before. */
+void plan_list_entries(struct arena *arena, struct http_plan *plan);
+/* Applies the operations to the interpreted entries. Returns true if the store must be written. */
+bool plan_evaluate(struct http_plan *plan);
+/* Writes the request. It has only conditions if `writes` is false. */
+void plan_write(struct evbuffer *out, const struct http_plan *plan, bool writes);
+/* Writes the request that rewrites or deletes an expired entry. */
+void plan_write_expiry(struct evbuffer *out, const struct http_entry *entry);
+
+#endif

@@ -1,0 +1,74 @@
+/* How flags, locks and sessions are stored under the reserved prefix. README.md in this folder explains the scheme. */
+#ifndef RAFT_KV_BRIDGE_HTTP_RECORDS_H
+#define RAFT_KV_BRIDGE_HTTP_RECORDS_H
+
+#include "bridge/http/arena.h"
+
+#include <event2/buffer.h>
+
+#define RESERVED_PREFIX ".raft-http/"
+/* Keys with the same expiry time are removed in bytewise order, so with these names a session never outlives its locks. */
+#define SESSION_PREFIX RESERVED_PREFIX "id/"
+#define LOCK_PREFIX RESERVED_PREFIX "lock/"
+#define META_PREFIX RESERVED_PREFIX "meta/"
+#define DELAY_PREFIX RESERVED_PREFIX "wait/"
+
+#define SESSION_ID_SIZE 36u
+#define SESSION_KEYS_MAX 128u /* A renewal of all these keys must fit into one transaction. */
+
+/* A client's key, together with its side keys. */
+struct http_entry {
+	/* These fields are what the store returned. A revision is 0 if that key does not exist. */
+	struct line_word key, value, meta;
+	uint64_t revision, meta_revision, lock_revision, delay_revision;
+
+	/* entry_interpret derives these fields, and the operations of a plan change them. */
+	bool exists;
+	bool expired; /* The holder's session has ended, but the key has not been rewritten or deleted yet. */
+	uint64_t flags, lock_index;
+	struct line_word holder; /* The ID of the session that holds the key is empty if there is none. */
+	uint64_t life_ms;	 /* This is the lifetime of the holder's session if the key is deleted with it, and otherwise 0. */
+
+	/* These fields record what a plan has done with the key. */
+	bool named;    /* An operation names the key. The other entries of a plan come from the session's list. */
+	bool observed; /* The outcome of an operation depends on the key's state. */
+	bool written, removed, acquired;
+	bool unchanged; /* A write has stored what the key had already. */
+	bool orphaned;	/* The holder's session is being destroyed. */
+};
+
+struct http_session {
+	struct line_word id, name, node;
+	struct line_word ttl; /* The TTL is kept as the client wrote it. */
+	uint64_t life_ms, delay_ms;
+	bool deletes; /* The session's behaviour is "delete" and not "release". */
+	uint64_t revision, create_index;
+	/* The list has every key that the session holds. It can also have keys that the session has lost since its last renewal. */
+	struct line_word *keys;
+	unsigned n_keys;
+};
+
+/* The longest keys leave no space for the prefix of a side key, so they can have only a plain value. */
+static inline bool key_has_side_keys(struct line_word key)
+{
+	return key.size + strlen(META_PREFIX) <= KV_KEY_SIZE_MAX;
+}
+
+static inline bool key_is_reserved(struct line_word key)
+{
+	return word_begins(key, word_of(RESERVED_PREFIX));
+}
+
+/* Each write_ function appends a space and one word to a request of the line protocol. */
+void write_word(struct evbuffer *out, struct line_word word);
+void write_number(struct evbuffer *out, uint64_t number);
+void write_key(struct evbuffer *out, const char *prefix, struct line_word key);
+void write_meta(struct evbuffer *out, const struct http_entry *entry);
+void write_session(struct evbuffer *out, const struct http_session *session);
+void append_text(struct evbuffer *out, const char *text);
+
+void entry_interpret(struct arena *arena, struct http_entry *entry);
+/* Returns false if `value` is not the record of a session. */
+bool session_parse(struct arena *arena, struct line_word id, struct line_word value, uint64_t revision, struct http_session *ret);
+
+#endif

@@ -1,0 +1,71 @@
+/* Deletes the keys with a prefix. `delete -p` would leave their side keys behind, so each batch of keys is an ordinary transaction. */
+#include "bridge/http/call.h"
+
+#include "common/base/bytes.h"
+
+struct tree_delete {
+	call_step done;
+	struct arena batch; /* It holds the operations of one transaction and their keys. */
+	uint8_t last[KV_KEY_SIZE_MAX];
+	size_t last_size;
+	bool more, has_deleted;
+};
+
+static void request_batch(struct http_call *call);
+
+static void on_batch_done(struct http_call *call)
+{
+	struct tree_delete *tree = call->tree;
+	arena_release(&tree->batch);
+	if (call->problem.status != 0) {
+		call->in_doubt |= tree->has_deleted;
+		tree->done(call);
+		return;
+	}
+	tree->has_deleted |= call->plan.n_operations > 0;
+	if (tree->more)
+		request_batch(call);
+	else
+		tree->done(call);
+}
+
+static void on_batch_line(struct http_call *call, void *context, const struct link_line *line)
+{
+	struct tree_delete *tree = context;
+	struct http_plan *plan = &call->plan;
+	if (line->kind == LINK_KEY) {
+		if (!key_is_reserved(line->key) && plan->n_operations < OPERATIONS_MAX)
+			plan->operations[plan->n_operations++] =
+				(struct http_operation){.verb = VERB_DELETE, .key = arena_copy(&tree->batch, line->key)};
+	} else if (call_record_error(call, line, false)) {
+		on_batch_done(call);
+	} else {
+		tree->more = line->kind == LINK_MORE;
+		tree->last_size = line->key.size;
+		put_bytes(tree->last, line->key.data, line->key.size);
+		transaction_run(call, on_batch_done);
+	}
+}
+
+static void request_batch(struct http_call *call)
+{
+	struct tree_delete *tree = call->tree;
+	struct evbuffer *out = lane_request(LANE_LISTS, on_batch_line, call, tree);
+	call->plan = (struct http_plan){.operations = arena_get(&tree->batch, OPERATIONS_MAX * sizeof(struct http_operation))};
+	append_text(out, "scan -k");
+	if (tree->more) {
+		append_text(out, " -a");
+		write_word(out, (struct line_word){tree->last, tree->last_size});
+	}
+	append_text(out, " --");
+	write_word(out, call->key);
+	write_number(out, OPERATIONS_MAX);
+	append_text(out, "\n");
+}
+
+void tree_delete_run(struct http_call *call, call_step done)
+{
+	call->tree = arena_get(&call->arena, sizeof *call->tree);
+	call->tree->done = done;
+	request_batch(call);
+}

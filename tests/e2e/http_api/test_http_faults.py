@@ -1,0 +1,166 @@
+"""The guarantees of raft-http under concurrency and faults."""
+
+import concurrent.futures
+import itertools
+import socket
+import threading
+
+from cluster import Cluster, wait_for, words_ok, words_value
+from gateway import Gateway, operation, value_of
+
+
+def test_http_lock_has_one_holder(env):
+    """Clients of two gateways on two bridges increment a counter under a lock, while the leader is killed. No increment is lost."""
+    with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
+        gateways = [Gateway(cluster), Gateway(cluster, "second", cluster.add_bridge("other")[1])]
+        holders = []
+
+        def repeat(http, method, path, body=None):
+            """Each of these requests is idempotent while the client holds the lock."""
+            return wait_for(lambda: (reply := http.request(method, path, body)).status == 200 and reply, 60, path)
+
+        def work(http, session, rounds):
+            for _ in range(rounds):
+                wait_for(lambda: repeat(http, "PUT", f"/v1/kv/lock?acquire={session}").json(), 90, "the lock")
+                holders.append(session)
+                count = int(repeat(http, "GET", "/v1/kv/counter?raw").body)
+                repeat(http, "PUT", "/v1/kv/counter", str(count + 1))
+                assert holders == [session]
+                holders.clear()
+                repeat(http, "PUT", f"/v1/kv/lock?release={session}")
+
+        words_ok(client.ask("put", b"counter", b"0"))
+        clients = [(http, http.session()) for http in gateways * 3]
+        with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
+            workers = [pool.submit(work, http, session, 15) for http, session in clients]
+            wait_for(lambda: int(words_value(client.ask("get", b"counter"))[1]) >= 10, 60, "some increments")
+            cluster.members[cluster.wait_leader()].kill()
+            for worker in workers:
+                worker.result()
+        assert value_of(gateways[0].get("counter")) == b"90" and gateways[1].get("lock")["LockIndex"] == 90
+
+        for k in range(20):  # All clients ask at the same moment here.
+            replies = [http.send("PUT", f"/v1/kv/race{k}?acquire={session}") for http, session in clients]
+            winners = [session for pending, (_, session) in zip(replies, clients) if pending.reply().json()]
+            assert winners == [gateways[k % 2].get(f"race{k}")["Session"]]
+
+
+def test_http_reads_are_of_one_moment(env):
+    """While transactions keep moving a key and its flags, every list and every transaction of gets shows one state."""
+    with Cluster(env, n_members=1) as cluster:
+        http, writer = Gateway(cluster), Gateway(cluster, "writer")
+        for k in range(3):
+            assert http.put(f"p/m{k}", b"x" * 200000)  # These values put p/a and p/z on different pages.
+        assert http.put("p/a?flags=1", "1") and http.put("q/a?flags=1", "1")
+        stop = threading.Event()
+
+        def write():
+            for k in itertools.count(2):
+                new, old = "az" if k % 2 else "za"
+                moves = [move for prefix in "pq" for move in (operation("delete", f"{prefix}/{old}"), operation("set", f"{prefix}/{new}", b"%d" % k, Flags=k))]
+                assert writer.txn(*moves).status == 200
+                if stop.wait(0.002 * (k % 8)):
+                    return
+
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            writing, seen = pool.submit(write), set()
+            try:
+                while len(seen) < 100 and not writing.done():
+                    for reply in (http.read("p/?recurse"), http.read("q/?recurse")):
+                        if reply.status != 500 or b"kept changing" not in reply.body:
+                            moved, = (entry for entry in reply.json() if "/m" not in entry["Key"])
+                            assert moved["Flags"] == int(value_of(moved))
+                            seen.add((moved["Key"], moved["Flags"]))
+                    gets = http.txn(operation("get", "q/a"), *(operation("get", f"p/m{k}") for k in range(3)), operation("get", "q/z"))
+                    assert gets.status == 409 and len(gets.json()["Errors"]) == 1, gets.json()["Errors"]
+            finally:
+                stop.set()
+            writing.result()
+        assert {key for key, _ in seen} >= {"q/a", "q/z"}
+
+
+def test_http_blocking_queries_survive_faults(env):
+    """Blocking queries see a deletion that happens after the leader was killed, or while their bridge is down."""
+    with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
+        bridge, path = cluster.add_bridge("other")
+        http = Gateway(cluster, socket=path)
+
+        def wait_for_deletion(name):
+            assert http.put(f"{name}/a") and http.put(f"{name}/b")
+            queries = [f"/v1/kv/{query}index={http.read(query).index}" for query in (f"{name}/a?", f"{name}/?keys&")]
+            waiting = [http.send("GET", query) for query in queries]
+            for query in queries:
+                http.request("GET", f"{query}&wait=1ms")  # The gateway has parked the earlier query when this one returns.
+            return waiting
+
+        def expect_deletion(name, waiting):
+            assert waiting[0].reply().status == 404 and waiting[1].reply().json() == [f"{name}/b"]
+
+        waiting = wait_for_deletion("election")
+        leader = cluster.wait_leader()
+        cluster.members[leader].kill()
+        cluster.wait_leader(other_than=leader)
+        wait_for(lambda: client.ask("delete", b"election/a")[0] != b"ERR", 30, "the deletion")
+        expect_deletion("election", waiting)
+
+        for name, end in (("crash", bridge.kill), ("restart", bridge.stop)):
+            waiting = wait_for_deletion(name)
+            end()
+            words_ok(client.ask("delete", f"{name}/a".encode()))
+            bridge.start()
+            expect_deletion(name, waiting)
+
+
+class Interceptor:
+    """Passes the gateway's requests to the bridge, and lets a test replace the reply to writes, after they were executed."""
+
+    def __init__(self, cluster):
+        self.path, self.reply = f"{cluster.dir}/interceptor.sock", None
+        self.listener = socket.create_server(self.path, family=socket.AF_UNIX)
+        threading.Thread(target=self.accept, args=(cluster,), daemon=True).start()
+
+    def accept(self, cluster):
+        while True:
+            threading.Thread(target=self.serve, args=(cluster, self.listener.accept()[0]), daemon=True).start()
+
+    def serve(self, cluster, gateway):
+        with gateway, gateway.makefile("rb") as requests, cluster.connect() as bridge:
+            for request in requests:
+                bridge.send(request)
+                lines = [bridge.receive_line()]
+                while lines[-1].startswith(b"KEY "):
+                    lines.append(bridge.receive_line())
+                if self.reply is not None and request.startswith(b"txn if "):
+                    lines = [self.reply]
+                if lines == [b""]:
+                    return
+                gateway.sendall(b"".join(line.rstrip(b"\n") + b"\n" for line in lines))
+
+
+def test_http_unknown_outcomes(env):
+    """A write that was executed but not acknowledged is reported as unknown. One that was never sent is reported as not executed."""
+    with Cluster(env, n_members=3, bridge={"request_timeout_ms": 1500}) as cluster:
+        interceptor = Interceptor(cluster)
+        http, direct = Gateway(cluster, socket=interceptor.path), Gateway(cluster, "direct")
+        session = wait_for(lambda: (reply := direct.request("PUT", "/v1/session/create", {"TTL": "10m"})).status == 200 and reply.json()["ID"], 30, "a session")
+        for k, interceptor.reply in enumerate((b"", b"ERR unknown it timed out", b"ERR new_code of a later release", b"nonsense")):
+            for method, path, body in (("PUT", f"kv/{k}/a?cas=0", None), ("PUT", f"kv/{k}/b?acquire={session}", None),
+                                       ("PUT", "txn", [operation("set", f"{k}/c")]), ("DELETE", f"kv/{k}/a?recurse", None)):
+                reply = http.request(method, f"/v1/{path}", body)
+                assert (reply.status, reply.headers["X-Raft-Outcome"]) == (500, "unknown") and reply.body.startswith(b"outcome unknown"), reply
+            assert direct.read(f"{k}/?keys").json() == [f"{k}/b", f"{k}/c"]
+
+        def expect_not_executed(text):
+            for method in ("PUT", "GET"):
+                reply = direct.request(method, "/v1/kv/never")
+                assert (reply.status, reply.headers["X-Raft-Outcome"]) == (500, "not-executed") and text in reply.body, reply
+
+        cluster.bridge.stop()
+        expect_not_executed(b"cannot connect to raft-bridge")
+        cluster.bridge.start()
+        for k in (1, 2):
+            cluster.members[k].kill()
+        expect_not_executed(b"no_quorum")
+        assert direct.request("GET", "/v1/status/leader").json() == ""
+        cluster.members[1].start()
+        wait_for(lambda: direct.read("never").status == 404, 30, "the quorum")

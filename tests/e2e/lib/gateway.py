@@ -1,0 +1,110 @@
+"""raft-http on a bridge of a test cluster, and a small HTTP client for it."""
+
+import base64
+import dataclasses
+import http.client
+import json
+import secrets
+import socket
+
+from cluster import Process, free_ports
+
+RESERVED = ".raft-http/"
+
+
+@dataclasses.dataclass
+class Reply:
+    status: int
+    headers: http.client.HTTPMessage
+    body: bytes
+
+    def json(self):
+        assert self.status in (200, 409), self
+        return json.loads(self.body)
+
+    @property
+    def index(self):
+        return int(self.headers["X-Consul-Index"])
+
+
+class Pending:
+    """A request that has been sent, and whose reply is read later."""
+
+    def __init__(self, connection):
+        self.connection = connection
+
+    def fileno(self):
+        return self.connection.sock.fileno()
+
+    def reply(self):
+        try:
+            response = self.connection.getresponse()
+            return Reply(response.status, response.headers, response.read())
+        finally:
+            self.connection.close()
+
+
+def connect_unix(path, timeout):
+    connection = http.client.HTTPConnection("any.example", timeout=timeout)
+    connection.sock = socket.socket(socket.AF_UNIX)
+    connection.sock.settimeout(timeout)
+    connection.sock.connect(path)
+    return connection
+
+
+def operation(verb, key, value=None, **fields):
+    """One operation of a transaction."""
+    return {"KV": {"Verb": verb, "Key": key, "Value": value and base64.b64encode(value).decode(), **fields}}
+
+
+def value_of(entry):
+    return base64.b64decode(entry["Value"] or "")
+
+
+class Gateway:
+    """Starts raft-http, which the cluster stops at its end. With `path`, it listens on that Unix socket and has no token."""
+
+    def __init__(self, cluster, name="http", socket=None, path=None, wrapper=()):
+        self.port, self.path, self.token = free_ports(1)[0], path, secrets.token_hex(16)
+        self.url = f"http://127.0.0.1:{self.port}"
+        self.token_file = f"{cluster.dir}/{name}.token"
+        with open(self.token_file, "w", encoding="ascii") as file:
+            file.write(self.token + "\n")
+        listen = ["--listen", f"unix:{path}"] if path else ["--listen", f"127.0.0.1:{self.port}", "--token-file", self.token_file]
+        command = [*wrapper, cluster.program("raft-http"), "--socket", socket or cluster.socket, *listen]
+        self.process = Process(name, command, f"{cluster.dir}/{name}.log", lambda process: " is ready" in process.log_since_start())
+        cluster.processes.append(self.process)
+        self.process.start()
+
+    def send(self, method, path, body=None, headers=None, timeout=90):
+        """A body that is neither bytes nor a string is sent as JSON. `headers` replace the header with the token."""
+        connection = connect_unix(self.path, timeout) if self.path else http.client.HTTPConnection("127.0.0.1", self.port, timeout=timeout)
+        if not isinstance(body, (bytes, str, type(None))):
+            body = json.dumps(body)
+        connection.request(method, path, body, {"X-Consul-Token": self.token} if headers is None else headers)
+        return Pending(connection)
+
+    def request(self, method, path, body=None, headers=None, timeout=90):
+        return self.send(method, path, body, headers, timeout).reply()
+
+    def put(self, key, value=b""):
+        """Returns True or False. The key can be followed by options, here and below."""
+        return self.request("PUT", f"/v1/kv/{key}", value).json()
+
+    def delete(self, key):
+        return self.request("DELETE", f"/v1/kv/{key}").json()
+
+    def read(self, key):
+        return self.request("GET", f"/v1/kv/{key}")
+
+    def get(self, key):
+        """Returns the entry, or None."""
+        reply = self.read(key)
+        return None if reply.status == 404 else reply.json()[0]
+
+    def txn(self, *operations):
+        return self.request("PUT", "/v1/txn", operations)
+
+    def session(self, **fields):
+        """Creates a session, and returns its ID."""
+        return self.request("PUT", "/v1/session/create", {"TTL": "10m", **fields}).json()["ID"]

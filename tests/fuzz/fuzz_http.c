@@ -1,0 +1,76 @@
+/*
+ * Feeds arbitrary bytes to the decoders of raft-http: as a request target, a transaction, a session, and the records of the store. They
+ * must not crash. Whatever they accept must give valid JSON, and exactly one well-formed request to the bridge.
+ */
+#include "bridge/http/decode.h"
+#include "bridge/http/encode.h"
+#include "common/base/assert.h"
+
+#include <jansson.h>
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void check_json(struct evbuffer *out)
+{
+	size_t size = evbuffer_get_length(out);
+	json_t *json =
+		json_loadb((const char *)evbuffer_pullup(out, -1), size, JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, NULL);
+	raft_assert(json != NULL);
+	json_decref(json);
+	evbuffer_drain(out, size);
+}
+
+/* Every key of the plan exists, and has `meta` as its meta record. */
+static void run_plan(struct arena *arena, struct evbuffer *out, struct http_plan *plan, struct line_word meta)
+{
+	plan_list_entries(arena, plan);
+	for (struct http_entry *entry = plan->entries; entry < plan->entries + plan->n_entries; entry++) {
+		entry->revision = entry->meta_revision = 1;
+		entry->lock_revision = meta.size % 2;
+		entry->meta = meta;
+		entry_interpret(arena, entry);
+	}
+	plan_write(out, plan, plan_evaluate(plan));
+	size_t size = evbuffer_get_length(out), at = 0;
+	uint8_t *line = evbuffer_pullup(out, -1);
+	raft_assert(memchr(line, '\n', size) == line + size - 1);
+	for (struct line_word word = {line, 0}; word.data != NULL;)
+		raft_assert(line_next_word(line, size - 1, &at, &word) == LINE_OK);
+	evbuffer_drain(out, size);
+	encode_transaction(out, plan, 2);
+	check_json(out);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	const struct line_word id = word_of("01234567-89ab-cdef-0123-456789abcdef");
+	struct arena arena = {0};
+	struct evbuffer *out = evbuffer_new();
+	struct line_word input = {data, size};
+	struct http_target target;
+	uint64_t ms;
+
+	(void)decode_duration(input, &ms);
+	if (decode_target(&arena, (const char *)arena_copy(&arena, input).data, &target).status == 0) {
+		struct http_operation put = {.verb = VERB_SET, .key = target.path, .value = input, .flags = target.flags};
+		struct http_plan plan = {.operations = &put, .n_operations = 1};
+		if (check_operation(&plan, &put).status == 0)
+			run_plan(&arena, out, &plan, target.token);
+	}
+
+	struct http_plan plan = {0};
+	if (decode_transaction(&arena, input, &plan).status == 0) {
+		raft_assert(session_parse(&arena, plan.session.id, word_of("20000 1 delete 0 10s node name key"), 1, &plan.session));
+		run_plan(&arena, out, &plan, word_of("1 1 01234567-89ab-cdef-0123-456789abcdef 1"));
+	}
+
+	plan = (struct http_plan){.action = PLAN_SESSION_CREATE, .session.id = id};
+	if (decode_session(&arena, input, &plan.session).status == 0 || session_parse(&arena, id, input, 1, &plan.session)) {
+		encode_session(out, &plan.session);
+		check_json(out);
+		run_plan(&arena, out, &plan, input);
+	}
+	evbuffer_free(out);
+	arena_release(&arena);
+	return 0;
+}

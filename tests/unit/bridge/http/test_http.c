@@ -1,0 +1,176 @@
+/* The pure parts of raft-http: its decoders, its records, and the transactions that a plan makes. */
+#include "bridge/http/decode.h"
+#include "bridge/http/encode.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#define ID "01234567-89ab-cdef-0123-456789abcdef"
+
+static struct arena arena;
+static struct evbuffer *out;
+
+static void expect_output(const char *text)
+{
+	evbuffer_add(out, "", 1);
+	assert_string_equal(evbuffer_pullup(out, -1), text);
+	evbuffer_drain(out, evbuffer_get_length(out));
+}
+
+static void durations_are_read_as_go_writes_them(void **state)
+{
+	static const struct {
+		const char *text;
+		uint64_t ms;
+	} good[] = {{"0", 0},	   {"15.0s", 15000}, {"1m30s", 90000}, {"24h0m0s", 86400000},
+		    {"0.001s", 1}, {"1500us", 2},    {".5s", 500},     {"8.676980972290039s", 8677},
+		    {"1ns", 1}};
+	static const char *const wrong[] = {"", "15", "s", ".s", "-1s", "1.2.3s", "1s ", "1d", "99999999999h"};
+	uint64_t ms = 0;
+	(void)state;
+	for (size_t k = 0; k < sizeof good / sizeof *good; k++) {
+		assert_true(decode_duration(word_of(good[k].text), &ms));
+		assert_int_equal(ms, good[k].ms);
+	}
+	for (size_t k = 0; k < sizeof wrong / sizeof *wrong; k++)
+		assert_false(decode_duration(word_of(wrong[k]), &ms));
+}
+
+static void a_target_is_split_before_it_is_decoded(void **state)
+{
+	static const char *const wrong[] = {"/%", "/%4", "/?a=%g0", "/?cas", "/?flags=-1", "/?index=18446744073709551616", "/?ns=a"};
+	struct http_target target;
+	(void)state;
+	assert_int_equal(decode_target(&arena, "/a%3Fb+%00?recurse&&=&separator=%26+&cas=0&wait=2h&acquire=", &target).status, 0);
+	assert_true(word_equals(target.path, (struct line_word){(const uint8_t *)"/a?b+", 6}));
+	assert_true(line_word_is(&target.separator, "& "));
+	assert_true(target.recurse && target.has_cas && !target.keys && target.acquire.data != NULL && target.release.data == NULL);
+	assert_int_equal(target.wait_ms, 600000);
+	assert_int_equal(decode_target(&arena, "/?", &target).status, 0);
+	assert_int_equal(target.wait_ms, 300000);
+	for (size_t k = 0; k < sizeof wrong / sizeof *wrong; k++)
+		assert_int_equal(decode_target(&arena, wrong[k], &target).status, 400);
+}
+
+static int decode_set(const char *fields, struct http_operation *ret)
+{
+	char body[256];
+	struct http_plan plan = {0};
+	(void)snprintf(body, sizeof body, "\xef\xbb\xbf[{\"kv\": {\"VERB\": \"set\", \"key\": \"[\\\"12345678901234567890\", %s}}]\r\n",
+		       fields);
+	int status = decode_transaction(&arena, word_of(body), &plan).status;
+	*ret = status == 0 ? plan.operations[0] : (struct http_operation){0};
+	return status;
+}
+
+static void operations_have_base64_values_and_64_bit_flags(void **state)
+{
+	static const char *const values[][2] = {
+		{"null", ""}, {"\"YQ==\"", "a"}, {"\"YWI=\"", "ab"}, {"\"YWJj\\nZA==\"", "abcd"}, {"\"+/+/\"", "\xfb\xff\xbf"}};
+	static const char *const wrong[] = {"\"Value\": \"YQ\"", "\"Value\": \"Y===\"", "\"Value\": \"YQ==YQ==\"",	   "\"Value\": 1",
+					    "\"Flags\": -1",	 "\"Index\": 1.5",	"\"Flags\": 18446744073709551616", ""};
+	struct http_operation operation;
+	char fields[128];
+	(void)state;
+	for (size_t k = 0; k < sizeof values / sizeof *values; k++) {
+		(void)snprintf(fields, sizeof fields, "\"Flags\": 18446744073709551615, \"Value\": %s", values[k][0]);
+		assert_int_equal(decode_set(fields, &operation), 0);
+		assert_true(line_word_is(&operation.value, values[k][1]) && line_word_is(&operation.key, "[\"12345678901234567890"));
+		assert_true(operation.flags == UINT64_MAX);
+	}
+	for (size_t k = 0; k < sizeof wrong / sizeof *wrong; k++)
+		assert_int_equal(decode_set(wrong[k], &operation), 400);
+}
+
+static void a_lock_delay_is_a_duration_seconds_or_nanoseconds(void **state)
+{
+	static const struct {
+		const char *body;
+		uint64_t ms;
+	} cases[] = {{"{\"ttl\": \"10s\"}", 15000},
+		     {"{\"ttl\": \"10s\", \"lockdelay\": \"1ms\", \"Checks\": [\"serfHealth\"]}", 1},
+		     {"{\"ttl\": \"10s\", \"LockDelay\": 5}", 5000},
+		     {"{\"ttl\": \"10s\", \"LockDelay\": 2000000000}", 2000},
+		     {"{\"ttl\": \"10s\", \"LockDelay\": \"1h\"}", 60000}};
+	(void)state;
+	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++) {
+		struct http_session session = {0};
+		assert_int_equal(decode_session(&arena, word_of(cases[k].body), &session).status, 0);
+		assert_int_equal(session.delay_ms, cases[k].ms);
+		assert_int_equal(session.life_ms, 20000);
+	}
+}
+
+static void any_key_becomes_valid_json(void **state)
+{
+	(void)state;
+	encode_string(out, word_of("a\"\\\n\xc3\xa4\xc2\x85\xff\xc3"));
+	expect_output("\"a\\u0022\\u005c\\u000a\xc3\xa4\\u0085\\ufffd\\ufffd\"");
+}
+
+/* Evaluates one operation on the key k. The session's behaviour is "delete", and its record lists k. */
+static void plan_one(enum http_verb verb, struct http_entry stored)
+{
+	struct http_operation operation = {.verb = verb, .key = word_of("k"), .value = word_of("v"), .session = word_of(ID)};
+	struct http_plan plan = {.operations = &operation, .n_operations = 1};
+	assert_int_equal(check_operation(&plan, &operation).status, 0);
+	if (verb == VERB_LOCK)
+		assert_true(session_parse(&arena, word_of(ID), word_of("20000 500 delete 0 10s host \"\" k"), 3, &plan.session));
+	plan_list_entries(&arena, &plan);
+	assert_int_equal(plan.n_entries, 1);
+	stored.key = operation.key;
+	stored.named = true;
+	plan.entries[0] = stored;
+	entry_interpret(&arena, plan.entries);
+	if (plan_evaluate(&plan))
+		plan_write(out, &plan, true);
+}
+
+/* Gateways of different releases share these records, so their bytes must not change. */
+static void a_lock_and_its_session_are_written_in_one_checked_transaction(void **state)
+{
+	(void)state;
+	plan_one(VERB_LOCK, (struct http_entry){0});
+	expect_output("txn if .raft-http/id/" ID " 3 if k 0 if .raft-http/wait/k 0 put -t 21000ms -- k v"
+		      " put -t 22000ms -- .raft-http/meta/k \"0 1 " ID " 20000\" put -t 20000ms -- .raft-http/lock/k " ID
+		      " put -t 20500ms -- .raft-http/wait/k " ID " put -t 20000ms -- .raft-http/id/" ID
+		      " \"20000 500 delete 3 10s host \\\"\\\" k\"\n");
+	plan_one(VERB_LOCK, (struct http_entry){.delay_revision = 4});
+	expect_output("");
+}
+
+static void a_put_conflicts_only_with_a_change_of_the_lock(void **state)
+{
+	struct http_entry held = {.revision = 5, .meta_revision = 5, .meta = word_of("0 1 " ID " 0"), .lock_revision = 4};
+	(void)state;
+	plan_one(VERB_SET, (struct http_entry){.revision = 5});
+	expect_output("txn if .raft-http/meta/k 0 put -- k v\n");
+	plan_one(VERB_SET, (struct http_entry){.revision = 5, .meta_revision = 5, .meta = word_of("7 0")});
+	expect_output("txn equal .raft-http/meta/k \"7 0\" put -- k v delete .raft-http/meta/k\n");
+	plan_one(VERB_SET, held);
+	expect_output("txn if k 5 if .raft-http/lock/k 4 put -- k v put -- .raft-http/meta/k \"0 0 " ID " 0\"\n");
+	held.lock_revision = 0;
+	plan_one(VERB_UNLOCK, held);
+	expect_output("");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(durations_are_read_as_go_writes_them),
+		cmocka_unit_test(a_target_is_split_before_it_is_decoded),
+		cmocka_unit_test(operations_have_base64_values_and_64_bit_flags),
+		cmocka_unit_test(a_lock_delay_is_a_duration_seconds_or_nanoseconds),
+		cmocka_unit_test(any_key_becomes_valid_json),
+		cmocka_unit_test(a_lock_and_its_session_are_written_in_one_checked_transaction),
+		cmocka_unit_test(a_put_conflicts_only_with_a_change_of_the_lock),
+	};
+	out = evbuffer_new();
+	int n_failed = cmocka_run_group_tests(tests, NULL, NULL);
+	evbuffer_free(out);
+	arena_release(&arena);
+	return n_failed;
+}
