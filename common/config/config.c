@@ -85,14 +85,14 @@ static bool add_part(struct reading *reading, const struct scan_item *item, enum
 	if (section == SCHEMA_MEMBER) {
 		if (config->n_members == RAFT_MEMBERS_MAX) {
 			config_mistake(&reading->mistakes, item->line, item->section, NULL,
-				       "one member too many; a cluster has at most %u", RAFT_MEMBERS_MAX);
+				       "too many members; a cluster has at most %u", RAFT_MEMBERS_MAX);
 			return false;
 		}
 		config->members[config->n_members++].id = id;
 	} else if (section == SCHEMA_SOCKET) {
 		if (config->n_sockets == CONFIG_SOCKETS_MAX) {
 			config_mistake(&reading->mistakes, item->line, item->section, NULL,
-				       "one socket too many; there are at most %u", CONFIG_SOCKETS_MAX);
+				       "too many sockets; at most %u are allowed", CONFIG_SOCKETS_MAX);
 			return false;
 		}
 		schema_set_socket_defaults(&config->sockets[config->n_sockets++],
@@ -117,7 +117,7 @@ static void check_section(struct reading *reading, size_t index)
 	const struct scan_item *first = find_item(&reading->scan, index, item->section, NULL);
 	if (first != NULL) {
 		config_mistake(&reading->mistakes, item->line, quoted, NULL,
-			       "the section was opened in line %u already; allowed is one of each name", first->line);
+			       "the section already appears in line %u; each section may appear only once", first->line);
 		item->dropped = false; /* its keys are still those of the section */
 		return;
 	}
@@ -136,8 +136,8 @@ static void check_key(struct reading *reading, size_t index)
 	if (item->section == NULL) {
 		config_mistake(
 			&reading->mistakes, item->line, NULL, quoted,
-			"the setting stands before the first section; a line [cluster], [member N], [raft], [bridge] "
-			"or [socket NAME] must come first");
+			"the setting comes before the first section; put [cluster], [member N], [raft], [bridge] or [socket NAME] above "
+			"it");
 		return;
 	}
 	struct schema_heading heading = schema_read_heading(item->section);
@@ -149,14 +149,14 @@ static void check_key(struct reading *reading, size_t index)
 		return; /* one too many, likewise */
 	if (schema_find_field(section, item->key) == NULL) {
 		config_mistake(&reading->mistakes, item->line, item->section, quoted,
-			       "there is no such setting; allowed here are %s",
+			       "there is no such setting; this section accepts %s",
 			       schema_list_keys(section, list, sizeof(list)));
 		return;
 	}
 	const struct scan_item *first = find_item(&reading->scan, index, item->section, item->key);
 	if (first != NULL) {
 		config_mistake(&reading->mistakes, item->line, item->section, quoted,
-			       "the setting was given in line %u already; allowed is once", first->line);
+			       "the setting already appears in line %u; each setting may appear only once", first->line);
 		return;
 	}
 	item->dropped = malformed;
@@ -241,7 +241,7 @@ static void set_values(struct reading *reading)
 	reading->dictionary = load(&reading->scan);
 	if (reading->dictionary == NULL) {
 		config_mistake(&reading->mistakes, 0, NULL, NULL,
-			       "iniparser cannot load it: memory, or /proc, is missing");
+			       "iniparser cannot load it: out of memory, or /proc is not mounted");
 		return;
 	}
 	for (size_t i = 0; i < reading->scan.n_items; i++) {
@@ -257,7 +257,7 @@ static void check_present(struct reading *reading, const char *section, const ch
 {
 	if (line_of(reading, section, key) == 0)
 		config_mistake(&reading->mistakes, line_of(reading, section, NULL), section, key,
-			       "the setting is missing; wanted is %s", what);
+			       "the setting is missing; expected %s", what);
 }
 
 static void set_data(struct reading *reading, struct config_member *member, const char *section)
@@ -297,7 +297,7 @@ static void check_members(struct reading *reading)
 
 	if (reading->config.n_members == 0)
 		config_mistake(&reading->mistakes, 0, NULL, NULL,
-			       "there is no member; wanted are 1 to %u sections [member N], each with peer and client",
+			       "there is no member; expected 1 to %u sections [member N], each with peer and client",
 			       RAFT_MEMBERS_MAX);
 	for (unsigned i = 0; i < reading->config.n_members; i++) {
 		struct config_member *member = &reading->config.members[i];
@@ -336,7 +336,7 @@ static void check_sockets(struct reading *reading)
 	for (unsigned k = 0; k < reading->config.n_sockets; k++) {
 		(void)snprintf(section, sizeof(section), SCHEMA_SOCKET_START "%s", reading->config.sockets[k].name);
 		check_present(reading, section, "prefix",
-			      "what the keys of this socket begin with, like billing/, or * for all keys");
+			      "the prefix of this socket's keys, like billing/, or * for all keys");
 		check_socket_path(reading, k, section);
 	}
 }

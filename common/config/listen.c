@@ -23,9 +23,9 @@ static const char *expand(const char *text, uint64_t id, char ret[TEXT_MAX])
 		if (*at != '%')
 			ret[len++] = *at;
 		else if (*++at != 'i')
-			return "after '%' only 'i' may follow: it stands for the member's id";
+			return "only 'i' may follow '%': it stands for the member's id";
 		else if (id == 0)
-			return "'%i' stands for a member's id, and there is none here";
+			return "'%i' stands for a member's id, and cannot be used here";
 		else
 			len += (size_t)snprintf(ret + len, TEXT_MAX - len, "%llu", (unsigned long long)id);
 		if (len >= TEXT_MAX)
@@ -38,7 +38,7 @@ static const char *expand(const char *text, uint64_t id, char ret[TEXT_MAX])
 /* Takes host and port apart; the host is a numeric address. */
 static const char *take_address(char *text, struct config_listen *listen, bool *ret_loopback)
 {
-	static const char form[] = "an address is tcp://127.0.0.1:7601 or tcp://[::1]:7601, with a numeric host";
+	static const char form[] = "expected an address like tcp://127.0.0.1:7601 or tcp://[::1]:7601, with a numeric host";
 	char *host = text, *colon = strrchr(text, ':');
 	bool v6 = text[0] == '[';
 	struct in_addr v4_address;
@@ -63,7 +63,7 @@ static const char *take_address(char *text, struct config_listen *listen, bool *
 	else
 		return form;
 	if (!config_parse_u64(colon + 1, 1, 65535, &port))
-		return "the port must be a number 1 ... 65535";
+		return "the port must be a number from 1 to 65535";
 	memcpy(listen->host, host, strlen(host) + 1);
 	listen->port = (uint16_t)port;
 	return NULL;
@@ -75,8 +75,8 @@ static const char *take_tcp(char *text, bool open, struct config_listen *listen)
 	const char *why = take_address(text, listen, &loopback);
 
 	if (why == NULL && !loopback && !open)
-		return "this is no loopback address: whoever can connect reads everything that is served, without "
-		       "password and unencrypted. If that is meant, write: open-to-network tcp://address:port";
+		return "this is not a loopback address: anyone who can connect can read everything that is served, without a password or "
+		       "encryption. If you intend that, write: open-to-network tcp://address:port";
 	if (why == NULL && loopback && open)
 		return "a loopback address is not open to the network: leave out 'open-to-network'";
 	return why;
@@ -108,7 +108,7 @@ const char *config_parse_listen(const char *text, uint64_t id, struct config_lis
 	else if (!open && rest[0] == '/')
 		why = take_path(rest, &listen);
 	else if (open || strcmp(rest, "off") != 0)
-		why = "allowed is off, the absolute path of a socket, or tcp://127.0.0.1:port";
+		why = "expected off, the absolute path of a socket, or tcp://127.0.0.1:port";
 	if (why == NULL)
 		*ret = listen;
 	return why;
@@ -123,7 +123,7 @@ const char *config_parse_local_sockets(const char *text, char ret[CONFIG_SOCKET_
 		return NULL;
 	}
 	if (text[0] != '/')
-		return "allowed is off, or the absolute path of a directory";
+		return "expected off, or the absolute path of a directory";
 	const char *why = config_check_path(text, CONFIG_SOCKET_PATH_MAX);
 	if (why == NULL)
 		why = expand(text, 1, expanded);

@@ -24,7 +24,7 @@ void config_mistake(struct config_mistakes *mistakes, unsigned line, const char 
 	if (mistakes->count > CONFIG_MISTAKES_SHOWN_MAX + 1)
 		return;
 	if (mistakes->count == CONFIG_MISTAKES_SHOWN_MAX + 1) {
-		(void)snprintf(text, sizeof(text), "%.1000s: there are more mistakes; correct these first",
+		(void)snprintf(text, sizeof(text), "%.1000s: there are more errors; correct these first",
 			       mistakes->path);
 		mistakes->report(mistakes->arg, text);
 		return;

@@ -153,9 +153,9 @@ const char *config_parse_prefix(const char *text, char ret[CONFIG_PREFIX_MAX + 1
 		return NULL;
 	}
 	if (text[len - 1] == '*')
-		return "a prefix is written without '*' at its end; '*' alone stands for all keys";
+		return "a prefix must not end in '*'; '*' alone stands for all keys";
 	if (!is_utf8(text))
-		return "it has letters of another encoding: save the file as UTF-8";
+		return "it is not valid UTF-8: save the file as UTF-8";
 	if (len > CONFIG_PREFIX_MAX)
 		return "a prefix has at most 255 bytes";
 	_Static_assert(CONFIG_PREFIX_MAX == 255, "the text above names the limit");
@@ -176,7 +176,7 @@ const char *config_check_path(const char *text, uint32_t max)
 		return "the path must not end in '/'";
 	for (size_t i = 0; i < len; i++) {
 		if (is_control(text[i]))
-			return "the path must not hold control characters";
+			return "the path must not contain control characters";
 	}
 	return NULL;
 }
@@ -206,7 +206,7 @@ static const char *check_host_name(const char *host, size_t len)
 			continue;
 		}
 		if (c == ':')
-			return "an IPv6 address stands in brackets: tcp://[::1]:7401";
+			return "an IPv6 address must be in brackets: tcp://[::1]:7401";
 		if (!is_letter(c) && !is_digit(c) && c != '-' && c != '_')
 			return "the host must be a name (letters, digits, '-', '_', '.') or an address";
 		if (c == '-' && label == 0)
@@ -238,7 +238,7 @@ static const char *check_ipv4_or_name(const char *host, size_t len)
 	const char *last = strrchr(text, '.');
 	last = last != NULL ? last + 1 : text;
 	if (last[strspn(last, "0123456789")] == '\0')
-		return "this is not an IPv4 address: four numbers 0 ... 255 with dots between";
+		return "this is not an IPv4 address: expected four numbers from 0 to 255, separated by dots";
 	return NULL;
 }
 
@@ -251,7 +251,7 @@ static const char *check_ipv6(const char *host, size_t len)
 	memcpy(text, host, len);
 	text[len] = '\0';
 	if (inet_pton(AF_INET6, text, &address) != 1)
-		return "what stands in brackets is not an IPv6 address (without a zone)";
+		return "the text in brackets is not an IPv6 address (without a zone)";
 	if (IN6_IS_ADDR_LINKLOCAL(&address))
 		return "a link-local address (fe80::) works only with the name of an interface, which differs from "
 		       "host to host; use another address, such as one of fd00::/8";
@@ -279,7 +279,7 @@ static const char *check_tcp(const char *rest)
 	}
 	if (why != NULL)
 		return why;
-	return config_parse_u64(port, 1, 65535, &number) ? NULL : "the port must be a number 1 ... 65535";
+	return config_parse_u64(port, 1, 65535, &number) ? NULL : "the port must be a number from 1 to 65535";
 }
 
 bool config_parse_endpoint(const char *text, const char **ret_why)

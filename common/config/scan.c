@@ -108,7 +108,7 @@ static void scan_section(struct scanner *scanner, struct span line)
 	/* A broken name still opens a section: its keys must not count as keys of the section before. */
 	scanner->section = keep_name(scanner, strip(name));
 	if (!is_comment_or_blank(rest))
-		bad_line(scanner, "only a comment may follow ']' in the line of a section");
+		bad_line(scanner, "only a comment may follow the ']' of a section header");
 	keep_item(scanner, NULL, NULL);
 }
 
@@ -120,11 +120,11 @@ static const char *end_of_plain(struct span s, const char **ret_why)
 		if ((c == ';' || c == '#') && is_space(s.at[i - 1]))
 			return s.at + i;
 		if (c == ';' || c == '#') {
-			*ret_why = "a value with ';' or '#' stands in double quotes; a comment has a space before it";
+			*ret_why = "a value that contains ';' or '#' must be in double quotes; a comment needs a space before it";
 			return NULL;
 		}
 		if (c == '"' || c == '\'') {
-			*ret_why = "a value with a quote in it stands in double quotes as a whole";
+			*ret_why = "a value that contains a quote must be enclosed in double quotes";
 			return NULL;
 		}
 	}
@@ -140,7 +140,7 @@ static const char *find_value(struct span s, struct span *ret_value)
 	if (s.len == 0 || s.at[0] == '#' || s.at[0] == ';')
 		return "the value is missing: setting = value";
 	if (s.at[0] == '\'')
-		return "quotes around a value are double quotes";
+		return "a quoted value needs double quotes, not single quotes";
 	if (s.at[0] != '"') {
 		const char *end = end_of_plain(s, &why);
 		if (end == NULL)
@@ -158,7 +158,7 @@ static const char *find_value(struct span s, struct span *ret_value)
 	}
 	/* Versions of iniparser disagree about escapes; no value needs one. */
 	return memchr(ret_value->at, '\\', ret_value->len) != NULL
-		       ? "a value must not hold a backslash: there are no escapes in this file"
+		       ? "a value must not contain a backslash: there are no escapes in this file"
 		       : NULL;
 }
 
@@ -179,12 +179,12 @@ static void scan_key(struct scanner *scanner, struct span line)
 
 	if (equals == NULL) {
 		bad_line(scanner,
-			 "this is neither [section] nor setting = value nor a comment that begins with '#' or ';'");
+			 "expected [section], setting = value, or a comment that begins with '#' or ';'");
 		return;
 	}
 	struct span key = strip((struct span){line.at, (size_t)(equals - line.at)});
 	if (!is_key_name(key)) {
-		bad_line(scanner, "before '=' stands a setting: letters, digits and '_'");
+		bad_line(scanner, "expected the name of a setting before '=': letters, digits and '_'");
 		return;
 	}
 	const char *name = keep_name(scanner, key);
@@ -210,14 +210,14 @@ static bool check_characters(struct scanner *scanner, struct span line)
 		return false;
 	}
 	if (memchr(line.at, '\0', line.len) != NULL) {
-		bad_line(scanner, "the line holds a NUL byte: is this a text file in UTF-8?");
+		bad_line(scanner, "the line contains a NUL byte: is this a text file in UTF-8?");
 		return false;
 	}
 	for (size_t i = 0; i < line.len; i++) {
 		unsigned char c = (unsigned char)line.at[i];
 		if ((c < 0x20 && c != '\t') || c == 0x7f) {
 			config_mistake(scanner->mistakes, scanner->line, NULL, NULL,
-				       "the line holds the control character 0x%02x at byte %zu", c, i + 1);
+				       "the line contains the control character 0x%02x at byte %zu", c, i + 1);
 			return false;
 		}
 	}
@@ -254,7 +254,7 @@ static struct span replace_blanks(struct scanner *scanner, struct span line, cha
 		while ((found = memmem(copy, end, blanks[k].bytes, len)) != NULL) {
 			if (!told)
 				config_mistake(scanner->mistakes, scanner->line, NULL, NULL,
-					       "the line holds a %s at byte %zu: write a plain blank, or nothing",
+					       "the line contains a %s at byte %zu: replace it with a plain space, or delete it",
 					       blanks[k].name, (size_t)(found - copy) + 1);
 			told = true;
 			memset(found, ' ', len);
@@ -314,7 +314,7 @@ static const char *find_wrong_form(const char *bytes, size_t len)
 	if (marked || (len >= 2 && (bytes[0] == '\0') != (bytes[1] == '\0')))
 		return "the file is in UTF-16: save it as UTF-8";
 	if (len > 0 && memchr(bytes, '\r', len - 1) != NULL && memchr(bytes, '\n', len) == NULL)
-		return "the lines end in CR alone: save the file with line ends of Unix (LF) or Windows (CR LF)";
+		return "the lines end in CR alone: save the file with Unix (LF) or Windows (CR LF) line endings";
 	return NULL;
 }
 

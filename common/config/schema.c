@@ -86,7 +86,7 @@ static const struct schema_field fields[] = {
 	{SCHEMA_RAFT, "store_max", 3, FIELD_SIZE64, IN_CONFIG(store_max), MIB, 65536 * GIB,
 	 "a size from 1MiB to 65536GiB, written like 1048576, 512MiB or 4GiB"},
 	{SCHEMA_RAFT, "feature_level_max", 3, FIELD_NUMBER, IN_CONFIG(feature_level_max), RAFT_LEVEL_MIN,
-	 RAFT_LEVEL_MAX, "a feature level that this version knows: a whole number from 1 on, see 'raftctl status'"},
+	 RAFT_LEVEL_MAX, "a feature level that this version supports: a whole number of at least 1, see 'raftctl status'"},
 	{SCHEMA_RAFT, "log_level", 1, FIELD_LEVEL, IN_CONFIG(log_level), 0, 0, "error, warning, notice, info or debug"},
 	{SCHEMA_RAFT, "metrics_listen", 1, FIELD_LISTEN, 0, 0, 0, NULL}, /* config.c gives it to the members */
 	{SCHEMA_RAFT, "local_sockets", 4, FIELD_LOCAL_SOCKETS, IN_CONFIG(local_sockets), 0, 0, NULL},
@@ -129,16 +129,15 @@ struct schema_heading schema_read_heading(const char *name)
 	} else if (strncmp(name, "member", 6) == 0) {
 		heading.section = SCHEMA_MEMBER;
 		if (name[6] != ' ' || !config_parse_u64(name + 7, 1, INT64_MAX, &heading.id))
-			heading.mistake = "a member's section is [member N], one blank, N from 1 to "
-					  "9223372036854775807 without sign and leading zeros";
+			heading.mistake = "a member's section is [member N], with one space, and N from 1 to 9223372036854775807 without "
+					  "a sign or leading zeros";
 	} else if (strncmp(name, SCHEMA_SOCKET_START, 6) == 0) {
 		heading.section = SCHEMA_SOCKET;
 		if (name[6] != ' ' || !config_parse_name(name + 7))
-			heading.mistake = "a socket's section is [socket NAME], one blank, NAME of 1 to 64 letters, "
-					  "digits, '-', '_' or '.'";
+			heading.mistake = "a socket's section is [socket NAME], with one space, and a NAME of 1 to 64 letters, digits, "
+					  "'-', '_' or '.'";
 	} else if (strcmp(name, "cluster") != 0) {
-		heading.mistake = "there is no such section; allowed are [cluster], [member N], [raft], [bridge] and "
-				  "[socket NAME]";
+		heading.mistake = "there is no such section; expected [cluster], [member N], [raft], [bridge] or [socket NAME]";
 	}
 	return heading;
 }
@@ -308,7 +307,7 @@ bool schema_set(const struct schema_field *field, const char *value, struct conf
 
 	if (why != NULL)
 		(void)snprintf(ret_why, SCHEMA_WHY_MAX,
-			       field->allowed != NULL ? "'%s' is not allowed; allowed is %s" : "'%s': %s",
+			       field->allowed != NULL ? "'%s' is not allowed; expected %s" : "'%s': %s",
 			       config_quote(value, quoted), why);
 	return why == NULL;
 }

@@ -357,7 +357,7 @@ static void on_request(struct evhttp_request *request, void *arg)
 	struct connection *connection = note_connection(endpoint, request);
 	endpoint->stats.requests++;
 	if (path == NULL)
-		send_text(request, HTTP_BADREQUEST, "Bad Request", "no path\n");
+		send_text(request, HTTP_BADREQUEST, "Bad Request", "the request has no path\n");
 	else if (strcmp(path, "/metrics") == 0)
 		answer_metrics(endpoint, request);
 	else if (strcmp(path, "/healthz") == 0)

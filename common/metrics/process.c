@@ -33,7 +33,7 @@ uint64_t metrics_cpu_us(void)
 void metrics_process(struct metrics_text *text, uint64_t started_us)
 {
 	static const struct metrics_family cpu = {"process_cpu_seconds_total", METRICS_COUNTER,
-						  "User and system time of the process."};
+						  "User and system CPU time of the process."};
 	static const struct metrics_family memory = {"process_resident_memory_bytes", METRICS_GAUGE,
 						     "Resident memory of the process, 0 where /proc is hidden."};
 	static const struct metrics_family start = {"process_start_time_seconds", METRICS_GAUGE,

@@ -290,7 +290,7 @@ static void report_dropped(void)
 
 	if (service.unreported_drops == 0 || !outbox_is_empty())
 		return;
-	(void)snprintf(text, sizeof(text), "dropped %llu lines, because nobody read the log",
+	(void)snprintf(text, sizeof(text), "dropped %llu lines, because the log was not being read",
 		       (unsigned long long)service.unreported_drops);
 	service.unreported_drops = 0;
 	write_line(LEVEL_WARNING, "log-dropped", NULL, text);
@@ -376,7 +376,7 @@ void service_log_lasting(int level, const char *event, const struct service_fiel
 	else if (times == 1)
 		write_line(level, event, fields, text);
 	else {
-		(void)snprintf(message, sizeof(message), "still, after %llu times: %s", (unsigned long long)times,
+		(void)snprintf(message, sizeof(message), "still occurring (%llu times): %s", (unsigned long long)times,
 			       text);
 		write_line(level, event, fields, message);
 	}
@@ -448,7 +448,7 @@ uint64_t service_watchdog_interval_us(void)
 
 	if (r < 0)
 		service_log(LEVEL_WARNING, "watchdog-invalid",
-			    "no watchdog: WATCHDOG_USEC or WATCHDOG_PID is wrong: %s", strerror(-r));
+			    "the watchdog is disabled: WATCHDOG_USEC or WATCHDOG_PID is invalid: %s", strerror(-r));
 	return r > 0 ? timeout_us / 2 : 0;
 }
 
@@ -491,7 +491,7 @@ int service_listen_sockets(struct service_socket *sockets, unsigned max)
 	int n = sd_listen_fds_with_names(1, &names);
 
 	if (n < 0)
-		return invalid_sockets(names, "LISTEN_FDS or LISTEN_FDNAMES is wrong: ", strerror(-n));
+		return invalid_sockets(names, "LISTEN_FDS or LISTEN_FDNAMES is invalid: ", strerror(-n));
 	if ((unsigned)n > max)
 		return invalid_sockets(names, "there are too many", "");
 	for (int k = 0; k < n; k++) {
@@ -501,7 +501,7 @@ int service_listen_sockets(struct service_socket *sockets, unsigned max)
 		if (r < 0)
 			return invalid_sockets(
 				names,
-				"one is no listening stream socket; its unit needs ListenStream= and Accept=no: ",
+				"one is not a listening stream socket; its unit needs ListenStream= and Accept=no: ",
 				sockets[k].name);
 	}
 	for (int k = 0; k < n; k++)

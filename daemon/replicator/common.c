@@ -7,7 +7,7 @@
 #include <sys/timerfd.h>
 
 #define REPEATED_US 500000u
-#define CLAIM_KEPT_US 5000000u /* what another member claims is forgotten unless it is repeated within this time */
+#define CLAIM_KEPT_US 5000000u /* a claim of another member expires unless it is repeated within this time */
 #define GREET_US 1000000u
 #define LOG_TEXT_MAX 1024u
 
@@ -24,8 +24,10 @@ int replica_enter(struct replicator *replica, bool needs_wall_clock)
 	return replica->failed;
 }
 
-/* Setting a timer is expensive, above all on a virtual machine. A timer that fires too early only costs a turn, so it is moved only if
- * that would be soon. A timer that has fired stays readable while each turn leaves work for the next. */
+/*
+ * Setting a timer is expensive, especially on a virtual machine. A timer that fires too early only costs one event loop iteration, so it is
+ * moved only if it would fire soon. A timer that has fired stays readable as long as each iteration leaves work for the next.
+ */
 void replica_arm_timer(struct replicator *replica, uint64_t deadline_us)
 {
 	uint64_t now_us = replica->now_us;
@@ -34,7 +36,7 @@ void replica_arm_timer(struct replicator *replica, uint64_t deadline_us)
 	if (replica->timer_fd < 0 || (fired ? deadline_us <= now_us : deadline_us >= replica->armed_us && !fires_too_early))
 		return;
 	if (deadline_us == 0)
-		deadline_us = 1; /* in the past: fires at once; zero would disarm */
+		deadline_us = 1; /* a time in the past fires at once, whereas zero would disarm the timer */
 	struct itimerspec when = {.it_value = {(time_t)(deadline_us / 1000000u), (long)(deadline_us % 1000000u) * 1000}};
 	int r = timerfd_settime(replica->timer_fd, TFD_TIMER_ABSTIME, &when, NULL);
 	raft_assert(r == 0);		 /* it fails only for a bad descriptor */
@@ -115,8 +117,10 @@ const struct raft_config_member *replica_find_member(const struct replicator *re
 	return config != NULL ? raft_config_find(config, id) : NULL;
 }
 
-/* A directory with a snapshot is never blank, even if the snapshot is damaged, was refused, or is not installed yet. If a cluster were
- * founded there, the next start might load the old snapshot and treat the new log as its continuation. */
+/*
+ * A directory with a snapshot never counts as uninitialised, even if the snapshot is corrupted, was rejected, or is not installed yet. If a
+ * cluster were bootstrapped there, the next start might load the old snapshot and treat the new log as its continuation.
+ */
 bool replica_is_blank(const struct replicator *replica)
 {
 	struct storage_snapshot_progress received;
@@ -189,8 +193,11 @@ bool replica_knows_level(const struct replicator *replica, uint64_t id)
 	return replica->level == RAFT_LEVEL_MIN || (member != NULL && (member->incarnation != 0 || member->role == RAFT_MEMBER_VOTER));
 }
 
-/* A program below RAFT_LEVEL_IDENTITY drops frames with an identity. Announcements and rejections also go to processes that were never
- * heard. They carry the identity unless a hello has shown such a program, because a member of another cluster must recognise them. */
+/*
+ * A program below RAFT_LEVEL_IDENTITY drops frames with an identity. Announcements and "not a member" frames also go to processes that have
+ * never sent a hello. They carry the identity unless a hello has shown such an old program, because a member of another cluster must
+ * recognise them.
+ */
 static bool reads_identity(const struct replicator *replica, uint8_t type, uint64_t to)
 {
 	if (type != WIRE_ENDPOINT && type != WIRE_NOT_A_MEMBER)
@@ -213,7 +220,7 @@ struct wire_message replica_wire_message(const struct replicator *replica, uint8
 	};
 }
 
-/* TimeoutNow must follow the entries that its receiver needs to win, and a snapshot offer the chunks that were sent before it. */
+/* TimeoutNow must follow the entries that its receiver needs to win. A snapshot offer must follow the chunks that were sent before it. */
 bool replica_is_control_type(uint8_t type)
 {
 	switch (type) {
@@ -239,11 +246,11 @@ static void send_frame(struct replicator *replica, const struct wire_message *wi
 	if (frame == NULL)
 		return; /* the frame is dropped for lack of memory, and the transport counts the loss */
 	wire_encode(wire, frame);
-	/* Best effort; the transport counts failures. */
+	/* Sending is best effort, and the transport counts failures. */
 	(void)(is_control ? ops->send_control : ops->send)(replica->transport, wire->to);
 }
 
-/* Release 0.5 takes two connections that are in use for two processes with the same member id. */
+/* Release 0.5 errors two active connections for two processes with the same member id. */
 void replica_send_control(struct replicator *replica, const struct wire_message *wire)
 {
 	send_frame(replica, wire, replica->level >= RAFT_LEVEL_CONTROL && replica_knows_level(replica, wire->to));
@@ -278,7 +285,7 @@ void replica_send_hello(struct replicator *replica, uint64_t to)
 	replica_send_wire(replica, &wire);
 }
 
-/* The receiver watches a connection closely until its first frame, which costs processor time. */
+/* The receiver polls a new connection frequently until its first frame arrives, which costs CPU time. */
 void replica_send_first_hello(struct replicator *replica, uint64_t to)
 {
 	struct wire_message wire = make_hello(replica, to);

@@ -1,4 +1,4 @@
-/* The state of a replica, and helpers that all its parts share. A file uses only the state of its group and of lower ones (README.md). */
+/* The state of a replica, and helpers that all its parts share. A file uses only the state of its own and lower groups (README.md). */
 #ifndef RAFT_KV_DAEMON_REPLICATOR_COMMON_H
 #define RAFT_KV_DAEMON_REPLICATOR_COMMON_H
 
@@ -12,17 +12,23 @@
 #include "daemon/replicator/wire.h"
 
 #define REPLICA_RETRY_US 1000000u /* retry delay after ENOSPC or ENOMEM */
-/* Enough slots for the current configuration, the configuration file, and one guest (a sender that is in neither). */
+/* There are slots for the current configuration, the configuration file, and one temporary peer, which is in neither. */
 #define REPLICA_PEERS_MAX (2u * RAFT_MEMBERS_MAX + 1u)
-/* The leader remembers one run more than there are members, so that it evicts only runs that have ended. */
+/*
+ * A "run" is a submitter epoch: one start of a member that submits commands. The leader remembers one more run than there can be members,
+ * so that it evicts only runs that have ended.
+ */
 #define REPLICA_RUNS_MAX (RAFT_MEMBERS_MAX + 1u)
-/* struct replicator_machine of release 0.1. Its log has other parameters. Its restore_begin lacks the last one, which harms no call. */
+/*
+ * The size of struct replicator_machine in release 0.1. There, `log` has other parameters, and `restore_begin` lacks the last one, which is
+ * harmless.
+ */
 #define REPLICA_MACHINE_SIZE_0_1 (offsetof(struct replicator_machine, state_hash) + sizeof(void *))
-/* Bytes of a snapshot that are produced or loaded in one turn. This bounds the delay of heartbeats. */
+/* The number of snapshot bytes that one event loop iteration produces or loads. This bounds the delay of heartbeats. */
 #define REPLICA_SNAPSHOT_CHUNK (256u * 1024u)
 #define REPLICA_INCOMING_MAX 4u /* incoming connections remembered for each peer */
 #define REPLICA_BEATS_KEPT 64u
-#define REPLICA_CHECKPOINTS 64u /* the kept hashes last for several heartbeats under the heaviest load */
+#define REPLICA_CHECKPOINTS 64u /* enough state hashes for several heartbeats under the heaviest load */
 
 struct replica_options {
 	struct raft_config founders;	       /* the members of the configuration file; their roles do not matter */
@@ -30,17 +36,17 @@ struct replica_options {
 	uint64_t snapshot_log_bytes;	       /* a snapshot is due when the log since the last one is larger than this */
 	uint32_t snapshot_log_percent;	       /* a snapshot is due only when the log is also larger than this share of the last one */
 	uint64_t checkpoint_entries;	       /* states are compared at multiples of this index, which all members share; 0: 1024 */
-	uint32_t apply_entries_max;	       /* one turn applies at most this number of entries; 0: the usual limit */
-	unsigned level_max;		       /* newest feature level that this member knows; 0: RAFT_LEVEL_MAX */
-	unsigned level_limit;		       /* this member lets the cluster rise no further; 0: as far as it knows */
+	uint32_t apply_entries_max;	       /* the most entries that one iteration applies; 0: the default */
+	unsigned level_max;		       /* the newest feature level that this member supports; 0: RAFT_LEVEL_MAX */
+	unsigned level_limit;		       /* the highest feature level that this member allows; 0: level_max */
 	/* Reads CLOCK_BOOTTIME or CLOCK_REALTIME. `arg` is the state machine's. NULL: the system's clocks are read. */
 	uint64_t (*read_clock_us)(void *arg, clockid_t clock);
-	bool heal;		  /* a damaged data directory is set aside, and the member rejoins as a new one (README.md says when) */
-	struct raft_options raft; /* the start reads raft.incarnation and raft.promised_us from the directory */
+	bool heal;		  /* a corrupted data directory is quarantined, and the member rejoins as a new one (README.md says when) */
+	struct raft_options raft; /* raft.incarnation and raft.promised_us are read from the directory at startup */
 	struct storage_options storage;
 };
 
-/* The kind of a frame's sender. README.md, "The door", says who each is. */
+/* The kind of a frame's sender. README.md, "Inbound dispatch", explains each kind. */
 enum replica_sender {
 	SENDER_MEMBER,
 	SENDER_INVITED,
@@ -55,7 +61,7 @@ struct replica_running_time {
 	uint64_t ms, at_us;
 };
 
-/* The hash of the state after the entry `index`; 0: none. */
+/* The hash of the state after the entry `index`. An index of 0 means that there is no hash. */
 struct replica_checkpoint {
 	uint64_t index, hash;
 };
@@ -68,7 +74,7 @@ struct replica_peer {
 	unsigned level;	   /* the highest feature level that the peer accepts; 0: no hello has come on this connection */
 	uint64_t named_us; /* when the data directory that the configuration names last sent a Raft message */
 	uint64_t greeted_us;
-	uint64_t notified_us; /* when the peer was last told that it is no member */
+	uint64_t notified_us; /* when the peer was last sent "not a member" */
 	uint64_t origin_asked_us;
 	uint64_t snapshot_offered_us;
 	uint64_t next_keys_offer_us;
@@ -77,31 +83,34 @@ struct replica_peer {
 	struct {
 		uint64_t heard_us; /* 0: no hello has arrived */
 		uint64_t incarnation;
-		uint64_t number; /* a founder's nonce, or the echo of this member's; 0: none */
+		uint64_t number; /* the bootstrap nonce of the peer, or its echo of this member's; 0: none */
 		bool blank;
 	} hello;
 
-	/* The leader accepts this new data directory once it has answered an append with this term and round. All 0: there is none. */
+	/*
+	 * The leader accepts this new data directory once it has replied to an append with this term and heartbeat sequence number
+	 * (`round`). All fields are 0 if there is no new directory.
+	 */
 	struct replica_returned {
 		uint64_t incarnation, term, round;
-		uint64_t numbered_us; /* when the round began */
+		uint64_t numbered_us; /* when that sequence number was issued */
 	} returned;
 
-	/* The peer's latest answer to a clock poll. */
+	/* The peer's latest reply to a clock poll. */
 	struct replica_reading {
-		uint64_t asked_us; /* when the answered poll was sent; 0: no answer yet */
+		uint64_t asked_us; /* when the query was sent; 0: no reply yet */
 		struct replica_running_time wall;
 		struct replica_running_time time; /* the cluster's time; ms is 0 if the peer does not know it */
 	} reading;
 
-	/* The access keys that the peer has reported to the leader. */
+	/* The credentials that the peer has reported to the leader. */
 	struct replica_peer_keys {
 		uint64_t question;
 		uint64_t file_digest;
 		struct member_public_keys used;
 	} keys;
 
-	struct replica_checkpoint checkpoint; /* the peer's answer in the current comparison of states */
+	struct replica_checkpoint checkpoint; /* the peer's reply in the current consistency check */
 
 	char endpoints[ENDPOINT_SOURCES][RAFT_ENDPOINT_MAX + 1];
 	enum replica_endpoint_source source; /* the endpoint in use is endpoints[source] */
@@ -123,18 +132,20 @@ struct replica_peer {
 	} incoming[REPLICA_INCOMING_MAX];
 };
 
-/* A received frame whose sender door.c has named. */
+/* A received frame whose sender inbound.c has classified. */
 struct replica_frame {
 	struct wire_message wire;
 	enum replica_sender sender;
-	enum replica_sender by_config; /* the sender's kind by the configuration alone, even if it is of another cluster */
+	enum replica_sender by_config; /* the sender's kind by the configuration alone, even if it belongs to another cluster */
 	bool is_inferred;	       /* the frame or this member has no identity */
 	struct replica_peer *peer;     /* the state for the sender's id; NULL: there is none */
-	const char *address;	       /* of the sender's host; NULL: unknown */
+	const char *address;	       /* the address of the sender's host; NULL: unknown */
 };
 
-/* Something that frames say or show, such as a very high term or another cluster. One frame may come from a faulty program, so a claim is
- * believed only when it has been repeated. */
+/*
+ * Something that frames state or imply, such as a very high term or the existence of another cluster. A single frame may come from a faulty
+ * program, so a claim is believed only when it has been repeated.
+ */
 struct replica_claim {
 	uint64_t from; /* the sender of the latest frame */
 	uint64_t first_us;
@@ -146,10 +157,10 @@ struct replica_claim {
 
 struct replica_steps {
 	uint64_t durable_seq;	  /* the newest write that the core knows to be durable */
-	bool is_durable_held;	  /* a newer durable write is kept from the core, whose reaction would find no room */
+	bool is_durable_held;	  /* a newer durable write is withheld, because the core's reaction would not fit on the disk */
 	uint64_t reported_age_us; /* the age of the oldest pending disk write, as last reported to the core; 0: none */
 	uint64_t damaged_at;	  /* an applied entry that cannot be read; 0: none */
-	uint64_t damaged_until;	  /* the last entry of the log when the damage was found; 0: none */
+	uint64_t damaged_until;	  /* the last entry of the log when the corruption was found; 0: none */
 	unsigned logged_role;	  /* this member's enum replicator_member_role; 0: none */
 	bool leaderless_logged;
 };
@@ -157,7 +168,7 @@ struct replica_steps {
 struct replica_requests {
 	struct pending_queue proposals; /* struct pending_range */
 	struct pending_queue reads;	/* struct pending_read */
-	uint64_t n_released_reads;	/* reads that were answered or failed; the oldest waiting read has this count plus one as its id */
+	uint64_t n_released_reads; /* the count of completed or failed reads; the oldest waiting read has this count plus one as its id */
 	uint64_t n_applied_in_turn;
 	uint64_t apply_retry_us;		  /* when applying resumes after an entry could not be read */
 	struct replicator_member reported_leader; /* the leader that leader_changed last reported; id 0: none */
@@ -167,7 +178,7 @@ struct replica_requests {
 struct replica_queue {
 	struct pending_queue requests;
 	uint64_t first_number;
-	size_t n_sent;	    /* requests sent since the last retry began, including refused ones */
+	size_t n_sent;	    /* requests sent since the last retry began, including rejected ones */
 	size_t n_at_leader; /* the number of commands that may be in the leader's log, or of reads that a leader has confirmed */
 	uint64_t bytes, sent_bytes;
 	uint64_t retry_us;
@@ -177,13 +188,13 @@ struct replica_submitted {
 	uint64_t run;
 	uint64_t timeout_us; /* 0: none */
 	uint64_t term;	     /* the term of the last applied entry; requests go only to that term's leader */
-	uint64_t refusals;   /* the count in that leader's newest refusal */
+	uint64_t refusals;   /* the count in that leader's newest rejection */
 	unsigned n_retries;  /* retries since a command was last applied */
 	struct replica_queue commands, reads;
 	struct snapshot_runs applied_runs; /* the newest applied command of each run; a snapshot replaces this table */
 };
 
-/* The leader's state for the members that submit. */
+/* The leader's state for the members that submit requests. */
 struct replica_submitters {
 	uint64_t term; /* `runs` and `refusals` are valid only in this term */
 	struct replica_run {
@@ -199,14 +210,14 @@ struct replica_submitters {
 };
 
 struct replica_space {
-	uint64_t tick_held_us; /* the core's ticks wait until then, because the disk has no room for their writes */
+	uint64_t tick_held_us; /* the core's ticks are deferred until then, because the disk has no space for their writes */
 	bool full;	       /* whether the journal last reported a full disk */
 	bool deletion_logged;
-	bool rejected_entries; /* entries found no room; smaller ones may still fit */
+	bool rejected_entries; /* entries did not fit on the disk; smaller ones may still fit */
 	uint64_t tried;	       /* the last voter to which leadership was offered */
 	uint64_t retry_us;     /* no other voter is tried before this time */
 
-	uint64_t busy_us;	  /* when a proposal was answered "busy", if the disk has written nothing since; otherwise 0 */
+	uint64_t busy_us;	  /* when a proposal was rejected as "busy", if the disk has written nothing since; otherwise 0 */
 	uint64_t written_at_busy; /* the bytes that the disk had written by busy_us */
 
 	unsigned n_served, n_lost; /* the clients that the program has counted */
@@ -218,7 +229,7 @@ struct replica_observer {
 	struct replica_beat {
 		struct replicator_beat shown; /* the heartbeat round as operators see it, without age_us */
 		uint64_t began_us;
-		unsigned n_voters; /* voters among the members that have answered */
+		unsigned n_voters; /* the number of voters that have replied */
 	} beats[REPLICA_BEATS_KEPT];
 
 	uint64_t campaign_term;
@@ -228,7 +239,7 @@ struct replica_observer {
 struct replica_divergence {
 	struct replica_checkpoint ring[REPLICA_CHECKPOINTS];
 	uint64_t newest;
-	uint64_t wanted, wanted_by, wanted_term; /* the leader's question about an entry that is not applied yet; 0: none */
+	uint64_t wanted, wanted_by, wanted_term; /* the leader's query about an entry that is not applied yet; 0: none */
 
 	bool open; /* this leader is comparing; the asked fields describe the current or last comparison */
 	uint64_t asked, asked_hash, asked_us, asked_term;
@@ -237,8 +248,8 @@ struct replica_divergence {
 };
 
 enum replica_time_state {
-	REPLICA_TIME_UNKNOWN,	  /* the time stands at that of the last entry, and a leader refuses commands */
-	REPLICA_TIME_PROVISIONAL, /* the time runs on from the last entry, until a majority has reported its clocks */
+	REPLICA_TIME_UNKNOWN,	  /* the time stays at that of the last entry, and a leader rejects commands */
+	REPLICA_TIME_PROVISIONAL, /* the time advances from the last entry until a majority has reported its clocks */
 	REPLICA_TIME_KNOWN,
 };
 
@@ -249,7 +260,7 @@ struct replica_clock {
 	struct replica_running_time time;
 	int64_t slew_ms; /* the correction that the leader still has to apply gradually */
 
-	bool has_led;				    /* this member has led since it last heard another leader's time */
+	bool has_led;				    /* this member has led since it last received another leader's time */
 	uint64_t publish_index;			    /* appends carry the time only after this entry is committed */
 	uint64_t heard_term, heard_round, heard_ms; /* the newest append that gave the time; term 0: none */
 };
@@ -258,8 +269,8 @@ struct replica_clock {
 struct replica_poll {
 	uint64_t term; /* 0: this member is not polling */
 	uint64_t began_us, asked_us, due_us;
-	uint64_t majority_us; /* when a majority of the members had first told their clocks; 0: not yet */
-	bool has_new_reply;   /* an answer has come since the clocks were last counted */
+	uint64_t majority_us; /* when a majority of the members had first reported their clocks; 0: not yet */
+	bool has_new_reply;   /* a reply has arrived since the clocks were last counted */
 
 	struct replica_running_time majority; /* the majority's time; followers copy it from the leader's poll; at_us 0: none */
 	bool is_provisional;
@@ -279,12 +290,12 @@ struct replica_connections {
 	uint64_t review_us;  /* when removed peers are disconnected and failed connections are retried; UINT64_MAX: never */
 	uint64_t settled_us; /* when this member last knew a leader */
 	uint64_t announced_us;
-	uint64_t first_config_index; /* of the configuration that this member started with */
+	uint64_t first_config_index; /* the index of the configuration that this member started with */
 	uint64_t move_tried_us;	     /* when this leader last tried to log the addresses of the configuration file */
 	uint64_t hung_up_us;	     /* when a misdirected connection was last closed */
 	bool has_strayed;	     /* some peer may be connected at an endpoint that is not in the log */
 
-	uint64_t temporary_peer; /* the one connected peer that neither the log nor the file names; 0: none */
+	uint64_t temporary_peer; /* the one connected peer that is in neither the log nor the file; 0: none */
 	uint64_t temporary_since_us, temporary_heard_us;
 };
 
@@ -302,11 +313,11 @@ struct replica_sending {
 
 struct replica_taking {
 	void *snapshot;	      /* the state machine's handle; NULL: no snapshot is being taken */
-	size_t filled, taken; /* the bytes in replica->slice, and those of them that the storage has taken */
-	uint64_t next_us;     /* when the next slice may be produced */
+	size_t filled, taken; /* the bytes in replica->chunk, and how many of them the storage has accepted */
+	uint64_t next_us;     /* when the next chunk may be produced */
 	bool finishing;	      /* the storage has all bytes, and is making them durable */
 	uint64_t retry_us;
-	bool no_room; /* the last snapshot failed for lack of room, and that was logged */
+	bool no_room; /* the last snapshot failed for lack of space, and that was logged */
 	bool wanted;  /* a snapshot is due, whatever the size of the log */
 	uint64_t begun_index;
 	uint64_t known_index; /* this process has written or loaded the snapshot of this entry, so it is intact */
@@ -317,15 +328,15 @@ struct replica_receiving {
 	uint64_t index, term, total; /* index 0: none */
 	uint64_t from, leader_term;
 	uint64_t requested;  /* the snapshot file was requested up to this offset */
-	uint64_t retry_us;   /* an offer that arrives after this time shows that the requested pieces were lost */
+	uint64_t retry_us;   /* an offer that arrives after this time shows that the requested chunks were lost */
 	bool is_lost;	     /* such an offer has arrived */
-	uint64_t stalled_us; /* from this time on the transfer gives way to a newer snapshot; UINT64_MAX: pieces arrive */
+	uint64_t stalled_us; /* after this time a newer snapshot may replace the transfer; UINT64_MAX: chunks are arriving */
 };
 
 /* The snapshot that the state machine is loading, between its restore_begin and restore_end. */
 struct replica_load {
 	uint64_t index, term;		  /* index 0: none */
-	uint64_t fed_until, fed_checksum; /* the machine got the file up to this offset during the transfer; the file's checksum there */
+	uint64_t fed_until, fed_checksum; /* the file offset that the machine received during the transfer, and the checksum there */
 };
 
 /* The snapshot file that is open for loading. */
@@ -359,7 +370,7 @@ struct replica_inbound {
 
 struct replica_warnings {
 	uint64_t looked_us;
-	/* when the leader last announced its endpoint to this member, and the time before that; 0: never */
+	/* These are the times of the leader's last two endpoint announcements to this member, or 0. */
 	uint64_t unheard_us, unheard_before_us;
 	uint64_t duplicate, duplicate_logged_us;
 	uint64_t config_index, config_since_us;
@@ -370,8 +381,8 @@ enum replica_slow_cause { REPLICA_SLOW_DISK, REPLICA_SLOW_CPU, REPLICA_SLOW_LINK
 
 struct replica_slowness {
 	uint64_t until_us[REPLICA_SLOW_CAUSES]; /* when the episode of each cause ends */
-	uint64_t due_us;			/* when the last turn wanted the next one at the latest; 0: unknown */
-	uint64_t timeout_us;			/* the shortest election timeout that was in effect in the last turn */
+	uint64_t due_us;			/* the deadline that the last iteration set for the next one; 0: unknown */
+	uint64_t timeout_us;			/* the minimum election timeout that was in effect in the last iteration */
 	uint64_t commit, waits_since_us;	/* since when bulk data after this commit index has waited for a quorum */
 };
 
@@ -384,24 +395,24 @@ struct replicator {
 	struct storage *storage;
 	struct disk *disk; /* `storage` owns and frees the disk */
 	struct transport *transport;
-	struct replicator_machine machine; /* functions that the program does not know are NULL */
+	struct replicator_machine machine; /* functions that the program does not provide are NULL */
 	void *machine_arg;
 
 	uint64_t incarnation;
-	bool has_quarantined;	  /* damaged files were set aside, so this member must not found a cluster */
-	uint64_t promises_end_us; /* when the longer promises from before this start expire; 0: there are none */
+	bool has_quarantined;	  /* corrupted files were quarantined, so this member must not bootstrap a cluster */
+	uint64_t promises_end_us; /* when the longer lease grants from before this start expire; 0: there are none */
 
 	uint64_t identity; /* the cluster's identity; 0 until a configuration with it is known to be committed */
 	bool is_removed;
 	uint64_t followed_config_index;	    /* the configuration that the connections match; UINT64_MAX: they need an update */
-	uint64_t bootstrap_nonce;	    /* the nonce in a founder's hellos; a reply that echoes it is fresh */
-	struct replica_claim other_cluster; /* a member of another cluster with this name is heard */
-	struct replica_claim other_leader;  /* the leader of such a cluster is heard, and this cluster was not recovered from it */
+	uint64_t bootstrap_nonce;	    /* the nonce in the bootstrap member's hellos; a reply that echoes it is fresh */
+	struct replica_claim other_cluster; /* frames arrive from a member of another cluster with this name */
+	struct replica_claim other_leader;  /* frames arrive from the leader of such a cluster, which is not this cluster's origin */
 	bool is_fenced;			    /* the cluster was recovered without this member (members/fence.c) */
 	bool is_displaced;		    /* this member has started at another address than its log gives it, and may be a clone */
 	struct replica_peer peers[REPLICA_PEERS_MAX];
 
-	unsigned level;		 /* the feature level of the configuration in force */
+	unsigned level;		 /* the feature level of the configuration in effect */
 	unsigned heard_level;	 /* the cluster's feature level, as reported by a member with a newer log */
 	uint64_t level_check_us; /* when to check whether the feature level can rise; UINT64_MAX: never */
 
@@ -410,8 +421,8 @@ struct replicator {
 	uint64_t applied_ms; /* the time of the last applied entry */
 	enum replica_log_size {
 		REPLICA_LOG_FITS,
-		REPLICA_LOG_LONG,  /* a leader refuses proposals until the next snapshot is durable */
-		REPLICA_LOG_LIMIT, /* the log is so long that even a follower refuses new entries */
+		REPLICA_LOG_LONG,  /* a leader rejects proposals until the next snapshot is durable */
+		REPLICA_LOG_LIMIT, /* the log is so long that even a follower rejects new entries */
 	} log_size;
 	uint64_t snapshot_moved_us; /* when a snapshot last made progress, or entries began to wait for one */
 
@@ -419,11 +430,11 @@ struct replicator {
 	bool work_left;		  /* the event loop must call the replica again without waiting */
 	int failed;		  /* the error that stops the member; 0: none. See replica_process. */
 
-	/* The counters of status and metrics, and late_vote_us. status.c fills in the other fields when it is asked. */
+	/* These hold the counters of status and metrics, and late_vote_us. status.c fills in the other fields on demand. */
 	struct replicator_status counted;
 	struct replicator_metrics measured;
 
-	bool is_in_call;	       /* a call that finds this set comes from a function of the machine */
+	bool is_in_call;	       /* if this is set on entry, the caller is a callback of the state machine */
 	unsigned forks;		       /* replica_n_forks when this replica was made */
 	int epoll_fd, timer_fd;	       /* both descriptors are -1 in the simulator */
 	uint64_t armed_us;	       /* when the timer fires or has fired; UINT64_MAX: it is not armed */
@@ -462,10 +473,10 @@ struct replicator {
 	uint8_t chunk[REPLICA_SNAPSHOT_CHUNK];
 };
 
-/* Neither the threads of a replica nor its ZeroMQ sockets are there after a fork, and libzmq would wait for ever. */
+/* A fork copies neither the threads of a replica nor its ZeroMQ sockets, so libzmq would block forever in the child. */
 extern unsigned replica_n_forks;
 
-/* Returns -ECHILD or -EDEADLK if the program must not ask this replica for anything now, and otherwise 0. */
+/* Returns -ECHILD or -EDEADLK if the program must not call this replica now, and otherwise 0. */
 static inline int replica_check_caller(const struct replicator *replica)
 {
 	return replica->forks != replica_n_forks ? -ECHILD : replica->is_in_call ? -EDEADLK : 0;
@@ -477,11 +488,11 @@ static inline uint64_t replica_read_clock_us(const struct replicator *replica, c
 	return options->read_clock_us != NULL ? options->read_clock_us(replica->machine_arg, clock) : clock_us(clock);
 }
 
-/* Begins a call of the program, and reads the clocks that it needs. Returns 0, or the result with which the call must end. */
+/* Begins a call from the embedding program, and reads the clocks that it needs. Returns 0, or the error that the call must return. */
 int replica_enter(struct replicator *replica, bool needs_wall_clock) __attribute__((warn_unused_result));
 /* Sets the timer so that replicator_fd becomes readable at deadline_us at the latest; 0: at once. */
 void replica_arm_timer(struct replicator *replica, uint64_t deadline_us);
-/* Asks for the next turn at once. */
+/* Requests another event loop iteration at once. */
 void replica_wake(struct replicator *replica);
 
 /* Stops the member if `result` is a negative errno. */
@@ -524,7 +535,7 @@ const struct raft_config *replica_config_or_file(const struct replicator *replic
 /* The newest configuration that is known to be committed, or NULL. */
 const struct raft_config *replica_committed_config(const struct replicator *replica, uint64_t *ret_index);
 const struct raft_config_member *replica_find_member(const struct replicator *replica, uint64_t id);
-/* True if this member's data directory never belonged to a cluster, and has no term, entries or snapshot. */
+/* True if the data directory is uninitialised: it never belonged to a cluster, and has no term, entries or snapshot. */
 bool replica_is_blank(const struct replicator *replica);
 bool replica_is_bootstrap_member(const struct replicator *replica);
 /* The highest feature level that this member accepts for the cluster. */
@@ -532,14 +543,14 @@ unsigned replica_agreed_level(const struct replicator *replica);
 
 /* True if this member has data from before a recovery, and is fenced. Such a member serves no requests. */
 bool replica_is_fenced(const struct replicator *replica);
-/* True if this member must refuse reads and writes (README.md, "Several clusters with one name"). */
+/* True if this member must reject reads and writes (README.md, "Several clusters with one name"). */
 bool replica_is_suspended(const struct replicator *replica);
 
 /* Peers, and frames to them --------------------------------------------------------------------------- */
 
 /* Returns this member's state for the peer `id`, or NULL if there is none. The result is always NULL for this member's own id. */
 struct replica_peer *replica_find_peer(const struct replicator *replica, uint64_t id);
-/* True if the member is known to support the cluster's level. Others are sent no entries, snapshots or identity. */
+/* True if the member is known to support the cluster's feature level. Other members are sent no entries, snapshots or identity. */
 bool replica_knows_level(const struct replicator *replica, uint64_t id);
 /* Fills in the header. The term stays 0, because only the core knows when a term is durable and may be sent. */
 struct wire_message replica_wire_message(const struct replicator *replica, uint8_t type, uint64_t to);
@@ -566,7 +577,10 @@ struct replica_about {
 #define ABOUT_PEER(peer) ABOUT(0, peer)
 #define ABOUT_NOTHING ABOUT(0, 0)
 
-/* `level` is a syslog(3) priority, and `name` is from raft.catalog. The embedding program limits the rate of lines that last. */
+/*
+ * `level` is a syslog(3) priority, and `name` is an event of raft.catalog. `lasts` marks a persistent condition, whose lines the embedding
+ * program rate-limits.
+ */
 void replica_log_event(struct replicator *replica, struct replica_about about, bool lasts, int level, const char *name, const char *format,
 		       ...) __attribute__((format(printf, 6, 7)));
 #define replica_log(replica, ...) replica_log_event(replica, ABOUT_NOTHING, false, __VA_ARGS__)

@@ -1,6 +1,6 @@
 /*
- * The door: every frame from the transport enters here. classify_sender classifies the sender, and the table `verdicts` decides what
- * happens to the frame. README.md, "The door", has the same table with its reasons.
+ * Dispatches every frame that arrives from the transport. classify_sender determines the kind of sender, and the table `verdicts` decides
+ * what happens to the frame. README.md, "Inbound dispatch", has the same table with its reasons.
  */
 #include <syslog.h>
 
@@ -22,18 +22,18 @@ enum verdict {
 	ACCEPT, /* the frame goes to the function that handles its type */
 	DROP,	/* the frame is counted and otherwise ignored */
 	PROBE,	/* the frame only shows that its sender has a new data directory */
-	REJECT, /* the frame only shows that another cluster exists, which is told "not a member" */
+	REJECT, /* the frame only shows that another cluster exists; its sender gets "not a member" */
 };
 
 /* clang-format off */
 static const enum verdict verdicts[][PURPOSES] = {
-	/*                           greeting rejection request answer  clock   service */
-	[SENDER_MEMBER]          = { ACCEPT,    ACCEPT,     ACCEPT,   ACCEPT,   ACCEPT,   ACCEPT   },
-	[SENDER_INVITED]         = { ACCEPT,    ACCEPT,     ACCEPT,   ACCEPT,   ACCEPT,   ACCEPT   },
-	[SENDER_OTHER_DIRECTORY] = { ACCEPT,    ACCEPT,     ACCEPT,   PROBE,  ACCEPT,   DROP   },
-	[SENDER_LISTED]          = { ACCEPT,    ACCEPT,     ACCEPT,   ACCEPT,   ACCEPT,   DROP   },
-	[SENDER_UNKNOWN]        = { ACCEPT,    ACCEPT,     ACCEPT,   ACCEPT,   DROP,   DROP   },
-	[SENDER_OTHER_CLUSTER]   = { REJECT,  REJECT,   REJECT, REJECT, REJECT, REJECT },
+	/*                           greeting non-member request reply   clock   service */
+	[SENDER_MEMBER]          = { ACCEPT,  ACCEPT,    ACCEPT, ACCEPT, ACCEPT, ACCEPT },
+	[SENDER_INVITED]         = { ACCEPT,  ACCEPT,    ACCEPT, ACCEPT, ACCEPT, ACCEPT },
+	[SENDER_OTHER_DIRECTORY] = { ACCEPT,  ACCEPT,    ACCEPT, PROBE,  ACCEPT, DROP   },
+	[SENDER_LISTED]          = { ACCEPT,  ACCEPT,    ACCEPT, ACCEPT, ACCEPT, DROP   },
+	[SENDER_UNKNOWN]         = { ACCEPT,  ACCEPT,    ACCEPT, ACCEPT, DROP,   DROP   },
+	[SENDER_OTHER_CLUSTER]   = { REJECT,  REJECT,    REJECT, REJECT, REJECT, REJECT },
 };
 /* clang-format on */
 
@@ -60,14 +60,14 @@ static void classify_sender(const struct replicator *replica, struct replica_fra
 
 /* Frames that no correct member sends ----------------------------------------------------------------- */
 
-/* Closes a connection that was meant for another process. The sender then reconnects, and looks the host's name up again. */
+/* Closes a connection that was meant for another process. The sender then resolves the host name again and reconnects. */
 static void hang_up(struct replicator *replica, const struct transport_event *arrived)
 {
 	if (replica->transport->ops->hang_up != NULL && replica_is_due(replica, &replica->connections.hung_up_us, HANG_UP_US))
 		replica->transport->ops->hang_up(replica->transport, arrived->connection);
 }
 
-/* Logs the reason and returns false if the frame is damaged, is misaddressed, or came with another member's key. */
+/* Logs the reason and returns false if the frame is corrupted, is misaddressed, or came with another member's key. */
 static bool decode(struct replicator *replica, const struct transport_event *arrived, struct wire_message *ret_wire)
 {
 	int r = wire_decode(arrived->data, arrived->len, replica->entries, WIRE_ENTRIES_MAX, ret_wire);
@@ -82,13 +82,11 @@ static bool decode(struct replicator *replica, const struct transport_event *arr
 				    "ignored member %ju of another cluster: its raft.conf has the address of this member", from);
 	else if (from == self)
 		replica_log_lasting(replica, about, LOG_ERR, "bad-frame",
-				    "another process runs as member %ju, too: stop one of them. A copied machine "
-				    "needs an id of its own",
-				    from);
+				    "another process also runs as member %ju: stop one of them. A cloned machine needs its own id", from);
 	else if (ret_wire->to != self || from == RAFT_NO_MEMBER)
 		replica_log_lasting(replica, about, LOG_WARNING, "bad-frame",
-				    "ignored a frame from member %ju to member %ju: raft.conf on its host has the "
-				    "address of this member, %ju, for that one, or a host name still resolves to it",
+				    "ignored a frame from member %ju to member %ju: on the sender's host, raft.conf or a stale host name "
+				    "gives that member the address of this member, %ju",
 				    from, ret_wire->to, self);
 	else if (arrived->sender != 0 && arrived->sender != from)
 		replica_log_about(replica, ABOUT_PEER(arrived->sender), LOG_ERR, "wrong-sender",
@@ -137,10 +135,10 @@ static bool is_impossible(const struct replicator *replica, const struct wire_me
 
 static void log_impossible(struct replicator *replica, uint64_t from)
 {
-	replica_log_lasting(replica, ABOUT_PEER(from), LOG_WARNING, "bad-message", "ignored an impossible message from member %ju", from);
+	replica_log_lasting(replica, ABOUT_PEER(from), LOG_WARNING, "bad-message", "ignored an invalid message from member %ju", from);
 }
 
-/* Handles a message that the core has refused as impossible, or because its term is too far ahead. */
+/* Handles a message that the core has rejected as invalid, or because its term is too far ahead. */
 static void on_rejected_message(struct replicator *replica, const struct replica_frame *frame, const struct raft_message *message,
 				int result)
 {
@@ -150,32 +148,35 @@ static void on_rejected_message(struct replicator *replica, const struct replica
 	if (result == RAFT_E_INVALID && raft_contradicts(replica->core, message) &&
 	    replica_is_repeated(replica, &replica->inbound.contradiction, wire->from))
 		replica_log_lasting(replica, ABOUT_PEER(wire->from), LOG_CRIT, "bad-message",
-				    "member %ju leads this cluster with entries that contradict committed ones: data "
-				    "directories were copied or rolled back, or a member is faulty. Stop the member "
-				    "that the others do not follow, put its data directory away and start it again",
+				    "member %ju leads this cluster with entries that contradict committed ones: data directories were "
+				    "copied or rolled back, or a member is faulty. Stop the member that the others do not follow, move its "
+				    "data directory aside and start it again",
 				    wire->from);
 	else if (result == RAFT_E_INVALID)
 		log_impossible(replica, wire->from);
 	else if (replica_is_due(replica, &replica->inbound.far_term_logged_us, FAR_TERM_LOG_US))
 		replica_log_lasting(replica, ABOUT_PEER(wire->from), LOG_ERR, "far-term",
-				    "ignored member %ju: it is at term %ju, this member at term %ju, and no "
-				    "elections lead from one to the other. Stop the one that the other members do not "
-				    "follow, put its data directory away and start it again",
+				    "ignored member %ju: its term %ju is implausibly far ahead of this member's (%ju). Stop the member "
+				    "that the others do not follow, move its data directory aside and start it again",
 				    wire->from, wire->term, replica_term(replica));
 }
 
 /* Handling admitted frames ---------------------------------------------------------------------------- */
 
-/* A blank member has no term to compare with. It accepts a very high term once the leader has repeated it, because clusters of older
- * releases have really reached such terms. */
+/*
+ * An uninitialised member has no term to compare with. It accepts a very high term once the leader has repeated it, because clusters of
+ * older releases have really reached such terms.
+ */
 static bool doubts_term(struct replicator *replica, const struct wire_message *append)
 {
 	return append->term > RAFT_TERMS_AHEAD_MAX && replica_is_blank(replica) &&
 	       !replica_is_repeated(replica, &replica->inbound.far_term, append->from);
 }
 
-/* Passes a Raft message to the core. If the disk has no room for the resulting write, the message is dropped and the sender retries.
- * Heartbeats cause no write, so a member with a full disk still hears its leader. */
+/*
+ * Passes a Raft message to the core. If the disk has no space for the resulting write, the message is dropped and the sender retries.
+ * Heartbeats cause no write, so a member with a full disk still follows its leader.
+ */
 static void on_raft_message(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
@@ -262,7 +263,7 @@ static void dispatch(struct replicator *replica, const struct transport_event *a
 		return;
 	}
 	if (frame.is_inferred && frame.sender == SENDER_OTHER_CLUSTER && wire->type == WIRE_APPEND)
-		replica->counted.bad_frames++; /* a contradiction is an impossible message, with or without an identity */
+		replica->counted.bad_frames++; /* a contradiction is an invalid message, with or without an identity */
 	else
 		replica->measured.stale_frames++;
 	if (verdict == REJECT)
@@ -286,7 +287,7 @@ static void on_connection_event(struct replicator *replica, const struct transpo
 	case TRANSPORT_PEER_UP:
 		replica_log_about(replica, about, LOG_DEBUG, "peer-up", "connected to member %ju", id);
 		replica_send_first_hello(replica, id);
-		/* A removed member whose key was removed, too, cannot connect to ask. But it still accepts connections. */
+		/* A removed member whose credential was also removed cannot connect to find out, but it still accepts connections. */
 		replica_notify_if_non_member(replica, id);
 		replica_notify_core(replica, &(struct raft_event){.type = RAFT_EVENT_PEER_UP, .peer = id});
 		break;
@@ -298,26 +299,26 @@ static void on_connection_event(struct replicator *replica, const struct transpo
 		break;
 	case TRANSPORT_PEER_UNKNOWN_HOST:
 		replica_log_lasting(replica, about, LOG_WARNING, "unreachable",
-				    "cannot connect to member %ju at %s: its host's name cannot be looked up; trying again", id,
+				    "cannot connect to member %ju at %s: its host name cannot be resolved; retrying", id,
 				    peer != NULL ? peer->endpoints[peer->source] : "its endpoint");
 		break;
 	case TRANSPORT_PEER_REFUSED:
-		replica_log_lasting(replica, about, LOG_WARNING, "refused-by-member", "member %ju refuses the connection: %s", id,
-				    event->refusal == TRANSPORT_REFUSAL_KEY
-					    ? "it does not accept this member's key. Run 'raftctl member list' on its host. If "
-					      "this member is not in the list, it was removed: disable its unit. Otherwise make "
-					      "that member accept the key"
-					    : "only one of the two ports uses keys, or the two hosts have different cluster keys");
+		replica_log_lasting(
+			replica, about, LOG_WARNING, "refused-by-member", "member %ju rejects the connection: %s", id,
+			event->refusal == TRANSPORT_REFUSAL_KEY
+				? "it does not accept this member's key. Run 'raftctl member list' on its host. If this member is not in "
+				  "the list, it was removed: disable its unit. Otherwise authorize this member's key there"
+				: "only one of the two ports uses keys, or the two hosts have different cluster keys");
 		break;
 	case TRANSPORT_KEY_REMOVED:
 		replica_log(replica, LOG_NOTICE, "refused-key", "closed the connection of a member at %s: its key %s was removed",
 			    event->address, event->text);
 		break;
 	case TRANSPORT_STRANGER_CLOSED:
-		replica_log(replica, LOG_WARNING, "refused-handshake", "closed a connection from %s in its handshake: %s", event->address,
-			    event->text);
+		replica_log(replica, LOG_WARNING, "refused-handshake", "closed a connection from %s during its handshake: %s",
+			    event->address, event->text);
 		break;
-	case TRANSPORT_OVERFULL: /* only at the port for clients */
+	case TRANSPORT_OVERFULL: /* this event occurs only on the client port */
 		break;
 	}
 }

@@ -54,17 +54,17 @@ const char *replicator_result_name(int result)
 		[REPLICATOR_E_UNKNOWN] = "outcome unknown",
 		[REPLICATOR_E_LOST] = "leadership lost",
 		[REPLICATOR_E_TARGET] = "no such voter",
-		[REPLICATOR_E_CONFIG] = "wrong configuration",
-		[REPLICATOR_E_DAMAGED] = "damaged data",
+		[REPLICATOR_E_CONFIG] = "invalid configuration",
+		[REPLICATOR_E_DAMAGED] = "corrupted data",
 		[REPLICATOR_E_CLUSTER] = "wrong cluster",
-		[REPLICATOR_E_PENDING] = "another change is under way",
-		[REPLICATOR_E_MEMBERSHIP] = "impossible change of the membership",
+		[REPLICATOR_E_PENDING] = "another change is in progress",
+		[REPLICATOR_E_MEMBERSHIP] = "invalid membership change",
 		[REPLICATOR_E_STALE] = "the membership has changed meanwhile",
 		[REPLICATOR_E_REMOVED] = "removed from the cluster",
 		[REPLICATOR_E_DIVERGED] = "diverged state",
 		[REPLICATOR_E_LEVEL] = "a newer version is needed",
 		[REPLICATOR_E_APPLIED] = "applied within a snapshot",
-		[REPLICATOR_E_TIMEOUT] = "no leader served it in time",
+		[REPLICATOR_E_TIMEOUT] = "no leader served the request in time",
 	};
 
 	if (result == -EDEADLK)
@@ -101,16 +101,15 @@ static const char *check_struct(const struct replicator_config *given)
 		return "size: set it to sizeof(struct replicator_config), and use a library that is not older than the "
 		       "header";
 	if (!is_value(given->cluster))
-		return "cluster: wanted is a name of letters, digits, '-', '_' and '.'";
+		return "cluster: expected a name of letters, digits, '-', '_' and '.'";
 	if (given->directory == NULL || given->directory[0] == '\0' || strlen(given->directory) > CONFIG_PATH_MAX)
-		return "directory: wanted is the path of this member's data directory";
+		return "directory: expected the path of this member's data directory";
 	if (given->members == NULL || given->n_members == 0 || given->n_members > RAFT_MEMBERS_MAX)
-		return "members: wanted are 1 to 15";
+		return "members: expected 1 to 15 members";
 	for (unsigned k = 0; k < given->n_members; k++) {
 		const struct replicator_address *member = &given->members[k];
 		if (!is_value(member->peer) || (member->client != NULL && !is_value(member->client)))
-			return "members: an endpoint is missing or has quotes or line ends; wanted is one like "
-			       "tcp://host:7401";
+			return "members: an endpoint is missing or contains quotes or line breaks; expected one like tcp://host:7401";
 		is_member |= member->id == given->id;
 	}
 	return is_member ? NULL : "id: none of the members has this id";
@@ -166,8 +165,8 @@ static int read_struct(const struct replicator_config *given, struct config *ret
 		return REPLICATOR_E_CONFIG;
 	if (given->keys == NULL && !given->open_to_network && !is_on_this_host(ret_config))
 		return fail_with(REPLICATOR_E_CONFIG,
-				 "keys: members on other hosts need keys. To let everybody who reaches the "
-				 "endpoints act as a member, set open_to_network",
+				 "keys: members on other hosts need keys. To let anyone who can reach the endpoints act as a member, set "
+				 "open_to_network",
 				 message);
 	for (unsigned k = 0; k < ret_config->n_members; k++)
 		if (ret_config->members[k].id == given->id)
@@ -293,14 +292,13 @@ static int open_descriptors(struct replicator *replica)
 static const char *copy_machine(struct replicator_machine *machine, const struct replicator_machine *given)
 {
 	if (given->size < REPLICA_MACHINE_SIZE_0_1 || given->size > sizeof *machine)
-		return "the state machine's size is none of this library: set it to sizeof(struct "
-		       "replicator_machine), and use a library that is not older than the header";
+		return "the state machine's size is unknown to this library: set it to sizeof(struct replicator_machine), and use a "
+		       "library that is not older than the header";
 	memcpy(machine, given, given->size);
 	int n_writing = !!machine->snapshot_take + !!machine->snapshot_read + !!machine->snapshot_free;
 	int n_loading = !!machine->restore_begin + !!machine->restore_feed + !!machine->restore_end;
 	if (!machine->apply || !machine->dropped || !machine->readable || !machine->unreadable || !machine->log)
-		return "the state machine lacks one of the functions that every machine has: apply, dropped, readable, "
-		       "unreadable, log";
+		return "the state machine lacks one of the required functions: apply, dropped, readable, unreadable, log";
 	if (n_writing % 3 != 0)
 		return "the state machine has only some of snapshot_take, snapshot_read and snapshot_free: it needs "
 		       "all or none";
@@ -440,7 +438,7 @@ int replicator_fd(const struct replicator *replica)
 
 static void report_slow_turn(struct replicator *replica, uint64_t took_us)
 {
-	static const char advice[] = "Other members hear nothing meanwhile, and may elect another leader";
+	static const char advice[] = "The other members get no messages during that time, and may elect another leader";
 	uint64_t tenths = (took_us + 50000) / 100000, last = replica->applied;
 	if (replica->requests.n_applied_in_turn > 0)
 		replica_log_lasting(replica, ABOUT_ENTRY(last), LOG_WARNING, "slow-turn",
@@ -463,9 +461,9 @@ int replicator_process(struct replicator *replica)
 		return r;
 	uint64_t now = replica->now_us;
 	if (replica->port_keys != NULL && key_guard_take_refused(replica->port_keys->guard, now, &refused))
-		replica_log(replica, LOG_WARNING, "refused-key", "refused a connection from %s to the members' port: key %s %s",
+		replica_log(replica, LOG_WARNING, "refused-key", "rejected a connection from %s to the peer port: key %s %s",
 			    refused.address, key_format(&refused.key, text),
-			    refused.has_line ? "is not a member's" : "is not in the list of access keys");
+			    refused.has_line ? "does not belong to a member" : "is not an authorized credential");
 	r = replica_process(replica, now, replica->wall_ms);
 	if (r != 0)
 		return r;

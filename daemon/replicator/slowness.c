@@ -1,5 +1,5 @@
 /*
- * Names the cause when this member is slower than its election timeout: its disk, its CPU or its links. The journal gets one line for
+ * Reports the cause when this member is slower than its election timeout: its disk, its CPU or its links. The journal gets one line for
  * each episode, and status.c reports the causes while the episode lasts. No decision depends on them.
  */
 #include "daemon/replicator/entries/entries.h"

@@ -32,13 +32,12 @@ static int begin_promises(struct replicator *replica, char *message)
 	if (r == -EBADMSG)
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX,
 			       "the file \"" PROMISE_FILE
-			       "\" in the data directory is damaged; it says how long this member "
-			       "must not vote after a start. " PROMISE_REMEDY);
+			       "\" in the data directory is corrupted; it records how long this member must not vote after a start. " PROMISE_REMEDY);
 	else if (r < 0)
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX,
 			       "cannot read or write the file \"" PROMISE_FILE "\" in the data directory: %s%s",
 			       strerror(-r),
-			       r == -EIO ? ". If the error stays, the file is damaged. " PROMISE_REMEDY : "");
+			       r == -EIO ? ". If the error persists, the file is corrupted. " PROMISE_REMEDY : "");
 	if (r == 0 && options->promised_us > options->promise_us)
 		replica->promises_end_us = replica->now_us + options->promised_us;
 	return r;
@@ -108,7 +107,7 @@ static int recover_entries(struct replicator *replica, const struct storage_stat
 		if (r != 0) {
 			(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot read entry %ju of the log: %s", index,
 				       r == STORAGE_E_VERSION ? "a newer version wrote it; install that version again"
-				       : r > 0		      ? "it is damaged"
+				       : r > 0		      ? "it is corrupted"
 							      : strerror(-r));
 			return r > 0 && r != STORAGE_E_VERSION ? REPLICATOR_E_DAMAGED : result_from_storage(r);
 		}
@@ -124,8 +123,8 @@ static void log_healed(struct replicator *replica, const struct storage_state *s
 {
 	if (state->healed[0] != '\0')
 		replica_log(replica, LOG_CRIT, "damaged", "%s%s", state->healed,
-			    state->gave_up ? ". This member rejoins as a new one. Delete the files that were set aside "
-					     "when you no longer need them"
+			    state->gave_up ? ". This member rejoins as a new member. Delete the quarantined files when you no longer need "
+					     "them"
 					   : "");
 }
 
@@ -133,7 +132,7 @@ static void log_healed(struct replicator *replica, const struct storage_state *s
 static void log_repairs(struct replicator *replica, const struct storage_state *state)
 {
 	if (state->torn_bytes > 0)
-		replica_log(replica, LOG_WARNING, "torn-tail", "cut off %ju bytes of an incomplete write: %s", state->torn_bytes,
+		replica_log(replica, LOG_WARNING, "torn-tail", "truncated %ju bytes of an incomplete write: %s", state->torn_bytes,
 			    state->torn_where);
 	log_healed(replica, state);
 }

@@ -1,30 +1,32 @@
-/* The group "turn": a replica as a deterministic machine. replicator.c runs it in a real process. The simulator runs the same object code,
- * and hands in disk, transport, clocks and randomness. */
+/*
+ * The group "turn" runs one event loop iteration of a replica, as a deterministic machine. replicator.c runs it in a real process. The
+ * simulator runs the same object code, and supplies the disk, the transport, the clocks and the randomness.
+ */
 #ifndef RAFT_KV_DAEMON_REPLICATOR_TURN_H
 #define RAFT_KV_DAEMON_REPLICATOR_TURN_H
 
 #include "daemon/replicator/common.h"
 
-/* Takes over disk and transport, whatever the result. Results as replicator_new. */
+/* Takes ownership of `disk` and `transport`, even on failure. The results are those of replicator_new. */
 int replica_open(const struct replica_options *options, struct disk *disk, struct transport *transport,
 		 const struct replicator_machine *machine, void *arg, struct replicator **ret_replica, char *message)
 	__attribute__((warn_unused_result));
 struct replicator *replica_free(struct replicator *replica);
-/* Called before the member stops. If the promises from before its start are over, the directory forgets them. */
+/* Call this before the member stops. If the lease grants from before its start have expired, it removes them from the directory. */
 void replica_end_promises(struct replicator *replica, uint64_t now_us);
-/* Does all that is due at now_us. wall_ms: the wall clock, for the time in entries. Results as replicator_process. */
+/* Does all work that is due at now_us. wall_ms is the wall clock, for timestamps of entries. Results are as for replicator_process. */
 int replica_process(struct replicator *replica, uint64_t now_us, uint64_t wall_ms) __attribute__((warn_unused_result));
-/* When replica_process must be called next at the latest; now or earlier: there is work left. */
+/* Returns the deadline for the next call of replica_process. A deadline that has passed means that work is left. */
 uint64_t replica_deadline_us(const struct replicator *replica);
 void replica_receive(struct replicator *replica);
 
-/* warnings.c. Only status.c asks for its findings ------------------------------------------------------ */
+/* warnings.c, whose findings only status.c reads -------------------------------------------------------- */
 
 void replica_tick_warnings(struct replicator *replica);
 void replica_note_unheard(struct replicator *replica, const struct wire_message *announcement);
 void replica_note_connection(struct replicator *replica, struct replica_peer *peer, const struct transport_event *arrived);
 struct replicator_follower replica_see_follower(const struct replicator *replica, const struct raft_progress *progress, uint64_t now_us);
-/* True if the leader gets no answers from this member. */
+/* True if this member's replies do not reach the leader. */
 bool replica_is_unheard(const struct replicator *replica);
 /* The id of a member that runs as two processes, or 0. */
 uint64_t replica_duplicate(const struct replicator *replica);

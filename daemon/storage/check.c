@@ -110,9 +110,9 @@ static int take_up(struct walk *walk, const struct file *file, uint64_t offset, 
 	if (log_index_reserve_terms(terms, 1) < 0)
 		return -ENOMEM;
 	if (follows && joint->index > walk->last_index)
-		damage(walk, file->name, offset, "continues a longer log than there is");
+		damage(walk, file->name, offset, "starts after the end of the preceding log");
 	else if (follows && within && term != joint->term && (term > 0 || joint->index == 0))
-		damage(walk, file->name, offset, "continues another log than there is");
+		damage(walk, file->name, offset, "does not match the preceding log");
 	if (follows && within && term == joint->term)
 		log_index_cut(terms, joint->index);
 	else
@@ -178,12 +178,12 @@ static int walk_records(struct walk *walk, const struct file *file, bool last)
 			damage(walk, file->name, offset,
 			       "was written by a newer version: check it with that version's raftctl");
 		else if (next < file->size)
-			damage(walk, file->name, offset, "no valid record here, though there are later ones");
+			damage(walk, file->name, offset, "the record is invalid, but valid records follow it");
 		else if (last && recovery_cannot_read(&walk->recovery, file, offset,
 						      seen == SEEN_BROKEN ? record.length : FORMAT_SECTOR))
-			damage(walk, file->name, offset, "the disk cannot read this place");
+			damage(walk, file->name, offset, "the disk cannot read this offset");
 		else if (last && seen == SEEN_BROKEN)
-			note(walk, file->name, offset, "a record that was never completed; the next start cuts it");
+			note(walk, file->name, offset, "the record is incomplete (a torn tail); the next start truncates it");
 		if (next < file->size)
 			walk->has_chain = false;
 		offset = next;
@@ -201,13 +201,13 @@ static int follow_header(struct walk *walk, const struct file *file, const struc
 				    .term = segment->base_term,
 				    .anew = segment->reset || !walk->has_identity};
 	if (segment->sequence != file->number)
-		damage(walk, file->name, 0, "holds another segment's header");
+		damage(walk, file->name, 0, "contains the header of another segment");
 	else if (segment->segment_size != file->size)
-		damage(walk, file->name, file->size, "has not the size that its header says");
+		damage(walk, file->name, file->size, "does not have the size that its header states");
 	if (walk->has_identity && (segment->identity.cluster_id != walk->identity.cluster_id ||
 				   segment->identity.member_id != walk->identity.member_id ||
 				   segment->identity.incarnation != walk->identity.incarnation)) {
-		damage(walk, file->name, 0, "belongs to another life, member or cluster than the segments before it");
+		damage(walk, file->name, 0, "belongs to another incarnation, member or cluster than the segments before it");
 		*ret_readable = false;
 		return 0;
 	}
@@ -215,7 +215,7 @@ static int follow_header(struct walk *walk, const struct file *file, const struc
 		walk->has_chain && segment->prev_flush == walk->flush && segment->prev_checksum == walk->checksum;
 	if (walk->has_chain && !chained)
 		damage(walk, walk->file->name, walk->offset,
-		       "no valid record here, though a later segment says there was one");
+		       "the record is invalid, but a later segment shows that it was written");
 	walk->identity = segment->identity;
 	walk->has_identity = true;
 	walk->flush = segment->prev_flush;
@@ -283,7 +283,7 @@ static int check_snapshot(struct walk *walk, const struct file *file, struct new
 	if (verdict.result != 0)
 		damage(walk, file->name, verdict.parser.chain.offset, verdict.what);
 	else if (header->index != file->number)
-		damage(walk, file->name, 0, "holds another snapshot");
+		damage(walk, file->name, 0, "contains a different snapshot than its name says");
 	else if (walk->has_identity && header->cluster_id != walk->identity.cluster_id)
 		damage(walk, file->name, 0, "belongs to another cluster");
 	else {
@@ -302,7 +302,7 @@ static void follow_snapshot(struct walk *walk, const struct newest *newest)
 	    (within && log_index_term(&walk->recovery.storage->index, newest->index) == newest->term))
 		return;
 	note(walk, newest->file->name, newest->file->size,
-	     "the log does not lead to this snapshot; the next start begins it anew behind");
+	     "the log does not lead to this snapshot; the next start resets the log to begin after it");
 	walk->base_index = walk->last_index = newest->index;
 }
 
@@ -313,8 +313,7 @@ static void miss_segments(struct walk *walk)
 	for (size_t i = files->count; i-- > 0;)
 		if (files->items[i].kind == FILE_SNAPSHOT) {
 			damage(walk, files->items[i].name, 0,
-			       "exists, but no segment: the log is lost, and with it what the member promised to the "
-			       "others");
+			       "exists without any segment: the log is lost, including the member's term, vote and acknowledged entries");
 			return;
 		}
 }
@@ -334,7 +333,7 @@ static int walk_files(struct walk *walk)
 			r = check_snapshot(walk, file, &newest);
 			break;
 		case FILE_PART:
-			note(walk, file->name, file->size, "a snapshot that is being received");
+			note(walk, file->name, file->size, "is a snapshot that is being received");
 			break;
 		case FILE_TEMPORARY:
 			note(walk, file->name, file->size, "was not finished; the next start removes it");
@@ -352,7 +351,7 @@ static int walk_files(struct walk *walk)
 		miss_segments(walk);
 	if (r == 0 && walk->has_identity && walk->base_index > newest.index)
 		damage(walk, files->items[0].name, 0,
-		       "the log begins later than any good snapshot reaches: entries are missing");
+		       "the log begins after the newest valid snapshot: entries are missing");
 	else if (r == 0 && walk->check->damages == 0)
 		follow_snapshot(walk, &newest);
 	return r;
@@ -372,7 +371,7 @@ int storage_check(struct disk *disk, struct storage_check *check)
 		r = recovery_list_files(disk, &walk->recovery.files);
 	}
 	if (r == 0 && walk->recovery.files.no_file[0] != '\0')
-		damage(walk, walk->recovery.files.no_file, 0, "is no regular file");
+		damage(walk, walk->recovery.files.no_file, 0, "is not a regular file");
 	if (r == 0)
 		r = walk_files(walk);
 	if (r == 0) {

@@ -94,7 +94,7 @@ int storage_open(struct disk *disk, const struct storage_options *options, struc
 	ret_message[0] = '\0';
 	if (options->incarnation == 0 || options->segment_size % FORMAT_PAGE != 0 ||
 	    options->segment_size < SEGMENT_SIZE_LEAST || options->segment_size > STORAGE_SEGMENT_SIZE_MAX) {
-		(void)snprintf(ret_message, STORAGE_MESSAGE_MAX, "impossible options for the log");
+		(void)snprintf(ret_message, STORAGE_MESSAGE_MAX, "invalid options for the log");
 		return -EINVAL;
 	}
 	/* Whatever is not as usual is judged by a complete look at the directory. */

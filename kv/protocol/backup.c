@@ -24,9 +24,9 @@ const char *kv_backup_result_name(int result)
 	static const char *const names[] = {
 		[KV_BACKUP_OK] = "a backup",
 		[KV_BACKUP_SHORT] = "too short to be a backup",
-		[KV_BACKUP_MAGIC] = "not a backup of raftctl",
-		[KV_BACKUP_BAD_VERSION] = "of a newer version than this raftctl knows",
-		[KV_BACKUP_DAMAGED] = "damaged: its bytes are not those that were written",
+		[KV_BACKUP_MAGIC] = "not a raftctl backup",
+		[KV_BACKUP_BAD_VERSION] = "from a newer version than this raftctl supports",
+		[KV_BACKUP_DAMAGED] = "corrupted: its content has changed since it was written",
 	};
 
 	_Static_assert(sizeof(names) / sizeof(names[0]) == KV_BACKUP_DAMAGED + 1, "each has a name");

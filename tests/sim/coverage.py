@@ -100,7 +100,7 @@ REASONS += [
     (TOO_MUCH_HERE, "daemon/storage/recovery/recovery_repair.c", "adopt_spare", "return false"),  # spare files, or numbers of them
     (TOO_MUCH_HERE, "daemon/replicator/inbound.c", "replica_receive", r"work_left = true|return;"),  # 256 frames in one turn
     ("the simulated disk finishes writes between turns", "daemon/replicator/replica.c", "flush", "work_left = true"),
-    (NOT_ASKED_OF_LOG, "daemon/storage/storage.c", "storage_open|check_write|append_reset|storage_read|storage_compact", r"EINVAL|impossible options|E_COMPACTED|return 0;|append.cut = write->truncate_from"),
+    (NOT_ASKED_OF_LOG, "daemon/storage/storage.c", "storage_open|check_write|append_reset|storage_read|storage_compact", r"EINVAL|invalid options|E_COMPACTED|return 0;|append.cut = write->truncate_from"),
     (NOT_ASKED_OF_LOG, "daemon/storage/storage.c", "append_reset|storage_append", "E_FULL"),  # it asks for room first
     (NOT_ASKED_OF_LOG, "daemon/storage/snapshots/snapshot_output.c", "check_begin|check_filling|storage_snapshot_begin|storage_receive_write", "EINVAL|E_BUSY"),
     ("raftctl reads a stopped member's log", "daemon/storage/storage.c", "storage_process", "return 0;"),
@@ -130,7 +130,7 @@ REASONS += [
     (SELDOM, "daemon/storage/log/flush.c", "plan", "return 0;"),  # no spare file, and the record just fits
     (SELDOM, "daemon/storage/recovery/recovery_repair.c", "adopt_part", "return 0;"),  # a part that does not begin like one
     (SELDOM, "daemon/storage/check.c", "check_snapshot", "belongs to another cluster"),
-    ("a simulated directory holds nothing but files", "daemon/storage/", "visit_file|refuse_no_file|recovery_run|storage_check", "no_file|FILE_TEMPORARY|is no regular file"),
+    ("a simulated directory holds nothing but files", "daemon/storage/", "visit_file|refuse_no_file|recovery_run|storage_check", "no_file|FILE_TEMPORARY|is not a regular file"),
     (NONSENSE, "daemon/raft/config_codec.c", "raft_config_decode", "E_FORMAT"),  # bytes behind the last member
     (NO_MEMORY, "daemon/storage/log/flush.c", "flush_submit", "retry_memory_us"),
     (NO_MEMORY, "daemon/replicator/snapshots/install.c", "give_up", "wait_after"),

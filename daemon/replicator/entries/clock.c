@@ -1,6 +1,6 @@
 /*
- * The time in log entries: milliseconds since 1970, from one clock for the whole cluster. A new leader continues from the last time that it
- * heard, by its monotonic clock. ../README.md, "The time of entries", has the rules.
+ * Keeps the time of log entries, in milliseconds since 1970, from one clock for the whole cluster. A new leader continues from the last
+ * time that it received, by its monotonic clock. ../README.md, "The time of entries", has the rules.
  */
 #include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
@@ -122,16 +122,18 @@ void replica_clock_receive(struct replicator *replica, const struct wire_message
 
 /* Counting wall clocks -------------------------------------------------------------------------------- */
 
-/* The result of reading the members' wall clocks is a range of times. It begins at the latest time that a majority of clocks has
- * reached, and ends at the earliest time that a majority has not passed. A minority of wrong clocks can widen the range, but the true
- * time stays within it. A median would be unsafe: if three of five members answer, two of the three readings may be wrong. */
+/*
+ * The result of reading the members' wall clocks is a range of times. It begins at the latest time that a majority of clocks has reached,
+ * and ends at the earliest time that a majority has not passed. A minority of wrong clocks can widen the range, but the true time stays
+ * within it. A median would be unsafe: if three of five members reply, two of the three readings may be wrong.
+ */
 
 struct tally {
 	bool has_majority;
 	bool is_clear;	     /* further clock readings would hardly narrow the range from earliest_ms to latest_ms */
 	bool counts_joining; /* members that are still joining count too */
-	unsigned n_old;	     /* the number of members whose program is too old to answer a clock poll */
-	bool needs_old;	     /* too many members run a program that cannot answer a clock poll, so the other members are not a majority */
+	unsigned n_old;	     /* the number of members whose program is too old for clock polls */
+	bool needs_old;	     /* the members that support clock polls are not a majority */
 	uint64_t earliest_ms, latest_ms;
 	uint64_t known_ms; /* the latest cluster time that another member reports; 0: none */
 };
@@ -212,7 +214,7 @@ uint64_t replica_poll_majority_ms(const struct replicator *replica)
 	return is_fresh(replica, replica->poll.majority.at_us) ? running_ms(replica, replica->poll.majority) : 0;
 }
 
-/* Asking for wall clocks, and answering --------------------------------------------------------------- */
+/* Clock queries and replies ----------------------------------------------------------------------------- */
 
 /* Until the cluster reaches RAFT_LEVEL_MAJORITY_TIME, only members that support that level are asked for their clocks. */
 static void send_queries(struct replicator *replica)
@@ -324,7 +326,7 @@ uint64_t replica_clock_stamp(struct replicator *replica, uint64_t index, const s
 		begin_term(replica, index);
 	if (replica->level < RAFT_LEVEL_CLOCK || (before != NULL && before->level >= RAFT_LEVEL_CLOCK))
 		return replica_clock_now_ms(replica);
-	/* This entry starts the shared clock. The time may jump back here, which is harmless because no key has a deadline yet. */
+	/* This entry starts the shared clock. The time may jump back here, which is harmless because no key has a TTL yet. */
 	replica->clock.state = REPLICA_TIME_KNOWN;
 	struct tally tally = count_clocks(replica);
 	set(replica, has_steps(replica) && tally.has_majority ? tally.earliest_ms : replica->wall_ms);
@@ -366,7 +368,7 @@ static void start_time(struct replicator *replica, const struct tally *tally)
 	else if (waits && own_ms != 0 && own_ms < PLAUSIBLE_MS && time_ms >= PLAUSIBLE_MS)
 		time_ms = own_ms; /* the log is from a clock that was never set; following the clocks would skip decades */
 	start(replica, REPLICA_TIME_KNOWN, max_u64(time_ms, own_ms));
-	replica->poll.due_us = replica->now_us; /* the next poll tells the followers the new time */
+	replica->poll.due_us = replica->now_us; /* the next poll sends the new time to the followers */
 }
 
 static void find_time(struct replicator *replica, const struct tally *tally)
@@ -396,8 +398,10 @@ static void follow_majority(struct replicator *replica, const struct tally *tall
 	slew(replica, time_ms);
 }
 
-/* The leader polls clocks only after its first entry is committed. A majority then has the same log as the leader, so the cluster times
- * that those members report are usable. */
+/*
+ * The leader polls clocks only after its first entry is committed. A quorum then has the same log as the leader, so the cluster times that
+ * those members report are usable.
+ */
 static bool is_polling(const struct replicator *replica)
 {
 	if (!replica_leads(replica) || replica->level < RAFT_LEVEL_CLOCK)

@@ -1,4 +1,7 @@
-/* Compares the states of the members (docs/invariants.md, rule 6). ../README.md, "Comparing states", has the rules. */
+/*
+ * Checks that the members' states are consistent, by comparing state hashes at checkpoints (docs/invariants.md, rule 6). ../README.md,
+ * "Comparing states", has the rules.
+ */
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
@@ -7,11 +10,11 @@
 #include <stdlib.h>
 #include <syslog.h>
 
-#define COMPARISON_US 5000000u /* how long answers are waited for */
+#define COMPARISON_US 5000000u /* how long the leader waits for replies */
 #define HASHES_KEPT 65536u
 #define REMEDY                                                                                                                             \
-	"This member stops and serves nothing. If the others have a leader, put the data directory of "                                    \
-	"this member away and start it: it copies the data from them"
+	"This member stops. If the others have a leader, move this member's data directory aside and start it again, so that it copies "   \
+	"their data"
 
 struct replica_every_entry {
 	uint64_t first, end;		/* the hashes of entries first … end - 1 are kept */
@@ -24,7 +27,7 @@ static size_t slot_of(const struct replicator *replica, uint64_t index)
 	return index / replica->options.checkpoint_entries % REPLICA_CHECKPOINTS;
 }
 
-/* The hash as of that entry; NULL: it is no longer, or not yet, known. */
+/* Returns the state hash after that entry, or NULL if it is no longer or not yet known. */
 static const uint64_t *find_hash(const struct replicator *replica, uint64_t index)
 {
 	const struct replica_checkpoint *checkpoint = &replica->divergence.ring[slot_of(replica, index)];
@@ -43,7 +46,7 @@ static void send_checkpoint(struct replicator *replica, uint64_t to, uint64_t te
 
 /* Members ---------------------------------------------------------------------------------------------- */
 
-/* Answers the leader's question once its entry is applied. */
+/* Replies to the leader's query once the queried entry is applied. */
 static void reply_if_applied(struct replicator *replica)
 {
 	struct replica_divergence *divergence = &replica->divergence;
@@ -87,7 +90,7 @@ static void on_verdict(struct replicator *replica, const struct wire_message *wi
 		return;
 	replica_log(replica, LOG_CRIT, "diverged", "the state after entry %ju has hash %016jx here, but %016jx %s. " REMEDY,
 		    wire->checkpoint.index, *hash, wire->checkpoint.hash,
-		    wire->checkpoint.majority ? "on most voters" : "on the leader; no majority of the voters agrees on a hash");
+		    wire->checkpoint.majority ? "on a quorum of the voters" : "on the leader; no quorum agrees on a hash");
 	replica->failed = REPLICATOR_E_DIVERGED;
 }
 
@@ -95,9 +98,11 @@ static void on_query(struct replicator *replica, const struct wire_message *wire
 {
 	struct replica_divergence *divergence = &replica->divergence;
 	if (wire->checkpoint.index % replica->options.checkpoint_entries != 0)
-		return; /* the leader has other checkpoints */
-	/* Keep the older question, because under load the newest entry would never be reached. A question about an earlier entry replaces
-	 * it, in case its index was wrong. */
+		return; /* the leader uses another checkpoint interval */
+	/*
+	 * Keep the older query, because under load the newest entry would never be reached. A query about an earlier entry replaces it, in
+	 * case its index was wrong.
+	 */
 	if (divergence->wanted > replica->applied && divergence->wanted_term == wire->term && divergence->wanted <= wire->checkpoint.index)
 		return;
 	divergence->wanted = wire->checkpoint.index;
@@ -108,7 +113,7 @@ static void on_query(struct replicator *replica, const struct wire_message *wire
 
 /* The leader ------------------------------------------------------------------------------------------- */
 
-/* The answer of a member in this round; NULL: none yet. The leader's own hash counts as its answer. */
+/* Returns the hash that a member has reported in this comparison, or NULL. For the leader that is its own hash. */
 static const uint64_t *reported_hash(const struct replicator *replica, uint64_t id)
 {
 	if (id == replica->status.id)
@@ -117,7 +122,7 @@ static const uint64_t *reported_hash(const struct replicator *replica, uint64_t 
 	return peer != NULL && peer->checkpoint.index == replica->divergence.asked ? &peer->checkpoint.hash : NULL;
 }
 
-/* The number of voters that have answered with this hash; with NULL, with any hash. */
+/* Counts the voters that have reported this hash, or any hash if `hash` is NULL. */
 static unsigned count(struct replicator *replica, const struct raft_config *config, const uint64_t *hash)
 {
 	unsigned n = 0;
@@ -150,8 +155,10 @@ static void send_verdicts(struct replicator *replica, const struct raft_config *
 	divergence->reported = divergence->asked;
 }
 
-/* Tells members with a wrong hash, and stops this leader if its own is wrong or no hash has a majority. Returns true if every member has
- * answered with the leader's hash. */
+/*
+ * Notifies the members with a wrong hash, and stops this leader if its own hash is wrong or no hash has a quorum. Returns true if every
+ * member has reported the leader's hash.
+ */
 static bool evaluate_replies(struct replicator *replica, const struct raft_config *config)
 {
 	struct replica_divergence *divergence = &replica->divergence;
@@ -173,7 +180,7 @@ static bool evaluate_replies(struct replicator *replica, const struct raft_confi
 		return false;
 	replica_log(replica, LOG_CRIT, "diverged", "this leader's state after entry %ju has hash %016jx; %s%016jx. " REMEDY,
 		    divergence->asked, own,
-		    majority ? "most voters have " : "no majority of the voters agrees on a hash; the most frequent one is ", most);
+		    majority ? "a quorum of the voters has " : "no quorum agrees on a hash; the most frequent one is ", most);
 	replica->failed = REPLICATOR_E_DIVERGED;
 	return false;
 }
@@ -215,7 +222,7 @@ static void on_reply(struct replicator *replica, struct replica_peer *peer, cons
 	    replica->divergence.asked_term != wire->term)
 		return;
 	peer->checkpoint = (struct replica_checkpoint){wire->checkpoint.index, wire->checkpoint.hash};
-	(void)evaluate_replies(replica, replica_config(replica)); /* the next heartbeat ends the round */
+	(void)evaluate_replies(replica, replica_config(replica)); /* the next heartbeat ends the comparison */
 }
 
 void replica_on_checkpoint(struct replicator *replica, const struct replica_frame *frame)
@@ -236,8 +243,11 @@ void replica_on_checkpoint(struct replicator *replica, const struct replica_fram
 
 /* After every entry ----------------------------------------------------------------------------------- */
 
-/* For tests of programs: finds the command whose effect differs. Each member sends its hashes to all others. Of two members, the one that
- * applies an entry first has its own hash when the other's arrives. It stops if they differ, whoever is right. */
+/*
+ * This mode helps the tests of an embedding program find the command whose effect differs. Each member sends its hashes to all others. Of
+ * two members, the one that applies an entry first already has its own hash when the other's arrives. It stops if they differ, regardless
+ * of which one is right.
+ */
 
 int replicator_compare_every_entry(struct replicator *replica)
 {

@@ -4,22 +4,22 @@
 
 #include <syslog.h>
 
-#define MORE_THAN_ANY ((uint64_t)1 << 40) /* a write size that is too large for the free room of any log segment */
+#define MORE_THAN_ANY ((uint64_t)1 << 40) /* a write size that is too large for the free space of any log segment */
 #define EXTRA_TIMEOUTS 4u		  /* extra election timeouts that a follower with a full disk waits before it campaigns */
 #define HELD_TICK_US 500000u
-#define TRANSFER_PAUSE_US 5000000u /* after leadership was offered to all voters */
+#define TRANSFER_PAUSE_US 5000000u /* the pause after leadership was offered to all voters */
 
 #define LOST_KEPT_US 3000000u	 /* how long a count of lost clients is valid */
-#define SERVED_KEPT_US 12000000u /* a count of served clients lasts longer: they send only a frame every few seconds */
+#define SERVED_KEPT_US 12000000u /* a count of served clients is valid longer, because they may send only every few seconds */
 #define CHECK_US 500000u
-#define TRANSFER_INTERVAL_US 30000000u /* between transfers for the sake of lost clients */
+#define TRANSFER_INTERVAL_US 30000000u /* the minimum interval between transfers for the sake of lost clients */
 
 static bool disk_is_full(const struct replicator *replica)
 {
 	return !storage_takes(replica->storage, 0, MORE_THAN_ANY, false);
 }
 
-/* False if the disk is full for clients' entries, even if only large ones were refused. */
+/* False if the disk is full for clients' entries, even if only large ones were rejected. */
 static bool accepts_entries(const struct replicator *replica)
 {
 	return storage_has_room(replica->storage) && !replica->space.rejected_entries;
@@ -57,8 +57,10 @@ void replica_tick(struct replicator *replica)
 		replica->space.tick_held_us = replica->now_us + HELD_TICK_US;
 }
 
-/* Returns the next voter to offer leadership to, or RAFT_NO_MEMBER after all voters were tried. Only voters that have answered recently
- * are chosen, and voters with all committed entries come first. */
+/*
+ * Returns the next voter to offer leadership to, or RAFT_NO_MEMBER after all voters were tried. Only voters that have replied recently are
+ * chosen, and voters with all committed entries come first.
+ */
 static uint64_t next_target(const struct replicator *replica)
 {
 	struct raft_status status;
@@ -95,7 +97,7 @@ void replica_record_busy(struct replicator *replica)
 	space->written_at_busy = written_bytes(replica);
 }
 
-/* True if the disk has written nothing for an election timeout since a proposal was refused. Any written log record counts as progress,
+/* True if the disk has written nothing for an election timeout since a proposal was rejected. Any written log record counts as progress,
  * because a large write consists of many records and may take long to complete. */
 static bool is_queue_stalled(struct replicator *replica)
 {
@@ -121,11 +123,11 @@ void replica_tick_space(struct replicator *replica)
 			    deleted, replica->options.raft.id);
 	space->deletion_logged = deleted != NULL;
 	if (full && !space->full && deleted == NULL)
-		replica_log(replica, LOG_ERR, "disk-full",
-			    "the disk is full: this member accepts no new entries until there is room for a "
-			    "segment file. Free some space");
+		replica_log(
+			replica, LOG_ERR, "disk-full",
+			"the disk is full: this member accepts no new entries until there is space for a segment file. Free some space");
 	if (!full && space->full)
-		replica_log(replica, LOG_NOTICE, "disk-has-room", "the disk has room again: this member accepts new entries");
+		replica_log(replica, LOG_NOTICE, "disk-has-room", "the disk has free space again: this member accepts new entries");
 	space->full = full;
 	bool is_snapshot_stalled = replica->log_size != REPLICA_LOG_FITS &&
 				   replica->now_us - replica->snapshot_moved_us > replica->status.election_timeout_max_us;
@@ -141,8 +143,10 @@ void replica_tick_space(struct replicator *replica)
 
 /* Clients that cannot reach the leader ---------------------------------------------------------------- */
 
-/* A client that keeps asking a follower for the leader, although it got an answer, evidently cannot reach the leader. The embedding
- * program counts such clients, and each follower reports its count to the leader. */
+/*
+ * A "lost" client keeps asking a follower for the leader although it got a reply, so it evidently cannot reach the leader. The embedding
+ * program counts such clients, and each follower reports its count to the leader.
+ */
 
 void replicator_set_clients(struct replicator *replica, unsigned n_reaching, unsigned n_lost)
 {
@@ -156,7 +160,7 @@ uint64_t replica_lost_clients(const struct replicator *replica)
 	return replica->now_us < replica->space.counted_us + LOST_KEPT_US ? replica->space.n_lost : 0;
 }
 
-/* The recently heard voter with the most lost clients, or NULL. */
+/* Returns the recently active voter with the most lost clients, or NULL. */
 static const struct replica_peer *voter_with_most_lost_clients(struct replicator *replica)
 {
 	const struct replica_peer *best = NULL;
@@ -183,8 +187,8 @@ void replica_tick_reachability(struct replicator *replica)
 	if (!replica_leads(replica) || replica->status.transferring || target == NULL || target->lost_clients <= served)
 		return;
 	replica_log_about(replica, ABOUT_PEER(target->id), LOG_WARNING, "leader-unreachable",
-			  "clients cannot connect to the client endpoint of this leader (%ju ask member %ju instead, %ju are "
-			  "connected here): handing leadership over. Open its port to the other hosts",
+			  "clients cannot connect to the client endpoint of this leader (%ju keep asking member %ju instead, %ju are "
+			  "connected here): transferring leadership. Open the client port in this host's firewall",
 			  target->lost_clients, target->id, served);
 	space->next_check_us = replica->now_us + TRANSFER_INTERVAL_US;
 	transfer_leadership(replica, target->id);

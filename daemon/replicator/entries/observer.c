@@ -1,9 +1,9 @@
 /*
  * Measurements for operators, taken from the messages that enter and leave the consensus core. No decision depends on them.
  *
- * A "beat" records one round of a leader's heartbeats: which members answered, and how fast (see replicator_get_beats in replicator.h).
+ * A "beat" records one round of a leader's heartbeats: which members replied, and how fast (see replicator_get_beats in replicator.h).
  *
- * A "late vote" is one that arrived after the election timeout. It shows that no candidate wins because the members are too far apart.
+ * A "late vote" is one that arrived after the election timeout. It shows that no candidate wins because the round-trip time is too long.
  */
 #include "daemon/replicator/entries/entries.h"
 

@@ -1,8 +1,8 @@
 /*
- * Requests of the embedding program, and their answers.
+ * Handles the requests of the embedding program, and reports their outcomes.
  *
- * A proposal, a read or a leadership transfer becomes one step of the core. Every proposal has a ticket, and ends in exactly one call of
- * `apply` or `dropped`. After `dropped` the entry may still be applied, but `apply` then gets no ticket.
+ * A proposal, a read or a leadership transfer becomes one step of the core. Every proposal has a request id (its ticket), and ends in
+ * exactly one call of `apply` or `dropped`. After `dropped` the entry may still be applied, but `apply` then gets no ticket.
  */
 #include "common/base/assert.h"
 #include "common/base/minmax.h"
@@ -18,8 +18,10 @@
 #define APPLY_BATCHES_MAX 8u
 #define REMINDER_US 50000u
 
-/* The program may forget to call replicator_process after a request. With other members the next heartbeat wakes it. A member that is
- * alone gets a reminder. Later turns leave that in place, so a busy program does not pay for a timer with each request. */
+/*
+ * The program may forget to call replicator_process after a request. In a larger cluster the next heartbeat wakes it, but a sole member
+ * needs a reminder. Later iterations leave the reminder in place, so a busy program does not set a timer for each request.
+ */
 static void remind(struct replicator *replica)
 {
 	if (replica->is_in_call || replica->armed_us <= replica->now_us + replica->options.raft.election_timeout_max_us)
@@ -44,13 +46,13 @@ int replica_request(struct replicator *replica, const struct raft_event *event, 
 	if (r <= 0)
 		return r;
 	if (r == RAFT_E_BUSY && event->type == RAFT_EVENT_CONFIG)
-		return REPLICATOR_E_NOT_LEADER; /* a transfer is under way, so the client should ask the next leader */
+		return REPLICATOR_E_NOT_LEADER; /* a transfer is in progress, so the client should ask the next leader */
 	return (size_t)r < sizeof results / sizeof *results && results[r] != 0 ? results[r] : REPLICATOR_E_MEMBERSHIP;
 }
 
 int replica_admit(const struct replicator *replica)
 {
-	/* The role comes first, because a client that is answered "disk full" or "busy" would not look for the leader. */
+	/* The role is checked first, because a client that gets "disk full" or "busy" would not look for the leader. */
 	if (!replica_leads(replica) || replica_is_fenced(replica))
 		return REPLICATOR_E_NOT_LEADER;
 	if (!storage_has_room(replica->storage))
@@ -169,7 +171,7 @@ int replicator_transfer(struct replicator *replica, uint64_t target)
 	return r != 0 ? r : replica_request(replica, &event, NULL);
 }
 
-/* Answers ---------------------------------------------------------------------------------------------- */
+/* Outcomes ---------------------------------------------------------------------------------------------- */
 
 /* A member that has lost its leadership cannot know whether its pending proposals will be committed. */
 void replica_drop_proposals(struct replicator *replica)
@@ -247,7 +249,7 @@ static void prefetch_commands(const struct replicator *replica, const struct raf
 	struct replicator_command commands[REPLICATOR_AHEAD_MAX];
 	uint32_t n_commands = 0;
 	if (replica->machine.ahead == NULL || n < 2)
-		return; /* looking ahead helps only with several commands */
+		return; /* prefetching helps only with several commands */
 	for (uint32_t k = 0; k < n && k < REPLICATOR_AHEAD_MAX; k++) {
 		struct raft_entry entry = raft_entry_untagged(entries[k]);
 		if (entry.type == RAFT_ENTRY_COMMAND)
@@ -257,7 +259,7 @@ static void prefetch_commands(const struct replicator *replica, const struct raf
 		replica->machine.ahead(replica->machine_arg, commands, n_commands);
 }
 
-/* Applies one batch of committed entries. Returns false if applying must pause until a later turn. */
+/* Applies one batch of committed entries. Returns false if applying must pause until a later event loop iteration. */
 static bool apply_some(struct replicator *replica, uint64_t stop)
 {
 	uint64_t left = stop - replica->applied;

@@ -12,7 +12,7 @@
 
 /* Writes ---------------------------------------------------------------------------------------------- */
 
-/* The entries to write. A no-op or configuration entry of the core is built in *own. */
+/* Returns the entries to write. A no-op or configuration entry of the core is built in *own. */
 static const struct raft_entry *update_entries(struct replicator *replica, const struct raft_update *update,
 					       const struct raft_entry *entries, struct raft_entry *own)
 {
@@ -56,7 +56,7 @@ static int replica_write(struct replicator *replica, const struct raft_update *u
 		replica_clock_entries(replica, write.entries, write.n_entries);
 	}
 	int r = storage_append(replica->storage, &write);
-	raft_assert(r <= 0); /* replica_has_space was asked before the step */
+	raft_assert(r <= 0); /* replica_has_space was checked before the step */
 	return r;
 }
 
@@ -75,8 +75,10 @@ void replica_check_durable(struct replicator *replica)
 	replica_notify_core(replica, &event);
 }
 
-/* Tells the Raft core repeatedly how long a slow disk write has taken so far. After an election timeout a leader may have to step down,
- * because its heartbeats would otherwise keep the followers from electing a leader that can write. */
+/*
+ * Reports repeatedly to the Raft core how long a slow disk write has taken so far. After an election timeout a leader may have to step
+ * down, because its heartbeats would otherwise keep the followers from electing a leader that can write.
+ */
 void replica_watch_disk(struct replicator *replica)
 {
 	const struct raft_options *options = &replica->options.raft;
@@ -92,17 +94,19 @@ void replica_watch_disk(struct replicator *replica)
 		replica_notify_core(replica, &(struct raft_event){.type = RAFT_EVENT_DISK_STALLED, .write_age_us = age});
 }
 
-/* Damaged entries ------------------------------------------------------------------------------------- */
+/* Corrupted entries ------------------------------------------------------------------------------------- */
 
-/* A snapshot replaces damaged entries that are applied (docs/invariants.md, rule 4). It is taken at once, because a follower may need those
- * entries before it can help form a quorum. Later entries may be damaged too, so a second snapshot is taken once the present log is
- * applied. */
+/*
+ * A snapshot replaces corrupted entries that are applied (docs/invariants.md, rule 4). It is taken at once, because a follower may need
+ * those entries before it can help form a quorum. Later entries may be corrupted too, so a second snapshot is taken once the present log is
+ * applied.
+ */
 void replica_on_unreadable(struct replicator *replica, uint64_t index, int error)
 {
 	if (error != STORAGE_E_CORRUPT && error != -EIO) {
 		replica_log_lasting(replica, ABOUT_NOTHING, LOG_ERR, "log-unreadable", "cannot read entry %ju: %s; retrying", index,
 				    error > 0 ? storage_result_name(error) : strerror(-error));
-		return; /* the entry is not damaged (memory may have been short), so the caller retries the read */
+		return; /* the entry is not corrupted (memory may have been short), so the caller retries the read */
 	}
 	if (index > replica->applied || replica->machine.snapshot_take == NULL) {
 		replica_log(replica, LOG_CRIT, "damaged",
@@ -181,7 +185,7 @@ static void replica_send(struct replicator *replica, const struct raft_message *
 static void replica_offer_snapshots(struct replicator *replica, const uint64_t *peers, size_t n_peers)
 {
 	struct storage_snapshot_info newest;
-	/* If the snapshot that precedes the log is damaged, nothing is offered until a new one exists. */
+	/* If the snapshot that precedes the log is corrupted, nothing is offered until a new one exists. */
 	if (n_peers == 0 || !storage_snapshot_newest(replica->storage, &newest) || newest.index < replica->status.base_index)
 		return;
 	for (size_t k = 0; k < n_peers; k++) {
@@ -216,7 +220,7 @@ static const struct trace_line {
 	[RAFT_TRACE_FOLLOWER] = {LOG_INFO, "follower", NONE, B, "follows member %2$ju in term %1$ju"},
 	[RAFT_TRACE_STEP_DOWN] = {LOG_NOTICE, "step-down", NONE, NONE, "stepped down as leader of term %ju: saw term %ju"},
 	[RAFT_TRACE_VOTE_GRANTED] = {LOG_INFO, "vote-granted", NONE, B, "voted for member %2$ju in term %1$ju"},
-	[RAFT_TRACE_VOTE_REFUSED] = {LOG_DEBUG, "vote-refused", NONE, B, "refused to vote for member %2$ju in term %1$ju"},
+	[RAFT_TRACE_VOTE_REFUSED] = {LOG_DEBUG, "vote-refused", NONE, B, "denied its vote to member %2$ju in term %1$ju"},
 	[RAFT_TRACE_TRUNCATE] = {LOG_INFO, "truncate", A, NONE, "truncated entries %ju to %ju: they conflict with the leader's log"},
 	[RAFT_TRACE_TRANSFER] = {LOG_NOTICE, "transfer", NONE, B, "transferring leadership to member %2$ju in term %1$ju"},
 	[RAFT_TRACE_TRANSFER_ABORTED] = {LOG_WARNING, "transfer-aborted", NONE, B,
@@ -265,8 +269,7 @@ static void trace(struct replicator *replica, enum raft_trace_type type, uint64_
 		replica->counted.elections++;
 	} else if (type == RAFT_TRACE_STEP_DOWN && a == b) {
 		line.level = LOG_WARNING;
-		line.format = "stepped down as leader of term %ju: no quorum answers, the disk hangs, or this member "
-			      "is no longer a voter";
+		line.format = "stepped down as leader of term %ju: no quorum responds, the disk hangs, or this member is no longer a voter";
 	}
 	replica_log_about(replica, ABOUT(numbers[line.entry], numbers[line.peer]), line.level, line.name, line.format, a, b);
 	if (type == RAFT_TRACE_CONFIG)
@@ -281,7 +284,7 @@ void replica_follow_core(struct replicator *replica)
 
 	raft_get_own_status(replica->core, &replica->status);
 	if (replica->level != replica->status.level) {
-		/* replica_may_accept and the storage refuse entries and files of a higher level. */
+		/* replica_may_accept and the storage reject entries and files of a higher level. */
 		raft_assert(replica->status.level <= replica->options.level_max);
 		replica->level = replica->status.level;
 		replica->level_check_us = replica->now_us;

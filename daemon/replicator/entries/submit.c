@@ -1,5 +1,7 @@
-/* Accepts commands and reads on any member, and forwards them to the leader. ../README.md, "Requests on any member", has the rules, and
- * explains tags and runs. */
+/*
+ * Accepts commands and reads on any member, and forwards them to the leader. A "run" is a submitter epoch: one start of the submitting
+ * process. ../README.md, "Requests on any member", has the rules.
+ */
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
@@ -14,7 +16,7 @@
 #define WINDOW_BATCHES 4u    /* The most batches of commands in flight to the leader. A retry sends all these batches again. */
 #define RETRY_DOUBLINGS 3u
 
-/* The leader ignores further read requests while this number waits. Their senders retry. */
+/* The leader ignores further read requests while this many are waiting. Their senders retry. */
 #define READ_REQUESTS_MAX 16384u
 
 struct submission {
@@ -22,7 +24,7 @@ struct submission {
 	uint64_t submitted_us;
 	uint8_t *bytes; /* a command's tag and data; NULL in a read */
 	uint32_t size;
-	uint64_t index; /* Once the leader has confirmed a read, it is answered when the log entry at this index is applied. */
+	uint64_t index; /* a read that the leader has confirmed completes when the entry at this index is applied */
 };
 
 /* The first RAFT_ENTRY_TAG_SIZE bytes of a submitted entry. */
@@ -192,7 +194,7 @@ uint64_t replica_pop_submitted_ticket(struct replicator *replica, uint64_t index
 	return pop(&submitted->commands);
 }
 
-/* A leader appends a run's commands in order. So a snapshot contains exactly those up to the number that it names. */
+/* A leader appends a run's commands in order, so a snapshot contains exactly the commands up to the number that it records. */
 void replica_complete_installed(struct replicator *replica, uint64_t applied_before)
 {
 	struct replica_submitted *submitted = &replica->submitted;
@@ -206,7 +208,7 @@ void replica_complete_installed(struct replicator *replica, uint64_t applied_bef
 		drop_command(replica);
 }
 
-/* The leader will also refuse the frames that are still in flight, because they carry the old count of refusals. */
+/* The leader will also reject the frames that are still in flight, because they carry the old count of rejections. */
 void replica_on_submit_refusal(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
@@ -235,7 +237,7 @@ static void follow_state(struct replicator *replica)
 	submitted->reads.n_sent = submitted->reads.n_at_leader;
 }
 
-/* When the oldest request of the queue times out. */
+/* Returns the time at which the oldest request of the queue times out. */
 static uint64_t end_us(const struct replica_submitted *submitted, const struct replica_queue *queue)
 {
 	const struct submission *oldest = pending_front(&queue->requests);
@@ -269,7 +271,7 @@ void replica_complete_submitted(struct replicator *replica)
 				    "submitted requests time out: they need feature level %u, and the cluster is at "
 				    "level %u. Upgrade and start all members, and remove feature_level_max",
 				    RAFT_LEVEL_SUBMIT, replica->level);
-	/* Unsent requests may be sendable now, because the send window has room again or an entry of the new leader's term was applied. */
+	/* Unsent requests may be sendable now, because the send window has space again or an entry of the new leader's term was applied. */
 	if ((timed_out || replica->requests.n_applied_in_turn > 0) &&
 	    (submitted->commands.n_sent < submitted->commands.requests.count || submitted->reads.n_sent < submitted->reads.requests.count))
 		replica->work_left = true;
@@ -320,13 +322,13 @@ static uint64_t *rejection_count(struct replicator *replica, uint64_t member)
 	return &replica->submitters.refusals[member % REPLICA_RUNS_MAX];
 }
 
-/* True if the frame was sent before its sender learned of a refusal. The leader's own commands are never in flight. */
+/* True if the frame was sent before its sender learned of a rejection. The leader's own commands are never in flight. */
 static bool is_rejected(struct replicator *replica, const struct wire_message *wire)
 {
 	return wire->from != wire->to && wire->submit.refusals != *rejection_count(replica, wire->from);
 }
 
-/* Returns `why`. The sender's later frames are refused too, until they show that it has seen this refusal. */
+/* Returns `why`. The sender's later frames are rejected too, until they show that it has seen this rejection. */
 static int reject(struct replicator *replica, const struct wire_message *wire, uint64_t next, int why)
 {
 	if (wire->from == wire->to)
@@ -358,7 +360,7 @@ static int append_submitted(struct replicator *replica, const struct wire_messag
 
 	struct replica_run *slot = find_slot(submitters, first.run);
 	bool is_known = slot->last_index != 0 && slot->run == first.run;
-	/* The commands of a forgotten run may be in the log, before slot->last_index. Its member must have seen them first. */
+	/* The commands of an evicted run may be in the log before slot->last_index, so its member must have applied that far. */
 	if (!is_known && wire->submit.applied < slot->last_index)
 		return REPLICATOR_E_NOT_READY;
 	uint64_t next = is_known && slot->next > wire->submit.oldest ? slot->next : wire->submit.oldest;
@@ -408,7 +410,7 @@ static int serve(struct replicator *replica, const struct wire_message *wire)
 
 void replica_on_submission(struct replicator *replica, const struct replica_frame *frame)
 {
-	(void)serve(replica, &frame->wire); /* the sender retries a refused request */
+	(void)serve(replica, &frame->wire); /* the sender retries a rejected request */
 }
 
 void replica_reply_to_read(struct replicator *replica, const struct pending_read *read)
@@ -463,7 +465,7 @@ void replica_notify_submitters(struct replicator *replica)
 
 /* Sending requests to the leader ---------------------------------------------------------------------- */
 
-/* The member to send requests to. Returns RAFT_NO_MEMBER if the requests must wait. */
+/* Returns the member to send requests to, or RAFT_NO_MEMBER if the requests must wait. */
 static uint64_t find_leader(const struct replicator *replica)
 {
 	if (replica_term(replica) != replica->submitted.term || replica->level < RAFT_LEVEL_SUBMIT)
@@ -474,7 +476,7 @@ static uint64_t find_leader(const struct replicator *replica)
 	return replica->status.leader;
 }
 
-/* Returns 0 if the leader may have received the request. Otherwise this member leads, and has refused it. */
+/* Returns 0 if the leader may have received the request. Otherwise this member leads, and has rejected it. */
 static int deliver(struct replicator *replica, const struct wire_message *wire)
 {
 	if (wire->to == wire->from)
@@ -505,7 +507,7 @@ static void send_commands(struct replicator *replica, uint64_t leader)
 	struct replica_queue *commands = &replica->submitted.commands;
 	uint64_t window = (uint64_t)WINDOW_BATCHES * replica->options.raft.batch_bytes_max;
 	if (commands->n_sent > commands->n_at_leader)
-		return; /* the leader refused the commands; the next retry sends them again */
+		return; /* the leader rejected the commands; the next retry sends them again */
 	while (commands->n_sent < commands->requests.count && commands->sent_bytes < window) {
 		struct wire_message wire = replica_wire_message(replica, WIRE_SUBMIT, leader);
 		uint64_t bytes;

@@ -12,7 +12,7 @@ _Static_assert(REPLICA_PEERS_MAX <= TRANSPORT_PEERS_MAX, "each peer can have a c
 #define ANNOUNCE_US 1000000u
 #define TRY_US 5000000u		   /* how long one endpoint is tried; connecting and an election each take well under a second */
 #define CONNECT_RETRY_US 10000000u /* retry delay after a connection could not be opened */
-#define TEMPORARY_PEER_US 3000000u /* one turn of a guest; enough for a removed member to send several hellos */
+#define TEMPORARY_PEER_US 3000000u /* how long a temporary peer keeps the slot; a removed member can send several hellos */
 
 /* Peers ----------------------------------------------------------------------------------------------- */
 
@@ -27,7 +27,7 @@ static bool is_known(const struct replicator *replica, uint64_t id)
 	return replica_find_member(replica, id) != NULL || raft_config_find(&replica->options.founders, id) != NULL;
 }
 
-/* A removed peer that the file still lists stays connected, so that it can be told "not a member" when it returns. */
+/* A removed peer that the file still lists stays connected, so that it gets "not a member" when it returns. */
 static bool has_left(const struct replicator *replica, const struct replica_peer *peer)
 {
 	return peer->id != 0 && peer->id != replica->connections.temporary_peer && !is_known(replica, peer->id);
@@ -39,7 +39,7 @@ static void disconnect(struct replicator *replica, struct replica_peer *peer)
 	*peer = (struct replica_peer){0};
 }
 
-/* Finds or creates the slot of a known member or of the guest. If none is free, a removed member is disconnected early. */
+/* Finds or creates the slot of a known member or the temporary peer. If none is free, a removed member is disconnected early. */
 static struct replica_peer *make_peer(struct replicator *replica, uint64_t id)
 {
 	struct replica_peer *peer = replica_find_peer(replica, id);
@@ -117,7 +117,7 @@ static void review_peers(struct replicator *replica)
 			connect_at(replica, peer, peer->source);
 }
 
-/* The guest ------------------------------------------------------------------------------------------- */
+/* The temporary peer ------------------------------------------------------------------------------------ */
 
 static void drop_temporary_peer(struct replicator *replica)
 {
@@ -128,8 +128,10 @@ static void drop_temporary_peer(struct replicator *replica)
 		disconnect(replica, temporary_peer);
 }
 
-/* A guest is a new leader or candidate, or a removed or former member. Guests take turns at one slot, so that forged ids cannot use up the
- * members' slots. Returns true if it is the turn of `id`. */
+/*
+ * A temporary peer is an unknown sender: a new leader or candidate, or a removed or fenced member. Such senders share one slot, so that
+ * forged ids cannot use up the members' slots. Returns true if `id` has the slot now.
+ */
 static bool admit_temporary_peer(struct replicator *replica, uint64_t id)
 {
 	struct replica_connections *connections = &replica->connections;
@@ -225,15 +227,15 @@ static bool follows_announcement(const struct replicator *replica, const struct 
 
 	if (frame->sender == SENDER_OTHER_CLUSTER)
 		return false;
-	/* An empty directory accepts the appends of any leader, so it stays with an endpoint of its file that works. */
+	/* An uninitialised member accepts the appends of any leader, so it keeps an endpoint from its file while that works. */
 	if (wire->from == leader && replica_config(replica) != NULL)
 		return wire->from_incarnation == replica_leader_directory(replica);
-	/* Another directory that really leads this cluster has become this member's leader by its appends. */
+	/* If another data directory really led this cluster, its appends would have made it this member's leader. */
 	if (replica_is_connected(replica, wire->from) || (frame->by_config == SENDER_OTHER_DIRECTORY && wire->term != 0))
 		return false;
 	if (replica->is_displaced || frame->by_config == SENDER_LISTED)
 		return true;
-	/* A repeated announcement has had its turn. Its sender may have moved while it was down, and announce its old endpoint. */
+	/* A repeated announcement was already tried. Its sender may have moved while it was down, and announce its old endpoint. */
 	return leader == RAFT_NO_MEMBER && strcmp(frame->peer->endpoints[ENDPOINT_ANNOUNCED], wire->endpoint.peer) != 0;
 }
 
@@ -262,7 +264,7 @@ static void announce_to(struct replicator *replica, uint64_t id, const struct ra
 	replica_send_wire(replica, &wire);
 }
 
-/* Members that are not heard may lack this member's endpoint, and so be unable to answer. */
+/* Silent members may lack this member's endpoint, and so be unable to reply. */
 static void announce_endpoint(struct replicator *replica)
 {
 	struct raft_status status;
@@ -273,7 +275,7 @@ static void announce_endpoint(struct replicator *replica)
 
 	if (!replica_leads(replica) && replica->status.leader != RAFT_NO_MEMBER)
 		return;
-	/* A member that no configuration names yet announces itself, too, because a displaced leader answers nobody else. */
+	/* A member that is in no configuration yet also announces itself, because a displaced leader replies only to announcements. */
 	for (unsigned k = 0; logged == NULL && k < file->n_members; k++) {
 		const struct replica_peer *peer = replica_find_peer(replica, file->members[k].id);
 		if (peer != NULL && replica->now_us >= max_u64(peer->hello.heard_us, replica->connections.settled_us) + TRY_US)
@@ -282,7 +284,7 @@ static void announce_endpoint(struct replicator *replica)
 	raft_get_status(replica->core, &status);
 	for (unsigned k = 0; logged != NULL && k < status.n_peers; k++) {
 		uint64_t id = status.peers[k].id;
-		/* A displaced member has nothing to tell a peer that has found it by itself. */
+		/* A displaced member need not announce itself to a peer that has already found it. */
 		if (replica->now_us >= status.peers[k].last_contact_us + replica->options.raft.election_timeout_max_us &&
 		    (!replica->is_displaced || replica_file_moves(replica, id)))
 			announce_to(replica, id, replica->is_displaced ? listed : logged);
@@ -299,7 +301,7 @@ void replica_tick_connections(struct replicator *replica)
 	replica_tick_displaced(replica);
 	if (leader == RAFT_NO_MEMBER || connections->has_strayed)
 		choose_endpoints(replica);
-	/* A fenced member announces nothing, because the others need the recovered member's one guest connection. */
+	/* A fenced member announces nothing, because the others need the recovered member's only slot for a temporary peer. */
 	if (!replica->is_fenced && replica_is_due(replica, &connections->announced_us, ANNOUNCE_US))
 		announce_endpoint(replica);
 	if (replica->now_us >= connections->review_us)

@@ -77,7 +77,7 @@ void replica_tick_displaced(struct replicator *replica)
 
 	if (replica->is_displaced && !listens_elsewhere(replica))
 		replica->is_displaced = false;
-	/* A sole member also takes a new client address from its file, but does not undo an operator's later change. */
+	/* A sole member also adopts a new client address from its file, but does not undo an operator's later change. */
 	bool is_alone = replica->status.config_index == connections->first_config_index && replica_config_or_file(replica)->n_members == 1;
 	if ((replica->is_displaced || is_alone) && replica_leads(replica) && !replica->status.config_pending &&
 	    replica_is_due(replica, &connections->move_tried_us, MOVE_US))

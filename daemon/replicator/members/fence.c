@@ -1,8 +1,8 @@
 /*
  * `raftctl recover` fences the members that kept their old data. ../README.md, "Several clusters with one name", has the rule.
  *
- * A copy of a data directory can be recovered anywhere, so the claim alone proves nothing. A member believes it only from the process
- * that has taken the recovered member's place: that process echoes a nonce which was sent to the member's address in the log.
+ * A copy of a data directory can be recovered anywhere, so the claim alone proves nothing. A member believes it only from the process that
+ * has replaced the recovered member. That process echoes a nonce which was sent to the member's address in the log.
  */
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
@@ -13,7 +13,7 @@
 #include <string.h>
 #include <syslog.h>
 
-/* The file holds the incarnation of the fenced directory, so that it does not apply to a directory that was quarantined and begun anew. */
+/* The file contains the incarnation of the fenced directory, so it no longer applies after the directory was quarantined and reset. */
 #define FENCE_FILE "fenced"
 #define FENCE_FILE_SIZE 8U
 #define QUERY_US 250000U
@@ -22,7 +22,7 @@
 static void report(struct replicator *replica, uint64_t recovered_id)
 {
 	replica_log_about(replica, ABOUT_PEER(recovered_id), LOG_CRIT, "former-data",
-			  "the cluster was recovered without this member, which has the data from before and refuses writes and reads. To "
+			  "the cluster was recovered without this member, which still has the old data and rejects writes and reads. To "
 			  "join the recovered cluster, stop this member, move its data directory aside, start it again, and add it with "
 			  "'raftctl member add'. If the recovery was a mistake, stop the recovered member, delete the file \"" FENCE_FILE
 			  "\" in this data directory, and restart this member");
@@ -46,7 +46,7 @@ int replica_fence_start(struct replicator *replica, char *message)
 	return 0;
 }
 
-/* The member waits for the disk here, because it serves nobody any more. */
+/* The member may block on the disk here, because it no longer serves any client. */
 static int save(struct replicator *replica)
 {
 	static const enum disk_job_type jobs[] = {DISK_JOB_STREAM, DISK_JOB_SYNC, DISK_JOB_RENAME};

@@ -1,12 +1,12 @@
-/* Bootstraps a cluster. ../README.md, "Founding", has the rules. */
+/* Bootstraps a cluster. ../README.md, "Bootstrap", has the rules. */
 #include <syslog.h>
 
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
 
-#define MISSING_US 5000000u /* a member that has no cluster yet logs a warning about each other member that is silent for this long */
+#define MISSING_US 5000000u /* an uninitialised member warns about each other member that is silent for this long */
 
-/* The founder is the only voter. The others are joining, with the incarnation of their hello, or 0. */
+/* The bootstrap member is the only voter. The others are joining, with the incarnation from their hello, or 0. */
 static void initial_config(const struct replicator *replica, struct raft_config *ret)
 {
 	*ret = replica->options.founders;
@@ -26,11 +26,11 @@ static int bootstrap(struct replicator *replica, const struct raft_config *confi
 	int r = replica_request(replica, &event, NULL);
 
 	if (r == 0)
-		replica_log(replica, LOG_NOTICE, "founded", "founds the cluster with %u members", config->n_members);
+		replica_log(replica, LOG_NOTICE, "founded", "bootstrapping the cluster with %u members", config->n_members);
 	return r;
 }
 
-/* Only the lowest id founds, and only when all others are blank. So a founder that loses its disk founds no second cluster. */
+/* Only the lowest id bootstraps, and only when all others are uninitialised. So it creates no second cluster after it loses its disk. */
 static bool may_bootstrap(const struct replicator *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
@@ -83,10 +83,10 @@ static void log_missing(struct replicator *replica)
 		return;
 	for (const struct raft_config_member *member = founders->members; member < founders->members + founders->n_members; member++)
 		if (is_missing(replica, member->id))
-			replica_log_lasting(replica, ABOUT_PEER(member->id), LOG_WARNING, "member-missing",
-					    "waits for a cluster to be founded, or to be added to one: member %ju at "
-					    "%s was not heard",
-					    member->id, member->peer_endpoint);
+			replica_log_lasting(
+				replica, ABOUT_PEER(member->id), LOG_WARNING, "member-missing",
+				"waiting for the cluster to bootstrap, or to be added to one: member %ju at %s has not responded",
+				member->id, member->peer_endpoint);
 }
 
 void replica_tick_bootstrap(struct replicator *replica)

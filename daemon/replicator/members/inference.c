@@ -1,17 +1,16 @@
 /*
  * Recognises frames from other clusters when the frame or this member has no cluster identity. All such heuristics are in this file.
  *
- * They only ever lead to a refusal, and never say which cluster is the right one.
+ * They can only cause a rejection, and never decide which cluster is the right one.
  *
  * `raftctl recover` and `restore` skip at least RAFT_RECOVERY_GAP indexes. So logs whose indexes are far apart belong to different
  * clusters.
  *
- * Within one cluster a leader has all committed entries (Raft paper, section 5.4), and one term has one leader (section 5.2). A frame
- * that contradicts either rule comes from a separately founded cluster.
+ * Within one cluster a leader has all committed entries (Raft paper, section 5.4), and one term has one leader (section 5.2). A frame that
+ * contradicts either rule comes from a separately bootstrapped cluster.
  *
- * The receiver of a "not a member" frame can apply these heuristics, too. That frame carries the log index of the sender's
- * configuration, or 0 if the sender has recognised another cluster. The frame's term field holds the id of the data
- * directory of the sender's leader.
+ * The receiver of a "not a member" frame can apply these heuristics, too. That frame carries the log index of the sender's configuration,
+ * or 0 if the sender has recognised another cluster. The frame's term field holds the incarnation of the sender's leader.
  */
 #include "common/base/minmax.h"
 #include "daemon/replicator/entries/entries.h"
@@ -58,8 +57,10 @@ static bool infer_from_not_a_member(const struct replicator *replica, const stru
 	return leader != 0 && own_leader != 0 && leader != own_leader;
 }
 
-/* Every leader of a cluster with an identity sends it, once it knows that the configuration with the identity is committed.
- * One that does not know this yet is a member of the present or of the committed configuration. */
+/*
+ * Every leader of a cluster with an identity sends it, once it knows that the configuration with the identity is committed. A leader that
+ * does not know this yet is a member of the latest or of the committed configuration.
+ */
 static bool lacks_identity(const struct replicator *replica, const struct replica_frame *frame)
 {
 	uint64_t index = 0;
@@ -70,7 +71,7 @@ static bool lacks_identity(const struct replicator *replica, const struct replic
 	return member == NULL || member->incarnation != frame->wire.from_incarnation;
 }
 
-/* An append of a newer program, or with an impossible term, is refused for that reason, and shows no other cluster. */
+/* An append from a newer program, or with an implausible term, is rejected for that reason and is no sign of another cluster. */
 static bool contradicts(const struct replicator *replica, const struct wire_message *wire)
 {
 	struct raft_message message = replica_message_of(wire);
@@ -92,7 +93,7 @@ bool replica_infer_other_cluster(const struct replicator *replica, const struct 
 		/* A member that was away may campaign with a short log. */
 		index = wire->vote_request.last_index;
 		if (index > RAFT_INDEX_MAX)
-			return false; /* The core refuses the request as impossible. */
+			return false; /* The core rejects the request as invalid. */
 		return frame->by_config != SENDER_MEMBER &&
 		       (is_far_behind(index, replica->status.commit) || is_far_ahead(replica, frame, index));
 	case WIRE_APPEND:

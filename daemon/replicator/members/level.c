@@ -23,8 +23,7 @@ static void report_limit(struct replicator *replica, unsigned level)
 			    "feature_level_max = %u: this member does not let the cluster rise above that feature level", limit);
 	else
 		replica_log(replica, LOG_WARNING, "feature-level",
-			    "feature_level_max = %u has no effect: the cluster is at feature level %u, and a level "
-			    "never goes back",
+			    "feature_level_max = %u has no effect: the cluster is at feature level %u, and the level is never lowered",
 			    limit, level);
 }
 
@@ -171,7 +170,7 @@ static void raise_level(struct replicator *replica)
 			    "all %u members support feature level %u: raising the cluster to it", raised.n_members, raised.level);
 }
 
-/* True if some member seems not to support the cluster's level. A leader asks it again, because its hello may be old. */
+/* True if some member seems not to support the cluster's feature level. A leader queries it again, because its hello may be outdated. */
 static bool query_outdated_members(struct replicator *replica)
 {
 	struct raft_status status;
@@ -182,8 +181,10 @@ static bool query_outdated_members(struct replicator *replica)
 		if (replica_knows_level(replica, status.peers[k].id))
 			continue;
 		any = true;
-		/* An old program repeats its hello when it is asked. A member that cannot reach a leader which has moved does not, and
-		 * only the leader's appends would show it the way. */
+		/*
+		 * An old program replies to the query with another hello. A member that cannot reach a leader which has moved does not
+		 * reply, and learns the new address only once the leader sends it appends again.
+		 */
 		struct replica_peer *peer = replica_find_peer(replica, status.peers[k].id);
 		if (peer != NULL && replica_leads(replica) && replica->now_us >= peer->hello.heard_us + HELLO_VALID_US)
 			peer->level = 0;

@@ -1,4 +1,4 @@
-/* The group "members": who belongs to the cluster, and the connections to them. */
+/* The group "members" manages the cluster's membership, and the connections to the members. */
 #ifndef RAFT_KV_DAEMON_REPLICATOR_MEMBERS_MEMBERS_H
 #define RAFT_KV_DAEMON_REPLICATOR_MEMBERS_MEMBERS_H
 
@@ -14,22 +14,25 @@ void replica_probe_directory(struct replicator *replica, const struct replica_fr
 /* Sends "not a member" with config_index to the sender of the frame, at most once a second. */
 void replica_notify_non_member(struct replicator *replica, const struct replica_frame *frame, uint64_t config_index);
 void replica_on_not_a_member(struct replicator *replica, const struct replica_frame *frame);
-/* Sends "not a member" to a peer that the committed configuration lacks. Does nothing for members, or without a leader. */
+/* Sends "not a member" to a peer that is not in the committed configuration. Does nothing while no leader is known. */
 void replica_notify_if_non_member(struct replicator *replica, uint64_t id);
-/* The member in the newest configuration before *index that has it; NULL: none has. Sets *index to that configuration's index. */
+/*
+ * Finds the member in the newest configuration before *index that contains it, and sets *index to that configuration's index. Returns NULL
+ * if no such configuration exists.
+ */
 const struct raft_config_member *replica_find_earlier(const struct replicator *replica, uint64_t id, uint64_t *index);
-/* As replicator_change, but any text that fits a configuration is an endpoint. */
+/* Works like replicator_change, but accepts any text that fits into a configuration as an endpoint. */
 int replica_change(struct replicator *replica, const struct replicator_change *change, uint64_t *ret_index)
 	__attribute__((warn_unused_result));
 /* Proposes the next configuration. Results are as for replicator_change. */
 int replica_propose_config(struct replicator *replica, const struct raft_config *config) __attribute__((warn_unused_result));
-/* Proposes a change that the leader makes by itself, and tries again later after false. An error stops the member. */
+/* Proposes a change that the leader initiates itself. After false the caller retries later. An error stops the member. */
 bool replica_try_config(struct replicator *replica, const struct raft_config *config);
 
 /* founding.c ------------------------------------------------------------------------------------------ */
 
 void replica_tick_bootstrap(struct replicator *replica);
-/* While this member is blank, a member of the file that was not heard recently; 0: none. */
+/* While this member is uninitialised, returns a member of the configuration file that has not responded recently. Otherwise returns 0. */
 uint64_t replica_missing_initial_member(const struct replicator *replica);
 
 /* other_clusters.c ------------------------------------------------------------------------------------ */
@@ -56,7 +59,7 @@ void replica_on_origin_reply(struct replicator *replica, const struct replica_fr
 bool replica_infer_other_cluster(const struct replicator *replica, const struct replica_frame *frame);
 /* Call this after the core has accepted the append. */
 void replica_record_leader_directory(struct replicator *replica, const struct wire_message *append);
-/* The incarnation of the leader's data directory; 0: no leader is known. */
+/* Returns the incarnation of the leader's data directory, or 0 if no leader is known. */
 uint64_t replica_leader_directory(const struct replicator *replica);
 
 /* connections.c --------------------------------------------------------------------------------------- */
@@ -70,7 +73,7 @@ void replica_tick_connections(struct replicator *replica);
 
 /* Returns the member's entry in the configuration file if its endpoints differ from the log's. Otherwise returns NULL. */
 const struct raft_config_member *replica_find_listed(const struct replicator *replica, const struct raft_config_member *member);
-/* Decides whether this member is displaced. Call this before it connects to anybody. */
+/* Decides whether this member is displaced. Call this before it connects to any peer. */
 void replica_displaced_start(struct replicator *replica);
 /* True if the configuration file gives the member another peer endpoint than the committed configuration. */
 bool replica_file_moves(const struct replicator *replica, uint64_t id);

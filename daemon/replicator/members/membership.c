@@ -1,8 +1,8 @@
 /*
- * Cluster membership: changes of the configuration, members with a new data directory, removed members, and hellos.
+ * Manages the cluster's membership: configuration changes, members with a new data directory, removed members, and hellos.
  *
- * A member sends hellos to all members that it knows, until a configuration records its data directory. From these hellos the founder
- * learns that all members are blank (founding.c). A leader learns from them that a member has returned with an empty directory.
+ * A member sends hellos to all members that it knows, until a configuration records its data directory. From these hellos the bootstrap
+ * member learns that all members are uninitialised (founding.c), and a leader learns that a member has returned with an empty directory.
  */
 #include "common/base/assert.h"
 #include "daemon/replicator/entries/entries.h"
@@ -13,7 +13,7 @@
 
 #define HELLO_US 200000u	     /* interval between hellos while no configuration records this member's data directory */
 #define LEADERLESS_HELLO_US 1000000u /* the interval of hellos from a member without a leader */
-#define NONCE_US 2000000u	     /* a founder changes its nonce, because a member may have joined a cluster since its last echo */
+#define NONCE_US 2000000u	     /* the bootstrap nonce changes, because a member may have joined a cluster since its last echo */
 #define NOTIFY_US 1000000u	     /* the minimum time between two "not a member" messages to the same peer */
 
 /* Changes --------------------------------------------------------------------------------------------- */
@@ -37,7 +37,7 @@ static bool uses(const struct raft_config_member *member, const char *endpoint)
 	return endpoint[0] != '\0' && (strcmp(member->peer_endpoint, endpoint) == 0 || strcmp(member->client_endpoint, endpoint) == 0);
 }
 
-/* Two members must not share an address. The cluster would confuse them, and could lose its majority for good. */
+/* Two members must not share an address. The cluster would confuse them, and could lose its quorum permanently. */
 static bool endpoint_is_taken(const struct raft_config *config, const struct raft_config_member *member)
 {
 	for (unsigned k = 0; k < config->n_members; k++) {
@@ -118,10 +118,10 @@ static void accept_incarnation(struct replicator *replica, const struct wire_mes
 	raft_assert(set); /* raft_config_set() cannot fail, because replacing a member needs no free slot. */
 	if (replica_try_config(replica, &config) && before != 0)
 		replica_log_about(replica, ABOUT_PEER(wire->from), LOG_WARNING, "incarnation-changed",
-				  "member %ju came back with another data directory: it rejoins as a learner", wire->from);
+				  "member %ju returned with a different data directory, so it rejoins as a learner", wire->from);
 }
 
-/* Begins a new round of appends. Only an answer to that round proves that the peer now uses the data directory `incarnation`. */
+/* Increments the heartbeat sequence number. Only a reply that echoes it proves that the peer now uses the directory `incarnation`. */
 static void expect_reply(struct replicator *replica, struct replica_peer *peer, uint64_t incarnation)
 {
 	peer->returned = (struct replica_returned){.incarnation = incarnation,
@@ -135,7 +135,7 @@ static bool is_awaited(const struct replica_peer *peer, uint64_t incarnation, ui
 	return peer->returned.incarnation == incarnation && peer->returned.term == term;
 }
 
-/* True for the reply to that round. Earlier terms do not count, because the directory may have been replaced again since. */
+/* True for a reply that echoes that number. Earlier terms do not count, because the directory may have been replaced again since. */
 static bool is_expected(const struct replica_peer *peer, const struct wire_message *wire, uint64_t term)
 {
 	return is_awaited(peer, wire->from_incarnation, term) && wire->term == term && wire->append_reply.round >= peer->returned.round;
@@ -149,7 +149,7 @@ void replica_probe_directory(struct replicator *replica, const struct replica_fr
 
 	if (peer == NULL || wire->type != WIRE_APPEND_REPLY || !replica_leads(replica))
 		return;
-	/* A peer that restarted with an earlier directory may follow this leader already, and then sends no hello unasked. */
+	/* A peer that restarted with an earlier directory may follow this leader already, and then sends a hello only in reply to one. */
 	replica_greet(replica, peer);
 	bool configured_is_in_use = peer->named_us > 0 && replica->now_us < peer->named_us + timeout_us;
 	if (!is_expected(peer, wire, replica_term(replica)) || configured_is_in_use)
@@ -172,7 +172,7 @@ void replica_notify_non_member(struct replicator *replica, const struct replica_
 	if (frame->peer == NULL || !replica_is_due(replica, &frame->peer->notified_us, NOTIFY_US))
 		return;
 	if (frame->wire.identity != 0)
-		wire.identity = replica->identity; /* the sender understands one, even if it has sent no hello */
+		wire.identity = replica->identity; /* the sender supports identities, even if it has sent no hello */
 	wire.term = replica_leader_directory(replica);
 	wire.not_a_member.config_index = config_index;
 	replica_send_wire(replica, &wire);
@@ -201,18 +201,20 @@ const struct raft_config_member *replica_find_earlier(const struct replicator *r
 	return member;
 }
 
-/* This member was removed if the sender's configuration is newer than the last one with this member's directory. A directory that none
- * names may be about to join. A member with a leader learns of its removal from the log. */
+/*
+ * This member was removed if the sender's configuration is newer than the last one that contains this member's directory. A directory that
+ * is in no configuration may be about to join. A member with a leader learns of its removal from the log.
+ */
 void replica_on_not_a_member(struct replicator *replica, const struct replica_frame *frame)
 {
 	uint64_t named_index = replica->status.last_index + 1;
 	const struct raft_config_member *self = replica_find_earlier(replica, replica->options.raft.id, &named_index);
 
 	if (replica_config(replica) == NULL)
-		replica_log_lasting(replica, ABOUT_PEER(frame->wire.from), LOG_WARNING, "not-a-member",
-				    "member %ju belongs to a cluster that this one is not part of: 'raftctl member "
-				    "add' makes it a member",
-				    frame->wire.from);
+		replica_log_lasting(
+			replica, ABOUT_PEER(frame->wire.from), LOG_WARNING, "not-a-member",
+			"member %ju belongs to a cluster that does not include this member. Add this member with 'raftctl member add'",
+			frame->wire.from);
 	else if (frame->sender == SENDER_MEMBER && replica->status.leader == RAFT_NO_MEMBER && self != NULL &&
 		 self->incarnation == replica->incarnation && frame->wire.not_a_member.config_index > named_index)
 		replica->is_removed = true;

@@ -1,6 +1,6 @@
 /*
- * Other clusters with this name: restored, recovered or bootstrapped beside this one. ../README.md, "Several clusters with one name", has
- * the rules. Their frames raise an alarm, and restrain this cluster only while it is incomplete.
+ * Detects split brain: other clusters with this name that were restored, recovered or bootstrapped beside this one. ../README.md, "Several
+ * clusters with one name", has the rules. Their frames raise an alarm, and suspend this cluster only while it is incomplete.
  */
 #include "common/base/minmax.h"
 #include "daemon/replicator/members/members.h"
@@ -17,7 +17,7 @@ static bool was_recovered(const struct replicator *replica)
 	return config != NULL && config->origin.recovered_incarnation != 0;
 }
 
-/* Greets members that are only in the file. Two clusters without a common member would otherwise never exchange a frame. */
+/* Sends hellos to members that are only in the file. Two clusters without a common member would otherwise never exchange a frame. */
 void replica_probe_other_clusters(struct replicator *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
@@ -28,8 +28,10 @@ void replica_probe_other_clusters(struct replicator *replica)
 		if (replica_find_member(replica, founders->members[k].id) != NULL)
 			continue;
 		replica_send_hello(replica, founders->members[k].id);
-		/* Members from before a recovery may be unable to reply to a hello, because they lack this member's new endpoint or an
-		 * accepted access key. A rejection raises their alarm all the same. */
+		/*
+		 * Members from before a recovery may be unable to reply to a hello, because they lack this member's new endpoint or an
+		 * accepted credential. A "not a member" frame raises their alarm anyway.
+		 */
 		if (was_recovered(replica))
 			replica_notify_if_non_member(replica, founders->members[k].id);
 	}
@@ -44,7 +46,9 @@ static bool is_from_leader(const struct wire_message *wire)
 	case WIRE_ENDPOINT:
 		return wire->term != 0;
 	case WIRE_NOT_A_MEMBER:
-		/* Without identities, the other cluster's leader may have taken this cluster's heartbeats for its own, and stepped down. */
+		/*
+		 * Without identities, the other cluster's leader may have mistaken this cluster's heartbeats for its own and stepped down.
+		 */
 		return wire->term == wire->from_incarnation || wire->identity == 0;
 	default:
 		return false;
@@ -73,10 +77,9 @@ static void report(struct replicator *replica, const struct replica_frame *frame
 				  "member %ju at %s belongs to another cluster with the same name and different data. %s. If the other "
 				  "cluster is a test, stop it. Otherwise see \"Recover from split brain\" in raft-kv(7)",
 				  wire->from, address,
-				  replica_is_suspended(replica)
-					  ? "This cluster has never had a quorum of its configured members, so it refuses writes "
-					    "and reads while it hears the other leader"
-					  : "This member ignores it");
+				  replica_is_suspended(replica) ? "This cluster has never had a quorum of its configured members, so it "
+								  "rejects writes and reads while it hears from the other leader"
+								: "This member ignores it");
 }
 
 void replica_on_other_cluster(struct replicator *replica, const struct replica_frame *frame)
@@ -92,7 +95,7 @@ void replica_on_other_cluster(struct replicator *replica, const struct replica_f
 	if (!replica->is_fenced && (is_new || was_suspended != replica_is_suspended(replica)))
 		report(replica, frame);
 	if (wire->type == WIRE_ENDPOINT)
-		replica_on_endpoint(replica, frame); /* A stranger needs the guest connection for the reply. */
+		replica_on_endpoint(replica, frame); /* An unknown sender needs the temporary connection for the reply. */
 	else if (wire->type == WIRE_ORIGIN_QUERY)
 		replica_on_origin_query(replica, frame);
 	else if (wire->type == WIRE_ORIGIN_REPLY)

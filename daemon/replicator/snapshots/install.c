@@ -16,7 +16,7 @@
 #include <syslog.h>
 
 #define VERIFIED_FASTER 4u    /* blocks that are only verified, not loaded, are read 4 times faster */
-#define REJECTED_DOUBLINGS 6u /* the pause before retrying a refused snapshot doubles up to 6 times */
+#define REJECTED_DOUBLINGS 6u /* the pause before retrying a rejected snapshot doubles up to 6 times */
 
 /* The state machine's load ---------------------------------------------------------------------------- */
 
@@ -35,7 +35,7 @@ static void drop_load(struct replicator *replica)
 	replica->installing.load.index = 0;
 }
 
-/* The state machine continues with what it has loaded of this snapshot, or begins anew. */
+/* Continues the state machine's partial load of this snapshot, or starts a new load. */
 static int begin_load(struct replicator *replica, uint64_t index, uint64_t term)
 {
 	struct replica_load *load = &replica->installing.load;
@@ -82,14 +82,14 @@ static void expect_chunk(struct replicator *replica)
 	replica->installing.receiving.is_lost = false;
 }
 
-/* The sender's offers share a connection with its chunks, so none arrives while a chunk is on its way, however slow the link is. */
+/* The sender's offers share a connection with its chunks, so no offer arrives while a chunk is in flight, however slow the link is. */
 static void record_offer(struct replicator *replica)
 {
 	struct replica_receiving *receiving = &replica->installing.receiving;
 	receiving->is_lost |= receiving->index != 0 && replica->now_us >= receiving->retry_us;
 }
 
-/* Requests as many pieces as fit the receive buffer, but at least one. Further pieces would have to be sent again. */
+/* Requests as many chunks as fit the receive buffer, but at least one. Further chunks would have to be sent again. */
 static void request_chunks(struct replicator *replica)
 {
 	struct replica_receiving *receiving = &replica->installing.receiving;
@@ -127,12 +127,12 @@ void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_
 		return;
 	storage_received(replica->storage, &progress);
 	if (progress.phase != STORAGE_SNAPSHOT_WRITING || wire->snapshot_chunk.offset != progress.offset)
-		return; /* the piece is a duplicate, or an earlier piece was lost */
+		return; /* the chunk is a duplicate, or an earlier chunk was lost */
 	int r = storage_receive_write(replica->storage, wire->snapshot_chunk.offset, wire->snapshot_chunk.data, wire->snapshot_chunk.size,
 				      &taken);
 	if (r == 0) {
 		receiving->stalled_us = UINT64_MAX;
-		/* If the disk took only part of the snapshot piece, the rest is requested again when the disk has caught up. */
+		/* If the storage accepted only part of the chunk, the rest is requested again when the disk has caught up. */
 		if (taken < wire->snapshot_chunk.size)
 			receiving->requested = wire->snapshot_chunk.offset + taken;
 		else
@@ -290,7 +290,7 @@ static void give_up(struct replicator *replica, int r)
 	if (r == REPLICA_E_REJECTED || r == -ENOMEM || is_corrupted)
 		wait_after(replica, received);
 	if (r == REPLICA_E_REJECTED) {
-		(void)storage_snapshot_distrust(replica->storage, index); /* else the next retry loads it again */
+		(void)storage_snapshot_distrust(replica->storage, index); /* otherwise the next retry would load it again */
 		replica_log_lasting(replica, ABOUT(index, from), LOG_CRIT, "snapshot-refused",
 				    "the snapshot of entry %ju from member %ju arrived intact, but the state machine rejects the "
 				    "state in it. This member's data is unchanged, and it requests a snapshot again in %ju s. "
@@ -305,12 +305,12 @@ static void give_up(struct replicator *replica, int r)
 		replica_fail_level(replica, level > replica->options.level_max ? level : 0);
 	if (is_corrupted) /* the local copy is received again */
 		(void)storage_snapshot_drop(replica->storage, index);
-	/* Only the first damaged copy of a snapshot is replaced without a pause, because the disk may keep failing. */
+	/* Only the first corrupted copy of a snapshot is replaced without a pause, because the disk may keep failing. */
 	if (is_corrupted && rejected->times == 1)
 		rejected->after_us = replica->installing.receive_after_us = replica->now_us;
 }
 
-/* Ends an installation, whatever became of it. Without room on the disk nothing happens, and the leader's next offer retries. */
+/* Ends an installation, whatever its outcome. If the disk has no space, nothing changes, and the leader's next offer retries. */
 static void conclude(struct replicator *replica, const struct raft_event *event, bool is_needed, int r)
 {
 	if (r == 0 && !is_needed) {
@@ -335,7 +335,7 @@ static void install(struct replicator *replica, struct replica_receiving receive
 	bool is_needed = r == 0 && is_to_be_loaded(replica, &event);
 	bool begins = is_needed && replica_has_space(replica, &event);
 	if (begins) {
-		storage_snapshot_abort(replica->storage); /* a snapshot of this member's own, older state */
+		storage_snapshot_abort(replica->storage); /* that is a snapshot of this member's own, older state */
 		r = begin_load(replica, received.index, replica->installing.restoring.info.term);
 	}
 	if (begins && r == 0)
@@ -365,7 +365,7 @@ static int finish(struct replicator *replica, const struct raft_event *event)
 	return 0;
 }
 
-/* Loads the next slice. Abandons the snapshot if the log has caught up meanwhile, or if this member leads. */
+/* Loads the next chunk. Abandons the snapshot if the log has caught up meanwhile, or if this member leads. */
 static void restoring_continue(struct replicator *replica)
 {
 	struct raft_event event = installed_event(replica);
@@ -422,7 +422,7 @@ void replica_on_snapshot_offer(struct replicator *replica, const struct replica_
 		receiving->leader_term = wire->term;
 		/* Update the snapshot's size, because the offer may come from a new sender whose file of the same snapshot differs. */
 		receiving->total = offered.total;
-		return; /* the offered snapshot is already being received, and lost pieces are requested again */
+		return; /* the offered snapshot is already being received, and lost chunks are requested again */
 	}
 	if (receiving->index > replica->status.commit && receiving->index < offered.index && replica->now_us < receiving->stalled_us)
 		return; /* frequent new snapshots must not keep restarting the transfer */
@@ -442,7 +442,7 @@ void replica_on_snapshot_offer(struct replicator *replica, const struct replica_
 	if (r != 0)
 		return; /* a busy or full storage is not fatal, because the leader repeats its offer */
 	offered.requested = wanted;
-	/* A leader sends a requested piece within an election timeout, but sends nothing if it has deleted the file. */
+	/* A leader sends a requested chunk within an election timeout, but sends nothing if it has deleted the file. */
 	offered.stalled_us = wanted == 0 ? replica->now_us + replica->options.raft.election_timeout_min_us : UINT64_MAX;
 	*receiving = offered;
 	replica_log_about(replica, ABOUT(receiving->index, receiving->from), LOG_INFO, "snapshot-receive",

@@ -1,4 +1,4 @@
-/* The group "snapshots": taking, sending and installing snapshots. */
+/* The group "snapshots" takes, sends and installs snapshots. */
 #ifndef RAFT_KV_DAEMON_REPLICATOR_SNAPSHOTS_SNAPSHOTS_H
 #define RAFT_KV_DAEMON_REPLICATOR_SNAPSHOTS_SNAPSHOTS_H
 
@@ -30,7 +30,7 @@ void replica_apply_unless_restoring(struct replicator *replica);
 void replica_on_snapshot_offer(struct replicator *replica, const struct replica_frame *frame);
 void replica_on_snapshot_chunk(struct replicator *replica, const struct replica_frame *frame);
 void replica_on_received_block(void *arg, const struct storage_received_block *block);
-/* Loads a whole snapshot at the start. Returns a result of the storage, or REPLICA_E_REJECTED. After 0, recovered->config is valid until
+/* Loads a whole snapshot at startup. Returns a result of the storage, or REPLICA_E_REJECTED. On success, recovered->config is valid until
  * replica_close_snapshot. */
 int replica_load_snapshot(struct replicator *replica, uint64_t index, struct raft_recovered *recovered, char *message)
 	__attribute__((warn_unused_result));

@@ -1,8 +1,8 @@
 /*
  * Takes snapshots, compacts the log up to them, and sends them to members that need compacted entries.
  *
- * The state machine freezes its state in constant time. The bytes are produced in slices on the caller's thread, and written by the disk's
- * background queue. The threads share no state, so the simulator runs the same code.
+ * The state machine freezes its state in constant time. The bytes are produced in chunks on the caller's thread, and written by the disk's
+ * background worker. The threads share no state, so the simulator runs the same code.
  */
 #include "common/base/assert.h"
 #include "common/base/minmax.h"
@@ -12,11 +12,11 @@
 #include <string.h>
 #include <syslog.h>
 
-/* The pause between two slices limits the writing to 320 MiB/s, which leaves CPU and disk time for clients. */
+/* The pause between two chunks limits the write rate to 320 MiB/s, which leaves CPU and disk time for clients. */
 #define PACE_US 800u
 
 #define SENDING_KEEP_US 10000000u /* an idle snapshot file is closed after this time, so that its space can be freed */
-/* Blocks verified for each piece sent. A piece holds fewer, so the verification catches up if the receiver skips ahead. */
+/* This many blocks are verified for each chunk sent. A chunk holds fewer, so verification catches up if the receiver skips ahead. */
 #define BLOCKS_PER_CHUNK 2u
 
 static void taking_end(struct replicator *replica)
@@ -65,13 +65,13 @@ struct storage_snapshot_info replica_newest_snapshot(const struct replicator *re
 	return newest;
 }
 
-/* The log's share of the disk. It grows with the state, so that the directory stays within a multiple of that. */
+/* Returns the log's share of the disk. It grows with the state, so that the directory stays within a multiple of the state's size. */
 static uint64_t log_share(const struct replicator *replica, uint64_t newest_bytes)
 {
 	return max_u64(newest_bytes / 100 * replica->options.snapshot_log_percent, replica->options.snapshot_log_bytes);
 }
 
-/* A snapshot is due up to a quarter beyond the share, depending on the member's id. So members seldom write theirs at the same time. */
+/* A snapshot is due up to a quarter beyond the share, depending on the member's id, so that members seldom write theirs at once. */
 uint64_t replica_snapshot_due_bytes(const struct replicator *replica, uint64_t newest_bytes)
 {
 	uint64_t share = log_share(replica, newest_bytes);
@@ -84,7 +84,7 @@ static bool is_due(const struct replicator *replica)
 	if (replica->applied <= newest.index)
 		return false;
 	if (newest.index < replica->status.base_index)
-		return true; /* the snapshot that precedes the log is damaged, so a restart would find no state */
+		return true; /* the snapshot that precedes the log is corrupted, so a restart would find no state */
 	if (replica->taking.wanted || newest.index < replica->steps.damaged_at ||
 	    (newest.index < replica->steps.damaged_until && replica->applied >= replica->steps.damaged_until))
 		return true;
@@ -93,7 +93,7 @@ static bool is_due(const struct replicator *replica)
 	return log_bytes(replica) >= replica_snapshot_due_bytes(replica, newest.file_bytes);
 }
 
-/* A leader refuses proposals at twice the share. Followers allow a little more, so that the leader stops first. The log always fits if
+/* A leader rejects proposals at twice the share. Followers allow a little more, so that the leader stops first. The log always fits if
  * no new snapshot could shorten it; the limit for uncommitted entries then bounds it. */
 static enum replica_log_size measure_log(const struct replicator *replica)
 {
@@ -114,14 +114,14 @@ static void update_log_size(struct replicator *replica)
 		return;
 	replica->snapshot_moved_us = replica->now_us;
 	replica_log(replica, LOG_NOTICE, "log-outgrown",
-		    "the log exceeds its share of the disk: new entries wait until a snapshot is written");
+		    "the log has reached its size limit: new entries wait until a snapshot is written");
 }
 
 _Static_assert(SNAPSHOT_META_SIZE_MAX + sizeof(struct snapshot_runs) + RAFT_CONFIG_KEYS_HEADER_SIZE + RAFT_CONFIG_KEYS_MAX <=
 		       (size_t)REPLICA_SNAPSHOT_CHUNK,
-	       "the buffer for a slice holds the meta data");
+	       "the chunk buffer holds the metadata");
 
-/* Begins a snapshot. If memory or room is short, or a received snapshot is being removed, it is retried a second later. */
+/* Begins a snapshot. If memory or disk space is short, or a received snapshot is being removed, it is retried a second later. */
 static void taking_begin(struct replicator *replica)
 {
 	struct replica_taking *taking = &replica->taking;
@@ -132,7 +132,7 @@ static void taking_begin(struct replicator *replica)
 	raft_assert(begin.term > 0);
 	taking->retry_us = replica->now_us + REPLICA_RETRY_US;
 	replica_abort_obsolete_transfer(replica);
-	/* The snapshot's metadata is encoded into the slice buffer, which is still unused. The storage copies the metadata. */
+	/* The snapshot's metadata is encoded into the chunk buffer, which is still unused. The storage copies the metadata. */
 	begin.config = replica->chunk;
 	begin.config_size = snapshot_meta_encode_with_runs(replica->applied_ms, &replica->submitted.applied_runs, config, replica->chunk);
 	taking->snapshot = replica->machine.snapshot_take(replica->machine_arg);
@@ -180,7 +180,7 @@ static bool produce_chunk(struct replicator *replica)
 	return true;
 }
 
-/* Passes the current slice of the snapshot to the storage. Produces the next slice once the storage has taken the whole current slice. */
+/* Passes the current chunk of the snapshot to the storage, and produces the next one once the storage has accepted all of it. */
 static void taking_feed(struct replicator *replica)
 {
 	struct replica_taking *taking = &replica->taking;
@@ -194,7 +194,7 @@ static void taking_feed(struct replicator *replica)
 		if (n > 0)
 			replica->snapshot_moved_us = replica->now_us;
 		if (n > 0 && taking->taken < taking->filled)
-			replica->work_left = true; /* otherwise a timer or a completed write starts the next turn */
+			replica->work_left = true; /* otherwise a timer or a completed write starts the next iteration */
 	} else {
 		replica_drop_unloaded(replica);
 		r = storage_snapshot_finish(replica->storage);
@@ -206,7 +206,7 @@ static void taking_feed(struct replicator *replica)
 }
 
 /* Finds the entry up to which the log can be compacted. Usually that is the last entry of the older of the two stored snapshots. The
- * newer snapshot is used if the log between the two snapshots is damaged, or if disk space is short. */
+ * newer snapshot is used if the log between the two snapshots is corrupted, or if disk space is short. */
 static bool find_compaction_point(struct replicator *replica, uint64_t *ret_index, uint64_t *ret_term)
 {
 	struct storage_snapshot_info newest = replica_newest_snapshot(replica);
@@ -243,12 +243,12 @@ static void compact(struct replicator *replica)
 static void on_aborted(struct replicator *replica, const struct storage_snapshot_progress *progress)
 {
 	if (progress->result != STORAGE_E_FULL)
-		return; /* this member's snapshot was given up because the leader sent a newer snapshot, so no retry is needed */
+		return; /* the snapshot was aborted because the leader sent a newer one, so no retry is needed */
 	replica->taking.retry_us = replica->now_us + REPLICA_RETRY_US;
 	if (!replica->taking.no_room)
 		replica_log_lasting(replica, ABOUT_NOTHING, LOG_WARNING, "snapshot-no-room",
-				    "the disk has no room for a snapshot; retrying every second. Free some space");
-	/* `wanted` forces a retry of the snapshot, because the log may be too small to make a snapshot due */
+				    "the disk has no space for a snapshot; retrying every second. Free some space");
+	/* `wanted` forces a retry, because the log may be too small to make a snapshot due. */
 	replica->taking.no_room = replica->taking.wanted = true;
 }
 
@@ -297,7 +297,7 @@ void replica_tick_taking(struct replicator *replica)
 /* Sending --------------------------------------------------------------------------------------------- */
 
 /* The receiver of a snapshot sets the pace of the transfer and tracks the position, so the sender keeps only the open snapshot file. The
- * sender also verifies that file and replaces it with a new snapshot if it is damaged, because the receiver would refuse a damaged file
+ * sender also verifies that file and replaces it with a new snapshot if it is corrupted, because the receiver would reject a corrupted file
  * forever. */
 
 static void sending_end(struct replicator *replica)
@@ -305,7 +305,7 @@ static void sending_end(struct replicator *replica)
 	replica->sending.reader = snapshot_reader_free(replica->sending.reader);
 }
 
-/* Disks and checksumming file systems report damage as EIO. */
+/* Disks and checksumming file systems report corruption as EIO. */
 static bool is_corruption(int r)
 {
 	return r == STORAGE_E_CORRUPT || r == -EIO;
@@ -317,15 +317,15 @@ static void replace_corrupted(struct replicator *replica, uint64_t index)
 	uint64_t offset = reader != NULL ? snapshot_reader_offset(reader) : 0;
 	sending_end(replica);
 	if (!storage_snapshot_distrust(replica->storage, index))
-		return; /* another reader has the file open; the next request finds the damage again */
+		return; /* another reader has the file open; the next request finds the corruption again */
 	replica_log_about(replica, ABOUT_ENTRY(index), LOG_CRIT, "damaged",
-			  "the file snapshot-%016jx is damaged or unreadable at offset %ju. This member sends it to "
-			  "nobody and writes a new snapshot",
+			  "the file snapshot-%016jx is corrupted or unreadable at offset %ju. This member no longer sends it, and writes a "
+			  "new snapshot",
 			  index, offset);
 	replica_want_snapshot(replica);
 }
 
-/* Opens the requested snapshot. A request for offset 0 reopens it, because the receiver may have refused a file that was damaged
+/* Opens the requested snapshot. A request for offset 0 reopens it, because the receiver may have rejected a file that was corrupted
  * meanwhile. Returns false if the snapshot is gone. */
 static bool sending_open(struct replicator *replica, uint64_t index, uint64_t term, uint64_t offset)
 {
@@ -343,7 +343,7 @@ static bool sending_open(struct replicator *replica, uint64_t index, uint64_t te
 	return r == 0 && sending->info.term == term;
 }
 
-/* Verifies the file, at most up to `end`. A resumed transfer may send unverified pieces, but the receiver verifies them, too. */
+/* Verifies the file, at most up to `end`. A resumed transfer may send unverified chunks, but the receiver verifies them, too. */
 static int verify_chunk(struct snapshot_reader *reader, uint64_t end)
 {
 	for (unsigned k = 0; k < BLOCKS_PER_CHUNK && snapshot_reader_offset(reader) < end; k++) {

@@ -37,7 +37,7 @@ int recovery_refuse_damage(struct recovery *recovery, const struct file *file, u
 {
 	recovery->bad = file;
 	return recovery_refuse(recovery, STORAGE_E_CORRUPT, file->name, offset,
-			       "%s: the log is damaged" RECOVERY_ADVICE, what);
+			       "%s: the log is corrupted" RECOVERY_ADVICE, what);
 }
 
 int recovery_refuse_error(struct recovery *recovery, const char *name, uint64_t offset, int error)
@@ -58,7 +58,7 @@ int recovery_check_level(struct recovery *recovery, const char *name, uint64_t o
 	if (level > storage_level_max(storage))
 		return recovery_refuse(recovery, STORAGE_E_VERSION, name, offset,
 				       "was written at feature level %u, and this program, raft-kv " RAFT_KV_VERSION
-				       ", knows levels up to %u; install the newer version again. Nothing was changed",
+				       ", supports levels up to %u; install the newer version again. Nothing was changed",
 				       level, storage_level_max(storage));
 	storage_raise_level(storage, level);
 	return 0;
@@ -154,7 +154,7 @@ static int check_gaps(struct recovery *recovery)
 		segments_name(name, expected);
 		recovery->bad = &files->items[i - 1];
 		return recovery_refuse(recovery, STORAGE_E_CORRUPT, name, 0,
-				       "is missing, but %s exists: the log is damaged", files->items[i].name);
+				       "is missing, but %s exists: the log is corrupted", files->items[i].name);
 	}
 	return 0;
 }
@@ -167,7 +167,7 @@ int recovery_run_job(struct recovery *recovery, struct disk_job *job)
 	int r = disk->ops->run(disk, job);
 	if (r == -ENOSPC && job->type == DISK_JOB_PREPARE)
 		return recovery_refuse(recovery, STORAGE_E_FULL, job->name, 0,
-				       "the disk has no room for a file of %" PRIu64 " bytes; free some space",
+				       "the disk has no space for a file of %" PRIu64 " bytes; free some space",
 				       job->size);
 	return r < 0 ? recovery_refuse_error(recovery, job->name, job->offset, r) : 0;
 }
@@ -223,8 +223,8 @@ static int refuse_no_file(struct recovery *recovery)
 				       "is from a 'raftctl recover' that was interrupted. Run the same command again: "
 				       "it will finish. Nothing was changed");
 	return recovery_refuse(recovery, STORAGE_E_CORRUPT, recovery->files.no_file, 0,
-			       "is no regular file: the file that belongs here may lie elsewhere. Put it back under "
-			       "this name, then start again. Nothing was changed");
+			       "is not a regular file; the real file may have been moved. Put it back under this name, then start again. "
+			       "Nothing was changed");
 }
 
 int recovery_run(struct storage *storage, struct storage_state *ret_state, char *ret_message)

@@ -215,9 +215,9 @@ int recovery_heal(struct recovery *recovery)
 	if (r != 0)
 		return r;
 	state->gave_up |= !covered;
-	(void)snprintf(state->healed, sizeof(state->healed), "%.300s. Set aside as *" ASIDE_SUFFIX "%" PRIu32 ": %s",
+	(void)snprintf(state->healed, sizeof(state->healed), "%.300s. Quarantined as *" ASIDE_SUFFIX "%" PRIu32 ": %s",
 		       what, recovery->files.n_asides + 1,
-		       covered ? "the log up to there, which a good snapshot covers"
+		       covered ? "the log up to that point, which a valid snapshot covers"
 			       : "the whole log and all snapshots");
 	return -EAGAIN;
 }

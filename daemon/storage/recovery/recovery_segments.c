@@ -30,16 +30,16 @@ static int check_chain(struct recovery *recovery, const struct file *file, const
 {
 	struct storage *storage = recovery->storage;
 	if (segment->sequence != file->number)
-		return recovery_refuse_damage(recovery, file, 0, "holds another segment's header");
+		return recovery_refuse_damage(recovery, file, 0, "contains the header of another segment");
 	if (segment->segment_size != file->size)
-		return recovery_refuse_damage(recovery, file, file->size, "has not the size that its header says");
+		return recovery_refuse_damage(recovery, file, file->size, "does not have the size that its header states");
 	if (!before)
 		return 0;
 	if (segment->identity.incarnation != storage->identity.incarnation)
-		return recovery_refuse_damage(recovery, file, 0, "belongs to another life of this member");
+		return recovery_refuse_damage(recovery, file, 0, "belongs to another incarnation of this member");
 	if (segment->prev_flush != storage->flush || segment->prev_checksum != storage->checksum)
 		return recovery_refuse_damage(recovery, before, storage->offset,
-					      "no valid record here, though a later segment says there was one");
+					      "the record is invalid, but a later segment shows that it was written");
 	return 0;
 }
 
@@ -49,7 +49,7 @@ static int cut_to(struct recovery *recovery, const struct file *file, uint64_t o
 {
 	struct storage *storage = recovery->storage;
 	if (index > storage_last_index(storage))
-		return recovery_refuse_damage(recovery, file, offset, "continues a longer log than there is");
+		return recovery_refuse_damage(recovery, file, offset, "starts after the end of the preceding log");
 	if (index < storage->base_index) {
 		/* The entries before the base were compacted away with their segment after some of them had been
 		 * replaced here: what is left of the log begins here. */
@@ -61,7 +61,7 @@ static int cut_to(struct recovery *recovery, const struct file *file, uint64_t o
 		uint64_t known =
 			index == storage->base_index ? storage->base_term : log_index_term(&storage->index, index);
 		if (known != term)
-			return recovery_refuse_damage(recovery, file, offset, "continues another log than there is");
+			return recovery_refuse_damage(recovery, file, offset, "does not match the preceding log");
 	}
 	if (index < storage_last_index(storage)) {
 		log_cache_cut(&storage->cache, index);
@@ -257,7 +257,7 @@ static int check_tail(struct recovery *recovery, const struct file *file)
 		uint64_t seed = format_seed(&storage->identity, file->number, at);
 		if (format_record_decode(buf, len, seed, &record) != FORMAT_BAD)
 			return recovery_refuse_damage(recovery, file, storage->offset,
-						      "no valid record here, though there are later ones");
+						      "the record is invalid, but valid records follow it");
 	}
 	return 0;
 }
@@ -282,13 +282,13 @@ int recovery_scan_segment(struct recovery *recovery, const struct file *file, bo
 		return !recovery_reads_elsewhere(recovery, file)
 			       ? recovery_refuse_error(recovery, file->name, storage->offset, -EIO)
 			       : recovery_refuse_damage(recovery, file, storage->offset,
-							"the disk cannot read this place");
+							"the disk cannot read this offset");
 	r = check_tail(recovery, file);
 	/* The next record would begin right after it. */
 	if (r == 0 && torn > 0 &&
 	    recovery_cannot_read(recovery, file, storage->offset + torn, FORMAT_RECORD_HEADER_SIZE))
 		return recovery_refuse_damage(recovery, file, storage->offset,
-					      "no whole record here, and the disk cannot read all that follows");
+					      "the record is incomplete, and the disk cannot read all that follows it");
 	if (r == 0 && torn > 0) {
 		recovery->state->torn_bytes = torn;
 		(void)snprintf(recovery->state->torn_where, sizeof(recovery->state->torn_where), "%s offset %" PRIu64,

@@ -27,7 +27,7 @@ static struct snapshot_verdict verify(const struct recovery *recovery, struct fi
 		verdict = snapshot_verify(recovery->storage->disk, file->name, file->size, extent);
 	if (verdict.result == -EIO && recovery_reads_elsewhere(recovery, file)) {
 		verdict.result = STORAGE_E_CORRUPT;
-		verdict.what = "the disk cannot read this place";
+		verdict.what = "the disk cannot read this offset";
 		file->unreadable = true;
 	}
 	return verdict;
@@ -69,7 +69,7 @@ static int read_snapshot(struct recovery *recovery, struct file *file)
 	}
 	if (verdict.result == 0 && header->index != file->number) {
 		verdict.result = STORAGE_E_CORRUPT;
-		verdict.what = "holds another snapshot";
+		verdict.what = "contains a different snapshot than its name says";
 		verdict.parser.chain.offset = 0;
 	}
 	if (verdict.result != 0 && is_verified_later)
@@ -125,8 +125,8 @@ int recovery_read_snapshots(struct recovery *recovery)
 	/* They are read all the same: it may be another cluster's, or a newer program's, and it says who the members are. */
 	if (r == 0 && newest && recovery->files.n_segments == 0)
 		return recovery_refuse(recovery, STORAGE_E_CORRUPT, newest->name, 0,
-				       "exists, but no segment: the log is lost, and with it what the member "
-				       "promised to the others");
+				       "exists without any segment: the log is lost, including the member's term, vote and acknowledged "
+				       "entries");
 	return r;
 }
 
@@ -166,7 +166,7 @@ int recovery_judge_snapshots(struct recovery *recovery)
 	if (is_needed && recovery->damaged)
 		return recovery_refuse(
 			recovery, STORAGE_E_CORRUPT, recovery->damaged->name, recovery->damage.parser.chain.offset,
-			"%s, and the log only begins behind %" PRIu64 ": the entries before are lost" RECOVERY_ADVICE,
+			"%s, and the log begins after entry %" PRIu64 ": earlier entries are lost" RECOVERY_ADVICE,
 			recovery->damage.what, storage->base_index);
 	if (is_beyond)
 		return recovery_refuse(
@@ -175,8 +175,8 @@ int recovery_judge_snapshots(struct recovery *recovery)
 			recovery->damage.what, storage_last_index(storage));
 	if (is_needed)
 		return recovery_refuse(recovery, STORAGE_E_CORRUPT, recovery->files.items[0].name, 0,
-				       "the log begins behind %" PRIu64
-				       ", but there is no snapshot that reaches so far",
+				       "the log begins after entry %" PRIu64
+				       ", but no snapshot reaches that entry",
 				       storage->base_index);
 	if (passed_over)
 		(void)snprintf(state->snapshot_damage, sizeof(state->snapshot_damage), "%s offset %" PRIu64 ": %s",

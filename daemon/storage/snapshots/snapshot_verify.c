@@ -41,10 +41,10 @@ struct snapshot_verdict snapshot_verify(struct disk *disk, const char *name, uin
 		return verdict;
 	} else if (r != SNAPSHOT_OK) {
 		verdict.result = STORAGE_E_CORRUPT;
-		verdict.what = r == SNAPSHOT_MORE ? "the snapshot ends too early" : "the snapshot is damaged";
+		verdict.what = r == SNAPSHOT_MORE ? "the snapshot is truncated" : "the snapshot is corrupted";
 	} else if (extent == SNAPSHOT_WHOLE && parser.chain.offset != size) {
 		verdict.result = STORAGE_E_CORRUPT;
-		verdict.what = "the snapshot goes on behind its end";
+		verdict.what = "the snapshot has extra bytes after its end";
 		verdict.parser = parser;
 	} else {
 		verdict.parser = parser;

@@ -48,7 +48,7 @@ def test_idle_single_member_notices(env):
         assert "its data was deleted" in words_error(connection.ask("put", "lost", "2"), "disk_full")
         assert words_value(connection.ask("get", "kept"))[1] == b"1"
         assert cluster.raftctl("snapshot", "--id", 1).returncode != 0
-        assert "no room" not in cluster.members[1].log_since_start()
+        assert "no space" not in cluster.members[1].log_since_start()
 
 
 def test_log_file_of_the_leader_deleted_under_load(env):

@@ -62,7 +62,7 @@ def restore_drill(env, moved):
             health = cluster.raftctl("health", "--id", k)
             assert b"[!]other_cluster" in health.stdout and b"[-]founding" not in health.stdout, f"{health}"
         if not moved:
-            wait_for(lambda: "refuses writes and reads" in drill.log_since_start(), 30, "the drill to restrain itself")
+            wait_for(lambda: "rejects writes and reads" in drill.log_since_start(), 30, "the drill to restrain itself")
         for k in (2, 3):  # The bridge has to find its leader again while the drill, with its higher term, is running.
             cluster.members[k].stop()
             cluster.members[k].start()

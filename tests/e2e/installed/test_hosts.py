@@ -74,7 +74,7 @@ def test_the_client_port_of_the_leader_is_blocked(_env):
     for host in others:
         wait_for(host.writes, 60, f"a write on {host.name}")
     assert leader_of(others)
-    assert "Open its port to the other hosts" in leader.journal_text("-u", f"raft@{leader.k}", "--lines=20")
+    assert "Open the client port in this host's firewall" in leader.journal_text("-u", f"raft@{leader.k}", "--lines=20")
     in_network(leader.pid, "ip rule del pref 1")
     healthy()
 

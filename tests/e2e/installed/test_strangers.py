@@ -109,7 +109,7 @@ def test_a_host_without_a_key_gets_nowhere(_env):
     stranger.path("/etc/raft/authorized_keys").write_text(f"{own}cluster {public_key(hosts[0])}\n", encoding="ascii")
     stranger.systemctl("start", "raft@2")
     for host in (hosts[0], hosts[2]):
-        text = f"refused a connection from {stranger.address} to the members' port"
+        text = f"rejected a connection from {stranger.address} to the peer port"
         wait_for(lambda host=host, text=text: text in host.journal_text("-u", f"raft@{host.k}"), 30, "the members to refuse it")
     assert "leader" not in stranger.status_line().split(), stranger.status_line()
     stranger.systemctl("stop", "raft@2")

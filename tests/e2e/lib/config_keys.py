@@ -11,10 +11,10 @@ def ask(*command, **options):
 
 
 def keys_of(env, section):
-    """What raftd names as the keys of a section when it meets an unknown one."""
+    """The keys of a section that raftd lists for an unknown one. Releases before 0.6 word that message differently."""
     with tempfile.NamedTemporaryFile("w", suffix=".conf") as file:
         file.write(f"[{section}]\nno_such_key = 1\n")
         file.flush()
         said = ask(f"{env.bin}/raftd", "--check-config", "--config", file.name)
     line = next(line for line in (said.stdout + said.stderr).splitlines() if "no_such_key" in line)
-    return set(re.findall(r"[a-z_]+", line.rsplit(" are ", 1)[1]))
+    return set(re.findall(r"[a-z_]+", re.split(" are | accepts ", line)[-1]))

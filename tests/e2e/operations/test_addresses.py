@@ -168,7 +168,7 @@ def test_dns_server_that_is_gone(env):
 
             def write():
                 words_ok(client.ask("put", b"k", b"v"))
-                missing = "cannot connect to member 3 at tcp://kv3:7401: its host's name cannot be looked up"
+                missing = "cannot connect to member 3 at tcp://kv3:7401: its host name cannot be resolved"
                 return all(missing in cluster.members[k].log_since_start() for k in (1, 2))
 
             wait_for(write, 60, "the name to be missed", interval=0.05)

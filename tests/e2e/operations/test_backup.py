@@ -394,7 +394,7 @@ def test_backup_that_the_disk_has_changed_gets_no_name(env):
         with Steps(cluster.raftctl_command("backup", file)) as backup:
             backup.until(written)
             flip(f"{file}.partial", 500)
-            refused(backup.finish(), "is damaged")
+            refused(backup.finish(), "is corrupted")
         assert not os.path.exists(file) and not os.path.exists(f"{file}.partial")
 
 
@@ -493,7 +493,7 @@ def test_bad_backups_are_refused(env):
         refused(cluster.raftctl("restore", "--id", 1, "--data", empty, cluster.dir), "Is a directory")
         attempt(good[:-1], "truncated")
         attempt(good + b"x", "is corrupt")
-        attempt(b"x" * 1000, "not a backup")
+        attempt(b"x" * 1000, "not a raftctl backup")
         assert os.listdir(empty) == []
         cluster.new_member(2)
         with open(f"{cluster.dir}/bad", "wb") as copy:

@@ -53,7 +53,7 @@ def test_backups_from_standard_input(env):
         flipped = data[:5000] + bytes([data[5000] ^ 1]) + data[5001:]
         for bad, cause in ((gzip.compress(data), "compressed with gzip. Pipe it through zcat"), (data[:30], "truncated"), (b"", "empty"),
                            (data[:50000], f"truncated: it has 50000 of {len(data)} bytes"), (data[:-1], "truncated"),
-                           (flipped, "is corrupt"), (data + b"\n", "is corrupt"), (b"put a 1\n", "not a backup")):
+                           (flipped, "is corrupt"), (data + b"\n", "is corrupt"), (b"put a 1\n", "not a raftctl backup")):
             for words, status in ((restore, CTL_FAILED), (("dump", "-"), CTL_FAILED), (("check", "-"), CTL_NEGATIVE)):
                 result = piped(cluster, bad, *words)
                 assert (result.returncode, result.stdout) == (status, b"") and cause in result.stderr.decode(), (cause, result.stderr)

@@ -29,7 +29,7 @@ def found(env, order, patience_ms):
         took = time.monotonic() - began
         verify(cluster, fill(cluster, 100))
         cluster.wait_agreement()
-        founded = [k for k in cluster.ids if "founds the cluster" in cluster.members[k].log_since_start()]
+        founded = [k for k in cluster.ids if "bootstrapping the cluster" in cluster.members[k].log_since_start()]
         assert founded == [1], f"founded by {founded}"
         return took
 
@@ -494,5 +494,5 @@ def test_leader_behind_a_closed_client_port(env):
         cluster.raftctl("--timeout", 1000, "transfer", 3)  # it cannot see that this succeeds
         put = [join("put", b"a", b"1")]
         wait_for(lambda: ask_all(cluster.socket, put)[0][0] == b"OK", 30, "a write to be taken", interval=0.1)
-        assert "handing leadership over" in cluster.members[3].log_since_start()
+        assert "are connected here): transferring leadership" in cluster.members[3].log_since_start()
         assert cluster.leader() != 3

@@ -132,7 +132,7 @@ def test_room_on_the_disk_is_waited_for(env):
             raise Skip("a small disk needs root, and mounts")
         try:
             member.start(wait=False)
-            missing = "the disk has no room for a file of"
+            missing = "the disk has no space for a file of"
             wait_for(lambda: missing in cluster.managers[1].status(), 10, "the status line to say what is missing")
             subprocess.run(["mount", "-o", "remount,size=128m", data], check=True)
             member.wait_ready()

@@ -446,7 +446,7 @@ def test_later_release_is_an_upgrade_like_any_other(env):
             cluster.wait_level(level + 1)
             load.wait_progress(200)
             cluster.members[2].stop()
-            refusal = f"knows levels up to {level}; install the newer version again"
+            refusal = f"supports levels up to {level}; install the newer version again"
             cluster.refuses_to_start(2, env.bin, 78, f"was written at feature level {level + 1}", refusal)
             cluster.use(cluster.members[2], new)
             cluster.members[2].start()

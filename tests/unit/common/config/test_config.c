@@ -188,8 +188,8 @@ static void test_last_line_needs_no_newline(void **state)
 	expect_valid(fixture, BASE "#");
 	expect_valid(fixture, BASE "[raft]");
 	/* iniparser drops a last line of one character: whatever it is, it must not vanish. */
-	expect_only(fixture, BASE "x", 6, "", "neither [section] nor setting = value");
-	expect_only(fixture, BASE "=", 6, "", "before '=' stands a setting");
+	expect_only(fixture, BASE "x", 6, "", "expected [section], setting = value");
+	expect_only(fixture, BASE "=", 6, "", "the name of a setting before '='");
 	expect_only(fixture, BASE "\\", 6, "", "backslash");
 }
 
@@ -213,7 +213,7 @@ static void test_unbalanced_and_misplaced_quotes_are_refused(void **state)
 
 	expect_only(fixture, BASE "data = \"/a\n", 6, "[member 1] data:", "closing double quote");
 	expect_only(fixture, BASE "data = \"/a\" b\n", 6, "[member 1] data:", "only a comment may follow");
-	expect_only(fixture, BASE "data = /a\"b\"\n", 6, "[member 1] data:", "as a whole");
+	expect_only(fixture, BASE "data = /a\"b\"\n", 6, "[member 1] data:", "must be enclosed in double quotes");
 	expect_only(fixture, BASE "data = '/a'\n", 6, "[member 1] data:", "double quotes");
 	expect_only(fixture, BASE "data = \"/a\\\"\n", 6, "[member 1] data:", "backslash");
 	expect_only(fixture, BASE "data = /a\\b\n", 6, "[member 1] data:", "backslash");
@@ -321,7 +321,7 @@ static void test_unknown_keys_are_refused_and_the_allowed_ones_listed(void **sta
 {
 	struct config_text *fixture = *state;
 
-	expect_only(fixture, BASE "pier = x\n", 6, "[member 1] pier:", "allowed here are peer, client, data");
+	expect_only(fixture, BASE "pier = x\n", 6, "[member 1] pier:", "this section accepts peer, client, data");
 	expect_only(fixture, BASE "[bridge]\nheartbeat_ms = 50\n", 7, "[bridge] heartbeat_ms:", "no such setting");
 }
 
@@ -334,10 +334,10 @@ static void test_unknown_sections_are_refused_once_whatever_they_hold(void **sta
 		char text[512], where[64];
 		snprintf(text, sizeof(text), BASE "[%s]\nheartbeat_ms = 50\nx = y\n", names[i]);
 		snprintf(where, sizeof(where), "[%s]:", names[i]);
-		expect_only(fixture, text, 6, where, "[cluster], [member N], [raft], [bridge] and [socket NAME]");
+		expect_only(fixture, text, 6, where, "[cluster], [member N], [raft], [bridge] or [socket NAME]");
 	}
 	expect_only(fixture, BASE "[raft\n", 6, "", "']' is missing");
-	expect_only(fixture, BASE "[raft] x\nheartbeat_ms = 9\n", 6, "", "only a comment may follow ']'");
+	expect_only(fixture, BASE "[raft] x\nheartbeat_ms = 9\n", 6, "", "only a comment may follow the ']'");
 }
 
 static void test_names_of_member_sections_have_one_spelling(void **state)
@@ -350,7 +350,7 @@ static void test_names_of_member_sections_have_one_spelling(void **state)
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
 		char text[512];
 		snprintf(text, sizeof(text), BASE "[%s]\npeer = x\n", names[i]);
-		expect_only(fixture, text, 6, "[member", "[member N], one blank, N from 1");
+		expect_only(fixture, text, 6, "[member", "[member N], with one space, and N from 1");
 	}
 }
 
@@ -393,7 +393,7 @@ static void test_numbers_are_whole_in_range_and_nothing_else(void **state)
 	for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
 		char text[512];
 		snprintf(text, sizeof(text), BASE "[raft]\nheartbeat_ms = %s\n", wrong[i]);
-		expect_only(fixture, text, 7, "[raft] heartbeat_ms:", "allowed is a whole number from 1 to 10000");
+		expect_only(fixture, text, 7, "[raft] heartbeat_ms:", "expected a whole number from 1 to 10000");
 	}
 }
 
@@ -424,7 +424,7 @@ static void test_every_limit_is_the_documented_one(void **state)
 			snprintf(text, sizeof(text), BASE "[%s]\n%s = %s\n", limits[i].section, limits[i].key, good[k]);
 			expect_valid(fixture, text);
 			snprintf(text, sizeof(text), BASE "[%s]\n%s = %s\n", limits[i].section, limits[i].key, bad[k]);
-			expect_only(fixture, text, 7, where, "allowed is");
+			expect_only(fixture, text, 7, where, "expected");
 		}
 	}
 	expect_only(fixture, BASE "[raft]\nsegment_size = 4194305\n", 7, "[raft] segment_size:", "multiple of 4096");
@@ -575,7 +575,7 @@ static void test_all_mistakes_are_reported_in_one_run(void **state)
 	assert_int_equal(config_text_read(fixture, "x\n[cluster]\nname = ?\n[member 1]\npeer = tcp://a\nclient = b\n[nope]\n"
 					    "[raft]\nsegment_size = 1\nfoo = 1\n"),
 			 7);
-	expect_mistake(fixture, 1, "", "neither");
+	expect_mistake(fixture, 1, "", "expected [section]");
 	expect_mistake(fixture, 3, "[cluster] name:", "'?'");
 	expect_mistake(fixture, 5, "[member 1] peer:", "port is missing");
 	expect_mistake(fixture, 6, "[member 1] client:", "tcp://host:port");

@@ -68,9 +68,9 @@ static void test_the_network_has_to_be_asked_for_in_words(void **state)
 		assert_int_equal(expect_taken(text, 1).port, 7601);
 	}
 	expect_refused("open-to-network tcp://127.0.0.1:7601", 1, "leave out");
-	expect_refused("open-to-network /run/x.sock", 1, "allowed is");
-	expect_refused("open-to-network off", 1, "allowed is");
-	expect_refused("open-to-networktcp://1.2.3.4:1", 1, "allowed is");
+	expect_refused("open-to-network /run/x.sock", 1, "expected");
+	expect_refused("open-to-network off", 1, "expected");
+	expect_refused("open-to-networktcp://1.2.3.4:1", 1, "expected");
 }
 
 static void test_anything_else_is_refused(void **state)
@@ -94,15 +94,15 @@ static void test_anything_else_is_refused(void **state)
 	for (size_t k = 0; k < sizeof ports / sizeof ports[0]; k++)
 		expect_refused(ports[k], 1, "the port");
 	expect_refused("tcp://127.0.0.1:760%i", 10, "the port");
-	expect_refused("", 1, "allowed is");
-	expect_refused("OFF", 1, "allowed is");
-	expect_refused("http://127.0.0.1:1", 1, "allowed is");
-	expect_refused("run/x.sock", 1, "allowed is");
+	expect_refused("", 1, "expected");
+	expect_refused("OFF", 1, "expected");
+	expect_refused("http://127.0.0.1:1", 1, "expected");
+	expect_refused("run/x.sock", 1, "expected");
 	expect_refused("/", 1, "directory");
 	expect_refused("/run/", 1, "");
 	expect_refused("/run/%n/x", 1, "only 'i'");
 	expect_refused("/run/%", 1, "only 'i'");
-	expect_refused("/run/%i/x", 0, "there is none here");
+	expect_refused("/run/%i/x", 0, "cannot be used here");
 	char text[1000];
 	memset(text, 'a', sizeof text);
 	text[0] = '/';
@@ -154,7 +154,7 @@ static void test_mistakes_name_the_line_and_the_member(void **state)
 	assert_non_null(strstr(file->lines[0], ":9: [member 12] metrics_listen: "));
 	assert_non_null(strstr(file->lines[0], "open-to-network tcp://address:port"));
 	assert_int_equal(config_text_read(file, BASE "[bridge]\nmetrics_listen = /run/%i\n"), 1);
-	assert_non_null(strstr(file->lines[0], "there is none here"));
+	assert_non_null(strstr(file->lines[0], "cannot be used here"));
 }
 
 static void test_local_sockets_stays_valid(void **state)
@@ -165,7 +165,7 @@ static void test_local_sockets_stays_valid(void **state)
 	assert_int_equal(config_text_read(file, BASE "[raft]\nlocal_sockets = off\n"), 0);
 
 	static const char *const refused[][2] = {
-		{"here", "allowed is off, or"}, {"/a/%j", "only 'i'"}, {"/a/", "must not end in '/'"}};
+		{"here", "expected off, or"}, {"/a/%j", "only 'i'"}, {"/a/", "must not end in '/'"}};
 	for (size_t k = 0; k < sizeof refused / sizeof refused[0]; k++) {
 		char text[200];
 		(void)snprintf(text, sizeof text, BASE "[raft]\nlocal_sockets = %s\n", refused[k][0]);

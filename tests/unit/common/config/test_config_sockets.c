@@ -72,7 +72,7 @@ static void test_all_keys_have_to_be_asked_for(void **state)
 {
 	assert_string_equal(expect_socket(*state, "[socket all]\nprefix = *\n")->prefix, "");
 	expect_mistake(*state, "[socket all]\naccess = read\n", ":6: [socket all] prefix: the setting is missing");
-	expect_mistake(*state, "[socket all]\nprefix = all/*\n", ":7: [socket all] prefix: 'all/*': a prefix is written without '*'");
+	expect_mistake(*state, "[socket all]\nprefix = all/*\n", ":7: [socket all] prefix: 'all/*': a prefix must not end in '*'");
 }
 
 static void test_mistakes_are_named(void **state)
@@ -84,7 +84,7 @@ static void test_mistakes_are_named(void **state)
 	expect_mistake(*state, "[socket a]\nprefix = *\naccess = no\n",
 		       ":8: [socket a] access: 'no' is not allowed; allowed is read or write");
 	expect_mistake(*state, "[socket a]\nprefix = *\nkeys = b\n",
-		       "allowed here are prefix, access, max, connections_max, path, mode, redis_flush");
+		       "this section accepts prefix, access, max, connections_max, path, mode, redis_flush");
 	(void)snprintf(text, sizeof(text), "[socket a]\nprefix = %0256d\n", 0);
 	expect_mistake(*state, text, "at most 255 bytes");
 	(void)snprintf(text, sizeof(text), "[socket a]\nprefix = %0255d\n", 0);
@@ -112,7 +112,7 @@ static void test_at_most_64_sockets(void **state)
 	assert_int_equal(file->config.n_sockets, 64);
 	assert_string_equal(file->config.sockets[63].prefix, "63/");
 	(void)snprintf(text + size, sizeof(text) - size, "[socket more]\nprefix = more/\n");
-	expect_mistake(file, text, "[socket more]: one socket too many; there are at most 64");
+	expect_mistake(file, text, "[socket more]: too many sockets; at most 64 are allowed");
 }
 
 #define NAMES_SIZE 256u

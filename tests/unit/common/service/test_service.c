@@ -252,7 +252,7 @@ static void test_lines_that_nobody_reads_are_dropped_and_counted(void **state)
 	assert_int_equal(count_lines(text), OUTBOX_LINES);
 	assert_int_equal(strncmp(skip_time(text), "raftd@3 line 0\n", 15), 0);
 	service_watchdog_ping();
-	assert_string_equal(skip_time(take_stderr(fixture)), "raftd@3 dropped 7 lines, because nobody read the log\n");
+	assert_string_equal(skip_time(take_stderr(fixture)), "raftd@3 dropped 7 lines, because the log was not being read\n");
 }
 
 static void test_control_characters_do_not_reach_the_terminal(void **state)

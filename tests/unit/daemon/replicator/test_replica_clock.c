@@ -191,7 +191,7 @@ static void two_wrong_clocks_of_the_three_that_run_are_no_majority_of_five(void 
 	cluster_free(cluster);
 }
 
-/* A leader refuses writes until it knows the cluster's time. Otherwise a key written meanwhile would expire as soon as the time jumps
+/* A leader rejects writes until it knows the cluster's time. Otherwise a key written meanwhile would expire as soon as the time jumps
  * forward. */
 static void a_leader_without_the_time_takes_no_commands(void **state)
 {

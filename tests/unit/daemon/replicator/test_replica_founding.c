@@ -23,7 +23,7 @@ static void old_hellos_found_no_second_cluster(void **state)
 	cluster_node(cluster, 1)->cut = false;
 	cluster_run_ms(cluster, 5000);
 	cluster_expect_voter(cluster, 2, 1, cluster_status(cluster, 1).incarnation);
-	assert_false(cluster_journal_has(cluster, 1, "founds the cluster"));
+	assert_false(cluster_journal_has(cluster, 1, "bootstrapping the cluster"));
 	cluster_free(cluster);
 }
 
@@ -254,7 +254,7 @@ static void missing_founder_is_named(void **state)
 	assert_false(cluster_journal_has(cluster, 1, "member-missing"));
 	cluster_run_ms(cluster, 10000);
 	for (unsigned id = 1; id <= 3; id += 2) {
-		assert_true(cluster_journal_has(cluster, id, "member 2 at test:2 was not heard"));
+		assert_true(cluster_journal_has(cluster, id, "member 2 at test:2 has not responded"));
 		assert_false(cluster_journal_has(cluster, id, "member 1 at"));
 		assert_false(cluster_journal_has(cluster, id, "member 3 at"));
 		assert_int_equal(cluster_status(cluster, id).missing, 2);

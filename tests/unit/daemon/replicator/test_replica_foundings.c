@@ -17,7 +17,7 @@ static void connect_all(struct replica_cluster *cluster)
 		cluster_node(cluster, id)->cut = false;
 }
 
-/* Asserts that all members refuse reads and writes, because no majority of them stems from the same bootstrap. */
+/* Asserts that all members reject reads and writes, because no majority of them stems from the same bootstrap. */
 static void expect_all_yield(struct replica_cluster *cluster)
 {
 	for (unsigned id = 1; id <= cluster->n; id++) {
@@ -159,7 +159,7 @@ static void contradictions_count_only_without_an_identity(void **state)
 	assert_int_equal(cluster_status(cluster, 1).other_founding, identity != 0 ? 0 : 2);
 	assert_int_equal(cluster_journal_has(cluster, 1, "2 bad-message member 2 leads this cluster"), identity != 0);
 	assert_int_equal(cluster_status(cluster, 1).bad_frames, 10);
-	/* The commit index of a refused append does not make this member look behind. */
+	/* The commit index of a rejected append does not make this member look behind. */
 	assert_int_equal(replicator_failed_checks(cluster_node(cluster, 1)->replica), 0);
 	cluster_free(cluster);
 }

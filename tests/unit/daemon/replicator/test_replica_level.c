@@ -109,7 +109,7 @@ static void going_back_works_before_the_level_rose_and_is_refused_after(void **s
 	cluster_write(cluster, cluster_leader(cluster), 3, 10);
 	assert_int_equal(replace(cluster, 1, 1), REPLICATOR_E_LEVEL);
 	assert_non_null(strstr(cluster_node(cluster, 1)->message, "feature level 2"));
-	assert_non_null(strstr(cluster_node(cluster, 1)->message, "knows levels up to 1"));
+	assert_non_null(strstr(cluster_node(cluster, 1)->message, "supports levels up to 1"));
 	cluster_node(cluster, 1)->level_max = 2;
 	assert_int_equal(cluster_start(cluster, 1), 0); /* and it lost nothing by the attempt */
 	settle(cluster);

@@ -369,7 +369,7 @@ static void newer_state_sets_nothing_aside(void **state)
 	assert_int_equal(node->result, REPLICATOR_E_LEVEL);
 	cluster_kill(cluster, lagging);
 	assert_int_equal(cluster_start(cluster, lagging), REPLICATOR_E_LEVEL);
-	assert_false(cluster_journal_has(cluster, lagging, "et aside"));
+	assert_false(cluster_journal_has(cluster, lagging, "uarantined"));
 	node->restore_error = 0;
 	assert_int_equal(cluster_start(cluster, lagging), 0);
 	assert_int_equal(node->n_restored, 1);

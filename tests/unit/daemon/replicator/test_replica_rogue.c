@@ -176,7 +176,7 @@ static void draw(struct rogue *rogue, unsigned to, struct wire_message *message)
 		message->clock_answer.wall_ms = near(rogue, status.time_ms);
 		message->clock_answer.time_ms = near(rogue, status.time_ms);
 		break;
-	case WIRE_KEYS: /* this type is never generated, because the test's members have no access keys */
+	case WIRE_KEYS: /* this type is never generated, because the test's members have no credentials */
 	case WIRE_ENDPOINT:
 		(void)snprintf(message->endpoint.peer, sizeof message->endpoint.peer, "%s:%u", below(rogue, 2) == 0 ? "test" : "moved",
 			       ROGUE);
@@ -221,7 +221,7 @@ static void write_something(struct replica_cluster *cluster)
 {
 	unsigned leader = cluster_leader(cluster);
 	if (leader != 0)
-		(void)cluster_propose(cluster, leader, 1, 100); /* the proposal may be refused */
+		(void)cluster_propose(cluster, leader, 1, 100); /* the proposal may be rejected */
 }
 
 /* Restarts stopped members, as an operator would. A member may stop only because it was told that it was removed. */

@@ -125,7 +125,7 @@ static void a_machine_that_lacks_a_function_is_refused(void **state)
 	lacking[4].log = NULL;
 	for (size_t k = 0; k < 5; k++) {
 		assert_int_equal(open_with(*state, &lacking[k], &replicator, message), -EINVAL);
-		assert_non_null(strstr(message, "lacks one of the functions"));
+		assert_non_null(strstr(message, "lacks one of the required functions"));
 	}
 }
 

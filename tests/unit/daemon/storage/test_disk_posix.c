@@ -716,7 +716,7 @@ static void file_that_is_elsewhere_is_not_missing(void **state)
 		assert_int_equal(disk_posix_open(f->directory, &f->disk), 0);
 		assert_int_equal(storage_open(f->disk, &options, &storage, &found, message), STORAGE_E_CORRUPT);
 		assert_non_null(strstr(message, names[k]));
-		assert_non_null(strstr(message, "no regular file"));
+		assert_non_null(strstr(message, "not a regular file"));
 		f->disk->ops->close(f->disk);
 		f->disk = NULL;
 		assert_int_equal(remove(path), 0);

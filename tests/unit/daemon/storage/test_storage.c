@@ -624,7 +624,7 @@ static void blank_directory_on_a_full_disk_is_refused(void **state)
 	struct storage_state found;
 	assert_int_equal(storage_open(memory_disk_open(full), &f->options, &storage, &found, f->message),
 			 STORAGE_E_FULL);
-	assert_non_null(strstr(f->message, "no room"));
+	assert_non_null(strstr(f->message, "no space"));
 	assert_null(storage);
 	memory_disk_free(full);
 }

@@ -104,7 +104,7 @@ static void log_that_contradicts_the_snapshot_does_not_count(void **state)
 	assert_int_equal(log_fixture_snapshot(f->storage, f->disk, index, f->model.term + 5), 0);
 	struct storage_check check = checked(f, &findings, 0);
 	expect(&findings, findings.n - 1, "snapshot-");
-	assert_non_null(strstr(findings.items[findings.n - 1].text, "begins it anew"));
+	assert_non_null(strstr(findings.items[findings.n - 1].text, "resets the log"));
 	assert_int_equal(check.base_index, index);
 	assert_int_equal(check.last_index, index);
 	assert_int_equal(check.entries, 0);
@@ -137,9 +137,9 @@ static void every_damage_is_reported(void **state)
 	assert_int_equal(check.damages, findings.n);
 	assert_int_equal(findings.n, 2);
 	char where[128];
-	(void)snprintf(where, sizeof(where), "%.60s offset 4096: no valid record", first);
+	(void)snprintf(where, sizeof(where), "%.60s offset 4096: the record is invalid", first);
 	expect(&findings, 0, where);
-	(void)snprintf(where, sizeof(where), "%.60s offset 64: the snapshot is damaged", newest);
+	(void)snprintf(where, sizeof(where), "%.60s offset 64: the snapshot is corrupted", newest);
 	expect(&findings, 1, where);
 	assert_int_equal(findings.items[1].finding, STORAGE_FINDING_DAMAGE);
 }
@@ -169,7 +169,7 @@ static void headers_gaps_and_ends_are_looked_at(void **state)
 	memory_disk_delete(f->disk, "segment-0000000000000001"); /* and no snapshot */
 	(void)checked(f, &findings, STORAGE_E_CORRUPT);
 	assert_int_equal(findings.n, 1);
-	expect(&findings, 0, "segment-0000000000000002 offset 0: the log begins later");
+	expect(&findings, 0, "segment-0000000000000002 offset 0: the log begins after");
 
 	memory_disk_free(f->disk);
 	f->disk = whole;
@@ -181,7 +181,7 @@ static void headers_gaps_and_ends_are_looked_at(void **state)
 	(void)checked(f, &findings, STORAGE_E_CORRUPT);
 	assert_int_equal(findings.n, 1);
 	char where[128];
-	(void)snprintf(where, sizeof(where), "segment-0000000000000002 offset %zu: no valid record", last);
+	(void)snprintf(where, sizeof(where), "segment-0000000000000002 offset %zu: the record is invalid", last);
 	expect(&findings, 0, where);
 }
 
@@ -197,7 +197,7 @@ static void snapshots_alone_are_damage(void **state)
 	memory_disk_delete(f->disk, "segment-0000000000000001");
 	struct storage_check check = checked(f, &findings, STORAGE_E_CORRUPT);
 	assert_int_equal(findings.n, 1);
-	expect(&findings, 0, "snapshot-0000000000000002 offset 0: exists, but no segment");
+	expect(&findings, 0, "snapshot-0000000000000002 offset 0: exists without any segment");
 	assert_int_equal(check.last_index, 0);
 	assert_int_equal(open_log(f), STORAGE_E_CORRUPT);
 }
@@ -220,7 +220,7 @@ static void what_a_crash_leaves_is_no_damage(void **state)
 	memory_disk_contents(f->disk, "segment-0000000000000001", NULL)[4096 + 200] ^= 1; /* the last record */
 	(void)checked(f, &findings, 0);
 	assert_int_equal(findings.n, 3);
-	expect(&findings, 0, "segment-0000000000000001 offset 4096: a record that was never completed");
+	expect(&findings, 0, "segment-0000000000000001 offset 4096: the record is incomplete");
 	expect(&findings, 1, "snapshot-0000000000000064.part offset 72: a snapshot that is being received");
 	expect(&findings, 2, "snapshot-0000000000000002.tmp offset 64: was not finished");
 	for (unsigned i = 0; i < 3; i++)
@@ -262,7 +262,7 @@ static void end_of_the_log_that_cannot_be_read_is_damage(void **state)
 	(void)checked(f, &findings, 0);
 	memory_disk_fail_reads_at(f->disk, "segment-0000000000000001", end, 1);
 	(void)checked(f, &findings, STORAGE_E_CORRUPT);
-	assert_non_null(strstr(findings.items[0].text, "cannot read this place"));
+	assert_non_null(strstr(findings.items[0].text, "cannot read this offset"));
 }
 
 int main(void)

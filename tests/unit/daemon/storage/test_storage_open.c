@@ -140,7 +140,7 @@ static void level_above_the_own_is_refused(void **state)
 	assert_int_equal(open_log(f), STORAGE_E_VERSION);
 	assert_non_null(strstr(f->message, "segment-0000000000000001 offset "));
 	assert_non_null(strstr(f->message, "was written at feature level 3, and this program, raft-kv "));
-	assert_non_null(strstr(f->message, "knows levels up to 2; install the newer version again"));
+	assert_non_null(strstr(f->message, "supports levels up to 2; install the newer version again"));
 	assert_int_equal(memory_disk_operations(f->disk), operations);
 	f->options.level_max = 3;
 	assert_int_equal(open_log(f), 0);

@@ -353,7 +353,7 @@ static void damage_without_a_way_out_is_refused(void **state)
 	assert_int_equal(memory_disk_operations(f->disk), operations); /* nothing was touched */
 	memory_disk_delete(f->disk, "snapshot-00000000000003e8");
 	assert_int_equal(open_log(f), STORAGE_E_CORRUPT);
-	assert_non_null(strstr(f->message, "there is no snapshot"));
+	assert_non_null(strstr(f->message, "no snapshot reaches"));
 }
 
 static void snapshot_without_a_log_is_refused(void **state)
@@ -388,7 +388,7 @@ static void foreign_and_newer_snapshots_are_refused(void **state)
 	(void)snapshot_encode_header(&chain, &header, bytes);
 	(void)snapshot_encode_footer(&chain, bytes + chain.offset);
 	assert_int_equal(open_log(f), 0); /* another's name: passed over */
-	assert_non_null(strstr(f->found.snapshot_damage, "holds another snapshot"));
+	assert_non_null(strstr(f->found.snapshot_damage, "contains a different snapshot"));
 	assert_int_equal(f->found.snapshot_index, 0);
 }
 
@@ -417,7 +417,7 @@ static void bytes_behind_the_footer_are_damage(void **state)
 	add_bytes(f, "snapshot-0000000000000005", size, &byte, 1);
 	assert_int_equal(open_log(f), 0);
 	assert_int_equal(f->found.snapshot_index, 0);
-	assert_non_null(strstr(f->found.snapshot_damage, "goes on behind its end"));
+	assert_non_null(strstr(f->found.snapshot_damage, "extra bytes after its end"));
 }
 
 static void part_under_a_wrong_name_is_removed(void **state)
