@@ -1,5 +1,5 @@
 /*
- * Notices that the files of a running member were deleted.
+ * Detects that the files of a running member were deleted.
  *
  * Writes to a deleted file succeed, but do not survive a restart. The member must not exit either, because its memory may hold the only
  * copy of the data. So the storage freezes: it rejects entries as on a full disk, and no job is started or completed any more.

@@ -1,8 +1,8 @@
 /*
- * Manages the reserve files, which are deleted to make room for the log when the disk is full.
+ * Manages the reserve files, which are deleted to make space for the log when the disk is full.
  *
  * A copy-on-write file system needs free space for every record, every rename, and the first write after a start. The disk layer gets
- * that space by deleting these files (disk.h). Clients' entries are then refused until all reserve files exist again. The remaining
+ * that space by deleting these files (disk.h). Clients' entries are then rejected until all reserve files exist again. The remaining
  * space is for terms, votes, and an orderly stop and start.
  */
 #include "daemon/storage/internal.h"

@@ -16,29 +16,29 @@ static const struct {
 	unsigned callers;
 } requests[] = {
 	[KV_REQUEST_COMMAND] = {"write", USERS},
-	[KV_REQUEST_GET] = {"read", ALL}, /* Reads must be open to all roles, because the reads in a frame are answered together. */
+	[KV_REQUEST_GET] = {"read", ALL}, /* Reads must be open to all roles, because the reads in a frame are served together. */
 	[KV_REQUEST_STATUS] = {"see the status", ALL},
 	[KV_REQUEST_DUMP] = {"read all keys", ALL},
 	[KV_REQUEST_LOG] = {"read the log", OPERATORS},
-	[KV_REQUEST_TRANSFER] = {"hand over the leadership", OPERATORS},
+	[KV_REQUEST_TRANSFER] = {"transfer leadership", OPERATORS},
 	[KV_REQUEST_LEADER] = {"ask for the leader", ALL},
 	[KV_REQUEST_MEMBERS] = {"see the membership", ALL},
 	[KV_REQUEST_CHANGE] = {"change the membership", OPERATORS},
-	[KV_REQUEST_BOOTSTRAP] = {"found the cluster", OPERATORS},
+	[KV_REQUEST_BOOTSTRAP] = {"bootstrap the cluster", OPERATORS},
 	[KV_REQUEST_SNAPSHOT] = {"take a snapshot", OPERATORS},
 	[KV_REQUEST_BACKUP] = {"make a backup", OPERATORS | KV_CALLER_ITSELF},
 	[KV_REQUEST_RELOAD] = {"reload the configuration", OPERATORS | KV_CALLER_ITSELF},
 	[KV_REQUEST_BEATS] = {"watch the heartbeats", ALL},
-	[KV_REQUEST_STORY] = {"see what happened", ALL},
+	[KV_REQUEST_STORY] = {"read the event log", ALL},
 	[KV_REQUEST_REPLICATION] = {"see the status", ALL},
 	[KV_REQUEST_STEP_TIME] = {"correct the cluster's time", OPERATORS},
 	[KV_REQUEST_READ] = {"read", ALL},
 	[KV_REQUEST_RANGE] = {"read", ALL},
 	[KV_REQUEST_WATCH] = {"read", ALL},
-	[KV_REQUEST_KEYS] = {"see the access keys", ALL},
-	/* A member's key may change the access keys, because a member could do so anyway by becoming leader. Operators who have locked
+	[KV_REQUEST_KEYS] = {"list the credentials", ALL},
+	/* A member's key may change the credentials, because a member could do so anyway by becoming leader. Operators who have locked
 	 * themselves out can therefore recover with a member's key. */
-	[KV_REQUEST_CHANGE_KEYS] = {"change the access keys", OPERATORS | KV_CALLER_MEMBER | KV_CALLER_ITSELF},
+	[KV_REQUEST_CHANGE_KEYS] = {"change the credentials", OPERATORS | KV_CALLER_MEMBER | KV_CALLER_ITSELF},
 	[KV_REQUEST_USAGE] = {"report the usage of applications", USERS},
 	[KV_REQUEST_APPLICATIONS] = {"see the applications", ALL},
 	[KV_REQUEST_REPLY_LIMIT] = {"read", ALL},

@@ -1,19 +1,19 @@
 /*
- * Defines which roles may send each request type to a member, on ports that require access keys.
+ * Defines which roles may send each request type to a member, on ports that require credentials.
  */
 #ifndef RAFT_KV_KV_PROTOCOL_ACCESS_H
 #define RAFT_KV_KV_PROTOCOL_ACCESS_H
 
 #include <stdint.h>
 
-/* The sender's role, derived from its access key. The values are bit flags. */
+/* The sender's role, derived from its credential. The values are bit flags. */
 enum kv_caller {
 	KV_CALLER_CLIENT = 1,
 	KV_CALLER_OPERATOR = 2,
 	KV_CALLER_MEMBER = 4, /* The key belongs to another member of the cluster. */
 	KV_CALLER_ITSELF = 8, /* The key belongs to the member that receives the request. */
 };
-#define KV_CALLER_ANYBODY UINT32_MAX /* every sender has this set of roles on a port that requires no access key */
+#define KV_CALLER_ANYBODY UINT32_MAX /* every sender has this set of roles on a port that requires no credential */
 
 /* Returns the kv_caller bits of the roles that may send this kv_request_type. */
 unsigned kv_access_callers(uint8_t type);

@@ -45,8 +45,8 @@ void kv_applications_encode(uint8_t *data, const struct kv_applications *applica
 	}
 }
 
-/* Names and prefixes are printed on terminals, so control characters are refused. */
-static bool take_text(char *text, const uint8_t *data, size_t size)
+/* Names and prefixes are printed on terminals, so control characters are rejected. */
+static bool decode_text(char *text, const uint8_t *data, size_t size)
 {
 	size_t len = 0;
 	while (len < size - 1 && (data[len] >= ' ' || data[len] == '\t') && data[len] != 0x7f)
@@ -68,8 +68,8 @@ bool kv_applications_decode(const uint8_t *data, size_t size, struct kv_applicat
 		row->keys = get_le64(data + OFFSET_KEYS);
 		row->connections = get_le64(data + OFFSET_CONNECTIONS);
 		row->requests_per_s = get_le64(data + OFFSET_REQUESTS);
-		if (!take_text(row->name, data + OFFSET_NAME, sizeof row->name) ||
-		    !take_text(row->prefix, data + OFFSET_PREFIX, sizeof row->prefix))
+		if (!decode_text(row->name, data + OFFSET_NAME, sizeof row->name) ||
+		    !decode_text(row->prefix, data + OFFSET_PREFIX, sizeof row->prefix))
 			return false;
 	}
 	ret_applications->n = n;

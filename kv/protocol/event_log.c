@@ -93,42 +93,42 @@ static void copy_text(char *to, size_t size_max, const char *text, size_t size)
 }
 
 /* Inserts the event in time order. A full list drops its oldest event. */
-static void insert(struct kv_story *story, const struct kv_story_event *event)
+static void insert(struct kv_story *log, const struct kv_story_event *event)
 {
-	uint32_t at = story->count;
-	while (at > 0 && story->events[at - 1].at_ms > event->at_ms)
+	uint32_t at = log->count;
+	while (at > 0 && log->events[at - 1].at_ms > event->at_ms)
 		at--;
-	if (story->count == KV_STORY_EVENTS_MAX) {
+	if (log->count == KV_STORY_EVENTS_MAX) {
 		if (at == 0)
 			return;
 		at--;
-		memmove(story->events, story->events + 1, at * sizeof *event);
+		memmove(log->events, log->events + 1, at * sizeof *event);
 	} else {
-		memmove(story->events + at + 1, story->events + at, (story->count - at) * sizeof *event);
-		story->count++;
+		memmove(log->events + at + 1, log->events + at, (log->count - at) * sizeof *event);
+		log->count++;
 	}
-	story->events[at] = *event;
+	log->events[at] = *event;
 }
 
-void kv_story_note(struct kv_story *story, const struct kv_story_event *event)
+void kv_story_note(struct kv_story *log, const struct kv_story_event *event)
 {
-	struct kv_story_event noted = *event;
-	noted.number = ++story->newest;
-	insert(story, &noted);
+	struct kv_story_event numbered = *event;
+	numbered.number = ++log->newest;
+	insert(log, &numbered);
 }
 
-void kv_story_note_line(struct kv_story *story, const char *name, const char *text, const struct kv_story_event *about)
+void kv_story_note_line(struct kv_story *log, const char *name, const char *text, const struct kv_story_event *about)
 {
 	struct kv_story_event event = *about;
 	if (!kv_story_wants(name))
 		return;
 	copy_text(event.name, KV_EVENT_NAME_MAX, name, strlen(name));
 	copy_text(event.text, KV_EVENT_TEXT_MAX, text, strlen(text));
-	kv_story_note(story, &event);
+	kv_story_note(log, &event);
 }
 
 /* Converts a follower's report of a new leader into a "leader" event, because the leader's own report is lost if its process has ended. */
-static void take_as_leader(struct kv_story_event *event)
+static void convert_to_leader_event(struct kv_story_event *event)
 {
 	if (!is_same(event->name, "follower") || event->peer == 0)
 		return;
@@ -157,31 +157,31 @@ static bool is_same_event(const struct kv_story_event *a, const struct kv_story_
 }
 
 /* Merges a second report of an event into events[k], and keeps the earlier time. */
-static void combine(struct kv_story *story, uint32_t k, const struct kv_story_event *event)
+static void combine(struct kv_story *log, uint32_t k, const struct kv_story_event *event)
 {
-	struct kv_story_event known = story->events[k];
+	struct kv_story_event known = log->events[k];
 	if (known.text[0] == '\0')
 		memcpy(known.text, event->text, sizeof known.text);
 	if (event->at_ms >= known.at_ms) {
-		story->events[k] = known;
+		log->events[k] = known;
 		return;
 	}
 	known.at_ms = event->at_ms;
-	story->count--;
-	memmove(story->events + k, story->events + k + 1, (story->count - k) * sizeof known);
-	insert(story, &known);
+	log->count--;
+	memmove(log->events + k, log->events + k + 1, (log->count - k) * sizeof known);
+	insert(log, &known);
 }
 
-static void add(struct kv_story *story, struct kv_story_event *event)
+static void add(struct kv_story *log, struct kv_story_event *event)
 {
-	take_as_leader(event);
-	for (uint32_t k = 0; k < story->count; k++) {
-		if (is_same_event(&story->events[k], event)) {
-			combine(story, k, event);
+	convert_to_leader_event(event);
+	for (uint32_t k = 0; k < log->count; k++) {
+		if (is_same_event(&log->events[k], event)) {
+			combine(log, k, event);
 			return;
 		}
 	}
-	insert(story, event);
+	insert(log, event);
 }
 
 /* Encoding --------------------------------------------------------------------------------------------- */
@@ -199,12 +199,12 @@ bool kv_story_request_decode(const uint8_t *body, size_t size, uint64_t *ret_aft
 	return true;
 }
 
-size_t kv_story_size(const struct kv_story *story, uint64_t after)
+size_t kv_story_size(const struct kv_story *log, uint64_t after)
 {
 	size_t size = HEADER_SIZE;
-	for (uint32_t k = 0; k < story->count; k++)
-		if (story->events[k].number > after)
-			size += EVENT_HEADER_SIZE + strlen(story->events[k].name) + strlen(story->events[k].text);
+	for (uint32_t k = 0; k < log->count; k++)
+		if (log->events[k].number > after)
+			size += EVENT_HEADER_SIZE + strlen(log->events[k].name) + strlen(log->events[k].text);
 	return size;
 }
 
@@ -228,23 +228,23 @@ static uint8_t *encode_event(uint8_t *at, const struct kv_story_event *event, ui
 	return at + name_size + text_size;
 }
 
-void kv_story_encode(uint8_t *data, const struct kv_story *story, uint64_t after, uint64_t now_ms)
+void kv_story_encode(uint8_t *data, const struct kv_story *log, uint64_t after, uint64_t now_ms)
 {
 	uint8_t *at = data + HEADER_SIZE;
 	uint32_t n = 0;
-	for (uint32_t k = 0; k < story->count; k++) {
-		if (story->events[k].number <= after)
+	for (uint32_t k = 0; k < log->count; k++) {
+		if (log->events[k].number <= after)
 			continue;
-		at = encode_event(at, &story->events[k], now_ms);
+		at = encode_event(at, &log->events[k], now_ms);
 		n++;
 	}
 	memset(data, 0, HEADER_SIZE);
-	put_le64(data, story->newest);
+	put_le64(data, log->newest);
 	put_le32(data + 8, n);
 }
 
 /* Rejects control characters other than newline, because the text is printed on terminals. */
-static bool take_text(char *to, size_t size_max, const uint8_t *from, size_t size)
+static bool decode_text(char *to, size_t size_max, const uint8_t *from, size_t size)
 {
 	if (size > size_max)
 		return false;
@@ -272,14 +272,14 @@ static size_t decode_event(const uint8_t *at, size_t left, uint64_t now_ms, stru
 					     .peer = get_le64(at + 32),
 					     .level = at[40]};
 	at += EVENT_HEADER_SIZE;
-	if (!take_text(ret_event->name, KV_EVENT_NAME_MAX, at, name_size) ||
-	    !take_text(ret_event->text, KV_EVENT_TEXT_MAX, at + name_size, text_size))
+	if (!decode_text(ret_event->name, KV_EVENT_NAME_MAX, at, name_size) ||
+	    !decode_text(ret_event->text, KV_EVENT_TEXT_MAX, at + name_size, text_size))
 		return 0;
 	return EVENT_HEADER_SIZE + name_size + text_size;
 }
 
-/* Decodes the events and adds them to `story`. If `story` is NULL, only validates them. */
-static bool walk(struct kv_story *story, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms)
+/* Decodes the events and adds them to `log`. If `log` is NULL, only validates them. */
+static bool walk(struct kv_story *log, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms)
 {
 	uint32_t n = get_le32(data + 8);
 	size_t at = HEADER_SIZE;
@@ -289,18 +289,18 @@ static bool walk(struct kv_story *story, uint64_t member, const uint8_t *data, s
 		if (event_size == 0)
 			return false;
 		event.member = member;
-		if (story != NULL)
-			add(story, &event);
+		if (log != NULL)
+			add(log, &event);
 		at += event_size;
 	}
 	return at == size;
 }
 
-bool kv_story_merge(struct kv_story *story, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms, uint64_t *ret_newest)
+bool kv_story_merge(struct kv_story *log, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms, uint64_t *ret_newest)
 {
 	if (size < HEADER_SIZE || !all_zero(data + 12, 4) || !walk(NULL, member, data, size, now_ms))
 		return false;
-	(void)walk(story, member, data, size, now_ms);
+	(void)walk(log, member, data, size, now_ms);
 	*ret_newest = get_le64(data);
 	return true;
 }

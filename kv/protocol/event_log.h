@@ -1,7 +1,6 @@
 /*
- * The "story" is a list of a cluster's recent events: elections, alarms and membership changes. Each member keeps the events that it has
- * logged. Bridges and raftctl merge the lists of all members, and remove duplicates. The caller passes in times as monotonic
- * milliseconds.
+ * The event log is a list of a cluster's recent events: elections, alarms and membership changes. Each member keeps the events that it has
+ * logged. Bridges and raftctl merge the lists of all members, and remove duplicates. The caller passes in times as monotonic milliseconds.
  *
  * This code must not depend on what the events mean. systemd/raft.catalog explains them.
  */
@@ -38,9 +37,9 @@ struct kv_story {
 /* Returns true if journal events with this name (common/service/messages.c) are kept in the event list. */
 bool kv_story_wants(const char *name);
 /* Adds an event of this process, and gives it the next sequence number. */
-void kv_story_note(struct kv_story *story, const struct kv_story_event *event);
+void kv_story_note(struct kv_story *log, const struct kv_story_event *event);
 /* Adds a journal line of this process as an event, if kv_story_wants(name). A long text is truncated. `about` supplies the other fields. */
-void kv_story_note_line(struct kv_story *story, const char *name, const char *text, const struct kv_story_event *about);
+void kv_story_note_line(struct kv_story *log, const char *name, const char *text, const struct kv_story_event *about);
 
 /* The body of KV_REQUEST_STORY is a u64: the number of the newest event that the client knows, or 0.
  * The reply is KV_ANSWER_OK with newest u64, count u32 and 4 zero bytes. Each newer event follows as number u64, age_ms u64, term u64,
@@ -48,11 +47,13 @@ void kv_story_note_line(struct kv_story *story, const char *name, const char *te
 #define KV_STORY_BODY_SIZE 8u
 void kv_story_request_encode(uint8_t *body, uint64_t after);
 bool kv_story_request_decode(const uint8_t *body, size_t size, uint64_t *ret_after);
-size_t kv_story_size(const struct kv_story *story, uint64_t after);
-void kv_story_encode(uint8_t *data, const struct kv_story *story, uint64_t after, uint64_t now_ms); /* Writes kv_story_size() bytes. */
+size_t kv_story_size(const struct kv_story *log, uint64_t after);
+void kv_story_encode(uint8_t *data, const struct kv_story *log, uint64_t after, uint64_t now_ms); /* Writes kv_story_size() bytes. */
 
-/* Merges a member's reply into `story`. *ret_newest is the event number to send in the next request. Returns false and adds nothing if
- * the reply is malformed. */
-bool kv_story_merge(struct kv_story *story, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms, uint64_t *ret_newest);
+/*
+ * Merges a member's reply into `log`. *ret_newest is the event number to send in the next request. Returns false and adds nothing if the
+ * reply is malformed.
+ */
+bool kv_story_merge(struct kv_story *log, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms, uint64_t *ret_newest);
 
 #endif

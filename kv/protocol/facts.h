@@ -1,5 +1,5 @@
 /*
- * The status that a member reports: its facts (the numeric fields listed in facts.def), its health checks and its alarms.
+ * The status that a member reports: its numeric status fields (the "facts" of facts.def), its health checks and its alarms.
  *
  * This code must not depend on where the values come from, or on how they are printed.
  */
@@ -46,31 +46,31 @@ uint64_t kv_version_number(const char *text);
 /* The health checks, each with its texts for success and failure. Add new checks at the end, because a row's position is its bit in
  * kv_member_status.failed_checks. */
 #define KV_CHECKS(CHECK)                                                                                                                   \
-	CHECK(DISK, "disk: answers", "disk: a write has not returned for seconds")                                                         \
+	CHECK(DISK, "disk: responsive", "disk: a write has not completed for several seconds")                                             \
 	CHECK(RECOVERED, "state: complete", "state: a snapshot is being loaded")                                                           \
 	CHECK(MEMBER, "cluster: joined", "cluster: none yet")                                                                              \
 	CHECK(LEADER, "leader: known", "leader: none is known")                                                                            \
 	CHECK(APPLIED, "applied: up to date", "applied: too far behind the committed entries")                                             \
-	CHECK(FOUNDING, "founding: the same as that of all members",                                                                       \
-	      "founding: another cluster has the same name; the journal says what to do")                                                  \
-	CHECK(ROOM, "disk space: enough for the log", "disk space: none, or the data was deleted; this member takes no new entries")       \
-	CHECK(HEARD, "replication: the leader gets its answers", "replication: its answers do not reach the leader")
+	CHECK(FOUNDING, "founding: all members have the same cluster ID",                                                                  \
+	      "founding: another cluster has the same name (split brain); the journal says what to do")                                    \
+	CHECK(ROOM, "disk space: enough for the log", "disk space: none, or the data was deleted; this member accepts no new entries")     \
+	CHECK(HEARD, "replication: the leader receives its replies", "replication: its replies do not reach the leader")
 
 /* The alarms that need an operator's action, each with a name for programs and a text for people. Add new alarms at the end, because a
  * row's position is its bit in kv_member_status.alarms. */
 #define KV_ALARMS(ALARM)                                                                                                                   \
-	ALARM(DISK_FULL, "disk_full", "the disk has no room: this member takes no new entries, and does not stay leader")                  \
+	ALARM(DISK_FULL, "disk_full", "the disk is full: this member accepts no new entries, and does not stay leader")                    \
 	ALARM(DISK_STALLED, "disk_stalled", "the disk has not finished a write for longer than an election timeout")                       \
 	ALARM(STORE_NEARLY_FULL, "store_nearly_full", "the store has used 90 % of store_max: delete keys or raise it")                     \
-	ALARM(STORE_FULL, "store_full", "the store has reached store_max: writes that add to it are refused")                              \
+	ALARM(STORE_FULL, "store_full", "the store has reached store_max: writes that add to it are rejected")                             \
 	ALARM(DUPLICATE_MEMBER, "duplicate_member", "two processes run as one member: stop the copy; the journal says where")              \
 	ALARM(OPEN_TO_NETWORK, "open_to_network",                                                                                          \
 	      "other hosts can read and write everything without a key; raft-kv(7), \"Credentials\", has the steps")                       \
 	ALARM(SNAPSHOT_NO_ROOM, "snapshot_no_room",                                                                                        \
-	      "the disk has no room for a snapshot: the log grows until it is full; free some space")                                      \
+	      "the disk has no space for a snapshot, so the log grows until the disk is full; free some space")                            \
 	ALARM(CLUSTER_TIME, "cluster_time", "the cluster's time differs from the hosts' clocks; 'raftctl time' says what to do")           \
 	ALARM(HOST_CLOCK, "host_clock", "the clock of this host is wrong: set it; 'raftctl time' shows by how much")                       \
-	ALARM(NEXT_START, "next_start", "with its raft.conf and keys this member could not start again; its journal says why")             \
+	ALARM(NEXT_START, "next_start", "this member could not restart with its current raft.conf and keys; its journal says why")         \
 	ALARM(DATA_DELETED, "data_deleted", "its files were deleted; before you stop it, save its data with 'raftctl --id N backup FILE'") \
 	ALARM(SLOW_DISK, "slow_disk", "a sync took longer than election_timeout_min_ms: use a faster disk, or raise request_timeout_ms")   \
 	ALARM(SLOW_CPU, "slow_cpu", "the member did not run for a while: reduce the host's load, or raise election_timeout_min_ms")        \

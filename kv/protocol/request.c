@@ -29,7 +29,7 @@ enum {
 _Static_assert(KV_GET_BODY_SIZE(0) == GET_OFFSET_KEY, "the key ends the body");
 _Static_assert(KV_LOG_BODY_SIZE == LOG_OFFSET_RESERVED + 4, "the reserved bytes end the body");
 _Static_assert(KV_REPLY_HEADER_SIZE == REPLY_OFFSET_DATA, "the data follow the header");
-_Static_assert(KV_DUMP_BODY_SIZE(0) == DUMP_OFFSET_KEY, "here, too");
+_Static_assert(KV_DUMP_BODY_SIZE(0) == DUMP_OFFSET_KEY, "the key ends the body");
 
 /* Requests ----------------------------------------------------------------------------------------------- */
 
@@ -181,7 +181,7 @@ static const struct {
 	[KV_ANSWER_BAD_REQUEST] = {"bad_request", "the member does not accept this request"},
 	[KV_ANSWER_DISK_FULL] = {"disk_full", "the leader's disk is full"},
 	[KV_ANSWER_LOST] = {"leadership_lost", "the member stopped being the leader"},
-	[KV_ANSWER_REFUSED] = {"refused", "the member refuses"},
+	[KV_ANSWER_REFUSED] = {"refused", "the member rejects the request"},
 };
 
 const char *kv_answer_name(uint8_t answer)
@@ -191,5 +191,5 @@ const char *kv_answer_name(uint8_t answer)
 
 const char *kv_answer_text(uint8_t answer)
 {
-	return answer < KV_ANSWERS ? answers[answer].text : "raftctl is too old to understand the answer";
+	return answer < KV_ANSWERS ? answers[answer].text : "raftctl is too old to understand the reply";
 }

@@ -77,7 +77,7 @@ static size_t decode_prefixes(const uint8_t *at, size_t size, struct kv_watch *w
 	return size;
 }
 
-static bool are_flags_possible(const struct kv_watch *watch)
+static bool are_flags_valid(const struct kv_watch *watch)
 {
 	unsigned how = watch->flags & ~KV_WATCH_MESSAGES;
 
@@ -96,7 +96,7 @@ bool kv_watch_decode(const uint8_t *body, size_t size, struct kv_watch *ret_watc
 	watch.position.skip = get_le32(body + BODY_OFFSET_SKIP);
 	watch.flags = body[BODY_OFFSET_FLAGS];
 	watch.n_prefixes = body[BODY_OFFSET_COUNT];
-	if (watch.position.after > KV_REVISION_MAX || !are_flags_possible(&watch) || watch.n_prefixes == 0 ||
+	if (watch.position.after > KV_REVISION_MAX || !are_flags_valid(&watch) || watch.n_prefixes == 0 ||
 	    watch.n_prefixes > KV_WATCH_PREFIXES_MAX)
 		return false;
 	if (decode_prefixes(body + BODY_OFFSET_PREFIXES, size - BODY_OFFSET_PREFIXES, &watch) != 0)
@@ -115,12 +115,12 @@ bool kv_watch_waits(const uint8_t *body, size_t size)
 bool kv_watch_page_begin(struct kv_watch_writer *writer, const struct kv_watch *watch, const struct kv_store *store, uint64_t log_begin,
 			 uint64_t applied, uint8_t *data)
 {
-	uint64_t notes_begin = kv_changes_begin(store);
+	uint64_t changes_begin = kv_changes_begin(store);
 	struct kv_watch_position *position = &writer->page.position;
 
 	*writer = (struct kv_watch_writer){
 		.watch = watch,
-		.page = {.begin = notes_begin > log_begin ? notes_begin : log_begin, .position = watch->position},
+		.page = {.begin = changes_begin > log_begin ? changes_begin : log_begin, .position = watch->position},
 		.data = data,
 		.size = PAGE_OFFSET_EVENTS,
 		.size_max = KV_WATCH_PAGE_SIZE_MAX,
@@ -228,7 +228,7 @@ size_t kv_watch_page_end(struct kv_watch_writer *writer)
 
 /* Reading a page --------------------------------------------------------------------------------------- */
 
-static bool is_event_possible(const struct kv_event *event)
+static bool is_event_valid(const struct kv_event *event)
 {
 	bool has_value = event->kind == KV_EVENT_PUT || event->kind == KV_EVENT_MESSAGE;
 
@@ -257,7 +257,7 @@ bool kv_watch_event_decode(struct kv_watch_page *page, struct kv_event *ret_even
 		.key = at + EVENT_OFFSET_KEY,
 	};
 	size = KV_WATCH_EVENT_HEADER_SIZE + (size_t)event.key_size + event.value_size;
-	if (!is_event_possible(&event) || size > page->events_size)
+	if (!is_event_valid(&event) || size > page->events_size)
 		return false;
 	event.value = event.key + event.key_size;
 	page->count--;

@@ -22,7 +22,7 @@
 #define KV_WATCH_WAIT 2u
 #define KV_WATCH_NOW 4u /* Asks only for the current position. The reply has no events. */
 /* Also asks for all published messages, regardless of the prefixes. This flag combines with any other flag. Members of version 0.4
- * refuse the flag, and bridges of version 0.4 refuse a page with a message. */
+ * reject the flag, and bridges of version 0.4 reject a page with a message. */
 #define KV_WATCH_MESSAGES 8u
 
 /* A request covers all keys that begin with any of its prefixes. A client that needs more prefixes sends broader prefixes and filters

@@ -45,8 +45,10 @@ int disk_posix_direct_flags(struct direct *direct)
 	return direct->page ? O_RDWR | O_DIRECT | O_DSYNC : O_WRONLY;
 }
 
-/* Reads the existing contents of the page in which a write starts. Uses the open write descriptor, because the process may have no
- * descriptors to spare. */
+/*
+ * Reads the existing contents of the page in which a write starts. Uses the open write descriptor, because the process may have no free
+ * descriptors.
+ */
 static int read_page(struct lane *lane, uint64_t at)
 {
 	ssize_t n = pread(lane->fd, lane->direct.page, PAGE, (off_t)at);
@@ -70,7 +72,7 @@ int disk_posix_write_direct(struct lane *lane, const struct disk_job *job)
 	if (job->size == 0 || end % PAGE != 0)
 		return -EINVAL;
 	/* The first `head` bytes are copied to an aligned buffer, because they complete a partly written page or are an unaligned
-	 * header. The other bytes are written in place, so they must be page-aligned in memory. Some disks refuse unaligned addresses,
+	 * header. The other bytes are written in place, so they must be page-aligned in memory. Some disks reject unaligned addresses,
 	 * and some kernels report that as a failed write. */
 	uint64_t head = before > 0 || (uintptr_t)job->buf % PAGE != 0 ? PAGE - before : 0;
 	if (job->size > head && (uintptr_t)(job->buf + head) % PAGE != 0)

@@ -35,10 +35,10 @@ static void describe_owner(const char *directory, const char *name, const struct
 {
 	struct user owner = find_user(found->st_uid), self = find_user(geteuid());
 
-	(void)snprintf(ret_text, size,
-		       "%s%s%s belongs to user %s, and this member runs as user %s. Was it started by hand? Hand the "
-		       "directory over: chown -R %s: %s",
-		       directory, name[0] != '\0' ? "/" : "", name, owner.name, self.name, self.name, directory);
+	(void)snprintf(
+		ret_text, size,
+		"%s%s%s belongs to user %s, but this member runs as user %s. Was it started by hand? Change the owner: chown -R %s: %s",
+		directory, name[0] != '\0' ? "/" : "", name, owner.name, self.name, self.name, directory);
 }
 
 bool disk_posix_explain_owner(const char *directory, char *ret_text, size_t size)

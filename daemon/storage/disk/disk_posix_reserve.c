@@ -40,7 +40,7 @@ bool disk_posix_spend_reserve(struct posix_disk *disk)
 		if (!emptied && !removed)
 			continue;
 		/* btrfs frees the space only after a sync. A failed sync is ignored, because the retried write will show whether there
-		 * is room. */
+		 * is space. */
 		(void)syncfs(disk->directory);
 		return true;
 	}
@@ -60,7 +60,7 @@ static bool is_shared(const struct posix_disk *disk, const char *name, uint64_t 
 {
 	union {
 		struct fiemap map;
-		uint8_t room[sizeof(struct fiemap) + EXTENTS * sizeof(struct fiemap_extent)];
+		uint8_t buffer[sizeof(struct fiemap) + EXTENTS * sizeof(struct fiemap_extent)];
 	} found = {.map = {.fm_length = FIEMAP_MAX_OFFSET, .fm_extent_count = EXTENTS}};
 	struct stat info;
 	bool shared = false;

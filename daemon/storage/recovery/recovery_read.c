@@ -1,8 +1,8 @@
 /*
  * Reads the files at startup, and handles unreadable sectors.
  *
- * An unreadable sector is treated like any other damage, because checksumming file systems and dm-integrity report all damage as a
- * permanent EIO. But a disconnected disk also reports EIO, for every read, and has lost nothing. So a page counts as damaged only if the
+ * An unreadable sector is treated like any other corruption, because checksumming file systems and dm-integrity report all corruption as a
+ * permanent EIO. But a disconnected disk also reports EIO, for every read, and has lost nothing. So a page counts as corrupted only if the
  * disk can still read another part of the file, or another file (a small file may be a single page). The page is then replaced by bytes
  * that fail every checksum.
  *
@@ -20,7 +20,7 @@
 #define WINDOW_BYTES ((size_t)256 * 1024)
 /* To test whether the disk still works, recovery reads this many offsets per file, and this many other files. */
 #define PROBES 8u
-#define TRIES 3u	     /* A page counts as damaged after this many failed reads. */
+#define TRIES 3u	     /* A page counts as corrupted after this many failed reads. */
 #define UNREADABLE_BYTE 0xee /* Unreadable pages are filled with this byte, because no valid header begins with it. */
 
 static bool can_read(struct disk *disk, const char *name, uint64_t offset)
@@ -52,14 +52,14 @@ bool recovery_reads_elsewhere(const struct recovery *recovery, const struct file
 bool recovery_cannot_read(const struct recovery *recovery, const struct file *file, uint64_t offset, uint64_t size)
 {
 	for (size_t k = 0; k < recovery->n_unreadable; k++) {
-		const struct unreadable *place = &recovery->unreadable[k];
-		if (place->file == file && place->offset < offset + size && offset < place->offset + place->size)
+		const struct unreadable *range = &recovery->unreadable[k];
+		if (range->file == file && range->offset < offset + size && offset < range->offset + range->size)
 			return true;
 	}
 	return false;
 }
 
-static int note_unreadable(struct recovery *recovery, const struct file *file, uint64_t offset, size_t size)
+static int record_unreadable(struct recovery *recovery, const struct file *file, uint64_t offset, size_t size)
 {
 	if (recovery->n_unreadable == recovery->unreadable_capacity) {
 		size_t capacity = recovery->n_unreadable > 0 ? recovery->n_unreadable * 2 : 16;
@@ -78,12 +78,12 @@ int recovery_read_again(struct recovery *recovery)
 	struct disk *disk = recovery->storage->disk;
 	recovery->window_file = NULL;
 	for (size_t k = 0; k < recovery->n_unreadable; k++) {
-		const struct unreadable *place = &recovery->unreadable[k];
+		const struct unreadable *range = &recovery->unreadable[k];
 		int64_t got = -EIO;
 		for (unsigned tries = 0; tries < TRIES && got == -EIO; tries++)
-			got = disk->ops->read(disk, place->file->name, place->offset, recovery->window, place->size);
+			got = disk->ops->read(disk, range->file->name, range->offset, recovery->window, range->size);
 		if (got != -EIO)
-			return recovery_refuse_error(recovery, place->file->name, place->offset, -EIO);
+			return recovery_refuse_error(recovery, range->file->name, range->offset, -EIO);
 	}
 	return 0;
 }
@@ -104,7 +104,7 @@ static int64_t read_around(struct recovery *recovery, const struct file *file, u
 		int64_t got = disk->ops->read(disk, file->name, offset + done, recovery->window + done, n);
 		if (got == -EIO) {
 			memset(recovery->window + done, UNREADABLE_BYTE, n);
-			int r = note_unreadable(recovery, file, offset + done, n);
+			int r = record_unreadable(recovery, file, offset + done, n);
 			got = r < 0 ? r : (int64_t)n;
 		}
 		if (got <= 0)

@@ -213,12 +213,12 @@ def test_health_says_which_check_fails(env):
             cluster.members[k].kill()
         wait_for(lambda: get(where(cluster, 1), "/readyz")[0] == 503, 15, "member 1 to know no leader")
         body = get(where(cluster, 1), "/readyz")[1]
-        assert "[-]leader: none is known\n" in body and "[+]disk: answers\n" in body and body.endswith("failed\n")
+        assert "[-]leader: none is known\n" in body and "[+]disk: responsive\n" in body and body.endswith("failed\n")
         status, body = get(where(cluster, 1), "/healthz")
         assert status == 200 and body.endswith("ok\n") and "leader:" not in body, body
         assert cluster.raftctl("health", "--id", "1", "--live").returncode == 0
         ready = cluster.raftctl("health", "--id", "1")
-        assert ready.returncode == NEGATIVE and b"[-]leader: none is known" in ready.stdout and b"[+]disk: answers" in ready.stdout, ready
+        assert ready.returncode == NEGATIVE and b"[-]leader: none is known" in ready.stdout and b"[+]disk: responsive" in ready.stdout, ready
         assert cluster.raftctl("health", "--live").returncode == NEGATIVE, "two of three are dead"
         assert cluster.raftctl("health", "--id", "2").returncode == UNREACHABLE
         assert cluster.raftctl("health", "--live", "--ready").returncode == USAGE

@@ -1,5 +1,5 @@
 /*
- * Tests the list of recent cluster events (kv/protocol/event_log.h). Truncated input is refused, and an event that several members report
+ * Tests the list of recent cluster events (kv/protocol/event_log.h). Truncated input is rejected, and an event that several members report
  * appears once.
  */
 #include "kv/protocol/event_log.h"
