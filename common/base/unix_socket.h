@@ -9,7 +9,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-/* Returns true if the path is a socket that refuses connections, such as the leftover of a killed process. */
+/* Returns true if the path is a socket on which no process listens, such as the leftover of a killed process. */
 static inline bool unix_socket_is_stale(const struct sockaddr_un *address)
 {
 	struct stat st;

@@ -1,4 +1,4 @@
-/* The setting `listen`, for a member that others reach at an address which its host does not have, as behind NAT. */
+/* Parses the setting `listen`, for a member that others reach at an address which its host does not have, as behind NAT. */
 #include "common/config/parse.h"
 
 #include <arpa/inet.h>
@@ -21,8 +21,8 @@ const char *config_parse_address(const char *text, char ret[CONFIG_LISTEN_HOST_M
 			return NULL;
 		}
 	}
-	return "write a numeric address of this host without a port, such as 10.0.0.5, or 0.0.0.0 for all its IPv4 addresses; the "
-	       "ports are those of peer and client";
+	return "expected a numeric address of this host without a port, such as 10.0.0.5, or 0.0.0.0 for all its IPv4 addresses; the ports "
+	       "are those of peer and client";
 }
 
 const char *config_bound_endpoint(const struct config_member *member, const char *endpoint, char buffer[CONFIG_ENDPOINT_MAX + 1])

@@ -1,5 +1,5 @@
 /*
- * Parses the setting keyed_ports, applies its default, and decides whether a TCP endpoint requires access keys.
+ * Parses the setting keyed_ports, applies its default, and decides whether a TCP endpoint requires credentials.
  */
 #include "common/config/parse.h"
 
@@ -32,7 +32,7 @@ static bool parse_range(char *word, struct config_port_range *ret)
 
 const char *config_parse_ports(const char *text, struct config_ports *ret)
 {
-	static const char allowed[] = "allowed is all, none, or ports and ranges of ports with spaces between, like 7411 7511-7515";
+	static const char allowed[] = "expected all, none, or ports and port ranges separated by spaces, like 7411 7511-7515";
 	struct config_ports ports = {.is_given = true};
 	char copy[CONFIG_LINE_MAX + 1], *rest = NULL;
 
@@ -43,7 +43,7 @@ const char *config_parse_ports(const char *text, struct config_ports *ret)
 	(void)snprintf(copy, sizeof(copy), "%s", strcasecmp(text, "all") == 0 ? "1-65535" : text);
 	for (char *word = strtok_r(copy, " \t", &rest); word != NULL; word = strtok_r(NULL, " \t", &rest)) {
 		if (ports.n_ranges == CONFIG_PORT_RANGES_MAX)
-			return "there are more than 32 ports and ranges; write neighbours as one range";
+			return "there are more than 32 ports and ranges; combine adjacent ports into one range";
 		if (!parse_range(word, &ports.ranges[ports.n_ranges++]))
 			return allowed;
 	}
@@ -63,8 +63,10 @@ static bool has_authorized_keys(const char *config_path)
 
 	if (asprintf(&path, "%.*sauthorized_keys", folder, config_path) < 0)
 		return true; /* Fail closed: running out of memory must not turn off authentication. */
-	/* Access keys are turned off only if authorized_keys is certainly absent. A dangling symlink counts as present, because it means
-	 * that the file existed and was lost. */
+	/*
+	 * Authentication is turned off only if authorized_keys is certainly absent. A dangling symlink counts as present, because it means
+	 * that the file existed and was lost.
+	 */
 	bool absent = lstat(path, &st) != 0 && (errno == ENOENT || errno == ENOTDIR);
 	free(path);
 	return !absent;

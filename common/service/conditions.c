@@ -20,14 +20,14 @@ static struct condition *find(struct conditions *conditions, const char *event, 
 	return oldest;
 }
 
-bool conditions_note(struct conditions *conditions, const char *event, uint64_t peer, const char *text, uint64_t now_us,
-		     uint64_t *ret_times)
+bool conditions_record(struct conditions *conditions, const char *event, uint64_t peer, const char *text, uint64_t now_us,
+		       uint64_t *ret_times)
 {
 	raft_assert(event[0] != '\0');
 	struct condition *condition = find(conditions, event, peer);
 	condition->seen_us = now_us;
 	*ret_times = ++condition->times;
-	if (condition->times > 1 && now_us < condition->logged_us + CONDITION_AGAIN_US)
+	if (condition->times > 1 && now_us < condition->logged_us + CONDITION_REPEAT_US)
 		return false;
 	if (condition->times == 1)
 		condition->began_us = now_us;
@@ -37,7 +37,7 @@ bool conditions_note(struct conditions *conditions, const char *event, uint64_t 
 }
 
 /* Truncates the text to its first sentence, without the full stop. The later sentences are advice. */
-static void cut_advice(char *text)
+static void remove_advice(char *text)
 {
 	for (char *end = strstr(text, ". "); end != NULL; end = strstr(end + 1, ". ")) {
 		if (end[2] < 'A' || end[2] > 'Z')
@@ -47,14 +47,14 @@ static void cut_advice(char *text)
 	}
 }
 
-bool conditions_take_ended(struct conditions *conditions, uint64_t now_us, struct condition *ret_ended)
+bool conditions_pop_ended(struct conditions *conditions, uint64_t now_us, struct condition *ret_ended)
 {
 	for (unsigned k = 0; k < CONDITIONS_MAX; k++) {
 		struct condition *condition = &conditions->slots[k];
 		if (condition->event[0] == '\0' || now_us < condition->seen_us + CONDITION_OVER_US)
 			continue;
 		*ret_ended = *condition;
-		cut_advice(ret_ended->text);
+		remove_advice(ret_ended->text);
 		*condition = (struct condition){0};
 		return true;
 	}

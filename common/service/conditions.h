@@ -1,6 +1,6 @@
 /*
- * Rate limit for logging lasting problems, such as a full disk or a member that sends frames of another cluster. A condition is logged
- * when it begins, once an hour while it lasts, and when it is over.
+ * Rate-limits the logging of persistent problems, such as a full disk or a member that sends frames of another cluster. A condition is
+ * logged when it begins, once an hour while it lasts, and when it is over.
  *
  * The caller passes in the time. This code must not depend on where log lines go.
  */
@@ -12,7 +12,7 @@
 
 #define CONDITIONS_MAX 64u /* When all slots are in use, the least recently seen condition is evicted. */
 #define CONDITION_OVER_US 60000000u
-#define CONDITION_AGAIN_US 3600000000u
+#define CONDITION_REPEAT_US 3600000000u
 #define CONDITION_EVENT_MAX 40u
 #define CONDITION_TEXT_MAX 400u
 
@@ -31,10 +31,10 @@ struct conditions {
 };
 
 /* Records an occurrence of a condition. Returns true if the caller should log it. *ret_times counts the occurrences, starting at 1. */
-bool conditions_note(struct conditions *conditions, const char *event, uint64_t peer, const char *text, uint64_t now_us,
-		     uint64_t *ret_times);
+bool conditions_record(struct conditions *conditions, const char *event, uint64_t peer, const char *text, uint64_t now_us,
+		       uint64_t *ret_times);
 /* Removes a condition that has not occurred for CONDITION_OVER_US, and copies it to *ret_ended with only the first sentence of its text.
  * Returns false if no condition has ended. */
-bool conditions_take_ended(struct conditions *conditions, uint64_t now_us, struct condition *ret_ended);
+bool conditions_pop_ended(struct conditions *conditions, uint64_t now_us, struct condition *ret_ended);
 
 #endif

@@ -69,15 +69,15 @@ static bool ends_with(const char *text, const char *end)
 
 /* Returns the smallest share of the limits of the process's cgroup and its ancestors. In a container, the path may name cgroups that are
  * not visible, and the root has the container's limit. */
-static uint64_t cgroup_share(const struct service_memory_places *places, const struct cgroup_version *version, unsigned sharing,
+static uint64_t cgroup_share(const struct service_memory_sources *sources, const struct cgroup_version *version, unsigned sharing,
 			     enum service_memory_kind kind)
 {
 	char root[PATH_MAX], path[PATH_MAX];
 	uint64_t share = UINT64_MAX;
 
-	if (!read_path(places->membership, version, path))
+	if (!read_path(sources->membership, version, path))
 		return share;
-	(void)snprintf(root, sizeof root, "%s/%s", places->hierarchy, version->controller);
+	(void)snprintf(root, sizeof root, "%s/%s", sources->hierarchy, version->controller);
 	for (bool own = ends_with(path, ".service");; own = false) {
 		uint64_t limit = read_limit(root, path, version->max);
 		if (kind == SERVICE_MEMORY_FAST && version->high != NULL)
@@ -91,13 +91,13 @@ static uint64_t cgroup_share(const struct service_memory_places *places, const s
 	}
 }
 
-uint64_t service_memory_from(const struct service_memory_places *places, unsigned sharing, enum service_memory_kind kind)
+uint64_t service_memory_from(const struct service_memory_sources *sources, unsigned sharing, enum service_memory_kind kind)
 {
 	raft_assert(sharing > 0);
-	uint64_t memory = places->machine_bytes / sharing;
+	uint64_t memory = sources->machine_bytes / sharing;
 
 	for (size_t k = 0; k < sizeof versions / sizeof versions[0]; k++)
-		memory = min_u64(memory, cgroup_share(places, &versions[k], sharing, kind));
+		memory = min_u64(memory, cgroup_share(sources, &versions[k], sharing, kind));
 	return memory;
 }
 
@@ -108,9 +108,9 @@ uint64_t service_memory(unsigned sharing, enum service_memory_kind kind)
 
 	raft_assert(r == 0);
 	uint64_t units = (uint64_t)machine.totalram + (kind == SERVICE_MEMORY_HARD ? machine.totalswap : 0);
-	const struct service_memory_places places = {
+	const struct service_memory_sources sources = {
 		.membership = "/proc/self/cgroup", .hierarchy = "/sys/fs/cgroup", .machine_bytes = units * machine.mem_unit};
-	return service_memory_from(&places, sharing, kind);
+	return service_memory_from(&sources, sharing, kind);
 }
 
 uint64_t service_memory_mapped(void)

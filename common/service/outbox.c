@@ -59,33 +59,33 @@ static bool start(void (*deliver)(const struct outbox_line *line))
 }
 
 /* The caller holds the lock. */
-static void wait_until_empty(uint64_t patience_us)
+static void wait_until_empty(uint64_t timeout_us)
 {
 	struct timespec end;
 	(void)clock_gettime(CLOCK_MONOTONIC, &end);
-	uint64_t ns = (uint64_t)end.tv_nsec + patience_us * 1000u;
+	uint64_t ns = (uint64_t)end.tv_nsec + timeout_us * 1000u;
 	end.tv_sec += (time_t)(ns / 1000000000u);
 	end.tv_nsec = (long)(ns % 1000000000u);
 	while (outbox.count > 0 && pthread_cond_clockwait(&outbox.emptied, &outbox.lock, CLOCK_MONOTONIC, &end) == 0)
 		continue;
 }
 
-bool outbox_add(const struct outbox_line *line, void (*deliver)(const struct outbox_line *line), uint64_t patience_us)
+bool outbox_add(const struct outbox_line *line, void (*deliver)(const struct outbox_line *line), uint64_t timeout_us)
 {
 	if (outbox.deliver == NULL && !start(deliver)) {
 		deliver(line); /* Write the line directly, because a process that cannot create threads must still log its errors. */
 		return true;
 	}
 	(void)pthread_mutex_lock(&outbox.lock);
-	bool has_room = outbox.count < OUTBOX_LINES;
-	if (has_room)
+	bool has_space = outbox.count < OUTBOX_LINES;
+	if (has_space)
 		outbox.lines[(outbox.first + outbox.count++) % OUTBOX_LINES] = *line;
 	if (outbox.count == 1) {
 		(void)pthread_cond_signal(&outbox.filled);
-		wait_until_empty(patience_us);
+		wait_until_empty(timeout_us);
 	}
 	(void)pthread_mutex_unlock(&outbox.lock);
-	return has_room;
+	return has_space;
 }
 
 bool outbox_is_empty(void)

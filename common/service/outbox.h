@@ -22,10 +22,11 @@ struct outbox_line {
 	char message[OUTBOX_MESSAGE_MAX];
 };
 
-/* Queues a log line, which a background thread passes to `deliver`. All calls must give the same `deliver`. If the queue was empty,
- * waits up to patience_us for the delivery, so that a crash right after the call does not lose the line. Returns false if the line was
- * dropped. */
-bool outbox_add(const struct outbox_line *line, void (*deliver)(const struct outbox_line *line), uint64_t patience_us);
+/*
+ * Queues a log line, which a background thread passes to `deliver`. All calls must give the same `deliver`. If the queue was empty, waits
+ * up to timeout_us for the delivery, so that a crash right after the call does not lose the line. Returns false if the line was dropped.
+ */
+bool outbox_add(const struct outbox_line *line, void (*deliver)(const struct outbox_line *line), uint64_t timeout_us);
 bool outbox_is_empty(void);
 /* Waits up to a second until all lines are delivered. This also runs at exit. */
 void outbox_flush(void);

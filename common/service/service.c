@@ -273,7 +273,7 @@ static void report_ended(uint64_t at_us)
 	struct condition ended;
 	char text[MESSAGE_MAX];
 
-	while (conditions_take_ended(&service.conditions, at_us, &ended)) {
+	while (conditions_pop_ended(&service.conditions, at_us, &ended)) {
 		const struct service_fields fields = {.peer = ended.peer};
 		if (ended.times == 1)
 			continue; /* it happened once */
@@ -371,7 +371,7 @@ void service_log_lasting(int level, const char *event, const struct service_fiel
 	(void)vsnprintf(text, sizeof(text), format, args); /* cut when too long */
 	va_end(args);
 	make_printable(text);
-	if (!conditions_note(&service.conditions, event, fields != NULL ? fields->peer : 0, text, at_us, &times))
+	if (!conditions_record(&service.conditions, event, fields != NULL ? fields->peer : 0, text, at_us, &times))
 		service.stats.suppressed++;
 	else if (times == 1)
 		write_line(level, event, fields, text);

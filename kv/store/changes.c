@@ -1,8 +1,9 @@
 /*
- * Stores the change history for watchers. A note lists the changes of one log entry. Notes are packed into blocks, oldest first.
+ * Stores the change history for watchers. A change set lists the changes of one log entry. The sets are packed into blocks,
+ * oldest first.
  *
- *     note    index u64, size of the events u32, number of the events u32, the events
- *     event   struct noted_event, then the key and value unless the log has them. A large value is stored as a pointer
+ *     set     index u64, size of the events u32, number of the events u32, the events
+ *     event   struct stored_event, then the key and value unless the log has them. A large value is stored as a pointer
  *
  * This format exists only in memory.
  */
@@ -18,36 +19,38 @@
 
 #define BLOCK_SIZE_MIN ((size_t)16 * 1024)
 #define NOT_IN_LOG UINT32_MAX
-#define KEPT_APART (UINT32_MAX - 1)
+#define OUT_OF_LINE (UINT32_MAX - 1)
 /* Values above this size are allocated separately, so that they can be freed while the rest of the change history is kept. */
-#define NOTED_VALUE_SIZE_MAX 64u
-#define TIMED 0x80u /* bit in noted_event.kind: the put also set a deadline */
+#define INLINE_VALUE_SIZE_MAX 64u
+#define TIMED 0x80u /* bit in stored_event.kind: the put also set a TTL */
 
-struct kv_notes_block {
-	struct kv_notes_block *older, *newer;
-	uint64_t last_index; /* log index of the block's last note */
-	size_t last_at;	     /* the offset in `bytes` of the block's last note, which holds the changes of one log entry */
+struct kv_history_block {
+	struct kv_history_block *older, *newer;
+	uint64_t last_index; /* log index of the block's last change set */
+	size_t last_at;	     /* the offset in `bytes` of the block's last change set */
 	size_t size, capacity;
 	uint8_t bytes[];
 };
 
-struct kv_noted_value {
-	struct kv_noted_value *newer;
+struct kv_history_value {
+	struct kv_history_value *newer;
 	uint64_t index;
 	size_t size;
 	uint8_t bytes[];
 };
 
-struct note {
+struct change_set {
 	uint64_t index;
 	uint32_t size;
 	uint32_t count;
 };
 
-struct noted_event {
-	/* The offsets of the event's key and value within the value field of the command in the log. The offset NOT_IN_LOG means that
-	 * the key or value is stored after this struct instead. KEPT_APART means that a pointer to the value is stored after this
-	 * struct. */
+struct stored_event {
+	/*
+	 * These are the offsets of the event's key and value within the value field of the command in the log. The offset NOT_IN_LOG means
+	 * that the key or value is stored after this struct instead. OUT_OF_LINE means that a pointer to the value is stored after this
+	 * struct.
+	 */
 	uint32_t key_at, value_at;
 	uint32_t value_size;
 	uint16_t key_size;
@@ -59,7 +62,7 @@ struct noted_event {
 
 static void drop_oldest(struct kv_changes *changes)
 {
-	struct kv_notes_block *block = changes->oldest;
+	struct kv_history_block *block = changes->oldest;
 
 	changes->oldest = block->newer;
 	if (changes->oldest != NULL)
@@ -74,7 +77,7 @@ static void drop_oldest(struct kv_changes *changes)
 
 static void drop_oldest_value(struct kv_changes *changes)
 {
-	struct kv_noted_value *value = changes->oldest_value;
+	struct kv_history_value *value = changes->oldest_value;
 
 	changes->oldest_value = value->newer;
 	changes->values_begin = value->index;
@@ -83,14 +86,14 @@ static void drop_oldest_value(struct kv_changes *changes)
 	free(value);
 }
 
-/* Shrinks the change history to KV_NOTES_SIZE_MAX. The oldest of the separately allocated values are freed while those values use more
+/* Shrinks the change history to KV_HISTORY_SIZE_MAX. The oldest of the separately allocated values are freed while those values use more
  * than half of that limit. Otherwise the oldest blocks of the history are freed. The changes of log entry `index` are always kept. */
-static void make_room(struct kv_changes *changes, uint64_t index)
+static void shrink(struct kv_changes *changes, uint64_t index)
 {
-	while (changes->memory > (size_t)KV_NOTES_SIZE_MAX) {
-		if (changes->values_memory > KV_NOTES_SIZE_MAX / 2 && changes->oldest_value->index < index)
+	while (changes->memory > (size_t)KV_HISTORY_SIZE_MAX) {
+		if (changes->values_memory > KV_HISTORY_SIZE_MAX / 2 && changes->oldest_value->index < index)
 			drop_oldest_value(changes);
-		else if (changes->memory - changes->values_memory > KV_NOTES_SIZE_MAX / 2 && changes->oldest != changes->newest)
+		else if (changes->memory - changes->values_memory > KV_HISTORY_SIZE_MAX / 2 && changes->oldest != changes->newest)
 			drop_oldest(changes);
 		else
 			return;
@@ -100,11 +103,11 @@ static void make_room(struct kv_changes *changes, uint64_t index)
 /* Copies the event's value into its own allocation. Returns the copy, or NULL if out of memory. */
 static const uint8_t *keep_value(struct kv_changes *changes, const struct kv_event *event)
 {
-	struct kv_noted_value *value = malloc(sizeof(*value) + event->value_size);
+	struct kv_history_value *value = malloc(sizeof(*value) + event->value_size);
 
 	if (value == NULL)
 		return NULL;
-	*value = (struct kv_noted_value){.index = event->index, .size = event->value_size};
+	*value = (struct kv_history_value){.index = event->index, .size = event->value_size};
 	memcpy(value->bytes, event->value, event->value_size);
 	if (changes->oldest_value != NULL)
 		changes->newest_value->newer = value;
@@ -113,7 +116,7 @@ static const uint8_t *keep_value(struct kv_changes *changes, const struct kv_eve
 	changes->newest_value = value;
 	changes->values_memory += sizeof(*value) + value->size;
 	changes->memory += sizeof(*value) + value->size;
-	make_room(changes, event->index);
+	shrink(changes, event->index);
 	return value->bytes;
 }
 
@@ -125,15 +128,15 @@ void kv_changes_fini(struct kv_changes *changes)
 		drop_oldest(changes);
 }
 
-/* Appends a block with room for at least `size` bytes. Returns NULL if out of memory. */
-static struct kv_notes_block *add_block(struct kv_changes *changes, size_t size)
+/* Appends a block with space for at least `size` bytes. Returns NULL if out of memory. */
+static struct kv_history_block *add_block(struct kv_changes *changes, size_t size)
 {
 	size_t capacity = size < BLOCK_SIZE_MIN / 2 ? BLOCK_SIZE_MIN : 2 * size;
-	struct kv_notes_block *block = malloc(sizeof(*block) + capacity);
+	struct kv_history_block *block = malloc(sizeof(*block) + capacity);
 
 	if (block == NULL)
 		return NULL;
-	*block = (struct kv_notes_block){.older = changes->newest, .capacity = capacity};
+	*block = (struct kv_history_block){.older = changes->newest, .capacity = capacity};
 	if (changes->newest != NULL)
 		changes->newest->newer = block;
 	else
@@ -143,8 +146,8 @@ static struct kv_notes_block *add_block(struct kv_changes *changes, size_t size)
 	return block;
 }
 
-/* Moves the last note of a full block to a new block, because a note must not span two blocks. */
-static void move_note(struct kv_notes_block *from, struct kv_notes_block *to)
+/* Moves the last change set of a full block to a new block, because a change set must not span two blocks. */
+static void move_change_set(struct kv_history_block *from, struct kv_history_block *to)
 {
 	size_t size = from->size - from->last_at;
 
@@ -153,53 +156,57 @@ static void move_note(struct kv_notes_block *from, struct kv_notes_block *to)
 	to->last_at = 0;
 	to->last_index = from->last_index;
 	from->size = from->last_at;
-	/* After the decrement, last_index may still exceed the log index of the last note in the block `from`. That is harmless, because
-	 * readers need only an upper bound. */
+	/*
+	 * After the decrement, last_index may still exceed the log index of the last change set in the block `from`. That is harmless,
+	 * because readers need only an upper bound.
+	 */
 	from->last_index--;
 }
 
-/* Appends `size` bytes to the note for entry `index`, and creates that note if needed. Returns the new bytes, or NULL if out of memory. */
+/*
+ * Appends `size` bytes to the change set of entry `index`, and creates that set if needed. Returns the new bytes, or NULL if out of memory.
+ */
 static uint8_t *extend(struct kv_changes *changes, uint64_t index, size_t size)
 {
-	struct kv_notes_block *block = changes->newest;
-	bool goes_on = block != NULL && block->size > 0 && block->last_index == index;
-	size_t wanted = size + (goes_on ? 0 : sizeof(struct note));
+	struct kv_history_block *block = changes->newest;
+	bool continues = block != NULL && block->size > 0 && block->last_index == index;
+	size_t wanted = size + (continues ? 0 : sizeof(struct change_set));
 
 	if (block == NULL || block->capacity - block->size < wanted) {
-		struct kv_notes_block *full = block;
+		struct kv_history_block *full = block;
 
-		block = add_block(changes, wanted + (goes_on ? full->size - full->last_at : 0));
+		block = add_block(changes, wanted + (continues ? full->size - full->last_at : 0));
 		if (block == NULL)
 			return NULL;
-		if (goes_on)
-			move_note(full, block);
-		make_room(changes, index);
+		if (continues)
+			move_change_set(full, block);
+		shrink(changes, index);
 	}
-	if (!goes_on) {
-		memcpy(block->bytes + block->size, &(struct note){.index = index}, sizeof(struct note));
+	if (!continues) {
+		memcpy(block->bytes + block->size, &(struct change_set){.index = index}, sizeof(struct change_set));
 		block->last_at = block->size;
 		block->last_index = index;
-		block->size += sizeof(struct note);
+		block->size += sizeof(struct change_set);
 	}
 	block->size += size;
 	return block->bytes + block->size - size;
 }
 
-/* Discards all notes, so that the history available to watchers starts after entry `index`. */
+/* Discards all change sets, so that the history available to watchers starts after entry `index`. */
 static void begin_after(struct kv_changes *changes, uint64_t index)
 {
 	kv_changes_fini(changes);
 	changes->begin = index;
 }
 
-void kv_changes_note_nothing(struct kv_changes *changes, uint64_t index)
+void kv_changes_record_nothing(struct kv_changes *changes, uint64_t index)
 {
 	if (extend(changes, index, 0) == NULL)
 		begin_after(changes, index);
 }
 
 /* Returns the offset of `bytes` within the current command's value, or NOT_IN_LOG if they lie outside it. */
-static uint32_t place_in_log(const struct kv_changes *changes, const uint8_t *bytes, size_t size)
+static uint32_t offset_in_log(const struct kv_changes *changes, const uint8_t *bytes, size_t size)
 {
 	uintptr_t begin = (uintptr_t)changes->command_value;
 	uintptr_t at = (uintptr_t)bytes;
@@ -209,48 +216,48 @@ static uint32_t place_in_log(const struct kv_changes *changes, const uint8_t *by
 	return (uint32_t)(at - begin);
 }
 
-void kv_changes_note(struct kv_changes *changes, const struct kv_event *event)
+void kv_changes_record(struct kv_changes *changes, const struct kv_event *event)
 {
-	struct noted_event noted = {
-		.key_at = place_in_log(changes, event->key, event->key_size),
-		.value_at = place_in_log(changes, event->value, event->value_size),
+	struct stored_event stored = {
+		.key_at = offset_in_log(changes, event->key, event->key_size),
+		.value_at = offset_in_log(changes, event->value, event->value_size),
 		.value_size = event->value_size,
 		.key_size = event->key_size,
 		.kind = event->kind | (event->timed ? TIMED : 0),
 		.cause = event->cause,
 	};
-	size_t key_size = noted.key_at == NOT_IN_LOG ? event->key_size : 0;
-	size_t value_size = noted.value_at == NOT_IN_LOG ? event->value_size : 0;
+	size_t key_size = stored.key_at == NOT_IN_LOG ? event->key_size : 0;
+	size_t value_size = stored.value_at == NOT_IN_LOG ? event->value_size : 0;
 	const void *value = event->value;
 	const uint8_t *kept = NULL;
 	size_t size;
-	struct note note;
+	struct change_set change_set;
 	uint8_t *at;
 
 	if (event->index <= changes->begin)
-		/* the earlier events of the same log entry were discarded for lack of memory, so this event is not recorded either */
+		/* The earlier events of the same log entry were discarded for lack of memory, so this event is not recorded either. */
 		return;
-	if (value_size > NOTED_VALUE_SIZE_MAX) {
+	if (value_size > INLINE_VALUE_SIZE_MAX) {
 		kept = keep_value(changes, event);
-		noted.value_at = KEPT_APART;
+		stored.value_at = OUT_OF_LINE;
 		value = &kept;
 		value_size = sizeof(kept);
 	}
-	size = sizeof(noted) + key_size + value_size;
-	at = noted.value_at != KEPT_APART || kept != NULL ? extend(changes, event->index, size) : NULL;
+	size = sizeof(stored) + key_size + value_size;
+	at = stored.value_at != OUT_OF_LINE || kept != NULL ? extend(changes, event->index, size) : NULL;
 	if (at == NULL) {
 		begin_after(changes, event->index);
 		return;
 	}
-	memcpy(at, &noted, sizeof(noted));
-	put_bytes(at + sizeof(noted), event->key, key_size);
-	put_bytes(at + sizeof(noted) + key_size, value, value_size);
+	memcpy(at, &stored, sizeof(stored));
+	put_bytes(at + sizeof(stored), event->key, key_size);
+	put_bytes(at + sizeof(stored) + key_size, value, value_size);
 	raft_assert(changes->newest != NULL);
 	at = changes->newest->bytes + changes->newest->last_at;
-	memcpy(&note, at, sizeof(note));
-	note.size += (uint32_t)size;
-	note.count++;
-	memcpy(at, &note, sizeof(note));
+	memcpy(&change_set, at, sizeof(change_set));
+	change_set.size += (uint32_t)size;
+	change_set.count++;
+	memcpy(at, &change_set, sizeof(change_set));
 }
 
 void kv_changes_loaded(struct kv_store *store, uint64_t index)
@@ -283,7 +290,7 @@ uint64_t kv_changes_same_state(const struct kv_store *store, uint64_t index)
 
 void kv_changes_read(const struct kv_store *store, uint64_t after, struct kv_changes_reader *ret_reader)
 {
-	const struct kv_notes_block *block = store->changes.newest;
+	const struct kv_history_block *block = store->changes.newest;
 
 	raft_assert(after >= store->changes.begin);
 	/* Search from the newest block, because most watchers are nearly up to date. */
@@ -292,8 +299,8 @@ void kv_changes_read(const struct kv_store *store, uint64_t after, struct kv_cha
 	*ret_reader = (struct kv_changes_reader){.block = block, .values_begin = store->changes.values_begin};
 }
 
-/* Advances the reader to the note for entry `index`. Returns false if that entry has no note. */
-static bool find_note(struct kv_changes_reader *reader, uint64_t index, struct note *ret_note)
+/* Advances the reader to the change set of entry `index`. Returns false if that entry has none. */
+static bool find_change_set(struct kv_changes_reader *reader, uint64_t index, struct change_set *ret_change_set)
 {
 	while (reader->block != NULL) {
 		if (reader->at == reader->block->size) {
@@ -303,10 +310,10 @@ static bool find_note(struct kv_changes_reader *reader, uint64_t index, struct n
 			reader->at = 0;
 			continue;
 		}
-		memcpy(ret_note, reader->block->bytes + reader->at, sizeof(*ret_note));
-		if (ret_note->index >= index)
-			return ret_note->index == index;
-		reader->at += sizeof(*ret_note) + ret_note->size;
+		memcpy(ret_change_set, reader->block->bytes + reader->at, sizeof(*ret_change_set));
+		if (ret_change_set->index >= index)
+			return ret_change_set->index == index;
+		reader->at += sizeof(*ret_change_set) + ret_change_set->size;
 	}
 	return false;
 }
@@ -315,32 +322,32 @@ static bool find_note(struct kv_changes_reader *reader, uint64_t index, struct n
 static const uint8_t *decode_event(const struct kv_changes_reader *reader, const uint8_t *at, const struct kv_command *command,
 				   struct kv_event *event)
 {
-	struct noted_event noted;
+	struct stored_event stored;
 
-	memcpy(&noted, at, sizeof(noted));
-	at += sizeof(noted);
-	event->kind = noted.kind & (uint8_t)~TIMED;
-	event->timed = (noted.kind & TIMED) != 0;
-	event->cause = noted.cause;
-	event->key_size = noted.key_size;
-	event->value_size = noted.value_size;
-	event->key = noted.key_at == NOT_IN_LOG ? at : command->value + noted.key_at;
-	at += noted.key_at == NOT_IN_LOG ? noted.key_size : 0;
-	event->value_is_lost = noted.value_at == KEPT_APART && event->index <= reader->values_begin;
-	if (noted.value_at == KEPT_APART) {
+	memcpy(&stored, at, sizeof(stored));
+	at += sizeof(stored);
+	event->kind = stored.kind & (uint8_t)~TIMED;
+	event->timed = (stored.kind & TIMED) != 0;
+	event->cause = stored.cause;
+	event->key_size = stored.key_size;
+	event->value_size = stored.value_size;
+	event->key = stored.key_at == NOT_IN_LOG ? at : command->value + stored.key_at;
+	at += stored.key_at == NOT_IN_LOG ? stored.key_size : 0;
+	event->value_is_lost = stored.value_at == OUT_OF_LINE && event->index <= reader->values_begin;
+	if (stored.value_at == OUT_OF_LINE) {
 		event->value = NULL;
 		if (!event->value_is_lost)
 			memcpy(&event->value, at, sizeof(event->value));
 		return at + sizeof(event->value);
 	}
-	event->value = noted.value_at == NOT_IN_LOG ? at : command->value + noted.value_at;
-	return at + (noted.value_at == NOT_IN_LOG ? noted.value_size : 0);
+	event->value = stored.value_at == NOT_IN_LOG ? at : command->value + stored.value_at;
+	return at + (stored.value_at == NOT_IN_LOG ? stored.value_size : 0);
 }
 
 /* Reports the change made by a successful put, cas or delete command. The change history stores nothing for such a log entry, because
  * the command itself describes the change. */
-static bool tell_command(uint64_t index, const struct kv_command *command, bool (*visit)(void *arg, const struct kv_event *event),
-			 void *arg)
+static bool visit_command(uint64_t index, const struct kv_command *command, bool (*visit)(void *arg, const struct kv_event *event),
+			  void *arg)
 {
 	bool deletes = command->operation == KV_DELETE;
 	struct kv_event event = {
@@ -362,16 +369,16 @@ bool kv_changes_visit(struct kv_changes_reader *reader, uint64_t index, const ui
 {
 	struct kv_event event = {.index = index};
 	struct kv_command command;
-	struct note note;
-	bool noted = find_note(reader, index, &note);
+	struct change_set change_set;
+	bool stored = find_change_set(reader, index, &change_set);
 	const uint8_t *at;
 
-	if ((noted && note.count == 0) || kv_command_decode(bytes, size, &command) != KV_DECODE_OK)
+	if ((stored && change_set.count == 0) || kv_command_decode(bytes, size, &command) != KV_DECODE_OK)
 		return true;
-	if (!noted)
-		return tell_command(index, &command, visit, arg);
-	at = reader->block->bytes + reader->at + sizeof(note);
-	for (uint32_t i = 0; i < note.count; i++) {
+	if (!stored)
+		return visit_command(index, &command, visit, arg);
+	at = reader->block->bytes + reader->at + sizeof(change_set);
+	for (uint32_t i = 0; i < change_set.count; i++) {
 		at = decode_event(reader, at, &command, &event);
 		if (!visit(arg, &event))
 			return false;

@@ -1,13 +1,13 @@
 /*
  * The change history for watchers: which keys each log entry changed.
  *
- * Most of this is evident from the log. The store keeps the rest in memory, as "notes". They record the effects of transactions and
- * expiry, and the commands that had no effect. A successful put needs no note.
+ * Most of this is evident from the log. The store keeps the rest in memory, as one change set per entry. Change sets record the effects of
+ * transactions and expiry, and the commands that had no effect. A successful put needs none.
  *
- * Notes are not part of the replicated state, so they are neither hashed nor included in snapshots. A member's history starts at the
- * index at which its store was loaded. That start moves forward when old notes are dropped, and kv_changes_begin() returns it.
+ * The history is not part of the replicated state, so it is neither hashed nor included in snapshots. A member's history starts at the
+ * index at which its store was loaded. That start moves forward when old change sets are dropped, and kv_changes_begin() returns it.
  *
- * A small transaction step can compute a large value. Such values are stored apart from their notes, and are dropped first. That
+ * A small transaction step can compute a large value. Such values are stored separately from their change sets, and are dropped first. That
  * shortens the history only for the keys concerned.
  */
 #ifndef RAFT_KV_KV_STORE_CHANGES_H
@@ -19,15 +19,15 @@
 
 struct kv_store;
 
-/* Memory limit in bytes for the change history (notes and their values). The newest entry's note is kept even if it exceeds the limit. */
-#define KV_NOTES_SIZE_MAX (32u * 1024u * 1024u)
+/* Memory limit in bytes for the change history, values included. The newest entry's changes are kept even if they exceed the limit. */
+#define KV_HISTORY_SIZE_MAX (32u * 1024u * 1024u)
 
 enum kv_event_kind {
 	KV_EVENT_PUT = 1,      /* the key was given a value */
 	KV_EVENT_DELETE = 2,   /* the key was removed */
-	KV_EVENT_EXPIRE = 3,   /* the key was removed because its deadline passed */
-	KV_EVENT_TIME = 4,     /* the key got a new deadline; its value and revision are unchanged */
-	KV_EVENT_TIMELESS = 5, /* the key's deadline was removed; its value and revision are unchanged */
+	KV_EVENT_EXPIRE = 3,   /* the key was removed because its TTL or its lease expired */
+	KV_EVENT_TIME = 4,     /* the key got a new TTL; its value and revision are unchanged */
+	KV_EVENT_TIMELESS = 5, /* the key's TTL was removed; its value and revision are unchanged */
 	KV_EVENT_MESSAGE = 6,  /* a message was published with KV_STEP_PUBLISH; no key changed */
 };
 
@@ -35,7 +35,7 @@ struct kv_event {
 	uint64_t index;	    /* log index of the entry that made the change; for a put, also the key's new revision */
 	uint8_t kind;	    /* enum kv_event_kind */
 	uint8_t cause;	    /* the enum kv_step_operation that made the change; 0 outside a transaction */
-	bool timed;	    /* the event is a put that also set a deadline */
+	bool timed;	    /* the event is a put that also set a TTL */
 	bool value_is_lost; /* the put's value has been dropped from the history */
 	uint16_t key_size;
 	uint32_t value_size; /* only PUT and MESSAGE have a value */
@@ -45,17 +45,17 @@ struct kv_event {
 
 /* Recording changes while an entry is applied ----------------------------------------------- */
 
-struct kv_notes_block;
-struct kv_noted_value;
+struct kv_history_block;
+struct kv_history_value;
 
 struct kv_changes {
-	struct kv_notes_block *oldest, *newest;
+	struct kv_history_block *oldest, *newest;
 	uint64_t begin; /* changes are available for all entries after this log index */
 	/* `loaded` is the last applied index of the state that was loaded from a snapshot, and `loaded_until` is that snapshot's log
 	 * index. The log entries between these two indexes changed no key. */
 	uint64_t loaded, loaded_until;
 	size_t memory; /* bytes used by the change history, including the large values that are stored separately */
-	struct kv_noted_value *oldest_value, *newest_value;
+	struct kv_history_value *oldest_value, *newest_value;
 	size_t values_memory;
 	uint64_t values_begin; /* the change history still has the large values of all log entries after this index */
 	/* The value of the command being applied. The change history stores offsets into this value instead of copies, because the log
@@ -66,9 +66,9 @@ struct kv_changes {
 
 void kv_changes_fini(struct kv_changes *changes);
 /* Records that the log entry at `index` changed no key, so that watchers get no event for that entry. */
-void kv_changes_note_nothing(struct kv_changes *changes, uint64_t index);
+void kv_changes_record_nothing(struct kv_changes *changes, uint64_t index);
 /* Records a change to a key. Call this before the bytes that the event points to are modified or freed. */
-void kv_changes_note(struct kv_changes *changes, const struct kv_event *event);
+void kv_changes_record(struct kv_changes *changes, const struct kv_event *event);
 
 /* Starts the change history of a store that was loaded from a snapshot at log index `index`. */
 void kv_changes_loaded(struct kv_store *store, uint64_t index);
@@ -83,7 +83,7 @@ uint64_t kv_changes_same_state(const struct kv_store *store, uint64_t index);
 
 /* A cursor over the recorded changes, in log order. It is valid until the next kv_store_apply(). */
 struct kv_changes_reader {
-	const struct kv_notes_block *block;
+	const struct kv_history_block *block;
 	size_t at;
 	uint64_t values_begin;
 };

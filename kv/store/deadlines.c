@@ -1,6 +1,4 @@
-/*
- * An index of the keys that have a deadline, sorted by deadline.
- */
+/* An index of the keys that have a TTL, sorted by their expiry time. */
 #include "kv/store/deadlines.h"
 
 #include "common/base/assert.h"

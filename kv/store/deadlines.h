@@ -1,8 +1,8 @@
 /*
- * An index of the keys that have a deadline, used to find the keys that expire next.
+ * An index of the keys that have a TTL, used to find the keys that expire next. A key's "deadline" is its expiry time.
  *
- * The index is a separate tree. Each index key is the big-endian deadline followed by the store's key, so all members sort alike. The
- * index is not part of snapshots, because it can be rebuilt from the records.
+ * The index is a separate tree. Each index key is the big-endian deadline followed by the store's key, so all members sort alike. The index
+ * is not part of snapshots, because it can be rebuilt from the records.
  *
  * This code knows nothing of commands, of the current time, or of how keys are removed.
  */

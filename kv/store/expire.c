@@ -1,4 +1,4 @@
-/* Executes KV_EXPIRE, which removes a limited number of keys whose deadline has passed or whose lease has ended. */
+/* Executes KV_EXPIRE, which removes a limited number of keys whose TTL has expired or whose lease has ended. */
 #include "kv/store/state.h"
 
 #include "common/base/assert.h"
@@ -31,10 +31,10 @@ static unsigned remove_keys(struct removal *removal, const struct kv_due_key *ke
 		removal->keys_left--;
 		removal->bytes += kv_record_value_size(kv_path_record(&path));
 		kv_store_count_effort(store, KV_EFFORT_KEY_WEIGHT * keys[removed].size);
-		kv_changes_note(&store->changes, &(struct kv_event){.index = removal->index,
-								    .kind = KV_EVENT_EXPIRE,
-								    .key = keys[removed].bytes,
-								    .key_size = (uint16_t)keys[removed].size});
+		kv_changes_record(&store->changes, &(struct kv_event){.index = removal->index,
+								      .kind = KV_EVENT_EXPIRE,
+								      .key = keys[removed].bytes,
+								      .key_size = (uint16_t)keys[removed].size});
 		kv_store_remove(store, &path);
 	}
 	store->expired += removed;

@@ -46,12 +46,12 @@ static struct kv_lease *find(const struct kv_leases *leases, uint64_t id)
 	return slot < leases->count && leases->slots[slot].id == id ? &leases->slots[slot] : NULL;
 }
 
-void kv_leases_pass(struct kv_leases *leases, uint64_t time_ms)
+void kv_leases_advance(struct kv_leases *leases, uint64_t time_ms)
 {
-	uint64_t step = time_ms > leases->time_ms ? time_ms - leases->time_ms : 0;
+	uint64_t elapsed_ms = time_ms > leases->time_ms ? time_ms - leases->time_ms : 0;
 
 	raft_assert(leases->count > 0);
-	leases->now += step < KV_LEASE_STEP_MAX_MS ? step : KV_LEASE_STEP_MAX_MS;
+	leases->now += elapsed_ms < KV_LEASE_STEP_MAX_MS ? elapsed_ms : KV_LEASE_STEP_MAX_MS;
 	leases->time_ms = time_ms;
 }
 
@@ -72,7 +72,7 @@ bool kv_leases_reserve(struct kv_leases *leases, uint32_t count)
 	return true;
 }
 
-static void note_end(struct kv_leases *leases, uint64_t ends)
+static void record_expiry(struct kv_leases *leases, uint64_t ends)
 {
 	if (ends < leases->soonest)
 		leases->soonest = ends;
@@ -93,7 +93,7 @@ bool kv_leases_open(struct kv_leases *leases, uint64_t index, uint64_t time_ms, 
 	reserved = kv_leases_reserve(leases, leases->count + 1);
 	raft_assert(reserved);
 	leases->slots[leases->count++] = (struct kv_lease){.id = index, .ends = leases->now + lasts_ms};
-	note_end(leases, leases->now + lasts_ms);
+	record_expiry(leases, leases->now + lasts_ms);
 	return true;
 }
 
@@ -105,13 +105,13 @@ bool kv_leases_renew(struct kv_leases *leases, uint64_t id, uint64_t lasts_ms)
 		return false;
 	lease->ends = lasts_ms > 0 ? leases->now + lasts_ms : 0;
 	if (lasts_ms > 0)
-		note_end(leases, lease->ends);
+		record_expiry(leases, lease->ends);
 	else
 		leases->ended++;
 	return true;
 }
 
-bool kv_leases_know(const struct kv_leases *leases, uint64_t id)
+bool kv_leases_contains(const struct kv_leases *leases, uint64_t id)
 {
 	return find(leases, id) != NULL;
 }
@@ -134,7 +134,7 @@ void kv_leases_end(struct kv_leases *leases)
 		if (lease->ends == 0)
 			continue;
 		if (lease->ends > leases->now) {
-			note_end(leases, lease->ends);
+			record_expiry(leases, lease->ends);
 			continue;
 		}
 		leases->ended++;
@@ -202,7 +202,7 @@ bool kv_leases_restore(struct kv_leases *leases, const struct kv_lease *lease)
 	leases->slots[leases->count++] = *lease;
 	leases->ended += lease->ends == 0;
 	if (lease->ends != 0)
-		note_end(leases, lease->ends);
+		record_expiry(leases, lease->ends);
 	return true;
 }
 

@@ -1,9 +1,9 @@
 /*
- * Leases tie keys to the life of a client. When a lease ends, the keys attached to it are removed.
+ * Client leases tie keys to the life of a client. When a lease ends, the keys attached to it are removed.
  *
- * Leases expire by "lease time". It advances with the timestamps of log entries, but by at most one second per entry. So an outage costs
- * a lease only one second, and no member's clock decides when a lease ends. While a lease exists, the leader writes at least one entry
- * per second (daemon/raftd/requests/expiry.h). KV_EXPIRE ends the expired leases, and removes their keys in batches.
+ * Leases expire by "lease time". It advances with the timestamps of log entries, but by at most one second per entry. So an outage costs a
+ * lease only one second, and no member's clock decides when a lease ends. While a lease exists, the leader writes at least one entry per
+ * second (daemon/raftd/requests/expiry.h). KV_EXPIRE ends the expired leases, and removes their keys in batches.
  *
  * Without leases there is no lease time, so hashes and snapshots stay compatible with versions that lack leases.
  *
@@ -37,12 +37,12 @@ struct kv_leases {
 void kv_leases_fini(struct kv_leases *leases);
 
 /* Advances lease time for an entry with the timestamp `time_ms`. Call this only while a lease exists. */
-void kv_leases_pass(struct kv_leases *leases, uint64_t time_ms);
+void kv_leases_advance(struct kv_leases *leases, uint64_t time_ms);
 /* Opens a lease with the id `index`, which must exceed all earlier ids. Returns false if KV_LEASES_MAX leases exist. */
 bool kv_leases_open(struct kv_leases *leases, uint64_t index, uint64_t time_ms, uint64_t lasts_ms);
 /* Makes the lease expire `lasts_ms` from now, or ends it if that is 0. Returns false if the lease is unknown or has ended. */
 bool kv_leases_renew(struct kv_leases *leases, uint64_t id, uint64_t lasts_ms);
-bool kv_leases_know(const struct kv_leases *leases, uint64_t id);
+bool kv_leases_contains(const struct kv_leases *leases, uint64_t id);
 bool kv_leases_has(const struct kv_leases *leases, uint64_t id); /* true if the lease exists and has not ended */
 
 /* Marks all expired leases as ended. */

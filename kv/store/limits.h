@@ -11,7 +11,7 @@
 /* With this limit, a log entry with one value fits easily into one disk write and one network frame. */
 #define KV_VALUE_SIZE_MAX (1024u * 1024u)
 #define KV_SESSIONS_MAX 4096u	 /* one session per bridge; at the limit, the least recently used session expires */
-#define KV_SESSION_WINDOW 65536u /* maximum number of unacknowledged replies kept per session */
+#define KV_SESSION_WINDOW 65536u /* maximum number of unacknowledged replies cached per session */
 
 /* Maximum number of steps in a transaction. The whole transaction must also fit into one log entry. */
 #define KV_STEPS_MAX 4096u
@@ -23,8 +23,8 @@
  * KV_REMOVED_SIZE_MAX limits the bytes of their values for the same reason. */
 #define KV_REMOVED_KEYS_MAX 1000u
 #define KV_REMOVED_SIZE_MAX (16u * 1024u * 1024u)
-/* Memory limit, shared by all sessions, for the results kept to answer retried transactions. */
-#define KV_KEPT_RESULTS_SIZE_MAX (64u * 1024u * 1024u)
+/* Memory limit, shared by all sessions, for the results that are cached for retried transactions. */
+#define KV_RESULT_CACHE_SIZE_MAX (64u * 1024u * 1024u)
 
 #define KV_LEASES_MAX 4096u /* equal to KV_SESSIONS_MAX, because each bridge has one lease and one session */
 /* A lease lasts at most an hour, because a client that is silent for so long can safely be considered dead. */

@@ -48,7 +48,7 @@ static inline bool kv_is_kept_status(uint8_t status)
 	return status == KV_OK || status == KV_NOT_FOUND || status == KV_CAS_MISMATCH || status == KV_DONE ||
 	       status == KV_CHECK_FAILED;
 }
-/* Whether results belong to the reply: kept_results.h has them, by its revision. */
+/* Whether results belong to the reply: result_cache.h has them, by its revision. */
 static inline bool kv_has_results(uint8_t status)
 {
 	return status == KV_DONE || status == KV_CHECK_FAILED;

@@ -91,7 +91,7 @@ static void keep_reply(struct kv_sessions *sessions, struct kv_session *session,
 		uint32_t count_before = sessions->results.count;
 
 		session->transactions++;
-		kv_kept_results_add(&sessions->results, reply->revision, reply->results, reply->results_size);
+		kv_result_cache_add(&sessions->results, reply->revision, reply->results, reply->results_size);
 		sessions->effort += count_before + 1 - sessions->results.count; /* one unit for each evicted result */
 	}
 }
@@ -105,7 +105,7 @@ static struct kv_reply kept_reply(const struct kv_sessions *sessions, const stru
 	raft_assert(sequence <= session->last);
 	reply = kv_kept_unpack(*kv_ring_at(session->ring, sequence));
 	if (kv_has_results(reply.status) &&
-	    !kv_kept_results_find(&sessions->results, reply.revision, &reply.results, &reply.results_size))
+	    !kv_result_cache_find(&sessions->results, reply.revision, &reply.results, &reply.results_size))
 		reply.status = KV_RESULTS_GONE;
 	return reply;
 }
@@ -121,7 +121,7 @@ static void release_results(struct kv_sessions *sessions, struct kv_session *ses
 			continue;
 		sessions->effort++;
 		session->transactions--;
-		kv_kept_results_remove(&sessions->results, reply.revision);
+		kv_result_cache_remove(&sessions->results, reply.revision);
 	}
 }
 
@@ -224,7 +224,7 @@ void kv_sessions_fini(struct kv_sessions *sessions)
 	for (uint32_t i = 0; i < sessions->count; i++)
 		session_free(sessions, sessions->slots[i].session);
 	free(sessions->slots);
-	kv_kept_results_fini(&sessions->results);
+	kv_result_cache_fini(&sessions->results);
 	kv_sessions_init(sessions);
 }
 
@@ -382,5 +382,5 @@ void kv_sessions_check(const struct kv_sessions *sessions)
 	raft_assert(memory == sessions->memory && replies == sessions->replies);
 	kv_tree_check(&sessions->results.tree);
 	raft_assert(kv_sessions_need_results(sessions));
-	raft_assert(kv_kept_results_fit(sessions->results.count, sessions->results.bytes));
+	raft_assert(kv_result_cache_fits(sessions->results.count, sessions->results.bytes));
 }

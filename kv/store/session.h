@@ -10,7 +10,7 @@
 #ifndef KV_SESSION_H
 #define KV_SESSION_H
 
-#include "kv/store/kept_results.h"
+#include "kv/store/result_cache.h"
 #include "kv/store/ring.h"
 #include "kv/store/store.h"
 
@@ -45,7 +45,7 @@ struct kv_sessions {
 	uint64_t replies;		    /* the number of replies that all sessions keep */
 	uint64_t effort;		    /* the sessions' part of kv_store_effort */
 	uint64_t memory;		    /* bytes of the heap, without the kept results */
-	struct kv_kept_results results;	    /* of transactions */
+	struct kv_result_cache results;	    /* of transactions */
 };
 
 void kv_sessions_init(struct kv_sessions *sessions);

@@ -35,7 +35,7 @@ struct kv_store {
 	uint64_t replaced;
 	uint64_t expired, transactions; /* statistics since this process started; not replicated */
 	struct kv_changes changes;	/* change history for watchers; not replicated */
-	struct kv_guesses guesses;	/* the places of the keys that were last prefetched; not replicated */
+	struct kv_guesses guesses;	/* the tree positions of the keys that were last prefetched; not replicated */
 };
 
 struct kv_snapshot {
@@ -44,13 +44,13 @@ struct kv_snapshot {
 	uint64_t hash; /* hash of the whole state, including sessions and leases */
 	uint64_t keys;
 	uint64_t record_bytes; /* total serialized size of all records */
-	uint64_t kept_replies; /* number of replies that all sessions keep for retries */
-	uint64_t deadlines;    /* number of keys with a deadline */
+	uint64_t kept_replies; /* number of replies that all sessions cache for retries */
+	uint64_t deadlines;    /* number of keys with a TTL */
 	struct kv_shift shift;
 	struct kv_leases leases;	/* a copy of the lease table, without the index of keys by lease */
 	bool has_nonces;		/* at least one session has a nonce */
-	bool has_transactions;		/* at least one kept reply belongs to a transaction */
-	struct kv_kept_results results; /* the snapshot owns one reference to this tree */
+	bool has_transactions;		/* at least one cached reply belongs to a transaction */
+	struct kv_result_cache results; /* the snapshot owns one reference to this tree */
 	uint32_t session_count;
 	struct kv_session sessions[]; /* least recently used session first */
 };

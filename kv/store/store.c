@@ -102,7 +102,7 @@ void kv_store_write(struct kv_store *store, struct kv_path *path, const uint8_t 
 {
 	struct kv_content shifted;
 
-	/* the value's size is charged twice, because the value is both copied and hashed */
+	/* The value's size is charged twice, because the value is both copied and hashed. */
 	store->effort += 2 * (uint64_t)content->value_size / KV_EFFORT_BYTES;
 	count_index_effort(store, key_size, content->deadline, content->lease);
 	if (path->found)
@@ -135,7 +135,7 @@ static struct kv_reply apply_put(struct kv_store *store, uint64_t index, const s
 		uint64_t current = path.found ? kv_record_revision(kv_path_record(&path)) : 0;
 
 		if (current != command->expected) {
-			kv_changes_note_nothing(&store->changes, index);
+			kv_changes_record_nothing(&store->changes, index);
 			return (struct kv_reply){.status = KV_CAS_MISMATCH, .revision = current};
 		}
 	}
@@ -150,7 +150,7 @@ static struct kv_reply apply_delete(struct kv_store *store, uint64_t index, cons
 
 	kv_tree_seek_guessed(store->tree.root, &store->guesses, command->key, command->key_size, &path);
 	if (!path.found) {
-		kv_changes_note_nothing(&store->changes, index);
+		kv_changes_record_nothing(&store->changes, index);
 		return (struct kv_reply){.status = KV_NOT_FOUND};
 	}
 	kv_store_remove(store, &path);
@@ -206,7 +206,7 @@ struct kv_reply kv_store_apply(struct kv_store *store, uint64_t index, uint64_t 
 	store->applied = index;
 	store->effort++;
 	if (store->leases.count > 0)
-		kv_leases_pass(&store->leases, time_ms);
+		kv_leases_advance(&store->leases, time_ms);
 	if (kv_command_decode(command, size, &decoded) != KV_DECODE_OK)
 		return (struct kv_reply){.status = KV_BAD_COMMAND};
 	store->effort += KV_EFFORT_KEY_WEIGHT * (uint64_t)decoded.key_size / KV_EFFORT_BYTES;
@@ -214,7 +214,7 @@ struct kv_reply kv_store_apply(struct kv_store *store, uint64_t index, uint64_t 
 	if (decoded.session == 0)
 		return apply_operation(store, index, time_ms, &decoded);
 	if (!kv_sessions_admit(&store->sessions, index, &decoded, &session, &reply)) {
-		kv_changes_note_nothing(&store->changes, index);
+		kv_changes_record_nothing(&store->changes, index);
 		return reply;
 	}
 	reply = apply_operation(store, index, time_ms, &decoded);

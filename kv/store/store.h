@@ -125,8 +125,8 @@ uint64_t kv_store_kept_replies(const struct kv_store *store);
 #define KV_KEPT_REPLIES_MAX (UINT64_C(4) << 20)
 /* No member's kv_store_kept_memory passes this sum of limits:
  *     130 MiB  sessions, whose rings are at least a quarter full
- *      86 MiB  KV_KEPT_RESULTS_SIZE_MAX with its tree
- *      96 MiB  KV_NOTES_SIZE_MAX, and KV_TOUCHED_SIZE_MAX of the newest entry
+ *      86 MiB  KV_RESULT_CACHE_SIZE_MAX with its tree
+ *      96 MiB  KV_HISTORY_SIZE_MAX, and KV_TOUCHED_SIZE_MAX of the newest entry
  *       8 MiB  scratch buffers and leases */
 #define KV_KEPT_MEMORY_MAX (UINT64_C(320) << 20)
 

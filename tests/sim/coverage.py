@@ -45,7 +45,7 @@ REASONS += [
     (NO_MEMORY, "kv/", "kv_(store_load|snapshot_stream)_new", r"return|free\("),
     (NO_MEMORY, "kv/protocol/frame.c", "reserve|kv_frame_add", "return (false|NULL)"),  # nor is a frame full
     (NO_MEMORY, "kv/store/session.c", "grow_slots|kv_sessions_restore", "return false"),
-    (NO_MEMORY, "kv/store/snapshots/snapshot_load.c", "complete_session|take_session|take_record|take_record_bytes", "KV_LOAD_MEMORY"),
+    (NO_MEMORY, "kv/store/snapshots/snapshot_load.c", "complete_session|load_session|take_record|load_record_bytes", "KV_LOAD_MEMORY"),
     (NO_MEMORY, "kv/store/tree/tree_build.c", "open_branch|kv_tree_builder_append", "return false|unref"),
     (NO_MEMORY, "kv/store/snapshots/pins.c", "seek", "KV_PINS_MEMORY"),
     (TOO_MUCH, "kv/store/session.c", "kv_sessions_admit", "KV_WINDOW_FULL"),  # 65536 requests in one session

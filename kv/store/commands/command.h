@@ -44,15 +44,18 @@ enum kv_operation {
 	KV_CAS = 4,
 	KV_NOTHING = 5,	    /* uses up the sequence number of an abandoned request, and changes nothing else */
 	KV_TRANSACTION = 6, /* the command's value holds the encoded steps (see transaction.h) */
-	/* Removes the keys whose deadline has passed at the entry's timestamp, or whose lease has ended. Only the leader proposes this
-	 * command. */
+	/*
+	 * Removes the keys whose TTL has expired at the entry's timestamp, or whose lease has ended. Only the leader proposes this command.
+	 */
 	KV_EXPIRE = 7,
 	/* Renews the lease whose id is in `expected`, or opens a new lease if that is 0. The value is the duration in ms (u32), and 0
 	 * ends the lease. The reply's revision is the lease id. The reply is KV_NOT_FOUND if the lease has ended, or if too many leases
 	 * exist. */
 	KV_LEASE = 8,
-	/* Adds a signed number of ms, given in `expected`, to every deadline. The leader proposes this when it corrects the cluster's
-	 * time by that amount. */
+	/*
+	 * Adds a signed number of ms, given in `expected`, to every key's expiry time. The leader proposes this when it corrects the
+	 * cluster's time by that amount.
+	 */
 	KV_MOVE_DEADLINES = 9,
 };
 const char *kv_operation_name(uint8_t operation); /* returns NULL for an unknown operation */
@@ -75,7 +78,7 @@ struct kv_command {
 	uint16_t n_steps;
 };
 
-/* Reasons why a command cannot be decoded. Every member answers such an entry with KV_BAD_COMMAND. */
+/* Reasons why a command cannot be decoded. Every member replies to such an entry with KV_BAD_COMMAND. */
 enum kv_decode_result {
 	KV_DECODE_OK = 0,
 	KV_DECODE_SHORT = 1,   /* the size fields do not match the length of the input */

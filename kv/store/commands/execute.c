@@ -1,8 +1,8 @@
 /*
- * Runs the steps of transactions on the store. transaction.h describes each step.
+ * Executes the steps of transactions on the store. transaction.h describes each step.
  *
- * Start reading at kv_store_transact(), which loops over the steps. run_operation() looks up the key and tests the condition. Then the
- * operation's own run_*() function does the work.
+ * Start reading at kv_store_transact(), which loops over the steps. execute_operation() looks up the key and tests the condition. Then the
+ * operation's own execute_*() function does the work.
  */
 #include "kv/store/commands/transaction.h"
 
@@ -19,7 +19,7 @@
 #define DECIMAL_EFFORT 4u /* extra work units for a decimal addition, which parses two numbers digit by digit */
 
 /* The state of a transaction while it executes. */
-struct run {
+struct execution {
 	struct kv_store *store;
 	uint64_t index;			      /* the transaction's log index, which becomes the revision of the keys that it writes */
 	uint64_t time_ms;		      /* the current time, taken from the log entry */
@@ -31,7 +31,7 @@ struct run {
 
 /* The state of one step while it executes. */
 struct step_execution {
-	struct run *run;
+	struct execution *execution;
 	const struct kv_step *step;
 	struct kv_path path;
 	struct kv_record *record; /* the record of the step's key; NULL if the key does not exist */
@@ -54,24 +54,24 @@ static uint8_t *extend(struct kv_buffer *buffer, size_t size)
 
 /* Limits. These functions return false if the step would exceed a limit. -------------------------------------- */
 
-static bool may_touch(struct run *run, uint64_t bytes)
+static bool may_touch(struct execution *execution, uint64_t bytes)
 {
-	if (bytes > KV_TOUCHED_SIZE_MAX - run->touched)
+	if (bytes > KV_TOUCHED_SIZE_MAX - execution->touched)
 		return false;
-	run->touched += bytes;
+	execution->touched += bytes;
 	return true;
 }
 
 /* Appends a value to the step's result. Call this before the step writes, because the write may overwrite `value`. */
-static bool give(struct step_execution *operation, const uint8_t *value, uint32_t value_size)
+static bool return_value(struct step_execution *operation, const uint8_t *value, uint32_t value_size)
 {
-	struct run *run = operation->run;
+	struct execution *execution = operation->execution;
 
-	if (value_size > KV_RETURNED_SIZE_MAX - run->returned)
+	if (value_size > KV_RETURNED_SIZE_MAX - execution->returned)
 		return false;
-	run->returned += value_size;
-	run->store->effort += value_size / KV_EFFORT_BYTES;
-	put_bytes(extend(&run->store->results, value_size), value, value_size);
+	execution->returned += value_size;
+	execution->store->effort += value_size / KV_EFFORT_BYTES;
+	put_bytes(extend(&execution->store->results, value_size), value, value_size);
 	operation->result.has_value = true;
 	operation->result.value_size = value_size;
 	return true;
@@ -82,11 +82,11 @@ static uint32_t old_size(const struct step_execution *operation)
 	return operation->record != NULL ? kv_record_value_size(operation->record) : 0;
 }
 
-static bool give_old(struct step_execution *operation)
+static bool return_old_value(struct step_execution *operation)
 {
 	if ((operation->step->flags & KV_STEP_VALUE) == 0 || operation->record == NULL)
 		return true;
-	return give(operation, kv_record_value(operation->record), old_size(operation));
+	return return_value(operation, kv_record_value(operation->record), old_size(operation));
 }
 
 /* Conditions -------------------------------------------------------------------------------------------------- */
@@ -154,26 +154,26 @@ static uint8_t test_condition(struct step_execution *operation)
 	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
 	bool holds;
 
-	if ((condition == KV_IF_DIGEST || condition == KV_IF_OTHER_DIGEST) && !may_touch(operation->run, old_size(operation)))
+	if ((condition == KV_IF_DIGEST || condition == KV_IF_OTHER_DIGEST) && !may_touch(operation->execution, old_size(operation)))
 		return KV_STEP_LIMIT;
 	if (condition == KV_IF_DIGEST || condition == KV_IF_OTHER_DIGEST)
-		operation->run->store->effort += old_size(operation) / KV_EFFORT_BYTES;
-	holds = operation->record != NULL ? holds_for(operation->run->store, operation->record, step) : holds_for_absent(step);
+		operation->execution->store->effort += old_size(operation) / KV_EFFORT_BYTES;
+	holds = operation->record != NULL ? holds_for(operation->execution->store, operation->record, step) : holds_for_absent(step);
 	return holds ? KV_STEP_OK : KV_STEP_MISMATCH;
 }
 
-/* Deadlines --------------------------------------------------------------------------------------------------- */
+/* Expiry times ------------------------------------------------------------------------------------------ */
 
 static uint64_t later(uint64_t time, uint64_t by)
 {
 	return by < KV_TIME_MAX - time ? time + by : KV_TIME_MAX;
 }
 
-/* Returns the key's deadline after the step, given its `old` deadline. 0 means no deadline. */
+/* Returns the key's expiry time after the step, given its `old` one. 0 means that the key has no TTL. */
 static uint64_t new_deadline(const struct step_execution *operation, uint64_t old)
 {
 	const struct kv_step *step = operation->step;
-	uint64_t now = operation->run->time_ms < KV_TIME_MAX ? operation->run->time_ms : KV_TIME_MAX;
+	uint64_t now = operation->execution->time_ms < KV_TIME_MAX ? operation->execution->time_ms : KV_TIME_MAX;
 
 	switch ((enum kv_deadline)step->deadline) {
 	case KV_DEADLINE_NONE:
@@ -192,53 +192,53 @@ static uint64_t new_deadline(const struct step_execution *operation, uint64_t ol
 
 static bool is_set_to_past(const struct step_execution *operation, uint64_t deadline)
 {
-	return operation->step->deadline >= KV_DEADLINE_AT && deadline <= operation->run->time_ms;
+	return operation->step->deadline >= KV_DEADLINE_AT && deadline <= operation->execution->time_ms;
 }
 
 /* Writing ----------------------------------------------------------------------------------------------------- */
 
 /* Records the change that the step is about to make, so that watchers can be notified. */
-static void note_change(struct step_execution *operation, enum kv_event_kind kind, const struct kv_content *content)
+static void record_change(struct step_execution *operation, enum kv_event_kind kind, const struct kv_content *content)
 {
 	const struct kv_step *step = operation->step;
 	bool timed = kind == KV_EVENT_PUT && step->deadline >= KV_DEADLINE_AT;
 
-	kv_changes_note(&operation->run->store->changes, &(struct kv_event){.index = operation->run->index,
-									    .kind = (uint8_t)kind,
-									    .cause = step->operation,
-									    .timed = timed,
-									    .key = step->key,
-									    .key_size = step->key_size,
-									    .value = content->value,
-									    .value_size = content->value_size});
+	kv_changes_record(&operation->execution->store->changes, &(struct kv_event){.index = operation->execution->index,
+										    .kind = (uint8_t)kind,
+										    .cause = step->operation,
+										    .timed = timed,
+										    .key = step->key,
+										    .key_size = step->key_size,
+										    .value = content->value,
+										    .value_size = content->value_size});
 }
 
 static void write_key(struct step_execution *operation, const struct kv_content *content)
 {
 	const struct kv_step *step = operation->step;
 
-	note_change(operation, KV_EVENT_PUT, content);
-	kv_store_write(operation->run->store, &operation->path, step->key, step->key_size, content);
+	record_change(operation, KV_EVENT_PUT, content);
+	kv_store_write(operation->execution->store, &operation->path, step->key, step->key_size, content);
 	operation->result.revision = content->revision;
 }
 
 static void drop_key(struct step_execution *operation)
 {
 	if (operation->record != NULL) {
-		note_change(operation, KV_EVENT_DELETE, &(struct kv_content){.value_size = 0});
-		kv_store_remove(operation->run->store, &operation->path);
+		record_change(operation, KV_EVENT_DELETE, &(struct kv_content){.value_size = 0});
+		kv_store_remove(operation->execution->store, &operation->path);
 	}
 	operation->result.revision = 0;
 }
 
-/* Changes the key's deadline, and keeps its value, revision and lease. */
+/* Changes the key's expiry time, and keeps its value, revision and lease. */
 static void write_deadline(struct step_execution *operation, uint64_t deadline)
 {
 	const struct kv_step *step = operation->step;
 	const struct kv_record *record = operation->record;
 
-	note_change(operation, deadline != 0 ? KV_EVENT_TIME : KV_EVENT_TIMELESS, &(struct kv_content){.value_size = 0});
-	kv_store_write(operation->run->store, &operation->path, step->key, step->key_size,
+	record_change(operation, deadline != 0 ? KV_EVENT_TIME : KV_EVENT_TIMELESS, &(struct kv_content){.value_size = 0});
+	kv_store_write(operation->execution->store, &operation->path, step->key, step->key_size,
 		       &(struct kv_content){.value = kv_record_value(record),
 					    .value_size = old_size(operation),
 					    .revision = kv_record_revision(record),
@@ -247,22 +247,22 @@ static void write_deadline(struct step_execution *operation, uint64_t deadline)
 }
 
 /* Removes the source key of a MOVE, or a key that matches the prefix of a CLEAR. */
-static void remove_other(struct run *run, const struct kv_step *step, struct kv_path *path)
+static void remove_other(struct execution *execution, const struct kv_step *step, struct kv_path *path)
 {
 	const struct kv_record *record = kv_path_record(path);
 	bool named = step->operation == KV_STEP_MOVE; /* a MOVE's source key is in the log entry, so the change history need not copy it */
 
-	kv_changes_note(&run->store->changes, &(struct kv_event){.index = run->index,
-								 .kind = KV_EVENT_DELETE,
-								 .cause = step->operation,
-								 .key = named ? step->argument : kv_record_key(record),
-								 .key_size = (uint16_t)kv_record_key_size(record)});
-	kv_store_remove(run->store, path);
+	kv_changes_record(&execution->store->changes, &(struct kv_event){.index = execution->index,
+									 .kind = KV_EVENT_DELETE,
+									 .cause = step->operation,
+									 .key = named ? step->argument : kv_record_key(record),
+									 .key_size = (uint16_t)kv_record_key_size(record)});
+	kv_store_remove(execution->store, path);
 }
 
 static uint64_t old_deadline(const struct step_execution *operation)
 {
-	return operation->record != NULL ? kv_store_deadline(operation->run->store, operation->record) : 0;
+	return operation->record != NULL ? kv_store_deadline(operation->execution->store, operation->record) : 0;
 }
 
 static uint64_t old_lease(const struct step_execution *operation)
@@ -270,13 +270,13 @@ static uint64_t old_lease(const struct step_execution *operation)
 	return operation->record != NULL ? kv_record_lease(operation->record) : 0;
 }
 
-/* Writes a computed value, and keeps the key's deadline and lease. */
+/* Writes a computed value, and keeps the key's TTL and lease. */
 static void write_value(struct step_execution *operation, const uint8_t *value, uint32_t value_size)
 {
 	write_key(operation, &(struct kv_content){
 				     .value = value,
 				     .value_size = value_size,
-				     .revision = operation->run->index,
+				     .revision = operation->execution->index,
 				     .deadline = old_deadline(operation),
 				     .lease = old_lease(operation),
 			     });
@@ -284,33 +284,33 @@ static void write_value(struct step_execution *operation, const uint8_t *value, 
 
 /* The operations. Each function returns the step's status. ---------------------------------------------------- */
 
-static uint8_t run_get(struct step_execution *operation)
+static uint8_t execute_get(struct step_execution *operation)
 {
 	if (operation->record == NULL)
 		return KV_STEP_NOT_FOUND;
 	operation->result.number = (int64_t)old_deadline(operation);
-	return give_old(operation) ? KV_STEP_OK : KV_STEP_LIMIT;
+	return return_old_value(operation) ? KV_STEP_OK : KV_STEP_LIMIT;
 }
 
-static uint8_t run_size(struct step_execution *operation)
+static uint8_t execute_size(struct step_execution *operation)
 {
 	operation->result.number = old_size(operation);
 	return operation->record != NULL ? KV_STEP_OK : KV_STEP_NOT_FOUND;
 }
 
 /* Converts a negative offset, which counts from the end as in Redis, to an absolute offset of at least 0. */
-static int64_t place_in(int64_t place, uint32_t size)
+static int64_t absolute_offset(int64_t offset, uint32_t size)
 {
-	if (place < 0)
-		place = place < -(int64_t)size ? 0 : place + size;
-	return place;
+	if (offset < 0)
+		offset = offset < -(int64_t)size ? 0 : offset + size;
+	return offset;
 }
 
-static uint8_t run_part(struct step_execution *operation)
+static uint8_t execute_part(struct step_execution *operation)
 {
 	uint32_t size = old_size(operation);
-	int64_t first = place_in(operation->step->first, size);
-	int64_t last = place_in(operation->step->last, size);
+	int64_t first = absolute_offset(operation->step->first, size);
+	int64_t last = absolute_offset(operation->step->last, size);
 
 	if (operation->record == NULL)
 		return KV_STEP_NOT_FOUND;
@@ -321,10 +321,10 @@ static uint8_t run_part(struct step_execution *operation)
 		last = first - 1;
 	uint32_t part_size = first <= last ? (uint32_t)(last - first + 1) : 0;
 	const uint8_t *part = kv_record_value(operation->record) + (part_size > 0 ? first : 0);
-	return give(operation, part, part_size) ? KV_STEP_OK : KV_STEP_LIMIT;
+	return return_value(operation, part, part_size) ? KV_STEP_OK : KV_STEP_LIMIT;
 }
 
-static uint8_t run_put(struct step_execution *operation)
+static uint8_t execute_put(struct step_execution *operation)
 {
 	const struct kv_step *step = operation->step;
 	uint64_t old = old_deadline(operation);
@@ -333,9 +333,9 @@ static uint8_t run_put(struct step_execution *operation)
 
 	if ((step->flags & KV_STEP_LEASE) != 0)
 		lease = step->lease;
-	if ((step->flags & KV_STEP_LEASE) != 0 && !kv_leases_has(&operation->run->store->leases, lease))
+	if ((step->flags & KV_STEP_LEASE) != 0 && !kv_leases_has(&operation->execution->store->leases, lease))
 		return KV_STEP_NOT_FOUND;
-	if (!may_touch(operation->run, (uint64_t)old_size(operation) + step->argument_size) || !give_old(operation))
+	if (!may_touch(operation->execution, (uint64_t)old_size(operation) + step->argument_size) || !return_old_value(operation))
 		return KV_STEP_LIMIT;
 	if (is_set_to_past(operation, deadline)) {
 		drop_key(operation);
@@ -344,23 +344,23 @@ static uint8_t run_put(struct step_execution *operation)
 	operation->result.number = (int64_t)deadline;
 	write_key(operation, &(struct kv_content){.value = step->argument,
 						  .value_size = step->argument_size,
-						  .revision = operation->run->index,
+						  .revision = operation->execution->index,
 						  .deadline = deadline,
 						  .lease = lease});
 	return KV_STEP_OK;
 }
 
-static uint8_t run_delete(struct step_execution *operation)
+static uint8_t execute_delete(struct step_execution *operation)
 {
 	if (operation->record == NULL)
 		return KV_STEP_NOT_FOUND;
-	if (!may_touch(operation->run, old_size(operation)) || !give_old(operation))
+	if (!may_touch(operation->execution, old_size(operation)) || !return_old_value(operation))
 		return KV_STEP_LIMIT;
 	drop_key(operation);
 	return KV_STEP_OK;
 }
 
-static uint8_t run_add(struct step_execution *operation)
+static uint8_t execute_add(struct step_execution *operation)
 {
 	const struct kv_record *record = operation->record;
 	uint8_t text[KV_INTEGER_TEXT_MAX];
@@ -375,7 +375,7 @@ static uint8_t run_add(struct step_execution *operation)
 	return KV_STEP_OK;
 }
 
-static uint8_t run_add_decimal(struct step_execution *operation)
+static uint8_t execute_add_decimal(struct step_execution *operation)
 {
 	const struct kv_record *record = operation->record;
 	const struct kv_step *step = operation->step;
@@ -383,7 +383,7 @@ static uint8_t run_add_decimal(struct step_execution *operation)
 	struct kv_decimal number = {.negative = false}, addend;
 	uint32_t size;
 
-	operation->run->store->effort += DECIMAL_EFFORT;
+	operation->execution->store->effort += DECIMAL_EFFORT;
 	if (record != NULL && !kv_decimal_parse(kv_record_value(record), old_size(operation), &number))
 		return KV_STEP_NO_NUMBER;
 	if (!kv_decimal_parse(step->argument, step->argument_size, &addend))
@@ -391,42 +391,42 @@ static uint8_t run_add_decimal(struct step_execution *operation)
 	if (!kv_decimal_add(&number, &addend, &number))
 		return KV_STEP_OVERFLOW;
 	size = (uint32_t)kv_decimal_write(&number, text);
-	if (!give(operation, text, size))
+	if (!return_value(operation, text, size))
 		return KV_STEP_LIMIT;
 	write_value(operation, text, size);
 	return KV_STEP_OK;
 }
 
-/* For SETRANGE and APPEND: writes the client's bytes into the stored value at offset `place`. A gap before `place` is filled with zeros. */
-static uint8_t write_at(struct step_execution *operation, uint64_t place)
+/* For SETRANGE and APPEND, writes the client's bytes into the stored value at `offset`. A gap before `offset` is filled with zeros. */
+static uint8_t write_at(struct step_execution *operation, uint64_t offset)
 {
 	const struct kv_step *step = operation->step;
-	struct kv_buffer *buffer = &operation->run->store->value;
+	struct kv_buffer *buffer = &operation->execution->store->value;
 	uint32_t size = old_size(operation);
-	uint64_t new_size = place + step->argument_size > size ? place + step->argument_size : size;
+	uint64_t new_size = offset + step->argument_size > size ? offset + step->argument_size : size;
 
 	if (new_size > KV_VALUE_SIZE_MAX)
 		return KV_STEP_VALUE_SIZE;
-	if (!may_touch(operation->run, size + new_size))
+	if (!may_touch(operation->execution, size + new_size))
 		return KV_STEP_LIMIT;
-	operation->run->store->effort += new_size / KV_EFFORT_BYTES;
+	operation->execution->store->effort += new_size / KV_EFFORT_BYTES;
 	buffer->size = 0;
 	uint8_t *value = extend(buffer, new_size + 1); /* one extra byte, so that the pointer is valid even for an empty value */
 	if (operation->record != NULL)
 		put_bytes(value, kv_record_value(operation->record), size);
 	memset(value + size, 0, new_size - size);
-	put_bytes(value + place, step->argument, step->argument_size);
+	put_bytes(value + offset, step->argument, step->argument_size);
 	operation->result.number = (int64_t)new_size;
 	write_value(operation, value, (uint32_t)new_size);
 	return KV_STEP_OK;
 }
 
-static uint8_t run_append(struct step_execution *operation)
+static uint8_t execute_append(struct step_execution *operation)
 {
 	return write_at(operation, old_size(operation));
 }
 
-static uint8_t run_overwrite(struct step_execution *operation)
+static uint8_t execute_overwrite(struct step_execution *operation)
 {
 	if (operation->step->argument_size == 0) {
 		operation->result.number = old_size(operation);
@@ -450,7 +450,7 @@ static bool deadline_rules_hold(const struct kv_step *step, uint64_t old, uint64
 	return (step->flags & KV_STEP_IF_EARLIER) == 0 || deadline - 1 < old - 1;
 }
 
-static uint8_t run_expire(struct step_execution *operation)
+static uint8_t execute_expire(struct step_execution *operation)
 {
 	struct kv_record *record = operation->record;
 	uint64_t old, deadline;
@@ -461,8 +461,8 @@ static uint8_t run_expire(struct step_execution *operation)
 	deadline = new_deadline(operation, old);
 	operation->result.number = (int64_t)old;
 	if (!deadline_rules_hold(operation->step, old, deadline))
-		return give_old(operation) ? KV_STEP_MISMATCH : KV_STEP_LIMIT;
-	if (!may_touch(operation->run, old_size(operation)) || !give_old(operation))
+		return return_old_value(operation) ? KV_STEP_MISMATCH : KV_STEP_LIMIT;
+	if (!may_touch(operation->execution, old_size(operation)) || !return_old_value(operation))
 		return KV_STEP_LIMIT;
 	operation->result.number = 0;
 	if (is_set_to_past(operation, deadline)) {
@@ -476,23 +476,23 @@ static uint8_t run_expire(struct step_execution *operation)
 }
 
 /* Executes COPY or MOVE. `other` is the record of the source key. */
-static uint8_t run_copy(struct step_execution *operation, const struct kv_record *other)
+static uint8_t execute_copy(struct step_execution *operation, const struct kv_record *other)
 {
-	struct run *run = operation->run;
+	struct execution *execution = operation->execution;
 	const struct kv_step *step = operation->step;
 	struct kv_path path;
 
 	if (other == operation->record)
 		return KV_STEP_OK; /* source and destination are the same key */
-	if (!may_touch(run, (uint64_t)old_size(operation) + 2 * (uint64_t)kv_record_value_size(other)))
+	if (!may_touch(execution, (uint64_t)old_size(operation) + 2 * (uint64_t)kv_record_value_size(other)))
 		return KV_STEP_LIMIT;
 	write_key(operation, &(struct kv_content){.value = kv_record_value(other),
 						  .value_size = kv_record_value_size(other),
-						  .revision = run->index,
-						  .deadline = kv_store_deadline(run->store, other)});
+						  .revision = execution->index,
+						  .deadline = kv_store_deadline(execution->store, other)});
 	if (step->operation == KV_STEP_MOVE) {
-		kv_tree_seek(run->store->tree.root, step->argument, step->argument_size, &path);
-		remove_other(run, step, &path);
+		kv_tree_seek(execution->store->tree.root, step->argument, step->argument_size, &path);
+		remove_other(execution, step, &path);
 	}
 	return KV_STEP_OK;
 }
@@ -502,7 +502,7 @@ static bool find_next(struct step_execution *operation)
 {
 	const struct kv_step *step = operation->step;
 
-	kv_tree_seek_guessed(operation->run->store->tree.root, &operation->run->store->guesses, step->key, step->key_size,
+	kv_tree_seek_guessed(operation->execution->store->tree.root, &operation->execution->store->guesses, step->key, step->key_size,
 			     &operation->path);
 	if (!kv_path_settle(&operation->path))
 		return false;
@@ -512,18 +512,18 @@ static bool find_next(struct step_execution *operation)
 	       memcmp(kv_record_key(operation->record), step->key, step->key_size) == 0;
 }
 
-static uint8_t run_clear(struct step_execution *operation)
+static uint8_t execute_clear(struct step_execution *operation)
 {
-	struct run *run = operation->run;
+	struct execution *execution = operation->execution;
 	bool more = find_next(operation);
 
-	while (more && operation->result.number < operation->step->first && run->removed_keys < KV_REMOVED_KEYS_MAX &&
-	       run->removed_bytes < KV_REMOVED_SIZE_MAX) {
-		run->removed_keys++;
-		run->removed_bytes += old_size(operation);
-		kv_store_count_effort(run->store, KV_EFFORT_KEY_WEIGHT * kv_record_key_size(operation->record));
+	while (more && operation->result.number < operation->step->first && execution->removed_keys < KV_REMOVED_KEYS_MAX &&
+	       execution->removed_bytes < KV_REMOVED_SIZE_MAX) {
+		execution->removed_keys++;
+		execution->removed_bytes += old_size(operation);
+		kv_store_count_effort(execution->store, KV_EFFORT_KEY_WEIGHT * kv_record_key_size(operation->record));
 		operation->result.number++;
-		remove_other(run, operation->step, &operation->path);
+		remove_other(execution, operation->step, &operation->path);
 		more = find_next(operation);
 	}
 	operation->result.more = more;
@@ -531,11 +531,11 @@ static uint8_t run_clear(struct step_execution *operation)
 	return KV_STEP_OK;
 }
 
-static uint8_t run_publish(struct step_execution *operation)
+static uint8_t execute_publish(struct step_execution *operation)
 {
 	const struct kv_step *step = operation->step;
 
-	note_change(operation, KV_EVENT_MESSAGE, &(struct kv_content){.value = step->argument, .value_size = step->argument_size});
+	record_change(operation, KV_EVENT_MESSAGE, &(struct kv_content){.value = step->argument, .value_size = step->argument_size});
 	return KV_STEP_OK;
 }
 
@@ -544,7 +544,7 @@ static uint8_t run_publish(struct step_execution *operation)
 static bool seek_listed(struct step_execution *operation)
 {
 	const struct kv_step *step = operation->step;
-	struct kv_node *root = operation->run->store->tree.root;
+	struct kv_node *root = operation->execution->store->tree.root;
 	struct kv_path *path = &operation->path;
 
 	kv_tree_seek(root, step->key, step->key_size, path);
@@ -556,15 +556,15 @@ static bool seek_listed(struct step_execution *operation)
 	return path->found ? kv_path_next(path) : kv_path_settle(path);
 }
 
-static uint8_t run_keys(struct step_execution *operation)
+static uint8_t execute_keys(struct step_execution *operation)
 {
-	struct run *run = operation->run;
+	struct execution *execution = operation->execution;
 	const struct kv_step *step = operation->step;
 	struct kv_result *result = &operation->result;
 
 	if ((step->flags & KV_STEP_VALUE) == 0) {
-		run->store->effort += KV_RANGE_COUNT_EFFORT;
-		result->number = (int64_t)kv_prefix_usage(run->store, step->key, step->key_size).keys;
+		execution->store->effort += KV_RANGE_COUNT_EFFORT;
+		result->number = (int64_t)kv_prefix_usage(execution->store, step->key, step->key_size).keys;
 		return KV_STEP_OK;
 	}
 	result->has_value = true;
@@ -578,13 +578,13 @@ static uint8_t run_keys(struct step_execution *operation)
 		result->more = result->number == step->first || result->value_size + size > KV_LISTED_SIZE_MAX;
 		if (result->more)
 			break;
-		if (size > KV_RETURNED_SIZE_MAX - run->returned)
+		if (size > KV_RETURNED_SIZE_MAX - execution->returned)
 			return KV_STEP_LIMIT;
-		uint8_t *item = extend(&run->store->results, size);
+		uint8_t *item = extend(&execution->store->results, size);
 		put_le16(item, key_size);
 		put_bytes(item + sizeof(key_size), kv_record_key(record), key_size);
-		run->store->effort += result->number % KV_RANGE_ITEMS_PER_EFFORT == 0;
-		run->returned += size;
+		execution->store->effort += result->number % KV_RANGE_ITEMS_PER_EFFORT == 0;
+		execution->returned += size;
 		result->value_size += size;
 		result->number++;
 	}
@@ -599,47 +599,47 @@ static uint8_t dispatch(struct step_execution *operation, const struct kv_record
 	case KV_STEP_CHECK:
 		return KV_STEP_OK; /* the caller has already tested the condition */
 	case KV_STEP_GET:
-		return run_get(operation);
+		return execute_get(operation);
 	case KV_STEP_SIZE:
-		return run_size(operation);
+		return execute_size(operation);
 	case KV_STEP_PART:
-		return run_part(operation);
+		return execute_part(operation);
 	case KV_STEP_PUT:
-		return run_put(operation);
+		return execute_put(operation);
 	case KV_STEP_DELETE:
-		return run_delete(operation);
+		return execute_delete(operation);
 	case KV_STEP_ADD:
-		return run_add(operation);
+		return execute_add(operation);
 	case KV_STEP_ADD_DECIMAL:
-		return run_add_decimal(operation);
+		return execute_add_decimal(operation);
 	case KV_STEP_APPEND:
-		return run_append(operation);
+		return execute_append(operation);
 	case KV_STEP_OVERWRITE:
-		return run_overwrite(operation);
+		return execute_overwrite(operation);
 	case KV_STEP_EXPIRE:
-		return run_expire(operation);
+		return execute_expire(operation);
 	case KV_STEP_COPY:
 	case KV_STEP_MOVE:
-		return run_copy(operation, other);
+		return execute_copy(operation, other);
 	case KV_STEP_CLEAR:
-		return run_clear(operation);
+		return execute_clear(operation);
 	case KV_STEP_PUBLISH:
-		return run_publish(operation);
+		return execute_publish(operation);
 	case KV_STEP_KEYS:
-		return run_keys(operation);
+		return execute_keys(operation);
 	}
 	raft_assert(false); /* the decoder rejects unknown operations */
 	return KV_STEP_OK;
 }
 
-static uint8_t run_operation(struct step_execution *operation)
+static uint8_t execute_operation(struct step_execution *operation)
 {
 	const struct kv_step *step = operation->step;
-	struct kv_node *root = operation->run->store->tree.root;
+	struct kv_node *root = operation->execution->store->tree.root;
 	const struct kv_record *other = NULL;
 	uint8_t status;
 
-	if ((step->flags & KV_STEP_THEN) != 0 && operation->run->mismatched)
+	if ((step->flags & KV_STEP_THEN) != 0 && operation->execution->mismatched)
 		return KV_STEP_MISMATCH;
 	if (step->operation == KV_STEP_COPY || step->operation == KV_STEP_MOVE) {
 		other = kv_tree_find(root, step->argument, step->argument_size);
@@ -656,20 +656,20 @@ static uint8_t run_operation(struct step_execution *operation)
 		return dispatch(operation, other);
 	if ((step->flags & KV_STEP_LEASE) != 0)
 		operation->result.number = (int64_t)old_lease(operation);
-	return status == KV_STEP_LIMIT || give_old(operation) ? status : KV_STEP_LIMIT;
+	return status == KV_STEP_LIMIT || return_old_value(operation) ? status : KV_STEP_LIMIT;
 }
 
 /* Runs a step, and appends its encoded result to store->results. Returns the step's status. */
-static uint8_t run_step(struct run *run, const struct kv_step *step, unsigned number)
+static uint8_t execute_step(struct execution *execution, const struct kv_step *step, unsigned number)
 {
-	struct kv_buffer *results = &run->store->results;
+	struct kv_buffer *results = &execution->store->results;
 	size_t header = results->size;
-	struct step_execution operation = {.run = run, .step = step};
+	struct step_execution operation = {.execution = execution, .step = step};
 
-	kv_store_count_effort(run->store, KV_EFFORT_KEY_WEIGHT * (uint64_t)step->key_size + step->wanted_size);
+	kv_store_count_effort(execution->store, KV_EFFORT_KEY_WEIGHT * (uint64_t)step->key_size + step->wanted_size);
 	(void)extend(results, KV_RESULT_HEADER_SIZE);
-	operation.result.status = run_operation(&operation);
-	run->mismatched = operation.result.status == KV_STEP_MISMATCH;
+	operation.result.status = execute_operation(&operation);
+	execution->mismatched = operation.result.status == KV_STEP_MISMATCH;
 	if (step->operation == KV_STEP_CHECK)
 		operation.result.number = number;
 	kv_result_encode(&operation.result, results->bytes + header);
@@ -678,7 +678,7 @@ static uint8_t run_step(struct run *run, const struct kv_step *step, unsigned nu
 
 struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64_t time_ms, const uint8_t *bytes, size_t size)
 {
-	struct run run = {.store = store, .index = index, .time_ms = time_ms};
+	struct execution execution = {.store = store, .index = index, .time_ms = time_ms};
 	struct kv_steps steps = {.cursor = bytes, .size = size};
 	struct kv_reply reply = {.status = KV_DONE, .revision = index};
 	struct kv_step step;
@@ -688,7 +688,7 @@ struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64
 	store->results.size = 0;
 	put_le64(extend(&store->results, KV_RESULTS_HEADER_SIZE), time_ms);
 	for (unsigned number = 0; kv_steps_next(&steps, &step); number++) {
-		uint8_t status = run_step(&run, &step, number);
+		uint8_t status = execute_step(&execution, &step, number);
 
 		if (step.operation != KV_STEP_CHECK)
 			continue;

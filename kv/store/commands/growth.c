@@ -92,7 +92,7 @@ static bool add_computed_value(struct estimate *estimate, const struct kv_record
 	return add_value(estimate, record, key_size, old_size + gain);
 }
 
-/* Adds the cost of a deadline or lease: a field in the record, and an index entry. Returns false if the record already has that field. */
+/* Adds the cost of a TTL or lease: a field in the record, and an index entry. Returns false if the record already has that field. */
 static bool add_number(struct estimate *estimate, const struct kv_record *record, size_t key_size, uint16_t flag)
 {
 	if (record != NULL && (kv_record_flags(record) & flag) != 0)
@@ -139,8 +139,7 @@ static bool add_longer_name(struct estimate *estimate, const struct kv_step *ste
 	return true;
 }
 
-/* Adds one step of a transaction to the estimate. Returns true if the step adds a key, a deadline or a lease, or makes a key or value
- * longer. */
+/* Adds one step of a transaction to the estimate. Returns true if the step adds a key, a TTL or a lease, or makes a key or value longer. */
 static bool add_step(struct estimate *estimate, const struct kv_step *step, const struct kv_record *record, uint64_t size)
 {
 	bool timed = step->deadline >= KV_DEADLINE_AT;

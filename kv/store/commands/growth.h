@@ -11,8 +11,10 @@
 
 struct kv_growth {
 	uint64_t bytes;
-	/* True if the command adds a key, a deadline or a lease, or makes a key or value longer. An increment that only lengthens a
-	 * number does not set this flag, although `bytes` includes the extra digits. */
+	/*
+	 * True if the command adds a key, a TTL or a lease, or makes a key or value longer. An increment that only lengthens a number does
+	 * not set this flag, although `bytes` includes the extra digits.
+	 */
 	bool enlarges;
 	bool moves;	  /* the command renames a key, so a later write to the old name may create a new key */
 	uint64_t largest; /* upper bound for the size of any value that the command enlarges */
@@ -29,8 +31,8 @@ struct kv_growth kv_command_growth_after(const struct kv_store *store, uint64_t 
 
 /* The bytes of stored values that a transaction would handle if it were applied now. */
 struct kv_traffic {
-	uint64_t returned;  /* in its reply; may be a few too many */
-	uint64_t rewritten; /* copied or hashed, as by APPEND; removed values do not count */
+	uint64_t returned;  /* the bytes in its reply, which may be slightly overestimated */
+	uint64_t rewritten; /* the bytes that it copies or hashes, as APPEND does; removed values do not count */
 };
 struct kv_traffic kv_command_traffic(const struct kv_store *store, const struct kv_command *command);
 

@@ -123,13 +123,13 @@ static bool find_parts(const uint8_t *text, size_t size, struct parts *ret_parts
 /* Adds 1 to the least significant digit. Returns false on overflow. */
 static bool round_up(struct kv_decimal *decimal)
 {
-	unsigned place = KV_DECIMAL_DIGITS;
+	unsigned position = KV_DECIMAL_DIGITS;
 
-	while (place > 0 && decimal->digits[place - 1] == 9)
-		decimal->digits[--place] = 0;
-	if (place == 0)
+	while (position > 0 && decimal->digits[position - 1] == 9)
+		decimal->digits[--position] = 0;
+	if (position == 0)
 		return false;
-	decimal->digits[place - 1]++;
+	decimal->digits[position - 1]++;
 	return true;
 }
 
@@ -149,19 +149,19 @@ bool kv_decimal_parse(const uint8_t *text, size_t size, struct kv_decimal *ret_d
 
 	if (size > KV_DECIMAL_SIZE_MAX || !find_parts(text + sign, size - sign, &parts))
 		return false;
-	/* `place` is the index in decimal.digits that the next digit of the text goes to. */
-	int64_t place = (int64_t)KV_DECIMAL_WHOLE_DIGITS - parts.whole - parts.exponent;
+	/* `position` is the index in decimal.digits that the next digit of the text goes to. */
+	int64_t position = (int64_t)KV_DECIMAL_WHOLE_DIGITS - parts.whole - parts.exponent;
 	for (size_t at = 0; at < parts.end; at++) {
 		uint8_t digit = (uint8_t)(text[sign + at] - '0');
 
 		if (text[sign + at] == '.')
 			continue;
-		if (digit > 0 && place < 0)
+		if (digit > 0 && position < 0)
 			return false;
-		if (place >= 0 && place < (int64_t)KV_DECIMAL_DIGITS)
-			decimal.digits[place] = digit;
-		rounds |= place == (int64_t)KV_DECIMAL_DIGITS && digit >= 5;
-		place++;
+		if (position >= 0 && position < (int64_t)KV_DECIMAL_DIGITS)
+			decimal.digits[position] = digit;
+		rounds |= position == (int64_t)KV_DECIMAL_DIGITS && digit >= 5;
+		position++;
 	}
 	if (rounds && !round_up(&decimal))
 		return false;
@@ -178,11 +178,11 @@ bool kv_decimal_add(const struct kv_decimal *a, const struct kv_decimal *b, stru
 	struct kv_decimal sum = {.negative = larger->negative};
 	int carry = 0;
 
-	for (unsigned place = KV_DECIMAL_DIGITS; place-- > 0;) {
-		int digit = larger->digits[place] + carry + (subtracts ? -smaller->digits[place] : smaller->digits[place]);
+	for (unsigned position = KV_DECIMAL_DIGITS; position-- > 0;) {
+		int digit = larger->digits[position] + carry + (subtracts ? -smaller->digits[position] : smaller->digits[position]);
 
 		carry = digit < 0 ? -1 : digit / 10;
-		sum.digits[place] = (uint8_t)(digit - 10 * carry);
+		sum.digits[position] = (uint8_t)(digit - 10 * carry);
 	}
 	if (carry != 0)
 		return false;
@@ -202,10 +202,10 @@ size_t kv_decimal_write(const struct kv_decimal *decimal, uint8_t ret_text[KV_DE
 		end--;
 	if (decimal->negative)
 		ret_text[size++] = '-';
-	for (unsigned place = first; place < end; place++) {
-		if (place == KV_DECIMAL_WHOLE_DIGITS)
+	for (unsigned position = first; position < end; position++) {
+		if (position == KV_DECIMAL_WHOLE_DIGITS)
 			ret_text[size++] = '.';
-		ret_text[size++] = (uint8_t)('0' + decimal->digits[place]);
+		ret_text[size++] = (uint8_t)('0' + decimal->digits[position]);
 	}
 	raft_assert(size <= KV_DECIMAL_TEXT_MAX);
 	return size;

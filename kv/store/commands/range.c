@@ -62,7 +62,7 @@ void kv_item_encode(uint8_t *data, const struct kv_item *item)
 }
 
 /* Decodes the optional deadline and lease that follow the item's value. Returns false if the item is malformed. */
-static bool take_numbers(const uint8_t *data, size_t size, size_t items_size, struct kv_item *item)
+static bool decode_numbers(const uint8_t *data, size_t size, size_t items_size, struct kv_item *item)
 {
 	uint16_t flags = get_le16(data + ITEM_OFFSET_FLAGS);
 	uint64_t *const numbers[] = {(flags & ITEM_FLAG_DEADLINE) != 0 ? &item->deadline : NULL,
@@ -97,7 +97,7 @@ bool kv_item_decode(const uint8_t **items, size_t *items_size, struct kv_item *r
 	};
 	if (item.key_size == 0 || item.key_size > KV_KEY_SIZE_MAX || item.value_size > KV_VALUE_SIZE_MAX)
 		return false;
-	if (!take_numbers(data, KV_ITEM_SIZE(item.key_size, item.value_size), *items_size, &item))
+	if (!decode_numbers(data, KV_ITEM_SIZE(item.key_size, item.value_size), *items_size, &item))
 		return false;
 	item.key = data + ITEM_OFFSET_KEY;
 	item.value = item.key + item.key_size;

@@ -1,5 +1,5 @@
 /*
- * Range reads: the request, the page of keys that answers it, and their encoding (see kv/README.md).
+ * Range reads: the request, the page of keys in its reply, and their encoding (see kv/README.md).
  *
  * Each page is read from a single state of the store. The next page continues after the last key, but may see a newer state, because the
  * member keeps nothing between pages.
@@ -22,8 +22,8 @@ void kv_item_encode(uint8_t *data, const struct kv_item *item);
 bool kv_item_decode(const uint8_t **items, size_t *items_size, struct kv_item *ret_item);
 
 /* Flags that are valid for all read requests: GET, READ and RANGE. */
-#define KV_GET_STALE 1u	   /* any member may answer from its local, possibly outdated state */
-#define KV_GET_ORDERED 16u /* answer only after all earlier commands are applied; members of version 0.4 refuse this flag */
+#define KV_GET_STALE 1u	   /* any member may reply from its local, possibly outdated state */
+#define KV_GET_ORDERED 16u /* reply only after all earlier commands are applied; members of version 0.4 reject this flag */
 /* Flags that are valid only for RANGE requests. */
 #define KV_RANGE_AFTER 2u /* exclude the key `from` itself */
 #define KV_RANGE_KEYS 4u  /* return only the keys, without their values */

@@ -32,7 +32,7 @@ enum {
 	NUMBERS_MAX = 5,
 };
 _Static_assert(STEP_OFFSET_ARGUMENT_SIZE + 4 == KV_STEP_HEADER_SIZE, "the header is as long as transaction.h says");
-_Static_assert(RESULT_OFFSET_NUMBER + NUMBER_SIZE == KV_RESULT_HEADER_SIZE, "and that of a result");
+_Static_assert(RESULT_OFFSET_NUMBER + NUMBER_SIZE == KV_RESULT_HEADER_SIZE, "a result's header is as long as transaction.h says");
 
 #define DEADLINE_BIT(mode) (1u << (mode))
 #define DEADLINES_PUT                                                                                                                      \

@@ -65,30 +65,35 @@ enum kv_condition {
 };
 #define KV_OR_ABSENT 0x80u /* OR this into a condition to make it also hold for a missing key */
 
-/* How a PUT or EXPIRE step sets the key's deadline. Other operations keep the deadline. Times are in milliseconds, and "now" is the log
- * entry's timestamp. A key whose new deadline is not in the future is removed at once. */
+/*
+ * How a PUT or EXPIRE step sets the key's TTL, which the store keeps as an expiry time (the "deadline"). Other operations keep the TTL.
+ * Times are in milliseconds, and "now" is the log entry's timestamp. A key whose new expiry time is not in the future is removed at once.
+ */
 enum kv_deadline {
-	KV_DEADLINE_NONE = 0,  /* removes the key's deadline */
-	KV_DEADLINE_KEEP = 1,  /* keeps the key's deadline; valid only for PUT */
-	KV_DEADLINE_AT = 2,    /* the deadline is `time`, in ms since 1970 */
-	KV_DEADLINE_AFTER = 3, /* the deadline is now plus `time` */
-	KV_DEADLINE_LATER = 4, /* adds `time` to the old deadline, or to now if the key has no deadline; valid only for EXPIRE */
+	KV_DEADLINE_NONE = 0,  /* removes the key's TTL */
+	KV_DEADLINE_KEEP = 1,  /* keeps the key's TTL; valid only for PUT */
+	KV_DEADLINE_AT = 2,    /* the key expires at `time`, in ms since 1970 */
+	KV_DEADLINE_AFTER = 3, /* the key expires at now plus `time` */
+	KV_DEADLINE_LATER = 4, /* adds `time` to the old expiry time, or to now if the key has no TTL; valid only for EXPIRE */
 };
 #define KV_TIME_MAX ((uint64_t)INT64_MAX)
 
 /* Flags of a step. */
 #define KV_STEP_VALUE 1u /* return the key's value; PUT, DELETE and EXPIRE return the value from before the step */
-/* The four KV_STEP_IF_ flags are conditions for EXPIRE, like NX, XX, GT and LT in Redis. A missing deadline counts as later than any
- * other. */
+/*
+ * The four KV_STEP_IF_ flags are conditions for EXPIRE, like NX, XX, GT and LT in Redis. A key without a TTL counts as expiring later than
+ * any other.
+ */
 #define KV_STEP_IF_NO_DEADLINE 2u
 #define KV_STEP_IF_DEADLINE 4u
 #define KV_STEP_IF_LATER 8u
 #define KV_STEP_IF_EARLIER 16u
-/* Makes a PUT attach the key to the step's `lease`, so that the key is removed when that lease ends. If the PUT's condition fails,
+/*
+ * Makes a PUT attach the key to the step's `lease`, so that the key is removed when that lease ends. If the PUT's condition fails,
  * result.number is the key's current lease, or 0.
  *
- * Without this flag, a step that keeps the key's deadline also keeps its lease, and any other PUT detaches the key. A copied key has no
- * lease. */
+ * Without this flag, a step that keeps the key's TTL also keeps its lease, and any other PUT detaches the key. A copied key has no lease.
+ */
 #define KV_STEP_LEASE 32u
 /* Skips this step with KV_STEP_MISMATCH if the previous step ended with that status. This lets one condition guard several steps. */
 #define KV_STEP_THEN 64u
@@ -130,7 +135,7 @@ bool kv_steps_peek_key(const uint8_t *bytes, size_t size, const uint8_t **ret_ke
 /* Returns true if any of the validated steps can write or publish. Otherwise the transaction is a read, and needs no log entry. */
 bool kv_steps_write(const uint8_t *bytes, size_t size);
 
-/* kv_steps_mute() replaces a KV_STEP_PUBLISH with this operation and condition, because older members refuse KV_STEP_PUBLISH. The
+/* kv_steps_mute() replaces a KV_STEP_PUBLISH with this operation and condition, because older members reject KV_STEP_PUBLISH. The
  * replacement changes nothing in the store. The published message becomes the step's `wanted` value, so that the encoded size stays the
  * same. */
 #define KV_MUTED_OPERATION KV_STEP_SIZE

@@ -61,7 +61,7 @@ struct kv_snapshot *kv_snapshot_free(struct kv_snapshot *snapshot)
 {
 	if (snapshot != NULL) {
 		kv_node_unref(snapshot->root);
-		kv_kept_results_fini(&snapshot->results);
+		kv_result_cache_fini(&snapshot->results);
 		kv_leases_fini(&snapshot->leases);
 		for (uint32_t i = 0; i < snapshot->session_count; i++)
 			kv_ring_unref(snapshot->sessions[i].ring);

@@ -9,9 +9,9 @@
 #define KV_SNAPSHOT_MAGIC "RKVS"
 #define KV_SNAPSHOT_VERSION 1u
 #define KV_SNAPSHOT_VERSION_NONCES 2u	    /* adds session nonces */
-#define KV_SNAPSHOT_VERSION_TRANSACTIONS 3u /* adds key deadlines and kept transaction results */
+#define KV_SNAPSHOT_VERSION_TRANSACTIONS 3u /* adds TTLs and cached transaction results */
 #define KV_SNAPSHOT_VERSION_LEASES 4u	    /* adds leases */
-/* adds the total time by which KV_MOVE_DEADLINES commands have moved the deadlines; in this version the lease table may be empty */
+/* Version 5 adds the total time by which KV_MOVE_DEADLINES has moved the expiry times. Its lease table may be empty. */
 #define KV_SNAPSHOT_VERSION_SHIFT 5u
 
 enum {

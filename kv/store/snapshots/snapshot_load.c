@@ -1,7 +1,7 @@
 /*
  * Loads a serialized snapshot into a new store.
  *
- * The input may come from a damaged file or a hostile peer, so every field is validated. Memory is allocated only for the item being
+ * The input may come from a corrupted file or a hostile peer, so every field is validated. Memory is allocated only for the item being
  * read, never for a count that the input merely announces. The loader collects one part of the format at a time. When a part is
  * complete, it is validated and determines which part comes next.
  */
@@ -18,11 +18,11 @@
 
 #include <stdlib.h>
 
-_Static_assert(KV_REVISION_MAX < KV_TREE_BUILD_KEYS_MAX, "so many keys as there can be revisions can be built");
+_Static_assert(KV_REVISION_MAX < KV_TREE_BUILD_KEYS_MAX, "the builder accepts as many keys as there can be revisions");
 
 /* A loaded record's share of the nodes, which are three quarters full. */
 #define SLOT_MEMORY (KV_SLOT_MEMORY / 2)
-/* the memory for one record of the deadline or lease index, without the key, plus the space to sort the record */
+/* The memory for one record of the expiry or lease index, without the key, plus the space to sort the record. */
 #define INDEX_MEMORY (48 + 2 * sizeof(struct kv_due))
 
 struct kv_store_loader {
@@ -40,7 +40,7 @@ struct kv_store_loader {
 	uint32_t sessions_left;
 	uint32_t results_left;
 	uint16_t version;
-	struct kv_tree_builder results; /* builds the tree of kept transaction results */
+	struct kv_tree_builder results; /* builds the tree of cached transaction results */
 	struct kv_session session;	/* the session whose replies are being read */
 	uint64_t reply;			/* sequence number of the next reply to read */
 	uint64_t last_results;		/* log index of the most recently read transaction results */
@@ -53,7 +53,7 @@ struct kv_store_loader {
 	struct due_list {
 		struct kv_due *due;
 		size_t n, capacity;
-	} deadlines, leased; /* the keys that have a deadline, and the keys that have a lease */
+	} deadlines, leased; /* the keys that have a TTL, and the keys that have a lease */
 	uint8_t buf[KV_SNAPSHOT_REPLIES_AT_ONCE * KV_SNAPSHOT_REPLY_SIZE];
 };
 
@@ -61,22 +61,22 @@ const char *kv_load_result_name(int result)
 {
 	static const char *const names[] = {
 		[KV_LOAD_OK] = "ok",
-		[KV_LOAD_SHORT] = "it ends too early",
-		[KV_LOAD_LONG] = "bytes follow its end",
+		[KV_LOAD_SHORT] = "it is truncated",
+		[KV_LOAD_LONG] = "it has extra bytes after its end",
 		[KV_LOAD_MAGIC] = "it is not a snapshot",
 		[KV_LOAD_VERSION] = "a newer version wrote it",
 		[KV_LOAD_RESERVED] = "a reserved field is not zero",
 		[KV_LOAD_COUNTS] = "a count is wrong",
 		[KV_LOAD_SESSION] = "a session is invalid",
 		[KV_LOAD_SESSION_ORDER] = "sessions are out of order",
-		[KV_LOAD_REPLY] = "a kept reply is invalid",
-		[KV_LOAD_RECORD] = "a key, value, revision or deadline is out of range",
+		[KV_LOAD_REPLY] = "a cached reply is invalid",
+		[KV_LOAD_RECORD] = "a key, value, revision or expiry time is out of range",
 		[KV_LOAD_KEY_ORDER] = "keys are out of order",
 		[KV_LOAD_CHECKSUM] = "the checksum is wrong",
 		[KV_LOAD_HASH] = "the hash of the state is wrong",
 		[KV_LOAD_MEMORY] = "out of memory",
-		[KV_LOAD_APPLIED] = "it is of another entry",
-		[KV_LOAD_RESULTS] = "kept results of a transaction are invalid",
+		[KV_LOAD_APPLIED] = "it belongs to another log index",
+		[KV_LOAD_RESULTS] = "the cached results of a transaction are invalid",
 		[KV_LOAD_LEASE] = "a lease is invalid",
 	};
 
@@ -121,7 +121,7 @@ static void expect_next_item(struct kv_store_loader *loader)
 
 /* Validating and storing complete parts -------------------------------------------------------------------- */
 
-static int take_header(struct kv_store_loader *loader)
+static int load_header(struct kv_store_loader *loader)
 {
 	const uint8_t *bytes = loader->buf;
 	uint64_t applied = get_le64(bytes + KV_SNAPSHOT_OFFSET_APPLIED);
@@ -140,7 +140,7 @@ static int take_header(struct kv_store_loader *loader)
 	if (applied > KV_REVISION_MAX || sessions > KV_SESSIONS_MAX || sessions > applied || keys > KV_REVISION_MAX ||
 	    (keys + KV_STEPS_MAX - 1) / KV_STEPS_MAX > applied - sessions)
 		return KV_LOAD_COUNTS;
-	if (results > applied - sessions || !kv_kept_results_fit(results, 0))
+	if (results > applied - sessions || !kv_result_cache_fits(results, 0))
 		return KV_LOAD_COUNTS;
 	if (applied < loader->applied_min || applied > loader->applied_max)
 		return KV_LOAD_APPLIED;
@@ -157,7 +157,7 @@ static int take_header(struct kv_store_loader *loader)
 }
 
 /* Returns true if the session's numbers are consistent with each other and with the last applied index. */
-static bool is_session_possible(const struct kv_session *session, uint64_t applied)
+static bool is_session_valid(const struct kv_session *session, uint64_t applied)
 {
 	if (session->id == 0 || session->used < session->id || session->used > applied)
 		return false;
@@ -188,7 +188,7 @@ static void expect_replies(struct kv_store_loader *loader)
 	expect(loader, KV_SNAPSHOT_REPLIES, loader->buf, left * KV_SNAPSHOT_REPLY_SIZE);
 }
 
-static int take_session(struct kv_store_loader *loader)
+static int load_session(struct kv_store_loader *loader)
 {
 	const struct kv_sessions *sessions = &loader->store->sessions;
 	struct kv_session session = {
@@ -200,7 +200,7 @@ static int take_session(struct kv_store_loader *loader)
 
 	if (loader->version != KV_SNAPSHOT_VERSION)
 		session.nonce = get_le64(loader->buf + KV_SNAPSHOT_SESSION_OFFSET_NONCE);
-	if (!is_session_possible(&session, loader->store->applied))
+	if (!is_session_valid(&session, loader->store->applied))
 		return KV_LOAD_SESSION;
 	if (sessions->count > 0 && session.used <= TAILQ_FIRST(&sessions->by_use)->used)
 		return KV_LOAD_SESSION_ORDER;
@@ -217,7 +217,7 @@ static int take_session(struct kv_store_loader *loader)
 	return KV_LOAD_OK;
 }
 
-static int take_replies(struct kv_store_loader *loader)
+static int load_replies(struct kv_store_loader *loader)
 {
 	for (size_t at = 0; at < loader->size; at += KV_SNAPSHOT_REPLY_SIZE) {
 		uint64_t kept = get_le64(loader->buf + at);
@@ -237,29 +237,29 @@ static int take_replies(struct kv_store_loader *loader)
 	return KV_LOAD_OK;
 }
 
-static int take_results(struct kv_store_loader *loader)
+static int load_results(struct kv_store_loader *loader)
 {
-	struct kv_kept_results *kept = &loader->store->sessions.results;
+	struct kv_result_cache *kept = &loader->store->sessions.results;
 	uint64_t index = get_le64(loader->buf + KV_SNAPSHOT_RESULTS_OFFSET_INDEX);
 	uint32_t size = get_le32(loader->buf + KV_SNAPSHOT_RESULTS_OFFSET_SIZE);
 
 	if (size > KV_RESULTS_SIZE_MAX || index > loader->store->applied ||
-	    !kv_kept_results_fit((uint64_t)kept->count + 1, kept->bytes + size))
+	    !kv_result_cache_fits((uint64_t)kept->count + 1, kept->bytes + size))
 		return KV_LOAD_RESULTS;
 	if (index <= loader->last_results)
 		return KV_LOAD_RESULTS;
 	loader->last_results = index;
-	loader->record = kv_record_alloc(KV_KEPT_RESULTS_KEY_SIZE, size, index, 0);
+	loader->record = kv_record_alloc(KV_RESULT_CACHE_KEY_SIZE, size, index, 0);
 	if (loader->record == NULL)
 		return KV_LOAD_MEMORY;
-	kv_kept_results_key(index, loader->record->bytes);
+	kv_result_cache_key(index, loader->record->bytes);
 	kept->count++;
 	kept->bytes += size;
-	expect(loader, KV_SNAPSHOT_RESULTS_BYTES, loader->record->bytes + KV_KEPT_RESULTS_KEY_SIZE, size);
+	expect(loader, KV_SNAPSHOT_RESULTS_BYTES, loader->record->bytes + KV_RESULT_CACHE_KEY_SIZE, size);
 	return KV_LOAD_OK;
 }
 
-static int take_results_bytes(struct kv_store_loader *loader)
+static int load_results_bytes(struct kv_store_loader *loader)
 {
 	struct kv_sessions *sessions = &loader->store->sessions;
 	struct kv_results results;
@@ -279,7 +279,7 @@ static int take_results_bytes(struct kv_store_loader *loader)
 	return KV_LOAD_OK;
 }
 
-static int take_leases(struct kv_store_loader *loader)
+static int load_leases(struct kv_store_loader *loader)
 {
 	struct kv_leases *leases = &loader->store->leases;
 	struct kv_shift *shift = &loader->store->deadlines.shift;
@@ -304,7 +304,7 @@ static int take_leases(struct kv_store_loader *loader)
 	return KV_LOAD_OK;
 }
 
-static int take_lease(struct kv_store_loader *loader)
+static int load_lease(struct kv_store_loader *loader)
 {
 	const struct kv_lease lease = {.id = get_le64(loader->buf + KV_SNAPSHOT_LEASE_OFFSET_ID),
 				       .ends = get_le64(loader->buf + KV_SNAPSHOT_LEASE_OFFSET_ENDS)};
@@ -330,7 +330,7 @@ static void drop_keys(struct kv_store_loader *loader)
 	loader->only_measures = true;
 }
 
-static int take_record(struct kv_store_loader *loader)
+static int load_record(struct kv_store_loader *loader)
 {
 	uint32_t value_size = get_le32(loader->buf + KV_RECORD_IMAGE_OFFSET_VALUE_SIZE);
 	uint64_t revision = get_le64(loader->buf + KV_RECORD_IMAGE_OFFSET_REVISION);
@@ -355,7 +355,7 @@ static int take_record(struct kv_store_loader *loader)
 
 /* Adds a key to `list`, from which the index of deadlines or of leases is built after all keys are loaded. Returns false if out of
  * memory. */
-static bool note_due(struct due_list *list, uint64_t deadline, const struct kv_record *record)
+static bool add_due(struct due_list *list, uint64_t deadline, const struct kv_record *record)
 {
 	if (list->n == list->capacity) {
 		size_t capacity = 2 * list->capacity + 64;
@@ -373,14 +373,14 @@ static bool note_due(struct due_list *list, uint64_t deadline, const struct kv_r
 /* Adds the record to the tree being built. Returns false if out of memory, and the caller then still owns the record. */
 static bool keep_record(struct kv_store_loader *loader, struct kv_record *record)
 {
-	if (kv_record_has_deadline(record) && !note_due(&loader->deadlines, kv_record_deadline(record), record))
+	if (kv_record_has_deadline(record) && !add_due(&loader->deadlines, kv_record_deadline(record), record))
 		return false;
-	if (kv_record_lease(record) != 0 && !note_due(&loader->leased, kv_record_lease(record), record))
+	if (kv_record_lease(record) != 0 && !add_due(&loader->leased, kv_record_lease(record), record))
 		return false;
 	return kv_tree_builder_append(&loader->builder, record);
 }
 
-static int take_record_bytes(struct kv_store_loader *loader)
+static int load_record_bytes(struct kv_store_loader *loader)
 {
 	struct kv_record *record = loader->record;
 
@@ -388,7 +388,7 @@ static int take_record_bytes(struct kv_store_loader *loader)
 		return KV_LOAD_KEY_ORDER;
 	if (kv_record_has_deadline(record) && (kv_record_deadline(record) == 0 || kv_store_deadline(loader->store, record) > KV_TIME_MAX))
 		return KV_LOAD_RECORD;
-	if ((kv_record_flags(record) & KV_RECORD_HAS_LEASE) != 0 && !kv_leases_know(&loader->store->leases, kv_record_lease(record)))
+	if ((kv_record_flags(record) & KV_RECORD_HAS_LEASE) != 0 && !kv_leases_contains(&loader->store->leases, kv_record_lease(record)))
 		return KV_LOAD_LEASE;
 	uint64_t indexes = kv_record_numbers_size(kv_record_flags(record)) / KV_RECORD_NUMBER_SIZE;
 	loader->key_memory += kv_record_memory(record) + SLOT_MEMORY + indexes * (INDEX_MEMORY + kv_record_key_size(record) + SLOT_MEMORY);
@@ -404,7 +404,7 @@ static int take_record_bytes(struct kv_store_loader *loader)
 	return KV_LOAD_OK;
 }
 
-static int take_end(struct kv_store_loader *loader)
+static int load_end(struct kv_store_loader *loader)
 {
 	if (get_le64(loader->buf + KV_SNAPSHOT_END_OFFSET_CHECKSUM) != XXH3_64bits_digest(loader->checksum))
 		return KV_LOAD_CHECKSUM;
@@ -414,29 +414,29 @@ static int take_end(struct kv_store_loader *loader)
 	return KV_LOAD_OK;
 }
 
-static int take_part(struct kv_store_loader *loader)
+static int load_part(struct kv_store_loader *loader)
 {
 	switch (loader->part) {
 	case KV_SNAPSHOT_HEADER:
-		return take_header(loader);
+		return load_header(loader);
 	case KV_SNAPSHOT_SESSION:
-		return take_session(loader);
+		return load_session(loader);
 	case KV_SNAPSHOT_REPLIES:
-		return take_replies(loader);
+		return load_replies(loader);
 	case KV_SNAPSHOT_RESULTS:
-		return take_results(loader);
+		return load_results(loader);
 	case KV_SNAPSHOT_RESULTS_BYTES:
-		return take_results_bytes(loader);
+		return load_results_bytes(loader);
 	case KV_SNAPSHOT_LEASES:
-		return take_leases(loader);
+		return load_leases(loader);
 	case KV_SNAPSHOT_LEASE:
-		return take_lease(loader);
+		return load_lease(loader);
 	case KV_SNAPSHOT_RECORD:
-		return take_record(loader);
+		return load_record(loader);
 	case KV_SNAPSHOT_RECORD_BYTES:
-		return take_record_bytes(loader);
+		return load_record_bytes(loader);
 	case KV_SNAPSHOT_END:
-		return take_end(loader);
+		return load_end(loader);
 	case KV_SNAPSHOT_NOTHING:
 		break;
 	}
@@ -502,30 +502,30 @@ static bool is_summed(enum kv_snapshot_part part)
 
 int kv_store_load_feed(struct kv_store_loader *loader, const uint8_t *bytes, size_t len)
 {
-	size_t taken = 0;
+	size_t consumed = 0;
 	bool ended = !is_summed(loader->part);
 
 	raft_assert(loader->store != NULL);
-	while (loader->result == KV_LOAD_OK && taken < len) {
+	while (loader->result == KV_LOAD_OK && consumed < len) {
 		size_t missing = loader->size - loader->have;
-		size_t n = missing < len - taken ? missing : len - taken;
+		size_t n = missing < len - consumed ? missing : len - consumed;
 
-		memcpy(loader->bytes + loader->have, bytes + taken, n);
+		memcpy(loader->bytes + loader->have, bytes + consumed, n);
 		loader->have += n;
 		loader->offset += n;
-		taken += n;
+		consumed += n;
 		if (loader->have < loader->size)
 			break;
-		loader->result = take_part(loader);
+		loader->result = load_part(loader);
 		/* When the snapshot's trailer is reached, add the bytes read so far to the checksum, because the trailer holds the
 		 * expected checksum. Otherwise the bytes are added only once, at the end of this function, which is faster. */
 		if (!ended && !is_summed(loader->part)) {
-			hash_add(loader->checksum, bytes, taken);
+			hash_add(loader->checksum, bytes, consumed);
 			ended = true;
 		}
 	}
 	if (!ended)
-		hash_add(loader->checksum, bytes, taken);
+		hash_add(loader->checksum, bytes, consumed);
 	return loader->result;
 }
 

@@ -33,12 +33,12 @@ static void *move_block(struct moves *moves, void *block, size_t size)
 
 static void move_record(struct moves *moves, const struct kv_path *path)
 {
-	struct kv_record **place = &path->steps[path->height - 1].node->records[path->steps[path->height - 1].slot];
+	struct kv_record **slot_pointer = &path->steps[path->height - 1].node->records[path->steps[path->height - 1].slot];
 
-	if (!kv_is_only_reference(&(*place)->references))
+	if (!kv_is_only_reference(&(*slot_pointer)->references))
 		return;
-	*place = move_block(moves, *place, kv_record_memory(*place) - KV_BLOCK_OVERHEAD);
-	kv_path_note_record(path, *place);
+	*slot_pointer = move_block(moves, *slot_pointer, kv_record_memory(*slot_pointer) - KV_BLOCK_OVERHEAD);
+	kv_path_update_separators(path, *slot_pointer);
 }
 
 static bool is_shared(const struct kv_path *path)

@@ -12,7 +12,7 @@
 
 /* The progress of a defragmentation pass over the store. Zero-initialise it to start a pass. */
 struct kv_pack {
-	unsigned tree; /* the tree being processed: 0 keys, 1 deadline index, 2 lease index */
+	unsigned tree; /* the tree being processed: 0 keys, 1 expiry index, 2 lease index */
 	size_t key_size;
 	uint8_t key[KV_KEY_SIZE_MAX + sizeof(uint64_t)]; /* the key of the next record to move */
 };

@@ -1,11 +1,11 @@
-/* Compares keys piece by piece for the tree's search: first the bytes that all keys of a node share, then the next eight bytes. */
+/* Compares keys chunk by chunk for the tree's search: first the bytes that all keys of a node share, then the next eight bytes. */
 #ifndef RAFT_KV_KV_STORE_TREE_PREFIX_H
 #define RAFT_KV_KV_STORE_TREE_PREFIX_H
 
 #include "common/base/minmax.h"
 #include "kv/store/tree/node.h"
 
-/* The eight bytes of a key after `skip`, as in kv_node.prefixes. */
+/* Returns the eight bytes of a key after `skip`, as in kv_node.prefixes. */
 static inline uint64_t kv_prefix(const uint8_t *key, size_t key_size, size_t skip)
 {
 	size_t size;
@@ -19,7 +19,7 @@ static inline uint64_t kv_prefix(const uint8_t *key, size_t key_size, size_t ski
 		return be64toh(number);
 	}
 	if (key_size >= sizeof(number)) {
-		/* The last eight bytes hold them: shift the others out. */
+		/* Load the key's last eight bytes, and shift out those before `skip`. */
 		memcpy(&number, key + key_size - sizeof(number), sizeof(number));
 		return be64toh(number) << (8 * (sizeof(number) - size));
 	}
@@ -33,7 +33,7 @@ static inline uint64_t kv_record_prefix(const struct kv_record *record, size_t s
 	return kv_prefix(kv_record_key(record), kv_record_key_size(record), skip);
 }
 
-/* The length of the common prefix of `key` and the record's key, up to `most`. */
+/* Returns the length of the common prefix of `key` and the record's key, up to `most`. */
 static inline size_t kv_record_common(const struct kv_record *record, const uint8_t *key, size_t key_size, size_t most)
 {
 	const uint8_t *own = kv_record_key(record);

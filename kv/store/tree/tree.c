@@ -1,8 +1,8 @@
 /*
- * Searching and changing the tree. See tree.h; its self-check is in tree_check.c.
+ * Searches and changes the tree. tree.h describes the interface, and tree_check.c has the self-check.
  *
- * Reading order: slot_of (one node), kv_tree_seek (all the way down), kv_tree_put with insert and split,
- * kv_tree_remove with share and merge.
+ * Start reading at slot_of, which searches one node, and kv_tree_seek, which descends to a leaf. Continue with kv_tree_put, which inserts
+ * and splits, and kv_tree_remove, which rebalances and merges.
  */
 #include "kv/store/tree/tree.h"
 
@@ -10,18 +10,20 @@
 #include "common/base/bytes.h"
 #include "kv/store/tree/prefix.h"
 
-/* Prefixes are computed anew for a longer skip only when it gains so many bytes: it means looking at every record. */
+/* Prefixes are recomputed for a longer skip only if that gains this many bytes, because it reads every record. */
 #define SKIP_GAIN_MIN 4u
 
-/* The most slots in use in a node that was merged, or filled by its neighbour. The free slots keep the next key from splitting it. */
+/* A merge, or a move from a neighbour, fills at most this many slots, so that the next key does not split the node. */
 #define FILLED_SLOTS_MAX (KV_NODE_SLOTS * 7 / 8)
-/* A full leaf moves records only to a neighbour with at most this many. A move reads every record of both, so it must free many slots. */
-#define ROOMY_SLOTS_MAX (KV_NODE_SLOTS * 5 / 8)
+/* A full leaf moves records only to a neighbour with at most this many. A move reads all records of both, so it must free many slots. */
+#define SPARSE_SLOTS_MAX (KV_NODE_SLOTS * 5 / 8)
 
 /* Searching ------------------------------------------------------------------------------------------- */
 
-/* The first slot in [slot, end) with a prefix >= / > the given one. Without branches on what is compared: for a random
- * key these would be mispredicted half the time. */
+/*
+ * These two binary searches return the first slot in [slot, end) whose prefix is at least, or above, the given one. They do not branch on
+ * the comparison, because for a random key that branch would be mispredicted half the time.
+ */
 static unsigned first_not_below(const uint64_t *prefixes, unsigned slot, unsigned end, uint64_t prefix)
 {
 	unsigned n = end - slot;
@@ -40,13 +42,13 @@ static unsigned first_above(const uint64_t *prefixes, unsigned slot, unsigned en
 	return prefix == UINT64_MAX ? end : first_not_below(prefixes, slot, end, prefix + 1);
 }
 
-/* The first slot in [begin, count) whose record is not below the key. */
+/* Returns the first slot in [begin, count) whose record is not below the key. */
 static unsigned slot_of(const struct kv_node *node, unsigned begin, const uint8_t *key, size_t key_size, bool *ret_found)
 {
 	uint64_t prefix = kv_prefix(key, key_size, node->skip);
 	unsigned slot = first_not_below(node->prefixes, begin, node->count, prefix);
 	unsigned end = slot;
-	/* Every record has the skipped bytes. A leaf's candidate is read next anyway, and a first record is often cached. */
+	/* Any record can supply the skipped bytes. A leaf's candidate is read next anyway, and a first record is often cached. */
 	const struct kv_record *sample = node->records[node->level == 0 && slot < node->count ? slot : 0];
 	size_t common = kv_record_common(sample, key, key_size, node->skip);
 
@@ -97,7 +99,7 @@ unsigned kv_tree_child_slot(const struct kv_node *node, const uint8_t *key, size
 	return found ? slot : slot - 1;
 }
 
-/* The search is about to jump over all of the prefixes: let their cache lines come at once instead of one by one. */
+/* Prefetches all cache lines of the prefixes at once, because the binary search would otherwise miss them one by one. */
 static void prefetch_node(const struct kv_node *node)
 {
 	const uint8_t *bytes = (const uint8_t *)node;
@@ -164,7 +166,7 @@ bool kv_path_settle(struct kv_path *path)
 {
 	unsigned depth = path->height;
 
-	/* Up to where there is something to the right, then down its leftmost branch. */
+	/* Ascend to the first node with a further slot to the right, then descend that slot's leftmost branch. */
 	if (kv_path_record(path) != NULL)
 		return true;
 	while (depth > 0 && path->steps[depth - 1].slot + (depth < path->height) >= path->steps[depth - 1].node->count)
@@ -195,9 +197,9 @@ struct kv_sum kv_path_sum_before(const struct kv_path *path)
 	return before;
 }
 
-/* Changing: what insertion and removal share ------------------------------------------------------------ */
+/* Helpers for insertion and removal --------------------------------------------------------------------- */
 
-/* Makes every node of the path the tree's own. */
+/* Copies each node of the path that a snapshot shares, so that it may be changed. */
 static void own_path(struct kv_tree *tree, struct kv_path *path)
 {
 	for (unsigned i = 0; i < path->height; i++) {
@@ -234,7 +236,7 @@ static void node_drop(struct kv_tree *tree, struct kv_node *node)
 	kv_node_free_empty(node);
 }
 
-void kv_path_note_record(const struct kv_path *path, struct kv_record *record)
+void kv_path_update_separators(const struct kv_path *path, struct kv_record *record)
 {
 	for (unsigned depth = path->height; depth > 1 && path->steps[depth - 1].slot == 0; depth--)
 		kv_node_set_record(path->steps[depth - 2].node, path->steps[depth - 2].slot, record);
@@ -259,7 +261,7 @@ static struct pair pair_at(struct kv_node *parent, unsigned slot)
 }
 
 /* Moves slots between the pair's nodes until the left node has `left_count` slots in use. */
-static void share(struct pair pair, unsigned left_count)
+static void rebalance(struct pair pair, unsigned left_count)
 {
 	if (pair.left->count < left_count)
 		kv_node_shift_left(pair.left, pair.right, left_count - pair.left->count);
@@ -312,7 +314,7 @@ static struct kv_node *split_and_fill(struct kv_tree *tree, const struct kv_path
 	return right;
 }
 
-/* Puts the record into its leaf, and on the way up the right halves of what had to be split. */
+/* Inserts the record into its leaf. When a node is split, its right half is inserted into the parent in the same way. */
 static void insert(struct kv_tree *tree, const struct kv_path *path, struct kv_record *record)
 {
 	struct kv_node *child = NULL, *root;
@@ -327,7 +329,7 @@ static void insert(struct kv_tree *tree, const struct kv_path *path, struct kv_r
 		child = split_and_fill(tree, path, depth, record, child);
 		record = child->records[0];
 	}
-	/* The root was split, or there was none. */
+	/* The root was split, or the tree was empty. */
 	root = node_new(tree, child == NULL ? 0 : (uint8_t)(child->level + 1), 0);
 	if (child != NULL) {
 		fill_slot(root, 0, tree->root->records[0], tree->root);
@@ -340,8 +342,10 @@ static void insert(struct kv_tree *tree, const struct kv_path *path, struct kv_r
 	tree->root = root;
 }
 
-/* A full leaf fills a neighbour that has much room, and need not be split then. Without this, keys that arrive roughly in order would
- * leave every leaf half empty. Returns true if records have moved. */
+/*
+ * Moves records from a full leaf to a neighbour with many free slots, which avoids a split. Without this, keys that arrive roughly in order
+ * would leave every leaf half empty. Returns true if records have moved.
+ */
 static bool fill_neighbour(const struct kv_path *path)
 {
 	if (path->height < 2 || path->steps[path->height - 1].node->count < KV_NODE_SLOTS)
@@ -349,10 +353,10 @@ static bool fill_neighbour(const struct kv_path *path)
 	struct kv_node *parent = path->steps[path->height - 2].node;
 	unsigned slot = path->steps[path->height - 2].slot;
 
-	if (slot > 0 && parent->children[slot - 1]->count <= ROOMY_SLOTS_MAX)
-		share(pair_at(parent, slot - 1), FILLED_SLOTS_MAX);
-	else if (slot + 1 < parent->count && parent->children[slot + 1]->count <= ROOMY_SLOTS_MAX)
-		share(pair_at(parent, slot), KV_NODE_SLOTS + parent->children[slot + 1]->count - FILLED_SLOTS_MAX);
+	if (slot > 0 && parent->children[slot - 1]->count <= SPARSE_SLOTS_MAX)
+		rebalance(pair_at(parent, slot - 1), FILLED_SLOTS_MAX);
+	else if (slot + 1 < parent->count && parent->children[slot + 1]->count <= SPARSE_SLOTS_MAX)
+		rebalance(pair_at(parent, slot), KV_NODE_SLOTS + parent->children[slot + 1]->count - FILLED_SLOTS_MAX);
 	else
 		return false;
 	return true;
@@ -368,11 +372,11 @@ const struct kv_record *kv_tree_put(struct kv_tree *tree, struct kv_path *path, 
 	own_path(tree, path);
 	old = path->found ? kv_path_record(path) : NULL;
 	if (old != NULL && kv_record_overwrite(old, content))
-		return old; /* which takes as much memory as before */
+		return old; /* the record takes as much memory as before */
 	if (old == NULL && fill_neighbour(path))
 		kv_tree_seek(tree->root, key, key_size, path);
 	record = kv_record_new(key, key_size, content);
-	kv_path_note_record(path, record);
+	kv_path_update_separators(path, record);
 	if (old == NULL) {
 		add_to_sums(path, 1, kv_record_memory(record));
 		insert(tree, path, record);
@@ -397,7 +401,7 @@ static void merge(struct kv_tree *tree, const struct pair *pair)
 	kv_node_reset_prefixes(pair->left);
 }
 
-/* An inner root with a single child is one level too many; an empty leaf is an empty tree. */
+/* Removes the root if it is an inner node with a single child, or an empty leaf. */
 static void lower_root(struct kv_tree *tree)
 {
 	struct kv_node *root = tree->root;
@@ -421,7 +425,7 @@ void kv_tree_remove(struct kv_tree *tree, struct kv_path *path)
 	slot = path->steps[path->height - 1].slot;
 	add_to_sums(path, -UINT64_C(1), -(uint64_t)kv_record_memory(leaf->records[slot]));
 	if (slot == 0 && path->height > 1)
-		kv_path_note_record(path, leaf->records[1]);
+		kv_path_update_separators(path, leaf->records[1]);
 	kv_record_unref(leaf->records[slot]);
 	kv_node_close_slot(leaf, slot);
 	for (unsigned depth = path->height - 1; depth > 0; depth--) {
@@ -434,7 +438,7 @@ void kv_tree_remove(struct kv_tree *tree, struct kv_path *path)
 		if (both <= FILLED_SLOTS_MAX)
 			merge(tree, &pair);
 		else
-			share(pair, both / 2);
+			rebalance(pair, both / 2);
 	}
 	lower_root(tree);
 }

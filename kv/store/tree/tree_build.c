@@ -1,18 +1,18 @@
 /*
- * Building a tree from records that come in order. See tree_build.h.
+ * Builds a tree from records that arrive in sorted order. tree_build.h describes the interface.
  *
- * The nodes that are being filled are the right edge of the tree: one for each level, each the last child of the one
- * above. When a leaf is full, new nodes are opened from the leaf up to the first level that has room.
+ * The nodes that are being filled form the right edge of the tree. There is one for each level, and each is the last child of the one
+ * above. When a leaf is full, new nodes are opened from the leaf up to the first level that has a free slot.
  */
 #include "kv/store/tree/tree_build.h"
 
 #include "common/base/assert.h"
 
-/* Nodes keep room for some keys, so that the first writes do not split them. */
+/* Nodes keep some slots free, so that the first writes do not split them. */
 #define SLOTS_FILLED (KV_NODE_SLOTS * 3 / 4)
-_Static_assert((SLOTS_FILLED + 1) / 2 >= KV_NODE_SLOTS_MIN, "the slots of one node too many are enough for two");
+_Static_assert((SLOTS_FILLED + 1) / 2 >= KV_NODE_SLOTS_MIN, "a node with one slot too many can be split into two valid nodes");
 
-/* The slots that the next node of this level gets. */
+/* Returns the number of slots that the next node of this level fills. */
 static unsigned next_share(struct kv_tree_builder *builder, unsigned level)
 {
 	unsigned slots = (unsigned)builder->levels[level].slots_per_node;
@@ -71,7 +71,7 @@ static void append_slot(struct kv_node *node, struct kv_record *record, struct k
 	node->count++;
 }
 
-/* Opens a new leaf for the record, and new nodes above it up to the first level that has room. Returns false if out of memory. */
+/* Opens a new leaf for the record, and new nodes above it up to the first level that has space. Returns false if out of memory. */
 static bool open_branch(struct kv_tree_builder *builder, struct kv_record *first)
 {
 	struct kv_node *nodes[KV_LEVELS_MAX];

@@ -647,7 +647,7 @@ static void test_messages_hold_no_raw_control_bytes_and_no_novels(void **state)
 
 	assert_string_equal(config_quote("a\033[2J\n", quoted), "a?[2J?");
 	snprintf(text, sizeof(text), BASE "[raft]\nlog_level = %0900d\n", 0);
-	expect_only(fixture, text, 7, "[raft] log_level:", "000...' is not allowed; allowed is error");
+	expect_only(fixture, text, 7, "[raft] log_level:", "000...' is not allowed; expected error");
 	snprintf(text, sizeof(text), BASE "%0900d = 1\n", 0);
 	expect_only(fixture, text, 6, "[member 1] 000", "...: there is no such setting");
 }

@@ -82,7 +82,7 @@ static void test_mistakes_are_named(void **state)
 	expect_mistake(*state, "[socket]\n", ":6: [socket]: a socket's section is [socket NAME]");
 	expect_mistake(*state, "[socket a b]\nprefix = *\n", ":6: [socket a b]: a socket's section is [socket NAME]");
 	expect_mistake(*state, "[socket a]\nprefix = *\naccess = no\n",
-		       ":8: [socket a] access: 'no' is not allowed; allowed is read or write");
+		       ":8: [socket a] access: 'no' is not allowed; expected read or write");
 	expect_mistake(*state, "[socket a]\nprefix = *\nkeys = b\n",
 		       "this section accepts prefix, access, max, connections_max, path, mode, redis_flush");
 	(void)snprintf(text, sizeof(text), "[socket a]\nprefix = %0256d\n", 0);

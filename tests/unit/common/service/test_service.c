@@ -322,23 +322,23 @@ static void test_condition_has_a_beginning_reminders_and_an_end(void **state)
 	/* A day of frames that come ten times a second. */
 	for (uint64_t k = 1; k <= 864000; k++) {
 		now_us += 100000;
-		n_lines += conditions_note(&conditions, "bad-frame", 2, "text", now_us, &times);
+		n_lines += conditions_record(&conditions, "bad-frame", 2, "text", now_us, &times);
 		assert_int_equal(times, k);
 	}
 	assert_int_equal(n_lines, 24);
 	/* The same of another member is another condition. */
-	assert_true(conditions_note(&conditions, "bad-frame", 3, "ignored a.b. c of 10. 2. Stop it. Then start it",
+	assert_true(conditions_record(&conditions, "bad-frame", 3, "ignored a.b. c of 10. 2. Stop it. Then start it",
 				    now_us, &times));
 	assert_int_equal(times, 1);
-	assert_false(conditions_take_ended(&conditions, now_us + CONDITION_OVER_US - 1, &ended));
-	assert_true(conditions_take_ended(&conditions, now_us + CONDITION_OVER_US, &ended));
+	assert_false(conditions_pop_ended(&conditions, now_us + CONDITION_OVER_US - 1, &ended));
+	assert_true(conditions_pop_ended(&conditions, now_us + CONDITION_OVER_US, &ended));
 	assert_int_equal(ended.peer, 2);
 	assert_int_equal(ended.times, 864000);
 	assert_string_equal(ended.text, "text");
-	assert_true(conditions_take_ended(&conditions, now_us + CONDITION_OVER_US, &ended));
+	assert_true(conditions_pop_ended(&conditions, now_us + CONDITION_OVER_US, &ended));
 	assert_string_equal(ended.text, "ignored a.b. c of 10. 2"); /* nothing has to be done any more */
-	assert_false(conditions_take_ended(&conditions, now_us + CONDITION_OVER_US, &ended));
-	assert_true(conditions_note(&conditions, "bad-frame", 2, "text", now_us, &times));
+	assert_false(conditions_pop_ended(&conditions, now_us + CONDITION_OVER_US, &ended));
+	assert_true(conditions_record(&conditions, "bad-frame", 2, "text", now_us, &times));
 }
 
 static void test_more_conditions_than_places(void **state)
@@ -348,9 +348,9 @@ static void test_more_conditions_than_places(void **state)
 
 	(void)state;
 	for (uint64_t peer = 1; peer <= CONDITIONS_MAX + 1; peer++)
-		assert_true(conditions_note(&conditions, "event", peer, "text", peer, &times));
-	assert_false(conditions_note(&conditions, "event", CONDITIONS_MAX + 1, "text", 1000, &times));
-	assert_true(conditions_note(&conditions, "event", 1, "text", 1000, &times)); /* the oldest gave way */
+		assert_true(conditions_record(&conditions, "event", peer, "text", peer, &times));
+	assert_false(conditions_record(&conditions, "event", CONDITIONS_MAX + 1, "text", 1000, &times));
+	assert_true(conditions_record(&conditions, "event", 1, "text", 1000, &times)); /* the oldest gave way */
 }
 
 static void test_lasting_line_is_written_once(void **state)

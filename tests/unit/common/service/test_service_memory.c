@@ -42,7 +42,7 @@ static uint64_t memory(const char *membership, unsigned sharing)
 	char path[256];
 	write_file("membership", membership);
 	snprintf(path, sizeof path, "%s/membership", dir);
-	const struct service_memory_places places = {.membership = path, .hierarchy = dir, .machine_bytes = 8000 * MIB};
+	const struct service_memory_sources places = {.membership = path, .hierarchy = dir, .machine_bytes = 8000 * MIB};
 	return service_memory_from(&places, sharing, kind);
 }
 

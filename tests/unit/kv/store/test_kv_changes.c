@@ -323,7 +323,7 @@ static void apply_step(struct trial *trial, struct kv_step step, unsigned times)
 	uint8_t *bytes = encode_steps(steps, times, &size);
 	apply(trial, &(struct kv_command){.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size});
 	free(bytes);
-	assert_true(trial->store->changes.memory <= KV_NOTES_SIZE_MAX);
+	assert_true(trial->store->changes.memory <= KV_HISTORY_SIZE_MAX);
 }
 
 static void large_values_end_only_the_history_of_their_key(void **state)

@@ -395,7 +395,7 @@ static void the_oldest_results_make_room_for_new_ones(void **state)
 	bench_free(&bench);
 }
 
-/* Writing a key again after moving it away counts as growth, so a full store refuses the transaction. */
+/* Writing a key again after moving it away counts as growth, so a full store rejects the transaction. */
 static void a_key_that_is_moved_and_written_again_adds_to_the_store(void **state)
 {
 	struct bench bench = bench_new();

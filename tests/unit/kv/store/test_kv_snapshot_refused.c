@@ -237,7 +237,7 @@ static void state_of_another_entry_is_refused(void **state)
 		assert_int_equal(kv_store_load_feed(loader, bytes.data, KV_SNAPSHOT_HEADER_SIZE), cases[i].result);
 		if (cases[i].result != KV_LOAD_OK) {
 			assert_int_equal(kv_store_load_offset(loader), 0);
-			assert_string_equal(kv_load_result_name(cases[i].result), "it is of another entry");
+			assert_string_equal(kv_load_result_name(cases[i].result), "it belongs to another log index");
 		}
 		assert_null(kv_store_load_free(loader));
 		free(bytes.data);

@@ -15,7 +15,7 @@
 #include "kv/store/commands/execute.c"
 #include "kv/store/expire.c"
 #include "kv/store/commands/growth.c"
-#include "kv/store/kept_results.c"
+#include "kv/store/result_cache.c"
 #include "kv/store/store.c"
 
 #include "tests/unit/kv/store/test_kv_snapshot.c"

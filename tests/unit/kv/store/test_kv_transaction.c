@@ -1,6 +1,6 @@
 /*
  * Tests the encoding of transaction steps and results (kv/store/commands/transaction.h) against the bytes in kv/README.md. The decoder must
- * refuse malformed input and never read out of bounds.
+ * reject malformed input and never read out of bounds.
  */
 #include "kv/store/commands/transaction.h"
 
