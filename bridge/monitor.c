@@ -38,7 +38,7 @@ struct overview {
 		uint64_t newest; /* the newest event of the member that is known */
 	} all[RAFT_MEMBERS_MAX];
 	struct kv_applications applications; /* as the leader knows them */
-	struct kv_story story;		     /* of all members, and what this bridge has seen itself */
+	struct kv_event_log story;		     /* of all members, and what this bridge has seen itself */
 };
 
 struct usage {
@@ -279,7 +279,7 @@ static void render(void *arg, struct metrics_text *text)
 /* A member with access keys writes a warning about a request that it does not know. */
 static bool may_know_applications(const struct overview_member *member)
 {
-	return member->status.told == 0 || kv_status_tells(&member->status, KV_FACT_identity);
+	return member->status.n_fields == 0 || kv_status_has(&member->status, KV_FACT_identity);
 }
 
 /* The id of a question is the number of its round, from 1 on, and then one byte with the type of the request. */
@@ -294,7 +294,7 @@ static void overview_ask(struct monitor *monitor, unsigned k, uint8_t type, cons
 static void overview_begin(struct monitor *monitor, uint64_t now_ms)
 {
 	struct overview *overview = &monitor->overview;
-	uint8_t story[KV_STORY_BODY_SIZE];
+	uint8_t story[KV_EVENT_LOG_BODY_SIZE];
 	overview->round++;
 	overview->applications.n = 0;
 	overview->deadline_ms = now_ms + OVERVIEW_WAIT_MS;
@@ -307,7 +307,7 @@ static void overview_begin(struct monitor *monitor, uint64_t now_ms)
 		member->n_unanswered = 0;
 		if (!known.up)
 			continue;
-		kv_story_request_encode(story, member->newest);
+		kv_event_log_request_encode(story, member->newest);
 		overview_ask(monitor, k, KV_REQUEST_STATUS, NULL, 0, now_ms);
 		overview_ask(monitor, k, KV_REQUEST_STORY, story, sizeof story, now_ms);
 		if (known.leads && may_know_applications(member))
@@ -327,7 +327,7 @@ static void overview_take(struct overview *overview, unsigned k, uint8_t type, c
 	else if (type == KV_REQUEST_APPLICATIONS)
 		(void)kv_applications_decode(answer->data, answer->size, &overview->applications);
 	else /* a malformed story adds nothing */
-		(void)kv_story_merge(&overview->story, member->id, answer->data, answer->size, now_ms, &member->newest);
+		(void)kv_event_log_merge(&overview->story, member->id, answer->data, answer->size, now_ms, &member->newest);
 }
 
 /* Whether a round is under way, and every connected member has answered or the time is over. */
@@ -440,12 +440,12 @@ uint64_t monitor_end_turn(struct monitor *monitor, uint64_t begin_us, uint64_t n
 static void observe(void *arg, int level, const char *event, const struct service_fields *fields, const char *text)
 {
 	struct monitor *monitor = arg;
-	const struct kv_story_event about = {.at_ms = clock_now_ms(),
+	const struct kv_logged_event about = {.at_ms = clock_now_ms(),
 					     .term = fields->term,
 					     .leader = fields->leader,
 					     .peer = fields->peer,
 					     .level = (uint8_t)level};
-	kv_story_note_line(&monitor->overview.story, event, text, &about);
+	kv_event_log_add_line(&monitor->overview.story, event, text, &about);
 }
 
 static bool check(void *arg, bool ready, struct metrics_text *text)

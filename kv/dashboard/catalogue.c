@@ -11,7 +11,7 @@ static const char catalogue[] =
 	;
 
 /* Looks up a placeholder such as "@RAFT_NODE@" at the start of `text`. Returns the text after it, or NULL if there is no placeholder. */
-static const char *read_field(const char *text, const struct kv_story_event *event, uint64_t *ret_value)
+static const char *read_field(const char *text, const struct kv_logged_event *event, uint64_t *ret_value)
 {
 	const struct {
 		const char *name;
@@ -31,7 +31,7 @@ static const char *read_field(const char *text, const struct kv_story_event *eve
 }
 
 /* Copies the text between `from` and `end`, and replaces placeholders with the event's numbers. Truncates the result to `size`. */
-static void fill(char *to, size_t size, const char *from, const char *end, const struct kv_story_event *event)
+static void fill(char *to, size_t size, const char *from, const char *end, const struct kv_logged_event *event)
 {
 	size_t len = 0;
 	while (from < end && len + 1 < size) {
@@ -58,7 +58,7 @@ static const char *find_end(const char *text)
 	return end != NULL ? end : text + strlen(text) - 1; /* The - 1 drops the final newline. */
 }
 
-void catalogue_explain(const struct kv_story_event *event, struct catalogue_entry *ret_entry)
+void catalogue_explain(const struct kv_logged_event *event, struct catalogue_entry *ret_entry)
 {
 	/* When a problem ends, common/service begins its log message with "over after ". The string `over` must match that prefix. */
 	static const char subject[] = "Subject: ", over[] = "over after ";

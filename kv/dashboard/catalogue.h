@@ -16,6 +16,6 @@ struct catalogue_entry {
 
 /* Fills in the event's title and advice, with placeholders replaced. An event that is not in the catalogue gets its name as the title,
  * and no advice. An event that ends a problem gets a title that begins with "Over: ", and no advice. */
-void catalogue_explain(const struct kv_story_event *event, struct catalogue_entry *ret_entry);
+void catalogue_explain(const struct kv_logged_event *event, struct catalogue_entry *ret_entry);
 
 #endif

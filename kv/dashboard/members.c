@@ -73,7 +73,7 @@ enum page_verdict page_judge(const struct page_member *member, uint64_t checks)
 {
 	if (!member->told || (page_failed_checks(member) & checks) != 0)
 		return PAGE_FAILS;
-	return kv_status_tells(&member->status, KV_FACT_failed_checks) ? PAGE_PASSES : PAGE_UNKNOWN;
+	return kv_status_has(&member->status, KV_FACT_failed_checks) ? PAGE_PASSES : PAGE_UNKNOWN;
 }
 
 const struct kv_member_status *page_find_informed(const struct page_member *members, unsigned n)
@@ -143,7 +143,7 @@ static void write_status_fields(struct json *json, const struct kv_member_status
 		uint64_t value = kv_status_fact(status, (enum kv_fact)k);
 		if (info->shown == KV_SHOWN_BY_HAND)
 			continue;
-		if (!kv_status_tells(status, (enum kv_fact)k))
+		if (!kv_status_has(status, (enum kv_fact)k))
 			json_null(json, info->name);
 		else if (info->shown == KV_SHOWN_SIGNED)
 			json_i64(json, info->name, (int64_t)value);

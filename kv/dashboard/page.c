@@ -18,7 +18,7 @@ static void write_led_by(struct json *json, const struct page_state *state, uint
 	}
 	json_begin_object(json, "led_by");
 	json_u64(json, "member", informed->leader);
-	if (kv_status_tells(informed, KV_FACT_leader_us))
+	if (kv_status_has(informed, KV_FACT_leader_us))
 		json_milli(json, "since", time_ms - informed->leader_us / 1000u);
 	else
 		json_null(json, "since");
@@ -44,7 +44,7 @@ static void write_problem(struct json *json, const struct page_member *member, c
 /* Almost every alarm has a journal event of the same name, with dashes instead of underscores. That event supplies the advice. */
 static void write_alarm(struct json *json, const struct page_member *member, uint64_t alarm)
 {
-	struct kv_story_event event = {.member = member->id};
+	struct kv_logged_event event = {.member = member->id};
 	struct catalogue_entry entry;
 	struct problem problem = {kv_alarm_name(alarm), kv_alarm_text(alarm), entry.advice};
 	(void)snprintf(event.name, sizeof event.name, "%s", problem.name);
@@ -100,7 +100,7 @@ static void write_problems(struct json *json, const struct page_state *state)
 	json_end_array(json);
 }
 
-static void write_event(struct json *json, const struct kv_story_event *event, uint64_t time_ms)
+static void write_event(struct json *json, const struct kv_logged_event *event, uint64_t time_ms)
 {
 	struct catalogue_entry entry;
 	catalogue_explain(event, &entry);
@@ -132,7 +132,7 @@ static void write_state(struct json *json, const struct page_state *state)
 	write_problems(json, state);
 	json_begin_array(json, "events");
 	for (uint32_t k = state->story->count; k > 0; k--) {
-		const struct kv_story_event *event = &state->story->events[k - 1];
+		const struct kv_logged_event *event = &state->story->events[k - 1];
 		write_event(json, event, time_ms - (state->now_ms - event->at_ms));
 	}
 	json_end_array(json);

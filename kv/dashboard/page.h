@@ -15,7 +15,7 @@ struct page_state {
 	const struct page_member *members;
 	unsigned n_members;
 	const struct kv_applications *applications;
-	const struct kv_story *story;
+	const struct kv_event_log *story;
 	uint64_t now_ms; /* the current time, on the same clock as the events in `story` */
 };
 

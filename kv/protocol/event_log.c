@@ -78,7 +78,7 @@ static size_t find_kind(const char *name)
 	return k;
 }
 
-bool kv_story_wants(const char *name)
+bool kv_event_log_wants(const char *name)
 {
 	return find_kind(name) < N_KINDS;
 }
@@ -93,12 +93,12 @@ static void copy_text(char *to, size_t size_max, const char *text, size_t size)
 }
 
 /* Inserts the event in time order. A full list drops its oldest event. */
-static void insert(struct kv_story *log, const struct kv_story_event *event)
+static void insert(struct kv_event_log *log, const struct kv_logged_event *event)
 {
 	uint32_t at = log->count;
 	while (at > 0 && log->events[at - 1].at_ms > event->at_ms)
 		at--;
-	if (log->count == KV_STORY_EVENTS_MAX) {
+	if (log->count == KV_EVENT_LOG_MAX) {
 		if (at == 0)
 			return;
 		at--;
@@ -110,25 +110,25 @@ static void insert(struct kv_story *log, const struct kv_story_event *event)
 	log->events[at] = *event;
 }
 
-void kv_story_note(struct kv_story *log, const struct kv_story_event *event)
+void kv_event_log_add(struct kv_event_log *log, const struct kv_logged_event *event)
 {
-	struct kv_story_event numbered = *event;
+	struct kv_logged_event numbered = *event;
 	numbered.number = ++log->newest;
 	insert(log, &numbered);
 }
 
-void kv_story_note_line(struct kv_story *log, const char *name, const char *text, const struct kv_story_event *about)
+void kv_event_log_add_line(struct kv_event_log *log, const char *name, const char *text, const struct kv_logged_event *about)
 {
-	struct kv_story_event event = *about;
-	if (!kv_story_wants(name))
+	struct kv_logged_event event = *about;
+	if (!kv_event_log_wants(name))
 		return;
 	copy_text(event.name, KV_EVENT_NAME_MAX, name, strlen(name));
 	copy_text(event.text, KV_EVENT_TEXT_MAX, text, strlen(text));
-	kv_story_note(log, &event);
+	kv_event_log_add(log, &event);
 }
 
 /* Converts a follower's report of a new leader into a "leader" event, because the leader's own report is lost if its process has ended. */
-static void convert_to_leader_event(struct kv_story_event *event)
+static void convert_to_leader_event(struct kv_logged_event *event)
 {
 	if (!is_same(event->name, "follower") || event->peer == 0)
 		return;
@@ -144,7 +144,7 @@ static bool is_near(uint64_t a_ms, uint64_t b_ms)
 	return a_ms < b_ms ? b_ms - a_ms <= SAME_MS : a_ms - b_ms <= SAME_MS;
 }
 
-static bool is_same_event(const struct kv_story_event *a, const struct kv_story_event *b)
+static bool is_same_event(const struct kv_logged_event *a, const struct kv_logged_event *b)
 {
 	size_t kind = find_kind(a->name);
 	if (!is_same(a->name, b->name))
@@ -157,9 +157,9 @@ static bool is_same_event(const struct kv_story_event *a, const struct kv_story_
 }
 
 /* Merges a second report of an event into events[k], and keeps the earlier time. */
-static void combine(struct kv_story *log, uint32_t k, const struct kv_story_event *event)
+static void combine(struct kv_event_log *log, uint32_t k, const struct kv_logged_event *event)
 {
-	struct kv_story_event known = log->events[k];
+	struct kv_logged_event known = log->events[k];
 	if (known.text[0] == '\0')
 		memcpy(known.text, event->text, sizeof known.text);
 	if (event->at_ms >= known.at_ms) {
@@ -172,7 +172,7 @@ static void combine(struct kv_story *log, uint32_t k, const struct kv_story_even
 	insert(log, &known);
 }
 
-static void add(struct kv_story *log, struct kv_story_event *event)
+static void add(struct kv_event_log *log, struct kv_logged_event *event)
 {
 	convert_to_leader_event(event);
 	for (uint32_t k = 0; k < log->count; k++) {
@@ -186,20 +186,20 @@ static void add(struct kv_story *log, struct kv_story_event *event)
 
 /* Encoding --------------------------------------------------------------------------------------------- */
 
-void kv_story_request_encode(uint8_t *body, uint64_t after)
+void kv_event_log_request_encode(uint8_t *body, uint64_t after)
 {
 	put_le64(body, after);
 }
 
-bool kv_story_request_decode(const uint8_t *body, size_t size, uint64_t *ret_after)
+bool kv_event_log_request_decode(const uint8_t *body, size_t size, uint64_t *ret_after)
 {
-	if (size != KV_STORY_BODY_SIZE)
+	if (size != KV_EVENT_LOG_BODY_SIZE)
 		return false;
 	*ret_after = get_le64(body);
 	return true;
 }
 
-size_t kv_story_size(const struct kv_story *log, uint64_t after)
+size_t kv_event_log_size(const struct kv_event_log *log, uint64_t after)
 {
 	size_t size = HEADER_SIZE;
 	for (uint32_t k = 0; k < log->count; k++)
@@ -208,7 +208,7 @@ size_t kv_story_size(const struct kv_story *log, uint64_t after)
 	return size;
 }
 
-static uint8_t *encode_event(uint8_t *at, const struct kv_story_event *event, uint64_t now_ms)
+static uint8_t *encode_event(uint8_t *at, const struct kv_logged_event *event, uint64_t now_ms)
 {
 	size_t name_size = strlen(event->name);
 	size_t text_size = strlen(event->text);
@@ -228,7 +228,7 @@ static uint8_t *encode_event(uint8_t *at, const struct kv_story_event *event, ui
 	return at + name_size + text_size;
 }
 
-void kv_story_encode(uint8_t *data, const struct kv_story *log, uint64_t after, uint64_t now_ms)
+void kv_event_log_encode(uint8_t *data, const struct kv_event_log *log, uint64_t after, uint64_t now_ms)
 {
 	uint8_t *at = data + HEADER_SIZE;
 	uint32_t n = 0;
@@ -257,7 +257,7 @@ static bool decode_text(char *to, size_t size_max, const uint8_t *from, size_t s
 }
 
 /* Returns the encoded size of the event, or 0 if it is malformed. */
-static size_t decode_event(const uint8_t *at, size_t left, uint64_t now_ms, struct kv_story_event *ret_event)
+static size_t decode_event(const uint8_t *at, size_t left, uint64_t now_ms, struct kv_logged_event *ret_event)
 {
 	if (left < EVENT_HEADER_SIZE || !all_zero(at + 44, 4))
 		return 0;
@@ -265,12 +265,12 @@ static size_t decode_event(const uint8_t *at, size_t left, uint64_t now_ms, stru
 	uint64_t age_ms = get_le64(at + 8);
 	if (left - EVENT_HEADER_SIZE < name_size + text_size)
 		return 0;
-	*ret_event = (struct kv_story_event){.number = get_le64(at),
-					     .at_ms = now_ms > age_ms ? now_ms - age_ms : 0,
-					     .term = get_le64(at + 16),
-					     .leader = get_le64(at + 24),
-					     .peer = get_le64(at + 32),
-					     .level = at[40]};
+	*ret_event = (struct kv_logged_event){.number = get_le64(at),
+					      .at_ms = now_ms > age_ms ? now_ms - age_ms : 0,
+					      .term = get_le64(at + 16),
+					      .leader = get_le64(at + 24),
+					      .peer = get_le64(at + 32),
+					      .level = at[40]};
 	at += EVENT_HEADER_SIZE;
 	if (!decode_text(ret_event->name, KV_EVENT_NAME_MAX, at, name_size) ||
 	    !decode_text(ret_event->text, KV_EVENT_TEXT_MAX, at + name_size, text_size))
@@ -279,12 +279,12 @@ static size_t decode_event(const uint8_t *at, size_t left, uint64_t now_ms, stru
 }
 
 /* Decodes the events and adds them to `log`. If `log` is NULL, only validates them. */
-static bool walk(struct kv_story *log, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms)
+static bool walk(struct kv_event_log *log, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms)
 {
 	uint32_t n = get_le32(data + 8);
 	size_t at = HEADER_SIZE;
 	for (uint32_t k = 0; k < n; k++) {
-		struct kv_story_event event;
+		struct kv_logged_event event;
 		size_t event_size = decode_event(data + at, size - at, now_ms, &event);
 		if (event_size == 0)
 			return false;
@@ -296,7 +296,7 @@ static bool walk(struct kv_story *log, uint64_t member, const uint8_t *data, siz
 	return at == size;
 }
 
-bool kv_story_merge(struct kv_story *log, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms, uint64_t *ret_newest)
+bool kv_event_log_merge(struct kv_event_log *log, uint64_t member, const uint8_t *data, size_t size, uint64_t now_ms, uint64_t *ret_newest)
 {
 	if (size < HEADER_SIZE || !all_zero(data + 12, 4) || !walk(NULL, member, data, size, now_ms))
 		return false;

@@ -21,9 +21,9 @@ uint64_t kv_status_fact(const struct kv_member_status *status, enum kv_fact fact
 	return value;
 }
 
-bool kv_status_tells(const struct kv_member_status *status, enum kv_fact fact)
+bool kv_status_has(const struct kv_member_status *status, enum kv_fact fact)
 {
-	return (uint64_t)fact < status->told;
+	return (uint64_t)fact < status->n_fields;
 }
 
 void kv_status_encode(uint8_t *data, const struct kv_member_status *status)
@@ -77,7 +77,7 @@ const char *kv_check_text(uint64_t check, bool failed)
 /* Members of version 0.1 run no health checks, so the check for a leader is derived from the leader id that they report. */
 uint64_t kv_status_failed_checks(const struct kv_member_status *status)
 {
-	if (kv_status_tells(status, KV_FACT_failed_checks))
+	if (kv_status_has(status, KV_FACT_failed_checks))
 		return status->failed_checks;
 	return status->leader == 0 ? KV_CHECK_LEADER : 0;
 }
@@ -86,10 +86,10 @@ uint64_t kv_status_failed_checks(const struct kv_member_status *status)
  * added in the same release. */
 uint64_t kv_status_unknown_checks(const struct kv_member_status *status)
 {
-	if (!kv_status_tells(status, KV_FACT_failed_checks))
+	if (!kv_status_has(status, KV_FACT_failed_checks))
 		return KV_CHECKS_READY & ~(uint64_t)KV_CHECK_LEADER;
-	return (kv_status_tells(status, KV_FACT_leader_changes) ? 0u : KV_CHECK_FOUNDING | KV_CHECK_ROOM) |
-	       (kv_status_tells(status, KV_FACT_missing_followers) ? 0u : KV_CHECK_HEARD);
+	return (kv_status_has(status, KV_FACT_leader_changes) ? 0u : KV_CHECK_FOUNDING | KV_CHECK_ROOM) |
+	       (kv_status_has(status, KV_FACT_missing_followers) ? 0u : KV_CHECK_HEARD);
 }
 
 const char *kv_alarm_name(uint64_t alarm)

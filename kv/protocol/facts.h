@@ -14,7 +14,7 @@
 struct kv_member_status {
 #define FACT(name, shown, metric, meaning, value) uint64_t name;
 #include "kv/protocol/facts.def"
-	uint64_t told; /* the number of status fields that the member sent; members of older versions send fewer */
+	uint64_t n_fields; /* the number of status fields that the member sent; members of older versions send fewer */
 };
 
 enum kv_fact {
@@ -31,7 +31,7 @@ struct kv_fact_info {
 extern const struct kv_fact_info kv_fact_infos[KV_FACTS];
 uint64_t kv_status_fact(const struct kv_member_status *status, enum kv_fact fact);
 /* Returns false if the member's version is too old to report this field. The field is then 0, which has no meaning. */
-bool kv_status_tells(const struct kv_member_status *status, enum kv_fact fact);
+bool kv_status_has(const struct kv_member_status *status, enum kv_fact fact);
 
 #define KV_STATUS_SIZE (KV_FACTS * sizeof(uint64_t))
 void kv_status_encode(uint8_t *data, const struct kv_member_status *status); /* Writes KV_STATUS_SIZE bytes. */

@@ -176,11 +176,11 @@ static void try_reply(const uint8_t *data, size_t size)
 
 static void try_story(const uint8_t *data, size_t size)
 {
-	static struct kv_story story;
+	static struct kv_event_log story;
 	uint64_t newest;
 
-	(void)kv_story_merge(&story, 1, data, size, 1000000, &newest);
-	raft_assert(story.count <= KV_STORY_EVENTS_MAX);
+	(void)kv_event_log_merge(&story, 1, data, size, 1000000, &newest);
+	raft_assert(story.count <= KV_EVENT_LOG_MAX);
 	for (uint32_t k = 1; k < story.count; k++)
 		raft_assert(story.events[k - 1].at_ms <= story.events[k].at_ms);
 }

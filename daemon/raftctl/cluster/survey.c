@@ -56,7 +56,7 @@ void ctl_ask_replication(const struct ctl *ctl, uint64_t leader, struct ctl_repl
 		return;
 	const struct kv_answer_body *answer = links_ask_one(&links, leader, KV_REQUEST_STATUS, links.connect_us);
 	if (answer != NULL && kv_status_decode(answer->data, answer->size, &status) && status.id == leader) {
-		ret->leader_is_old = !kv_status_tells(&status, KV_FACT_missing_followers);
+		ret->leader_is_old = !kv_status_has(&status, KV_FACT_missing_followers);
 		ret->asked_us = clock_us(CLOCK_MONOTONIC);
 		answer = ret->leader_is_old ? NULL : links_ask_one(&links, leader, KV_REQUEST_REPLICATION, links.connect_us);
 		if (answer != NULL)

@@ -36,7 +36,7 @@ static void gather(struct ctl *ctl, const struct survey *survey, struct sources 
 			continue;
 		source->id = member->id;
 		source->applications.n = 0; /* a member older than 0.5 enforces no quota */
-		if (kv_status_tells(&member->status, KV_FACT_identity)) {
+		if (kv_status_has(&member->status, KV_FACT_identity)) {
 			const struct kv_answer_body *answer =
 				links_ask_one(&ctl->links, member->id, KV_REQUEST_APPLICATIONS, ctl->options.timeout_ms * UINT64_C(1000));
 			if (answer == NULL || !kv_applications_decode(answer->data, answer->size, &source->applications))

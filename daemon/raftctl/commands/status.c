@@ -50,7 +50,7 @@ static void print_level(const struct survey *survey, uint64_t level)
 static void ask_applications(struct ctl *ctl, const struct kv_member_status *leader, struct kv_applications *ret)
 {
 	const struct kv_answer_body *answer = NULL;
-	if (leader != NULL && kv_status_tells(leader, KV_FACT_identity))
+	if (leader != NULL && kv_status_has(leader, KV_FACT_identity))
 		answer = links_ask_one(&ctl->links, leader->id, KV_REQUEST_APPLICATIONS, ctl->options.timeout_ms * 1000u);
 	if (answer == NULL || !kv_applications_decode(answer->data, answer->size, ret))
 		ret->n = 0;

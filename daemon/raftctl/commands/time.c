@@ -96,7 +96,7 @@ static bool print_advice(const struct kv_member_status *leader)
 static int show(const struct survey *survey, const struct kv_member_status *leader)
 {
 	const char *obstacle = find_obstacle(leader);
-	if (kv_status_tells(leader, KV_FACT_time_ms))
+	if (kv_status_has(leader, KV_FACT_time_ms))
 		print_date(leader->time_ms);
 	bool are_right = print_clocks(survey);
 	if (obstacle != NULL)

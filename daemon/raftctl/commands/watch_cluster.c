@@ -56,7 +56,7 @@ struct cluster_watch {
 	bool silence_reported;
 	uint64_t n_heartbeats_shown;
 	bool cursor_in_heartbeat_line;
-	struct kv_story story;
+	struct kv_event_log story;
 };
 
 #define TEXT_SIZE 512u
@@ -198,7 +198,7 @@ static void show_silence(struct cluster_watch *watch)
 	}
 }
 
-static void show_event_json(const struct kv_story_event *event, const struct catalogue_entry *entry, uint64_t at_ms)
+static void show_event_json(const struct kv_logged_event *event, const struct catalogue_entry *entry, uint64_t at_ms)
 {
 	struct json json = begin_event("happened", at_ms);
 	json_string(&json, "name", event->name);
@@ -212,13 +212,13 @@ static void show_event_json(const struct kv_story_event *event, const struct cat
 
 /* Returns true if the event's journal text should be printed as well as its title. That is the case for warnings, and for titles that
  * contain no member id. */
-static bool wants_text(const struct kv_story_event *event, const struct catalogue_entry *entry)
+static bool wants_text(const struct kv_logged_event *event, const struct catalogue_entry *entry)
 {
 	return event->text[0] != '\0' && (event->level <= LOG_WARNING || strpbrk(entry->title, "0123456789") == NULL);
 }
 
 /* Prints an event wrapped to the terminal. If `explain` is set, a warning is followed by its meaning and by advice. */
-static void show_event_fitted(const struct kv_story_event *event, const struct catalogue_entry *entry, const char *time, bool explain)
+static void show_event_fitted(const struct kv_logged_event *event, const struct catalogue_entry *entry, const char *time, bool explain)
 {
 	char title[sizeof entry->title + 34];
 	unsigned columns = terminal_columns();
@@ -230,7 +230,7 @@ static void show_event_fitted(const struct kv_story_event *event, const struct c
 		terminal_wrap(stdout, entry->advice, INDENT, columns);
 }
 
-static void show_event(const struct cluster_watch *watch, const struct kv_story_event *event, uint64_t at_ms, bool explain)
+static void show_event(const struct cluster_watch *watch, const struct kv_logged_event *event, uint64_t at_ms, bool explain)
 {
 	struct catalogue_entry entry;
 	char time[32];
@@ -249,10 +249,10 @@ static void show_event(const struct cluster_watch *watch, const struct kv_story_
 
 static void show_events(struct cluster_watch *watch)
 {
-	struct kv_story *story = &watch->story;
+	struct kv_event_log *story = &watch->story;
 	uint64_t time_ms = clock_ms(CLOCK_REALTIME), now_ms = clock_ms(CLOCK_MONOTONIC);
 	for (uint32_t k = 0; k < story->count; k++) {
-		struct kv_story_event *event = &story->events[k];
+		struct kv_logged_event *event = &story->events[k];
 		bool explained = false;
 		if (event->told)
 			continue;
@@ -306,7 +306,8 @@ static void receive_events(struct cluster_watch *watch, unsigned k, const struct
 	member->lacks_events = answer->answer == KV_ANSWER_BAD_REQUEST;
 	if (answer->answer == KV_ANSWER_OK)
 		/* A malformed reply adds no events. */
-		(void)kv_story_merge(&watch->story, id, answer->data, answer->size, clock_ms(CLOCK_MONOTONIC), &member->last_event_number);
+		(void)kv_event_log_merge(&watch->story, id, answer->data, answer->size, clock_ms(CLOCK_MONOTONIC),
+					 &member->last_event_number);
 }
 
 static void receive_heartbeats(struct cluster_watch *watch, unsigned k, const struct kv_answer_body *answer)
@@ -357,7 +358,7 @@ static void poll_member(struct cluster_watch *watch, unsigned k)
 /* Sends each connected member its next query. A late reply to the previous query is dropped, and its content is requested again. */
 static void ask_all(struct cluster_watch *watch)
 {
-	_Static_assert(KV_BEATS_BODY_SIZE == KV_STORY_BODY_SIZE, "one buffer for both");
+	_Static_assert(KV_BEATS_BODY_SIZE == KV_EVENT_LOG_BODY_SIZE, "one buffer for both");
 	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
 	for (unsigned k = 0; k < watch->links->n; k++) {
 		struct watched_member *member = &watch->members[k];
@@ -369,7 +370,7 @@ static void ask_all(struct cluster_watch *watch)
 					   (member->has_replied && !member->lacks_events && now_us >= member->events_asked_us + EVENTS_US);
 		if (member->asked_for_events) {
 			member->events_asked_us = now_us;
-			kv_story_request_encode(member->query, member->last_event_number);
+			kv_event_log_request_encode(member->query, member->last_event_number);
 		} else {
 			kv_beats_request_encode(member->query, member->last_heartbeat_number);
 		}

@@ -22,13 +22,13 @@ SAME_BIT(HEARD);
 static void observe(void *arg, int level, const char *event, const struct service_fields *fields, const char *text)
 {
 	struct health *health = arg;
-	const struct kv_story_event about = {.at_ms = clock_ms(CLOCK_MONOTONIC),
+	const struct kv_logged_event about = {.at_ms = clock_ms(CLOCK_MONOTONIC),
 					     .member = health->member->own->id,
 					     .term = fields->term,
 					     .leader = fields->leader,
 					     .peer = fields->peer,
 					     .level = (uint8_t)level};
-	kv_story_note_line(&health->story, event, text, &about);
+	kv_event_log_add_line(&health->story, event, text, &about);
 }
 
 void health_begin_event_log(struct health *health)

@@ -414,7 +414,7 @@ static bool write_state(void *arg, struct metrics_text *text)
 		}
 		members[k].reachable = members[k].told = true;
 		members[k].status = facts;
-		members[k].status.told = KV_FACTS;
+		members[k].status.n_fields = KV_FACTS;
 	}
 	applications_list(&health->writes->applications, health->member->store, clock_us(CLOCK_MONOTONIC),
 			  &applications);

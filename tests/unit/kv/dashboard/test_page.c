@@ -16,7 +16,7 @@
 
 static void test_events_are_explained_with_their_numbers(void **state)
 {
-	struct kv_story_event event = {.name = "follower", .member = 3, .leader = 12, .term = 7};
+	struct kv_logged_event event = {.name = "follower", .member = 3, .leader = 12, .term = 7};
 	struct catalogue_entry entry;
 	(void)state;
 	catalogue_explain(&event, &entry);
@@ -46,7 +46,7 @@ static void test_no_entry_is_cut(void **state)
 					      "member-missing",	       "diverged", "no-leader"};
 	(void)state;
 	for (size_t k = 0; k < sizeof longest / sizeof longest[0]; k++) {
-		struct kv_story_event event = {.member = 1};
+		struct kv_logged_event event = {.member = 1};
 		struct catalogue_entry entry;
 		(void)snprintf(event.name, sizeof event.name, "%s", longest[k]);
 		assert_non_null(message_id(event.name));
@@ -56,7 +56,7 @@ static void test_no_entry_is_cut(void **state)
 	}
 }
 
-static struct kv_story story;
+static struct kv_event_log story;
 static char buffer[METRICS_TEXT_MAX];
 
 static const char *write_page(const struct page_member *members, unsigned n, size_t capacity)
@@ -75,11 +75,11 @@ static const char *write_page(const struct page_member *members, unsigned n, siz
 static void test_the_document_escapes_all_text_and_has_a_limit(void **state)
 {
 	struct page_member member = {.id = 1, .client = "<script>\"\\\n\001\xff", .reachable = true, .told = true};
-	struct kv_story_event event = {.name = "leader", .member = 1, .at_ms = 500, .text = "</script><b>\t\""};
+	struct kv_logged_event event = {.name = "leader", .member = 1, .at_ms = 500, .text = "</script><b>\t\""};
 	(void)state;
 	member.status =
-		(struct kv_member_status){.id = 1, .role = 3, .leader = 1, .term = 2, .alarms = KV_ALARM_DISK_FULL, .told = KV_FACTS};
-	kv_story_note(&story, &event);
+		(struct kv_member_status){.id = 1, .role = 3, .leader = 1, .term = 2, .alarms = KV_ALARM_DISK_FULL, .n_fields = KV_FACTS};
+	kv_event_log_add(&story, &event);
 	const char *text = write_page(&member, 1, sizeof buffer);
 	assert_non_null(text);
 	assert_non_null(strstr(text, "\"<script>\\\"\\\\\\u000a\\u0001\\ufffd\""));

@@ -280,17 +280,17 @@ static void replication_comes_back_also_with_longer_rows(void **state)
 
 static void checks_that_a_member_is_too_old_for_are_unknown(void **state)
 {
-	struct kv_member_status status = {.told = KV_FACT_mark_hash + 1}; /* 0.1 */
+	struct kv_member_status status = {.n_fields = KV_FACT_mark_hash + 1}; /* 0.1 */
 	(void)state;
 	assert_int_equal(kv_status_failed_checks(&status), KV_CHECK_LEADER);
 	status.leader = 2;
 	assert_int_equal(kv_status_failed_checks(&status), 0);
 	assert_int_equal(kv_status_unknown_checks(&status) | KV_CHECK_LEADER, KV_CHECKS_READY);
-	status.told = KV_FACT_leased_reads + 1; /* 0.2 */
+	status.n_fields = KV_FACT_leased_reads + 1; /* 0.2 */
 	assert_int_equal(kv_status_unknown_checks(&status), KV_CHECK_FOUNDING | KV_CHECK_ROOM | KV_CHECK_HEARD);
-	status.told = KV_FACT_timed_reads_us + 1; /* 0.4 */
+	status.n_fields = KV_FACT_timed_reads_us + 1; /* 0.4 */
 	assert_int_equal(kv_status_unknown_checks(&status), KV_CHECK_HEARD);
-	status.told = KV_FACTS;
+	status.n_fields = KV_FACTS;
 	assert_int_equal(kv_status_unknown_checks(&status), 0);
 }
 

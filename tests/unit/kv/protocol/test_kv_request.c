@@ -539,7 +539,7 @@ static void status_of_older_and_newer_members_is_understood(void **state)
 	status.version = 6;
 	status.leased_reads = 5;
 	status.turn_us_max = 7;
-	status.told = KV_FACTS;
+	status.n_fields = KV_FACTS;
 	kv_status_encode(data, &status);
 	assert_int_equal(data[0], 3);
 	assert_int_equal(data[11 * 8], 8); /* rss_bytes is the twelfth, little-endian */
@@ -549,9 +549,9 @@ static void status_of_older_and_newer_members_is_understood(void **state)
 	assert_true(kv_status_decode(data, sizeof(data), &decoded)); /* newer: more numbers */
 	assert_memory_equal(&decoded, &status, sizeof(status));
 	assert_true(kv_status_decode(data, (KV_FACT_leased_reads + 1) * 8, &decoded)); /* older: fewer */
-	assert_true(decoded.leased_reads == 5 && kv_status_tells(&decoded, KV_FACT_leased_reads));
-	assert_true(decoded.turn_us_max == 0 && !kv_status_tells(&decoded, KV_FACT_turn_us_max));
-	assert_false(kv_status_tells(&decoded, KV_FACT_leased_reads + 1));
+	assert_true(decoded.leased_reads == 5 && kv_status_has(&decoded, KV_FACT_leased_reads));
+	assert_true(decoded.turn_us_max == 0 && !kv_status_has(&decoded, KV_FACT_turn_us_max));
+	assert_false(kv_status_has(&decoded, KV_FACT_leased_reads + 1));
 	assert_true(decoded.rss_bytes == status.rss_bytes);
 	assert_false(kv_status_decode(data, 0, &decoded));
 	for (size_t size = 1; size < sizeof(data); size++)

@@ -16,38 +16,38 @@
 
 #define NOW_MS 1000000u
 
-static struct kv_story_event event(const char *name, uint64_t at_ms, uint64_t member, uint64_t peer)
+static struct kv_logged_event event(const char *name, uint64_t at_ms, uint64_t member, uint64_t peer)
 {
-	struct kv_story_event event = {.at_ms = at_ms, .member = member, .peer = peer, .level = 5, .term = 7};
+	struct kv_logged_event event = {.at_ms = at_ms, .member = member, .peer = peer, .level = 5, .term = 7};
 	(void)snprintf(event.name, sizeof event.name, "%s", name);
 	(void)snprintf(event.text, sizeof event.text, "member %llu says %s", (unsigned long long)member, name);
 	return event;
 }
 
-static void note(struct kv_story *story, const char *name, uint64_t at_ms, uint64_t member, uint64_t peer)
+static void note(struct kv_event_log *log, const char *name, uint64_t at_ms, uint64_t member, uint64_t peer)
 {
-	struct kv_story_event noted = event(name, at_ms, member, peer);
-	kv_story_note(story, &noted);
+	struct kv_logged_event noted = event(name, at_ms, member, peer);
+	kv_event_log_add(log, &noted);
 }
 
-static bool merge(struct kv_story *story, uint64_t member, const uint8_t *bytes, size_t size, uint64_t *newest)
+static bool merge(struct kv_event_log *log, uint64_t member, const uint8_t *bytes, size_t size, uint64_t *newest)
 {
 	uint8_t *copy = malloc(size > 0 ? size : 1); /* exact size, so that ASan detects overreads */
 	assert_non_null(copy);
 	memcpy(copy, bytes, size);
-	bool good = kv_story_merge(story, member, copy, size, NOW_MS, newest);
+	bool good = kv_event_log_merge(log, member, copy, size, NOW_MS, newest);
 	free(copy);
 	return good;
 }
 
 /* Encodes the events of `from` after number `after`, and merges them into `to`. Returns the newest event number. */
-static uint64_t tell(struct kv_story *to, const struct kv_story *from, uint64_t member, uint64_t after)
+static uint64_t tell(struct kv_event_log *to, const struct kv_event_log *from, uint64_t member, uint64_t after)
 {
 	static uint8_t bytes[64 * 1024];
 	uint64_t newest = 0;
-	size_t size = kv_story_size(from, after);
+	size_t size = kv_event_log_size(from, after);
 	assert_true(size <= sizeof bytes);
-	kv_story_encode(bytes, from, after, NOW_MS);
+	kv_event_log_encode(bytes, from, after, NOW_MS);
 	assert_true(merge(to, member, bytes, size, &newest));
 	return newest;
 }
@@ -57,16 +57,16 @@ static void test_only_events_of_the_journal_are_wanted(void **state)
 	static const char *const wanted[] = {"leader", "follower", "disk-full", "store-full", "leader-missing", "ready"};
 	(void)state;
 	for (size_t k = 0; k < sizeof wanted / sizeof wanted[0]; k++) {
-		assert_true(kv_story_wants(wanted[k]));
+		assert_true(kv_event_log_wants(wanted[k]));
 		assert_non_null(message_id(wanted[k]));
 	}
-	assert_false(kv_story_wants("vote-granted"));
-	assert_false(kv_story_wants(""));
+	assert_false(kv_event_log_wants("vote-granted"));
+	assert_false(kv_event_log_wants(""));
 }
 
 static void test_a_list_travels_whole_or_from_a_number_on(void **state)
 {
-	struct kv_story member = {.newest = 100}, viewer = {0};
+	struct kv_event_log member = {.newest = 100}, viewer = {0};
 	(void)state;
 	note(&member, "disk-full", 500000, 3, 0);
 	note(&member, "disk-has-room", 600000, 3, 0);
@@ -85,14 +85,14 @@ static void test_a_list_travels_whole_or_from_a_number_on(void **state)
 
 static void test_no_malformed_bytes_are_taken(void **state)
 {
-	struct kv_story member = {0}, viewer = {0};
+	struct kv_event_log member = {0}, viewer = {0};
 	uint8_t bytes[512];
 	uint64_t newest;
 	(void)state;
 	note(&member, "leader", 1, 3, 0);
-	size_t size = kv_story_size(&member, 0);
+	size_t size = kv_event_log_size(&member, 0);
 	assert_true(size <= sizeof bytes);
-	kv_story_encode(bytes, &member, 0, NOW_MS);
+	kv_event_log_encode(bytes, &member, 0, NOW_MS);
 	for (size_t cut = 0; cut < size; cut++)
 		assert_false(merge(&viewer, 3, bytes, cut, &newest));
 	for (size_t k = 0; k < size; k++) { /* no corrupt byte may cause an overread */
@@ -110,7 +110,7 @@ static void test_no_malformed_bytes_are_taken(void **state)
 /* Three followers and then the leader report the same election. */
 static void test_an_election_stands_once_with_its_time(void **state)
 {
-	struct kv_story followers[3] = {{0}}, leader = {0}, viewer = {0};
+	struct kv_event_log followers[3] = {{0}}, leader = {0}, viewer = {0};
 	(void)state;
 	for (uint64_t k = 0; k < 3; k++) {
 		note(&followers[k], "no-leader", 800000 + k, k + 1, 0);
@@ -133,15 +133,15 @@ static void test_an_election_stands_once_with_its_time(void **state)
 
 static void test_the_oldest_event_makes_room(void **state)
 {
-	struct kv_story story = {0};
+	struct kv_event_log log = {0};
 	(void)state;
-	for (uint64_t k = 0; k < 3 * KV_STORY_EVENTS_MAX; k++)
-		note(&story, "disk-stalled", k, 1, 0);
-	assert_int_equal(story.count, KV_STORY_EVENTS_MAX);
-	for (uint32_t k = 0; k < story.count; k++)
-		assert_int_equal(story.events[k].at_ms, 2 * KV_STORY_EVENTS_MAX + k);
-	note(&story, "disk-stalled", 1, 1, 0); /* this event is dropped, because it is older than all events in the full list */
-	assert_int_equal(story.events[0].at_ms, 2 * KV_STORY_EVENTS_MAX);
+	for (uint64_t k = 0; k < 3 * KV_EVENT_LOG_MAX; k++)
+		note(&log, "disk-stalled", k, 1, 0);
+	assert_int_equal(log.count, KV_EVENT_LOG_MAX);
+	for (uint32_t k = 0; k < log.count; k++)
+		assert_int_equal(log.events[k].at_ms, 2 * KV_EVENT_LOG_MAX + k);
+	note(&log, "disk-stalled", 1, 1, 0); /* this event is dropped, because it is older than all events in the full list */
+	assert_int_equal(log.events[0].at_ms, 2 * KV_EVENT_LOG_MAX);
 }
 
 int main(void)
