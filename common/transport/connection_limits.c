@@ -28,18 +28,18 @@
 
 #define MONITOR_EVENTS (ZMQ_EVENT_ACCEPTED | ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL)
 
-/* A stranger is a connection that has sent no frame yet, and is young enough to be in its handshake. */
-#define STRANGER_MS (ZMQ_HANDSHAKE_MS + 1000)
-#define STRANGERS_MAX 512U
-#define STRANGERS_FRAMES 2U /* strangers may together send as many bytes as this many frames of the maximum size */
-/* The bytes of strangers are counted at this interval, while there are more than STRANGERS_FRAMES strangers. */
-#define STRANGERS_COUNT_MS 2
+/* A connection counts as unauthenticated while it has sent no frame and is young enough to be in its handshake. */
+#define UNAUTHENTICATED_MS (ZMQ_HANDSHAKE_MS + 1000)
+#define UNAUTHENTICATED_MAX 512U
+#define UNAUTHENTICATED_FRAMES 2U /* the unauthenticated connections may together send this many frames' worth of bytes */
+/* The bytes of unauthenticated connections are counted at this interval, while there are more than UNAUTHENTICATED_FRAMES of them. */
+#define UNAUTHENTICATED_COUNT_MS 2
 /* An upper bound for the size of a handshake. A connection that holds less is never closed for its bytes. */
 #define HANDSHAKE_BYTES 2048U
 
-#define LOOK_CPU_MS 8		      /* the processor time of the process between two looks at its resident memory */
+#define CHECK_CPU_MS 8		      /* the CPU time of the process between two checks of its resident memory */
 #define COUNT_GROWTH_BYTES (4U << 20) /* the growth of resident memory between two counts of all connections' bytes */
-/* memory_max has this many parts. One is kept for ended connections, and one for bytes that arrive between two counts. */
+/* memory_max is divided into this many parts. One is reserved for closed connections, and one for bytes that arrive between two counts. */
 #define MARGIN_PARTS 16U
 
 #define READ_BYTES 8192U /* libzmq reads into buffers of this size, and a small frame keeps its whole buffer */
@@ -50,14 +50,16 @@ struct accepted_connection {
 	int fd;		 /* libzmq may close this descriptor at any time, and its number may then be reused */
 	uint64_t cookie; /* the kernel's unique id of the socket */
 	uint64_t since_ms;
-	uint64_t held_bytes; /* sent by the other end and not received by the owner, at the last count */
-	bool is_stranger;
+	uint64_t held_bytes; /* the bytes that had arrived but not reached the owner, at the last count */
+	bool is_unauthenticated;
 	bool to_close;
 	char address[KEY_ADDRESS_SIZE]; /* "": not known */
 };
 
-/* What the owner has received from the newest connection with a descriptor. Descriptors that are equal modulo DESCRIPTOR_SLOTS share a
- * slot. Only the owner writes to the atomic fields. */
+/*
+ * A slot records what the owner (the thread that reads the ROUTER) has received from the newest connection with a descriptor. Descriptors
+ * that are equal modulo DESCRIPTOR_SLOTS share a slot. Only the owner writes to the atomic fields.
+ */
 struct slot {
 	atomic_uint_least64_t connection, cookie, received_bytes;
 	atomic_uint_least64_t frame_epoch; /* the epoch in which the owner received the last frame */
@@ -79,8 +81,8 @@ struct accepted {
 	bool started;
 
 	struct slot slots[DESCRIPTOR_SLOTS];
-	atomic_uint_least64_t n_refused;
-	atomic_uint_least64_t ended_bytes; /* the most that libzmq's queues hold of ended connections */
+	atomic_uint_least64_t n_rejected;
+	atomic_uint_least64_t ended_bytes; /* an upper bound for the queued bytes of closed connections */
 	atomic_uint_least64_t epoch;	   /* how often the owner has found the queues empty */
 	uint64_t backlog_bytes;		   /* what the owner has received since it last found the queues empty */
 
@@ -88,7 +90,7 @@ struct accepted {
 	uint32_t failure; /* the handshake error that explains the next ZMQ_EVENT_DISCONNECTED; 0: not known */
 	struct reports reports;
 	TAILQ_HEAD(, accepted_connection) connections; /* newest first */
-	bool one_ended;				       /* a connection has ended since the last look at the resident memory */
+	bool one_ended;				       /* a connection has closed since the last check of the resident memory */
 	int statm_fd;
 	uint64_t resident_bytes, uncounted_growth;
 };
@@ -127,7 +129,7 @@ static void forget(struct accepted *accepted, struct accepted_connection *connec
 
 static void report(struct accepted *accepted, const struct accepted_connection *connection, const char *why)
 {
-	struct accepted_report report = {.type = connection->is_stranger ? TRANSPORT_STRANGER_CLOSED : TRANSPORT_OVERFULL,
+	struct accepted_report report = {.type = connection->is_unauthenticated ? TRANSPORT_STRANGER_CLOSED : TRANSPORT_OVERFULL,
 					 .why = why,
 					 .expects_other_key = accepted->failure == ZMQ_PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC};
 	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
@@ -136,7 +138,7 @@ static void report(struct accepted *accepted, const struct accepted_connection *
 		       connection->address[0] != '\0' ? connection->address : "an unknown address");
 	reports_expire(&accepted->reports, now_us);
 	if (!reports_has(&accepted->reports, report.address) && reports_add(&accepted->reports, report.address, now_us))
-		/* reports are rate-limited, so the socket's buffer has room */
+		/* Reports are rate-limited, so the socket's buffer does not fill up. */
 		(void)send(accepted->thread_fd, &report, sizeof(report), MSG_NOSIGNAL);
 }
 
@@ -157,7 +159,7 @@ static bool is_too_high(const struct accepted *accepted, int fd)
 	       (uint64_t)fd >= min_u64(TRANSPORT_DESCRIPTORS_MAX(accepted->memory_max), descriptor_limit() / 4 * 3);
 }
 
-static void note_accepted(struct accepted *accepted, int fd)
+static void on_accepted(struct accepted *accepted, int fd)
 {
 	struct accepted_connection *connection = malloc(sizeof(*connection));
 	struct sockaddr_storage address = {0};
@@ -166,12 +168,12 @@ static void note_accepted(struct accepted *accepted, int fd)
 
 	if (connection == NULL)
 		return; /* libzmq needs far more for this connection, and ends the process if it lacks memory */
-	*connection =
-		(struct accepted_connection){.fd = fd, .cookie = cookie_of(fd), .since_ms = clock_ms(CLOCK_MONOTONIC), .is_stranger = true};
+	*connection = (struct accepted_connection){
+		.fd = fd, .cookie = cookie_of(fd), .since_ms = clock_ms(CLOCK_MONOTONIC), .is_unauthenticated = true};
 	TAILQ_INSERT_HEAD(&accepted->connections, connection, link);
 	if (is_too_high(accepted, fd)) {
 		connection->to_close = true;
-		atomic_fetch_add(&accepted->n_refused, 1);
+		atomic_fetch_add(&accepted->n_rejected, 1);
 	} else if (getpeername(fd, (struct sockaddr *)&address, &size) == 0 && address.ss_family != AF_UNIX &&
 		   getnameinfo((struct sockaddr *)&address, size, host, sizeof(host), NULL, 0, NI_NUMERICHOST) == 0) {
 		(void)snprintf(connection->address, sizeof(connection->address), "%.*s", (int)KEY_ADDRESS_SIZE - 1,
@@ -179,7 +181,7 @@ static void note_accepted(struct accepted *accepted, int fd)
 	}
 }
 
-static void note_disconnected(struct accepted *accepted, int fd)
+static void on_disconnected(struct accepted *accepted, int fd)
 {
 	struct accepted_connection *connection = TAILQ_FIRST(&accepted->connections);
 
@@ -189,25 +191,25 @@ static void note_disconnected(struct accepted *accepted, int fd)
 		connection = TAILQ_NEXT(connection, link);
 	if (connection == NULL)
 		return;
-	if (connection->is_stranger && accepted->failure == ZMQ_PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH)
+	if (connection->is_unauthenticated && accepted->failure == ZMQ_PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH)
 		report(accepted, connection, "only one of the two ends uses keys for this port");
-	if (connection->is_stranger && accepted->failure == ZMQ_PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC)
+	if (connection->is_unauthenticated && accepted->failure == ZMQ_PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC)
 		report(accepted, connection, "it expects another cluster key");
 	forget(accepted, connection);
 }
 
 /* Handles all waiting monitor events. Afterwards the list holds only sockets that the listening socket accepted, because libzmq reports a
  * disconnect before it closes the descriptor. */
-static void take_events(struct accepted *accepted)
+static void handle_events(struct accepted *accepted)
 {
 	unsigned event;
 	uint32_t value = 0;
 
-	while ((event = zmq_take_monitor_event(accepted->monitor, &value)) != 0) {
+	while ((event = zmq_receive_monitor_event(accepted->monitor, &value)) != 0) {
 		if (event == ZMQ_EVENT_ACCEPTED)
-			note_accepted(accepted, (int)value);
+			on_accepted(accepted, (int)value);
 		else if (event == ZMQ_EVENT_DISCONNECTED)
-			note_disconnected(accepted, (int)value);
+			on_disconnected(accepted, (int)value);
 		accepted->failure = event == ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL ? value : 0;
 	}
 }
@@ -268,7 +270,7 @@ static struct tcp_info tcp_info_of(const struct accepted_connection *connection)
 	return info;
 }
 
-/* Returns true if the kernel has sent data on a TCP connection within the last `ms`. It does so as long as the other end reads. */
+/* Returns true if the kernel has sent data on a TCP connection within the last `ms`. It keeps sending as long as the other end reads. */
 static bool has_sent_within(const struct accepted_connection *connection, uint64_t ms)
 {
 	struct tcp_info info = tcp_info_of(connection);
@@ -283,42 +285,43 @@ static bool may_be_inherited(const struct slot *slot)
 	return atomic_load(&slot->frame_epoch) < slot->drained_epoch;
 }
 
-static void mark_asked(struct accepted *accepted, const struct hang_up_request *asked)
+static void mark_requested(struct accepted *accepted, const struct hang_up_request *request)
 {
 	struct accepted_connection *connection;
 
 	TAILQ_FOREACH(connection, &accepted->connections, link)
 	{
 		const struct slot *slot = find_slot(accepted, connection);
-		if (slot == NULL || atomic_load(&slot->connection) != asked->connection || has_sent_within(connection, asked->stalled_ms))
+		if (slot == NULL || atomic_load(&slot->connection) != request->connection ||
+		    has_sent_within(connection, request->stalled_ms))
 			continue;
 		/* A connection that is reported as stalled still holds replies, so it has not ended. */
-		if (asked->stalled_ms == 0 && may_be_inherited(slot))
+		if (request->stalled_ms == 0 && may_be_inherited(slot))
 			continue;
-		connection->is_stranger = false;
+		connection->is_unauthenticated = false;
 		connection->to_close = true;
-		if (asked->stalled_ms > 0)
+		if (request->stalled_ms > 0)
 			report(accepted, connection, "it does not read its replies, and other clients need the memory");
 	}
 }
 
 /* The rules ------------------------------------------------------------------------------------------------ */
 
-/* Marks the oldest strangers beyond their limit for closing. Returns the number of the other strangers. */
-static uint64_t limit_strangers(struct accepted *accepted)
+/* Marks the oldest unauthenticated connections beyond their limit for closing. Returns the number of those that remain. */
+static uint64_t limit_unauthenticated(struct accepted *accepted)
 {
-	uint64_t max = min_u64(descriptor_limit() / 4, STRANGERS_MAX);
+	uint64_t max = min_u64(descriptor_limit() / 4, UNAUTHENTICATED_MAX);
 	uint64_t now_ms = clock_ms(CLOCK_MONOTONIC);
 	uint64_t n = 0;
 	struct accepted_connection *connection;
 
 	TAILQ_FOREACH(connection, &accepted->connections, link)
 	{
-		if (now_ms >= connection->since_ms + STRANGER_MS || find_slot(accepted, connection) != NULL)
-			connection->is_stranger = false;
-		if (connection->is_stranger && !connection->to_close && n++ >= max) {
+		if (now_ms >= connection->since_ms + UNAUTHENTICATED_MS || find_slot(accepted, connection) != NULL)
+			connection->is_unauthenticated = false;
+		if (connection->is_unauthenticated && !connection->to_close && n++ >= max) {
 			connection->to_close = true;
-			report(accepted, connection, "too many connections wait there for their handshake");
+			report(accepted, connection, "too many connections to that port are waiting for their handshake");
 		}
 	}
 	return min_u64(n, max);
@@ -335,14 +338,14 @@ static uint64_t count_held(struct accepted *accepted, const struct accepted_conn
 }
 
 /* If the connections together hold more than `max` bytes, marks the largest holders for closing, until the rest holds at most `target`. */
-static void limit_bytes(struct accepted *accepted, bool only_strangers, uint64_t max, uint64_t target, const char *why)
+static void limit_bytes(struct accepted *accepted, bool only_unauthenticated, uint64_t max, uint64_t target, const char *why)
 {
 	struct accepted_connection *connection;
 	uint64_t sum = 0;
 
 	TAILQ_FOREACH(connection, &accepted->connections, link)
 	{
-		if (connection->to_close || (only_strangers && !connection->is_stranger))
+		if (connection->to_close || (only_unauthenticated && !connection->is_unauthenticated))
 			continue;
 		connection->held_bytes = count_held(accepted, connection);
 		sum += connection->held_bytes;
@@ -350,8 +353,8 @@ static void limit_bytes(struct accepted *accepted, bool only_strangers, uint64_t
 	for (uint64_t large = sum > max ? sum : 0; large > 0 && sum > target; large /= 2) {
 		TAILQ_FOREACH(connection, &accepted->connections, link)
 		{
-			if (connection->to_close || (only_strangers && !connection->is_stranger) || connection->held_bytes < large ||
-			    sum <= target)
+			if (connection->to_close || (only_unauthenticated && !connection->is_unauthenticated) ||
+			    connection->held_bytes < large || sum <= target)
 				continue;
 			sum -= connection->held_bytes;
 			connection->to_close = true;
@@ -377,10 +380,10 @@ static uint64_t measure_growth(struct accepted *accepted)
 static void limit_memory(struct accepted *accepted)
 {
 	uint64_t growth = measure_growth(accepted);
-	uint64_t room = accepted->memory_max - (2 * accepted->memory_max / MARGIN_PARTS);
+	uint64_t budget = accepted->memory_max - (2 * accepted->memory_max / MARGIN_PARTS);
 	const struct accepted_connection *connection;
 
-	/* The kernel tells nothing about an ended connection, so all growth may be its frames. */
+	/* The kernel reports nothing about a closed connection, so all growth may be due to its frames. */
 	atomic_fetch_add(&accepted->ended_bytes, accepted->one_ended ? growth : 0);
 	accepted->one_ended = false;
 	accepted->uncounted_growth += growth;
@@ -388,16 +391,19 @@ static void limit_memory(struct accepted *accepted)
 		return;
 	accepted->uncounted_growth = 0;
 	TAILQ_FOREACH(connection, &accepted->connections, link)
-	room -= connection->to_close ? 0 : min_u64(room, TRANSPORT_CONNECTION_BYTES);
-	/* A quarter of the room stays free for bytes that arrive while this thread waits for a processor. */
-	limit_bytes(accepted, false, room / 4 * 3, room / 2, "libzmq holds too much for clients, and most for this one");
+	budget -= connection->to_close ? 0 : min_u64(budget, TRANSPORT_CONNECTION_BYTES);
+	/* A quarter of the budget stays free for bytes that arrive while this thread waits for a CPU. */
+	limit_bytes(accepted, false, budget / 4 * 3, budget / 2,
+		    "the client memory limit is reached, and this connection has the most bytes queued");
 }
 
-/* Returns a descriptor that becomes readable each time the process has computed for LOOK_CPU_MS, or -1. libzmq can allocate only while it
- * computes, and so an idle process needs no look. The timer's signal goes only to the calling thread, which blocks all signals. */
+/*
+ * Returns a descriptor that becomes readable each time the process has used CHECK_CPU_MS of CPU time, or -1. libzmq can allocate only while
+ * it runs, so an idle process needs no check. The timer's signal goes only to the calling thread, which blocks all signals.
+ */
 static int open_cpu_timer(timer_t *ret_timer)
 {
-	const struct timespec interval = {.tv_nsec = LOOK_CPU_MS * 1000000L};
+	const struct timespec interval = {.tv_nsec = CHECK_CPU_MS * 1000000L};
 	struct sigevent event = {.sigev_notify = SIGEV_THREAD_ID, .sigev_signo = SIGRTMIN, ._sigev_un._tid = gettid()};
 	sigset_t signals;
 
@@ -422,25 +428,26 @@ static void *run(void *arg)
 			       {.fd = timer_fd, .events = POLLIN},
 			       {.fd = accepted->monitor_fd, .events = POLLIN}};
 	struct signalfd_siginfo expiry;
-	struct hang_up_request asked = {0};
+	struct hang_up_request request = {0};
 	uint64_t counted_ms = 0;
 
 	/* The owner stops this thread by shutting its end of the socket pair down. */
-	while (fds[0].revents == 0 || recv(accepted->thread_fd, &asked, sizeof(asked), 0) != 0) {
-		take_events(accepted);
+	while (fds[0].revents == 0 || recv(accepted->thread_fd, &request, sizeof(request), 0) != 0) {
+		handle_events(accepted);
 		if (fds[0].revents != 0)
-			mark_asked(accepted, &asked);
-		bool crowded = limit_strangers(accepted) > STRANGERS_FRAMES;
-		if (crowded && clock_ms(CLOCK_MONOTONIC) >= counted_ms + STRANGERS_COUNT_MS) {
+			mark_requested(accepted, &request);
+		bool crowded = limit_unauthenticated(accepted) > UNAUTHENTICATED_FRAMES;
+		if (crowded && clock_ms(CLOCK_MONOTONIC) >= counted_ms + UNAUTHENTICATED_COUNT_MS) {
 			counted_ms = clock_ms(CLOCK_MONOTONIC);
 			/* Closing only the largest would leave libzmq busy reading the others, and slow to accept connections. */
-			limit_bytes(accepted, true, STRANGERS_FRAMES * accepted->frame_size_max, 0, "it sent more than a handshake has");
+			limit_bytes(accepted, true, UNAUTHENTICATED_FRAMES * accepted->frame_size_max, 0,
+				    "it sent more bytes than a handshake needs");
 		}
 		if (lacks_timer || (fds[1].revents != 0 && read(timer_fd, &expiry, sizeof(expiry)) > 0))
 			limit_memory(accepted);
 		close_marked(accepted);
-		int wait_ms = lacks_timer ? LOOK_CPU_MS : -1;
-		(void)poll(fds, 3, crowded ? STRANGERS_COUNT_MS : wait_ms); /* a failure only causes another iteration */
+		int wait_ms = lacks_timer ? CHECK_CPU_MS : -1;
+		(void)poll(fds, 3, crowded ? UNAUTHENTICATED_COUNT_MS : wait_ms); /* a failure only causes another iteration */
 	}
 	if (timer_fd >= 0) {
 		(void)timer_delete(timer); /* neither call fails for what open_cpu_timer has made */
@@ -512,8 +519,8 @@ static uint32_t serial_of(uint64_t connection)
 	return (uint32_t)(be64toh(connection) >> 16);
 }
 
-/* Gives the slot to a connection that is new in it. Returns false if the connection has ended, and its successor has the slot. */
-static bool take_slot(struct slot *slot, uint64_t connection, int fd)
+/* Assigns the slot to a new connection. Returns false if the connection has ended, and its successor already has the slot. */
+static bool assign_slot(struct slot *slot, uint64_t connection, int fd)
 {
 	uint64_t cookie = cookie_of(fd);
 
@@ -525,13 +532,13 @@ static bool take_slot(struct slot *slot, uint64_t connection, int fd)
 	return true;
 }
 
-bool accepted_note_frame(struct accepted *accepted, uint64_t connection, int fd, size_t size, bool keyed)
+bool accepted_record_frame(struct accepted *accepted, uint64_t connection, int fd, size_t size, bool keyed)
 {
 	struct slot *slot = slot_of(accepted, fd);
 	uint64_t body = size + (keyed ? CURVE_BYTES : 0);
 	bool is_behind = accepted->backlog_bytes > accepted->frame_size_max;
 
-	if (atomic_load(&slot->connection) == connection || take_slot(slot, connection, fd)) {
+	if (atomic_load(&slot->connection) == connection || assign_slot(slot, connection, fd)) {
 		atomic_fetch_add(&slot->received_bytes, body + (body > UINT8_MAX ? 9 : 2)); /* ZMTP's frame header has 2 or 9 bytes */
 		atomic_store(&slot->frame_epoch, atomic_load(&accepted->epoch));
 	}
@@ -540,7 +547,7 @@ bool accepted_note_frame(struct accepted *accepted, uint64_t connection, int fd,
 	return !is_behind || accepted->memory_max == 0 || atomic_load(&accepted->ended_bytes) <= accepted->memory_max / MARGIN_PARTS;
 }
 
-void accepted_note_empty(struct accepted *accepted)
+void accepted_record_empty(struct accepted *accepted)
 {
 	accepted->backlog_bytes = 0;
 	atomic_fetch_add(&accepted->epoch, 1);
@@ -559,12 +566,12 @@ int accepted_report_fd(const struct accepted *accepted)
 	return accepted->owner_fd;
 }
 
-bool accepted_take_report(struct accepted *accepted, struct accepted_report *ret)
+bool accepted_receive_report(struct accepted *accepted, struct accepted_report *ret)
 {
 	return recv(accepted->owner_fd, ret, sizeof(*ret), 0) == (ssize_t)sizeof(*ret);
 }
 
-uint64_t accepted_count_refused(const struct accepted *accepted)
+uint64_t accepted_count_rejected(const struct accepted *accepted)
 {
-	return atomic_load(&accepted->n_refused);
+	return atomic_load(&accepted->n_rejected);
 }

@@ -32,18 +32,20 @@ void accepted_stop(struct accepted *accepted);
 
 /* Records that the owner has received a frame, which libzmq has read from `fd`. Returns false if the owner must drop the frame, because
  * the frames of ended connections may take too much memory. */
-bool accepted_note_frame(struct accepted *accepted, uint64_t connection, int fd, size_t size, bool keyed);
+bool accepted_record_frame(struct accepted *accepted, uint64_t connection, int fd, size_t size, bool keyed);
 /* Records that no frame waits for the owner. */
-void accepted_note_empty(struct accepted *accepted);
+void accepted_record_empty(struct accepted *accepted);
 
-/* Asks the thread to close a connection from which a frame has come. The request may be lost, or dropped because the connection's
- * descriptor was just reused; repeat it after the next frame. If stalled_ms is not 0, a TCP connection stays open if it has taken data
- * within that time, and a closed connection is reported. */
+/*
+ * Asks the thread to close a connection from which a frame has arrived. The request may be lost, or dropped because the connection's
+ * descriptor was just reused, so repeat it after the next frame. If stalled_ms is not 0, a TCP connection stays open if it has accepted
+ * data within that time, and a closed connection is reported.
+ */
 void accepted_hang_up(struct accepted *accepted, uint64_t connection, uint64_t stalled_ms);
 
-/* Returns a file descriptor that is readable while accepted_take_report has a report to return. */
+/* Returns a file descriptor that is readable while accepted_receive_report has a report to return. */
 int accepted_report_fd(const struct accepted *accepted);
-bool accepted_take_report(struct accepted *accepted, struct accepted_report *ret);
-uint64_t accepted_count_refused(const struct accepted *accepted); /* counts connections refused for lack of descriptors */
+bool accepted_receive_report(struct accepted *accepted, struct accepted_report *ret);
+uint64_t accepted_count_rejected(const struct accepted *accepted); /* counts connections rejected for lack of descriptors */
 
 #endif

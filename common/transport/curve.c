@@ -1,4 +1,4 @@
-/* See curve.h. libzmq returns key pairs in its own text encoding, Z85. */
+/* Creates and loads CURVE keys. libzmq returns key pairs in its own text encoding, Z85. */
 #include "common/transport/curve.h"
 
 #include "common/base/assert.h"
@@ -74,11 +74,12 @@ int curve_load(const char *config_path, const struct keyring *ring, const char *
 	for (unsigned k = 0; r == 0 && k < keys.n_cluster_keys; k++)
 		fits = fits || key_equal(&cluster_public, &keys.cluster_keys[k]);
 	if (r == 0 && !fits) {
-		/* Refuse to start if cluster.key matches no cluster key in authorized_keys, because clients and members could not
-		 * connect. */
+		/*
+		 * The start fails if cluster.key matches no cluster key in authorized_keys, because clients and members could not connect.
+		 */
 		(void)snprintf(ret_why, KEY_WHY_SIZE,
-			       "the private key cluster.key belongs to no line 'cluster' of authorized_keys, beside %.1000s; "
-			       "copy both files from the same host",
+			       "the private key cluster.key matches no 'cluster' line of the authorized_keys beside %.1000s; copy both "
+			       "files from the same host",
 			       config_path);
 		r = -ENOKEY;
 	}

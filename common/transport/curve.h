@@ -1,4 +1,4 @@
-/* Key pairs for ZeroMQ's encryption, CURVE, and the keys that a process reads at its start. */
+/* Creates key pairs for ZeroMQ's encryption, CURVE, and loads the keys that a process needs at startup. */
 #ifndef RAFT_KV_COMMON_TRANSPORT_CURVE_H
 #define RAFT_KV_COMMON_TRANSPORT_CURVE_H
 

@@ -1,4 +1,4 @@
-/* See endpoint.h. */
+/* Parses, checks and resolves endpoints. endpoint.h describes the interface. */
 #include "common/transport/endpoint.h"
 
 #include "common/base/assert.h"
@@ -18,21 +18,21 @@
 #define TCP "tcp://"
 #define IPC "ipc://"
 
-/* The text ------------------------------------------------------------------------------------------------ */
+/* Parsing ----------------------------------------------------------------------------------------------- */
 
 static bool has_prefix(const char *text, const char *prefix)
 {
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
-/* Checks "host:port". libzmq would accept a wrong port, and try to connect in the background for ever. */
+/* Checks "host:port". libzmq would accept a wrong port, and try to connect in the background forever. */
 static int check_tcp(const char *address)
 {
 	const char *colon = strrchr(address, ':');
 	unsigned long port = 0;
 
 	if (colon == NULL || colon == address || strlen(address) + sizeof(TCP) > ENDPOINT_TEXT_SIZE || strchr(address, ';') != NULL)
-		return -EINVAL; /* ';' is refused too, because libzmq would take the text before it as a source address */
+		return -EINVAL; /* ';' is rejected too, because libzmq would take the text before it as a source address */
 	size_t digits = strspn(colon + 1, "0123456789");
 	if (digits == 0 || digits > 5 || colon[1 + digits] != '\0')
 		return -EINVAL;
@@ -41,7 +41,7 @@ static int check_tcp(const char *address)
 	return port >= 1 && port <= UINT16_MAX ? 0 : -EINVAL;
 }
 
-/* Refuses libzmq's other transports, such as inproc and pgm: raft.conf must not switch them on. */
+/* Rejects libzmq's other transports, such as inproc and pgm: raft.conf must not switch them on. */
 int endpoint_check(const char *endpoint)
 {
 	if (has_prefix(endpoint, TCP))
@@ -195,7 +195,7 @@ static int try_address(const struct addrinfo *found)
 
 	if (fd < 0)
 		return errno == EAFNOSUPPORT ? -EADDRNOTAVAIL : -errno;
-	/* set SO_REUSEADDR because libzmq does, so that this test bind behaves like the real bind */
+	/* SO_REUSEADDR is set because libzmq sets it, so that this test behaves like the real bind. */
 	int r = setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
 	if (r == 0 && found->ai_family == AF_INET6)
 		r = setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof(on));
@@ -277,7 +277,7 @@ const char *endpoint_explain(int error)
 		return "another process listens there";
 	case -ENODEV:
 	case -EAGAIN:
-		return "the host's name has no address; see /etc/hosts and DNS";
+		return "the host name cannot be resolved; check /etc/hosts and DNS";
 	case -EPROTONOSUPPORT:
 		return "an endpoint begins with tcp:// or ipc:///";
 	case -EEXIST:

@@ -20,10 +20,10 @@ struct endpoint_addresses {
 	char endpoints[ENDPOINT_ADDRESSES_MAX][ENDPOINT_TEXT_SIZE]; /* tcp://address:port */
 };
 
-/* Checks the form of an endpoint. 0 or negative errno. An ipc path is -ENAMETOOLONG when it has more than 107 bytes. */
+/* Checks the form of an endpoint. Returns 0 or a negative errno, which is -ENAMETOOLONG for an ipc path of more than 107 bytes. */
 int endpoint_check(const char *endpoint);
 
-/* The host of a checked endpoint, without brackets; "" for an ipc endpoint. */
+/* Copies the host of a checked endpoint, without brackets. The host of an ipc endpoint is "". */
 void endpoint_get_host(const char *endpoint, char ret_host[ENDPOINT_TEXT_SIZE]);
 
 /* True for a loopback address, "localhost", or the "" of an ipc endpoint. */
@@ -32,8 +32,10 @@ bool endpoint_host_is_loopback(const char *host);
 /* True if the host of a tcp endpoint is a name, whose addresses may change. */
 bool endpoint_has_name(const char *endpoint);
 
-/* Finds all addresses of the endpoint's host, the best first. Blocks as long as the resolver does. Returns 0 or a negative errno:
- * -ENODEV if the name is unknown, -EAGAIN if the resolver has no answer now. */
+/*
+ * Finds all addresses of the endpoint's host, the best first. Blocks as long as the resolver does. Returns 0 or a negative errno: -ENODEV
+ * if the name is unknown, or -EAGAIN after a temporary failure of the resolver.
+ */
 int endpoint_resolve(const char *endpoint, struct endpoint_addresses *ret);
 
 /* Finds the addresses of the endpoint's host on which this machine can listen. A link-local address is used only if there is no other.
@@ -46,7 +48,7 @@ int endpoint_resolve_local(const char *endpoint, struct endpoint_addresses *ret)
 /* True if other machines can reach none of the addresses. */
 bool endpoint_is_loopback(const struct endpoint_addresses *addresses);
 
-/* A message for an error of an endpoint, such as "another process listens there". */
+/* Returns a message for an error of an endpoint, such as "another process listens there". */
 const char *endpoint_explain(int error);
 
 #endif

@@ -14,10 +14,12 @@
 #include <time.h>
 #include <unistd.h>
 
-/* Each address is tried for one "round". Then the name is looked up again, and its next address is tried. Each round is twice as long as
- * the last, so that even a slow connection attempt can finish. */
-#define ROUND_MS_MIN 250u
-#define ROUND_MS_MAX 4000u
+/*
+ * Each attempt tries one address. Then the name is resolved again, and its next address is tried. Each attempt lasts twice as long as the
+ * previous one, so that even a slow connection can be established.
+ */
+#define ATTEMPT_MS_MIN 250u
+#define ATTEMPT_MS_MAX 4000u
 #define REPORT_UNKNOWN_AFTER_MS 5000u
 
 struct lookup {
@@ -27,54 +29,56 @@ struct lookup {
 	pthread_cond_t changed;
 	bool freed;
 	bool connected;
-	uint64_t round_ms;	   /* how long the next address is tried before the host name is looked up again */
+	uint64_t attempt_ms;	   /* how long the next address is tried before the host name is looked up again */
 	uint64_t due_ms;	   /* when the host name is looked up next */
 	uint64_t failing_since_ms; /* time since which lookups have failed; 0: the name has addresses */
-	bool unknown_told;
-	enum lookup_news news;
+	bool unknown_reported;
+	enum lookup_event event;
 	char address[ENDPOINT_TEXT_SIZE]; /* the endpoint with the IP address that is being tried; "": none */
-	/* A wrong peer accepts each reconnection at once and then closes it, so the rounds above never get their turn. Therefore each
-	 * closed connection causes one lookup, whose result is kept until the socket is next without a connection. */
+	/*
+	 * A wrong peer accepts each reconnection at once and then closes it, so no attempt ever times out. Therefore each closed connection
+	 * causes one lookup, whose result is kept until the socket is next without a connection.
+	 */
 	bool must_check;
-	char taken[ENDPOINT_TEXT_SIZE];	      /* the address that the socket uses */
-	char replacement[ENDPOINT_TEXT_SIZE]; /* an address of the name, if `taken` no longer is one; otherwise "" */
+	char in_use[ENDPOINT_TEXT_SIZE];      /* the address that the socket uses */
+	char replacement[ENDPOINT_TEXT_SIZE]; /* a current address of the name, if `in_use` no longer is one; otherwise "" */
 };
 
-static void tell(struct lookup *lookup, enum lookup_news news)
+static void notify(struct lookup *lookup, enum lookup_event event)
 {
 	static const uint64_t one = 1;
 
-	lookup->news = news;
+	lookup->event = event;
 	ssize_t n = write(lookup->fd, &one, sizeof(one));
 	/* The write cannot fail, because the eventfd is read long before its counter could overflow. */
 	raft_assert(n == (ssize_t)sizeof(one));
 }
 
-static void note_failure(struct lookup *lookup, uint64_t now)
+static void on_failure(struct lookup *lookup, uint64_t now)
 {
 	if (lookup->failing_since_ms == 0)
 		lookup->failing_since_ms = now;
-	if (lookup->unknown_told || now < lookup->failing_since_ms + REPORT_UNKNOWN_AFTER_MS)
+	if (lookup->unknown_reported || now < lookup->failing_since_ms + REPORT_UNKNOWN_AFTER_MS)
 		return;
-	lookup->unknown_told = true;
-	tell(lookup, LOOKUP_UNKNOWN);
+	lookup->unknown_reported = true;
+	notify(lookup, LOOKUP_UNKNOWN);
 }
 
 /* Chooses which of the host's addresses to try next: the successor of the address that was tried last, or else the first address. */
-static void note_addresses(struct lookup *lookup, const struct endpoint_addresses *addresses)
+static void on_addresses(struct lookup *lookup, const struct endpoint_addresses *addresses)
 {
 	unsigned next = 0;
 
 	raft_assert(addresses->n > 0);
 	lookup->failing_since_ms = 0;
-	lookup->unknown_told = false;
+	lookup->unknown_reported = false;
 	for (unsigned k = 0; k < addresses->n; k++)
 		if (strcmp(addresses->endpoints[k], lookup->address) == 0)
 			next = (k + 1) % addresses->n;
 	if (strcmp(addresses->endpoints[next], lookup->address) == 0)
 		return;
 	memcpy(lookup->address, addresses->endpoints[next], sizeof(lookup->address));
-	tell(lookup, LOOKUP_ADDRESS);
+	notify(lookup, LOOKUP_ADDRESS);
 }
 
 /* Releases the mutex while the resolver works. */
@@ -87,23 +91,23 @@ static void look_up(struct lookup *lookup)
 	(void)pthread_mutex_lock(&lookup->mutex);
 	uint64_t now = clock_ms(CLOCK_MONOTONIC);
 	if (!lookup->connected && r < 0)
-		note_failure(lookup, now);
+		on_failure(lookup, now);
 	else if (!lookup->connected)
-		note_addresses(lookup, &addresses);
-	lookup->due_ms = now + lookup->round_ms;
-	lookup->round_ms = lookup->round_ms * 2 < ROUND_MS_MAX ? lookup->round_ms * 2 : ROUND_MS_MAX;
+		on_addresses(lookup, &addresses);
+	lookup->due_ms = now + lookup->attempt_ms;
+	lookup->attempt_ms = lookup->attempt_ms * 2 < ATTEMPT_MS_MAX ? lookup->attempt_ms * 2 : ATTEMPT_MS_MAX;
 }
 
-static void tell_replacement(struct lookup *lookup)
+static void notify_replacement(struct lookup *lookup)
 {
 	if (lookup->connected || lookup->replacement[0] == '\0')
 		return;
 	memcpy(lookup->address, lookup->replacement, sizeof(lookup->address));
-	tell(lookup, LOOKUP_ADDRESS);
+	notify(lookup, LOOKUP_ADDRESS);
 }
 
 /* Checks whether the name still has the address that the socket uses. Releases the mutex while the resolver works. */
-static void check_taken(struct lookup *lookup)
+static void check_address_in_use(struct lookup *lookup)
 {
 	struct endpoint_addresses addresses;
 
@@ -115,10 +119,10 @@ static void check_taken(struct lookup *lookup)
 	if (r < 0)
 		return;
 	for (unsigned k = 0; k < addresses.n; k++)
-		if (strcmp(addresses.endpoints[k], lookup->taken) == 0)
+		if (strcmp(addresses.endpoints[k], lookup->in_use) == 0)
 			return;
 	memcpy(lookup->replacement, addresses.endpoints[0], sizeof(lookup->replacement));
-	tell_replacement(lookup);
+	notify_replacement(lookup);
 }
 
 static void destroy(struct lookup *lookup)
@@ -137,7 +141,7 @@ static void *run(void *arg)
 	while (!lookup->freed) {
 		struct timespec due = {.tv_sec = (time_t)(lookup->due_ms / 1000u), .tv_nsec = (long)(lookup->due_ms % 1000u * 1000000u)};
 		if (lookup->must_check)
-			check_taken(lookup);
+			check_address_in_use(lookup);
 		else if (lookup->connected)
 			(void)pthread_cond_wait(&lookup->changed, &lookup->mutex);
 		else if (clock_ms(CLOCK_MONOTONIC) < lookup->due_ms)
@@ -159,7 +163,7 @@ int lookup_new(const char *endpoint, struct lookup **ret)
 		return -ENOMEM;
 	raft_assert(endpoint_has_name(endpoint) && strlen(endpoint) < sizeof(lookup->name));
 	memcpy(lookup->name, endpoint, strlen(endpoint) + 1);
-	lookup->round_ms = ROUND_MS_MIN;
+	lookup->attempt_ms = ATTEMPT_MS_MIN;
 	lookup->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	if (lookup->fd < 0) {
 		int r = -errno;
@@ -194,35 +198,35 @@ int lookup_fd(const struct lookup *lookup)
 	return lookup->fd;
 }
 
-enum lookup_news lookup_take(struct lookup *lookup, char ret_endpoint[ENDPOINT_TEXT_SIZE])
+enum lookup_event lookup_receive(struct lookup *lookup, char ret_endpoint[ENDPOINT_TEXT_SIZE])
 {
 	uint64_t count;
 
 	(void)pthread_mutex_lock(&lookup->mutex);
-	enum lookup_news news = lookup->news;
+	enum lookup_event event = lookup->event;
 	ssize_t n = read(lookup->fd, &count, sizeof(count));
 	raft_assert(n == (ssize_t)sizeof(count) || errno == EAGAIN); /* EAGAIN: the thread has reported nothing new */
 	memcpy(ret_endpoint, lookup->address, sizeof(lookup->address));
-	if (news == LOOKUP_ADDRESS) {
-		memcpy(lookup->taken, lookup->address, sizeof(lookup->taken));
+	if (event == LOOKUP_ADDRESS) {
+		memcpy(lookup->in_use, lookup->address, sizeof(lookup->in_use));
 		lookup->replacement[0] = '\0';
 	}
-	lookup->news = LOOKUP_NONE;
+	lookup->event = LOOKUP_NONE;
 	(void)pthread_mutex_unlock(&lookup->mutex);
-	return news;
+	return event;
 }
 
 void lookup_set_connected(struct lookup *lookup, bool connected)
 {
 	(void)pthread_mutex_lock(&lookup->mutex);
 	lookup->connected = connected;
-	lookup->news = LOOKUP_NONE;
+	lookup->event = LOOKUP_NONE;
 	lookup->address[0] = '\0'; /* Forget the current address, so that the next lookup reports even an unchanged address. */
 	lookup->failing_since_ms = 0;
-	lookup->round_ms = ROUND_MS_MIN;
-	lookup->due_ms = clock_ms(CLOCK_MONOTONIC) + ROUND_MS_MIN;
+	lookup->attempt_ms = ATTEMPT_MS_MIN;
+	lookup->due_ms = clock_ms(CLOCK_MONOTONIC) + ATTEMPT_MS_MIN;
 	lookup->must_check |= !connected;
-	tell_replacement(lookup);
+	notify_replacement(lookup);
 	(void)pthread_cond_signal(&lookup->changed);
 	(void)pthread_mutex_unlock(&lookup->mutex);
 }

@@ -21,14 +21,14 @@ int lookup_new(const char *endpoint, struct lookup **ret) __attribute__((warn_un
 /* Frees the lookup without blocking, and returns NULL. If the resolver is still working, the thread ends when it has finished. */
 struct lookup *lookup_free(struct lookup *lookup);
 
-enum lookup_news {
+enum lookup_event {
 	LOOKUP_NONE,
 	LOOKUP_ADDRESS, /* *ret_endpoint replaces the endpoint that the socket connects to */
 	LOOKUP_UNKNOWN, /* the name has had no address for some seconds; reported once for each outage */
 };
-enum lookup_news lookup_take(struct lookup *lookup, char ret_endpoint[ENDPOINT_TEXT_SIZE]);
+enum lookup_event lookup_receive(struct lookup *lookup, char ret_endpoint[ENDPOINT_TEXT_SIZE]);
 
-/* Returns a descriptor that is readable while lookup_take has a result. */
+/* Returns a descriptor that is readable while lookup_receive has a result. */
 int lookup_fd(const struct lookup *lookup);
 
 /* Lookups pause while the socket is connected. */

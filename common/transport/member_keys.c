@@ -19,8 +19,10 @@ static int read_files(struct member_keys *keys, struct keyring **ret_ring, char 
 	return curve_load(keys->config_path, *ret_ring, own_name, true, &keys->zmq, message) == 0 ? 0 : -ENOKEY;
 }
 
-/* Returns the keyring's line with the public half of the private key in `text`. Returns NULL if there is no such line, or if the text is
- * not a key. */
+/*
+ * Returns the keyring's line with the public half of the private key in `text`. Returns NULL if there is no such line, or if the text is
+ * not a key.
+ */
 static const struct key_line *find_pair(const struct keyring *ring, const char *text, struct key *ret_private)
 {
 	struct key public_key;
@@ -40,9 +42,9 @@ static int read_texts(struct member_keys *keys, const struct member_key_source *
 	const struct key_line *cluster = find_pair(*ret_ring, texts->cluster_private, &zmq.server_private);
 	const struct key_line *own = find_pair(*ret_ring, texts->member_private, &zmq.own_private);
 	if (cluster == NULL || cluster->role != KEY_CLUSTER) {
-		config_collect(message, "cluster_private: wanted is the private key for a line 'cluster' of authorized");
+		config_collect(message, "cluster_private: expected the private key for a 'cluster' line of authorized");
 	} else if (own == NULL || own->role != KEY_MEMBER || own->member != keys->id) {
-		config_collect(message, "member_private: wanted is the private key for this member's line of authorized");
+		config_collect(message, "member_private: expected the private key for this member's line of authorized");
 	} else {
 		zmq.own_public = own->key;
 		zmq.n_cluster_keys = keyring_cluster_keys(*ret_ring, zmq.cluster_keys);
@@ -63,8 +65,10 @@ int member_keys_read(struct member_keys *keys, const struct member_key_source *s
 	return r;
 }
 
-/* Refuses the start if the private cluster key exists, but authorized_keys is missing and raft.conf does not set keyed_ports. In that
- * case authorized_keys was probably lost, and the ports would be open to everybody. */
+/*
+ * Fails if the private cluster key exists, but authorized_keys is missing and raft.conf does not set keyed_ports. In that case
+ * authorized_keys was probably lost, and the ports would accept unauthenticated connections.
+ */
 static int check_not_lost(const char *config_path, const struct config *config, char *message)
 {
 	struct key key;
@@ -74,8 +78,8 @@ static int check_not_lost(const char *config_path, const struct config *config, 
 		return 0;
 	explicit_bzero(&key, sizeof(key));
 	(void)snprintf(message, CONFIG_MESSAGE_SIZE,
-		       "this host has the cluster's private key, but beside %.1000s there is no file authorized_keys: copy it "
-		       "from another member's host; to open the ports to everybody, write keyed_ports = none into [cluster]",
+		       "this host has the cluster's private key, but there is no file authorized_keys beside %.1000s. Copy it from another "
+		       "member's host, or write keyed_ports = none into [cluster] to turn authentication off",
 		       config_path);
 	return -ENOKEY;
 }

@@ -1,6 +1,6 @@
 /*
- * The keys of one port of a member: its private keys, and the keys that it accepts. The replicator has one struct member_keys for the
- * members' port, and raftd has another for the clients' port.
+ * The keys of one port of a member: its private keys, and the credentials that it accepts. The replicator has one struct member_keys for
+ * the peer port, and raftd has another for the client port.
  */
 #ifndef RAFT_KV_COMMON_TRANSPORT_MEMBER_KEYS_H
 #define RAFT_KV_COMMON_TRANSPORT_MEMBER_KEYS_H
@@ -24,15 +24,17 @@ struct member_key_source {
 struct member_keys {
 	char *config_path; /* NULL: the keys came as texts */
 	uint64_t id;
-	struct config config; /* as at the start, because the ports never change later */
-	uint64_t generation;  /* as last passed to member_keys_follow; 0: the guard has authorized_keys */
+	struct config config; /* the configuration at startup, because the ports never change later */
+	uint64_t generation;  /* the value last passed to member_keys_follow; 0: the guard uses authorized_keys */
 	struct member_public_keys own;
 	struct key_guard *guard;
 	struct transport_keys zmq;
 };
 
-/* Loads a member's keys. `roles` has the bit 1 << enum key_role for each accepted role. *ret is NULL if no port uses keys. Returns 0 or a
- * negative errno. With -ENOKEY, `message` (CONFIG_MESSAGE_SIZE bytes) has the mistakes, one a line. */
+/*
+ * Loads a member's keys. `roles` has the bit 1 << enum key_role for each accepted role. *ret is NULL if no port uses keys. Returns 0 or a
+ * negative errno. With -ENOKEY, `message` (CONFIG_MESSAGE_SIZE bytes) has the errors, one per line.
+ */
 int member_keys_new(const struct member_key_source *source, const struct config *config, uint64_t id, unsigned roles,
 		    struct member_keys **ret, char *message) __attribute__((warn_unused_result));
 /* Accepts NULL. The caller must first close the transport that uses these keys. */

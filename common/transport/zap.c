@@ -51,7 +51,7 @@ static bool receive(void *socket, struct frame frames[N_FRAMES])
 		while ((size = zmq_msg_recv(&part, socket, 0)) < 0 && zmq_errno() == EINTR)
 			;
 		if (size < 0) {
-			/* any error other than ETERM is fatal, because nobody can connect without this authentication thread */
+			/* Any error other than ETERM is fatal, because no connection can be opened without this thread. */
 			raft_assert(zmq_errno() == ETERM);
 			return false;
 		}
@@ -66,7 +66,7 @@ static bool receive(void *socket, struct frame frames[N_FRAMES])
 }
 
 /* libzmq attaches the user id to each message of the connection. The id is the key as text, or empty without keys. */
-static void answer(void *socket, const struct frame *id, bool allowed, const char *user)
+static void send_reply(void *socket, const struct frame *id, bool allowed, const char *user)
 {
 	const struct {
 		const char *text;
@@ -101,7 +101,7 @@ static void *run(void *arg)
 			allowed = key_guard_allows(zap->guard, &key, zap_plain_address(frames[FRAME_ADDRESS].text));
 			(void)key_format(&key, user);
 		}
-		answer(zap->socket, &frames[FRAME_ID], allowed, user);
+		send_reply(zap->socket, &frames[FRAME_ID], allowed, user);
 	}
 	int r = zmq_close(zap->socket); /* zmq_ctx_term waits until this socket is closed */
 	raft_assert(r == 0);

@@ -1,21 +1,21 @@
 /*
- * Answers libzmq's question whether a connection may be opened (ZAP, ZeroMQ RFC 27), in a thread of its own.
+ * Authenticates new connections for libzmq (ZAP, ZeroMQ RFC 27), in a thread of its own.
  *
- * libzmq asks through a socket inside the process, and the connection waits for the answer. Without this thread everybody
- * who knows the server's public key could connect. Connections to endpoints without keys are let in.
+ * libzmq sends a request through a socket inside the process, and the connection waits for the reply. Without this thread anyone who knows
+ * the server's public key could connect. Connections to endpoints without keys are always admitted.
  */
 #ifndef RAFT_KV_COMMON_TRANSPORT_ZAP_H
 #define RAFT_KV_COMMON_TRANSPORT_ZAP_H
 
 #include "common/keys/guard.h"
 
-/* Every ROUTER gets this ZAP domain, even without keys, because libzmq then refuses peers that speak ZMTP 1 or 2. Such a peer makes
+/* Every ROUTER gets this ZAP domain, even without keys, because libzmq then rejects peers that speak ZMTP 1 or 2. Such a peer makes
  * libzmq 4.3.4 abort if it connects while the ROUTER is being closed. */
 #define ZAP_DOMAIN "raft-kv"
 
 struct zap;
 
-/* Starts the thread that admits or refuses connections, as `guard` decides, for all sockets of a libzmq context. Call it before any
+/* Starts the thread that admits or rejects connections, as `guard` decides, for all sockets of a libzmq context. Call it before any
  * socket is bound. Returns 0 or a negative errno. */
 int zap_start(void *zmq_context, struct key_guard *guard, struct zap **ret) __attribute__((warn_unused_result));
 /* Waits for the thread, which ends with the context. Call it after zmq_ctx_term. Accepts and returns NULL. */

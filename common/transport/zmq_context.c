@@ -1,4 +1,4 @@
-/* See zmq_context.h. README.md, "Settings", has the reason for each setting. */
+/* Creates libzmq's context and configures its sockets. README.md, "Settings", has the reason for each setting. */
 #include "common/transport/zmq_context.h"
 
 #include "common/base/assert.h"
@@ -202,7 +202,7 @@ int zmq_open_monitor(struct zmq_context *context, void *handle, int events, int 
 
 /* A ZeroMQ monitor event is a message of two parts. The first part holds the event's number (16 bits) and value (32 bits). The second
  * part holds the endpoint. */
-unsigned zmq_take_monitor_event(void *monitor, uint32_t *ret_value)
+unsigned zmq_receive_monitor_event(void *monitor, uint32_t *ret_value)
 {
 	zmq_msg_t part;
 	uint16_t event = 0;

@@ -21,7 +21,7 @@ struct zmq_context {
 	struct zap *zap;       /* authenticates connections; NULL if no endpoint uses keys */
 };
 
-/* The last error of a call that failed, as a negative errno. */
+/* Returns the error of the last libzmq call that failed, as a negative errno. */
 int zmq_error(void);
 
 int zmq_get_fd(void *handle, int *ret_fd);
@@ -51,6 +51,6 @@ void zmq_drain_parts(void *handle);
  * after a failure. */
 int zmq_open_monitor(struct zmq_context *context, void *handle, int events, int queue_events, void **ret_monitor, int *ret_fd);
 /* Returns the monitor's next ZMQ_EVENT_*, or 0. */
-unsigned zmq_take_monitor_event(void *monitor, uint32_t *ret_value);
+unsigned zmq_receive_monitor_event(void *monitor, uint32_t *ret_value);
 
 #endif

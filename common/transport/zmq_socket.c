@@ -291,7 +291,7 @@ bool zmq_socket_has_frame(struct zmq_socket *socket)
 	bool has_frame = (read_events(socket->handle) & ZMQ_POLLIN) != 0;
 
 	if (!has_frame && socket->accepted != NULL)
-		accepted_note_empty(socket->accepted);
+		accepted_record_empty(socket->accepted);
 	return has_frame;
 }
 
@@ -333,7 +333,7 @@ static bool note_frame(struct zmq_socket *socket, const struct zmq_identity *fro
 	if (text == NULL)
 		text = "nobody was asked";
 	socket->sender_key_text = text[0] != '\0' ? text : NULL;
-	return accepted_note_frame(socket->accepted, zmq_identity_number(from), zmq_msg_get(&socket->received, ZMQ_SRCFD),
+	return accepted_record_frame(socket->accepted, zmq_identity_number(from), zmq_msg_get(&socket->received, ZMQ_SRCFD),
 				   zmq_msg_size(&socket->received), socket->sender_key_text != NULL);
 }
 
@@ -347,7 +347,7 @@ int zmq_socket_receive(struct zmq_socket *socket, struct zmq_identity *ret_from,
 		drop_received(socket);
 		int r = zmq_receive_part(socket->handle, &socket->received);
 		if (r == 0 && router)
-			accepted_note_empty(socket->accepted);
+			accepted_record_empty(socket->accepted);
 		if (r != 1)
 			return r;
 		socket->has_received = true;
@@ -431,7 +431,7 @@ int zmq_socket_send_message(struct zmq_socket *socket, const struct zmq_identity
 static enum zmq_socket_link follow_lookup(struct zmq_socket *socket)
 {
 	char endpoint[ENDPOINT_TEXT_SIZE];
-	enum lookup_news news = lookup_take(socket->lookup, endpoint);
+	enum lookup_event news = lookup_receive(socket->lookup, endpoint);
 
 	if (news == LOOKUP_ADDRESS)
 		memcpy(socket->next_endpoint, endpoint, strlen(endpoint) + 1);
@@ -473,7 +473,7 @@ static enum zmq_socket_link follow_monitor(struct zmq_socket *socket)
 	unsigned event;
 	uint32_t value = 0;
 
-	while ((event = zmq_take_monitor_event(socket->monitor, &value)) != 0) {
+	while ((event = zmq_receive_monitor_event(socket->monitor, &value)) != 0) {
 		if (event == ZMQ_EVENT_CONNECTED) {
 			socket->connected = true;
 			/* libzmq reports the handshake's end in time, unless this file has just cancelled the connection. */

@@ -317,7 +317,7 @@ static bool take_report(struct zmq_transport *transport, struct transport_event 
 {
 	struct accepted_report *report = &transport->report;
 
-	if (!accepted_take_report(zmq_socket_accepted(transport->router), report)) {
+	if (!accepted_receive_report(zmq_socket_accepted(transport->router), report)) {
 		transport->ready &= ~BIT(SOURCE_REPORTS);
 		return false;
 	}
@@ -619,5 +619,5 @@ void transport_close_if_stalled(struct transport *base, uint64_t connection, uin
 
 uint64_t transport_count_refused(struct transport *base)
 {
-	return accepted_count_refused(zmq_socket_accepted(from_base(base)->router));
+	return accepted_count_rejected(zmq_socket_accepted(from_base(base)->router));
 }

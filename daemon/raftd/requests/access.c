@@ -51,7 +51,7 @@ static int wait_for_name(const char *endpoint)
 	struct pollfd found = {.fd = lookup_fd(lookup), .events = POLLIN};
 	char address[ENDPOINT_TEXT_SIZE];
 	(void)poll(&found, 1, LOOKUP_MS); /* if a signal interrupts the wait, raftd tries to start again later */
-	enum lookup_news news = lookup_take(lookup, address);
+	enum lookup_event news = lookup_receive(lookup, address);
 	lookup_free(lookup);
 	return news == LOOKUP_ADDRESS ? 0 : -EAGAIN;
 }

@@ -1,5 +1,5 @@
 /*
- * Tests ZeroMQ sockets with CURVE keys: which clients are admitted, why others are refused, and the sender's key on each message.
+ * Tests ZeroMQ sockets with CURVE keys: which clients are admitted, why others are rejected, and the sender's key on each message.
  */
 #include "common/keys/guard.h"
 #include "common/transport/curve.h"
@@ -110,7 +110,7 @@ static const struct key *take_key(struct zmq_socket *router, const char *text)
 	return zmq_socket_sender_key(router);
 }
 
-/* Waits until the connection is up, ignoring refusals. */
+/* Waits until the connection is up, ignoring rejections. */
 static void wait_up(struct zmq_socket *dealer)
 {
 	enum zmq_socket_link event;
