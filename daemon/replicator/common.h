@@ -317,8 +317,8 @@ struct replica_taking {
 	uint64_t next_us;     /* when the next chunk may be produced */
 	bool finishing;	      /* the storage has all bytes, and is making them durable */
 	uint64_t retry_us;
-	bool no_room; /* the last snapshot failed for lack of space, and that was logged */
-	bool wanted;  /* a snapshot is due, whatever the size of the log */
+	bool no_space; /* the last snapshot failed for lack of space, and that was logged */
+	bool wanted;   /* a snapshot is due, whatever the size of the log */
 	uint64_t begun_index;
 	uint64_t known_index; /* this process has written or loaded the snapshot of this entry, so it is intact */
 };
@@ -346,7 +346,7 @@ struct replica_restoring {
 	uint64_t time_ms; /* the time of the snapshot's last entry */
 	struct snapshot_runs runs;
 	struct raft_config config;	   /* config.keys points into the reader */
-	struct replica_receiving received; /* the transfer that brought the file; at the start only the index is set */
+	struct replica_receiving received; /* the transfer that brought the file; at startup only the index is set */
 };
 
 struct replica_installing {

@@ -227,7 +227,7 @@ void replicator_get_metrics(const struct replicator *replica, struct replicator_
 	metrics.reads_waiting = replica->requests.reads.count;
 	metrics.write_age_us = storage_oldest_write_age_us(replica->storage);
 	metrics.n_peers = core.n_peers;
-	metrics.snapshot_no_room = replica->taking.no_room;
+	metrics.snapshot_no_room = replica->taking.no_space;
 	metrics.election_timeout_us = core.election_timeout_min_us;
 	metrics.slow_disk = replica_is_slow(replica, REPLICA_SLOW_DISK);
 	metrics.slow_cpu = replica_is_slow(replica, REPLICA_SLOW_CPU);

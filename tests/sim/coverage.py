@@ -122,7 +122,7 @@ REASONS += [
     (NEVER_BROKEN, "daemon/replicator/inbound.c", "on_raft_message|dispatch|on_connection_event", "return;"),
     (SELDOM, "daemon/replicator/entries/step.c", "replica_step", "return result;"),  # the disk fails between two writes
     (SELDOM, "daemon/replicator/", "replica_check_durable|replica_release_reads|replica_receive", "once there is room|read.failed = true|return replica->failed"),
-    (SELDOM, "daemon/replicator/entries/hand_over.c", "replica_tick", "tick_held_us"),  # a full disk when an election is due
+    (SELDOM, "daemon/replicator/entries/leadership_transfer.c", "replica_tick", "tick_held_us"),  # a full disk when an election is due
     (SELDOM, "daemon/replicator/members/founding.c", "bootstrap|replicator_bootstrap", r"DISK_FULL|return bootstrap"),  # told before it is founded
     (SELDOM, "daemon/replicator/entries/requests.c", "replica_request", "DISK_FULL"),
     (SELDOM, "daemon/replicator/snapshots/install.c", "request_chunks|is_on_disk|replica_on_snapshot_offer", "requested = wanted|newest.term|install"),

@@ -84,7 +84,7 @@ void replica_on_read_reply(struct replicator *replica, const struct replica_fram
 void replica_reply_to_read(struct replicator *replica, const struct pending_read *read);
 void replica_notify_submitters(struct replicator *replica);
 
-/* hand_over.c ----------------------------------------------------------------------------------------- */
+/* leadership_transfer.c ------------------------------------------------------------------------------- */
 
 uint64_t replica_lost_clients(const struct replicator *replica);
 void replica_tick_reachability(struct replicator *replica);

@@ -1,5 +1,5 @@
 /*
- * Receives snapshots from a leader and loads them. Also loads the local snapshot at the start.
+ * Receives snapshots from a leader and loads them. Also loads the local snapshot at startup.
  *
  * The storage verifies a received file and makes it durable. Then the state machine loads it, and only then does the core drop the log. The
  * machine comes first because an intact file may still hold a wrong state, and a dropped log cannot be recovered.

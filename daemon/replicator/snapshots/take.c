@@ -146,7 +146,7 @@ static void taking_begin(struct replicator *replica)
 	taking->filled = taking->taken = 0;
 	taking->next_us = replica->now_us;
 	taking->wanted = false;
-	replica_log_about(replica, ABOUT_ENTRY(begin.index), taking->no_room ? LOG_DEBUG : LOG_INFO, "snapshot",
+	replica_log_about(replica, ABOUT_ENTRY(begin.index), taking->no_space ? LOG_DEBUG : LOG_INFO, "snapshot",
 			  "writing a snapshot of the state after entry %ju", begin.index);
 }
 
@@ -161,7 +161,7 @@ uint64_t replica_taking_deadline_us(const struct replicator *replica)
 	if (needs_chunk(taking))
 		return taking->next_us;
 	/* A cluster of one member may have no other event that triggers the retry on a full disk. */
-	return taking->no_room && taking->retry_us > replica->now_us ? taking->retry_us : UINT64_MAX;
+	return taking->no_space && taking->retry_us > replica->now_us ? taking->retry_us : UINT64_MAX;
 }
 
 static bool produce_chunk(struct replicator *replica)
@@ -245,11 +245,11 @@ static void on_aborted(struct replicator *replica, const struct storage_snapshot
 	if (progress->result != STORAGE_E_FULL)
 		return; /* the snapshot was aborted because the leader sent a newer one, so no retry is needed */
 	replica->taking.retry_us = replica->now_us + REPLICA_RETRY_US;
-	if (!replica->taking.no_room)
+	if (!replica->taking.no_space)
 		replica_log_lasting(replica, ABOUT_NOTHING, LOG_WARNING, "snapshot-no-room",
 				    "the disk has no space for a snapshot; retrying every second. Free some space");
 	/* `wanted` forces a retry, because the log may be too small to make a snapshot due. */
-	replica->taking.no_room = replica->taking.wanted = true;
+	replica->taking.no_space = replica->taking.wanted = true;
 }
 
 static void check_finished(struct replicator *replica, const struct storage_snapshot_progress *progress)
@@ -264,7 +264,7 @@ static void check_finished(struct replicator *replica, const struct storage_snap
 	}
 	replica->counted.snapshots++;
 	replica->taking.known_index = replica->taking.begun_index;
-	replica->taking.no_room = false;
+	replica->taking.no_space = false;
 	/* The next snapshot may begin as soon as the log is large enough. */
 	replica->taking.retry_us = replica->now_us;
 	replica_log_about(replica, ABOUT_ENTRY(newest.index), LOG_INFO, "snapshot-durable", "wrote the snapshot of entry %ju, %ju bytes",

@@ -52,7 +52,7 @@ def test_unfinished_handshakes_are_few(env):
         for endpoint in cluster.endpoints[1]:
             for _ in range(COUNT):
                 send_what_fits(stack.enter_context(zmtp.connect(endpoint)), zmtp.GREETING[:20])
-        wait_for(lambda: "too many connections wait" in member.log_since_start(), 10, "the journal to say it")
+        wait_for(lambda: "are waiting for their handshake" in member.log_since_start(), 10, "the journal to say it")
         wait_for(lambda: count_descriptors(member.pid) - before <= 2 * STRANGERS_MAX + 8, 10, "the member to close old connections")
         growth = process_field(member.pid, "VmHWM") - rss
         assert growth < 64 * MIB, f"{growth} bytes"

@@ -130,7 +130,7 @@ static void test_without_the_key_the_file_of_keys_decides(void **state)
 	assert_false(is_keyed(fixture, "tcp://host:7401"));
 }
 
-static void test_what_is_no_list_of_ports_is_refused(void **state)
+static void test_an_invalid_list_of_ports_is_rejected(void **state)
 {
 	struct fixture *fixture = *state;
 	static const char *const wrong[] = {"0",	   "65536", "7411,7511",      "7411 all", "7415-7411", "7411-", "-7411",
@@ -197,9 +197,9 @@ static void test_a_reload_notices_a_new_file_of_keys(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		CASE(test_only_the_listed_ports_use_keys),	CASE(test_all_and_none_are_words),
-		CASE(test_a_socket_file_never_uses_keys),	CASE(test_without_the_key_the_file_of_keys_decides),
-		CASE(test_what_is_no_list_of_ports_is_refused), CASE(test_a_member_may_have_second_endpoints),
+		CASE(test_only_the_listed_ports_use_keys),	 CASE(test_all_and_none_are_words),
+		CASE(test_a_socket_file_never_uses_keys),	 CASE(test_without_the_key_the_file_of_keys_decides),
+		CASE(test_an_invalid_list_of_ports_is_rejected), CASE(test_a_member_may_have_second_endpoints),
 		CASE(test_a_reload_notices_a_new_file_of_keys),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -75,7 +75,7 @@ static void test_all_keys_have_to_be_asked_for(void **state)
 	expect_mistake(*state, "[socket all]\nprefix = all/*\n", ":7: [socket all] prefix: 'all/*': a prefix must not end in '*'");
 }
 
-static void test_mistakes_are_named(void **state)
+static void test_errors_are_reported(void **state)
 {
 	char text[600];
 
@@ -117,7 +117,7 @@ static void test_at_most_64_sockets(void **state)
 
 #define NAMES_SIZE 256u
 
-static void note_name(void *arg, const char *name)
+static void record_name(void *arg, const char *name)
 {
 	char *names = arg;
 	size_t size = strlen(names);
@@ -134,7 +134,7 @@ static void test_differences_are_named(void **state)
 	assert_int_equal(read_text(file, "[socket a]\nprefix = a\n[socket b]\nprefix = b\n"), 0);
 	*before = file->config;
 	assert_int_equal(read_text(file, "[socket c]\nprefix = c\n[socket b]\nprefix = *\naccess = read\n"), 0);
-	config_compare(before, &file->config, note_name, names);
+	config_compare(before, &file->config, record_name, names);
 	assert_string_equal(names, "[socket a];[socket b] prefix;[socket b] access;[socket c];");
 	free(before);
 }
@@ -147,7 +147,7 @@ int main(void)
 		CASE(test_a_socket_has_defaults_that_follow_from_its_name),
 		CASE(test_every_setting_is_read),
 		CASE(test_all_keys_have_to_be_asked_for),
-		CASE(test_mistakes_are_named),
+		CASE(test_errors_are_reported),
 		CASE(test_no_two_sockets_have_one_path),
 		CASE(test_at_most_64_sockets),
 		CASE(test_differences_are_named),

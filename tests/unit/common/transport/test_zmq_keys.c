@@ -172,7 +172,7 @@ static void test_the_frame_limit_excludes_the_overhead_of_encryption(void **stat
 	server_close(&server);
 }
 
-static void test_an_unknown_key_is_refused_until_it_is_added(void **state)
+static void test_an_unknown_key_is_rejected_until_it_is_added(void **state)
 {
 	(void)state;
 	struct server server;
@@ -198,7 +198,7 @@ static void test_an_unknown_key_is_refused_until_it_is_added(void **state)
 	server_close(&server);
 }
 
-static void test_a_key_of_another_role_is_refused(void **state)
+static void test_a_key_of_another_role_is_rejected(void **state)
 {
 	(void)state;
 	struct server server;
@@ -329,7 +329,7 @@ static void test_one_socket_serves_ports_with_and_without_keys(void **state)
 	server_close(&server);
 }
 
-/* A client without keys can put any User-Id into its handshake. The server must not take that for a proven key. */
+/* A client without keys can put any User-Id into its handshake. The server must not mistake that for a proven key. */
 static void test_a_plain_connection_cannot_claim_a_key(void **state)
 {
 	(void)state;
@@ -376,7 +376,7 @@ static void test_a_client_finds_the_cluster_key_that_fits(void **state)
 	}
 }
 
-static void test_a_wrong_cluster_key_is_told(void **state)
+static void test_a_wrong_cluster_key_is_reported(void **state)
 {
 	(void)state;
 	struct server server;
@@ -476,15 +476,15 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_message_comes_with_the_key_of_its_sender),
 		cmocka_unit_test(test_the_frame_limit_excludes_the_overhead_of_encryption),
-		cmocka_unit_test(test_an_unknown_key_is_refused_until_it_is_added),
-		cmocka_unit_test(test_a_key_of_another_role_is_refused),
+		cmocka_unit_test(test_an_unknown_key_is_rejected_until_it_is_added),
+		cmocka_unit_test(test_a_key_of_another_role_is_rejected),
 		cmocka_unit_test(test_a_removed_key_loses_its_connection),
 		cmocka_unit_test(test_delivered_frames_with_keys_are_not_held),
 		cmocka_unit_test(test_both_ends_use_keys_or_neither),
 		cmocka_unit_test(test_one_socket_serves_ports_with_and_without_keys),
 		cmocka_unit_test(test_a_plain_connection_cannot_claim_a_key),
 		cmocka_unit_test(test_a_client_finds_the_cluster_key_that_fits),
-		cmocka_unit_test(test_a_wrong_cluster_key_is_told),
+		cmocka_unit_test(test_a_wrong_cluster_key_is_reported),
 		cmocka_unit_test(test_new_keys_are_used_after_a_failed_handshake),
 		cmocka_unit_test(test_without_keys_a_port_with_keys_is_an_error),
 		cmocka_unit_test(test_a_server_may_stop_among_handshakes),

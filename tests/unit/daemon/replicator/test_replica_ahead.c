@@ -77,7 +77,7 @@ static void log_is_applied_instead(void **state)
 
 /* The state machine rejects a snapshot that is still being received. The member logs the rejection when it tries to install the
  * snapshot, and keeps its data directory. */
-static void refused_state_is_reported_once_it_is_there(void **state)
+static void rejected_state_is_reported_once_it_has_arrived(void **state)
 {
 	struct replica_cluster *cluster = one_is_empty();
 	struct node *node = cluster_node(cluster, 3);
@@ -94,7 +94,7 @@ static void refused_state_is_reported_once_it_is_there(void **state)
 }
 
 /* The member is cut off during the transfer. Meanwhile the leader replaces its snapshot with a newer snapshot. */
-static void newer_snapshot_takes_its_place(void **state)
+static void newer_snapshot_replaces_the_transfer(void **state)
 {
 	struct replica_cluster *cluster = one_is_empty();
 	(void)state;
@@ -112,8 +112,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(state_is_loaded_once),
 		cmocka_unit_test(log_is_applied_instead),
-		cmocka_unit_test(refused_state_is_reported_once_it_is_there),
-		cmocka_unit_test(newer_snapshot_takes_its_place),
+		cmocka_unit_test(rejected_state_is_reported_once_it_has_arrived),
+		cmocka_unit_test(newer_snapshot_replaces_the_transfer),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

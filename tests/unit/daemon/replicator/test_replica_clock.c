@@ -95,7 +95,7 @@ static void after_a_restart_of_all_the_wall_clock_counts_if_it_is_later(void **s
 
 /* At feature level 2, a clock that is wrong only briefly moves the cluster's time forward permanently. Raising the level to 3 resets the
  * time. */
-static void level_3_sets_the_clock_anew(void **state)
+static void level_3_resets_the_clock(void **state)
 {
 	(void)state;
 	struct replica_cluster *cluster = start_at(2);
@@ -146,7 +146,7 @@ static void kill_all(struct replica_cluster *cluster)
 		cluster_kill(cluster, id);
 }
 
-static void the_founder_does_not_decide(void **state)
+static void the_bootstrap_member_does_not_decide(void **state)
 {
 	(void)state;
 	for (int k = 0; k < 2; k++) {
@@ -370,8 +370,8 @@ int main(void)
 		cmocka_unit_test(wall_clock_of_a_leader_does_not_count),
 		cmocka_unit_test(an_old_append_does_not_set_the_clock_back),
 		cmocka_unit_test(after_a_restart_of_all_the_wall_clock_counts_if_it_is_later),
-		cmocka_unit_test(level_3_sets_the_clock_anew),
-		cmocka_unit_test(the_founder_does_not_decide),
+		cmocka_unit_test(level_3_resets_the_clock),
+		cmocka_unit_test(the_bootstrap_member_does_not_decide),
 		cmocka_unit_test(after_a_restart_of_all_a_majority_decides),
 		cmocka_unit_test(two_wrong_clocks_of_the_three_that_run_are_no_majority_of_five),
 		cmocka_unit_test(a_leader_without_the_time_takes_no_commands),

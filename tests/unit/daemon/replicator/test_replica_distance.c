@@ -50,7 +50,7 @@ static void near_members_are_not_named(void **state)
 }
 
 /* Members without a leader report late votes. With longer timeouts they elect a leader. */
-static void without_a_leader_late_votes_tell_why(void **state)
+static void late_votes_explain_a_missing_leader(void **state)
 {
 	(void)state;
 	struct replica_cluster *cluster = led_from_afar(175);
@@ -79,7 +79,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(leader_names_far_members_once),
 		cmocka_unit_test(near_members_are_not_named),
-		cmocka_unit_test(without_a_leader_late_votes_tell_why),
+		cmocka_unit_test(late_votes_explain_a_missing_leader),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

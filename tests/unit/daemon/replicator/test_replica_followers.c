@@ -1,6 +1,4 @@
-/*
- * Tests the leader's warnings about its followers, and how a follower notices that its answers get lost.
- */
+/* Tests the leader's warnings about its followers, and how a follower notices that its replies get lost. */
 #include "tests/unit/daemon/replicator/replica_cluster.h"
 
 static unsigned count(struct replica_cluster *cluster, unsigned id, const char *text)
@@ -27,7 +25,7 @@ static uint64_t failed_checks(struct replica_cluster *cluster, unsigned id)
 	return replicator_failed_checks(cluster_node(cluster, id)->replica);
 }
 
-static void lost_answers_are_noticed_on_both_sides(void **state)
+static void lost_replies_are_noticed_on_both_sides(void **state)
 {
 	(void)state;
 	struct replica_cluster *cluster = cluster_led_by_first(3);
@@ -73,7 +71,7 @@ static void the_next_leader_warns_again_until_the_member_is_removed(void **state
 	cluster_free(cluster);
 }
 
-static void a_follower_that_answers_and_confirms_nothing_is_behind(void **state)
+static void a_follower_that_replies_but_acknowledges_nothing_is_behind(void **state)
 {
 	(void)state;
 	struct replica_cluster *cluster = cluster_led_by_first(3);
@@ -114,7 +112,7 @@ static void the_leader_warns_if_no_follower_gets_large_frames(void **state)
 	cluster_free(cluster);
 }
 
-static void restarts_pauses_and_steady_writes_warn_nobody(void **state)
+static void restarts_pauses_and_steady_writes_cause_no_warning(void **state)
 {
 	(void)state;
 	struct replica_cluster *cluster = cluster_led_by_first(3);
@@ -173,11 +171,11 @@ static void members_write_their_snapshots_at_different_times(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(lost_answers_are_noticed_on_both_sides),
+		cmocka_unit_test(lost_replies_are_noticed_on_both_sides),
 		cmocka_unit_test(the_next_leader_warns_again_until_the_member_is_removed),
-		cmocka_unit_test(a_follower_that_answers_and_confirms_nothing_is_behind),
+		cmocka_unit_test(a_follower_that_replies_but_acknowledges_nothing_is_behind),
 		cmocka_unit_test(the_leader_warns_if_no_follower_gets_large_frames),
-		cmocka_unit_test(restarts_pauses_and_steady_writes_warn_nobody),
+		cmocka_unit_test(restarts_pauses_and_steady_writes_cause_no_warning),
 		cmocka_unit_test(a_healthy_voter_needs_no_snapshot_although_the_log_is_short),
 		cmocka_unit_test(members_write_their_snapshots_at_different_times),
 	};

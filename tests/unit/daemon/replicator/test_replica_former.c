@@ -1,4 +1,4 @@
-/* Tests members that return with their data from before `raftctl recover` and form a majority of the old cluster. */
+/* Tests members that return with their data from before `raftctl recover` and form a quorum of the old cluster. */
 #include "tests/unit/daemon/replicator/replica_cluster.h"
 
 #include "daemon/raft/snapshot_meta.h"
@@ -8,7 +8,7 @@
 
 #define RECOVERED_INCARNATION 0xecu
 
-static unsigned old_level; /* of the cluster before the recovery; 0: the newest */
+static unsigned old_level; /* the feature level of the cluster before the recovery; 0: the newest */
 
 static void run_disk(struct memory_disk *disk, struct storage *storage)
 {
@@ -94,7 +94,7 @@ static struct replica_cluster *recovered_while_others_were_away(void)
 	return cluster;
 }
 
-static void expect_former(struct replica_cluster *cluster, unsigned id)
+static void expect_fenced(struct replica_cluster *cluster, unsigned id)
 {
 	struct replicator *replica = cluster_node(cluster, id)->replica;
 	assert_true(cluster_status(cluster, id).former);
@@ -104,8 +104,8 @@ static void expect_former(struct replica_cluster *cluster, unsigned id)
 	assert_int_equal(replicator_read(replica, 1), REPLICATOR_E_NOT_LEADER);
 }
 
-/* The recovered cluster keeps accepting writes although the old majority is reachable again. */
-static void recovered_cluster_serves_beside_the_majority(void **state)
+/* The recovered cluster keeps accepting writes although the old quorum is reachable again. */
+static void recovered_cluster_serves_beside_the_old_quorum(void **state)
 {
 	struct replica_cluster *cluster = recovered_while_others_were_away();
 	(void)state;
@@ -121,8 +121,8 @@ static void recovered_cluster_serves_beside_the_majority(void **state)
 	if (old_level == 0) /* Members without an identity are fenced before the signs of their cluster are certain. */
 		assert_true(cluster_journal_has(cluster, 1, "4 former-data ignored member "));
 	assert_false(cluster_status(cluster, 1).former);
-	expect_former(cluster, 2);
-	expect_former(cluster, 3);
+	expect_fenced(cluster, 2);
+	expect_fenced(cluster, 3);
 	cluster_free(cluster);
 }
 
@@ -137,14 +137,14 @@ static void former_members_that_no_file_names(void **state)
 	cluster_run_ms(cluster, 1000);
 	cluster_node(cluster, 1)->cut = false;
 	cluster_run_ms(cluster, 30000);
-	expect_former(cluster, 2);
-	expect_former(cluster, 3);
+	expect_fenced(cluster, 2);
+	expect_fenced(cluster, 3);
 	assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
 	cluster_free(cluster);
 }
 
 /* A copy of a directory can be recovered anywhere, for example as a test. So a member at another address raises an alarm, and no more. */
-static void recovery_at_another_address_fences_nobody(void **state)
+static void recovery_at_another_address_fences_no_member(void **state)
 {
 	struct replica_cluster *cluster = recovered_while_others_were_away();
 	(void)state;
@@ -161,7 +161,7 @@ static void recovery_at_another_address_fences_nobody(void **state)
 }
 
 /* The reply names the right directory, but its sender has not seen the nonce that went to that member's address. */
-static void reply_without_the_nonce_fences_nobody(void **state)
+static void reply_without_the_nonce_fences_no_member(void **state)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);
 	(void)state;
@@ -188,8 +188,8 @@ static void fence_outlasts_a_restart(void **state)
 	for (unsigned id = 2; id <= 3; id++)
 		assert_int_equal(cluster_start(cluster, id), 0);
 	cluster_run_ms(cluster, 90000);
-	expect_former(cluster, 2);
-	expect_former(cluster, 3);
+	expect_fenced(cluster, 2);
+	expect_fenced(cluster, 3);
 	assert_int_equal(cluster_leader(cluster), 0);
 	cluster_free(cluster);
 }
@@ -204,7 +204,7 @@ static void former_member_that_comes_back_alone(void **state)
 	cluster_node(cluster, 1)->cut = false;
 	assert_int_equal(cluster_start(cluster, 3), 0);
 	cluster_run_ms(cluster, 12000);
-	expect_former(cluster, 3);
+	expect_fenced(cluster, 3);
 	assert_int_equal(cluster_propose(cluster, 1, 1, 10), 0);
 	cluster_free(cluster);
 }
@@ -238,7 +238,7 @@ static void former_member_that_is_added_with_its_data(void **state)
 	cluster_run_ms(cluster, 5000);
 	cluster_change(cluster, 1, REPLICATOR_ADD, 2);
 	cluster_run_ms(cluster, 30000);
-	expect_former(cluster, 2);
+	expect_fenced(cluster, 2);
 	cluster_start_empty(cluster, 2);
 	cluster_run_ms(cluster, 5000);
 	assert_int_equal(cluster_status(cluster, 1).n_voters, 2);
@@ -247,7 +247,7 @@ static void former_member_that_is_added_with_its_data(void **state)
 }
 
 /* A single member's claim that the cluster was recovered must not stop a healthy member. */
-static void one_claim_makes_no_former_member(void **state)
+static void one_claim_fences_no_member(void **state)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);
 	struct wire_message claim = {.type = WIRE_NOT_A_MEMBER,
@@ -299,8 +299,10 @@ static void rejection_of_a_former_member_does_not_remove_its_replacement(void **
 	cluster_free(cluster);
 }
 
-/* A backup is restored as member `stray` on a host that no file of the running cluster names. Its frames have the generation of a
- * restore by release 0.5, or no identity. No member may answer there, and the cluster serves all the time. */
+/*
+ * A backup is restored as member `stray` on a host that no file of the running cluster lists. Its frames have the generation of a restore
+ * by release 0.5, or no identity. No member may reply to it, and the cluster keeps serving.
+ */
 static void restore_elsewhere(unsigned stray, uint64_t identity)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);
@@ -332,7 +334,7 @@ static void restore_elsewhere(unsigned stray, uint64_t identity)
 	cluster_free(cluster);
 }
 
-static void member_that_was_restored_elsewhere_gets_no_answer(void **state)
+static void member_that_was_restored_elsewhere_gets_no_reply(void **state)
 {
 	(void)state;
 	for (unsigned stray = 1; stray <= 2; stray++) {
@@ -344,17 +346,17 @@ static void member_that_was_restored_elsewhere_gets_no_answer(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(recovered_cluster_serves_beside_the_majority),
+		cmocka_unit_test(recovered_cluster_serves_beside_the_old_quorum),
 		cmocka_unit_test(former_members_that_no_file_names),
-		cmocka_unit_test(recovery_at_another_address_fences_nobody),
-		cmocka_unit_test(reply_without_the_nonce_fences_nobody),
+		cmocka_unit_test(recovery_at_another_address_fences_no_member),
+		cmocka_unit_test(reply_without_the_nonce_fences_no_member),
 		cmocka_unit_test(fence_outlasts_a_restart),
 		cmocka_unit_test(former_member_that_comes_back_alone),
 		cmocka_unit_test(former_members_join_with_empty_directories),
 		cmocka_unit_test(former_member_that_is_added_with_its_data),
-		cmocka_unit_test(one_claim_makes_no_former_member),
+		cmocka_unit_test(one_claim_fences_no_member),
 		cmocka_unit_test(rejection_of_a_former_member_does_not_remove_its_replacement),
-		cmocka_unit_test(member_that_was_restored_elsewhere_gets_no_answer),
+		cmocka_unit_test(member_that_was_restored_elsewhere_gets_no_reply),
 	};
 	int n_failed = cmocka_run_group_tests_name("both clusters have an identity", tests, NULL, NULL);
 	old_level = RAFT_LEVEL_IDENTITY - 1;

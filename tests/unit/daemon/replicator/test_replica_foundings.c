@@ -1,7 +1,7 @@
 /* Tests a cluster that was bootstrapped more than once, for example by restoring a backup on each member. */
 #include "tests/unit/daemon/replicator/replica_cluster.h"
 
-static void found_apart(struct replica_cluster *cluster, unsigned id, unsigned n_writes)
+static void bootstrap_separately(struct replica_cluster *cluster, unsigned id, unsigned n_writes)
 {
 	cluster_node(cluster, id)->cut = true;
 	assert_int_equal(cluster_start(cluster, id), 0);
@@ -17,7 +17,7 @@ static void connect_all(struct replica_cluster *cluster)
 		cluster_node(cluster, id)->cut = false;
 }
 
-/* Asserts that all members reject reads and writes, because no majority of them stems from the same bootstrap. */
+/* Asserts that all members reject reads and writes, because no quorum of them stems from the same bootstrap. */
 static void expect_all_yield(struct replica_cluster *cluster)
 {
 	for (unsigned id = 1; id <= cluster->n; id++) {
@@ -38,7 +38,7 @@ static void restored_on_every_member(void **state)
 	struct replica_cluster *cluster = cluster_new(3);
 	(void)state;
 	for (unsigned id = 1; id <= 3; id++)
-		found_apart(cluster, id, id);
+		bootstrap_separately(cluster, id, id);
 	connect_all(cluster);
 	cluster_run_ms(cluster, 5000);
 	expect_all_yield(cluster);
@@ -60,14 +60,14 @@ static void restored_on_every_member(void **state)
 }
 
 /* Member 3 is wiped and bootstrapped separately. The other two members must keep working, and must report member 3's bootstrap. */
-static void founded_again_on_one_member(void **state)
+static void bootstrapped_again_on_one_member(void **state)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);
 	(void)state;
 	cluster_kill(cluster, 3);
 	memory_disk_free(cluster_node(cluster, 3)->disk);
 	cluster_node(cluster, 3)->disk = memory_disk_new();
-	found_apart(cluster, 3, 5);
+	bootstrap_separately(cluster, 3, 5);
 	connect_all(cluster);
 	for (unsigned k = 0; k < 20; k++) {
 		cluster_run_ms(cluster, 500);
@@ -96,7 +96,7 @@ static void complete_cluster_never_yields(void **state)
 	}
 	memory_disk_free(cluster_node(cluster, 3)->disk);
 	cluster_node(cluster, 3)->disk = memory_disk_new();
-	found_apart(cluster, 3, 5);
+	bootstrap_separately(cluster, 3, 5);
 	connect_all(cluster);
 	cluster_run_ms(cluster, 20000);
 	assert_int_equal(cluster_status(cluster, 1).other_founding, 3);
@@ -113,7 +113,7 @@ static void recovered_on_two_members(void **state)
 	for (unsigned id = 1; id <= 2; id++) {
 		cluster_node(cluster, id)->file = 1u << id;
 		cluster_node(cluster, id)->level_limit = RAFT_LEVEL_IDENTITY; /* At this level only the present file counts. */
-		found_apart(cluster, id, id);
+		bootstrap_separately(cluster, id, id);
 		cluster_kill(cluster, id);
 		cluster_node(cluster, id)->file = 0;
 		assert_int_equal(cluster_start(cluster, id), 0);
@@ -125,7 +125,7 @@ static void recovered_on_two_members(void **state)
 }
 
 /* A single append that contradicts the leader is not taken as proof of a second bootstrap. */
-static void one_contradiction_is_no_founding(void **state)
+static void one_contradiction_is_no_split_brain(void **state)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);
 	(void)state;
@@ -188,9 +188,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(restored_on_every_member),
-		cmocka_unit_test(founded_again_on_one_member),
+		cmocka_unit_test(bootstrapped_again_on_one_member),
 		cmocka_unit_test(recovered_on_two_members),
-		cmocka_unit_test(one_contradiction_is_no_founding),
+		cmocka_unit_test(one_contradiction_is_no_split_brain),
 		cmocka_unit_test(contradictions_count_only_without_an_identity),
 		cmocka_unit_test(another_identity_changes_no_term),
 	};

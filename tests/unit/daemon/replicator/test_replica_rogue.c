@@ -292,7 +292,7 @@ static void run(uint64_t seed)
 	n_well += well;
 }
 
-static void test_a_member_in_wrong_hands_crashes_nobody(void **state)
+static void test_a_rogue_member_crashes_no_other(void **state)
 {
 	(void)state;
 	for (uint64_t seed = seed_first; seed < seed_first + seed_count; seed++)
@@ -303,7 +303,7 @@ static void test_a_member_in_wrong_hands_crashes_nobody(void **state)
 
 int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_member_in_wrong_hands_crashes_nobody)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_rogue_member_crashes_no_other)};
 	if (argc > 1)
 		seed_first = strtoull(argv[1], NULL, 10), seed_count = 1;
 	if (argc > 2)

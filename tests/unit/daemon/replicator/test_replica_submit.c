@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <stdio.h>
 
-static struct replica_cluster *founded(void)
+static struct replica_cluster *bootstrapped(void)
 {
 	struct replica_cluster *cluster = cluster_led_by_first(3);
 	cluster_run_ms(cluster, 2000);
@@ -67,7 +67,7 @@ static void a_follower_does_not_wait_for_a_heartbeat(void **state)
  * heartbeat. */
 static void a_read_outside_the_quorum_does_not_wait_for_a_heartbeat(void **state)
 {
-	struct replica_cluster *cluster = founded();
+	struct replica_cluster *cluster = bootstrapped();
 	(void)state;
 	for (unsigned id = 2; id <= 3; id++) {
 		struct node *node = cluster_node(cluster, id);
@@ -87,7 +87,7 @@ static void a_command_outlives_its_leader_once(void **state)
 {
 	(void)state;
 	for (unsigned ms = 0; ms < 6; ms++) {
-		struct replica_cluster *cluster = founded();
+		struct replica_cluster *cluster = bootstrapped();
 		uint64_t ticket = submit(cluster, 2);
 		cluster_run_ms(cluster, ms);
 		cluster_kill(cluster, 1);
@@ -101,7 +101,7 @@ static void a_command_outlives_its_leader_once(void **state)
 
 static void only_a_command_that_has_left_is_unknown(void **state)
 {
-	struct replica_cluster *cluster = founded();
+	struct replica_cluster *cluster = bootstrapped();
 	struct node *node = cluster_node(cluster, 2);
 	(void)state;
 	node->cut = true;
@@ -125,7 +125,7 @@ static void only_a_command_that_has_left_is_unknown(void **state)
 /* A command is submitted right after a restart, while the member still needs a snapshot. */
 static void a_member_that_is_behind_sends_nothing_yet(void **state)
 {
-	struct replica_cluster *cluster = founded();
+	struct replica_cluster *cluster = bootstrapped();
 	(void)state;
 	cluster_write(cluster, 1, 1, 10);
 	cluster_write(cluster, 1, 1, 10);
@@ -164,7 +164,7 @@ static void arrives(struct replica_cluster *cluster, uint64_t term, uint64_t run
  * not duplicate commands. */
 static void old_frames_of_forgotten_runs_add_nothing(void **state)
 {
-	struct replica_cluster *cluster = founded();
+	struct replica_cluster *cluster = bootstrapped();
 	uint64_t first = cluster_status(cluster, 1).last_index;
 	(void)state;
 	for (unsigned pass = 0; pass < 2; pass++) {
@@ -179,7 +179,7 @@ static void old_frames_of_forgotten_runs_add_nothing(void **state)
 /* A re-elected leader has lost its deduplication state, so it must ignore commands that were sent for its earlier term. */
 static void a_frame_for_an_earlier_term_adds_nothing(void **state)
 {
-	struct replica_cluster *cluster = founded();
+	struct replica_cluster *cluster = bootstrapped();
 	struct replicator_status before = cluster_status(cluster, 1);
 	(void)state;
 	arrives(cluster, before.term, 7, before.applied);
@@ -195,7 +195,7 @@ static void a_frame_for_an_earlier_term_adds_nothing(void **state)
 }
 
 /* Member 2 submits two commands and is cut off, so that only the first reaches the leader. Returns the second ticket. */
-static uint64_t submit_two_and_cut(struct replica_cluster *cluster)
+static uint64_t submit_two_and_partition(struct replica_cluster *cluster)
 {
 	replicator_set_submit_timeout(cluster_node(cluster, 2)->replica, 0);
 	submit(cluster, 2);
@@ -220,9 +220,9 @@ static void a_snapshot_says_which_commands_are_applied(void **state)
 {
 	(void)state;
 	for (unsigned restart = 0; restart < 2; restart++) {
-		struct replica_cluster *cluster = founded();
+		struct replica_cluster *cluster = bootstrapped();
 		struct node *node = cluster_node(cluster, 2);
-		uint64_t ticket = submit_two_and_cut(cluster);
+		uint64_t ticket = submit_two_and_partition(cluster);
 		compact_others(cluster);
 		if (restart) { /* the record of applied commands must survive loading a snapshot */
 			for (unsigned id = 1; id <= 3; id += 2) {
@@ -251,9 +251,9 @@ static void a_snapshot_that_has_forgotten_the_run_repeats_nothing(void **state)
 {
 	(void)state;
 	for (unsigned n_others = 63; n_others <= 64; n_others++) {
-		struct replica_cluster *cluster = founded();
+		struct replica_cluster *cluster = bootstrapped();
 		struct node *node = cluster_node(cluster, 2);
-		submit_two_and_cut(cluster);
+		submit_two_and_partition(cluster);
 		cluster_run_ms(cluster, 20);
 		for (unsigned k = 0; k < n_others; k++)
 			arrives(cluster, cluster_status(cluster, 1).term, 1000000 + k, cluster_status(cluster, 1).applied);
@@ -286,9 +286,9 @@ static void end_busy(struct replica_cluster *cluster)
 }
 
 /* Command 1 is appended before the leader gets busy, command 2 times out, and command 3 succeeds afterwards. */
-static void a_busy_leader_refuses_what_it_has_not_appended(void **state)
+static void a_busy_leader_rejects_what_it_has_not_appended(void **state)
 {
-	struct replica_cluster *cluster = founded();
+	struct replica_cluster *cluster = bootstrapped();
 	struct node *node = cluster_node(cluster, 2);
 	(void)state;
 	node->log_step_ms = cluster_node(cluster, 3)->log_step_ms = 1000000007;
@@ -309,9 +309,9 @@ static void a_busy_leader_refuses_what_it_has_not_appended(void **state)
 	cluster_free(cluster);
 }
 
-static void a_late_copy_of_a_refused_frame_adds_nothing(void **state)
+static void a_late_copy_of_a_rejected_frame_adds_nothing(void **state)
 {
-	struct replica_cluster *cluster = founded();
+	struct replica_cluster *cluster = bootstrapped();
 	struct replicator_status before = cluster_status(cluster, 1);
 	(void)state;
 	unsigned n = make_busy(cluster);
@@ -324,9 +324,9 @@ static void a_late_copy_of_a_refused_frame_adds_nothing(void **state)
 }
 
 /* All disks fill up, so the leader cannot transfer leadership. Then a follower gets space and submits a command. */
-static void a_full_leader_refuses(void **state)
+static void a_full_leader_rejects_commands(void **state)
 {
-	struct replica_cluster *cluster = founded();
+	struct replica_cluster *cluster = bootstrapped();
 	(void)state;
 	for (unsigned id = 1; id <= 3; id++)
 		memory_disk_set_capacity(cluster_node(cluster, id)->disk, 0);
@@ -373,7 +373,7 @@ static void requests_wait_for_the_feature_level(void **state)
 
 static void what_waits_is_bounded(void **state)
 {
-	struct replica_cluster *cluster = founded();
+	struct replica_cluster *cluster = bootstrapped();
 	struct replicator *replica = cluster_node(cluster, 2)->replica;
 	struct replicator_metrics metrics;
 	unsigned n = 0;
@@ -396,7 +396,7 @@ static void what_waits_is_bounded(void **state)
 
 static void the_log_shows_a_plain_command(void **state)
 {
-	struct replica_cluster *cluster = founded();
+	struct replica_cluster *cluster = bootstrapped();
 	struct raft_entry entry;
 	uint32_t n = 0;
 	(void)state;
@@ -409,9 +409,9 @@ static void the_log_shows_a_plain_command(void **state)
 	cluster_free(cluster);
 }
 
-static void the_owner_is_told_who_leads(void **state)
+static void the_program_is_notified_of_the_leader(void **state)
 {
-	struct replica_cluster *cluster = founded();
+	struct replica_cluster *cluster = bootstrapped();
 	const struct node *node = cluster_node(cluster, 2);
 	(void)state;
 	assert_int_equal(node->leader.id, 1);
@@ -432,7 +432,7 @@ static void the_owner_is_told_who_leads(void **state)
 
 static void comparing_every_entry_names_the_first_difference(void **state)
 {
-	struct replica_cluster *cluster = founded();
+	struct replica_cluster *cluster = bootstrapped();
 	char text[64];
 	(void)state;
 	for (unsigned id = 1; id <= 3; id++)
@@ -466,13 +466,13 @@ int main(void)
 		cmocka_unit_test(a_frame_for_an_earlier_term_adds_nothing),
 		cmocka_unit_test(a_snapshot_says_which_commands_are_applied),
 		cmocka_unit_test(a_snapshot_that_has_forgotten_the_run_repeats_nothing),
-		cmocka_unit_test(a_busy_leader_refuses_what_it_has_not_appended),
-		cmocka_unit_test(a_late_copy_of_a_refused_frame_adds_nothing),
-		cmocka_unit_test(a_full_leader_refuses),
+		cmocka_unit_test(a_busy_leader_rejects_what_it_has_not_appended),
+		cmocka_unit_test(a_late_copy_of_a_rejected_frame_adds_nothing),
+		cmocka_unit_test(a_full_leader_rejects_commands),
 		cmocka_unit_test(requests_wait_for_the_feature_level),
 		cmocka_unit_test(what_waits_is_bounded),
 		cmocka_unit_test(the_log_shows_a_plain_command),
-		cmocka_unit_test(the_owner_is_told_who_leads),
+		cmocka_unit_test(the_program_is_notified_of_the_leader),
 		cmocka_unit_test(comparing_every_entry_names_the_first_difference),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -5,7 +5,7 @@
 
 #define COMMANDS 40u
 
-static void a_slow_machine_applies_one_command_a_turn(void **state)
+static void a_slow_machine_applies_one_command_per_iteration(void **state)
 {
 	(void)state;
 	struct replica_cluster *cluster = cluster_led_by_first(3);
@@ -29,6 +29,6 @@ static void a_slow_machine_applies_one_command_a_turn(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(a_slow_machine_applies_one_command_a_turn)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(a_slow_machine_applies_one_command_per_iteration)};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

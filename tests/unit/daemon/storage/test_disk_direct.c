@@ -186,7 +186,7 @@ static void files_hold_what_was_written(void **state)
 }
 
 /* After EINVAL or a short direct write, the disk falls back to buffered writes for good. */
-static void a_refusal_is_no_failure(void **state)
+static void a_rejected_direct_write_is_no_failure(void **state)
 {
 	struct fixture *f = *state;
 	uint8_t *expected = calloc(1, FILE_SIZE);
@@ -277,7 +277,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(files_hold_what_was_written, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_refusal_is_no_failure, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_rejected_direct_write_is_no_failure, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_failure_is_final, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_write_needs_one_descriptor, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_log_gives_whole_pages_of_memory, setup, teardown),

@@ -24,7 +24,7 @@ static struct kv_logged_event event(const char *name, uint64_t at_ms, uint64_t m
 	return event;
 }
 
-static void note(struct kv_event_log *log, const char *name, uint64_t at_ms, uint64_t member, uint64_t peer)
+static void add_event(struct kv_event_log *log, const char *name, uint64_t at_ms, uint64_t member, uint64_t peer)
 {
 	struct kv_logged_event noted = event(name, at_ms, member, peer);
 	kv_event_log_add(log, &noted);
@@ -41,7 +41,7 @@ static bool merge(struct kv_event_log *log, uint64_t member, const uint8_t *byte
 }
 
 /* Encodes the events of `from` after number `after`, and merges them into `to`. Returns the newest event number. */
-static uint64_t tell(struct kv_event_log *to, const struct kv_event_log *from, uint64_t member, uint64_t after)
+static uint64_t merge_reply(struct kv_event_log *to, const struct kv_event_log *from, uint64_t member, uint64_t after)
 {
 	static uint8_t bytes[64 * 1024];
 	uint64_t newest = 0;
@@ -68,9 +68,9 @@ static void test_a_list_travels_whole_or_from_a_number_on(void **state)
 {
 	struct kv_event_log member = {.newest = 100}, viewer = {0};
 	(void)state;
-	note(&member, "disk-full", 500000, 3, 0);
-	note(&member, "disk-has-room", 600000, 3, 0);
-	assert_int_equal(tell(&viewer, &member, 3, 0), 102);
+	add_event(&member, "disk-full", 500000, 3, 0);
+	add_event(&member, "disk-has-room", 600000, 3, 0);
+	assert_int_equal(merge_reply(&viewer, &member, 3, 0), 102);
 	assert_int_equal(viewer.count, 2);
 	assert_string_equal(viewer.events[0].name, "disk-full");
 	assert_string_equal(viewer.events[0].text, "member 3 says disk-full");
@@ -78,8 +78,8 @@ static void test_a_list_travels_whole_or_from_a_number_on(void **state)
 	assert_int_equal(viewer.events[0].number, 101);
 	assert_int_equal(viewer.events[0].term, 7);
 	assert_int_equal(viewer.events[0].level, 5);
-	assert_int_equal(tell(&viewer, &member, 3, 102), 102);
-	assert_int_equal(tell(&viewer, &member, 3, 0), 102); /* merging again adds no duplicates */
+	assert_int_equal(merge_reply(&viewer, &member, 3, 102), 102);
+	assert_int_equal(merge_reply(&viewer, &member, 3, 0), 102); /* merging again adds no duplicates */
 	assert_int_equal(viewer.count, 2);
 }
 
@@ -89,7 +89,7 @@ static void test_no_malformed_bytes_are_taken(void **state)
 	uint8_t bytes[512];
 	uint64_t newest;
 	(void)state;
-	note(&member, "leader", 1, 3, 0);
+	add_event(&member, "leader", 1, 3, 0);
 	size_t size = kv_event_log_size(&member, 0);
 	assert_true(size <= sizeof bytes);
 	kv_event_log_encode(bytes, &member, 0, NOW_MS);
@@ -113,34 +113,34 @@ static void test_an_election_stands_once_with_its_time(void **state)
 	struct kv_event_log followers[3] = {{0}}, leader = {0}, viewer = {0};
 	(void)state;
 	for (uint64_t k = 0; k < 3; k++) {
-		note(&followers[k], "no-leader", 800000 + k, k + 1, 0);
-		note(&followers[k], "peer-down", 800001 + k, k + 1, 5);
+		add_event(&followers[k], "no-leader", 800000 + k, k + 1, 0);
+		add_event(&followers[k], "peer-down", 800001 + k, k + 1, 5);
 		/* The followers notice the leader at different times. */
-		note(&followers[k], "follower", 800100 + 50000 * k, k + 1, 4);
-		(void)tell(&viewer, &followers[k], k + 1, 0);
+		add_event(&followers[k], "follower", 800100 + 50000 * k, k + 1, 4);
+		(void)merge_reply(&viewer, &followers[k], k + 1, 0);
 	}
 	assert_int_equal(viewer.count, 3);
 	assert_string_equal(viewer.events[2].name, "leader");
 	assert_int_equal(viewer.events[2].member, 4);
 	assert_int_equal(viewer.events[2].at_ms, 800100);
 	assert_string_equal(viewer.events[2].text, "");
-	note(&leader, "leader", 800050, 4, 0);
-	(void)tell(&viewer, &leader, 4, 0);
+	add_event(&leader, "leader", 800050, 4, 0);
+	(void)merge_reply(&viewer, &leader, 4, 0);
 	assert_int_equal(viewer.count, 3);
 	assert_string_equal(viewer.events[2].text, "member 4 says leader");
 	assert_int_equal(viewer.events[2].at_ms, 800050);
 }
 
-static void test_the_oldest_event_makes_room(void **state)
+static void test_the_oldest_event_is_evicted(void **state)
 {
 	struct kv_event_log log = {0};
 	(void)state;
 	for (uint64_t k = 0; k < 3 * KV_EVENT_LOG_MAX; k++)
-		note(&log, "disk-stalled", k, 1, 0);
+		add_event(&log, "disk-stalled", k, 1, 0);
 	assert_int_equal(log.count, KV_EVENT_LOG_MAX);
 	for (uint32_t k = 0; k < log.count; k++)
 		assert_int_equal(log.events[k].at_ms, 2 * KV_EVENT_LOG_MAX + k);
-	note(&log, "disk-stalled", 1, 1, 0); /* this event is dropped, because it is older than all events in the full list */
+	add_event(&log, "disk-stalled", 1, 1, 0); /* this event is dropped, because it is older than all events in the full list */
 	assert_int_equal(log.events[0].at_ms, 2 * KV_EVENT_LOG_MAX);
 }
 
@@ -151,7 +151,7 @@ int main(void)
 		cmocka_unit_test(test_a_list_travels_whole_or_from_a_number_on),
 		cmocka_unit_test(test_no_malformed_bytes_are_taken),
 		cmocka_unit_test(test_an_election_stands_once_with_its_time),
-		cmocka_unit_test(test_the_oldest_event_makes_room),
+		cmocka_unit_test(test_the_oldest_event_is_evicted),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

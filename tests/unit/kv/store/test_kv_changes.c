@@ -222,7 +222,7 @@ static void visit(struct trial *trial, uint64_t after, uint64_t last, struct cop
 		assert_true(kv_changes_visit(&reader, i, trial->log[i].command, trial->log[i].size, follow, copy));
 }
 
-static void every_change_is_told_in_order(void **state)
+static void every_change_is_reported_in_order(void **state)
 {
 	struct trial *trial = malloc(sizeof(*trial));
 	struct copy *again = malloc(sizeof(*again));
@@ -260,7 +260,7 @@ static bool write_event(void *arg, const struct kv_event *event)
 	return true;
 }
 
-static const char *told(struct trial *trial, const struct kv_step *steps, unsigned n)
+static const char *reported(struct trial *trial, const struct kv_step *steps, unsigned n)
 {
 	static char text[200];
 	struct kv_changes_reader reader;
@@ -276,7 +276,7 @@ static const char *told(struct trial *trial, const struct kv_step *steps, unsign
 	return text;
 }
 #define TOLD(trial, ...)                                                                                                                   \
-	told(trial, (const struct kv_step[]){__VA_ARGS__}, sizeof((struct kv_step[]){__VA_ARGS__}) / sizeof(struct kv_step))
+	reported(trial, (const struct kv_step[]){__VA_ARGS__}, sizeof((struct kv_step[]){__VA_ARGS__}) / sizeof(struct kv_step))
 
 static void an_event_says_what_was_done(void **state)
 {
@@ -351,7 +351,7 @@ static void large_values_end_only_the_history_of_their_key(void **state)
 }
 
 /* When the change history reaches its memory limit, the oldest entries are dropped and the rest stays readable. */
-static void the_memory_of_notes_is_bounded(void **state)
+static void the_memory_of_the_history_is_bounded(void **state)
 {
 	struct trial *trial = malloc(sizeof(*trial));
 	uint64_t begin_before = 0;
@@ -371,7 +371,7 @@ static void the_memory_of_notes_is_bounded(void **state)
 	free(trial);
 }
 
-static void small_notes_are_kept_for_long(void **state)
+static void small_change_sets_are_kept_for_long(void **state)
 {
 	struct trial *trial = malloc(sizeof(*trial));
 	struct kv_command command = {.operation = KV_DELETE, .key = (const uint8_t *)"absent", .key_size = 6};
@@ -434,11 +434,11 @@ static void history_begins_where_a_snapshot_was_loaded(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(every_change_is_told_in_order),
+		cmocka_unit_test(every_change_is_reported_in_order),
 		cmocka_unit_test(an_event_says_what_was_done),
 		cmocka_unit_test(large_values_end_only_the_history_of_their_key),
-		cmocka_unit_test(the_memory_of_notes_is_bounded),
-		cmocka_unit_test(small_notes_are_kept_for_long),
+		cmocka_unit_test(the_memory_of_the_history_is_bounded),
+		cmocka_unit_test(small_change_sets_are_kept_for_long),
 		cmocka_unit_test(history_begins_where_a_snapshot_was_loaded),
 	};
 

@@ -1,6 +1,4 @@
-/*
- * Tests key deadlines: how they are set and cleared, which keys KV_EXPIRE removes, and their place in snapshots.
- */
+/* Tests TTLs: how they are set and cleared, which keys KV_EXPIRE removes, and how snapshots store them. */
 #include "tests/unit/kv/store/kv_steps.h"
 
 #include "common/base/bytes.h"
@@ -336,7 +334,7 @@ static void seal(uint8_t *bytes)
 	put_le64(bytes + END + 8, XXH3_64bits(bytes, END));
 }
 
-static void what_no_store_writes_is_refused(void **state)
+static void what_no_store_writes_is_rejected(void **state)
 {
 	static const struct {
 		size_t at;
@@ -496,7 +494,7 @@ int main(void)
 		cmocka_unit_test(snapshot_has_the_documented_bytes),
 		cmocka_unit_test(hash_of_the_known_state_never_changes),
 		cmocka_unit_test(loaded_state_goes_on_as_the_written_one),
-		cmocka_unit_test(what_no_store_writes_is_refused),
+		cmocka_unit_test(what_no_store_writes_is_rejected),
 		cmocka_unit_test(unused_features_leave_no_trace),
 		cmocka_unit_test(moving_changes_every_deadline_once_and_nothing_else),
 		cmocka_unit_test(deadlines_after_a_move_are_exact_and_survive_a_snapshot),

@@ -185,7 +185,7 @@ static void count_commands(struct trial *trial)
 	}
 }
 
-/* Reads and the heap. The prices are added up as in daemon/raftd/requests/reads.c ------------------------------------------ */
+/* Reads and the heap. The costs are added up as in daemon/raftd/requests/reads.c ------------------------ */
 
 static uint8_t page[KV_WATCH_DATA_SIZE_MAX + KV_RANGE_DATA_SIZE_MAX];
 static struct raft_entry log_entries[STEPS];
@@ -381,7 +381,7 @@ static int compare(const void *a, const void *b)
 	return (left > right) - (left < right);
 }
 
-static void no_command_takes_much_more_than_its_price(void **state)
+static void no_command_takes_much_more_than_its_estimated_cost(void **state)
 {
 	static char lines[CASES_MAX][64];
 	uint64_t per_unit[CASES_MAX], sorted[CASES_MAX];
@@ -428,7 +428,7 @@ static void no_command_takes_much_more_than_its_price(void **state)
 
 int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(no_command_takes_much_more_than_its_price)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(no_command_takes_much_more_than_its_estimated_cost)};
 
 	program = argv[0];
 	if (argc == 1)

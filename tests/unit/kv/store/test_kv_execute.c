@@ -290,7 +290,7 @@ static void limits_of_a_transaction_are_exact(void **state)
 	bench_free(&bench);
 }
 
-static void a_read_changes_nothing_and_refuses_writes(void **state)
+static void a_read_changes_nothing_and_rejects_writes(void **state)
 {
 	struct bench bench = bench_new();
 	const struct kv_step steps[] = {STEP(KV_STEP_CHECK, "k", .condition = KV_IF_PRESENT),
@@ -363,7 +363,7 @@ static void a_repeated_transaction_takes_effect_once(void **state)
 	bench_free(&bench);
 }
 
-static void the_oldest_results_make_room_for_new_ones(void **state)
+static void the_oldest_results_are_evicted(void **state)
 {
 	struct bench bench = bench_new();
 	const struct kv_step read = STEP(KV_STEP_GET, "big", .flags = KV_STEP_VALUE);
@@ -417,7 +417,7 @@ static void a_key_that_is_moved_and_written_again_adds_to_the_store(void **state
 	bench_free(&bench);
 }
 
-static void the_size_of_an_answer_is_known_before(void **state)
+static void the_size_of_a_reply_is_known_in_advance(void **state)
 {
 	struct bench bench = bench_new();
 	const struct kv_step get = STEP(KV_STEP_GET, "a", .flags = KV_STEP_VALUE);
@@ -456,7 +456,7 @@ static void the_size_of_an_answer_is_known_before(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_size_of_an_answer_is_known_before),
+		cmocka_unit_test(the_size_of_a_reply_is_known_in_advance),
 		cmocka_unit_test(a_key_that_is_moved_and_written_again_adds_to_the_store),
 		cmocka_unit_test(checks_end_a_transaction_before_it_writes),
 		cmocka_unit_test(operations_see_what_came_before_and_fail_alone),
@@ -468,9 +468,9 @@ int main(void)
 		cmocka_unit_test(keys_are_copied_and_moved_with_their_deadline),
 		cmocka_unit_test(keys_with_a_prefix_are_removed_in_steps),
 		cmocka_unit_test(limits_of_a_transaction_are_exact),
-		cmocka_unit_test(a_read_changes_nothing_and_refuses_writes),
+		cmocka_unit_test(a_read_changes_nothing_and_rejects_writes),
 		cmocka_unit_test(a_repeated_transaction_takes_effect_once),
-		cmocka_unit_test(the_oldest_results_make_room_for_new_ones),
+		cmocka_unit_test(the_oldest_results_are_evicted),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

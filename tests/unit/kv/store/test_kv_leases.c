@@ -1,6 +1,4 @@
-/*
- * Tests leases: how their time runs out, when their keys are removed, and their place in snapshots.
- */
+/* Tests leases: how they expire, when their keys are removed, and how snapshots store them. */
 #include "tests/unit/kv/store/kv_steps.h"
 
 #include "common/base/bytes.h"
@@ -126,7 +124,7 @@ static void who_comes_too_late_learns_who_holds(void **state)
 	bench_free(&bench);
 }
 
-static void keys_keep_their_lease_until_somebody_else_puts_them(void **state)
+static void keys_keep_their_lease_until_a_plain_put(void **state)
 {
 	struct bench bench = bench_new();
 	uint64_t id = open_lease(&bench, 5000);
@@ -262,7 +260,7 @@ static void snapshots_have_leases_and_those_without_have_the_old_bytes(void **st
 }
 
 /* The snapshot under test has a header, a lease, a key with that lease, and a trailer. */
-static void forged_leases_are_refused(void **state)
+static void forged_leases_are_rejected(void **state)
 {
 	enum { LEASES = 32, LEASE = 56, RECORD = 72, KEY_LEASE = RECORD + 14 + 2 };
 	static const struct {
@@ -314,12 +312,12 @@ int main(void)
 		cmocka_unit_test(an_outage_costs_a_lease_a_second),
 		cmocka_unit_test(a_renewal_counts_from_its_entry),
 		cmocka_unit_test(who_comes_too_late_learns_who_holds),
-		cmocka_unit_test(keys_keep_their_lease_until_somebody_else_puts_them),
+		cmocka_unit_test(keys_keep_their_lease_until_a_plain_put),
 		cmocka_unit_test(the_next_entry_is_due_within_a_second),
 		cmocka_unit_test(many_keys_go_in_several_entries),
 		cmocka_unit_test(the_number_of_leases_is_limited),
 		cmocka_unit_test(snapshots_have_leases_and_those_without_have_the_old_bytes),
-		cmocka_unit_test(forged_leases_are_refused),
+		cmocka_unit_test(forged_leases_are_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

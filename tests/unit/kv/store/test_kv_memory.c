@@ -73,7 +73,7 @@ static void collect(struct kv_garbage *garbage)
 	assert_true(calls > 10);
 }
 
-static void garbage_goes_in_pieces_and_leaves_nothing(void **state)
+static void garbage_is_freed_in_chunks_and_completely(void **state)
 {
 	static struct kv_garbage garbage;
 	size_t before = mallinfo2().uordblks;
@@ -137,7 +137,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(packing_moves_what_no_snapshot_shares),
 		cmocka_unit_test(what_is_kept_for_clients_has_a_limit),
-		cmocka_unit_test(garbage_goes_in_pieces_and_leaves_nothing),
+		cmocka_unit_test(garbage_is_freed_in_chunks_and_completely),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -226,7 +226,7 @@ static void the_end_of_a_prefix(void **state)
 	assert_int_equal(kv_prefix_end((const uint8_t *)"", 0, end), 0);
 }
 
-static void malformed_bytes_are_refused(void **state)
+static void malformed_bytes_are_rejected(void **state)
 {
 	(void)state;
 	struct kv_store *store = kv_store_new();
@@ -270,7 +270,7 @@ int main(void)
 		cmocka_unit_test(ranges_without_keys_and_without_end),
 		cmocka_unit_test(a_page_has_its_size_or_one_item),
 		cmocka_unit_test(the_end_of_a_prefix),
-		cmocka_unit_test(malformed_bytes_are_refused),
+		cmocka_unit_test(malformed_bytes_are_rejected),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

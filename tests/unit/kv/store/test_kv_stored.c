@@ -1,6 +1,6 @@
 /*
  * Loads backups of earlier versions (tests/data). Each must be written back byte for byte, and a retried request must get its original
- * answer. tests/e2e/upgrades/test_stored_data.py opens these backups with the real programs.
+ * reply. tests/e2e/upgrades/test_stored_data.py opens these backups with the real programs.
  */
 #include "kv/protocol/backup.h"
 

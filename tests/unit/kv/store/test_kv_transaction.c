@@ -105,7 +105,7 @@ static bool valid_copy(const uint8_t *bytes, size_t size)
 	return valid;
 }
 
-static void truncated_steps_are_refused(void **state)
+static void truncated_steps_are_rejected(void **state)
 {
 	size_t second = kv_step_size(&steps[0]), third = second + kv_step_size(&steps[1]);
 
@@ -115,7 +115,7 @@ static void truncated_steps_are_refused(void **state)
 }
 
 /* No corrupt byte may cause an overread. Input that is still valid must re-encode to the same bytes. */
-static void every_changed_byte_is_refused_or_read_as_it_stands(void **state)
+static void every_changed_byte_is_rejected_or_decoded_faithfully(void **state)
 {
 	(void)state;
 	for (size_t at = 0; at < sizeof(golden_steps); at++) {
@@ -259,7 +259,7 @@ static void newer_steps_need_their_level_unless_they_are_muted(void **state)
 	assert_memory_equal(step.wanted, "hi", 2);
 }
 
-static void numbers_out_of_range_are_refused(void **state)
+static void numbers_out_of_range_are_rejected(void **state)
 {
 	struct kv_step step = plain(KV_STEP_CLEAR);
 
@@ -333,7 +333,7 @@ static void results_have_the_documented_bytes(void **state)
 	assert_false(kv_results_next(&results, &result));
 }
 
-static void wrong_results_are_refused(void **state)
+static void invalid_results_are_rejected(void **state)
 {
 	uint8_t bytes[sizeof(golden_results)];
 	struct kv_results results;
@@ -363,15 +363,15 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(steps_have_the_documented_bytes),
 		cmocka_unit_test(decoded_steps_equal_the_encoded),
-		cmocka_unit_test(truncated_steps_are_refused),
-		cmocka_unit_test(every_changed_byte_is_refused_or_read_as_it_stands),
+		cmocka_unit_test(truncated_steps_are_rejected),
+		cmocka_unit_test(every_changed_byte_is_rejected_or_decoded_faithfully),
 		cmocka_unit_test(an_operation_has_no_parts_that_it_does_not_use),
 		cmocka_unit_test(deadlines_and_flags_belong_to_their_operations),
 		cmocka_unit_test(newer_steps_need_their_level_unless_they_are_muted),
-		cmocka_unit_test(numbers_out_of_range_are_refused),
+		cmocka_unit_test(numbers_out_of_range_are_rejected),
 		cmocka_unit_test(checks_come_first_and_steps_are_counted),
 		cmocka_unit_test(results_have_the_documented_bytes),
-		cmocka_unit_test(wrong_results_are_refused),
+		cmocka_unit_test(invalid_results_are_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
