@@ -333,7 +333,7 @@ static int walk_files(struct walk *walk)
 			r = check_snapshot(walk, file, &newest);
 			break;
 		case FILE_PART:
-			note(walk, file->name, file->size, "is a snapshot that is being received");
+			note(walk, file->name, file->size, "a snapshot that is being received");
 			break;
 		case FILE_TEMPORARY:
 			note(walk, file->name, file->size, "was not finished; the next start removes it");

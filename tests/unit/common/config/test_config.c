@@ -358,14 +358,14 @@ static void test_duplicate_keys_and_sections_are_refused_with_both_lines(void **
 {
 	struct config_text *fixture = *state;
 
-	expect_only(fixture, BASE "peer = tcp://b:1\n", 6, "[member 1] peer:", "line 4 already");
-	expect_only(fixture, BASE "[cluster]\n", 6, "[cluster]:", "line 1 already");
+	expect_only(fixture, BASE "peer = tcp://b:1\n", 6, "[member 1] peer:", "already appears in line 4");
+	expect_only(fixture, BASE "[cluster]\n", 6, "[cluster]:", "already appears in line 1");
 	/* The keys of the second one are still keys of [member 1], not of what came before. */
-	expect_only(fixture, BASE "[raft]\n[member 1]\ndata = /a\n", 7, "[member 1]:", "line 3 already");
+	expect_only(fixture, BASE "[raft]\n[member 1]\ndata = /a\n", 7, "[member 1]:", "already appears in line 3");
 	assert_int_equal(config_text_read(fixture, BASE MEMBER), 3);
-	expect_mistake(fixture, 6, "[member 1]:", "line 3 already");
-	expect_mistake(fixture, 7, "[member 1] peer:", "line 4 already");
-	expect_mistake(fixture, 8, "[member 1] client:", "line 5 already");
+	expect_mistake(fixture, 6, "[member 1]:", "already appears in line 3");
+	expect_mistake(fixture, 7, "[member 1] peer:", "already appears in line 4");
+	expect_mistake(fixture, 8, "[member 1] client:", "already appears in line 5");
 }
 
 /* Values -------------------------------------------------------------------------------------------------- */
