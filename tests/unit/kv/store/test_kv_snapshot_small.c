@@ -5,6 +5,7 @@
 #define KV_NODE_SLOTS 8u
 
 #include "kv/store/tree/node.c"
+#include "kv/store/tree/prefetch.c"
 #include "kv/store/tree/tree.c"
 #include "kv/store/tree/tree_build.c"
 #include "kv/store/tree/tree_check.c"

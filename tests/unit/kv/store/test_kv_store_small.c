@@ -8,6 +8,7 @@
 #define KV_NODE_SLOTS 8u
 
 #include "kv/store/tree/node.c"
+#include "kv/store/tree/prefetch.c"
 #include "kv/store/tree/tree.c"
 #include "kv/store/tree/tree_check.c"
 #include "kv/store/snapshots/snapshot.c"
