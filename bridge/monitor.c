@@ -349,7 +349,7 @@ static bool write_state(void *arg, struct metrics_text *text)
 	struct page_state state = {.cluster = monitor->sources.config->cluster_name,
 				   .members = members,
 				   .applications = &overview->applications,
-				   .story = &overview->story,
+				   .event_log = &overview->story,
 				   .now_ms = clock_now_ms()};
 	if (overview->deadline_ms == 0)
 		overview_begin(monitor, state.now_ms);

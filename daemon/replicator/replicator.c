@@ -55,7 +55,7 @@ const char *replicator_result_name(int result)
 		[REPLICATOR_E_LOST] = "leadership lost",
 		[REPLICATOR_E_TARGET] = "no such voter",
 		[REPLICATOR_E_CONFIG] = "invalid configuration",
-		[REPLICATOR_E_DAMAGED] = "corrupted data",
+		[REPLICATOR_E_DAMAGED] = "corrupt data",
 		[REPLICATOR_E_CLUSTER] = "wrong cluster",
 		[REPLICATOR_E_PENDING] = "another change is in progress",
 		[REPLICATOR_E_MEMBERSHIP] = "invalid membership change",

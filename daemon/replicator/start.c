@@ -32,12 +32,12 @@ static int begin_promises(struct replicator *replica, char *message)
 	if (r == -EBADMSG)
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX,
 			       "the file \"" PROMISE_FILE
-			       "\" in the data directory is corrupted; it records how long this member must not vote after a start. " PROMISE_REMEDY);
+			       "\" in the data directory is corrupt; it records how long this member must not vote after a start. " PROMISE_REMEDY);
 	else if (r < 0)
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX,
 			       "cannot read or write the file \"" PROMISE_FILE "\" in the data directory: %s%s",
 			       strerror(-r),
-			       r == -EIO ? ". If the error persists, the file is corrupted. " PROMISE_REMEDY : "");
+			       r == -EIO ? ". If the error persists, the file is corrupt. " PROMISE_REMEDY : "");
 	if (r == 0 && options->promised_us > options->promise_us)
 		replica->promises_end_us = replica->now_us + options->promised_us;
 	return r;
@@ -107,7 +107,7 @@ static int recover_entries(struct replicator *replica, const struct storage_stat
 		if (r != 0) {
 			(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot read entry %ju of the log: %s", index,
 				       r == STORAGE_E_VERSION ? "a newer version wrote it; install that version again"
-				       : r > 0		      ? "it is corrupted"
+				       : r > 0		      ? "it is corrupt"
 							      : strerror(-r));
 			return r > 0 && r != STORAGE_E_VERSION ? REPLICATOR_E_DAMAGED : result_from_storage(r);
 		}

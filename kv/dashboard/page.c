@@ -131,8 +131,8 @@ static void write_state(struct json *json, const struct page_state *state)
 	page_write_applications(json, state->applications);
 	write_problems(json, state);
 	json_begin_array(json, "events");
-	for (uint32_t k = state->story->count; k > 0; k--) {
-		const struct kv_logged_event *event = &state->story->events[k - 1];
+	for (uint32_t k = state->event_log->count; k > 0; k--) {
+		const struct kv_logged_event *event = &state->event_log->events[k - 1];
 		write_event(json, event, time_ms - (state->now_ms - event->at_ms));
 	}
 	json_end_array(json);

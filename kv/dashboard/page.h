@@ -15,8 +15,8 @@ struct page_state {
 	const struct page_member *members;
 	unsigned n_members;
 	const struct kv_applications *applications;
-	const struct kv_event_log *story;
-	uint64_t now_ms; /* the current time, on the same clock as the events in `story` */
+	const struct kv_event_log *event_log;
+	uint64_t now_ms; /* the current time, on the same clock as the events in `event_log` */
 };
 
 void page_write(const struct page_state *state, struct metrics_text *text);

@@ -26,7 +26,7 @@ const char *kv_backup_result_name(int result)
 		[KV_BACKUP_SHORT] = "too short to be a backup",
 		[KV_BACKUP_MAGIC] = "not a raftctl backup",
 		[KV_BACKUP_BAD_VERSION] = "from a newer version than this raftctl supports",
-		[KV_BACKUP_DAMAGED] = "corrupted: its content has changed since it was written",
+		[KV_BACKUP_DAMAGED] = "corrupt: its content has changed since it was written",
 	};
 
 	_Static_assert(sizeof(names) / sizeof(names[0]) == KV_BACKUP_DAMAGED + 1, "each has a name");

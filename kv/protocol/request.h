@@ -65,7 +65,7 @@ enum kv_request_type {
 	KV_REQUEST_WATCH =
 		17, /* body: an encoded kv_watch (watch.h). Reply: KV_ANSWER_OK with an encoded kv_watch_page.
 				* number: last entry that the member has applied */
-	KV_REQUEST_STORY = 19,	     /* body and reply: story.h */
+	KV_REQUEST_STORY = 19,	     /* body and reply: event_log.h */
 	KV_REQUEST_REPLICATION = 20, /* body: empty. Reply: KV_ANSWER_OK as in replication.h, or KV_ANSWER_NOT_LEADER */
 	KV_REQUEST_STEP_TIME = 21, /* body: an encoded kv_time_step (admin.h). KV_ANSWER_OK when it is applied, or _REFUSED */
 	KV_REQUEST_KEYS = 24,  /* body: empty. Reply: KV_ANSWER_OK with an encoded key_view (common/keys/view.h) */

@@ -56,7 +56,7 @@ struct cluster_watch {
 	bool silence_reported;
 	uint64_t n_heartbeats_shown;
 	bool cursor_in_heartbeat_line;
-	struct kv_event_log story;
+	struct kv_event_log event_log;
 };
 
 #define TEXT_SIZE 512u
@@ -249,15 +249,15 @@ static void show_event(const struct cluster_watch *watch, const struct kv_logged
 
 static void show_events(struct cluster_watch *watch)
 {
-	struct kv_event_log *story = &watch->story;
+	struct kv_event_log *event_log = &watch->event_log;
 	uint64_t time_ms = clock_ms(CLOCK_REALTIME), now_ms = clock_ms(CLOCK_MONOTONIC);
-	for (uint32_t k = 0; k < story->count; k++) {
-		struct kv_logged_event *event = &story->events[k];
+	for (uint32_t k = 0; k < event_log->count; k++) {
+		struct kv_logged_event *event = &event_log->events[k];
 		bool explained = false;
 		if (event->told)
 			continue;
-		for (uint32_t j = 0; j < story->count; j++)
-			explained |= story->events[j].told && strcmp(story->events[j].name, event->name) == 0;
+		for (uint32_t j = 0; j < event_log->count; j++)
+			explained |= event_log->events[j].told && strcmp(event_log->events[j].name, event->name) == 0;
 		clear_line(watch);
 		show_event(watch, event, time_ms - (now_ms - event->at_ms), !explained);
 		event->told = true;
@@ -306,7 +306,7 @@ static void receive_events(struct cluster_watch *watch, unsigned k, const struct
 	member->lacks_events = answer->answer == KV_ANSWER_BAD_REQUEST;
 	if (answer->answer == KV_ANSWER_OK)
 		/* A malformed reply adds no events. */
-		(void)kv_event_log_merge(&watch->story, id, answer->data, answer->size, clock_ms(CLOCK_MONOTONIC),
+		(void)kv_event_log_merge(&watch->event_log, id, answer->data, answer->size, clock_ms(CLOCK_MONOTONIC),
 					 &member->last_event_number);
 }
 

@@ -100,9 +100,9 @@ static bool answer_story(const struct admin *admin, struct client *client, const
 	uint64_t after;
 	if (!kv_event_log_request_decode(item->body, item->size, &after))
 		return false;
-	uint8_t *data = client_answer_data(client, item->id, kv_event_log_size(&admin->health->story, after));
+	uint8_t *data = client_answer_data(client, item->id, kv_event_log_size(&admin->health->event_log, after));
 	if (data != NULL)
-		kv_event_log_encode(data, &admin->health->story, after, clock_ms(CLOCK_MONOTONIC));
+		kv_event_log_encode(data, &admin->health->event_log, after, clock_ms(CLOCK_MONOTONIC));
 	return true;
 }
 

@@ -28,13 +28,13 @@ static void observe(void *arg, int level, const char *event, const struct servic
 					     .leader = fields->leader,
 					     .peer = fields->peer,
 					     .level = (uint8_t)level};
-	kv_event_log_add_line(&health->story, event, text, &about);
+	kv_event_log_add_line(&health->event_log, event, text, &about);
 }
 
 void health_begin_event_log(struct health *health)
 {
 	/* Event numbers start from the wall clock, so that they keep rising across restarts and a reader misses no event. */
-	health->story.newest = clock_ms(CLOCK_REALTIME) / 1000 << 20;
+	health->event_log.newest = clock_ms(CLOCK_REALTIME) / 1000 << 20;
 	service_set_observer(observe, health);
 }
 

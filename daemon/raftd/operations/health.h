@@ -18,7 +18,7 @@ struct health {
 	const struct reads *reads;
 	const struct machine *machine;
 	struct reload *reload;
-	struct kv_event_log story; /* the event log: the journal's last lines about elections, alarms and members */
+	struct kv_event_log event_log; /* the event log: the journal's last lines about elections, alarms and members */
 	uint64_t leader, leader_term, leader_since_us;
 	struct metrics_histogram turns; /* durations of the event loop's iterations */
 	uint64_t turn_us_max, turn_work_max, total_work;

@@ -402,7 +402,7 @@ static bool write_state(void *arg, struct metrics_text *text)
 				   .members = members,
 				   .n_members = n,
 				   .applications = &applications,
-				   .story = &health->story,
+				   .event_log = &health->event_log,
 				   .now_ms = clock_ms(CLOCK_MONOTONIC)};
 	health_get_status(health, &metrics, &facts);
 	answers_replication(&health->member->status, &metrics, &replication);

@@ -319,7 +319,7 @@ static void replace_corrupted(struct replicator *replica, uint64_t index)
 	if (!storage_snapshot_distrust(replica->storage, index))
 		return; /* another reader has the file open; the next request finds the corruption again */
 	replica_log_about(replica, ABOUT_ENTRY(index), LOG_CRIT, "damaged",
-			  "the file snapshot-%016jx is corrupted or unreadable at offset %ju. This member no longer sends it, and writes a "
+			  "the file snapshot-%016jx is corrupt or unreadable at offset %ju. This member no longer sends it, and writes a "
 			  "new snapshot",
 			  index, offset);
 	replica_want_snapshot(replica);

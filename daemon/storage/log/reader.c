@@ -78,7 +78,7 @@ static int note_damage(struct storage *storage, const struct log_run *run, uint6
 	char name[DISK_NAME_MAX + 1];
 	segments_name(name, run->sequence);
 	(void)snprintf(storage->damage, sizeof(storage->damage), "%s offset %" PRIu64 ": %s", name, run->offset + at,
-		       error < 0 ? strerror(-error) : "the record is corrupted");
+		       error < 0 ? strerror(-error) : "the record is corrupt");
 	if (run->sequence == storage_newest_segment(storage)->sequence && !storage->options.read_only &&
 	    !storage->roll_wanted) {
 		storage->roll_wanted = true;

@@ -37,7 +37,7 @@ int recovery_refuse_damage(struct recovery *recovery, const struct file *file, u
 {
 	recovery->bad = file;
 	return recovery_refuse(recovery, STORAGE_E_CORRUPT, file->name, offset,
-			       "%s: the log is corrupted" RECOVERY_ADVICE, what);
+			       "%s: the log is corrupt" RECOVERY_ADVICE, what);
 }
 
 int recovery_refuse_error(struct recovery *recovery, const char *name, uint64_t offset, int error)
@@ -154,7 +154,7 @@ static int check_gaps(struct recovery *recovery)
 		segments_name(name, expected);
 		recovery->bad = &files->items[i - 1];
 		return recovery_refuse(recovery, STORAGE_E_CORRUPT, name, 0,
-				       "is missing, but %s exists: the log is corrupted", files->items[i].name);
+				       "is missing, but %s exists: the log is corrupt", files->items[i].name);
 	}
 	return 0;
 }

@@ -41,7 +41,7 @@ struct snapshot_verdict snapshot_verify(struct disk *disk, const char *name, uin
 		return verdict;
 	} else if (r != SNAPSHOT_OK) {
 		verdict.result = STORAGE_E_CORRUPT;
-		verdict.what = r == SNAPSHOT_MORE ? "the snapshot is truncated" : "the snapshot is corrupted";
+		verdict.what = r == SNAPSHOT_MORE ? "the snapshot is truncated" : "the snapshot is corrupt";
 	} else if (extent == SNAPSHOT_WHOLE && parser.chain.offset != size) {
 		verdict.result = STORAGE_E_CORRUPT;
 		verdict.what = "the snapshot has extra bytes after its end";

@@ -394,7 +394,7 @@ def test_backup_that_the_disk_has_changed_gets_no_name(env):
         with Steps(cluster.raftctl_command("backup", file)) as backup:
             backup.until(written)
             flip(f"{file}.partial", 500)
-            refused(backup.finish(), "is corrupted")
+            refused(backup.finish(), "is corrupt")
         assert not os.path.exists(file) and not os.path.exists(f"{file}.partial")
 
 

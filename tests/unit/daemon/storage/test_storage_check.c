@@ -139,7 +139,7 @@ static void every_damage_is_reported(void **state)
 	char where[128];
 	(void)snprintf(where, sizeof(where), "%.60s offset 4096: the record is invalid", first);
 	expect(&findings, 0, where);
-	(void)snprintf(where, sizeof(where), "%.60s offset 64: the snapshot is corrupted", newest);
+	(void)snprintf(where, sizeof(where), "%.60s offset 64: the snapshot is corrupt", newest);
 	expect(&findings, 1, where);
 	assert_int_equal(findings.items[1].finding, STORAGE_FINDING_DAMAGE);
 }

@@ -56,14 +56,14 @@ static void test_no_entry_is_cut(void **state)
 	}
 }
 
-static struct kv_event_log story;
+static struct kv_event_log event_log;
 static char buffer[METRICS_TEXT_MAX];
 
 static const char *write_page(const struct page_member *members, unsigned n, size_t capacity)
 {
 	static const struct kv_applications none;
 	struct page_state page = {
-		.applications = &none, .cluster = "shop", .members = members, .n_members = n, .story = &story, .now_ms = 1000};
+		.applications = &none, .cluster = "shop", .members = members, .n_members = n, .event_log = &event_log, .now_ms = 1000};
 	struct metrics_text text = metrics_text(buffer, capacity);
 	page_write(&page, &text);
 	if (text.overflow)
@@ -79,7 +79,7 @@ static void test_the_document_escapes_all_text_and_has_a_limit(void **state)
 	(void)state;
 	member.status =
 		(struct kv_member_status){.id = 1, .role = 3, .leader = 1, .term = 2, .alarms = KV_ALARM_DISK_FULL, .n_fields = KV_FACTS};
-	kv_event_log_add(&story, &event);
+	kv_event_log_add(&event_log, &event);
 	const char *text = write_page(&member, 1, sizeof buffer);
 	assert_non_null(text);
 	assert_non_null(strstr(text, "\"<script>\\\"\\\\\\u000a\\u0001\\ufffd\""));
