@@ -20,6 +20,7 @@
 
 #define ROOM_MIN 512u
 #define FIRST_SIZE_MAX ((size_t)128 * 1024)
+#define READ_FRAME_SIZE ((size_t)64 * 1024)
 
 /* The size of libzmq's output buffer. The allowance for each connection covers the copy of a reply that is no larger. */
 #define SMALL_REPLY_MAX 8192U
@@ -115,6 +116,13 @@ static bool client_send(struct client *client)
 	client->gathering = NULL;
 	client->frame = (struct kv_frame){.len = 0};
 	return true;
+}
+
+void client_send_read_replies(struct client *client)
+{
+	/* A frame that a large value has taken far beyond this size is sent at the end of the iteration, like any other. */
+	if (client->frame.len >= READ_FRAME_SIZE && client->frame.len < 2 * READ_FRAME_SIZE)
+		(void)client_send(client); /* If the queue is full, the frame is kept, and client_has_room stops further reads. */
 }
 
 static void client_free_written(struct client *client)

@@ -68,6 +68,9 @@ static inline bool client_has_room(const struct client *client)
 		budget_allows(&client->all->account, client->kept, BUDGET_REPLY, 2 * (uint64_t)KV_FRAME_SIZE_MAX));
 }
 
+/* Sends the collected replies if they fill 64 KiB, so that they are encrypted, transferred and formatted while the member serves the next
+ * reads. Only reads use such small frames, because they can wait for a full send queue, and the replies to applied writes cannot. */
+void client_send_read_replies(struct client *client);
 /* The client_answer functions add the member's term to each reply. If there is no room for a reply, they send a short one that makes the
  * client retry. That is "unknown" for an applied write, and "busy" for any other request. */
 void client_answer_write(struct client *client, uint64_t id, const struct kv_reply *reply, bool pace);

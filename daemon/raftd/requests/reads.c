@@ -227,6 +227,7 @@ static void serve_batch(struct reads *reads, struct batch *batch, uint64_t work_
 			prefetch_keys(reads->member->store, batch);
 		struct read_item item = batch_next(reads, batch);
 		*answered += serve_item(reads->member, batch, &item);
+		client_send_read_replies(batch->client);
 	}
 	if (batch->n == 0)
 		free_items(reads, batch);
