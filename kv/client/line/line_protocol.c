@@ -656,6 +656,8 @@ static void put_count(struct output *output, uint64_t revision, uint64_t count)
 	put_number(output, "", count, '\n');
 }
 
+#define ITEM_TEXT_EXTRA 8U /* by which "KEY", a usual revision and the separators may exceed the header of an item */
+
 static void put_page(const struct codec_state *codec_state, struct output *output, const struct answer *answer)
 {
 	struct kv_range_page page;
@@ -666,6 +668,8 @@ static void put_page(const struct codec_state *codec_state, struct output *outpu
 		put_count(output, answer->number, page.count);
 		return;
 	}
+	/* The lines take about as many bytes as the items. Reserving them at once saves copying the buffer each time it doubles. */
+	(void)output_reserve(output, page.items_size + (page.count * ITEM_TEXT_EXTRA));
 	while (kv_range_item_decode(&page, &item))
 		put_item(codec_state, output, "KEY ", item, (answer->form & KV_RANGE_KEYS) == 0);
 	item.revision = answer->number;
