@@ -13,7 +13,7 @@ import threading
 
 import script
 from members import CATCH_UP_SECONDS, Load, Members
-from stores import describe_disk, measure_disk, wait_for
+from stores import describe_disk, measure_disk, run_bench, wait_for
 
 SAMPLE_SECONDS = 0.02
 
@@ -80,16 +80,21 @@ def measure_fill(store, options, figures):
 
 
 def measure_overwriting(store, options, figures):
-    """Every key overwritten at full load for a while: the disk against the state, which does not grow any more."""
+    """Overwrites random keys at full load. Compares the longest request with the longest sync that a probe sees on the same disk for the
+    same time, while the members are idle, and the disk space with the size of the state."""
+    store.wait_quiet()
+    probe_us = run_bench(options, ["--disk", store.processes.directory, "--duration", str(options.overwrite_seconds)])["all"]["max_us"]
     watch = DiskWatch([store.data(k) for k in store.pids])
     watch.start()
-    row = Load(store, ["-c", "50", "-d", "16", "--duration", str(options.seconds)]).result()
+    row = Load(store, ["-c", "50", "-d", "16", "--duration", str(options.overwrite_seconds)]).result()
     peak = watch.end()
     snapshot = store.snapshot_bytes(1)
     figures |= {"overwrite_per_second": row["ops_per_second"], "overwrite_disk_peak_bytes": peak, "snapshot_bytes": snapshot,
-                "overwrite_p999_us": row["all"]["p999_us"], "overwrite_max_us": row["all"]["max_us"]}
+                "overwrite_p999_us": row["all"]["p999_us"], "overwrite_max_us": row["all"]["max_us"], "idle_sync_max_us": probe_us}
+    say("longest sync of a probe while the members are idle", f"{probe_us / 1e3:.0f} ms")
     say("overwriting at full load, puts a second; p99.9, longest",
-        f"{row['ops_per_second']:,.0f}; {row['all']['p999_us'] / 1e3:.0f}, {row['all']['max_us'] / 1e3:.0f} ms")
+        f"{row['ops_per_second']:,.0f}; {row['all']['p999_us'] / 1e3:.0f}, {row['all']['max_us'] / 1e3:.0f} ms",
+        f"longest {max(100, 2 * probe_us / 1e3):.0f} ms")
     say("most disk of a member meanwhile", f"{peak / 2**20:,.0f} MiB, {peak / snapshot:.1f} x state", "8 x state")
 
 
@@ -135,7 +140,8 @@ STEPS = [measure_fill, measure_overwriting, measure_snapshots, measure_empty_mem
 
 def parse_options():
     parser = script.make_parser(__doc__, members=3, keys=1000000, key_size=16, value_size=256)
-    parser.add_argument("--seconds", type=float, default=15.0, help="of each load")
+    parser.add_argument("--seconds", type=float, default=15.0, help="of each load with snapshots")
+    parser.add_argument("--overwrite-seconds", type=float, default=60.0, help="of the full load, and of the probe before it")
     parser.add_argument("--keep", action="store_true", help="leave data and logs")
     parser.set_defaults(duration=2.0)
     options = script.parse(parser)
