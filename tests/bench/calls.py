@@ -160,7 +160,7 @@ def measure_idle(options: argparse.Namespace, store: RaftKv) -> dict:
     time.sleep(options.seconds)
     percent = 100 * (cpu_seconds(pids) - used) / (time.monotonic() - begin)
     calls = count_idle(store, 3)
-    total = print_table(f"system calls a second of {options.idle_members} members and a bridge that nobody uses", calls)
+    total = print_table(f"system calls a second of {options.idle_members} members and a bridge without clients", calls)
     print(f"they take {percent:.1f} % of a core")
     return {"idle": calls, "sum": total, "percent_of_core": percent}
 
@@ -171,7 +171,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--idle-members", type=int, default=5, help="of the one that is not; 0: none")
     parser.add_argument("--ops", type=int, default=2000, help="puts")
     parser.add_argument("--seconds", type=float, default=10, help="for which the idle cluster is watched")
-    parser.add_argument("--encrypted", dest="access_keys", action="store_true", help="with access keys, which is the default")
+    parser.add_argument("--encrypted", dest="access_keys", action="store_true", help="with credentials, which is the default")
     parser.set_defaults(keys=1000, key_size=16, value_size=256)
     return script.parse(parser)
 

@@ -51,7 +51,7 @@ def measure_load(options, store, load, seed):
     for _ in range(TRIES):
         row = run_bench(options, store.begin_load() + load_arguments(options, load, seed))
         store.end_load(row)
-        wrong = row.get("note") or row["first_error"] or (row["unanswered"] and "some operations were not answered")
+        wrong = row.get("note") or row["first_error"] or (row["unanswered"] and "some operations got no reply")
         if not wrong:
             return row
         print(f"{load[0]}, {store.programs}: {wrong}", file=sys.stderr)
@@ -188,7 +188,7 @@ def settle(store):
 
 def count_load(options, store, counter, load):
     """Returns {role: instructions per operation}, or None if the leader changed or the bridge resent too many writes. The bridge resends
-    a write after one second without an answer."""
+    a write after one second without a reply."""
     _, connections, depth, get_percent, n_ops = load
     leader, commit = settle(store)
     counter.begin([*store.pids.values(), store.bridge])
@@ -262,7 +262,7 @@ def parse_options():
     parser.set_defaults(distribution="uniform")
     options = script.parse(parser)
     if options.encrypted and not options.access_keys:
-        parser.error("--encrypted measures both with and without access keys, so it cannot be combined with --no-keys")
+        parser.error("--encrypted measures both with and without credentials, so it cannot be combined with --no-keys")
     options.base = os.path.abspath(options.base or options.bin)
     return options, choose_loads(options, parser)
 

@@ -61,16 +61,16 @@ def put_expiring(store: Members, keys: int, per_second: float) -> float:
     value = "v" * store.options.value_size
     with socket.socket(socket.AF_UNIX) as connection:
         connection.connect(store.socket)
-        answers = connection.makefile("rb")
+        replies = connection.makefile("rb")
         for first in range(0, keys, BATCH):
             ttl = int(1000 * (at - time.monotonic()))
             if ttl <= 0:
                 raise Failure("the keys expire before all are there")
             connection.sendall("".join(f"put -t {ttl}ms expiring/{k} {value}\n" for k in range(first, first + BATCH)).encode())
             for _ in range(BATCH):
-                answer = answers.readline()
-                if not answer.startswith(b"OK "):
-                    raise Failure(f"put -t was answered with {answer!r}")
+                reply = replies.readline()
+                if not reply.startswith(b"OK "):
+                    raise Failure(f"put -t got the reply {reply!r}")
     return at
 
 
@@ -86,15 +86,15 @@ def send_again_and_again(store: Members, load: Load, commands: list[bytes]) -> s
     n = 0
     with socket.socket(socket.AF_UNIX) as connection:
         connection.connect(store.socket)
-        answers = connection.makefile("rb")
+        replies = connection.makefile("rb")
         requests = b"".join(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
                             for words in map(bytes.split, commands))
         while load.running():
             connection.sendall(requests)
             for command in commands:
-                answer = answers.readline()
-                if not answer.startswith(b":"):
-                    raise Failure(f"{command!r} was answered with {answer!r}")
+                reply = replies.readline()
+                if not reply.startswith(b":"):
+                    raise Failure(f"{command!r} got the reply {reply!r}")
             n += len(commands)
     return f"{n:,} requests"
 

@@ -28,7 +28,7 @@ class Client:
         self.connection = socket.socket(socket.AF_UNIX)
         self.connection.connect(path)
         self.connection.settimeout(GIVE_UP_SECONDS)
-        self.answers = self.connection.makefile("rb")
+        self.replies = self.connection.makefile("rb")
         self.n_failed = 0
 
     def put(self) -> float:
@@ -36,11 +36,11 @@ class Client:
         began = time.monotonic()
         while True:
             self.connection.sendall(b"put failover value\n")
-            answer = self.answers.readline()
-            if answer.startswith(b"OK "):
+            reply = self.replies.readline()
+            if reply.startswith(b"OK "):
                 return 1000 * (time.monotonic() - began)
-            if not answer or time.monotonic() > began + GIVE_UP_SECONDS:
-                raise Failure(f"put was answered with {answer!r}")
+            if not reply or time.monotonic() > began + GIVE_UP_SECONDS:
+                raise Failure(f"put got the reply {reply!r}")
             self.n_failed += 1
 
     def longest_put(self, done: threading.Event) -> float:

@@ -30,7 +30,7 @@ def make_parser(description, **defaults):
     parser.add_argument("--bin", default=BUILD, help="where raftd, raft-bridge, raftctl and raft-bench are")
     parser.add_argument("--dir", help="where data directories are made (a real disk!); default: --bin")
     parser.add_argument("--json", metavar="FILE", help="write everything there")
-    parser.add_argument("--no-keys", dest="access_keys", action="store_false", help="run raft-kv without access keys, and so without encryption")
+    parser.add_argument("--no-keys", dest="access_keys", action="store_false", help="run raft-kv without credentials, and so without encryption")
     for name, default in defaults.items():
         parser.add_argument("--" + name.replace("_", "-"), type=type(default), default=default, help=OPTIONS[name])
     return parser

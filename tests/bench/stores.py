@@ -144,7 +144,7 @@ class RaftKv:
     def create_keys(self):
         done = subprocess.run([self.program("raftctl"), "--config", self.config, "init", "--keys"], capture_output=True, text=True, check=False)
         if done.returncode != 0:
-            raise Failure(f"{self.program('raftctl')} cannot create access keys; revisions before 0.3 need --no-keys\n{done.stderr.strip()}")
+            raise Failure(f"{self.program('raftctl')} cannot create credentials; revisions before 0.3 need --no-keys\n{done.stderr.strip()}")
 
     def write_config(self, text):
         with open(self.config, "w", encoding="utf-8") as file:
@@ -304,9 +304,9 @@ class Redis:
         self.pid = self.processes.start(f"redis-{self.appendfsync}", [
             "redis-server", "--port", "0", "--unixsocket", self.socket, "--dir", self.directory,
             "--appendonly", "yes", "--appendfsync", self.appendfsync, "--save", ""])
-        wait_for("Redis' start", self.processes, self.answers)
+        wait_for("Redis' start", self.processes, self.responds)
 
-    def answers(self):
+    def responds(self):
         with socket.socket(socket.AF_UNIX) as connection:
             try:
                 connection.connect(self.socket)

@@ -164,8 +164,8 @@ static int write_value(struct watching *watching)
 {
 	uint8_t bytes[600], message[80];
 	size_t size, at = 0;
-	uint8_t answers[4096];
-	while (recv(watching->writer, answers, sizeof answers, MSG_DONTWAIT) > 0)
+	uint8_t replies[4096];
+	while (recv(watching->writer, replies, sizeof replies, MSG_DONTWAIT) > 0)
 		; /* discard the replies to earlier puts */
 	(void)snprintf(watching->value, sizeof watching->value, "value%07llu", (unsigned long long)++watching->round);
 	if (watching->options->etcd == NULL) {
