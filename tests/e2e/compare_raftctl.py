@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Runs every command of two versions of raftctl, with its refusals, and compares exit status, standard output and written files.
+"""Runs every command of two versions of raftctl, with its rejections, and compares exit status, standard output and written files.
 
     compare_raftctl.py OLD-RAFTCTL BUILD-DIRECTORY
 
-Both versions meet the same state: a command that changes the cluster is undone in between, and files are put back. Standard error may
-differ, and such cases are listed. At the end come the messages in the source that no case has printed. Needs root, because it runs in a
+Both versions see the same state, because changes of the cluster and of files are undone in between. Standard error may
+differ, and such cases are listed. Finally it lists the messages in the source that no case has printed. It needs root, because it runs in a
 network namespace of its own, where only 127.0.0.1 and 10.0.0.1 exist.
 """
 
@@ -55,7 +55,7 @@ class Comparison:
 
     @contextlib.contextmanager
     def changed(self, path, text=None):
-        """Gives a file another text for a while, or takes it away."""
+        """Temporarily replaces the contents of a file, or removes the file."""
         path = pathlib.Path(self.cluster.dir, path)
         kept = path.rename(f"{self.cluster.dir}/kept-file") if path.exists() else None
         if text is not None:
@@ -67,8 +67,7 @@ class Comparison:
             kept.rename(path)
 
     def case(self, line, mask=KEY, undo=None, folder=None, keep=True, data=b""):
-        """`undo` runs between the two versions. The files in `folder` are compared, and put back in between, and afterwards unless
-        `keep` is set."""
+        """`undo` runs between the two versions. The files in `folder` are compared, and restored in between, and also afterwards unless `keep` is set."""
         seen = []
         for version in ("old", "new"):
             puts_back = folder and (version == "old" or not keep)
@@ -77,7 +76,7 @@ class Comparison:
             result = self.run(line, version, data)
             files = sorted(pathlib.Path(folder).rglob("*")) if folder else []
             written = b"".join(b"%s %o\n%s" % (bytes(p), p.stat().st_mode, p.read_bytes() if p.is_file() else b"") for p in files)
-            written = re.sub(rb"# Everything below is optional.*\n((#.*|\[.*|)\n)*", b"", written)  # The sample's comments are no concern here.
+            written = re.sub(rb"# Everything below is optional.*\n((#.*|\[.*|)\n)*", b"", written)  # The sample's comments are not compared.
             seen.append([result.returncode, *(re.sub(*mask, re.sub(*KEY, text)) for text in (result.stdout, written, result.stderr))])
             if version == "old" and undo:
                 undo() if callable(undo) else self.do(undo)

@@ -104,7 +104,7 @@ static void collect_keys(struct lin_transaction *transaction)
 	}
 }
 
-/* Splits the transactions by known and unknown outcome. Failed operations and unanswered reads are dropped. */
+/* Splits the transactions by known and unknown outcome. Failed operations and reads without a reply are dropped. */
 static void sort_by_fate(struct lin_plan *plan, struct lin_transaction **transactions, size_t n)
 {
 	plan->known = lin_alloc(n, sizeof(struct lin_transaction *));

@@ -1,4 +1,4 @@
-/* Converts the steps of a transaction and their answers into rules: conditions on keys, and changes to keys. */
+/* Converts the steps of a transaction and their replies into rules: conditions on keys, and changes to keys. */
 #include "tests/linearizability/transaction.h"
 
 #include <assert.h>
@@ -35,8 +35,8 @@ static bool same_bytes(struct lin_bytes a, struct lin_bytes b)
 	return a.size == b.size && memcmp(a.data, b.data, a.size) == 0;
 }
 
-/* Returns true if the rule is a condition of the transaction. Call this only before the answer is recorded, because afterwards reads
- * look like conditions too. */
+/* Returns true if the rule is a condition of the transaction. Call this only before the reply is recorded, because afterwards reads look
+ * like conditions too. */
 static bool is_check_rule(const struct lin_rule *rule)
 {
 	return rule->kind == LIN_RULE_ABSENT || rule->kind == LIN_RULE_PRESENT;
@@ -55,7 +55,7 @@ bool lin_transaction_fits(const struct lin_transaction *transaction, const struc
 	switch (answer->outcome) {
 	case LIN_OK:
 		if (transaction->writes && answer->revision == 0)
-			return false; /* The answer is invalid, because no write can have revision 0. */
+			return false; /* The reply is invalid, because no write can have revision 0. */
 		if (first->range != NULL && first->kind == LIN_RULE_UNREAD)
 			return !answer->more || answer->n_items > 0;
 		return answer->n_items == n_gets;
@@ -220,7 +220,7 @@ static void answer_ttl(struct lin_transaction *transaction, const struct lin_ans
 	free(transaction->rules);
 	transaction->rules = rules;
 	transaction->n_rules = 2;
-	transaction->revision = LIN_REVISION_NONE; /* the answer carries the key's revision, not the store's */
+	transaction->revision = LIN_REVISION_NONE; /* the reply carries the key's revision, not the store's */
 }
 
 /* Adds a rule that the key existed, because a standalone delete or expire succeeds only on an existing key. */
@@ -234,7 +234,7 @@ static void answer_single(struct lin_transaction *transaction, const struct lin_
 	transaction->rules = rules;
 	transaction->n_rules = 2;
 	if (expires)
-		transaction->revision = LIN_REVISION_NONE; /* setting a deadline does not change the key's revision */
+		transaction->revision = LIN_REVISION_NONE; /* setting a TTL does not change the key's revision */
 }
 
 static void answer_ok(struct lin_transaction *transaction, const struct lin_answer *answer, lin_find_name *find, void *names)

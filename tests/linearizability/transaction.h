@@ -8,15 +8,15 @@
 #include "tests/linearizability/register.h"
 
 enum lin_rule_kind {
-	LIN_RULE_UNREAD, /* a read without an answer, which matches any state */
+	LIN_RULE_UNREAD, /* a read without a reply, which matches any state */
 	LIN_RULE_ABSENT,
 	LIN_RULE_PRESENT, /* the key exists, and has the rule's value and revision if these are known */
 	LIN_RULE_UNLESS,  /* at least one of the next `lin_rule.number` rules does not hold */
 	LIN_RULE_COUNT,	  /* exactly `lin_rule.number` keys exist in the range */
-	LIN_RULE_TTL,	  /* the key's deadline is at most `lin_rule.time`; LIN_NEVER means that the key has no deadline */
+	LIN_RULE_TTL,	  /* the key's expiry time is at most `lin_rule.time`; LIN_NEVER means that the key has no TTL */
 	LIN_RULE_PUT,
 	LIN_RULE_REMOVE, /* deletes the key, if it exists */
-	LIN_RULE_EXPIRE, /* sets the key's deadline, if the key exists */
+	LIN_RULE_EXPIRE, /* sets the key's expiry time, if the key exists */
 };
 
 /* A key that occurs in the history. lin_plan_new() assigns the ids in bytewise order of the keys. */
@@ -56,7 +56,7 @@ struct lin_transaction {
 	uint64_t revision;	   /* the revision that the transaction wrote or read at, or LIN_REVISION_NONE */
 	/* The following fields are used by lin_plan_new() and by the search. */
 	uint32_t index;		/* index in lin_plan.known or lin_plan.unknown */
-	uint64_t place;		/* a write's revision, taken from its answer or from a read that saw the write */
+	uint64_t place;		/* a write's revision, taken from its reply or from a read that saw the write */
 	size_t turn;		/* For a read that reported a revision, holds the read's index in lin_plan.told. */
 	uint64_t keys, changes; /* bit sets of the keys that the transaction uses, and that it may change */
 	XXH128_hash_t mark;	/* hash of the transaction; a set of transactions is identified by the sum of these hashes */
@@ -69,7 +69,7 @@ uint64_t lin_key_set(uint32_t first, uint32_t after);
 typedef struct lin_name *lin_find_name(void *names, struct lin_bytes bytes);
 
 struct lin_transaction *lin_transaction_new(const struct lin_steps *call, uint64_t called, lin_find_name *find, void *names);
-/* Returns true if the pending transaction can have an answer of this form. */
+/* Returns true if the pending transaction can have a reply of this form. */
 bool lin_transaction_fits(const struct lin_transaction *transaction, const struct lin_answer *answer);
 void lin_transaction_return(struct lin_transaction *transaction, const struct lin_answer *answer, uint64_t returned, lin_find_name *find,
 			    void *names);

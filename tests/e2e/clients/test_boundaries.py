@@ -30,7 +30,7 @@ def is_closed_by(connection, payload):
 
 
 def test_frames_of_clients(env):
-    """A member answers frames of up to 4 MiB, whose sizes are multiples of 8. One byte more ends only that connection."""
+    """A member replies to frames of up to 4 MiB, whose sizes are multiples of 8. One byte more ends only that connection."""
     xxh3 = zmtp.load_xxh3()
     with Cluster(env, n_members=1) as cluster, cluster.dial(1) as connection:
         for size in (FRAME_MAX - 8, FRAME_MAX):
@@ -153,7 +153,7 @@ def test_the_list_of_access_keys(env):
     path = pathlib.Path(cluster.dir, "authorized_keys")
     founding = path.read_text(encoding="ascii")
     free = KEY_LIST_MAX - KEY_LIST_HEADER - sum(KEY_HEADER + len(line.split()[-1]) for line in founding.splitlines())
-    free -= KEY_HEADER + len("host")  # of the key that the test adds
+    free -= KEY_HEADER + len("host")  # the size of the key that the test adds
     while free >= 100:
         founding += f"client {random_key()} filler\n"
         free -= KEY_HEADER + len("filler")

@@ -43,7 +43,7 @@ class Etcd:
 
 def test_copy_from_etcd(env):
     """copy-from-etcd copies binary keys and values over several pages.
-    Keys with a lease need --leases, and keep the lease's remaining time."""
+    Keys with a lease need --leases, and keep the lease's remaining TTL."""
     lines = b'{\n  "text": "a \\"word\\""\n}\n'
     with Cluster(env, n_members=3) as cluster, Etcd(cluster.dir) as etcd, cluster.connect() as client:
         lease = etcd.ask("lease", "grant", "1000").split()[1].decode()

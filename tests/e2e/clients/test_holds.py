@@ -1,4 +1,4 @@
-"""Tests `hold` and `release`, which tie a key to a client's connection, on several hosts and while bridges and members fail."""
+"""Tests `hold` and `release`, which tie an ephemeral key (a lock) to a connection, on several hosts and while bridges and members fail."""
 
 import selectors
 import socket
@@ -188,7 +188,7 @@ def test_a_host_that_dies_loses_its_keys_in_time(env):
 
 
 def test_a_client_is_told_before_others_can_get_its_key(env):
-    """Without a majority, the bridge tells the client after 8 s that its key is lost, and closes the connection."""
+    """Without a quorum, the bridge notifies the client after 8 s that its key is lost, and closes the connection."""
     with Hosts(env) as hosts, hosts.here() as client:
         words_ok(client.ask("hold", b"k", b"v"))
         for k in (1, 2, 3):
@@ -219,7 +219,7 @@ def test_a_loss_is_told_before_any_answer(env):
 
 
 def test_a_client_is_told_at_once_when_its_key_is_changed(env):
-    """A put or delete of a held key ends the hold, and the holder is told at once."""
+    """A put or delete of a held key ends the hold, and the holder is notified at once."""
     with Hosts(env) as hosts, hosts.there() as other:
         for change in (["put", b"k", b"theirs"], ["delete", b"k"]):
             with hosts.here() as client:
@@ -231,7 +231,7 @@ def test_a_client_is_told_at_once_when_its_key_is_changed(env):
 
 
 def test_a_lock_with_a_ttl_must_be_renewed(env):
-    """Repeating `hold -t` restarts the TTL and keeps the token. A holder that stops renewing loses the key, and is told that it expired."""
+    """Repeating `hold -t` restarts the TTL and keeps the token. A holder that stops renewing loses the key, and is notified that it expired."""
     with Hosts(env) as hosts, hosts.here() as holder, hosts.there() as rival:
         token = words_ok(holder.ask("hold", "-t", "1m", b"k", b"mine"))
         assert rival.ask("hold", "-t", "1h", b"k", b"mine") == [b"HELD", b"%d" % token, b"mine"]

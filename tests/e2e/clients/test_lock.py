@@ -317,7 +317,7 @@ def test_no_command_begins_after_raftctl_was_killed(env):
 
 
 def test_a_command_is_ended_when_no_bridge_gives_the_key_back(env):
-    """The command is terminated if the bridge restarts and reaches no majority, because another host may soon get the lock."""
+    """The command is terminated if the bridge restarts and reaches no quorum, because another host may soon get the lock."""
     with Locks(env) as locks:
         ready = pathlib.Path(locks.cluster.dir, "ready")
         process = locks.start("--timeout", "1000", "job", "--value", "me", "--", "sh", "-c", f": >{ready}; exec sleep 600 >&- 2>&-")
@@ -457,7 +457,7 @@ class Night:
 
 @slow
 def test_a_job_once_a_night(env):
-    """The sample once-a-day completes its job exactly once, even if the leader dies, the bridge restarts or the majority is lost."""
+    """The sample once-a-day completes its job exactly once, even if the leader dies, the bridge restarts or the quorum is lost."""
     with Locks(env) as locks:
         cluster, night = locks.cluster, Night(locks)
 

@@ -27,7 +27,7 @@ def fill(client, name, count=1000):
 
 def test_a_quota_holds_on_whichever_member_leads(env):
     """A pipeline fills a prefix up to its quota and no further.
-    Other applications are unaffected, deleting keys makes room again, and a reload changes the quota."""
+    Other applications are unaffected, deleting keys frees capacity, and a reload changes the quota."""
     with Cluster(env, n_members=3, sockets=SOCKETS) as cluster:
         with Connection(f"{cluster.dir}/shop.sock") as shop, Connection(f"{cluster.dir}/mail.sock") as mail:
             written = sum(answer[0] == b"OK" for answer in fill(shop, b"a"))
@@ -131,7 +131,7 @@ def length_behind(cluster, path, pipeline):
 
 def test_writes_at_the_edge_of_a_quota_make_way(env):
     """A pipeline that is slowed down by a nearly full quota does not make another application's write wait until it ends.
-    The quota has room for only one of the pipeline's SETRANGE commands at a time."""
+    The quota has capacity for only one of the pipeline's SETRANGE commands at a time."""
     with Cluster(env, n_members=1, sockets=SOCKETS, bridge={"request_timeout_ms": 60000}) as cluster:
         wait_for(lambda: redis(cluster.socket, b"INCR n") == [b":1"], 20, "the level to rise")
         assert length_behind(cluster, f"{cluster.dir}/shop.sock", [b"SETRANGE log %d x" % (150000 + k) for k in range(400)]) < 150200

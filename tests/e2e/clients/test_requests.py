@@ -1,4 +1,4 @@
-"""Tests transactions, ranges and deadlines on a real cluster."""
+"""Tests transactions, ranges and TTLs on a real cluster."""
 
 import json
 import random
@@ -62,7 +62,7 @@ def test_requests_are_refused_while_the_level_is_held(env):
 
 
 def turns(cluster, k):
-    """Returns, for each histogram bucket bound, how many of the member's event loop turns took longer."""
+    """Returns, for each histogram bucket bound, how many of the member's event loop iterations took longer."""
     samples = Metrics(f"{cluster.dir}/{k}.metrics").samples
     counts = {float(dict(labels)["le"]): n for (name, labels), n in samples.items() if name == "raftkv_loop_turn_duration_seconds_bucket"}
     return {bound: counts[max(counts)] - n for bound, n in counts.items()}
@@ -71,7 +71,7 @@ def turns(cluster, k):
 @slow
 @alone
 def test_many_keys_due_in_one_second(env):
-    """Hundreds of thousands of keys expire within one second. All members delete them, and other clients are served meanwhile."""
+    """Hundreds of thousands of keys expire within one second. All members delete them, and other clients are served in the meantime."""
     keys, step, ahead_s = 1_000_000 if env.full else 200_000, 200, 40 if env.full else 15
     window = 16 * step
     with Cluster(env, n_members=3, raft={"metrics_listen": "{dir}/%i.metrics"}) as cluster, Connection(cluster.socket) as client:
@@ -104,7 +104,7 @@ def test_many_keys_due_in_one_second(env):
 
 
 class Client(Worker):
-    """A client that mixes transactions, scans, counts, writes with deadlines, gets and deletes on a few keys."""
+    """A client that mixes transactions, scans, counts, writes with TTLs, gets and deletes on a few keys."""
 
     def __init__(self, path, number, history):
         super().__init__(path, number, history)
@@ -143,7 +143,7 @@ class Client(Worker):
 
 @slow
 def test_transactions_and_ranges_are_linearizable_while_members_die(env):
-    """Transactions, scans, counts and deadlines on a few keys stay linearizable while members are killed and paused."""
+    """Transactions, scans, counts and TTLs on a few keys stay linearizable while members are killed and paused."""
     history = History()
     with Cluster(env, bridge={"request_timeout_ms": 1000}) as cluster:
         with Connection(cluster.socket) as client:

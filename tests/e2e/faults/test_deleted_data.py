@@ -52,7 +52,7 @@ def test_idle_single_member_notices(env):
 
 
 def test_log_file_of_the_leader_deleted_under_load(env):
-    """A leader whose log files are deleted under load stays up and hands over. After a restart it does not trust its shorter log."""
+    """A leader whose log files are deleted under load stays up and transfers the leadership. After a restart it does not trust its shorter log."""
     with Cluster(env, n_members=3, raft=SMALL_LOG) as cluster:
         before = cluster.wait_voters([1, 2, 3])
         leader = cluster.wait_leader()

@@ -43,7 +43,7 @@ def value_of(cluster, key, path=None):
 
 
 def restore_drill(env, moved):
-    """Restores a backup as a second member 1. The first cluster must keep the write that the backup lacks, and go on serving."""
+    """Restores a backup as a second member 1. The first cluster must keep the write that the backup lacks, and keep serving."""
     with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
         cluster.wait_voters(cluster.ids)
         words_ok(client.ask("put", b"before", b"yes"))
@@ -78,7 +78,7 @@ def test_restore_drill_on_a_spare_host(env):
 
 
 def test_restore_drill_in_the_place_of_a_stopped_member(env):
-    """The drill answers members and bridges at the address of member 1."""
+    """The drill replies to members and bridges at the address of member 1."""
     restore_drill(env, moved=[])
 
 

@@ -1,4 +1,4 @@
-"""A bridge whose link to the cluster is slow or broken: its clients share the link, nothing crosses it twice, and a stuck bridge says so."""
+"""Tests a bridge whose link to the cluster is slow or broken. Its clients share the link, nothing is sent twice, and a stuck bridge reports that."""
 
 import contextlib
 import json
@@ -16,7 +16,7 @@ NEGATIVE = 1
 
 
 class RemoteBridge(HostsCluster):
-    """One member on host 1, and the bridge on a host of its own."""
+    """A cluster with one member on host 1, and the bridge on a separate host."""
 
     def __init__(self, env, **more):
         if not shutil.which("tc"):

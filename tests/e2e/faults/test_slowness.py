@@ -1,4 +1,4 @@
-"""Slow is not dead: with default settings, pauses, slow disks and slow links make the cluster slower, but do not stop it."""
+"""Tests that with default settings, pauses, slow disks and slow links make the cluster slower, but do not stop it."""
 
 import socket
 import time
@@ -22,7 +22,7 @@ def settle(cluster):
 
 
 def test_short_pauses_cause_no_election(env):
-    """A leader that stands still for half a second keeps its term. After a long pause, its log and health name the cause."""
+    """A leader that is paused for half a second keeps its term. After a long pause, its log and health name the cause."""
     with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
         leader = settle(cluster)
         before = leadership(cluster)
@@ -41,7 +41,7 @@ def test_short_pauses_cause_no_election(env):
 
 
 def test_a_leader_with_the_only_slow_disk_hands_over(env):
-    """If the followers' disks are fast, a leader whose sync takes longer than the election timeout makes way."""
+    """If the followers' disks are fast, a leader whose sync takes longer than the election timeout is replaced."""
     with SlowDisks(env, bridge=PATIENT) as cluster, cluster.connect() as client:
         leader = settle(cluster)
         cluster.set_sync_ms(4000, [leader])
@@ -65,7 +65,7 @@ def test_redis_clients_can_wait_for_slow_disks(env):
 
 @slow
 def test_syncs_of_three_seconds_on_all_members(env):
-    """The leader stays and writes succeed; a killed leader is replaced; log, status and health name the cause, and the log does so once."""
+    """With slow disks, the leader stays, writes succeed, and a killed leader is replaced. Status, health and one log line name the cause."""
     with SlowDisks(env, bridge=PATIENT) as cluster, cluster.connect(90) as client:
         leader = settle(cluster)
         words_ok(client.ask("put", b"k", b"fast"))
@@ -131,7 +131,7 @@ def test_a_snapshot_on_a_link_of_1_mbit(env):
 
 @slow
 def test_a_round_trip_of_600_ms(env):
-    """Members that are 600 ms apart found a cluster, commit writes, and replace a killed leader."""
+    """Members that are 600 ms apart bootstrap a cluster, commit writes, and replace a killed leader."""
     with SlowLinks(env, round_trip_ms=600, bridge=PATIENT) as cluster, cluster.connect(90) as client:
         cluster.raftctl_command = lambda *arguments, config=None: SlowLinks.raftctl_command(cluster, "--timeout", 10000, *arguments)
         leader = settle(cluster)

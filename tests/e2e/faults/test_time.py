@@ -1,4 +1,4 @@
-"""Tests the cluster's time on hosts with wrong clocks: a minority cannot change it, and operators can see and correct errors."""
+"""Tests the cluster time on hosts with wrong clocks: a minority cannot change it, and operators can see and correct errors."""
 
 import os
 import pathlib
@@ -59,7 +59,7 @@ class Hosts(Cluster):
         wait_for(raised, 30, f"the alarms {wanted}", 0.1)
 
     def left_s(self, key):
-        """Returns the key's remaining time to live in seconds, or None if the key is gone."""
+        """Returns the key's remaining TTL in seconds, or None if the key is gone."""
         with self.connect() as connection:
             words = connection.ask("ttl", key)
         return int(words[2]) / 1000 if words[0] == b"TTL" else None
@@ -69,7 +69,7 @@ class Hosts(Cluster):
             words_ok(connection.ask("put", "-t", ttl, key, "1"))
 
     def expect_date(self, offset):
-        """Checks that the cluster's time is the real time plus `offset` seconds, using a key with an absolute deadline."""
+        """Checks that the cluster time is the real time plus `offset` seconds, using a key with an absolute expiry time."""
         self.put("date", f"@{int((time.time() + offset + HOUR_S) * 1000)}")
         assert abs(self.left_s("date") - HOUR_S) < 60, self.left_s("date")
 
@@ -79,7 +79,7 @@ class Hosts(Cluster):
 
 
 def test_one_wrong_clock_moves_nothing_and_is_named(env):
-    """A leader whose clock is a day ahead does not affect the cluster's time.
+    """A leader whose clock is a day ahead does not affect the cluster time.
     Status, health, `raftctl time` and a metric report the wrong clock."""
     with Hosts(env, (DAY_S, 0, 0), raft={"metrics_listen": "{dir}/metrics-%i"}) as cluster:
         cluster.wait_voters([1, 2, 3])
@@ -124,7 +124,7 @@ def test_time_has_passed(env):
 
 
 def test_date_was_wrong(env):
-    """When a cluster that was a year ahead is set back, keys keep their remaining time, even after a restart and a recovery."""
+    """When a cluster that was a year ahead is set back, keys keep their remaining TTL, even after a restart and a recovery."""
     with Hosts(env, [365 * DAY_S] * 3) as cluster:
         cluster.wait_voters([1, 2, 3])
         cluster.put("session", "2h")
@@ -173,7 +173,7 @@ def restore_without_time(cluster):
 
 
 def test_time_to_live_needs_a_majority_of_clocks(env):
-    """After a restore, writes with a TTL are refused until a majority's clocks are known, because the time could still jump.
+    """After a restore, writes with a TTL are rejected until a quorum's clocks are known, because the time could still jump.
     Other writes succeed."""
     with Hosts(env, raft={"feature_level_max": 4}) as cluster:
         restore_without_time(cluster)
@@ -205,7 +205,7 @@ def test_restored_cluster_that_stays_small_finds_the_time(env):
 
 
 def test_restored_member_waits_for_the_clocks_of_others(env):
-    """The first member of a restored cluster has a clock that is ten days ahead. Keys expire only by the clocks of a majority."""
+    """The first member of a restored cluster has a clock that is ten days ahead. Keys expire only by the clocks of a quorum."""
     with Hosts(env) as cluster:
         cluster.wait_voters([1, 2, 3])
         cluster.put("hour", "1h")

@@ -64,7 +64,7 @@ def test_new_addresses_for_all_hosts(_env):
 
 @shows_journals
 def test_the_client_port_of_the_leader_is_blocked(_env):
-    """If a packet filter blocks the leader's client port, another member takes over, and the journal says to open the port."""
+    """If a firewall blocks the leader's client port, another member takes over, and the journal says to open the port."""
     hosts = healthy()
     assert all(host.writes() for host in hosts)
     leader = leader_of(hosts)

@@ -1,4 +1,4 @@
-"""Tests access keys on three hosts with their own systemd: adding keys to a running cluster, replacing keys, and encrypting them."""
+"""Tests credentials on three hosts with their own systemd: adding keys to a running cluster, replacing keys, and encrypting them."""
 
 import json
 import re
@@ -76,7 +76,7 @@ def test_encrypted_private_keys(_env):
 
 @shows_journals
 def test_a_cluster_without_keys_gets_them_under_load(env):
-    """A cluster configured by version 0.2 gets access keys as raft-kv(7) describes. No request fails, and the old ports close."""
+    """A cluster configured by version 0.2 gets credentials as raft-kv(7) describes. No request fails, and the old ports close."""
     hosts = healthy()
     addresses = [host.address for host in hosts]
     for host in hosts:

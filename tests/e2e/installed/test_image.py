@@ -114,7 +114,7 @@ def test_without_a_terminal(env):
 
 
 def test_compose(env):
-    """Three containers form a cluster that serves an application and refuses clients without permission.
+    """Three containers form a cluster that serves an application and rejects clients without permission.
     The data survive a killed member and `docker-compose down`."""
     with contextlib.ExitStack() as stack:
         engine = Engine(env, stack)

@@ -31,5 +31,5 @@ def read_private_key(directory, name):
 
 
 def curve_client(directory, name):
-    """Returns a client that proves the key private/NAME.key to the members of the cluster in this directory."""
+    """Returns a client that authenticates with private/NAME.key to the members of the cluster in this directory."""
     return curve.Client(curve.public_of(read_private_key(directory, "cluster")), read_private_key(directory, name))

@@ -1,4 +1,4 @@
-"""Three booted hosts with the package installed, and running the steps of the manual on them."""
+"""Boots three hosts with the package installed, and runs the steps of the manual on them."""
 
 import atexit
 import concurrent.futures

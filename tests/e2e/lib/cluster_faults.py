@@ -12,7 +12,7 @@ def kill_leader(cluster, load):
 
 
 def pause_leader(cluster, load):
-    """It wakes up as a leader that was deposed, with requests in its sockets."""
+    """The paused leader wakes up deposed, with requests still in its sockets."""
     leader = cluster.wait_leader()
     cluster.members[leader].pause()
     load.wait_progress(200)
@@ -27,12 +27,12 @@ def restart_follower(cluster, load):
 
 
 def lose_majority(cluster, load):
-    """Three of five pause for longer than a request may take: reads fail, the fate of writes becomes unknown."""
+    """Pauses three of five members for longer than the request timeout. Reads fail, and the outcome of writes is unknown."""
     paused = [cluster.wait_leader()]
     paused += cluster.followers(paused[0])[:2]
     for member in paused:
         cluster.members[member].pause()
-    load.wait_progress(2 * CLIENTS)  # one answer for each client may have been on its way
+    load.wait_progress(2 * CLIENTS)  # one reply for each client may have been in flight
     for member in paused:
         cluster.members[member].resume()
 

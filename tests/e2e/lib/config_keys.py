@@ -11,7 +11,7 @@ def ask(*command, **options):
 
 
 def keys_of(env, section):
-    """The keys of a section that raftd lists for an unknown one. Releases before 0.6 word that message differently."""
+    """Returns the settings of a section, which raftd lists for an unknown one. Releases before 0.6 word that message differently."""
     with tempfile.NamedTemporaryFile("w", suffix=".conf") as file:
         file.write(f"[{section}]\nno_such_key = 1\n")
         file.flush()

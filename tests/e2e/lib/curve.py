@@ -90,7 +90,7 @@ class Client:
 
 
 class Connection(zmtp.Connection):
-    """A connection with a completed handshake. The constructor raises ConnectionError if the server refuses the key."""
+    """A connection with a completed handshake. The constructor raises ConnectionError if the server rejects the key."""
 
     def __init__(self, endpoint, client, timeout=5.0):
         self.client = client

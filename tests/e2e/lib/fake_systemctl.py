@@ -8,7 +8,7 @@ import time
 
 
 class Systemd:
-    """A thread in the place of systemd: members of the cluster are its units."""
+    """A thread that stands in for systemd. The members of the cluster are its units."""
 
     def __init__(self, cluster):
         self.cluster = cluster
@@ -17,8 +17,8 @@ class Systemd:
         self.units = {f"raft@{k}.service": "active" for k in cluster.ids}
         self.bridge = "active"
         self.asked = []
-        self.shown = []  # states of a unit that did not start, as they are asked for
-        self.entered_us = 0  # when a unit became active last
+        self.shown = []  # the states that successive queries get for a unit that did not start
+        self.entered_us = 0  # the time at which each unit last became active
         self.restart = self.restart_member
         for pipe in ("asked", "answer"):
             os.mkfifo(self.dir / pipe)
@@ -53,7 +53,7 @@ class Systemd:
                 with open(self.dir / "asked", encoding="ascii") as pipe:
                     words = pipe.read().split()
             except FileNotFoundError:
-                return  # the test is over, and its directory removed
+                return  # the test is over, and its directory was removed
             if not words:
                 continue
             self.asked.append(" ".join(words[:2]))

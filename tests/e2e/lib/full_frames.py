@@ -71,6 +71,6 @@ def read_at_once(cluster, frame_size):
 
 
 def transaction_of(size):
-    """Returns the words of a transaction of two puts whose encoded steps have this size."""
+    """Returns the words of a transaction of two puts whose encoded operations have this size."""
     total = size - 2 * (STEP_HEADER + len(KEYS[0]))
     return ["txn", "put", KEYS[0], text(total // 2), "put", KEYS[1], text(total - total // 2)]

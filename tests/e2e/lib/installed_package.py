@@ -16,7 +16,7 @@ SOCKET = "/run/raft/kv.sock"
 
 @functools.cache
 def package():
-    """The .deb of this tree; RAFT_E2E_DEBS names a folder that has it already."""
+    """Returns the .deb of this tree. RAFT_E2E_DEBS can name a folder that already has it."""
     folder = os.environ.get("RAFT_E2E_DEBS") or built_debs().name
     found = list(pathlib.Path(folder).glob("raft-kv_*.deb"))
     assert len(found) == 1, f"{folder} has {found}"
@@ -34,13 +34,13 @@ def connect(machine, timeout=30.0):
 
 
 class Load:
-    """Clients that write and read all the time, until the end of the block. Each reply that is an error, each value that is not the
-    last one written and each connection that ends before its answer is a failed request."""
+    """Runs clients that write and read continuously until the end of the block. Each reply that is an error, each value that is not the
+    last one written and each connection that ends before its reply is a failed request."""
 
     def __init__(self, machine, n_clients=3, may_reconnect=False):
         self.machine = machine
         self.n_clients = n_clients
-        self.may_reconnect = may_reconnect  # the bridge is restarted: a request that it did not take is sent again
+        self.may_reconnect = may_reconnect  # the bridge is restarting, so a request that it did not read is retried
         self.failures = []
         self.n_requests = 0
         self.n_reconnects = 0
@@ -65,7 +65,7 @@ class Load:
             assert not self.failures, f"{len(self.failures)} of {self.n_requests} requests failed: {self.failures[:5]}"
 
     def ask(self, connection, *words):
-        """The reply, and the connection for the next request."""
+        """Returns the reply, and the connection for the next request."""
         began = time.monotonic()
         while True:
             try:

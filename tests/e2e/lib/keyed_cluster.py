@@ -1,4 +1,4 @@
-"""Clusters for tests of access keys: raftctl makes their keys, and they follow the steps that it prints."""
+"""Clusters for tests of credentials: raftctl makes their keys, and they follow the steps that it prints."""
 
 import os
 import pathlib
@@ -83,7 +83,7 @@ def public_key(cluster, name):
 
 
 class HostsWithKeys(WithKeys, HostsCluster):
-    """A cluster with access keys on separate simulated hosts, which share the configuration folder."""
+    """A cluster with credentials on separate simulated hosts, which share the configuration folder."""
 
     inside = HostsCluster.inside
 

@@ -10,7 +10,7 @@ WATCHDOG_S = 1.0
 
 
 class Manager:
-    """Takes what a member sends to $NOTIFY_SOCKET, at once: it waits for whoever does not read."""
+    """Receives what a member sends to $NOTIFY_SOCKET. It reads at once, because the member blocks on a full socket."""
 
     def __init__(self, path):
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
@@ -33,7 +33,7 @@ class Manager:
 
 
 class ManagedCluster(Cluster):
-    """Every member has a service manager of its own."""
+    """A cluster in which every member has its own stand-in for systemd."""
 
     def make_member(self, k):
         if not hasattr(self, "managers"):

@@ -15,13 +15,13 @@ class Unstarted(Cluster):
 
 
 def done(result):
-    """The words of a raftctl command that succeeded."""
+    """Runs a raftctl command that must succeed, and returns the words of its output."""
     assert result.returncode == 0, f"{result.args[3:]}: {result.returncode} {result.stderr.decode()}"
     return result.stdout.split()
 
 
 def refused(result, text):
-    """A raftctl command that a member refused, saying this."""
+    """Checks that a member rejected the raftctl command with this text."""
     assert result.returncode == CTL_FAILED, f"{result.args[3:]}: {result.returncode} {result.stdout} {result.stderr}"
     assert text in result.stderr.decode(), f"{result.args[3:]} says {result.stderr.decode()!r}"
 
@@ -41,7 +41,7 @@ def remove(cluster, k):
 
 
 def fill(cluster, count, size=100, prefix=b"fill", path=None):
-    """Puts so many keys. Returns {key: value}."""
+    """Puts this number of keys, and returns {key: value}."""
     pairs = {b"%s-%06d" % (prefix, n): (b"%d " % n) * (size // 4) for n in range(count)}
     for reply in ask_all(path or cluster.socket, [join("put", key, value) for key, value in pairs.items()]):
         words_ok(reply)
@@ -49,7 +49,7 @@ def fill(cluster, count, size=100, prefix=b"fill", path=None):
 
 
 def verify(cluster, pairs, path=None):
-    """All these pairs are there."""
+    """Checks that the store has all these keys and values."""
     replies = ask_all(path or cluster.socket, [join("get", key) for key in pairs])
     for (key, value), reply in zip(pairs.items(), replies):
         assert words_value(reply)[1] == value, f"{key}: {reply!r:.200}"

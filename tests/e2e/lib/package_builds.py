@@ -23,7 +23,7 @@ def run(*command, **options):
 
 
 def build(script, *arguments, **options):
-    """Compiling takes what it takes on a busy host: the time for one test does not run meanwhile."""
+    """Suspends the test's timeout, because compiling can take arbitrarily long on a busy host."""
     left = signal.alarm(0)
     try:
         run(ROOT / "packaging" / script, *arguments, **options)
@@ -51,7 +51,7 @@ def scratch(env):
 
 @functools.cache
 def built_debs():
-    """One build for several tests; the folder goes when the process ends."""
+    """Builds once for several tests. The folder is deleted when the process ends."""
     needs("dpkg-buildpackage", "dh", "lintian")
     folder = tempfile.TemporaryDirectory(prefix="raft-packages-")
     build("build-deb", "--out", folder.name)

@@ -29,7 +29,7 @@ class Segment:
     from_member: bool
     client_port: int
     flags: int
-    size: int  # of the payload
+    size: int  # the size of the payload
 
     @classmethod
     def parse(cls, packet, from_member):

@@ -1,4 +1,4 @@
-"""Runs raftctl as a user who cannot read the host's access keys."""
+"""Runs raftctl as a user who cannot read the host's credentials."""
 
 import os
 import shutil

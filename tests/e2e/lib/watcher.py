@@ -4,7 +4,7 @@ from kvclient import Connection, join
 
 
 class Watcher:
-    """A connection that watches, and what it was told."""
+    """A connection that watches keys, and the lines that it has received."""
 
     def __init__(self, path, *words, timeout=30.0):
         self.connection = Connection(path, timeout=timeout)
@@ -21,7 +21,7 @@ class Watcher:
         return words
 
     def changes(self, n):
-        """The next changes, without the AT lines between them."""
+        """Returns the next changes, without the AT lines between them."""
         lines = []
         while len(lines) < n:
             words = self.line()
@@ -31,11 +31,11 @@ class Watcher:
         return lines
 
     def texts(self, n):
-        """The same as text, without revisions."""
+        """Returns the next changes as text, without revisions."""
         return [b" ".join([words[0], *words[2:]]).decode() for words in self.changes(n)]
 
     def wait_at(self, revision=0):
-        """The next AT from this revision on. Returns the other lines."""
+        """Reads up to the next AT line with at least this revision, and returns the other lines."""
         lines = []
         while True:
             words = self.line()

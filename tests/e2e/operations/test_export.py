@@ -122,7 +122,7 @@ MISTAKES = [
 
 
 def test_import_rejects_mistakes(env):
-    """A mistake anywhere in a file is named with its line, and nothing is written or deleted."""
+    """An error anywhere in a file is reported with its line, and nothing is written or deleted."""
     with Cluster(env, n_members=1) as cluster, start(cluster):
         put(cluster, "cfg/k", "v")
         for data, message in MISTAKES:

@@ -1,4 +1,4 @@
-"""Tests unusual environments and common mistakes. Each case must work, or produce a message with the cause and the remedy."""
+"""Tests unusual environments and common errors. Each case must work, or produce a message with the cause and the remedy."""
 
 import json
 import os
@@ -32,7 +32,7 @@ def test_words_and_options_as_other_tools_have_them(env):
 
 
 def test_status_for_a_user_and_events_in_a_pipe(env):
-    """A user without an access key gets the status through the bridge. watch-cluster writes no heartbeats into a pipe."""
+    """A user without a credential gets the status through the bridge. watch-cluster writes no heartbeats into a pipe."""
     with Cluster(env, n_members=2) as cluster:
         cluster.wait_voters(cluster.ids)
         user, leader = User(cluster), cluster.wait_leader()
@@ -51,7 +51,7 @@ def test_status_for_a_user_and_events_in_a_pipe(env):
 
 
 def test_a_start_in_odd_surroundings_says_what_to_do(env):
-    """Messages explain a refused key, a file size limit, key files on a secret volume, and a link-local address."""
+    """Messages explain a rejected key, a file size limit, key files on a secret volume, and a link-local address."""
     with WithKeys(env, n_members=1) as cluster:
         stranger = pathlib.Path(cluster.dir, "other")
         stranger.mkdir()
@@ -79,7 +79,7 @@ def test_a_start_in_odd_surroundings_says_what_to_do(env):
 
 
 def test_advice_without_a_quorum(env):
-    """Without a quorum, status and backup say what to do. Without any answer, status does not claim that there is no leader."""
+    """Without a quorum, status and backup say what to do. Without any reply, status does not claim that there is no leader."""
     with Cluster(env, n_members=2) as cluster:
         cluster.wait_voters(cluster.ids)
         cluster.members[cluster.wait_leader()].kill()

@@ -210,7 +210,7 @@ def test_the_story_fits_a_terminal(env):
 
 
 def test_the_page_is_not_served_under_the_name_of_another_site(env):
-    """The page refuses foreign Host headers, to prevent DNS rebinding through an operator's browser. /metrics stays open for proxies."""
+    """The page rejects foreign Host headers, to prevent DNS rebinding through an operator's browser. /metrics stays open for proxies."""
     port = free_ports(1)[0]
     with Cluster(env, n_members=1, bridge={"metrics_listen": f"tcp://127.0.0.1:{port}"}):
         own = ("localhost", "LOCALHOST:8000", f"127.0.0.1:{port}", "[::1]:7600")

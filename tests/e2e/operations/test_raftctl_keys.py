@@ -1,4 +1,4 @@
-"""Tests the text output, JSON output and exit codes of raftctl's commands for deadlines, ranges and transactions."""
+"""Tests the text output, JSON output and exit codes of raftctl's commands for TTLs, ranges and transactions."""
 
 import base64
 import json
@@ -77,7 +77,7 @@ def test_ranges(env):
 
 
 def test_transactions(env):
-    """`txn` prints the line protocol's reply. `log` shows a transaction's steps, and `dump` shows its deadlines."""
+    """`txn` prints the line protocol's reply. `log` shows a transaction's operations, and `dump` shows its TTLs."""
     with Cluster(env, n_members=3) as cluster:
         ctl = started(cluster)
         revision = ctl("txn", "if", "k", "0", "put", "-t", "1h", "k", "a b", "put", "--", "-t", "").split()[1]

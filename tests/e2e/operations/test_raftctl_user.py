@@ -1,4 +1,4 @@
-"""Tests raftctl as a user who cannot read the host's access keys. Its data commands then go through the bridge's socket."""
+"""Tests raftctl as a user who cannot read the host's credentials. Its data commands then go through the bridge's socket."""
 
 import json
 import os
@@ -67,7 +67,7 @@ def test_a_user_without_an_access_key(env):
 
 
 def test_a_deadline_in_the_past(env):
-    """A deadline in the past deletes the key, and raftctl reports "not found" to both operators and unprivileged users."""
+    """An expiry time in the past deletes the key, and raftctl reports "not found" to both operators and unprivileged users."""
     with Cluster(env, n_members=1) as cluster:
         fill(cluster)
         user = User(cluster)
@@ -80,7 +80,7 @@ def test_a_deadline_in_the_past(env):
 
 
 def test_a_step_in_quotes(env):
-    """A transaction step that is quoted as a single argument is refused, and the message explains how to write it."""
+    """A transaction operation that is quoted as a single argument is rejected, and the message explains how to write it."""
     with Cluster(env, n_members=1) as cluster:
         fill(cluster)
         user = User(cluster)
@@ -113,7 +113,7 @@ def test_a_value_of_a_step_from_standard_input(env):
 
 
 def test_steps_that_a_user_gets_no_answer_for(env):
-    """If a transaction's reply is too large, raftctl names the steps that were left out."""
+    """If a transaction's reply is too large, raftctl names the operations that were left out."""
     with Cluster(env, n_members=1) as cluster:
         fill(cluster)
         user = User(cluster)
@@ -127,7 +127,7 @@ def test_steps_that_a_user_gets_no_answer_for(env):
 
 
 def test_a_user_is_told_about_the_socket(env):
-    """Errors tell an unprivileged user that an option needs an access key, or why the bridge's socket cannot be used."""
+    """Errors tell an unprivileged user that an option needs a credential, or why the bridge's socket cannot be used."""
     with Cluster(env, n_members=1) as cluster:
         user = User(cluster)
         result = user.run("--id", 1, "get", "-s", "k")

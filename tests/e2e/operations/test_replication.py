@@ -19,7 +19,7 @@ SOCKETS = {"metrics_listen": "{dir}/%i.metrics"}
 
 
 def use_unknown_key(cluster, k):
-    """Gives member k a key that the running members do not accept. After a restart it hears the leader, but its replies are refused."""
+    """Gives member k a key that the running members do not accept. After a restart it hears the leader, but its replies are rejected."""
     cluster.expect("key", "new", "member", k)
     os.rename(f"{cluster.dir}/private/member-{k}.key.new", f"{cluster.dir}/private/member-{k}.key")
 
@@ -97,7 +97,7 @@ def test_a_member_that_pauses_is_replaced_last(env):
 
 def test_a_removed_member_without_a_key_learns_it(env):
     """If a member and its key are removed while the member is down, it exits after its next start.
-    If the other members can no longer inform it, its journal names removal as the first possible cause of the refused connections."""
+    If the other members can no longer inform it, its journal names removal as the first possible cause of the rejected connections."""
     with WithKeys(env, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)
         shutil.copytree(cluster.dir, f"{cluster.dir}/host3", ignore=shutil.ignore_patterns("data", "host3", "*.sock"))
@@ -119,7 +119,7 @@ def test_a_removed_member_without_a_key_learns_it(env):
 
 
 def test_a_lost_authorized_keys_is_named(env):
-    """A rolling restart is refused if a member's key file contains another member's key, or if authorized_keys is missing.
+    """A rolling restart is rejected if a member's key file contains another member's key, or if authorized_keys is missing.
     The missing file is also noticed when the private keys are encrypted."""
     with WithKeys(env, n_members=3) as cluster:
         cluster.wait_voters(cluster.ids)

@@ -230,7 +230,7 @@ def restart_with_password(cluster, **file):
 
 
 def exchange(address, pieces):
-    """Sends each piece and waits for a reply to it, and then reads until the connection closes.
+    """Sends each chunk and waits for a reply to it, and then reads until the connection closes.
     Returns all replies, without the parts that differ between versions of Redis."""
     with Connection(address, timeout=10) as client:
         replies = []

@@ -61,7 +61,7 @@ def test_a_subscription_begins_with_its_confirmation(env):
 
 
 def test_commands_after_a_subscription_are_answered(env):
-    """RESET and later commands are answered when they are pipelined after SUBSCRIBE, as connection pools do."""
+    """RESET and later commands get replies when they are pipelined after SUBSCRIBE, as connection pools do."""
     with Cluster(env, n_members=1) as cluster, Connection(cluster.socket) as client:
         client.send(pipeline("SUBSCRIBE __keyspace@0__:x", "RESET", "PING"))
         assert words(client)[0] == b"subscribe" and [client.receive(), client.receive()] == [b"+RESET\r\n", b"+PONG\r\n"]

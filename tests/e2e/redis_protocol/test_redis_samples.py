@@ -167,7 +167,7 @@ def test_copy_several_patterns(env):
 
 
 def test_check_for_a_move(_env):
-    """--check lists everything that raft-kv would refuse and nothing that it supports, without needing a running raft-kv."""
+    """--check lists everything that raft-kv would reject and nothing that it supports, without needing a running raft-kv."""
     known = set(re.findall(r'^COMMAND\("([^"]+)"', (EXAMPLES.parents[1] / "bridge/resp/commands/commands.def").read_text(encoding="ascii"), re.M))
     text = (EXAMPLES / "copy-from-redis/copy-from-redis").read_text(encoding="utf-8")
     assert set(re.search(r'COMMANDS = """(.*?)"""', text, re.S)[1].split()) == {name for name in known if not name.startswith("raft.")}

@@ -93,7 +93,7 @@ def test_after_a_rejected_select(env):
 
 
 def test_rejections_are_logged_once_and_counted(env):
-    """Each rejected command or script has one line in the log and a counter, and so has PUBSUB NUMSUB a line."""
+    """Each rejected command or script gets one log line and a counter. PUBSUB NUMSUB also gets a log line."""
     with Cluster(env, n_members=1, bridge={"metrics_listen": "{dir}/bridge.metrics"}) as cluster, connect(cluster.socket) as client:
         for _ in range(3):
             for words in (["ZADD", "z", 1, "secret"], ["EVAL", "return\n1", 0], ["CLIENT", "TRACKING", "on"], ["NOSUCH", "secret"],
@@ -142,7 +142,7 @@ def test_a_client_too_many(env):
             connection = Connection(cluster.socket)
             return connection if connection.ask("PING").content == b"PONG" else connection.close()
 
-        def told_in_resp():  # A client that is slow to send gets a line.
+        def told_in_resp():  # A client that is slow to send gets the error in the line protocol.
             with Connection(cluster.socket) as redis_client:
                 redis_client.send(encode([b"GET", b"k"]))
                 return redis_client.receive() == b"-ERR max number of clients reached\r\n"

@@ -1,4 +1,4 @@
-"""Tests requests that are cheap to send and expensive to serve. Members must bound their memory and their work per event loop turn."""
+"""Tests requests that are cheap to send and expensive to serve. Members must bound their memory and their work per event loop iteration."""
 
 import contextlib
 import re
@@ -10,7 +10,7 @@ from kvclient import ask_all, join
 from scrape import Metrics
 
 MIB = 1 << 20
-SHARE = 1000  # work budget of each activity in one event loop turn; must equal WORK_BUDGET in daemon/raftd/member.h
+SHARE = 1000  # work budget of each activity in one event loop iteration; must equal WORK_BUDGET in daemon/raftd/member.h
 METRICS = {"metrics_listen": "{dir}/%i.metrics"}
 PATIENT = {"request_timeout_ms": 30000}
 
@@ -95,7 +95,7 @@ def test_member_without_memory_for_its_snapshot_says_how_much_it_needs(env):
 
 
 def test_turns_keep_their_shares_of_work(env):
-    """Under expensive pipelines and several watchers, the work per event loop turn stays within its budget."""
+    """Under expensive pipelines and several watchers, the work per event loop iteration stays within its budget."""
     with Cluster(env, n_members=1, raft=METRICS, bridge=PATIENT) as cluster, cluster.connect() as client:
         wait_level(cluster)
         watchers = [cluster.connect_to(cluster.add_bridge(f"watcher-{k}")[1]) for k in range(4)]
@@ -135,7 +135,7 @@ def test_rewrites_of_large_values_are_taken_some_at_a_time(env):
 
 def test_client_that_reads_no_answers_cannot_fill_a_member(env):
     """A member bounds the reads that it queues for a client that reads no replies.
-    Further reads are refused, and other clients are served."""
+    Further reads are rejected, and other clients are served."""
     xxh3 = zmtp.load_xxh3()
     with Cluster(env, n_members=1, raft=METRICS) as cluster, cluster.connect() as client:
         words_ok(client.ask("put", b"k" * 1000, b"v" * 1_000_000))

@@ -1,6 +1,7 @@
 """Sends every request that a member knows, with its most expensive arguments, to a raftd that runs under callgrind.
 
-The instructions of whole turns are compared with the units of work that the member has counted. No clock is involved. PRICES=1 prints the table.
+The instructions of whole event loop iterations are compared with the units of work that the member has counted. No clock is involved.
+PRICES=1 prints the table.
 """
 
 import os
@@ -16,7 +17,7 @@ from cluster import Cluster, Skip, slow, wait_for
 from scrape import Metrics
 
 SHARE = 1000  # WORK_BUDGET in daemon/raftd/member.h
-PARTS = 5  # of a turn, each with one share
+PARTS = 5  # the activities of an event loop iteration, each with one work budget
 MEDIANS_MAX = 4
 MIB = 1 << 20
 N_STEPS = N_SESSIONS = N_LEASES = 4096
@@ -30,7 +31,7 @@ WITH_VALUE = 1
 
 
 def constants(header, enum):
-    """Returns {name: number} of an enum in the source, so that a new request or step without a case fails the test."""
+    """Returns {name: number} of an enum in the source, so that a new request or operation without a case fails the test."""
     body = (Path(__file__).parents[3] / header).read_text().split(f"enum {enum} {{")[1].split("};")[0]
     return {name.lower(): int(number) for name, number in re.findall(r"^\tKV_(?:REQUEST_|STEP_)?(\w+) =\s+(\d+)", body, re.M)}
 
@@ -57,7 +58,7 @@ def transaction(steps, version=3):
 
 
 def small_steps():
-    """Returns {step name: arguments of step()} for the longest transactions. The order leaves each step keys to work on."""
+    """Returns {operation name: arguments of step()} for the longest transactions. The order leaves each operation keys to work on."""
     keys = [b"k%04d" % k for k in range(N_STEPS)]
     timed = {"deadline": DEADLINE_AFTER, "numbers": [3_600_000]}
     return {
@@ -81,7 +82,7 @@ def small_steps():
 
 
 def usage_report():
-    """The most applications, whose names differ only at their end."""
+    """Returns the maximum number of applications, whose names differ only at their end."""
     return b"".join(struct.pack("<40x72s256s", b"%064d" % k, b"%0200d" % k) for k in range(N_APPLICATIONS))
 
 
@@ -90,7 +91,7 @@ def longest_key_list():
 
 
 def cases():
-    """Yields (name, request, frames), where a frame is a list of bodies. The member knows only its largest turn, so cheap cases come first."""
+    """Yields (name, request, frames), where a frame is a list of bodies. The member knows only its costliest iteration, so cheap cases come first."""
     long_key = b"l" * 1024
     for first in range(0, 60_000, 20_000):
         keys = [k.to_bytes(2, "big") for k in range(first, first + 20_000)]
@@ -173,7 +174,7 @@ class Member:
         return answers
 
     def measure(self):
-        """Returns the instructions since the last call, all units of work so far, and those of the largest turn."""
+        """Returns the instructions since the last call, all units of work so far, and those of the costliest iteration."""
         self.n_scrapes += 1
         counts = Path(f"{self.cluster.dir}/instructions.{self.n_scrapes}")
 
@@ -188,12 +189,12 @@ class Member:
 
 @slow
 def test_every_request_keeps_its_price_and_the_budget_of_a_turn(env):
-    """No request takes more than four times the median of instructions for a unit of its price.
-    A turn passes its budget by at most one request, however many wait."""
+    """No request takes more than four times the median of instructions for a unit of its cost.
+    An iteration exceeds its budget by at most one request, however many wait."""
     if env.sanitized(env.bin) or shutil.which("valgrind") is None:
         raise Skip("needs valgrind, and a build without sanitizers")
     raft = {"metrics_listen": "{dir}/%i.metrics", "store_max": "1GiB", "snapshot_log_size": "10GiB"}
-    cluster = Cluster(env, n_members=1, raft=raft, keys=False)  # Prices do not include libzmq's encryption.
+    cluster = Cluster(env, n_members=1, raft=raft, keys=False)  # The costs do not include libzmq's encryption.
     # Without glibc's `rep movsb` and `rep stosb`, which valgrind counts as an instruction for each byte.
     tunables = "GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=0x10000000:glibc.cpu.x86_rep_stosb_threshold=0x10000000"
     # Link-time optimisation adds suffixes to names, and may inline any function that is not called through a pointer.

@@ -31,7 +31,7 @@ def frame(cluster, items):
 
 
 def connect(cluster):
-    """Returns a connection that has had an answer from member 1, and so is no stranger."""
+    """Returns a connection that has had a reply from member 1, and so no longer counts as an unfinished handshake."""
     connection = cluster.dial(1)
     connection.send(frame(cluster, [(1, REQUEST_LEADER, b"")]))
     assert b"RKVC" in connection.receive()
@@ -100,7 +100,7 @@ def test_delivered_frames_do_not_count(env):
 
 
 def test_clients_that_do_not_read_lose_their_connections(env):
-    """Forty clients ask for large values and read nothing, which uses up the account. They are closed, and a bridge gets its value.
+    """Forty clients ask for large values and read nothing, which uses up the memory budget. They are closed, and a bridge gets its value.
     They use Unix sockets, because the kernel ends a TCP connection on which nothing at all is read."""
     with Cluster(env, n_members=1, raft=METRICS, endpoints="ipc") as cluster, contextlib.ExitStack() as stack:
         client = stack.enter_context(cluster.connect())
@@ -110,7 +110,7 @@ def test_clients_that_do_not_read_lose_their_connections(env):
             idler = stack.enter_context(connect(cluster))
             idler.send(gets)
             idler.read(1)
-            for _ in range(20):  # In these turns the member gives the client all the room that it may have.
+            for _ in range(20):  # In these iterations the member lets the client use all the memory that it may have.
                 assert metric(cluster, "raftkv_queue_bytes", queue="clients") <= 192 * MIB
         assert client.ask("get", b"large")[0] == b"VALUE"
         wait_for(lambda: "does not read its replies" in cluster.members[1].log_since_start(), 10, "the journal to say it")
@@ -119,7 +119,7 @@ def test_clients_that_do_not_read_lose_their_connections(env):
 
 
 def test_clients_on_slow_links_keep_their_connections(env):
-    """Sixty clients ask for large values and read slowly, so their replies use up the account and wait for seconds.
+    """Sixty clients ask for large values and read slowly, so their replies use up the memory budget and wait for seconds.
     The member closes a connection only when its client stops reading."""
     with Cluster(env, n_members=1, raft=METRICS) as cluster, cluster.connect() as client, contextlib.ExitStack() as stack:
         words_ok(client.ask("put", b"large", b"v" * 1_000_000))
@@ -133,7 +133,7 @@ def test_clients_on_slow_links_keep_their_connections(env):
 
         def read_a_little():
             for reader in readers:
-                with contextlib.suppress(BlockingIOError):  # A client that was told "busy" has nothing more to read.
+                with contextlib.suppress(BlockingIOError):  # A client that got "busy" has nothing more to read.
                     assert reader.socket.recv(128 * 1024)
             read_at.append(time.monotonic())
             return read_at[-1] > read_at[0] + 3

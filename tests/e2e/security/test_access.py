@@ -158,7 +158,7 @@ def test_files_that_differ_wait_for_the_operator(env):
 
 @slow
 def test_new_clusters_keep_the_list(env):
-    """Restore and recovery keep the list of access keys, even on a host whose authorized_keys is outdated."""
+    """Restore and recovery keep the list of credentials, even on a host whose authorized_keys is outdated."""
     with World(env) as world:
         connect_host9(world)
         world[1].run("raftctl backup /run/backup")

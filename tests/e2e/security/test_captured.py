@@ -40,21 +40,21 @@ def find_secrets(env, kind):
 
 
 def test_encrypted_traffic_tells_nothing(env):
-    """With access keys, no packet contains a stored key, a value or the cluster's name, even while an empty member copies the data."""
+    """With credentials, no packet contains a stored key, a value or the cluster's name, even while an empty member copies the data."""
     secrets, mechanisms = find_secrets(env, HostsWithKeys)
     assert not secrets, secrets
     assert mechanisms == {b"CURVE\0"}, mechanisms
 
 
 def test_traffic_without_keys_can_be_read(env):
-    """Without access keys, the packet capture does contain keys and values, which shows that the capture works."""
+    """Without credentials, the packet capture does contain keys and values, which shows that the capture works."""
     secrets, mechanisms = find_secrets(env, functools.partial(HostsCluster, keys=False))
     assert secrets >= {"key", "value"} and len(secrets) > 2, secrets
     assert mechanisms == {b"NULL\0"}, mechanisms
 
 
 def shows_open_ports(cluster):
-    """Returns whether the journal, health, status and status --json each warn about ports that need no access key."""
+    """Returns whether the journal, health, status and status --json each warn about ports that need no credential."""
     log = cluster.members[1].log_since_start()
     health, status = (cluster.raftctl(word).stdout.decode() for word in ("health", "status"))
     member = json.loads(cluster.raftctl("status", "--json").stdout)["members"][0]
@@ -67,7 +67,7 @@ def shows_open_ports(cluster):
 
 
 def test_open_ports_are_named(env):
-    """The journal, health and status warn if other hosts can connect without an access key. With access keys there is no warning."""
+    """The journal, health and status warn if other hosts can connect without a credential. With credentials there is no warning."""
     with HostsCluster(env, keys=False) as cluster:
         assert shows_open_ports(cluster) == [True] * 4, shows_open_ports(cluster)
     with HostsWithKeys(env) as cluster:

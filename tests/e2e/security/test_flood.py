@@ -18,7 +18,7 @@ from keyed_cluster import HostsWithKeys, public_key
 MIB = 1024 * 1024
 RATE = 1000
 GUEST = 9  # 10.9.0.9 is the client host that the manual's firewall rules allow.
-# The most journal lines that a flood may cause: 16 about refused keys for each of two ports, 16 about addresses, and a few others.
+# The most journal lines that a flood may cause: 16 about rejected keys for each of two ports, 16 about addresses, and a few others.
 LINES_MAX = 60
 PAUSE_S = 0.005
 

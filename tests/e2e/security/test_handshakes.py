@@ -59,7 +59,7 @@ def test_unfinished_handshakes_are_few(env):
         assert_serves(cluster)
         other.stop()
         absent.stop()
-        other.start()  # A majority forms only if member 1 accepts the restarted member's connections.
+        other.start()  # A quorum forms only if member 1 accepts the restarted member's connections.
         with cluster.connect() as client:
             wait_for(lambda: client.ask("put", b"k", b"w")[0] == b"OK", 20, "the other member to come back")
         env.note(f"{growth / MIB:.0f} MiB at most")
@@ -102,7 +102,7 @@ def test_large_unfinished_handshakes_without_keys_cost_little(env):
 
 def test_a_large_first_frame_gets_through_among_strangers(env):
     """A large first frame is accepted during a flood, because version 0.4 sends such frames.
-    After its first frame, a connection is never evicted to make room for new handshakes."""
+    After its first frame, a connection is never evicted in favour of new handshakes."""
     need_descriptors(env)
     xxh3 = zmtp.load_xxh3()
     if not xxh3:

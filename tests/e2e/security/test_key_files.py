@@ -97,7 +97,7 @@ def test_further_hosts_get_their_files(env):
 
 def test_printed_steps_follow_the_ports_of_the_members(env):
     """`init --add` gives a new member the same port numbers as the other members.
-    While a cluster switches to access keys, a new client host is configured with the new ports, which require keys."""
+    While a cluster switches to credentials, a new client host is configured with the new ports, which require keys."""
     restart = "     systemctl try-restart raft-bridge\n"
     with folder(env) as here:
         config = here.path / "raft.conf"
@@ -214,7 +214,7 @@ def test_an_encrypted_key_is_decrypted_before_it_is_replaced(env):
 
 
 def test_a_damaged_or_open_key_is_refused_by_name(env):
-    """raftctl refuses a key file that other users can read, and prints the chmod command that fixes it."""
+    """raftctl rejects a key file that other users can read, and prints the chmod command that fixes it."""
     with folder(env) as here:
         here.expect("init", "1")
         path = here.path / "private/member-1.key"

@@ -1,4 +1,4 @@
-"""Tests clusters that require access keys: which keys are accepted, and how each key is replaced while clients write."""
+"""Tests clusters that require credentials: which keys are accepted, and how each key is replaced while clients write."""
 
 import base64
 import json
@@ -292,7 +292,7 @@ def test_a_host_gets_its_first_operator_key(env):
         key = public_key(cluster, "operator.key")
         for words in (["remove", key], ["add", "operator", key], ["remove", key]):
             said = cluster.expect("key", *words)
-            # `raftctl transfer` is refused and suggests `key add`. The steps that a second `key add` prints must still work.
+            # `raftctl transfer` is rejected and suggests `key add`. The steps that a second `key add` prints must still work.
             if words[0] == "add":
                 refusal = cluster.raftctl("transfer").stderr.decode()
                 assert f"raftctl key add operator {key}" in refusal, refusal
@@ -361,7 +361,7 @@ def test_a_bridge_follows_the_key_of_the_cluster(env):
 
 @slow
 def test_a_running_cluster_gets_keys_under_load(env):
-    """A running cluster gets access keys without a failed request, by temporarily serving on a second pair of ports.
+    """A running cluster gets credentials without a failed request, by temporarily serving on a second pair of ports.
     The ports without keys are closed at the end."""
     with Cluster(env, n_members=3, keys=False) as plain:
         plain.__class__ = WithKeys
@@ -393,7 +393,7 @@ def test_a_running_cluster_gets_keys_under_load(env):
 
 @slow
 def test_a_host_for_programs_needs_no_step_when_ports_close(env):
-    """A client host that is set up during the switch to access keys keeps working when the ports without keys close."""
+    """A client host that is set up during the switch to credentials keeps working when the ports without keys close."""
     with HostsCluster(env, n_members=3, keys=False) as cluster:
         cluster.__class__ = HostsWithKeys
         moves = re.findall(r"raftctl (member move .*)", cluster.expect("init", "--keys", "--rolling"))

@@ -27,7 +27,7 @@ def lasting(dump):
 
 
 def expect_state(cluster, folder):
-    """Checks that keys, values and deadlines match the saved dump.
+    """Checks that keys, values and TTLs match the saved dump.
     If no key has expired, also compares the state hash, which covers sessions."""
     cluster.begin()
     wait_for(lambda: b"/soon " not in cluster.dump(1), 20, "keys to be removed whose deadline passed long ago")

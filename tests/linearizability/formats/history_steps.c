@@ -1,4 +1,4 @@
-/* Parses and writes the lines of a history file that describe transactions, ranges and deadlines. */
+/* Parses and writes the lines of a history file that describe transactions, ranges and TTLs. */
 #include "tests/linearizability/formats/history_steps.h"
 
 #include "tests/linearizability/formats/history_file.h"
@@ -101,7 +101,7 @@ static size_t parse_put(struct lin_parser *parser, const struct lin_words *words
 	return k + 3;
 }
 
-/* Parses the transaction step at word `k`. Returns the index of the next word, or 0 on error. */
+/* Parses the transaction's operation at word `k`. Returns the index of the next word, or 0 on error. */
 static size_t parse_step(struct lin_parser *parser, const struct lin_words *words, size_t k)
 {
 	static const struct {
