@@ -505,16 +505,16 @@ static int print_deletable(struct key_value_client *client)
 /* Prints the bridge's status line for each member unchanged. */
 static int print_status(struct key_value_client *client)
 {
-	bool has_leader = false, has_answer = false;
+	bool has_leader = false, has_reply = false;
 	char *text = ask(client);
 	for (; text != NULL && begins(text, "member "); text = read_next(client)) {
 		has_leader |= strstr(text, " leader term ") != NULL;
-		has_answer |= strstr(text, " term ") != NULL;
+		has_reply |= strstr(text, " term ") != NULL;
 		puts(text);
 	}
 	if (text == NULL)
 		return client->exit_code;
-	return has_leader ? CTL_OK : has_answer ? CTL_NEGATIVE : CTL_UNREACHABLE;
+	return has_leader ? CTL_OK : has_reply ? CTL_NEGATIVE : CTL_UNREACHABLE;
 }
 
 /* txn ------------------------------------------------------------------------------------------------------- */

@@ -53,7 +53,7 @@ static bool is_encrypted(const struct ctl *ctl, const char *name)
 	return path_exists(path_beside(ctl->options.config_path, path_format("private/%s.encrypted", name).text));
 }
 
-/* Returns true if raftd would reject to start because authorized_keys is missing. A host needs that file if it has the private cluster key,
+/* Returns true if raftd would fail to start because authorized_keys is missing. A host needs that file if it has the private cluster key,
  * unless raft.conf has a keyed_ports line. */
 static bool lacks_key_file(const struct ctl *ctl)
 {

@@ -149,7 +149,7 @@ static struct rolling_member describe(const struct ctl *ctl, const struct page_m
 	bool joins = status->role == RAFT_LEARNER && role != KV_MEMBER_LEARNER;
 	return (struct rolling_member){.id = member->id,
 				       .voter = role == KV_MEMBER_VOTER || (role == KV_MEMBER_JOINING && !joins),
-				       .answered = true,
+				       .replied = true,
 				       .leads = status->role == RAFT_LEADER,
 				       .joins = joins,
 				       .leader = status->leader,
@@ -253,7 +253,7 @@ static int await_return(struct restart *restart, uint64_t id, uint64_t deadline_
 					"member %" PRIu64 " was restarted, but has not reached entry %" PRIu64
 					" in time: %s. No other member was restarted. See 'raftctl status'",
 					id, restart->target,
-					!member->answered		    ? "it does not reply"
+					!member->replied		    ? "it does not reply"
 					: member->leader == 0		    ? "it knows no leader"
 					: member->applied < restart->target ? "it lags"
 									    : "its replies do not reach the leader");
@@ -372,7 +372,7 @@ static int restart_bridge(const struct restart *restart)
 		printf("bridge: would restart if it is running\n");
 		return CTL_OK;
 	}
-	/* A stopped bridge is skipped. An operator who needs no bridge may have masked its unit, and systemd rejects to restart it then. */
+	/* A stopped bridge is skipped. An operator who needs no bridge may have masked its unit, and systemd cannot restart it then. */
 	if (systemctl(show, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, state, sizeof state) == CTL_OK &&
 	    (strcmp(state, "ActiveState=inactive\n") == 0 || strcmp(state, "ActiveState=failed\n") == 0)) {
 		printf("bridge: is not running\n");

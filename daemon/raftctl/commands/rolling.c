@@ -10,10 +10,10 @@ const struct rolling_member *rolling_find_leader(const struct rolling_view *view
 	const struct rolling_member *leader = NULL;
 	uint64_t term = 0;
 	for (unsigned k = 0; k < view->n; k++)
-		if (view->members[k].answered && view->members[k].term > term)
+		if (view->members[k].replied && view->members[k].term > term)
 			term = view->members[k].term;
 	for (unsigned k = 0; k < view->n; k++)
-		if (view->members[k].answered && view->members[k].leads && view->members[k].term == term)
+		if (view->members[k].replied && view->members[k].leads && view->members[k].term == term)
 			leader = &view->members[k];
 	return leader;
 }
@@ -30,7 +30,7 @@ bool rolling_is_healthy(const struct rolling_view *view, uint64_t id, uint64_t t
 {
 	const struct rolling_member *leader = rolling_find_leader(view);
 	const struct rolling_member *member = rolling_find_member(view, id);
-	if (leader == NULL || member == NULL || !member->answered)
+	if (leader == NULL || member == NULL || !member->replied)
 		return false;
 	return (member == leader || (member->leader == leader->id && !member->unheard)) &&
 	       member->term == leader->term && member->applied >= target;
@@ -43,14 +43,14 @@ void rolling_evaluate(const struct rolling_view *view, uint64_t id, uint64_t tar
 	unsigned others = 0;
 	for (unsigned k = 0; k < view->n; k++) {
 		const struct rolling_member *member = &view->members[k];
-		bool joins = member->answered && member->joins;
+		bool joins = member->replied && member->joins;
 		voters += member->voter ? 1 : 0;
 		verdict.joining = verdict.joining || (joins && member->id != id);
 		if (!member->voter || member->id == id)
 			continue;
 		others++;
-		verdict.silent += member->answered ? 0 : 1;
-		verdict.unheard += member->answered && member->unheard ? 1 : 0;
+		verdict.silent += member->replied ? 0 : 1;
+		verdict.unheard += member->replied && member->unheard ? 1 : 0;
 		verdict.healthy += !joins && rolling_is_healthy(view, member->id, target) ? 1 : 0;
 	}
 	unsigned majority = voters / 2 + 1;

@@ -22,9 +22,9 @@
 struct rolling_member {
 	uint64_t id;
 	bool voter;
-	bool answered; /* The member replied to the status request. If it did not, the status fields below are invalid. */
-	bool leads;    /* The member itself says that it leads. */
-	bool joins;    /* The member says that it has no vote yet. It gets a vote when it has caught up. */
+	bool replied; /* The member replied to the status request. If it did not, the status fields below are invalid. */
+	bool leads;   /* The member itself says that it leads. */
+	bool joins;   /* The member says that it has no vote yet. It gets a vote when it has caught up. */
 	/* Since raftctl began to wait, the member has not acknowledged to the leader the entries that were committed at that time. */
 	bool unheard;
 	uint64_t leader; /* 0: the member knows no leader */

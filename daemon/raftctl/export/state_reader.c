@@ -5,7 +5,7 @@
 
 struct confirmation {
 	uint64_t revision;
-	bool answered;
+	bool replied;
 };
 
 static void receive_revision(void *arg, const struct answer *answer)
@@ -23,7 +23,7 @@ int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revis
 	/* A member may believe that it leads after it was replaced. Only a read is confirmed by a quorum. */
 	if (code == CTL_OK)
 		code = ctl_submit(ctl, &count, receive_revision, &confirmation);
-	if (code == CTL_OK && !confirmation.answered)
+	if (code == CTL_OK && !confirmation.replied)
 		code = ctl_fail(CTL_TIMEOUT,
 				"no leader replied in time. Run 'raftctl status'. With --id N, export and history read the copy of one "
 				"member, which may be stale");

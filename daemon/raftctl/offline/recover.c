@@ -140,7 +140,7 @@ static void warn(const struct recovered *recovered, const char *directory)
 		      directory, recovered->data.id, recovered->data.index, recovered->commit_index);
 }
 
-/* Rejects to recover while another member is running, because that member's cluster may still work without this directory. The error
+/* Prevents a recovery while another member is running, because that member's cluster may still work without this directory. The error
  * messages must never advise deleting the running member's data. */
 static int check_neighbours(const struct ctl *ctl, const struct ctl_new_data *data)
 {

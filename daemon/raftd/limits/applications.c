@@ -93,13 +93,13 @@ enum admission_verdict applications_check(struct applications *applications, con
 		struct quota *quota = &applications->quotas[k];
 		enum admission_verdict verdict = check_quota(quota, store, command, waits, now_us);
 		if (verdict == ADMISSION_FULL) {
-			quota->refused++;
+			quota->rejected++;
 			*ret_name = quota->name;
 			return verdict;
 		}
 		if (verdict == ADMISSION_WAIT && !waits && quota->admission.inherited == 0)
-			quota->crowded_us = now_us;
-		if (verdict == ADMISSION_WAIT && quota->crowded_us == now_us)
+			quota->waited_us = now_us;
+		if (verdict == ADMISSION_WAIT && quota->waited_us == now_us)
 			*ret_name = quota->name;
 		waits |= verdict == ADMISSION_WAIT;
 	}

@@ -22,8 +22,8 @@ struct quota {
 	struct admission admission;
 	uint64_t counted_at; /* the store's applied index when limit.used was last computed, plus 1; 0 if it was never computed */
 	/* A write last had to wait for capacity in this quota at this time, which also identifies the frame that carried the write. */
-	uint64_t crowded_us;
-	uint64_t refused; /* writes rejected since the quota was set */
+	uint64_t waited_us;
+	uint64_t rejected; /* writes rejected since the quota was set */
 };
 
 struct usage_report {

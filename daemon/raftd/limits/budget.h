@@ -16,9 +16,8 @@
 #include <stdlib.h>
 
 #define BUDGET_MAX ((uint64_t)192 * 1024 * 1024) /* the limit of a member that has enough memory */
-#define BUDGET_LITTLE                                                                                                                      \
-	((uint64_t)32 * 1024) /* A client uses little if its replies take at most this much, or its requests half as                       \
-			       * much. */
+/* A client uses little if its replies take at most this much, or its requests half as much. */
+#define BUDGET_LITTLE ((uint64_t)32 * 1024)
 /* Each allocation is charged this many extra bytes, for its slot in a queue and for the time spent scanning that queue. */
 #define BUDGET_BLOCK_OVERHEAD 1024U
 

@@ -169,9 +169,9 @@ static void log_fullness(struct limit *limit)
  * loading a million keys caused 2,500 system calls and 80,000 page faults, which took a third of the time. A small heap keeps the
  * defaults, because huge pages would double an idle member's memory. */
 #define LARGE (8 * MIB) /* the heap of a member without data stays far below this size */
-#define STEP (16 * MIB)
+#define HEAP_INCREMENT (16 * MIB)
 #define HUGE_PAGE (2 * MIB)
-#define KEPT (4 * MIB)
+#define TRIM_THRESHOLD (4 * MIB)
 /* malloc uses mmap for blocks of at least this size, so that a large buffer returns to the kernel when it is freed. Frames and values
  * are smaller. The threshold is set explicitly, because glibc stops adapting it once any other malloc limit is set. */
 #define MAPPED_MIN (2 * MIB)
@@ -180,7 +180,7 @@ void limit_prepare_heap(void)
 {
 	/* By default glibc would mmap each network frame of 128 KiB or more, and would shrink the heap after freeing a smaller frame. */
 	(void)mallopt(M_MMAP_THRESHOLD, (int)MAPPED_MIN);
-	(void)mallopt(M_TRIM_THRESHOLD, (int)KEPT);
+	(void)mallopt(M_TRIM_THRESHOLD, (int)TRIM_THRESHOLD);
 }
 
 static uintptr_t heap_begin, heap_end;
@@ -198,8 +198,8 @@ void limit_follow_heap(void)
 	if (end - heap_begin < LARGE)
 		return;
 	if (large_until == 0) { /* The results of mallopt are ignored, because it fails only for values out of range. */
-		(void)mallopt(M_TOP_PAD, (int)STEP);
-		(void)mallopt(M_TRIM_THRESHOLD, (int)(2 * STEP));
+		(void)mallopt(M_TOP_PAD, (int)HEAP_INCREMENT);
+		(void)mallopt(M_TRIM_THRESHOLD, (int)(2 * HEAP_INCREMENT));
 		large_until = heap_begin;
 	}
 	if (end < large_until)

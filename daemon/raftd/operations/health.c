@@ -42,7 +42,7 @@ void health_record_iteration(struct health *health, uint64_t began_us)
 {
 	const struct replicator_status *status = &health->member->status;
 	uint64_t now_us = clock_us(CLOCK_MONOTONIC), work = member_iteration_work(health->member);
-	metrics_count(&health->turns, now_us - began_us);
+	metrics_count(&health->iterations, now_us - began_us);
 	if (now_us - began_us > health->turn_us_max)
 		health->turn_us_max = now_us - began_us;
 	health->total_work += work;

@@ -20,7 +20,7 @@ struct health {
 	struct reload *reload;
 	struct kv_event_log event_log; /* the event log: the journal's last lines about elections, alarms and members */
 	uint64_t leader, leader_term, leader_since_us;
-	struct metrics_histogram turns; /* durations of the event loop's iterations */
+	struct metrics_histogram iterations; /* durations of the event loop's iterations */
 	uint64_t turn_us_max, turn_work_max, total_work;
 	uint64_t last_backup_s; /* When raftctl last reported a stored backup, in seconds since 1970; 0: never. */
 };
@@ -29,7 +29,7 @@ struct health {
 void health_begin_event_log(struct health *health);
 void health_record_iteration(struct health *health, uint64_t began_us);
 /* Refreshes the member's status. Returns the status fields that facts.def lists, and the replicator's metrics. */
-void health_get_status(struct health *health, struct replicator_metrics *ret_metrics, struct kv_member_status *ret_facts);
+void health_get_status(struct health *health, struct replicator_metrics *ret_metrics, struct kv_member_status *ret_status);
 /* Writes a line for each check of /healthz, or of /readyz if `ready` is set. Returns false if a check failed. */
 bool health_check(struct health *health, bool ready, struct metrics_text *text);
 

@@ -289,7 +289,7 @@ static void render_applications(const struct view *view)
 	begin(view, METRICS_COUNTER, "raftkv_application_refused_total",
 	      "Writes that were rejected because of the quota of a socket.");
 	for (unsigned k = 0; k < applications->n_quotas; k++)
-		labelled(view, "socket", applications->quotas[k].name, applications->quotas[k].refused);
+		labelled(view, "socket", applications->quotas[k].name, applications->quotas[k].rejected);
 }
 
 static void render_timings(const struct view *view)
@@ -310,7 +310,7 @@ static void render_process(const struct view *view, const struct metrics_endpoin
 
 	begin(view, METRICS_HISTOGRAM, "raftkv_loop_turn_duration_seconds",
 	      "Duration of each event loop iteration, during which the member does nothing else.");
-	metrics_histogram(view->text, &health->turns);
+	metrics_histogram(view->text, &health->iterations);
 	single(view, METRICS_GAUGE, "raftkv_loop_turn_work_max",
 	       "Highest cost of one event loop iteration since the start, in units of about one small put.", health->turn_work_max);
 	single(view, METRICS_COUNTER, "raftkv_loop_work_total", "Cost of all event loop iterations, in units of about one small put.", health->total_work);

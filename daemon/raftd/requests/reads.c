@@ -79,7 +79,7 @@ static void receive_waiting_watch(struct reads *reads, struct client *client, co
 		client_answer_plain(client, item->id, KV_ANSWER_BUSY, 0);
 }
 
-static void answer_waiting_watch(void *arg, uint64_t connection, uint64_t id, const uint8_t *page, size_t size)
+static void reply_to_waiting_watch(void *arg, uint64_t connection, uint64_t id, const uint8_t *page, size_t size)
 {
 	struct reads *reads = arg;
 	struct client *client = clients_find(reads->clients, connection);
@@ -99,8 +99,8 @@ static bool wake_watchers(struct reads *reads)
 {
 	struct changes_source source = changes_source(reads->member);
 	if (member_serves_as_leader(reads->member))
-		return changes_wake(&reads->watches, &source, clients_page(), answer_waiting_watch, reads);
-	changes_end_waits(&reads->watches, answer_waiting_watch, reads);
+		return changes_wake(&reads->watches, &source, clients_page(), reply_to_waiting_watch, reads);
+	changes_end_waits(&reads->watches, reply_to_waiting_watch, reads);
 	return false;
 }
 
@@ -215,7 +215,7 @@ static void reject_batch(struct reads *reads, struct batch *batch, int why)
 /* Serves reads until the batch is empty, the client's reply buffer is full, or the iteration's work reaches work_end. */
 static void serve_batch(struct reads *reads, struct batch *batch, uint64_t work_end)
 {
-	uint64_t *answered = batch->ticket != 0 ? &reads->outcomes[KV_ANSWER_OK] : &reads->stale_answers;
+	uint64_t *served = batch->ticket != 0 ? &reads->outcomes[KV_ANSWER_OK] : &reads->stale_answers;
 	if (batch->client->gone) { /* the client has disconnected, so the values are not needed */
 		reads->member->work += batch->n;
 		reject_batch(reads, batch, REPLICATOR_E_LOST);
@@ -226,7 +226,7 @@ static void serve_batch(struct reads *reads, struct batch *batch, uint64_t work_
 		if (k % KV_EXPECTED_MAX == 0)
 			prefetch_keys(reads->member->store, batch);
 		struct read_item item = batch_next(reads, batch);
-		*answered += serve_item(reads->member, batch, &item);
+		*served += serve_item(reads->member, batch, &item);
 		client_send_read_replies(batch->client);
 	}
 	if (batch->n == 0)

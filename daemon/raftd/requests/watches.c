@@ -17,7 +17,7 @@ struct changes_wait {
 	uint64_t client;
 	uint64_t id;
 	uint64_t since_us;
-	uint64_t kept; /* bytes charged to the memory budget for this request */
+	uint64_t charged; /* bytes charged to the memory budget for this request */
 	struct kv_watch watch;
 	uint32_t comparisons; /* cost of matching one change against this request */
 	/* The request is skipped until this log index is applied. The field is set if the client has seen more changes than this member
@@ -115,7 +115,7 @@ size_t changes_write_page(const struct changes_source *source, const struct kv_w
 static void remove_wait(struct changes_waits *waits, unsigned number)
 {
 	struct changes_wait *wait = waits->waits[number];
-	budget_free(waits->budget, &wait->kept, wait);
+	budget_free(waits->budget, &wait->charged, wait);
 	waits->waits[number] = waits->waits[--waits->n];
 	if (waits->n == 0)
 		waits->searched = waits->searched_events = waits->unvisited = 0;
@@ -133,12 +133,12 @@ static void remove_stale_waits(struct changes_waits *waits, uint64_t client, uin
 bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, const uint8_t *body, size_t size, uint64_t now_us)
 {
 	remove_stale_waits(waits, client, now_us);
-	uint64_t kept = 0;
+	uint64_t charged = 0;
 	struct changes_wait *wait =
-		waits->n < CHANGES_WAITS_MAX ? budget_alloc(waits->budget, &kept, BUDGET_REQUEST, sizeof *wait + size) : NULL;
+		waits->n < CHANGES_WAITS_MAX ? budget_alloc(waits->budget, &charged, BUDGET_REQUEST, sizeof *wait + size) : NULL;
 	if (wait == NULL)
 		return false;
-	*wait = (struct changes_wait){.client = client, .id = id, .since_us = now_us, .kept = kept};
+	*wait = (struct changes_wait){.client = client, .id = id, .since_us = now_us, .charged = charged};
 	waits->waits[waits->n++] = wait;
 	memcpy(wait->body, body, size);
 	bool valid = kv_watch_decode(wait->body, size, &wait->watch);
@@ -223,7 +223,7 @@ static bool search_new_entries(struct changes_waits *waits, const struct changes
 
 /* Answers the request, or lets it wait for later entries. Returns the work done, counted in key comparisons. */
 static uint64_t visit_wait(struct changes_waits *waits, unsigned number, const struct changes_source *source, uint8_t *data,
-			   changes_answer *answer, void *arg)
+			   changes_reply *reply, void *arg)
 {
 	struct changes_wait *wait = waits->waits[number];
 	struct page page;
@@ -243,29 +243,29 @@ static uint64_t visit_wait(struct changes_waits *waits, unsigned number, const s
 			wait->ahead_of = source->applied + 1;
 		return page.comparisons;
 	}
-	answer(arg, wait->client, wait->id, data, kv_watch_page_end(&page.writer));
+	reply(arg, wait->client, wait->id, data, kv_watch_page_end(&page.writer));
 	remove_wait(waits, number);
 	return page.comparisons;
 }
 
-bool changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data, changes_answer *answer, void *arg)
+bool changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data, changes_reply *reply, void *arg)
 {
 	bool more = search_new_entries(waits, source);
 	/* Visit the requests from last to first. Resume where the previous call stopped, so that no request starves. */
 	bool resumes = waits->unvisited > 0 && waits->unvisited < waits->n;
 	unsigned k = resumes ? waits->unvisited : waits->n;
 	for (uint64_t comparisons = 0; k > 0 && comparisons < comparisons_max(source); k--)
-		comparisons += visit_wait(waits, k - 1, source, data, answer, arg);
+		comparisons += visit_wait(waits, k - 1, source, data, reply, arg);
 	waits->unvisited = k;
 	return waits->n > 0 && (more || resumes || k > 0);
 }
 
-void changes_end_waits(struct changes_waits *waits, changes_answer *answer, void *arg)
+void changes_end_waits(struct changes_waits *waits, changes_reply *reply, void *arg)
 {
 	while (waits->n > 0) {
 		const struct changes_wait *wait = waits->waits[waits->n - 1];
-		if (answer != NULL)
-			answer(arg, wait->client, wait->id, NULL, 0);
+		if (reply != NULL)
+			reply(arg, wait->client, wait->id, NULL, 0);
 		remove_wait(waits, waits->n - 1);
 	}
 }

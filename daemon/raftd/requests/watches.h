@@ -43,8 +43,8 @@ size_t changes_write_page(const struct changes_source *source, const struct kv_w
 
 /* This many watch requests (KV_WATCH_WAIT) can wait. Each client has at most one. */
 #define CHANGES_WAITS_MAX 1024u
-#define CHANGES_FORGOTTEN_US                                                                                                               \
-	60000000u /* a request that has waited this long is dropped, because a live client would have repeated it by then */
+/* A request that has waited this long is dropped, because a live client would have repeated it by then. */
+#define CHANGES_FORGOTTEN_US 60000000u
 
 struct changes_wait;
 
@@ -64,11 +64,11 @@ struct changes_waits {
 bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, const uint8_t *body, size_t size, uint64_t now_us);
 
 /* This callback sends the reply to a waiting request. The request is removed afterwards. */
-typedef void changes_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *page, size_t size);
+typedef void changes_reply(void *arg, uint64_t client, uint64_t id, const uint8_t *page, size_t size);
 /* Answers the waiting requests that match a change. Call it after entries were applied or requests arrived. `data` is a buffer as for
  * changes_write_page. work_max limits the search and the writing of pages separately. Returns true if work is left for another call. */
-bool changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data, changes_answer *answer, void *arg);
-/* Answers all waiting requests with size 0, because this member no longer leads. `answer` is NULL if the process is exiting. */
-void changes_end_waits(struct changes_waits *waits, changes_answer *answer, void *arg);
+bool changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data, changes_reply *reply, void *arg);
+/* Answers all waiting requests with size 0, because this member no longer leads. `reply` is NULL if the process is exiting. */
+void changes_end_waits(struct changes_waits *waits, changes_reply *reply, void *arg);
 
 #endif

@@ -21,8 +21,8 @@
 #define BACKPRESSURE_FROM (RETURNING_MAX / 4U)
 #define RETURNING_SMALL 4096U /* while a client's reply buffer is full, a write whose reply would exceed this size gets "busy" */
 #define ESTIMATE_EVERY 16U    /* normally the reply size is estimated for only one in this many transactions */
-#define ESTIMATES_IN_A_ROW                                                                                                                 \
-	1000U /* after a transaction with a large reply, the reply size is estimated for this many transactions in a row */
+/* After a transaction with a large reply, the reply size is estimated for this many transactions in a row. */
+#define ESTIMATES_IN_A_ROW 1000U
 /* The timer that waits for a key's expiry runs for at most this long. The cluster time may run 0.1 % faster than the timer, so this limit
  * keeps expiry at most 10 ms late. */
 #define WAIT_MAX_MS 10000U

@@ -16,7 +16,7 @@ static struct rolling_view healthy(unsigned n)
 	for (unsigned k = 0; k < n; k++)
 		view.members[k] = (struct rolling_member){.id = k + 1,
 							  .voter = true,
-							  .answered = true,
+							  .replied = true,
 							  .leads = k == 0,
 							  .leader = 1,
 							  .term = 5,
@@ -38,9 +38,9 @@ static void a_majority_must_go_on_without_it(void **state)
 	struct rolling_view view = healthy(5);
 	assert_true(spared(&view, 1));
 	assert_true(spared(&view, 5));
-	view.members[3].answered = false;
+	view.members[3].replied = false;
 	assert_true(spared(&view, 5)); /* 1, 2 and 3 are three of five */
-	view.members[2].answered = false;
+	view.members[2].replied = false;
 	assert_false(spared(&view, 5));
 	assert_false(spared(&view, 1));
 	assert_true(spared(&view, 4)); /* it is down already */
@@ -51,7 +51,7 @@ static void three_voters_can_spare_one_only(void **state)
 	(void)state;
 	struct rolling_view view = healthy(3);
 	assert_true(spared(&view, 2));
-	view.members[2].answered = false;
+	view.members[2].replied = false;
 	assert_false(spared(&view, 2));
 	assert_true(spared(&view, 3));
 }
@@ -101,7 +101,7 @@ static void learners_do_not_count(void **state)
 	rolling_evaluate(&view, 2, 100, &verdict);
 	assert_int_equal(verdict.needed, 2);
 	assert_int_equal(verdict.healthy, 2);
-	view.members[2].answered = false;
+	view.members[2].replied = false;
 	assert_false(spared(&view, 2)); /* the leader is one of three; the learner has no vote */
 	assert_true(spared(&view, 4));	/* two of three voters remain */
 }
@@ -116,7 +116,7 @@ static void small_clusters_cannot_keep_a_majority_and_are_restarted_all_the_same
 	assert_true(verdict.can_restart);
 	view = healthy(2);
 	assert_true(spared(&view, 1));
-	view.members[1].answered = false;
+	view.members[1].replied = false;
 	assert_false(spared(&view, 1)); /* the other one must be well first */
 }
 
@@ -159,7 +159,7 @@ static void one_that_is_back_follows_and_has_applied(void **state)
 	assert_true(rolling_is_healthy(&view, 2, 100));
 	assert_false(rolling_is_healthy(&view, 2, 101));
 	assert_false(rolling_is_healthy(&view, 9, 0));
-	view.members[1].answered = false;
+	view.members[1].replied = false;
 	assert_false(rolling_is_healthy(&view, 2, 0));
 }
 
