@@ -241,12 +241,12 @@ class Commands:
         self.forms = [form for _, form in known]
 
     def make(self, words):
-        """Returns a random command, sometimes with a mistake or in mixed case."""
+        """Returns a random command, sometimes with an error or in mixed case."""
         rng = words.rng
         command = words.fill(rng.choices(self.forms, self.weights)[0])
         if rng.random() < 0.08:
-            # Limit each word's length, because the mistake may turn any word into a key, and raft-kv's keys have 1 to 1024 bytes.
-            command = [word[:1000] or b"x" for word in spoil(words, command)]
+            # Limit each word's length, because the error may turn any word into a key, and raft-kv's keys have 1 to 1024 bytes.
+            command = [word[:1000] or b"x" for word in add_error(words, command)]
         if command[0].endswith(b"SUBSCRIBE"):
             command = [*command, b"news"][:2]  # Keep a single channel, because each channel gets a separate reply.
         if rng.random() < 0.2:
@@ -259,8 +259,8 @@ def mixed(rng, word):
     return b"".join(rng.choice((letter.lower(), letter)) for letter in (word[k : k + 1] for k in range(len(word)))) if rng.random() < 0.3 else word.lower()
 
 
-def spoil(words, command):
-    """Returns the command with a typical mistake: a missing, extra, wrong or repeated argument, or a wrong name."""
+def add_error(words, command):
+    """Returns the command with a typical error: a missing, extra, wrong or repeated argument, or a wrong name."""
     place = words.rng.randint(1, len(command))
     kind = words.rng.choice(("drop", "insert", "replace", "repeat", "name"))
     if kind == "drop":

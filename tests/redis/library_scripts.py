@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares the bridge with Redis on the present lock scripts of bsm/redislock and Laravel.
+"""Compares the bridge with Redis on the current lock scripts of bsm/redislock and Laravel.
 
     tests/redis/library_scripts.py BRIDGE-SOCKET REDIS-SOCKET REDISLOCK-CLONE LARAVEL-CLONE
 

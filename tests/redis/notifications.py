@@ -1,7 +1,7 @@
 """Compares the keyspace notifications of two servers while a client sends random commands."""
 
 import rules
-from judge import Difference, Judge
+from comparison import Comparison, Difference
 from resp import Connection, encode, parse
 from sequences import LAST, Step
 
@@ -12,7 +12,7 @@ BEGIN, END = b"(begin)", b"(end)"
 
 
 def is_compared(step):
-    """Returns False for steps with documented differences, such as a SET whose deadline may be in the past."""
+    """Returns False for steps with documented differences, such as a SET whose expiry time may be in the past."""
     words = [word.upper() for word in step.words]
     ends = words[0] == b"SET" and (b"EXAT" in words or b"PXAT" in words)
     return step.connection != LAST and not step.gone and words[0] not in LEFT_OUT and not ends
@@ -36,10 +36,10 @@ class Subscriber:
         return messages
 
 
-class NotificationsJudge(Judge):
+class NotificationsComparison(Comparison):
     def play(self, steps, depth=100, trace=None):
         """Returns the first notification that differs, or None.
-        Timing has no effect, because every deadline is either in the past or far in the future."""
+        Timing has no effect, because every expiry time is either in the past or far in the future."""
         steps = list(filter(is_compared, steps))
         found, replies = [], []
         for side in self.sides:

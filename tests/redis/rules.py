@@ -30,7 +30,7 @@ def any_order(expected, actual):
 
 def page_of_scan(expected, actual):
     """Accepts any two SCAN pages, because servers split pages differently.
-    Outside transactions, judge.py compares the keys of all pages."""
+    Outside transactions, comparison.py compares the keys of all pages."""
     return [tree.is_list() and len(tree.content) == 2 and tree.content[1].is_list() for tree in (expected, actual)] == [True, True]
 
 
@@ -105,7 +105,7 @@ def only_in(expected_part, actual_part):
 
 
 def long_fraction(expected, actual):
-    """Detects that raft-kv refused a number with more digits before the point than it supports."""
+    """Detects that raft-kv rejected a number with more digits before the point than it supports."""
     return re.search(rb"[$]\d+\r\n-?\d{21}", expected) and b"-ERR value is not a valid float\r\n" in actual
 
 

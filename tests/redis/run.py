@@ -4,8 +4,8 @@
     run.py                                 # 500 sequences against three members and a bridge from build/
     run.py --minutes 60                    # random seeds for an hour; each kind of difference is reported once
     run.py --seed 4711                     # replays one sequence and prints every reply
-    run.py --server SOCKET                 # against a server that runs already. All its keys are deleted!
-    run.py --server redis                  # two servers of Redis, which must not differ; tests the comparison itself
+    run.py --server SOCKET                 # against a running server. All its keys are deleted!
+    run.py --server redis                  # two Redis servers, which must not differ; tests the comparison itself
 
 Each difference is printed with its seed and the shortest sequence that shows it. rules.py has the differences that are allowed.
 """
@@ -24,18 +24,18 @@ sys.path[:0] = [str(HERE), str(HERE.parent / "e2e/lib")]
 sys.dont_write_bytecode = True
 
 from cluster import Cluster  # noqa: E402 (the path must be set first)
-from judge import Judge, report  # noqa: E402
+from comparison import Comparison, report  # noqa: E402
 from redis_server import RedisServer  # noqa: E402
 
 
 def parse_arguments():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--bin", default="build", help="where raftd, raft-bridge and raftctl are (%(default)s)")
-    parser.add_argument("--server", help="the socket of the server to judge; redis: a second redis-server")
+    parser.add_argument("--bin", default="build", help="the directory that has raftd, raft-bridge and raftctl (%(default)s)")
+    parser.add_argument("--server", help="the socket of the server to test, or 'redis' for a second redis-server")
     parser.add_argument("--seeds", default="1-500", metavar="FIRST-LAST")
-    parser.add_argument("--seed", type=int, help="only this one, with every reply")
-    parser.add_argument("--minutes", type=float, help="so long, with new seeds")
-    parser.add_argument("--out", type=pathlib.Path, metavar="DIR", help="a file for each kind of difference")
+    parser.add_argument("--seed", type=int, help="run only this seed, and print every reply")
+    parser.add_argument("--minutes", type=float, help="run random seeds for this many minutes")
+    parser.add_argument("--out", type=pathlib.Path, metavar="DIR", help="write a file for each kind of difference")
     return parser.parse_args()
 
 
@@ -50,7 +50,7 @@ def seeds(arguments):
         seed += 1
 
 
-def judged_server(arguments, stack):
+def tested_server(arguments, stack):
     """Starts the server under test if necessary, and returns the path of its socket."""
     if arguments.server == "redis":
         return stack.enter_context(RedisServer()).socket
@@ -72,13 +72,13 @@ def main():
     # Exit through SystemExit, so that the servers are stopped too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("run.py: terminated"))
     with contextlib.ExitStack() as stack:
-        judge = Judge(stack.enter_context(RedisServer()).socket, judged_server(arguments, stack))
+        comparison = Comparison(stack.enter_context(RedisServer()).socket, tested_server(arguments, stack))
         if arguments.seed is not None:
-            return 1 if judge.play(judge.sequences.make(arguments.seed), trace=trace) else 0
+            return 1 if comparison.play(comparison.sequences.make(arguments.seed), trace=trace) else 0
         kinds, n_sequences = set(), 0
         for seed in seeds(arguments):
             n_sequences += 1
-            difference, steps = judge.run(seed) or (None, None)
+            difference, steps = comparison.run(seed) or (None, None)
             if difference is None or difference.kind() in kinds:
                 continue
             kinds.add(difference.kind())
@@ -86,8 +86,8 @@ def main():
             print(text + "\n", flush=True)
             if arguments.out:
                 (arguments.out / f"{difference.kind()}.txt").write_text(text + "\n", encoding="utf-8")
-        allowed = ", ".join(f"{name} {count}" for name, count in sorted(judge.allowed.items()))
-        print(f"{n_sequences} sequences, {judge.n_commands} commands, {len(kinds)} kinds of differences; allowed ones: {allowed or 'none'}")
+        allowed = ", ".join(f"{name} {count}" for name, count in sorted(comparison.allowed.items()))
+        print(f"{n_sequences} sequences, {comparison.n_commands} commands, {len(kinds)} kinds of differences; allowed ones: {allowed or 'none'}")
         return 1 if kinds else 0
 
 

@@ -167,7 +167,7 @@ def test_protocol_page(_env):
 
 
 def test_redis_page(_env):
-    """raft-redis(7) has every command that the bridge has, and no others, and every difference that the judge of tests/redis allows."""
+    """raft-redis(7) has every command that the bridge has, and no others, and every difference that tests/redis allows."""
     documented = [name for _, names in manual.rows(manual.section("redis", "Commands")) for name in names.split(", ")]
     documented += [term.split()[0] for term in manual.terms(manual.section("redis", "Commands of raft-kv"))]
     commands = re.findall(r'^COMMAND\("([a-z.]+)"', source("bridge/resp/commands/commands.def"), re.M)

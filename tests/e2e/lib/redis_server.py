@@ -12,7 +12,7 @@ import tempfile
 
 from cluster import Process
 
-# Lets tests import resp.py and judge.py from tests/redis.
+# Lets tests import resp.py and comparison.py from tests/redis.
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "redis"))
 
 # These settings match the bridge's limits in raft-redis(7): one database, and values up to 1 MiB.

@@ -8,20 +8,20 @@ import subprocess
 
 from cluster import Cluster, free_ports, slow, wait_for
 from redis_server import RedisServer  # This import must come first, because it adds tests/redis to sys.path.
-from judge import Judge, report
-from notifications import NotificationsJudge
+from comparison import Comparison, report
+from notifications import NotificationsComparison
 from scrape import Metrics
 from resp import CLOSED, Connection, Tree, encode, parse
 
 FLUSH = {"redis_flush": "yes"}
 
 
-def test_the_judge_finds_a_difference(_env):
+def test_the_comparison_finds_a_difference(_env):
     """The tool that compares two servers finds a real difference and reduces it to a minimal case. Between a server with one database
     and a server with two, that case is SELECT 1."""
     with RedisServer() as server, RedisServer("--databases", "2") as other:
-        judge = Judge(server.socket, other.socket)
-        found = next(filter(None, map(judge.run, range(1000))))
+        comparison = Comparison(server.socket, other.socket)
+        found = next(filter(None, map(comparison.run, range(1000))))
         difference, steps = found
         assert [[word.upper() for word in step.words[:2]] for step in steps] == [[b"SELECT", b"1"]], steps
         assert difference.expected == b"-ERR DB index is out of range\r\n" and difference.actual == b"+OK\r\n", difference
@@ -31,11 +31,11 @@ def test_replies(env):
     """Random commands get the same reply bytes as from Debian's redis-server. tests/redis/run.py runs longer comparisons."""
     seeds = 5000 if env.full else 120
     with RedisServer() as redis, Cluster(env, n_members=3, bridge=FLUSH) as cluster:
-        judge = Judge(redis.socket, cluster.socket)
+        comparison = Comparison(redis.socket, cluster.socket)
         for seed in range(seeds):
-            found = judge.run(seed)
+            found = comparison.run(seed)
             assert found is None, report(seed, *found)
-        env.note(f"{judge.n_commands} commands, allowed differences: {dict(judge.allowed)}")
+        env.note(f"{comparison.n_commands} commands, allowed differences: {dict(comparison.allowed)}")
 
 
 def test_locks_that_select_a_database(env):
@@ -64,9 +64,9 @@ def test_locks_that_select_a_database(env):
 def test_notifications(env):
     """A subscriber gets the same keyspace notifications as from Redis, in the same order."""
     with RedisServer("--notify-keyspace-events", "AKE") as redis, Cluster(env, n_members=3, bridge=FLUSH) as cluster:
-        judge = NotificationsJudge(redis.socket, cluster.socket)
+        comparison = NotificationsComparison(redis.socket, cluster.socket)
         for seed in range(1000 if env.full else 20):
-            found = judge.run(seed)
+            found = comparison.run(seed)
             assert found is None, report(seed, *found)
 
 

@@ -1,4 +1,4 @@
-"""Tests django-redis, a cache backend for Django. Its incr() sends a Lua script, and falls back to GET and SET if that is refused.
+"""Tests django-redis, a cache backend for Django. Its incr() sends a Lua script, and falls back to GET and SET if that is rejected.
 
 Usage: django_cache.py SOCKET"""
 

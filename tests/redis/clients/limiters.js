@@ -1,5 +1,5 @@
 // Tests rate limiters that send Lua scripts. NAME chooses the library.
-// With a limit of three, the fourth request must be refused. The program then counts requests under a high limit.
+// With a limit of three, the fourth request must be rejected. The program then counts requests under a high limit.
 import "reflect-metadata";
 import { once } from "node:events";
 import { Redis } from "ioredis";
@@ -9,7 +9,7 @@ const [path, name] = process.argv.slice(2);
 const client = new Redis(path);
 const WINDOW_MS = 600000;
 
-// Makes a request, and returns how many more the limit allows, or null if it was refused.
+// Makes a request, and returns how many more the limit allows, or null if it was rejected.
 // Each setup function below returns a function with the same result.
 async function ask(url) {
 	const response = await fetch(url);

@@ -82,7 +82,7 @@ class Side:
             time.sleep(0.002)
 
 
-class Judge:
+class Comparison:
     def __init__(self, redis, other):
         self.sides = [Side(redis), Side(other)]
         self.sequences = Sequences(Commands(set.intersection(*(side.names() for side in self.sides))))
@@ -143,14 +143,14 @@ class Judge:
             yield step, reply
 
     def tiny_number(self, steps, expected):
-        """Returns "INCRBYFLOAT" if Redis refused that command because the stored number is too close to zero. Otherwise returns ""."""
+        """Returns "INCRBYFLOAT" if Redis rejected that command because the stored number is too close to zero. Otherwise returns ""."""
         if b"-ERR value is not a valid float" not in expected:
             return ""
         keys = {step.words[1] for step, _ in self.replay(steps) if step.words[0].upper() == b"INCRBYFLOAT" and len(step.words) > 1}
         return "INCRBYFLOAT" if any(rules.is_tiny(self.sides[0].control.ask("GET", key).content) for key in keys) else ""
 
     def missed_watch(self, steps, last, expected):
-        """Returns "WATCH" if Redis aborted this EXEC although each watched key has the same value and deadline as when it was watched.
+        """Returns "WATCH" if Redis aborted this EXEC although each watched key has the same value and expiry time as when it was watched.
         Otherwise returns ""."""
         redis, watched = self.sides[0], {}
         if last.words[0].upper() != b"EXEC" or expected not in (b"*-1\r\n", b"_\r\n"):
@@ -160,7 +160,7 @@ class Judge:
             return [redis.control.ask(command, key).content for command in ("GET", "PEXPIRETIME")]
 
         for step, reply in self.replay(steps):
-            # A command that was only queued or was refused, such as EXEC without MULTI, does not end the WATCH.
+            # A command that was only queued or was rejected, such as EXEC without MULTI, does not end the WATCH.
             unchanged, name = reply.startswith((b"+QUEUED", b"-ERR ")), step.words[0].upper()
             if not unchanged and step is not last and step.connection == last.connection and name in (b"EXEC", b"DISCARD", b"UNWATCH", b"RESET"):
                 watched.clear()
