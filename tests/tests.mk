@@ -60,7 +60,7 @@ check-all: deps
 tests: $(TESTS)
 
 # One of the tests runs raft-bridge. Those that take longest begin first.
-LONG_TESTS := $(addprefix $(OUT)/tests/test_,bridge_turns linearizability storage_snapshot_crash raft_random storage_crash)
+LONG_TESTS := $(addprefix $(OUT)/tests/test_,bridge_budget linearizability storage_snapshot_crash raft_random storage_crash)
 unit: $(TESTS) $(PROGRAMS)
 	@tests/side-by-side $(LONG_TESTS) $(filter-out $(LONG_TESTS),$(TESTS))
 

@@ -121,7 +121,7 @@ static void a_member_that_could_not_be_connected_to_is_tried_again(void **state)
 }
 
 /* A cluster restored from a backup has a lower term and a lower membership index than the bridge saw before. */
-static void the_membership_of_a_cluster_that_was_made_anew_is_followed(void **state)
+static void the_membership_of_a_cluster_that_was_bootstrapped_again_is_followed(void **state)
 {
 	struct fixture *f = *state;
 	int fd = let_a_member_join(f);
@@ -158,7 +158,7 @@ static void forget_configured_addresses(const struct fixture *f)
 	kv_frame_free(&frame);
 }
 
-static void the_members_are_remembered_when_the_file_is_out_of_date(void **state)
+static void the_saved_members_are_used_when_the_file_is_out_of_date(void **state)
 {
 	struct fixture *f = *state;
 	int fd = fixture_connect(f);
@@ -175,7 +175,7 @@ static void the_members_are_remembered_when_the_file_is_out_of_date(void **state
 	close(fd);
 }
 
-static void a_damaged_memory_is_ignored(void **state)
+static void a_corrupt_members_file_is_ignored(void **state)
 {
 	struct fixture *f = *state;
 	char path[128];
@@ -205,13 +205,13 @@ int main(void)
 {
 #define PATIENT_TEST(name) cmocka_unit_test_setup_teardown(name, start_patient, fixture_stop)
 	const struct CMUnitTest tests[] = {
-		PATIENT_TEST(the_members_are_remembered_when_the_file_is_out_of_date),
-		PATIENT_TEST(a_damaged_memory_is_ignored),
+		PATIENT_TEST(the_saved_members_are_used_when_the_file_is_out_of_date),
+		PATIENT_TEST(a_corrupt_members_file_is_ignored),
 		PATIENT_TEST(a_leader_that_joined_later_is_found_when_the_old_one_steps_down),
 		PATIENT_TEST(a_leader_that_joined_later_is_found_when_the_old_one_falls_silent),
 		PATIENT_TEST(members_that_join_are_known_before_the_one_that_can_name_them_is_gone),
 		PATIENT_TEST(a_member_that_could_not_be_connected_to_is_tried_again),
-		PATIENT_TEST(the_membership_of_a_cluster_that_was_made_anew_is_followed),
+		PATIENT_TEST(the_membership_of_a_cluster_that_was_bootstrapped_again_is_followed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -35,7 +35,7 @@ static void expect_status(struct fixture *f, int fd)
 }
 
 /* A client sends `status` and then `get`. The cluster answers `get` first, but the client must receive the status first. */
-static void an_empty_value_waits_for_its_turn(void **state)
+static void an_empty_value_waits_for_earlier_replies(void **state)
 {
 	struct fixture *f = *state;
 	int fd = fixture_connect(f);
@@ -75,8 +75,8 @@ static void reads_among_writes_fail_with_them(void **state)
 	close(fd);
 }
 
-/* The leader refuses the write once, but answers the read that follows it. */
-static void a_read_that_is_asked_again_waits_for_the_writes_before_it(void **state)
+/* The leader rejects the write once, but answers the read that follows it. */
+static void a_read_that_is_resent_waits_for_the_writes_before_it(void **state)
 {
 	struct fixture *f = *state;
 	int fd = connect_with_small_values(f);
@@ -137,7 +137,7 @@ static void a_read_that_is_outdated_does_not_see_a_later_write(void **state)
 	close(fd);
 }
 
-/* The first leader answers only the third read. The next leader loses its answer to the second read, which therefore fails. */
+/* The first leader answers only the third read. The next leader loses its reply to the second read, which therefore fails. */
 static void a_read_after_a_failed_one_does_not_see_a_later_write(void **state)
 {
 	struct fixture *f = *state;
@@ -159,8 +159,8 @@ static void a_read_after_a_failed_one_does_not_see_a_later_write(void **state)
 	close(fd);
 }
 
-/* A client sends a read, `status` and a second read. The old leader answers only the second read. A new leader then answers the first
- * read, while `status` is still pending. */
+/* A client sends a read, `status` and a second read. The old leader answers only the second read. A new leader then answers the first read,
+ * while `status` is still pending. */
 static void a_read_after_a_status_does_not_see_a_later_write(void **state)
 {
 	struct fixture *f = *state;
@@ -184,7 +184,7 @@ static void a_read_after_a_status_does_not_see_a_later_write(void **state)
 
 /* The leader answers the second of two reads first. The bridge repeats the second read, because it might otherwise show an older state
  * than the first read. The client then writes another key. */
-static void a_write_follows_a_read_that_is_asked_again(void **state)
+static void a_write_follows_a_read_that_is_resent(void **state)
 {
 	struct fixture *f = *state;
 	int fd = connect_with_small_values(f);
@@ -207,7 +207,7 @@ static void a_write_follows_a_read_that_is_asked_again(void **state)
 }
 
 /* Reads and writes of different keys are in flight together, and the reads add no log entries. */
-static void reads_and_writes_of_other_keys_are_under_way_together(void **state)
+static void reads_and_writes_of_other_keys_are_in_flight_together(void **state)
 {
 	struct fixture *f = *state;
 	struct fake_member *leader = &f->members[0];
@@ -305,7 +305,7 @@ static void a_read_that_is_answered_does_not_count_as_unknown(void **state)
 	close(fd);
 }
 
-/* The bridge sends the whole pipeline before the leader refuses the first write. */
+/* The bridge sends the whole pipeline before the leader rejects the first write. */
 static void reads_among_writes_that_fail_are_answered(void **state)
 {
 	struct fixture *f = *state;
@@ -329,7 +329,7 @@ static void reads_among_writes_that_fail_are_answered(void **state)
 	close(fd);
 }
 
-/* The leader refuses reads but accepts writes. The second put must wait until the get has failed. */
+/* The leader rejects reads but accepts writes. The second put must wait until the get has failed. */
 static void a_read_that_failed_does_not_see_a_later_write(void **state)
 {
 	struct fixture *f = *state;
@@ -358,8 +358,8 @@ static void a_leader_that_does_not_order_reads_gets_them_after_the_writes(void *
 	close(fd);
 }
 
-/* The first attempt of the write gets no answer. The retry is refused because the cluster's feature level is too low. */
-static void a_refused_write_with_a_copy_in_doubt_holds_up_no_other(void **state)
+/* The first attempt of the write gets no reply. The retry is rejected because the cluster's feature level is too low. */
+static void a_rejected_write_with_a_copy_in_doubt_blocks_no_other(void **state)
 {
 	struct fixture *f = *state;
 	int fd = connect_with_small_values(f);
@@ -374,7 +374,7 @@ static void a_refused_write_with_a_copy_in_doubt_holds_up_no_other(void **state)
 	close(fd);
 }
 
-static void holds_that_wait_for_each_other_fail_together(void **state)
+static void locks_that_wait_for_each_other_fail_together(void **state)
 {
 	struct fixture *f = *state;
 	int fd = connect_with_small_values(f);
@@ -391,22 +391,22 @@ static void holds_that_wait_for_each_other_fail_together(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(an_empty_value_waits_for_its_turn, start_patient, fixture_stop),
+		cmocka_unit_test_setup_teardown(an_empty_value_waits_for_earlier_replies, start_patient, fixture_stop),
 		cmocka_unit_test_setup_teardown(reads_among_writes_fail_with_them, start, fixture_stop),
-		cmocka_unit_test_setup_teardown(a_read_that_is_asked_again_waits_for_the_writes_before_it, start_patient, fixture_stop),
-		cmocka_unit_test_setup_teardown(reads_and_writes_of_other_keys_are_under_way_together, start_patient, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_read_that_is_resent_waits_for_the_writes_before_it, start_patient, fixture_stop),
+		cmocka_unit_test_setup_teardown(reads_and_writes_of_other_keys_are_in_flight_together, start_patient, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_pipeline_of_writes_and_large_values_is_read_late, start_patient, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_read_shows_no_older_value_than_the_one_before_it, start_patient, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_read_that_is_outdated_does_not_see_a_later_write, start_patient, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_read_after_a_failed_one_does_not_see_a_later_write, start_impatient, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_read_after_a_status_does_not_see_a_later_write, start_patient, fixture_stop),
-		cmocka_unit_test_setup_teardown(a_write_follows_a_read_that_is_asked_again, start_patient, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_write_follows_a_read_that_is_resent, start_patient, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_read_that_is_answered_does_not_count_as_unknown, start_with_metrics, fixture_stop),
 		cmocka_unit_test_setup_teardown(reads_among_writes_that_fail_are_answered, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_read_that_failed_does_not_see_a_later_write, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_leader_that_does_not_order_reads_gets_them_after_the_writes, start, fixture_stop),
-		cmocka_unit_test_setup_teardown(holds_that_wait_for_each_other_fail_together, start_impatient, fixture_stop),
-		cmocka_unit_test_setup_teardown(a_refused_write_with_a_copy_in_doubt_holds_up_no_other, start_patient, fixture_stop),
+		cmocka_unit_test_setup_teardown(locks_that_wait_for_each_other_fail_together, start_impatient, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_rejected_write_with_a_copy_in_doubt_blocks_no_other, start_patient, fixture_stop),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

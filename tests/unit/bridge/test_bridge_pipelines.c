@@ -1,6 +1,6 @@
 /*
- * Random test of a real raft-bridge process. Clients pipeline requests on separate keys, while the members refuse requests and lose
- * answers. Each request must get exactly one answer, in order, that reflects all earlier writes and no later write.
+ * Random test of a real raft-bridge process. Clients pipeline requests on separate keys, while the members reject requests and lose
+ * replies. Each request must get exactly one reply, in order, that reflects all earlier writes and no later write.
  *
  * KV_TEST_SEED=N repeats the random choices, but not the timing.
  */
@@ -50,8 +50,8 @@ struct client {
 	struct model keys[KEYS];
 	struct op ops[OPS_MAX];
 	unsigned first, end;
-	unsigned n_lines; /* how many lines of the current answer were read */
-	bool seen[KEYS];  /* keys found in the current answer */
+	unsigned n_lines; /* how many lines of the current reply were read */
+	bool seen[KEYS];  /* keys found in the current reply */
 	char *out;
 	size_t out_size;
 	char *in;
@@ -242,7 +242,7 @@ static bool take_key(struct client *client, const char *line)
 			fail_msg("seed %llu: the answer to a request of kind %u is %.80s", seed, op->kind, line);                          \
 	} while (0)
 
-/* Checks a reply line against the model. Returns true if it is the last line of the answer. */
+/* Checks a reply line against the model. Returns true if it is the last line of the reply. */
 static bool take_line(struct client *client, const struct op *op, const char *line)
 {
 	if (strncmp(line, "ERR ", 4) == 0) {
@@ -471,7 +471,7 @@ static void finish(struct fixture *f)
 	}
 }
 
-static void every_request_has_its_answer_in_order(void **state)
+static void every_request_has_its_reply_in_order(void **state)
 {
 	struct fixture *f = *state;
 	const char *wish = getenv("KV_TEST_SEED");
@@ -517,7 +517,7 @@ static int start(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(every_request_has_its_answer_in_order, start, fixture_stop),
+		cmocka_unit_test_setup_teardown(every_request_has_its_reply_in_order, start, fixture_stop),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Tests ranges, key deadlines and transactions in the line protocol, with a real raft-bridge process. */
+/* Tests ranges, TTLs and transactions in the line protocol, with a real raft-bridge process. */
 #include "tests/unit/bridge/bridge_fixture.h"
 
 #include <limits.h>
@@ -54,7 +54,7 @@ static void ranges_are_read_page_by_page(void **state)
 	close(fd);
 }
 
-static void keys_have_deadlines(void **state)
+static void keys_have_ttls(void **state)
 {
 	struct fixture *f = *state;
 	int fd = fixture_connect(f);
@@ -88,8 +88,8 @@ static void transactions_do_all_or_nothing(void **state)
 
 #define N_LARGE 66u /* 66 values of 1 MiB exceed what a transaction may change */
 
-/* If some steps exceed the size limit, the reply has the values that were read, and an error that lists the skipped steps. */
-static void steps_that_were_left_out_are_an_error(void **state)
+/* If some operations exceed the size limit, the reply has the values that were read, and an error that lists the skipped ones. */
+static void operations_that_were_skipped_are_an_error(void **state)
 {
 	struct fixture *f = *state;
 	int fd = fixture_connect(f);
@@ -138,7 +138,7 @@ static void a_prefix_is_deleted_before_what_follows(void **state)
 	close(fd);
 }
 
-static void mistakes_are_named(void **state)
+static void invalid_requests_get_specific_errors(void **state)
 {
 	struct fixture *f = *state;
 	static const char *const lines[] = {
@@ -182,9 +182,9 @@ static void old_members_are_named_as_the_reason(void **state)
 	close(fd);
 }
 
-/* The bridge retries a transaction at a new leader. The new leader refuses the transaction, because it has not yet applied the log entry
+/* The bridge retries a transaction at a new leader. The new leader rejects the transaction, because it has not yet applied the log entry
  * that raised the feature level. The bridge must report an unknown outcome, because the old leader may have logged the first attempt. */
-static void a_transaction_that_an_earlier_leader_took_is_not_refused_but_unknown(void **state)
+static void a_transaction_that_an_earlier_leader_accepted_is_not_rejected_but_unknown(void **state)
 {
 	struct fixture *f = *state;
 	int fd = fixture_connect(f);
@@ -235,7 +235,7 @@ static bool has_key(const struct fixture *f, const char *key)
 	return kv_store_get(f->store, (const uint8_t *)key, strlen(key), &value);
 }
 
-/* Each connection sends a write transaction that returns the value of `key`, while the leader drops all answers. Returns how many
+/* Each connection sends a write transaction that returns the value of `key`, while the leader drops all replies. Returns how many
  * transactions reach the leader. */
 static unsigned count_in_flight(struct fixture *f, const int *fds, const char *key)
 {
@@ -247,7 +247,7 @@ static unsigned count_in_flight(struct fixture *f, const int *fds, const char *k
 		snprintf(text, sizeof text, "txn get %s put %s/%u 1\n", key, key, k);
 		fixture_say(f, fds[k], text);
 	}
-	/* Another client must still get answers. Its three pings also give the bridge time to read all the transactions. */
+	/* Another client must still get replies. Its three pings also give the bridge time to read all the transactions. */
 	for (unsigned k = 0; k < 3; k++) {
 		fixture_say(f, other, "ping\n");
 		fixture_expect(f, other, "PONG");
@@ -320,13 +320,14 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(ranges_are_read_page_by_page, start, fixture_stop),
-		cmocka_unit_test_setup_teardown(keys_have_deadlines, start, fixture_stop),
+		cmocka_unit_test_setup_teardown(keys_have_ttls, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(transactions_do_all_or_nothing, start, fixture_stop),
-		cmocka_unit_test_setup_teardown(steps_that_were_left_out_are_an_error, start, fixture_stop),
+		cmocka_unit_test_setup_teardown(operations_that_were_skipped_are_an_error, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(a_prefix_is_deleted_before_what_follows, start, fixture_stop),
-		cmocka_unit_test_setup_teardown(mistakes_are_named, start, fixture_stop),
+		cmocka_unit_test_setup_teardown(invalid_requests_get_specific_errors, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(old_members_are_named_as_the_reason, start, fixture_stop),
-		cmocka_unit_test_setup_teardown(a_transaction_that_an_earlier_leader_took_is_not_refused_but_unknown, start, fixture_stop),
+		cmocka_unit_test_setup_teardown(a_transaction_that_an_earlier_leader_accepted_is_not_rejected_but_unknown, start,
+						fixture_stop),
 		cmocka_unit_test_setup_teardown(large_pages_wait_for_their_reader, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(few_writes_that_return_values_are_in_flight, start, fixture_stop),
 		cmocka_unit_test_setup_teardown(writes_that_return_values_time_out_together, start_impatient, fixture_stop),

@@ -103,7 +103,7 @@ static bool tell_event(void *arg, const struct kv_event *event)
 {
 	raft_assert(resp_changed(arg, event));
 	while (resp_get_demand(arg).backlog > 0)
-		(void)resp_deliver(arg, 1); /* pauses after every step */
+		(void)resp_deliver(arg, 1); /* pauses after every unit of work */
 	return true;
 }
 

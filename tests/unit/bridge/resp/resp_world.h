@@ -1,5 +1,5 @@
 /*
- * Test fixture: the bridge's Redis codec with a single connection and an in-memory store that answers at once.
+ * Test fixture: the bridge's Redis codec with a single connection and an in-memory store that replies at once.
  */
 #ifndef RAFT_KV_TESTS_UNIT_BRIDGE_RESP_RESP_WORLD_H
 #define RAFT_KV_TESTS_UNIT_BRIDGE_RESP_RESP_WORLD_H

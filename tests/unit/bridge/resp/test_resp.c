@@ -101,7 +101,7 @@ static void the_next_request_is_left(void **state)
 	assert_int_equal(outcome.taken, 14);
 }
 
-static void mistakes_are_named_as_redis_names_them(void **state)
+static void protocol_errors_match_redis(void **state)
 {
 	(void)state;
 	expect_broken("*x\r\n", "ERR Protocol error: invalid multibulk length", 0);
@@ -176,7 +176,7 @@ static void an_array_that_is_too_long_is_dropped_as_it_comes(void **state)
 	assert_int_equal(read_with(&reader, "x\r\n", 3).result, RESP_TOO_BIG);
 }
 
-static void a_stranger_may_send_little(void **state)
+static void an_unauthenticated_client_may_send_little(void **state)
 {
 	struct resp_reader reader = {.needs_auth = true};
 	(void)state;
@@ -252,11 +252,11 @@ int main(void)
 		cmocka_unit_test(a_line_may_have_quotes),
 		cmocka_unit_test(a_request_may_come_byte_by_byte),
 		cmocka_unit_test(the_next_request_is_left),
-		cmocka_unit_test(mistakes_are_named_as_redis_names_them),
+		cmocka_unit_test(protocol_errors_match_redis),
 		cmocka_unit_test(numbers_and_lines_have_an_end),
 		cmocka_unit_test(a_string_that_is_too_big_is_dropped_as_it_comes),
 		cmocka_unit_test(an_array_that_is_too_long_is_dropped_as_it_comes),
-		cmocka_unit_test(a_stranger_may_send_little),
+		cmocka_unit_test(an_unauthenticated_client_may_send_little),
 		cmocka_unit_test(replies_differ_by_version),
 		cmocka_unit_test(a_reply_stays_one_reply),
 	};

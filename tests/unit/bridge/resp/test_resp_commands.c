@@ -53,7 +53,7 @@ static void values_are_set_on_conditions(void **state)
 	       "range\r\n");
 }
 
-static void a_value_that_is_set_loses_its_deadline(void **state)
+static void a_value_that_is_set_loses_its_ttl(void **state)
 {
 	expect(*state,
 	       "SET a 1 EX 100\r\nTTL a\r\nINCR a\r\nTTL a\r\nSET a 1 KEEPTTL\r\nPTTL a\r\nSET a 1\r\nTTL a\r\nTTL "
@@ -65,7 +65,7 @@ static void a_value_that_is_set_loses_its_deadline(void **state)
 	       ":0\r\n:1\r\n:0\r\n:1\r\n:1\r\n:0\r\n:1\r\n$-1\r\n");
 }
 
-/* Handlers go on after an error. Nothing of what they do then may show. */
+/* Handlers continue after an error. Nothing of what they do then may show. */
 static void the_first_error_is_the_whole_reply(void **state)
 {
 	expect(*state, "COMMAND LIST x\r\nPING a b\r\nSCAN x TYPE list\r\n",
@@ -114,7 +114,7 @@ static void a_thousand_keys_can_be_watched(void **state)
 	expect(*state, request, "+OK\r\n-LIMIT more than 1000 keys are watched; EXEC will do nothing\r\n+OK\r\n*-1\r\n");
 }
 
-static void a_watch_without_an_answer_ends_the_transaction(void **state)
+static void a_watch_without_a_reply_ends_the_transaction(void **state)
 {
 	struct resp_world *world = *state;
 	world->fails = true;
@@ -139,7 +139,7 @@ static void expect_no_word(struct resp_world *world, const char *request, const 
 
 /* No error reply may begin with a word such as LOADING or TRYAGAIN, because client libraries would then retry the request or the whole
  * pipeline. */
-static void no_problem_makes_a_client_repeat(void **state)
+static void no_error_makes_a_client_retry(void **state)
 {
 	static const char *const words[] = {"LOADING",	  "READONLY", "TRYAGAIN", "CLUSTERDOWN", "MASTERDOWN",
 					    "NOREPLICAS", "MOVED",    "ASK",	  "BUSY",	 "ERR max number"};
@@ -148,7 +148,7 @@ static void no_problem_makes_a_client_repeat(void **state)
 
 /* These error replies must not begin with a word such as ERR. For such errors phpredis throws no exception but returns false, as it does
  * for a missing key. */
-static void no_problem_looks_like_a_missing_key(void **state)
+static void no_error_looks_like_a_missing_key(void **state)
 {
 	static const char *const words[] = {"ERR", "NOQUORUM", "NOGOODSLAVE", "NOSCRIPT", "WRONGTYPE", "BUSYGROUP", "NOGROUP"};
 	static const char *const requests[] = {"HGET a b\r\n", "SELECT 1\r\n",	    "EVAL \"return 1\" 0\r\n",	  "GET \"\"\r\n",
@@ -200,7 +200,7 @@ static void locks_compare_tokens(void **state)
 	       "EVAL \"return redis.call('set', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2])\" 1 lock a 1000\r\n"
 	       "EVAL \"return redis.call('set', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2])\" 1 lock b 1000\r\n",
 	       "+OK\r\n$-1\r\n");
-	/* An expiry time that overflows is refused, as in SET. */
+	/* An expiry time that overflows is rejected, as in SET. */
 	expect(*state,
 	       "EVAL \"return redis.call('set', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2])\" 1 late a "
 	       "9223372036854775807\r\n"
@@ -362,8 +362,8 @@ static void a_transaction_may_be_as_large_as_a_value(void **state)
 
 #define LIMIT_TEXT "a request changes at most 64 MiB of values, old and new, and returns at most 1 MiB; use several requests\r\n"
 
-/* A request must fail if the store skipped some of its steps because of a size limit, even if its last step succeeds. */
-static void writes_that_were_left_out_are_an_error(void **state)
+/* A request must fail if the store skipped some of its operations because of a size limit, even if its last operation succeeds. */
+static void writes_that_were_skipped_are_an_error(void **state)
 {
 	struct resp_world *world = *state;
 	set_large(world);
@@ -385,7 +385,7 @@ static void writes_that_were_left_out_are_an_error(void **state)
 #define VALUES_TEXT "-LIMIT the values have more than 1 MiB together; read fewer keys in one request\r\n"
 
 /* The whole reply is an error, because client libraries would return an error inside an array as a value. */
-static void values_that_were_left_out_are_an_error(void **state)
+static void values_that_were_skipped_are_an_error(void **state)
 {
 	struct resp_world *world = *state;
 	expect(world, "SETRANGE a 599999 a\r\nSETRANGE b 599999 b\r\nSET c c\r\n", ":600000\r\n:600000\r\n+OK\r\n");
@@ -410,7 +410,7 @@ static void a_connection_is_described_with_all_fields(void **state)
 		assert_non_null(memmem(world->out.bytes + world->out.at, world->out.len, parts[k], strlen(parts[k])));
 }
 
-static void subcommands_of_redis_are_refused_as_such(void **state)
+static void subcommands_of_redis_are_rejected_as_such(void **state)
 {
 	/* These are all subcommands of redis-server 7.0 that raft-kv lacks. */
 	static const char *const names[] = {
@@ -564,7 +564,7 @@ static void patterns_are_found_by_their_start(void **state)
 	       "3\r\nset\r\n");
 }
 
-/* The delivery pauses after each subscriber. During the pause, the subscription at its place ends, and another one begins. */
+/* The delivery pauses after each subscriber. During the pause, the subscription at its position ends, and another one begins. */
 static void a_paused_message_reaches_each_subscription_once(void **state)
 {
 	struct resp_world *world = *state;
@@ -741,7 +741,7 @@ static void subscriptions_are_counted_once(void **state)
 	assert_int_equal(resp_total_memory(((struct resp_world *)*state)->resp), 0);
 }
 
-static void who_monitors_sees_commands(void **state)
+static void a_monitor_sees_commands(void **state)
 {
 	expect(*state, "HELLO 3\r\n", NULL);
 	expect(*state, "MONITOR\r\nECHO \"a\\x01\\n\\\"\"\r\nGET a\r\nAUTH default secret\r\nRESET\r\nECHO a\r\n",
@@ -794,7 +794,7 @@ static const char *ask_at(struct resp_world *world, const struct key_space *spac
 	return text;
 }
 
-static void sockets_with_the_same_keys_hear_each_other(void **state)
+static void sockets_with_the_same_keys_share_messages(void **state)
 {
 	struct key_space same, reader, app;
 	(void)state;
@@ -809,8 +809,8 @@ static void sockets_with_the_same_keys_hear_each_other(void **state)
 	assert_string_equal(ask_at(*state, &reader, "PUBLISH a x\r\n"), ":0\r\n");
 }
 
-/* The cost of a PUBLISH grows with the number of subscribed patterns. A transaction with too many costly PUBLISH commands is refused. */
-static void others_get_their_turn_after_a_long_publish(void **state)
+/* The cost of a PUBLISH grows with the number of subscribed patterns. A transaction with too many costly PUBLISH commands is rejected. */
+static void other_clients_are_served_after_a_long_publish(void **state)
 {
 	struct resp_world *world = *state;
 	struct codec_input input = {0};
@@ -952,7 +952,7 @@ static void caches_compare_and_clear(void **state)
 	expect(*state, "KEYS *\r\n", "*1\r\n$1\r\nh\r\n");
 }
 
-static void writes_with_revisions_have_deadlines(void **state)
+static void writes_with_revisions_have_ttls(void **state)
 {
 	expect(*state,
 	       "RAFT.CAS a 0 x EX 9\r\nTTL a\r\nRAFT.CAS a 1 y KEEPTTL\r\nTTL a\r\nRAFT.CAS a 2 z EX\r\nRAFT.CAS a 2 z "
@@ -1013,7 +1013,7 @@ static void rare_commands_reply_as_redis_does(void **state)
 	assert_non_null(strstr(ask_at(*state, &reader, "CONFIG RESETSTAT\r\n"), "-NOPERM"));
 }
 
-static void long_lists_of_names_are_refused(void **state)
+static void long_lists_of_names_are_rejected(void **state)
 {
 	static const char *const commands[] = {"CLIENT LIST ID", "COMMAND INFO get", "CONFIG GET a"};
 	for (size_t k = 0; k < sizeof commands / sizeof commands[0]; k++) {
@@ -1029,15 +1029,15 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 	const struct CMUnitTest tests[] = {
 		TEST(values_are_set_on_conditions),
-		TEST(a_value_that_is_set_loses_its_deadline),
+		TEST(a_value_that_is_set_loses_its_ttl),
 		TEST(numbers_stay_numbers),
 		TEST(the_first_error_is_the_whole_reply),
 		TEST(a_transaction_runs_all_commands_on_one_state),
 		TEST(a_watched_key_that_changed_ends_the_transaction),
 		TEST(a_thousand_keys_can_be_watched),
-		TEST(a_watch_without_an_answer_ends_the_transaction),
-		TEST(no_problem_makes_a_client_repeat),
-		TEST(no_problem_looks_like_a_missing_key),
+		TEST(a_watch_without_a_reply_ends_the_transaction),
+		TEST(no_error_makes_a_client_retry),
+		TEST(no_error_looks_like_a_missing_key),
 		TEST(counters_of_django_have_an_error_of_their_own),
 		TEST(a_scan_returns_every_key_once),
 		TEST(locks_compare_tokens),
@@ -1048,10 +1048,10 @@ int main(void)
 		TEST(a_listener_gets_messages),
 		TEST(a_key_space_is_not_seen),
 		TEST(a_transaction_may_be_as_large_as_a_value),
-		TEST(writes_that_were_left_out_are_an_error),
-		TEST(values_that_were_left_out_are_an_error),
+		TEST(writes_that_were_skipped_are_an_error),
+		TEST(values_that_were_skipped_are_an_error),
 		TEST(a_connection_is_described_with_all_fields),
-		TEST(subcommands_of_redis_are_refused_as_such),
+		TEST(subcommands_of_redis_are_rejected_as_such),
 		TEST(every_command_is_found),
 		TEST(a_skipped_request_ends_where_it_ends),
 		TEST(a_line_that_waits_keeps_its_words),
@@ -1069,23 +1069,23 @@ int main(void)
 		TEST(channels_and_patterns_have_limits),
 		TEST(patterns_find_what_they_describe),
 		TEST(subscriptions_are_counted_once),
-		TEST(who_monitors_sees_commands),
+		TEST(a_monitor_sees_commands),
 		TEST(a_host_has_16_monitors),
 		TEST(a_list_of_channels_has_a_limit),
-		TEST(others_get_their_turn_after_a_long_publish),
+		TEST(other_clients_are_served_after_a_long_publish),
 		TEST(locks_of_redislock_and_laravel_are_extended),
 		TEST(a_long_read_ends_with_one_reply),
 		TEST(limiters_count_within_a_window),
 		TEST(limiters_punish_above_the_limit),
 		TEST(locks_reply_as_their_libraries_expect),
 		TEST(caches_compare_and_clear),
-		TEST(writes_with_revisions_have_deadlines),
+		TEST(writes_with_revisions_have_ttls),
 		TEST(a_lost_lock_stops_a_transaction),
 		TEST(checks_of_one_command_guard_only_that_command),
 		TEST(a_transaction_lists_the_keys_of_its_socket),
 		TEST(rare_commands_reply_as_redis_does),
-		TEST(long_lists_of_names_are_refused),
-		TEST(sockets_with_the_same_keys_hear_each_other),
+		TEST(long_lists_of_names_are_rejected),
+		TEST(sockets_with_the_same_keys_share_messages),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

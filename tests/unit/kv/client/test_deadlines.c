@@ -61,7 +61,7 @@ static void none_is_forgotten_and_none_is_early(void **state)
 }
 
 /* A busy client sets and clears thousands of deadlines. They must not cause a wakeup each. */
-static void those_that_were_cleared_wake_nobody(void **state)
+static void cleared_deadlines_cause_no_wakeup(void **state)
 {
 	struct deadlines *deadlines = calloc(1, sizeof *deadlines);
 	struct deadline deadline = {0};
@@ -84,7 +84,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(deadlines_pass_in_their_order_not_in_that_of_arrival),
 		cmocka_unit_test(none_is_forgotten_and_none_is_early),
-		cmocka_unit_test(those_that_were_cleared_wake_nobody),
+		cmocka_unit_test(cleared_deadlines_cause_no_wakeup),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /*
- * Tests locks that clients hold through the bridge (kv/client/engine/holds.c): the answers, their order, and the removal of abandoned keys.
+ * Tests locks that clients hold through the bridge (kv/client/engine/holds.c): the replies, their order, and the removal of abandoned keys.
  * The writes go to a real store. The test replaces the bridge's session and watches with fakes.
  */
 #define session_submit take_write
@@ -17,7 +17,7 @@
 
 struct client {
 	struct stream *stream;
-	enum answer_kind answer; /* the answer to the last request */
+	enum answer_kind answer; /* the reply to the last request */
 	uint64_t number;
 	char value[32];
 	bool lost;
@@ -123,8 +123,8 @@ static void begin_watch(struct world *world, uint64_t index)
 	on_position(key_k(world), index);
 }
 
-/* Executes the oldest pending write. If `change` is not NULL, the store also applies that change and the bridge's watch begins, both
- * before the bridge gets the write's answer. */
+/* Executes the oldest pending write. If `change` is not NULL, the store also applies that change and the bridge's watch begins, both before
+ * the bridge gets the write's reply. */
 static void execute_and(struct world *world, const struct kv_step *change)
 {
 	struct request *request = world->writes[0];
@@ -214,7 +214,7 @@ static void teardown(struct world *world)
 	bench_free(&world->bench);
 }
 
-static void a_client_gets_the_key_and_others_are_told_whose_it_is(void **state)
+static void a_client_gets_the_key_and_others_learn_who_holds_it(void **state)
 {
 	struct world world;
 
@@ -236,7 +236,7 @@ static void a_client_gets_the_key_and_others_are_told_whose_it_is(void **state)
 	teardown(&world);
 }
 
-static void those_who_wait_get_the_key_in_order(void **state)
+static void waiters_get_the_key_in_order(void **state)
 {
 	struct world world;
 
@@ -255,7 +255,7 @@ static void those_who_wait_get_the_key_in_order(void **state)
 	teardown(&world);
 }
 
-static void a_hold_that_comes_true_too_late_is_released(void **state)
+static void a_lock_that_is_acquired_too_late_is_released(void **state)
 {
 	struct world world;
 
@@ -273,7 +273,7 @@ static void a_hold_that_comes_true_too_late_is_released(void **state)
 	teardown(&world);
 }
 
-static void who_waits_hears_that_the_key_is_free(void **state)
+static void a_waiter_learns_that_the_key_is_free(void **state)
 {
 	struct world world;
 
@@ -291,7 +291,7 @@ static void who_waits_hears_that_the_key_is_free(void **state)
 }
 
 /* A transaction that puts and then deletes a key yields two events with the same index. */
-static void who_waits_hears_of_the_last_change_of_an_entry(void **state)
+static void a_waiter_learns_of_the_last_change_of_an_entry(void **state)
 {
 	struct world world;
 
@@ -309,7 +309,7 @@ static void who_waits_hears_of_the_last_change_of_an_entry(void **state)
 	teardown(&world);
 }
 
-static void who_stops_waiting_is_told_whose_the_key_is(void **state)
+static void a_waiter_that_times_out_learns_who_holds_the_key(void **state)
 {
 	struct world world;
 
@@ -325,7 +325,7 @@ static void who_stops_waiting_is_told_whose_the_key_is(void **state)
 	teardown(&world);
 }
 
-static void clients_are_told_before_the_lease_can_end(void **state)
+static void clients_are_notified_before_the_lease_can_end(void **state)
 {
 	struct world world;
 
@@ -339,7 +339,7 @@ static void clients_are_told_before_the_lease_can_end(void **state)
 	world.now_ms += 1;
 	turn(&world);
 	assert_true(world.clients[0].lost);
-	settle(&world); /* the renewals get answers now, and the lease then runs its full time */
+	settle(&world); /* the renewals get replies now, and the lease then runs its full time */
 	wait_seconds(&world, 9);
 	assert_string_equal(get(&world.bench, "k"), "v");
 	wait_seconds(&world, 1);
@@ -347,7 +347,7 @@ static void clients_are_told_before_the_lease_can_end(void **state)
 	teardown(&world);
 }
 
-static void who_waits_tries_again_when_the_watch_begins(void **state)
+static void a_waiter_retries_when_the_watch_begins(void **state)
 {
 	struct world world;
 
@@ -363,7 +363,7 @@ static void who_waits_tries_again_when_the_watch_begins(void **state)
 	teardown(&world);
 }
 
-static void a_renewal_counts_from_when_it_was_handed_over(void **state)
+static void a_renewal_counts_from_when_it_was_submitted(void **state)
 {
 	struct world world;
 	uint64_t begun_ms;
@@ -386,7 +386,7 @@ static void a_renewal_counts_from_when_it_was_handed_over(void **state)
 	teardown(&world);
 }
 
-static void a_key_that_somebody_changed_is_lost_at_once(void **state)
+static void a_key_that_another_client_changed_is_lost_at_once(void **state)
 {
 	struct world world;
 
@@ -407,7 +407,7 @@ static void a_key_that_somebody_changed_is_lost_at_once(void **state)
 	teardown(&world);
 }
 
-static void an_answer_from_before_the_watch_does_not_make_a_client_wait(void **state)
+static void a_reply_from_before_the_watch_does_not_make_a_client_wait(void **state)
 {
 	struct world world;
 
@@ -424,7 +424,7 @@ static void an_answer_from_before_the_watch_does_not_make_a_client_wait(void **s
 	teardown(&world);
 }
 
-static void an_answer_from_before_the_watch_does_not_hide_a_change(void **state)
+static void a_reply_from_before_the_watch_does_not_hide_a_change(void **state)
 {
 	struct world world;
 
@@ -442,7 +442,7 @@ static void an_answer_from_before_the_watch_does_not_hide_a_change(void **state)
 }
 
 /* In a newly bootstrapped cluster, log indexes start low again. */
-static void who_waits_hears_of_changes_in_a_new_cluster(void **state)
+static void a_waiter_learns_of_changes_in_a_new_cluster(void **state)
 {
 	struct world world;
 
@@ -480,7 +480,7 @@ static void a_change_from_before_the_watch_is_found(void **state)
 	teardown(&world);
 }
 
-static void a_key_that_was_taken_after_its_watch_began_is_not_looked_at(void **state)
+static void a_key_that_was_acquired_after_its_watch_began_is_not_checked(void **state)
 {
 	struct world world;
 	uint64_t index;
@@ -502,7 +502,7 @@ static void a_key_that_was_taken_after_its_watch_began_is_not_looked_at(void **s
 	teardown(&world);
 }
 
-static void the_next_bridge_gives_a_key_back_to_who_had_it(void **state)
+static void the_next_bridge_gives_a_key_back_to_its_former_holder(void **state)
 {
 	struct world world;
 	uint64_t token;
@@ -573,7 +573,7 @@ static void short_locks_share_a_lease(void **state)
 }
 
 /* The job of the key's former holder may still run when its attempt to take the key back times out. */
-static void a_key_whose_retaking_timed_out_is_spared(void **state)
+static void a_key_whose_reacquisition_timed_out_gets_a_grace_period(void **state)
 {
 	struct world world;
 	uint64_t token;
@@ -640,7 +640,7 @@ static void a_client_changes_the_value_of_what_it_holds(void **state)
 	teardown(&world);
 }
 
-static void without_members_a_client_gets_an_answer_in_time(void **state)
+static void without_members_a_client_gets_a_reply_in_time(void **state)
 {
 	struct world world;
 
@@ -657,28 +657,28 @@ static void without_members_a_client_gets_an_answer_in_time(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_client_gets_the_key_and_others_are_told_whose_it_is),
-		cmocka_unit_test(those_who_wait_get_the_key_in_order),
-		cmocka_unit_test(a_hold_that_comes_true_too_late_is_released),
-		cmocka_unit_test(who_waits_hears_that_the_key_is_free),
-		cmocka_unit_test(who_waits_hears_of_the_last_change_of_an_entry),
-		cmocka_unit_test(who_stops_waiting_is_told_whose_the_key_is),
-		cmocka_unit_test(clients_are_told_before_the_lease_can_end),
-		cmocka_unit_test(who_waits_tries_again_when_the_watch_begins),
-		cmocka_unit_test(a_renewal_counts_from_when_it_was_handed_over),
-		cmocka_unit_test(a_key_that_somebody_changed_is_lost_at_once),
+		cmocka_unit_test(a_client_gets_the_key_and_others_learn_who_holds_it),
+		cmocka_unit_test(waiters_get_the_key_in_order),
+		cmocka_unit_test(a_lock_that_is_acquired_too_late_is_released),
+		cmocka_unit_test(a_waiter_learns_that_the_key_is_free),
+		cmocka_unit_test(a_waiter_learns_of_the_last_change_of_an_entry),
+		cmocka_unit_test(a_waiter_that_times_out_learns_who_holds_the_key),
+		cmocka_unit_test(clients_are_notified_before_the_lease_can_end),
+		cmocka_unit_test(a_waiter_retries_when_the_watch_begins),
+		cmocka_unit_test(a_renewal_counts_from_when_it_was_submitted),
+		cmocka_unit_test(a_key_that_another_client_changed_is_lost_at_once),
 		cmocka_unit_test(a_change_from_before_the_watch_is_found),
-		cmocka_unit_test(a_key_that_was_taken_after_its_watch_began_is_not_looked_at),
-		cmocka_unit_test(an_answer_from_before_the_watch_does_not_make_a_client_wait),
-		cmocka_unit_test(an_answer_from_before_the_watch_does_not_hide_a_change),
-		cmocka_unit_test(who_waits_hears_of_changes_in_a_new_cluster),
-		cmocka_unit_test(the_next_bridge_gives_a_key_back_to_who_had_it),
+		cmocka_unit_test(a_key_that_was_acquired_after_its_watch_began_is_not_checked),
+		cmocka_unit_test(a_reply_from_before_the_watch_does_not_make_a_client_wait),
+		cmocka_unit_test(a_reply_from_before_the_watch_does_not_hide_a_change),
+		cmocka_unit_test(a_waiter_learns_of_changes_in_a_new_cluster),
+		cmocka_unit_test(the_next_bridge_gives_a_key_back_to_its_former_holder),
 		cmocka_unit_test(a_bridge_that_stops_slowly_leaves_its_keys_for_ten_seconds),
 		cmocka_unit_test(short_locks_share_a_lease),
-		cmocka_unit_test(a_key_whose_retaking_timed_out_is_spared),
+		cmocka_unit_test(a_key_whose_reacquisition_timed_out_gets_a_grace_period),
 		cmocka_unit_test(a_lock_in_a_new_cluster_is_left_alone),
 		cmocka_unit_test(a_client_changes_the_value_of_what_it_holds),
-		cmocka_unit_test(without_members_a_client_gets_an_answer_in_time),
+		cmocka_unit_test(without_members_a_client_gets_a_reply_in_time),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* Tests a connection's key prefix: it is added to every request and stripped from every answer. Also tests access rights. */
+/* Tests a connection's key prefix: it is added to every request and stripped from every reply. Also tests access rights. */
 #include "kv/client/base/key_space.h"
 #include "kv/client/line/line_protocol.h"
 #include "kv/client/engine/request.h"
@@ -41,7 +41,7 @@ static int stop(void **state)
 	return 0;
 }
 
-/* Parses the line in world->text, which must have room for a newline. */
+/* Parses the line in world->text, which must have space for a newline. */
 static bool read_call(struct world *world, size_t size, struct request_call *ret_call)
 {
 	struct codec_input input = {0};
@@ -51,7 +51,7 @@ static bool read_call(struct world *world, size_t size, struct request_call *ret
 	return r == CODEC_CALL;
 }
 
-/* Returns NULL and sets world->problem if the request is refused. */
+/* Returns NULL and sets world->problem if the request is rejected. */
 static struct request *ask(struct world *world, const char *text)
 {
 	struct request_call call;
@@ -183,7 +183,7 @@ static void put_key(struct kv_store *store, uint64_t index, const char *key)
 	(void)kv_store_apply(store, index, 1, bytes, kv_command_size(&command));
 }
 
-static void answers_have_the_names_of_the_client(void **state)
+static void replies_have_keys_without_the_prefix(void **state)
 {
 	struct world *world = *state;
 	struct kv_store *store = kv_store_new();
@@ -353,7 +353,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(every_request_has_whole_keys, start, stop),
 		cmocka_unit_test_setup_teardown(no_range_leaves_the_space, start, stop),
 		cmocka_unit_test_setup_teardown(a_copy_has_two_whole_keys, start, stop),
-		cmocka_unit_test_setup_teardown(answers_have_the_names_of_the_client, start, stop),
+		cmocka_unit_test_setup_teardown(replies_have_keys_without_the_prefix, start, stop),
 		cmocka_unit_test_setup_teardown(a_failed_check_names_the_key_of_the_client, start, stop),
 		cmocka_unit_test_setup_teardown(without_the_right_to_write_only_reads_pass, start, stop),
 		cmocka_unit_test_setup_teardown(the_status_of_the_store_is_hidden_behind_a_prefix, start, stop),

@@ -86,11 +86,11 @@ static void the_claim_of_the_highest_term_counts(void **state)
 	assert_int_equal(engine->members.term, 7);
 }
 
-static void a_paused_leader_is_not_believed_until_nobody_else_led_for_a_second(void **state)
+static void a_paused_leader_is_not_believed_until_no_other_member_led_for_a_second(void **state)
 {
 	struct engine *engine = *state;
 	assert_true(claim(engine, 0, 5, 10000));
-	assert_false(refuse(engine, 1, 9, 10000)); /* the answer "not the leader" from a member other than the known leader is ignored */
+	assert_false(refuse(engine, 1, 9, 10000)); /* the reply "not the leader" from a member other than the known leader is ignored */
 	assert_int_equal(engine->members.leader, 0);
 	assert_false(refuse(engine, 0, 5, 10000));
 	assert_int_equal(engine->members.leader, MEMBERS_NONE);
@@ -100,7 +100,7 @@ static void a_paused_leader_is_not_believed_until_nobody_else_led_for_a_second(v
 	assert_true(claim(engine, 2, 4, 12000));
 }
 
-static void rounds_become_rarer_until_something_changes(void **state)
+static void polls_become_rarer_until_something_changes(void **state)
 {
 	struct engine *engine = *state;
 	for (uint64_t now_ms = 1000; now_ms < 2000; now_ms++) {
@@ -131,8 +131,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(the_claim_of_the_highest_term_counts, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_paused_leader_is_not_believed_until_nobody_else_led_for_a_second, setup, teardown),
-		cmocka_unit_test_setup_teardown(rounds_become_rarer_until_something_changes, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_paused_leader_is_not_believed_until_no_other_member_led_for_a_second, setup, teardown),
+		cmocka_unit_test_setup_teardown(polls_become_rarer_until_something_changes, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_stopped_member_is_asked_rarely, setup, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

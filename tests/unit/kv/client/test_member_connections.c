@@ -8,9 +8,9 @@
 #include <errno.h>
 
 #define MIB ((size_t)1024 * 1024)
-#define FRAMES_MAX 400U	       /* far more than the limits allow */
-#define KERNEL_FRAMES 48U      /* more than the kernel's buffers hold */
-#define REFUSALS_IN_A_ROW 200U /* a queue that refuses for this many milliseconds is full */
+#define FRAMES_MAX 400U		 /* far more than the limits allow */
+#define KERNEL_FRAMES 48U	 /* more than the kernel's buffers hold */
+#define REJECTIONS_IN_A_ROW 200U /* a queue that rejects frames for this many milliseconds is full */
 
 static const uint8_t frame[MIB];
 
@@ -36,7 +36,7 @@ static int send_reply(struct fixture *fixture)
 static unsigned fill(struct fixture *fixture, int (*send_one)(struct fixture *))
 {
 	unsigned n = 0;
-	for (unsigned refusals = 0; refusals < REFUSALS_IN_A_ROW && n < FRAMES_MAX;) {
+	for (unsigned refusals = 0; refusals < REJECTIONS_IN_A_ROW && n < FRAMES_MAX;) {
 		bool taken = send_one(fixture) == 0;
 		n += taken;
 		refusals = taken ? 0 : refusals + 1;

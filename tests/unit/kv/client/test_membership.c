@@ -1,4 +1,4 @@
-/* Tests reading the membership from a member's answer and from the configuration file. */
+/* Tests reading the membership from a member's reply and from the configuration file. */
 #include "kv/client/links/membership.h"
 
 #include <setjmp.h>
@@ -17,7 +17,7 @@ static struct kv_membership example(void)
 						  {.id = 5, .role = KV_MEMBER_VOTER, .peer = "tcp://e:1", .client = ""}}};
 }
 
-static void an_answer_without_members_changes_nothing(void **state)
+static void a_reply_without_members_changes_nothing(void **state)
 {
 	struct kv_membership membership = example(), none = {0}, told = {.index = 3};
 	uint8_t data[4096];
@@ -65,7 +65,7 @@ static void the_file_keeps_what_only_it_knows(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(an_answer_without_members_changes_nothing),
+		cmocka_unit_test(a_reply_without_members_changes_nothing),
 		cmocka_unit_test(the_file_keeps_what_only_it_knows),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -116,7 +116,7 @@ static void receive(uint64_t id, struct kv_answer_body answer)
 	kv_frame_free(&frame);
 }
 
-/* Answers the oldest request. The engine's next turn is left to the caller. */
+/* Answers the oldest request. The engine's next tick is left to the caller. */
 static void reply_with(struct kv_answer_body answer)
 {
 	assert_true(in_flight() > 0);
@@ -224,7 +224,7 @@ static void run_pipeline(unsigned client, unsigned n, unsigned every)
 	}
 }
 
-static void paced_connections_wait_only_for_their_own_writes(void **state)
+static void throttled_connections_wait_only_for_their_own_writes(void **state)
 {
 	(void)state;
 	for (unsigned k = 0; k < 50; k++)
@@ -238,7 +238,7 @@ static void paced_connections_wait_only_for_their_own_writes(void **state)
 		assert_int_equal(world.clients[k].n_failed, 2);
 }
 
-static void one_mark_in_sixteen_writes_keeps_a_pipeline(void **state)
+static void one_backpressure_flag_in_sixteen_writes_keeps_a_pipeline(void **state)
 {
 	(void)state;
 	for (unsigned k = 0; k < 30; k++)
@@ -247,7 +247,7 @@ static void one_mark_in_sixteen_writes_keeps_a_pipeline(void **state)
 	assert_in_range(in_flight(), 14, 32);
 }
 
-static void a_marked_refusal_lets_other_connections_pass(void **state)
+static void a_flagged_rejection_lets_other_connections_pass(void **state)
 {
 	(void)state;
 	put(0, 10);
@@ -265,7 +265,7 @@ static void a_marked_refusal_lets_other_connections_pass(void **state)
 }
 
 /* The writes in flight have a long timeout, and are not answered. */
-static void a_write_waits_for_room_for_one_timeout(void **state)
+static void a_write_waits_for_capacity_for_one_timeout(void **state)
 {
 	const struct kv_step step = {.operation = KV_STEP_DELETE, .flags = KV_STEP_VALUE, .key = (const uint8_t *)"k", .key_size = 1};
 	struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = &step, .n_steps = 1};
@@ -297,7 +297,7 @@ static void a_frame_that_cannot_be_sent_leaves_no_doubt(void **state)
 	assert_int_equal(in_flight(), 4);
 }
 
-static void paced_writes_time_out_from_their_arrival(void **state)
+static void throttled_writes_time_out_from_their_arrival(void **state)
 {
 	const struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_PUT, .key = {(const uint8_t *)"k", 1}};
 	struct client *client = &world.clients[0];
@@ -315,7 +315,7 @@ static void paced_writes_time_out_from_their_arrival(void **state)
 	assert_int_equal(client->error, LINE_E_BUSY);
 }
 
-static void a_request_is_sent_again_only_if_a_probe_has_overtaken_it(void **state)
+static void a_request_is_resent_only_if_a_probe_has_overtaken_it(void **state)
 {
 	(void)state;
 	put_large(0);
@@ -348,7 +348,7 @@ static void after_unknown_only_a_no_op_is_sent(void **state)
 	assert_int_equal(oldest()->size, KV_COMMAND_HEADER_SIZE);
 }
 
-static void a_no_op_that_makes_way_stays_well_formed(void **state)
+static void a_no_op_that_lets_others_overtake_stays_well_formed(void **state)
 {
 	(void)state;
 	put(0, 2);
@@ -436,7 +436,7 @@ static void a_read_that_timed_out_stays_in_the_window_until_its_reply_arrives(vo
 	assert_int_equal(in_flight(), 2);
 }
 
-static void a_refused_application_does_not_hold_up_its_neighbour(void **state)
+static void a_rejected_tenant_does_not_block_its_neighbour(void **state)
 {
 	const struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_PUT, .key = {(const uint8_t *)"k", 1}};
 	struct key_space space;
@@ -449,7 +449,7 @@ static void a_refused_application_does_not_hold_up_its_neighbour(void **state)
 	put(1, 1);
 	reply(KV_ANSWER_BUSY, false);
 	put(2, 1);
-	assert_int_equal(in_flight(), 2); /* the neighbours' writes are neither paused nor sent again */
+	assert_int_equal(in_flight(), 2); /* the neighbours' writes are neither paused nor resent */
 	assert_int_equal(world.sent[world.end - 1].client, 2);
 	pass(100);
 	assert_int_equal(in_flight(), 3);
@@ -461,20 +461,20 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 #define PATIENT_TEST(name) cmocka_unit_test_setup_teardown(name, setup_patient, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(paced_connections_wait_only_for_their_own_writes),
-		TEST(one_mark_in_sixteen_writes_keeps_a_pipeline),
-		TEST(a_marked_refusal_lets_other_connections_pass),
-		TEST(a_write_waits_for_room_for_one_timeout),
+		TEST(throttled_connections_wait_only_for_their_own_writes),
+		TEST(one_backpressure_flag_in_sixteen_writes_keeps_a_pipeline),
+		TEST(a_flagged_rejection_lets_other_connections_pass),
+		TEST(a_write_waits_for_capacity_for_one_timeout),
 		TEST(a_frame_that_cannot_be_sent_leaves_no_doubt),
-		TEST(paced_writes_time_out_from_their_arrival),
-		PATIENT_TEST(a_request_is_sent_again_only_if_a_probe_has_overtaken_it),
+		TEST(throttled_writes_time_out_from_their_arrival),
+		PATIENT_TEST(a_request_is_resent_only_if_a_probe_has_overtaken_it),
 		TEST(after_unknown_only_a_no_op_is_sent),
-		PATIENT_TEST(a_no_op_that_makes_way_stays_well_formed),
+		PATIENT_TEST(a_no_op_that_lets_others_overtake_stays_well_formed),
 		PATIENT_TEST(large_writes_take_turns_and_small_ones_pass),
 		TEST(a_fast_link_gets_a_larger_window),
 		PATIENT_TEST(reads_that_turn_out_large_wait_for_the_window),
 		TEST(a_read_that_timed_out_stays_in_the_window_until_its_reply_arrives),
-		TEST(a_refused_application_does_not_hold_up_its_neighbour),
+		TEST(a_rejected_tenant_does_not_block_its_neighbour),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -465,7 +465,7 @@ static void run_world(uint64_t seed)
 	forget_log();
 }
 
-static void every_change_is_told_once_and_in_order(void **state)
+static void every_change_is_delivered_once_and_in_order(void **state)
 {
 	unsigned n_compacted = 0;
 	(void)state;
@@ -495,7 +495,7 @@ static void found_anew(unsigned entries)
 	world->replaced = true;
 }
 
-static void a_new_founding_ends_what_has_begun(void **state)
+static void a_new_bootstrap_ends_running_watches(void **state)
 {
 	(void)state;
 	for (unsigned seed = 0; seed < 40; seed++) {
@@ -544,7 +544,7 @@ static bool has_always_room(void *arg)
 }
 
 /* A large value is sent to only a few subscribers at a time. The others are marked as lagging, and fetch it separately. */
-static void a_large_value_is_told_to_few_at_once(void **state)
+static void a_large_value_is_delivered_to_few_at_once(void **state)
 {
 	enum { READERS = 200 };
 	static const struct watch_events events = {.event = count_event, .has_capacity = has_always_room};
@@ -598,9 +598,9 @@ static void few_prefixes_cover_all(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(every_change_is_told_once_and_in_order),
-		cmocka_unit_test(a_new_founding_ends_what_has_begun),
-		cmocka_unit_test(a_large_value_is_told_to_few_at_once),
+		cmocka_unit_test(every_change_is_delivered_once_and_in_order),
+		cmocka_unit_test(a_new_bootstrap_ends_running_watches),
+		cmocka_unit_test(a_large_value_is_delivered_to_few_at_once),
 		cmocka_unit_test(few_prefixes_cover_all),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

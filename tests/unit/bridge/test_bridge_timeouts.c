@@ -59,12 +59,12 @@ static void requests_that_wait_for_each_other_fail_together(void **state)
 		fixture_expect_start(f, fd, "ERR busy ");
 		fixture_expect(f, fd, "VALUE 2 1");
 	}
-	assert_in_range(fixture_now_ms() - begin, 290, 1500); /* the 10 refused writes must time out together, not one after another */
+	assert_in_range(fixture_now_ms() - begin, 290, 1500); /* the 10 rejected writes must time out together, not one after another */
 	close(fd);
 }
 
 /* Requests that arrive while earlier requests wait for a leader must not get a second timeout period. */
-static void what_is_sent_meanwhile_fails_with_the_others(void **state)
+static void requests_sent_meanwhile_fail_with_the_others(void **state)
 {
 	struct fixture *f = *state;
 	int64_t begin;
@@ -79,7 +79,7 @@ static void what_is_sent_meanwhile_fails_with_the_others(void **state)
 	close(fd);
 }
 
-static void a_long_pipeline_that_gets_on_does_not_fail(void **state)
+static void a_long_pipeline_that_makes_progress_does_not_fail(void **state)
 {
 	struct fixture *f = *state;
 	int fd = fixture_connect(f);
@@ -108,7 +108,7 @@ static bool is_answered(int fd)
 	return recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 1;
 }
 
-/* Lets the fake members answer only every 20 ms, until the client has a reply. Returns the longest actual interval between answers, in
+/* Lets the fake members answer only every 20 ms, until the client has a reply. Returns the longest actual interval between replies, in
  * ms. */
 static int64_t answer_slowly(struct fixture *f, int fd)
 {
@@ -123,9 +123,9 @@ static int64_t answer_slowly(struct fixture *f, int fd)
 	return longest;
 }
 
-/* The bridge must not retry a write so late that the answer cannot arrive before the timeout, because the write's outcome would then be
+/* The bridge must not retry a write so late that the reply cannot arrive before the timeout, because the write's outcome would then be
  * unknown. */
-static void a_write_that_a_slow_leader_has_no_room_for_is_not_in_doubt(void **state)
+static void a_write_that_a_slow_leader_has_no_capacity_for_is_not_in_doubt(void **state)
 {
 	struct fixture *f = *state;
 	int fd = fixture_connect(f);
@@ -135,7 +135,7 @@ static void a_write_that_a_slow_leader_has_no_room_for_is_not_in_doubt(void **st
 		fixture_expect_start(f, fd, "OK ");
 		f->members[0].busy_every = 1;
 		fixture_say(f, fd, "put a 2\nput a 3\n");
-		/* an interval above 40 ms between answers means that the test machine was overloaded */
+		/* an interval above 40 ms between replies means that the test machine was overloaded */
 		bool is_slower = answer_slowly(f, fd) > 40;
 		for (unsigned n = 0; n < 2; n++)
 			fixture_expect_start(f, fd, is_slower ? "ERR " : "ERR busy ");
@@ -145,7 +145,7 @@ static void a_write_that_a_slow_leader_has_no_room_for_is_not_in_doubt(void **st
 
 /* A get is queued behind slow status requests while the cluster has no leader. A new leader answers another client before the bridge
  * sends the get. The bridge must then give the get time to succeed, although the get has already waited long. */
-static void what_waited_without_a_leader_has_its_time_when_others_are_answered(void **state)
+static void a_request_that_waited_for_a_leader_gets_a_full_timeout_when_others_succeed(void **state)
 {
 	enum { STATUSES = 6 }; /* the number of status requests; they run one after another and take 500 ms each */
 	struct fixture *f = *state;
@@ -211,10 +211,10 @@ int main(void)
 #define TEST(name, start) cmocka_unit_test_setup_teardown(name, start, fixture_stop)
 	const struct CMUnitTest tests[] = {
 		TEST(requests_that_wait_for_each_other_fail_together, start),
-		TEST(what_is_sent_meanwhile_fails_with_the_others, start_patient),
-		TEST(a_long_pipeline_that_gets_on_does_not_fail, start_a_little_patient),
-		TEST(a_write_that_a_slow_leader_has_no_room_for_is_not_in_doubt, start),
-		TEST(what_waited_without_a_leader_has_its_time_when_others_are_answered, start_patient),
+		TEST(requests_sent_meanwhile_fail_with_the_others, start_patient),
+		TEST(a_long_pipeline_that_makes_progress_does_not_fail, start_a_little_patient),
+		TEST(a_write_that_a_slow_leader_has_no_capacity_for_is_not_in_doubt, start),
+		TEST(a_request_that_waited_for_a_leader_gets_a_full_timeout_when_others_succeed, start_patient),
 		TEST(a_client_that_keeps_sending_is_not_answered_later, start_patient),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

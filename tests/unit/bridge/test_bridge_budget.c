@@ -1,6 +1,6 @@
 /*
- * Tests the prices of the bridge's commands, and that each turn (event loop iteration) stays within its work budget. The test measures
- * no time. Instead, callgrind counts instructions.
+ * Tests the costs of the bridge's commands, and that each event loop iteration stays within its work budget. The test measures no time.
+ * Instead, callgrind counts instructions.
  *
  * The commands come from the command tables of both protocols, so a new command cannot be forgotten. Each command is sent in a pipeline,
  * with every argument list in `shapes`, and must accept at least one. The store holds the largest possible values and pages. front/, the
@@ -27,18 +27,19 @@
 
 #include <cmocka.h>
 
-#define TURN_WORK 64u		 /* work budget of one turn; small, so that short pipelines use it up */
-#define PREPARED_TURN_WORK 4096u /* the budget for shapes with a preparation, which would otherwise take too many turns */
-#define PIPELINE 20u		 /* maximum number of copies of a request in one pipeline */
-#define PIPELINE_SIZE 2048u	 /* maximum size of a pipeline, in bytes */
-#define MEDIANS_MAX 4u		 /* no case may take more than this multiple of the median instructions per unit of work */
-#define MEDIAN_MAX 1500u	 /* a unit of work is nominally 1000 instructions */
-/* A single turn may use this many extra instructions, because a request of 1 MiB is charged in one turn and forwarded in the next. */
-#define TURN_INSTRUCTIONS_MIN 1000000u
+#define WORK_BUDGET 64u		   /* work budget of one iteration; small, so that short pipelines use it up */
+#define PREPARED_WORK_BUDGET 4096u /* the budget for shapes with a preparation, which would otherwise take too many iterations */
+#define PIPELINE 20u		   /* maximum number of copies of a request in one pipeline */
+#define PIPELINE_SIZE 2048u	   /* maximum size of a pipeline, in bytes */
+#define MEDIANS_MAX 4u		   /* no case may take more than this multiple of the median instructions per unit of work */
+#define MEDIAN_MAX 1500u	   /* a unit of work is nominally 1000 instructions */
+/* A single iteration may use this many extra instructions, because a request of 1 MiB is charged in one iteration and forwarded in the
+ * next. */
+#define ITERATION_INSTRUCTIONS_MIN 1000000u
 #define CASES_MAX 4096u
 
-/* The work by which a turn may exceed its budget, because the last piece of work cannot be divided. */
-#define BEYOND_REQUEST (4u * CLIENTS_WORK_BUDGET) /* the largest request or answer */
+/* The work by which an iteration may exceed its budget, because the last unit of work cannot be split. */
+#define BEYOND_REQUEST (4u * CLIENTS_WORK_BUDGET) /* the largest request or reply */
 #define BEYOND_LIMIT 250000u			  /* a request that goes up to the limit for patterns and transactions */
 #define BEYOND_PART 5000u			  /* one part of the work for a message or for a closed connection */
 #define BEYOND_CHEAP 1u
@@ -98,7 +99,7 @@ static const struct shape {
 	struct word first[6], then[3];
 	unsigned times;
 	unsigned copies;       /* the length of the pipeline; 0: PIPELINE */
-	uint32_t beyond;       /* 0: BEYOND_REQUEST */
+	uint32_t beyond;       /* 0 means BEYOND_REQUEST */
 	void (*prepare)(void); /* runs first, and is not counted; the end of the connections that it has used is counted */
 } shapes[] = {
 	{"nothing"},
@@ -205,7 +206,7 @@ static struct {
 	struct kv_frame replies;
 	struct kv_store *store;
 	struct {
-		uint8_t *command; /* NULL: watchers are not told of this entry */
+		uint8_t *command; /* This is NULL if watchers are not notified of this entry. */
 		size_t size;
 	} log[65536];
 	struct buffer waiting; /* the body of the watch request that waits for a change */
@@ -398,15 +399,15 @@ static void serve(void)
 		kv_frame_finish(&world.replies, KV_FRAME_REPLIES, 0);
 }
 
-/* Turns ----------------------------------------------------------------------------------------------- */
+/* Iterations ------------------------------------------------------------------------------------------ */
 
 static bool is_readable(void)
 {
 	return world.client != NULL && world.input.len > 0 && (world.client->watched & EV_READ) != 0;
 }
 
-/* Runs one turn, as bridge.c does, and returns the units of work that the bridge has counted. */
-static uint32_t turn(void)
+/* Runs one iteration, as bridge.c does, and returns the units of work that the bridge has counted. */
+static uint32_t iterate(void)
 {
 	if (is_readable())
 		client_readable(world.client);
@@ -424,7 +425,7 @@ static uint32_t turn(void)
 uint32_t counted(void);
 __attribute__((noinline)) uint32_t counted(void)
 {
-	volatile uint32_t work = turn(); /* prevents a tail call */
+	volatile uint32_t work = iterate(); /* prevents a tail call */
 	return work;
 }
 
@@ -441,12 +442,12 @@ static bool is_busy(void)
 static void settle(void)
 {
 	do
-		(void)turn();
+		(void)iterate();
 	while (is_busy());
 }
 
-/* Prints a line for each turn, which begins with `kind` and has the turn's work. */
-static void count_turns(const char *kind)
+/* Prints a line for each iteration, which begins with `kind` and has the iteration's work. */
+static void count_iterations(const char *kind)
 {
 	do
 		printf("%s %u\n", kind, counted());
@@ -647,7 +648,7 @@ static void start(void)
 						.config = &config,
 						.sockets = &sockets,
 						.connections_max = 1000,
-						.work_budget = TURN_WORK};
+						.work_budget = WORK_BUDGET};
 	raft_assert(clients_new(&clients, &world.clients) == 0);
 	engine_link(world.engine, 0, ENGINE_LINK_UP, world.now_ms);
 	/* These subscribers stay connected for the whole test. */
@@ -659,11 +660,12 @@ static void start(void)
 	settle();
 }
 
-/* Prints the turns of the case, and then a line "case": whether the arguments were accepted, the work that a turn may have, the name. */
+/* Prints the iterations of the case, and then a line "case": whether the arguments were accepted, the work that an iteration may have, the
+ * name. */
 static void count_case(const struct command *command, const struct shape *shape)
 {
 	struct bridge_client *last_kept = TAILQ_LAST(&world.clients->all, client_queue);
-	uint32_t budget = shape->prepare != NULL ? PREPARED_TURN_WORK : TURN_WORK;
+	uint32_t budget = shape->prepare != NULL ? PREPARED_WORK_BUDGET : WORK_BUDGET;
 	world.clients->options.work_budget = budget;
 	fill_store();
 	for (unsigned k = 0; k < 3; k++) { /* In a second, the bridge finishes all that earlier cases have left. */
@@ -675,19 +677,19 @@ static void count_case(const struct command *command, const struct shape *shape)
 		shape->prepare();
 	memset(world.reply, 0, sizeof world.reply);
 	add_request(command, shape);
-	count_turns("turn");
+	count_iterations("loop");
 	/* LOST is the result of a check, and CLUSTER has no other reply than an error. */
 	bool is_accepted = (world.reply[0] != '\0' && world.reply[0] != '-' && strncmp(world.reply, "ERR", 3) != 0) ||
 			   strncmp(world.reply, "-LOST", 5) == 0 || strcmp(command->name, "cluster") == 0;
 	for (struct bridge_client *client = TAILQ_NEXT(last_kept, all); client != NULL; client = TAILQ_NEXT(client, all))
 		client_kill(client);
 	if (shape->prepare != NULL)
-		count_turns("closing");
+		count_iterations("closing");
 	else
 		settle();
 	sockets.listeners[0].space.may_write = true;
 	raft_assert(resp_get_stats(world.clients->resp).subscriptions == 1001);
-	/* A turn has a budget for new requests, for answers, for connections that had to wait, and for subscribers. */
+	/* An iteration has a budget for new requests, for replies, for connections that had to wait, and for subscribers. */
 	printf("case %u %d %td %s %s/%s\n", 4 * budget + (shape->beyond != 0 ? shape->beyond : BEYOND_REQUEST), is_accepted,
 	       command - commands, command->is_redis ? "redis" : "line", command->name, shape->name);
 }
@@ -713,30 +715,30 @@ static uint64_t next_instructions(FILE *counts)
 	while (fgets(line, sizeof line, counts) != NULL)
 		if (strncmp(line, "totals: ", 8) == 0)
 			return strtoull(line + 8, NULL, 10);
-	fail_msg("callgrind has counted fewer turns than there were");
+	fail_msg("callgrind has counted fewer iterations than there were");
 	return 0;
 }
 
-/* The cost of one command with one shape. Instructions do not include those of a turn in which nothing happens. */
+/* The cost of one command with one shape. Instructions do not include those of an iteration in which nothing happens. */
 static struct cost {
 	char name[64];
 	unsigned long command;
 	bool is_accepted;
 	uint64_t instructions, work;
-	uint64_t turn_work, turn_work_max; /* the work of the largest turn, and its limit */
-	uint64_t turn_price;		   /* the most instructions per unit of any turn, beyond TURN_INSTRUCTIONS_MIN */
+	uint64_t iteration_work, iteration_work_max; /* the work of the largest iteration, and its limit */
+	uint64_t iteration_ratio; /* the most instructions per unit of any iteration, beyond ITERATION_INSTRUCTIONS_MIN */
 } costs[CASES_MAX];
 static unsigned n_costs;
 
-static void read_costs(FILE *turns, FILE *counts)
+static void read_costs(FILE *iterations, FILE *counts)
 {
 	char line[128], *rest;
 	uint64_t idle = 0;
-	while (fgets(line, sizeof line, turns) != NULL) {
+	while (fgets(line, sizeof line, iterations) != NULL) {
 		struct cost *cost = &costs[n_costs];
 		uint64_t work = strtoull(strchr(line, ' '), &rest, 10);
 		if (strncmp(line, "case", 4) == 0) {
-			cost->turn_work_max = work;
+			cost->iteration_work_max = work;
 			cost->is_accepted = strtoul(rest, &rest, 10) != 0;
 			cost->command = strtoul(rest, &rest, 10);
 			(void)snprintf(cost->name, sizeof cost->name, "%s", rest);
@@ -747,28 +749,28 @@ static void read_costs(FILE *turns, FILE *counts)
 		if (strncmp(line, "idle", 4) == 0)
 			idle = instructions;
 		instructions -= min_u64(instructions, idle);
-		if (strncmp(line, "turn", 4) == 0) {
+		if (strncmp(line, "loop", 4) == 0) {
 			cost->instructions += instructions;
 			cost->work += work;
 		}
-		instructions -= min_u64(instructions, TURN_INSTRUCTIONS_MIN);
-		cost->turn_price = max_u64(cost->turn_price, instructions / max_u64(work, 1));
-		cost->turn_work = max_u64(cost->turn_work, work);
+		instructions -= min_u64(instructions, ITERATION_INSTRUCTIONS_MIN);
+		cost->iteration_ratio = max_u64(cost->iteration_ratio, instructions / max_u64(work, 1));
+		cost->iteration_work = max_u64(cost->iteration_work, work);
 	}
 }
 
-static uint64_t price_of(const struct cost *cost)
+static uint64_t ratio_of(const struct cost *cost)
 {
 	return cost->instructions / max_u64(cost->work, 1);
 }
 
-static int compare_prices(const void *a, const void *b)
+static int compare_ratios(const void *a, const void *b)
 {
-	return (price_of(a) > price_of(b)) - (price_of(a) < price_of(b));
+	return (ratio_of(a) > ratio_of(b)) - (ratio_of(a) < ratio_of(b));
 }
 
 /* Returns the median of instructions per unit over all commands, each with the most expensive arguments that it has accepted. */
-static uint64_t median_price(void)
+static uint64_t median_ratio(void)
 {
 	static struct cost worst[N_COMMANDS];
 	for (const struct cost *cost = costs; cost < costs + n_costs; cost++)
@@ -777,22 +779,23 @@ static uint64_t median_price(void)
 	for (size_t k = 0; k < N_COMMANDS; k++)
 		if (!worst[k].is_accepted)
 			fail_msg("%s has accepted no shape; add one to `shapes`", commands[k].name);
-	qsort(worst, N_COMMANDS, sizeof *worst, compare_prices);
-	return price_of(&worst[N_COMMANDS / 2]);
+	qsort(worst, N_COMMANDS, sizeof *worst, compare_ratios);
+	return ratio_of(&worst[N_COMMANDS / 2]);
 }
 
 static void check_costs(void)
 {
-	uint64_t median = median_price(), most = 0;
+	uint64_t median = median_ratio(), most = 0;
 	unsigned n_failed = 0;
 	for (const struct cost *cost = costs; cost < costs + n_costs; cost++) {
-		bool fails = max_u64(price_of(cost), cost->turn_price) > MEDIANS_MAX * median || cost->turn_work > cost->turn_work_max;
+		bool fails = max_u64(ratio_of(cost), cost->iteration_ratio) > MEDIANS_MAX * median ||
+			     cost->iteration_work > cost->iteration_work_max;
 		if (fails || getenv("PRICES") != NULL)
-			printf("%s %6llu instructions a unit (%llu in one turn), %llu units (%llu in one turn), %s:%s",
-			       fails ? "FAILS" : "     ", (unsigned long long)price_of(cost), (unsigned long long)cost->turn_price,
-			       (unsigned long long)cost->work, (unsigned long long)cost->turn_work,
+			printf("%s %6llu instructions a unit (%llu in one iteration), %llu units (%llu in one iteration), %s:%s",
+			       fails ? "FAILS" : "     ", (unsigned long long)ratio_of(cost), (unsigned long long)cost->iteration_ratio,
+			       (unsigned long long)cost->work, (unsigned long long)cost->iteration_work,
 			       cost->is_accepted ? "accepted" : "refused", cost->name);
-		most = max_u64(most, price_of(cost));
+		most = max_u64(most, ratio_of(cost));
 		n_failed += fails;
 	}
 	printf("%zu commands, %u cases, instructions a unit: median %llu, most %llu\n", N_COMMANDS, n_costs, (unsigned long long)median,
@@ -801,9 +804,9 @@ static void check_costs(void)
 	assert_in_range(median, 1, MEDIAN_MAX);
 }
 
-static void no_turn_takes_much_more_than_its_budget(void **state)
+static void no_iteration_takes_much_more_than_its_budget(void **state)
 {
-	char directory[] = "/tmp/raft-turns-XXXXXX", command[1024];
+	char directory[] = "/tmp/raft-iterations-XXXXXX", command[1024];
 	(void)state;
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__) || !defined(__OPTIMIZE__)
 	skip(); /* the instruction limits hold only for an optimized build without sanitizers */
@@ -813,29 +816,29 @@ static void no_turn_takes_much_more_than_its_budget(void **state)
 	(void)snprintf(command, sizeof command,
 		       "LD_BIND_NOW=1 GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=0x10000000:glibc.cpu."
 		       "x86_rep_stosb_threshold=0x10000000 valgrind -q --tool=callgrind --callgrind-out-file=%s/counts "
-		       "--toggle-collect=counted --dump-after=counted --combine-dumps=yes --dump-line=no '%s' count >%s/turns",
+		       "--toggle-collect=counted --dump-after=counted --combine-dumps=yes --dump-line=no '%s' count >%s/iterations",
 		       directory, program, directory);
 	assert_int_equal(system(command), 0);
 	assert_int_equal(chdir(directory), 0);
-	FILE *turns = fopen("turns", "re"), *counts = fopen("counts", "re");
-	assert_true(turns != NULL && counts != NULL && unlink("turns") == 0 && unlink("counts") == 0 && rmdir(directory) == 0);
-	read_costs(turns, counts);
-	assert_true(fclose(turns) == 0 && fclose(counts) == 0);
+	FILE *iterations = fopen("iterations", "re"), *counts = fopen("counts", "re");
+	assert_true(iterations != NULL && counts != NULL && unlink("iterations") == 0 && unlink("counts") == 0 && rmdir(directory) == 0);
+	read_costs(iterations, counts);
+	assert_true(fclose(iterations) == 0 && fclose(counts) == 0);
 	check_costs();
 }
 
-/* Gives the bridge one request in each turn until it sends a frame. Returns the number of requests. */
+/* Gives the bridge one request in each iteration until it sends a frame. Returns the number of requests. */
 static unsigned request_until_sent(unsigned most)
 {
 	unsigned n = 0;
 	for (; world.frame.len == 0 && n < most; n++) {
 		output_add(&(struct output){&world.pool, &world.input}, "put k v\n", 8);
-		(void)turn();
+		(void)iterate();
 	}
 	return n;
 }
 
-static void requests_of_a_few_busy_turns_share_a_frame(void **state)
+static void requests_of_a_few_busy_iterations_share_a_frame(void **state)
 {
 	(void)state;
 	start();
@@ -848,7 +851,7 @@ static void requests_of_a_few_busy_turns_share_a_frame(void **state)
 	assert_int_equal(world.frame.len, 0);
 	assert_true(clients_pending(world.clients));
 	uint64_t frames = engine_get_stats(world.engine).counters.frames;
-	(void)turn();
+	(void)iterate();
 	assert_int_equal(engine_get_stats(world.engine).counters.frames, frames + 1);
 	serve();
 	assert_int_equal(world.index, index + 3);
@@ -858,8 +861,8 @@ static void requests_of_a_few_busy_turns_share_a_frame(void **state)
 
 int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(no_turn_takes_much_more_than_its_budget),
-					   cmocka_unit_test(requests_of_a_few_busy_turns_share_a_frame)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(no_iteration_takes_much_more_than_its_budget),
+					   cmocka_unit_test(requests_of_a_few_busy_iterations_share_a_frame)};
 	program = argv[0];
 	if (argc == 1)
 		return cmocka_run_group_tests(tests, NULL, NULL);
