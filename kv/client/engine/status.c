@@ -20,7 +20,7 @@ static void answer_health(struct engine *engine, struct request *request)
 	request_finish(engine, request, (const uint8_t *)text, (uint32_t)strlen(text));
 }
 
-/* Asks the connected members that have not been asked in this round. */
+/* Asks the connected members that have not been asked in this poll. */
 static void ask_members(struct engine *engine)
 {
 	struct status *status = &engine->status;
