@@ -154,7 +154,7 @@ DIR   ?= $(BUILD)/run
 help:
 	@echo 'Build, run and install:'
 	@echo '  make                          Builds everything, optimised and with assertions.'
-	@echo '  make run [NODES=5 DIR=…]      Installs missing packages, builds, and starts a local cluster with a bridge.'
+	@echo '  make run [NODES=5 DIR=…]      Installs missing packages, builds, and starts a local cluster with a bridge and an HTTP gateway.'
 	@echo '  make SAN=address,undefined    Builds with sanitizers (also SAN=thread), into $(BUILD)/san-….'
 	@echo '  make deb | rpm                Builds the packages, into $(BUILD)/deb and $(BUILD)/rpm.'
 	@echo '  make image                    Builds a container image, $(BUILD)/raft-kv-image.tar.'
@@ -180,6 +180,7 @@ help:
 	@echo '  make bench FAILOVER=1         Measures how long clients wait for a new leader.'
 	@echo '  make bench BUSY=1             Counts leader changes and failed requests of raft-kv and etcd beside CPU and disk hogs.'
 	@echo '  make bench REDIS=1            Runs redis-benchmark on raft-kv and redis-server, and the same loads over the line protocol.'
+	@echo '  make bench HTTP=1             Measures puts, gets and blocking queries through raft-http, and compares with Consul.'
 	@echo '  make bench-calls              Counts the system calls of a put, and of an idle cluster.'
 	@echo '  make bench-large [KEYS=N]     Measures memory, disk, snapshots, a join and a restart with N keys, by default a million.'
 	@echo 'Check the sources:'

@@ -33,6 +33,7 @@ install: install-programs install-units install-config install-man install-compl
 install-programs: $(PROGRAMS)
 	$(INSTALL_PROGRAM) $(OUT)/raftd $(DESTDIR)$(SBINDIR)/raftd
 	$(INSTALL_PROGRAM) $(OUT)/raft-bridge $(DESTDIR)$(SBINDIR)/raft-bridge
+	$(INSTALL_PROGRAM) $(OUT)/raft-http $(DESTDIR)$(SBINDIR)/raft-http
 	$(INSTALL_PROGRAM) $(OUT)/raftctl $(DESTDIR)$(BINDIR)/raftctl
 
 # The units name /usr/sbin, /usr/bin and /etc/raft, which are replaced by the actual installation paths.

@@ -51,6 +51,17 @@ socket, and use a line protocol or the Redis protocol.
 This package has the daemon, the bridge, the operator's tool raftctl and the
 systemd units.
 
+%package http
+Summary:        HTTP gateway for the replicated key-value store
+Requires:       %{name} >= %{version}
+Requires(post): coreutils
+%{?systemd_requires}
+
+%description http
+Serves the keys of a cluster over HTTP, with the key-value, session and
+transaction requests of Consul's API. The gateway listens on 127.0.0.1:8500,
+and requires the token that the installation creates.
+
 %package -n libreplicator0
 Summary:        Embeddable Raft replicator
 
@@ -147,6 +158,26 @@ MESSAGE
 fi
 exit 0
 
+%post http
+token=%{_sysconfdir}/raft/private/http.token
+if [ ! -s $token ]; then
+  (umask 077 && mkdir -p %{_sysconfdir}/raft/private && head -c 24 /dev/urandom | basenc --base16 >$token)
+fi
+if [ $1 -eq 1 ]; then
+  systemctl --no-reload preset raft-http.socket || :
+fi
+
+%preun http
+if [ $1 -eq 0 ] && [ -d /run/systemd/system ]; then
+  systemctl --no-reload disable --now raft-http.socket raft-http.service || :
+fi
+
+%postun http
+if [ $1 -ge 1 ] && [ -d /run/systemd/system ]; then
+  systemctl daemon-reload || :
+  systemctl try-restart raft-http.service || :
+fi
+
 %post -n libreplicator0 -p /sbin/ldconfig
 %postun -n libreplicator0 -p /sbin/ldconfig
 
@@ -158,7 +189,12 @@ exit 0
 %{_bindir}/raftctl
 %{_sbindir}/raftd
 %{_sbindir}/raft-bridge
-%{_unitdir}/raft*
+%{_unitdir}/raft.target
+%{_unitdir}/raft@.service
+%{_unitdir}/raft-backup*
+%{_unitdir}/raft-bridge.*
+%{_unitdir}/raft-clock.service
+%{_unitdir}/raft-socket@.socket
 %{_sysusersdir}/raft-kv.conf
 %{_tmpfilesdir}/raft-kv.conf
 %{_presetdir}/50-raft.preset
@@ -175,6 +211,11 @@ exit 0
 %{_mandir}/man8/raft-bridge.8*
 %{_mandir}/man8/raftd.8*
 %{_docdir}/raft-kv/examples
+
+%files http
+%{_sbindir}/raft-http
+%{_unitdir}/raft-http.*
+%{_mandir}/man8/raft-http.8*
 
 %files -n libreplicator0
 %license LICENSE

@@ -52,14 +52,14 @@ def test_pages_are_well_formed(_env):
         result = ask(ROOT / "packaging/build-man", directory)
         assert result.returncode == 0, result.stderr
         pages = sorted(path.name for path in pathlib.Path(directory).iterdir())
-        assert len(pages) == 7
+        assert len(pages) == 8
         result = ask("mandoc", "-Tlint", *pages, cwd=directory)
         assert result.stdout == "", result.stdout
         shown = re.sub(".\b", "", ask("mandoc", "-Tascii", "-Owidth=200", *pages, cwd=directory).stdout)
     markup = re.findall(r".*(?:`|\w\*\*|\]\(|\| ---|^ *##|MANTAG|MANBODY).*", shown, re.M)
     assert not markup, markup
     lines = {line.strip() for line in shown.splitlines()}
-    for name in ("line-protocol", "installation", "security", "redis", "library", "raftctl"):
+    for name in ("line-protocol", "installation", "security", "redis", "http", "library", "raftctl"):
         lost = [line for block in manual.blocks(manual.page(name)) for line in block.splitlines() if line.strip() not in lines]
         assert not lost, f"{name}: {lost}"
 

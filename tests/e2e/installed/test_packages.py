@@ -61,7 +61,7 @@ def digests(directory):
     return {path.name: hashlib.sha256(path.read_bytes()).hexdigest() for path in pathlib.Path(directory).glob("*.deb")}
 
 
-DEBIAN_PACKAGES = ("raft-kv", "libreplicator0", "libreplicator-dev")
+DEBIAN_PACKAGES = ("raft-kv", "raft-kv-http", "libreplicator0", "libreplicator-dev")
 
 
 CONFFILES = ["/etc/needrestart/conf.d/raft-kv.conf", "/etc/raft/raft.conf"]
@@ -93,7 +93,7 @@ def test_debian_packages_are_reproducible(env):
         place = directory / "a-place-with-a-much-longer-name"
         build("build-deb", "--out", directory, "--work", place, env=environ, umask=0o077)
         second = digests(directory)
-    assert len(first) == 5 and first == second, f"{first}\n{second}"
+    assert len(first) == 7 and first == second, f"{first}\n{second}"
 
 
 # Stand-ins note that they were called; the script runs where it can change nothing: see run_script().
@@ -422,6 +422,16 @@ def check_rpm_scripts(directory, package):
     assert scripts.run(name["POSTUN"], "0")[:3] == (0, [], DATA)
 
 
+def check_rpm_scripts_of_the_gateway(directory, package):
+    scripts = Scripts(directory)
+    post, preun, postun = (rpm_script(package, tag, directory / tag) for tag in ("POSTIN", "PREUN", "POSTUN"))
+    with_token = sorted([*DATA, "/etc/raft/private", "/etc/raft/private/http.token"])
+    assert scripts.run(post, "1")[:3] == (0, ["systemctl --no-reload preset raft-http.socket"], with_token)
+    assert scripts.run(preun, "1")[:2] == (0, [])
+    assert stops_or_restarts(scripts.run(postun, "1")[1]) == ["systemctl try-restart raft-http.service"]
+    assert scripts.run(preun, "0")[:2] == (0, ["systemctl --no-reload disable --now raft-http.socket raft-http.service"])
+
+
 @slow
 def test_rpm_packages(env):
     """The rpms hold what is listed, install into a scratch root, depend on what they need, and rpmlint finds no error."""
@@ -429,7 +439,7 @@ def test_rpm_packages(env):
     with scratch(env) as directory:
         build("build-rpm", "--out", directory / "out")
         version = makefile_version()
-        names = ("raft-kv", "libreplicator0", "libreplicator-devel")
+        names = ("raft-kv", "raft-kv-http", "libreplicator0", "libreplicator-devel")
         packages = {name: next((directory / "out").glob(f"{name}-{version}-1*.x86_64.rpm")) for name in names}
         for name, package in packages.items():
             expect_contents(name, "rpm", rpm_files(package), VERSION=version)
@@ -453,3 +463,5 @@ def test_rpm_packages(env):
         assert run(root / "usr/bin/raftctl", "--version").stdout == f"raftctl {version}\n"
         run(root / "usr/sbin/raftd", "--check-config", "--config", root / "etc/raft/raft.conf")
         check_rpm_scripts(directory, packages["raft-kv"])
+        (directory / "http").mkdir()
+        check_rpm_scripts_of_the_gateway(directory / "http", packages["raft-kv-http"])

@@ -10,6 +10,7 @@ import json
 import pathlib
 import platform
 import re
+import subprocess
 import tempfile
 import time
 
@@ -228,6 +229,52 @@ def test_an_application_has_a_socket_of_its_own(env):
         config.write_text(before, encoding="utf-8")
         machine.systemctl("disable", "--now", "raft-socket@billing.socket")
         machine.systemctl("restart", "raft-bridge.service")
+
+
+@shows_journal
+def test_the_http_gateway(_env):
+    """raft-kv-http opens its port with a new token, serves the manual's curl commands from a sandbox, and leaves nothing behind."""
+    machine = healthy()
+    token = machine.path("/etc/raft/private/http.token")
+    assert not machine.path("/usr/sbin/raft-http").exists() and not token.exists()
+
+    def curl(*words):
+        """Runs this host's curl in the machine's network, because the base system has none."""
+        command = ["nsenter", "-t", str(machine.pid), "--net", *words]
+        return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False).stdout
+
+    def put_and_get(page, heading):
+        script = manual.blocks(manual.section(page, heading))[0].replace("/etc/raft/private/http.token", str(token))
+        return curl("sh", "-ec", script).replace("\n", "")
+
+    install(machine, package("raft-kv-http"))
+    try:
+        secret = token.read_text(encoding="ascii")
+        assert machine.run("stat", "-c", "%U %a", "/etc/raft/private/http.token").stdout == "root 600\n"
+        assert machine.show("raft-http.service", "ActiveState") == "inactive"
+        assert put_and_get("README", "HTTP") == put_and_get("http", "Put and get with curl") == "truehello world"
+        assert machine.run("raftctl", "get", "greeting").stdout == "hello world"
+        assert curl("curl", "-so", "/dev/null", "-w", "%{http_code}", "http://127.0.0.1:8500/v1/kv/greeting") == "403"
+        verify = machine.run("systemd-analyze", "verify", "--man=no", "raft-http.socket", "raft-http.service", check=False)
+        assert (verify.returncode, verify.stdout, verify.stderr) == (0, "", ""), f"{verify}"
+        machine.run("systemd-analyze", "security", "--threshold=6", "raft-http.service")
+
+        for restart in (lambda: install(machine, package("raft-kv-http")), lambda: machine.systemctl("kill", "--signal=KILL", "raft-http.service")):
+            pid = machine.show("raft-http.service", "MainPID")
+            restart()
+            wait_for(lambda: machine.show("raft-http.service", "MainPID") != pid, 10, "the gateway to exit")
+            assert put_and_get("README", "HTTP") == "truehello world" and token.read_text(encoding="ascii") == secret
+
+        drop_in, steps = manual.blocks(manual.section("http", "Change the address"))
+        machine.path("/run/systemd/system/raft-http.socket.d").mkdir()
+        machine.path("/run/systemd/system/raft-http.socket.d/override.conf").write_text(f"{drop_in}\n", encoding="ascii")
+        machine.run("sh", "-ec", f"systemctl daemon-reload\n{steps}")
+        get = ["curl", "-s", "-H", f"X-Consul-Token: {secret.strip()}", "http://127.0.0.1:8510/v1/kv/greeting?raw"]
+        assert curl(*get) == curl(*get, "--unix-socket", str(machine.path("/run/raft/http.sock"))) == "hello world"
+    finally:
+        machine.run("rm", "-rf", "/run/systemd/system/raft-http.socket.d")
+        machine.run("dpkg", "--purge", "raft-kv-http")
+    assert not token.exists() and machine.show("raft-http.socket", "ActiveState") == machine.show("raft-http.service", "ActiveState") == "inactive"
 
 
 @shows_journal

@@ -15,10 +15,10 @@ SOCKET = "/run/raft/kv.sock"
 
 
 @functools.cache
-def package():
-    """Returns the .deb of this tree. RAFT_E2E_DEBS can name a folder that already has it."""
+def package(name="raft-kv"):
+    """Returns a .deb of this tree. RAFT_E2E_DEBS can name a folder that already has it."""
     folder = os.environ.get("RAFT_E2E_DEBS") or built_debs().name
-    found = list(pathlib.Path(folder).glob("raft-kv_*.deb"))
+    found = list(pathlib.Path(folder).glob(f"{name}_*.deb"))
     assert len(found) == 1, f"{folder} has {found}"
     return found[0]
 

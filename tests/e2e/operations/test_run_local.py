@@ -1,5 +1,6 @@
 """What `make run` starts: a cluster for a person, without systemd."""
 
+import contextlib
 import json
 import os
 import pathlib
@@ -78,9 +79,9 @@ def test_run_local_serves_stops_and_keeps_its_data(env):
                 if number:
                     assert words_value(local.ask("get", b"hello"))[1] == b"world"
                 words_ok(local.ask("put", b"hello", b"world"))
-                assert len(local.children()) == 4, f"{local.children()}"
                 # It is printed when run-local has seen the bridge answer, which may be after our answer.
                 wait_for(lambda: local.output().count("nc -U") > number, 20, "run-local to say how to talk")
+                assert len(local.children()) == 5, f"{local.children()}"
                 local.stop(stop_signal)
             finally:
                 local.end()
@@ -185,12 +186,12 @@ def test_run_local_names_no_page_of_another_program(env):
             finally:
                 local.end()
             if number == 0:
-                port = int(re.search(r"http://127\.0\.0\.1:(\d+)/", local.output()).group(1))
+                port = int(re.search(r"browser: +http://127\.0\.0\.1:(\d+)/", local.output()).group(1))
                 other.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
                 other.bind(("127.0.0.1", port))
                 other.listen()
         assert f"no page: another program uses port {port}" in local.output(), local.output()
-        assert local.output().count("http://") == 1, local.output()
+        assert len(re.findall("browser: +http://", local.output())) == 1, local.output()
 
 
 def test_run_local_in_a_folder_with_blanks_and_marks(env):
@@ -209,6 +210,22 @@ def test_run_local_in_a_folder_with_blanks_and_marks(env):
         line = next(line for line in local.output().splitlines() if "nc -U" in line)
         path = shlex.split(line.split("then type")[0])[-1]
         assert os.path.abspath(path) == local.socket, f"{line!r} names {path}"
+
+
+def test_run_local_prints_curl_commands_that_work(env):
+    """The printed put and get work in any folder, also in a second cluster, which finds the gateway's usual port taken."""
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-") as parent, contextlib.ExitStack() as running:
+        for name in ("first", "it's #2; $new"):
+            os.mkdir(os.path.join(parent, name))
+            local = LocalRun(env, os.path.join(parent, name), 1)
+            running.callback(local.end)
+            wait_for(lambda: "stop it all" in local.output(), 20, "run-local to print its help")
+            wait_for(lambda: "raft-http is ready" in local.output(), 20, "the gateway")
+            assert local.ask("get", b"hello") == [b"NOT_FOUND"]
+            commands = re.findall(r"over HTTP: +(curl .*)", local.output())
+            replies = [subprocess.run(command, shell=True, cwd="/", capture_output=True, timeout=60, check=True).stdout.strip() for command in commands]
+            assert replies == [b"true", b"world"], f"{replies} {local.output()}"
+            assert words_value(local.ask("get", b"hello"))[1] == b"world"
 
 
 def test_run_local_stopped_while_it_starts_leaves_nobody(env):
