@@ -1,0 +1,196 @@
+"""Debian's Patroni manages two PostgreSQL servers through the HTTP gateway, with the recipe of docs/http.md.
+
+Each of three hosts has a member. The first two also have a bridge, a gateway at its usual address, Patroni and PostgreSQL."""
+
+import contextlib
+import glob
+import itertools
+import json
+import os
+import pathlib
+import secrets
+import shutil
+import signal
+import threading
+
+import manual
+from cluster import Cluster, Process, Skip, wait_for
+from hosts import CLIENT_PORT, PEER_PORT, HostsCluster
+from other_products import isolated, must, run, running
+
+SLOW = True
+TIMEOUT_S = 90
+AS_POSTGRES = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"]
+# Patroni requires loop_wait + 2 * retry_timeout <= ttl, and a TTL of 20 s is the shortest that it allows.
+TIMING = {"ttl": 20, "loop_wait": 2, "retry_timeout": 9}
+LEADER_CYCLE = "the leader with the lock"
+
+
+def postgres_programs():
+    found = sorted(glob.glob("/usr/lib/postgresql/*/bin/initdb"))
+    if not found or not all(map(shutil.which, ("/usr/bin/patroni", "nft"))) or run(["/usr/bin/python3", "-c", "import consul"]).returncode != 0:
+        raise Skip("this needs Debian's patroni, python3-consul, postgresql and nftables; packaging/install-deps installs them")
+    return os.path.dirname(found[-1])
+
+
+class DatabaseHost:
+    def __init__(self, cluster, k, programs):
+        self.cluster, self.k, self.programs = cluster, k, programs
+        self.name = f"db{k}"
+        self.dir = pathlib.Path(cluster.dir, self.name)
+        self.dir.mkdir()
+        shutil.chown(self.dir, "postgres", "postgres")
+        self.token = secrets.token_hex(16)
+        self.write_config()
+        self.patroni = None
+
+    def write_config(self):
+        address = f"10.9.0.{self.k}"
+        rest = {
+            "scope": "shop",
+            "name": self.name,
+            "restapi": {"listen": f"{address}:8008", "connect_address": f"{address}:8008"},
+            "watchdog": {"mode": "off"},
+            "bootstrap": {"dcs": TIMING | {"postgresql": {"use_pg_rewind": True}}, "initdb": ["data-checksums", "no-sync"]},
+            "postgresql": {
+                "listen": f"{address}:5432", "connect_address": f"{address}:5432", "data_dir": f"{self.dir}/data", "bin_dir": self.programs,
+                "authentication": {"superuser": {"username": "postgres"}, "replication": {"username": "replicator"}},
+                "pg_hba": ["local all all trust", "host all all 10.9.0.0/24 trust", "host replication all 10.9.0.0/24 trust"],
+                "parameters": {"unix_socket_directories": str(self.dir), "shared_buffers": "16MB", "fsync": "off", "log_min_messages": "log"},
+                "basebackup": [{"checkpoint": "fast"}, "no-sync"],
+            },
+        }
+        recipe = manual.blocks(manual.section("http", "Patroni"))[0].replace("TOKEN", f'"{self.token}"')
+        (self.dir / "patroni.yml").write_text("\n".join([recipe, *(f"{key}: {json.dumps(value)}" for key, value in rest.items())]))
+        (self.dir / "patroni.yml").chmod(0o644)
+
+    def as_postgres(self, *command):
+        return self.cluster.inside(self.k, [*AS_POSTGRES, *isolated(self.dir, "env", "-C", self.dir, *command)])
+
+    def start_gateway(self):
+        cluster, socket, token = self.cluster, f"{self.cluster.dir}/{self.name}.sock", pathlib.Path(self.cluster.dir, f"{self.name}.token")
+        token.touch(0o600)
+        token.write_text(self.token)
+        bridge = Cluster.make_bridge(cluster, f"{self.name}-bridge", cluster.config, socket)
+        command = [cluster.program("raft-http"), "--socket", socket, "--token-file", str(token)]
+        self.gateway = Process(f"{self.name}-gateway", command, f"{cluster.dir}/{self.name}-gateway.log", lambda it: "is ready" in it.log_since_start())
+        for process in (bridge, self.gateway):
+            process.command = cluster.inside(self.k, process.command)
+            cluster.processes.append(process)
+            process.start()
+
+    @contextlib.contextmanager
+    def started(self):
+        self.start_gateway()
+        try:
+            with running(self.cluster, self.name, self.as_postgres("/usr/bin/patroni", "patroni.yml")) as self.patroni:
+                yield
+        finally:
+            self.stop_postgres()
+
+    def stop_postgres(self):
+        """PostgreSQL has a session of its own, so it survives the kill of Patroni's process group."""
+        pid_file = self.dir / "data/postmaster.pid"
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            os.kill(int(pid_file.read_text().split()[0]), signal.SIGQUIT)
+            wait_for(lambda: not pid_file.exists(), 30, f"PostgreSQL on {self.name} to stop")
+
+    def sql(self, statement):
+        """Returns the output, or None if the server is down or rejects the statement."""
+        result = run(isolated(self.dir, f"{self.programs}/psql", "-XAtq", "-h", self.dir, "-U", "postgres", "-c", statement))
+        return result.stdout.strip() if result.returncode == 0 else None
+
+    def count_in_log(self, text):
+        return self.patroni.log_since_start().lower().count(text)
+
+    def wait_leader_cycles(self, count):
+        """Waits until Patroni has renewed its leader lock this many more times."""
+        goal = self.count_in_log(LEADER_CYCLE) + count
+        wait_for(lambda: self.count_in_log(LEADER_CYCLE) >= goal, TIMEOUT_S, f"{self.name} to keep its lock", interval=0.2)
+
+    def wait_replica_of(self, primary):
+        mark = wait_for(lambda: primary.sql("INSERT INTO writes DEFAULT VALUES RETURNING id"), TIMEOUT_S, f"{primary.name} to be primary", interval=0.3)
+        query = f"SELECT pg_is_in_recovery() FROM writes WHERE id = {mark} AND EXISTS (SELECT FROM pg_stat_wal_receiver)"
+        wait_for(lambda: self.sql(query) == "t", TIMEOUT_S, f"{self.name} to replicate from {primary.name}", interval=0.3)
+
+    @contextlib.contextmanager
+    def cut_off_from_the_store(self):
+        """Drops raft-kv's packets only. PostgreSQL stays reachable, so that a second primary would accept writes."""
+        rules = "".join(f'iifname "eth0" tcp {end} {{ {PEER_PORT}, {CLIENT_PORT} }} drop; ' for end in ("sport", "dport"))
+        self.cluster.on(self.k, f"nft 'table ip cut {{ chain input {{ type filter hook input priority 0; {rules}}}; }}'")
+        yield
+        self.cluster.on(self.k, "nft delete table ip cut")
+
+
+@contextlib.contextmanager
+def writing_everywhere(hosts):
+    """Tries to write to each server in turn. Yields a growing list with the name of the server that accepted each write."""
+    accepted, done = [], threading.Event()
+
+    def write():
+        while not done.wait(0.2):
+            accepted.extend(host.name for host in hosts if host.sql("INSERT INTO writes DEFAULT VALUES") is not None)
+
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield accepted
+    finally:
+        done.set()
+        thread.join()
+
+
+@contextlib.contextmanager
+def leader_killed(cluster):
+    leader = cluster.members[cluster.wait_leader()]
+    leader.kill()
+    yield
+    leader.start()
+
+
+def check_elections_demote_nobody(cluster, primary):
+    started = primary.sql("SELECT pg_postmaster_start_time()")
+    with leader_killed(cluster):
+        primary.wait_leader_cycles(2)
+    cluster.wait_agreement()
+    silent = cluster.members[cluster.wait_leader()]
+    silent.pause()
+    primary.wait_leader_cycles(2)
+    silent.resume()
+    primary.gateway.kill()
+    primary.gateway.start()
+    primary.wait_leader_cycles(2)
+    assert primary.count_in_log("demot") == 0 and primary.sql("SELECT pg_postmaster_start_time()") == started
+
+
+def test_patroni(env):
+    """Patroni starts, switches over and fails over. There are never two primaries, and a raft-kv election demotes nobody."""
+    programs = postgres_programs()
+    with HostsCluster(env) as cluster, contextlib.ExitStack() as stack:
+        os.chmod(cluster.dir, 0o711)
+        first, second = hosts = [DatabaseHost(cluster, k, programs) for k in (1, 2)]
+        stack.enter_context(first.started())
+        first.wait_leader_cycles(1)
+        assert first.sql("CREATE TABLE writes (id serial)") is not None
+        stack.enter_context(second.started())
+        second.wait_replica_of(first)
+
+        with writing_everywhere(hosts) as accepted:
+            check_elections_demote_nobody(cluster, first)
+
+            with leader_killed(cluster):
+                said = must(first.as_postgres("/usr/bin/patronictl", "-c", "patroni.yml", "switchover", "--candidate", second.name, "--force"))
+                assert "Successfully switched over" in said, said
+                first.wait_replica_of(second)
+            wait_for(lambda: accepted[-1] == second.name, TIMEOUT_S, "a write after the switchover", interval=0.2)
+            cluster.wait_agreement()
+
+            with second.cut_off_from_the_store():
+                wait_for(lambda: accepted[-1] == first.name, TIMEOUT_S, "the failover", interval=0.2)
+                first.wait_leader_cycles(2)
+            second.wait_replica_of(first)
+
+        primaries = [name for name, _ in itertools.groupby(accepted)]
+        assert primaries == [first.name, second.name, first.name], f"two primaries accepted writes at the same time: {primaries}"
+        assert cluster.raftctl("get", "service/shop/leader").stdout.decode() == first.name
+        env.note(f"{len(accepted)} writes")

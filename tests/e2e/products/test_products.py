@@ -1,0 +1,253 @@
+"""OpenTofu, Vault, Traefik, the consul command and nginx use the HTTP gateway, with the recipes of docs/http.md."""
+
+import contextlib
+import json
+import os
+import pathlib
+import random
+import shutil
+
+import manual
+from cluster import Cluster, Skip, free_ports, wait_for, words_ok, words_value
+from conda_programs import conda_program
+from gateway import Gateway
+from other_products import fetch, isolated, must, run, running
+
+SLOW = True
+
+
+def recipe(heading, gateway, block=0):
+    """Returns a code block of the manual, with this gateway's address and token."""
+    text = manual.blocks(manual.section("http", heading))[block]
+    text = text.replace("127.0.0.1:8500", f"127.0.0.1:{gateway.port}").replace('"TOKEN"', f'"{gateway.token}"')
+    return text.replace("$(cat /etc/raft/private/http.token)", gateway.token)
+
+
+def kill_leader(cluster):
+    leader = cluster.wait_leader()
+    cluster.members[leader].kill()
+    cluster.wait_leader(other_than=leader)
+    cluster.members[leader].start()
+
+
+def restart(gateway):
+    gateway.process.kill()
+    gateway.process.start()
+
+
+# The provisioner keeps a run, and so its lock, until the file `go` exists.
+TOFU_RESOURCES = """
+resource "terraform_data" "text" {
+  input            = file("text")
+  triggers_replace = filesha256("text")
+  provisioner "local-exec" {
+    command = "touch applying; until [ -e go ]; do sleep 0.1; done"
+  }
+}
+output "digest" {
+  value = sha256(terraform_data.text.output)
+}
+"""
+
+
+def test_opentofu(env):
+    """OpenTofu locks its state across an election, stores a state above 1 MiB, and has workspaces."""
+    program = conda_program("tofu")
+    with Cluster(env, n_members=3) as cluster:
+        gateway = Gateway(cluster)
+        folder = pathlib.Path(cluster.dir, "tofu")
+        folder.mkdir()
+        (folder / "main.tf").write_text(recipe("OpenTofu and Terraform", gateway) + TOFU_RESOURCES, encoding="ascii")
+        (folder / "text").write_text("small", encoding="ascii")
+
+        def tofu(*words):
+            return isolated(cluster.dir, program, f"-chdir={folder}", *words, CONSUL_HTTP_TOKEN=gateway.token, TF_CLI_ARGS="-no-color")
+
+        (folder / "go").touch()
+        steps = recipe("OpenTofu and Terraform", gateway, 1)
+        must(isolated(cluster.dir, "sh", "-ec", steps, PATH=f"{os.path.dirname(program)}:/usr/bin:/bin"), cwd=folder, input="yes\n")
+        with cluster.connect() as client:
+            assert b'"small"' in words_value(client.ask("get", b"tofu/shop"))[1]
+
+        large = random.Random(1).randbytes(400_000).hex()  # The state has it twice.
+        (folder / "text").write_text(large, encoding="ascii")
+        for name in ("go", "applying"):
+            (folder / name).unlink()
+        with running(cluster, "tofu", tofu("apply", "-auto-approve")) as first:
+            wait_for(lambda: (folder / "applying").exists() or not first.running(), 60, "the first run to apply its plan")
+            kill_leader(cluster)
+            second = run(tofu("plan"))
+            assert second.returncode == 1 and "Error acquiring the state lock" in second.stderr, second.stderr
+            (folder / "go").touch()
+            first.wait_exit(0, timeout=60)
+        state = must(tofu("state", "pull"))
+        assert len(state) > 1 << 20 and json.loads(state)["resources"][0]["instances"][0]["attributes"]["output"]["value"] == large
+        assert "No changes" in must(tofu("plan", "-detailed-exitcode"))
+
+        must(tofu("workspace", "new", "staging"))
+        assert must(tofu("workspace", "list")).split() == ["default", "*", "staging"]
+        must(tofu("workspace", "select", "default"))
+        must(tofu("workspace", "delete", "staging"))
+        assert must(tofu("workspace", "list")).split() == ["*", "default"]
+
+
+class Vault:
+    """One Vault node with its own gateway."""
+
+    def __init__(self, cluster, name, program):
+        self.gateway = Gateway(cluster, name=f"{name}-gateway")
+        self.port, cluster_port = free_ports(2)
+        config = pathlib.Path(cluster.dir, f"{name}.hcl")
+        config.write_text(f"""{recipe("Vault", self.gateway)}
+            disable_mlock = true
+            api_addr      = "http://127.0.0.1:{self.port}"
+            cluster_addr  = "https://127.0.0.1:{cluster_port}"
+            listener "tcp" {{
+              address         = "127.0.0.1:{self.port}"
+              cluster_address = "127.0.0.1:{cluster_port}"
+              tls_disable     = true
+            }}""", encoding="ascii")
+        self.command = isolated(cluster.dir, program, "server", "-config", config, DBUS_SESSION_BUS_ADDRESS="disabled:")
+
+    def call(self, method, path, body=None, token=""):
+        status, text, _ = fetch(self.port, method, f"/v1/{path}", body, {"X-Vault-Token": token})
+        assert status in (200, 204), f"{method} {path}: {status} {text}"
+        return json.loads(text or "{}")
+
+    def wait_state(self, state):
+        status = {"uninitialized": 501, "sealed": 503, "standby": 429, "active": 200}[state]
+        wait_for(lambda: fetch(self.port, "GET", "/v1/sys/health")[0] == status, 120, f"Vault to be {state}", interval=0.2)
+
+
+def test_vault(env):
+    """Vault's active node stays active through an election. After it is killed, the standby takes over and has the secrets."""
+    program = conda_program("vault")
+    with Cluster(env, n_members=3) as cluster:
+        first, second = (Vault(cluster, name, program) for name in ("vault-1", "vault-2"))
+        with running(cluster, "vault-1", first.command) as active, running(cluster, "vault-2", second.command):
+            first.wait_state("uninitialized")
+            created = first.call("PUT", "sys/init", {"secret_shares": 1, "secret_threshold": 1})
+            token = created["root_token"]
+            for node, state in ((first, "active"), (second, "standby")):
+                node.wait_state("sealed")
+                node.call("PUT", "sys/unseal", {"key": created["keys"][0]})
+                node.wait_state(state)
+            first.call("POST", "sys/mounts/secret", {"type": "kv"}, token)
+            first.call("PUT", "secret/before", {"password": "one"}, token)
+            kill_leader(cluster)
+            first.call("PUT", "secret/after", {"password": "two"}, token)
+            assert first.call("GET", "sys/leader")["is_self"] and not second.call("GET", "sys/leader")["is_self"]
+            assert "leadership lost" not in active.log_since_start()
+
+            active.kill()
+            first.gateway.process.kill()
+            second.wait_state("active")
+            assert second.call("LIST", "secret", token=token)["data"]["keys"] == ["after", "before"]
+            assert [second.call("GET", f"secret/{name}", token=token)["data"]["password"] for name in ("before", "after")] == ["one", "two"]
+            second.call("DELETE", "secret/before", token=token)
+            assert second.call("LIST", "secret", token=token)["data"]["keys"] == ["after"]
+
+
+def test_traefik(env):
+    """Traefik follows routes that are written with the line protocol, also after an election and a restart of the gateway."""
+    program = conda_program("traefik")
+    with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
+        gateway = Gateway(cluster)
+        port, = free_ports(1)
+        config = pathlib.Path(cluster.dir, "traefik.yml")
+        config.write_text(json.dumps({
+            "global": {"checkNewVersion": False, "sendAnonymousUsage": False},
+            "entryPoints": {"web": {"address": f"127.0.0.1:{port}"}},
+            "ping": {"manualRouting": True},
+            "providers": {"providersThrottleDuration": "100ms", "consul": {"endpoints": [f"127.0.0.1:{gateway.port}"], "token": gateway.token}},
+        }), encoding="ascii")
+
+        def add_route(name):
+            words_ok(client.ask("put", f"traefik/http/routers/{name}/service", "ping@internal"))
+            words_ok(client.ask("put", f"traefik/http/routers/{name}/rule", f"Path(`/{name}`)"))
+
+        def wait_status(name, status):
+            wait_for(lambda: fetch(port, "GET", f"/{name}")[0] == status, 60, f"status {status} for the route {name}", interval=0.1)
+
+        add_route("first")
+        with running(cluster, "traefik", isolated(cluster.dir, program, f"--configFile={config}")):
+            wait_status("first", 200)
+            for name, fault in (("second", lambda: kill_leader(cluster)), ("third", lambda: restart(gateway))):
+                wait_status(name, 404)
+                fault()
+                add_route(name)
+                wait_status(name, 200)
+            client.ask("delete", "-p", "traefik/http/routers/first/")
+            wait_status("first", 404)
+            wait_status("second", 200)
+
+
+def test_consul_command(env):
+    """consul kv writes, lists, exports and imports keys. consul lock admits one job across two gateways, and its semaphore two."""
+    program = conda_program("consul")
+    with Cluster(env, n_members=3) as cluster:
+        gateways = [Gateway(cluster, name=name) for name in ("gateway-1", "gateway-2")]
+
+        def consul(*words, gateway=gateways[0]):
+            return isolated(cluster.dir, program, *words, CONSUL_HTTP_ADDR=f"127.0.0.1:{gateway.port}", CONSUL_HTTP_TOKEN=gateway.token)
+
+        must(consul("kv", "put", "-flags=42", "app/name", "café au lait"))
+        must(consul("kv", "put", "app/db/port", "5432"))
+        assert cluster.raftctl("get", "app/name").stdout.decode() == "café au lait"
+        assert must(consul("kv", "get", "-keys", "app/")).split() == ["app/db/", "app/name"]
+        details = dict(line.split(maxsplit=1) for line in must(consul("kv", "get", "-detailed", "app/name")).splitlines())
+        assert details["Flags"] == "42", details
+        cas = consul("kv", "put", "-cas", f"-modify-index={details['ModifyIndex']}", "-flags=43", "app/name", "tea")
+        assert [run(cas).returncode for _ in range(2)] == [0, 1]
+        exported = must(consul("kv", "export", "app/"))
+        must(consul("kv", "delete", "-recurse", "app/"))
+        assert "No key exists" in run(consul("kv", "get", "app/name")).stderr
+        must(consul("kv", "import", "-"), input=exported)
+        assert must(consul("kv", "export", "app/")) == exported and [entry["flags"] for entry in json.loads(exported)] == [0, 43]
+        catalog = run(consul("catalog", "services"))
+        assert catalog.returncode == 1 and catalog.stdout == "", catalog
+
+        for limit in (1, 2):
+            events = pathlib.Path(cluster.dir, f"events-{limit}")
+            events.touch()
+            job = f"echo 1 >>{events}; until [ -e {events}.go ]; do sleep 0.1; done; echo -1 >>{events}"
+            with contextlib.ExitStack() as stack:
+                commands = [consul("lock", "-verbose", f"-n={limit}", f"locks/{limit}", job, gateway=gateways[k % 2]) for k in range(3)]
+                jobs = [stack.enter_context(running(cluster, f"lock-{limit}-{k}", command)) for k, command in enumerate(commands)]
+                wait_for(lambda: all("Attempting lock acquisition" in each.log_since_start() for each in jobs), 60, "all jobs to compete")
+                wait_for(lambda: len(events.read_text().split()) >= limit, 60, "the first jobs to run")
+                kill_leader(cluster)
+                pathlib.Path(f"{events}.go").touch()
+                for each in jobs:
+                    each.wait_exit(0, timeout=60)
+            steps = [int(word) for word in events.read_text().split()]
+            assert len(steps) == 6 and max(sum(steps[:k]) for k in range(6)) == limit, steps
+
+
+def test_tls_proxy(env):
+    """Behind the manual's nginx configuration, a client with the token writes and reads over TLS, and one without it is rejected."""
+    nginx = shutil.which("nginx", path="/usr/sbin:/usr/bin")
+    if not nginx or not shutil.which("openssl"):
+        raise Skip("there is no nginx or no openssl here; packaging/install-deps installs them")
+    with Cluster(env, n_members=1) as cluster:
+        gateway = Gateway(cluster)
+        folder, (port,) = cluster.dir, free_ports(1)
+        must(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=kv.example", "-addext", "subjectAltName=DNS:kv.example",
+              "-keyout", f"{folder}/raft-http.key", "-out", f"{folder}/raft-http.crt"])
+        server = recipe("A TLS proxy for remote clients", gateway).replace("listen 8501", f"listen 127.0.0.1:{port}")
+        server = server.replace("/etc/ssl/private", folder).replace("/etc/ssl", folder)
+        paths = "".join(f"{use}_temp_path {folder}/{use};" for use in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+        config = pathlib.Path(folder, "nginx.conf")
+        config.write_text(f"daemon off; master_process off; pid {folder}/nginx.pid; events {{}} http {{ access_log off; {paths}\n{server}\n}}")
+
+        def curl(path, *words, token=gateway.token, **options):
+            command = ["curl", "-s", "--cacert", f"{folder}/raft-http.crt", "--resolve", f"kv.example:{port}:127.0.0.1", "-w", " %{http_code}"]
+            return run(isolated(folder, *command, "-H", f"X-Consul-Token: {token}", *words, f"https://kv.example:{port}/v1/kv/{path}"), **options).stdout
+
+        with running(cluster, "nginx", isolated(folder, nginx, "-e", "stderr", "-c", config)):
+            wait_for(lambda: curl("a") == " 404", 30, "nginx to serve", interval=0.1)
+            value = "x" * (512 << 10)
+            assert curl("a/b%20c", "-X", "PUT", "--data-binary", "@-", input=value).split() == ["true", "200"]
+            assert curl("a/b%20c?raw") == f"{value} 200"
+            assert cluster.raftctl("get", "a/b c").stdout.decode() == value
+            assert curl("a/b%20c?raw", token="wrong").endswith(" 403")
