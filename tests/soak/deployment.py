@@ -12,6 +12,7 @@ from network import Network, address
 MEMBERS = (1, 2, 3)  # Member N runs on host N.
 CLIENT_HOST = 4  # This host has only a bridge.
 BRIDGES = (*MEMBERS, CLIENT_HOST)
+GATEWAYS = (1, 2, CLIENT_HOST)
 SPARE_HOST = 5  # This host has the files and keys of a member that was never added. Faults start foreign clusters there.
 SPARE_MEMBER = 4
 RAFTCTL_TIMEOUT_S = 120
@@ -31,7 +32,7 @@ class Deployment:
     def __init__(self, programs, tools, directory):
         self.programs, self.tools, self.dir = programs, tools, pathlib.Path(directory)
         self.network = Network(tools, SPARE_HOST)
-        self.members, self.bridges = {}, {}
+        self.members, self.bridges, self.gateways = {}, {}, {}
         self.processes = []
 
     def folder(self, host):
@@ -45,6 +46,9 @@ class Deployment:
 
     def socket(self, host):
         return str(self.folder(host) / "kv.sock")
+
+    def http_socket(self, host):
+        return str(self.folder(host) / "http.sock")
 
     def start(self):
         self.network.start()
@@ -66,6 +70,9 @@ class Deployment:
         for host in BRIDGES:
             self.bridges[host] = self.new_bridge(f"bridge-{host}", host, self.folder(host))
             self.bridges[host].start()
+        for host in GATEWAYS:
+            self.gateways[host] = self.new_gateway(host)
+            self.gateways[host].start()
 
     def install(self, host):
         """Moves the files that `raftctl init` made for a host to that host, and points data and socket into its folder."""
@@ -87,6 +94,11 @@ class Deployment:
         (folder / "bridge-state").mkdir(exist_ok=True)
         command = ["env", f"STATE_DIRECTORY={folder}/bridge-state", f"{self.programs}/raft-bridge", "--config", f"{folder}/etc/raft.conf"]
         return self.new_process(name, host, command, lambda _: accepts_connections(f"{folder}/kv.sock"))
+
+    def new_gateway(self, host):
+        """The gateway listens on a Unix socket, because the clients run outside the host's network namespace."""
+        command = [f"{self.programs}/raft-http", "--socket", self.socket(host), "--listen", f"unix:{self.http_socket(host)}"]
+        return self.new_process(f"gateway-{host}", host, command, lambda _: accepts_connections(self.http_socket(host)))
 
     def new_process(self, name, host, command, ready):
         process = Process(name, self.network.on(host, command), str(self.dir / f"{name}.log"), ready)
@@ -118,19 +130,19 @@ class Deployment:
         return status["leader"], status["term"]
 
     def check_processes(self):
-        for process in (*self.members.values(), *self.bridges.values()):
+        for process in (*self.members.values(), *self.bridges.values(), *self.gateways.values()):
             assert process.process is None or process.running(), f"{process.name} exited by itself with {process.process.returncode}"
         assert self.network.carrier.poll() is None, "raft-delay exited"
 
     def mark_logs(self, text):
         """Appends a line to the logs, to show where a fault began or ended."""
-        for process in (*self.members.values(), *self.bridges.values()):
+        for process in (*self.members.values(), *self.bridges.values(), *self.gateways.values()):
             with open(process.log_path, "a", encoding="utf-8") as log:
                 log.write(f"-- soak: {text}\n")
 
     def stop(self):
         """Checks that every program stops cleanly on SIGTERM."""
-        for process in (*self.bridges.values(), *self.members.values()):
+        for process in (*self.gateways.values(), *self.bridges.values(), *self.members.values()):
             process.stop()
 
     def destroy(self):

@@ -8,7 +8,7 @@ import shutil
 import signal
 import typing
 
-from deployment import BRIDGES, CLIENT_HOST, MEMBERS, SPARE_HOST, SPARE_MEMBER, Deployment
+from deployment import BRIDGES, CLIENT_HOST, GATEWAYS, MEMBERS, SPARE_HOST, SPARE_MEMBER, Deployment
 from network import address
 from protocols import Failed, LineClient
 from registers import FILLER
@@ -111,6 +111,13 @@ def kill_quorum(scene):
 def kill_bridge(scene):
     host = scene.any_bridge()
     with killed(scene.deployment.bridges[host]):
+        yield f"host {host}"
+
+
+@fault((0.2, 3), "process", short=True)
+def kill_gateway(scene):
+    host = scene.rng.choice(GATEWAYS)
+    with killed(scene.deployment.gateways[host]):
         yield f"host {host}"
 
 

@@ -44,6 +44,8 @@ def error_for(code, text):
 class Client:
     """Connects on first use, and again after the connection has ended."""
 
+    value_sizes = 1, 1 << 20
+
     def __init__(self, path):
         self.path, self.connection = path, None
 
@@ -119,6 +121,13 @@ class LineClient(Client):
         """Returns (value, revision). The value is None if the key does not exist."""
         reply = self.expect("VALUE NOT_FOUND", "get", key, timeout=timeout)
         return (reply[2], int(reply[1])) if reply[0] == b"VALUE" else (None, None)
+
+    def cas(self, key, revision, value):
+        """Returns the outcome in the words of the history."""
+        return [word.decode().lower() for word in self.expect("OK MISMATCH", "cas", key, revision, value)]
+
+    def delete(self, key):
+        return [word.decode().lower() for word in self.expect("OK NOT_FOUND", "delete", key)]
 
     def hold(self, key, value, wait_ms):
         """Returns the fencing token, or None if another client holds the lock."""

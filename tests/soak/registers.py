@@ -4,7 +4,7 @@ import hashlib
 import math
 import random
 
-from protocols import Failed, LineClient, Rejected
+from protocols import Failed, Rejected
 
 VALUE_MAX = 1 << 20
 SMALL_VALUE_MAX = 200
@@ -19,9 +19,9 @@ def make_value(rng, size):
     return head + FILLER[: size - len(head)]
 
 
-def any_size(rng):
-    """Returns a size from 1 byte to 1 MiB. Each order of magnitude is equally likely, and both limits are frequent."""
-    return rng.choices([1, VALUE_MAX, round(math.exp(rng.uniform(0, math.log(VALUE_MAX))))], [1, 2, 9])[0]
+def any_size(rng, low, high):
+    """Returns a size within the limits. Each order of magnitude is equally likely, and both limits are frequent."""
+    return rng.choices([low, high, round(math.exp(rng.uniform(math.log(low), math.log(high))))], [1, 2, 9])[0]
 
 
 def digest(value):
@@ -36,9 +36,9 @@ class RegisterClient:
 
     def small_operation(self, client):
         key = self.rng.choice(SMALL_KEYS)
-        value = make_value(self.rng, self.rng.randint(1, SMALL_VALUE_MAX))
+        value = make_value(self.rng, self.rng.randint(client.value_sizes[0], SMALL_VALUE_MAX))
         # Deletes are rare, because each one with an unknown outcome multiplies the orders that the checker must try.
-        weights = [45, 35, 18, 2] if isinstance(client, LineClient) else [50, 50, 0, 0]
+        weights = [45, 35, 18 * hasattr(client, "cas"), 2 * hasattr(client, "delete")]
         self.rng.choices([self.get, self.put, self.cas, self.delete], weights)[0](client, key, value)
 
     def small_read(self, client):
@@ -46,7 +46,7 @@ class RegisterClient:
         self.get(client, self.rng.choice(SMALL_KEYS), None)
 
     def large_operation(self, client):
-        self.rng.choice([self.get, self.put])(client, self.rng.choice(LARGE_KEYS), make_value(self.rng, any_size(self.rng)))
+        self.rng.choice([self.get, self.put])(client, self.rng.choice(LARGE_KEYS), make_value(self.rng, any_size(self.rng, *client.value_sizes)))
 
     def record(self, call, perform):
         """Runs one operation. `perform` returns the outcome in the history's words, with None for a revision that is not known."""
@@ -75,11 +75,7 @@ class RegisterClient:
     def cas(self, client, key, value):
         found = self.get(client, key, None)
         revision = found[2] if found[0] == "value" else 0
-        self.record(["cas", key, "revision", revision, digest(value)], lambda: outcome_of(client.expect("OK MISMATCH", "cas", key, revision, value)))
+        self.record(["cas", key, "revision", revision, digest(value)], lambda: client.cas(key, revision, value))
 
     def delete(self, client, key, _value):
-        self.record(["delete", key], lambda: outcome_of(client.expect("OK NOT_FOUND", "delete", key)))
-
-
-def outcome_of(reply):
-    return [word.decode().lower() for word in reply]
+        self.record(["delete", key], lambda: client.delete(key))

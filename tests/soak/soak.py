@@ -156,7 +156,7 @@ def report_failure(soak, error):
 
 def parse_options():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--bin", type=os.path.abspath, default=TESTS.parent / "build", help="the folder with raftd, raft-bridge and raftctl")
+    parser.add_argument("--bin", type=os.path.abspath, default=TESTS.parent / "build", help="the folder with raftd, raft-bridge, raft-http and raftctl")
     parser.add_argument("--tools", type=os.path.abspath, help="the folder with raft-delay, raft-linearizability and libslow-disk.so; default: --bin")
     parser.add_argument("--dir", type=os.path.abspath, help="where logs and data go; default: the folder for temporary files")
     parser.add_argument("--minutes", type=float, default=10, help="no new fault starts after this time; default: %(default)s")
@@ -174,7 +174,7 @@ def parse_options():
         if name not in FAULTS:
             parser.error(f"there is no fault {name}; the faults are {', '.join(FAULTS)}")
     options.faults = [FAULTS[name] for name in names] or [fault for fault in FAULTS.values() if fault.short or not options.short]
-    for folder, files in ((options.bin, "raftd raft-bridge raftctl"), (options.tools, "raft-delay raft-linearizability libslow-disk.so")):
+    for folder, files in ((options.bin, "raftd raft-bridge raft-http raftctl"), (options.tools, "raft-delay raft-linearizability libslow-disk.so")):
         for name in files.split():
             if not os.path.exists(os.path.join(folder, name)):
                 parser.error(f"{folder} has no {name}; run make first")

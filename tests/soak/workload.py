@@ -9,8 +9,9 @@ import time
 import traceback
 
 import ledger
-from deployment import BRIDGES, CLIENT_HOST
+from deployment import BRIDGES, CLIENT_HOST, GATEWAYS
 from history import History
+from http_clients import FOLLOWED, Follower, HttpClient, SessionLocks
 from imports import Importer
 from locks import ClientLocks, Jobs
 from protocols import PROTOCOLS, Failed, LineClient
@@ -29,6 +30,8 @@ class Workload:
         self.ledger = ledger.Ledger(clock)
         self.watchers = [ledger.Watcher(f"the watcher on host {host}", self.client(host, host)) for host in BRIDGES]
         self.locks = ClientLocks(clock)
+        self.session_locks = SessionLocks(clock)
+        self.followers = [Follower(f"the blocking query on host {host}", self.http_client(host)) for host in GATEWAYS]
         self.jobs = Jobs(deployment)
         self.importers = {host: Importer(host, deployment.socket(host)) for host in BRIDGES}
         self.threads, self.imports = [], []
@@ -38,6 +41,9 @@ class Workload:
 
     def client(self, host, protocol=0):
         return PROTOCOLS[protocol % len(PROTOCOLS)](self.deployment.socket(host))
+
+    def http_client(self, host):
+        return HttpClient(self.deployment.http_socket(host))
 
     def rng(self, name):
         return random.Random(f"{self.seed}/{name}")
@@ -54,10 +60,18 @@ class Workload:
             self.repeat(f"watcher-{host}", 0, watcher.poll)
             self.repeat(f"locks-{host}", 0.3, self.locks.hold_for_a_while, f"host{host}", self.client(host, host // 2), self.rng(f"locks-{host}"))
             self.repeat(f"jobs-{host}", 0.5, self.jobs.run_one, host, self.rng(f"jobs-{host}"), self.stopping)
+        for host, follower in zip(GATEWAYS, self.followers):
+            name = f"http-{host}"
+            self.repeat(f"{name}-registers", 0.15, RegisterClient(self.history, self.rng(name)).small_operation, self.http_client(host))
+            self.repeat(f"{name}-ledger", 0.3, self.ledger.append, self.http_client(host))
+            self.repeat(f"{name}-follower", 0, follower.poll)
+            self.repeat(f"{name}-locks", 0.3, self.session_locks.hold_for_a_while, name, self.http_client(host), self.rng(f"{name}-locks"))
         self.repeat("large-values", 0.3, self.large_operation, RegisterClient(self.history, self.rng("large-values")))
 
     def large_operation(self, registers):
-        with self.large_values, self.client(registers.rng.choice(BRIDGES), registers.rng.randrange(len(PROTOCOLS))) as client:
+        rng = registers.rng
+        client = self.http_client(rng.choice(GATEWAYS)) if rng.random() < 0.2 else self.client(rng.choice(BRIDGES), rng.randrange(len(PROTOCOLS)))
+        with self.large_values, client:
             registers.large_operation(client)
 
     def spawn(self, name, function):
@@ -142,6 +156,20 @@ class Workload:
         for watcher in self.watchers:
             self.retry(f"{watcher.name} did not reach revision {revision}", functools.partial(expect_position, watcher, revision), timeout)
             watcher.check(entries)
+        if not slow:
+            self.check_gateways()
+
+    def check_gateways(self):
+        """Checks that every gateway serves writes and reads, and that a change ends its blocking query."""
+        for host in GATEWAYS:
+            with self.http_client(host) as client:
+                entry = self.retry(f"gateway {host} acknowledged no write", lambda: self.ledger.append(client))
+                found = self.retry(f"gateway {host} served no read", lambda: client.get(entry.key))
+                assert found[0] == entry.value, f"gateway {host} acknowledged {entry.key.decode()}, and then read {found}"
+        with self.client(CLIENT_HOST) as client:
+            revision = self.retry("the followed key could not be written", lambda: client.put(FOLLOWED, entry.value))
+        for follower in self.followers:
+            self.retry(f"{follower.name} did not return revision {revision}", functools.partial(expect_position, follower, revision))
 
     def check_safety(self):
         """Runs the checks that are cheap enough to follow every fault."""
@@ -150,15 +178,21 @@ class Workload:
             for importer in self.importers.values():
                 self.retry("an import could not be read", functools.partial(importer.check, client))
         self.locks.check()
+        self.session_locks.check()
         self.jobs.check()
 
     def check_locks_change_hands(self):
         """Checks that no fault has left the contended locks with a holder that is gone."""
-        counts = len(self.locks.tenures), self.jobs.check()
+
+        def counts():
+            return {"client": len(self.locks.tenures), "HTTP session": len(self.session_locks.tenures), "job": self.jobs.check()}
+
+        before = counts()
 
         def attempt():
-            if len(self.locks.tenures) == counts[0] or self.jobs.check() == counts[1]:
-                raise Failed("no client got it" if len(self.locks.tenures) == counts[0] else "no job got it")
+            for kind, count in counts().items():
+                if count == before[kind]:
+                    raise Failed(f"no {kind} got it")
 
         self.retry("a lock did not change hands", attempt)
 
@@ -170,7 +204,8 @@ class Workload:
             for importer in self.importers.values():
                 self.retry("an import could not be read", functools.partial(importer.check, client, everything=True))
         writes = len(self.ledger.acknowledged) + sum(importer.n_acknowledged for importer in self.importers.values())
-        return f"{writes} acknowledged writes, {len(self.locks.tenures)} lock holders, {self.jobs.check()} jobs; history: {self.check_history()}"
+        holders = f"{len(self.locks.tenures)} lock holders and {len(self.session_locks.tenures)} over HTTP"
+        return f"{writes} acknowledged writes, {holders}, {self.jobs.check()} jobs; history: {self.check_history()}"
 
     def check_history(self):
         path = self.deployment.dir / "history.txt"
