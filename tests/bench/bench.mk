@@ -10,7 +10,7 @@ $(OUT)/raft-delay: $(call obj,$(call sources,tests/bench/delay))
 
 # With BASE, this tree against another revision. With ENCRYPTED, a cluster with keys against one without. With REDIS, clients of Redis.
 # With WATCHERS, clients that watch. With DISTURBED, clients while the members are busy. With FAILOVER, clients without a leader. With BUSY,
-# raft-kv and etcd on an overloaded host. Otherwise this tree, and beside it the stores that PEER names.
+# raft-kv and etcd on an overloaded host. With HTTP, the gateway beside Consul. Otherwise this tree, and beside it the stores that PEER names.
 BASE_BIN = $(BUILD)/revisions/$(subst /,-,$(BASE))
 bench: build-deps
 	+@tests/steps 'compile=all'
@@ -31,6 +31,9 @@ else ifneq ($(FAILOVER),)
 	python3 tests/bench/failover.py --bin $(OUT) --json $(BUILD)/bench-failover.json $(BENCH_OPTIONS)
 else ifneq ($(BUSY),)
 	python3 tests/bench/busy.py --bin $(OUT) --json $(BUILD)/bench-busy.json $(BENCH_OPTIONS)
+else ifneq ($(HTTP),)
+	@packaging/install-deps bench
+	python3 tests/bench/http_gateway.py --bin $(OUT) --json $(BUILD)/bench-http.json $(BENCH_OPTIONS)
 else ifneq ($(REDIS),)
 	python3 tests/bench/as_redis.py --bin $(OUT) --json $(BUILD)/bench-redis.json $(BENCH_OPTIONS)
 else

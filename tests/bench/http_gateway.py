@@ -1,0 +1,184 @@
+#!/usr/bin/env python3
+"""Measures raft-http beside Consul: puts and consistent gets, and the memory and wake-up latency of many blocking queries.
+
+wrk makes the load, and the two stores take turns. Consul gets its load directly at its leader, which is its best case, and does not encrypt.
+"""
+import contextlib
+import json
+import os
+import pathlib
+import random
+import secrets
+import shutil
+import socket
+import statistics
+import subprocess
+import sys
+import time
+
+import script
+from stores import Failure, RaftKv, end_with_parent, free_ports, wait_for
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e/lib"))
+
+from cluster import Skip, cpu_seconds, process_field
+from conda_programs import conda_program
+from other_products import consul_settings, fetch, isolated
+
+WRK_SCRIPT = pathlib.Path(__file__).with_name("http_load.lua")
+WAKE_UPS = 100
+
+
+class Gateway:
+    name = "raft-kv"
+
+    def __init__(self, options, directory, processes):
+        store = RaftKv(options, directory, processes)
+        store.start()
+        self.port, self.token = free_ports(1)[0], secrets.token_hex(16)
+        token_file = pathlib.Path(directory, "token")
+        token_file.touch(0o600)
+        token_file.write_text(self.token)
+        command = [store.program("raft-http"), "--socket", store.socket, "--listen", f"127.0.0.1:{self.port}", "--token-file", token_file]
+        self.pids = [processes.start("raft-http", command), store.bridge, *store.pids.values()]
+        wait_for("the gateway's start", processes, lambda: put(self, "ready") or None)
+
+
+class Consul:
+    name = "consul"
+    token = ""
+
+    def __init__(self, options, directory, processes, program):
+        servers = [consul_settings(f"server-{k}", port) for k, port in enumerate(free_ports(options.members))]
+        self.pids = []
+        for settings in servers:
+            name = settings["node_name"]
+            settings |= {"data_dir": f"{directory}/{name}", "bootstrap_expect": options.members, "retry_interval": "1s",
+                         "retry_join": [f"127.0.0.1:{servers[0]['ports']['serf_lan']}"], "performance": {"raft_multiplier": 1},
+                         "limits": {"http_max_conns_per_client": 0}}
+            pathlib.Path(directory, f"{name}.json").write_text(json.dumps(settings))
+            self.pids.append(processes.start(name, isolated(directory, program, "agent", "-config-file", f"{directory}/{name}.json")))
+
+        def leader_port():
+            leader = fetch(servers[0]["ports"]["http"], "GET", "/v1/status/leader")[1].decode()
+            return next((each["ports"]["http"] for each in servers if f':{each["ports"]["server"]}"' in leader), None)
+
+        self.port = wait_for("Consul's election", processes, leader_port)
+        wait_for("Consul's first write", processes, lambda: put(self, "ready") or None)
+
+
+def put(store, key, value="x"):
+    return fetch(store.port, "PUT", f"/v1/kv/{key}", value, {"X-Consul-Token": store.token})[0] == 200
+
+
+def run_wrk(options, store, load, seconds):
+    command = ["wrk", "--threads", "1", "--connections", options.connections, "--duration", seconds, "--timeout", "10", "--script", WRK_SCRIPT,
+               f"http://127.0.0.1:{store.port}", "--", load, store.token, options.keys, options.value_size, secrets.token_hex(4)]
+    output = subprocess.run(list(map(str, command)), stdout=subprocess.PIPE, check=True, preexec_fn=end_with_parent).stdout
+    row = json.loads(output.splitlines()[-1])
+    if row["errors"]:
+        raise Failure(f"{store.name}: {row['errors']} requests of the load '{load}' failed")
+    return row
+
+
+def measure_loads(options, stores):
+    """Returns {load: {store: the round with the median throughput}}."""
+    for store in stores:
+        written = 0
+        while written < options.keys + options.connections:  # This also warms the store up.
+            written = run_wrk(options, store, "put", 1 + options.keys // max(written, 1000))["requests"]
+    table = script.Table(("load", "<10"), ("store", "<10"), ("ops/s", ">10", "{:,.0f}"), ("p50 ms", ">10", "{:.2f}"), ("p99 ms", ">10", "{:.2f}"),
+                         ("   rounds", ""))
+    results = {}
+    for load in ("put", "get"):
+        rounds = [[run_wrk(options, store, load, options.duration) for store in stores] for _ in range(options.rounds)]
+        for store, rows in zip(stores, zip(*rounds)):
+            row = results.setdefault(load, {})[store.name] = sorted(rows, key=lambda row: row["per_second"])[len(rows) // 2]
+            table.line(f"{load} {options.connections}", store.name, row["per_second"], row["p50_us"] / 1000, row["p99_us"] / 1000,
+                       "   " + " ".join(f"{each['per_second']:,.0f}" for each in rows))
+    return results
+
+
+def wait_idle(store):
+    """Waits until the servers have processed all queries. A query that blocks has no reply that would show it."""
+    for _ in range(60):
+        before = sum(map(cpu_seconds, store.pids))
+        time.sleep(0.5)
+        if sum(map(cpu_seconds, store.pids)) - before < 0.1:
+            return
+    raise Failure(f"{store.name} is still busy 30 seconds after the last blocking query")
+
+
+def measure_blocking(options, store):
+    """Holds many blocking queries. The wake-up latency runs from sending a put until all waiters of its key have their reply."""
+    for first in range(0, options.watched_keys, 64):  # The keys must exist, because Consul wakes the waiters of all missing keys together.
+        batch = [{"KV": {"Verb": "set", "Key": f"waiting/{k:06}"}} for k in range(first, first + 64)]
+        if fetch(store.port, "PUT", "/v1/txn", batch, {"X-Consul-Token": store.token})[0] != 200:
+            raise Failure(f"{store.name}: the watched keys could not be written")
+    index = fetch(store.port, "GET", "/v1/kv/?keys&separator=/", None, {"X-Consul-Token": store.token})[2]["X-Consul-Index"]
+    before = [process_field(pid, "VmRSS") for pid in store.pids]
+    headers = f"HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Consul-Token: {store.token}\r\n"
+    with contextlib.ExitStack() as stack:
+        def connect():
+            return stack.enter_context(socket.create_connection(("127.0.0.1", store.port), timeout=30))
+
+        writer, waiters = connect(), []
+        for k in range(options.queries):
+            waiters.append(connect())
+            waiters[k].sendall(f"GET /v1/kv/waiting/{k % options.watched_keys:06}?index={index}&wait=5m {headers}\r\n".encode())
+        wait_idle(store)
+        after = [process_field(pid, "VmRSS") for pid in store.pids]
+        for waiter in waiters:
+            waiter.setblocking(False)
+            with contextlib.suppress(BlockingIOError):
+                raise Failure(f"{store.name} did not hold a blocking query: {waiter.recv(300)!r}")
+            waiter.settimeout(30)
+        latencies = []
+        for k in random.Random(1).sample(range(options.watched_keys), min(WAKE_UPS, options.watched_keys)):
+            began = time.monotonic()
+            writer.sendall(f"PUT /v1/kv/waiting/{k:06} {headers}Content-Length: 1\r\n\r\nx".encode())
+            replies = [waiter.recv(4096) for waiter in waiters[k::options.watched_keys]]
+            latencies.append((time.monotonic() - began) * 1000)
+            for reply in (*replies, writer.recv(4096)):
+                if not reply.startswith(b"HTTP/1.1 200"):
+                    raise Failure(f"{store.name}: a put or its waiter got {reply[:300]!r}")
+    return {"rss_before": before, "rss_after": after, "wake_up_p50_ms": statistics.median(latencies), "wake_up_max_ms": max(latencies)}
+
+
+def measure(options):
+    if not shutil.which("wrk"):
+        raise Failure("wrk is missing; packaging/install-deps bench installs it")
+    try:
+        consul = options.consul or conda_program("consul")
+    except Skip as reason:
+        consul = None
+        print(f"Consul is left out: {reason}. --consul names the program.")
+    print(f"{options.members} servers, values of {options.value_size} bytes; {script.describe_machine()}")
+    with script.workspace(options) as (directory, processes):
+        stores = [Gateway(options, directory, processes), *([Consul(options, directory, processes, consul)] if consul else [])]
+        results = {"options": vars(options), "loads": measure_loads(options, stores), "blocking": {}}
+        print(f"\n{options.queries:,} blocking queries on {options.watched_keys:,} keys")
+        for store in stores:
+            row = results["blocking"][store.name] = measure_blocking(options, store)
+            growth = (sum(row["rss_after"]) - sum(row["rss_before"])) / 2**20
+            own = f" (raft-http has {row['rss_after'][0] / 2**20:.0f} MiB in all)" if isinstance(store, Gateway) else ""
+            print(f"{store.name:<10}all processes grew by {growth:.0f} MiB{own}; "
+                  f"wake-up: median {row['wake_up_p50_ms']:.1f} ms, slowest {row['wake_up_max_ms']:.1f} ms", flush=True)
+    return results
+
+
+def parse_options():
+    parser = script.make_parser(__doc__, members=3, rounds=3, keys=1000, value_size=256, duration=4)
+    parser.add_argument("--connections", type=int, default=64)
+    parser.add_argument("--queries", type=int, default=10000, help="blocking queries")
+    parser.add_argument("--watched-keys", type=int, default=5000, help="keys of the blocking queries; 10,000 need a limit of 30,000 open files")
+    parser.add_argument("--consul", type=os.path.abspath, help="the consul program; default: the one from conda-forge, through micromamba")
+    options = script.parse(parser)
+    options.watched_keys = min(options.watched_keys, options.queries)
+    if min(options.watched_keys, options.connections, options.keys, options.duration) < 1:
+        parser.error("--queries, --watched-keys, --connections, --keys and --duration must be at least 1")
+    return options
+
+
+if __name__ == "__main__":
+    sys.exit(script.run(measure, parse_options()))
