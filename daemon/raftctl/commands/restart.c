@@ -8,21 +8,16 @@
 #include "daemon/raftctl/commands/rolling.h"
 #include "daemon/raftctl/commands/service_checks.h"
 #include "daemon/raftctl/cluster/survey.h"
+#include "daemon/raftctl/systemctl.h"
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/base/role.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #define UNITS_MAX 64u
@@ -46,56 +41,6 @@ struct restart {
 	uint64_t remaining_ids[UNITS_MAX];
 	unsigned n;
 };
-
-/* Running systemctl ----------------------------------------------------------------------------------- */
-
-#define ARGUMENTS_MAX 16u
-
-/* Starts systemctl with its stdout in the file `output`. Returns 0 or a positive errno. */
-static int spawn_systemctl(const char *const *arguments, int output, pid_t *ret_pid)
-{
-	char *argv[ARGUMENTS_MAX + 2] = {(char[]){"systemctl"}};
-	posix_spawn_file_actions_t actions;
-	for (size_t k = 0; arguments[k] != NULL; k++) {
-		raft_assert(k < ARGUMENTS_MAX);
-		argv[k + 1] = (char *)(uintptr_t)arguments[k]; /* posix_spawnp does not change the arguments. */
-	}
-	int r = posix_spawn_file_actions_init(&actions);
-	if (r != 0)
-		return r;
-	r = posix_spawn_file_actions_adddup2(&actions, output, 1);
-	if (r == 0)
-		r = posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0);
-	if (r == 0)
-		r = posix_spawnp(ret_pid, "systemctl", &actions, NULL, argv, environ);
-	(void)posix_spawn_file_actions_destroy(&actions);
-	return r;
-}
-
-/* Runs systemctl with a NULL-terminated list of arguments, and stores its stdout as a string. CTL_FAILED: the error was printed.
- * CTL_TIMEOUT: systemctl was ended at the deadline, but systemd continues the job. */
-static int systemctl(const char *const *arguments, uint64_t deadline_us, char *ret_output, size_t size)
-{
-	pid_t pid = 0, ended = 0;
-	int status = 0, output = memfd_create("systemctl", MFD_CLOEXEC);
-	int r = output < 0 ? errno : spawn_systemctl(arguments, output, &pid);
-	while (r == 0 && (ended = waitpid(pid, &status, WNOHANG)) == 0 && ctl_pause(deadline_us))
-		;
-	if (ended < 0)
-		r = errno;
-	ssize_t len = pread(output, ret_output, size - 1, 0);
-	ret_output[len > 0 ? len : 0] = '\0';
-	if (output >= 0)
-		(void)close(output);
-	if (r != 0)
-		return ctl_fail(CTL_FAILED, "cannot run systemctl: %s", strerror(r));
-	if (ended == 0) {
-		(void)kill(pid, SIGTERM);
-		(void)waitpid(pid, NULL, 0);
-		return CTL_TIMEOUT;
-	}
-	return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "systemctl %s has failed", arguments[0]);
-}
 
 /* Finding the members that systemd runs on this host -------------------------------------------------- */
 
@@ -127,7 +72,7 @@ static int find_units(struct restart *restart)
 					   "--no-legend", "--no-pager",	    "raft@*.service", NULL};
 	static char listing[LISTING_SIZE];
 	char *rest = NULL;
-	int code = systemctl(list, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, listing, sizeof listing);
+	int code = ctl_systemctl(list, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, listing, sizeof listing);
 	if (code == CTL_TIMEOUT)
 		return ctl_fail((enum ctl_exit)code, "systemctl does not respond");
 	for (char *line = strtok_r(listing, "\n", &rest); code == CTL_OK && line != NULL; line = strtok_r(NULL, "\n", &rest))
@@ -268,7 +213,7 @@ static bool starts_later(const char *unit, uint64_t requested_us, uint64_t deadl
 	static const char since[] = "ActiveEnterTimestampMonotonic=";
 	char state[256];
 	while (ctl_pause(deadline_us)) {
-		if (systemctl(show, deadline_us, state, sizeof state) != CTL_OK)
+		if (ctl_systemctl(show, deadline_us, state, sizeof state) != CTL_OK)
 			return false;
 		const char *entered = strstr(state, since);
 		if (strstr(state, "ActiveState=active\n") != NULL)
@@ -284,7 +229,7 @@ static int restart_unit(const char *verb, const char *unit, uint64_t deadline_us
 	char output[512];
 	const char *const arguments[] = {verb, unit, NULL};
 	uint64_t requested_us = clock_us(CLOCK_MONOTONIC);
-	int code = systemctl(arguments, deadline_us, output, sizeof output);
+	int code = ctl_systemctl(arguments, deadline_us, output, sizeof output);
 	if (code == CTL_TIMEOUT)
 		return ctl_fail((enum ctl_exit)code,
 				"%s did not become ready in time, and systemd is still starting it. See 'systemctl status %s' and "
@@ -373,7 +318,7 @@ static int restart_bridge(const struct restart *restart)
 		return CTL_OK;
 	}
 	/* A stopped bridge is skipped. An operator who needs no bridge may have masked its unit, and systemd cannot restart it then. */
-	if (systemctl(show, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, state, sizeof state) == CTL_OK &&
+	if (ctl_systemctl(show, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, state, sizeof state) == CTL_OK &&
 	    (strcmp(state, "ActiveState=inactive\n") == 0 || strcmp(state, "ActiveState=failed\n") == 0)) {
 		printf("bridge: is not running\n");
 		return CTL_OK;

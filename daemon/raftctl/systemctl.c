@@ -1,0 +1,60 @@
+/* See systemctl.h. */
+#include "daemon/raftctl/systemctl.h"
+
+#include "daemon/raftctl/raftctl.h"
+#include "common/base/assert.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <spawn.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define ARGUMENTS_MAX 16u
+
+/* Starts systemctl with its stdout in the file `output`. Returns 0 or a positive errno. */
+static int spawn_systemctl(const char *const *arguments, int output, pid_t *ret_pid)
+{
+	char *argv[ARGUMENTS_MAX + 2] = {(char[]){"systemctl"}};
+	posix_spawn_file_actions_t actions;
+	for (size_t k = 0; arguments[k] != NULL; k++) {
+		raft_assert(k < ARGUMENTS_MAX);
+		argv[k + 1] = (char *)(uintptr_t)arguments[k]; /* posix_spawnp does not change the arguments. */
+	}
+	int r = posix_spawn_file_actions_init(&actions);
+	if (r != 0)
+		return r;
+	r = posix_spawn_file_actions_adddup2(&actions, output, 1);
+	if (r == 0)
+		r = posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0);
+	if (r == 0)
+		r = posix_spawnp(ret_pid, "systemctl", &actions, NULL, argv, environ);
+	(void)posix_spawn_file_actions_destroy(&actions);
+	return r;
+}
+
+int ctl_systemctl(const char *const *arguments, uint64_t deadline_us, char *ret_output, size_t size)
+{
+	pid_t pid = 0, ended = 0;
+	int status = 0, output = memfd_create("systemctl", MFD_CLOEXEC);
+	int r = output < 0 ? errno : spawn_systemctl(arguments, output, &pid);
+	while (r == 0 && (ended = waitpid(pid, &status, WNOHANG)) == 0 && ctl_pause(deadline_us))
+		;
+	if (ended < 0)
+		r = errno;
+	ssize_t len = pread(output, ret_output, size - 1, 0);
+	ret_output[len > 0 ? len : 0] = '\0';
+	if (output >= 0)
+		(void)close(output);
+	if (r != 0)
+		return ctl_fail(CTL_FAILED, "cannot run systemctl: %s", strerror(r));
+	if (ended == 0) {
+		(void)kill(pid, SIGTERM);
+		(void)waitpid(pid, NULL, 0);
+		return CTL_TIMEOUT;
+	}
+	return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "systemctl %s has failed", arguments[0]);
+}
