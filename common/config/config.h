@@ -83,6 +83,7 @@ enum config_read_mode { CONFIG_READ_INDEX, CONFIG_READ_LEASE };
 struct config {
 	char cluster_name[CONFIG_NAME_MAX + 1];
 	struct config_ports keyed_ports;
+	uint32_t bootstrap; /* 0: an empty member never creates a cluster by itself */
 	unsigned n_members; /* 1 … RAFT_MEMBERS_MAX, in ascending order of id */
 	struct config_member members[RAFT_MEMBERS_MAX];
 	uint32_t heartbeat_ms;

@@ -58,6 +58,7 @@ static const struct schema_field fields[] = {
 	{SCHEMA_CLUSTER, "name", 1, FIELD_NAME, IN_CONFIG(cluster_name), 0, 0,
 	 "1 to 64 letters, digits, '-', '_' or '.'"},
 	{SCHEMA_CLUSTER, "keyed_ports", 3, FIELD_PORTS, IN_CONFIG(keyed_ports), 0, 0, NULL},
+	{SCHEMA_CLUSTER, "bootstrap", 6, FIELD_SWITCH, IN_CONFIG(bootstrap), 0, 0, "yes or no"},
 	{SCHEMA_MEMBER, "peer", 1, FIELD_ENDPOINT, IN_MEMBER(peer), 0, 0, NULL},
 	{SCHEMA_MEMBER, "client", 1, FIELD_ENDPOINT, IN_MEMBER(client), 0, 0, NULL},
 	{SCHEMA_MEMBER, "data", 1, FIELD_PATH, IN_MEMBER(data), 0, CONFIG_PATH_MAX, NULL},
@@ -385,6 +386,7 @@ void schema_set_defaults(struct config *config)
 	raft_assert(config != NULL);
 	_Static_assert(sizeof(socket) - 1 <= CONFIG_SOCKET_PATH_MAX, "the default must be allowed");
 	memset(config, 0, sizeof(*config));
+	config->bootstrap = 1;
 	config->read_mode = CONFIG_READ_INDEX;
 	config->clock_drift_percent = 10;
 	config->segment_size = 16 * MIB;

@@ -218,6 +218,7 @@ static void make_options(const struct config *config, uint64_t id, struct replic
 		.snapshot_log_bytes = config->snapshot_log_size,
 		.snapshot_log_percent = config->snapshot_log_percent,
 		.level_limit = config->feature_level_max,
+		.no_bootstrap = config->bootstrap == 0,
 		.heal = true,
 	};
 	make_founders(config, &ret->founders);

@@ -149,6 +149,8 @@ static void write_status(const struct manager *manager, const struct manager_sta
 	if (told->blank && missing != NULL)
 		service_notify_status("no cluster yet: waiting for member %llu at %s%s",
 				      (unsigned long long)missing->id, missing->peer, loopback);
+	else if (told->blank && manager->member->config->bootstrap == 0)
+		service_notify_status("no data yet: waiting for a leader, because of bootstrap = no%s", loopback);
 	else if (told->blank)
 		service_notify_status("waiting for the cluster to bootstrap, %u members configured%s",
 				      manager->member->config->n_members, loopback);

@@ -34,7 +34,7 @@ static int bootstrap(struct replicator *replica, const struct raft_config *confi
 static bool may_bootstrap(const struct replicator *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
-	if (!replica_is_bootstrap_member(replica))
+	if (replica->options.no_bootstrap || !replica_is_bootstrap_member(replica))
 		return false;
 	for (unsigned k = 1; k < founders->n_members; k++) {
 		const struct replica_peer *peer = replica_find_peer(replica, founders->members[k].id);
@@ -66,7 +66,7 @@ static bool is_missing(const struct replicator *replica, uint64_t id)
 uint64_t replica_missing_initial_member(const struct replicator *replica)
 {
 	const struct raft_config *founders = &replica->options.founders;
-	if (!replica_is_blank(replica))
+	if (!replica_is_blank(replica) || replica->options.no_bootstrap)
 		return 0;
 	for (unsigned k = 0; k < founders->n_members; k++)
 		if (is_missing(replica, founders->members[k].id))
@@ -81,6 +81,12 @@ static void log_missing(struct replicator *replica)
 
 	if (!replica_is_due(replica, &replica->membership.missing_logged_us, MISSING_US) || begins_to_wait)
 		return;
+	if (replica->options.no_bootstrap) {
+		replica_log_lasting(replica, ABOUT_NOTHING, LOG_WARNING, "no-bootstrap",
+				    "this member has no data and waits for a leader, because raft.conf says bootstrap = no. If the "
+				    "cluster runs, run 'raftctl init --from-cluster tcp://OTHER-MEMBER:7501' here and restart this member");
+		return;
+	}
 	for (const struct raft_config_member *member = founders->members; member < founders->members + founders->n_members; member++)
 		if (is_missing(replica, member->id))
 			replica_log_lasting(
