@@ -26,11 +26,13 @@ static const char *const role_names[] = {
 	[KEY_MEMBER] = "member",
 	[KEY_CLIENT] = "client",
 	[KEY_OPERATOR] = "operator",
+	[KEY_MEMBER_INVITATION] = "member invitation",
+	[KEY_CLIENT_INVITATION] = "client invitation",
 };
 
 const char *key_role_name(enum key_role role)
 {
-	raft_assert((size_t)role < KEY_ROLES);
+	raft_assert((size_t)role < sizeof(role_names) / sizeof(role_names[0]));
 	return role_names[role];
 }
 

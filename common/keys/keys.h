@@ -37,16 +37,32 @@ enum key_role {
 	KEY_MEMBER,
 	KEY_CLIENT,
 	KEY_OPERATOR,
+	/* One-time keys that admit a new host (invitation.h). They exist only in the log, never in authorized_keys. */
+	KEY_MEMBER_INVITATION,
+	KEY_CLIENT_INVITATION,
 };
 const char *key_role_name(enum key_role role);
 
+static inline bool key_role_is_invitation(enum key_role role)
+{
+	return role == KEY_MEMBER_INVITATION || role == KEY_CLIENT_INVITATION;
+}
+
+static inline bool key_role_has_member(enum key_role role)
+{
+	return role == KEY_MEMBER || role == KEY_MEMBER_INVITATION;
+}
+
 struct key_line {
 	enum key_role role;
-	uint64_t member; /* the member's id for KEY_MEMBER, otherwise 0 */
+	uint64_t member; /* the member's id if key_role_has_member(), otherwise 0 */
 	struct key key;
 	char comment[KEY_COMMENT_MAX + 1]; /* the key's comment in authorized_keys, which serves as the key's name */
 	char host[KEY_COMMENT_MAX + 1];	   /* the host that holds the private key; if empty, `comment` names the host */
-	uint64_t added_s;		   /* when the key was added, in seconds since 1970; 0: not known */
+	union {
+		uint64_t added_s;   /* when the key was added, in seconds since 1970; 0: not known */
+		uint64_t expires_s; /* when an invitation expires, in seconds since 1970 */
+	};
 	unsigned line;			   /* line number in authorized_keys; 0: not read from a file */
 };
 
@@ -103,7 +119,7 @@ unsigned keyring_cluster_keys(const struct keyring *ring, struct key ret[KEYRING
 
 #define KEYRING_BYTES_MAX ((size_t)128 * 1024)
 
-/* Returns a nonzero hash of the keys, roles and member ids. The order and the names of the keys do not affect the hash. */
+/* Returns a nonzero hash of the keys, roles and member ids. Invitations, and the order and the names of the keys, do not affect it. */
 uint64_t keyring_digest(const struct keyring *ring);
 size_t keyring_encoded_size(const struct keyring *ring);
 void keyring_encode(const struct keyring *ring, uint8_t *buf); /* Writes keyring_encoded_size() bytes. */

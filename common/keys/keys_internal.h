@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/types.h>
 
-#define KEY_ROLES 4u /* number of values of enum key_role */
+#define KEY_ROLES 4u /* number of roles that authorized_keys can have; the roles of invitations follow them */
 
 void keyring_set_file_time(struct keyring *ring, uint64_t time_s);
 

@@ -9,13 +9,19 @@
 #define HEADER_SIZE 16u
 enum { AT_ROLE = 0, AT_NAME_LEN = 1, AT_HOST_LEN = 2, AT_KEY = 3, AT_MEMBER = 35, AT_ADDED = 43, LINE_SIZE = 51 };
 
+static const uint8_t role_bytes[] = {
+	[KEY_CLUSTER] = 0, [KEY_MEMBER] = 1, [KEY_CLIENT] = 2, [KEY_OPERATOR] = 3, [KEY_MEMBER_INVITATION] = 129, [KEY_CLIENT_INVITATION] = 130,
+};
+
 uint64_t keyring_digest(const struct keyring *ring)
 {
 	uint64_t sum = 0;
 
 	for (size_t k = 0; k < keyring_size(ring); k++) {
 		const struct key_line *line = keyring_at(ring, k);
-		uint8_t bytes[AT_ADDED] = {(uint8_t)line->role};
+		if (key_role_is_invitation(line->role))
+			continue;
+		uint8_t bytes[AT_ADDED] = {role_bytes[line->role]};
 		memcpy(bytes + AT_KEY, line->key.bytes, KEY_SIZE);
 		put_le64(bytes + AT_MEMBER, line->member);
 		sum += hash_bytes(bytes, sizeof(bytes));
@@ -40,7 +46,7 @@ void keyring_encode(const struct keyring *ring, uint8_t *buf)
 	for (size_t k = 0; k < keyring_size(ring); k++) {
 		const struct key_line *line = keyring_at(ring, k);
 		size_t name_len = strlen(line->comment), host_len = strlen(line->host);
-		buf[AT_ROLE] = (uint8_t)line->role;
+		buf[AT_ROLE] = role_bytes[line->role];
 		buf[AT_NAME_LEN] = (uint8_t)name_len;
 		buf[AT_HOST_LEN] = (uint8_t)host_len;
 		memcpy(buf + AT_KEY, line->key.bytes, KEY_SIZE);
@@ -70,19 +76,19 @@ static bool decode_text(const uint8_t *bytes, size_t len, char ret[KEY_COMMENT_M
 	return true;
 }
 
-/* Decodes one access key with its attributes. Returns the number of bytes consumed, or 0 if the bytes are malformed or hold a value that
- * the file authorized_keys cannot express. */
+/* Decodes one access key with its attributes. Returns the number of bytes consumed, or 0 if the bytes are malformed. */
 static size_t decode_line(const uint8_t *bytes, size_t len, struct key_line *ret)
 {
 	static const struct key zero;
 
-	if (len < LINE_SIZE || bytes[AT_ROLE] >= KEY_ROLES)
+	const uint8_t *role = len >= LINE_SIZE ? memchr(role_bytes, bytes[AT_ROLE], sizeof(role_bytes)) : NULL;
+	if (role == NULL)
 		return 0;
 	size_t name_len = bytes[AT_NAME_LEN], host_len = bytes[AT_HOST_LEN];
 	*ret = (struct key_line){
-		.role = (enum key_role)bytes[AT_ROLE], .member = get_le64(bytes + AT_MEMBER), .added_s = get_le64(bytes + AT_ADDED)};
+		.role = (enum key_role)(role - role_bytes), .member = get_le64(bytes + AT_MEMBER), .added_s = get_le64(bytes + AT_ADDED)};
 	memcpy(ret->key.bytes, bytes + AT_KEY, KEY_SIZE);
-	bool valid = len - LINE_SIZE >= name_len + host_len && (ret->role == KEY_MEMBER) == (ret->member != 0) &&
+	bool valid = len - LINE_SIZE >= name_len + host_len && key_role_has_member(ret->role) == (ret->member != 0) &&
 		     ret->member <= INT64_MAX && !key_equal(&ret->key, &zero) && decode_text(bytes + LINE_SIZE, name_len, ret->comment) &&
 		     decode_text(bytes + LINE_SIZE + name_len, host_len, ret->host);
 	return valid ? LINE_SIZE + name_len + host_len : 0;

@@ -42,6 +42,11 @@ static const struct {
 	[KV_REQUEST_USAGE] = {"report the usage of applications", USERS},
 	[KV_REQUEST_APPLICATIONS] = {"see the applications", ALL},
 	[KV_REQUEST_REPLY_LIMIT] = {"read", ALL},
+	[KV_REQUEST_INVITATIONS] = {"see the invitations", OPERATORS},
+	[KV_REQUEST_CHANGE_INVITATIONS] = {"invite a host", OPERATORS},
+	/* An invitation may do nothing else, so it is not part of ALL. */
+	[KV_REQUEST_TRADE] = {"join with a token", KV_CALLER_INVITED},
+	[KV_REQUEST_CLUSTER_KEY] = {"fetch the private cluster key", KV_CALLER_MEMBER | KV_CALLER_ITSELF},
 };
 #define N_REQUESTS (sizeof(requests) / sizeof(requests[0]))
 

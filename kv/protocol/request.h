@@ -76,6 +76,14 @@ enum kv_request_type {
 	/* body: bytes u64. Gets no reply. Limits the total size of the data in the replies to this frame's reads. A read whose data do not
 	 * fit is answered KV_ANSWER_BUSY with the status KV_BUSY_TOO_LARGE and their size as number. */
 	KV_REQUEST_REPLY_LIMIT = 30,
+	/* These two are like KV_REQUEST_KEYS and KV_REQUEST_CHANGE_KEYS, but their lists include the invitations. The reply to the first is
+	 * only the encoded list. */
+	KV_REQUEST_INVITATIONS = 31,
+	KV_REQUEST_CHANGE_INVITATIONS = 32,
+	/* body: an encoded key_trade (common/keys/invitation.h). KV_ANSWER_OK: the keys are committed; _NOT_READY: ask again; _REFUSED with
+	 * a text; _NOT_LEADER with the leader's client endpoint as data, if it is known. */
+	KV_REQUEST_TRADE = 33,
+	KV_REQUEST_CLUSTER_KEY = 34, /* body: empty. Reply to a member that has just joined: KV_ANSWER_OK with the private cluster key */
 };
 #define KV_REPLY_LIMIT_BODY_SIZE 8u
 #define KV_REPLY_ALWAYS_FITS 1024u /* data up to this size are sent even beyond a KV_REQUEST_REPLY_LIMIT */

@@ -40,7 +40,7 @@ static void check_ring(const struct keyring *ring)
 	for (size_t k = 0; k < keyring_size(ring); k++) {
 		const struct key_line *line = keyring_at(ring, k);
 		require(keyring_find(ring, &line->key) == line);
-		require((line->role == KEY_MEMBER) == (line->member != 0));
+		require(key_role_has_member(line->role) == (line->member != 0));
 		require(strlen(line->comment) <= KEY_COMMENT_MAX);
 		require(key_parse(key_format(&line->key, text), KEY_TEXT_SIZE - 1, &key) && key_equal(&key, &line->key));
 	}

@@ -1,6 +1,7 @@
 /* See data_directory.h. */
 #include "daemon/raftctl/offline/data_directory.h"
 
+#include "common/keys/invitation.h"
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
@@ -158,8 +159,13 @@ static int load_list(const struct raft_config *config, struct keyring **ring)
 {
 	if (config->keys_size == 0)
 		return CTL_OK;
-	*ring = keyring_free(*ring);
-	return keyring_decode(config->keys, config->keys_size, ring) == -ENOMEM ? ctl_out_of_memory() : CTL_OK;
+	struct keyring *whole = NULL;
+	int r = keyring_decode(config->keys, config->keys_size, &whole);
+	(void)keyring_free(*ring);
+	/* The invitations are dropped, because this directory may not know that one was used or revoked. */
+	*ring = r == 0 ? keyring_with_invitations_of(whole, NULL) : NULL;
+	(void)keyring_free(whole);
+	return r != -EBADMSG && *ring == NULL ? ctl_out_of_memory() : CTL_OK;
 }
 
 static int load_list_of_entry(void *ring, uint64_t index, const struct raft_entry *entry)

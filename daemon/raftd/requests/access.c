@@ -1,6 +1,7 @@
 #include "daemon/raftd/requests/access.h"
 
 #include "common/base/clock.h"
+#include "common/keys/invitation.h"
 #include "common/keys/view.h"
 #include "daemon/replicator/members/access_keys.h"
 #include "common/transport/lookup.h"
@@ -116,7 +117,7 @@ void access_warn(const struct access *access)
 
 /* Keys ----------------------------------------------------------------------------------------------------- */
 
-#define CLIENT_ROLES (1u << KEY_CLIENT | 1u << KEY_OPERATOR | 1u << KEY_MEMBER)
+#define CLIENT_ROLES (1u << KEY_CLIENT | 1u << KEY_OPERATOR | 1u << KEY_MEMBER | 1u << KEY_MEMBER_INVITATION | 1u << KEY_CLIENT_INVITATION)
 
 static void follow_keys(struct access *access)
 {
@@ -189,7 +190,7 @@ bool access_reload(const struct access *access, char message[REPLICATOR_MESSAGE_
 
 /* Requests about the list ---------------------------------------------------------------------------------- */
 
-static void answer_view(const struct access *access, struct client *client, uint64_t id)
+static void answer_view(const struct access *access, struct keyring *list, struct client *client, uint64_t id)
 {
 	const struct replica_keys *keys = replica_get_keys(access->member->replicator);
 	struct key_view view = {.member_key = keys->own.member,
@@ -198,13 +199,13 @@ static void answer_view(const struct access *access, struct client *client, uint
 				.file_time_s = keyring_file_time_s(keys->file),
 				.can_use_log = access->member->status.level >= RAFT_LEVEL_KEYS,
 				.is_current = keys->confirmed && !access->member->status.former,
-				.list = keys->list,
+				.list = list,
 				/* The array used_s borrows the buffer that clients_page() returns. The array fits, because it is smaller
 				 * than a reply that lists the keys. */
 				.used_s = (uint64_t *)clients_page()};
-	for (size_t k = 0; k < keyring_size(keys->list); k++)
-		view.used_s[k] = key_guard_last_use_s(access->keys->guard, &keyring_at(keys->list, k)->key);
-	uint8_t *data = client_answer_data(client, id, key_view_size(keys->list));
+	for (size_t k = 0; k < keyring_size(list); k++)
+		view.used_s[k] = key_guard_last_use_s(access->keys->guard, &keyring_at(list, k)->key);
+	uint8_t *data = client_answer_data(client, id, key_view_size(list));
 	if (data != NULL)
 		key_view_encode(&view, data);
 }
@@ -220,16 +221,22 @@ void access_add_cluster_keys(const struct access *access, struct kv_membership *
 	memcpy(membership->cluster_keys, cluster_keys, n * sizeof(cluster_keys[0]));
 }
 
+/* The reply lacks the invitations, because older programs reject a list with them, and raftctl copies this list to authorized_keys. */
 void access_answer_keys(const struct access *access, struct client *client, const struct kv_frame_item *item)
 {
+	const struct keyring *whole = replica_get_keys(access->member->replicator)->list;
+	struct keyring *list = access->keys != NULL ? keyring_with_invitations_of(whole, NULL) : NULL;
 	if (item->size != 0)
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
 	else if (access->keys == NULL)
 		client_refuse(client, item->id, "this member has no access keys");
-	else if (key_view_size(replica_get_keys(access->member->replicator)->list) > KV_PAGE_SIZE_MAX)
+	else if (list == NULL)
+		client_answer_plain(client, item->id, KV_ANSWER_BUSY, 0);
+	else if (key_view_size(list) > KV_PAGE_SIZE_MAX)
 		client_refuse(client, item->id, "the list of access keys is too long for an answer");
 	else
-		answer_view(access, client, item->id);
+		answer_view(access, list, client, item->id);
+	(void)keyring_free(list);
 }
 
 /* Returns true if the access key belongs to a member that is not in the cluster. A client with such a key may not change the list of
@@ -246,14 +253,27 @@ static bool is_outside(const struct access *access, const struct key_line *line)
 	return true;
 }
 
-static int change_keys(const struct access *access, const struct keyring *next, char why[KEY_WHY_SIZE])
+/* Replaces the keys and keeps the invitations. They must come from the same version of the list, or a used one could return. */
+static int change_all_but_invitations(struct replicator *replicator, const struct keyring *next, char why[KEY_WHY_SIZE])
+{
+	const struct keyring *list = replica_get_keys(replicator)->list;
+	if (keyring_has_invitations(list) && keyring_stamp(list).version != keyring_stamp(next).version)
+		return REPLICATOR_E_STALE;
+	struct keyring *whole = keyring_with_invitations_of(next, list);
+	int r = whole != NULL ? replica_change_keys(replicator, whole, why) : REPLICATOR_E_NOT_READY;
+	(void)keyring_free(whole);
+	return r;
+}
+
+static int change_keys(const struct access *access, const struct keyring *next, bool with_invitations, char why[KEY_WHY_SIZE])
 {
 	const struct key_line *line = access->caller_line;
 	if (access->keys == NULL || is_outside(access, line)) {
 		(void)snprintf(why, KEY_WHY_SIZE, "this needs the key of an operator, or of a member of the cluster");
 		return REPLICATOR_E_MEMBERSHIP;
 	}
-	int r = replica_change_keys(access->member->replicator, next, why);
+	struct replicator *replicator = access->member->replicator;
+	int r = with_invitations ? replica_change_keys(replicator, next, why) : change_all_but_invitations(replicator, next, why);
 	if (r == 0)
 		service_log(5, "keys-changed", "a request from %s changes the list of access keys; its key: %s %s", access->caller_address,
 			    line != NULL ? key_role_name(line->role) : "none", line != NULL ? line->comment : "");
@@ -268,7 +288,7 @@ void access_change_keys(const struct access *access, struct client *client, cons
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
 		return;
 	}
-	int r = change_keys(access, next, why);
+	int r = change_keys(access, next, item->type == KV_REQUEST_CHANGE_INVITATIONS, why);
 	(void)keyring_free(next); /* always returns NULL */
 	if (r == REPLICATOR_E_MEMBERSHIP || r == REPLICATOR_E_BUSY)
 		client_refuse(client, item->id, why[0] != '\0' ? why : clients_explain(r));
@@ -289,6 +309,9 @@ static uint32_t callers_of(const struct access *access, const struct key_line *l
 		return KV_CALLER_OPERATOR;
 	case KEY_MEMBER:
 		return line->member == access->member->own->id ? KV_CALLER_ITSELF : KV_CALLER_MEMBER;
+	case KEY_MEMBER_INVITATION:
+	case KEY_CLIENT_INVITATION:
+		return KV_CALLER_INVITED;
 	case KEY_CLUSTER:
 		break;
 	}
@@ -348,6 +371,8 @@ static bool may_ask_early(const struct access *access, struct client *client, co
 	case KV_REQUEST_TRANSFER:
 	case KV_REQUEST_CHANGE:
 	case KV_REQUEST_CHANGE_KEYS:
+	case KV_REQUEST_CHANGE_INVITATIONS:
+	case KV_REQUEST_TRADE:
 		if (access->member->status.role != RAFT_LEADER)
 			return true; /* the request is safe to allow, because a follower only replies with the leader's id */
 		break;
@@ -361,7 +386,8 @@ static bool may_ask_early(const struct access *access, struct client *client, co
 bool access_allows(const struct access *access, struct client *client, const struct kv_frame_item *item)
 {
 	static const char *const whose[] = {
-		[KEY_CLIENT] = "a client's key", [KEY_OPERATOR] = "an operator's key", [KEY_MEMBER] = "a member's key"};
+		[KEY_CLIENT] = "a client's key", [KEY_OPERATOR] = "an operator's key", [KEY_MEMBER] = "a member's key",
+		[KEY_MEMBER_INVITATION] = "a token", [KEY_CLIENT_INVITATION] = "a token"};
 	const struct key_line *line = access->caller_line;
 	unsigned callers = kv_access_callers(item->type);
 	char text[200], key[KEY_TEXT_SIZE];
@@ -369,7 +395,7 @@ bool access_allows(const struct access *access, struct client *client, const str
 	if ((access->caller & callers) != 0)
 		return access->keys_are_current || access->caller == KV_CALLER_ITSELF || may_ask_early(access, client, item);
 	(void)snprintf(text, sizeof(text), "%s may not %s; use %s", whose[line->role], kv_access_verb(item->type),
-		       (callers & KV_CALLER_CLIENT) != 0 ? "the key of a client or an operator" : "the key of an operator");
+		       (callers & KV_CALLER_CLIENT) != 0 ? "the key of a client or an operator" : (callers & KV_CALLER_OPERATOR) != 0 ? "the key of an operator" : "'raftctl join'");
 	client_refuse(client, item->id, text);
 	service_log(4, "refused-request", "refused a request from %s: the key %s (%s) may not %s", access->caller_address,
 		    key_format(&line->key, key), line->comment[0] != '\0' ? line->comment : "without a name", kv_access_verb(item->type));

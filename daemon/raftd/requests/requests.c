@@ -1,6 +1,7 @@
 #include "daemon/raftd/requests/requests.h"
 
 #include "common/base/clock.h"
+#include "daemon/raftd/requests/invitations.h"
 #include "kv/protocol/access.h"
 
 #include <syslog.h>
@@ -74,6 +75,10 @@ static uint64_t price_at_once(const struct kv_frame_item *item)
 	case KV_REQUEST_RELOAD:
 	case KV_REQUEST_KEYS:
 	case KV_REQUEST_CHANGE_KEYS:
+	case KV_REQUEST_INVITATIONS:
+	case KV_REQUEST_CHANGE_INVITATIONS:
+	case KV_REQUEST_TRADE:
+	case KV_REQUEST_CLUSTER_KEY:
 		return 3 * WORK_BUDGET; /* these requests read files, or handle the list of access keys */
 	default:
 		return SMALL_ANSWER_WORK;
@@ -100,7 +105,17 @@ static void take_item(struct requests *requests, struct client *client, const st
 		access_answer_keys(requests->access, client, item);
 		break;
 	case KV_REQUEST_CHANGE_KEYS:
+	case KV_REQUEST_CHANGE_INVITATIONS:
 		access_change_keys(requests->access, client, item);
+		break;
+	case KV_REQUEST_INVITATIONS:
+		invitations_answer_list(requests->access, client, item);
+		break;
+	case KV_REQUEST_TRADE:
+		invitations_trade(requests->access, client, item);
+		break;
+	case KV_REQUEST_CLUSTER_KEY:
+		invitations_answer_cluster_key(requests->access, client, item);
 		break;
 	default:
 		if (item->type == KV_REQUEST_LEADER || item->type == KV_REQUEST_MEMBERS)

@@ -1,6 +1,8 @@
 /* Keeps the list of access keys in the cluster's log. ../README.md, "Access keys", has the rules and their reasons. */
 #include "daemon/replicator/members/members.h"
 
+#include "common/keys/invitation.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -327,7 +329,7 @@ static bool concerns(const struct keyring *list, const struct keyring *next, uin
 {
 	for (size_t k = 0; k < keyring_size(list); k++) {
 		const struct key_line *line = keyring_at(list, k);
-		if ((line->role == KEY_CLUSTER || line->member == id) && is_lost(list, next, &line->key))
+		if ((line->role == KEY_CLUSTER || (line->role == KEY_MEMBER && line->member == id)) && is_lost(list, next, &line->key))
 			return true;
 	}
 	return false;
@@ -398,9 +400,9 @@ static int check_change(struct replicator *replica, const struct raft_config *co
 {
 	struct key_stamp base = keyring_stamp(next), now = keyring_stamp(replica->keys.list);
 	int r = 0;
-	if (config->identity == 0)
-		(void)snprintf(why, KEY_WHY_SIZE, "the cluster is at feature level %u, and this needs level %u", config->level,
-			       RAFT_LEVEL_KEYS);
+	unsigned level = keyring_has_invitations(next) ? INVITATION_LEVEL : RAFT_LEVEL_KEYS;
+	if (config->identity == 0 || config->level < level)
+		(void)snprintf(why, KEY_WHY_SIZE, "the cluster is at feature level %u, and this needs level %u", config->level, level);
 	else if (keyring_encoded_size(next) > KEYRING_BYTES_MAX)
 		(void)snprintf(why, KEY_WHY_SIZE, "the list would have %zu bytes, and the limit is %zu. Remove keys",
 			       keyring_encoded_size(next), KEYRING_BYTES_MAX);
