@@ -10,7 +10,12 @@
 enum { AT_ROLE = 0, AT_NAME_LEN = 1, AT_HOST_LEN = 2, AT_KEY = 3, AT_MEMBER = 35, AT_ADDED = 43, LINE_SIZE = 51 };
 
 static const uint8_t role_bytes[] = {
-	[KEY_CLUSTER] = 0, [KEY_MEMBER] = 1, [KEY_CLIENT] = 2, [KEY_OPERATOR] = 3, [KEY_MEMBER_INVITATION] = 129, [KEY_CLIENT_INVITATION] = 130,
+	[KEY_CLUSTER] = 0,
+	[KEY_MEMBER] = 1,
+	[KEY_CLIENT] = 2,
+	[KEY_OPERATOR] = 3,
+	[KEY_MEMBER_INVITATION] = 129,
+	[KEY_CLIENT_INVITATION] = 130,
 };
 
 uint64_t keyring_digest(const struct keyring *ring)

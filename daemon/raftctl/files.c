@@ -3,6 +3,7 @@
 
 #include "daemon/raftctl/fail.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
@@ -192,4 +193,25 @@ int file_make_directory(const char *path, mode_t mode)
 	if ((mkdir(path, mode) == 0 || errno == EEXIST) && chmod(path, mode) == 0)
 		return CTL_OK;
 	return ctl_fail(CTL_FAILED, "cannot create the directory %s: %s%s", path, strerror(errno), advice(errno));
+}
+
+bool directory_has_files(const char *path)
+{
+	DIR *directory = opendir(path);
+	if (directory == NULL)
+		return false;
+	const struct dirent *entry = readdir(directory);
+	while (entry != NULL && (entry->d_name[0] == '.' || strcmp(entry->d_name, "lost+found") == 0))
+		entry = readdir(directory);
+	bool found = entry != NULL;
+	(void)closedir(directory);
+	return found;
+}
+
+void file_remove_unfinished(const char *path)
+{
+	struct path target;
+	(void)unlink(path_format("%s.new", path).text);
+	if (follow_links(path, &target) == CTL_OK)
+		(void)unlink(path_format("%s.new", target.text).text);
 }

@@ -49,8 +49,14 @@ struct new_file {
  * link stays and its target is written. A mount point cannot be replaced, and is rejected before the callback runs. */
 int file_write(const struct new_file *file, const struct file_text *text) __attribute__((warn_unused_result));
 
+/* Deletes the temporary file that a killed file_write has left, which would make the next one fail. */
+void file_remove_unfinished(const char *path);
+
 /* Reads at most `max` bytes of the file and appends a NUL. */
 int file_read(const char *path, size_t max, struct file_text *ret) __attribute__((warn_unused_result));
+
+/* Returns true if the directory exists and is not empty. Hidden files and lost+found do not count. */
+bool directory_has_files(const char *path);
 
 /* Creates the directory if it is missing, and sets its mode in any case. */
 int file_make_directory(const char *path, mode_t mode) __attribute__((warn_unused_result));

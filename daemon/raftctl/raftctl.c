@@ -153,13 +153,25 @@ static const struct ctl_command commands[] = {
 	{"snapshot", "--id N", "Makes member N write a snapshot now.", 0, 0, 0, ctl_snapshot},
 	{"init",
 	 "[--name NAME] [--force] (N | HOST…) | --from-cluster [ENDPOINT] |\n"
-	 "         --add HOST… | --add --id N HOST | --keys [--rolling]",
+	 "         --start [--name NAME] HOST | --add HOST… | --add --id N HOST | --keys [--rolling]",
 	 "Writes raft.conf and the credentials of a new cluster, with N members on this host or one\n"
 	 "on each HOST. --force replaces another cluster's files, and keeps dated copies of them.\n"
+	 "--start creates and starts a cluster on this host, which others join with a token.\n"
 	 "--from-cluster updates the members in raft.conf, and asks the member at ENDPOINT if given.\n"
 	 "--add generates the files for another client host, or for the host of new member N.\n"
 	 "--keys generates credentials for an existing raft.conf; add --rolling if the cluster runs.",
 	 0, RAFT_MEMBERS_MAX, HANDLES_CONFIG, ctl_init},
+	{"invite", "[--client | --replace N] [--ttl TTL] [--json] | --list [--json] | --revoke ID",
+	 "Prints the command with which a new host joins the cluster. Its token works once, and\n"
+	 "expires after an hour or after TTL. --client invites a host with only a bridge.\n"
+	 "--replace first removes the dead member N, and revokes the keys of its host.\n"
+	 "--list shows the invitations, and --revoke withdraws one.",
+	 0, 0, HANDLES_CONFIG, ctl_invite},
+	{"join", "[--force] (TOKEN | FILE | -) [ADDRESS]",
+	 "Makes this host a member or a client host of the token's cluster, and starts its units.\n"
+	 "ADDRESS is this host's address, by default the one from which it reaches the cluster.\n"
+	 "--force replaces another cluster's files. An interrupted join can be repeated.",
+	 1, 2, HANDLES_CONFIG, ctl_join},
 	{"key",
 	 "new ROLE [NAME] | show [--json] | add ROLE KEY [NAME] [on HOST] |\n"
 	 "         remove [--force] WHAT | adopt N | save [--data DIR]",

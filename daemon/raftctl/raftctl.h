@@ -135,6 +135,11 @@ int ctl_recover(struct ctl *ctl);
 int ctl_restart(struct ctl *ctl);
 int ctl_init(struct ctl *ctl);
 int ctl_key(struct ctl *ctl);
+int ctl_invite(struct ctl *ctl);
+int ctl_join(struct ctl *ctl);
+
+/* Waits until the leader hears from the member, or has not heard from it for ten seconds. */
+int ctl_member_is_gone(struct ctl *ctl, const struct kv_member *member, bool *ret_gone) __attribute__((warn_unused_result));
 
 /* Returns true if the members require a credential, and this user may not read the key files of this host. */
 bool ctl_needs_bridge(struct ctl *ctl);

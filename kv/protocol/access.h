@@ -10,8 +10,8 @@
 enum kv_caller {
 	KV_CALLER_CLIENT = 1,
 	KV_CALLER_OPERATOR = 2,
-	KV_CALLER_MEMBER = 4, /* The key belongs to another member of the cluster. */
-	KV_CALLER_ITSELF = 8, /* The key belongs to the member that receives the request. */
+	KV_CALLER_MEMBER = 4,	/* The key belongs to another member of the cluster. */
+	KV_CALLER_ITSELF = 8,	/* The key belongs to the member that receives the request. */
 	KV_CALLER_INVITED = 16, /* The key is an invitation. */
 };
 #define KV_CALLER_ANYBODY UINT32_MAX /* every sender has this set of roles on a port that requires no credential */

@@ -71,7 +71,7 @@ _raftctl() {
 	if [[ -z $verb ]]; then
 		case $command in
 		transfer) mapfile -t COMPREPLY < <(compgen -W "$ids" -- "$cur") ;;
-		backup | dump | import | restore) _filedir ;;
+		backup | dump | import | join | restore) _filedir ;;
 		*) mapfile -t COMPREPLY < <(compgen -W "$(_raftctl_field "$command" 3)" -- "$cur") ;;
 		esac
 		return

@@ -63,7 +63,7 @@ _raftctl() {
 	elif [[ -z $verb ]]; then
 		case $command in
 		(transfer) compadd -a ids ;;
-		(backup|dump|import|restore) _files ;;
+		(backup|dump|import|join|restore) _files ;;
 		(*) compadd -a verbs ;;
 		esac
 	elif [[ $command == key && ${words[CURRENT - 1]} == member ]]; then

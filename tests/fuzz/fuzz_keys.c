@@ -1,11 +1,12 @@
 /*
- * Fuzzes the parser of authorized_keys, and also keyring_decode and key_view_decode. None of them may crash.
+ * Fuzzes the parser of authorized_keys, and also keyring_decode, key_view_decode and key_trade_decode. None of them may crash.
  * If the input is accepted, every key in it must be found by a lookup. Otherwise the parser must print a well-formed line for each
  * mistake that it counts, up to its limit for messages.
  */
 #include "common/keys/view.h"
 
 #include "common/config/mistake.h"
+#include "common/keys/invitation.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -57,6 +58,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		check_ring(view.list);
 		key_view_fini(&view);
 	}
+	struct key_trade trade;
+	uint8_t encoded[KEY_TRADE_SIZE_MAX];
+	if (key_trade_decode(data, size, &trade))
+		require(key_trade_encode(&trade, encoded) == size && memcmp(encoded, data, size) == 0);
 	if (keyring_decode(data, size, &ring) == 0) {
 		check_ring(ring);
 		require(keyring_encoded_size(ring) == size);

@@ -304,7 +304,7 @@ static int check_change_without(const struct kv_membership *membership, const st
 
 /* Waits until the leader hears from the member, or has not heard from it for GONE_US. A leader before version 0.5 does not report this, so
  * raftctl then asks the member itself. The wait does not count against --timeout. */
-static int find_out_if_gone(struct ctl *ctl, const struct kv_member *member, bool *ret_gone)
+int ctl_member_is_gone(struct ctl *ctl, const struct kv_member *member, bool *ret_gone)
 {
 	uint64_t began_us = clock_us(CLOCK_MONOTONIC), left_us = ctl->deadline_us > began_us ? ctl->deadline_us - began_us : 0;
 	for (;;) {
@@ -368,7 +368,7 @@ static int replace_member(struct ctl *ctl, const struct kv_change *add, uint64_t
 				add->id, new_member->peer, new_member->client);
 	bool is_gone = false;
 	if (old_is_there)
-		code = find_out_if_gone(ctl, old_member, &is_gone);
+		code = ctl_member_is_gone(ctl, old_member, &is_gone);
 	if (code == CTL_OK && is_gone) {
 		if (!new_is_there)
 			code = check_change_without(&membership, add, old);

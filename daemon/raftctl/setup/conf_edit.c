@@ -102,10 +102,10 @@ static bool change_endpoint(struct refresh *refresh, const char *line, size_t le
 static bool change_name(struct refresh *refresh, const char *line, size_t len, const struct scan_item *item)
 {
 	const struct conf_edit *edit = refresh->edit;
-	if (edit->new_name == NULL || item == NULL || item->key == NULL || strcmp(item->section, "cluster") != 0 ||
-	    strcmp(item->key, "name") != 0)
+	if ((edit->new_name == NULL && edit->cluster_lines == NULL) || item == NULL || item->key == NULL ||
+	    strcmp(item->section, "cluster") != 0 || strcmp(item->key, "name") != 0)
 		return false;
-	write_with_value(refresh->file, line, len, item, edit->new_name);
+	write_with_value(refresh->file, line, len, item, edit->new_name != NULL ? edit->new_name : item->value);
 	if (edit->cluster_lines != NULL)
 		fprintf(refresh->file, "%s%s", line[len - 1] == '\n' ? "" : "\n", edit->cluster_lines);
 	return true;

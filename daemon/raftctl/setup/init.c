@@ -5,6 +5,7 @@
 #include "daemon/raftctl/setup/init.h"
 
 #include "common/base/assert.h"
+#include "daemon/raftctl/join/join.h"
 #include "daemon/raftctl/setup/previous.h"
 
 #include <stdio.h>
@@ -167,7 +168,27 @@ static int write_new(const struct ctl *ctl, struct host_files *files, struct pre
 	return code == CTL_OK ? host_files_install(files, files->replace) : code;
 }
 
-static int init_new(const struct ctl *ctl, struct host_files *files)
+/* init --start. A repeated run compares only this host's member, because others may have joined since. */
+static int start_new(struct ctl *ctl, struct host_files *files, struct previous_setup *previous, const struct layout *layout,
+		     const struct kv_membership *membership)
+{
+	const struct conf_edit edit = {.membership = membership, .new_name = layout->name, .cluster_lines = JOIN_CLUSTER_LINES};
+	const struct kv_member *wanted = &membership->members[0];
+	const struct config_member *found = config_find_member(&previous->config, wanted->id);
+	if (layout->n != 1 || layout->here)
+		return ctl_fail(CTL_USAGE, "--start takes one argument, the address of this host. The other hosts join with a token");
+	bool is_repeated = found != NULL && strcmp(previous->config.cluster_name, layout->name) == 0 &&
+			   strcmp(found->peer, wanted->peer) == 0 && places_has_member(found) && previous_has_credentials(previous);
+	int code = is_repeated ? CTL_OK : previous_check(previous, ctl->options.force);
+	if (!is_repeated && code == CTL_OK)
+		code = start_check_endpoints(wanted->peer, wanted->client);
+	if (!is_repeated && code == CTL_OK)
+		code = write_new(ctl, files, previous, &edit);
+	previous_print_undo(previous);
+	return code == CTL_OK ? start_cluster(ctl) : code;
+}
+
+static int init_new(struct ctl *ctl, struct host_files *files)
 {
 	static struct previous_setup previous;
 	const char *path = ctl->options.config_path;
@@ -178,6 +199,8 @@ static int init_new(const struct ctl *ctl, struct host_files *files)
 	if (strlen(path_beside(path, "authorized_keys").text) >= KEY_PATH_SIZE)
 		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
 	previous_inspect(path, &previous);
+	if (ctl->options.start)
+		return start_new(ctl, files, &previous, &layout, &membership);
 	/* This also holds with --force, which is often part of a playbook or comes from the shell's history. */
 	if (is_set_up(&previous, layout.name, &membership)) {
 		print_unchanged(&previous, ctl->options.force);
@@ -288,8 +311,8 @@ int ctl_init(struct ctl *ctl)
 	static struct host_files files;
 	const struct ctl_options *options = &ctl->options;
 	int n_modes = options->from_cluster + options->keys + options->add;
-	if (n_modes > 1)
-		return ctl_fail(CTL_USAGE, "--from-cluster, --keys and --add cannot be combined");
+	if (n_modes + options->start > 1)
+		return ctl_fail(CTL_USAGE, "--start, --from-cluster, --keys and --add cannot be combined");
 	if (n_modes == 0 && ctl->n_arguments == 0)
 		return ctl_fail(CTL_USAGE, "init needs the number of members on this host, or the address of each host");
 	files = (struct host_files){

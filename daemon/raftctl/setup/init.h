@@ -48,7 +48,7 @@ struct conf_edit {
 	/* If this is set, the text is for another cluster, with this name. The other settings in [cluster] and the members' additional
 	 * addresses belong to the previous cluster, and are dropped. */
 	const char *new_name;
-	const char *cluster_lines; /* Optional lines that follow new_name in [cluster]. Each ends with a line feed. */
+	const char *cluster_lines; /* Optional lines that follow the name in [cluster]. Each ends with a line feed. */
 	bool drop_data;		   /* The members' `data` settings are dropped, so that data_root applies. */
 };
 

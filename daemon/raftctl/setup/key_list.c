@@ -326,9 +326,7 @@ static int apply_change(const struct keyring *before, const struct key_change *c
 						   : "out of memory");
 }
 
-/* Proposes `next` to the leader. Also returns CTL_OK if the leader rejects it because the list has changed meanwhile; the caller then
- * retries. */
-static int propose(struct ctl *ctl, const struct keyring *next)
+int key_list_propose(struct ctl *ctl, uint8_t type, const struct keyring *next)
 {
 	size_t size = keyring_encoded_size(next);
 	if (size > KEYRING_BYTES_MAX)
@@ -337,8 +335,7 @@ static int propose(struct ctl *ctl, const struct keyring *next)
 	if (body == NULL)
 		return ctl_out_of_memory();
 	keyring_encode(next, body);
-	const struct ctl_question question = {
-		.type = KV_REQUEST_CHANGE_KEYS, .body = body, .size = (uint32_t)size, .write = true, .handles_refusal = true};
+	const struct ctl_question question = {.type = type, .body = body, .size = (uint32_t)size, .write = true, .handles_refusal = true};
 	int code = ctl_ask(ctl, &question);
 	free(body);
 	if (code == CTL_OK && ctl->answer.answer != KV_ANSWER_OK && ctl->answer.answer != KV_ANSWER_NOT_FOUND)
@@ -359,13 +356,13 @@ static int try_change(struct ctl *ctl, const struct key_change *change, const st
 	if (!key_view_decode(ctl->answer.data, ctl->answer.size, &view))
 		return ctl_unreadable_answer();
 	if (first != NULL && version_of(view.list) == 0) {
-		code = propose(ctl, first);
+		code = key_list_propose(ctl, KV_REQUEST_CHANGE_KEYS, first);
 	} else if (version_of(view.list) >= *version) {
 		code = apply_change(view.list, change, &next);
 		*version = version_of(view.list);
 		*ret_done = code == CTL_OK && keyring_digest(next) == keyring_digest(view.list);
 		if (code == CTL_OK && !*ret_done)
-			code = propose(ctl, next);
+			code = key_list_propose(ctl, KV_REQUEST_CHANGE_KEYS, next);
 	}
 	(void)keyring_free(next);
 	key_view_fini(&view);

@@ -54,6 +54,9 @@ bool key_list_may_change(struct key_list *list, const struct key_change *change)
 /* If the list is in the log, changes it there and waits for the members. Otherwise changes authorized_keys. Pointers into list->ring are
  * invalid afterwards. */
 int key_list_change(struct key_list *list, const struct key_change *change) __attribute__((warn_unused_result));
+/* Proposes `next` to the leader with a request of this type. Also returns CTL_OK if the leader rejects it because the list has changed
+ * meanwhile; the caller then retries. */
+int key_list_propose(struct ctl *ctl, uint8_t type, const struct keyring *next) __attribute__((warn_unused_result));
 /* Puts the list of keys from the authorized_keys of member `id` into the Raft log. */
 int key_list_adopt(struct key_list *list, uint64_t id) __attribute__((warn_unused_result));
 /* Ignores the members' lists from now on, and uses this host's authorized_keys. */

@@ -4,7 +4,6 @@
 #include "daemon/raftctl/setup/init.h"
 #include "daemon/raftctl/setup/keyfiles.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <fts.h>
@@ -29,19 +28,6 @@ static bool is_locked(const char *directory)
 	bool locked = flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
 	(void)close(fd);
 	return locked;
-}
-
-static bool has_files(const char *path)
-{
-	DIR *directory = opendir(path);
-	if (directory == NULL)
-		return false;
-	const struct dirent *entry = readdir(directory);
-	while (entry != NULL && (entry->d_name[0] == '.' || strcmp(entry->d_name, "lost+found") == 0))
-		entry = readdir(directory);
-	bool found = entry != NULL;
-	(void)closedir(directory);
-	return found;
 }
 
 static bool has_private_key(const char *config_path, enum key_role role, uint64_t member)
@@ -84,7 +70,7 @@ void previous_inspect(const char *config_path, struct previous_setup *ret)
 		const struct config_member *member = &ret->config.members[k];
 		if (ret->running == NULL && is_locked(member->data))
 			ret->running = member;
-		if (ret->with_data == NULL && has_files(member->data))
+		if (ret->with_data == NULL && directory_has_files(member->data))
 			ret->with_data = member;
 	}
 	bool has_keys = path_exists(path_beside(config_path, "authorized_keys"));

@@ -385,9 +385,11 @@ static bool may_ask_early(const struct access *access, struct client *client, co
 
 bool access_allows(const struct access *access, struct client *client, const struct kv_frame_item *item)
 {
-	static const char *const whose[] = {
-		[KEY_CLIENT] = "a client's key", [KEY_OPERATOR] = "an operator's key", [KEY_MEMBER] = "a member's key",
-		[KEY_MEMBER_INVITATION] = "a token", [KEY_CLIENT_INVITATION] = "a token"};
+	static const char *const whose[] = {[KEY_CLIENT] = "a client's key",
+					    [KEY_OPERATOR] = "an operator's key",
+					    [KEY_MEMBER] = "a member's key",
+					    [KEY_MEMBER_INVITATION] = "a token",
+					    [KEY_CLIENT_INVITATION] = "a token"};
 	const struct key_line *line = access->caller_line;
 	unsigned callers = kv_access_callers(item->type);
 	char text[200], key[KEY_TEXT_SIZE];
@@ -395,7 +397,9 @@ bool access_allows(const struct access *access, struct client *client, const str
 	if ((access->caller & callers) != 0)
 		return access->keys_are_current || access->caller == KV_CALLER_ITSELF || may_ask_early(access, client, item);
 	(void)snprintf(text, sizeof(text), "%s may not %s; use %s", whose[line->role], kv_access_verb(item->type),
-		       (callers & KV_CALLER_CLIENT) != 0 ? "the key of a client or an operator" : (callers & KV_CALLER_OPERATOR) != 0 ? "the key of an operator" : "'raftctl join'");
+		       (callers & KV_CALLER_CLIENT) != 0     ? "the key of a client or an operator"
+		       : (callers & KV_CALLER_OPERATOR) != 0 ? "the key of an operator"
+							     : "'raftctl join'");
 	client_refuse(client, item->id, text);
 	service_log(4, "refused-request", "refused a request from %s: the key %s (%s) may not %s", access->caller_address,
 		    key_format(&line->key, key), line->comment[0] != '\0' ? line->comment : "without a name", kv_access_verb(item->type));

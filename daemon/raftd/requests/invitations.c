@@ -78,12 +78,12 @@ static void explain_expiry(const struct key_line *invitation, uint64_t now_s, ch
 
 /* Returns the answer, with the reason in `why` for KV_ANSWER_REFUSED. The request that proposes the keys is answered "not ready", and a
  * repetition finds them committed. So a lost reply or a new leader needs no special case. */
-static enum kv_answer trade_keys(const struct access *access, const struct replicator_membership *membership,
-				 const struct key_trade *trade, char why[KEY_WHY_SIZE])
+static enum kv_answer trade_keys(const struct access *access, const struct replicator_membership *membership, const struct key_trade *trade,
+				 char why[KEY_WHY_SIZE])
 {
 	const struct key_line *found = keyring_find(committed_list(access), &access->caller_line->key);
 	if (found == NULL || !key_role_is_invitation(found->role))
-		return KV_ANSWER_NOT_READY; /* The invitation is not committed yet. */
+		return KV_ANSWER_NOT_READY;	   /* The invitation is not committed yet. */
 	const struct key_line invitation = *found; /* A proposal may replace the list. */
 	struct keyring *next = NULL;
 	uint64_t now_s = (uint64_t)time(NULL);
@@ -159,8 +159,9 @@ void invitations_answer_cluster_key(const struct access *access, struct client *
 	} else if (!has_just_joined(committed_list(access), access->caller_line)) {
 		client_refuse(client, item->id, "only a member that has joined with a token within a day gets the private cluster key");
 	} else {
-		client_answer(client, item->id,
-			      (struct kv_answer_body){.answer = KV_ANSWER_OK, .data = access->keys->zmq.server_private.bytes, .size = KEY_SIZE});
+		client_answer(
+			client, item->id,
+			(struct kv_answer_body){.answer = KV_ANSWER_OK, .data = access->keys->zmq.server_private.bytes, .size = KEY_SIZE});
 		service_log(LOG_NOTICE, "keys-changed", "sent the private cluster key to the new member %" PRIu64 " at %s",
 			    access->caller_line->member, access->caller_address);
 	}

@@ -67,7 +67,8 @@ def test_pages_are_well_formed(_env):
 def test_readme_agrees_with_the_installation_page(_env):
     """The README's short procedure for three hosts has only commands that the installation page explains, in the same order."""
     short = manual.commands("README", "Install on three hosts")
-    assert short and short == [line for line in manual.commands("installation", "Start a cluster on several hosts") if line in short]
+    long = manual.commands("installation", "Start a cluster on several hosts") + manual.commands("installation", "Add a host with a token")
+    assert short and short == [line for line in long if line in short]
 
 
 def synopses():

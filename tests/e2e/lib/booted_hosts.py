@@ -24,14 +24,15 @@ def in_network(pid, script):
 
 
 class Host(Machine):
-    """Host k runs member k. Its data directory is a separate file system, mounted before the host boots."""
+    """Host k runs member k. With own_disk, its data directory is a separate file system, mounted before the host boots."""
 
-    def __init__(self, base, switch, k):
+    def __init__(self, base, switch, k, own_disk=True):
         super().__init__(base, f"host{k}")
         self.k, self.switch, self.address = k, switch, f"10.0.0.{k}"
-        self.disk = self.root / "var/lib/raft" / str(k)
-        self.disk.mkdir(parents=True)
-        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={DISK_MIB}m", "tmpfs", self.disk], check=True)
+        self.disk = self.root / "var/lib/raft" / str(k) if own_disk else None
+        if own_disk:
+            self.disk.mkdir(parents=True)
+            subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={DISK_MIB}m", "tmpfs", self.disk], check=True)
 
     def plug(self):
         """Connects the host to the switch, and assigns its address."""
@@ -63,7 +64,8 @@ class Host(Machine):
             return client.ask("put", b"k", b"v")[0] == b"OK"
 
     def stop(self):
-        subprocess.run(["umount", "--lazy", self.disk], check=False)
+        if self.disk:
+            subprocess.run(["umount", "--lazy", self.disk], check=False)
         super().stop()
 
 
@@ -73,8 +75,8 @@ def on_each(hosts, what):
         return list(pool.map(what, hosts))
 
 
-@functools.cache
-def booted():
+def boot_hosts(own_disks):
+    """Returns three new hosts on which the package was just installed."""
     check_host()
     if not shutil.which("ip"):
         raise Skip("there is no ip here")
@@ -84,7 +86,7 @@ def booted():
     in_network(switch.pid, "ip link add br0 type bridge; ip link set br0 up")
 
     def make(k):
-        host = Host(base, switch, k)
+        host = Host(base, switch, k, own_disks)
         atexit.register(host.stop)
         host.boot()
         host.plug()
@@ -92,6 +94,11 @@ def booted():
         return host
 
     return on_each([1, 2, 3], make)
+
+
+@functools.cache
+def booted():
+    return boot_hosts(own_disks=True)
 
 
 def follow(hosts, on, commands):
@@ -117,14 +124,14 @@ def printed_steps(said):
 
 
 def start(hosts, wrong=None):
-    """Sets up the cluster as "Install on three hosts" in README.md says. `wrong` is a mistyped address to use for the second host."""
-    *steps, enable = manual.commands("README", "Install on three hosts")
+    """Sets up the cluster with scp, as docs/installation.md says. `wrong` is a mistyped address to use for the second host."""
+    *steps, enable, restart = manual.commands("installation", "Start a cluster without tokens")
     assert len(steps) == 4 and enable.endswith("raft@1"), steps
     right = hosts[1].address
     hosts[1].address = wrong or right  # The emulated scp looks up hosts by their address.
     follow(hosts, hosts[0], [step.replace(right, hosts[1].address) for step in steps])
     hosts[1].address = right
-    on_each(hosts, lambda host: follow(hosts, host, [enable.replace("raft@1", f"raft@{host.k}")]))
+    on_each(hosts, lambda host: follow(hosts, host, [enable.replace("raft@1", f"raft@{host.k}"), restart]))
 
 
 def is_healthy(host):

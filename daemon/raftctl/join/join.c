@@ -1,0 +1,367 @@
+/*
+ * raftctl join: makes this host a member or a client host of the cluster that a token names. The command can be killed at any point and
+ * run again. Everything that can be checked on this host is checked before the token is used.
+ */
+#include "daemon/raftctl/join/join.h"
+
+#include "common/base/clock.h"
+#include "common/transport/curve.h"
+#include "daemon/raftctl/join/host_keys.h"
+#include "daemon/raftctl/setup/init.h"
+#include "daemon/raftctl/setup/previous.h"
+#include "daemon/raftctl/terminal.h"
+#include "kv/client/links/membership.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#define TOKEN_FILE_MAX 65536U
+
+struct join {
+	struct ctl *ctl;
+	struct token token;
+	struct host_keys keys;
+	struct previous_setup previous;
+	bool is_same_cluster; /* The host's present files are for the token's cluster. */
+	struct key_trade trade;
+	struct config_member own; /* the new member; its id is 0 on a client host */
+	struct config written;	  /* the raft.conf that was checked or written last */
+};
+
+/* Reading ends with a complete token, so that one can be pasted into a terminal without Ctrl-D. */
+static int read_stdin(struct file_text *ret)
+{
+	struct token token;
+	ssize_t n = 1;
+	ret->bytes = calloc(TOKEN_FILE_MAX, 1);
+	if (ret->bytes == NULL)
+		return ctl_out_of_memory();
+	while (n > 0 && token_parse(ret->bytes, ret->len, &token) != TOKEN_OK) {
+		n = read(STDIN_FILENO, ret->bytes + ret->len, TOKEN_FILE_MAX - ret->len);
+		ret->len += n > 0 ? (size_t)n : 0;
+	}
+	explicit_bzero(&token, sizeof token);
+	return n >= 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot read standard input: %s", strerror(errno));
+}
+
+/* Messages never quote the argument, because a mistyped token is still almost the secret. */
+static int read_token(const char *argument, struct token *ret)
+{
+	struct file_text file = {0};
+	enum token_result result = token_parse(argument, strlen(argument), ret);
+	if (result == TOKEN_E_MISSING && (strcmp(argument, "-") == 0 || access(argument, F_OK) == 0)) {
+		int code = strcmp(argument, "-") == 0 ? read_stdin(&file) : file_read(argument, TOKEN_FILE_MAX, &file);
+		result = code == CTL_OK ? token_parse(file.bytes, file.len, ret) : result;
+		if (file.bytes != NULL)
+			explicit_bzero(file.bytes, file.len);
+		free(file.bytes);
+		if (code != CTL_OK)
+			return code;
+		if (result == TOKEN_E_MISSING)
+			return ctl_fail(CTL_USAGE,
+					"the input has no token. A token begins with " TOKEN_PREFIX ", and a file must be ASCII or UTF-8");
+	}
+	if (result == TOKEN_E_MISSING)
+		return ctl_fail(CTL_USAGE, "the argument is neither a token nor a file. 'raftctl invite' on the host of a member prints a "
+					   "token, which begins with " TOKEN_PREFIX);
+	if (result != TOKEN_OK)
+		return ctl_fail(CTL_USAGE, "the token is %s. Copy the whole line again",
+				result == TOKEN_E_TRUNCATED ? "truncated" : "mistyped or incomplete");
+	return CTL_OK;
+}
+
+/* Returns a descriptor of the configuration's directory with an exclusive lock, or -1. */
+static int lock_directory(const char *config_path)
+{
+	const struct path path = path_beside(config_path, ".");
+	int fd = access(path.text, W_OK) == 0 ? open(path.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+	if (fd < 0) {
+		ctl_note("cannot write to %s: %s%s", path_folder(config_path).text, strerror(errno),
+			 errno == EACCES ? ". Run the command as root" : "");
+	} else if (flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+		ctl_note("another 'raftctl join' is running on this host");
+		(void)close(fd);
+		return -1;
+	}
+	return fd;
+}
+
+static bool has_files_of_cluster(const struct join *join)
+{
+	const struct token *token = &join->token;
+	struct keyring *ring = NULL;
+	bool has_key = false;
+	if (!join->previous.has_config || strcmp(join->previous.config.cluster_name, token->cluster_name) != 0 ||
+	    keyring_read(path_beside(join->previous.config_path, "authorized_keys").text, &ring, ctl_ignore_mistake, NULL) != 0)
+		return false;
+	for (unsigned k = 0; k < token->n_cluster_keys; k++)
+		has_key = has_key || keyring_has(ring, &token->cluster_keys[k], KEY_CLUSTER, 0);
+	(void)keyring_free(ring);
+	return has_key;
+}
+
+/* Checking this host ---------------------------------------------------------------------------------- */
+
+static int choose_address(struct join *join)
+{
+	const struct ctl *ctl = join->ctl;
+	char *host = join->trade.host;
+	const char *why = "";
+	if (ctl->n_arguments == 2 && !key_trade_is_host(ctl->arguments[1]))
+		return ctl_fail(CTL_USAGE, "after the token stands this host's IP address or name, without brackets or a port");
+	if (ctl->n_arguments == 2)
+		memcpy(host, ctl->arguments[1], strlen(ctl->arguments[1]) + 1);
+	else if (trade_find_address(&join->token, host) != CTL_OK)
+		return CTL_UNREACHABLE;
+	const char *format = strchr(host, ':') != NULL ? "tcp://[%s]:%u" : "tcp://%s:%u";
+	join->own.id = join->token.member;
+	(void)snprintf(join->own.peer, sizeof join->own.peer, format, host, join->token.peer_port);
+	(void)snprintf(join->own.client, sizeof join->own.client, format, host, config_port_of(join->token.endpoints[0]));
+	if (!key_trade_is_host(host) || !config_parse_endpoint(join->own.peer, &why) || endpoint_host_is_loopback(host))
+		return ctl_fail(CTL_USAGE, "other hosts cannot reach this one at %s. Write its address after the token", host);
+	return join->own.id != 0 ? start_check_endpoints(join->own.peer, join->own.client) : CTL_OK;
+}
+
+/* Checks or writes a raft.conf with these members and the new one. */
+static int make_config(struct join *join, struct kv_membership members, bool writes)
+{
+	const char *path = join->previous.config_path;
+	const struct conf_edit edit = {.membership = &members, .new_name = join->token.cluster_name, .cluster_lines = JOIN_CLUSTER_LINES};
+	struct file_text text = {0};
+	if (join->own.id != 0 && kv_membership_find(&members, join->own.id) == NULL) {
+		if (members.count == KV_MEMBERS_MAX)
+			return ctl_fail(CTL_FAILED, "the cluster has %u members, and cannot have more", KV_MEMBERS_MAX);
+		struct kv_member *own = &members.members[members.count++];
+		*own = (struct kv_member){.id = join->own.id};
+		memcpy(own->peer, join->own.peer, sizeof own->peer);
+		memcpy(own->client, join->own.client, sizeof own->client);
+	}
+	int code = conf_make(&join->previous, edit, &text);
+	if (code == CTL_OK)
+		code = writes ? conf_write(path, &text, &join->written) : conf_check(path, &text, &join->written);
+	free(text.bytes);
+	return code;
+}
+
+static int check_host(struct join *join)
+{
+	struct previous_setup *previous = &join->previous;
+	/* An interrupted join may have deleted some of the sample's keys. What is left needs no dated copy. */
+	if (join->keys.were_saved && previous->has_sample_settings && previous->with_data == NULL &&
+	    !path_exists(path_beside(previous->config_path, "private/cluster.key")))
+		previous->kind = PREVIOUS_SAMPLE;
+	/* The files of the same cluster are outdated, and those of an interrupted join are a mixture. Neither needs --force. */
+	bool is_harmless = previous->running == NULL && (join->is_same_cluster || (join->keys.were_saved && previous->with_data == NULL));
+	int code = previous_check(previous, join->ctl->options.force || is_harmless);
+	return code == CTL_OK ? choose_address(join) : code;
+}
+
+/* The members are not known yet, so the trial has only this host. */
+static int check_files(struct join *join)
+{
+	struct kv_membership members = {.count = 1, .members = {{.id = join->own.id != 0 ? join->own.id : 1}}};
+	memcpy(members.members[0].peer, join->own.peer, sizeof join->own.peer);
+	memcpy(members.members[0].client, join->own.client, sizeof join->own.client);
+	if (join->keys.were_saved)
+		file_remove_unfinished(join->previous.config_path);
+	int code = make_config(join, members, false);
+	const char *data = join->written.members[0].data;
+	if (code == CTL_OK && join->own.id != 0 && directory_has_files(data))
+		return ctl_fail(CTL_FAILED,
+				"%s is not empty, and a new member needs an empty directory. Move it aside. The token was not used", data);
+	return code;
+}
+
+/* Getting admitted ------------------------------------------------------------------------------------ */
+
+static int ask_as(struct join *join, unsigned key, uint8_t type)
+{
+	struct ctl *ctl = join->ctl;
+	links_close(&ctl->links);
+	ctl->deadline_us = ctl_deadline_us(ctl);
+	int code = trade_make_credentials(&join->token, &join->keys.pairs[key].private_key, &ctl->access);
+	return code == CTL_OK ? ctl_ask(ctl, &(struct ctl_question){.type = type}) : code;
+}
+
+static int fetch_cluster_key(struct join *join, struct key_pair *ret)
+{
+	const struct kv_answer_body *answer = &join->ctl->answer;
+	int code = ask_as(join, TRADE_MEMBER_KEY, KV_REQUEST_CLUSTER_KEY);
+	if (code != CTL_OK)
+		return code;
+	if (answer->size != KEY_SIZE)
+		return ctl_unreadable_answer();
+	memcpy(ret->private_key.bytes, answer->data, KEY_SIZE);
+	return curve_public(&ret->private_key, &ret->public_key) == 0 ? CTL_OK : ctl_unreadable_answer();
+}
+
+/* A wrong clock on one host does no harm, so this is only a warning. */
+static int compare_clocks(struct ctl *ctl)
+{
+	struct kv_member_status status;
+	uint64_t before_ms = clock_ms(CLOCK_REALTIME);
+	int code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_STATUS});
+	if (code != CTL_OK || !kv_status_decode(ctl->answer.data, ctl->answer.size, &status) || status.time_known == 0)
+		return code;
+	if (status.time_ms + KV_TIME_TOLERANCE_MS < before_ms || status.time_ms > clock_ms(CLOCK_REALTIME) + KV_TIME_TOLERANCE_MS)
+		ctl_note("warning: the clock of this host differs from the cluster's time by %s. Keys expire by the clocks of a quorum, so "
+			 "set up NTP",
+			 ctl_signed_span((int64_t)(before_ms - status.time_ms)).text);
+	return CTL_OK;
+}
+
+/* raft.conf is written last, so a host that has the new file also has its keys. */
+static int install_files(struct join *join, const struct key_pair *cluster, const struct keyring *list)
+{
+	int code = host_keys_are_in_place(&join->keys) ? CTL_OK : previous_save(&join->previous);
+	if (code == CTL_OK)
+		code = host_keys_install(&join->keys, cluster, list);
+	if (code == CTL_OK)
+		code = make_config(join, join->ctl->membership, true);
+	previous_print_undo(&join->previous);
+	return code;
+}
+
+static int fetch_and_install(struct join *join)
+{
+	struct ctl *ctl = join->ctl;
+	struct key_pair cluster = {0};
+	struct key_view view = {0};
+	int code = ask_as(join, TRADE_CLIENT_KEY, KV_REQUEST_MEMBERS);
+	if (code == CTL_OK && !membership_from_answer(&ctl->answer, &ctl->membership))
+		code = ctl_unreadable_answer();
+	links_close(&ctl->links);
+	if (code == CTL_OK)
+		membership_to_config(&ctl->membership, &ctl->config);
+	if (code == CTL_OK && join->own.id != 0)
+		code = fetch_cluster_key(join, &cluster);
+	if (code == CTL_OK)
+		code = ask_as(join, TRADE_CLIENT_KEY, KV_REQUEST_KEYS);
+	if (code == CTL_OK && !key_view_decode(ctl->answer.data, ctl->answer.size, &view))
+		code = ctl_unreadable_answer();
+	if (code == CTL_OK && join->own.id != 0)
+		code = compare_clocks(ctl);
+	if (code == CTL_OK)
+		code = install_files(join, &cluster, view.list);
+	links_close(&ctl->links);
+	key_view_fini(&view);
+	explicit_bzero(&cluster, sizeof cluster);
+	return code;
+}
+
+static int get_admitted(struct join *join)
+{
+	struct ctl *ctl = join->ctl;
+	struct host_keys *keys = &join->keys;
+	int code = check_host(join);
+	if (code != CTL_OK)
+		return code;
+	for (unsigned k = 0; k < keys->n; k++)
+		join->trade.keys[k] = keys->pairs[k].public_key;
+	links_close(&ctl->links);
+	code = keys->were_saved ? CTL_OK : host_keys_save(keys);
+	if (code == CTL_OK)
+		code = check_files(join);
+	if (code == CTL_OK)
+		code = trade_run(ctl, &join->token, &join->trade);
+	if (code != CTL_OK && code != CTL_TIMEOUT && !keys->were_saved)
+		host_keys_discard(keys);
+	if (code != CTL_OK)
+		return code;
+	printf("Cluster %s has admitted this host as %s.\n", join->token.cluster_name, join->trade.host);
+	code = fetch_and_install(join);
+	if (code == CTL_OK)
+		code = start_renew_bridge(ctl);
+	if (code == CTL_OK)
+		host_keys_discard(keys);
+	return code;
+}
+
+/* Starting -------------------------------------------------------------------------------------------- */
+
+/* Connects with the files of this host. Fails silently with CTL_NEGATIVE if the cluster has revoked their keys. */
+static int connect_with_files(struct ctl *ctl)
+{
+	if (ctl_read_config(ctl) != CTL_OK)
+		return CTL_USAGE;
+	ctl->membership.count = 0;
+	ctl_discover(ctl, CTL_LIST_NEWEST);
+	if (ctl->membership.count == 0 && links_count_refused(&ctl->links) > 0)
+		return CTL_NEGATIVE;
+	ctl->deadline_us = ctl_deadline_us(ctl);
+	return ctl_ask_membership(ctl, &ctl->membership);
+}
+
+/* Returns true if an earlier run has installed this host's files. */
+static bool is_installed(const struct join *join)
+{
+	uint64_t id = join->token.member;
+	const struct path key = path_format("private/%s", keyfiles_name(id != 0 ? KEY_MEMBER : KEY_CLIENT, id).text);
+	return join->is_same_cluster && !join->keys.were_saved && path_exists(path_beside(join->previous.config_path, key.text)) &&
+	       (id == 0 || config_find_member(&join->previous.config, id) != NULL);
+}
+
+/* The member is added before it starts, so one that has data and is not in the cluster was removed on purpose. */
+static int start_member(struct ctl *ctl, const struct config_member *own)
+{
+	if (kv_membership_find(&ctl->membership, own->id) == NULL && directory_has_files(own->data))
+		return ctl_fail(CTL_FAILED, "the token was already used for member %" PRIu64 ", which has been removed since", own->id);
+	int code = join_add_learner(ctl, own);
+	if (code == CTL_OK)
+		code = start_units(ctl, own->id);
+	if (code != CTL_OK)
+		return code;
+	printf("Member %" PRIu64 " copies the data.\n", own->id);
+	ctl_discover(ctl, CTL_LIST_NEWEST);
+	return join_catch_up(ctl, own);
+}
+
+static int join_cluster(struct join *join)
+{
+	struct ctl *ctl = join->ctl;
+	previous_inspect(ctl->options.config_path, &join->previous);
+	join->is_same_cluster = has_files_of_cluster(join);
+	join->written = join->previous.config;
+	int code = is_installed(join) ? connect_with_files(ctl) : CTL_NEGATIVE;
+	if (code == CTL_OK) {
+		host_keys_discard(&join->keys); /* An earlier run may have been killed while it did this. */
+		printf("This host has credentials for cluster %s already, and does not use the token.\n", join->token.cluster_name);
+	}
+	if (code == CTL_NEGATIVE && (code = get_admitted(join)) == CTL_OK && (code = connect_with_files(ctl)) == CTL_NEGATIVE)
+		(void)links_report_refusal(&ctl->links);
+	if (code != CTL_OK)
+		return code;
+	if (join->token.member != 0)
+		return start_member(ctl, config_find_member(&join->written, join->token.member));
+	code = start_units(ctl, 0);
+	if (code == CTL_OK)
+		printf("Clients on this host can connect to %s.\n", join->written.bridge_socket);
+	return code;
+}
+
+int ctl_join(struct ctl *ctl)
+{
+	static struct join join;
+	join.ctl = ctl;
+	(void)setvbuf(stdout, NULL, _IOLBF, 0);
+	if (ctl->options.id != 0 || ctl->options.key_path != NULL)
+		return ctl_fail(CTL_USAGE, "join takes neither --id nor --key. The token says which member this host runs");
+	if (!ctl->options.timeout_given)
+		ctl->options.timeout_ms = JOIN_TIMEOUT_MS;
+	int code = read_token(ctl->arguments[0], &join.token);
+	if (code != CTL_OK)
+		return code;
+	int lock = lock_directory(ctl->options.config_path);
+	code = lock >= 0 ? host_keys_open(ctl->options.config_path, &join.token, &join.keys) : CTL_FAILED;
+	if (code == CTL_OK)
+		code = join_cluster(&join);
+	if (lock >= 0)
+		(void)close(lock);
+	explicit_bzero(&join, sizeof join);
+	return code;
+}

@@ -1,0 +1,78 @@
+/* raftctl invite --replace: removes a dead member, and decides which keys its host had. */
+#include "daemon/raftctl/join/join.h"
+
+#include "common/transport/endpoint.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+/* Returns true if the list has a key on this host for `member`, or with `others` for any other member. */
+static bool has_member_key(const struct keyring *list, const char *host, uint64_t member, bool others)
+{
+	for (size_t k = 0; k < keyring_size(list); k++) {
+		const struct key_line *line = keyring_at(list, k);
+		if (line->role == KEY_MEMBER && (line->member != member) == others && strcmp(key_host(line), host) == 0)
+			return true;
+	}
+	return false;
+}
+
+static bool is_on_host(const struct replaced_host *host, const struct keyring *list, const struct key_line *line)
+{
+	const char *name = key_host(line);
+	return (line->role == KEY_CLIENT || line->role == KEY_OPERATOR) && name[0] != '\0' &&
+	       (strcmp(name, host->address) == 0 || has_member_key(list, name, host->member, false));
+}
+
+/* The keys of a host that has another member may be in use. */
+bool replace_revokes(const struct replaced_host *host, const struct keyring *list, const struct key_line *line)
+{
+	if (host->member == 0)
+		return false;
+	if (line->role == KEY_MEMBER)
+		return line->member == host->member;
+	return is_on_host(host, list, line) && !has_member_key(list, key_host(line), host->member, true);
+}
+
+int replace_remove_member(struct ctl *ctl, const struct keyring *list, struct replaced_host *ret)
+{
+	char address[ENDPOINT_TEXT_SIZE] = "";
+	uint64_t id = ctl->options.replace;
+	const struct kv_member *member = kv_membership_find(&ctl->membership, id);
+	if (member == NULL && keyring_count(list, KEY_MEMBER, id) == 0)
+		return ctl_fail(CTL_FAILED,
+				"there is no member %" PRIu64 ". If it was removed already, run 'raftctl invite' without --replace", id);
+	if (member != NULL)
+		endpoint_get_host(member->peer, address);
+	*ret = (struct replaced_host){.member = id};
+	(void)snprintf(ret->address, sizeof ret->address, "%.100s", address);
+	bool is_gone = true;
+	int code = member != NULL ? ctl_member_is_gone(ctl, member, &is_gone) : CTL_OK;
+	if (code != CTL_OK)
+		return code;
+	if (!is_gone)
+		return ctl_fail(CTL_FAILED,
+				"member %" PRIu64
+				" is running, so nothing was changed. Add the new host with 'raftctl invite', and then run "
+				"'raftctl member remove %" PRIu64 "'. Or stop the member first",
+				id, id);
+	const struct key_line *own = keyring_find(list, &ctl->access.keys.own_public);
+	if (own != NULL && replace_revokes(ret, list, own))
+		return ctl_fail(CTL_FAILED, "this would revoke the key that raftctl uses. Run the command on the host of another member");
+	return join_remove_member(ctl, id);
+}
+
+void replace_report(const struct replaced_host *host, const struct keyring *list)
+{
+	char text[KEY_TEXT_SIZE];
+	ctl_note("member %" PRIu64 " was removed", host->member);
+	for (size_t k = 0; k < keyring_size(list); k++) {
+		const struct key_line *line = keyring_at(list, k);
+		if (replace_revokes(host, list, line))
+			ctl_note("revoked the %s key %s of %s", key_role_name(line->role), key_format(&line->key, text), key_host(line));
+		else if (is_on_host(host, list, line))
+			ctl_note("the %s key %s stays valid, because %s has another member", key_role_name(line->role),
+				 key_format(&line->key, text), key_host(line));
+	}
+	ctl_note("all members share the cluster key. If others can read the old disk, rotate it after the join: raftctl key new cluster");
+}

@@ -1,0 +1,56 @@
+"""Runs the README's trial and its installation word for word, on three booted hosts that have only the package."""
+
+import re
+
+import manual
+from booted_hosts import boot_hosts, is_healthy, on_each
+from cluster import wait_for
+
+SLOW = True  # applies to all tests in this file
+TOGETHER = "packages"
+
+
+def run(host, line):
+    return host.run("bash", "-ec", line).stdout
+
+
+def try_five_members(host):
+    start, watch = manual.commands("README", "Try the package on one host")
+    run(host, start)
+    host.run("systemd-run", "--unit=watch", "--property=StandardOutput=file:/run/watched", "bash", "-c", watch)
+    wait_for(lambda: "became leader" in host.run("cat", "/run/watched", check=False).stdout, 60, "journalctl to show the election", interval=0.2)
+    host.systemctl("stop", "watch")
+    wait_for(host.writes, 60, "a write")
+
+
+def test_trial_and_installation(env):
+    """Host 2 tries five members, and deletes them as join advises. Then three hosts form a cluster with tokens, and survive a power cut."""
+    hosts = boot_hosts(own_disks=False)
+    try:
+        first, second, third = hosts
+        try_five_members(second)
+        init, join = manual.commands("README", "Install on three hosts")
+        invite = re.search(r"run `(raftctl invite)` on the first", manual.section("README", "Install on three hosts"))[1]
+        run(first, init)
+        printed = run(first, invite)
+        assert re.fullmatch(join.replace("TOKEN", r"\S+\n"), printed), printed
+        rejected = second.run("bash", "-c", printed, check=False)
+        cleanup = manual.commands("installation", "Start a cluster on one host")[1:]
+        assert rejected.returncode == 4 and all(line in rejected.stderr for line in cleanup), rejected
+        run(second, "\n".join(cleanup))
+        run(second, printed)
+        assert "tolerates the loss of 1" in run(third, run(first, invite))
+        wait_for(lambda: all(map(is_healthy, hosts)), 60, "three members that are ready", interval=0.2)
+        for host in hosts:
+            wait_for(host.writes, 60, f"a write on {host.name}")
+
+        for host in hosts:
+            host.cut_power()
+        on_each([second, third], lambda host: (host.boot(), host.plug()))
+        for host in (second, third):
+            wait_for(host.writes, 60, f"a write on {host.name} after the power cut")
+    except Exception:
+        env.logs += [host.run("journalctl", "-u", "raft*", "--lines=40", check=False).stdout for host in hosts]
+        raise
+    finally:
+        on_each(hosts, lambda host: host.stop())

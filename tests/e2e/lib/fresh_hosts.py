@@ -1,0 +1,181 @@
+"""Hosts on which the package was just installed, for `raftctl init --start`, `invite` and `join`. Needs root.
+
+Host N has the address 10.0.0.N, and its own /etc, /var/lib and /run. A shell script takes the place of systemctl."""
+
+import contextlib
+import fcntl
+import json
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+import tempfile
+
+import manual
+from cluster import Skip, wait_for
+from hosts import Keeper, shell
+from kvclient import Connection
+
+# A program holds the lock on its file /run/NAME.pid while it runs.
+SYSTEMCTL = r"""#!/bin/sh
+echo "$*" >>/run/systemctl.log
+start() {
+	name=$1
+	shift
+	setsid flock -n -F "/run/$name.pid" sh -c 'echo $$ >"/run/$0.pid"; exec "$@"' "$name" "$@" >>"/run/$name.log" 2>&1 </dev/null &
+	until [ -s "/run/$name.pid" ]; do sleep 0.01; done
+}
+if [ "$1" = try-restart ]; then
+	flock -n /run/bridge.pid true && exit
+	kill "$(cat /run/bridge.pid)"
+	flock /run/bridge.pid truncate -s 0 /run/bridge.pid
+fi
+for unit; do
+	case $unit in
+	raft@*) start "$unit" raftd --config /etc/raft/raft.conf --id "${unit#raft@}" ;;
+	raft-bridge.service) start bridge raft-bridge --config /etc/raft/raft.conf ;;
+	esac
+done
+"""
+
+
+def kill_holder(path):
+    """Kills the process that the file names, if it holds the lock. Returns True once the lock is free."""
+    with open(path, "r+", encoding="ascii") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            with contextlib.suppress(ValueError, ProcessLookupError):
+                os.kill(int(file.read()), signal.SIGKILL)
+            return False
+        file.truncate()
+        return True
+
+
+class Host:
+    def __init__(self, hosts, k):
+        self.hosts, self.k, self.address = hosts, k, f"10.0.0.{k}"
+        self.root = hosts.dir / f"host{k}"
+        self.keeper = Keeper()
+
+    def plug(self):
+        for folder in ("etc/raft", "var/lib/raft", "run/raft"):
+            (self.root / folder).mkdir(parents=True)
+        for name in ("passwd", "group", "nsswitch.conf", "ld.so.cache"):
+            shutil.copy(f"/etc/{name}", self.root / "etc")
+        shell(self.hosts.switch.pid, f"ip link add p{self.k} type veth peer name eth0 netns {self.keeper.pid}; ip link set p{self.k} master br0 up")
+        mounts = "; ".join(f"mount -n --bind {self.root}{path} {path}" for path in ("/var/lib", "/run", "/etc"))
+        shell(self.keeper.pid, f"set -e; ip link set lo up; ip address add {self.address}/24 dev eth0; ip link set eth0 up; {mounts}")
+        self.install()
+
+    def install(self):
+        """Leaves the files that the package leaves. The data directories of the first members stand in for StateDirectory=."""
+        for folder in ("etc/raft", "var/lib/raft"):
+            shutil.rmtree(self.root / folder)
+            (self.root / folder).mkdir()
+        for k in range(1, 10):
+            self.path(f"/var/lib/raft/{k}").mkdir()
+        shutil.copy(manual.ROOT / "packaging/raft.conf", self.path("/etc/raft"))
+        self.expect("init", "--force", "--keys")
+
+    def path(self, path):
+        return self.root / path.lstrip("/")
+
+    def inside(self, *command):
+        path = f"{self.hosts.dir}/bin:{self.hosts.bin}:{os.environ['PATH']}"
+        return ["nsenter", "--target", str(self.keeper.pid), "--net", "--mount", "env", f"PATH={path}", *map(str, command)]
+
+    def run(self, *command, text=None):
+        result = subprocess.run(self.inside(*command), input=text or "", capture_output=True, encoding="utf-8", timeout=120, check=False)
+        result.args = [f"host{self.k}", *(str(word)[:40] for word in command)]  # A failure prints this.
+        return result
+
+    def raftctl(self, *words, text=None):
+        return self.run("raftctl", *words, text=text)
+
+    def expect(self, *words, text=None):
+        result = self.raftctl(*words, text=text)
+        assert result.returncode == 0, result
+        return result.stdout
+
+    def fails(self, code, message, *words):
+        """Runs a raftctl command that must fail, and change none of this host's files."""
+        before = self.files()
+        result = self.raftctl(*words)
+        assert result.returncode == code and message in result.stderr, result
+        assert self.files() == before, (result, before.keys() ^ self.files().keys())
+
+    def files(self):
+        return {str(path.relative_to(self.root)): path.read_bytes() for path in self.path("/etc/raft").rglob("*") if path.is_file()}
+
+    def invite(self, *options):
+        """Returns the invitation with its token."""
+        return json.loads(self.expect("invite", "--json", *options))
+
+    def roles(self):
+        return {member["id"]: member["role"] for member in json.loads(self.expect("member", "list", "--json"))["members"]}
+
+    def keys(self):
+        return json.loads(self.expect("key", "show", "--json"))["authorized"]
+
+    def log(self, unit):
+        path = self.path(f"/run/{unit}.log")
+        return path.read_text(encoding="utf-8") if path.exists() else ""
+
+    def ask(self, *words):
+        """Sends a request through this host's bridge."""
+        wait_for(lambda: "serving clients" in self.log("bridge"), 30, "the bridge")
+        with Connection(str(self.path("/run/raft/kv.sock")), 30.0) as client:
+            return client.ask(*words)
+
+    def kill(self, pattern="*"):
+        """Kills the programs of this host, or the one of a unit."""
+        for path in self.path("/run").glob(f"{pattern}.pid"):
+            wait_for(lambda path=path: kill_holder(path), 30, f"the holder of {path.name} to end")
+
+
+class FreshHosts:
+    """A context manager for hosts on one switch. Indexing with a new number creates that host."""
+
+    def __init__(self, env):
+        if os.geteuid() != 0 or not all(shutil.which(program) for program in ("unshare", "nsenter", "ip", "flock", "setsid")):
+            raise Skip("separate hosts need root, ip, and util-linux")
+        self.env, self.bin = env, os.path.abspath(env.bin)
+        self.dir = pathlib.Path(tempfile.mkdtemp(prefix="raft-e2e-", dir="/tmp"))
+        (self.dir / "bin").mkdir()
+        (self.dir / "bin/systemctl").write_text(SYSTEMCTL, encoding="ascii")
+        (self.dir / "bin/systemctl").chmod(0o755)
+        self.switch = Keeper()
+        self.all = {}
+
+    def __getitem__(self, k):
+        if k not in self.all:
+            if not self.all:
+                shell(self.switch.pid, "ip link add br0 type bridge; ip link set br0 up")
+            self.all[k] = Host(self, k)
+            self.all[k].plug()
+        return self.all[k]
+
+    def form(self, n):
+        """Starts a cluster on host 1, and lets the hosts up to n join it. Returns host 1."""
+        self[1].expect("init", "--name", "shop", "--start", self[1].address)
+        for k in range(2, n + 1):
+            self[k].expect("join", self[1].invite()["token"])
+        return self[1]
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, kind, _error, _trace):
+        logs = {}
+        for host in self.all.values():
+            host.kill()
+            host.keeper.end()
+            logs |= {f"{path.name} on host{host.k}": path.read_text(encoding="utf-8") for path in host.path("/run").glob("*.log")}
+        self.switch.end()
+        shutil.rmtree(self.dir, ignore_errors=True)
+        crashed = [name for name, log in logs.items() if "Sanitizer" in log or "runtime error" in log or "assertion" in log.lower()]
+        if kind is not None or crashed:
+            self.env.logs += ["\n".join([f"--- {name}", *log.splitlines()[-12:]]) for name, log in logs.items()]
+        assert not crashed, crashed

@@ -1,0 +1,233 @@
+"""Hosts join a cluster with `raftctl init --start`, `invite` and `join`. security/test_tokens.py checks what a token may not do."""
+
+import concurrent.futures
+import fcntl
+import os
+import shutil
+import signal
+import subprocess
+
+from cluster import slow, wait_for
+from fresh_hosts import FreshHosts
+from hosts import shell
+
+THREE_VOTERS = {1: "voter", 2: "voter", 3: "voter"}
+
+
+def empty(directory):
+    shutil.rmtree(directory)
+    directory.mkdir()
+
+
+def test_three_hosts_and_a_client_host(env):
+    """The second member stays a learner until the third has joined. Tokens come from a pipe or a file, and every command can be repeated."""
+    with FreshHosts(env) as hosts:
+        first = hosts[1]
+        first.fails(2, "this host does not have the address", "init", "--name", "shop", "--start", "10.0.0.7")
+        first.fails(2, "--start takes one argument", "init", "--name", "shop", "--start", "10.0.0.1", "10.0.0.2")
+        hosts.form(1)
+        assert first.ask("put", "early", "bird")[0] == b"OK"
+        files = first.files()
+        assert "Nothing was changed" in first.expect("init", "--name", "shop", "--start", first.address) and first.files() == files
+
+        assert "stays a learner" in hosts[2].expect("join", "-", text=first.expect("invite"))
+        assert first.roles() == {1: "voter", 2: "learner"}
+        assert "no failure" in first.expect("status").lower()
+
+        token = first.invite()["token"]
+        wrapped = "\r\n".join(token[k : k + 60] for k in range(0, len(token), 60))
+        hosts[3].path("/run/mail").write_text(f"\ufeffRun this:\r\n  raftctl join {wrapped}\r\nRegards\r\n", encoding="utf-8")
+        assert "tolerates the loss of 1" in hosts[3].expect("join", "/run/mail")
+        assert first.roles() == THREE_VOTERS
+        files = hosts[3].files()
+        assert "does not use the token" in hosts[3].expect("join", token) and hosts[3].files() == files
+        assert sorted(name.removeprefix("etc/raft/") for name in files) == [
+            "authorized_keys", *(f"private/{name}.key" for name in ("bridge", "cluster", "member-3", "operator")), "raft.conf"]
+
+        hosts[9].expect("join", first.invite("--client")["token"])
+        assert sorted(hosts[9].files()) == ["etc/raft/authorized_keys", "etc/raft/private/bridge.key", "etc/raft/raft.conf"]
+        assert [key["role"] for key in first.keys() if key["name"] == "10.0.0.9"] == ["client"]
+        hosts[9].fails(4, "may not", "invite")
+        assert first.roles() == THREE_VOTERS
+
+        first.kill("raft@1")
+        for k in (1, 2, 3, 9):
+            wait_for(lambda k=k: hosts[k].ask("get", "early")[2:] == [b"bird"], 30, f"a read on host {k}")
+
+
+def test_an_emptied_first_host_creates_no_cluster(env):
+    """The first host's raft.conf may name only itself. With an empty directory its member waits, and init --start creates nothing either."""
+    with FreshHosts(env) as hosts:
+        first = hosts.form(1)
+        for k, token in [(k, first.invite()["token"]) for k in (2, 3)]:
+            hosts[k].expect("join", token)
+        assert first.ask("put", "kept", "yes")[0] == b"OK"
+        assert "[member 2]" not in first.path("/etc/raft/raft.conf").read_text(encoding="utf-8")
+        first.kill()
+        empty(first.path("/var/lib/raft/1"))
+        first.fails(4, "No second cluster was created", "init", "--name", "shop", "--start", first.address)
+        wait_for(lambda: "waits for a leader" in first.log("raft@1"), 30, "the member's advice")
+        assert first.log("raft@1").count("became leader") == 1
+
+        first.expect("init", "--from-cluster", "tcp://10.0.0.2:7501")
+        first.kill("raft@1")
+        first.run("systemctl", "start", "raft@1")
+        wait_for(lambda: first.raftctl("health").returncode == 0, 30, "member 1 to rejoin", interval=0.2)
+        assert first.expect("get", "-s", "--id", 1, "kept") == "yes"
+
+
+def test_two_hosts_join_at_once(env):
+    """Of two hosts that race for one token, one wins and the other keeps its files. With two tokens, both hosts become voters."""
+    with FreshHosts(env) as hosts, concurrent.futures.ThreadPoolExecutor() as pool:
+        first = hosts.form(1)
+        token = first.invite("--client")["token"]
+        rivals = [hosts[2], hosts[3]]
+        files = [host.files() for host in rivals]
+        results = list(pool.map(lambda host: host.raftctl("join", token), rivals))
+        assert sorted(result.returncode for result in results) == [0, 4], results
+        loser = [result.returncode for result in results].index(4)
+        assert f"already used by {rivals[1 - loser].address}" in results[loser].stderr and rivals[loser].files() == files[loser]
+        assert [key["name"] for key in first.keys() if key["name"] in ("10.0.0.2", "10.0.0.3")] == [rivals[1 - loser].address]
+
+        tokens = [first.invite()["token"] for _ in rivals]
+        list(pool.map(lambda host, token: host.expect("join", token), rivals, tokens))
+        assert first.roles() == THREE_VOTERS
+
+
+def test_the_leader_joined_after_the_token_was_made(env):
+    """A token names only the members of its time. They send the new host to the leader. The first host may be set up without --start."""
+    with FreshHosts(env) as hosts:
+        first = hosts[1]
+        first.expect("init", "--name", "shop", first.address)
+        first.run("systemctl", "start", "raft@1")
+        wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, 30, "the cluster", interval=0.2)
+        token = first.invite("--id", 7)["token"]
+        assert "\nbootstrap = no\n" in first.path("/etc/raft/raft.conf").read_text(encoding="utf-8")
+        for k in (2, 3):
+            hosts[k].expect("join", first.invite("--id", k)["token"])
+        first.expect("transfer", 3)
+        hosts[4].expect("join", token)
+        assert first.roles() == THREE_VOTERS | {7: "voter"}
+
+
+def test_closed_ports(env):
+    """A closed client port leaves the token unused, and a closed peer port leaves a learner. The message names the port, and a repetition works."""
+    with FreshHosts(env) as hosts:
+        first, new = hosts.form(1), hosts[2]
+        token = first.invite()["token"]
+        first.kill("raft@1")
+        new.fails(3, "cannot connect to tcp://10.0.0.1:7501: Connection refused", "--timeout", 500, "join", token)
+        first.run("systemctl", "start", "raft@1")
+        shell(new.keeper.pid, "ip neighbour replace 10.0.0.1 lladdr 02:00:00:00:00:99 dev eth0")  # Packets vanish, as in a firewall.
+        new.fails(3, "firewalls admit this host to TCP port 7501", "--timeout", 500, "join", token)
+        shell(new.keeper.pid, "ip neighbour del 10.0.0.1 dev eth0")
+
+        shell(first.keeper.pid, "ip rule add pref 1 ipproto 6 dport 7401 blackhole")
+        result = new.raftctl("--timeout", 3000, "join", token)
+        assert result.returncode == 5 and "TCP port 7401" in result.stderr, result
+        assert first.roles() == {1: "voter", 2: "learner"} and first.ask("put", "k", "v")[0] == b"OK"
+        shell(first.keeper.pid, "ip rule del pref 1")
+        assert "has the data" in new.expect("join", token)
+
+
+def test_a_host_that_is_in_use(env):
+    """join replaces another cluster's files only with --force, keeps the host's own settings, and never starts a member on old data."""
+    with FreshHosts(env) as hosts:
+        first, new = hosts.form(1), hosts[2]
+        token = first.invite()["token"]
+        new.expect("init", "--name", "other", "--start", new.address)
+        new.fails(4, "member 1 of cluster other is running", "join", token)
+        new.kill()
+        with open(new.path("/etc/raft/raft.conf"), "a", encoding="utf-8") as file:
+            file.write("\n# Ours.\n[socket billing]\nprefix = billing/\n")
+        new.path("/var/lib/raft/2/old").touch()
+        new.fails(4, "/var/lib/raft/2 is not empty", "join", "--force", token)
+        new.path("/var/lib/raft/2/old").unlink()
+        new.fails(2, "this host does not have the address", "join", "--force", token, "10.0.0.77")
+        assert "To undo this command" in new.expect("join", "--force", token)
+        assert "# Ours.\n[socket billing]\n" in new.path("/etc/raft/raft.conf").read_text(encoding="utf-8")
+
+        first.expect("member", "remove", 2)
+        new.fails(4, "has been removed since", "join", token)
+
+
+@slow
+def test_replace_at_the_same_address(env):
+    """invite --replace removes a dead member and revokes all keys of its host. The reinstalled host takes the same address and ports."""
+    with FreshHosts(env) as hosts:
+        first, third = hosts.form(3), hosts[3]
+        assert first.ask("put", "kept", "yes")[0] == b"OK"
+        first.fails(4, "member 3 is running", "invite", "--replace", 3)
+        first.fails(4, "there is no member 8", "invite", "--replace", 8)
+        third.expect("key", "new", "operator", "alice")
+        old_keys = {key["key"] for key in first.keys() if "10.0.0.3" in (key["name"], key["host"])}
+        assert len(old_keys) == 4
+        third.kill()
+        shutil.copytree(third.path("/etc/raft/private"), first.path("/run/dead-disk"))
+        third.install()
+        third.fails(4, "raftctl invite --replace 3", "join", first.invite("--id", 9)["token"])
+
+        token = first.invite("--replace", 3, "--id", 4)["token"]
+        assert not old_keys & {key["key"] for key in first.keys()}
+        third.expect("join", token)
+        assert first.roles() == {1: "voter", 2: "voter", 4: "voter"}
+        assert "tcp://10.0.0.3:7401" in first.expect("member", "list") and third.expect("get", "-s", "--id", 4, "kept") == "yes"
+        for name in ("bridge", "operator", "member-3"):
+            first.fails(3, "does not accept", "--key", f"/run/dead-disk/{name}.key", "member", "list")
+
+
+def run_until(command, directories, condition):
+    """Runs a command, and has the kernel stop it at each change in the directories. Kills it as soon as the condition holds.
+    Returns its exit status, or None if it was killed."""
+    process = subprocess.Popen(["sh", "-c", 'kill -STOP $$; exec "$@"', "sh", *command], stdout=subprocess.DEVNULL, start_new_session=True)
+    watches = [os.open(directory, os.O_RDONLY) for directory in directories if directory.exists()]
+    try:
+        for fd in watches:
+            fcntl.fcntl(fd, fcntl.F_SETOWN, process.pid)
+            fcntl.fcntl(fd, fcntl.F_SETSIG, signal.SIGSTOP)
+            fcntl.fcntl(fd, fcntl.F_NOTIFY, fcntl.DN_CREATE | fcntl.DN_DELETE | fcntl.DN_MODIFY | fcntl.DN_MULTISHOT)
+        while os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT).si_code == os.CLD_STOPPED:
+            if condition():
+                return None
+            os.kill(process.pid, signal.SIGCONT)
+        return process.wait()
+    finally:
+        for fd in watches:
+            os.close(fd)
+        if process.returncode is None:
+            os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
+
+
+@slow
+def test_killed_at_every_stage(env):
+    """The third host's join is killed after each change to its files or to the cluster, also before the reply to its trade has arrived.
+    The cluster keeps its quorum while that host is down, and the last repetition finishes with one set of keys."""
+    with FreshHosts(env) as hosts:
+        first, new = hosts.form(2), hosts[3]
+        invitation = first.invite()
+        command = new.inside("raftctl", "join", invitation["token"])
+        saved = new.path(f"/etc/raft/joining-{invitation['id']}/private")
+        saved.mkdir(parents=True)
+        directories = [new.path("/etc/raft"), new.path("/etc/raft/private"), saved, new.path("/run"), first.path("/run")]
+        deletable = {"etc/raft/private/member-1.key"}
+
+        def stage():
+            """Returns what the join has done so far, as a set of facts."""
+            files = new.files()
+            deletable.update(name for name in files if "joining" in name and not name.endswith(".new"))
+            facts = {(name, None if name.endswith(".new") else text) for name, text in files.items()} | (deletable - files.keys())
+            facts |= {line for line in first.log("raft@1").splitlines() if "joins with" in line or "changes the membership" in line}
+            return facts | set(new.log("systemctl").splitlines())
+
+        seen, n_kills = stage(), 0
+        while (status := run_until(command, directories, lambda: not stage() <= seen)) is None:
+            n_kills += 1
+            seen.update(stage())
+            new.kill()
+            assert first.ask("put", "stage", str(n_kills))[0] == b"OK" and n_kills < 100
+        env.note(f"killed {n_kills} times")
+        assert status == 0 and n_kills > 15, (status, n_kills)
+        assert first.roles() == THREE_VOTERS and first.log("raft@1").count("host 10.0.0.3, connected") == 1
+        assert sorted(key["role"] for key in first.keys() if key["name"] == "10.0.0.3") == ["client", "member", "operator"]
+        assert not [name for name in new.files() if "joining" in name or "replaced" in name or name.endswith(".new")]

@@ -1,0 +1,151 @@
+"""A token admits one host, once, in its role and before it expires. It can do nothing else."""
+
+import base64
+import json
+import os
+import shutil
+import struct
+import time
+
+import access_keys
+import curve
+import zmtp
+from cluster import Cluster, Skip, wait_for
+from fresh_hosts import FreshHosts
+
+PREFIX = "raftkv1_"
+KEYS, INVITATIONS, CHANGE_INVITATIONS, TRADE, CLUSTER_KEY = 24, 31, 32, 33, 34
+OK, NOT_READY, BAD_REQUEST, REFUSED = 0, 5, 6, 9
+MEMBER_INVITATION, CLIENT_INVITATION = 129, 130
+
+
+def test_bad_tokens(env):
+    """A mistyped, truncated, foreign, expired, revoked or used token is rejected with its cause, and the host keeps its files."""
+    with FreshHosts(env) as hosts:
+        first, new = hosts.form(1), hosts[2]
+        expired, revoked, used = first.invite("--ttl", "1s"), first.invite(), first.invite("--client")
+        token = used["token"]
+        for k in (len(PREFIX) + 30, len(token) - 1):
+            new.fails(2, "mistyped", "join", token[:k] + ("A" if token[k] != "A" else "B") + token[k + 1 :])
+        new.fails(2, "truncated", "join", token[:-5])
+        new.fails(2, "neither a token nor a file", "join", token[3:])
+        new.fails(2, "the input has no token", "join", "/etc/passwd")
+        for ttl in ("0", "31d", "soon", "@1900000000000"):
+            first.fails(2, "from 1s to 30d", "invite", "--ttl", ttl)
+
+        wait_for(lambda: expired["id"] not in first.expect("invite", "--list"), 10, "the token to expire", interval=0.2)
+        new.fails(4, "the token expired", "join", expired["token"])
+        first.expect("invite", "--revoke", revoked["id"].upper())
+        first.fails(1, "there is no invitation", "invite", "--revoke", revoked["id"])
+        new.fails(4, "it was revoked", "join", revoked["token"])
+        new.fails(4, "the token expired", "join", expired["token"])
+
+        hosts[3].expect("join", token)
+        new.fails(4, "already used by 10.0.0.3", "join", token)
+        listed = json.loads(first.expect("invite", "--list", "--json"))["invitations"]
+        assert listed == [{"id": used["id"], "role": "client", "member": None, "expires": None, "used_by": "10.0.0.3"}]
+        first.expect("key", "remove", "10.0.0.3")
+        hosts[3].fails(4, "already used by 10.0.0.3", "join", token)
+
+        token = first.invite()["token"]
+        first.kill()
+        first.install()
+        hosts.form(1)
+        new.fails(4, "the token is for another cluster", "join", token)
+
+
+def test_restore_and_recovery_revive_no_token(env):
+    """A backup and a copy of the data directory are from before a token was used. Neither brings the token back."""
+    with FreshHosts(env) as hosts:
+        first = hosts.form(1)
+        data, token = first.path("/var/lib/raft/1"), first.invite("--client")["token"]
+        first.expect("put", "k", "v")
+        first.expect("backup", "/run/backup")
+        first.kill("raft@1")
+        shutil.copytree(data, first.path("/run/old"))
+        first.run("systemctl", "start", "raft@1")
+        hosts[2].expect("join", token)
+        for repair in (("recover", "--yes"), ("restore", "/run/backup")):
+            first.kill("raft@1")
+            shutil.rmtree(data)
+            if repair[0] == "recover":
+                shutil.copytree(first.path("/run/old"), data)
+            else:
+                data.mkdir()
+            first.expect("--id", 1, repair[0], "--data", "/var/lib/raft/1", repair[1])
+            first.run("systemctl", "start", "raft@1")
+            wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, 30, "the cluster", interval=0.2)
+            hosts[3].fails(4, "from before a restore", "join", token)
+            assert "invitation" not in first.path("/etc/raft/authorized_keys").read_text(encoding="utf-8")
+
+
+class Caller:
+    """A connection to the client port of a cluster's only member, with any private key."""
+
+    def __init__(self, cluster, private_key):
+        self.xxh3, self.name = zmtp.load_xxh3(), cluster.name
+        if self.xxh3 is None:
+            raise Skip("there is no libxxhash here")
+        server = curve.public_of(access_keys.read_private_key(cluster.dir, "cluster"))
+        self.connection = curve.Connection(cluster.endpoints[1][1], curve.Client(server, private_key), 30.0)
+
+    def ask(self, kind, body=b""):
+        """Returns the answer and its data, once the member is ready."""
+
+        def attempt():
+            self.connection.send(zmtp.client_frame(self.xxh3, self.name, [(1, kind, body)]))
+            frame = self.connection.receive()
+            reply = frame[48 : 48 + struct.unpack_from("<I", frame, 44)[0]]
+            return reply[0] != NOT_READY and (reply[0], reply[24:])
+
+        return wait_for(attempt, 30, f"an answer to request {kind}", interval=0.02)
+
+
+def add_invitation(operator, role, member=0):
+    """Returns the new invitation's private key."""
+    public, private = curve.new_pair()
+    line = bytes([role, 0, 0]) + public + struct.pack("<QQ", member, int(time.time()) + 3600)
+    assert operator.ask(CHANGE_INVITATIONS, operator.ask(INVITATIONS)[1] + line)[0] == OK
+    wait_for(lambda: public in operator.ask(INVITATIONS)[1], 30, "the invitation to be committed")
+    return private
+
+
+def test_an_invitation_can_only_trade(env):
+    """Every other request is denied. A client invitation adds only a client key, and only a new member gets the private cluster key."""
+    with Cluster(env, n_members=1) as cluster:
+        operator = Caller(cluster, access_keys.read_private_key(cluster.dir, "operator"))
+        secrets = add_invitation(operator, CLIENT_INVITATION), add_invitation(operator, MEMBER_INVITATION, 20)
+        assert not [secret for secret in secrets if curve.public_of(secret) in operator.ask(KEYS)[1]], "older programs ask for this list"
+        assert cluster.raftctl("key", "add", "client", base64.b64encode(os.urandom(32)).decode()).returncode == 0
+        for secret, roles in zip(secrets, (["client"], ["client", "member", "operator"])):
+            invited = Caller(cluster, secret)
+            pairs = [curve.new_pair() for _ in range(3)]
+            keys, host = b"".join(public for public, _ in pairs), f"host-{len(roles)}"
+            for bad in (b"", keys, keys + b"a b", keys + b"a\0b", keys + b"x" * 101):
+                assert invited.ask(TRADE, bad)[0] == BAD_REQUEST
+            for bad in (bytes(96), curve.public_of(secret) * 3):
+                assert invited.ask(TRADE, bad + b"host")[0] == REFUSED
+            for _ in range(2):
+                for kind in set(range(256)) - {TRADE}:
+                    answer, text = invited.ask(kind)
+                    assert answer == REFUSED and text.startswith(b"a token may not"), (kind, answer, text)
+                assert invited.ask(TRADE, keys + host.encode()) == (OK, b"")
+            listed = json.loads(cluster.raftctl("key", "show", "--json").stdout)["authorized"]
+            assert sorted(key["role"] for key in listed if key["name"] == host) == roles
+        client, member, new_operator = (Caller(cluster, private) for _, private in pairs)
+        assert member.ask(CLUSTER_KEY) == (OK, access_keys.read_private_key(cluster.dir, "cluster"))
+        for other in (client, new_operator, Caller(cluster, access_keys.read_private_key(cluster.dir, "member-2"))):
+            assert other.ask(CLUSTER_KEY)[0] == REFUSED and other.ask(TRADE, keys + b"host")[0] == REFUSED
+
+
+def test_invitations_need_level_6(env):
+    """Below feature level 6 an invitation is rejected, because a member of release 0.5 could not read the list."""
+    with Cluster(env, n_members=1, raft={"feature_level_max": 5}) as cluster:
+        result = cluster.raftctl("invite")
+        assert result.returncode == 4 and b"need feature level 6" in result.stderr, result
+        operator = Caller(cluster, access_keys.read_private_key(cluster.dir, "operator"))
+        view = wait_for(lambda: (view := operator.ask(KEYS)[1])[104:112] != bytes(8) and view, 30, "the list to enter the log")
+        listed = view[96 : 96 + struct.unpack_from("<Q", view, 88)[0]]
+        line = bytes([CLIENT_INVITATION, 0, 0]) + curve.new_pair()[0] + struct.pack("<QQ", 0, 2**40)
+        answer, text = operator.ask(CHANGE_INVITATIONS, listed + line)
+        assert answer == REFUSED and b"needs level 6" in text, text
