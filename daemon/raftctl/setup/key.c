@@ -206,8 +206,8 @@ struct choice {
 	bool is_key;
 	struct key key;
 	uint64_t member;
-	/* the host of the selected member, whose operator keys are removed too; empty if other members run on that host */
-	char host[KEY_COMMENT_MAX + 1];
+	char host[KEY_COMMENT_MAX + 1]; /* the host of the selected member */
+	bool is_shared;			/* Another member has the same host, so the host's operator keys stay. */
 };
 
 static bool is_chosen(const struct choice *choice, const struct key_line *line)
@@ -215,8 +215,8 @@ static bool is_chosen(const struct choice *choice, const struct key_line *line)
 	if (choice->is_key)
 		return key_equal(&line->key, &choice->key);
 	if (choice->word == NULL)
-		return line->member == choice->member ||
-		       (line->role == KEY_OPERATOR && choice->host[0] != '\0' && strcmp(key_host(line), choice->host) == 0);
+		return line->member == choice->member || (line->role == KEY_OPERATOR && !choice->is_shared && choice->host[0] != '\0' &&
+							  strcmp(key_host(line), choice->host) == 0);
 	return choice->word[0] != '\0' &&
 	       (strcmp(line->comment, choice->word) == 0 || (line->role != KEY_CLUSTER && strcmp(key_host(line), choice->word) == 0));
 }
@@ -229,7 +229,7 @@ static void find_host(const struct keyring *ring, struct choice *choice)
 	for (size_t k = 0; k < keyring_size(ring); k++) {
 		const struct key_line *line = keyring_at(ring, k);
 		if (line->role == KEY_MEMBER && line->member != choice->member && strcmp(key_host(line), choice->host) == 0)
-			choice->host[0] = '\0';
+			choice->is_shared = true;
 	}
 }
 
@@ -306,6 +306,22 @@ static void print_remains(const struct keyring *rest, const struct key_line *lin
 		     "new cluster");
 }
 
+/* A reinstalled host has the name of the old one, so the list cannot tell which of its keys are on the old disk. */
+static void print_still_valid(const struct keyring *rest, const char *host)
+{
+	bool is_first = true;
+	for (size_t k = 0; k < keyring_size(rest); k++) {
+		const struct key_line *line = keyring_at(rest, k);
+		if ((line->role != KEY_OPERATOR && line->role != KEY_CLIENT) || strcmp(key_host(line), host) != 0)
+			continue;
+		if (is_first)
+			printf("These keys of %s stay valid. Revoke those that were on a lost disk with 'raftctl key remove KEY':\n", host);
+		is_first = false;
+		printf("  ");
+		keyfiles_print_line(stdout, line);
+	}
+}
+
 /* `lines` and `keys` are scratch arrays with room for the whole list. */
 static int remove_chosen(struct key_list *list, const struct choice *choice, struct key_line *lines, struct key *keys)
 {
@@ -337,6 +353,8 @@ static int remove_chosen(struct key_list *list, const struct choice *choice, str
 		(void)key_print_reload_bridges(list, step);
 	if (!choice->is_key)
 		print_remains(list->ring, lines, change.n_removed);
+	if (choice->host[0] != '\0')
+		print_still_valid(list->ring, choice->host);
 	return CTL_OK;
 }
 

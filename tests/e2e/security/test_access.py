@@ -106,6 +106,16 @@ def test_a_member_joins_and_another_leaves(env):
         expect_access(world, FOUNDERS - {("host3", "member-3"), ("host3", "operator")} | joined)
 
 
+def test_keys_of_a_reinstalled_host_are_named(env):
+    """A new member has the address of a removed one. Removing the old member's key lists the host's keys that stay valid."""
+    with World(env) as world:
+        old = [key["key"] for key in world[1].keys()["authorized"] if key["name"] == "host3" and key["role"] != "member"]
+        world[3].member.kill()
+        world[1].run("raftctl member remove 3 && raftctl init --add --id 4 host3")
+        _, _, still_valid = world[1].run("raftctl key remove member 3").partition("stay valid")
+        assert len(old) == 2 and all(key in still_valid for key in old), still_valid
+
+
 @slow
 def test_each_key_is_replaced(env):
     """After all keys are replaced, no old key works and no bridge trusts the old cluster key.
