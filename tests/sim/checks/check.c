@@ -301,6 +301,7 @@ void sim_check_started(struct sim *sim, unsigned number)
 	raft_get_status(sim->members[number].replica->core, &status);
 	check_recovered(sim, number, &status);
 	check_faith(sim, number, &status);
+	sim_check_tail(sim, number);
 	watch->before = (struct raft_status){.id = status.id, .hard_state = status.hard_state};
 	watch->before.base_index = status.base_index;
 	watch->config = sim_entry(checks, sim_log_last(checks, &watch->log))->config;

@@ -20,6 +20,7 @@
  *   check_offers.c   snapshots that cannot be read where they are offered, or where they were received
  *   check_places.c   connections to all that a configuration names
  *   check_proof.c    an idle log has a record behind its newest entries
+ *   check_tail.c     a start erases the torn record at the end of the log
  *   check_frame.c    nothing promised before it is durable
  *   sessions.c       no command applied twice; answers compared with model.c, a second store
  *
@@ -386,5 +387,8 @@ void sim_check_time_calm(struct sim *sim, const struct replicator_status *leader
 void sim_check_time_heard(struct sim *sim, unsigned number, const struct wire_message *append); /* it has the time */
 void sim_check_time_turn(struct sim *sim, unsigned number, const struct raft_status *before,
 			 const struct raft_status *after);
+
+/* check_tail.c */
+void sim_check_tail(struct sim *sim, unsigned number);
 
 #endif

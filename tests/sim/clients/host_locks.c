@@ -8,6 +8,7 @@
  * - No bridge takes or deletes a lock key while a program on a running host believes that it holds the lock.
  * - A lock key is not removed while a job may rely on it: for some seconds after its program has last read the key, whatever happens to
  *   the connection and the bridge.
+ * - A holder's read finds its key only while the lease is certain to outlast the job.
  * - A lock with a TTL keeps its token when it is renewed, and lasts for its TTL from the last renewal.
  * - If the saboteur changes a lock key, the holder is notified.
  * - No bridge changes a key that the saboteur has put, because that key has no lease.
@@ -27,7 +28,8 @@
 
 #define NAME_SIZE 6u /* "lock-0" */
 #define WAIT_MS_MAX 15000u
-#define TOLD_MS 8200u /* a bridge must report a lock as lost within this time after sending its last successful renewal */
+#define TOLD_MS 8200u	       /* a bridge must report a lock as lost within this time after sending its last successful renewal */
+#define LEASE_LENGTH_MS 10000u /* the members may remove the keys this long after a renewal was sent */
 #define READ_EVERY_US 500000u
 #define JOB_US 6500000u	      /* raftctl lock kills its job this long after the last read that found the key */
 #define JOB_GRACE_US 1500000u /* raftctl lock kills its job this long after "ERR lost" */
@@ -93,6 +95,19 @@ static void confirm_job(struct host *host, unsigned number, uint64_t until_us)
 		host->jobs[number] = (struct host_job){.lock = locker->lock, .until_us = until_us};
 }
 
+/* A read that finds the holder's key promises that the key outlasts the job. The key would vanish too early only if the bridge also
+ * stopped within these seconds, so this checks the promise when it is made. */
+static void confirm_read(struct host *host, unsigned number)
+{
+	uint64_t renewed_ms = engine_get_stats(host->engine).holds.renewed_ms;
+	uint64_t age_ms = host_now_ms(host) - renewed_ms;
+	if (renewed_ms != 0 && age_ms + (JOB_US / 1000) > LEASE_LENGTH_MS)
+		sim_fail(host->sim,
+			 "host %u confirms lock %u to its holder %" PRIu64 " ms after the last renewal, so the job may outlive the lease",
+			 host->number, host->lockers[number].lock, age_ms);
+	confirm_job(host, number, host->sim->now_us + JOB_US);
+}
+
 static void take_renewal(struct host *host, unsigned number, const char *text)
 {
 	struct host_locker *locker = &host->lockers[number];
@@ -122,7 +137,7 @@ void host_locker_read(struct host *host, unsigned number)
 		} else if (locker->asks) {
 			locker->asks = false;
 			if (strncmp(text, "VALUE ", 6) == 0 && strtoull(text + 6, NULL, 10) == locker->token)
-				confirm_job(host, number, host->sim->now_us + JOB_US);
+				confirm_read(host, number);
 			if (strncmp(text, "MISMATCH ", 9) == 0 && locker->changed_us != 0 && locker->next_us <= host->sim->now_us) {
 				locker->refusals++;
 				locker->next_us = host->sim->now_us + REFUSAL_US;
@@ -278,6 +293,18 @@ static void check_jobs(struct sim *sim, unsigned lock, uint64_t index, const str
 	}
 }
 
+/* A restarted bridge has just taken a lock back for its program, whose job still runs. This fault loses the reply until the request has
+ * timed out, which leaves the bridge with a key that it granted to no program. */
+static void lose_reply_to_retake(struct sim *sim, unsigned lock)
+{
+	for (unsigned k = 0; k < sim->plan.hosts * HOST_LOCKERS; k++) {
+		struct host *host = &sim->hosts->hosts[k / HOST_LOCKERS];
+		const struct host_job *job = &host->jobs[k % HOST_LOCKERS];
+		if (job->lock == lock && job->until_us > sim->now_us && host_mishap(host, 2))
+			host->cut_us = max_u64(host->cut_us, sim->now_us + (host->timeout_ms * UINT64_C(1000)));
+	}
+}
+
 static void note_changed(struct sim *sim, unsigned lock, uint64_t index, uint64_t revision, const struct kv_command *command)
 {
 	uint64_t before = sim->hosts->locks[lock].revision;
@@ -287,6 +314,8 @@ static void note_changed(struct sim *sim, unsigned lock, uint64_t index, uint64_
 	if (command->session == 0 && command->operation != KV_EXPIRE)
 		sim->hosts->locks[lock].spoilt = index;
 	check_jobs(sim, lock, index, command);
+	if (command->session != 0 && before != 0 && revision != 0)
+		lose_reply_to_retake(sim, lock);
 	for (unsigned k = 0; k < sim->plan.hosts; k++) {
 		const struct host *host = &sim->hosts->hosts[k];
 		for (unsigned n = 0; n < HOST_LOCKERS; n++) {

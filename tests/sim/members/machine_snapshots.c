@@ -5,6 +5,7 @@
 #include "tests/sim/members/machine.h"
 
 #include "common/base/assert.h"
+#include "kv/store/changes.h"
 #include "kv/store/snapshots/snapshot_format.h"
 
 #include <errno.h>
@@ -102,6 +103,9 @@ int sim_machine_restore_end(void *arg, bool success)
 	if (store != NULL) {
 		struct kv_stats stats;
 		kv_store_stats(store, &stats);
+		if (kv_changes_begin(store) < stats.applied)
+			sim_fail(machine->sim, "member %u claims a change history for entries that it has only loaded from a snapshot",
+				 machine->member + 1);
 		if (member->wrong_since < stats.applied)
 			member->wrong_since = stats.applied; /* it never had the hashes of what it skips */
 		kv_store_free(member->store);
