@@ -54,22 +54,22 @@ const char *raft_config_problem(const struct raft_config *config)
 	if (config->level < RAFT_LEVEL_MIN || config->level > RAFT_LEVEL_LIMIT)
 		return "there is no such feature level";
 	if (config->identity != 0 && config->level < RAFT_LEVEL_IDENTITY)
-		return "the feature level is too low for an identity";
+		return "the feature level is too low for a cluster ID";
 	if (config->keys_size > 0 && config->identity == 0)
-		return "the feature level is too low for a list of access keys";
+		return "the feature level is too low for a list of credentials";
 	if (has_origin(config) && (config->level < RAFT_LEVEL_ORIGIN || config->identity == 0))
 		return "the feature level is too low for an origin";
 	if (config->origin.voters_needed > RAFT_MEMBERS_MAX)
 		return "the cluster needs more voters than it can have";
 	if (config->keys_size > RAFT_CONFIG_KEYS_MAX)
-		return "there are too many access keys";
+		return "there are too many credentials";
 	for (unsigned i = 0; i < config->n_members; i++) {
 		const char *problem = member_problem(&config->members[i]);
 
 		if (problem)
 			return problem;
 		if (i > 0 && config->members[i].id <= config->members[i - 1].id)
-			return "the members are not in ascending order, or one is there twice";
+			return "the members are not in ascending order, or one is listed twice";
 		n_voters += config->members[i].role == RAFT_MEMBER_VOTER;
 	}
 	return n_voters == 0 ? "there is no voter" : NULL;
@@ -125,9 +125,9 @@ const char *raft_config_step_problem(const struct raft_config *before, const str
 	unsigned n_changed = 0;
 
 	if (after->level < before->level)
-		return "the feature level never goes back";
+		return "the feature level cannot be lowered";
 	if (before->identity != 0 && after->identity != before->identity)
-		return "the identity of a cluster never changes";
+		return "the cluster ID cannot be changed";
 	for (unsigned i = 0; i < before->n_members; i++)
 		n_changed += votes(&before->members[i]) && !votes(raft_config_find(after, before->members[i].id));
 	for (unsigned i = 0; i < after->n_members; i++) {

@@ -42,7 +42,7 @@ void raft_failover_leader_heard(struct raft *core)
 		core->failover.leader = RAFT_NO_MEMBER;
 }
 
-static bool is_under_way(const struct raft *core)
+static bool is_failing_over(const struct raft *core)
 {
 	return core->role == RAFT_PRE_CANDIDATE && core->failover.leader != RAFT_NO_MEMBER &&
 	       core->now_us - core->failover.closed_us < core->options.election_timeout_min_us;
@@ -51,7 +51,7 @@ static bool is_under_way(const struct raft *core)
 /* The voter that rejected the pre-vote may not have seen the leader's connection close yet, so it is asked again soon. */
 void raft_failover_rejected(struct raft *core)
 {
-	if (is_under_way(core))
+	if (is_failing_over(core))
 		campaign_within(core, raft_quick_us(core) / 4, raft_quick_us(core) / 4);
 }
 
@@ -66,7 +66,7 @@ static void ask_again(struct raft_peer *peer)
 /* Repeats the pre-vote of a failover, and keeps the votes that were granted. Returns false if there is no such pre-vote. */
 bool raft_failover_repeat(struct raft *core)
 {
-	if (!is_under_way(core))
+	if (!is_failing_over(core))
 		return false;
 	for (unsigned i = 0; i < core->n_peers; i++)
 		ask_again(&core->peers[i]);

@@ -8,7 +8,7 @@
  *   - The heartbeat overtakes the entries on the control connection. It names matchIndex, which the follower is known to have, so it is
  *     not rejected and causes no resend.
  *   - The loss check is the paper's heartbeat. It is sent after a reconnect, and when nothing else was sent for an election timeout. At
- *     most one is thus under way, whereas the rejections of many would each make the leader send the same entries again.
+ *     most one is thus in flight, whereas the rejections of many would each make the leader send the same entries again.
  */
 #include "daemon/raft/internal.h"
 
@@ -34,7 +34,7 @@ static struct raft_message *emit_append(struct raft *core, const struct raft_pee
 	return message;
 }
 
-static void note_heartbeat(const struct raft *core, struct raft_peer *peer)
+static void record_heartbeat(const struct raft *core, struct raft_peer *peer)
 {
 	peer->last_sent_us = core->now_us;
 	peer->heartbeat_due = false;
@@ -48,7 +48,7 @@ void raft_send_append(struct raft *core, struct raft_peer *peer, uint32_t n_entr
 	emit_append(core, peer, peer->progress.next - 1)->append.n_entries = n_entries;
 	peer->loss_check_us = core->now_us + core->options.election_timeout_min_us;
 	if (!may_be_congested(core, peer, n_entries))
-		note_heartbeat(core, peer);
+		record_heartbeat(core, peer);
 }
 
 void raft_send_heartbeat(struct raft *core, struct raft_peer *peer)
@@ -59,7 +59,7 @@ void raft_send_heartbeat(struct raft *core, struct raft_peer *peer)
 		return;
 	/* Every log matches at index 0, which serves if the term of matchIndex is compacted away. */
 	emit_append(core, peer, peer->progress.match >= core->log.base_index ? peer->progress.match : 0)->overtakes = true;
-	note_heartbeat(core, peer);
+	record_heartbeat(core, peer);
 }
 
 void raft_hurry_append(struct raft *core, uint64_t member)

@@ -344,7 +344,7 @@ void raft_flush_transfer(struct raft *core);
 void raft_rtt_sample(const struct raft *core, struct raft_peer *peer);
 
 /* loss.c */
-void raft_loss_note_ack(const struct raft *core, struct raft_peer *peer, uint64_t match);
+void raft_loss_record_ack(const struct raft *core, struct raft_peer *peer, uint64_t match);
 bool raft_loss_detect(struct raft *core, struct raft_peer *peer, uint64_t round);
 
 /* catch_up.c */

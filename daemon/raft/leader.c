@@ -158,7 +158,7 @@ static void on_reject(struct raft *core, struct raft_peer *peer, const struct ra
 
 static void on_accept(struct raft *core, struct raft_peer *peer, const struct raft_message *message)
 {
-	raft_loss_note_ack(core, peer, message->append_reply.match);
+	raft_loss_record_ack(core, peer, message->append_reply.match);
 	raft_progress_acknowledged(&peer->progress, message->append_reply.match);
 	if (peer->progress.state == RAFT_PROGRESS_SNAPSHOT)
 		return; /* it still lacks what only the snapshot has */

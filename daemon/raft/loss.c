@@ -11,7 +11,7 @@
 #include "daemon/raft/internal.h"
 
 /* The leader calls this before it updates matchIndex. */
-void raft_loss_note_ack(const struct raft *core, struct raft_peer *peer, uint64_t match)
+void raft_loss_record_ack(const struct raft *core, struct raft_peer *peer, uint64_t match)
 {
 	if (match > peer->progress.match)
 		peer->loss.match_round = core->reads.round;

@@ -10,40 +10,40 @@
 struct raft_vote_request {
 	uint64_t last_index;
 	uint64_t last_term;
-	bool pre_vote; /* dissertation, section 9.6: changes nothing at the receiver */
-	bool transfer; /* asked for by the leader: not refused for leader stickiness */
+	bool pre_vote; /* a pre-vote changes nothing at the receiver (dissertation, section 9.6) */
+	bool transfer; /* the leader asked for this election, so leader stickiness does not apply */
 };
 
 struct raft_vote_reply {
 	bool granted;
 	bool pre_vote;
-	uint64_t request_term; /* the term of the request that this answers */
+	uint64_t request_term; /* the term of the request that this replies to */
 };
 
 struct raft_append {
 	uint64_t prev_index;
 	uint64_t prev_term;
 	uint64_t commit;
-	uint64_t round;	    /* ReadIndex and CheckQuorum round, never reused within a term */
-	uint64_t time_ms;   /* the cluster's time at the leader; 0: it does not say */
+	uint64_t round;	    /* the heartbeat sequence number, which is never reused within a term */
+	uint64_t time_ms;   /* the cluster's time at the leader, or 0 if it is not stated */
 	uint32_t n_entries; /* entries prev_index + 1 .. prev_index + n_entries */
 	bool calm;	    /* only release 0.5 sets it, for followers that report patience_us */
-	/* Not owned. NULL in the core's update: the caller takes the entries from its log, where they are still unchanged. */
+	/* The message does not own the entries. In the core's update this is NULL, and the caller reads them from its log. */
 	const struct raft_entry *entries;
 };
 
 struct raft_append_reply {
 	bool rejected;
-	uint64_t match;		 /* accepted: durable at the follower and verified against the leader's log */
-	uint64_t round;		 /* highest round seen from this leader */
-	uint64_t prev_index;	 /* rejected: the prev_index of the request that this answers */
-	uint64_t conflict_index; /* rejected: where the leader should look next … */
-	uint64_t conflict_term;	 /* … and the follower's term there, 0 if its log is shorter */
-	/* Accepted: for so long, counted from when an append of that round arrived, the follower helps
-	 * nobody to become leader whom the leader did not ask to; 0: no promise. */
+	uint64_t match;		 /* on success, the index up to which the follower's log is durable and matches the leader's */
+	uint64_t round;		 /* the highest sequence number that the follower has seen from this leader */
+	uint64_t prev_index;	 /* on rejection, the prev_index of the rejected request */
+	uint64_t conflict_index; /* on rejection, the index from which the leader should try next */
+	uint64_t conflict_term;	 /* on rejection, the follower's term at conflict_index, or 0 if its log is shorter */
+	/* On success, the length of the follower's lease grant, or 0. It counts from the arrival of a request with this sequence number.
+	 * Until it ends, the follower votes only for a candidate that the leader has chosen. */
 	uint64_t promise_us;
-	uint64_t patience_us;  /* accepted: only release 0.5 reports it; 0 makes its leaders send every heartbeat */
-	uint64_t lost_clients; /* accepted: clients that ask the follower for a leader that they cannot reach */
+	uint64_t patience_us;  /* only release 0.5 reports this timeout extension; 0 makes its leaders send every heartbeat */
+	uint64_t lost_clients; /* on success, the number of clients that have told the follower that they cannot reach the leader */
 };
 
 /* Lets one assignment copy the body of any message. */

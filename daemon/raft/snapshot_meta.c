@@ -1,4 +1,4 @@
-/* See snapshot_meta.h. */
+/* Encodes and decodes a snapshot's metadata. snapshot_meta.h describes the format. */
 #include "daemon/raft/snapshot_meta.h"
 
 #include "common/base/bytes.h"
@@ -9,14 +9,14 @@
 #define RUNS_HEADER_SIZE 2u
 #define RUN_SIZE 24u
 
-/* Both move *at behind the number. */
+/* These two functions advance *at past the number. */
 static void put_u64(uint8_t **at, uint64_t number)
 {
 	put_le64(*at, number);
 	*at += sizeof number;
 }
 
-static uint64_t take_u64(const uint8_t **at)
+static uint64_t read_u64(const uint8_t **at)
 {
 	uint64_t number = get_le64(*at);
 	*at += sizeof number;
@@ -47,7 +47,7 @@ uint32_t snapshot_meta_encode(uint64_t time_ms, const struct raft_config *config
 	return snapshot_meta_encode_with_runs(time_ms, &none, config, buf);
 }
 
-static bool take_runs(const uint8_t **at, const uint8_t *end, struct snapshot_runs *ret_runs)
+static bool read_runs(const uint8_t **at, const uint8_t *end, struct snapshot_runs *ret_runs)
 {
 	size_t len = (size_t)(end - *at);
 	ret_runs->n = 0;
@@ -58,9 +58,9 @@ static bool take_runs(const uint8_t **at, const uint8_t *end, struct snapshot_ru
 		return false;
 	*at += RUNS_HEADER_SIZE;
 	for (uint32_t k = 0; k < n; k++) {
-		ret_runs->at[k].run = take_u64(at);
-		ret_runs->at[k].number = take_u64(at);
-		ret_runs->at[k].index = take_u64(at);
+		ret_runs->at[k].run = read_u64(at);
+		ret_runs->at[k].number = read_u64(at);
+		ret_runs->at[k].index = read_u64(at);
 	}
 	ret_runs->n = n;
 	return true;
@@ -73,8 +73,8 @@ bool snapshot_meta_decode_with_runs(const uint8_t *bytes, size_t len, uint64_t *
 	if (len < SNAPSHOT_META_HEADER_SIZE)
 		return false;
 	const uint8_t *at = bytes, *end = bytes + len;
-	*ret_time_ms = take_u64(&at);
-	if (!take_runs(&at, end, ret_runs))
+	*ret_time_ms = read_u64(&at);
+	if (!read_runs(&at, end, ret_runs))
 		return false;
 	return at == end || raft_config_decode(at, (size_t)(end - at), ret_config) == RAFT_CONFIG_OK;
 }

@@ -111,7 +111,7 @@ REASONS += [
     (READ_FAILS, "daemon/replicator/snapshots/install.c", "restoring_feed|replica_load_snapshot|restoring_begin|install", "snapshot-unreadable|restoring->index|snapshot_reader_free|result_from_storage|at the next offer"),
     (READ_FAILS, "daemon/replicator/snapshots/take.c", "sending_open|replica_on_snapshot_request", "return|snapshot-unreadable|sending->index"),
     (NONSENSE, "daemon/storage/snapshots/snapshot.c", "parse_header|parse_block|snapshot_parse", "SNAPSHOT_BAD"),
-    (NONSENSE, "daemon/raft/snapshot_meta.c", "snapshot_meta_decode_with_runs|take_runs", "return false"),
+    (NONSENSE, "daemon/raft/snapshot_meta.c", "snapshot_meta_decode_with_runs|read_runs", "return false"),
     (NONSENSE, "daemon/replicator/snapshots/install.c", "restoring_open", "EBADMSG|E_VERSION"),
     (NONSENSE, "daemon/replicator/start.c", "may_give_up|recover_entry", "return (false|STORAGE_E_VERSION|r);"),
     ("damage that could cost the cluster its data is not drawn", "daemon/replicator/start.c", "may_give_up", "return false"),

@@ -3,7 +3,7 @@
  *
  * Timestamps never decrease along the log, except in an operator's time step and in the entry that raises the cluster to
  * RAFT_LEVEL_CLOCK. A leader that knows the cluster's time continues from that time, regardless of the wall clocks. From
- * RAFT_LEVEL_MAJORITY_TIME on, no timestamp is ahead of what a majority's clocks have shown, so that keys do not expire early.
+ * RAFT_LEVEL_MAJORITY_TIME on, no timestamp is ahead of what a quorum's clocks have shown, so that keys do not expire early.
  */
 #include "tests/sim/checks/check.h"
 
@@ -67,7 +67,7 @@ static void check_pace(struct sim *sim, const char *where, const struct sim_entr
 	bool knows = shared && leader != 0 && sim->members[leader - 1].time.is_known && !paused;
 	if (knows && !checks->clocks_leapt && sim->counts.time_steps == 0 && entry->time_ms + AWAY_MS < least_ms(sim, &from))
 		sim_fail(sim,
-			 "%s: time stands still: entry %" PRIu64 " of member %u is %" PRId64 " ms after an earlier one, and %" PRIu64
+			 "%s: time has stopped: entry %" PRIu64 " of member %u is %" PRId64 " ms after an earlier one, and %" PRIu64
 			 " have passed",
 			 where, previous->index + 1, leader, (int64_t)(entry->time_ms - from.ms), (sim->now_us - from.us) / 1000);
 	checks->pace = (struct sim_pace){.term = entry->term, .ms = entry->time_ms, .us = sim->now_us};
@@ -110,7 +110,7 @@ static int64_t most_ahead_ms(const struct sim *sim, unsigned n)
 	return found_ms;
 }
 
-/* Returns the smallest majority of clocks in any configuration so far. Voters count, and so do the initial members while they join. */
+/* Returns the smallest quorum of clocks in any configuration so far. Voters count, and so do the initial members while they join. */
 static unsigned smallest_majority(const struct sim *sim)
 {
 	unsigned smallest = (unsigned)sim->plan.members;
@@ -124,7 +124,7 @@ static unsigned smallest_majority(const struct sim *sim)
 	return smallest / 2 + 1;
 }
 
-/* Checks that an entry's timestamp is no further ahead than the wall clocks of a majority have been. The tolerance allows for drift and
+/* Checks that an entry's timestamp is no further ahead than the wall clocks of a quorum have been. The tolerance allows for drift and
  * leaps of the monotonic clocks. */
 static void check_majority(struct sim *sim, const char *where, const struct sim_entry *previous, int64_t ahead_ms)
 {
@@ -133,8 +133,8 @@ static void check_majority(struct sim *sim, const char *where, const struct sim_
 		allowed_ms = previous->stepped_ahead_ms;
 	if (ahead_ms > allowed_ms + (int64_t)(READ_MS + sim->now_us / 1000 / 2 + sim->checks->leapt_ms))
 		sim_fail(sim,
-			 "%s: keys go early: entry %" PRIu64 " is %" PRId64
-			 " ms ahead of the true time, and a majority's clocks and steps allow %" PRId64,
+			 "%s: keys expire early: entry %" PRIu64 " is %" PRId64
+			 " ms ahead of the true time, and a quorum's clocks and steps allow %" PRId64,
 			 where, previous->index + 1, ahead_ms, allowed_ms);
 }
 
@@ -192,13 +192,13 @@ int64_t sim_check_time(struct sim *sim, const char *where, const struct sim_entr
 	return previous->stepped_ahead_ms;
 }
 
-/* Checks that the leader knows what time a majority's wall clocks show, once all these clocks are correct again. An operator needs that
+/* Checks that the leader knows what time a quorum's wall clocks show, once all these clocks are correct again. An operator needs that
  * value to correct the cluster's time. */
 void sim_check_time_calm(struct sim *sim, const struct replicator_status *leader)
 {
 	uint64_t majority_ms = leader->time_ms + (uint64_t)leader->majority_ahead_ms;
 	if (!leader->majority_heard || distance(majority_ms, sim_clock_true_ms(sim)) > AWAY_MS)
-		sim_fail(sim, "liveness: leader %" PRIu64 " takes the majority's time to be %" PRIu64 ", and it is %" PRIu64, leader->id,
+		sim_fail(sim, "liveness: leader %" PRIu64 " takes the quorum's time to be %" PRIu64 ", and it is %" PRIu64, leader->id,
 			 leader->majority_heard ? majority_ms : 0, sim_clock_true_ms(sim));
 }
 
@@ -207,8 +207,8 @@ void sim_check_time_heard(struct sim *sim, unsigned number, const struct wire_me
 	const struct sim_checks *checks = sim->checks;
 	struct sim_time *time = &sim->members[number].time;
 	uint64_t time_ms = append->append.time_ms;
-	/* A stale timestamp does not count as learning the cluster's time. For example, an append that was queued while the receiver was
-	 * down does not show how long the outage lasted. */
+	/* A stale timestamp does not count as learning the cluster's time. For example, an AppendEntries that was queued while the receiver
+	 * was down does not show how long the outage lasted. */
 	if (time_ms + AWAY_MS >= least_ms(sim, &checks->pace))
 		time->from = append->from;
 	if (append->term > time->heard_term || (append->term == time->heard_term && time_ms > time->heard_ms)) {

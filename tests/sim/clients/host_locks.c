@@ -28,7 +28,7 @@
 
 #define NAME_SIZE 6u /* "lock-0" */
 #define WAIT_MS_MAX 15000u
-#define TOLD_MS 8200u	       /* a bridge must report a lock as lost within this time after sending its last successful renewal */
+#define REPORTED_MS 8200u      /* a bridge must report a lock as lost within this time after sending its last successful renewal */
 #define LEASE_LENGTH_MS 10000u /* the members may remove the keys this long after a renewal was sent */
 #define READ_EVERY_US 500000u
 #define JOB_US 6500000u	      /* raftctl lock kills its job this long after the last read that found the key */
@@ -36,8 +36,8 @@
 #define TTL_MS_MAX 6000u
 #define TTL_SLACK_US 300000u /* the time of a new leader may be ahead of the old one's */
 #define REFUSAL_US 1000000u
-#define REFUSALS_MAX 8u	  /* after this number of rejected writes, the bridge must have noticed that the lock key changed */
-#define NEWS_US 60000000u /* a bridge that can renew its lease must notice a changed lock key within this time */
+#define REFUSALS_MAX 8u		  /* after this number of rejected writes, the bridge must have noticed that the lock key changed */
+#define NOTIFICATION_US 60000000u /* a bridge that can renew its lease must notice a changed lock key within this time */
 
 static void name_lock(unsigned lock, uint8_t name[NAME_SIZE])
 {
@@ -73,13 +73,13 @@ static void rest(struct host *host, struct host_locker *locker)
 	*locker = (struct host_locker){.next_us = host->sim->now_us + host_below(host, 2000000)};
 }
 
-static void take_token(struct host *host, struct host_locker *locker, uint64_t token)
+static void receive_token(struct host *host, struct host_locker *locker, uint64_t token)
 {
 	struct sim *sim = host->sim;
 	uint64_t *highest = &sim->hosts->locks[locker->lock].token;
 	/* Tokens must increase, unless a client that ignores the lock protocol changed the key while the reply was in flight. */
 	if (token <= *highest && sim->hosts->locks[locker->lock].spoilt < token)
-		sim_fail(sim, "lock %u is given away with token %" PRIu64 " after %" PRIu64, locker->lock, token, *highest);
+		sim_fail(sim, "lock %u is granted with token %" PRIu64 " after %" PRIu64, locker->lock, token, *highest);
 	*highest = token > *highest ? token : *highest;
 	sim->counts.locks++;
 	locker->phase = PHASE_HOLDS;
@@ -108,7 +108,7 @@ static void confirm_read(struct host *host, unsigned number)
 	confirm_job(host, number, host->sim->now_us + JOB_US);
 }
 
-static void take_renewal(struct host *host, unsigned number, const char *text)
+static void receive_renewal(struct host *host, unsigned number, const char *text)
 {
 	struct host_locker *locker = &host->lockers[number];
 	locker->asks = locker->renews = false;
@@ -133,7 +133,7 @@ void host_locker_read(struct host *host, unsigned number)
 			host_close(host, socket);
 			rest(host, locker);
 		} else if (locker->renews) {
-			take_renewal(host, number, text);
+			receive_renewal(host, number, text);
 		} else if (locker->asks) {
 			locker->asks = false;
 			if (strncmp(text, "VALUE ", 6) == 0 && strtoull(text + 6, NULL, 10) == locker->token)
@@ -143,7 +143,7 @@ void host_locker_read(struct host *host, unsigned number)
 				locker->next_us = host->sim->now_us + REFUSAL_US;
 			}
 		} else if (locker->phase == PHASE_ASKED && strncmp(text, "OK ", 3) == 0) {
-			take_token(host, locker, strtoull(text + 3, NULL, 10));
+			receive_token(host, locker, strtoull(text + 3, NULL, 10));
 		} else {
 			rest(host, locker);
 		}
@@ -189,20 +189,20 @@ static void keep_lock(struct host *host, unsigned number, struct host_socket *so
 
 /* Returns true if the key of the program's lock has changed and the bridge has not yet notified the program. Fails the run if the
  * notification takes too long. */
-static bool awaits_news(struct host *host, struct host_locker *locker)
+static bool awaits_notification(struct host *host, struct host_locker *locker)
 {
 	const struct sim *sim = host->sim;
 	if (locker->phase != PHASE_HOLDS || locker->token == sim->hosts->locks[locker->lock].revision)
 		return false;
 	if (locker->changed_us == 0)
 		locker->changed_us = locker->next_us = sim->now_us;
-	if (sim->now_us > locker->changed_us + NEWS_US || locker->refusals > REFUSALS_MAX)
-		sim_fail(sim, "lock %u has changed since its program got token %" PRIu64 ", and host %u does not say so", locker->lock,
+	if (sim->now_us > locker->changed_us + NOTIFICATION_US || locker->refusals > REFUSALS_MAX)
+		sim_fail(sim, "lock %u has changed since its program got token %" PRIu64 ", and host %u has not notified it", locker->lock,
 			 locker->token, host->number);
 	return true;
 }
 
-static void go_on(struct host *host, unsigned number, struct host_socket *socket)
+static void continue_with_lock(struct host *host, unsigned number, struct host_socket *socket)
 {
 	struct host_locker *locker = &host->lockers[number];
 	const struct sim *sim = host->sim;
@@ -222,7 +222,7 @@ static void go_on(struct host *host, unsigned number, struct host_socket *socket
 	} else if (is_free && !is_due && locker->read_us + READ_EVERY_US <= sim->now_us) {
 		keep_lock(host, number, socket);
 	}
-	if (awaits_news(host, locker) || !is_due || locker->phase == PHASE_GIVES_BACK)
+	if (awaits_notification(host, locker) || !is_due || locker->phase == PHASE_GIVES_BACK)
 		return;
 	host->jobs[number].until_us = 0; /* the program ends its job before it gives the lock back */
 	if (is_free && host_below(host, 2) == 0) {
@@ -242,7 +242,7 @@ void host_locker_step(struct host *host, unsigned number)
 	if (socket->open && (socket->client == NULL || (sim->silent && locker->phase == PHASE_IDLE)))
 		host_close(host, socket);
 	if (socket->open && locker->phase != PHASE_IDLE)
-		go_on(host, number, socket);
+		continue_with_lock(host, number, socket);
 	/* A program that held a lock when its bridge stopped asks for that lock again. */
 	else if (!sim->silent && host->exit_us == 0 && (socket->open || socket->client == NULL) &&
 		 (locker->phase == PHASE_HOLDS || locker->next_us <= sim->now_us))
@@ -268,9 +268,10 @@ static void check_taken_away(const struct host *host, const struct host_locker *
 		return;
 	/* A lock must not expire before the bridge has told its program. A paused bridge is exempt, because it cannot have noticed the
 	 * expiry. */
-	if (command->operation == KV_EXPIRE && host->paused_us == 0 && (clocks_are_right(sim) || age_ms > TOLD_MS))
+	if (command->operation == KV_EXPIRE && host->paused_us == 0 && (clocks_are_right(sim) || age_ms > REPORTED_MS))
 		sim_fail(sim,
-			 "entry %" PRIu64 " removes lock %u, %" PRIu64 " ms after the last renewal, and host %u has not told its program",
+			 "entry %" PRIu64 " removes lock %u, %" PRIu64
+			 " ms after the last renewal, and host %u has not notified its program",
 			 index, locker->lock, age_ms, host->number);
 	if (command->session != 0)
 		sim_fail(sim, "entry %" PRIu64 " of a bridge changes lock %u, which a program of host %u holds", index, locker->lock,
@@ -305,12 +306,12 @@ static void lose_reply_to_retake(struct sim *sim, unsigned lock)
 	}
 }
 
-static void note_changed(struct sim *sim, unsigned lock, uint64_t index, uint64_t revision, const struct kv_command *command)
+static void on_lock_changed(struct sim *sim, unsigned lock, uint64_t index, uint64_t revision, const struct kv_command *command)
 {
 	uint64_t before = sim->hosts->locks[lock].revision;
 	sim->hosts->locks[lock].revision = revision;
 	if (command->session != 0 && before != 0 && before == sim->hosts->locks[lock].spoilt)
-		sim_fail(sim, "entry %" PRIu64 " of a bridge changes lock %u, which somebody else has put", index, lock);
+		sim_fail(sim, "entry %" PRIu64 " of a bridge changes lock %u, which another client has put", index, lock);
 	if (command->session == 0 && command->operation != KV_EXPIRE)
 		sim->hosts->locks[lock].spoilt = index;
 	check_jobs(sim, lock, index, command);
@@ -352,6 +353,6 @@ void host_locks_modelled(struct sim *sim, uint64_t index, const struct kv_comman
 		name_lock(k, name);
 		uint64_t revision = model_revision(sim->checks->model, name, NAME_SIZE);
 		if (revision != sim->hosts->locks[k].revision)
-			note_changed(sim, k, index, revision, command);
+			on_lock_changed(sim, k, index, revision, command);
 	}
 }

@@ -51,7 +51,7 @@ static uint32_t find_value(const struct sim *sim, const char **text)
 		return 0;
 	unsigned long number = strtoul(at + 3, &end, 10);
 	if (*end != '>' || number == 0 || number >= sim->hosts->n_values || sim->hosts->values[number].key != at[1] - '0')
-		sim_fail(sim, "a program is told a value that nobody wrote: %.20s", at);
+		sim_fail(sim, "a program receives a value that was never written: %.20s", at);
 	*text = end;
 	return (uint32_t)number;
 }
@@ -122,7 +122,7 @@ static void take_read(struct sim *sim, struct host_program *program, const struc
 	for (uint32_t number; (number = find_value(sim, &text)) != 0;) {
 		const struct host_value *value = &hosts->values[number];
 		if ((op->keys >> value->key & 1) == 0 || value->index == 0)
-			sim_fail(sim, "a read shows value %u, which is not of its keys, or was never written", number);
+			sim_fail(sim, "a read shows value %u, which belongs to none of its keys, or was never written", number);
 		shown[value->key] = value->index;
 		if (op->kind != STALE)
 			see(sim, program, value->index);
@@ -155,13 +155,13 @@ static void take_error(struct sim *sim, const struct host_op *op, const char *te
 	static const char *const mistakes[] = {"ERR bad_request", "ERR too_big", "ERR internal", "ERR denied"};
 	for (size_t k = 0; k < sizeof mistakes / sizeof *mistakes; k++)
 		if (begins(text, mistakes[k]))
-			sim_fail(sim, "a program is told: %s", text);
+			sim_fail(sim, "a program receives: %s", text);
 	sim->counts.program_errors++;
 	if (op->value == 0 || begins(text, "ERR unknown ") || begins(text, "-UNKNOWN "))
 		return;
 	sim->hosts->values[op->value].refused = true;
 	if (sim->hosts->values[op->value].index != 0)
-		sim_fail(sim, "value %u took effect, and its program is told: %.60s", op->value, text);
+		sim_fail(sim, "value %u took effect, but its program receives: %.60s", op->value, text);
 }
 
 /* Checks that a watch event or a published message is the next that the program should receive. */
@@ -170,11 +170,11 @@ static void take_news(struct sim *sim, struct host_program *program, const char 
 	const struct sim_hosts *hosts = sim->hosts;
 	uint32_t due = next_effect(hosts, program->redis ? 1u << CHANNEL : ALL_KEYS, program->told);
 	if (!program->listens || (!program->begun && !begins(text, "AT ")))
-		sim_fail(sim, "a program is told something before its watch or subscription begins: %.40s", text);
+		sim_fail(sim, "a program receives something before its watch or subscription begins: %.40s", text);
 	if (begins(text, "AT ")) {
 		uint64_t at = strtoull(text + 3, NULL, 10);
 		if (program->begun && due != 0 && hosts->values[due].index <= at)
-			sim_fail(sim, "a watch is at entry %" PRIu64 ", and has not told value %u", at, due);
+			sim_fail(sim, "a watch is at entry %" PRIu64 ", and has not delivered value %u", at, due);
 		program->begun = program->told_exactly = true;
 		program->told = at > program->told ? at : program->told;
 		return;
@@ -184,7 +184,7 @@ static void take_news(struct sim *sim, struct host_program *program, const char 
 	if (program->redis && index == 0)
 		return; /* At an old feature level, a published message cannot be checked, because it bypasses the log. */
 	if (number != due && (program->told_exactly || index > program->told))
-		sim_fail(sim, "a program is told value %u, and after entry %" PRIu64 " comes value %u", number, program->told, due);
+		sim_fail(sim, "a program receives value %u, and after entry %" PRIu64 " comes value %u", number, program->told, due);
 	program->told = index;
 	program->told_exactly = true;
 	sim->counts.program_news++;
@@ -193,7 +193,7 @@ static void take_news(struct sim *sim, struct host_program *program, const char 
 static void take_answer(struct sim *sim, struct host_program *program, const char *text)
 {
 	if (program->first == program->end)
-		sim_fail(sim, "a program gets an answer to nothing: %.40s", text);
+		sim_fail(sim, "a program receives a reply without a request: %.40s", text);
 	const struct host_op *op = &program->ops[program->first++ % HOST_OPS_MAX];
 	bool failed = begins(text, program->redis ? "-" : "ERR ");
 	sim->counts.program_answers++;

@@ -1,4 +1,4 @@
-/* Checks that a bridge's retries do not repeat the load that made it slow (daemon/README.md, rule 14). */
+/* Checks that a bridge's retries do not repeat the load that made it slow (docs/invariants.md, rule 14). */
 #include "tests/sim/clients/hosts_internal.h"
 
 #include "common/base/assert.h"
@@ -36,8 +36,8 @@ static void check_first_copy(const struct host *host, const struct host_link *li
 			continue;
 		for (struct kv_frame_reader reader = read_frame(frame->bytes, frame->size); next_write(&reader, &earlier);)
 			if (earlier.session == command->session && earlier.sequence == command->sequence)
-				sim_fail(host->sim, "host %u sends write %" PRIu64 " again while its first copy is on the way",
-					 host->number, command->sequence);
+				sim_fail(host->sim, "host %u sends write %" PRIu64 " again while its first copy is in flight", host->number,
+					 command->sequence);
 	}
 }
 

@@ -297,7 +297,7 @@ static bool poll_socket(struct host_socket *socket)
 	if (client == NULL || client->dead)
 		return false;
 	if (client->out.len > OUTPUT_MAX)
-		sim_fail(current->sim, "a bridge keeps %u bytes of answers for one program", client->out.len);
+		sim_fail(current->sim, "a bridge keeps %u bytes of replies for one program", client->out.len);
 	bool readable = (client->watched & EV_READ) != 0 && (socket->requests.len > 0 || !socket->open);
 	bool writable = (client->watched & EV_WRITE) != 0 && (socket->answers.len < socket->capacity || !socket->open);
 	if (client->watched == WATCH_GONE && !socket->open)
@@ -437,7 +437,7 @@ void sim_hosts_free(struct sim *sim)
 	}
 	pool_fini(&hosts->pool);
 	if (memory_used() != 0)
-		sim_fail(sim, "the account of the bridges has %zu bytes after their end", memory_used());
+		sim_fail(sim, "the bridges still have %zu bytes allocated after they have stopped", memory_used());
 	free(hosts->values);
 	free(hosts->effects);
 	free(hosts->page);

@@ -160,7 +160,7 @@ int sim_fault_submit(struct sim *sim, const struct sim_fault *fault)
 void sim_submitters_sent(struct sim *sim, unsigned member)
 {
 	if (get_status(sim, member).level < RAFT_LEVEL_SUBMIT)
-		sim_fail(sim, "member %u passes a request on, which its feature level does not allow", member + 1);
+		sim_fail(sim, "member %u forwards a request, which its feature level does not allow", member + 1);
 }
 
 /* Marks the ticket's request as answered and returns it. Returns NULL if the ticket does not belong to a submitted request. */
@@ -197,7 +197,7 @@ bool sim_submitters_applied(struct sim *sim, unsigned member, uint64_t index, co
 		memcpy(&number, data + sizeof magic, sizeof number);
 	bool has_ticket = take_answer(sim, member, ticket) != NULL;
 	if (has_ticket && (uint32_t)ticket != number)
-		sim_fail(sim, "member %u applies command %u with the ticket of another", member + 1, number);
+		sim_fail(sim, "member %u applies command %u with the request id of another", member + 1, number);
 	if (number == 0)
 		return false;
 	struct request *request = &sim->submitters->requests[number];
@@ -207,9 +207,9 @@ bool sim_submitters_applied(struct sim *sim, unsigned member, uint64_t index, co
 		sim_fail(sim, "submitted command %u is applied twice, as entries %" PRIu64 " and %" PRIu64, number, request->index, index);
 	request->index = index;
 	if (request->is_refused)
-		sim_fail(sim, "submitted command %u was refused, and is applied", number);
+		sim_fail(sim, "submitted command %u was rejected, but is applied", number);
 	if (!request->is_answered && request->member == member && request->life == sim->members[member].life)
-		sim_fail(sim, "member %u applies its submitted command %u without the ticket", member + 1, number);
+		sim_fail(sim, "member %u applies its submitted command %u without its request id", member + 1, number);
 	sim->counts.submitted_elsewhere += has_ticket && get_status(sim, member).role != RAFT_LEADER;
 	return has_ticket;
 }
@@ -218,7 +218,8 @@ static void check_in_snapshot(struct sim *sim, const struct request *request, ui
 {
 	struct replicator_status status = get_status(sim, request->member);
 	if (request->is_read || status.installed == request->installed || request->index == 0 || request->index > status.applied)
-		sim_fail(sim, "submitted request %u is called applied, and is in no snapshot of member %u", number, request->member + 1);
+		sim_fail(sim, "submitted request %u is reported as applied, but is in no snapshot of member %u", number,
+			 request->member + 1);
 	sim->counts.submitted_in_snapshot++;
 }
 
@@ -240,7 +241,7 @@ bool sim_submitters_dropped(struct sim *sim, unsigned member, uint64_t ticket, i
 		sim_fail(sim, "member %u gives up submitted request %u without a reason", member + 1, (uint32_t)ticket);
 	request->is_refused = why != REPLICATOR_E_UNKNOWN;
 	if (request->is_refused && !request->is_read && request->index != 0)
-		sim_fail(sim, "submitted command %u was applied, and is refused", (uint32_t)ticket);
+		sim_fail(sim, "submitted command %u was applied, but is rejected", (uint32_t)ticket);
 	sim->counts.submitted_unknown += !request->is_refused;
 	return true;
 }

@@ -95,7 +95,7 @@ static void check_event(const struct sim *sim, unsigned member, const struct mod
 	if (same && (event.kind == KV_EVENT_PUT || event.kind == KV_EVENT_MESSAGE))
 		same = model_hash(event.value, event.value_size) == change->value;
 	if (!same)
-		sim_fail(sim, "member %u does not tell a watcher what entry %" PRIu64 " did to a key", member + 1, change->index);
+		sim_fail(sim, "member %u does not report to a watcher what entry %" PRIu64 " did to a key", member + 1, change->index);
 }
 
 /* Checks that the reply holds exactly the matching changes between the watcher's position and the reply's end position. */
@@ -108,7 +108,7 @@ static void check_events(const struct sim *sim, unsigned member, const struct kv
 		if (wants(watch, &changes[k]))
 			check_event(sim, member, &changes[k], &page);
 	if (page.count > 0)
-		sim_fail(sim, "member %u tells a watcher of %u changes that there were not", member + 1, page.count);
+		sim_fail(sim, "member %u reports %u changes to a watcher that never happened", member + 1, page.count);
 }
 
 static void take_refusal(struct sim *sim, unsigned member, struct watcher *watcher, const struct kv_watch_page *page)
@@ -134,7 +134,7 @@ static void take_page(struct sim *sim, unsigned member, struct watcher *watcher,
 		return;
 	}
 	if (page.position.after < watch->position.after || page.position.after > sim->checks->committed_last)
-		sim_fail(sim, "member %u takes a watcher from entry %" PRIu64 " to %" PRIu64, member + 1, watch->position.after,
+		sim_fail(sim, "member %u moves a watcher from entry %" PRIu64 " to %" PRIu64, member + 1, watch->position.after,
 			 page.position.after);
 	sim->counts.changes_told += page.count;
 	if ((watch->flags & KV_WATCH_NOW) == 0)
@@ -194,7 +194,7 @@ static void ask_from_begin(struct sim *sim, unsigned number, const struct watche
 	if (size > 0)
 		take_page(sim, number, &copy, sim->watchers->page, size);
 	if (size > 0 && copy.refusals > watcher->refusals)
-		sim_fail(sim, "member %u cannot tell what follows entry %" PRIu64 ", where its history begins", number + 1,
+		sim_fail(sim, "member %u cannot report what follows entry %" PRIu64 ", where its history begins", number + 1,
 			 watcher->told_begin);
 }
 

@@ -1,9 +1,9 @@
 /*
- * Slow is not dead (daemon/README.md, rule 14). At the end of a run, all links or all disks become too slow for the election timeouts.
+ * Slow is not dead (docs/invariants.md, rule 14). At the end of a run, all links or all disks become too slow for the election timeouts.
  * The leader must stay and commit writes. Then it is killed: the others must elect a leader that commits, and it must catch up when it
  * returns. Afterwards the timeouts must return to their configured values.
  *
- * The slowness is measured in election timeouts, so that it is to a run what the product's limits are to its defaults:
+ * The slowness is measured in election timeouts, in the same proportion as the product's limits have to its default timeouts:
  *
  *   bandwidth   an entry takes twice the longest timeout        1 MiB at 2 Mbit/s
  *   distance    the same, and a round trip takes 0.6 of the shortest timeout    600 ms
@@ -14,10 +14,10 @@
 #include <inttypes.h>
 
 #define ENTRY_SIZE 4096U
-#define BACKOFF_TIMEOUTS 7U  /* as the product's limit is to its default */
-#define WRITE_TIMEOUTS 20U   /* for a write, with a leader */
-#define ELECT_TIMEOUTS 150U  /* for an election and a write */
-#define RETURN_TIMEOUTS 900U /* for a snapshot and the log after it */
+#define BACKOFF_TIMEOUTS 7U  /* the ratio of the product's limit to its default timeout */
+#define WRITE_TIMEOUTS 20U   /* the time allowed for a write while there is a leader */
+#define ELECT_TIMEOUTS 150U  /* the time allowed for an election and a write */
+#define RETURN_TIMEOUTS 900U /* the time allowed for a snapshot and the log after it */
 #define DECAY_TIMEOUTS 120U
 
 static uint64_t timeout_us(const struct sim *sim)
@@ -70,7 +70,8 @@ static bool is_settled(const struct sim *sim)
 	return has_committed_all(sim) && sim_members_behind(sim) == 0;
 }
 
-/* The slowness must be the only trouble: a quorum survives the leader, and the run's own delays leave the heartbeats a margin. */
+/* The slowness must be the only fault. A quorum must remain without the leader, and the run's own delays must leave the heartbeats a
+ * margin. */
 static bool is_fit(const struct sim *sim)
 {
 	const struct sim_plan *plan = &sim->plan;

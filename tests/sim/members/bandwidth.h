@@ -1,6 +1,6 @@
 /*
  * A connection without faults. It keeps the order of its frames, and may have a rate, so that frames wait in its queue. On a connection
- * with a rate, a member must not send entries or a snapshot chunk again while their first copy is on the way.
+ * with a rate, a member must not send entries or a snapshot chunk again while their first copy is in flight.
  */
 #ifndef RAFT_KV_TESTS_SIM_MEMBERS_BANDWIDTH_H
 #define RAFT_KV_TESTS_SIM_MEMBERS_BANDWIDTH_H
@@ -14,7 +14,7 @@ struct sim_connection {
 		uint64_t stream;     /* the term of entries, or the index of a snapshot */
 		uint64_t first, end; /* the indexes or offsets that the frame holds */
 		uint64_t arrives_us;
-		unsigned life; /* of the receiver */
+		unsigned life; /* the receiver's restart count */
 	} entries, chunk;      /* the newest frame of each kind */
 };
 

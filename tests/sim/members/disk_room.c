@@ -1,5 +1,5 @@
 /*
- * Simulates a full disk. Creating a file fails, and on a copy-on-write file system overwriting fails too. To make room for an overwrite,
+ * Simulates a full disk. Creating a file fails, and on a copy-on-write file system overwriting fails too. To make space for an overwrite,
  * the disk deletes the member's reserve files, as disk.h describes. Other programs may take the freed space, but never the space of the
  * last reserve file. So a member that has all its reserve files never stops for lack of space.
  */

@@ -1,6 +1,7 @@
 /*
- * Simulates access keys. The network delivers a frame only if the receiver accepts the sender's key and the sender trusts the receiver's
- * cluster key. Operators add, replace and remove keys during other faults, and also try to remove keys that are in use.
+ * Simulates credentials, which are key pairs. The network delivers a frame only if the receiver accepts the sender's key and the sender
+ * trusts the receiver's cluster key. Operators add, replace and remove keys during other faults, and also try to remove keys that are in
+ * use.
  *
  * The checks are:
  * - The cluster never removes a key that a member uses.
@@ -175,7 +176,7 @@ static void note_committed(struct sim *sim, unsigned member, const struct keyrin
 			continue;
 		if (raft_config_find(config, k + 1) != NULL && sim->members[k].life > 0 &&
 		    !has_both(keys->committed, &keys->hosts[k].on_disk))
-			sim_fail(sim, "version %" PRIu64 " of the list of keys cuts member %u off", version_of(keys->committed), k + 1);
+			sim_fail(sim, "version %" PRIu64 " of the key list locks member %u out", version_of(keys->committed), k + 1);
 		equip_outsider(sim, k);
 	}
 }
@@ -197,7 +198,7 @@ void sim_keys_turn(struct sim *sim, unsigned member)
 	host->current = own->confirmed;
 	uint64_t version = version_of(own->list);
 	if (version > 0 && version == version_of(sim->keys->committed) && keyring_digest(own->list) != keyring_digest(sim->keys->committed))
-		sim_fail(sim, "member %u has another list of keys as version %" PRIu64, member + 1, version);
+		sim_fail(sim, "member %u has a different key list under version %" PRIu64, member + 1, version);
 	/* A member in an older term is exempt, because a deposed leader and its followers cannot know that they lack the newest changes. */
 	if (confirms && version < host->version_at_start && term_of(sim, member) >= sim->keys->committed_term)
 		sim_fail(sim, "member %u calls version %" PRIu64 " of the keys current, and started after %" PRIu64, member + 1, version,

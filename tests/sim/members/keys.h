@@ -1,4 +1,4 @@
-/* Simulates access keys and their rotation. These functions do nothing in a run without keys. */
+/* Simulates credentials and their rotation. These functions do nothing in a run without keys. */
 #ifndef RAFT_KV_TESTS_SIM_MEMBERS_KEYS_H
 #define RAFT_KV_TESTS_SIM_MEMBERS_KEYS_H
 

@@ -27,7 +27,7 @@ static void answer(struct sim *sim, unsigned member, const struct sim_answer *re
 		sim_protocol_answer(sim, reply, value);
 }
 
-/* Refuses a request. As in raftd, the reply names the current leader. */
+/* Rejects a request. As in raftd, the reply names the current leader. */
 void sim_machine_refuse(struct sim *sim, unsigned member, uint64_t ticket, int result)
 {
 	struct raft_status status;
@@ -52,7 +52,7 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 	struct sim *sim = machine->sim;
 	struct sim_member *member = &sim->members[machine->member];
 	if (kv_store_effort(member->store) - member->effort > EFFORT_MAX)
-		sim_fail(sim, "member %u applies entry %llu although the work of its turn is spent", machine->member + 1,
+		sim_fail(sim, "member %u applies entry %llu although this iteration has used up its work budget", machine->member + 1,
 			 (unsigned long long)index);
 	uint64_t memory_before = kv_store_memory(member->store);
 	struct kv_reply reply = kv_store_apply(member->store, index, time_ms, data, size);

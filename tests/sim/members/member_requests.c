@@ -116,7 +116,8 @@ static uint32_t count_admitted(struct sim *sim, unsigned number, const struct re
 			return k;
 		if (status.applied < status.last_index && raft_term_at(member->replica->core, status.applied + 1) != status.term &&
 		    kv_command_growth(NULL, &command, NULL, 0).bytes > 0)
-			sim_fail(sim, "member %u gives away room before it knows what the entries of earlier terms take", number + 1);
+			sim_fail(sim, "member %u admits a write before it knows how much memory the entries of earlier terms need",
+				 number + 1);
 	}
 	return n;
 }
@@ -143,7 +144,7 @@ static void check_refusal(struct sim *sim, unsigned number, int why)
 	struct raft_status status;
 	raft_get_own_status(sim->members[number].replica->core, &status);
 	if ((why == REPLICATOR_E_DISK_FULL || why == REPLICATOR_E_BUSY) && status.role != RAFT_LEADER)
-		sim_fail(sim, "member %u does not lead, and refuses a write with: %s", number + 1, replicator_result_name(why));
+		sim_fail(sim, "member %u is not the leader, but rejects a write with: %s", number + 1, replicator_result_name(why));
 	if (why != REPLICATOR_E_DISK_FULL)
 		return;
 	sim->members[number].full_term = status.hard_state.term;

@@ -1,5 +1,5 @@
 /*
- * After a run an operator does something to the whole cluster: he recovers it, restores it, or gives members new addresses.
+ * An epilogue follows a run. In it, an operator recovers or restores the whole cluster, or gives members new addresses.
  * second_cluster.c has more epilogues. The parameter `epilogue` says which. All of it happens to copies of the voters' directories, in the
  * world of epilogue.h.
  *
@@ -47,7 +47,7 @@ static void stop_all(struct world *world)
 		process_stop(&world->processes[k]);
 }
 
-/* All processes but one run for a while. If they are a majority, their term gets ahead of the term of that one. */
+/* All processes but one run for a while. If they form a quorum, their term gets ahead of that process's term. */
 static void elect_without(const struct process *absent)
 {
 	struct world *world = absent->world;
@@ -121,7 +121,7 @@ struct process *world_await_leader(struct world *world, uint64_t lasting_us, con
 		if (written != 0 && world->now_us >= since_us + lasting_us && all_follow(leader, written))
 			return leader;
 	}
-	sim_fail(world->sim, "epilogue: no lasting leader that all follow %s", when);
+	sim_fail(world->sim, "epilogue: there is no stable leader that all members follow %s", when);
 }
 
 static void change(struct world *world, enum replicator_change_type type, uint64_t id)
@@ -131,12 +131,12 @@ static void change(struct world *world, enum replicator_change_type type, uint64
 		if (leader != NULL && process_change(leader, type, id) == 0)
 			return;
 	}
-	sim_fail(world->sim, "epilogue: no leader takes a change of member %" PRIu64, id);
+	sim_fail(world->sim, "epilogue: no leader accepts a change of member %" PRIu64, id);
 }
 
 /* `raftctl recover`, while the other members come back with their old data --------------------------------- */
 
-/* The recovered member takes writes all the time, even if the others are a majority. */
+/* The recovered member accepts writes all the time, even if the others form a quorum. */
 static void serve_beside(struct process *survivor)
 {
 	struct world *world = survivor->world;
@@ -145,7 +145,7 @@ static void serve_beside(struct process *survivor)
 		int r = process_propose(survivor);
 		world_run(world, LOOK_US);
 		if (r != 0 || process_status(survivor).commit <= commit)
-			sim_fail(world->sim, "recovered member %" PRIu64 " does not take writes beside former members: %d", survivor->id,
+			sim_fail(world->sim, "recovered member %" PRIu64 " does not accept writes beside former members: %d", survivor->id,
 				 r);
 		if (replicator_failed_checks(survivor->replica) != 0)
 			sim_fail(world->sim, "recovered member %" PRIu64 " is not ready beside former members", survivor->id);
@@ -216,7 +216,7 @@ static void recover(struct world *world)
 	bool lists_others = toss(world); /* otherwise the operator has removed the lost members from the survivor's file */
 	struct world_bridge bridge;
 
-	/* The bridge learns the old cluster's identity, if that cluster can elect a leader. */
+	/* The bridge learns the old cluster's ID, if that cluster can elect a leader. */
 	world_bridge_start(&bridge, world, &world->file);
 	world_start_all(world);
 	world_bridge_run(&bridge, 3 * SECOND);
@@ -305,7 +305,7 @@ static void restore(struct world *world)
 
 /* New addresses ------------------------------------------------------------------------------------------- */
 
-/* Some or all members get new addresses while all are down, and all files say so. At first only a bare majority starts, seconds apart.
+/* Some or all members get new addresses while all are down, and all files say so. At first only a bare quorum starts, seconds apart.
  * One of these lacks the newest entry, and so cannot be elected. */
 static void move_while_down(struct world *world)
 {
@@ -358,7 +358,7 @@ static void move_while_away(struct world *world)
 	moved->file = world->file;
 	process_start(moved);
 	struct process *leader = world_await_leader(world, 0, "after a member has moved");
-	/* A new directory joins only if the other voters are a majority without the old one. */
+	/* A new directory joins only if the other voters form a quorum without the old one. */
 	if (2 * (world->n_processes - 2) > n_voters && toss(world)) {
 		moved = replace(moved, false);
 		leader = world_await_leader(world, 0, "after a moved member has got a new directory");
@@ -383,7 +383,7 @@ static bool find_members(const struct sim *sim, struct raft_config *ret)
 		if (status.role != RAFT_LEADER || config == NULL)
 			continue;
 		*ret = *config;
-		ret->keys = NULL; /* a configuration file contains no access keys */
+		ret->keys = NULL; /* a configuration file contains no credentials */
 		ret->keys_size = 0;
 		return true;
 	}
@@ -395,7 +395,7 @@ static void put_file(void *arg, const char *name, const uint8_t *bytes, uint64_t
 	(void)copy_put(arg, name, bytes, size);
 }
 
-/* Adds a process for each healthy voter. Returns true if these are a majority of the voters. */
+/* Adds a process for each healthy voter. Returns true if these are a quorum of the voters. */
 static bool copy_voters(struct world *world)
 {
 	unsigned n_voters = 0;

@@ -1,6 +1,6 @@
 /*
  * The world of an epilogue (epilogue.c): processes with copies of the run's data directories, on a network of their own. Unlike in the run,
- * a frame goes to whichever process listens at an address, and two processes may have one id. Disks and network make no faults here.
+ * a frame goes to whichever process listens at an address, and two processes may have one id. Its disks and network have no faults.
  */
 #ifndef RAFT_KV_TESTS_SIM_OPERATORS_EPILOGUE_H
 #define RAFT_KV_TESTS_SIM_OPERATORS_EPILOGUE_H
@@ -28,7 +28,7 @@ struct process {
 	struct process_link links[SIM_MEMBERS_MAX];
 	struct parcel *inbox, *arrived, *outgoing;
 	struct kv_store *store;
-	struct kv_snapshot *snapshot; /* the one that is being written */
+	struct kv_snapshot *snapshot; /* the snapshot that is being written */
 	struct kv_store_loader *loader;
 };
 
@@ -36,7 +36,7 @@ struct world {
 	struct sim *sim;
 	struct sim_random random;
 	uint64_t now_us, n_steps, ticket;
-	uint64_t answered_ticket; /* of the last write that was applied, or the last read that was confirmed */
+	uint64_t answered_ticket; /* the request id of the last write that was applied, or of the last read that was confirmed */
 	uint64_t read_number;	  /* the result of that read */
 	uint64_t n_writes;
 	unsigned n_addresses;	 /* how many new addresses were given out */
@@ -48,7 +48,7 @@ struct world {
 /* Adds a process that is down, with an empty directory and the operator's present file. */
 struct process *world_add_process(struct world *world, uint64_t id);
 void world_run(struct world *world, uint64_t span_us);
-struct process *world_find_listener(struct world *world, const char *endpoint); /* NULL: none */
+struct process *world_find_listener(struct world *world, const char *endpoint); /* Returns NULL if there is no such process. */
 /* Gives the member a new address in this file, and adds it if it is missing. No process and no log knows the address yet. */
 void world_give_address(struct world *world, struct raft_config *file, uint64_t id);
 void world_start_all(struct world *world);
@@ -61,10 +61,11 @@ struct replicator_status process_status(const struct process *process);
 /* These two return 0, or an enum replicator_result. A change uses the member's endpoints in the operator's file. */
 int process_propose(struct process *process);
 int process_change(struct process *process, enum replicator_change_type type, uint64_t id);
-/* These two write and read the number in one key. They return 0 if the member has accepted the request, with the world's next ticket. */
+/* These two write and read the number in one key. They return 0 if the member has accepted the request, which gets the world's next ticket
+ * as its id. */
 int process_write(struct process *process, uint64_t number);
 int process_read(struct process *process);
-uint64_t process_number(const struct process *process); /* in the process's store; 0: the key is missing */
+uint64_t process_number(const struct process *process); /* returns the number in the process's store, or 0 */
 /* These two rewrite the directory of a process that is down, as `raftctl recover` and `raftctl restore` do. */
 void process_recover(struct process *process);
 void process_restore(struct process *process);

@@ -1,4 +1,4 @@
-/* See epilogue_bridge.h. */
+/* Connects a bridge's engine to the processes of an epilogue. epilogue_bridge.h describes the checks. */
 #include "tests/sim/operators/epilogue_bridge.h"
 
 #include "common/base/assert.h"

@@ -15,12 +15,12 @@ struct world_bridge {
 	struct engine *engine; /* NULL while the bridge is down */
 	struct pool pool;
 	struct kv_membership file;
-	struct kv_membership remembered; /* These two are its state directory. */
+	struct kv_membership remembered; /* These two fields survive a restart, like the files in a bridge's state directory. */
 	struct cluster_ids cluster_ids;
 	struct bridge_link {
 		char endpoint[KV_ENDPOINT_MAX + 1];
 		struct process *process; /* NULL: not connected */
-		uint64_t start;		 /* of that process */
+		uint64_t start;		 /* that process's restart count when the connection was made */
 		struct kv_frame replies;
 	} links[RAFT_MEMBERS_MAX];
 	uint64_t newest; /* the highest number that was acknowledged to this bridge, or read by it */

@@ -1,4 +1,4 @@
-/* See epilogue.h. */
+/* Runs the processes, network and disks of an epilogue. epilogue.h describes this world. */
 #include "tests/sim/operators/epilogue.h"
 
 #include "common/base/assert.h"
@@ -13,7 +13,7 @@
 #include <string.h>
 
 #define TURNS_MAX 10u
-#define CONNECT_STEPS 8u /* missing connections are tried once in so many steps */
+#define CONNECT_STEPS 8u /* the number of steps between attempts to open a missing connection */
 #define COMMAND_BYTES 20u
 #define KEY "epilogue"
 #define TERM_GAP 100000U		    /* as in daemon/raftctl/offline/data_directory.c */

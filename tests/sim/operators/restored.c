@@ -90,10 +90,11 @@ static void check_events(const struct restored *restored, const struct kv_watch 
 			continue;
 		if (!kv_watch_event_decode(&page, &event) || event.index != wanted->index || event.kind != wanted->kind ||
 		    event.key_size != wanted->key_size || memcmp(event.key, wanted->key, event.key_size) != 0)
-			sim_fail(restored->sim, "after a restore a watcher is not told what entry %" PRIu64 " did to a key", wanted->index);
+			sim_fail(restored->sim, "after a restore a watcher does not learn what entry %" PRIu64 " did to a key",
+				 wanted->index);
 	}
 	if (page.count > 0)
-		sim_fail(restored->sim, "after a restore a watcher is told of %u changes that there were not", page.count);
+		sim_fail(restored->sim, "after a restore a watcher receives %u changes that never happened", page.count);
 }
 
 static void ask(const struct restored *restored, const struct kv_watch *watch, uint8_t *data)

@@ -15,7 +15,7 @@
 struct scene {
 	struct world *world;
 	unsigned n_first;	 /* The first processes of the world belong to the first cluster. */
-	struct process *absent;	 /* a member of the first cluster that has made room for the second one; NULL: none */
+	struct process *absent;	 /* a member of the first cluster that was stopped so that the second can use its host, or NULL */
 	struct raft_config file; /* of the second cluster */
 	struct world_bridge bridge;
 };
@@ -57,7 +57,7 @@ static void restore_beside(struct scene *scene, const struct replicator_status *
 	uint64_t how = draw(scene, 3);
 	uint64_t id = how == 0 && find_unused_id(&scene->file) != 0 ? find_unused_id(&scene->file) : member->id;
 
-	/* Without an identity, a bridge cannot tell which of two clusters answers at a member's address. */
+	/* Without a cluster ID, a bridge cannot tell which of two clusters answers at a member's address. */
 	if (how == 1 && 2 * (scene->n_first - 1) > status->n_voters && status->identity != 0) {
 		scene->absent = member;
 		process_stop(member);

@@ -74,7 +74,7 @@ static void test_level_never_goes_back(void **state)
 	(void)state;
 	b.level = 2;
 	assert_null(raft_config_step_problem(&a, &b));
-	assert_string_equal(raft_config_step_problem(&b, &a), "the feature level never goes back");
+	assert_string_equal(raft_config_step_problem(&b, &a), "the feature level cannot be lowered");
 	b.level = 0;
 	assert_non_null(raft_config_problem(&b));
 	b.level = RAFT_LEVEL_LIMIT + 1;
@@ -104,7 +104,7 @@ static void test_identity_is_set_once_at_its_level(void **state)
 	assert_int_equal(raft_config_decode(bytes, 11, &back), RAFT_CONFIG_E_FORMAT);
 
 	back.identity = 77;
-	assert_string_equal(raft_config_step_problem(&raised, &back), "the identity of a cluster never changes");
+	assert_string_equal(raft_config_step_problem(&raised, &back), "the cluster ID cannot be changed");
 	back.identity = 0;
 	assert_non_null(raft_config_step_problem(&raised, &back));
 	before.identity = 77;
