@@ -117,7 +117,7 @@ REASONS += [
     ("damage that could cost the cluster its data is not drawn", "daemon/replicator/start.c", "may_give_up", "return false"),
     ("a state machine that has no snapshots", "daemon/replicator/", "replicator_snapshot|replica_load_snapshot|replica_tick_taking", "EOPNOTSUPP|cannot load |\"snapshots\"|snprintf|return;"),
     ("the simulator's transport takes every endpoint", "daemon/replicator/members/connections.c", "connect_at", "unreachable|cannot connect|endpoint"),
-    (ALL_ALIKE, "daemon/replicator/entries/compare.c", "on_query", "other checkpoints"),
+    (ALL_ALIKE, "daemon/replicator/entries/compare.c", "on_query", "another checkpoint interval"),
     (NEVER_BROKEN, "daemon/replicator/entries/requests.c", "propose_at", "EINVAL"),  # of its size
     (NEVER_BROKEN, "daemon/replicator/inbound.c", "on_raft_message|dispatch|on_connection_event", "return;"),
     (SELDOM, "daemon/replicator/entries/step.c", "replica_step", "return result;"),  # the disk fails between two writes

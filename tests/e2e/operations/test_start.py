@@ -103,7 +103,7 @@ def test_a_directory_of_another_user_is_named(env):
             os.chown(path, 0, 0)
         member.start(wait=False)
         wait_for(lambda: f"chown -R nobody: {data}" in member.log_since_start(), 10, "the command to be named")
-        assert "belongs to user root, and this member runs as user nobody" in member.log_since_start()
+        assert "belongs to user root, but this member runs as user nobody" in member.log_since_start()
         for path in files:
             os.chown(path, user.pw_uid, user.pw_gid)
         member.wait_ready()
