@@ -94,7 +94,7 @@ const struct raft_config *replica_config(const struct replicator *replica)
 const struct raft_config *replica_config_or_file(const struct replicator *replica)
 {
 	const struct raft_config *config = replica_config(replica);
-	return config != NULL ? config : &replica->options.founders;
+	return config != NULL ? config : &replica->options.file_config;
 }
 
 /* A leader appends a configuration only after the previous configuration is committed. So all but the newest are committed, even if the
@@ -133,8 +133,8 @@ bool replica_is_blank(const struct replicator *replica)
 
 bool replica_is_bootstrap_member(const struct replicator *replica)
 {
-	const struct raft_config *founders = &replica->options.founders;
-	return founders->n_members > 0 && founders->members[0].id == replica->options.raft.id;
+	const struct raft_config *file_config = &replica->options.file_config;
+	return file_config->n_members > 0 && file_config->members[0].id == replica->options.raft.id;
 }
 
 unsigned replica_agreed_level(const struct replicator *replica)
@@ -155,7 +155,7 @@ bool replica_is_fenced(const struct replicator *replica)
 static bool is_incomplete(const struct replicator *replica)
 {
 	const struct raft_config *config = replica_config(replica);
-	unsigned n_expected = replica->options.founders.n_members;
+	unsigned n_expected = replica->options.file_config.n_members;
 
 	if (config == NULL)
 		return false;
@@ -163,7 +163,7 @@ static bool is_incomplete(const struct replicator *replica)
 		return config->origin.voters_needed != 0;
 	for (unsigned k = 0; k < config->n_members; k++)
 		n_expected -= config->members[k].role == RAFT_MEMBER_LEARNER &&
-			      raft_config_find(&replica->options.founders, config->members[k].id) != NULL;
+			      raft_config_find(&replica->options.file_config, config->members[k].id) != NULL;
 	return 2 * replica->status.n_voters <= n_expected;
 }
 

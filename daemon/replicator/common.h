@@ -31,7 +31,7 @@
 #define REPLICA_CHECKPOINTS 64u /* enough state hashes for several heartbeats under the heaviest load */
 
 struct replica_options {
-	struct raft_config founders;	       /* the members of the configuration file; their roles do not matter */
+	struct raft_config file_config;	       /* the members of the configuration file; their roles do not matter */
 	char also_peer[RAFT_ENDPOINT_MAX + 1]; /* this member's second peer endpoint; may be empty */
 	uint64_t snapshot_log_bytes;	       /* a snapshot is due when the log since the last one is larger than this */
 	uint32_t snapshot_log_percent;	       /* a snapshot is due only when the log is also larger than this share of the last one */

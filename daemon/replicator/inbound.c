@@ -42,7 +42,7 @@ static enum replica_sender classify_by_config(const struct replicator *replica, 
 	const struct raft_config_member *member = replica_find_member(replica, wire->from);
 
 	if (member == NULL)
-		return raft_config_find(&replica->options.founders, wire->from) != NULL ? SENDER_LISTED : SENDER_UNKNOWN;
+		return raft_config_find(&replica->options.file_config, wire->from) != NULL ? SENDER_LISTED : SENDER_UNKNOWN;
 	if (member->incarnation == 0)
 		return SENDER_INVITED;
 	return member->incarnation == wire->from_incarnation ? SENDER_MEMBER : SENDER_OTHER_DIRECTORY;

@@ -221,7 +221,7 @@ static void make_options(const struct config *config, uint64_t id, struct replic
 		.no_bootstrap = config->bootstrap == 0,
 		.heal = true,
 	};
-	make_founders(config, &ret->founders);
+	make_founders(config, &ret->file_config);
 	(void)snprintf(ret->also_peer, sizeof ret->also_peer, "%s", config_find_member(config, id)->also_peer);
 	ret->raft = (struct raft_options){
 		.id = id,
@@ -515,9 +515,9 @@ int replicator_reload_members(struct replicator *replica, const char *config_pat
 	if (r != 0)
 		return r;
 	/* Keep this member's present endpoints, because it listens there until it is restarted. */
-	bool set = raft_config_set(&founders, raft_config_find(&replica->options.founders, id));
+	bool set = raft_config_set(&founders, raft_config_find(&replica->options.file_config, id));
 	raft_assert(set);
-	replica->options.founders = founders;
+	replica->options.file_config = founders;
 	replica_connect_members(replica, &founders, ENDPOINT_FILE);
 	replica->membership.hello_us = 0;
 	replica_wake(replica);

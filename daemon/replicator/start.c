@@ -54,7 +54,7 @@ void replica_end_promises(struct replicator *replica, uint64_t now_us)
 static bool may_give_up(void *arg, const uint8_t *bytes, uint32_t size, bool in_snapshot)
 {
 	const struct replicator *replica = arg;
-	struct raft_config config = replica->options.founders;
+	struct raft_config config = replica->options.file_config;
 	uint64_t time_ms;
 	if (bytes != NULL && in_snapshot && !snapshot_meta_decode(bytes, size, &time_ms, &config))
 		return false;

@@ -275,7 +275,7 @@ static void report_own_difference(struct replicator *replica, const struct raft_
 
 static void report_difference(struct replicator *replica, const struct raft_config *config)
 {
-	const struct raft_config *file = &replica->options.founders;
+	const struct raft_config *file = &replica->options.file_config;
 	for (unsigned k = 0; k < config->n_members; k++) {
 		const struct raft_config_member *member = &config->members[k];
 		const struct raft_config_member *other = raft_config_find(file, member->id);

@@ -123,7 +123,7 @@ REASONS += [
     (SELDOM, "daemon/replicator/entries/step.c", "replica_step", "return result;"),  # the disk fails between two writes
     (SELDOM, "daemon/replicator/", "replica_check_durable|replica_release_reads|replica_receive", "once there is room|read.failed = true|return replica->failed"),
     (SELDOM, "daemon/replicator/entries/leadership_transfer.c", "replica_tick", "tick_held_us"),  # a full disk when an election is due
-    (SELDOM, "daemon/replicator/members/founding.c", "bootstrap|replicator_bootstrap", r"DISK_FULL|return bootstrap"),  # told before it is founded
+    (SELDOM, "daemon/replicator/members/bootstrap.c", "bootstrap|replicator_bootstrap", r"DISK_FULL|return bootstrap"),  # told before it is founded
     (SELDOM, "daemon/replicator/entries/requests.c", "replica_request", "DISK_FULL"),
     (SELDOM, "daemon/replicator/snapshots/install.c", "request_chunks|is_on_disk|replica_on_snapshot_offer", "requested = wanted|newest.term|install"),
     (SELDOM, "daemon/replicator/snapshots/install.c", "install|replica_on_snapshot_chunk", "replica_fail_level|return replica->failed"),  # an older program meets a newer snapshot

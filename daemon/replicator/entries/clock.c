@@ -178,7 +178,8 @@ static struct tally count_clocks(const struct replicator *replica)
 
 	for (unsigned k = 0; k < config->n_members; k++) {
 		const struct raft_config_member *member = &config->members[k];
-		bool is_expected = member->role == RAFT_MEMBER_JOINING && raft_config_find(&replica->options.founders, member->id) != NULL;
+		bool is_expected =
+			member->role == RAFT_MEMBER_JOINING && raft_config_find(&replica->options.file_config, member->id) != NULL;
 		if (member->role != RAFT_MEMBER_VOTER && !is_expected)
 			continue;
 		tally.counts_joining |= is_expected;

@@ -24,7 +24,7 @@ bool replica_is_connected(const struct replicator *replica, uint64_t id)
 
 static bool is_known(const struct replicator *replica, uint64_t id)
 {
-	return replica_find_member(replica, id) != NULL || raft_config_find(&replica->options.founders, id) != NULL;
+	return replica_find_member(replica, id) != NULL || raft_config_find(&replica->options.file_config, id) != NULL;
 }
 
 /* A removed peer that the file still lists stays connected, so that it gets "not a member" when it returns. */
@@ -269,7 +269,7 @@ static void announce_endpoint(struct replicator *replica)
 {
 	struct raft_status status;
 	uint64_t index = replica->status.last_index + 1;
-	const struct raft_config *file = &replica->options.founders;
+	const struct raft_config *file = &replica->options.file_config;
 	const struct raft_config_member *logged = replica_find_earlier(replica, replica->options.raft.id, &index);
 	const struct raft_config_member *listed = raft_config_find(file, replica->options.raft.id);
 

@@ -11,7 +11,7 @@
 
 const struct raft_config_member *replica_find_listed(const struct replicator *replica, const struct raft_config_member *member)
 {
-	const struct raft_config_member *listed = raft_config_find(&replica->options.founders, member->id);
+	const struct raft_config_member *listed = raft_config_find(&replica->options.file_config, member->id);
 	bool is_same = listed != NULL && strcmp(listed->peer_endpoint, member->peer_endpoint) == 0 &&
 		       strcmp(listed->client_endpoint, member->client_endpoint) == 0;
 	return is_same ? NULL : listed;
@@ -28,7 +28,7 @@ static const struct raft_config_member *find_committed(const struct replicator *
 bool replica_file_moves(const struct replicator *replica, uint64_t id)
 {
 	const struct raft_config_member *logged = find_committed(replica, id);
-	const struct raft_config_member *listed = raft_config_find(&replica->options.founders, id);
+	const struct raft_config_member *listed = raft_config_find(&replica->options.file_config, id);
 	return logged != NULL && listed != NULL && strcmp(logged->peer_endpoint, listed->peer_endpoint) != 0;
 }
 
@@ -49,7 +49,7 @@ void replica_displaced_start(struct replicator *replica)
 		replica_log(replica, LOG_NOTICE, "configuration-differs",
 			    "this member has the address %s in its configuration file, and %s in its log. It may be a clone, so it does "
 			    "not contact members at their logged addresses until they contact it",
-			    raft_config_find(&replica->options.founders, id)->peer_endpoint, find_committed(replica, id)->peer_endpoint);
+			    raft_config_find(&replica->options.file_config, id)->peer_endpoint, find_committed(replica, id)->peer_endpoint);
 }
 
 /* If the file gives every member a new address, no member of the original cluster can be reached afterwards. So the leader logs the new

@@ -29,7 +29,7 @@ int replica_propose_config(struct replicator *replica, const struct raft_config 
 /* Proposes a change that the leader initiates itself. After false the caller retries later. An error stops the member. */
 bool replica_try_config(struct replicator *replica, const struct raft_config *config);
 
-/* founding.c ------------------------------------------------------------------------------------------ */
+/* bootstrap.c ----------------------------------------------------------------------------------------- */
 
 void replica_tick_bootstrap(struct replicator *replica);
 /* While this member is uninitialised, returns a member of the configuration file that has not responded recently. Otherwise returns 0. */

@@ -2,7 +2,7 @@
  * Manages the cluster's membership: configuration changes, members with a new data directory, removed members, and hellos.
  *
  * A member sends hellos to all members that it knows, until a configuration records its data directory. From these hellos the bootstrap
- * member learns that all members are uninitialised (founding.c), and a leader learns that a member has returned with an empty directory.
+ * member learns that all members are uninitialised (bootstrap.c), and a leader learns that a member has returned with an empty directory.
  */
 #include "common/base/assert.h"
 #include "daemon/replicator/entries/entries.h"
@@ -275,7 +275,7 @@ void replica_membership_start(struct replicator *replica)
 	replica->connections.review_us = UINT64_MAX;
 	replica->connections.settled_us = replica->now_us;
 	replica_displaced_start(replica);
-	replica_connect_members(replica, &replica->options.founders, ENDPOINT_FILE);
+	replica_connect_members(replica, &replica->options.file_config, ENDPOINT_FILE);
 	follow_config(replica);
 }
 

@@ -20,20 +20,20 @@ static bool was_recovered(const struct replicator *replica)
 /* Sends hellos to members that are only in the file. Two clusters without a common member would otherwise never exchange a frame. */
 void replica_probe_other_clusters(struct replicator *replica)
 {
-	const struct raft_config *founders = &replica->options.founders;
+	const struct raft_config *file_config = &replica->options.file_config;
 
 	if (replica->status.config_index == 0 || !replica_is_due(replica, &replica->membership.unlisted_greeted_us, PROBE_US))
 		return;
-	for (unsigned k = 0; k < founders->n_members; k++) {
-		if (replica_find_member(replica, founders->members[k].id) != NULL)
+	for (unsigned k = 0; k < file_config->n_members; k++) {
+		if (replica_find_member(replica, file_config->members[k].id) != NULL)
 			continue;
-		replica_send_hello(replica, founders->members[k].id);
+		replica_send_hello(replica, file_config->members[k].id);
 		/*
 		 * Members from before a recovery may be unable to reply to a hello, because they lack this member's new endpoint or an
 		 * accepted credential. A "not a member" frame raises their alarm anyway.
 		 */
 		if (was_recovered(replica))
-			replica_notify_if_non_member(replica, founders->members[k].id);
+			replica_notify_if_non_member(replica, file_config->members[k].id);
 	}
 }
 

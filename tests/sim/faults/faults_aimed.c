@@ -156,8 +156,8 @@ static uint64_t in_its_file(const struct sim *sim, unsigned number)
 {
 	struct replica_options options = sim_member_options(sim, number);
 	uint64_t named = 0;
-	for (unsigned k = 0; k < options.founders.n_members; k++)
-		named |= (uint64_t)1 << (options.founders.members[k].id - 1);
+	for (unsigned k = 0; k < options.file_config.n_members; k++)
+		named |= (uint64_t)1 << (options.file_config.members[k].id - 1);
 	return named & ~((uint64_t)1 << number);
 }
 

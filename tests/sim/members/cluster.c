@@ -61,7 +61,7 @@ struct replica_options sim_member_options(const struct sim *sim, unsigned member
 	bool all = sim->founded && sim->plan.old_files == 0;
 	for (unsigned k = 0; k < sim_members(sim); k++)
 		if (all || k < sim->plan.members || (k == member && sim->founded))
-			add_founder(sim, &options.founders, k);
+			add_founder(sim, &options.file_config, k);
 	sim_earlier_endpoint_name(sim, member, options.also_peer);
 	options.snapshot_log_bytes = sim->plan.snapshot_log_bytes;
 	options.snapshot_log_percent = 100;

@@ -300,7 +300,7 @@ static struct replica_options options_of(struct process *process)
 	struct world *world = process->world;
 	struct replica_options options = sim_member_options(world->sim, (unsigned)process->id - 1);
 	options.read_clock_us = read_clock_us;
-	options.founders = process->file;
+	options.file_config = process->file;
 	options.also_peer[0] = '\0';
 	options.level_max = SIM_LEVEL_MAX;
 	options.raft.seed = sim_random_u64(&world->random);

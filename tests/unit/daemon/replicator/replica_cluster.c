@@ -351,7 +351,7 @@ struct replica_cluster *cluster_new(unsigned n)
 	};
 	for (unsigned id = 1; id <= n; id++) {
 		struct raft_config_member *member =
-			&cluster->options.founders.members[cluster->options.founders.n_members++];
+			&cluster->options.file_config.members[cluster->options.file_config.n_members++];
 		*member = (struct raft_config_member){.id = id, .role = RAFT_MEMBER_JOINING};
 		(void)snprintf(member->peer_endpoint, sizeof(member->peer_endpoint), "test:%u", id);
 		cluster_node(cluster, id)->cluster = cluster;
@@ -392,7 +392,7 @@ int cluster_start(struct replica_cluster *cluster, unsigned id)
 	node->connected = 0;
 	for (unsigned k = 1; k <= cluster->n && node->file != 0; k++)
 		if (!(node->file >> k & 1))
-			assert_true(raft_config_remove(&options.founders, k));
+			assert_true(raft_config_remove(&options.file_config, k));
 	node->result = replica_open(&options, memory_disk_open(node->disk), &transport->base, &machine, node,
 				    &node->replica, node->message);
 	if (node->result != 0)

@@ -305,7 +305,7 @@ static void write_lying_snapshot(struct replica_cluster *cluster, unsigned id, u
 	struct storage *storage = NULL;
 	char message[STORAGE_MESSAGE_MAX];
 	uint8_t meta[SNAPSHOT_META_SIZE_MAX];
-	struct raft_config config = cluster->options.founders;
+	struct raft_config config = cluster->options.file_config;
 	struct storage_snapshot_begin begin = {.index = 5, .term = 2, .config_index = 1, .config = meta};
 	uint8_t payload[NODE_STATE_SIZE] = {0};
 	size_t taken = 0;

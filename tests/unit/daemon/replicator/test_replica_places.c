@@ -464,7 +464,7 @@ static void members_that_all_moved_find_each_other_by_their_files(void **state)
 	for (unsigned id = 1; id <= 3; id++)
 		cluster_kill(cluster, id);
 	for (unsigned id = 1; id <= 3; id++) {
-		struct raft_config_member *founder = &cluster->options.founders.members[id - 1];
+		struct raft_config_member *founder = &cluster->options.file_config.members[id - 1];
 		(void)snprintf(founder->peer_endpoint, sizeof founder->peer_endpoint, "moved:%u", id);
 		cluster_node(cluster, id)->moved = true;
 	}
@@ -496,7 +496,7 @@ static void expect_lasting_leader_after_moves(unsigned first, unsigned last)
 	cluster_kill(cluster, 1);
 	cluster_kill(cluster, 3);
 	for (unsigned id = first; id <= last; id++) {
-		struct raft_config_member *founder = &cluster->options.founders.members[id - 1];
+		struct raft_config_member *founder = &cluster->options.file_config.members[id - 1];
 		(void)snprintf(founder->peer_endpoint, sizeof founder->peer_endpoint, "moved:%u", id);
 		cluster_node(cluster, id)->moved = true;
 	}
@@ -545,7 +545,7 @@ static void possible_clone_stays_away_from_its_cluster(void **state)
 	struct node *third = cluster_node(cluster, 3);
 	(void)state;
 	cluster_kill(cluster, 3);
-	(void)snprintf(cluster->options.founders.members[2].peer_endpoint, RAFT_ENDPOINT_MAX, "moved:3");
+	(void)snprintf(cluster->options.file_config.members[2].peer_endpoint, RAFT_ENDPOINT_MAX, "moved:3");
 	third->moved = true;
 	third->sent = 0;
 	assert_int_equal(cluster_start(cluster, 3), 0);

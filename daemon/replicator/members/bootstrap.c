@@ -9,7 +9,7 @@
 /* The bootstrap member is the only voter. The others are joining, with the incarnation from their hello, or 0. */
 static void initial_config(const struct replicator *replica, struct raft_config *ret)
 {
-	*ret = replica->options.founders;
+	*ret = replica->options.file_config;
 	for (unsigned k = 0; k < ret->n_members; k++) {
 		struct raft_config_member *member = &ret->members[k];
 		const struct replica_peer *peer = replica_find_peer(replica, member->id);
@@ -26,18 +26,19 @@ static int bootstrap(struct replicator *replica, const struct raft_config *confi
 	int r = replica_request(replica, &event, NULL);
 
 	if (r == 0)
-		replica_log(replica, LOG_NOTICE, "founded", "bootstrapping the cluster with %u members", config->n_members);
+		replica_log(replica, LOG_NOTICE, "founded", "bootstrapping the cluster with %u member%s", config->n_members,
+			    config->n_members == 1 ? "" : "s");
 	return r;
 }
 
 /* Only the lowest id bootstraps, and only when all others are uninitialised. So it creates no second cluster after it loses its disk. */
 static bool may_bootstrap(const struct replicator *replica)
 {
-	const struct raft_config *founders = &replica->options.founders;
+	const struct raft_config *file_config = &replica->options.file_config;
 	if (replica->options.no_bootstrap || !replica_is_bootstrap_member(replica))
 		return false;
-	for (unsigned k = 1; k < founders->n_members; k++) {
-		const struct replica_peer *peer = replica_find_peer(replica, founders->members[k].id);
+	for (unsigned k = 1; k < file_config->n_members; k++) {
+		const struct replica_peer *peer = replica_find_peer(replica, file_config->members[k].id);
 		if (peer == NULL || peer->hello.incarnation == 0 || !peer->hello.blank || peer->hello.number != replica->bootstrap_nonce)
 			return false;
 	}
@@ -51,7 +52,7 @@ int replicator_bootstrap(struct replicator *replica)
 	int r = replica_enter(replica, true);
 	if (r != 0)
 		return r;
-	if (!replica_is_blank(replica) || raft_config_find(&replica->options.founders, replica->options.raft.id) == NULL)
+	if (!replica_is_blank(replica) || raft_config_find(&replica->options.file_config, replica->options.raft.id) == NULL)
 		return REPLICATOR_E_MEMBERSHIP;
 	initial_config(replica, &config);
 	return bootstrap(replica, &config);
@@ -65,18 +66,18 @@ static bool is_missing(const struct replicator *replica, uint64_t id)
 
 uint64_t replica_missing_initial_member(const struct replicator *replica)
 {
-	const struct raft_config *founders = &replica->options.founders;
+	const struct raft_config *file_config = &replica->options.file_config;
 	if (!replica_is_blank(replica) || replica->options.no_bootstrap)
 		return 0;
-	for (unsigned k = 0; k < founders->n_members; k++)
-		if (is_missing(replica, founders->members[k].id))
-			return founders->members[k].id;
+	for (unsigned k = 0; k < file_config->n_members; k++)
+		if (is_missing(replica, file_config->members[k].id))
+			return file_config->members[k].id;
 	return 0;
 }
 
 static void log_missing(struct replicator *replica)
 {
-	const struct raft_config *founders = &replica->options.founders;
+	const struct raft_config *file_config = &replica->options.file_config;
 	bool begins_to_wait = replica->membership.missing_logged_us == 0;
 
 	if (!replica_is_due(replica, &replica->membership.missing_logged_us, MISSING_US) || begins_to_wait)
@@ -87,7 +88,8 @@ static void log_missing(struct replicator *replica)
 				    "cluster runs, run 'raftctl init --from-cluster tcp://OTHER-MEMBER:7501' here and restart this member");
 		return;
 	}
-	for (const struct raft_config_member *member = founders->members; member < founders->members + founders->n_members; member++)
+	for (const struct raft_config_member *member = file_config->members; member < file_config->members + file_config->n_members;
+	     member++)
 		if (is_missing(replica, member->id))
 			replica_log_lasting(
 				replica, ABOUT_PEER(member->id), LOG_WARNING, "member-missing",
