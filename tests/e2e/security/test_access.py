@@ -201,7 +201,8 @@ def test_an_outdated_copy_is_found(env):
         assert "[!]outdated copy" not in world[2].run("raftctl health") and "[!]outdated copy" in world[3].run("raftctl health")
         for k in (1, 2, 3):
             world[k].run("systemctl stop 'raft@*'")
-        recover, start, put_away, start_empty, add = procedure("backup", "Recover from quorum loss")[1:6]
+        recover, start = procedure("backup", "Recover from quorum loss")[1:3]
+        put_away, start_empty, add = procedure("backup", "Bring back another survivor")
         carry_out(world, [recover, start], [2, 2])
         wait_for(lambda: world[2].attempt("raftctl put a b").returncode == 0, 30, "a write to the recovered cluster")
         carry_out(world, [put_away, "mkdir /var/lib/raft/3", "raftctl key save", start_empty, add], [3, 3, 3, 3, 2])

@@ -1,0 +1,85 @@
+"""Follows the manual's procedures for a reinstalled host, a lost quorum and a total loss word for word, on hosts that joined with tokens."""
+
+import manual
+from cluster import slow, wait_for
+from fresh_hosts import FreshHosts
+
+SOCKET = "\n[socket billing]\nprefix = billing/\n"
+
+
+def run(host, line):
+    result = host.run("sh", "-ec", line)
+    assert result.returncode == 0, (line, result)
+    return result.stdout
+
+
+def reinstall(host):
+    host.kill()
+    host.install()
+
+
+def credentials_of(viewer, *hosts):
+    return {key["key"] for key in viewer.keys() for host in hosts if host.address in (key["name"], key["host"])}
+
+
+def expect_repaired(hosts, voters):
+    """All hosts read the old data and write with a TTL, and the cluster tolerates a failure again."""
+    assert hosts[1].roles() == dict.fromkeys(voters, "voter")
+    for host in hosts.all.values():
+        wait_for(lambda host=host: host.ask("get", "kept")[2:] == [b"yes"], 60, f"a read on host {host.k}")
+        assert host.ask("put", "-t", "60", "session", "new")[0] == b"OK"
+    wait_for(lambda: "1 failure is tolerated" in hosts[1].raftctl("status").stdout, 30, "three healthy voters", interval=0.2)
+
+
+@slow
+def test_a_reinstalled_host(env):
+    """The steps of "Replace a host" work for a host that comes back empty at its old address."""
+    invite, join = manual.commands("operations", "Replace a host")[:2]
+    with FreshHosts(env) as hosts:
+        hosts.form(3).expect("put", "kept", "yes")
+        reinstall(hosts[3])
+        run(hosts[3], join.replace("TOKEN", run(hosts[1], invite).split()[-1]))
+        expect_repaired(hosts, (1, 2, 4))
+
+
+@slow
+def test_a_lost_quorum(env):
+    """status points to "Recover from quorum loss", whose steps lead back to three voters and revoke the lost hosts' credentials."""
+    last_entry, recover, start, update, invite = manual.commands("backup", "Recover from quorum loss")[:5]
+    with FreshHosts(env) as hosts:
+        hosts.form(3).expect("put", "kept", "yes")
+        survivor = hosts[2]
+        wait_for(lambda: survivor.raftctl("get", "-s", "--id", 2, "kept").stdout == "yes", 30, "the write to reach member 2")
+        lost = credentials_of(survivor, hosts[1], hosts[3])
+        for k in (1, 3):
+            reinstall(hosts[k])
+        wait_for(lambda: "Recover from quorum loss" in survivor.raftctl("status").stdout, 30, "the advice of status")
+        survivor.kill("raft@2")
+        assert run(survivor, last_entry).split()[0].isdigit()
+        for line in (recover, start, update):
+            run(survivor, line)
+        for k in (1, 3):
+            run(hosts[k], run(survivor, invite.replace("1", str(k))))
+        assert len(lost) == 6 and not lost & credentials_of(survivor, hosts[1], hosts[3])
+        expect_repaired(hosts, (2, 4, 5))
+
+
+@slow
+def test_a_total_loss(env):
+    """The steps of "Restore onto new hosts" need only the backup. A surviving client host keeps its sockets."""
+    init, _make_directory, restore, start, bridge, invite, _enable_timer = manual.commands("backup", "Restore onto new hosts")
+    with FreshHosts(env) as hosts:
+        first, client = hosts.form(1), hosts[9]
+        client.expect("join", first.invite("--client")["token"])
+        with client.path("/etc/raft/raft.conf").open("a", encoding="utf-8") as file:
+            file.write(SOCKET)
+        assert client.ask("put", "kept", "yes")[0] == b"OK"
+        first.expect("backup", "/run/backup")
+        reinstall(first)
+        for line in (init, restore.replace("FILE", "/run/backup"), start, bridge):
+            run(first, line)
+        for k in (2, 3):
+            run(hosts[k], run(first, invite))
+        run(client, run(first, f"{invite} --client").replace("join", "join --force", 1))
+        assert SOCKET in client.path("/etc/raft/raft.conf").read_text(encoding="utf-8")
+        expect_repaired(hosts, (1, 2, 3))
