@@ -192,7 +192,7 @@ static int init_new(struct ctl *ctl, struct host_files *files)
 {
 	static struct previous_setup previous;
 	const char *path = ctl->options.config_path;
-	struct layout layout = {.n = 0};
+	struct layout layout = {.name = NAME_DEFAULT};
 	struct kv_membership membership;
 	if (parse_layout(ctl, &layout) != CTL_OK || make_membership(&layout, &membership) != CTL_OK)
 		return CTL_USAGE;

@@ -68,6 +68,7 @@ def test_an_emptied_first_host_creates_no_cluster(env):
         first.fails(4, "No second cluster was created", "init", "--name", "shop", "--start", first.address)
         wait_for(lambda: "waits for a leader" in first.log("raft@1"), 30, "the member's advice")
         assert first.log("raft@1").count("became leader") == 1
+        first.fails(1, "with bootstrap = no they wait for a leader", "status")
 
         first.expect("init", "--from-cluster", "tcp://10.0.0.2:7501")
         first.kill("raft@1")
