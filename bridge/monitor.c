@@ -33,7 +33,7 @@ struct overview {
 	struct overview_member {
 		uint64_t id;	  /* 0: none */
 		int n_unanswered; /* questions of this round */
-		bool told;
+		bool has_status;
 		struct kv_member_status status;
 		uint64_t newest; /* the newest event of the member that is known */
 	} all[RAFT_MEMBERS_MAX];
@@ -303,7 +303,7 @@ static void overview_begin(struct monitor *monitor, uint64_t now_ms)
 		struct engine_member known = engine_get_member(monitor->sources.engine, k, now_ms);
 		if (member->id != known.id)
 			*member = (struct overview_member){.id = known.id};
-		member->told = false;
+		member->has_status = false;
 		member->n_unanswered = 0;
 		if (!known.up)
 			continue;
@@ -323,7 +323,7 @@ static void overview_take(struct overview *overview, unsigned k, uint8_t type, c
 	if (answer->answer != KV_ANSWER_OK)
 		return; /* members before 0.3 have no story */
 	if (type == KV_REQUEST_STATUS)
-		member->told = kv_status_decode(answer->data, answer->size, &member->status);
+		member->has_status = kv_status_decode(answer->data, answer->size, &member->status);
 	else if (type == KV_REQUEST_APPLICATIONS)
 		(void)kv_applications_decode(answer->data, answer->size, &overview->applications);
 	else /* a malformed story adds nothing */
@@ -362,8 +362,8 @@ static bool write_state(void *arg, struct metrics_text *text)
 			continue;
 		members[state.n_members++] = (struct page_member){.id = member->id,
 								  .client = known.endpoint,
-								  .reachable = member->told,
-								  .told = member->told,
+								  .reachable = member->has_status,
+								  .has_status = member->has_status,
 								  .status = member->status};
 	}
 	overview->deadline_ms = 0;

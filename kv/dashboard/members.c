@@ -12,7 +12,7 @@ uint64_t page_term(const struct page_member *members, unsigned n)
 {
 	uint64_t term = 0;
 	for (unsigned k = 0; k < n; k++)
-		if (members[k].told && members[k].status.term > term)
+		if (members[k].has_status && members[k].status.term > term)
 			term = members[k].status.term;
 	return term;
 }
@@ -21,7 +21,7 @@ const struct kv_member_status *page_leader(const struct page_member *members, un
 {
 	uint64_t term = page_term(members, n);
 	for (unsigned k = 0; k < n; k++)
-		if (members[k].told && members[k].status.role == RAFT_LEADER && members[k].status.term == term)
+		if (members[k].has_status && members[k].status.role == RAFT_LEADER && members[k].status.term == term)
 			return &members[k].status;
 	return NULL;
 }
@@ -33,7 +33,7 @@ enum page_copies page_compare_copies(const struct page_member *members, unsigned
 		for (unsigned b = a + 1; b < n; b++) {
 			const struct kv_member_status *x = &members[a].status;
 			const struct kv_member_status *y = &members[b].status;
-			if (!members[a].told || !members[b].told)
+			if (!members[a].has_status || !members[b].has_status)
 				continue;
 			if (x->applied == y->applied && x->state_hash != y->state_hash)
 				return PAGE_COPIES_DIFFER;
@@ -69,9 +69,9 @@ uint64_t page_unknown_checks(const struct page_member *member)
 	return kv_status_unknown_checks(&member->status) & ~page_failed_checks(member) & ~(is_heard_known ? (uint64_t)KV_CHECK_HEARD : 0);
 }
 
-enum page_verdict page_judge(const struct page_member *member, uint64_t checks)
+enum page_verdict page_evaluate(const struct page_member *member, uint64_t checks)
 {
-	if (!member->told || (page_failed_checks(member) & checks) != 0)
+	if (!member->has_status || (page_failed_checks(member) & checks) != 0)
 		return PAGE_FAILS;
 	return kv_status_has(&member->status, KV_FACT_failed_checks) ? PAGE_PASSES : PAGE_UNKNOWN;
 }
@@ -81,14 +81,14 @@ const struct kv_member_status *page_find_informed(const struct page_member *memb
 	const struct kv_member_status *found = page_leader(members, n);
 	uint64_t term = page_term(members, n);
 	for (unsigned k = 0; k < n && found == NULL; k++)
-		if (members[k].told && members[k].status.leader != 0 && members[k].status.term == term)
+		if (members[k].has_status && members[k].status.leader != 0 && members[k].status.term == term)
 			found = &members[k].status;
 	return found;
 }
 
 static bool is_healthy(const struct page_member *member)
 {
-	if (member->told)
+	if (member->has_status)
 		return (page_failed_checks(member) & ~(uint64_t)KV_CHECK_LEADER) == 0;
 	return member->replication == NULL || member->replication->state == KV_FOLLOWER_CURRENT;
 }
@@ -99,10 +99,10 @@ struct page_quorum page_count_quorum(const struct page_member *members, unsigned
 	const struct kv_member_status *newest = informed;
 	struct page_quorum quorum = {.tolerated = -1};
 	for (const struct page_member *member = members; member < members + n; member++) {
-		bool votes = member->reachable && (member->told ? member->status.role != RAFT_LEARNER : member->is_voter);
+		bool votes = member->reachable && (member->has_status ? member->status.role != RAFT_LEARNER : member->is_voter);
 		quorum.reachable += votes;
 		quorum.healthy += votes && is_healthy(member);
-		if (informed == NULL && member->told && (newest == NULL || member->status.last > newest->last))
+		if (informed == NULL && member->has_status && (newest == NULL || member->status.last > newest->last))
 			newest = &member->status;
 	}
 	if (newest != NULL && newest->voters <= n)
@@ -191,7 +191,7 @@ static void write_status(struct json *json, const struct page_member *member, co
 	json_u64(json, "feature_level_known", page_level_known(status));
 	write_status_fields(json, status);
 	json_milli(json, "uptime_seconds", status->uptime_ms);
-	page_write_verdict(json, "ready", page_judge(member, UINT64_MAX));
+	page_write_verdict(json, "ready", page_evaluate(member, UINT64_MAX));
 	json_begin_array(json, "alarms");
 	for (uint64_t alarms = status->alarms; alarms != 0; alarms &= alarms - 1)
 		json_string(json, NULL, kv_alarm_name(alarms & -alarms));
@@ -204,7 +204,7 @@ static void write_member(struct json *json, const struct page_member *member, co
 	json_u64(json, "id", member->id);
 	json_bool(json, "reachable", member->reachable);
 	json_string(json, "client", member->client);
-	if (member->told) {
+	if (member->has_status) {
 		write_status(json, member, leader);
 	} else {
 		json_null(json, "role");

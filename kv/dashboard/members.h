@@ -14,8 +14,8 @@ struct page_member {
 	uint64_t id;
 	const char *client; /* the endpoint at which the member serves clients */
 	bool reachable;
-	bool is_voter; /* The membership lists it as a voter. This is used only if the member has reported no status. */
-	bool told;     /* The member has reported its status, so `status` is valid. */
+	bool is_voter;	 /* The membership lists it as a voter. This is used only if the member has reported no status. */
+	bool has_status; /* The member has reported its status, so `status` is valid. */
 	struct kv_member_status status;
 	uint64_t lag; /* the lag according to the leader, used if the member reported no status; may be PAGE_LAG_UNKNOWN */
 	const struct kv_follower *replication; /* the leader's view of this member; NULL if unknown, or if this member leads */
@@ -38,7 +38,7 @@ uint64_t page_failed_checks(const struct page_member *member);
 uint64_t page_unknown_checks(const struct page_member *member);
 /* The result of health checks. PAGE_UNKNOWN means that no check failed, but the member's version is too old to run checks. */
 enum page_verdict { PAGE_FAILS, PAGE_UNKNOWN, PAGE_PASSES };
-enum page_verdict page_judge(const struct page_member *member, uint64_t checks);
+enum page_verdict page_evaluate(const struct page_member *member, uint64_t checks);
 /* Writes the verdict as JSON: false for PAGE_FAILS, null for PAGE_UNKNOWN, true for PAGE_PASSES. */
 void page_write_verdict(struct json *json, const char *key, enum page_verdict verdict);
 

@@ -86,8 +86,8 @@ static void write_problems(struct json *json, const struct page_state *state)
 	json_begin_array(json, "problems");
 	for (unsigned k = 0; k < state->n_members; k++) {
 		const struct page_member *member = &state->members[k];
-		uint64_t alarms = member->told ? member->status.alarms : 0;
-		uint64_t failed = member->told && alarms == 0 ? page_failed_checks(member) : 0;
+		uint64_t alarms = member->has_status ? member->status.alarms : 0;
+		uint64_t failed = member->has_status && alarms == 0 ? page_failed_checks(member) : 0;
 		if (!led) /* The page reports a missing leader once, not for each member. */
 			failed &= ~(uint64_t)KV_CHECK_LEADER;
 		if (!member->reachable)

@@ -115,15 +115,15 @@ static void ask_for_members(struct ctl *ctl, bool first_will_do)
 	if (!first_will_do)
 		engine_want_leader(links->engine, 0);
 	for (const struct link *link; (link = links_next_answer(links)) != NULL;) {
-		struct kv_membership told;
-		if (!membership_from_answer(&link->answer, &told))
+		struct kv_membership reported;
+		if (!membership_from_answer(&link->answer, &reported))
 			continue;
 		answered[link - links->links] = true;
-		is_displaced[link - links->links] = kv_membership_lacks_endpoints(&told);
-		bool adds_endpoints = told.index == ctl->membership.index && kv_membership_lacks_endpoints(&ctl->membership);
-		if (ctl->membership.count == 0 || told.index > ctl->membership.index || adds_endpoints)
-			ctl->membership = told;
-		if (first_will_do && !kv_membership_lacks_endpoints(&told))
+		is_displaced[link - links->links] = kv_membership_lacks_endpoints(&reported);
+		bool adds_endpoints = reported.index == ctl->membership.index && kv_membership_lacks_endpoints(&ctl->membership);
+		if (ctl->membership.count == 0 || reported.index > ctl->membership.index || adds_endpoints)
+			ctl->membership = reported;
+		if (first_will_do && !kv_membership_lacks_endpoints(&reported))
 			break;
 	}
 	if (ctl->membership.count == 0)

@@ -22,7 +22,7 @@ void survey_ask(struct links *links, unsigned n_members, uint64_t connect_us, ui
 	for (const struct link *link; (link = links_next_answer(links)) != NULL;) {
 		struct page_member *member = &ret->members[link - links->links];
 		uint64_t now_us = clock_us(CLOCK_MONOTONIC);
-		member->reachable = member->told = kv_status_decode(link->answer.data, link->answer.size, &member->status);
+		member->reachable = member->has_status = kv_status_decode(link->answer.data, link->answer.size, &member->status);
 		if (survey_reachable(ret) == n_members)
 			links->connect_end_us = min_u64(links->connect_end_us, now_us + max_u64(now_us - start_us, OTHERS_US_MIN));
 	}
@@ -99,7 +99,7 @@ unsigned survey_reachable(const struct survey *survey)
 {
 	unsigned n = 0;
 	for (unsigned k = 0; k < survey->n_members; k++)
-		n += survey->members[k].told ? 1 : 0;
+		n += survey->members[k].has_status ? 1 : 0;
 	return n;
 }
 
@@ -110,7 +110,7 @@ const char *survey_explain_absence(const struct survey *survey, unsigned link)
 
 bool survey_shows(const struct survey *survey, unsigned link)
 {
-	return link < survey->n_members || survey->members[link].told;
+	return link < survey->n_members || survey->members[link].has_status;
 }
 
 /* Finding running members with the data of a former cluster ------------------------------------------ */
@@ -130,7 +130,7 @@ int ctl_check_neighbours(const struct ctl *ctl, uint64_t id, const struct neighb
 		return CTL_OK;
 	int code = survey_others(&ctl->access, &others, &survey);
 	for (const struct page_member *member = survey.members; member < survey.members + survey.n; member++) {
-		if (!member->told || (member->status.term == 0 && member->status.last == 0))
+		if (!member->has_status || (member->status.term == 0 && member->status.last == 0))
 			continue; /* A member without a term and without entries has no data. */
 		if (member->status.leader != 0 && advice->with_leader != NULL)
 			text = advice->with_leader;

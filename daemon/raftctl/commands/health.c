@@ -40,7 +40,7 @@ static void check_members(struct ctl *ctl, struct health_command *health)
 		char *why = health->next_start_problem[k];
 		health->joining[k] = listed != NULL && listed->role == KV_MEMBER_JOINING;
 		if (!ctl_is_member_here(ctl, member->id) ||
-		    (member->told ? ctl_check_next_start(ctl, member->id, why) : ctl_check_start_files(ctl, member->id, why)))
+		    (member->has_status ? ctl_check_next_start(ctl, member->id, why) : ctl_check_start_files(ctl, member->id, why)))
 			why[0] = '\0';
 	}
 }
@@ -49,7 +49,7 @@ static enum page_verdict evaluate(const struct health_command *health, unsigned 
 {
 	if (health->joining[k] || health->next_start_problem[k][0] != '\0')
 		return PAGE_FAILS;
-	return page_judge(&health->survey.members[k], health->checks);
+	return page_evaluate(&health->survey.members[k], health->checks);
 }
 
 /* Returns the name of a check, which is its text before the colon, such as "disk". */
@@ -88,7 +88,7 @@ static void print_text(const struct health_command *health)
 		const struct page_member *member = &survey->members[k];
 		if (!survey_shows(survey, k))
 			continue;
-		if (!member->told) {
+		if (!member->has_status) {
 			printf("member %" PRIu64 ": %s at %s\n", member->id, survey_explain_absence(survey, k), member->client);
 			print_next_start(health, k);
 			continue;
@@ -118,14 +118,14 @@ static void write_json(const struct health_command *health, struct json *json)
 	json_begin_array(json, "members");
 	for (unsigned k = 0; k < survey->n; k++) {
 		const struct page_member *member = &survey->members[k];
-		uint64_t failed = member->told ? page_failed_checks(member) & checks : 0;
-		uint64_t unknown = member->told ? page_unknown_checks(member) & checks : 0;
+		uint64_t failed = member->has_status ? page_failed_checks(member) & checks : 0;
+		uint64_t unknown = member->has_status ? page_unknown_checks(member) & checks : 0;
 		char name[NAME_SIZE];
 		if (!survey_shows(survey, k))
 			continue;
 		json_begin_object(json, NULL);
 		json_u64(json, "id", member->id);
-		json_bool(json, "reachable", survey->members[k].told);
+		json_bool(json, "reachable", survey->members[k].has_status);
 		page_write_verdict(json, health->healthy_word, evaluate(health, k));
 		json_begin_array(json, "failed");
 		for (uint64_t check = 1; check <= checks; check <<= 1)

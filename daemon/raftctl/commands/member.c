@@ -222,7 +222,7 @@ static uint64_t who_responds(const struct ctl *ctl, uint64_t id, const char *cli
 	if (client[0] != '\0')
 		memcpy(alone.members[0].client, client, strlen(client) + 1);
 	(void)survey_others(&ctl->access, &alone, &survey);
-	return survey.members[0].told ? survey.members[0].status.id : 0;
+	return survey.members[0].has_status ? survey.members[0].status.id : 0;
 }
 
 /* Warns unless the added or moved member responds at its new address. This is no error, because the operator may start the member later.

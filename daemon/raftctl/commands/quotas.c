@@ -32,7 +32,7 @@ static void gather(struct ctl *ctl, const struct survey *survey, struct sources 
 	for (unsigned k = 0; k < survey->n_members; k++) {
 		const struct page_member *member = &survey->members[k];
 		struct source *source = &sources->all[sources->n];
-		if (!member->told)
+		if (!member->has_status)
 			continue;
 		source->id = member->id;
 		source->applications.n = 0; /* a member older than 0.5 enforces no quota */

@@ -89,7 +89,7 @@ static struct rolling_member describe(const struct ctl *ctl, const struct page_m
 	const struct kv_member *listed = kv_membership_find(&ctl->membership, member->id);
 	const struct kv_member_status *status = &member->status;
 	unsigned role = listed != NULL ? listed->role : KV_MEMBER_VOTER;
-	if (!member->told || status->id != member->id)
+	if (!member->has_status || status->id != member->id)
 		return (struct rolling_member){.id = member->id, .voter = role == KV_MEMBER_VOTER};
 	bool joins = status->role == RAFT_LEARNER && role != KV_MEMBER_LEARNER;
 	return (struct rolling_member){.id = member->id,

@@ -8,7 +8,7 @@
 
 uint64_t service_rejects_writes(const struct page_member *member)
 {
-	uint64_t alarms = member->told ? member->status.alarms & (KV_ALARM_STORE_FULL | KV_ALARM_DISK_FULL) : 0;
+	uint64_t alarms = member->has_status ? member->status.alarms & (KV_ALARM_STORE_FULL | KV_ALARM_DISK_FULL) : 0;
 	return alarms & -alarms;
 }
 

@@ -31,10 +31,10 @@ static void print_level(const struct survey *survey, uint64_t level)
 	bool could_rise = false;
 	for (unsigned k = 0; k < survey->n_members; k++) {
 		const struct page_member *member = &survey->members[k];
-		is_missing[k] = !member->told;
-		is_old[k] = member->told && page_level_known(&member->status) <= level;
-		holds[k] = member->told && member->status.feature_level_held != 0 && member->status.feature_level_held <= level;
-		could_rise |= member->told && !is_old[k];
+		is_missing[k] = !member->has_status;
+		is_old[k] = member->has_status && page_level_known(&member->status) <= level;
+		holds[k] = member->has_status && member->status.feature_level_held != 0 && member->status.feature_level_held <= level;
+		could_rise |= member->has_status && !is_old[k];
 	}
 	printf("feature level %" PRIu64, level);
 	if (could_rise) {
@@ -74,7 +74,7 @@ static int index_width(const struct survey *survey)
 	int width = 10;
 	for (unsigned k = 0; k < survey->n_members; k++) {
 		const struct kv_member_status *status = &survey->members[k].status;
-		int digits = survey->members[k].told ? snprintf(NULL, 0, "%" PRIu64, status->commit) : 0;
+		int digits = survey->members[k].has_status ? snprintf(NULL, 0, "%" PRIu64, status->commit) : 0;
 		width = digits > width ? digits : width;
 	}
 	return width;
@@ -129,8 +129,8 @@ static void print_warnings(const struct survey *survey)
 	const char *before = "\n"; /* An empty line precedes the first warning. */
 	for (unsigned k = 0; k < survey->n; k++) {
 		const struct kv_member_status *status = &survey->members[k].status;
-		uint64_t failed = survey->members[k].told ? page_failed_checks(&survey->members[k]) : 0;
-		uint64_t alarms = survey->members[k].told ? status->alarms : 0;
+		uint64_t failed = survey->members[k].has_status ? page_failed_checks(&survey->members[k]) : 0;
+		uint64_t alarms = survey->members[k].has_status ? status->alarms : 0;
 		/* A running member outside the cluster was removed, was not added yet, or has data from before a recovery. */
 		if (k >= survey->n_members && survey_shows(survey, k)) {
 			printf("%smember %" PRIu64 " is running, but does not belong to the cluster\n", before, status->id);
@@ -166,7 +166,7 @@ static void print_clocks(const struct survey *survey)
 	bool any = false;
 	for (unsigned k = 0; k < survey->n_members; k++) {
 		int64_t ahead_ms = (int64_t)survey->members[k].status.clock_ahead_ms;
-		if (!survey->members[k].told || (ahead_ms > -1000 && ahead_ms < 1000))
+		if (!survey->members[k].has_status || (ahead_ms > -1000 && ahead_ms < 1000))
 			continue;
 		printf("%s member %" PRIu64 " %s", any ? "," : "clocks that differ from the cluster's time:", survey->members[k].id,
 		       ctl_signed_span(ahead_ms).text);
@@ -182,7 +182,7 @@ static void print_timeouts(const struct survey *survey, uint64_t configured_ms)
 	bool any = false;
 	for (unsigned k = 0; k < survey->n_members; k++) {
 		uint64_t timeout_ms = survey->members[k].status.election_timeout_us / 1000U;
-		if (!survey->members[k].told || timeout_ms <= configured_ms)
+		if (!survey->members[k].has_status || timeout_ms <= configured_ms)
 			continue;
 		if (!any)
 			printf("election timeouts in effect above election_timeout_min_ms = %" PRIu64 ":", configured_ms);
@@ -232,7 +232,7 @@ static void print_headline(const struct config *config, const struct survey *sur
 		printf("no leader in term %" PRIu64, term);
 	printf(", %u of %u members reachable", n_reachable, survey->n_members);
 	for (unsigned k = 0; k < survey->n_members; k++)
-		is_unheard[k] = survey->members[k].told && (page_failed_checks(&survey->members[k]) & KV_CHECK_HEARD) != 0;
+		is_unheard[k] = survey->members[k].has_status && (page_failed_checks(&survey->members[k]) & KV_CHECK_HEARD) != 0;
 	print_ids(survey, ", but the leader does not hear member", is_unheard);
 	printf("\n");
 }
@@ -266,7 +266,7 @@ static void print_table(const struct config *config, const struct survey *survey
 	       width, "commit", width, "applied", "lag", "keys", "disk", "rss", "uptime", "pid", "state");
 	for (unsigned k = 0; k < survey->n; k++) {
 		const struct page_member *member = &survey->members[k];
-		if (member->told)
+		if (member->has_status)
 			print_member(&member->status, k < survey->n_members ? leader : NULL, width);
 		else if (k < survey->n_members)
 			printf("%6" PRIu64 "  %s at %s\n", member->id, survey_explain_absence(survey, k), member->client);

@@ -38,13 +38,13 @@ static bool print_clocks(const struct survey *survey)
 	printf("\n%6s  %10s  %s\n", "member", "clock", "host");
 	for (unsigned k = 0; k < survey->n_members; k++) {
 		const struct page_member *member = &survey->members[k];
-		bool is_known = member->told && member->status.time_known != 0;
+		bool is_known = member->has_status && member->status.time_known != 0;
 		bool is_wrong = is_known && (member->status.alarms & KV_ALARM_HOST_CLOCK) != 0;
 		printf("%6" PRIu64 "  %10s  %s%s\n", member->id,
 		       is_known ? ctl_signed_span((int64_t)member->status.clock_ahead_ms).text : "-", member->client,
-		       is_wrong	       ? "  WRONG: set the clock of this host"
-		       : !member->told ? "  unreachable"
-				       : "");
+		       is_wrong		     ? "  WRONG: set the clock of this host"
+		       : !member->has_status ? "  unreachable"
+					     : "");
 		are_right &= !is_wrong;
 	}
 	printf("\n");

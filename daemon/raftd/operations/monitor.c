@@ -412,7 +412,7 @@ static bool write_state(void *arg, struct metrics_text *text)
 			describe_peer(&health->member->status, &members[k]);
 			continue;
 		}
-		members[k].reachable = members[k].told = true;
+		members[k].reachable = members[k].has_status = true;
 		members[k].status = facts;
 		members[k].status.n_fields = KV_FACTS;
 	}

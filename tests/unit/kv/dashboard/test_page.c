@@ -74,7 +74,7 @@ static const char *write_page(const struct page_member *members, unsigned n, siz
 
 static void test_the_document_escapes_all_text_and_has_a_limit(void **state)
 {
-	struct page_member member = {.id = 1, .client = "<script>\"\\\n\001\xff", .reachable = true, .told = true};
+	struct page_member member = {.id = 1, .client = "<script>\"\\\n\001\xff", .reachable = true, .has_status = true};
 	struct kv_logged_event event = {.name = "leader", .member = 1, .at_ms = 500, .text = "</script><b>\t\""};
 	(void)state;
 	member.status =
