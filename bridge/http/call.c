@@ -3,9 +3,17 @@
 #include "common/base/assert.h"
 #include "kv/client/base/memory.h"
 
+#define MEMORY_MAX (512u * 1024u * 1024u)
+#define SMALL_MEMORY_MAX (768u * 1024u * 1024u)
+
 const struct http_problem call_memory_problem = {429, "raft-http has reached its memory limit of 512 MiB; try again later"};
 
 static unsigned n_calls;
+
+bool call_memory_is_short(size_t size)
+{
+	return memory_used() > (size > SMALL_SIZE_MAX ? MEMORY_MAX : SMALL_MEMORY_MAX);
+}
 
 struct http_call *call_new(struct evhttp_request *request, const char *address)
 {
@@ -81,7 +89,7 @@ bool call_record_error(struct http_call *call, const struct link_line *line, boo
 
 struct line_word call_keep(struct http_call *call, struct line_word word)
 {
-	if (call->problem.status == 0 && word.size > SMALL_SIZE_MAX && memory_used() > MEMORY_MAX)
+	if (call->problem.status == 0 && call_memory_is_short(word.size))
 		call->problem = call_memory_problem;
 	return call->problem.status == 0 ? arena_copy(&call->scratch, word) : (struct line_word){0};
 }

@@ -7,9 +7,11 @@
 
 #include <event2/http.h>
 
-/* Above this much memory in use, requests and replies that are larger than SMALL_SIZE_MAX are rejected. */
-#define MEMORY_MAX (512u * 1024u * 1024u)
 #define SMALL_SIZE_MAX (16u * 1024u)
+
+/* Returns true if memory is too short to hold `size` more bytes for a client. Small sizes have a higher limit, so that large requests
+ * cannot stop the renewal of sessions. */
+bool call_memory_is_short(size_t size);
 extern const struct http_problem call_memory_problem;
 
 typedef void (*call_step)(struct http_call *call);

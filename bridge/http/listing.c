@@ -7,8 +7,6 @@
  */
 #include "bridge/http/call.h"
 
-#include "kv/client/base/memory.h"
-
 #define LISTING_ATTEMPTS_MAX 8u
 #define LISTING_SIZE_MAX (64u * 1024u * 1024u)
 #define LISTING_KEY_COST 256u /* A key takes about this much memory beside its name and value. */
@@ -102,7 +100,7 @@ static void add_key(struct http_call *call, struct listing_part *part, const str
 	listing->size += line->key.size + line->value.size + LISTING_KEY_COST;
 	if (listing->size > LISTING_SIZE_MAX)
 		call->problem = (struct http_problem){413, "the list is too large: the limit is 64 MiB; use a longer prefix"};
-	else if (listing->size > SMALL_SIZE_MAX && memory_used() > MEMORY_MAX)
+	else if (call_memory_is_short(listing->size))
 		call->problem = call_memory_problem;
 	struct listed_key *key = arena_get(&call->scratch, sizeof *key);
 	*key = (struct listed_key){.key = call_keep(call, line->key), .value = call_keep(call, line->value), .revision = line->revision};

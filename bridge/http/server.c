@@ -3,7 +3,6 @@
 #include "bridge/http/call.h"
 #include "common/base/assert.h"
 #include "common/service/service.h"
-#include "kv/client/base/memory.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -84,8 +83,7 @@ static void on_request(struct evhttp_request *request, void *arg)
 	struct http_problem problem = decode_target(&call->arena, evhttp_request_get_uri(request), &call->target);
 	if (problem.status == 0)
 		problem = check_access(listener, call);
-	if (problem.status == 0 && memory_used() > MEMORY_MAX &&
-	    evbuffer_get_length(evhttp_request_get_input_buffer(request)) > SMALL_SIZE_MAX)
+	if (problem.status == 0 && call_memory_is_short(evbuffer_get_length(evhttp_request_get_input_buffer(request))))
 		problem = call_memory_problem;
 	if (server.stopping)
 		evhttp_add_header(evhttp_request_get_output_headers(request), "Connection", "close");
@@ -101,9 +99,7 @@ static void on_request(struct evhttp_request *request, void *arg)
 static void on_input_changed(struct evbuffer *input, const struct evbuffer_cb_info *change, void *stream)
 {
 	size_t size = evbuffer_get_length(input);
-	bool is_too_much = size > BODY_SIZE_MAX + HEADERS_SIZE_MAX || (size > SMALL_SIZE_MAX && memory_used() > MEMORY_MAX) ||
-			   memory_used() > MEMORY_MAX + MEMORY_MAX / 2;
-	if (change->n_added > 0 && is_too_much)
+	if (change->n_added > 0 && (size > BODY_SIZE_MAX + HEADERS_SIZE_MAX || call_memory_is_short(size)))
 		(void)shutdown(bufferevent_getfd(stream),
 			       SHUT_RDWR); /* evhttp then finds the end of the input, and frees the connection. */
 }

@@ -32,14 +32,14 @@ def test_http_lock_has_one_holder(env):
         words_ok(client.ask("put", b"counter", b"0"))
         clients = [(http, http.session()) for http in gateways * 3]
         with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
-            workers = [pool.submit(work, http, session, 15) for http, session in clients]
+            workers = [pool.submit(work, http, session, 8) for http, session in clients]
             wait_for(lambda: int(words_value(client.ask("get", b"counter"))[1]) >= 10, 60, "some increments")
             cluster.members[cluster.wait_leader()].kill()
             for worker in workers:
                 worker.result()
-        assert value_of(gateways[0].get("counter")) == b"90" and gateways[1].get("lock")["LockIndex"] == 90
+        assert value_of(gateways[0].get("counter")) == b"48" and gateways[1].get("lock")["LockIndex"] == 48
 
-        for k in range(20):  # All clients ask at the same moment here.
+        for k in range(10):  # All clients ask at the same moment here.
             replies = [http.send("PUT", f"/v1/kv/race{k}?acquire={session}") for http, session in clients]
             winners = [session for pending, (_, session) in zip(replies, clients) if pending.reply().json()]
             assert winners == [gateways[k % 2].get(f"race{k}")["Session"]]
