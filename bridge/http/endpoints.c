@@ -67,7 +67,7 @@ static bool waits(struct http_call *call, struct blocking_query query, uint64_t 
 	}
 	char index[LINE_U64_SIZE_MAX + 1] = "";
 	struct evkeyvalq *headers = evhttp_request_get_output_headers(call->request);
-	(void)line_write_u64((uint8_t *)index, revision != 0 ? revision : may_be_unchanged ? seen : max_u64(call->revision, 1));
+	(void)line_write_u64((uint8_t *)index, revision != 0 ? revision : may_be_unchanged ? seen : call->revision);
 	evhttp_add_header(headers, "X-Consul-Index", index);
 	evhttp_add_header(headers, "X-Consul-KnownLeader", "true");
 	evhttp_add_header(headers, "X-Consul-LastContact", "0");

@@ -62,6 +62,10 @@ static bool parse_line(uint8_t *text, size_t size, struct link_line *ret)
 	}
 	if (line_split(text, size, &line) != LINE_OK || !line_read_u64(&line.words[1], &ret->revision))
 		return false;
+	/* A store that was never written has the revision 0, but 0 is not a valid index. No key has the revision 1, because a write needs a
+	 * session, which is opened by an earlier entry. */
+	if (ret->revision == 0 && (line_word_is(&line.words[0], "OK") || line_word_is(&line.words[0], "COUNT")))
+		ret->revision = 1;
 	ret->key = line.words[2];
 	ret->value = line.words[3];
 	for (size_t k = 0; k < sizeof kinds / sizeof *kinds; k++) {

@@ -198,7 +198,10 @@ def test_http_blocking_queries(env):
     """A blocking query returns after a change of its keys, also one made before it began, and otherwise at its timeout with the same index."""
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
         http = Gateway(cluster)
+        waiting = [http.send("GET", f"/v1/kv/{path}index={http.read(path).index}") for path in ("key?", "key?keys&")]
+        assert not select.select(waiting, [], [], 0.2)[0], "queries also wait on a store that has never been written"
         assert http.put("key", "1") and http.put("dir/a") and http.put("dir/b")
+        assert [pending.reply().status for pending in waiting] == [200, 200]
         paths = ("key?", "missing?", "dir/?recurse&", "dir/?keys&")
         before = [http.read(path).index for path in paths]
         waiting = [http.send("GET", f"/v1/kv/{path}index={index}") for path, index in zip(paths, before) for _ in range(2)]
