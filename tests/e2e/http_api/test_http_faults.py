@@ -30,7 +30,7 @@ def test_http_lock_has_one_holder(env):
                 repeat(http, "PUT", f"/v1/kv/lock?release={session}")
 
         words_ok(client.ask("put", b"counter", b"0"))
-        clients = [(http, http.session()) for http in gateways * 3]
+        clients = [(http, http.session(LockDelay="0s")) for http in gateways * 3]
         with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
             workers = [pool.submit(work, http, session, 8) for http, session in clients]
             wait_for(lambda: int(words_value(client.ask("get", b"counter"))[1]) >= 10, 60, "some increments")
@@ -46,7 +46,7 @@ def test_http_lock_has_one_holder(env):
 
 
 def test_http_reads_are_of_one_moment(env):
-    """While transactions keep moving a key and its flags, every list and every transaction of gets shows one state."""
+    """While transactions keep moving a key and its flags, every list shows one state."""
     with Cluster(env, n_members=1) as cluster:
         http, writer = Gateway(cluster), Gateway(cluster, "writer")
         for k in range(3):
@@ -71,8 +71,6 @@ def test_http_reads_are_of_one_moment(env):
                             moved, = (entry for entry in reply.json() if "/m" not in entry["Key"])
                             assert moved["Flags"] == int(value_of(moved))
                             seen.add((moved["Key"], moved["Flags"]))
-                    gets = http.txn(operation("get", "q/a"), *(operation("get", f"p/m{k}") for k in range(3)), operation("get", "q/z"))
-                    assert gets.status == 409 and len(gets.json()["Errors"]) == 1, gets.json()["Errors"]
             finally:
                 stop.set()
             writing.result()
@@ -112,10 +110,13 @@ def test_http_blocking_queries_survive_faults(env):
 
 
 class Interceptor:
-    """Passes the gateway's requests to the bridge, and lets a test replace the reply to writes, after they were executed."""
+    """Passes the gateway's requests to the bridge, and lets a test interfere.
+
+    `reply` replaces the reply to writes, after they were executed. `before` is a pair of a request's beginning and a function, which runs once
+    before such a request."""
 
     def __init__(self, cluster):
-        self.path, self.reply = f"{cluster.dir}/interceptor.sock", None
+        self.path, self.reply, self.before = f"{cluster.dir}/interceptor.sock", None, None
         self.listener = socket.create_server(self.path, family=socket.AF_UNIX)
         threading.Thread(target=self.accept, args=(cluster,), daemon=True).start()
 
@@ -126,6 +127,9 @@ class Interceptor:
     def serve(self, cluster, gateway):
         with gateway, gateway.makefile("rb") as requests, cluster.connect() as bridge:
             for request in requests:
+                if self.before is not None and request.startswith(self.before[0]):
+                    action, self.before = self.before[1], None
+                    action()
                 bridge.send(request)
                 lines = [bridge.receive_line()]
                 while lines[-1].startswith(b"KEY "):
@@ -135,6 +139,40 @@ class Interceptor:
                 if lines == [b""]:
                     return
                 gateway.sendall(b"".join(line.rstrip(b"\n") + b"\n" for line in lines))
+
+
+def test_http_changes_between_read_and_commit(env):
+    """A request takes account of what another gateway writes between its reads, or between its reads and its commit."""
+    with Cluster(env, n_members=1) as cluster:
+        interceptor = Interceptor(cluster)
+        http, other = Gateway(cluster, socket=interceptor.path), Gateway(cluster, "other")
+        mine, theirs = other.session(LockDelay="0s"), other.session(LockDelay="0s")
+
+        def before_commit(action):
+            interceptor.before = (b"txn if ", action)
+
+        assert other.put("a")
+        interceptor.before = (b"txn get z", lambda: other.txn(operation("delete", "a"), operation("set", "z")))
+        assert http.txn(operation("get", "a"), operation("get", "z")).status == 409, "the two keys never existed together"
+
+        before_commit(lambda: other.put("cas", "first"))
+        assert http.put("cas?cas=0") is False and value_of(other.get("cas")) == b"first"
+        before_commit(lambda: other.put(f"taken?acquire={theirs}"))
+        assert http.put(f"taken?acquire={mine}") is False
+        before_commit(lambda: other.put(f"plain?acquire={theirs}"))
+        assert http.put("plain", "1") and other.get("plain")["Session"] == theirs
+
+        before_commit(lambda: other.put(f"second?acquire={mine}"))
+        assert http.put(f"first?acquire={mine}")
+        before_commit(lambda: other.request("PUT", f"/v1/session/destroy/{mine}"))
+        assert http.txn(operation("check-session", "first", Session=mine), operation("set", "fenced")).status == 409
+        assert other.get("fenced") is None and "Session" not in other.get("second")
+
+        brief = other.session(LockDelay="60s", Behavior="delete")
+        before_commit(lambda: (other.put(f"delayed?acquire={brief}"), other.request("PUT", f"/v1/session/destroy/{brief}")))
+        assert http.put(f"delayed?acquire={theirs}") is False
+        before_commit(lambda: other.request("PUT", f"/v1/session/destroy/{theirs}"))
+        assert http.request("PUT", f"/v1/kv/late?acquire={theirs}").body.startswith(b"invalid session") and other.get("late") is None
 
 
 def test_http_unknown_outcomes(env):
