@@ -20,6 +20,7 @@ from other_products import isolated, must, run, running
 
 SLOW = True
 TIMEOUT_S = 90
+REST_PORT = 8008
 AS_POSTGRES = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"]
 # Patroni requires loop_wait + 2 * retry_timeout <= ttl, and a TTL of 20 s is the shortest that it allows.
 TIMING = {"ttl": 20, "loop_wait": 2, "retry_timeout": 9}
@@ -49,7 +50,7 @@ class DatabaseHost:
         rest = {
             "scope": "shop",
             "name": self.name,
-            "restapi": {"listen": f"{address}:8008", "connect_address": f"{address}:8008"},
+            "restapi": {"listen": f"{address}:{REST_PORT}", "connect_address": f"{address}:{REST_PORT}"},
             "watchdog": {"mode": "off"},
             "bootstrap": {"dcs": TIMING | {"postgresql": {"use_pg_rewind": True}}, "initdb": ["data-checksums", "no-sync"]},
             "postgresql": {
@@ -115,8 +116,8 @@ class DatabaseHost:
 
     @contextlib.contextmanager
     def cut_off_from_the_store(self):
-        """Drops raft-kv's packets only. PostgreSQL stays reachable, so that a second primary would accept writes."""
-        rules = "".join(f'iifname "eth0" tcp {end} {{ {PEER_PORT}, {CLIENT_PORT} }} drop; ' for end in ("sport", "dport"))
+        """Also drops Patroni's REST API, or the replica would wait until the primary has stepped down, whatever the store says."""
+        rules = "".join(f'iifname "eth0" tcp {end} {{ {PEER_PORT}, {CLIENT_PORT}, {REST_PORT} }} drop; ' for end in ("sport", "dport"))
         self.cluster.on(self.k, f"nft 'table ip cut {{ chain input {{ type filter hook input priority 0; {rules}}}; }}'")
         yield
         self.cluster.on(self.k, "nft delete table ip cut")
