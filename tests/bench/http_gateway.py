@@ -74,11 +74,12 @@ def put(store, key, value="x"):
 def run_wrk(options, store, load, seconds):
     command = ["wrk", "--threads", "1", "--connections", options.connections, "--duration", seconds, "--timeout", "10", "--script", WRK_SCRIPT,
                f"http://127.0.0.1:{store.port}", "--", load, store.token, options.keys, options.value_size, secrets.token_hex(4)]
+    cpu_before = sum(map(cpu_seconds, store.pids))
     output = subprocess.run(list(map(str, command)), stdout=subprocess.PIPE, check=True, preexec_fn=end_with_parent).stdout
     row = json.loads(output.splitlines()[-1])
     if row["errors"]:
         raise Failure(f"{store.name}: {row['errors']} requests of the load '{load}' failed")
-    return row
+    return row | {"cpu_us_per_op": (sum(map(cpu_seconds, store.pids)) - cpu_before) * 1e6 / row["requests"]}
 
 
 def measure_loads(options, stores):
@@ -88,14 +89,14 @@ def measure_loads(options, stores):
         while written < options.keys + options.connections:  # This also warms the store up.
             written = run_wrk(options, store, "put", 1 + options.keys // max(written, 1000))["requests"]
     table = script.Table(("load", "<10"), ("store", "<10"), ("ops/s", ">10", "{:,.0f}"), ("p50 ms", ">10", "{:.2f}"), ("p99 ms", ">10", "{:.2f}"),
-                         ("   rounds", ""))
+                         ("us/op", ">10", "{:,.0f}"), ("   rounds", ""))
     results = {}
     for load in ("put", "get"):
         rounds = [[run_wrk(options, store, load, options.duration) for store in stores] for _ in range(options.rounds)]
         for store, rows in zip(stores, zip(*rounds)):
             row = results.setdefault(load, {})[store.name] = sorted(rows, key=lambda row: row["per_second"])[len(rows) // 2]
             table.line(f"{load} {options.connections}", store.name, row["per_second"], row["p50_us"] / 1000, row["p99_us"] / 1000,
-                       "   " + " ".join(f"{each['per_second']:,.0f}" for each in rows))
+                       row["cpu_us_per_op"], "   " + " ".join(f"{each['per_second']:,.0f}" for each in rows))
     return results
 
 
