@@ -126,8 +126,10 @@ static int explain_refusal(const struct token *token, const char *endpoint, enum
 static int explain_failure(const struct trade *trade, const struct token *token)
 {
 	const struct config *config = trade->config;
+	bool any_up = false;
 	for (unsigned k = 0; k < config->n_members; k++) {
 		const char *why = "";
+		any_up = any_up || trade->links[k].is_up;
 		if (trade->links[k].is_up || trade->links[k].is_refused)
 			continue;
 		/* ZeroMQ does not say why it cannot connect. */
@@ -136,7 +138,8 @@ static int explain_failure(const struct trade *trade, const struct token *token)
 		if (fd >= 0)
 			(void)close(fd);
 	}
-	for (unsigned k = 0; k < config->n_members; k++) {
+	/* If another member accepts the invitation, the one that rejects it only lags. */
+	for (unsigned k = 0; k < config->n_members && !any_up; k++) {
 		if (trade->links[k].is_refused) {
 			int code = explain_refusal(token, config->members[k].client, trade->links[k].refusal);
 			return trade->was_sent ? CTL_TIMEOUT : code;

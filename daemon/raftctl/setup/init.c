@@ -180,6 +180,10 @@ static int start_new(struct ctl *ctl, struct host_files *files, struct previous_
 	bool is_repeated = found != NULL && strcmp(previous->config.cluster_name, layout->name) == 0 &&
 			   strcmp(found->peer, wanted->peer) == 0 && places_has_member(found) && previous_has_credentials(previous);
 	int code = is_repeated ? CTL_OK : previous_check(previous, ctl->options.force);
+	if (!is_repeated && code == CTL_OK && found != NULL && directory_has_files(found->data))
+		return ctl_fail(CTL_FAILED,
+				"%s is not empty, and a new cluster needs an empty directory. Stop its member, and move it aside",
+				found->data);
 	if (!is_repeated && code == CTL_OK)
 		code = start_check_endpoints(wanted->peer, wanted->client);
 	if (!is_repeated && code == CTL_OK)

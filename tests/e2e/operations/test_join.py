@@ -138,6 +138,7 @@ def test_a_host_that_is_in_use(env):
         token = first.invite()["token"]
         new.expect("init", "--name", "other", "--start", new.address)
         new.fails(4, "member 1 of cluster other is running", "join", token)
+        new.fails(4, "/var/lib/raft/1 is not empty", "init", "--force", "--name", "third", "--start", new.address)
         new.kill()
         with open(new.path("/etc/raft/raft.conf"), "a", encoding="utf-8") as file:
             file.write("\n# Ours.\n[socket billing]\nprefix = billing/\n")
