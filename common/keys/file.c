@@ -44,7 +44,7 @@ static bool read_role(struct key_file_reading *reading, struct key_span word, en
 		*ret = (enum key_role)k;
 		return true;
 	}
-	mistake(reading, "a line begins with cluster, member, client or operator", word);
+	mistake(reading, "a line must begin with cluster, member, client or operator", word);
 	return false;
 }
 
@@ -61,7 +61,7 @@ static bool read_id(struct key_file_reading *reading, struct key_span word, uint
 {
 	if (parse_number(word, 1, INT64_MAX, ret))
 		return true;
-	mistake(reading, "the member's id is missing; wanted is: member 1 KEY", word);
+	mistake(reading, "the member's id is missing; expected: member 1 KEY", word);
 	return false;
 }
 
@@ -71,9 +71,9 @@ static bool read_key(struct key_file_reading *reading, struct key_span word, str
 	const char *why = key_decode(word.at, word.len, ret);
 
 	if (word.len == 0)
-		why = "the key is missing; wanted is: ROLE KEY COMMENT";
+		why = "the key is missing; expected: ROLE KEY COMMENT";
 	else if (why == NULL && key_equal(ret, &zero))
-		why = "this stands for a key and is none; raftctl key new makes one";
+		why = "this is a placeholder, not a key; raftctl key new generates one";
 	if (why == NULL)
 		return true;
 	mistake(reading, why, word);
@@ -106,7 +106,7 @@ static void keep_line(struct key_file_reading *reading, const struct key_line *l
 	int r = keyring_add(reading->ring, line);
 
 	if (r == -EEXIST)
-		config_mistake(&reading->mistakes, line->line, NULL, NULL, "line %u has the same key; a key stands in one line",
+		config_mistake(&reading->mistakes, line->line, NULL, NULL, "line %u has the same key; each key may appear only once",
 			       keyring_find(reading->ring, &line->key)->line);
 	else if (r == -E2BIG)
 		config_mistake(&reading->mistakes, line->line, NULL, NULL, "there are %u cluster keys already: the old one and the new one",
@@ -196,7 +196,7 @@ static void read_text(struct key_file_reading *reading, struct key_span text)
 		read_line(reading, line);
 	}
 	if (reading->mistakes.count == 0 && keyring_count(reading->ring, KEY_CLUSTER, 0) == 0)
-		config_mistake(&reading->mistakes, 0, NULL, NULL, "the cluster's public key is missing; wanted is a line: cluster KEY");
+		config_mistake(&reading->mistakes, 0, NULL, NULL, "the cluster's public key is missing; expected a line: cluster KEY");
 }
 
 int keyring_read(const char *path, struct keyring **ret, void (*report)(void *arg, const char *line), void *arg)

@@ -16,7 +16,7 @@ struct key_guard {
 	uint64_t *used_s;
 	bool any_refused;
 	struct key_refused refused;
-	struct reports reports; /* the refused keys that were logged recently, in base64 */
+	struct reports reports; /* the rejected keys that were logged recently, in base64 */
 };
 
 struct key_guard *key_guard_new(struct keyring *ring, unsigned roles)
@@ -72,7 +72,7 @@ bool key_guard_set(struct key_guard *guard, struct keyring *ring)
 	free(guard->used_s);
 	guard->used_s = used_s;
 	guard->ring = ring;
-	/* Forget which keys were logged as refused, so that they are logged again if the new list also refuses them. */
+	/* Forget which keys were logged as rejected, so that they are logged again if the new list also rejects them. */
 	guard->reports.n = 0;
 	(void)pthread_mutex_unlock(&guard->mutex);
 	(void)keyring_free(old);

@@ -2,7 +2,7 @@
  * Decides which keys may use an endpoint. ZeroMQ's thread checks each new connection, and the thread that owns the guard checks each
  * frame.
  *
- * The owner's thread also replaces the keyring after a change, and collects refused connections in order to log them.
+ * The owner's thread also replaces the keyring after a change, and collects rejected connections in order to log them.
  */
 #ifndef RAFT_KV_COMMON_KEYS_GUARD_H
 #define RAFT_KV_COMMON_KEYS_GUARD_H
@@ -16,7 +16,7 @@ struct key_guard;
 struct key_refused {
 	struct key key;
 	char address[KEY_ADDRESS_SIZE];
-	bool has_line; /* the refused key is in the keyring, but with a role that this endpoint does not serve */
+	bool has_line; /* the rejected key is in the keyring, but with a role that this endpoint does not serve */
 };
 
 /* Creates a guard. `roles` is a bit mask of the accepted roles, with the bit (1 << role) for each key_role. Takes ownership of `ring`,
@@ -31,7 +31,7 @@ const struct keyring *key_guard_ring(const struct key_guard *guard);
 /* Returns the keyring's entry for `key`, or NULL if the key may not use the guarded endpoint. The pointer is valid until the next
  * key_guard_set. */
 const struct key_line *key_guard_find(const struct key_guard *guard, const struct key *key);
-/* Fetches the next refused connection to log. Returns false if there is none. The rate of these reports is limited (reports.h). */
+/* Fetches the next rejected connection to log. Returns false if there is none. The rate of these reports is limited (reports.h). */
 bool key_guard_take_refused(struct key_guard *guard, uint64_t now_us, struct key_refused *ret);
 
 /* Records that a key was used at time_s. `line` must come from key_guard_find. */

@@ -12,7 +12,7 @@
 
 /* `slots` is a hash table with open addressing, at most half full. A slot holds an index into `lines` plus 1, or 0 if empty. */
 struct keyring {
-	struct key_line *lines; /* has room for n_slots / 2 lines */
+	struct key_line *lines; /* has capacity for n_slots / 2 lines */
 	size_t n_lines;
 	uint32_t *slots;
 	size_t n_slots; /* the length of `slots`; a power of two */

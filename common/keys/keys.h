@@ -1,5 +1,5 @@
 /*
- * Access keys of members, bridges and operators: their text form, the file authorized_keys, and private key files.
+ * Credentials of members, bridges and operators: their text form, the file authorized_keys, and private key files.
  *
  * A key is 32 bytes of Curve25519, written in base64. A keyring lists public keys with their roles. It is stored in authorized_keys or
  * in the cluster's log. README.md describes the formats.
@@ -84,7 +84,7 @@ struct keyring; /* a list of keys, from a file or from the log */
  * error is passed to `report` as "file:line: message". An unreadable file counts as one error. */
 int keyring_read(const char *path, struct keyring **ret, void (*report)(void *arg, const char *line), void *arg)
 	__attribute__((warn_unused_result));
-/* Parses a list of access keys from a text in memory. Error messages use `name` as the file name. Results are as for keyring_read. */
+/* Parses a list of credentials from a text in memory. Error messages use `name` as the file name. Results are as for keyring_read. */
 int keyring_parse(const char *name, const char *text, struct keyring **ret, void (*report)(void *arg, const char *line), void *arg)
 	__attribute__((warn_unused_result));
 struct keyring *keyring_free(struct keyring *ring); /* Accepts NULL. Always returns NULL. */

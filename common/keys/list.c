@@ -81,7 +81,7 @@ static bool decode_text(const uint8_t *bytes, size_t len, char ret[KEY_COMMENT_M
 	return true;
 }
 
-/* Decodes one access key with its attributes. Returns the number of bytes consumed, or 0 if the bytes are malformed. */
+/* Decodes one credential with its attributes. Returns the number of bytes consumed, or 0 if the bytes are malformed. */
 static size_t decode_line(const uint8_t *bytes, size_t len, struct key_line *ret)
 {
 	static const struct key zero;

@@ -54,8 +54,8 @@ static int find_key(const char *path, struct key_span text, struct key *ret, cha
 		number++;
 		if (word.len == 0 || word.at[0] == '#')
 			continue;
-		const char *why = found				 ? "the file has a key already"
-				  : key_next_word(&line).len > 0 ? "a key stands alone in its line"
+		const char *why = found				 ? "the file has more than one key"
+				  : key_next_word(&line).len > 0 ? "the key must be alone on its line"
 								 : key_decode(word.at, word.len, &key);
 		/* The error message does not quote the text, which may be part of a private key. */
 		if (why != NULL) {
@@ -71,7 +71,7 @@ static int find_key(const char *path, struct key_span text, struct key *ret, cha
 	return 0;
 }
 
-/* Refuses a key file that other users could read or change. */
+/* Rejects a key file that other users could read or change. */
 static int check_permissions(const char *path, int fd, char *ret_why)
 {
 	struct stat file;
@@ -83,8 +83,8 @@ static int check_permissions(const char *path, int fd, char *ret_why)
 			    (unsigned)file.st_uid, path);
 	if ((file.st_mode & (S_IRWXG | S_IRWXO)) != 0)
 		return fail(ret_why, -EPERM,
-			    "%.500s has mode %04o, so other users may have the key: chmod 600 %.500s, and better make a "
-			    "new key. If the files come from a secret volume and cannot be changed, set "
+			    "%.500s has mode %04o, so other users may have read the key. Run chmod 600 %.500s, and consider rotating the "
+			    "key. If the files come from a secret volume and cannot be changed, set "
 			    "CREDENTIALS_DIRECTORY to its folder",
 			    path, (unsigned)file.st_mode & 07777, path);
 	return 0;

@@ -1,5 +1,5 @@
 /*
- * Rate limit for logging refused connections. A host with a wrong key reconnects constantly, and must not flood the journal. Within
+ * Rate limit for logging rejected connections. A host with a wrong key reconnects constantly, and must not flood the journal. Within
  * REPORT_AGAIN_US, each subject (a key or an address) is logged once, and at most REPORTS_MAX subjects are logged.
  *
  * The caller passes in the time. The functions are not thread-safe.
@@ -23,10 +23,10 @@ struct reports {
 	} list[REPORTS_MAX]; /* oldest first */
 };
 
-/* Forgets the refused keys and addresses that were logged at least REPORT_AGAIN_US ago. */
+/* Forgets the rejected keys and addresses that were logged at least REPORT_AGAIN_US ago. */
 void reports_expire(struct reports *reports, uint64_t now_us);
 bool reports_has(const struct reports *reports, const char *subject);
-/* Records a refused key or address. Returns true if the caller should log it, or false if REPORTS_MAX subjects are already recorded. */
+/* Records a rejected key or address. Returns true if the caller should log it, or false if REPORTS_MAX subjects are already recorded. */
 bool reports_add(struct reports *reports, const char *subject, uint64_t now_us);
 
 #endif

@@ -99,7 +99,7 @@ const char *key_explain(int error)
 	case EFBIG:
 		return "it is too large";
 	case ENOTSUP:
-		return "it is no file";
+		return "it is not a regular file";
 	case EAGAIN:
 		return "another program is writing it; try again";
 	default:

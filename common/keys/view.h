@@ -1,5 +1,5 @@
 /*
- * Encodes and decodes the reply to KV_REQUEST_KEYS, in which a member describes its access keys. README.md has the layout.
+ * Encodes and decodes the reply to KV_REQUEST_KEYS, in which a member describes its credentials. README.md has the layout.
  */
 #ifndef RAFT_KV_COMMON_KEYS_VIEW_H
 #define RAFT_KV_COMMON_KEYS_VIEW_H
@@ -13,7 +13,7 @@ struct key_view {
 	uint64_t file_time_s; /* modification time of the authorized_keys file that the member has read */
 	bool can_use_log;     /* The cluster's feature level allows storing the key list in the log. */
 	bool is_current;      /* The member has followed a leader since it started. */
-	/* The list of access keys that the member enforces. A list of version 0 comes from authorized_keys. */
+	/* The list of credentials that the member enforces. A list of version 0 comes from authorized_keys. */
 	struct keyring *list;
 	uint64_t *used_s; /* for each key in `list`, the time of its last use at this member; 0: not used since the member started */
 };

@@ -1,5 +1,5 @@
 /*
- * raftctl key: shows and changes the access keys of a cluster. The list of public keys (key_list.h) decides who may connect. The folder
+ * raftctl key: shows and changes the credentials of a cluster. The list of public keys (key_list.h) decides who may connect. The folder
  * private/ holds this host's private keys. Each command prints the steps that the operator must take next.
  */
 #include "daemon/raftctl/setup/key_list.h"
@@ -22,14 +22,14 @@ int key_parse_role(const struct ctl *ctl, int *at, struct key_line *ret)
 	while (ret->role <= KEY_OPERATOR && strcmp(word, key_role_name(ret->role)) != 0)
 		ret->role++;
 	if (ret->role > KEY_OPERATOR)
-		return ctl_fail(CTL_USAGE, "'%s' is no role. Roles are: cluster, member N, %s, operator", word,
+		return ctl_fail(CTL_USAGE, "'%s' is not a role. The roles are: cluster, member N, %s, operator", word,
 				strcmp(ctl->arguments[0], "new") == 0 ? "bridge" : "client");
 	if (ret->role != KEY_MEMBER)
 		return CTL_OK;
 	const char *id = *at < ctl->n_arguments ? ctl->arguments[(*at)++] : "";
 	if (config_parse_u64(id, 1, INT64_MAX, &ret->member))
 		return CTL_OK;
-	return ctl_fail(CTL_USAGE, "after 'member' stands its id, a number from 1, not '%s'", id);
+	return ctl_fail(CTL_USAGE, "'member' must be followed by its id, a number from 1, not '%s'", id);
 }
 
 static int parse_name(const char *name, char ret[KEY_COMMENT_MAX + 1])
@@ -38,7 +38,7 @@ static int parse_name(const char *name, char ret[KEY_COMMENT_MAX + 1])
 		return ctl_fail(CTL_USAGE, "a name has at most %u bytes", KEY_COMMENT_MAX);
 	for (const char *c = name; *c != '\0'; c++)
 		if ((unsigned char)*c < 0x20 || *c == 0x7f)
-			return ctl_fail(CTL_USAGE, "a name has no control characters");
+			return ctl_fail(CTL_USAGE, "a name must not contain control characters");
 	memcpy(ret, name, strlen(name) + 1);
 	return CTL_OK;
 }
@@ -57,7 +57,7 @@ int key_parse_names(const struct ctl *ctl, int at, struct key_line *line)
 
 /* Printing the next steps ----------------------------------------------------------------------------- */
 
-/* Returns true if this host's operator.key is listed in authorized_keys and in the list of every member that answered. */
+/* Returns true if this host's operator.key is listed in authorized_keys and in the list of every member that replied. */
 static bool has_operator_key(const struct key_list *list)
 {
 	struct key key;
@@ -172,7 +172,7 @@ static int key_add(struct key_list *list)
 		return code;
 	const char *word = at < ctl->n_arguments ? ctl->arguments[at++] : "";
 	if (!key_parse(word, strlen(word), &line.key) || key_equal(&line.key, &(struct key){0}))
-		return ctl_fail(CTL_USAGE, "'%s' is no public key. 'raftctl key show' prints those of a host", word);
+		return ctl_fail(CTL_USAGE, "'%s' is not a public key. 'raftctl key show' prints those of a host", word);
 	if (line.role == KEY_CLUSTER && !list->is_member_host)
 		/* On a host without a member, a new cluster key goes only into the local authorized_keys, so that this host trusts the
 		 * key. */
@@ -322,7 +322,7 @@ static void print_still_valid(const struct keyring *rest, const char *host)
 	}
 }
 
-/* `lines` and `keys` are scratch arrays with room for the whole list. */
+/* `lines` and `keys` are scratch arrays with space for the whole list. */
 static int remove_chosen(struct key_list *list, const struct choice *choice, struct key_line *lines, struct key *keys)
 {
 	struct key_change change = {.removed = keys};
@@ -383,7 +383,7 @@ static int key_adopt(struct key_list *list)
 {
 	uint64_t id = 0;
 	if (list->ctl->n_arguments != 2 || !config_parse_u64(list->ctl->arguments[1], 1, INT64_MAX, &id))
-		return ctl_fail(CTL_USAGE, "adopt takes the id of the member whose list is to count");
+		return ctl_fail(CTL_USAGE, "adopt takes the id of the member whose list the cluster should use");
 	int code = key_list_adopt(list, id);
 	if (code == CTL_OK)
 		printf("the cluster now has the %zu keys of member %" PRIu64 "\n", keyring_size(list->ring), id);
@@ -395,11 +395,11 @@ static int key_save(struct key_list *list)
 	bool changed = false;
 	if (list->members.n == 0)
 		return ctl_fail(CTL_UNREACHABLE,
-				"no member tells this host its list. If the members are stopped, add --data DIR. If they "
-				"refuse this host, copy %s from a host where this command works",
+				"no member sends its list to this host. If the members are stopped, add --data DIR. If they "
+				"reject this host, copy %s from a host where this command works",
 				list->file_path);
 	if (!list->in_log)
-		return ctl_fail(CTL_NEGATIVE, "the cluster's log has no list of keys: each member goes by its own file");
+		return ctl_fail(CTL_NEGATIVE, "the cluster's log has no list of keys: each member uses its own file");
 	int code = key_list_save(list, &changed);
 	if (code == CTL_OK)
 		printf("%s %s up to date\n", list->file_path, changed ? "is" : "was");
@@ -429,7 +429,7 @@ int ctl_key(struct ctl *ctl)
 	while (k < n_verbs && strcmp(ctl->arguments[0], verbs[k].name) != 0)
 		k++;
 	if (k == n_verbs)
-		return ctl_fail(CTL_USAGE, "'key %s' is no command. Use new, show, add, remove, adopt or save", ctl->arguments[0]);
+		return ctl_fail(CTL_USAGE, "'key %s' is not a command. Use new, show, add, remove, adopt or save", ctl->arguments[0]);
 	if ((verbs[k].run == key_show || verbs[k].run == key_save) && ctl->n_arguments > 1)
 		return ctl_fail(CTL_USAGE, "unexpected argument %s", ctl->arguments[1]);
 	if (ctl->options.data != NULL)

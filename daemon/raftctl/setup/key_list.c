@@ -69,7 +69,7 @@ static bool views_differ(const struct key_views *members)
 	return false;
 }
 
-/* Returns true if the leader is about to put the list of access keys into the log. An edit of authorized_keys would then be lost. */
+/* Returns true if the leader is about to put the list of credentials into the log. An edit of authorized_keys would then be lost. */
 static bool is_about_to_enter_log(const struct key_list *list)
 {
 	bool any = false;
@@ -160,7 +160,7 @@ int key_list_open(struct ctl *ctl, struct key_list *ret)
 		return ctl_fail(CTL_USAGE, "the path of the configuration is too long");
 	if (access(ret->file_path, F_OK) != 0)
 		return ctl_fail(CTL_NEGATIVE,
-				"there is no %s: this cluster has no access keys. 'man raft-kv', \"Add credentials to a "
+				"there is no %s: this cluster has no credentials. 'man raft-kv', \"Add credentials to a "
 				"running cluster\", has the steps",
 				ret->file_path);
 	int code = keyfiles_read_ring(ret->file_path, &ret->file);
@@ -211,12 +211,13 @@ int key_list_check(const struct key_list *list)
 		return CTL_OK;
 	if (list->members.refused)
 		return ctl_fail(CTL_UNREACHABLE,
-				"the members refuse the keys of this host, so %s may be outdated. Run the command on the "
+				"the members reject the keys of this host, so %s may be outdated. Run the command on the "
 				"host of a member, or add --force",
 				list->file_path);
 	if (list->ctl->membership.count == 0 && (version_of(list->file) > 0 || has_list_in_data(list->ctl)))
-		return ctl_fail(CTL_UNREACHABLE, "no member answers. The list of keys is in the cluster's log, so the cluster must run for "
-						 "a change. Nothing was changed");
+		return ctl_fail(CTL_UNREACHABLE,
+				"no member responds. The list of keys is in the cluster's log, so the cluster must run for "
+				"a change. Nothing was changed");
 	for (unsigned k = 0; k < list->members.n; k++) {
 		const struct key_view *view = &list->members.views[k];
 		if (view->file_time_s > keyring_file_time_s(list->file) && keyring_digest(view->list) != keyring_digest(list->file))
@@ -419,9 +420,9 @@ static int change_log(struct key_list *list, const struct key_change *change, co
 	}
 	await_members(list, version);
 	if (!list->in_log)
-		return ctl_fail(CTL_TIMEOUT, "the list is changed, and then no member answered. Run 'raftctl key show'");
+		return ctl_fail(CTL_TIMEOUT, "the list was changed, but then no member responded. Run 'raftctl key show'");
 	if (access(list->file_path, W_OK) == 0 && key_list_save(list, NULL) != CTL_OK)
-		return ctl_fail(CTL_OK, "the change counts all the same. Later, run 'raftctl key save'");
+		return ctl_fail(CTL_OK, "the change is committed anyway. Later, run 'raftctl key save'");
 	return CTL_OK;
 }
 
@@ -439,11 +440,11 @@ int key_list_adopt(struct key_list *list, uint64_t id)
 		return ctl_fail(CTL_FAILED, "the list is in the cluster's log already. 'raftctl key add' and 'raftctl "
 					    "key remove' change it");
 	if (k == list->members.n)
-		return ctl_fail(CTL_UNREACHABLE, "member %" PRIu64 " does not answer, or runs an older version", id);
+		return ctl_fail(CTL_UNREACHABLE, "member %" PRIu64 " does not respond, or runs an older version", id);
 	uint64_t digest = keyring_digest(list->members.views[k].list);
 	list->ring = list->members.views[k].list;
 	int code = change_log(list, &(struct key_change){0}, list->ring);
 	if (code == CTL_OK && keyring_digest(list->ring) != digest)
-		return ctl_fail(CTL_FAILED, "another list has come into the log meanwhile. Run 'raftctl key show'");
+		return ctl_fail(CTL_FAILED, "another list was committed in the meantime. Run 'raftctl key show'");
 	return code;
 }

@@ -1,5 +1,5 @@
 /*
- * Finds and changes the list of access keys that a cluster uses. The list is in the cluster's log, or else in authorized_keys of each
+ * Finds and changes the list of credentials that a cluster uses. The list is in the cluster's log, or else in authorized_keys of each
  * member. This module hides that difference from the commands. All functions print their errors.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SETUP_KEY_LIST_H
@@ -9,15 +9,15 @@
 #include "daemon/raftctl/raftctl.h"
 #include "common/keys/view.h"
 
-/* Each member that answered has one entry here, with its list of keys. */
+/* Each member that replied has one entry here, with its list of keys. */
 struct key_views {
 	unsigned n;
 	uint64_t ids[RAFT_MEMBERS_MAX];
 	struct key_view views[RAFT_MEMBERS_MAX];
-	/* If set, raftctl stops waiting for answers as soon as one member sends a list of keys from its Raft log. Only a member that has
+	/* If set, raftctl stops waiting for replies as soon as one member sends a list of keys from its Raft log. Only a member that has
 	 * followed a leader since its start counts. */
 	bool stop_at_first_log_list;
-	bool refused; /* No member is connected, and at least one member refuses this host's keys. */
+	bool refused; /* No member is connected, and at least one member rejects this host's keys. */
 };
 
 struct key_list {
@@ -27,7 +27,7 @@ struct key_list {
 	/* authorized_keys contains member keys, so this host has a member. On other hosts, the file has only cluster keys. */
 	bool is_member_host;
 	struct key_views members;
-	bool in_log; /* A member has answered with a list of keys from the Raft log. */
+	bool in_log; /* A member has replied with a list of keys from the Raft log. */
 	/* the list of keys in effect: the newest list from the Raft log, or else the list from authorized_keys */
 	const struct keyring *ring;
 	bool has_key_option; /* The command line has --key. */
@@ -64,7 +64,7 @@ void key_list_use_file(struct key_list *list);
 
 /* Copies the list of keys from the Raft log to authorized_keys, unless authorized_keys has a newer version. ret_changed may be NULL. */
 int key_list_save(struct key_list *list, bool *ret_changed) __attribute__((warn_unused_result));
-/* Fetches the cluster's list of keys and saves the list to authorized_keys. Does nothing if the cluster has no access keys. */
+/* Fetches the cluster's list of keys and saves the list to authorized_keys. Does nothing if the cluster has no credentials. */
 int key_list_refresh(struct ctl *ctl) __attribute__((warn_unused_result));
 
 enum key_lists {

@@ -97,7 +97,7 @@ static int write_key(const struct key_list *list, struct fresh *fresh)
 	struct key_pair pair;
 	const struct ctl *ctl = list->ctl;
 	/* A new key waits in a ".new" file until the members know it, even if it is this host's first operator key. Otherwise raftctl
-	 * would use that key at once. The members would refuse its connections, so raftctl could not tell them to reload
+	 * would use that key at once. The members would reject its connections, so raftctl could not tell them to reload
 	 * authorized_keys. */
 	fresh->is_pending = fresh->has_old_key || (fresh->line.role == KEY_OPERATOR && list->is_member_host && !list->in_log);
 	fresh->path = path_format("%s%s", fresh->final_path.text, fresh->is_pending ? ".new" : "");
@@ -232,7 +232,7 @@ static void print_pending(const struct key_list *list, struct fresh *fresh)
 	    !found)
 		return;
 	fresh->is_listed = keyring_find(list->ring, &fresh->line.key) != NULL;
-	printf("%s: a key that waits. To use it:\n", fresh->path.text);
+	printf("%s: a new key is pending. To use it:\n", fresh->path.text);
 	print_steps(list, fresh);
 }
 
@@ -265,7 +265,8 @@ int key_new(struct key_list *list)
 	if (code == CTL_FAILED && list->in_log && fresh.is_pending && !list->ctl->wrote && unlink(fresh.path.text) == 0)
 		return code;
 	if (code != CTL_OK)
-		return ctl_fail((enum ctl_exit)code, "%s has the new key. When the cause is gone, this command prints the next steps",
+		return ctl_fail((enum ctl_exit)code,
+				"%s has the new key. After you have corrected the cause, this command prints the next steps",
 				fresh.path.text);
 	printf("%s: a new key%s\n", fresh.path.text, fresh.has_old_key ? ". The old one stays in use until you replace it as below" : "");
 	print_steps(list, &fresh);

@@ -29,7 +29,7 @@ static int is_key_file(const struct dirent *entry)
 struct use {
 	bool any_member_answered;
 	uint64_t last_used_s;	   /* 0: no running member has seen the key */
-	uint64_t observed_since_s; /* All members that answered have been running since this time. */
+	uint64_t observed_since_s; /* All members that replied have been running since this time. */
 };
 
 static struct use find_use(const struct key_list *list, const struct key_line *line)
@@ -146,7 +146,7 @@ static void show_differences(const struct key_list *list, struct json *json)
 		can_adopt = view->can_use_log;
 	}
 	if (json == NULL && can_adopt)
-		puts("\nTo make the list of member N count for all members: raftctl key adopt N");
+		puts("\nTo make all members use the list of member N: raftctl key adopt N");
 }
 
 /* Returns the remark to print after a private key of this host. A cluster key or member key on a host without a member is marked as
@@ -209,7 +209,7 @@ static int show_all_private(const struct key_list *list, struct json *json)
 int key_show(struct key_list *list)
 {
 	if (list->members.n == 0 && list->is_member_host)
-		ctl_note("no member has told its list. This is what %s has; the members may accept other keys", list->file_path);
+		ctl_note("no member has sent its list. This is what %s has; the members may accept other keys", list->file_path);
 	if (!list->ctl->options.json) {
 		for (size_t k = 0; k < keyring_size(list->ring); k++)
 			print_line(list, keyring_at(list->ring, k));

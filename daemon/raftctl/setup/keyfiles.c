@@ -63,7 +63,7 @@ int keyfiles_write_private(const char *folder, const char *name, const char *abo
 	char private_text[KEY_TEXT_SIZE], public_text[KEY_TEXT_SIZE];
 	const struct path path = path_format("%sprivate/%s", folder, name);
 	if (pair != NULL)
-		(void)snprintf(text, sizeof text, "# Private key of %.300s. Show it to nobody.\n# The public key is %s\n%s\n", about,
+		(void)snprintf(text, sizeof text, "# Private key of %.300s. Keep it secret.\n# The public key is %s\n%s\n", about,
 			       key_format(&pair->public_key, public_text), key_format(&pair->private_key, private_text));
 	int code = file_make_directory(path_format("%sprivate", folder).text, 0700);
 	if (code == CTL_OK)
@@ -177,7 +177,7 @@ static int check_authorized(void *arg, const char *path)
 	(void)arg;
 	struct keyring *ring = NULL;
 	if (keyring_read(path, &ring, ctl_print_mistake, NULL) != 0)
-		return ctl_fail(CTL_USAGE, "members would refuse this file: nothing was changed");
+		return ctl_fail(CTL_USAGE, "members would reject this file, so nothing was changed");
 	(void)keyring_free(ring);
 	return CTL_OK;
 }

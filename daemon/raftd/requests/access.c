@@ -12,6 +12,7 @@
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <syslog.h>
 
 /* Endpoints ------------------------------------------------------------------------------------------------ */
 
@@ -31,7 +32,7 @@ static bool has_members_elsewhere(const struct access *access, const char *own_h
 
 /* Records the endpoint if it resolves to a loopback address although other hosts must reach it. This is common, because Debian and
  * Ubuntu map the host's own name to 127.0.1.1 in /etc/hosts. */
-static void note_loopback(struct access *access, const char *endpoint, const struct endpoint_addresses *addresses)
+static void record_loopback(struct access *access, const char *endpoint, const struct endpoint_addresses *addresses)
 {
 	char host[ENDPOINT_TEXT_SIZE];
 	endpoint_get_host(endpoint, host);
@@ -57,7 +58,7 @@ static int wait_for_name(const char *endpoint)
 	return news == LOOKUP_ADDRESS ? 0 : -EAGAIN;
 }
 
-static void note_open(struct access *access, const char *endpoint, const struct endpoint_addresses *addresses)
+static void record_open(struct access *access, const char *endpoint, const struct endpoint_addresses *addresses)
 {
 	size_t used = strlen(access->open_endpoints);
 	if (strncmp(endpoint, "tcp://", 6) != 0 || endpoint_is_loopback(addresses) || config_is_keyed(access->member->config, endpoint))
@@ -77,8 +78,8 @@ static int check_endpoint(struct access *access, const char *endpoint, char *mes
 	if (r < 0)
 		(void)snprintf(message, REPLICATOR_MESSAGE_MAX, "cannot listen on %s: %s", endpoint, endpoint_explain(r));
 	if (r == 0) {
-		note_loopback(access, endpoint, &addresses);
-		note_open(access, endpoint, &addresses);
+		record_loopback(access, endpoint, &addresses);
+		record_open(access, endpoint, &addresses);
 	}
 	return r;
 }
@@ -99,19 +100,19 @@ void access_warn(const struct access *access)
 {
 	bool is_loopback = access->loopback_host[0] != '\0';
 	if (is_loopback && strcmp(access->loopback_host, access->loopback_address) == 0)
-		service_log(4, "loopback-only",
+		service_log(LOG_WARNING, "loopback-only",
 			    "other hosts cannot reach this member: its address in %s, %s, is a loopback address. Write "
 			    "the host's own address there, on all hosts, and restart the member",
 			    access->member->config_path, access->loopback_address);
 	else if (is_loopback)
-		service_log(4, "loopback-only",
+		service_log(LOG_WARNING, "loopback-only",
 			    "other hosts cannot reach this member: the name %s leads to %s here. Write the host's own "
 			    "address beside the name in /etc/hosts, and restart the member",
 			    access->loopback_host, access->loopback_address);
 	if (access->n_open_endpoints > 0)
-		service_log(4, "open-to-network",
-			    "every user of every host that reaches %s can read and write everything: no keys are used "
-			    "there. raft-kv(7), \"Credentials\", has the steps that close it",
+		service_log(LOG_WARNING, "open-to-network",
+			    "every user of every host that reaches %s can read and write everything: no credentials are required there. "
+			    "raft-kv(7), \"Credentials\", has the steps that close it",
 			    access->open_endpoints);
 }
 
@@ -165,13 +166,13 @@ const char *access_explain_reload(const struct access *access)
 	if (access->keys == NULL)
 		return "nothing has changed";
 	return is_in_log(replica_get_keys(access->member->replicator))
-		       ? "nothing has changed. The list of access keys is in the cluster's log: 'raftctl key' changes "
+		       ? "nothing has changed. The list of credentials is in the cluster's log: 'raftctl key' changes "
 			 "it"
 		       : "authorized_keys was read again; nothing else has changed";
 }
 
 /* Reloads authorized_keys. The new keys take effect on the clients' port before the reply is sent, because access_tend runs later in the
- * same turn of the event loop. */
+ * same event loop iteration. */
 bool access_reload(const struct access *access, char message[REPLICATOR_MESSAGE_MAX])
 {
 	if (access->keys == NULL)
@@ -182,8 +183,8 @@ bool access_reload(const struct access *access, char message[REPLICATOR_MESSAGE_
 		return false;
 	bool was_edited = keys->file_digest != before || keyring_stamp(keys->file).version == keyring_stamp(keys->list).version;
 	if (is_in_log(keys) && was_edited && keys->file_digest != keyring_digest(keys->list))
-		service_log(4, "keys-changed",
-			    "ignored a change of authorized_keys: the list of access keys is in the cluster's log. Use "
+		service_log(LOG_WARNING, "keys-changed",
+			    "ignored a change of authorized_keys: the list of credentials is in the cluster's log. Use "
 			    "'raftctl key add' and 'raftctl key remove'");
 	return true;
 }
@@ -229,17 +230,17 @@ void access_answer_keys(const struct access *access, struct client *client, cons
 	if (item->size != 0)
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
 	else if (access->keys == NULL)
-		client_refuse(client, item->id, "this member has no access keys");
+		client_refuse(client, item->id, "this member has no credentials");
 	else if (list == NULL)
 		client_answer_plain(client, item->id, KV_ANSWER_BUSY, 0);
 	else if (key_view_size(list) > KV_PAGE_SIZE_MAX)
-		client_refuse(client, item->id, "the list of access keys is too long for an answer");
+		client_refuse(client, item->id, "the list of credentials is too long for a reply");
 	else
 		answer_view(access, list, client, item->id);
 	(void)keyring_free(list);
 }
 
-/* Returns true if the access key belongs to a member that is not in the cluster. A client with such a key may not change the list of
+/* Returns true if the credential belongs to a member that is not in the cluster. A client with such a key may not change the list of
  * keys. */
 static bool is_outside(const struct access *access, const struct key_line *line)
 {
@@ -275,8 +276,8 @@ static int change_keys(const struct access *access, const struct keyring *next, 
 	struct replicator *replicator = access->member->replicator;
 	int r = with_invitations ? replica_change_keys(replicator, next, why) : change_all_but_invitations(replicator, next, why);
 	if (r == 0)
-		service_log(5, "keys-changed", "a request from %s changes the list of access keys; its key: %s %s", access->caller_address,
-			    line != NULL ? key_role_name(line->role) : "none", line != NULL ? line->comment : "");
+		service_log(LOG_NOTICE, "keys-changed", "a request from %s changes the list of credentials; its key: %s %s",
+			    access->caller_address, line != NULL ? key_role_name(line->role) : "none", line != NULL ? line->comment : "");
 	return r;
 }
 
@@ -321,12 +322,13 @@ static uint32_t callers_of(const struct access *access, const struct key_line *l
 bool access_identify(struct access *access, const struct transport_event *event)
 {
 	if (event->type == TRANSPORT_KEY_REMOVED)
-		service_log(5, "refused-key", "closed the connection of a client at %s: its key %s was removed", event->address,
+		service_log(LOG_NOTICE, "refused-key", "closed the connection of a client at %s: its key %s was removed", event->address,
 			    event->text);
 	if (event->type == TRANSPORT_STRANGER_CLOSED)
-		service_log(4, "refused-handshake", "closed a connection from %s in its handshake: %s", event->address, event->text);
+		service_log(LOG_WARNING, "refused-handshake", "closed a connection from %s in its handshake: %s", event->address,
+			    event->text);
 	if (event->type == TRANSPORT_OVERFULL)
-		service_log(4, "client-closed", "closed a connection from %s: %s", event->address, event->text);
+		service_log(LOG_WARNING, "client-closed", "closed a connection from %s: %s", event->address, event->text);
 	access->caller_line = event->key_line;
 	access->caller_address = event->address;
 	access->caller = event->key_line != NULL ? callers_of(access, event->key_line) : KV_CALLER_ANYBODY;
@@ -336,10 +338,10 @@ bool access_identify(struct access *access, const struct transport_event *event)
 }
 
 /* Allows only a few requests, mainly status queries, until this member has caught up with a leader. Until then this member may accept an
- * access key that the cluster has removed. A client with the member's own key is not restricted, because a host with that key has the
+ * credential that the cluster has removed. A client with the member's own key is not restricted, because a host with that key has the
  * store's data anyway.
  *
- * Returns false after replying to a refused request. */
+ * Returns false after replying to a rejected request. */
 static bool may_ask_early(const struct access *access, struct client *client, const struct kv_frame_item *item)
 {
 	char text[240];
@@ -352,7 +354,7 @@ static bool may_ask_early(const struct access *access, struct client *client, co
 	case KV_REQUEST_STORY:
 	case KV_REQUEST_KEYS:
 	case KV_REQUEST_RELOAD:
-	/* A bootstrap is safe to allow before this member has caught up, because a member that has data refuses it. */
+	/* A bootstrap is safe to allow before this member has caught up, because a member that has data rejects it. */
 	case KV_REQUEST_BOOTSTRAP:
 		return true;
 	case KV_REQUEST_DUMP:
@@ -401,7 +403,7 @@ bool access_allows(const struct access *access, struct client *client, const str
 		       : (callers & KV_CALLER_OPERATOR) != 0 ? "the key of an operator"
 							     : "'raftctl join'");
 	client_refuse(client, item->id, text);
-	service_log(4, "refused-request", "refused a request from %s: the key %s (%s) may not %s", access->caller_address,
+	service_log(LOG_WARNING, "refused-request", "rejected a request from %s: the key %s (%s) may not %s", access->caller_address,
 		    key_format(&line->key, key), line->comment[0] != '\0' ? line->comment : "without a name", kv_access_verb(item->type));
 	return false;
 }
@@ -414,7 +416,7 @@ void access_tend(struct access *access)
 	follow_keys(access);
 	if (access->keys == NULL || !key_guard_take_refused(access->keys->guard, clock_us(CLOCK_MONOTONIC), &refused))
 		return;
-	service_log(4, "refused-key", "refused a connection from %s to the clients' port: key %s %s", refused.address,
+	service_log(LOG_WARNING, "refused-key", "rejected a connection from %s to the client port: key %s %s", refused.address,
 		    key_format(&refused.key, text),
-		    refused.has_line ? "is the cluster's, which only members serve with" : "is not in the list of access keys");
+		    refused.has_line ? "is the cluster key, which cannot be used to connect" : "is not in the list of credentials");
 }

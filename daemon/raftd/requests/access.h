@@ -1,5 +1,5 @@
 /*
- * Controls access to this member: checks its endpoints, keeps its access keys up to date, and checks each request against the sender's
+ * Controls access to this member: checks its endpoints, keeps its credentials up to date, and checks each request against the sender's
  * key. kv/protocol/access.h has the table of rights. Without keys every request is allowed, and the checks cost nothing.
  *
  * What this must not know: what the requests do.
@@ -14,8 +14,8 @@
 struct access {
 	const struct member *member;
 	struct clients *clients;
-	struct member_keys *keys; /* this member's access keys; NULL if none of its ports uses keys */
-	/* False while this member's list of access keys may be outdated: the cluster may have removed keys while the member was offline. */
+	struct member_keys *keys; /* this member's credentials; NULL if none of its ports uses keys */
+	/* False while this member's list of credentials may be outdated: the cluster may have removed keys while the member was offline. */
 	bool keys_are_current;
 	uint32_t caller; /* the roles of the current frame's sender, as bits of enum kv_caller */
 	/* the authorized_keys line of the current frame's sender; NULL if the frame came through an endpoint without keys */
@@ -40,7 +40,7 @@ void access_warn(const struct access *access);
 bool access_identify(struct access *access, const struct transport_event *event);
 /* Returns false, after replying to the client, if the frame's sender may not make this request. */
 bool access_allows(const struct access *access, struct client *client, const struct kv_frame_item *item);
-/* Applies changes of the key list to the clients' port, and logs refused connections. */
+/* Applies changes of the key list to the clients' port, and logs rejected connections. */
 void access_tend(struct access *access);
 
 void access_answer_keys(const struct access *access, struct client *client, const struct kv_frame_item *item);

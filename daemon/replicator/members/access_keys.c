@@ -1,4 +1,4 @@
-/* Keeps the list of access keys in the cluster's log. ../README.md, "Access keys", has the rules and their reasons. */
+/* Keeps the list of credentials in the cluster's log. ../README.md, "Credentials", has the rules and their reasons. */
 #include "daemon/replicator/members/members.h"
 
 #include "common/keys/invitation.h"
@@ -7,8 +7,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <syslog.h>
 
-#define ANSWERS_US 1000000u /* answers about the keys in use stay valid this long after they are due */
+#define REPLIES_US 1000000u /* replies about the keys in use stay valid this long after they are due */
 #define OFFER_US 900000u    /* between two offers of the list; a member without a leader sends a hello every second */
 
 _Static_assert(KEYRING_BYTES_MAX == RAFT_CONFIG_KEYS_MAX && KEYRING_BYTES_MAX == WIRE_KEYS_LIST_MAX && KEY_SIZE == WIRE_KEY_SIZE,
@@ -66,11 +67,12 @@ static void report_list(struct replicator *replica, const struct keyring *list)
 	const struct keyring *before = replica->keys.list;
 	if (before == NULL || version_of(list) == 0 || version_of(list) == version_of(before))
 		return;
-	replica_log(replica, 5, "keys-changed", "version %ju of the list of access keys is in force: %zu keys%s", version_of(list),
-		    keyring_size(list), version_of(before) == 0 ? ". The list is in the cluster's log, and 'raftctl key' changes it" : "");
+	replica_log(replica, LOG_NOTICE, "keys-changed", "version %ju of the list of credentials is in effect: %zu keys%s",
+		    version_of(list), keyring_size(list),
+		    version_of(before) == 0 ? ". The list is in the cluster's log, and 'raftctl key' changes it" : "");
 }
 
-static int put_in_force(struct replicator *replica, const struct keyring *committed, const struct keyring *newest, uint64_t identity)
+static int put_into_effect(struct replicator *replica, const struct keyring *committed, const struct keyring *newest, uint64_t identity)
 {
 	struct replica_keys *keys = &replica->keys;
 	const struct keyring *best = newer(newer(committed, keys->heard, identity), keys->file, identity);
@@ -131,7 +133,7 @@ static int follow_log(struct replicator *replica)
 	if (r == 0)
 		r = read_list(keys, newest, &newest_list);
 	if (r == 0)
-		r = put_in_force(replica, committed_list, newest_list, committed != NULL ? committed->identity : 0);
+		r = put_into_effect(replica, committed_list, newest_list, committed != NULL ? committed->identity : 0);
 	(void)keyring_free(committed_list);
 	(void)keyring_free(newest_list);
 	keys->outdated = r != 0;
@@ -207,8 +209,8 @@ void replica_offer_keys(struct replicator *replica, struct replica_peer *peer)
 	replica_send_wire(replica, &wire);
 }
 
-/* A question's number is never 0, and differs after each restart. Count 0 asks the leader for its list. */
-static uint64_t question_number(const struct replicator *replica, uint64_t count)
+/* A query's number is never 0, and differs after each restart. Count 0 asks the leader for its list. */
+static uint64_t query_number(const struct replicator *replica, uint64_t count)
 {
 	return (replica->options.raft.seed + 2 * count) | 1;
 }
@@ -224,14 +226,14 @@ static void confirm_list(struct replicator *replica)
 		return;
 	if (replica->now_us >= keys->confirm_us) {
 		struct wire_message wire = keys_message(replica, replica->status.leader);
-		wire.keys.asks = question_number(replica, 0);
+		wire.keys.asks = query_number(replica, 0);
 		replica_send_wire(replica, &wire);
 		keys->confirm_us = replica->now_us + replica->options.raft.election_timeout_min_us;
 	}
 	keys->due_us = keys->confirm_us;
 }
 
-static void hear_list(struct replicator *replica, const uint8_t *bytes, size_t size)
+static void receive_list(struct replicator *replica, const uint8_t *bytes, size_t size)
 {
 	struct replica_keys *keys = &replica->keys;
 	struct key_stamp stamp = keyring_decode_stamp(bytes, size), known = keyring_stamp(keys->list);
@@ -240,7 +242,7 @@ static void hear_list(struct replicator *replica, const uint8_t *bytes, size_t s
 	bool is_foreign = config != NULL && config->identity != 0 && config->identity != stamp.identity;
 	if (is_foreign || (stamp.identity == known.identity && stamp.version <= known.version) || keyring_decode(bytes, size, &heard) != 0)
 		return;
-	/* A list that is at least as new may have arrived in this turn. */
+	/* A list that is at least as new may have arrived in this event loop iteration. */
 	bool is_old = newer(keys->heard, heard, 0) != heard && stamp.identity == keyring_stamp(keys->heard).identity;
 	if (is_old || !counts(keys, heard)) {
 		(void)keyring_free(heard);
@@ -251,7 +253,7 @@ static void hear_list(struct replicator *replica, const uint8_t *bytes, size_t s
 	keys->outdated = true;
 }
 
-/* Even a member without keys answers (with digest 0), because it may lead while keys are introduced on the others. */
+/* Even a member without keys replies (with digest 0), because it may lead while keys are introduced on the others. */
 void replica_on_keys(struct replicator *replica, const struct replica_frame *frame)
 {
 	const struct wire_message *wire = &frame->wire;
@@ -268,8 +270,8 @@ void replica_on_keys(struct replicator *replica, const struct replica_frame *fra
 	if (keys->file == NULL || (peer == NULL && wire->from != replica->status.leader))
 		return;
 	if (wire->keys.size > 0)
-		hear_list(replica, wire->keys.list, wire->keys.size);
-	keys->leader_answered |= wire->keys.answers == question_number(replica, 0) && wire->from == replica->status.leader;
+		receive_list(replica, wire->keys.list, wire->keys.size);
+	keys->leader_answered |= wire->keys.answers == query_number(replica, 0) && wire->from == replica->status.leader;
 	if (peer == NULL || wire->keys.answers == 0 || wire->keys.answers != keys->question || wire->keys.file_digest == 0)
 		return;
 	peer->keys = (struct replica_peer_keys){.question = keys->question, .file_digest = wire->keys.file_digest};
@@ -280,18 +282,18 @@ void replica_on_keys(struct replicator *replica, const struct replica_frame *fra
 
 /* Asking the members which keys they use --------------------------------------------------------------- */
 
-static uint64_t answers_due_us(const struct replicator *replica)
+static uint64_t replies_due_us(const struct replicator *replica)
 {
 	return replica->keys.asked_us + replica->options.raft.election_timeout_max_us;
 }
 
-/* Asks all members which keys they use. Old answers are useless, because a restart can change a member's keys. */
+/* Asks all members which keys they use. Old replies are useless, because a restart can change a member's keys. */
 static void ask(struct replicator *replica, const struct raft_config *config)
 {
 	struct replica_keys *keys = &replica->keys;
-	if (keys->question != 0 && replica->now_us < answers_due_us(replica) + ANSWERS_US)
+	if (keys->question != 0 && replica->now_us < replies_due_us(replica) + REPLIES_US)
 		return;
-	keys->question = question_number(replica, ++keys->n_questions);
+	keys->question = query_number(replica, ++keys->n_queries);
 	keys->asked_us = replica->now_us;
 	for (unsigned k = 0; k < config->n_members; k++) {
 		struct wire_message wire = keys_message(replica, config->members[k].id);
@@ -301,8 +303,8 @@ static void ask(struct replicator *replica, const struct raft_config *config)
 	}
 }
 
-/* Returns false if the member has not answered the current question about its keys. */
-static bool find_answer(const struct replicator *replica, uint64_t id, struct replica_peer_keys *ret)
+/* Returns false if the member has not replied to the current query about its keys. */
+static bool find_reply(const struct replicator *replica, uint64_t id, struct replica_peer_keys *ret)
 {
 	const struct replica_keys *keys = &replica->keys;
 	const struct replica_peer *peer = replica_find_peer(replica, id);
@@ -348,7 +350,7 @@ static bool rotates_key_of_peer(const struct keyring *list, const struct keyring
 	return false;
 }
 
-/* Refuses a change that would lock out member `id`, because committing its reversal may need that member. */
+/* Rejects a change that would lock out member `id`, because committing its reversal may need that member. */
 static int check_member(struct replicator *replica, const struct raft_config *config, const struct keyring *next, uint64_t id,
 			char why[KEY_WHY_SIZE])
 {
@@ -359,15 +361,15 @@ static int check_member(struct replicator *replica, const struct raft_config *co
 	if (!concerns(list, next, id) && !must_learn)
 		return 0;
 	ask(replica, config);
-	bool answered = find_answer(replica, id, &answer);
+	bool answered = find_reply(replica, id, &answer);
 	if (keyring_count(list, KEY_MEMBER, id) > 0 && keyring_count(next, KEY_MEMBER, id) == 0)
 		problem = "would have no key left. First remove it from the cluster, or give it a new key";
-	else if (!answered && replica->now_us < answers_due_us(replica))
+	else if (!answered && replica->now_us < replies_due_us(replica))
 		return REPLICATOR_E_NOT_READY;
 	else if (!answered && must_learn)
-		problem = "does not answer, and would not know the new key. First start it, or remove it from the cluster";
+		problem = "does not respond, and would not know the new key. First start it, or remove it from the cluster";
 	else if (!answered)
-		problem = "does not answer, and may need this key. First start it, or remove it from the cluster";
+		problem = "does not respond, and may need this key. First start it, or remove it from the cluster";
 	else if (is_lost(list, next, &answer.used.member) || is_lost(list, next, &answer.used.cluster))
 		problem = "uses this key. First restart it with the new one";
 	if (problem == NULL)
@@ -376,7 +378,7 @@ static int check_member(struct replicator *replica, const struct raft_config *co
 	return REPLICATOR_E_MEMBERSHIP;
 }
 
-/* Appends a configuration entry that holds `next` as the next version of the list of access keys. */
+/* Appends a configuration entry that holds `next` as the next version of the list of credentials. */
 static int propose_list(struct replicator *replica, const struct keyring *next)
 {
 	struct raft_config config = *replica_config(replica);
@@ -436,7 +438,7 @@ int replica_change_keys(struct replicator *replica, const struct keyring *next, 
 
 /* The first list --------------------------------------------------------------------------------------- */
 
-/* Joining members are skipped, so in a new or restored cluster only the founder's file matters. */
+/* Joining members are skipped, so in a new or restored cluster only the bootstrap member's file matters. */
 static bool files_agree(struct replicator *replica, const struct raft_config *config)
 {
 	bool agree = true;
@@ -445,11 +447,11 @@ static bool files_agree(struct replicator *replica, const struct raft_config *co
 		struct replica_peer_keys answer;
 		if (member->role == RAFT_MEMBER_JOINING)
 			continue;
-		bool answered = find_answer(replica, member->id, &answer);
+		bool answered = find_reply(replica, member->id, &answer);
 		bool differs = answered && answer.file_digest != replica->keys.file_digest;
 		if (differs)
-			replica_log_lasting(replica, ABOUT_PEER(member->id), 4, "keys-differ",
-					    "member %ju has another authorized_keys than this one, so the list "
+			replica_log_lasting(replica, ABOUT_PEER(member->id), LOG_WARNING, "keys-differ",
+					    "member %ju has a different authorized_keys, so the list "
 					    "cannot move into the log. 'raftctl key show' prints what differs",
 					    member->id);
 		agree = agree && answered && !differs;
@@ -462,19 +464,19 @@ static void adopt_file(struct replicator *replica, const struct raft_config *con
 	struct replica_keys *keys = &replica->keys;
 	size_t size = keyring_encoded_size(keys->file);
 	if (size > KEYRING_BYTES_MAX) {
-		replica_log_lasting(replica, ABOUT_NOTHING, 4, "keys-differ",
+		replica_log_lasting(replica, ABOUT_NOTHING, LOG_WARNING, "keys-differ",
 				    "authorized_keys cannot move into the log: its keys take %zu bytes, and the limit is %zu", size,
 				    KEYRING_BYTES_MAX);
 		return;
 	}
 	ask(replica, config);
-	keys->due_us = answers_due_us(replica) + ANSWERS_US;
+	keys->due_us = replies_due_us(replica) + REPLIES_US;
 	if (!files_agree(replica, config))
 		return;
 	int r = propose_list(replica, keys->file);
 	if (r == 0)
-		keys->question = 0;	   /* these answers must not vouch for a member that stops before the next change */
-	replica_stop_on_error(replica, r); /* a refused proposal is tried again */
+		keys->question = 0;	   /* these replies must not vouch for a member that stops before the next change */
+	replica_stop_on_error(replica, r); /* a rejected proposal is tried again */
 }
 
 void replica_tick_keys(struct replicator *replica)

@@ -1,10 +1,10 @@
-/* The list of access keys in the cluster's log, for the program that embeds a replica. */
+/* The list of credentials in the cluster's log, for the program that embeds a replica. */
 #ifndef RAFT_KV_DAEMON_REPLICATOR_MEMBERS_ACCESS_KEYS_H
 #define RAFT_KV_DAEMON_REPLICATOR_MEMBERS_ACCESS_KEYS_H
 
 #include "common/transport/member_keys.h"
 
-#define RAFT_LEVEL_KEYS 5u /* the first feature level whose configurations can have a list of access keys */
+#define RAFT_LEVEL_KEYS 5u /* the first feature level whose configurations can have a list of credentials */
 
 struct replicator;
 
@@ -19,7 +19,7 @@ struct replica_keys {
 	struct keyring *accepted; /* `list`, and the keys that an uncommitted change adds */
 	uint64_t generation;	  /* counts the computations of `accepted` */
 	bool log_has_list;	  /* the newest configuration has a valid list, not older than this member's keys */
-	uint64_t fitting_version; /* the oldest version of the access keys that includes a key of this member; 0: none was seen */
+	uint64_t fitting_version; /* the oldest version of the credentials that includes a key of this member; 0: none was seen */
 
 	bool confirmed; /* `list` has every change that was committed when this member started */
 	bool leader_answered;
@@ -29,7 +29,7 @@ struct replica_keys {
 	uint64_t newest_index, newest_term, committed_index; /* the configurations behind `accepted` */
 
 	uint64_t question; /* the number of the leader's poll of the keys in use; 0: no poll is open */
-	uint64_t n_questions, asked_us;
+	uint64_t n_queries, asked_us;
 	uint64_t due_us; /* when replica_tick_keys next has work; UINT64_MAX: never */
 };
 

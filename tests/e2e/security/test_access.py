@@ -130,7 +130,7 @@ def test_each_key_is_replaced(env):
                 assert "uses this key" in world[k].attempt(removal).stderr
                 world[2].member.stop()
                 assert world[k].attempt(removal + " --force").returncode in (2, FAILED)
-                assert "member 2 does not answer" in world[3 if k == 2 else 1].attempt(removal).stderr or k == 1
+                assert "member 2 does not respond" in world[3 if k == 2 else 1].attempt(removal).stderr or k == 1
                 world[2].member.start()
                 world.wait_healthy()
             world[k].follow(said)

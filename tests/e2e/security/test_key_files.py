@@ -194,8 +194,8 @@ def test_a_key_from_a_host_without_a_member(env):
             here.expect(*shlex.split(printed[1]))
             assert len(here.lines(role)) == before + 1, printed
         assert here.lines("operator")[-1][1] == "alice's"
-        assert "Roles are: cluster, member N, bridge, operator\n" in there.run("key", "new").stderr
-        assert "Roles are: cluster, member N, client, operator\n" in here.run("key", "add").stderr
+        assert "The roles are: cluster, member N, bridge, operator\n" in there.run("key", "new").stderr
+        assert "The roles are: cluster, member N, client, operator\n" in here.run("key", "add").stderr
 
 
 def test_an_encrypted_key_is_decrypted_before_it_is_replaced(env):
@@ -226,7 +226,7 @@ def test_a_damaged_or_open_key_is_refused_by_name(env):
         assert result.returncode == USAGE and "authorized_keys:1:" in result.stderr, result
         here.authorized.unlink()
         result = here.run("key", "show")
-        assert result.returncode == NEGATIVE and "this cluster has no access keys" in result.stderr, result
+        assert result.returncode == NEGATIVE and "this cluster has no credentials" in result.stderr, result
 
 
 def test_a_running_cluster_gets_second_ports(env):

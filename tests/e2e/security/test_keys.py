@@ -78,7 +78,7 @@ def test_each_key_does_its_part(env):
             result = cluster.raftctl(*client, *words)
             assert result.returncode == FAILED and b"the key of an operator" in result.stderr, result
         said = cluster.expect("--key", f"{cluster.dir}/private/member-2.key", "reload", "--id", "2")
-        assert "The list of access keys is in the cluster's log" in said, said
+        assert "The list of credentials is in the cluster's log" in said, said
         assert cluster.raftctl("--key", f"{cluster.dir}/private/member-2.key", "put", "a", "c").returncode == FAILED
 
 

@@ -210,22 +210,22 @@ static void test_each_mistake_has_its_line_and_its_reason(void **state)
 				"client short= x\n"
 				"operator AQEBAQEBAQEBAQEBAQEB*QEBAQEBAQEBAQEBAQEBAQE=\n"
 				"client AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=\n",
-			":2: 'clients': a line begins with cluster, member, client or operator\n"
-			":3: '" KEY_A "': the member's id is missing; wanted is: member 1 KEY\n"
-			":4: '0': the member's id is missing; wanted is: member 1 KEY\n"
-			":5: '': the key is missing; wanted is: ROLE KEY COMMENT\n"
-			":6: '': the key is missing; wanted is: ROLE KEY COMMENT\n"
+			":2: 'clients': a line must begin with cluster, member, client or operator\n"
+			":3: '" KEY_A "': the member's id is missing; expected: member 1 KEY\n"
+			":4: '0': the member's id is missing; expected: member 1 KEY\n"
+			":5: '': the key is missing; expected: ROLE KEY COMMENT\n"
+			":6: '': the key is missing; expected: ROLE KEY COMMENT\n"
 			":7: 'short=': a key has 44 characters\n"
 			":8: 'AQEBAQEBAQEBAQEBAQEB*QEBAQEBAQEBAQEBAQEBAQE=': a key holds only letters, digits, '+' and "
 			"'/', and ends in '='\n"
-			":9: 'AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=': this stands for a key and is none; raftctl "
-			"key new makes one\n");
+			":9: 'AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=': this is a placeholder, not a key; raftctl "
+			"key new generates one\n");
 	expect_mistakes(*state, CLUSTER "client " KEY_A "\noperator " KEY_A "\n",
-			":3: line 2 has the same key; a key stands in one line\n");
+			":3: line 2 has the same key; each key may appear only once\n");
 	expect_mistakes(*state, CLUSTER "cluster " KEY_A "\ncluster " KEY_B "\n",
 			":3: there are 2 cluster keys already: the old one and the new one\n");
-	expect_mistakes(*state, "client " KEY_A "\n", ": the cluster's public key is missing; wanted is a line: cluster KEY\n");
-	expect_mistakes(*state, "", ": the cluster's public key is missing; wanted is a line: cluster KEY\n");
+	expect_mistakes(*state, "client " KEY_A "\n", ": the cluster's public key is missing; expected a line: cluster KEY\n");
+	expect_mistakes(*state, "", ": the cluster's public key is missing; expected a line: cluster KEY\n");
 }
 
 static void test_a_file_of_another_kind_is_one_mistake(void **state)
@@ -252,7 +252,7 @@ static void test_a_file_of_another_kind_is_one_mistake(void **state)
 	assert_int_equal(mkfifo(path, 0600), 0); /* opening a FIFO must not block */
 	report = (struct report){0};
 	assert_int_equal(keyring_read(path, &ring, take_line, &report), 1);
-	assert_string_equal(report.text, ": cannot read it: it is no file\n");
+	assert_string_equal(report.text, ": cannot read it: it is not a regular file\n");
 }
 
 /* Lookups stay exact among many nearly identical keys. */
@@ -328,7 +328,7 @@ static void test_only_the_owner_may_read_a_private_key(void **state)
 	for (size_t k = 0; k < sizeof loose / sizeof loose[0]; k++) {
 		write_file(folder, "private/cluster.key", KEY_A, 44, loose[k]);
 		expect_no_private(folder, "cluster.key", -EPERM, "/private/cluster.key has mode 06");
-		expect_no_private(folder, "cluster.key", -EPERM, ": chmod 600 /tmp/test_keys.");
+		expect_no_private(folder, "cluster.key", -EPERM, "Run chmod 600 /tmp/test_keys.");
 	}
 	if (geteuid() == 0) {
 		char path[128];
@@ -348,9 +348,9 @@ static void test_what_is_no_private_key(void **state)
 	write_file(folder, "private/a", "# x\nabc\n", 8, 0600);
 	expect_no_private(folder, "a", -EINVAL, "/private/a:2: a key has 44 characters; raftctl key new writes such a");
 	write_file(folder, "private/a", KEY_A "\n" KEY_B, 89, 0600);
-	expect_no_private(folder, "a", -EINVAL, ":2: the file has a key already");
+	expect_no_private(folder, "a", -EINVAL, ":2: the file has more than one key");
 	write_file(folder, "private/a", "client " KEY_A, 51, 0600);
-	expect_no_private(folder, "a", -EINVAL, ":1: a key stands alone in its line");
+	expect_no_private(folder, "a", -EINVAL, ":1: the key must be alone on its line");
 	char large[5000];
 	memset(large, '#', sizeof large);
 	write_file(folder, "private/a", large, sizeof large, 0600);
