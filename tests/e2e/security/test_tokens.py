@@ -59,6 +59,10 @@ def test_restore_and_recovery_revive_no_token(env):
     with FreshHosts(env) as hosts:
         first = hosts.form(1)
         data, token = first.path("/var/lib/raft/1"), first.invite("--client")["token"]
+        authorized = first.path("/etc/raft/authorized_keys")
+        outdated = authorized.read_bytes()
+        first.expect("key", "add", "client", base64.b64encode(os.urandom(32)).decode(), "later")
+        authorized.write_bytes(outdated)  # recover now has to copy the list from the data directory.
         first.expect("put", "k", "v")
         first.expect("backup", "/run/backup")
         first.kill("raft@1")
@@ -76,7 +80,7 @@ def test_restore_and_recovery_revive_no_token(env):
             first.run("systemctl", "start", "raft@1")
             wait_for(lambda: first.raftctl("invite", "--list").returncode == 0, 30, "the cluster", interval=0.2)
             hosts[3].fails(4, "from before a restore", "join", token)
-            assert "invitation" not in first.path("/etc/raft/authorized_keys").read_text(encoding="utf-8")
+            assert b"later" in authorized.read_bytes() and b"invitation" not in authorized.read_bytes()
 
 
 class Caller:

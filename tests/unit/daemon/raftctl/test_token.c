@@ -24,8 +24,10 @@ static void make_token(size_t name_len, unsigned n_endpoints, int host_len, stru
 	for (; ret->n_endpoints < n_endpoints; ret->n_endpoints++) {
 		char *endpoint = ret->endpoints[ret->n_endpoints];
 		(void)snprintf(endpoint, sizeof ret->endpoints[0], "tcp://h%0*u:7501", host_len - 1, ret->n_endpoints);
-		for (int k = 50; k < host_len; k += 50)
+		for (int k = 50; k < host_len; k += 50) {
 			endpoint[k] = '.';
+			endpoint[k + 1] = 'h';
+		}
 	}
 }
 
