@@ -50,13 +50,13 @@ int ctl_too_slow(const char *what, unsigned tries)
 			what, tries);
 }
 
-void ctl_print_mistake(void *arg, const char *line)
+void ctl_print_error(void *arg, const char *line)
 {
 	(void)arg;
 	(void)fprintf(stderr, "%s\n", line);
 }
 
-void ctl_ignore_mistake(void *arg, const char *line)
+void ctl_ignore_error(void *arg, const char *line)
 {
 	(void)arg;
 	(void)line;

@@ -29,8 +29,8 @@ int ctl_unreadable_answer(void);
 int ctl_too_slow(const char *what, unsigned tries);
 
 /* The next two functions are callbacks for config_read and keyring_read, which call them for each error in a file. */
-void ctl_print_mistake(void *arg, const char *line);
-void ctl_ignore_mistake(void *arg, const char *line);
+void ctl_print_error(void *arg, const char *line);
+void ctl_ignore_error(void *arg, const char *line);
 
 /* Marks the list on stdout as incomplete after a failure. Returns `code`. */
 int ctl_mark_incomplete(int code);

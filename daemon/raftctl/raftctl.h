@@ -76,19 +76,19 @@ void ctl_discover(struct ctl *ctl, enum ctl_list which);
 int ctl_submit(struct ctl *ctl, struct request_call *request, void (*take)(void *arg, const struct answer *answer), void *arg)
 	__attribute__((warn_unused_result));
 
-struct ctl_question {
+struct ctl_query {
 	uint64_t member;	/* 0: the leader. Each query to a single member has the whole --timeout. */
 	uint64_t former_leader; /* If set, the query waits for another leader than this member. */
 	uint8_t type;		/* enum kv_request_type */
 	const uint8_t *body;
 	uint32_t size;
 	bool write; /* The query modifies the cluster. After a timeout, the error message then says whether it may have taken effect. */
-	bool handles_refusal; /* KV_ANSWER_NOT_FOUND, _REFUSED and _BAD_REQUEST are not errors, and the caller handles them. */
+	bool handles_rejection; /* KV_ANSWER_NOT_FOUND, _REFUSED and _BAD_REQUEST are not errors, and the caller handles them. */
 };
 /* Sends an operator's query, and sets ctl->answer. On failure, prints the error and returns its exit status. */
-int ctl_ask(struct ctl *ctl, const struct ctl_question *question) __attribute__((warn_unused_result));
+int ctl_ask(struct ctl *ctl, const struct ctl_query *query) __attribute__((warn_unused_result));
 /* Prints that the member rejected the query, with its explanation if ctl->answer has one. Returns CTL_FAILED. */
-int ctl_refused(const struct ctl *ctl);
+int ctl_rejected(const struct ctl *ctl);
 /* ctl_ask_status asks the member of --id, and ctl_ask_membership asks the leader. */
 int ctl_ask_status(struct ctl *ctl, struct kv_member_status *ret) __attribute__((warn_unused_result));
 int ctl_ask_membership(struct ctl *ctl, struct kv_membership *ret) __attribute__((warn_unused_result));

@@ -37,7 +37,7 @@ bool ctl_pause(uint64_t deadline_us)
 
 int ctl_read_config(struct ctl *ctl)
 {
-	if (config_read(ctl->options.config_path, &ctl->config, ctl_print_mistake, NULL) == 0)
+	if (config_read(ctl->options.config_path, &ctl->config, ctl_print_error, NULL) == 0)
 		return CTL_OK;
 	return ctl_fail(CTL_USAGE, "cannot use the configuration %s. Correct it, or name another file with --config",
 			ctl->options.config_path);
@@ -177,16 +177,14 @@ static void record_outcome(void *arg, const struct answer *answer)
 	outcome->refusal = outcome->replied ? 0 : (uint8_t)answer->number;
 }
 
-static int report_no_reply(struct ctl *ctl, const struct ctl_question *question, const struct outcome *outcome)
+static int report_no_reply(struct ctl *ctl, const struct ctl_query *query, const struct outcome *outcome)
 {
-	bool writes = question->write, to_leader = question->member == 0;
+	bool writes = query->write, to_leader = query->member == 0;
 	const char *unchanged = writes && !ctl->wrote ? " Nothing was changed." : "";
 	const char *refusal = outcome->refusal != 0 ? kv_answer_text(outcome->refusal) : "";
 	const char *colon = outcome->refusal != 0 ? ": " : "";
-	if (question->former_leader != 0 &&
-	    links_ask_one(&ctl->links, question->former_leader, KV_REQUEST_LEADER, CONNECT_US_MIN / 2) != NULL)
-		return ctl_fail(CTL_TIMEOUT, "no other member became leader in time: member %" PRIu64 " still leads",
-				question->former_leader);
+	if (query->former_leader != 0 && links_ask_one(&ctl->links, query->former_leader, KV_REQUEST_LEADER, CONNECT_US_MIN / 2) != NULL)
+		return ctl_fail(CTL_TIMEOUT, "no other member became leader in time: member %" PRIu64 " still leads", query->former_leader);
 	if (!to_leader && outcome->refusal == KV_ANSWER_NOT_READY)
 		return ctl_fail(CTL_TIMEOUT, "the member has not received the data of the cluster yet. Try again "
 					     "later, or ask another member");
@@ -201,34 +199,34 @@ static int report_no_reply(struct ctl *ctl, const struct ctl_question *question,
 	return ctl_fail(CTL_TIMEOUT, "no leader replied in time%s%s.%s Run 'raftctl status'", colon, refusal, unchanged);
 }
 
-int ctl_ask(struct ctl *ctl, const struct ctl_question *question)
+int ctl_ask(struct ctl *ctl, const struct ctl_query *query)
 {
-	struct request_call request = {.kind = question->member != 0 ? REQUEST_STALE : REQUEST_READ,
-				       .type = question->type,
+	struct request_call request = {.kind = query->member != 0 ? REQUEST_STALE : REQUEST_READ,
+				       .type = query->type,
 				       .expected = LINKS_STREAM_ID,
-				       .value = {question->body, question->size}};
+				       .value = {query->body, query->size}};
 	struct outcome outcome = {0};
-	int code = ctl_connect(ctl, question->member);
+	int code = ctl_connect(ctl, query->member);
 	if (code != CTL_OK)
 		return code;
-	if (question->member != 0)
+	if (query->member != 0)
 		ctl->deadline_us = ctl_deadline_us(ctl);
 	else
-		engine_want_leader(ctl->links.engine, question->former_leader);
+		engine_want_leader(ctl->links.engine, query->former_leader);
 	code = ctl_submit(ctl, &request, record_outcome, &outcome);
 	if (code != CTL_OK)
 		return code;
 	if (!outcome.replied)
-		return report_no_reply(ctl, question, &outcome);
+		return report_no_reply(ctl, query, &outcome);
 	ctl->answer = ctl->links.stream_reply.answer;
 	ctl->answerer_id = ctl->links.stream_reply.member->id;
 	ctl->repeated = outcome.in_doubt;
 	if (ctl->answer.data == NULL)
 		return ctl_out_of_memory();
-	return ctl->answer.answer == KV_ANSWER_OK || question->handles_refusal ? CTL_OK : ctl_refused(ctl);
+	return ctl->answer.answer == KV_ANSWER_OK || query->handles_rejection ? CTL_OK : ctl_rejected(ctl);
 }
 
-int ctl_refused(const struct ctl *ctl)
+int ctl_rejected(const struct ctl *ctl)
 {
 	if (ctl->answer.answer == KV_ANSWER_REFUSED && ctl->answer.size > 0)
 		return ctl_fail(CTL_FAILED, "the member rejected the request: %.*s", (int)ctl->answer.size, (const char *)ctl->answer.data);
@@ -237,12 +235,12 @@ int ctl_refused(const struct ctl *ctl)
 
 int ctl_ask_status(struct ctl *ctl, struct kv_member_status *ret)
 {
-	int code = ctl_ask(ctl, &(struct ctl_question){.member = ctl->options.id, .type = KV_REQUEST_STATUS});
+	int code = ctl_ask(ctl, &(struct ctl_query){.member = ctl->options.id, .type = KV_REQUEST_STATUS});
 	return code != CTL_OK || kv_status_decode(ctl->answer.data, ctl->answer.size, ret) ? code : ctl_unreadable_answer();
 }
 
 int ctl_ask_membership(struct ctl *ctl, struct kv_membership *ret)
 {
-	int code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_MEMBERS});
+	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_MEMBERS});
 	return code != CTL_OK || membership_from_answer(&ctl->answer, ret) ? code : ctl_unreadable_answer();
 }

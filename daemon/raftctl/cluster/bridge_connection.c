@@ -24,7 +24,7 @@ bool connection_open(struct bridge_connection *connection, const char *config_pa
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	if (connection->fd >= 0)
 		return true;
-	const char *path = config_read(config_path, &config, ctl_ignore_mistake, NULL) == 0 ? config.bridge_socket : "/run/raft/kv.sock";
+	const char *path = config_read(config_path, &config, ctl_ignore_error, NULL) == 0 ? config.bridge_socket : "/run/raft/kv.sock";
 	if (strlen(path) >= sizeof address.sun_path) {
 		(void)snprintf(connection->error_text, sizeof connection->error_text, "the path of the socket is too long");
 		return false;

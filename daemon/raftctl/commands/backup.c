@@ -43,8 +43,8 @@ static int fetch_chunk(struct backup *backup, bool *ret_state_dropped)
 {
 	uint8_t body[KV_BACKUP_BODY_SIZE];
 	const struct kv_backup_request request = {.pin = backup->header.applied, .offset = backup->offset, .size = KV_PAGE_SIZE_MAX};
-	const struct ctl_question query = {
-		.member = backup->ctl->options.id, .type = KV_REQUEST_BACKUP, .body = body, .size = sizeof body, .handles_refusal = true};
+	const struct ctl_query query = {
+		.member = backup->ctl->options.id, .type = KV_REQUEST_BACKUP, .body = body, .size = sizeof body, .handles_rejection = true};
 	const struct kv_answer_body *answer = &backup->ctl->answer;
 	kv_backup_encode(body, &request);
 	int code = ctl_ask(backup->ctl, &query);
@@ -54,7 +54,7 @@ static int fetch_chunk(struct backup *backup, bool *ret_state_dropped)
 	if (*ret_state_dropped)
 		return CTL_OK;
 	if (answer->answer != KV_ANSWER_OK)
-		return ctl_refused(backup->ctl);
+		return ctl_rejected(backup->ctl);
 	if (answer->size < KV_BACKUP_DATA_HEADER_SIZE)
 		return ctl_unreadable_answer();
 	const uint8_t *bytes = answer->data + KV_BACKUP_DATA_HEADER_SIZE;
@@ -132,11 +132,11 @@ static void report_stored(struct ctl *ctl, const struct kv_backup_header *header
 {
 	uint8_t body[KV_BACKUP_BODY_SIZE];
 	struct kv_member_status status;
-	const struct ctl_question question = {.member = ctl->options.id, .type = KV_REQUEST_BACKUP, .body = body, .size = sizeof body};
+	const struct ctl_query query = {.member = ctl->options.id, .type = KV_REQUEST_BACKUP, .body = body, .size = sizeof body};
 	kv_backup_encode(body, &(struct kv_backup_request){.pin = header->applied, .offset = KV_BACKUP_OFFSET_STORED, .size = 1});
 	int code = ctl_ask_status(ctl, &status);
 	if (code == CTL_OK && status.version >= kv_version_number("0.6.0"))
-		code = ctl_ask(ctl, &question);
+		code = ctl_ask(ctl, &query);
 	if (code != CTL_OK)
 		ctl_note("the backup is complete, but the member's metrics do not show it");
 }
@@ -475,7 +475,7 @@ int ctl_backup(struct ctl *ctl)
 				"newest N backups",
 				target);
 	/* Without --id, the backup comes from the leader, because the leader has applied every acknowledged write. */
-	int code = ctl->options.id != 0 ? CTL_OK : ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER});
+	int code = ctl->options.id != 0 ? CTL_OK : ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER});
 	if (code == CTL_TIMEOUT)
 		ctl_note("without a leader, add --id N to back up the copy of a running member. It may lack the newest writes");
 	if (code != CTL_OK)

@@ -71,11 +71,11 @@ static int fetch_page(struct dump_command *dump, bool *ret_changed)
 		.key = dump->last_key,
 		.key_size = dump->last_key_size};
 	kv_dump_encode(body, &request);
-	const struct ctl_question query = {.member = dump->ctl->options.id,
-					   .type = KV_REQUEST_DUMP,
-					   .body = body,
-					   .size = KV_DUMP_BODY_SIZE(dump->last_key_size),
-					   .handles_refusal = true};
+	const struct ctl_query query = {.member = dump->ctl->options.id,
+					.type = KV_REQUEST_DUMP,
+					.body = body,
+					.size = KV_DUMP_BODY_SIZE(dump->last_key_size),
+					.handles_rejection = true};
 	const struct kv_answer_body *answer = &dump->ctl->answer;
 	struct kv_dump_page page;
 	int code = ctl_ask(dump->ctl, &query);
@@ -89,7 +89,7 @@ static int fetch_page(struct dump_command *dump, bool *ret_changed)
 		return fetch_page(dump, ret_changed);
 	}
 	if (answer->answer != KV_ANSWER_OK)
-		return ctl_refused(dump->ctl);
+		return ctl_rejected(dump->ctl);
 	if (!kv_dump_page_decode(answer->data, answer->size, &page))
 		return ctl_unreadable_answer();
 	*ret_changed = dump->begun && (page.applied != dump->applied || page.hash != dump->hash);

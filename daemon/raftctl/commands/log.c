@@ -209,8 +209,8 @@ static int log_of_member(struct ctl *ctl, struct log_view *view)
 		uint8_t body[KV_LOG_BODY_SIZE];
 		uint64_t left = view->last - view->next + 1;
 		kv_log_encode(body, view->next, left < PAGE_ENTRIES_MAX ? (uint32_t)left : PAGE_ENTRIES_MAX);
-		code = ctl_ask(
-			ctl, &(struct ctl_question){.member = ctl->options.id, .type = KV_REQUEST_LOG, .body = body, .size = sizeof body});
+		code = ctl_ask(ctl,
+			       &(struct ctl_query){.member = ctl->options.id, .type = KV_REQUEST_LOG, .body = body, .size = sizeof body});
 		if (code != CTL_OK)
 			return code;
 		struct kv_log_page page;

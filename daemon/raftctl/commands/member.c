@@ -185,15 +185,18 @@ static int handle_rejection(struct ctl *ctl, const struct kv_change *change)
 static int ask_change(struct ctl *ctl, const struct kv_change *change)
 {
 	uint8_t body[24 + 2 * KV_ENDPOINT_MAX];
-	const struct ctl_question question = {
-		.type = KV_REQUEST_CHANGE, .body = body, .size = (uint32_t)kv_change_size(change), .write = true, .handles_refusal = true};
+	const struct ctl_query query = {.type = KV_REQUEST_CHANGE,
+					.body = body,
+					.size = (uint32_t)kv_change_size(change),
+					.write = true,
+					.handles_rejection = true};
 	kv_change_encode(body, change);
-	int code = ctl_ask(ctl, &question);
+	int code = ctl_ask(ctl, &query);
 	if (code != CTL_OK)
 		return code;
 	if (ctl->answer.answer == KV_ANSWER_REFUSED)
 		return handle_rejection(ctl, change);
-	return ctl->answer.answer == KV_ANSWER_OK ? await_change(ctl, change, ctl->answer.number) : ctl_refused(ctl);
+	return ctl->answer.answer == KV_ANSWER_OK ? await_change(ctl, change, ctl->answer.number) : ctl_rejected(ctl);
 }
 
 static int set_endpoint(char *target, const char *text)
@@ -309,7 +312,7 @@ int ctl_member_is_gone(struct ctl *ctl, const struct kv_member *member, bool *re
 	uint64_t began_us = clock_us(CLOCK_MONOTONIC), left_us = ctl->deadline_us > began_us ? ctl->deadline_us - began_us : 0;
 	for (;;) {
 		struct ctl_replication replication;
-		int code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER});
+		int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER});
 		if (code != CTL_OK)
 			return code;
 		uint64_t leader = ctl->answerer_id;
@@ -463,7 +466,7 @@ static int ask_one(struct ctl *ctl, uint8_t type, const char *done)
 {
 	if (ctl->options.id == 0)
 		return ctl_fail(CTL_USAGE, "--id N is missing. It names the member to ask");
-	int code = ctl_ask(ctl, &(struct ctl_question){.member = ctl->options.id, .type = type, .write = true});
+	int code = ctl_ask(ctl, &(struct ctl_query){.member = ctl->options.id, .type = type, .write = true});
 	if (code == CTL_OK)
 		printf("OK %s\n", done);
 	if (code == CTL_OK && ctl->answer.size > 0)
@@ -497,15 +500,15 @@ int ctl_snapshot(struct ctl *ctl)
 static int transfer_leadership(struct ctl *ctl, uint64_t target)
 {
 	uint8_t body[KV_TRANSFER_BODY_SIZE];
-	const struct ctl_question question = {.type = KV_REQUEST_TRANSFER, .body = body, .size = sizeof body, .handles_refusal = true};
+	const struct ctl_query query = {.type = KV_REQUEST_TRANSFER, .body = body, .size = sizeof body, .handles_rejection = true};
 	kv_transfer_encode(body, target);
-	int code = ctl_ask(ctl, &question);
+	int code = ctl_ask(ctl, &query);
 	if (code != CTL_OK)
 		return code;
 	if (ctl->answer.answer == KV_ANSWER_OK)
-		return ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER, .former_leader = ctl->answerer_id});
+		return ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER, .former_leader = ctl->answerer_id});
 	if (ctl->answer.size > 0)
-		return ctl_refused(ctl);
+		return ctl_rejected(ctl);
 	return ctl_fail(CTL_FAILED,
 			"the leader, member %" PRIu64
 			", rejected the transfer, because the other member is not a voter or is not up to date",
@@ -521,7 +524,7 @@ int ctl_transfer(struct ctl *ctl)
 	if (ctl->options.id != 0)
 		return ctl_fail(CTL_USAGE, "transfer finds the leader itself. Leave out --id, and name the next "
 					   "leader: raftctl transfer N");
-	int code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER});
+	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER});
 	if (code == CTL_OK && ctl->answerer_id != target)
 		code = transfer_leadership(ctl, target);
 	if (code == CTL_OK && target != 0 && ctl->answerer_id != target)

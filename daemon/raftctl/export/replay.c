@@ -32,7 +32,7 @@ static int await_commit(struct replay *replay, uint64_t revision)
 	struct ctl *ctl = replay->ctl;
 	uint64_t deadline_us = ctl_deadline_us(ctl);
 	do {
-		int code = ctl_ask(ctl, &(struct ctl_question){.member = replay->member, .type = KV_REQUEST_STATUS});
+		int code = ctl_ask(ctl, &(struct ctl_query){.member = replay->member, .type = KV_REQUEST_STATUS});
 		if (code != CTL_OK)
 			return code;
 		if (!kv_status_decode(ctl->answer.data, ctl->answer.size, &replay->status))
@@ -77,8 +77,7 @@ static int fetch_page(struct replay *replay, struct kv_log_page *ret_page)
 	struct ctl *ctl = replay->ctl;
 	uint8_t body[KV_LOG_BODY_SIZE];
 	kv_log_encode(body, replay->revision + 1, PAGE_ENTRIES_MAX);
-	int code =
-		ctl_ask(ctl, &(struct ctl_question){.member = replay->member, .type = KV_REQUEST_LOG, .body = body, .size = sizeof body});
+	int code = ctl_ask(ctl, &(struct ctl_query){.member = replay->member, .type = KV_REQUEST_LOG, .body = body, .size = sizeof body});
 	if (code != CTL_OK)
 		return code;
 	if (!kv_log_page_decode(ctl->answer.data, ctl->answer.size, ret_page))

@@ -28,7 +28,7 @@ int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revis
 				"no leader replied in time. Run 'raftctl status'. With --id N, export and history read the copy of one "
 				"member, which may be stale");
 	if (code == CTL_OK)
-		code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_LEADER});
+		code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_LEADER});
 	*ret_leader = ctl->answerer_id;
 	*ret_revision = confirmation.revision;
 	return code;
@@ -44,18 +44,18 @@ static int fetch_page(struct state_reader *reader, struct line_word key, bool af
 						       .key = key.data,
 						       .key_size = key.size});
 	reader->item.key = NULL;
-	int code = ctl_ask(reader->ctl, &(struct ctl_question){.member = reader->member,
-							       .type = KV_REQUEST_DUMP,
-							       .body = body,
-							       .size = KV_DUMP_BODY_SIZE(key.size),
-							       .handles_refusal = true});
+	int code = ctl_ask(reader->ctl, &(struct ctl_query){.member = reader->member,
+							    .type = KV_REQUEST_DUMP,
+							    .body = body,
+							    .size = KV_DUMP_BODY_SIZE(key.size),
+							    .handles_rejection = true});
 	if (code != CTL_OK)
 		return code;
 	if (answer->answer == KV_ANSWER_BAD_REQUEST)
 		return ctl_fail(CTL_FAILED, "member %llu is too old for this command. Upgrade it to version 0.4 or newer",
 				(unsigned long long)reader->member);
 	if (answer->answer != KV_ANSWER_OK && answer->answer != KV_ANSWER_NOT_FOUND)
-		return ctl_refused(reader->ctl);
+		return ctl_rejected(reader->ctl);
 	if (answer->answer == KV_ANSWER_OK && !kv_dump_page_decode(answer->data, answer->size, &reader->page))
 		return ctl_unreadable_answer();
 	reader->state_dropped = answer->answer == KV_ANSWER_NOT_FOUND ||

@@ -37,13 +37,13 @@ static int fetch_list(struct invite *invite)
 {
 	struct ctl *ctl = invite->ctl;
 	invite->list = keyring_free(invite->list);
-	int code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_INVITATIONS, .handles_refusal = true});
+	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_INVITATIONS, .handles_rejection = true});
 	if (code != CTL_OK)
 		return code;
 	if (ctl->answer.answer == KV_ANSWER_BAD_REQUEST)
 		return ctl_fail(CTL_FAILED, "invitations need feature level %u, and the leader runs an older release", INVITATION_LEVEL);
 	if (ctl->answer.answer != KV_ANSWER_OK)
-		return ctl_refused(ctl);
+		return ctl_rejected(ctl);
 	return keyring_decode(ctl->answer.data, ctl->answer.size, &invite->list) == 0 ? CTL_OK : ctl_unreadable_answer();
 }
 
@@ -269,7 +269,7 @@ static void update_own_files(struct ctl *ctl)
 	const char *path = ctl->options.config_path;
 	struct file_text text = {0};
 	struct file_text changes = {0};
-	if (config_read(path, &file, ctl_ignore_mistake, NULL) != 0)
+	if (config_read(path, &file, ctl_ignore_error, NULL) != 0)
 		return;
 	places_find(&file, &places);
 	if (file.bootstrap != 0 && (places.n > 1 || ctl->options.client))

@@ -97,7 +97,7 @@ static bool has_files_of_cluster(const struct join *join)
 	struct keyring *ring = NULL;
 	bool has_key = false;
 	if (!join->previous.has_config || strcmp(join->previous.config.cluster_name, token->cluster_name) != 0 ||
-	    keyring_read(path_beside(join->previous.config_path, "authorized_keys").text, &ring, ctl_ignore_mistake, NULL) != 0)
+	    keyring_read(path_beside(join->previous.config_path, "authorized_keys").text, &ring, ctl_ignore_error, NULL) != 0)
 		return false;
 	for (unsigned k = 0; k < token->n_cluster_keys; k++)
 		has_key = has_key || keyring_has(ring, &token->cluster_keys[k], KEY_CLUSTER, 0);
@@ -185,7 +185,7 @@ static int ask_as(struct join *join, unsigned key, uint8_t type)
 	links_close(&ctl->links);
 	ctl->deadline_us = ctl_deadline_us(ctl);
 	int code = trade_make_credentials(&join->token, &join->keys.pairs[key].private_key, &ctl->access);
-	return code == CTL_OK ? ctl_ask(ctl, &(struct ctl_question){.type = type}) : code;
+	return code == CTL_OK ? ctl_ask(ctl, &(struct ctl_query){.type = type}) : code;
 }
 
 static int fetch_cluster_key(struct join *join, struct key_pair *ret)
@@ -205,7 +205,7 @@ static int compare_clocks(struct ctl *ctl)
 {
 	struct kv_member_status status;
 	uint64_t before_ms = clock_ms(CLOCK_REALTIME);
-	int code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_STATUS});
+	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_STATUS});
 	if (code != CTL_OK || !kv_status_decode(ctl->answer.data, ctl->answer.size, &status) || status.time_known == 0)
 		return code;
 	if (status.time_ms + KV_TIME_TOLERANCE_MS < before_ms || status.time_ms > clock_ms(CLOCK_REALTIME) + KV_TIME_TOLERANCE_MS)

@@ -25,8 +25,11 @@ static bool is_made(const struct kv_change *change, const struct kv_membership *
 static int change_membership(struct ctl *ctl, const struct kv_change *change)
 {
 	uint8_t body[24 + (2 * KV_ENDPOINT_MAX)];
-	const struct ctl_question question = {
-		.type = KV_REQUEST_CHANGE, .body = body, .size = (uint32_t)kv_change_size(change), .write = true, .handles_refusal = true};
+	const struct ctl_query query = {.type = KV_REQUEST_CHANGE,
+					.body = body,
+					.size = (uint32_t)kv_change_size(change),
+					.write = true,
+					.handles_rejection = true};
 	struct path why = path_format("it was not committed in time");
 	uint64_t until_us = ctl_deadline_us(ctl);
 	kv_change_encode(body, change);
@@ -37,7 +40,7 @@ static int change_membership(struct ctl *ctl, const struct kv_change *change)
 			return code;
 		if (!ctl->membership.committed)
 			continue;
-		code = ctl_ask(ctl, &question);
+		code = ctl_ask(ctl, &query);
 		if (code != CTL_OK)
 			return code;
 		if (ctl->answer.answer == KV_ANSWER_REFUSED)

@@ -112,11 +112,11 @@ int start_cluster(struct ctl *ctl)
 		return CTL_OK;
 	}
 	if (status.term == 0 && ctl->config.bootstrap == 0)
-		code = ctl_ask(ctl, &(struct ctl_question){.member = id, .type = KV_REQUEST_BOOTSTRAP, .write = true});
+		code = ctl_ask(ctl, &(struct ctl_query){.member = id, .type = KV_REQUEST_BOOTSTRAP, .write = true});
 	ctl->deadline_us = ctl_deadline_us(ctl);
 	/* The leader answers this once the list of keys is committed. The copy in authorized_keys then records that the cluster exists. */
 	if (code == CTL_OK)
-		code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_INVITATIONS, .handles_refusal = true});
+		code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_INVITATIONS, .handles_rejection = true});
 	if (code == CTL_OK)
 		code = key_list_refresh(ctl);
 	if (code == CTL_OK)

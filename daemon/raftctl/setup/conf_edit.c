@@ -161,7 +161,7 @@ static void write_line(struct refresh *refresh, unsigned number, const char *lin
 
 static int write_members(struct refresh *refresh, const char *text, size_t len)
 {
-	struct config_mistakes mistakes = {.path = "", .report = ctl_ignore_mistake};
+	struct config_mistakes mistakes = {.path = "", .report = ctl_ignore_error};
 	if (scan_bytes(&mistakes, text, len, &refresh->scan) != 0)
 		return ctl_out_of_memory();
 	for (size_t k = 0; k < refresh->scan.n_items; k++)
@@ -271,7 +271,7 @@ static void add_lines_after(FILE *file, const struct scan_item *item, const stru
 
 int conf_edit_second_ports(const struct file_text *old, const struct config *config, unsigned shift, struct file_text *ret)
 {
-	struct config_mistakes mistakes = {.path = "", .report = ctl_ignore_mistake};
+	struct config_mistakes mistakes = {.path = "", .report = ctl_ignore_error};
 	struct scan scan = {0};
 	unsigned number = 0;
 	size_t next = 0;

@@ -18,7 +18,7 @@ static bool is_equal(const char *a, const char *b)
 
 bool conf_has_sample_settings(const char *path)
 {
-	struct config_mistakes mistakes = {.path = path, .report = ctl_ignore_mistake};
+	struct config_mistakes mistakes = {.path = path, .report = ctl_ignore_error};
 	struct scan file = {0};
 	struct scan wanted = {0};
 	bool same = scan_file(&mistakes, &file) == 0 && scan_bytes(&mistakes, sample, strlen(sample), &wanted) == 0 &&

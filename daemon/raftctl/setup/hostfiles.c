@@ -138,7 +138,7 @@ int host_files_write_cluster(const struct host_files *files)
 
 int host_files_check_config(void *arg, const char *path)
 {
-	if (config_read(path, arg, ctl_print_mistake, NULL) == 0)
+	if (config_read(path, arg, ctl_print_error, NULL) == 0)
 		return CTL_OK;
 	return ctl_fail(CTL_USAGE, "raftd would reject this file, so nothing was written");
 }

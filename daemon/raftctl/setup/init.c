@@ -288,7 +288,7 @@ static int init_from_cluster(struct ctl *ctl, struct file_text *conf)
 	struct file_text changes = {0};
 	if (ctl->options.name != NULL || ctl->n_arguments > 1)
 		return ctl_fail(CTL_USAGE, "--from-cluster takes at most one argument, the client endpoint of a member");
-	if (config_read(target, &ctl->config, ctl_print_mistake, NULL) != 0)
+	if (config_read(target, &ctl->config, ctl_print_error, NULL) != 0)
 		return ctl_fail(CTL_USAGE,
 				"--from-cluster changes the members in %s and keeps the rest. Copy the file from "
 				"another host first",

@@ -102,7 +102,7 @@ enum key_lists key_lists_compare(struct ctl *ctl)
 	if (views_differ(&list.members))
 		result = KEY_LISTS_DIFFER;
 	else if (list.in_log && key_path(ctl->options.config_path, "authorized_keys", list.file_path) != NULL &&
-		 keyring_read(list.file_path, &list.file, ctl_ignore_mistake, NULL) == 0 && keyfiles_has_members(list.file) &&
+		 keyring_read(list.file_path, &list.file, ctl_ignore_error, NULL) == 0 && keyfiles_has_members(list.file) &&
 		 keyring_digest(list.file) != keyring_digest(list.ring))
 		result = KEY_LISTS_COPY_OUTDATED;
 	key_list_close(&list);
@@ -336,11 +336,11 @@ int key_list_propose(struct ctl *ctl, uint8_t type, const struct keyring *next)
 	if (body == NULL)
 		return ctl_out_of_memory();
 	keyring_encode(next, body);
-	const struct ctl_question question = {.type = type, .body = body, .size = (uint32_t)size, .write = true, .handles_refusal = true};
-	int code = ctl_ask(ctl, &question);
+	const struct ctl_query query = {.type = type, .body = body, .size = (uint32_t)size, .write = true, .handles_rejection = true};
+	int code = ctl_ask(ctl, &query);
 	free(body);
 	if (code == CTL_OK && ctl->answer.answer != KV_ANSWER_OK && ctl->answer.answer != KV_ANSWER_NOT_FOUND)
-		return ctl_refused(ctl);
+		return ctl_rejected(ctl);
 	ctl->wrote = true;
 	return code;
 }
@@ -351,7 +351,7 @@ static int try_change(struct ctl *ctl, const struct key_change *change, const st
 {
 	struct key_view view = {0};
 	struct keyring *next = NULL;
-	int code = ctl_ask(ctl, &(struct ctl_question){.type = KV_REQUEST_KEYS});
+	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_KEYS});
 	if (code != CTL_OK)
 		return code;
 	if (!key_view_decode(ctl->answer.data, ctl->answer.size, &view))

@@ -169,14 +169,14 @@ bool keyfiles_has_members(const struct keyring *ring)
 
 int keyfiles_read_ring(const char *path, struct keyring **ret)
 {
-	return keyring_read(path, ret, ctl_print_mistake, NULL) == 0 ? CTL_OK : ctl_fail(CTL_USAGE, "correct %s first", path);
+	return keyring_read(path, ret, ctl_print_error, NULL) == 0 ? CTL_OK : ctl_fail(CTL_USAGE, "correct %s first", path);
 }
 
 static int check_authorized(void *arg, const char *path)
 {
 	(void)arg;
 	struct keyring *ring = NULL;
-	if (keyring_read(path, &ring, ctl_print_mistake, NULL) != 0)
+	if (keyring_read(path, &ring, ctl_print_error, NULL) != 0)
 		return ctl_fail(CTL_USAGE, "members would reject this file, so nothing was changed");
 	(void)keyring_free(ring);
 	return CTL_OK;

@@ -40,7 +40,7 @@ static bool has_private_key(const char *config_path, enum key_role role, uint64_
 static struct keyring *read_authorized(const char *config_path)
 {
 	struct keyring *ring = NULL;
-	return keyring_read(path_beside(config_path, "authorized_keys").text, &ring, ctl_ignore_mistake, NULL) == 0 ? ring : NULL;
+	return keyring_read(path_beside(config_path, "authorized_keys").text, &ring, ctl_ignore_error, NULL) == 0 ? ring : NULL;
 }
 
 /* The package generates credentials for all members of the sample on one host. A real cluster's credentials look different, and can be
@@ -64,7 +64,7 @@ void previous_inspect(const char *config_path, struct previous_setup *ret)
 {
 	memset(ret, 0, sizeof *ret);
 	ret->config_path = config_path;
-	ret->has_config = config_read(config_path, &ret->config, ctl_ignore_mistake, NULL) == 0;
+	ret->has_config = config_read(config_path, &ret->config, ctl_ignore_error, NULL) == 0;
 	ret->has_sample_settings = ret->has_config && conf_has_sample_settings(config_path);
 	for (unsigned k = 0; k < ret->config.n_members; k++) {
 		const struct config_member *member = &ret->config.members[k];
