@@ -11,9 +11,9 @@
 
 #include <inttypes.h>
 
-#define LEAPS_MS 600000u /* upper bound for leaps of a monotonic clock between two entries */
-#define AWAY_MS 5000u	 /* tolerance for the time that a timestamp spends in flight between members */
-#define READ_MS 60000u	 /* tolerance for a slow event loop iteration, which reads the clock only at its start */
+#define LEAPS_MS 600000u	 /* upper bound for leaps of a monotonic clock between two entries */
+#define IN_FLIGHT_MS 5000u	 /* tolerance for the time that a timestamp spends in flight between members */
+#define SLOW_ITERATION_MS 60000u /* tolerance for a slow event loop iteration, which reads the clock only at its start */
 
 static unsigned level_of(const struct sim_checks *checks, uint32_t config)
 {
@@ -32,13 +32,13 @@ static unsigned leader_of(const struct sim_checks *checks, uint64_t term)
 }
 
 /* Returns a lower bound for the cluster's current time. It assumes that this time has run at half speed since `pace` was recorded. */
-static uint64_t least_ms(const struct sim *sim, const struct sim_pace *pace)
+static uint64_t lower_bound_ms(const struct sim *sim, const struct sim_pace *pace)
 {
 	return pace->ms + (sim->now_us - pace->us) / 1000 / 2;
 }
 
 /* Returns true if an entry of this term or a later term is committed, so that every future leader has such an entry. */
-static bool is_settled(const struct sim_checks *checks, uint64_t term)
+static bool term_has_commit(const struct sim_checks *checks, uint64_t term)
 {
 	return checks->committed_last > 0 && sim_committed(checks, checks->committed_last)->term >= term;
 }
@@ -60,18 +60,18 @@ static void check_pace(struct sim *sim, const char *where, const struct sim_entr
 	struct sim_checks *checks = sim->checks;
 	if (entry->term < checks->terms_last)
 		return;
-	struct sim_pace from = is_settled(checks, checks->pace.term) ? checks->pace : checks->earlier;
+	struct sim_pace from = term_has_commit(checks, checks->pace.term) ? checks->pace : checks->earlier;
 	unsigned leader = leader_of(checks, entry->term);
 	bool shared = level_of(checks, previous->config) >= RAFT_LEVEL_CLOCK;
 	bool paused = leader != 0 && sim->members[leader - 1].stopped_us != 0;
 	bool knows = shared && leader != 0 && sim->members[leader - 1].time.is_known && !paused;
-	if (knows && !checks->clocks_leapt && sim->counts.time_steps == 0 && entry->time_ms + AWAY_MS < least_ms(sim, &from))
+	if (knows && !checks->clocks_leapt && sim->counts.time_steps == 0 && entry->time_ms + IN_FLIGHT_MS < lower_bound_ms(sim, &from))
 		sim_fail(sim,
 			 "%s: time has stopped: entry %" PRIu64 " of member %u is %" PRId64 " ms after an earlier one, and %" PRIu64
 			 " have passed",
 			 where, previous->index + 1, leader, (int64_t)(entry->time_ms - from.ms), (sim->now_us - from.us) / 1000);
 	checks->pace = (struct sim_pace){.term = entry->term, .ms = entry->time_ms, .us = sim->now_us};
-	checks->earlier = entry->time_ms > least_ms(sim, &from) ? from : checks->pace;
+	checks->earlier = entry->time_ms > lower_bound_ms(sim, &from) ? from : checks->pace;
 }
 
 /*
@@ -86,7 +86,7 @@ static void check_jump(struct sim *sim, const char *where, const struct sim_entr
 {
 	const struct sim_time *time = &sim->members[leader - 1].time;
 	uint64_t passed_ms = (sim->now_us - time->us) / 1000;
-	uint64_t latest_ms = time->ms + 2 * passed_ms + (sim->checks->clocks_leapt ? LEAPS_MS : AWAY_MS);
+	uint64_t latest_ms = time->ms + 2 * passed_ms + (sim->checks->clocks_leapt ? LEAPS_MS : IN_FLIGHT_MS);
 	if (time->is_known && entry->time_ms > latest_ms && entry->time_ms > previous->time_ms)
 		sim_fail(sim,
 			 "%s: time jumps: entry %" PRIu64 " of member %u is %" PRIu64 " ms after the time that it knew, and only %" PRIu64
@@ -111,7 +111,7 @@ static int64_t most_ahead_ms(const struct sim *sim, unsigned n)
 }
 
 /* Returns the smallest quorum of clocks in any configuration so far. Voters count, and so do the initial members while they join. */
-static unsigned smallest_majority(const struct sim *sim)
+static unsigned smallest_quorum(const struct sim *sim)
 {
 	unsigned smallest = (unsigned)sim->plan.members;
 	for (uint32_t k = 1; k <= sim->checks->n_configs; k++) {
@@ -126,19 +126,19 @@ static unsigned smallest_majority(const struct sim *sim)
 
 /* Checks that an entry's timestamp is no further ahead than the wall clocks of a quorum have been. The tolerance allows for drift and
  * leaps of the monotonic clocks. */
-static void check_majority(struct sim *sim, const char *where, const struct sim_entry *previous, int64_t ahead_ms)
+static void check_quorum_time(struct sim *sim, const char *where, const struct sim_entry *previous, int64_t ahead_ms)
 {
-	int64_t allowed_ms = most_ahead_ms(sim, smallest_majority(sim));
+	int64_t allowed_ms = most_ahead_ms(sim, smallest_quorum(sim));
 	if (previous->stepped_ahead_ms > allowed_ms)
 		allowed_ms = previous->stepped_ahead_ms;
-	if (ahead_ms > allowed_ms + (int64_t)(READ_MS + sim->now_us / 1000 / 2 + sim->checks->leapt_ms))
+	if (ahead_ms > allowed_ms + (int64_t)(SLOW_ITERATION_MS + sim->now_us / 1000 / 2 + sim->checks->leapt_ms))
 		sim_fail(sim,
 			 "%s: keys expire early: entry %" PRIu64 " is %" PRId64
 			 " ms ahead of the true time, and a quorum's clocks and steps allow %" PRId64,
 			 where, previous->index + 1, ahead_ms, allowed_ms);
 }
 
-static bool is_step(const struct sim_checks *checks, const struct sim_entry *previous, const struct raft_entry *entry)
+static bool is_time_step(const struct sim_checks *checks, const struct sim_entry *previous, const struct raft_entry *entry)
 {
 	for (unsigned k = 0; k < SIM_STEPS_KEPT; k++)
 		if (checks->stepped_ms[k] == entry->time_ms && entry->time_ms != previous->time_ms)
@@ -147,7 +147,7 @@ static bool is_step(const struct sim_checks *checks, const struct sim_entry *pre
 }
 
 /* Returns true if the leader is asking the other members for the time, or has asked since its last entry. */
-static bool has_asked(struct sim *sim, unsigned leader)
+static bool has_polled_clocks(struct sim *sim, unsigned leader)
 {
 	struct sim_member *member = &sim->members[leader - 1];
 	struct replicator_status status;
@@ -165,30 +165,30 @@ int64_t sim_check_time(struct sim *sim, const char *where, const struct sim_entr
 	struct sim_checks *checks = sim->checks;
 	unsigned level = level_of(checks, previous->config), leader = leader_of(checks, entry->term);
 	bool sets = level < RAFT_LEVEL_CLOCK && level_of(checks, config) >= RAFT_LEVEL_CLOCK;
-	bool sets_by_majority = sets && level_of(checks, config) >= RAFT_LEVEL_MAJORITY_TIME;
-	bool steps = is_step(checks, previous, entry);
+	bool sets_by_quorum = sets && level_of(checks, config) >= RAFT_LEVEL_MAJORITY_TIME;
+	bool steps = is_time_step(checks, previous, entry);
 	int64_t ahead_ms = (int64_t)(entry->time_ms - sim_clock_true_ms(sim));
 
-	if (sets && !sets_by_majority && leader != 0 && distance(entry->time_ms, sim_clock_wall_ms(sim, leader - 1)) > READ_MS)
+	if (sets && !sets_by_quorum && leader != 0 && distance(entry->time_ms, sim_clock_wall_ms(sim, leader - 1)) > SLOW_ITERATION_MS)
 		sim_fail(sim, "%s: entry %" PRIu64 " sets the clock to %" PRIu64 ", and its leader's shows %" PRIu64, where,
 			 previous->index + 1, entry->time_ms, sim_clock_wall_ms(sim, leader - 1));
 	if (!sets && !steps && entry->time_ms < previous->time_ms)
 		sim_fail(sim, "%s: time goes back along the log: entry %" PRIu64 " at %" PRIu64 " after %" PRIu64, where,
 			 previous->index + 1, entry->time_ms, previous->time_ms);
-	if (leader != 0 && (has_asked(sim, leader) || steps))
+	if (leader != 0 && (has_polled_clocks(sim, leader) || steps))
 		sim->members[leader - 1].time.is_known = false;
 	if (level >= RAFT_LEVEL_CLOCK && leader != 0)
 		check_jump(sim, where, previous, entry, leader);
 	check_pace(sim, where, previous, entry);
 	if (steps)
 		return ahead_ms;
-	if (sets_by_majority && !checks->has_bootstrapped) {
-		check_majority(sim, where, &(struct sim_entry){.index = previous->index}, ahead_ms);
+	if (sets_by_quorum && !checks->has_bootstrapped) {
+		check_quorum_time(sim, where, &(struct sim_entry){.index = previous->index}, ahead_ms);
 		return 0;
 	}
 	if (level < RAFT_LEVEL_MAJORITY_TIME)
 		return most_ahead_ms(sim, 1);
-	check_majority(sim, where, previous, ahead_ms);
+	check_quorum_time(sim, where, previous, ahead_ms);
 	return previous->stepped_ahead_ms;
 }
 
@@ -196,10 +196,10 @@ int64_t sim_check_time(struct sim *sim, const char *where, const struct sim_entr
  * value to correct the cluster's time. */
 void sim_check_time_calm(struct sim *sim, const struct replicator_status *leader)
 {
-	uint64_t majority_ms = leader->time_ms + (uint64_t)leader->majority_ahead_ms;
-	if (!leader->majority_heard || distance(majority_ms, sim_clock_true_ms(sim)) > AWAY_MS)
+	uint64_t quorum_ms = leader->time_ms + (uint64_t)leader->majority_ahead_ms;
+	if (!leader->majority_heard || distance(quorum_ms, sim_clock_true_ms(sim)) > IN_FLIGHT_MS)
 		sim_fail(sim, "liveness: leader %" PRIu64 " takes the quorum's time to be %" PRIu64 ", and it is %" PRIu64, leader->id,
-			 leader->majority_heard ? majority_ms : 0, sim_clock_true_ms(sim));
+			 leader->majority_heard ? quorum_ms : 0, sim_clock_true_ms(sim));
 }
 
 void sim_check_time_heard(struct sim *sim, unsigned number, const struct wire_message *append)
@@ -209,7 +209,7 @@ void sim_check_time_heard(struct sim *sim, unsigned number, const struct wire_me
 	uint64_t time_ms = append->append.time_ms;
 	/* A stale timestamp does not count as learning the cluster's time. For example, an AppendEntries that was queued while the receiver
 	 * was down does not show how long the outage lasted. */
-	if (time_ms + AWAY_MS >= least_ms(sim, &checks->pace))
+	if (time_ms + IN_FLIGHT_MS >= lower_bound_ms(sim, &checks->pace))
 		time->from = append->from;
 	if (append->term > time->heard_term || (append->term == time->heard_term && time_ms > time->heard_ms)) {
 		time->heard_from = append->from;
@@ -225,23 +225,24 @@ void sim_check_time_heard(struct sim *sim, unsigned number, const struct wire_me
 static void check_late_heartbeat(struct sim *sim, unsigned number, const struct raft_status *before, const struct raft_status *after)
 {
 	struct sim_member *member = &sim->members[number];
-	const struct sim_beat beat = member->time.beat, taken = member->time.taken;
+	const struct sim_beat heartbeat = member->time.beat, accepted = member->time.taken;
 	struct replicator_status status;
 	member->time.beat.ms = 0;
-	if (beat.ms == 0 || member->replica == NULL || sim->counts.time_steps > 0 || after->role == RAFT_LEADER ||
+	if (heartbeat.ms == 0 || member->replica == NULL || sim->counts.time_steps > 0 || after->role == RAFT_LEADER ||
 	    after->leader == RAFT_NO_MEMBER || before->level < RAFT_LEVEL_CLOCK || before->hard_state.term != after->hard_state.term ||
 	    before->commit != after->last_index)
 		return;
 	replicator_get_status(member->replica, &status, sizeof status);
-	if (taken.term == after->hard_state.term && taken.index == after->last_index && status.time_ms != 0 && status.time_ms < taken.ms)
+	if (accepted.term == after->hard_state.term && accepted.index == after->last_index && status.time_ms != 0 &&
+	    status.time_ms < accepted.ms)
 		sim_fail(sim, "member %u sets its time back to %" PRIu64 ", and its leader has told it %" PRIu64, number + 1,
-			 status.time_ms, taken.ms);
-	if (beat.term == after->hard_state.term && beat.index == after->last_index && status.time_ms >= beat.ms &&
-	    (beat.ms > taken.ms || beat.term != taken.term))
-		member->time.taken = beat;
+			 status.time_ms, accepted.ms);
+	if (heartbeat.term == after->hard_state.term && heartbeat.index == after->last_index && status.time_ms >= heartbeat.ms &&
+	    (heartbeat.ms > accepted.ms || heartbeat.term != accepted.term))
+		member->time.taken = heartbeat;
 }
 
-static void know(struct sim *sim, unsigned number, uint64_t time_ms)
+static void record_known_time(struct sim *sim, unsigned number, uint64_t time_ms)
 {
 	struct sim_member *member = &sim->members[number];
 	bool paused = member->stopped_us != 0; /* a paused member resumes with the cluster time that it had before the pause */
@@ -256,21 +257,21 @@ void sim_check_time_turn(struct sim *sim, unsigned number, const struct raft_sta
 {
 	const struct sim_checks *checks = sim->checks;
 	struct sim_time *time = &sim->members[number].time;
-	bool leads_on = before->role == RAFT_LEADER && after->role == RAFT_LEADER && before->level >= RAFT_LEVEL_CLOCK;
-	if (leads_on || (after->leader != RAFT_NO_MEMBER && after->leader == time->from))
+	bool still_leads = before->role == RAFT_LEADER && after->role == RAFT_LEADER && before->level >= RAFT_LEVEL_CLOCK;
+	if (still_leads || (after->leader != RAFT_NO_MEMBER && after->leader == time->from))
 		time->is_known = true;
 	check_late_heartbeat(sim, number, before, after);
-	bool news = time->is_news;
+	bool has_new_time = time->is_news;
 	time->is_news = false;
 	if (after->role == RAFT_LEADER) {
 		const struct sim_entry *last = sim_entry(checks, sim_log_last(checks, &checks->members[number].log));
 		if (last->term == after->hard_state.term)
-			know(sim, number, last->time_ms);
+			record_known_time(sim, number, last->time_ms);
 		return;
 	}
 	/* Record the received time if its sender is still this member's leader. Otherwise the member may have ignored that time, so
 	 * record it only if it is later than the member's own. */
 	bool follows = after->leader == time->heard_from && after->hard_state.term == time->heard_term;
-	if (news && (follows || time->heard_ms > time->ms + (sim->now_us - time->us) / 1000))
-		know(sim, number, time->heard_ms);
+	if (has_new_time && (follows || time->heard_ms > time->ms + (sim->now_us - time->us) / 1000))
+		record_known_time(sim, number, time->heard_ms);
 }

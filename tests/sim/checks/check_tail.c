@@ -2,7 +2,7 @@
  * Checks that a member's start has erased the beginning of a torn record at the end of its log.
  *
  * If the record's header stayed, a later torn write could complete its body and bring it back. That takes two crashes with matching
- * bytes, which chance hardly produces, so this looks at the disk instead.
+ * bytes, which random faults rarely produce, so this check inspects the disk instead.
  */
 #include "tests/sim/checks/check.h"
 

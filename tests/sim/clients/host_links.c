@@ -51,37 +51,38 @@ static void drop_all(struct host_items *items)
 
 /* Frames ----------------------------------------------------------------------------------------------- */
 
-static void put_frame(struct host *host, struct host_items ways[2], bool control, uint64_t connection, const uint8_t *frame, size_t size)
+static void enqueue_frame(struct host *host, struct host_items queues[2], bool control, uint64_t connection, const uint8_t *frame,
+			  size_t size)
 {
 	const struct sim *sim = host->sim;
-	const struct host_item *before = TAILQ_LAST(&ways[control], host_items);
-	if (host->cut_us > sim->now_us || host_mishap(host, 300))
+	const struct host_item *before = TAILQ_LAST(&queues[control], host_items);
+	if (host->cut_us > sim->now_us || host_draw_fault(host, 300))
 		return;
-	struct host_item *item = add_item(&ways[control], frame, size);
+	struct host_item *item = add_item(&queues[control], frame, size);
 	item->control = control;
 	item->sent_us = sim->now_us;
 	item->connection = connection;
 	item->at_us = sim->now_us + sim->plan.delay_min_us + host_below(host, sim->plan.delay_spread_us + 1);
-	if (host_mishap(host, 5000))
+	if (host_draw_fault(host, 5000))
 		host->slow_us = sim->now_us + host_below(host, 5000000);
 	if (!control && host->slow_us > sim->now_us && !sim->calm)
 		item->at_us = min_u64(max_u64(item->at_us, before != NULL ? before->at_us : 0) + (size * SLOW_US_PER_BYTE), host->slow_us);
-	if (host_mishap(host, 1000))
+	if (host_draw_fault(host, 1000))
 		item->at_us += host_below(host, 3000000);
 	host_wake(host, item->at_us);
 }
 
 /* Dequeues the first frame if its arrival time has come. Otherwise returns NULL. */
-static struct host_item *take_frame(struct host *host, struct host_items *way)
+static struct host_item *dequeue_frame(struct host *host, struct host_items *queue)
 {
-	struct host_item *item = TAILQ_FIRST(way);
+	struct host_item *item = TAILQ_FIRST(queue);
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): clang 14 does not follow TAILQ_REMOVE */
 	if (item != NULL && item->at_us > host->sim->now_us) {
 		host_wake(host, item->at_us);
 		return NULL;
 	}
 	if (item != NULL)
-		TAILQ_REMOVE(way, item, entry);
+		TAILQ_REMOVE(queue, item, entry);
 	return item;
 }
 
@@ -116,11 +117,11 @@ static void on_disconnect(void *arg, unsigned member)
 static int send_frame(struct host *host, unsigned member, bool control, const uint8_t *frame, size_t size)
 {
 	struct host_link *link = find_link(host, member);
-	if (!link->up || host_mishap(host, 500))
+	if (!link->up || host_draw_fault(host, 500))
 		return -EAGAIN;
 	if (!control)
 		host_check_retries(host, (unsigned)(link - host->links), frame, size);
-	put_frame(host, link->requests, control, link->connection, frame, size);
+	enqueue_frame(host, link->requests, control, link->connection, frame, size);
 	return 0;
 }
 
@@ -134,12 +135,12 @@ static int on_send_control(void *arg, unsigned member, const uint8_t *frame, siz
 	return send_frame(arg, member, true, frame, size);
 }
 
-static void on_note(void *arg, const struct engine_log_entry *note)
+static void on_log(void *arg, const struct engine_log_entry *entry)
 {
 	const struct host *host = arg;
-	sim_note(host->sim, "host %u log %s: %s", host->number, note->event, note->text);
-	if (note->level <= 3 && strcmp(note->event, "member-unreachable") != 0)
-		sim_fail(host->sim, "host %u reports an error: %s", host->number, note->text);
+	sim_note(host->sim, "host %u log %s: %s", host->number, entry->event, entry->text);
+	if (entry->level <= 3 && strcmp(entry->event, "member-unreachable") != 0)
+		sim_fail(host->sim, "host %u reports an error: %s", host->number, entry->text);
 }
 
 static void on_learned(void *arg, const struct kv_membership *membership)
@@ -156,7 +157,7 @@ void host_links_attach(struct host *host, struct engine_options *options)
 {
 	options->links = (struct engine_links){
 		.connect = on_connect, .disconnect = on_disconnect, .send = on_send, .send_control = on_send_control, .arg = host};
-	options->events = (struct engine_events){.log = on_note, .learned = on_learned, .leased = on_leased, .arg = host};
+	options->events = (struct engine_events){.log = on_log, .learned = on_learned, .leased = on_leased, .arg = host};
 }
 
 static void follow_member(struct host *host, unsigned member)
@@ -166,12 +167,12 @@ static void follow_member(struct host *host, unsigned member)
 	bool reachable = sim->members[member].up && !sim->checks->members[member].retired;
 	bool restarted = link->life != sim->members[member].life;
 	if (link->number < 0 || host->cut_us > sim->now_us ||
-	    (link->up ? reachable && !restarted && !host_mishap(host, 20000) : !reachable))
+	    (link->up ? reachable && !restarted && !host_draw_fault(host, 20000) : !reachable))
 		return;
 	if (restarted) {
 		drop_all(&link->requests[0]);
 		drop_all(&link->requests[1]);
-		drop_all(&link->taken);
+		drop_all(&link->accepted);
 		link->life = sim->members[member].life;
 	}
 	link->up = !link->up;
@@ -182,12 +183,12 @@ static void follow_member(struct host *host, unsigned member)
 static void receive_frames(struct host *host, struct host_link *link, bool control)
 {
 	struct host_item *frame;
-	while ((frame = take_frame(host, &link->replies[control])) != NULL) {
+	while ((frame = dequeue_frame(host, &link->replies[control])) != NULL) {
 		uint64_t leader = engine_leader_id(host->engine);
 		if (frame->connection == link->connection)
 			engine_receive(host->engine, (unsigned)link->number, frame->bytes, frame->size, host_now_ms(host));
 		if (!control || engine_leader_id(host->engine) != leader)
-			host->news_us = host->sim->now_us;
+			host->resend_reason_us = host->sim->now_us;
 		free(frame);
 	}
 }
@@ -210,22 +211,22 @@ static void reply(struct host *host, unsigned member, struct host_item *request,
 	struct raft_status status;
 	raft_get_own_status(host->sim->members[member].replica->core, &status);
 	answer.term = status.hard_state.term;
-	bool pace = request->type == KV_REQUEST_COMMAND && host_mishap(host, answer.answer == KV_ANSWER_BUSY ? 2 : 300);
+	bool pace = request->type == KV_REQUEST_COMMAND && host_draw_fault(host, answer.answer == KV_ANSWER_BUSY ? 2 : 300);
 	uint8_t *body = kv_frame_add(&frame, request->id, pace ? KV_REPLY_PACE : 0, KV_REPLY_BODY_SIZE(answer.size));
 	raft_assert(body != NULL);
 	kv_reply_encode(body, &answer);
 	kv_frame_finish(&frame, KV_FRAME_REPLIES, SIM_CLUSTER);
-	put_frame(host, link->replies, request->control, request->connection, frame.buf, frame.len);
+	enqueue_frame(host, link->replies, request->control, request->connection, frame.buf, frame.len);
 	kv_frame_free(&frame);
-	drop_item(&link->taken, request);
+	drop_item(&link->accepted, request);
 }
 
-static void refuse(struct host *host, unsigned member, struct host_item *request, enum kv_answer answer)
+static void reject(struct host *host, unsigned member, struct host_item *request, enum kv_answer answer)
 {
 	reply(host, member, request, (struct kv_answer_body){.answer = (uint8_t)answer});
 }
 
-static void take_result(struct host *host, unsigned member, struct host_item *request, struct kv_answer_body answer)
+static void handle_result(struct host *host, unsigned member, struct host_item *request, struct kv_answer_body answer)
 {
 	const struct sim *sim = host->sim;
 	if (answer.answer == KV_ANSWER_DISK_FULL)
@@ -241,10 +242,10 @@ void sim_hosts_answer(struct sim *sim, uint64_t ticket, const struct kv_answer_b
 	struct host *host = &sim->hosts->hosts[sim_ticket_client(ticket) - SIM_HOST_CLIENT];
 	for (unsigned k = 0; k < sim_members(sim); k++) {
 		struct host_item *request, *next;
-		for (request = TAILQ_FIRST(&host->links[k].taken); request != NULL; request = next) {
+		for (request = TAILQ_FIRST(&host->links[k].accepted); request != NULL; request = next) {
 			next = TAILQ_NEXT(request, entry);
 			if (request->ticket == ticket)
-				take_result(host, k, request, *answer);
+				handle_result(host, k, request, *answer);
 		}
 	}
 }
@@ -288,9 +289,9 @@ static void execute(struct host *host, unsigned member, struct host_item *reques
 		answer.data = value.data;
 		answer.size = value.size;
 	} else if (request->type == KV_REQUEST_READ) {
-		uint64_t effort_before = kv_store_effort(store);
+		uint64_t cost_before = kv_store_effort(store);
 		const struct kv_reply read = kv_store_read(store, sim_clock_wall_ms(sim, member), bytes, size);
-		sim->members[member].machine->read_work += kv_store_effort(store) - effort_before;
+		sim->members[member].machine->read_work += kv_store_effort(store) - cost_before;
 		answer = (struct kv_answer_body){
 			.status = read.status, .number = read.revision, .data = read.results, .size = read.results_size};
 	} else if (request->type == KV_REQUEST_RANGE && kv_range_decode(request->bytes, request->size, &range)) {
@@ -301,7 +302,7 @@ static void execute(struct host *host, unsigned member, struct host_item *reques
 		return;
 	}
 	/* Other reads of the frame may have used up the limit. */
-	if (request->reply_limit != 0 && !is_wait(request) && (answer.size > request->reply_limit || host_mishap(host, 200)))
+	if (request->reply_limit != 0 && !is_wait(request) && (answer.size > request->reply_limit || host_draw_fault(host, 200)))
 		answer = (struct kv_answer_body){.answer = KV_ANSWER_BUSY, .status = KV_BUSY_TOO_LARGE, .number = answer.size};
 	reply(host, member, request, answer);
 }
@@ -310,15 +311,15 @@ static void execute_reads(struct host *host, unsigned member, bool leads)
 {
 	struct host_item *next;
 	bool after_command = false;
-	for (struct host_item *request = TAILQ_FIRST(&host->links[member].taken); request != NULL; request = next) {
+	for (struct host_item *request = TAILQ_FIRST(&host->links[member].accepted); request != NULL; request = next) {
 		next = TAILQ_NEXT(request, entry);
 		after_command |= request->type == KV_REQUEST_COMMAND;
 		bool is_ordered = request->type != KV_REQUEST_WATCH && (request->flags & KV_GET_ORDERED) != 0;
 		if (!request->confirmed || (after_command && is_ordered))
 			continue;
 		if (is_wait(request) && !leads)
-			refuse(host, member, request, KV_ANSWER_NOT_LEADER);
-		else if (is_wait(request) || !host_mishap(host, 50))
+			reject(host, member, request, KV_ANSWER_NOT_LEADER);
+		else if (is_wait(request) || !host_draw_fault(host, 50))
 			execute(host, member, request);
 	}
 }
@@ -337,7 +338,7 @@ static bool is_unknown(const struct sim *sim, unsigned member, const struct repl
 	return (request->type == KV_REQUEST_READ || request->type == KV_REQUEST_RANGE) && status->level < KV_READ_LEVEL;
 }
 
-static void tell_about_itself(struct host *host, unsigned member, const struct replicator_status *status, struct host_item *request)
+static void reply_to_member_query(struct host *host, unsigned member, const struct replicator_status *status, struct host_item *request)
 {
 	struct kv_answer_body answer = {.number = status->leader, .data = host->sim->hosts->page};
 	struct replicator_membership from;
@@ -364,58 +365,58 @@ static void tell_about_itself(struct host *host, unsigned member, const struct r
 }
 
 /* The commands to propose and the reads to confirm, collected from one request frame. */
-struct work {
+struct batch {
 	struct replicator_command commands[PROPOSAL_MAX];
 	uint32_t n_commands;
 	uint64_t read_ticket;
 	bool reads;
-	bool refuses; /* a command was refused, so the frame's later commands are refused too, to keep their order */
+	bool rejects; /* a command was rejected, so the frame's later commands are rejected too, to keep their order */
 };
 
-static void propose(struct host *host, unsigned member, struct work *work)
+static void propose(struct host *host, unsigned member, struct batch *batch)
 {
-	uint64_t first = sim_ticket_write(SIM_HOST_CLIENT + host->number, host->ticket + 1 - work->n_commands);
+	uint64_t first = sim_ticket_write(SIM_HOST_CLIENT + host->number, host->ticket + 1 - batch->n_commands);
 	host->sim->hosts->rejected_growth = host->sim->counts.growth_refused;
-	if (work->n_commands > 0)
-		sim_member_write(host->sim, member, first, work->commands, work->n_commands);
-	work->n_commands = 0;
+	if (batch->n_commands > 0)
+		sim_member_write(host->sim, member, first, batch->commands, batch->n_commands);
+	batch->n_commands = 0;
 }
 
 /* Drops the bridge's older long-poll watch requests, because a member keeps only one per bridge. */
 static void drop_other_waits(struct host_link *link, const struct host_item *request)
 {
 	struct host_item *next;
-	for (struct host_item *other = TAILQ_FIRST(&link->taken); other != request; other = next) {
+	for (struct host_item *other = TAILQ_FIRST(&link->accepted); other != request; other = next) {
 		next = TAILQ_NEXT(other, entry);
 		if (is_wait(other))
-			drop_item(&link->taken, other);
+			drop_item(&link->accepted, other);
 	}
 }
 
-static void take_request(struct host *host, unsigned member, struct work *work, struct host_item *request, const uint8_t *body)
+static void handle_request(struct host *host, unsigned member, struct batch *batch, struct host_item *request, const uint8_t *body)
 {
 	struct replicator_status status;
 	replicator_get_status(host->sim->members[member].replica, &status, sizeof status);
 	if (request->size == 0 || request->type == KV_REQUEST_MEMBERS) {
-		tell_about_itself(host, member, &status, request);
+		reply_to_member_query(host, member, &status, request);
 	} else if (is_unknown(host->sim, member, &status, request)) {
-		refuse(host, member, request, KV_ANSWER_BAD_REQUEST);
-	} else if ((work->refuses || (host->busy_us > host->sim->now_us && status.role == RAFT_LEADER)) &&
+		reject(host, member, request, KV_ANSWER_BAD_REQUEST);
+	} else if ((batch->rejects || (host->busy_us > host->sim->now_us && status.role == RAFT_LEADER)) &&
 		   request->type == KV_REQUEST_COMMAND) {
-		refuse(host, member, request, KV_ANSWER_BUSY);
-	} else if (!is_wait(request) && host_mishap(host, request->type == KV_REQUEST_COMMAND ? 50 : 200)) {
-		work->refuses |= status.role == RAFT_LEADER && request->type == KV_REQUEST_COMMAND && host_below(host, 4) > 0;
-		refuse(host, member, request, status.role == RAFT_LEADER ? KV_ANSWER_BUSY : KV_ANSWER_NOT_LEADER);
+		reject(host, member, request, KV_ANSWER_BUSY);
+	} else if (!is_wait(request) && host_draw_fault(host, request->type == KV_REQUEST_COMMAND ? 50 : 200)) {
+		batch->rejects |= status.role == RAFT_LEADER && request->type == KV_REQUEST_COMMAND && host_below(host, 4) > 0;
+		reject(host, member, request, status.role == RAFT_LEADER ? KV_ANSWER_BUSY : KV_ANSWER_NOT_LEADER);
 	} else if (request->type == KV_REQUEST_COMMAND) {
 		request->ticket = sim_ticket_write(SIM_HOST_CLIENT + host->number, ++host->ticket);
-		work->commands[work->n_commands++] = (struct replicator_command){body, (uint32_t)request->size};
+		batch->commands[batch->n_commands++] = (struct replicator_command){body, (uint32_t)request->size};
 	} else if (is_wait(request) || (request->flags & KV_GET_STALE) != 0) {
 		request->confirmed = true;
 		if (is_wait(request))
 			drop_other_waits(&host->links[member], request);
 	} else {
-		request->ticket = work->read_ticket;
-		work->reads = true;
+		request->ticket = batch->read_ticket;
+		batch->reads = true;
 	}
 }
 
@@ -437,10 +438,10 @@ static uint64_t find_reply_limit(struct kv_frame_reader reader)
 }
 
 /* Hands the requests of a frame to the member. If the member stops midway, the remaining requests are lost. */
-static void take_requests(struct host *host, unsigned member, const struct host_item *frame)
+static void handle_requests(struct host *host, unsigned member, const struct host_item *frame)
 {
 	struct sim *sim = host->sim;
-	struct work work = {.read_ticket = sim_ticket_read(SIM_HOST_CLIENT + host->number, ++host->ticket, 0)};
+	struct batch batch = {.read_ticket = sim_ticket_read(SIM_HOST_CLIENT + host->number, ++host->ticket, 0)};
 	struct kv_frame_reader reader;
 	struct kv_frame_item item;
 	int r = kv_frame_read(frame->bytes, frame->size, KV_FRAME_REQUESTS, SIM_CLUSTER, &reader);
@@ -449,20 +450,20 @@ static void take_requests(struct host *host, unsigned member, const struct host_
 	while (sim_member_listens(sim, member) && kv_frame_next(&reader, &item)) {
 		if (item.type == KV_REQUEST_REPLY_LIMIT)
 			continue;
-		struct host_item *request = add_item(&host->links[member].taken, item.body, item.size);
+		struct host_item *request = add_item(&host->links[member].accepted, item.body, item.size);
 		request->connection = frame->connection;
 		request->control = frame->control;
 		request->reply_limit = reply_limit;
 		request->id = item.id;
 		request->type = item.type;
 		request->flags = flags_of(&item);
-		take_request(host, member, &work, request, item.body);
-		if (work.n_commands == PROPOSAL_MAX)
-			propose(host, member, &work);
+		handle_request(host, member, &batch, request, item.body);
+		if (batch.n_commands == PROPOSAL_MAX)
+			propose(host, member, &batch);
 	}
-	propose(host, member, &work);
-	if (work.reads)
-		sim_member_read(sim, member, work.read_ticket);
+	propose(host, member, &batch);
+	if (batch.reads)
+		sim_member_read(sim, member, batch.read_ticket);
 }
 
 static bool serves(const struct host *host, unsigned member)
@@ -478,12 +479,12 @@ void host_links_serve(struct host *host)
 		struct host_link *link = &host->links[k];
 		struct host_item *frame;
 		struct raft_status status;
-		while (serves(host, k) &&
-		       ((frame = take_frame(host, &link->requests[1])) != NULL || (frame = take_frame(host, &link->requests[0])) != NULL)) {
-			take_requests(host, k, frame);
+		while (serves(host, k) && ((frame = dequeue_frame(host, &link->requests[1])) != NULL ||
+					   (frame = dequeue_frame(host, &link->requests[0])) != NULL)) {
+			handle_requests(host, k, frame);
 			free(frame);
 		}
-		if (TAILQ_EMPTY(&link->taken) || !serves(host, k) || sim_member_loads(host->sim, k))
+		if (TAILQ_EMPTY(&link->accepted) || !serves(host, k) || sim_member_loads(host->sim, k))
 			continue;
 		raft_get_own_status(host->sim->members[k].replica->core, &status);
 		execute_reads(host, k, status.role == RAFT_LEADER);
@@ -500,21 +501,21 @@ void host_links_init(struct host *host)
 	raft_assert(hosts->page != NULL);
 	for (unsigned k = 0; k < SIM_MEMBERS_MAX; k++) {
 		host->links[k].number = -1;
-		for (unsigned way = 0; way < 2; way++) {
-			TAILQ_INIT(&host->links[k].requests[way]);
-			TAILQ_INIT(&host->links[k].replies[way]);
+		for (unsigned queue = 0; queue < 2; queue++) {
+			TAILQ_INIT(&host->links[k].requests[queue]);
+			TAILQ_INIT(&host->links[k].replies[queue]);
 		}
-		TAILQ_INIT(&host->links[k].taken);
+		TAILQ_INIT(&host->links[k].accepted);
 	}
 }
 
 void host_links_fini(struct host *host)
 {
 	for (unsigned k = 0; k < SIM_MEMBERS_MAX; k++) {
-		for (unsigned way = 0; way < 2; way++) {
-			drop_all(&host->links[k].requests[way]);
-			drop_all(&host->links[k].replies[way]);
+		for (unsigned queue = 0; queue < 2; queue++) {
+			drop_all(&host->links[k].requests[queue]);
+			drop_all(&host->links[k].replies[queue]);
 		}
-		drop_all(&host->links[k].taken);
+		drop_all(&host->links[k].accepted);
 	}
 }

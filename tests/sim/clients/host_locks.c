@@ -35,8 +35,8 @@
 #define JOB_GRACE_US 1500000u /* raftctl lock kills its job this long after "ERR lost" */
 #define TTL_MS_MAX 6000u
 #define TTL_SLACK_US 300000u /* the time of a new leader may be ahead of the old one's */
-#define REFUSAL_US 1000000u
-#define REFUSALS_MAX 8u		  /* after this number of rejected writes, the bridge must have noticed that the lock key changed */
+#define REJECTION_US 1000000u
+#define REJECTIONS_MAX 8u	  /* after this number of rejected writes, the bridge must have noticed that the lock key changed */
 #define NOTIFICATION_US 60000000u /* a bridge that can renew its lease must notice a changed lock key within this time */
 
 static void name_lock(unsigned lock, uint8_t name[NAME_SIZE])
@@ -68,7 +68,7 @@ void host_locks_sabotage(struct host *host)
 
 /* Programs --------------------------------------------------------------------------------------------- */
 
-static void rest(struct host *host, struct host_locker *locker)
+static void become_idle(struct host *host, struct host_locker *locker)
 {
 	*locker = (struct host_locker){.next_us = host->sim->now_us + host_below(host, 2000000)};
 }
@@ -78,7 +78,7 @@ static void receive_token(struct host *host, struct host_locker *locker, uint64_
 	struct sim *sim = host->sim;
 	uint64_t *highest = &sim->hosts->locks[locker->lock].token;
 	/* Tokens must increase, unless a client that ignores the lock protocol changed the key while the reply was in flight. */
-	if (token <= *highest && sim->hosts->locks[locker->lock].spoilt < token)
+	if (token <= *highest && sim->hosts->locks[locker->lock].bypassed < token)
 		sim_fail(sim, "lock %u is granted with token %" PRIu64 " after %" PRIu64, locker->lock, token, *highest);
 	*highest = token > *highest ? token : *highest;
 	sim->counts.locks++;
@@ -91,12 +91,12 @@ static void receive_token(struct host *host, struct host_locker *locker, uint64_
 static void confirm_job(struct host *host, unsigned number, uint64_t until_us)
 {
 	const struct host_locker *locker = &host->lockers[number];
-	if (host->sim->hosts->locks[locker->lock].spoilt < locker->token)
+	if (host->sim->hosts->locks[locker->lock].bypassed < locker->token)
 		host->jobs[number] = (struct host_job){.lock = locker->lock, .until_us = until_us};
 }
 
-/* A read that finds the holder's key promises that the key outlasts the job. The key would vanish too early only if the bridge also
- * stopped within these seconds, so this checks the promise when it is made. */
+/* A read that finds the holder's key guarantees that the key outlasts the job. The key would vanish too early only if the bridge also
+ * stopped within these seconds, so this checks the guarantee when it is given. */
 static void confirm_read(struct host *host, unsigned number)
 {
 	uint64_t renewed_ms = engine_get_stats(host->engine).holds.renewed_ms;
@@ -111,7 +111,7 @@ static void confirm_read(struct host *host, unsigned number)
 static void receive_renewal(struct host *host, unsigned number, const char *text)
 {
 	struct host_locker *locker = &host->lockers[number];
-	locker->asks = locker->renews = false;
+	locker->awaits_reply = locker->renews = false;
 	if (strncmp(text, "ERR ", 4) == 0)
 		return;
 	if (strncmp(text, "OK ", 3) != 0 || strtoull(text + 3, NULL, 10) != locker->token)
@@ -126,31 +126,31 @@ void host_locker_read(struct host *host, unsigned number)
 	struct host_locker *locker = &host->lockers[number];
 	struct host_socket *socket = &host->sockets[HOST_PROGRAMS + number];
 	const char *text;
-	while (socket->open && (text = host_hear(host, socket, false)) != NULL) {
+	while (socket->open && (text = host_next_reply(host, socket, false)) != NULL) {
 		if (strncmp(text, "ERR lost ", 9) == 0) {
 			host->sim->counts.locks_lost++;
 			host->jobs[number].until_us = min_u64(host->jobs[number].until_us, host->sim->now_us + JOB_GRACE_US);
 			host_close(host, socket);
-			rest(host, locker);
+			become_idle(host, locker);
 		} else if (locker->renews) {
 			receive_renewal(host, number, text);
-		} else if (locker->asks) {
-			locker->asks = false;
+		} else if (locker->awaits_reply) {
+			locker->awaits_reply = false;
 			if (strncmp(text, "VALUE ", 6) == 0 && strtoull(text + 6, NULL, 10) == locker->token)
 				confirm_read(host, number);
 			if (strncmp(text, "MISMATCH ", 9) == 0 && locker->changed_us != 0 && locker->next_us <= host->sim->now_us) {
-				locker->refusals++;
-				locker->next_us = host->sim->now_us + REFUSAL_US;
+				locker->rejections++;
+				locker->next_us = host->sim->now_us + REJECTION_US;
 			}
-		} else if (locker->phase == PHASE_ASKED && strncmp(text, "OK ", 3) == 0) {
+		} else if (locker->phase == PHASE_ACQUIRING && strncmp(text, "OK ", 3) == 0) {
 			receive_token(host, locker, strtoull(text + 3, NULL, 10));
 		} else {
-			rest(host, locker);
+			become_idle(host, locker);
 		}
 	}
 }
 
-static void ask(struct host *host, unsigned number, struct host_socket *socket)
+static void send_lock_request(struct host *host, unsigned number, struct host_socket *socket)
 {
 	struct host_locker *locker = &host->lockers[number];
 	uint64_t wait_ms = host_below(host, 2) == 0 ? 1 + host_below(host, WAIT_MS_MAX) : 0;
@@ -163,9 +163,10 @@ static void ask(struct host *host, unsigned number, struct host_socket *socket)
 	}
 	if (!socket->open)
 		host_connect(host, socket);
-	host_say(host, socket, "hold -w %" PRIu64 "%s%s lock-%u %u.%u", wait_ms, wait_ms > 0 ? "ms" : "", ttl, lock, host->number, number);
+	host_send_line(host, socket, "hold -w %" PRIu64 "%s%s lock-%u %u.%u", wait_ms, wait_ms > 0 ? "ms" : "", ttl, lock, host->number,
+		       number);
 	socket->waiting_since_us = host->sim->now_us;
-	*locker = (struct host_locker){.phase = PHASE_ASKED,
+	*locker = (struct host_locker){.phase = PHASE_ACQUIRING,
 				       .lock = lock,
 				       .next_us = host->sim->now_us + host_below(host, 30000000),
 				       .ttl_ms = ttl_ms,
@@ -179,11 +180,11 @@ static void keep_lock(struct host *host, unsigned number, struct host_socket *so
 	if (locker->ttl_ms > 0 && locker->token % 2 == 1)
 		return;
 	if (locker->ttl_ms > 0)
-		host_say(host, socket, "hold -t %" PRIu64 "ms lock-%u %u.%u", locker->ttl_ms, locker->lock, host->number, number);
+		host_send_line(host, socket, "hold -t %" PRIu64 "ms lock-%u %u.%u", locker->ttl_ms, locker->lock, host->number, number);
 	else
-		host_say(host, socket, "get lock-%u", locker->lock);
+		host_send_line(host, socket, "get lock-%u", locker->lock);
 	locker->read_us = host->sim->now_us;
-	locker->asks = true;
+	locker->awaits_reply = true;
 	locker->renews = locker->ttl_ms > 0;
 }
 
@@ -196,7 +197,7 @@ static bool awaits_notification(struct host *host, struct host_locker *locker)
 		return false;
 	if (locker->changed_us == 0)
 		locker->changed_us = locker->next_us = sim->now_us;
-	if (sim->now_us > locker->changed_us + NOTIFICATION_US || locker->refusals > REFUSALS_MAX)
+	if (sim->now_us > locker->changed_us + NOTIFICATION_US || locker->rejections > REJECTIONS_MAX)
 		sim_fail(sim, "lock %u has changed since its program got token %" PRIu64 ", and host %u has not notified it", locker->lock,
 			 locker->token, host->number);
 	return true;
@@ -209,28 +210,28 @@ static void continue_with_lock(struct host *host, unsigned number, struct host_s
 	/* Half of the locks are left alone while their host is cut off, so that only the end of the lease takes them away. */
 	bool stays = locker->phase == PHASE_HOLDS && locker->token % 2 == 0 && host->cut_us > sim->now_us;
 	bool is_due = sim->silent || (locker->next_us <= sim->now_us && !stays);
-	bool is_free = locker->phase == PHASE_HOLDS && !locker->asks;
+	bool is_free = locker->phase == PHASE_HOLDS && !locker->awaits_reply;
 	if (is_free)
 		socket->waiting_since_us = sim->now_us;
 	else
-		host_check_patience(host, socket, locker->phase == PHASE_ASKED ? WAIT_MS_MAX : 0);
+		host_check_timeout(host, socket, locker->phase == PHASE_ACQUIRING ? WAIT_MS_MAX : 0);
 	if (is_free && !sim->silent && !stays && host_below(host, 100) == 0)
 		sabotage(host, locker->lock);
 	if (is_free && (!is_due || locker->changed_us != 0) && host_below(host, 8) == 0) {
-		host_say(host, socket, "txn if lock-%u %" PRIu64 " put guarded 1", locker->lock, locker->token);
-		locker->asks = true;
+		host_send_line(host, socket, "txn if lock-%u %" PRIu64 " put guarded 1", locker->lock, locker->token);
+		locker->awaits_reply = true;
 	} else if (is_free && !is_due && locker->read_us + READ_EVERY_US <= sim->now_us) {
 		keep_lock(host, number, socket);
 	}
-	if (awaits_notification(host, locker) || !is_due || locker->phase == PHASE_GIVES_BACK)
+	if (awaits_notification(host, locker) || !is_due || locker->phase == PHASE_RELEASING)
 		return;
 	host->jobs[number].until_us = 0; /* the program ends its job before it gives the lock back */
 	if (is_free && host_below(host, 2) == 0) {
-		host_say(host, socket, "release lock-%u", locker->lock);
-		locker->phase = PHASE_GIVES_BACK;
+		host_send_line(host, socket, "release lock-%u", locker->lock);
+		locker->phase = PHASE_RELEASING;
 	} else {
 		host_close(host, socket);
-		rest(host, locker);
+		become_idle(host, locker);
 	}
 }
 
@@ -246,7 +247,7 @@ void host_locker_step(struct host *host, unsigned number)
 	/* A program that held a lock when its bridge stopped asks for that lock again. */
 	else if (!sim->silent && host->exit_us == 0 && (socket->open || socket->client == NULL) &&
 		 (locker->phase == PHASE_HOLDS || locker->next_us <= sim->now_us))
-		ask(host, number, socket);
+		send_lock_request(host, number, socket);
 }
 
 /* Checks on applied entries ----------------------------------------------------------------------------- */
@@ -260,13 +261,13 @@ static bool clocks_are_right(const struct sim *sim)
 }
 
 /* Checks an entry that changed a lock key while a program on a running host still believed that it held the lock. */
-static void check_taken_away(const struct host *host, const struct host_locker *locker, uint64_t index, const struct kv_command *command)
+static void check_lost_lock(const struct host *host, const struct host_locker *locker, uint64_t index, const struct kv_command *command)
 {
 	const struct sim *sim = host->sim;
 	uint64_t age_ms = host_now_ms(host) - engine_get_stats(host->engine).holds.renewed_ms;
 	if (locker->ttl_ms > 0 && (sim->now_us >= locker->expires_us || !clocks_are_right(sim)) && command->operation == KV_EXPIRE)
 		return;
-	/* A lock must not expire before the bridge has told its program. A paused bridge is exempt, because it cannot have noticed the
+	/* A lock must not expire before the bridge has notified its program. A paused bridge is exempt, because it cannot have noticed the
 	 * expiry. */
 	if (command->operation == KV_EXPIRE && host->paused_us == 0 && (clocks_are_right(sim) || age_ms > REPORTED_MS))
 		sim_fail(sim,
@@ -278,7 +279,7 @@ static void check_taken_away(const struct host *host, const struct host_locker *
 			 host->number);
 }
 
-/* Checks an entry that changed the key of a lock against the jobs that run under that lock. Sabotage and wrong clocks void the promise. */
+/* Checks an entry that changed a lock's key against the jobs that run under that lock. Sabotage and wrong clocks void the guarantee. */
 static void check_jobs(struct sim *sim, unsigned lock, uint64_t index, const struct kv_command *command)
 {
 	bool is_excused = command->operation == KV_EXPIRE ? !clocks_are_right(sim) : command->session == 0;
@@ -296,12 +297,12 @@ static void check_jobs(struct sim *sim, unsigned lock, uint64_t index, const str
 
 /* A restarted bridge has just taken a lock back for its program, whose job still runs. This fault loses the reply until the request has
  * timed out, which leaves the bridge with a key that it granted to no program. */
-static void lose_reply_to_retake(struct sim *sim, unsigned lock)
+static void lose_reply_to_reacquire(struct sim *sim, unsigned lock)
 {
 	for (unsigned k = 0; k < sim->plan.hosts * HOST_LOCKERS; k++) {
 		struct host *host = &sim->hosts->hosts[k / HOST_LOCKERS];
 		const struct host_job *job = &host->jobs[k % HOST_LOCKERS];
-		if (job->lock == lock && job->until_us > sim->now_us && host_mishap(host, 2))
+		if (job->lock == lock && job->until_us > sim->now_us && host_draw_fault(host, 2))
 			host->cut_us = max_u64(host->cut_us, sim->now_us + (host->timeout_ms * UINT64_C(1000)));
 	}
 }
@@ -310,20 +311,20 @@ static void on_lock_changed(struct sim *sim, unsigned lock, uint64_t index, uint
 {
 	uint64_t before = sim->hosts->locks[lock].revision;
 	sim->hosts->locks[lock].revision = revision;
-	if (command->session != 0 && before != 0 && before == sim->hosts->locks[lock].spoilt)
+	if (command->session != 0 && before != 0 && before == sim->hosts->locks[lock].bypassed)
 		sim_fail(sim, "entry %" PRIu64 " of a bridge changes lock %u, which another client has put", index, lock);
 	if (command->session == 0 && command->operation != KV_EXPIRE)
-		sim->hosts->locks[lock].spoilt = index;
+		sim->hosts->locks[lock].bypassed = index;
 	check_jobs(sim, lock, index, command);
 	if (command->session != 0 && before != 0 && revision != 0)
-		lose_reply_to_retake(sim, lock);
+		lose_reply_to_reacquire(sim, lock);
 	for (unsigned k = 0; k < sim->plan.hosts; k++) {
 		const struct host *host = &sim->hosts->hosts[k];
 		for (unsigned n = 0; n < HOST_LOCKERS; n++) {
 			const struct host_locker *locker = &host->lockers[n];
 			if (host_runs(host) && locker->phase == PHASE_HOLDS && host->sockets[HOST_PROGRAMS + n].client != NULL &&
 			    locker->lock == lock && locker->token == before)
-				check_taken_away(host, locker, index, command);
+				check_lost_lock(host, locker, index, command);
 		}
 	}
 }

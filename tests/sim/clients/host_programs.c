@@ -4,7 +4,7 @@
  *
  * The checks are:
  * - Each reply matches its request, and takes not much longer than request_timeout_ms.
- * - An acknowledged write takes effect exactly once, a refused write never, and any other write at most once.
+ * - An acknowledged write takes effect exactly once, a rejected write never, and any other write at most once.
  * - The writes of a connection take effect in order.
  * - A read reflects the earlier writes of its connection, and everything that any program had observed when the read was sent.
  * - A read is not older than the previous read, and does not reflect later writes of its connection.
@@ -28,16 +28,16 @@
 enum kind { PUT, SWAP, GET, PAIR, PING, SCAN, STALE, CLEAR, STATUS, WATCH, PUBLISH, SUBSCRIBE };
 
 /* The expected reply prefix for each kind of request, in the line protocol and in the Redis protocol. */
-static const char *const beginnings[][2] = {
+static const char *const reply_prefixes[][2] = {
 	[PUT] = {"OK ", "+OK"},	 [SWAP] = {"KEY ", "$"},     [GET] = {"VALUE ", "$"},
 	[PAIR] = {"KEY ", "*2"}, [PING] = {"PONG", "+PONG"}, [SCAN] = {""},
 	[STALE] = {"VALUE "},	 [CLEAR] = {"COUNT "},	     [STATUS] = {""},
 	[WATCH] = {"OK "},	 [PUBLISH] = {NULL, ":"},    [SUBSCRIBE] = {NULL, "*3\r\n$9\r\nsubscribe"},
 };
 
-static bool begins(const char *text, const char *beginning)
+static bool starts_with(const char *text, const char *prefix)
 {
-	return strncmp(text, beginning, strlen(beginning)) == 0;
+	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
 /* Tracking applied writes ------------------------------------------------------------------------------- */
@@ -78,9 +78,9 @@ void host_programs_modelled(struct sim *sim, uint64_t index, const struct kv_com
 	raft_assert(text != NULL);
 	uint32_t number = find_value(sim, &text);
 	struct host_value *value = &hosts->values[number];
-	if (value->index != 0 || value->refused)
+	if (value->index != 0 || value->rejected)
 		sim_fail(sim, "entry %" PRIu64 " writes value %u, which %s", index, number,
-			 value->refused ? "its program was told was not written" : "was written before");
+			 value->rejected ? "its program was told was not written" : "was written before");
 	value->index = index;
 	hosts->effects[hosts->n_effects++] = number;
 	if (value->writer->name != value->name)
@@ -106,15 +106,15 @@ static uint32_t next_effect(const struct sim_hosts *hosts, unsigned keys, uint64
 	return low < hosts->n_effects ? hosts->effects[low] : 0;
 }
 
-/* Answers ---------------------------------------------------------------------------------------------- */
+/* Replies ---------------------------------------------------------------------------------------------- */
 
-static void see(struct sim *sim, struct host_program *program, uint64_t index)
+static void observe_index(struct sim *sim, struct host_program *program, uint64_t index)
 {
 	program->position = index > program->position ? index : program->position;
 	sim->hosts->seen = index > sim->hosts->seen ? index : sim->hosts->seen;
 }
 
-static void take_read(struct sim *sim, struct host_program *program, const struct host_op *op, const char *text)
+static void check_read_reply(struct sim *sim, struct host_program *program, const struct host_op *op, const char *text)
 {
 	const struct sim_hosts *hosts = sim->hosts;
 	uint64_t shown[HOST_KEYS + 1] = {0}; /* for each key, the log index of the returned value */
@@ -125,7 +125,7 @@ static void take_read(struct sim *sim, struct host_program *program, const struc
 			sim_fail(sim, "a read shows value %u, which belongs to none of its keys, or was never written", number);
 		shown[value->key] = value->index;
 		if (op->kind != STALE)
-			see(sim, program, value->index);
+			observe_index(sim, program, value->index);
 	}
 	for (unsigned key = 0; key < HOST_KEYS && op->kind != STALE; key++) {
 		if ((op->keys >> key & 1) == 0)
@@ -138,81 +138,81 @@ static void take_read(struct sim *sim, struct host_program *program, const struc
 	}
 }
 
-static void take_write(struct sim *sim, struct host_program *program, const struct host_op *op, const char *text)
+static void check_write_reply(struct sim *sim, struct host_program *program, const struct host_op *op, const char *text)
 {
 	const struct host_value *value = &sim->hosts->values[op->value];
 	if (op->kind == PUBLISH && value->index == 0)
 		return; /* At an old feature level, a published message has no log index to check, because it reaches only this host. */
-	if (value->index == 0 || (begins(text, "OK ") && strtoull(text + 3, NULL, 10) != value->index))
+	if (value->index == 0 || (starts_with(text, "OK ") && strtoull(text + 3, NULL, 10) != value->index))
 		sim_fail(sim, "value %u is answered with %.20s, and took effect at %" PRIu64, op->value, text, value->index);
 	if (value->index <= op->floor || (op->kind != PUBLISH && value->index <= program->read_at[value->key]))
 		sim_fail(sim, "value %u took effect at %" PRIu64 ", which an earlier request had seen", op->value, value->index);
-	see(sim, program, value->index);
+	observe_index(sim, program, value->index);
 }
 
-static void take_error(struct sim *sim, const struct host_op *op, const char *text)
+static void check_error_reply(struct sim *sim, const struct host_op *op, const char *text)
 {
-	static const char *const mistakes[] = {"ERR bad_request", "ERR too_big", "ERR internal", "ERR denied"};
-	for (size_t k = 0; k < sizeof mistakes / sizeof *mistakes; k++)
-		if (begins(text, mistakes[k]))
+	static const char *const unexpected_errors[] = {"ERR bad_request", "ERR too_big", "ERR internal", "ERR denied"};
+	for (size_t k = 0; k < sizeof unexpected_errors / sizeof *unexpected_errors; k++)
+		if (starts_with(text, unexpected_errors[k]))
 			sim_fail(sim, "a program receives: %s", text);
 	sim->counts.program_errors++;
-	if (op->value == 0 || begins(text, "ERR unknown ") || begins(text, "-UNKNOWN "))
+	if (op->value == 0 || starts_with(text, "ERR unknown ") || starts_with(text, "-UNKNOWN "))
 		return;
-	sim->hosts->values[op->value].refused = true;
+	sim->hosts->values[op->value].rejected = true;
 	if (sim->hosts->values[op->value].index != 0)
 		sim_fail(sim, "value %u took effect, but its program receives: %.60s", op->value, text);
 }
 
 /* Checks that a watch event or a published message is the next that the program should receive. */
-static void take_news(struct sim *sim, struct host_program *program, const char *text)
+static void check_notification(struct sim *sim, struct host_program *program, const char *text)
 {
 	const struct sim_hosts *hosts = sim->hosts;
-	uint32_t due = next_effect(hosts, program->redis ? 1u << CHANNEL : ALL_KEYS, program->told);
-	if (!program->listens || (!program->begun && !begins(text, "AT ")))
+	uint32_t due = next_effect(hosts, program->redis ? 1u << CHANNEL : ALL_KEYS, program->received);
+	if (!program->listens || (!program->started && !starts_with(text, "AT ")))
 		sim_fail(sim, "a program receives something before its watch or subscription begins: %.40s", text);
-	if (begins(text, "AT ")) {
+	if (starts_with(text, "AT ")) {
 		uint64_t at = strtoull(text + 3, NULL, 10);
-		if (program->begun && due != 0 && hosts->values[due].index <= at)
+		if (program->started && due != 0 && hosts->values[due].index <= at)
 			sim_fail(sim, "a watch is at entry %" PRIu64 ", and has not delivered value %u", at, due);
-		program->begun = program->told_exactly = true;
-		program->told = at > program->told ? at : program->told;
+		program->started = program->received_exactly = true;
+		program->received = at > program->received ? at : program->received;
 		return;
 	}
 	uint32_t number = find_value(sim, &text);
 	uint64_t index = hosts->values[number].index;
 	if (program->redis && index == 0)
 		return; /* At an old feature level, a published message cannot be checked, because it bypasses the log. */
-	if (number != due && (program->told_exactly || index > program->told))
-		sim_fail(sim, "a program receives value %u, and after entry %" PRIu64 " comes value %u", number, program->told, due);
-	program->told = index;
-	program->told_exactly = true;
+	if (number != due && (program->received_exactly || index > program->received))
+		sim_fail(sim, "a program receives value %u, and after entry %" PRIu64 " comes value %u", number, program->received, due);
+	program->received = index;
+	program->received_exactly = true;
 	sim->counts.program_news++;
 }
 
-static void take_answer(struct sim *sim, struct host_program *program, const char *text)
+static void check_reply(struct sim *sim, struct host_program *program, const char *text)
 {
 	if (program->first == program->end)
 		sim_fail(sim, "a program receives a reply without a request: %.40s", text);
 	const struct host_op *op = &program->ops[program->first++ % HOST_OPS_MAX];
-	bool failed = begins(text, program->redis ? "-" : "ERR ");
+	bool failed = starts_with(text, program->redis ? "-" : "ERR ");
 	sim->counts.program_answers++;
 	if (op->kind == WATCH || (op->kind == SUBSCRIBE && failed))
 		program->listens = false;
 	if (failed) {
-		take_error(sim, op, text);
-	} else if (!begins(text, beginnings[op->kind][program->redis]) &&
-		   !(begins(text, "NOT_FOUND") && (op->kind == GET || op->kind == STALE))) {
+		check_error_reply(sim, op, text);
+	} else if (!starts_with(text, reply_prefixes[op->kind][program->redis]) &&
+		   !(starts_with(text, "NOT_FOUND") && (op->kind == GET || op->kind == STALE))) {
 		sim_fail(sim, "a request of kind %u is answered with %.40s", op->kind, text);
 	} else if (op->value != 0) {
-		take_write(sim, program, op, text);
+		check_write_reply(sim, program, op, text);
 	} else if (op->kind == SUBSCRIBE) {
-		program->begun = true;
+		program->started = true;
 		/* The bridge confirms a SUBSCRIBE even if it timed out waiting for a leader. It is then unknown at which log index the
 		 * subscription starts. */
-		program->told = sim->now_us < program->timeout_us ? sim->checks->modelled : UINT64_MAX;
+		program->received = sim->now_us < program->timeout_us ? sim->checks->modelled : UINT64_MAX;
 	} else {
-		take_read(sim, program, op, text);
+		check_read_reply(sim, program, op, text);
 	}
 }
 
@@ -221,13 +221,13 @@ void host_program_read(struct host *host, unsigned number)
 	struct host_program *program = &host->programs[number];
 	struct host_socket *socket = &host->sockets[number];
 	const char *text;
-	if (!socket->open || program->deaf_us > host->sim->now_us)
+	if (!socket->open || program->not_reading_us > host->sim->now_us)
 		return;
-	while ((text = host_hear(host, socket, program->redis)) != NULL) {
-		if (begins(text, "AT ") || begins(text, "PUT ") || begins(text, "*3\r\n$7\r\nmessage"))
-			take_news(host->sim, program, text);
+	while ((text = host_next_reply(host, socket, program->redis)) != NULL) {
+		if (starts_with(text, "AT ") || starts_with(text, "PUT ") || starts_with(text, "*3\r\n$7\r\nmessage"))
+			check_notification(host->sim, program, text);
 		else
-			take_answer(host->sim, program, text);
+			check_reply(host->sim, program, text);
 	}
 }
 
@@ -245,16 +245,16 @@ static uint32_t new_value(struct sim_hosts *hosts, struct host_program *program,
 	return hosts->n_values++;
 }
 
-static void say_write(struct host *host, unsigned number, struct host_op *op, unsigned key, int padding)
+static void send_write(struct host *host, unsigned number, struct host_op *op, unsigned key, int padding)
 {
 	struct host_program *program = &host->programs[number];
 	static const char *const words[][2] = {[PUT] = {"put", "SET"}, [SWAP] = {"txn put", "GETSET"}, [PUBLISH] = {"", "PUBLISH"}};
 	op->value = new_value(host->sim->hosts, program, key);
-	host_say(host, &host->sockets[number], "%s h/%u <%u:%u>%0*d%s", words[op->kind][program->redis], key, key, op->value, padding, 0,
-		 op->kind == SWAP && !program->redis ? " get h/0" : "");
+	host_send_line(host, &host->sockets[number], "%s h/%u <%u:%u>%0*d%s", words[op->kind][program->redis], key, key, op->value, padding,
+		       0, op->kind == SWAP && !program->redis ? " get h/0" : "");
 }
 
-static void ask(struct host *host, unsigned number, enum kind kind, unsigned key, int padding)
+static void send_request(struct host *host, unsigned number, enum kind kind, unsigned key, int padding)
 {
 	struct host_program *program = &host->programs[number];
 	struct host_socket *socket = &host->sockets[number];
@@ -269,40 +269,40 @@ static void ask(struct host *host, unsigned number, enum kind kind, unsigned key
 	case PUT:
 	case SWAP:
 	case PUBLISH:
-		say_write(host, number, op, kind == PUBLISH ? CHANNEL : key, padding);
+		send_write(host, number, op, kind == PUBLISH ? CHANNEL : key, padding);
 		break;
 	case GET:
 	case STALE:
 		op->keys = (uint8_t)(1u << key);
-		host_say(host, socket, "%s h/%u", program->redis ? "GET" : kind == STALE ? "get -s" : "get", key);
+		host_send_line(host, socket, "%s h/%u", program->redis ? "GET" : kind == STALE ? "get -s" : "get", key);
 		break;
 	case PAIR:
 		op->keys = (uint8_t)(1u << key | 1u << other);
-		host_say(host, socket, program->redis ? "MGET h/%u h/%u" : "txn get h/%u get h/%u", key, other);
+		host_send_line(host, socket, program->redis ? "MGET h/%u h/%u" : "txn get h/%u get h/%u", key, other);
 		break;
 	case SCAN:
 		op->keys = ALL_KEYS;
-		host_say(host, socket, "scan h/");
+		host_send_line(host, socket, "scan h/");
 		break;
 	case PING:
-		host_say(host, socket, program->redis ? "PING" : "ping");
+		host_send_line(host, socket, program->redis ? "PING" : "ping");
 		break;
 	case CLEAR:
-		host_say(host, socket, "delete -p none/");
+		host_send_line(host, socket, "delete -p none/");
 		break;
 	case STATUS:
-		host_say(host, socket, "status");
+		host_send_line(host, socket, "status");
 		break;
 	case WATCH:
-		host_say(host, socket, program->begun ? "watch h/ %" PRIu64 : "watch h/", program->told);
+		host_send_line(host, socket, program->started ? "watch h/ %" PRIu64 : "watch h/", program->received);
 		break;
 	case SUBSCRIBE:
-		host_say(host, socket, "SUBSCRIBE h/%u", CHANNEL);
+		host_send_line(host, socket, "SUBSCRIBE h/%u", CHANNEL);
 		break;
 	}
 }
 
-static void ask_some(struct host *host, unsigned number)
+static void send_random_requests(struct host *host, unsigned number)
 {
 	static const enum kind usual[] = {PUT, PUT, GET, GET, GET};
 	bool redis = host->programs[number].redis;
@@ -310,32 +310,32 @@ static void ask_some(struct host *host, unsigned number)
 		enum kind kind = usual[host_below(host, sizeof usual / sizeof *usual)];
 		if (host_below(host, 5) == 0)
 			kind = (enum kind)host_below(host, WATCH);
-		ask(host, number, redis && kind > PING ? PUBLISH : kind, (unsigned)host_below(host, HOST_KEYS), 1);
+		send_request(host, number, redis && kind > PING ? PUBLISH : kind, (unsigned)host_below(host, HOST_KEYS), 1);
 	}
 }
 
 /* Asks for more reply bytes than the bridge buffers for one connection, and then stops reading for a while. */
-static void ask_much(struct host *host, unsigned number)
+static void send_large_reads(struct host *host, unsigned number)
 {
 	unsigned key = (unsigned)host_below(host, HOST_KEYS);
 	/* In half of the cases, suspend minor faults, because a fault would nearly always interrupt so long a pipeline. */
 	if (host_below(host, 2) == 0)
 		host->steady_us = host->sim->now_us + 1000000;
-	ask(host, number, PUT, key, LARGE);
+	send_request(host, number, PUT, key, LARGE);
 	for (unsigned k = 0; k < 250; k++)
-		ask(host, number, GET, key, 0);
-	ask_some(host, number);
-	host->programs[number].deaf_us = host->sim->now_us + host_below(host, 3000000);
+		send_request(host, number, GET, key, 0);
+	send_random_requests(host, number);
+	host->programs[number].not_reading_us = host->sim->now_us + host_below(host, 3000000);
 }
 
-static void listen_now(struct host *host, unsigned number)
+static void start_listening(struct host *host, unsigned number)
 {
 	struct host_program *program = &host->programs[number];
 	if (program->redis || host_below(host, 2) == 0) {
-		program->begun = program->told_exactly = false; /* start a new watch instead of resuming the previous watch */
-		program->told = 0;
+		program->started = program->received_exactly = false; /* start a new watch instead of resuming the previous watch */
+		program->received = 0;
 	}
-	ask(host, number, program->redis ? SUBSCRIBE : WATCH, 0, 0);
+	send_request(host, number, program->redis ? SUBSCRIBE : WATCH, 0, 0);
 	program->listens = true;
 	uint64_t timeout_ms = host->timeout_ms < RESP_TIMEOUT_MS ? host->timeout_ms : RESP_TIMEOUT_MS;
 	program->timeout_us = host->sim->now_us + timeout_ms * 990; /* 1 % early, because the host's clock may run fast */
@@ -349,7 +349,7 @@ static void reconnect(struct host *host, unsigned number)
 	host_connect(host, &host->sockets[number]);
 }
 
-static void go_on(struct host *host, unsigned number)
+static void choose_action(struct host *host, unsigned number)
 {
 	struct host_program *program = &host->programs[number];
 	uint64_t draw = host_below(host, 200);
@@ -357,11 +357,11 @@ static void go_on(struct host *host, unsigned number)
 	if (draw < 4 || (program->listens && program->redis))
 		host_close(host, &host->sockets[number]);
 	else if (draw < 5 && !host->sim->calm)
-		ask_much(host, number);
+		send_large_reads(host, number);
 	else if (draw < 20 && !program->listens && program->first == program->end)
-		listen_now(host, number);
+		start_listening(host, number);
 	else
-		ask_some(host, number); /* any new request also ends a running watch */
+		send_random_requests(host, number); /* any new request also ends a running watch */
 }
 
 static bool has_subscriber(const struct sim *sim)
@@ -369,7 +369,7 @@ static bool has_subscriber(const struct sim *sim)
 	for (unsigned k = 0; k < sim->plan.hosts; k++)
 		for (unsigned n = 0; n < HOST_PROGRAMS; n++) {
 			const struct host *host = &sim->hosts->hosts[k];
-			if (host->sockets[n].open && host->programs[n].redis && host->programs[n].begun)
+			if (host->sockets[n].open && host->programs[n].redis && host->programs[n].started)
 				return true;
 		}
 	return false;
@@ -397,12 +397,12 @@ void host_program_step(struct host *host, unsigned number)
 			reconnect(host, number);
 		return;
 	}
-	if (program->deaf_us + 100000 > sim->now_us)
+	if (program->not_reading_us + 100000 > sim->now_us)
 		socket->waiting_since_us = sim->now_us;
 	if (socket->client == NULL || (sim->silent && !waits))
 		host_close(host, socket);
 	else if (waits)
-		host_check_patience(host, socket, 0);
+		host_check_timeout(host, socket, 0);
 	if (!socket->open || sim->silent || unanswered >= 40)
 		return;
 	/* Send requests only rarely while there is no leader, because they would just fail. Faults leave the cluster without a leader
@@ -410,7 +410,7 @@ void host_program_step(struct host *host, unsigned number)
 	if ((waits || !has_leader(host)) && host_below(host, waits && has_leader(host) ? 4 : 60) > 0)
 		return;
 	if (program->next_us <= sim->now_us)
-		go_on(host, number);
+		choose_action(host, number);
 	else if (program->redis && !program->listens && has_subscriber(sim))
-		ask(host, number, PUBLISH, 0, 1); /* publish often, so that even a short gap in a subscription loses a message */
+		send_request(host, number, PUBLISH, 0, 1); /* publish often, so that even a short gap in a subscription loses a message */
 }

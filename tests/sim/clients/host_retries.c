@@ -6,7 +6,7 @@
 
 #include <inttypes.h>
 
-/* A write is answered within this many request timeouts after it was first sent, even if it had to make way for others. */
+/* A write gets its reply within this many request timeouts after it was first sent, even if it had to make way for others. */
 #define TIMEOUTS_MAX 3U
 
 static struct kv_frame_reader read_frame(const uint8_t *frame, size_t size)
@@ -32,7 +32,7 @@ static void check_first_copy(const struct host *host, const struct host_link *li
 {
 	struct kv_command earlier;
 	for (const struct host_item *frame = TAILQ_FIRST(&link->requests[0]); frame != NULL; frame = TAILQ_NEXT(frame, entry)) {
-		if (frame->connection != link->connection || frame->sent_us <= host->news_us)
+		if (frame->connection != link->connection || frame->sent_us <= host->resend_reason_us)
 			continue;
 		for (struct kv_frame_reader reader = read_frame(frame->bytes, frame->size); next_write(&reader, &earlier);)
 			if (earlier.session == command->session && earlier.sequence == command->sequence)

@@ -16,8 +16,8 @@
 #define STEP_US 40000u	      /* the programs act at random intervals between STEP_US and 2 * STEP_US */
 #define STOP_US_MAX 10500000u /* the longest time that raft-bridge takes to stop */
 #define LINE_MAX_SIZE 9000u
-#define TURNS_MAX 10000u /* the run fails as a busy loop after this many event loop iterations at one simulated instant */
-#define OUTPUT_MAX (CLIENT_OUTPUT_MAX + 64u * 1024u) /* a client's output may exceed its limit by one answer or one page of changes */
+#define ITERATIONS_MAX 10000u /* the run fails as a busy loop after this many event loop iterations at one simulated instant */
+#define OUTPUT_MAX (CLIENT_OUTPUT_MAX + 64u * 1024u) /* a client's output may exceed its limit by one reply or one page of changes */
 /* The limit for a bridge's buffer memory. It exceeds the clients' total output, because a buffer can take twice as much memory as its
  * content. */
 #define POOL_MAX (HOST_PROGRAMS * 3u * OUTPUT_MAX)
@@ -62,7 +62,7 @@ bool client_socket_watch(struct bridge_client *client, short what)
 	return true;
 }
 
-static void take_front(struct buffer *buffer, size_t size)
+static void consume_front(struct buffer *buffer, size_t size)
 {
 	buffer->at += (uint32_t)size;
 	buffer->len -= (uint32_t)size;
@@ -78,20 +78,20 @@ ssize_t client_socket_receive(struct bridge_client *client, uint8_t *bytes, size
 	if (host_below(current, 4) == 0)
 		n = 1 + host_below(current, n);
 	memcpy(bytes, socket->requests.bytes + socket->requests.at, n);
-	take_front(&socket->requests, n);
+	consume_front(&socket->requests, n);
 	return (ssize_t)n;
 }
 
 ssize_t client_socket_send(struct bridge_client *client, const uint8_t *bytes, size_t size)
 {
 	struct host_socket *socket = &current->sockets[client->fd];
-	struct output output = {.pool = &current->sim->hosts->pool, .buffer = &socket->answers};
-	size_t room = socket->capacity - socket->answers.len, n = size < room ? size : room;
+	struct output output = {.pool = &current->sim->hosts->pool, .buffer = &socket->replies};
+	size_t free_space = socket->capacity - socket->replies.len, n = size < free_space ? size : free_space;
 	errno = socket->open ? EAGAIN : EPIPE;
 	if (!socket->open || n == 0)
 		return -1;
-	errno = ENOBUFS; /* the connection must end, because its program would otherwise take the next answer for this one */
-	socket->broken = client->fd < (int)HOST_PROGRAMS && host_mishap(current, 2000);
+	errno = ENOBUFS; /* the connection must end, because its program would otherwise mistake the next reply for this one */
+	socket->broken = client->fd < (int)HOST_PROGRAMS && host_draw_fault(current, 2000);
 	if (socket->broken)
 		return -1;
 	output_add(&output, bytes, n);
@@ -137,8 +137,8 @@ void client_log_rejection(struct bridge_clients *clients, int fd, const char *na
 void host_connect(struct host *host, struct host_socket *socket)
 {
 	raft_assert(socket->client == NULL && !socket->open);
-	take_front(&socket->requests, socket->requests.len);
-	take_front(&socket->answers, socket->answers.len);
+	consume_front(&socket->requests, socket->requests.len);
+	consume_front(&socket->replies, socket->replies.len);
 	socket->open = true;
 	socket->broken = false;
 	socket->capacity = (size_t)64 * 1024 << host_below(host, 3);
@@ -153,7 +153,7 @@ void host_close(struct host *host, struct host_socket *socket)
 	socket->open = false;
 }
 
-void host_say(struct host *host, struct host_socket *socket, const char *format, ...)
+void host_send_line(struct host *host, struct host_socket *socket, const char *format, ...)
 {
 	struct output output = {.pool = &host->sim->hosts->pool, .buffer = &socket->requests};
 	char *line = (char *)output_reserve(&output, LINE_MAX_SIZE);
@@ -168,11 +168,11 @@ void host_say(struct host *host, struct host_socket *socket, const char *format,
 }
 
 /* Replies can be split at newlines, because the programs never write values that contain a newline. */
-char *host_hear(struct host *host, struct host_socket *socket, bool redis)
+char *host_next_reply(struct host *host, struct host_socket *socket, bool redis)
 {
-	char *text = (char *)socket->answers.bytes + socket->answers.at, *at = text;
+	char *text = (char *)socket->replies.bytes + socket->replies.at, *at = text;
 	for (long missing = 1; missing > 0; missing--) {
-		size_t left = socket->answers.len - (size_t)(at - text);
+		size_t left = socket->replies.len - (size_t)(at - text);
 		char *end = left > 0 ? memchr(at, '\n', left) : NULL;
 		if (end == NULL)
 			return NULL;
@@ -183,15 +183,15 @@ char *host_hear(struct host *host, struct host_socket *socket, bool redis)
 		at = end + 1;
 	}
 	at[-1] = '\0';
-	take_front(&socket->answers, (size_t)(at - text));
+	consume_front(&socket->replies, (size_t)(at - text));
 	socket->waiting_since_us = host->sim->now_us;
 	sim_note(host->sim, "host %u: program %u hears %.60s", host->number, (unsigned)(socket - host->sockets), text);
 	return text;
 }
 
-/* Fails the run if a program has waited too long for an answer. Twice the request timeout is allowed, because the bridge restarts a
+/* Fails the run if a program has waited too long for a reply. Twice the request timeout is allowed, because the bridge restarts a
  * request's timer once when other requests of the same kind begin to succeed again. */
-void host_check_patience(const struct host *host, const struct host_socket *socket, uint64_t more_ms)
+void host_check_timeout(const struct host *host, const struct host_socket *socket, uint64_t more_ms)
 {
 	uint64_t waited_ms = (host->sim->now_us - socket->waiting_since_us) / 1000;
 	if (waited_ms > 2 * host->timeout_ms + more_ms + 1000)
@@ -238,14 +238,14 @@ static void start(struct host *host)
 }
 
 /* Begins to stop the bridge, which closes the connections of lock holders at once. In half of the cases it then lingers, because other
- * clients do not read their answers. */
+ * clients do not read their replies. */
 static void begin_stop(struct host *host)
 {
 	engine_stop(host->engine, host_now_ms(host));
 	host->exit_us = host->sim->now_us + (host_below(host, 2) == 0 ? host_below(host, STOP_US_MAX) : 0);
 	for (unsigned k = 0; k < HOST_SOCKETS; k++) {
 		if (k < HOST_PROGRAMS)
-			host->programs[k].deaf_us = host->exit_us;
+			host->programs[k].not_reading_us = host->exit_us;
 		else if (host->sockets[k].client != NULL)
 			client_kill(host->sockets[k].client);
 	}
@@ -266,7 +266,7 @@ static void stop(struct host *host, bool killed)
 	sim_note(host->sim, "host %u is %s", host->number, killed ? "killed" : "stopped");
 }
 
-static void suffer(struct host *host)
+static void inject_faults(struct host *host)
 {
 	const struct sim *sim = host->sim;
 	uint64_t draw = host_below(host, 3000);
@@ -299,7 +299,7 @@ static bool poll_socket(struct host_socket *socket)
 	if (client->out.len > OUTPUT_MAX)
 		sim_fail(current->sim, "a bridge keeps %u bytes of replies for one program", client->out.len);
 	bool readable = (client->watched & EV_READ) != 0 && (socket->requests.len > 0 || !socket->open);
-	bool writable = (client->watched & EV_WRITE) != 0 && (socket->answers.len < socket->capacity || !socket->open);
+	bool writable = (client->watched & EV_WRITE) != 0 && (socket->replies.len < socket->capacity || !socket->open);
 	if (client->watched == WATCH_GONE && !socket->open)
 		client_disconnected(client);
 	if (readable)
@@ -310,7 +310,7 @@ static bool poll_socket(struct host_socket *socket)
 }
 
 /* Runs one iteration of the bridge's event loop, like bridge_turn(). Returns true if more work may be pending. */
-static bool turn(struct host *host)
+static bool run_iteration(struct host *host)
 {
 	uint64_t now_ms = host_now_ms(host);
 	bool again = false;
@@ -336,8 +336,8 @@ static void run(struct host *host)
 	for (unsigned k = 0; host->paused_us != 0 && k < HOST_SOCKETS; k++)
 		host->sockets[k].waiting_since_us = now_us;
 	host->paused_us = 0;
-	for (unsigned n = 0; turn(host); n++)
-		if (n == TURNS_MAX)
+	for (unsigned n = 0; run_iteration(host); n++)
+		if (n == ITERATIONS_MAX)
 			sim_fail(host->sim, "liveness: the loop of host %u never sleeps", host->number);
 	uint64_t due_ms = engine_due_ms(host->engine, now_ms);
 	if (due_ms < now_ms + 2 * STEP_US / 1000)
@@ -351,7 +351,7 @@ static void step(struct host *host)
 	for (unsigned k = 0; k < HOST_LOCKERS; k++)
 		host_locker_step(host, k);
 	run(host);
-	suffer(host);
+	inject_faults(host);
 }
 
 void host_wake(struct host *host, uint64_t at_us)
@@ -432,7 +432,7 @@ void sim_hosts_free(struct sim *sim)
 		host_links_fini(current);
 		for (unsigned n = 0; n < HOST_SOCKETS; n++) {
 			buffer_release(&hosts->pool, &current->sockets[n].requests);
-			buffer_release(&hosts->pool, &current->sockets[n].answers);
+			buffer_release(&hosts->pool, &current->sockets[n].replies);
 		}
 	}
 	pool_fini(&hosts->pool);

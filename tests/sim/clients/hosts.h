@@ -15,7 +15,7 @@
 #include "kv/protocol/request.h"
 
 #define SIM_HOSTS_MAX 3u
-#define SIM_HOST_CLIENT 64u /* first client id used for hosts in tickets and events */
+#define SIM_HOST_CLIENT 64u /* first client id used for hosts in request ids and events */
 
 void sim_hosts_new(struct sim *sim);
 void sim_hosts_free(struct sim *sim);

@@ -14,7 +14,7 @@
 #define HOST_LOCKERS 2u
 #define HOST_SOCKETS (HOST_PROGRAMS + HOST_LOCKERS)
 #define HOST_LOCKS 3u
-#define HOST_OPS_MAX 512u /* maximum number of unanswered requests per program */
+#define HOST_OPS_MAX 512u /* maximum number of pending requests per program */
 
 /* A connection between a program and the bridge of its host. */
 struct host_socket {
@@ -22,21 +22,21 @@ struct host_socket {
 	bool open;		      /* false once the program has closed the connection */
 	bool broken;		      /* a send of the bridge has failed with an injected error */
 	size_t capacity;	      /* size of the simulated kernel buffer for replies */
-	struct buffer requests, answers;
+	struct buffer requests, replies;
 	uint64_t waiting_since_us; /* the simulated client has waited for its next reply since this time */
 };
 
-/* A frame in flight, or a request that a member has accepted but not yet answered. */
 #define HOST_LEVEL_ORDERS_READS 5U   /* raftd versions with at least this feature level support KV_GET_ORDERED */
-#define HOST_LEVEL_LIMITS_REPLIES 6U /* and from this one on, KV_REQUEST_REPLY_LIMIT */
+#define HOST_LEVEL_LIMITS_REPLIES 6U /* raftd versions with at least this feature level support KV_REQUEST_REPLY_LIMIT */
 
+/* A frame in flight, or a request that a member has accepted and not yet replied to. */
 struct host_item {
 	TAILQ_ENTRY(host_item) entry;
 	uint64_t at_us;
 	uint64_t connection;
 	uint64_t id, ticket;
-	uint64_t sent_us;     /* of a frame */
-	uint64_t reply_limit; /* of a request: the KV_REQUEST_REPLY_LIMIT of its frame; 0: none */
+	uint64_t sent_us;     /* when the frame was sent */
+	uint64_t reply_limit; /* the KV_REQUEST_REPLY_LIMIT of the request's frame, or 0 if it has none */
 	uint8_t type, flags;
 	bool control;	/* it came through the control connection */
 	bool confirmed; /* the member has confirmed its leadership for this read, and may execute it */
@@ -47,12 +47,12 @@ TAILQ_HEAD(host_items, host_item);
 
 /* The simulated connection between a host's bridge and one member. */
 struct host_link {
-	int number;				   /* the member's index in the bridge's engine; -1 if the engine wants no connection */
-	bool up;				   /* the connection state last reported to the engine */
-	uint64_t connection;			   /* incremented on each connect and disconnect */
-	unsigned life;				   /* the member's restart count when it accepted this link's pending requests (`taken`) */
+	int number;	     /* the member's index in the bridge's engine; -1 if the engine wants no connection */
+	bool up;	     /* the connection state last reported to the engine */
+	uint64_t connection; /* incremented on each connect and disconnect */
+	unsigned life;	     /* the member's restart count when it accepted this link's pending requests (`accepted`) */
 	struct host_items requests[2], replies[2]; /* the frames on the main and on the control connection */
-	struct host_items taken;
+	struct host_items accepted;
 };
 
 struct host_op {
@@ -68,7 +68,7 @@ struct host_program {
 	bool redis;
 	uint64_t name; /* unique id of the program's current connection */
 	uint64_t next_us;
-	uint64_t deaf_us; /* the program reads no replies until this time */
+	uint64_t not_reading_us; /* the program reads no replies until this time */
 	struct host_op ops[HOST_OPS_MAX];
 	unsigned first, end;
 	uint64_t position;	     /* the program's next read must reflect at least this log index */
@@ -76,12 +76,12 @@ struct host_program {
 	uint64_t written;	     /* index in sim_hosts.values of this program's most recently applied write */
 	bool listens;		     /* the program has a watch or a subscription */
 	uint64_t timeout_us;	     /* earliest time at which the watch or subscribe request can time out */
-	bool begun;		     /* the bridge has confirmed the start of the watch or subscription */
-	uint64_t told;		     /* the program has received all changes or messages up to this log index */
-	bool told_exactly;	     /* the program has received no change or message with a log index above `told` */
+	bool started;		     /* the bridge has confirmed the start of the watch or subscription */
+	uint64_t received;	     /* the program has received all changes or messages up to this log index */
+	bool received_exactly;	     /* the program has received no change or message with a log index above `received` */
 };
 
-enum host_phase { PHASE_IDLE, PHASE_ASKED, PHASE_HOLDS, PHASE_GIVES_BACK };
+enum host_phase { PHASE_IDLE, PHASE_ACQUIRING, PHASE_HOLDS, PHASE_RELEASING };
 
 struct host_locker {
 	enum host_phase phase;
@@ -89,12 +89,12 @@ struct host_locker {
 	uint64_t token;
 	uint64_t next_us;    /* time of the program's next action */
 	uint64_t changed_us; /* when the simulator noticed that the key of the program's lock had changed; 0: unchanged */
-	unsigned refusals;   /* the program's writes that were rejected since its lock's key changed; at most one counts per REFUSAL_US */
+	unsigned rejections; /* the program's writes that were rejected since its lock's key changed; at most one counts per REJECTION_US */
 	uint64_t ttl_ms;     /* the TTL of the lock; 0: none */
 	uint64_t expires_us; /* the key cannot expire by its TTL before this time */
 	uint64_t read_us;    /* when the program last sent a read of its key, or a renewal of its TTL */
 	bool renews;	     /* the request in flight renews the TTL */
-	bool asks;	     /* a read of the key, a renewal, or a write that is conditional on the lock is in flight */
+	bool awaits_reply;   /* a read of the key, a renewal, or a write that is conditional on the lock is in flight */
 };
 
 /* The work that a program does under its lock, as the command of raftctl lock does. It outlives the program's connection. */
@@ -117,11 +117,11 @@ struct host {
 	uint64_t paused_us;		 /* end of the current pause; reset to 0 once the bridge has run again */
 	uint64_t cut_us, down_us;	 /* when the host's network outage ends (cut_us), and when its bridge restarts (down_us) */
 	uint64_t exit_us;		 /* when the stopping bridge exits; 0: it is not stopping */
-	uint64_t busy_us;		 /* the members reject all writes of this host as busy until this time, but answer its reads */
+	uint64_t busy_us;		 /* the members reject all writes of this host as busy until this time, but serve its reads */
 	uint64_t steady_us;		 /* no minor faults are injected until this time */
 	uint64_t wake_us, step_us;
 	uint64_t ticket;
-	uint64_t news_us;	   /* when a reply or a change of leader last gave the bridge a reason to send writes again */
+	uint64_t resend_reason_us; /* when a reply or a change of leader last gave the bridge a reason to send writes again */
 	uint64_t slow_us;	   /* until this time, the main connections have little bandwidth */
 	uint64_t put_hash, put_ms; /* the put at the head of its session's window, and when it was first sent from there */
 	struct host_link links[SIM_MEMBERS_MAX];
@@ -137,7 +137,7 @@ struct host_value {
 	uint64_t name;	/* id of the connection that sent the write */
 	uint64_t index; /* log index at which the value was applied; 0: not applied */
 	uint8_t key;
-	bool refused; /* the program received an error that guarantees that the write had no effect */
+	bool rejected; /* the program received an error that guarantees that the write had no effect */
 };
 
 struct sim_hosts {
@@ -161,7 +161,7 @@ struct sim_hosts {
 		uint64_t revision; /* the revision of the lock's key; 0: the key does not exist */
 		uint64_t token;	   /* the highest fencing token that a holder of this lock has received */
 		uint64_t written;  /* highest fencing token used in a successful write */
-		uint64_t spoilt;   /* log index of the last write to the key that bypassed the lock protocol */
+		uint64_t bypassed; /* log index of the last write to the key that bypassed the lock protocol */
 	} locks[HOST_LOCKS];
 };
 
@@ -171,7 +171,7 @@ static inline uint64_t host_below(const struct host *host, uint64_t bound)
 }
 
 /* Decides whether to inject a minor fault, with a probability of 1 in `times`. */
-static inline bool host_mishap(const struct host *host, uint64_t times)
+static inline bool host_draw_fault(const struct host *host, uint64_t times)
 {
 	return !host->sim->calm && host->steady_us <= host->sim->now_us && host_below(host, times) == 0;
 }
@@ -182,11 +182,11 @@ uint64_t host_now_ms(const struct host *host); /* the time on the host's own, dr
 bool host_runs(const struct host *host);
 void host_connect(struct host *host, struct host_socket *socket);
 void host_close(struct host *host, struct host_socket *socket);
-void host_say(struct host *host, struct host_socket *socket, const char *format, ...) __attribute__((format(printf, 3, 4)));
+void host_send_line(struct host *host, struct host_socket *socket, const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* Removes the next complete reply from the socket, and returns it as a C string. Returns NULL if no complete reply has arrived. */
-char *host_hear(struct host *host, struct host_socket *socket, bool redis);
+char *host_next_reply(struct host *host, struct host_socket *socket, bool redis);
 /* Fails the simulation if the program on this socket has waited for a reply for longer than the request timeout plus `more_ms`. */
-void host_check_patience(const struct host *host, const struct host_socket *socket, uint64_t more_ms);
+void host_check_timeout(const struct host *host, const struct host_socket *socket, uint64_t more_ms);
 
 /* host_retries.c */
 /* Fails the simulation if the frame, which the bridge is about to send to the member, repeats load without a reason. */

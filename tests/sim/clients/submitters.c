@@ -3,10 +3,10 @@
  * sessions, which would hide duplicates. Each command carries a unique number, by which it is recognised when applied.
  *
  * The checks are:
- * - A command is applied at most once, and never if it was refused. The commands of one process are applied in order.
- * - Each request gets exactly one answer, in order.
- * - The answer is "unknown" only after a timeout, or after installing a snapshot that may have no record of the submitting process.
- * - The answer is REPLICATOR_E_APPLIED only if the member has installed a snapshot that contains the command.
+ * - A command is applied at most once, and never if it was rejected. The commands of one process are applied in order.
+ * - Each request gets exactly one result, in order.
+ * - The result is "unknown" only after a timeout, or after installing a snapshot that may have no record of the submitting process.
+ * - The result is REPLICATOR_E_APPLIED only if the member has installed a snapshot that contains the command.
  * - A read sees everything that was committed before it was submitted.
  */
 #include "tests/sim/clients/submitters.h"
@@ -21,18 +21,18 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The top byte of the tickets of submitted requests. It cannot clash with a simulated client's tickets, because no client has the id
+/* The top byte of the ids of submitted requests. It cannot clash with a simulated client's request ids, because no client has the id
  * 0xff. */
-#define TICKETS ((uint64_t)0xff << 56)
+#define REQUEST_ID_TAG ((uint64_t)0xff << 56)
 #define COMMANDS_MAX 4u /* maximum number of commands per replicator_submit() call */
 #define SIZE_MAX_BYTES 300u
-#define OPEN_MAX 80u /* maximum number of unanswered commands per process; their total size stays below SIM_PROPOSAL_MAX */
+#define OPEN_MAX 80u /* maximum number of pending commands per process; their total size stays below SIM_PROPOSAL_MAX */
 
 static const uint8_t magic[4] = {0xff, 'S', 'U', 'B'};
 
 struct request {
 	unsigned member, life;
-	bool is_read, is_answered, is_refused;
+	bool is_read, is_complete, is_refused;
 	uint64_t submitted_us; /* the time of submission, on the clock of the member that took the request */
 	uint64_t installed;    /* number of snapshots that the member had installed at submission */
 	uint64_t index;	       /* For a command, the log index at which it was applied, or 0. For a read, the commit index at submission. */
@@ -42,8 +42,8 @@ struct request {
 struct process {
 	unsigned life;
 	uint64_t timeout_us;
-	unsigned n_open[2];	   /* number of unanswered commands [0] and reads [1] */
-	uint32_t last_answered[2]; /* number of the last answered command [0] and read [1] */
+	unsigned n_open[2];	    /* number of pending commands [0] and reads [1] */
+	uint32_t last_completed[2]; /* number of the last completed command [0] and read [1] */
 };
 
 struct sim_submitters {
@@ -111,7 +111,7 @@ static int submit_commands(struct sim *sim, unsigned member, struct sim_random *
 		memcpy(bytes[k] + sizeof magic, &number, sizeof number);
 		commands[k] = (struct replicator_command){bytes[k], 8 + (uint32_t)sim_random_below(random, SIZE_MAX_BYTES - 8)};
 	}
-	int r = replicator_submit(sim->members[member].replica, commands, n, TICKETS | first);
+	int r = replicator_submit(sim->members[member].replica, commands, n, REQUEST_ID_TAG | first);
 	sim_note(sim, "%u is given commands %u to %u: %s", member + 1, first, first + n - 1, replicator_result_name(r));
 	for (uint32_t k = 0; r == 0 && k < n; k++)
 		add_request(sim, member, false);
@@ -121,7 +121,7 @@ static int submit_commands(struct sim *sim, unsigned member, struct sim_random *
 static int submit_read(struct sim *sim, unsigned member)
 {
 	uint64_t number = sim->submitters->n + 1;
-	int r = replicator_submit_read(sim->members[member].replica, TICKETS | number);
+	int r = replicator_submit_read(sim->members[member].replica, REQUEST_ID_TAG | number);
 	sim_note(sim, "%u is given read %" PRIu64 ": %s", member + 1, number, replicator_result_name(r));
 	if (r == 0)
 		add_request(sim, member, true);
@@ -163,19 +163,19 @@ void sim_submitters_sent(struct sim *sim, unsigned member)
 		sim_fail(sim, "member %u forwards a request, which its feature level does not allow", member + 1);
 }
 
-/* Marks the ticket's request as answered and returns it. Returns NULL if the ticket does not belong to a submitted request. */
-static struct request *take_answer(struct sim *sim, unsigned member, uint64_t ticket)
+/* Marks the request with this id as complete and returns it. Returns NULL if the id does not belong to a submitted request. */
+static struct request *complete_request(struct sim *sim, unsigned member, uint64_t ticket)
 {
 	struct process *process = &sim->submitters->processes[member];
 	uint32_t number = (uint32_t)ticket;
-	if ((ticket & TICKETS) != TICKETS)
+	if ((ticket & REQUEST_ID_TAG) != REQUEST_ID_TAG)
 		return NULL;
 	raft_assert(number > 0 && number <= sim->submitters->n);
 	struct request *request = &sim->submitters->requests[number];
-	if (request->member != member || request->life != sim->members[member].life || number <= process->last_answered[request->is_read])
+	if (request->member != member || request->life != sim->members[member].life || number <= process->last_completed[request->is_read])
 		sim_fail(sim, "member %u answers submitted request %u twice, out of order, or for another process", member + 1, number);
-	request->is_answered = true;
-	process->last_answered[request->is_read] = number;
+	request->is_complete = true;
+	process->last_completed[request->is_read] = number;
 	process->n_open[request->is_read]--;
 	return request;
 }
@@ -195,7 +195,7 @@ bool sim_submitters_applied(struct sim *sim, unsigned member, uint64_t index, co
 	uint32_t number = 0;
 	if (size >= 8 && memcmp(data, magic, sizeof magic) == 0)
 		memcpy(&number, data + sizeof magic, sizeof number);
-	bool has_ticket = take_answer(sim, member, ticket) != NULL;
+	bool has_ticket = complete_request(sim, member, ticket) != NULL;
 	if (has_ticket && (uint32_t)ticket != number)
 		sim_fail(sim, "member %u applies command %u with the request id of another", member + 1, number);
 	if (number == 0)
@@ -208,7 +208,7 @@ bool sim_submitters_applied(struct sim *sim, unsigned member, uint64_t index, co
 	request->index = index;
 	if (request->is_refused)
 		sim_fail(sim, "submitted command %u was rejected, but is applied", number);
-	if (!request->is_answered && request->member == member && request->life == sim->members[member].life)
+	if (!request->is_complete && request->member == member && request->life == sim->members[member].life)
 		sim_fail(sim, "member %u applies its submitted command %u without its request id", member + 1, number);
 	sim->counts.submitted_elsewhere += has_ticket && get_status(sim, member).role != RAFT_LEADER;
 	return has_ticket;
@@ -225,7 +225,7 @@ static void check_in_snapshot(struct sim *sim, const struct request *request, ui
 
 bool sim_submitters_dropped(struct sim *sim, unsigned member, uint64_t ticket, int why)
 {
-	struct request *request = take_answer(sim, member, ticket);
+	struct request *request = complete_request(sim, member, ticket);
 	if (request == NULL)
 		return false;
 	uint64_t timeout_us = sim->submitters->processes[member].timeout_us;
@@ -248,7 +248,7 @@ bool sim_submitters_dropped(struct sim *sim, unsigned member, uint64_t ticket, i
 
 bool sim_submitters_readable(struct sim *sim, unsigned member, uint64_t ticket)
 {
-	const struct request *request = take_answer(sim, member, ticket);
+	const struct request *request = complete_request(sim, member, ticket);
 	if (request != NULL && get_status(sim, member).applied < request->index)
 		sim_fail(sim, "member %u answers a submitted read before entry %" PRIu64 ", which was committed by then", member + 1,
 			 request->index);

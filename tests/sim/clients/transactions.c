@@ -10,8 +10,8 @@
 #define KEYS 9u
 #define TXN_KEY_SIZE 5u
 #define TEXT_MAX 40u
-#define FAR_PLACE 600 /* writing at this offset in a value makes the value large, compared with the simulator's small stores */
-#define FARTHEST_PLACE 12000u
+#define FAR_OFFSET 600 /* writing at this offset in a value makes the value large, compared with the simulator's small stores */
+#define FARTHEST_OFFSET 12000u
 #define LONG_KEY_SIZE 200u
 #define TTL_MAX_MS 3000u
 
@@ -58,7 +58,7 @@ static void draw_condition(struct sim_random *random, uint64_t recent, struct pa
 		step->condition = KV_IF_PRESENT;
 }
 
-static void draw_deadline(struct sim_random *random, struct kv_step *step)
+static void draw_expiry(struct sim_random *random, struct kv_step *step)
 {
 	static const uint8_t rules[] = {0,
 					0,
@@ -75,7 +75,7 @@ static void draw_deadline(struct sim_random *random, struct kv_step *step)
 	if (step->deadline >= KV_DEADLINE_AT)
 		step->time = below(random, 8) == 0 ? 0 : below(random, TTL_MAX_MS);
 	if (step->deadline == KV_DEADLINE_AT && below(random, 2) == 0)
-		/* Half of the absolute deadlines never expire. The others are small random times, which lie in the distant past. */
+		/* Half of the absolute expiry times are never reached. The others are small random times, which lie in the distant past. */
 		step->time = SIM_DEADLINE_NEVER;
 	if (step->operation == KV_STEP_EXPIRE)
 		step->flags |= rules[below(random, sizeof rules)];
@@ -91,7 +91,7 @@ static void draw_argument(struct sim_random *random, struct parts *parts, struct
 		step->argument = parts->text;
 		step->first = step->operation == KV_STEP_OVERWRITE ? (int64_t)below(random, 50) : 0;
 		if (step->first == 49)
-			step->first = FAR_PLACE;
+			step->first = FAR_OFFSET;
 		return;
 	case KV_STEP_ADD:
 		step->first = (int64_t)below(random, 2000) - 1000;
@@ -143,7 +143,7 @@ static void draw_step(struct sim_random *random, uint64_t recent, uint64_t lease
 	    step->operation == KV_STEP_EXPIRE)
 		step->flags = (uint8_t)(below(random, 2) * KV_STEP_VALUE);
 	if (step->operation == KV_STEP_PUT || step->operation == KV_STEP_EXPIRE)
-		draw_deadline(random, step);
+		draw_expiry(random, step);
 	draw_argument(random, parts, step);
 	if (step->operation != KV_STEP_CLEAR && (check || below(random, 4) == 0))
 		draw_condition(random, recent, parts, step);
@@ -204,7 +204,7 @@ static void make_expensive(struct sim_random *random, uint64_t lease, struct par
 		parts->text[1 + below(random, 22)] = '.';
 		break;
 	case KV_STEP_OVERWRITE:
-		step->first = (int64_t)below(random, FARTHEST_PLACE);
+		step->first = (int64_t)below(random, FARTHEST_OFFSET);
 		break;
 	case KV_STEP_PART:
 		step->first = 0;
@@ -225,7 +225,7 @@ static void make_expensive(struct sim_random *random, uint64_t lease, struct par
 }
 
 /* Fills a transaction with expensive steps that all have the same operation. */
-static uint32_t draw_greedy(struct sim_random *random, uint64_t lease, unsigned level, uint8_t *ret_steps)
+static uint32_t draw_expensive(struct sim_random *random, uint64_t lease, unsigned level, uint8_t *ret_steps)
 {
 	uint8_t operation = 0;
 	struct kv_step step;
@@ -253,7 +253,7 @@ uint32_t sim_transaction_draw(uint64_t number, uint64_t recent, uint64_t lease, 
 	struct parts parts;
 	uint32_t size = 0;
 	if (greedy && below(&random, 8) == 0) {
-		size = draw_greedy(&random, lease, level, ret_steps);
+		size = draw_expensive(&random, lease, level, ret_steps);
 		raft_assert(kv_steps_valid(ret_steps, size));
 		return size;
 	}

@@ -10,7 +10,7 @@
 #include "kv/store/commands/transaction.h"
 
 #define SIM_STEPS_SIZE_MAX 2048u
-#define SIM_DEADLINE_NEVER (KV_TIME_MAX / 2) /* a deadline that no run ever reaches */
+#define SIM_DEADLINE_NEVER (KV_TIME_MAX / 2) /* an expiry time that no run ever reaches */
 /* Generates a transaction from the seed `number`, and returns its encoded size. Conditions use revisions just below `recent`. Some keys
  * are attached to `lease`, unless it is 0. `level` is the cluster's feature level. With `greedy`, some transactions cost as much memory
  * and work as is possible for their size. */

@@ -19,16 +19,16 @@
 
 #define WATCHERS 4u
 #define PREFIXES_MAX 3u
-#define REFUSALS_MAX 12u /* after more "history unavailable" replies than this, a watcher restarts at the current revision */
+#define REJECTIONS_MAX 12u /* after more "history unavailable" replies than this, a watcher restarts at the current revision */
 #define BODY_MAX 256u
 
 struct watcher {
-	bool begun;
-	unsigned refusals;     /* consecutive replies that said "history unavailable" */
+	bool started;
+	unsigned rejections;   /* consecutive replies that said "history unavailable" */
 	unsigned waits_at;     /* id of the member at which the watcher waits; 0: not waiting */
 	unsigned life;	       /* restart count of the member in `waits_at` when the wait began */
-	uint64_t told_begin;   /* start of the available history, according to the last refusal */
-	bool goes_on;	       /* the watcher got a reply and must wait again */
+	uint64_t told_begin;   /* start of the available history, according to the last rejection */
+	bool continues;	       /* the watcher got a reply and must wait again */
 	struct kv_watch watch; /* the watch request; its prefixes point into `bytes` */
 	uint8_t bytes[PREFIXES_MAX][SIM_KEY_SIZE];
 };
@@ -57,7 +57,7 @@ const struct kv_watch *sim_watchers_get(const struct sim *sim, unsigned number)
 {
 	for (unsigned k = 0; k < WATCHERS; k++) {
 		const struct watcher *watcher = &sim->watchers->watchers[k];
-		if (watcher->begun && watcher->watch.flags != KV_WATCH_NOW && number-- == 0)
+		if (watcher->started && watcher->watch.flags != KV_WATCH_NOW && number-- == 0)
 			return &watcher->watch;
 	}
 	return NULL;
@@ -111,7 +111,7 @@ static void check_events(const struct sim *sim, unsigned member, const struct kv
 		sim_fail(sim, "member %u reports %u changes to a watcher that never happened", member + 1, page.count);
 }
 
-static void take_refusal(struct sim *sim, unsigned member, struct watcher *watcher, const struct kv_watch_page *page)
+static void handle_rejection(struct sim *sim, unsigned member, struct watcher *watcher, const struct kv_watch_page *page)
 {
 	const struct sim_member *from = &sim->members[member];
 	struct replicator_status status;
@@ -119,18 +119,18 @@ static void take_refusal(struct sim *sim, unsigned member, struct watcher *watch
 	if (page->begin > status.applied || (kv_changes_begin(from->store) < page->begin && status.first_index <= page->begin))
 		sim_fail(sim, "member %u says that its history begins at %" PRIu64, member + 1, page->begin);
 	sim->counts.histories_short++;
-	watcher->refusals++;
+	watcher->rejections++;
 	watcher->told_begin = page->begin;
 }
 
-static void take_page(struct sim *sim, unsigned member, struct watcher *watcher, const uint8_t *data, size_t size)
+static void handle_page(struct sim *sim, unsigned member, struct watcher *watcher, const uint8_t *data, size_t size)
 {
 	struct kv_watch *watch = &watcher->watch;
 	struct kv_watch_page page;
 	if (!kv_watch_page_decode(data, size, &page))
 		sim_fail(sim, "member %u sends a page of changes that cannot be read", member + 1);
 	if ((watch->flags & KV_WATCH_NOW) == 0 && page.begin > page.position.after) {
-		take_refusal(sim, member, watcher, &page);
+		handle_rejection(sim, member, watcher, &page);
 		return;
 	}
 	if (page.position.after < watch->position.after || page.position.after > sim->checks->committed_last)
@@ -140,7 +140,7 @@ static void take_page(struct sim *sim, unsigned member, struct watcher *watcher,
 	if ((watch->flags & KV_WATCH_NOW) == 0)
 		check_events(sim, member, watch, page);
 	watch->position = page.position;
-	watcher->refusals = 0;
+	watcher->rejections = 0;
 }
 
 /* Sending watch requests -------------------------------------------------------------------------------- */
@@ -168,8 +168,8 @@ static void begin(struct sim *sim, struct watcher *watcher, struct sim_random *r
 {
 	static const uint8_t others[] = "txn-";
 	struct kv_watch *watch = &watcher->watch;
-	bool from_the_start = !watcher->begun;
-	*watcher = (struct watcher){.begun = true};
+	bool from_the_start = !watcher->started;
+	*watcher = (struct watcher){.started = true};
 	watch->n_prefixes = (uint8_t)(1 + sim_random_below(random, PREFIXES_MAX));
 	for (unsigned k = 0; k < watch->n_prefixes; k++) {
 		struct kv_watch_prefix *prefix = &watch->prefixes[k];
@@ -183,8 +183,8 @@ static void begin(struct sim *sim, struct watcher *watcher, struct sim_random *r
 		watch->flags = KV_WATCH_NOW;
 }
 
-/* A member that refuses a watch reports where its history begins. Checks that it can serve a watch from that position. */
-static void ask_from_begin(struct sim *sim, unsigned number, const struct watcher *watcher)
+/* A member that rejects a watch reports where its history begins. Checks that it can serve a watch from that position. */
+static void check_history_start(struct sim *sim, unsigned number, const struct watcher *watcher)
 {
 	const struct changes_source source = sim_changes_source(&sim->members[number]);
 	struct watcher copy = *watcher;
@@ -192,8 +192,8 @@ static void ask_from_begin(struct sim *sim, unsigned number, const struct watche
 	copy.watch.flags = KV_WATCH_STALE;
 	size_t size = changes_write_page(&source, &copy.watch, sim->watchers->page);
 	if (size > 0)
-		take_page(sim, number, &copy, sim->watchers->page, size);
-	if (size > 0 && copy.refusals > watcher->refusals)
+		handle_page(sim, number, &copy, sim->watchers->page, size);
+	if (size > 0 && copy.rejections > watcher->rejections)
 		sim_fail(sim, "member %u cannot report what follows entry %" PRIu64 ", where its history begins", number + 1,
 			 watcher->told_begin);
 }
@@ -205,7 +205,7 @@ static bool leads(const struct sim_member *member)
 	return status.role == RAFT_LEADER;
 }
 
-/* Registers a long-poll request, which the leader answers once it has applied a matching change. */
+/* Registers a long-poll request, to which the leader replies once it has applied a matching change. */
 static void wait(struct sim *sim, unsigned number, struct watcher *watcher)
 {
 	struct sim_member *member = &sim->members[number];
@@ -214,13 +214,13 @@ static void wait(struct sim *sim, unsigned number, struct watcher *watcher)
 	kv_watch_encode(body, &watcher->watch);
 	member->account.max = BUDGET_MAX;
 	member->waits.budget = &member->account;
-	bool taken = changes_wait(&member->waits, client, client, body, kv_watch_size(&watcher->watch), 0);
-	raft_assert(taken);
+	bool accepted = changes_wait(&member->waits, client, client, body, kv_watch_size(&watcher->watch), 0);
+	raft_assert(accepted);
 	watcher->waits_at = number + 1;
 	watcher->life = member->life;
 }
 
-static void ask(struct sim *sim, unsigned member, struct watcher *watcher, struct sim_random *random)
+static void request_changes(struct sim *sim, unsigned member, struct watcher *watcher, struct sim_random *random)
 {
 	uint8_t body[BODY_MAX];
 	kv_watch_encode(body, &watcher->watch);
@@ -234,7 +234,7 @@ static void ask(struct sim *sim, unsigned member, struct watcher *watcher, struc
 	if (sim_operator_ask(sim, &question, random, &frame, &answer) && answer.answer == KV_ANSWER_OK) {
 		for (unsigned k = 0; k < SIM_DISTORTIONS; k++)
 			sim_codec_distort(sim, random, SIM_CODEC_WATCH_PAGE, answer.data, answer.size);
-		take_page(sim, member, watcher, answer.data, answer.size);
+		handle_page(sim, member, watcher, answer.data, answer.size);
 	}
 	kv_frame_free(&frame);
 }
@@ -251,7 +251,7 @@ int sim_watchers_ask(struct sim *sim, unsigned number, uint64_t seed)
 	    (waits && sim_random_below(&random, 8) > 0))
 		return 0;
 	watcher->waits_at = 0;
-	if (!watcher->begun || watcher->refusals > REFUSALS_MAX || sim_random_below(&random, 100) == 0)
+	if (!watcher->started || watcher->rejections > REJECTIONS_MAX || sim_random_below(&random, 100) == 0)
 		begin(sim, watcher, &random);
 	if (watcher->watch.flags != KV_WATCH_NOW)
 		watcher->watch.flags = leads(member) && sim_random_below(&random, 2) == 0 ? KV_WATCH_WAIT : KV_WATCH_STALE;
@@ -264,10 +264,10 @@ int sim_watchers_ask(struct sim *sim, unsigned number, uint64_t seed)
 		wait(sim, number, watcher);
 		sim_watchers_turn(sim, number);
 	} else {
-		unsigned refusals = watcher->refusals;
-		ask(sim, number, watcher, &random);
-		if (watcher->refusals > refusals)
-			ask_from_begin(sim, number, watcher);
+		unsigned rejections = watcher->rejections;
+		request_changes(sim, number, watcher, &random);
+		if (watcher->rejections > rejections)
+			check_history_start(sim, number, watcher);
 	}
 	if (watcher->watch.flags == KV_WATCH_NOW && watcher->watch.position.after > 0)
 		watcher->watch.flags = 0;
@@ -276,22 +276,22 @@ int sim_watchers_ask(struct sim *sim, unsigned number, uint64_t seed)
 
 /* Long polling ------------------------------------------------------------------------------------------ */
 
-struct turn {
+struct poll_context {
 	struct sim *sim;
 	unsigned member;
 };
 
-static void take_answer(void *arg, uint64_t client, uint64_t id, const uint8_t *page, size_t size)
+static void on_reply(void *arg, uint64_t client, uint64_t id, const uint8_t *page, size_t size)
 {
-	const struct turn *turn = arg;
-	struct watcher *watcher = &turn->sim->watchers->watchers[id];
+	const struct poll_context *poll_context = arg;
+	struct watcher *watcher = &poll_context->sim->watchers->watchers[id];
 	raft_assert(client == id);
-	if (watcher->waits_at != turn->member + 1 || watcher->life != turn->sim->members[turn->member].life)
+	if (watcher->waits_at != poll_context->member + 1 || watcher->life != poll_context->sim->members[poll_context->member].life)
 		return; /* the watcher has since moved to another member */
 	watcher->waits_at = 0;
 	if (size > 0)
-		take_page(turn->sim, turn->member, watcher, page, size);
-	watcher->goes_on = size > 0 && watcher->refusals == 0;
+		handle_page(poll_context->sim, poll_context->member, watcher, page, size);
+	watcher->continues = size > 0 && watcher->rejections == 0;
 }
 
 /* Renews the long-poll request of each watcher that got a reply, as a bridge does. Returns false if there was no such watcher. */
@@ -300,9 +300,9 @@ static bool wait_again(struct sim *sim, unsigned number)
 	bool again = false;
 	for (unsigned w = 0; w < WATCHERS; w++) {
 		struct watcher *watcher = &sim->watchers->watchers[w];
-		if (!watcher->goes_on)
+		if (!watcher->continues)
 			continue;
-		watcher->goes_on = false;
+		watcher->continues = false;
 		wait(sim, number, watcher);
 		again = true;
 	}
@@ -328,18 +328,18 @@ static void check_waits(struct sim *sim, unsigned number, uint64_t applied)
 void sim_watchers_turn(struct sim *sim, unsigned number)
 {
 	struct sim_member *member = &sim->members[number];
-	struct turn turn = {sim, number};
+	struct poll_context poll_context = {sim, number};
 	if (member->waits.n == 0)
 		return;
 	if (!leads(member)) {
-		changes_end_waits(&member->waits, take_answer, &turn);
+		changes_end_waits(&member->waits, on_reply, &poll_context);
 		return;
 	}
 	struct changes_source source = sim_changes_source(member);
 	/* Use a tiny work budget half of the time, so that scans of the log are interrupted in the middle of an entry. */
 	source.work_max = source.applied % 2;
 	for (bool more = true; more;) {
-		more = changes_wake(&member->waits, &source, sim->watchers->page, take_answer, &turn);
+		more = changes_wake(&member->waits, &source, sim->watchers->page, on_reply, &poll_context);
 		more = wait_again(sim, number) || (more && !sim_platter_excused(member->disk_files));
 	}
 	if (!sim_platter_excused(member->disk_files))
@@ -355,13 +355,13 @@ static void catch_up(struct sim *sim, unsigned number, struct watcher *watcher)
 	uint8_t *page = sim->watchers->page;
 	struct watcher copy = *watcher;
 	copy.watch.flags = KV_WATCH_STALE;
-	while (copy.watch.position.after < source.applied && copy.refusals == 0) {
+	while (copy.watch.position.after < source.applied && copy.rejections == 0) {
 		struct kv_watch_position before = copy.watch.position;
 		size_t size = changes_write_page(&source, &copy.watch, page);
 		if (size == 0)
 			return; /* an empty result means that the member could not read its log, so nothing can be checked */
-		take_page(sim, number, &copy, page, size);
-		if (copy.refusals == 0 && copy.watch.position.after == before.after && copy.watch.position.skip <= before.skip)
+		handle_page(sim, number, &copy, page, size);
+		if (copy.rejections == 0 && copy.watch.position.after == before.after && copy.watch.position.skip <= before.skip)
 			sim_fail(sim, "member %u leaves a watcher at entry %" PRIu64 ", and has applied %" PRIu64, number + 1, before.after,
 				 source.applied);
 	}
@@ -372,8 +372,8 @@ void sim_watchers_check_calm(struct sim *sim)
 	for (unsigned k = 0; k < sim_members(sim); k++)
 		for (unsigned w = 0; w < WATCHERS; w++) {
 			struct watcher *watcher = &sim->watchers->watchers[w];
-			watcher->refusals = 0;
-			if (sim->members[k].up && sim_member_belongs(sim, k) && watcher->begun && watcher->watch.flags != KV_WATCH_NOW)
+			watcher->rejections = 0;
+			if (sim->members[k].up && sim_member_belongs(sim, k) && watcher->started && watcher->watch.flags != KV_WATCH_NOW)
 				catch_up(sim, k, watcher);
 		}
 }

@@ -12,14 +12,14 @@ void sim_watchers_new(struct sim *sim);
 void sim_watchers_free(struct sim *sim);
 /* Lets a random watcher ask the member for changes. Returns 1 if a request was sent, otherwise 0. */
 int sim_watchers_ask(struct sim *sim, unsigned member, uint64_t seed);
-/* Answers the watchers that wait at this member. Called after each of the member's event loop iterations. */
+/* Replies to the watchers that wait at this member. Called after each of the member's event loop iterations. */
 void sim_watchers_turn(struct sim *sim, unsigned member);
 /* Checks at the end of a run that every member can bring each watcher up to date. */
 void sim_watchers_check_calm(struct sim *sim);
 
 /* Returns the request of the n-th watcher that has a position, or NULL if there are not that many. */
 const struct kv_watch *sim_watchers_get(const struct sim *sim, unsigned number);
-/* Checks how a cluster restored from this backup answers the run's watchers. */
+/* Checks how a cluster restored from this backup replies to the run's watchers. */
 void sim_watchers_restored(struct sim *sim, uint64_t applied, const uint8_t *bytes, size_t size);
 
 struct changes_source sim_changes_source(const struct sim_member *member);

@@ -72,7 +72,7 @@ static bool is_settled(const struct sim *sim)
 
 /* The slowness must be the only fault. A quorum must remain without the leader, and the run's own delays must leave the heartbeats a
  * margin. */
-static bool is_fit(const struct sim *sim)
+static bool is_ready_for_test(const struct sim *sim)
 {
 	const struct sim_plan *plan = &sim->plan;
 	unsigned n_up = 0;
@@ -114,7 +114,7 @@ static void write_entries(struct sim *sim, unsigned n_timeouts)
 
 void sim_slowness(struct sim *sim)
 {
-	if (sim->plan.slowness == SIM_SLOWNESS_NONE || !is_fit(sim))
+	if (sim->plan.slowness == SIM_SLOWNESS_NONE || !is_ready_for_test(sim))
 		return;
 	unsigned leader = sim_fault_leader(sim);
 	uint64_t term = leader_status(sim)->hard_state.term;

@@ -6,7 +6,7 @@
 
 #include <inttypes.h>
 
-static void check_once(struct sim *sim, const struct wire_message *message, struct sim_cargo *last, struct sim_cargo next)
+static void check_not_in_flight(struct sim *sim, const struct wire_message *message, struct sim_payload *last, struct sim_payload next)
 {
 	next.life = sim->members[message->to - 1].life;
 	if (sim->now_us < last->arrives_us && next.life == last->life && next.stream == last->stream && next.first < last->end &&
@@ -16,22 +16,22 @@ static void check_once(struct sim *sim, const struct wire_message *message, stru
 	*last = next;
 }
 
-static void check_cargo(struct sim *sim, struct sim_connection *connection, const uint8_t *frame, size_t len)
+static void check_payload(struct sim *sim, struct sim_connection *connection, const uint8_t *frame, size_t len)
 {
 	struct wire_message message;
-	struct sim_cargo cargo = {.arrives_us = connection->arrives_us};
+	struct sim_payload payload = {.arrives_us = connection->arrives_us};
 	if (wire_decode(frame, len, sim->checks->scratch, WIRE_ENTRIES_MAX, &message) != WIRE_OK)
 		return;
 	if (message.type == WIRE_APPEND && message.append.n_entries > 0) {
-		cargo.stream = message.term;
-		cargo.first = message.append.prev_index + 1;
-		cargo.end = cargo.first + message.append.n_entries;
-		check_once(sim, &message, &connection->entries, cargo);
+		payload.stream = message.term;
+		payload.first = message.append.prev_index + 1;
+		payload.end = payload.first + message.append.n_entries;
+		check_not_in_flight(sim, &message, &connection->entries, payload);
 	} else if (message.type == WIRE_SNAPSHOT_CHUNK) {
-		cargo.stream = message.snapshot_chunk.index;
-		cargo.first = message.snapshot_chunk.offset;
-		cargo.end = cargo.first + message.snapshot_chunk.size;
-		check_once(sim, &message, &connection->chunk, cargo);
+		payload.stream = message.snapshot_chunk.index;
+		payload.first = message.snapshot_chunk.offset;
+		payload.end = payload.first + message.snapshot_chunk.size;
+		check_not_in_flight(sim, &message, &connection->chunk, payload);
 	}
 }
 
@@ -43,6 +43,6 @@ uint64_t sim_connection_carry(struct sim *sim, struct sim_connection *connection
 	connection->idle_us = max_u64(connection->idle_us, sim->now_us) + (takes_time ? len * 1000000U / bytes_per_s : 0);
 	connection->arrives_us = max_u64(connection->arrives_us, connection->idle_us + delay_us);
 	if (takes_time)
-		check_cargo(sim, connection, frame, len);
+		check_payload(sim, connection, frame, len);
 	return connection->arrives_us - sim->now_us;
 }

@@ -10,7 +10,7 @@
 struct sim_connection {
 	uint64_t idle_us;    /* when the newest frame has left the queue */
 	uint64_t arrives_us; /* when the newest frame arrives */
-	struct sim_cargo {
+	struct sim_payload {
 		uint64_t stream;     /* the term of entries, or the index of a snapshot */
 		uint64_t first, end; /* the indexes or offsets that the frame holds */
 		uint64_t arrives_us;

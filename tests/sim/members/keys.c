@@ -21,7 +21,7 @@
 #include <string.h>
 
 #define CLIENT_KEYS 4u
-#define ATTEMPTS 3u /* the number of attempts to change the key list while the leader answers "not ready" */
+#define ATTEMPTS 3u /* the number of attempts to change the key list while the leader replies "not ready" */
 
 struct host {
 	struct keyring *file;		   /* contents of the host's authorized_keys file */
@@ -136,7 +136,7 @@ static bool has_both(const struct keyring *ring, const struct member_public_keys
 }
 
 /* Gives the current key files to a host that is not in the cluster, as `raftctl init --add` would. */
-static void equip_outsider(struct sim *sim, unsigned member)
+static void give_keys_to_outsider(struct sim *sim, unsigned member)
 {
 	struct sim_keys *keys = sim->keys;
 	struct host *host = &keys->hosts[member];
@@ -161,7 +161,7 @@ static uint64_t term_of(const struct sim *sim, unsigned member)
 	return status.hard_state.term;
 }
 
-static void note_committed(struct sim *sim, unsigned member, const struct keyring *list)
+static void record_committed(struct sim *sim, unsigned member, const struct keyring *list)
 {
 	struct sim_keys *keys = sim->keys;
 	uint64_t index = 0;
@@ -177,7 +177,7 @@ static void note_committed(struct sim *sim, unsigned member, const struct keyrin
 		if (raft_config_find(config, k + 1) != NULL && sim->members[k].life > 0 &&
 		    !has_both(keys->committed, &keys->hosts[k].on_disk))
 			sim_fail(sim, "version %" PRIu64 " of the key list locks member %u out", version_of(keys->committed), k + 1);
-		equip_outsider(sim, k);
+		give_keys_to_outsider(sim, k);
 	}
 }
 
@@ -204,7 +204,7 @@ void sim_keys_turn(struct sim *sim, unsigned member)
 		sim_fail(sim, "member %u calls version %" PRIu64 " of the keys current, and started after %" PRIu64, member + 1, version,
 			 host->version_at_start);
 	if (version > version_of(sim->keys->committed))
-		note_committed(sim, member, own->list);
+		record_committed(sim, member, own->list);
 }
 
 /* Operators ----------------------------------------------------------------------------------------------------- */
@@ -321,7 +321,7 @@ void sim_keys_calm(struct sim *sim)
 }
 
 /* Saves the key list on all hosts if member 1 has a new data directory. Member 1 then has no list to send, because the list is in the
- * log, and the log stays empty until there is a leader. This can happen even after the faults have ended, when a damaged directory is
+ * log, and the log stays empty until there is a leader. This can happen even after the faults have ended, when a corrupt directory is
  * replaced. */
 static void save_if_first_is_replaced(struct sim *sim)
 {

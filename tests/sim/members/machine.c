@@ -1,4 +1,4 @@
-/* The state machine of a simulated member. It applies entries and answers the waiting clients. machine_snapshots.c handles its
+/* The state machine of a simulated member. It applies entries and replies to the waiting clients. machine_snapshots.c handles its
  * snapshots. */
 #include "tests/sim/members/machine.h"
 #include "tests/sim/clients/submitters.h"
@@ -10,7 +10,7 @@
 #include <string.h>
 
 /* The work budget of one event loop iteration. It is far below raftd's, so that even small transactions exhaust it. */
-#define EFFORT_MAX 12u
+#define APPLY_BUDGET 12u
 
 struct machine *sim_machine_new(struct sim *sim, unsigned member)
 {
@@ -21,7 +21,7 @@ struct machine *sim_machine_new(struct sim *sim, unsigned member)
 }
 
 /* Sends a reply to the client, unless the member is about to crash. */
-static void answer(struct sim *sim, unsigned member, const struct sim_answer *reply, const struct kv_value *value)
+static void send_reply(struct sim *sim, unsigned member, const struct sim_answer *reply, const struct kv_value *value)
 {
 	if (!sim->members[member].dying)
 		sim_protocol_answer(sim, reply, value);
@@ -32,7 +32,7 @@ void sim_machine_refuse(struct sim *sim, unsigned member, uint64_t ticket, int r
 {
 	struct raft_status status;
 	raft_get_status(sim->members[member].replica->core, &status);
-	answer(sim, member, &(struct sim_answer){.ticket = ticket, .result = result, .leader = (unsigned)status.leader}, NULL);
+	send_reply(sim, member, &(struct sim_answer){.ticket = ticket, .result = result, .leader = (unsigned)status.leader}, NULL);
 }
 
 /* A store keeps its limit only if no command takes more than the leader has reserved for it. Few runs come close enough to the limit
@@ -51,7 +51,7 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 	struct machine *machine = arg;
 	struct sim *sim = machine->sim;
 	struct sim_member *member = &sim->members[machine->member];
-	if (kv_store_effort(member->store) - member->effort > EFFORT_MAX)
+	if (kv_store_effort(member->store) - member->effort > APPLY_BUDGET)
 		sim_fail(sim, "member %u applies entry %llu although this iteration has used up its work budget", machine->member + 1,
 			 (unsigned long long)index);
 	uint64_t memory_before = kv_store_memory(member->store);
@@ -74,16 +74,16 @@ static void machine_apply(void *arg, uint64_t index, uint64_t time_ms, const uin
 		return;
 	struct kv_value results = {.data = reply.results, .size = reply.results_size};
 	sim_progress_answered(sim, machine->member, ticket);
-	answer(sim, machine->member, &(struct sim_answer){.ticket = ticket, .status = reply.status, .revision = reply.revision},
-	       reply.results != NULL ? &results : NULL);
+	send_reply(sim, machine->member, &(struct sim_answer){.ticket = ticket, .status = reply.status, .revision = reply.revision},
+		   reply.results != NULL ? &results : NULL);
 }
 
 /* Returns true when this event loop iteration has used up its budget for applying entries. */
-static bool machine_turn_over(void *arg)
+static bool machine_budget_spent(void *arg)
 {
 	struct machine *machine = arg;
 	const struct sim_member *member = &machine->sim->members[machine->member];
-	return kv_store_effort(member->store) - member->effort > EFFORT_MAX;
+	return kv_store_effort(member->store) - member->effort > APPLY_BUDGET;
 }
 
 static void machine_ahead(void *arg, const struct replicator_command *commands, uint32_t n)
@@ -128,7 +128,7 @@ static void machine_readable(void *arg, uint64_t ticket)
 		reply.revision = value.revision;
 	sim_progress_answered(sim, machine->member, ticket);
 	sim_reads_answered(sim, machine->member, ticket);
-	answer(sim, machine->member, &reply, found ? &value : NULL);
+	send_reply(sim, machine->member, &reply, found ? &value : NULL);
 }
 
 static void machine_log(void *arg, const struct replicator_event *event)
@@ -165,6 +165,6 @@ const struct replicator_machine sim_machine_table = {
 	.readable = machine_readable,
 	.unreadable = machine_dropped,
 	.log = machine_log,
-	.turn_over = machine_turn_over,
+	.turn_over = machine_budget_spent,
 	.ahead = machine_ahead,
 };

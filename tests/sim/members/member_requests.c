@@ -39,7 +39,7 @@ int sim_member_bootstrap(struct sim *sim, unsigned number)
 	return r;
 }
 
-/* Asks the member to move the cluster's time by `step_ms`. No client waits for the result, so the command gets the same ticket as the
+/* Asks the member to move the cluster's time by `step_ms`. No client waits for the result, so the command gets the same request id as the
  * member's own expiry commands. */
 int sim_member_step_time(struct sim *sim, unsigned number, int64_t step_ms, bool moves_deadlines)
 {
@@ -92,7 +92,7 @@ void sim_member_check_memory(struct sim *sim, unsigned number)
 			 (unsigned long long)limit.used, (unsigned long long)kv_store_heap(store));
 }
 
-/* Returns how many leading commands fit within the store's size limit. As in raftd, all commands after a refused command are refused
+/* Returns how many leading commands fit within the store's size limit. As in raftd, all commands after a rejected command are rejected
  * too, to keep their order. The limit is lifted in the fault-free final phase. */
 static uint32_t count_admitted(struct sim *sim, unsigned number, const struct replicator_command *commands, uint32_t n,
 			       enum admission_verdict *ret_verdict)
@@ -122,7 +122,7 @@ static uint32_t count_admitted(struct sim *sim, unsigned number, const struct re
 	return n;
 }
 
-/* Returns true if a command needs a higher feature level than the cluster has. raftd refuses such commands, because older members cannot
+/* Returns true if a command needs a higher feature level than the cluster has. raftd rejects such commands, because older members cannot
  * decode them. */
 static bool needs_level(const struct sim_member *member, const struct replicator_command *commands, uint32_t n)
 {
@@ -138,8 +138,8 @@ static bool needs_level(const struct sim_member *member, const struct replicator
 	return status.level < needed;
 }
 
-/* Checks that only a leader answers "busy" or "disk full", because clients do not try another member after these errors. */
-static void check_refusal(struct sim *sim, unsigned number, int why)
+/* Checks that only a leader replies "busy" or "disk full", because clients do not try another member after these errors. */
+static void check_rejection(struct sim *sim, unsigned number, int why)
 {
 	struct raft_status status;
 	raft_get_own_status(sim->members[number].replica->core, &status);
@@ -171,7 +171,7 @@ void sim_member_write(struct sim *sim, unsigned number, uint64_t first_ticket, c
 		sim_progress_asked(sim, number, first_ticket, admitted);
 	}
 	if (r > 0)
-		check_refusal(sim, number, r);
+		check_rejection(sim, number, r);
 	for (uint32_t k = 0; r > 0 && k < admitted; k++)
 		sim_machine_refuse(sim, number, first_ticket + k, r);
 	for (uint32_t k = admitted; r >= 0 && k < n; k++)

@@ -1,5 +1,5 @@
 /*
- * The state of the reference model of the store. Only model.c (commands, sessions) and model_steps.c (transactions, deadlines, leases)
+ * The state of the reference model of the store. Only model.c (commands, sessions) and model_steps.c (transactions, expiry, leases)
  * include this header.
  */
 #ifndef RAFT_KV_TESTS_SIM_MODEL_MODEL_INTERNAL_H

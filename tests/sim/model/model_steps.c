@@ -1,5 +1,5 @@
 /*
- * Implements transactions, deadlines and leases in the reference model. It follows the specification in kv/store/commands/transaction.h,
+ * Implements transactions, key expiry and leases in the reference model. It follows the specification in kv/store/commands/transaction.h,
  * and was written independently of the store. Size limits and exponents are not modelled, because simulated clients never exercise them.
  */
 #include "tests/sim/model/model_internal.h"
@@ -78,7 +78,7 @@ static bool holds(const struct model_key *key, const struct kv_step *step)
 }
 
 /* Copies a value into the step's result. */
-static void give(struct run *run, struct kv_result *result, const uint8_t *value, uint32_t size)
+static void copy_to_result(struct run *run, struct kv_result *result, const uint8_t *value, uint32_t size)
 {
 	result->has_value = true;
 	result->value_size = size;
@@ -86,7 +86,7 @@ static void give(struct run *run, struct kv_result *result, const uint8_t *value
 		memcpy(run->results + run->size + KV_RESULT_HEADER_SIZE, value, size);
 }
 
-static uint64_t deadline_after(const struct run *run, const struct kv_step *step, uint64_t old)
+static uint64_t expiry_after(const struct run *run, const struct kv_step *step, uint64_t old)
 {
 	uint64_t from = step->deadline == KV_DEADLINE_LATER && old != 0 ? old : run->time_ms;
 	if (step->deadline == KV_DEADLINE_NONE)
@@ -94,7 +94,7 @@ static uint64_t deadline_after(const struct run *run, const struct kv_step *step
 	if (step->deadline == KV_DEADLINE_KEEP)
 		return old;
 	if (step->deadline == KV_DEADLINE_AT)
-		return step->time == 0 ? 1 : step->time; /* time 0 becomes 1, because a deadline of 0 means "no deadline" */
+		return step->time == 0 ? 1 : step->time; /* time 0 becomes 1, because an expiry time of 0 means "no TTL" */
 	return from + step->time;
 }
 
@@ -113,7 +113,7 @@ static struct model_lease *find_lease(struct model *model, uint64_t id)
 
 static uint8_t run_put(struct run *run, const struct kv_step *step, struct model_key *key, struct kv_result *result)
 {
-	uint64_t deadline = deadline_after(run, step, key->revision > 0 ? key->deadline : 0);
+	uint64_t deadline = expiry_after(run, step, key->revision > 0 ? key->deadline : 0);
 	bool passed = step->deadline >= KV_DEADLINE_AT && deadline <= run->time_ms;
 	uint64_t lease = step->deadline == KV_DEADLINE_KEEP ? lease_of(key) : 0;
 	if ((step->flags & KV_STEP_LEASE) != 0) {
@@ -135,7 +135,7 @@ static uint8_t run_put(struct run *run, const struct kv_step *step, struct model
 
 static uint8_t run_expire(struct run *run, const struct kv_step *step, struct model_key *key, struct kv_result *result)
 {
-	uint64_t old = key->deadline, deadline = deadline_after(run, step, old);
+	uint64_t old = key->deadline, deadline = expiry_after(run, step, old);
 	bool later = old != 0 && (deadline == 0 || deadline > old), earlier = deadline != 0 && (old == 0 || deadline < old);
 	result->number = (int64_t)old;
 	if (((step->flags & KV_STEP_IF_NO_DEADLINE) != 0 && old != 0) || ((step->flags & KV_STEP_IF_DEADLINE) != 0 && old == 0) ||
@@ -214,11 +214,11 @@ static uint8_t run_part(struct run *run, const struct kv_step *step, const struc
 	if (last >= size)
 		last = size - 1;
 	bool empty = first > last || (step->first < 0 && step->last < 0 && step->first > step->last);
-	give(run, result, key->bytes + (empty ? 0 : first), empty ? 0 : (uint32_t)(last - first + 1));
+	copy_to_result(run, result, key->bytes + (empty ? 0 : first), empty ? 0 : (uint32_t)(last - first + 1));
 	return KV_STEP_OK;
 }
 
-static uint8_t run_there(struct run *run, const struct kv_step *step, struct model_key *key, struct kv_result *result)
+static uint8_t run_on_existing_key(struct run *run, const struct kv_step *step, struct model_key *key, struct kv_result *result)
 {
 	switch ((enum kv_step_operation)step->operation) {
 	case KV_STEP_GET:
@@ -300,7 +300,7 @@ __extension__ static uint8_t run_add_decimal(struct run *run, const struct kv_st
 	}
 	if (sum < 0)
 		*--begin = '-';
-	give(run, result, begin, (uint32_t)(end - begin));
+	copy_to_result(run, result, begin, (uint32_t)(end - begin));
 	model_set(run->model, key, run->index, begin, (uint32_t)(end - begin), key->revision > 0 ? key->deadline : 0, lease_of(key));
 	return KV_STEP_OK;
 }
@@ -323,7 +323,7 @@ static uint8_t run_condition_held(struct run *run, const struct kv_step *step, s
 	case KV_STEP_MOVE:
 		return run_copy(run, step);
 	default:
-		return key->revision > 0 ? run_there(run, step, key, result) : KV_STEP_NOT_FOUND;
+		return key->revision > 0 ? run_on_existing_key(run, step, key, result) : KV_STEP_NOT_FOUND;
 	}
 }
 
@@ -398,7 +398,7 @@ static uint8_t run_step(struct run *run, const struct kv_step *step, struct kv_r
 		return KV_STEP_NOT_FOUND;
 	struct model_key *key = model_find(run->model, step->key, step->key_size);
 	if ((step->flags & KV_STEP_VALUE) != 0 && key->revision > 0)
-		give(run, result, key->bytes, key->value_size);
+		copy_to_result(run, result, key->bytes, key->value_size);
 	uint8_t status = KV_STEP_MISMATCH;
 	if (holds(key, step))
 		status = run_condition_held(run, step, key, result);
@@ -408,7 +408,7 @@ static uint8_t run_step(struct run *run, const struct kv_step *step, struct kv_r
 	return status;
 }
 
-static void note_seen(struct model_seen *seen, const struct kv_step *step, const struct kv_result *result, const uint8_t *value)
+static void record_seen(struct model_seen *seen, const struct kv_step *step, const struct kv_result *result, const uint8_t *value)
 {
 	if ((step->operation != KV_STEP_GET && step->operation != KV_STEP_CHECK) || seen->n == MODEL_SEEN_MAX)
 		return;
@@ -435,7 +435,7 @@ void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const
 		if (step.operation == KV_STEP_CHECK)
 			result.number = number;
 		kv_result_encode(&result, run.results + run.size);
-		note_seen(&effect->seen, &step, &result, run.results + run.size + KV_RESULT_HEADER_SIZE);
+		record_seen(&effect->seen, &step, &result, run.results + run.size + KV_RESULT_HEADER_SIZE);
 		run.size += KV_RESULT_HEADER_SIZE + result.value_size;
 		if (step.operation == KV_STEP_CHECK) {
 			effect->reply.status = KV_CHECK_FAILED;

@@ -14,12 +14,12 @@
 
 #define STREAM UINT64_C(0x7265636f76657279)
 #define SECOND UINT64_C(1000000)
-#define LOOK_US (10 * EPILOGUE_STEP_US)
-#define PATIENCE_US (100 * SECOND) /* far longer than a member needs to try all endpoints */
-#define BESIDE_US (30 * SECOND)	   /* how long the members with old data run alongside the recovered member */
-#define LASTING_US (6 * SECOND)	   /* longer than a member tries one endpoint */
+#define POLL_US (10 * EPILOGUE_STEP_US)
+#define WAIT_LIMIT_US (100 * SECOND) /* far longer than a member needs to try all endpoints */
+#define COEXIST_US (30 * SECOND)     /* how long the members with old data run alongside the recovered member */
+#define LASTING_US (6 * SECOND)	     /* longer than a member tries one endpoint */
 
-static bool toss(struct world *world)
+static bool flip_coin(struct world *world)
 {
 	return sim_random_below(&world->random, 2) == 0;
 }
@@ -107,7 +107,7 @@ static bool all_follow(const struct process *leader, uint64_t index)
 struct process *world_await_leader(struct world *world, uint64_t lasting_us, const char *when)
 {
 	uint64_t term = 0, since_us = 0, written = 0;
-	for (uint64_t end_us = world->now_us + PATIENCE_US; world->now_us < end_us; world_run(world, LOOK_US)) {
+	for (uint64_t end_us = world->now_us + WAIT_LIMIT_US; world->now_us < end_us; world_run(world, POLL_US)) {
 		struct process *leader = find_leader(world);
 		if (leader == NULL)
 			continue;
@@ -126,7 +126,7 @@ struct process *world_await_leader(struct world *world, uint64_t lasting_us, con
 
 static void change(struct world *world, enum replicator_change_type type, uint64_t id)
 {
-	for (uint64_t end_us = world->now_us + PATIENCE_US; world->now_us < end_us; world_run(world, LOOK_US)) {
+	for (uint64_t end_us = world->now_us + WAIT_LIMIT_US; world->now_us < end_us; world_run(world, POLL_US)) {
 		struct process *leader = find_leader(world);
 		if (leader != NULL && process_change(leader, type, id) == 0)
 			return;
@@ -140,10 +140,10 @@ static void change(struct world *world, enum replicator_change_type type, uint64
 static void serve_beside(struct process *survivor)
 {
 	struct world *world = survivor->world;
-	for (uint64_t end_us = world->now_us + BESIDE_US; world->now_us < end_us;) {
+	for (uint64_t end_us = world->now_us + COEXIST_US; world->now_us < end_us;) {
 		uint64_t commit = process_status(survivor).commit;
 		int r = process_propose(survivor);
-		world_run(world, LOOK_US);
+		world_run(world, POLL_US);
 		if (r != 0 || process_status(survivor).commit <= commit)
 			sim_fail(world->sim, "recovered member %" PRIu64 " does not accept writes beside former members: %d", survivor->id,
 				 r);
@@ -152,7 +152,7 @@ static void serve_beside(struct process *survivor)
 	}
 }
 
-static void expect_refusals(struct world *world)
+static void expect_rejections(struct world *world)
 {
 	for (struct process *process = world->processes; process < world->processes + world->n_processes; process++)
 		if (process->is_former && process->replica != NULL && (!process_status(process).former || process_propose(process) == 0))
@@ -168,7 +168,7 @@ static void return_unfenced(struct process *survivor, struct world_bridge *bridg
 	for (struct process *process = world->processes; process < world->processes + world->n_processes; process++)
 		if (process->is_former)
 			process_start(process);
-	if (toss(world))
+	if (flip_coin(world))
 		world_bridge_restart(bridge);
 	for (uint64_t end_us = world->now_us + UINT64_C(1500) * CLUSTER_ID_MOVE_MS; world->now_us < end_us;)
 		(void)world_bridge_read(bridge);
@@ -185,7 +185,7 @@ static void restart_fenced(struct process *survivor)
 		if (process->is_former)
 			process_start(process);
 	world_run(world, SECOND);
-	expect_refusals(world);
+	expect_rejections(world);
 	process_start(survivor);
 }
 
@@ -212,8 +212,8 @@ static void recover(struct world *world)
 {
 	struct process *survivor = any_process(world), *outlived = NULL, *replacement = NULL;
 	unsigned n_old = world->n_processes;
-	bool moves = toss(world);
-	bool lists_others = toss(world); /* otherwise the operator has removed the lost members from the survivor's file */
+	bool moves = flip_coin(world);
+	bool lists_others = flip_coin(world); /* otherwise the operator has removed the lost members from the survivor's file */
 	struct world_bridge bridge;
 
 	/* The bridge learns the old cluster's ID, if that cluster can elect a leader. */
@@ -236,25 +236,25 @@ static void recover(struct world *world)
 	process_start(survivor);
 	(void)world_await_leader(world, 0, "after a recovery");
 	if (knows_old_cluster && !moves) {
-		world_bridge_expect_service(&bridge, PATIENCE_US, "after a recovery");
-		if (toss(world))
+		world_bridge_expect_service(&bridge, WAIT_LIMIT_US, "after a recovery");
+		if (flip_coin(world))
 			return_unfenced(survivor, &bridge);
 	}
 	world_bridge_stop(&bridge);
-	/* Below this level the recovered cluster does not know its origin, and refuses requests while the old one has a leader. */
+	/* Below this level the recovered cluster does not know its origin, and rejects requests while the old one has a leader. */
 	bool has_origin = process_status(survivor).level >= RAFT_LEVEL_ORIGIN;
 	if (has_origin) {
 		world_start_all(world);
 		serve_beside(survivor);
 	}
 	if (has_origin && !moves) {
-		expect_refusals(world);
+		expect_rejections(world);
 		restart_fenced(survivor);
 	}
 	for (struct process *old = world->processes; old < world->processes + n_old; old++) {
 		if (old == survivor)
 			continue;
-		struct process *process = replace(old, toss(world));
+		struct process *process = replace(old, flip_coin(world));
 		change(world, REPLICATOR_ADD, old->id);
 		(void)world_await_leader(world, 0, "after a member was added to a recovered cluster");
 		if (old->replica != NULL) {
@@ -275,16 +275,16 @@ static void restore(struct world *world)
 {
 	struct process *first = any_process(world), *const end = world->processes + world->n_processes;
 
-	if (toss(world))
+	if (flip_coin(world))
 		give_new_address(world, first->id);
 	for (struct process *old = world->processes; old < end; old++) {
 		old->is_former = old != first;
 		if (old->is_former && sim_random_below(&world->random, 4) == 0)
 			give_new_address(world, old->id);
-		if (old->is_former && toss(world))
+		if (old->is_former && flip_coin(world))
 			process_start(old);
 	}
-	if (toss(world)) /* the old cluster has a leader before the restored member starts */
+	if (flip_coin(world)) /* the old cluster has a leader before the restored member starts */
 		world_run(world, 2 * SECOND);
 	first->file = world->file;
 	process_restore(first);
@@ -316,12 +316,12 @@ static void move_while_down(struct world *world)
 	if (behind != leader)
 		process_stop(behind);
 	(void)process_propose(leader);
-	world_run(world, LOOK_US);
+	world_run(world, POLL_US);
 	stop_all(world);
 
-	bool all_move = toss(world);
+	bool all_move = flip_coin(world);
 	for (unsigned k = 0; k < world->n_processes; k++)
-		if (all_move || toss(world))
+		if (all_move || flip_coin(world))
 			give_new_address(world, world->processes[k].id);
 	for (unsigned k = 0; k < world->n_processes; k++)
 		world->processes[k].file = world->file;
@@ -353,13 +353,13 @@ static void move_while_away(struct world *world)
 	(void)world_await_leader(world, 0, "after a member has stopped");
 	give_new_address(world, moved->id);
 	change(world, REPLICATOR_MOVE, moved->id);
-	world_run(world, LOOK_US);
+	world_run(world, POLL_US);
 	process_stop(moved);
 	moved->file = world->file;
 	process_start(moved);
 	struct process *leader = world_await_leader(world, 0, "after a member has moved");
 	/* A new directory joins only if the other voters form a quorum without the old one. */
-	if (2 * (world->n_processes - 2) > n_voters && toss(world)) {
+	if (2 * (world->n_processes - 2) > n_voters && flip_coin(world)) {
 		moved = replace(moved, false);
 		leader = world_await_leader(world, 0, "after a moved member has got a new directory");
 	}

@@ -26,7 +26,7 @@ struct process {
 	uint64_t n_starts;
 	bool is_mute; /* all frames that it sends are lost */
 	struct process_link links[SIM_MEMBERS_MAX];
-	struct parcel *inbox, *arrived, *outgoing;
+	struct packet *inbox, *arrived, *outgoing;
 	struct kv_store *store;
 	struct kv_snapshot *snapshot; /* the snapshot that is being written */
 	struct kv_store_loader *loader;
@@ -36,8 +36,8 @@ struct world {
 	struct sim *sim;
 	struct sim_random random;
 	uint64_t now_us, n_steps, ticket;
-	uint64_t answered_ticket; /* the request id of the last write that was applied, or of the last read that was confirmed */
-	uint64_t read_number;	  /* the result of that read */
+	uint64_t completed_id; /* the request id of the last write that was applied, or of the last read that was confirmed */
+	uint64_t read_number;  /* the result of that read */
 	uint64_t n_writes;
 	unsigned n_addresses;	 /* how many new addresses were given out */
 	struct raft_config file; /* what the operator writes into configuration files: all members at their newest addresses */
@@ -61,8 +61,8 @@ struct replicator_status process_status(const struct process *process);
 /* These two return 0, or an enum replicator_result. A change uses the member's endpoints in the operator's file. */
 int process_propose(struct process *process);
 int process_change(struct process *process, enum replicator_change_type type, uint64_t id);
-/* These two write and read the number in one key. They return 0 if the member has accepted the request, which gets the world's next ticket
- * as its id. */
+/* These two write and read the number in one key. They return 0 if the member has accepted the request, which gets the world's next
+ * request id. */
 int process_write(struct process *process, uint64_t number);
 int process_read(struct process *process);
 uint64_t process_number(const struct process *process); /* returns the number in the process's store, or 0 */

@@ -8,7 +8,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#define REQUEST_US (UINT64_C(10) * EPILOGUE_STEP_US) /* The network and the disks of an epilogue answer a request within this time. */
+#define REQUEST_US (UINT64_C(10) * EPILOGUE_STEP_US) /* The network and the disks of an epilogue complete a request within this time. */
 #define TIMEOUT_MS 5000U
 #define SILENCE_MS 1000U
 
@@ -32,8 +32,8 @@ static bool is_alive(const struct bridge_link *link)
 	return link->process != NULL && link->process->replica != NULL && link->process->n_starts == link->start;
 }
 
-/* Answers a bridge's request. A simulated member has one endpoint for both peers and clients. */
-static void answer(struct bridge_link *link, const struct kv_frame_item *item)
+/* Replies to a bridge's request. A simulated member has one endpoint for both peers and clients. */
+static void serve_request(struct bridge_link *link, const struct kv_frame_item *item)
 {
 	uint8_t data[sizeof(struct kv_membership)];
 	struct replicator_status status = process_status(link->process);
@@ -72,14 +72,14 @@ static int send_frame(void *arg, unsigned member, const uint8_t *frame, size_t s
 	int r = kv_frame_read(frame, size, KV_FRAME_REQUESTS, SIM_CLUSTER, &reader);
 	raft_assert(r == KV_FRAME_OK);
 	while (kv_frame_next(&reader, &item))
-		answer(link, &item);
+		serve_request(link, &item);
 	return 0;
 }
 
-static void on_note(void *arg, const struct engine_log_entry *note)
+static void on_log(void *arg, const struct engine_log_entry *entry)
 {
 	const struct world *world = ((struct world_bridge *)arg)->world;
-	sim_note(world->sim, "epilogue at %" PRIu64 ": bridge: %s", world->now_us, note->text);
+	sim_note(world->sim, "epilogue at %" PRIu64 ": bridge: %s", world->now_us, entry->text);
 }
 
 static void on_learned(void *arg, const struct kv_membership *membership)
@@ -96,7 +96,7 @@ void world_bridge_restart(struct world_bridge *bridge)
 {
 	const struct engine_options options = {
 		.links = {.connect = open_link, .disconnect = close_link, .send = send_frame, .arg = bridge},
-		.events = {.log = on_note, .learned = on_learned, .chose_cluster = on_chose_cluster, .arg = bridge},
+		.events = {.log = on_log, .learned = on_learned, .chose_cluster = on_chose_cluster, .arg = bridge},
 		.pool = &bridge->pool,
 		.cluster = SIM_CLUSTER,
 		.configured = &bridge->file,
@@ -129,7 +129,7 @@ void world_bridge_stop(struct world_bridge *bridge)
 	bridge->pool = (struct pool){0};
 }
 
-static void tend_link(struct world_bridge *bridge, unsigned member, uint64_t now_ms)
+static void poll_link(struct world_bridge *bridge, unsigned member, uint64_t now_ms)
 {
 	struct bridge_link *link = &bridge->links[member];
 	struct kv_frame replies = link->replies;
@@ -159,7 +159,7 @@ void world_bridge_run(struct world_bridge *bridge, uint64_t span_us)
 	for (uint64_t end_us = world->now_us + span_us; world->now_us < end_us;) {
 		world_run(world, UINT64_C(2) * EPILOGUE_STEP_US);
 		for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++)
-			tend_link(bridge, k, world->now_us / 1000);
+			poll_link(bridge, k, world->now_us / 1000);
 		engine_tick(bridge->engine, world->now_us / 1000);
 	}
 }
@@ -172,14 +172,14 @@ static struct process *chosen_leader(const struct world_bridge *bridge)
 	return NULL;
 }
 
-/* Waits for the answer to the request with the world's newest ticket. After a failure the engine has to check its leader, as it would
- * after a refusal of its own request. */
-static bool await_answer(struct world_bridge *bridge, bool was_accepted)
+/* Waits for the reply to the world's newest request. After a failure the engine has to check its leader, as it would
+ * after a rejection of its own request. */
+static bool await_reply(struct world_bridge *bridge, bool was_accepted)
 {
 	struct world *world = bridge->world;
 
 	world_bridge_run(bridge, REQUEST_US);
-	if (was_accepted && world->answered_ticket == world->ticket)
+	if (was_accepted && world->completed_id == world->ticket)
 		return true;
 	engine_probe(bridge->engine, world->now_us / 1000);
 	return false;
@@ -189,7 +189,7 @@ bool world_bridge_write(struct world_bridge *bridge, uint64_t number)
 {
 	struct process *leader = chosen_leader(bridge);
 
-	if (!await_answer(bridge, leader != NULL && process_write(leader, number) == 0))
+	if (!await_reply(bridge, leader != NULL && process_write(leader, number) == 0))
 		return false;
 	bridge->newest = number;
 	return true;
@@ -200,7 +200,7 @@ bool world_bridge_read(struct world_bridge *bridge)
 	struct process *leader = chosen_leader(bridge);
 	const struct world *world = bridge->world;
 
-	if (!await_answer(bridge, leader != NULL && process_read(leader) == 0))
+	if (!await_reply(bridge, leader != NULL && process_read(leader) == 0))
 		return false;
 	if (world->read_number < bridge->newest)
 		sim_fail(world->sim, "epilogue: a bridge reads an older value than before: %" PRIu64 " after %" PRIu64, world->read_number,
@@ -209,11 +209,11 @@ bool world_bridge_read(struct world_bridge *bridge)
 	return true;
 }
 
-void world_bridge_expect_service(struct world_bridge *bridge, uint64_t patience_us, const char *when)
+void world_bridge_expect_service(struct world_bridge *bridge, uint64_t limit_us, const char *when)
 {
 	struct world *world = bridge->world;
 
-	for (uint64_t end_us = world->now_us + patience_us; world->now_us < end_us;) {
+	for (uint64_t end_us = world->now_us + limit_us; world->now_us < end_us;) {
 		(void)world_bridge_read(bridge);
 		if (world_bridge_write(bridge, ++world->n_writes) && world_bridge_read(bridge))
 			return;

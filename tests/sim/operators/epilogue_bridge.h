@@ -1,5 +1,5 @@
 /*
- * A bridge in the world of an epilogue. The real engine chooses the cluster and its leader, from the answers that raftd would give. Writes
+ * A bridge in the world of an epilogue. The real engine chooses the cluster and its leader, from the replies that raftd would send. Writes
  * and reads of one key then go directly to the process that the engine has chosen.
  *
  * Each write stores a higher number. The run fails if a bridge reads a lower number than it has written or read before.
@@ -35,7 +35,7 @@ void world_bridge_run(struct world_bridge *bridge, uint64_t span_us);
 /* Each of these tries once, and lets a little time pass. They return false if the request failed or has an unknown outcome. */
 bool world_bridge_write(struct world_bridge *bridge, uint64_t number);
 bool world_bridge_read(struct world_bridge *bridge);
-/* Writes the next number and reads it, until that works. Fails the run after `patience_us`. `when` is for the message. */
-void world_bridge_expect_service(struct world_bridge *bridge, uint64_t patience_us, const char *when);
+/* Writes the next number and reads it, until that works. Fails the run after `limit_us`. `when` is for the message. */
+void world_bridge_expect_service(struct world_bridge *bridge, uint64_t limit_us, const char *when);
 
 #endif

@@ -12,15 +12,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define TURNS_MAX 10u
+#define ITERATIONS_MAX 10u
 #define CONNECT_STEPS 8u /* the number of steps between attempts to open a missing connection */
 #define COMMAND_BYTES 20u
 #define KEY "epilogue"
 #define TERM_GAP 100000U		    /* as in daemon/raftctl/offline/data_directory.c */
 #define RESTORE_GAP UINT64_C(1000000000000) /* as in daemon/raftctl/offline/restore.c */
 
-struct parcel {
-	struct parcel *next;
+struct packet {
+	struct packet *next;
 	struct transport_event event;
 	uint8_t bytes[];
 };
@@ -31,18 +31,18 @@ static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *da
 {
 	struct process *process = arg;
 	if (kv_store_apply(process->store, index, time_ms, data, size).status == KV_OK && ticket != 0)
-		process->world->answered_ticket = ticket;
+		process->world->completed_id = ticket;
 }
 
-static void answer_not(void *arg, uint64_t ticket, int why)
+static void ignore_failure(void *arg, uint64_t ticket, int why)
 {
 	(void)arg, (void)ticket, (void)why;
 }
 
-static void answer(void *arg, uint64_t ticket)
+static void on_readable(void *arg, uint64_t ticket)
 {
 	const struct process *process = arg;
-	process->world->answered_ticket = ticket;
+	process->world->completed_id = ticket;
 	process->world->read_number = process_number(process);
 }
 
@@ -53,7 +53,7 @@ static void report(void *arg, const struct replicator_event *event)
 		 process->is_former ? " (former)" : "", event->text);
 }
 
-static void *take(void *arg)
+static void *take_snapshot(void *arg)
 {
 	struct process *process = arg;
 	process->snapshot = kv_store_snapshot(process->store);
@@ -67,7 +67,7 @@ static size_t read_state(void *arg, void *stream, uint8_t *buf, size_t capacity)
 	return kv_snapshot_stream_read(stream, buf, capacity);
 }
 
-static void release(void *arg, void *stream)
+static void free_snapshot(void *arg, void *stream)
 {
 	kv_snapshot_stream_free(stream);
 	kv_snapshot_free(((struct process *)arg)->snapshot);
@@ -108,19 +108,19 @@ static int end_state(void *arg, bool success)
 
 static const struct replicator_machine machine = {
 	.apply = apply,
-	.dropped = answer_not,
-	.readable = answer,
-	.unreadable = answer_not,
+	.dropped = ignore_failure,
+	.readable = on_readable,
+	.unreadable = ignore_failure,
 	.log = report,
-	.snapshot_take = take,
+	.snapshot_take = take_snapshot,
 	.snapshot_read = read_state,
-	.snapshot_free = release,
+	.snapshot_free = free_snapshot,
 	.restore_begin = begin_state,
 	.restore_feed = feed_state,
 	.restore_end = end_state,
 };
 
-/* The network. A frame arrives at the receiver's next turn. --------------------------------------------------- */
+/* The network. A frame arrives in the receiver's next loop iteration. ----------------------------------------- */
 
 static struct process *process_of(struct transport *transport)
 {
@@ -133,20 +133,20 @@ static struct process_link *link_to(struct transport *transport, uint64_t peer)
 	return &process_of(transport)->links[peer - 1];
 }
 
-static struct parcel *parcel_new(enum transport_event_type type, uint64_t peer, size_t len)
+static struct packet *packet_new(enum transport_event_type type, uint64_t peer, size_t len)
 {
-	struct parcel *parcel = malloc(sizeof *parcel + len);
-	raft_assert(parcel != NULL);
-	*parcel = (struct parcel){.event = {.type = type, .peer = peer, .data = parcel->bytes, .len = len}};
-	return parcel;
+	struct packet *packet = malloc(sizeof *packet + len);
+	raft_assert(packet != NULL);
+	*packet = (struct packet){.event = {.type = type, .peer = peer, .data = packet->bytes, .len = len}};
+	return packet;
 }
 
-static void deliver(struct process *to, struct parcel *parcel)
+static void deliver(struct process *to, struct packet *packet)
 {
-	struct parcel **end = &to->inbox;
+	struct packet **end = &to->inbox;
 	while (*end != NULL)
 		end = &(*end)->next;
-	*end = parcel;
+	*end = packet;
 }
 
 struct process *world_find_listener(struct world *world, const char *endpoint)
@@ -165,7 +165,7 @@ static void connect_links(struct process *process)
 			continue;
 		link->connected = world_find_listener(process->world, link->endpoint);
 		if (link->connected != NULL)
-			deliver(process, parcel_new(TRANSPORT_PEER_UP, k + 1, 0));
+			deliver(process, packet_new(TRANSPORT_PEER_UP, k + 1, 0));
 	}
 }
 
@@ -175,7 +175,7 @@ static void close_links(struct process *process, const struct process *stopped)
 		if (process->links[k].connected != stopped)
 			continue;
 		process->links[k].connected = NULL;
-		deliver(process, parcel_new(TRANSPORT_PEER_DOWN, k + 1, 0));
+		deliver(process, packet_new(TRANSPORT_PEER_DOWN, k + 1, 0));
 	}
 }
 
@@ -186,7 +186,7 @@ static void transport_close(struct transport *transport)
 	for (unsigned k = 0; k < process->world->n_processes; k++)
 		close_links(&process->world->processes[k], process);
 	while (process->inbox != NULL) {
-		struct parcel *next = process->inbox->next;
+		struct packet *next = process->inbox->next;
 		free(process->inbox);
 		process->inbox = next;
 	}
@@ -199,7 +199,7 @@ static uint8_t *transport_prepare(struct transport *transport, size_t len)
 {
 	struct process *process = process_of(transport);
 	free(process->outgoing);
-	process->outgoing = parcel_new(TRANSPORT_FRAME, 0, len);
+	process->outgoing = packet_new(TRANSPORT_FRAME, 0, len);
 	return process->outgoing->bytes;
 }
 
@@ -340,7 +340,7 @@ static bool has_work(const struct process *process)
 	       (process->inbox != NULL || process->directory.n_done > 0 || replica_deadline_us(process->replica) <= process->world->now_us);
 }
 
-static void turn(struct process *process)
+static void run_iteration(struct process *process)
 {
 	const struct world *world = process->world;
 	int r = replica_process(process->replica, world->now_us, world->now_us / 1000);
@@ -360,8 +360,8 @@ void world_run(struct world *world, uint64_t span_us)
 				continue;
 			if ((world->n_steps + k) % CONNECT_STEPS == 0)
 				connect_links(process);
-			for (unsigned n_turns = 0; n_turns < TURNS_MAX && has_work(process); n_turns++)
-				turn(process);
+			for (unsigned n_iterations = 0; n_iterations < ITERATIONS_MAX && has_work(process); n_iterations++)
+				run_iteration(process);
 		}
 	}
 }
@@ -379,7 +379,7 @@ int process_propose(struct process *process)
 	const struct replicator_command command = {.data = bytes, .size = sizeof bytes};
 	struct world *world = process->world;
 	int r = replicator_propose(process->replica, &command, 1, ++world->ticket);
-	turn(process);
+	run_iteration(process);
 	return r;
 }
 
@@ -403,14 +403,14 @@ int process_write(struct process *process, uint64_t number)
 	}
 	process->world->ticket += 2;
 	int r = replicator_propose(process->replica, encoded, 2, process->world->ticket - 1);
-	turn(process);
+	run_iteration(process);
 	return r;
 }
 
 int process_read(struct process *process)
 {
 	int r = replicator_read(process->replica, ++process->world->ticket);
-	turn(process);
+	run_iteration(process);
 	return r;
 }
 
@@ -427,7 +427,7 @@ int process_change(struct process *process, enum replicator_change_type type, ui
 	const struct replicator_change change = {.type = type, .id = id, .peer = member->peer_endpoint, .client = member->client_endpoint};
 	uint64_t index;
 	int r = replica_change(process->replica, &change, &index);
-	turn(process);
+	run_iteration(process);
 	return r;
 }
 
@@ -461,15 +461,15 @@ static void write_snapshot(struct storage *storage, const struct storage_snapsho
 {
 	struct storage_snapshot_progress progress;
 	struct process empty = {.store = kv_store_new()};
-	void *stream = take(&empty);
+	void *stream = take_snapshot(&empty);
 	uint8_t state[1024];
-	size_t size = read_state(&empty, stream, state, sizeof state), taken = 0;
-	release(&empty, stream);
+	size_t size = read_state(&empty, stream, state, sizeof state), consumed = 0;
+	free_snapshot(&empty, stream);
 	kv_store_free(empty.store);
 	int r = storage_snapshot_begin(storage, begin);
-	r = r == 0 ? storage_snapshot_write(storage, state, size, &taken) : r;
+	r = r == 0 ? storage_snapshot_write(storage, state, size, &consumed) : r;
 	r = r == 0 ? storage_snapshot_finish(storage) : r;
-	raft_assert(r == 0 && taken == size);
+	raft_assert(r == 0 && consumed == size);
 	do {
 		r = storage_process(storage, 1);
 		raft_assert(r == 0);
@@ -478,7 +478,7 @@ static void write_snapshot(struct storage *storage, const struct storage_snapsho
 	raft_assert(progress.result == 0);
 }
 
-static void begin_cluster(struct process *process, bool is_restore, uint64_t identity)
+static void bootstrap_cluster(struct process *process, bool is_restore, uint64_t identity)
 {
 	struct storage_options options = options_of(process).storage;
 	struct storage_state before, state;
@@ -522,10 +522,10 @@ void process_recover(struct process *process)
 	process_start(process);
 	uint64_t identity = replica_config(process->replica)->identity;
 	process_stop(process);
-	begin_cluster(process, false, identity);
+	bootstrap_cluster(process, false, identity);
 }
 
 void process_restore(struct process *process)
 {
-	begin_cluster(process, true, 0);
+	bootstrap_cluster(process, true, 0);
 }

@@ -97,7 +97,7 @@ static void check_events(const struct restored *restored, const struct kv_watch 
 		sim_fail(restored->sim, "after a restore a watcher receives %u changes that never happened", page.count);
 }
 
-static void ask(const struct restored *restored, const struct kv_watch *watch, uint8_t *data)
+static void check_watch(const struct restored *restored, const struct kv_watch *watch, uint8_t *data)
 {
 	const struct changes_source source = {.store = restored->store,
 					      .first_index = restored->begin + 1,
@@ -109,11 +109,11 @@ static void ask(const struct restored *restored, const struct kv_watch *watch, u
 	size_t size = changes_write_page(&source, watch, data);
 	bool valid = kv_watch_page_decode(data, size, &page);
 	raft_assert(valid);
-	bool refused = page.begin > page.position.after;
-	if (refused == knows_backup)
+	bool rejected = page.begin > page.position.after;
+	if (rejected == knows_backup)
 		sim_fail(restored->sim, "after a restore of entry %" PRIu64 " a watcher at entry %" PRIu64 ", %u is %s", restored->backup,
-			 watch->position.after, watch->position.skip, refused ? "refused" : "told what follows");
-	if (!refused)
+			 watch->position.after, watch->position.skip, rejected ? "refused" : "told what follows");
+	if (!rejected)
 		check_events(restored, watch, page);
 	restored->sim->counts.watchers_restored++;
 }
@@ -130,13 +130,13 @@ void sim_watchers_restored(struct sim *sim, uint64_t applied, const uint8_t *byt
 	for (unsigned k = 0; (watch = sim_watchers_get(sim, k)) != NULL; k++) {
 		struct kv_watch copy = *watch;
 		copy.flags = KV_WATCH_STALE;
-		ask(&restored, &copy, data);
+		check_watch(&restored, &copy, data);
 		/* Also test two more watch positions: exactly at the backup's last index, and partway through the first entry that the
 		 * backup lacks. */
 		copy.position = (struct kv_watch_position){.after = applied};
-		ask(&restored, &copy, data);
+		check_watch(&restored, &copy, data);
 		copy.position.skip = 1;
-		ask(&restored, &copy, data);
+		check_watch(&restored, &copy, data);
 	}
 	kv_store_free(restored.store);
 	free(data);

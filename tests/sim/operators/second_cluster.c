@@ -9,14 +9,14 @@
 #define SECOND UINT64_C(1000000)
 #define ROUNDS 8U
 #define ROUND_US (2 * SECOND)
-#define PATIENCE_US (20 * SECOND) /* enough for several elections, each after a restart of the leader */
-#define OLDEST_NUMBER 0U	  /* The clone's bridge writes this, so that the first cluster's bridge would notice it. */
+#define WAIT_LIMIT_US (20 * SECOND) /* enough for several elections, each after a restart of the leader */
+#define OLDEST_NUMBER 0U	    /* The clone's bridge writes this, so that the first cluster's bridge would notice it. */
 
 struct scene {
 	struct world *world;
 	unsigned n_first;	 /* The first processes of the world belong to the first cluster. */
 	struct process *absent;	 /* a member of the first cluster that was stopped so that the second can use its host, or NULL */
-	struct raft_config file; /* of the second cluster */
+	struct raft_config file; /* the second cluster's configuration file */
 	struct world_bridge bridge;
 };
 
@@ -57,7 +57,7 @@ static void restore_beside(struct scene *scene, const struct replicator_status *
 	uint64_t how = draw(scene, 3);
 	uint64_t id = how == 0 && find_unused_id(&scene->file) != 0 ? find_unused_id(&scene->file) : member->id;
 
-	/* Without a cluster ID, a bridge cannot tell which of two clusters answers at a member's address. */
+	/* Without a cluster ID, a bridge cannot tell which of two clusters replies at a member's address. */
 	if (how == 1 && 2 * (scene->n_first - 1) > status->n_voters && status->identity != 0) {
 		scene->absent = member;
 		process_stop(member);
@@ -116,7 +116,7 @@ static bool has_alarm(const struct scene *scene)
 }
 
 /* Restarts a member of the first cluster or its bridge, so that both have to find their leader again while the second cluster runs. */
-static void disturb(struct scene *scene)
+static void restart_member_or_bridge(struct scene *scene)
 {
 	struct process *member = any_of_first(scene);
 
@@ -154,7 +154,7 @@ void epilogue_second_cluster(struct world *world)
 	world_start_all(world);
 	struct replicator_status status = process_status(world_await_leader(world, SECOND, "after a restart"));
 	world_bridge_start(&scene.bridge, world, &world->file);
-	world_bridge_expect_service(&scene.bridge, PATIENCE_US, "before a second cluster runs");
+	world_bridge_expect_service(&scene.bridge, WAIT_LIMIT_US, "before a second cluster runs");
 	if (is_clone)
 		clone_beside(&scene);
 	else if (world->sim->plan.epilogue == SIM_EPILOGUE_RESTORED_BESIDE)
@@ -167,11 +167,11 @@ void epilogue_second_cluster(struct world *world)
 		world_bridge_run(&scene.bridge, ROUND_US);
 		had_alarm |= has_alarm(&scene);
 		expect_own_data(&scene);
-		world_bridge_expect_service(&scene.bridge, PATIENCE_US, "beside a second cluster");
+		world_bridge_expect_service(&scene.bridge, WAIT_LIMIT_US, "beside a second cluster");
 		if (is_clone && round == ROUNDS / 2)
 			write_to_clones(&scene);
 		expect_acknowledged_writes(&scene);
-		disturb(&scene);
+		restart_member_or_bridge(&scene);
 	}
 	if (!is_clone && status.identity != 0 && process_status(&world->processes[scene.n_first]).identity != 0 && !had_alarm)
 		sim_fail(world->sim, "epilogue: no member raises an alarm about a second cluster");
@@ -180,6 +180,6 @@ void epilogue_second_cluster(struct world *world)
 	if (scene.absent != NULL)
 		process_start(scene.absent);
 	(void)world_await_leader(world, SECOND, "after a second cluster has stopped");
-	world_bridge_expect_service(&scene.bridge, PATIENCE_US, "after a second cluster has stopped");
+	world_bridge_expect_service(&scene.bridge, WAIT_LIMIT_US, "after a second cluster has stopped");
 	world_bridge_stop(&scene.bridge);
 }
