@@ -346,7 +346,8 @@ static struct answer local_text(const void *data, size_t size)
 	return (struct answer){.request_kind = REQUEST_LOCAL, .kind = ANSWER_TEXT, .data = data, .size = (uint32_t)size};
 }
 
-/* Answers a request with an error. `form` tells the codec how to format the reply, and is 0 if the request was rejected during parsing. */
+/* Replies to a request with an error. `form` tells the codec how to format the reply, and is 0 if the request was rejected during parsing.
+ */
 static void reject(struct bridge_client *client, uint8_t form, struct line_problem problem)
 {
 	answer_local(client, (struct answer){.request_kind = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .form = form, .problem = &problem});

@@ -45,7 +45,7 @@ struct socket_listener {
 	char rejection[200]; /* if not "", every client gets this error and is disconnected */
 	struct event event;
 	uint32_t n_connections;
-	uint64_t requests; /* requests since the start, not counting those that the bridge answers itself */
+	uint64_t requests; /* requests since the start, not counting those that the bridge handles itself */
 };
 
 struct sockets {

@@ -263,7 +263,7 @@ static int open_own(struct sockets *sockets, const struct config *config, const 
 int sockets_open(struct sockets *sockets, const struct config *config, const char *path, const char *config_path)
 {
 	struct service_socket passed[SOCKETS_MAX];
-	_Static_assert(CONFIG_SOCKETS_MAX < SOCKETS_MAX, "room for the main one");
+	_Static_assert(CONFIG_SOCKETS_MAX < SOCKETS_MAX, "the array also holds the main socket");
 	sockets->n = 0;
 	sockets->config = config;
 	sockets->config_path = config_path;

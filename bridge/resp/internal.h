@@ -376,7 +376,7 @@ void resp_long_read_free(struct resp *resp, struct resp_client *client);
 /* Returns the command or subcommand that the first words name, or NULL. */
 const struct resp_command *resp_command_find(const struct line_word *words, uint32_t n);
 bool resp_has_arity(const struct resp_command *command, uint32_t n);
-void resp_answer_unknown(struct resp_call *call); /* Answers a request for which resp_command_find has no command. */
+void resp_answer_unknown(struct resp_call *call); /* Replies to a request for which resp_command_find has no command. */
 
 /* transactions.c */
 void resp_enqueue(struct resp_call *call);

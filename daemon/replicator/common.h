@@ -250,7 +250,7 @@ struct replica_divergence {
 
 enum replica_time_state {
 	REPLICA_TIME_UNKNOWN,	  /* the time stays at that of the last entry, and a leader rejects commands */
-	REPLICA_TIME_PROVISIONAL, /* the time advances from the last entry until a majority has reported its clocks */
+	REPLICA_TIME_PROVISIONAL, /* the time advances from the last entry until a quorum has reported its clocks */
 	REPLICA_TIME_KNOWN,
 };
 
@@ -270,10 +270,10 @@ struct replica_clock {
 struct replica_poll {
 	uint64_t term; /* 0: this member is not polling */
 	uint64_t began_us, asked_us, due_us;
-	uint64_t majority_us; /* when a majority of the members had first reported their clocks; 0: not yet */
+	uint64_t majority_us; /* when a quorum of the members had first reported their clocks; 0: not yet */
 	bool has_new_reply;   /* a reply has arrived since the clocks were last counted */
 
-	struct replica_running_time majority; /* the majority's time; followers copy it from the leader's poll; at_us 0: none */
+	struct replica_running_time majority; /* the quorum's time; followers copy it from the leader's poll; at_us 0: none */
 	bool is_provisional;
 };
 

@@ -30,7 +30,7 @@ _Static_assert(CONFIG_ENDPOINT_MAX <= RAFT_ENDPOINT_MAX && RAFT_ENDPOINT_MAX <= 
 	       "an endpoint of the file fits everywhere");
 
 _Static_assert(REPLICATOR_COMMANDS_MAX == WIRE_ENTRIES_MAX, "commands of one call go into one frame");
-_Static_assert(REPLICATOR_MESSAGE_MAX == CONFIG_MESSAGE_SIZE, "mistakes are collected in the message");
+_Static_assert(REPLICATOR_MESSAGE_MAX == CONFIG_MESSAGE_SIZE, "errors are collected in the message");
 _Static_assert(REPLICATOR_KEY_SIZE == KEY_TEXT_SIZE, "a key is the same text as in files");
 
 static void count_fork(void)

@@ -69,7 +69,7 @@ static void check_links(struct replicator *replica)
 		return;
 	if (waits)
 		replica_log(replica, LOG_WARNING, "slow-link",
-			    "the links to the other members are slow: they answer heartbeats, but %ju KiB of entries have not reached "
+			    "the links to the other members are slow: they reply to heartbeats, but %ju KiB of entries have not reached "
 			    "their disks after %ju ms. Write smaller values, or raise request_timeout_ms",
 			    replica->status.uncommitted_bytes / 1024U, (replica->now_us - replica->slowness.waits_since_us) / 1000U);
 	else

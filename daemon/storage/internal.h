@@ -48,7 +48,7 @@ enum snapshot_output_kind { SNAPSHOT_WRITTEN, SNAPSHOT_RECEIVED, SNAPSHOT_OUTPUT
 #define SETTLE_US 100000u /* an idle log gets a record behind its last entries after this long */
 
 /* A log write and its two companions when it begins a segment. */
-_Static_assert(3 * RECORDS_UNDER_WAY_MAX + BACKGROUND_JOBS_MAX <= DISK_JOBS_MAX, "all jobs fit into the disk's lanes");
+_Static_assert(3 * RECORDS_UNDER_WAY_MAX + BACKGROUND_JOBS_MAX <= DISK_JOBS_MAX, "all jobs fit into the disk's worker queues");
 
 struct storage_segment {
 	uint64_t sequence;

@@ -9,7 +9,7 @@
 
 _Static_assert((KV_SESSION_WINDOW & (KV_SESSION_WINDOW - 1)) == 0, "a ring doubles until it is the window");
 _Static_assert(KV_SESSION_WINDOW >= KV_RING_CAPACITY_MIN, "the smallest ring is not above the window");
-_Static_assert(KV_RESULTS_GONE <= UINT8_MAX, "a status fits eight bits of a kept reply");
+_Static_assert(KV_RESULTS_GONE <= UINT8_MAX, "a status fits eight bits of a cached reply");
 
 static size_t ring_size(uint32_t capacity)
 {

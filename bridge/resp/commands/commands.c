@@ -192,8 +192,8 @@ static int shown_size(const struct line_word *word, size_t max)
 	return (int)(word->size < max ? word->size : max);
 }
 
-/* Answers HELP, or rejects a subcommand. The error begins with the same words as Redis's error, because clients recognise those words and
- * continue without the subcommand. */
+/* Replies to HELP, or rejects a subcommand. The error begins with the same words as Redis's error, because clients recognise those words
+ * and continue without the subcommand. */
 static void answer_unknown_part(struct resp_call *call, const struct resp_command *command)
 {
 	const struct line_word part = {call->words[1].data, (size_t)shown_size(&call->words[1], SHOWN_SIZE_MAX)};

@@ -267,7 +267,7 @@ void resp_echo(struct resp_call *call)
 	resp_put_string(&call->reply, call->words[1].data, call->words[1].size);
 }
 
-/* After READONLY, any member may answer this connection's reads, so they may be stale. READWRITE is the variant that ends this. */
+/* After READONLY, any member may serve this connection's reads, so they may be stale. READWRITE is the variant that ends this. */
 void resp_readonly(struct resp_call *call)
 {
 	call->client->stale = call->command->variant;

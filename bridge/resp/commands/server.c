@@ -115,7 +115,7 @@ static void ask_status(struct resp_call *call)
 	call->request = (struct request_call){.kind = REQUEST_STATUS, .type = STATUS_CALL_ENCODED};
 }
 
-/* Only the memory and keyspace sections need the cluster. If no member answers, the other sections are still shown. */
+/* Only the memory and keyspace sections need the cluster. If no member replies, the other sections are still shown. */
 void resp_info(struct resp_call *call)
 {
 	uint32_t sections = sections_of(call), asked = 1u << KEYSPACE | (shows_all(call) ? 1u << MEMORY : 0);

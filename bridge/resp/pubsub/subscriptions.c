@@ -285,7 +285,7 @@ void resp_subscribe(struct resp_call *call)
 	call->request.kind = REQUEST_READ; /* This read must not be stale, even after READONLY. */
 }
 
-/* Subscribes even if the leader did not answer, because client libraries do not retry. Messages start once there is a leader. */
+/* Subscribes even if the leader did not reply, because client libraries do not retry. Messages start once there is a leader. */
 void resp_begin_subscriptions(struct resp *resp, struct resp_client *client, const struct answer *answer, struct resp_writer *writer)
 {
 	struct resp_call call = {.resp = resp, .client = client, .reply = *writer};

@@ -127,7 +127,7 @@ bool connection_is_temporary_error(const char *answer)
 
 const char *connection_explain(const char *answer)
 {
-	/* An old bridge may answer an unknown command with "too many words", because it counts the words before it looks up the command. */
+	/* An old bridge may reject an unknown command with "too many words", because it counts the words before it looks up the command. */
 	if (!begins(answer, "ERR unknown_command the first word is not a command") && !begins(answer, "ERR bad_request too many words"))
 		return answer;
 	return "the bridge of this host is too old. This command needs version 0.3 or newer. After an upgrade, run 'systemctl "

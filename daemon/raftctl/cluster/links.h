@@ -36,7 +36,7 @@ struct links {
 	/* The next three fields say when links_next_answer stops waiting. The caller may change them after links_ask_all. */
 	uint64_t connect_end_us, answer_end_us;
 	bool leader_will_do;				      /* The leader's reply ends the wait. */
-	void (*take)(void *arg, const struct answer *answer); /* NULL: links_run has delivered its answer */
+	void (*take)(void *arg, const struct answer *answer); /* NULL: links_run has delivered its reply */
 	void *arg;
 };
 
@@ -55,7 +55,7 @@ bool links_report_refusal(const struct links *links);
 /* Lets the engine work, after sleeping until it has work or until until_us of CLOCK_MONOTONIC. Earlier replies become invalid. */
 void links_wait(struct links *links, uint64_t until_us);
 
-/* Submits the request to the engine, and waits until `take` has got the answer or the error. Returns false if memory is short. */
+/* Submits the request to the engine, and waits until `take` has got the reply or the error. Returns false if memory is short. */
 bool links_run(struct links *links, const struct request_call *request, void (*take)(void *arg, const struct answer *answer), void *arg)
 	__attribute__((warn_unused_result));
 

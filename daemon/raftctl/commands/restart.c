@@ -308,7 +308,7 @@ static int restart_members(struct restart *restart)
 	return code;
 }
 
-/* systemd keeps the bridge's socket open during the restart, so new clients wait. The bridge answers pending requests before it stops. */
+/* systemd keeps the bridge's socket open during the restart, so new clients wait. The bridge completes pending requests before it stops. */
 static int restart_bridge(const struct restart *restart)
 {
 	static const char *const show[] = {"show", "--property=ActiveState", "raft-bridge.service", NULL};

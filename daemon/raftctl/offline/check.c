@@ -52,7 +52,7 @@ int ctl_check(struct ctl *ctl)
 	}
 	return ctl_fail(CTL_NEGATIVE,
 			"%" PRIu64
-			" corrupt places were found. If a quorum of the other members is running, keep a copy of the directory, empty "
+			" corruptions were found. If a quorum of the other members is running, keep a copy of the directory, empty "
 			"it, and start the member. It copies the data from the others",
 			check.damages);
 }

@@ -8,7 +8,7 @@
 #include <string.h>
 
 _Static_assert(KV_ENDPOINT_MAX == REPLICATOR_ENDPOINT_MAX && KV_MEMBERS_MAX == RAFT_MEMBERS_MAX,
-	       "what the replicator knows fits what clients are told");
+	       "the replicator's membership fits into the reply to clients");
 _Static_assert((int)KV_MEMBER_VOTER == (int)REPLICATOR_VOTER && (int)KV_MEMBER_LEARNER == (int)REPLICATOR_LEARNER &&
 		       (int)KV_MEMBER_JOINING == (int)REPLICATOR_JOINING,
 	       "the same numbers");

@@ -155,7 +155,7 @@ static void write_status(const struct manager *manager, const struct manager_sta
 		service_notify_status("waiting for the cluster to bootstrap, %u members configured%s",
 				      manager->member->config->n_members, loopback);
 	else if (told->role == RAFT_LEADER)
-		service_notify_status("leader of %u, term %llu, commit %llu, %u of %u voters answer%s", told->n_voters,
+		service_notify_status("leader of %u, term %llu, commit %llu, %u of %u voters respond%s", told->n_voters,
 				      term, commit, told->n_answering, told->n_voters, notice);
 	else if (told->leader != 0)
 		service_notify_status("%s of %u, term %llu, commit %llu, leader %llu%s", raft_role_name(told->role),

@@ -221,7 +221,7 @@ static bool search_new_entries(struct changes_waits *waits, const struct changes
 	return false;
 }
 
-/* Answers the request, or lets it wait for later entries. Returns the work done, counted in key comparisons. */
+/* Replies to the request, or lets it wait for later entries. Returns the work done, counted in key comparisons. */
 static uint64_t visit_wait(struct changes_waits *waits, unsigned number, const struct changes_source *source, uint8_t *data,
 			   changes_reply *reply, void *arg)
 {

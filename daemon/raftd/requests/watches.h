@@ -65,10 +65,10 @@ bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, con
 
 /* This callback sends the reply to a waiting request. The request is removed afterwards. */
 typedef void changes_reply(void *arg, uint64_t client, uint64_t id, const uint8_t *page, size_t size);
-/* Answers the waiting requests that match a change. Call it after entries were applied or requests arrived. `data` is a buffer as for
+/* Replies to the waiting requests that match a change. Call it after entries were applied or requests arrived. `data` is a buffer as for
  * changes_write_page. work_max limits the search and the writing of pages separately. Returns true if work is left for another call. */
 bool changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data, changes_reply *reply, void *arg);
-/* Answers all waiting requests with size 0, because this member no longer leads. `reply` is NULL if the process is exiting. */
+/* Replies to all waiting requests with size 0, because this member no longer leads. `reply` is NULL if the process is exiting. */
 void changes_end_waits(struct changes_waits *waits, changes_reply *reply, void *arg);
 
 #endif

@@ -123,8 +123,8 @@ void replica_clock_receive(struct replicator *replica, const struct wire_message
 /* Counting wall clocks -------------------------------------------------------------------------------- */
 
 /*
- * The result of reading the members' wall clocks is a range of times. It begins at the latest time that a majority of clocks has reached,
- * and ends at the earliest time that a majority has not passed. A minority of wrong clocks can widen the range, but the true time stays
+ * The result of reading the members' wall clocks is a range of times. It begins at the latest time that a quorum of clocks has reached,
+ * and ends at the earliest time that a quorum has not passed. A minority of wrong clocks can widen the range, but the true time stays
  * within it. A median would be unsafe: if three of five members reply, two of the three readings may be wrong.
  */
 
@@ -133,7 +133,7 @@ struct tally {
 	bool is_clear;	     /* further clock readings would hardly narrow the range from earliest_ms to latest_ms */
 	bool counts_joining; /* members that are still joining count too */
 	unsigned n_old;	     /* the number of members whose program is too old for clock polls */
-	bool needs_old;	     /* the members that support clock polls are not a majority */
+	bool needs_old;	     /* the members that support clock polls are not a quorum */
 	uint64_t earliest_ms, latest_ms;
 	uint64_t known_ms; /* the latest cluster time that another member reports; 0: none */
 };
@@ -363,7 +363,7 @@ static void start_time(struct replicator *replica, const struct tally *tally)
 	bool waits = clock->state == REPLICA_TIME_UNKNOWN;
 	uint64_t time_ms = tally->earliest_ms;
 
-	/* The majority's wall clocks cap another member's time, unless they are behind the log: then they were never set. */
+	/* The quorum's wall clocks cap another member's time, unless they are behind the log: then they were never set. */
 	if (waits && tally->known_ms != 0)
 		time_ms = tally->known_ms > tally->latest_ms && tally->latest_ms >= own_ms ? tally->latest_ms : tally->known_ms;
 	else if (waits && own_ms != 0 && own_ms < PLAUSIBLE_MS && time_ms >= PLAUSIBLE_MS)

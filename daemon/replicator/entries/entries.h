@@ -136,9 +136,9 @@ void replica_clock_step(struct replicator *replica, int64_t step_ms);
 void replica_tick_clock_poll(struct replicator *replica);
 void replica_on_clock_query(struct replicator *replica, const struct replica_frame *frame);
 void replica_on_clock_reply(struct replicator *replica, const struct replica_frame *frame);
-/* Returns the time in the majority's range that is nearest to the cluster's time, or 0 if too few clocks were reported recently. */
+/* Returns the time in the quorum's range that is nearest to the cluster's time, or 0 if too few clocks were reported recently. */
 uint64_t replica_poll_majority_ms(const struct replicator *replica);
-/* Returns false while a feature level that starts the cluster's clock must wait for a majority's wall clocks, and polls them. */
+/* Returns false while a feature level that starts the cluster's clock must wait for a quorum's wall clocks, and polls them. */
 bool replica_poll_allows_level(struct replicator *replica, unsigned level);
 
 #endif

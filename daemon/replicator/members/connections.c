@@ -6,7 +6,7 @@
 #include <string.h>
 #include <syslog.h>
 
-_Static_assert(RAFT_ENDPOINT_MAX == WIRE_ENDPOINT_MAX, "a list has room for endpoints of configurations and of frames");
+_Static_assert(RAFT_ENDPOINT_MAX == WIRE_ENDPOINT_MAX, "configurations and frames have the same limit for endpoints");
 _Static_assert(REPLICA_PEERS_MAX <= TRANSPORT_PEERS_MAX, "each peer can have a connection");
 
 #define ANNOUNCE_US 1000000u

@@ -17,11 +17,11 @@
 
 enum request_kind {
 	REQUEST_WRITE,	/* a put, delete or cas, which gets a sequence number so that it is applied at most once (engine/session.c) */
-	REQUEST_READ,	/* a read that the leader must answer, such as `get` */
-	REQUEST_STALE,	/* a read that any member may answer, such as `get -s` */
+	REQUEST_READ,	/* a read that the leader must serve, such as `get` */
+	REQUEST_STALE,	/* a read that any member may serve, such as `get -s` */
 	REQUEST_STATUS, /* a status query, which is sent to every member */
 	REQUEST_WATCH,	/* reports changes of keys until the connection sends its next request */
-	REQUEST_LOCAL,	/* a request that the bridge answers by itself: help, ping, quit, or an invalid request */
+	REQUEST_LOCAL,	/* a request that the bridge handles by itself: help, ping, quit, or an invalid request */
 	/* with operation KV_PUT, acquires a key as the connection's lock; with KV_DELETE, releases the lock (engine/holds.c) */
 	REQUEST_HOLD,
 };

@@ -33,7 +33,7 @@ static void lose_lease(struct holds *holds, const struct line_problem *why)
 	}
 }
 
-/* Answers all waiting requests with this error. */
+/* Fails all waiting requests with this error. */
 static void reject_all(struct holds *holds, const struct line_problem *problem)
 {
 	struct held_key *key;

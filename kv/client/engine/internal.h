@@ -385,7 +385,7 @@ void loss_reply(struct engine *engine, unsigned member, uint64_t id, const struc
 
 /* timeouts.c ------------------------------------------------------------------------------------------ */
 
-/* The cause of a failed write if the store is full. The value lies outside enum kv_answer, because members answer KV_ANSWER_DISK_FULL for
+/* The cause of a failed write if the store is full. The value lies outside enum kv_answer, because members reply KV_ANSWER_DISK_FULL for
  * both a full store and a full disk. request.full has the details. */
 #define CAUSE_STORE_FULL KV_ANSWERS
 #define CAUSE_LINK_FULL (KV_ANSWERS + 1) /* the request did not fit into its byte window */

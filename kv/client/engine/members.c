@@ -425,7 +425,7 @@ void members_explain(const struct engine *engine, char text[MEMBERS_TEXT_MAX])
 		else if (!member->up)
 			add_text(text, &len, "cannot be reached");
 		else if (members_is_silent(engine, k))
-			add_text(text, &len, "does not answer");
+			add_text(text, &len, "does not respond");
 		else if (member->claim.id != 0 && cluster_ids_exclude(&engine->members.cluster_ids, &member->claim))
 			add_text(text, &len, "belongs to another cluster with the same name");
 		else if (member->follows != 0)
@@ -518,7 +518,7 @@ void engine_configure(struct engine *engine, const struct kv_membership *configu
 	engine->members.file_is_new = true;
 }
 
-/* Switches to the other member list when no member answers, because either list may be out of date. One list comes from the
+/* Switches to the other member list when no member replies, because either list may be out of date. One list comes from the
  * configuration file, and the other is the membership that the cluster last reported. */
 static void switch_member_list(struct engine *engine)
 {

@@ -92,7 +92,7 @@ static const struct request *oldest_in_flight(const struct read_queue *queue)
 	return oldest;
 }
 
-/* Returns true if stale reads should move away from a silent member. Another member must have answered since it fell silent, because all
+/* Returns true if stale reads should move away from a silent member. Another member must have replied since it fell silent, because all
  * members seem silent while a large reply fills this host's link. */
 static bool has_replacement(struct engine *engine, unsigned member)
 {

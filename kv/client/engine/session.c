@@ -10,7 +10,8 @@
 #define SERIAL_WRITES 16 /* after a rejection with the backpressure flag, this many writes of the stream are sent one at a time */
 /* In session->yielding, this means that the rejected write has let others pass, and waits for the backoff to end. */
 #define YIELDED UINT64_MAX
-/* Leaders before 0.5 may answer a probe (loss.c) before they commit earlier writes. Their commits are assumed to take at most this long. */
+/* Leaders before 0.5 may reply to a probe (loss.c) before they commit earlier writes. Their commits are assumed to take at most this long.
+ */
 #define UNORDERED_COMMIT_MS 4000U
 
 /* The layout of an id (request.h). */
@@ -47,7 +48,7 @@ void sessions_stop(struct engine *engine)
 }
 
 /* Replaces a numbered write by a no-op, because the members accept no gap in the numbers. If an earlier copy of the write was applied,
- * the members answer the no-op with the result of that copy. */
+ * the members reply to the no-op with the result of that copy. */
 static void replace_with_noop(struct engine *engine, struct request *request)
 {
 	session_of(engine, request)->window.numbered_bytes -= request->write.size - KV_COMMAND_HEADER_SIZE;

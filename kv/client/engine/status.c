@@ -1,4 +1,4 @@
-/* Answers a client's `health` and `status` requests. For `status`, it polls every member and writes one line for each. */
+/* Serves a client's `health` and `status` requests. For `status`, it polls every member and writes one line for each. */
 #include "kv/client/engine/internal.h"
 
 #include "common/base/minmax.h"
@@ -88,7 +88,7 @@ static size_t write_text(const struct engine *engine, char text[STATUS_TEXT_MAX]
 	return len + 3;
 }
 
-/* Returns the status of the leader, or else of the member that has applied most. Returns NULL if no member has answered. */
+/* Returns the status of the leader, or else of the member that has applied most. Returns NULL if no member has replied. */
 static const struct kv_member_status *find_newest(const struct status *status)
 {
 	const struct kv_member_status *newest = NULL;
@@ -122,7 +122,7 @@ static bool awaits_connections(const struct engine *engine)
 	return needs_all && (is_connecting || (newest != NULL && newest->members > n_known));
 }
 
-/* Answers the waiting requests once every connected member has answered, or the deadline has passed. */
+/* Completes the waiting requests once every connected member has replied, or the deadline has passed. */
 void status_tick(struct engine *engine)
 {
 	struct status *status = &engine->status;

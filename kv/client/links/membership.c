@@ -4,8 +4,8 @@
 
 #include <string.h>
 
-_Static_assert(CONFIG_ENDPOINT_MAX == KV_ENDPOINT_MAX, "what a member tells fits the configuration, and the other way round");
-_Static_assert(RAFT_MEMBERS_MAX == KV_MEMBERS_MAX, "and all members do");
+_Static_assert(CONFIG_ENDPOINT_MAX == KV_ENDPOINT_MAX, "replies and raft.conf have the same limit for endpoints");
+_Static_assert(RAFT_MEMBERS_MAX == KV_MEMBERS_MAX, "a reply can list all members");
 
 bool membership_from_answer(const struct kv_answer_body *answer, struct kv_membership *ret)
 {

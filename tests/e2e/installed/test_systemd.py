@@ -158,7 +158,7 @@ def test_five_members_elect_a_leader(env):
     found = wait_healthy(machine)
     env.note(f"{seconds_since(began):.1f} s to a healthy cluster")
     leader = next(k for k, member in found.items() if member["role"] == "leader")
-    wait_for(lambda: status_line(machine, leader).endswith("5 of 5 voters answer"), 10, "the leader's status line")
+    wait_for(lambda: status_line(machine, leader).endswith("5 of 5 voters respond"), 10, "the leader's status line")
     assert status_line(machine, leader).startswith(f"leader of 5, term {found[leader]['term']}, commit ")
     for k in IDS:
         if k != leader:

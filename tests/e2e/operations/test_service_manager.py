@@ -27,7 +27,7 @@ def test_the_status_line_follows_the_member(env):
         for manager in managers.values():
             assert manager.find("READY") == ["1"]
         revision = [words_ok(client.ask("put", b"k", b"%d" % n)) for n in range(50)][-1]
-        wait_for(lambda: managers[leader].status().endswith("3 of 3 voters answer"), 10, "all to answer the leader")
+        wait_for(lambda: managers[leader].status().endswith("3 of 3 voters respond"), 10, "all to answer the leader")
         status = wait_for(
             lambda: managers[leader].status() if cluster.member_status()[leader]["commit"] >= revision else None, 10, "it"
         )
@@ -40,7 +40,7 @@ def test_the_status_line_follows_the_member(env):
         other, victim = cluster.followers(leader)
         wait_for(lambda: managers[other].status().endswith(f", leader {leader}"), 10, "a follower to name its leader")
         cluster.members[victim].kill()
-        wait_for(lambda: managers[leader].status().endswith("2 of 3 voters answer"), 10, "one to be missed")
+        wait_for(lambda: managers[leader].status().endswith("2 of 3 voters respond"), 10, "one to be missed")
         cluster.members[other].kill()
         wait_for(
             lambda: "no leader: 1 of 3 voters connected, 2 needed" in managers[leader].status(), 10, "the loss of the quorum to show"
@@ -61,7 +61,7 @@ def test_the_status_line_costs_nothing_while_nothing_happens(env):
     with ManagedCluster(env, n_members=3) as cluster, cluster.connect() as client:
         leader = cluster.wait_leader()
         manager = cluster.managers[leader]
-        wait_for(lambda: manager.status().endswith("3 of 3 voters answer"), 10, "all to answer")
+        wait_for(lambda: manager.status().endswith("3 of 3 voters respond"), 10, "all to answer")
         began = time.monotonic()
         first = len(manager.seen)
         while time.monotonic() - began < 3 * WATCHDOG_S:
