@@ -265,14 +265,14 @@ static void print_token(const struct invite *invite, const struct key *secret, u
 static void update_own_files(struct ctl *ctl)
 {
 	static struct config file;
-	static struct places places;
+	static struct host_list host_list;
 	const char *path = ctl->options.config_path;
 	struct file_text text = {0};
 	struct file_text changes = {0};
 	if (config_read(path, &file, ctl_ignore_error, NULL) != 0)
 		return;
-	places_find(&file, &places);
-	if (file.bootstrap != 0 && (places.n > 1 || ctl->options.client))
+	hosts_find(&file, &host_list);
+	if (file.bootstrap != 0 && (host_list.n > 1 || ctl->options.client))
 		return;
 	const struct conf_edit edit = {.membership = &ctl->membership, .cluster_lines = file.bootstrap != 0 ? JOIN_CLUSTER_LINES : NULL};
 	int code = conf_edit_file(path, &edit, &text, &changes);

@@ -35,7 +35,7 @@ static int run_systemctl(const char *const *arguments)
 
 int start_renew_bridge(const struct ctl *ctl)
 {
-	if (!places_is_usual(ctl->options.config_path))
+	if (!hosts_is_usual(ctl->options.config_path))
 		return CTL_OK;
 	return run_systemctl((const char *[]){"try-restart", "raft-bridge.service", NULL});
 }
@@ -43,7 +43,7 @@ int start_renew_bridge(const struct ctl *ctl)
 int start_units(const struct ctl *ctl, uint64_t id)
 {
 	const struct path unit = path_format("raft@%" PRIu64, id);
-	if (!places_is_usual(ctl->options.config_path)) {
+	if (!hosts_is_usual(ctl->options.config_path)) {
 		const struct path config = path_quote(ctl->options.config_path);
 		printf("The systemd units do not use this file. Start the programs now:\n");
 		if (id != 0)

@@ -13,7 +13,7 @@
 
 /* A host with its own credentials. Hosts share only the cluster key, which is not in this struct. */
 struct host {
-	struct place place;
+	struct host_entry host_entry;
 	struct path folder; /* The host's files are written to this folder. */
 	unsigned n_keys;
 	struct key_line lines[HOST_KEYS_MAX];
@@ -25,8 +25,8 @@ struct host {
 static int make_folder(const struct host_files *files, struct host *host)
 {
 	const struct path hosts = path_beside(files->config_path, "hosts");
-	host->folder = host->place.here ? path_folder(files->config_path) : path_format("%s/%s/", hosts.text, host->place.host);
-	if (host->place.here)
+	host->folder = host->host_entry.here ? path_folder(files->config_path) : path_format("%s/%s/", hosts.text, host->host_entry.host);
+	if (host->host_entry.here)
 		return CTL_OK;
 	int code = file_make_directory(hosts.text, 0700);
 	/* The mode must be 0755, because `scp -p` copies this directory's mode to /etc/raft on the other host. */
@@ -39,15 +39,15 @@ static int make_keys(struct host *host, bool with_operator)
 	struct key_line line = {.role = KEY_CLIENT};
 	int code = CTL_OK;
 	/* A loopback address would not identify this host to other hosts. */
-	if (!endpoint_host_is_loopback(host->place.host))
-		(void)snprintf(line.comment, sizeof line.comment, "%.100s", host->place.host);
+	if (!endpoint_host_is_loopback(host->host_entry.host))
+		(void)snprintf(line.comment, sizeof line.comment, "%.100s", host->host_entry.host);
 	else if (gethostname(line.comment, sizeof line.comment - 1) != 0)
 		(void)snprintf(line.comment, sizeof line.comment, "localhost");
-	host->n_keys = 1 + host->place.n_members + (with_operator ? 1 : 0);
+	host->n_keys = 1 + host->host_entry.n_members + (with_operator ? 1 : 0);
 	for (unsigned k = 0; k < host->n_keys && code == CTL_OK; k++) {
 		code = keyfiles_make_pair(&host->pairs[k]);
-		line.role = k == 0 ? KEY_CLIENT : k <= host->place.n_members ? KEY_MEMBER : KEY_OPERATOR;
-		line.member = line.role == KEY_MEMBER ? host->place.member_ids[k - 1] : 0;
+		line.role = k == 0 ? KEY_CLIENT : k <= host->host_entry.n_members ? KEY_MEMBER : KEY_OPERATOR;
+		line.member = line.role == KEY_MEMBER ? host->host_entry.member_ids[k - 1] : 0;
 		line.key = host->pairs[k].public_key;
 		host->lines[k] = line;
 	}
@@ -68,9 +68,9 @@ static int write_host(const struct host_files *files, const struct host *host, c
 		      const struct file_text *authorized)
 {
 	const struct path conf = path_format("%sraft.conf", host->folder.text);
-	if (host->place.here && files->replace)
+	if (host->host_entry.here && files->replace)
 		keyfiles_remove_members(host->folder.text);
-	int code = host->place.n_members > 0 ? write_key(files, host, KEY_CLUSTER, 0, cluster) : CTL_OK;
+	int code = host->host_entry.n_members > 0 ? write_key(files, host, KEY_CLUSTER, 0, cluster) : CTL_OK;
 	for (unsigned k = 0; k < host->n_keys && code == CTL_OK; k++)
 		code = write_key(files, host, host->lines[k].role, host->lines[k].member, &host->pairs[k]);
 	/* On the other host, the package has installed an operator.key that belongs to its default cluster. A placeholder overwrites that
@@ -79,7 +79,7 @@ static int write_host(const struct host_files *files, const struct host *host, c
 		code = write_key(files, host, KEY_OPERATOR, 0, NULL);
 	if (code == CTL_OK)
 		code = keyfiles_write_authorized(path_format("%sauthorized_keys", host->folder.text).text, authorized, files->replace);
-	if (code == CTL_OK && !host->place.here)
+	if (code == CTL_OK && !host->host_entry.here)
 		code = file_write(&(struct new_file){.path = conf.text, .mode = 0644, .replace = files->replace}, &files->conf);
 	return code;
 }
@@ -110,14 +110,14 @@ int host_files_write_cluster(const struct host_files *files)
 	static struct host hosts[RAFT_MEMBERS_MAX + 1];
 	struct key_pair cluster;
 	struct file_text authorized = {0};
-	unsigned n = files->places.n;
+	unsigned n = files->host_list.n;
 	bool has_member = false;
 	for (unsigned k = 0; k < n; k++) {
-		hosts[k].place = files->places.places[k];
-		has_member |= hosts[k].place.here;
+		hosts[k].host_entry = files->host_list.entries[k];
+		has_member |= hosts[k].host_entry.here;
 	}
 	if (!has_member)
-		hosts[n++].place = (struct place){.here = true};
+		hosts[n++].host_entry = (struct host_entry){.here = true};
 	int code = keyfiles_make_pair(&cluster);
 	if (code == CTL_OK && !has_member && files->replace)
 		code = keyfiles_put_cluster_key_aside(path_folder(files->config_path).text);
@@ -148,7 +148,7 @@ static int install_keys(void *arg, const char *path)
 	struct host_files *files = arg;
 	if (host_files_check_config(&files->config, path) != CTL_OK)
 		return CTL_USAGE;
-	places_find(&files->config, &files->places);
+	hosts_find(&files->config, &files->host_list);
 	return host_files_write_cluster(files);
 }
 
@@ -173,12 +173,12 @@ static int read_cluster_key(const struct key_list *list, struct key_pair *ret)
 	return code;
 }
 
-int host_files_write_host(const struct host_files *files, struct key_list *list, const struct place *place)
+int host_files_write_host(const struct host_files *files, struct key_list *list, const struct host_entry *host_entry)
 {
-	struct host host = {.place = *place};
+	struct host host = {.host_entry = *host_entry};
 	struct key_pair cluster;
 	struct file_text authorized = {0};
-	bool has_member = place->n_members > 0;
+	bool has_member = host_entry->n_members > 0;
 	if (!list->is_member_host)
 		return ctl_fail(CTL_FAILED, "this host has no member. Run the command on the host of a member");
 	int code = has_member ? read_cluster_key(list, &cluster) : CTL_OK;
@@ -208,20 +208,20 @@ int host_files_write_host(const struct host_files *files, struct key_list *list,
 unsigned host_files_print_copy(const struct host_files *files, bool in_use, unsigned step)
 {
 	const struct path folder = path_beside(files->config_path, "hosts");
-	const struct places *places = &files->places;
-	if (places->n == 1 && places->places[0].here)
+	const struct host_list *host_list = &files->host_list;
+	if (host_list->n == 1 && host_list->entries[0].here)
 		return step;
 	printf(in_use ? "%u. Copy the files to the other hosts. If one has settings of its own in raft.conf, add them "
 			"again there, from raft.conf.old:\n"
 		      : "%u. Install the package on each host, then copy its files to it:\n",
 	       step);
-	for (const struct place *place = places->places; place < places->places + places->n; place++) {
-		const struct path target = places_target(place->host);
-		if (!place->here && in_use)
+	for (const struct host_entry *host_entry = host_list->entries; host_entry < host_list->entries + host_list->n; host_entry++) {
+		const struct path target = hosts_target(host_entry->host);
+		if (!host_entry->here && in_use)
 			printf("     scp -p %s:" CTL_CONFIG_FOLDER "raft.conf %s/%s/raft.conf.old\n", target.text, folder.text,
-			       place->host);
-		if (!place->here)
-			printf("     scp -rp %s/%s/* %s:" CTL_CONFIG_FOLDER "\n", folder.text, place->host, target.text);
+			       host_entry->host);
+		if (!host_entry->here)
+			printf("     scp -rp %s/%s/* %s:" CTL_CONFIG_FOLDER "\n", folder.text, host_entry->host, target.text);
 	}
 	printf("   They contain private keys. Delete them here afterwards:\n     rm -r %s\n", folder.text);
 	return step + 1;

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-bool places_is_here(const char *endpoint)
+bool hosts_is_here(const char *endpoint)
 {
 	static struct endpoint_addresses addresses;
 	int r = endpoint_resolve_local(endpoint, &addresses);
@@ -17,54 +17,54 @@ bool places_is_here(const char *endpoint)
 }
 
 /* With `listen`, the address says little: several hosts may have the same private address, and all have 0.0.0.0. */
-bool places_has_member(const struct config_member *member)
+bool hosts_has_member(const struct config_member *member)
 {
 	char bound[CONFIG_ENDPOINT_MAX + 1];
-	return places_is_here(config_bound_endpoint(member, member->client, bound)) &&
+	return hosts_is_here(config_bound_endpoint(member, member->client, bound)) &&
 	       (member->listen[0] == '\0' || access(member->data, F_OK) == 0);
 }
 
-static struct place *find_place(struct places *places, const struct config_member *member)
+static struct host_entry *find_host(struct host_list *host_list, const struct config_member *member)
 {
 	char host[ENDPOINT_TEXT_SIZE];
 	endpoint_get_host(member->client, host);
-	for (unsigned k = 0; k < places->n; k++)
-		if (strcmp(places->places[k].host, host) == 0)
-			return &places->places[k];
-	bool here = places_has_member(member);
-	for (unsigned k = 0; here && k < places->n; k++)
-		if (places->places[k].here)
-			return &places->places[k]; /* This host is already listed under another name. */
-	raft_assert(places->n < RAFT_MEMBERS_MAX);
-	struct place *place = &places->places[places->n++];
-	*place = (struct place){.here = here};
-	memcpy(place->host, host, strlen(host) + 1);
-	return place;
+	for (unsigned k = 0; k < host_list->n; k++)
+		if (strcmp(host_list->entries[k].host, host) == 0)
+			return &host_list->entries[k];
+	bool here = hosts_has_member(member);
+	for (unsigned k = 0; here && k < host_list->n; k++)
+		if (host_list->entries[k].here)
+			return &host_list->entries[k]; /* This host is already listed under another name. */
+	raft_assert(host_list->n < RAFT_MEMBERS_MAX);
+	struct host_entry *host_entry = &host_list->entries[host_list->n++];
+	*host_entry = (struct host_entry){.here = here};
+	memcpy(host_entry->host, host, strlen(host) + 1);
+	return host_entry;
 }
 
-void places_find(const struct config *config, struct places *ret)
+void hosts_find(const struct config *config, struct host_list *ret)
 {
 	ret->n = 0;
 	for (unsigned k = 0; k < config->n_members; k++) {
-		struct place *place = find_place(ret, &config->members[k]);
-		place->member_ids[place->n_members++] = config->members[k].id;
+		struct host_entry *host_entry = find_host(ret, &config->members[k]);
+		host_entry->member_ids[host_entry->n_members++] = config->members[k].id;
 	}
 }
 
-bool places_is_usual(const char *config_path)
+bool hosts_is_usual(const char *config_path)
 {
 	return strcmp(config_path, CTL_CONFIG_PATH_DEFAULT) == 0;
 }
 
-void places_print_unusual(const char *config_path)
+void hosts_print_unusual(const char *config_path)
 {
-	if (!places_is_usual(config_path))
+	if (!hosts_is_usual(config_path))
 		printf("The systemd units and raftctl use " CTL_CONFIG_PATH_DEFAULT ". On this host, run 'raftd --config "
 		       "%s --id N' in place of a unit, and add '--config %s' to raftctl.\n",
 		       config_path, config_path);
 }
 
-struct path places_target(const char *host)
+struct path hosts_target(const char *host)
 {
 	return path_format(strchr(host, ':') != NULL ? "'root@[%s]'" : "root@%s", host);
 }

@@ -1,5 +1,5 @@
 /*
- * Groups the members by host, and handles sets of TCP ports. A "place" is a host with its members.
+ * Groups the members by host, and handles sets of TCP ports.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_SETUP_HOSTS_H
 #define RAFT_KV_DAEMON_RAFTCTL_SETUP_HOSTS_H
@@ -12,36 +12,36 @@
 #include <stdint.h>
 #include <stdio.h>
 
-struct place {
+struct host_entry {
 	char host[ENDPOINT_TEXT_SIZE]; /* The host name from the members' endpoints, or "" if the members use Unix sockets. */
 	bool here;		       /* raftctl is running on this host. */
 	unsigned n_members;
 	uint64_t member_ids[RAFT_MEMBERS_MAX];
 };
 
-struct places {
+struct host_list {
 	unsigned n;
-	struct place places[RAFT_MEMBERS_MAX + 1]; /* The extra slot is for this host if it has no member. */
+	struct host_entry entries[RAFT_MEMBERS_MAX + 1]; /* The extra slot is for this host if it has no member. */
 };
 
 /* Groups the members by host, in the order of the configuration. Host names are resolved to find out which host is the local one. */
-void places_find(const struct config *config, struct places *ret);
+void hosts_find(const struct config *config, struct host_list *ret);
 
 /* The operator is told to run this command, so that a running bridge loads a new private key. It does nothing if no bridge is running. */
-#define PLACES_RESTART_BRIDGE "     systemctl try-restart raft-bridge\n"
+#define HOSTS_RESTART_BRIDGE "     systemctl try-restart raft-bridge\n"
 
 /* Returns true if the path is the default raft.conf, which the systemd units use. */
-bool places_is_usual(const char *config_path);
+bool hosts_is_usual(const char *config_path);
 
 /* The printed steps assume the default raft.conf. For any other path, this function prints how the commands differ. */
-void places_print_unusual(const char *config_path);
+void hosts_print_unusual(const char *config_path);
 
 /* Returns true if the endpoint's address belongs to this host. */
-bool places_is_here(const char *endpoint);
-bool places_has_member(const struct config_member *member); /* true if the member runs on this host */
+bool hosts_is_here(const char *endpoint);
+bool hosts_has_member(const struct config_member *member); /* true if the member runs on this host */
 
 /* Returns root@HOST for an scp command, with brackets around an IPv6 address. */
-struct path places_target(const char *host);
+struct path hosts_target(const char *host);
 
 struct ports {
 	/* The last element is always false, so that a search for the end of a range stops there. */

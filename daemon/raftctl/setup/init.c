@@ -89,11 +89,11 @@ static void advise_addresses(const struct layout *layout)
 /* Prints the next steps for a cluster whose members are all on this host. */
 static void print_local_steps(const char *path, unsigned n_members)
 {
-	if (places_is_usual(path)) {
+	if (hosts_is_usual(path)) {
 		char units[32] = "1";
 		if (n_members > 1)
 			(void)snprintf(units, sizeof units, "{1..%u}", n_members);
-		printf("1. Start the members:\n     systemctl enable --now raft-bridge.socket raft@%s\n" PLACES_RESTART_BRIDGE, units);
+		printf("1. Start the members:\n     systemctl enable --now raft-bridge.socket raft@%s\n" HOSTS_RESTART_BRIDGE, units);
 		printf("2. Check the cluster:\n     raftctl status\n");
 		return;
 	}
@@ -116,7 +116,7 @@ static void print_next_steps(const struct host_files *files, const struct layout
 		return;
 	}
 	advise_addresses(layout);
-	places_print_unusual(path);
+	hosts_print_unusual(path);
 	unsigned step = host_files_print_copy(files, false, 1);
 	for (unsigned k = 0; k < config->n_members; k++) {
 		ports_add(&ports, config->members[k].peer);
@@ -127,7 +127,7 @@ static void print_next_steps(const struct host_files *files, const struct layout
 	printf(" from the hosts of the cluster.\n%u. Start each member, on its own host:\n", step++);
 	for (unsigned k = 0; k < layout->n; k++)
 		printf("     on %s:  systemctl enable --now raft-bridge.socket raft@%u\n", layout->hosts[k], k + 1);
-	printf("   If a host was in use before, its bridge must load the new credential. Run this on that host:\n" PLACES_RESTART_BRIDGE);
+	printf("   If a host was in use before, its bridge must load the new credential. Run this on that host:\n" HOSTS_RESTART_BRIDGE);
 	printf("%u. Check the cluster from any host. It bootstraps when all members are running:\n     raftctl status\n", step);
 }
 
@@ -178,7 +178,7 @@ static int start_new(struct ctl *ctl, struct host_files *files, struct previous_
 	if (layout->n != 1 || layout->here)
 		return ctl_fail(CTL_USAGE, "--start takes one argument, the address of this host. The other hosts join with a token");
 	bool is_repeated = found != NULL && strcmp(previous->config.cluster_name, layout->name) == 0 &&
-			   strcmp(found->peer, wanted->peer) == 0 && places_has_member(found) && previous_has_credentials(previous);
+			   strcmp(found->peer, wanted->peer) == 0 && hosts_has_member(found) && previous_has_credentials(previous);
 	int code = is_repeated ? CTL_OK : previous_check(previous, ctl->options.force);
 	if (!is_repeated && code == CTL_OK && found != NULL && directory_has_files(found->data))
 		return ctl_fail(CTL_FAILED,
@@ -275,7 +275,7 @@ static void print_updated(const struct ctl *ctl, bool is_changed)
 		printf("%s was up to date\n", path);
 	else if (ctl->n_arguments == 0)
 		printf("%s is up to date. Running members and bridges learn the members from the cluster, and need no reload\n", path);
-	else if (places_is_usual(path))
+	else if (hosts_is_usual(path))
 		printf("%s is up to date. To let running programs read it: systemctl reload 'raft@*' raft-bridge\n", path);
 	else
 		printf("%s is up to date. Running programs read it again after SIGHUP\n", path);

@@ -19,18 +19,18 @@ struct host_files {
 	const char *cluster_name;
 	struct file_text conf; /* Every host gets this text as its raft.conf. */
 	bool replace;	       /* If true, existing key files and other host files are overwritten. */
-	struct config config;  /* host_files_install fills `config` and `places` from `conf`. */
-	struct places places;
+	struct config config;  /* host_files_install fills `config` and `host_list` from `conf`. */
+	struct host_list host_list;
 };
 
-/* Makes all keys of a cluster and writes the files of all hosts in files->places, except for this host's raft.conf. If this host has no
+/* Makes all keys of a cluster and writes the files of all hosts in files->host_list, except for this host's raft.conf. If this host has no
  * member, it gets only an operator key and a bridge key. */
 int host_files_write_cluster(const struct host_files *files) __attribute__((warn_unused_result));
 /* Works like host_files_write_cluster, and then also writes this host's raft.conf. An existing raft.conf is replaced only if replace_config
  * is set. */
 int host_files_install(struct host_files *files, bool replace_config) __attribute__((warn_unused_result));
 /* Writes the files of an additional host, and adds the host's public keys to the list. */
-int host_files_write_host(const struct host_files *files, struct key_list *list, const struct place *place)
+int host_files_write_host(const struct host_files *files, struct key_list *list, const struct host_entry *host_entry)
 	__attribute__((warn_unused_result));
 /* Prints the step that copies the files to the other hosts and then deletes them here. With in_use, the step first saves each host's old
  * raft.conf. Prints nothing if there is no other host. Returns the number of the next step. */

@@ -34,8 +34,8 @@ static int save_credentials(struct previous_setup *previous)
 /* Gives keys to a stopped cluster. All ports use keys from the next start on, so raft.conf stays unchanged. */
 static int add_keys(const struct ctl *ctl, struct host_files *files, struct previous_setup *previous)
 {
-	const struct places *places = &files->places;
-	places_find(&ctl->config, &files->places);
+	const struct host_list *host_list = &files->host_list;
+	hosts_find(&ctl->config, &files->host_list);
 	int code = file_read(ctl->options.config_path, CONFIG_FILE_SIZE_MAX, &files->conf);
 	if (code == CTL_OK)
 		code = save_credentials(previous);
@@ -44,13 +44,13 @@ static int add_keys(const struct ctl *ctl, struct host_files *files, struct prev
 	if (code != CTL_OK)
 		return code;
 	printf("Cluster %s now has credentials\n", ctl->config.cluster_name);
-	places_print_unusual(ctl->options.config_path);
+	hosts_print_unusual(ctl->options.config_path);
 	unsigned step = host_files_print_copy(files, true, 1);
 	printf("%u. Start the members, each on its own host:\n", step);
-	for (unsigned k = 0; k < places->n; k++)
-		for (unsigned j = 0; j < places->places[k].n_members; j++)
-			printf("     systemctl enable --now raft-bridge.socket raft@%" PRIu64 "\n", places->places[k].member_ids[j]);
-	printf("%u. On each of these hosts, let the bridge load its credential:\n" PLACES_RESTART_BRIDGE, step + 1);
+	for (unsigned k = 0; k < host_list->n; k++)
+		for (unsigned j = 0; j < host_list->entries[k].n_members; j++)
+			printf("     systemctl enable --now raft-bridge.socket raft@%" PRIu64 "\n", host_list->entries[k].member_ids[j]);
+	printf("%u. On each of these hosts, let the bridge load its credential:\n" HOSTS_RESTART_BRIDGE, step + 1);
 	print_client_hosts(step + 2);
 	return CTL_OK;
 }
@@ -78,7 +78,7 @@ static void print_stages(const struct host_files *files, unsigned shift)
 		ports_add(&after, config->members[k].also_client);
 	}
 	printf("%s: each member gets a second, authenticated pair of ports, %u above its present ones\n", files->config_path, shift);
-	places_print_unusual(files->config_path);
+	hosts_print_unusual(files->config_path);
 	unsigned step = host_files_print_copy(files, true, 1);
 	printf("%u. In the firewall of each host, allow ", step++);
 	ports_print(&after);
@@ -252,14 +252,14 @@ static void print_firewall_step(const struct config *config, const struct kv_mem
 static void print_host_steps(const struct key_list *list, const struct host_files *files, const struct kv_member *member)
 {
 	const struct ctl *ctl = list->ctl;
-	places_print_unusual(ctl->options.config_path);
+	hosts_print_unusual(ctl->options.config_path);
 	unsigned step = host_files_print_copy(files, false, key_print_spread(list, 1));
 	print_firewall_step(&ctl->config, member, step++);
 	if (member == NULL) {
-		printf("%u. On each new host:\n     systemctl enable --now raft-bridge.socket\n" PLACES_RESTART_BRIDGE, step);
+		printf("%u. On each new host:\n     systemctl enable --now raft-bridge.socket\n" HOSTS_RESTART_BRIDGE, step);
 		return;
 	}
-	printf("%u. On the new host:\n     systemctl enable --now raft-bridge.socket raft@%" PRIu64 "\n" PLACES_RESTART_BRIDGE, step++,
+	printf("%u. On the new host:\n     systemctl enable --now raft-bridge.socket raft@%" PRIu64 "\n" HOSTS_RESTART_BRIDGE, step++,
 	       member->id);
 	printf("%u. On this host, add the member. If it replaces another one, write 'replace OLD-ID' in place of 'add':\n"
 	       "     raftctl member add %" PRIu64 " %s %s\n",
@@ -279,20 +279,20 @@ static bool is_local(const struct config *config)
 }
 
 /* Fills *ret with the hosts on the command line, and chooses the endpoints for a member there. Fails if a host is this host. */
-static int parse_hosts(const struct ctl *ctl, struct kv_member *member, struct places *ret)
+static int parse_hosts(const struct ctl *ctl, struct kv_member *member, struct host_list *ret)
 {
 	for (int k = 0; k < ctl->n_arguments; k++) {
-		struct place *place = &ret->places[ret->n++];
+		struct host_entry *host_entry = &ret->entries[ret->n++];
 		int code = choose_endpoints(ctl, ctl->arguments[k], member);
 		if (code != CTL_OK)
 			return code;
-		if (places_is_here(member->client))
+		if (hosts_is_here(member->client))
 			return ctl_fail(
 				CTL_USAGE,
 				"%s is this host, which already has its files. For another member on it, run 'raftctl key new member N'",
 				ctl->arguments[k]);
-		*place = (struct place){.n_members = member->id != 0 ? 1 : 0, .member_ids = {member->id}};
-		(void)snprintf(place->host, sizeof place->host, "%.200s", ctl->arguments[k]);
+		*host_entry = (struct host_entry){.n_members = member->id != 0 ? 1 : 0, .member_ids = {member->id}};
+		(void)snprintf(host_entry->host, sizeof host_entry->host, "%.200s", ctl->arguments[k]);
 	}
 	return CTL_OK;
 }
@@ -331,15 +331,15 @@ int ctl_init_add(struct ctl *ctl, struct host_files *files)
 	if (code == CTL_OK && is_local(&ctl->config))
 		code = ctl_fail(CTL_FAILED, "all members listen on the loopback interface, so no other host can reach them");
 	if (code == CTL_OK)
-		code = parse_hosts(ctl, &member, &files->places);
+		code = parse_hosts(ctl, &member, &files->host_list);
 	if (code == CTL_OK)
 		code = key_list_check(&list);
 	if (code == CTL_OK && member.id != 0)
 		code = make_member_config(ctl, &member, &files->conf);
 	else if (code == CTL_OK)
 		make_short_config(&ctl->config, &files->conf);
-	for (unsigned k = 0; k < files->places.n && code == CTL_OK; k++)
-		code = host_files_write_host(files, &list, &files->places.places[k]);
+	for (unsigned k = 0; k < files->host_list.n && code == CTL_OK; k++)
+		code = host_files_write_host(files, &list, &files->host_list.entries[k]);
 	if (code == CTL_OK)
 		print_host_steps(&list, files, member.id != 0 ? &member : NULL);
 	key_list_close(&list);

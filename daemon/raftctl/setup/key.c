@@ -73,44 +73,44 @@ static bool has_operator_key(const struct key_list *list)
 	return has;
 }
 
-static void print_copy(const struct place *place, const char *folder)
+static void print_copy(const struct host_entry *host_entry, const char *folder)
 {
-	if (!place->here)
-		printf("     scp -p %sauthorized_keys %s:%s\n", folder, places_target(place->host).text, folder);
+	if (!host_entry->here)
+		printf("     scp -p %sauthorized_keys %s:%s\n", folder, hosts_target(host_entry->host).text, folder);
 }
 
-static unsigned print_spread_as_operator(const struct places *places, const char *folder, const char *raftctl, unsigned step)
+static unsigned print_spread_as_operator(const struct host_list *host_list, const char *folder, const char *raftctl, unsigned step)
 {
-	if (places->n > 1 || !places->places[0].here) /* places_find lists this host at most once. */
+	if (host_list->n > 1 || !host_list->entries[0].here) /* hosts_find lists this host at most once. */
 		printf("%u. Copy the file to the other hosts of the members:\n", step++);
-	for (unsigned k = 0; k < places->n; k++)
-		print_copy(&places->places[k], folder);
+	for (unsigned k = 0; k < host_list->n; k++)
+		print_copy(&host_list->entries[k], folder);
 	printf("%u. Make the members read it:\n     for id in", step);
-	for (unsigned k = 0; k < places->n; k++)
-		for (unsigned j = 0; j < places->places[k].n_members; j++)
-			printf(" %" PRIu64, places->places[k].member_ids[j]);
+	for (unsigned k = 0; k < host_list->n; k++)
+		for (unsigned j = 0; j < host_list->entries[k].n_members; j++)
+			printf(" %" PRIu64, host_list->entries[k].member_ids[j]);
 	printf("; do %s reload --id $id; done\n", raftctl);
 	return step + 1;
 }
 
 /* Prints the steps that distribute authorized_keys from a host without an operator key. Each reload must then be requested with the
  * member's own key, which exists only on that member's host. */
-static unsigned print_spread_by_host(const struct places *places, const char *folder, const char *raftctl, unsigned step)
+static unsigned print_spread_by_host(const struct host_list *host_list, const char *folder, const char *raftctl, unsigned step)
 {
 	printf("%u. Bring the file to all hosts with members, and make each member read it:\n", step);
-	for (const struct place *place = places->places; place < places->places + places->n; place++) {
-		print_copy(place, folder);
-		for (unsigned j = 0; j < place->n_members; j++)
+	for (const struct host_entry *host_entry = host_list->entries; host_entry < host_list->entries + host_list->n; host_entry++) {
+		print_copy(host_entry, folder);
+		for (unsigned j = 0; j < host_entry->n_members; j++)
 			printf("     %s%s --key %sprivate/member-%" PRIu64 ".key reload --id %" PRIu64 "\n",
-			       place->here ? "" : path_format("ssh root@%s ", place->host).text, raftctl, folder, place->member_ids[j],
-			       place->member_ids[j]);
+			       host_entry->here ? "" : path_format("ssh root@%s ", host_entry->host).text, raftctl, folder,
+			       host_entry->member_ids[j], host_entry->member_ids[j]);
 	}
 	return step + 1;
 }
 
 unsigned key_print_spread(const struct key_list *list, unsigned step)
 {
-	static struct places places;
+	static struct host_list host_list;
 	const char *config_path = list->ctl->options.config_path;
 	if (list->in_log)
 		return step;
@@ -118,11 +118,11 @@ unsigned key_print_spread(const struct key_list *list, unsigned step)
 		printf("%u. Make the bridge read it:\n     systemctl try-reload-or-restart raft-bridge\n", step);
 		return step + 1;
 	}
-	places_find(&list->ctl->config, &places);
+	hosts_find(&list->ctl->config, &host_list);
 	const struct path folder = path_folder(config_path);
-	const struct path raftctl = path_format(places_is_usual(config_path) ? "raftctl" : "raftctl --config %s", config_path);
-	return has_operator_key(list) ? print_spread_as_operator(&places, folder.text, raftctl.text, step)
-				      : print_spread_by_host(&places, folder.text, raftctl.text, step);
+	const struct path raftctl = path_format(hosts_is_usual(config_path) ? "raftctl" : "raftctl --config %s", config_path);
+	return has_operator_key(list) ? print_spread_as_operator(&host_list, folder.text, raftctl.text, step)
+				      : print_spread_by_host(&host_list, folder.text, raftctl.text, step);
 }
 
 unsigned key_print_reload_bridges(const struct key_list *list, unsigned step)

@@ -166,9 +166,9 @@ static unsigned print_use(const struct fresh *fresh, unsigned step)
  * the old and the new public key. */
 static unsigned print_use_cluster(const struct key_list *list, const struct fresh *fresh, unsigned step)
 {
-	static struct places places;
+	static struct host_list host_list;
 	char text[KEY_TEXT_SIZE];
-	places_find(&list->ctl->config, &places);
+	hosts_find(&list->ctl->config, &host_list);
 	step = key_print_reload_bridges(list, step);
 	if (!list->in_log) {
 		printf("%u. On each host without a member:\n     raftctl key add cluster %s && systemctl "
@@ -176,9 +176,9 @@ static unsigned print_use_cluster(const struct key_list *list, const struct fres
 		       step++, key_format(&fresh->line.key, text));
 	}
 	printf("%u. Give the private key to the hosts of the members:\n", step++);
-	for (unsigned k = 0; k < places.n; k++)
-		if (!places.places[k].here)
-			printf("     scp -p %s %s:%s\n", fresh->path.text, places_target(places.places[k].host).text,
+	for (unsigned k = 0; k < host_list.n; k++)
+		if (!host_list.entries[k].here)
+			printf("     scp -p %s %s:%s\n", fresh->path.text, hosts_target(host_list.entries[k].host).text,
 			       fresh->final_path.text);
 	print_install(fresh);
 	printf("%u. On each of these hosts, one after another:\n     raftctl restart --rolling\n", step++);
@@ -201,7 +201,7 @@ static int check_member_key(const struct key_list *list, const struct fresh *fre
 {
 	const struct config_member *member = config_find_member(&list->ctl->config, fresh->line.member);
 	if (keyring_count(list->ring, KEY_MEMBER, fresh->line.member) == 0 ||
-	    (fresh->has_old_key && keyring_find(list->ring, &fresh->old) != NULL) || (member != NULL && places_has_member(member)))
+	    (fresh->has_old_key && keyring_find(list->ring, &fresh->old) != NULL) || (member != NULL && hosts_has_member(member)))
 		return CTL_OK;
 	return ctl_fail(CTL_FAILED,
 			"member %" PRIu64 " has a key, and is not on this host. Run the command on its host. If it has "

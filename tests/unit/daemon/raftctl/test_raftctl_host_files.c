@@ -44,7 +44,8 @@ static void teardown(struct fixture *f)
 /* Writes the files of a single-member cluster. `here` puts the member on this host. */
 static int write_new(struct fixture *f, bool here)
 {
-	f->files.places = (struct places){.n = 1, .places = {{.host = "127.0.0.2", .here = here, .n_members = 1, .member_ids = {1}}}};
+	f->files.host_list =
+		(struct host_list){.n = 1, .entries = {{.host = "127.0.0.2", .here = here, .n_members = 1, .member_ids = {1}}}};
 	return host_files_write_cluster(&f->files);
 }
 
@@ -63,7 +64,7 @@ static int add_member_host(struct fixture *f)
 	ctl.options.config_path = f->config;
 	assert_int_equal(keyfiles_read_ring(key_path(f->config, "authorized_keys", list.file_path), &list.file), CTL_OK);
 	list.ring = list.file;
-	int code = host_files_write_host(&f->files, &list, &(struct place){.host = "127.0.0.3", .n_members = 1, .member_ids = {2}});
+	int code = host_files_write_host(&f->files, &list, &(struct host_entry){.host = "127.0.0.3", .n_members = 1, .member_ids = {2}});
 	keyring_free(list.file);
 	return code;
 }
