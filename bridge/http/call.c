@@ -48,6 +48,8 @@ void call_reply(struct http_call *call, int status, const char *content_type)
 	struct evkeyvalq *headers = evhttp_request_get_output_headers(call->request);
 	evhttp_add_header(headers, "Content-Type", content_type);
 	evhttp_add_header(headers, "X-Content-Type-Options", "nosniff");
+	if (evhttp_request_get_command(call->request) == EVHTTP_REQ_HEAD) /* evhttp would send the body. */
+		evbuffer_drain(call_output(call), evbuffer_get_length(call_output(call)));
 	evhttp_send_reply(call->request, status, status == 429 ? "Too Many Requests" : NULL, NULL);
 	arena_release(&call->scratch);
 	arena_release(&call->arena);

@@ -64,7 +64,7 @@ bool transaction_complete_expiry(struct http_call *call);
 enum listing_content { LISTING_KEYS, LISTING_VALUES, LISTING_ENTRIES };
 void listing_run(struct http_call *call, struct line_word prefix, enum listing_content content, call_step done);
 
-/* tree_delete.c: Deletes the keys with the prefix call->key, in transactions of OPERATIONS_MAX keys. */
+/* tree_delete.c: Deletes the keys with the prefix call->key, in several transactions. */
 void tree_delete_run(struct http_call *call, call_step done);
 
 /* blocking.c: Parks a call until a key changes after the revision `after`, its wait is over or its client leaves. Then it calls call->read.

@@ -360,6 +360,8 @@ static const struct {
 void endpoints_serve(struct http_call *call)
 {
 	enum evhttp_cmd_type method = evhttp_request_get_command(call->request);
+	if (line_word_is(&call->target.path, "/v1/kv"))
+		call->target.path = word_of("/v1/kv/");
 	for (size_t k = 0; k < sizeof endpoints / sizeof *endpoints; k++) {
 		struct line_word path = word_of(endpoints[k].path);
 		if (path.data[path.size - 1] == '/' ? !word_begins(call->target.path, path) : !word_equals(call->target.path, path))

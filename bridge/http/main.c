@@ -40,7 +40,7 @@ static struct {
 	struct event *terminate, *interrupt, *stop_tick, *watchdog;
 	char names[SERVER_LISTENERS_MAX][sizeof(struct sockaddr_un) + 8];
 	unsigned n_stop_ticks;
-	bool owns_socket_file, was_idle;
+	bool owns_socket_file;
 } gateway = {.bridge_path = "/run/raft/kv.sock", .listen = "127.0.0.1:8500"};
 
 /* Options and the token -------------------------------------------------------------------------------- */
@@ -223,15 +223,13 @@ static int start_listening(void)
 
 /* The event loop --------------------------------------------------------------------------------------- */
 
-/* The loop ends one tick after the last call, so that its reply has been written. */
 static void on_stop_tick(evutil_socket_t fd, short what, void *arg)
 {
 	(void)fd;
 	(void)what;
 	(void)arg;
-	if ((gateway.was_idle && calls_count() == 0) || ++gateway.n_stop_ticks == STOP_TICKS_MAX)
+	if (server_is_idle() || ++gateway.n_stop_ticks == STOP_TICKS_MAX)
 		event_base_loopbreak(gateway.base);
-	gateway.was_idle = calls_count() == 0;
 }
 
 static void on_signal(evutil_socket_t number, short what, void *arg)

@@ -221,26 +221,26 @@ static void write_delete(struct evbuffer *out, const char *prefix, struct line_w
 	write_key(out, prefix, key);
 }
 
-/* An unconditional write of an unlocked key depends only on the meta key. Clients that overwrite one key then do not make each other retry.
- */
-static bool is_blind_write(const struct http_entry *entry)
+/* An unconditional write depends only on the lock, so clients that overwrite one key do not make each other retry. There are two
+ * exceptions. A large plan must know the sizes of the values that it replaces. And a key that is deleted with its session is checked by
+ * each renewal, which must not lose every race. */
+static bool is_blind_write(const struct http_plan *plan, const struct http_entry *entry)
 {
-	return (entry->written || entry->removed) && !entry->observed && !entry->expired && entry->lock_revision == 0 &&
-	       (entry->meta_revision == 0 || entry->meta_revision == entry->revision) && key_has_side_keys(entry->key);
+	return (entry->written || entry->removed) && !entry->observed && !entry->orphaned && entry->life_ms == 0 &&
+	       plan->n_entries <= PLAN_SMALL_ENTRIES_MAX && key_has_side_keys(entry->key);
 }
 
-static void write_conditions(struct evbuffer *out, const struct http_entry *entry, bool writes)
+/* Returns true if the session has the lock key, although a write through another protocol has ended its lock. */
+static bool is_broken_lock(const struct http_plan *plan, const struct http_entry *entry)
 {
-	if (!writes || !is_blind_write(entry)) {
+	return entry->lock_revision != 0 && entry->holder.size == 0 && word_equals(entry->lock, plan->session.id);
+}
+
+static void write_conditions(struct evbuffer *out, const struct http_entry *entry, bool is_blind)
+{
+	if (!is_blind)
 		write_check(out, "", entry->key, entry->revision);
-	} else if (entry->meta_revision == 0) {
-		write_check(out, META_PREFIX, entry->key, 0);
-	} else {
-		append_text(out, " equal");
-		write_key(out, META_PREFIX, entry->key);
-		write_word(out, entry->meta);
-	}
-	if (entry->lock_revision != 0)
+	if (is_blind || entry->lock_revision != 0)
 		write_check(out, LOCK_PREFIX, entry->key, entry->lock_revision);
 	if (entry->acquired)
 		write_check(out, DELAY_PREFIX, entry->key, entry->delay_revision);
@@ -269,14 +269,15 @@ static void write_content(struct evbuffer *out, const struct http_entry *entry, 
 	if (entry->written && has_meta) {
 		write_put(out, META_PREFIX, entry->key, staggered(entry, 2));
 		write_meta(out, entry);
-	} else if ((entry->written || entry->removed) && entry->meta_revision != 0) {
+	} else if ((entry->written || entry->removed) && key_has_side_keys(entry->key)) {
 		write_delete(out, META_PREFIX, entry->key);
 	}
 }
 
 /* Writes the operations for the lock key and the delay key. */
-static void write_lock(struct evbuffer *out, const struct http_entry *entry, const struct http_session *session, bool renews)
+static void write_lock(struct evbuffer *out, const struct http_entry *entry, const struct http_plan *plan, bool renews)
 {
+	const struct http_session *session = &plan->session;
 	if (entry->acquired) {
 		write_put(out, LOCK_PREFIX, entry->key, session->life_ms);
 		write_word(out, session->id);
@@ -294,7 +295,8 @@ static void write_lock(struct evbuffer *out, const struct http_entry *entry, con
 		write_expire(out, LOCK_PREFIX, entry->key, session->life_ms);
 		if (session->delay_ms != 0)
 			write_expire(out, DELAY_PREFIX, entry->key, session->life_ms + session->delay_ms);
-	} else if ((entry->written || entry->removed) && entry->lock_revision != 0 && entry->holder.size == 0) {
+	} else if (((entry->written || entry->removed) && entry->lock_revision != 0 && entry->holder.size == 0) ||
+		   is_broken_lock(plan, entry)) {
 		write_delete(out, LOCK_PREFIX, entry->key);
 		write_delete(out, DELAY_PREFIX, entry->key);
 	}
@@ -309,15 +311,16 @@ void plan_write(struct evbuffer *out, const struct http_plan *plan, bool writes)
 	for (unsigned k = 0; k < plan->n_entries; k++) {
 		const struct http_entry *entry = &plan->entries[k];
 		if (entry->named || entry->removed || (is_held_by(entry, session->id) && session->deletes))
-			write_conditions(out, entry, writes);
-		else if (is_held_by(entry, session->id)) /* Only the side keys change, so writes to the key need not delay a renewal. */
+			write_conditions(out, entry, writes && is_blind_write(plan, entry));
+		/* Only the side keys change here, so writes to the key need not delay a renewal. */
+		else if (is_held_by(entry, session->id) || is_broken_lock(plan, entry))
 			write_check(out, LOCK_PREFIX, entry->key, entry->lock_revision);
 	}
 	for (unsigned k = 0; writes && k < plan->n_entries; k++) {
 		const struct http_entry *entry = &plan->entries[k];
 		bool renews = plan->action == PLAN_SESSION_RENEW && is_held_by(entry, session->id);
 		write_content(out, entry, renews);
-		write_lock(out, entry, session, renews);
+		write_lock(out, entry, plan, renews);
 	}
 	if (writes && plan->action == PLAN_SESSION_DESTROY) {
 		write_delete(out, SESSION_PREFIX, session->id);

@@ -8,6 +8,10 @@
 #include "bridge/http/records.h"
 
 #define OPERATIONS_MAX 128u
+/* The store skips the operations of a transaction that exceed KV_TOUCHED_SIZE_MAX, and executes the others. To stay atomic, a plan may
+ * touch this many bytes of stored values. A plan with at most PLAN_SMALL_ENTRIES_MAX keys cannot exceed that, whatever their values are. */
+#define PLAN_SIZE_MAX (60u * 1024u * 1024u)
+#define PLAN_SMALL_ENTRIES_MAX (PLAN_SIZE_MAX / KV_VALUE_SIZE_MAX)
 
 enum http_verb {
 	VERB_GET,

@@ -19,7 +19,7 @@
 /* A client's key, together with its side keys. */
 struct http_entry {
 	/* These fields are what the store returned. A revision is 0 if that key does not exist. */
-	struct line_word key, value, meta;
+	struct line_word key, value, meta, lock;
 	uint64_t revision, meta_revision, lock_revision, delay_revision;
 
 	/* entry_interpret derives these fields, and the operations of a plan change them. */

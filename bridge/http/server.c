@@ -30,6 +30,7 @@ static struct {
 	struct line_word token;
 	struct http_listener listeners[SERVER_LISTENERS_MAX];
 	unsigned n_listeners, n_connections, connections_max;
+	size_t unsent_size; /* This is the sum of the output buffers of all connections. */
 	bool stopping;
 } server;
 
@@ -104,10 +105,18 @@ static void on_input_changed(struct evbuffer *input, const struct evbuffer_cb_in
 			       SHUT_RDWR); /* evhttp then finds the end of the input, and frees the connection. */
 }
 
-static void on_connection_closed(struct evhttp_connection *connection, void *arg)
+static void on_output_changed(struct evbuffer *output, const struct evbuffer_cb_info *change, void *arg)
+{
+	(void)output;
+	(void)arg;
+	server.unsent_size += change->n_added - change->n_deleted;
+}
+
+static void on_connection_closed(struct evhttp_connection *connection, void *output)
 {
 	(void)connection;
-	(void)arg;
+	evbuffer_remove_cb(output, on_output_changed, NULL);
+	server.unsent_size -= evbuffer_get_length(output);
 	server.n_connections--;
 }
 
@@ -128,7 +137,8 @@ static void on_connection_ready(evutil_socket_t fd, short what, void *stream)
 		evhttp_connection_free(connection);
 	} else if (connection != NULL) {
 		server.n_connections++;
-		evhttp_connection_set_closecb(connection, on_connection_closed, NULL);
+		evbuffer_add_cb(bufferevent_get_output(stream), on_output_changed, NULL);
+		evhttp_connection_set_closecb(connection, on_connection_closed, bufferevent_get_output(stream));
 	}
 	bufferevent_decref(stream);
 }
@@ -173,8 +183,8 @@ int server_listen(int fd, const char *address, bool is_tcp)
 	if (is_tcp && setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) < 0) /* Accepted sockets inherit the option. */
 		return -errno;
 	evconnlistener_set_error_cb(listener->listener, on_accept_error);
-	evhttp_set_allowed_methods(listener->http,
-				   EVHTTP_REQ_GET | EVHTTP_REQ_PUT | EVHTTP_REQ_DELETE | EVHTTP_REQ_POST | EVHTTP_REQ_OPTIONS);
+	evhttp_set_allowed_methods(listener->http, EVHTTP_REQ_GET | EVHTTP_REQ_PUT | EVHTTP_REQ_DELETE | EVHTTP_REQ_POST |
+							   EVHTTP_REQ_OPTIONS | EVHTTP_REQ_HEAD | EVHTTP_REQ_PATCH);
 	evhttp_set_max_headers_size(listener->http, HEADERS_SIZE_MAX);
 	evhttp_set_max_body_size(listener->http, BODY_SIZE_MAX);
 	evhttp_set_timeout(listener->http, IDLE_MAX_S);
@@ -189,6 +199,11 @@ void server_stop_accepting(void)
 	server.stopping = true;
 	for (unsigned k = 0; k < server.n_listeners; k++)
 		evconnlistener_disable(server.listeners[k].listener);
+}
+
+bool server_is_idle(void)
+{
+	return calls_count() == 0 && server.unsent_size == 0;
 }
 
 void server_init(struct event_base *base, struct line_word token, unsigned connections_max)

@@ -13,5 +13,6 @@ void server_init(struct event_base *base, struct line_word token, unsigned conne
 /* Serves a listening socket. `address` is its name for people, and must stay valid. Returns 0 or a negative errno. */
 int server_listen(int fd, const char *address, bool is_tcp);
 void server_stop_accepting(void);
+bool server_is_idle(void); /* Returns true if every request has its reply, and every reply has been sent. */
 
 #endif

@@ -52,13 +52,24 @@ static void evaluate(struct http_call *call)
 		call->done(call);
 		return;
 	}
-	for (unsigned k = 0; k < plan->n_entries; k++)
+	size_t stored_size = 0, reply_size = 0;
+	for (unsigned k = 0; k < plan->n_entries; k++) {
 		entry_interpret(&call->scratch, &plan->entries[k]);
+		stored_size += plan->entries[k].value.size;
+	}
 	if (transaction_complete_expiry(call))
 		return;
 	bool writes = plan_evaluate(plan);
+	for (unsigned k = 0; k < plan->n_operations; k++) {
+		const struct http_operation *operation = &plan->operations[k];
+		reply_size += operation->key.size + (operation->verb == VERB_GET ? operation->result.value.size : 0);
+	}
+	if (stored_size > PLAN_SIZE_MAX || reply_size > PLAN_SIZE_MAX)
+		call->problem = (struct http_problem){413, "the values of these keys are too large together: the limit is 60 MiB"};
+	else if (call_memory_is_short(reply_size))
+		call->problem = call_memory_problem;
 	/* Several operations that write nothing must still have seen one state, which a transaction of only conditions confirms. */
-	if (writes || (plan->n_operations > 1 && call->reads_differ))
+	if (call->problem.status == 0 && (writes || (plan->n_operations > 1 && call->reads_differ)))
 		plan_write(lane_request(lane_for(plan, writes), on_commit_reply, call, writes ? call : NULL), plan, writes);
 	else
 		call->done(call);
@@ -89,6 +100,7 @@ static void on_entry_line(struct http_call *call, void *context, const struct li
 		entry->meta = call_keep(call, line->value);
 	} else if (word_begins(line->key, word_of(LOCK_PREFIX))) {
 		entry->lock_revision = line->revision;
+		entry->lock = call_keep(call, line->value);
 	} else {
 		entry->delay_revision = line->revision;
 	}

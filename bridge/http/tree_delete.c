@@ -34,7 +34,7 @@ static void on_batch_line(struct http_call *call, void *context, const struct li
 	struct tree_delete *tree = context;
 	struct http_plan *plan = &call->plan;
 	if (line->kind == LINK_KEY) {
-		if (!key_is_reserved(line->key) && plan->n_operations < OPERATIONS_MAX)
+		if (!key_is_reserved(line->key) && plan->n_operations < PLAN_SMALL_ENTRIES_MAX)
 			plan->operations[plan->n_operations++] =
 				(struct http_operation){.verb = VERB_DELETE, .key = arena_copy(&tree->batch, line->key)};
 	} else if (call_record_error(call, line, false)) {
@@ -51,7 +51,7 @@ static void request_batch(struct http_call *call)
 {
 	struct tree_delete *tree = call->tree;
 	struct evbuffer *out = lane_request(LANE_LISTS, on_batch_line, call, tree);
-	call->plan = (struct http_plan){.operations = arena_get(&tree->batch, OPERATIONS_MAX * sizeof(struct http_operation))};
+	call->plan = (struct http_plan){.operations = arena_get(&tree->batch, PLAN_SMALL_ENTRIES_MAX * sizeof(struct http_operation))};
 	append_text(out, "scan -k");
 	if (tree->more) {
 		append_text(out, " -a");
@@ -59,7 +59,7 @@ static void request_batch(struct http_call *call)
 	}
 	append_text(out, " --");
 	write_word(out, call->key);
-	write_number(out, OPERATIONS_MAX);
+	write_number(out, PLAN_SMALL_ENTRIES_MAX);
 	append_text(out, "\n");
 }
 

@@ -1,9 +1,11 @@
 """Who may use raft-http, and its limits."""
 
+import contextlib
 import os
 import pathlib
 import re
 import select
+import signal
 import socket
 import stat
 import subprocess
@@ -167,14 +169,40 @@ def test_http_many_queries_and_memory(env):
             words_ok(client.ask("put", b"big/%d" % k, b"x" * (1 << 20)))
         reply = http.read("big/?recurse")
         assert reply.status == 413 and b"64 MiB" in reply.body
+        for operations in ([operation("delete", f"big/{k}") for k in range(65)], [operation("get", "big/0")] * 65):
+            assert http.txn(*operations, operation("set", "partial")).status == 413 and http.get("big/0") and not http.get("partial")
+        assert http.put("medium", b"x" * 16000)
         unread = []
-        while not unread or unread[-1].connection.sock.recv(12, socket.MSG_PEEK) == b"HTTP/1.1 200":
-            assert len(unread) < 60
-            unread.append(http.send("GET", "/v1/kv/big/1?recurse"))
-        assert unread[-1].reply().status == 429 and http.put("small")
+
+        def fill(*request):
+            """Repeats the request without reading the replies, until it is rejected. Small requests still work then."""
+            for _ in range(60):
+                unread.append(http.send(*request))
+                if unread[-1].connection.sock.recv(12, socket.MSG_PEEK) != b"HTTP/1.1 200":
+                    break
+            assert unread[-1].reply().status == 429 and http.put("small")
+
+        fill("GET", "/v1/kv/big/1?recurse")
+        fill("PUT", "/v1/txn", [operation("get", "medium")] * 128)
         for pending in unread:
             pending.connection.close()
         wait_for(lambda: http.read("big/1?recurse").status == 200, 30, "the memory to be freed")
+        assert http.delete("big/?recurse") and http.read("big/?keys").status == 404
+
+
+def test_http_stop_finishes_replies(env):
+    """A stopping gateway waits until a slow client has read its reply."""
+    with Cluster(env, n_members=1) as cluster:
+        http = Gateway(cluster, path=f"{cluster.dir}/http.sock")
+        assert all(http.put(str(k), b"x" * 500000) for k in range(4))
+        slow_client, gone = http.send("GET", "/v1/kv/?recurse"), http.send("GET", "/v1/kv/?recurse")
+        assert select.select([slow_client], [], [], 30)[0] and select.select([gone], [], [], 30)[0]
+        gone.connection.close()
+        http.process.signal(signal.SIGTERM)
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            http.process.process.wait(0.5)
+        assert len(slow_client.reply().json()) == 4
+        http.process.wait_exit(0)
 
 
 def test_http_page(env):

@@ -63,6 +63,8 @@ def test_http_keys(env):
             reply = http.request(method, f"/v1/{path}")
             assert reply.status == status and reply.body and reply.headers["X-Raft-Outcome"] == "not-executed", (path, reply)
         assert http.get("a") is None and http.get("b")
+        assert http.request("HEAD", "/v1/kv/b").status == http.request("PATCH", "/v1/kv/b").status == 405
+        assert "b" in http.request("GET", "/v1/kv?keys").json()
         assert http.request("GET", "/v1/agent/self").json()["Config"]["NodeName"] == socket.gethostname()
         assert http.request("GET", "/v1/status/leader").json() == f"127.0.0.1:{http.port}"
 
@@ -157,6 +159,7 @@ def test_http_sessions_and_locks(env):
         words_ok(client.ask("put", b"c", b"from nc"))
         assert second.request("PUT", f"/v1/session/renew/{last}").status == 200
         assert "Session" not in second.get("c") and client.ask("ttl", b"c")[2] == b"never", "another protocol's write ends the lock"
+        assert not {"lock/c", "wait/c"} & set(reserved_keys(client)), "these would cause a lock-delay later"
 
         for body, status, text in (({}, 400, b"needs a TTL"), ({"TTL": "9s"}, 500, b"Invalid Session TTL"), ({"TTL": "15s", "Checks": ["web"]}, 400, b"checks")):
             reply = second.request("PUT", "/v1/session/create", json.dumps(body))

@@ -161,6 +161,8 @@ def test_http_changes_between_read_and_commit(env):
         assert http.put(f"taken?acquire={mine}") is False
         before_commit(lambda: other.put(f"plain?acquire={theirs}"))
         assert http.put("plain", "1") and other.get("plain")["Session"] == theirs
+        before_commit(lambda: other.put("flagged?flags=1"))
+        assert http.put("flagged", "1") and other.get("flagged")["Flags"] == 0
 
         before_commit(lambda: other.put(f"second?acquire={mine}"))
         assert http.put(f"first?acquire={mine}")

@@ -147,11 +147,11 @@ static void a_put_conflicts_only_with_a_change_of_the_lock(void **state)
 	struct http_entry held = {.revision = 5, .meta_revision = 5, .meta = word_of("0 1 " ID " 0"), .lock_revision = 4};
 	(void)state;
 	plan_one(VERB_SET, (struct http_entry){.revision = 5});
-	expect_output("txn if .raft-http/meta/k 0 put -- k v\n");
+	expect_output("txn if .raft-http/lock/k 0 put -- k v delete .raft-http/meta/k\n");
 	plan_one(VERB_SET, (struct http_entry){.revision = 5, .meta_revision = 5, .meta = word_of("7 0")});
-	expect_output("txn equal .raft-http/meta/k \"7 0\" put -- k v delete .raft-http/meta/k\n");
+	expect_output("txn if .raft-http/lock/k 0 put -- k v delete .raft-http/meta/k\n");
 	plan_one(VERB_SET, held);
-	expect_output("txn if k 5 if .raft-http/lock/k 4 put -- k v put -- .raft-http/meta/k \"0 0 " ID " 0\"\n");
+	expect_output("txn if .raft-http/lock/k 4 put -- k v put -- .raft-http/meta/k \"0 0 " ID " 0\"\n");
 	held.lock_revision = 0;
 	plan_one(VERB_UNLOCK, held);
 	expect_output("");
