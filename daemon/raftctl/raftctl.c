@@ -6,6 +6,7 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
+#include "daemon/raftctl/join/token.h"
 #include "kv/store/limits.h"
 
 #include <getopt.h>
@@ -340,7 +341,9 @@ static void print_commands(void)
 
 static int usage(const struct ctl_command *command, const char *what, const char *which)
 {
-	(void)fprintf(stderr, "raftctl: %s%s\n", what, which);
+	const char *token = strstr(which, TOKEN_PREFIX); /* A token is a secret, and must not reach a log. */
+	(void)fprintf(stderr, "raftctl: %s%.*s%s\n", what, (int)(token != NULL ? (size_t)(token - which) : strlen(which)), which,
+		      token != NULL ? "TOKEN" : "");
 	if (command != NULL)
 		(void)fprintf(stderr, "usage: raftctl [OPTIONS] %s %s\n", command->name, command->synopsis);
 	(void)fprintf(stderr, "Run 'raftctl help' for all commands.\n");

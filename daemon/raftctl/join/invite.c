@@ -6,6 +6,7 @@
 
 #include "common/base/minmax.h"
 #include "common/metrics/json.h"
+#include "common/transport/curve.h"
 #include "daemon/raftctl/export/dates.h"
 #include "daemon/raftctl/setup/init.h"
 #include "daemon/raftctl/setup/keyfiles.h"
@@ -179,6 +180,13 @@ static int list_invitations(const struct invite *invite)
 static int revoke_invitation(struct invite *invite)
 {
 	const char *id = invite->ctl->options.revoke;
+	struct invitation_id of_token;
+	struct token token;
+	struct key public_key;
+	if (token_parse(id, strlen(id), &token) == TOKEN_OK && curve_public(&token.secret, &public_key) == 0) {
+		of_token = invitation_id(&public_key);
+		id = of_token.text;
+	}
 	for (size_t k = 0; k < keyring_size(invite->list); k++) {
 		const struct key_line *line = keyring_at(invite->list, k);
 		if (key_role_is_invitation(line->role) && strcasecmp(invitation_id(&line->key).text, id) == 0)

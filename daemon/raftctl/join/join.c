@@ -105,6 +105,27 @@ static bool has_files_of_cluster(const struct join *join)
 	return has_key;
 }
 
+/* Connects with the files of this host. Fails silently with CTL_NEGATIVE if the cluster has revoked their keys. */
+static int connect_with_files(struct ctl *ctl)
+{
+	if (ctl_read_config(ctl) != CTL_OK)
+		return CTL_USAGE;
+	ctl->membership.count = 0;
+	ctl_discover(ctl, CTL_LIST_NEWEST);
+	if (ctl->membership.count == 0 && links_count_refused(&ctl->links) > 0)
+		return CTL_NEGATIVE;
+	ctl->deadline_us = ctl_deadline_us(ctl);
+	return ctl_ask_membership(ctl, &ctl->membership);
+}
+
+/* Returns true if the host's present files are for this other member of the same cluster. */
+static bool is_previous_member(const struct join *join, uint64_t id)
+{
+	const struct path key = path_beside(join->previous.config_path, path_format("private/%s", keyfiles_name(KEY_MEMBER, id).text).text);
+	return join->is_same_cluster && id != join->token.member &&
+	       (path_exists(key) || path_exists(path_format("%s.encrypted", key.text)));
+}
+
 /* Checking this host ---------------------------------------------------------------------------------- */
 
 static int choose_address(struct join *join)
@@ -148,6 +169,26 @@ static int make_config(struct join *join, struct kv_membership members, bool wri
 	return code;
 }
 
+/* A member that is only stopped still counts for the quorum, and could never start again without its key. */
+static int check_previous_members(struct join *join)
+{
+	const struct config *config = &join->previous.config;
+	for (unsigned k = 0; k < config->n_members && !join->ctl->options.force; k++) {
+		uint64_t id = config->members[k].id;
+		int code = is_previous_member(join, id) ? connect_with_files(join->ctl) : CTL_NEGATIVE;
+		if (code == CTL_OK && kv_membership_find(&join->ctl->membership, id) != NULL)
+			return ctl_fail(CTL_FAILED,
+					"this host has member %" PRIu64
+					" of the cluster, so nothing was changed. Start that member, or get a "
+					"token with 'raftctl invite --replace %" PRIu64 "' on another host",
+					id, id);
+		if (code != CTL_OK && code != CTL_NEGATIVE)
+			return ctl_fail(CTL_FAILED,
+					"cannot tell whether member %" PRIu64 " of this host has left the cluster. If so, add --force", id);
+	}
+	return CTL_OK;
+}
+
 static int check_host(struct join *join)
 {
 	struct previous_setup *previous = &join->previous;
@@ -158,6 +199,8 @@ static int check_host(struct join *join)
 	/* The files of the same cluster are outdated, and those of an interrupted join are a mixture. Neither needs --force. */
 	bool is_harmless = previous->running == NULL && (join->is_same_cluster || (join->keys.were_saved && previous->with_data == NULL));
 	int code = previous_check(previous, join->ctl->options.force || is_harmless);
+	if (code == CTL_OK)
+		code = check_previous_members(join);
 	return code == CTL_OK ? choose_address(join) : code;
 }
 
@@ -218,12 +261,23 @@ static int compare_clocks(struct ctl *ctl)
 /* raft.conf is written last, so a host that has the new file also has its keys. */
 static int install_files(struct join *join, const struct key_pair *cluster, const struct keyring *list)
 {
-	int code = host_keys_are_in_place(&join->keys) ? CTL_OK : previous_save(&join->previous);
+	struct previous_setup *previous = &join->previous;
+	int code = CTL_OK;
+	for (unsigned k = 0; code == CTL_OK && k < previous->config.n_members; k++)
+		if (is_previous_member(join, previous->config.members[k].id))
+			code = start_disable_member(join->ctl, previous->config.members[k].id);
+	if (join->is_same_cluster)
+		previous->with_data = NULL; /* The data of a replaced member need no warning. */
+	if (code == CTL_OK && !host_keys_are_in_place(&join->keys))
+		code = previous_save(previous);
 	if (code == CTL_OK)
 		code = host_keys_install(&join->keys, cluster, list);
 	if (code == CTL_OK)
 		code = make_config(join, join->ctl->membership, true);
-	previous_print_undo(&join->previous);
+	if (!join->is_same_cluster)
+		previous_print_undo(previous);
+	else if (previous->copies.text[0] != '\0')
+		printf("Copies of the previous files, including private keys, are in %s.\n", previous->copies.text);
 	return code;
 }
 
@@ -284,19 +338,6 @@ static int get_admitted(struct join *join)
 
 /* Starting -------------------------------------------------------------------------------------------- */
 
-/* Connects with the files of this host. Fails silently with CTL_NEGATIVE if the cluster has revoked their keys. */
-static int connect_with_files(struct ctl *ctl)
-{
-	if (ctl_read_config(ctl) != CTL_OK)
-		return CTL_USAGE;
-	ctl->membership.count = 0;
-	ctl_discover(ctl, CTL_LIST_NEWEST);
-	if (ctl->membership.count == 0 && links_count_refused(&ctl->links) > 0)
-		return CTL_NEGATIVE;
-	ctl->deadline_us = ctl_deadline_us(ctl);
-	return ctl_ask_membership(ctl, &ctl->membership);
-}
-
 /* Returns true if an earlier run has installed this host's files. */
 static bool is_installed(const struct join *join)
 {
@@ -309,6 +350,14 @@ static bool is_installed(const struct join *join)
 /* The member is added before it starts, so one that has data and is not in the cluster was removed on purpose. */
 static int start_member(struct ctl *ctl, const struct config_member *own)
 {
+	char host[ENDPOINT_TEXT_SIZE];
+	endpoint_get_host(own->peer, host);
+	if (ctl->n_arguments == 2 && strcmp(ctl->arguments[1], host) != 0)
+		return ctl_fail(CTL_USAGE,
+				"member %" PRIu64
+				" has joined with the address %s. To correct it, follow \"Change the address of a host\" in "
+				"raft-kv(7), then run this command again",
+				own->id, host);
 	if (kv_membership_find(&ctl->membership, own->id) == NULL && directory_has_files(own->data))
 		return ctl_fail(CTL_FAILED, "the token was already used for member %" PRIu64 ", which has been removed since", own->id);
 	int code = join_add_learner(ctl, own);

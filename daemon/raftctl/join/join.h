@@ -41,6 +41,8 @@ int join_catch_up(struct ctl *ctl, const struct config_member *member) __attribu
 int start_check_endpoints(const char *peer, const char *client) __attribute__((warn_unused_result));
 /* Makes a running bridge load the new files. */
 int start_renew_bridge(const struct ctl *ctl) __attribute__((warn_unused_result));
+/* Disables the unit of a member that has left the cluster. */
+int start_disable_member(const struct ctl *ctl, uint64_t id) __attribute__((warn_unused_result));
 /* Enables and starts the bridge, and the member unless `id` is 0. The units use only the default raft.conf, so for another file this
  * function prints the commands. */
 int start_units(const struct ctl *ctl, uint64_t id) __attribute__((warn_unused_result));
@@ -52,6 +54,7 @@ int start_cluster(struct ctl *ctl) __attribute__((warn_unused_result));
 struct replaced_host {
 	uint64_t member;		   /* 0: no host is replaced */
 	char address[KEY_COMMENT_MAX + 1]; /* the host of the member's endpoints, or "" if the member was removed before */
+	const struct kv_membership *membership;
 };
 
 /* Removes the member of --replace from the cluster, unless it is running. Its keys stay in `list`. */

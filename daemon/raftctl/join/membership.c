@@ -11,7 +11,6 @@
 #include <string.h>
 
 #define STATUS_US 200000U
-#define HEARD_US 2000000U /* A learner that was silent for longer is not given a vote. */
 
 static bool is_made(const struct kv_change *change, const struct kv_membership *membership)
 {
@@ -30,7 +29,7 @@ static int change_membership(struct ctl *ctl, const struct kv_change *change)
 					.size = (uint32_t)kv_change_size(change),
 					.write = true,
 					.handles_rejection = true};
-	struct path why = path_format("it was not committed in time");
+	struct path why = path_format("the change was not committed in time. Check that all members run");
 	uint64_t until_us = ctl_deadline_us(ctl);
 	kv_change_encode(body, change);
 	do {
@@ -73,23 +72,56 @@ static unsigned count_voters(const struct kv_membership *membership)
 	return n;
 }
 
+struct catch_up {
+	struct ctl *ctl;
+	const struct config_member *member;
+	struct ctl_replication replication;
+	uint64_t looked_us;	 /* when the leader was asked for the previous table of followers */
+	uint64_t heard_us;	 /* when the leader last heard from the new member */
+	uint64_t other_heard_us; /* the same for any other learner, but not before the new member has caught up */
+	bool is_done;
+};
+
 static bool is_current(const struct kv_follower *row)
 {
-	return row != NULL && row->state == KV_FOLLOWER_CURRENT && row->match > 0 && row->silence_us < HEARD_US;
+	return row != NULL && row->state == KV_FOLLOWER_CURRENT && row->match > 0;
 }
 
-/* Returns the member that gets a vote next, or NULL if `self` stays a learner. Two voters are less available than one, so a single voter
- * gets company only when two learners have the data. The other learner goes first: if this command is interrupted in between, both voters
- * are on hosts that have finished their join. */
-static const struct kv_member *choose_next_voter(const struct kv_membership *membership, const struct kv_replication *table,
-						 const struct kv_member *self)
+static bool is_overdue(const struct ctl *ctl, uint64_t since_us)
 {
-	if (count_voters(membership) > 1)
-		return self;
-	for (const struct kv_member *other = membership->members; other < membership->members + membership->count; other++)
-		if (other != self && other->role != KV_MEMBER_VOTER && is_current(kv_replication_find(table, other->id)))
-			return other;
-	return NULL;
+	return clock_us(CLOCK_MONOTONIC) > since_us + (ctl->options.timeout_ms * 1000U);
+}
+
+static int promote(struct ctl *ctl, uint64_t id)
+{
+	return change_membership(ctl, &(struct kv_change){.type = KV_CHANGE_PROMOTE, .id = id});
+}
+
+/* Two voters are less available than one, so a single voter gets company only when two learners have the data. The other learner goes
+ * first: if this command is interrupted in between, both voters are on hosts that have finished their join. The quorum then depends on
+ * that learner, so it must have replied since the previous look. */
+static int promote_other_learner(struct catch_up *catch_up)
+{
+	struct ctl *ctl = catch_up->ctl;
+	uint64_t awaited = 0;
+	for (uint32_t k = 0; k < ctl->membership.count; k++) {
+		const struct kv_member *other = &ctl->membership.members[k];
+		if (other->id == catch_up->member->id || other->role == KV_MEMBER_VOTER)
+			continue;
+		const struct kv_follower *row = ctl_heard_since(&catch_up->replication, other->id, catch_up->looked_us);
+		if (row != NULL)
+			catch_up->other_heard_us = catch_up->replication.asked_us;
+		if (is_current(row))
+			return promote(ctl, other->id);
+		awaited = other->id;
+	}
+	catch_up->is_done = awaited == 0;
+	if (catch_up->is_done || !is_overdue(ctl, catch_up->other_heard_us))
+		return CTL_OK;
+	return ctl_fail(CTL_TIMEOUT,
+			"member %" PRIu64 " has the data, but stays a learner because member %" PRIu64
+			" is down. Start that member or remove it, then run the same command again",
+			catch_up->member->id, awaited);
 }
 
 static void show_progress(struct ctl *ctl, uint64_t id, const struct kv_follower *row)
@@ -111,42 +143,47 @@ static int report_silence(const struct config_member *member)
 			member->id, member->peer, config_port_of(member->peer));
 }
 
-/* Takes one look at the cluster, and promotes a member if that is due. *heard_us is when the leader last heard from the member. */
-static int catch_up_once(struct ctl *ctl, const struct config_member *member, uint64_t *heard_us, bool *ret_done)
+/* Takes one look at the cluster, and promotes a member if that is due. */
+static int catch_up_once(struct catch_up *catch_up)
 {
+	struct ctl *ctl = catch_up->ctl;
 	const struct kv_membership *membership = &ctl->membership;
-	struct ctl_replication replication;
+	uint64_t id = catch_up->member->id;
 	ctl->deadline_us = ctl_deadline_us(ctl);
 	int code = ctl_ask_membership(ctl, &ctl->membership);
 	if (code != CTL_OK || !membership->committed)
 		return code;
-	const struct kv_member *self = kv_membership_find(membership, member->id);
+	const struct kv_member *self = kv_membership_find(membership, id);
 	if (self == NULL)
-		return ctl_fail(CTL_FAILED, "member %" PRIu64 " was removed by another command meanwhile", member->id);
-	*ret_done = self->role == KV_MEMBER_VOTER;
-	if (*ret_done)
+		return ctl_fail(CTL_FAILED, "member %" PRIu64 " was removed by another command meanwhile", id);
+	catch_up->is_done = self->role == KV_MEMBER_VOTER;
+	if (catch_up->is_done)
 		return CTL_OK;
-	ctl_ask_replication(ctl, ctl->answerer_id, &replication);
-	const struct kv_follower *row = kv_replication_find(&replication.table, member->id);
-	if (ctl_heard_since(&replication, member->id, *heard_us) != NULL)
-		*heard_us = replication.asked_us;
-	if (clock_us(CLOCK_MONOTONIC) > *heard_us + (ctl->options.timeout_ms * 1000U))
-		return report_silence(member);
-	if (self->role != KV_MEMBER_LEARNER || !is_current(row) || row->match < membership->index) {
-		show_progress(ctl, member->id, row);
-		return CTL_OK;
+	catch_up->looked_us = catch_up->replication.asked_us;
+	ctl_ask_replication(ctl, ctl->answerer_id, &catch_up->replication);
+	const struct kv_follower *row = kv_replication_find(&catch_up->replication.table, id);
+	bool is_heard = ctl_heard_since(&catch_up->replication, id, catch_up->looked_us) != NULL;
+	if (is_heard)
+		catch_up->heard_us = catch_up->replication.asked_us;
+	if (is_overdue(ctl, catch_up->heard_us))
+		return report_silence(catch_up->member);
+	if (self->role == KV_MEMBER_LEARNER && is_current(row) && row->match >= membership->index) {
+		if (count_voters(membership) == 1)
+			return promote_other_learner(catch_up);
+		return is_heard ? promote(ctl, id) : CTL_OK;
 	}
-	const struct kv_member *next = choose_next_voter(membership, &replication.table, self);
-	*ret_done = next == NULL;
-	return next != NULL ? change_membership(ctl, &(struct kv_change){.type = KV_CHANGE_PROMOTE, .id = next->id}) : CTL_OK;
+	catch_up->other_heard_us = catch_up->heard_us;
+	show_progress(ctl, id, row);
+	return CTL_OK;
 }
 
 int join_catch_up(struct ctl *ctl, const struct config_member *member)
 {
-	uint64_t heard_us = clock_us(CLOCK_MONOTONIC);
-	bool done = false;
+	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
+	struct catch_up catch_up = {
+		.ctl = ctl, .member = member, .replication.asked_us = now_us, .heard_us = now_us, .other_heard_us = now_us};
 	int code;
-	while ((code = catch_up_once(ctl, member, &heard_us, &done)) == CTL_OK && !done)
+	while ((code = catch_up_once(&catch_up)) == CTL_OK && !catch_up.is_done)
 		(void)ctl_pause(UINT64_MAX);
 	progress_clear();
 	if (code != CTL_OK)

@@ -6,12 +6,14 @@
 #include <inttypes.h>
 #include <string.h>
 
-/* Returns true if the list has a key on this host for `member`, or with `others` for any other member. */
-static bool has_member_key(const struct keyring *list, const char *host, uint64_t member, bool others)
+/* Returns true if the list has a key on the host `name` for the replaced member, or with `others` for another member of the cluster. */
+static bool has_member_key(const struct replaced_host *host, const struct keyring *list, const char *name, bool others)
 {
 	for (size_t k = 0; k < keyring_size(list); k++) {
 		const struct key_line *line = keyring_at(list, k);
-		if (line->role == KEY_MEMBER && (line->member != member) == others && strcmp(key_host(line), host) == 0)
+		bool is_wanted = others ? line->member != host->member && kv_membership_find(host->membership, line->member) != NULL
+					: line->member == host->member;
+		if (line->role == KEY_MEMBER && is_wanted && strcmp(key_host(line), name) == 0)
 			return true;
 	}
 	return false;
@@ -20,18 +22,17 @@ static bool has_member_key(const struct keyring *list, const char *host, uint64_
 static bool is_on_host(const struct replaced_host *host, const struct keyring *list, const struct key_line *line)
 {
 	const char *name = key_host(line);
-	return (line->role == KEY_CLIENT || line->role == KEY_OPERATOR) && name[0] != '\0' &&
-	       (strcmp(name, host->address) == 0 || has_member_key(list, name, host->member, false));
+	return line->role != KEY_CLUSTER && !key_role_is_invitation(line->role) && name[0] != '\0' &&
+	       (strcmp(name, host->address) == 0 || has_member_key(host, list, name, false));
 }
 
-/* The keys of a host that has another member may be in use. */
+/* The keys of a host that has another member may be in use. Otherwise all go, also those of members that the host had earlier. */
 bool replace_revokes(const struct replaced_host *host, const struct keyring *list, const struct key_line *line)
 {
 	if (host->member == 0)
 		return false;
-	if (line->role == KEY_MEMBER)
-		return line->member == host->member;
-	return is_on_host(host, list, line) && !has_member_key(list, key_host(line), host->member, true);
+	return (line->role == KEY_MEMBER && line->member == host->member) ||
+	       (is_on_host(host, list, line) && !has_member_key(host, list, key_host(line), true));
 }
 
 int replace_remove_member(struct ctl *ctl, const struct keyring *list, struct replaced_host *ret)
@@ -44,7 +45,7 @@ int replace_remove_member(struct ctl *ctl, const struct keyring *list, struct re
 				"there is no member %" PRIu64 ". If it was removed already, run 'raftctl invite' without --replace", id);
 	if (member != NULL)
 		endpoint_get_host(member->peer, address);
-	*ret = (struct replaced_host){.member = id};
+	*ret = (struct replaced_host){.member = id, .membership = &ctl->membership};
 	(void)snprintf(ret->address, sizeof ret->address, "%.100s", address);
 	bool is_gone = true;
 	int code = member != NULL ? ctl_member_is_gone(ctl, member, &is_gone) : CTL_OK;

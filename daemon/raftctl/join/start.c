@@ -40,6 +40,12 @@ int start_renew_bridge(const struct ctl *ctl)
 	return run_systemctl((const char *[]){"try-restart", "raft-bridge.service", NULL});
 }
 
+int start_disable_member(const struct ctl *ctl, uint64_t id)
+{
+	const struct path unit = path_format("raft@%" PRIu64, id);
+	return hosts_is_usual(ctl->options.config_path) ? run_systemctl((const char *[]){"--quiet", "disable", unit.text, NULL}) : CTL_OK;
+}
+
 int start_units(const struct ctl *ctl, uint64_t id)
 {
 	const struct path unit = path_format("raft@%" PRIu64, id);

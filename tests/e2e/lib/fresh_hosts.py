@@ -31,6 +31,7 @@ if [ "$1" = try-restart ]; then
 	kill "$(cat /run/bridge.pid)"
 	flock /run/bridge.pid truncate -s 0 /run/bridge.pid
 fi
+[ "$2" = disable ] && exit
 for unit; do
 	case $unit in
 	raft@*) start "$unit" raftd --config /etc/raft/raft.conf --id "${unit#raft@}" ;;

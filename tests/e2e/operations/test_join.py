@@ -1,5 +1,6 @@
 """Hosts join a cluster with `raftctl init --start`, `invite` and `join`. security/test_tokens.py checks what a token may not do."""
 
+import base64
 import concurrent.futures
 import fcntl
 import os
@@ -111,6 +112,21 @@ def test_the_leader_joined_after_the_token_was_made(env):
         assert first.roles() == THREE_VOTERS | {7: "voter"}
 
 
+def test_a_silent_learner_gets_no_vote(env):
+    """The second host falls silent just before the third joins. The quorum must not come to depend on it, and a repetition finishes."""
+    with FreshHosts(env) as hosts:
+        first, second, third = hosts.form(2), hosts[2], hosts[3]
+        token = first.invite()["token"]
+        pid = int(second.path("/run/raft@2.pid").read_text(encoding="ascii"))
+        os.kill(pid, signal.SIGSTOP)
+        wait_for(lambda: "member 2 is down" in third.raftctl("--timeout", 1500, "join", token).stderr, 60, "join to give up")
+        assert first.roles() == {1: "voter", 2: "learner", 3: "learner"} and first.ask("put", "k", "v")[0] == b"OK"
+        os.kill(pid, signal.SIGCONT)
+        third.fails(2, "has joined with the address 10.0.0.3", "join", token, "10.0.0.33")
+        third.expect("join", token)
+        assert first.roles() == THREE_VOTERS
+
+
 def test_closed_ports(env):
     """A closed client port leaves the token unused, and a closed peer port leaves a learner. The message names the port, and a repetition works."""
     with FreshHosts(env) as hosts:
@@ -151,6 +167,8 @@ def test_a_host_that_is_in_use(env):
 
         first.expect("member", "remove", 2)
         new.fails(4, "has been removed since", "join", token)
+        new.kill()
+        assert "undo" not in new.expect("join", first.invite()["token"]) and "disable raft@2" in new.log("systemctl")
 
 
 @slow
@@ -165,6 +183,11 @@ def test_replace_at_the_same_address(env):
         old_keys = {key["key"] for key in first.keys() if "10.0.0.3" in (key["name"], key["host"])}
         assert len(old_keys) == 4
         third.kill()
+        shell(third.keeper.pid, "ip address add 10.0.0.33/24 dev eth0")
+        third.fails(4, "this host has member 3", "join", first.invite("--id", 8)["token"], "10.0.0.33")
+        earlier = base64.b64encode(os.urandom(32)).decode()
+        first.expect("key", "add", "member", 7, earlier, "10.0.0.3")  # The host had another member once.
+        old_keys.add(earlier)
         shutil.copytree(third.path("/etc/raft/private"), first.path("/run/dead-disk"))
         third.install()
         third.fails(4, "raftctl invite --replace 3", "join", first.invite("--id", 9)["token"])

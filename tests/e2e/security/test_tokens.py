@@ -30,6 +30,10 @@ def test_bad_tokens(env):
         new.fails(2, "truncated", "join", token[:-5])
         new.fails(2, "neither a token nor a file", "join", token[3:])
         new.fails(2, "the input has no token", "join", "/etc/passwd")
+        for words in (["join", "raftctl", "join", token], [token], ["join", f"--token={token}"]):
+            result = new.raftctl(*words)
+            assert result.returncode == 2 and token[len(PREFIX) :] not in result.stderr, result
+        first.expect("invite", "--revoke", first.invite()["token"])
         for ttl in ("0", "31d", "soon", "@1900000000000"):
             first.fails(2, "from 1s to 30d", "invite", "--ttl", ttl)
 
