@@ -231,6 +231,26 @@ static int ask_as(struct join *join, unsigned key, uint8_t type)
 	return code == CTL_OK ? ctl_ask(ctl, &(struct ctl_query){.type = type}) : code;
 }
 
+/* Replaces the made-up ids in ctl->config. Any member may answer, because the leader can have failed since the trade. */
+static int find_members(struct join *join)
+{
+	struct ctl *ctl = join->ctl;
+	bool found = false;
+	int code = trade_make_credentials(&join->token, &join->keys.pairs[TRADE_CLIENT_KEY].private_key, &ctl->access);
+	if (code == CTL_OK)
+		code = ctl_connect(ctl, 0);
+	if (code != CTL_OK)
+		return code;
+	links_ask_all(&ctl->links, KV_REQUEST_MEMBERS, ctl->options.timeout_ms * 1000U, ctl->options.timeout_ms * 1000U);
+	for (const struct link *link; !found && (link = links_next_answer(&ctl->links)) != NULL;)
+		found = membership_from_answer(&link->answer, &ctl->membership) && !kv_membership_lacks_endpoints(&ctl->membership);
+	links_close(&ctl->links);
+	if (!found)
+		return ctl_fail(CTL_UNREACHABLE, "no member has reported the membership");
+	membership_to_config(&ctl->membership, &ctl->config);
+	return CTL_OK;
+}
+
 static int fetch_cluster_key(struct join *join, struct key_pair *ret)
 {
 	const struct kv_answer_body *answer = &join->ctl->answer;
@@ -286,18 +306,15 @@ static int fetch_and_install(struct join *join)
 	struct ctl *ctl = join->ctl;
 	struct key_pair cluster = {0};
 	struct key_view view = {0};
-	int code = ask_as(join, TRADE_CLIENT_KEY, KV_REQUEST_MEMBERS);
-	if (code == CTL_OK && !membership_from_answer(&ctl->answer, &ctl->membership))
-		code = ctl_unreadable_answer();
-	links_close(&ctl->links);
-	if (code == CTL_OK)
-		membership_to_config(&ctl->membership, &ctl->config);
+	int code = find_members(join);
 	if (code == CTL_OK && join->own.id != 0)
 		code = fetch_cluster_key(join, &cluster);
 	if (code == CTL_OK)
 		code = ask_as(join, TRADE_CLIENT_KEY, KV_REQUEST_KEYS);
 	if (code == CTL_OK && !key_view_decode(ctl->answer.data, ctl->answer.size, &view))
 		code = ctl_unreadable_answer();
+	if (code == CTL_OK)
+		code = ctl_ask_membership(ctl, &ctl->membership);
 	if (code == CTL_OK && join->own.id != 0)
 		code = compare_clocks(ctl);
 	if (code == CTL_OK)
@@ -329,8 +346,9 @@ static int get_admitted(struct join *join)
 		return code;
 	printf("Cluster %s has admitted this host as %s.\n", join->token.cluster_name, join->trade.host);
 	code = fetch_and_install(join);
-	if (code == CTL_OK)
-		code = start_renew_bridge(ctl);
+	if (code != CTL_OK)
+		return ctl_fail(code, "the join is not finished. Run the same command again within a day");
+	code = start_renew_bridge(ctl);
 	if (code == CTL_OK)
 		host_keys_discard(keys);
 	return code;

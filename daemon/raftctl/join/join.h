@@ -22,8 +22,8 @@ int trade_make_credentials(const struct token *token, const struct key *private_
 /* Finds the address from which this host reaches the token's cluster. */
 int trade_find_address(const struct token *token, char ret[KEY_COMMENT_MAX + 1]) __attribute__((warn_unused_result));
 
-/* Trades the invitation for the host's keys, and waits until they are committed. ctl->config then names only the leader,
- * under a made-up id. CTL_TIMEOUT means that the cluster may have the keys. After other errors, this call has added none. */
+/* Trades the invitation for the host's keys, and waits until they are committed. ctl->config then has the endpoints of the token and the
+ * leader, under made-up ids. CTL_TIMEOUT means that the cluster may have the keys. After other errors, this call has added none. */
 int trade_run(struct ctl *ctl, const struct token *token, const struct key_trade *keys) __attribute__((warn_unused_result));
 
 /* Changing the membership (membership.c) -------------------------------------------------------------- */

@@ -5,6 +5,7 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <time.h>
 
 /* Returns true if the list has a key on the host `name` for the replaced member, or with `others` for another member of the cluster. */
 static bool has_member_key(const struct replaced_host *host, const struct keyring *list, const char *name, bool others)
@@ -71,6 +72,9 @@ void replace_report(const struct replaced_host *host, const struct keyring *list
 		const struct key_line *line = keyring_at(list, k);
 		if (replace_revokes(host, list, line))
 			ctl_note("revoked the %s key %s of %s", key_role_name(line->role), key_format(&line->key, text), key_host(line));
+		else if (key_role_is_invitation(line->role) && !invitation_is_used(line) && (uint64_t)time(NULL) < line->expires_s)
+			ctl_note("invitation %s is still open. If its token may be on the old host, revoke it",
+				 invitation_id(&line->key).text);
 		else if (is_on_host(host, list, line))
 			ctl_note("the %s key %s stays valid, because %s has another member", key_role_name(line->role),
 				 key_format(&line->key, text), key_host(line));

@@ -38,7 +38,6 @@ struct trade {
 	struct trade_link links[RAFT_MEMBERS_MAX];
 	bool was_sent;
 	bool is_over;
-	unsigned leader; /* the index of the member that gave the final answer */
 	int code;
 };
 
@@ -191,7 +190,6 @@ static void receive_reply(struct trade *trade, const struct transport_event *eve
 		add_leader(trade, &answer);
 	if (answer.answer == KV_ANSWER_REFUSED)
 		trade->code = ctl_fail(CTL_FAILED, "the cluster rejected this host: %.*s", (int)answer.size, (const char *)answer.data);
-	trade->leader = (unsigned)event->peer - 1;
 	trade->is_over = answer.answer == KV_ANSWER_OK || answer.answer == KV_ANSWER_REFUSED;
 }
 
@@ -283,7 +281,5 @@ int trade_run(struct ctl *ctl, const struct token *token, const struct key_trade
 	if (trade.transport != NULL)
 		trade.transport->ops->close(trade.transport);
 	kv_frame_free(&trade.request);
-	ctl->config.members[0] = ctl->config.members[trade.leader];
-	ctl->config.n_members = 1;
 	return code;
 }

@@ -224,6 +224,19 @@ def run_until(command, directories, condition):
             process.wait()
 
 
+def test_the_leader_fails_after_the_trade(env):
+    """The leader is killed as soon as it has admitted the new host. The same run of join goes on with the next leader."""
+    with FreshHosts(env) as hosts:
+        first, new = hosts.form(3), hosts[4]
+        first.expect("transfer", 1)
+        command = new.inside("raftctl", "join", first.invite("--client")["token"])
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as join:
+            assert "has admitted this host" in join.stdout.readline()
+            first.kill("raft@1")
+            assert "can connect" in join.stdout.read()
+        assert join.returncode == 0
+
+
 @slow
 def test_killed_at_every_stage(env):
     """The third host's join is killed after each change to its files or to the cluster, also before the reply to its trade has arrived.
