@@ -104,12 +104,12 @@ int previous_check(const struct previous_setup *previous, bool force)
 		return CTL_OK;
 	if (member != NULL && previous->has_sample_settings)
 		return ctl_fail(CTL_FAILED,
-				"the sample cluster in %s has been started on this host, so nothing was changed. If you do not need its "
-				"data, delete it and repeat the command:\n"
+				"%s is not empty, so nothing was changed. Its data are from the sample cluster, or from a real cluster "
+				"if this host was reinstalled. To set the host up anew, move them aside and repeat the command:\n"
 				"     systemctl disable --now raft@{1..5}\n"
 				"     systemctl stop raft-bridge.service\n"
-				"     rm -r /var/lib/raft/[1-5]",
-				path);
+				"     mv /var/lib/raft/[1-5] \"$(mktemp -d /var/lib/raft/old-XXXXXX)\"",
+				member->data);
 	if (member != NULL)
 		return ctl_fail(CTL_FAILED, "%s exists and was not changed: member %" PRIu64 " of cluster %s %s on this host. %s", path,
 				member->id, previous->config.cluster_name, previous->running != NULL ? "is running" : "has data", advice);

@@ -3,7 +3,7 @@
 import re
 
 import manual
-from booted_hosts import boot_hosts, is_healthy, on_each
+from booted_hosts import boot_hosts, is_healthy, on_each, printed_steps
 from cluster import wait_for
 
 SLOW = True  # applies to all tests in this file
@@ -24,7 +24,7 @@ def try_five_members(host):
 
 
 def test_trial_and_installation(env):
-    """Host 2 tries five members, and deletes them as join advises. Then three hosts form a cluster with tokens, and survive a power cut."""
+    """Two hosts try five members, and clean up as join and the manual advise. Then three hosts form a cluster, and survive a power cut."""
     hosts = boot_hosts(own_disks=False)
     try:
         first, second, third = hosts
@@ -35,9 +35,10 @@ def test_trial_and_installation(env):
         printed = run(first, invite)
         assert re.fullmatch(join.replace("TOKEN", r"\S+\n"), printed), printed
         rejected = second.run("bash", "-c", printed, check=False)
-        cleanup = manual.commands("installation", "Start a cluster on one host")[1:]
-        assert rejected.returncode == 4 and all(line in rejected.stderr for line in cleanup), rejected
-        run(second, "\n".join(cleanup))
+        assert rejected.returncode == 4 and "from the sample cluster" in rejected.stderr, rejected
+        run(second, "\n".join(printed_steps(rejected.stderr)))
+        try_five_members(third)
+        run(third, "\n".join(manual.commands("installation", "Start a cluster on one host")[1:]))
         run(second, printed)
         assert "tolerates the loss of 1" in run(third, run(first, invite))
         wait_for(lambda: all(map(is_healthy, hosts)), 60, "three members that are ready", interval=0.2)

@@ -66,7 +66,7 @@ def test_init_protects_a_sample_that_was_used(env):
         (here.path / "lib/raft/2").mkdir(parents=True)
         (here.path / "lib/raft/2/lock").touch()
         result = run_with_mount(env, here.path / "lib", "/var/lib", config, "init", *SHOP)
-        assert result.returncode == FAILED and "rm -r /var/lib/raft/[1-5]" in result.stderr, result
+        assert result.returncode == FAILED and "mv /var/lib/raft/[1-5]" in result.stderr and "rm " not in result.stderr, result
         config.write_text(SAMPLE.read_text(encoding="utf-8").replace("#heartbeat_ms = 100", "heartbeat_ms = 90"), encoding="utf-8")
         result = here.run("init", *SHOP)
         assert result.returncode == FAILED and "--force" in result.stderr, result
