@@ -27,6 +27,27 @@ static void old_hellos_found_no_second_cluster(void **state)
 	cluster_free(cluster);
 }
 
+/* The first host of a cluster that grew by invitations has a raft.conf that names only itself. With bootstrap = no, it creates no second
+ * cluster after it has lost its disk, however long it is alone. */
+static void emptied_member_without_bootstrap_waits_for_a_leader(void **state)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	(void)state;
+	cluster_write(cluster, 1, 5, 10);
+	cluster->options.no_bootstrap = true;
+	cluster_node(cluster, 1)->file = 1u << 1;
+	cluster_node(cluster, 1)->cut = true;
+	cluster_start_empty(cluster, 1);
+	cluster_run_ms(cluster, 20000);
+	assert_true(cluster_status(cluster, 1).blank);
+	assert_true(cluster_journal_has(cluster, 1, "bootstrap = no"));
+	cluster_node(cluster, 1)->cut = false;
+	cluster_run_ms(cluster, 10000);
+	cluster_expect_voter(cluster, cluster_leader(cluster), 1, cluster_status(cluster, 1).incarnation);
+	assert_int_equal(cluster_node(cluster, 1)->hash, cluster_node(cluster, 2)->hash);
+	cluster_free(cluster);
+}
+
 struct snapshot_file {
 	uint64_t index;
 	uint64_t term;
@@ -292,6 +313,7 @@ int main(void)
 		cmocka_unit_test(founding_is_told_once),
 		cmocka_unit_test(missing_founder_is_named),
 		cmocka_unit_test(old_hellos_found_no_second_cluster),
+		cmocka_unit_test(emptied_member_without_bootstrap_waits_for_a_leader),
 		cmocka_unit_test(a_received_snapshot_is_not_blank),
 		cmocka_unit_test(a_refused_snapshot_is_not_blank),
 		cmocka_unit_test(a_rotten_snapshot_is_not_blank),
