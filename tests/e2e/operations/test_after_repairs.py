@@ -44,7 +44,7 @@ def test_key_rotation_needs_all_voters(env):
         cluster.members[3].stop()
         cluster.wait_leader()
         for role in (("member", 2), ("cluster",)):
-            refused(cluster.raftctl("key", "new", *role), "member 3 does not answer, and would not know the new key")
+            refused(cluster.raftctl("key", "new", *role), "member 3 does not respond, and would not know the new key")
         assert not list(pathlib.Path(cluster.dir, "private").glob("*.new"))
         cluster.expect("key", "new", "member", 3)  # The member that is down may itself get a new key, as after a reinstallation.
         cluster.members[3].start()
