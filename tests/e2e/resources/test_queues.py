@@ -16,7 +16,7 @@ MIB = 1 << 20
 METRICS = {"metrics_listen": "{dir}/%i.metrics"}
 QUEUES_MAX = 512 * MIB  # libzmq's part of a member's limit, from daemon/raftd/requests/clients.c
 REQUEST_GET, REQUEST_LEADER = 2, 7  # from kv/protocol/request.h
-OVERFULL = "has the most bytes queued"
+OVERFULL = "the client memory limit is reached"
 
 
 def metric(cluster, name, **labels):
