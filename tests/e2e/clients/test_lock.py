@@ -29,16 +29,22 @@ class Locks:
         self.cluster = Cluster(env, n_members=3, bridge={"metrics_listen": "{dir}/bridge.metrics"} if metrics else None)
         self.metrics = f"{self.cluster.dir}/bridge.metrics"
         self.running = []
+        self.scripts = []  # Each leads a process group, because its raftctl would otherwise outlive it.
 
     def __enter__(self):
         cluster = self.cluster
         cluster.bridge.command = ["env", f"STATE_DIRECTORY={cluster.dir}", *cluster.bridge.command]
         cluster.__enter__()
+        cluster.wait_voters(cluster.ids)
         self.client = cluster.connect()
         wait_for(lambda: self.client.ask("release", b"nothing") == [b"NOT_FOUND"], 30, "the feature level to rise")
         return self
 
     def __exit__(self, *error):
+        for script in self.scripts:
+            if script.poll() is None:
+                os.killpg(script.pid, signal.SIGKILL)
+            script.wait()
         for process in self.running:
             if process.poll() is None:
                 process.kill()
@@ -436,11 +442,12 @@ class Night:
             self.paths.append(f"{folder}:{os.environ['PATH']}")
 
     def start(self, name, host):
-        job = f'echo began >>{name}; until [ -e {name}.may-end ]; do sleep 0.1; done; echo ended >>{name}'
+        job = f'echo began >>{name}; until [ -e {name}.may-end ] || [ ! -e {name} ]; do sleep 0.1; done; echo ended >>{name}'
         again = f'until "$@" || [ ! -e {self.dir} ]; do sleep 0.1; done'
         command = ["sh", "-c", again, "sh", ONCE_A_DAY, name, "sh", "-c", job]
-        self.locks.running.append(subprocess.Popen(command, cwd=self.dir, env=os.environ | {"PATH": self.paths[host]}, stderr=subprocess.DEVNULL))
-        return self.locks.running[-1]
+        environ = os.environ | {"PATH": self.paths[host]}
+        self.locks.scripts.append(subprocess.Popen(command, cwd=self.dir, env=environ, stderr=subprocess.DEVNULL, start_new_session=True))
+        return self.locks.scripts[-1]
 
     def runs(self, name, harm):
         """Calls harm() while the job runs on the first host, and returns the job's output. The third host starts after the job has
