@@ -23,7 +23,8 @@ MIB = 1 << 20
 N_STEPS = N_SESSIONS = N_LEASES = 4096
 N_APPLICATIONS = 64
 REFUSALS = {2: "not leader", 4: "busy", 5: "not ready", 6: "bad request", 7: "full"}
-EXPECTED_REFUSALS = {"transfer": {"bad request"}, "too many steps in a frame": {"busy"}}  # a single member has no successor
+# A single member has no successor, and a caller without a key has no invitation to trade.
+EXPECTED_REFUSALS = {"transfer": {"bad request"}, "trade": {"bad request"}, "too many steps in a frame": {"busy"}}
 STALE = 1
 DEADLINE_AFTER = 3
 IF_OTHER_DIGEST = 9
@@ -119,6 +120,10 @@ def cases():
     yield "applications", "applications", [[b""]] * 20
     yield "keys", "keys", [[b""]] * 20
     yield "change keys", "change_keys", [[longest_key_list()]] * 4
+    yield "invitations", "invitations", [[b""]] * 20
+    yield "change invitations", "change_invitations", [[longest_key_list()]] * 4
+    yield "trade", "trade", [[bytes(3 * 32) + b"host"]] * 20
+    yield "cluster key", "cluster_key", [[b""]] * 20
     yield "reload", "reload", [[b""]] * 8
     prefixes = b"".join(struct.pack("<H", 1024) + long_key[:-2] + b"%02d" % k for k in range(32))
     yield "watch nothing", "watch", [[struct.pack("<QIBB2x", 68_000, 0, STALE, 32) + prefixes]] * 20
