@@ -142,7 +142,7 @@ def test_compose(env):
 
         leader = json.loads(engine.podman("exec", members[0], "raftctl", "status", "--json").stdout)["leader"]
         engine.podman("kill", members[leader - 1])
-        assert ask("put greeting again", "--group-add=7401").stdout.startswith("OK ")
+        wait_for(lambda: ask("put greeting again", "--group-add=7401").stdout.startswith("OK "), 60, "a write without the former leader")
         key = engine.podman("exec", members[leader % 3], "cat", "/etc/raft/private/cluster.key").stdout
         engine.compose("down")
         assert engine.podman("exec", up()[leader % 3], "cat", "/etc/raft/private/cluster.key").stdout == key
