@@ -18,6 +18,7 @@ import resource
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 import traceback
@@ -61,7 +62,7 @@ def parse_arguments():
     environ = os.environ
     parser = argparse.ArgumentParser(description="End-to-end tests with real processes.")
     parser.add_argument("--bin", default="build", help="where raftd, raft-bridge and raftctl are")
-    parser.add_argument("--jobs", type=int, default=2 * len(os.sched_getaffinity(0)), help="tests side by side")
+    parser.add_argument("--jobs", type=int, help="tests side by side; default: two for each core, or three with --quick")
     speed = parser.add_mutually_exclusive_group()
     speed.add_argument("--quick", action="store_true", help="only the tests of make check")
     speed.add_argument("--slow", action="store_true", help="only the others: those marked @slow")
@@ -82,7 +83,10 @@ def parse_arguments():
     parser.add_argument("--list", action="store_true", help="say which tests there are")
     parser.add_argument("--worker", help=argparse.SUPPRESS)  # K/N: the K-th process of N that run tests, see Worker
     parser.add_argument("names", nargs="*", metavar="NAME")
-    return parser.parse_args()
+    arguments = parser.parse_args()
+    if arguments.jobs is None:
+        arguments.jobs = (3 if arguments.quick else 2) * len(os.sched_getaffinity(0))  # The quick tests spend most of their time waiting.
+    return arguments
 
 
 @dataclasses.dataclass
@@ -305,10 +309,12 @@ def main():
         return 0
     run = Run(tests, max(arguments.jobs, 1))
     began = time.monotonic()
-    try:
-        run.run()
-    finally:
-        run.terminate()
+    with tempfile.TemporaryDirectory(prefix="raft-e2e-shared-") as shared:
+        os.environ["RAFT_E2E_SHARED"] = shared  # The workers keep here what they build for each other.
+        try:
+            run.run()
+        finally:
+            run.terminate()
     for name, failure in run.failures:
         print(f"\nFAILED {name}\n{failure}\n")
     passed, failed, skipped = (run.outcomes[word] for word in ("passed", "failed", "skipped"))

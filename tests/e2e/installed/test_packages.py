@@ -15,7 +15,6 @@ from cluster import Skip, slow
 from package_builds import BUILD_TIMEOUT_S, ROOT, build, built_debs, needs, run, scratch
 
 CONTENTS = pathlib.Path(__file__).resolve().parents[1] / "contents"
-TOGETHER = "packages"  # built once for both files
 
 
 def expect_contents(name, kind, lines, **words):
@@ -70,7 +69,7 @@ CONFFILES = ["/etc/needrestart/conf.d/raft-kv.conf", "/etc/raft/raft.conf"]
 @slow
 def test_debian_packages(_env):
     """The .debs hold what is listed, owned by root; lintian finds nothing at all."""
-    folder = pathlib.Path(built_debs().name)
+    folder = built_debs()
     arch = run("dpkg-architecture", "-qDEB_HOST_MULTIARCH").stdout.strip()
     packages = {name: next(folder.glob(f"{name}_{makefile_version()}_*.deb")) for name in DEBIAN_PACKAGES}
     for name, package in packages.items():
@@ -87,12 +86,12 @@ def test_debian_packages(_env):
 @slow
 def test_debian_packages_are_reproducible(env):
     """A build elsewhere, by somebody with other habits, gives the same bytes."""
-    first = digests(built_debs().name)
+    needs("dpkg-buildpackage", "dh")
     with scratch(env) as directory:
         environ = os.environ | {"TZ": "Pacific/Auckland", "LC_ALL": "C.UTF-8", "USER": "somebody", "HOME": str(directory)}
         place = directory / "a-place-with-a-much-longer-name"
         build("build-deb", "--out", directory, "--work", place, env=environ, umask=0o077)
-        second = digests(directory)
+        first, second = digests(built_debs()), digests(directory)
     assert len(first) == 7 and first == second, f"{first}\n{second}"
 
 
@@ -159,7 +158,7 @@ def test_debian_scripts(env):
     with scratch(env) as directory:
         scripts = Scripts(directory)
         # As packed: debhelper writes a part of each.
-        run("dpkg-deb", "--control", next(pathlib.Path(built_debs().name).glob("raft-kv_*.deb")), directory / "control")
+        run("dpkg-deb", "--control", next(built_debs().glob("raft-kv_*.deb")), directory / "control")
         script = {name: directory / "control" / name for name in ("preinst", "postinst", "prerm", "postrm")}
         mark = "/run/raft-kv.install"
 
@@ -360,7 +359,7 @@ def repack(package, version, directory):
 @slow
 def test_debian_packages_live(env):
     """dpkg installs, upgrades, refuses a downgrade, removes and purges; the library's own test passes as installed."""
-    folder = pathlib.Path(built_debs().name)
+    folder = built_debs()
     if os.geteuid() != 0 or not shutil.which("systemd-sysusers"):
         raise Skip("packages are installed as root, on a host with systemd")
     with scratch(env) as directory:

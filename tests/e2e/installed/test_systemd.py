@@ -21,7 +21,7 @@ from package_builds import ROOT
 from installed_package import Load, SOCKET, connect, install, package
 
 SLOW = True  # all tests here
-TOGETHER = "packages"  # built once for both files
+TOGETHER = "packages"
 IDS = [1, 2, 3, 4, 5]
 UNITS = [f"raft@{k}.service" for k in IDS]
 ALL = "raft@*.service"

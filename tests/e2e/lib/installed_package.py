@@ -17,7 +17,7 @@ SOCKET = "/run/raft/kv.sock"
 @functools.cache
 def package(name="raft-kv"):
     """Returns a .deb of this tree. RAFT_E2E_DEBS can name a folder that already has it."""
-    folder = os.environ.get("RAFT_E2E_DEBS") or built_debs().name
+    folder = os.environ.get("RAFT_E2E_DEBS") or built_debs()
     found = list(pathlib.Path(folder).glob(f"{name}_*.deb"))
     assert len(found) == 1, f"{folder} has {found}"
     return found[0]

@@ -1,7 +1,8 @@
 """Builds the packages once for all tests that need them."""
 
 import contextlib
-import functools
+import fcntl
+import os
 import pathlib
 import shutil
 import signal
@@ -22,13 +23,19 @@ def run(*command, **options):
         raise AssertionError(f"{error}\n{error.stdout}\n{error.stderr}") from error
 
 
-def build(script, *arguments, **options):
+@contextlib.contextmanager
+def without_timeout():
     """Suspends the test's timeout, because compiling can take arbitrarily long on a busy host."""
     left = signal.alarm(0)
     try:
-        run(ROOT / "packaging" / script, *arguments, **options)
+        yield
     finally:
         signal.alarm(left)
+
+
+def build(script, *arguments, **options):
+    with without_timeout():
+        run(ROOT / "packaging" / script, *arguments, **options)
 
 
 def needs(*programs):
@@ -49,10 +56,12 @@ def scratch(env):
             shutil.rmtree(path)
 
 
-@functools.cache
 def built_debs():
-    """Builds once for several tests. The folder is deleted when the process ends."""
+    """Returns the folder with this tree's Debian packages. The first test of a run builds them, and others wait for it."""
     needs("dpkg-buildpackage", "dh", "lintian")
-    folder = tempfile.TemporaryDirectory(prefix="raft-packages-")
-    build("build-deb", "--out", folder.name)
+    folder = pathlib.Path(os.environ["RAFT_E2E_SHARED"], "debs")
+    with open(folder.with_suffix(".lock"), "wb") as lock, without_timeout():
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not any(folder.glob("*.deb")):
+            build("build-deb", "--out", folder)
     return folder
