@@ -37,7 +37,9 @@ ALL_LDFLAGS  = $(SANFLAGS) $(if $(LTO),$(LTO_LINK)) $(LDFLAGS)
 ifeq ($(origin LTO),undefined)
 LTO         := $(if $(SAN)$(filter -flto%,$(CFLAGS)),,$(shell LC_ALL=C $(CC) -v 2>&1 | grep -q '^gcc version' && echo yes))
 endif
-LTO_COMPILE  = $(if $(and $(LTO),$(filter-out tests/%,$<)),-flto -ffat-lto-objects)
+# A build that links no tests, such as that of a package, compiles much faster with FAT_LTO= .
+FAT_LTO     ?= -ffat-lto-objects
+LTO_COMPILE  = $(if $(and $(LTO),$(filter-out tests/%,$<)),-flto $(FAT_LTO))
 LTO_LINK     = $(if $(filter $(PROGRAMS) $(OUT)/$(SONAME),$@),-flto=auto '-ffile-prefix-map=$(CURDIR)=.',-fno-lto)
 
 # pkg-config runs at most once for each variable, and only when something is compiled.

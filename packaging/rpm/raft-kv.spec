@@ -89,7 +89,7 @@ than 100 lines, and a bank in C and in Python.
 
 %build
 export CFLAGS="%{?build_cflags}%{!?build_cflags:%{optflags}}" LDFLAGS="%{?build_ldflags}"
-%make_build %{places} programs
+%make_build %{places} %{!?with_check:FAT_LTO=} programs
 
 %install
 export CFLAGS="%{?build_cflags}%{!?build_cflags:%{optflags}}" LDFLAGS="%{?build_ldflags}"
