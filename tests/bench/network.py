@@ -18,6 +18,7 @@ CLONE_NEWNET = 0x40000000
 TUNSETIFF, IFF_TUN, IFF_NO_PI, IFF_VNET_HDR = 0x400454CA, 0x1, 0x1000, 0x4000
 TUNSETOFFLOAD, TUN_F_CSUM, TUN_F_TSO4 = 0x400454D0, 0x1, 0x2
 CLOSED_PORT = 9
+CALIBRATIONS_MAX = 8
 
 
 def unpack_etcd(build):
@@ -50,14 +51,19 @@ class Hosts:
         for k in range(1, options.members + 2):
             self.move_to_new_host(k)
         os.environ["no_proxy"] = "*"
-        # Waking raft-delay adds latency of its own. Measure that overhead, and subtract it from the configured delay.
+        # Waking raft-delay adds latency of its own, which varies. Correct the delay until the round trip is within 10 % of its target.
         one_way_us = options.round_trip_us / 2
         self.delay = self.start_delay(one_way_us)
-        excess_us = self.idle_round_trip_us() - options.round_trip_us
-        self.delay.kill()
-        self.delay.wait()
-        self.delay = self.start_delay(max(0, one_way_us - excess_us / 2))
         self.idle_us = self.idle_round_trip_us()
+        for _ in range(CALIBRATIONS_MAX):
+            excess_us = self.idle_us - options.round_trip_us
+            if abs(excess_us) <= options.round_trip_us / 10:
+                break
+            one_way_us = max(0, one_way_us - excess_us / 2)
+            self.delay.kill()
+            self.delay.wait()
+            self.delay = self.start_delay(one_way_us)
+            self.idle_us = self.idle_round_trip_us()
 
     def move_to_new_host(self, k):
         if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
