@@ -9,7 +9,6 @@
 #include <string.h>
 
 #define CHECK_INTERVAL_US 1000000u
-#define STUB_SIZE 4096u
 
 /* Returns true and sets ret_name if a segment is missing. The newest segments are checked first. */
 static bool find_missing_segment(const struct storage *storage, char *ret_name)
@@ -33,15 +32,6 @@ static bool lacks_snapshots(const struct storage *storage, char *ret_name)
 	return storage->n_snapshots > 0 && storage->base_index > 0;
 }
 
-/* Recovery cannot tell that the newest segment is missing, and the member would vote with a shorter log. A file of zeros under that name
- * makes the next start treat the directory as corrupt. If the file cannot be created, the directory itself is most likely gone. */
-static void leave_stub(struct storage *storage, const char *name)
-{
-	struct disk_job job = {.type = DISK_JOB_PREPARE, .lane = DISK_LANE_BACKGROUND, .size = STUB_SIZE};
-	memcpy(job.name, name, strlen(name) + 1);
-	(void)storage->disk->ops->run(storage->disk, &job);
-}
-
 bool deletion_check(struct storage *storage)
 {
 	char name[DISK_NAME_MAX + 1];
@@ -49,8 +39,10 @@ bool deletion_check(struct storage *storage)
 		return true;
 	if (storage->disk->ops->is_missing == NULL)
 		return false;
+	/* Recovery cannot tell that the newest segment is missing, and the member would vote with a shorter log. A file of zeros under that
+	 * name makes the next start treat the directory as corrupt. If it cannot be created, the directory itself is most likely gone. */
 	if (find_missing_segment(storage, name))
-		leave_stub(storage, name);
+		(void)storage->disk->ops->leave_stub(storage->disk, name);
 	else if (!lacks_snapshots(storage, name))
 		return false;
 	memcpy(storage->deleted_file, name, sizeof name);

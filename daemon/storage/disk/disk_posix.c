@@ -27,6 +27,7 @@
 #include <unistd.h>
 
 #define LOCK_NAME "lock"
+#define STUB_SIZE 4096u
 #define READ_PAUSES_MAX 10u
 #define READ_PAUSE_NS 100000000
 
@@ -217,6 +218,17 @@ static bool posix_is_missing(struct disk *base, const char *name)
 	return fstatat(posix_of(base)->directory, name, &info, AT_SYMLINK_NOFOLLOW) < 0 && errno == ENOENT;
 }
 
+static int posix_leave_stub(struct disk *base, const char *name)
+{
+	struct lane here = {.disk = posix_of(base), .fd = -1};
+	struct disk_job job = {.type = DISK_JOB_PREPARE, .lane = DISK_LANE_BACKGROUND, .size = STUB_SIZE};
+	unsigned n_reserves = 0;
+	if (here.disk->read_only)
+		return -EROFS;
+	(void)snprintf(job.name, sizeof(job.name), "%s", name);
+	return disk_posix_execute(here.disk, &here, &job, &n_reserves);
+}
+
 static uint64_t posix_oldest_job_age_us(struct disk *base)
 {
 	struct posix_disk *disk = posix_of(base);
@@ -401,6 +413,7 @@ static const struct disk_ops posix_ops = {
 	.oldest_job_age_us = posix_oldest_job_age_us,
 	.free_bytes = posix_free_bytes,
 	.is_missing = posix_is_missing,
+	.leave_stub = posix_leave_stub,
 };
 
 static struct posix_disk *posix_of(struct disk *disk)

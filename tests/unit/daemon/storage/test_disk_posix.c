@@ -642,6 +642,39 @@ static void log_survives_reopening_on_real_files(void **state)
 	free(model);
 }
 
+/* The disk runs no job after one has failed, but the next start must still find that the segment is gone. */
+static void deleted_segment_is_marked_after_a_failed_write(void **state)
+{
+	static const char name[] = "segment-0000000000000001";
+	struct fixture *f = *state;
+	struct log_model *model = calloc(1, sizeof(*model));
+	struct storage_options options = log_fixture_options(UINT64_C(64) * 1024);
+	struct storage *storage = NULL;
+	struct storage_state found;
+	char message[STORAGE_MESSAGE_MAX];
+	char path[400];
+	assert_non_null(model);
+	assert_int_equal(storage_open(f->disk, &options, &storage, &found, message), 0);
+	struct log_write write = {.seq = 1, .term = 1, .n_entries = 1, .size = 300};
+	assert_int_equal(log_fixture_append(storage, model, &write), 0);
+	drain(storage, 1);
+	(void)snprintf(path, sizeof(path), "%s/%s", f->directory, name);
+	assert_int_equal(unlink(path), 0);
+	prepare(f, "other", 4096); /* a new file makes the disk open the segment by its name again */
+	write.seq = 2;
+	assert_int_equal(log_fixture_append(storage, model, &write), 0);
+	assert_int_equal(storage_process(storage, 1), 0);
+	while (storage_deleted_file(storage) == NULL) {
+		struct pollfd ready = {.fd = storage_fd(storage), .events = POLLIN};
+		assert_int_equal(poll(&ready, 1, DEADLINE_MS), 1);
+		assert_int_equal(storage_process(storage, 1), 0);
+	}
+	assert_true(exists(f, name));
+	storage_free(storage);
+	f->disk = NULL;
+	free(model);
+}
+
 /* A process that dies by SIGKILL while it writes leaves a log that opens. */
 static void log_survives_sigkill(void **state)
 {
@@ -752,6 +785,7 @@ int main(void)
 		TEST(file_that_cannot_be_looked_at_is_not_missing),
 		TEST(file_that_is_elsewhere_is_not_missing),
 		TEST(log_survives_reopening_on_real_files),
+		TEST(deleted_segment_is_marked_after_a_failed_write),
 		TEST(log_survives_sigkill),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
