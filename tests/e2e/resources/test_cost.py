@@ -12,7 +12,7 @@ from scrape import Metrics
 MIB = 1 << 20
 SHARE = 1000  # work budget of each activity in one event loop iteration; must equal WORK_BUDGET in daemon/raftd/member.h
 METRICS = {"metrics_listen": "{dir}/%i.metrics"}
-PATIENT = {"request_timeout_ms": 30000}
+PATIENT = {"request_timeout_ms": 30000, "redis_timeout_ms": 30000}
 
 
 def redis(client, commands):
