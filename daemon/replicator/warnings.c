@@ -63,6 +63,15 @@ static bool lacks_due_entry(const struct replicator *replica, const struct raft_
 	return follower->due_term == replica_term(replica) && progress->match < follower->due_index;
 }
 
+/* Returns how long the follower has replied to heartbeats without acknowledging an entry. */
+static uint64_t get_stall_us(const struct replicator *replica, const struct raft_progress *progress)
+{
+	const struct replica_peer *peer = replica_find_peer(replica, progress->id);
+	if (peer == NULL || peer->follower.stall_term != replica_term(replica) || peer->follower.stall_match != progress->match)
+		return 0;
+	return span_us(peer->follower.stall_us, progress->last_ack_us);
+}
+
 struct replicator_follower replica_see_follower(const struct replicator *replica, const struct raft_progress *progress, uint64_t now_us)
 {
 	const struct replica_peer *peer = replica_find_peer(replica, progress->id);
@@ -73,7 +82,7 @@ struct replicator_follower replica_see_follower(const struct replicator *replica
 		seen.state = REPLICATOR_FOLLOWER_SILENT;
 	else if (progress->snapshot)
 		seen.state = REPLICATOR_FOLLOWER_SNAPSHOT;
-	else if (seen.lag_us > LASTING_US)
+	else if (seen.lag_us > LASTING_US || get_stall_us(replica, progress) > LASTING_US)
 		seen.state = REPLICATOR_FOLLOWER_BEHIND;
 	else
 		seen.state = REPLICATOR_FOLLOWER_CURRENT;
@@ -93,13 +102,6 @@ static void track_stall(struct replicator *replica, const struct raft_status *st
 	follower->stall_term = replica_term(replica);
 	follower->stall_match = progress->match;
 	follower->stall_us = replica->now_us;
-}
-
-/* Returns how long the follower has replied to heartbeats without acknowledging an entry. */
-static uint64_t get_stall_us(const struct replicator *replica, const struct raft_progress *progress)
-{
-	const struct replica_peer *peer = replica_find_peer(replica, progress->id);
-	return peer != NULL ? span_us(peer->follower.stall_us, progress->last_ack_us) : 0;
 }
 
 /* The lower threshold makes the first warning count a second follower that stalled a moment later. */

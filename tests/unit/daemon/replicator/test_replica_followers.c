@@ -99,7 +99,9 @@ static void the_leader_warns_if_no_follower_gets_large_frames(void **state)
 	assert_int_equal(cluster_propose(cluster, 1, 1, 2000), 0);
 	cluster_run_ms(cluster, 4000);
 	assert_int_equal(count(cluster, 1, " follower-"), 0);
+	assert_int_equal(seen_by(cluster, 1, 2).state, REPLICATOR_FOLLOWER_CURRENT);
 	cluster_run_ms(cluster, 20000);
+	assert_int_equal(seen_by(cluster, 1, 2).state, REPLICATOR_FOLLOWER_BEHIND);
 	assert_int_equal(
 		count(cluster, 1,
 		      "replies to heartbeats, but has acknowledged no entry for 5 s. Its disk may be slow or full, the link may be "
@@ -109,6 +111,7 @@ static void the_leader_warns_if_no_follower_gets_large_frames(void **state)
 	cluster_node(cluster, 2)->frame_size_max = cluster_node(cluster, 3)->frame_size_max = 0;
 	cluster_run_ms(cluster, 20000);
 	assert_int_equal(count(cluster, 1, "follower-back"), 2);
+	assert_int_equal(seen_by(cluster, 1, 2).state, REPLICATOR_FOLLOWER_CURRENT);
 	cluster_free(cluster);
 }
 
