@@ -35,7 +35,6 @@ class Locks:
         cluster = self.cluster
         cluster.bridge.command = ["env", f"STATE_DIRECTORY={cluster.dir}", *cluster.bridge.command]
         cluster.__enter__()
-        cluster.wait_voters(cluster.ids)
         self.client = cluster.connect()
         wait_for(lambda: self.client.ask("release", b"nothing") == [b"NOT_FOUND"], 30, "the feature level to rise")
         return self

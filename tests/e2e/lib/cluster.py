@@ -314,6 +314,9 @@ class Cluster:
             member.wait_ready()
         self.bridge.start()
         self.wait_leader()
+        # A new cluster promotes its members one by one, and tolerates no failure before that. Older raftctl does not count the voters.
+        if "voters" in self.status():
+            self.wait_voters(self.ids)
 
     def finish(self):
         """Everything that should run still runs, and stops cleanly."""

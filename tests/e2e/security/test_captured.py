@@ -15,7 +15,6 @@ KEY, VALUE = b"name-of-a-key", b"what-nobody-may-read"
 def find_secrets(env, kind):
     """Captures all traffic of a busy cluster. Returns the secrets and the ZeroMQ security mechanisms that appear in the capture."""
     with kind(env, n_members=3, name=NAME) as cluster:
-        cluster.wait_voters(cluster.ids)
         with Capture(cluster.switch, f"{cluster.dir}/captured") as capture:
             # Moves the leader away from the bridge's host, so that client traffic crosses the switch.
             assert cluster.raftctl("transfer", 2).returncode == 0
