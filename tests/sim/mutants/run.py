@@ -119,7 +119,7 @@ def compile_file(mutant, path, directory, options):
     run_compiler(
         mutant,
         command("MUTANT_COMPILE")
-        + ["-w", "-Werror=implicit-function-declaration", "-iquote", os.path.dirname(path)]
+        + ["-Wno-error", "-Werror=implicit-function-declaration", "-iquote", os.path.dirname(path)]
         + [f"-fmacro-prefix-map={directory}/=", *options]
         + ["-c", str(source), "-o", str(output)],
     )
