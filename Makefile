@@ -37,7 +37,7 @@ ALL_LDFLAGS  = $(SANFLAGS) $(if $(LTO),$(LTO_LINK)) $(LDFLAGS)
 ifeq ($(origin LTO),undefined)
 LTO         := $(if $(SAN)$(filter -flto%,$(CFLAGS)),,$(shell LC_ALL=C $(CC) -v 2>&1 | grep -q '^gcc version' && echo yes))
 endif
-# A build that links no tests, such as that of a package, compiles much faster with FAT_LTO= .
+# Only the tests link the ordinary code, so package builds without tests set FAT_LTO to nothing and compile faster.
 FAT_LTO     ?= -ffat-lto-objects
 LTO_COMPILE  = $(if $(and $(LTO),$(filter-out tests/%,$<)),-flto $(FAT_LTO))
 LTO_LINK     = $(if $(filter $(PROGRAMS) $(OUT)/$(SONAME),$@),-flto=auto '-ffile-prefix-map=$(CURDIR)=.',-fno-lto)

@@ -250,7 +250,8 @@ static void send_frame(struct replicator *replica, const struct wire_message *wi
 	(void)(is_control ? ops->send_control : ops->send)(replica->transport, wire->to);
 }
 
-/* Release 0.5 mistakes two active connections for two processes with the same member id. */
+/* The control connection is used only from feature level 6 on. A member of release 0.5 expects one connection from each peer, and would
+ * report a second one as a duplicate member id. */
 void replica_send_control(struct replicator *replica, const struct wire_message *wire)
 {
 	send_frame(replica, wire, replica->level >= RAFT_LEVEL_CONTROL && replica_knows_level(replica, wire->to));

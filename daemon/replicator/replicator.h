@@ -260,7 +260,7 @@ struct replicator_peer_metrics {
 /* What a leader sees of another member. */
 enum replicator_follower_state {
 	REPLICATOR_FOLLOWER_CURRENT,
-	REPLICATOR_FOLLOWER_BEHIND,   /* it answers, but has lacked a committed entry, or acknowledged no pending one, for five seconds */
+	REPLICATOR_FOLLOWER_BEHIND,   /* The follower replies, but its replication has lagged or stalled for five seconds. */
 	REPLICATOR_FOLLOWER_SNAPSHOT, /* it answers, and needs entries that the log no longer has */
 	REPLICATOR_FOLLOWER_SILENT,   /* no answer for a second and an election timeout */
 };

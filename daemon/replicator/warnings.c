@@ -63,7 +63,8 @@ static bool lacks_due_entry(const struct replicator *replica, const struct raft_
 	return follower->due_term == replica_term(replica) && progress->match < follower->due_index;
 }
 
-/* Returns how long the follower has replied to heartbeats without acknowledging an entry. */
+/* Replication to a follower is stalled while the leader has entries for it and its matchIndex does not advance. The duration is measured
+ * up to the follower's last reply, so that a follower that is down does not count as stalled. */
 static uint64_t get_stall_us(const struct replicator *replica, const struct raft_progress *progress)
 {
 	const struct replica_peer *peer = replica_find_peer(replica, progress->id);

@@ -11,7 +11,7 @@
 
 enum kv_follower_state {
 	KV_FOLLOWER_CURRENT,
-	KV_FOLLOWER_BEHIND,   /* The follower replies, but has lacked a committed entry, or acknowledged no pending one, for seconds. */
+	KV_FOLLOWER_BEHIND,   /* The follower replies, but its replication has lagged or stalled for five seconds. */
 	KV_FOLLOWER_SNAPSHOT, /* The follower replies, but needs entries that have been compacted away. */
 	KV_FOLLOWER_SILENT,
 };

@@ -310,7 +310,7 @@ def main():
     run = Run(tests, max(arguments.jobs, 1))
     began = time.monotonic()
     with tempfile.TemporaryDirectory(prefix="raft-e2e-shared-") as shared:
-        os.environ["RAFT_E2E_SHARED"] = shared  # The workers keep here what they build for each other.
+        os.environ["RAFT_E2E_SHARED"] = shared  # The worker processes share the built packages through this directory.
         try:
             run.run()
         finally:

@@ -160,7 +160,7 @@ static void render_followers(const struct view *view)
 	PEERS(GAUGE, "raftkv_peer_silent", "Leader: 1 while the other member does not reply.",
 	      view->more.followers[k].state == REPLICATOR_FOLLOWER_SILENT);
 	PEERS(GAUGE, "raftkv_peer_behind",
-	      "Leader: 1 while the other member replies, but has lacked a committed entry, or acknowledged no pending one, for five seconds.",
+	      "Leader: 1 while the other member replies, but its replication has lagged or stalled for five seconds.",
 	      view->more.followers[k].state == REPLICATOR_FOLLOWER_BEHIND);
 }
 

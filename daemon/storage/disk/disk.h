@@ -100,8 +100,8 @@ struct disk_ops {
 	uint64_t (*free_bytes)(struct disk *disk);
 	/* True if the file certainly does not exist. NULL: nobody else can delete files on this disk. */
 	bool (*is_missing)(struct disk *disk, const char *name);
-	/* Creates a durable file of zeros in place of a missing one. Unlike a job, it does so even after a final error, which the
-	 * missing file may have caused. Returns 0 or a negative errno. NULL if is_missing is NULL. */
+	/* Creates and fsyncs a small file of zeros under the name of a deleted file. This works even after an I/O error has disabled all
+	 * jobs, because the deletion may have caused that error. Returns 0 or a negative errno. The pointer is NULL if is_missing is. */
 	int (*leave_stub)(struct disk *disk, const char *name);
 };
 

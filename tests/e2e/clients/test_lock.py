@@ -29,7 +29,7 @@ class Locks:
         self.cluster = Cluster(env, n_members=3, bridge={"metrics_listen": "{dir}/bridge.metrics"} if metrics else None)
         self.metrics = f"{self.cluster.dir}/bridge.metrics"
         self.running = []
-        self.scripts = []  # Each leads a process group, because its raftctl would otherwise outlive it.
+        self.scripts = []  # Each script has its own process group, so that the cleanup also kills the raftctl that it started.
 
     def __enter__(self):
         cluster = self.cluster

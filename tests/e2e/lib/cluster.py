@@ -314,7 +314,8 @@ class Cluster:
             member.wait_ready()
         self.bridge.start()
         self.wait_leader()
-        # A new cluster promotes its members one by one, and tolerates no failure before that. Older raftctl does not count the voters.
+        # A new cluster tolerates no failure until it has promoted its members to voters, so the test waits for that. The raftctl of
+        # older releases has no "voters" in its status, and their tests do not wait here.
         if "voters" in self.status():
             self.wait_voters(self.ids)
 

@@ -23,7 +23,7 @@ MIB = 1 << 20
 N_STEPS = N_SESSIONS = N_LEASES = 4096
 N_APPLICATIONS = 64
 REFUSALS = {2: "not leader", 4: "busy", 5: "not ready", 6: "bad request", 7: "full"}
-# A single member has no successor, and a caller without a key has no invitation to trade.
+# A single member cannot transfer its leadership, and a client without a credential cannot redeem an invitation.
 EXPECTED_REFUSALS = {"transfer": {"bad request"}, "trade": {"bad request"}, "too many steps in a frame": {"busy"}}
 STALE = 1
 DEADLINE_AFTER = 3

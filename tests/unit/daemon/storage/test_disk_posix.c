@@ -642,7 +642,8 @@ static void log_survives_reopening_on_real_files(void **state)
 	free(model);
 }
 
-/* The disk runs no job after one has failed, but the next start must still find that the segment is gone. */
+/* A write to a deleted segment fails, and the disk layer then rejects all further I/O jobs. The storage must still create the stub file,
+ * or the member would restart with a truncated log and not know it. */
 static void deleted_segment_is_marked_after_a_failed_write(void **state)
 {
 	static const char name[] = "segment-0000000000000001";
@@ -660,7 +661,8 @@ static void deleted_segment_is_marked_after_a_failed_write(void **state)
 	drain(storage, 1);
 	(void)snprintf(path, sizeof(path), "%s/%s", f->directory, name);
 	assert_int_equal(unlink(path), 0);
-	prepare(f, "other", 4096); /* a new file makes the disk open the segment by its name again */
+	/* Creating a file invalidates the cached file descriptors, so the next write reopens the segment and fails with ENOENT. */
+	prepare(f, "other", 4096);
 	write.seq = 2;
 	assert_int_equal(log_fixture_append(storage, model, &write), 0);
 	assert_int_equal(storage_process(storage, 1), 0);
