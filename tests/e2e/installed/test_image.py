@@ -140,9 +140,13 @@ def test_compose(env):
         without_keys = "cp /etc/raft/raft.conf /tmp && raftctl --config /tmp/raft.conf --timeout 1000 get greeting"
         assert engine.podman("exec", members[0], "sh", "-c", without_keys, check=False).returncode in (3, 4)
 
-        leader = json.loads(engine.podman("exec", members[0], "raftctl", "status", "--json").stdout)["leader"]
+        def status():
+            return json.loads(engine.podman("exec", members[0], "raftctl", "status", "--json").stdout)
+
+        wait_for(lambda: status()["failures_tolerated"] == 1, 60, "three healthy voters")
+        leader = status()["leader"]
         engine.podman("kill", members[leader - 1])
-        wait_for(lambda: ask("put greeting again", "--group-add=7401").stdout.startswith("OK "), 60, "a write without the former leader")
+        assert ask("put greeting again", "--group-add=7401").stdout.startswith("OK ")
         key = engine.podman("exec", members[leader % 3], "cat", "/etc/raft/private/cluster.key").stdout
         engine.compose("down")
         assert engine.podman("exec", up()[leader % 3], "cat", "/etc/raft/private/cluster.key").stdout == key
