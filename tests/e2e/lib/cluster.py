@@ -4,6 +4,7 @@ Every cluster has its own ports, sockets and data, waits for conditions with dea
 ids. A member that dies without having been killed, or that does not stop cleanly at the end, fails the test.
 """
 
+import contextlib
 import json
 import os
 import random
@@ -42,6 +43,16 @@ def alone(test):
     """Runs a test when no other one runs: it measures what the machine does."""
     test.alone = True
     return test
+
+
+@contextlib.contextmanager
+def without_timeout():
+    """Suspends the test's timeout, because a build or a download can take arbitrarily long on a busy host."""
+    left = signal.alarm(0)
+    try:
+        yield
+    finally:
+        signal.alarm(left)
 
 
 def share_ports(k, n):

@@ -4,10 +4,9 @@ import fcntl
 import os
 import pathlib
 import shutil
-import signal
 import subprocess
 
-from cluster import Skip
+from cluster import Skip, without_timeout
 
 # The versions are fixed, so that a new release of a product cannot change the result of a test.
 PACKAGES = {"consul": "consul=1.7.3", "tofu": "opentofu=1.11.5", "traefik": "traefik=3.7.1", "vault": "vault=2.0.1"}
@@ -23,14 +22,10 @@ def conda_program(name):
         if not shutil.which("micromamba"):
             raise Skip(f"{package} comes from conda-forge, and there is no micromamba here")
         cache.mkdir(parents=True, exist_ok=True)
-        left = signal.alarm(0)  # The download does not count against the time limit of the test.
-        try:
-            with open(cache / "conda.lock", "w", encoding="ascii") as lock:
-                fcntl.flock(lock, fcntl.LOCK_EX)
-                if not (prefix / "complete").exists():
-                    install(package, prefix)
-        finally:
-            signal.alarm(left)
+        with open(cache / "conda.lock", "w", encoding="ascii") as lock, without_timeout():
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            if not (prefix / "complete").exists():
+                install(package, prefix)
     return str(prefix / "bin" / name)
 
 

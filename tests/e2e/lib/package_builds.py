@@ -5,11 +5,10 @@ import fcntl
 import os
 import pathlib
 import shutil
-import signal
 import subprocess
 import tempfile
 
-from cluster import Skip
+from cluster import Skip, without_timeout
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BUILD_TIMEOUT_S = 900
@@ -21,16 +20,6 @@ def run(*command, **options):
         return subprocess.run([str(word) for word in command], **options)
     except subprocess.CalledProcessError as error:
         raise AssertionError(f"{error}\n{error.stdout}\n{error.stderr}") from error
-
-
-@contextlib.contextmanager
-def without_timeout():
-    """Suspends the test's timeout, because compiling can take arbitrarily long on a busy host."""
-    left = signal.alarm(0)
-    try:
-        yield
-    finally:
-        signal.alarm(left)
 
 
 def build(script, *arguments, **options):

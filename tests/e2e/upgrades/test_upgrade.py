@@ -8,13 +8,12 @@ import dataclasses
 import os
 import pathlib
 import select
-import signal
 import subprocess
 import tempfile
 import time
 
 import full_frames
-from cluster import Cluster, Skip, wait_for, words_ok
+from cluster import Cluster, Skip, wait_for, without_timeout, words_ok
 from history import History
 from kvclient import Connection, ProtocolError, ask_all, join
 from load import Load, Worker
@@ -46,11 +45,8 @@ NEW_REQUESTS = {
 def release(env, which):
     """The directory of that release's programs."""
     directory = os.path.join(env.bin, which)
-    left = signal.alarm(0)  # compiling takes what it takes on a busy host: the time for one test does not run meanwhile
-    try:
+    with without_timeout():
         result = subprocess.run([RELEASES, which, directory], capture_output=True, text=True, timeout=BUILD_TIMEOUT_S, check=False)
-    finally:
-        signal.alarm(left)
     text = (result.stdout + result.stderr).strip()
     if result.returncode == CANNOT:
         raise Skip(f"no programs of the {which} release: {text}")
