@@ -21,7 +21,7 @@ else
 OUT      := $(BUILD)
 SANFLAGS :=
 endif
-VERSION  := 0.6.0
+VERSION  := 0.7.0
 # Raise this number when a change of replicator.h breaks the ABI.
 SONAME   := libreplicator.so.0
 

@@ -9,7 +9,7 @@
 %bcond_without check
 
 Name:           raft-kv
-Version:        0.6.0
+Version:        0.7.0
 Release:        1%{?dist}
 Summary:        Replicated key-value store for hosts with systemd
 License:        MIT
@@ -229,6 +229,10 @@ fi
 %{_mandir}/man3/replicator.3*
 
 %changelog
+* Sun Dec 27 2026 raft-kv authors - 0.7.0-1
+- Feature level 7 begins when all members run 0.7. From then on 0.6 rejects
+  the data directories
+
 * Sat Dec 26 2026 raft-kv authors - 0.6.0-1
 - Feature level 6 begins when all members run 0.6. From then on 0.5 refuses
   the data directories
