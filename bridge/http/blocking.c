@@ -205,7 +205,7 @@ static void on_client_input(evutil_socket_t fd, short what, void *arg)
 		wake(arg, false);
 }
 
-void blocking_wait(struct http_call *call, const struct blocking_query *query)
+static void blocking_wait(struct http_call *call, const struct blocking_query *query)
 {
 	struct evhttp_connection *connection = evhttp_request_get_connection(call->request);
 	struct waiter *waiter = arena_get(&call->arena, sizeof *waiter);
@@ -233,6 +233,29 @@ void blocking_wait(struct http_call *call, const struct blocking_query *query)
 		put_bytes(name + strlen(LOCK_PREFIX), query->key.data, query->key.size);
 		subscribe(waiter, &waiter->locks, (struct line_word){name, strlen(LOCK_PREFIX) + query->key.size}, query);
 	}
+}
+
+bool blocking_defers(struct http_call *call, struct blocking_query query, uint64_t revision)
+{
+	uint64_t newest = revision, seen = call->target.index;
+	for (unsigned k = 0; k < call->plan.n_entries; k++) {
+		const struct http_entry *entry = &call->plan.entries[k];
+		newest = max_u64(newest, entry->revision);
+		query.has_locks |= entry->holder.size > 0 || entry->expired;
+	}
+	bool may_be_unchanged = seen != 0 && newest <= seen && seen <= call->revision && !call->changed;
+	if (may_be_unchanged && !call->waited) {
+		query.after = revision != 0 ? call->revision : seen;
+		blocking_wait(call, &query);
+		return true;
+	}
+	char index[LINE_U64_SIZE_MAX + 1] = "";
+	struct evkeyvalq *headers = evhttp_request_get_output_headers(call->request);
+	(void)line_write_u64((uint8_t *)index, revision != 0 ? revision : may_be_unchanged ? seen : call->revision);
+	evhttp_add_header(headers, "X-Consul-Index", index);
+	evhttp_add_header(headers, "X-Consul-KnownLeader", "true");
+	evhttp_add_header(headers, "X-Consul-LastContact", "0");
+	return false;
 }
 
 void blocking_stop(void)

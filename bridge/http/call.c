@@ -65,6 +65,19 @@ void call_reject(struct http_call *call, struct http_problem problem)
 	call_reply(call, problem.status, "text/plain; charset=utf-8");
 }
 
+void call_reply_json(struct http_call *call, const char *text)
+{
+	append_text(call_output(call), text);
+	call_reply(call, 200, JSON_TYPE);
+}
+
+bool call_rejected(struct http_call *call, struct http_problem problem)
+{
+	if (problem.status != 0)
+		call_reject(call, problem);
+	return problem.status != 0;
+}
+
 bool call_record_error(struct http_call *call, const struct link_line *line, bool is_write)
 {
 	/* These codes promise that nothing was written. Any other code, also one of a later release, leaves a write in doubt. */

@@ -7,6 +7,7 @@
 
 #include <event2/http.h>
 
+#define JSON_TYPE "application/json"
 #define SMALL_SIZE_MAX (16u * 1024u)
 
 /* Returns true if memory is too short to hold `size` more bytes for a client. Small sizes have a higher limit, so that large requests
@@ -50,6 +51,9 @@ struct line_word call_body(struct http_call *call);
 struct evbuffer *call_output(struct http_call *call);
 void call_reply(struct http_call *call, int status, const char *content_type);
 void call_reject(struct http_call *call, struct http_problem problem);
+void call_reply_json(struct http_call *call, const char *text); /* Appends the text to the output, and replies with 200. */
+/* Replies with the problem, if there is one, and then returns true. */
+bool call_rejected(struct http_call *call, struct http_problem problem);
 /* Records the problem of a LINK_ERROR or LINK_CLOSED line, unless the call has one already. Returns false for other lines. */
 bool call_record_error(struct http_call *call, const struct link_line *line, bool is_write);
 /* Copies a word to the scratch arena. If memory is short, it records a problem and returns an empty word. */
@@ -64,6 +68,9 @@ bool transaction_complete_expiry(struct http_call *call);
 enum listing_content { LISTING_KEYS, LISTING_VALUES, LISTING_ENTRIES };
 void listing_run(struct http_call *call, struct line_word prefix, enum listing_content content, call_step done);
 
+/* key_list.c: Serves ?keys and ?recurse for the prefix call->key. */
+void key_list_serve(struct http_call *call);
+
 /* tree_delete.c: Deletes the keys with the prefix call->key, in several transactions. */
 void tree_delete_run(struct http_call *call, call_step done);
 
@@ -76,7 +83,14 @@ struct blocking_query {
 	uint64_t after;
 };
 void blocking_init(struct event_base *base, unsigned watches_max);
-void blocking_wait(struct http_call *call, const struct blocking_query *query);
+/*
+ * Makes a blocking query wait if its result may be unchanged, and then returns true. Otherwise it adds the headers of a read.
+ *
+ * `revision` is that of the one key that the reply shows, and is then its index. It is 0 for a list or a missing key, because the store
+ * does not remember deletions. The index is then the store's revision, and only a watch can tell what has happened after the client's
+ * index.
+ */
+bool blocking_defers(struct http_call *call, struct blocking_query query, uint64_t revision);
 void blocking_stop(void); /* Ends all waits, and lets no new one begin. */
 
 /* endpoints.c: Serves a request that has passed the access checks. */

@@ -3,28 +3,11 @@
 
 #include "bridge/http/encode.h"
 #include "common/base/assert.h"
-#include "common/base/minmax.h"
 
 #include <inttypes.h>
 #include <limits.h>
 #include <sys/random.h>
 #include <unistd.h>
-
-#define JSON_TYPE "application/json"
-
-/* Replies with the problem, if there is one, and then returns true. */
-static bool rejected(struct http_call *call, struct http_problem problem)
-{
-	if (problem.status != 0)
-		call_reject(call, problem);
-	return problem.status != 0;
-}
-
-static void reply_json(struct http_call *call, const char *text)
-{
-	append_text(call_output(call), text);
-	call_reply(call, 200, JSON_TYPE);
-}
 
 static struct http_operation *add_operation(struct http_call *call, enum http_verb verb)
 {
@@ -42,46 +25,14 @@ static struct line_word host_name(void)
 	return word_of(name);
 }
 
-/* Reads and their index -------------------------------------------------------------------------------- */
-
-/*
- * Makes a blocking query wait if its result may be unchanged, and then returns true. Otherwise it adds the headers of a read.
- *
- * `revision` is that of the one key that the reply shows, and is then its index. It is 0 for a list or a missing key, because the store
- * does not remember deletions. The index is then the store's revision, and only a watch can tell what has happened after the client's
- * index.
- */
-static bool waits(struct http_call *call, struct blocking_query query, uint64_t revision)
-{
-	uint64_t newest = revision, seen = call->target.index;
-	for (unsigned k = 0; k < call->plan.n_entries; k++) {
-		const struct http_entry *entry = &call->plan.entries[k];
-		newest = max_u64(newest, entry->revision);
-		query.has_locks |= entry->holder.size > 0 || entry->expired;
-	}
-	bool may_be_unchanged = seen != 0 && newest <= seen && seen <= call->revision && !call->changed;
-	if (may_be_unchanged && !call->waited) {
-		query.after = revision != 0 ? call->revision : seen;
-		blocking_wait(call, &query);
-		return true;
-	}
-	char index[LINE_U64_SIZE_MAX + 1] = "";
-	struct evkeyvalq *headers = evhttp_request_get_output_headers(call->request);
-	(void)line_write_u64((uint8_t *)index, revision != 0 ? revision : may_be_unchanged ? seen : call->revision);
-	evhttp_add_header(headers, "X-Consul-Index", index);
-	evhttp_add_header(headers, "X-Consul-KnownLeader", "true");
-	evhttp_add_header(headers, "X-Consul-LastContact", "0");
-	return false;
-}
-
 /* /v1/kv ----------------------------------------------------------------------------------------------- */
 
 static void reply_key(struct http_call *call)
 {
-	if (rejected(call, call->problem))
+	if (call_rejected(call, call->problem))
 		return;
 	const struct http_entry *entry = call->plan.entries;
-	if (waits(call, (struct blocking_query){.key = call->key}, entry->expired ? 0 : entry->revision))
+	if (blocking_defers(call, (struct blocking_query){.key = call->key}, entry->expired ? 0 : entry->revision))
 		return;
 	if (!entry->exists) {
 		call_reply(call, 404, "text/plain");
@@ -91,51 +42,17 @@ static void reply_key(struct http_call *call)
 	} else {
 		append_text(call_output(call), "[");
 		encode_entry(call_output(call), entry);
-		reply_json(call, "]");
+		call_reply_json(call, "]");
 	}
-}
-
-/* Returns the key up to the end of the first separator after the prefix. */
-static struct line_word cut_at_separator(const struct http_call *call, struct line_word key)
-{
-	struct line_word separator = call->target.separator, rest = word_after(key, call->key.size);
-	const uint8_t *found = separator.size > 0 ? memmem(rest.data, rest.size, separator.data, separator.size) : NULL;
-	return found != NULL ? (struct line_word){key.data, (size_t)(found - key.data) + separator.size} : key;
-}
-
-static void reply_list(struct http_call *call)
-{
-	if (rejected(call, call->problem) || waits(call, (struct blocking_query){.key = call->key, .is_prefix = true}, 0))
-		return;
-	struct evbuffer *out = call_output(call);
-	struct line_word previous = {0};
-	for (unsigned k = 0; k < call->plan.n_entries; k++) {
-		const struct http_entry *entry = &call->plan.entries[k];
-		struct line_word name = call->target.keys ? cut_at_separator(call, entry->key) : entry->key;
-		if (!entry->exists || word_equals(name, previous))
-			continue;
-		append_text(out, previous.size == 0 ? "[" : ",");
-		if (call->target.keys)
-			encode_string(out, name);
-		else
-			encode_entry(out, entry);
-		previous = name;
-	}
-	if (previous.size > 0)
-		reply_json(call, "]");
-	else if (call->target.keys && call->key.size == 0)
-		reply_json(call, "[]");
-	else
-		call_reply(call, 404, "text/plain");
 }
 
 static void get_keys(struct http_call *call)
 {
 	bool lists = call->target.keys || call->target.recurse;
-	if (rejected(call, check_key(call->key, lists)))
+	if (call_rejected(call, check_key(call->key, lists)))
 		return;
 	if (lists) {
-		listing_run(call, call->key, call->target.keys ? LISTING_KEYS : LISTING_ENTRIES, reply_list);
+		key_list_serve(call);
 	} else {
 		(void)add_operation(call, VERB_GET);
 		transaction_run(call, reply_key);
@@ -144,13 +61,13 @@ static void get_keys(struct http_call *call)
 
 static void reply_outcome(struct http_call *call)
 {
-	if (rejected(call, call->problem))
+	if (call_rejected(call, call->problem))
 		return;
 	const char *error = call->plan.failed ? call->plan.operations[0].error : NULL;
 	if (error == plan_invalid_session || error == plan_too_many_locks)
 		call_reject(call, (struct http_problem){error == plan_invalid_session ? 500 : 400, error});
 	else
-		reply_json(call, error == NULL ? "true" : "false");
+		call_reply_json(call, error == NULL ? "true" : "false");
 }
 
 static void put_key(struct http_call *call)
@@ -165,13 +82,13 @@ static void put_key(struct http_call *call)
 	operation->session = acquires ? target->acquire : target->release;
 	if (acquires + releases + target->has_cas > 1)
 		call_reject(call, (struct http_problem){400, "Conflicting flags: use only one of cas, acquire and release"});
-	else if (!rejected(call, check_operation(&call->plan, operation)))
+	else if (!call_rejected(call, check_operation(&call->plan, operation)))
 		transaction_run(call, reply_outcome);
 }
 
 static void delete_keys(struct http_call *call)
 {
-	if (rejected(call, check_key(call->key, call->target.recurse)))
+	if (call_rejected(call, check_key(call->key, call->target.recurse)))
 		return;
 	if (call->target.recurse && call->target.has_cas) {
 		call_reject(call, (struct http_problem){400, "Conflicting flags: use only one of cas and recurse"});
@@ -187,7 +104,7 @@ static void delete_keys(struct http_call *call)
 
 static void reply_transaction(struct http_call *call)
 {
-	if (rejected(call, call->problem))
+	if (call_rejected(call, call->problem))
 		return;
 	encode_transaction(call_output(call), &call->plan, call->revision);
 	call_reply(call, call->plan.failed ? 409 : 200, JSON_TYPE);
@@ -195,7 +112,7 @@ static void reply_transaction(struct http_call *call)
 
 static void put_transaction(struct http_call *call)
 {
-	if (!rejected(call, decode_transaction(&call->arena, call_body(call), &call->plan)))
+	if (!call_rejected(call, decode_transaction(&call->arena, call_body(call), &call->plan)))
 		transaction_run(call, reply_transaction);
 }
 
@@ -213,18 +130,18 @@ static struct line_word new_session_id(struct arena *arena)
 
 static void reply_created(struct http_call *call)
 {
-	if (rejected(call, call->problem))
+	if (call_rejected(call, call->problem))
 		return;
 	append_text(call_output(call), "{\"ID\":");
 	encode_string(call_output(call), call->plan.session.id);
-	reply_json(call, "}");
+	call_reply_json(call, "}");
 }
 
 static void create_session(struct http_call *call)
 {
 	call->plan.action = PLAN_SESSION_CREATE;
 	call->plan.session = (struct http_session){.id = new_session_id(&call->arena), .node = host_name()};
-	if (!rejected(call, decode_session(&call->arena, call_body(call), &call->plan.session)))
+	if (!call_rejected(call, decode_session(&call->arena, call_body(call), &call->plan.session)))
 		transaction_run(call, reply_created);
 }
 
@@ -244,12 +161,12 @@ static void send_session(struct http_call *call)
 	append_text(call_output(call), "[");
 	if (call->plan.session.revision != 0)
 		encode_session(call_output(call), &call->plan.session);
-	reply_json(call, "]");
+	call_reply_json(call, "]");
 }
 
 static void reply_renewed(struct http_call *call)
 {
-	if (rejected(call, call->problem))
+	if (call_rejected(call, call->problem))
 		return;
 	if (call->plan.session.revision == 0)
 		call_reject(call, (struct http_problem){404, "Session not found: it has expired, was destroyed, or never existed"});
@@ -271,7 +188,8 @@ static void reply_session(struct http_call *call)
 {
 	uint8_t key[sizeof SESSION_PREFIX - 1 + SESSION_ID_SIZE] = SESSION_PREFIX;
 	memcpy(key + strlen(SESSION_PREFIX), call->key.data, SESSION_ID_SIZE);
-	if (!rejected(call, call->problem) && !waits(call, (struct blocking_query){.key = {key, sizeof key}}, call->plan.session.revision))
+	if (!call_rejected(call, call->problem) &&
+	    !blocking_defers(call, (struct blocking_query){.key = {key, sizeof key}}, call->plan.session.revision))
 		send_session(call);
 }
 
@@ -283,7 +201,8 @@ static void get_session(struct http_call *call)
 /* call->key is the node whose sessions are wanted, or empty for all. */
 static void reply_sessions(struct http_call *call)
 {
-	if (rejected(call, call->problem) || waits(call, (struct blocking_query){.key = word_of(SESSION_PREFIX), .is_prefix = true}, 0))
+	if (call_rejected(call, call->problem) ||
+	    blocking_defers(call, (struct blocking_query){.key = word_of(SESSION_PREFIX), .is_prefix = true}, 0))
 		return;
 	const char *comma = "";
 	append_text(call_output(call), "[");
@@ -299,7 +218,7 @@ static void reply_sessions(struct http_call *call)
 		}
 		arena_release(&arena);
 	}
-	reply_json(call, "]");
+	call_reply_json(call, "]");
 }
 
 static void list_sessions(struct http_call *call)
@@ -316,7 +235,7 @@ static void get_agent(struct http_call *call)
 	encode_string(out, host_name());
 	append_text(out, "},\"Member\":{\"Name\":");
 	encode_string(out, host_name());
-	reply_json(call, "},\"Meta\":{\"raft-kv\":\"" RAFT_KV_VERSION "\"}}");
+	call_reply_json(call, "},\"Meta\":{\"raft-kv\":\"" RAFT_KV_VERSION "\"}}");
 }
 
 /* The members do not speak HTTP, so the address at which a client reaches the leader is that of this gateway. */
