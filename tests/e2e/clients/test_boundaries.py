@@ -7,7 +7,7 @@ import pathlib
 
 import full_frames
 import zmtp
-from cluster import Cluster, slow, wait_for, words_error, words_ok, words_value
+from cluster import Cluster, wait_for, words_error, words_ok, words_value
 from full_frames import FRAME_HEADER, FRAME_MAX, ITEM_HEADER, KEYS, STEPS_SIZE_MAX, VALUE_MAX, text
 from membership_commands import Unstarted, done, refused
 
@@ -52,7 +52,6 @@ def test_frames_of_members(env):
                 words_ok(client.ask("put", b"k", b"v"))
 
 
-@slow
 def test_full_frames_during_a_failover(env):
     """Writes that wait for a new leader and add up to a full frame succeed, as do reads whose replies add up to one."""
     with Cluster(env, n_members=3, bridge=PATIENT) as cluster:
@@ -128,7 +127,6 @@ def restore_with_snapshot_of(cluster, source, size):
     raise AssertionError(f"the snapshot has {snapshot_size(cluster.data(1))} bytes instead of {size}")
 
 
-@slow
 def test_snapshot_chunks(env):
     """A snapshot reaches an empty member whether it ends just before, at, or just after the end of a chunk."""
     with Cluster(env, n_members=1) as source:

@@ -5,7 +5,7 @@ import socket
 import threading
 import time
 
-from cluster import Cluster, slow, wait_for, words_error, words_ok
+from cluster import Cluster, wait_for, words_error, words_ok
 from kvclient import Connection, join, split
 
 LEASE_S = 10  # According to raft-kv(7), the keys that a dead host held are deleted after this time.
@@ -201,7 +201,6 @@ def test_a_client_is_told_before_others_can_get_its_key(env):
             words_ok(other.ask("hold", "-w", "30s", b"k", b"other"))
 
 
-@slow
 def test_a_loss_is_told_before_any_answer(env):
     """If a client loses its held key while a get is pending, it receives "ERR lost" instead of the value."""
     with Hosts(env) as hosts, hosts.here() as client, hosts.here() as neighbour, hosts.there() as other:
@@ -434,7 +433,6 @@ def test_locks_while_leaders_die(env):
     lock_while_leaders_die(env, 20, 4)
 
 
-@slow
 def test_a_thousand_locks_while_leaders_die(env):
     """No lock token is issued twice while 1,000 clients take locks and leaders are killed for a minute."""
     lock_while_leaders_die(env, 1000, 30)

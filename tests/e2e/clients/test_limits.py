@@ -8,7 +8,7 @@ import re
 import resource
 
 import zmtp
-from cluster import Cluster, Skip, slow, wait_for, words_error, words_ok, words_value
+from cluster import Cluster, Skip, wait_for, words_error, words_ok, words_value
 from kvclient import ask_all, join
 from scrape import Metrics
 
@@ -20,7 +20,6 @@ VALUE_MAX = 1024 * 1024
 VALUE_LIMIT_NAMED = re.compile(r"1048576|1 ?MiB")
 
 
-@slow
 def test_value_of_1_mib_goes_in_and_out_and_one_byte_more_is_refused(env):
     """1,048,576 bytes of anything come back as they were; 1,048,577 are refused with the limit named."""
     values = [

@@ -7,7 +7,7 @@ import signal
 import subprocess
 import sys
 
-from cluster import Cluster, Skip, slow, wait_for, words_ok
+from cluster import Cluster, Skip, wait_for, words_ok
 from scrape import Metrics
 
 ONCE_A_DAY = pathlib.Path(__file__).resolve().parents[3] / "packaging/examples/locks/once-a-day"
@@ -414,7 +414,6 @@ def test_the_whole_job_ends_before_the_key_is_released(env):
         expect_alone(successor)
 
 
-@slow
 def test_the_whole_job_ends_before_its_lease(env):
     """If the bridge hangs or is killed, a job that ignores SIGTERM ends before another host gets the lock, despite a long --timeout."""
     for harm in ("pause", "kill"):
@@ -461,7 +460,6 @@ class Night:
         return (self.dir / name).read_text().split()
 
 
-@slow
 def test_a_job_once_a_night(env):
     """The sample once-a-day completes its job exactly once, even if the leader dies, the bridge restarts or the quorum is lost."""
     with Locks(env) as locks:

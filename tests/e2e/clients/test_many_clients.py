@@ -5,7 +5,7 @@ import selectors
 import socket
 import time
 
-from cluster import Cluster, Skip, process_field, slow, wait_for, words_error, words_ok, words_value
+from cluster import Cluster, Skip, process_field, wait_for, words_error, words_ok, words_value
 from kvclient import ProtocolError, split, split_reply
 
 MIB = 1024 * 1024
@@ -167,7 +167,6 @@ def test_million_unread_puts_grow_nothing(env):
     check_flood(env, "puts", b"put flood " + b"v" * 100 + b"\n", 32 * MIB)
 
 
-@slow
 def test_unread_big_replies_grow_nothing(env):
     """A client that asks for 1 MiB a million times and reads nothing gets some replies buffered, not all."""
     check_flood(env, "1 MiB gets", b"get k\n", 64 * MIB, value=b"v" * MIB, bridge_max=64 * MIB)

@@ -6,7 +6,6 @@ import time
 from cluster import Cluster, Skip, wait_for, words_ok, words_value
 from kvclient import Pipeline, ask_all, join, run_pipelines, split, split_reply
 
-SLOW = True  # all tests here
 FALLBACKS = ("/var/lib/dpkg/available", "/var/lib/dpkg/status")
 KILL_INTERVAL_S = 2.0
 CONNECTIONS = 4

@@ -4,7 +4,8 @@ import json
 import random
 import time
 
-from cluster import Cluster, alone, slow, wait_for
+import pytest
+from cluster import Cluster, wait_for
 from history import History
 from kvclient import Connection
 from load import Load, Worker
@@ -68,8 +69,7 @@ def turns(cluster, k):
     return {bound: counts[max(counts)] - n for bound, n in counts.items()}
 
 
-@slow
-@alone
+@pytest.mark.alone
 def test_many_keys_due_in_one_second(env):
     """Hundreds of thousands of keys expire within one second. All members delete them, and other clients are served in the meantime."""
     keys, step, ahead_s = 1_000_000 if env.full else 200_000, 200, 40 if env.full else 15
@@ -141,7 +141,6 @@ class Client(Worker):
         self.kinds[kind] = self.kinds.get(kind, 0) + 1
 
 
-@slow
 def test_transactions_and_ranges_are_linearizable_while_members_die(env):
     """Transactions, scans, counts and TTLs on a few keys stay linearizable while members are killed and paused."""
     history = History()

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import threading
 
-from cluster import Cluster, slow
+from cluster import Cluster
 from kvclient import split
 
 PROGRAM = pathlib.Path(__file__).resolve().parents[3] / "packaging/examples/student-register/student-register"
@@ -112,7 +112,6 @@ def run_clerks(cluster, module, sockets, rng):
     return done, refused
 
 
-@slow
 def test_many_clerks_while_members_die(env):
     """Seven members, clerks at random bridges, members killed: all agree, and all logs tell one story that explains the store."""
     module = load_register()

@@ -8,7 +8,7 @@ import threading
 import time
 
 import zmtp
-from cluster import Cluster, Skip, raise_file_limit, slow, wait_for
+from cluster import Cluster, Skip, raise_file_limit, wait_for
 from kvclient import Connection, join, split
 from load import Load, Worker
 from watcher import Watcher
@@ -413,7 +413,6 @@ def test_no_change_is_missed_while_leaders_die(env):
     watch_while_leaders_die(env, 60, 3)
 
 
-@slow
 def test_a_thousand_connections_miss_no_change(env):
     """The same for 1,000 connections, and a leader is killed every two seconds for a minute."""
     watch_while_leaders_die(env, 1000, 30)

@@ -6,7 +6,7 @@ import shutil
 import subprocess
 import time
 
-from cluster import Cluster, slow, words_ok, words_value
+from cluster import Cluster, words_ok, words_value
 from history import History
 from load import Load, Worker
 from membership_commands import add, done, remove
@@ -143,7 +143,6 @@ def have_a_bad_day(cluster, load, disk):
     return small
 
 
-@slow
 def test_a_bad_day_fails_no_request(env):
     """Members added, removed, wiped, rotten, full, restarted, a backup taken: no failed request, one history, equal copies."""
     settings = {"snapshot_log_size": "1MiB", "segment_size": "4MiB"}

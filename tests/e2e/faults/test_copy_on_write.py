@@ -6,7 +6,7 @@ import re
 import shutil
 import subprocess
 
-from cluster import Cluster, Skip, slow, wait_for, words_ok
+from cluster import Cluster, Skip, wait_for, words_ok
 
 RAFT = {"segment_size": "4MiB"}
 FULL = "the disk is full"
@@ -109,25 +109,21 @@ def try_disk(env, share, *disk):
         cluster.remove()
 
 
-@slow
 def test_btrfs(env):
     """A member on btrfs stops and starts on a full disk, and resumes when space is freed."""
     try_disk(env, False, "btrfs", 400)
 
 
-@slow
 def test_btrfs_with_shared_blocks(env):
     """A member survives a full btrfs disk after a file system snapshot, when even overwriting needs free space."""
     try_disk(env, True, "btrfs", 400)
 
 
-@slow
 def test_small_btrfs(env):
     """A member survives a full btrfs disk that mixes data and metadata, where even renames need free space."""
     try_disk(env, True, "btrfs", 200, "-M")
 
 
-@slow
 def test_xfs_with_shared_blocks(env):
     """A member survives a full XFS disk after `cp --reflink` has copied its data directory."""
     try_disk(env, True, "xfs", 400, "-m", "reflink=1")

@@ -6,7 +6,6 @@ import subprocess
 import sys
 import tempfile
 
-from cluster import slow
 
 SCRIPT = pathlib.Path(__file__).resolve().parents[2] / "linearizability/jepsen-history"
 EVENT = r"(\d+){0}:(invoke|ok|fail|info){1}:(read|write|cas){2}(nil|\d+|\[\d+ \d+\])"
@@ -33,7 +32,6 @@ def read_back(path):
         yield f"{time} {process} {event}\n"
 
 
-@slow
 def test_histories_for_jepsen_and_porcupine(env):
     """Every exported history is linearizable, in both file formats.
     The check fails when the result of the last read is replaced with the result of the first read."""

@@ -4,7 +4,7 @@ import os
 import pathlib
 import shutil
 
-from cluster import Cluster, Process, member_ready, slow, wait_for, words_ok
+from cluster import Cluster, Process, member_ready, wait_for, words_ok
 from membership_commands import done
 
 
@@ -115,7 +115,6 @@ def test_cloned_hosts_form_a_cluster_of_their_own(env):
         assert "tcp://" in listed and not any(f"{peer} " in listed for peer, _client in cluster.endpoints.values()), listed
 
 
-@slow
 def test_fence_and_bridge_outlast_restarts_until_they_are_undone(env):
     """After a recovery neither the old members nor the bridge serve the old data again, until the operator deletes their files."""
     with Cluster(env, n_members=3, bridge={"request_timeout_ms": 1000}) as cluster:

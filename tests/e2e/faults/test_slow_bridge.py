@@ -6,7 +6,7 @@ import pathlib
 import shutil
 import threading
 
-from cluster import Cluster, Skip, slow, wait_for, words_error, words_ok, words_value
+from cluster import Cluster, Skip, wait_for, words_error, words_ok, words_value
 from hosts import HostsCluster, Keeper
 from scrape import Metrics
 from watcher import Watcher
@@ -39,7 +39,6 @@ class RemoteBridge(HostsCluster):
         return next(int(line.split(":")[1].split()[8]) for line in lines if "eth0:" in line)
 
 
-@slow
 def test_a_value_crosses_a_link_of_2_mbit_once(env):
     """A put, its watch page and a get each take four seconds, and cost little more than their size. A lock survives all three."""
     with RemoteBridge(env, bridge={"request_timeout_ms": 60000}) as cluster, cluster.connect(90) as client, cluster.connect() as holder:
@@ -58,7 +57,6 @@ def test_a_value_crosses_a_link_of_2_mbit_once(env):
         words_ok(holder.ask("release", b"lock"))
 
 
-@slow
 def test_small_requests_pass_large_reads_at_10_mbit(env):
     """While 20 connections read a value of 1 MB, another connection's requests succeed, and its lock stays."""
     with RemoteBridge(env) as cluster, cluster.connect() as client, contextlib.ExitStack() as stack:
@@ -88,7 +86,6 @@ def test_small_requests_pass_large_reads_at_10_mbit(env):
                 reader.join()
 
 
-@slow
 def test_a_stuck_bridge_says_so(env):
     """If the link drops large packets, the bridge's log, metrics and health name the problem, although the member is ready."""
     with RemoteBridge(env, bridge={"request_timeout_ms": 500, "metrics_listen": "{dir}/bridge.metrics"}) as cluster, cluster.connect() as client:

@@ -8,7 +8,6 @@ import zmtp
 from cluster import wait_for
 from slow_link import FIN, RST, DistantCluster
 
-SLOW = True  # These tests mostly wait for timers of the kernel and of libzmq.
 REQUEST_GET, REQUEST_LEADER = 2, 7  # from kv/protocol/request.h
 
 

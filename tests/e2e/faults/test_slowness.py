@@ -3,7 +3,7 @@
 import socket
 import time
 
-from cluster import Cluster, slow, wait_for, words_ok
+from cluster import Cluster, wait_for, words_ok
 from slow_cluster import SlowDisks, SlowLinks
 
 PATIENT = {"request_timeout_ms": 60000}
@@ -63,7 +63,6 @@ def test_redis_clients_can_wait_for_slow_disks(env):
         cluster.set_sync_ms(0)
 
 
-@slow
 def test_syncs_of_three_seconds_on_all_members(env):
     """With slow disks, the leader stays, writes succeed, and a killed leader is replaced. Status, health and one log line name the cause."""
     with SlowDisks(env, bridge=PATIENT) as cluster, cluster.connect(90) as client:
@@ -85,7 +84,6 @@ def test_syncs_of_three_seconds_on_all_members(env):
         cluster.set_sync_ms(0)
 
 
-@slow
 def test_a_large_value_on_links_of_2_mbit(env):
     """A value of 1 MB causes no election, and crosses each link once. The leader's log names the links as the cause of the delay."""
     with SlowLinks(env, bridge=PATIENT) as cluster, cluster.connect(90) as client:
@@ -102,7 +100,6 @@ def test_a_large_value_on_links_of_2_mbit(env):
         assert cluster.members[1].log_since_start().count("the links to the other members are slow") == 1
 
 
-@slow
 def test_a_snapshot_on_a_link_of_1_mbit(env):
     """A snapshot crosses the link once, although each of its chunks takes longer than the receiver's timer."""
     hasty = {"heartbeat_ms": 200, "election_timeout_min_ms": 700, "election_timeout_max_ms": 800, "snapshot_log_size": "64KiB"}
@@ -129,7 +126,6 @@ def test_a_snapshot_on_a_link_of_1_mbit(env):
         assert share < 1.2
 
 
-@slow
 def test_a_round_trip_of_600_ms(env):
     """Members that are 600 ms apart bootstrap a cluster, commit writes, and replace a killed leader."""
     with SlowLinks(env, round_trip_ms=600, bridge=PATIENT) as cluster, cluster.connect(90) as client:

@@ -10,8 +10,9 @@ import socket
 import stat
 import subprocess
 
+import pytest
 import manual
-from cluster import Cluster, Process, Skip, alone, free_ports, slow, wait_for, words_ok
+from cluster import Cluster, Process, Skip, free_ports, wait_for, words_ok
 from gateway import Gateway, operation
 
 TOKEN = "0123456789abcdef"
@@ -147,8 +148,7 @@ def test_http_connection_limits(env):
         assert http.read(f"10?index={indexes[10]}&wait=1ms").status == 200
 
 
-@slow
-@alone
+@pytest.mark.alone
 def test_http_many_queries_and_memory(env):
     """12,000 blocking queries on 6,000 keys take at most 200 MiB, and the next gets 429. Unread replies and huge lists are limited too."""
     if env.files < 20000:

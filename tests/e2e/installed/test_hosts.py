@@ -4,11 +4,11 @@ The tests run in file order, and each leaves a healthy cluster. A test that runs
 
 import time
 
+import pytest
 from cluster import wait_for
 from booted_hosts import DISK_MIB, Host, booted, healthy, in_network, on_each, shows_journals, start
 
-SLOW = True  # applies to all tests in this file
-TOGETHER = "packages"
+pytestmark = pytest.mark.xdist_group("packages")
 PIECE = 512 * 1024
 
 
@@ -18,7 +18,7 @@ def leader_of(hosts):
 
 
 @shows_journals
-def test_first_start_with_a_wrong_address(_env):
+def test_first_start_with_a_wrong_address():
     """If raft.conf has a mistyped address, the status line of every member shows it. Once all files are corrected, the cluster forms."""
     hosts = booted()
     start(hosts, wrong="10.0.0.22")
@@ -32,7 +32,7 @@ def test_first_start_with_a_wrong_address(_env):
 
 
 @shows_journals
-def test_power_cut_and_late_addresses(_env):
+def test_power_cut_and_late_addresses():
     """After a power cut, the cluster recovers by itself even if the hosts get their addresses long after booting."""
     hosts = healthy()
     for host in hosts:
@@ -46,7 +46,7 @@ def test_power_cut_and_late_addresses(_env):
 
 
 @shows_journals
-def test_new_addresses_for_all_hosts(_env):
+def test_new_addresses_for_all_hosts():
     """All hosts get new addresses as raft-kv(7) describes in "Change the address of a host". The bridges keep running."""
     hosts = healthy()
     assert all(host.writes() for host in hosts)
@@ -63,7 +63,7 @@ def test_new_addresses_for_all_hosts(_env):
 
 
 @shows_journals
-def test_the_client_port_of_the_leader_is_blocked(_env):
+def test_the_client_port_of_the_leader_is_blocked():
     """If a firewall blocks the leader's client port, another member takes over, and the journal says to open the port."""
     hosts = healthy()
     assert all(host.writes() for host in hosts)
@@ -105,7 +105,7 @@ def test_the_disk_of_the_leader_is_full(env):
 
 
 @shows_journals
-def test_a_majority_is_lost(_env):
+def test_a_majority_is_lost():
     """One member recovers as a new cluster and the other hosts rejoin, as in "Recover from quorum loss" in raft-kv(7)."""
     hosts = healthy()
     left, *lost = hosts

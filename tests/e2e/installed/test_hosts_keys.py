@@ -3,13 +3,13 @@
 import json
 import re
 
+import pytest
 import manual
 from cluster import wait_for
 from booted_hosts import follow, healthy, on_each, printed_steps, shows_journals
 from installed_package import Load
 
-SLOW = True  # applies to all tests in this file
-TOGETHER = "packages"
+pytestmark = pytest.mark.xdist_group("packages")
 ON_ALL = re.compile(r"each (host with a member|of these hosts)|On each host, one after another|On every host")
 ELSEWHERE = re.compile(r"(On|of) each host (without a member|that has programs)")
 
@@ -53,7 +53,7 @@ def test_each_key_is_replaced_under_load(env):
 
 
 @shows_journals
-def test_encrypted_private_keys(_env):
+def test_encrypted_private_keys():
     """After "Encrypt private keys" in raft-kv(7), the member starts and reloads without any plaintext key file."""
     host = healthy()[0]
     encrypt, lines, restart, decrypt = manual.blocks(manual.section("security", "Encrypt private keys"))

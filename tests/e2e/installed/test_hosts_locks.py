@@ -1,11 +1,11 @@
 """Tests the sample units in /usr/share/doc/raft-kv/examples on three hosts with their own systemd.
 The samples are a job that runs on one host at a time, a daily job, and a service registration."""
 
+import pytest
 from cluster import wait_for
 from booted_hosts import healthy, on_each, shows_journals
 
-SLOW = True  # applies to all tests in this file
-TOGETHER = "packages"
+pytestmark = pytest.mark.xdist_group("packages")
 EXAMPLES = "/usr/share/doc/raft-kv/examples"
 JOB = "#!/bin/sh\nexec sleep infinity\n"
 STUBBORN_JOB = "#!/bin/sh\ntrap '' TERM\nwhile [ -e /usr/local/bin/scheduler ]; do sleep 1; done\n"
@@ -43,7 +43,7 @@ def wait_job(hosts, other_than=None):
 
 
 @shows_journals
-def test_a_job_runs_on_one_host_at_a_time(_env):
+def test_a_job_runs_on_one_host_at_a_time():
     """scheduler.service runs its program on one of three hosts.
     Another host takes over if the service is killed or stopped, or its host dies."""
     hosts = healthy()
@@ -70,7 +70,7 @@ def test_a_job_runs_on_one_host_at_a_time(_env):
 
 
 @shows_journals
-def test_a_service_is_registered_while_it_runs(_env):
+def test_a_service_is_registered_while_it_runs():
     """web-registration.service keeps a key while web.service runs.
     The key disappears if web.service is killed or stopped, or its host dies."""
     hosts = healthy()
@@ -103,7 +103,7 @@ def test_a_service_is_registered_while_it_runs(_env):
 
 
 @shows_journals
-def test_a_job_has_ended_when_its_host_is_cut_off(_env):
+def test_a_job_has_ended_when_its_host_is_cut_off():
     """When the host of scheduler.service loses its network, its job ends before another host starts it, even if it ignores SIGTERM."""
     hosts = healthy()
     for host in hosts:
@@ -121,7 +121,7 @@ def test_a_job_has_ended_when_its_host_is_cut_off(_env):
 
 
 @shows_journals
-def test_a_job_runs_once_a_day(_env):
+def test_a_job_runs_once_a_day():
     """All hosts start nightly-report.service, installed as raftctl(1) says, but only one host runs the job."""
     hosts = healthy()
     for host in hosts:

@@ -12,13 +12,13 @@ import select
 import subprocess
 import tempfile
 
+import pytest
 import manual
 from cluster import Skip, wait_for
 from hosts import Keeper
 from package_builds import ROOT, build, needs, run, scratch
 
-SLOW = True
-TOGETHER = "image"
+pytestmark = pytest.mark.xdist_group("image")
 IMAGE = "localhost/raft-kv"
 
 # Lowers the ulimits, because podman's defaults are higher than some hosts allow.

@@ -204,7 +204,7 @@ def test_programs_of_every_release_run(env):
             run_counters(place / "counters", compile_with_release(directory, commit, "packaging/examples/counter/counter.c"))
 
 
-def test_symbols_name_their_first_release(_env):
+def test_symbols_name_their_first_release():
     """Debian's symbols file has every function of replicator.h, with the first release whose header had it."""
     this = re.search(r"^VERSION +:= (\S+)", (ROOT / "Makefile").read_text(encoding="utf-8"), re.M)[1]
     headers = [(version, git("show", f"{commit}:{HEADER}").decode()) for version, commit in releases().items()]

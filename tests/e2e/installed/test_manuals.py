@@ -44,7 +44,7 @@ def commands_of(env):
     return {name: (options.replace("=", "").split(), words.split()) for name, options, words, _about in lines}
 
 
-def test_pages_are_well_formed(_env):
+def test_pages_are_well_formed():
     """The generated man pages pass mandoc -Tlint, show no Markdown, and show every line of the manual's code blocks unchanged."""
     if not shutil.which("mandoc"):
         raise Skip("there is no mandoc here")
@@ -64,7 +64,7 @@ def test_pages_are_well_formed(_env):
         assert not lost, f"{name}: {lost}"
 
 
-def test_readme_agrees_with_the_installation_page(_env):
+def test_readme_agrees_with_the_installation_page():
     """The README's short procedure for three hosts has only commands that the installation page explains, in the same order."""
     short = manual.commands("README", "Install on three hosts")
     long = manual.commands("installation", "Start a cluster on several hosts") + manual.commands("installation", "Add a host with a token")
@@ -146,7 +146,7 @@ def test_raft_conf_page(env):
             assert re.search(rf"(?<![\w.]){re.escape(value)}(?![\w])", items[key]), f"{key}: {value} is not in {items[key]}"
 
 
-def test_replicator_page(_env):
+def test_replicator_page():
     """replicator(3) has every function and every result of replicator.h, and no others."""
     text, header = manual.page("library"), source("daemon/replicator/replicator.h")
     declared = set(re.findall(r"\b(replicator_\w+)\(", re.sub(r"/\*.*?\*/", "", header, flags=re.S)))
@@ -157,7 +157,7 @@ def test_replicator_page(_env):
     expect_same("functions of a machine", manual.terms(manual.section("library", "The state machine")), re.findall(r"\(\*(\w+)\)", fields))
 
 
-def test_protocol_page(_env):
+def test_protocol_page():
     """raft-kv(7) has every command of the bridge's table, and every error that it may answer."""
     errors = manual.terms(manual.section("line-protocol", "Errors"))
     terms = manual.terms(manual.page("line-protocol") + manual.page("locks-and-watches"))
@@ -167,7 +167,7 @@ def test_protocol_page(_env):
     expect_same("errors", errors, re.findall(r'= "([a-z_]+)"', answers))
 
 
-def test_redis_page(_env):
+def test_redis_page():
     """raft-redis(7) has every command that the bridge has, and no others, and every difference that tests/redis allows."""
     documented = [name for _, names in manual.rows(manual.section("redis", "Commands")) for name in names.split(", ")]
     documented += [term.split()[0] for term in manual.terms(manual.section("redis", "Commands of raft-kv"))]
@@ -180,12 +180,12 @@ def test_redis_page(_env):
     assert not missing, f"the judge allows {missing}, and the page does not state them"
 
 
-def test_journal_fields_in_the_page(_env):
+def test_journal_fields_in_the_page():
     """raftd(8) names the fields by which journalctl finds lines as the programs write them."""
     expect_same("fields", re.findall(r"RAFT_[A-Z]+", manual.page("raftd")), re.findall(r'"(RAFT_[A-Z]+)"', source("common/service/service.c")))
 
 
-def test_alarms_page(_env):
+def test_alarms_page():
     """raft-kv(7) has every check and every alarm that raftctl health may report, and no others."""
     facts = source("kv/protocol/facts.h")
     checks = {f"[-]{name}" for name in re.findall(r'\bCHECK\(\w+, "([^":]+):', facts)}

@@ -11,7 +11,7 @@ import re
 import shutil
 import subprocess
 
-from cluster import Skip, slow
+from cluster import Skip
 from package_builds import BUILD_TIMEOUT_S, ROOT, build, built_debs, needs, run, scratch
 
 CONTENTS = pathlib.Path(__file__).resolve().parents[1] / "contents"
@@ -42,7 +42,7 @@ def makefile_version():
     return re.search(r"^VERSION *:= *(\S+)", (ROOT / "Makefile").read_text(encoding="utf-8"), re.M)[1]
 
 
-def test_versions_agree(_env):
+def test_versions_agree():
     """Makefile, Debian's changelog and the spec name one version; the downgrade guard knows the program's feature level."""
     version = makefile_version()
     changelog = (ROOT / "packaging/debian/changelog").read_text(encoding="utf-8")
@@ -66,8 +66,7 @@ DEBIAN_PACKAGES = ("raft-kv", "raft-kv-http", "libreplicator0", "libreplicator-d
 CONFFILES = ["/etc/needrestart/conf.d/raft-kv.conf", "/etc/raft/raft.conf"]
 
 
-@slow
-def test_debian_packages(_env):
+def test_debian_packages():
     """The .debs hold what is listed, owned by root; lintian finds nothing at all."""
     folder = built_debs()
     arch = run("dpkg-architecture", "-qDEB_HOST_MULTIARCH").stdout.strip()
@@ -83,7 +82,6 @@ def test_debian_packages(_env):
     assert found.stdout == "", found.stdout
 
 
-@slow
 def test_debian_packages_are_reproducible(env):
     """A build elsewhere, by somebody with other habits, gives the same bytes."""
     needs("dpkg-buildpackage", "dh")
@@ -151,7 +149,6 @@ def stops_or_restarts(calls):
     return [call for call in calls if re.match(r"(systemctl|deb-systemd-invoke) (-\S+ )*(stop|restart|try-restart|reload)\b", call)]
 
 
-@slow
 def test_debian_scripts(env):
     """Installing starts the socket only, upgrading restarts through raftctl alone, removing keeps data, purging deletes them."""
     needs("unshare")
@@ -356,7 +353,6 @@ def repack(package, version, directory):
     run("dpkg-deb", "--root-owner-group", "-Znone", "--build", tree, directory / f"raft-kv_{version}.deb")
 
 
-@slow
 def test_debian_packages_live(env):
     """dpkg installs, upgrades, refuses a downgrade, removes and purges; the library's own test passes as installed."""
     folder = built_debs()
@@ -431,7 +427,6 @@ def check_rpm_scripts_of_the_gateway(directory, package):
     assert scripts.run(preun, "0")[:2] == (0, ["systemctl --no-reload disable --now raft-http.socket raft-http.service"])
 
 
-@slow
 def test_rpm_packages(env):
     """The rpms hold what is listed, install into a scratch root, depend on what they need, and rpmlint finds no error."""
     needs("rpmbuild", "rpm", "rpmlint")

@@ -2,12 +2,12 @@
 
 import re
 
+import pytest
 import manual
 from booted_hosts import boot_hosts, is_healthy, on_each, printed_steps
 from cluster import wait_for
 
-SLOW = True  # applies to all tests in this file
-TOGETHER = "packages"
+pytestmark = pytest.mark.xdist_group("packages")
 
 
 def run(host, line):

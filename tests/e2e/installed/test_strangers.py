@@ -9,6 +9,7 @@ import json
 import re
 import struct
 
+import pytest
 import curve
 import zmtp
 from cluster import Skip, wait_for, words_ok
@@ -16,8 +17,7 @@ from machine import base_tree
 from booted_hosts import Host, booted, follow, healthy, printed_steps, shows_journals
 from installed_package import install, package
 
-SLOW = True  # applies to all tests in this file
-TOGETHER = "packages"
+pytestmark = pytest.mark.xdist_group("packages")
 REFUSED = 4
 CLONE_NEWNET = 0x40000000
 VOTE_REQUEST = 1
@@ -91,7 +91,7 @@ def client_of(host, private):
 
 
 @shows_journals
-def test_a_host_without_a_key_gets_nowhere(_env):
+def test_a_host_without_a_key_gets_nowhere():
     """A host with the public files and self-made keys can neither read nor change anything, and cannot join as a member."""
     hosts, before = with_secret()
     stranger = fourth()
@@ -119,7 +119,7 @@ def test_a_host_without_a_key_gets_nowhere(_env):
 
 
 @shows_journals
-def test_a_host_with_a_clients_key_changes_nothing(_env):
+def test_a_host_with_a_clients_key_changes_nothing():
     """A host set up with `raftctl init --add` can read and write. It cannot vote, change the membership or make a backup."""
     hosts, before = with_secret()
     guest = fourth()
@@ -145,7 +145,7 @@ def test_a_host_with_a_clients_key_changes_nothing(_env):
 
 
 @shows_journals
-def test_a_members_key_speaks_for_that_member(_env):
+def test_a_members_key_speaks_for_that_member():
     """A vote request that claims to be from member 3 but uses member 2's key is ignored and logged."""
     xxh3 = zmtp.load_xxh3()
     if not xxh3:
@@ -160,7 +160,7 @@ def test_a_members_key_speaks_for_that_member(_env):
 
 
 @shows_journals
-def test_a_user_outside_the_group_gets_nothing(_env):
+def test_a_user_outside_the_group_gets_nothing():
     """A local user outside the socket's group gets no access through the socket or the ports, even with copies of the public files."""
     hosts, before = with_secret()
     host = hosts[0]

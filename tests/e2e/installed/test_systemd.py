@@ -14,14 +14,14 @@ import subprocess
 import tempfile
 import time
 
+import pytest
 import manual
 from cluster import Skip, wait_for
 from machine import Machine, base_tree, check_host, repack, seconds_since
 from package_builds import ROOT
 from installed_package import Load, SOCKET, connect, install, package
 
-SLOW = True  # all tests here
-TOGETHER = "packages"
+pytestmark = pytest.mark.xdist_group("packages")
 IDS = [1, 2, 3, 4, 5]
 UNITS = [f"raft@{k}.service" for k in IDS]
 ALL = "raft@*.service"
@@ -232,7 +232,7 @@ def test_an_application_has_a_socket_of_its_own(env):
 
 
 @shows_journal
-def test_the_http_gateway(_env):
+def test_the_http_gateway():
     """raft-kv-http opens its port with a new token, serves the manual's curl commands from a sandbox, and leaves nothing behind."""
     machine = healthy()
     token = machine.path("/etc/raft/private/http.token")
@@ -299,7 +299,7 @@ def test_the_timer_makes_backups_that_can_be_restored(env):
 
 
 @shows_journal
-def test_a_failed_backup_is_repeated_and_can_be_started_by_hand(_env):
+def test_a_failed_backup_is_repeated_and_can_be_started_by_hand():
     """The service fails at once, a timer tries again and again, and systemctl start does not wait for that timer."""
     machine = healthy()
     machine.run("raftctl", "put", "worth", "a backup")  # The service refuses to back up an empty store.
@@ -326,7 +326,7 @@ def test_a_failed_backup_is_repeated_and_can_be_started_by_hand(_env):
 
 
 @shows_journal
-def test_members_wait_for_the_clock_but_not_for_ever(_env):
+def test_members_wait_for_the_clock_but_not_for_ever():
     """While time-sync.target waits for a time server, a member does not start. After a minute it does."""
     machine = healthy()
     unit = machine.path("/run/systemd/system/no-time-server.service")
@@ -447,7 +447,7 @@ def test_the_socket_outlives_the_bridge(env):
 
 
 @shows_journal
-def test_the_socket_outlives_an_error_in_the_configuration(_env):
+def test_the_socket_outlives_an_error_in_the_configuration():
     """A client that connects while raft.conf has an error is served once the file is corrected, without any systemctl command."""
     machine = healthy()
     config = machine.path("/etc/raft/raft.conf")
@@ -554,7 +554,7 @@ def test_removal_keeps_data_and_purge_does_not(env):
     assert all(" not-found inactive " in line for line in units.splitlines()), units  # systemd forgets these when it likes
 
 
-def test_the_package_on_debian_13(_env):
+def test_the_package_on_debian_13():
     """The package that was built here installs on Debian 13, and its members run there under systemd."""
     check_host()
     if platform.freedesktop_os_release().get("VERSION_CODENAME") not in ("bookworm", "trixie"):

@@ -16,6 +16,7 @@ import socket
 import subprocess
 import tempfile
 import time
+import unittest
 
 import access_keys
 import curve
@@ -29,20 +30,8 @@ STOP_TIMEOUT_S = 15
 PORT_MIN, PORT_MAX = 12000, 30000
 
 
-class Skip(Exception):
+class Skip(unittest.SkipTest):
     """The machine lacks what the test needs."""
-
-
-def slow(test):
-    """Leaves a test to `make check-all`; README.md says which tests are marked."""
-    test.slow = True
-    return test
-
-
-def alone(test):
-    """Runs a test when no other one runs: it measures what the machine does."""
-    test.alone = True
-    return test
 
 
 @contextlib.contextmanager

@@ -1,3 +1,3 @@
-"""Finds the Python that has the distribution's Redis libraries."""
+"""Names the Python interpreter that can import the packages of the distribution, such as pytest and the Redis libraries."""
 
-PYTHON = "/usr/bin/python3"  # Debian's interpreter, which can import the package python3-redis
+PYTHON = "/usr/bin/python3"

@@ -17,7 +17,7 @@ import time
 
 import zmtp
 import manual
-from cluster import Cluster, Skip, slow, wait_for, words_ok
+from cluster import Cluster, Skip, wait_for, words_ok
 from load import Counting
 from steps import Steps
 from membership_commands import Unstarted, done, fill, refused, verify
@@ -66,7 +66,6 @@ class Pairs(threading.Thread):
         assert last - first in (0, 1), f"a mixture of states: the first key has {first}, the last {last}"
 
 
-@slow
 def test_dump_of_a_large_store_is_one_state(env):
     """A dump of many pages ends while clients write as fast as they can, and is of one state."""
     with Cluster(env, n_members=3) as cluster:

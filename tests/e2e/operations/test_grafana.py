@@ -45,7 +45,7 @@ def test_the_dashboard_uses_metrics_that_exist(env):
     assert labels <= set(re.findall(r'(\w+)="', metrics.text)), labels
 
 
-def test_the_dashboard_queries_are_valid(_env):
+def test_the_dashboard_queries_are_valid():
     """Prometheus accepts every query, and the number of tolerated failures counts only healthy voters."""
     queries = read_queries()
     empty = [{"expr": f"({query}) unless ({query})", "exp_samples": []} for panel in queries.values() for query in panel]
@@ -76,7 +76,7 @@ def test_only_a_stored_backup_sets_the_metric(env):
         assert began <= Metrics(f"{cluster.dir}/1.metrics").value(BACKUP) <= time.time()
 
 
-def test_an_old_backup_raises_an_alert(_env):
+def test_an_old_backup_raises_an_alert():
     """The alert fires two days after the last backup, and not earlier if the member restarts and forgets it."""
     rules = (EXAMPLES / "prometheus-alerts.yml").read_text(encoding="utf-8").partition("RaftBackupTooOld")[2]
     annotations = dict(re.findall(r'(summary|description): "(.*)"', rules)[:2])

@@ -8,7 +8,7 @@ import shutil
 import signal
 import subprocess
 
-from cluster import slow, wait_for
+from cluster import wait_for
 from fresh_hosts import FreshHosts
 from hosts import shell
 
@@ -171,7 +171,6 @@ def test_a_host_that_is_in_use(env):
         assert "undo" not in new.expect("join", first.invite()["token"]) and "disable raft@2" in new.log("systemctl")
 
 
-@slow
 def test_replace_at_the_same_address(env):
     """invite --replace removes a dead member and revokes all keys of its host. The reinstalled host takes the same address and ports."""
     with FreshHosts(env) as hosts:
@@ -237,7 +236,6 @@ def test_the_leader_fails_after_the_trade(env):
         assert join.returncode == 0
 
 
-@slow
 def test_killed_at_every_stage(env):
     """The third host's join is killed after each change to its files or to the cluster, also before the reply to its trade has arrived.
     The cluster keeps its quorum while that host is down, and the last repetition finishes with one set of keys."""

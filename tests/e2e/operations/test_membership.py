@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import time
 
-from cluster import Cluster, slow, wait_for, words_ok
+from cluster import Cluster, wait_for, words_ok
 from kvclient import ask_all, join
 from load import Counting
 from membership_commands import CTL_NEGATIVE, EXIT_REMOVED, Unstarted, add, done, fill, refused, remove, verify
@@ -266,7 +266,6 @@ def test_members_are_added_and_removed_under_load(env):
         verify(cluster, pairs)
 
 
-@slow
 def test_members_are_replaced_the_living_and_the_dead(env):
     """member replace under load: a living leader leaves when the new one votes, a dead one first; repeated, it goes on."""
     with Cluster(env, n_members=3) as cluster:

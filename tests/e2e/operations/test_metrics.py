@@ -7,7 +7,8 @@ import subprocess
 import tempfile
 import time
 
-from cluster import Cluster, alone, free_ports, wait_for, words_ok
+import pytest
+from cluster import Cluster, free_ports, wait_for, words_ok
 from scrape import Metrics, dial, get
 
 NEGATIVE = 1
@@ -350,7 +351,7 @@ def wakeups(pid):
         return next(int(line.split()[1]) for line in file if line.startswith("voluntary_ctxt_switches:"))
 
 
-@alone
+@pytest.mark.alone
 def test_metrics_cost_nothing_while_nobody_asks(env):
     """An idle member alone in its cluster sleeps although it serves metrics, also after it was asked."""
     with Cluster(env, n_members=1, raft=SOCKETS) as cluster:

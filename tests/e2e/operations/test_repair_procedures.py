@@ -1,7 +1,7 @@
 """Follows the manual's procedures for a reinstalled host, a lost quorum and a total loss word for word, on hosts that joined with tokens."""
 
 import manual
-from cluster import slow, wait_for
+from cluster import wait_for
 from fresh_hosts import FreshHosts
 
 SOCKET = "\n[socket billing]\nprefix = billing/\n"
@@ -31,7 +31,6 @@ def expect_repaired(hosts, voters):
     wait_for(lambda: "1 failure is tolerated" in hosts[1].raftctl("status").stdout, 30, "three healthy voters", interval=0.2)
 
 
-@slow
 def test_a_reinstalled_host(env):
     """The steps of "Replace a host" work for a host that comes back empty at its old address."""
     invite, join = manual.commands("operations", "Replace a host")[:2]
@@ -42,7 +41,6 @@ def test_a_reinstalled_host(env):
         expect_repaired(hosts, (1, 2, 4))
 
 
-@slow
 def test_a_lost_quorum(env):
     """status points to "Recover from quorum loss", whose steps lead back to three voters and revoke the lost hosts' credentials."""
     last_entry, recover, start, update, invite = manual.commands("backup", "Recover from quorum loss")[:5]
@@ -64,7 +62,6 @@ def test_a_lost_quorum(env):
         expect_repaired(hosts, (2, 4, 5))
 
 
-@slow
 def test_a_total_loss(env):
     """The steps of "Restore onto new hosts" need only the backup. A surviving client host keeps its sockets."""
     init, _make_directory, restore, start, bridge, invite, _enable_timer = manual.commands("backup", "Restore onto new hosts")

@@ -248,7 +248,7 @@ def dry_make(*words):
     return result.stdout.strip().splitlines()
 
 
-def test_make_with_blanks_in_paths(_env):
+def test_make_with_blanks_in_paths():
     """make run takes a DIR with a blank, and the tree may lie below a folder with one."""
     last = dry_make("run", "DIR=my data")[-1]
     assert shlex.split(last)[-2:] == ["--dir", "my data"], last

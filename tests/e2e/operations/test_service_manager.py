@@ -10,8 +10,9 @@ import subprocess
 import threading
 import time
 
+import pytest
 import zmtp
-from cluster import Cluster, Process, Skip, alone, wait_for, words_ok
+from cluster import Cluster, Process, Skip, wait_for, words_ok
 from scrape import Metrics, get
 from managed_cluster import ManagedCluster, WATCHDOG_S
 
@@ -55,7 +56,7 @@ def test_the_status_line_follows_the_member(env):
         cluster.members[leader].start()
 
 
-@alone
+@pytest.mark.alone
 def test_the_status_line_costs_nothing_while_nothing_happens(env):
     """A cluster at rest sends watchdog pings and nothing else; under load the status line changes once a second at most."""
     with ManagedCluster(env, n_members=3) as cluster, cluster.connect() as client:

@@ -15,7 +15,6 @@ from conda_programs import conda_program
 from gateway import Gateway
 from other_products import fetch, real_consul
 
-SLOW = True
 REQUESTS = 250  # For each seed. They must take far less time than the lock-delay.
 KEYS = ["a", "ab", "a/", "a/b", "a/b/c", "a/c", "b c", "é+%?"]
 PREFIXES = ["", "a", "a/", "a/b", "none"]

@@ -18,7 +18,6 @@ from cluster import Cluster, Process, Skip, wait_for
 from hosts import CLIENT_PORT, PEER_PORT, HostsCluster
 from other_products import isolated, must, run, running
 
-SLOW = True
 TIMEOUT_S = 90
 REST_PORT = 8008
 AS_POSTGRES = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"]

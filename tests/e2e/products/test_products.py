@@ -13,8 +13,6 @@ from conda_programs import conda_program
 from gateway import Gateway
 from other_products import fetch, isolated, must, run, running
 
-SLOW = True
-
 
 def recipe(heading, gateway, block=0):
     """Returns a code block of the manual, with this gateway's address and token."""

@@ -6,7 +6,7 @@ import re
 import socket
 import subprocess
 
-from cluster import Cluster, free_ports, slow, wait_for
+from cluster import Cluster, free_ports, wait_for
 from redis_server import RedisServer  # This import must come first, because it adds tests/redis to sys.path.
 from comparison import Comparison, report
 from notifications import NotificationsComparison
@@ -16,7 +16,7 @@ from resp import CLOSED, Connection, Tree, encode, parse
 FLUSH = {"redis_flush": "yes"}
 
 
-def test_the_comparison_finds_a_difference(_env):
+def test_the_comparison_finds_a_difference():
     """The tool that compares two servers finds a real difference and reduces it to a minimal case. Between a server with one database
     and a server with two, that case is SELECT 1."""
     with RedisServer() as server, RedisServer("--databases", "2") as other:
@@ -145,7 +145,6 @@ def test_locks_end_with_tcp_connections(env):
                 assert other.ask("RAFT.RELEASE", "mine").content[0].content == b"1"
 
 
-@slow
 def test_a_key_that_was_given_back_leaves_no_time_limit(env):
     """A TCP client that holds a key is disconnected if it reads nothing for 30 s. After it releases the key, this limit no longer
     applies."""

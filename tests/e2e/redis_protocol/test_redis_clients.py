@@ -7,7 +7,7 @@ import pathlib
 import shutil
 import subprocess
 
-from cluster import Cluster, Skip, slow, wait_for
+from cluster import Cluster, Skip, wait_for
 from held_socket import held_bridge
 from system_python import PYTHON
 
@@ -112,7 +112,6 @@ def test_libraries_with_scripts(env):
         run(["php", CLIENTS / "symfony_lock.php", cluster.socket])
 
 
-@slow
 def test_other_languages(env):
     """hiredis, phpredis, redis-rb, node-redis, ioredis and connect-redis lose no write when the leader dies or the bridge restarts."""
     folder = npm_clients(env.bin)
@@ -123,7 +122,6 @@ def test_other_languages(env):
     check_faults(env, commands)
 
 
-@slow
 def test_rate_limiters(env):
     """Rate limiters and the lock library warlock enforce their limits. Under faults, no increment is lost or applied twice.
     The limiters are those of Flask, Express, Fastify and NestJS, and rate-limiter-flexible."""

@@ -4,7 +4,7 @@ import contextlib
 import select
 import selectors
 
-from cluster import Cluster, slow, wait_for
+from cluster import Cluster, wait_for
 import redis_server  # This import adds tests/redis to sys.path for the next import.
 from resp import CLOSED, Connection, encode, parse
 
@@ -118,7 +118,6 @@ def test_subscribers_notice_that_messages_are_missing(env):
             assert words(again)[2] == b"new"
 
 
-@slow
 def test_a_burst_cuts_off_no_subscriber_that_reads(env):
     """400 subscribers that keep reading receive a burst of 1 GB of notifications, which is twice the bridge's output limit."""
     n_keys, selector = 4000, selectors.DefaultSelector()

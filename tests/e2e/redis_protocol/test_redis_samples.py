@@ -123,7 +123,7 @@ def test_copy_takes_a_password_that_others_cannot_see(env):
         assert run_copy(redis.socket, "--to", cluster.socket, prefix=["env", "REDISCLI_AUTH=se/cr@t"]).returncode == 0
 
 
-def test_copy_prints_no_password(_env):
+def test_copy_prints_no_password():
     """A password that breaks the address, or is given as an argument, is not printed, and the message names --password-file."""
     for words in (["redis://:secret#1@127.0.0.1:1"], ["redis://user:1/secret@127.0.0.1:1"], [":a/secret@127.0.0.1:1"], ["unix://:secret?@/none"],
                   ["unix:///none?password=a&secret=b"], ["/none", "--password", "secret"], ["/none", "-a", "secret"]):
@@ -166,7 +166,7 @@ def test_copy_several_patterns(env):
         assert result.returncode == 2 and "database 1 would mix" in result.stderr, result
 
 
-def test_check_for_a_move(_env):
+def test_check_for_a_move():
     """--check lists everything that raft-kv would reject and nothing that it supports, without needing a running raft-kv."""
     known = set(re.findall(r'^COMMAND\("([^"]+)"', (EXAMPLES.parents[1] / "bridge/resp/commands/commands.def").read_text(encoding="ascii"), re.M))
     text = (EXAMPLES / "copy-from-redis/copy-from-redis").read_text(encoding="utf-8")

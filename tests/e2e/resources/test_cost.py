@@ -5,7 +5,7 @@ import re
 import struct
 
 import zmtp
-from cluster import Cluster, Skip, slow, wait_for, words_ok
+from cluster import Cluster, Skip, wait_for, words_ok
 from kvclient import ask_all, join
 from scrape import Metrics
 
@@ -192,7 +192,6 @@ def test_replies_that_nobody_reads_share_one_limit(env):
         wait_for(lambda: metric(cluster, 1, "raftkv_queue_bytes", queue="clients") < 10_000, 100, "the account to be empty")
 
 
-@slow
 def test_values_of_changing_sizes_leave_no_holes(env):
     """The process stays below 1.5 times store_max despite heap fragmentation.
     Each round deletes nine of ten values, and refills the store with values five times as large."""
@@ -218,7 +217,6 @@ def test_values_of_changing_sizes_leave_no_holes(env):
         wait_for(lambda: cluster.members[1].rss() < 1.5 * 64 * MIB or env.sanitized(cluster.bin), 20, "free memory to be given back")
 
 
-@slow
 def test_a_snapshot_adds_only_what_it_holds(env):
     """While a dump holds the old values, the process may take that much more than 1.5 times store_max. Afterwards it gives the memory back."""
     limit = 100 * MIB

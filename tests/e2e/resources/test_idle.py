@@ -2,7 +2,8 @@
 
 import time
 
-from cluster import Cluster, alone, cpu_seconds, wait_for, words_ok
+import pytest
+from cluster import Cluster, cpu_seconds, wait_for, words_ok
 
 RSS_MAX = 11 * 1024 * 1024
 MEASURE_S = 3.0
@@ -20,7 +21,7 @@ def measure(cluster):
     return used / took, sum(member["elections"] for member in cluster.status()["members"]) > elections
 
 
-@alone
+@pytest.mark.alone
 def test_idle_cluster_is_small_and_quiet(env):
     """An idle member with an empty store has less than 11 MiB of RSS; idle members use little processor time."""
     with Cluster(env) as cluster:

@@ -5,7 +5,7 @@ import re
 import shutil
 import time
 
-from cluster import slow, wait_for
+from cluster import wait_for
 from named_hosts import World, procedure
 
 UNREACHABLE, FAILED = 3, 4
@@ -116,7 +116,6 @@ def test_keys_of_a_reinstalled_host_are_named(env):
         assert len(old) == 2 and all(key in still_valid for key in old), still_valid
 
 
-@slow
 def test_each_key_is_replaced(env):
     """After all keys are replaced, no old key works and no bridge trusts the old cluster key.
     A key that a member uses cannot be removed."""
@@ -166,7 +165,6 @@ def test_files_that_differ_wait_for_the_operator(env):
         expect_access(world, FOUNDERS | {("host9", "bridge")})
 
 
-@slow
 def test_new_clusters_keep_the_list(env):
     """Restore and recovery keep the list of credentials, even on a host whose authorized_keys is outdated."""
     with World(env) as world:

@@ -8,8 +8,9 @@ import subprocess
 import sys
 import time
 
+import pytest
 import manual
-from cluster import Skip, alone, slow
+from cluster import Skip
 from history import History
 from hosts import CLIENT_PORT, PEER_PORT, Keeper
 from load import Counter, Load
@@ -95,8 +96,7 @@ class Guarded(HostsWithKeys):
         super().start()
 
 
-@slow
-@alone
+@pytest.mark.alone
 def test_a_flood_behind_the_firewall_rules(env):
     """1,000 bad connections a second cause no election, no failed request, and only a few journal lines."""
     seconds = 600 if env.full else 10

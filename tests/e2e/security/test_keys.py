@@ -11,7 +11,7 @@ import subprocess
 import tempfile
 
 import zmtp
-from cluster import Cluster, Skip, slow, wait_for, words_error, words_ok, words_value
+from cluster import Cluster, Skip, wait_for, words_error, words_ok, words_value
 from hosts import HostsCluster
 from load import Counting
 from key_folder import folder as host_folder
@@ -193,7 +193,6 @@ def test_the_keys_of_bridge_and_operator_are_replaced_under_load(env):
         rotate(cluster, "bridge", "bridge")
 
 
-@slow
 def test_all_keys_are_replaced_below_level_5(env):
     """The steps for replacing keys also work below feature level 5, where each member uses its own authorized_keys."""
     with WithKeys(env, n_members=3, raft=FILES) as cluster:
@@ -331,14 +330,12 @@ def test_the_key_of_a_member_is_replaced_under_load(env):
         rotate(cluster, "member-2", "member", "2")
 
 
-@slow
 def test_the_key_of_the_cluster_is_replaced_under_load(env):
     """Members with the old and the new cluster key work together, and no request fails."""
     with WithKeys(env, n_members=3) as cluster:
         rotate(cluster, "cluster", "cluster")
 
 
-@slow
 def test_a_bridge_follows_the_key_of_the_cluster(env):
     """A bridge learns a new cluster key and drops the old key without any change to its files. It still connects after a restart."""
     with WithKeys(env, n_members=1) as cluster:
@@ -359,7 +356,6 @@ def test_a_bridge_follows_the_key_of_the_cluster(env):
         words_ok(cluster.connect_to(socket).ask("put", "a", "b"))
 
 
-@slow
 def test_a_running_cluster_gets_keys_under_load(env):
     """A running cluster gets credentials without a failed request, by temporarily serving on a second pair of ports.
     The ports without keys are closed at the end."""
@@ -391,7 +387,6 @@ def test_a_running_cluster_gets_keys_under_load(env):
         os.rename(f"{plain.dir}/away", f"{plain.dir}/authorized_keys")
 
 
-@slow
 def test_a_host_for_programs_needs_no_step_when_ports_close(env):
     """A client host that is set up during the switch to credentials keeps working when the ports without keys close."""
     with HostsCluster(env, n_members=3, keys=False) as cluster:
@@ -431,7 +426,6 @@ def test_the_key_of_another_cluster_is_not_used(env):
         assert result.returncode == 0, result
 
 
-@slow
 def test_a_host_for_programs_follows_the_membership(env):
     """A bridge set up with `init --add` follows membership changes.
     It finds the cluster even after all members in its raft.conf were replaced."""

@@ -21,7 +21,6 @@ import redis_server  # This import adds tests/redis to sys.path for the next imp
 from resp import Connection as RedisConnection
 from config_keys import keys_of
 
-SLOW = True  # all tests here: other releases are built first
 RELEASES = pathlib.Path(__file__).resolve().parents[1] / "releases"
 BUILD_TIMEOUT_S = 600
 CANNOT = 77
