@@ -1,5 +1,6 @@
 #include "bridge/http/decode.h"
 
+#include "common/base/base64.h"
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
 
@@ -253,34 +254,10 @@ static bool read_unsigned(const json_t *value, uint64_t *ret)
 	return json_integer_value(value) >= 0;
 }
 
-static int base64_digit(uint8_t c)
-{
-	if (c >= 'A' && c <= 'Z')
-		return c - 'A';
-	if (c >= 'a' && c <= 'z')
-		return c - 'a' + 26;
-	return is_digit(c) ? c - '0' + 52 : c == '+' ? 62 : c == '/' ? 63 : -1;
-}
-
-/* Decodes a word of the arena in place. Line breaks, which the base64 command adds, are skipped. */
+/* Decodes a word of the arena in place. */
 static bool decode_base64(struct line_word *word)
 {
-	uint8_t *bytes = (uint8_t *)word->data;
-	size_t n = 0, n_digits = 0, n_padding = 0;
-	uint32_t bits = 0;
-	for (size_t at = 0; at < word->size; at++) {
-		int digit = base64_digit(bytes[at]);
-		n_padding += bytes[at] == '=';
-		if (bytes[at] == '=' || bytes[at] == '\n' || bytes[at] == '\r')
-			continue;
-		if (digit < 0 || n_padding > 0)
-			return false;
-		bits = (bits & 0xff) << 6 | (uint32_t)digit;
-		if (n_digits++ % 4 != 0)
-			bytes[n++] = (uint8_t)(bits >> (2 * ((4 - n_digits % 4) % 4)));
-	}
-	word->size = n;
-	return n_padding <= 2 && (n_digits + n_padding) % 4 == 0;
+	return base64_decode((const char *)word->data, word->size, (void *)word->data, &word->size);
 }
 
 static struct http_problem decode_operation(struct arena *arena, json_t *object, struct http_operation *operation)

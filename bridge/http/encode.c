@@ -1,6 +1,7 @@
 #include "bridge/http/encode.h"
 
 #include "common/base/assert.h"
+#include "common/base/base64.h"
 
 #include <inttypes.h>
 
@@ -27,22 +28,13 @@ void encode_string(struct evbuffer *out, struct line_word text)
 
 static void encode_base64(struct evbuffer *out, struct line_word value)
 {
-	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 	struct evbuffer_iovec space;
-	size_t size = (value.size + 2) / 3 * 4 + 2;
+	size_t size = BASE64_LENGTH(value.size) + 2;
 	int n = evbuffer_reserve_space(out, (ev_ssize_t)size, &space, 1);
 	raft_assert(n == 1);
 	char *text = space.iov_base;
 	*text++ = '"';
-	for (size_t at = 0; at < value.size; at += 3) {
-		size_t left = value.size - at;
-		unsigned bits = (unsigned)value.data[at] << 16 | (left > 1 ? (unsigned)value.data[at + 1] << 8 : 0) |
-				(left > 2 ? value.data[at + 2] : 0);
-		*text++ = digits[bits >> 18];
-		*text++ = digits[bits >> 12 & 63];
-		*text++ = left > 1 ? digits[bits >> 6 & 63] : '=';
-		*text++ = left > 2 ? digits[bits & 63] : '=';
-	}
+	text = base64_encode(BASE64_STANDARD, value.data, value.size, text);
 	*text = '"';
 	space.iov_len = size;
 	evbuffer_commit_space(out, &space, 1);

@@ -3,6 +3,8 @@
  */
 #include "common/metrics/json.h"
 
+#include "common/base/base64.h"
+
 #include <inttypes.h>
 #include <string.h>
 
@@ -133,17 +135,14 @@ void json_string(struct json *json, const char *key, const char *text)
 
 void json_bytes(struct json *json, const char *key, const uint8_t *data, size_t size)
 {
-	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 	begin_element(json, key);
 	if (write_string(json->file, data, size))
 		return;
 	(void)fprintf(json->file, ",\"%s_base64\":\"", key);
 	for (size_t at = 0; at < size; at += 3) {
-		size_t n = size - at < 3 ? size - at : 3;
-		unsigned bits = (unsigned)data[at] << 16 | (n > 1 ? (unsigned)data[at + 1] << 8 : 0) |
-				(n > 2 ? (unsigned)data[at + 2] : 0);
-		for (size_t k = 0; k < 4; k++)
-			(void)fputc(k <= n ? digits[bits >> (18 - 6 * k) & 63] : '=', json->file);
+		char text[4];
+		base64_encode(BASE64_STANDARD, data + at, size - at < 3 ? size - at : 3, text);
+		(void)fwrite(text, 1, sizeof text, json->file);
 	}
 	(void)fputc('"', json->file);
 }

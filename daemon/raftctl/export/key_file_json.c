@@ -10,6 +10,7 @@
  */
 #include "daemon/raftctl/export/key_file.h"
 
+#include "common/base/base64.h"
 #include "daemon/raftctl/fail.h"
 
 #include <jansson.h>
@@ -48,30 +49,6 @@ static void find_lines(const struct json_parser *parser, unsigned entry_depth)
 	}
 }
 
-/* Decodes base64 with padding (RFC 4648). Returns false if the text is malformed. */
-static bool decode_base64(const char *text, size_t len, uint8_t *out, size_t *ret_size)
-{
-	static const char digits[64] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-	unsigned bits = 0, n_bits = 0;
-	if (len % 4 != 0)
-		return false;
-	for (unsigned k = 0; k < 2 && len > 0 && text[len - 1] == '='; k++)
-		len--;
-	*ret_size = 0;
-	for (size_t k = 0; k < len; k++) {
-		const char *digit = memchr(digits, text[k], sizeof digits);
-		if (digit == NULL)
-			return false;
-		bits = (bits << 6 | (unsigned)(digit - digits)) & 0xffffu;
-		n_bits += 6;
-		if (n_bits >= 8) {
-			n_bits -= 8;
-			out[(*ret_size)++] = (uint8_t)(bits >> n_bits);
-		}
-	}
-	return true;
-}
-
 static int read_bytes(struct json_parser *parser, const struct file_key *where, const json_t *entry, const char *name, bool is_base64,
 		      struct line_word *ret)
 {
@@ -87,7 +64,7 @@ static int read_bytes(struct json_parser *parser, const struct file_key *where, 
 	if (!is_base64) {
 		ret->size = json_string_length(field);
 		memcpy(out, json_string_value(field), ret->size);
-	} else if (!decode_base64(json_string_value(field), json_string_length(field), out, &ret->size)) {
+	} else if (!base64_decode(json_string_value(field), json_string_length(field), out, &ret->size)) {
 		return key_file_reject(parser->file, where, "\"%s\" must be in base64 in this format", name);
 	}
 	parser->used += ret->size;

@@ -1,6 +1,7 @@
 /* See token.h. */
 #include "daemon/raftctl/join/token.h"
 
+#include "common/base/base64.h"
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
 #include "common/config/parse.h"
@@ -14,9 +15,6 @@ enum {
 		    (TOKEN_ENDPOINTS_MAX * (CONFIG_ENDPOINT_MAX + 1)) + 2 + CHECKSUM_SIZE,
 };
 _Static_assert(sizeof TOKEN_PREFIX + ((size_t)BYTES_MAX * 4 / 3) < TOKEN_TEXT_SIZE, "the longest token fits");
-
-/* This is base64url (RFC 4648), whose characters mean nothing to a shell. */
-static const char alphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 static size_t put_text(uint8_t *bytes, size_t at, const char *text)
 {
@@ -48,38 +46,24 @@ void token_format(const struct token *token, char ret[TOKEN_TEXT_SIZE])
 {
 	uint8_t bytes[BYTES_MAX] = {0};
 	size_t size = encode(token, bytes);
-	char *at = stpcpy(ret, TOKEN_PREFIX);
-	for (size_t k = 0; k < size; k += 3) {
-		uint32_t bits = (uint32_t)bytes[k] << 16 | (uint32_t)bytes[k + 1] << 8 | bytes[k + 2];
-		for (int shift = 18; shift >= 0; shift -= 6)
-			*at++ = alphabet[bits >> shift & 63];
-	}
-	*at = '\0';
+	/* The characters of base64url mean nothing to a shell. */
+	*base64_encode(BASE64_URL, bytes, size, stpcpy(ret, TOKEN_PREFIX)) = '\0';
 	explicit_bzero(bytes, sizeof bytes);
 }
 
 /* Reads characters until the size in the first two bytes is reached. */
 static enum token_result read_bytes(const char *at, const char *end, uint8_t bytes[BYTES_MAX])
 {
-	size_t size = 0;
-	uint32_t bits = 0;
-	unsigned n_bits = 0;
-	for (; size < HEADER_SIZE || size < get_le16(bytes + AT_SIZE); at++) {
+	struct base64_decoder decoder = {.alphabet = BASE64_URL, .out = bytes};
+	for (; decoder.size < HEADER_SIZE || decoder.size < get_le16(bytes + AT_SIZE); at++) {
 		if (at == end)
 			return TOKEN_E_TRUNCATED;
 		if (*at == ' ' || *at == '\t' || *at == '\r' || *at == '\n')
 			continue;
-		const char *digit = memchr(alphabet, *at, sizeof alphabet - 1);
-		if (digit == NULL || size == BYTES_MAX)
+		if (decoder.size == BYTES_MAX || !base64_decode_digit(&decoder, *at))
 			return TOKEN_E_CORRUPT;
-		bits = bits << 6 | (uint32_t)(digit - alphabet);
-		n_bits += 6;
-		if (n_bits >= 8) {
-			n_bits -= 8;
-			bytes[size++] = (uint8_t)(bits >> n_bits);
-		}
 	}
-	return size == get_le16(bytes + AT_SIZE) ? TOKEN_OK : TOKEN_E_CORRUPT;
+	return decoder.size == get_le16(bytes + AT_SIZE) ? TOKEN_OK : TOKEN_E_CORRUPT;
 }
 
 /* Copies the text at *at, and advances *at. Returns false if the text is too long or does not end in time. */
