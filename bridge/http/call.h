@@ -93,7 +93,15 @@ void blocking_init(struct event_base *base, unsigned watches_max);
 bool blocking_defers(struct http_call *call, struct blocking_query query, uint64_t revision);
 void blocking_stop(void); /* Ends all waits, and lets no new one begin. */
 
+/* slashes.c: Paths with doubled slashes. */
+bool slashes_are_doubled(const struct http_call *call);
+void slashes_redirect(struct http_call *call);
+/* Redirects a read of the key or prefix call->key, or calls `read` if it is to be taken literally. */
+void slashes_resolve(struct http_call *call, call_step read);
+
 /* endpoints.c: Serves a request that has passed the access checks. */
 void endpoints_serve(struct http_call *call);
+/* Names the datacenter. Requests for any other one are then rejected. Returns false if the name is not valid. */
+bool endpoints_set_datacenter(const char *name);
 
 #endif

@@ -23,6 +23,13 @@ static struct http_problem bad(const char *text)
 	return (struct http_problem){400, text};
 }
 
+static const char no_namespaces[] = "namespaces and partitions are not supported; use a key prefix";
+
+static bool is_other_namespace(struct line_word name)
+{
+	return name.size > 0 && !line_word_is(&name, "default");
+}
+
 static bool is_digit(uint8_t c)
 {
 	return c >= '0' && c <= '9';
@@ -86,7 +93,7 @@ static bool decode_percent(struct arena *arena, const char *text, size_t size, b
 	return true;
 }
 
-/* Options that are not named here, such as dc and stale, have no effect. */
+/* Options that are not named here, such as pretty, have no effect. */
 static struct http_problem decode_option(struct http_target *target, const struct line_word *name, struct line_word value)
 {
 	target->recurse |= line_word_is(name, "recurse");
@@ -96,6 +103,8 @@ static struct http_problem decode_option(struct http_target *target, const struc
 	target->has_cas |= line_word_is(name, "cas");
 	if (line_word_is(name, "token"))
 		target->token = value;
+	else if (line_word_is(name, "dc"))
+		target->datacenter = value;
 	else if (line_word_is(name, "separator"))
 		target->separator = value;
 	else if (line_word_is(name, "acquire"))
@@ -110,8 +119,8 @@ static struct http_problem decode_option(struct http_target *target, const struc
 		return bad("index must be a number; use the X-Consul-Index of the previous reply");
 	else if (line_word_is(name, "wait") && value.size > 0 && !decode_duration(value, &target->wait_ms))
 		return bad("wait must be a duration with a unit, such as 30s or 5m");
-	else if ((line_word_is(name, "ns") || line_word_is(name, "partition")) && value.size > 0 && !line_word_is(&value, "default"))
-		return bad("namespaces and partitions are not supported; use a key prefix");
+	else if ((line_word_is(name, "ns") || line_word_is(name, "partition")) && is_other_namespace(value))
+		return bad(no_namespaces);
 	else if (line_word_is(name, "filter") && value.size > 0)
 		return bad("filter is not supported");
 	return fine;
@@ -145,7 +154,7 @@ struct http_problem decode_target(struct arena *arena, const char *uri, struct h
 bool is_session_id(struct line_word id)
 {
 	for (size_t k = 0; k < id.size; k++)
-		if (k == 8 || k == 13 || k == 18 || k == 23 ? id.data[k] != '-' : line_hex_digit(id.data[k]) < 0)
+		if (id.data[k] != '-' && line_hex_digit(id.data[k]) < 0)
 			return false;
 	return id.size == SESSION_ID_SIZE;
 }
@@ -232,6 +241,22 @@ static json_t *field(json_t *object, const char *name)
 	return NULL;
 }
 
+/* Rejects a field that is not among `names`, which end with NULL. `advice` ends the message. */
+static struct http_problem check_fields(struct arena *arena, json_t *object, const char *const *names, const char *advice)
+{
+	for (void *at = json_object_iter(object); at != NULL; at = json_object_iter_next(object, at)) {
+		const char *const *name = names;
+		while (*name != NULL && strcasecmp(json_object_iter_key(at), *name) != 0)
+			name++;
+		if (*name != NULL || json_is_null(json_object_iter_value(at)))
+			continue;
+		char message[256];
+		(void)snprintf(message, sizeof message, "unknown field \"%.64s\": %s", json_object_iter_key(at), advice);
+		return bad((const char *)arena_copy(arena, word_of(message)).data);
+	}
+	return fine;
+}
+
 static struct line_word string_of(const json_t *value)
 {
 	return (struct line_word){(const uint8_t *)json_string_value(value), json_string_length(value)};
@@ -260,10 +285,28 @@ static bool decode_base64(struct line_word *word)
 	return base64_decode((const char *)word->data, word->size, (void *)word->data, &word->size);
 }
 
+static struct http_problem check_operation_fields(struct arena *arena, json_t *item)
+{
+	static const char *const kinds[] = {"KV", NULL};
+	static const char *const names[] = {"Verb", "Key", "Value", "Flags", "Index", "Session", "Namespace", "Partition", NULL};
+	static const char only_keys[] =
+		"each operation must be an object with the one field KV; Node, Service and Check operations are not supported";
+	json_t *object = field(item, "KV");
+	struct http_problem problem = check_fields(arena, item, kinds, only_keys);
+	if (problem.status != 0)
+		return problem;
+	if (!json_is_object(object))
+		return bad(only_keys);
+	if (is_other_namespace(string_of(field(object, "Namespace"))) || is_other_namespace(string_of(field(object, "Partition"))))
+		return bad(no_namespaces);
+	return check_fields(arena, object, names, "an operation has Verb, Key, Value, Flags, Index and Session");
+}
+
 static struct http_problem decode_operation(struct arena *arena, json_t *object, struct http_operation *operation)
 {
 	static const char *const verbs[] = {
 		[VERB_GET] = "get",
+		[VERB_GET_OR_EMPTY] = "get-or-empty",
 		[VERB_SET] = "set",
 		[VERB_CAS] = "cas",
 		[VERB_LOCK] = "lock",
@@ -274,8 +317,6 @@ static struct http_problem decode_operation(struct arena *arena, json_t *object,
 		[VERB_CHECK_SESSION] = "check-session",
 		[VERB_CHECK_NOT_EXISTS] = "check-not-exists",
 	};
-	if (!json_is_object(object))
-		return bad("each operation must be an object with the field KV; Node, Service and Check operations are not supported");
 	if (!read_string(arena, field(object, "Key"), &operation->key) ||
 	    !read_string(arena, field(object, "Session"), &operation->session))
 		return bad("Key and Session must be strings");
@@ -288,7 +329,8 @@ static struct http_problem decode_operation(struct arena *arena, json_t *object,
 		if (word_equals(string_of(field(object, "Verb")), word_of(verbs[k])))
 			return fine;
 	}
-	return bad("Verb must be get, set, cas, lock, unlock, delete, delete-cas, check-index, check-session or check-not-exists");
+	return bad("Verb must be get, get-or-empty, set, cas, lock, unlock, delete, delete-cas, check-index, check-session or "
+		   "check-not-exists");
 }
 
 struct http_problem decode_transaction(struct arena *arena, struct line_word body, struct http_plan *plan)
@@ -304,7 +346,9 @@ struct http_problem decode_transaction(struct arena *arena, struct line_word bod
 		plan->operations = arena_get(arena, plan->n_operations * sizeof *plan->operations);
 	}
 	for (unsigned k = 0; problem.status == 0 && k < plan->n_operations; k++) {
-		problem = decode_operation(arena, field(json_array_get(list, k), "KV"), &plan->operations[k]);
+		problem = check_operation_fields(arena, json_array_get(list, k));
+		if (problem.status == 0)
+			problem = decode_operation(arena, field(json_array_get(list, k), "KV"), &plan->operations[k]);
 		if (problem.status == 0)
 			problem = check_operation(plan, &plan->operations[k]);
 	}

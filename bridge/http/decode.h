@@ -17,7 +17,7 @@ struct http_problem {
 
 /* The path and the options of a request, percent-decoded. The data of a word are NULL if the option is missing. */
 struct http_target {
-	struct line_word path, token, separator, acquire, release;
+	struct line_word path, token, separator, acquire, release, datacenter;
 	bool recurse, keys, raw, consistent, has_cas;
 	uint64_t cas, flags, index, wait_ms;
 };
@@ -33,6 +33,7 @@ struct http_problem decode_session(struct arena *arena, struct line_word body, s
 struct http_problem check_key(struct line_word key, bool is_prefix);
 /* Checks the operation, and makes the plan renew the session that it locks with. */
 struct http_problem check_operation(struct http_plan *plan, const struct http_operation *operation);
+/* As in Consul, an ID with its dashes in other places is well-formed, and merely names no session. */
 bool is_session_id(struct line_word id);
 
 #endif

@@ -82,14 +82,14 @@ void encode_transaction(struct evbuffer *out, const struct http_plan *plan, uint
 	for (unsigned k = 0; k < plan->n_operations; k++) {
 		const struct http_operation *operation = &plan->operations[k];
 		struct http_entry entry = operation->result;
-		if (plan->failed ? operation->error == NULL : !entry.exists)
+		if (plan->failed ? operation->error == NULL : !entry.exists && operation->verb != VERB_GET_OR_EMPTY)
 			continue;
 		if (plan->failed) {
 			evbuffer_add_printf(out, "%s{\"OpIndex\":%u,\"What\":", comma, k);
 			encode_string(out, word_of(operation->error));
 		} else {
 			entry.revision = entry.written ? revision : entry.revision;
-			entry.value.size = operation->verb == VERB_GET ? entry.value.size : 0;
+			entry.value.size = verb_returns_values(operation->verb) ? entry.value.size : 0;
 			evbuffer_add_printf(out, "%s{\"KV\":", comma);
 			encode_entry(out, &entry);
 		}

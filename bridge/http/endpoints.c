@@ -9,6 +9,11 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#define DATACENTER_DEFAULT "dc1"
+#define DATACENTER_SIZE_MAX 64u
+
+static const char *datacenter; /* It is NULL unless the operator has configured a name. */
+
 static struct http_operation *add_operation(struct http_call *call, enum http_verb verb)
 {
 	struct http_operation *operation = arena_get(&call->arena, sizeof *operation);
@@ -46,17 +51,24 @@ static void reply_key(struct http_call *call)
 	}
 }
 
-static void get_keys(struct http_call *call)
+static void read_keys(struct http_call *call)
 {
-	bool lists = call->target.keys || call->target.recurse;
-	if (call_rejected(call, check_key(call->key, lists)))
-		return;
-	if (lists) {
+	if (call->target.keys || call->target.recurse) {
 		key_list_serve(call);
 	} else {
 		(void)add_operation(call, VERB_GET);
 		transaction_run(call, reply_key);
 	}
+}
+
+static void get_keys(struct http_call *call)
+{
+	if (call_rejected(call, check_key(call->key, call->target.keys || call->target.recurse)))
+		return;
+	if (slashes_are_doubled(call))
+		slashes_resolve(call, read_keys);
+	else
+		read_keys(call);
 }
 
 static void reply_outcome(struct http_call *call)
@@ -231,7 +243,7 @@ static void list_sessions(struct http_call *call)
 static void get_agent(struct http_call *call)
 {
 	struct evbuffer *out = call_output(call);
-	append_text(out, "{\"Config\":{\"NodeName\":");
+	evbuffer_add_printf(out, "{\"Config\":{\"Datacenter\":\"%s\",\"NodeName\":", datacenter != NULL ? datacenter : DATACENTER_DEFAULT);
 	encode_string(out, host_name());
 	append_text(out, "},\"Member\":{\"Name\":");
 	encode_string(out, host_name());
@@ -276,9 +288,27 @@ static const struct {
 	{"/v1/status/leader", .get = get_leader},
 };
 
+bool endpoints_set_datacenter(const char *name)
+{
+	size_t size = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-_");
+	datacenter = name;
+	return size > 0 && size <= DATACENTER_SIZE_MAX && name[size] == '\0';
+}
+
+static struct http_problem check_datacenter(struct http_call *call)
+{
+	char text[128 + DATACENTER_SIZE_MAX];
+	if (datacenter == NULL || call->target.datacenter.size == 0 || line_word_is(&call->target.datacenter, datacenter))
+		return (struct http_problem){0};
+	(void)snprintf(text, sizeof text, "No path to datacenter: this gateway serves only dc=%s", datacenter);
+	return (struct http_problem){500, (const char *)arena_copy(&call->arena, word_of(text)).data};
+}
+
 void endpoints_serve(struct http_call *call)
 {
 	enum evhttp_cmd_type method = evhttp_request_get_command(call->request);
+	if (call_rejected(call, check_datacenter(call)))
+		return;
 	if (line_word_is(&call->target.path, "/v1/kv"))
 		call->target.path = word_of("/v1/kv/");
 	for (size_t k = 0; k < sizeof endpoints / sizeof *endpoints; k++) {
@@ -298,6 +328,14 @@ void endpoints_serve(struct http_call *call)
 		const char *allowed = endpoints[k].delete != NULL ? "GET, PUT, DELETE" : endpoints[k].put != NULL ? "PUT" : "GET";
 		evhttp_add_header(evhttp_request_get_output_headers(call->request), "Allow", allowed);
 		call_reject(call, (struct http_problem){405, "this endpoint does not have this method; writes use PUT (curl -X PUT)"});
+		return;
+	}
+	if (slashes_are_doubled(call)) {
+		/* Many clients follow a redirect with GET, and would take its success for that of their write. */
+		if (method == EVHTTP_REQ_GET)
+			slashes_redirect(call);
+		else
+			call_reject(call, (struct http_problem){400, "the path has a doubled slash; remove it"});
 		return;
 	}
 	/* The status is not 404, which clients would take for an empty result. */

@@ -45,11 +45,12 @@ static struct {
 
 /* Options and the token -------------------------------------------------------------------------------- */
 
-static const char usage[] = "Usage: raft-http [--socket PATH] [--listen ADDRESS] [--token-file FILE]\n"
+static const char usage[] = "Usage: raft-http [--socket PATH] [--listen ADDRESS] [--token-file FILE] [--datacenter NAME]\n"
 			    "Serves raft-kv over HTTP, for programs that use the KV, session and transaction API of Consul.\n\n"
 			    "  --socket PATH      the socket of raft-bridge (default /run/raft/kv.sock)\n"
 			    "  --listen ADDRESS   a loopback address and a port, or unix:PATH (default 127.0.0.1:8500)\n"
 			    "  --token-file FILE  the token that clients must send; required on TCP\n"
+			    "  --datacenter NAME  the name that clients may give as dc; others are then rejected\n"
 			    "  --help, --version\n\n"
 			    "See raft-http(8).\n";
 
@@ -77,9 +78,13 @@ static bool parse_address(const char *text)
 static int parse_options(int argc, char **argv)
 {
 	static const struct option options[] = {
-		{"socket", required_argument, NULL, 's'},     {"listen", required_argument, NULL, 'l'},
-		{"token-file", required_argument, NULL, 't'}, {"help", no_argument, NULL, 'h'},
-		{"version", no_argument, NULL, 'v'},	      {0},
+		{"socket", required_argument, NULL, 's'},
+		{"listen", required_argument, NULL, 'l'},
+		{"token-file", required_argument, NULL, 't'},
+		{"datacenter", required_argument, NULL, 'd'},
+		{"help", no_argument, NULL, 'h'},
+		{"version", no_argument, NULL, 'v'},
+		{0},
 	};
 	for (int c; (c = getopt_long(argc, argv, "h", options, NULL)) != -1;) {
 		if (c == 's') {
@@ -88,6 +93,11 @@ static int parse_options(int argc, char **argv)
 			gateway.listen = optarg;
 		} else if (c == 't') {
 			gateway.token_path = optarg;
+		} else if (c == 'd') {
+			if (!endpoints_set_datacenter(optarg)) {
+				fprintf(stderr, "raft-http: --datacenter needs 1 to 64 lowercase letters, digits, '-' or '_'\n");
+				return EX_USAGE;
+			}
 		} else {
 			fputs(c == 'v' ? "raft-http " RAFT_KV_VERSION "\n" : usage, c == '?' ? stderr : stdout);
 			return c == '?' ? EX_USAGE : 0;

@@ -112,6 +112,8 @@ static const char *apply(struct http_plan *plan, struct http_entry *entry, const
 	switch (operation->verb) {
 	case VERB_GET:
 		return entry->exists ? NULL : absent;
+	case VERB_GET_OR_EMPTY:
+		return NULL;
 	case VERB_CHECK_INDEX:
 		return !entry->exists ? absent : has_index(entry, operation->index) ? NULL : stale;
 	case VERB_CHECK_SESSION:
@@ -174,7 +176,7 @@ bool plan_evaluate(struct http_plan *plan)
 		struct http_operation *operation = &plan->operations[k];
 		struct http_entry *entry = find_entry(plan, operation->key);
 		operation->error = apply(plan, entry, operation);
-		operation->result = *entry;
+		operation->result = entry->exists ? *entry : (struct http_entry){.key = entry->key};
 		plan->failed |= operation->error != NULL;
 		writes |= entry->written || entry->removed || entry->unchanged;
 	}

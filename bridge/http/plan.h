@@ -15,6 +15,7 @@
 
 enum http_verb {
 	VERB_GET,
+	VERB_GET_OR_EMPTY,
 	VERB_SET,
 	VERB_CAS,
 	VERB_LOCK,
@@ -25,6 +26,11 @@ enum http_verb {
 	VERB_CHECK_SESSION,
 	VERB_CHECK_NOT_EXISTS,
 };
+
+static inline bool verb_returns_values(enum http_verb verb)
+{
+	return verb == VERB_GET || verb == VERB_GET_OR_EMPTY;
+}
 
 struct http_operation {
 	enum http_verb verb;

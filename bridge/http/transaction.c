@@ -62,7 +62,7 @@ static void evaluate(struct http_call *call)
 	bool writes = plan_evaluate(plan);
 	for (unsigned k = 0; k < plan->n_operations; k++) {
 		const struct http_operation *operation = &plan->operations[k];
-		reply_size += operation->key.size + (operation->verb == VERB_GET ? operation->result.value.size : 0);
+		reply_size += operation->key.size + (verb_returns_values(operation->verb) ? operation->result.value.size : 0);
 	}
 	if (stored_size > PLAN_SIZE_MAX || reply_size > PLAN_SIZE_MAX)
 		call->problem = (struct http_problem){413, "the values of these keys are too large together: the limit is 60 MiB"};

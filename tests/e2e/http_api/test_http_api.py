@@ -239,3 +239,29 @@ def test_http_application_socket(env):
         assert words_value(client.ask("get", b"app/a"))[1] == b"1" and reserved_keys(client) == []
         assert http.delete("?recurse") and client.ask("get", b"outside")[0] == b"VALUE"
         assert http.request("GET", "/v1/status/leader").json()
+
+
+def test_http_names_as_clients_send_them(env):
+    """Datacenters, doubled slashes, malformed session IDs and misspelt fields never read or change the wrong key."""
+    with Cluster(env, n_members=1) as cluster:
+        http, named = Gateway(cluster), Gateway(cluster, "named", options=["--datacenter", "west"])
+        assert [each.request("GET", "/v1/agent/self").json()["Config"]["Datacenter"] for each in (http, named)] == ["dc1", "west"]
+        assert http.put("a/b%20c?dc=any") and named.put("a/b%20c?dc=") and named.put("a/b%20c?dc=west", "clean")
+        reply = named.request("PUT", "/v1/kv/a/b%20c?dc=east", "other")
+        assert reply.status == 500 and b"dc=west" in reply.body
+
+        for path, clean in (("/v1/kv//a///b%20c?raw", "/v1/kv/a/b%20c?raw"), ("/v1/kv//?recurse", "/v1/kv/?recurse"), ("//v1/kv/a", "/v1/kv/a")):
+            reply = http.request("GET", path)
+            assert (reply.status, reply.headers["Location"]) == (301, clean)
+        assert http.read("a//b").status == 404 and http.request("PUT", "//v1/kv/a").status == 400
+        assert http.put("a//b%20c", "literal") and http.read("a//b%20c?raw").body == b"literal" and http.read("a//?keys").json() == ["a//b c"]
+        assert http.delete("a//b%20c") and http.delete("/?recurse")
+
+        assert http.request("PUT", f"/v1/session/renew/{'1' * 36}").status == 404 and http.request("GET", f"/v1/session/info/{'1' * 36}").json() == []
+        for wrong, name in ((operation("set", "a/b c", Val="YQ=="), b'"Val"'), (operation("set", "a/b c") | {"Value": "YQ=="}, b'"Value"'),
+                            (operation("set", "a/b c", Namespace="other"), b"namespaces")):
+            reply = http.txn(wrong)
+            assert reply.status == 400 and name in reply.body, reply
+        read = operation("get-or-empty", "a/b c", Namespace="") | {"Node": None}
+        found, missing = (result["KV"] for result in http.txn(read, operation("delete", "a/b c"), read).json()["Results"])
+        assert value_of(found) == b"clean" and (missing["Key"], missing["Value"], missing["ModifyIndex"]) == ("a/b c", None, 0)
