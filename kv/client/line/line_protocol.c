@@ -1,84 +1,15 @@
 /* The codec of the line protocol. commands.def has the commands, and raft-kv(7) is the specification. */
 #include "kv/client/line/line_protocol.h"
 
-#include "kv/client/base/key_space.h"
-#include "common/base/bytes.h"
 #include "common/base/assert.h"
+#include "kv/client/line/operations.h"
 #include "kv/protocol/request.h"
 
 #include <string.h>
 
 #define TYPOGRAPHIC_MAX 4096u /* only this much of a line is searched for curly quotes and the like; typed lines are short */
 
-_Static_assert(KV_KEY_SIZE_MAX == 1024 && KV_VALUE_SIZE_MAX == 1048576 && LINE_SIZE_MAX == 4198464 && KV_STEPS_MAX == 4096 &&
-		       KV_STEPS_SIZE_MAX >= 1048576 && KV_TOUCHED_SIZE_MAX == 64 * 1048576 && KV_RETURNED_SIZE_MAX >= 1048576,
-	       "the texts in this file name the limits");
-
-/* The output formats for the results of a transaction. The form of a range is its flags. */
-enum form {
-	FORM_STEPS, /* the reply has a line for each `get` operation, and then OK or MISMATCH */
-	FORM_WRITE, /* the reply is "OK REVISION" or "NOT_FOUND" */
-	FORM_TTL,
-	FORM_DELETED, /* the reply is "COUNT AT N" */
-};
-
 /* Reading words ---------------------------------------------------------------------------------------- */
-
-/* Only the first error in a line is reported. After it the parser returns no more words, so the commands' functions need not check each
- * call. */
-struct parser {
-	struct line_protocol *protocol;
-	uint8_t *text;
-	size_t len, at;
-	const char *usage; /* the usage text of the command or operation that is being parsed */
-	struct codec_input *input;
-	struct request_call *call;
-	bool failed;
-};
-
-static void reject(struct parser *parser, enum line_error error, const char *text)
-{
-	if (!parser->failed)
-		parser->input->problem = (struct line_problem){.error = error, .text = text};
-	parser->failed = true;
-	parser->at = parser->len;
-}
-
-/* Rejects the line as a bad request, unless `error_text` is NULL. */
-static void reject_if(struct parser *parser, const char *error_text)
-{
-	if (error_text != NULL)
-		reject(parser, LINE_E_BAD_REQUEST, error_text);
-}
-
-/* Returns the next word. At the end of the line, the word's data are NULL. */
-static inline struct line_word next(struct parser *parser)
-{
-	struct line_word word;
-	if (parser->at == parser->len)
-		return (struct line_word){0};
-	int r = line_next_word(parser->text, parser->len, &parser->at, &word);
-	if (r != LINE_OK)
-		reject_if(parser, line_result_text(r));
-	else if (word.data != NULL && parser->text[parser->at - 1] == '"')
-		/* Charge extra work for a quoted word, because its escapes had to be decoded. */
-		parser->input->work += (uint32_t)(parser->text + parser->at - word.data) / 128;
-	return word;
-}
-
-static struct line_word need(struct parser *parser)
-{
-	struct line_word word = next(parser);
-	if (word.data == NULL)
-		reject_if(parser, parser->usage);
-	return word;
-}
-
-static void need_end(struct parser *parser)
-{
-	if (next(parser).data != NULL)
-		reject_if(parser, parser->usage);
-}
 
 /* Reads the rest of the line, and returns the number of its words. */
 static unsigned read_words(struct parser *parser, struct line_word ret_words[LINE_WORDS_MAX])
@@ -103,75 +34,7 @@ static const struct line_word *read_arguments(struct parser *parser, struct line
 	return parser->failed ? NULL : &words[found - n];
 }
 
-/* Returns the first word after the options, and skips "--". Without "--", a word that begins with a minus sign is rejected with the text
- * `unknown_option`, unless that is NULL. */
-static struct line_word after_options(struct parser *parser, struct line_word word, const char *unknown_option)
-{
-	if (line_word_is(&word, "--"))
-		return need(parser);
-	if (word.size > 0 && word.data[0] == '-')
-		reject_if(parser, unknown_option);
-	return word;
-}
-
-/* Checks the length of a prefix or of a range's bound, and returns the word. Unlike a key, the word may be empty. */
-static struct line_word as_bound(struct parser *parser, struct line_word word)
-{
-	if (word.size > KV_KEY_SIZE_MAX)
-		reject(parser, LINE_E_TOO_BIG, "the key is longer than 1024 bytes; shorten it");
-	return word;
-}
-
-static struct line_word as_key(struct parser *parser, struct line_word word)
-{
-	if (word.size == 0)
-		reject_if(parser, "the key is empty; a key has 1 to 1024 bytes");
-	return as_bound(parser, word);
-}
-
-static struct line_word as_value(struct parser *parser, struct line_word word)
-{
-	if (word.size > KV_VALUE_SIZE_MAX)
-		reject(parser, LINE_E_TOO_BIG, "the value is longer than 1048576 bytes; split it over several keys");
-	return word;
-}
-
 /* Commands with one key -------------------------------------------------------------------------------- */
-
-/* Adds an operation to the call, which makes the call a transaction. */
-static void add_step(struct parser *parser, struct kv_step step, struct line_word key, enum form form)
-{
-	struct line_protocol *protocol = parser->protocol;
-	struct request_call *call = parser->call;
-	if (call->n_steps == protocol->steps_capacity) {
-		size_t capacity = 2 * protocol->steps_capacity + 16;
-		struct kv_step *steps = memory_resize(protocol->steps, capacity, sizeof *steps);
-		if (steps == NULL) {
-			reject(parser, LINE_E_BUSY, "the bridge is out of memory; nothing was written. Try again");
-			return;
-		}
-		protocol->steps = steps;
-		protocol->steps_capacity = capacity;
-	}
-	step.key = key.data;
-	step.key_size = (uint16_t)key.size;
-	protocol->steps[call->n_steps++] = step;
-	call->steps = protocol->steps;
-	call->operation = KV_TRANSACTION;
-	call->type = KV_REQUEST_READ;
-	call->form = (uint8_t)form;
-	if (step.operation != KV_STEP_GET && step.operation != KV_STEP_CHECK)
-		call->kind = REQUEST_WRITE;
-	parser->input->work++;
-}
-
-static void add_put(struct parser *parser, struct kv_step step, struct line_word key, struct line_word value, enum form form)
-{
-	step.operation = KV_STEP_PUT;
-	step.argument = value.data;
-	step.argument_size = (uint32_t)as_value(parser, value).size;
-	add_step(parser, step, key, form);
-}
 
 static void make_write(struct parser *parser, enum kv_operation operation, struct line_word key, struct line_word value)
 {
@@ -190,7 +53,7 @@ static void parse_put(struct parser *parser)
 	} else if (arguments != NULL) {
 		struct kv_step step = {0};
 		reject_if(parser, line_read_ttl(&words[1], &step.deadline, &step.time));
-		add_put(parser, step, as_key(parser, arguments[0]), arguments[1], FORM_WRITE);
+		line_add_put(parser, step, as_key(parser, arguments[0]), arguments[1], FORM_WRITE);
 	}
 }
 
@@ -213,8 +76,8 @@ static void parse_delete(struct parser *parser)
 		make_write(parser, KV_DELETE, *key, (struct line_word){0});
 	} else if (key != NULL) {
 		parser->call->repeats = true;
-		add_step(parser, (struct kv_step){.operation = KV_STEP_CLEAR, .first = KV_REMOVED_KEYS_MAX}, as_bound(parser, *key),
-			 FORM_DELETED);
+		line_add_step(parser, (struct kv_step){.operation = KV_STEP_CLEAR, .first = KV_REMOVED_KEYS_MAX}, as_bound(parser, *key),
+			      FORM_DELETED);
 	}
 }
 
@@ -228,25 +91,15 @@ static void parse_cas(struct parser *parser)
 	make_write(parser, KV_CAS, words[0], words[2]);
 }
 
-/* expire [--] KEY TTL, as a request or as an operation of a transaction */
-static void read_expire(struct parser *parser, enum form form)
-{
-	struct kv_step step = {.operation = KV_STEP_EXPIRE};
-	struct line_word key = as_key(parser, after_options(parser, need(parser), NULL)), ttl = need(parser);
-	const char *error_text = line_word_is(&ttl, "never") ? NULL : line_read_ttl(&ttl, &step.deadline, &step.time);
-	bool is_no_time = error_text != NULL && ttl.size > 0 && (ttl.data[0] | 0x20) >= 'a';
-	reject_if(parser, is_no_time ? parser->usage : error_text);
-	add_step(parser, step, key, form);
-}
-
 static void parse_expire(struct parser *parser)
 {
-	read_expire(parser, FORM_WRITE);
+	line_read_expire(parser, FORM_WRITE);
 }
 
 static void parse_ttl(struct parser *parser)
 {
-	add_step(parser, (struct kv_step){.operation = KV_STEP_GET}, as_key(parser, after_options(parser, need(parser), NULL)), FORM_TTL);
+	line_add_step(parser, (struct kv_step){.operation = KV_STEP_GET}, as_key(parser, after_options(parser, need(parser), NULL)),
+		      FORM_TTL);
 }
 
 static const char hold_option_text[] = "unknown option; write -- before a key that begins with a minus sign";
@@ -282,88 +135,6 @@ static void parse_release(struct parser *parser)
 {
 	make_write(parser, KV_DELETE, after_options(parser, need(parser), hold_option_text), (struct line_word){0});
 	parser->call->kind = REQUEST_HOLD;
-}
-
-/* Transactions ----------------------------------------------------------------------------------------- */
-
-/* put [-t TTL] [--] KEY VALUE */
-static void read_put(struct parser *parser)
-{
-	struct kv_step step = {0};
-	struct line_word word = need(parser);
-	if (line_word_is(&word, "-t")) {
-		word = need(parser);
-		reject_if(parser, line_read_ttl(&word, &step.deadline, &step.time));
-		word = need(parser);
-	}
-	word = as_key(parser, after_options(parser, word, NULL));
-	add_put(parser, step, word, need(parser), FORM_STEPS);
-}
-
-/* if KEY REVISION, equal KEY VALUE */
-static void read_check(struct parser *parser, enum kv_condition condition)
-{
-	struct kv_step step = {.operation = KV_STEP_CHECK, .condition = (uint8_t)condition};
-	struct line_word key = as_key(parser, need(parser)), word = need(parser);
-	if (condition == KV_IF_EQUAL) {
-		step.wanted = word.data;
-		step.wanted_size = (uint32_t)as_value(parser, word).size;
-	} else if (!line_read_u64(&word, &step.revision)) {
-		reject_if(parser, parser->usage);
-	}
-	if (parser->call->n_steps > 0 && parser->call->steps[parser->call->n_steps - 1].operation != KV_STEP_CHECK)
-		reject_if(parser, "if and equal must come before all other operations; nothing was written");
-	add_step(parser, step, key, FORM_STEPS);
-}
-
-static void read_step(struct parser *parser, const struct line_word *name)
-{
-	if (line_word_is(name, "if")) {
-		parser->usage = "usage: if KEY REVISION; 0 means that the key must not exist";
-		read_check(parser, KV_IF_REVISION);
-	} else if (line_word_is(name, "equal")) {
-		parser->usage = "usage: equal KEY VALUE";
-		read_check(parser, KV_IF_EQUAL);
-	} else if (line_word_is(name, "put")) {
-		parser->usage = "usage: put KEY VALUE, or put -t TTL KEY VALUE";
-		read_put(parser);
-	} else if (line_word_is(name, "get")) {
-		parser->usage = "usage: get KEY";
-		add_step(parser, (struct kv_step){.operation = KV_STEP_GET, .flags = KV_STEP_VALUE}, as_key(parser, need(parser)),
-			 FORM_STEPS);
-	} else if (line_word_is(name, "delete")) {
-		parser->usage = "usage: delete KEY";
-		add_step(parser, (struct kv_step){.operation = KV_STEP_DELETE}, as_key(parser, need(parser)), FORM_STEPS);
-	} else if (line_word_is(name, "expire")) {
-		parser->usage = "usage: expire KEY TTL, or expire KEY never";
-		read_expire(parser, FORM_STEPS);
-	} else {
-		reject_if(parser,
-			  "an operation begins with if, equal, get, put, delete or expire; put a value with spaces in double quotes");
-	}
-}
-
-static void parse_txn(struct parser *parser)
-{
-	struct line_word name;
-	size_t size = 0;
-	uint16_t number = 1;
-	while ((name = next(parser)).data != NULL) {
-		read_step(parser, &name);
-		size += parser->failed ? 0 : kv_step_size(&parser->call->steps[number - 1]);
-		if (number > KV_STEPS_MAX)
-			reject(parser, LINE_E_TOO_BIG,
-			       "the transaction has more than 4096 operations; nothing was written. Split it into several transactions");
-		if (size > KV_STEPS_SIZE_MAX)
-			reject(parser, LINE_E_TOO_BIG,
-			       "the transaction is larger than 1 MiB; nothing was written. Split it into several transactions");
-		if (!parser->failed)
-			number++;
-	}
-	if (parser->failed)
-		parser->input->problem.step = number;
-	else if (number == 1)
-		reject_if(parser, parser->usage);
 }
 
 /* Ranges and watches ----------------------------------------------------------------------------------- */
@@ -603,246 +374,14 @@ static void skip(struct codec_state *codec_state, uint8_t *bytes, size_t len)
 	codec_state->scanned = 0;
 }
 
-/* Replies ---------------------------------------------------------------------------------------------- */
-
-static inline void put_text(struct output *output, const char *text)
-{
-	output_add(output, text, strlen(text));
-}
-
-/* Writes `text`, `number` and the character `after`, for example "OK 17\n". */
-static inline void put_number(struct output *output, const char *text, uint64_t number, char after)
-{
-	size_t size = strlen(text);
-	uint8_t *buf = output_reserve(output, size + LINE_U64_SIZE_MAX + 1);
-	if (buf == NULL)
-		return;
-	memcpy(buf, text, size); /* NOLINT(bugprone-not-null-terminated-result): the number follows */
-	size += line_write_u64(buf + size, number);
-	buf[size++] = (uint8_t)after;
-	output_use(output, size);
-}
-
-/* Writes a word, quoted if necessary, and then the character `after`. */
-static void put_word(struct output *output, const uint8_t *data, size_t size, char after)
-{
-	bool plain = line_is_plain(data, size);
-	size_t written = plain ? size : line_written_size(data, size);
-	uint8_t *buf = output_reserve(output, written + 1);
-	if (buf == NULL)
-		return;
-	if (plain)
-		put_bytes(buf, data, size);
-	else
-		(void)line_write_word(buf, data, size);
-	buf[written] = (uint8_t)after;
-	output_use(output, written + 1);
-}
-
-/* Writes "KEY 17 name value", with the key as the client knows it. */
-static void put_item(const struct codec_state *codec_state, struct output *output, const char *text, struct kv_item item, bool has_value)
-{
-	size_t key_size = item.key_size;
-	key_space_strip(codec_state->space, &item.key, &key_size);
-	put_number(output, text, item.revision, ' ');
-	put_word(output, item.key, key_size, has_value ? ' ' : '\n');
-	if (has_value)
-		put_word(output, item.value, item.value_size, '\n');
-}
-
-static void put_count(struct output *output, uint64_t revision, uint64_t count)
-{
-	put_number(output, "COUNT ", revision, ' ');
-	put_number(output, "", count, '\n');
-}
-
-#define ITEM_TEXT_EXTRA 8U /* by which "KEY", a usual revision and the separators may exceed the header of an item */
-
-static void put_page(const struct codec_state *codec_state, struct output *output, const struct answer *answer)
-{
-	struct kv_range_page page;
-	struct kv_item item = {0};
-	bool valid = kv_range_page_decode(answer->data, answer->size, &page), more = page.more;
-	raft_assert(valid); /* the engine has already validated this page */
-	if ((answer->form & KV_RANGE_COUNT) != 0) {
-		put_count(output, answer->number, page.count);
-		return;
-	}
-	/* The lines take about as many bytes as the items. Reserving them at once saves copying the buffer each time it doubles. */
-	(void)output_reserve(output, page.items_size + (page.count * ITEM_TEXT_EXTRA));
-	while (kv_range_item_decode(&page, &item))
-		put_item(codec_state, output, "KEY ", item, (answer->form & KV_RANGE_KEYS) == 0);
-	item.revision = answer->number;
-	if (more)
-		put_item(codec_state, output, "MORE ", item, false);
-	else
-		put_number(output, "OK ", answer->number, '\n');
-}
-
-/* Writes "ERR partial step 65, 66: …", which lists the operations of a transaction that the store skipped while it executed the others. */
-static void put_skipped(struct output *output, struct kv_steps steps, struct kv_results results, unsigned n_skipped)
-{
-	const char *text = "ERR partial step ";
-	struct kv_step step;
-	struct kv_result result;
-	for (unsigned number = 1; kv_steps_next(&steps, &step); number++) {
-		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result) || result.status != KV_STEP_LIMIT)
-			continue;
-		put_number(output, text, number, --n_skipped > 0 ? ',' : ':');
-		text = " ";
-	}
-	put_text(output, " not executed; all other operations were. A transaction changes at most 64 MiB of values, old and new, and "
-			 "returns at most 1 MiB; use several transactions\n");
-}
-
-/* Writes the reply to a `txn`: one line for each `get` operation, and then a final line with the outcome. */
-static void put_steps(const struct codec_state *codec_state, struct output *output, const struct answer *answer,
-		      const struct kv_results all_results)
-{
-	const struct kv_steps all_steps = {.cursor = answer->body, .size = answer->body_size};
-	struct kv_steps steps = all_steps;
-	struct kv_results results = all_results;
-	struct kv_step step;
-	struct kv_result result;
-	unsigned n_skipped = 0;
-	while (kv_steps_next(&steps, &step)) {
-		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result))
-			continue;
-		const struct kv_item item = {.key = step.key,
-					     .key_size = step.key_size,
-					     .value = result.value,
-					     .value_size = result.value_size,
-					     .revision = result.revision};
-		if (result.status == KV_STEP_LIMIT)
-			n_skipped++;
-		else if (step.operation == KV_STEP_GET)
-			put_item(codec_state, output, "KEY ", item, result.has_value);
-	}
-	if (n_skipped > 0)
-		put_skipped(output, all_steps, all_results, n_skipped);
-	else
-		put_number(output, "OK ", answer->number, '\n');
-}
-
-static void put_ttl(struct output *output, const struct kv_result *result, uint64_t now_ms)
-{
-	uint64_t deadline = (uint64_t)result->number;
-	put_number(output, "TTL ", result->revision, ' ');
-	if (deadline == 0)
-		put_text(output, "never\n");
-	else
-		put_number(output, "", deadline > now_ms ? deadline - now_ms : 0, '\n');
-}
-
-static void put_results(const struct codec_state *codec_state, struct output *output, const struct answer *answer)
-{
-	struct kv_results all_results;
-	bool valid = kv_results_decode(answer->data, answer->size, &all_results);
-	raft_assert(valid); /* the engine has already validated these results */
-	struct kv_results results = all_results;
-	struct kv_result result = {0};
-	(void)kv_results_next(&results, &result);
-	if (answer->kind == ANSWER_CHECK_FAILED) {
-		const struct kv_step check = answer_step(answer, result.number);
-		put_item(codec_state, output, "MISMATCH ",
-			 (struct kv_item){.key = check.key, .key_size = check.key_size, .revision = result.revision}, false);
-		return;
-	}
-	switch ((enum form)answer->form) { /* no default, so that the compiler warns of a forgotten form */
-	case FORM_STEPS:
-		put_steps(codec_state, output, answer, all_results);
-		break;
-	case FORM_DELETED:
-		put_count(output, answer->number, answer->total);
-		break;
-	case FORM_WRITE:
-	case FORM_TTL:
-		if (result.revision == 0)
-			put_text(output, "NOT_FOUND\n");
-		else if (answer->form == FORM_WRITE)
-			put_number(output, "OK ", result.revision, '\n');
-		else
-			put_ttl(output, &result, results.time_ms);
-		break;
-	}
-}
-
-static void put_problem(struct output *output, const struct line_problem *problem)
-{
-	put_text(output, "ERR ");
-	put_text(output, line_error_name(problem->error));
-	if (problem->step > 0)
-		put_number(output, " step ", problem->step, ':');
-	put_text(output, " ");
-	put_text(output, problem->text);
-	if (problem->typographic)
-		put_text(output, ". The line contains curly quotes or non-breaking spaces, as pasted from a word processor or a web page; "
-				 "replace them with plain ones");
-	put_text(output, "\n");
-}
-
-static void write_answer(struct codec_state *codec_state, const struct answer *answer, struct output *output)
-{
-	switch (answer->kind) {
-	case ANSWER_OK:
-		put_number(output, "OK ", answer->number, '\n');
-		break;
-	case ANSWER_MISMATCH:
-		put_number(output, "MISMATCH ", answer->number, '\n');
-		break;
-	case ANSWER_NOT_FOUND:
-		put_text(output, "NOT_FOUND\n");
-		break;
-	case ANSWER_VALUE:
-		if (answer->request_kind == REQUEST_HOLD)
-			put_number(output, "HELD ", answer->number, ' ');
-		else
-			put_number(output, "VALUE ", answer->number, ' ');
-		put_word(output, answer->data, answer->size, '\n');
-		break;
-	case ANSWER_RESULTS:
-	case ANSWER_CHECK_FAILED:
-		put_results(codec_state, output, answer);
-		break;
-	case ANSWER_PAGE:
-		put_page(codec_state, output, answer);
-		break;
-	case ANSWER_PROBLEM:
-		put_problem(output, answer->problem);
-		break;
-	case ANSWER_TEXT:
-		output_add(output, answer->data, answer->size);
-		break;
-	case ANSWER_NONE:
-		raft_assert(answer->kind != ANSWER_NONE);
-	}
-}
-
-/* Formats a change for a watch. TTL changes and published messages are omitted. */
-static void write_change(struct codec_state *codec_state, uint8_t form, const struct kv_event *event, uint64_t at, struct output *output)
-{
-	static const char *const kinds[] = {[KV_EVENT_PUT] = "PUT ", [KV_EVENT_DELETE] = "DELETE ", [KV_EVENT_EXPIRE] = "EXPIRE "};
-	(void)form;
-	if (event == NULL)
-		put_number(output, "AT ", at, '\n');
-	else if (event->kind <= KV_EVENT_EXPIRE)
-		put_item(codec_state, output, kinds[event->kind],
-			 (struct kv_item){.key = event->key,
-					  .key_size = event->key_size,
-					  .value = event->value,
-					  .value_size = event->value_size,
-					  .revision = event->index},
-			 event->kind == KV_EVENT_PUT);
-}
-
 void line_protocol_init(struct line_protocol *protocol)
 {
 	*protocol = (struct line_protocol){
 		.codec = {.arg = protocol,
 			  .read = read_input,
 			  .skip = skip,
-			  .write = write_answer,
-			  .change = write_change,
+			  .write = line_write_answer,
+			  .change = line_write_change,
 			  .unfinished = "the last line has no newline and was not executed"},
 	};
 }
