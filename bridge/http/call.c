@@ -21,6 +21,7 @@ struct http_call *call_new(struct evhttp_request *request, const char *address)
 	raft_assert(call != NULL);
 	call->request = request;
 	call->address = address;
+	call->encoding = &side_key_encoding;
 	n_calls++;
 	return call;
 }

@@ -3,7 +3,7 @@
 #define RAFT_KV_BRIDGE_HTTP_CALL_H
 
 #include "bridge/http/decode.h"
-#include "bridge/http/link.h"
+#include "bridge/http/side_keys.h"
 
 #include <event2/http.h>
 
@@ -25,6 +25,7 @@ struct http_call {
 	struct http_target target;
 	struct line_word key; /* This is the rest of the path after the endpoint: a key, a prefix or a session ID. */
 	struct http_plan plan;
+	const struct http_encoding *encoding;
 
 	/* These fields are the outcome of transaction_run or listing_run. Both leave the keys that they have read in plan.entries. */
 	struct http_problem problem;

@@ -1,6 +1,6 @@
 /*
- * The semantics of all writes, without I/O. A plan applies operations to keys that were read from the store. It then becomes one `txn` of
- * the line protocol, whose conditions fail if anything that the outcome depends on has changed since those reads.
+ * The semantics of all writes, without I/O. A plan applies operations to keys that were read from the store. An encoding then makes it one
+ * `txn` of the line protocol, whose conditions fail if anything that the outcome depends on has changed since those reads.
  */
 #ifndef RAFT_KV_BRIDGE_HTTP_PLAN_H
 #define RAFT_KV_BRIDGE_HTTP_PLAN_H
@@ -55,8 +55,8 @@ struct http_plan {
 	struct http_session session; /* Its revision is 0 if the session does not exist. */
 	struct http_entry *entries;
 	unsigned n_entries;
-	bool failed; /* An operation has failed, so nothing is written. */
-	bool session_changed;
+	unsigned held_max; /* The session can hold this many keys. */
+	bool failed;	   /* An operation has failed, so nothing is written. */
 };
 
 /* These are values of http_operation.error. Patroni recognises the first by its beginning. */
@@ -66,9 +66,6 @@ extern const char plan_invalid_session[], plan_too_many_locks[];
 void plan_list_entries(struct arena *arena, struct http_plan *plan);
 /* Applies the operations to the interpreted entries. Returns true if the store must be written. */
 bool plan_evaluate(struct http_plan *plan);
-/* Writes the request. It has only conditions if `writes` is false. */
-void plan_write(struct evbuffer *out, const struct http_plan *plan, bool writes);
-/* Writes the request that rewrites or deletes an expired entry. */
-void plan_write_expiry(struct evbuffer *out, const struct http_entry *entry);
+void entry_remove(struct http_entry *entry);
 
 #endif

@@ -38,20 +38,35 @@ void write_key(struct evbuffer *out, const char *prefix, struct line_word key)
 	write_word(out, (struct line_word){joined, first.size + key.size});
 }
 
-/* A record is a sequence of words in the quoting of the line protocol. Readers ignore words that a later release may append to a meta
- * record. */
-struct record_reader {
-	uint8_t *text;
-	size_t size, at;
-	bool failed;
-};
+void write_check(struct evbuffer *out, const char *prefix, struct line_word key, uint64_t revision)
+{
+	append_text(out, " if");
+	write_key(out, prefix, key);
+	write_number(out, revision);
+}
 
-static struct record_reader read_record(struct arena *arena, struct line_word value)
+void write_expire(struct evbuffer *out, const char *prefix, struct line_word key, uint64_t ttl_ms)
+{
+	append_text(out, " expire --");
+	write_key(out, prefix, key);
+	if (ttl_ms != 0)
+		evbuffer_add_printf(out, " %" PRIu64 "ms", ttl_ms);
+	else
+		append_text(out, " never");
+}
+
+void write_delete(struct evbuffer *out, const char *prefix, struct line_word key)
+{
+	append_text(out, " delete");
+	write_key(out, prefix, key);
+}
+
+struct record_reader read_record(struct arena *arena, struct line_word value)
 {
 	return (struct record_reader){.text = (uint8_t *)arena_copy(arena, value).data, .size = value.size};
 }
 
-static struct line_word read_word(struct record_reader *reader)
+struct line_word read_word(struct record_reader *reader)
 {
 	struct line_word word = {0};
 	if (reader->failed || line_next_word(reader->text, reader->size, &reader->at, &word) != LINE_OK || word.data == NULL)
@@ -59,49 +74,12 @@ static struct line_word read_word(struct record_reader *reader)
 	return word;
 }
 
-static uint64_t read_number(struct record_reader *reader)
+uint64_t read_number(struct record_reader *reader)
 {
 	struct line_word word = read_word(reader);
 	uint64_t number = 0;
 	reader->failed |= !line_read_u64(&word, &number);
 	return number;
-}
-
-/* A meta record is FLAGS LOCK_INDEX, followed by SESSION LIFE_MS while the key is held. */
-void write_meta(struct evbuffer *out, const struct http_entry *entry)
-{
-	evbuffer_add_printf(out, " \"%" PRIu64 " %" PRIu64, entry->flags, entry->lock_index);
-	if (entry->holder.size > 0) {
-		write_word(out, entry->holder);
-		write_number(out, entry->life_ms);
-	}
-	append_text(out, "\"");
-}
-
-void entry_interpret(struct arena *arena, struct http_entry *entry)
-{
-	entry->exists = entry->revision != 0;
-	/* If the revisions differ, a client of another protocol has written the key, which resets its flags and breaks its lock. */
-	if (!entry->exists || entry->meta_revision != entry->revision)
-		return;
-	struct record_reader reader = read_record(arena, entry->meta);
-	entry->flags = read_number(&reader);
-	entry->lock_index = read_number(&reader);
-	struct line_word holder = read_word(&reader);
-	uint64_t life_ms = read_number(&reader);
-	if (reader.failed || holder.size != SESSION_ID_SIZE || !line_is_plain(holder.data, holder.size) ||
-	    memchr(holder.data, '\\', holder.size))
-		return;
-	if (entry->lock_revision != 0) {
-		entry->holder = holder;
-		entry->life_ms = life_ms;
-		return;
-	}
-	entry->expired = true;
-	if (life_ms != 0) {
-		entry->exists = false;
-		entry->flags = entry->lock_index = 0;
-	}
 }
 
 /* A session record is LIFE_MS DELAY_MS BEHAVIOUR CREATE_INDEX TTL NODE NAME KEY... The first record of a session cannot know its own

@@ -1,4 +1,4 @@
-/* How flags, locks and sessions are stored under the reserved prefix. README.md in this folder explains the scheme. */
+/* Keys and sessions as the gateway sees them, and the words and records from which the encodings build their requests. */
 #ifndef RAFT_KV_BRIDGE_HTTP_RECORDS_H
 #define RAFT_KV_BRIDGE_HTTP_RECORDS_H
 
@@ -7,11 +7,7 @@
 #include <event2/buffer.h>
 
 #define RESERVED_PREFIX ".raft-http/"
-/* Keys with the same expiry time are removed in bytewise order, so with these names a session never outlives its locks. */
-#define SESSION_PREFIX RESERVED_PREFIX "id/"
-#define LOCK_PREFIX RESERVED_PREFIX "lock/"
-#define META_PREFIX RESERVED_PREFIX "meta/"
-#define DELAY_PREFIX RESERVED_PREFIX "wait/"
+#define SIDE_PREFIX_SIZE 16u /* A reserved key that belongs to a client's key is this much longer. */
 
 #define SESSION_ID_SIZE 36u
 #define SESSION_KEYS_MAX 128u /* A renewal of all these keys must fit into one transaction. */
@@ -25,6 +21,7 @@ struct http_entry {
 	/* entry_interpret derives these fields, and the operations of a plan change them. */
 	bool exists;
 	bool expired; /* The holder's session has ended, but the key has not been rewritten or deleted yet. */
+	bool delayed; /* The lock-delay of the previous holder is running. */
 	uint64_t flags, lock_index;
 	struct line_word holder; /* The ID of the session that holds the key is empty if there is none. */
 	uint64_t life_ms;	 /* This is the lifetime of the holder's session if the key is deleted with it, and otherwise 0. */
@@ -48,10 +45,15 @@ struct http_session {
 	unsigned n_keys;
 };
 
+static inline bool entry_is_held_by(const struct http_entry *entry, struct line_word session)
+{
+	return entry->holder.size > 0 && word_equals(entry->holder, session);
+}
+
 /* The longest keys leave no space for the prefix of a side key, so they can have only a plain value. */
 static inline bool key_has_side_keys(struct line_word key)
 {
-	return key.size + strlen(META_PREFIX) <= KV_KEY_SIZE_MAX;
+	return key.size + SIDE_PREFIX_SIZE <= KV_KEY_SIZE_MAX;
 }
 
 static inline bool key_is_reserved(struct line_word key)
@@ -63,11 +65,26 @@ static inline bool key_is_reserved(struct line_word key)
 void write_word(struct evbuffer *out, struct line_word word);
 void write_number(struct evbuffer *out, uint64_t number);
 void write_key(struct evbuffer *out, const char *prefix, struct line_word key);
-void write_meta(struct evbuffer *out, const struct http_entry *entry);
 void write_session(struct evbuffer *out, const struct http_session *session);
 void append_text(struct evbuffer *out, const char *text);
 
-void entry_interpret(struct arena *arena, struct http_entry *entry);
+/* These functions append a condition or an operation to a transaction. A `ttl_ms` of 0 means no TTL. */
+void write_check(struct evbuffer *out, const char *prefix, struct line_word key, uint64_t revision);
+void write_expire(struct evbuffer *out, const char *prefix, struct line_word key, uint64_t ttl_ms);
+void write_delete(struct evbuffer *out, const char *prefix, struct line_word key);
+
+/* A record is a sequence of words in the quoting of the line protocol. Readers ignore words that a later release may append to a meta
+ * record. */
+struct record_reader {
+	uint8_t *text;
+	size_t size, at;
+	bool failed;
+};
+
+struct record_reader read_record(struct arena *arena, struct line_word value);
+struct line_word read_word(struct record_reader *reader);
+uint64_t read_number(struct record_reader *reader);
+
 /* Returns false if `value` is not the record of a session. */
 bool session_parse(struct arena *arena, struct line_word id, struct line_word value, uint64_t revision, struct http_session *ret);
 

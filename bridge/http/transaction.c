@@ -27,7 +27,7 @@ bool transaction_complete_expiry(struct http_call *call)
 	for (unsigned k = 0; !call->expiry_failed && k < call->plan.n_entries; k++) {
 		if (!call->plan.entries[k].expired)
 			continue;
-		plan_write_expiry(lane_request(LANE_WRITES, on_expiry_reply, call, NULL), &call->plan.entries[k]);
+		side_keys_write_expiry(lane_request(LANE_WRITES, on_expiry_reply, call, NULL), &call->plan.entries[k]);
 		call->n_pending++;
 	}
 	return call->n_pending > 0;
@@ -53,12 +53,11 @@ static void evaluate(struct http_call *call)
 		return;
 	}
 	size_t stored_size = 0, reply_size = 0;
-	for (unsigned k = 0; k < plan->n_entries; k++) {
-		entry_interpret(&call->scratch, &plan->entries[k]);
+	for (unsigned k = 0; k < plan->n_entries; k++)
 		stored_size += plan->entries[k].value.size;
-	}
 	if (transaction_complete_expiry(call))
 		return;
+	plan->held_max = call->encoding->held_max;
 	bool writes = plan_evaluate(plan);
 	for (unsigned k = 0; k < plan->n_operations; k++) {
 		const struct http_operation *operation = &plan->operations[k];
@@ -70,7 +69,8 @@ static void evaluate(struct http_call *call)
 		call->problem = call_memory_problem;
 	/* Several operations that write nothing must still have seen one state, which a transaction of only conditions confirms. */
 	if (call->problem.status == 0 && (writes || (plan->n_operations > 1 && call->reads_differ)))
-		plan_write(lane_request(lane_for(plan, writes), on_commit_reply, call, writes ? call : NULL), plan, writes);
+		call->encoding->write_commit(lane_request(lane_for(plan, writes), on_commit_reply, call, writes ? call : NULL), plan,
+					     writes);
 	else
 		call->done(call);
 }
@@ -85,45 +85,24 @@ static void record_read(struct http_call *call, const struct link_line *line)
 
 static void on_entry_line(struct http_call *call, void *context, const struct link_line *line)
 {
-	struct http_entry *entry = context;
-	if (line->kind != LINK_KEY) {
-		record_read(call, line);
-		if (--call->n_pending == 0)
-			evaluate(call);
-	} else if (line->revision == 0) {
+	struct link_line kept = *line;
+	kept.value = call_keep(call, line->value);
+	call->encoding->add_line(&call->scratch, context, &kept);
+	if (line->kind == LINK_KEY)
 		return;
-	} else if (line->key.size == entry->key.size) {
-		entry->revision = line->revision;
-		entry->value = call_keep(call, line->value);
-	} else if (word_begins(line->key, word_of(META_PREFIX))) {
-		entry->meta_revision = line->revision;
-		entry->meta = call_keep(call, line->value);
-	} else if (word_begins(line->key, word_of(LOCK_PREFIX))) {
-		entry->lock_revision = line->revision;
-		entry->lock = call_keep(call, line->value);
-	} else {
-		entry->delay_revision = line->revision;
-	}
+	record_read(call, line);
+	if (--call->n_pending == 0)
+		evaluate(call);
 }
 
 /* Each key has a request of its own, because one transaction returns at most 1 MiB. */
 static void read_entries(struct http_call *call)
 {
-	static const char *const prefixes[] = {"", META_PREFIX, LOCK_PREFIX, DELAY_PREFIX};
 	struct http_plan *plan = &call->plan;
 	plan_list_entries(&call->scratch, plan);
 	call->n_pending = plan->n_entries;
-	for (struct http_entry *entry = plan->entries; entry < plan->entries + plan->n_entries; entry++) {
-		struct evbuffer *out = lane_request(lane_for(plan, false), on_entry_line, call, entry);
-		/* Only a plan that locks needs the delay key. */
-		unsigned n = !key_has_side_keys(entry->key) ? 1 : plan->action == PLAN_SESSION_RENEW ? 4 : 3;
-		append_text(out, "txn");
-		for (unsigned k = 0; k < n; k++) {
-			append_text(out, " get");
-			write_key(out, prefixes[k], entry->key);
-		}
-		append_text(out, "\n");
-	}
+	for (struct http_entry *entry = plan->entries; entry < plan->entries + plan->n_entries; entry++)
+		call->encoding->write_read(lane_request(lane_for(plan, false), on_entry_line, call, entry), plan, entry);
 	if (plan->n_entries == 0)
 		evaluate(call);
 }
@@ -134,7 +113,8 @@ static void on_session_line(struct http_call *call, void *context, const struct 
 	(void)context;
 	if (line->kind == LINK_KEY) {
 		if (line->revision != 0 && !session_parse(&call->scratch, session->id, line->value, line->revision, session))
-			call->problem = (struct http_problem){500, "the session's record under " SESSION_PREFIX " is corrupted; delete it"};
+			call->problem =
+				(struct http_problem){500, "the session's record under " RESERVED_PREFIX " is corrupted; delete it"};
 		return;
 	}
 	record_read(call, line);
@@ -158,8 +138,8 @@ static void attempt(struct http_call *call)
 	} else {
 		struct evbuffer *out = lane_request(lane_for(plan, false), on_session_line, call, NULL);
 		plan->session = (struct http_session){.id = plan->session.id};
-		append_text(out, "txn get");
-		write_key(out, SESSION_PREFIX, plan->session.id);
+		append_text(out, call->encoding->session_read);
+		write_key(out, call->encoding->session_prefix, plan->session.id);
 		append_text(out, "\n");
 	}
 }

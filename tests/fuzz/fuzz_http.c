@@ -4,6 +4,7 @@
  */
 #include "bridge/http/decode.h"
 #include "bridge/http/encode.h"
+#include "bridge/http/side_keys.h"
 #include "common/base/assert.h"
 
 #include <jansson.h>
@@ -23,6 +24,7 @@ static void check_json(struct evbuffer *out)
 /* Every key of the plan exists, and has `meta` as its meta record. */
 static void run_plan(struct arena *arena, struct evbuffer *out, struct http_plan *plan, struct line_word meta)
 {
+	plan->held_max = side_key_encoding.held_max;
 	plan_list_entries(arena, plan);
 	for (struct http_entry *entry = plan->entries; entry < plan->entries + plan->n_entries; entry++) {
 		entry->revision = entry->meta_revision = 1;
@@ -30,7 +32,7 @@ static void run_plan(struct arena *arena, struct evbuffer *out, struct http_plan
 		entry->meta = meta;
 		entry_interpret(arena, entry);
 	}
-	plan_write(out, plan, plan_evaluate(plan));
+	side_key_encoding.write_commit(out, plan, plan_evaluate(plan));
 	size_t size = evbuffer_get_length(out), at = 0;
 	uint8_t *line = evbuffer_pullup(out, -1);
 	raft_assert(memchr(line, '\n', size) == line + size - 1);

@@ -1,6 +1,7 @@
 /* The pure parts of raft-http: its decoders, its records, and the transactions that a plan makes. */
 #include "bridge/http/decode.h"
 #include "bridge/http/encode.h"
+#include "bridge/http/side_keys.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -115,7 +116,7 @@ static void any_key_becomes_valid_json(void **state)
 static void plan_one(enum http_verb verb, struct http_entry stored)
 {
 	struct http_operation operation = {.verb = verb, .key = word_of("k"), .value = word_of("v"), .session = word_of(ID)};
-	struct http_plan plan = {.operations = &operation, .n_operations = 1};
+	struct http_plan plan = {.operations = &operation, .n_operations = 1, .held_max = 1};
 	assert_int_equal(check_operation(&plan, &operation).status, 0);
 	if (verb == VERB_LOCK)
 		assert_true(session_parse(&arena, word_of(ID), word_of("20000 500 delete 0 10s host \"\" k"), 3, &plan.session));
@@ -126,7 +127,7 @@ static void plan_one(enum http_verb verb, struct http_entry stored)
 	plan.entries[0] = stored;
 	entry_interpret(&arena, plan.entries);
 	if (plan_evaluate(&plan))
-		plan_write(out, &plan, true);
+		side_key_encoding.write_commit(out, &plan, true);
 }
 
 /* Gateways of different releases share these records, so their bytes must not change. */

@@ -1,0 +1,23 @@
+/* An encoding says how flags, locks and sessions are kept in the store. README.md in this folder explains it. No function here does I/O. */
+#ifndef RAFT_KV_BRIDGE_HTTP_ENCODING_H
+#define RAFT_KV_BRIDGE_HTTP_ENCODING_H
+
+#include "bridge/http/link.h"
+#include "bridge/http/plan.h"
+
+struct http_encoding {
+	const char *session_prefix;
+	unsigned held_max; /* A session can hold this many keys. */
+	/* This is the beginning of a request that reads one key under the session prefix. */
+	const char *session_read;
+	/* Writes the request that reads the entry. */
+	void (*write_read)(struct evbuffer *out, const struct http_plan *plan, const struct http_entry *entry);
+	/* Stores a line of that request's reply in the entry, which then points to the line's value. */
+	void (*add_line)(struct arena *arena, struct http_entry *entry, const struct link_line *line);
+	/* Writes the request for an evaluated plan. It has only conditions if `writes` is false. */
+	void (*write_commit)(struct evbuffer *out, struct http_plan *plan, bool writes);
+};
+
+extern const struct http_encoding side_key_encoding;
+
+#endif
