@@ -139,6 +139,7 @@ static const struct {
 	{"leader-found", "2e6d44aa71b54acfabcfd3285c81dc9b"},
 	{"leader-missing", "73d2a57972454a70b6a59e3f54dd3ef8"},
 	{"cluster-replaced", "e03dc38f130644f19f80afc135795a99"},
+	{"revision-went-back", "8c41f2d7b06e4a3f9d15c7e2a94b6f03"},
 	{"other-cluster", "5d0b7c1e9a4f4b62a3c8e17f60d2b945"},
 	{"memory-ignored", "a6df827dd88b4c67aaf94a50fc6faa36"},
 	{"memory-failed", "35e5b4e6f8c54bcf9bd5ecd72bc1b815"},

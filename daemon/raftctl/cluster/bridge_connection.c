@@ -7,6 +7,7 @@
 #include "common/base/minmax.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -57,6 +58,11 @@ void connection_limit(const struct bridge_connection *connection, uint64_t ms)
 	const struct timeval limit = {.tv_sec = (time_t)(ms / 1000), .tv_usec = (suseconds_t)(ms % 1000 * 1000)};
 	(void)setsockopt(connection->fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
 	(void)setsockopt(connection->fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
+}
+
+bool connection_is_silent(const struct bridge_connection *connection, int ms)
+{
+	return poll(&(struct pollfd){.fd = connection->fd, .events = POLLIN}, 1, ms) == 0;
 }
 
 static bool fail(struct bridge_connection *connection, int error)

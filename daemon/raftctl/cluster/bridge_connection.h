@@ -26,6 +26,8 @@ bool connection_open(struct bridge_connection *connection, const char *config_pa
 void connection_close(struct bridge_connection *connection);
 /* Sets the timeout for sending and receiving. After a timeout the connection counts as broken. 0 means no timeout. */
 void connection_limit(const struct bridge_connection *connection, uint64_t ms);
+/* Waits up to `ms` milliseconds for a line or the end of the connection. Returns true if neither has come. */
+bool connection_is_silent(const struct bridge_connection *connection, int ms);
 
 /* The next three functions return false or NULL if the connection is broken. */
 bool connection_write(struct bridge_connection *connection, const char *line, size_t len);

@@ -26,7 +26,8 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
-#define WAIT_LONG "1h" /* Without --wait, raftctl waits for the lock forever, in requests of one hour each. */
+#define WAIT_LONG "1h"	    /* Without --wait, raftctl waits for the lock forever, in requests of one hour each. */
+#define PROBE_EVERY_MS 5000 /* While raftctl waits for the lock, it checks at this interval that the cluster is reachable. */
 #define READ_EVERY_MS 500u
 #define TERM_AFTER_MS 5000u /* The job gets SIGTERM five seconds after the last read that found the key. */
 #define KILL_AFTER_MS 6500u /* The job gets SIGKILL 6.5 seconds after the last read that found the key. */
@@ -37,6 +38,7 @@ struct lock {
 	const char *key;
 	const char *value;
 	struct bridge_connection connection;
+	uint64_t wait_end_ms; /* The time of --wait ends here. It is UINT64_MAX without that option. */
 	uint64_t token;
 	uint64_t confirmed_ms; /* The last read that found the key was sent at this time. */
 	uint64_t last_read_sent_ms;
@@ -49,10 +51,43 @@ struct lock {
 
 /* Acquiring the lock ----------------------------------------------------------------------------------- */
 
-/* Sends the request with the key and the optional value, and reads the reply. Returns false if the connection is broken. */
-static bool ask(struct lock *lock, const char *request, const char *value, char **ret_reply)
+/* Sends the request with the key, and reads the reply. Returns false if the connection is broken. */
+static bool ask(struct lock *lock, const char *request, char **ret_reply)
 {
-	return connection_send(&lock->connection, request, lock->key, value) && (*ret_reply = connection_read(&lock->connection)) != NULL;
+	return connection_send(&lock->connection, request, lock->key, NULL) && (*ret_reply = connection_read(&lock->connection)) != NULL;
+}
+
+/* Reads the key on a second connection, so that the waiting request keeps its place in the queue. Returns false, with the cause in
+ * lock->connection.error_text, if the bridge hangs or has no quorum. */
+static bool probe_cluster(struct lock *lock)
+{
+	struct bridge_connection probe = {.fd = -1};
+	const char *reply = NULL;
+	if (connection_open(&probe, lock->ctl->options.config_path)) {
+		connection_limit(&probe, lock->ctl->options.timeout_ms);
+		reply = connection_send(&probe, "get", lock->key, NULL) ? connection_read(&probe) : NULL;
+		connection_close(&probe);
+	}
+	if (reply != NULL && !connection_is_temporary_error(reply))
+		return true;
+	(void)snprintf(lock->connection.error_text, sizeof lock->connection.error_text, "%s", reply != NULL ? reply : probe.error_text);
+	return false;
+}
+
+/* Waits for the reply to `hold`, and reports each outage once, because it would otherwise look like a lock that is taken. Returns false if
+ * an outage lasts beyond the time of --wait. */
+static bool await_reply(struct lock *lock)
+{
+	bool was_reachable = true;
+	while (connection_is_silent(&lock->connection, PROBE_EVERY_MS)) {
+		bool is_reachable = probe_cluster(lock);
+		if (!is_reachable && clock_ms(CLOCK_BOOTTIME) >= lock->wait_end_ms)
+			return !connection_is_silent(&lock->connection, 0);
+		if (was_reachable && !is_reachable)
+			ctl_note("waiting for the cluster: %s", lock->connection.error_text);
+		was_reachable = is_reachable;
+	}
+	return true;
 }
 
 /* Tries once to acquire the lock. Returns CTL_OK, CTL_HELD if another client holds it, CTL_UNREACHABLE if a retry may help, or
@@ -63,7 +98,9 @@ static int try_acquire(struct lock *lock, const char *wait, char **ret_reply)
 	if (!connection_open(&lock->connection, lock->ctl->options.config_path))
 		return CTL_UNREACHABLE;
 	(void)snprintf(request, sizeof request, wait != NULL ? "hold -w %s --" : "hold --", wait);
-	if (!ask(lock, request, lock->value, ret_reply)) {
+	bool is_first = lock->token == 0; /* Later attempts have the job's deadline as the timeout of their connection. */
+	if (!connection_send(&lock->connection, request, lock->key, lock->value) || (is_first && !await_reply(lock)) ||
+	    (*ret_reply = connection_read(&lock->connection)) == NULL) {
 		connection_close(&lock->connection);
 		return CTL_UNREACHABLE;
 	}
@@ -82,7 +119,7 @@ static int acquire(struct lock *lock)
 	const struct line_word word = {(const uint8_t *)wait, wait != NULL ? strlen(wait) : 0};
 	const char *problem;
 	uint8_t deadline;
-	uint64_t time;
+	uint64_t time = 0;
 	bool waits = wait == NULL, wait_reported = false;
 	char *reply = NULL;
 	int code;
@@ -90,6 +127,7 @@ static int acquire(struct lock *lock)
 		wait = NULL;
 	else if (wait != NULL && (problem = line_read_ttl(&word, &deadline, &time)) != NULL)
 		return ctl_fail(CTL_USAGE, "--wait %s: %s", wait, problem);
+	lock->wait_end_ms = waits ? UINT64_MAX : clock_ms(CLOCK_BOOTTIME) + time;
 	while ((code = try_acquire(lock, waits ? WAIT_LONG : wait, &reply)) != CTL_OK) {
 		if (code == CTL_FAILED)
 			return ctl_fail(CTL_FAILED, "cannot acquire the lock %s: %s", lock->key, connection_explain(reply));
@@ -147,7 +185,7 @@ static int confirm_first(struct lock *lock)
 	char *reply = NULL;
 	lock->confirmed_ms = lock->last_read_sent_ms = clock_ms(CLOCK_BOOTTIME);
 	connection_limit(&lock->connection, TERM_AFTER_MS);
-	bool replied = ask(lock, "get", NULL, &reply);
+	bool replied = ask(lock, "get", &reply);
 	connection_limit(&lock->connection, 0);
 	if (replied && shows_token(lock, reply))
 		return CTL_OK;
@@ -177,7 +215,7 @@ static bool reacquire(struct lock *lock, uint64_t end_ms)
 		job_guard(&lock->job, lock->connection.fd);
 		/* The wait needs a limit, because the bridge replies late if it cannot reach a quorum. */
 		connection_limit(&lock->connection, (uint64_t)ms_until(end_ms) + 1);
-		if (!ask(lock, "get", NULL, &reply)) {
+		if (!ask(lock, "get", &reply)) {
 			connection_close(&lock->connection);
 			continue;
 		}
@@ -198,7 +236,7 @@ static void release(struct lock *lock)
 	char *line;
 	/* Limit the wait for the reply, because the bridge may hang. */
 	connection_limit(&lock->connection, lock->ctl->options.timeout_ms);
-	if (ask(lock, "release --", NULL, &line) && lock->read_in_flight)
+	if (ask(lock, "release --", &line) && lock->read_in_flight)
 		/* The first reply belonged to an earlier `get`, so the reply to `release` is still to be read. */
 		(void)connection_read(&lock->connection);
 }

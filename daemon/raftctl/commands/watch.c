@@ -16,6 +16,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#define SILENCE_MS 10000 /* A bridge that reaches a quorum sends an "AT" line every five seconds. */
+
 struct watch_command {
 	struct bridge_connection connection;
 	char position[24]; /* The revision in the bridge's last "AT" line, where a new watch can resume. Empty: no such line came yet. */
@@ -31,6 +33,13 @@ static void wait_for(struct watch_command *changes, const char *whom, const char
 	if (!changes->wait_reported)
 		ctl_note("waiting for the %s: %s", whom, why);
 	changes->wait_reported = true;
+}
+
+static char *read_line(struct watch_command *changes)
+{
+	if (connection_is_silent(&changes->connection, SILENCE_MS))
+		wait_for(changes, "cluster", "the bridge hangs or has not reached a quorum for 10 s, so changes may arrive late");
+	return connection_read(&changes->connection);
 }
 
 /* Prints one line of the watch as JSON, and decodes the line in place. The line is "PUT REVISION KEY VALUE", "DELETE REVISION KEY", "EXPIRE
@@ -84,7 +93,7 @@ static int print_lines(struct watch_command *changes, const struct ctl *ctl)
 {
 	const char *prefix = ctl->arguments[0];
 	bool is_complete = false;
-	for (char *line; (line = connection_read(&changes->connection)) != NULL;) {
+	for (char *line; (line = read_line(changes)) != NULL;) {
 		/* A stopping bridge ends the watch with "OK REVISION". raftctl then reconnects and continues from the last position. */
 		bool is_temporary = connection_is_temporary_error(line);
 		if (is_temporary && !is_complete)

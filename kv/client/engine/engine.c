@@ -107,10 +107,10 @@ static void handle_reply(struct engine *engine, unsigned member, const struct kv
 		loss_reply(engine, member, item->id, &answer);
 	else if (type == ID_STATUS)
 		status_reply(engine, member, item->id, &answer);
-	else {
+	else
 		members_reply(engine, member, item->id, &answer);
+	if (type != ID_WRITE && type != ID_READ) /* These frequent replies reveal no new leader or cluster. */
 		handle_changes(engine);
-	}
 }
 
 void engine_receive(struct engine *engine, unsigned member, const uint8_t *frame, size_t size, uint64_t now_ms)

@@ -140,7 +140,6 @@ struct members {
 	uint64_t activity_ms;
 	struct cluster_ids cluster_ids;
 	uint64_t moved_ms;		   /* when the bridge last moved to another cluster */
-	uint64_t excluded_logged_ms;	   /* when a leader of another cluster was last logged, or 0 */
 	struct kv_membership confirmed_by; /* the membership that a leader reported last */
 };
 
@@ -354,7 +353,9 @@ bool members_ask(struct engine *engine, unsigned member, uint64_t id, uint8_t ty
 /* Handles the reply to a request with an id of the type ID_MEMBERS or ID_OWNER. */
 void members_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
 void members_demote(struct engine *engine, unsigned member); /* Call this when the member has replied that it is not the leader. */
-void members_ping(struct engine *engine, unsigned member);   /* pings the member, at most once in members_ping_ms */
+/* Call this when a quorum has confirmed a lower revision than one that was committed before. The cluster then counts as replaced. */
+void members_record_rollback(struct engine *engine, uint64_t before, uint64_t now);
+void members_ping(struct engine *engine, unsigned member); /* pings the member, at most once in members_ping_ms */
 int members_any(const struct engine *engine); /* Chooses a member for a stale read. Returns MEMBERS_NONE if no member is connected. */
 /* Returns the leader that other members name but that this host cannot reach, or NULL. */
 const struct member_link *members_unreachable_leader(const struct engine *engine);

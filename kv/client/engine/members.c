@@ -32,7 +32,6 @@
 /* A member that claims to lead in a lower term is believed only after this time without a leader, as the cluster may then have been
  * bootstrapped again. An earlier claim may come from a leader that was paused and does not know that it was replaced. */
 #define LOWER_TERM_MS 1000u
-#define EXCLUDED_LOG_MS 60000U
 
 /* The request ids of this module's own queries for the leader and for the membership. */
 #define ID_LEADER 0u
@@ -311,13 +310,20 @@ static void record_replaced_cluster(struct engine *engine)
 	engine->members.changes.cluster_replaced = true;
 }
 
+void members_record_rollback(struct engine *engine, uint64_t before, uint64_t now)
+{
+	engine_log(engine, (struct engine_log_entry){.level = LOG_ERR, .event = "revision-went-back"},
+		   "the cluster's revision went back from %llu to %llu, so acknowledged writes are lost; ending all watches and locks. "
+		   "Check whether the members' disks were reverted to a snapshot",
+		   (unsigned long long)before, (unsigned long long)now);
+	engine->members.index = 0; /* The membership may have gone back, too. */
+	engine->members.changes.cluster_replaced = true;
+}
+
 static void log_excluded(struct engine *engine, const struct member_link *member)
 {
 	struct members *members = &engine->members;
-	if (members->excluded_logged_ms != 0 && engine->now_ms < members->excluded_logged_ms + EXCLUDED_LOG_MS)
-		return;
-	members->excluded_logged_ms = engine->now_ms;
-	engine_log(engine, (struct engine_log_entry){.level = LOG_WARNING, .event = "other-cluster", .peer = member->id},
+	engine_log(engine, (struct engine_log_entry){.level = LOG_WARNING, .event = "other-cluster", .lasting = true, .peer = member->id},
 		   "ignored member %llu at %s: it leads another cluster with the same name (cluster ID mismatch). %s",
 		   (unsigned long long)member->id, member->endpoint,
 		   cluster_ids_have_left(&members->cluster_ids, member->claim.id)

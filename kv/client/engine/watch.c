@@ -852,6 +852,11 @@ static void handle_page(struct watches *watches, struct kv_watch_page page, uint
 {
 	struct watch_stream *stream = &watches->stream;
 	struct kv_event event;
+	/* The position was committed before this confirmation was requested, so a leader that has less has lost committed entries. */
+	if (!waited && stream->known && applied < stream->position.after) {
+		members_record_rollback(watches->engine, stream->position.after, applied);
+		return;
+	}
 	if (waited && is_before(page.position, stream->position))
 		return; /* a confirmation has shown since that the entries of this page have no changes */
 	if (stream->known && page.begin > page.position.after) {
@@ -955,7 +960,7 @@ void watches_forget(struct watches *watches)
 {
 	static const struct line_problem replaced = {
 		.error = LINE_E_COMPACTED,
-		.text = "the cluster was bootstrapped again, restored or recovered; start over with 'watch -i' or 'scan'"};
+		.text = "the cluster was bootstrapped again, restored, recovered or rolled back; start over with 'watch -i' or 'scan'"};
 	watches->stream.known = false;
 	drop_requests(&watches->stream);
 	watches->rate_ms = 0;

@@ -100,6 +100,12 @@ void members_demote(struct engine *engine, unsigned member)
 	(void)engine, (void)member;
 }
 
+void members_record_rollback(struct engine *engine, uint64_t before, uint64_t now)
+{
+	(void)engine;
+	fail_msg("a lagging member was mistaken for a rollback from %ju to %ju", before, now);
+}
+
 bool members_send(struct engine *engine, unsigned member)
 {
 	struct kv_frame *frame = &engine->members.all[member].frame;
