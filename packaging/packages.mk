@@ -17,13 +17,17 @@ CATALOGDIR  ?= $(PREFIX)/lib/systemd/catalog
 BASHCOMPDIR ?= $(SHAREDIR)/bash-completion/completions
 ZSHCOMPDIR  ?= $(SHAREDIR)/zsh/site-functions
 
+# The shell expands DESTDIR, because make would split a path with a space into words.
+export DESTDIR
+DEST := "$$DESTDIR"
+
 INSTALL_DATA    := install -D -m 0644
 INSTALL_PROGRAM := install -D -m 0755
 
 # $(call install_all,FILES,DIRECTORY) installs the files under their own names.
-install_all = $(foreach f,$(1),$(INSTALL_DATA) $(f) $(DESTDIR)$(2)/$(notdir $(f)) &&) :
+install_all = $(foreach f,$(1),$(INSTALL_DATA) $(f) $(DEST)$(2)/$(notdir $(f)) &&) :
 # $(call install_as,FILES,DIRECTORY,SUFFIX) replaces their suffix, because systemd requires SUFFIX in these directories.
-install_as = $(foreach f,$(1),$(INSTALL_DATA) $(f) $(DESTDIR)$(2)/$(basename $(notdir $(f)))$(3) &&) :
+install_as = $(foreach f,$(1),$(INSTALL_DATA) $(f) $(DEST)$(2)/$(basename $(notdir $(f)))$(3) &&) :
 
 # systemd knows the units, the user and the groups only after these two commands; a package runs them itself.
 .PHONY: install install-programs install-units install-config install-man install-completion install-library
@@ -31,17 +35,17 @@ install: install-programs install-units install-config install-man install-compl
 	$(if $(DESTDIR),,@echo 'Before the first start: systemd-sysusers && systemd-tmpfiles --create && systemctl daemon-reload && raftctl init --keys')
 
 install-programs: $(PROGRAMS)
-	$(INSTALL_PROGRAM) $(OUT)/raftd $(DESTDIR)$(SBINDIR)/raftd
-	$(INSTALL_PROGRAM) $(OUT)/raft-bridge $(DESTDIR)$(SBINDIR)/raft-bridge
-	$(INSTALL_PROGRAM) $(OUT)/raft-http $(DESTDIR)$(SBINDIR)/raft-http
-	$(INSTALL_PROGRAM) $(OUT)/raftctl $(DESTDIR)$(BINDIR)/raftctl
+	$(INSTALL_PROGRAM) $(OUT)/raftd $(DEST)$(SBINDIR)/raftd
+	$(INSTALL_PROGRAM) $(OUT)/raft-bridge $(DEST)$(SBINDIR)/raft-bridge
+	$(INSTALL_PROGRAM) $(OUT)/raft-http $(DEST)$(SBINDIR)/raft-http
+	$(INSTALL_PROGRAM) $(OUT)/raftctl $(DEST)$(BINDIR)/raftctl
 
 # The units name /usr/sbin, /usr/bin and /etc/raft, which are replaced by the actual installation paths.
 UNITS := $(wildcard systemd/*.service systemd/*.socket systemd/*.target systemd/*.timer)
 install-units:
 	$(call install_all,$(UNITS),$(UNITDIR))
 	sed -i -e 's|/usr/sbin/raft|$(SBINDIR)/raft|g' -e 's|/usr/bin/raft|$(BINDIR)/raft|g' -e 's|/etc/raft/|$(SYSCONFDIR)/raft/|g' \
-		$(patsubst systemd/%,$(DESTDIR)$(UNITDIR)/%,$(UNITS))
+		$(patsubst systemd/%,$(DEST)$(UNITDIR)/%,$(UNITS))
 	$(call install_as,$(wildcard systemd/*.sysusers),$(SYSUSERSDIR),.conf)
 	$(call install_as,$(wildcard systemd/*.tmpfiles),$(TMPFILESDIR),.conf)
 	$(call install_all,$(wildcard systemd/*.preset),$(PRESETDIR))
@@ -50,35 +54,35 @@ install-units:
 EXAMPLES := student-register follow-configuration web-sessions copy-from-etcd copy-from-redis
 # An existing raft.conf is kept. A package installs into an empty DESTDIR, and handles that case itself.
 install-config:
-	$(INSTALL_DATA) packaging/raft.conf $(DESTDIR)$(DOCDIR)/raft-kv/raft.conf
-	$(foreach e,$(EXAMPLES),$(INSTALL_PROGRAM) packaging/examples/$(e)/$(e) $(DESTDIR)$(DOCDIR)/raft-kv/examples/$(e) &&) :
-	$(INSTALL_PROGRAM) packaging/examples/locks/once-a-day $(DESTDIR)$(DOCDIR)/raft-kv/examples/once-a-day
+	$(INSTALL_DATA) packaging/raft.conf $(DEST)$(DOCDIR)/raft-kv/raft.conf
+	$(foreach e,$(EXAMPLES),$(INSTALL_PROGRAM) packaging/examples/$(e)/$(e) $(DEST)$(DOCDIR)/raft-kv/examples/$(e) &&) :
+	$(INSTALL_PROGRAM) packaging/examples/locks/once-a-day $(DEST)$(DOCDIR)/raft-kv/examples/once-a-day
 	$(call install_all,$(wildcard packaging/examples/locks/*.service packaging/examples/locks/*.timer) $(wildcard packaging/examples/prometheus/*),$(DOCDIR)/raft-kv/examples)
-	sed -i '1s|^#!/usr/bin/env python3$$|#!/usr/bin/python3|' $(EXAMPLES:%=$(DESTDIR)$(DOCDIR)/raft-kv/examples/%)
-	[ -e $(DESTDIR)$(SYSCONFDIR)/raft/raft.conf ] || $(INSTALL_DATA) packaging/raft.conf $(DESTDIR)$(SYSCONFDIR)/raft/raft.conf
+	sed -i '1s|^#!/usr/bin/env python3$$|#!/usr/bin/python3|' $(EXAMPLES:%=$(DEST)$(DOCDIR)/raft-kv/examples/%)
+	[ -e $(DEST)$(SYSCONFDIR)/raft/raft.conf ] || $(INSTALL_DATA) packaging/raft.conf $(DEST)$(SYSCONFDIR)/raft/raft.conf
 
 .PHONY: man
 man:
 	packaging/build-man $(BUILD)/man
 install-man: man
-	for page in $(BUILD)/man/*; do $(INSTALL_DATA) $$page $(DESTDIR)$(MANDIR)/man$${page##*.}/$${page##*/} || exit; done
+	for page in $(BUILD)/man/*; do $(INSTALL_DATA) $$page $(DEST)$(MANDIR)/man$${page##*.}/$${page##*/} || exit; done
 
 install-completion:
-	$(INSTALL_DATA) packaging/completion/raftctl.bash $(DESTDIR)$(BASHCOMPDIR)/raftctl
-	$(INSTALL_DATA) packaging/completion/raftctl.zsh $(DESTDIR)$(ZSHCOMPDIR)/_raftctl
+	$(INSTALL_DATA) packaging/completion/raftctl.bash $(DEST)$(BASHCOMPDIR)/raftctl
+	$(INSTALL_DATA) packaging/completion/raftctl.zsh $(DEST)$(ZSHCOMPDIR)/_raftctl
 
 # entry.h is installed one folder above replicator.h, where programs have always found it.
 .PHONY: $(OUT)/libreplicator.pc
 install-library: $(OUT)/$(SONAME) $(OUT)/libreplicator.pc
-	$(INSTALL_PROGRAM) $(OUT)/$(SONAME) $(DESTDIR)$(LIBDIR)/$(SONAME)
-	ln -sf $(SONAME) $(DESTDIR)$(LIBDIR)/libreplicator.so
-	$(INSTALL_DATA) $(OUT)/libreplicator.pc $(DESTDIR)$(LIBDIR)/pkgconfig/libreplicator.pc
-	$(INSTALL_DATA) daemon/replicator/replicator.h $(DESTDIR)$(INCLUDEDIR)/raft-kv/replicator/replicator.h
-	$(INSTALL_DATA) common/base/entry.h $(DESTDIR)$(INCLUDEDIR)/raft-kv/entry.h
-	sed -i 's|"../../common/base/entry.h"|"../entry.h"|' $(DESTDIR)$(INCLUDEDIR)/raft-kv/replicator/replicator.h
-	$(INSTALL_DATA) packaging/examples/counter/counter.c $(DESTDIR)$(DOCDIR)/libreplicator-dev/examples/counter.c
-	$(INSTALL_DATA) packaging/examples/bank/bank.c $(DESTDIR)$(DOCDIR)/libreplicator-dev/examples/bank.c
-	$(INSTALL_DATA) packaging/examples/bank/bank.py $(DESTDIR)$(DOCDIR)/libreplicator-dev/examples/bank.py
+	$(INSTALL_PROGRAM) $(OUT)/$(SONAME) $(DEST)$(LIBDIR)/$(SONAME)
+	ln -sf $(SONAME) $(DEST)$(LIBDIR)/libreplicator.so
+	$(INSTALL_DATA) $(OUT)/libreplicator.pc $(DEST)$(LIBDIR)/pkgconfig/libreplicator.pc
+	$(INSTALL_DATA) daemon/replicator/replicator.h $(DEST)$(INCLUDEDIR)/raft-kv/replicator/replicator.h
+	$(INSTALL_DATA) common/base/entry.h $(DEST)$(INCLUDEDIR)/raft-kv/entry.h
+	sed -i 's|"../../common/base/entry.h"|"../entry.h"|' $(DEST)$(INCLUDEDIR)/raft-kv/replicator/replicator.h
+	$(INSTALL_DATA) packaging/examples/counter/counter.c $(DEST)$(DOCDIR)/libreplicator-dev/examples/counter.c
+	$(INSTALL_DATA) packaging/examples/bank/bank.c $(DEST)$(DOCDIR)/libreplicator-dev/examples/bank.c
+	$(INSTALL_DATA) packaging/examples/bank/bank.py $(DEST)$(DOCDIR)/libreplicator-dev/examples/bank.py
 
 # Packages are built from a copy of the working tree, including uncommitted changes. PACKAGE_VERSION=0.1.1 sets another version, to test an
 # upgrade.

@@ -83,11 +83,11 @@ def test_debian_packages():
 
 
 def test_debian_packages_are_reproducible(env):
-    """A build elsewhere, by somebody with other habits, gives the same bytes."""
+    """A build in a path with spaces, by somebody with other habits, gives the same bytes."""
     needs("dpkg-buildpackage", "dh")
     with scratch(env) as directory:
         environ = os.environ | {"TZ": "Pacific/Auckland", "LC_ALL": "C.UTF-8", "USER": "somebody", "HOME": str(directory)}
-        place = directory / "a-place-with-a-much-longer-name"
+        place = directory / "a place with a much longer name"
         build("build-deb", "--out", directory, "--work", place, env=environ, umask=0o077)
         first, second = digests(built_debs()), digests(directory)
     assert len(first) == 7 and first == second, f"{first}\n{second}"
@@ -431,10 +431,10 @@ def test_rpm_packages(env):
     """The rpms hold what is listed, install into a scratch root, depend on what they need, and rpmlint finds no error."""
     needs("rpmbuild", "rpm", "rpmlint")
     with scratch(env) as directory:
-        build("build-rpm", "--out", directory / "out")
+        build("build-rpm", "--out", directory / "my packages")
         version = makefile_version()
         names = ("raft-kv", "raft-kv-http", "libreplicator0", "libreplicator-devel")
-        packages = {name: next((directory / "out").glob(f"{name}-{version}-1*.x86_64.rpm")) for name in names}
+        packages = {name: next((directory / "my packages").glob(f"{name}-{version}-1*.x86_64.rpm")) for name in names}
         for name, package in packages.items():
             expect_contents(name, "rpm", rpm_files(package), VERSION=version)
         configuration = run("rpm", "-qp", "--configfiles", packages["raft-kv"]).stdout
@@ -443,7 +443,7 @@ def test_rpm_packages(env):
         for word in ("libevent_core", "libzmq.so", "libsystemd.so", "libiniparser.so", "libxxhash.so", "libevent >= 2.1.12"):
             assert word in needed, f"no {word} in {needed}"
         lint = subprocess.run(
-            ["rpmlint", "-c", ROOT / "packaging/rpm/rpmlint.toml", *(directory / "out").glob("*.rpm"), ROOT / "packaging/rpm/raft-kv.spec"],
+            ["rpmlint", "-c", ROOT / "packaging/rpm/rpmlint.toml", *(directory / "my packages").glob("*.rpm"), ROOT / "packaging/rpm/raft-kv.spec"],
             capture_output=True,
             text=True,
             timeout=BUILD_TIMEOUT_S,
