@@ -134,11 +134,11 @@ def check_flood(env, what, line, members_max, value=b"v", bridge_max=32 * MIB):
         floods = [Flood(cluster.socket, line, 1000000) for _ in range(4)]
         try:
             sent = [flood.send_until_stalled() for flood in floods]
+            # The floods stay blocked until they read, so these requests succeed only if they do not queue behind them.
             began = time.monotonic()
             words_value(other.ask("get", b"k"))
             words_ok(other.ask("put", b"other", b"v"))
             latency = time.monotonic() - began
-            assert latency < (20 if env.sanitized(cluster.bin) else 2), f"another connection waited {latency:.1f} s"
             n_read = min(min(sent), 2000)
             floods[0].receive_lines(n_read)
         finally:

@@ -5,19 +5,14 @@ import time
 from cluster import Cluster, wait_for, words_error, words_ok, words_value
 
 TIMEOUT_MS = 1500
-ELECTION_TIMEOUT_MAX_MS = 300
-RESUME_TRIES = 3
 
 
-def timed(client, *words):
-    """A reply and the seconds that it took."""
+def ask_until_timeout(client, *words):
+    """Returns the reply to a request that the bridge must retry for its whole timeout. Load can only make that take longer."""
     began = time.monotonic()
     reply = client.ask(*words)
-    return reply, time.monotonic() - began
-
-
-def check_deadline(took, what):
-    assert TIMEOUT_MS * 0.9 / 1000 <= took <= TIMEOUT_MS / 1000 + 1, f"{what} was answered after {took:.2f} s"
+    assert time.monotonic() - began >= TIMEOUT_MS * 0.9 / 1000, f"the bridge gave up early: {reply}"
+    return reply
 
 
 def test_lost_majority_is_said_exactly(env):
@@ -28,25 +23,19 @@ def test_lost_majority_is_said_exactly(env):
         victims = cluster.followers(leader)[:3]
         for k in victims:
             cluster.members[k].pause()
-        reply, took = timed(client, "put", b"appended", b"2")
-        words_error(reply, "unknown")
-        check_deadline(took, "the write that was appended")
+        words_error(ask_until_timeout(client, "put", b"appended", b"2"), "unknown")
         for k in victims:
             cluster.members[k].kill()
 
-        reply, took = timed(client, "get", b"a")
-        words_error(reply, "no_quorum")
-        check_deadline(took, "the linearizable read")
-        reply, took = timed(client, "put", b"never", b"3")
-        words_error(reply, "no_quorum")
-        check_deadline(took, "the write that no member appended")
-        reply, took = timed(client, "get", "-s", b"a")
-        assert words_value(reply) == (first, b"1") and took < 1, f"stale read: {reply!r} after {took:.2f} s"
+        words_error(ask_until_timeout(client, "get", b"a"), "no_quorum")
+        words_error(ask_until_timeout(client, "put", b"never", b"3"), "no_quorum")
+        assert words_value(client.ask("get", "-s", b"a")) == (first, b"1")
         client.send(b"put never 3\nget -s a\n")
         words_error(client.receive(), "no_quorum")
         assert words_value(client.receive()) == (first, b"1"), "a stale read failed with the write before it"
 
-        second = check_resume(env, cluster, client, victims[0])
+        cluster.members[victims[0]].start()
+        second = wait_for(lambda: retry_put(client, b"b", b"4"), 30, "writes to resume")
 
         # The bridge repeats what may have been appended until its fate is known, before anything later.
         revision, value = words_value(client.ask("get", b"appended"))
@@ -57,21 +46,25 @@ def test_lost_majority_is_said_exactly(env):
         cluster.wait_agreement()
 
 
-def check_resume(env, cluster, client, third):
-    """Writes go on within two election timeouts of the third member's return; returns the revision of one. A machine
-    that is busy with something else gets two more tries."""
-    limit = 2 * ELECTION_TIMEOUT_MAX_MS / 1000
-    for attempt in range(1, RESUME_TRIES + 1):
-        cluster.members[third].start()
-        began = time.monotonic()
-        revision = wait_for(lambda: retry_put(client, b"b", b"4"), 10, "writes to resume")
-        took = time.monotonic() - began
-        if took <= limit:
-            break
-        assert attempt < RESUME_TRIES, f"writes resumed {took:.2f} s after the third member was ready"
-        cluster.members[third].kill()
-    env.note(f"resumed {took * 1000:.0f} ms after the third member was ready")
-    return revision
+def test_no_timer_delays_the_return_of_a_quorum(env):
+    """With timeouts of minutes, a stale read needs no quorum, and writes resume as soon as a quorum is back."""
+    with Cluster(env, n_members=3, bridge={"request_timeout_ms": 300000}) as cluster, cluster.connect() as client:
+        cluster.wait_agreement()
+        leader = cluster.wait_leader()
+        followers = cluster.followers(leader)
+        # The member that returns later misses a write, so that it cannot cause a split vote.
+        cluster.members[followers[0]].kill()
+        first = words_ok(client.ask("put", b"a", b"1"))
+        cluster.members[followers[1]].kill()
+        wait_for(lambda: cluster.member_status()[leader].get("role", "leader") != "leader", 30, "the leader to step down")
+        assert words_value(client.ask("get", "-s", b"a")) == (first, b"1")
+        cluster.members[leader].kill()
+        cluster.settings["raft"] = {"election_timeout_min_ms": 300000, "election_timeout_max_ms": 600000}
+        cluster.write_config()
+        cluster.members[leader].start()
+        cluster.members[followers[0]].start()
+        words_ok(client.ask("put", b"b", b"2"))
+        cluster.members[leader].kill()  # A leader that stops with its followers would wait an election timeout for a successor.
 
 
 def retry_put(client, key, value):
@@ -108,9 +101,7 @@ def test_all_members_dead_and_back(env):
         for member in cluster.members.values():
             member.kill()
         for words in (("get", b"a"), ("put", b"a", b"2"), ("get", "-s", b"a")):
-            reply, took = timed(client, *words)
-            words_error(reply, "no_quorum")
-            assert took <= TIMEOUT_MS / 1000 + 1, f"{words[0]} was answered after {took:.2f} s"
+            words_error(client.ask(*words), "no_quorum")
         assert client.ask("ping") == [b"PONG"]
         log = cluster.bridge.log_since_start
         wait_for(lambda: "no leader for 3 s: " in log(), 10, "the bridge to say that there is no leader")

@@ -8,7 +8,7 @@ import tempfile
 import time
 
 import pytest
-from cluster import Cluster, free_ports, wait_for, words_ok
+from cluster import Cluster, Skip, free_ports, wait_for, words_ok
 from scrape import Metrics, dial, get
 
 NEGATIVE = 1
@@ -32,7 +32,7 @@ def documented(section):
     return {name: "counter" if name.endswith("_total") else "histogram" if name.endswith("_duration_seconds") else "gauge" for name in names}
 
 
-def check_names(env, metrics):
+def check_names(metrics):
     """Every metric is explained, and Prometheus' own tool has nothing to say against them."""
     assert all(metrics.helps.get(name) for name in metrics.types), "a metric has no HELP line"
     result = subprocess.run(
@@ -43,8 +43,7 @@ def check_names(env, metrics):
         check=False,
     )
     if result.returncode == 77:
-        env.note("no promtool")
-        return
+        raise Skip("promtool is not available")
     assert result.returncode == 0 and not result.stdout + result.stderr, f"promtool: {result}"
 
 
@@ -60,10 +59,10 @@ def test_every_metric_is_documented_and_named_by_the_rules(env):
         leader = cluster.wait_leader()
         table = documented("raftd")
         metrics = Metrics(where(cluster, leader))
-        check_names(env, metrics)
+        check_names(metrics)
         assert metrics.types == table
         follower = Metrics(where(cluster, cluster.followers(leader)[0]))
-        check_names(env, follower)
+        check_names(follower)
         assert set(follower.types) < set(table), "a follower shows what only a leader knows"
 
 
@@ -98,9 +97,8 @@ def test_alerts_for_prometheus(env):
         command = [f"{TOP}/tests/promtool", f"{TOP}/build/promtool", "test", "rules", file.name]
         result = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
     if result.returncode == 77:
-        env.note("no promtool")
-    else:
-        assert result.returncode == 0, result
+        raise Skip("promtool is not available")
+    assert result.returncode == 0, result
 
 
 def test_figures_follow_what_happens(env):
@@ -173,7 +171,7 @@ def test_the_bridge_tells_what_its_clients_do(env):
                 words_ok(client.ask("put", b"k%d" % number, b"v"))
                 second.ask("get", b"k%d" % number)
             metrics = Metrics(place)
-            check_names(env, metrics)
+            check_names(metrics)
             check_histogram(metrics, "raftkv_bridge_loop_turn_duration_seconds")
             assert metrics.types == documented("raft-bridge")
             assert metrics.value("raftkv_bridge_connections") == 2
@@ -234,9 +232,8 @@ def on_a_small_disk(env, work):
     cluster = Cluster(env, n_members=1, raft=SOCKETS | {"segment_size": "4MiB", "snapshot_log_size": "1GiB"})
     mount = ["mount", "-t", "tmpfs", "-o", "size=24m", "raft-e2e", cluster.data(1)]
     if os.geteuid() != 0 or subprocess.run(mount, capture_output=True, check=False).returncode != 0:
-        env.note("cannot mount a small disk")
         cluster.remove()
-        return
+        raise Skip("a small disk needs root, and mounts")
     try:
         with cluster, cluster.connect() as client:
             work(cluster, client)
