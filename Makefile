@@ -7,8 +7,8 @@ CC       ?= gcc
 BUILD    ?= build
 PREFIX   ?= /usr/local
 SAN      ?=
-# Packages set this empty, because they may be built with newer compilers that warn about more.
-WERROR   ?= -Werror
+# CI sets this to -Werror. Elsewhere a warning of a newer compiler must not stop the build.
+WERROR   ?=
 PKGS     := libzmq libevent libsystemd libxxhash jansson
 PKGCONF  ?= pkg-config
 
@@ -16,7 +16,7 @@ PKGCONF  ?= pkg-config
 comma    := ,
 ifneq ($(SAN),)
 OUT      := $(BUILD)/san-$(subst $(comma),-,$(SAN))
-SANFLAGS := -fsanitize=$(SAN) -fno-sanitize-recover=all -fno-omit-frame-pointer
+SANFLAGS := -O1 -g1 -fsanitize=$(SAN) -fno-sanitize-recover=all -fno-omit-frame-pointer
 else
 OUT      := $(BUILD)
 SANFLAGS :=
@@ -162,14 +162,15 @@ help:
 	@echo '  make image                    Builds a container image, $(BUILD)/raft-kv-image.tar.'
 	@echo '  make man                      Generates the man pages from docs/, into $(BUILD)/man.'
 	@echo '  make install                  Installs raft-kv. It honours DESTDIR, PREFIX, SYSCONFDIR, LIBDIR and UNITDIR.'
-	@echo '  make deps | clean             Installs all packages for building and testing, or removes $(BUILD).'
+	@echo '  make deps | clean             Installs the packages for all tests, or removes $(BUILD).'
 	@echo 'Test:'
-	@echo '  make check                    Installs missing packages, builds, and runs the usual tests: about 12 minutes on two cores.'
-	@echo '  make check-all                Also runs sanitizers, slow tests, packages, and new simulator seeds for SIM_MINUTES=0.5.'
+	@echo '  make check                    Installs missing packages, builds, and runs the quick tests.'
+	@echo '  make check-all                Installs servers and container tools, and runs all tests, with new seeds for SIM_MINUTES=0.5.'
 	@echo '  make unit | sim | e2e         Runs one kind of test.'
 	@echo '  make mutants [MUTANT=…]       Checks that the simulator finds deliberate bugs.'
 	@echo '  make coverage                 Shows which code the simulator reaches.'
 	@echo '  make soak [MINUTES=10 SEED=…] Runs the real programs on separate hosts under load and random faults. It needs root.'
+	@echo '  make check-on RELEASE=trixie  Runs make check on another release of Debian, in a chroot. It needs root.'
 	@echo '  make history                  Records client histories under faults for Knossos and Porcupine, in $(BUILD)/history.'
 	@echo '  make fuzz [FUZZ_SECONDS=20]   Fuzzes the parsers. It needs clang.'
 	@echo 'Measure:'

@@ -9,7 +9,8 @@ FIXTURES        := $(filter-out $(UNIT),$(UNIT_SOURCES))
 SOURCES          = $(COMMON) $(KV) $(REPLICATOR) $(RAFTD) $(RAFTCTL) $(BRIDGE) $(HTTP) $(SIM) $(UNIT_SOURCES) $(FUZZ) \
                    $(call sources,tests/bench tests/linearizability tests/soak)
 
-.PHONY: check check-all tests unit sanitized unit-sanitized sim sim-replays sim-seeds sim-more sim-tests e2e e2e-quick e2e-slow \
+.PHONY: check check-all check-on tests unit unit-quick unit-slow sanitized unit-sanitized with-clang \
+	sim sim-replays sim-seeds sim-more sim-tests e2e e2e-quick e2e-slow \
 	check-layering check-journal check-style check-docs check-format lint tidy format
 
 # Programs ---------------------------------------------------------------------------------------------
@@ -32,6 +33,9 @@ $(OUT)/raft-linearizability: $(call obj,$(LINEARIZABILITY) tests/linearizability
 test_program = $(OUT)/tests/$(basename $(notdir $(1)))
 TESTS := $(foreach f,$(UNIT),$(call test_program,$(f)))
 $(foreach f,$(UNIT),$(eval $(call test_program,$(f)): $(call obj,$(f))))
+# cmocka 2 deprecates assert_in_range, and cmocka 1 lacks its replacement. Release 2.0.1 misspells the name of the switch.
+$(call obj,$(UNIT_SOURCES)): ALL_CPPFLAGS += $(shell $(PKGCONF) --cflags cmocka) \
+	-DCMOCKA_DISABLE_DEPRECATION_WARNINGS -DCMOCKA_DISABLE_DEPRECTATION_WARNINGS
 # These also link the part of the simulator, or of a program, that they test.
 $(OUT)/tests/test_sim_plan: $(call obj,tests/sim/plan.c tests/sim/world.c)
 $(OUT)/tests/test_applications: $(call obj,daemon/raftd/limits/applications.c daemon/raftd/limits/admission.c)
@@ -45,30 +49,40 @@ $(TESTS): $(OUT)/libunit.a $(OUT)/libfront.a $(LIBREPLICATOR) $(LIBKV) $(LIBCOMM
 
 # Running the tests ------------------------------------------------------------------------------------
 
-# What a change usually breaks, and what is left: tests/README.md. The first step stops everything when it fails.
-CHECK := 'compile=all tests' 'rules for layers, journal, style and pages=check-layering check-journal check-style check-format check-docs' 'unit tests=unit' \
-	'simulator: plans that once failed, the same 100 seeds=sim-replays sim-seeds' 'end-to-end tests=e2e-quick'
-CHECK_MORE := 'compile with sanitizers=sanitized' 'unit tests with sanitizers=unit-sanitized' 'simulator: more seeds, its own tests=sim-more sim-tests' \
-	'slow end-to-end tests=e2e-slow' 'short soak test=soak-short' 'linters=lint'
+# tests/README.md describes both sets of steps. The first step stops everything when it fails.
+CHECK := 'compile=all tests' 'static checks=check-layering check-journal check-style check-format check-docs' 'quick unit tests=unit-quick' \
+	'simulator: replays and seeds=sim-replays sim-seeds' 'quick end-to-end tests=e2e-quick'
+CHECK_MORE := 'slow unit tests=unit-slow' 'compile with clang=with-clang' 'compile with sanitizers=sanitized' \
+	'unit tests with sanitizers=unit-sanitized' 'other end-to-end tests=e2e-slow' 'short soak test=soak-short' \
+	'simulator: more seeds, and its own tests=sim-more sim-tests' 'a sample of the mutants=mutants-sample' 'fuzzers=fuzz-short' 'linters=lint'
 
-check: deps
+check:
+	@packaging/install-deps check
 	+@tests/steps $(CHECK)
 check-all: deps
 	+@tests/steps $(CHECK) $(CHECK_MORE)
+check-on:
+	@packaging/install-deps image
+	tests/other-release $(RELEASE)
 
 # Built but not run.
 tests: $(TESTS)
 
-# One of the tests runs raft-bridge. Those that take longest begin first.
-LONG_TESTS := $(addprefix $(OUT)/tests/test_,bridge_budget linearizability storage_snapshot_crash raft_random storage_crash)
-unit: $(TESTS) $(PROGRAMS)
-	@tests/side-by-side $(LONG_TESTS) $(filter-out $(LONG_TESTS),$(TESTS))
+# These take long, or need valgrind.
+SLOW_TESTS  := $(addprefix $(OUT)/tests/test_,bridge_budget kv_effort linearizability storage_snapshot_crash raft_random storage_crash)
+QUICK_TESTS := $(filter-out $(SLOW_TESTS),$(TESTS))
+# Some of the tests run raft-bridge.
+unit unit-quick unit-slow: $(TESTS) $(PROGRAMS)
+	@tests/side-by-side $(if $(filter unit-quick,$@),,$(SLOW_TESTS)) $(if $(filter unit-slow,$@),,$(QUICK_TESTS))
 
-# A second set of objects.
+# The other builds. clang's warnings do not depend on optimisation, so its build is also the unoptimised one of the determinism test.
+SANITIZED := $(BUILD)/san-address-undefined
 sanitized:
-	+@$(MAKE) SAN=address,undefined programs tests
+	+@$(MAKE) SAN=address,undefined programs tests $(SANITIZED)/raft-sim
 unit-sanitized:
 	+@$(MAKE) SAN=address,undefined unit
+with-clang:
+	+@$(MAKE) CC=clang BUILD=$(BUILD)/clang CFLAGS='-O0 -g0' all $(patsubst %.c,$(BUILD)/clang/obj/%.o,$(UNIT_SOURCES))
 
 # Plans that once failed, seeds that are always the same, and new ones, other ones each time: a failure prints the command that
 # repeats it and leaves the smallest plan that still fails, a replay file, in $(BUILD). SIM_MINUTES=0: no new ones.
@@ -87,12 +101,14 @@ sim-more: $(OUT)/raft-sim
 	$(if $(filter-out 0,$(SIM_MINUTES)),$(sim_run) --minutes $(SIM_MINUTES))
 
 # The simulator's own tests: its driver, equal histories whatever the compiler, mutants that still apply.
-sim-tests: $(OUT)/raft-sim mutants-check
-	@tests/side-by-side --timeout 1800 'tests/sim/test_determinism --build $(BUILD)' 'tests/sim/test_driver $(OUT)/raft-sim' \
-		'tests/sim/test_leases $(OUT)/raft-sim'
+sim-tests: $(OUT)/raft-sim with-clang sanitized mutants-check
+	@tests/side-by-side --timeout 1800 'tests/sim/test_determinism $(addsuffix /raft-sim,$(OUT) $(BUILD)/clang $(SANITIZED))' \
+		'tests/sim/test_driver $(OUT)/raft-sim' 'tests/sim/test_leases $(OUT)/raft-sim'
 
-e2e e2e-quick e2e-slow: all
-	@python3 tests/e2e/run.py --bin $(OUT) $(patsubst e2e%,-%,$(filter-out e2e,$@))
+e2e-quick: all
+	@python3 tests/e2e/run.py --bin $(OUT) --quick
+e2e e2e-slow: all sanitized
+	@python3 tests/e2e/run.py --bin $(OUT) --san-bin=$(SANITIZED) $(if $(filter e2e-slow,$@),--slow)
 
 .PHONY: history
 history: build-deps
@@ -116,29 +132,33 @@ tidy: $(GENERATED)
 
 # Fuzzers, mutants and coverage ------------------------------------------------------------------------
 
-# Fuzzing needs clang: make fuzz FUZZ_SECONDS=60
+# Fuzzing needs clang. `fuzz` keeps its corpus for the next run, and `fuzz-short` starts from nothing with a fixed seed.
 FUZZ_SECONDS ?= 20
 FUZZERS := $(patsubst tests/fuzz/%.c,$(BUILD)/fuzz/%,$(FUZZ))
 FUZZED  := $(filter-out kv/dashboard/% kv/client/links/%,$(KV)) $(call sources,common/config common/keys bridge/resp) \
            daemon/replicator/wire.c tests/unit/bridge/resp/resp_world.c
-.PHONY: fuzz
-fuzz: $(FUZZERS)
-	@for f in $(FUZZERS); do mkdir -p $$f.corpus && \
-		$$f -max_total_time=$(FUZZ_SECONDS) -max_len=65536 -print_final_stats=0 -verbosity=0 $$f.corpus || exit 1; done
-$(BUILD)/fuzz/fuzz_http: $(HTTP_PURE)
-$(BUILD)/fuzz/%: tests/fuzz/%.c $(FUZZED)
-	@mkdir -p $(@D)
-	$(call say,FUZZ $@)
-	$(Q)clang $(ALL_CPPFLAGS) -std=gnu11 -g -O1 -fsanitize=fuzzer,address,undefined $^ $(INI_LIBS) $(XXH_LIBS) $(JSON_LIBS) $(EVENT_LIBS) -o $@
+FUZZ_OPTIONS = -max_len=65536 -verbosity=0 -artifact_prefix=$(BUILD)/fuzz/
+.PHONY: fuzzers fuzz fuzz-short
+fuzzers:
+	+@$(MAKE) CC=clang SAN=fuzzer,address,undefined $(FUZZERS)
+fuzz: fuzzers
+	@for f in $(FUZZERS); do mkdir -p $$f.corpus && $$f -max_total_time=$(FUZZ_SECONDS) $(FUZZ_OPTIONS) $$f.corpus || exit 1; done
+fuzz-short: fuzzers
+	@tests/side-by-side $(foreach f,$(FUZZERS),'$(f) -seed=1 -runs=100000 -max_total_time=10 $(FUZZ_OPTIONS)')
+$(OUT)/libfuzzed.a: $(call obj,$(FUZZED) $(HTTP_PURE) $(call sources,common/base))
+$(BUILD)/fuzz/%: $(OUT)/obj/tests/fuzz/%.o $(OUT)/libfuzzed.a
+	$(call link,$(BASE_LIBS) $(JSON_LIBS) $(EVENT_LIBS))
 
 # The simulator against deliberate bugs (tests/sim/mutants/README.md), and how much of the code it reaches (tests/sim/README.md).
 # make mutants [MUTANT='name …'] [MUTANT_OPTIONS='--jobs 2 --max-seconds 60']
-.PHONY: mutants mutants-check coverage
+.PHONY: mutants mutants-sample mutants-check coverage
 mutants mutants-check: export MUTANT_COMPILE = $(CC) $(ALL_CPPFLAGS) $(ALL_CFLAGS)
 mutants: export MUTANT_LINK = $(CC) $(ALL_LDFLAGS) $(FAST_LINKER)
 mutants: export MUTANT_LIBS = $(SIM_PARTS) $(BASE_LIBS)
 mutants: $(OUT)/raft-sim
 	python3 tests/sim/mutants/run.py --build $(OUT)/mutants --original $< $(MUTANT_OPTIONS) $(MUTANT)
+mutants-sample:
+	+@$(MAKE) mutants MUTANT_OPTIONS='--sample 30 --baseline 0 --jobs $(SIM_JOBS)'
 mutants-check:
 	@python3 tests/sim/mutants/run.py --build $(OUT)/mutants --check --jobs 2
 # Objects of their own, without optimisation: a line of the report is a line of the source.

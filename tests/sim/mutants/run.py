@@ -24,6 +24,7 @@ import time
 HERE = pathlib.Path(__file__).resolve().parent
 FOUND = HERE / "found.tsv"
 SURVIVED = "survived"
+QUICK_SECONDS = 0.1  # A sample takes only mutants that were last found within this CPU time.
 HANG_SECONDS = 20  # of a core, for one seed: a run takes a fraction of a second
 
 
@@ -252,6 +253,7 @@ def parse_options():
     parser.add_argument("--list", action="store_true", help="print names and sentences")
     parser.add_argument("--check", action="store_true", help="only: do all mutants apply and compile?")
     parser.add_argument("--survivors", action="store_true", help="only those that survived the last time, or are new")
+    parser.add_argument("--sample", type=int, help="only this many of those that are found quickly, and record nothing")
     parser.add_argument("--jobs", type=int, default=1, help="mutants at a time, one core each")
     parser.add_argument("--max-seconds", type=float, default=300, help="core seconds for one mutant")
     parser.add_argument("--kills", type=int, default=1, help="measures a scene: the mean time for so many seeds that kill")
@@ -282,6 +284,9 @@ def main():
     seeds = {m.name: found[m.name][1] if m.name in found else "-" for m in wanted}
     if options.survivors:
         wanted = [m for m in wanted if seeds[m.name] == "-"]
+    if options.sample:
+        quick = [m for m in wanted if seeds[m.name] != "-" and float(found[m.name][2]) <= QUICK_SECONDS]
+        wanted = quick[:: max(len(quick) // options.sample, 1)][: options.sample]
     wanted.sort(key=lambda m: -float(found[m.name][2]) if m.name in found else 0)  # the slowest first, so that jobs end together
     began = time.time()
     with concurrent.futures.ThreadPoolExecutor(options.jobs) as pool:
@@ -289,10 +294,12 @@ def main():
         for done in concurrent.futures.as_completed([pool.submit(hunt, m, seeds[m.name], options) for m in wanted]):
             row = done.result()
             found[row[0]] = row
-            write_found(found)
+            if not options.sample:
+                write_found(found)
             print(f"{row[0]}: {describe(row)}", flush=True)
     survivors = [mutant.name for mutant in wanted if found[mutant.name][3] == SURVIVED]
     print(f"{len(wanted)} mutants, {len(survivors)} survived, {time.time() - began:.0f} s: {' '.join(survivors)}")
+    print(f"{len(wanted) - len(survivors)} passed, {len(survivors)} failed")
     return 1 if survivors else 0
 
 
