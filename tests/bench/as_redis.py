@@ -11,7 +11,9 @@ import subprocess
 import sys
 
 import script
-from stores import Failure, RaftKv, Redis, choose_loads, end_with_parent, fill_arguments, run_bench, sizes
+from cluster import end_with_parent
+from script import Failure
+from stores import RaftKv, Redis, choose_loads, fill_arguments, run_bench, sizes
 
 LINES, RAFT, ALWAYS, EVERYSEC = COLUMNS = ("lines", "raft-kv", "always", "everysec")
 TESTS = "ping,set,get,incr,mset"
@@ -98,11 +100,11 @@ def parse_options():
 def measure(options):
     if shutil.which("redis-benchmark") is None:
         raise Failure("there is no redis-benchmark here: apt-get install redis-tools")
-    with script.workspace(options) as (directory, processes):
-        stores = {RAFT: RaftKv(options, directory, processes)}
+    with script.workspace(options) as (directory, launcher):
+        stores = {RAFT: RaftKv(options, directory, launcher)}
         for policy in (ALWAYS, EVERYSEC):
             os.mkdir(os.path.join(directory, policy))
-            stores[policy] = Redis(options, os.path.join(directory, policy), processes, policy)
+            stores[policy] = Redis(options, os.path.join(directory, policy), launcher, policy)
         for store in stores.values():
             store.start()
             protocol = "--socket" if store is stores[RAFT] else "--redis"

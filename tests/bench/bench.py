@@ -12,8 +12,8 @@ import subprocess
 import sys
 import time
 
-import network
 import script
+from between_hosts import on_client_host, physical_limit_us, unpack_etcd
 from stores import (LOADS, MORE_LOADS, Etcd, RaftKv, Redis, choose_loads, describe_disk, fill_arguments, load_arguments, measure_disk,
                     run_bench, server_cpu)
 
@@ -44,9 +44,9 @@ def measure_load(options, store, load, hosts):
 
 
 def measure_store(options, store_class, loads, settings):
-    with script.workspace(options) as (directory, processes):
+    with script.workspace(options) as (directory, launcher):
         result = {"disk_before": measure_disk(options, directory)}
-        store = store_class(options, directory, processes, **settings)
+        store = store_class(options, directory, launcher, **settings)
         store.start()
         table = print_store(store.name, options, result["disk_before"])
         result["fill"] = run_bench(options, store.begin_load() + fill_arguments(options))
@@ -54,11 +54,11 @@ def measure_store(options, store_class, loads, settings):
         for load in loads:
             if store_class is Redis and load in MORE_LOADS:
                 continue
-            row = measure_load(options, store, load, settings.get("hosts"))
+            row = measure_load(options, store, load, settings.get("network"))
             result["loads"].append(row)
             print_row(table, row)
         if options.hosts:
-            print_limits(options, result, settings["hosts"].idle_us)
+            print_limits(options, result, settings["network"].idle_us)
         store.end()
         result["disk_after"] = measure_disk(options, directory)
         return result
@@ -97,7 +97,7 @@ def print_limits(options, result, round_trip_us):
         for operation, title in (("put", "write"), ("get", "read")):
             latency = row[operation]
             if latency["count"] > 0:
-                latency["limit_us"] = network.physical_limit_us(operation, options.members, round_trip_us, sync_us)
+                latency["limit_us"] = physical_limit_us(operation, options.members, round_trip_us, sync_us)
                 table.line(row["load"], title, *(latency[name] / 1e3 for name in ("limit_us", "p50_us", "p99_us", "p999_us", "max_us")),
                            latency["p50_us"] / latency["limit_us"])
 
@@ -133,17 +133,17 @@ def parse_options():
     return options, choose_loads(options, parser, LOADS + MORE_LOADS)
 
 
-def make_hosts(options, results):
+def make_hosts(options, results, stack):
     """Returns the arguments that put each store on the hosts."""
     etcd = None
     if Etcd.name in options.peers:
-        etcd = network.unpack_etcd(options.bin)  # first, while this process can reach apt's mirrors
+        etcd = unpack_etcd(options.bin)  # first, while this process can reach apt's mirrors
         results["etcd_version"] = subprocess.run([etcd, "--version"], stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()[0]
         print(results["etcd_version"])
-    hosts = network.Hosts(options)
+    hosts = stack.enter_context(on_client_host(options))
     results["round_trip_us"] = hosts.idle_us
     print(f"a host for each member and one for the clients; round trip without load: {results['round_trip_us']:.0f} us")
-    return {RaftKv: {"hosts": hosts}, Etcd: {"hosts": hosts, "program": etcd}}
+    return {RaftKv: {"network": hosts}, Etcd: {"network": hosts, "program": etcd}}
 
 
 def measure(options, loads):
@@ -153,9 +153,10 @@ def measure(options, loads):
                "kernel": platform.release(), "cpus": os.cpu_count(), "load_average_before": os.getloadavg(),
                "options": vars(options)}
     print(script.describe_machine())
-    settings = make_hosts(options, results) if options.hosts else {}
-    for store_class in stores:
-        results[store_class.name] = measure_store(options, store_class, loads, settings.get(store_class, {}))
+    with contextlib.ExitStack() as stack:
+        settings = make_hosts(options, results, stack) if options.hosts else {}
+        for store_class in stores:
+            results[store_class.name] = measure_store(options, store_class, loads, settings.get(store_class, {}))
     for peer in options.peers if not options.only_peer else []:
         print_comparison(results, peer)
     return results

@@ -20,7 +20,9 @@ import sys
 import time
 
 import script
-from stores import Etcd, Failure, Processes, RaftKv, wait_for
+from cluster import Launcher
+from script import Failure
+from stores import Etcd, RaftKv
 
 HOG = os.path.join(os.path.dirname(os.path.abspath(__file__)), "hog.py")
 REQUEST_TIMEOUT_SECONDS = 5
@@ -43,7 +45,7 @@ class RaftKvClient:
 
     def leaders_seen(self) -> list[int]:
         """Returns how many new leaders each member has seen."""
-        status = wait_for("raft-kv's leader", self.store.processes, self.store.ready)
+        status = self.store.wait("raft-kv's leader", self.store.ready)
         return [member["leader_changes"] for member in status["members"]]
 
 
@@ -68,7 +70,7 @@ class EtcdClient:
         return self.http(number // 2 % len(self.store.clients), path, body)[0] == http.HTTPStatus.OK
 
     def leaders_seen(self) -> list[int]:
-        wait_for("etcd's leader", self.store.processes, self.store.find_leader)
+        self.store.wait_leader()
         pages = [self.http(member, "/metrics")[1] for member in range(len(self.store.clients))]
         return [int(re.findall(r"^etcd_server_leader_changes_seen_total (\d+)", page, re.M)[0]) for page in pages]
 
@@ -83,31 +85,31 @@ def timed_request(client: RaftKvClient | EtcdClient, number: int) -> tuple[bool,
     return succeeded, 1000 * (time.monotonic() - began)
 
 
-def settle(clients: dict, processes: Processes) -> dict[str, list[int]]:
+def settle(clients: dict, launcher: Launcher) -> dict[str, list[int]]:
     """Waits until a write through every member succeeds, so that all know the leader. Returns each store's counts of leaders."""
     for name, client in clients.items():
         puts = range(0, 2 * client.store.options.members, 2)
-        wait_for(f"a write to {name}", processes, lambda: all(timed_request(client, number)[0] for number in puts) or None)
+        launcher.wait(f"a write to {name}", lambda: all(timed_request(client, number)[0] for number in puts))
     return {name: client.leaders_seen() for name, client in clients.items()}
 
 
-def start_hogs(options: argparse.Namespace, hogs: Processes) -> None:
+def start_hogs(options: argparse.Namespace, hogs: Launcher) -> None:
     """The hogs also end by themselves, shortly after the run should have ended."""
     seconds = str(options.duration + REQUEST_TIMEOUT_SECONDS)
     for k in range(options.cpu_hogs):
-        hogs.start(f"cpu-hog-{k}", [sys.executable, HOG, "cpu", seconds])
+        hogs.launch(f"cpu-hog-{k}", [sys.executable, HOG, "cpu", seconds])
     for k in range(options.disk_hogs):
-        hogs.start(f"disk-hog-{k}", [sys.executable, HOG, "disk", seconds, os.path.join(hogs.directory, f"hog-{k}"), str(options.hog_mib)])
+        hogs.launch(f"disk-hog-{k}", [sys.executable, HOG, "disk", seconds, os.path.join(hogs.dir, f"hog-{k}"), str(options.hog_mib)])
 
 
-def send_requests(options: argparse.Namespace, clients: dict, hogs: Processes) -> dict[str, list[tuple[bool, float]]]:
+def send_requests(options: argparse.Namespace, clients: dict, hogs: Launcher) -> dict[str, list[tuple[bool, float]]]:
     """Sends requests at a fixed rate without waiting for replies, so that both stores get the same ones at the same moments."""
     futures: dict[str, list] = {name: [] for name in clients}
     began = time.monotonic()
     with concurrent.futures.ThreadPoolExecutor(len(clients) * (REQUEST_TIMEOUT_SECONDS + 1) * options.rate) as pool:
         for number in range(max(1, round(options.duration * options.rate))):
             time.sleep(max(0, began + number / options.rate - time.monotonic()))
-            hogs.check()
+            hogs.check_running()
             for name, client in clients.items():
                 futures[name].append(pool.submit(timed_request, client, number))
     return {name: [future.result() for future in row] for name, row in futures.items()}
@@ -115,15 +117,15 @@ def send_requests(options: argparse.Namespace, clients: dict, hogs: Processes) -
 
 def measure_run(options: argparse.Namespace) -> dict[str, dict[str, float]]:
     """Each run has new clusters, so that neither store brings along timeouts that an earlier run has lengthened."""
-    with script.workspace(options) as (directory, processes):
-        clients = {RaftKv.name: RaftKvClient(RaftKv(options, directory, processes)), Etcd.name: EtcdClient(Etcd(options, directory, processes))}
+    with script.workspace(options) as (directory, launcher):
+        clients = {RaftKv.name: RaftKvClient(RaftKv(options, directory, launcher)), Etcd.name: EtcdClient(Etcd(options, directory, launcher))}
         for client in clients.values():
             client.store.start()
-        before = settle(clients, processes)
+        before = settle(clients, launcher)
         with script.workspace(options) as (_, hogs):
             start_hogs(options, hogs)
             outcomes = send_requests(options, clients, hogs)
-        after = settle(clients, processes)
+        after = settle(clients, launcher)
     return {name: {"leader_changes": max(last - first for first, last in zip(before[name], after[name])),
                    "requests": len(outcomes[name]),
                    "failed_requests": sum(not succeeded for succeeded, _ in outcomes[name]),

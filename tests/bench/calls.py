@@ -14,7 +14,8 @@ import sys
 import time
 
 import script
-from stores import Failure, RaftKv, fill_arguments, run_bench, sizes, wait_for
+from script import Failure
+from stores import RaftKv, fill_arguments, run_bench, sizes
 
 ROW = re.compile(r"^\s+([a-z_0-9]+)\s+([0-9]+)\s+[0-9]+\s+[0-9.]+\s")
 SHOWN = 12
@@ -62,8 +63,8 @@ class Trace:
 
 
 def groups_of(store: RaftKv) -> dict[str, list[int]]:
-    leader = wait_for("a leader", store.processes, store.ready)["leader"]
-    return {"leader": [store.pids[leader]], "followers": [pid for k, pid in store.pids.items() if k != leader], "bridge": [store.bridge]}
+    leader = store.wait("a leader", store.ready)["leader"]
+    return {"leader": [store.pids[leader]], "followers": [pid for k, pid in store.pids.items() if k != leader], "bridge": [store.bridge.pid]}
 
 
 def count_idle(store: RaftKv, seconds: float) -> dict[str, dict[str, float]]:
@@ -124,7 +125,7 @@ def thread_seconds(pids: list[int]) -> dict[str, float]:
 
 def measure_threads(options: argparse.Namespace, store: RaftKv) -> dict[str, float]:
     """Returns the CPU microseconds per put under concurrent load, summed by thread name over all processes."""
-    pids = [*store.pids.values(), store.bridge]
+    pids = [*store.pids.values(), store.bridge.pid]
     ops = 50 * options.ops
     before = thread_seconds(pids)
     run_bench(options, ["--socket", store.socket, *sizes(options), "-c", "50", "-d", "16", "--ops", str(ops)])
@@ -139,8 +140,8 @@ def measure_threads(options: argparse.Namespace, store: RaftKv) -> dict[str, flo
 
 
 def with_cluster(options: argparse.Namespace, members: int, use):
-    with script.workspace(options) as (directory, processes):
-        store = RaftKv(argparse.Namespace(**vars(options) | {"members": members}), directory, processes)
+    with script.workspace(options) as (directory, launcher):
+        store = RaftKv(argparse.Namespace(**vars(options) | {"members": members}), directory, launcher)
         store.start()
         return use(store)
 
@@ -154,7 +155,7 @@ def measure_put(options: argparse.Namespace, store: RaftKv) -> dict:
 
 
 def measure_idle(options: argparse.Namespace, store: RaftKv) -> dict:
-    pids = [*store.pids.values(), store.bridge]
+    pids = [*store.pids.values(), store.bridge.pid]
     time.sleep(2)  # let the bridge find the leader, and let the status queries disconnect
     used, begin = cpu_seconds(pids), time.monotonic()
     time.sleep(options.seconds)

@@ -17,7 +17,8 @@ import tempfile
 import time
 
 import script
-from stores import LOADS, Failure, RaftKv, choose_loads, fill_arguments, load_arguments, run_bench, server_cpu, sizes, wait_for
+from script import Failure
+from stores import LOADS, RaftKv, choose_loads, fill_arguments, load_arguments, run_bench, server_cpu, sizes
 
 SIDES = ("base", "this")
 # Columns: name, connections, pipeline depth, percentage of gets, number of operations.
@@ -27,7 +28,7 @@ COUNTED_ROUNDS = 5
 SENT_AGAIN_MAX = 0.02  # a run is discarded if a larger share of its writes was resent, because resending inflates the counts
 TRIES = 5
 # Members run fifty times slower under valgrind, so they need long timeouts to avoid elections.
-PATIENT = "heartbeat_ms = 500\nelection_timeout_min_ms = 5000\nelection_timeout_max_ms = 10000\n"
+PATIENT = {"heartbeat_ms": 500, "election_timeout_min_ms": 5000, "election_timeout_max_ms": 10000}
 
 
 @contextlib.contextmanager
@@ -36,11 +37,13 @@ def pair(options, **more):
     with contextlib.ExitStack() as stack:
         stores = {}
         for side, programs in zip(SIDES, (options.base, options.bin)):
-            directory, processes = stack.enter_context(script.workspace(options))
+            directory, launcher = stack.enter_context(script.workspace(options))
             keys = side == "this" if options.encrypted else options.access_keys
-            stores[side] = RaftKv(options, directory, processes, programs, keys=keys, **more)
+            stores[side] = RaftKv(options, directory, launcher, programs, keys=keys, **more)
             stores[side].start()
         yield stores
+        for store in stores.values():
+            store.finish()  # A killed valgrind would leave its pipes behind.
 
 
 # Speed -----------------------------------------------------------------------------------------------
@@ -54,7 +57,7 @@ def measure_load(options, store, load, seed):
         wrong = row.get("note") or row["first_error"] or (row["unanswered"] and "some operations got no reply")
         if not wrong:
             return row
-        print(f"{load[0]}, {store.programs}: {wrong}", file=sys.stderr)
+        print(f"{load[0]}, {store.bin}: {wrong}", file=sys.stderr)
     raise Failure(f"no good run of {load[0]} in {TRIES}")
 
 
@@ -115,7 +118,7 @@ def compare_speed(options, loads):
 class PerfCounter:
     """Counts instructions with the CPU's hardware counters."""
     wrapper = ()
-    settings = ""
+    settings = {}
 
     @staticmethod
     def works():
@@ -182,7 +185,7 @@ def all_vote(store):
 
 def settle(store):
     """Waits until all members follow a leader. Returns the leader's id and commit index."""
-    status = wait_for("a leader that all follow", store.processes, lambda: all_vote(store), 300)
+    status = store.wait("a leader that all follow", lambda: all_vote(store), 300)
     return status["leader"], next(member["commit"] for member in status["members"] if member["id"] == status["leader"])
 
 
@@ -191,7 +194,7 @@ def count_load(options, store, counter, load):
     a write after one second without a reply."""
     _, connections, depth, get_percent, n_ops = load
     leader, commit = settle(store)
-    counter.begin([*store.pids.values(), store.bridge])
+    counter.begin([*store.pids.values(), store.bridge.pid])
     run_bench(options, ["--socket", store.socket, *sizes(options), "-c", str(connections), "-d", str(depth),
                         "--get", str(get_percent), "--ops", str(n_ops)])
     counts = counter.end()
@@ -199,7 +202,7 @@ def count_load(options, store, counter, load):
     if later_leader != leader or later_commit - commit > n_ops * (1 + SENT_AGAIN_MAX):
         return None
     followers = [counts[pid] for k, pid in store.pids.items() if k != leader]
-    found = {"leader": counts[store.pids[leader]] / n_ops, "bridge": counts[store.bridge] / n_ops}
+    found = {"leader": counts[store.pids[leader]] / n_ops, "bridge": counts[store.bridge.pid] / n_ops}
     return found | ({"follower": statistics.mean(followers) / n_ops} if followers else {})
 
 

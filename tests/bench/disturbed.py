@@ -16,7 +16,8 @@ from collections.abc import Callable
 
 import script
 from members import Load, Members
-from stores import Failure, fill_arguments, run_bench, wait_for
+from script import Failure
+from stores import fill_arguments, run_bench
 
 RATIO_MAX = 2.0
 EXPIRY_SECONDS = 120
@@ -52,7 +53,7 @@ def disturb_by_scan(store: Members, load: Load) -> str:
 
 
 def count_expiring(store: Members) -> int:
-    return int(store.raftctl("--timeout", 30000, "count", "expiring/"))
+    return int(store.expect("--timeout", 30000, "count", "expiring/"))
 
 
 def put_expiring(store: Members, keys: int, per_second: float) -> float:
@@ -134,7 +135,7 @@ def measure_disturbance(store: Members, options: argparse.Namespace, name: str, 
         if name == "expiry":
             time.sleep(max(0.0, at - time.monotonic()))
             disturbed, happened = run_load(store, options, disturb)
-            wait_for("the last key to expire", store.processes, lambda: count_expiring(store) == 0 or None, EXPIRY_SECONDS)
+            store.wait("the last key to expire", lambda: count_expiring(store) == 0, EXPIRY_SECONDS)
             store.wait_quiet()
             calm, _ = run_load(store, options, None)
         else:
@@ -165,8 +166,8 @@ def parse_options() -> argparse.Namespace:
 
 def measure(options: argparse.Namespace) -> dict[str, dict]:
     results = {}
-    with script.workspace(options) as (directory, processes):
-        store = Members(options, directory, processes)
+    with script.workspace(options) as (directory, launcher):
+        store = Members(options, directory, launcher)
         store.start()
         fill = run_bench(options, ["--socket", store.socket, *fill_arguments(options)])
         print(f"{options.members} members with {options.keys:,} keys, {options.connections} connections that put; milliseconds")

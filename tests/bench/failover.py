@@ -15,7 +15,8 @@ import threading
 import time
 
 import script
-from stores import Failure, RaftKv, wait_for
+from script import Failure
+from stores import RaftKv
 
 IDLE_SECONDS = 1.0
 WRITES_BEFORE = 50
@@ -60,14 +61,14 @@ def led(store: RaftKv) -> dict | None:
 def write_after_signal(store: RaftKv, client: Client, leader: int, signum: int) -> float:
     """Returns the milliseconds from the signal until the next write is acknowledged."""
     began = time.monotonic()
-    store.processes.running[f"raftd-{leader}"].send_signal(signum)
+    store.members[leader].signal(signum)
     client.put()
     return 1000 * (time.monotonic() - began)
 
 
 def start_again(store: RaftKv, member: int) -> None:
-    store.processes.await_end(f"raftd-{member}")
-    store.start_raftd(member)
+    store.members[member].reap()
+    store.members[member].start(wait=False)
 
 
 def kill(store: RaftKv, client: Client, leader: int) -> float:
@@ -82,9 +83,9 @@ def restart(store: RaftKv, client: Client, leader: int) -> float:
     with concurrent.futures.ThreadPoolExecutor() as pool:
         longest = pool.submit(client.longest_put, done)
         try:
-            store.processes.running[f"raftd-{leader}"].terminate()
+            store.members[leader].signal(signal.SIGTERM)
             start_again(store, leader)
-            wait_for("the restart", store.processes, lambda: led(store))
+            store.wait("the restart", lambda: led(store))
         finally:
             done.set()
         return longest.result()
@@ -94,7 +95,7 @@ def silence(store: RaftKv, client: Client, leader: int) -> float:
     try:
         return write_after_signal(store, client, leader, signal.SIGSTOP)
     finally:
-        store.processes.running[f"raftd-{leader}"].send_signal(signal.SIGCONT)
+        store.members[leader].signal(signal.SIGCONT)
 
 
 def silence_when_idle(store: RaftKv, client: Client, leader: int) -> float:
@@ -112,7 +113,7 @@ CASES = {
 
 
 def run_trial(store: RaftKv, client: Client, trial) -> float:
-    leader = wait_for("a leader", store.processes, lambda: led(store))["leader"]
+    leader = store.wait("a leader", lambda: led(store))["leader"]
     for _ in range(WRITES_BEFORE):
         client.put()
     return trial(store, client, leader)
@@ -120,8 +121,8 @@ def run_trial(store: RaftKv, client: Client, trial) -> float:
 
 def measure(options: argparse.Namespace) -> dict[str, list[float]]:
     results = {}
-    with script.workspace(options) as (directory, processes):
-        store = RaftKv(options, directory, processes)
+    with script.workspace(options) as (directory, launcher):
+        store = RaftKv(options, directory, launcher)
         store.start()
         client = Client(store.socket)
         print(f"{script.describe_machine()}; {options.members} members; milliseconds until the next acknowledged write, in {options.rounds} trials")

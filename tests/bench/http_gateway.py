@@ -17,38 +17,34 @@ import sys
 import time
 
 import script
-from stores import Failure, RaftKv, end_with_parent, free_ports, wait_for
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e/lib"))
-
-from cluster import Skip, cpu_seconds, process_field
+from cluster import Skip, cpu_seconds, end_with_parent, free_ports, process_field
 from conda_programs import conda_program
+from gateway import Gateway
 from other_products import consul_settings, fetch, isolated
+from script import Failure
+from stores import RaftKv
 
 WRK_SCRIPT = pathlib.Path(__file__).with_name("http_load.lua")
 WAKE_UPS = 100
 
 
-class Gateway:
+class RaftHttp:
     name = "raft-kv"
 
-    def __init__(self, options, directory, processes):
-        store = RaftKv(options, directory, processes)
+    def __init__(self, options, directory, launcher):
+        store = RaftKv(options, directory, launcher)
         store.start()
-        self.port, self.token = free_ports(1)[0], secrets.token_hex(16)
-        token_file = pathlib.Path(directory, "token")
-        token_file.touch(0o600)
-        token_file.write_text(self.token)
-        command = [store.program("raft-http"), "--socket", store.socket, "--listen", f"127.0.0.1:{self.port}", "--token-file", token_file]
-        self.pids = [processes.start("raft-http", command), store.bridge, *store.pids.values()]
-        wait_for("the gateway's start", processes, lambda: put(self, "ready") or None)
+        gateway = Gateway(launcher, socket=store.socket)
+        self.port, self.token = gateway.port, gateway.token
+        self.pids = [gateway.process.pid, store.bridge.pid, *store.pids.values()]
+        launcher.wait("the gateway's start", lambda: put(self, "ready"))
 
 
 class Consul:
     name = "consul"
     token = ""
 
-    def __init__(self, options, directory, processes, program):
+    def __init__(self, options, directory, launcher, program):
         servers = [consul_settings(f"server-{k}", port) for k, port in enumerate(free_ports(options.members))]
         self.pids = []
         for settings in servers:
@@ -57,14 +53,14 @@ class Consul:
                          "retry_join": [f"127.0.0.1:{servers[0]['ports']['serf_lan']}"], "performance": {"raft_multiplier": 1},
                          "limits": {"http_max_conns_per_client": 0}}
             pathlib.Path(directory, f"{name}.json").write_text(json.dumps(settings))
-            self.pids.append(processes.start(name, isolated(directory, program, "agent", "-config-file", f"{directory}/{name}.json")))
+            self.pids.append(launcher.launch(name, isolated(directory, program, "agent", "-config-file", f"{directory}/{name}.json")).pid)
 
         def leader_port():
             leader = fetch(servers[0]["ports"]["http"], "GET", "/v1/status/leader")[1].decode()
             return next((each["ports"]["http"] for each in servers if f':{each["ports"]["server"]}"' in leader), None)
 
-        self.port = wait_for("Consul's election", processes, leader_port)
-        wait_for("Consul's first write", processes, lambda: put(self, "ready") or None)
+        self.port = launcher.wait("Consul's election", leader_port)
+        launcher.wait("Consul's first write", lambda: put(self, "ready"))
 
 
 def put(store, key, value="x"):
@@ -155,14 +151,14 @@ def measure(options):
         consul = None
         print(f"Consul is left out: {reason}. --consul names the program.")
     print(f"{options.members} servers, values of {options.value_size} bytes; {script.describe_machine()}")
-    with script.workspace(options) as (directory, processes):
-        stores = [Gateway(options, directory, processes), *([Consul(options, directory, processes, consul)] if consul else [])]
+    with script.workspace(options) as (directory, launcher):
+        stores = [RaftHttp(options, directory, launcher), *([Consul(options, directory, launcher, consul)] if consul else [])]
         results = {"options": vars(options), "loads": measure_loads(options, stores), "blocking": {}}
         print(f"\n{options.queries:,} blocking queries on {options.watched_keys:,} keys")
         for store in stores:
             row = results["blocking"][store.name] = measure_blocking(options, store)
             growth = (sum(row["rss_after"]) - sum(row["rss_before"])) / 2**20
-            own = f" (raft-http has {row['rss_after'][0] / 2**20:.0f} MiB in all)" if isinstance(store, Gateway) else ""
+            own = f" (raft-http has {row['rss_after'][0] / 2**20:.0f} MiB in all)" if isinstance(store, RaftHttp) else ""
             print(f"{store.name:<10}all processes grew by {growth:.0f} MiB{own}; "
                   f"wake-up: median {row['wake_up_p50_ms']:.1f} ms, slowest {row['wake_up_max_ms']:.1f} ms", flush=True)
     return results

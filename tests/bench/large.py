@@ -13,7 +13,7 @@ import threading
 
 import script
 from members import CATCH_UP_SECONDS, Load, Members
-from stores import describe_disk, measure_disk, run_bench, wait_for
+from stores import describe_disk, measure_disk, run_bench
 
 SAMPLE_SECONDS = 0.02
 
@@ -70,7 +70,7 @@ def measure_fill(store, options, figures):
     watch.start()
     load = Load(store, ["-c", "50", "-d", "16", "--distribution", "sequential", "--ops", str(options.keys)])
     row = load.result()
-    wait_for("until all members had applied everything", store.processes, store.settled, CATCH_UP_SECONDS)
+    store.wait("all members to apply everything", store.settled, CATCH_UP_SECONDS)
     peak = watch.end()
     rss = max(member["rss_bytes"] for member in store.status()["members"])
     figures |= {"fill_per_second": row["ops_per_second"], "fill_disk_peak_bytes": peak, "rss_bytes": rss}
@@ -83,7 +83,7 @@ def measure_overwriting(store, options, figures):
     """Overwrites random keys at full load. Compares the longest request with the longest sync that a probe sees on the same disk for the
     same time, while the members are idle, and the disk space with the size of the state."""
     store.wait_quiet()
-    probe_us = run_bench(options, ["--disk", store.processes.directory, "--duration", str(options.overwrite_seconds)])["all"]["max_us"]
+    probe_us = run_bench(options, ["--disk", store.dir, "--duration", str(options.overwrite_seconds)])["all"]["max_us"]
     watch = DiskWatch([store.data(k) for k in store.pids])
     watch.start()
     row = Load(store, ["-c", "50", "-d", "16", "--duration", str(options.overwrite_seconds)]).result()
@@ -129,7 +129,7 @@ def measure_empty_member(store, options, figures):
 def measure_restart(store, options, figures):
     """A follower stops and starts: until it has applied all that the leader has committed and answers."""
     leader, follower = store.leader_and_follower()
-    store.stop_member(follower)
+    store.members[follower].stop()
     seconds = store.start_member(follower, lambda: store.has_applied(follower, leader), "the restart")
     figures["restart_seconds"] = seconds
     say("a restart, from the start to serving", f"{seconds:.2f} s", per_million(options, 0.5))
@@ -175,10 +175,10 @@ def measure(options):
     store_max = check_memory(options)
     check_disk(options)
     figures = {"options": vars(options), "load_average_before": os.getloadavg()}
-    with script.workspace(options) as (directory, processes):
+    with script.workspace(options) as (directory, launcher):
         disk = measure_disk(options, directory)
         print(f"{script.describe_machine()}; {options.members} members, {options.keys:,} keys; {describe_disk(disk)}")
-        store = Members(options, directory, processes, settings=f"store_max = {store_max // 2**20}MiB\n")
+        store = Members(options, directory, launcher, settings={"store_max": f"{store_max // 2**20}MiB"})
         store.start()
         for step in STEPS:
             step(store, options, figures)

@@ -1,25 +1,24 @@
 """Helpers for benchmarks that stop, restart, wipe or snapshot individual members while a load runs in the background."""
-import configparser
 import json
 import os
-import shutil
 import socket
 import subprocess
 import time
 
-from stores import Failure, RaftKv, end_with_parent, sizes, wait_for
+from cluster import end_with_parent
+from script import Failure
+from stores import RaftKv, sizes
 
 CATCH_UP_SECONDS = 600
 PAUSE_SECONDS = 0.02  # polling interval; polling faster would take CPU time from the members
 
 
 class Members(RaftKv):
-    def data(self, k):
-        return os.path.join(self.processes.directory, str(k))
-
-    def raftctl(self, *words):
-        return subprocess.run([self.program("raftctl"), "--config", self.config, *map(str, words)], check=True,
-                              stdout=subprocess.PIPE, timeout=60).stdout
+    def expect(self, *words):
+        result = self.raftctl(*words, timeout=60)
+        if result.returncode != 0:
+            raise Failure(f"raftctl failed: {result}")
+        return result.stdout
 
     def member(self, k):
         status = self.status()
@@ -31,14 +30,8 @@ class Members(RaftKv):
 
     # Stop and start ----------------------------------------------------------------------------------
 
-    def stop_member(self, k):
-        self.processes.running[f"raftd-{k}"].terminate()
-        self.processes.await_end(f"raftd-{k}")
-
     def listens(self, k):
-        file = configparser.ConfigParser()
-        file.read(self.config)
-        host, port = file[f"member {k}"]["client"].removeprefix("tcp://").rsplit(":", 1)
+        host, port = self.endpoints[k][1].removeprefix("tcp://").rsplit(":", 1)
         with socket.socket() as client:
             return client.connect_ex((host, int(port))) == 0
 
@@ -47,8 +40,8 @@ class Members(RaftKv):
 
         The condition is checked only once the member listens, because raftctl's reconnect backoff would distort the time."""
         began = time.monotonic()
-        self.start_raftd(k)
-        wait_for(what, self.processes, lambda: (self.listens(k) and condition()) or None, CATCH_UP_SECONDS, PAUSE_SECONDS)
+        self.members[k].start(wait=False)
+        self.wait(what, lambda: self.listens(k) and condition(), CATCH_UP_SECONDS, PAUSE_SECONDS)
         return time.monotonic() - began
 
     def has_applied(self, k, leader, lag_max=0):
@@ -59,12 +52,11 @@ class Members(RaftKv):
 
     def join_empty(self, k, leader, lag_max=0):
         """Restarts member k with an empty data directory. Returns the seconds until the member is a voter and has caught up."""
-        self.stop_member(k)
-        shutil.rmtree(self.data(k))
-        os.mkdir(self.data(k))
+        self.members[k].stop()
+        self.wipe(k)
 
         def is_voter():
-            listed = json.loads(self.raftctl("member", "list", "--json"))["members"]
+            listed = json.loads(self.expect("member", "list", "--json"))["members"]
             return any(member["id"] == k and member["role"] == "voter" for member in listed)
 
         return self.start_member(k, lambda: self.has_applied(k, leader, lag_max) and is_voter(), "the empty member")
@@ -77,7 +69,7 @@ class Members(RaftKv):
             status = self.ready()
             return status if status and not any(member["snapshot_writing"] for member in status["members"]) else None
 
-        wait_for("the last snapshot", self.processes, quiet, CATCH_UP_SECONDS)
+        self.wait("the last snapshot", quiet, CATCH_UP_SECONDS)
 
     def snapshot_index(self, k):
         """Returns the last log index covered by the newest snapshot file of member k."""
@@ -86,12 +78,12 @@ class Members(RaftKv):
 
     def take_snapshot(self, k):
         """Asks member k for a snapshot, and returns the seconds until the file exists. A member without new entries writes no snapshot."""
-        applied = wait_for("the member's status", self.processes, lambda: self.member(k))["applied"]
+        applied = self.wait("the member's status", lambda: self.member(k))["applied"]
         before = self.snapshot_index(k)
         began = time.monotonic()
-        self.raftctl("snapshot", "--id", k)
+        self.expect("snapshot", "--id", k)
         if before < applied:
-            wait_for("a snapshot", self.processes, lambda: self.snapshot_index(k) > before or None, CATCH_UP_SECONDS, PAUSE_SECONDS)
+            self.wait("a snapshot", lambda: self.snapshot_index(k) > before, CATCH_UP_SECONDS, PAUSE_SECONDS)
         return time.monotonic() - began
 
     def snapshot_bytes(self, k):

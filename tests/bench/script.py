@@ -1,16 +1,19 @@
-"""Shared code of the benchmark scripts: common options, temporary directories, signal handling, and output as tables or JSON."""
+"""Shared code of the benchmark scripts: common options, temporary directories, signal handling, and output as tables or JSON.
+
+Import this first, because it makes the modules of tests/e2e/lib available."""
 import argparse
 import contextlib
 import json
 import os
-import resource
 import shutil
 import signal
 import subprocess
 import sys
 import tempfile
 
-from stores import Failure, Processes
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
+
+from cluster import Launcher, Process, Skip, end_with_parent, raise_file_limit
 
 BUILD = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "build"))
 # Help texts of the shared options. A script gets an option only if it passes a default for it to make_parser().
@@ -23,6 +26,10 @@ OPTIONS = {
     "duration": "seconds of each load",
     "warmup": "seconds before it",
 }
+
+
+class Failure(Exception):
+    pass
 
 
 def make_parser(description, **defaults):
@@ -47,13 +54,15 @@ def parse(parser):
 
 @contextlib.contextmanager
 def workspace(options):
-    """Yields a temporary directory and a Processes object. On exit, stops the processes and removes the directory, even after an error."""
+    """Yields a temporary directory and a Launcher. On exit, kills the processes and removes the directory, even after an error."""
     directory = tempfile.mkdtemp(prefix="bench-", dir=options.dir)
-    processes = Processes(directory)
+    launcher = Launcher(options.bin, directory)
     try:
-        yield directory, processes
+        yield directory, launcher
+    except (AssertionError, TimeoutError) as error:
+        raise Failure(f"{error}\n{launcher.log_tails(10)}") from error
     finally:
-        processes.stop()
+        launcher.kill_all()
         if getattr(options, "keep", False):
             print(f"kept: {directory}")
         else:
@@ -68,8 +77,9 @@ def prepare_process():
     """Makes SIGTERM and SIGHUP run the cleanup code, and raises the limit of open files to allow a thousand connections."""
     for signum in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(signum, end_orderly)
-    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    raise_file_limit()
+    # Servers and load stay in one session, because the kernel may divide the CPU time among sessions.
+    Process.popen_options = {"preexec_fn": end_with_parent}
 
 
 def run(measure, options):
@@ -77,7 +87,7 @@ def run(measure, options):
     prepare_process()
     try:
         results = measure(options)
-    except (Failure, OSError, subprocess.SubprocessError, KeyboardInterrupt) as failure:
+    except (Failure, Skip, OSError, subprocess.SubprocessError, KeyboardInterrupt) as failure:
         name = os.path.splitext(os.path.basename(sys.argv[0]))[0]
         print(f"{name}: {failure or 'interrupted'}", file=sys.stderr)
         return 1

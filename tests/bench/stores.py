@@ -1,14 +1,14 @@
-"""Starts and stops the servers that the benchmarks measure: raft-kv (of any revision), etcd and Redis."""
-import contextlib
-import ctypes
+"""The servers that the benchmarks measure: raft-kv (of any revision), etcd and Redis."""
 import json
 import os
 import shutil
-import signal
 import socket
 import subprocess
-import time
+import types
 import urllib.request
+
+from cluster import Cluster, end_with_parent, free_ports
+from script import Failure
 
 # Each benchmark load is (name, connections, pipeline depth, percentage of gets).
 LOADS = [
@@ -25,156 +25,52 @@ MORE_LOADS = [("txn 50x16", 50, 16, 0), ("scan 64", 64, 1, 100)]
 LOAD_OPTIONS = {"txn 50x16": ["--transactions"], "scan 64": ["--page", "100"]}
 READY_SECONDS = 30
 WRAPPED_READY_SECONDS = 300
-STOP_SECONDS = 10
 
 
-def end_with_parent():
-    """Makes the kernel kill this child process when its parent exits."""
-    pr_set_pdeathsig = 1
-    ctypes.CDLL(None).prctl(pr_set_pdeathsig, signal.SIGKILL)
+def endpoints_on(network, ids):
+    """Returns two endpoints for each member, on its host or, without a network, on the loopback interface."""
+    ports = free_ports(2 * len(ids))
+    return {k: [f"{network.address(k) if network else '127.0.0.1'}:{ports.pop()}" for _ in range(2)] for k in ids}
 
 
-class Failure(Exception):
-    pass
+def enter(network, k):
+    return network[k].inside() if network else []
 
 
-class Processes:
-    """Tracks the started child processes, so that all of them can be stopped even after an error."""
+class RaftKv(Cluster):
+    """A raft-kv cluster and a bridge, with the default timeouts. The launcher ends their processes.
 
-    def __init__(self, directory):
-        self.directory = directory
-        self.running = {}  # process name -> Popen object
-
-    def start(self, name, command):
-        with open(os.path.join(self.directory, name + ".log"), "wb") as log:
-            process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                       preexec_fn=end_with_parent)
-        self.running[name] = process
-        return process.pid
-
-    def check(self):
-        for name, process in self.running.items():
-            if process.poll() is not None:
-                raise Failure(f"{name} ended with {process.returncode}:\n{self.tail(name)}")
-
-    def tail(self, name):
-        with open(os.path.join(self.directory, name + ".log"), errors="replace") as log:
-            return "".join(log.readlines()[-15:])
-
-    def stop(self):
-        for process in reversed(self.running.values()):
-            if process.poll() is None:
-                process.terminate()
-        deadline = time.monotonic() + STOP_SECONDS
-        for process in self.running.values():
-            try:
-                process.wait(max(0.1, deadline - time.monotonic()))
-            except subprocess.TimeoutExpired:
-                process.kill()
-                process.wait()
-        self.running = {}
-
-    def await_end(self, name):
-        """Waits for a signalled process to exit, and frees its name for reuse."""
-        self.running[name].wait(STOP_SECONDS)
-        del self.running[name]
-
-
-def free_ports(n):
-    """Returns n unused TCP ports. All are bound at the same time, so that they are distinct."""
-    with contextlib.ExitStack() as stack:
-        ports = []
-        for _ in range(n):
-            held = stack.enter_context(socket.socket())
-            held.bind(("127.0.0.1", 0))
-            ports.append(held.getsockname()[1])
-        return ports
-
-
-def wait_for(what, processes, condition, seconds=READY_SECONDS, pause=0.05):
-    """Polls `condition` until it returns something other than None, and returns that result."""
-    deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
-        processes.check()
-        result = condition()
-        if result is not None:
-            return result
-        time.sleep(pause)
-    raise Failure(f"{what} took more than {seconds} seconds")
-
-
-class Loopback:
-    """Runs all members on this host's loopback interface. The alternative, network.Hosts, simulates a separate host for each member."""
-
-    def address(self, k):
-        return "127.0.0.1"
-
-    def enter(self, k):
-        """Returns the command prefix that runs a program on the host of member k."""
-        return []
-
-
-class RaftKv:
-    """A raft-kv cluster and a bridge, with the default timeouts.
-
-    `programs` is a folder with the binaries of another revision. `settings` holds extra lines for the [raft] section. `wrapper` is a
+    `programs` is a folder with the binaries of another revision. `settings` are for the [raft] section. `wrapper` is a
     command prefix such as valgrind. `keys` overrides the option --no-keys."""
     name = "raft-kv"
 
-    def __init__(self, options, directory, processes, programs=None, settings="", wrapper=(), keys=None, hosts=Loopback()):
-        self.options = options
-        self.hosts = hosts
-        self.programs = programs or options.bin
-        self.wrapper = list(wrapper)
-        self.processes = processes
-        self.config = os.path.join(directory, "raft.conf")
-        self.socket = os.path.join(directory, "kv.sock")
-        ports = free_ports(2 * options.members)
-        text = "[cluster]\nname = bench\n"
-        for k in range(options.members):
-            data = os.path.join(directory, str(k + 1))
-            os.mkdir(data)
-            text += (f"[member {k + 1}]\npeer = tcp://{hosts.address(k + 1)}:{ports[2 * k]}\n"
-                     f"client = tcp://{hosts.address(k + 1)}:{ports[2 * k + 1]}\ndata = {data}\n")
-        text += f"[bridge]\nsocket = {self.socket}\n[raft]\nlog_level = warning\n{settings}"
-        self.write_config(text)
-        if options.access_keys if keys is None else keys:
-            self.create_keys()
+    def __init__(self, options, directory, launcher, programs=None, settings=None, wrapper=(), keys=None, network=None):
+        self.options, self.network, self.wrapper = options, network, wrapper
+        keys = options.access_keys if keys is None else keys
+        super().__init__(types.SimpleNamespace(bin=programs or options.bin), options.members, {"log_level": "warning", **(settings or {})},
+                         name=self.name, keys=keys, directory=directory)
+        if keys and b"--key" not in self.raftctl("--help").stdout:
+            raise Failure(f"{self.program('raftctl')} knows no credentials; revisions before 0.3 need --no-keys")
+        for k, member in self.members.items():
+            member.command[:0] = [*enter(network, k), *wrapper]
+        self.bridge.command[:0] = wrapper
+        launcher.processes += self.processes
 
-    def create_keys(self):
-        done = subprocess.run([self.program("raftctl"), "--config", self.config, "init", "--keys"], capture_output=True, text=True, check=False)
-        if done.returncode != 0:
-            raise Failure(f"{self.program('raftctl')} cannot create credentials; revisions before 0.3 need --no-keys\n{done.stderr.strip()}")
+    def make_endpoints(self, ids):
+        return {k: [f"tcp://{endpoint}" for endpoint in both] for k, both in endpoints_on(self.network, ids).items()}
 
-    def write_config(self, text):
-        with open(self.config, "w", encoding="utf-8") as file:
-            file.write(text)
-
-    def program(self, name):
-        return os.path.join(self.programs, name)
+    @property
+    def pids(self):
+        return {k: member.pid for k, member in self.members.items()}
 
     def start(self):
-        self.pids = {}
-        for k in range(1, self.options.members + 1):
-            self.start_raftd(k)
-        command = [*self.wrapper, self.program("raft-bridge"), "--config", self.config]
-        self.bridge = self.processes.start("bridge", command)
-        wait_for("an election", self.processes, self.ready, WRAPPED_READY_SECONDS if self.wrapper else READY_SECONDS)
-
-    def start_raftd(self, k):
-        # For each remote host, `raftctl init` writes a separate folder with that host's configuration and keys.
-        own = os.path.join(os.path.dirname(self.config), "hosts", self.hosts.address(k), "raft.conf")
-        config = own if os.path.exists(own) else self.config
-        command = [*self.hosts.enter(k), *self.wrapper, self.program("raftd"), "--config", config, "--id", str(k)]
-        self.pids[k] = self.processes.start(f"raftd-{k}", command)
+        for process in self.processes:
+            process.start(wait=False)  # At this log level, a member does not say that it is ready.
+        self.wait("an election", self.ready, WRAPPED_READY_SECONDS if self.wrapper else READY_SECONDS)
 
     def status(self):
-        done = subprocess.run([self.program("raftctl"), "--config", self.config, "--timeout", "5000", "status", "--json"],
-                              stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, check=False)
-        try:
-            return json.loads(done.stdout)
-        except ValueError:
-            return None
+        """Waits longer than a test does, because the members are under full load. Returns None if there is no status."""
+        return json.loads(self.raftctl("--timeout", 5000, "status", "--json", timeout=None).stdout or "null")
 
     def ready(self):
         status = self.status()
@@ -184,15 +80,15 @@ class RaftKv:
 
     def begin_load(self):
         """Returns the raft-bench arguments for this cluster: the bridge's socket, and the pids whose CPU time is measured."""
-        self.before = wait_for("a leader", self.processes, self.ready)
+        self.before = self.wait("a leader", self.ready)
         leader = self.before["leader"]
         followers = ",".join(str(pid) for k, pid in self.pids.items() if k != leader)
         arguments = ["--socket", self.socket, "--pids", f"leader={self.pids[leader]}",
-                     "--pids", f"bridge={self.bridge}"]
+                     "--pids", f"bridge={self.bridge.pid}"]
         return arguments + (["--pids", f"followers={followers}"] if followers else [])
 
     def end_load(self, row):
-        after = wait_for("a leader", self.processes, self.ready)
+        after = self.wait("a leader", self.ready)
         if after["leader"] != self.before["leader"] or after["term"] != self.before["term"]:
             row["note"] = "the leader changed during this load"
             return
@@ -207,7 +103,7 @@ class RaftKv:
 
     def end(self):
         """Checks that all members hold identical data, because the speed of a faulty store means nothing."""
-        status = wait_for("until all members had applied everything", self.processes, self.settled)
+        status = self.wait("all members to apply everything", self.settled)
         if not status["copies_agree"]:
             raise Failure("the members' copies differ")
 
@@ -220,14 +116,13 @@ class Etcd:
     """An etcd cluster from the distribution's package, with default settings. The load goes to the leader over gRPC."""
     name = "etcd"
 
-    def __init__(self, options, directory, processes, program="etcd", hosts=Loopback()):
+    def __init__(self, options, directory, launcher, program="etcd", network=None):
         self.options = options
         self.directory = directory
-        self.processes = processes
+        self.launcher = launcher
         self.program = program
-        self.hosts = hosts
-        endpoints = [f"{hosts.address(k // 2 + 1)}:{port}" for k, port in enumerate(free_ports(2 * options.members))]
-        self.clients, self.peers = endpoints[0::2], endpoints[1::2]
+        self.network = network
+        self.clients, self.peers = zip(*endpoints_on(network, range(1, options.members + 1)).values())
 
     def start(self):
         if shutil.which(self.program) is None:
@@ -237,16 +132,19 @@ class Etcd:
         cluster = ",".join(f"m{k}={url}" for k, url in enumerate(peer))
         self.pids = []
         for k in range(self.options.members):
-            self.pids.append(self.processes.start(f"etcd-{k}", [
-                *self.hosts.enter(k + 1), self.program, "--name", f"m{k}", "--data-dir", os.path.join(self.directory, f"etcd-{k}"),
+            self.pids.append(self.launcher.launch(f"etcd-{k}", [
+                *enter(self.network, k + 1), self.program, "--name", f"m{k}", "--data-dir", os.path.join(self.directory, f"etcd-{k}"),
                 "--listen-client-urls", client[k], "--advertise-client-urls", client[k],
                 "--listen-peer-urls", peer[k], "--initial-advertise-peer-urls", peer[k],
-                "--initial-cluster", cluster, "--logger", "zap", "--log-level", "error"]))
-        self.leader = wait_for("etcd's election", self.processes, self.find_leader)
+                "--initial-cluster", cluster, "--logger", "zap", "--log-level", "error"]).pid)
+        self.wait_leader()
+
+    def wait_leader(self):
+        self.leader = self.clients.index(self.launcher.wait("etcd's leader", self.find_leader))
 
     def find_leader(self):
         found = None
-        for k, endpoint in enumerate(self.clients):
+        for endpoint in self.clients:
             try:
                 request = urllib.request.Request(f"http://{endpoint}/v3/maintenance/status", data=b"{}")
                 with urllib.request.urlopen(request, timeout=1) as reply:
@@ -254,7 +152,7 @@ class Etcd:
             except (OSError, ValueError):
                 return None
             if status.get("leader") == status["header"]["member_id"]:
-                found = k
+                found = endpoint
         return found
 
     def syncs(self):
@@ -268,7 +166,7 @@ class Etcd:
         return count, seconds
 
     def begin_load(self):
-        self.leader = wait_for("etcd's leader", self.processes, self.find_leader)
+        self.wait_leader()
         self.before = self.syncs()
         followers = ",".join(str(pid) for k, pid in enumerate(self.pids) if k != self.leader)
         arguments = ["--etcd", self.clients[self.leader], "--pids", f"leader={self.pids[self.leader]}"]
@@ -291,20 +189,20 @@ class Redis:
     """A single, unreplicated redis-server from the distribution's package. By default it syncs its log before each reply."""
     name = "redis"
 
-    def __init__(self, options, directory, processes, appendfsync="always"):
+    def __init__(self, options, directory, launcher, appendfsync="always"):
         self.options = options
         self.directory = directory
-        self.processes = processes
+        self.launcher = launcher
         self.socket = os.path.join(directory, "redis.sock")
         self.appendfsync = appendfsync
 
     def start(self):
         if shutil.which("redis-server") is None:
             raise Failure("--peer redis needs redis-server: apt-get install redis-server")
-        self.pid = self.processes.start(f"redis-{self.appendfsync}", [
+        self.pid = self.launcher.launch(f"redis-{self.appendfsync}", [
             "redis-server", "--port", "0", "--unixsocket", self.socket, "--dir", self.directory,
-            "--appendonly", "yes", "--appendfsync", self.appendfsync, "--save", ""])
-        wait_for("Redis' start", self.processes, self.responds)
+            "--appendonly", "yes", "--appendfsync", self.appendfsync, "--save", ""]).pid
+        self.launcher.wait("Redis' start", self.responds)
 
     def responds(self):
         with socket.socket(socket.AF_UNIX) as connection:

@@ -7,7 +7,8 @@ import statistics
 import sys
 
 import script
-from stores import Etcd, Failure, RaftKv, run_bench
+from script import Failure
+from stores import Etcd, RaftKv, run_bench
 
 TARGETS = {"raft-kv": lambda store: ["--socket", store.socket], "etcd": lambda store: store.begin_load()[:2]}
 
@@ -32,8 +33,8 @@ def parse_options():
 
 
 def measure(options):
-    with script.workspace(options) as (directory, processes):
-        stores = {"raft-kv": RaftKv(options, directory, processes), "etcd": Etcd(options, directory, processes)}
+    with script.workspace(options) as (directory, launcher):
+        stores = {"raft-kv": RaftKv(options, directory, launcher), "etcd": Etcd(options, directory, launcher)}
         for store in stores.values():
             store.start()
         figures = measure_rounds(options, stores)

@@ -1,13 +1,13 @@
 """A cluster that is set up as the README's installation is: `raftctl init`, a copy of the files for each host, and default settings."""
 
 import json
-import os
 import pathlib
 import subprocess
 
-from cluster import Process, member_ready, wait_for
-from kvclient import Connection
-from network import Network, address
+from cluster import Launcher, built, wait_for
+from gateway import Gateway
+from hosts import address
+from slow_disk import SlowDisk
 
 MEMBERS = (1, 2, 3)  # Member N runs on host N.
 CLIENT_HOST = 4  # This host has only a bridge.
@@ -18,22 +18,13 @@ SPARE_MEMBER = 4
 RAFTCTL_TIMEOUT_S = 120
 
 
-def accepts_connections(path):
-    try:
-        Connection(path).close()
-        return True
-    except (FileNotFoundError, ConnectionRefusedError):
-        return False
-
-
-class Deployment:
+class Deployment(Launcher):
     """Host N keeps everything in the folder hostN. Only the paths of data and sockets differ from what `raftctl init` wrote."""
 
-    def __init__(self, programs, tools, directory):
-        self.programs, self.tools, self.dir = programs, tools, pathlib.Path(directory)
-        self.network = Network(tools, SPARE_HOST)
-        self.members, self.bridges, self.gateways = {}, {}, {}
-        self.processes = []
+    def __init__(self, programs, tools, directory, network):
+        super().__init__(programs, pathlib.Path(directory))
+        self.tools, self.network = tools, network
+        self.members, self.bridges, self.gateways, self.disks = {}, {}, {}, {}
 
     def folder(self, host):
         return self.dir / f"host{host}"
@@ -51,10 +42,10 @@ class Deployment:
         return str(self.folder(host) / "http.sock")
 
     def start(self):
-        self.network.start()
-        for host in self.network.hosts:
+        for host in (*BRIDGES, SPARE_HOST):
+            self.network.add_host(host)
             self.folder(host).mkdir()
-            self.set_sync_delay(host, 0)
+            self.disks[host] = SlowDisk(built(self.tools, "libslow-disk.so"), self.folder(host) / "sync-delay")
         self.config(1).parent.mkdir()
         self.must(1, "init", "--name", "soak", *map(address, MEMBERS))
         for host in MEMBERS:
@@ -71,8 +62,8 @@ class Deployment:
             self.bridges[host] = self.new_bridge(f"bridge-{host}", host, self.folder(host))
             self.bridges[host].start()
         for host in GATEWAYS:
-            self.gateways[host] = self.new_gateway(host)
-            self.gateways[host].start()
+            # The gateway listens on a Unix socket, because the clients run outside the host's network namespace.
+            self.gateways[host] = Gateway(self, f"gateway-{host}", self.socket(host), self.http_socket(host), self.network[host].inside()).process
 
     def install(self, host):
         """Moves the files that `raftctl init` made for a host to that host, and points data and socket into its folder."""
@@ -84,33 +75,15 @@ class Deployment:
         self.config(host).write_text("".join(f"{line}\n{paths[line]}\n" if line in paths else f"{line}\n" for line in lines))
 
     def new_member(self, name, host, config, member):
-        # AddressSanitizer's runtime otherwise insists on being loaded first.
-        sanitizer = f"ASAN_OPTIONS=verify_asan_link_order=0:{os.environ.get('ASAN_OPTIONS', '')}"
-        environment = [f"LD_PRELOAD={self.tools}/libslow-disk.so", f"SLOW_DISK={self.folder(host)}/sync-delay", sanitizer]
-        command = ["env", *environment, f"{self.programs}/raftd", "--config", str(config), "--id", str(member)]
-        return self.new_process(name, host, command, member_ready)
+        return self.supervise(self.member_process(name, config, member, self.network[host].inside(*self.disks[host].wrapper)))
 
     def new_bridge(self, name, host, folder):
         (folder / "bridge-state").mkdir(exist_ok=True)
-        command = ["env", f"STATE_DIRECTORY={folder}/bridge-state", f"{self.programs}/raft-bridge", "--config", f"{folder}/etc/raft.conf"]
-        return self.new_process(name, host, command, lambda _: accepts_connections(f"{folder}/kv.sock"))
-
-    def new_gateway(self, host):
-        """The gateway listens on a Unix socket, because the clients run outside the host's network namespace."""
-        command = [f"{self.programs}/raft-http", "--socket", self.socket(host), "--listen", f"unix:{self.http_socket(host)}"]
-        return self.new_process(f"gateway-{host}", host, command, lambda _: accepts_connections(self.http_socket(host)))
-
-    def new_process(self, name, host, command, ready):
-        process = Process(name, self.network.on(host, command), str(self.dir / f"{name}.log"), ready)
-        self.processes.append(process)
-        return process
-
-    def set_sync_delay(self, host, milliseconds):
-        with open(self.folder(host) / "sync-delay", "ab") as file:
-            file.truncate(milliseconds)
+        wrapper = self.network[host].inside("env", f"STATE_DIRECTORY={folder}/bridge-state")
+        return self.supervise(self.bridge_process(name, folder / "etc/raft.conf", f"{folder}/kv.sock", wrapper))
 
     def raftctl_command(self, host, *words, config=None):
-        return self.network.on(host, [f"{self.programs}/raftctl", "--config", str(config or self.config(host)), *map(str, words)])
+        return self.network[host].inside(self.program("raftctl"), "--config", config or self.config(host), *words)
 
     def raftctl(self, host, *words, config=None):
         command = self.raftctl_command(host, *words, config=config)
@@ -129,9 +102,8 @@ class Deployment:
         status = wait_for(lambda: (found := self.status()).get("leader") and found, 60, "a leader", interval=0.2)
         return status["leader"], status["term"]
 
-    def check_processes(self):
-        for process in (*self.members.values(), *self.bridges.values(), *self.gateways.values()):
-            assert process.process is None or process.running(), f"{process.name} exited by itself with {process.process.returncode}"
+    def check_running(self):
+        super().check_running()
         assert self.network.carrier.poll() is None, "raft-delay exited"
 
     def mark_logs(self, text):
@@ -139,14 +111,3 @@ class Deployment:
         for process in (*self.members.values(), *self.bridges.values(), *self.gateways.values()):
             with open(process.log_path, "a", encoding="utf-8") as log:
                 log.write(f"-- soak: {text}\n")
-
-    def stop(self):
-        """Checks that every program stops cleanly on SIGTERM."""
-        for process in (*self.gateways.values(), *self.bridges.values(), *self.members.values()):
-            process.stop()
-
-    def destroy(self):
-        for process in self.processes:
-            if process.running():
-                process.kill()
-        self.network.stop()

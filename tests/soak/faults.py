@@ -9,7 +9,7 @@ import signal
 import typing
 
 from deployment import BRIDGES, CLIENT_HOST, GATEWAYS, MEMBERS, SPARE_HOST, SPARE_MEMBER, Deployment
-from network import address
+from hosts import address
 from protocols import Failed, LineClient
 from registers import FILLER
 from workload import Workload
@@ -250,10 +250,10 @@ def long_round_trips(scene):
 @contextlib.contextmanager
 def delayed_syncs(deployment, members, milliseconds):
     for member in members:
-        deployment.set_sync_delay(member, milliseconds)
+        deployment.disks[member].set_sync_ms(milliseconds)
     yield
     for member in members:
-        deployment.set_sync_delay(member, 0)
+        deployment.disks[member].set_sync_ms(0)
 
 
 @fault((3, 10), imports=False)
@@ -285,6 +285,7 @@ def foreign_folder(scene, host):
 def beside_the_cluster(scene, processes):
     """Foreign programs may refuse to start or may exit, so they are neither awaited nor checked."""
     for process in processes:
+        process.may_exit = True
         process.start(wait=False)
     yield
     scene.workload.check_service()

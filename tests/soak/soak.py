@@ -26,20 +26,21 @@ sys.path += [str(TESTS / "e2e/lib"), str(TESTS / "redis")]
 from cluster import Skip
 from deployment import BRIDGES, Deployment
 from faults import FAULTS, Scene
+from hosts import DelayedNetwork, need_programs
 from imports import SHAPES
-from network import leave_the_real_network
 from protocols import Failed
 from workload import Workload
 
 SHORT_FAULT_S = 2.5  # In the short run, no fault lasts longer than this, or than its own minimum.
+ROUND_TRIP_MS = 0.5
 LOG_TAIL_LINES = 25
 
 
 class Soak:
-    def __init__(self, options, directory):
+    def __init__(self, options, directory, network):
         self.options = options
         self.began = time.monotonic()
-        self.deployment = Deployment(options.bin, options.tools, directory)
+        self.deployment = Deployment(options.bin, options.tools, directory, network)
         self.workload = Workload(self.deployment, options.seed, self.clock)
         self.round = 0
         self.stage = "the start"
@@ -73,7 +74,7 @@ class Soak:
         self.workload.stop()
         summary = self.workload.check_everything()
         self.deployment.must(1, "verify")
-        self.deployment.stop()
+        self.deployment.finish()
         return summary
 
     def plan_round(self, fault, rng):
@@ -136,8 +137,9 @@ class Soak:
 
     def destroy(self):
         self.workload.stopping.set()
-        self.deployment.destroy()
+        self.deployment.kill_all()
         self.workload.stop()
+        self.deployment.network.close()
 
 
 def report_failure(soak, error):
@@ -186,7 +188,8 @@ def parse_options():
 def main():
     options = parse_options()
     try:
-        leave_the_real_network()
+        network = DelayedNetwork(options.tools, ROUND_TRIP_MS)
+        need_programs("tc", "nft")
     except Skip as reason:
         print(f"{'skipped' if options.short else 'soak'}: {reason}")
         return 0 if options.short else 2
@@ -194,7 +197,7 @@ def main():
         signal.signal(number, signal.default_int_handler)
     directory = tempfile.mkdtemp(prefix="raft-soak-", dir=options.dir)
     print(f"soak with seed {options.seed} in {directory}", flush=True)
-    soak, status = Soak(options, directory), 0
+    soak, status = Soak(options, directory, network), 0
     try:
         summary = soak.run()
         print(f"{soak.clock():7.1f} s  all checks hold: {summary}")

@@ -117,7 +117,7 @@ class Workload:
 
     def check_running(self):
         assert not self.failures, self.failures[0]
-        self.deployment.check_processes()
+        self.deployment.check_running()
 
     def sleep(self, seconds):
         end = time.monotonic() + seconds

@@ -1,6 +1,7 @@
 /*
- * raft-delay MICROSECONDS FD...: the network between the hosts of ../network.py. Each FD is the TUN device of one host. The last byte of a
- * host's address is its position among the arguments, from 1. Every IPv4 packet reaches its destination after the delay, in order.
+ * raft-delay MICROSECONDS FD...: the network between the hosts of tests/e2e/lib/hosts.py. Each FD is the TUN device of one host. The last
+ * byte of a host's address is its position among the arguments, from 1. Every IPv4 packet reaches its destination after the delay, in
+ * order.
  *
  * netem would do the same, but not every kernel has it.
  */
@@ -9,6 +10,7 @@
 #include <linux/virtio_net.h>
 #include <netinet/ip.h>
 #include <poll.h>
+#include <signal.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -92,6 +94,7 @@ int main(int argc, char **argv)
 	for (int k = 2; k < argc; k++)
 		network.hosts[network.n_hosts++] = (struct pollfd){.fd = (int)strtol(argv[k], NULL, 10), .events = POLLIN};
 	STAILQ_INIT(&network.in_flight);
+	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	prctl(PR_SET_TIMERSLACK, 1); /* by default a timer may be 50 microseconds late */
 	for (;;) {
 		int64_t wait_ns = deliver(&network);

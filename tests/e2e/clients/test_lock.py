@@ -7,7 +7,8 @@ import signal
 import subprocess
 import sys
 
-from cluster import Cluster, Skip, wait_for, words_ok
+from cluster import Cluster, wait_for, words_ok
+from hosts import unshare
 from scrape import Metrics
 
 ONCE_A_DAY = pathlib.Path(__file__).resolve().parents[3] / "packaging/examples/locks/once-a-day"
@@ -229,14 +230,12 @@ print("ready", flush=True)
 while True:
     print(signal.sigwait(wanted).name, flush=True)
 """
-CONTAINER = ["unshare", "--user", "--map-root-user", "--pid", "--fork", "--kill-child"]
 
 
 def start_in_container(locks, *arguments):
     """Runs `raftctl lock` as process 1 of a pid namespace. Returns the wrapper's process, and the pid of raftctl on this host."""
-    if subprocess.run([*CONTAINER, "true"], check=False, capture_output=True).returncode != 0:
-        raise Skip("no pid namespaces")
-    process = subprocess.Popen([*CONTAINER, *locks.cluster.raftctl_command("lock", *arguments)], stdout=subprocess.PIPE, text=True)
+    container = unshare("--map-root-user", "--pid", "--fork", "--kill-child")
+    process = subprocess.Popen([*container, *locks.cluster.raftctl_command("lock", *arguments)], stdout=subprocess.PIPE, text=True)
     locks.running.append(process)
     children = pathlib.Path(f"/proc/{process.pid}/task/{process.pid}/children")
     return process, int(wait_for(lambda: children.read_text(encoding="ascii"), 20, "raftctl to start"))

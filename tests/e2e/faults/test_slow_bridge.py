@@ -2,12 +2,10 @@
 
 import contextlib
 import json
-import pathlib
-import shutil
 import threading
 
-from cluster import Cluster, Skip, wait_for, words_error, words_ok, words_value
-from hosts import HostsCluster, Keeper
+from cluster import wait_for, words_error, words_ok, words_value
+from hosts import HostsCluster
 from scrape import Metrics
 from watcher import Watcher
 
@@ -19,24 +17,7 @@ class RemoteBridge(HostsCluster):
     """A cluster with one member on host 1, and the bridge on a separate host."""
 
     def __init__(self, env, **more):
-        if not shutil.which("tc"):
-            raise Skip("a slow link needs tc")
-        super().__init__(env, n_members=1, **more)
-        self.add_host(2)
-
-    def make_bridge(self, name, config, path):
-        self.keepers[2] = Keeper()
-        bridge = Cluster.make_bridge(self, name, config, path)
-        bridge.command = self.inside(2, bridge.command)
-        return bridge
-
-    def limit(self, k, mbit):
-        """Limits the rate at which host k sends."""
-        self.on(k, f"tc qdisc replace dev eth0 root tbf rate {mbit}mbit burst 16k latency 100ms")
-
-    def sent_bytes(self, k):
-        lines = pathlib.Path(f"/proc/{self.keepers[k].pid}/net/dev").read_text(encoding="ascii").splitlines()
-        return next(int(line.split(":")[1].split()[8]) for line in lines if "eth0:" in line)
+        super().__init__(env, n_members=1, bridge_host=2, **more)
 
 
 def test_a_value_crosses_a_link_of_2_mbit_once(env):
@@ -45,13 +26,12 @@ def test_a_value_crosses_a_link_of_2_mbit_once(env):
         wait_for(lambda: holder.ask("hold", b"lock", b"me")[0] == b"OK", 30, "the lock")
         with Watcher(cluster.socket, "watch", b"config/", timeout=90) as watcher:
             watcher.wait_at()
-            for k in (1, 2):
-                cluster.limit(k, 2)
-            before = {k: cluster.sent_bytes(k) for k in (1, 2)}
+            cluster.network.limit([1, 2], mbit=2)
+            before = {k: cluster.network[k].sent_bytes() for k in (1, 2)}
             words_ok(client.ask("put", b"config/large", LARGE))
             assert watcher.changes(1)[0][3] == LARGE
             assert client.ask("get", b"config/large")[2] == LARGE
-            up, down = (cluster.sent_bytes(2) - before[2]) / len(LARGE), (cluster.sent_bytes(1) - before[1]) / len(LARGE) / 2
+            up, down = (cluster.network[2].sent_bytes() - before[2]) / len(LARGE), (cluster.network[1].sent_bytes() - before[1]) / len(LARGE) / 2
         env.note(f"the put cost {up:.2f} times its size, and the page and the get {down:.2f} times")
         assert up < 1.2 and down < 1.2
         words_ok(holder.ask("release", b"lock"))
@@ -64,7 +44,7 @@ def test_small_requests_pass_large_reads_at_10_mbit(env):
         words_ok(client.ask("put", b"large", LARGE))
         for _ in range(1000):  # the bridge learns to expect small values
             client.ask("get", b"small")
-        cluster.limit(1, 10)
+        cluster.network.limit([1], mbit=10)
         done, replies = threading.Event(), []
 
         def read(connection):
@@ -81,7 +61,7 @@ def test_small_requests_pass_large_reads_at_10_mbit(env):
             words_ok(client.ask("release", b"lock"))
         finally:
             done.set()
-            cluster.limit(1, 1000)
+            cluster.network.limit([1], mbit=1000)
             for reader in readers:
                 reader.join()
 
@@ -91,18 +71,17 @@ def test_a_stuck_bridge_says_so(env):
     with RemoteBridge(env, bridge={"request_timeout_ms": 500, "metrics_listen": "{dir}/bridge.metrics"}) as cluster, cluster.connect() as client:
         wait_for(lambda: client.ask("put", b"k", b"v")[0] == b"OK", 30, "the first write")
         assert client.ask("health") == [b"OK"]
-        cluster.on(2, "tc qdisc replace dev eth0 root tbf rate 100mbit burst 1000 latency 100ms")
-        words_error(client.ask("put", b"k", b"v" * 5000), "unknown")
-        wait_for(lambda: client.ask("put", b"k", b"v" * 5000)[0] == b"ERR" and client.ask("health")[0] == b"STUCK", 60, "the bridge to notice")
-        health = cluster.raftctl("health")
-        assert health.returncode == NEGATIVE and b"[-]stuck: writes have failed" in health.stdout and b"MTU" in health.stdout, f"{health}"
-        assert "bridge_stuck" in json.loads(cluster.raftctl("health", "--json").stdout)
-        assert cluster.raftctl("health", "--ready").returncode == cluster.raftctl("health", "--id", 1).returncode == 0
-        metrics = Metrics(f"{cluster.dir}/bridge.metrics")
-        assert metrics.value("raftkv_bridge_stuck", cause="slow") + metrics.value("raftkv_bridge_stuck", cause="connection") == 1
-        assert cluster.bridge.log_since_start().count("writes have failed") == 1
+        with cluster.network.losing_large_packets([2]):
+            words_error(client.ask("put", b"k", b"v" * 5000), "unknown")
+            wait_for(lambda: client.ask("put", b"k", b"v" * 5000)[0] == b"ERR" and client.ask("health")[0] == b"STUCK", 60, "the bridge to notice")
+            health = cluster.raftctl("health")
+            assert health.returncode == NEGATIVE and b"[-]stuck: writes have failed" in health.stdout and b"MTU" in health.stdout, f"{health}"
+            assert "bridge_stuck" in json.loads(cluster.raftctl("health", "--json").stdout)
+            assert cluster.raftctl("health", "--ready").returncode == cluster.raftctl("health", "--id", 1).returncode == 0
+            metrics = Metrics(f"{cluster.dir}/bridge.metrics")
+            assert metrics.value("raftkv_bridge_stuck", cause="slow") + metrics.value("raftkv_bridge_stuck", cause="connection") == 1
+            assert cluster.bridge.log_since_start().count("writes have failed") == 1
 
-        cluster.on(2, "tc qdisc delete dev eth0 root")
         wait_for(lambda: client.ask("put", b"k", b"v")[0] == b"OK", 60, "a write to succeed")
         assert cluster.raftctl("health").returncode == 0
         wait_for(lambda: "no longer stuck" in cluster.bridge.log_since_start(), 10, "the log line")

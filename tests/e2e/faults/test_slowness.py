@@ -4,7 +4,8 @@ import socket
 import time
 
 from cluster import Cluster, wait_for, words_ok
-from slow_cluster import SlowDisks, SlowLinks
+from hosts import HostsCluster
+from slow_disk import SlowDisks
 
 PATIENT = {"request_timeout_ms": 60000}
 LARGE = 1000000
@@ -86,15 +87,15 @@ def test_syncs_of_three_seconds_on_all_members(env):
 
 def test_a_large_value_on_links_of_2_mbit(env):
     """A value of 1 MB causes no election, and crosses each link once. The leader's log names the links as the cause of the delay."""
-    with SlowLinks(env, bridge=PATIENT) as cluster, cluster.connect(90) as client:
+    with HostsCluster(env, round_trip_ms=1, bridge=PATIENT) as cluster, cluster.connect(90) as client:
         assert settle(cluster) == 1, "the bridge is to be on the leader's host"
         words_ok(client.ask("put", b"small", b"1"))
-        before, received = leadership(cluster), cluster.received_bytes(2)
-        cluster.limit(2)
+        before, received = leadership(cluster), cluster.network[2].received_bytes()
+        cluster.network.limit(cluster.ids, mbit=2)
         words_ok(client.ask("put", b"large", b"x" * LARGE))
         words_ok(client.ask("put", b"small", b"2"))
         cluster.wait_agreement()
-        share = (cluster.received_bytes(2) - received) / LARGE
+        share = (cluster.network[2].received_bytes() - received) / LARGE
         env.note(f"a follower received {share:.2f} times the value")
         assert leadership(cluster) == before and share < 1.2
         assert cluster.members[1].log_since_start().count("the links to the other members are slow") == 1
@@ -103,7 +104,7 @@ def test_a_large_value_on_links_of_2_mbit(env):
 def test_a_snapshot_on_a_link_of_1_mbit(env):
     """A snapshot crosses the link once, although each of its chunks takes longer than the receiver's timer."""
     hasty = {"heartbeat_ms": 200, "election_timeout_min_ms": 700, "election_timeout_max_ms": 800, "snapshot_log_size": "64KiB"}
-    with SlowLinks(env, raft=hasty) as cluster, cluster.connect() as client:
+    with HostsCluster(env, round_trip_ms=1, raft=hasty) as cluster, cluster.connect() as client:
         leader = settle(cluster)
         late = cluster.followers(leader)[-1]
         last = cluster.member_status()[late]["last"]
@@ -117,19 +118,19 @@ def test_a_snapshot_on_a_link_of_1_mbit(env):
         wait_for(is_compacted, 60, "the leader to compact its log")
         assert cluster.raftctl("snapshot", "--id", leader).returncode == 0
         wait_for(lambda: (status := cluster.member_status()[leader])["snapshot_index"] == status["applied"], 30, "the last snapshot")
-        received = cluster.received_bytes(late)
-        cluster.limit(1)
+        received = cluster.network[late].received_bytes()
+        cluster.network.limit(cluster.ids, mbit=1)
         cluster.members[late].start()
         wait_for(lambda: "installed the snapshot" in cluster.members[late].log_since_start(), 90, "the snapshot", 0.1)
-        share = (cluster.received_bytes(late) - received) / cluster.member_status()[leader]["snapshot_bytes"]
+        share = (cluster.network[late].received_bytes() - received) / cluster.member_status()[leader]["snapshot_bytes"]
         env.note(f"the member received {share:.2f} times the snapshot")
         assert share < 1.2
 
 
 def test_a_round_trip_of_600_ms(env):
     """Members that are 600 ms apart bootstrap a cluster, commit writes, and replace a killed leader."""
-    with SlowLinks(env, round_trip_ms=600, bridge=PATIENT) as cluster, cluster.connect(90) as client:
-        cluster.raftctl_command = lambda *arguments, config=None: SlowLinks.raftctl_command(cluster, "--timeout", 10000, *arguments)
+    with HostsCluster(env, round_trip_ms=600, bridge=PATIENT) as cluster, cluster.connect(90) as client:
+        cluster.raftctl_command = lambda *arguments, config=None: HostsCluster.raftctl_command(cluster, "--timeout", 10000, *arguments)
         leader = settle(cluster)
         before = leadership(cluster)
         words_ok(client.ask("put", b"k", b"1"))

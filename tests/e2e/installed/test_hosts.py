@@ -6,7 +6,7 @@ import time
 
 import pytest
 from cluster import wait_for
-from booted_hosts import DISK_MIB, Host, booted, healthy, in_network, on_each, shows_journals, start
+from booted_hosts import DISK_MIB, Host, booted, healthy, on_each, shows_journals, start
 
 pytestmark = pytest.mark.xdist_group("packages")
 PIECE = 512 * 1024
@@ -53,8 +53,8 @@ def test_new_addresses_for_all_hosts():
     for host in hosts:
         host.systemctl("stop", "raft@*")
     for host in hosts:
-        old, host.address = host.address, f"10.0.1.{host.k}"
-        in_network(host.pid, f"ip address del {old}/16 dev eth0; ip address add {host.address}/16 dev eth0")
+        host.address = f"10.0.1.{host.k}"
+        host.namespace.set_address(host.address, 16)
         host.write_config(host.read_config().replace("10.0.0.", "10.0.1."))
     on_each(hosts, lambda host: host.systemctl("start", f"raft@{host.k}"))
     healthy()
@@ -70,12 +70,12 @@ def test_the_client_port_of_the_leader_is_blocked():
     leader = leader_of(hosts)
     others = [host for host in hosts if host is not leader]
     # The kernel's routing rule for local addresses has priority 0, so this rule with priority 1 does not block local traffic.
-    in_network(leader.pid, "ip rule add pref 1 ipproto tcp sport 7501 blackhole")
+    leader.namespace.shell("ip rule add pref 1 ipproto tcp sport 7501 blackhole")
     for host in others:
         wait_for(host.writes, 60, f"a write on {host.name}")
     assert leader_of(others)
     assert "Open the client port in this host's firewall" in leader.journal_text("-u", f"raft@{leader.k}", "--lines=20")
-    in_network(leader.pid, "ip rule del pref 1")
+    leader.namespace.shell("ip rule del pref 1")
     healthy()
 
 

@@ -15,7 +15,7 @@ import tempfile
 import pytest
 import manual
 from cluster import Skip, wait_for
-from hosts import Keeper
+from hosts import Host
 from package_builds import ROOT, build, needs, run, scratch
 
 pytestmark = pytest.mark.xdist_group("image")
@@ -54,11 +54,10 @@ class Engine:
         self.directory = stack.enter_context(scratch(env))
         (self.directory / "containers.conf").write_text(CONTAINERS_CONF.format(self.directory), encoding="ascii")
         (self.directory / "storage.conf").write_text(STORAGE_CONF.format(self.directory), encoding="ascii")
-        keeper = Keeper()
-        stack.callback(keeper.end)
-        self.enter = ["nsenter", f"--target={keeper.pid}", "--net", "--mount", "env", f"CONTAINERS_CONF={self.directory}/containers.conf",
+        host = Host()
+        stack.callback(host.close)
+        self.enter = [*host.inside(), "env", f"CONTAINERS_CONF={self.directory}/containers.conf",
                       f"CONTAINERS_STORAGE_CONF={self.directory}/storage.conf", f"DOCKER_HOST=unix://{self.directory}/api.sock"]
-        run(*self.enter, "ip", "link", "set", "lo", "up")
         stack.callback(self.podman, "rm", "--all", "--force", "--time=0")
 
     def podman(self, *words, **options):

@@ -2,8 +2,6 @@
 The outsiders are a host without a key, a host with a client's or a member's key, and a local user of a member's host."""
 
 import atexit
-import concurrent.futures
-import ctypes
 import functools
 import json
 import re
@@ -19,7 +17,6 @@ from installed_package import install, package
 
 pytestmark = pytest.mark.xdist_group("packages")
 REFUSED = 4
-CLONE_NEWNET = 0x40000000
 VOTE_REQUEST = 1
 FAR_TERM = 1000
 SECRET = "what-nobody-may-read"
@@ -27,24 +24,16 @@ LOOK = [["status"], ["get", "secret"], ["get", "-s", "secret"], ["dump", "--id",
 CHANGE = [["member", "remove", "3"], ["transfer"], ["backup", "/tmp/all"], ["reload", "--id", "1"], ["snapshot", "--id", "1"]]
 
 
-def from_network(pid, function, *arguments):
-    """Calls the function in the network namespace of process `pid`."""
-
-    def enter_and_call():
-        with open(f"/proc/{pid}/ns/net", "rb") as network:
-            if ctypes.CDLL(None, use_errno=True).setns(network.fileno(), CLONE_NEWNET) != 0:
-                raise OSError(ctypes.get_errno(), "setns")
-        return function(*arguments)
-
-    with concurrent.futures.ThreadPoolExecutor(1) as one:  # setns affects only the calling thread, so use a temporary thread.
-        return one.submit(enter_and_call).result()
+def dial_from(host, target, client):
+    with host.namespace.entered():
+        return curve.Connection(target, client)
 
 
 @functools.cache
 def fourth():
     """Returns a fourth host on the same network, with the package installed and the keys that the installation created."""
     booted()
-    host = Host(base_tree(package()), booted()[0].switch, 4)
+    host = Host(base_tree(package()), booted()[0].network, 4)
     atexit.register(host.stop)
     host.boot()
     host.plug()
@@ -135,9 +124,9 @@ def test_a_host_with_a_clients_key_changes_nothing():
         result = guest.run("raftctl", *words, check=False)
         assert result.returncode == REFUSED and "the key of an operator" in result.stderr, result
     client = client_of(guest, "bridge.key")
-    from_network(guest.pid, curve.Connection, endpoint(hosts[0], "client"), client).socket.close()
+    dial_from(guest, endpoint(hosts[0], "client"), client).socket.close()
     try:
-        from_network(guest.pid, curve.Connection, endpoint(hosts[0], "peer"), client)
+        dial_from(guest, endpoint(hosts[0], "peer"), client)
         raise AssertionError("a client may connect as a member")
     except ConnectionError:
         pass
@@ -153,7 +142,7 @@ def test_a_members_key_speaks_for_that_member():
     hosts, before = with_secret()
     client = client_of(hosts[1], "member-2.key")
     frame = zmtp.peer_frame(xxh3, "shop", 3, 1, FAR_TERM, VOTE_REQUEST, struct.pack("<QQQ", FAR_TERM, FAR_TERM, 0))
-    with from_network(fourth().pid, curve.Connection, endpoint(hosts[0], "peer"), client) as connection:
+    with dial_from(fourth(), endpoint(hosts[0], "peer"), client) as connection:
         connection.send(frame)
         wait_for(lambda: hosts[0].journal("-u", "raft@1", "RAFT_EVENT=wrong-sender"), 30, "member 1 to notice it")
     assert leadership(hosts) == before

@@ -4,12 +4,11 @@ import atexit
 import concurrent.futures
 import functools
 import re
-import shutil
 import subprocess
 
 import manual
-from cluster import Skip, wait_for
-from hosts import Keeper
+from cluster import wait_for
+from hosts import MANUAL_SUBNET, Network, NetworkNamespace
 from kvclient import Connection
 from machine import Machine, base_tree, check_host
 from installed_package import SOCKET, install, package
@@ -17,32 +16,29 @@ from installed_package import SOCKET, install, package
 DISK_MIB = 128
 
 
-def in_network(pid, script):
-    command = ["nsenter", "--target", str(pid), "--net", "sh", "-c", script]
-    result = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert result.returncode == 0, f"{script}: {result.stderr}"
-
-
 class Host(Machine):
     """Host k runs member k. With own_disk, its data directory is a separate file system, mounted before the host boots."""
 
-    def __init__(self, base, switch, k, own_disk=True):
+    def __init__(self, base, network, k, own_disk=True):
         super().__init__(base, f"host{k}")
-        self.k, self.switch, self.address = k, switch, f"10.0.0.{k}"
+        self.k, self.network, self.address = k, network, network.address(k)
         self.disk = self.root / "var/lib/raft" / str(k) if own_disk else None
         if own_disk:
             self.disk.mkdir(parents=True)
             subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={DISK_MIB}m", "tmpfs", self.disk], check=True)
 
+    @property
+    def namespace(self):
+        return NetworkNamespace(self.pid)
+
     def plug(self):
         """Connects the host to the switch, and assigns its address."""
-        in_network(self.switch.pid, f"ip link add p{self.k} type veth peer name eth0 netns {self.pid}")
-        in_network(self.switch.pid, f"ip link set p{self.k} master br0 up")
-        in_network(self.pid, f"ip address add {self.address}/16 dev eth0; ip link set eth0 up")
+        self.network.plug(self.k, self.namespace)
+        self.namespace.set_address(self.address, 16)
 
     def set_link(self, state):
         """Disconnects the host with "down", or reconnects it with "up"."""
-        in_network(self.switch.pid, f"ip link set p{self.k} {state}")
+        self.network.switch.shell(f"ip link set p{self.k} {state}")
 
     def write_config(self, text):
         self.path("/etc/raft/raft.conf").write_text(text, encoding="utf-8")
@@ -78,15 +74,12 @@ def on_each(hosts, what):
 def boot_hosts(own_disks):
     """Returns three new hosts on which the package was just installed."""
     check_host()
-    if not shutil.which("ip"):
-        raise Skip("there is no ip here")
+    network = Network(MANUAL_SUBNET)
+    atexit.register(network.close)
     base = base_tree(package())
-    switch = Keeper()
-    atexit.register(switch.end)
-    in_network(switch.pid, "ip link add br0 type bridge; ip link set br0 up")
 
     def make(k):
-        host = Host(base, switch, k, own_disks)
+        host = Host(base, network, k, own_disks)
         atexit.register(host.stop)
         host.boot()
         host.plug()

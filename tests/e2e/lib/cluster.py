@@ -5,6 +5,7 @@ ids. A member that dies without having been killed, or that does not stop cleanl
 """
 
 import contextlib
+import ctypes
 import json
 import os
 import random
@@ -96,8 +97,24 @@ def cpu_seconds(pid):
     return total / 1e9
 
 
+def built(folder, name):
+    """Returns the absolute path of a test tool, which `make programs` does not build."""
+    path = os.path.abspath(os.path.join(folder, name))
+    if not os.path.exists(path):
+        raise Skip(f"{path} is not built")
+    return path
+
+
+def end_with_parent():
+    """Makes the kernel kill this child process when the thread that started it exits."""
+    pr_set_pdeathsig = 1
+    ctypes.CDLL(None).prctl(pr_set_pdeathsig, signal.SIGKILL)
+
+
 class Process:
     """One program of the cluster: started, killed, paused, resumed, stopped by its id; its stderr goes to a file."""
+
+    popen_options = {"start_new_session": True}
 
     def __init__(self, name, command, log_path, ready):
         self.name = name
@@ -106,6 +123,7 @@ class Process:
         self.ready = ready  # called with the process: true once it can be used
         self.process = None
         self.paused = False
+        self.may_exit = False  # If this is set, an exit of its own is no failure.
         self.pass_fds = ()  # descriptors that it inherits
 
     @property
@@ -120,7 +138,7 @@ class Process:
         with open(self.log_path, "ab") as log:
             self.log_start = log.tell()
             self.process = subprocess.Popen(
-                self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True, pass_fds=self.pass_fds
+                self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, pass_fds=self.pass_fds, **self.popen_options
             )
         if wait:
             self.wait_ready()
@@ -185,15 +203,97 @@ def member_ready(process):
     return " is ready" in process.log_since_start()
 
 
-class Cluster:
+def accepts_connections(path):
+    try:
+        Connection(path).close()
+        return True
+    except (FileNotFoundError, ConnectionRefusedError):
+        return False
+
+
+class Launcher:
+    """Starts, supervises and ends the programs of a test, a soak or a benchmark, and keeps their logs in one directory.
+
+    A `wrapper` is a command prefix, for example one that enters a host."""
+
+    def __init__(self, programs, directory):
+        self.bin, self.dir = programs, directory
+        self.processes = []
+
+    def program(self, name):
+        return os.path.join(self.bin, name)
+
+    def make_process(self, name, command, ready):
+        return Process(name, list(map(str, command)), f"{self.dir}/{name.replace(' ', '-')}.log", ready)
+
+    def member_process(self, name, config, k, wrapper=()):
+        return self.make_process(name, [*wrapper, self.program("raftd"), "--config", config, "--id", k], member_ready)
+
+    def bridge_process(self, name, config, path, wrapper=()):
+        command = [*wrapper, self.program("raft-bridge"), "--config", config, "--socket", path]
+        return self.make_process(name, command, lambda _process: accepts_connections(path))
+
+    def supervise(self, process):
+        self.processes.append(process)
+        return process
+
+    def launch(self, name, command, ready=lambda _process: True):
+        """Starts and supervises any other program."""
+        process = self.supervise(self.make_process(name, command, ready))
+        process.start()
+        return process
+
+    def check_running(self):
+        for process in self.processes:
+            if process.process is not None and not process.may_exit:
+                code = process.process.poll()
+                assert code is None, f"{process.name} ended by itself with {code}"
+
+    def wait(self, what, condition, timeout=START_TIMEOUT_S, interval=0.05):
+        """Like wait_for, but fails as soon as a process has ended by itself."""
+        return wait_for(lambda: self.check_running() or condition(), timeout, what, interval)
+
+    def finish(self):
+        """Everything that should run still runs, and stops cleanly."""
+        self.check_running()
+        running = [process for process in self.processes if process.running()]
+        for process in running:
+            if process.paused:
+                process.resume()
+        for process in reversed(running):
+            process.signal(signal.SIGTERM)
+        for process in running:
+            code = process.process.wait(STOP_TIMEOUT_S)
+            assert code == 0, f"{process.name} ended with {code} on SIGTERM"
+
+    def kill_all(self):
+        for process in self.processes:
+            if process.running():
+                process.process.kill()
+                process.process.wait()
+
+    def log_tails(self, lines=25):
+        parts = []
+        for process in self.processes:
+            code = process.process.returncode if process.process is not None else "not running"
+            parts.append(f"--- {process.name} ({code})")
+            try:
+                with open(process.log_path, encoding="utf-8", errors="replace") as log:
+                    parts += [line.rstrip("\n")[:300] for line in log.readlines()[-lines:]]
+            except FileNotFoundError:
+                parts.append("(never started)")
+        return "\n".join(parts)
+
+
+class Cluster(Launcher):
     """Members 1 … n and a bridge. Use as a context manager.
 
     By default it has the shipped configuration: access keys, TCP, and default settings."""
 
-    def __init__(self, env, n_members=5, raft=None, bridge=None, name="e2e", endpoints="tcp", sanitized=False, sockets=None, keys=True):
-        self.bin = env.san_bin if sanitized else env.bin
+    def __init__(self, env, n_members=5, raft=None, bridge=None, name="e2e", endpoints="tcp", sanitized=False, sockets=None, keys=True,
+                 directory=None):
+        super().__init__(env.san_bin if sanitized else env.bin, directory or tempfile.mkdtemp(prefix="raft-e2e-"))
         self.env = env
-        self.dir = tempfile.mkdtemp(prefix="raft-e2e-")
         self.name = name
         self.ids = list(range(1, n_members + 1))
         self.config = os.path.join(self.dir, "raft.conf")
@@ -240,25 +340,16 @@ class Cluster:
 
     def make_member(self, k):
         os.makedirs(self.data(k))
-        command = [self.program("raftd"), "--config", self.config, "--id", str(k)]
-        return Process(f"member {k}", command, f"{self.dir}/member-{k}.log", member_ready)
+        return self.member_process(f"member {k}", self.config, k)
 
     def make_bridge(self, name, config, path):
-        def ready(_process):
-            try:
-                Connection(path).close()
-                return True
-            except (FileNotFoundError, ConnectionRefusedError):
-                return False
+        return self.bridge_process(name, config, path)
 
-        command = [self.program("raft-bridge"), "--config", config, "--socket", path]
-        return Process(name, command, f"{self.dir}/{name}.log", ready)
-
-    def add_bridge(self, name, ids=None):
+    def add_bridge(self, name, ids=None, **more):
         """Another bridge with a socket of its own; with ids, one that knows only these members."""
         config = f"{self.dir}/{name}.conf"
         self.write_config(config, ids)
-        bridge = self.make_bridge(name, config, f"{self.dir}/{name}.sock")
+        bridge = self.make_bridge(name, config, f"{self.dir}/{name}.sock", **more)
         self.processes.append(bridge)
         bridge.start()
         return bridge, f"{self.dir}/{name}.sock"
@@ -282,9 +373,6 @@ class Cluster:
         assert not self.members[k].running()
         shutil.rmtree(self.data(k))
         os.makedirs(self.data(k))
-
-    def program(self, name):
-        return os.path.join(self.bin, name)
 
     # Life
 
@@ -319,28 +407,9 @@ class Cluster:
         if "voters" in self.status():
             self.wait_voters(self.ids)
 
-    def finish(self):
-        """Everything that should run still runs, and stops cleanly."""
-        for process in self.processes:
-            if process.process is not None:
-                code = process.process.poll()
-                assert code is None, f"{process.name} ended by itself with {code}"
-        running = [process for process in self.processes if process.running()]
-        for process in running:
-            if process.paused:
-                process.resume()
-        for process in reversed(running):
-            process.signal(signal.SIGTERM)
-        for process in running:
-            code = process.process.wait(STOP_TIMEOUT_S)
-            assert code == 0, f"{process.name} ended with {code} on SIGTERM"
-
     def abandon(self):
         """Ends whatever is left, and keeps the tails of the logs for the report."""
-        for process in self.processes:
-            if process.running():
-                process.process.kill()
-                process.process.wait()
+        self.kill_all()
         self.env.logs.append(self.log_tails())
         self.remove()
 
@@ -349,18 +418,6 @@ class Cluster:
             self.env.note(f"kept {self.dir}")
         else:
             shutil.rmtree(self.dir, ignore_errors=True)
-
-    def log_tails(self, lines=25):
-        parts = []
-        for process in self.processes:
-            code = process.process.returncode if process.process is not None else "not running"
-            parts.append(f"--- {process.name} ({code})")
-            try:
-                with open(process.log_path, encoding="utf-8", errors="replace") as log:
-                    parts += [line.rstrip("\n")[:300] for line in log.readlines()[-lines:]]
-            except FileNotFoundError:
-                parts.append("(never started)")
-        return "\n".join(parts)
 
     # Looking
 

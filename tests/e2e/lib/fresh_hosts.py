@@ -13,8 +13,8 @@ import subprocess
 import tempfile
 
 import manual
-from cluster import Skip, wait_for
-from hosts import Keeper, shell
+from cluster import wait_for
+from hosts import MANUAL_SUBNET, HostWithFiles, Network, need_programs
 from kvclient import Connection
 
 # A program holds the lock on its file /run/NAME.pid while it runs.
@@ -54,21 +54,10 @@ def kill_holder(path):
         return True
 
 
-class Host:
+class Host(HostWithFiles):
     def __init__(self, hosts, k):
-        self.hosts, self.k, self.address = hosts, k, f"10.0.0.{k}"
-        self.root = hosts.dir / f"host{k}"
-        self.keeper = Keeper()
-
-    def plug(self):
-        for folder in ("etc/raft", "var/lib/raft", "run/raft"):
-            (self.root / folder).mkdir(parents=True)
-        for name in ("passwd", "group", "nsswitch.conf", "ld.so.cache"):
-            shutil.copy(f"/etc/{name}", self.root / "etc")
-        shell(self.hosts.switch.pid, f"ip link add p{self.k} type veth peer name eth0 netns {self.keeper.pid}; ip link set p{self.k} master br0 up")
-        mounts = "; ".join(f"mount -n --bind {self.root}{path} {path}" for path in ("/var/lib", "/run", "/etc"))
-        shell(self.keeper.pid, f"set -e; ip link set lo up; ip address add {self.address}/24 dev eth0; ip link set eth0 up; {mounts}")
-        self.install()
+        super().__init__(hosts.dir / f"host{k}", [hosts.dir / "bin", hosts.env.bin])
+        self.k, self.address = k, hosts.network.address(k)
 
     def install(self):
         """Leaves the files that the package leaves. The data directories of the first members stand in for StateDirectory=."""
@@ -79,13 +68,6 @@ class Host:
             self.path(f"/var/lib/raft/{k}").mkdir()
         shutil.copy(manual.ROOT / "packaging/raft.conf", self.path("/etc/raft"))
         self.expect("init", "--force", "--keys")
-
-    def path(self, path):
-        return self.root / path.lstrip("/")
-
-    def inside(self, *command):
-        path = f"{self.hosts.dir}/bin:{self.hosts.bin}:{os.environ['PATH']}"
-        return ["nsenter", "--target", str(self.keeper.pid), "--net", "--mount", "env", f"PATH={path}", *map(str, command)]
 
     def run(self, *command, text=None):
         result = subprocess.run(self.inside(*command), input=text or "", capture_output=True, encoding="utf-8", timeout=120, check=False)
@@ -140,22 +122,18 @@ class FreshHosts:
     """A context manager for hosts on one switch. Indexing with a new number creates that host."""
 
     def __init__(self, env):
-        if os.geteuid() != 0 or not all(shutil.which(program) for program in ("unshare", "nsenter", "ip", "flock", "setsid")):
-            raise Skip("separate hosts need root, ip, and util-linux")
-        self.env, self.bin = env, os.path.abspath(env.bin)
+        need_programs("flock", "setsid")
+        self.network = Network(MANUAL_SUBNET)
+        self.env = env
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="raft-e2e-", dir="/tmp"))
         (self.dir / "bin").mkdir()
         (self.dir / "bin/systemctl").write_text(SYSTEMCTL, encoding="ascii")
         (self.dir / "bin/systemctl").chmod(0o755)
-        self.switch = Keeper()
-        self.all = {}
+        self.all = self.network.hosts
 
     def __getitem__(self, k):
         if k not in self.all:
-            if not self.all:
-                shell(self.switch.pid, "ip link add br0 type bridge; ip link set br0 up")
-            self.all[k] = Host(self, k)
-            self.all[k].plug()
+            self.network.add_host(k, Host(self, k)).install()
         return self.all[k]
 
     def form(self, n):
@@ -172,9 +150,8 @@ class FreshHosts:
         logs = {}
         for host in self.all.values():
             host.kill()
-            host.keeper.end()
             logs |= {f"{path.name} on host{host.k}": path.read_text(encoding="utf-8") for path in host.path("/run").glob("*.log")}
-        self.switch.end()
+        self.network.close()
         shutil.rmtree(self.dir, ignore_errors=True)
         crashed = [name for name, log in logs.items() if "Sanitizer" in log or "runtime error" in log or "assertion" in log.lower()]
         if kind is not None or crashed:

@@ -101,8 +101,7 @@ class HostsWithKeys(WithKeys, HostsCluster):
         """Adds member k on a new host, and waits until it is a voter."""
         self.reload_members(self.expect("key", "new", "member", k))
         member = self.new_member(k)
-        self.add_host(k)
-        for host in self.keepers.keys() - {"switch"}:  # Every host must be able to resolve the new host's name.
+        for host in self.network.hosts:  # Every host must be able to resolve the new host's name.
             self.write_names(host, self.names())
         member.start()
         self.expect("member", "add", k, *self.endpoints[k])

@@ -18,6 +18,7 @@ import time
 import zmtp
 import manual
 from cluster import Cluster, Skip, wait_for, words_ok
+from hosts import unshare
 from load import Counting
 from steps import Steps
 from membership_commands import Unstarted, done, fill, refused, verify
@@ -410,7 +411,7 @@ def health_with_timer(cluster, *ages_h, enabled_h=1000, json_wanted=False):
         done
         exec "$@"
     """
-    namespace = ["unshare", "--mount"] + ([] if os.geteuid() == 0 else ["--map-root-user"])
+    namespace = unshare("--mount")
     command = cluster.raftctl_command("health", *(["--json"] if json_wanted else []))
     environ = os.environ | {"AGES": " ".join(map(str, ages_h)), "ENABLED": str(enabled_h)}
     return subprocess.run([*namespace, "sh", "-c", script, "sh", *command], capture_output=True, check=False, env=environ, timeout=20)
@@ -771,7 +772,7 @@ def test_recover_works_after_one_that_was_killed(env):
 
 def on_a_disk_of_its_own(directory, command):
     """The command where the directory is a mount point. The mount ends with it, the files stay."""
-    namespace = ["unshare", "--mount"] + ([] if os.geteuid() == 0 else ["--map-root-user"])
+    namespace = unshare("--mount")
     script = 'mount --bind "$0" "$0" && exec "$@"'
     if subprocess.run([*namespace, "sh", "-c", script, directory, "true"], capture_output=True, check=False).returncode != 0:
         raise Skip("nothing may be mounted here")

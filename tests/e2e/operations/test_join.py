@@ -10,7 +10,6 @@ import subprocess
 
 from cluster import wait_for
 from fresh_hosts import FreshHosts
-from hosts import shell
 
 THREE_VOTERS = {1: "voter", 2: "voter", 3: "voter"}
 
@@ -135,15 +134,15 @@ def test_closed_ports(env):
         first.kill("raft@1")
         new.fails(3, "cannot connect to tcp://10.0.0.1:7501: Connection refused", "--timeout", 500, "join", token)
         first.run("systemctl", "start", "raft@1")
-        shell(new.keeper.pid, "ip neighbour replace 10.0.0.1 lladdr 02:00:00:00:00:99 dev eth0")  # Packets vanish, as in a firewall.
+        new.shell("ip neighbour replace 10.0.0.1 lladdr 02:00:00:00:00:99 dev eth0")  # Packets vanish, as in a firewall.
         new.fails(3, "firewalls admit this host to TCP port 7501", "--timeout", 500, "join", token)
-        shell(new.keeper.pid, "ip neighbour del 10.0.0.1 dev eth0")
+        new.shell("ip neighbour del 10.0.0.1 dev eth0")
 
-        shell(first.keeper.pid, "ip rule add pref 1 ipproto 6 dport 7401 blackhole")
+        first.shell("ip rule add pref 1 ipproto 6 dport 7401 blackhole")
         result = new.raftctl("--timeout", 3000, "join", token)
         assert result.returncode == 5 and "TCP port 7401" in result.stderr, result
         assert first.roles() == {1: "voter", 2: "learner"} and first.ask("put", "k", "v")[0] == b"OK"
-        shell(first.keeper.pid, "ip rule del pref 1")
+        first.shell("ip rule del pref 1")
         assert "has the data" in new.expect("join", token)
 
 
@@ -182,7 +181,7 @@ def test_replace_at_the_same_address(env):
         old_keys = {key["key"] for key in first.keys() if "10.0.0.3" in (key["name"], key["host"])}
         assert len(old_keys) == 4
         third.kill()
-        shell(third.keeper.pid, "ip address add 10.0.0.33/24 dev eth0")
+        third.shell("ip address add 10.0.0.33/24 dev eth0")
         third.fails(4, "this host has member 3", "join", first.invite("--id", 8)["token"], "10.0.0.33")
         earlier = base64.b64encode(os.urandom(32)).decode()
         first.expect("key", "add", "member", 7, earlier, "10.0.0.3")  # The host had another member once.

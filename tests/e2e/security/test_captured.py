@@ -15,7 +15,7 @@ KEY, VALUE = b"name-of-a-key", b"what-nobody-may-read"
 def find_secrets(env, kind):
     """Captures all traffic of a busy cluster. Returns the secrets and the ZeroMQ security mechanisms that appear in the capture."""
     with kind(env, n_members=3, name=NAME) as cluster:
-        with Capture(cluster.switch, f"{cluster.dir}/captured") as capture:
+        with Capture(cluster.network.switch) as capture:
             # Moves the leader away from the bridge's host, so that client traffic crosses the switch.
             assert cluster.raftctl("transfer", 2).returncode == 0
             cluster.wait_leader(other_than=1)
@@ -29,8 +29,8 @@ def find_secrets(env, kind):
             cluster.wipe(3)
             cluster.members[3].start()
             cluster.wait_agreement()
-            wait_for(lambda: len(capture.read()) > 50 * len(VALUE) * 200, 10, "the capture to have the writes")
-        captured = capture.read()
+            wait_for(lambda: len(b"".join(capture.packets())) > 50 * len(VALUE) * 200, 10, "the capture to have the writes")
+            captured = b"".join(capture.packets())
     secrets = {"key": KEY, "value": VALUE, "name": NAME.encode()}
     xxh3 = load_xxh3()
     if xxh3:

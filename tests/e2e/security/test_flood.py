@@ -12,7 +12,7 @@ import pytest
 import manual
 from cluster import Skip
 from history import History
-from hosts import CLIENT_PORT, PEER_PORT, Keeper
+from hosts import CLIENT_PORT, PEER_PORT
 from load import Counter, Load
 from keyed_cluster import HostsWithKeys, public_key
 
@@ -87,7 +87,6 @@ class Guarded(HostsWithKeys):
     def start(self):
         if not shutil.which("nft"):
             raise Skip("the rules need nft")
-        self.keepers[GUEST] = Keeper()
         self.add_host(GUEST)
         rules = f"{self.dir}/rules"
         pathlib.Path(rules).write_text(manual_rules(), encoding="ascii")

@@ -1,22 +1,16 @@
-"""`make bench HOSTS=1`: a network namespace for each member and one for the clients, with a delay between them. Needs root."""
+"""Parts of `make bench HOSTS=1`: the calibration and sampling of round trips, the limits that follow from them, and a current etcd."""
 import contextlib
-import ctypes
-import fcntl
 import os
 import socket
 import statistics
-import struct
 import subprocess
 import threading
 import time
 
-from stores import Failure, end_with_parent
+from hosts import DelayedNetwork
 
 APT_SOURCES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "packaging", "apt-sources")
 ETCD_RELEASE = "trixie"  # Debian 13
-CLONE_NEWNET = 0x40000000
-TUNSETIFF, IFF_TUN, IFF_NO_PI, IFF_VNET_HDR = 0x400454CA, 0x1, 0x1000, 0x4000
-TUNSETOFFLOAD, TUN_F_CSUM, TUN_F_TSO4 = 0x400454D0, 0x1, 0x2
 CLOSED_PORT = 9
 CALIBRATIONS_MAX = 8
 
@@ -41,50 +35,28 @@ def physical_limit_us(operation, members, round_trip_us, sync_us):
     return (1 if members == 1 else 2) * round_trip_us + (sync_us if operation == "put" else 0)
 
 
-class Hosts:
-    """Gives each member its own network namespace, as an alternative to stores.Loopback. Also moves this process into the clients'
-    namespace."""
+@contextlib.contextmanager
+def on_client_host(options):
+    """Yields a network with a host for each member and one for the clients, on which this process runs meanwhile."""
+    with MeasuredNetwork(options.bin, options.round_trip_us / 1000) as network:
+        for k in range(1, options.members + 1):
+            network.add_host(k)
+        with network.add_host(options.members + 1).entered():
+            os.environ["no_proxy"] = "*"
+            network.calibrate(options.round_trip_us)
+            yield network
 
-    def __init__(self, options):
-        self.program = os.path.join(options.bin, "raft-delay")
-        self.namespaces, self.devices = {}, []
-        for k in range(1, options.members + 2):
-            self.move_to_new_host(k)
-        os.environ["no_proxy"] = "*"
-        # Waking raft-delay adds latency of its own, which varies. Correct the delay until the round trip is within 10 % of its target.
-        one_way_us = options.round_trip_us / 2
-        self.delay = self.start_delay(one_way_us)
+
+class MeasuredNetwork(DelayedNetwork):
+    def calibrate(self, target_us):
+        """Waking raft-delay adds latency of its own, which varies. This corrects the delay until the round trip is within 10 % of its target."""
         self.idle_us = self.idle_round_trip_us()
         for _ in range(CALIBRATIONS_MAX):
-            excess_us = self.idle_us - options.round_trip_us
-            if abs(excess_us) <= options.round_trip_us / 10:
+            excess_us = self.idle_us - target_us
+            if abs(excess_us) <= target_us / 10:
                 break
-            one_way_us = max(0, one_way_us - excess_us / 2)
-            self.delay.kill()
-            self.delay.wait()
-            self.delay = self.start_delay(one_way_us)
+            self.set_round_trip(max(0, self.round_trip_ms - excess_us / 1000))
             self.idle_us = self.idle_round_trip_us()
-
-    def move_to_new_host(self, k):
-        if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
-            raise Failure("hosts of their own need root")
-        self.namespaces[k] = os.open("/proc/self/ns/net", os.O_RDONLY)
-        device = os.open("/dev/net/tun", os.O_RDWR)
-        fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", b"eth0", IFF_TUN | IFF_NO_PI | IFF_VNET_HDR))
-        fcntl.ioctl(device, TUNSETOFFLOAD, TUN_F_CSUM | TUN_F_TSO4)
-        self.devices.append(device)
-        commands = f"link set lo up\naddress add {self.address(k)}/24 dev eth0\nlink set eth0 txqueuelen 10000 up\n"
-        subprocess.run(["ip", "-batch", "-"], input=commands, text=True, check=True)
-
-    def start_delay(self, one_way_us):
-        command = [self.program, str(round(one_way_us)), *map(str, self.devices)]
-        return subprocess.Popen(command, pass_fds=self.devices, preexec_fn=end_with_parent)
-
-    def address(self, k):
-        return f"10.9.0.{k}"
-
-    def enter(self, k):
-        return ["nsenter", f"--net=/proc/{os.getpid()}/fd/{self.namespaces[k]}"]
 
     def round_trip_us(self):
         """Measures one round trip, as the time until the first host refuses a connection to a closed port."""
