@@ -419,7 +419,7 @@ static void handle_call(struct bridge_client *client, struct request_call *call,
 		client->clients->work += SPECIAL_REQUEST_WORK;
 	if (!key_space_is_all(space) && !key_space_allows(space, call, &problem)) {
 		if (problem.error == LINE_E_DENIED)
-			client_log_rejection(client->clients, client->fd, space->name, problem.text);
+			client_log_rejection(client->fd, space->name, problem.text);
 		reject(client, call->form, problem);
 		return;
 	}

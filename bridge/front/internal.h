@@ -7,7 +7,6 @@
 
 #include "bridge/front/client.h"
 #include "kv/client/line/line_protocol.h"
-#include "common/keys/reports.h"
 
 #include <sys/queue.h>
 
@@ -121,7 +120,6 @@ struct bridge_clients {
 	struct resp *resp;
 	struct notify notify;
 	/* limits the journal lines about rejected requests, by remembering each pair of user and socket that was logged recently */
-	struct reports rejections;
 };
 
 /* listen.c */
@@ -150,7 +148,7 @@ void client_socket_leave(struct bridge_client *client);
 void client_drop_input(struct bridge_clients *clients, int fd);
 /* Logs the user and the process whose request on a Unix socket was rejected. Each user is logged at most once in ten minutes. `name` is the
  * name of the socket's section in raft.conf, or "". */
-void client_log_rejection(struct bridge_clients *clients, int fd, const char *name, const char *why);
+void client_log_rejection(int fd, const char *name, const char *why);
 
 /* gather.c */
 /* Tells the engine whether to hold requests back for one more iteration. `work` is the work that this iteration has done for clients. */

@@ -353,7 +353,7 @@ void client_limit_silence(const struct bridge_client *client)
 static void accept_client(struct bridge_clients *clients, struct socket_listener *listener, int fd)
 {
 	if (listener->rejection[0] != '\0') {
-		client_log_rejection(clients, fd, "", "raft.conf has no section for its socket");
+		client_log_rejection(fd, "", "raft.conf has no section for its socket");
 		reject(clients, fd, listener->rejection);
 	} else if (clients->n >= clients->options.connections_max) {
 		bool lacks_descriptors = clients->options.connections_max < clients->options.config->connections_max;

@@ -105,22 +105,19 @@ void client_socket_close(struct bridge_client *client)
 	close(client->fd);
 }
 
-void client_log_rejection(struct bridge_clients *clients, int fd, const char *name, const char *why)
+void client_log_rejection(int fd, const char *name, const char *why)
 {
 	struct ucred from;
 	socklen_t size = sizeof from;
-	uint64_t now_us = clock_now_ms() * 1000;
-	char subject[REPORT_SUBJECT_SIZE], socket[80] = "";
+	char subject[80], socket[80] = "";
 
 	if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &from, &size) < 0)
 		return; /* not a Unix socket */
 	(void)snprintf(subject, sizeof subject, "%u %s", from.uid, name);
-	reports_expire(&clients->rejections, now_us);
-	if (reports_has(&clients->rejections, subject) || !reports_add(&clients->rejections, subject, now_us))
-		return;
 	if (name[0] != '\0')
 		(void)snprintf(socket, sizeof socket, " at [socket %s]", name);
-	service_log(LOG_NOTICE, "refused-user", "rejected a request from user %u, process %d%s: %s", from.uid, (int)from.pid, socket, why);
+	service_log_about(LOG_NOTICE, "refused-user", subject, "rejected a request from user %u, process %d%s: %s", from.uid, (int)from.pid,
+			  socket, why);
 }
 
 /* Shutdown ---------------------------------------------------------------------------------------------- */

@@ -1,7 +1,7 @@
 #include "common/keys/guard.h"
 
 #include "common/base/assert.h"
-#include "common/keys/reports.h"
+#include "common/service/limiter.h"
 
 #include <pthread.h>
 #include <stdio.h>
@@ -16,7 +16,8 @@ struct key_guard {
 	uint64_t *used_s;
 	bool any_refused;
 	struct key_refused refused;
-	struct reports reports; /* the rejected keys that were logged recently, in base64 */
+	struct limiter reports; /* the rejected keys that were logged recently, in base64 */
+	uint64_t polled_us;	/* the time of the last key_guard_take_refused */
 };
 
 struct key_guard *key_guard_new(struct keyring *ring, unsigned roles)
@@ -73,7 +74,7 @@ bool key_guard_set(struct key_guard *guard, struct keyring *ring)
 	guard->used_s = used_s;
 	guard->ring = ring;
 	/* Forget which keys were logged as rejected, so that they are logged again if the new list also rejects them. */
-	guard->reports.n = 0;
+	guard->reports = (struct limiter){.policy = LIMITER_REJECTIONS};
 	(void)pthread_mutex_unlock(&guard->mutex);
 	(void)keyring_free(old);
 	return true;
@@ -96,8 +97,8 @@ bool key_guard_take_refused(struct key_guard *guard, uint64_t now_us, struct key
 	char text[KEY_TEXT_SIZE];
 
 	(void)pthread_mutex_lock(&guard->mutex);
-	reports_expire(&guard->reports, now_us);
-	bool any = guard->any_refused && reports_add(&guard->reports, key_format(&guard->refused.key, text), now_us);
+	guard->polled_us = now_us;
+	bool any = guard->any_refused && limiter_admit(&guard->reports, key_format(&guard->refused.key, text), 0, now_us) != NULL;
 	if (any)
 		*ret = guard->refused;
 	guard->any_refused = false;
@@ -115,7 +116,7 @@ bool key_guard_allows(void *arg, const struct key *key, const char *address)
 	bool allowed = line != NULL;
 	if (allowed)
 		key_guard_note_use(guard, line, (uint64_t)time(NULL));
-	if (!allowed && !reports_has(&guard->reports, key_format(key, text))) {
+	if (!allowed && !limiter_has(&guard->reports, key_format(key, text), 0, guard->polled_us)) {
 		guard->any_refused = true;
 		guard->refused.key = *key;
 		guard->refused.has_line = keyring_find(guard->ring, key) != NULL;

@@ -31,7 +31,8 @@ const struct keyring *key_guard_ring(const struct key_guard *guard);
 /* Returns the keyring's entry for `key`, or NULL if the key may not use the guarded endpoint. The pointer is valid until the next
  * key_guard_set. */
 const struct key_line *key_guard_find(const struct key_guard *guard, const struct key *key);
-/* Fetches the next rejected connection to log. Returns false if there is none. The rate of these reports is limited (reports.h). */
+/* Fetches the next rejected connection to log. Returns false if there is none. The rate of these reports is limited (LIMITER_REJECTIONS).
+ */
 bool key_guard_take_refused(struct key_guard *guard, uint64_t now_us, struct key_refused *ret);
 
 /* Records that a key was used at time_s. `line` must come from key_guard_find. */

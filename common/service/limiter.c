@@ -1,73 +1,91 @@
-/*
- * See limiter.h.
- */
+/* See limiter.h. */
 #include "common/service/limiter.h"
-
-#include "common/base/assert.h"
 
 #include <stdio.h>
 #include <string.h>
 
-/* The monotonic clock of another thread's reading may be a little behind: no wrap-around then. */
-static bool is_over(const struct limiter_source *source, uint64_t now_us)
+static const struct rules {
+	uint32_t window_lines;
+	uint64_t window_us;
+	uint64_t quiet_us; /* If this is 0, a source ends with its first window. */
+	int n_sources;
+	bool evicts;
+} policies[] = {
+	[LIMITER_BURSTS] = {LIMITER_BURST_LINES, LIMITER_BURST_US, 0, LIMITER_SOURCES_MAX, true},
+	[LIMITER_CONDITIONS] = {1, LIMITER_REMINDER_US, LIMITER_QUIET_US, LIMITER_SOURCES_MAX, true},
+	[LIMITER_REJECTIONS] = {1, LIMITER_REJECTION_US, 0, LIMITER_REJECTIONS_MAX, false},
+};
+
+static bool is_active(const struct rules *rules, const struct limiter_source *source, uint64_t now_us)
 {
-	return now_us >= source->since_us && now_us - source->since_us >= LIMITER_WINDOW_US;
+	uint64_t end_us = rules->quiet_us != 0 ? source->seen_us + rules->quiet_us : source->began_us + rules->window_us;
+	return source->times > 0 && now_us < end_us;
 }
 
-/* The slot of this source, or the one to be used for it: a free one, else the one that suppressed least and, among those, is
- * oldest. */
-static struct limiter_source *find_slot(struct limiter *limiter, const char *format, const char *event)
+/* Returns the slot of this active source, or -1. */
+static int find_source(const struct limiter *limiter, const char *name, uint64_t number, uint64_t now_us)
 {
-	struct limiter_source *best = &limiter->sources[0];
+	const struct rules *rules = &policies[limiter->policy];
+	for (int k = 0; k < rules->n_sources; k++) {
+		const struct limiter_source *source = &limiter->sources[k];
+		if (is_active(rules, source, now_us) && source->number == number && strncmp(source->name, name, LIMITER_NAME_SIZE - 1) == 0)
+			return k;
+	}
+	return -1;
+}
 
-	for (unsigned i = 0; i < LIMITER_SOURCES_MAX; i++) {
-		struct limiter_source *source = &limiter->sources[i];
-		if (source->site == format && strncmp(source->event, event, LIMITER_NAME_MAX - 1) == 0)
+/* Returns the slot for a new source, or NULL if the policy admits no more. */
+static struct limiter_source *find_slot(struct limiter *limiter, uint64_t now_us)
+{
+	const struct rules *rules = &policies[limiter->policy];
+	struct limiter_source *quietest = &limiter->sources[0];
+	for (int k = 0; k < rules->n_sources; k++) {
+		struct limiter_source *source = &limiter->sources[k];
+		if (!is_active(rules, source, now_us))
 			return source;
-		if (best->site == NULL)
-			continue;
-		if (source->site == NULL || source->suppressed < best->suppressed ||
-		    (source->suppressed == best->suppressed && source->since_us < best->since_us))
-			best = source;
+		if (source->times < quietest->times || (source->times == quietest->times && source->seen_us < quietest->seen_us))
+			quietest = source;
 	}
-	return best;
+	return rules->evicts ? quietest : NULL;
 }
 
-bool limiter_allow(struct limiter *limiter, const char *format, const char *event, uint64_t now_us)
+struct limiter_source *limiter_admit(struct limiter *limiter, const char *name, uint64_t number, uint64_t now_us)
 {
-	raft_assert(limiter != NULL && format != NULL);
-	if (event == NULL)
-		event = "";
-	struct limiter_source *source = find_slot(limiter, format, event);
-	bool same = source->site == format && strncmp(source->event, event, LIMITER_NAME_MAX - 1) == 0;
-
-	/* What was suppressed waits for limiter_take_suppressed even if the window is over. */
-	if (!same || (is_over(source, now_us) && source->suppressed == 0)) {
-		*source = (struct limiter_source){.site = format, .since_us = now_us};
-		(void)snprintf(source->event, sizeof(source->event), "%s", event); /* shortened on purpose */
-		(void)snprintf(source->format, sizeof(source->format), "%s", format);
+	const struct rules *rules = &policies[limiter->policy];
+	int known = find_source(limiter, name, number, now_us);
+	struct limiter_source *source = known >= 0 ? &limiter->sources[known] : find_slot(limiter, now_us);
+	if (source == NULL)
+		return NULL;
+	if (known < 0) {
+		*source = (struct limiter_source){.number = number, .began_us = now_us, .window_began_us = now_us};
+		(void)snprintf(source->name, sizeof source->name, "%s", name);
+	} else if (now_us >= source->window_began_us + rules->window_us) {
+		source->window_began_us = now_us;
+		source->window_lines = 0;
 	}
-	raft_assert(source->lines <= LIMITER_LINES_MAX);
-	if (source->lines == LIMITER_LINES_MAX) {
-		if (source->suppressed < UINT32_MAX)
-			source->suppressed++;
-		return false;
-	}
-	source->lines++;
-	return true;
+	source->times++;
+	source->seen_us = now_us;
+	if (source->window_lines == rules->window_lines)
+		return NULL;
+	source->window_lines++;
+	return source;
 }
 
-bool limiter_take_suppressed(struct limiter *limiter, uint64_t now_us, struct limiter_source *ret_source)
+bool limiter_has(const struct limiter *limiter, const char *name, uint64_t number, uint64_t now_us)
 {
-	raft_assert(limiter != NULL && ret_source != NULL);
-	for (unsigned i = 0; i < LIMITER_SOURCES_MAX; i++) {
-		struct limiter_source *source = &limiter->sources[i];
-		if (source->site == NULL || source->suppressed == 0 || !is_over(source, now_us))
-			continue;
-		raft_assert(source->lines == LIMITER_LINES_MAX);
-		*ret_source = *source;
-		*source = (struct limiter_source){0};
-		return true;
+	return find_source(limiter, name, number, now_us) >= 0;
+}
+
+bool limiter_pop_ended(struct limiter *limiter, uint64_t now_us, struct limiter_source *ret_source)
+{
+	const struct rules *rules = &policies[limiter->policy];
+	for (int k = 0; k < rules->n_sources; k++) {
+		struct limiter_source *source = &limiter->sources[k];
+		if (source->times > 0 && !is_active(rules, source, now_us)) {
+			*ret_source = *source;
+			source->times = 0;
+			return true;
+		}
 	}
 	return false;
 }

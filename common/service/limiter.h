@@ -1,41 +1,58 @@
 /*
- * Decides which log lines are repetition: at most LIMITER_LINES_MAX of one source in LIMITER_WINDOW_US are let through, the
- * rest is counted, so that one bad peer cannot flood the journal, whose socket blocks when it is full.
+ * Decides which log lines are repetition, so that a lasting problem or a faulty peer cannot flood the journal. A limiter is a table of
+ * sources, each of which may write a few lines in a time window.
  *
- * Pure: the time is handed in. What this must not know: where lines go.
+ * The caller passes in the time and writes the lines, so libraries and other threads can have limiters of their own.
  */
-#ifndef RAFT_KV_SERVICE_LIMITER_H
-#define RAFT_KV_SERVICE_LIMITER_H
+#ifndef RAFT_KV_COMMON_SERVICE_LIMITER_H
+#define RAFT_KV_COMMON_SERVICE_LIMITER_H
 
 #include <stdbool.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#define LIMITER_LINES_MAX 10u
-#define LIMITER_WINDOW_US 5000000u
-#define LIMITER_SOURCES_MAX 64u /* more noisy sources than this at a time share slots, the quietest giving way */
-#define LIMITER_NAME_MAX 64u
+#define LIMITER_SOURCES_MAX 64U
+#define LIMITER_NAME_SIZE 128U
+#define LIMITER_TEXT_SIZE 400U
 
-/* A source is a call site, known by its format string, and the event: one site may log many kinds of events. */
-struct limiter_source {
-	const void *site; /* compared, never followed; NULL: the slot is free */
-	uint64_t since_us;
-	uint32_t lines; /* let through since since_us */
-	uint32_t suppressed;
-	char event[LIMITER_NAME_MAX];  /* a copy, shortened; empty for none */
-	char format[LIMITER_NAME_MAX]; /* likewise */
+#define LIMITER_BURST_LINES 10U
+#define LIMITER_BURST_US 5000000U
+#define LIMITER_REMINDER_US 3600000000U
+#define LIMITER_QUIET_US 60000000U
+#define LIMITER_REJECTION_US 600000000U
+#define LIMITER_REJECTIONS_MAX 16U
+
+enum limiter_policy {
+	/* A source may write LIMITER_BURST_LINES lines, and ends after LIMITER_BURST_US. */
+	LIMITER_BURSTS,
+	/* A source writes a line every LIMITER_REMINDER_US, and ends when it has not occurred for LIMITER_QUIET_US. */
+	LIMITER_CONDITIONS,
+	/* A source writes one line, and ends after LIMITER_REJECTION_US. Strangers choose these sources, such as addresses and keys, so
+	 * those beyond LIMITER_REJECTIONS_MAX write nothing. Under the other policies, a new source evicts the quietest. */
+	LIMITER_REJECTIONS,
 };
 
-/* Zero-initialise. */
+/* A source is identified by its name and number. */
+struct limiter_source {
+	uint64_t times; /* The source has occurred this often. 0 marks a free slot. */
+	uint64_t number;
+	uint64_t began_us, seen_us, window_began_us;
+	uint32_t window_lines;
+	char name[LIMITER_NAME_SIZE]; /* A longer name is truncated. */
+	char text[LIMITER_TEXT_SIZE]; /* The caller may describe the source here, for the line that reports its end. */
+};
+
+/* Set the policy, and zero the rest. */
 struct limiter {
+	enum limiter_policy policy;
 	struct limiter_source sources[LIMITER_SOURCES_MAX];
 };
 
-/* True when the line is to be written. event may be NULL. */
-bool limiter_allow(struct limiter *limiter, const char *format, const char *event, uint64_t now_us);
-
-/* Takes out one source whose window is over and that had lines suppressed, to be reported: *ret_source is a copy. False when
- * there is none (left). */
-bool limiter_take_suppressed(struct limiter *limiter, uint64_t now_us, struct limiter_source *ret_source);
+/* Records an occurrence. Returns its source if the caller should log it, and otherwise NULL. */
+struct limiter_source *limiter_admit(struct limiter *limiter, const char *name, uint64_t number, uint64_t now_us);
+/* Returns true if the source has occurred and has not ended. */
+bool limiter_has(const struct limiter *limiter, const char *name, uint64_t number, uint64_t now_us);
+/* Removes a source that has ended, and copies it to *ret_source. Returns false if there is none. A caller that reports such sources must
+ * fetch them before each limiter_admit, which reuses their slots. */
+bool limiter_pop_ended(struct limiter *limiter, uint64_t now_us, struct limiter_source *ret_source);
 
 #endif

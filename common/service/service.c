@@ -11,7 +11,6 @@
 
 #include "common/base/assert.h"
 #include "common/base/clock.h"
-#include "common/service/conditions.h"
 #include "common/service/limiter.h"
 #include "common/service/messages.h"
 #include "common/service/outbox.h"
@@ -58,8 +57,7 @@ static struct {
 	int level_max;
 	bool ready; /* repetition is limited from here on: what comes before has an end */
 	enum log_target target;
-	struct limiter limiter;
-	struct conditions conditions;
+	struct limiter bursts, conditions, rejections;
 	char status[STATUS_MAX]; /* the last one that was sent */
 	struct service_stats stats;
 	uint64_t unreported_drops; /* lines that were dropped since the last line that said so */
@@ -101,6 +99,9 @@ void service_init(const char *name, uint64_t member, int level_max)
 	memset(&service, 0, sizeof(service));
 	(void)snprintf(service.name, sizeof(service.name), "%s", name);
 	service.member = member;
+	service.bursts.policy = LIMITER_BURSTS;
+	service.conditions.policy = LIMITER_CONDITIONS;
+	service.rejections.policy = LIMITER_REJECTIONS;
 	if (member != 0)
 		(void)snprintf(service.identifier, sizeof(service.identifier), "%s@%llu", service.name,
 			       (unsigned long long)member);
@@ -268,19 +269,31 @@ void service_get_stats(struct service_stats *ret_stats)
 	*ret_stats = service.stats;
 }
 
+/* Truncates the text to its first sentence, without the full stop. The later sentences are advice. */
+static void remove_advice(char *text)
+{
+	for (char *end = strstr(text, ". "); end != NULL; end = strstr(end + 1, ". ")) {
+		if (end[2] < 'A' || end[2] > 'Z')
+			continue;
+		*end = '\0';
+		return;
+	}
+}
+
 static void report_ended(uint64_t at_us)
 {
-	struct condition ended;
+	struct limiter_source ended;
 	char text[MESSAGE_MAX];
 
-	while (conditions_pop_ended(&service.conditions, at_us, &ended)) {
-		const struct service_fields fields = {.peer = ended.peer};
+	while (limiter_pop_ended(&service.conditions, at_us, &ended)) {
+		const struct service_fields fields = {.peer = ended.number};
 		if (ended.times == 1)
 			continue; /* it happened once */
+		remove_advice(ended.text);
 		(void)snprintf(text, sizeof(text), "over after %llu s and %llu times: %s",
 			       (unsigned long long)((ended.seen_us - ended.began_us) / 1000000u),
 			       (unsigned long long)ended.times, ended.text);
-		write_line(LEVEL_NOTICE, ended.event, &fields, text);
+		write_line(LEVEL_NOTICE, ended.name, &fields, text);
 	}
 }
 
@@ -304,19 +317,36 @@ static void report_suppressed(uint64_t at_us)
 	report_dropped();
 	report_ended(at_us);
 
-	while (limiter_take_suppressed(&service.limiter, at_us, &source)) {
-		const char *what = source.event[0] != '\0' ? source.event : source.format;
-		(void)snprintf(text, sizeof(text), "suppressed %u more lines like '%s'", source.suppressed, what);
+	while (limiter_pop_ended(&service.bursts, at_us, &source)) {
+		if (source.times <= LIMITER_BURST_LINES)
+			continue;
+		(void)snprintf(text, sizeof(text), "suppressed %llu more lines like '%s'",
+			       (unsigned long long)(source.times - LIMITER_BURST_LINES), source.name);
 		make_printable(text);
 		write_line(LEVEL_WARNING, "log-suppressed", NULL, text);
 	}
 }
 
-__attribute__((format(printf, 4, 0))) static void
-log_va(int level, const char *event, const struct service_fields *fields, const char *format, va_list args)
+/* Names the limiter that decides about a line, and the line's source there. Without a limiter the line is always written. */
+struct log_limit {
+	struct limiter *limiter;
+	const char *name;
+	uint64_t number;
+};
+
+static struct log_limit limit_of_call_site(const char *event, const char *format)
+{
+	return (struct log_limit){service.ready ? &service.bursts : NULL, event != NULL ? event : format, (uintptr_t)format};
+}
+
+__attribute__((format(printf, 5, 0))) static void log_va(struct log_limit limit, int level, const char *event,
+							 const struct service_fields *fields, const char *format,
+							 va_list args)
 {
 	static const char cut[] = " [...]";
+	struct limiter_source *source = NULL;
 	char message[MESSAGE_MAX];
+	size_t at = 0;
 
 	raft_assert(level >= 0 && level <= LEVEL_DEBUG && format != NULL);
 	if (level > service.level_max && !is_observed(level, event))
@@ -324,17 +354,24 @@ log_va(int level, const char *event, const struct service_fields *fields, const 
 	int error = errno; /* logging about an error must not change it */
 	uint64_t at_us = clock_us(CLOCK_MONOTONIC);
 	report_suppressed(at_us);
-	bool allowed = !service.ready || limiter_allow(&service.limiter, format, event, at_us);
-	service.stats.suppressed += !allowed;
-	if (allowed) {
-		int n = vsnprintf(message, sizeof(message), format, args);
-		if (n < 0)
-			message[0] = '\0';
-		else if ((size_t)n >= sizeof(message))
-			memcpy(message + sizeof(message) - sizeof(cut), cut, sizeof(cut));
-		make_printable(message);
-		write_line(level, event, fields, message);
+	if (limit.limiter != NULL && (source = limiter_admit(limit.limiter, limit.name, limit.number, at_us)) == NULL) {
+		service.stats.suppressed++;
+		errno = error;
+		return;
 	}
+	bool is_condition = source != NULL && limit.limiter == &service.conditions;
+	if (is_condition && source->times > 1)
+		at = (size_t)snprintf(message, sizeof(message),
+				      "still occurring (%llu times): ", (unsigned long long)source->times);
+	int n = vsnprintf(message + at, sizeof(message) - at, format, args);
+	if (n < 0)
+		message[at] = '\0';
+	else if (at + (size_t)n >= sizeof(message))
+		memcpy(message + sizeof(message) - sizeof(cut), cut, sizeof(cut));
+	make_printable(message);
+	if (is_condition)
+		(void)snprintf(source->text, sizeof(source->text), "%.*s", (int)sizeof(source->text) - 1, message + at);
+	write_line(level, event, fields, message);
 	errno = error;
 }
 
@@ -343,7 +380,7 @@ void service_log(int level, const char *event, const char *format, ...)
 	va_list args;
 
 	va_start(args, format);
-	log_va(level, event, NULL, format, args);
+	log_va(limit_of_call_site(event, format), level, event, NULL, format, args);
 	va_end(args);
 }
 
@@ -352,35 +389,30 @@ void service_log_fields(int level, const char *event, const struct service_field
 	va_list args;
 
 	va_start(args, format);
-	log_va(level, event, fields, format, args);
+	log_va(limit_of_call_site(event, format), level, event, fields, format, args);
 	va_end(args);
 }
 
 void service_log_lasting(int level, const char *event, const struct service_fields *fields, const char *format, ...)
 {
-	char text[CONDITION_TEXT_MAX], message[MESSAGE_MAX];
-	uint64_t at_us = clock_us(CLOCK_MONOTONIC), times;
+	const struct log_limit limit = {&service.conditions, event, fields != NULL ? fields->peer : 0};
 	va_list args;
 
-	raft_assert(event != NULL && format != NULL);
-	if (level > service.level_max && !is_observed(level, event))
-		return;
-	int error = errno;
-	report_suppressed(at_us);
+	raft_assert(event != NULL);
 	va_start(args, format);
-	(void)vsnprintf(text, sizeof(text), format, args); /* cut when too long */
+	log_va(limit, level, event, fields, format, args);
 	va_end(args);
-	make_printable(text);
-	if (!conditions_record(&service.conditions, event, fields != NULL ? fields->peer : 0, text, at_us, &times))
-		service.stats.suppressed++;
-	else if (times == 1)
-		write_line(level, event, fields, text);
-	else {
-		(void)snprintf(message, sizeof(message), "still occurring (%llu times): %s", (unsigned long long)times,
-			       text);
-		write_line(level, event, fields, message);
-	}
-	errno = error;
+}
+
+void service_log_about(int level, const char *event, const char *subject, const char *format, ...)
+{
+	char name[LIMITER_NAME_SIZE];
+	va_list args;
+
+	(void)snprintf(name, sizeof(name), "%s %s", event, subject);
+	va_start(args, format);
+	log_va((struct log_limit){&service.rejections, name, 0}, level, event, NULL, format, args);
+	va_end(args);
 }
 
 /* Notification -------------------------------------------------------------------------------------------- */

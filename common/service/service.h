@@ -43,6 +43,11 @@ void service_log_fields(int level, const char *event, const struct service_field
 void service_log_lasting(int level, const char *event, const struct service_fields *fields, const char *format, ...)
 	__attribute__((format(printf, 4, 5)));
 
+/* Logs a rejection. The subject says who or what was rejected, such as an address or a user. In ten minutes the journal gets one line for
+ * each event and subject, and at most 16 such lines. */
+void service_log_about(int level, const char *event, const char *subject, const char *format, ...)
+	__attribute__((format(printf, 4, 5)));
+
 /* Is told every line with an event and of level 6 or lower, also one that the log level keeps out of the journal. Repetition is left out as
  * in the journal. The pointers are valid during the call. At most one; NULL: none. */
 typedef void (*service_observer)(void *arg, int level, const char *event, const struct service_fields *fields,

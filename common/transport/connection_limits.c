@@ -4,7 +4,7 @@
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/base/thread.h"
-#include "common/keys/reports.h"
+#include "common/service/limiter.h"
 #include "common/transport/zap.h"
 #include "common/transport/zmq_context.h"
 
@@ -88,7 +88,7 @@ struct accepted {
 
 	/* Only the thread uses the remaining fields. */
 	uint32_t failure; /* the handshake error that explains the next ZMQ_EVENT_DISCONNECTED; 0: not known */
-	struct reports reports;
+	struct limiter reports;
 	TAILQ_HEAD(, accepted_connection) connections; /* newest first */
 	bool one_ended;				       /* a connection has closed since the last check of the resident memory */
 	int statm_fd;
@@ -136,8 +136,7 @@ static void report(struct accepted *accepted, const struct accepted_connection *
 
 	(void)snprintf(report.address, sizeof(report.address), "%s",
 		       connection->address[0] != '\0' ? connection->address : "an unknown address");
-	reports_expire(&accepted->reports, now_us);
-	if (!reports_has(&accepted->reports, report.address) && reports_add(&accepted->reports, report.address, now_us))
+	if (limiter_admit(&accepted->reports, report.address, 0, now_us) != NULL)
 		/* Reports are rate-limited, so the socket's buffer does not fill up. */
 		(void)send(accepted->thread_fd, &report, sizeof(report), MSG_NOSIGNAL);
 }
@@ -470,6 +469,7 @@ int accepted_start(struct zmq_context *context, void *router, const struct zmq_s
 	accepted->frame_size_max = (uint64_t)options->frame_size_max;
 	accepted->memory_max = options->memory_max;
 	accepted->router = router;
+	accepted->reports.policy = LIMITER_REJECTIONS;
 	accepted->owner_fd = pair[0];
 	accepted->thread_fd = pair[1];
 	accepted->statm_fd = options->memory_max != 0 ? open("/proc/self/statm", O_RDONLY | O_CLOEXEC) : -1;

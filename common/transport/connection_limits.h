@@ -16,7 +16,7 @@
 
 struct accepted;
 
-/* Says why a connection was closed. common/keys/reports.h limits how often an address is reported. */
+/* Says why a connection was closed. common/service/limiter.h limits how often an address is reported. */
 struct accepted_report {
 	enum transport_event_type type;
 	const char *why;

@@ -124,9 +124,8 @@ void client_limit_silence(const struct bridge_client *client)
 	(void)client; /* keepalive applies only to TCP, which is not simulated */
 }
 
-void client_log_rejection(struct bridge_clients *clients, int fd, const char *name, const char *why)
+void client_log_rejection(int fd, const char *name, const char *why)
 {
-	(void)clients;
 	(void)name;
 	sim_fail(current->sim, "host %u refuses a request of program %d: %s", current->number, fd, why);
 }

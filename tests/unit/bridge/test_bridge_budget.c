@@ -269,9 +269,9 @@ void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE])
 	(void)fd, (void)is_peer, (void)text;
 }
 
-void client_log_rejection(struct bridge_clients *clients, int fd, const char *name, const char *why)
+void client_log_rejection(int fd, const char *name, const char *why)
 {
-	(void)clients, (void)fd, (void)name, (void)why;
+	(void)fd, (void)name, (void)why;
 }
 
 static int on_connect(void *arg, unsigned member, uint64_t id, const char *endpoint)

@@ -1,6 +1,6 @@
 /* Tests the rate limit on reports of refused connections, both per key and in total. */
 #include "common/keys/guard.h"
-#include "common/keys/reports.h"
+#include "common/service/limiter.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -62,12 +62,12 @@ static void test_a_key_is_reported_once_in_a_while(void **state)
 	struct key_guard *guard = make_guard();
 	assert_true(refuses_and_reports(guard, 1, 5));
 	assert_false(refuses_and_reports(guard, 1, 6));
-	assert_true(refuses_and_reports(guard, 2, REPORT_AGAIN_US));
-	assert_false(refuses_and_reports(guard, 1, REPORT_AGAIN_US + 4));
-	assert_true(refuses_and_reports(guard, 1, REPORT_AGAIN_US + 5));
-	assert_false(refuses_and_reports(guard, 2, REPORT_AGAIN_US + 6));
+	assert_true(refuses_and_reports(guard, 2, LIMITER_REJECTION_US));
+	assert_false(refuses_and_reports(guard, 1, LIMITER_REJECTION_US + 4));
+	assert_true(refuses_and_reports(guard, 1, LIMITER_REJECTION_US + 5));
+	assert_false(refuses_and_reports(guard, 2, LIMITER_REJECTION_US + 6));
 	key_guard_set(guard, make_ring());
-	assert_true(refuses_and_reports(guard, 2, REPORT_AGAIN_US + 7));
+	assert_true(refuses_and_reports(guard, 2, LIMITER_REJECTION_US + 7));
 	assert_null(key_guard_free(guard));
 }
 
@@ -78,9 +78,9 @@ static void test_few_of_many_keys_are_reported(void **state)
 	unsigned n = 0;
 	for (unsigned k = 0; k < 200; k++)
 		n += refuses_and_reports(guard, (uint8_t)k, k) ? 1 : 0;
-	assert_int_equal(n, REPORTS_MAX);
-	assert_true(refuses_and_reports(guard, 201, REPORT_AGAIN_US));
-	assert_false(refuses_and_reports(guard, 202, REPORT_AGAIN_US));
+	assert_int_equal(n, LIMITER_REJECTIONS_MAX);
+	assert_true(refuses_and_reports(guard, 201, LIMITER_REJECTION_US));
+	assert_false(refuses_and_reports(guard, 202, LIMITER_REJECTION_US));
 	assert_null(key_guard_free(guard));
 }
 

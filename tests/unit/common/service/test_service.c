@@ -4,7 +4,6 @@
  * The journal is this file's own sd_journal_sendv, which the linker takes before libsystemd's; notifications arrive at a datagram
  * socket of the test; stderr is a pipe.
  */
-#include "common/service/conditions.h"
 #include "common/service/limiter.h"
 #include "common/service/outbox.h"
 #include "common/service/service.h"
@@ -302,55 +301,11 @@ static void test_a_call_site_that_repeats_itself_is_limited(void **state)
 	service_notify_ready();
 	for (int i = 0; i < 1000; i++)
 		service_log(4, "bad-frame", "bad frame %d", i);
-	assert_int_equal(count_lines(take_stderr(fixture)), LIMITER_LINES_MAX);
+	assert_int_equal(count_lines(take_stderr(fixture)), LIMITER_BURST_LINES);
 	/* Others are not affected, nor another event of the same site. */
 	service_log(4, "bad-frame", "another site");
 	service_log(4, "other", "bad frame %d", 1);
 	assert_int_equal(count_lines(take_stderr(fixture)), 2);
-}
-
-/* Conditions that last, with a clock of our own --------------------------------------------------------------- */
-
-static void test_condition_has_a_beginning_reminders_and_an_end(void **state)
-{
-	struct conditions conditions = {0};
-	struct condition ended;
-	uint64_t times, now_us = 1;
-	unsigned n_lines = 0;
-
-	(void)state;
-	/* A day of frames that come ten times a second. */
-	for (uint64_t k = 1; k <= 864000; k++) {
-		now_us += 100000;
-		n_lines += conditions_record(&conditions, "bad-frame", 2, "text", now_us, &times);
-		assert_int_equal(times, k);
-	}
-	assert_int_equal(n_lines, 24);
-	/* The same of another member is another condition. */
-	assert_true(conditions_record(&conditions, "bad-frame", 3, "ignored a.b. c of 10. 2. Stop it. Then start it",
-				    now_us, &times));
-	assert_int_equal(times, 1);
-	assert_false(conditions_pop_ended(&conditions, now_us + CONDITION_OVER_US - 1, &ended));
-	assert_true(conditions_pop_ended(&conditions, now_us + CONDITION_OVER_US, &ended));
-	assert_int_equal(ended.peer, 2);
-	assert_int_equal(ended.times, 864000);
-	assert_string_equal(ended.text, "text");
-	assert_true(conditions_pop_ended(&conditions, now_us + CONDITION_OVER_US, &ended));
-	assert_string_equal(ended.text, "ignored a.b. c of 10. 2"); /* nothing has to be done any more */
-	assert_false(conditions_pop_ended(&conditions, now_us + CONDITION_OVER_US, &ended));
-	assert_true(conditions_record(&conditions, "bad-frame", 2, "text", now_us, &times));
-}
-
-static void test_more_conditions_than_places(void **state)
-{
-	struct conditions conditions = {0};
-	uint64_t times;
-
-	(void)state;
-	for (uint64_t peer = 1; peer <= CONDITIONS_MAX + 1; peer++)
-		assert_true(conditions_record(&conditions, "event", peer, "text", peer, &times));
-	assert_false(conditions_record(&conditions, "event", CONDITIONS_MAX + 1, "text", 1000, &times));
-	assert_true(conditions_record(&conditions, "event", 1, "text", 1000, &times)); /* the oldest gave way */
 }
 
 static void test_lasting_line_is_written_once(void **state)
@@ -363,80 +318,11 @@ static void test_lasting_line_is_written_once(void **state)
 	assert_int_equal(count_lines(take_stderr(fixture)), 1);
 }
 
-/* The limiter, with a clock of our own ------------------------------------------------------------------------ */
-
-static void test_limiter_counts_what_it_suppresses_and_reports_it_once(void **state)
+static void test_a_rejection_is_written_once_for_each_subject(void **state)
 {
-	static const char site[] = "site";
-	struct limiter limiter = {0};
-	struct limiter_source source;
-	uint64_t now_us = 1000000;
-
-	(void)state;
-	for (unsigned i = 0; i < LIMITER_LINES_MAX; i++)
-		assert_true(limiter_allow(&limiter, site, "event", now_us++));
-	for (unsigned i = 0; i < 7; i++)
-		assert_false(limiter_allow(&limiter, site, "event", now_us++));
-	assert_false(limiter_take_suppressed(&limiter, 1000000 + LIMITER_WINDOW_US - 1, &source));
-	assert_true(limiter_take_suppressed(&limiter, 1000000 + LIMITER_WINDOW_US, &source));
-	assert_int_equal(source.suppressed, 7);
-	assert_string_equal(source.event, "event");
-	assert_string_equal(source.format, "site");
-	assert_false(limiter_take_suppressed(&limiter, UINT64_MAX, &source));
-	assert_true(limiter_allow(&limiter, site, "event", now_us));
-}
-
-static void test_limiter_lets_a_new_window_begin(void **state)
-{
-	static const char site[] = "site";
-	struct limiter limiter = {0};
-	struct limiter_source source;
-
-	(void)state;
-	/* Ten in every window are never too many. */
-	for (uint64_t window = 0; window < 5; window++) {
-		for (unsigned i = 0; i < LIMITER_LINES_MAX; i++)
-			assert_true(limiter_allow(&limiter, site, NULL, window * LIMITER_WINDOW_US + i));
-	}
-	assert_false(limiter_allow(&limiter, site, NULL, 4 * LIMITER_WINDOW_US + 99));
-	/* The clock of the next line may be behind; that ends no window. */
-	assert_false(limiter_allow(&limiter, site, NULL, 1));
-	assert_false(limiter_take_suppressed(&limiter, 1, &source));
-}
-
-static void test_limiter_tells_sites_and_events_apart(void **state)
-{
-	static const char one[] = "same text", two[] = "same text";
-	struct limiter limiter = {0};
-
-	(void)state;
-	assert_ptr_not_equal(one, two);
-	for (unsigned i = 0; i < LIMITER_LINES_MAX; i++) {
-		assert_true(limiter_allow(&limiter, one, NULL, i));
-		assert_true(limiter_allow(&limiter, two, NULL, i));
-		assert_true(limiter_allow(&limiter, one, "a", i));
-		assert_true(limiter_allow(&limiter, one, "b", i));
-	}
-	assert_false(limiter_allow(&limiter, one, NULL, 99));
-	assert_false(limiter_allow(&limiter, two, NULL, 99));
-	assert_false(limiter_allow(&limiter, one, "a", 99));
-	assert_false(limiter_allow(&limiter, one, "b", 99));
-}
-
-static void test_limiter_keeps_the_noisiest_when_sources_are_too_many(void **state)
-{
-	static const char noisy[] = "noisy", sites[1000][8];
-	struct limiter limiter = {0};
-	struct limiter_source source;
-
-	(void)state;
-	for (unsigned i = 0; i < LIMITER_LINES_MAX + 3; i++)
-		(void)limiter_allow(&limiter, noisy, NULL, 0);
-	for (unsigned i = 0; i < 1000; i++)
-		assert_true(limiter_allow(&limiter, sites[i], NULL, i));
-	assert_false(limiter_allow(&limiter, noisy, NULL, 1000));
-	assert_true(limiter_take_suppressed(&limiter, LIMITER_WINDOW_US, &source));
-	assert_int_equal(source.suppressed, 4);
+	for (unsigned k = 0; k < 100; k++)
+		service_log_about(4, "refused-user", k % 2 == 0 ? "alice" : "bob", "request %u", k);
+	assert_int_equal(count_lines(take_stderr(*state)), 2);
 }
 
 /* Notifications ----------------------------------------------------------------------------------------------- */
@@ -627,13 +513,8 @@ int main(void)
 		CASE(test_long_lines_are_cut_and_say_so),
 		CASE(test_logging_keeps_errno),
 		CASE(test_a_call_site_that_repeats_itself_is_limited),
-		CASE(test_condition_has_a_beginning_reminders_and_an_end),
-		CASE(test_more_conditions_than_places),
 		CASE(test_lasting_line_is_written_once),
-		CASE(test_limiter_counts_what_it_suppresses_and_reports_it_once),
-		CASE(test_limiter_lets_a_new_window_begin),
-		CASE(test_limiter_tells_sites_and_events_apart),
-		CASE(test_limiter_keeps_the_noisiest_when_sources_are_too_many),
+		CASE(test_a_rejection_is_written_once_for_each_subject),
 		CASE(test_notifications_reach_the_service_manager),
 		CASE(test_status_is_sent_when_it_changes_and_cannot_smuggle_assignments),
 		CASE(test_without_a_service_manager_notifications_go_nowhere),
