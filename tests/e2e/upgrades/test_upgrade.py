@@ -13,17 +13,15 @@ import tempfile
 import time
 
 import full_frames
-from cluster import Cluster, Skip, wait_for, without_timeout, words_ok
+from cluster import Cluster, wait_for, words_ok
 from history import History
 from kvclient import Connection, ProtocolError, ask_all, join
 from load import Load, Worker
+from releases import release
 import redis_server  # This import adds tests/redis to sys.path for the next import.
 from resp import Connection as RedisConnection
 from config_keys import keys_of
 
-RELEASES = pathlib.Path(__file__).resolve().parents[1] / "releases"
-BUILD_TIMEOUT_S = 600
-CANNOT = 77
 WITHOUT_KEYS = ("0.1.0", "0.2.0")  # These releases have no access keys.
 KEYS = [b"shared-%d" % k for k in range(3)]
 # A snapshot after little log, so that a wiped member has to be sent one.
@@ -39,19 +37,6 @@ NEW_REQUESTS = {
     ("count", b"new/"): b"COUNT",
     ("delete", "-p", b"new/"): b"COUNT",
 }
-
-
-def release(env, which):
-    """The directory of that release's programs."""
-    directory = os.path.join(env.bin, which)
-    with without_timeout():
-        result = subprocess.run([RELEASES, which, directory], capture_output=True, text=True, timeout=BUILD_TIMEOUT_S, check=False)
-    text = (result.stdout + result.stderr).strip()
-    if result.returncode == CANNOT:
-        raise Skip(f"no programs of the {which} release: {text}")
-    assert result.returncode == 0, text
-    env.note(text)
-    return directory
 
 
 class Client(Worker):
