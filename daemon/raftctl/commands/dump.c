@@ -65,11 +65,12 @@ static bool write_page(struct dump_command *dump, struct kv_dump_page *page)
 static int fetch_page(struct dump_command *dump, bool *ret_changed)
 {
 	uint8_t body[KV_DUMP_BODY_SIZE(KV_KEY_SIZE_MAX)];
-	const struct kv_dump_request request = {
-		.flags = (uint8_t)((dump->begun ? KV_DUMP_AFTER : 0) | ((KV_DUMP_DEADLINES | KV_DUMP_LEASES) & ~dump->rejected_flags)),
-		.applied = dump->begun ? dump->applied : 0,
-		.key = dump->last_key,
-		.key_size = dump->last_key_size};
+	const struct kv_dump_request request = {.flags =
+							(uint8_t)((dump->begun ? KV_DUMP_AFTER : 0) |
+								  ((KV_DUMP_DEADLINES | KV_DUMP_LEASES) & ~(unsigned)dump->rejected_flags)),
+						.applied = dump->begun ? dump->applied : 0,
+						.key = dump->last_key,
+						.key_size = dump->last_key_size};
 	kv_dump_encode(body, &request);
 	const struct ctl_query query = {.member = dump->ctl->options.id,
 					.type = KV_REQUEST_DUMP,

@@ -347,7 +347,7 @@ static int get_admitted(struct join *join)
 	printf("Cluster %s has admitted this host as %s.\n", join->token.cluster_name, join->trade.host);
 	code = fetch_and_install(join);
 	if (code != CTL_OK)
-		return ctl_fail(code, "the join is not finished. Run the same command again within a day");
+		return ctl_fail((enum ctl_exit)code, "the join is not finished. Run the same command again within a day");
 	code = start_renew_bridge(ctl);
 	if (code == CTL_OK)
 		host_keys_discard(keys);

@@ -192,7 +192,7 @@ int previous_save(struct previous_setup *previous)
 	for (size_t k = 0; k < sizeof names / sizeof names[0] && code == CTL_OK; k++)
 		code = copy_tree(path_beside(path, names[k]), &copies);
 	if (code != CTL_OK)
-		return ctl_fail(code, "the present files could not be saved, so nothing was replaced");
+		return ctl_fail((enum ctl_exit)code, "the present files could not be saved, so nothing was replaced");
 	previous->copies = copies;
 	warn_about_members(previous);
 	return CTL_OK;

@@ -17,7 +17,7 @@ static struct evbuffer *out;
 static void expect_output(const char *text)
 {
 	evbuffer_add(out, "", 1);
-	assert_string_equal(evbuffer_pullup(out, -1), text);
+	assert_string_equal((const char *)evbuffer_pullup(out, -1), text);
 	evbuffer_drain(out, evbuffer_get_length(out));
 }
 

@@ -58,7 +58,7 @@ static int start(void **state)
 	return 0;
 }
 
-static int stop(void **state)
+static int tear_down(void **state)
 {
 	char command[128];
 	(void)state;
@@ -133,5 +133,5 @@ int main(void)
 		cmocka_unit_test(limits_of_cgroup_v1_count),
 		cmocka_unit_test(a_container_is_shared),
 	};
-	return cmocka_run_group_tests(tests, start, stop);
+	return cmocka_run_group_tests(tests, start, tear_down);
 }

@@ -32,7 +32,7 @@ static int start(void **state)
 	return 0;
 }
 
-static int stop(void **state)
+static int tear_down(void **state)
 {
 	struct world *world = *state;
 	line_protocol_fini(&world->protocol);
@@ -350,16 +350,16 @@ static void no_line_reaches_beyond_the_space(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(every_request_has_whole_keys, start, stop),
-		cmocka_unit_test_setup_teardown(no_range_leaves_the_space, start, stop),
-		cmocka_unit_test_setup_teardown(a_copy_has_two_whole_keys, start, stop),
-		cmocka_unit_test_setup_teardown(replies_have_keys_without_the_prefix, start, stop),
-		cmocka_unit_test_setup_teardown(a_failed_check_names_the_key_of_the_client, start, stop),
-		cmocka_unit_test_setup_teardown(without_the_right_to_write_only_reads_pass, start, stop),
-		cmocka_unit_test_setup_teardown(the_status_of_the_store_is_hidden_behind_a_prefix, start, stop),
-		cmocka_unit_test_setup_teardown(limits_hold_for_whole_keys, start, stop),
-		cmocka_unit_test_setup_teardown(a_transaction_must_fit_with_all_prefixes, start, stop),
-		cmocka_unit_test_setup_teardown(no_line_reaches_beyond_the_space, start, stop),
+		cmocka_unit_test_setup_teardown(every_request_has_whole_keys, start, tear_down),
+		cmocka_unit_test_setup_teardown(no_range_leaves_the_space, start, tear_down),
+		cmocka_unit_test_setup_teardown(a_copy_has_two_whole_keys, start, tear_down),
+		cmocka_unit_test_setup_teardown(replies_have_keys_without_the_prefix, start, tear_down),
+		cmocka_unit_test_setup_teardown(a_failed_check_names_the_key_of_the_client, start, tear_down),
+		cmocka_unit_test_setup_teardown(without_the_right_to_write_only_reads_pass, start, tear_down),
+		cmocka_unit_test_setup_teardown(the_status_of_the_store_is_hidden_behind_a_prefix, start, tear_down),
+		cmocka_unit_test_setup_teardown(limits_hold_for_whole_keys, start, tear_down),
+		cmocka_unit_test_setup_teardown(a_transaction_must_fit_with_all_prefixes, start, tear_down),
+		cmocka_unit_test_setup_teardown(no_line_reaches_beyond_the_space, start, tear_down),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
