@@ -14,7 +14,7 @@ def held_bridge(cluster, name="held"):
     fd = listener.detach()  # The socket stays open until the test process ends.
     # Socket activation passes the socket as descriptor 3, and sets LISTEN_PID to the receiving process.
     script = f'LISTEN_PID=$$ LISTEN_FDS=1 exec "$@" 3<&{fd}'
-    command = ["sh", "-c", script, "sh", cluster.program("raft-bridge"), "--config", cluster.config]
+    command = ["bash", "-c", script, "sh", cluster.program("raft-bridge"), "--config", cluster.config]
     bridge = Process(name, command, f"{cluster.dir}/{name}.log", lambda _process: True)
     bridge.pass_fds = (fd,)
     cluster.processes.append(bridge)
