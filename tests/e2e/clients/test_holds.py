@@ -5,6 +5,7 @@ import socket
 import threading
 import time
 
+import pytest
 from cluster import Cluster, wait_for, words_error, words_ok
 from kvclient import Connection, join, split
 
@@ -48,6 +49,7 @@ def ttl_ms(client, key):
     return int(client.ask("ttl", key)[-1])
 
 
+@pytest.mark.quick
 def test_a_key_is_held_as_long_as_its_connection_lives(env):
     """Only one client can hold a key. Other clients that try to hold it receive the key's value.
     A hold ends with `release` or when the connection closes, and each hold gets a new token."""
@@ -163,6 +165,7 @@ def test_who_waits_hears_of_a_key_that_a_transaction_puts_and_deletes(env):
         words_ok(client.receive())
 
 
+@pytest.mark.quick
 def test_a_host_that_dies_loses_its_keys_in_time(env):
     """The keys of a killed bridge are deleted when its lease expires.
     After a quick restart, clients can hold their keys again, with new tokens."""
@@ -254,6 +257,7 @@ def test_a_lock_with_a_ttl_must_be_renewed(env):
             wait_gone(other, b"k", 20)
 
 
+@pytest.mark.quick
 def test_a_redis_lock_with_a_ttl(env):
     """RAFT.HOLD takes EX or PX, and is renewed and expires like `hold -t`."""
     with Hosts(env) as hosts, hosts.here() as client:
@@ -433,6 +437,7 @@ def test_locks_while_leaders_die(env):
     lock_while_leaders_die(env, 20, 4)
 
 
+@pytest.mark.long
 def test_a_thousand_locks_while_leaders_die(env):
     """No lock token is issued twice while 1,000 clients take locks and leaders are killed for a minute."""
     lock_while_leaders_die(env, 1000, 30)

@@ -3,6 +3,7 @@
 import os
 import sys
 
+import pytest
 from cluster import Cluster, wait_for
 from kvclient import Connection
 from scrape import Metrics
@@ -61,6 +62,7 @@ def check_own_keys(application, everything):
     assert application.ask("ping") == [b"PONG"]
 
 
+@pytest.mark.quick
 def test_an_application_sees_only_its_keys(env):
     """An application uses key names without its prefix, and cannot see, change or delete keys outside the prefix."""
     with Cluster(env, n_members=3, sockets=SOCKETS) as cluster, Connection(cluster.socket) as everything:
@@ -142,6 +144,7 @@ class RedisClient(Connection):
         return self.read()
 
 
+@pytest.mark.quick
 def test_a_redis_client_sees_only_its_keys(env):
     """A Redis client on an application's socket uses key names without the prefix. KEYS, SCAN and DBSIZE find only its own keys."""
     with Cluster(env, n_members=3, sockets=SOCKETS) as cluster, Connection(cluster.socket) as everything:

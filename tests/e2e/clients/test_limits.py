@@ -7,6 +7,7 @@ import random
 import re
 import resource
 
+import pytest
 import zmtp
 from cluster import Cluster, Skip, wait_for, words_error, words_ok, words_value
 from kvclient import ask_all, join
@@ -136,6 +137,7 @@ def fill(client, size=50_000):
     raise AssertionError("5 MB fit into 1 MiB")
 
 
+@pytest.mark.quick
 def test_full_store_takes_deletes_and_says_so(env):
     """At store_max only what adds to the store is refused; status, health and metrics say so; members start with more than their
     limit; deletes, or a higher limit and a reload, end it."""

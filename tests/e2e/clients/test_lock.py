@@ -7,6 +7,7 @@ import signal
 import subprocess
 import sys
 
+import pytest
 from cluster import Cluster, wait_for, words_ok
 from hosts import unshare
 from scrape import Metrics
@@ -92,6 +93,7 @@ class Locks:
         wait_for(lambda: self.client.ask("get", key) == [b"NOT_FOUND"], 20, f"{key!r} to be released")
 
 
+@pytest.mark.quick
 def test_a_command_runs_while_its_host_holds_the_key(env):
     """The command receives the lock's token, raftctl returns the command's exit status, and the key is deleted when raftctl ends."""
     with Locks(env) as locks:

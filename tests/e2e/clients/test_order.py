@@ -2,6 +2,7 @@
 
 import random
 
+import pytest
 from cluster import Cluster, words_ok
 from kvclient import Pipeline, join, run_pipelines, split_reply
 
@@ -77,6 +78,7 @@ def check_programs(programs, replies):
             model.check(request, reply)
 
 
+@pytest.mark.quick
 def test_pipelined_mix_has_the_effects_of_its_order(env):
     """put, get, delete and cas on the same keys, pipelined: every reply is the one of the program's order."""
     rng = random.Random(42)

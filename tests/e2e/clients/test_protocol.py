@@ -5,10 +5,12 @@ import re
 import shutil
 import subprocess
 
+import pytest
 from cluster import Cluster, Skip, words_error, words_ok, words_value
 from kvclient import split
 
 
+@pytest.mark.quick
 def test_nc_session(env):
     """printf | nc -N -U: every line is answered in order, and the connection ends after the last."""
     if not shutil.which("nc"):
@@ -28,6 +30,7 @@ def test_nc_session(env):
         assert replies[5] == [b"NOT_FOUND"]
 
 
+@pytest.mark.quick
 def test_every_command_and_its_replies(env):
     """put, get, get -s, delete, cas, help, status, ping, quit answer as specified."""
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
@@ -63,6 +66,7 @@ def lines_until_ok(client, request, words):
         text += line + b"\n"
 
 
+@pytest.mark.quick
 def test_mistakes_are_named_and_the_connection_goes_on(env):
     """Whatever is wrong with a line is answered with ERR, a code and a text; the next line works."""
     mistakes = [
@@ -93,6 +97,7 @@ def test_mistakes_are_named_and_the_connection_goes_on(env):
         assert client.receive() == [b"PONG"]
 
 
+@pytest.mark.quick
 def test_every_byte_can_be_in_a_key_and_in_a_value(env):
     """All 256 bytes go in and come back, in keys and values, whatever they are next to."""
     everything = bytes(range(256))

@@ -2,6 +2,7 @@
 
 import json
 
+import pytest
 from cluster import Cluster, wait_for, words_ok
 from kvclient import Connection, join
 from scrape import Metrics, exchange
@@ -26,6 +27,7 @@ def fill(client, name, count=1000):
     return [tuple(client.receive()[:2]) for _ in range(count)]
 
 
+@pytest.mark.quick
 def test_a_quota_holds_on_whichever_member_leads(env):
     """A pipeline fills a prefix up to its quota and no further.
     Other applications are unaffected, deleting keys frees capacity, and a reload changes the quota."""

@@ -7,6 +7,7 @@ import struct
 import threading
 import time
 
+import pytest
 import zmtp
 from cluster import Cluster, Skip, raise_file_limit, wait_for
 from kvclient import Connection, join, split
@@ -20,6 +21,7 @@ def wait_level(client):
     wait_for(lambda: client.ask_lines("count", b"")[0][0] == b"COUNT", 30, "the level to rise")
 
 
+@pytest.mark.quick
 def test_changes_of_a_prefix_arrive_in_order(env):
     """Every change of the prefix is told once and in order: puts, deletes, computed values, keys that expire; no others."""
     with Cluster(env, n_members=3) as cluster, Connection(cluster.socket) as client:
@@ -94,6 +96,7 @@ def test_an_application_watches_its_own_keys(env):
             assert watcher.texts(2) == ["PUT a 2", "DELETE a"]
 
 
+@pytest.mark.quick
 def test_a_watch_goes_on_over_a_new_leader(env):
     """The leader is killed: the connection stays, and no change is missing or told twice."""
     with Cluster(env, n_members=3) as cluster, Connection(cluster.socket) as client:
@@ -413,6 +416,7 @@ def test_no_change_is_missed_while_leaders_die(env):
     watch_while_leaders_die(env, 60, 3)
 
 
+@pytest.mark.long
 def test_a_thousand_connections_miss_no_change(env):
     """The same for 1,000 connections, and a leader is killed every two seconds for a minute."""
     watch_while_leaders_die(env, 1000, 30)

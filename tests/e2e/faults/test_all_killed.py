@@ -2,6 +2,7 @@
 
 import itertools
 
+import pytest
 from cluster import Cluster, words_ok, words_value
 from history import History
 from kvclient import Pipeline, ask_all, join, run_pipelines, split_reply
@@ -54,6 +55,7 @@ def test_all_five_killed_at_once_keep_every_acknowledged_write(env):
     history.check(env)
 
 
+@pytest.mark.quick
 def test_nothing_is_lost_when_the_bridge_dies_as_well(env):
     """Members and bridge die together: what a client was told before is there afterwards."""
     answered = {}

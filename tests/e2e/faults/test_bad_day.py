@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import time
 
+import pytest
 from cluster import Cluster, Skip, words_ok, words_value
 from history import History
 from load import Load, Worker
@@ -142,6 +143,7 @@ def have_a_bad_day(cluster, load, disk):
     return small
 
 
+@pytest.mark.long
 def test_a_bad_day_fails_no_request(env):
     """Members added, removed, wiped, rotten, full, restarted, a backup taken: no failed request, one history, equal copies."""
     settings = {"snapshot_log_size": "1MiB", "segment_size": "4MiB"}

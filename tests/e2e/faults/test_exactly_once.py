@@ -3,6 +3,7 @@
 import threading
 import time
 
+import pytest
 from cluster import Cluster, wait_for, words_ok, words_value
 from history import History
 from kvclient import Connection
@@ -47,6 +48,7 @@ class Incrementer(threading.Thread):
             self.unknown += 1
 
 
+@pytest.mark.quick
 def test_cas_counter_adds_up_while_leaders_are_killed(env):
     """Many connections increment counters by cas while leaders die: the sums are exactly the numbers of OKs."""
     keys = [b"counter-%d" % k for k in range(CLIENTS // 2)]

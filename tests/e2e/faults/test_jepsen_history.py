@@ -4,6 +4,7 @@ import pathlib
 import re
 import subprocess
 import sys
+import pytest
 import tempfile
 
 
@@ -32,6 +33,7 @@ def read_back(path):
         yield f"{time} {process} {event}\n"
 
 
+@pytest.mark.long
 def test_histories_for_jepsen_and_porcupine(env):
     """Every exported history is linearizable, in both file formats.
     The check fails when the result of the last read is replaced with the result of the first read."""

@@ -2,6 +2,7 @@
 
 import time
 
+import pytest
 from cluster import Cluster, wait_for, words_error, words_ok, words_value
 
 TIMEOUT_MS = 1500
@@ -15,6 +16,7 @@ def ask_until_timeout(client, *words):
     return reply
 
 
+@pytest.mark.quick
 def test_lost_majority_is_said_exactly(env):
     """Three of five dead: no_quorum for what never started, unknown for what may commit, get -s works, all resumes."""
     with Cluster(env, bridge={"request_timeout_ms": TIMEOUT_MS}) as cluster, cluster.connect() as client:

@@ -3,6 +3,7 @@
 import socket
 import threading
 
+import pytest
 from cluster import Cluster, wait_for, words_ok, words_value
 from load import Counting
 
@@ -45,6 +46,7 @@ def test_kill_of_the_leader_is_a_pause(env):
         env.note(f"longest request {longest * 1000:.0f} ms")
 
 
+@pytest.mark.quick
 def test_rolling_restart_fails_no_request(env):
     """All members restarted one after another under load: no failed request, and all agree at the end."""
     with Cluster(env) as cluster:
@@ -78,6 +80,7 @@ def test_members_killed_one_after_another_for_a_while(env):
         env.note(f"{load.requests()} requests, the longest {load.longest() * 1000:.0f} ms")
 
 
+@pytest.mark.quick
 def test_bridge_restart(env):
     """A bridge that was killed comes back on the same path, over its old socket, and serves what was written before."""
     with Cluster(env, n_members=3) as cluster:

@@ -3,6 +3,7 @@
 import threading
 import time
 
+import pytest
 from cluster import Cluster, wait_for, words_ok, words_value
 from history import History
 from kvclient import Connection
@@ -103,6 +104,7 @@ def pause_leaders(env, read_mode):
     history.check(env)
 
 
+@pytest.mark.quick
 def test_request_that_waited_in_a_paused_leader_is_not_answered_from_its_memory(env):
     """A read that sits in a paused leader's socket while the next one writes is not answered with the old value."""
     settings = {"request_timeout_ms": 5000}

@@ -33,6 +33,7 @@ def descriptors(process):
     return len(os.listdir(f"/proc/{process.pid}/fd"))
 
 
+@pytest.mark.quick
 def test_http_access(env):
     """Without the token, from a web page, or under a foreign host name, a request is rejected and has no effect."""
     with Cluster(env, n_members=1) as cluster:

@@ -4,6 +4,7 @@ import json
 import select
 import socket
 
+import pytest
 from cluster import Cluster, wait_for, words_ok, words_value
 from gateway import RESERVED, Gateway, operation, value_of
 
@@ -28,6 +29,7 @@ def renew(gateway, session):
     assert gateway.request("PUT", f"/v1/session/renew/{session}").status == 200
 
 
+@pytest.mark.quick
 def test_http_keys(env):
     """Put, get, raw, flags, cas and delete work on the keys and values that the line protocol sees."""
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
@@ -69,6 +71,7 @@ def test_http_keys(env):
         assert http.request("GET", "/v1/status/leader").json() == f"127.0.0.1:{http.port}"
 
 
+@pytest.mark.quick
 def test_http_lists(env):
     """recurse, keys and recursive deletes cover lists of many pages, and neither show nor delete the reserved keys."""
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
@@ -92,6 +95,7 @@ def test_http_lists(env):
         assert reserved_keys(client) == [f"id/{session}"]
 
 
+@pytest.mark.quick
 def test_http_transactions(env):
     """A transaction applies all its operations at one revision or none, and its checks see its earlier writes."""
     with Cluster(env, n_members=1) as cluster:
@@ -116,6 +120,7 @@ def test_http_transactions(env):
             assert http.txn(operation("delete", "a"), wrong).status == 400 and http.get("a")
 
 
+@pytest.mark.quick
 def test_http_sessions_and_locks(env):
     """Any gateway serves any session, also after a kill. A renewal extends all locks, and destroying a session starts the lock-delay."""
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
@@ -197,6 +202,7 @@ def test_http_session_expiry(env):
         assert reader.request("PUT", "/v1/kv/u").status == 403
 
 
+@pytest.mark.quick
 def test_http_blocking_queries(env):
     """A blocking query returns after a change of its keys, also one made before it began, and otherwise at its timeout with the same index."""
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:

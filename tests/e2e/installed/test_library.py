@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tempfile
 
+import pytest
 import manual
 from cluster import Process, Skip, free_ports, wait_for
 
@@ -217,6 +218,7 @@ def test_symbols_name_their_first_release():
     assert listed == first, set(listed.items()) ^ set(first.items())
 
 
+@pytest.mark.quick
 def test_first_program_of_the_manual(env):
     """The program with which replicator(3) begins compiles, and counts its starts."""
     (source,) = manual.blocks(manual.section("library", "Description"))

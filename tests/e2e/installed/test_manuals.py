@@ -11,6 +11,7 @@ import shutil
 import sys
 import tempfile
 
+import pytest
 import manual
 from cluster import Skip
 from config_keys import ask, keys_of
@@ -78,6 +79,7 @@ def synopses():
     return [("", option) for option in everywhere] + [(match[1].strip(), match[2]) for match in own]
 
 
+@pytest.mark.quick
 def test_raftctl_page(env):
     """raftctl(1) has every command, every option and every exit code, and no others."""
     commands = commands_of(env)
@@ -90,6 +92,7 @@ def test_raftctl_page(env):
     expect_same("exit codes", exit_statuses("raftctl"), re.findall(r"= (\d+)", codes))
 
 
+@pytest.mark.quick
 def test_raftctl_options(env):
     """raftctl(1) gives each command the options that it accepts, with the letters and values of their rows in options.def."""
     rows = re.findall(r'^OPTION\(([^,]+), \w+(?:, \.name = "([a-z-]+)")?(?:, \.letter = \'(\w)\')?', source("daemon/raftctl/options.def"), re.M)
@@ -131,6 +134,7 @@ def conf_items(section):
     return {term.split()[0]: text for term, text in manual.entries(manual.section("raft.conf", f"Section [{section}]"))}
 
 
+@pytest.mark.quick
 def test_raft_conf_page(env):
     """raft.conf(5) has every key of every section, no other, and the defaults that the sample shows."""
     for heading in ("cluster", "member N", "raft", "bridge", "socket NAME"):
@@ -157,6 +161,7 @@ def test_replicator_page():
     expect_same("functions of a machine", manual.terms(manual.section("library", "The state machine")), re.findall(r"\(\*(\w+)\)", fields))
 
 
+@pytest.mark.quick
 def test_protocol_page():
     """raft-kv(7) has every command of the bridge's table, and every error that it may answer."""
     errors = manual.terms(manual.section("line-protocol", "Errors"))
@@ -185,6 +190,7 @@ def test_journal_fields_in_the_page():
     expect_same("fields", re.findall(r"RAFT_[A-Z]+", manual.page("raftd")), re.findall(r'"(RAFT_[A-Z]+)"', source("common/service/service.c")))
 
 
+@pytest.mark.quick
 def test_alarms_page():
     """raft-kv(7) has every check and every alarm that raftctl health may report, and no others."""
     facts = source("kv/protocol/facts.h")

@@ -11,6 +11,7 @@ import re
 import shutil
 import subprocess
 
+import pytest
 from cluster import Skip
 from package_builds import BUILD_TIMEOUT_S, ROOT, build, built_debs, needs, run, scratch
 
@@ -42,6 +43,7 @@ def makefile_version():
     return re.search(r"^VERSION *:= *(\S+)", (ROOT / "Makefile").read_text(encoding="utf-8"), re.M)[1]
 
 
+@pytest.mark.quick
 def test_versions_agree():
     """Makefile, Debian's changelog and the spec name one version; the downgrade guard knows the program's feature level."""
     version = makefile_version()
@@ -82,6 +84,7 @@ def test_debian_packages():
     assert found.stdout == "", found.stdout
 
 
+@pytest.mark.long
 def test_debian_packages_are_reproducible(env):
     """A build in a path with spaces, by somebody with other habits, gives the same bytes."""
     needs("dpkg-buildpackage", "dh")
@@ -427,6 +430,7 @@ def check_rpm_scripts_of_the_gateway(directory, package):
     assert scripts.run(preun, "0")[:2] == (0, ["systemctl --no-reload disable --now raft-http.socket raft-http.service"])
 
 
+@pytest.mark.long
 def test_rpm_packages(env):
     """The rpms hold what is listed, install into a scratch root, depend on what they need, and rpmlint finds no error."""
     needs("rpmbuild", "rpm", "rpmlint")

@@ -15,6 +15,7 @@ import tempfile
 import threading
 import time
 
+import pytest
 import zmtp
 import manual
 from cluster import Cluster, Skip, wait_for, words_ok
@@ -147,6 +148,7 @@ def test_backup_under_load_is_restored_into_clusters_of_any_size(env):
         env.note(f"{os.path.getsize(file) >> 20} MiB")
 
 
+@pytest.mark.quick
 def test_backup_of_a_still_store_equals_it(env):
     """Nothing is written: the restored cluster dumps exactly what the old one did, revisions included."""
     with Cluster(env, n_members=3) as cluster:
@@ -565,6 +567,7 @@ def flip(path, offset):
         file.write(bytes([byte ^ 0x10]))
 
 
+@pytest.mark.quick
 def test_check_finds_a_flipped_bit(env):
     """A stopped member's directory is fine; one flipped bit in its log, or in a snapshot, is found and named."""
     with Cluster(env, n_members=1) as cluster:
@@ -609,6 +612,7 @@ def test_verify_compares_all_members_under_load(env):
             done(cluster.raftctl("verify"))
 
 
+@pytest.mark.quick
 def test_recover_makes_a_cluster_of_one(env):
     """Two of three are lost: the third becomes a cluster of one with everything, and grows to three again."""
     with Cluster(env, n_members=3) as cluster:

@@ -3,6 +3,7 @@
 import re
 import subprocess
 
+import pytest
 from cluster import Cluster
 
 EX_USAGE = 64
@@ -59,6 +60,7 @@ def arguments_for(program, config):
     return ["--config", config] + (["--id", "1"] if program == "raftd" else [])
 
 
+@pytest.mark.quick
 def test_mistakes_in_the_configuration_are_named_with_their_line(env):
     """Each mistake: exit status 78, and a line with file:line and the key; several mistakes are all reported."""
     with Fixture(env) as cluster:

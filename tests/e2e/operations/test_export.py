@@ -9,6 +9,7 @@ import re
 import subprocess
 import time
 
+import pytest
 from cluster import Cluster, wait_for, words_ok
 from kvclient import ask_all, join
 
@@ -44,6 +45,7 @@ def b64(data):
     return base64.b64encode(data).decode()
 
 
+@pytest.mark.quick
 def test_export_and_import_round_trip(env):
     """Text and JSON bring back any bytes and the exact TTLs, leave locks alone, and write nothing when nothing differs."""
     with Cluster(env, n_members=3) as cluster, start(cluster) as client:
@@ -165,6 +167,7 @@ def test_a_large_import_and_export(env):
         assert len(lines) == 9002 and lines[1].split()[2] == lines[9000].split()[2], (lines[1], lines[9000])
 
 
+@pytest.mark.quick
 def test_history_and_undo(env):
     """history lists only changes that took effect, and an export at the revision or time before a mistake undoes it."""
     with Cluster(env, n_members=3) as cluster, start(cluster) as client:

@@ -8,6 +8,7 @@ import shutil
 import signal
 import subprocess
 
+import pytest
 from cluster import wait_for
 from fresh_hosts import FreshHosts
 
@@ -19,6 +20,7 @@ def empty(directory):
     directory.mkdir()
 
 
+@pytest.mark.quick
 def test_three_hosts_and_a_client_host(env):
     """The second member stays a learner until the third has joined. Tokens come from a pipe or a file, and every command can be repeated."""
     with FreshHosts(env) as hosts:

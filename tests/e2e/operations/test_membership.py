@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import time
 
+import pytest
 from cluster import Cluster, wait_for, words_ok
 from kvclient import ask_all, join
 from load import Counting
@@ -156,6 +157,7 @@ def test_an_old_member_runs_beside_a_recovered_cluster(env):
 # Lost disks
 
 
+@pytest.mark.quick
 def test_a_wiped_member_rejoins_by_itself(env):
     """A member whose directory was emptied votes again under another incarnation, with all data, unnoticed by clients."""
     with Cluster(env, n_members=3) as cluster:
@@ -244,6 +246,7 @@ def test_a_disk_that_was_not_mounted_comes_back(env):
 # Changes
 
 
+@pytest.mark.quick
 def test_members_are_added_and_removed_under_load(env):
     """A cluster of three becomes one of five, then of three others, its leader removed too: no failed request."""
     with Cluster(env, n_members=3) as cluster:
@@ -443,6 +446,7 @@ def newest_snapshot(cluster, k):
     return max((n for n in os.listdir(cluster.data(k)) if re.fullmatch("snapshot-[0-9a-f]{16}", n)), default="")
 
 
+@pytest.mark.quick
 def test_snapshots_bound_the_directory_and_reach_a_wiped_member(env):
     """With a snapshot after little log: directories stay bounded, a wiped member gets one, a restart loses nothing."""
     settings = {"snapshot_log_size": "64KiB", "snapshot_log_percent": 50, "segment_size": "4MiB"}

@@ -101,6 +101,7 @@ def test_alerts_for_prometheus(env):
     assert result.returncode == 0, result
 
 
+@pytest.mark.quick
 def test_figures_follow_what_happens(env):
     """Writes, reads, elections, a dead peer: each shows where it should, and every queue shows its bound."""
     with Cluster(env, n_members=3, raft=SOCKETS) as cluster, cluster.connect() as client:
@@ -202,6 +203,7 @@ def test_the_bridge_tells_what_its_clients_do(env):
             wait_for(lambda: get(place, "/readyz")[0] == 200, 15, "the bridge to be ready again")
 
 
+@pytest.mark.quick
 def test_health_says_which_check_fails(env):
     """With the quorum gone members are live and not ready; raftctl health says the same by its exit code."""
     with Cluster(env, n_members=3, raft=SOCKETS) as cluster:

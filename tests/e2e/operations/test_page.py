@@ -14,6 +14,7 @@ import subprocess
 import termios
 import threading
 
+import pytest
 from cluster import Cluster, Skip, free_ports, wait_for, words_ok
 from scrape import Metrics, exchange, get
 
@@ -55,6 +56,7 @@ def test_files_load_nothing_from_elsewhere(env):
             assert not re.search(r"innerHTML|outerHTML|insertAdjacentHTML|document\.write|\beval\b|Function\(", script)
 
 
+@pytest.mark.quick
 def test_a_bridge_shows_all_members_and_what_happened(env):
     """A bridge's page shows the roles and statistics of all members.
     A killed leader is reported with advice, and the election stays in the event list after a bridge restart."""

@@ -8,6 +8,7 @@ import tempfile
 import threading
 import time
 
+import pytest
 from cluster import Cluster, wait_for, words_ok, words_value
 from kvclient import ask_all, join, quote, split
 from offline import offline
@@ -20,6 +21,7 @@ FAILED = 4
 TIMEOUT = 5
 
 
+@pytest.mark.quick
 def test_status_says_who_leads_and_who_is_missing(env):
     """status --json has what scripts need, for running and for missing members; the table names the leader."""
     with Cluster(env, n_members=3) as cluster:
@@ -128,6 +130,7 @@ def test_timeout_reaches_a_member_on_a_slow_link(env):
         assert result.stderr == b"" and b"restart" not in result.stdout, f"the member answers at this address: {result}"
 
 
+@pytest.mark.quick
 def test_get_put_delete_for_scripts(env):
     """get, put and delete with exit codes that a script can use."""
     with Cluster(env, n_members=3) as cluster:
@@ -186,6 +189,7 @@ def test_delete_of_a_prefix_that_is_cut_off(env):
         assert b"Nothing was changed" not in result.stderr, result
 
 
+@pytest.mark.quick
 def test_transfer_moves_the_leadership(env):
     """transfer N makes N the leader; clients see nothing of it."""
     with Cluster(env) as cluster, cluster.connect() as client:

@@ -7,6 +7,7 @@ import pty
 import subprocess
 import tty
 
+import pytest
 from cluster import Cluster, wait_for
 
 NOT_FOUND, USAGE, FAILED = 1, 2, 4
@@ -33,6 +34,7 @@ def started(cluster):
     return Tool(cluster)
 
 
+@pytest.mark.quick
 def test_deadlines(env):
     """`expire` accepts the output of `ttl`. A malformed duration gets an error message, and nothing is written."""
     with Cluster(env, n_members=3) as cluster:
@@ -54,6 +56,7 @@ def test_deadlines(env):
         assert leader["expired_keys"] == 1 and leader["transactions"] == 5, leader
 
 
+@pytest.mark.quick
 def test_ranges(env):
     """scan, range, count and delete -p agree on which keys match. Deleting all keys requires --yes."""
     with Cluster(env, n_members=3) as cluster:
@@ -76,6 +79,7 @@ def test_ranges(env):
         assert ctl("delete", "-p", "many/") == "2500\n" and ctl("count", "") == "0\n"
 
 
+@pytest.mark.quick
 def test_transactions(env):
     """`txn` prints the line protocol's reply. `log` shows a transaction's operations, and `dump` shows its TTLs."""
     with Cluster(env, n_members=3) as cluster:

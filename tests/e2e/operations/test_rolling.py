@@ -2,6 +2,7 @@
 
 import json
 
+import pytest
 from cluster import Cluster, wait_for, words_ok
 from load import Counting
 from fake_systemctl import Systemd
@@ -16,6 +17,7 @@ def pids(cluster):
     return {k: member.pid for k, member in cluster.members.items() if member.running()}
 
 
+@pytest.mark.quick
 def test_one_after_another_and_the_leader_last(env):
     """All members are restarted under load, the leader last and the bridge after it: no failed request."""
     with Cluster(env) as cluster:

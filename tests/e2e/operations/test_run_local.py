@@ -11,6 +11,7 @@ import socket
 import subprocess
 import tempfile
 
+import pytest
 import curve
 import zmtp
 from cluster import Skip, free_ports, wait_for, words_ok, words_value
@@ -91,6 +92,7 @@ def test_run_local_serves_stops_and_keeps_its_data(env):
         assert re.search(r"in a browser: +http://127\.0\.0\.1:\d+/$", output, re.M), output
 
 
+@pytest.mark.quick
 def test_run_local_encrypts_and_survives_a_killed_leader(env):
     """Every port of run-local requires keys. A bulk import loses nothing when the leader is killed in the middle of it."""
     pairs = [(b"import/%05d" % k, (b"%d " % k) * (20 + k % 80)) for k in range(30000)]

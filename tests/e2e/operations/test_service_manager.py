@@ -20,6 +20,7 @@ from managed_cluster import ManagedCluster, WATCHDOG_S
 GET, LEADER = 2, 7  # kv/protocol/request.h
 
 
+@pytest.mark.quick
 def test_the_status_line_follows_the_member(env):
     """READY=1 once, a status line with role, term, commit and quorum that follows what happens, STOPPING=1 at the end."""
     with ManagedCluster(env, n_members=3) as cluster, cluster.connect() as client:
@@ -77,6 +78,7 @@ def test_the_status_line_costs_nothing_while_nothing_happens(env):
             assert {key for _, message in manager.seen[first:] for key in message} == {"WATCHDOG"}
 
 
+@pytest.mark.quick
 def test_reload_says_what_took_effect(env):
     """raftctl reload and SIGHUP read the file again: what can change does, the rest is named, mistakes change nothing."""
     with ManagedCluster(env, n_members=3) as cluster:

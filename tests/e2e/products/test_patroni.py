@@ -13,6 +13,7 @@ import shutil
 import signal
 import threading
 
+import pytest
 import manual
 from cluster import Cluster, Process, Skip, wait_for
 from hosts import CLIENT_PORT, PEER_PORT, HostsCluster
@@ -163,6 +164,7 @@ def check_elections_demote_nobody(cluster, primary):
     assert primary.count_in_log("demot") == 0 and primary.sql("SELECT pg_postmaster_start_time()") == started
 
 
+@pytest.mark.long
 def test_patroni(env):
     """Patroni starts, switches over and fails over. There are never two primaries, and a raft-kv election demotes nobody."""
     programs = postgres_programs()

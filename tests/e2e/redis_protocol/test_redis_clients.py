@@ -7,6 +7,7 @@ import pathlib
 import shutil
 import subprocess
 
+import pytest
 from cluster import Cluster, Skip, wait_for
 from held_socket import held_bridge
 from system_python import PYTHON
@@ -112,6 +113,7 @@ def test_libraries_with_scripts(env):
         run(["php", CLIENTS / "symfony_lock.php", cluster.socket])
 
 
+@pytest.mark.long
 def test_other_languages(env):
     """hiredis, phpredis, redis-rb, node-redis, ioredis and connect-redis lose no write when the leader dies or the bridge restarts."""
     folder = npm_clients(env.bin)

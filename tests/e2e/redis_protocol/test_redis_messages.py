@@ -4,6 +4,7 @@ import contextlib
 import select
 import selectors
 
+import pytest
 from cluster import Cluster, wait_for
 import redis_server  # This import adds tests/redis to sys.path for the next import.
 from resp import CLOSED, Connection, encode, parse
@@ -20,6 +21,7 @@ def words(connection):
     return [item.content for item in parse(connection.receive()).content]
 
 
+@pytest.mark.quick
 def test_messages_reach_all_hosts_in_order_with_the_writes(env):
     """Subscribers on two bridges get each message exactly once and in order with the writes, even while the leader dies."""
     with Cluster(env, n_members=3) as cluster, contextlib.ExitStack() as stack:

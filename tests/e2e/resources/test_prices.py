@@ -12,6 +12,7 @@ import struct
 import threading
 from pathlib import Path
 
+import pytest
 import zmtp
 from cluster import Cluster, Skip, wait_for
 from scrape import Metrics
@@ -192,6 +193,7 @@ class Member:
         return instructions, int(metrics.value("raftkv_loop_work_total")), int(metrics.value("raftkv_loop_turn_work_max"))
 
 
+@pytest.mark.long
 def test_every_request_keeps_its_price_and_the_budget_of_a_turn(env):
     """No request takes more than four times the median of instructions for a unit of its cost.
     An iteration exceeds its budget by at most one request, however many wait."""

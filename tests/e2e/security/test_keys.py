@@ -10,6 +10,7 @@ import shutil
 import subprocess
 import tempfile
 
+import pytest
 import zmtp
 from cluster import Cluster, Skip, wait_for, words_error, words_ok, words_value
 from hosts import HostsCluster
@@ -23,6 +24,7 @@ FAILED = 4
 NOBODY = 65534
 
 
+@pytest.mark.quick
 def test_who_has_no_key_gets_nothing(env):
     """Another user of the host can neither read nor change anything, even with copies of the public files and self-made keys."""
     # Long timeouts keep a busy machine from causing an election.
@@ -68,6 +70,7 @@ def test_who_has_no_key_gets_nothing(env):
         assert words_value(cluster.connect().ask("get", "hello"))[1] == b"world"
 
 
+@pytest.mark.quick
 def test_each_key_does_its_part(env):
     """A client key allows reads, writes and status queries. Membership changes, backups and reloads need an operator key."""
     with WithKeys(env, n_members=3) as cluster:

@@ -4,6 +4,7 @@ import json
 import pathlib
 import tarfile
 
+import pytest
 from cluster import Cluster, wait_for
 
 STORED = sorted(path.parent for path in (pathlib.Path(__file__).resolve().parents[2] / "data").glob("*/state.json"))
@@ -41,6 +42,7 @@ def expect_state(cluster, folder):
         assert int(client.ask("put", b"new", b"1")[1]) > state["applied"]
 
 
+@pytest.mark.quick
 def test_directories_of_all_versions_open(env):
     """Each version's data directory opens. It comes from a killed member, and has a snapshot and later log entries."""
     assert len(STORED) >= 3, f"{STORED}"
@@ -53,6 +55,7 @@ def test_directories_of_all_versions_open(env):
             expect_state(cluster, folder)
 
 
+@pytest.mark.quick
 def test_backups_of_all_versions_are_restored(env):
     """Each version's backup can be restored into an empty directory, and starts a new cluster."""
     for folder in STORED:

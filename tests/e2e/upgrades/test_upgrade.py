@@ -12,6 +12,7 @@ import subprocess
 import tempfile
 import time
 
+import pytest
 import full_frames
 from cluster import Cluster, wait_for, words_ok
 from history import History
@@ -410,6 +411,7 @@ def test_return_to_0_2_0_after_a_day(env):
         env.note(f"{load.history.check(env)}; longest burst {load.longest():.2f} s")
 
 
+@pytest.mark.long
 def test_later_release_is_an_upgrade_like_any_other(env):
     """This release to one that knows a level more: the level rises at the end, going back and joining are refused by name."""
     new = release(env, "next")
