@@ -155,8 +155,8 @@ static int check_loaded(struct limit *limit, int result)
 		return 0;
 	if (result == KV_LOAD_MEMORY)
 		limit_check_snapshot(limit);
-	service_log(LOG_CRIT, "snapshot-refused", "rejected a snapshot at byte %llu: %s",
-		    (unsigned long long)kv_store_load_offset(limit->loader), kv_load_result_name(result));
+	service_log_lasting(LOG_CRIT, "snapshot-refused", NULL, "rejected a snapshot at byte %llu: %s",
+			    (unsigned long long)kv_store_load_offset(limit->loader), kv_load_result_name(result));
 	return result == KV_LOAD_MEMORY ? -ENOMEM : result == KV_LOAD_VERSION ? -EPROTONOSUPPORT : -EBADMSG;
 }
 

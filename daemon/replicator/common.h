@@ -75,6 +75,7 @@ struct replica_peer {
 	unsigned level;	   /* the highest feature level that the peer accepts; 0: no hello has come on this connection */
 	uint64_t named_us; /* when the data directory that the configuration names last sent a Raft message */
 	uint64_t greeted_us;
+	uint64_t closed_us;   /* when the connection to the peer last closed; 0: never */
 	uint64_t notified_us; /* when the peer was last sent "not a member" */
 	uint64_t origin_asked_us;
 	uint64_t snapshot_offered_us;

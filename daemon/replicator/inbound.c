@@ -11,8 +11,9 @@
 #include "daemon/replicator/turn.h"
 
 #define FRAMES_MAX 256u /* the most frames that one call of replica_process receives */
-#define FAR_TERM_LOG_US 60000000u
-#define HANG_UP_US 500000u /* limits how often a sender with a wrong address has to reconnect */
+#define FAR_TERM_LOG_US 10000000u
+#define CLOSED_AGAIN_US 60000000u /* A connection that closes again within this time is a lasting condition. */
+#define HANG_UP_US 500000u	  /* limits how often a sender with a wrong address has to reconnect */
 
 /* Who may send what ----------------------------------------------------------------------------------- */
 
@@ -89,10 +90,10 @@ static bool decode(struct replicator *replica, const struct transport_event *arr
 				    "gives that member the address of this member, %ju",
 				    from, ret_wire->to, self);
 	else if (arrived->sender != 0 && arrived->sender != from)
-		replica_log_about(replica, ABOUT_PEER(arrived->sender), LOG_ERR, "wrong-sender",
-				  "ignored a message from %s: it names member %ju as its sender, and came with the "
-				  "key of member %ju",
-				  arrived->address, from, arrived->sender);
+		replica_log_lasting(replica, ABOUT_PEER(arrived->sender), LOG_ERR, "wrong-sender",
+				    "ignored a message from %s: it names member %ju as its sender, and came with the "
+				    "key of member %ju",
+				    arrived->address, from, arrived->sender);
 	else
 		return true;
 	if (r == WIRE_OK && (ret_wire->cluster != replica->options.storage.cluster_id || ret_wire->to != self))
@@ -274,6 +275,17 @@ static void dispatch(struct replicator *replica, const struct transport_event *a
 
 /* Connection events ----------------------------------------------------------------------------------- */
 
+static void log_closed(struct replicator *replica, struct replica_peer *peer, uint64_t id)
+{
+	if (peer != NULL && peer->closed_us != 0 && replica->now_us < peer->closed_us + CLOSED_AGAIN_US)
+		replica_log_lasting(replica, ABOUT_PEER(id), LOG_INFO, "peer-down",
+				    "the connection to member %ju closed again within a minute. That member's journal may say why", id);
+	else
+		replica_log_about(replica, ABOUT_PEER(id), LOG_INFO, "peer-down", "the connection to member %ju closed", id);
+	if (peer != NULL)
+		peer->closed_us = replica->now_us;
+}
+
 static void on_connection_event(struct replicator *replica, const struct transport_event *event)
 {
 	const struct raft_event down = {.type = RAFT_EVENT_PEER_DOWN, .peer = event->peer};
@@ -294,7 +306,7 @@ static void on_connection_event(struct replicator *replica, const struct transpo
 	case TRANSPORT_PEER_DOWN:
 		if (peer != NULL)
 			peer->level = 0; /* forget the peer's feature level, because the peer may restart with another version */
-		replica_log_about(replica, about, LOG_INFO, "peer-down", "the connection to member %ju closed", id);
+		log_closed(replica, peer, id);
 		replica_notify_core(replica, &down);
 		break;
 	case TRANSPORT_PEER_UNKNOWN_HOST:

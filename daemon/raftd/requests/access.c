@@ -394,7 +394,7 @@ bool access_allows(const struct access *access, struct client *client, const str
 					    [KEY_CLIENT_INVITATION] = "a token"};
 	const struct key_line *line = access->caller_line;
 	unsigned callers = kv_access_callers(item->type);
-	char text[200], key[KEY_TEXT_SIZE];
+	char text[200], key[KEY_TEXT_SIZE], subject[KEY_TEXT_SIZE + 8];
 
 	if ((access->caller & callers) != 0)
 		return access->keys_are_current || access->caller == KV_CALLER_ITSELF || may_ask_early(access, client, item);
@@ -403,8 +403,10 @@ bool access_allows(const struct access *access, struct client *client, const str
 		       : (callers & KV_CALLER_OPERATOR) != 0 ? "the key of an operator"
 							     : "'raftctl join'");
 	client_refuse(client, item->id, text);
-	service_log(LOG_WARNING, "refused-request", "rejected a request from %s: the key %s (%s) may not %s", access->caller_address,
-		    key_format(&line->key, key), line->comment[0] != '\0' ? line->comment : "without a name", kv_access_verb(item->type));
+	(void)snprintf(subject, sizeof(subject), "%s %u", key_format(&line->key, key), item->type);
+	service_log_about(LOG_WARNING, "refused-request", subject, "rejected a request from %s: the key %s (%s) may not %s",
+			  access->caller_address, key, line->comment[0] != '\0' ? line->comment : "without a name",
+			  kv_access_verb(item->type));
 	return false;
 }
 

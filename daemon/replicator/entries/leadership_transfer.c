@@ -186,10 +186,10 @@ void replica_tick_reachability(struct replicator *replica)
 	uint64_t served = replica->now_us < space->counted_us + SERVED_KEPT_US ? space->n_served : 0;
 	if (!replica_leads(replica) || replica->status.transferring || target == NULL || target->lost_clients <= served)
 		return;
-	replica_log_about(replica, ABOUT_PEER(target->id), LOG_WARNING, "leader-unreachable",
-			  "clients cannot connect to the client endpoint of this leader (%ju keep asking member %ju instead, %ju are "
-			  "connected here): transferring leadership. Open the client port in this host's firewall",
-			  target->lost_clients, target->id, served);
+	replica_log_lasting(replica, ABOUT_PEER(target->id), LOG_WARNING, "leader-unreachable",
+			    "clients cannot connect to the client endpoint of this leader (%ju keep asking member %ju instead, %ju are "
+			    "connected here): transferring leadership. Open the client port in this host's firewall",
+			    target->lost_clients, target->id, served);
 	space->next_check_us = replica->now_us + TRANSFER_INTERVAL_US;
 	transfer_leadership(replica, target->id);
 }

@@ -113,8 +113,8 @@ static void update_log_size(struct replicator *replica)
 	if (before != REPLICA_LOG_FITS || replica->log_size == REPLICA_LOG_FITS)
 		return;
 	replica->snapshot_moved_us = replica->now_us;
-	replica_log(replica, LOG_NOTICE, "log-outgrown",
-		    "the log has reached its size limit: new entries wait until a snapshot is written");
+	replica_log_lasting(replica, ABOUT_NOTHING, LOG_NOTICE, "log-outgrown",
+			    "the log has reached its size limit: new entries wait until a snapshot is written");
 }
 
 _Static_assert(SNAPSHOT_META_SIZE_MAX + sizeof(struct snapshot_runs) + RAFT_CONFIG_KEYS_HEADER_SIZE + RAFT_CONFIG_KEYS_MAX <=
@@ -338,8 +338,8 @@ static bool sending_open(struct replicator *replica, uint64_t index, uint64_t te
 	if (is_corruption(r))
 		replace_corrupted(replica, index);
 	else if (r != 0)
-		replica_log(replica, LOG_INFO, "snapshot-gone", "cannot send the snapshot of entry %ju: %s", index,
-			    r > 0 ? storage_result_name(r) : strerror(-r));
+		replica_log_lasting(replica, ABOUT_NOTHING, LOG_INFO, "snapshot-gone", "cannot send the snapshot of entry %ju: %s", index,
+				    r > 0 ? storage_result_name(r) : strerror(-r));
 	return r == 0 && sending->info.term == term;
 }
 
