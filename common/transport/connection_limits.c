@@ -67,6 +67,11 @@ struct slot {
 };
 
 /* The owner's request to close a connection. */
+/* Handshakes with another cluster key count once they have recurred for OTHER_KEY_AFTER_MS, because a rotation of the key causes a few.
+ * They count until none has come for OTHER_KEY_QUIET_MS. */
+#define OTHER_KEY_AFTER_MS 2000U
+#define OTHER_KEY_QUIET_MS 10000U
+
 struct hang_up_request {
 	uint64_t connection;
 	uint64_t stalled_ms; /* see accepted_hang_up */
@@ -82,15 +87,17 @@ struct accepted {
 
 	struct slot slots[DESCRIPTOR_SLOTS];
 	atomic_uint_least64_t n_rejected;
-	atomic_uint_least64_t ended_bytes; /* an upper bound for the queued bytes of closed connections */
-	atomic_uint_least64_t epoch;	   /* how often the owner has found the queues empty */
-	uint64_t backlog_bytes;		   /* what the owner has received since it last found the queues empty */
+	atomic_uint_least64_t other_key_until_ms; /* accepted_sees_other_key returns true until this time */
+	atomic_uint_least64_t ended_bytes;	  /* an upper bound for the queued bytes of closed connections */
+	atomic_uint_least64_t epoch;		  /* how often the owner has found the queues empty */
+	uint64_t backlog_bytes;			  /* what the owner has received since it last found the queues empty */
 
 	/* Only the thread uses the remaining fields. */
 	uint32_t failure; /* the handshake error that explains the next ZMQ_EVENT_DISCONNECTED; 0: not known */
 	struct limiter reports;
-	TAILQ_HEAD(, accepted_connection) connections; /* newest first */
-	bool one_ended;				       /* a connection has closed since the last check of the resident memory */
+	uint64_t other_key_began_ms, other_key_quiet_ms; /* the present series of handshakes with another cluster key */
+	TAILQ_HEAD(, accepted_connection) connections;	 /* newest first */
+	bool one_ended;					 /* a connection has closed since the last check of the resident memory */
 	int statm_fd;
 	uint64_t resident_bytes, uncounted_growth;
 };
@@ -134,6 +141,7 @@ static void report(struct accepted *accepted, const struct accepted_connection *
 					 .expects_other_key = accepted->failure == ZMQ_PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC};
 	uint64_t now_us = clock_us(CLOCK_MONOTONIC);
 
+	report.keys_differ = report.expects_other_key || accepted->failure == ZMQ_PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH;
 	(void)snprintf(report.address, sizeof(report.address), "%s",
 		       connection->address[0] != '\0' ? connection->address : "an unknown address");
 	if (limiter_admit(&accepted->reports, report.address, 0, now_us) != NULL)
@@ -180,6 +188,17 @@ static void on_accepted(struct accepted *accepted, int fd)
 	}
 }
 
+static void record_other_key(struct accepted *accepted)
+{
+	uint64_t now_ms = clock_ms(CLOCK_MONOTONIC);
+
+	if (now_ms >= accepted->other_key_quiet_ms)
+		accepted->other_key_began_ms = now_ms;
+	accepted->other_key_quiet_ms = now_ms + OTHER_KEY_QUIET_MS;
+	if (now_ms >= accepted->other_key_began_ms + OTHER_KEY_AFTER_MS)
+		atomic_store(&accepted->other_key_until_ms, accepted->other_key_quiet_ms);
+}
+
 static void on_disconnected(struct accepted *accepted, int fd)
 {
 	struct accepted_connection *connection = TAILQ_FIRST(&accepted->connections);
@@ -192,8 +211,10 @@ static void on_disconnected(struct accepted *accepted, int fd)
 		return;
 	if (connection->is_unauthenticated && accepted->failure == ZMQ_PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH)
 		report(accepted, connection, "only one of the two ends uses keys for this port");
-	if (connection->is_unauthenticated && accepted->failure == ZMQ_PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC)
+	if (connection->is_unauthenticated && accepted->failure == ZMQ_PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC) {
+		record_other_key(accepted);
 		report(accepted, connection, "it expects another cluster key");
+	}
 	forget(accepted, connection);
 }
 
@@ -569,6 +590,11 @@ int accepted_report_fd(const struct accepted *accepted)
 bool accepted_receive_report(struct accepted *accepted, struct accepted_report *ret)
 {
 	return recv(accepted->owner_fd, ret, sizeof(*ret), 0) == (ssize_t)sizeof(*ret);
+}
+
+bool accepted_sees_other_key(const struct accepted *accepted)
+{
+	return clock_ms(CLOCK_MONOTONIC) < atomic_load(&accepted->other_key_until_ms);
 }
 
 uint64_t accepted_count_rejected(const struct accepted *accepted)

@@ -21,6 +21,7 @@ struct accepted_report {
 	enum transport_event_type type;
 	const char *why;
 	bool expects_other_key; /* the other end expects another cluster key */
+	bool keys_differ;	/* the other end expects another cluster key, or only one end uses keys */
 	char address[KEY_ADDRESS_SIZE];
 };
 
@@ -46,6 +47,8 @@ void accepted_hang_up(struct accepted *accepted, uint64_t connection, uint64_t s
 /* Returns a file descriptor that is readable while accepted_receive_report has a report to return. */
 int accepted_report_fd(const struct accepted *accepted);
 bool accepted_receive_report(struct accepted *accepted, struct accepted_report *ret);
+/* Returns true while connections keep arriving that expect another cluster key. */
+bool accepted_sees_other_key(const struct accepted *accepted);
 uint64_t accepted_count_rejected(const struct accepted *accepted); /* counts connections rejected for lack of descriptors */
 
 #endif

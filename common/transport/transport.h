@@ -47,6 +47,7 @@ struct transport_event {
 	const struct key_line *key_line; /* FRAME: of the key that the other end has proved; NULL: the endpoint uses no keys */
 	uint64_t sender;		 /* FRAME: the member to which that key belongs, or 0 */
 	const char *text;
+	bool keys_differ; /* STRANGER_CLOSED: the other end speaks ZeroMQ, but has another cluster key or disagrees about using keys */
 };
 
 struct transport_peer_stats {
@@ -86,6 +87,9 @@ struct transport_ops {
 	void (*connect_now)(struct transport *transport, uint64_t peer);
 	/* Closes the accepted connection that a frame came with. The other end may connect again. NULL: this transport cannot. */
 	void (*hang_up)(struct transport *transport, uint64_t connection);
+	/* Returns true while handshakes keep failing because the other ends expect another cluster key. Anybody who reaches the port can
+	 * cause that. NULL: this transport has no handshakes. */
+	bool (*is_mistaken_for_other)(struct transport *transport);
 };
 struct transport {
 	const struct transport_ops *ops; /* first member of every implementation */

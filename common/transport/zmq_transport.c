@@ -321,7 +321,8 @@ static bool take_report(struct zmq_transport *transport, struct transport_event 
 		transport->ready &= ~BIT(SOURCE_REPORTS);
 		return false;
 	}
-	*ret_event = (struct transport_event){.type = report->type, .address = report->address, .text = report->why};
+	*ret_event = (struct transport_event){
+		.type = report->type, .address = report->address, .text = report->why, .keys_differ = report->keys_differ};
 	/* While the cluster's key is replaced, all try both. */
 	return !report->expects_other_key || transport->context->keys.n_cluster_keys < 2;
 }
@@ -546,6 +547,14 @@ static void transport_hang_up(struct transport *base, uint64_t connection)
 	accepted_hang_up(zmq_socket_accepted(from_base(base)->router), connection, 0);
 }
 
+static bool transport_is_mistaken_for_other(struct transport *base)
+{
+	struct zmq_transport *transport = from_base(base);
+
+	/* While the cluster key is rotated, peers try both keys. */
+	return transport->context->keys.n_cluster_keys < 2 && accepted_sees_other_key(zmq_socket_accepted(transport->router));
+}
+
 static const struct transport_ops zmq_transport_ops = {
 	.close = transport_close,
 	.prepare = transport_prepare,
@@ -560,6 +569,7 @@ static const struct transport_ops zmq_transport_ops = {
 	.remove_peer = transport_remove_peer,
 	.connect_now = transport_connect_now,
 	.hang_up = transport_hang_up,
+	.is_mistaken_for_other = transport_is_mistaken_for_other,
 };
 
 static int open_all(struct zmq_transport *transport, const struct transport_options *options, char *ret_message)

@@ -154,10 +154,12 @@ static const struct ctl_command commands[] = {
 	{"snapshot", "--id N", "Makes member N write a snapshot now.", 0, 0, 0, ctl_snapshot},
 	{"init",
 	 "[--name NAME] [--force] (N | HOST…) | --from-cluster [ENDPOINT] |\n"
-	 "         --start [--name NAME] HOST | --add HOST… | --add --id N HOST | --keys [--rolling]",
+	 "         --start [--name NAME] [--ignore-peers] HOST |\n"
+	 "         --add HOST… | --add --id N HOST | --keys [--rolling]",
 	 "Writes raft.conf and the credentials of a new cluster, with N members on this host or one\n"
 	 "on each HOST. --force replaces another cluster's files, and keeps dated copies of them.\n"
 	 "--start creates and starts a cluster on this host, which others join with a token.\n"
+	 "It fails if members of an existing cluster connect here, unless --ignore-peers is given.\n"
 	 "--from-cluster updates the members in raft.conf, and asks the member at ENDPOINT if given.\n"
 	 "--add generates the files for another client host, or for the host of new member N.\n"
 	 "--keys generates credentials for an existing raft.conf; add --rolling if the cluster runs.",

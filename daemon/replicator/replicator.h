@@ -296,6 +296,7 @@ struct replicator_metrics {
 	bool data_deleted; /* a file of the data directory was deleted: nothing is written any more, and the state is only in memory */
 	uint64_t election_timeout_us;	     /* the shortest one in effect: election_timeout_min_ms, or a multiple after slowness */
 	bool slow_disk, slow_cpu, slow_link; /* what was slower than the election timeout within the last 30 s */
+	bool other_cluster_key; /* connections to the peer port keep expecting another cluster key; they are not authenticated */
 };
 
 /* A leader's beat: see replicator_get_beats. */

@@ -232,6 +232,8 @@ void replicator_get_metrics(const struct replicator *replica, struct replicator_
 	metrics.slow_disk = replica_is_slow(replica, REPLICA_SLOW_DISK);
 	metrics.slow_cpu = replica_is_slow(replica, REPLICA_SLOW_CPU);
 	metrics.slow_link = replica_is_slow(replica, REPLICA_SLOW_LINK);
+	metrics.other_cluster_key = replica->transport->ops->is_mistaken_for_other != NULL &&
+				    replica->transport->ops->is_mistaken_for_other(replica->transport);
 	metrics.submitted_bytes = replica->submitted.commands.bytes;
 	metrics.submitted_bytes_max = replica->options.raft.uncommitted_bytes_max;
 	metrics.submitted_reads = replica->submitted.reads.requests.count;

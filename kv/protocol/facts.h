@@ -77,7 +77,9 @@ uint64_t kv_version_number(const char *text);
 	ALARM(SLOW_LINK, "slow_link",                                                                                                      \
 	      "the links to other members are slow: raise request_timeout_ms, or election_timeout_min_ms if elections fail")               \
 	ALARM(OTHER_CLUSTER, "other_cluster", "a member of another cluster with the same name is running; the journal says where")         \
-	ALARM(DISPLACED, "displaced", "this member's address in raft.conf differs from the one in its log; the journal says what to do")
+	ALARM(DISPLACED, "displaced", "this member's address in raft.conf differs from the one in its log; the journal says what to do")   \
+	ALARM(OTHER_CLUSTER_KEY, "other_cluster_key",                                                                                      \
+	      "members with another cluster key keep connecting: if this host was reinstalled, it runs a second cluster; see raft-kv(7)")
 
 #define KV_CHECK_POSITION(name, succeeds, fails) KV_CHECK_POSITION_##name,
 #define KV_CHECK_BIT(name, succeeds, fails) KV_CHECK_##name = 1 << KV_CHECK_POSITION_##name,

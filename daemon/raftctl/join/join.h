@@ -46,8 +46,15 @@ int start_disable_member(const struct ctl *ctl, uint64_t id) __attribute__((warn
 /* Enables and starts the bridge, and the member unless `id` is 0. The units use only the default raft.conf, so for another file this
  * function prints the commands. */
 int start_units(const struct ctl *ctl, uint64_t id) __attribute__((warn_unused_result));
+/* Returns true if authorized_keys is a copy from a cluster's log, or has the keys of members other than `id`. That outlasts the data. */
+bool start_was_bootstrapped(const struct ctl *ctl, uint64_t id);
 /* Starts the first member in raft.conf, and creates the cluster unless this host has done so before. */
 int start_cluster(struct ctl *ctl) __attribute__((warn_unused_result));
+
+/* Recognising a reinstalled host (former_peers.c) ----------------------------------------------------- */
+
+/* Listens at this peer endpoint for three seconds, and returns an error if a member of an existing cluster connects. */
+int former_peers_check(const char *endpoint) __attribute__((warn_unused_result));
 
 /* Revoking the keys of a replaced host (replace.c) ---------------------------------------------------- */
 

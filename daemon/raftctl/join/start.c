@@ -64,8 +64,7 @@ int start_units(const struct ctl *ctl, uint64_t id)
 
 /* init --start ---------------------------------------------------------------------------------------- */
 
-/* Returns true if authorized_keys is a copy from a cluster's log, or has the keys of members that joined. That outlasts the data. */
-static bool was_bootstrapped(const struct ctl *ctl, uint64_t id)
+bool start_was_bootstrapped(const struct ctl *ctl, uint64_t id)
 {
 	struct keyring *ring = NULL;
 	if (keyfiles_read_ring(path_beside(ctl->options.config_path, "authorized_keys").text, &ring) != CTL_OK)
@@ -100,7 +99,7 @@ int start_cluster(struct ctl *ctl)
 		return CTL_USAGE;
 	ctl->known = ctl->config;
 	uint64_t id = ctl->config.members[0].id;
-	bool is_new = !was_bootstrapped(ctl, id);
+	bool is_new = !start_was_bootstrapped(ctl, id);
 	int code = is_new ? start_renew_bridge(ctl) : CTL_OK;
 	if (code == CTL_OK)
 		code = start_units(ctl, id);

@@ -186,6 +186,8 @@ static int start_new(struct ctl *ctl, struct host_files *files, struct previous_
 				found->data);
 	if (!is_repeated && code == CTL_OK)
 		code = start_check_endpoints(wanted->peer, wanted->client);
+	if (code == CTL_OK && !ctl->options.ignore_peers && !(is_repeated && start_was_bootstrapped(ctl, wanted->id)))
+		code = former_peers_check(wanted->peer);
 	if (!is_repeated && code == CTL_OK)
 		code = write_new(ctl, files, previous, &edit);
 	previous_print_undo(previous);
@@ -317,6 +319,8 @@ int ctl_init(struct ctl *ctl)
 	int n_modes = options->from_cluster + options->keys + options->add;
 	if (n_modes + options->start > 1)
 		return ctl_fail(CTL_USAGE, "--start, --from-cluster, --keys and --add cannot be combined");
+	if (options->ignore_peers && !options->start)
+		return ctl_fail(CTL_USAGE, "--ignore-peers needs --start");
 	if (n_modes == 0 && ctl->n_arguments == 0)
 		return ctl_fail(CTL_USAGE, "init needs the number of members on this host, or the address of each host");
 	files = (struct host_files){

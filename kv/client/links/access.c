@@ -100,11 +100,12 @@ const char *access_explain(const struct client_credentials *access, enum transpo
 			       access->role, key_format(&access->keys.own_public, text));
 		break;
 	case TRANSPORT_REFUSAL_HANDSHAKE:
-		(void)snprintf(ret, ACCESS_TEXT_SIZE,
-			       access->keys.n_cluster_keys == 0
-				       ? "it requires a credential, but this host has none for the port. See raft-kv(7), \"Credentials\""
-				       : "only one side uses credentials on this port, or the cluster key has changed. Compare keyed_ports "
-					 "in raft.conf and the 'cluster' lines in authorized_keys on both hosts");
+		(void)snprintf(
+			ret, ACCESS_TEXT_SIZE,
+			access->keys.n_cluster_keys == 0
+				? "it requires a credential, but this host has none for the port. See raft-kv(7), \"Credentials\""
+				: "that host was reinstalled, only one side uses credentials on this port, or the cluster key has changed. "
+				  "Compare keyed_ports in raft.conf and the 'cluster' lines in authorized_keys on both hosts");
 		break;
 	}
 	return ret;

@@ -138,7 +138,7 @@ class FreshHosts:
 
     def form(self, n):
         """Starts a cluster on host 1, and lets the hosts up to n join it. Returns host 1."""
-        self[1].expect("init", "--name", "shop", "--start", self[1].address)
+        self[1].expect("init", "--name", "shop", "--start", "--ignore-peers", self[1].address)
         for k in range(2, n + 1):
             self[k].expect("join", self[1].invite()["token"])
         return self[1]

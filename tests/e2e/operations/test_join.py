@@ -148,6 +148,27 @@ def test_closed_ports(env):
         assert "has the data" in new.expect("join", token)
 
 
+def test_a_reinstalled_first_host_creates_no_cluster(env):
+    """init --start fails while the old members connect. If it is overridden, the second cluster has an alarm, and its host can still rejoin."""
+    with FreshHosts(env) as hosts:
+        first = hosts.form(3)
+        assert first.ask("put", "primary", "db3")[0] == b"OK"
+        first.kill()
+        first.install()
+        provision = ("init", "--name", "shop", "--start")
+        first.fails(4, "raftctl invite --replace", *provision, first.address)
+        first.fails(4, "probably reinstalled", *provision, "--force", first.address)
+
+        first.expect(*provision, "--ignore-peers", first.address)
+        wait_for(lambda: "[!]other_cluster_key" in first.raftctl("health").stdout, 30, "the alarm", interval=0.3)
+        assert "other_cluster_key" not in hosts[2].raftctl("--id", 2, "health").stdout
+
+        first.kill()
+        empty(first.path("/var/lib/raft/1"))
+        first.expect("join", "--force", hosts[2].invite("--replace", 1)["token"])
+        assert "db3" in first.expect("get", "primary") and "other_cluster_key" not in first.raftctl("health").stdout
+
+
 def test_a_host_that_is_in_use(env):
     """join replaces another cluster's files only with --force, keeps the host's own settings, and never starts a member on old data."""
     with FreshHosts(env) as hosts:
