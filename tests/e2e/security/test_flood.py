@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import re
 import shutil
 import statistics
 import subprocess
@@ -10,9 +11,9 @@ import time
 
 import pytest
 import manual
-from cluster import Skip
+from cluster import Skip, wait_for
 from history import History
-from hosts import CLIENT_PORT, PEER_PORT
+from hosts import CLIENT_PORT, PEER_PORT, HostsCluster
 from load import Counter, Load
 from keyed_cluster import HostsWithKeys, public_key
 
@@ -121,3 +122,21 @@ def test_a_flood_behind_the_firewall_rules(env):
             assert member.rss() - memory[k] < 64 * MIB, f"member {k}: {memory[k]} bytes, then {member.rss()}"
         env.note(f"{counts['begun']} connections, {counts['unknown key: refused']} refused for their key; lines in the journals {sum(lines.values())}")
         env.note("p99 before, during and after {:.1f}, {:.1f} and {:.1f} ms".format(*p99))
+
+
+def test_the_firewall_rules_admit_reconnects(env):
+    """While a member is down, the rules drop none of the attempts of another host's member and bridge."""
+    with HostsCluster(env, n_members=2, bridge_host=1) as cluster:
+        if not shutil.which("nft"):
+            raise Skip("the rules need nft")
+        cluster.members[2].stop()
+        rules = pathlib.Path(cluster.dir, "rules")
+        rules.write_text(manual_rules().replace("} drop", "} counter drop").replace("} accept", "} counter accept"), encoding="ascii")
+        cluster.on(2, f"nft -f {rules}")
+
+        def count(verdict):
+            listed = subprocess.check_output(cluster.inside(2, ["nft", "list", "ruleset"]), text=True)
+            return sum(map(int, re.findall(rf"counter packets (\d+) bytes \d+ {verdict}", listed)))
+
+        wait_for(lambda: count("accept") > 300, 60, "three times the permitted burst", interval=0.5)
+        assert count("drop") == 0
