@@ -1,11 +1,14 @@
 /*
  * Blocking queries. Each watched key or prefix has a connection to the bridge with a `watch`, which all its queries share. A watch starts
- * at a revision, and resumes at its last AT after a reconnect, so no change after that revision is missed.
+ * at a revision, and resumes at its last AT after a reconnect, so no change after that revision is missed. A watch is silent without a
+ * quorum, so quorum.c ends the queries in an outage.
  */
 #include "bridge/http/call.h"
 
+#include "bridge/http/quorum.h"
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
+#include "common/base/clock.h"
 #include "common/base/hash.h"
 #include "common/base/minmax.h"
 #include "kv/client/base/memory.h"
@@ -19,6 +22,7 @@
 #define WAITERS_MAX 12000u /* This leaves connections for the writes that the queries wait for. */
 #define LINGER_MS 2000u	   /* A watch outlasts its last query by this time, because clients usually ask again at once. */
 #define RECONNECT_MS 500u
+#define KNOWN_RESULTS 65536u
 
 struct subscription {
 	LIST_ENTRY(subscription) in_watch;
@@ -41,7 +45,8 @@ struct shared_watch {
 	LIST_HEAD(, subscription) subscriptions;
 	struct event *timer;
 	uint64_t start, position;
-	uint64_t changed; /* This is the revision of the latest change, or 0. */
+	uint64_t changed;  /* This is the revision of the latest change, or 0. */
+	unsigned n_closed; /* This many connections in a row have ended without a reply. */
 	bool is_prefix, has_ended;
 	struct line_word key;
 	uint8_t key_bytes[];
@@ -52,6 +57,9 @@ static LIST_HEAD(watch_bucket, shared_watch) buckets[BUCKETS];
 static LIST_HEAD(, waiter) waiters;
 static unsigned n_watches, n_watches_max, n_waiters;
 static bool stopping;
+/* This cache has hashes of results together with the indexes at which they were current. It can prove that a result is unchanged after the
+ * members have dropped the history. */
+static uint64_t known_results[KNOWN_RESULTS];
 
 static void set_timer(struct event *timer, uint64_t ms)
 {
@@ -70,22 +78,24 @@ static void on_watch_line(struct bridge_link *link, const struct link_line *line
 {
 	struct shared_watch *watch = (struct shared_watch *)link;
 	struct subscription *subscription;
+	watch->n_closed = line->kind == LINK_CLOSED ? watch->n_closed + 1 : 0;
 	if (line->kind == LINK_AT) {
 		watch->position = max_u64(watch->position, line->revision);
-	} else if (line->kind == LINK_CHANGE) {
+	} else if (line->kind == LINK_PUT || line->kind == LINK_DELETE) {
 		if (watch->is_prefix ? key_is_reserved(line->key) != key_is_reserved(watch->key) : line->key.size != watch->key.size)
 			return;
 		watch->changed = max_u64(watch->changed, line->revision);
 		LIST_FOREACH(subscription, &watch->subscriptions, in_watch)
 		if (line->revision > subscription->after)
 			wake(subscription->waiter, true);
-	} else if (line->kind == LINK_ERROR) {
-		/* After "compacted" nobody knows what has changed, so the queries return early with the current state and a new index. */
+	} else if (line->kind == LINK_ERROR ? !line_word_is(&line->key, "no_quorum") : watch->n_closed > OUTAGE_AFTER_MS / RECONNECT_MS) {
 		LIST_FOREACH(subscription, &watch->subscriptions, in_watch)
 		{
-			if (!line_word_is(&line->key, "compacted"))
+			if (line_word_is(&line->key, "compacted"))
+				subscription->waiter->call->history_is_lost = true;
+			else
 				(void)call_record_error(subscription->waiter->call, line, false);
-			wake(subscription->waiter, true);
+			wake(subscription->waiter, false);
 		}
 		watch->has_ended = true;
 		link_close(link);
@@ -193,7 +203,7 @@ static void on_wait_end(evutil_socket_t fd, short what, void *arg)
 	if (call->problem.status != 0)
 		call_reject(call, call->problem);
 	else
-		call->read(call);
+		call_start_read(call, call->read);
 }
 
 static void on_client_input(evutil_socket_t fd, short what, void *arg)
@@ -203,6 +213,11 @@ static void on_client_input(evutil_socket_t fd, short what, void *arg)
 	ssize_t n = recv(fd, &byte, 1, MSG_PEEK);
 	if (n == 0 || (n < 0 && errno != EAGAIN))
 		wake(arg, false);
+}
+
+static uint64_t remaining_wait_ms(const struct http_call *call)
+{
+	return call->target.wait_ms - min_u64((clock_us(CLOCK_MONOTONIC) - call->began_us) / 1000, call->target.wait_ms);
 }
 
 static void blocking_wait(struct http_call *call, const struct blocking_query *query)
@@ -217,7 +232,7 @@ static void blocking_wait(struct http_call *call, const struct blocking_query *q
 	LIST_INSERT_HEAD(&waiters, waiter, in_all);
 	call->waited = true;
 	arena_release(&call->scratch);
-	set_timer(waiter->timer, call->target.wait_ms);
+	set_timer(waiter->timer, remaining_wait_ms(call));
 	if (++n_waiters > WAITERS_MAX) {
 		reject(waiter);
 		return;
@@ -235,27 +250,68 @@ static void blocking_wait(struct http_call *call, const struct blocking_query *q
 	}
 }
 
+/* The index of a read ---------------------------------------------------------------------------------- */
+
+void blocking_query_add(struct blocking_query *query, struct line_word key, uint64_t revision)
+{
+	query->newest = max_u64(query->newest, revision);
+	query->digest = hash_seeded(key.data, key.size, hash_seeded(&revision, sizeof revision, query->digest));
+}
+
+static uint64_t hash_result(const struct http_call *call, const struct blocking_query *query, uint64_t index)
+{
+	const struct http_target *target = &call->target;
+	uint64_t parts[] = {query->digest, index, query->is_prefix, target->keys,
+			    hash_bytes(target->separator.data, target->separator.size)};
+	return hash_seeded(parts, sizeof parts, hash_bytes(query->key.data, query->key.size));
+}
+
 bool blocking_defers(struct http_call *call, struct blocking_query query, uint64_t revision)
 {
-	uint64_t newest = revision, seen = call->target.index;
+	uint64_t seen = call->target.index;
+	blocking_query_add(&query, query.key, revision);
 	for (unsigned k = 0; k < call->plan.n_entries; k++) {
 		const struct http_entry *entry = &call->plan.entries[k];
-		newest = max_u64(newest, entry->revision);
+		blocking_query_add(&query, entry->key, entry->revision);
+		query.digest += entry->expired;
 		query.has_locks |= entry->holder.size > 0 || entry->expired;
 	}
-	bool may_be_unchanged = seen != 0 && newest <= seen && seen <= call->revision && !call->changed;
-	if (may_be_unchanged && !call->waited) {
-		query.after = revision != 0 ? call->revision : seen;
+	uint64_t hash = hash_result(call, &query, seen);
+	bool is_unchanged = revision == seen || (call->history_is_lost && known_results[hash % KNOWN_RESULTS] == hash);
+	bool may_be_unchanged =
+		seen != 0 && query.newest <= seen && seen <= call->revision && !call->changed && (is_unchanged || !call->history_is_lost);
+	if (may_be_unchanged && (!call->waited || call->history_is_lost)) {
+		/* A key that is older than the client's index may have been restored from a backup, which a watch from that index reports.
+		 */
+		query.after = is_unchanged ? call->revision : seen;
+		call->history_is_lost = false;
 		blocking_wait(call, &query);
 		return true;
 	}
-	char index[LINE_U64_SIZE_MAX + 1] = "";
-	struct evkeyvalq *headers = evhttp_request_get_output_headers(call->request);
-	(void)line_write_u64((uint8_t *)index, revision != 0 ? revision : may_be_unchanged ? seen : call->revision);
-	evhttp_add_header(headers, "X-Consul-Index", index);
-	evhttp_add_header(headers, "X-Consul-KnownLeader", "true");
-	evhttp_add_header(headers, "X-Consul-LastContact", "0");
+	uint64_t index = revision != 0 ? revision : may_be_unchanged ? seen : call->revision;
+	if (revision == 0 && !may_be_unchanged) {
+		hash = hash_result(call, &query, index);
+		known_results[hash % KNOWN_RESULTS] = hash;
+	}
+	char text[LINE_U64_SIZE_MAX + 1] = "";
+	(void)line_write_u64((uint8_t *)text, index);
+	evhttp_add_header(evhttp_request_get_output_headers(call->request), "X-Consul-Index", text);
+	call_add_consistency_headers(call);
 	return false;
+}
+
+/* All queries ------------------------------------------------------------------------------------------ */
+
+void blocking_report_outage(void)
+{
+	struct link_line line = link_no_quorum();
+	for (struct waiter *waiter = LIST_FIRST(&waiters); waiter != NULL; waiter = LIST_NEXT(waiter, in_all)) {
+		/* A stale query that began without a quorum keeps waiting, or its client would spin. */
+		if (!waiter->call->is_stale) {
+			(void)call_record_error(waiter->call, &line, false);
+			wake(waiter, false);
+		}
+	}
 }
 
 void blocking_stop(void)

@@ -1,19 +1,11 @@
 #include "bridge/http/call.h"
 
+#include "bridge/http/quorum.h"
 #include "common/base/assert.h"
+#include "common/base/clock.h"
 #include "kv/client/base/memory.h"
 
-#define MEMORY_MAX (512u * 1024u * 1024u)
-#define SMALL_MEMORY_MAX (768u * 1024u * 1024u)
-
-const struct http_problem call_memory_problem = {429, "raft-http has reached its memory limit of 512 MiB; try again later"};
-
 static unsigned n_calls;
-
-bool call_memory_is_short(size_t size)
-{
-	return memory_used() > (size > SMALL_SIZE_MAX ? MEMORY_MAX : SMALL_MEMORY_MAX);
-}
 
 struct http_call *call_new(struct evhttp_request *request, const char *address)
 {
@@ -22,7 +14,9 @@ struct http_call *call_new(struct evhttp_request *request, const char *address)
 	call->request = request;
 	call->address = address;
 	call->encoding = &side_key_encoding;
+	call->began_us = clock_us(CLOCK_MONOTONIC);
 	n_calls++;
+	quorum_monitor();
 	return call;
 }
 
@@ -44,6 +38,35 @@ struct evbuffer *call_output(struct http_call *call)
 	return evhttp_request_get_output_buffer(call->request);
 }
 
+void call_start_read(struct http_call *call, call_step read)
+{
+	call->read = read;
+	call->allows_stale = call->target.stale && !call->target.consistent;
+	call->is_stale = call->allows_stale && quorum_is_lost();
+	read(call);
+}
+
+struct evbuffer *call_read(struct http_call *call, enum lane_id id, const char *command, lane_handler handler, void *context)
+{
+	struct evbuffer *out = lane_request(call->is_stale	 ? LANE_STALE
+					    : call->allows_stale ? LANE_MAY_BE_STALE
+								 : id,
+					    handler, call, context);
+	append_text(out, command);
+	append_text(out, call->is_stale ? " -s" : "");
+	return out;
+}
+
+void call_add_consistency_headers(struct http_call *call)
+{
+	char silence[LINE_U64_SIZE_MAX + 1] = "";
+	struct evkeyvalq *headers = evhttp_request_get_output_headers(call->request);
+	(void)line_write_u64((uint8_t *)silence, call->is_stale ? quorum_silence_ms() : 0);
+	evhttp_add_header(headers, "X-Consul-KnownLeader", call->is_stale ? "false" : "true");
+	evhttp_add_header(headers, "X-Consul-LastContact", silence);
+	evhttp_add_header(headers, "X-Consul-Effective-Consistency", call->is_stale ? "stale" : "consistent");
+}
+
 void call_reply(struct http_call *call, int status, const char *content_type)
 {
 	struct evkeyvalq *headers = evhttp_request_get_output_headers(call->request);
@@ -60,6 +83,13 @@ void call_reply(struct http_call *call, int status, const char *content_type)
 
 void call_reject(struct http_call *call, struct http_problem problem)
 {
+	if (call->lacks_quorum && call->allows_stale && !call->is_stale) {
+		call->is_stale = true;
+		call->lacks_quorum = false;
+		call->problem = (struct http_problem){0};
+		call->read(call);
+		return;
+	}
 	evhttp_add_header(evhttp_request_get_output_headers(call->request), "X-Raft-Outcome", call->in_doubt ? "unknown" : "not-executed");
 	evbuffer_add_printf(call_output(call), "%s%s\n", call->in_doubt ? "outcome unknown, the write may have been executed: " : "",
 			    problem.text);
@@ -79,6 +109,20 @@ bool call_rejected(struct http_call *call, struct http_problem problem)
 	return problem.status != 0;
 }
 
+/* The bridge's texts for these errors give advice in terms of the line protocol or of raft.conf. */
+static struct line_word error_text(const struct http_call *call, const struct link_line *line)
+{
+	if (line_word_is(&line->key, "no_quorum"))
+		return word_of(call->is_stale
+				       ? "no member replied in time; try again later, or use another host"
+				       : "no leader with a quorum replied in time; try again later. A read with ?stale needs no quorum");
+	if (line_word_is(&line->key, "quota"))
+		return word_of("the write exceeds the quota of this application; delete keys, or ask the operator to raise it");
+	if (line_word_is(&line->key, "store_full"))
+		return word_of("the store is full; delete keys, or destroy sessions that are no longer needed");
+	return line->value;
+}
+
 bool call_record_error(struct http_call *call, const struct link_line *line, bool is_write)
 {
 	/* These codes promise that nothing was written. Any other code, also one of a later release, leaves a write in doubt. */
@@ -96,9 +140,11 @@ bool call_record_error(struct http_call *call, const struct link_line *line, boo
 		if (line_word_is(&line->key, definite[k].code))
 			status = definite[k].status;
 	call->in_doubt |= is_write && status == 0;
+	call->lacks_quorum = line_word_is(&line->key, "no_quorum");
+	struct line_word cause = error_text(call, line);
 	char text[512];
-	(void)snprintf(text, sizeof text, "%s%.*s (%.*s)", status == 413 ? "the request is too large: " : "", (int)line->value.size,
-		       line->value.data, (int)line->key.size, line->key.data);
+	(void)snprintf(text, sizeof text, "%s%.*s (%.*s)", status == 413 ? "the request is too large: " : "", (int)cause.size, cause.data,
+		       (int)line->key.size, line->key.data);
 	call->problem = (struct http_problem){status != 0 ? status : 500, (const char *)arena_copy(&call->arena, word_of(text)).data};
 	return true;
 }

@@ -2,18 +2,13 @@
 #ifndef RAFT_KV_BRIDGE_HTTP_CALL_H
 #define RAFT_KV_BRIDGE_HTTP_CALL_H
 
+#include "bridge/http/budget.h"
 #include "bridge/http/decode.h"
 #include "bridge/http/side_keys.h"
 
 #include <event2/http.h>
 
 #define JSON_TYPE "application/json"
-#define SMALL_SIZE_MAX (16u * 1024u)
-
-/* Returns true if memory is too short to hold `size` more bytes for a client. Small sizes have a higher limit, so that large requests
- * cannot stop the renewal of sessions. */
-bool call_memory_is_short(size_t size);
-extern const struct http_problem call_memory_problem;
 
 typedef void (*call_step)(struct http_call *call);
 
@@ -38,11 +33,15 @@ struct http_call {
 	bool reads_differ;  /* The reads of this attempt saw different revisions of the store. */
 	bool expiry_failed; /* The store rejects the writes that complete an expiry, for example on a read-only socket. */
 	struct listing *listing;
+	const struct key_set *names; /* This is the outcome of LISTING_NAMES. It is valid only during the call of `done`. */
 	struct tree_delete *tree;
 
-	/* These fields belong to a blocking query. */
+	/* These fields belong to a read, which is repeated after a wait, or as a stale read. */
 	call_step read;
+	bool allows_stale, is_stale, lacks_quorum;
+	uint64_t began_us;
 	bool waited, changed;
+	bool history_is_lost; /* A watch could not tell what has changed after the client's index. */
 };
 
 /* call.c: A call ends with exactly one reply, which frees it. */
@@ -50,7 +49,13 @@ struct http_call *call_new(struct evhttp_request *request, const char *address);
 unsigned calls_count(void);
 struct line_word call_body(struct http_call *call);
 struct evbuffer *call_output(struct http_call *call);
+/* Serves a request that only reads, and may therefore be repeated. */
+void call_start_read(struct http_call *call, call_step read);
+/* Works like lane_request for a read, and writes its command. For ?stale it chooses another lane, and adds -s if necessary. */
+struct evbuffer *call_read(struct http_call *call, enum lane_id id, const char *command, lane_handler handler, void *context);
+void call_add_consistency_headers(struct http_call *call);
 void call_reply(struct http_call *call, int status, const char *content_type);
+/* Replies with an error. A read that allows it is instead repeated as a stale read, if only the quorum was missing. */
 void call_reject(struct http_call *call, struct http_problem problem);
 void call_reply_json(struct http_call *call, const char *text); /* Appends the text to the output, and replies with 200. */
 /* Replies with the problem, if there is one, and then returns true. */
@@ -66,7 +71,12 @@ void transaction_run(struct http_call *call, call_step done);
 bool transaction_complete_expiry(struct http_call *call);
 
 /* listing.c: Reads all keys with a prefix as of one revision. */
-enum listing_content { LISTING_KEYS, LISTING_VALUES, LISTING_ENTRIES };
+enum listing_content {
+	LISTING_NAMES, /* The keys are cut at the separator of the request, and appear in call->names instead of plan.entries. */
+	LISTING_KEYS,
+	LISTING_VALUES,
+	LISTING_ENTRIES,
+};
 void listing_run(struct http_call *call, struct line_word prefix, enum listing_content content, call_step done);
 
 /* key_list.c: Serves ?keys and ?recurse for the prefix call->key. */
@@ -82,7 +92,10 @@ struct blocking_query {
 	bool is_prefix;
 	bool has_locks; /* The end of a session changes the result, although it does not write the key. */
 	uint64_t after;
+	uint64_t newest, digest; /* They summarise the keys of the result. */
 };
+/* Adds a key of the result to its summary. blocking_defers does this itself for plan.entries. */
+void blocking_query_add(struct blocking_query *query, struct line_word key, uint64_t revision);
 void blocking_init(struct event_base *base, unsigned watches_max);
 /*
  * Makes a blocking query wait if its result may be unchanged, and then returns true. Otherwise it adds the headers of a read.
@@ -92,7 +105,8 @@ void blocking_init(struct event_base *base, unsigned watches_max);
  * index.
  */
 bool blocking_defers(struct http_call *call, struct blocking_query query, uint64_t revision);
-void blocking_stop(void); /* Ends all waits, and lets no new one begin. */
+void blocking_report_outage(void); /* Ends the waits that rely on a quorum. */
+void blocking_stop(void);	   /* Ends all waits, and lets no new one begin. */
 
 /* slashes.c: Paths with doubled slashes. */
 bool slashes_are_doubled(const struct http_call *call);

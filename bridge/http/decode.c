@@ -100,6 +100,7 @@ static struct http_problem decode_option(struct http_target *target, const struc
 	target->keys |= line_word_is(name, "keys");
 	target->raw |= line_word_is(name, "raw");
 	target->consistent |= line_word_is(name, "consistent");
+	target->stale |= line_word_is(name, "stale");
 	target->has_cas |= line_word_is(name, "cas");
 	if (line_word_is(name, "token"))
 		target->token = value;

@@ -8,9 +8,9 @@
 struct http_encoding {
 	const char *session_prefix;
 	unsigned held_max; /* A session can hold this many keys. */
-	/* This is the beginning of a request that reads one key under the session prefix. */
+	/* This is the operation that reads one key under the session prefix. */
 	const char *session_read;
-	/* Writes the request that reads the entry. */
+	/* Writes the operations that read the entry. */
 	void (*write_read)(struct evbuffer *out, const struct http_plan *plan, const struct http_entry *entry);
 	/* Stores a line of that request's reply in the entry, which then points to the line's value. */
 	void (*add_line)(struct arena *arena, struct http_entry *entry, const struct link_line *line);

@@ -316,13 +316,15 @@ void endpoints_serve(struct http_call *call)
 		if (path.data[path.size - 1] == '/' ? !word_begins(call->target.path, path) : !word_equals(call->target.path, path))
 			continue;
 		call->key = word_after(call->target.path, path.size);
-		call->read = endpoints[k].get;
 		call_step serve = method == EVHTTP_REQ_GET	? endpoints[k].get
 				  : method == EVHTTP_REQ_PUT	? endpoints[k].put
 				  : method == EVHTTP_REQ_DELETE ? endpoints[k].delete
 								: NULL;
 		if (serve != NULL) {
-			serve(call);
+			if (method == EVHTTP_REQ_GET)
+				call_start_read(call, serve);
+			else
+				serve(call);
 			return;
 		}
 		const char *allowed = endpoints[k].delete != NULL ? "GET, PUT, DELETE" : endpoints[k].put != NULL ? "PUT" : "GET";

@@ -1,6 +1,7 @@
 #include "bridge/http/link.h"
 
 #include "common/base/assert.h"
+#include "common/base/clock.h"
 #include "common/service/service.h"
 #include "kv/client/base/memory.h"
 
@@ -12,8 +13,7 @@
 #include <syslog.h>
 #include <unistd.h>
 
-/* The bridge has timeouts of its own, so this one matters only if the bridge hangs. */
-#define SILENCE_MAX_S 60
+#define NO_REPLY_TEXT "no quorum replied through raft-bridge in time"
 
 struct lane_request {
 	STAILQ_ENTRY(lane_request) next;
@@ -25,18 +25,24 @@ struct lane_request {
 struct link_lane {
 	struct bridge_link link; /* It comes first, so that on_lane_line finds the lane. */
 	STAILQ_HEAD(lane_requests, lane_request) requests;
-	struct event *silence;
+	uint64_t silent_since_ms;
 };
 
 static struct event_base *event_base;
 static struct sockaddr_un bridge_address = {.sun_family = AF_UNIX};
 static struct link_lane lanes[LANE_COUNT];
+static uint64_t confirmed_ms;
 
 void link_close(struct bridge_link *link)
 {
 	if (link->stream != NULL)
 		bufferevent_free(link->stream);
 	*link = (struct bridge_link){.handler = link->handler};
+}
+
+struct link_line link_no_quorum(void)
+{
+	return (struct link_line){.kind = LINK_CLOSED, .key = word_of("no_quorum"), .value = word_of(NO_REPLY_TEXT)};
 }
 
 static void fail(struct bridge_link *link, const char *code, const char *text)
@@ -50,8 +56,8 @@ static bool parse_line(uint8_t *text, size_t size, struct link_line *ret)
 	static const struct {
 		const char *name;
 		enum link_line_kind kind;
-	} kinds[] = {{"KEY", LINK_KEY}, {"OK", LINK_OK},      {"MORE", LINK_MORE},     {"COUNT", LINK_COUNT},  {"MISMATCH", LINK_MISMATCH},
-		     {"AT", LINK_AT},	{"PUT", LINK_CHANGE}, {"DELETE", LINK_CHANGE}, {"EXPIRE", LINK_CHANGE}};
+	} kinds[] = {{"KEY", LINK_KEY}, {"OK", LINK_OK},   {"MORE", LINK_MORE},	    {"COUNT", LINK_COUNT},  {"MISMATCH", LINK_MISMATCH},
+		     {"AT", LINK_AT},	{"PUT", LINK_PUT}, {"DELETE", LINK_DELETE}, {"EXPIRE", LINK_DELETE}};
 	struct line line;
 	size_t at = strlen("ERR ");
 	*ret = (struct link_line){.kind = LINK_ERROR};
@@ -139,18 +145,17 @@ struct evbuffer *link_output(struct bridge_link *link)
 
 /* Lanes ------------------------------------------------------------------------------------------------ */
 
-static void restart_silence(struct link_lane *lane)
+uint64_t lanes_confirmed_ms(void)
 {
-	event_add(lane->silence, &(struct timeval){.tv_sec = SILENCE_MAX_S});
+	return confirmed_ms;
 }
 
-static void on_silence(evutil_socket_t fd, short what, void *arg)
+void lane_expire(enum lane_id id, uint64_t after_ms)
 {
-	struct link_lane *lane = arg;
-	(void)fd;
-	(void)what;
-	if (!STAILQ_EMPTY(&lane->requests))
-		fail(&lane->link, "unknown", "raft-bridge has not replied for 60 seconds");
+	struct link_lane *lane = &lanes[id];
+	bool only_reads = id == LANE_READS || id == LANE_LISTS || id == LANE_MAY_BE_STALE || id == LANE_STALE;
+	if (!STAILQ_EMPTY(&lane->requests) && clock_ms(CLOCK_BOOTTIME) >= lane->silent_since_ms + after_ms)
+		fail(&lane->link, only_reads ? "no_quorum" : "unknown", NO_REPLY_TEXT);
 }
 
 static void on_lane_line(struct bridge_link *link, const struct link_line *line)
@@ -171,7 +176,9 @@ static void on_lane_line(struct bridge_link *link, const struct link_line *line)
 	} else {
 		STAILQ_REMOVE_HEAD(&lane->requests, next);
 		STAILQ_NEXT(request, next) = NULL;
-		restart_silence(lane);
+		lane->silent_since_ms = clock_ms(CLOCK_BOOTTIME);
+		if (line->kind != LINK_ERROR && lane != &lanes[LANE_STALE])
+			confirmed_ms = lane->silent_since_ms;
 	}
 	while (request != NULL) {
 		struct lane_request ended = *request;
@@ -188,7 +195,7 @@ struct evbuffer *lane_request(enum lane_id id, lane_handler handler, struct http
 	raft_assert(request != NULL);
 	*request = (struct lane_request){.handler = handler, .call = call, .context = context};
 	if (STAILQ_EMPTY(&lane->requests))
-		restart_silence(lane);
+		lane->silent_since_ms = clock_ms(CLOCK_BOOTTIME);
 	STAILQ_INSERT_TAIL(&lane->requests, request, next);
 	return link_output(&lane->link);
 }
@@ -196,12 +203,11 @@ struct evbuffer *lane_request(enum lane_id id, lane_handler handler, struct http
 void links_init(struct event_base *base, const char *socket_path)
 {
 	event_base = base;
+	confirmed_ms = clock_ms(CLOCK_BOOTTIME);
 	raft_assert(strlen(socket_path) < sizeof bridge_address.sun_path);
 	memcpy(bridge_address.sun_path, socket_path, strlen(socket_path));
 	for (struct link_lane *lane = lanes; lane < lanes + LANE_COUNT; lane++) {
 		lane->link.handler = on_lane_line;
 		STAILQ_INIT(&lane->requests);
-		lane->silence = evtimer_new(base, on_silence, lane);
-		raft_assert(lane->silence != NULL);
 	}
 }

@@ -1,177 +1,297 @@
 /*
- * Reads the keys with a prefix.
+ * Reads the keys with a prefix as of one revision.
  *
- * The pages of a scan can have different revisions. So a listing first counts the keys, at a revision T. If it then finds as many keys, and
- * none is newer than T, it has exactly the state at T. Otherwise it begins again. The side keys are scanned before the keys themselves, and
- * they change only together with them, so this also proves that the flags and holders are those of T.
+ * The pages of a scan can have different revisions. The listing then catches up: it applies all changes between its oldest page and its
+ * newest one, which gives exactly the state at the newest.
+ *
+ * A list of names with a separator keeps one key of each subfolder as the proof that it exists, and skips the others.
  */
 #include "bridge/http/call.h"
 
-#define LISTING_ATTEMPTS_MAX 8u
-#define LISTING_SIZE_MAX (64u * 1024u * 1024u)
-#define LISTING_KEY_COST 256u /* A key takes about this much memory beside its name and value. */
+#include "bridge/http/catch_up.h"
+#include "bridge/http/key_set.h"
+#include "common/base/bytes.h"
+#include "common/base/minmax.h"
 
-enum { PART_LOCKS, PART_METAS, PART_KEYS, PARTS };
+#define ATTEMPTS_MAX 8u
+#define CATCH_UP_PAGES 16u /* A long listing catches up this often, so it needs only recent history. */
+/* A page that runs into a large subfolder is wasted from there on. So its length follows the number of names on the previous page. */
+#define FOLDER_PAGE_MIN 64u
+#define FOLDER_PAGE_GROWTH 8u
 
-struct listed_key {
-	struct listed_key *next;
-	struct line_word key, value;
-	uint64_t revision;
-};
+enum { PART_KEYS, PART_METAS, PART_LOCKS, PARTS };
+
+static const char *const part_prefixes[PARTS] = {"", META_PREFIX, LOCK_PREFIX};
 
 struct listing_part {
-	struct listed_key *first, *last;
-	unsigned n_keys, n_pages;
+	struct key_set keys;
+	struct list_catch_up catch_up;
+	struct line_word prefix;
+	bool has_values, is_complete;
+	unsigned n_page_names;
+	/* The next page begins after the cursor, or at it if a subfolder was skipped. */
+	bool has_skipped;
+	size_t cursor_size;
+	uint8_t cursor[KV_KEY_SIZE_MAX];
+};
+
+/* The state of one attempt, which lives in the scratch arena. */
+struct listing_attempt {
+	unsigned n_parts, n_pages;
+	uint64_t first_revision; /* This is the revision of the oldest page. */
+	uint64_t caught_up;	 /* The keys have all changes up to this revision. */
+	unsigned n_doubtful;	 /* This many subfolders have lost the key that stood for them. */
+	bool must_restart;
+	struct listing_part parts[];
 };
 
 struct listing {
-	struct line_word prefix;
+	struct line_word prefix, separator;
 	enum listing_content content;
-	struct listing_part parts[PARTS];
-	unsigned current; /* This is the first part that is incomplete. */
-	bool page_ended;  /* The current part needs another page, so the pages of later parts that were requested with it are too early. */
-	uint64_t count, newest;
-	size_t size;
+	struct listing_attempt *attempt;
 };
 
-static const char *const part_prefixes[PARTS] = {LOCK_PREFIX, META_PREFIX, ""};
+static void advance(struct http_call *call);
 
-static void request_pages(struct http_call *call);
+/* Collecting keys -------------------------------------------------------------------------------------- */
 
-/* Advances through the side keys of a part, which are sorted like the keys, and returns the one that belongs to `key`. */
-static const struct listed_key *find_side_key(struct listing *listing, unsigned part, struct line_word key)
+/* Returns the size of the key up to the end of the first separator after the prefix, or 0 if the key is in no subfolder. */
+static size_t subfolder_size(const struct listing *listing, struct line_word key)
 {
-	for (struct listed_key **at = &listing->parts[part].first; *at != NULL; *at = (*at)->next) {
-		struct line_word name = word_after((*at)->key, strlen(part_prefixes[part]));
-		int order = line_compare(&name, &key);
-		if (order >= 0)
-			return order == 0 ? *at : NULL;
-	}
-	return NULL;
+	struct line_word separator = listing->separator, rest = word_after(key, min_u64(listing->prefix.size, key.size));
+	const uint8_t *found = separator.size > 0 ? memmem(rest.data, rest.size, separator.data, separator.size) : NULL;
+	return found != NULL ? (size_t)(found - key.data) + separator.size : 0;
 }
 
-static void make_entries(struct http_call *call)
+static bool is_hidden(const struct listing_part *part, struct line_word key)
 {
-	struct listing *listing = call->listing;
-	struct http_plan *plan = &call->plan;
-	plan->entries = arena_get(&call->scratch, listing->parts[PART_KEYS].n_keys * sizeof *plan->entries);
-	plan->n_entries = 0;
-	for (const struct listed_key *key = listing->parts[PART_KEYS].first; key != NULL; key = key->next) {
-		if (key_is_reserved(key->key) && !key_is_reserved(listing->prefix))
-			continue;
-		const struct listed_key *meta = find_side_key(listing, PART_METAS, key->key),
-					*lock = find_side_key(listing, PART_LOCKS, key->key);
-		struct http_entry *entry = &plan->entries[plan->n_entries++];
-		*entry = (struct http_entry){.key = key->key, .value = key->value, .revision = key->revision};
-		entry->lock_revision = lock != NULL ? lock->revision : 0;
-		if (meta != NULL) {
-			entry->meta = meta->value;
-			entry->meta_revision = meta->revision;
-		}
-		entry_interpret(&call->scratch, entry);
+	return key_is_reserved(key) && !key_is_reserved(part->prefix);
+}
+
+static void check_size(struct http_call *call)
+{
+	const struct listing_attempt *attempt = call->listing->attempt;
+	size_t size = 0;
+	for (unsigned k = 0; k < attempt->n_parts; k++)
+		size += attempt->parts[k].keys.size;
+	if (call->listing->content != LISTING_NAMES)
+		size += attempt->parts[PART_KEYS].keys.n_keys * sizeof(struct http_entry);
+	if (size > budget_list_max())
+		call->problem = budget_list_problem();
+	else if (call_memory_is_short(size))
+		call->problem = call_memory_problem;
+}
+
+/* Applies a LINK_KEY, LINK_PUT or LINK_DELETE. */
+static void apply_line(struct http_call *call, struct listing_part *part, const struct link_line *line)
+{
+	const struct listing *listing = call->listing;
+	if (call->problem.status != 0 || is_hidden(part, line->key))
+		return;
+	size_t folder_size = subfolder_size(listing, line->key);
+	struct line_word name = {line->key.data, folder_size > 0 ? folder_size : line->key.size};
+	struct listed_key *known = folder_size > 0 || line->kind == LINK_DELETE ? key_set_find(&part->keys, name) : NULL;
+	if (line->kind != LINK_DELETE) {
+		if (known != NULL && !known->is_deleted)
+			return;
+		listing->attempt->n_doubtful -= known != NULL;
+		part->n_page_names += line->kind == LINK_KEY;
+		key_set_put(&part->keys, line, name.size, part->has_values);
+		check_size(call);
+	} else if (known != NULL && folder_size == 0) {
+		key_set_remove(&part->keys, known);
+	} else if (known != NULL && !known->is_deleted && word_equals((struct line_word){known->bytes, known->key_size}, line->key)) {
+		known->is_deleted = true;
+		listing->attempt->n_doubtful++;
 	}
+}
+
+/* Pages and changes ------------------------------------------------------------------------------------ */
+
+/* Writes the smallest key that is greater than all keys with the prefix. Returns its size, or 0 if there is none. */
+static size_t prefix_end(struct line_word prefix, uint8_t *ret)
+{
+	while (prefix.size > 0 && prefix.data[prefix.size - 1] == UINT8_MAX)
+		prefix.size--;
+	put_bytes(ret, prefix.data, prefix.size);
+	if (prefix.size > 0)
+		ret[prefix.size - 1]++;
+	return prefix.size;
+}
+
+/* Returns false if no key can follow. */
+static bool move_cursor(const struct listing *listing, struct listing_part *part, struct line_word last)
+{
+	size_t skipped_size = subfolder_size(listing, last);
+	if (is_hidden(part, last)) {
+		const uint8_t *reserved = memmem(last.data, last.size, RESERVED_PREFIX, strlen(RESERVED_PREFIX));
+		skipped_size = (size_t)(reserved - last.data) + strlen(RESERVED_PREFIX);
+	}
+	part->has_skipped = skipped_size > 0;
+	put_bytes(part->cursor, last.data, last.size);
+	part->cursor_size = part->has_skipped ? prefix_end((struct line_word){last.data, skipped_size}, part->cursor) : last.size;
+	return part->cursor_size > 0 && word_begins((struct line_word){part->cursor, part->cursor_size}, part->prefix);
+}
+
+/* Handles the lines of both pages and catch-ups. */
+static void on_line(struct http_call *call, void *context, const struct link_line *line)
+{
+	struct listing_attempt *attempt = call->listing->attempt;
+	struct listing_part *part = context;
+	if (line->kind == LINK_KEY || line->kind == LINK_PUT || line->kind == LINK_DELETE) {
+		apply_line(call, part, line);
+		return;
+	}
+	if (line->kind == LINK_ERROR && line_word_is(&line->key, "compacted")) {
+		attempt->must_restart = true;
+	} else if (!call_record_error(call, line, false) && line->kind != LINK_AT) {
+		part->is_complete = line->kind != LINK_MORE || !move_cursor(call->listing, part, line->key);
+		attempt->first_revision = min_u64(attempt->first_revision, line->revision);
+		attempt->caught_up = min_u64(attempt->caught_up, line->revision);
+		call->revision = max_u64(call->revision, line->revision);
+	}
+	if (--call->n_pending == 0)
+		advance(call);
+}
+
+static void request_page(struct http_call *call, struct listing_part *part)
+{
+	uint8_t end[KV_KEY_SIZE_MAX];
+	struct line_word cursor = {part->cursor, part->cursor_size};
+	struct evbuffer *out = call_read(call, LANE_LISTS, part->has_skipped ? "range" : "scan", on_line, part);
+	append_text(out, part->has_values ? "" : " -k");
+	if (!part->has_skipped && cursor.size > 0) {
+		append_text(out, " -a");
+		write_word(out, cursor);
+	}
+	append_text(out, " --");
+	write_word(out, part->has_skipped ? cursor : part->prefix);
+	if (part->has_skipped)
+		write_word(out, (struct line_word){end, prefix_end(part->prefix, end)});
+	if (call->listing->separator.size > 0)
+		write_number(out, max_u64(FOLDER_PAGE_MIN, (uint64_t)FOLDER_PAGE_GROWTH * part->n_page_names));
+	append_text(out, "\n");
+	part->n_page_names = 0;
+	call->listing->attempt->n_pages++;
+	call->n_pending++;
+}
+
+static void request_changes(struct http_call *call)
+{
+	struct listing_attempt *attempt = call->listing->attempt;
+	for (struct listing_part *part = attempt->parts; part < attempt->parts + attempt->n_parts; part++) {
+		part->catch_up = (struct list_catch_up){.prefix = part->prefix,
+							.after = attempt->caught_up,
+							.until = call->revision,
+							.handler = on_line,
+							.call = call,
+							.context = part};
+		catch_up_start(&part->catch_up);
+		call->n_pending++;
+	}
+	attempt->caught_up = call->revision;
+	attempt->n_pages = 0;
+}
+
+/* The result ------------------------------------------------------------------------------------------- */
+
+static const struct listed_key *find_side_key(const struct listing_attempt *attempt, unsigned part, struct line_word key)
+{
+	uint8_t name[2 * KV_KEY_SIZE_MAX];
+	size_t size = strlen(part_prefixes[part]);
+	if (part >= attempt->n_parts)
+		return NULL;
+	put_bytes(name, (const uint8_t *)part_prefixes[part], size);
+	put_bytes(name + size, key.data, key.size);
+	return key_set_find(&attempt->parts[part].keys, (struct line_word){name, size + key.size});
+}
+
+static void add_entry(void *arg, const struct listed_key *key)
+{
+	struct http_call *call = arg;
+	struct http_entry *entry = &call->plan.entries[call->plan.n_entries++];
+	const struct listed_key *meta = find_side_key(call->listing->attempt, PART_METAS, key->name);
+	const struct listed_key *lock = find_side_key(call->listing->attempt, PART_LOCKS, key->name);
+	entry->key = arena_copy(&call->scratch, key->name);
+	entry->value = arena_copy(&call->scratch, listed_value(key));
+	entry->revision = key->revision;
+	entry->lock_revision = lock != NULL ? lock->revision : 0;
+	if (meta != NULL) {
+		entry->meta = arena_copy(&call->scratch, listed_value(meta));
+		entry->meta_revision = meta->revision;
+	}
+	entry_interpret(&call->scratch, entry);
+}
+
+static void clear_keys(struct listing_attempt *attempt)
+{
+	for (unsigned k = 0; k < attempt->n_parts; k++)
+		key_set_clear(&attempt->parts[k].keys);
 }
 
 static void finish(struct http_call *call)
 {
-	const struct listing *listing = call->listing;
-	const struct listing_part *keys = &listing->parts[PART_KEYS];
-	bool is_exact = (keys->n_keys == listing->count && listing->newest <= call->revision) ||
-			(listing->content != LISTING_ENTRIES && keys->n_pages == 1);
-	if (!is_exact && call->n_attempts < LISTING_ATTEMPTS_MAX) {
-		call->retry(call);
-		return;
-	}
-	/* A list of names is still useful if it is not of one moment, and Vault could not list a large, busy folder otherwise. */
-	if (!is_exact && (listing->content != LISTING_KEYS || call->target.consistent)) {
-		call->problem =
-			(struct http_problem){500, "the keys kept changing while they were listed; try again, or use a longer prefix"};
-	} else {
-		make_entries(call);
-		if (transaction_complete_expiry(call))
-			return;
-	}
-	call->done(call);
-}
-
-static void add_key(struct http_call *call, struct listing_part *part, const struct link_line *line)
-{
-	struct listing *listing = call->listing;
-	listing->size += line->key.size + line->value.size + LISTING_KEY_COST;
-	if (listing->size > LISTING_SIZE_MAX)
-		call->problem = (struct http_problem){413, "the list is too large: the limit is 64 MiB; use a longer prefix"};
-	else if (call_memory_is_short(listing->size))
-		call->problem = call_memory_problem;
-	struct listed_key *key = arena_get(&call->scratch, sizeof *key);
-	*key = (struct listed_key){.key = call_keep(call, line->key), .value = call_keep(call, line->value), .revision = line->revision};
-	*(part->last != NULL ? &part->last->next : &part->first) = key;
-	part->last = key;
-	part->n_keys++;
-	if (part == &listing->parts[PART_KEYS] && line->revision > listing->newest)
-		listing->newest = line->revision;
-}
-
-/* `context` is the part that the line belongs to, or NULL for the count. */
-static void on_page_line(struct http_call *call, void *context, const struct link_line *line)
-{
-	struct listing *listing = call->listing;
-	struct listing_part *part = context;
-	bool is_wanted = !call_record_error(call, line, false) && call->problem.status == 0 && !listing->page_ended;
-	if (is_wanted && part == NULL) {
-		call->revision = line->revision;
-		(void)line_read_u64(&line->key, &listing->count);
-	} else if (is_wanted && line->kind == LINK_KEY) {
-		add_key(call, part, line);
-	} else if (is_wanted) {
-		part->n_pages++;
-		listing->page_ended = line->kind == LINK_MORE;
-		listing->current += !listing->page_ended;
-	}
-	if (line->kind == LINK_KEY || --call->n_pending > 0)
-		return;
-	if (call->problem.status != 0)
+	struct listing_attempt *attempt = call->listing->attempt;
+	struct key_set keys = attempt->parts[PART_KEYS].keys;
+	if (call->listing->content == LISTING_NAMES) {
+		/* A doubtful subfolder is listed, but with an index from before the deletion, so the next blocking query returns at once.
+		 */
+		if (attempt->n_doubtful > 0)
+			call->revision = attempt->first_revision;
+		call->names = &keys;
 		call->done(call);
-	else if (listing->current < PARTS)
-		request_pages(call);
-	else
-		finish(call);
+		key_set_clear(&keys);
+		return;
+	}
+	call->plan.entries = arena_get(&call->scratch, keys.n_keys * sizeof *call->plan.entries);
+	key_set_visit(&keys, add_entry, call);
+	clear_keys(attempt);
+	if (!transaction_complete_expiry(call))
+		call->done(call);
 }
 
-/* Requests the next page of the current part together with the first pages of the later parts. A small listing then takes one round trip,
- * and the leader usually reads all its pages at one revision. */
-static void request_pages(struct http_call *call)
+/* Takes the next step, when no request is outstanding. */
+static void advance(struct http_call *call)
 {
-	struct listing *listing = call->listing;
-	listing->page_ended = false;
-	for (unsigned k = listing->current; k < PARTS; k++) {
-		struct listing_part *part = &listing->parts[k];
-		struct evbuffer *out = lane_request(LANE_LISTS, on_page_line, call, part);
-		append_text(out, k == PART_LOCKS || listing->content == LISTING_KEYS ? "scan -k" : "scan");
-		if (part->last != NULL) {
-			append_text(out, " -a");
-			write_word(out, part->last->key);
-		}
-		append_text(out, " --");
-		write_key(out, part_prefixes[k], listing->prefix);
-		append_text(out, "\n");
-		call->n_pending++;
+	struct listing_attempt *attempt = call->listing->attempt;
+	bool is_complete = true, is_behind = attempt->caught_up < call->revision;
+	for (unsigned k = 0; k < attempt->n_parts; k++)
+		is_complete &= attempt->parts[k].is_complete;
+	attempt->must_restart |= is_complete && !is_behind && attempt->n_doubtful > 0 && call->n_attempts < ATTEMPTS_MAX;
+	if (attempt->must_restart && call->n_attempts >= ATTEMPTS_MAX && call->problem.status == 0)
+		call->problem = (struct http_problem){500, "the members compact their logs faster than this list is read; try again later"};
+	if (call->problem.status != 0 || attempt->must_restart) {
+		clear_keys(attempt);
+		(call->problem.status != 0 ? call->done : call->retry)(call);
+	} else if (is_behind && (is_complete || attempt->n_pages >= CATCH_UP_PAGES)) {
+		request_changes(call);
+	} else if (is_complete) {
+		finish(call);
+	} else {
+		/* The parts are requested together, so the leader usually reads a small listing at one revision. */
+		for (unsigned k = 0; k < attempt->n_parts; k++)
+			if (!attempt->parts[k].is_complete)
+				request_page(call, &attempt->parts[k]);
 	}
 }
 
-static void attempt_listing(struct http_call *call)
+static void start_attempt(struct http_call *call)
 {
 	struct listing *listing = call->listing;
-	bool has_side_keys = listing->content == LISTING_ENTRIES && key_has_side_keys(listing->prefix);
+	unsigned n_parts = listing->content == LISTING_ENTRIES && key_has_side_keys(listing->prefix) ? PARTS : 1;
 	arena_release(&call->scratch);
-	*listing =
-		(struct listing){.prefix = listing->prefix, .content = listing->content, .current = has_side_keys ? PART_LOCKS : PART_KEYS};
+	struct listing_attempt *attempt = listing->attempt = arena_get(&call->scratch, sizeof *attempt + n_parts * sizeof *attempt->parts);
+	attempt->n_parts = n_parts;
+	attempt->first_revision = attempt->caught_up = UINT64_MAX;
+	for (unsigned k = 0; k < n_parts; k++) {
+		attempt->parts[k].prefix = arena_join(&call->scratch, part_prefixes[k], listing->prefix);
+		attempt->parts[k].has_values =
+			k != PART_LOCKS && (listing->content == LISTING_VALUES || listing->content == LISTING_ENTRIES);
+	}
+	call->plan.n_entries = 0;
+	call->revision = 0;
 	call->n_attempts++;
-	struct evbuffer *out = lane_request(LANE_LISTS, on_page_line, call, NULL);
-	append_text(out, "count --");
-	write_word(out, listing->prefix);
-	append_text(out, "\n");
-	call->n_pending = 1;
-	request_pages(call);
+	advance(call);
 }
 
 void listing_run(struct http_call *call, struct line_word prefix, enum listing_content content, call_step done)
@@ -179,8 +299,10 @@ void listing_run(struct http_call *call, struct line_word prefix, enum listing_c
 	call->listing = arena_get(&call->arena, sizeof *call->listing);
 	call->listing->prefix = prefix;
 	call->listing->content = content;
+	if (content == LISTING_NAMES)
+		call->listing->separator = call->target.separator;
 	call->done = done;
-	call->retry = attempt_listing;
+	call->retry = start_attempt;
 	call->n_attempts = 0;
-	attempt_listing(call);
+	start_attempt(call);
 }

@@ -1,5 +1,6 @@
 /* raft-http: the options, the token, the listening sockets and the event loop. docs/raft-http.md is the manual. */
 #include "bridge/http/call.h"
+#include "bridge/http/quorum.h"
 #include "bridge/http/server.h"
 #include "common/base/assert.h"
 #include "common/base/minmax.h"
@@ -135,6 +136,11 @@ static bool read_token(void)
 		(void)fclose(file);
 	if (error != 0) {
 		service_log(LOG_ERR, "start-failed", "cannot read the token from %s: %s", path, strerror(error));
+		return false;
+	}
+	if (token.size >= 2 && (bytes[0] >= 0xfe || bytes[0] == 0 || bytes[1] == 0)) {
+		service_log(LOG_ERR, "start-failed", "%s is UTF-16 or binary; save the token of 16 to 256 characters as ASCII or UTF-8",
+			    path);
 		return false;
 	}
 	token = word_after(token, word_begins(token, word_of("\xef\xbb\xbf")) ? 3 : 0);
@@ -320,6 +326,8 @@ int main(int argc, char **argv)
 	uint64_t n_descriptors = raise_descriptor_limit();
 	unsigned connections_max = (unsigned)min_u64(n_descriptors / 3 * 2, CONNECTIONS_MAX);
 	start_loop();
+	budget_init();
+	quorum_init(gateway.base);
 	links_init(gateway.base, gateway.bridge_path);
 	blocking_init(gateway.base, (unsigned)min_u64(n_descriptors - connections_max, WATCHES_MAX));
 	server_init(gateway.base, gateway.token, connections_max);

@@ -50,7 +50,6 @@ static void write_read(struct evbuffer *out, const struct http_plan *plan, const
 	static const char *const prefixes[] = {"", META_PREFIX, LOCK_PREFIX, DELAY_PREFIX};
 	/* Only a plan that locks needs the delay key. */
 	unsigned n = !key_has_side_keys(entry->key) ? 1 : plan->action == PLAN_SESSION_RENEW ? 4 : 3;
-	append_text(out, "txn");
 	for (unsigned k = 0; k < n; k++) {
 		append_text(out, " get");
 		write_key(out, prefixes[k], entry->key);
@@ -247,7 +246,7 @@ void side_keys_write_expiry(struct evbuffer *out, const struct http_entry *entry
 const struct http_encoding side_key_encoding = {
 	.session_prefix = SESSION_PREFIX,
 	.held_max = SESSION_KEYS_MAX,
-	.session_read = "txn get",
+	.session_read = " get",
 	.write_read = write_read,
 	.add_line = add_line,
 	.write_commit = write_commit,

@@ -73,8 +73,8 @@ void slashes_resolve(struct http_call *call, call_step read)
 	}
 	call->done = read;
 	for (call->n_pending = 0; call->n_pending < 2; call->n_pending++) {
-		struct evbuffer *out = lane_request(LANE_READS, on_probe_line, call, probes);
-		append_text(out, "scan -k --");
+		struct evbuffer *out = call_read(call, LANE_READS, "scan", on_probe_line, probes);
+		append_text(out, " -k --");
 		write_word(out, probes[call->n_pending].name);
 		append_text(out, " 1\n");
 	}

@@ -24,7 +24,7 @@ static void on_expiry_reply(struct http_call *call, void *context, const struct 
 
 bool transaction_complete_expiry(struct http_call *call)
 {
-	for (unsigned k = 0; !call->expiry_failed && k < call->plan.n_entries; k++) {
+	for (unsigned k = 0; !call->expiry_failed && !call->is_stale && k < call->plan.n_entries; k++) {
 		if (!call->plan.entries[k].expired)
 			continue;
 		side_keys_write_expiry(lane_request(LANE_WRITES, on_expiry_reply, call, NULL), &call->plan.entries[k]);
@@ -102,7 +102,7 @@ static void read_entries(struct http_call *call)
 	plan_list_entries(&call->scratch, plan);
 	call->n_pending = plan->n_entries;
 	for (struct http_entry *entry = plan->entries; entry < plan->entries + plan->n_entries; entry++)
-		call->encoding->write_read(lane_request(lane_for(plan, false), on_entry_line, call, entry), plan, entry);
+		call->encoding->write_read(call_read(call, lane_for(plan, false), "txn", on_entry_line, entry), plan, entry);
 	if (plan->n_entries == 0)
 		evaluate(call);
 }
@@ -136,7 +136,7 @@ static void attempt(struct http_call *call)
 	} else if (plan->action == PLAN_SESSION_NONE || plan->action == PLAN_SESSION_CREATE) {
 		read_entries(call);
 	} else {
-		struct evbuffer *out = lane_request(lane_for(plan, false), on_session_line, call, NULL);
+		struct evbuffer *out = call_read(call, lane_for(plan, false), "txn", on_session_line, NULL);
 		plan->session = (struct http_session){.id = plan->session.id};
 		append_text(out, call->encoding->session_read);
 		write_key(out, call->encoding->session_prefix, plan->session.id);

@@ -71,9 +71,11 @@ def test_http_start(env):
 
         expect(78, "a token is required")
         expect(78, "cannot read the token", "--token-file", token)
-        for wrong in (b"", b"short\n", f"{TOKEN}\n{TOKEN}\n".encode(), TOKEN.encode("utf-16"), b"x" * 257):
+        for wrong in (b"", b"short\n", f"{TOKEN}\n{TOKEN}\n".encode(), b"x" * 257):
             token.write_bytes(wrong)
             expect(78, "16 to 256", "--token-file", token)
+        token.write_bytes(TOKEN.encode("utf-16"))
+        expect(78, "UTF-16", "--token-file", token)
         token.write_bytes(f"\ufeff{TOKEN} \r\n".encode())
         for address in ("0.0.0.0", "[::]"):
             expect(78, "not a loopback address", "--token-file", token, "--listen", f"{address}:{port}")
@@ -151,7 +153,7 @@ def test_http_connection_limits(env):
 
 @pytest.mark.alone
 def test_http_many_queries_and_memory(env):
-    """12,000 blocking queries on 6,000 keys take at most 200 MiB, and the next gets 429. Unread replies and huge lists are limited too."""
+    """12,000 blocking queries on 6,000 keys take at most 200 MiB, and the next gets 429. Unread replies are limited too."""
     if env.files < 20000:
         raise Skip("the limit of open files is below 20,000")
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
@@ -168,8 +170,6 @@ def test_http_many_queries_and_memory(env):
 
         for k in range(65):
             words_ok(client.ask("put", b"big/%d" % k, b"x" * (1 << 20)))
-        reply = http.read("big/?recurse")
-        assert reply.status == 413 and b"64 MiB" in reply.body
         for operations in ([operation("delete", f"big/{k}") for k in range(65)], [operation("get", "big/0")] * 65):
             assert http.txn(*operations, operation("set", "partial")).status == 413 and http.get("big/0") and not http.get("partial")
         assert http.put("medium", b"x" * 16000)

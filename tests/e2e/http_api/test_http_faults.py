@@ -67,10 +67,9 @@ def test_http_reads_are_of_one_moment(env):
             try:
                 while len(seen) < 100 and not writing.done():
                     for reply in (http.read("p/?recurse"), http.read("q/?recurse")):
-                        if reply.status != 500 or b"kept changing" not in reply.body:
-                            moved, = (entry for entry in reply.json() if "/m" not in entry["Key"])
-                            assert moved["Flags"] == int(value_of(moved))
-                            seen.add((moved["Key"], moved["Flags"]))
+                        moved, = (entry for entry in reply.json() if "/m" not in entry["Key"])
+                        assert moved["Flags"] == int(value_of(moved))
+                        seen.add((moved["Key"], moved["Flags"]))
             finally:
                 stop.set()
             writing.result()

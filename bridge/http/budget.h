@@ -1,0 +1,20 @@
+/* Divides the gateway's memory among its uses. */
+#ifndef RAFT_KV_BRIDGE_HTTP_BUDGET_H
+#define RAFT_KV_BRIDGE_HTTP_BUDGET_H
+
+#include "bridge/http/decode.h"
+
+#define SMALL_SIZE_MAX (16u * 1024u)
+
+void budget_init(void);
+size_t budget_total(void);
+size_t budget_unauthenticated_max(void); /* This is for all unfinished requests that have not shown the token. */
+size_t budget_list_max(void);
+struct http_problem budget_list_problem(void);
+
+/* Returns true if memory is too short to hold `size` more bytes for a client. Small sizes have a higher limit, so that large requests
+ * cannot stop the renewal of sessions. */
+bool call_memory_is_short(size_t size);
+extern const struct http_problem call_memory_problem;
+
+#endif

@@ -1,0 +1,107 @@
+"""Lists of raft-http that need several pages."""
+
+import contextlib
+import random
+import socket
+import threading
+import urllib.parse
+
+from cluster import Cluster, words_ok
+from gateway import Gateway, operation, value_of
+
+
+class Relay:
+    """Connects a gateway to the bridge. It calls `before_page` before each page of keys, and counts the bytes of the replies."""
+
+    def __init__(self, cluster):
+        self.path, self.before_page, self.received = f"{cluster.dir}/relay.sock", lambda: None, 0
+        listener = socket.create_server(self.path, family=socket.AF_UNIX)
+        threading.Thread(target=self.accept, args=(listener, cluster.socket), daemon=True).start()
+
+    def accept(self, listener, path):
+        while True:
+            gateway, bridge = listener.accept()[0], socket.socket(socket.AF_UNIX)
+            bridge.connect(path)
+            for direction in (self.pass_requests, self.pass_replies):
+                threading.Thread(target=direction, args=(gateway, bridge), daemon=True).start()
+
+    def pass_requests(self, gateway, bridge):
+        with contextlib.suppress(OSError), gateway, bridge, gateway.makefile("rb") as requests:
+            for request in requests:
+                if request.startswith((b"scan ", b"range ")):
+                    self.before_page()
+                bridge.sendall(request)
+            bridge.shutdown(socket.SHUT_RDWR)
+
+    def pass_replies(self, gateway, bridge):
+        with contextlib.suppress(OSError):
+            while data := bridge.recv(1 << 16):
+                self.received += len(data)
+                gateway.sendall(data)
+
+
+def fill(client, keys):
+    for at in range(0, len(keys), 2000):
+        words_ok(client.ask("txn", *(word for key in keys[at:at + 2000] for word in (b"put", key, b"v"))))
+
+
+def cut(keys, prefix, separator):
+    """Returns the names of a folder listing."""
+    rests = [key[len(prefix):] for key in keys if key.startswith(prefix)]
+    names = {prefix + (b"".join(rest.partition(separator)[:2]) if separator else rest) for rest in rests}
+    return [name.decode(errors="replace") for name in sorted(names)]
+
+
+def test_http_folders_skip_subfolders(env):
+    """A folder listing has the right names for any separator, and reads only a few keys of each subfolder."""
+    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
+        relay = Relay(cluster)
+        http = Gateway(cluster, socket=relay.path)
+        keys = [b"big/%d/%060d" % (k % 3, k) for k in range(18000)] + [b"big/", b"big/1", b"big/10", b"big0", b".raft-http0"]
+        keys += [folder + b"%d" % k for folder in (b"-a/", b"x::", b"x:::", b"y\xff", b"\xff", b"flat") for k in range(700)]
+        fill(client, keys + [b".raft-http/hidden/%d" % k for k in range(200)])
+        assert http.read("big/?keys&separator=/").json() == ["big/", "big/0/", "big/1", "big/1/", "big/10", "big/2/"]
+        assert relay.received < 50_000, "the subfolders have 1.3 MB"
+        for prefix in (b"", b".", b"big/1", b"x", b"y", b"-"):
+            for separator in (b"/", b"::", b"\xff", b"-", b""):
+                reply = http.read(f"{prefix.decode()}?keys&separator={urllib.parse.quote(separator)}")
+                assert reply.json() == cut(keys, prefix, separator), (prefix, separator)
+
+        # Keys disappear between all pages, among them those that stand for a subfolder.
+        doomed = [b"!%02d/a" % k for k in range(99)]
+        fill(client, doomed + [b"!00/b"])
+        changes = doomed[:2][::-1] + [b"none"]
+        relay.before_page = lambda: changes and client.ask("delete", changes.pop())
+        assert http.read("?keys&separator=/").json()[:2] == ["!00/", "!02/"]
+        changes = doomed[2:][::-1]
+        reply = http.read("!?keys&separator=/")
+        changes.clear()
+        assert reply.json()[-1] == "!98/"
+        assert http.read(f"!?keys&separator=/&index={reply.index}").json() != reply.json(), "the next query corrects a doubtful subfolder"
+
+
+def test_http_lists_under_writes(env):
+    """Keys, flags and locks change before every page. Each list is exactly the state at its index."""
+    with Cluster(env, n_members=1) as cluster:
+        relay = Relay(cluster)
+        http, writer = Gateway(cluster, socket=relay.path), Gateway(cluster, "writer")
+        session, rng, state, history = writer.session(LockDelay="0s"), random.Random(1), {}, {}
+        for k in range(20):
+            state[f"p/{k:02}-large"] = (b"x" * 200000, 0, None)
+            assert writer.put(f"p/{k:02}-large", b"x" * 200000)
+
+        def change():
+            deleted, written, locked = (f"p/{k:02}" for k in rng.sample(range(21), 3))
+            flags, value = len(history), b"%d" % len(history)
+            reply = writer.txn(operation("delete", deleted), operation("set", written, value, Flags=flags), operation("lock", locked, value, Session=session))
+            state.pop(deleted, None)
+            state.update({written: (value, flags, state.get(written, [None])[-1]), locked: (value, 0, session)})
+            history[reply.json()["Results"][0]["KV"]["ModifyIndex"]] = sorted(state.items())
+
+        relay.before_page = change
+        for _ in range(3):
+            reply = http.read("p/?recurse")
+            listed = [(entry["Key"], (value_of(entry), entry["Flags"], entry.get("Session"))) for entry in reply.json()]
+            is_exact = listed == history[max(index for index in history if index <= reply.index)]
+            assert is_exact, [(key, value[:9], *rest) for key, (value, *rest) in listed]
+        assert len(history) >= 30
