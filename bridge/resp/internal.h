@@ -352,8 +352,7 @@ bool resp_run(struct resp_call *call);
 
 static inline bool resp_step_writes(const struct kv_step *step)
 {
-	return step->operation != KV_STEP_CHECK && step->operation != KV_STEP_GET && step->operation != KV_STEP_SIZE &&
-	       step->operation != KV_STEP_PART && step->operation != KV_STEP_KEYS;
+	return kv_step_type(step->operation)->writes;
 }
 
 /* rejections.c */

@@ -214,8 +214,8 @@ void writes_receive(struct writes *writes, struct client *client, const struct k
 	struct kv_command command;
 	/* Reject malformed commands, commands that only the leader may create, and commands above the cluster's feature level, which older
 	 * members cannot decode. */
-	if (kv_command_decode(item->body, item->size, &command) != KV_DECODE_OK || command.operation == KV_EXPIRE ||
-	    command.operation == KV_MOVE_DEADLINES || member->status.level < kv_command_level(&command)) {
+	if (kv_command_decode(item->body, item->size, &command) != KV_DECODE_OK || !kv_clients_may_send(command.operation) ||
+	    member->status.level < kv_command_level(&command)) {
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
 		return;
 	}

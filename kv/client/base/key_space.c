@@ -18,13 +18,6 @@ bool key_space_is_same(const struct key_space *a, const struct key_space *b)
 	return a->prefix_size == b->prefix_size && (a->prefix_size == 0 || memcmp(a->prefix, b->prefix, a->prefix_size) == 0);
 }
 
-/* Returns true if the operation's argument is a key, too. */
-static bool has_other_key(const struct kv_step *step)
-{
-	return step->operation == KV_STEP_COPY || step->operation == KV_STEP_MOVE ||
-	       (step->operation == KV_STEP_KEYS && step->argument != NULL);
-}
-
 const struct kv_step *key_space_step(const struct key_space *space, const struct kv_step *step, struct key_space_whole *whole)
 {
 	if (space->prefix_size == 0)
@@ -32,7 +25,7 @@ const struct kv_step *key_space_step(const struct key_space *space, const struct
 	whole->step = *step;
 	whole->step.key = whole->keys[0];
 	whole->step.key_size = (uint16_t)key_space_add(space, step->key, step->key_size, whole->keys[0]);
-	if (has_other_key(step)) {
+	if (kv_step_argument_is_key(step)) {
 		whole->step.argument = whole->keys[1];
 		whole->step.argument_size = (uint32_t)key_space_add(space, step->argument, step->argument_size, whole->keys[1]);
 	}
@@ -56,7 +49,7 @@ size_t key_space_steps_size(const struct key_space *space, const struct kv_step 
 {
 	size_t size = 0;
 	for (size_t k = 0; k < n_steps; k++)
-		size += kv_step_size(&steps[k]) + space->prefix_size * (has_other_key(&steps[k]) ? 2 : 1);
+		size += kv_step_size(&steps[k]) + space->prefix_size * (kv_step_argument_is_key(&steps[k]) ? 2 : 1);
 	return size;
 }
 
@@ -75,7 +68,7 @@ static bool keys_fit(const struct key_space *space, const struct request_call *c
 	if (call->key.size > max || (range != NULL && (range->from_size > max || range->end_size > max)))
 		return false;
 	for (size_t k = 0; k < call->n_steps; k++)
-		if (call->steps[k].key_size > max || (has_other_key(&call->steps[k]) && call->steps[k].argument_size > max))
+		if (call->steps[k].key_size > max || (kv_step_argument_is_key(&call->steps[k]) && call->steps[k].argument_size > max))
 			return false;
 	return true;
 }

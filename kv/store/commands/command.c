@@ -7,6 +7,7 @@
 
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
+#include "common/base/minmax.h"
 #include "kv/store/commands/transaction.h"
 
 enum {
@@ -24,39 +25,38 @@ enum {
 _Static_assert(OFFSET_NONCE + NONCE_SIZE == KV_COMMAND_HEADER_SIZE, "the header is as long as command.h says");
 _Static_assert(KV_KEY_SIZE_MAX <= UINT16_MAX, "a key's size fits its field");
 
+static const struct {
+	const char *name;
+	uint8_t level;
+	bool from_clients; /* Without this, only the leader may create the command. */
+} commands[UINT8_MAX + 1] = {
+	[KV_REGISTER] = {"register", 1, true}, [KV_PUT] = {"put", 1, true},	    [KV_DELETE] = {"delete", 1, true},
+	[KV_CAS] = {"cas", 1, true},	       [KV_NOTHING] = {"nothing", 1, true}, [KV_TRANSACTION] = {"txn", 3, true},
+	[KV_EXPIRE] = {"expire", 3, false},    [KV_LEASE] = {"lease", 4, true},	    [KV_MOVE_DEADLINES] = {"move-deadlines", 5, false},
+};
+
 const char *kv_operation_name(uint8_t operation)
 {
-	static const char *const names[] = {
-		[KV_REGISTER] = "register", [KV_PUT] = "put",	      [KV_DELETE] = "delete",
-		[KV_CAS] = "cas",	    [KV_NOTHING] = "nothing", [KV_TRANSACTION] = "txn",
-		[KV_EXPIRE] = "expire",	    [KV_LEASE] = "lease",     [KV_MOVE_DEADLINES] = "move-deadlines",
-	};
-
-	_Static_assert(sizeof(names) / sizeof(names[0]) == KV_MOVE_DEADLINES + 1, "each has a name");
-	return operation < sizeof(names) / sizeof(names[0]) ? names[operation] : NULL;
+	return commands[operation].name;
 }
 
-static bool is_of_version_3(uint8_t operation)
+bool kv_clients_may_send(uint8_t operation)
 {
-	return operation == KV_TRANSACTION || operation == KV_EXPIRE;
+	return commands[operation].from_clients;
 }
 
 unsigned kv_command_level(const struct kv_command *command)
 {
-	if (command->operation == KV_MOVE_DEADLINES)
-		return RAFT_LEVEL_MAJORITY_TIME;
-	if (command->steps_level >= KV_COMMAND_LEVEL_LEASE)
-		return command->steps_level;
-	if (command->operation == KV_LEASE)
-		return KV_COMMAND_LEVEL_LEASE;
-	return command->nonce != 0 || is_of_version_3(command->operation) ? KV_COMMAND_LEVEL_NONCE : RAFT_LEVEL_MIN;
+	uint64_t level = max_u64(commands[command->operation].level, command->steps_level);
+
+	return (unsigned)max_u64(level, command->nonce != 0 ? KV_COMMAND_LEVEL_NONCE : RAFT_LEVEL_MIN);
 }
 
 static uint8_t version_of(const struct kv_command *command)
 {
 	if (kv_command_level(command) >= KV_COMMAND_LEVEL_LEASE)
 		return (uint8_t)kv_command_level(command);
-	if (is_of_version_3(command->operation))
+	if (commands[command->operation].level == KV_COMMAND_VERSION_TRANSACTION)
 		return KV_COMMAND_VERSION_TRANSACTION;
 	return command->nonce != 0 ? KV_COMMAND_VERSION_NONCE : KV_COMMAND_VERSION;
 }
@@ -156,7 +156,8 @@ int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_com
 		.key_size = get_le16(buf + OFFSET_KEY_SIZE),
 		.value_size = get_le32(buf + OFFSET_VALUE_SIZE),
 	};
-	if (command.key_size > KV_KEY_SIZE_MAX || command.value_size > value_size_max(command.operation))
+	if (kv_operation_name(command.operation) == NULL || command.key_size > KV_KEY_SIZE_MAX ||
+	    command.value_size > value_size_max(command.operation))
 		return KV_DECODE_FORMAT;
 	if (len != kv_command_size(&command))
 		return KV_DECODE_SHORT;

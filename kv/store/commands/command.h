@@ -59,6 +59,7 @@ enum kv_operation {
 	KV_MOVE_DEADLINES = 9,
 };
 const char *kv_operation_name(uint8_t operation); /* returns NULL for an unknown operation */
+bool kv_clients_may_send(uint8_t operation);
 
 struct kv_command {
 	uint8_t operation;

@@ -8,7 +8,7 @@
 
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
-#include "common/base/hash.h"
+#include "kv/store/commands/condition.h"
 #include "kv/store/commands/number.h"
 #include "kv/store/commands/range.h"
 #include "kv/store/state.h"
@@ -34,7 +34,8 @@ struct step_execution {
 	struct execution *execution;
 	const struct kv_step *step;
 	struct kv_path path;
-	struct kv_record *record; /* the record of the step's key; NULL if the key does not exist */
+	struct kv_record *record;	/* the record of the step's key; NULL if the key does not exist */
+	const struct kv_record *source; /* the record that a KV_ARGUMENT_SOURCE names */
 	struct kv_result result;
 };
 
@@ -91,75 +92,18 @@ static bool return_old_value(struct step_execution *operation)
 
 /* Conditions -------------------------------------------------------------------------------------------------- */
 
-static bool value_equals(const struct kv_record *record, const struct kv_step *step, uint32_t size)
-{
-	return size == step->wanted_size && memcmp(kv_record_value(record), step->wanted, size) == 0;
-}
-
-static bool has_digest(const struct kv_record *record, uint64_t digest)
-{
-	return hash_bytes(kv_record_value(record), kv_record_value_size(record)) == digest;
-}
-
-static bool holds_for(const struct kv_store *store, const struct kv_record *record, const struct kv_step *step)
-{
-	uint32_t size = kv_record_value_size(record);
-	int64_t number;
-
-	switch ((enum kv_condition)(step->condition & ~KV_OR_ABSENT)) {
-	case KV_IF_ANY:
-	case KV_IF_PRESENT:
-		return true;
-	case KV_IF_ABSENT:
-		return false;
-	case KV_IF_REVISION:
-		return kv_record_revision(record) == step->revision;
-	case KV_IF_UNCHANGED:
-		return kv_record_revision(record) == step->revision && kv_store_deadline(store, record) == step->wanted_deadline;
-	case KV_IF_EQUAL:
-		return value_equals(record, step, size);
-	case KV_IF_DIFFERENT:
-		return !value_equals(record, step, size);
-	case KV_IF_BEGINS:
-		return size >= step->wanted_size && value_equals(record, step, step->wanted_size);
-	case KV_IF_DIGEST:
-		return has_digest(record, step->revision);
-	case KV_IF_OTHER_DIGEST:
-		return !has_digest(record, step->revision);
-	case KV_IF_LEASED:
-		return step->revision != 0 && kv_record_lease(record) == step->revision;
-	case KV_IF_ABOVE:
-		return kv_integer_parse(kv_record_value(record), size, &number) && number > (int64_t)step->revision;
-	}
-	return false;
-}
-
-static bool holds_for_absent(const struct kv_step *step)
-{
-	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
-
-	if ((step->condition & KV_OR_ABSENT) != 0 || condition == KV_IF_ANY || condition == KV_IF_ABSENT || condition == KV_IF_DIFFERENT ||
-	    condition == KV_IF_OTHER_DIGEST)
-		return true;
-	if (condition == KV_IF_UNCHANGED && step->wanted_deadline != 0)
-		return false;
-	return (condition == KV_IF_REVISION || condition == KV_IF_UNCHANGED) && step->revision == 0;
-}
-
 /* Tests the step's condition. Returns KV_STEP_OK, KV_STEP_MISMATCH, or KV_STEP_LIMIT if hashing the value would exceed
  * KV_TOUCHED_SIZE_MAX. */
 static uint8_t test_condition(struct step_execution *operation)
 {
-	const struct kv_step *step = operation->step;
-	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
-	bool holds;
+	struct kv_store *store = operation->execution->store;
 
-	if ((condition == KV_IF_DIGEST || condition == KV_IF_OTHER_DIGEST) && !may_touch(operation->execution, old_size(operation)))
-		return KV_STEP_LIMIT;
-	if (condition == KV_IF_DIGEST || condition == KV_IF_OTHER_DIGEST)
-		operation->execution->store->effort += old_size(operation) / KV_EFFORT_BYTES;
-	holds = operation->record != NULL ? holds_for(operation->execution->store, operation->record, step) : holds_for_absent(step);
-	return holds ? KV_STEP_OK : KV_STEP_MISMATCH;
+	if (kv_condition_type(operation->step->condition)->hashes) {
+		if (!may_touch(operation->execution, old_size(operation)))
+			return KV_STEP_LIMIT;
+		store->effort += old_size(operation) / KV_EFFORT_BYTES;
+	}
+	return kv_condition_holds(store, operation->record, operation->step) ? KV_STEP_OK : KV_STEP_MISMATCH;
 }
 
 /* Expiry times ------------------------------------------------------------------------------------------ */
@@ -283,6 +227,12 @@ static void write_value(struct step_execution *operation, const uint8_t *value, 
 }
 
 /* The operations. Each function returns the step's status. ---------------------------------------------------- */
+
+static uint8_t execute_check(struct step_execution *operation)
+{
+	(void)operation; /* The caller has already tested the condition. */
+	return KV_STEP_OK;
+}
 
 static uint8_t execute_get(struct step_execution *operation)
 {
@@ -475,9 +425,10 @@ static uint8_t execute_expire(struct step_execution *operation)
 	return KV_STEP_OK;
 }
 
-/* Executes COPY or MOVE. `other` is the record of the source key. */
-static uint8_t execute_copy(struct step_execution *operation, const struct kv_record *other)
+/* Executes COPY or MOVE. */
+static uint8_t execute_copy(struct step_execution *operation)
 {
+	const struct kv_record *other = operation->source;
 	struct execution *execution = operation->execution;
 	const struct kv_step *step = operation->step;
 	struct kv_path path;
@@ -593,40 +544,14 @@ static uint8_t execute_keys(struct step_execution *operation)
 
 /* Steps ------------------------------------------------------------------------------------------------------- */
 
-static uint8_t dispatch(struct step_execution *operation, const struct kv_record *other)
+static uint8_t dispatch(struct step_execution *operation)
 {
+	/* The switch has no default, so that the compiler reports an operation without a row. */
 	switch ((enum kv_step_operation)operation->step->operation) {
-	case KV_STEP_CHECK:
-		return KV_STEP_OK; /* the caller has already tested the condition */
-	case KV_STEP_GET:
-		return execute_get(operation);
-	case KV_STEP_SIZE:
-		return execute_size(operation);
-	case KV_STEP_PART:
-		return execute_part(operation);
-	case KV_STEP_PUT:
-		return execute_put(operation);
-	case KV_STEP_DELETE:
-		return execute_delete(operation);
-	case KV_STEP_ADD:
-		return execute_add(operation);
-	case KV_STEP_ADD_DECIMAL:
-		return execute_add_decimal(operation);
-	case KV_STEP_APPEND:
-		return execute_append(operation);
-	case KV_STEP_OVERWRITE:
-		return execute_overwrite(operation);
-	case KV_STEP_EXPIRE:
-		return execute_expire(operation);
-	case KV_STEP_COPY:
-	case KV_STEP_MOVE:
-		return execute_copy(operation, other);
-	case KV_STEP_CLEAR:
-		return execute_clear(operation);
-	case KV_STEP_PUBLISH:
-		return execute_publish(operation);
-	case KV_STEP_KEYS:
-		return execute_keys(operation);
+#define OPERATION(constant, name, level, target, argument, effect, handler, ...)                                                           \
+	case KV_STEP_##constant:                                                                                                           \
+		return handler(operation);
+#include "kv/store/commands/operations.def"
 	}
 	raft_assert(false); /* the decoder rejects unknown operations */
 	return KV_STEP_OK;
@@ -636,24 +561,24 @@ static uint8_t execute_operation(struct step_execution *operation)
 {
 	const struct kv_step *step = operation->step;
 	struct kv_node *root = operation->execution->store->tree.root;
-	const struct kv_record *other = NULL;
+	const struct kv_step_type *type = kv_step_type(step->operation);
 	uint8_t status;
 
 	if ((step->flags & KV_STEP_THEN) != 0 && operation->execution->mismatched)
 		return KV_STEP_MISMATCH;
-	if (step->operation == KV_STEP_COPY || step->operation == KV_STEP_MOVE) {
-		other = kv_tree_find(root, step->argument, step->argument_size);
-		if (other == NULL)
+	if (type->argument == KV_ARGUMENT_SOURCE) {
+		operation->source = kv_tree_find(root, step->argument, step->argument_size);
+		if (operation->source == NULL)
 			return KV_STEP_NOT_FOUND;
 	}
-	if (step->operation >= KV_STEP_CLEAR) /* CLEAR, PUBLISH and KEYS do not operate on a single key */
-		return dispatch(operation, NULL);
+	if (type->target != KV_TARGET_KEY)
+		return dispatch(operation);
 	kv_tree_seek(root, step->key, step->key_size, &operation->path);
 	operation->record = operation->path.found ? kv_path_record(&operation->path) : NULL;
 	operation->result.revision = operation->record != NULL ? kv_record_revision(operation->record) : 0;
 	status = test_condition(operation);
 	if (status == KV_STEP_OK)
-		return dispatch(operation, other);
+		return dispatch(operation);
 	if ((step->flags & KV_STEP_LEASE) != 0)
 		operation->result.number = (int64_t)old_lease(operation);
 	return status == KV_STEP_LIMIT || return_old_value(operation) ? status : KV_STEP_LIMIT;

@@ -28,6 +28,11 @@ struct estimate {
 	struct kv_growth growth;
 };
 
+static enum kv_effect effect_of(const struct kv_step *step)
+{
+	return kv_step_type(step->operation)->effect;
+}
+
 static bool has_prefix(const struct estimate *estimate, const uint8_t *key, size_t key_size)
 {
 	return estimate->prefix_size == 0 ||
@@ -106,24 +111,27 @@ static bool add_number(struct estimate *estimate, const struct kv_record *record
  * the existing value is longer. For APPEND, the existing value counts only if `record` is given. */
 static uint64_t written_size(const struct estimate *estimate, const struct kv_step *step, const struct kv_record *record)
 {
-	switch (step->operation) {
-	case KV_STEP_PUT:
+	switch (effect_of(step)) {
+	case KV_EFFECT_STORE:
 		return step->argument_size;
-	case KV_STEP_ADD:
+	case KV_EFFECT_INTEGER:
 		return KV_INTEGER_TEXT_MAX;
-	case KV_STEP_ADD_DECIMAL:
+	case KV_EFFECT_DECIMAL:
 		return KV_DECIMAL_TEXT_MAX;
-	case KV_STEP_APPEND:
+	case KV_EFFECT_APPEND:
 		return value_size_of(record) + step->argument_size;
-	case KV_STEP_OVERWRITE:
+	case KV_EFFECT_OVERWRITE:
 		/* A step whose offset exceeds the size limit fails, and writes nothing. */
 		return step->first <= (int64_t)KV_VALUE_SIZE_MAX ? (uint64_t)step->first + step->argument_size : 0;
-	case KV_STEP_COPY:
-	case KV_STEP_MOVE:
+	case KV_EFFECT_COPY:
+	case KV_EFFECT_MOVE:
 		return max_u64(estimate->largest, source_size(estimate, step));
-	default:
-		return 0;
+	case KV_EFFECT_READ:
+	case KV_EFFECT_NO_GROWTH:
+	case KV_EFFECT_TTL:
+		break;
 	}
+	return 0;
 }
 
 /* Adds the cost of renaming a key to a longer name, in its record and in the deadline index. Returns true if the new name is longer. */
@@ -145,33 +153,35 @@ static bool add_step(struct estimate *estimate, const struct kv_step *step, cons
 	bool timed = step->deadline >= KV_DEADLINE_AT;
 	bool enlarges = false;
 
-	switch (step->operation) {
-	case KV_STEP_PUT:
+	switch (effect_of(step)) {
+	case KV_EFFECT_STORE:
 		if (timed)
 			enlarges |= add_number(estimate, record, step->key_size, KV_RECORD_HAS_DEADLINE);
 		if ((step->flags & KV_STEP_LEASE) != 0)
 			enlarges |= add_number(estimate, record, step->key_size, KV_RECORD_HAS_LEASE);
 		return add_value(estimate, record, step->key_size, size) || enlarges;
-	case KV_STEP_ADD:
-	case KV_STEP_ADD_DECIMAL:
+	case KV_EFFECT_INTEGER:
+	case KV_EFFECT_DECIMAL:
 		return add_value(estimate, record, step->key_size, size) && record == NULL;
-	case KV_STEP_APPEND:
+	case KV_EFFECT_APPEND:
 		return add_value(estimate, record, step->key_size, size);
-	case KV_STEP_OVERWRITE:
+	case KV_EFFECT_OVERWRITE:
 		return step->argument_size > 0 && add_computed_value(estimate, record, step->key_size, size);
-	case KV_STEP_EXPIRE:
+	case KV_EFFECT_TTL:
 		return timed && add_number(estimate, record, step->key_size, KV_RECORD_HAS_DEADLINE) && record != NULL;
-	case KV_STEP_COPY:
-	case KV_STEP_MOVE:
-		if (step->operation == KV_STEP_MOVE && has_prefix(estimate, step->argument, step->argument_size))
+	case KV_EFFECT_COPY:
+	case KV_EFFECT_MOVE:
+		if (effect_of(step) == KV_EFFECT_MOVE && has_prefix(estimate, step->argument, step->argument_size))
 			return add_longer_name(estimate, step);
 		/* The destination of a COPY or MOVE counts as a new key, because a write in flight may change the size of the source
 		 * value. */
 		(void)add_number(estimate, NULL, step->key_size, KV_RECORD_HAS_DEADLINE);
 		return add_computed_value(estimate, NULL, step->key_size, size);
-	default:
-		return false; /* the remaining operations only read or remove */
+	case KV_EFFECT_READ:
+	case KV_EFFECT_NO_GROWTH:
+		break;
 	}
+	return false;
 }
 
 static void add_steps(struct estimate *estimate, const struct kv_command *command)
@@ -182,19 +192,19 @@ static void add_steps(struct estimate *estimate, const struct kv_command *comman
 	while (kv_steps_next(&steps, &step)) {
 		const struct kv_record *record = find(estimate, step.key, step.key_size);
 		uint64_t size = written_size(estimate, &step, record);
-		uint64_t appended = step.operation == KV_STEP_APPEND ? step.argument_size : 0;
+		uint64_t appended = effect_of(&step) == KV_EFFECT_APPEND ? step.argument_size : 0;
 		uint64_t reached = appended > 0 && estimate->store == NULL ? (uint64_t)KV_VALUE_SIZE_MAX : size;
 
 		estimate->largest = min_u64(max_u64(estimate->largest + appended, reached), (uint64_t)KV_VALUE_SIZE_MAX);
 		estimate->growth.largest = max_u64(estimate->growth.largest, min_u64(reached, estimate->largest));
 		/* Count every write after a MOVE as a new key, because the MOVE may have renamed the existing key. */
 		if (estimate->growth.moves) {
-			size = step.operation == KV_STEP_APPEND ? appended : size;
+			size = effect_of(&step) == KV_EFFECT_APPEND ? appended : size;
 			record = NULL;
 		}
 		if (has_prefix(estimate, step.key, step.key_size)) {
 			estimate->growth.enlarges |= add_step(estimate, &step, record, size);
-			estimate->growth.moves |= step.operation == KV_STEP_MOVE;
+			estimate->growth.moves |= effect_of(&step) == KV_EFFECT_MOVE;
 		}
 	}
 }
@@ -244,14 +254,12 @@ static uint64_t returned_by(const struct kv_store *store, const struct kv_step *
 
 static uint64_t rewritten_by(const struct kv_store *store, const struct kv_step *step)
 {
-	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
-
-	if (step->operation == KV_STEP_COPY || step->operation == KV_STEP_MOVE)
+	if (effect_of(step) == KV_EFFECT_COPY || effect_of(step) == KV_EFFECT_MOVE)
 		return stored_size(store, step->argument, step->argument_size);
-	if (step->operation == KV_STEP_OVERWRITE && step->first <= (int64_t)KV_VALUE_SIZE_MAX)
+	if (effect_of(step) == KV_EFFECT_OVERWRITE && step->first <= (int64_t)KV_VALUE_SIZE_MAX)
 		return max_u64(stored_size(store, step->key, step->key_size), (uint64_t)step->first);
-	bool rewrites = step->operation == KV_STEP_APPEND || step->operation == KV_STEP_EXPIRE || condition == KV_IF_DIGEST ||
-			condition == KV_IF_OTHER_DIGEST;
+	bool rewrites =
+		effect_of(step) == KV_EFFECT_APPEND || effect_of(step) == KV_EFFECT_TTL || kv_condition_type(step->condition)->hashes;
 	return rewrites ? stored_size(store, step->key, step->key_size) : 0;
 }
 

@@ -7,6 +7,7 @@
 
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
+#include "common/base/minmax.h"
 #include "kv/store/commands/number.h"
 
 enum {
@@ -34,44 +35,28 @@ enum {
 _Static_assert(STEP_OFFSET_ARGUMENT_SIZE + 4 == KV_STEP_HEADER_SIZE, "the header is as long as transaction.h says");
 _Static_assert(RESULT_OFFSET_NUMBER + NUMBER_SIZE == KV_RESULT_HEADER_SIZE, "a result's header is as long as transaction.h says");
 
-#define DEADLINE_BIT(mode) (1u << (mode))
-#define DEADLINES_PUT                                                                                                                      \
-	(DEADLINE_BIT(KV_DEADLINE_NONE) | DEADLINE_BIT(KV_DEADLINE_KEEP) | DEADLINE_BIT(KV_DEADLINE_AT) | DEADLINE_BIT(KV_DEADLINE_AFTER))
-#define DEADLINES_EXPIRE                                                                                                                   \
-	(DEADLINE_BIT(KV_DEADLINE_NONE) | DEADLINE_BIT(KV_DEADLINE_AT) | DEADLINE_BIT(KV_DEADLINE_AFTER) | DEADLINE_BIT(KV_DEADLINE_LATER))
-#define FLAGS_EXPIRE (KV_STEP_VALUE | KV_STEP_IF_NO_DEADLINE | KV_STEP_IF_DEADLINE | KV_STEP_IF_LATER | KV_STEP_IF_EARLIER)
-
-/* The fields that each operation may use. A step that sets any other field is malformed. */
-static const struct step_fields {
-	const char *name;
-	uint32_t argument_min, argument_max;
-	uint8_t flags;	   /* mask of the allowed KV_STEP_* flags */
-	uint8_t deadlines; /* mask of the allowed deadline modes, made with DEADLINE_BIT() */
-	uint8_t numbers;   /* 0: no numeric argument, 1: uses `first`, 2: uses `first` and `last` */
-	bool writes;
-} operations[] = {
-	[KV_STEP_CHECK] = {"check", 0, 0, 0, 1, 0, false},
-	[KV_STEP_GET] = {"get", 0, 0, KV_STEP_VALUE, 1, 0, false},
-	[KV_STEP_SIZE] = {"size", 0, 0, 0, 1, 0, false},
-	[KV_STEP_PART] = {"part", 0, 0, 0, 1, 2, false},
-	[KV_STEP_PUT] = {"put", 0, KV_VALUE_SIZE_MAX, KV_STEP_VALUE | KV_STEP_LEASE, DEADLINES_PUT, 0, true},
-	[KV_STEP_DELETE] = {"delete", 0, 0, KV_STEP_VALUE, 1, 0, true},
-	[KV_STEP_ADD] = {"add", 0, 0, 0, 1, 1, true},
-	[KV_STEP_ADD_DECIMAL] = {"add_decimal", 1, KV_DECIMAL_SIZE_MAX, 0, 1, 0, true},
-	[KV_STEP_APPEND] = {"append", 0, KV_VALUE_SIZE_MAX, 0, 1, 0, true},
-	[KV_STEP_OVERWRITE] = {"overwrite", 0, KV_VALUE_SIZE_MAX, 0, 1, 1, true},
-	[KV_STEP_EXPIRE] = {"expire", 0, 0, FLAGS_EXPIRE, DEADLINES_EXPIRE, 0, true},
-	[KV_STEP_COPY] = {"copy", 1, KV_KEY_SIZE_MAX, 0, 1, 0, true},
-	[KV_STEP_MOVE] = {"move", 1, KV_KEY_SIZE_MAX, 0, 1, 0, true},
-	[KV_STEP_CLEAR] = {"clear", 0, 0, 0, 1, 1, true},
-	[KV_STEP_PUBLISH] = {"publish", 0, KV_VALUE_SIZE_MAX, 0, 1, 0, true},
-	[KV_STEP_KEYS] = {"keys", 0, KV_KEY_SIZE_MAX, KV_STEP_VALUE, 1, 1, false},
+static const struct {
+	uint32_t min, max;
+} argument_sizes[] = {
+	[KV_ARGUMENT_NONE] = {0, 0},
+	[KV_ARGUMENT_VALUE] = {0, KV_VALUE_SIZE_MAX},
+	[KV_ARGUMENT_DECIMAL] = {1, KV_DECIMAL_SIZE_MAX},
+	[KV_ARGUMENT_SOURCE] = {1, KV_KEY_SIZE_MAX},
+	[KV_ARGUMENT_CURSOR] = {0, KV_KEY_SIZE_MAX},
 };
-#define N_OPERATIONS (sizeof(operations) / sizeof(operations[0]))
 
 const char *kv_step_name(uint8_t operation)
 {
-	return operation < N_OPERATIONS ? operations[operation].name : NULL;
+	const struct kv_step_type *type = kv_step_type(operation);
+
+	return type != NULL ? type->name : NULL;
+}
+
+bool kv_step_argument_is_key(const struct kv_step *step)
+{
+	enum kv_argument argument = kv_step_type(step->operation)->argument;
+
+	return argument == KV_ARGUMENT_SOURCE || (argument == KV_ARGUMENT_CURSOR && step->argument != NULL);
 }
 
 /* Steps --------------------------------------------------------------------------------------------------- */
@@ -81,40 +66,24 @@ static bool has_time(uint8_t deadline)
 	return deadline >= KV_DEADLINE_AT && deadline <= KV_DEADLINE_LATER;
 }
 
-static bool has_revision(uint8_t condition)
-{
-	condition &= (uint8_t)~KV_OR_ABSENT;
-	return condition == KV_IF_REVISION || condition == KV_IF_UNCHANGED || condition == KV_IF_DIGEST ||
-	       condition == KV_IF_OTHER_DIGEST || condition == KV_IF_LEASED || condition == KV_IF_ABOVE;
-}
-
-static bool has_wanted_deadline(uint8_t condition)
-{
-	return (condition & ~KV_OR_ABSENT) == KV_IF_UNCHANGED;
-}
-
-static bool has_wanted(uint8_t condition)
-{
-	condition &= (uint8_t)~KV_OR_ABSENT;
-	return condition == KV_IF_EQUAL || condition == KV_IF_DIFFERENT || condition == KV_IF_BEGINS;
-}
-
 /* Lists pointers to the numeric fields that the step uses, in encoding order. Returns their count. */
 static unsigned list_numbers(struct kv_step *step, uint64_t *ret_numbers[NUMBERS_MAX])
 {
+	const struct kv_step_type *type = kv_step_type(step->operation);
+	const struct kv_condition_type *condition = kv_condition_type(step->condition);
 	unsigned n = 0;
 
 	if (has_time(step->deadline))
 		ret_numbers[n++] = &step->time;
-	if (has_revision(step->condition))
+	if (condition != NULL && condition->has_revision)
 		ret_numbers[n++] = &step->revision;
-	if (has_wanted_deadline(step->condition))
+	if (condition != NULL && condition->has_deadline)
 		ret_numbers[n++] = &step->wanted_deadline;
 	if ((step->flags & KV_STEP_LEASE) != 0)
 		ret_numbers[n++] = &step->lease;
-	if (operations[step->operation].numbers > 0)
+	if (type->numbers > 0)
 		ret_numbers[n++] = (uint64_t *)&step->first;
-	if (operations[step->operation].numbers > 1)
+	if (type->numbers > 1)
 		ret_numbers[n++] = (uint64_t *)&step->last;
 	return n;
 }
@@ -124,7 +93,7 @@ size_t kv_step_size(const struct kv_step *step)
 	struct kv_step copy = *step;
 	uint64_t *numbers[NUMBERS_MAX];
 
-	raft_assert(step->operation < N_OPERATIONS);
+	raft_assert(kv_step_type(step->operation) != NULL);
 	return KV_STEP_HEADER_SIZE + (size_t)list_numbers(&copy, numbers) * NUMBER_SIZE + step->key_size + step->wanted_size +
 	       step->argument_size;
 }
@@ -154,21 +123,24 @@ void kv_step_encode(const struct kv_step *step, uint8_t *buf)
 /* Returns true if the step's sizes, condition and flags are allowed for its operation. */
 static bool fits_operation(const struct kv_step *step)
 {
-	const struct step_fields *operation = &operations[step->operation];
-	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
-	unsigned deadline_rules = step->flags & (FLAGS_EXPIRE & ~KV_STEP_VALUE);
-	bool has_prefix = step->operation == KV_STEP_CLEAR || step->operation == KV_STEP_KEYS;
+	const struct kv_step_type *operation = kv_step_type(step->operation);
+	const struct kv_condition_type *condition = kv_condition_type(step->condition);
+	unsigned deadline_rules = step->flags & KV_STEP_DEADLINE_RULES;
 
-	if (step->key_size > KV_KEY_SIZE_MAX || (step->key_size == 0 && !has_prefix))
+	if (operation == NULL || condition == NULL)
 		return false;
-	if (step->argument_size < operation->argument_min || step->argument_size > operation->argument_max)
+	if (step->key_size > KV_KEY_SIZE_MAX || (step->key_size == 0 && operation->target != KV_TARGET_PREFIX))
 		return false;
-	if (condition > KV_IF_ABOVE || step->wanted_size > (has_wanted(condition) ? KV_VALUE_SIZE_MAX : 0))
+	if (step->argument_size < argument_sizes[operation->argument].min || step->argument_size > argument_sizes[operation->argument].max)
+		return false;
+	if (step->wanted_size > (condition->has_wanted ? KV_VALUE_SIZE_MAX : 0))
+		return false;
+	if (step->deadline > KV_DEADLINE_LATER || (step->deadline != KV_DEADLINE_NONE && (operation->deadlines >> step->deadline & 1) == 0))
 		return false;
 	/* A check must have a condition. Steps on a prefix or a channel must not have a condition. */
 	if (step->operation == KV_STEP_CHECK && step->condition == KV_IF_ANY)
 		return false;
-	if ((has_prefix || step->operation == KV_STEP_PUBLISH) && step->condition != KV_IF_ANY)
+	if (operation->target != KV_TARGET_KEY && step->condition != KV_IF_ANY)
 		return false;
 	if ((step->flags & ~(operation->flags | (step->operation != KV_STEP_CHECK ? KV_STEP_THEN : 0))) != 0)
 		return false;
@@ -203,11 +175,7 @@ static bool decode_header(const uint8_t *bytes, struct kv_step *ret_step)
 		.argument_size = get_le32(bytes + STEP_OFFSET_ARGUMENT_SIZE),
 	};
 
-	if (kv_step_name(step.operation) == NULL || get_le16(bytes + STEP_OFFSET_RESERVED) != 0)
-		return false;
-	if (step.deadline > KV_DEADLINE_LATER || (operations[step.operation].deadlines & DEADLINE_BIT(step.deadline)) == 0)
-		return false;
-	if (!fits_operation(&step))
+	if (get_le16(bytes + STEP_OFFSET_RESERVED) != 0 || !fits_operation(&step))
 		return false;
 	*ret_step = step;
 	return true;
@@ -247,13 +215,13 @@ bool kv_steps_valid(const uint8_t *bytes, size_t size)
 
 static uint8_t level_of(const struct kv_step *step)
 {
-	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
+	uint64_t level = max_u64(kv_step_type(step->operation)->level, kv_condition_type(step->condition)->level);
 
-	if (step->operation >= KV_STEP_PUBLISH || condition == KV_IF_ABOVE || (step->flags & KV_STEP_THEN) != 0)
-		return KV_COMMAND_LEVEL_MESSAGE;
-	if ((step->flags & KV_STEP_LEASE) != 0 || condition == KV_IF_LEASED)
-		return KV_COMMAND_LEVEL_LEASE;
-	return KV_COMMAND_LEVEL_NONCE;
+	if ((step->flags & KV_STEP_LEASE) != 0)
+		level = max_u64(level, KV_COMMAND_LEVEL_LEASE);
+	if ((step->flags & KV_STEP_THEN) != 0)
+		level = max_u64(level, KV_COMMAND_LEVEL_MESSAGE);
+	return (uint8_t)level;
 }
 
 uint16_t kv_steps_check(const uint8_t *bytes, size_t size, uint8_t *ret_level)
@@ -309,7 +277,7 @@ bool kv_steps_write(const uint8_t *bytes, size_t size)
 	struct kv_step step;
 
 	while (kv_steps_next(&steps, &step))
-		if (operations[step.operation].writes)
+		if (kv_step_type(step.operation)->writes)
 			return true;
 	return false;
 }

@@ -13,6 +13,7 @@
 #define RAFT_KV_KV_STORE_COMMANDS_TRANSACTION_H
 
 #include "kv/store/commands/command.h"
+#include "kv/store/commands/operations.h"
 
 #include "common/base/entry.h"
 
@@ -38,8 +39,7 @@ enum kv_step_operation {
 	KV_STEP_COPY = 12,	 /* copies value and deadline from the key named in the argument to this key */
 	KV_STEP_MOVE = 13,	 /* like KV_STEP_COPY, but also removes the source key */
 	KV_STEP_CLEAR = 14,	 /* removes up to `first` keys that have this key as prefix; returns their count in result.number */
-	/* KV_STEP_PUBLISH, KV_STEP_KEYS, KV_IF_ABOVE and KV_STEP_THEN need feature level KV_COMMAND_LEVEL_MESSAGE. */
-	KV_STEP_PUBLISH = 15, /* sends the argument to watchers as a KV_EVENT_MESSAGE, and changes no key */
+	KV_STEP_PUBLISH = 15,	 /* sends the argument to watchers as a KV_EVENT_MESSAGE, and changes no key */
 	/* Counts the keys that have this key as prefix, and returns the count in result.number. With KV_STEP_VALUE it instead lists
 	 * those that sort after the argument, each as a u16 size and the bytes. The list is limited to `first` keys and
 	 * KV_LISTED_SIZE_MAX bytes. */
@@ -88,6 +88,7 @@ enum kv_deadline {
 #define KV_STEP_IF_DEADLINE 4u
 #define KV_STEP_IF_LATER 8u
 #define KV_STEP_IF_EARLIER 16u
+#define KV_STEP_DEADLINE_RULES (KV_STEP_IF_NO_DEADLINE | KV_STEP_IF_DEADLINE | KV_STEP_IF_LATER | KV_STEP_IF_EARLIER)
 /*
  * Makes a PUT attach the key to the step's `lease`, so that the key is removed when that lease ends. If the PUT's condition fails,
  * result.number is the key's current lease, or 0.
@@ -116,6 +117,8 @@ struct kv_step {
 	const uint8_t *wanted;
 	const uint8_t *argument;
 };
+
+bool kv_step_argument_is_key(const struct kv_step *step);
 
 #define KV_STEP_HEADER_SIZE 16u
 size_t kv_step_size(const struct kv_step *step);

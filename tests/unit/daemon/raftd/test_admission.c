@@ -6,52 +6,32 @@
 
 #include "kv/store/tree/node.h"
 #include "kv/store/commands/range.h"
-#include "tests/unit/kv/store/kv_steps.h"
+#include "tests/unit/kv/store/random_steps.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define IN_FLIGHT_MAX 64U
 #define STEPS_MAX 5U
 
-static uint64_t random_state = 1;
+/* There are only a few keys, so that operations collide. Half of the keys begin with "a". */
+static const char *const few_keys[] = {"a", "a1", "a-key-with-a-name-that-is-much-longer-than-the-others",
+				       "b", "b1", "b-key-with-a-name-that-is-much-longer-than-the-others"};
+static struct step_source source = {.state = 1, .keys = few_keys, .n_keys = sizeof few_keys / sizeof few_keys[0], .size_max = 3000};
 
 static unsigned pick(unsigned below)
 {
-	random_state = random_state * UINT64_C(6364136223846793005) + UINT64_C(1442695040888963407);
-	return (unsigned)((random_state >> 33) % below);
+	return draw(&source, below);
 }
 
-/* Picks from only a few keys, so that operations collide. Half of the keys begin with "a". */
-static const char *pick_key(void)
-{
-	static const char *const keys[] = {"a", "a1", "a-key-with-a-name-that-is-much-longer-than-the-others",
-					   "b", "b1", "b-key-with-a-name-that-is-much-longer-than-the-others"};
-
-	return keys[pick(sizeof keys / sizeof keys[0])];
-}
-
+/* Prefers operations that add data, so that the store stays near its limit. */
 static struct kv_step pick_step(void)
 {
-	static const char text[2000] = "1";
-	const char *key = pick_key(), *other = pick_key();
-	struct kv_step step = STEP((uint8_t)(KV_STEP_PUT + pick(KV_STEP_MOVE - KV_STEP_PUT + 1)), key);
+	for (;;) {
+		struct kv_step step = draw_step(&source);
+		enum kv_effect effect = kv_step_type(step.operation)->effect;
 
-	if (step.operation == KV_STEP_PUT || step.operation == KV_STEP_APPEND || step.operation == KV_STEP_OVERWRITE) {
-		step.argument = (const uint8_t *)text;
-		step.argument_size = pick(2) == 0 ? pick(3) : pick(sizeof text);
+		if ((effect != KV_EFFECT_READ && effect != KV_EFFECT_NO_GROWTH) || pick(5) == 0)
+			return step;
 	}
-	if (step.operation == KV_STEP_OVERWRITE)
-		step.first = pick(3000);
-	if (step.operation == KV_STEP_ADD)
-		step.first = INT64_C(1) << pick(62);
-	if (step.operation == KV_STEP_ADD_DECIMAL)
-		step = STEP(KV_STEP_ADD_DECIMAL, key, ARGUMENT("1000000000000000000.00000000000000001"));
-	if (step.operation == KV_STEP_COPY || step.operation == KV_STEP_MOVE)
-		step = STEP(step.operation, key, ARGUMENT(other));
-	if ((step.operation == KV_STEP_PUT || step.operation == KV_STEP_EXPIRE) && pick(2) == 0) {
-		step.deadline = KV_DEADLINE_AFTER;
-		step.time = 1000;
-	}
-	return step;
 }
 
 /* The caller frees the result with free_command(). */
@@ -135,7 +115,7 @@ static bool reads_other_prefix(const struct kv_command *command)
 	struct kv_step step;
 
 	while (kv_steps_next(&steps, &step))
-		if (step.operation >= KV_STEP_COPY && step.key[0] != step.argument[0])
+		if (kv_step_type(step.operation)->argument == KV_ARGUMENT_SOURCE && step.key[0] != step.argument[0])
 			return true;
 	return false;
 }
@@ -267,7 +247,7 @@ static void no_member_exceeds_store_max_with_any_tree_shape(void **state)
 		struct members members = {.benches = {bench_new(), bench_new()}, .store_max = 200000 + (20000 * seed)};
 		int digits = seed % 4 == 0 ? (int)KV_KEY_SIZE_MAX - 1 : 4;
 
-		random_state = seed;
+		source.state = seed;
 		for (unsigned round = 0; round < 30; round++) {
 			sweep(&members, digits, operations[pick(sizeof operations)]);
 			kv_store_check(members.benches[0].store);

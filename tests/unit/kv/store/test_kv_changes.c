@@ -7,7 +7,7 @@
 #include "kv/store/changes.h"
 #include "kv/store/snapshots/snapshot_stream.h"
 #include "kv/store/state.h"
-#include "tests/unit/kv/store/kv_steps.h"
+#include "tests/unit/kv/store/random_steps.h"
 
 #include <limits.h>
 
@@ -77,7 +77,7 @@ static bool follow(void *arg, const struct kv_event *event)
 		assert_true(key->exists);
 		return true;
 	case KV_EVENT_MESSAGE:
-		break;
+		return true;
 	}
 	fail();
 	return false;
@@ -126,44 +126,19 @@ static uint8_t key_of(struct trial *trial)
 	return (uint8_t)('a' + pick(trial, KEYS));
 }
 
-static struct kv_step random_step(struct trial *trial, uint8_t names[2])
-{
-	static const char *const values[] = {"", "7", "12.5", "text that is no number"};
-	const char *value = values[pick(trial, 4)];
-	struct kv_step step = {.operation = (uint8_t)(KV_STEP_GET + pick(trial, KV_STEP_CLEAR - KV_STEP_GET + 1))};
-
-	names[0] = key_of(trial);
-	names[1] = key_of(trial);
-	step.key = names;
-	step.key_size = step.operation == KV_STEP_CLEAR && pick(trial, 4) == 0 ? 0 : 1;
-	step.condition = step.operation != KV_STEP_CLEAR ? (uint8_t)pick(trial, KV_IF_PRESENT + 1) : KV_IF_ANY;
-	if (step.operation == KV_STEP_COPY || step.operation == KV_STEP_MOVE) {
-		step.argument = names + 1;
-		step.argument_size = 1;
-	} else if (step.operation == KV_STEP_PUT || step.operation == KV_STEP_APPEND || step.operation == KV_STEP_OVERWRITE ||
-		   step.operation == KV_STEP_ADD_DECIMAL) {
-		step.argument = (const uint8_t *)value;
-		step.argument_size = (uint32_t)strlen(value);
-	}
-	if (step.operation == KV_STEP_ADD || step.operation == KV_STEP_OVERWRITE || step.operation == KV_STEP_CLEAR)
-		step.first = pick(trial, 4);
-	if (step.operation == KV_STEP_PUT || step.operation == KV_STEP_EXPIRE) {
-		step.deadline = pick(trial, 2) == 0 ? KV_DEADLINE_AFTER : KV_DEADLINE_NONE;
-		step.time = step.deadline == KV_DEADLINE_AFTER ? pick(trial, 4) * 100u : 0;
-	}
-	return step;
-}
-
 static void transact(struct trial *trial, struct kv_command *command, uint8_t *bytes)
 {
-	uint8_t names[STEPS][2];
+	static const char *const names[] = {"a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"};
+	struct step_source source = {.state = trial->seed, .keys = names, .n_keys = KEYS, .size_max = 24};
+
+	_Static_assert(KEYS <= sizeof names / sizeof names[0], "each key has a name");
 
 	command->operation = KV_TRANSACTION;
 	command->value = bytes;
 	command->value_size = 0;
 	command->key_size = 0;
 	for (unsigned i = 0, n = 1 + pick(trial, STEPS); i < n; i++) {
-		struct kv_step step = random_step(trial, names[i]);
+		struct kv_step step = draw_step(&source);
 
 		kv_step_encode(&step, bytes + command->value_size);
 		command->value_size += (uint32_t)kv_step_size(&step);

@@ -69,7 +69,7 @@ static uint64_t apply_entry(struct trial *trial, const void *arg)
 
 static void count_command(struct trial *trial, const char *name, struct kv_command command)
 {
-	if (command.operation != KV_EXPIRE && command.operation != KV_MOVE_DEADLINES && command.operation != KV_REGISTER) {
+	if (kv_clients_may_send(command.operation) && command.operation != KV_REGISTER) {
 		command.session = trial->session;
 		command.sequence = command.acknowledged = ++trial->sequence;
 	}

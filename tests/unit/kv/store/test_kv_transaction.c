@@ -173,7 +173,7 @@ static void an_operation_has_no_parts_that_it_does_not_use(void **state)
 	static uint8_t big[KV_VALUE_SIZE_MAX + 1];
 
 	(void)state;
-	for (unsigned operation = KV_STEP_CHECK; operation <= KV_STEP_KEYS; operation++) {
+	for (unsigned operation = KV_STEP_CHECK; operation <= kv_operation_count; operation++) {
 		struct kv_step step = plain(operation);
 		bool has_prefix = operation == KV_STEP_CLEAR || operation == KV_STEP_KEYS;
 
@@ -189,7 +189,7 @@ static void an_operation_has_no_parts_that_it_does_not_use(void **state)
 		step = plain(operation);
 		step.condition = KV_IF_PRESENT;
 		assert_true(is_valid(&step) == (!has_prefix && operation != KV_STEP_PUBLISH));
-		step.condition = KV_IF_ABOVE + 1;
+		step.condition = (uint8_t)kv_condition_count;
 		assert_false(is_valid(&step));
 		step = plain(operation);
 		step.argument = big;
@@ -201,7 +201,7 @@ static void an_operation_has_no_parts_that_it_does_not_use(void **state)
 		assert_false(is_valid(&step));
 	}
 	assert_null(kv_step_name(0));
-	assert_null(kv_step_name(KV_STEP_KEYS + 1));
+	assert_null(kv_step_name((uint8_t)(kv_operation_count + 1)));
 }
 
 static void deadlines_and_flags_belong_to_their_operations(void **state)

@@ -1,0 +1,11 @@
+/* Evaluates the condition of a step. transaction.h describes each condition. */
+#ifndef RAFT_KV_KV_STORE_COMMANDS_CONDITION_H
+#define RAFT_KV_KV_STORE_COMMANDS_CONDITION_H
+
+#include "kv/store/commands/transaction.h"
+#include "kv/store/state.h"
+
+/* `record` is the record of the step's key, or NULL if that key does not exist. */
+bool kv_condition_holds(const struct kv_store *store, const struct kv_record *record, const struct kv_step *step);
+
+#endif
