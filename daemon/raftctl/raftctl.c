@@ -199,6 +199,10 @@ static const struct ctl_command commands[] = {
 	 "a quorum. With 'passed', keys keep their absolute expiry times, and with 'was-wrong' their\n"
 	 "remaining TTLs. Without --yes, it only says what would happen.",
 	 0, 1, HAS_VERB, ctl_time},
+	{"upgrade-http", "[--yes]",
+	 "Converts the sessions, locks and flags of raft-http 0.6 to leases and attributes. Upgrade\n"
+	 "and restart every gateway first. Without --yes, it only says what would happen.",
+	 0, 0, 0, ctl_upgrade_http},
 	{"check", "[--json] FILE | --data DIR",
 	 "Verifies a backup, and prints its cluster, time, revision and number of keys. '-' is\n"
 	 "standard input. --data reads every byte of a stopped member's directory, and reports\n"

@@ -118,6 +118,7 @@ int ctl_lock(struct ctl *ctl);
 int ctl_watch_keys(struct ctl *ctl);
 int ctl_transfer(struct ctl *ctl);
 int ctl_time(struct ctl *ctl);
+int ctl_upgrade_http(struct ctl *ctl);
 int ctl_dump(struct ctl *ctl);
 int ctl_log(struct ctl *ctl);
 int ctl_export(struct ctl *ctl);

@@ -32,6 +32,7 @@ static const struct {
 	[KV_REQUEST_STORY] = {"read the event log", ALL},
 	[KV_REQUEST_REPLICATION] = {"see the status", ALL},
 	[KV_REQUEST_STEP_TIME] = {"correct the cluster's time", OPERATORS},
+	[KV_REQUEST_CONVERT_HTTP] = {"convert the HTTP sessions and locks", OPERATORS},
 	[KV_REQUEST_READ] = {"read", ALL},
 	[KV_REQUEST_RANGE] = {"read", ALL},
 	[KV_REQUEST_WATCH] = {"read", ALL},

@@ -79,7 +79,7 @@ bool kv_read_decode(const uint8_t *body, size_t size, uint8_t *ret_flags, const 
 void kv_dump_encode(uint8_t *body, const struct kv_dump_request *request)
 {
 	raft_assert(request->key_size <= KV_KEY_SIZE_MAX);
-	raft_assert((request->flags & ~(KV_DUMP_AFTER | KV_DUMP_DEADLINES | KV_DUMP_LEASES)) == 0);
+	raft_assert((request->flags & ~(KV_DUMP_AFTER | KV_DUMP_DEADLINES | KV_DUMP_LEASES | KV_DUMP_DETAILS)) == 0);
 	memset(body, 0, DUMP_OFFSET_APPLIED);
 	body[DUMP_OFFSET_FLAGS] = request->flags;
 	put_le64(body + DUMP_OFFSET_APPLIED, request->applied);
@@ -90,7 +90,7 @@ bool kv_dump_decode(const uint8_t *body, size_t size, struct kv_dump_request *re
 {
 	if (size < DUMP_OFFSET_KEY || size - DUMP_OFFSET_KEY > KV_KEY_SIZE_MAX)
 		return false;
-	if ((body[DUMP_OFFSET_FLAGS] & ~(KV_DUMP_AFTER | KV_DUMP_DEADLINES | KV_DUMP_LEASES)) != 0 ||
+	if ((body[DUMP_OFFSET_FLAGS] & ~(KV_DUMP_AFTER | KV_DUMP_DEADLINES | KV_DUMP_LEASES | KV_DUMP_DETAILS)) != 0 ||
 	    !all_zero(body + DUMP_OFFSET_FLAGS + 1, DUMP_OFFSET_APPLIED - DUMP_OFFSET_FLAGS - 1))
 		return false;
 	*ret_request = (struct kv_dump_request){.flags = body[DUMP_OFFSET_FLAGS],

@@ -84,6 +84,7 @@ enum kv_request_type {
 	 * a text; _NOT_LEADER with the leader's client endpoint as data, if it is known. */
 	KV_REQUEST_TRADE = 33,
 	KV_REQUEST_CLUSTER_KEY = 34, /* body: empty. Reply to a member that has just joined: KV_ANSWER_OK with the private cluster key */
+	KV_REQUEST_CONVERT_HTTP = 35, /* body: empty. Reply: that of the command KV_CONVERT_HTTP, or KV_ANSWER_REFUSED with a text */
 };
 #define KV_REPLY_LIMIT_BODY_SIZE 8u
 #define KV_REPLY_ALWAYS_FITS 1024u /* data up to this size are sent even beyond a KV_REQUEST_REPLY_LIMIT */
@@ -98,6 +99,7 @@ enum kv_request_type {
 #define KV_DUMP_AFTER 1u
 #define KV_DUMP_DEADLINES 2u /* items have deadlines; members below feature level 3 refuse this */
 #define KV_DUMP_LEASES 4u    /* items have leases; members below feature level 4 refuse this */
+#define KV_DUMP_DETAILS 8u   /* items have attributes and the remaining time of their lease; members before 0.7 reject this */
 
 /* The first byte of every reply body says how the request fared. */
 enum kv_answer {
@@ -217,8 +219,8 @@ void kv_reply_encode(uint8_t *body, const struct kv_answer_body *answer); /* KV_
 bool kv_reply_decode(const uint8_t *body, size_t size, struct kv_answer_body *ret_answer);
 
 /* DUMP data: applied u64, hash u64, flags u32 (1: more follows; continue after the last key), count u32, then for each
- * item: revision u64, value size u32, key size u16, flags u16 (1: a deadline, 2: a lease), key, value, and a u64 for each
- * flag in this order (unpadded).
+ * item: revision u64, value size u32, key size u16, flags u16 (1: a deadline, 2: a lease, 4: its remaining time, 8: attributes), key,
+ * value, and a field for each flag in this order (unpadded). The first three are u64.
  * LOG data: last index u64, commit u64, first index u64 of this page, count u32, 4 zero; then for each entry: index u64, term u64,
  * time_ms u64, type u8, 3 zero, size u32, data (unpadded).
  * A page never exceeds KV_PAGE_SIZE_MAX unless it holds a single item. */

@@ -23,8 +23,10 @@ enum {
 	EVENT_OFFSET_VALUE_SIZE = 8,
 	EVENT_OFFSET_KEY_SIZE = 12,
 	EVENT_OFFSET_CAUSE = 14,
-	EVENT_OFFSET_TIMED = 15,
+	EVENT_OFFSET_FLAGS = 15,
 	EVENT_OFFSET_KEY = 16,
+	EVENT_FLAG_TIMED = 1,
+	EVENT_FLAG_DETAILS = 2,
 };
 _Static_assert(KV_WATCH_PAGE_HEADER_SIZE == PAGE_OFFSET_EVENTS, "the events follow the header");
 _Static_assert(KV_WATCH_EVENT_HEADER_SIZE == EVENT_OFFSET_KEY, "the key follows the header");
@@ -79,7 +81,7 @@ static size_t decode_prefixes(const uint8_t *at, size_t size, struct kv_watch *w
 
 static bool are_flags_valid(const struct kv_watch *watch)
 {
-	unsigned how = watch->flags & ~KV_WATCH_MESSAGES;
+	unsigned how = watch->flags & ~(KV_WATCH_MESSAGES | KV_WATCH_DETAILS);
 
 	if ((watch->flags & KV_WATCH_NOW) != 0 && (watch->position.after != 0 || watch->position.skip != 0))
 		return false;
@@ -162,23 +164,26 @@ uint32_t kv_watch_comparisons(const struct kv_watch *watch)
 	return comparisons;
 }
 
-static void encode_event(uint8_t *at, const struct kv_event *event)
+static void encode_event(uint8_t *at, const struct kv_event *event, bool has_details)
 {
 	put_le64(at + EVENT_OFFSET_INDEX, event->index);
 	at[EVENT_OFFSET_KIND] = event->kind;
 	put_le32(at + EVENT_OFFSET_VALUE_SIZE, event->value_size);
 	put_le16(at + EVENT_OFFSET_KEY_SIZE, event->key_size);
 	at[EVENT_OFFSET_CAUSE] = event->cause;
-	at[EVENT_OFFSET_TIMED] = event->timed;
+	at[EVENT_OFFSET_FLAGS] = (event->timed ? EVENT_FLAG_TIMED : 0) | (has_details ? EVENT_FLAG_DETAILS : 0);
 	put_bytes(at + EVENT_OFFSET_KEY, event->key, event->key_size);
 	put_bytes(at + EVENT_OFFSET_KEY + event->key_size, event->value, event->value_size);
+	if (has_details)
+		kv_details_encode(&event->details, at + EVENT_OFFSET_KEY + event->key_size + event->value_size);
 }
 
 /* Returns false if the page must end before this event. */
 static bool add_event(void *arg, const struct kv_event *event)
 {
 	struct kv_watch_writer *writer = arg;
-	size_t size = KV_WATCH_EVENT_HEADER_SIZE + event->key_size + event->value_size;
+	bool has_details = (writer->watch->flags & KV_WATCH_DETAILS) != 0 && kv_details_exist(&event->details);
+	size_t size = KV_WATCH_EVENT_HEADER_SIZE + event->key_size + event->value_size + (has_details ? KV_DETAILS_SIZE : 0);
 
 	if (writer->passed < writer->page.position.skip || !kv_watch_wants(writer->watch, event)) {
 		writer->passed++;
@@ -194,7 +199,7 @@ static bool add_event(void *arg, const struct kv_event *event)
 	if (writer->page.count > 0 && writer->size + size > writer->size_max)
 		return false;
 	raft_assert(writer->size + size <= KV_WATCH_DATA_SIZE_MAX);
-	encode_event(writer->data + writer->size, event);
+	encode_event(writer->data + writer->size, event, has_details);
 	writer->size += size;
 	writer->page.count++;
 	writer->passed++;
@@ -245,21 +250,25 @@ bool kv_watch_event_decode(struct kv_watch_page *page, struct kv_event *ret_even
 	struct kv_event event;
 	size_t size;
 
-	if (page->count == 0 || page->events_size < KV_WATCH_EVENT_HEADER_SIZE || at[EVENT_OFFSET_TIMED] > 1)
+	if (page->count == 0 || page->events_size < KV_WATCH_EVENT_HEADER_SIZE ||
+	    at[EVENT_OFFSET_FLAGS] > (EVENT_FLAG_TIMED | EVENT_FLAG_DETAILS))
 		return false;
+	bool has_details = (at[EVENT_OFFSET_FLAGS] & EVENT_FLAG_DETAILS) != 0;
 	event = (struct kv_event){
 		.index = get_le64(at + EVENT_OFFSET_INDEX) & KV_REVISION_MAX,
 		.kind = at[EVENT_OFFSET_KIND],
 		.cause = at[EVENT_OFFSET_CAUSE],
-		.timed = at[EVENT_OFFSET_TIMED] == 1,
+		.timed = (at[EVENT_OFFSET_FLAGS] & EVENT_FLAG_TIMED) != 0,
 		.key_size = get_le16(at + EVENT_OFFSET_KEY_SIZE),
 		.value_size = get_le32(at + EVENT_OFFSET_VALUE_SIZE),
 		.key = at + EVENT_OFFSET_KEY,
 	};
-	size = KV_WATCH_EVENT_HEADER_SIZE + (size_t)event.key_size + event.value_size;
+	size = KV_WATCH_EVENT_HEADER_SIZE + (size_t)event.key_size + event.value_size + (has_details ? KV_DETAILS_SIZE : 0);
 	if (!is_event_valid(&event) || size > page->events_size)
 		return false;
 	event.value = event.key + event.key_size;
+	if (has_details && (event.kind != KV_EVENT_PUT || !kv_details_decode(event.value + event.value_size, &event.details)))
+		return false;
 	page->count--;
 	page->events += size;
 	page->events_size -= size;

@@ -24,6 +24,8 @@
 /* Also asks for all published messages, regardless of the prefixes. This flag combines with any other flag. Members of version 0.4
  * reject the flag, and bridges of version 0.4 reject a page with a message. */
 #define KV_WATCH_MESSAGES 8u
+/* Also asks for the lease and the attributes of each put. This flag combines with any other flag. Members before 0.7 reject it. */
+#define KV_WATCH_DETAILS 32u
 
 /* A request covers all keys that begin with any of its prefixes. A client that needs more prefixes sends broader prefixes and filters
  * the reply. */
@@ -70,7 +72,8 @@ struct kv_watch_page {
 #define KV_WATCH_PAGE_SIZE_MAX (256u * 1024u)
 #define KV_WATCH_PAGE_HEADER_SIZE 32u
 #define KV_WATCH_EVENT_HEADER_SIZE 16u
-#define KV_WATCH_DATA_SIZE_MAX (KV_WATCH_PAGE_HEADER_SIZE + KV_WATCH_EVENT_HEADER_SIZE + KV_KEY_SIZE_MAX + KV_VALUE_SIZE_MAX)
+#define KV_WATCH_DATA_SIZE_MAX                                                                                                             \
+	(KV_WATCH_PAGE_HEADER_SIZE + KV_WATCH_EVENT_HEADER_SIZE + KV_KEY_SIZE_MAX + KV_VALUE_SIZE_MAX + KV_DETAILS_SIZE)
 
 /* Decodes a page of watch events, and validates all its events. */
 bool kv_watch_page_decode(const uint8_t *data, size_t size, struct kv_watch_page *ret_page);

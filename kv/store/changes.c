@@ -3,7 +3,7 @@
  * oldest first.
  *
  *     set     index u64, size of the events u32, number of the events u32, the events
- *     event   struct stored_event, then the key and value unless the log has them. A large value is stored as a pointer
+ *     event   struct stored_event, any details, the key and value unless the log has them. A large value is stored as a pointer
  *
  * This format exists only in memory.
  */
@@ -22,7 +22,8 @@
 #define OUT_OF_LINE (UINT32_MAX - 1)
 /* Values above this size are allocated separately, so that they can be freed while the rest of the change history is kept. */
 #define INLINE_VALUE_SIZE_MAX 64u
-#define TIMED 0x80u /* bit in stored_event.kind: the put also set a TTL */
+#define TIMED 0x80u    /* bit in stored_event.kind: the put also set a TTL */
+#define DETAILED 0x40u /* bit in stored_event.kind: encoded details follow the struct */
 
 struct kv_history_block {
 	struct kv_history_block *older, *newer;
@@ -192,8 +193,7 @@ static uint8_t *extend(struct kv_changes *changes, uint64_t index, size_t size)
 	return block->bytes + block->size - size;
 }
 
-/* Discards all change sets, so that the history available to watchers starts after entry `index`. */
-static void begin_after(struct kv_changes *changes, uint64_t index)
+void kv_changes_begin_after(struct kv_changes *changes, uint64_t index)
 {
 	kv_changes_fini(changes);
 	changes->begin = index;
@@ -202,7 +202,7 @@ static void begin_after(struct kv_changes *changes, uint64_t index)
 void kv_changes_record_nothing(struct kv_changes *changes, uint64_t index)
 {
 	if (extend(changes, index, 0) == NULL)
-		begin_after(changes, index);
+		kv_changes_begin_after(changes, index);
 }
 
 /* Returns the offset of `bytes` within the current command's value, or NOT_IN_LOG if they lie outside it. */
@@ -218,12 +218,13 @@ static uint32_t offset_in_log(const struct kv_changes *changes, const uint8_t *b
 
 void kv_changes_record(struct kv_changes *changes, const struct kv_event *event)
 {
+	size_t details_size = kv_details_exist(&event->details) ? KV_DETAILS_SIZE : 0;
 	struct stored_event stored = {
 		.key_at = offset_in_log(changes, event->key, event->key_size),
 		.value_at = offset_in_log(changes, event->value, event->value_size),
 		.value_size = event->value_size,
 		.key_size = event->key_size,
-		.kind = event->kind | (event->timed ? TIMED : 0),
+		.kind = event->kind | (event->timed ? TIMED : 0) | (details_size > 0 ? DETAILED : 0),
 		.cause = event->cause,
 	};
 	size_t key_size = stored.key_at == NOT_IN_LOG ? event->key_size : 0;
@@ -243,15 +244,18 @@ void kv_changes_record(struct kv_changes *changes, const struct kv_event *event)
 		value = &kept;
 		value_size = sizeof(kept);
 	}
-	size = sizeof(stored) + key_size + value_size;
+	size = sizeof(stored) + details_size + key_size + value_size;
 	at = stored.value_at != OUT_OF_LINE || kept != NULL ? extend(changes, event->index, size) : NULL;
 	if (at == NULL) {
-		begin_after(changes, event->index);
+		kv_changes_begin_after(changes, event->index);
 		return;
 	}
 	memcpy(at, &stored, sizeof(stored));
-	put_bytes(at + sizeof(stored), event->key, key_size);
-	put_bytes(at + sizeof(stored) + key_size, value, value_size);
+	at += sizeof(stored);
+	if (details_size > 0)
+		kv_details_encode(&event->details, at);
+	put_bytes(at + details_size, event->key, key_size);
+	put_bytes(at + details_size + key_size, value, value_size);
 	raft_assert(changes->newest != NULL);
 	at = changes->newest->bytes + changes->newest->last_at;
 	memcpy(&change_set, at, sizeof(change_set));
@@ -326,7 +330,12 @@ static const uint8_t *decode_event(const struct kv_changes_reader *reader, const
 
 	memcpy(&stored, at, sizeof(stored));
 	at += sizeof(stored);
-	event->kind = stored.kind & (uint8_t)~TIMED;
+	event->details = (struct kv_details){.lease = 0};
+	if ((stored.kind & DETAILED) != 0) {
+		(void)kv_details_decode(at, &event->details); /* kv_changes_record has written them. */
+		at += KV_DETAILS_SIZE;
+	}
+	event->kind = stored.kind & (uint8_t) ~(TIMED | DETAILED);
 	event->timed = (stored.kind & TIMED) != 0;
 	event->cause = stored.cause;
 	event->key_size = stored.key_size;

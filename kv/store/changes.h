@@ -13,6 +13,8 @@
 #ifndef RAFT_KV_KV_STORE_CHANGES_H
 #define RAFT_KV_KV_STORE_CHANGES_H
 
+#include "kv/store/attributes.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -41,6 +43,7 @@ struct kv_event {
 	uint32_t value_size; /* only PUT and MESSAGE have a value */
 	const uint8_t *key;
 	const uint8_t *value;
+	struct kv_details details; /* the lease and the attributes after a put; lease_left_ms is always 0 */
 };
 
 /* Recording changes while an entry is applied ----------------------------------------------- */
@@ -65,6 +68,8 @@ struct kv_changes {
 };
 
 void kv_changes_fini(struct kv_changes *changes);
+/* Discards all change sets, so that the history available to watchers starts after entry `index`. */
+void kv_changes_begin_after(struct kv_changes *changes, uint64_t index);
 /* Records that the log entry at `index` changed no key, so that watchers get no event for that entry. */
 void kv_changes_record_nothing(struct kv_changes *changes, uint64_t index);
 /* Records a change to a key. Call this before the bytes that the event points to are modified or freed. */

@@ -11,7 +11,7 @@
 #define DEADLINE_SIZE 8u
 
 struct due_key {
-	uint8_t bytes[DEADLINE_SIZE + KV_KEY_SIZE_MAX];
+	uint8_t bytes[KV_INDEX_KEY_SIZE_MAX];
 	size_t size;
 };
 

@@ -12,6 +12,8 @@
 #include "kv/store/limits.h"
 #include "kv/store/tree/tree.h"
 
+#define KV_INDEX_KEY_SIZE_MAX (8u + KV_KEY_SIZE_MAX)
+
 /* An offset that is added to all stored deadlines, so that moving them all takes constant time. It is reset when the last deadline is
  * removed. */
 struct kv_shift {

@@ -3,77 +3,89 @@
 
 #include "common/base/assert.h"
 
-#define LEASES_PER_EFFORT 256u /* reading or moving this number of leases is one unit of work */
+#define LEASES_PER_EFFORT 64u /* scanning and compacting this number of leases is one unit of work */
 
-/* The state of one running KV_EXPIRE command. The struct counts the removed keys and bytes against the command's limits. */
-struct removal {
-	struct kv_store *store;
-	uint64_t index;
-	unsigned keys_left;
-	uint64_t bytes;
-};
-
-/* Removes `keys` in order, until the KV_EXPIRE command reaches its limit of keys or bytes. Returns the number of keys removed. */
-static unsigned remove_keys(struct removal *removal, const struct kv_due_key *keys, unsigned n)
+static void expire_key(struct kv_store *store, struct kv_path *path, const struct kv_due_key *key)
 {
-	struct kv_store *store = removal->store;
+	kv_changes_record(
+		&store->changes,
+		&(struct kv_event){.index = store->applied, .kind = KV_EVENT_EXPIRE, .key = key->bytes, .key_size = (uint16_t)key->size});
+	kv_store_remove(store, path);
+	store->expired++;
+}
+
+/* Watchers see a put, because older bridges reject new kinds of events. */
+static void detach_key(struct kv_store *store, struct kv_path *path, const struct kv_due_key *key)
+{
+	struct kv_content content = kv_store_content(store, kv_path_record(path));
+
+	content.revision = store->applied;
+	content.lease = 0;
+	content.attributes = (struct kv_attributes){.flags = content.attributes.flags, .lock_index = content.attributes.lock_index};
+	kv_store_write_reported(store, path, key->bytes, key->size, &content);
+}
+
+/* Removes the keys that `index` lists from `first` to `last`, in order. Returns false if the limits of the entry leave some of them. */
+static bool remove_keys(struct kv_store *store, const struct kv_deadlines *index, uint64_t first, uint64_t last, struct kv_removal *removal)
+{
+	struct kv_due_key keys[KV_DUE_KEYS_MAX];
 	struct kv_expected wanted[KV_DUE_KEYS_MAX];
 	struct kv_path path;
-	unsigned removed = 0;
+	unsigned n;
 
-	for (unsigned i = 0; i < n; i++)
-		wanted[i] = (struct kv_expected){.bytes = keys[i].bytes, .size = keys[i].size};
-	if (n > 0)
+	while ((n = kv_deadlines_list(index, first, last, keys)) > 0) {
+		for (unsigned i = 0; i < n; i++)
+			wanted[i] = (struct kv_expected){.bytes = keys[i].bytes, .size = keys[i].size};
 		kv_tree_guess(store->tree.root, wanted, n, &store->guesses);
-	for (; removed < n && removal->keys_left > 0 && removal->bytes < KV_REMOVED_SIZE_MAX; removed++) {
-		kv_tree_seek_guessed(store->tree.root, &store->guesses, keys[removed].bytes, keys[removed].size, &path);
-		raft_assert(path.found);
-		removal->keys_left--;
-		removal->bytes += kv_record_value_size(kv_path_record(&path));
-		kv_store_count_effort(store, KV_EFFORT_KEY_WEIGHT * keys[removed].size);
-		kv_changes_record(&store->changes, &(struct kv_event){.index = removal->index,
-								      .kind = KV_EVENT_EXPIRE,
-								      .key = keys[removed].bytes,
-								      .key_size = (uint16_t)keys[removed].size});
-		kv_store_remove(store, &path);
+		for (const struct kv_due_key *key = keys; key < keys + n; key++) {
+			if (!kv_removal_has_capacity(removal))
+				return false;
+			kv_tree_seek_guessed(store->tree.root, &store->guesses, key->bytes, key->size, &path);
+			raft_assert(path.found);
+			removal->keys++;
+			removal->bytes += kv_record_value_size(kv_path_record(&path));
+			kv_store_count_effort(store, KV_EFFORT_KEY_WEIGHT * key->size);
+			if (index == &store->leases.keys && kv_record_attributes(kv_path_record(&path)).attachment == KV_ATTACH_DETACH)
+				detach_key(store, &path, key);
+			else
+				expire_key(store, &path, key);
+		}
 	}
-	store->expired += removed;
-	return removed;
+	return true;
+}
+
+bool kv_store_release(struct kv_store *store, uint64_t lease, struct kv_removal *removal)
+{
+	uint64_t first = kv_lease_kind(lease) == KV_LEASE_OF_CLIENT ? KV_ANCHOR_ID(lease) : lease;
+
+	store->effort += 2;
+	return remove_keys(store, &store->leases.keys, first, lease, removal);
 }
 
 /* Removes the keys of ended leases, and then the leases themselves. Each lease counts as one key against the limit. */
-static void expire_leases(struct removal *removal)
+static void expire_leases(struct kv_store *store, struct kv_removal *removal)
 {
-	struct kv_leases *leases = &removal->store->leases;
-	struct kv_due_key keys[KV_DUE_KEYS_MAX];
-	uint64_t lease;
+	struct kv_leases *leases = &store->leases;
 
-	removal->store->effort += leases->count / LEASES_PER_EFFORT;
+	store->effort += leases->count / LEASES_PER_EFFORT;
 	kv_leases_end(leases);
-	while (removal->keys_left > 0 && (lease = kv_leases_ended(leases)) != 0) {
-		unsigned n = kv_deadlines_list(&leases->keys, lease, lease, keys);
-
-		removal->store->effort += 1 + (leases->count / LEASES_PER_EFFORT);
-		if (remove_keys(removal, keys, n) < n)
-			return;
-		if (n == 0) {
-			kv_leases_close(leases, lease);
-			removal->keys_left--;
-		}
+	if (leases->ended == 0)
+		return;
+	uint32_t slot = kv_leases_next_ended(leases, 0);
+	while (slot < leases->count && kv_store_release(store, leases->slots[slot].id, removal) && removal->keys < KV_REMOVED_KEYS_MAX) {
+		removal->keys++;
+		slot = kv_leases_next_ended(leases, slot + 1);
 	}
+	kv_leases_close(leases, slot);
 }
 
-void kv_store_expire(struct kv_store *store, uint64_t index, uint64_t time_ms)
+void kv_store_expire(struct kv_store *store, uint64_t time_ms)
 {
-	struct removal removal = {.store = store, .index = index, .keys_left = KV_REMOVED_KEYS_MAX};
-	struct kv_due_key keys[KV_DUE_KEYS_MAX];
-	unsigned n;
+	struct kv_removal removal = {.keys = 0};
 
 	if (store->leases.count > 0)
-		expire_leases(&removal);
-	do
-		n = kv_deadlines_list(&store->deadlines, 0, time_ms, keys);
-	while (n > 0 && remove_keys(&removal, keys, n) == n);
+		expire_leases(store, &removal);
+	(void)remove_keys(store, &store->deadlines, 0, time_ms, &removal); /* The next entry removes the rest. */
 }
 
 uint64_t kv_store_lease_due(const struct kv_store *store)

@@ -1,13 +1,14 @@
 /*
  * The table of leases, and the clock by which they expire.
  *
- * A sorted array is enough, because each bridge has only one lease, and only KV_EXPIRE scans all of them.
+ * A sorted array is enough, because client leases are appended to it, and only KV_EXPIRE scans and compacts it, once for each entry.
  */
 #include "kv/store/lease.h"
 
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
+#include "common/base/minmax.h"
 
 #include <stdlib.h>
 
@@ -15,6 +16,12 @@
 /* The hashes of leases have their own seeds, so that they differ from the hashes of records and sessions with identical bytes. */
 #define HASH_SEED 2u
 #define TIME_HASH_SEED 3u
+
+static const uint32_t count_max[KV_LEASE_KINDS] = {
+	[KV_LEASE_OF_BRIDGE] = KV_LEASES_MAX,
+	[KV_LEASE_OF_CLIENT] = KV_CLIENT_LEASES_MAX,
+	[KV_LEASE_OF_DELAY] = KV_LEASE_DELAYS_MAX,
+};
 
 void kv_leases_fini(struct kv_leases *leases)
 {
@@ -78,23 +85,86 @@ static void record_expiry(struct kv_leases *leases, uint64_t ends)
 		leases->soonest = ends;
 }
 
-bool kv_leases_open(struct kv_leases *leases, uint64_t index, uint64_t time_ms, uint64_t lasts_ms)
+static uint64_t hash_pair(uint64_t first, uint64_t second, uint64_t seed)
 {
-	bool reserved;
+	uint8_t bytes[16];
 
-	raft_assert(leases->count == 0 || leases->slots[leases->count - 1].id < index);
-	if (leases->count == KV_LEASES_MAX)
-		return false;
+	put_le64(bytes, first);
+	put_le64(bytes + 8, second);
+	return hash_seeded(bytes, sizeof(bytes), seed);
+}
+
+static void count_lease(struct kv_leases *leases, const struct kv_lease *lease)
+{
+	leases->of_kind[kv_lease_kind(lease->id)]++;
+	leases->ended += lease->ends == 0;
+	leases->endless += lease->ends == KV_LEASE_ENDLESS;
+	leases->hash += hash_pair(lease->id, lease->ends, HASH_SEED);
+	if (lease->ends != 0)
+		record_expiry(leases, lease->ends);
+}
+
+static void discount_lease(struct kv_leases *leases, const struct kv_lease *lease)
+{
+	leases->of_kind[kv_lease_kind(lease->id)]--;
+	leases->ended -= lease->ends == 0;
+	leases->endless -= lease->ends == KV_LEASE_ENDLESS;
+	leases->hash -= hash_pair(lease->id, lease->ends, HASH_SEED);
+}
+
+static void set_end(struct kv_leases *leases, struct kv_lease *lease, uint64_t ends)
+{
+	discount_lease(leases, lease);
+	lease->ends = ends;
+	count_lease(leases, lease);
+}
+
+/* The lease is endless if `lasts_ms` is 0. */
+static void insert(struct kv_leases *leases, uint64_t id, uint64_t time_ms, uint64_t lasts_ms)
+{
+	bool reserved = kv_leases_reserve(leases, leases->count + 1);
+	uint32_t slot = slot_of(leases, id);
+
+	raft_assert(reserved && (slot == leases->count || leases->slots[slot].id > id));
 	if (leases->count == 0) {
 		leases->now = 0;
 		leases->time_ms = time_ms;
 		leases->soonest = UINT64_MAX;
 	}
-	reserved = kv_leases_reserve(leases, leases->count + 1);
-	raft_assert(reserved);
-	leases->slots[leases->count++] = (struct kv_lease){.id = index, .ends = leases->now + lasts_ms};
-	record_expiry(leases, leases->now + lasts_ms);
+	memmove(&leases->slots[slot + 1], &leases->slots[slot], (leases->count - slot) * sizeof(leases->slots[0]));
+	leases->slots[slot] = (struct kv_lease){.id = id, .ends = lasts_ms > 0 ? leases->now + lasts_ms : KV_LEASE_ENDLESS};
+	leases->count++;
+	count_lease(leases, &leases->slots[slot]);
+}
+
+static bool fit(const struct kv_leases *leases, enum kv_lease_kind kind, uint64_t count)
+{
+	return leases->of_kind[kind] + count <= count_max[kind];
+}
+
+bool kv_leases_open(struct kv_leases *leases, uint64_t index, uint64_t time_ms, uint64_t lasts_ms)
+{
+	raft_assert(lasts_ms > 0);
+	if (!fit(leases, KV_LEASE_OF_BRIDGE, 1))
+		return false;
+	insert(leases, index, time_ms, lasts_ms);
 	return true;
+}
+
+bool kv_leases_can_grant(const struct kv_leases *leases, uint64_t count)
+{
+	return fit(leases, KV_LEASE_OF_CLIENT, count) && fit(leases, KV_LEASE_OF_DELAY, count);
+}
+
+uint64_t kv_leases_grant(struct kv_leases *leases, uint64_t time_ms, uint64_t lasts_ms, bool has_delay)
+{
+	uint64_t id = KV_CLIENT_LEASE_BASE + KV_CLIENT_LEASE_STRIDE * ++leases->granted;
+
+	raft_assert(kv_leases_can_grant(leases, 1));
+	insert(leases, id, time_ms, lasts_ms);
+	if (has_delay)
+		insert(leases, KV_DELAY_ID(id), time_ms, 0);
+	return id;
 }
 
 bool kv_leases_renew(struct kv_leases *leases, uint64_t id, uint64_t lasts_ms)
@@ -103,11 +173,7 @@ bool kv_leases_renew(struct kv_leases *leases, uint64_t id, uint64_t lasts_ms)
 
 	if (lease == NULL || lease->ends == 0)
 		return false;
-	lease->ends = lasts_ms > 0 ? leases->now + lasts_ms : 0;
-	if (lasts_ms > 0)
-		record_expiry(leases, lease->ends);
-	else
-		leases->ended++;
+	set_end(leases, lease, lasts_ms > 0 ? leases->now + lasts_ms : 0);
 	return true;
 }
 
@@ -121,6 +187,27 @@ bool kv_leases_has(const struct kv_leases *leases, uint64_t id)
 	const struct kv_lease *lease = find(leases, id);
 
 	return lease != NULL && lease->ends != 0;
+}
+
+uint64_t kv_leases_left(const struct kv_leases *leases, uint64_t id, uint64_t time_ms)
+{
+	const struct kv_lease *lease = id != 0 ? find(leases, id) : NULL;
+	uint64_t now = leases->now + min_u64(max_u64(time_ms, leases->time_ms) - leases->time_ms, KV_LEASE_STEP_MAX_MS);
+
+	if (lease == NULL || lease->ends == 0)
+		return 0;
+	if (lease->ends == KV_LEASE_ENDLESS)
+		return KV_LEASE_ENDLESS;
+	return lease->ends > now ? lease->ends - now : 1; /* An overdue lease is alive until a KV_EXPIRE ends it. */
+}
+
+uint32_t kv_leases_live_clients(const struct kv_leases *leases)
+{
+	uint32_t count = 0;
+
+	for (uint32_t i = 0; i < leases->count; i++)
+		count += kv_lease_kind(leases->slots[i].id) == KV_LEASE_OF_CLIENT && leases->slots[i].ends != 0;
+	return count;
 }
 
 void kv_leases_end(struct kv_leases *leases)
@@ -137,35 +224,35 @@ void kv_leases_end(struct kv_leases *leases)
 			record_expiry(leases, lease->ends);
 			continue;
 		}
-		leases->ended++;
-		lease->ends = 0;
+		set_end(leases, lease, 0);
 	}
 }
 
-uint64_t kv_leases_ended(const struct kv_leases *leases)
+uint32_t kv_leases_next_ended(const struct kv_leases *leases, uint32_t slot)
 {
-	if (leases->ended > 0)
-		for (uint32_t i = 0; i < leases->count; i++)
-			if (leases->slots[i].ends == 0)
-				return leases->slots[i].id;
-	return 0;
+	while (slot < leases->count && leases->slots[slot].ends != 0)
+		slot++;
+	return slot;
 }
 
-void kv_leases_close(struct kv_leases *leases, uint64_t id)
+void kv_leases_close(struct kv_leases *leases, uint32_t end)
 {
-	struct kv_lease *lease = find(leases, id);
+	uint32_t kept = 0;
 
-	raft_assert(lease != NULL && lease->ends == 0 && leases->ended > 0);
-	leases->count--;
-	leases->ended--;
-	memmove(lease, lease + 1, (size_t)(leases->slots + leases->count - lease) * sizeof(*lease));
+	for (uint32_t i = 0; i < leases->count; i++) {
+		if (i < end && leases->slots[i].ends == 0)
+			discount_lease(leases, &leases->slots[i]);
+		else
+			leases->slots[kept++] = leases->slots[i];
+	}
+	leases->count = kept;
 }
 
 uint64_t kv_leases_due(const struct kv_leases *leases)
 {
 	uint64_t left;
 
-	if (leases->count == 0)
+	if (leases->count == leases->endless)
 		return UINT64_MAX;
 	if (leases->ended > 0 || leases->soonest <= leases->now)
 		return leases->time_ms;
@@ -175,47 +262,43 @@ uint64_t kv_leases_due(const struct kv_leases *leases)
 
 uint64_t kv_leases_hash(const struct kv_leases *leases)
 {
-	uint8_t bytes[16];
-	uint64_t hash;
+	return leases->count > 0 ? leases->hash + hash_pair(leases->now, leases->time_ms, TIME_HASH_SEED) : 0;
+}
 
-	if (leases->count == 0)
-		return 0;
-	put_le64(bytes, leases->now);
-	put_le64(bytes + 8, leases->time_ms);
-	hash = hash_seeded(bytes, sizeof(bytes), TIME_HASH_SEED);
-	for (uint32_t i = 0; i < leases->count; i++) {
-		put_le64(bytes, leases->slots[i].id);
-		put_le64(bytes + 8, leases->slots[i].ends);
-		hash += hash_seeded(bytes, sizeof(bytes), HASH_SEED);
-	}
-	return hash;
+static bool is_possible(const struct kv_leases *leases, const struct kv_lease *lease)
+{
+	if (kv_lease_kind(lease->id) == KV_LEASE_OF_BRIDGE)
+		return lease->id != 0 && lease->ends <= leases->now + KV_LEASE_MAX_MS;
+	uint64_t number = (lease->id - KV_CLIENT_LEASE_BASE) / KV_CLIENT_LEASE_STRIDE;
+	if (number == 0 || number > leases->granted || lease->id % KV_CLIENT_LEASE_STRIDE > KV_DELAY_ID(0))
+		return false;
+	return lease->ends == KV_LEASE_ENDLESS || lease->ends <= leases->now + KV_CLIENT_LEASE_MAX_MS;
 }
 
 bool kv_leases_restore(struct kv_leases *leases, const struct kv_lease *lease)
 {
-	if (lease->id == 0 || (leases->count > 0 && lease->id <= leases->slots[leases->count - 1].id) ||
-	    lease->ends > leases->now + KV_LEASE_MAX_MS)
+	if (!is_possible(leases, lease) || !fit(leases, kv_lease_kind(lease->id), 1) ||
+	    (leases->count > 0 && lease->id <= leases->slots[leases->count - 1].id))
 		return false;
 	raft_assert(leases->count < leases->capacity);
 	if (leases->count == 0)
 		leases->soonest = UINT64_MAX;
 	leases->slots[leases->count++] = *lease;
-	leases->ended += lease->ends == 0;
-	if (lease->ends != 0)
-		record_expiry(leases, lease->ends);
+	count_lease(leases, lease);
 	return true;
 }
 
 void kv_leases_check(const struct kv_leases *leases)
 {
-	uint32_t ended = 0;
+	struct kv_leases totals = {.count = 0};
 
 	for (uint32_t i = 0; i < leases->count; i++) {
 		raft_assert(i == 0 || leases->slots[i - 1].id < leases->slots[i].id);
-		ended += leases->slots[i].ends == 0;
+		count_lease(&totals, &leases->slots[i]);
 		raft_assert(leases->slots[i].ends == 0 || leases->slots[i].ends >= leases->soonest);
 	}
-	raft_assert(ended == leases->ended);
+	raft_assert(totals.ended == leases->ended && totals.endless == leases->endless && totals.hash == leases->hash);
+	raft_assert(memcmp(totals.of_kind, leases->of_kind, sizeof totals.of_kind) == 0);
 	raft_assert(leases->count > 0 || leases->keys.count == 0);
 	kv_tree_check(&leases->keys.tree);
 }

@@ -27,8 +27,14 @@
 #define KV_RESULT_CACHE_SIZE_MAX (64u * 1024u * 1024u)
 
 #define KV_LEASES_MAX 4096u /* equal to KV_SESSIONS_MAX, because each bridge has one lease and one session */
-/* A lease lasts at most an hour, because a client that is silent for so long can safely be considered dead. */
+/* A bridge's lease lasts at most an hour, because a client that is silent for so long can safely be considered dead. */
 #define KV_LEASE_MAX_MS 3600000u
+/* Each snapshot copies the table of leases, and each KV_EXPIRE may scan it. */
+#define KV_CLIENT_LEASES_MAX 32768u
+#define KV_LEASE_DELAYS_MAX (2u * KV_CLIENT_LEASES_MAX) /* A delay outlives its lease, so there can be more delays than leases. */
+/* An HTTP session lives for twice its TTL of up to 24 hours, and has a lock-delay of up to a minute. */
+#define KV_CLIENT_LEASE_MAX_MS (49u * 3600000u)
+#define KV_LEASE_DELAY_MAX_MS 60000u
 #define KV_LEASE_TIME_MAX (UINT64_C(1) << 62)
 
 /* Revisions are stored in 56 bits, which lasts for two centuries at ten million entries per second. */

@@ -28,6 +28,10 @@ struct kv_store {
 	uint64_t keys;
 	uint64_t key_bytes;
 	uint64_t value_bytes;
+	uint64_t attributed; /* number of keys that have attributes */
+	/* An operation of feature level 7 has been applied. This is never reset, and also covers the cached results of such operations. */
+	bool extended;
+	bool http_converted; /* HTTP gateways use leases and attributes instead of side keys (http/layout.h). */
 	uint64_t applied;
 	uint64_t effort;
 	/* Total bytes of records that were overwritten or removed. A snapshot holds at most what was replaced since it was taken, and
@@ -47,7 +51,8 @@ struct kv_snapshot {
 	uint64_t kept_replies; /* number of replies that all sessions cache for retries */
 	uint64_t deadlines;    /* number of keys with a TTL */
 	struct kv_shift shift;
-	struct kv_leases leases;	/* a copy of the lease table, without the index of keys by lease */
+	struct kv_leases leases; /* a copy of the lease table, without the index of keys by lease */
+	bool extended, http_converted;
 	bool has_nonces;		/* at least one session has a nonce */
 	bool has_transactions;		/* at least one cached reply belongs to a transaction */
 	struct kv_result_cache results; /* the snapshot owns one reference to this tree */
@@ -59,6 +64,7 @@ struct kv_snapshot {
 static inline void kv_store_count(struct kv_store *store, const struct kv_record *record)
 {
 	store->keys++;
+	store->attributed += kv_record_has_attributes(record);
 	store->key_bytes += kv_record_key_size(record);
 	store->value_bytes += kv_record_value_size(record);
 	store->hash += kv_record_hash(record);
@@ -67,6 +73,17 @@ static inline void kv_store_count(struct kv_store *store, const struct kv_record
 static inline uint64_t kv_store_deadline(const struct kv_store *store, const struct kv_record *record)
 {
 	return kv_shift_add(store->deadlines.shift, kv_record_deadline(record));
+}
+
+/* Returns the content of a record, for a write that changes a part of it. The value and the holder point into the record. */
+static inline struct kv_content kv_store_content(const struct kv_store *store, const struct kv_record *record)
+{
+	return (struct kv_content){.value = kv_record_value(record),
+				   .value_size = kv_record_value_size(record),
+				   .revision = kv_record_revision(record),
+				   .deadline = kv_store_deadline(store, record),
+				   .lease = kv_record_lease(record),
+				   .attributes = kv_record_attributes(record)};
 }
 
 /* Charges one work unit for a key, plus one unit per KV_EFFORT_BYTES bytes processed. */
@@ -82,9 +99,26 @@ static inline void kv_store_count_effort(struct kv_store *store, uint64_t bytes)
 void kv_store_write(struct kv_store *store, struct kv_path *path, const uint8_t *key, size_t key_size, const struct kv_content *content);
 void kv_store_remove(struct kv_store *store, struct kv_path *path);
 
+/* Like kv_store_write, but also reports the write to watchers, as a put of the entry that is being applied. */
+void kv_store_write_reported(struct kv_store *store, struct kv_path *path, const uint8_t *key, size_t key_size,
+			     const struct kv_content *content);
+
+/* What one entry has removed so far. KV_REMOVED_KEYS_MAX and KV_REMOVED_SIZE_MAX limit it. */
+struct kv_removal {
+	uint64_t keys, bytes;
+};
+
+static inline bool kv_removal_has_capacity(const struct kv_removal *removal)
+{
+	return removal->keys < KV_REMOVED_KEYS_MAX && removal->bytes < KV_REMOVED_SIZE_MAX;
+}
+
+/* Deletes or detaches the keys of an ended lease. Returns false if the limits of the entry leave some of them. */
+bool kv_store_release(struct kv_store *store, uint64_t lease, struct kv_removal *removal);
+
 /* Runs a transaction whose steps have already been validated. */
-struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64_t time_ms, const uint8_t *steps, size_t size);
+struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64_t time_ms, const struct kv_command *command);
 /* Executes a KV_EXPIRE command. */
-void kv_store_expire(struct kv_store *store, uint64_t index, uint64_t time_ms);
+void kv_store_expire(struct kv_store *store, uint64_t time_ms);
 
 #endif

@@ -9,11 +9,15 @@
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
 #include "common/base/minmax.h"
+#include "kv/store/anchor.h"
+#include "kv/store/http/convert.h"
+#include "kv/store/http/layout.h"
 #include "kv/store/state.h"
 
 #include <stdlib.h>
 
 #define SHIFT_HASH_SEED 4u
+#define EXTENSION_HASH_SEED 5u
 
 const char *kv_status_name(uint8_t status)
 {
@@ -80,7 +84,7 @@ static void forget_times(struct kv_store *store, const struct kv_record *record)
 	if (kv_record_has_deadline(record))
 		kv_deadlines_remove(&store->deadlines, kv_record_deadline(record), key, key_size);
 	if (kv_record_lease(record) != 0)
-		kv_deadlines_remove(&store->leases.keys, kv_record_lease(record), key, key_size);
+		kv_deadlines_remove(&store->leases.keys, kv_record_index_id(record), key, key_size);
 }
 
 /* Subtracts a record from the store's counters, hash and indexes, before the record is overwritten or removed. */
@@ -91,6 +95,7 @@ static void discount(struct kv_store *store, const struct kv_record *record)
 	store->effort += kv_record_value_size(record) / KV_EFFORT_BYTES;
 	store->replaced += kv_record_memory(record);
 	store->keys--;
+	store->attributed -= kv_record_has_attributes(record);
 	store->key_bytes -= kv_record_key_size(record);
 	store->value_bytes -= kv_record_value_size(record);
 	store->hash -= kv_record_hash(record);
@@ -105,22 +110,45 @@ void kv_store_write(struct kv_store *store, struct kv_path *path, const uint8_t 
 	/* The value's size is charged twice, because the value is both copied and hashed. */
 	store->effort += 2 * (uint64_t)content->value_size / KV_EFFORT_BYTES;
 	count_index_effort(store, key_size, content->deadline, content->lease);
-	if (path->found)
-		discount(store, kv_path_record(path));
+	if (path->found) {
+		const struct kv_record *old = kv_path_record(path);
+
+		if (kv_record_has_attributes(old) && kv_record_lease(old) != content->lease)
+			kv_anchor_drop(store, old);
+		discount(store, old);
+	}
 	if (content->deadline != 0 && store->deadlines.shift.exists) {
 		shifted = *content;
 		shifted.deadline = max_u64(kv_shift_remove(store->deadlines.shift, content->deadline), 1);
 		content = &shifted;
 	}
-	kv_store_count(store, kv_tree_put(&store->tree, path, key, key_size, content));
+	const struct kv_record *record = kv_tree_put(&store->tree, path, key, key_size, content);
+	kv_store_count(store, record);
 	if (content->deadline != 0)
 		kv_deadlines_add(&store->deadlines, content->deadline, key, key_size);
 	if (content->lease != 0)
-		kv_deadlines_add(&store->leases.keys, content->lease, key, key_size);
+		kv_deadlines_add(&store->leases.keys, kv_record_index_id(record), key, key_size);
+}
+
+void kv_store_write_reported(struct kv_store *store, struct kv_path *path, const uint8_t *key, size_t key_size,
+			     const struct kv_content *content)
+{
+	const struct kv_event event = {.index = store->applied,
+				       .kind = KV_EVENT_PUT,
+				       .key = key,
+				       .key_size = (uint16_t)key_size,
+				       .value = content->value,
+				       .value_size = content->value_size,
+				       .details = {.attributes = content->attributes, .lease = content->lease}};
+
+	kv_changes_record(&store->changes, &event);
+	kv_store_write(store, path, key, key_size, content);
 }
 
 void kv_store_remove(struct kv_store *store, struct kv_path *path)
 {
+	if (kv_record_has_attributes(kv_path_record(path)))
+		kv_anchor_drop(store, kv_path_record(path));
 	discount(store, kv_path_record(path));
 	kv_tree_remove(&store->tree, path);
 }
@@ -160,7 +188,7 @@ static struct kv_reply apply_delete(struct kv_store *store, uint64_t index, cons
 static struct kv_reply apply_lease(struct kv_store *store, uint64_t index, uint64_t time_ms, const struct kv_command *command)
 {
 	uint64_t lasts_ms = kv_command_lease_ms(command), id = command->expected != 0 ? command->expected : index;
-	bool done = command->expected != 0 ? kv_leases_renew(&store->leases, id, lasts_ms)
+	bool done = command->expected != 0 ? kv_lease_kind(id) == KV_LEASE_OF_BRIDGE && kv_leases_renew(&store->leases, id, lasts_ms)
 					   : kv_leases_open(&store->leases, id, time_ms, lasts_ms);
 
 	return done ? (struct kv_reply){.status = KV_OK, .revision = id} : (struct kv_reply){.status = KV_NOT_FOUND};
@@ -178,10 +206,15 @@ static struct kv_reply apply_operation(struct kv_store *store, uint64_t index, u
 	case KV_DELETE:
 		return apply_delete(store, index, command);
 	case KV_TRANSACTION:
+		if (kv_http_rejects(store->http_converted, command->http_layouts, command->steps_level))
+			return (struct kv_reply){.status = KV_BAD_COMMAND};
 		store->transactions++;
-		return kv_store_transact(store, index, time_ms, command->value, command->value_size);
+		store->extended |= command->steps_level >= KV_COMMAND_LEVEL_ATTRIBUTES;
+		return kv_store_transact(store, index, time_ms, command);
+	case KV_CONVERT_HTTP:
+		return kv_http_convert(store, time_ms);
 	case KV_EXPIRE:
-		kv_store_expire(store, index, time_ms);
+		kv_store_expire(store, time_ms);
 		return (struct kv_reply){.status = KV_OK};
 	case KV_MOVE_DEADLINES:
 		kv_deadlines_move(&store->deadlines, (int64_t)command->expected);
@@ -218,7 +251,9 @@ struct kv_reply kv_store_apply(struct kv_store *store, uint64_t index, uint64_t 
 		return reply;
 	}
 	reply = apply_operation(store, index, time_ms, &decoded);
-	kv_sessions_complete(&store->sessions, session, &reply);
+	/* A rejected command uses up no sequence number, because the client sends a no-op in its place. */
+	if (reply.status != KV_BAD_COMMAND)
+		kv_sessions_complete(&store->sessions, session, &reply);
 	return reply;
 }
 
@@ -269,7 +304,12 @@ bool kv_store_get(const struct kv_store *store, const uint8_t *key, size_t key_s
 uint64_t kv_store_hash(const struct kv_store *store)
 {
 	uint64_t hash = store->hash + kv_sessions_hash(&store->sessions) + kv_leases_hash(&store->leases);
-	uint8_t shift[8];
+	uint8_t shift[8], extension[16];
+
+	put_le64(extension, store->leases.granted);
+	put_le64(extension + 8, store->http_converted);
+	if (store->extended)
+		hash += hash_seeded(extension, sizeof(extension), EXTENSION_HASH_SEED);
 
 	put_le64(shift, (uint64_t)store->deadlines.shift.ms);
 	return hash + (store->deadlines.shift.exists ? hash_seeded(shift, sizeof(shift), SHIFT_HASH_SEED) : 0);
@@ -303,6 +343,8 @@ unsigned kv_store_level(const struct kv_store *store)
 {
 	bool newer = store->deadlines.count > 0;
 
+	if (store->extended)
+		return KV_COMMAND_LEVEL_ATTRIBUTES;
 	if (store->deadlines.shift.exists)
 		return kv_command_level(&(struct kv_command){.operation = KV_MOVE_DEADLINES});
 	if (store->leases.count > 0)
@@ -326,7 +368,9 @@ void kv_store_stats(const struct kv_store *store, struct kv_stats *ret_stats)
 		.memory_bytes = kv_store_memory(store),
 		.sessions = store->sessions.count,
 		.deadlines = store->deadlines.count,
-		.leases = store->leases.count,
+		.leases = store->leases.of_kind[KV_LEASE_OF_BRIDGE],
+		.client_leases = store->leases.of_kind[KV_LEASE_OF_CLIENT],
+		.http_converted = store->http_converted,
 		.leased = store->leases.keys.count,
 		.applied = store->applied,
 		.expired = store->expired,
@@ -340,7 +384,7 @@ static void check_totals(const struct kv_store *store)
 {
 	struct kv_store totals = {.keys = 0};
 	struct kv_path path;
-	uint64_t deadlines = 0, leased = 0;
+	uint64_t deadlines = 0, leased = 0, anchors = 0;
 
 	kv_tree_seek(store->tree.root, NULL, 0, &path);
 	for (bool more = kv_path_settle(&path); more; more = kv_path_next(&path)) {
@@ -351,13 +395,18 @@ static void check_totals(const struct kv_store *store)
 		deadlines += kv_record_has_deadline(record);
 		raft_assert(!kv_record_has_deadline(record) || kv_deadlines_has(&store->deadlines, kv_record_deadline(record),
 										kv_record_key(record), kv_record_key_size(record)));
+		anchors += kv_anchor_lease(store, record) != 0;
+		raft_assert(kv_record_is_attached_properly(record));
+		raft_assert(kv_record_lease(record) == 0 || kv_leases_contains(&store->leases, kv_record_lease(record)));
 		leased += kv_record_lease(record) != 0;
-		raft_assert(kv_record_lease(record) == 0 || kv_deadlines_has(&store->leases.keys, kv_record_lease(record),
+		raft_assert(kv_record_lease(record) == 0 || kv_deadlines_has(&store->leases.keys, kv_record_index_id(record),
 									     kv_record_key(record), kv_record_key_size(record)));
 	}
 	raft_assert(totals.keys == store->keys);
 	raft_assert(totals.key_bytes == store->key_bytes);
 	raft_assert(totals.value_bytes == store->value_bytes);
+	raft_assert(totals.attributed == store->attributed);
+	raft_assert(anchors == kv_leases_live_clients(&store->leases));
 	raft_assert(totals.hash == store->hash);
 	raft_assert(deadlines == store->deadlines.count);
 	raft_assert(leased == store->leases.keys.count);

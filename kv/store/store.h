@@ -15,6 +15,7 @@
 #ifndef RAFT_KV_KV_STORE_STORE_H
 #define RAFT_KV_KV_STORE_STORE_H
 
+#include "kv/store/attributes.h"
 #include "kv/store/commands/command.h"
 
 #include <stdbool.h>
@@ -30,7 +31,7 @@ enum kv_status {
 		4, /* revision: the sequence number that is expected next; nothing changed. A session's requests
 				* are applied in the order of their numbers, without gaps */
 	KV_ALREADY_ACKNOWLEDGED = 5, /* the client said it has this reply; nothing changed */
-	KV_BAD_COMMAND = 6,	     /* the entry could not be decoded; nothing changed */
+	KV_BAD_COMMAND = 6,	     /* the entry could not be decoded, or uses the wrong HTTP layout (http/layout.h); nothing changed */
 	KV_WINDOW_FULL = 7,	     /* more than KV_SESSION_WINDOW unacknowledged; nothing changed */
 	KV_DONE = 8,		     /* a transaction: see the results. revision: index of the entry */
 	KV_CHECK_FAILED = 9,	     /* the same, but nothing changed: the only result is that of the check */
@@ -70,7 +71,8 @@ void kv_store_expect_keys(struct kv_store *store, const struct kv_expected *keys
 void kv_store_expect(struct kv_store *store, const struct kv_expected *commands, unsigned n);
 
 /* Runs the steps of a transaction that writes nothing, on the state as it is. The store changes only the memory of the results, which are
- * valid until the next call or kv_store_apply. KV_BAD_COMMAND: these are no steps, or one of them writes. */
+ * valid until the next call or kv_store_apply. KV_BAD_COMMAND: these are no steps, one of them writes, or they use the wrong
+ * HTTP layout. */
 struct kv_reply kv_store_read(struct kv_store *store, uint64_t time_ms, const uint8_t *steps, size_t size);
 
 /* The work of all commands and of kv_store_read so far. One unit is about a thousand instructions: a small put, a step, a change of an index, or
@@ -78,7 +80,7 @@ struct kv_reply kv_store_read(struct kv_store *store, uint64_t time_ms, const ui
 #define KV_EFFORT_BYTES 4096u
 uint64_t kv_store_effort(const struct kv_store *store);
 
-/* When the leader has to propose KV_EXPIRE for the leases: a second after the last entry at the latest. UINT64_MAX: there is no lease. */
+/* When the leader has to propose KV_EXPIRE for the leases: a second after the last entry at the latest. UINT64_MAX: no lease can expire. */
 uint64_t kv_store_lease_due(const struct kv_store *store);
 
 /* The earliest deadline of a key, but for the first `skip` keys; UINT64_MAX: there is none. When that time has come, the leader proposes
@@ -93,7 +95,7 @@ struct kv_value {
 bool kv_store_get(const struct kv_store *store, const uint8_t *key, size_t key_size, struct kv_value *ret_value);
 
 /* 64-bit hash of the whole state (keys, values, revisions, sessions), kept incrementally (set hash: XXH3 of each
- * element, summed), independent of the order of operations that led there. Takes time for each lease only. */
+ * element, summed), independent of the order of operations that led there. */
 uint64_t kv_store_hash(const struct kv_store *store);
 
 struct kv_stats {
@@ -108,6 +110,8 @@ struct kv_stats {
 	uint64_t applied;      /* index of the last applied entry */
 	uint64_t expired;      /* keys that were removed at their deadline or with their lease, since the start */
 	uint64_t transactions; /* applied, since the start */
+	uint64_t client_leases;
+	uint64_t http_converted; /* 1 or 0 */
 };
 void kv_store_stats(const struct kv_store *store, struct kv_stats *ret_stats);
 
@@ -150,6 +154,8 @@ struct kv_item {
 	uint64_t revision;
 	uint64_t deadline; /* 0: none */
 	uint64_t lease;	   /* 0: none */
+	uint64_t lease_left_ms; /* as in kv_details */
+	struct kv_attributes attributes;
 };
 /* In bytewise key order from the first key >= `from` (or > when `after`). Stops early when visit returns false. The item
  * is valid as long as the snapshot. */

@@ -9,7 +9,6 @@
 #include <string.h>
 
 #define LOG_PAGE_ENTRIES_MAX 4096u
-#define LEASES_PER_WORK 32u	  /* a status includes the state's hash, which reads every lease */
 #define STREAM_BYTES_PER_WORK 256u /* for a backup; tiny keys cost the most per byte */
 
 _Static_assert((int)KV_CHANGE_ADD == (int)REPLICATOR_ADD && (int)KV_CHANGE_REMOVE == (int)REPLICATOR_REMOVE &&
@@ -33,7 +32,6 @@ static bool answer_status(const struct admin *admin, struct client *client, cons
 	struct replicator_metrics metrics;
 	struct kv_member_status facts;
 	health_get_status(admin->health, &metrics, &facts);
-	admin->member->work += facts.leases / LEASES_PER_WORK;
 	uint8_t *data = client_answer_data(client, item->id, KV_STATUS_SIZE);
 	if (data != NULL)
 		kv_status_encode(data, &facts);

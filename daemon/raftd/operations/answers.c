@@ -152,6 +152,10 @@ static bool add_item(void *arg, const struct kv_item *item)
 		shown.deadline = 0;
 	if ((dump->flags & KV_DUMP_LEASES) == 0)
 		shown.lease = 0;
+	if ((dump->flags & KV_DUMP_DETAILS) == 0) {
+		shown.lease_left_ms = 0;
+		shown.attributes = (struct kv_attributes){.flags = 0};
+	}
 	size_t size = kv_item_size(&shown);
 	page->more = page->count == DUMP_ITEMS_MAX || (page->count > 0 && dump->size + size > dump->size_max);
 	if (page->more)

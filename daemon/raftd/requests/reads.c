@@ -117,6 +117,8 @@ static struct kv_answer_body read_key(const struct member *member, const struct 
 static struct kv_answer_body read_transaction(const struct member *member, const struct read_item *item)
 {
 	struct kv_reply reply = kv_store_read(member->store, replicator_time_ms(member->replicator), item->bytes, item->size);
+	if (reply.status == KV_BAD_COMMAND)
+		return (struct kv_answer_body){.answer = KV_ANSWER_BAD_REQUEST};
 	return (struct kv_answer_body){.answer = KV_ANSWER_OK,
 				       .status = reply.status,
 				       .number = reply.revision,
@@ -130,8 +132,11 @@ static struct kv_answer_body read_range(struct member *member, const struct read
 	struct kv_range_page page;
 	bool valid = kv_range_decode(item->bytes, item->size, &range);
 	raft_assert(valid);
+	if (kv_range_is_rejected(member->store, &range))
+		return (struct kv_answer_body){.answer = KV_ANSWER_BAD_REQUEST};
 	size_t size = kv_range_read(member->store, &range, clients_page(), &page);
-	member->work += (range.flags & KV_RANGE_COUNT) != 0 ? KV_RANGE_COUNT_EFFORT : page.count / KV_RANGE_ITEMS_PER_EFFORT;
+	member->work +=
+		(range.flags & KV_RANGE_COUNT) != 0 ? KV_RANGE_COUNT_EFFORT : (page.count + page.skipped) / KV_RANGE_ITEMS_PER_EFFORT;
 	return (struct kv_answer_body){.answer = KV_ANSWER_OK, .number = page.applied, .data = clients_page(), .size = (uint32_t)size};
 }
 

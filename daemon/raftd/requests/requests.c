@@ -91,6 +91,9 @@ static void take_item(struct requests *requests, struct client *client, const st
 	case KV_REQUEST_COMMAND:
 		writes_receive(requests->writes, client, item);
 		break;
+	case KV_REQUEST_CONVERT_HTTP:
+		writes_receive_conversion(requests->writes, client, item);
+		break;
 	case KV_REQUEST_STEP_TIME:
 		writes_receive_time_step(requests->writes, client, item);
 		break;

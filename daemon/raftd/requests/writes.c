@@ -264,25 +264,56 @@ void writes_end_frame(struct writes *writes)
 	writes->frame = (struct writes_frame){.now_us = 0};
 }
 
-/* Expiry and steps of the cluster time ---------------------------------------------------------------- */
+/* Commands that only the leader creates ---------------------------------------------------------------- */
 
-/* Proposes a step of the cluster time. If step.step_ms is 0, proposes the removal of expired keys instead. */
-static int propose_expiry(struct writes *writes, const struct proposal *proposal, struct kv_time_step step)
+/* If `step_ms` is not 0, the command's entry also steps the cluster time. */
+static int propose_own(struct writes *writes, const struct proposal *proposal, struct replicator_command command, int64_t step_ms)
 {
 	struct replicator *replicator = writes->member->replicator;
-	uint8_t bytes[EXPIRY_COMMAND_SIZE];
-	struct replicator_command command = {bytes, sizeof bytes};
 	uint64_t ticket = writes_next_ticket(writes);
-	expiry_encode(step.moves_deadlines ? step.step_ms : 0, bytes);
 	if (!push(writes, proposal))
 		return REPLICATOR_E_BUSY;
-	int r = step.step_ms != 0 ? replicator_step_time(replicator, step.step_ms, &command, ticket)
-				  : replicator_propose(replicator, &command, 1, ticket);
+	int r = step_ms != 0 ? replicator_step_time(replicator, step_ms, &command, ticket)
+			     : replicator_propose(replicator, &command, 1, ticket);
 	if (r != 0) {
 		release(proposal);
 		writes->proposals.count--;
 	}
 	return r;
+}
+
+/* Proposes a step of the cluster time. If step.step_ms is 0, proposes the removal of expired keys instead. */
+static int propose_expiry(struct writes *writes, const struct proposal *proposal, struct kv_time_step step)
+{
+	uint8_t bytes[EXPIRY_COMMAND_SIZE];
+	expiry_encode(step.moves_deadlines ? step.step_ms : 0, bytes);
+	return propose_own(writes, proposal, (struct replicator_command){bytes, sizeof bytes}, step.step_ms);
+}
+
+/* The conversion bypasses admission control, because a full store must be able to finish its upgrade. */
+static int propose_conversion(struct writes *writes, const struct proposal *proposal)
+{
+	uint8_t bytes[KV_COMMAND_HEADER_SIZE];
+	kv_command_encode(&(struct kv_command){.operation = KV_CONVERT_HTTP}, bytes);
+	return propose_own(writes, proposal, (struct replicator_command){bytes, sizeof bytes}, 0);
+}
+
+void writes_receive_conversion(struct writes *writes, struct client *client, const struct kv_frame_item *item)
+{
+	const struct replicator_status *status = &writes->member->status;
+	if (item->size != 0) {
+		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
+		return;
+	}
+	if (status->role == RAFT_LEADER && status->level < KV_COMMAND_LEVEL_ATTRIBUTES) {
+		client_refuse(client, item->id, "the cluster is below feature level 7; upgrade all members first");
+		return;
+	}
+	propose_accepted(writes); /* Proposals must reach the replicator in ticket order. */
+	int r = status->role == RAFT_LEADER ? propose_conversion(writes, &(struct proposal){.client = client, .id = item->id})
+					    : REPLICATOR_E_NOT_LEADER;
+	if (r != 0)
+		client_answer_result(client, item->id, r);
 }
 
 uint64_t writes_tick(struct writes *writes)

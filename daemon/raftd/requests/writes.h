@@ -50,6 +50,7 @@ void writes_fini(struct writes *writes);
 void writes_receive(struct writes *writes, struct client *client, const struct kv_frame_item *item);
 void writes_end_frame(struct writes *writes);
 void writes_receive_time_step(struct writes *writes, struct client *client, const struct kv_frame_item *item);
+void writes_receive_conversion(struct writes *writes, struct client *client, const struct kv_frame_item *item);
 
 /* For each proposed ticket, either writes_applied or writes_dropped is called exactly once. */
 void writes_applied(struct writes *writes, uint64_t ticket, const struct kv_reply *reply);

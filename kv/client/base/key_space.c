@@ -29,6 +29,10 @@ const struct kv_step *key_space_step(const struct key_space *space, const struct
 		whole->step.argument = whole->keys[1];
 		whole->step.argument_size = (uint32_t)key_space_add(space, step->argument, step->argument_size, whole->keys[1]);
 	}
+	if (step->anchor_size > 0) {
+		whole->step.anchor = whole->keys[2];
+		whole->step.anchor_size = (uint16_t)key_space_add(space, step->anchor, step->anchor_size, whole->keys[2]);
+	}
 	return &whole->step;
 }
 
@@ -49,7 +53,8 @@ size_t key_space_steps_size(const struct key_space *space, const struct kv_step 
 {
 	size_t size = 0;
 	for (size_t k = 0; k < n_steps; k++)
-		size += kv_step_size(&steps[k]) + space->prefix_size * (kv_step_argument_is_key(&steps[k]) ? 2 : 1);
+		size += kv_step_size(&steps[k]) +
+			space->prefix_size * (1u + kv_step_argument_is_key(&steps[k]) + (steps[k].anchor_size > 0));
 	return size;
 }
 
@@ -68,7 +73,8 @@ static bool keys_fit(const struct key_space *space, const struct request_call *c
 	if (call->key.size > max || (range != NULL && (range->from_size > max || range->end_size > max)))
 		return false;
 	for (size_t k = 0; k < call->n_steps; k++)
-		if (call->steps[k].key_size > max || (kv_step_argument_is_key(&call->steps[k]) && call->steps[k].argument_size > max))
+		if (call->steps[k].key_size > max || call->steps[k].anchor_size > max ||
+		    (kv_step_argument_is_key(&call->steps[k]) && call->steps[k].argument_size > max))
 			return false;
 	return true;
 }

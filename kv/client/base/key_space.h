@@ -61,7 +61,7 @@ struct key_space_whole {
 		struct kv_step step;
 		struct kv_range range;
 	};
-	uint8_t keys[2][KV_KEY_SIZE_MAX];
+	uint8_t keys[3][KV_KEY_SIZE_MAX];
 };
 /* key_space_step and key_space_range return a copy of the operation or range, stored in *whole, whose keys have the space's prefix. If the
  * space has no prefix, they return the original. */

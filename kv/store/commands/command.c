@@ -30,9 +30,16 @@ static const struct {
 	uint8_t level;
 	bool from_clients; /* Without this, only the leader may create the command. */
 } commands[UINT8_MAX + 1] = {
-	[KV_REGISTER] = {"register", 1, true}, [KV_PUT] = {"put", 1, true},	    [KV_DELETE] = {"delete", 1, true},
-	[KV_CAS] = {"cas", 1, true},	       [KV_NOTHING] = {"nothing", 1, true}, [KV_TRANSACTION] = {"txn", 3, true},
-	[KV_EXPIRE] = {"expire", 3, false},    [KV_LEASE] = {"lease", 4, true},	    [KV_MOVE_DEADLINES] = {"move-deadlines", 5, false},
+	[KV_REGISTER] = {"register", 1, true},
+	[KV_PUT] = {"put", 1, true},
+	[KV_DELETE] = {"delete", 1, true},
+	[KV_CAS] = {"cas", 1, true},
+	[KV_NOTHING] = {"nothing", 1, true},
+	[KV_TRANSACTION] = {"txn", 3, true},
+	[KV_EXPIRE] = {"expire", 3, false},
+	[KV_LEASE] = {"lease", 4, true},
+	[KV_MOVE_DEADLINES] = {"move-deadlines", 5, false},
+	[KV_CONVERT_HTTP] = {"convert-http", 7, false},
 };
 
 const char *kv_operation_name(uint8_t operation)
@@ -109,10 +116,11 @@ static bool parts_fit_operation(const struct kv_command *command)
 	case KV_TRANSACTION:
 		return command->key_size == 0 && command->expected == 0;
 	case KV_EXPIRE:
+	case KV_CONVERT_HTTP:
 	case KV_MOVE_DEADLINES:
 		return command->key_size == 0 && command->value_size == 0 &&
-		       (command->expected == 0) == (command->operation == KV_EXPIRE) && command->session == 0 && command->sequence == 0 &&
-		       command->acknowledged == 0 && command->nonce == 0;
+		       (command->expected != 0) == (command->operation == KV_MOVE_DEADLINES) && command->session == 0 &&
+		       command->sequence == 0 && command->acknowledged == 0 && command->nonce == 0;
 	case KV_LEASE:
 		return command->key_size == 0 && command->value_size == KV_LEASE_VALUE_SIZE;
 	}
@@ -127,10 +135,8 @@ uint32_t kv_command_lease_ms(const struct kv_command *command)
 
 static bool value_fits_operation(struct kv_command *command)
 {
-	if (command->operation == KV_TRANSACTION) {
-		command->n_steps = kv_steps_check(command->value, command->value_size, &command->steps_level);
-		return command->n_steps > 0;
-	}
+	if (command->operation == KV_TRANSACTION)
+		return kv_steps_summarize(command);
 	if (command->operation == KV_LEASE)
 		return kv_command_lease_ms(command) <= KV_LEASE_MAX_MS && (kv_command_lease_ms(command) > 0 || command->expected != 0);
 	return true;

@@ -30,10 +30,11 @@
 #define KV_COMMAND_VERSION 1u
 #define KV_COMMAND_VERSION_NONCE 2u
 #define KV_COMMAND_VERSION_TRANSACTION 3u
-#define KV_COMMAND_VERSION_MAX 5u
-#define KV_COMMAND_LEVEL_NONCE 3u   /* minimum feature level for commands with a nonce */
-#define KV_COMMAND_LEVEL_LEASE 4u   /* minimum feature level for KV_LEASE and for steps that use leases */
-#define KV_COMMAND_LEVEL_MESSAGE 5u /* minimum feature level for KV_STEP_PUBLISH, KV_STEP_KEYS, KV_IF_ABOVE and KV_STEP_THEN */
+#define KV_COMMAND_VERSION_MAX 7u
+#define KV_COMMAND_LEVEL_NONCE 3u      /* minimum feature level for commands with a nonce */
+#define KV_COMMAND_LEVEL_LEASE 4u      /* minimum feature level for KV_LEASE and for steps that use leases */
+#define KV_COMMAND_LEVEL_MESSAGE 5u    /* minimum feature level for KV_STEP_PUBLISH, KV_STEP_KEYS, KV_IF_ABOVE and KV_STEP_THEN */
+#define KV_COMMAND_LEVEL_ATTRIBUTES 7u /* minimum feature level for client leases, attributes and KV_CONVERT_HTTP */
 #define KV_COMMAND_HEADER_SIZE 48u
 #define KV_COMMAND_SIZE_MAX RAFT_ENTRY_SIZE_MAX
 
@@ -57,6 +58,9 @@ enum kv_operation {
 	 * cluster's time by that amount.
 	 */
 	KV_MOVE_DEADLINES = 9,
+	/* Converts the side keys of HTTP gateways (http/layout.h). The reply's revision is their number. The reply is KV_NOT_FOUND, and
+	 * nothing changes, if they need more client leases than are free. Only the leader proposes this command. */
+	KV_CONVERT_HTTP = 10,
 };
 const char *kv_operation_name(uint8_t operation); /* returns NULL for an unknown operation */
 bool kv_clients_may_send(uint8_t operation);
@@ -74,9 +78,11 @@ struct kv_command {
 	uint16_t key_size;
 	const uint8_t *value; /* not owned */
 	uint32_t value_size;
-	/* The decoder sets these two for a transaction, and the encoder ignores them. */
-	uint8_t steps_level; /* the feature level that the steps need */
-	uint16_t n_steps;
+	/* The decoder sets these fields for a transaction, and the encoder ignores them. */
+	uint8_t steps_level;  /* the feature level that the steps need */
+	uint8_t http_layouts; /* the union of kv_http_layout_of() over all keys */
+	bool steps_write;
+	uint16_t n_steps, n_grants;
 };
 
 /* Reasons why a command cannot be decoded. Every member replies to such an entry with KV_BAD_COMMAND. */

@@ -1,7 +1,9 @@
 #include "kv/store/commands/condition.h"
 
 #include "common/base/hash.h"
+#include "kv/store/anchor.h"
 #include "kv/store/commands/number.h"
+#include "kv/store/commands/range.h"
 
 static bool value_equals(const struct kv_record *record, const struct kv_step *step, uint32_t size)
 {
@@ -11,6 +13,23 @@ static bool value_equals(const struct kv_record *record, const struct kv_step *s
 static bool has_digest(const struct kv_record *record, uint64_t digest)
 {
 	return hash_bytes(kv_record_value(record), kv_record_value_size(record)) == digest;
+}
+
+static bool is_attached(const struct kv_store *store, const struct kv_record *record, const struct kv_step *step)
+{
+	return kv_record_lease(record) != 0 && kv_record_lease(record) == kv_anchor_find(store, step->anchor, step->anchor_size);
+}
+
+bool kv_record_is_released(const struct kv_record *record)
+{
+	return record != NULL && kv_record_lease(record) == 0 && kv_record_attributes(record).lock_index > 0;
+}
+
+static bool has_few_keys(const struct kv_store *store, const struct kv_step *step)
+{
+	struct kv_usage usage = kv_prefix_usage(store, step->key, step->key_size);
+
+	return usage.keys <= step->revision && usage.bytes <= KV_REMOVED_SIZE_MAX;
 }
 
 static bool holds_for(const struct kv_store *store, const struct kv_record *record, const struct kv_step *step)
@@ -42,23 +61,54 @@ static bool holds_for(const struct kv_store *store, const struct kv_record *reco
 		return step->revision != 0 && kv_record_lease(record) == step->revision;
 	case KV_IF_ABOVE:
 		return kv_integer_parse(kv_record_value(record), size, &number) && number > (int64_t)step->revision;
+	case KV_IF_ALIVE:
+		return kv_anchor_lease(store, record) != 0;
+	case KV_IF_UNLEASED:
+		return kv_record_lease(record) == 0;
+	case KV_IF_ATTACHED:
+		return is_attached(store, record, step);
+	case KV_IF_AVAILABLE:
+		return kv_record_lease(record) == 0 || is_attached(store, record, step);
+	case KV_IF_LOCKABLE:
+		return kv_record_is_released(record) || is_attached(store, record, step);
+	case KV_IF_AT_MOST:
+		return has_few_keys(store, step);
 	}
 	return false;
 }
 
-static bool holds_for_absent(const struct kv_step *step)
+static bool holds_for_absent(const struct kv_store *store, const struct kv_step *step)
 {
-	uint8_t condition = step->condition & (uint8_t)~KV_OR_ABSENT;
-
-	if ((step->condition & KV_OR_ABSENT) != 0 || condition == KV_IF_ANY || condition == KV_IF_ABSENT || condition == KV_IF_DIFFERENT ||
-	    condition == KV_IF_OTHER_DIGEST)
+	if ((step->condition & KV_OR_ABSENT) != 0)
 		return true;
-	if (condition == KV_IF_UNCHANGED && step->wanted_deadline != 0)
-		return false;
-	return (condition == KV_IF_REVISION || condition == KV_IF_UNCHANGED) && step->revision == 0;
+	switch ((enum kv_condition)step->condition) {
+	case KV_IF_ANY:
+	case KV_IF_ABSENT:
+	case KV_IF_DIFFERENT:
+	case KV_IF_OTHER_DIGEST:
+	case KV_IF_UNLEASED:
+	case KV_IF_AVAILABLE:
+	case KV_IF_LOCKABLE:
+		return true;
+	case KV_IF_REVISION:
+	case KV_IF_UNCHANGED:
+		return step->revision == 0 && step->wanted_deadline == 0;
+	case KV_IF_AT_MOST:
+		return has_few_keys(store, step);
+	case KV_IF_PRESENT:
+	case KV_IF_EQUAL:
+	case KV_IF_BEGINS:
+	case KV_IF_DIGEST:
+	case KV_IF_LEASED:
+	case KV_IF_ABOVE:
+	case KV_IF_ALIVE:
+	case KV_IF_ATTACHED:
+		break;
+	}
+	return false;
 }
 
 bool kv_condition_holds(const struct kv_store *store, const struct kv_record *record, const struct kv_step *step)
 {
-	return record != NULL ? holds_for(store, record, step) : holds_for_absent(step);
+	return record != NULL ? holds_for(store, record, step) : holds_for_absent(store, step);
 }

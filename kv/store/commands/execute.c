@@ -8,9 +8,11 @@
 
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
+#include "kv/store/anchor.h"
 #include "kv/store/commands/condition.h"
 #include "kv/store/commands/number.h"
 #include "kv/store/commands/range.h"
+#include "kv/store/http/layout.h"
 #include "kv/store/state.h"
 
 #include <stdlib.h>
@@ -21,12 +23,12 @@
 /* The state of a transaction while it executes. */
 struct execution {
 	struct kv_store *store;
-	uint64_t index;			      /* the transaction's log index, which becomes the revision of the keys that it writes */
-	uint64_t time_ms;		      /* the current time, taken from the log entry */
-	uint64_t returned;		      /* value bytes returned so far, limited by KV_RETURNED_SIZE_MAX */
-	uint64_t touched;		      /* value bytes read, written or removed so far, limited by KV_TOUCHED_SIZE_MAX */
-	uint64_t removed_keys, removed_bytes; /* the keys and bytes that the transaction's CLEAR steps have removed so far */
-	bool mismatched;		      /* the previous step ended with KV_STEP_MISMATCH */
+	uint64_t index;		   /* the transaction's log index, which becomes the revision of the keys that it writes */
+	uint64_t time_ms;	   /* the current time, taken from the log entry */
+	uint64_t returned;	   /* value bytes returned so far, limited by KV_RETURNED_SIZE_MAX */
+	uint64_t touched;	   /* value bytes read, written or removed so far, limited by KV_TOUCHED_SIZE_MAX */
+	struct kv_removal removed; /* what the transaction's CLEAR and REVOKE steps have removed so far */
+	bool mismatched;	   /* the previous step ended with KV_STEP_MISMATCH */
 };
 
 /* The state of one step while it executes. */
@@ -103,6 +105,8 @@ static uint8_t test_condition(struct step_execution *operation)
 			return KV_STEP_LIMIT;
 		store->effort += old_size(operation) / KV_EFFORT_BYTES;
 	}
+	if (kv_condition_type(operation->step->condition)->on_prefix)
+		store->effort += KV_RANGE_COUNT_EFFORT;
 	return kv_condition_holds(store, operation->record, operation->step) ? KV_STEP_OK : KV_STEP_MISMATCH;
 }
 
@@ -147,14 +151,16 @@ static void record_change(struct step_execution *operation, enum kv_event_kind k
 	const struct kv_step *step = operation->step;
 	bool timed = kind == KV_EVENT_PUT && step->deadline >= KV_DEADLINE_AT;
 
-	kv_changes_record(&operation->execution->store->changes, &(struct kv_event){.index = operation->execution->index,
-										    .kind = (uint8_t)kind,
-										    .cause = step->operation,
-										    .timed = timed,
-										    .key = step->key,
-										    .key_size = step->key_size,
-										    .value = content->value,
-										    .value_size = content->value_size});
+	kv_changes_record(&operation->execution->store->changes,
+			  &(struct kv_event){.index = operation->execution->index,
+					     .kind = (uint8_t)kind,
+					     .cause = step->operation,
+					     .timed = timed,
+					     .key = step->key,
+					     .key_size = step->key_size,
+					     .value = content->value,
+					     .value_size = content->value_size,
+					     .details = {.attributes = content->attributes, .lease = content->lease}});
 }
 
 static void write_key(struct step_execution *operation, const struct kv_content *content)
@@ -175,19 +181,15 @@ static void drop_key(struct step_execution *operation)
 	operation->result.revision = 0;
 }
 
-/* Changes the key's expiry time, and keeps its value, revision and lease. */
+/* Changes the key's expiry time, and keeps everything else. */
 static void write_deadline(struct step_execution *operation, uint64_t deadline)
 {
 	const struct kv_step *step = operation->step;
-	const struct kv_record *record = operation->record;
+	struct kv_content content = kv_store_content(operation->execution->store, operation->record);
 
+	content.deadline = deadline;
 	record_change(operation, deadline != 0 ? KV_EVENT_TIME : KV_EVENT_TIMELESS, &(struct kv_content){.value_size = 0});
-	kv_store_write(operation->execution->store, &operation->path, step->key, step->key_size,
-		       &(struct kv_content){.value = kv_record_value(record),
-					    .value_size = old_size(operation),
-					    .revision = kv_record_revision(record),
-					    .deadline = deadline,
-					    .lease = kv_record_lease(record)});
+	kv_store_write(operation->execution->store, &operation->path, step->key, step->key_size, &content);
 }
 
 /* Removes the source key of a MOVE, or a key that matches the prefix of a CLEAR. */
@@ -214,7 +216,12 @@ static uint64_t old_lease(const struct step_execution *operation)
 	return operation->record != NULL ? kv_record_lease(operation->record) : 0;
 }
 
-/* Writes a computed value, and keeps the key's TTL and lease. */
+static struct kv_attributes old_attributes(const struct step_execution *operation)
+{
+	return operation->record != NULL ? kv_record_attributes(operation->record) : (struct kv_attributes){.flags = 0};
+}
+
+/* Writes a computed value, and keeps the key's TTL, lease and attributes. */
 static void write_value(struct step_execution *operation, const uint8_t *value, uint32_t value_size)
 {
 	write_key(operation, &(struct kv_content){
@@ -223,6 +230,7 @@ static void write_value(struct step_execution *operation, const uint8_t *value, 
 				     .revision = operation->execution->index,
 				     .deadline = old_deadline(operation),
 				     .lease = old_lease(operation),
+				     .attributes = old_attributes(operation),
 			     });
 }
 
@@ -274,17 +282,22 @@ static uint8_t execute_part(struct step_execution *operation)
 	return return_value(operation, part, part_size) ? KV_STEP_OK : KV_STEP_LIMIT;
 }
 
-static uint8_t execute_put(struct step_execution *operation)
+static bool is_stored(const struct step_execution *operation, const struct kv_content *content)
+{
+	struct kv_attributes attributes = old_attributes(operation);
+
+	return operation->record != NULL && old_lease(operation) == content->lease &&
+	       kv_attributes_equal(&attributes, &content->attributes) && old_size(operation) == content->value_size &&
+	       memcmp(kv_record_value(operation->record), content->value, content->value_size) == 0;
+}
+
+/* Stores the argument of a PUT or SET, with the lease and the attributes of `content`. */
+static uint8_t store_argument(struct step_execution *operation, struct kv_content *content)
 {
 	const struct kv_step *step = operation->step;
 	uint64_t old = old_deadline(operation);
 	uint64_t deadline = new_deadline(operation, old);
-	uint64_t lease = step->deadline == KV_DEADLINE_KEEP ? old_lease(operation) : 0;
 
-	if ((step->flags & KV_STEP_LEASE) != 0)
-		lease = step->lease;
-	if ((step->flags & KV_STEP_LEASE) != 0 && !kv_leases_has(&operation->execution->store->leases, lease))
-		return KV_STEP_NOT_FOUND;
 	if (!may_touch(operation->execution, (uint64_t)old_size(operation) + step->argument_size) || !return_old_value(operation))
 		return KV_STEP_LIMIT;
 	if (is_set_to_past(operation, deadline)) {
@@ -292,12 +305,30 @@ static uint8_t execute_put(struct step_execution *operation)
 		return KV_STEP_OK;
 	}
 	operation->result.number = (int64_t)deadline;
-	write_key(operation, &(struct kv_content){.value = step->argument,
-						  .value_size = step->argument_size,
-						  .revision = operation->execution->index,
-						  .deadline = deadline,
-						  .lease = lease});
+	content->value = step->argument;
+	content->value_size = step->argument_size;
+	content->revision = operation->execution->index;
+	content->deadline = deadline;
+	if ((step->flags & KV_SET_IF_CHANGED) == 0 || !is_stored(operation, content))
+		write_key(operation, content);
+	else if (old != deadline)
+		write_deadline(operation, deadline);
 	return KV_STEP_OK;
+}
+
+static uint8_t execute_put(struct step_execution *operation)
+{
+	const struct kv_step *step = operation->step;
+	struct kv_content content = {.lease = step->lease};
+
+	if ((step->flags & KV_STEP_LEASE) != 0) {
+		if (kv_lease_kind(step->lease) != KV_LEASE_OF_BRIDGE || !kv_leases_has(&operation->execution->store->leases, step->lease))
+			return KV_STEP_NOT_FOUND;
+	} else if (step->deadline == KV_DEADLINE_KEEP) {
+		content.lease = old_lease(operation);
+		content.attributes = old_attributes(operation);
+	}
+	return store_argument(operation, &content);
 }
 
 static uint8_t execute_delete(struct step_execution *operation)
@@ -440,7 +471,8 @@ static uint8_t execute_copy(struct step_execution *operation)
 	write_key(operation, &(struct kv_content){.value = kv_record_value(other),
 						  .value_size = kv_record_value_size(other),
 						  .revision = execution->index,
-						  .deadline = kv_store_deadline(execution->store, other)});
+						  .deadline = kv_store_deadline(execution->store, other),
+						  .attributes.flags = kv_record_attributes(other).flags});
 	if (step->operation == KV_STEP_MOVE) {
 		kv_tree_seek(execution->store->tree.root, step->argument, step->argument_size, &path);
 		remove_other(execution, step, &path);
@@ -468,10 +500,9 @@ static uint8_t execute_clear(struct step_execution *operation)
 	struct execution *execution = operation->execution;
 	bool more = find_next(operation);
 
-	while (more && operation->result.number < operation->step->first && execution->removed_keys < KV_REMOVED_KEYS_MAX &&
-	       execution->removed_bytes < KV_REMOVED_SIZE_MAX) {
-		execution->removed_keys++;
-		execution->removed_bytes += old_size(operation);
+	while (more && operation->result.number < operation->step->first && kv_removal_has_capacity(&execution->removed)) {
+		execution->removed.keys++;
+		execution->removed.bytes += old_size(operation);
 		kv_store_count_effort(execution->store, KV_EFFORT_KEY_WEIGHT * kv_record_key_size(operation->record));
 		operation->result.number++;
 		remove_other(execution, operation->step, &operation->path);
@@ -490,20 +521,39 @@ static uint8_t execute_publish(struct step_execution *operation)
 	return KV_STEP_OK;
 }
 
-/* Seeks the first key for a KEYS listing. That key must sort at or after the step's prefix, and strictly after the step's argument.
- * Returns false at the end of the tree. */
-static bool seek_listed(struct step_execution *operation)
-{
-	const struct kv_step *step = operation->step;
-	struct kv_node *root = operation->execution->store->tree.root;
-	struct kv_path *path = &operation->path;
+/* The keys that a KEYS step reads. In the index of leased keys, each of them follows the id of its lease. */
+struct key_listing {
+	struct kv_node *root;
+	size_t id_size, prefix_size, after_size;
+	uint8_t prefix[KV_INDEX_KEY_SIZE_MAX], after[KV_INDEX_KEY_SIZE_MAX];
+};
 
-	kv_tree_seek(root, step->key, step->key_size, path);
+/* Returns false if the step's anchor has no live lease. */
+static bool open_listing(const struct kv_store *store, const struct kv_step *step, struct key_listing *listing)
+{
+	uint64_t lease = step->anchor_size > 0 ? kv_anchor_find(store, step->anchor, step->anchor_size) : 0;
+	uint64_t big_endian = htobe64(lease);
+
+	listing->root = lease != 0 ? store->leases.keys.tree.root : store->tree.root;
+	listing->id_size = lease != 0 ? sizeof big_endian : 0;
+	listing->prefix_size = listing->id_size + step->key_size;
+	listing->after_size = listing->id_size + step->argument_size;
+	memcpy(listing->prefix, &big_endian, listing->id_size);
+	put_bytes(listing->prefix + listing->id_size, step->key, step->key_size);
+	memcpy(listing->after, &big_endian, listing->id_size);
+	put_bytes(listing->after + listing->id_size, step->argument, step->argument_size);
+	return step->anchor_size == 0 || lease != 0;
+}
+
+/* Seeks the first key that sorts at or after the prefix, and strictly after the cursor. Returns false at the end of the tree. */
+static bool seek_listed(const struct key_listing *listing, struct kv_path *path)
+{
+	kv_tree_seek(listing->root, listing->prefix, listing->prefix_size, path);
 	if (!kv_path_settle(path))
 		return false;
-	if (step->argument_size == 0 || kv_record_compare(kv_path_record(path), step->argument, step->argument_size, 0) > 0)
+	if (kv_record_compare(kv_path_record(path), listing->after, listing->after_size, 0) > 0)
 		return true;
-	kv_tree_seek(root, step->argument, step->argument_size, path);
+	kv_tree_seek(listing->root, listing->after, listing->after_size, path);
 	return path->found ? kv_path_next(path) : kv_path_settle(path);
 }
 
@@ -512,19 +562,22 @@ static uint8_t execute_keys(struct step_execution *operation)
 	struct execution *execution = operation->execution;
 	const struct kv_step *step = operation->step;
 	struct kv_result *result = &operation->result;
+	struct key_listing listing;
 
+	if (!open_listing(execution->store, step, &listing))
+		return KV_STEP_NO_LEASE;
 	if ((step->flags & KV_STEP_VALUE) == 0) {
 		execution->store->effort += KV_RANGE_COUNT_EFFORT;
-		result->number = (int64_t)kv_prefix_usage(execution->store, step->key, step->key_size).keys;
+		result->number = (int64_t)kv_tree_usage(listing.root, listing.prefix, listing.prefix_size).keys;
 		return KV_STEP_OK;
 	}
 	result->has_value = true;
-	for (bool more = seek_listed(operation); more; more = kv_path_next(&operation->path)) {
+	for (bool more = seek_listed(&listing, &operation->path); more; more = kv_path_next(&operation->path)) {
 		const struct kv_record *record = kv_path_record(&operation->path);
-		uint16_t key_size = (uint16_t)kv_record_key_size(record);
+		uint16_t key_size = (uint16_t)(kv_record_key_size(record) - listing.id_size);
 		uint32_t size = (uint32_t)sizeof(key_size) + key_size;
 
-		if (key_size < step->key_size || memcmp(kv_record_key(record), step->key, step->key_size) != 0)
+		if (key_size < step->key_size || memcmp(kv_record_key(record), listing.prefix, listing.prefix_size) != 0)
 			break;
 		result->more = result->number == step->first || result->value_size + size > KV_LISTED_SIZE_MAX;
 		if (result->more)
@@ -533,12 +586,101 @@ static uint8_t execute_keys(struct step_execution *operation)
 			return KV_STEP_LIMIT;
 		uint8_t *item = extend(&execution->store->results, size);
 		put_le16(item, key_size);
-		put_bytes(item + sizeof(key_size), kv_record_key(record), key_size);
+		put_bytes(item + sizeof(key_size), kv_record_key(record) + listing.id_size, key_size);
 		execution->store->effort += result->number % KV_RANGE_ITEMS_PER_EFFORT == 0;
 		execution->returned += size;
 		result->value_size += size;
 		result->number++;
 	}
+	return KV_STEP_OK;
+}
+
+/* Client leases and attributes -------------------------------------------------------------------------------- */
+
+static uint8_t execute_grant(struct step_execution *operation)
+{
+	struct execution *execution = operation->execution;
+	const struct kv_step *step = operation->step;
+	struct kv_content content = {
+		.value = step->argument, .value_size = step->argument_size, .revision = execution->index, .attributes = step->attributes};
+
+	if (operation->record != NULL)
+		return KV_STEP_MISMATCH;
+	if (!may_touch(execution, step->argument_size))
+		return KV_STEP_LIMIT;
+	content.lease =
+		kv_leases_grant(&execution->store->leases, execution->time_ms, step->attributes.ttl_ms, step->attributes.delay_ms > 0);
+	write_key(operation, &content);
+	return KV_STEP_OK;
+}
+
+static uint8_t execute_renew(struct step_execution *operation)
+{
+	struct kv_store *store = operation->execution->store;
+	uint64_t lease = kv_anchor_lease(store, operation->record);
+	uint32_t ttl_ms = old_attributes(operation).ttl_ms;
+
+	if (lease == 0)
+		return KV_STEP_NO_LEASE;
+	if (ttl_ms > 0)
+		(void)kv_leases_renew(&store->leases, lease, ttl_ms);
+	operation->result.number = ttl_ms;
+	return KV_STEP_OK;
+}
+
+static uint8_t execute_revoke(struct step_execution *operation)
+{
+	struct execution *execution = operation->execution;
+	uint64_t lease = kv_anchor_lease(execution->store, operation->record);
+	uint64_t removed_before = execution->removed.keys;
+
+	if (lease == 0)
+		return KV_STEP_NO_LEASE;
+	if (!may_touch(execution, old_size(operation)))
+		return KV_STEP_LIMIT;
+	drop_key(operation);
+	operation->result.more = !kv_store_release(execution->store, lease, &execution->removed);
+	operation->result.number = (int64_t)(execution->removed.keys - removed_before);
+	return KV_STEP_OK;
+}
+
+static uint8_t execute_set(struct step_execution *operation)
+{
+	const struct kv_store *store = operation->execution->store;
+	const struct kv_step *step = operation->step;
+	struct kv_content content = {.attributes = step->attributes};
+	struct kv_attributes old = old_attributes(operation);
+
+	if (step->attributes.attachment != KV_ATTACH_NONE) {
+		uint64_t lease = kv_anchor_find(store, step->anchor, step->anchor_size);
+
+		if (lease == 0)
+			return KV_STEP_NO_LEASE;
+		kv_anchor_attach(store, lease, &content);
+	} else if ((step->flags & KV_SET_KEEP_HOLDER) != 0 && (old.attachment == KV_ATTACH_DELETE || old.attachment == KV_ATTACH_DETACH)) {
+		content.lease = old_lease(operation);
+		content.attributes.attachment = old.attachment;
+		content.attributes.holder = old.holder;
+		content.attributes.holder_size = old.holder_size;
+	}
+	return store_argument(operation, &content);
+}
+
+static uint8_t execute_inspect(struct step_execution *operation)
+{
+	struct execution *execution = operation->execution;
+	struct kv_details details = {.attributes = old_attributes(operation), .lease = old_lease(operation)};
+	uint64_t size = KV_DETAILS_SIZE + ((operation->step->flags & KV_STEP_VALUE) != 0 ? old_size(operation) : 0);
+
+	if (operation->record == NULL)
+		return KV_STEP_NOT_FOUND;
+	if (size > KV_RETURNED_SIZE_MAX - execution->returned)
+		return KV_STEP_LIMIT;
+	(void)execute_get(operation); /* The key exists, and its value fits. */
+	details.lease_left_ms = kv_leases_left(&execution->store->leases, details.lease, execution->time_ms);
+	kv_details_encode(&details, extend(&execution->store->results, KV_DETAILS_SIZE));
+	execution->returned += KV_DETAILS_SIZE;
+	operation->result.has_details = true;
 	return KV_STEP_OK;
 }
 
@@ -580,7 +722,7 @@ static uint8_t execute_operation(struct step_execution *operation)
 	if (status == KV_STEP_OK)
 		return dispatch(operation);
 	if ((step->flags & KV_STEP_LEASE) != 0)
-		operation->result.number = (int64_t)old_lease(operation);
+		operation->result.number = kv_record_is_released(operation->record) ? KV_LOCK_RELEASED : (int64_t)old_lease(operation);
 	return status == KV_STEP_LIMIT || return_old_value(operation) ? status : KV_STEP_LIMIT;
 }
 
@@ -592,6 +734,8 @@ static uint8_t execute_step(struct execution *execution, const struct kv_step *s
 	struct step_execution operation = {.execution = execution, .step = step};
 
 	kv_store_count_effort(execution->store, KV_EFFORT_KEY_WEIGHT * (uint64_t)step->key_size + step->wanted_size);
+	if (step->anchor_size > 0)
+		kv_store_count_effort(execution->store, KV_EFFORT_KEY_WEIGHT * (uint64_t)step->anchor_size);
 	(void)extend(results, KV_RESULT_HEADER_SIZE);
 	operation.result.status = execute_operation(&operation);
 	execution->mismatched = operation.result.status == KV_STEP_MISMATCH;
@@ -601,28 +745,49 @@ static uint8_t execute_step(struct execution *execution, const struct kv_step *s
 	return operation.result.status;
 }
 
-struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64_t time_ms, const uint8_t *bytes, size_t size)
+/* Returns false if a check fails. */
+static bool execute_steps(struct execution *execution, struct kv_steps steps)
 {
-	struct execution execution = {.store = store, .index = index, .time_ms = time_ms};
-	struct kv_steps steps = {.cursor = bytes, .size = size};
-	struct kv_reply reply = {.status = KV_DONE, .revision = index};
 	struct kv_step step;
 
-	store->changes.command_value = bytes;
-	store->changes.command_value_size = size;
-	store->results.size = 0;
-	put_le64(extend(&store->results, KV_RESULTS_HEADER_SIZE), time_ms);
 	for (unsigned number = 0; kv_steps_next(&steps, &step); number++) {
-		uint8_t status = execute_step(&execution, &step, number);
+		uint8_t status = execute_step(execution, &step, number);
 
 		if (step.operation != KV_STEP_CHECK)
 			continue;
-		if (status != KV_STEP_OK) {
-			reply.status = KV_CHECK_FAILED;
-			break;
-		}
-		store->results.size = KV_RESULTS_HEADER_SIZE; /* discard the result of a successful check */
+		if (status != KV_STEP_OK)
+			return false;
+		execution->store->results.size = KV_RESULTS_HEADER_SIZE; /* discard the result of a successful check */
 	}
+	return true;
+}
+
+/* Appends the result for the first GRANT that does not fit. */
+static void reject_grants(struct kv_store *store, struct kv_steps steps)
+{
+	struct kv_result result = {.status = KV_STEP_TOO_MANY_LEASES};
+	struct kv_step step;
+
+	for (unsigned n_grants = 0; kv_steps_next(&steps, &step); result.number++)
+		if (step.operation == KV_STEP_GRANT && !kv_leases_can_grant(&store->leases, ++n_grants))
+			break;
+	kv_result_encode(&result, extend(&store->results, KV_RESULT_HEADER_SIZE));
+}
+
+struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64_t time_ms, const struct kv_command *command)
+{
+	struct execution execution = {.store = store, .index = index, .time_ms = time_ms};
+	const struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
+	struct kv_reply reply = {.status = KV_CHECK_FAILED, .revision = index};
+
+	store->changes.command_value = command->value;
+	store->changes.command_value_size = command->value_size;
+	store->results.size = 0;
+	put_le64(extend(&store->results, KV_RESULTS_HEADER_SIZE), time_ms);
+	if (!kv_leases_can_grant(&store->leases, command->n_grants))
+		reject_grants(store, steps);
+	else if (execute_steps(&execution, steps))
+		reply.status = KV_DONE;
 	store->changes.command_value_size = 0;
 	store->changes.command_value = NULL;
 	reply.results = store->results.bytes;
@@ -632,7 +797,10 @@ struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64
 
 struct kv_reply kv_store_read(struct kv_store *store, uint64_t time_ms, const uint8_t *steps, size_t size)
 {
-	if (!kv_steps_valid(steps, size) || kv_steps_write(steps, size))
+	struct kv_command command = {.value = steps, .value_size = (uint32_t)size};
+
+	if (size > KV_STEPS_SIZE_MAX || !kv_steps_summarize(&command) || command.steps_write ||
+	    kv_http_rejects(store->http_converted, command.http_layouts, command.steps_level))
 		return (struct kv_reply){.status = KV_BAD_COMMAND};
-	return kv_store_transact(store, store->applied, time_ms, steps, size);
+	return kv_store_transact(store, store->applied, time_ms, &command);
 }

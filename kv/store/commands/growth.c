@@ -107,6 +107,15 @@ static bool add_number(struct estimate *estimate, const struct kv_record *record
 	return true;
 }
 
+/* Adds the cost of attributes. Returns false if the record already has some. */
+static bool add_attributes(struct estimate *estimate, const struct kv_record *record)
+{
+	if (record != NULL && kv_record_has_attributes(record))
+		return false;
+	estimate->growth.bytes += KV_ATTRIBUTES_SIZE + ROUNDING;
+	return true;
+}
+
 /* Returns an upper bound for the size of the value that the step writes. For OVERWRITE, this is the end of the written range, even if
  * the existing value is longer. For APPEND, the existing value counts only if `record` is given. */
 static uint64_t written_size(const struct estimate *estimate, const struct kv_step *step, const struct kv_record *record)
@@ -157,7 +166,9 @@ static bool add_step(struct estimate *estimate, const struct kv_step *step, cons
 	case KV_EFFECT_STORE:
 		if (timed)
 			enlarges |= add_number(estimate, record, step->key_size, KV_RECORD_HAS_DEADLINE);
-		if ((step->flags & KV_STEP_LEASE) != 0)
+		if (kv_attributes_exist(&step->attributes))
+			enlarges |= add_attributes(estimate, record);
+		if ((step->flags & KV_STEP_LEASE) != 0 || step->attributes.attachment != KV_ATTACH_NONE)
 			enlarges |= add_number(estimate, record, step->key_size, KV_RECORD_HAS_LEASE);
 		return add_value(estimate, record, step->key_size, size) || enlarges;
 	case KV_EFFECT_INTEGER:
@@ -176,6 +187,7 @@ static bool add_step(struct estimate *estimate, const struct kv_step *step, cons
 		/* The destination of a COPY or MOVE counts as a new key, because a write in flight may change the size of the source
 		 * value. */
 		(void)add_number(estimate, NULL, step->key_size, KV_RECORD_HAS_DEADLINE);
+		(void)add_attributes(estimate, NULL);
 		return add_computed_value(estimate, NULL, step->key_size, size);
 	case KV_EFFECT_READ:
 	case KV_EFFECT_NO_GROWTH:

@@ -12,8 +12,8 @@
 struct kv_growth {
 	uint64_t bytes;
 	/*
-	 * True if the command adds a key, a TTL or a lease, or makes a key or value longer. An increment that only lengthens a number does
-	 * not set this flag, although `bytes` includes the extra digits.
+	 * True if the command adds a key, a TTL, a lease or attributes, or makes a key or value longer. An increment that only lengthens a
+	 * number does not set this flag, although `bytes` includes the extra digits.
 	 */
 	bool enlarges;
 	bool moves;	  /* the command renames a key, so a later write to the old name may create a new key */

@@ -3,6 +3,7 @@
 #include "kv/store/commands/transaction.h"
 
 #define TTL(mode) (1u << KV_DEADLINE_##mode)
+#define ATTACH(mode) (1u << KV_ATTACH_##mode)
 
 static const struct kv_step_type operations[] = {
 #define OPERATION(constant, text, first_level, key, second, growth, handler, ...)                                                          \
@@ -30,6 +31,12 @@ static const struct kv_condition_type conditions[] = {
 	[KV_IF_OTHER_DIGEST] = {.level = 3, .has_revision = true, .hashes = true},
 	[KV_IF_LEASED] = {.level = 4, .has_revision = true},
 	[KV_IF_ABOVE] = {.level = 5, .has_revision = true},
+	[KV_IF_ALIVE] = {.level = 7},
+	[KV_IF_UNLEASED] = {.level = 7},
+	[KV_IF_ATTACHED] = {.level = 7, .has_anchor = true},
+	[KV_IF_AVAILABLE] = {.level = 7, .has_anchor = true},
+	[KV_IF_LOCKABLE] = {.level = 7, .has_anchor = true},
+	[KV_IF_AT_MOST] = {.level = 7, .has_revision = true, .on_prefix = true},
 };
 const unsigned kv_condition_count = sizeof conditions / sizeof conditions[0];
 

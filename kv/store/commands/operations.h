@@ -39,15 +39,19 @@ struct kv_step_type {
 	enum kv_effect effect;
 	bool writes;
 	uint8_t level;
-	uint8_t flags;	   /* the allowed flags, besides KV_STEP_THEN */
-	uint8_t deadlines; /* one bit for each allowed enum kv_deadline, besides KV_DEADLINE_NONE */
-	uint8_t numbers;   /* 1 if the operation uses `first`, and 2 if it also uses `last` */
+	uint8_t flags;	     /* the allowed flags, besides KV_STEP_THEN */
+	uint8_t deadlines;   /* one bit for each allowed enum kv_deadline, besides KV_DEADLINE_NONE */
+	uint8_t attachments; /* one bit for each allowed enum kv_attachment; 0 if the step has no attributes */
+	bool may_have_anchor;
+	uint8_t numbers; /* 1 if the operation uses `first`, and 2 if it also uses `last` */
 };
 
 struct kv_condition_type {
 	uint8_t level;
 	bool has_revision, has_deadline, has_wanted; /* The condition uses `revision`, `wanted_deadline` or `wanted`. */
 	bool hashes;				     /* The condition reads the whole value. */
+	bool has_anchor;
+	bool on_prefix; /* The key is a prefix, which only a check allows. */
 };
 
 /* Operations are numbered from 1, and conditions from 0. */

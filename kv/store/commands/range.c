@@ -3,6 +3,7 @@
 
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
+#include "kv/store/http/layout.h"
 #include "kv/store/state.h"
 
 enum {
@@ -24,6 +25,9 @@ enum {
 	ITEM_OFFSET_KEY = 16,
 	ITEM_FLAG_DEADLINE = 1,
 	ITEM_FLAG_LEASE = 2,
+	ITEM_FLAG_LEASE_LEFT = 4,
+	ITEM_FLAG_ATTRIBUTES = 8,
+	ITEM_FLAGS = 15,
 	ITEM_NUMBER_SIZE = 8,
 };
 _Static_assert(KV_RANGE_SIZE_MAX <= KV_RANGE_DATA_SIZE_MAX, "a page fits");
@@ -31,14 +35,24 @@ _Static_assert(KV_RANGE_HEADER_SIZE == BODY_OFFSET_FROM, "the keys follow the he
 _Static_assert(KV_RANGE_PAGE_HEADER_SIZE == PAGE_OFFSET_ITEMS, "the items follow the header");
 _Static_assert(KV_ITEM_SIZE(0, 0) == ITEM_OFFSET_KEY, "the key follows the item's header");
 
-#define FLAGS (KV_GET_STALE | KV_GET_ORDERED | KV_RANGE_AFTER | KV_RANGE_KEYS | KV_RANGE_COUNT)
+#define FLAGS (KV_GET_STALE | KV_GET_ORDERED | KV_RANGE_AFTER | KV_RANGE_KEYS | KV_RANGE_COUNT | KV_RANGE_DETAILS | KV_RANGE_LEASED)
+#define SKIPPED_KEYS_MAX 8192u /* A page skips about as many keys as it could hold. */
 
 /* Items -------------------------------------------------------------------------------------------------- */
 
 size_t kv_item_size(const struct kv_item *item)
 {
 	return KV_ITEM_SIZE(item->key_size, item->value_size) + (item->deadline != 0 ? ITEM_NUMBER_SIZE : 0) +
-	       (item->lease != 0 ? ITEM_NUMBER_SIZE : 0);
+	       (item->lease != 0 ? ITEM_NUMBER_SIZE : 0) + (item->lease_left_ms != 0 ? ITEM_NUMBER_SIZE : 0) +
+	       (kv_attributes_exist(&item->attributes) ? KV_ATTRIBUTES_SIZE : 0);
+}
+
+static uint8_t *put_optional(uint8_t *data, uint64_t number)
+{
+	if (number == 0)
+		return data;
+	put_le64(data, number);
+	return data + ITEM_NUMBER_SIZE;
 }
 
 void kv_item_encode(uint8_t *data, const struct kv_item *item)
@@ -49,26 +63,28 @@ void kv_item_encode(uint8_t *data, const struct kv_item *item)
 	put_le32(data + ITEM_OFFSET_VALUE_SIZE, item->value_size);
 	put_le16(data + ITEM_OFFSET_KEY_SIZE, item->key_size);
 	put_le16(data + ITEM_OFFSET_FLAGS,
-		 (uint16_t)((item->deadline != 0 ? ITEM_FLAG_DEADLINE : 0) | (item->lease != 0 ? ITEM_FLAG_LEASE : 0)));
+		 (uint16_t)((item->deadline != 0 ? ITEM_FLAG_DEADLINE : 0) | (item->lease != 0 ? ITEM_FLAG_LEASE : 0) |
+			    (item->lease_left_ms != 0 ? ITEM_FLAG_LEASE_LEFT : 0) |
+			    (kv_attributes_exist(&item->attributes) ? ITEM_FLAG_ATTRIBUTES : 0)));
 	put_bytes(data + ITEM_OFFSET_KEY, item->key, item->key_size);
 	put_bytes(data + ITEM_OFFSET_KEY + item->key_size, item->value, item->value_size);
 	data += KV_ITEM_SIZE(item->key_size, item->value_size);
-	if (item->deadline != 0) {
-		put_le64(data, item->deadline);
-		data += ITEM_NUMBER_SIZE;
-	}
-	if (item->lease != 0)
-		put_le64(data, item->lease);
+	data = put_optional(data, item->deadline);
+	data = put_optional(data, item->lease);
+	data = put_optional(data, item->lease_left_ms);
+	if (kv_attributes_exist(&item->attributes))
+		kv_attributes_encode(&item->attributes, data);
 }
 
-/* Decodes the optional deadline and lease that follow the item's value. Returns false if the item is malformed. */
-static bool decode_numbers(const uint8_t *data, size_t size, size_t items_size, struct kv_item *item)
+/* Decodes the optional fields that follow the item's value. Returns false if the item is malformed. */
+static bool decode_trailer(const uint8_t *data, size_t size, size_t items_size, struct kv_item *item)
 {
 	uint16_t flags = get_le16(data + ITEM_OFFSET_FLAGS);
 	uint64_t *const numbers[] = {(flags & ITEM_FLAG_DEADLINE) != 0 ? &item->deadline : NULL,
-				     (flags & ITEM_FLAG_LEASE) != 0 ? &item->lease : NULL};
+				     (flags & ITEM_FLAG_LEASE) != 0 ? &item->lease : NULL,
+				     (flags & ITEM_FLAG_LEASE_LEFT) != 0 ? &item->lease_left_ms : NULL};
 
-	if ((flags & ~(ITEM_FLAG_DEADLINE | ITEM_FLAG_LEASE)) != 0 || size > items_size)
+	if ((flags & ~ITEM_FLAGS) != 0 || size > items_size)
 		return false;
 	for (unsigned i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
 		if (numbers[i] == NULL)
@@ -80,7 +96,10 @@ static bool decode_numbers(const uint8_t *data, size_t size, size_t items_size, 
 			return false;
 		size += ITEM_NUMBER_SIZE;
 	}
-	return true;
+	if ((flags & ITEM_FLAG_ATTRIBUTES) == 0)
+		return true;
+	return items_size - size >= KV_ATTRIBUTES_SIZE && kv_attributes_decode(data + size, &item->attributes) &&
+	       kv_attributes_exist(&item->attributes);
 }
 
 bool kv_item_decode(const uint8_t **items, size_t *items_size, struct kv_item *ret_item)
@@ -97,7 +116,7 @@ bool kv_item_decode(const uint8_t **items, size_t *items_size, struct kv_item *r
 	};
 	if (item.key_size == 0 || item.key_size > KV_KEY_SIZE_MAX || item.value_size > KV_VALUE_SIZE_MAX)
 		return false;
-	if (!decode_numbers(data, KV_ITEM_SIZE(item.key_size, item.value_size), *items_size, &item))
+	if (!decode_trailer(data, KV_ITEM_SIZE(item.key_size, item.value_size), *items_size, &item))
 		return false;
 	item.key = data + ITEM_OFFSET_KEY;
 	item.value = item.key + item.key_size;
@@ -161,39 +180,57 @@ static bool is_inside(const struct kv_record *record, const struct kv_range *ran
 }
 
 /* Positions the path at the first key of the range. Returns false if the range is empty. */
-static bool begin(const struct kv_store *store, const struct kv_range *range, struct kv_path *ret_path)
+static bool begin(struct kv_node *root, const struct kv_range *range, struct kv_path *ret_path)
 {
 	bool more;
 
-	kv_tree_seek(store->tree.root, range->from, range->from_size, ret_path);
+	kv_tree_seek(root, range->from, range->from_size, ret_path);
 	more = (range->flags & KV_RANGE_AFTER) != 0 && ret_path->found ? kv_path_next(ret_path) : kv_path_settle(ret_path);
 	return more && is_inside(kv_path_record(ret_path), range);
 }
 
-static struct kv_usage range_usage(const struct kv_store *store, const struct kv_range *range)
+static struct kv_usage range_usage(struct kv_node *root, const struct kv_range *range)
 {
 	struct kv_sum before, until;
 	struct kv_path path;
 
-	if (!begin(store, range, &path))
+	if (!begin(root, range, &path))
 		return (struct kv_usage){.keys = 0};
 	before = kv_path_sum_before(&path);
-	until = store->tree.root->sum;
+	until = root->sum;
 	if (range->end_size > 0) {
-		kv_tree_seek(store->tree.root, range->end, range->end_size, &path);
+		kv_tree_seek(root, range->end, range->end_size, &path);
 		until = kv_path_sum_before(&path);
 	}
 	return (struct kv_usage){.keys = until.keys - before.keys, .bytes = until.bytes - before.bytes};
 }
 
-struct kv_usage kv_prefix_usage(const struct kv_store *store, const uint8_t *prefix, size_t prefix_size)
+struct kv_usage kv_tree_usage(struct kv_node *root, const uint8_t *prefix, size_t prefix_size)
 {
-	uint8_t end[KV_KEY_SIZE_MAX];
+	uint8_t end[KV_INDEX_KEY_SIZE_MAX];
 	struct kv_range range = {.from = prefix, .from_size = prefix_size, .end = end};
 
-	raft_assert(prefix_size <= KV_KEY_SIZE_MAX);
+	raft_assert(prefix_size <= sizeof end);
 	range.end_size = kv_prefix_end(prefix, prefix_size, end);
-	return range_usage(store, &range);
+	return range_usage(root, &range);
+}
+
+struct kv_usage kv_prefix_usage(const struct kv_store *store, const uint8_t *prefix, size_t prefix_size)
+{
+	return kv_tree_usage(store->tree.root, prefix, prefix_size);
+}
+
+bool kv_range_is_rejected(const struct kv_store *store, const struct kv_range *range)
+{
+	unsigned level = (range->flags & KV_RANGE_DETAILS) != 0 ? KV_COMMAND_LEVEL_ATTRIBUTES : RAFT_LEVEL_MIN;
+	size_t prefix_size;
+
+	if (!kv_http_rejects(store->http_converted, kv_http_layout_of(range->from, range->from_size), level))
+		return false;
+	/* A wider range may continue from a key of the folder. The end of the folder's own range differs from its name in the last byte. */
+	enum kv_http_folder folder = kv_http_folder_of(range->from, range->from_size, &prefix_size);
+	size_t shared = prefix_size + strlen(kv_http_folder_name(folder)) - 1;
+	return range->end_size > shared && memcmp(range->from, range->end, shared) == 0;
 }
 
 /* Number of records to prefetch during a range read, whose time is dominated by cache misses. */
@@ -211,28 +248,44 @@ __attribute__((always_inline)) static inline void prefetch_ahead(const struct kv
 			__builtin_prefetch((const uint8_t *)leaf->records[slot + k] + at);
 }
 
+static void add_details(const struct kv_store *store, const struct kv_record *record, struct kv_item *item)
+{
+	item->deadline = kv_store_deadline(store, record);
+	item->lease = kv_record_lease(record);
+	item->lease_left_ms = kv_leases_left(&store->leases, item->lease, 0);
+	item->attributes = kv_record_attributes(record);
+}
+
 /* Encodes items after the page header until the page is full. Returns the size of the page, including the header. */
 static size_t read_items(const struct kv_store *store, const struct kv_range *range, uint8_t *data, struct kv_range_page *page)
 {
 	size_t size = PAGE_OFFSET_ITEMS;
 	struct kv_path path;
-	bool more;
+	bool more, has_cursor = false;
 
-	for (more = begin(store, range, &path); more; more = kv_path_next(&path) && is_inside(kv_path_record(&path), range)) {
+	for (more = begin(store->tree.root, range, &path); more; more = kv_path_next(&path) && is_inside(kv_path_record(&path), range)) {
 		const struct kv_record *record = kv_path_record(&path);
+		bool is_unwanted = (range->flags & KV_RANGE_LEASED) != 0 && kv_record_lease(record) == 0;
 		struct kv_item item = {
 			.key = kv_record_key(record),
 			.key_size = (uint16_t)kv_record_key_size(record),
 			.value = kv_record_value(record),
-			.value_size = (range->flags & KV_RANGE_KEYS) != 0 ? 0 : kv_record_value_size(record),
+			.value_size = (range->flags & KV_RANGE_KEYS) != 0 || is_unwanted ? 0 : kv_record_value_size(record),
 			.revision = kv_record_revision(record),
 		};
-		size_t item_size = kv_item_size(&item);
 
-		page->more = page->count > 0 && (size + item_size > KV_RANGE_SIZE_MAX || page->count == range->limit);
+		prefetch_ahead(&path);
+		if (is_unwanted && page->skipped < SKIPPED_KEYS_MAX) {
+			page->skipped++;
+			continue;
+		}
+		if ((range->flags & KV_RANGE_DETAILS) != 0)
+			add_details(store, record, &item);
+		size_t item_size = kv_item_size(&item);
+		page->more = has_cursor || (page->count > 0 && (size + item_size > KV_RANGE_SIZE_MAX || page->count == range->limit));
 		if (page->more)
 			break;
-		prefetch_ahead(&path);
+		has_cursor = is_unwanted;
 		kv_item_encode(data + size, &item);
 		size += item_size;
 		page->count++;
@@ -247,7 +300,7 @@ size_t kv_range_read(const struct kv_store *store, const struct kv_range *range,
 	size_t size = PAGE_OFFSET_ITEMS;
 
 	if (only_counts)
-		page.count = range_usage(store, range).keys;
+		page.count = range_usage(store->tree.root, range).keys;
 	else
 		size = read_items(store, range, data, &page);
 	raft_assert(size <= KV_RANGE_DATA_SIZE_MAX);

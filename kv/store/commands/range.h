@@ -13,10 +13,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Encoded size of a key with its value in a range page or dump page. It excludes the deadline and the lease, which only dump pages
- * carry. */
+/* Encoded size of a key with its value in a range page or dump page. It excludes the optional fields after the value. */
 #define KV_ITEM_SIZE(key_size, value_size) (16u + (size_t)(key_size) + (size_t)(value_size))
-size_t kv_item_size(const struct kv_item *item); /* KV_ITEM_SIZE, plus 8 bytes each for a deadline and a lease */
+#define KV_ITEM_TRAILER_SIZE_MAX (8u + KV_DETAILS_SIZE)
+size_t kv_item_size(const struct kv_item *item); /* KV_ITEM_SIZE, plus the optional fields that are not zero */
 void kv_item_encode(uint8_t *data, const struct kv_item *item);
 /* Decodes the first item and advances `*items`. Returns false at the end, or if the item is malformed. */
 bool kv_item_decode(const uint8_t **items, size_t *items_size, struct kv_item *ret_item);
@@ -28,6 +28,10 @@ bool kv_item_decode(const uint8_t **items, size_t *items_size, struct kv_item *r
 #define KV_RANGE_AFTER 2u /* exclude the key `from` itself */
 #define KV_RANGE_KEYS 4u  /* return only the keys, without their values */
 #define KV_RANGE_COUNT 8u /* return only the number of keys, and ignore `limit` */
+/* Members before 0.7 reject the next two flags. */
+#define KV_RANGE_DETAILS 32u /* return deadlines, leases with their remaining time at the last entry, and attributes */
+/* Skips keys without a lease. To bound its work, a page may end with one such key, without its value, which only serves as the cursor. */
+#define KV_RANGE_LEASED 64u
 
 struct kv_range {
 	uint8_t flags;
@@ -48,18 +52,24 @@ bool kv_range_decode(const uint8_t *body, size_t size, struct kv_range *ret_rang
  * unbounded. */
 size_t kv_prefix_end(const uint8_t *prefix, size_t prefix_size, uint8_t *buf);
 
-/* The number and size of a set of keys. `bytes` counts key, value, deadline and lease, plus 26 to 41 bytes of overhead per key. Tree
- * nodes and indexes are excluded, so that all members get identical figures. */
+/* The number and size of a set of keys. `bytes` counts key, value, deadline, lease and attributes, plus 26 to 41 bytes of overhead per key.
+ * Tree nodes and indexes are excluded, so that all members get identical figures. */
 struct kv_usage {
 	uint64_t keys;
 	uint64_t bytes;
 };
 /* Takes O(log n) time, because each tree node stores the sums of its subtree. */
 struct kv_usage kv_prefix_usage(const struct kv_store *store, const uint8_t *prefix, size_t prefix_size);
+struct kv_node;
+struct kv_usage kv_tree_usage(struct kv_node *root, const uint8_t *prefix, size_t prefix_size); /* does the same for any tree */
+
+/* Returns true if the range must fail, because it lies within a folder of the wrong HTTP layout (kv/store/http/layout.h). */
+bool kv_range_is_rejected(const struct kv_store *store, const struct kv_range *range);
 
 /* The reply to a range request. */
 struct kv_range_page {
 	uint64_t count;	      /* number of items in this page, or with KV_RANGE_COUNT the number of keys in the range */
+	uint32_t skipped;     /* the keys that KV_RANGE_LEASED has left out; this is not encoded */
 	bool more;	      /* the range has more keys after this page */
 	uint64_t applied;     /* the store's applied index; it travels in the reply's header, not in the encoded page */
 	const uint8_t *items; /* the items that have not been decoded yet */
@@ -69,7 +79,7 @@ struct kv_range_page {
 
 /* Size limit of a page, so that a range read does not delay other requests. A page with a single item may be larger. */
 #define KV_RANGE_SIZE_MAX (256u * 1024u)
-#define KV_RANGE_DATA_SIZE_MAX (KV_RANGE_PAGE_HEADER_SIZE + 16u + KV_KEY_SIZE_MAX + KV_VALUE_SIZE_MAX)
+#define KV_RANGE_DATA_SIZE_MAX (KV_RANGE_PAGE_HEADER_SIZE + 16u + KV_KEY_SIZE_MAX + KV_VALUE_SIZE_MAX + KV_ITEM_TRAILER_SIZE_MAX)
 
 /* The cost of range reads in the units of kv_store_effort(). A count costs KV_RANGE_COUNT_EFFORT units, and a listing costs one unit per
  * KV_RANGE_ITEMS_PER_EFFORT items. Bytes cost extra. */

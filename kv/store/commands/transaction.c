@@ -9,6 +9,7 @@
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
 #include "kv/store/commands/number.h"
+#include "kv/store/http/layout.h"
 
 enum {
 	STEP_OFFSET_OPERATION = 0,
@@ -16,7 +17,7 @@ enum {
 	STEP_OFFSET_DEADLINE = 2,
 	STEP_OFFSET_FLAGS = 3,
 	STEP_OFFSET_KEY_SIZE = 4,
-	STEP_OFFSET_RESERVED = 6,
+	STEP_OFFSET_ANCHOR_SIZE = 6,
 	STEP_OFFSET_WANTED_SIZE = 8,
 	STEP_OFFSET_ARGUMENT_SIZE = 12,
 
@@ -28,6 +29,7 @@ enum {
 	RESULT_OFFSET_NUMBER = 16,
 	RESULT_FLAG_VALUE = 1,
 	RESULT_FLAG_MORE = 2,
+	RESULT_FLAG_DETAILS = 4,
 
 	NUMBER_SIZE = 8,
 	NUMBERS_MAX = 5,
@@ -88,14 +90,24 @@ static unsigned list_numbers(struct kv_step *step, uint64_t *ret_numbers[NUMBERS
 	return n;
 }
 
+static bool has_attributes(const struct kv_step *step)
+{
+	return kv_step_type(step->operation)->attachments != 0;
+}
+
+static size_t size_with(const struct kv_step *step, unsigned n_numbers)
+{
+	return KV_STEP_HEADER_SIZE + (size_t)n_numbers * NUMBER_SIZE + step->key_size + step->wanted_size + step->argument_size +
+	       step->anchor_size + (has_attributes(step) ? KV_ATTRIBUTES_SIZE : 0);
+}
+
 size_t kv_step_size(const struct kv_step *step)
 {
 	struct kv_step copy = *step;
 	uint64_t *numbers[NUMBERS_MAX];
 
 	raft_assert(kv_step_type(step->operation) != NULL);
-	return KV_STEP_HEADER_SIZE + (size_t)list_numbers(&copy, numbers) * NUMBER_SIZE + step->key_size + step->wanted_size +
-	       step->argument_size;
+	return size_with(step, list_numbers(&copy, numbers));
 }
 
 void kv_step_encode(const struct kv_step *step, uint8_t *buf)
@@ -109,7 +121,7 @@ void kv_step_encode(const struct kv_step *step, uint8_t *buf)
 	buf[STEP_OFFSET_DEADLINE] = step->deadline;
 	buf[STEP_OFFSET_FLAGS] = step->flags;
 	put_le16(buf + STEP_OFFSET_KEY_SIZE, step->key_size);
-	put_le16(buf + STEP_OFFSET_RESERVED, 0);
+	put_le16(buf + STEP_OFFSET_ANCHOR_SIZE, step->anchor_size);
 	put_le32(buf + STEP_OFFSET_WANTED_SIZE, step->wanted_size);
 	put_le32(buf + STEP_OFFSET_ARGUMENT_SIZE, step->argument_size);
 	buf += KV_STEP_HEADER_SIZE;
@@ -118,6 +130,10 @@ void kv_step_encode(const struct kv_step *step, uint8_t *buf)
 	put_bytes(buf, step->key, step->key_size);
 	put_bytes(buf + step->key_size, step->wanted, step->wanted_size);
 	put_bytes(buf + step->key_size + step->wanted_size, step->argument, step->argument_size);
+	buf += (size_t)step->key_size + step->wanted_size + step->argument_size;
+	put_bytes(buf, step->anchor, step->anchor_size);
+	if (has_attributes(step))
+		kv_attributes_encode(&step->attributes, buf + step->anchor_size);
 }
 
 /* Returns true if the step's sizes, condition and flags are allowed for its operation. */
@@ -125,11 +141,11 @@ static bool fits_operation(const struct kv_step *step)
 {
 	const struct kv_step_type *operation = kv_step_type(step->operation);
 	const struct kv_condition_type *condition = kv_condition_type(step->condition);
-	unsigned deadline_rules = step->flags & KV_STEP_DEADLINE_RULES;
+	unsigned deadline_rules = step->operation == KV_STEP_EXPIRE ? step->flags & KV_STEP_DEADLINE_RULES : 0;
 
 	if (operation == NULL || condition == NULL)
 		return false;
-	if (step->key_size > KV_KEY_SIZE_MAX || (step->key_size == 0 && operation->target != KV_TARGET_PREFIX))
+	if (step->key_size > KV_KEY_SIZE_MAX || (step->key_size == 0 && operation->target != KV_TARGET_PREFIX && !condition->on_prefix))
 		return false;
 	if (step->argument_size < argument_sizes[operation->argument].min || step->argument_size > argument_sizes[operation->argument].max)
 		return false;
@@ -138,7 +154,7 @@ static bool fits_operation(const struct kv_step *step)
 	if (step->deadline > KV_DEADLINE_LATER || (step->deadline != KV_DEADLINE_NONE && (operation->deadlines >> step->deadline & 1) == 0))
 		return false;
 	/* A check must have a condition. Steps on a prefix or a channel must not have a condition. */
-	if (step->operation == KV_STEP_CHECK && step->condition == KV_IF_ANY)
+	if (step->operation == KV_STEP_CHECK ? step->condition == KV_IF_ANY : condition->on_prefix)
 		return false;
 	if (operation->target != KV_TARGET_KEY && step->condition != KV_IF_ANY)
 		return false;
@@ -162,48 +178,58 @@ static bool numbers_in_range(const struct kv_step *step)
 	return true;
 }
 
-/* Decodes the fixed-size header of a step. Returns false if the header is invalid. */
-static bool decode_header(const uint8_t *bytes, struct kv_step *ret_step)
+static bool decode_attributes(const uint8_t *bytes, struct kv_step *step)
 {
-	struct kv_step step = {
+	if (!kv_attributes_decode(bytes, &step->attributes) ||
+	    (kv_step_type(step->operation)->attachments >> step->attributes.attachment & 1) == 0)
+		return false;
+	return (step->flags & KV_SET_KEEP_HOLDER) == 0 || step->attributes.attachment == KV_ATTACH_NONE;
+}
+
+static bool is_anchor_valid(const struct kv_step *step)
+{
+	bool attaches = step->attributes.attachment != KV_ATTACH_NONE && step->attributes.attachment != KV_ATTACH_ANCHOR;
+	bool is_needed = attaches || kv_condition_type(step->condition)->has_anchor;
+
+	if (step->anchor_size == 0)
+		return !is_needed;
+	if (attaches && step->anchor_size == step->key_size && memcmp(step->anchor, step->key, step->key_size) == 0)
+		return false; /* The lease would lose its anchor. */
+	return step->anchor_size <= KV_KEY_SIZE_MAX && (is_needed || kv_step_type(step->operation)->may_have_anchor);
+}
+
+/* Decodes the step at the start of `bytes`. Returns its size, or 0 if it is truncated or invalid. */
+static size_t decode_step(const uint8_t *bytes, size_t size, struct kv_step *step)
+{
+	uint64_t *numbers[NUMBERS_MAX];
+
+	if (size < KV_STEP_HEADER_SIZE)
+		return 0;
+	*step = (struct kv_step){
 		.operation = bytes[STEP_OFFSET_OPERATION],
 		.condition = bytes[STEP_OFFSET_CONDITION],
 		.deadline = bytes[STEP_OFFSET_DEADLINE],
 		.flags = bytes[STEP_OFFSET_FLAGS],
 		.key_size = get_le16(bytes + STEP_OFFSET_KEY_SIZE),
+		.anchor_size = get_le16(bytes + STEP_OFFSET_ANCHOR_SIZE),
 		.wanted_size = get_le32(bytes + STEP_OFFSET_WANTED_SIZE),
 		.argument_size = get_le32(bytes + STEP_OFFSET_ARGUMENT_SIZE),
 	};
-
-	if (get_le16(bytes + STEP_OFFSET_RESERVED) != 0 || !fits_operation(&step))
-		return false;
-	*ret_step = step;
-	return true;
-}
-
-/* Decodes the step at the start of `bytes`. Returns its size, or 0 if it is truncated or invalid. */
-static size_t decode_step(const uint8_t *bytes, size_t size, struct kv_step *ret_step)
-{
-	struct kv_step step;
-	uint64_t *numbers[NUMBERS_MAX];
-	unsigned n;
-	size_t step_size;
-
-	if (size < KV_STEP_HEADER_SIZE || !decode_header(bytes, &step))
+	if (!fits_operation(step))
 		return 0;
-	n = list_numbers(&step, numbers);
-	step_size = KV_STEP_HEADER_SIZE + (size_t)n * NUMBER_SIZE + step.key_size + step.wanted_size + step.argument_size;
+	unsigned n = list_numbers(step, numbers);
+	size_t step_size = size_with(step, n);
 	if (step_size > size)
 		return 0;
 	for (unsigned i = 0; i < n; i++)
 		*numbers[i] = get_le64(bytes + KV_STEP_HEADER_SIZE + (size_t)i * NUMBER_SIZE);
-	if (!numbers_in_range(&step))
+	step->key = bytes + KV_STEP_HEADER_SIZE + (size_t)n * NUMBER_SIZE;
+	step->wanted = step->key + step->key_size;
+	step->argument = step->wanted + step->wanted_size;
+	step->anchor = step->argument + step->argument_size;
+	if (has_attributes(step) && !decode_attributes(step->anchor + step->anchor_size, step))
 		return 0;
-	step.key = bytes + KV_STEP_HEADER_SIZE + (size_t)n * NUMBER_SIZE;
-	step.wanted = step.key + step.key_size;
-	step.argument = step.wanted + step.wanted_size;
-	*ret_step = step;
-	return step_size;
+	return numbers_in_range(step) && is_anchor_valid(step) ? step_size : 0;
 }
 
 bool kv_steps_valid(const uint8_t *bytes, size_t size)
@@ -221,30 +247,53 @@ static uint8_t level_of(const struct kv_step *step)
 		level = max_u64(level, KV_COMMAND_LEVEL_LEASE);
 	if ((step->flags & KV_STEP_THEN) != 0)
 		level = max_u64(level, KV_COMMAND_LEVEL_MESSAGE);
+	if (step->anchor_size > 0)
+		level = max_u64(level, KV_COMMAND_LEVEL_ATTRIBUTES);
 	return (uint8_t)level;
+}
+
+static void add_to_summary(struct kv_command *command, const struct kv_step *step)
+{
+	const struct kv_step_type *type = kv_step_type(step->operation);
+
+	command->n_steps++;
+	if (step->operation == KV_STEP_GRANT)
+		command->n_grants++;
+	command->steps_level = (uint8_t)max_u64(command->steps_level, level_of(step));
+	command->steps_write |= type->writes;
+	command->http_layouts |= kv_http_layout_of(step->key, step->key_size);
+	if (step->anchor_size > 0)
+		command->http_layouts |= kv_http_layout_of(step->anchor, step->anchor_size);
+	if (type->argument == KV_ARGUMENT_SOURCE)
+		command->http_layouts |= kv_http_layout_of(step->argument, step->argument_size);
+}
+
+bool kv_steps_summarize(struct kv_command *command)
+{
+	struct kv_step step;
+	bool operates = false;
+
+	raft_assert(command->n_steps == 0);
+	for (size_t at = 0; at < command->value_size;) {
+		size_t step_size = decode_step(command->value + at, command->value_size - at, &step);
+
+		if (step_size == 0 || command->n_steps == KV_STEPS_MAX || (operates && step.operation == KV_STEP_CHECK))
+			return false;
+		operates |= step.operation != KV_STEP_CHECK;
+		add_to_summary(command, &step);
+		at += step_size;
+	}
+	return command->n_steps > 0;
 }
 
 uint16_t kv_steps_check(const uint8_t *bytes, size_t size, uint8_t *ret_level)
 {
-	struct kv_step step;
-	uint16_t n = 0;
-	uint8_t level = 0;
-	bool operates = false;
+	struct kv_command command = {.value = bytes, .value_size = (uint32_t)size};
 
-	if (size == 0 || size > KV_STEPS_SIZE_MAX)
+	if (size > KV_STEPS_SIZE_MAX || !kv_steps_summarize(&command))
 		return 0;
-	for (size_t at = 0; at < size; n++) {
-		size_t step_size = decode_step(bytes + at, size - at, &step);
-
-		if (step_size == 0 || n == KV_STEPS_MAX || (operates && step.operation == KV_STEP_CHECK))
-			return 0;
-		operates |= step.operation != KV_STEP_CHECK;
-		if (level < level_of(&step))
-			level = level_of(&step);
-		at += step_size;
-	}
-	*ret_level = level;
-	return n;
+	*ret_level = command.steps_level;
+	return command.n_steps;
 }
 
 bool kv_steps_next(struct kv_steps *steps, struct kv_step *ret_step)
@@ -306,7 +355,8 @@ void kv_result_encode(const struct kv_result *result, uint8_t *buf)
 {
 	raft_assert(result->has_value || result->value_size == 0);
 	buf[RESULT_OFFSET_STATUS] = result->status;
-	buf[RESULT_OFFSET_FLAGS] = (uint8_t)((result->has_value ? RESULT_FLAG_VALUE : 0) | (result->more ? RESULT_FLAG_MORE : 0));
+	buf[RESULT_OFFSET_FLAGS] = (uint8_t)((result->has_value ? RESULT_FLAG_VALUE : 0) | (result->more ? RESULT_FLAG_MORE : 0) |
+					     (result->has_details ? RESULT_FLAG_DETAILS : 0));
 	put_le16(buf + RESULT_OFFSET_RESERVED, 0);
 	put_le32(buf + RESULT_OFFSET_VALUE_SIZE, result->value_size);
 	put_le64(buf + RESULT_OFFSET_REVISION, result->revision);
@@ -324,18 +374,22 @@ static size_t decode_result(const uint8_t *bytes, size_t size, struct kv_result 
 		.status = bytes[RESULT_OFFSET_STATUS],
 		.has_value = (bytes[RESULT_OFFSET_FLAGS] & RESULT_FLAG_VALUE) != 0,
 		.more = (bytes[RESULT_OFFSET_FLAGS] & RESULT_FLAG_MORE) != 0,
+		.has_details = (bytes[RESULT_OFFSET_FLAGS] & RESULT_FLAG_DETAILS) != 0,
 		.revision = get_le64(bytes + RESULT_OFFSET_REVISION),
 		.number = (int64_t)get_le64(bytes + RESULT_OFFSET_NUMBER),
 		.value = bytes + KV_RESULT_HEADER_SIZE,
 		.value_size = get_le32(bytes + RESULT_OFFSET_VALUE_SIZE),
 	};
-	if (result.status > KV_STEP_LIMIT || get_le16(bytes + RESULT_OFFSET_RESERVED) != 0 ||
-	    (bytes[RESULT_OFFSET_FLAGS] & ~(RESULT_FLAG_VALUE | RESULT_FLAG_MORE)) != 0)
+	if (result.status > KV_STEP_TOO_MANY_LEASES || get_le16(bytes + RESULT_OFFSET_RESERVED) != 0 ||
+	    (bytes[RESULT_OFFSET_FLAGS] & ~(RESULT_FLAG_VALUE | RESULT_FLAG_MORE | RESULT_FLAG_DETAILS)) != 0)
 		return 0;
 	if (result.value_size > (result.has_value ? size - KV_RESULT_HEADER_SIZE : 0))
 		return 0;
+	size_t result_size = KV_RESULT_HEADER_SIZE + (size_t)result.value_size + (result.has_details ? KV_DETAILS_SIZE : 0);
+	if (result_size > size || (result.has_details && !kv_details_decode(result.value + result.value_size, &result.details)))
+		return 0;
 	*ret_result = result;
-	return KV_RESULT_HEADER_SIZE + result.value_size;
+	return result_size;
 }
 
 bool kv_results_decode(const uint8_t *bytes, size_t size, struct kv_results *ret_results)

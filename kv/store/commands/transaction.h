@@ -12,6 +12,7 @@
 #ifndef RAFT_KV_KV_STORE_COMMANDS_TRANSACTION_H
 #define RAFT_KV_KV_STORE_COMMANDS_TRANSACTION_H
 
+#include "kv/store/attributes.h"
 #include "kv/store/commands/command.h"
 #include "kv/store/commands/operations.h"
 
@@ -36,14 +37,23 @@ enum kv_step_operation {
 	KV_STEP_APPEND = 9,	 /* appends the argument to the value; returns the new size in result.number */
 	KV_STEP_OVERWRITE = 10,	 /* writes the argument at offset `first`, padding with zeros; returns the new size in result.number */
 	KV_STEP_EXPIRE = 11,	 /* sets the deadline and keeps the revision; returns the deadline (0: none) in result.number */
-	KV_STEP_COPY = 12,	 /* copies value and deadline from the key named in the argument to this key */
+	KV_STEP_COPY = 12,	 /* copies value, flags and deadline from the key named in the argument to this key */
 	KV_STEP_MOVE = 13,	 /* like KV_STEP_COPY, but also removes the source key */
 	KV_STEP_CLEAR = 14,	 /* removes up to `first` keys that have this key as prefix; returns their count in result.number */
 	KV_STEP_PUBLISH = 15,	 /* sends the argument to watchers as a KV_EVENT_MESSAGE, and changes no key */
 	/* Counts the keys that have this key as prefix, and returns the count in result.number. With KV_STEP_VALUE it instead lists
 	 * those that sort after the argument, each as a u16 size and the bytes. The list is limited to `first` keys and
-	 * KV_LISTED_SIZE_MAX bytes. */
+	 * KV_LISTED_SIZE_MAX bytes. With an anchor, only the keys that are attached to its lease count. */
 	KV_STEP_KEYS = 16,
+	/* Creates a client lease, with this key as its anchor and the argument as value. The attributes have its TTL and its delay. The
+	 * result is KV_STEP_MISMATCH if the key exists. */
+	KV_STEP_GRANT = 17,
+	KV_STEP_RENEW = 18, /* restarts the TTL of this anchor's lease, and returns that TTL in result.number; no key changes */
+	/* Deletes this anchor, releases the keys of its lease, and returns their count in result.number. It shares the limits of
+	 * KV_STEP_CLEAR, and leaves further keys to KV_EXPIRE. */
+	KV_STEP_REVOKE = 19,
+	KV_STEP_SET = 20,     /* like KV_STEP_PUT, but also stores the attributes, and can attach the key to the lease of `anchor` */
+	KV_STEP_INSPECT = 21, /* like KV_STEP_GET, but also returns result.details */
 };
 #define KV_LISTED_SIZE_MAX (256u * 1024u)
 const char *kv_step_name(uint8_t operation); /* returns NULL for an unknown operation */
@@ -62,6 +72,12 @@ enum kv_condition {
 	KV_IF_OTHER_DIGEST = 9, /* the XXH3-64 hash of the value differs from `revision`, or the key does not exist */
 	KV_IF_LEASED = 10,	/* the key is attached to the lease whose id is in `revision` */
 	KV_IF_ABOVE = 11,	/* the key's value is an integer greater than the step's `revision` field, read as an int64_t */
+	KV_IF_ALIVE = 12,	/* the key is the anchor of a live lease */
+	KV_IF_UNLEASED = 13,	/* the key has no lease of any kind, or does not exist */
+	KV_IF_ATTACHED = 14,	/* the key is attached to the live lease of `anchor` */
+	KV_IF_AVAILABLE = 15,	/* KV_IF_UNLEASED or KV_IF_ATTACHED holds */
+	KV_IF_LOCKABLE = 16,	/* the key does not exist, is a released lock (see KV_LOCK_RELEASED), or KV_IF_ATTACHED holds */
+	KV_IF_AT_MOST = 17,	/* at most `revision` keys have this key as prefix, and they take at most KV_REMOVED_SIZE_MAX bytes */
 };
 #define KV_OR_ABSENT 0x80u /* OR this into a condition to make it also hold for a missing key */
 
@@ -90,14 +106,20 @@ enum kv_deadline {
 #define KV_STEP_IF_EARLIER 16u
 #define KV_STEP_DEADLINE_RULES (KV_STEP_IF_NO_DEADLINE | KV_STEP_IF_DEADLINE | KV_STEP_IF_LATER | KV_STEP_IF_EARLIER)
 /*
- * Makes a PUT attach the key to the step's `lease`, so that the key is removed when that lease ends. If the PUT's condition fails,
- * result.number is the key's current lease, or 0.
+ * Makes a PUT attach the key to a bridge's `lease`, so that the key is removed when that lease ends. If the PUT's condition fails,
+ * result.number is the key's current lease, KV_LOCK_RELEASED, or 0.
  *
- * Without this flag, a step that keeps the key's TTL also keeps its lease, and any other PUT detaches the key. A copied key has no lease.
+ * Without this flag, a step that keeps the key's TTL also keeps its lease and attributes, and any other PUT clears them. A copied key has
+ * no lease.
  */
 #define KV_STEP_LEASE 32u
+#define KV_LOCK_RELEASED (-1) /* The key has a lock index but no lease, so it was locked and is free now. */
 /* Skips this step with KV_STEP_MISMATCH if the previous step ended with that status. This lets one condition guard several steps. */
 #define KV_STEP_THEN 64u
+/* A SET without an attachment keeps the client lease and the holder of a key that has KV_ATTACH_DELETE or KV_ATTACH_DETACH. */
+#define KV_SET_KEEP_HOLDER 2u
+/* A SET that would change neither the value, nor the attributes, nor the lease keeps the revision, and only sets the TTL. */
+#define KV_SET_IF_CHANGED 4u
 
 /* One step of a transaction. Fields that its operation, condition and deadline mode do not use must be 0. */
 struct kv_step {
@@ -106,6 +128,7 @@ struct kv_step {
 	uint8_t deadline;  /* enum kv_deadline */
 	uint8_t flags;
 	uint16_t key_size;
+	uint16_t anchor_size;
 	uint32_t wanted_size;
 	uint32_t argument_size;
 	uint64_t time;
@@ -113,9 +136,11 @@ struct kv_step {
 	uint64_t wanted_deadline;
 	uint64_t lease;
 	int64_t first, last;
-	const uint8_t *key; /* the step does not own `key`, `wanted` or `argument` */
+	const uint8_t *key; /* the step does not own `key`, `wanted`, `argument` or `anchor` */
 	const uint8_t *wanted;
 	const uint8_t *argument;
+	const uint8_t *anchor; /* the key that names a client lease */
+	struct kv_attributes attributes;
 };
 
 bool kv_step_argument_is_key(const struct kv_step *step);
@@ -132,6 +157,8 @@ struct kv_steps {
 bool kv_steps_valid(const uint8_t *bytes, size_t size);
 /* Returns the number of steps, or 0 if they are invalid. Sets *ret_level to the lowest feature level that they need. */
 uint16_t kv_steps_check(const uint8_t *bytes, size_t size, uint8_t *ret_level);
+/* Validates the steps in the command's value, and sets the command's fields that describe them. */
+bool kv_steps_summarize(struct kv_command *command);
 bool kv_steps_next(struct kv_steps *steps, struct kv_step *ret_step); /* returns false after the last step */
 /* Finds the key of the first step without validating the later steps. Returns false if that step is invalid or has no key. */
 bool kv_steps_peek_key(const uint8_t *bytes, size_t size, const uint8_t **ret_key, uint16_t *ret_size);
@@ -157,6 +184,9 @@ enum kv_step_status {
 	KV_STEP_OVERFLOW = 4,	/* the result of a KV_STEP_ADD or KV_STEP_ADD_DECIMAL step is out of range */
 	KV_STEP_VALUE_SIZE = 5, /* the value would be larger than KV_VALUE_SIZE_MAX */
 	KV_STEP_LIMIT = 6,	/* KV_RETURNED_SIZE_MAX or KV_TOUCHED_SIZE_MAX would be exceeded */
+	KV_STEP_NO_LEASE = 7,	/* the key or the anchor that should name a lease is not the anchor of a live lease */
+	/* The leases that the transaction may grant do not all fit. It fails as if the first such GRANT were a failed check. */
+	KV_STEP_TOO_MANY_LEASES = 8,
 };
 
 /* The result of one step. Successful checks produce no result. If a check fails, its result is the transaction's only result. */
@@ -168,6 +198,8 @@ struct kv_result {
 	int64_t number;	      /* depends on the operation (see enum kv_step_operation); for a failed check, its index among the steps */
 	const uint8_t *value; /* not owned */
 	uint32_t value_size;
+	bool has_details; /* an INSPECT has found its key; the encoded details follow the value, and count as returned bytes */
+	struct kv_details details;
 };
 
 #define KV_RESULTS_HEADER_SIZE 8u

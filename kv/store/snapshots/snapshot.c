@@ -14,7 +14,8 @@ static bool copy_leases(const struct kv_leases *leases, struct kv_leases *ret_co
 {
 	size_t size = leases->count * sizeof(leases->slots[0]);
 
-	*ret_copy = (struct kv_leases){.count = leases->count, .now = leases->now, .time_ms = leases->time_ms};
+	*ret_copy = (struct kv_leases){
+		.count = leases->count, .granted = leases->granted, .now = leases->now, .time_ms = leases->time_ms};
 	if (leases->count == 0)
 		return true;
 	ret_copy->slots = malloc(size);
@@ -41,7 +42,10 @@ struct kv_snapshot *kv_store_snapshot(struct kv_store *store)
 	snapshot->deadlines = store->deadlines.count;
 	snapshot->shift = store->deadlines.shift;
 	snapshot->record_bytes = store->keys * KV_RECORD_IMAGE_OFFSET_KEY + store->key_bytes + store->value_bytes +
-				 (store->deadlines.count + store->leases.keys.count) * KV_RECORD_NUMBER_SIZE;
+				 (store->deadlines.count + store->leases.keys.count) * KV_RECORD_NUMBER_SIZE +
+				 store->attributed * KV_ATTRIBUTES_SIZE;
+	snapshot->extended = store->extended;
+	snapshot->http_converted = store->http_converted;
 	snapshot->kept_replies = store->sessions.replies;
 	snapshot->session_count = count;
 	kv_sessions_copy(&store->sessions, snapshot->sessions);
@@ -98,6 +102,8 @@ void kv_snapshot_walk(const struct kv_snapshot *snapshot, const uint8_t *from, s
 			.revision = kv_record_revision(record),
 			.deadline = kv_shift_add(snapshot->shift, kv_record_deadline(record)),
 			.lease = kv_record_lease(record),
+			.lease_left_ms = kv_leases_left(&snapshot->leases, kv_record_lease(record), 0),
+			.attributes = kv_record_attributes(record),
 		};
 
 		if (!visit(arg, &item))

@@ -13,6 +13,7 @@
 #define KV_SNAPSHOT_VERSION_LEASES 4u	    /* adds leases */
 /* Version 5 adds the total time by which KV_MOVE_DEADLINES has moved the expiry times. Its lease table may be empty. */
 #define KV_SNAPSHOT_VERSION_SHIFT 5u
+#define KV_SNAPSHOT_VERSION_ATTRIBUTES 6u /* adds client leases, attributes and the HTTP layout */
 
 enum {
 	KV_SNAPSHOT_OFFSET_MAGIC = 0,
@@ -46,6 +47,12 @@ enum {
 	KV_SNAPSHOT_LEASES_SIZE = 24,
 	KV_SNAPSHOT_LEASES_OFFSET_SHIFT = 24, /* present from version 5 on */
 	KV_SNAPSHOT_LEASES_SIZE_SHIFT = 32,
+	KV_SNAPSHOT_LEASES_OFFSET_GRANTED = 32, /* present from version 6 on, like the next two */
+	KV_SNAPSHOT_LEASES_OFFSET_FLAGS = 40,
+	KV_SNAPSHOT_LEASES_OFFSET_TABLE_SIZE = 44, /* reserved for the size of a table of applications after the leases */
+	KV_SNAPSHOT_LEASES_SIZE_ATTRIBUTES = 48,
+	KV_SNAPSHOT_FLAG_SHIFT = 1,
+	KV_SNAPSHOT_FLAG_HTTP_CONVERTED = 2,
 	KV_SNAPSHOT_LEASE_OFFSET_ID = 0,
 	KV_SNAPSHOT_LEASE_OFFSET_ENDS = 8,
 	KV_SNAPSHOT_LEASE_SIZE = 16,
@@ -57,6 +64,16 @@ enum {
 	/* Number of session replies that are buffered at a time. This does not affect the format. */
 	KV_SNAPSHOT_REPLIES_AT_ONCE = 64,
 };
+
+/* Returns the size of the lease table's header, or 0 if this version has no lease table. */
+static inline size_t kv_snapshot_leases_size(uint16_t version)
+{
+	if (version >= KV_SNAPSHOT_VERSION_ATTRIBUTES)
+		return KV_SNAPSHOT_LEASES_SIZE_ATTRIBUTES;
+	if (version == KV_SNAPSHOT_VERSION_SHIFT)
+		return KV_SNAPSHOT_LEASES_SIZE_SHIFT;
+	return version == KV_SNAPSHOT_VERSION_LEASES ? KV_SNAPSHOT_LEASES_SIZE : 0;
+}
 
 /* The sections of a serialized snapshot, used as states by the writer and the loader. */
 enum kv_snapshot_part {

@@ -11,6 +11,7 @@
 #include "common/base/bytes.h"
 #include "common/base/entry.h"
 #include "common/base/hash.h"
+#include "kv/store/anchor.h"
 #include "kv/store/snapshots/snapshot_format.h"
 #include "kv/store/state.h"
 #include "kv/store/commands/transaction.h"
@@ -49,6 +50,7 @@ struct kv_store_loader {
 	uint64_t key_memory, memory_max;
 	bool only_measures;
 	uint32_t leases_left;
+	uint64_t live_anchors;
 	bool leases_read;
 	struct due_list {
 		struct kv_due *due;
@@ -109,8 +111,7 @@ static void expect_next_item(struct kv_store_loader *loader)
 	else if (loader->results_left > 0)
 		expect_item(loader, KV_SNAPSHOT_RESULTS, KV_SNAPSHOT_RESULTS_OFFSET_BYTES);
 	else if (loader->version >= KV_SNAPSHOT_VERSION_LEASES && !loader->leases_read)
-		expect_item(loader, KV_SNAPSHOT_LEASES,
-			    loader->version == KV_SNAPSHOT_VERSION_LEASES ? KV_SNAPSHOT_LEASES_SIZE : KV_SNAPSHOT_LEASES_SIZE_SHIFT);
+		expect_item(loader, KV_SNAPSHOT_LEASES, kv_snapshot_leases_size(loader->version));
 	else if (loader->leases_left > 0)
 		expect_item(loader, KV_SNAPSHOT_LEASE, KV_SNAPSHOT_LEASE_SIZE);
 	else if (loader->keys_left > 0)
@@ -132,7 +133,7 @@ static int load_header(struct kv_store_loader *loader)
 	if (memcmp(bytes + KV_SNAPSHOT_OFFSET_MAGIC, KV_SNAPSHOT_MAGIC, strlen(KV_SNAPSHOT_MAGIC)) != 0)
 		return KV_LOAD_MAGIC;
 	uint16_t version = get_le16(bytes + KV_SNAPSHOT_OFFSET_VERSION);
-	if (version < KV_SNAPSHOT_VERSION || version > KV_SNAPSHOT_VERSION_SHIFT)
+	if (version < KV_SNAPSHOT_VERSION || version > KV_SNAPSHOT_VERSION_ATTRIBUTES)
 		return KV_LOAD_VERSION;
 	if (get_le16(bytes + KV_SNAPSHOT_OFFSET_RESERVED) != 0 || (version < KV_SNAPSHOT_VERSION_TRANSACTIONS && results != 0))
 		return KV_LOAD_RESERVED;
@@ -279,6 +280,24 @@ static int load_results_bytes(struct kv_store_loader *loader)
 	return KV_LOAD_OK;
 }
 
+/* Loads the fields that version 6 appends to the header of the lease table. */
+static int load_extension(struct kv_store_loader *loader)
+{
+	struct kv_store *store = loader->store;
+	uint32_t flags = get_le32(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_FLAGS);
+
+	store->extended = true;
+	store->http_converted = (flags & KV_SNAPSHOT_FLAG_HTTP_CONVERTED) != 0;
+	store->deadlines.shift.exists = (flags & KV_SNAPSHOT_FLAG_SHIFT) != 0;
+	store->leases.granted = get_le64(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_GRANTED);
+	if (get_le32(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_TABLE_SIZE) != 0)
+		return KV_LOAD_VERSION;
+	if (flags > (KV_SNAPSHOT_FLAG_SHIFT | KV_SNAPSHOT_FLAG_HTTP_CONVERTED) ||
+	    (!store->deadlines.shift.exists && get_le64(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_SHIFT) != 0))
+		return KV_LOAD_RESERVED;
+	return store->leases.granted <= KV_REVISION_MAX ? KV_LOAD_OK : KV_LOAD_LEASE;
+}
+
 static int load_leases(struct kv_store_loader *loader)
 {
 	struct kv_leases *leases = &loader->store->leases;
@@ -291,12 +310,16 @@ static int load_leases(struct kv_store_loader *loader)
 	loader->leases_left = get_le32(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_COUNT);
 	loader->leases_read = true;
 	shift->exists = loader->version == KV_SNAPSHOT_VERSION_SHIFT;
+	int result = loader->version >= KV_SNAPSHOT_VERSION_ATTRIBUTES ? load_extension(loader) : KV_LOAD_OK;
+	if (result != KV_LOAD_OK)
+		return result;
 	shift->ms = shift->exists ? (int64_t)get_le64(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_SHIFT) : 0;
 	if (shift->ms == INT64_MIN)
 		return KV_LOAD_RECORD;
-	if (loader->leases_left == 0 && (!shift->exists || leases->now != 0 || leases->time_ms != 0))
+	if (loader->leases_left == 0 && (loader->version == KV_SNAPSHOT_VERSION_LEASES || leases->now != 0 || leases->time_ms != 0))
 		return KV_LOAD_LEASE;
-	if (loader->leases_left > KV_LEASES_MAX || leases->now > KV_LEASE_TIME_MAX)
+	if (loader->leases_left > KV_LEASES_MAX + (loader->store->extended ? KV_CLIENT_LEASES_MAX + KV_LEASE_DELAYS_MAX : 0) ||
+	    leases->now > KV_LEASE_TIME_MAX)
 		return KV_LOAD_LEASE;
 	if (loader->leases_left > 0 && !kv_leases_reserve(leases, loader->leases_left))
 		return KV_LOAD_MEMORY;
@@ -309,7 +332,8 @@ static int load_lease(struct kv_store_loader *loader)
 	const struct kv_lease lease = {.id = get_le64(loader->buf + KV_SNAPSHOT_LEASE_OFFSET_ID),
 				       .ends = get_le64(loader->buf + KV_SNAPSHOT_LEASE_OFFSET_ENDS)};
 
-	if (lease.id > loader->store->applied || !kv_leases_restore(&loader->store->leases, &lease))
+	if ((kv_lease_kind(lease.id) == KV_LEASE_OF_BRIDGE && lease.id > loader->store->applied) ||
+	    !kv_leases_restore(&loader->store->leases, &lease))
 		return KV_LOAD_LEASE;
 	loader->leases_left--;
 	expect_next_item(loader);
@@ -318,6 +342,8 @@ static int load_lease(struct kv_store_loader *loader)
 
 static uint16_t flags_of_version(uint16_t version)
 {
+	if (version >= KV_SNAPSHOT_VERSION_ATTRIBUTES)
+		return KV_RECORD_HAS_DEADLINE | KV_RECORD_HAS_LEASE | KV_RECORD_HAS_ATTRIBUTES;
 	if (version >= KV_SNAPSHOT_VERSION_LEASES)
 		return KV_RECORD_HAS_DEADLINE | KV_RECORD_HAS_LEASE;
 	return version == KV_SNAPSHOT_VERSION_TRANSACTIONS ? KV_RECORD_HAS_DEADLINE : 0;
@@ -349,7 +375,7 @@ static int load_record(struct kv_store_loader *loader)
 	}
 	if (loader->record == NULL)
 		return KV_LOAD_MEMORY;
-	expect(loader, KV_SNAPSHOT_RECORD_BYTES, loader->record->bytes, (size_t)key_size + value_size + kv_record_numbers_size(flags));
+	expect(loader, KV_SNAPSHOT_RECORD_BYTES, loader->record->bytes, (size_t)key_size + value_size + kv_record_trailer_size(flags));
 	return KV_LOAD_OK;
 }
 
@@ -375,7 +401,7 @@ static bool keep_record(struct kv_store_loader *loader, struct kv_record *record
 {
 	if (kv_record_has_deadline(record) && !add_due(&loader->deadlines, kv_record_deadline(record), record))
 		return false;
-	if (kv_record_lease(record) != 0 && !add_due(&loader->leased, kv_record_lease(record), record))
+	if (kv_record_lease(record) != 0 && !add_due(&loader->leased, kv_record_index_id(record), record))
 		return false;
 	return kv_tree_builder_append(&loader->builder, record);
 }
@@ -390,6 +416,9 @@ static int load_record_bytes(struct kv_store_loader *loader)
 		return KV_LOAD_RECORD;
 	if ((kv_record_flags(record) & KV_RECORD_HAS_LEASE) != 0 && !kv_leases_contains(&loader->store->leases, kv_record_lease(record)))
 		return KV_LOAD_LEASE;
+	if (!kv_record_is_attached_properly(record))
+		return KV_LOAD_RECORD;
+	loader->live_anchors += kv_anchor_lease(loader->store, record) != 0;
 	uint64_t indexes = kv_record_numbers_size(kv_record_flags(record)) / KV_RECORD_NUMBER_SIZE;
 	loader->key_memory += kv_record_memory(record) + SLOT_MEMORY + indexes * (INDEX_MEMORY + kv_record_key_size(record) + SLOT_MEMORY);
 	kv_store_count(loader->store, record);
@@ -408,6 +437,8 @@ static int load_end(struct kv_store_loader *loader)
 {
 	if (get_le64(loader->buf + KV_SNAPSHOT_END_OFFSET_CHECKSUM) != XXH3_64bits_digest(loader->checksum))
 		return KV_LOAD_CHECKSUM;
+	if (loader->live_anchors != kv_leases_live_clients(&loader->store->leases))
+		return KV_LOAD_LEASE;
 	if (get_le64(loader->buf + KV_SNAPSHOT_END_OFFSET_HASH) != kv_store_hash(loader->store))
 		return KV_LOAD_HASH;
 	expect_item(loader, KV_SNAPSHOT_NOTHING, 0);

@@ -60,6 +60,8 @@ struct kv_snapshot_stream *kv_snapshot_stream_free(struct kv_snapshot_stream *st
 
 static uint16_t version_of(const struct kv_snapshot *snapshot)
 {
+	if (snapshot->extended)
+		return KV_SNAPSHOT_VERSION_ATTRIBUTES;
 	if (snapshot->shift.exists)
 		return KV_SNAPSHOT_VERSION_SHIFT;
 	if (snapshot->leases.count > 0)
@@ -74,12 +76,9 @@ static size_t session_size(const struct kv_snapshot *snapshot)
 	return version_of(snapshot) == KV_SNAPSHOT_VERSION ? KV_SNAPSHOT_SESSION_SIZE : KV_SNAPSHOT_SESSION_SIZE_NONCE;
 }
 
-/* Returns the size of the lease table's header, or 0 if this snapshot has no lease table. */
 static size_t leases_header_size(const struct kv_snapshot *snapshot)
 {
-	if (snapshot->shift.exists)
-		return KV_SNAPSHOT_LEASES_SIZE_SHIFT;
-	return snapshot->leases.count > 0 ? KV_SNAPSHOT_LEASES_SIZE : 0;
+	return kv_snapshot_leases_size(version_of(snapshot));
 }
 
 uint64_t kv_snapshot_stream_size(const struct kv_snapshot *snapshot)
@@ -202,6 +201,11 @@ static void write_leases(struct kv_snapshot_stream *stream)
 	put_le32(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_COUNT, leases->count);
 	put_le32(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_RESERVED, 0);
 	put_le64(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_SHIFT, (uint64_t)stream->snapshot->shift.ms);
+	put_le64(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_GRANTED, leases->granted);
+	put_le32(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_FLAGS,
+		 (stream->snapshot->shift.exists ? KV_SNAPSHOT_FLAG_SHIFT : 0) |
+			 (stream->snapshot->http_converted ? KV_SNAPSHOT_FLAG_HTTP_CONVERTED : 0));
+	put_le32(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_TABLE_SIZE, 0);
 	span_from_buf(stream, leases_header_size(stream->snapshot));
 	stream->next = KV_SNAPSHOT_LEASE;
 	if (leases->count == 0)

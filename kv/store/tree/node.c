@@ -39,7 +39,7 @@ _Static_assert(RECORD_KEY_SIZE_MAX <= KV_RECORD_KEY_SIZE_MASK, "the size of a ke
 
 static size_t record_size(size_t key_size, uint32_t value_size, uint16_t flags)
 {
-	return RECORD_HEADER_SIZE + key_size + value_size + kv_record_numbers_size(flags);
+	return RECORD_HEADER_SIZE + key_size + value_size + kv_record_trailer_size(flags);
 }
 
 static size_t size_of(const struct kv_record *record)
@@ -83,16 +83,34 @@ uint64_t kv_record_lease(const struct kv_record *record)
 			kv_record_numbers_size(flags & KV_RECORD_HAS_DEADLINE));
 }
 
+struct kv_attributes kv_record_attributes(const struct kv_record *record)
+{
+	struct kv_attributes attributes;
+
+	if (kv_record_has_attributes(record) &&
+	    kv_attributes_decode((const uint8_t *)record + size_of(record) - KV_ATTRIBUTES_SIZE, &attributes))
+		return attributes;
+	return (struct kv_attributes){.flags = 0};
+}
+
 static uint16_t flags_of(const struct kv_content *content)
 {
 	return (uint16_t)((content->deadline != 0 ? KV_RECORD_HAS_DEADLINE : 0) |
-			  (content->lease != 0 ? KV_RECORD_HAS_LEASE : 0));
+			  (content->lease != 0 ? KV_RECORD_HAS_LEASE : 0) |
+			  (kv_attributes_exist(&content->attributes) ? KV_RECORD_HAS_ATTRIBUTES : 0));
 }
 
 static void fill_in(struct kv_record *record, size_t key_size, const struct kv_content *content)
 {
 	uint8_t *value = record->bytes + key_size, *numbers = value + content->value_size;
 
+	if (kv_record_has_attributes(record)) {
+		/* The holder may point into the record's old trailer, so it is copied before anything is overwritten. */
+		uint8_t attributes[KV_ATTRIBUTES_SIZE];
+
+		kv_attributes_encode(&content->attributes, attributes);
+		memcpy(numbers + kv_record_numbers_size(kv_record_flags(record)), attributes, sizeof attributes);
+	}
 	if (content->value != value)
 		put_bytes(value, content->value, content->value_size);
 	if (content->deadline != 0) {

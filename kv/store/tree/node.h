@@ -10,6 +10,8 @@
 #ifndef KV_NODE_H
 #define KV_NODE_H
 
+#include "kv/store/attributes.h"
+
 #include <endian.h>
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -33,23 +35,28 @@ _Static_assert(KV_NODE_SLOTS % 8 == 0, "the fractions of a node are exact");
 #define KV_BLOCK_OVERHEAD 8u
 
 /* A record never changes while more than one holds it. The fields after the count are little-endian and without a
- * gap up to the last byte of the value, or of the deadline and the lease if there are any. These bytes are the record's
+ * gap up to the last byte of the value, or of the trailer that follows it. These bytes are the record's
  * image: what the state's hash covers and what a snapshot's stream is made of. */
 struct kv_record {
 	_Atomic uint32_t references;
 	uint32_t le_value_size;
 	uint64_t le_revision;
 	uint16_t le_key_size; /* and flags */
-	uint8_t bytes[];      /* the key, then the value, then a number for each flag: the deadline, the lease */
+	uint8_t bytes[];      /* the key, then the value, then the trailer with a field for each flag: deadline, lease, attributes */
 };
 #define KV_RECORD_HAS_DEADLINE 0x8000u
 #define KV_RECORD_HAS_LEASE 0x4000u
-#define KV_RECORD_KEY_SIZE_MASK 0x3fffu
+#define KV_RECORD_HAS_ATTRIBUTES 0x2000u
+#define KV_RECORD_KEY_SIZE_MASK 0x1fffu
 #define KV_RECORD_NUMBER_SIZE 8u
 /* Bytes of the numbers behind the value. */
 static inline size_t kv_record_numbers_size(uint16_t flags)
 {
 	return KV_RECORD_NUMBER_SIZE * (((size_t)flags >> 15) + ((size_t)flags >> 14 & 1));
+}
+static inline size_t kv_record_trailer_size(uint16_t flags)
+{
+	return kv_record_numbers_size(flags) + ((flags & KV_RECORD_HAS_ATTRIBUTES) != 0 ? KV_ATTRIBUTES_SIZE : 0);
 }
 enum {
 	KV_RECORD_IMAGE_OFFSET_VALUE_SIZE = 0,
@@ -88,6 +95,12 @@ static inline bool kv_record_has_deadline(const struct kv_record *record)
 }
 uint64_t kv_record_deadline(const struct kv_record *record); /* without the shift of deadlines.h; 0: it has none */
 uint64_t kv_record_lease(const struct kv_record *record);    /* 0: it belongs to none */
+static inline bool kv_record_has_attributes(const struct kv_record *record)
+{
+	return (kv_record_flags(record) & KV_RECORD_HAS_ATTRIBUTES) != 0;
+}
+/* The attributes are all zero if the record has none, or if a loaded record has invalid ones. The holder points into the record. */
+struct kv_attributes kv_record_attributes(const struct kv_record *record);
 
 /* All that a record has besides its key. */
 struct kv_content {
@@ -96,6 +109,7 @@ struct kv_content {
 	uint64_t revision;
 	uint64_t deadline; /* 0: none */
 	uint64_t lease;	   /* 0: none */
+	struct kv_attributes attributes;
 };
 
 struct kv_record *kv_record_new(const uint8_t *key, size_t key_size, const struct kv_content *content);

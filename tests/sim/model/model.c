@@ -319,6 +319,8 @@ static void model_operate(struct model *model, uint64_t index, uint64_t time_ms,
 	case KV_LEASE:
 		model_lease(model, index, command, effect);
 		return;
+	case KV_CONVERT_HTTP:
+		abort(); /* No simulated leader proposes it. */
 	}
 }
 

@@ -73,6 +73,13 @@ static bool holds(const struct model_key *key, const struct kv_step *step)
 		return there && key->lease != 0 && key->lease == step->revision;
 	case KV_IF_ABOVE:
 		return there && is_above(key, (int64_t)step->revision);
+	case KV_IF_ALIVE:
+	case KV_IF_UNLEASED:
+	case KV_IF_ATTACHED:
+	case KV_IF_AVAILABLE:
+	case KV_IF_LOCKABLE:
+	case KV_IF_AT_MOST:
+		abort(); /* The simulated clients use no client leases. */
 	}
 	return false;
 }
@@ -245,6 +252,11 @@ static uint8_t run_on_existing_key(struct run *run, const struct kv_step *step, 
 	case KV_STEP_CLEAR:
 	case KV_STEP_PUBLISH:
 	case KV_STEP_KEYS:
+	case KV_STEP_GRANT:
+	case KV_STEP_RENEW:
+	case KV_STEP_REVOKE:
+	case KV_STEP_SET:
+	case KV_STEP_INSPECT:
 		break;
 	}
 	abort(); /* not reached, because the caller itself executes the operations that also work on missing keys */

@@ -446,7 +446,7 @@ static void dump_body_round_trips_and_refuses_the_rest(void **state)
 	assert_true(try_copy(try_dump, body, 17));
 	body[0] = KV_DUMP_LEASES;
 	assert_true(try_copy(try_dump, body, 17));
-	body[0] = 8;
+	body[0] = 16;
 	assert_false(try_copy(try_dump, body, 17));
 	body[0] = 0;
 	body[7] = 1;
@@ -660,7 +660,7 @@ static void dump_page_round_trips_and_refuses_the_rest(void **state)
 	torment(try_dump_page, golden, sizeof(golden), sizeof(golden));
 	memcpy(longer, golden, sizeof(golden));
 	assert_false(try_copy(try_dump_page, longer, sizeof(longer)));
-	longer[16] = 4; /* an unknown flag */
+	longer[16] = 16; /* an unknown flag */
 	assert_false(try_copy(try_dump_page, longer, sizeof(golden)));
 }
 
@@ -695,7 +695,7 @@ static void dump_items_can_have_deadlines(void **state)
 	assert_int_equal(decoded.lease, 0x809);
 	data[KV_DUMP_PAGE_HEADER_SIZE + 14] = 3; /* the second number is missing */
 	assert_false(try_copy(try_dump_page, data, sizeof(data)));
-	data[KV_DUMP_PAGE_HEADER_SIZE + 14] = 4; /* an unknown flag */
+	data[KV_DUMP_PAGE_HEADER_SIZE + 14] = 16; /* an unknown flag */
 	assert_false(try_copy(try_dump_page, data, sizeof(data)));
 	data[KV_DUMP_PAGE_HEADER_SIZE + 14] = 1;
 	memset(data + sizeof(data) - 8, 0, 8); /* 0 is none */

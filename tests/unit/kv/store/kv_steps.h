@@ -31,6 +31,7 @@ struct bench {
 		.operation = (op), .key = (const uint8_t *)(name), .key_size = (uint16_t)strlen(name), __VA_ARGS__                         \
 	}
 #define ARGUMENT(text) .argument = (const uint8_t *)(text), .argument_size = (uint32_t)strlen(text)
+#define ANCHOR(text) .anchor = (const uint8_t *)(text), .anchor_size = (uint16_t)strlen(text)
 #define WANTED(text) .wanted = (const uint8_t *)(text), .wanted_size = (uint32_t)strlen(text)
 
 static inline struct bench bench_new(void)

@@ -45,6 +45,21 @@ static inline void draw_argument(struct step_source *source, struct kv_step *ste
 	step->argument_size = text == value ? draw(source, draw(source, 2) == 0 ? 5 : source->size_max) : (uint32_t)strlen(text);
 }
 
+static inline struct kv_attributes draw_attributes(struct step_source *source)
+{
+	struct kv_attributes attributes = {.holder = (const uint8_t *)"holder", .attachment = (uint8_t)draw(source, KV_ATTACH_ANCHOR + 1)};
+
+	attributes.flags = draw(source, 2);
+	attributes.lock_index = draw(source, 2);
+	if (attributes.attachment != KV_ATTACH_NONE)
+		attributes.holder_size = (uint8_t)draw(source, 7);
+	if (attributes.attachment == KV_ATTACH_ANCHOR) {
+		attributes.ttl_ms = draw(source, 4) * 100;
+		attributes.delay_ms = (uint16_t)(draw(source, 2) * 100);
+	}
+	return attributes;
+}
+
 static inline struct kv_step draw_fields(struct step_source *source, uint8_t operation)
 {
 	const struct kv_step_type *type = kv_step_type(operation);
@@ -53,6 +68,12 @@ static inline struct kv_step draw_fields(struct step_source *source, uint8_t ope
 	unsigned deadline = draw(source, KV_DEADLINE_LATER + 1);
 
 	draw_argument(source, &step);
+	if (type->attachments != 0)
+		step.attributes = draw_attributes(source);
+	if (draw(source, 2) == 0) {
+		step.anchor = (const uint8_t *)draw_key(source);
+		step.anchor_size = (uint16_t)strlen((const char *)step.anchor);
+	}
 	if (draw(source, 4) == 0)
 		step.condition = (uint8_t)draw(source, kv_condition_count);
 	if (draw(source, 2) == 0)

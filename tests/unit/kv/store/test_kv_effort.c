@@ -32,7 +32,7 @@ struct trial {
 	unsigned n; /* number of keys that a case uses */
 	uint32_t value_size;
 	uint64_t session, sequence, lease;
-	char keys[2 * STEPS][KV_KEY_SIZE_MAX + 1];
+	char keys[3 * STEPS][KV_KEY_SIZE_MAX + 1];
 };
 
 /* Long keys differ only at their end. */
@@ -104,6 +104,7 @@ static struct kv_step step_of(const struct trial *trial, uint8_t operation, unsi
 	case KV_STEP_CHECK:
 		return STEP(operation, key, .condition = KV_IF_OTHER_DIGEST);
 	case KV_STEP_GET:
+	case KV_STEP_INSPECT:
 	case KV_STEP_DELETE:
 		return STEP(operation, key, .flags = KV_STEP_VALUE);
 	case KV_STEP_SIZE:
@@ -132,6 +133,16 @@ static struct kv_step step_of(const struct trial *trial, uint8_t operation, unsi
 		return STEP(operation, key, .argument = digits, .argument_size = trial->value_size);
 	case KV_STEP_KEYS:
 		return k % 2 == 0 ? step : STEP(operation, "0", .flags = KV_STEP_VALUE, .first = 10);
+	case KV_STEP_GRANT:
+		return STEP(operation, trial->keys[2 * STEPS + k], .argument = digits, .argument_size = trial->value_size,
+			    .attributes = {.attachment = KV_ATTACH_ANCHOR, .ttl_ms = 60000, .delay_ms = 1000});
+	case KV_STEP_RENEW:
+		return STEP(operation, trial->keys[2 * STEPS + k]);
+	case KV_STEP_REVOKE: /* The first lease remains for the SET. */
+		return STEP(operation, trial->keys[2 * STEPS + (k > 0 ? k : 1)]);
+	case KV_STEP_SET:
+		return STEP(operation, key, .argument = digits, .argument_size = trial->value_size, ANCHOR(trial->keys[2 * STEPS]),
+			    .attributes.attachment = KV_ATTACH_DETACH);
 	}
 	fail();
 	return step;
@@ -146,8 +157,11 @@ static void count_steps(struct trial *trial)
 		size_t size;
 
 		write_keys(trial);
-		for (unsigned k = 0; k < trial->n; k++)
+		for (unsigned k = 0; k < trial->n; k++) {
 			steps[k] = step_of(trial, operation, k);
+			if (operation == KV_STEP_GRANT)
+				(void)run(&trial->bench, STEP(KV_STEP_DELETE, trial->keys[2 * STEPS + k]));
+		}
 		uint8_t *bytes = encode_steps(steps, trial->n, &size);
 		(void)snprintf(name, sizeof name, "step-%s", kv_step_name(operation));
 		count_command(trial, name, (struct kv_command){.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size});
@@ -289,7 +303,7 @@ static void count_shape(enum shape shape)
 		bench_apply(&trial.bench, &(struct kv_command){.operation = KV_LEASE, .value = lease_ms, .value_size = sizeof lease_ms})
 			.revision;
 	for (unsigned k = 0; k < KEYS; k++)
-		put(&trial.bench, name_key(&trial, k, k < 2 * STEPS ? trial.keys[k] : key), "1");
+		put(&trial.bench, name_key(&trial, k, k < 3 * STEPS ? trial.keys[k] : key), "1");
 	count_steps(&trial);
 	count_commands(&trial);
 	count_reads(&trial);
