@@ -1,14 +1,14 @@
 """Tests that libzmq's queues count in the one limit for the memory that clients cause, on members and on bridges.
 
-All connections go to the test's own cluster on the loopback interface."""
+All connections go to the test's own cluster."""
 
 import contextlib
 import socket
 import struct
-import time
 
 import zmtp
 from cluster import Cluster, Skip, process_field, wait_for, words_ok
+from hosts import CLIENT_PORT, SO_RCVBUFFORCE, HostsCluster, address
 from kvclient import ask_all, join
 from scrape import Metrics
 
@@ -119,33 +119,35 @@ def test_clients_that_do_not_read_lose_their_connections(env):
 
 
 def test_clients_on_slow_links_keep_their_connections(env):
-    """Sixty clients ask for large values and read slowly, so their replies use up the memory budget and wait for seconds.
-    The member closes a connection only when its client stops reading."""
-    with Cluster(env, n_members=1, raft=METRICS) as cluster, cluster.connect() as client, contextlib.ExitStack() as stack:
+    """Sixty clients ask for large values over a slow link, so their replies use up the memory budget and wait for seconds.
+    The member closes a connection only when it takes no more data.
+
+    The kernel paces the link and fills the clients' buffers, so the flow does not depend on when this process runs."""
+    with HostsCluster(env, n_members=1) as cluster, cluster.connect() as client, contextlib.ExitStack() as stack:
         words_ok(client.ask("put", b"large", b"v" * 1_000_000))
         gets = frame(cluster, [(k, REQUEST_GET, struct.pack("<B7x", 1) + b"large") for k in range(200)])
-        readers = [stack.enter_context(connect(cluster)) for _ in range(60)]
+        member, far = cluster.members[1], cluster.network.add_host(2)
+        cluster.endpoints[1][1] = f"tcp://{address(1)}:{CLIENT_PORT}"  # This process cannot resolve the host's name.
+        cluster.network.limit([1], mbit=160, queue_ms=1000)
+        # A small first window turns window scaling off. So each connection has its turn five times a second, and no packet is lost.
+        cluster.on(1, f"ip route add {address(2)} dev eth0 congctl reno")
+        far.shell(f"ip route add {address(1)} dev eth0 window 32768")
+        with far.entered():
+            readers = [stack.enter_context(connect(cluster)) for _ in range(60)]
+        member.pause()  # Otherwise the first client would have the link to itself, and fill its buffer.
         for reader in readers:
-            reader.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 * 1024)  # so that each read opens the window
+            reader.socket.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 16 * MIB)
             reader.send(gets)
-            reader.socket.setblocking(False)
-        read_at = [time.monotonic()]
-
-        def read_a_little():
-            for reader in readers:
-                with contextlib.suppress(BlockingIOError):  # A client that got "busy" has nothing more to read.
-                    assert reader.socket.recv(128 * 1024)
-            read_at.append(time.monotonic())
-            return read_at[-1] > read_at[0] + 3
+        member.resume()
 
         def has_closed():
-            return "does not read its replies" in cluster.members[1].log_since_start()
+            return "does not read its replies" in member.log_since_start()
 
-        wait_for(read_a_little, 60, "three seconds of reading", interval=0.03)
-        if max(later - earlier for earlier, later in zip(read_at, read_at[3:])) > 0.9:
-            raise Skip("the machine is too busy to read steadily")
+        wait_for(lambda: has_closed() or far.received_bytes() > 60 * MIB, 60, "what the link carries in three seconds", interval=0.1)
         assert not has_closed()
-        wait_for(has_closed, 10, "the member to close connections that are no longer read")
+        for reader in readers:
+            reader.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        wait_for(has_closed, 60, "the member to close connections whose buffers are full")
 
 
 def test_encrypted_copies_of_replies_count(env):
