@@ -203,12 +203,17 @@ def member_ready(process):
     return " is ready" in process.log_since_start()
 
 
-def accepts_connections(path):
-    try:
-        Connection(path).close()
-        return True
-    except (FileNotFoundError, ConnectionRefusedError):
-        return False
+def bridge_serves(path):
+    """A bridge listens before it handles signals. Once it has closed an empty connection, its event loop runs."""
+    with socket.socket(socket.AF_UNIX) as probe:
+        probe.settimeout(START_TIMEOUT_S)
+        try:
+            probe.connect(path)
+            probe.shutdown(socket.SHUT_WR)
+            probe.recv(1)
+            return True
+        except (FileNotFoundError, ConnectionError):
+            return False
 
 
 class Launcher:
@@ -231,7 +236,7 @@ class Launcher:
 
     def bridge_process(self, name, config, path, wrapper=()):
         command = [*wrapper, self.program("raft-bridge"), "--config", config, "--socket", path]
-        return self.make_process(name, command, lambda _process: accepts_connections(path))
+        return self.make_process(name, command, lambda _process: bridge_serves(path))
 
     def supervise(self, process):
         self.processes.append(process)

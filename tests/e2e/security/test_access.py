@@ -37,7 +37,6 @@ class Host(HostWithFiles):
         self.socket = str(self.path("/run/raft/kv.sock"))
         self.member = world.supervise(world.member_process(f"member {k}", "/etc/raft/raft.conf", k, self.inside()))
         self.bridge = world.supervise(world.bridge_process(f"bridge {k}", "/etc/raft/raft.conf", self.socket, self.inside()))
-        self.bridge.ready = lambda bridge: "serving clients" in bridge.log_since_start()  # By then it handles signals, too.
 
     def attempt(self, line):
         return subprocess.run(self.inside("sh", "-ec", line), capture_output=True, text=True, timeout=60, check=False)
