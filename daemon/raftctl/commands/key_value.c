@@ -1,17 +1,13 @@
 /*
  * raftctl get, scan, range, count, put, expire, ttl, delete and txn. The command line is turned into a request of the line protocol, and
- * the reply is printed. Normally an engine in this process executes the request. If the user cannot read a credential, the bridge executes
- * it instead. Such a user's `status` also goes to the bridge.
+ * the reply is printed. The `status` of a user without a credential goes the same way.
  */
 #include "daemon/raftctl/raftctl.h"
 
-#include "kv/client/base/key_space.h"
-#include "kv/client/line/line_protocol.h"
-#include "daemon/raftctl/cluster/bridge_connection.h"
+#include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/export/dates.h"
 #include "daemon/raftctl/files.h"
 #include "daemon/raftctl/terminal.h"
-#include "common/base/clock.h"
 #include "common/metrics/json.h"
 #include "kv/store/store.h"
 
@@ -24,23 +20,13 @@
 
 struct key_value_client {
 	struct ctl *ctl;
-	bool may_write;
+	struct line_client line;
 	int input_argument; /* the index of the argument that standard input replaces; 0: none */
 	struct line_word input;
 	uint8_t last_key[KV_KEY_SIZE_MAX]; /* scan and range continue after this key. */
 	size_t last_key_size;		   /* 0: the scan starts at the beginning */
 	struct json json;
 	uint64_t n_printed;
-	int exit_code;			     /* the exit status after ask() or read_next() has returned NULL */
-	struct bridge_connection connection; /* to the bridge */
-
-	/* The remaining fields are used with the engine in this process. */
-	struct line_protocol protocol;
-	struct codec_state codec_state;
-	struct pool pool;
-	struct buffer unread_lines;
-	bool has_connected;
-	uint64_t revision, deleted; /* These come from the engine's last reply. */
 };
 
 static bool is(const struct key_value_client *client, const char *command)
@@ -230,19 +216,6 @@ static int reject_operations(const struct ctl *ctl, const char *problem)
 	return ctl_fail(CTL_USAGE, "%s", problem);
 }
 
-/* Choosing between bridge and engine ------------------------------------------------------------------ */
-
-bool ctl_needs_bridge(struct ctl *ctl)
-{
-	static const char *const names[] = {"private/operator.key", "private/bridge.key"};
-	if (ctl->options.key_path != NULL || ctl_read_access(ctl))
-		return false;
-	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++)
-		if (access(path_beside(ctl->options.config_path, names[k]).text, R_OK) < 0 && errno == EACCES)
-			return true;
-	return false;
-}
-
 /* Sending the request --------------------------------------------------------------------------------- */
 
 static void format_request(const struct key_value_client *client, struct file_text *ret)
@@ -272,114 +245,18 @@ static void format_request(const struct key_value_client *client, struct file_te
 	file_text_close(file);
 }
 
-/* Prints the error and returns its exit status. `error` is the reply line, or NULL if the bridge did not reply. */
-static int report(const struct key_value_client *client, const char *error)
-{
-	if (error == NULL)
-		return ctl_fail(CTL_TIMEOUT, "%s%s", client->connection.error_text,
-				client->may_write ? ". A change may or may not have taken effect, so check before you retry it" : "");
-	const char *text = begins(error, "ERR ") ? strchr(error + strlen("ERR "), ' ') : NULL;
-	if (text == NULL)
-		return ctl_fail(CTL_FAILED, "the bridge sent a reply that this version of raftctl cannot read");
-	if (is(client, "txn") && begins(error, "ERR bad_request "))
-		return reject_operations(client->ctl, text + 1);
-	if (client->deleted > 0)
-		return ctl_fail(CTL_TIMEOUT,
-				"the request failed after %" PRIu64 " keys had been deleted. Run the command again to delete the rest",
-				client->deleted);
-	/* The engine's messages for timeouts are worded for the bridge, so raftctl replaces them. */
-	if (!client->ctl->asks_bridge && begins(error, "ERR unknown no reply"))
-		return ctl_fail(CTL_TIMEOUT, "the request timed out. The change may or may not have taken effect, so check before you "
-					     "retry it");
-	if (!client->ctl->asks_bridge && !begins(error, "ERR unknown ") && strstr(error, "request_timeout_ms") != NULL)
-		return ctl_fail(CTL_TIMEOUT, "no %s replied in time.%s Run 'raftctl status'",
-				client->ctl->options.stale ? "member" : "leader", client->may_write ? " Nothing was changed." : "");
-	if (begins(error, "ERR bad_request ") || begins(error, "ERR too_big "))
-		return ctl_fail(CTL_USAGE, "%s", text + 1);
-	return ctl_fail(connection_is_temporary_error(error) ? CTL_TIMEOUT : CTL_FAILED, "%s", text + 1);
-}
-
-static char *give_up(struct key_value_client *client, int code)
-{
-	client->exit_code = code;
-	return NULL;
-}
-
-static char *read_next(struct key_value_client *client)
-{
-	struct buffer *unread_lines = &client->unread_lines;
-	if (client->ctl->asks_bridge) {
-		char *line = connection_read(&client->connection);
-		return line != NULL ? line : give_up(client, report(client, NULL));
-	}
-	char *end = unread_lines->len > 0 ? memchr(unread_lines->bytes + unread_lines->at, '\n', unread_lines->len) : NULL;
-	if (end == NULL)
-		return give_up(client, ctl_out_of_memory());
-	char *line = (char *)unread_lines->bytes + unread_lines->at;
-	*end = '\0';
-	unread_lines->at += (uint32_t)(end + 1 - line);
-	unread_lines->len -= (uint32_t)(end + 1 - line);
-	return line;
-}
-
-/* Sends the request to the bridge. If the bridge stops before it has read the request, the request is sent again to the restarted
- * bridge. */
-static char *ask_bridge(struct key_value_client *client, const struct file_text *request)
-{
-	const struct ctl_options *options = &client->ctl->options;
-	uint64_t end_us = ctl_deadline_us(client->ctl);
-	/* Without a bridge, `status` fails with CTL_FAILED. CTL_UNREACHABLE would claim that no member replies, although no member was
-	 * asked. */
-	enum ctl_exit without_bridge = is(client, "status") ? CTL_FAILED : CTL_UNREACHABLE;
-	char *line;
-	do {
-		connection_close(&client->connection);
-		if (!connection_open(&client->connection, options->config_path))
-			return give_up(client, ctl_fail(without_bridge, "%s", client->connection.error_text));
-		/* Without --timeout, raftctl waits longer so that the bridge times out first. Only the bridge's reply can say whether a
-		 * write took effect. */
-		connection_limit(&client->connection, options->timeout_given ? options->timeout_ms : 4u * options->timeout_ms);
-		if (connection_write(&client->connection, request->bytes, request->len) &&
-		    (line = connection_read(&client->connection)) != NULL)
-			return line;
-	} while (connection_is_unread(&client->connection) && clock_us(CLOCK_MONOTONIC) < end_us);
-	return give_up(client, report(client, NULL));
-}
-
-static void receive_reply(void *arg, const struct answer *answer)
-{
-	struct key_value_client *client = arg;
-	struct output output = {.pool = &client->pool, .buffer = &client->unread_lines};
-	client->revision = answer->number;
-	client->deleted = answer->total;
-	client->protocol.codec.write(&client->codec_state, answer, &output);
-}
-
-static char *ask_engine(struct key_value_client *client, const struct file_text *request)
-{
-	struct ctl *ctl = client->ctl;
-	struct codec_input input = {0};
-	int code = CTL_OK;
-	ctl->deadline_us = ctl_deadline_us(ctl);
-	if (client->protocol.codec.read(&client->codec_state, (uint8_t *)request->bytes, request->len, &input) != CODEC_CALL) {
-		receive_reply(client, &(struct answer){.kind = ANSWER_PROBLEM, .problem = &input.problem});
-	} else if ((code = ctl_connect(ctl, ctl->options.id)) == CTL_OK) {
-		client->has_connected = true;
-		code = ctl_submit(ctl, &input.call, receive_reply, client);
-	}
-	return code == CTL_OK ? read_next(client) : give_up(client, code);
-}
-
-/* Sends the request and returns the first line of the reply. After an error it sets client->exit_code and returns NULL. */
+/* Sends the request and returns the first line of the reply. After an error it sets client->line.exit_code and returns NULL. */
 static char *ask(struct key_value_client *client)
 {
 	struct file_text request;
 	format_request(client, &request);
-	char *line = client->ctl->asks_bridge ? ask_bridge(client, &request) : ask_engine(client, &request);
+	char *line = line_client_ask(&client->line, &request);
 	free(request.bytes);
-	if (line != NULL && begins(line, "ERR ") && !begins(line, "ERR partial "))
-		return give_up(client, report(client, line));
-	return line;
+	if (line == NULL || !begins(line, "ERR ") || begins(line, "ERR partial "))
+		return line;
+	if (is(client, "txn") && begins(line, "ERR bad_request "))
+		return line_client_give_up(&client->line, reject_operations(client->ctl, line + strlen("ERR bad_request ")));
+	return line_client_give_up(&client->line, line_client_report(&client->line, line));
 }
 
 /* Printing the reply --------------------------------------------------------------------------------- */
@@ -417,12 +294,12 @@ static int print_single(struct key_value_client *client)
 	struct line line;
 	char *text = ask(client);
 	if (text == NULL)
-		return client->exit_code;
+		return client->line.exit_code;
 	bool is_value = begins(text, "VALUE "), is_count = begins(text, "COUNT "), is_ttl = begins(text, "TTL ");
 	if (begins(text, "NOT_FOUND"))
 		return ctl_fail(CTL_NEGATIVE, "not found: %s", ctl->arguments[0]);
 	if (!split(text, &line) || line.n_words < (is_value || is_count || is_ttl ? 3 : 2))
-		return report(client, "");
+		return line_client_report(&client->line, "");
 	uint64_t revision = number_of(&line, 1), number = number_of(&line, 2);
 	if (is_value) {
 		const struct kv_item item = {.key = (const uint8_t *)ctl->arguments[0],
@@ -442,12 +319,12 @@ static int print_single(struct key_value_client *client)
 	return CTL_OK;
 }
 
-/* Prints the keys of a reply that begins with the line `text`. Returns the first line after them, or NULL as read_next does. */
+/* Prints the keys of a reply that begins with the line `text`. Returns the first line after them, or NULL as line_client_read_next does. */
 static char *print_keys(struct key_value_client *client, const char *tag, char *text)
 {
-	for (struct line line; text != NULL && begins(text, "KEY "); text = read_next(client)) {
+	for (struct line line; text != NULL && begins(text, "KEY "); text = line_client_read_next(&client->line)) {
 		if (!split(text, &line))
-			return give_up(client, report(client, ""));
+			return line_client_give_up(&client->line, line_client_report(&client->line, ""));
 		const struct kv_item item = item_of(&line);
 		print_item(client, tag, &item);
 		client->n_printed++;
@@ -461,11 +338,11 @@ static int print_pages(struct key_value_client *client, char *text)
 	for (struct line line;; text = ask(client)) {
 		text = print_keys(client, client->ctl->options.revisions ? "" : NULL, text);
 		if (text == NULL)
-			return client->exit_code;
+			return client->line.exit_code;
 		if (!begins(text, "MORE "))
-			return begins(text, "OK ") ? CTL_OK : report(client, text);
+			return begins(text, "OK ") ? CTL_OK : line_client_report(&client->line, text);
 		if (!split(text, &line) || line.n_words != 3 || line.words[2].size > sizeof client->last_key)
-			return report(client, "");
+			return line_client_report(&client->line, "");
 		memcpy(client->last_key, line.words[2].data, line.words[2].size);
 		client->last_key_size = line.words[2].size;
 	}
@@ -475,8 +352,8 @@ static int print_pages(struct key_value_client *client, char *text)
 static int print_range(struct key_value_client *client)
 {
 	char *text = ask(client);
-	if (!client->ctl->asks_bridge && !client->has_connected)
-		return client->exit_code; /* The request failed before any member was asked. */
+	if (!client->ctl->asks_bridge && !client->line.has_connected)
+		return client->line.exit_code; /* The request failed before any member was asked. */
 	if (client->ctl->options.json)
 		json_begin_array(&client->json, NULL);
 	int code = print_pages(client, text);
@@ -494,7 +371,7 @@ static int print_deletable(struct key_value_client *client)
 	struct ctl *ctl = client->ctl;
 	ctl->command = "scan";
 	ctl->options.keys = true;
-	ctl->options.prefix = client->may_write = false;
+	ctl->options.prefix = client->line.may_write = false;
 	int code = print_range(client);
 	(void)fflush(stdout); /* The summary follows the keys also in a pipe. raftctl checks stdout before it exits. */
 	if (code == CTL_OK)
@@ -507,13 +384,13 @@ static int print_status(struct key_value_client *client)
 {
 	bool has_leader = false, has_reply = false;
 	char *text = ask(client);
-	for (; text != NULL && begins(text, "member "); text = read_next(client)) {
+	for (; text != NULL && begins(text, "member "); text = line_client_read_next(&client->line)) {
 		has_leader |= strstr(text, " leader term ") != NULL;
 		has_reply |= strstr(text, " term ") != NULL;
 		puts(text);
 	}
 	if (text == NULL)
-		return client->exit_code;
+		return client->line.exit_code;
 	return has_leader ? CTL_OK : has_reply ? CTL_NEGATIVE : CTL_UNREACHABLE;
 }
 
@@ -533,7 +410,7 @@ static int print_mismatch(struct key_value_client *client, char *text)
 {
 	struct line line;
 	if (!split(text, &line))
-		return report(client, "");
+		return line_client_report(&client->line, "");
 	struct kv_item item = item_of(&line);
 	item.value = NULL;
 	if (!client->ctl->options.json) {
@@ -552,9 +429,9 @@ static int print_mismatch(struct key_value_client *client, char *text)
 static int print_end(struct key_value_client *client, char *text, const struct file_text *keys)
 {
 	bool done = begins(text, "OK ");
-	uint64_t revision = done ? strtoull(text + 3, NULL, 10) : client->revision;
+	uint64_t revision = done ? strtoull(text + 3, NULL, 10) : client->line.revision;
 	if (!done && !begins(text, "ERR partial "))
-		return begins(text, "MISMATCH ") ? print_mismatch(client, text) : report(client, text);
+		return begins(text, "MISMATCH ") ? print_mismatch(client, text) : line_client_report(&client->line, text);
 	if (client->ctl->options.json) {
 		struct json json = ctl_json_begin();
 		json_bool(&json, "done", done);
@@ -579,7 +456,7 @@ static int print_transaction(struct key_value_client *client)
 	client->json.file = file_text_open(&keys);
 	char *text = print_keys(client, "KEY ", ask(client));
 	file_text_close(client->json.file);
-	int code = text != NULL ? print_end(client, text, &keys) : client->exit_code;
+	int code = text != NULL ? print_end(client, text, &keys) : client->line.exit_code;
 	free(keys.bytes);
 	return code;
 }
@@ -610,14 +487,9 @@ static int run(struct key_value_client *client)
 
 int ctl_kv(struct ctl *ctl)
 {
-	struct key_value_client client = {.ctl = ctl, .json.file = stdout, .connection.fd = -1};
-	client.may_write = is(&client, "put") || is(&client, "expire") || is(&client, "delete") || is(&client, "txn");
-	line_protocol_init(&client.protocol);
-	client.codec_state = (struct codec_state){.codec = &client.protocol.codec, .space = &key_space_all};
+	struct key_value_client client = {.ctl = ctl, .json.file = stdout};
+	line_client_init(&client.line, ctl, is(&client, "put") || is(&client, "expire") || is(&client, "delete") || is(&client, "txn"));
 	int code = run(&client);
-	buffer_release(&client.pool, &client.unread_lines);
-	pool_fini(&client.pool);
-	line_protocol_fini(&client.protocol);
-	connection_close(&client.connection);
+	line_client_fini(&client.line);
 	return code;
 }

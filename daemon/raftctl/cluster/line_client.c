@@ -1,0 +1,134 @@
+#include "daemon/raftctl/cluster/line_client.h"
+
+#include "common/base/clock.h"
+#include "kv/client/base/key_space.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <unistd.h>
+
+bool ctl_needs_bridge(struct ctl *ctl)
+{
+	static const char *const names[] = {"private/operator.key", "private/bridge.key"};
+	if (ctl->options.key_path != NULL || ctl_read_access(ctl))
+		return false;
+	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++)
+		if (access(path_beside(ctl->options.config_path, names[k]).text, R_OK) < 0 && errno == EACCES)
+			return true;
+	return false;
+}
+
+int line_client_report(const struct line_client *client, const char *error)
+{
+	if (error == NULL)
+		return ctl_fail(CTL_TIMEOUT, "%s%s", client->connection.error_text,
+				client->may_write ? ". A change may or may not have taken effect, so check before you retry it" : "");
+	const char *text = begins(error, "ERR ") ? strchr(error + strlen("ERR "), ' ') : NULL;
+	if (text == NULL)
+		return ctl_fail(CTL_FAILED, "the bridge sent a reply that this version of raftctl cannot read");
+	if (client->deleted > 0)
+		return ctl_fail(CTL_TIMEOUT,
+				"the request failed after %" PRIu64 " keys had been deleted. Run the command again to delete the rest",
+				client->deleted);
+	/* The engine's messages for timeouts are worded for the bridge, so raftctl replaces them. */
+	if (!client->ctl->asks_bridge && begins(error, "ERR unknown no reply"))
+		return ctl_fail(CTL_TIMEOUT, "the request timed out. The change may or may not have taken effect, so check before you "
+					     "retry it");
+	if (!client->ctl->asks_bridge && !begins(error, "ERR unknown ") && strstr(error, "request_timeout_ms") != NULL)
+		return ctl_fail(CTL_TIMEOUT, "no %s replied in time.%s Run 'raftctl status'",
+				client->ctl->options.stale ? "member" : "leader", client->may_write ? " Nothing was changed." : "");
+	if (begins(error, "ERR bad_request ") || begins(error, "ERR too_big "))
+		return ctl_fail(CTL_USAGE, "%s", text + 1);
+	return ctl_fail(connection_is_temporary_error(error) ? CTL_TIMEOUT : CTL_FAILED, "%s", text + 1);
+}
+
+char *line_client_give_up(struct line_client *client, int code)
+{
+	client->exit_code = code;
+	return NULL;
+}
+
+char *line_client_read_next(struct line_client *client)
+{
+	struct buffer *unread_lines = &client->unread_lines;
+	if (client->ctl->asks_bridge) {
+		char *line = connection_read(&client->connection);
+		return line != NULL ? line : line_client_give_up(client, line_client_report(client, NULL));
+	}
+	char *end = unread_lines->len > 0 ? memchr(unread_lines->bytes + unread_lines->at, '\n', unread_lines->len) : NULL;
+	if (end == NULL)
+		return line_client_give_up(client, ctl_out_of_memory());
+	char *line = (char *)unread_lines->bytes + unread_lines->at;
+	*end = '\0';
+	unread_lines->at += (uint32_t)(end + 1 - line);
+	unread_lines->len -= (uint32_t)(end + 1 - line);
+	return line;
+}
+
+/* Sends the request to the bridge. If the bridge stops before it has read the request, the request is sent again to the restarted
+ * bridge. */
+static char *ask_bridge(struct line_client *client, const struct file_text *request)
+{
+	const struct ctl_options *options = &client->ctl->options;
+	uint64_t end_us = ctl_deadline_us(client->ctl);
+	/* Without a bridge, `status` fails with CTL_FAILED. CTL_UNREACHABLE would claim that no member replies, although no member was
+	 * asked. */
+	enum ctl_exit without_bridge = strcmp(client->ctl->command, "status") == 0 ? CTL_FAILED : CTL_UNREACHABLE;
+	char *line;
+	do {
+		connection_close(&client->connection);
+		if (!connection_open(&client->connection, options->config_path))
+			return line_client_give_up(client, ctl_fail(without_bridge, "%s", client->connection.error_text));
+		/* Without --timeout, raftctl waits longer so that the bridge times out first. Only the bridge's reply can say whether a
+		 * write took effect. */
+		connection_limit(&client->connection, options->timeout_given ? options->timeout_ms : 4u * options->timeout_ms);
+		if (connection_write(&client->connection, request->bytes, request->len) &&
+		    (line = connection_read(&client->connection)) != NULL)
+			return line;
+	} while (connection_is_unread(&client->connection) && clock_us(CLOCK_MONOTONIC) < end_us);
+	return line_client_give_up(client, line_client_report(client, NULL));
+}
+
+static void receive_reply(void *arg, const struct answer *answer)
+{
+	struct line_client *client = arg;
+	struct output output = {.pool = &client->pool, .buffer = &client->unread_lines};
+	client->revision = answer->number;
+	client->deleted = answer->total;
+	client->protocol.codec.write(&client->codec_state, answer, &output);
+}
+
+static char *ask_engine(struct line_client *client, const struct file_text *request)
+{
+	struct ctl *ctl = client->ctl;
+	struct codec_input input = {0};
+	int code = CTL_OK;
+	ctl->deadline_us = ctl_deadline_us(ctl);
+	if (client->protocol.codec.read(&client->codec_state, (uint8_t *)request->bytes, request->len, &input) != CODEC_CALL) {
+		receive_reply(client, &(struct answer){.kind = ANSWER_PROBLEM, .problem = &input.problem});
+	} else if ((code = ctl_connect(ctl, ctl->options.id)) == CTL_OK) {
+		client->has_connected = true;
+		code = ctl_submit(ctl, &input.call, receive_reply, client);
+	}
+	return code == CTL_OK ? line_client_read_next(client) : line_client_give_up(client, code);
+}
+
+char *line_client_ask(struct line_client *client, const struct file_text *request)
+{
+	return client->ctl->asks_bridge ? ask_bridge(client, request) : ask_engine(client, request);
+}
+
+void line_client_init(struct line_client *client, struct ctl *ctl, bool may_write)
+{
+	*client = (struct line_client){.ctl = ctl, .may_write = may_write, .connection.fd = -1};
+	line_protocol_init(&client->protocol);
+	client->codec_state = (struct codec_state){.codec = &client->protocol.codec, .space = &key_space_all};
+}
+
+void line_client_fini(struct line_client *client)
+{
+	buffer_release(&client->pool, &client->unread_lines);
+	pool_fini(&client->pool);
+	line_protocol_fini(&client->protocol);
+	connection_close(&client->connection);
+}

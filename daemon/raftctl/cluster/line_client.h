@@ -1,0 +1,41 @@
+/*
+ * Executes requests of the line protocol, one at a time. Normally an engine in this process does that. If the user cannot read a
+ * credential, the bridge does it instead.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_LINE_CLIENT_H
+#define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_LINE_CLIENT_H
+
+#include "daemon/raftctl/cluster/bridge_connection.h"
+#include "daemon/raftctl/files.h"
+#include "daemon/raftctl/raftctl.h"
+#include "kv/client/line/line_protocol.h"
+
+struct line_client {
+	struct ctl *ctl;
+	bool may_write;			     /* Error messages say whether something was changed. */
+	int exit_code;			     /* the exit status after a function has returned NULL */
+	struct bridge_connection connection; /* to the bridge */
+
+	/* The remaining fields are used with the engine in this process. */
+	struct line_protocol protocol;
+	struct codec_state codec_state;
+	struct pool pool;
+	struct buffer unread_lines;
+	bool has_connected;
+	uint64_t revision, deleted; /* These come from the engine's last reply. */
+};
+
+void line_client_init(struct line_client *client, struct ctl *ctl, bool may_write);
+void line_client_fini(struct line_client *client);
+
+/* These two return the first and the next line of the reply, which may be an ERR line and is valid until the next call. Without a line,
+ * they print why, set client->exit_code and return NULL. */
+char *line_client_ask(struct line_client *client, const struct file_text *request);
+char *line_client_read_next(struct line_client *client);
+
+/* Prints the error and returns its exit status. `error` is the reply line, or NULL if the bridge did not reply. */
+int line_client_report(const struct line_client *client, const char *error);
+/* Sets client->exit_code and returns NULL. */
+char *line_client_give_up(struct line_client *client, int code);
+
+#endif
