@@ -67,8 +67,9 @@ struct request_call {
 #define STATUS_CALL_HEALTH 2u /* The reply is a line that says whether the bridge is stuck. */
 
 /* The WATCH_CALL_* flags go into the `type` of a REQUEST_WATCH. The watched key prefix is in request_call.range->from. */
-#define WATCH_CALL_LIST 1u  /* the watch first reports the keys that already exist */
-#define WATCH_CALL_AFTER 2u /* the watch starts after the log index in request_call.expected */
+#define WATCH_CALL_LIST 1u    /* the watch first reports the keys that already exist */
+#define WATCH_CALL_AFTER 2u   /* the watch starts after the log index in request_call.expected */
+#define WATCH_CALL_DETAILS 4u /* the events of puts need kv_event.details */
 
 enum answer_kind {
 	ANSWER_NONE,

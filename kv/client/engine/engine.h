@@ -202,6 +202,7 @@ struct watch_options {
 	size_t prefix_size;
 	bool messages;	/* also deliver every KV_EVENT_MESSAGE, whatever its key; at most one watch may set this */
 	bool list;	/* report all existing keys first, and then the changes */
+	bool details;	/* the subscriber reads kv_event.details */
 	bool has_after; /* deliver the changes after log index `after`, instead of only future changes */
 	uint64_t after;
 };

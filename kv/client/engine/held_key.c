@@ -61,6 +61,11 @@ static void record_change(struct held_key *key, const struct own_outcome *outcom
 	key->change = (struct known_change){.index = outcome->number, .removed = outcome->result.revision == 0};
 }
 
+static bool is_free_after(const struct known_change *change)
+{
+	return change->removed || change->released;
+}
+
 static void on_change(void *arg, const struct kv_event *event)
 {
 	struct held_key *key = arg;
@@ -70,11 +75,13 @@ static void on_change(void *arg, const struct kv_event *event)
 	bool ends_hold = key->holder != NULL && key->change.index <= key->holder->token && event->index > key->holder->token;
 	if (ends_hold && event->kind != KV_EVENT_PUT)
 		key->holder->expires_ms = event->kind == KV_EVENT_EXPIRE ? 0 : UINT64_MAX;
-	key->change = (struct known_change){.index = event->index, .removed = event->kind != KV_EVENT_PUT};
+	key->change = (struct known_change){.index = event->index,
+					    .removed = event->kind != KV_EVENT_PUT,
+					    .released = event->details.lease == 0 && event->details.attributes.lock_index > 0};
 	/* While the key's own write is in flight, the change may come from that write. */
 	if (!is_writing(key))
 		check_holder(key);
-	if (key->change.removed)
+	if (is_free_after(&key->change))
 		held_key_retry(key);
 	else
 		held_key_mark(key);
@@ -103,7 +110,8 @@ static void on_watch_ended(void *arg, const struct line_problem *why)
 static void open_watch(struct held_key *key)
 {
 	static const struct watch_events events = {.event = on_change, .at = on_position, .ended = on_watch_ended};
-	const struct watch_options options = {.events = &events, .arg = key, .prefix = key->bytes, .prefix_size = key->size};
+	const struct watch_options options = {
+		.events = &events, .arg = key, .prefix = key->bytes, .prefix_size = key->size, .details = true};
 	key->watched_from = 0;
 	key->watch = watch_open(key->holds->engine->watches, &options, key->holds->engine->now_ms);
 	key->holds->lacks_watch |= key->watch == NULL;
@@ -175,13 +183,14 @@ static void submit(struct held_key *key, enum own_kind kind, struct kv_step step
 	held_key_mark(key);
 }
 
-/* Writes the key with the value of the first waiting hold, on condition that the key's revision is `revision`. */
-static void put_key(struct held_key *key, uint64_t revision)
+/* Writes the key with the value of the first waiting hold, on condition that the key's revision is `own_revision`. If that is 0,
+ * the key must be absent or a released lock. */
+static void put_key(struct held_key *key, uint64_t own_revision)
 {
 	struct hold *first = TAILQ_FIRST(&key->waiting);
 	const struct kv_step step = {.operation = KV_STEP_PUT,
 				     .condition = KV_IF_REVISION,
-				     .revision = revision,
+				     .revision = own_revision != 0 ? own_revision : key->released_revision,
 				     .deadline = first->ttl_ms > 0 ? KV_DEADLINE_AFTER : KV_DEADLINE_NONE,
 				     .time = first->ttl_ms,
 				     .flags = KV_STEP_LEASE,
@@ -189,8 +198,8 @@ static void put_key(struct held_key *key, uint64_t revision)
 				     .argument = first->value,
 				     .argument_size = first->value_size};
 	key->acquirer = first;
-	key->reacquire_revision = 0;
-	submit(key, revision != 0 ? OWN_REACQUIRE : OWN_ACQUIRE, step);
+	key->reacquire_revision = key->released_revision = 0;
+	submit(key, own_revision != 0 ? OWN_REACQUIRE : OWN_ACQUIRE, step);
 }
 
 /* Restarts the TTL for the first waiting hold, which is the holder's repeated request. Like the reply to a read, the reply guarantees the
@@ -309,6 +318,10 @@ static void handle_mismatch(struct held_key *key, const struct own_outcome *outc
 	if (key->holder != NULL)
 		record_change(key, outcome);
 	check_holder(key);
+	if (result->number == KV_LOCK_RELEASED) {
+		key->released_revision = result->revision;
+		return;
+	}
 	if (result->revision == 0 || ((ours || lease_is_former(own, lease)) && plan_reacquire(key, result)))
 		return;
 	if (ours && !deadline_is_set(&key->grace)) { /* the request that wrote the key was abandoned */
@@ -316,8 +329,8 @@ static void handle_mismatch(struct held_key *key, const struct own_outcome *outc
 		key->lease = lease;
 		return;
 	}
-	/* The outcome is out of date if the key was removed since, or if the watch may have missed that. */
-	if (outcome->number < key->watched_from || (key->change.removed && key->change.index >= outcome->number))
+	/* The outcome is out of date if the key was removed or released since, or if the watch may have missed that. */
+	if (outcome->number < key->watched_from || (is_free_after(&key->change) && key->change.index >= outcome->number))
 		return;
 	if (key->state == KEY_FREE)
 		key->state = KEY_FOREIGN;
@@ -459,7 +472,7 @@ void held_key_forget(struct held_key *key)
 		hold_answer(key->releaser, ANSWER_NOT_FOUND, 0, NULL, 0);
 	deadline_clear(&key->grace);
 	key->state = KEY_FREE;
-	key->change.index = key->watched_from = key->reacquire_revision = 0;
+	key->change.index = key->watched_from = key->reacquire_revision = key->released_revision = 0;
 	held_key_mark(key);
 }
 

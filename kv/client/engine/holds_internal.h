@@ -65,6 +65,9 @@ struct held_key {
 	/* The revision at which the first waiting request may overwrite the key, or 0. A revision is set if this host wrote the key
 	 * earlier, with the value that the waiting request asks for. */
 	uint64_t reacquire_revision;
+	/* The revision at which the key was last seen as a released lock, or 0. An HTTP session leaves such a key behind: it has a lock
+	 * index but no lease, and any client may take it. */
+	uint64_t released_revision;
 	/* While this grace period runs, the key is not deleted although it has no holder, because its former holder may still rely on
 	 * it. */
 	struct deadline grace;
@@ -74,7 +77,8 @@ struct held_key {
 	struct known_change {
 		uint64_t index;
 		bool removed;
-	} change; /* the newest known change to the key */
+		bool released; /* the key has become a released lock */
+	} change;	       /* the newest known change to the key */
 
 	uint16_t size;
 	uint8_t bytes[];

@@ -114,6 +114,7 @@ struct members {
 	uint64_t passed_over_id; /* the id of a member whose claims to lead are ignored, or 0 */
 	bool orders_reads;	 /* the leader supports the read flag KV_GET_ORDERED */
 	bool limits_replies;	 /* the leader supports KV_REQUEST_REPLY_LIMIT */
+	bool has_details;	 /* the leader supports KV_WATCH_DETAILS and KV_RANGE_DETAILS */
 	/* A newly found leader has not reported the membership yet. Writes and watches wait for that report, because only the report shows
 	 * whether the cluster was bootstrapped again and has forgotten their session and their positions. */
 	bool unconfirmed;

@@ -74,6 +74,7 @@ static void begin_watch(struct stream *stream, struct request *request)
 					      .prefix = range.from,
 					      .prefix_size = range.from_size,
 					      .list = (request->type & WATCH_CALL_LIST) != 0,
+					      .details = (request->type & WATCH_CALL_DETAILS) != 0,
 					      .has_after = (request->type & WATCH_CALL_AFTER) != 0,
 					      .after = request->expected};
 	stream->watch = engine->stopping ? NULL : watch_open(engine->watches, &options, engine->now_ms);

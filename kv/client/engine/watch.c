@@ -75,7 +75,7 @@ struct watch {
 	uint8_t state;
 	uint8_t slot; /* 1 + the index of the watch's request in watches->reads, or 0 if no request is in flight */
 	bool is_listed, is_touched;
-	bool has_after;
+	bool has_after, wants_details;
 	uint16_t size; /* the size of the prefix */
 	uint8_t prefix[];
 };
@@ -304,6 +304,7 @@ struct watch *watch_open(struct watches *watches, const struct watch_options *op
 	watch->events = options->events;
 	watch->arg = options->arg;
 	watch->has_after = options->has_after;
+	watch->wants_details = options->details;
 	watch->position.after = options->after;
 	watch->opened_ms = now_ms;
 	watch->serial = stream->serial + 1;
@@ -433,11 +434,18 @@ static bool give_up(struct watches *watches, struct watch *watch)
 	return true;
 }
 
+/* An older leader would reject a request for details. Omitting them loses no attributes, because its cluster has none yet. */
+static bool asks_details(const struct watches *watches, const struct watch *watch)
+{
+	return watch->wants_details && watches->engine->members.has_details;
+}
+
 static bool ask_keys(struct watches *watches, const struct watch *watch, unsigned member, uint64_t id)
 {
 	const struct watch_listing *listing = watch->listing;
 	uint8_t end[KV_KEY_SIZE_MAX];
-	const struct kv_range range = {.flags = listing->begun ? KV_RANGE_AFTER : 0,
+	const struct kv_range range = {.flags = (listing->begun ? KV_RANGE_AFTER : 0) |
+						(asks_details(watches, watch) ? KV_RANGE_DETAILS : 0),
 				       .from = listing->begun ? listing->last : watch->prefix,
 				       .from_size = listing->begun ? listing->last_size : watch->size,
 				       .end = end,
@@ -460,7 +468,8 @@ static void ask(struct watches *watches, struct watch *watch, unsigned slot, uns
 {
 	uint64_t id = watch_next_id(watches, slot);
 	const struct kv_watch request = {.position = watch->position,
-					 .flags = KV_WATCH_STALE | watch_messages_flag(watches, watch),
+					 .flags = KV_WATCH_STALE | watch_messages_flag(watches, watch) |
+						  (asks_details(watches, watch) ? KV_WATCH_DETAILS : 0),
 					 .n_prefixes = 1,
 					 .prefixes = {{watch->prefix, watch->size}}};
 	if (!(reads_keys(watch) ? ask_keys(watches, watch, member, id) : ask_changes(watches, &request, member, id))) {
@@ -608,7 +617,8 @@ static void handle_keys_page(struct watches *watches, struct watch *watch, struc
 					       .key = item.key,
 					       .key_size = item.key_size,
 					       .value = item.value,
-					       .value_size = item.value_size};
+					       .value_size = item.value_size,
+					       .details = {.attributes = item.attributes, .lease = item.lease}};
 		deliver_event(watches, watch, &event);
 		memcpy(listing->last, item.key, item.key_size);
 		listing->last_size = item.key_size;
@@ -668,6 +678,7 @@ static void send_stream(struct watches *watches, unsigned member, bool waits)
 	else
 		watch.flags = KV_WATCH_NOW;
 	watch.flags |= watch_messages_flag(watches, watches->message_watch);
+	watch.flags |= watches->engine->members.has_details ? KV_WATCH_DETAILS : 0;
 	for (unsigned k = 0; k < watch.n_prefixes; k++)
 		watch.prefixes[k] = (struct kv_watch_prefix){stream->cover.prefix[k], stream->cover.size[k]};
 	uint64_t id = watch_next_id(watches, WATCH_STREAM_SLOT);

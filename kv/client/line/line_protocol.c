@@ -3,33 +3,35 @@
 
 #include "common/base/assert.h"
 #include "kv/client/line/operations.h"
+#include "kv/client/line/txn.h"
 #include "kv/protocol/request.h"
 
 #include <string.h>
 
 #define TYPOGRAPHIC_MAX 4096u /* only this much of a line is searched for curly quotes and the like; typed lines are short */
+#define PUT_WORDS_MAX (2U * (unsigned)sizeof PUT_OPTION_LETTERS) /* two words for each option, the key and the value */
+#define LEASE_KEYS_PER_PAGE 1000
 
 /* Reading words ---------------------------------------------------------------------------------------- */
 
-/* Reads the rest of the line, and returns the number of its words. */
-static unsigned read_words(struct parser *parser, struct line_word ret_words[LINE_WORDS_MAX])
+/* Reads the rest of the line, which must have fewer than `capacity` words, and returns their number. */
+static unsigned read_words(struct parser *parser, struct line_word *ret_words, unsigned capacity)
 {
 	unsigned n = 0;
 	while ((ret_words[n] = next(parser)).data != NULL)
-		if (++n == LINE_WORDS_MAX) {
+		if (++n == capacity) {
 			reject_if(parser, line_result_text(LINE_WORDS));
 			break;
 		}
 	return n;
 }
 
-/* Reads n arguments, which `option` may precede. The option takes `option_words` words, including its own argument. Only the number of
- * words shows whether the option is there, so a key may look like an option. Returns the first argument, or NULL after an error. */
-static const struct line_word *read_arguments(struct parser *parser, struct line_word words[LINE_WORDS_MAX], unsigned n, const char *option,
-					      unsigned option_words)
+/* Reads n arguments, which `option` may precede unless it is NULL. Only the number of words shows whether the option is there, so a key
+ * may look like an option. Returns the first argument, or NULL after an error. */
+static const struct line_word *read_arguments(struct parser *parser, struct line_word words[LINE_WORDS_MAX], unsigned n, const char *option)
 {
-	unsigned found = read_words(parser, words);
-	if (found != n && (found != option_words + n || !line_word_is(&words[0], option)))
+	unsigned found = read_words(parser, words, LINE_WORDS_MAX);
+	if (found != n && (option == NULL || found != n + 1 || !line_word_is(&words[0], option)))
 		reject_if(parser, parser->usage);
 	return parser->failed ? NULL : &words[found - n];
 }
@@ -44,23 +46,51 @@ static void make_write(struct parser *parser, enum kv_operation operation, struc
 	parser->call->value = as_value(parser, value);
 }
 
+/* The last two words are the key and the value, so a key may look like an option. */
+static void add_put_request(struct parser *parser, struct kv_step step, const struct line_word *words, unsigned n)
+{
+	bool is_valid = n >= 2 && n % 2 == 0;
+	for (unsigned k = 0; k + 2 < n; k += 2)
+		is_valid = is_valid && line_is_put_option(&words[k]);
+	if (!is_valid) {
+		reject_if(parser, n < LINE_WORDS_MAX ? parser->usage : line_result_text(LINE_WORDS));
+		return;
+	}
+	for (unsigned k = 0; k + 2 < n; k += 2)
+		line_read_put_option(parser, &step, words[k], words[k + 1]);
+	line_add_put(parser, step, as_key(parser, words[n - 2]), words[n - 1], FORM_WRITE);
+}
+
 static void parse_put(struct parser *parser)
 {
-	struct line_word words[LINE_WORDS_MAX];
-	const struct line_word *arguments = read_arguments(parser, words, 2, "-t", 2);
-	if (arguments == words) {
-		make_write(parser, KV_PUT, arguments[0], arguments[1]);
-	} else if (arguments != NULL) {
-		struct kv_step step = {0};
-		reject_if(parser, line_read_ttl(&words[1], &step.deadline, &step.time));
-		line_add_put(parser, step, as_key(parser, arguments[0]), arguments[1], FORM_WRITE);
+	struct line_word words[PUT_WORDS_MAX + 1];
+	unsigned n = read_words(parser, words, PUT_WORDS_MAX + 1);
+	if (n == 2)
+		make_write(parser, KV_PUT, words[0], words[1]);
+	else
+		add_put_request(parser, PUT_STEP, words, n);
+}
+
+static void parse_update(struct parser *parser)
+{
+	struct line_word words[PUT_WORDS_MAX + 1];
+	add_put_request(parser, UPDATE_STEP, words, read_words(parser, words, PUT_WORDS_MAX + 1));
+}
+
+static void parse_inspect(struct parser *parser)
+{
+	struct line_word word = need(parser);
+	if (line_word_is(&word, "-s")) {
+		parser->call->kind = REQUEST_STALE;
+		word = need(parser);
 	}
+	line_add_step(parser, (struct kv_step){.operation = KV_STEP_INSPECT, .flags = KV_STEP_VALUE}, as_name(parser, word), FORM_INSPECT);
 }
 
 static void parse_get(struct parser *parser)
 {
 	struct line_word words[LINE_WORDS_MAX];
-	const struct line_word *key = read_arguments(parser, words, 1, "-s", 1);
+	const struct line_word *key = read_arguments(parser, words, 1, "-s");
 	if (key == NULL)
 		return;
 	parser->call->kind = key == words ? REQUEST_READ : REQUEST_STALE;
@@ -71,7 +101,7 @@ static void parse_get(struct parser *parser)
 static void parse_delete(struct parser *parser)
 {
 	struct line_word words[LINE_WORDS_MAX];
-	const struct line_word *key = read_arguments(parser, words, 1, "-p", 1);
+	const struct line_word *key = read_arguments(parser, words, 1, "-p");
 	if (key == words) {
 		make_write(parser, KV_DELETE, *key, (struct line_word){0});
 	} else if (key != NULL) {
@@ -84,7 +114,7 @@ static void parse_delete(struct parser *parser)
 static void parse_cas(struct parser *parser)
 {
 	struct line_word words[LINE_WORDS_MAX];
-	if (read_arguments(parser, words, 3, "", 0) == NULL)
+	if (read_arguments(parser, words, 3, NULL) == NULL)
 		return;
 	if (!line_read_u64(&words[1], &parser->call->expected))
 		reject_if(parser, "the revision is not a number from 0 to 2^64-1; use the number that get or put has returned");
@@ -102,19 +132,6 @@ static void parse_ttl(struct parser *parser)
 		      FORM_TTL);
 }
 
-static const char hold_option_text[] = "unknown option; write -- before a key that begins with a minus sign";
-
-/* Reads a duration. An absolute time is not accepted, because the request may wait or be repeated. */
-static uint64_t read_duration(struct parser *parser, struct line_word word)
-{
-	uint8_t deadline = KV_DEADLINE_AFTER;
-	uint64_t ms = 0;
-	reject_if(parser, line_read_ttl(&word, &deadline, &ms));
-	if (deadline != KV_DEADLINE_AFTER)
-		reject_if(parser, parser->usage);
-	return ms;
-}
-
 static void parse_hold(struct parser *parser)
 {
 	struct line_word word = need(parser);
@@ -126,14 +143,14 @@ static void parse_hold(struct parser *parser)
 			parser->call->expected = read_duration(parser, time);
 		word = need(parser);
 	}
-	word = as_key(parser, after_options(parser, word, hold_option_text));
+	word = as_name(parser, word);
 	make_write(parser, KV_PUT, word, need(parser));
 	parser->call->kind = REQUEST_HOLD;
 }
 
 static void parse_release(struct parser *parser)
 {
-	make_write(parser, KV_DELETE, after_options(parser, need(parser), hold_option_text), (struct line_word){0});
+	make_write(parser, KV_DELETE, after_options(parser, need(parser), UNKNOWN_OPTION_TEXT), (struct line_word){0});
 	parser->call->kind = REQUEST_HOLD;
 }
 
@@ -150,6 +167,10 @@ static struct kv_range *read_range(struct parser *parser, uint8_t flags)
 			flags |= KV_GET_STALE;
 		else if (!counts && line_word_is(&word, "-k"))
 			flags |= KV_RANGE_KEYS;
+		else if (!counts && line_word_is(&word, "-x"))
+			flags |= KV_RANGE_DETAILS;
+		else if (!counts && line_word_is(&word, "-l"))
+			flags |= KV_RANGE_DETAILS | KV_RANGE_LEASED;
 		else if (!counts && line_word_is(&word, "-a"))
 			last = as_bound(parser, need(parser));
 		else
@@ -158,7 +179,7 @@ static struct kv_range *read_range(struct parser *parser, uint8_t flags)
 	}
 	word = after_options(parser, word,
 			     counts ? "the only option is -s; write -- before a prefix that begins with a minus sign"
-				    : "the options are -s, -k and -a LAST; write -- before a key that begins with a minus sign");
+				    : "the options are -s, -k, -x, -l and -a LAST; write -- before a key that begins with a minus sign");
 	word = as_bound(parser, word);
 	*range = (struct kv_range){.flags = flags, .end = parser->protocol->range_end};
 	if (!parser->failed)
@@ -208,22 +229,67 @@ static void parse_watch(struct parser *parser)
 {
 	struct request_call *call = parser->call;
 	struct line_word word = need(parser);
-	if (line_word_is(&word, "-i")) {
-		call->type = WATCH_CALL_LIST;
+	for (unsigned k = 0; k < 2 && (line_word_is(&word, "-i") || line_word_is(&word, "-x")); k++) {
+		call->type |= line_word_is(&word, "-i") ? WATCH_CALL_LIST : WATCH_CALL_DETAILS;
 		word = need(parser);
 	}
-	word = after_options(parser, word, "the only option is -i; write -- before a prefix that begins with a minus sign");
+	call->form = call->type & WATCH_CALL_DETAILS;
+	word = after_options(parser, word, "the options are -i and -x; write -- before a prefix that begins with a minus sign");
 	parser->protocol->range = (struct kv_range){.from = word.data, .from_size = as_bound(parser, word).size};
 	call->kind = REQUEST_WATCH;
 	call->range = &parser->protocol->range;
 	word = next(parser);
 	if (word.data == NULL)
 		return;
-	if (call->type == WATCH_CALL_LIST)
+	if ((call->type & WATCH_CALL_LIST) != 0)
 		reject_if(parser, "-i starts with the existing keys, so it cannot be combined with AFTER");
 	if (!line_read_u64(&word, &call->expected) || call->expected > KV_REVISION_MAX)
 		reject_if(parser, "AFTER must be a revision (a whole number), and options must come before the other arguments");
-	call->type = WATCH_CALL_AFTER;
+	call->type |= WATCH_CALL_AFTER;
+}
+
+/* Client leases ---------------------------------------------------------------------------------------- */
+
+static void read_lease_keys(struct parser *parser)
+{
+	struct kv_step step = {.operation = KV_STEP_KEYS, .flags = KV_STEP_VALUE, .first = LEASE_KEYS_PER_PAGE};
+	struct line_word word = need(parser);
+	if (line_word_is(&word, "-a")) {
+		word = as_key(parser, need(parser));
+		step.argument = word.data;
+		step.argument_size = (uint32_t)word.size;
+		word = need(parser);
+	}
+	set_anchor(&step, as_name(parser, word));
+	line_add_step(parser, step, (struct line_word){0}, FORM_LEASE_KEYS);
+}
+
+static void read_lease_lock(struct parser *parser)
+{
+	struct kv_step step = {.operation = KV_STEP_SET, .condition = KV_IF_LOCKABLE, .flags = KV_STEP_VALUE | KV_SET_IF_CHANGED};
+	struct line_word name = as_name(parser, need(parser)), key = as_key(parser, need(parser));
+	set_anchor(&step, name);
+	line_add_step(parser, (struct kv_step){.operation = KV_STEP_CHECK, .condition = KV_IF_ALIVE}, name, FORM_LOCK);
+	line_add_put(parser, step, key, need(parser), FORM_LOCK);
+}
+
+static void parse_lease(struct parser *parser)
+{
+	struct line_word verb = need(parser);
+	if (line_word_is(&verb, "ttl")) {
+		line_add_step(parser, (struct kv_step){.operation = KV_STEP_INSPECT, .condition = KV_IF_ALIVE},
+			      as_name(parser, need(parser)), FORM_LEASE_TTL);
+	} else if (line_word_is(&verb, "keys")) {
+		read_lease_keys(parser);
+	} else if (line_word_is(&verb, "lock")) {
+		read_lease_lock(parser);
+	} else if (line_word_is(&verb, "list")) {
+		parser->usage = "usage: lease list [-s] [-a LAST] PREFIX; \"\" as PREFIX means all leases";
+		(void)read_range(parser, KV_RANGE_DETAILS | KV_RANGE_LEASED);
+		parser->call->form |= FORM_ONLY_ANCHORS;
+	} else {
+		line_read_lease_change(parser, &verb);
+	}
 }
 
 /* Commands without arguments --------------------------------------------------------------------------- */
@@ -303,7 +369,7 @@ static void parse_command(struct parser *parser, const struct line_word *name)
 		need_end(parser);
 		return;
 	}
-	(void)read_words(parser, rest);
+	(void)read_words(parser, rest, LINE_WORDS_MAX);
 	reject(parser, LINE_E_UNKNOWN_COMMAND,
 	       is_redis_command(parser->protocol, name)
 		       ? "this is a Redis command, but this connection uses the line protocol: 'put KEY VALUE' writes and 'get KEY' reads "

@@ -4,6 +4,12 @@
 
 #include "kv/client/base/codec.h"
 
+/* The codec adds conditions to a `txn`, after those of the client, so that it is not executed in part. Replies do not count them. */
+struct line_guards {
+	uint16_t first; /* the index of the first added condition among the transaction's steps */
+	uint16_t n;
+};
+
 /* The state that all connections of the line protocol share. */
 struct line_protocol {
 	struct client_codec codec;
@@ -13,6 +19,7 @@ struct line_protocol {
 	/* The most recently parsed request points into the remaining fields of this struct. */
 	struct kv_step *steps;
 	size_t steps_capacity;
+	struct line_guards guards;
 	struct kv_range range;
 	uint8_t range_end[KV_KEY_SIZE_MAX];
 };

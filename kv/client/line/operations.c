@@ -1,5 +1,6 @@
 #include "kv/client/line/operations.h"
 
+#include "kv/client/base/line_details.h"
 #include "kv/protocol/request.h"
 
 void line_add_step(struct parser *parser, struct kv_step step, struct line_word key, enum form form)
@@ -23,14 +24,63 @@ void line_add_step(struct parser *parser, struct kv_step step, struct line_word 
 	call->operation = KV_TRANSACTION;
 	call->type = KV_REQUEST_READ;
 	call->form = (uint8_t)form;
-	if (step.operation != KV_STEP_GET && step.operation != KV_STEP_CHECK)
+	if (kv_step_type(step.operation)->writes)
 		call->kind = REQUEST_WRITE;
+	parser->input->work++;
+}
+
+bool line_is_put_option(const struct line_word *word)
+{
+	return word->size == 2 && word->data[0] == '-' && word->data[1] != '\0' && strchr(PUT_OPTION_LETTERS, word->data[1]) != NULL;
+}
+
+void line_read_put_option(struct parser *parser, struct kv_step *step, struct line_word option, struct line_word argument)
+{
+	struct kv_attributes *attributes = &step->attributes;
+	switch (option.data[1]) {
+	case 't':
+		reject_if(parser, line_read_ttl(&argument, &step->deadline, &step->time));
+		return; /* A TTL alone needs no KV_STEP_SET, which older members lack. */
+	case 'f':
+		if (!line_read_u64(&argument, &attributes->flags))
+			reject_if(parser, "the flags must be a decimal number from 0 to 2^64-1");
+		break;
+	case 'i':
+		if (!line_read_u64(&argument, &attributes->lock_index))
+			reject_if(parser, "the lock index must be a decimal number from 0 to 2^64-1");
+		break;
+	case 'l':
+		if (argument.size == 0)
+			reject_if(parser, "the name of the lease is empty");
+		set_anchor(step, as_bound(parser, argument));
+		step->flags &= (uint8_t)~KV_SET_KEEP_HOLDER;
+		break;
+	case 'm':
+		if (!line_read_mode(&argument, &attributes->attachment) || attributes->attachment == KV_ATTACH_NONE ||
+		    attributes->attachment == KV_ATTACH_ANCHOR)
+			reject_if(parser, "the mode must be delete, detach or linger");
+		break;
+	default:
+		if (argument.size > KV_HOLDER_SIZE_MAX)
+			reject(parser, LINE_E_TOO_BIG, "the holder is longer than 36 bytes; shorten it");
+		attributes->holder = argument.data;
+		attributes->holder_size = (uint8_t)argument.size;
+	}
+	step->operation = KV_STEP_SET;
 	parser->input->work++;
 }
 
 void line_add_put(struct parser *parser, struct kv_step step, struct line_word key, struct line_word value, enum form form)
 {
-	step.operation = KV_STEP_PUT;
+	struct kv_attributes *attributes = &step.attributes;
+	if (step.anchor_size == 0) {
+		if (attributes->attachment != KV_ATTACH_NONE || attributes->holder_size > 0)
+			reject_if(parser, "-m and -o are only for a key under a lease; add -l LEASE");
+	} else if (line_compare(&key, &(struct line_word){step.anchor, step.anchor_size}) == 0) {
+		reject_if(parser, "the name of a lease is a key of its own; choose a different key or a different name");
+	} else if (attributes->attachment == KV_ATTACH_NONE) {
+		attributes->attachment = KV_ATTACH_DELETE;
+	}
 	step.argument = value.data;
 	step.argument_size = (uint32_t)as_value(parser, value).size;
 	line_add_step(parser, step, key, form);
@@ -47,82 +97,55 @@ void line_read_expire(struct parser *parser, enum form form)
 	line_add_step(parser, step, key, form);
 }
 
-/* put [-t TTL] [--] KEY VALUE */
-static void read_put(struct parser *parser)
+static uint16_t read_delay(struct parser *parser, struct line_word word)
 {
-	struct kv_step step = {0};
-	struct line_word word = need(parser);
-	if (line_word_is(&word, "-t")) {
-		word = need(parser);
-		reject_if(parser, line_read_ttl(&word, &step.deadline, &step.time));
-		word = need(parser);
-	}
-	word = as_key(parser, after_options(parser, word, NULL));
-	line_add_put(parser, step, word, need(parser), FORM_STEPS);
+	uint64_t ms = line_word_is(&word, "0") ? 0 : read_duration(parser, word);
+	if (ms > KV_LEASE_DELAY_MAX_MS)
+		reject_if(parser, "the delay of a lease is at most 60s");
+	return (uint16_t)ms;
 }
 
-/* if KEY REVISION, equal KEY VALUE */
-static void read_check(struct parser *parser, enum kv_condition condition)
+static uint32_t read_lease_ttl(struct parser *parser, struct line_word word)
 {
-	struct kv_step step = {.operation = KV_STEP_CHECK, .condition = (uint8_t)condition};
-	struct line_word key = as_key(parser, need(parser)), word = need(parser);
-	if (condition == KV_IF_EQUAL) {
-		step.wanted = word.data;
-		step.wanted_size = (uint32_t)as_value(parser, word).size;
-	} else if (!line_read_u64(&word, &step.revision)) {
+	if (line_word_is(&word, "never"))
+		return 0;
+	if (word.size > 0 && word.data[0] > '9')
 		reject_if(parser, parser->usage);
-	}
-	if (parser->call->n_steps > 0 && parser->call->steps[parser->call->n_steps - 1].operation != KV_STEP_CHECK)
-		reject_if(parser, "if and equal must come before all other operations; nothing was written");
-	line_add_step(parser, step, key, FORM_STEPS);
+	uint64_t ms = read_duration(parser, word);
+	if (ms > (uint64_t)KV_CLIENT_LEASE_MAX_MS)
+		reject_if(parser, "the TTL of a lease is at most 49h; 'never' gives a lease that lasts until it is revoked");
+	return (uint32_t)ms;
 }
 
-static void read_step(struct parser *parser, const struct line_word *name)
+static void read_grant(struct parser *parser)
 {
-	if (line_word_is(name, "if")) {
-		parser->usage = "usage: if KEY REVISION; 0 means that the key must not exist";
-		read_check(parser, KV_IF_REVISION);
-	} else if (line_word_is(name, "equal")) {
-		parser->usage = "usage: equal KEY VALUE";
-		read_check(parser, KV_IF_EQUAL);
-	} else if (line_word_is(name, "put")) {
-		parser->usage = "usage: put KEY VALUE, or put -t TTL KEY VALUE";
-		read_put(parser);
-	} else if (line_word_is(name, "get")) {
-		parser->usage = "usage: get KEY";
-		line_add_step(parser, (struct kv_step){.operation = KV_STEP_GET, .flags = KV_STEP_VALUE}, as_key(parser, need(parser)),
-			      FORM_STEPS);
-	} else if (line_word_is(name, "delete")) {
-		parser->usage = "usage: delete KEY";
-		line_add_step(parser, (struct kv_step){.operation = KV_STEP_DELETE}, as_key(parser, need(parser)), FORM_STEPS);
-	} else if (line_word_is(name, "expire")) {
-		parser->usage = "usage: expire KEY TTL, or expire KEY never";
-		line_read_expire(parser, FORM_STEPS);
-	} else {
-		reject_if(parser,
-			  "an operation begins with if, equal, get, put, delete or expire; put a value with spaces in double quotes");
+	struct kv_step step = {.operation = KV_STEP_GRANT, .attributes.attachment = KV_ATTACH_ANCHOR};
+	parser->usage = "usage: lease grant [-v VALUE] [-d DELAY] NAME TTL; NAME is a new key of your choice, and a TTL is 30 (seconds), "
+			"500ms, 10m, 2h or never";
+	struct line_word word = need(parser);
+	for (unsigned k = 0; k < 2 && (line_word_is(&word, "-v") || line_word_is(&word, "-d")); k++) {
+		struct line_word argument = need(parser);
+		if (line_word_is(&word, "-d")) {
+			step.attributes.delay_ms = read_delay(parser, argument);
+		} else {
+			step.argument = argument.data;
+			step.argument_size = (uint32_t)as_value(parser, argument).size;
+		}
+		word = need(parser);
 	}
+	word = as_name(parser, word);
+	step.attributes.ttl_ms = read_lease_ttl(parser, need(parser));
+	line_add_step(parser, step, word, FORM_WRITE);
 }
 
-void line_parse_txn(struct parser *parser)
+void line_read_lease_change(struct parser *parser, const struct line_word *verb)
 {
-	struct line_word name;
-	size_t size = 0;
-	uint16_t number = 1;
-	while ((name = next(parser)).data != NULL) {
-		read_step(parser, &name);
-		size += parser->failed ? 0 : kv_step_size(&parser->call->steps[number - 1]);
-		if (number > KV_STEPS_MAX)
-			reject(parser, LINE_E_TOO_BIG,
-			       "the transaction has more than 4096 operations; nothing was written. Split it into several transactions");
-		if (size > KV_STEPS_SIZE_MAX)
-			reject(parser, LINE_E_TOO_BIG,
-			       "the transaction is larger than 1 MiB; nothing was written. Split it into several transactions");
-		if (!parser->failed)
-			number++;
-	}
-	if (parser->failed)
-		parser->input->problem.step = number;
-	else if (number == 1)
+	if (line_word_is(verb, "grant"))
+		read_grant(parser);
+	else if (line_word_is(verb, "renew"))
+		line_add_step(parser, (struct kv_step){.operation = KV_STEP_RENEW}, as_name(parser, need(parser)), FORM_RENEWED);
+	else if (line_word_is(verb, "revoke"))
+		line_add_step(parser, (struct kv_step){.operation = KV_STEP_REVOKE}, as_name(parser, need(parser)), FORM_REVOKED);
+	else
 		reject_if(parser, parser->usage);
 }

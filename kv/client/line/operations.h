@@ -1,4 +1,4 @@
-/* Parses the operations of a transaction. Some requests consist of one such operation. */
+/* Parses what can be both a request of its own and an operation of a transaction. */
 #ifndef RAFT_KV_KV_CLIENT_LINE_OPERATIONS_H
 #define RAFT_KV_KV_CLIENT_LINE_OPERATIONS_H
 
@@ -7,8 +7,23 @@
 
 /* Adds an operation to the call, which makes the call a transaction. */
 void line_add_step(struct parser *parser, struct kv_step step, struct line_word key, enum form form);
+
+static inline void set_anchor(struct kv_step *step, struct line_word name)
+{
+	step->anchor = name.data;
+	step->anchor_size = (uint16_t)name.size;
+}
+
+/* `put` and `update` begin with these steps, which their options then change. Each option has one argument. */
+#define PUT_STEP ((struct kv_step){.operation = KV_STEP_PUT})
+#define UPDATE_STEP ((struct kv_step){.operation = KV_STEP_SET, .flags = KV_SET_IF_CHANGED | KV_SET_KEEP_HOLDER})
+#define PUT_OPTION_LETTERS "tfilmo"
+bool line_is_put_option(const struct line_word *word);
+void line_read_put_option(struct parser *parser, struct kv_step *step, struct line_word option, struct line_word argument);
 void line_add_put(struct parser *parser, struct kv_step step, struct line_word key, struct line_word value, enum form form);
+
 void line_read_expire(struct parser *parser, enum form form);
-void line_parse_txn(struct parser *parser);
+/* Reads the arguments of `lease grant`, `lease renew` or `lease revoke`, and rejects any other verb. */
+void line_read_lease_change(struct parser *parser, const struct line_word *verb);
 
 #endif

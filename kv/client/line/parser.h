@@ -5,7 +5,9 @@
 #include "kv/client/line/line_protocol.h"
 
 _Static_assert(KV_KEY_SIZE_MAX == 1024 && KV_VALUE_SIZE_MAX == 1048576 && LINE_SIZE_MAX == 4198464 && KV_STEPS_MAX == 4096 &&
-		       KV_STEPS_SIZE_MAX >= 1048576 && KV_TOUCHED_SIZE_MAX == 64 * 1048576 && KV_RETURNED_SIZE_MAX >= 1048576,
+		       KV_STEPS_SIZE_MAX >= 1048576 && KV_TOUCHED_SIZE_MAX == 64 * 1048576 && KV_RETURNED_SIZE_MAX >= 1048576 &&
+		       KV_HOLDER_SIZE_MAX == 36 && KV_CLIENT_LEASES_MAX == 32768 && KV_CLIENT_LEASE_MAX_MS == 49 * 3600000 &&
+		       KV_LEASE_DELAY_MAX_MS == 60000 && KV_REMOVED_KEYS_MAX == 1000,
 	       "the texts in this folder name the limits");
 
 /* Only the first error in a line is reported. After it the parser returns no more words, so the commands' functions need not check each
@@ -95,6 +97,25 @@ static inline struct line_word as_value(struct parser *parser, struct line_word 
 	if (word.size > KV_VALUE_SIZE_MAX)
 		reject(parser, LINE_E_TOO_BIG, "the value is longer than 1048576 bytes; split it over several keys");
 	return word;
+}
+
+#define UNKNOWN_OPTION_TEXT "unknown option; write -- before a key that begins with a minus sign"
+
+/* Returns a key or a lease's name that follows the options. `word` is the first word that is not a known option. */
+static inline struct line_word as_name(struct parser *parser, struct line_word word)
+{
+	return as_key(parser, after_options(parser, word, UNKNOWN_OPTION_TEXT));
+}
+
+/* Reads a duration. An absolute time is not accepted, because the request may wait or be repeated. */
+static inline uint64_t read_duration(struct parser *parser, struct line_word word)
+{
+	uint8_t deadline = KV_DEADLINE_AFTER;
+	uint64_t ms = 0;
+	reject_if(parser, line_read_ttl(&word, &deadline, &ms));
+	if (deadline != KV_DEADLINE_AFTER)
+		reject_if(parser, parser->usage);
+	return ms;
 }
 
 #endif

@@ -1,6 +1,8 @@
 #include "kv/client/line/replies.h"
 
 #include "kv/client/base/key_space.h"
+#include "kv/client/base/line_details.h"
+#include "kv/client/line/line_protocol.h"
 #include "common/base/bytes.h"
 #include "common/base/assert.h"
 
@@ -51,10 +53,51 @@ static void put_item(const struct codec_state *codec_state, struct output *outpu
 		put_word(output, item.value, item.value_size, '\n');
 }
 
+/* Writes "KEY 17 name value flags 3", which has the value even if that is empty. */
+static void put_detailed_item(const struct codec_state *codec_state, struct output *output, const char *text, struct kv_item item,
+			      const struct kv_details *details)
+{
+	uint8_t pairs[LINE_DETAILS_SIZE_MAX + 1];
+	size_t key_size = item.key_size, size = line_write_details(pairs, details);
+	pairs[size] = '\n';
+	key_space_strip(codec_state->space, &item.key, &key_size);
+	put_number(output, text, item.revision, ' ');
+	put_word(output, item.key, key_size, ' ');
+	put_word(output, item.value, item.value_size, (char)pairs[0]);
+	output_add(output, pairs + 1, size);
+}
+
+static void put_problem(struct output *output, const struct line_problem *problem)
+{
+	put_text(output, "ERR ");
+	put_text(output, line_error_name(problem->error));
+	if (problem->step > 0)
+		put_number(output, " step ", problem->step, ':');
+	put_text(output, " ");
+	put_text(output, problem->text);
+	if (problem->typographic)
+		put_text(output, ". The line contains curly quotes or non-breaking spaces, as pasted from a word processor or a web page; "
+				 "replace them with plain ones");
+	put_text(output, "\n");
+}
+
+static void put_error(struct output *output, enum line_error error, const char *text)
+{
+	put_problem(output, &(struct line_problem){.error = error, .text = text});
+}
+
 static void put_count(struct output *output, uint64_t revision, uint64_t count)
 {
 	put_number(output, "COUNT ", revision, ' ');
 	put_number(output, "", count, '\n');
+}
+
+/* A page of leased keys may end with an unleased key, which only says where the next page begins. */
+static bool is_listed(uint8_t form, const struct kv_item *item)
+{
+	if ((form & FORM_ONLY_ANCHORS) != 0)
+		return item->attributes.attachment == KV_ATTACH_ANCHOR && item->lease_left_ms > 0;
+	return (form & KV_RANGE_LEASED) == 0 || item->lease != 0;
 }
 
 #define ITEM_TEXT_EXTRA 8U /* by which "KEY", a usual revision and the separators may exceed the header of an item */
@@ -71,8 +114,13 @@ static void put_page(const struct codec_state *codec_state, struct output *outpu
 	}
 	/* The lines take about as many bytes as the items. Reserving them at once saves copying the buffer each time it doubles. */
 	(void)output_reserve(output, page.items_size + (page.count * ITEM_TEXT_EXTRA));
-	while (kv_range_item_decode(&page, &item))
-		put_item(codec_state, output, "KEY ", item, (answer->form & KV_RANGE_KEYS) == 0);
+	while (kv_range_item_decode(&page, &item)) {
+		if ((answer->form & KV_RANGE_DETAILS) == 0)
+			put_item(codec_state, output, "KEY ", item, (answer->form & KV_RANGE_KEYS) == 0);
+		else if (is_listed(answer->form, &item))
+			put_detailed_item(codec_state, output, "KEY ", item,
+					  &(struct kv_details){item.attributes, item.lease, item.lease_left_ms});
+	}
 	item.revision = answer->number;
 	if (more)
 		put_item(codec_state, output, "MORE ", item, false);
@@ -80,28 +128,66 @@ static void put_page(const struct codec_state *codec_state, struct output *outpu
 		put_number(output, "OK ", answer->number, '\n');
 }
 
-/* Writes "ERR partial step 65, 66: …", which lists the operations of a transaction that the store skipped while it executed the others. */
-static void put_skipped(struct output *output, struct kv_steps steps, struct kv_results results, unsigned n_skipped)
+static struct line_guards guards_of(const struct answer *answer)
 {
-	const char *text = "ERR partial step ";
+	struct line_guards guards = {0};
+	if (answer->context_size == sizeof guards)
+		memcpy(&guards, answer->context, sizeof guards);
+	return guards;
+}
+
+/* Returns why an operation of a `txn` has not had its whole effect, or NULL if it has. The guards leave only causes that lie in the
+ * transaction itself. */
+static const char *why_skipped(const struct kv_step *step, const struct kv_result *result)
+{
+	if (result->status == KV_STEP_LIMIT)
+		return " not executed; all other operations were. A transaction changes at most 64 MiB of values, old and new, and "
+		       "returns at most 1 MiB; use several transactions\n";
+	if (result->status == KV_STEP_NO_LEASE || result->status == KV_STEP_MISMATCH)
+		return " not executed; all other operations were. An earlier operation has ended the lease or taken its name\n";
+	if (result->more && step->operation == KV_STEP_CLEAR)
+		return " not completed; all other operations were. A transaction removes at most 1000 keys and 16 MiB by prefix or by "
+		       "lease; "
+		       "use 'delete -p' for the rest\n";
+	return NULL;
+}
+
+/* Writes "ERR partial step 65, 66: …", which lists the operations of a transaction that the store skipped while it executed the others. */
+static void put_skipped(struct output *output, const struct answer *answer, struct kv_results results, unsigned n_skipped)
+{
+	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
+	const char *text = "ERR partial step ", *why;
 	struct kv_step step;
 	struct kv_result result;
 	for (unsigned number = 1; kv_steps_next(&steps, &step); number++) {
-		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result) || result.status != KV_STEP_LIMIT)
+		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result) || (why = why_skipped(&step, &result)) == NULL)
 			continue;
-		put_number(output, text, number, --n_skipped > 0 ? ',' : ':');
+		put_number(output, text, number - guards_of(answer).n, --n_skipped > 0 ? ',' : ':');
+		if (n_skipped == 0)
+			put_text(output, why);
 		text = " ";
 	}
-	put_text(output, " not executed; all other operations were. A transaction changes at most 64 MiB of values, old and new, and "
-			 "returns at most 1 MiB; use several transactions\n");
 }
 
-/* Writes the reply to a `txn`: one line for each `get` operation, and then a final line with the outcome. */
+/* Writes the line for a `get` or an `inspect`. */
+static void put_read(const struct codec_state *codec_state, struct output *output, struct kv_step step, const struct kv_result *result)
+{
+	const struct kv_item item = {.key = step.key,
+				     .key_size = step.key_size,
+				     .value = result->value,
+				     .value_size = result->value_size,
+				     .revision = result->revision};
+	if (result->has_value && result->has_details)
+		put_detailed_item(codec_state, output, "KEY ", item, &result->details);
+	else
+		put_item(codec_state, output, "KEY ", item, result->has_value);
+}
+
+/* Writes the reply to a `txn`: one line for each operation that reads, and then a final line with the outcome. */
 static void put_steps(const struct codec_state *codec_state, struct output *output, const struct answer *answer,
 		      const struct kv_results all_results)
 {
-	const struct kv_steps all_steps = {.cursor = answer->body, .size = answer->body_size};
-	struct kv_steps steps = all_steps;
+	struct kv_steps steps = {.cursor = answer->body, .size = answer->body_size};
 	struct kv_results results = all_results;
 	struct kv_step step;
 	struct kv_result result;
@@ -109,30 +195,81 @@ static void put_steps(const struct codec_state *codec_state, struct output *outp
 	while (kv_steps_next(&steps, &step)) {
 		if (step.operation == KV_STEP_CHECK || !kv_results_next(&results, &result))
 			continue;
-		const struct kv_item item = {.key = step.key,
-					     .key_size = step.key_size,
-					     .value = result.value,
-					     .value_size = result.value_size,
-					     .revision = result.revision};
-		if (result.status == KV_STEP_LIMIT)
+		if (why_skipped(&step, &result) != NULL)
 			n_skipped++;
-		else if (step.operation == KV_STEP_GET)
-			put_item(codec_state, output, "KEY ", item, result.has_value);
+		else if (step.operation == KV_STEP_GET || step.operation == KV_STEP_INSPECT)
+			put_read(codec_state, output, step, &result);
 	}
 	if (n_skipped > 0)
-		put_skipped(output, all_steps, all_results, n_skipped);
+		put_skipped(output, answer, all_results, n_skipped);
 	else
 		put_number(output, "OK ", answer->number, '\n');
 }
 
-static void put_ttl(struct output *output, const struct kv_result *result, uint64_t now_ms)
+static void put_no_lease(struct output *output)
 {
-	uint64_t deadline = (uint64_t)result->number;
-	put_number(output, "TTL ", result->revision, ' ');
-	if (deadline == 0)
-		put_text(output, "never\n");
+	put_error(output, LINE_E_NO_LEASE, "the lease has expired, was revoked, or never existed; nothing was written. Grant a new lease");
+}
+
+static void put_failed_check(const struct codec_state *codec_state, struct output *output, const struct answer *answer,
+			     const struct kv_result *result)
+{
+	const struct kv_step check = answer_step(answer, result->number);
+	const struct line_guards guards = guards_of(answer);
+	if (result->status == KV_STEP_TOO_MANY_LEASES)
+		put_error(output, LINE_E_STORE_FULL,
+			  "the cluster has 32768 client leases, which is the limit; nothing was written. Revoke some, or let keys share a "
+			  "lease");
+	else if (answer->form == FORM_LOCK)
+		put_no_lease(output);
+	else if (check.condition == KV_IF_AT_MOST && guards.n > 0 && result->number >= guards.first)
+		put_error(output, LINE_E_TOO_BIG,
+			  "clear deletes at most 1000 keys and 16 MiB; nothing was written. 'delete -p PREFIX' deletes more, but not "
+			  "atomically");
 	else
-		put_number(output, "", deadline > now_ms ? deadline - now_ms : 0, '\n');
+		put_item(codec_state, output, "MISMATCH ",
+			 (struct kv_item){.key = check.key, .key_size = check.key_size, .revision = result->revision}, false);
+}
+
+/* Writes the reply to a request whose only operation has failed. */
+static void put_failed_operation(struct output *output, enum form form, const struct kv_result *result)
+{
+	if (form == FORM_LOCK) {
+		put_number(output, "HELD ", result->revision, ' ');
+		put_word(output, result->value, result->value_size, '\n');
+	} else if (form == FORM_WRITE && result->status == KV_STEP_NO_LEASE) {
+		put_no_lease(output);
+	} else if (form == FORM_WRITE && result->status == KV_STEP_MISMATCH) {
+		put_number(output, "MISMATCH ", result->revision, '\n');
+	} else {
+		put_text(output, "NOT_FOUND\n");
+	}
+}
+
+static void put_ttl(struct output *output, uint64_t revision, bool expires, uint64_t left_ms)
+{
+	put_number(output, "TTL ", revision, ' ');
+	if (expires)
+		put_number(output, "", left_ms, '\n');
+	else
+		put_text(output, "never\n");
+}
+
+static void put_lease_keys(const struct codec_state *codec_state, struct output *output, uint64_t revision, const struct kv_result *result)
+{
+	const uint8_t *key = NULL;
+	size_t size = 0;
+	for (size_t at = 0; at + 2 <= result->value_size && at + 2 + get_le16(result->value + at) <= result->value_size;) {
+		size = get_le16(result->value + at);
+		key = result->value + at + 2;
+		at += 2 + size;
+		key_space_strip(codec_state->space, &key, &size);
+		put_text(output, "LEASED ");
+		put_word(output, key, size, '\n');
+	}
+	put_number(output, result->more ? "MORE " : "OK ", revision, result->more ? ' ' : '\n');
+	if (result->more)
+		put_word(output, key, size, '\n');
 }
 
 static void put_results(const struct codec_state *codec_state, struct output *output, const struct answer *answer)
@@ -143,10 +280,13 @@ static void put_results(const struct codec_state *codec_state, struct output *ou
 	struct kv_results results = all_results;
 	struct kv_result result = {0};
 	(void)kv_results_next(&results, &result);
+	uint64_t number = (uint64_t)result.number;
 	if (answer->kind == ANSWER_CHECK_FAILED) {
-		const struct kv_step check = answer_step(answer, result.number);
-		put_item(codec_state, output, "MISMATCH ",
-			 (struct kv_item){.key = check.key, .key_size = check.key_size, .revision = result.revision}, false);
+		put_failed_check(codec_state, output, answer, &result);
+		return;
+	}
+	if (answer->form != FORM_STEPS && result.status != KV_STEP_OK) {
+		put_failed_operation(output, (enum form)answer->form, &result);
 		return;
 	}
 	switch ((enum form)answer->form) { /* no default, so that the compiler warns of a forgotten form */
@@ -157,29 +297,31 @@ static void put_results(const struct codec_state *codec_state, struct output *ou
 		put_count(output, answer->number, answer->total);
 		break;
 	case FORM_WRITE:
-	case FORM_TTL:
-		if (result.revision == 0)
+	case FORM_LOCK:
+		if (result.revision == 0) /* The expiry time was in the past. */
 			put_text(output, "NOT_FOUND\n");
-		else if (answer->form == FORM_WRITE)
-			put_number(output, "OK ", result.revision, '\n');
 		else
-			put_ttl(output, &result, results.time_ms);
+			put_number(output, "OK ", result.revision, '\n');
+		break;
+	case FORM_TTL:
+		put_ttl(output, result.revision, number != 0, number > results.time_ms ? number - results.time_ms : 0);
+		break;
+	case FORM_INSPECT:
+		put_read(codec_state, output, answer_step(answer, 0), &result);
+		break;
+	case FORM_RENEWED:
+		put_ttl(output, result.revision, number != 0, number);
+		break;
+	case FORM_REVOKED:
+		put_number(output, "OK ", answer->number, '\n');
+		break;
+	case FORM_LEASE_TTL:
+		put_ttl(output, result.revision, result.details.lease_left_ms != KV_LEASE_ENDLESS, result.details.lease_left_ms);
+		break;
+	case FORM_LEASE_KEYS:
+		put_lease_keys(codec_state, output, answer->number, &result);
 		break;
 	}
-}
-
-static void put_problem(struct output *output, const struct line_problem *problem)
-{
-	put_text(output, "ERR ");
-	put_text(output, line_error_name(problem->error));
-	if (problem->step > 0)
-		put_number(output, " step ", problem->step, ':');
-	put_text(output, " ");
-	put_text(output, problem->text);
-	if (problem->typographic)
-		put_text(output, ". The line contains curly quotes or non-breaking spaces, as pasted from a word processor or a web page; "
-				 "replace them with plain ones");
-	put_text(output, "\n");
 }
 
 void line_write_answer(struct codec_state *codec_state, const struct answer *answer, struct output *output)
@@ -223,15 +365,17 @@ void line_write_answer(struct codec_state *codec_state, const struct answer *ans
 void line_write_change(struct codec_state *codec_state, uint8_t form, const struct kv_event *event, uint64_t at, struct output *output)
 {
 	static const char *const kinds[] = {[KV_EVENT_PUT] = "PUT ", [KV_EVENT_DELETE] = "DELETE ", [KV_EVENT_EXPIRE] = "EXPIRE "};
-	(void)form;
-	if (event == NULL)
+	if (event == NULL) {
 		put_number(output, "AT ", at, '\n');
+		return;
+	}
+	const struct kv_item item = {.key = event->key,
+				     .key_size = event->key_size,
+				     .value = event->value,
+				     .value_size = event->value_size,
+				     .revision = event->index};
+	if (event->kind == KV_EVENT_PUT && form == WATCH_CALL_DETAILS)
+		put_detailed_item(codec_state, output, kinds[event->kind], item, &event->details);
 	else if (event->kind <= KV_EVENT_EXPIRE)
-		put_item(codec_state, output, kinds[event->kind],
-			 (struct kv_item){.key = event->key,
-					  .key_size = event->key_size,
-					  .value = event->value,
-					  .value_size = event->value_size,
-					  .revision = event->index},
-			 event->kind == KV_EVENT_PUT);
+		put_item(codec_state, output, kinds[event->kind], item, event->kind == KV_EVENT_PUT);
 }

@@ -13,7 +13,7 @@ WITHOUT_EXAMPLE = {"help", "status", "health", "ping", "quit"}  # These requests
 
 
 def protocol():
-    return manual.page("line-protocol") + manual.page("locks-and-watches")
+    return manual.page("line-protocol") + manual.page("locks-and-watches") + manual.page("leases")
 
 
 def examples():

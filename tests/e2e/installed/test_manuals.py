@@ -165,7 +165,7 @@ def test_replicator_page():
 def test_protocol_page():
     """raft-kv(7) has every command of the bridge's table, and every error that it may answer."""
     errors = manual.terms(manual.section("line-protocol", "Errors"))
-    terms = manual.terms(manual.page("line-protocol") + manual.page("locks-and-watches"))
+    terms = manual.terms(manual.page("line-protocol") + manual.page("locks-and-watches") + manual.page("leases"))
     requests = re.findall(r'^COMMAND\("([a-z]+)"', source("kv/client/line/commands.def"), re.M)
     expect_same("requests", [term.split()[0] for term in terms if term not in errors], requests)
     answers = source("kv/client/base/line.c").split("line_error_name(")[1].split("\n}")[0]

@@ -142,7 +142,7 @@ static void invalid_requests_get_specific_errors(void **state)
 {
 	struct fixture *f = *state;
 	static const char *const lines[] = {
-		"scan",		  "scan -x a",	  "scan a 0",
+		"scan",		  "scan -y a",	  "scan a 0",
 		"scan a x",	  "scan a 1 b",	  "scan -a",
 		"range a",	  "count",	  "count -k a",
 		"count a b",	  "expire k",	  "expire k 0",

@@ -366,7 +366,7 @@ static void wrong_requests_say_what_to_do(void **state)
 		{"scan", LINE_E_BAD_REQUEST, 0, "\"\" as PREFIX means all keys"},
 		{"scan k -k", LINE_E_BAD_REQUEST, 0, "options must come before"},
 		{"scan k 0", LINE_E_BAD_REQUEST, 0, "from 1 to 4294967295"},
-		{"scan -x k", LINE_E_BAD_REQUEST, 0, "-s, -k and -a LAST"},
+		{"scan -y k", LINE_E_BAD_REQUEST, 0, "-s, -k, -x, -l and -a LAST"},
 		{"count -k k", LINE_E_BAD_REQUEST, 0, "only option is -s"},
 		{"range a", LINE_E_BAD_REQUEST, 0, "FROM TO"},
 		{"delete -p a b", LINE_E_BAD_REQUEST, 0, "delete -p PREFIX"},

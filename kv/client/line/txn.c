@@ -1,0 +1,245 @@
+#include "kv/client/line/txn.h"
+
+#include "kv/client/line/operations.h"
+
+#define GUARDS_MAX 128U		   /* Each operation searches the guards, so their number is limited. */
+#define GUARD_BYTES_PER_WORK 4096U /* Comparing two names costs as much as GUARD_OVERHEAD further bytes. */
+#define GUARD_OVERHEAD 128U
+
+/* A condition that the codec adds, without which an operation could fail while the others take effect. */
+struct guard {
+	struct line_word key;
+	enum kv_condition condition;
+};
+
+struct txn_parser {
+	struct parser *parser;
+	struct line_word next_name; /* the name of the next operation, if the previous one had to read it */
+	size_t size;		    /* the encoded size of the steps and the guards */
+	unsigned n_checks, n_guards;
+	struct guard *guards;
+};
+
+struct operation_syntax {
+	const char *name;
+	void (*read)(struct txn_parser *txn, uint8_t variant);
+	uint8_t variant; /* the condition or the operation of the step */
+	const char *usage;
+};
+
+/* Operations ------------------------------------------------------------------------------------------- */
+
+static void read_check(struct txn_parser *txn, uint8_t condition)
+{
+	struct parser *parser = txn->parser;
+	struct kv_step step = {.operation = KV_STEP_CHECK, .condition = condition};
+	struct line_word key = condition == KV_IF_AT_MOST ? as_bound(parser, need(parser)) : as_key(parser, need(parser)), word;
+	if (condition == KV_IF_EQUAL) {
+		word = as_value(parser, need(parser));
+		step.wanted = word.data;
+		step.wanted_size = (uint32_t)word.size;
+	} else if (condition == KV_IF_ATTACHED || condition == KV_IF_AVAILABLE) {
+		set_anchor(&step, as_key(parser, need(parser)));
+	} else if (condition == KV_IF_REVISION || condition == KV_IF_AT_MOST) {
+		word = need(parser);
+		if (!line_read_u64(&word, &step.revision))
+			reject_if(parser, parser->usage);
+	}
+	if (txn->n_checks++ < parser->call->n_steps)
+		reject_if(parser, "conditions such as if and equal must come before all other operations; nothing was written");
+	line_add_step(parser, step, key, FORM_STEPS);
+}
+
+/* Releases before 0.7 read `put -l x get k` as a put of the key "-l" and a get, and that meaning stays. Returns true if `word` could follow
+ * a put in these releases. */
+static bool ends_put(const struct line_word *word)
+{
+	return word->data == NULL || line_word_is(word, "get") || line_word_is(word, "put") || line_word_is(word, "delete") ||
+	       line_word_is(word, "expire");
+}
+
+static void read_put(struct txn_parser *txn, uint8_t operation)
+{
+	struct parser *parser = txn->parser;
+	struct kv_step step = operation == KV_STEP_PUT ? PUT_STEP : UPDATE_STEP;
+	struct line_word word = need(parser);
+	for (size_t k = 0; k < strlen(PUT_OPTION_LETTERS) && line_is_put_option(&word); k++) {
+		struct line_word option = word, argument = need(parser);
+		bool may_be_key = step.operation == KV_STEP_PUT && (k > 0 || !line_word_is(&option, "-t"));
+		word = next(parser);
+		if (may_be_key && ends_put(&word)) {
+			txn->next_name = word;
+			line_add_put(parser, step, option, argument, FORM_STEPS);
+			return;
+		}
+		line_read_put_option(parser, &step, option, argument);
+	}
+	if (word.data == NULL)
+		reject_if(parser, parser->usage);
+	word = as_key(parser, after_options(parser, word, step.operation == KV_STEP_PUT ? NULL : UNKNOWN_OPTION_TEXT));
+	line_add_put(parser, step, word, need(parser), FORM_STEPS);
+}
+
+static void read_key(struct txn_parser *txn, uint8_t operation)
+{
+	const struct kv_step step = {.operation = operation, .flags = operation != KV_STEP_DELETE ? KV_STEP_VALUE : 0};
+	line_add_step(txn->parser, step, as_key(txn->parser, need(txn->parser)), FORM_STEPS);
+}
+
+static void read_clear(struct txn_parser *txn, uint8_t operation)
+{
+	const struct kv_step step = {.operation = operation, .first = KV_REMOVED_KEYS_MAX};
+	line_add_step(txn->parser, step, as_bound(txn->parser, need(txn->parser)), FORM_STEPS);
+}
+
+static void read_expire(struct txn_parser *txn, uint8_t variant)
+{
+	(void)variant;
+	line_read_expire(txn->parser, FORM_STEPS);
+}
+
+static void read_lease(struct txn_parser *txn, uint8_t variant)
+{
+	struct line_word verb = need(txn->parser);
+	(void)variant;
+	line_read_lease_change(txn->parser, &verb);
+}
+
+static const struct operation_syntax operations[] = {
+	{"if", read_check, KV_IF_REVISION, "usage: if KEY REVISION; 0 means that the key must not exist"},
+	{"put", read_put, KV_STEP_PUT, "usage: put KEY VALUE, or put -t TTL KEY VALUE, or put -l LEASE KEY VALUE"},
+	{"get", read_key, KV_STEP_GET, "usage: get KEY"},
+	{"delete", read_key, KV_STEP_DELETE, "usage: delete KEY"},
+	{"equal", read_check, KV_IF_EQUAL, "usage: equal KEY VALUE"},
+	{"expire", read_expire, 0, "usage: expire KEY TTL, or expire KEY never"},
+	{"inspect", read_key, KV_STEP_INSPECT, "usage: inspect KEY"},
+	{"update", read_put, KV_STEP_SET, "usage: update [-t TTL] [-l LEASE] [-f FLAGS] KEY VALUE"},
+	{"clear", read_clear, KV_STEP_CLEAR, "usage: clear PREFIX"},
+	{"lease", read_lease, 0, "usage: lease grant NAME TTL, lease renew NAME, or lease revoke NAME"},
+	{"alive", read_check, KV_IF_ALIVE, "usage: alive LEASE"},
+	{"unleased", read_check, KV_IF_UNLEASED, "usage: unleased KEY"},
+	{"owned", read_check, KV_IF_ATTACHED, "usage: owned KEY LEASE"},
+	{"available", read_check, KV_IF_AVAILABLE, "usage: available KEY LEASE"},
+	{"atmost", read_check, KV_IF_AT_MOST, "usage: atmost PREFIX NUMBER"},
+};
+
+static void read_operation(struct txn_parser *txn, const struct line_word *name)
+{
+	for (size_t k = 0; name->size > 0 && k < sizeof operations / sizeof *operations; k++) {
+		if (name->data[0] != (uint8_t)operations[k].name[0] || !line_word_is(name, operations[k].name))
+			continue;
+		txn->parser->usage = operations[k].usage;
+		operations[k].read(txn, operations[k].variant);
+		return;
+	}
+	reject_if(txn->parser, "an operation begins with if, equal, get, put, delete or expire, or another word that 'help' lists; put a "
+			       "value with spaces in double quotes");
+}
+
+/* Guards ----------------------------------------------------------------------------------------------- */
+
+static struct kv_step guard_step(const struct guard *guard)
+{
+	return (struct kv_step){.operation = KV_STEP_CHECK,
+				.condition = (uint8_t)guard->condition,
+				.revision = guard->condition == KV_IF_AT_MOST ? KV_REMOVED_KEYS_MAX : 0,
+				.key = guard->key.data,
+				.key_size = (uint16_t)guard->key.size};
+}
+
+/* Only the first operation that names a lease gets a guard, so that a transaction can grant a lease and then use it. */
+static void add_guard(struct txn_parser *txn, enum kv_condition condition, const uint8_t *key, size_t size)
+{
+	const struct guard guard = {.key = {key, size}, .condition = condition};
+	txn->parser->input->work += (uint32_t)(txn->n_guards * (size + GUARD_OVERHEAD) / GUARD_BYTES_PER_WORK);
+	for (const struct guard *other = txn->guards; other < txn->guards + txn->n_guards; other++)
+		if ((other->condition == KV_IF_AT_MOST) == (condition == KV_IF_AT_MOST) && line_compare(&other->key, &guard.key) == 0)
+			return;
+	if (txn->n_guards == GUARDS_MAX) {
+		reject(txn->parser, LINE_E_TOO_BIG,
+		       "the transaction names more than 128 leases and prefixes; nothing was written. Split it into several transactions");
+		return;
+	}
+	const struct kv_step step = guard_step(&guard);
+	txn->guards[txn->n_guards++] = guard;
+	txn->size += kv_step_size(&step);
+}
+
+static void guard_operation(struct txn_parser *txn, const struct kv_step *step)
+{
+	if (step->operation == KV_STEP_GRANT)
+		add_guard(txn, KV_IF_ABSENT, step->key, step->key_size);
+	else if (step->operation == KV_STEP_RENEW || step->operation == KV_STEP_REVOKE)
+		add_guard(txn, KV_IF_ALIVE, step->key, step->key_size);
+	else if (step->operation == KV_STEP_SET && step->anchor_size > 0)
+		add_guard(txn, KV_IF_ALIVE, step->anchor, step->anchor_size);
+	else if (step->operation == KV_STEP_CLEAR)
+		add_guard(txn, KV_IF_AT_MOST, step->key, step->key_size);
+}
+
+/* Inserts the guards between the client's conditions and its operations. */
+static void insert_guards(const struct txn_parser *txn)
+{
+	struct parser *parser = txn->parser;
+	struct line_protocol *protocol = parser->protocol;
+	size_t n_operations = parser->call->n_steps - txn->n_checks;
+	for (unsigned k = 0; k < txn->n_guards; k++)
+		line_add_step(parser, guard_step(&txn->guards[k]), txn->guards[k].key, FORM_STEPS); /* This only grows the array. */
+	if (parser->failed)
+		return;
+	struct kv_step *first = protocol->steps + txn->n_checks;
+	memmove(first + txn->n_guards, first, n_operations * sizeof *first);
+	for (unsigned k = 0; k < txn->n_guards; k++)
+		first[k] = guard_step(&txn->guards[k]);
+	protocol->guards = (struct line_guards){.first = (uint16_t)txn->n_checks, .n = (uint16_t)txn->n_guards};
+	parser->call->context = &protocol->guards;
+	parser->call->context_size = sizeof protocol->guards;
+}
+
+/* The request ------------------------------------------------------------------------------------------ */
+
+static void add_operation(struct txn_parser *txn, const struct line_word *name, bool is_stale)
+{
+	struct parser *parser = txn->parser;
+	const struct request_call *call = parser->call;
+	read_operation(txn, name);
+	if (parser->failed)
+		return;
+	txn->size += kv_step_size(&call->steps[call->n_steps - 1]);
+	guard_operation(txn, &call->steps[call->n_steps - 1]);
+	if (call->n_steps + txn->n_guards > KV_STEPS_MAX)
+		reject(parser, LINE_E_TOO_BIG,
+		       "the transaction has more than 4096 operations; nothing was written. Split it into several transactions");
+	if (txn->size > KV_STEPS_SIZE_MAX)
+		reject(parser, LINE_E_TOO_BIG,
+		       "the transaction is larger than 1 MiB; nothing was written. Split it into several transactions");
+	if (is_stale && call->kind == REQUEST_WRITE)
+		reject_if(parser, "-s is only for a transaction that does not write; nothing was written");
+}
+
+void line_parse_txn(struct parser *parser)
+{
+	struct guard guards[GUARDS_MAX];
+	struct txn_parser txn = {.parser = parser, .guards = guards};
+	struct line_word name = next(parser);
+	bool is_stale = line_word_is(&name, "-s");
+	uint16_t number = 1;
+	if (is_stale) {
+		parser->call->kind = REQUEST_STALE;
+		name = next(parser);
+	}
+	for (; name.data != NULL; number++) {
+		txn.next_name.data = NULL;
+		add_operation(&txn, &name, is_stale);
+		if (parser->failed)
+			break;
+		name = txn.next_name.data != NULL ? txn.next_name : next(parser);
+	}
+	if (parser->failed)
+		parser->input->problem.step = number;
+	else if (number == 1)
+		reject_if(parser, parser->usage);
+	else if (txn.n_guards > 0)
+		insert_guards(&txn);
+	parser->call->form = FORM_STEPS;
+}
