@@ -87,6 +87,8 @@ static const struct ctl_command commands[] = {
 	 "Prints the value of a key. -s allows a stale read from one member, which is --id or the\n"
 	 "first that replies.",
 	 1, 1, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
+	{"inspect", "[-s] [--json] KEY", "Prints a key with its revision, value, flags, holder and lease.", 1, 1,
+	 TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"scan", "[-k] [-s] [--revisions] [--json] PREFIX",
 	 "Prints the keys with the prefix, and their values. The prefix '' matches all keys.\n"
 	 "-k leaves out the values, and -s allows a stale read from one member.",
@@ -99,9 +101,10 @@ static const struct ctl_command commands[] = {
 	 "Prints the changes of the keys with the prefix, from now on or after a revision. -i prints\n"
 	 "the existing keys first. It runs for N changes, or until Ctrl-C.",
 	 1, 2, TAKES_KEY | ASKS_BRIDGE, ctl_watch_keys},
-	{"put", "[-t TTL] [--json] KEY VALUE",
+	{"put", "[-t TTL] [-l LEASE] [-f FLAGS] [--json] KEY VALUE",
 	 "Stores a value, which is read from standard input if VALUE is '-'. With -t, the key expires\n"
-	 "after a TTL such as 30 (seconds), 500ms, 10m, 2h or 7d.",
+	 "after a TTL such as 30 (seconds), 500ms, 10m, 2h or 7d. With -l, it is deleted when that\n"
+	 "lease ends. -f stores a number with the value.",
 	 2, 2, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"expire", "[--json] KEY TTL", "Sets the TTL of a key. The TTL 'never' makes the key permanent.", 2, 2, TAKES_KEY | MAY_ASK_BRIDGE,
 	 ctl_kv},
@@ -113,7 +116,8 @@ static const struct ctl_command commands[] = {
 	{"txn", "[--json] STEP…",
 	 "Executes a transaction atomically. Its conditions come first: 'if KEY REVISION' and\n"
 	 "'equal KEY VALUE'. Its operations follow: 'get KEY', 'put [-t TTL] KEY VALUE',\n"
-	 "'delete KEY' and 'expire KEY TTL'. One VALUE can be '-', as with put.",
+	 "'delete KEY' and 'expire KEY TTL'. One VALUE can be '-', as with put.\n"
+	 "raft-kv(7) has further conditions and operations for leases and prefixes.",
 	 1, INT_MAX, TAKES_KEY | MAY_ASK_BRIDGE, ctl_kv},
 	{"lock", "[--value V] [--wait TIME] [--keep-running] KEY [-- COMMAND…]",
 	 "Runs the command under a lock, and exits with its status. Without a command, it holds the\n"
@@ -121,6 +125,15 @@ static const struct ctl_command commands[] = {
 	 "sets the key's value, by default the host name and process id. --keep-running lets the\n"
 	 "command outlive a restart of the bridge, which ends its fencing token; see raftctl(1).",
 	 1, INT_MAX, TAKES_KEY | OPTIONS_LATER | ASKS_BRIDGE, ctl_lock},
+	{"locks", "[--json] [PREFIX]", "Shows the keys that connections, leases and HTTP sessions hold, with holder and remaining time.", 0,
+	 1, TAKES_KEY | MAY_ASK_BRIDGE, ctl_locks},
+	{"lease",
+	 "grant NAME TTL | renew NAME | keep-alive NAME | revoke NAME |\n"
+	 "         lock NAME KEY VALUE | show [--json] NAME | list [--json] [PREFIX]",
+	 "Manages leases, whose keys are deleted when they expire or are revoked. NAME is a new key\n"
+	 "of your choice. 'keep-alive' renews the lease until Ctrl-C. 'lock' creates a key under it,\n"
+	 "unless another client has that key. 'show' prints its remaining time and its keys.",
+	 1, 5, HAS_VERB | MAY_ASK_BRIDGE, ctl_lease},
 	{"export", "[--at REVISION|TIME] [--backup FILE] [--json] PREFIX",
 	 "Prints the keys with the prefix as of one revision, with their TTLs and without locks.\n"
 	 "--at selects an earlier revision, or a time such as '2026-01-31 14:30' or '10m ago'.\n"

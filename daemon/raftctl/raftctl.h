@@ -115,6 +115,8 @@ int ctl_health(struct ctl *ctl);
 int ctl_watch_cluster(struct ctl *ctl);
 int ctl_kv(struct ctl *ctl); /* This function runs get, put and the other commands for keys. */
 int ctl_lock(struct ctl *ctl);
+int ctl_locks(struct ctl *ctl);
+int ctl_lease(struct ctl *ctl);
 int ctl_watch_keys(struct ctl *ctl);
 int ctl_transfer(struct ctl *ctl);
 int ctl_time(struct ctl *ctl);

@@ -39,6 +39,8 @@ int line_client_report(const struct line_client *client, const char *error)
 				client->ctl->options.stale ? "member" : "leader", client->may_write ? " Nothing was changed." : "");
 	if (begins(error, "ERR bad_request ") || begins(error, "ERR too_big "))
 		return ctl_fail(CTL_USAGE, "%s", text + 1);
+	if (begins(error, "ERR no_lease "))
+		return ctl_fail(CTL_NEGATIVE, "%s", text + 1);
 	return ctl_fail(connection_is_temporary_error(error) ? CTL_TIMEOUT : CTL_FAILED, "%s", text + 1);
 }
 

@@ -1,6 +1,6 @@
 /*
- * raftctl get, scan, range, count, put, expire, ttl, delete and txn. The command line is turned into a request of the line protocol, and
- * the reply is printed. The `status` of a user without a credential goes the same way.
+ * raftctl get, inspect, scan, range, count, put, expire, ttl, delete and txn. The command line is turned into a request of the line
+ * protocol, and the reply is printed. The `status` of a user without a credential goes the same way.
  */
 #include "daemon/raftctl/raftctl.h"
 
@@ -9,6 +9,7 @@
 #include "daemon/raftctl/files.h"
 #include "daemon/raftctl/terminal.h"
 #include "common/metrics/json.h"
+#include "kv/client/base/line_details.h"
 #include "kv/store/store.h"
 
 #include <errno.h>
@@ -49,20 +50,53 @@ int ctl_check_prefix(const char *prefix)
 	return strlen(prefix) <= KV_KEY_SIZE_MAX ? CTL_OK : ctl_fail(CTL_USAGE, "a prefix has at most %u bytes", KV_KEY_SIZE_MAX);
 }
 
-/* Returns the argument index of the value in the txn operation at *at, and advances *at to the next operation. Returns 0 if the operation
- * has no value or is malformed. The parser of the line protocol reports malformed operations later. */
-static int next_value(const struct ctl *ctl, int *at)
+/* The indexes of two arguments of an operation of txn. Each is 0 if the operation has no such argument. */
+struct operation_arguments {
+	int value, ttl;
+};
+
+/* Returns true if the argument exists and is one of `words`, each of which stands between two spaces. */
+static bool argument_is(const struct ctl *ctl, int index, const char *words)
 {
-	const char *operation = ctl->arguments[*at];
-	bool puts = strcmp(operation, "put") == 0, expires = strcmp(operation, "expire") == 0;
-	int key = *at + 1;
-	if (puts && key < ctl->n_arguments && strcmp(ctl->arguments[key], "-t") == 0)
+	char word[16];
+	return index < ctl->n_arguments && strchr(ctl->arguments[index], ' ') == NULL &&
+	       snprintf(word, sizeof word, " %s ", ctl->arguments[index]) < (int)sizeof word && strstr(words, word) != NULL;
+}
+
+/* Skips the options of the put or update at `name`, by the rules of kv/client/line/txn.c. Returns the index after them. */
+static int skip_put_options(const struct ctl *ctl, int name, int *ret_ttl)
+{
+	bool may_be_key = argument_is(ctl, name, " put ");
+	int at = name + 1;
+	for (; argument_is(ctl, at, " -t -f -i -l -m -o "); at += 2) {
+		bool is_ttl = argument_is(ctl, at, " -t ");
+		if (may_be_key && (!is_ttl || at > name + 1) &&
+		    (at + 2 == ctl->n_arguments || argument_is(ctl, at + 2, " get put delete expire ")))
+			break;
+		may_be_key &= is_ttl;
+		*ret_ttl = is_ttl ? at + 1 : *ret_ttl;
+	}
+	return at;
+}
+
+/* Examines the txn operation at *at, and advances *at to the next one. The parser of the line protocol reports malformed operations
+ * later. */
+static struct operation_arguments next_operation(const struct ctl *ctl, int *at)
+{
+	struct operation_arguments found = {0};
+	int name = *at, key = name + 1 + argument_is(ctl, name, " lease ");
+	bool grants = key == name + 2 && argument_is(ctl, name + 1, " grant ");
+	if (argument_is(ctl, name, " put update "))
+		key = skip_put_options(ctl, name, &found.ttl);
+	while (grants && argument_is(ctl, key, " -v -d "))
 		key += 2;
-	if ((puts || expires) && key < ctl->n_arguments && strcmp(ctl->arguments[key], "--") == 0)
-		key++;
-	bool has_value = puts || strcmp(operation, "equal") == 0;
-	*at = key + (has_value || expires || strcmp(operation, "if") == 0 ? 2 : 1);
-	return has_value && key + 1 < ctl->n_arguments ? key + 1 : 0;
+	key += argument_is(ctl, name, " put update expire lease ") && argument_is(ctl, key, " -- ");
+	if (argument_is(ctl, name, " put update equal "))
+		found.value = key + 1;
+	if (argument_is(ctl, name, " expire "))
+		found.ttl = key + 1;
+	*at = key + (grants || argument_is(ctl, name, " put update equal expire if owned available atmost ") ? 2 : 1);
+	return *at <= ctl->n_arguments ? found : (struct operation_arguments){0};
 }
 
 /* Reads standard input if the value of put, or one value in the operations of txn, is "-". */
@@ -73,7 +107,7 @@ static int read_input(struct key_value_client *client)
 	if (is(client, "put") && strcmp(ctl->arguments[1], "-") == 0)
 		client->input_argument = 1;
 	for (int at = 0; is(client, "txn") && at < ctl->n_arguments;) {
-		int argument = next_value(ctl, &at);
+		int argument = next_operation(ctl, &at).value;
 		if (argument == 0 || strcmp(ctl->arguments[argument], "-") != 0)
 			continue;
 		if (client->input_argument != 0)
@@ -106,12 +140,9 @@ static int check_ttls(const struct key_value_client *client)
 {
 	const struct ctl *ctl = client->ctl;
 	int code = check_ttl(is(client, "expire") ? ctl->arguments[1] : ctl->options.ttl);
-	for (int at = 0; code == CTL_OK && is(client, "txn") && at + 2 < ctl->n_arguments; (void)next_value(ctl, &at)) {
-		char *const *step = &ctl->arguments[at];
-		if (strcmp(step[0], "put") == 0 && strcmp(step[1], "-t") == 0)
-			code = check_ttl(step[2]);
-		else if (strcmp(step[0], "expire") == 0)
-			code = check_ttl(step[strcmp(step[1], "--") == 0 && at + 3 < ctl->n_arguments ? 3 : 2]);
+	for (int at = 0; code == CTL_OK && is(client, "txn") && at < ctl->n_arguments;) {
+		int argument = next_operation(ctl, &at).ttl;
+		code = check_ttl(argument != 0 ? ctl->arguments[argument] : NULL);
 	}
 	return code;
 }
@@ -153,6 +184,22 @@ static void begin_item(struct json *json, const char *name, const struct kv_item
 	json_u64(json, "revision", item->revision);
 }
 
+/* As in the line protocol, details that are 0 or empty are left out. */
+static void write_details(struct json *json, const struct kv_item *item)
+{
+	const struct kv_attributes *attributes = &item->attributes;
+	if (attributes->flags != 0)
+		json_u64(json, "flags", attributes->flags);
+	if (attributes->lock_index != 0)
+		json_u64(json, "lock_index", attributes->lock_index);
+	if (attributes->holder_size > 0)
+		json_bytes(json, "holder", attributes->holder, attributes->holder_size);
+	if (item->lease == 0)
+		return;
+	json_string(json, "mode", line_mode_name(attributes->attachment));
+	json_u64_or_null(json, "left_ms", item->lease_left_ms != KV_LEASE_ENDLESS, item->lease_left_ms);
+}
+
 /* Prints a key as JSON, or as words of the line protocol. The words begin with the revision unless `tag` is NULL. */
 static void print_item(struct key_value_client *client, const char *tag, const struct kv_item *item)
 {
@@ -162,6 +209,7 @@ static void print_item(struct key_value_client *client, const char *tag, const s
 			json_bytes(&client->json, "value", item->value, item->value_size);
 		else if (!client->ctl->options.keys)
 			json_null(&client->json, "value");
+		write_details(&client->json, item);
 		json_end_object(&client->json);
 		return;
 	}
@@ -170,6 +218,9 @@ static void print_item(struct key_value_client *client, const char *tag, const s
 	ctl_print_word(stdout, item->key, item->key_size);
 	if (item->value != NULL)
 		ctl_add_word(stdout, item->value, item->value_size);
+	uint8_t details[LINE_DETAILS_SIZE_MAX];
+	(void)fwrite(details, 1, line_write_details(details, &(struct kv_details){item->attributes, item->lease, item->lease_left_ms}),
+		     stdout);
 	(void)putchar('\n');
 }
 
@@ -218,6 +269,14 @@ static int reject_operations(const struct ctl *ctl, const char *problem)
 
 /* Sending the request --------------------------------------------------------------------------------- */
 
+static void add_option(FILE *file, const char *option, const char *argument)
+{
+	if (argument == NULL)
+		return;
+	(void)fputs(option, file);
+	ctl_add_word(file, argument, strlen(argument));
+}
+
 static void format_request(const struct key_value_client *client, struct file_text *ret)
 {
 	const struct ctl *ctl = client->ctl;
@@ -225,15 +284,15 @@ static void format_request(const struct key_value_client *client, struct file_te
 	FILE *file = file_text_open(ret);
 	(void)fprintf(file, "%s%s%s%s", ctl->command, options->stale ? " -s" : "", options->keys ? " -k" : "",
 		      options->prefix ? " -p" : "");
-	if (options->ttl != NULL) {
-		(void)fputs(" -t", file);
-		ctl_add_word(file, options->ttl, strlen(options->ttl));
-	}
+	add_option(file, " -t", options->ttl);
+	add_option(file, " -l", options->lease);
+	add_option(file, " -f", options->flags);
 	if (client->last_key_size > 0) {
 		(void)fputs(" -a", file);
 		ctl_add_word(file, client->last_key, client->last_key_size);
 	}
-	if (is(client, "scan") || is(client, "range") || is(client, "count") || is(client, "expire") || is(client, "ttl"))
+	if (is(client, "scan") || is(client, "range") || is(client, "count") || is(client, "expire") || is(client, "ttl") ||
+	    is(client, "inspect"))
 		(void)fputs(" --", file);
 	for (int k = 0; k < ctl->n_arguments; k++) {
 		if (k > 0 && k == client->input_argument)
@@ -288,6 +347,24 @@ static struct kv_item item_of(const struct line *line)
 	return item;
 }
 
+/* Prints a line "KEY …" of a reply. */
+static int print_key(struct key_value_client *client, const char *tag, char *text)
+{
+	struct line line;
+	struct kv_details details;
+	if (!line_split_details((uint8_t *)text, strlen(text), &line, &details))
+		return line_client_report(&client->line, "");
+	struct kv_item item = item_of(&line);
+	item.attributes = details.attributes;
+	item.lease = details.lease;
+	item.lease_left_ms = details.lease_left_ms;
+	print_item(client, tag, &item);
+	if (client->ctl->options.json && is(client, "inspect"))
+		(void)putchar('\n');
+	client->n_printed++;
+	return CTL_OK;
+}
+
 static int print_single(struct key_value_client *client)
 {
 	const struct ctl *ctl = client->ctl;
@@ -298,6 +375,8 @@ static int print_single(struct key_value_client *client)
 	bool is_value = begins(text, "VALUE "), is_count = begins(text, "COUNT "), is_ttl = begins(text, "TTL ");
 	if (begins(text, "NOT_FOUND"))
 		return ctl_fail(CTL_NEGATIVE, "not found: %s", ctl->arguments[0]);
+	if (is(client, "inspect"))
+		return print_key(client, "", text);
 	if (!split(text, &line) || line.n_words < (is_value || is_count || is_ttl ? 3 : 2))
 		return line_client_report(&client->line, "");
 	uint64_t revision = number_of(&line, 1), number = number_of(&line, 2);
@@ -322,12 +401,10 @@ static int print_single(struct key_value_client *client)
 /* Prints the keys of a reply that begins with the line `text`. Returns the first line after them, or NULL as line_client_read_next does. */
 static char *print_keys(struct key_value_client *client, const char *tag, char *text)
 {
-	for (struct line line; text != NULL && begins(text, "KEY "); text = line_client_read_next(&client->line)) {
-		if (!split(text, &line))
-			return line_client_give_up(&client->line, line_client_report(&client->line, ""));
-		const struct kv_item item = item_of(&line);
-		print_item(client, tag, &item);
-		client->n_printed++;
+	for (; text != NULL && begins(text, "KEY "); text = line_client_read_next(&client->line)) {
+		int code = print_key(client, tag, text);
+		if (code != CTL_OK)
+			return line_client_give_up(&client->line, code);
 	}
 	return text;
 }

@@ -1,0 +1,383 @@
+/* raftctl lease and raftctl locks. Both send requests of the line protocol. */
+#include "daemon/raftctl/raftctl.h"
+
+#include "common/base/clock.h"
+#include "common/metrics/json.h"
+#include "daemon/raftctl/cluster/line_client.h"
+#include "daemon/raftctl/terminal.h"
+#include "kv/client/base/line_details.h"
+#include "kv/store/http/layout.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <search.h>
+#include <stdlib.h>
+
+#define RENEWALS_PER_TTL 3U
+#define RENEWAL_PAUSE_MAX_MS 60000U
+#define SHOWN_VALUE_MAX 60U
+#define KEY_COLUMN_WIDTH 24U
+
+struct lease_client {
+	struct ctl *ctl;
+	struct line_client line;
+	struct json json;
+	uint64_t n_printed;
+	void *names; /* a tree of struct lease_name, for tsearch */
+
+	/* These fields hold the line of the reply that was read last. */
+	struct line reply;
+	struct kv_details details;
+};
+
+struct lease_name {
+	uint64_t id;
+	size_t size;
+	uint8_t bytes[];
+};
+
+enum { WORD_KIND, WORD_REVISION, WORD_KEY, WORD_VALUE };
+
+/* Requests --------------------------------------------------------------------------------------------- */
+
+static bool reply_is(const struct lease_client *client, const char *kind)
+{
+	return line_word_is(&client->reply.words[WORD_KIND], kind);
+}
+
+/* Returns a number of the reply. The word "never" gives KV_LEASE_ENDLESS. */
+static uint64_t reply_number(const struct lease_client *client, unsigned word)
+{
+	uint64_t number;
+	return line_read_u64(&client->reply.words[word], &number) ? number : KV_LEASE_ENDLESS;
+}
+
+static int no_lease(const struct lease_client *client)
+{
+	return ctl_fail(CTL_NEGATIVE, "there is no lease %s: it has expired, was revoked, or never existed", client->ctl->arguments[1]);
+}
+
+static int parse_reply(struct lease_client *client, char *text)
+{
+	if (text == NULL)
+		return client->line.exit_code;
+	if (begins(text, "ERR "))
+		return line_client_report(&client->line, text);
+	if (!line_split_details((uint8_t *)text, strlen(text), &client->reply, &client->details))
+		return line_client_report(&client->line, "");
+	return reply_is(client, "NOT_FOUND") ? no_lease(client) : CTL_OK;
+}
+
+/* Sends the request, and returns the first line of its reply. If the previous reply was a page with MORE, it asks for the next page. */
+static char *send_request(struct lease_client *client, const char *command, const char *const *arguments, int n_arguments)
+{
+	struct file_text request;
+	FILE *file = file_text_open(&request);
+	(void)fputs(command, file);
+	if (reply_is(client, "MORE")) {
+		(void)fputs(" -a", file);
+		ctl_add_word(file, client->reply.words[WORD_KEY].data, client->reply.words[WORD_KEY].size);
+	}
+	(void)fputs(" --", file);
+	for (int k = 0; k < n_arguments; k++)
+		ctl_add_word(file, arguments[k], strlen(arguments[k]));
+	(void)fputc('\n', file);
+	file_text_close(file);
+	client->reply = (struct line){0};
+	char *text = line_client_ask(&client->line, &request);
+	free(request.bytes);
+	return text;
+}
+
+/* Sends the command with the arguments that follow the verb on the command line. */
+static int ask(struct lease_client *client, const char *command)
+{
+	const struct ctl *ctl = client->ctl;
+	return parse_reply(client, send_request(client, command, (const char *const *)ctl->arguments + 1, ctl->n_arguments - 1));
+}
+
+/* Calls `visit` for each item on all pages of a listing. */
+static int for_each(struct lease_client *client, const char *command, const char *argument, int (*visit)(struct lease_client *client))
+{
+	int code;
+	do {
+		code = parse_reply(client, send_request(client, command, &argument, 1));
+		while (code == CTL_OK && !reply_is(client, "OK") && !reply_is(client, "MORE") && (code = visit(client)) == CTL_OK)
+			code = parse_reply(client, line_client_read_next(&client->line));
+	} while (code == CTL_OK && reply_is(client, "MORE"));
+	return code;
+}
+
+/* Output ----------------------------------------------------------------------------------------------- */
+
+static struct ctl_span span_of(uint64_t ms)
+{
+	return ms == KV_LEASE_ENDLESS ? (struct ctl_span){"never"} : ctl_span(ms);
+}
+
+static void json_span(struct json *json, const char *name, uint64_t ms)
+{
+	json_u64_or_null(json, name, ms != KV_LEASE_ENDLESS, ms);
+}
+
+static void json_word(struct json *json, const char *name, struct line_word word)
+{
+	if (word.data != NULL)
+		json_bytes(json, name, word.data, word.size);
+	else
+		json_null(json, name);
+}
+
+static void print_line(struct line_word word)
+{
+	ctl_print_word(stdout, word.data, word.size);
+	(void)putchar('\n');
+}
+
+/* Prints a listing as a table or as a JSON array. After a failure, it ends visibly incomplete. */
+static int print_list(struct lease_client *client, const char *command, const char *prefix, int (*print)(struct lease_client *client))
+{
+	bool as_json = client->ctl->options.json;
+	if (as_json)
+		json_begin_array(&client->json, NULL);
+	int code = for_each(client, command, prefix, print);
+	if (!as_json)
+		return code != CTL_OK && client->n_printed > 0 ? ctl_mark_incomplete(code) : code;
+	if (code == CTL_OK)
+		json_end_array(&client->json);
+	(void)putchar('\n');
+	return code;
+}
+
+/* raftctl lease ---------------------------------------------------------------------------------------- */
+
+static int run_change(struct lease_client *client, const char *command)
+{
+	const struct ctl *ctl = client->ctl;
+	int code = ask(client, command);
+	if (code != CTL_OK)
+		return code;
+	if (reply_is(client, "MISMATCH"))
+		return ctl_fail(CTL_NEGATIVE, "%s exists already, as a lease or as a key. Choose another name", ctl->arguments[1]);
+	if (reply_is(client, "HELD"))
+		return ctl_fail(CTL_HELD, "%s exists, and this lease does not hold it. See 'raftctl locks'", ctl->arguments[2]);
+	printf(ctl->options.json ? "{\"revision\":%" PRIu64 "}\n" : "OK %" PRIu64 "\n", reply_number(client, WORD_REVISION));
+	return CTL_OK;
+}
+
+static int run_keep_alive(struct lease_client *client, const char *command)
+{
+	uint64_t granted = 0;
+	client->line.may_write = false; /* A renewal with an unknown outcome needs no check before it is repeated. */
+	for (;;) {
+		uint64_t sent_ms = clock_us(CLOCK_MONOTONIC) / 1000, pause_ms = CONNECTION_RETRY_US / 1000;
+		int code = ask(client, command);
+		if (code == CTL_OK) {
+			if (granted != 0 && granted != reply_number(client, WORD_REVISION))
+				return ctl_fail(CTL_NEGATIVE, "the lease has ended, and a new one has its name");
+			granted = reply_number(client, WORD_REVISION);
+			pause_ms = reply_number(client, WORD_REVISION + 1) / RENEWALS_PER_TTL;
+			pause_ms = pause_ms < RENEWAL_PAUSE_MAX_MS ? pause_ms : RENEWAL_PAUSE_MAX_MS;
+		} else if (code != CTL_TIMEOUT && code != CTL_UNREACHABLE) {
+			return code;
+		}
+		uint64_t spent_ms = (clock_us(CLOCK_MONOTONIC) / 1000) - sent_ms;
+		(void)poll(NULL, 0, spent_ms < pause_ms ? (int)(pause_ms - spent_ms) : 0);
+	}
+}
+
+/* Prints a row of the table, or begins a JSON object that stays open. */
+static void begin_lease(struct lease_client *client)
+{
+	const struct kv_details *details = &client->details;
+	uint64_t ttl_ms = details->attributes.ttl_ms != 0 ? details->attributes.ttl_ms : KV_LEASE_ENDLESS;
+	if (client->ctl->options.json) {
+		json_begin_object(&client->json, NULL);
+		json_word(&client->json, "name", client->reply.words[WORD_KEY]);
+		json_u64(&client->json, "revision", reply_number(client, WORD_REVISION));
+		json_span(&client->json, "ttl_ms", ttl_ms);
+		json_span(&client->json, "left_ms", details->lease_left_ms);
+		return;
+	}
+	if (client->n_printed++ == 0)
+		printf("%-7s %-7s name\n", "ttl", "left");
+	printf("%-7s %-7s ", span_of(ttl_ms).text, span_of(details->lease_left_ms).text);
+	print_line(client->reply.words[WORD_KEY]);
+}
+
+static int print_lease(struct lease_client *client)
+{
+	begin_lease(client);
+	if (client->ctl->options.json)
+		json_end_object(&client->json);
+	return CTL_OK;
+}
+
+static int run_list(struct lease_client *client, const char *command)
+{
+	return print_list(client, command, client->ctl->n_arguments > 1 ? client->ctl->arguments[1] : "", print_lease);
+}
+
+static int print_leased_key(struct lease_client *client)
+{
+	if (client->ctl->options.json) {
+		json_begin_object(&client->json, NULL);
+		json_word(&client->json, "key", client->reply.words[1]);
+		json_end_object(&client->json);
+	} else {
+		printf("%s  ", client->n_printed++ == 1 ? "keys:\n" : "");
+		print_line(client->reply.words[1]);
+	}
+	return CTL_OK;
+}
+
+static int run_show(struct lease_client *client, const char *command)
+{
+	int code = ask(client, command);
+	if (code != CTL_OK)
+		return code;
+	if (client->details.attributes.attachment != KV_ATTACH_ANCHOR || client->details.lease_left_ms == 0)
+		return no_lease(client);
+	begin_lease(client);
+	if (client->ctl->options.json)
+		json_begin_array(&client->json, "keys");
+	code = for_each(client, "lease keys", client->ctl->arguments[1], print_leased_key);
+	if (code == CTL_OK && client->ctl->options.json) {
+		json_end_array(&client->json);
+		ctl_json_end(&client->json);
+	}
+	return code;
+}
+
+int ctl_lease(struct ctl *ctl)
+{
+	static const struct lease_verb {
+		const char *name, *synopsis, *command;
+		int arguments_min, arguments_max;
+		int (*run)(struct lease_client *client, const char *command);
+	} verbs[] = {
+		{"grant", "[--json] NAME TTL. NAME is a new key of your choice", "lease grant", 2, 2, run_change},
+		{"renew", "[--json] NAME", "lease renew", 1, 1, run_change},
+		{"revoke", "[--json] NAME", "lease revoke", 1, 1, run_change},
+		{"lock", "[--json] NAME KEY VALUE", "lease lock", 3, 3, run_change},
+		{"keep-alive", "NAME", "lease renew", 1, 1, run_keep_alive},
+		{"show", "[--json] NAME", "inspect", 1, 1, run_show},
+		{"list", "[--json] [PREFIX]", "lease list -k", 0, 1, run_list},
+	};
+	for (const struct lease_verb *verb = verbs; verb < verbs + (sizeof verbs / sizeof *verbs); verb++) {
+		if (strcmp(ctl->arguments[0], verb->name) != 0)
+			continue;
+		if (ctl->n_arguments - 1 > verb->arguments_max && strcmp(ctl->arguments[ctl->n_arguments - 1], "--json") == 0) {
+			ctl->options.json = true;
+			ctl->n_arguments--;
+		}
+		if (ctl->n_arguments - 1 < verb->arguments_min || ctl->n_arguments - 1 > verb->arguments_max)
+			return ctl_fail(CTL_USAGE, "usage: raftctl lease %s %s", verb->name, verb->synopsis);
+		if (ctl->options.id != 0)
+			return ctl_fail(CTL_USAGE, "this command goes to the leader. Leave out --id");
+		struct lease_client client = {.ctl = ctl, .json.file = stdout};
+		line_client_init(&client.line, ctl, verb->run == run_change);
+		int code = verb->run(&client, verb->command);
+		line_client_fini(&client.line);
+		return code;
+	}
+	return ctl_fail(CTL_USAGE, "unknown subcommand %s. Use grant, renew, keep-alive, revoke, lock, show or list", ctl->arguments[0]);
+}
+
+/* raftctl locks ---------------------------------------------------------------------------------------- */
+
+static int compare_ids(const void *a, const void *b)
+{
+	uint64_t left = ((const struct lease_name *)a)->id, right = ((const struct lease_name *)b)->id;
+	return (left > right) - (left < right);
+}
+
+static int remember_name(struct lease_client *client)
+{
+	struct line_word key = client->reply.words[WORD_KEY];
+	struct lease_name *name = malloc(sizeof *name + key.size);
+	if (name == NULL)
+		return ctl_out_of_memory();
+	*name = (struct lease_name){.id = client->details.lease, .size = key.size};
+	memcpy(name->bytes, key.data, key.size);
+	struct lease_name *const *stored = tsearch(name, &client->names, compare_ids);
+	if (stored == NULL || *stored != name)
+		free(name);
+	return stored != NULL ? CTL_OK : ctl_out_of_memory();
+}
+
+/* The name's data are NULL for a bridge's lease, for a lease that has just been granted, and for one outside this socket's prefix. */
+static struct line_word name_of(const struct lease_client *client, uint64_t id)
+{
+	const struct lease_name *const *found = tfind(&(struct lease_name){.id = id}, &client->names, compare_ids);
+	return found != NULL ? (struct line_word){(*found)->bytes, (*found)->size} : (struct line_word){0};
+}
+
+static void print_lock_row(struct lease_client *client, const char *kind, struct line_word holder)
+{
+	struct line_word key = client->reply.words[WORD_KEY];
+	size_t width = line_written_size(key.data, key.size);
+	if (client->n_printed++ == 0)
+		printf("%-*s %-7s %-7s %-10s holder\n", (int)KEY_COLUMN_WIDTH, "key", "kind", "left", "token");
+	ctl_print_word(stdout, key.data, key.size);
+	printf("%*s %-7s %-7s %-10" PRIu64 " ", width < KEY_COLUMN_WIDTH ? (int)(KEY_COLUMN_WIDTH - width) : 0, "", kind,
+	       span_of(client->details.lease_left_ms).text, reply_number(client, WORD_REVISION));
+	print_line(holder);
+}
+
+static int print_lock(struct lease_client *client)
+{
+	const struct kv_attributes *attributes = &client->details.attributes;
+	if (attributes->attachment == KV_ATTACH_ANCHOR || attributes->attachment == KV_ATTACH_LINGER)
+		return CTL_OK;
+	struct line_word name = name_of(client, client->details.lease), value = client->reply.words[WORD_VALUE], holder = name;
+	const char *kind = attributes->attachment == KV_ATTACH_NONE ? "hold" : "lease";
+	if (name.data != NULL && kv_http_folder_of(name.data, name.size, &(size_t){0}) == KV_HTTP_SESSION)
+		kind = "session";
+	if (attributes->holder_size > 0)
+		holder = (struct line_word){attributes->holder, attributes->holder_size};
+	else if (name.data == NULL)
+		holder = (struct line_word){value.data, value.size < SHOWN_VALUE_MAX ? value.size : SHOWN_VALUE_MAX};
+	if (!client->ctl->options.json) {
+		print_lock_row(client, kind, holder);
+		return CTL_OK;
+	}
+	json_begin_object(&client->json, NULL);
+	json_word(&client->json, "key", client->reply.words[WORD_KEY]);
+	json_u64(&client->json, "revision", reply_number(client, WORD_REVISION));
+	json_string(&client->json, "kind", kind);
+	json_word(&client->json, "holder", holder);
+	json_word(&client->json, "lease", name);
+	json_span(&client->json, "left_ms", client->details.lease_left_ms);
+	json_word(&client->json, "value", value);
+	json_end_object(&client->json);
+	return CTL_OK;
+}
+
+/* The members reject a read of the new folder of sessions until the old ones have been converted. */
+static void mention_old_sessions(struct lease_client *client)
+{
+	const char *folder = kv_http_folder_name(KV_HTTP_SESSION), *reply = send_request(client, "inspect", &folder, 1);
+	(void)fflush(stdout); /* The note follows the table also in a pipe. raftctl checks stdout before it exits. */
+	if (reply != NULL && begins(reply, "ERR unknown_command "))
+		ctl_note("the locks of HTTP sessions are not listed until 'raftctl upgrade-http' has converted them");
+}
+
+int ctl_locks(struct ctl *ctl)
+{
+	struct lease_client client = {.ctl = ctl, .json.file = stdout};
+	const char *prefix = ctl->n_arguments > 0 ? ctl->arguments[0] : "";
+	if (ctl->options.id != 0)
+		return ctl_fail(CTL_USAGE, "this command goes to the leader. Leave out --id");
+	if (ctl_check_prefix(prefix) != CTL_OK)
+		return CTL_USAGE;
+	line_client_init(&client.line, ctl, false);
+	int code = for_each(&client, "lease list -k", "", remember_name);
+	if (code == CTL_OK)
+		code = print_list(&client, "scan -l", prefix, print_lock);
+	if (code == CTL_OK)
+		mention_old_sessions(&client);
+	tdestroy(client.names, free);
+	line_client_fini(&client.line);
+	return code;
+}

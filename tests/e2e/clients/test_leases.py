@@ -1,0 +1,230 @@
+"""Client leases and the attributes of keys, through the line protocol, Redis and raftctl."""
+
+import contextlib
+import json
+import re
+import subprocess
+import time
+
+import manual
+from cluster import Cluster, wait_for
+from kvclient import Connection, ask_all
+from membership_commands import done
+from unprivileged_user import User
+
+SOCKETS = {"app": {"prefix": "app/", "path": "{dir}/app.sock"}, "reader": {"prefix": "app/", "access": "read", "path": "{dir}/reader.sock"}}
+
+
+def expect(client, request, *patterns):
+    """Sends the request unless it is None, and matches each line of the reply. A # stands for a number. Returns these numbers."""
+    if request is not None:
+        client.send(request.encode() + b"\n")
+    numbers = []
+    for pattern in patterns:
+        line = client.receive_line().decode()
+        while line.startswith("AT ") and not pattern.startswith("AT "):
+            line = client.receive_line().decode()
+        match = re.fullmatch(pattern.replace("#", r"(\d+)"), line.rstrip("\r"))
+        assert match, f"{request!r:.200}: {line!r:.300} is not {pattern!r}"
+        numbers += map(int, match.groups())
+    return numbers
+
+
+@contextlib.contextmanager
+def with_leases(env, n_members=1, **options):
+    """Yields a cluster whose feature level allows leases, and a connection to it."""
+    with Cluster(env, n_members=n_members, **options) as cluster, cluster.connect() as client:
+        wait_for(lambda: client.ask("lease renew none") == [b"NOT_FOUND"], 30, "the feature level to rise")
+        yield cluster, client
+
+
+def wait_gone(client, key):
+    wait_for(lambda: client.ask("get", key) == [b"NOT_FOUND"], 60, f"{key} to be deleted", interval=0.05)
+
+
+def fill(cluster, request, count):
+    assert {reply[0] for reply in ask_all(cluster.socket, [request % n + b"\n" for n in range(count)])} == {b"OK"}
+
+
+def test_life_of_a_lease(env):
+    """A lease is granted, used, inspected and revoked, also under an application's prefix, and watchers see the details."""
+    with with_leases(env, sockets=SOCKETS) as (cluster, main), cluster.connect() as watcher:
+        with Connection(f"{cluster.dir}/app.sock") as app, Connection(f"{cluster.dir}/reader.sock") as reader:
+            (granted,) = expect(app, "lease grant -v note l 1h", "OK #")
+            expect(app, "lease grant l 5", f"MISMATCH {granted}")
+            expect(app, "put -l l k/a 1", "OK #")
+            expect(watcher, "watch -i -x app/k/", "PUT # app/k/a 1 lease # mode delete", "AT #")
+            expect(app, 'put -f 7 -l l -m detach -o "host 7" k/b 2', "OK #")
+            (updated,) = expect(app, "update -f 7 k/b 3", "OK #")
+            expect(app, "update -f 7 k/b 3", f"OK {updated}")
+            expect(main, "put -l app/l outside 4", "OK #")
+            expect(main, "lease grant main never", "OK #")
+            expect(main, "lease ttl main", "TTL # never")
+            expect(app, "put -l main k/c 5", "ERR no_lease .*")
+            expect(app, "lease renew l", f"TTL {granted} 3600000")
+            assert 0 < expect(reader, "lease ttl l", f"TTL {granted} #")[0] <= 3600000
+            expect(reader, "lease keys l", "LEASED k/a", "LEASED k/b", "OK #")
+            expect(reader, "lease keys -a k/a l", "LEASED k/b", "OK #")
+            expect(reader, 'lease list ""', f"KEY {granted} l note lease # mode anchor left # ttl 3600000", "OK #")
+            expect(reader, "scan -s -k -x k/b", 'KEY # k/b "" flags 7 holder "host 7" lease # mode detach left #', "OK #")
+            expect(reader, "txn -s alive l inspect k/a inspect none", "KEY # k/a 1 lease # mode delete left #", "KEY 0 none", "OK #")
+            expect(reader, "scan k/", "KEY # k/a 1", "KEY # k/b 3", "OK #")
+            for request in "lease grant m 5", "lease renew l", "lease revoke l", "lease lock l k v", "update k v", "txn clear k":
+                expect(reader, request, "ERR denied .*")
+            (revoked,) = expect(app, "lease revoke l", "OK #")
+            expect(app, 'scan -x ""', f"KEY {revoked} k/b 3 flags 7", "OK #")
+            for verb in "renew", "ttl", "keys", "revoke":
+                expect(app, f"lease {verb} l", "NOT_FOUND")
+                expect(app, f"lease {verb} k/b", "NOT_FOUND")
+        held = 'flags 7 holder "host 7" lease # mode detach'
+        changes = [f"PUT # app/k/b 2 {held}", f"PUT # app/k/b 3 {held}", f"EXPIRE {revoked} app/k/a", f"PUT {revoked} app/k/b 3 flags 7"]
+        expect(watcher, None, *changes)
+        expect(watcher, f"watch -x app/k/ {granted}", "OK #", "PUT # app/k/a 1 lease # mode delete", *changes)
+        expect(watcher, f"watch app/k/b {granted}", "OK #", "PUT # app/k/b 2")
+
+
+def test_transactions_with_leases_are_atomic(env):
+    """A dead lease or a large prefix rejects a whole transaction, and keys that look like the new options keep their meaning."""
+    with with_leases(env) as (cluster, client):
+        expect(client, "txn lease grant l 1h put -l l -- get 1 lease renew l", "OK #")
+        for operation in "put -l dead k v", "lease renew dead", "lease revoke dead":
+            expect(client, f"txn put trace 1 {operation}", "MISMATCH 0 dead")
+        expect(client, "txn put trace 1 lease grant get 5", "MISMATCH # get")
+        for condition in "unleased get", "alive get", "owned get dead", "available get dead", "atmost get 0":
+            expect(client, f"txn {condition} put trace 1", "MISMATCH # get")
+        fill(cluster, b"put tree/%d v", 1001)
+        expect(client, "txn put trace 1 clear tree/", "ERR too_big .*")
+        expect(client, "txn atmost tree/ 5 clear tree/", "MISMATCH 0 tree/")
+        expect(client, "get trace", "NOT_FOUND")
+        expect(client, "delete tree/0", "OK #")
+        expect(client, "txn owned get l available none l unleased tree/1 clear tree/ put tree/new 1", "OK #")
+        expect(client, "count tree/", "COUNT # 1")
+        expect(client, "txn if none 0 lease revoke l put -l l k v", "ERR partial step 3: .*ended the lease.*")
+        expect(client, 'txn put -l a "get" -l put -t 1h -f b', "KEY # -l a", "OK #")
+        expect(client, "put -l c", "OK #")
+        expect(client, "scan -x -- -", "KEY # -f b", "KEY # -l c", "OK #")
+        for request, cause in [("lease grant 60", "NAME TTL"), ("lease grant l 50h", "49h"), ("lease grant l 0", "more than 0"),
+                               ("lease grant -d 61 l 5", "60s"), ("put -l l l v", "key of its own"), ("put -m detach k v", "add -l"),
+                               ("put -l l -m anchor k v", "the mode"), ("put -f -1 k v", "the flags"), ('put -l "" k v', "empty"),
+                               (f"put -l l -o {'h' * 37} k v", "36 bytes"), ("txn -s put k v", "does not write"), ("lease", "usage"),
+                               ("txn" + "".join(f" lease renew l{n}" for n in range(129)), "128 leases")]:
+            expect(client, request, f"ERR (?:bad_request|too_big) .*{cause}.*")
+
+
+def test_a_leased_key_has_one_holder(env):
+    """hold, leases and Redis exclude each other, and a waiting hold gets a lock that is deleted, released or detached."""
+    with with_leases(env) as (cluster, client), Connection(cluster.add_bridge("second")[1]) as rival, cluster.connect() as redis:
+        expect(client, "lease grant other 1h", "OK #")
+        as_session = "put -l l -m detach -i 1 k mine"
+        for acquire, release in [("lease lock l k mine", "lease revoke l"), (as_session, "lease revoke l"), (as_session, "delete l"),
+                                 (as_session, "txn put -i 1 k mine lease revoke l")]:
+            expect(client, "lease grant l 1h", "OK #")
+            (token,) = expect(client, acquire, "OK #")
+            expect(client, "lease lock other k theirs", f"HELD {token} mine")
+            expect(redis, "SET k theirs NX", r"\$-1")
+            expect(rival, "hold k theirs", f"HELD {token} mine")
+            expect(rival, "hold -w 1h k theirs")
+            with Connection(f"{cluster.dir}/second.sock") as later:  # Its reply shows that the bridge has begun to wait.
+                expect(later, "hold -w 100ms k later", f"HELD {token} mine")
+            expect(client, release, "OK #")
+            (token,) = expect(rival, None, "OK #")
+            expect(client, "lease lock other k mine", f"HELD {token} theirs")
+            expect(rival, "release k", "OK #")
+        expect(client, "lease lock l k mine", "ERR no_lease .*")
+        expect(redis, "SET k theirs NX PX 600000", r"\+OK")
+        expect(client, "lease lock other k mine", "HELD # theirs")
+        expect(client, "put -f 1 k data", "OK #")
+        expect(rival, "hold k theirs", "HELD # data")
+        expect(client, "put -i 1 k released", "OK #")
+        assert expect(client, "lease lock other k mine", "OK #") == expect(client, "lease lock other k mine", "OK #")
+
+        leased = " flags 9 lease # mode delete left #"
+        for command, key, details in [("INCR n", "n", leased), ("APPEND n 0", "n", leased), ("SET n 2 KEEPTTL", "n", leased),
+                                      ("EXPIRE n 600", "n", leased), ("SET n 2", "n", ""), ("COPY n c", "c", " flags 9"),
+                                      ("RENAME n r", "r", " flags 9")]:
+            expect(client, "put -l other -f 9 n 1", "OK #")
+            expect(redis, command, "[+:].*")
+            expect(client, f"inspect {key}", f"KEY # {key} #{details}")
+        expect(redis, "DEL other", ":1")
+        wait_gone(client, "k")
+
+
+def test_a_lease_survives_an_outage(env):
+    """A lease outlives its connection, its bridge, and an outage that is longer than its TTL. Without renewals it then expires."""
+    ttl_s = 10
+    with with_leases(env, n_members=3) as (cluster, client), Connection(cluster.add_bridge("second")[1]) as other:
+        (token,) = expect(client, f"txn lease grant l {ttl_s} put -l l k v lease grant kept {ttl_s}", "OK #")
+        command = cluster.raftctl_command("lease", "keep-alive", "kept")
+        with subprocess.Popen(command, stderr=subprocess.PIPE) as keeper:
+            try:
+                for process in cluster.bridge, *cluster.members.values():
+                    process.kill()
+                time.sleep(ttl_s + 1)
+                for member in cluster.members.values():
+                    member.start()
+                wait_for(lambda: other.ask("put", "probe", "1")[0] == b"OK", 60, "the cluster to work")
+                expect(other, "lease renew l", f"TTL {token} {ttl_s}000")
+                expect(other, "get k", f"VALUE {token} v")
+                wait_gone(other, "k")
+                expect(other, "lease revoke kept", "OK #")
+                assert b"there is no lease kept" in keeper.communicate(timeout=60)[1] and keeper.returncode == 1
+            finally:
+                keeper.kill()
+
+
+def test_a_backup_keeps_leases(env):
+    """After a restore, a lease has its keys and their details, and can be renewed and revoked."""
+    with with_leases(env) as (cluster, client):
+        expect(client, "txn lease grant l 1h put -l l a 1 put -l l -m detach -f 2 -i 3 -o me b 4", "OK #")
+        done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
+        cluster.members[1].stop()
+        cluster.wipe(1)
+        done(cluster.raftctl("restore", "--data", cluster.data(1), f"{cluster.dir}/backup"))
+        cluster.members[1].start()
+        cluster.restart_bridge()
+        with cluster.connect() as restored:
+            wait_for(lambda: restored.ask("lease renew l")[0] == b"TTL", 30, "a renewal")
+            expect(restored, "inspect b", "KEY # b 4 flags 2 lock_index 3 holder me lease # mode detach left #")
+            expect(restored, "lease keys l", "LEASED a", "LEASED b", "OK #")
+            expect(restored, "lease revoke l", "OK #")
+            expect(restored, 'scan -x ""', "KEY # b 4 flags 2 lock_index 3", "OK #")
+
+
+def test_raftctl_shows_leases_and_breaks_locks(env):
+    """raftctl manages leases and lists all locks, with and without a credential. The manual's command breaks a lock."""
+    with with_leases(env) as (cluster, client):
+        user = User(cluster)
+
+        def read(run, *arguments):
+            result = run(*arguments, "--json")
+            done(result)
+            return json.loads(result.stdout)
+
+        (token,) = expect(client, 'hold locks/report "host7\\x1b"', "OK #")
+        for run in cluster.raftctl, user.run:
+            granted = read(run, "lease", "grant", "l", "never")["revision"]
+            assert run("lease", "grant", "l", "5").returncode == 1
+            done(run("put", "--lease", "l", "--flags", "7", "locks/a", "1"))
+            done(run("lease", "lock", "l", "locks/b", "2"))
+            done(run("lease", "renew", "l"))
+            assert run("lease", "lock", "l", "locks/report", "3").returncode == 75
+            assert read(run, "inspect", "locks/a").items() >= {"value": "1", "flags": 7, "mode": "delete", "left_ms": None}.items()
+            assert read(run, "lease", "list") == [{"name": "l", "revision": granted, "ttl_ms": None, "left_ms": None}]
+            rows = [line.split() for line in run("locks", "locks/").stdout.decode().splitlines()]
+            assert [(row[0], row[1], row[4]) for row in rows[1:]] == [
+                ("locks/a", "lease", "l"), ("locks/b", "lease", "l"), ("locks/report", "hold", '"host7\\x1b"')]
+            (lock,) = read(run, "locks", "locks/r")
+            assert (lock["revision"], lock["lease"]) == (token, None) and 0 < lock["left_ms"] <= 10000
+            fill(cluster, b"put -l l many/%d " + b"v" * 300, 1100)
+            assert len(read(run, "locks")) == 1103 and len(read(run, "lease", "show", "l")["keys"]) == 1102
+            done(user.run("txn", "owned", "locks/a", "l", "lease", "renew", "l", "put", "-l", "l", "piped", "-", data=b"input"))
+            assert run("get", "piped").stdout == b"input"
+            done(run("lease", "revoke", "l"))
+            wait_gone(client, "piped")
+            for arguments in ("lease", "show", "l"), ("lease", "show", "locks/report"), ("put", "-l", "l", "k", "v"):
+                assert run(*arguments).returncode == 1
+        header, *_, command = manual.commands("locks-and-watches", "Find and break a lock")
+        assert header.split() == rows[0]
+        done(cluster.raftctl(*command.replace("932", str(token)).split()[1:]))
+        expect(client, None, "ERR lost .*")
+        assert read(cluster.raftctl, "locks") == []
