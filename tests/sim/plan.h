@@ -229,6 +229,7 @@ struct sim_fault {
 	X(disk_stalls)                                                                                                 \
 	X(locks)                                                                                                       \
 	X(locks_lost)                                                                                                  \
+	X(leased_locks)                                                                                                \
 	X(guarded_writes)                                                                                              \
 	X(program_answers) /* that programs got from bridges */                                                        \
 	X(program_errors)  /* of these */                                                                              \

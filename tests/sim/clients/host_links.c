@@ -331,6 +331,8 @@ static bool is_unknown(const struct sim *sim, unsigned member, const struct repl
 	if (request->type == KV_REQUEST_COMMAND)
 		return kv_command_decode(request->bytes, request->size, &command) != KV_DECODE_OK ||
 		       status->level < kv_command_level(&command);
+	if (request->type == KV_REQUEST_WATCH && (request->flags & KV_WATCH_DETAILS) != 0)
+		return program < KV_COMMAND_LEVEL_ATTRIBUTES;
 	if (request->type == KV_REQUEST_WATCH)
 		return program < ((request->flags & KV_WATCH_MESSAGES) != 0 ? KV_COMMAND_LEVEL_MESSAGE : KV_READ_LEVEL);
 	if ((request->flags & KV_GET_ORDERED) != 0 && program < HOST_LEVEL_ORDERS_READS)
@@ -346,6 +348,8 @@ static void reply_to_member_query(struct host *host, unsigned member, const stru
 	if (request->type == KV_REQUEST_LEADER) {
 		unsigned program = sim_level_of_program(host->sim, member);
 		answer = answers_leader(status, host->sim->hosts->page);
+		if (program < KV_COMMAND_LEVEL_ATTRIBUTES)
+			answer.status &= (uint8_t)~KV_LEADER_HAS_DETAILS;
 		if (program < RAFT_LEVEL_ORIGIN) { /* Older programs do not name their cluster. */
 			answer.status = program >= HOST_LEVEL_ORDERS_READS ? KV_LEADER_ORDERS_READS : 0;
 			answer.size = 0;

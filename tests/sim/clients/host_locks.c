@@ -34,7 +34,6 @@
 #define JOB_US 6500000u	      /* raftctl lock kills its job this long after the last read that found the key */
 #define JOB_GRACE_US 1500000u /* raftctl lock kills its job this long after "ERR lost" */
 #define TTL_MS_MAX 6000u
-#define TTL_SLACK_US 300000u /* the time of a new leader may be ahead of the old one's */
 #define REJECTION_US 1000000u
 #define REJECTIONS_MAX 8u	  /* after this number of rejected writes, the bridge must have noticed that the lock key changed */
 #define NOTIFICATION_US 60000000u /* a bridge that can renew its lease must notice a changed lock key within this time */
@@ -117,7 +116,7 @@ static void receive_renewal(struct host *host, unsigned number, const char *text
 	if (strncmp(text, "OK ", 3) != 0 || strtoull(text + 3, NULL, 10) != locker->token)
 		sim_fail(host->sim, "the renewal of lock %u with token %" PRIu64 " is answered with %.40s", locker->lock, locker->token,
 			 text);
-	locker->expires_us = locker->read_us + (locker->ttl_ms * 1000) - TTL_SLACK_US;
+	locker->expires_us = locker->read_us + (locker->ttl_ms * 1000) - HOST_TTL_SLACK_US;
 	confirm_job(host, number, locker->expires_us);
 }
 
@@ -170,7 +169,7 @@ static void send_lock_request(struct host *host, unsigned number, struct host_so
 				       .lock = lock,
 				       .next_us = host->sim->now_us + host_below(host, 30000000),
 				       .ttl_ms = ttl_ms,
-				       .expires_us = host->sim->now_us + (ttl_ms * 1000) - TTL_SLACK_US};
+				       .expires_us = host->sim->now_us + (ttl_ms * 1000) - HOST_TTL_SLACK_US};
 }
 
 /* Reads the key, or renews its TTL. Programs with a TTL and an odd token hang instead. */
@@ -252,7 +251,7 @@ void host_locker_step(struct host *host, unsigned number)
 
 /* Checks on applied entries ----------------------------------------------------------------------------- */
 
-static bool clocks_are_right(const struct sim *sim)
+bool host_clocks_are_right(const struct sim *sim)
 {
 	const uint64_t *faults = sim->counts.faults;
 	return faults[SIM_FAULT_drift] + faults[SIM_FAULT_leap] + faults[SIM_FAULT_wall_jump] == 0 &&
@@ -265,11 +264,11 @@ static void check_lost_lock(const struct host *host, const struct host_locker *l
 {
 	const struct sim *sim = host->sim;
 	uint64_t age_ms = host_now_ms(host) - engine_get_stats(host->engine).holds.renewed_ms;
-	if (locker->ttl_ms > 0 && (sim->now_us >= locker->expires_us || !clocks_are_right(sim)) && command->operation == KV_EXPIRE)
+	if (locker->ttl_ms > 0 && (sim->now_us >= locker->expires_us || !host_clocks_are_right(sim)) && command->operation == KV_EXPIRE)
 		return;
 	/* A lock must not expire before the bridge has notified its program. A paused bridge is exempt, because it cannot have noticed the
 	 * expiry. */
-	if (command->operation == KV_EXPIRE && host->paused_us == 0 && (clocks_are_right(sim) || age_ms > REPORTED_MS))
+	if (command->operation == KV_EXPIRE && host->paused_us == 0 && (host_clocks_are_right(sim) || age_ms > REPORTED_MS))
 		sim_fail(sim,
 			 "entry %" PRIu64 " removes lock %u, %" PRIu64
 			 " ms after the last renewal, and host %u has not notified its program",
@@ -282,7 +281,7 @@ static void check_lost_lock(const struct host *host, const struct host_locker *l
 /* Checks an entry that changed a lock's key against the jobs that run under that lock. Sabotage and wrong clocks void the guarantee. */
 static void check_jobs(struct sim *sim, unsigned lock, uint64_t index, const struct kv_command *command)
 {
-	bool is_excused = command->operation == KV_EXPIRE ? !clocks_are_right(sim) : command->session == 0;
+	bool is_excused = command->operation == KV_EXPIRE ? !host_clocks_are_right(sim) : command->session == 0;
 	for (unsigned k = 0; k < sim->plan.hosts * HOST_LOCKERS; k++) {
 		struct host_job *job = &sim->hosts->hosts[k / HOST_LOCKERS].jobs[k % HOST_LOCKERS];
 		if (job->lock != lock || job->until_us <= sim->now_us)
@@ -320,6 +319,7 @@ static void on_lock_changed(struct sim *sim, unsigned lock, uint64_t index, uint
 		lose_reply_to_reacquire(sim, lock);
 	for (unsigned k = 0; k < sim->plan.hosts; k++) {
 		const struct host *host = &sim->hosts->hosts[k];
+		host_lessee_check(host);
 		for (unsigned n = 0; n < HOST_LOCKERS; n++) {
 			const struct host_locker *locker = &host->lockers[n];
 			if (host_runs(host) && locker->phase == PHASE_HOLDS && host->sockets[HOST_PROGRAMS + n].client != NULL &&

@@ -326,6 +326,7 @@ static bool run_iteration(struct host *host)
 		host_program_read(host, k);
 	for (unsigned k = 0; k < HOST_LOCKERS; k++)
 		host_locker_read(host, k);
+	host_lessee_read(host);
 	return again || clients_pending(host->clients);
 }
 
@@ -349,6 +350,7 @@ static void step(struct host *host)
 		host_program_step(host, k);
 	for (unsigned k = 0; k < HOST_LOCKERS; k++)
 		host_locker_step(host, k);
+	host_lessee_step(host);
 	run(host);
 	inject_faults(host);
 }

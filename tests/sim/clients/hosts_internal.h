@@ -12,7 +12,9 @@
 
 #define HOST_PROGRAMS 3u
 #define HOST_LOCKERS 2u
-#define HOST_SOCKETS (HOST_PROGRAMS + HOST_LOCKERS)
+#define HOST_LESSEE_SOCKET (HOST_PROGRAMS + HOST_LOCKERS)
+#define HOST_SOCKETS (HOST_LESSEE_SOCKET + 1)
+#define HOST_TTL_SLACK_US 300000u /* the time of a new leader may be ahead of the old one's */
 #define HOST_LOCKS 3u
 #define HOST_OPS_MAX 512u /* maximum number of pending requests per program */
 
@@ -103,6 +105,19 @@ struct host_job {
 	uint64_t until_us; /* the job may rely on the lock until this time; 0: there is no job */
 };
 
+enum lessee_request { LESSEE_NONE, LESSEE_GRANT, LESSEE_LOCK, LESSEE_RENEW, LESSEE_REVOKE };
+
+/* A program that locks a key under a client lease. */
+struct host_lessee {
+	uint64_t name; /* the number in the name of the lease, or 0 if the program has none */
+	uint64_t ttl_ms;
+	uint64_t until_us; /* the program may rely on its lease until this time */
+	unsigned lock;
+	uint64_t token;		     /* 0: the program does not hold the lock */
+	enum lessee_request request; /* the request that awaits its reply */
+	uint64_t sent_us, next_us;
+};
+
 struct host {
 	struct sim *sim;
 	unsigned number;
@@ -129,6 +144,7 @@ struct host {
 	struct host_program programs[HOST_PROGRAMS];
 	struct host_locker lockers[HOST_LOCKERS];
 	struct host_job jobs[HOST_LOCKERS];
+	struct host_lessee lessee;
 };
 
 /* A value that a program has asked to write. Values are numbered by their index in sim_hosts.values, starting at 1. */
@@ -207,5 +223,11 @@ void host_locker_read(struct host *host, unsigned number);
 void host_locker_step(struct host *host, unsigned number);
 void host_locks_sabotage(struct host *host);
 void host_locks_modelled(struct sim *sim, uint64_t index, const struct kv_command *command, const struct model_effect *effect);
+bool host_clocks_are_right(const struct sim *sim);
+
+/* host_leases.c */
+void host_lessee_read(struct host *host);
+void host_lessee_step(struct host *host);
+void host_lessee_check(const struct host *host); /* fails the run if the program has lost a lock on which it may still rely */
 
 #endif

@@ -8,6 +8,7 @@
 #define STEPS_MAX 6u
 #define CHECKS_MAX 2u
 #define KEYS 9u
+#define ANCHORS 3u /* Two anchors have names that other steps rarely touch, so that their leases can live until they expire. */
 #define TXN_KEY_SIZE 5u
 #define TEXT_MAX 40u
 #define FAR_OFFSET 600 /* writing at this offset in a value makes the value large, compared with the simulator's small stores */
@@ -17,7 +18,7 @@
 
 /* Storage for the keys and values that one step points to. */
 struct parts {
-	uint8_t key[LONG_KEY_SIZE], other[TXN_KEY_SIZE];
+	uint8_t key[LONG_KEY_SIZE], other[TXN_KEY_SIZE], anchor[TXN_KEY_SIZE];
 	uint8_t text[TEXT_MAX], wanted[TEXT_MAX];
 };
 
@@ -177,6 +178,95 @@ static void draw_newer(struct sim_random *random, struct parts *parts, struct kv
 		step->flags |= KV_STEP_THEN;
 }
 
+static void draw_anchor_name(struct sim_random *random, uint8_t name[TXN_KEY_SIZE])
+{
+	draw_key(random, name);
+	name[TXN_KEY_SIZE - 1] = (uint8_t)('0' + KEYS - 1 + below(random, ANCHORS));
+}
+
+static void draw_anchor(struct sim_random *random, struct parts *parts, struct kv_step *step)
+{
+	do
+		draw_anchor_name(random, parts->anchor);
+	while (memcmp(parts->anchor, parts->key, TXN_KEY_SIZE) == 0);
+	step->anchor = parts->anchor;
+	step->anchor_size = TXN_KEY_SIZE;
+}
+
+/* The values and the attributes have few variants, so that a SET often stores what the key has already. */
+static void draw_attributes(struct sim_random *random, struct parts *parts, struct kv_step *step)
+{
+	struct kv_attributes *attributes = &step->attributes;
+	do
+		attributes->attachment = (uint8_t)below(random, KV_ATTACH_ANCHOR + 1);
+	while ((kv_step_type(step->operation)->attachments >> attributes->attachment & 1) == 0);
+	step->argument = parts->text;
+	step->argument_size = below(random, 4) == 0 ? draw_text(random, parts->text) : 0;
+	if (attributes->attachment == KV_ATTACH_ANCHOR) {
+		attributes->ttl_ms = below(random, 8) == 0 ? 0 : 1 + (uint32_t)below(random, TTL_MAX_MS);
+		attributes->delay_ms = below(random, 3) == 0 ? 0 : (uint16_t)below(random, TTL_MAX_MS);
+		return;
+	}
+	attributes->flags = below(random, 2) * UINT64_MAX;
+	attributes->lock_index = below(random, 2);
+	if (attributes->attachment == KV_ATTACH_NONE)
+		return;
+	step->flags &= (uint8_t)~KV_SET_KEEP_HOLDER;
+	attributes->holder = (const uint8_t *)"01234567-89ab-cdef-0123-456789abcdef";
+	attributes->holder_size = (uint8_t)(below(random, 2) * KV_HOLDER_SIZE_MAX);
+	draw_anchor(random, parts, step);
+}
+
+/* Replaces the step by one of the operations that the table has from KV_COMMAND_LEVEL_ATTRIBUTES on. Half of them are a SET. */
+static void draw_lease_operation(struct sim_random *random, struct parts *parts, struct kv_step *step)
+{
+	const struct kv_step_type *type;
+	*step = (struct kv_step){.operation = below(random, 2) == 0 ? KV_STEP_SET : 0, .key = parts->key, .key_size = TXN_KEY_SIZE};
+	while ((type = kv_step_type(step->operation)) == NULL || type->level < KV_COMMAND_LEVEL_ATTRIBUTES)
+		step->operation = (uint8_t)below(random, UINT8_MAX);
+	if (step->operation == KV_STEP_REVOKE && below(random, 2) == 0)
+		step->operation = KV_STEP_GRANT;
+	type = kv_step_type(step->operation);
+	step->flags = (uint8_t)(sim_random_u64(random) & type->flags);
+	if (step->operation != KV_STEP_SET && (step->operation != KV_STEP_INSPECT || below(random, 4) == 0))
+		draw_anchor_name(random, parts->key);
+	if (type->attachments != 0)
+		draw_attributes(random, parts, step);
+	if (type->deadlines != 0 && below(random, 4) == 0) {
+		step->deadline = KV_DEADLINE_AFTER;
+		step->time = below(random, TTL_MAX_MS);
+	}
+}
+
+static void draw_lease_condition(struct sim_random *random, struct parts *parts, struct kv_step *step)
+{
+	const struct kv_condition_type *type;
+	do {
+		step->condition = (uint8_t)below(random, kv_condition_count);
+		type = kv_condition_type(step->condition);
+	} while (type->level < KV_COMMAND_LEVEL_ATTRIBUTES || (type->on_prefix && step->operation != KV_STEP_CHECK));
+	step->wanted_size = 0;
+	step->revision = below(random, KEYS + ANCHORS);
+	if (type->on_prefix)
+		step->key_size = TXN_KEY_SIZE - 1;
+	if (step->condition == KV_IF_ALIVE && step->anchor_size == 0)
+		draw_anchor_name(random, parts->key);
+	if (type->has_anchor)
+		draw_anchor(random, parts, step);
+}
+
+/* Sometimes makes the step use client leases or attributes. */
+static void draw_client_lease(struct sim_random *random, struct parts *parts, struct kv_step *step)
+{
+	if (step->operation != KV_STEP_CHECK && below(random, 5) < 2)
+		draw_lease_operation(random, parts, step);
+	const struct kv_step_type *type = kv_step_type(step->operation);
+	if (type->may_have_anchor && below(random, 2) == 0)
+		draw_anchor(random, parts, step);
+	if (type->target == KV_TARGET_KEY && below(random, 5) == 0)
+		draw_lease_condition(random, parts, step);
+}
+
 /* Gives the step the arguments that cost the store the most, among those that the reference model supports. */
 static void make_expensive(struct sim_random *random, uint64_t lease, struct parts *parts, struct kv_step *step)
 {
@@ -234,6 +324,8 @@ static uint32_t draw_expensive(struct sim_random *random, uint64_t lease, unsign
 		draw_step(random, 0, 0, false, &parts, &step);
 		if (level >= KV_COMMAND_LEVEL_MESSAGE)
 			draw_newer(random, &parts, &step);
+		if (level >= KV_COMMAND_LEVEL_ATTRIBUTES && below(random, 4) == 0)
+			draw_lease_operation(random, &parts, &step);
 		operation = size == 0 ? step.operation : operation;
 		if (step.operation != operation)
 			continue;
@@ -263,6 +355,8 @@ uint32_t sim_transaction_draw(uint64_t number, uint64_t recent, uint64_t lease, 
 		draw_step(&random, recent, lease, k < checks, &parts, &step);
 		if (level >= KV_COMMAND_LEVEL_MESSAGE)
 			draw_newer(&random, &parts, &step);
+		if (level >= KV_COMMAND_LEVEL_ATTRIBUTES)
+			draw_client_lease(&random, &parts, &step);
 		raft_assert(size + kv_step_size(&step) <= SIM_STEPS_SIZE_MAX);
 		kv_step_encode(&step, ret_steps + size);
 		size += (uint32_t)kv_step_size(&step);

@@ -87,13 +87,17 @@ static size_t find_change(const struct model_change *changes, size_t n, const st
 	return low + position->skip;
 }
 
-static void check_event(const struct sim *sim, unsigned member, const struct model_change *change, struct kv_watch_page *page)
+static void check_event(const struct sim *sim, unsigned member, const struct model_change *change, uint8_t flags,
+			struct kv_watch_page *page)
 {
 	struct kv_event event;
 	bool same = kv_watch_event_decode(page, &event) && event.index == change->index && event.kind == change->kind &&
 		    event.key_size == change->key_size && memcmp(event.key, change->key, event.key_size) == 0;
 	if (same && (event.kind == KV_EVENT_PUT || event.kind == KV_EVENT_MESSAGE))
 		same = model_hash(event.value, event.value_size) == change->value;
+	if (same && event.kind == KV_EVENT_PUT)
+		same = (flags & KV_WATCH_DETAILS) != 0 ? model_details_hash(&event.details) == change->details
+						       : !kv_details_exist(&event.details);
 	if (!same)
 		sim_fail(sim, "member %u does not report to a watcher what entry %" PRIu64 " did to a key", member + 1, change->index);
 }
@@ -106,7 +110,7 @@ static void check_events(const struct sim *sim, unsigned member, const struct kv
 	size_t end = find_change(changes, n, &page.position);
 	for (size_t k = find_change(changes, n, &watch->position); k < end; k++)
 		if (wants(watch, &changes[k]))
-			check_event(sim, member, &changes[k], &page);
+			check_event(sim, member, &changes[k], watch->flags, &page);
 	if (page.count > 0)
 		sim_fail(sim, "member %u reports %u changes to a watcher that never happened", member + 1, page.count);
 }
@@ -259,6 +263,9 @@ int sim_watchers_ask(struct sim *sim, unsigned number, uint64_t seed)
 	if (watcher->watch.flags != KV_WATCH_NOW && (watcher - sim->watchers->watchers) % 2 == 1 &&
 	    sim_level_of_program(sim, number) >= KV_COMMAND_LEVEL_MESSAGE)
 		watcher->watch.flags |= KV_WATCH_MESSAGES;
+	if (watcher->watch.flags != KV_WATCH_NOW && watcher != sim->watchers->watchers &&
+	    sim_level_of_program(sim, number) >= KV_COMMAND_LEVEL_ATTRIBUTES)
+		watcher->watch.flags |= KV_WATCH_DETAILS;
 	raft_assert(kv_watch_size(&watcher->watch) <= BODY_MAX);
 	if ((watcher->watch.flags & KV_WATCH_WAIT) != 0) {
 		wait(sim, number, watcher);
@@ -354,7 +361,7 @@ static void catch_up(struct sim *sim, unsigned number, struct watcher *watcher)
 	const struct changes_source source = sim_changes_source(&sim->members[number]);
 	uint8_t *page = sim->watchers->page;
 	struct watcher copy = *watcher;
-	copy.watch.flags = KV_WATCH_STALE;
+	copy.watch.flags = KV_WATCH_STALE | KV_WATCH_DETAILS;
 	while (copy.watch.position.after < source.applied && copy.rejections == 0) {
 		struct kv_watch_position before = copy.watch.position;
 		size_t size = changes_write_page(&source, &copy.watch, page);

@@ -33,6 +33,24 @@ uint64_t model_hash(const void *value, size_t size)
 	return XXH3_64bits(value, size);
 }
 
+uint64_t model_details_hash(const struct kv_details *details)
+{
+	uint8_t bytes[KV_DETAILS_SIZE];
+	kv_details_encode(details, bytes);
+	return model_hash(bytes, sizeof bytes);
+}
+
+struct kv_details model_details(const struct model_key *key)
+{
+	return key->revision > 0 ? (struct kv_details){.attributes = key->attributes, .lease = key->lease} : (struct kv_details){0};
+}
+
+int model_compare_names(const struct model_key *a, const struct model_key *b)
+{
+	int order = memcmp(a->name, b->name, a->size < b->size ? a->size : b->size);
+	return order != 0 ? order : (int)a->size - (int)b->size;
+}
+
 struct model *model_new(void)
 {
 	struct model *model = calloc(1, sizeof *model);
@@ -100,10 +118,12 @@ struct model_key *model_find(struct model *model, const uint8_t *name, uint16_t 
 
 static void note(struct model *model, const struct model_key *key, enum kv_event_kind kind)
 {
+	const struct kv_details details = model_details(key);
 	model->changes = with_room(model->changes, model->n_changes, &model->changes_capacity, sizeof *model->changes);
 	model->changes[model->n_changes++] =
 		(struct model_change){.index = model->index,
 				      .value = kind == KV_EVENT_PUT ? model_hash(key->bytes, key->value_size) : 0,
+				      .details = model_details_hash(&details),
 				      .key = key->name,
 				      .key_size = key->size,
 				      .kind = (uint8_t)kind};
@@ -122,19 +142,24 @@ const struct model_change *model_changes(const struct model *model, size_t *ret_
 }
 
 void model_set(struct model *model, struct model_key *key, uint64_t revision, const uint8_t *value, uint32_t value_size,
-	       uint64_t deadline, uint64_t lease)
+	       uint64_t deadline, struct kv_details details)
 {
-	uint8_t *bytes = malloc(value_size + 1); /* the value may be the key's own */
+	uint8_t *bytes = malloc(value_size + KV_HOLDER_SIZE_MAX); /* the value and the holder may be the key's own */
 	raft_assert(bytes != NULL);
 	if (value_size > 0)
 		memcpy(bytes, value, value_size);
+	if (details.attributes.holder_size > 0)
+		details.attributes.holder = memcpy(bytes + value_size, details.attributes.holder, details.attributes.holder_size);
+	if (model_details(key).attributes.attachment == KV_ATTACH_ANCHOR && details.attributes.attachment != KV_ATTACH_ANCHOR)
+		model_lose_anchor(model, key);
 	free(key->bytes);
 	model->n_there += key->revision == 0;
 	key->revision = revision;
 	key->bytes = bytes;
 	key->value_size = value_size;
 	key->deadline = deadline;
-	key->lease = lease;
+	key->lease = details.lease;
+	key->attributes = details.attributes;
 	note(model, key, KV_EVENT_PUT);
 }
 
@@ -148,6 +173,8 @@ void model_set_deadline(struct model *model, struct model_key *key, uint64_t dea
 void model_remove(struct model *model, struct model_key *key, enum kv_event_kind why)
 {
 	raft_assert(key->revision > 0);
+	if (key->attributes.attachment == KV_ATTACH_ANCHOR)
+		model_lose_anchor(model, key);
 	model->n_there--;
 	key->revision = 0;
 	note(model, key, why);
@@ -185,7 +212,7 @@ bool model_agrees(const struct model *model, const struct kv_store *store)
 			return false;
 	}
 	kv_store_stats(store, &stats);
-	return kv_store_next_deadline(store, 0) == next && stats.leases == model->n_leases && stats.leased == leased;
+	return kv_store_next_deadline(store, 0) == next && model_counts_leases(model, &stats) && stats.leased == leased;
 }
 
 /* Sessions --------------------------------------------------------------------------------------------- */
@@ -271,7 +298,7 @@ static void model_keep(struct model_session *session, uint64_t sequence, const s
 static void model_write(struct model *model, struct model_key *key, uint64_t index, const struct kv_command *command,
 			struct model_effect *effect)
 {
-	model_set(model, key, index, command->value, command->value_size, 0, 0);
+	model_set(model, key, index, command->value, command->value_size, 0, (struct kv_details){0});
 	effect->changed = true;
 	effect->reply = (struct kv_reply){.status = KV_OK, .revision = index};
 }

@@ -37,6 +37,7 @@ struct model_effect {
 struct model_change {
 	uint64_t index;
 	uint64_t value; /* its hash, if the kind is KV_EVENT_PUT or KV_EVENT_MESSAGE */
+	uint64_t details; /* model_details_hash of the key, if the kind is KV_EVENT_PUT */
 	const uint8_t *key;
 	uint16_t key_size;
 	uint8_t kind; /* enum kv_event_kind */
@@ -60,5 +61,6 @@ void model_each_key(const struct model *model,
 		    void (*visit)(void *arg, const uint8_t *key, uint16_t key_size, uint64_t revision, uint64_t value),
 		    void *arg);
 uint64_t model_hash(const void *value, size_t size);
+uint64_t model_details_hash(const struct kv_details *details);
 
 #endif

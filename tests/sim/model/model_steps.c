@@ -1,5 +1,5 @@
 /*
- * Implements transactions, key expiry and leases in the reference model. It follows the specification in kv/store/commands/transaction.h,
+ * Implements transactions and key expiry in the reference model. It follows the specification in kv/store/commands/transaction.h,
  * and was written independently of the store. Size limits and exponents are not modelled, because simulated clients never exercise them.
  */
 #include "tests/sim/model/model_internal.h"
@@ -42,7 +42,31 @@ static bool is_above(const struct model_key *key, int64_t limit)
 	return equals(key, (const uint8_t *)canonical, (uint32_t)size) && number > limit;
 }
 
-static bool holds(const struct model_key *key, const struct kv_step *step)
+static bool has_prefix(const struct model_key *key, const struct kv_step *step)
+{
+	return key->revision > 0 && key->size >= step->key_size &&
+	       (step->key_size == 0 || memcmp(key->name, step->key, step->key_size) == 0);
+}
+
+static uint64_t count_prefix(const struct model *model, const struct kv_step *step)
+{
+	uint64_t n = 0;
+	for (size_t k = 0; k < model->n_keys; k++)
+		n += has_prefix(&model->keys[k], step);
+	return n;
+}
+
+static bool is_released(const struct model_key *key)
+{
+	return key->revision > 0 && key->lease == 0 && key->attributes.lock_index > 0;
+}
+
+static bool is_owned(struct model *model, const struct model_key *key, const struct kv_step *step)
+{
+	return model_details(key).lease != 0 && key->lease == model_named_lease(model, step->anchor, step->anchor_size);
+}
+
+static bool holds(struct model *model, const struct model_key *key, const struct kv_step *step)
 {
 	bool there = key->revision > 0;
 	if (!there && (step->condition & KV_OR_ABSENT) != 0)
@@ -74,12 +98,17 @@ static bool holds(const struct model_key *key, const struct kv_step *step)
 	case KV_IF_ABOVE:
 		return there && is_above(key, (int64_t)step->revision);
 	case KV_IF_ALIVE:
+		return model_named_lease(model, key->name, key->size) != 0;
 	case KV_IF_UNLEASED:
+		return model_details(key).lease == 0;
 	case KV_IF_ATTACHED:
+		return is_owned(model, key, step);
 	case KV_IF_AVAILABLE:
+		return model_details(key).lease == 0 || is_owned(model, key, step);
 	case KV_IF_LOCKABLE:
+		return !there || is_released(key) || is_owned(model, key, step);
 	case KV_IF_AT_MOST:
-		abort(); /* The simulated clients use no client leases. */
+		return count_prefix(model, step) <= step->revision;
 	}
 	return false;
 }
@@ -105,38 +134,94 @@ static uint64_t expiry_after(const struct run *run, const struct kv_step *step, 
 	return from + step->time;
 }
 
-static uint64_t lease_of(const struct model_key *key)
+/* Finds the lease and the attributes that a PUT or a SET gives to the key. Returns false if the step names a lease that is not alive. */
+static bool details_after(struct model *model, const struct kv_step *step, const struct model_key *key, struct kv_details *ret)
 {
-	return key->revision > 0 ? key->lease : 0;
-}
-
-static struct model_lease *find_lease(struct model *model, uint64_t id)
-{
-	for (unsigned k = 0; k < model->n_leases; k++)
-		if (model->leases[k].id == id)
-			return &model->leases[k];
-	return NULL;
+	const struct kv_details old = model_details(key);
+	bool has_client_lease = old.attributes.attachment == KV_ATTACH_DELETE || old.attributes.attachment == KV_ATTACH_DETACH;
+	*ret = (struct kv_details){.attributes = step->attributes, .lease = step->lease};
+	if ((step->flags & KV_STEP_LEASE) != 0)
+		return model_is_bridge_lease(step->lease) && model_live_lease(model, step->lease) != NULL;
+	if (step->deadline == KV_DEADLINE_KEEP)
+		*ret = old;
+	if ((step->flags & KV_SET_KEEP_HOLDER) != 0 && has_client_lease) {
+		*ret = old;
+		ret->attributes.flags = step->attributes.flags;
+		ret->attributes.lock_index = step->attributes.lock_index;
+	}
+	if (step->attributes.attachment == KV_ATTACH_NONE)
+		return true;
+	ret->lease = model_named_lease(model, step->anchor, step->anchor_size);
+	if (ret->lease == 0 || step->attributes.attachment != KV_ATTACH_LINGER)
+		return ret->lease != 0;
+	if (model_delay_of(model, ret->lease) != NULL)
+		ret->lease = model_delay_of(model, ret->lease)->id;
+	else
+		ret->attributes.attachment = KV_ATTACH_DELETE;
+	return true;
 }
 
 static uint8_t run_put(struct run *run, const struct kv_step *step, struct model_key *key, struct kv_result *result)
 {
 	uint64_t deadline = expiry_after(run, step, key->revision > 0 ? key->deadline : 0);
-	bool passed = step->deadline >= KV_DEADLINE_AT && deadline <= run->time_ms;
-	uint64_t lease = step->deadline == KV_DEADLINE_KEEP ? lease_of(key) : 0;
-	if ((step->flags & KV_STEP_LEASE) != 0) {
-		const struct model_lease *wanted = find_lease(run->model, step->lease);
-		lease = step->lease;
-		if (wanted == NULL || wanted->ended) {
-			result->has_value = false;
-			result->value_size = 0;
-			return KV_STEP_NOT_FOUND;
-		}
+	struct kv_details old = model_details(key), details;
+	if (!details_after(run->model, step, key, &details)) {
+		result->has_value = false;
+		result->value_size = 0;
+		return step->operation == KV_STEP_PUT ? KV_STEP_NOT_FOUND : KV_STEP_NO_LEASE;
 	}
-	result->number = passed ? 0 : (int64_t)deadline;
-	if (!passed)
-		model_set(run->model, key, run->index, step->argument, step->argument_size, deadline, lease);
-	else if (key->revision > 0)
-		model_remove(run->model, key, KV_EVENT_DELETE);
+	if (step->deadline >= KV_DEADLINE_AT && deadline <= run->time_ms) {
+		if (key->revision > 0)
+			model_remove(run->model, key, KV_EVENT_DELETE);
+		return KV_STEP_OK;
+	}
+	result->number = (int64_t)deadline;
+	if ((step->flags & KV_SET_IF_CHANGED) != 0 && key->revision > 0 && equals(key, step->argument, step->argument_size) &&
+	    model_details_hash(&old) == model_details_hash(&details))
+		model_set_deadline(run->model, key, deadline);
+	else
+		model_set(run->model, key, run->index, step->argument, step->argument_size, deadline, details);
+	return KV_STEP_OK;
+}
+
+static uint8_t run_grant(struct run *run, const struct kv_step *step, struct model_key *key)
+{
+	if (key->revision > 0)
+		return KV_STEP_MISMATCH;
+	const struct kv_details details = {.attributes = step->attributes, .lease = model_grant(run->model, &step->attributes)};
+	model_set(run->model, key, run->index, step->argument, step->argument_size, 0, details);
+	return KV_STEP_OK;
+}
+
+/* Executes RENEW or REVOKE. */
+static uint8_t run_on_lease(struct run *run, const struct kv_step *step, struct model_key *anchor, struct kv_result *result)
+{
+	struct model_lease *lease = model_live_lease(run->model, model_named_lease(run->model, anchor->name, anchor->size));
+	uint64_t removed = run->removed;
+	if (lease == NULL)
+		return KV_STEP_NO_LEASE;
+	if (step->operation == KV_STEP_REVOKE) {
+		model_remove(run->model, anchor, KV_EVENT_DELETE);
+		result->more = !model_release_keys(run->model, lease->id, &run->removed);
+		result->number = (int64_t)(run->removed - removed);
+	} else if (lease->ends != KV_LEASE_ENDLESS) {
+		lease->ends = run->model->lease_now + anchor->attributes.ttl_ms;
+		result->number = anchor->attributes.ttl_ms;
+	}
+	return KV_STEP_OK;
+}
+
+static uint8_t run_inspect(struct run *run, const struct model_key *key, struct kv_result *result)
+{
+	const struct model_lease *lease = model_live_lease(run->model, key->lease);
+	struct kv_details details = model_details(key);
+	if (lease != NULL && lease->ends == KV_LEASE_ENDLESS)
+		details.lease_left_ms = KV_LEASE_ENDLESS;
+	else if (lease != NULL)
+		details.lease_left_ms = lease->ends > run->model->lease_now ? lease->ends - run->model->lease_now : 1;
+	kv_details_encode(&details, run->results + run->size + KV_RESULT_HEADER_SIZE + result->value_size);
+	result->has_details = true;
+	result->number = (int64_t)key->deadline;
 	return KV_STEP_OK;
 }
 
@@ -172,7 +257,8 @@ static uint8_t run_add(struct run *run, const struct kv_step *step, struct model
 		return KV_STEP_NO_NUMBER;
 	result->number = number + step->first; /* the sum cannot overflow, because simulated clients use small numbers */
 	int size = snprintf(text, sizeof text, "%" PRId64, result->number);
-	model_set(run->model, key, run->index, (const uint8_t *)text, (uint32_t)size, key->revision > 0 ? key->deadline : 0, lease_of(key));
+	model_set(run->model, key, run->index, (const uint8_t *)text, (uint32_t)size, key->revision > 0 ? key->deadline : 0,
+		  model_details(key));
 	return KV_STEP_OK;
 }
 
@@ -191,7 +277,7 @@ static uint8_t run_write_at(struct run *run, const struct kv_step *step, struct 
 	if (step->argument_size > 0)
 		memcpy(value + place, step->argument, step->argument_size);
 	result->number = end > size ? end : size;
-	model_set(run->model, key, run->index, value, (uint32_t)result->number, key->revision > 0 ? key->deadline : 0, lease_of(key));
+	model_set(run->model, key, run->index, value, (uint32_t)result->number, key->revision > 0 ? key->deadline : 0, model_details(key));
 	free(value);
 	return KV_STEP_OK;
 }
@@ -203,7 +289,8 @@ static uint8_t run_copy(struct run *run, const struct kv_step *step)
 	struct model_key *to = model_find(run->model, step->key, step->key_size);
 	if (from == to)
 		return KV_STEP_OK;
-	model_set(run->model, to, run->index, from->bytes, from->value_size, from->deadline, 0);
+	model_set(run->model, to, run->index, from->bytes, from->value_size, from->deadline,
+		  (struct kv_details){.attributes.flags = from->attributes.flags});
 	if (step->operation == KV_STEP_MOVE)
 		model_remove(run->model, from, KV_EVENT_DELETE);
 	return KV_STEP_OK;
@@ -241,6 +328,8 @@ static uint8_t run_on_existing_key(struct run *run, const struct kv_step *step, 
 		return KV_STEP_OK;
 	case KV_STEP_EXPIRE:
 		return run_expire(run, step, key, result);
+	case KV_STEP_INSPECT:
+		return run_inspect(run, key, result);
 	case KV_STEP_CHECK:
 	case KV_STEP_PUT:
 	case KV_STEP_ADD:
@@ -256,7 +345,6 @@ static uint8_t run_on_existing_key(struct run *run, const struct kv_step *step, 
 	case KV_STEP_RENEW:
 	case KV_STEP_REVOKE:
 	case KV_STEP_SET:
-	case KV_STEP_INSPECT:
 		break;
 	}
 	abort(); /* not reached, because the caller itself executes the operations that also work on missing keys */
@@ -313,7 +401,7 @@ __extension__ static uint8_t run_add_decimal(struct run *run, const struct kv_st
 	if (sum < 0)
 		*--begin = '-';
 	copy_to_result(run, result, begin, (uint32_t)(end - begin));
-	model_set(run->model, key, run->index, begin, (uint32_t)(end - begin), key->revision > 0 ? key->deadline : 0, lease_of(key));
+	model_set(run->model, key, run->index, begin, (uint32_t)(end - begin), key->revision > 0 ? key->deadline : 0, model_details(key));
 	return KV_STEP_OK;
 }
 
@@ -323,7 +411,13 @@ static uint8_t run_condition_held(struct run *run, const struct kv_step *step, s
 	case KV_STEP_CHECK:
 		return KV_STEP_OK;
 	case KV_STEP_PUT:
+	case KV_STEP_SET:
 		return run_put(run, step, key, result);
+	case KV_STEP_GRANT:
+		return run_grant(run, step, key);
+	case KV_STEP_RENEW:
+	case KV_STEP_REVOKE:
+		return run_on_lease(run, step, key, result);
 	case KV_STEP_ADD:
 		return run_add(run, step, key, result);
 	case KV_STEP_ADD_DECIMAL:
@@ -339,22 +433,17 @@ static uint8_t run_condition_held(struct run *run, const struct kv_step *step, s
 	}
 }
 
-static int compare_names(const struct model_key *a, const struct model_key *b)
-{
-	int order = memcmp(a->name, b->name, a->size < b->size ? a->size : b->size);
-	return order != 0 ? order : (int)a->size - (int)b->size;
-}
-
 /* Returns the smallest existing key that has the step's key as a prefix, or NULL. If `after` is not NULL, only keys greater than it
- * count. */
+ * count. If the step has an anchor, only the other keys of its lease count. */
 static struct model_key *first_with(struct model *model, const struct kv_step *step, const struct model_key *after)
 {
 	struct model_key *first = NULL;
 	for (size_t k = 0; k < model->n_keys; k++) {
 		struct model_key *key = &model->keys[k];
-		if (key->revision > 0 && key->size >= step->key_size &&
-		    (step->key_size == 0 || memcmp(key->name, step->key, step->key_size) == 0) &&
-		    (after == NULL || compare_names(key, after) > 0) && (first == NULL || compare_names(key, first) < 0))
+		if (step->anchor_size > 0 && (!is_owned(model, key, step) || key->attributes.attachment == KV_ATTACH_ANCHOR))
+			continue;
+		if (has_prefix(key, step) && (after == NULL || model_compare_names(key, after) > 0) &&
+		    (first == NULL || model_compare_names(key, first) < 0))
 			first = key;
 	}
 	return first;
@@ -398,6 +487,8 @@ static uint8_t run_step(struct run *run, const struct kv_step *step, struct kv_r
 		return KV_STEP_OK;
 	}
 	if (step->operation == KV_STEP_KEYS) {
+		if (step->anchor_size > 0 && model_named_lease(run->model, step->anchor, step->anchor_size) == 0)
+			return KV_STEP_NO_LEASE;
 		run_keys(run, step, result);
 		return KV_STEP_OK;
 	}
@@ -412,10 +503,10 @@ static uint8_t run_step(struct run *run, const struct kv_step *step, struct kv_r
 	if ((step->flags & KV_STEP_VALUE) != 0 && key->revision > 0)
 		copy_to_result(run, result, key->bytes, key->value_size);
 	uint8_t status = KV_STEP_MISMATCH;
-	if (holds(key, step))
+	if (holds(run->model, key, step))
 		status = run_condition_held(run, step, key, result);
 	else if ((step->flags & KV_STEP_LEASE) != 0)
-		result->number = (int64_t)lease_of(key);
+		result->number = is_released(key) ? KV_LOCK_RELEASED : (int64_t)model_details(key).lease;
 	result->revision = model_find(run->model, step->key, step->key_size)->revision;
 	return status;
 }
@@ -448,7 +539,7 @@ void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const
 			result.number = number;
 		kv_result_encode(&result, run.results + run.size);
 		record_seen(&effect->seen, &step, &result, run.results + run.size + KV_RESULT_HEADER_SIZE);
-		run.size += KV_RESULT_HEADER_SIZE + result.value_size;
+		run.size += KV_RESULT_HEADER_SIZE + result.value_size + (result.has_details ? KV_DETAILS_SIZE : 0);
 		if (step.operation == KV_STEP_CHECK) {
 			effect->reply.status = KV_CHECK_FAILED;
 			effect->seen.failed = (unsigned)number;
@@ -469,58 +560,7 @@ static int compare_due(const void *a, const void *b)
 	const struct model_key *left = ((const struct due *)a)->key, *right = ((const struct due *)b)->key;
 	if (left->deadline != right->deadline)
 		return left->deadline < right->deadline ? -1 : 1;
-	return compare_names(left, right);
-}
-
-/* Removes each expired lease, after removing its keys in key order. Returns the number of keys and leases removed. */
-static size_t end_leases(struct model *model)
-{
-	size_t removed = 0;
-	for (unsigned k = 0; k < model->n_leases; k++)
-		model->leases[k].ended |= model->leases[k].ends <= model->lease_now;
-	for (unsigned k = 0; k < model->n_leases && removed < KV_REMOVED_KEYS_MAX;) {
-		struct model_key *first = NULL;
-		for (size_t n = 0; n < model->n_keys && model->leases[k].ended; n++) {
-			struct model_key *key = &model->keys[n];
-			if (key->revision > 0 && key->lease == model->leases[k].id && (first == NULL || compare_names(key, first) < 0))
-				first = key;
-		}
-		if (!model->leases[k].ended) {
-			k++;
-			continue;
-		}
-		removed++;
-		if (first != NULL) {
-			model_remove(model, first, KV_EVENT_EXPIRE);
-			continue;
-		}
-		model->n_leases--;
-		memmove(&model->leases[k], &model->leases[k + 1], (model->n_leases - k) * sizeof model->leases[0]);
-	}
-	return removed;
-}
-
-void model_pass(struct model *model, uint64_t time_ms)
-{
-	if (time_ms > model->last_ms)
-		model->lease_now += time_ms - model->last_ms < 1000 ? time_ms - model->last_ms : 1000;
-	model->last_ms = time_ms;
-}
-
-void model_lease(struct model *model, uint64_t index, const struct kv_command *command, struct model_effect *effect)
-{
-	struct model_lease *lease = find_lease(model, command->expected);
-	uint64_t lasts_ms = kv_command_lease_ms(command);
-	effect->reply = (struct kv_reply){.status = KV_NOT_FOUND};
-	if (command->expected == 0 && model->n_leases < KV_LEASES_MAX) {
-		lease = &model->leases[model->n_leases++];
-		*lease = (struct model_lease){.id = index};
-	}
-	if (lease == NULL || lease->ended)
-		return;
-	lease->ends = model->lease_now + lasts_ms;
-	lease->ended = lasts_ms == 0;
-	effect->reply = (struct kv_reply){.status = KV_OK, .revision = lease->id};
+	return model_compare_names(left, right);
 }
 
 void model_move_deadlines(struct model *model, int64_t step_ms)
@@ -541,7 +581,7 @@ void model_move_deadlines(struct model *model, int64_t step_ms)
 void model_expire(struct model *model, uint64_t time_ms)
 {
 	struct due *due = calloc(model->n_keys + 1, sizeof *due);
-	size_t n = 0, ended = end_leases(model);
+	size_t n = 0, ended = model_end_leases(model);
 	raft_assert(due != NULL);
 	for (size_t k = 0; k < model->n_keys; k++)
 		if (model->keys[k].revision > 0 && model->keys[k].deadline != 0 && model->keys[k].deadline <= time_ms)
