@@ -9,7 +9,7 @@
 
 #include "common/base/clock.h"
 #include "common/metrics/json.h"
-#include "daemon/raftctl/export/key_file.h"
+#include "daemon/raftctl/export/formats/key_file.h"
 #include "daemon/raftctl/export/replay.h"
 #include "daemon/raftctl/export/state_reader.h"
 #include "daemon/raftctl/progress.h"

@@ -7,7 +7,7 @@
 #include "daemon/raftctl/raftctl.h"
 
 #include "common/base/clock.h"
-#include "daemon/raftctl/export/key_file.h"
+#include "daemon/raftctl/export/formats/key_file.h"
 #include "daemon/raftctl/export/state_reader.h"
 #include "daemon/raftctl/progress.h"
 

@@ -1,8 +1,8 @@
 /*
  * The files that `raftctl import` reads. key_file.c reads and checks a file, and key_file_text.c and key_file_json.c parse its formats.
  */
-#ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_KEY_FILE_H
-#define RAFT_KV_DAEMON_RAFTCTL_EXPORT_KEY_FILE_H
+#ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_FORMATS_KEY_FILE_H
+#define RAFT_KV_DAEMON_RAFTCTL_EXPORT_FORMATS_KEY_FILE_H
 
 #include "kv/client/base/line.h"
 

@@ -8,7 +8,7 @@
  *
  * common/metrics/json.h has functions named json_string and json_null, like jansson, so this file must not call those two.
  */
-#include "daemon/raftctl/export/key_file.h"
+#include "daemon/raftctl/export/formats/key_file.h"
 
 #include "common/base/base64.h"
 #include "daemon/raftctl/fail.h"

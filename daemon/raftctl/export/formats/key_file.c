@@ -1,5 +1,5 @@
 /* See key_file.h. */
-#include "daemon/raftctl/export/key_file.h"
+#include "daemon/raftctl/export/formats/key_file.h"
 
 #include "common/base/minmax.h"
 #include "daemon/raftctl/export/dates.h"

@@ -2,7 +2,7 @@
  * The text format of export and import: one `put [-t TTL] KEY VALUE` per line, quoted as in the line protocol, and comments after #.
  * `raftctl dump` writes the same lines, and `hold` lines for locks, which an import skips.
  */
-#include "daemon/raftctl/export/key_file.h"
+#include "daemon/raftctl/export/formats/key_file.h"
 
 #include "daemon/raftctl/raftctl.h"
 
