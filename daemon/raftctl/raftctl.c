@@ -11,6 +11,7 @@
 
 #include <getopt.h>
 #include <limits.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -21,6 +22,8 @@ struct option_row {
 	/* This is NULL unless all commands accept the option. Otherwise it is the placeholder that the help shows for the option's value,
 	 * or "" if the option takes no value. */
 	const char *everywhere;
+	/* If this is set, the option exists only after the name of this command, where it replaces another option with the same name. */
+	const char *only;
 	const char *preset;  /* This value applies if the option is not given. */
 	const char *must_be; /* This describes the valid numbers, for the error message. */
 	const char *help;    /* This is NULL if the commands' descriptions explain the option. */
@@ -135,16 +138,24 @@ static const struct ctl_command commands[] = {
 	 "unless another client has that key. 'show' prints its remaining time and its keys.",
 	 1, 5, HAS_VERB | MAY_ASK_BRIDGE, ctl_lease},
 	{"export", "[--at REVISION|TIME] [--backup FILE] [--json] PREFIX",
-	 "Prints the keys with the prefix as of one revision, with their TTLs and without locks.\n"
+	 "Prints the keys with the prefix as of one revision, with TTLs and flags, but no locks.\n"
 	 "--at selects an earlier revision, or a time such as '2026-01-31 14:30' or '10m ago'.\n"
 	 "--backup starts from this backup instead of a member's snapshot on this host.",
 	 1, 1, TAKES_KEY, ctl_export},
-	{"import", "[--dry-run] [--delete PREFIX] [--yes] FILE",
+	{"import",
+	 "[--dry-run] [--delete PREFIX] [--if-unchanged] [--force] [--yes]\n"
+	 "         [--prefix PREFIX] [--format env|json|consul] FILE",
 	 "Writes the keys of an export, of 'consul kv export' or of 'etcdctl get -w json', in one\n"
 	 "transaction if they fit. '-' is standard input. --dry-run only prints the difference.\n"
 	 "--delete also removes the keys with this prefix that the file lacks, and needs --yes\n"
-	 "if the file lacks them all.",
+	 "if the file lacks them all. --if-unchanged refuses to revert changes made after the export.\n"
+	 "--force also changes keys with a TTL that may be Redis locks. --prefix is put before each\n"
+	 "key. --format env reads a .env file, and --format json a nested object.",
 	 1, 1, 0, ctl_import},
+	{"edit", "[--yes] PREFIX",
+	 "Opens the keys with the prefix in $EDITOR, shows the difference, and asks unless --yes is\n"
+	 "given. It writes only your changes, and only if nobody else has changed those keys.",
+	 1, 1, TAKES_KEY, ctl_edit},
 	{"history", "[--backup FILE] [--json] (KEY | -p PREFIX)",
 	 "Prints the changes of a key or a prefix with their revision, time and value, as far back\n"
 	 "as the log reaches. --backup works as it does for export.",
@@ -246,9 +257,21 @@ static const struct {
 	{"backup", "Back up and repair. Before restore and recover, read the steps in raft-kv(7)"},
 };
 
+/* `command` is NULL for the options before the command's name. */
+static bool option_exists(const struct ctl_command *command, const struct option_row *row)
+{
+	const char *name = command != NULL ? command->name : "";
+	for (const struct option_row *other = option_rows; row->name != NULL && other < option_rows + N_OPTIONS; other++)
+		if (other->only != NULL && strcmp(other->only, name) == 0 && strcmp(other->name, row->name) == 0)
+			return other == row;
+	return row->only == NULL;
+}
+
 /* Returns true if the command's synopsis names this option, as "--name" or as "-letter". */
 static bool synopsis_names(const struct ctl_command *command, const struct option_row *row)
 {
+	if (!option_exists(command, row))
+		return false;
 	for (const char *word = command->synopsis; *word != '\0';) {
 		size_t len = strcspn(word, " []()|\n");
 		if (len == 2 && word[0] == '-' && word[1] == row->letter)
@@ -384,14 +407,14 @@ static bool set_option(struct ctl_options *options, const struct option_row *row
 
 /* Returns the next option's index in option_rows. Returns -1 after the last option, '?' for an unknown option, and ':' for a missing
  * value. */
-static int next_option(int argc, char **argv)
+static int next_option(int argc, char **argv, const struct ctl_command *command)
 {
 	_Static_assert(N_OPTIONS < ':', "an index must differ from the errors and letters that getopt returns");
 	struct option names[N_OPTIONS + 1] = {{0}}, *name = names;
 	char letters[2 * N_OPTIONS + 3] = "+:", *letter = letters + 2;
 	for (int k = 0; k < N_OPTIONS; k++) {
 		const struct option_row *row = &option_rows[k];
-		if (row->name != NULL)
+		if (row->name != NULL && option_exists(command, row))
 			*name++ = (struct option){row->name, row->type == OPTION_FLAG ? no_argument : required_argument, NULL, k};
 		if (row->letter != '\0')
 			*letter++ = row->letter;
@@ -422,7 +445,7 @@ static int parse_options(int argc, char **argv, const struct ctl_command *comman
 	for (;;) {
 		/* The word is saved for error messages, because getopt does not always advance optind, as in "-xs". */
 		const char *word = argv[optind > 0 ? optind : 1];
-		int k = next_option(argc, argv);
+		int k = next_option(argc, argv, command);
 		if (k == -1)
 			return CTL_OK;
 		if (k == '?')
@@ -561,10 +584,17 @@ static int parse_arguments(int argc, char **argv, const struct ctl_command *comm
 	return code == CTL_OK ? parse_last_options(command, ctl, given) : code;
 }
 
+/* With this handler, a write beyond `ulimit -f` fails and is reported. Unlike SIG_IGN, the command of `lock` does not inherit it. */
+static void on_file_too_large(int number)
+{
+	(void)number;
+}
+
 int main(int argc, char **argv)
 {
 	bool given[N_OPTIONS] = {false};
 	struct ctl ctl = {0};
+	(void)signal(SIGXFSZ, on_file_too_large);
 	/* ctl_print_word takes at most KV_VALUE_SIZE_MAX bytes. Linux allows an argument 32 pages, which are 2 MiB on some machines. */
 	for (int k = 0; k < argc; k++)
 		if (strlen(argv[k]) > KV_VALUE_SIZE_MAX)

@@ -125,6 +125,7 @@ int ctl_dump(struct ctl *ctl);
 int ctl_log(struct ctl *ctl);
 int ctl_export(struct ctl *ctl);
 int ctl_import(struct ctl *ctl);
+int ctl_edit(struct ctl *ctl);
 int ctl_history(struct ctl *ctl);
 int ctl_member(struct ctl *ctl);
 int ctl_bootstrap(struct ctl *ctl);

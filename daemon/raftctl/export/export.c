@@ -1,17 +1,15 @@
 /*
- * raftctl export: prints the keys of a prefix as of one revision, in a format that `raftctl import` reads. Locks are left out, because they
- * belong to running clients.
+ * raftctl export: prints the keys of a prefix as of one revision, in a format that `raftctl import` reads. Holders and ephemeral keys are
+ * left out, because they belong to running clients.
  *
- * The output is collected in a temporary file first. A partial export would look like a complete one, and `import --delete` would then
- * remove the missing keys.
+ * The output is collected in a temporary file first, because the export begins again if the member drops its state.
  */
 #include "daemon/raftctl/raftctl.h"
 
 #include "common/base/clock.h"
 #include "common/metrics/json.h"
-#include "daemon/raftctl/export/formats/key_file.h"
 #include "daemon/raftctl/export/replay.h"
-#include "daemon/raftctl/export/state_reader.h"
+#include "daemon/raftctl/export/stored_key.h"
 #include "daemon/raftctl/progress.h"
 
 #include <errno.h>
@@ -30,46 +28,50 @@ static int fail_temporary_file(void)
 	return ctl_fail(CTL_FAILED, "cannot collect the export in a temporary file in /tmp: %s", strerror(errno));
 }
 
-static int begin_output(struct export_command *command, uint64_t revision)
+static int begin_output(struct export_command *command, const struct state_source *source)
 {
 	FILE *file = command->file;
 	command->n_keys = 0;
 	if (fseek(file, 0, SEEK_SET) != 0 || ftruncate(fileno(file), 0) < 0)
 		return fail_temporary_file();
 	if (command->ctl->options.json) {
-		(void)fprintf(file, "{\"revision\":%" PRIu64 ",\"keys\":[", revision);
+		struct json json = {.file = file};
+		json_begin_object(&json, NULL);
+		json_u64(&json, "revision", source->revision);
+		json_hex(&json, "cluster", source->cluster);
+		json_bytes(&json, "prefix", command->prefix.data, command->prefix.size);
+		json_begin_array(&json, "keys");
 	} else {
-		(void)fputs("# raftctl export of", file);
-		ctl_add_word(file, command->prefix.data, command->prefix.size);
-		(void)fprintf(file, " at revision %" PRIu64 "\n", revision);
+		key_file_write_header(file, &(struct export_origin){command->prefix, source->revision, source->cluster});
 	}
 	return CTL_OK;
 }
 
-/* Returns false after the last key of the prefix. JSON also has one key per line, so that two exports can be compared with diff. */
-static bool write_item(void *arg, const struct kv_item *item)
+/* Flags are a string, because jq and JavaScript round the large numbers by which Consul's clients recognise their locks. */
+static void write_json_key(FILE *file, const struct file_key *key)
+{
+	struct json json = {.file = file};
+	json_begin_object(&json, NULL);
+	json_bytes(&json, "key", key->key.data, key->key.size);
+	json_bytes(&json, "value", key->value.data, key->value.size);
+	json_u64_or_null(&json, "expires_ms", key->time != 0, key->time);
+	if (key->flags != 0)
+		(void)fprintf(file, ",\"flags\":\"%" PRIu64 "\"", key->flags);
+	json_end_object(&json);
+}
+
+/* JSON also has one key per line, so that two exports can be compared with diff. */
+static int write_key(void *arg, const struct file_key *key)
 {
 	struct export_command *command = arg;
-	if (!key_has_prefix(item->key, item->key_size, command->prefix))
-		return false;
-	if (item->lease != 0)
-		return true;
 	if (command->ctl->options.json) {
-		struct json json = {.file = command->file};
 		(void)fputs(command->n_keys > 0 ? ",\n" : "\n", command->file);
-		json_begin_object(&json, NULL);
-		json_bytes(&json, "key", item->key, item->key_size);
-		json_bytes(&json, "value", item->value, item->value_size);
-		json_u64_or_null(&json, "expires_ms", item->deadline != 0, item->deadline);
-		json_end_object(&json);
+		write_json_key(command->file, key);
 	} else {
-		key_file_write_line(command->file, &(struct file_key){.key = {item->key, item->key_size},
-								      .value = {item->value, item->value_size},
-								      .deadline = item->deadline != 0 ? KV_DEADLINE_AT : KV_DEADLINE_NONE,
-								      .time = item->deadline});
+		key_file_write_line(command->file, key);
 	}
 	progress_show("keys exported", ++command->n_keys, 0);
-	return true;
+	return ferror(command->file) == 0 ? CTL_OK : fail_temporary_file();
 }
 
 static int print_output(const struct export_command *command)
@@ -78,6 +80,8 @@ static int print_output(const struct export_command *command)
 	progress_clear();
 	if (command->ctl->options.json)
 		(void)fputs("\n]}\n", command->file);
+	else
+		key_file_write_end(command->file);
 	if (fflush(command->file) != 0 || ferror(command->file) != 0 || fseek(command->file, 0, SEEK_SET) != 0)
 		return fail_temporary_file();
 	for (size_t size; (size = fread(block, 1, sizeof block, command->file)) > 0 && fwrite(block, 1, size, stdout) == size;)
@@ -85,22 +89,17 @@ static int print_output(const struct export_command *command)
 	return ferror(command->file) == 0 ? CTL_OK : ctl_mark_incomplete(fail_temporary_file());
 }
 
-static int export_present(void *arg, struct state_reader *reader)
+static int export_state(void *arg, struct state_reader *reader)
 {
-	int code = begin_output(arg, reader->revision);
-	while (code == CTL_OK && write_item(arg, &reader->item))
-		code = state_reader_next(reader);
-	return code;
+	struct export_command *command = arg;
+	int code = begin_output(command, &reader->source);
+	return code == CTL_OK ? stored_keys_export(reader, command->prefix, write_key, command) : code;
 }
 
-static int export_store(struct export_command *command, struct kv_store *store, uint64_t revision)
+static int export_store(struct export_command *command, const struct replay *replay, uint64_t revision)
 {
-	struct kv_snapshot *snapshot = kv_store_snapshot(store);
-	int code = snapshot != NULL ? begin_output(command, revision) : ctl_out_of_memory();
-	if (code == CTL_OK)
-		kv_snapshot_walk(snapshot, command->prefix.data, command->prefix.size, false, write_item, command);
-	kv_snapshot_free(snapshot);
-	return code;
+	const struct state_source source = {.revision = revision, .cluster = replay->status.identity};
+	return state_read_store(replay->store, source, command->prefix, export_state, command);
 }
 
 static int check_reach(const struct replay *replay, struct history_point point)
@@ -134,7 +133,7 @@ static int export_past(struct export_command *command)
 	if (code == CTL_OK)
 		code = replay_run(&replay, point, NULL, NULL);
 	if (code == CTL_OK)
-		code = export_store(command, replay.store, replay.revision);
+		code = export_store(command, &replay, replay.revision);
 	kv_store_free(replay.store);
 	return code;
 }
@@ -144,7 +143,7 @@ static int export_backup(struct export_command *command)
 	struct replay replay = {.ctl = command->ctl, .memory_max = replay_memory_max(0)};
 	int code = replay_load_backup(&replay);
 	if (code == CTL_OK)
-		code = export_store(command, replay.store, replay.base.revision);
+		code = export_store(command, &replay, replay.base.revision);
 	kv_store_free(replay.store);
 	return code;
 }
@@ -163,7 +162,7 @@ int ctl_export(struct ctl *ctl)
 	else if (ctl->options.backup != NULL)
 		code = export_backup(&command);
 	else
-		code = state_read(ctl, command.prefix, export_present, &command);
+		code = state_read(ctl, command.prefix, export_state, &command);
 	if (code == CTL_OK)
 		code = print_output(&command);
 	(void)fclose(command.file);

@@ -35,7 +35,7 @@ int replay_run(struct replay *replay, struct history_point end, void (*applied)(
 uint64_t replay_memory_max(uint64_t member_bytes);
 /* Prints that a replay needs more memory than it may take, and returns CTL_FAILED. */
 int replay_lacks_memory(const struct replay *replay, uint64_t needed);
-/* Sets replay->store and replay->base from the backup of --backup. Checks its cluster unless replay->member is 0. */
+/* Sets replay->store and replay->base from the backup of --backup. Checks its cluster, or sets status.identity if replay->member is 0. */
 int replay_load_backup(struct replay *replay) __attribute__((warn_unused_result));
 /* Sets replay->store and replay->base from the oldest snapshot on this host that the member's log continues. */
 int replay_load_snapshot(struct replay *replay) __attribute__((warn_unused_result));

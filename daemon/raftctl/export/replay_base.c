@@ -89,6 +89,8 @@ int replay_load_backup(struct replay *replay)
 	if (code == CTL_OK)
 		code = ctl_read_backup(path, &header, &replay->store);
 	replay->base = (struct history_point){header.applied, header.time_ms};
+	if (replay->member == 0)
+		replay->status.identity = header.identity;
 	if (code != CTL_OK || replay->member == 0)
 		return code;
 	bool is_foreign = is_other_cluster(replay, header.cluster, header.identity);

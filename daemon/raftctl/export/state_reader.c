@@ -40,11 +40,11 @@ static int fetch_page(struct state_reader *reader, struct line_word key, bool af
 	uint8_t body[KV_DUMP_BODY_SIZE(KV_KEY_SIZE_MAX)];
 	const struct kv_answer_body *answer = &reader->ctl->answer;
 	kv_dump_encode(body, &(struct kv_dump_request){.flags = (after ? KV_DUMP_AFTER : 0) | KV_DUMP_DEADLINES | KV_DUMP_LEASES,
-						       .applied = reader->revision,
+						       .applied = reader->source.revision,
 						       .key = key.data,
 						       .key_size = key.size});
 	reader->item.key = NULL;
-	int code = ctl_ask(reader->ctl, &(struct ctl_query){.member = reader->member,
+	int code = ctl_ask(reader->ctl, &(struct ctl_query){.member = reader->source.member,
 							    .type = KV_REQUEST_DUMP,
 							    .body = body,
 							    .size = KV_DUMP_BODY_SIZE(key.size),
@@ -53,18 +53,40 @@ static int fetch_page(struct state_reader *reader, struct line_word key, bool af
 		return code;
 	if (answer->answer == KV_ANSWER_BAD_REQUEST)
 		return ctl_fail(CTL_FAILED, "member %llu is too old for this command. Upgrade it to version 0.4 or newer",
-				(unsigned long long)reader->member);
+				(unsigned long long)reader->source.member);
 	if (answer->answer != KV_ANSWER_OK && answer->answer != KV_ANSWER_NOT_FOUND)
 		return ctl_rejected(reader->ctl);
 	if (answer->answer == KV_ANSWER_OK && !kv_dump_page_decode(answer->data, answer->size, &reader->page))
 		return ctl_unreadable_answer();
-	reader->state_dropped = answer->answer == KV_ANSWER_NOT_FOUND ||
-				(reader->revision != 0 && (reader->page.applied != reader->revision || reader->page.hash != reader->hash));
+	reader->state_dropped =
+		answer->answer == KV_ANSWER_NOT_FOUND ||
+		(reader->source.revision != 0 && (reader->page.applied != reader->source.revision || reader->page.hash != reader->hash));
 	if (reader->state_dropped)
 		return CTL_FAILED;
-	reader->revision = reader->page.applied;
+	reader->source.revision = reader->page.applied;
 	reader->hash = reader->page.hash;
 	return reader->page.items_size == 0 && reader->page.more ? ctl_unreadable_answer() : state_reader_next(reader);
+}
+
+static bool keep_item(void *arg, const struct kv_item *item)
+{
+	*(struct kv_item *)arg = *item;
+	return false;
+}
+
+static int move_to(struct state_reader *reader, struct line_word key, bool after)
+{
+	if (reader->snapshot == NULL)
+		return fetch_page(reader, key, after);
+	reader->item.key = NULL;
+	reader->page.more = true; /* A local state is read as pages of one key. */
+	kv_snapshot_walk(reader->snapshot, key.data, key.size, after, keep_item, &reader->item);
+	return CTL_OK;
+}
+
+int state_reader_rewind(struct state_reader *reader, struct line_word key)
+{
+	return move_to(reader, key, false);
 }
 
 int state_reader_next(struct state_reader *reader)
@@ -76,7 +98,7 @@ int state_reader_next(struct state_reader *reader)
 		return valid ? CTL_OK : ctl_unreadable_answer();
 	}
 	if (reader->page.more)
-		return fetch_page(reader, (struct line_word){item->key, item->key_size}, true);
+		return move_to(reader, (struct line_word){item->key, item->key_size}, true);
 	item->key = NULL;
 	return CTL_OK;
 }
@@ -86,7 +108,7 @@ int state_reader_seek(struct state_reader *reader, struct line_word key)
 	int code = CTL_OK;
 	while (code == CTL_OK && reader->item.key != NULL &&
 	       line_compare(&(struct line_word){reader->item.key, reader->item.key_size}, &key) < 0)
-		code = reader->page.items_size == 0 && reader->page.more ? fetch_page(reader, key, false) : state_reader_next(reader);
+		code = reader->page.items_size == 0 && reader->page.more ? move_to(reader, key, false) : state_reader_next(reader);
 	return code;
 }
 
@@ -99,15 +121,44 @@ static int release_state(struct state_reader *reader)
 	return reader->state_dropped ? CTL_OK : code;
 }
 
+static int describe_source(struct ctl *ctl, struct state_source *source)
+{
+	struct kv_member_status status;
+	int code = ctl_ask(ctl, &(struct ctl_query){.member = source->member, .type = KV_REQUEST_STATUS});
+	if (code != CTL_OK)
+		return code;
+	if (!kv_status_decode(ctl->answer.data, ctl->answer.size, &status))
+		return ctl_unreadable_answer();
+	source->cluster = status.identity;
+	source->level = status.feature_level;
+	return CTL_OK;
+}
+
+int state_read_store(struct kv_store *store, struct state_source source, struct line_word from,
+		     int (*attempt)(void *arg, struct state_reader *reader), void *arg)
+{
+	struct kv_snapshot *snapshot = kv_store_snapshot(store);
+	struct state_reader reader = {.snapshot = snapshot, .source = source};
+	if (snapshot == NULL)
+		return ctl_out_of_memory();
+	int code = state_reader_rewind(&reader, from);
+	if (code == CTL_OK)
+		code = attempt(arg, &reader);
+	kv_snapshot_free(snapshot);
+	return code;
+}
+
 int state_read(struct ctl *ctl, struct line_word from, int (*attempt)(void *arg, struct state_reader *reader), void *arg)
 {
 	for (unsigned tries = 0; tries < TRIES; tries++) {
-		struct state_reader reader = {.ctl = ctl, .member = ctl->options.id};
+		struct state_reader reader = {.ctl = ctl, .source.member = ctl->options.id};
 		uint64_t confirmed = 0;
-		int code = reader.member == 0 ? state_find_leader(ctl, &reader.member, &confirmed) : CTL_OK;
+		int code = reader.source.member == 0 ? state_find_leader(ctl, &reader.source.member, &confirmed) : CTL_OK;
+		if (code == CTL_OK)
+			code = describe_source(ctl, &reader.source);
 		if (code == CTL_OK)
 			code = fetch_page(&reader, from, false);
-		if (code == CTL_OK && reader.revision < confirmed)
+		if (code == CTL_OK && reader.source.revision < confirmed)
 			continue; /* The member has lost its leadership, and lacks acknowledged writes. */
 		if (code == CTL_OK)
 			code = attempt(arg, &reader);

@@ -1,16 +1,25 @@
 /*
- * Reads keys, with their TTLs and leases, from a state that a member keeps at one revision while clients go on writing.
+ * Reads keys, with their TTLs and leases, from a state that a member keeps at one revision while clients go on writing, or from a store in
+ * this process.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_STATE_READER_H
 #define RAFT_KV_DAEMON_RAFTCTL_EXPORT_STATE_READER_H
 
+#include "daemon/raftctl/export/formats/key_file.h"
 #include "daemon/raftctl/raftctl.h"
-#include "kv/client/base/line.h"
+
+struct state_source {
+	uint64_t member;
+	uint64_t revision;
+	uint64_t cluster; /* The cluster ID is 0 if it is not known. */
+	uint64_t level;	  /* The feature level is known only for a member. */
+};
 
 struct state_reader {
 	struct ctl *ctl;
-	uint64_t member;
-	uint64_t revision, hash; /* These identify the state. */
+	const struct kv_snapshot *snapshot; /* NULL: the state is a member's. */
+	struct state_source source;
+	uint64_t hash;
 	struct kv_dump_page page;
 	struct kv_item item; /* The reader stands at this key; item.key is NULL after the last key. The next request invalidates it. */
 	bool state_dropped;
@@ -24,18 +33,14 @@ int state_find_leader(struct ctl *ctl, uint64_t *ret_leader, uint64_t *ret_revis
 int state_read(struct ctl *ctl, struct line_word from, int (*attempt)(void *arg, struct state_reader *reader), void *arg)
 	__attribute__((warn_unused_result));
 
+/* Works like state_read on a store in this process. The caller sets the revision and the cluster of `source`. */
+int state_read_store(struct kv_store *store, struct state_source source, struct line_word from,
+		     int (*attempt)(void *arg, struct state_reader *reader), void *arg) __attribute__((warn_unused_result));
+
 int state_reader_next(struct state_reader *reader) __attribute__((warn_unused_result));
 /* Moves forward to the first key that is not less than `key`, without fetching the pages in between. */
 int state_reader_seek(struct state_reader *reader, struct line_word key) __attribute__((warn_unused_result));
-
-static inline struct line_word word_of_text(const char *text)
-{
-	return (struct line_word){(const uint8_t *)text, strlen(text)};
-}
-
-static inline bool key_has_prefix(const uint8_t *key, size_t key_size, struct line_word prefix)
-{
-	return key != NULL && key_size >= prefix.size && memcmp(key, prefix.data, prefix.size) == 0;
-}
+/* Moves to the first key that is not less than `key`, even if that key is before the present one. */
+int state_reader_rewind(struct state_reader *reader, struct line_word key) __attribute__((warn_unused_result));
 
 #endif

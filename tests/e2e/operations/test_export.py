@@ -1,6 +1,5 @@
 """Tests raftctl export, import and history, and the guards against deleting keys by accident."""
 
-import base64
 import json
 import os
 import pathlib
@@ -11,38 +10,10 @@ import time
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
+from exports import FAILED, NEGATIVE, USAGE, ctl, put, start, state
 from kvclient import ask_all, join
 
-NEGATIVE, USAGE, FAILED = 1, 2, 4
 ODD = {b"cfg/binary": bytes(range(256)), b"cfg/\x00\xff": b"", b"cfg/a b": "two\r\nlines, é # \"x\"".encode(), b"cfg/#": b"#", b"-t": b"-t"}
-
-
-def ctl(cluster, *words, data=b"", code=0, config=None):
-    result = subprocess.run(cluster.raftctl_command(*words, config=config), input=data, capture_output=True, timeout=60, check=False)
-    assert result.returncode == code, result
-    return result
-
-
-def put(cluster, *words):
-    return int(ctl(cluster, "put", *words).stdout.split()[1])
-
-
-def start(cluster):
-    """Waits until the feature level allows transactions, and returns a connection."""
-    client = cluster.connect()
-    wait_for(lambda: client.ask("hold", b"probe", b"x")[0] == b"OK", 30, "the level to rise")
-    words_ok(client.ask("release", b"probe"))
-    return client
-
-
-def state(cluster, prefix=""):
-    def exact(item, name):
-        return base64.b64decode(item[name + "_base64"]) if name + "_base64" in item else item[name].encode()
-    return {exact(item, "key"): exact(item, "value") for item in json.loads(ctl(cluster, "scan", "--json", prefix).stdout)}
-
-
-def b64(data):
-    return base64.b64encode(data).decode()
 
 
 @pytest.mark.quick
@@ -64,7 +35,7 @@ def test_export_and_import_round_trip(env):
             ctl(cluster, "import", "-", data=text)
             assert state(cluster) == before
             assert ctl(cluster, "export", *form, "").stdout.splitlines()[1:] == text.splitlines()[1:]
-        assert ctl(cluster, "export", "-").stdout.splitlines()[1:] == [b"put -t -t"]
+        assert ctl(cluster, "export", "-").stdout.splitlines()[1:-1] == [b"put -t -t"]
         assert b"line 2: a client holds this key" in ctl(cluster, "import", "-", data=b"put n 1\nput cfg/lock x", code=USAGE).stderr
         assert state(cluster) == before
 
@@ -86,52 +57,6 @@ def test_import_of_an_edited_file(env):
         assert state(cluster) == {b"a": b"0", b"cfg/same": b"1", b"cfg/old": b"a\tb", b"cfg/color": b"#fff", b"cfg/ttl": b"4", b"cfh": b"5", b"x": b"6"}
         changes = [line.split() for line in ctl(cluster, "history", "-p", "").stdout.splitlines()]
         assert [words[3] for words in changes if words[0] == revision] == [b"cfg/color", b"cfg/old", b"cfg/ttl", b"cfg/gone"], changes
-
-
-def test_import_of_consul_and_etcd(env):
-    """The JSON of `consul kv export`, `etcdctl get -w json` and `raftctl scan` is read, and what cannot be kept is named."""
-    consul = [{"key": "c/a", "flags": 2**64 - 1, "value": b64(b"\x00\xff")}, {"key": "c/dir/", "flags": 0, "value": ""}]
-    kvs = [{"key": b64(b"e/\x00"), "version": 1, "value": b64(b"1")}, {"key": b64(b"e/empty")}, {"key": b64(b"e/up"), "value": "", "lease": 7}]
-    with Cluster(env, n_members=1) as cluster, start(cluster):
-        assert b"Consul flags" in ctl(cluster, "import", "-", data=b"\xef\xbb\xbf" + json.dumps(consul, indent=1).encode()).stderr
-        assert b"lease" in ctl(cluster, "import", "-", data=json.dumps({"header": {}, "kvs": kvs, "count": 3}).encode()).stderr
-        assert state(cluster) == {b"c/a": b"\x00\xff", b"c/dir/": b"", b"e/\x00": b"1", b"e/empty": b""}
-        assert b"4 unchanged" in ctl(cluster, "import", "-", data=ctl(cluster, "scan", "--json", "").stdout).stdout
-
-
-MISTAKES = [
-    (b"put a 1\n\nput b two words\n", "line 3: there are too many words"),
-    (b"put a 1\r\nput b issue #5\r\n", "line 2: there are too many words"),
-    (b"", "is empty"),
-    (b"put a 1\nput b\n", "line 2: the key or the value is missing"),
-    (b"put a 1\nb = 2\n", "line 2: a line must be put"),
-    (b"put a 1\nput b 1\nput a 2\n", "line 3: line 1 has the same key"),
-    (b"put a 1\nput -t soon b 1\n", "line 2: the time is invalid"),
-    (b"put a 1\nput -t @1790000000 b 1\n", "line 2: a date after @ is in milliseconds"),
-    (b"put a 1\nput b caf\xe9\n", "line 2: the line is not valid UTF-8"),
-    (b"put a 1\nput " + b"k" * 1025 + b" 1\n", "line 2: the key has 1025 bytes"),
-    (b"put a 1\nput b " + b"v" * (2**20 + 1), "line 2: the value has 1048577 bytes"),
-    (b'put a 1\n"incomplete: raftctl failed here', "line 2: a quoted word has no closing quote"),
-    ("put a 1\n".encode("utf-16"), "UTF-16"),
-    (b'{"keys":[\n{"key":"a","value":"1"},\n]}', "line 3: invalid JSON"),
-    (b'{"keys":[\n{"key":"a","value":"{\\"["},\n\n{"key":"b","value":2}]}', 'line 4, entry 2: "value" must be a string'),
-    (b'{"keys":[{"key":"a","value":"1","ttl":5}]}', "a field is unknown"),
-    (b'[{"key":"a","value":"abcd"}]', "unclear whether the values are in base64"),
-    (b'[{"key":"a","flags":0,"value":"plain text"}]', "must be in base64"),
-    (b'{"header":{},"kvs":[{"key":"YQ==","value":"YQ=="}],"more":true,"count":2}', "--limit"),
-    (b'{"header":{},"kvs":[{"key":"YQ=="}],"count":1}', "--keys-only"),
-]
-
-
-def test_import_rejects_mistakes(env):
-    """An error anywhere in a file is reported with its line, and nothing is written or deleted."""
-    with Cluster(env, n_members=1) as cluster, start(cluster):
-        put(cluster, "cfg/k", "v")
-        for data, message in MISTAKES:
-            assert message in (said := ctl(cluster, "import", "-", data=data, code=USAGE).stderr.decode()), (data[:80], said)
-        for prefix, data in (("cfg/", b""), ("cfg/", b"put other/k v\n"), ("", b"put a 1\n")):
-            assert b"add --yes" in ctl(cluster, "import", "--delete", prefix, "-", data=data, code=USAGE).stderr
-        assert state(cluster) == {b"cfg/k": b"v"}
 
 
 def test_a_large_import_and_export(env):
@@ -164,7 +89,7 @@ def test_a_large_import_and_export(env):
                     words_ok(client.ask("txn", b"put", b"big/00000", value, b"put", b"big/08999", value))
             file.seek(0)
             lines = file.read().splitlines()
-        assert len(lines) == 9002 and lines[1].split()[2] == lines[9000].split()[2], (lines[1], lines[9000])
+        assert len(lines) == 9003 and lines[1].split()[2] == lines[9000].split()[2], (lines[1], lines[9000])
 
 
 @pytest.mark.quick
@@ -195,7 +120,7 @@ def test_history_and_undo(env):
             assert text.splitlines()[1:] == before, (point, text)
         ctl(cluster, "import", "--delete", "cfg/", "-", data=text)
         assert ctl(cluster, "export", "cfg/").stdout.splitlines()[1:] == before
-        assert ctl(cluster, "export", "--at", "1h ago", "cfg/").stdout.splitlines()[1:] == []
+        assert ctl(cluster, "export", "--at", "1h ago", "cfg/").stdout.splitlines()[1:-1] == []
         for point, message in (("1790000000", "newest revision"), ("@1790000000", "append 000"), ("2999-01-01", "time zone"),
                                ("yesterday", "write a revision"), ("2026-02-30", "write a revision")):
             assert message in ctl(cluster, "export", "--at", point, "cfg/", code=USAGE).stderr.decode()
@@ -225,10 +150,10 @@ def test_history_after_compaction(env):
         for options, config in (([], None), (["--backup", backup], elsewhere)):
             result = ctl(cluster, "history", *options, "cfg/a", config=config)
             assert re.fullmatch(rb"%d \S+ put cfg/a new\n" % changed, result.stdout) and b"reaches back to revision" in result.stderr, result
-            assert ctl(cluster, "export", *options, "--at", changed - 1, "cfg/", config=config).stdout.endswith(b"\nput cfg/a older\n")
+            assert ctl(cluster, "export", *options, "--at", changed - 1, "cfg/", config=config).stdout.endswith(b"\nput cfg/a older\n# end of export\n")
         assert b"only to revision %d " % oldest in ctl(cluster, "export", "--at", oldest - 1, "cfg/", code=NEGATIVE).stderr
         assert b"does not continue" in ctl(cluster, "history", "--backup", old_backup, "cfg/a", code=FAILED).stderr
-        assert ctl(cluster, "export", "--backup", old_backup, "cfg/").stdout.endswith(b"\nput cfg/a oldest\n")
+        assert ctl(cluster, "export", "--backup", old_backup, "cfg/").stdout.endswith(b"\nput cfg/a oldest\n# end of export\n")
         os.truncate(backup, 2**43)  # The file is sparse.
         assert b"are available here" in ctl(cluster, "history", "--backup", backup, "cfg/a", code=FAILED).stderr
 

@@ -3,6 +3,7 @@
 
 #include "common/base/minmax.h"
 #include "daemon/raftctl/export/dates.h"
+#include "daemon/raftctl/export/formats/encoding.h"
 #include "daemon/raftctl/fail.h"
 #include "daemon/raftctl/progress.h"
 
@@ -13,23 +14,62 @@
 #include <sys/stat.h>
 
 #define FILE_SIZE_MAX (UINT64_C(1) << 30)
+#define BLOCK_SIZE_MIN 65536u
+
+struct key_file_block {
+	struct key_file_block *next;
+	size_t unused; /* The block is filled from its end. */
+	uint8_t bytes[];
+};
+
+uint8_t *key_file_allocate(struct key_file *file, size_t size)
+{
+	if (file->blocks == NULL || file->blocks->unused < size) {
+		size_t capacity = max_u64(size, BLOCK_SIZE_MIN);
+		struct key_file_block *block = malloc(sizeof *block + capacity);
+		if (block == NULL)
+			exit(ctl_out_of_memory());
+		*block = (struct key_file_block){.next = file->blocks, .unused = capacity};
+		file->blocks = block;
+	}
+	file->blocks->unused -= size;
+	return file->blocks->bytes + file->blocks->unused;
+}
+
+struct line_word key_file_copy(struct key_file *file, struct line_word word)
+{
+	return (struct line_word){memcpy(key_file_allocate(file, word.size), word.data, word.size), word.size};
+}
+
+struct quoted_key key_quote(struct line_word key)
+{
+	struct quoted_key quoted;
+	quoted.text[line_write_word((uint8_t *)quoted.text, key.data, min_u64(key.size, KV_KEY_SIZE_MAX))] = '\0';
+	return quoted;
+}
 
 int key_file_reject(const struct key_file *file, const struct file_key *where, const char *format, ...)
 {
-	char text[512], entry[32] = "";
+	char text[512], line[32] = "", entry[128] = "";
 	va_list arguments;
 	va_start(arguments, format);
 	(void)vsnprintf(text, sizeof text, format, arguments);
 	va_end(arguments);
-	if (where->entry != 0)
+	if (where != NULL && where->line != 0)
+		(void)snprintf(line, sizeof line, ", line %" PRIu32, where->line);
+	if (where != NULL && where->entry != 0)
 		(void)snprintf(entry, sizeof entry, ", entry %" PRIu32, where->entry);
-	return ctl_fail(CTL_USAGE, "%s, line %" PRIu32 "%s: %s. Nothing was changed", file->name, where->line, entry, text);
+	else if (where != NULL && where->line == 0)
+		(void)snprintf(entry, sizeof entry, ", key %.100s", key_quote(where->key).text);
+	return ctl_fail(CTL_USAGE, "%s%s%s: %s. Nothing was changed", file->name, line, entry, text);
 }
 
 int key_file_add(struct key_file *file, const struct file_key *key)
 {
-	if (key->key.size == 0 || key->key.size > KV_KEY_SIZE_MAX)
-		return key_file_reject(file, key, "the key has %zu bytes, but 1 to %u are allowed", key->key.size, KV_KEY_SIZE_MAX);
+	const struct line_word prefix = file->added_prefix;
+	size_t key_size = prefix.size + key->key.size;
+	if (key_size == 0 || key_size > KV_KEY_SIZE_MAX)
+		return key_file_reject(file, key, "the key has %zu bytes, but 1 to %u are allowed", key_size, KV_KEY_SIZE_MAX);
 	if (key->value.size > KV_VALUE_SIZE_MAX)
 		return key_file_reject(file, key, "the value has %zu bytes, but at most %u are allowed", key->value.size,
 				       KV_VALUE_SIZE_MAX);
@@ -44,10 +84,16 @@ int key_file_add(struct key_file *file, const struct file_key *key)
 		file->capacity = capacity;
 	}
 	file->keys[file->n_keys++] = *key;
+	if (prefix.size > 0) {
+		uint8_t *joined = key_file_allocate(file, key_size);
+		memcpy(mempcpy(joined, prefix.data, prefix.size), key->key.data, key->key.size);
+		file->keys[file->n_keys - 1].key = (struct line_word){joined, key_size};
+	}
 	progress_show("keys checked", file->n_keys, 0);
 	return CTL_OK;
 }
 
+/* Leaves at least one free byte after the text. */
 static int read_all(struct key_file *file, FILE *input)
 {
 	struct stat status;
@@ -65,87 +111,78 @@ static int read_all(struct key_file *file, FILE *input)
 	return ferror(input) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot read %s: %s", file->name, strerror(errno));
 }
 
-static bool begins_with(const struct key_file *file, const char *bytes)
-{
-	return file->size >= strlen(bytes) && memcmp(file->text, bytes, strlen(bytes)) == 0;
-}
-
 static int parse(struct key_file *file)
 {
-	const struct file_key first_line = {.line = 1};
-	if (begins_with(file, "RKVB"))
-		return key_file_reject(file, &first_line, "this is a backup. Get its keys with 'raftctl export --backup FILE PREFIX'");
-	if (begins_with(file, "\x1f\x8b"))
-		return key_file_reject(file, &first_line, "the file is compressed. Run 'zcat FILE | raftctl import -'");
-	if (begins_with(file, "\xff\xfe") || begins_with(file, "\xfe\xff") || memchr(file->text, 0, min_u64(file->size, 2)) != NULL)
-		return key_file_reject(file, &first_line, "the file is in UTF-16 or UTF-32. Save it as UTF-8");
-	if (begins_with(file, "\xef\xbb\xbf"))
-		memset(file->text, ' ', 3);
-	size_t at = 0;
-	while (at < file->size && strchr(" \t\r\n", file->text[at]) != NULL)
-		at++;
-	bool is_json = at < file->size && (file->text[at] == '{' || file->text[at] == '[');
-	return is_json ? key_file_parse_json(file) : key_file_parse_text(file);
+	uint8_t first = file->text[strspn((const char *)file->text, " \t\n")];
+	if (file->format == KEY_FILE_ENV)
+		return key_file_parse_env(file);
+	if (file->format == KEY_FILE_NESTED_JSON)
+		return key_file_parse_nested_json(file);
+	return file->format == KEY_FILE_CONSUL || first == '{' || first == '[' ? key_file_parse_json(file) : key_file_parse_text(file);
 }
 
-static int by_key_and_offset(const void *first, const void *second)
+static uint32_t position_of(const struct file_key *key)
+{
+	return key->entry != 0 ? key->entry : key->line;
+}
+
+static int by_key(const void *first, const void *second)
 {
 	const struct file_key *a = first, *b = second;
-	int order = line_compare(&a->key, &b->key);
-	return order != 0 ? order : (a->key.data > b->key.data) - (a->key.data < b->key.data);
+	return line_compare(&a->key, &b->key);
+}
+
+static int by_key_and_position(const void *first, const void *second)
+{
+	int order = by_key(first, second);
+	return order != 0 ? order : (position_of(first) > position_of(second)) - (position_of(first) < position_of(second));
 }
 
 static int sort_keys(struct key_file *file)
 {
 	if (file->n_keys > 0)
-		qsort(file->keys, file->n_keys, sizeof *file->keys, by_key_and_offset);
+		qsort(file->keys, file->n_keys, sizeof *file->keys, by_key_and_position);
 	for (size_t k = 1; k < file->n_keys; k++) {
-		const struct file_key *earlier = &file->keys[k - 1];
-		if (line_compare(&earlier->key, &file->keys[k].key) == 0)
-			return key_file_reject(file, &file->keys[k], "%s %" PRIu32 " has the same key; remove one of the two",
-					       earlier->entry != 0 ? "entry" : "line",
-					       earlier->entry != 0 ? earlier->entry : earlier->line);
+		const struct file_key *earlier = &file->keys[k - 1], *key = &file->keys[k];
+		if (by_key(earlier, key) != 0)
+			continue;
+		if (position_of(earlier) == 0)
+			return key_file_reject(file, key, "two paths give the same key; remove one of the two");
+		return key_file_reject(file, key, "%s %" PRIu32 " has the same key; remove one of the two",
+				       earlier->entry != 0 ? "entry" : "line", position_of(earlier));
 	}
 	return CTL_OK;
 }
 
-/* A put with an expiry in the past would delete a newer value of the key. */
-static void drop_expired(struct key_file *file, uint64_t now_ms)
+struct file_key *key_file_find(const struct key_file *file, struct line_word key)
 {
-	size_t n = 0;
-	uint32_t line = 0;
-	for (size_t k = 0; k < file->n_keys; k++) {
-		if (file->keys[k].deadline != KV_DEADLINE_AT || file->keys[k].time > now_ms)
-			file->keys[n++] = file->keys[k];
-		else if (line == 0 || file->keys[k].line < line)
-			line = file->keys[k].line;
-	}
-	if (n < file->n_keys)
-		ctl_note("skipping keys that have already expired: %zu, the first in line %" PRIu32, file->n_keys - n, line);
-	file->n_keys = n;
+	return file->n_keys > 0 ? bsearch(&(struct file_key){.key = key}, file->keys, file->n_keys, sizeof *file->keys, by_key) : NULL;
 }
 
-int key_file_read(const char *path, uint64_t now_ms, struct key_file *ret)
+int key_file_read(struct key_file *file, const char *path)
 {
 	bool is_stdin = strcmp(path, "-") == 0;
-	*ret = (struct key_file){.name = is_stdin ? "standard input" : path};
+	file->name = is_stdin ? "standard input" : path;
 	FILE *input = is_stdin ? stdin : fopen(path, "re");
 	if (input == NULL)
 		return ctl_fail(CTL_FAILED, "cannot open %s: %s", path, strerror(errno));
-	int code = read_all(ret, input);
+	int code = read_all(file, input);
 	if (!is_stdin)
 		(void)fclose(input); /* The file was only read, so an error does not matter. */
 	if (code == CTL_OK)
-		code = parse(ret);
-	if (code == CTL_OK)
-		code = sort_keys(ret);
-	if (code == CTL_OK)
-		drop_expired(ret, now_ms);
-	return code;
+		code = encoding_normalize(file);
+	if (code == CTL_OK && file->size > 0)
+		code = parse(file);
+	return code == CTL_OK ? sort_keys(file) : code;
 }
 
 void key_file_free(struct key_file *file)
 {
+	for (struct key_file_block *block = file->blocks, *next; block != NULL; block = next) {
+		next = block->next;
+		free(block);
+	}
 	free(file->text);
 	free(file->keys);
+	*file = (struct key_file){0};
 }

@@ -1,5 +1,5 @@
 /*
- * The files that `raftctl import` reads. key_file.c reads and checks a file, and key_file_text.c and key_file_json.c parse its formats.
+ * The files of export, import and edit. key_file.c reads and checks a file, and each key_file_*.c has one family of formats.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_FORMATS_KEY_FILE_H
 #define RAFT_KV_DAEMON_RAFTCTL_EXPORT_FORMATS_KEY_FILE_H
@@ -9,36 +9,91 @@
 #include <stdio.h>
 
 struct file_key {
-	struct line_word key, value; /* Both point into key_file.text. */
-	uint64_t time;		     /* The time and the kind of the TTL, as in struct kv_step. */
+	struct line_word key, value;
+	uint64_t flags;
+	uint64_t revision; /* Only a key that was read from the store has a revision. */
+	uint64_t time;	   /* The time and the kind of the TTL, as in struct kv_step. */
+	uint32_t line;	   /* 0: the line is not known. */
+	uint32_t entry;	   /* The position in a JSON array, from 1, because JSON often is a single line. 0: the file has no entries. */
 	uint8_t deadline;
-	uint32_t line;
-	uint32_t entry; /* The position in a JSON array, from 1, because JSON often is a single line. 0: the file is text. */
+	bool has_flags;	 /* Without this, an import keeps the flags that the key has in the store. */
+	bool is_skipped; /* An import neither writes nor deletes the key. */
 };
 
+/* Says which state an export shows. */
+struct export_origin {
+	struct line_word prefix; /* The data are NULL if the prefix is not known. */
+	uint64_t revision;
+	uint64_t cluster; /* The cluster ID is 0 if it is not known. */
+};
+
+enum key_file_format { KEY_FILE_DETECT, KEY_FILE_CONSUL, KEY_FILE_ENV, KEY_FILE_NESTED_JSON };
+
 struct key_file {
+	/* The caller may set these two fields before key_file_read. */
+	enum key_file_format format;
+	struct line_word added_prefix;
+
 	const char *name; /* The name is for messages. */
-	uint8_t *text;
+	uint8_t *text;	  /* The text is UTF-8, and is followed by a NUL. */
 	size_t size;
 	struct file_key *keys; /* The keys are sorted and unique after key_file_read. */
 	size_t n_keys, capacity;
+	struct key_file_block *blocks; /* The blocks hold the keys and values that do not point into the text. */
+	bool has_ttls;		       /* The format can express a TTL. */
+	bool is_export;		       /* The file names its origin. */
+	struct export_origin origin;
 };
 
-/* Reads and checks the whole file, or standard input for "-". Keys that have expired by now_ms are left out. Prints the first error with
- * its line. The caller frees *ret in any case. */
-int key_file_read(const char *path, uint64_t now_ms, struct key_file *ret) __attribute__((warn_unused_result));
+/* Reads and checks the whole file, or standard input for "-". Prints the first error with its line. The caller frees *file in any case. */
+int key_file_read(struct key_file *file, const char *path) __attribute__((warn_unused_result));
 void key_file_free(struct key_file *file);
+struct file_key *key_file_find(const struct key_file *file, struct line_word key); /* Returns NULL if the file lacks the key. */
 
-/* Prints an error about the key's position in the file, and returns CTL_USAGE. */
+/* Prints an error about the key's position in the file, and returns CTL_USAGE. `where` is NULL for an error about the whole file. */
 int key_file_reject(const struct key_file *file, const struct file_key *where, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
-/* The parsers decode file->text in place, and call key_file_add for each key. */
+/* Quotes a key or a name for a message, so that it cannot control the terminal. */
+struct quoted_key {
+	char text[LINE_QUOTED_SIZE_MAX(KV_KEY_SIZE_MAX) + 1];
+};
+struct quoted_key key_quote(struct line_word key);
+
+/* These two functions return memory that lasts until key_file_free. They end the program if memory is short. */
+uint8_t *key_file_allocate(struct key_file *file, size_t size);
+struct line_word key_file_copy(struct key_file *file, struct line_word word);
+
+/* The parsers may decode file->text in place, and call key_file_add for each key. */
 int key_file_add(struct key_file *file, const struct file_key *key) __attribute__((warn_unused_result));
 int key_file_parse_text(struct key_file *file) __attribute__((warn_unused_result));
 int key_file_parse_json(struct key_file *file) __attribute__((warn_unused_result));
+int key_file_parse_nested_json(struct key_file *file) __attribute__((warn_unused_result));
+int key_file_parse_env(struct key_file *file) __attribute__((warn_unused_result));
 
-/* Writes a key as a line of the text format. Its TTL is written as in struct kv_step. */
+/* An export in the text format is a header, a line for each key, and a closing line. */
+void key_file_write_header(FILE *out, const struct export_origin *origin);
 void key_file_write_line(FILE *out, const struct file_key *key);
+void key_file_write_end(FILE *out);
+
+static inline bool file_key_same_data(const struct file_key *a, const struct file_key *b)
+{
+	return line_compare(&a->value, &b->value) == 0 && a->flags == b->flags;
+}
+
+static inline bool file_key_same_ttl(const struct file_key *a, const struct file_key *b)
+{
+	return a->deadline == b->deadline && a->time == b->time;
+}
+
+static inline struct line_word word_of_text(const char *text)
+{
+	return (struct line_word){(const uint8_t *)text, strlen(text)};
+}
+
+static inline bool key_has_prefix(const uint8_t *key, size_t key_size, struct line_word prefix)
+{
+	return key != NULL && key_size >= prefix.size && memcmp(key, prefix.data, prefix.size) == 0;
+}
 
 #endif

@@ -1,202 +1,292 @@
 /*
- * Parses the JSON formats that import accepts:
+ * Parses the JSON formats that list keys:
  *
- *     raftctl export --json   {"keys": [{"key", "value", "expires_ms"}]}, with "key_base64" or "value_base64" for bytes that are not UTF-8
+ *     raftctl export --json   {"revision", "cluster", "prefix", "keys": [{"key", "value", "expires_ms", "flags"}]}, with "key_base64" or
+ *                             "value_base64" for bytes that are not UTF-8
  *     raftctl scan --json     [{"key", "revision", "value"}], likewise
- *     consul kv export        [{"key", "flags", "value"}], with the value in base64
+ *     consul kv export        [{"key", "flags", "value"}], with the value in base64; a reply of the HTTP API has more fields
  *     etcdctl get -w json     {"header", "kvs": [{"key", "value", "lease"}], "count"}, with key and value in base64
  *
- * common/metrics/json.h has functions named json_string and json_null, like jansson, so this file must not call those two.
+ * Field names are case-insensitive, as in Consul. Unknown fields are rejected, because a misspelt name must not drop a value or a TTL.
  */
-#include "daemon/raftctl/export/formats/key_file.h"
-
 #include "common/base/base64.h"
+#include "daemon/raftctl/export/formats/encoding.h"
+#include "daemon/raftctl/export/formats/json_document.h"
 #include "daemon/raftctl/fail.h"
 
-#include <jansson.h>
 #include <stdlib.h>
+#include <strings.h>
+
+#define NAMES(...) ((const char *const[]){__VA_ARGS__, NULL})
 
 enum json_format { FORMAT_RAFTCTL, FORMAT_CONSUL, FORMAT_ETCD };
+
+static const char *const *const entry_fields[] = {
+	[FORMAT_RAFTCTL] = NAMES("key", "value", "expires_ms", "flags", "key_base64", "value_base64", "revision"),
+	[FORMAT_CONSUL] = NAMES("key", "value", "flags", "CreateIndex", "ModifyIndex", "LockIndex", "Session", "namespace", "partition"),
+	[FORMAT_ETCD] = NAMES("key", "value", "lease", "create_revision", "mod_revision", "version"),
+};
 
 struct json_parser {
 	struct key_file *file;
 	enum json_format format;
 	json_t *entries;
-	uint32_t *lines; /* Each entry begins in this line. */
-	size_t used;	 /* Decoded keys and values overwrite file->text up to here. They are never longer than their JSON. */
-	size_t n_leased, n_with_flags;
+	bool lists_flags;  /* An entry without flags has the flags 0. */
+	bool may_be_plain; /* Nothing in the file confirms that its values are in base64. */
+	size_t n_leased;
 };
 
-/* jansson keeps no positions, so this scan of the valid document finds the line of each object that opens at the entries' depth. */
-static void find_lines(const struct json_parser *parser, unsigned entry_depth)
+/* Fields ---------------------------------------------------------------------------------------------- */
+
+static void *find_member(json_t *object, const char *name)
 {
-	const struct key_file *file = parser->file;
-	uint32_t line = 1;
-	unsigned depth = 0;
-	bool quoted = false, in_array = false;
-	for (size_t at = 0, n = 0; at < file->size && n < json_array_size(parser->entries); at++) {
-		uint8_t byte = file->text[at];
-		line += byte == '\n';
-		at += quoted && byte == '\\';
-		quoted ^= byte == '"';
-		if (quoted)
-			continue;
-		if (byte == '{' && depth == entry_depth && in_array)
-			parser->lines[n++] = line;
-		if ((byte == '{' || byte == '[') && ++depth == entry_depth)
-			in_array = byte == '[';
-		depth -= byte == '}' || byte == ']';
-	}
+	void *member = json_object_iter(object);
+	while (member != NULL && strcasecmp(json_object_iter_key(member), name) != 0)
+		member = json_object_iter_next(object, member);
+	return member;
 }
 
-static int read_bytes(struct json_parser *parser, const struct file_key *where, const json_t *entry, const char *name, bool is_base64,
+/* A field that is null counts as missing. */
+static json_t *field(json_t *object, const char *name)
+{
+	json_t *value = json_object_iter_value(find_member(object, name));
+	return json_is_null(value) ? NULL : value;
+}
+
+static int reject_field(const struct key_file *file, const struct file_key *where, const char *name, const char *const *names)
+{
+	char known[256] = "";
+	for (char *end = known; *names != NULL; names++)
+		end = stpcpy(stpcpy(end, *names), names[1] != NULL ? ", " : "");
+	return key_file_reject(file, where, "a field is unknown: %.80s. This format has %s", key_quote(word_of_text(name)).text, known);
+}
+
+static int check_fields(const struct key_file *file, const struct file_key *where, json_t *object, const char *const *names)
+{
+	for (void *member = json_object_iter(object); member != NULL; member = json_object_iter_next(object, member)) {
+		const char *name = json_object_iter_key(member), *const *known = names;
+		while (*known != NULL && strcasecmp(*known, name) != 0)
+			known++;
+		if (*known == NULL)
+			return reject_field(file, where, name, names);
+		if (find_member(object, name) != member)
+			return key_file_reject(file, where, "the field \"%s\" appears twice; remove one of the two", name);
+	}
+	return CTL_OK;
+}
+
+/* The number may be in quotes. A missing field leaves *ret unchanged. */
+static int read_number(const struct key_file *file, const struct file_key *where, json_t *object, const char *name, uint64_t *ret)
+{
+	const json_t *value = field(object, name);
+	struct line_word text = json_document_text(file, value);
+	if (value == NULL || line_read_u64(&text, ret))
+		return CTL_OK;
+	return key_file_reject(file, where, "\"%s\" must be a whole number from 0 to 18446744073709551615", name);
+}
+
+static int read_bytes(struct key_file *file, const struct file_key *where, json_t *object, const char *name, bool is_base64,
 		      struct line_word *ret)
 {
-	const json_t *field = json_object_get(entry, name);
-	uint8_t *out = parser->file->text + parser->used;
-	*ret = (struct line_word){out, 0};
-	/* etcd omits an empty value, and some versions of Consul write null. */
-	if (parser->format != FORMAT_RAFTCTL && strcmp(name, "value") == 0 && (field == NULL || json_is_null(field)))
-		return CTL_OK;
-	if (!json_is_string(field))
-		return key_file_reject(parser->file, where,
-				       field == NULL ? "\"%s\" is missing" : "\"%s\" must be a string in double quotes", name);
-	if (!is_base64) {
-		ret->size = json_string_length(field);
-		memcpy(out, json_string_value(field), ret->size);
-	} else if (!base64_decode(json_string_value(field), json_string_length(field), out, &ret->size)) {
-		return key_file_reject(parser->file, where, "\"%s\" must be in base64 in this format", name);
-	}
-	parser->used += ret->size;
+	const json_t *value = field(object, name);
+	if (!json_is_string(value))
+		return key_file_reject(file, where, value == NULL ? "\"%s\" is missing" : "\"%s\" must be a string in double quotes", name);
+	*ret = key_file_copy(file, json_document_text(file, value));
+	if (is_base64 && !base64_decode((const char *)ret->data, ret->size, (void *)ret->data, &ret->size))
+		return key_file_reject(
+			file, where,
+			"\"%s\" must be in base64 in this format. For plain text, write {\"keys\": [{\"key\": KEY, \"value\": "
+			"VALUE}]}",
+			name);
 	return CTL_OK;
 }
 
-/* A misspelt field must not silently drop a TTL. */
-static int check_field_names(const struct json_parser *parser, const struct file_key *where, json_t *entry)
+/* Reads the field NAME_base64 if it exists, and otherwise NAME. */
+static int read_exact_bytes(struct key_file *file, const struct file_key *where, json_t *object, const char *name, struct line_word *ret)
 {
-	static const char *const names[] = {"key", "key_base64", "value", "value_base64", "revision", "expires_ms"};
-	size_t n_known = 0;
-	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++)
-		n_known += json_object_get(entry, names[k]) != NULL;
-	if (n_known == json_object_size(entry))
-		return CTL_OK;
-	return key_file_reject(parser->file, where, "a field is unknown; write \"key\", \"value\", and \"expires_ms\" for a TTL");
+	char exact[32];
+	stpcpy(stpcpy(exact, name), "_base64");
+	bool is_exact = field(object, exact) != NULL;
+	return read_bytes(file, where, object, is_exact ? exact : name, is_exact, ret);
 }
 
-static int read_expiry(const struct json_parser *parser, const json_t *entry, struct file_key *key)
+/* Entries --------------------------------------------------------------------------------------------- */
+
+static int read_expiry(const struct key_file *file, const json_t *value, struct file_key *key)
 {
-	const json_t *field = json_object_get(entry, "expires_ms");
-	if (field == NULL || json_is_null(field))
-		return CTL_OK;
-	double time_ms = json_number_value(field);
+	struct line_word text = json_document_text(file, value);
+	double time_ms = json_is_number(value) ? strtod((const char *)text.data, NULL) : 0;
 	if (time_ms < 1 || time_ms > (double)KV_TIME_MAX)
-		return key_file_reject(parser->file, key, "\"expires_ms\" must be null, or a number of milliseconds since 1970");
+		return key_file_reject(file, key, "\"expires_ms\" must be null, or a number of milliseconds since 1970");
 	key->deadline = KV_DEADLINE_AT;
-	key->time = time_ms < (double)KV_TIME_MAX ? (uint64_t)time_ms : KV_TIME_MAX;
+	if (!line_read_u64(&text, &key->time) || key->time > KV_TIME_MAX) /* Scripts compute times with fractions. */
+		key->time = time_ms < (double)KV_TIME_MAX ? (uint64_t)time_ms : KV_TIME_MAX;
 	return CTL_OK;
 }
 
-static int read_entry(struct json_parser *parser, size_t index)
+static int read_own_entry(struct key_file *file, json_t *entry, struct file_key *key)
 {
+	const json_t *expiry = field(entry, "expires_ms");
+	int code = read_exact_bytes(file, key, entry, "key", &key->key);
+	if (code == CTL_OK)
+		code = read_exact_bytes(file, key, entry, "value", &key->value);
+	return code == CTL_OK && expiry != NULL ? read_expiry(file, expiry, key) : code;
+}
+
+static bool is_text(struct line_word word)
+{
+	for (size_t k = 0; k < word.size; k++)
+		if (word.data[k] < ' ' && word.data[k] != '\t' && word.data[k] != '\n' && word.data[k] != '\r')
+			return false;
+	return encoding_is_utf8(word.data, word.size);
+}
+
+static int read_foreign_entry(struct json_parser *parser, json_t *entry, struct file_key *key)
+{
+	struct key_file *file = parser->file;
+	struct line_word lease = json_document_text(file, field(entry, "lease"));
+	key->is_skipped = lease.size > 0 && !line_word_is(&lease, "0");
+	parser->n_leased += key->is_skipped;
+	key->value = word_of_text(""); /* etcd omits an empty value, and Consul can write null. */
+	int code = read_bytes(file, key, entry, "key", parser->format == FORMAT_ETCD, &key->key);
+	if (code == CTL_OK && field(entry, "value") != NULL)
+		code = read_bytes(file, key, entry, "value", true, &key->value);
+	/* Words such as 8080 and true are valid base64, too. */
+	if (code == CTL_OK && parser->may_be_plain && !is_text(key->value))
+		return key_file_reject(
+			file, key,
+			"it is unclear whether the values are in base64, because this one does not decode to text. If they are, "
+			"add --format consul. If not, write {\"keys\": [{\"key\": KEY, \"value\": VALUE}]}");
+	return code;
+}
+
+static int read_entry(struct json_parser *parser, size_t index, uint32_t line)
+{
+	struct key_file *file = parser->file;
 	json_t *entry = json_array_get(parser->entries, index);
-	struct file_key key = {.line = parser->lines[index] != 0 ? parser->lines[index] : 1, .entry = (uint32_t)index + 1};
-	bool is_own = parser->format == FORMAT_RAFTCTL;
+	struct file_key key = {.entry = (uint32_t)index + 1, .has_flags = parser->lists_flags || field(entry, "flags") != NULL};
 	if (!json_is_object(entry))
-		return key_file_reject(parser->file, &key, "an entry must be an object with \"key\" and \"value\"");
-	bool exact_key = is_own && json_object_get(entry, "key_base64") != NULL;
-	bool exact_value = is_own && json_object_get(entry, "value_base64") != NULL;
-	int code = is_own ? check_field_names(parser, &key, entry) : CTL_OK;
+		return key_file_reject(file, &key, "an entry must be an object with \"key\" and \"value\"");
+	key.line = line;
+	int code = check_fields(file, &key, entry, entry_fields[parser->format]);
 	if (code == CTL_OK)
-		code = read_bytes(parser, &key, entry, exact_key ? "key_base64" : "key", exact_key || parser->format == FORMAT_ETCD,
-				  &key.key);
+		code = parser->format == FORMAT_RAFTCTL ? read_own_entry(file, entry, &key) : read_foreign_entry(parser, entry, &key);
 	if (code == CTL_OK)
-		code = read_bytes(parser, &key, entry, exact_value ? "value_base64" : "value", exact_value || !is_own, &key.value);
-	if (code == CTL_OK)
-		code = read_expiry(parser, entry, &key);
-	if (code != CTL_OK)
-		return code;
-	parser->n_with_flags += json_number_value(json_object_get(entry, "flags")) != 0;
-	if (json_object_get(entry, "lease") == NULL ||
-	    (json_is_number(json_object_get(entry, "lease")) && json_number_value(json_object_get(entry, "lease")) == 0))
-		return key_file_add(parser->file, &key);
-	parser->n_leased++;
-	return CTL_OK;
+		code = read_number(file, &key, entry, "flags", &key.flags);
+	return code == CTL_OK ? key_file_add(file, &key) : code;
 }
 
-static bool any_entry_has(const json_t *entries, const char *name)
+/* Documents ------------------------------------------------------------------------------------------- */
+
+static bool any_entry_has(const struct json_parser *parser, const char *const *names)
 {
-	for (size_t k = 0; k < json_array_size(entries); k++)
-		if (json_object_get(json_array_get(entries, k), name) != NULL)
-			return true;
+	for (size_t k = 0; k < json_array_size(parser->entries); k++)
+		for (const char *const *name = names; *name != NULL; name++)
+			if (find_member(json_array_get(parser->entries, k), *name) != NULL)
+				return true;
 	return false;
 }
 
-/* Sets parser->format and parser->entries. Returns what is wrong, or NULL. */
-static const char *detect_format(struct json_parser *parser, json_t *root)
+/* A list is in Consul's format, unless it has a field that only another format has. */
+static void open_list(struct json_parser *parser, json_t *root)
 {
-	if (json_is_array(root)) {
-		parser->entries = root;
-		parser->format = any_entry_has(root, "flags") ? FORMAT_CONSUL : FORMAT_RAFTCTL;
-		if (json_array_size(root) > 0 && parser->format != FORMAT_CONSUL && !any_entry_has(root, "revision"))
-			return "it is unclear whether the values are in base64. If they are, as from 'consul kv export', add \"flags\": 0 "
-			       "to the "
-			       "entries. If not, write {\"keys\": [{\"key\": KEY, \"value\": VALUE}]}";
-		return NULL;
+	bool detects = parser->file->format == KEY_FILE_DETECT;
+	parser->entries = root;
+	if (detects && any_entry_has(parser, NAMES("create_revision", "mod_revision"))) {
+		parser->format = FORMAT_ETCD;
+	} else if (detects && any_entry_has(parser, NAMES("revision", "expires_ms", "key_base64", "value_base64"))) {
+		parser->format = FORMAT_RAFTCTL;
+		parser->file->has_ttls = any_entry_has(parser, NAMES("expires_ms"));
+	} else {
+		parser->format = FORMAT_CONSUL;
+		parser->lists_flags = true;
+		parser->may_be_plain = detects && !any_entry_has(parser, NAMES("flags", "ModifyIndex"));
 	}
-	if (json_object_get(root, "header") == NULL) {
-		parser->entries = json_object_get(root, "keys");
-		if (!json_is_array(parser->entries))
-			return "this is not the JSON of 'raftctl export', 'consul kv export' or 'etcdctl get -w json'. Write {\"keys\": "
-			       "[{\"key\": KEY, \"value\": VALUE}]}";
-		return NULL;
-	}
-	parser->format = FORMAT_ETCD;
-	parser->entries = json_object_get(root, "kvs");
-	size_t n = json_array_size(parser->entries);
-	if (json_is_true(json_object_get(root, "more")) || (n == 0 && json_number_value(json_object_get(root, "count")) > 0))
-		return "etcd has more keys than this file. Run 'etcdctl get' without --limit and --count-only";
-	if (n > 0 && !any_entry_has(parser->entries, "value"))
-		return "no key has a value. Run 'etcdctl get' without --keys-only";
-	return NULL;
 }
 
-static int read_document(struct json_parser *parser, json_t *root)
+static int open_export(struct json_parser *parser, json_t *root)
 {
-	const char *problem = detect_format(parser, root);
-	if (problem != NULL)
-		return key_file_reject(parser->file, &(struct file_key){.line = 1}, "%s", problem);
-	parser->lines = calloc(json_array_size(parser->entries) + 1, sizeof *parser->lines);
-	if (parser->lines == NULL)
+	struct key_file *file = parser->file;
+	parser->format = FORMAT_RAFTCTL;
+	parser->entries = field(root, "keys");
+	parser->lists_flags = field(root, "cluster") != NULL; /* An export of version 0.6 has neither flags nor a cluster ID. */
+	file->has_ttls = true;
+	file->is_export = field(root, "revision") != NULL;
+	file->origin.cluster = strtoull((const char *)json_document_text(file, field(root, "cluster")).data, NULL, 16);
+	int code = check_fields(file, NULL, root, NAMES("keys", "revision", "cluster", "prefix", "prefix_base64"));
+	if (code == CTL_OK && field(root, "prefix") != NULL)
+		code = read_exact_bytes(file, NULL, root, "prefix", &file->origin.prefix);
+	if (code == CTL_OK && file->origin.prefix.size > 0 && !(file->is_export && parser->lists_flags))
+		return key_file_reject(file, NULL, "\"prefix\" only describes an export. To add a prefix to the keys, use --prefix");
+	return code == CTL_OK ? read_number(file, NULL, root, "revision", &file->origin.revision) : code;
+}
+
+static int open_etcd_reply(struct json_parser *parser, json_t *root)
+{
+	const struct key_file *file = parser->file;
+	uint64_t count = 0;
+	parser->format = FORMAT_ETCD;
+	parser->entries = field(root, "kvs");
+	int code = check_fields(file, NULL, root, NAMES("header", "kvs", "more", "count"));
+	if (code == CTL_OK)
+		code = read_number(file, NULL, root, "count", &count);
+	if (code == CTL_OK && (json_is_true(field(root, "more")) || (json_array_size(parser->entries) == 0 && count > 0)))
+		return key_file_reject(file, NULL, "etcd has more keys than this file. Run 'etcdctl get' without --limit and --count-only");
+	return code;
+}
+
+/* Sets parser->format and parser->entries. */
+static int open_document(struct json_parser *parser, json_t *root)
+{
+	if (json_is_array(root)) {
+		open_list(parser, root);
+		return CTL_OK;
+	}
+	if (parser->file->format == KEY_FILE_CONSUL)
+		return key_file_reject(parser->file, NULL, "Consul's format is a list, but this JSON is an object. Leave out --format");
+	if (json_is_array(field(root, "keys")))
+		return open_export(parser, root);
+	if (json_is_array(field(root, "kvs")) || (field(root, "kvs") == NULL && field(field(root, "header"), "raft_term") != NULL))
+		return open_etcd_reply(parser, root);
+	return key_file_reject(
+		parser->file, NULL,
+		"this is not the JSON of 'raftctl export', 'consul kv export' or 'etcdctl get -w json'. To store an object of "
+		"settings as keys, add --format json --prefix PREFIX");
+}
+
+static int read_entries(struct json_parser *parser, unsigned depth)
+{
+	struct key_file *file = parser->file;
+	size_t n = json_array_size(parser->entries);
+	uint32_t *lines = calloc(n + 1, sizeof *lines);
+	if (lines == NULL)
 		return ctl_out_of_memory();
-	find_lines(parser, json_is_array(root) ? 1 : 2);
+	json_document_find_lines(file, depth, lines, n);
 	int code = CTL_OK;
-	for (size_t k = 0; code == CTL_OK && k < json_array_size(parser->entries); k++)
-		code = read_entry(parser, k);
-	free(parser->lines);
-	if (code == CTL_OK && parser->n_leased > 0)
+	for (size_t k = 0; code == CTL_OK && k < n; k++)
+		code = read_entry(parser, k, lines[k]);
+	free(lines);
+	if (code != CTL_OK || n == 0)
+		return code;
+	if ((parser->format == FORMAT_ETCD || parser->may_be_plain) && !any_entry_has(parser, NAMES("value")))
+		return key_file_reject(file, NULL, "no key has a value. %s",
+				       parser->may_be_plain ? "To store empty values, add --format consul"
+							    : "Run 'etcdctl get' without --keys-only");
+	if (parser->may_be_plain)
+		ctl_note("decoding the values from base64, as 'consul kv import' does");
+	if (parser->n_leased > 0)
 		ctl_note("skipping keys with an etcd lease, whose TTL is not in the file: %zu. copy-from-etcd copies them",
 			 parser->n_leased);
-	if (code == CTL_OK && parser->n_with_flags > 0)
-		ctl_note("keys that lose their Consul flags, because raft-kv stores only values: %zu", parser->n_with_flags);
-	return code;
+	return CTL_OK;
 }
 
 int key_file_parse_json(struct key_file *file)
 {
-	json_error_t error;
-	/* Consul's flags use all 64 bits, which jansson's integers lack. A double is exact for any realistic date in milliseconds. */
-	json_t *root =
-		json_loadb((const char *)file->text, file->size, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, &error);
-	if (root == NULL && json_error_code(&error) == json_error_out_of_memory)
-		return ctl_out_of_memory();
-	if (root == NULL) {
-		for (char *c = error.text; *c != '\0'; c++) /* The text quotes the file, which must not control the terminal. */
-			*c = *c >= ' ' && *c <= '~' ? *c : '?';
-		return key_file_reject(file, &(struct file_key){.line = error.line > 0 ? (uint32_t)error.line : 1},
-				       "invalid JSON at column %d: %s%s", error.column, error.text,
-				       json_error_code(&error) == json_error_invalid_utf8 ? ". Save the file as UTF-8" : "");
-	}
-	int code = read_document(&(struct json_parser){.file = file}, root);
+	struct json_parser parser = {.file = file};
+	json_t *root = json_document_load(file);
+	int code = root != NULL ? open_document(&parser, root) : CTL_USAGE;
+	if (code == CTL_OK)
+		code = read_entries(&parser, json_is_array(root) ? 1 : 2);
 	json_decref(root);
 	return code;
 }

@@ -1,0 +1,161 @@
+/* See difference.h. */
+#include "daemon/raftctl/export/difference.h"
+
+#include "daemon/raftctl/progress.h"
+
+#include <stdlib.h>
+
+#define NAMED_KEYS_MAX 100u
+
+void difference_free(struct difference *difference)
+{
+	free(difference->changes);
+	difference->changes = NULL;
+	difference->n_changes = difference->capacity = difference->n_added = difference->n_changed = difference->n_deleted = 0;
+	side_keys_free(&difference->side_keys);
+	key_file_free(&difference->memory);
+}
+
+int difference_add(struct difference *difference, enum change_kind kind, const struct file_key *wanted, const struct stored_key *old)
+{
+	struct change change = {.kind = kind};
+	if (difference->n_changes == difference->capacity) {
+		size_t capacity = 2 * difference->capacity + 256;
+		struct change *changes = reallocarray(difference->changes, capacity, sizeof *changes);
+		if (changes == NULL)
+			return ctl_out_of_memory();
+		difference->changes = changes;
+		difference->capacity = capacity;
+	}
+	if (old != NULL) {
+		change.old = old->content;
+		change.old.key = wanted != NULL ? wanted->key : key_file_copy(&difference->memory, old->content.key);
+		change.old.value.data = difference->keeps_old_values ? key_file_copy(&difference->memory, old->content.value).data : NULL;
+	}
+	change.wanted = wanted != NULL ? *wanted : (struct file_key){.key = change.old.key};
+	difference->changes[difference->n_changes++] = change;
+	if (change_is_written(&change)) {
+		difference->n_added += old == NULL;
+		difference->n_changed += old != NULL && wanted != NULL;
+		difference->n_deleted += wanted == NULL;
+	}
+	return CTL_OK;
+}
+
+/* Returns the smaller of the file's key number `next` and the prefix, if that is still ahead of `key`. The data are NULL if neither is
+ * left. */
+static struct line_word next_relevant_key(const struct difference *difference, size_t next, struct line_word key)
+{
+	const struct line_word prefix = difference->prefix;
+	const struct line_word in_file = next < difference->file->n_keys ? difference->file->keys[next].key : (struct line_word){0};
+	bool prefix_is_ahead = prefix.data != NULL && line_compare(&key, &prefix) < 0;
+	return prefix_is_ahead && (in_file.data == NULL || line_compare(&prefix, &in_file) < 0) ? prefix : in_file;
+}
+
+/* Merges the sorted keys of the file with those of the store. */
+static int merge(void *arg, struct state_reader *reader)
+{
+	struct difference *difference = arg;
+	const struct key_file *file = difference->file;
+	difference_free(difference);
+	difference->source = reader->source;
+	int code = side_keys_read(&difference->side_keys, reader, difference->range);
+	for (size_t next = 0; code == CTL_OK && (next < file->n_keys || reader->item.key != NULL);) {
+		const struct line_word key = {reader->item.key, reader->item.key_size};
+		int order = key.data == NULL ? -1 : next == file->n_keys ? 1 : line_compare(&file->keys[next].key, &key);
+		progress_show("keys compared", next, file->n_keys);
+		if (order < 0) {
+			code = difference->compare(difference, &file->keys[next++], NULL);
+		} else if (order == 0 || (difference->prefix.data != NULL && key_has_prefix(key.data, key.size, difference->prefix))) {
+			const struct stored_key old = stored_key_of(&reader->item, &difference->side_keys);
+			code = difference->compare(difference, order == 0 ? &file->keys[next++] : NULL, &old);
+			code = code == CTL_OK ? state_reader_next(reader) : code;
+		} else {
+			const struct line_word target = next_relevant_key(difference, next, key);
+			if (target.data == NULL)
+				break;
+			code = state_reader_seek(reader, target);
+		}
+	}
+	return code;
+}
+
+static struct line_word common_prefix(struct line_word a, struct line_word b)
+{
+	size_t size = 0;
+	while (size < a.size && size < b.size && a.data[size] == b.data[size])
+		size++;
+	return (struct line_word){a.data, size};
+}
+
+static struct line_word range_of(const struct key_file *file, struct line_word prefix)
+{
+	if (file->n_keys == 0)
+		return prefix.data != NULL ? prefix : word_of_text("");
+	const struct line_word range = common_prefix(file->keys[0].key, file->keys[file->n_keys - 1].key);
+	return prefix.data != NULL ? common_prefix(range, prefix) : range;
+}
+
+/* Checks that the cluster can store the flags, and fetches the prefixes under which their side keys belong. */
+static int prepare_flags(struct difference *difference)
+{
+	struct ctl *ctl = difference->ctl;
+	bool writes_flags = false;
+	for (size_t k = 0; k < difference->n_changes; k++) {
+		const struct change *change = &difference->changes[k];
+		if (!change_is_written(change) || change->wanted.flags == 0)
+			continue;
+		if (difference->source.level < KV_COMMAND_LEVEL_MESSAGE || !side_keys_fit(change->wanted.key))
+			return key_file_reject(difference->file, &change->wanted,
+					       "the cluster's feature level is too low for the flags of this key. Upgrade all members");
+		writes_flags = true;
+	}
+	if (!writes_flags)
+		return CTL_OK;
+	int code = ctl_ask(ctl, &(struct ctl_query){.member = difference->source.member, .type = KV_REQUEST_APPLICATIONS});
+	if (code != CTL_OK)
+		return code;
+	return kv_applications_decode(ctl->answer.data, ctl->answer.size, &difference->applications) ? CTL_OK : ctl_unreadable_answer();
+}
+
+int difference_read(struct difference *difference)
+{
+	difference->range = range_of(difference->file, difference->prefix);
+	int code = state_read(difference->ctl, difference->range, merge, difference);
+	if (code == CTL_OK)
+		code = prepare_flags(difference);
+	return code == CTL_OK ? difference->review(difference) : code;
+}
+
+void difference_print(const struct difference *difference)
+{
+	progress_clear();
+	for (size_t k = 0; k < difference->n_changes; k++) {
+		const struct change *change = &difference->changes[k];
+		if (change_is_written(change) && change->old.revision != 0) {
+			(void)putchar('-');
+			key_file_write_line(stdout, &change->old);
+		}
+		if (change_is_written(change) && !change_deletes(change)) {
+			(void)putchar('+');
+			key_file_write_line(stdout, &change->wanted);
+		}
+	}
+	(void)fflush(stdout); /* Notes follow the difference also in a pipe. raftctl checks stdout before it exits. */
+}
+
+size_t difference_name_keys(const struct difference *difference, enum change_kind kind, const char *title)
+{
+	size_t n = 0, n_max = difference->ctl->options.dry_run ? SIZE_MAX : NAMED_KEYS_MAX;
+	for (size_t k = 0; k < difference->n_changes; k++) {
+		if (difference->changes[k].kind != kind)
+			continue;
+		if (n == 0)
+			ctl_note("%s:", title);
+		if (n++ < n_max)
+			(void)fprintf(stderr, "  %s\n", key_quote(difference->changes[k].wanted.key).text);
+	}
+	if (n > n_max)
+		(void)fprintf(stderr, "  and %zu more\n", n - n_max);
+	return n;
+}

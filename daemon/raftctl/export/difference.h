@@ -1,0 +1,76 @@
+/*
+ * The changes that import and edit make. difference.c compares a file with the store, and difference_write.c writes the result.
+ *
+ * Every write is conditional on the revision and the TTL that were compared, so it cannot hit a lock that a client takes in between.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_DIFFERENCE_H
+#define RAFT_KV_DAEMON_RAFTCTL_EXPORT_DIFFERENCE_H
+
+#include "daemon/raftctl/export/stored_key.h"
+
+enum change_kind {
+	CHANGE_WRITE,
+	CHANGE_REVERT, /* The change is written, although the key has changed after the file's revision. */
+	/* The remaining kinds are reported, but not written. */
+	CHANGE_HELD,
+	CHANGE_MAY_BE_LOCK,
+	CHANGE_CONFLICT,
+};
+
+struct change {
+	struct file_key wanted; /* For a deletion, only the key is set. */
+	struct file_key old;	/* The revision is 0 for a new key. The value has data only with keeps_old_values. */
+	enum change_kind kind;
+};
+
+struct difference {
+	/* The caller sets this first group of fields. */
+	struct ctl *ctl;
+	const struct key_file *file;
+	struct line_word prefix; /* Keys with this prefix are compared even if the file lacks them. The data may be NULL. */
+	/* Is called for each key in order, and may call difference_add. `wanted` is NULL if the file lacks the key, and `old` if the store
+	 * does. */
+	int (*compare)(struct difference *difference, const struct file_key *wanted, const struct stored_key *old);
+	/* Is called after all keys were compared, and can prevent the writing with an error. */
+	int (*review)(struct difference *difference);
+	void *arg;
+	bool keeps_old_values;
+	bool is_all_or_nothing; /* If a key keeps changing, the others are not written either, as far as one transaction can ensure that. */
+
+	struct change *changes;
+	size_t n_changes, capacity;
+	size_t n_added, n_changed, n_deleted;
+	struct line_word range; /* All compared keys have this prefix. */
+	struct state_source source;
+	struct side_keys side_keys;
+	struct kv_applications applications; /* They are known only if flags are written as side keys. */
+	struct key_file memory;		     /* This file only holds the old keys and values. */
+};
+
+static inline bool change_is_written(const struct change *change)
+{
+	return change->kind == CHANGE_WRITE || change->kind == CHANGE_REVERT;
+}
+
+static inline bool change_deletes(const struct change *change)
+{
+	return change->wanted.value.data == NULL;
+}
+
+/* Compares the file with the leader's present state. */
+int difference_read(struct difference *difference) __attribute__((warn_unused_result));
+int difference_add(struct difference *difference, enum change_kind kind, const struct file_key *wanted, const struct stored_key *old)
+	__attribute__((warn_unused_result));
+void difference_free(struct difference *difference);
+
+/* Prints the old and the new lines on standard output. */
+void difference_print(const struct difference *difference);
+/* Names the keys of one kind on standard error, after the title. Returns their number. */
+size_t difference_name_keys(const struct difference *difference, enum change_kind kind, const char *title);
+/* Says so on standard error if the changes need several transactions. */
+void difference_warn_if_large(const struct difference *difference);
+
+/* Compares and writes, and begins again if a key changed in between. Afterwards source.revision is the revision of the last write. */
+int difference_apply(struct difference *difference) __attribute__((warn_unused_result));
+
+#endif

@@ -1,0 +1,217 @@
+/*
+ * Writes a difference in as few transactions as possible.
+ *
+ * Each operation has its own condition. If one transaction also has space for a check of each key, a conflict writes nothing, and the
+ * comparison is repeated. Otherwise a conflict leaves out only its own key.
+ */
+#include "daemon/raftctl/export/difference.h"
+#include "daemon/raftctl/progress.h"
+
+#include <stdlib.h>
+
+#define TRIES 5u
+
+struct change_batch {
+	const struct difference *difference;
+	/* The position runs over the changes twice, first for the puts and then for the deletions, so that an interrupted import has
+	 * deleted nothing before its replacement exists. */
+	size_t position;
+	size_t n_changes, n_steps, size;
+	struct kv_step steps[KV_STEPS_MAX + 1 + SIDE_KEYS_STEPS_MAX];
+	struct change *changes[KV_STEPS_MAX]; /* Each operation belongs to this change, or has NULL if it writes a side key. */
+	struct key_file memory;
+
+	/* These fields are the outcome. */
+	uint64_t revision;
+	size_t n_conflicts;
+	int code;
+	bool check_failed;
+	bool in_doubt; /* Some or all of the transaction may have taken effect. */
+};
+
+static struct change_batch *batch_new(const struct difference *difference)
+{
+	struct change_batch *batch = calloc(1, sizeof *batch);
+	if (batch == NULL)
+		exit(ctl_out_of_memory());
+	batch->difference = difference;
+	return batch;
+}
+
+static void batch_free(struct change_batch *batch)
+{
+	key_file_free(&batch->memory);
+	free(batch);
+}
+
+static size_t count_writes(const struct difference *difference)
+{
+	return difference->n_added + difference->n_changed + difference->n_deleted;
+}
+
+static struct kv_step conditional_step(const struct change *change, uint8_t operation)
+{
+	return (struct kv_step){.operation = operation,
+				.condition = change->old.revision != 0 ? KV_IF_UNCHANGED : KV_IF_ABSENT,
+				.revision = change->old.revision,
+				.wanted_deadline = change->old.time,
+				.key = change->wanted.key.data,
+				.key_size = (uint16_t)change->wanted.key.size};
+}
+
+/* Returns the number of operations. */
+static size_t steps_of(struct change_batch *batch, const struct change *change, struct kv_step *steps)
+{
+	const struct difference *difference = batch->difference;
+	const struct file_key *wanted = &change->wanted;
+	steps[0] = conditional_step(change, change_deletes(change) ? KV_STEP_DELETE : KV_STEP_PUT);
+	steps[0].deadline = wanted->deadline;
+	steps[0].time = wanted->time;
+	steps[0].argument = wanted->value.data;
+	steps[0].argument_size = (uint32_t)wanted->value.size;
+	return 1 + side_keys_steps(&difference->side_keys, &difference->applications, wanted, &batch->memory, steps + 1);
+}
+
+/* Fills the batch with the next transaction. Returns false after the last one. */
+static bool batch_next(struct change_batch *batch)
+{
+	size_t n_all = batch->difference->n_changes, touched = 0;
+	key_file_free(&batch->memory);
+	batch->n_changes = batch->n_steps = batch->size = 0;
+	for (; batch->position < 2 * n_all; batch->position++) {
+		bool is_first_pass = batch->position < n_all;
+		struct change *change = &batch->difference->changes[is_first_pass ? batch->position : batch->position - n_all];
+		if (!change_is_written(change) || change_deletes(change) == is_first_pass)
+			continue;
+		struct kv_step *steps = batch->steps + batch->n_steps;
+		size_t n = steps_of(batch, change, steps), size = batch->size;
+		for (size_t k = 0; k < n; k++)
+			size += kv_step_size(&steps[k]);
+		touched += change->old.value.size;
+		/* The transaction's own size is a bound for its new values, and twice that for the old values of side keys. */
+		if (batch->n_steps > 0 &&
+		    (batch->n_steps + n > KV_STEPS_MAX || size > KV_STEPS_SIZE_MAX || touched + 3 * size > KV_TOUCHED_SIZE_MAX))
+			break;
+		for (size_t k = 0; k < n; k++)
+			batch->changes[batch->n_steps++] = k == 0 ? change : NULL;
+		batch->size = size;
+		batch->n_changes++;
+	}
+	return batch->n_changes > 0;
+}
+
+static void add_checks_if_they_fit(struct change_batch *batch)
+{
+	size_t size = batch->size;
+	for (size_t k = 0; k < batch->n_steps; k++)
+		if (batch->changes[k] != NULL) {
+			const struct kv_step check = conditional_step(batch->changes[k], KV_STEP_CHECK);
+			size += kv_step_size(&check);
+		}
+	if (batch->n_changes < count_writes(batch->difference) || batch->n_steps + batch->n_changes > KV_STEPS_MAX ||
+	    size > KV_STEPS_SIZE_MAX)
+		return;
+	memmove(batch->steps + batch->n_changes, batch->steps, batch->n_steps * sizeof *batch->steps);
+	for (size_t k = 0, n = 0; k < batch->n_steps; k++)
+		if (batch->changes[k] != NULL)
+			batch->steps[n++] = conditional_step(batch->changes[k], KV_STEP_CHECK);
+	batch->n_steps += batch->n_changes;
+}
+
+void difference_warn_if_large(const struct difference *difference)
+{
+	struct change_batch *batch = batch_new(difference);
+	size_t n = 0;
+	while (batch_next(batch))
+		n++;
+	batch_free(batch);
+	if (n > 1)
+		ctl_note("this %s is not atomic: its %zu changes need %zu transactions, as each holds at most 4096 keys and 1 MiB. "
+			 "Clients can see the states in between",
+			 difference->ctl->command, count_writes(difference), n);
+}
+
+static void receive_outcome(void *arg, const struct answer *answer)
+{
+	struct change_batch *batch = arg;
+	struct kv_results results;
+	struct kv_result result;
+	if (answer->kind == ANSWER_PROBLEM) {
+		enum line_error error = answer->problem->error;
+		batch->in_doubt = error == LINE_E_UNKNOWN;
+		if (error == LINE_E_UNKNOWN || error == LINE_E_NO_QUORUM)
+			batch->code = ctl_fail(CTL_TIMEOUT, "no leader replied in time. Run 'raftctl status', or raise --timeout");
+		else
+			batch->code = ctl_fail(error == LINE_E_BUSY ? CTL_TIMEOUT : CTL_FAILED, "%s", answer->problem->text);
+		return;
+	}
+	batch->revision = answer->number;
+	batch->in_doubt = !kv_results_decode(answer->data, answer->size, &results);
+	for (size_t k = 0; !batch->in_doubt && k < batch->n_steps && kv_results_next(&results, &result); k++) {
+		batch->in_doubt = result.status == KV_STEP_LIMIT;
+		if (result.status == KV_STEP_MISMATCH && batch->steps[0].operation == KV_STEP_CHECK) {
+			batch->check_failed = true;
+		} else if (result.status == KV_STEP_MISMATCH && batch->changes[k] != NULL) {
+			batch->changes[k]->kind = CHANGE_CONFLICT;
+			batch->n_conflicts++;
+		}
+	}
+	if (batch->in_doubt)
+		batch->code = ctl_fail(CTL_FAILED, "the leader did not confirm every operation of a transaction");
+}
+
+static int submit(struct ctl *ctl, struct change_batch *batch)
+{
+	struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = batch->steps, .n_steps = batch->n_steps};
+	if (batch->size > KV_STEPS_SIZE_MAX)
+		return ctl_fail(CTL_FAILED, "%s is too large to be written with its flags. Run 'raftctl upgrade-http' first",
+				key_quote(batch->changes[0]->wanted.key).text);
+	ctl->deadline_us = ctl_deadline_us(ctl);
+	int code = ctl_submit(ctl, &call, receive_outcome, batch);
+	return code != CTL_OK ? code : batch->code;
+}
+
+static int write_batches(struct difference *difference, struct change_batch *batch, bool checks_first)
+{
+	size_t n_sent = 0, n_all = count_writes(difference);
+	int code = ctl_connect(difference->ctl, 0);
+	while (code == CTL_OK && batch_next(batch)) {
+		if (checks_first)
+			add_checks_if_they_fit(batch);
+		progress_show("keys written", n_sent, n_all);
+		code = submit(difference->ctl, batch);
+		n_sent += code == CTL_OK ? batch->n_changes : 0;
+		difference->source.revision = batch->revision;
+	}
+	progress_clear();
+	if (difference_name_keys(difference, CHANGE_CONFLICT, "other clients changed these keys just now, so they were not written") > 0)
+		code = code == CTL_OK ? CTL_NEGATIVE : code;
+	size_t n_written = n_sent > batch->n_conflicts ? n_sent - batch->n_conflicts : 0;
+	difference->ctl->wrote = !batch->check_failed && (n_written > 0 || batch->in_doubt);
+	if (code != CTL_OK && !difference->ctl->wrote)
+		ctl_note("nothing was changed");
+	else if (code != CTL_OK && batch->in_doubt)
+		ctl_note("%zu of %zu changes were written, and perhaps %zu more. Import the file again to finish", n_written, n_all,
+			 batch->n_changes);
+	else if (code != CTL_OK)
+		ctl_note("%zu of %zu changes were written. Import the file again to finish", n_written, n_all);
+	return code;
+}
+
+int difference_apply(struct difference *difference)
+{
+	for (unsigned tries = 1; tries <= TRIES; tries++) {
+		int code = difference_read(difference);
+		if (code != CTL_OK)
+			return code;
+		difference_warn_if_large(difference);
+		struct change_batch *batch = batch_new(difference);
+		/* The last attempt has no checks, so that one busy key cannot prevent the repair of all others. */
+		code = write_batches(difference, batch, tries < TRIES || difference->is_all_or_nothing);
+		bool check_failed = batch->check_failed;
+		batch_free(batch);
+		if (!check_failed)
+			return code;
+	}
+	return ctl_fail(CTL_NEGATIVE, "other clients changed or renewed these keys during each of %u attempts. Nothing was changed", TRIES);
+}

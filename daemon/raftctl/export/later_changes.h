@@ -1,0 +1,13 @@
+/*
+ * Finds the keys of a difference that have changed after the revision of an export.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_LATER_CHANGES_H
+#define RAFT_KV_DAEMON_RAFTCTL_EXPORT_LATER_CHANGES_H
+
+#include "daemon/raftctl/export/difference.h"
+
+/* Turns CHANGE_WRITE into CHANGE_REVERT for those keys. A key's revision shows a later write, but only the member's log shows a deletion or
+ * a new TTL. *ret_is_complete is false if the log was needed and does not reach back to `revision`. */
+int later_changes_mark(struct difference *difference, uint64_t revision, bool *ret_is_complete) __attribute__((warn_unused_result));
+
+#endif

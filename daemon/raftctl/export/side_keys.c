@@ -1,0 +1,270 @@
+/* See side_keys.h. */
+#include "daemon/raftctl/export/side_keys.h"
+
+#include "common/base/minmax.h"
+
+#include <stdlib.h>
+
+#define RESERVED ".raft-http/"
+#define META_FOLDER RESERVED "meta/"
+#define LOCK_FOLDER RESERVED "lock/"
+#define FOLDER_SIZE (sizeof META_FOLDER - 1)
+_Static_assert(sizeof META_FOLDER == sizeof LOCK_FOLDER, "both folders have one size");
+
+struct side_key {
+	struct line_word key; /* The side key describes this key, and owns this copy of its name. */
+	size_t root_size;
+	uint64_t revision, flags;
+	bool is_lock; /* Otherwise it is a meta key. */
+	bool has_holder, is_ephemeral;
+};
+
+struct side_name {
+	size_t size;
+	uint8_t bytes[KV_KEY_SIZE_MAX];
+};
+
+/* Names ----------------------------------------------------------------------------------------------- */
+
+/* Returns the size of the whole key if it is in no reserved folder. */
+static size_t root_size_of(struct line_word key)
+{
+	const uint8_t *found = memmem(key.data, key.size, RESERVED, strlen(RESERVED));
+	return found != NULL ? (size_t)(found - key.data) : key.size;
+}
+
+static bool is_in(struct line_word key, size_t root_size, const char *folder)
+{
+	return key_has_prefix(key.data + root_size, key.size - root_size, word_of_text(folder));
+}
+
+bool side_keys_is_reserved(struct line_word key)
+{
+	static const char *const folders[] = {META_FOLDER,	LOCK_FOLDER,	     RESERVED "id/",
+					      RESERVED "wait/", RESERVED "session/", RESERVED "last/"};
+	size_t root_size = root_size_of(key);
+	for (size_t k = 0; root_size < key.size && k < sizeof folders / sizeof folders[0]; k++)
+		if (is_in(key, root_size, folders[k]))
+			return true;
+	return false;
+}
+
+bool side_keys_fit(struct line_word key)
+{
+	return key.size + FOLDER_SIZE <= KV_KEY_SIZE_MAX;
+}
+
+static struct side_name name_in(const char *folder, struct line_word key, size_t root_size)
+{
+	struct side_name name = {.size = key.size + FOLDER_SIZE};
+	memcpy(mempcpy(mempcpy(name.bytes, key.data, root_size), folder, FOLDER_SIZE), key.data + root_size, key.size - root_size);
+	return name;
+}
+
+static struct line_word word_of_name(const struct side_name *name)
+{
+	return (struct line_word){name->bytes, name->size};
+}
+
+/* Reading --------------------------------------------------------------------------------------------- */
+
+/* A meta key has FLAGS LOCK_INDEX, and while the key is held also SESSION LIFE_MS. LIFE_MS is 0 unless the key ends with its session. */
+static void parse_meta(struct line_word value, struct side_key *side)
+{
+	uint8_t text[128];
+	struct line line;
+	size_t len = min_u64(value.size, sizeof text);
+	if (line_split(memcpy(text, value.data, len), len, &line) != LINE_OK || line.n_words == 0 ||
+	    !line_read_u64(&line.words[0], &side->flags))
+		return;
+	side->has_holder = line.n_words >= 4;
+	side->is_ephemeral = side->has_holder && !line_word_is(&line.words[3], "0");
+}
+
+/* Ignores a key that is neither a meta key nor a lock key. */
+static int add(struct side_keys *side_keys, struct line_word name, struct line_word value, uint64_t revision)
+{
+	size_t root_size = root_size_of(name);
+	struct side_key side = {.root_size = root_size, .revision = revision, .is_lock = is_in(name, root_size, LOCK_FOLDER)};
+	if (!side.is_lock && !is_in(name, root_size, META_FOLDER))
+		return CTL_OK;
+	if (side_keys->n == side_keys->capacity) {
+		size_t capacity = 2 * side_keys->capacity + 256;
+		struct side_key *all = reallocarray(side_keys->all, capacity, sizeof *all);
+		if (all == NULL)
+			return ctl_out_of_memory();
+		side_keys->all = all;
+		side_keys->capacity = capacity;
+	}
+	uint8_t *key = malloc(name.size);
+	if (key == NULL)
+		return ctl_out_of_memory();
+	side.key = (struct line_word){key, name.size - FOLDER_SIZE};
+	memcpy(mempcpy(key, name.data, root_size), name.data + root_size + FOLDER_SIZE, side.key.size - root_size);
+	if (!side.is_lock)
+		parse_meta(value, &side);
+	side_keys->all[side_keys->n++] = side;
+	return CTL_OK;
+}
+
+static int by_described_key(const void *first, const void *second)
+{
+	const struct side_key *a = first, *b = second;
+	int order = line_compare(&a->key, &b->key);
+	return order != 0 ? order : (int)a->root_size - (int)b->root_size;
+}
+
+static void sort(struct side_keys *side_keys)
+{
+	if (side_keys->n > 0)
+		qsort(side_keys->all, side_keys->n, sizeof *side_keys->all, by_described_key);
+}
+
+static int by_name(const void *first, const void *second)
+{
+	const struct line_word a = word_of_name(first), b = word_of_name(second);
+	return line_compare(&a, &b);
+}
+
+static int read_range(struct side_keys *side_keys, struct state_reader *reader, struct line_word prefix)
+{
+	const struct kv_item *item = &reader->item;
+	int code = state_reader_seek(reader, prefix);
+	while (code == CTL_OK && key_has_prefix(item->key, item->key_size, prefix)) {
+		code = add(side_keys, (struct line_word){item->key, item->key_size}, (struct line_word){item->value, item->value_size},
+			   item->revision);
+		if (code == CTL_OK)
+			code = state_reader_next(reader);
+	}
+	return code;
+}
+
+int side_keys_read(struct side_keys *side_keys, struct state_reader *reader, struct line_word prefix)
+{
+	if (!side_keys_fit(prefix))
+		return CTL_OK;
+	/* The prefix itself contains the side keys of longer roots. Each shorter root has two folders elsewhere. */
+	size_t n_roots = min_u64(prefix.size, CONFIG_PREFIX_MAX + 1), n = 0;
+	struct side_name *ranges = calloc(2 * n_roots + 1, sizeof *ranges);
+	if (ranges == NULL)
+		return ctl_out_of_memory();
+	memcpy(ranges[n].bytes, prefix.data, prefix.size);
+	ranges[n++].size = prefix.size;
+	for (size_t root_size = 0; root_size < n_roots; root_size++) {
+		ranges[n++] = name_in(LOCK_FOLDER, prefix, root_size);
+		ranges[n++] = name_in(META_FOLDER, prefix, root_size);
+	}
+	qsort(ranges, n, sizeof *ranges, by_name);
+	int code = state_reader_rewind(reader, word_of_name(&ranges[0]));
+	for (size_t k = 0; code == CTL_OK && k < n; k++)
+		code = read_range(side_keys, reader, word_of_name(&ranges[k]));
+	free(ranges);
+	sort(side_keys);
+	return code == CTL_OK ? state_reader_rewind(reader, prefix) : code;
+}
+
+void side_keys_free(struct side_keys *side_keys)
+{
+	for (size_t k = 0; k < side_keys->n; k++)
+		free((void *)side_keys->all[k].key.data);
+	free(side_keys->all);
+	*side_keys = (struct side_keys){0};
+}
+
+/* Returns the index of the key's first side key, if it has any. */
+static size_t find_first(const struct side_keys *side_keys, struct line_word key)
+{
+	size_t low = 0;
+	for (size_t high = side_keys->n; low < high;) {
+		size_t middle = low + (high - low) / 2;
+		if (line_compare(&side_keys->all[middle].key, &key) < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+static bool describes(const struct side_keys *side_keys, size_t index, struct line_word key)
+{
+	return index < side_keys->n && line_compare(&side_keys->all[index].key, &key) == 0;
+}
+
+struct side_state side_keys_describe(const struct side_keys *side_keys, struct line_word key, uint64_t revision)
+{
+	struct side_state state = {0};
+	bool has_lock = false;
+	for (size_t k = find_first(side_keys, key); describes(side_keys, k, key); k++) {
+		const struct side_key *side = &side_keys->all[k];
+		has_lock |= side->is_lock;
+		if (!side->is_lock && side->revision == revision) /* A write through another protocol outdates the meta key. */
+			state = (struct side_state){side->flags, side->has_holder, side->is_ephemeral};
+	}
+	state.is_held &= has_lock;
+	return state;
+}
+
+int side_keys_resolve_file(struct key_file *file)
+{
+	struct side_keys side_keys = {0};
+	size_t n_reserved = 0;
+	int code = CTL_OK;
+	for (size_t k = 0; code == CTL_OK && k < file->n_keys; k++)
+		code = add(&side_keys, file->keys[k].key, file->keys[k].value, 0);
+	sort(&side_keys);
+	for (size_t k = 0; code == CTL_OK && k < file->n_keys; k++) {
+		struct file_key *key = &file->keys[k];
+		const struct side_state state = side_keys_describe(&side_keys, key->key, 0);
+		bool is_reserved = side_keys_is_reserved(key->key);
+		n_reserved += is_reserved;
+		/* A file cannot show whether a meta key is outdated. An ephemeral key always has a TTL, though, and the flags remain
+		 * only a default for a key that the store lacks. */
+		key->is_skipped |= is_reserved || (state.is_ephemeral && (key->deadline != KV_DEADLINE_NONE || !file->has_ttls));
+		key->flags = key->has_flags ? key->flags : state.flags;
+	}
+	if (n_reserved > 0)
+		ctl_note("skipping the HTTP gateway's own keys, because sessions and locks belong to their clients: %zu", n_reserved);
+	side_keys_free(&side_keys);
+	return code;
+}
+
+/* Writing --------------------------------------------------------------------------------------------- */
+
+static struct kv_step meta_step(const struct file_key *key, size_t root_size, struct key_file *memory)
+{
+	const struct side_name name = name_in(META_FOLDER, key->key, root_size);
+	struct kv_step step = {.operation = key->flags != 0 ? KV_STEP_PUT : KV_STEP_DELETE,
+			       .flags = KV_STEP_THEN,
+			       .key = key_file_copy(memory, word_of_name(&name)).data,
+			       .key_size = (uint16_t)name.size};
+	if (key->flags == 0)
+		return step;
+	uint8_t *value = key_file_allocate(memory, LINE_U64_SIZE_MAX + 2);
+	size_t size = line_write_u64(value, key->flags);
+	value[size++] = ' ';
+	value[size++] = '0'; /* Every plain put resets the lock index. */
+	step.argument = value;
+	step.argument_size = (uint32_t)size;
+	step.deadline = key->deadline;
+	step.time = key->time;
+	return step;
+}
+
+size_t side_keys_steps(const struct side_keys *side_keys, const struct kv_applications *applications, const struct file_key *key,
+		       struct key_file *memory, struct kv_step steps[SIDE_KEYS_STEPS_MAX])
+{
+	size_t n = 0;
+	for (size_t k = find_first(side_keys, key->key); n < SIDE_KEYS_STEPS_MAX && describes(side_keys, k, key->key); k++)
+		if (!side_keys->all[k].is_lock)
+			steps[n++] = meta_step(key, side_keys->all[k].root_size, memory);
+	if (n > 0 || key->flags == 0 || !side_keys_fit(key->key))
+		return n;
+	/* Nothing says which gateway serves this key, so each possible one gets the flags. */
+	steps[n++] = meta_step(key, 0, memory);
+	for (unsigned k = 0; n < SIDE_KEYS_STEPS_MAX && k < applications->n; k++) {
+		const struct line_word root = word_of_text(applications->rows[k].prefix);
+		if (root.size > 0 && key_has_prefix(key->key.data, key->key.size, root))
+			steps[n++] = meta_step(key, root.size, memory);
+	}
+	return n;
+}

@@ -1,0 +1,44 @@
+/*
+ * Reads and writes the side keys in which HTTP gateways keep flags and locks until `raftctl upgrade-http` has converted them.
+ *
+ * A gateway sees the keys below its socket's prefix, which is called a root here. The side keys of ROOT+NAME are ROOT.raft-http/meta/NAME
+ * and ROOT.raft-http/lock/NAME. Any host can have sockets of its own, so the roots are found in the data.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_SIDE_KEYS_H
+#define RAFT_KV_DAEMON_RAFTCTL_EXPORT_SIDE_KEYS_H
+
+#include "daemon/raftctl/export/state_reader.h"
+#include "kv/protocol/applications.h"
+
+#define SIDE_KEYS_STEPS_MAX 8u
+
+struct side_keys {
+	struct side_key *all; /* They are sorted by the key that they describe. */
+	size_t n, capacity;
+};
+
+struct side_state {
+	uint64_t flags;
+	bool is_held, is_ephemeral;
+};
+
+/* Returns true for the keys of any gateway, before or after the conversion. */
+bool side_keys_is_reserved(struct line_word key);
+
+/* Collects the side keys of all keys with the prefix. The reader stands at the first of those keys before and afterwards. */
+int side_keys_read(struct side_keys *side_keys, struct state_reader *reader, struct line_word prefix) __attribute__((warn_unused_result));
+void side_keys_free(struct side_keys *side_keys);
+struct side_state side_keys_describe(const struct side_keys *side_keys, struct line_word key, uint64_t revision);
+
+/* An export of version 0.6 and a dump can contain side keys. This function gives their flags to the file's keys, and skips the reserved and
+ * the ephemeral keys, so that no session comes back. */
+int side_keys_resolve_file(struct key_file *file) __attribute__((warn_unused_result));
+
+/* Returns false if the key is too long to have flags. */
+bool side_keys_fit(struct line_word key);
+/* Writes the operations that follow a write or a deletion of the key, and returns their number. They are skipped if the operation before
+ * them fails its condition. Their names and values are allocated from `memory`. */
+size_t side_keys_steps(const struct side_keys *side_keys, const struct kv_applications *applications, const struct file_key *key,
+		       struct key_file *memory, struct kv_step steps[SIDE_KEYS_STEPS_MAX]);
+
+#endif

@@ -1,0 +1,31 @@
+/* See stored_key.h. */
+#include "daemon/raftctl/export/stored_key.h"
+
+struct stored_key stored_key_of(const struct kv_item *item, const struct side_keys *side_keys)
+{
+	const struct line_word key = {item->key, item->key_size};
+	const struct side_state side = side_keys_describe(side_keys, key, item->revision);
+	bool is_reserved = side_keys_is_reserved(key);
+	return (struct stored_key){.content = {.key = key,
+					       .value = {item->value, item->value_size},
+					       .flags = side.flags,
+					       .revision = item->revision,
+					       .deadline = item->deadline != 0 ? KV_DEADLINE_AT : KV_DEADLINE_NONE,
+					       .time = item->deadline},
+				   .is_held = is_reserved || side.is_held || item->lease != 0,
+				   .is_ephemeral = is_reserved || side.is_ephemeral || item->lease != 0};
+}
+
+int stored_keys_export(struct state_reader *reader, struct line_word prefix, int (*visit)(void *arg, const struct file_key *key), void *arg)
+{
+	struct side_keys side_keys = {0};
+	int code = side_keys_read(&side_keys, reader, prefix);
+	while (code == CTL_OK && key_has_prefix(reader->item.key, reader->item.key_size, prefix)) {
+		const struct stored_key key = stored_key_of(&reader->item, &side_keys);
+		code = key.is_ephemeral ? CTL_OK : visit(arg, &key.content);
+		if (code == CTL_OK)
+			code = state_reader_next(reader);
+	}
+	side_keys_free(&side_keys);
+	return code;
+}

@@ -1,0 +1,22 @@
+/*
+ * A key as export, import and edit see it, whichever protocol has written or locked it.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_STORED_KEY_H
+#define RAFT_KV_DAEMON_RAFTCTL_EXPORT_STORED_KEY_H
+
+#include "daemon/raftctl/export/side_keys.h"
+
+struct stored_key {
+	struct file_key content;
+	bool is_held;	   /* A client holds the key, or it belongs to the HTTP gateway. It must not be written. */
+	bool is_ephemeral; /* The key ends with its holder, so it is not exported. */
+};
+
+/* The result points into the item. */
+struct stored_key stored_key_of(const struct kv_item *item, const struct side_keys *side_keys);
+
+/* Calls `visit` for each key with the prefix that is not ephemeral, and stops at its first error. */
+int stored_keys_export(struct state_reader *reader, struct line_word prefix, int (*visit)(void *arg, const struct file_key *key), void *arg)
+	__attribute__((warn_unused_result));
+
+#endif

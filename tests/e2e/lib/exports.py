@@ -1,0 +1,54 @@
+"""Helpers for the tests of raftctl export, import and edit."""
+
+import base64
+import json
+import subprocess
+
+from cluster import wait_for, words_ok
+
+NEGATIVE, USAGE, FAILED = 1, 2, 4
+
+
+def ctl(cluster, *words, data=b"", code=0, config=None, **options):
+    result = subprocess.run(cluster.raftctl_command(*words, config=config), input=data, capture_output=True, timeout=60, check=False, **options)
+    assert code in (None, result.returncode), result
+    return result
+
+
+def put(cluster, *words):
+    return int(ctl(cluster, "put", *words).stdout.split()[1])
+
+
+def start(cluster):
+    """Waits until the feature level allows transactions, and returns a connection."""
+    client = cluster.connect()
+    wait_for(lambda: client.ask("hold", b"probe", b"x")[0] == b"OK", 30, "the level to rise")
+    words_ok(client.ask("release", b"probe"))
+    return client
+
+
+def state(cluster, prefix=""):
+    def exact(item, name):
+        return base64.b64decode(item[name + "_base64"]) if name + "_base64" in item else item[name].encode()
+    return {exact(item, "key"): exact(item, "value") for item in json.loads(ctl(cluster, "scan", "--json", prefix).stdout)}
+
+
+def b64(data):
+    return base64.b64encode(data).decode()
+
+
+def load(cluster, data, *options, code=0):
+    return ctl(cluster, "import", *options, "-", data=data, code=code)
+
+
+def named_keys(result):
+    """Returns the keys that raftctl lists on standard error."""
+    return [line[2:] for line in result.stderr.decode().splitlines() if line.startswith("  ")]
+
+
+def redis(client, *words):
+    """Sends a Redis command. Returns a bulk reply without line breaks, or else the reply's line."""
+    words = [word if isinstance(word, bytes) else str(word).encode() for word in words]
+    client.send(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words))
+    line = client.receive_line().strip()
+    return client.receive_line().strip() if line.startswith(b"$") and line != b"$-1" else line
