@@ -314,6 +314,11 @@ void blocking_report_outage(void)
 	}
 }
 
+struct blocking_stats blocking_get_stats(void)
+{
+	return (struct blocking_stats){n_waiters, WAITERS_MAX, n_watches, n_watches_max};
+}
+
 void blocking_stop(void)
 {
 	struct waiter *waiter;

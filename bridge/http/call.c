@@ -1,9 +1,14 @@
 #include "bridge/http/call.h"
 
+#include "bridge/http/metrics.h"
 #include "bridge/http/quorum.h"
 #include "common/base/assert.h"
 #include "common/base/clock.h"
+#include "common/service/service.h"
 #include "kv/client/base/memory.h"
+
+#include <event2/bufferevent.h>
+#include <syslog.h>
 
 static unsigned n_calls;
 
@@ -74,11 +79,25 @@ void call_reply(struct http_call *call, int status, const char *content_type)
 	evhttp_add_header(headers, "X-Content-Type-Options", "nosniff");
 	if (evhttp_request_get_command(call->request) == EVHTTP_REQ_HEAD) /* evhttp would send the body. */
 		evbuffer_drain(call_output(call), evbuffer_get_length(call_output(call)));
+	struct evhttp_connection *connection = evhttp_request_get_connection(call->request);
 	evhttp_send_reply(call->request, status, status == 429 ? "Too Many Requests" : NULL, NULL);
+	/* evhttp would keep reading while it writes, and drop the rest of the reply if the client has closed its sending side. */
+	if (connection != NULL)
+		bufferevent_disable(evhttp_connection_get_bufferevent(connection), EV_READ);
+	http_metrics_count_call(call, status);
 	arena_release(&call->scratch);
 	arena_release(&call->arena);
 	memory_free(call);
 	n_calls--;
+}
+
+/* The line has no part of the URL, which can contain the token or a session ID. */
+void call_log_rejection(struct http_problem problem)
+{
+	char cause[32];
+	(void)snprintf(cause, sizeof cause, "%d %.24s", problem.status, problem.status == 400 ? "" : problem.text);
+	service_log_about(problem.status == 429 || problem.status == 500 ? LOG_WARNING : LOG_NOTICE, "http-rejected", cause,
+			  "a request failed with the status %d: %s", problem.status, problem.text);
 }
 
 void call_reject(struct http_call *call, struct http_problem problem)
@@ -90,6 +109,7 @@ void call_reject(struct http_call *call, struct http_problem problem)
 		call->read(call);
 		return;
 	}
+	call_log_rejection(problem);
 	evhttp_add_header(evhttp_request_get_output_headers(call->request), "X-Raft-Outcome", call->in_doubt ? "unknown" : "not-executed");
 	evbuffer_add_printf(call_output(call), "%s%s\n", call->in_doubt ? "outcome unknown, the write may have been executed: " : "",
 			    problem.text);

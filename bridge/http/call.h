@@ -57,6 +57,7 @@ void call_add_consistency_headers(struct http_call *call);
 void call_reply(struct http_call *call, int status, const char *content_type);
 /* Replies with an error. A read that allows it is instead repeated as a stale read, if only the quorum was missing. */
 void call_reject(struct http_call *call, struct http_problem problem);
+void call_log_rejection(struct http_problem problem);
 void call_reply_json(struct http_call *call, const char *text); /* Appends the text to the output, and replies with 200. */
 /* Replies with the problem, if there is one, and then returns true. */
 bool call_rejected(struct http_call *call, struct http_problem problem);
@@ -105,6 +106,10 @@ void blocking_init(struct event_base *base, unsigned watches_max);
  * index.
  */
 bool blocking_defers(struct http_call *call, struct blocking_query query, uint64_t revision);
+struct blocking_stats {
+	unsigned n_queries, queries_max, n_watches, watches_max;
+};
+struct blocking_stats blocking_get_stats(void);
 void blocking_report_outage(void); /* Ends the waits that rely on a quorum. */
 void blocking_stop(void);	   /* Ends all waits, and lets no new one begin. */
 

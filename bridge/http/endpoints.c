@@ -2,6 +2,7 @@
 #include "bridge/http/call.h"
 
 #include "bridge/http/encode.h"
+#include "bridge/http/metrics.h"
 #include "common/base/assert.h"
 
 #include <inttypes.h>
@@ -286,6 +287,7 @@ static const struct {
 	{"/v1/session/node/", .get = list_sessions},
 	{"/v1/agent/self", .get = get_agent},
 	{"/v1/status/leader", .get = get_leader},
+	{"/metrics", .get = http_metrics_serve},
 };
 
 bool endpoints_set_datacenter(const char *name)

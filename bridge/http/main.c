@@ -1,5 +1,6 @@
 /* raft-http: the options, the token, the listening sockets and the event loop. docs/raft-http.md is the manual. */
 #include "bridge/http/call.h"
+#include "bridge/http/metrics.h"
 #include "bridge/http/quorum.h"
 #include "bridge/http/server.h"
 #include "common/base/assert.h"
@@ -20,6 +21,7 @@
 #define CONNECTIONS_MAX 16384u
 #define WATCHES_MAX 12000u /* Each watch is one of the bridge's connections, of which it has 16,384 by default. */
 #define SPARE_DESCRIPTORS 32u
+#define DESCRIPTOR_MEMORY (16u * 1024u) /* With this much for each, idle connections and watches leave most memory to requests. */
 #define TOKEN_SIZE_MIN 16u
 #define TOKEN_SIZE_MAX 256u
 #define STOP_TICK_MS 50
@@ -323,18 +325,20 @@ int main(int argc, char **argv)
 	signal(SIGPIPE, SIG_IGN);
 	if (!read_token())
 		return EX_CONFIG;
-	uint64_t n_descriptors = raise_descriptor_limit();
+	budget_init();
+	uint64_t n_descriptors = min_u64(raise_descriptor_limit(), budget_total() / DESCRIPTOR_MEMORY);
 	unsigned connections_max = (unsigned)min_u64(n_descriptors / 3 * 2, CONNECTIONS_MAX);
 	start_loop();
-	budget_init();
+	http_metrics_init();
 	quorum_init(gateway.base);
 	links_init(gateway.base, gateway.bridge_path);
 	blocking_init(gateway.base, (unsigned)min_u64(n_descriptors - connections_max, WATCHES_MAX));
 	server_init(gateway.base, gateway.token, connections_max);
 	status = start_listening();
 	if (status == 0) {
-		service_log(LOG_NOTICE, "started", "raft-http is ready at %s for up to %u connections; it uses the bridge at %s",
-			    gateway.names[0], connections_max, gateway.bridge_path);
+		service_log(LOG_NOTICE, "started",
+			    "raft-http is ready at %s for up to %u connections and %zu MiB; it uses the bridge at %s", gateway.names[0],
+			    connections_max, budget_total() >> 20, gateway.bridge_path);
 		service_notify_ready();
 		if (event_base_dispatch(gateway.base) < 0) {
 			service_log(LOG_ERR, "loop-failed", "the event loop failed: %s", strerror(errno));

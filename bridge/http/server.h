@@ -1,4 +1,4 @@
-/* The HTTP server: its connections, their limits, and the access checks. */
+/* The HTTP server: it accepts connections, and passes their requests to the endpoints. */
 #ifndef RAFT_KV_BRIDGE_HTTP_SERVER_H
 #define RAFT_KV_BRIDGE_HTTP_SERVER_H
 
@@ -8,7 +8,6 @@
 
 #define SERVER_LISTENERS_MAX 8u
 
-/* An empty token lets every client in. The caller allows that only on Unix sockets. */
 void server_init(struct event_base *base, struct line_word token, unsigned connections_max);
 /* Serves a listening socket. `address` is its name for people, and must stay valid. Returns 0 or a negative errno. */
 int server_listen(int fd, const char *address, bool is_tcp);

@@ -164,6 +164,7 @@ static const struct {
 	{"http-no-bridge", "482741837c2f4e228c7b6e158547139c"},
 	{"http-outage", "6b0f3d1c9a7e4c52b8d41e07f5a2c963"},
 	{"http-outage-over", "e29c74a05d1b48f6a3c08b5e91d7f240"},
+	{"http-rejected", "a47d90e3c6b2415f8e1f53c7d02b68a9"},
 	{"http-connections", "57e6232c7c874ae58baa0999b04ff1ef"},
 	{"loop-failed", "bd2edcc96b4c429282b483677ad1881f"},
 	{"connections-cut", "21d887a333284d2ebe3d97a061fda7c6"},

@@ -4,6 +4,7 @@
  */
 #include "bridge/http/decode.h"
 #include "bridge/http/encode.h"
+#include "bridge/http/preview.h"
 #include "bridge/http/side_keys.h"
 #include "common/base/assert.h"
 
@@ -43,6 +44,20 @@ static void run_plan(struct arena *arena, struct evbuffer *out, struct http_plan
 	check_json(out);
 }
 
+/* The preview must treat a request alike, however it is divided into reads. */
+static void run_preview(struct arena *arena, struct line_word input)
+{
+	struct request_preview whole = {0}, divided = {0};
+	struct line_word a = arena_copy(arena, input), b = arena_copy(arena, input);
+	preview_feed(&whole, (uint8_t *)a.data, a.size);
+	for (size_t at = 0; at < b.size; at++)
+		preview_feed(&divided, (uint8_t *)b.data + at, 1);
+	raft_assert(word_equals(a, b) && whole.state == divided.state);
+	raft_assert(whole.state == PREVIEW_HEAD || word_equals(preview_target(&whole), preview_target(&divided)));
+	preview_reset(&whole);
+	preview_reset(&divided);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	const struct line_word id = word_of("01234567-89ab-cdef-0123-456789abcdef");
@@ -52,6 +67,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct http_target target;
 	uint64_t ms;
 
+	run_preview(&arena, input);
 	(void)decode_duration(input, &ms);
 	if (decode_target(&arena, (const char *)arena_copy(&arena, input).data, &target).status == 0) {
 		struct http_operation put = {.verb = VERB_SET, .key = target.path, .value = input, .flags = target.flags};

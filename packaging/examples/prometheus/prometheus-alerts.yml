@@ -61,6 +61,14 @@ groups:
           summary: "{{ $labels.instance }}: the disk takes {{ $value | humanizeDuration }} for a write"
           description: "Every write waits for the disks of a quorum. Use faster disks, or move other load away."
 
+      - alert: RaftHttpOutage
+        expr: raftkv_http_outage{job="raft-kv-http"} == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "The HTTP gateway {{ $labels.instance }} cannot reach a quorum"
+          description: "Its clients get errors, and give up their locks. Run raftctl health on its host."
+
       - alert: RaftBackupTooOld
         # A member forgets the time when it restarts, so the rule looks at earlier samples, too.
         expr: time() - max by (job) (max_over_time(raftkv_last_backup_timestamp_seconds{job="raft-kv"}[2d])) > 2 * 86400

@@ -1,5 +1,7 @@
 """What waiting requests and stale reads of raft-http do in an election, in an outage, and after the history was lost."""
 
+import select
+
 from cluster import Cluster, wait_for, words_ok
 from gateway import Gateway
 
@@ -43,6 +45,43 @@ def test_http_holder_is_told_of_an_outage(env):
             wait_for(lambda: "a quorum replies again" in http.process.log_since_start(), 30, "the end of the outage")
             assert http.get(name) and http.process.log_since_start().count("no quorum has replied") == 1
         assert healthy.put("other") and undisturbed.reply().status == 200
+
+
+def test_http_without_a_quorum(env):
+    """Blocking queries fail without a quorum. Stale reads succeed, say that they are stale, and can wait for the next change."""
+    with Cluster(env, n_members=2) as cluster:
+        cluster.wait_voters(cluster.ids)
+        http = Gateway(cluster)
+        session = http.session()
+        assert http.put(f"app/lock?acquire={session}&flags=7", "1") and http.put("app/sub/a")
+        paths = ("kv/app/?recurse&", "kv/app/?keys&separator=/&", "kv/app/lock?", "kv/none?", "kv/app//lock?", f"session/info/{session}?", "session/list?")
+        before = [http.request("GET", f"/v1/{path}stale") for path in paths]
+        wait_for(lambda: http.read("app/lock?stale").headers["X-Consul-KnownLeader"] == "true", 30, "a confirmed read")
+        strict, lenient = park(http, "kv/app/lock?", "kv/app/lock?stale&")
+        follower = cluster.members[cluster.followers(cluster.wait_leader())[0]]
+        follower.kill()
+
+        def expect_stale(reply, expected):
+            assert (reply.status, reply.body) == (expected.status, expected.body)
+            if reply.status != 301:
+                assert (reply.headers["X-Consul-KnownLeader"], reply.headers["X-Consul-Effective-Consistency"]) == ("false", "stale")
+                assert int(reply.headers["X-Consul-LastContact"]) > 0
+
+        def read_all():
+            for pending, expected in zip([http.send("GET", f"/v1/{path}stale") for path in paths], before):
+                expect_stale(pending.reply(), expected)
+
+        read_all()  # The gateway does not know of the outage yet.
+        for reply in (http.read("app/lock"), strict.reply(), http.read("app/lock?stale&consistent"), http.request("PUT", "/v1/kv/a?stale")):
+            assert reply.status == 500 and b"get -s" not in reply.body and b"'status'" not in reply.body, reply
+        expect_stale(lenient.reply(), before[2])
+        read_all()
+
+        patient, = park(http, "kv/app/new?stale&")
+        assert not select.select([patient], [], [], 0.5)[0]
+        follower.start()
+        wait_for(lambda: http.request("PUT", "/v1/kv/app/new").status == 200, 30, "the quorum")
+        assert patient.reply().status == 200
 
 
 def test_http_queries_after_lost_history(env):

@@ -47,8 +47,8 @@ class Pending:
 def connect_unix(path, timeout):
     connection = http.client.HTTPConnection("any.example", timeout=timeout)
     connection.sock = socket.socket(socket.AF_UNIX)
+    connection.sock.connect(path)  # Only a socket without a timeout waits while the backlog is full.
     connection.sock.settimeout(timeout)
-    connection.sock.connect(path)
     return connection
 
 

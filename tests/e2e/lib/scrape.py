@@ -20,7 +20,7 @@ def dial(where, timeout=10):
 def exchange(where, path, timeout=10):
     """(status, {header in lower case: value}, body)."""
     with dial(where, timeout) as connection:
-        connection.sendall(f"GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+        connection.sendall(f"GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n".encode())
         reply = b""
         while True:
             some = connection.recv(65536)

@@ -8,6 +8,7 @@ import tempfile
 import time
 
 from cluster import Cluster, Skip
+from gateway import Gateway
 from scrape import Metrics
 
 TOP = pathlib.Path(__file__).resolve().parents[3]
@@ -34,15 +35,15 @@ def run_promtool(tests):
 
 
 def test_the_dashboard_uses_metrics_that_exist(env):
-    """Every metric and label in the dashboard is one that a leader exports."""
+    """Every metric and label in the dashboard is one that a leader or a gateway exports."""
     text = (EXAMPLES / "grafana-dashboard.json").read_text(encoding="utf-8")
     with Cluster(env, n_members=2, raft=SOCKETS, sockets={"shop": {"prefix": "shop/", "max": "1MiB", "path": "{dir}/shop.sock"}}) as cluster:
         cluster.wait_voters(cluster.ids)
-        metrics = Metrics(f"{cluster.dir}/{cluster.wait_leader()}.metrics")
+        exported = Metrics(f"{cluster.dir}/{cluster.wait_leader()}.metrics").text + Metrics(("127.0.0.1", Gateway(cluster).port)).text
     names = set(re.findall(r"\b(?:raftkv|process)_\w+", text))
-    assert len(names) > 20 and names <= set(re.findall(r"^\w+", metrics.text, re.M)), names
+    assert len(names) > 20 and names <= set(re.findall(r"^\w+", exported, re.M)), names
     labels = set(re.findall(r"(?:by \(|\{\{)(\w+)", text)) - {"instance"}
-    assert labels <= set(re.findall(r'(\w+)="', metrics.text)), labels
+    assert labels <= set(re.findall(r'(\w+)="', exported)), labels
 
 
 def test_the_dashboard_queries_are_valid():

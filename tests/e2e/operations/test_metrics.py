@@ -9,6 +9,7 @@ import time
 
 import pytest
 from cluster import Cluster, Skip, free_ports, wait_for, words_ok
+from gateway import Gateway
 from scrape import Metrics, dial, get
 
 NEGATIVE = 1
@@ -53,6 +54,27 @@ def check_histogram(metrics, name):
     assert buckets == sorted(buckets) and buckets[-1] == metrics.value(name + "_count"), f"{buckets}"
 
 
+def test_the_gateway_counts_and_logs_failed_requests(env):
+    """The metrics of raft-http are documented, and count every reply. The journal has each cause of a failure once, and no token."""
+    with Cluster(env, n_members=1) as cluster:
+        http = Gateway(cluster)
+        address = ("127.0.0.1", http.port)
+        pending = http.send("GET", f"/v1/kv/a?index={http.read('a').index}")
+        wait_for(lambda: Metrics(address).value("raftkv_http_blocking_queries") == 1, 30, "the query to wait")
+        assert http.put("a") and pending.reply().status == 200
+        for _ in range(20):
+            assert http.request("GET", f"/v1/kv/a?token={http.token}x", headers={}).status == 403
+            assert http.request("PUT", "/v1/kv/a", headers={"Content-Length": "many"}).status == 400
+        metrics = Metrics(address)
+        assert metrics.types == documented("raft-http")
+        assert [metrics.value("raftkv_http_requests_total", code=code) for code in (400, 403, 404, 500)] == [20, 20, 1, 0]
+        assert metrics.value("raftkv_http_blocking_queries") == metrics.value("raftkv_http_outage") == 0
+        wait_for(lambda: "not valid HTTP" in http.process.log_since_start(), 30, "the journal")
+        log = http.process.log_since_start()
+        assert log.count("the token is wrong") == log.count("not valid HTTP") == 1 and http.token not in log
+        check_names(metrics)
+
+
 def test_every_metric_is_documented_and_named_by_the_rules(env):
     """The table of common/metrics/README.md and /metrics of leader and follower are the same; promtool agrees."""
     with Cluster(env, n_members=3, raft=SOCKETS) as cluster:
@@ -74,13 +96,14 @@ def test_alerts_for_prometheus(env):
         text = file.read()
     with Cluster(env, n_members=3, raft=SOCKETS) as cluster:
         metrics = Metrics(where(cluster, cluster.wait_leader()))
-        names = {name.removesuffix("_bucket") for name in re.findall(r"\braftkv_\w+", text)}
+        names = {name.removesuffix("_bucket") for name in re.findall(r"\braftkv_\w+", text)} - set(documented("raft-http"))
         assert names and names <= set(metrics.types), names - set(metrics.types)
         assert 'raftkv_alarm{alarm="disk_full"} 0' in metrics.text
     shown = {
         "RaftMemberDown": ({"severity": "warning", "job": "raft-kv", "instance": "c"}, "c does not respond"),
         "RaftAlarm": ({"severity": "warning", "job": "raft-kv", "instance": "a", "alarm": "disk_full"}, "a: alarm disk_full"),
         "RaftMemberNotHeard": ({"severity": "warning", "job": "raft-kv", "instance": "a", "peer": "2"}, "The leader gets no replies from member 2"),
+        "RaftHttpOutage": ({"severity": "critical", "job": "raft-kv-http", "instance": "a"}, "The HTTP gateway a cannot reach a quorum"),
         "RaftNoLeader": ({"severity": "critical", "job": "raft-kv"}, re.search(r'summary: "(No member reports.*)"', text)[1]),
     }
     expected = []
@@ -90,6 +113,7 @@ def test_alerts_for_prometheus(env):
         expected.append({"eval_time": "5m", "alertname": name, "exp_alerts": [alert]})
     figures = {'up{job="raft-kv",instance="c"}': "0x40", 'raftkv_alarm{job="raft-kv",instance="a",alarm="disk_full"}': "1x40"}
     figures['raftkv_peer_silent{job="raft-kv",instance="a",peer="2"}'] = "1x40"
+    figures['raftkv_http_outage{job="raft-kv-http",instance="a"}'] = "1x40"
     series = [{"series": name, "values": values} for name, values in figures.items()]
     with tempfile.NamedTemporaryFile("w", suffix=".yml", encoding="utf-8") as file:
         json.dump({"rule_files": [rules], "tests": [{"interval": "15s", "input_series": series, "alert_rule_test": expected}]}, file)

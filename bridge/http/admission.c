@@ -1,0 +1,84 @@
+#include "bridge/http/admission.h"
+
+#include <arpa/inet.h>
+#include <strings.h>
+
+static struct line_word own_token;
+
+void admission_init(struct line_word token)
+{
+	own_token = token;
+}
+
+/* A web site can make its own name resolve to 127.0.0.1 (DNS rebinding), but the browser then sends that name as the host. */
+static bool is_own_host(const char *header)
+{
+	struct in6_addr address;
+	char host[INET6_ADDRSTRLEN] = "";
+	bool is_ipv6 = header[0] == '[';
+	size_t size = strcspn(header + is_ipv6, is_ipv6 ? "]" : ":/?");
+	if (size >= sizeof host)
+		return false;
+	memcpy(host, header + is_ipv6, size);
+	return strcasecmp(host, "localhost") == 0 || inet_pton(is_ipv6 ? AF_INET6 : AF_INET, host, &address) == 1;
+}
+
+/* The time of the comparison does not depend on how much of the token is right. */
+static bool is_token(struct line_word given)
+{
+	unsigned difference = given.size != own_token.size;
+	for (size_t k = 0; k < given.size; k++)
+		difference |= given.data[k] ^ own_token.data[k % own_token.size];
+	return difference == 0;
+}
+
+static struct http_problem check_token(struct line_word header, struct line_word authorization, struct line_word option)
+{
+	size_t scheme_size = strlen("Bearer ");
+	bool is_bearer = authorization.size >= scheme_size && strncasecmp((const char *)authorization.data, "Bearer ", scheme_size) == 0;
+	struct line_word given = header.data != NULL ? header : is_bearer ? word_after(authorization, scheme_size) : option;
+	if (own_token.size == 0 || is_token(given))
+		return (struct http_problem){0};
+	return (struct http_problem){403, given.size == 0 ? "Permission denied: send the token in the header X-Consul-Token"
+							  : "Permission denied: the token is wrong"};
+}
+
+struct http_problem admission_check_early(const struct request_preview *preview)
+{
+	struct arena arena = {0};
+	struct http_target target = {0};
+	struct line_word header = preview_header(preview, "X-Consul-Token");
+	if (header.data == NULL && own_token.size > 0)
+		(void)decode_target(&arena, (const char *)arena_copy(&arena, preview_target(preview)).data, &target);
+	struct http_problem problem = check_token(header, preview_header(preview, "Authorization"), target.token);
+	arena_release(&arena);
+	return problem;
+}
+
+static struct line_word find_header(const struct http_call *call, const char *name)
+{
+	const char *value = evhttp_find_header(evhttp_request_get_input_headers(call->request), name);
+	return value != NULL ? word_of(value) : (struct line_word){0};
+}
+
+struct http_problem admission_check(struct http_call *call, bool is_tcp)
+{
+	const char *uri = evhttp_request_get_uri(call->request), *host = (const char *)find_header(call, "Host").data;
+	/* The host in an absolute target replaces the Host header (RFC 9112, section 3.2.2). */
+	if (strncasecmp(uri, "http://", strlen("http://")) == 0) {
+		host = uri + strlen("http://");
+		uri = host + strcspn(host, "/?");
+	}
+	struct http_problem problem = decode_target(&call->arena, uri, &call->target);
+	if (problem.status != 0)
+		return problem;
+	if (find_header(call, "Origin").data != NULL || find_header(call, "Sec-Fetch-Site").data != NULL)
+		return (struct http_problem){403, "Permission denied: requests from web browsers are not served"};
+	if (is_tcp && host != NULL && !is_own_host(host))
+		return (struct http_problem){
+			403, "Permission denied: the Host header must be localhost or an IP address; a proxy must replace it"};
+	/* The token would give a monitoring system access to all keys. */
+	if (line_word_is(&call->target.path, "/metrics"))
+		return (struct http_problem){0};
+	return check_token(find_header(call, "X-Consul-Token"), find_header(call, "Authorization"), call->target.token);
+}
