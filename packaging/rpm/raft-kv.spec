@@ -54,7 +54,7 @@ systemd units.
 %package http
 Summary:        HTTP gateway for the replicated key-value store
 Requires:       %{name} >= %{version}
-Requires(post): coreutils
+Requires(post): coreutils grep
 %{?systemd_requires}
 
 %description http
@@ -164,7 +164,13 @@ if [ ! -s $token ]; then
   (umask 077 && mkdir -p %{_sysconfdir}/raft/private && head -c 24 /dev/urandom | basenc --base16 >$token)
 fi
 if [ $1 -eq 1 ]; then
-  systemctl --no-reload preset raft-http.socket || :
+  # At boot, an enabled socket would take the port from the program that has it now. 2134 is 8500, and the state 0A is "listening".
+  if [ -L %{_sysconfdir}/systemd/system/multi-user.target.wants/consul.service ] || grep -qs ':2134 0*:0000 0A ' /proc/net/tcp /proc/net/tcp6; then
+    echo 'raft-kv-http: raft-http.socket is disabled, because Consul or another program uses port 8500.' >&2
+    echo 'To enable it, see "Change the address" or "Move from Consul" in raft-kv(7).' >&2
+  else
+    systemctl --no-reload preset raft-http.socket || :
+  fi
 fi
 
 %preun http

@@ -141,7 +141,7 @@ class Scripts:
         policy.write_text(f"#!/bin/sh\nexit {self.policy}\n", encoding="ascii")
         policy.chmod(0o755)
         environ |= {"FAKES": str(policy.parent), "CALLS": str(self.calls), "DPKG_MAINTSCRIPT_PACKAGE": "raft-kv", "DPKG_MAINTSCRIPT_NAME": "x"}
-        command = ["unshare", "-m", "--propagation", "private", "sh", "-c", PRELUDE, "sh", *arguments]
+        command = ["unshare", "-m", "-n", "--propagation", "private", "sh", "-c", PRELUDE, "sh", *arguments]
         result = subprocess.run(command, env=environ, stdin=stdin, capture_output=True, text=True, timeout=60, check=False)
         calls = self.calls.read_text(encoding="ascii").splitlines()
         left = pathlib.Path(f"{self.calls}.left").read_text(encoding="ascii").split()
@@ -425,6 +425,12 @@ def check_rpm_scripts_of_the_gateway(directory, package):
     post, preun, postun = (rpm_script(package, tag, directory / tag) for tag in ("POSTIN", "PREUN", "POSTUN"))
     with_token = sorted([*DATA, "/etc/raft/private", "/etc/raft/private/http.token"])
     assert scripts.run(post, "1")[:3] == (0, ["systemctl --no-reload preset raft-http.socket"], with_token)
+    listen = "import os, socket, sys; port = socket.create_server(('', 8500)); sys.exit(os.system(sys.argv[1]) != 0)"
+    wants = "/etc/systemd/system/multi-user.target.wants"
+    for beside in (f'python3 -c "{listen}" "sh {post} 1"', f"mkdir {wants}; ln -s nowhere {wants}/consul.service; sh {post} 1"):
+        (directory / "beside").write_text(beside, encoding="utf-8")
+        status, calls, _, said = scripts.run(directory / "beside")
+        assert (status, calls) == (0, []) and "raft-http.socket is disabled" in said, said
     assert scripts.run(preun, "1")[:2] == (0, [])
     assert stops_or_restarts(scripts.run(postun, "1")[1]) == ["systemctl try-restart raft-http.service"]
     assert scripts.run(preun, "0")[:2] == (0, ["systemctl --no-reload disable --now raft-http.socket raft-http.service"])

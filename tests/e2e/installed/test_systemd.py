@@ -265,6 +265,11 @@ def test_the_http_gateway():
             wait_for(lambda: machine.show("raft-http.service", "MainPID") != pid, 10, "the gateway to exit")
             assert put_and_get("README", "HTTP") == "truehello world" and token.read_text(encoding="ascii") == secret
 
+        reader = """[Service]\nType=oneshot\nUser=nobody\nExecStart=/bin/sh -c 'cat "$$CONSUL_HTTP_TOKEN_FILE" >/tmp/token'\n"""
+        drop_in, = manual.blocks(manual.section("http", "Give the token to a service"))
+        machine.path("/run/systemd/system/reader.service").write_text(f"{reader}{drop_in}\n", encoding="ascii")
+        assert machine.run("sh", "-ec", "systemctl daemon-reload; systemctl start reader; cat /tmp/token").stdout == secret
+
         drop_in, steps = manual.blocks(manual.section("http", "Change the address"))
         machine.path("/run/systemd/system/raft-http.socket.d").mkdir()
         machine.path("/run/systemd/system/raft-http.socket.d/override.conf").write_text(f"{drop_in}\n", encoding="ascii")
@@ -272,9 +277,44 @@ def test_the_http_gateway():
         get = ["curl", "-s", "-H", f"X-Consul-Token: {secret.strip()}", "http://127.0.0.1:8510/v1/kv/greeting?raw"]
         assert curl(*get) == curl(*get, "--unix-socket", str(machine.path("/run/raft/http.sock"))) == "hello world"
     finally:
-        machine.run("rm", "-rf", "/run/systemd/system/raft-http.socket.d")
+        machine.run("rm", "-rf", "/run/systemd/system/raft-http.socket.d", "/run/systemd/system/reader.service", "/tmp/token")
         machine.run("dpkg", "--purge", "raft-kv-http")
     assert not token.exists() and machine.show("raft-http.socket", "ActiveState") == machine.show("raft-http.service", "ActiveState") == "inactive"
+
+
+@shows_journal
+def test_the_gateway_leaves_a_taken_port_alone():
+    """Beside a program on port 8500, or a Consul that starts at boot, the socket stays disabled until the manual's steps hand the port over."""
+    machine = installed()
+    unit = machine.path("/etc/systemd/system/consul.service")
+    unit.write_text("[Service]\nExecStart=/bin/nc.openbsd -dlk 127.0.0.1 8500\n[Install]\nWantedBy=multi-user.target\n", encoding="ascii")
+
+    def is_listening():
+        return machine.run("/bin/nc.openbsd", "-z", "127.0.0.1", "8500", check=False).returncode == 0
+
+    def opens_at_boot():
+        return machine.systemctl("is-enabled", "raft-http.socket", check=False).returncode == 0
+
+    try:
+        for verb in ("start", "enable"):
+            machine.systemctl("daemon-reload")
+            machine.systemctl(verb, "consul.service")
+            wait_for(lambda: is_listening() == (verb == "start"), 30, "the other program")
+            assert "raft-http.socket is disabled" in install(machine, package("raft-kv-http")).stderr and not opens_at_boot()
+            machine.systemctl("stop", "consul.service")
+            install(machine, package("raft-kv-http"))
+            assert not opens_at_boot() and not is_listening(), "an upgrade keeps the socket disabled"
+            machine.systemctl("start", "consul.service")
+            machine.run("sh", "-ec", manual.blocks(manual.section("http", "Move from Consul"))[1])
+            install(machine, package("raft-kv-http"))
+            assert opens_at_boot() and machine.show("raft-http.socket", "ActiveState") == "active"
+            machine.run("dpkg", "--purge", "raft-kv-http")
+    finally:
+        machine.systemctl("disable", "--now", "consul.service", check=False)
+        unit.unlink()
+        machine.run("dpkg", "--purge", "raft-kv-http", check=False)
+        machine.systemctl("daemon-reload")
+        machine.systemctl("reset-failed", check=False)
 
 
 @shows_journal

@@ -1,6 +1,7 @@
 """Runs other products beside a cluster: in a clean environment, without update checks, and on the loopback interface."""
 
 import contextlib
+import functools
 import http.client
 import json
 import os
@@ -45,9 +46,10 @@ def running(cluster, name, command):
             process.reap()
 
 
-def fetch(port, method, path, body=None, headers=None):
+def fetch(port, method, path, body=None, headers=None, tls=None):
     """Sends one request to the loopback interface. Returns the status, the body and the headers; the status is 0 if nobody listens."""
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=COMMAND_TIMEOUT_S)) as connection:
+    connect = functools.partial(http.client.HTTPSConnection, context=tls) if tls else http.client.HTTPConnection
+    with contextlib.closing(connect("127.0.0.1", port, timeout=COMMAND_TIMEOUT_S)) as connection:
         try:
             connection.request(method, path, json.dumps(body) if isinstance(body, (dict, list)) else body, headers or {})
             reply = connection.getresponse()

@@ -61,7 +61,7 @@ class DatabaseHost:
                 "basebackup": [{"checkpoint": "fast"}, "no-sync"],
             },
         }
-        recipe = manual.blocks(manual.section("http", "Patroni"))[0].replace("TOKEN", f'"{self.token}"')
+        recipe = manual.blocks(manual.section("http", "Patroni"))[0].replace("TOKEN", self.token)
         (self.dir / "patroni.yml").write_text("\n".join([recipe, *(f"{key}: {json.dumps(value)}" for key, value in rest.items())]))
         (self.dir / "patroni.yml").chmod(0o644)
 

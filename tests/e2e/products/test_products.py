@@ -6,12 +6,13 @@ import os
 import pathlib
 import random
 import shutil
+import ssl
 
 import manual
 from cluster import Cluster, Skip, free_ports, wait_for, words_ok, words_value
 from conda_programs import conda_program
-from gateway import Gateway
-from other_products import fetch, isolated, must, run, running
+from gateway import Gateway, value_of
+from other_products import fetch, isolated, must, real_consul, run, running
 
 
 def recipe(heading, gateway, block=0):
@@ -19,6 +20,14 @@ def recipe(heading, gateway, block=0):
     text = manual.blocks(manual.section("http", heading))[block]
     text = text.replace("127.0.0.1:8500", f"127.0.0.1:{gateway.port}").replace('"TOKEN"', f'"{gateway.token}"')
     return text.replace("$(cat /etc/raft/private/http.token)", gateway.token)
+
+
+def with_certificate(text, folder, name):
+    """Makes the certificate that a recipe needs, and returns the recipe with its paths."""
+    if not os.path.exists(f"{folder}/{name}.crt"):
+        must(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=kv.example", "-addext", "subjectAltName=DNS:kv.example,IP:127.0.0.1",
+              "-keyout", f"{folder}/{name}.key", "-out", f"{folder}/{name}.crt"])
+    return text.replace("/etc/ssl/private", folder).replace("/etc/ssl", folder)
 
 
 def kill_leader(cluster):
@@ -96,25 +105,20 @@ class Vault:
         self.gateway = Gateway(cluster, name=f"{name}-gateway")
         self.port, cluster_port = free_ports(2)
         config = pathlib.Path(cluster.dir, f"{name}.hcl")
-        config.write_text(f"""{recipe("Vault", self.gateway)}
-            disable_mlock = true
-            api_addr      = "http://127.0.0.1:{self.port}"
-            cluster_addr  = "https://127.0.0.1:{cluster_port}"
-            listener "tcp" {{
-              address         = "127.0.0.1:{self.port}"
-              cluster_address = "127.0.0.1:{cluster_port}"
-              tls_disable     = true
-            }}""", encoding="ascii")
+        text = "\n".join(recipe("Vault", self.gateway, block) for block in (0, 1))
+        text = text.replace("10.0.0.1:8200", f"127.0.0.1:{self.port}").replace("10.0.0.1:8201", f"127.0.0.1:{cluster_port}")
+        config.write_text(with_certificate(text, cluster.dir, "vault"), encoding="ascii")
+        self.tls = ssl.create_default_context(cafile=f"{cluster.dir}/vault.crt")
         self.command = isolated(cluster.dir, program, "server", "-config", config, DBUS_SESSION_BUS_ADDRESS="disabled:")
 
     def call(self, method, path, body=None, token=""):
-        status, text, _ = fetch(self.port, method, f"/v1/{path}", body, {"X-Vault-Token": token})
+        status, text, _ = fetch(self.port, method, f"/v1/{path}", body, {"X-Vault-Token": token}, self.tls)
         assert status in (200, 204), f"{method} {path}: {status} {text}"
         return json.loads(text or "{}")
 
     def wait_state(self, state):
         status = {"uninitialized": 501, "sealed": 503, "standby": 429, "active": 200}[state]
-        wait_for(lambda: fetch(self.port, "GET", "/v1/sys/health")[0] == status, 120, f"Vault to be {state}", interval=0.2)
+        wait_for(lambda: fetch(self.port, "GET", "/v1/sys/health", tls=self.tls)[0] == status, 120, f"Vault to be {state}", interval=0.2)
 
 
 def test_vault(env):
@@ -222,18 +226,36 @@ def test_consul_command(env):
             assert len(steps) == 6 and max(sum(steps[:k]) for k in range(6)) == limit, steps
 
 
+def test_move_from_consul(env):
+    """The manual's commands move the keys of a running Consul, and a lock that was used there works afterwards."""
+    program = conda_program("consul")
+    with Cluster(env, n_members=1) as cluster:
+        gateway = Gateway(cluster)
+
+        def shell(script, port, **variables):
+            path = f"{os.path.dirname(program)}:/usr/bin:/bin"
+            return must(isolated(cluster.dir, "sh", "-ec", script, PATH=path, CONSUL_HTTP_ADDR=f"127.0.0.1:{port}", **variables), cwd=cluster.dir)
+
+        lock_flags = 3304740253564472344  # Lock clients reject a key without these flags.
+        keys = {"app/": b"", "app/caf%C3%A9%20100%25": bytes(range(256)), "large": b"x" * (512 << 10), f"job/.lock?flags={lock_flags}": b""}
+        with real_consul(cluster, program) as port:
+            assert all(fetch(port, "PUT", f"/v1/kv/{key}", value)[0] == 200 for key, value in keys.items())
+            shell(recipe("Move from Consul", gateway, 0), port)
+        shell(recipe("Move from Consul", gateway, 2), gateway.port)
+        assert {key: value_of(gateway.get(key)) for key in keys} == keys
+        assert shell("consul lock job echo done", gateway.port, CONSUL_HTTP_TOKEN_FILE=gateway.token_file) == "done\n"
+
+
 def test_tls_proxy(env):
-    """Behind the manual's nginx configuration, a client with the token writes and reads over TLS, and one without it is rejected."""
+    """Behind the manual's nginx configuration, clients need the token, Prometheus gets the metrics, and OpenTofu saves a state above 2 MB."""
     nginx = shutil.which("nginx", path="/usr/sbin:/usr/bin")
     if not nginx or not shutil.which("openssl"):
         raise Skip("there is no nginx or no openssl here; packaging/install-deps installs them")
     with Cluster(env, n_members=1) as cluster:
         gateway = Gateway(cluster)
         folder, (port,) = cluster.dir, free_ports(1)
-        must(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=kv.example", "-addext", "subjectAltName=DNS:kv.example",
-              "-keyout", f"{folder}/raft-http.key", "-out", f"{folder}/raft-http.crt"])
         server = recipe("A TLS proxy for remote clients", gateway).replace("listen 8501", f"listen 127.0.0.1:{port}")
-        server = server.replace("/etc/ssl/private", folder).replace("/etc/ssl", folder)
+        server = with_certificate(server, folder, "raft-http")
         paths = "".join(f"{use}_temp_path {folder}/{use};" for use in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         config = pathlib.Path(folder, "nginx.conf")
         config.write_text(f"daemon off; master_process off; pid {folder}/nginx.pid; events {{}} http {{ access_log off; {paths}\n{server}\n}}")
@@ -249,3 +271,11 @@ def test_tls_proxy(env):
             assert curl("a/b%20c?raw") == f"{value} 200"
             assert cluster.raftctl("get", "a/b c").stdout.decode() == value
             assert curl("a/b%20c?raw", token="wrong").endswith(" 403")
+            assert b"raftkv_http_outage 0" in fetch(port, "GET", "/metrics", tls=ssl.create_default_context(cafile=f"{folder}/raft-http.crt"))[1]
+
+            backend = recipe("OpenTofu and Terraform", gateway).replace(f":{gateway.port}", f":{port}")
+            pathlib.Path(folder, "main.tf").write_text(backend + '\noutput "text" {\nvalue = file("text")\nsensitive = true\n}\n', encoding="ascii")
+            pathlib.Path(folder, "text").write_text(value * 4, encoding="ascii")
+            steps = recipe("OpenTofu and Terraform", gateway, 1) + "\ntofu output -raw text | cmp - text"
+            path = f"{os.path.dirname(conda_program('tofu'))}:/usr/bin:/bin"
+            must(isolated(folder, "sh", "-ec", steps, PATH=path, CONSUL_HTTP_SSL="true", CONSUL_CACERT=f"{folder}/raft-http.crt"), cwd=folder, input="yes\n")
