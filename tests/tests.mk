@@ -40,7 +40,7 @@ $(call obj,$(UNIT_SOURCES)): ALL_CPPFLAGS += $(shell $(PKGCONF) --cflags cmocka)
 $(OUT)/tests/test_sim_plan: $(call obj,tests/sim/plan.c tests/sim/world.c)
 $(OUT)/tests/test_applications: $(call obj,daemon/raftd/limits/applications.c daemon/raftd/limits/admission.c)
 $(OUT)/tests/test_writes: $(call obj,$(filter-out %/main.c %/writes.c,$(RAFTD)))
-HTTP_PURE := $(addprefix bridge/http/,arena.c decode.c encode.c plan.c preview.c records.c side_keys.c)
+HTTP_PURE := $(addprefix bridge/http/,arena.c decode.c encode.c leases.c plan.c preview.c records.c side_keys.c)
 $(OUT)/tests/test_http: $(call obj,$(HTTP_PURE))
 # Unit tests are linked after every change, so they use the linker that takes a quarter of the time.
 FAST_LINKER = $(eval FAST_LINKER := $$(if $$(shell command -v ld.gold),-fuse-ld=gold))$(FAST_LINKER)

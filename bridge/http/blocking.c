@@ -274,7 +274,7 @@ bool blocking_defers(struct http_call *call, struct blocking_query query, uint64
 		const struct http_entry *entry = &call->plan.entries[k];
 		blocking_query_add(&query, entry->key, entry->revision);
 		query.digest += entry->expired;
-		query.has_locks |= entry->holder.size > 0 || entry->expired;
+		query.has_locks |= call->encoding == &side_key_encoding && (entry->holder.size > 0 || entry->expired);
 	}
 	uint64_t hash = hash_result(call, &query, seen);
 	bool is_unchanged = revision == seen || (call->history_is_lost && known_results[hash % KNOWN_RESULTS] == hash);

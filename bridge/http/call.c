@@ -10,7 +10,11 @@
 #include <event2/bufferevent.h>
 #include <syslog.h>
 
+#define SWITCHES_MAX 2u
+
 static unsigned n_calls;
+/* New calls try this encoding first. It begins as the one that bridges and members of every release understand. */
+static const struct http_encoding *latest_encoding = &side_key_encoding;
 
 struct http_call *call_new(struct evhttp_request *request, const char *address)
 {
@@ -18,7 +22,7 @@ struct http_call *call_new(struct evhttp_request *request, const char *address)
 	raft_assert(call != NULL);
 	call->request = request;
 	call->address = address;
-	call->encoding = &side_key_encoding;
+	call->encoding = latest_encoding;
 	call->began_us = clock_us(CLOCK_MONOTONIC);
 	n_calls++;
 	quorum_monitor();
@@ -75,6 +79,8 @@ void call_add_consistency_headers(struct http_call *call)
 void call_reply(struct http_call *call, int status, const char *content_type)
 {
 	struct evkeyvalq *headers = evhttp_request_get_output_headers(call->request);
+	if (call->n_switches > 0 && call->problem.status == 0)
+		latest_encoding = call->encoding;
 	evhttp_add_header(headers, "Content-Type", content_type);
 	evhttp_add_header(headers, "X-Content-Type-Options", "nosniff");
 	if (evhttp_request_get_command(call->request) == EVHTTP_REQ_HEAD) /* evhttp would send the body. */
@@ -100,8 +106,25 @@ void call_log_rejection(struct http_problem problem)
 			  "a request failed with the status %d: %s", problem.status, problem.text);
 }
 
+static void switch_encoding(struct http_call *call)
+{
+	call->encoding = call->encoding == &lease_encoding ? &side_key_encoding : &lease_encoding;
+	call->n_switches++;
+	call->is_fenced = false;
+	call->problem = (struct http_problem){0};
+	call->plan = (struct http_plan){0};
+	if (call->read != NULL)
+		call->read(call);
+	else
+		endpoints_serve(call);
+}
+
 void call_reject(struct http_call *call, struct http_problem problem)
 {
+	if (call->is_fenced && call->n_switches < SWITCHES_MAX) {
+		switch_encoding(call);
+		return;
+	}
 	if (call->lacks_quorum && call->allows_stale && !call->is_stale) {
 		call->is_stale = true;
 		call->lacks_quorum = false;
@@ -140,6 +163,8 @@ static struct line_word error_text(const struct http_call *call, const struct li
 		return word_of("the write exceeds the quota of this application; delete keys, or ask the operator to raise it");
 	if (line_word_is(&line->key, "store_full"))
 		return word_of("the store is full; delete keys, or destroy sessions that are no longer needed");
+	if (call->is_fenced || (call->n_switches > 0 && line_word_is(&line->key, "bad_request")))
+		return word_of("the bridge or a member is too old for this request; use another host, or ask the operator to upgrade it");
 	return line->value;
 }
 
@@ -160,6 +185,7 @@ bool call_record_error(struct http_call *call, const struct link_line *line, boo
 		if (line_word_is(&line->key, definite[k].code))
 			status = definite[k].status;
 	call->in_doubt |= is_write && status == 0;
+	call->is_fenced = line_word_is(&line->key, "unknown_command");
 	call->lacks_quorum = line_word_is(&line->key, "no_quorum");
 	struct line_word cause = error_text(call, line);
 	char text[512];

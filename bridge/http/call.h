@@ -4,6 +4,7 @@
 
 #include "bridge/http/budget.h"
 #include "bridge/http/decode.h"
+#include "bridge/http/leases.h"
 #include "bridge/http/side_keys.h"
 
 #include <event2/http.h>
@@ -20,7 +21,11 @@ struct http_call {
 	struct http_target target;
 	struct line_word key; /* This is the rest of the path after the endpoint: a key, a prefix or a session ID. */
 	struct http_plan plan;
+
+	/* The store rejects requests in the wrong encoding. The call then starts again with the other one. */
 	const struct http_encoding *encoding;
+	bool is_fenced;
+	unsigned n_switches;
 
 	/* These fields are the outcome of transaction_run or listing_run. Both leave the keys that they have read in plan.entries. */
 	struct http_problem problem;
@@ -68,6 +73,11 @@ struct line_word call_keep(struct http_call *call, struct line_word word);
 
 /* transaction.c: Reads the keys of call->plan, evaluates it and commits it, and begins again if the keys have changed meanwhile. */
 void transaction_run(struct http_call *call, call_step done);
+/* Works alike for a plan of one write whose resulting entry is not needed. That can spare the read. */
+void transaction_put(struct http_call *call, call_step done);
+extern const char transaction_contended[]; /* This is the text of the problem after too many attempts. */
+/* Records the last line of a read. */
+void transaction_record_read(struct http_call *call, const struct link_line *line);
 /* Completes the expiry of entries whose holder is gone, and then calls call->retry. Returns false if there is nothing to do. */
 bool transaction_complete_expiry(struct http_call *call);
 
@@ -83,7 +93,10 @@ void listing_run(struct http_call *call, struct line_word prefix, enum listing_c
 /* key_list.c: Serves ?keys and ?recurse for the prefix call->key. */
 void key_list_serve(struct http_call *call);
 
-/* tree_delete.c: Deletes the keys with the prefix call->key, in several transactions. */
+/* tree_read.c: Adds the keys of the plan's trees to its entries. */
+void tree_read_run(struct http_call *call, call_step done);
+
+/* tree_delete.c: Deletes the keys with the prefix call->key, atomically if possible. */
 void tree_delete_run(struct http_call *call, call_step done);
 
 /* blocking.c: Parks a call until a key changes after the revision `after`, its wait is over or its client leaves. Then it calls call->read.
@@ -91,7 +104,7 @@ void tree_delete_run(struct http_call *call, call_step done);
 struct blocking_query {
 	struct line_word key;
 	bool is_prefix;
-	bool has_locks; /* The end of a session changes the result, although it does not write the key. */
+	bool has_locks; /* With side keys, the end of a session changes the result, although it does not write the key. */
 	uint64_t after;
 	uint64_t newest, digest; /* They summarise the keys of the result. */
 };

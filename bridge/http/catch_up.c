@@ -13,7 +13,7 @@ static void open_watches(void)
 		if (catch_up->link.stream != NULL)
 			continue;
 		struct evbuffer *out = link_output(&catch_up->link);
-		append_text(out, "watch --");
+		append_text(out, catch_up->has_details ? "watch -x --" : "watch --");
 		write_word(out, catch_up->prefix);
 		write_number(out, catch_up->after);
 		append_text(out, "\n");

@@ -12,6 +12,7 @@ struct list_catch_up {
 
 	/* The caller sets these fields. */
 	struct line_word prefix;
+	bool has_details;
 	uint64_t after, until;
 	lane_handler handler;
 	struct http_call *call;

@@ -167,7 +167,7 @@ struct http_problem check_key(struct line_word key, bool is_prefix)
 	if (key.size > KV_KEY_SIZE_MAX)
 		return bad("the key is longer than 1024 bytes");
 	if (key_is_reserved(key))
-		return (struct http_problem){403, "keys that begin with " RESERVED_PREFIX " are reserved for sessions, locks and flags"};
+		return (struct http_problem){403, "keys under " RESERVED_PREFIX " are reserved for sessions, locks and flags"};
 	return fine;
 }
 
@@ -185,7 +185,7 @@ struct http_problem check_operation(struct http_plan *plan, const struct http_op
 		plan->action = PLAN_SESSION_RENEW;
 		plan->session.id = operation->session;
 	}
-	struct http_problem problem = check_key(operation->key, false);
+	struct http_problem problem = check_key(operation->key, verb_has_prefix(operation->verb));
 	if (problem.status == 0 && (locks || operation->flags != 0) && !key_has_side_keys(operation->key))
 		return bad("a key with flags or a lock has at most 1008 bytes");
 	return problem;
@@ -308,12 +308,14 @@ static struct http_problem decode_operation(struct arena *arena, json_t *object,
 	static const char *const verbs[] = {
 		[VERB_GET] = "get",
 		[VERB_GET_OR_EMPTY] = "get-or-empty",
+		[VERB_GET_TREE] = "get-tree",
 		[VERB_SET] = "set",
 		[VERB_CAS] = "cas",
 		[VERB_LOCK] = "lock",
 		[VERB_UNLOCK] = "unlock",
 		[VERB_DELETE] = "delete",
 		[VERB_DELETE_CAS] = "delete-cas",
+		[VERB_DELETE_TREE] = "delete-tree",
 		[VERB_CHECK_INDEX] = "check-index",
 		[VERB_CHECK_SESSION] = "check-session",
 		[VERB_CHECK_NOT_EXISTS] = "check-not-exists",
@@ -330,7 +332,8 @@ static struct http_problem decode_operation(struct arena *arena, json_t *object,
 		if (word_equals(string_of(field(object, "Verb")), word_of(verbs[k])))
 			return fine;
 	}
-	return bad("Verb must be get, get-or-empty, set, cas, lock, unlock, delete, delete-cas, check-index, check-session or "
+	return bad("Verb must be get, get-or-empty, get-tree, set, cas, lock, unlock, delete, delete-cas, delete-tree, check-index, "
+		   "check-session or "
 		   "check-not-exists");
 }
 
@@ -369,7 +372,7 @@ static bool read_delay(const json_t *value, uint64_t *ret_ms)
 	return true;
 }
 
-/* Clients name serfHealth, the liveness of their node, because it is the default. The session's TTL takes its place. */
+/* Clients name serfHealth, the liveness of their node, because it is the default. It has no effect. */
 static bool has_checks(json_t *object, const char *name)
 {
 	const json_t *checks = field(object, name);
@@ -381,6 +384,9 @@ static bool has_checks(json_t *object, const char *name)
 
 static struct http_problem read_session(struct arena *arena, json_t *object, struct http_session *session)
 {
+	static const char *const names[] = {"Name",	   "Node",	 "TTL",		  "Behavior",  "LockDelay",
+					    "Checks",	   "NodeChecks", "ServiceChecks", "ID",	       "CreateIndex",
+					    "ModifyIndex", "Datacenter", "Namespace",	  "Partition", NULL};
 	struct line_word behavior = {0};
 	uint64_t ttl_ms = 0;
 	session->delay_ms = DELAY_DEFAULT_MS;
@@ -390,10 +396,9 @@ static struct http_problem read_session(struct arena *arena, json_t *object, str
 	if (session->name.size > NAME_SIZE_MAX || session->node.size > NAME_SIZE_MAX)
 		return bad("Name and Node have at most 1024 bytes");
 	if (has_checks(object, "Checks") || has_checks(object, "NodeChecks") || has_checks(object, "ServiceChecks"))
-		return bad("health checks are not supported; give the session only a TTL");
-	if (session->ttl.size == 0)
-		return bad("a session needs a TTL, such as {\"TTL\": \"15s\"}, because there are no health checks that could end it");
-	if (!decode_duration(session->ttl, &ttl_ms) || ttl_ms < TTL_MIN_MS || ttl_ms > TTL_MAX_MS)
+		return bad("health checks are not supported; give the session a TTL instead");
+	if (session->ttl.size > 0 &&
+	    (!decode_duration(session->ttl, &ttl_ms) || (ttl_ms > 0 && ttl_ms < TTL_MIN_MS) || ttl_ms > TTL_MAX_MS))
 		return (struct http_problem){500, "Invalid Session TTL: it must be a duration from 10s to 24h"};
 	if (!read_delay(field(object, "LockDelay"), &session->delay_ms))
 		return bad("LockDelay must be a duration, such as 15s");
@@ -402,7 +407,8 @@ static struct http_problem read_session(struct arena *arena, json_t *object, str
 		return (struct http_problem){500, "Invalid Behavior: it must be release or delete"};
 	session->delay_ms = min_u64(session->delay_ms, DELAY_MAX_MS);
 	session->life_ms = 2 * ttl_ms; /* Clients rely on the doubling: Patroni halves its TTL to allow for it. */
-	return fine;
+	/* A misspelt TTL would make a session that never ends. */
+	return ttl_ms > 0 ? fine : check_fields(arena, object, names, "a session has Name, Node, TTL, Behavior and LockDelay");
 }
 
 struct http_problem decode_session(struct arena *arena, struct line_word body, struct http_session *session)

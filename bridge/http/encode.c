@@ -81,20 +81,20 @@ void encode_transaction(struct evbuffer *out, const struct http_plan *plan, uint
 	append_text(out, plan->failed ? "{\"Results\":null,\"Errors\":[" : "{\"Errors\":null,\"Results\":[");
 	for (unsigned k = 0; k < plan->n_operations; k++) {
 		const struct http_operation *operation = &plan->operations[k];
-		struct http_entry entry = operation->result;
-		if (plan->failed ? operation->error == NULL : !entry.exists && operation->verb != VERB_GET_OR_EMPTY)
-			continue;
-		if (plan->failed) {
+		if (operation->error != NULL) {
 			evbuffer_add_printf(out, "%s{\"OpIndex\":%u,\"What\":", comma, k);
 			encode_string(out, word_of(operation->error));
-		} else {
+			append_text(out, "}");
+			comma = ",";
+		}
+		for (unsigned n = 0; !plan->failed && n < operation->n_results; n++) {
+			struct http_entry entry = operation->results[n];
 			entry.revision = entry.written ? revision : entry.revision;
-			entry.value.size = verb_returns_values(operation->verb) ? entry.value.size : 0;
 			evbuffer_add_printf(out, "%s{\"KV\":", comma);
 			encode_entry(out, &entry);
+			append_text(out, "}");
+			comma = ",";
 		}
-		append_text(out, "}");
-		comma = ",";
 	}
 	append_text(out, "]}");
 }

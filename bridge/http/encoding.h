@@ -7,17 +7,16 @@
 
 struct http_encoding {
 	const char *session_prefix;
-	unsigned held_max; /* A session can hold this many keys. */
-	/* This is the operation that reads one key under the session prefix. */
-	const char *session_read;
+	unsigned held_max;	    /* A session can hold this many keys. */
+	const char *read_operation; /* This operation of a transaction reads one key. */
 	/* Writes the operations that read the entry. */
-	void (*write_read)(struct evbuffer *out, const struct http_plan *plan, const struct http_entry *entry);
-	/* Stores a line of that request's reply in the entry, which then points to the line's value. */
+	void (*write_read)(struct evbuffer *out, const struct http_entry *entry);
+	/* Stores a line of their reply in the entry, which then points to the line's value. */
 	void (*add_line)(struct arena *arena, struct http_entry *entry, const struct link_line *line);
 	/* Writes the request for an evaluated plan. It has only conditions if `writes` is false. */
 	void (*write_commit)(struct evbuffer *out, struct http_plan *plan, bool writes);
 };
 
-extern const struct http_encoding side_key_encoding;
+extern const struct http_encoding lease_encoding, side_key_encoding;
 
 #endif

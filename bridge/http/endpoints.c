@@ -96,7 +96,7 @@ static void put_key(struct http_call *call)
 	if (acquires + releases + target->has_cas > 1)
 		call_reject(call, (struct http_problem){400, "Conflicting flags: use only one of cas, acquire and release"});
 	else if (!call_rejected(call, check_operation(&call->plan, operation)))
-		transaction_run(call, reply_outcome);
+		transaction_put(call, reply_outcome);
 }
 
 static void delete_keys(struct http_call *call)
@@ -199,10 +199,8 @@ static void destroy_session(struct http_call *call)
 
 static void reply_session(struct http_call *call)
 {
-	uint8_t key[sizeof SESSION_PREFIX - 1 + SESSION_ID_SIZE] = SESSION_PREFIX;
-	memcpy(key + strlen(SESSION_PREFIX), call->key.data, SESSION_ID_SIZE);
-	if (!call_rejected(call, call->problem) &&
-	    !blocking_defers(call, (struct blocking_query){.key = {key, sizeof key}}, call->plan.session.revision))
+	struct line_word key = arena_join(&call->arena, call->encoding->session_prefix, call->key);
+	if (!call_rejected(call, call->problem) && !blocking_defers(call, (struct blocking_query){.key = key}, call->plan.session.revision))
 		send_session(call);
 }
 
@@ -215,7 +213,7 @@ static void get_session(struct http_call *call)
 static void reply_sessions(struct http_call *call)
 {
 	if (call_rejected(call, call->problem) ||
-	    blocking_defers(call, (struct blocking_query){.key = word_of(SESSION_PREFIX), .is_prefix = true}, 0))
+	    blocking_defers(call, (struct blocking_query){.key = word_of(call->encoding->session_prefix), .is_prefix = true}, 0))
 		return;
 	const char *comma = "";
 	append_text(call_output(call), "[");
@@ -223,7 +221,8 @@ static void reply_sessions(struct http_call *call)
 		const struct http_entry *entry = &call->plan.entries[k];
 		struct http_session session;
 		struct arena arena = {0};
-		if (session_parse(&arena, word_after(entry->key, strlen(SESSION_PREFIX)), entry->value, entry->revision, &session) &&
+		if (session_parse(&arena, word_after(entry->key, strlen(call->encoding->session_prefix)), entry->value, entry->revision,
+				  &session) &&
 		    (call->key.size == 0 || word_equals(session.node, call->key))) {
 			append_text(call_output(call), comma);
 			encode_session(call_output(call), &session);
@@ -236,7 +235,7 @@ static void reply_sessions(struct http_call *call)
 
 static void list_sessions(struct http_call *call)
 {
-	listing_run(call, word_of(SESSION_PREFIX), LISTING_VALUES, reply_sessions);
+	listing_run(call, word_of(call->encoding->session_prefix), LISTING_VALUES, reply_sessions);
 }
 
 /* /v1/agent and /v1/status ----------------------------------------------------------------------------- */

@@ -6,7 +6,7 @@
 
 #include <search.h>
 
-#define KEY_OVERHEAD 80u /* A key takes about this much memory beside its bytes. */
+#define KEY_OVERHEAD 96u /* A key takes about this much memory beside its bytes. */
 
 struct key_visitor {
 	void (*visit)(void *arg, const struct listed_key *key);
@@ -21,7 +21,7 @@ static int compare_names(const void *a, const void *b)
 
 static size_t size_of(const struct listed_key *key)
 {
-	return KEY_OVERHEAD + key->key_size + key->value_size;
+	return KEY_OVERHEAD + key->key_size + key->value_size + key->holder_size;
 }
 
 static void release(struct key_set *set, struct listed_key *key)
@@ -39,15 +39,20 @@ struct listed_key *key_set_find(const struct key_set *set, struct line_word name
 
 void key_set_put(struct key_set *set, const struct link_line *line, size_t name_size, bool with_value)
 {
+	const struct kv_attributes *attributes = &line->details.attributes;
 	size_t value_size = with_value ? line->value.size : 0;
-	struct listed_key *key = memory_get(sizeof *key + line->key.size + value_size);
+	struct listed_key *key = memory_get(sizeof *key + line->key.size + value_size + attributes->holder_size);
 	raft_assert(key != NULL);
 	*key = (struct listed_key){.name = {key->bytes, name_size},
 				   .revision = line->revision,
+				   .flags = attributes->flags,
+				   .lock_index = attributes->lock_index,
+				   .holder_size = attributes->holder_size,
 				   .value_size = (uint32_t)value_size,
 				   .key_size = (uint16_t)line->key.size};
 	put_bytes(key->bytes, line->key.data, line->key.size);
 	put_bytes(key->bytes + key->key_size, line->value.data, value_size);
+	put_bytes(key->bytes + key->key_size + value_size, attributes->holder, key->holder_size);
 	set->n_keys++;
 	set->size += size_of(key);
 	struct listed_key **node = tsearch(key, &set->root, compare_names);

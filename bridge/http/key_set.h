@@ -6,11 +6,12 @@
 
 struct listed_key {
 	struct line_word name; /* This is the key, or its beginning if the key stands for a whole subfolder. */
-	uint64_t revision;
+	uint64_t revision, flags, lock_index;
 	uint32_t value_size;
 	uint16_t key_size;
+	uint8_t holder_size;
 	bool is_deleted; /* The key stood for a subfolder, which may or may not have other keys. */
-	uint8_t bytes[]; /* The key is followed by the value. */
+	uint8_t bytes[]; /* The key is followed by the value and the holder. */
 };
 
 struct key_set {
@@ -29,6 +30,11 @@ void key_set_clear(struct key_set *set);
 static inline struct line_word listed_value(const struct listed_key *key)
 {
 	return (struct line_word){key->bytes + key->key_size, key->value_size};
+}
+
+static inline struct line_word listed_holder(const struct listed_key *key)
+{
+	return (struct line_word){key->bytes + key->key_size + key->value_size, key->holder_size};
 }
 
 #endif

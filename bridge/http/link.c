@@ -66,7 +66,7 @@ static bool parse_line(uint8_t *text, size_t size, struct link_line *ret)
 		ret->value = (struct line_word){text + at + valid, size - at - valid};
 		return valid;
 	}
-	if (line_split(text, size, &line) != LINE_OK || !line_read_u64(&line.words[1], &ret->revision))
+	if (!line_split_details(text, size, &line, &ret->details) || !line_read_u64(&line.words[1], &ret->revision))
 		return false;
 	/* A store that was never written has the revision 0, but 0 is not a valid index. No key has the revision 1, because a write needs a
 	 * session, which is opened by an earlier entry. */
@@ -92,7 +92,7 @@ static void on_input(struct bufferevent *stream, void *arg)
 		evbuffer_ptr_set(input, &from, link->scanned, EVBUFFER_PTR_SET);
 		ev_ssize_t end = evbuffer_search_eol(input, &from, NULL, EVBUFFER_EOL_LF).pos;
 		link->scanned = end < 0 ? evbuffer_get_length(input) : 0;
-		if (end < 0 && link->scanned <= LINE_SIZE_MAX)
+		if (end < 0 && link->scanned <= LINE_SIZE_MAX + LINE_DETAILS_SIZE_MAX)
 			return;
 		if (end < 0 || !parse_line(evbuffer_pullup(input, end + 1), (size_t)end, &line)) {
 			fail(link, "unknown", "the reply is not in the line protocol; --socket must name a socket of raft-bridge");

@@ -3,6 +3,7 @@
 #define RAFT_KV_BRIDGE_HTTP_LINK_H
 
 #include "bridge/http/records.h"
+#include "kv/client/base/line_details.h"
 
 #include <event2/event.h>
 
@@ -24,6 +25,7 @@ struct link_line {
 	enum link_line_kind kind;
 	uint64_t revision;
 	struct line_word key, value;
+	struct kv_details details;
 };
 
 struct bridge_link {

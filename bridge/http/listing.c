@@ -27,7 +27,7 @@ struct listing_part {
 	struct key_set keys;
 	struct list_catch_up catch_up;
 	struct line_word prefix;
-	bool has_values, is_complete;
+	bool has_values, has_details, is_complete;
 	unsigned n_page_names;
 	/* The next page begins after the cursor, or at it if a subfolder was skipped. */
 	bool has_skipped;
@@ -123,10 +123,8 @@ static size_t prefix_end(struct line_word prefix, uint8_t *ret)
 static bool move_cursor(const struct listing *listing, struct listing_part *part, struct line_word last)
 {
 	size_t skipped_size = subfolder_size(listing, last);
-	if (is_hidden(part, last)) {
-		const uint8_t *reserved = memmem(last.data, last.size, RESERVED_PREFIX, strlen(RESERVED_PREFIX));
-		skipped_size = (size_t)(reserved - last.data) + strlen(RESERVED_PREFIX);
-	}
+	if (is_hidden(part, last))
+		skipped_size = reserved_folder_size(last);
 	part->has_skipped = skipped_size > 0;
 	put_bytes(part->cursor, last.data, last.size);
 	part->cursor_size = part->has_skipped ? prefix_end((struct line_word){last.data, skipped_size}, part->cursor) : last.size;
@@ -160,6 +158,7 @@ static void request_page(struct http_call *call, struct listing_part *part)
 	struct line_word cursor = {part->cursor, part->cursor_size};
 	struct evbuffer *out = call_read(call, LANE_LISTS, part->has_skipped ? "range" : "scan", on_line, part);
 	append_text(out, part->has_values ? "" : " -k");
+	append_text(out, part->has_details ? " -x" : "");
 	if (!part->has_skipped && cursor.size > 0) {
 		append_text(out, " -a");
 		write_word(out, cursor);
@@ -176,11 +175,29 @@ static void request_page(struct http_call *call, struct listing_part *part)
 	call->n_pending++;
 }
 
+static void on_fence_line(struct http_call *call, void *context, const struct link_line *line)
+{
+	(void)context;
+	(void)call_record_error(call, line, false);
+	if (line->kind != LINK_KEY && --call->n_pending == 0)
+		advance(call);
+}
+
+/* The store rejects this read unless it has the call's encoding. It follows each round of pages, because a conversion in the middle of a
+ * listing deletes the side keys, and the locks would then appear to be free. */
+static void request_fence(struct http_call *call)
+{
+	evbuffer_add_printf(call_read(call, LANE_LISTS, "scan", on_fence_line, NULL), " -k%s %s 1\n",
+			    call->encoding == &lease_encoding ? " -x" : "", call->encoding->session_prefix);
+	call->n_pending++;
+}
+
 static void request_changes(struct http_call *call)
 {
 	struct listing_attempt *attempt = call->listing->attempt;
 	for (struct listing_part *part = attempt->parts; part < attempt->parts + attempt->n_parts; part++) {
 		part->catch_up = (struct list_catch_up){.prefix = part->prefix,
+							.has_details = part->has_details,
 							.after = attempt->caught_up,
 							.until = call->revision,
 							.handler = on_line,
@@ -215,6 +232,10 @@ static void add_entry(void *arg, const struct listed_key *key)
 	entry->key = arena_copy(&call->scratch, key->name);
 	entry->value = arena_copy(&call->scratch, listed_value(key));
 	entry->revision = key->revision;
+	entry->flags = key->flags;
+	entry->lock_index = key->lock_index;
+	if (key->holder_size > 0)
+		entry->holder = arena_copy(&call->scratch, listed_holder(key));
 	entry->lock_revision = lock != NULL ? lock->revision : 0;
 	if (meta != NULL) {
 		entry->meta = arena_copy(&call->scratch, listed_value(meta));
@@ -272,16 +293,20 @@ static void advance(struct http_call *call)
 		for (unsigned k = 0; k < attempt->n_parts; k++)
 			if (!attempt->parts[k].is_complete)
 				request_page(call, &attempt->parts[k]);
+		if (call->listing->content != LISTING_NAMES)
+			request_fence(call);
 	}
 }
 
 static void start_attempt(struct http_call *call)
 {
 	struct listing *listing = call->listing;
-	unsigned n_parts = listing->content == LISTING_ENTRIES && key_has_side_keys(listing->prefix) ? PARTS : 1;
+	bool has_details = listing->content == LISTING_ENTRIES && call->encoding == &lease_encoding;
+	unsigned n_parts = listing->content == LISTING_ENTRIES && !has_details && key_has_side_keys(listing->prefix) ? PARTS : 1;
 	arena_release(&call->scratch);
 	struct listing_attempt *attempt = listing->attempt = arena_get(&call->scratch, sizeof *attempt + n_parts * sizeof *attempt->parts);
 	attempt->n_parts = n_parts;
+	attempt->parts[PART_KEYS].has_details = has_details;
 	attempt->first_revision = attempt->caught_up = UINT64_MAX;
 	for (unsigned k = 0; k < n_parts; k++) {
 		attempt->parts[k].prefix = arena_join(&call->scratch, part_prefixes[k], listing->prefix);

@@ -1,5 +1,7 @@
 #include "bridge/http/plan.h"
 
+#include <stdlib.h>
+
 const char plan_invalid_session[] = "invalid session: it has expired, was destroyed, or never existed";
 const char plan_too_many_locks[] = "the session holds 128 keys, which is the limit; use another session";
 
@@ -11,17 +13,46 @@ static struct http_entry *find_entry(const struct http_plan *plan, struct line_w
 	return NULL;
 }
 
-void plan_list_entries(struct arena *arena, struct http_plan *plan)
+unsigned plan_count_trees(const struct http_plan *plan)
 {
-	unsigned n_keys = plan->action == PLAN_SESSION_READ ? 0 : plan->session.n_keys;
-	plan->entries = arena_get(arena, (plan->n_operations + n_keys) * sizeof *plan->entries);
+	unsigned n = 0;
+	for (unsigned k = 0; k < plan->n_operations; k++)
+		n += verb_has_prefix(plan->operations[k].verb);
+	return n;
+}
+
+void plan_begin_entries(struct arena *arena, struct http_plan *plan)
+{
+	unsigned n = plan->n_operations + plan->session.n_keys + (plan_count_trees(plan) > 0 ? TREE_KEYS_MAX : 0);
+	plan->entries = arena_get(arena, n * sizeof *plan->entries);
 	plan->n_entries = 0;
-	for (unsigned k = 0; k < plan->n_operations + n_keys; k++) {
-		bool named = k < plan->n_operations;
-		struct line_word key = named ? plan->operations[k].key : plan->session.keys[k - plan->n_operations];
-		if (find_entry(plan, key) == NULL)
-			plan->entries[plan->n_entries++] = (struct http_entry){.key = key, .named = named};
-	}
+}
+
+struct http_entry *plan_reset_entry(struct http_plan *plan, struct line_word key)
+{
+	struct http_entry *entry = find_entry(plan, key);
+	if (entry == NULL)
+		entry = &plan->entries[plan->n_entries++];
+	*entry = (struct http_entry){.key = key};
+	return entry;
+}
+
+static int compare_entries(const void *a, const void *b)
+{
+	return line_compare(&((const struct http_entry *)a)->key, &((const struct http_entry *)b)->key);
+}
+
+void plan_list_entries(struct http_plan *plan)
+{
+	for (unsigned k = 0; plan->action != PLAN_SESSION_READ && k < plan->session.n_keys; k++)
+		(void)plan_reset_entry(plan, plan->session.keys[k]);
+	for (unsigned k = 0; k < plan->n_operations; k++)
+		if (!verb_has_prefix(plan->operations[k].verb))
+			plan_reset_entry(plan, plan->operations[k].key)->named = true;
+	for (unsigned k = 0; k < plan->n_operations; k++)
+		if (plan->operations[k].verb == VERB_LOCK)
+			find_entry(plan, plan->operations[k].key)->wanted = true;
+	qsort(plan->entries, plan->n_entries, sizeof *plan->entries, compare_entries);
 }
 
 /* Operations ------------------------------------------------------------------------------------------- */
@@ -43,8 +74,9 @@ static void set_value(struct http_entry *entry, const struct http_operation *ope
 
 static void clear_holder(struct http_entry *entry)
 {
+	entry->released |= entry->holder.size > 0;
 	entry->holder = (struct line_word){0};
-	entry->acquired = false;
+	entry->acquired = entry->leased = false;
 }
 
 void entry_remove(struct http_entry *entry)
@@ -78,6 +110,8 @@ static const char *acquire(struct http_plan *plan, struct http_entry *entry)
 		return NULL;
 	if (entry->holder.size > 0)
 		return "another session holds the key";
+	if (entry->leased)
+		return "a client of another protocol holds the key";
 	if (entry->delayed)
 		return "the lock-delay of the previous holder is still running";
 	if (count_held(plan) == plan->held_max)
@@ -94,11 +128,12 @@ static const char *apply(struct http_plan *plan, struct http_entry *entry, const
 	static const char absent[] = "the key does not exist", stale[] = "the index is stale",
 			  other[] = "the session does not hold the key";
 	const char *error = NULL;
-	entry->observed |= operation->verb != VERB_SET && operation->verb != VERB_DELETE;
+	entry->observed |= operation->verb != VERB_SET && operation->verb != VERB_DELETE && operation->verb != VERB_DELETE_TREE;
 	switch (operation->verb) {
 	case VERB_GET:
 		return entry->exists ? NULL : absent;
 	case VERB_GET_OR_EMPTY:
+	case VERB_GET_TREE:
 		return NULL;
 	case VERB_CHECK_INDEX:
 		return !entry->exists ? absent : has_index(entry, operation->index) ? NULL : stale;
@@ -107,6 +142,7 @@ static const char *apply(struct http_plan *plan, struct http_entry *entry, const
 	case VERB_CHECK_NOT_EXISTS:
 		return entry->exists ? "the key exists" : NULL;
 	case VERB_DELETE_CAS:
+	case VERB_DELETE_TREE:
 	case VERB_DELETE:
 		if (operation->verb == VERB_DELETE_CAS && entry->exists && !has_index(entry, operation->index))
 			return stale;
@@ -133,17 +169,44 @@ static const char *apply(struct http_plan *plan, struct http_entry *entry, const
 	return error;
 }
 
-bool plan_evaluate(struct http_plan *plan)
+static bool applies_to(const struct http_operation *operation, const struct http_entry *entry)
+{
+	if (verb_has_prefix(operation->verb))
+		return word_begins(entry->key, operation->key) && !key_is_reserved(entry->key);
+	return word_equals(entry->key, operation->key);
+}
+
+/* Returns true if the operation writes. */
+static bool evaluate_operation(struct arena *arena, struct http_plan *plan, struct http_operation *operation)
+{
+	bool writes = false;
+	unsigned n = 0;
+	for (unsigned k = 0; k < plan->n_entries; k++)
+		n += applies_to(operation, &plan->entries[k]);
+	operation->results = arena_get(arena, n * sizeof *operation->results);
+	operation->n_results = 0;
+	for (struct http_entry *entry = plan->entries; entry < plan->entries + plan->n_entries; entry++) {
+		if (!applies_to(operation, entry))
+			continue;
+		operation->error = apply(plan, entry, operation);
+		writes |= entry->written || entry->removed || entry->unchanged;
+		if (!entry->exists && operation->verb != VERB_GET_OR_EMPTY)
+			continue;
+		struct http_entry *result = &operation->results[operation->n_results++];
+		*result = entry->exists ? *entry : (struct http_entry){.key = entry->key};
+		if (!verb_returns_values(operation->verb))
+			result->value.size = 0;
+	}
+	return writes;
+}
+
+bool plan_evaluate(struct arena *arena, struct http_plan *plan)
 {
 	bool writes = plan->action == PLAN_SESSION_CREATE;
 	plan->failed = false;
 	for (unsigned k = 0; k < plan->n_operations; k++) {
-		struct http_operation *operation = &plan->operations[k];
-		struct http_entry *entry = find_entry(plan, operation->key);
-		operation->error = apply(plan, entry, operation);
-		operation->result = entry->exists ? *entry : (struct http_entry){.key = entry->key};
-		plan->failed |= operation->error != NULL;
-		writes |= entry->written || entry->removed || entry->unchanged;
+		writes |= evaluate_operation(arena, plan, &plan->operations[k]);
+		plan->failed |= plan->operations[k].error != NULL;
 	}
 	return !plan->failed && (writes || (plan->action >= PLAN_SESSION_RENEW && plan->session.revision != 0));
 }

@@ -12,16 +12,21 @@
  * touch this many bytes of stored values. A plan with at most PLAN_SMALL_ENTRIES_MAX keys cannot exceed that, whatever their values are. */
 #define PLAN_SIZE_MAX (60u * 1024u * 1024u)
 #define PLAN_SMALL_ENTRIES_MAX (PLAN_SIZE_MAX / KV_VALUE_SIZE_MAX)
+/* The trees of a plan together have at most what the store removes in one log entry. */
+#define TREE_KEYS_MAX KV_REMOVED_KEYS_MAX
+#define TREE_SIZE_MAX KV_REMOVED_SIZE_MAX
 
 enum http_verb {
 	VERB_GET,
 	VERB_GET_OR_EMPTY,
+	VERB_GET_TREE,
 	VERB_SET,
 	VERB_CAS,
 	VERB_LOCK,
 	VERB_UNLOCK,
 	VERB_DELETE,
 	VERB_DELETE_CAS,
+	VERB_DELETE_TREE,
 	VERB_CHECK_INDEX,
 	VERB_CHECK_SESSION,
 	VERB_CHECK_NOT_EXISTS,
@@ -29,22 +34,28 @@ enum http_verb {
 
 static inline bool verb_returns_values(enum http_verb verb)
 {
-	return verb == VERB_GET || verb == VERB_GET_OR_EMPTY;
+	return verb == VERB_GET || verb == VERB_GET_OR_EMPTY || verb == VERB_GET_TREE;
+}
+
+static inline bool verb_has_prefix(enum http_verb verb)
+{
+	return verb == VERB_GET_TREE || verb == VERB_DELETE_TREE;
 }
 
 struct http_operation {
 	enum http_verb verb;
 	struct line_word key, value, session;
 	uint64_t flags, index;
-	const char *error;	  /* plan_evaluate says here why the operation failed, or sets NULL. */
-	struct http_entry result; /* This is the key as the operation left it. */
+	const char *error;	    /* plan_evaluate says here why the operation failed, or sets NULL. */
+	struct http_entry *results; /* These are the keys for the reply, as the operation left them. */
+	unsigned n_results;
 };
 
 enum plan_session_action {
 	PLAN_SESSION_NONE,
 	PLAN_SESSION_READ,
 	PLAN_SESSION_CREATE,
-	PLAN_SESSION_RENEW, /* A plan with VERB_LOCK has this action, because a lock and its session must expire together. */
+	PLAN_SESSION_RENEW, /* A plan with VERB_LOCK has this action too. */
 	PLAN_SESSION_DESTROY,
 };
 
@@ -62,10 +73,15 @@ struct http_plan {
 /* These are values of http_operation.error. Patroni recognises the first by its beginning. */
 extern const char plan_invalid_session[], plan_too_many_locks[];
 
-/* Makes an entry for each key that must be read. The caller has read the session before. */
-void plan_list_entries(struct arena *arena, struct http_plan *plan);
+unsigned plan_count_trees(const struct http_plan *plan);
+/* Allocates the entries. The caller has read the session before. */
+void plan_begin_entries(struct arena *arena, struct http_plan *plan);
+/* Returns an empty entry for the key, which replaces an earlier one. */
+struct http_entry *plan_reset_entry(struct http_plan *plan, struct line_word key);
+/* Makes an empty entry for each key that must still be read. The caller has read the trees before. */
+void plan_list_entries(struct http_plan *plan);
 /* Applies the operations to the interpreted entries. Returns true if the store must be written. */
-bool plan_evaluate(struct http_plan *plan);
+bool plan_evaluate(struct arena *arena, struct http_plan *plan);
 void entry_remove(struct http_entry *entry);
 
 #endif

@@ -5,6 +5,15 @@
 
 #include <inttypes.h>
 
+size_t reserved_folder_size(struct line_word key)
+{
+	size_t prefix_size = 0;
+	if (word_begins(key, word_of(RESERVED_PREFIX)))
+		return strlen(RESERVED_PREFIX);
+	enum kv_http_folder folder = kv_http_folder_of(key.data, key.size, &prefix_size);
+	return folder != KV_HTTP_NO_FOLDER ? prefix_size + strlen(kv_http_folder_name(folder)) : 0;
+}
+
 void append_text(struct evbuffer *out, const char *text)
 {
 	evbuffer_add(out, text, strlen(text));
@@ -28,6 +37,14 @@ void write_number(struct evbuffer *out, uint64_t number)
 	write_word(out, (struct line_word){digits, line_write_u64(digits, number)});
 }
 
+void write_ttl(struct evbuffer *out, uint64_t ttl_ms)
+{
+	if (ttl_ms != 0)
+		evbuffer_add_printf(out, " %" PRIu64 "ms", ttl_ms);
+	else
+		append_text(out, " never");
+}
+
 void write_key(struct evbuffer *out, const char *prefix, struct line_word key)
 {
 	uint8_t joined[2 * KV_KEY_SIZE_MAX];
@@ -49,10 +66,7 @@ void write_expire(struct evbuffer *out, const char *prefix, struct line_word key
 {
 	append_text(out, " expire --");
 	write_key(out, prefix, key);
-	if (ttl_ms != 0)
-		evbuffer_add_printf(out, " %" PRIu64 "ms", ttl_ms);
-	else
-		append_text(out, " never");
+	write_ttl(out, ttl_ms);
 }
 
 void write_delete(struct evbuffer *out, const char *prefix, struct line_word key)

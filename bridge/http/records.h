@@ -3,44 +3,48 @@
 #define RAFT_KV_BRIDGE_HTTP_RECORDS_H
 
 #include "bridge/http/arena.h"
+#include "kv/store/http/layout.h"
 
 #include <event2/buffer.h>
 
-#define RESERVED_PREFIX ".raft-http/"
+#define RESERVED_PREFIX KV_HTTP_ROOT
 #define SIDE_PREFIX_SIZE 16u /* A reserved key that belongs to a client's key is this much longer. */
 
 #define SESSION_ID_SIZE 36u
-#define SESSION_KEYS_MAX 128u /* A renewal of all these keys must fit into one transaction. */
+#define SESSION_KEYS_MAX 128u /* With side keys, a renewal of all these keys must fit into one transaction. */
 
-/* A client's key, together with its side keys. */
+/* A client's key. Only the encoding with side keys uses meta, lock, their revisions, expired, life_ms and orphaned. */
 struct http_entry {
 	/* These fields are what the store returned. A revision is 0 if that key does not exist. */
 	struct line_word key, value, meta, lock;
 	uint64_t revision, meta_revision, lock_revision, delay_revision;
 
-	/* entry_interpret derives these fields, and the operations of a plan change them. */
+	/* The encoding derives these fields, and the operations of a plan change them. */
 	bool exists;
-	bool expired; /* The holder's session has ended, but the key has not been rewritten or deleted yet. */
-	bool delayed; /* The lock-delay of the previous holder is running. */
+	bool expired;		 /* The holder's session has ended, but the key has not been rewritten or deleted yet. */
+	bool leased, was_leased; /* The key belongs to a lease, which need not be a session's. A plan changes only the first field. */
+	bool delayed;		 /* The lock-delay of the previous holder is running. */
 	uint64_t flags, lock_index;
 	struct line_word holder; /* The ID of the session that holds the key is empty if there is none. */
 	uint64_t life_ms;	 /* This is the lifetime of the holder's session if the key is deleted with it, and otherwise 0. */
 
 	/* These fields record what a plan has done with the key. */
-	bool named;    /* An operation names the key. The other entries of a plan come from the session's list. */
+	bool named;    /* An operation names the key. The other entries of a plan come from a tree or the session's list. */
+	bool wanted;   /* An operation locks the key, so its lock-delay must be read. */
 	bool observed; /* The outcome of an operation depends on the key's state. */
-	bool written, removed, acquired;
+	bool written, removed, acquired, released;
 	bool unchanged; /* A write has stored what the key had already. */
 	bool orphaned;	/* The holder's session is being destroyed. */
 };
 
 struct http_session {
 	struct line_word id, name, node;
-	struct line_word ttl; /* The TTL is kept as the client wrote it. */
-	uint64_t life_ms, delay_ms;
-	bool deletes; /* The session's behaviour is "delete" and not "release". */
+	struct line_word ttl;	    /* The TTL is kept as the client wrote it. */
+	uint64_t life_ms, delay_ms; /* The lifetime is 0 for a session without a TTL. */
+	bool deletes;		    /* The session's behaviour is "delete" and not "release". */
 	uint64_t revision, create_index;
-	/* The list has every key that the session holds. It can also have keys that the session has lost since its last renewal. */
+	/* With side keys, the list has every key that the session holds. It can also have keys that the session has lost since its last
+	 * renewal. */
 	struct line_word *keys;
 	unsigned n_keys;
 };
@@ -56,14 +60,19 @@ static inline bool key_has_side_keys(struct line_word key)
 	return key.size + SIDE_PREFIX_SIZE <= KV_KEY_SIZE_MAX;
 }
 
+/* Returns the size of the key up to the end of its reserved folder, or 0 if it is a client's key. The folder can be that of a gateway on
+ * another socket. */
+size_t reserved_folder_size(struct line_word key);
+
 static inline bool key_is_reserved(struct line_word key)
 {
-	return word_begins(key, word_of(RESERVED_PREFIX));
+	return reserved_folder_size(key) > 0;
 }
 
 /* Each write_ function appends a space and one word to a request of the line protocol. */
 void write_word(struct evbuffer *out, struct line_word word);
 void write_number(struct evbuffer *out, uint64_t number);
+void write_ttl(struct evbuffer *out, uint64_t ttl_ms);
 void write_key(struct evbuffer *out, const char *prefix, struct line_word key);
 void write_session(struct evbuffer *out, const struct http_session *session);
 void append_text(struct evbuffer *out, const char *text);

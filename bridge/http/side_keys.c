@@ -45,16 +45,14 @@ void entry_interpret(struct arena *arena, struct http_entry *entry)
 	}
 }
 
-static void write_read(struct evbuffer *out, const struct http_plan *plan, const struct http_entry *entry)
+static void write_read(struct evbuffer *out, const struct http_entry *entry)
 {
 	static const char *const prefixes[] = {"", META_PREFIX, LOCK_PREFIX, DELAY_PREFIX};
-	/* Only a plan that locks needs the delay key. */
-	unsigned n = !key_has_side_keys(entry->key) ? 1 : plan->action == PLAN_SESSION_RENEW ? 4 : 3;
+	unsigned n = !key_has_side_keys(entry->key) ? 1 : entry->wanted ? 4 : 3;
 	for (unsigned k = 0; k < n; k++) {
 		append_text(out, " get");
 		write_key(out, prefixes[k], entry->key);
 	}
-	append_text(out, "\n");
 }
 
 static void add_line(struct arena *arena, struct http_entry *entry, const struct link_line *line)
@@ -246,7 +244,7 @@ void side_keys_write_expiry(struct evbuffer *out, const struct http_entry *entry
 const struct http_encoding side_key_encoding = {
 	.session_prefix = SESSION_PREFIX,
 	.held_max = SESSION_KEYS_MAX,
-	.session_read = " get",
+	.read_operation = " get",
 	.write_read = write_read,
 	.add_line = add_line,
 	.write_commit = write_commit,

@@ -1,10 +1,12 @@
-/* Deletes the keys with a prefix. `delete -p` would leave their side keys behind, so each batch of keys is an ordinary transaction. */
+/* Deletes the keys with a prefix. A tree that cannot be deleted atomically is deleted in batches. `delete -p` would take reserved keys with
+ * it or leave them behind, so each batch is an ordinary transaction. */
 #include "bridge/http/call.h"
 
 #include "common/base/bytes.h"
 
 struct tree_delete {
 	call_step done;
+	struct http_operation whole;
 	struct arena batch; /* It holds the operations of one transaction and their keys. */
 	uint8_t last[KV_KEY_SIZE_MAX];
 	size_t last_size;
@@ -63,9 +65,25 @@ static void request_batch(struct http_call *call)
 	append_text(out, "\n");
 }
 
+static void on_whole_done(struct http_call *call)
+{
+	if (call->problem.status != 413 && call->problem.text != transaction_contended) {
+		call->tree->done(call);
+		return;
+	}
+	call->problem = (struct http_problem){0};
+	request_batch(call);
+}
+
 void tree_delete_run(struct http_call *call, call_step done)
 {
 	call->tree = arena_get(&call->arena, sizeof *call->tree);
 	call->tree->done = done;
-	request_batch(call);
+	if (call->encoding == &side_key_encoding) {
+		request_batch(call);
+		return;
+	}
+	call->tree->whole = (struct http_operation){.verb = VERB_DELETE_TREE, .key = call->key};
+	call->plan = (struct http_plan){.operations = &call->tree->whole, .n_operations = 1};
+	transaction_run(call, on_whole_done);
 }

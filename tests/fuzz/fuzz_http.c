@@ -22,24 +22,33 @@ static void check_json(struct evbuffer *out)
 	evbuffer_drain(out, size);
 }
 
-/* Every key of the plan exists, and has `meta` as its meta record. */
-static void run_plan(struct arena *arena, struct evbuffer *out, struct http_plan *plan, struct line_word meta)
+static void check_request(struct evbuffer *out)
 {
-	plan->held_max = side_key_encoding.held_max;
-	plan_list_entries(arena, plan);
-	for (struct http_entry *entry = plan->entries; entry < plan->entries + plan->n_entries; entry++) {
-		entry->revision = entry->meta_revision = 1;
-		entry->lock_revision = meta.size % 2;
-		entry->meta = meta;
-		entry_interpret(arena, entry);
-	}
-	side_key_encoding.write_commit(out, plan, plan_evaluate(plan));
 	size_t size = evbuffer_get_length(out), at = 0;
 	uint8_t *line = evbuffer_pullup(out, -1);
 	raft_assert(memchr(line, '\n', size) == line + size - 1);
 	for (struct line_word word = {line, 0}; word.data != NULL;)
 		raft_assert(line_next_word(line, size - 1, &at, &word) == LINE_OK);
 	evbuffer_drain(out, size);
+}
+
+/* Every key of the plan exists, and has `meta` as its meta record. */
+static void run_plan(struct arena *arena, struct evbuffer *out, struct http_plan *plan, struct line_word meta)
+{
+	plan->held_max = side_key_encoding.held_max;
+	plan_begin_entries(arena, plan);
+	plan_list_entries(plan);
+	for (struct http_entry *entry = plan->entries; entry < plan->entries + plan->n_entries; entry++) {
+		entry->revision = entry->meta_revision = 1;
+		entry->lock_revision = meta.size % 2;
+		entry->meta = meta;
+		entry_interpret(arena, entry);
+	}
+	bool writes = plan_evaluate(arena, plan);
+	lease_encoding.write_commit(out, plan, writes);
+	check_request(out);
+	side_key_encoding.write_commit(out, plan, writes);
+	check_request(out);
 	encode_transaction(out, plan, 2);
 	check_json(out);
 }

@@ -5,6 +5,7 @@
 #include "daemon/raftctl/raftctl.h"
 
 #include "daemon/raftctl/commands/service_checks.h"
+#include "daemon/raftctl/commands/sessions.h"
 #include "daemon/raftctl/setup/key_list.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/commands/quotas.h"
@@ -179,6 +180,8 @@ int ctl_health(struct ctl *ctl)
 			quotas_report(ctl, survey, &json);
 		is_healthy = !whole_cluster || backups_report(ctl->config.cluster_name, &json);
 		is_healthy &= !checks_service || service_report(ctl, survey, &json);
+		if (checks_service)
+			sessions_report(ctl, survey, &json);
 		ctl_json_end(&json);
 	} else {
 		print_text(&health);
@@ -186,6 +189,8 @@ int ctl_health(struct ctl *ctl)
 			quotas_report(ctl, survey, NULL);
 		is_healthy = !whole_cluster || backups_report(ctl->config.cluster_name, NULL);
 		is_healthy &= !checks_service || service_report(ctl, survey, NULL);
+		if (checks_service)
+			sessions_report(ctl, survey, NULL);
 	}
 	for (unsigned k = 0; k < survey->n; k++)
 		is_healthy &= !survey_shows(survey, k) || evaluate(&health, k) == PAGE_PASSES;

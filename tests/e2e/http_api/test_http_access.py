@@ -13,7 +13,7 @@ import subprocess
 import pytest
 import manual
 from cluster import Cluster, Process, Skip, free_ports, wait_for, words_ok
-from gateway import Gateway, operation
+from gateway import ENCODINGS, SIDE_KEYS, Gateway, operation
 
 TOKEN = "0123456789abcdef"
 
@@ -100,9 +100,10 @@ def test_http_start(env):
         expect(74, "Address already in use", "--token-file", token)
 
 
-def test_http_size_limits(env):
+@pytest.mark.parametrize(**ENCODINGS)
+def test_http_size_limits(env, raft):
     """Values, keys, bodies, headers, JSON, transactions and the locks of a session work up to their limits, and are rejected beyond them."""
-    with Cluster(env, n_members=1) as cluster:
+    with Cluster(env, n_members=1, raft=raft) as cluster:
         http = Gateway(cluster)
 
         def expect(status, text, path, body=None):
@@ -126,14 +127,15 @@ def test_http_size_limits(env):
         session = http.session(Behavior="delete")
         for at in (0, 64):
             assert http.txn(*(operation("lock", f"{k:03}" + "k" * 500, Session=session) for k in range(at, at + 64))).status == 200
-        expect(400, b"128 keys", f"kv/b?acquire={session}")
+        if raft == SIDE_KEYS:
+            expect(400, b"128 keys", f"kv/b?acquire={session}")
         assert http.put("000" + "k" * 500 + f"?release={session}") and http.put("k" * 1008 + f"?acquire={session}")
         assert http.request("PUT", f"/v1/session/renew/{session}").status == 200
 
 
 def test_http_connection_limits(env):
     """Beyond the limits of connections and watches, clients get 429. Clients that leave during a blocking query free both."""
-    with Cluster(env, n_members=1) as cluster:
+    with Cluster(env, n_members=1, raft=SIDE_KEYS) as cluster:
         http = Gateway(cluster, wrapper=["prlimit", "--nofile=92"])  # This allows 40 connections and 20 watches.
         session = http.session()
         assert all(http.put(f"{k}?acquire={session}") for k in range(11))

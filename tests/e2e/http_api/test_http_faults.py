@@ -5,13 +5,16 @@ import itertools
 import socket
 import threading
 
+import pytest
+
 from cluster import Cluster, wait_for, words_ok, words_value
-from gateway import Gateway, operation, value_of
+from gateway import ENCODINGS, Gateway, operation, value_of
 
 
-def test_http_lock_has_one_holder(env):
+@pytest.mark.parametrize(**ENCODINGS)
+def test_http_lock_has_one_holder(env, raft):
     """Clients of two gateways on two bridges increment a counter under a lock, while the leader is killed. No increment is lost."""
-    with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
+    with Cluster(env, n_members=3, raft=raft) as cluster, cluster.connect() as client:
         gateways = [Gateway(cluster), Gateway(cluster, "second", cluster.add_bridge("other")[1])]
         holders = []
 
@@ -108,6 +111,9 @@ def test_http_blocking_queries_survive_faults(env):
             expect_deletion(name, waiting)
 
 
+COMMIT = (b"txn if ", b"txn unleased ")
+
+
 class Interceptor:
     """Passes the gateway's requests to the bridge, and lets a test interfere.
 
@@ -116,6 +122,7 @@ class Interceptor:
 
     def __init__(self, cluster):
         self.path, self.reply, self.before = f"{cluster.dir}/interceptor.sock", None, None
+        self.requests = []
         self.listener = socket.create_server(self.path, family=socket.AF_UNIX)
         threading.Thread(target=self.accept, args=(cluster,), daemon=True).start()
 
@@ -129,29 +136,31 @@ class Interceptor:
                 if self.before is not None and request.startswith(self.before[0]):
                     action, self.before = self.before[1], None
                     action()
+                self.requests.append(request)
                 bridge.send(request)
                 lines = [bridge.receive_line()]
                 while lines[-1].startswith(b"KEY "):
                     lines.append(bridge.receive_line())
-                if self.reply is not None and request.startswith(b"txn if "):
+                if self.reply is not None and request.startswith(COMMIT):
                     lines = [self.reply]
                 if lines == [b""]:
                     return
                 gateway.sendall(b"".join(line.rstrip(b"\n") + b"\n" for line in lines))
 
 
-def test_http_changes_between_read_and_commit(env):
+@pytest.mark.parametrize(**ENCODINGS)
+def test_http_changes_between_read_and_commit(env, raft):
     """A request takes account of what another gateway writes between its reads, or between its reads and its commit."""
-    with Cluster(env, n_members=1) as cluster:
+    with Cluster(env, n_members=1, raft=raft) as cluster:
         interceptor = Interceptor(cluster)
         http, other = Gateway(cluster, socket=interceptor.path), Gateway(cluster, "other")
         mine, theirs = other.session(LockDelay="0s"), other.session(LockDelay="0s")
 
         def before_commit(action):
-            interceptor.before = (b"txn if ", action)
+            interceptor.before = (COMMIT, action)
 
         assert other.put("a")
-        interceptor.before = (b"txn get z", lambda: other.txn(operation("delete", "a"), operation("set", "z")))
+        interceptor.before = ((b"txn get z", b"txn inspect z"), lambda: other.txn(operation("delete", "a"), operation("set", "z")))
         assert http.txn(operation("get", "a"), operation("get", "z")).status == 409, "the two keys never existed together"
 
         before_commit(lambda: other.put("cas", "first"))
@@ -160,6 +169,8 @@ def test_http_changes_between_read_and_commit(env):
         assert http.put(f"taken?acquire={mine}") is False
         before_commit(lambda: other.put(f"plain?acquire={theirs}"))
         assert http.put("plain", "1") and other.get("plain")["Session"] == theirs
+        before_commit(lambda: other.put(f"set?acquire={theirs}"))
+        assert http.txn(operation("set", "set", b"1")).status == 200 and other.get("set")["Session"] == theirs
         before_commit(lambda: other.put("flagged?flags=1"))
         assert http.put("flagged", "1") and other.get("flagged")["Flags"] == 0
 
@@ -174,6 +185,23 @@ def test_http_changes_between_read_and_commit(env):
         assert http.put(f"delayed?acquire={theirs}") is False
         before_commit(lambda: other.request("PUT", f"/v1/session/destroy/{theirs}"))
         assert http.request("PUT", f"/v1/kv/late?acquire={theirs}").body.startswith(b"invalid session") and other.get("late") is None
+
+
+def test_http_trees_change_before_the_commit(env):
+    """get-tree and delete-tree include a key that is created after they have read the tree. A plain put reads nothing."""
+    with Cluster(env, n_members=1) as cluster:
+        interceptor = Interceptor(cluster)
+        http, other = Gateway(cluster, socket=interceptor.path), Gateway(cluster, "other")
+        assert http.put("t/a") and http.put("once")
+        assert sum(b" once" in request for request in interceptor.requests) == 1
+        for change in ([operation("set", "t/b")], [operation("delete", "t/a"), operation("set", "t/c")]):
+            interceptor.before = (COMMIT, lambda change=change: other.txn(*change))
+            results = http.txn(operation("get-tree", "t/"), operation("set", "u")).json()["Results"]
+            assert [result["KV"] for result in results[:-1]] == other.read("t/?recurse").json() and interceptor.before is None
+        for prefix in ("t/", ""):
+            interceptor.before = (COMMIT, lambda: (other.put("t/late"), other.session()))
+            assert http.delete(f"{prefix}?recurse") and other.read(f"{prefix}?recurse").status == 404
+        assert len(other.request("GET", "/v1/session/list").json()) == 2
 
 
 def test_http_unknown_outcomes(env):
@@ -191,7 +219,7 @@ def test_http_unknown_outcomes(env):
 
         def expect_not_executed(text):
             for method in ("PUT", "GET"):
-                reply = direct.request(method, "/v1/kv/never")
+                reply = direct.request(method, "/v1/kv/never?cas=0")
                 assert (reply.status, reply.headers["X-Raft-Outcome"]) == (500, "not-executed") and text in reply.body, reply
 
         cluster.bridge.stop()

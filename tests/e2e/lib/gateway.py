@@ -6,10 +6,13 @@ import http.client
 import json
 import secrets
 import socket
+import uuid
 
-from cluster import Process, free_ports
+from cluster import Process, free_ports, words_ok
 
 RESERVED = ".raft-http/"
+SIDE_KEYS = {"feature_level_max": 6}  # With these settings, a new cluster keeps the encoding of 0.6.
+ENCODINGS = {"argnames": "raft", "argvalues": [{}, SIDE_KEYS], "ids": ["leases", "side_keys"]}  # These are arguments for pytest.mark.parametrize.
 
 
 @dataclasses.dataclass
@@ -61,6 +64,17 @@ def value_of(entry):
     return base64.b64decode(entry["Value"] or "")
 
 
+def reserved_keys(client):
+    return [line[2].decode().removeprefix(RESERVED) for line in client.ask_lines("scan", "-k", RESERVED.encode())[:-1]]
+
+
+def brief_session(client, life_ms):
+    """Creates a session without a lock-delay that is shorter than the API allows, and returns its ID."""
+    session = str(uuid.uuid4())
+    words_ok(client.ask("lease", "grant", "-v", b"%d 0 release 0 10s node name" % life_ms, f"{RESERVED}session/{session}".encode(), f"{life_ms}ms"))
+    return session
+
+
 class Gateway:
     """Starts raft-http, which the cluster stops at its end. With `path`, it listens on that Unix socket and has no token."""
 
@@ -108,3 +122,9 @@ class Gateway:
     def session(self, **fields):
         """Creates a session, and returns its ID."""
         return self.request("PUT", "/v1/session/create", {"TTL": "10m", **fields}).json()["ID"]
+
+    def renew(self, session):
+        return self.request("PUT", f"/v1/session/renew/{session}")
+
+    def destroy(self, session):
+        return self.request("PUT", f"/v1/session/destroy/{session}").json()

@@ -131,7 +131,7 @@ class Requests:
         if self.rng.random() < 0.1:
             return "PUT", ["session/create"], {}, {"TTL": self.rng.choice(["9s", "25h"])}
         self.n_sessions += 1
-        fields = {"Name": "ü", "TTL": "600s", "Behavior": self.rng.choice(["release", "delete"]), "LockDelay": self.rng.choice(["0s", "0s", "0s", "60s"])}
+        fields = {"Name": "ü", "TTL": self.rng.choice(["600s", ""]), "Behavior": self.rng.choice(["release", "delete"]), "LockDelay": self.rng.choice(["0s", "0s", "0s", "60s"])}
         return "PUT", ["session/create"], {}, {self.rng.choice([name, name.lower()]): value for name, value in fields.items()}
 
     def use_session(self):
@@ -147,7 +147,7 @@ class Requests:
         write = {"Value": base64.b64encode(self.rng.randbytes(8)).decode(), "Flags": self.rng.choice(FLAGS)}
         check = {"Index": self.revision(key)}
         verbs = {"set": write, "cas": write | check, "get": {}, "delete": {}, "delete-cas": check, "check-index": check,
-                 "check-session": {"Session": self.session()}}
+                 "check-session": {"Session": self.session()}, "get-tree": {}, "delete-tree": {}}
         verb = self.rng.choice(["set", "set", *verbs])
         return {"Verb": verb, "Key": key} | verbs[verb]
 

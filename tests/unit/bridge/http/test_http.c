@@ -120,13 +120,14 @@ static void plan_one(enum http_verb verb, struct http_entry stored)
 	assert_int_equal(check_operation(&plan, &operation).status, 0);
 	if (verb == VERB_LOCK)
 		assert_true(session_parse(&arena, word_of(ID), word_of("20000 500 delete 0 10s host \"\" k"), 3, &plan.session));
-	plan_list_entries(&arena, &plan);
+	plan_begin_entries(&arena, &plan);
+	plan_list_entries(&plan);
 	assert_int_equal(plan.n_entries, 1);
 	stored.key = operation.key;
 	stored.named = true;
 	plan.entries[0] = stored;
 	entry_interpret(&arena, plan.entries);
-	if (plan_evaluate(&plan))
+	if (plan_evaluate(&arena, &plan))
 		side_key_encoding.write_commit(out, &plan, true);
 }
 

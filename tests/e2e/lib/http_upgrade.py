@@ -1,0 +1,36 @@
+"""Upgrades a cluster with HTTP gateways from 0.6, in the order of docs/upgrading.md."""
+
+import dataclasses
+import os
+
+import manual
+from cluster import wait_for
+from releases import release
+
+
+def old_environment(env):
+    return dataclasses.replace(env, bin=release(env, "0.6.0"))
+
+
+def restart_upgraded(env, *processes):
+    """Does what installing the packages does to these programs."""
+    for process in processes:
+        process.stop()
+        process.command = [word.replace(os.path.join(env.bin, "0.6.0"), env.bin) for word in map(str, process.command)]
+        process.start()
+
+
+def upgrade_hosts(env, cluster, services, after_each):
+    """`services` maps a member's ID to the bridge and the gateway on its host."""
+    cluster.bin = env.bin
+    for k, member in cluster.members.items():
+        restart_upgraded(env, member, *services.get(k, ()))
+        wait_for(lambda: cluster.raftctl("health").returncode == 0, 60, "a healthy cluster", interval=0.2)
+        after_each()
+    wait_for(lambda: cluster.status()["feature_level"] >= 7, 60, "feature level 7", interval=0.1)
+
+
+def convert(cluster):
+    command, = (line.split() for line in manual.commands("upgrading", "Convert HTTP sessions and locks") if "upgrade-http" in line)
+    result = cluster.raftctl(*command[1:])
+    assert result.returncode == 0 and b"now use leases" in result.stdout, result
