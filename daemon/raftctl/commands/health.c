@@ -81,6 +81,13 @@ static void print_next_start(const struct health_command *health, unsigned k)
 		printf("  [-]" NEXT_START_NAME ": %s\n", health->next_start_problem[k]);
 }
 
+/* This is only a reminder, and does not change the exit status. */
+static bool is_http_upgrade_pending(const struct survey *survey)
+{
+	return survey->leader != NULL && survey->leader->feature_level >= KV_COMMAND_LEVEL_ATTRIBUTES &&
+	       survey->leader->http_converted == 0;
+}
+
 static void print_text(const struct health_command *health)
 {
 	static const char *const verdicts[] = {[PAGE_FAILS] = "not ", [PAGE_UNKNOWN] = "unknown whether ", [PAGE_PASSES] = ""};
@@ -105,6 +112,8 @@ static void print_text(const struct health_command *health)
 		for (uint64_t alarms = member->status.alarms; alarms != 0; alarms &= alarms - 1)
 			printf("  [!]%s: %s\n", kv_alarm_name(alarms & -alarms), kv_alarm_text(alarms & -alarms));
 	}
+	if (is_http_upgrade_pending(survey))
+		puts("upgrade: [!]unfinished: when no raft-http of release 0.6 runs any more, run 'raftctl upgrade-http'");
 	if (health->keys == KEY_LISTS_DIFFER)
 		puts("access keys: [!]differ: the members accept different credentials; 'raftctl key show' prints the differences");
 	if (health->keys == KEY_LISTS_COPY_OUTDATED)
@@ -148,6 +157,8 @@ static void write_json(const struct health_command *health, struct json *json)
 		json_end_object(json);
 	}
 	json_end_array(json);
+	if (is_http_upgrade_pending(survey))
+		json_bool(json, "http_upgrade_pending", true);
 	if (health->keys == KEY_LISTS_DIFFER)
 		json_bool(json, "keys_differ", true);
 	if (health->keys == KEY_LISTS_COPY_OUTDATED)

@@ -105,8 +105,8 @@ static void print_command(struct log_view *view, const struct kv_command *comman
 {
 	if (command->operation == KV_REGISTER)
 		printf("- register %016" PRIx64, command->expected);
-	else if (command->operation == KV_EXPIRE)
-		(void)fputs("- expire", stdout);
+	else if (command->operation == KV_EXPIRE || command->operation == KV_CONVERT_HTTP)
+		printf("- %s", kv_operation_name(command->operation));
 	else if (command->operation == KV_MOVE_DEADLINES)
 		printf("- move-deadlines %+" PRId64 "ms", (int64_t)command->expected);
 	else

@@ -3,6 +3,7 @@
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
+#include "daemon/raftd/requests/new_cluster.h"
 #include "kv/protocol/admin.h"
 #include "kv/store/commands/transaction.h"
 
@@ -37,6 +38,7 @@ struct proposal {
 	uint64_t id;
 	uint32_t returning; /* estimated bytes of values in the reply */
 	bool pace;
+	bool is_expiry; /* writes->expiry counts this command */
 };
 
 /* Each proposal is charged twice its size, because the queue doubles when it grows. */
@@ -93,7 +95,7 @@ static struct proposal finish(struct writes *writes, uint64_t ticket, bool succe
 	pending_pop(&writes->proposals);
 	writes->first_ticket++;
 	timing_end(&writes->timing, ticket, success);
-	if (proposal.client == NULL)
+	if (proposal.is_expiry)
 		expiry_finished(&writes->expiry, writes->proposals.count >= writes->expiry.in_flight);
 	return proposal;
 }
@@ -316,6 +318,18 @@ void writes_receive_conversion(struct writes *writes, struct client *client, con
 		client_answer_result(client, item->id, r);
 }
 
+/* Returns true if it has proposed the conversion. */
+static bool convert_new_cluster(struct writes *writes, uint64_t term)
+{
+	if (term != writes->term)
+		writes->conversion_due = term != 0 && new_cluster_needs_conversion(writes->member);
+	writes->term = term;
+	if (!writes->conversion_due || propose_conversion(writes, &(struct proposal){.client = NULL}) != 0)
+		return false;
+	writes->conversion_due = false;
+	return true;
+}
+
 uint64_t writes_tick(struct writes *writes)
 {
 	const struct member *member = writes->member;
@@ -323,6 +337,8 @@ uint64_t writes_tick(struct writes *writes)
 	uint64_t term = status->role == RAFT_LEADER ? status->term : 0;
 	admission_update(&writes->admission, term, status->last_index, status->applied);
 	applications_update(&writes->applications, term, status->last_index, status->applied);
+	if (convert_new_cluster(writes, term))
+		return 0;
 
 	struct kv_time_step step = {.step_ms = expiry_step_ms(&writes->expiry, status, member->store), .moves_deadlines = true};
 	uint64_t due_ms = step.step_ms != 0 ? 0 : expiry_due_ms(&writes->expiry, status, member->store);
@@ -331,7 +347,7 @@ uint64_t writes_tick(struct writes *writes)
 	uint64_t time_ms = replicator_time_ms(member->replicator);
 	if (due_ms > time_ms)
 		return (due_ms - time_ms < WAIT_MAX_MS ? due_ms - time_ms : WAIT_MAX_MS) * 1000U;
-	expiry_proposed(&writes->expiry, propose_expiry(writes, &(struct proposal){.client = NULL}, step), time_ms);
+	expiry_proposed(&writes->expiry, propose_expiry(writes, &(struct proposal){.is_expiry = true}, step), time_ms);
 	return 0; /* the next iteration has a fresh status, and proposes the next command if one is due */
 }
 

@@ -1,6 +1,6 @@
 /*
  * Handles writes from request to reply: decides whether the leader accepts a write, and remembers which client waits for it. Also proposes
- * the leader's own commands, which remove expired keys or step the cluster time (expiry.h).
+ * the leader's own commands, which remove expired keys, step the cluster time (expiry.h), or convert HTTP sessions (new_cluster.h).
  */
 #ifndef RAFT_KV_DAEMON_RAFTD_REQUESTS_WRITES_H
 #define RAFT_KV_DAEMON_RAFTD_REQUESTS_WRITES_H
@@ -20,6 +20,8 @@ struct writes {
 	struct admission admission;
 	struct applications applications;
 	struct expiry expiry;
+	uint64_t term; /* the term in which this member led at the last tick, or 0 */
+	bool conversion_due;
 	struct pending_queue proposals; /* a queue of struct proposal, in the order of their tickets (request ids) */
 	/* To save time, the size of the reply is estimated only for some transactions. Each of the next `estimates_left` transactions gets
 	 * an estimate. `unestimated` counts the transactions that were skipped since the last estimate. */
