@@ -198,7 +198,8 @@ def test_alarms_page():
     alarms = {f"[!]{name}" for name in re.findall(r'\bALARM\(\w+, "(\w+)"', facts)}
     assert checks and alarms
     documented = set(manual.terms(manual.section("troubleshooting", "Alarms")))
-    expect_same("checks and alarms", documented - {"unreachable", "backups: [-]too old", "access keys: [!]differ", "access keys: [!]outdated copy",
+    expect_same("checks and alarms", documented - {"unreachable", "sessions: [!]no TTL",
+                                                   "backups: [-]too old", "access keys: [!]differ", "access keys: [!]outdated copy",
                                                    "[-]vote", "[-]next start", "cluster: [-]writes", "bridge on this host: [-]stuck",
                                                    "slow_cpu", "slow_disk", "slow_link", "quotas: [!]differ", "quotas: [!]full"}, checks | alarms)
 
