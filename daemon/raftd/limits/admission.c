@@ -13,6 +13,13 @@ static bool is_nothing(const struct kv_growth *growth)
 	return growth->bytes == 0 && !growth->moves;
 }
 
+static struct kv_growth reserved_in(const struct admission *admission)
+{
+	return (struct kv_growth){.bytes = admission->older.bytes + admission->newer.bytes,
+				  .moves = admission->older.moves || admission->newer.moves,
+				  .largest = max_u64(admission->older.largest, admission->newer.largest)};
+}
+
 /* Returns true if `bytes` fit beside `reserved` under the limit that applies to a write of this kind. A write that adds nothing fits even
  * into a store that is above its limit. */
 static bool fits(const struct admission_limit *limit, bool enlarges, uint64_t reserved, uint64_t bytes)
@@ -64,15 +71,14 @@ bool admission_is_too_large(const struct admission_limit *limit, const struct kv
 static enum admission_verdict decide(const struct admission *admission, const struct admission_limit *limit, const struct kv_store *store,
 				     const struct kv_command *command, const struct kv_growth *any)
 {
-	const struct kv_growth reserved = {.bytes = admission->older.bytes + admission->newer.bytes,
-					   .moves = admission->older.moves || admission->newer.moves};
+	const struct kv_growth reserved = reserved_in(admission), earlier = any->imports ? reserved_in(limit->whole) : reserved;
 
 	if (fits(limit, true, reserved.bytes, any->bytes) || kv_store_has_applied(store, command))
 		return ADMISSION_ACCEPT;
 	struct kv_growth now = kv_command_growth(store, command, limit->prefix, limit->prefix_size);
 	if (!fits(limit, now.enlarges, 0, now.bytes))
 		return ADMISSION_FULL;
-	if (fits(limit, now.enlarges, reserved.bytes, any->bytes) || is_nothing(&reserved))
+	if (fits(limit, now.enlarges, reserved.bytes, any->bytes) || is_nothing(&earlier))
 		return ADMISSION_ACCEPT;
 	/* A write that does not grow the current store is safe to accept. If an earlier write in flight shrinks the same key, the later
 	 * write only uses the freed memory again, and has reserved it. The write must still wait while a KV_STEP_MOVE is in flight, because
@@ -80,23 +86,30 @@ static enum admission_verdict decide(const struct admission *admission, const st
 	return now.bytes == 0 && !reserved.moves ? ADMISSION_ACCEPT : ADMISSION_WAIT;
 }
 
+static bool must_yield(const struct admission *admission, const struct kv_command *command, uint64_t now_us)
+{
+	return admission->inherited != 0 || (now_us < admission->priority_until_us && command->session != admission->priority_session);
+}
+
 enum admission_verdict admission_check(struct admission *admission, const struct admission_limit *limit, const struct kv_store *store,
 				       const struct kv_command *command, uint64_t now_us)
 {
-	uint64_t largest = max_u64(admission->older.largest, admission->newer.largest);
-	struct kv_growth any = kv_command_growth_after(store, largest, command, limit->prefix, limit->prefix_size);
+	struct kv_growth any = kv_command_growth_after(store, reserved_in(admission).largest, command, limit->prefix, limit->prefix_size);
+	struct admission *earlier = any.imports ? limit->whole : admission; /* The command depends on these writes in flight. */
 
+	if (any.imports)
+		any = kv_command_growth_after(store, reserved_in(earlier).largest, command, limit->prefix, limit->prefix_size);
 	if (limit->kept_replies + admission->unapplied++ >= KV_KEPT_REPLIES_MAX &&
 	    command->sequence >= command->acknowledged + KV_RING_CAPACITY_MIN)
 		return ADMISSION_WAIT; /* the write must wait until its client has acknowledged earlier replies */
 	if (is_nothing(&any))
 		return ADMISSION_ACCEPT;
-	if (admission->inherited != 0 || (now_us < admission->priority_until_us && command->session != admission->priority_session))
+	if (must_yield(admission, command, now_us) || must_yield(earlier, command, now_us))
 		return ADMISSION_WAIT;
 	enum admission_verdict verdict = decide(admission, limit, store, command, &any);
 	if (verdict == ADMISSION_WAIT)
-		return postpone(admission, command, now_us);
-	admission->priority_until_us = 0;
+		return postpone(earlier, command, now_us);
+	admission->priority_until_us = earlier->priority_until_us = 0;
 	if (verdict == ADMISSION_ACCEPT) {
 		admission->newer.bytes += any.bytes;
 		admission->newer.moves |= any.moves;

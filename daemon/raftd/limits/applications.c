@@ -86,11 +86,12 @@ static enum admission_verdict check_quota(struct quota *quota, const struct kv_s
 	return admission_is_too_large(limit, store, command) ? ADMISSION_FULL : ADMISSION_WAIT;
 }
 
-enum admission_verdict applications_check(struct applications *applications, const struct kv_store *store, const struct kv_command *command,
-					  bool waits, uint64_t now_us, const char **ret_name)
+enum admission_verdict applications_check(struct applications *applications, struct admission *whole, const struct kv_store *store,
+					  const struct kv_command *command, bool waits, uint64_t now_us, const char **ret_name)
 {
 	for (unsigned k = 0; k < applications->n_quotas; k++) {
 		struct quota *quota = &applications->quotas[k];
+		quota->limit.whole = whole;
 		enum admission_verdict verdict = check_quota(quota, store, command, waits, now_us);
 		if (verdict == ADMISSION_FULL) {
 			quota->rejected++;

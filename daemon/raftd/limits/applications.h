@@ -48,13 +48,14 @@ void applications_fini(struct applications *applications);
 
 /* Calls admission_update for each quota. */
 void applications_update(struct applications *applications, uint64_t term, uint64_t last_index, uint64_t applied);
-/* Checks a write against each quota with admission_check. The caller sets `waits` if the write must wait anyway; the write then reserves no
- * memory. `now_us` must be the same for all writes of a frame, because that time identifies the frame.
+/* Checks a write against each quota with admission_check. `whole` is the admission of the whole store. The caller sets `waits` if the write
+ * must wait anyway; the write then reserves no memory. `now_us` must be the same for all writes of a frame, because that time identifies
+ * the frame.
  *
  * With ADMISSION_FULL, *ret_name is the application whose quota is exceeded. With ADMISSION_WAIT, *ret_name is set only if a write of this
  * frame waits for capacity in a quota, and names that quota's application. */
-enum admission_verdict applications_check(struct applications *applications, const struct kv_store *store, const struct kv_command *command,
-					  bool waits, uint64_t now_us, const char **ret_name);
+enum admission_verdict applications_check(struct applications *applications, struct admission *whole, const struct kv_store *store,
+					  const struct kv_command *command, bool waits, uint64_t now_us, const char **ret_name);
 
 /* Stores the body of a KV_REQUEST_USAGE, replacing the bridge's previous report. Returns false if the body is malformed or memory runs
  * out. */

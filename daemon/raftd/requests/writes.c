@@ -187,7 +187,8 @@ static bool admit(struct writes *writes, const struct kv_command *command, bool 
 		ret_rejection->status = KV_FULL_NO_TIME;
 		return false;
 	}
-	enum admission_verdict verdict = applications_check(&writes->applications, store, command, waits, frame->now_us, &application);
+	enum admission_verdict verdict =
+		applications_check(&writes->applications, &writes->admission, store, command, waits, frame->now_us, &application);
 	if (verdict == ADMISSION_FULL) {
 		ret_rejection->data = (const uint8_t *)application;
 		ret_rejection->size = (uint32_t)strlen(application);

@@ -18,8 +18,7 @@
 
 struct estimate {
 	const struct kv_store *store; /* the store in which written keys are looked up; NULL: every written key counts as new */
-	/* The store in which the source keys of COPY and MOVE are looked up if `store` is NULL. Only source keys that begin with
-	 * `prefix` are looked up. */
+	/* The store in which the source keys of COPY and MOVE are looked up if `store` is NULL. */
 	const struct kv_store *sources;
 	const uint8_t *prefix;
 	size_t prefix_size;
@@ -58,10 +57,8 @@ static uint64_t stored_size(const struct kv_store *store, const uint8_t *key, si
  * considered. */
 static uint64_t source_size(const struct estimate *estimate, const struct kv_step *step)
 {
-	const struct kv_store *store = estimate->store;
+	const struct kv_store *store = estimate->store != NULL ? estimate->store : estimate->sources;
 
-	if (store == NULL && has_prefix(estimate, step->argument, step->argument_size))
-		store = estimate->sources;
 	if (store == NULL)
 		return (uint64_t)KV_VALUE_SIZE_MAX;
 	return stored_size(store, step->argument, step->argument_size);
@@ -184,6 +181,7 @@ static bool add_step(struct estimate *estimate, const struct kv_step *step, cons
 	case KV_EFFECT_MOVE:
 		if (effect_of(step) == KV_EFFECT_MOVE && has_prefix(estimate, step->argument, step->argument_size))
 			return add_longer_name(estimate, step);
+		estimate->growth.imports |= !has_prefix(estimate, step->argument, step->argument_size);
 		/* The destination of a COPY or MOVE counts as a new key, because a write in flight may change the size of the source
 		 * value. */
 		(void)add_number(estimate, NULL, step->key_size, KV_RECORD_HAS_DEADLINE);

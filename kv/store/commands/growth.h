@@ -17,6 +17,7 @@ struct kv_growth {
 	 */
 	bool enlarges;
 	bool moves;	  /* the command renames a key, so a later write to the old name may create a new key */
+	bool imports;	  /* the command copies or moves a key from outside the prefix into it */
 	uint64_t largest; /* upper bound for the size of any value that the command enlarges */
 };
 
@@ -25,7 +26,8 @@ struct kv_growth {
 struct kv_growth kv_command_growth(const struct kv_store *store, const struct kv_command *command, const uint8_t *prefix,
 				   size_t prefix_size);
 /* Like kv_command_growth() with a NULL store, but the bound is tighter, because the sources of COPY and MOVE are looked up in `store`.
- * `largest_before` must be the maximum of kv_growth.largest over all commands in flight, for the same prefix. */
+ * `largest_before` must be the maximum of kv_growth.largest over all commands in flight, for the same prefix, or for the whole store if the
+ * command imports a key. */
 struct kv_growth kv_command_growth_after(const struct kv_store *store, uint64_t largest_before, const struct kv_command *command,
 					 const uint8_t *prefix, size_t prefix_size);
 

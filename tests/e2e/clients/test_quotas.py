@@ -181,3 +181,14 @@ def test_operators_see_what_each_application_uses(env):
         for client in clients:
             client.close()
         wait_for(lambda: not any(row["connections"] for row in cluster.status()["applications"]), 20, "the connections to be gone")
+
+
+def test_a_quota_holds_against_copies_from_outside(env):
+    """A pipeline on the main socket cannot exceed a quota by enlarging a key elsewhere, and then copying or renaming it into the prefix."""
+    with Cluster(env, n_members=1, sockets=SOCKETS) as cluster:
+        for verb in (b"COPY", b"RENAMENX"):
+            for enlarge in (b"SETRANGE source 1000000 x", b"RENAME large source", b"COPY large source REPLACE"):
+                assert redis(cluster.socket, b"SET source small", b"SETRANGE large 1000000 x") == [b"+OK", b":1000001"]
+                assert redis(cluster.socket, enlarge, verb + b" source shop/copy")[1].startswith(b"-QUOTA ")
+            replies = redis(cluster.socket, b"APPEND small x", verb + b" small shop/copy", b"DEL small shop/copy")
+            assert replies[:2] == [b":1", b":1"]

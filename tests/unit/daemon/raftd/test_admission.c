@@ -107,17 +107,15 @@ static void new_keys_pay_for_their_nodes(void **state)
 	bench_free(&bench);
 }
 
-/* Returns true if the command copies or moves a key to another prefix. An application cannot send such a command, because its socket
- * reaches only its own keys. */
-static bool reads_other_prefix(const struct kv_command *command)
+/* Checks a write as the leader does: first against a quota, and then against the whole store, which has enough space here. */
+static enum admission_verdict admit(struct admission *admission, const struct admission_limit *limit, const struct kv_store *store,
+				    const struct kv_command *command)
 {
-	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
-	struct kv_step step;
+	enum admission_verdict verdict = admission_check(admission, limit, store, command, 1);
 
-	while (kv_steps_next(&steps, &step))
-		if (kv_step_type(step.operation)->argument == KV_ARGUMENT_SOURCE && step.key[0] != step.argument[0])
-			return true;
-	return false;
+	if (verdict != ADMISSION_ACCEPT || limit->prefix == NULL)
+		return verdict;
+	return admission_check(limit->whole, &(struct admission_limit){.max = MIB * MIB}, store, command, 1);
 }
 
 /* Admits and applies random writes in a random interleaving, with occasional new terms. The store must stay within `max`, which
@@ -125,7 +123,7 @@ static bool reads_other_prefix(const struct kv_command *command)
 static void write_within(bool has_prefix, uint64_t max, uint64_t margin)
 {
 	struct bench bench = bench_new();
-	struct admission admission = {.term = 0};
+	struct admission admission = {.term = 0}, whole = {.term = 0};
 	struct kv_command log[IN_FLIGHT_MAX];
 	uint64_t last = 0, term = 1;
 	unsigned verdicts[ADMISSION_FULL + 1] = {0};
@@ -133,9 +131,11 @@ static void write_within(bool has_prefix, uint64_t max, uint64_t margin)
 	for (unsigned round = 0; round < 300000; round++) {
 		struct admission_limit limit = limit_of(bench.store, has_prefix, max);
 
+		limit.whole = &whole;
 		limit.counters_margin = margin;
 		assert_true(limit.used <= max + margin);
 		term += pick(100) == 0;
+		admission_update(&whole, term, last, bench.index);
 		admission_update(&admission, term, last, bench.index);
 		if (last > bench.index && (last - bench.index == IN_FLIGHT_MAX || pick(4) == 0)) {
 			const struct kv_command *command = &log[bench.index % IN_FLIGHT_MAX];
@@ -144,11 +144,7 @@ static void write_within(bool has_prefix, uint64_t max, uint64_t margin)
 			continue;
 		}
 		struct kv_command command = pick_command();
-		if (has_prefix && reads_other_prefix(&command)) {
-			free_command(&command);
-			continue;
-		}
-		enum admission_verdict verdict = admission_check(&admission, &limit, bench.store, &command, 1);
+		enum admission_verdict verdict = admit(&admission, &limit, bench.store, &command);
 		assert_true(verdict != ADMISSION_WAIT || last > bench.index);
 		verdicts[verdict]++;
 		if (verdict == ADMISSION_ACCEPT)
@@ -168,6 +164,7 @@ static void accepted_writes_never_exceed_the_limit(void **state)
 	(void)state;
 	write_within(false, 10000, 0);
 	write_within(true, 1500, 0);
+	write_within(true, 5000, 0);
 	write_within(true, 1500, 75);
 }
 
@@ -403,6 +400,30 @@ static void a_write_that_waits_twice_goes_first(void **state)
 	bench_free(&leader.bench);
 }
 
+static void writes_outside_a_quota_do_not_starve_a_copy_into_it(void **state)
+{
+	struct leader leader = {.bench = bench_new(), .admission = {.term = 1}, .store_max = 64 * MIB, .now_us = 1};
+	struct admission quota = {.term = 1};
+	struct admission_limit limit = limit_of(leader.bench.store, true, 65536);
+	const struct kv_step append = STEP(KV_STEP_APPEND, "b", ARGUMENT("1"));
+	struct kv_command copy = command_of(&STEP(KV_STEP_COPY, "a", ARGUMENT("b")), 1);
+
+	(void)state;
+	limit.whole = &leader.admission;
+	assert_int_equal(offer(&leader, 1, STEP(KV_STEP_PUT, "b", ARGUMENT("small"))), ADMISSION_ACCEPT);
+	assert_int_equal(admit(&quota, &limit, leader.bench.store, &copy), ADMISSION_ACCEPT);
+	for (unsigned k = 0; k < 2; k++) {
+		assert_int_equal(offer(&leader, 1, append), ADMISSION_ACCEPT);
+		assert_int_equal(admit(&quota, &limit, leader.bench.store, &copy), ADMISSION_WAIT);
+	}
+	assert_int_equal(offer(&leader, 1, append), ADMISSION_WAIT);
+	admission_update(&leader.admission, 1, 4, 4);
+	assert_int_equal(admit(&quota, &limit, leader.bench.store, &copy), ADMISSION_ACCEPT);
+	assert_int_equal(offer(&leader, 1, append), ADMISSION_ACCEPT);
+	free_command(&copy);
+	bench_free(&leader.bench);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -415,6 +436,7 @@ int main(void)
 		cmocka_unit_test(nodes_that_split_stay_within_the_limit),
 		cmocka_unit_test(the_reply_cache_has_its_own_limit),
 		cmocka_unit_test(a_write_that_waits_twice_goes_first),
+		cmocka_unit_test(writes_outside_a_quota_do_not_starve_a_copy_into_it),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

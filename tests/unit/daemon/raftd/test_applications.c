@@ -40,7 +40,7 @@ static enum admission_verdict judge_put(struct applications *applications, const
 {
 	const struct kv_command command = put_of(key);
 	const char *name = "";
-	enum admission_verdict verdict = applications_check(applications, store, &command, false, 1, &name);
+	enum admission_verdict verdict = applications_check(applications, &(struct admission){.term = 1}, store, &command, false, 1, &name);
 	bool is_new_leader = applications->quotas[0].admission.inherited != 0;
 	assert_string_equal(name, verdict != ADMISSION_ACCEPT && !is_new_leader ? "shop" : "");
 	return verdict;
