@@ -6,8 +6,10 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
+#include "daemon/raftctl/export/stored_key.h"
 #include "daemon/raftctl/offline/backup_file.h"
 #include "common/base/clock.h"
+#include "kv/client/base/line_details.h"
 #include "kv/protocol/backup.h"
 
 #include <errno.h>
@@ -18,11 +20,14 @@
 /* A dump gets at least five attempts, and further attempts until --timeout has passed. */
 #define TRIES_MIN 5u
 
+static const uint8_t dump_flags[] = {KV_DUMP_DEADLINES | KV_DUMP_LEASES | KV_DUMP_DETAILS, KV_DUMP_DEADLINES | KV_DUMP_LEASES,
+				     KV_DUMP_DEADLINES, 0};
+
 struct dump_command {
 	struct ctl *ctl;
-	const char *prefix;	/* selects the keys of a backup */
-	FILE *file;		/* A member's dump goes to a temporary file, and a backup's dump to stdout. */
-	uint8_t rejected_flags; /* KV_DUMP_ flags that are no longer sent, because an older member rejected them. */
+	const char *prefix;    /* selects the keys of a backup */
+	FILE *file;	       /* A member's dump goes to a temporary file, and a backup's dump to stdout. */
+	unsigned n_rejections; /* An older member has rejected this many rows of dump_flags. */
 	bool begun;
 	bool more;
 	/* The store's applied index and hash, as the dump's first page reported them. Every later page must report the same values. */
@@ -34,13 +39,25 @@ struct dump_command {
 
 static void write_item(struct dump_command *dump, const struct kv_item *item)
 {
+	const struct kv_attributes *attributes = &item->attributes;
+	bool is_hold = item->lease != 0 && attributes->attachment == KV_ATTACH_NONE;
 	if (dump->ctl->options.revisions)
 		(void)fprintf(dump->file, "%llu ", (unsigned long long)item->revision);
-	/* A key with a client lease is a lock, so it is printed as a `hold` request and not as `put`. */
-	(void)fputs(item->lease == 0 ? "put " : item->key[0] == '-' ? "hold -- " : "hold ", dump->file);
-	if (item->deadline != 0 && item->lease == 0)
-		(void)fprintf(dump->file, "-t @%llu ", (unsigned long long)item->deadline);
-	ctl_print_word(dump->file, item->key, item->key_size);
+	/* A key with a lease is printed with `hold`, so that sending the dump to a bridge does not make the key permanent. */
+	(void)fputs(item->lease == 0 ? "put" : is_hold && item->key[0] == '-' ? "hold --" : "hold", dump->file);
+	if (attributes->attachment != KV_ATTACH_NONE)
+		(void)fprintf(dump->file, " -m %s", line_mode_name(attributes->attachment));
+	if (attributes->holder_size > 0) {
+		(void)fputs(" -o", dump->file);
+		ctl_add_word(dump->file, attributes->holder, attributes->holder_size);
+	}
+	if (item->deadline != 0 && !is_hold)
+		(void)fprintf(dump->file, " -t @%llu", (unsigned long long)item->deadline);
+	if (attributes->flags != 0)
+		(void)fprintf(dump->file, " -f %llu", (unsigned long long)attributes->flags);
+	if (attributes->lock_index != 0)
+		(void)fprintf(dump->file, " -i %llu", (unsigned long long)attributes->lock_index);
+	ctl_add_word(dump->file, item->key, item->key_size);
 	ctl_add_word(dump->file, item->value, item->value_size);
 	(void)fputc('\n', dump->file);
 }
@@ -65,9 +82,7 @@ static bool write_page(struct dump_command *dump, struct kv_dump_page *page)
 static int fetch_page(struct dump_command *dump, bool *ret_changed)
 {
 	uint8_t body[KV_DUMP_BODY_SIZE(KV_KEY_SIZE_MAX)];
-	const struct kv_dump_request request = {.flags =
-							(uint8_t)((dump->begun ? KV_DUMP_AFTER : 0) |
-								  ((KV_DUMP_DEADLINES | KV_DUMP_LEASES) & ~(unsigned)dump->rejected_flags)),
+	const struct kv_dump_request request = {.flags = (uint8_t)((dump->begun ? KV_DUMP_AFTER : 0) | dump_flags[dump->n_rejections]),
 						.applied = dump->begun ? dump->applied : 0,
 						.key = dump->last_key,
 						.key_size = dump->last_key_size};
@@ -85,8 +100,8 @@ static int fetch_page(struct dump_command *dump, bool *ret_changed)
 	*ret_changed = dump->begun && answer->answer == KV_ANSWER_NOT_FOUND;
 	if (*ret_changed)
 		return CTL_OK;
-	if (answer->answer == KV_ANSWER_BAD_REQUEST && (dump->rejected_flags & KV_DUMP_DEADLINES) == 0) {
-		dump->rejected_flags |= dump->rejected_flags == 0 ? KV_DUMP_LEASES : KV_DUMP_DEADLINES;
+	if (answer->answer == KV_ANSWER_BAD_REQUEST && dump_flags[dump->n_rejections] != 0) {
+		dump->n_rejections++;
 		return fetch_page(dump, ret_changed);
 	}
 	if (answer->answer != KV_ANSWER_OK)
@@ -135,18 +150,24 @@ static int try_dump(struct ctl *ctl, bool *ret_changed)
 
 /* Dumping a backup ------------------------------------------------------------------------------------ */
 
-static bool write_selected(void *arg, const struct kv_item *item)
+/* Lines without revisions can be sent to a bridge, so they must not bring back the lock or session of a client that may be long gone. */
+static int write_selected(void *arg, struct state_reader *reader)
 {
 	struct dump_command *dump = arg;
-	size_t size = strlen(dump->prefix);
-	if (item->key_size < size || memcmp(item->key, dump->prefix, size) != 0)
-		return false; /* Keys are sorted, so no later key begins with the prefix. */
-	/* A `hold` line would acquire the lock of a client that may be long gone. Lines with revisions cannot be sent to a bridge. */
-	if (item->lease != 0 && !dump->ctl->options.revisions)
-		dump->n_locks++;
-	else
-		write_item(dump, item);
-	return true;
+	const struct line_word prefix = word_of_text(dump->prefix);
+	struct side_keys side_keys = {0};
+	int code = side_keys_read(&side_keys, reader, prefix);
+	for (; code == CTL_OK && key_has_prefix(reader->item.key, reader->item.key_size, prefix); code = state_reader_next(reader)) {
+		const struct stored_key key = stored_key_of(&reader->item, &side_keys);
+		if (dump->ctl->options.revisions)
+			write_item(dump, &reader->item);
+		else if (!key.is_ephemeral)
+			key_file_write_line(dump->file, &key.content);
+		else if (!side_keys_is_reserved(key.content.key))
+			dump->n_locks++;
+	}
+	side_keys_free(&side_keys);
+	return code;
 }
 
 /* The arguments are FILE and an optional PREFIX. */
@@ -161,15 +182,10 @@ static int dump_backup(struct ctl *ctl)
 	int code = ctl_read_backup(ctl->arguments[0], &header, &store);
 	if (code != CTL_OK)
 		return code;
-	struct kv_snapshot *snapshot = kv_store_snapshot(store);
-	if (snapshot == NULL)
-		code = ctl_out_of_memory();
-	else
-		kv_snapshot_walk(snapshot, (const uint8_t *)dump.prefix, strlen(dump.prefix), false, write_selected, &dump);
+	code = state_read_store(store, (struct state_source){0}, word_of_text(dump.prefix), write_selected, &dump);
 	if (dump.n_locks > 0)
 		ctl_note("left out locks, which belong to the clients that held them: %llu. --revisions shows them",
 			 (unsigned long long)dump.n_locks);
-	kv_snapshot_free(snapshot);
 	kv_store_free(store);
 	return code;
 }

@@ -105,7 +105,7 @@ static int prepare_flags(struct difference *difference)
 		const struct change *change = &difference->changes[k];
 		if (!change_is_written(change) || change->wanted.flags == 0)
 			continue;
-		if (difference->source.level < KV_COMMAND_LEVEL_MESSAGE || !side_keys_fit(change->wanted.key))
+		if (difference->source.level < (side_keys_fit(change->wanted.key) ? KV_COMMAND_LEVEL_MESSAGE : KV_COMMAND_LEVEL_ATTRIBUTES))
 			return key_file_reject(difference->file, &change->wanted,
 					       "the cluster's feature level is too low for the flags of this key. Upgrade all members");
 		writes_flags = true;
@@ -122,7 +122,7 @@ int difference_read(struct difference *difference)
 {
 	difference->range = range_of(difference->file, difference->prefix);
 	int code = state_read(difference->ctl, difference->range, merge, difference);
-	if (code == CTL_OK)
+	if (code == CTL_OK && difference->source.has_side_keys)
 		code = prepare_flags(difference);
 	return code == CTL_OK ? difference->review(difference) : code;
 }

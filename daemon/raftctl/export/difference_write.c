@@ -69,6 +69,12 @@ static size_t steps_of(struct change_batch *batch, const struct change *change, 
 	steps[0].time = wanted->time;
 	steps[0].argument = wanted->value.data;
 	steps[0].argument_size = (uint32_t)wanted->value.size;
+	if (wanted->flags != 0 && (difference->source.level >= KV_COMMAND_LEVEL_ATTRIBUTES || !difference->source.has_side_keys)) {
+		steps[0].operation = KV_STEP_SET;
+		steps[0].attributes.flags = wanted->flags;
+	}
+	if (!difference->source.has_side_keys)
+		return 1;
 	return 1 + side_keys_steps(&difference->side_keys, &difference->applications, wanted, &batch->memory, steps + 1);
 }
 

@@ -2,14 +2,11 @@
 #include "daemon/raftctl/export/side_keys.h"
 
 #include "common/base/minmax.h"
+#include "kv/store/http/layout.h"
 
 #include <stdlib.h>
 
-#define RESERVED ".raft-http/"
-#define META_FOLDER RESERVED "meta/"
-#define LOCK_FOLDER RESERVED "lock/"
-#define FOLDER_SIZE (sizeof META_FOLDER - 1)
-_Static_assert(sizeof META_FOLDER == sizeof LOCK_FOLDER, "both folders have one size");
+#define FOLDER_SIZE (sizeof KV_HTTP_ROOT "meta/" - 1) /* The name of the lock folder has the same size. */
 
 struct side_key {
 	struct line_word key; /* The side key describes this key, and owns this copy of its name. */
@@ -26,27 +23,9 @@ struct side_name {
 
 /* Names ----------------------------------------------------------------------------------------------- */
 
-/* Returns the size of the whole key if it is in no reserved folder. */
-static size_t root_size_of(struct line_word key)
-{
-	const uint8_t *found = memmem(key.data, key.size, RESERVED, strlen(RESERVED));
-	return found != NULL ? (size_t)(found - key.data) : key.size;
-}
-
-static bool is_in(struct line_word key, size_t root_size, const char *folder)
-{
-	return key_has_prefix(key.data + root_size, key.size - root_size, word_of_text(folder));
-}
-
 bool side_keys_is_reserved(struct line_word key)
 {
-	static const char *const folders[] = {META_FOLDER,	LOCK_FOLDER,	     RESERVED "id/",
-					      RESERVED "wait/", RESERVED "session/", RESERVED "last/"};
-	size_t root_size = root_size_of(key);
-	for (size_t k = 0; root_size < key.size && k < sizeof folders / sizeof folders[0]; k++)
-		if (is_in(key, root_size, folders[k]))
-			return true;
-	return false;
+	return kv_http_layout_of(key.data, key.size) != 0;
 }
 
 bool side_keys_fit(struct line_word key)
@@ -54,10 +33,11 @@ bool side_keys_fit(struct line_word key)
 	return key.size + FOLDER_SIZE <= KV_KEY_SIZE_MAX;
 }
 
-static struct side_name name_in(const char *folder, struct line_word key, size_t root_size)
+static struct side_name name_in(enum kv_http_folder folder, struct line_word key, size_t root_size)
 {
 	struct side_name name = {.size = key.size + FOLDER_SIZE};
-	memcpy(mempcpy(mempcpy(name.bytes, key.data, root_size), folder, FOLDER_SIZE), key.data + root_size, key.size - root_size);
+	memcpy(mempcpy(mempcpy(name.bytes, key.data, root_size), kv_http_folder_name(folder), FOLDER_SIZE), key.data + root_size,
+	       key.size - root_size);
 	return name;
 }
 
@@ -84,9 +64,10 @@ static void parse_meta(struct line_word value, struct side_key *side)
 /* Ignores a key that is neither a meta key nor a lock key. */
 static int add(struct side_keys *side_keys, struct line_word name, struct line_word value, uint64_t revision)
 {
-	size_t root_size = root_size_of(name);
-	struct side_key side = {.root_size = root_size, .revision = revision, .is_lock = is_in(name, root_size, LOCK_FOLDER)};
-	if (!side.is_lock && !is_in(name, root_size, META_FOLDER))
+	size_t root_size = 0;
+	enum kv_http_folder folder = kv_http_folder_of(name.data, name.size, &root_size);
+	struct side_key side = {.root_size = root_size, .revision = revision, .is_lock = folder == KV_HTTP_LOCK};
+	if (folder != KV_HTTP_LOCK && folder != KV_HTTP_META)
 		return CTL_OK;
 	if (side_keys->n == side_keys->capacity) {
 		size_t capacity = 2 * side_keys->capacity + 256;
@@ -141,18 +122,18 @@ static int read_range(struct side_keys *side_keys, struct state_reader *reader, 
 
 int side_keys_read(struct side_keys *side_keys, struct state_reader *reader, struct line_word prefix)
 {
-	if (!side_keys_fit(prefix))
+	if (!reader->source.has_side_keys || !side_keys_fit(prefix))
 		return CTL_OK;
 	/* The prefix itself contains the side keys of longer roots. Each shorter root has two folders elsewhere. */
-	size_t n_roots = min_u64(prefix.size, CONFIG_PREFIX_MAX + 1), n = 0;
+	size_t n_roots = min_u64(prefix.size, KV_HTTP_PREFIX_SIZE_MAX + 1), n = 0;
 	struct side_name *ranges = calloc(2 * n_roots + 1, sizeof *ranges);
 	if (ranges == NULL)
 		return ctl_out_of_memory();
 	memcpy(ranges[n].bytes, prefix.data, prefix.size);
 	ranges[n++].size = prefix.size;
 	for (size_t root_size = 0; root_size < n_roots; root_size++) {
-		ranges[n++] = name_in(LOCK_FOLDER, prefix, root_size);
-		ranges[n++] = name_in(META_FOLDER, prefix, root_size);
+		ranges[n++] = name_in(KV_HTTP_LOCK, prefix, root_size);
+		ranges[n++] = name_in(KV_HTTP_META, prefix, root_size);
 	}
 	qsort(ranges, n, sizeof *ranges, by_name);
 	int code = state_reader_rewind(reader, word_of_name(&ranges[0]));
@@ -232,7 +213,7 @@ int side_keys_resolve_file(struct key_file *file)
 
 static struct kv_step meta_step(const struct file_key *key, size_t root_size, struct key_file *memory)
 {
-	const struct side_name name = name_in(META_FOLDER, key->key, root_size);
+	const struct side_name name = name_in(KV_HTTP_META, key->key, root_size);
 	struct kv_step step = {.operation = key->flags != 0 ? KV_STEP_PUT : KV_STEP_DELETE,
 			       .flags = KV_STEP_THEN,
 			       .key = key_file_copy(memory, word_of_name(&name)).data,

@@ -39,7 +39,8 @@ static int fetch_page(struct state_reader *reader, struct line_word key, bool af
 {
 	uint8_t body[KV_DUMP_BODY_SIZE(KV_KEY_SIZE_MAX)];
 	const struct kv_answer_body *answer = &reader->ctl->answer;
-	kv_dump_encode(body, &(struct kv_dump_request){.flags = (after ? KV_DUMP_AFTER : 0) | KV_DUMP_DEADLINES | KV_DUMP_LEASES,
+	kv_dump_encode(body, &(struct kv_dump_request){.flags = (after ? KV_DUMP_AFTER : 0) | KV_DUMP_DEADLINES | KV_DUMP_LEASES |
+								(reader->source.has_details ? KV_DUMP_DETAILS : 0),
 						       .applied = reader->source.revision,
 						       .key = key.data,
 						       .key_size = key.size});
@@ -121,6 +122,7 @@ static int release_state(struct state_reader *reader)
 	return reader->state_dropped ? CTL_OK : code;
 }
 
+/* The conversion may happen right afterwards. The reader then finds no side keys, and the store rejects a write to one. */
 static int describe_source(struct ctl *ctl, struct state_source *source)
 {
 	struct kv_member_status status;
@@ -131,6 +133,8 @@ static int describe_source(struct ctl *ctl, struct state_source *source)
 		return ctl_unreadable_answer();
 	source->cluster = status.identity;
 	source->level = status.feature_level;
+	source->has_details = kv_status_has(&status, KV_FACT_http_converted);
+	source->has_side_keys = !source->has_details || status.http_converted == 0;
 	return CTL_OK;
 }
 
@@ -139,8 +143,11 @@ int state_read_store(struct kv_store *store, struct state_source source, struct 
 {
 	struct kv_snapshot *snapshot = kv_store_snapshot(store);
 	struct state_reader reader = {.snapshot = snapshot, .source = source};
+	struct kv_stats stats;
 	if (snapshot == NULL)
 		return ctl_out_of_memory();
+	kv_store_stats(store, &stats);
+	reader.source.has_side_keys = !stats.http_converted;
 	int code = state_reader_rewind(&reader, from);
 	if (code == CTL_OK)
 		code = attempt(arg, &reader);

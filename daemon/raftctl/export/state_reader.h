@@ -1,6 +1,6 @@
 /*
- * Reads keys, with their TTLs and leases, from a state that a member keeps at one revision while clients go on writing, or from a store in
- * this process.
+ * Reads keys, with their TTLs, leases and attributes, from a state that a member keeps at one revision while clients go on writing, or from
+ * a store in this process.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_STATE_READER_H
 #define RAFT_KV_DAEMON_RAFTCTL_EXPORT_STATE_READER_H
@@ -11,8 +11,10 @@
 struct state_source {
 	uint64_t member;
 	uint64_t revision;
-	uint64_t cluster; /* The cluster ID is 0 if it is not known. */
-	uint64_t level;	  /* The feature level is known only for a member. */
+	uint64_t cluster;   /* The cluster ID is 0 if it is not known. */
+	uint64_t level;	    /* The feature level is known only for a member. */
+	bool has_details;   /* The member is new enough to send the attributes of keys. */
+	bool has_side_keys; /* `raftctl upgrade-http` has not run yet. */
 };
 
 struct state_reader {

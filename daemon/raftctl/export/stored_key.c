@@ -6,14 +6,15 @@ struct stored_key stored_key_of(const struct kv_item *item, const struct side_ke
 	const struct line_word key = {item->key, item->key_size};
 	const struct side_state side = side_keys_describe(side_keys, key, item->revision);
 	bool is_reserved = side_keys_is_reserved(key);
+	bool ends_with_lease = item->lease != 0 && item->attributes.attachment != KV_ATTACH_DETACH;
 	return (struct stored_key){.content = {.key = key,
 					       .value = {item->value, item->value_size},
-					       .flags = side.flags,
+					       .flags = side.flags != 0 ? side.flags : item->attributes.flags,
 					       .revision = item->revision,
 					       .deadline = item->deadline != 0 ? KV_DEADLINE_AT : KV_DEADLINE_NONE,
 					       .time = item->deadline},
 				   .is_held = is_reserved || side.is_held || item->lease != 0,
-				   .is_ephemeral = is_reserved || side.is_ephemeral || item->lease != 0};
+				   .is_ephemeral = is_reserved || side.is_ephemeral || ends_with_lease};
 }
 
 int stored_keys_export(struct state_reader *reader, struct line_word prefix, int (*visit)(void *arg, const struct file_key *key), void *arg)

@@ -198,15 +198,13 @@ def test_single_keys_are_read_from_a_backup(env):
 
 def test_the_manual_brings_a_deleted_key_back(env):
     """raft-kv(7), "Read single keys from a backup", as it stands there."""
-    if not shutil.which("nc"):
-        raise Skip("there is no nc here")
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
         words_ok(client.ask("put", "shop/price", b"12 EUR"))
         done(cluster.raftctl("backup", f"{cluster.dir}/backup"))
         words_ok(client.ask("delete", "shop/price"))
         look, bring_back = manual.commands("backup", "Read single keys from a backup")
         for command, said in ((look, b'put shop/price "12 EUR"\n'), (bring_back, b"OK ")):
-            command = command.replace("FILE", f"{cluster.dir}/backup").replace("/run/raft/kv.sock", cluster.socket)
+            command = command.replace("FILE", f"{cluster.dir}/backup").replace("raftctl ", f"raftctl --config {cluster.config} ")
             result = subprocess.run(["sh", "-c", f'PATH="{os.path.abspath(env.bin)}:$PATH"; {command}'], capture_output=True, timeout=20, check=False)
             assert result.returncode == 0 and result.stdout.startswith(said), result
         assert client.ask("get", "shop/price")[-1] == b"12 EUR"

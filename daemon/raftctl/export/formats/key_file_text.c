@@ -1,6 +1,6 @@
 /*
  * The text format of export and import: one `put [-t TTL] [-f FLAGS] KEY VALUE` per line, quoted as in the line protocol, and comments
- * after #. `raftctl dump` writes the same lines, and `hold` lines for locks, which an import skips.
+ * after #. `raftctl dump` writes the same lines, and `hold` lines for locks, which an import skips unless the key outlives its holder.
  *
  * The header of an export announces a closing line, so that a truncated file is noticed. Version 0.6 ended the header after the revision,
  * and wrote neither flags nor a closing line.
@@ -81,9 +81,10 @@ static const char *read_pair(uint8_t *text, size_t len, size_t *at, struct file_
 	return NULL;
 }
 
-/* Parses the words after `put`. The last pair of words is never an option, because a key can be named -t. Returns what is wrong, or NULL.
+/* Parses the words after `put` or `hold -m detach`. The last pair of words is never an option, because a key can be named -t. Returns what
+ * is wrong, or NULL.
  */
-static const char *parse_put(uint8_t *text, size_t len, size_t at, struct file_key *key)
+static const char *parse_put(uint8_t *text, size_t len, size_t at, bool is_lock, struct file_key *key)
 {
 	const char *problem = NULL;
 	while (problem == NULL && (problem = read_pair(text, len, &at, key)) == NULL && at < len) {
@@ -92,8 +93,9 @@ static const char *parse_put(uint8_t *text, size_t len, size_t at, struct file_k
 		} else if (line_word_is(&key->key, "-f") && !key->has_flags) {
 			key->has_flags = line_read_u64(&key->value, &key->flags);
 			problem = key->has_flags ? NULL : "the flags after -f must be a whole number from 0 to 18446744073709551615";
-		} else if (line_word_is(&key->key, "-i") && line_read_u64(&key->value, &(uint64_t){0})) {
-			continue; /* A dump has the lock index, which an import resets as every plain put does. */
+		} else if ((line_word_is(&key->key, "-i") && line_read_u64(&key->value, &(uint64_t){0})) ||
+			   (is_lock && line_word_is(&key->key, "-o"))) {
+			continue; /* A dump has the lock index and the holder, which an import resets as every plain put does. */
 		} else if (text[at] == '#' && (at + 1 == len || text[at + 1] == ' ')) {
 			break; /* A comment needs that space, so that a value like `issue #5` without quotes is not cut off silently. */
 		} else {
@@ -182,17 +184,18 @@ static int parse_line(struct text_parser *parser, uint8_t *text, size_t len, uin
 		return key_file_reject(file, &key, "%s", line_result_text(r));
 	if (r != LINE_OK)
 		command = word_of_text("");
-	if (is_command(&command, "hold")) {
+	bool is_lock = is_command(&command, "hold");
+	if (is_lock && !skip_phrase(text, &at, "-m detach")) {
 		parser->n_locks++;
 		return CTL_OK;
 	}
 	if (is_command(&command, "delete"))
 		return key_file_reject(file, &key, "a file only lists keys. To delete a key, remove its line and add --delete PREFIX");
-	if (!is_command(&command, "put"))
+	if (!is_lock && !is_command(&command, "put"))
 		return key_file_reject(file, &key, "a line must be put [-t TTL] [-f FLAGS] KEY VALUE, or a comment that begins with #. %s",
 				       has_equals_sign ? "For a .env file, import with --format env --prefix PREFIX"
 						       : "JSON must have nothing before its first bracket");
-	const char *problem = parse_put(text, len, at, &key);
+	const char *problem = parse_put(text, len, at, is_lock, &key);
 	key.has_flags |= parser->lists_flags;
 	return problem != NULL ? key_file_reject(file, &key, "%s", problem) : key_file_add(file, &key);
 }

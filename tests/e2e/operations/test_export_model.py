@@ -1,0 +1,234 @@
+"""Fills a store at random through all three protocols, and compares exports, imports, dumps and backups with a model.
+
+EXPORT_SEEDS="7 8 9" selects other seeds."""
+
+import contextlib
+import dataclasses
+import json
+import os
+import random
+import urllib.parse
+
+import pytest
+from cluster import Cluster, wait_for, words_ok
+from exports import b64, ctl, load, put, redis, start, state
+from gateway import RESERVED, Gateway
+from kvclient import ask_all, split
+from membership_commands import Unstarted
+
+APPLICATION = b"app:"
+SOCKETS = {"app": {"prefix": APPLICATION.decode(), "path": "{dir}/app.sock"}}
+PREFIXES = ["", "a", "app:", "app:x/", "cfg/", "-"]
+ODD_WORDS = [b"-t", b"-f", b"-i", b"--", b"#", b"# end of export", b'"', b"\\", b" ", b"\r\n", b"\xef\xbb\xbf", "é😀".encode(), b"\xc2\x85", b"\0"]
+
+
+@dataclasses.dataclass(frozen=True)
+class Key:
+    value: bytes
+    flags: int = 0
+    expiry: int = 0
+    holder: str = ""  # This is a session's ID, "hold" or "lease".
+    is_ephemeral: bool = False
+
+
+class World:
+    """The clients of a cluster, and the keys that they must see."""
+
+    def __init__(self, cluster, stack, seed, has_leases):
+        self.cluster, self.random, self.has_leases = cluster, random.Random(seed), has_leases
+        self.line, self.redis = stack.enter_context(start(cluster)), stack.enter_context(cluster.connect())
+        self.gateways = Gateway(cluster), Gateway(cluster, "app-http", f"{cluster.dir}/app.sock")
+        self.keys, self.sessions = {}, {}
+        self.http_names = [f"{self.random.choice(PREFIXES)}{self.random.choice('!z é#')}{k}".encode() for k in range(40)]
+        self.names = sorted({*self.http_names, *ODD_WORDS, *(self.random.choice(PREFIXES[1:]).encode() + self.any_bytes() for _ in range(25))})
+
+    def any_bytes(self):
+        return self.random.choice([self.random.choice([b"", *ODD_WORDS]), self.random.randbytes(self.random.randrange(1, 200))])
+
+    def route(self, name):
+        return self.gateways[name.startswith(APPLICATION)], urllib.parse.quote(name.removeprefix(APPLICATION))
+
+    def write_http(self, name, value):
+        (http, path), behaviour = self.route(name), self.random.choice([None, "release", "delete"])
+        flags = self.random.choice([0, 1, 2**64 - 1, self.random.getrandbits(64)])
+        session = http.session(Behavior=behaviour, LockDelay="0s") if behaviour else ""
+        if session:
+            self.sessions[session] = http
+        assert http.put(f"{path}?flags={flags}" + (f"&acquire={session}" if session else ""), value)
+        return Key(value, flags, 0, session, behaviour == "delete")
+
+    def write_native(self, name, value):
+        kind = self.random.choice(["line", "redis", "ttl", "hold"] + ["lease"] * self.has_leases)
+        expiry, mode = 4 * 10**12 + self.random.getrandbits(30), self.random.choice(["delete", "detach"])
+        if kind == "hold":
+            assert redis(self.redis, "DEL", name) in (b":0", b":1")
+            words_ok(self.line.ask("hold", "--", name, value))
+            return Key(value, holder="hold", is_ephemeral=True)
+        if kind == "lease":
+            words_ok(self.line.ask("put", "-l", "anchor", "-m", mode, name, value))
+            return Key(value, holder="lease", is_ephemeral=mode == "delete")
+        if kind == "line":
+            words_ok(self.line.ask("put", name, value))
+        else:
+            assert redis(self.redis, "SET", name, value, *(["PXAT", expiry] if kind == "ttl" else [])) == b"+OK"
+        return Key(value, expiry=expiry if kind == "ttl" else 0)
+
+    def write_randomly(self, n):
+        if self.has_leases:
+            words_ok(self.line.ask("lease", "grant", "-v", "x", "anchor", "1h"))
+            self.keys[b"anchor"] = Key(b"x", holder="lease", is_ephemeral=True)
+        for name in self.random.choices(self.names, k=n):
+            key, draw = self.keys.get(name), self.random.random()
+            if key and key.holder:
+                continue
+            if key and draw < 0.2:
+                assert redis(self.redis, "DEL", name) == b":1"
+                del self.keys[name]
+            elif key and draw < 0.4:
+                assert redis(self.redis, "PEXPIREAT", name, 5 * 10**12) == b":1"
+                self.keys[name] = dataclasses.replace(key, expiry=5 * 10**12)
+            else:
+                self.keys[name] = (self.write_http if name in self.http_names and draw < 0.85 else self.write_native)(name, self.any_bytes())
+
+    def durable(self, prefix=""):
+        return {name: dataclasses.replace(key, holder="") for name, key in self.keys.items() if name.startswith(prefix.encode()) and not key.is_ephemeral}
+
+    def end_all_locks(self):
+        for session, http in self.sessions.items():
+            assert http.request("PUT", f"/v1/session/destroy/{session}").json()
+        for name, key in self.keys.items():
+            if key.holder == "hold":
+                words_ok(self.line.ask("release", "--", name))
+        if self.has_leases:
+            self.line.ask("lease", "revoke", "anchor")
+        self.keys, self.sessions = self.durable(), {}
+
+    def check(self):
+        """Reads everything as clients do, without the code under test."""
+        values = {name: value for name, value in state(self.cluster).items() if RESERVED.encode() not in name}
+        assert values == {name: key.value for name, key in self.keys.items()}
+        for name, key in self.keys.items():
+            assert key.is_ephemeral or redis(self.redis, "PEXPIRETIME", name) == b":%d" % (key.expiry or -1), name
+            if name in self.http_names and key.holder not in ("hold", "lease"):
+                http, path = self.route(name)
+                entry = http.get(path)
+                assert (entry["Flags"], entry.get("Session", "")) == (key.flags, key.holder), name
+        assert {session["ID"] for http in self.gateways for session in http.request("GET", "/v1/session/list").json()} == set(self.sessions)
+
+
+def parse(text):
+    """Returns the keys of an export or a dump."""
+    keys = {}
+    for command, *words, name, value in (split(line) for line in text.splitlines() if not line.startswith(b"#")):
+        options = dict(zip(words[::2], words[1::2]))
+        holder = "" if command == b"put" else options.get(b"-o", b"lease" if b"-m" in options else b"hold").decode()
+        keys[name] = Key(value, int(options.get(b"-f", 0)), int(options.get(b"-t", b"@0")[1:]), holder, bool(holder) and options.get(b"-m") != b"detach")
+    return keys
+
+
+def export(cluster, prefix, *options):
+    return ctl(cluster, "export", *options, "--", prefix).stdout
+
+
+def exact_state(cluster):
+    return ctl(cluster, "dump", "--revisions", "--id", 1).stdout
+
+
+def check_unedited_files(world, files):
+    for session, http in world.sessions.items():
+        assert http.request("PUT", f"/v1/session/renew/{session}").json()
+    before = exact_state(world.cluster)
+    for prefix, data in files:
+        load(world.cluster, data, "--delete", prefix, "--yes")
+    assert exact_state(world.cluster) == before
+
+
+def check_undo(world, saved, prefix, data, force):
+    """The locks pass to other holders, and other keys change. An import must then restore all keys except for the locks."""
+    world.end_all_locks()
+    world.write_randomly(35)
+    load(world.cluster, data, "--delete", prefix, "--yes", *["--force"] * force)
+
+    def stays(name, key):
+        may_be_lock = key.expiry and (name not in saved or saved[name].expiry)
+        return key.holder or not name.startswith(prefix.encode()) or (may_be_lock and not force)
+    world.keys = saved | {name: key for name, key in world.keys.items() if stays(name, key)}
+    world.check()
+
+
+def check_other_formats(world, saved):
+    """Each format brings back what it can express."""
+    consul = {name: Key(key.value, key.flags) for name, key in saved.items() if name in world.http_names}
+    plain = {name: Key(key.value) for name, key in saved.items()}
+    for keys, document in ((consul, [{"key": name.decode(), "flags": key.flags, "value": b64(key.value)} for name, key in consul.items()]),
+                           (plain, {"header": {}, "kvs": [{"key": b64(name), "value": b64(key.value)} for name, key in plain.items()]}), (plain, None)):
+        data = json.dumps(document).encode() if document else ctl(world.cluster, "scan", "--json", "").stdout
+        ctl(world.cluster, "delete", "-p", "--yes", "")
+        load(world.cluster, data)
+        world.keys = dict(keys)
+        world.check()
+
+
+def raise_level(cluster):
+    del cluster.settings["raft"]["feature_level_max"]
+    cluster.write_config()
+    cluster.members[1].stop()
+    cluster.members[1].start()
+    wait_for(lambda: cluster.raftctl("put", "--flags", 1, "probe", "x").returncode == 0, 30, "feature level 7", interval=0.1)
+    ctl(cluster, "delete", "probe")
+
+
+@pytest.mark.parametrize("seed", os.environ.get("EXPORT_SEEDS", "1").split())
+@pytest.mark.parametrize("encoding", ["side_keys", "leases"])
+def test_nothing_is_lost_on_the_way(env, encoding, seed):
+    """Exports, dumps and backups show the model's keys, imports restore them without touching a lock, and files survive the conversion."""
+    converted = encoding == "leases"
+    with Cluster(env, n_members=1, sockets=SOCKETS, raft={} if converted else {"feature_level_max": 6}) as cluster, contextlib.ExitStack() as stack:
+        world, backup = World(cluster, stack, encoding + seed, converted), f"{cluster.dir}/backup"
+        if converted:
+            ctl(cluster, "upgrade-http", "--yes")
+        world.write_randomly(120)
+        revision, world.keys[b"last"] = put(cluster, "last", "x"), Key(b"x")
+        world.check()
+        saved, dump = {prefix: world.durable(prefix) for prefix in PREFIXES}, cluster.dump(1)
+        files = [(prefix, export(cluster, prefix)) for prefix in PREFIXES]
+        assert {prefix: parse(text) for prefix, text in files} == saved
+        assert not converted or {name: key for name, key in parse(dump).items() if RESERVED.encode() not in name} == world.keys
+        files += [("", export(cluster, "", "--json")), ("app:", export(cluster, "app:").decode().encode("utf-16"))]
+        old_export = b'# raftctl export of "" at revision %d\n' % revision + dump  # Version 0.6 exported the side keys as they are.
+        check_unedited_files(world, [*files, ("", dump), ("", old_export), ("", ctl(cluster, "scan", "--json", "").stdout)])
+        ctl(cluster, "backup", backup)
+        at_backup = exact_state(cluster)
+
+        for number, (prefix, data) in enumerate(files):
+            if number == 5 and not converted:
+                world.end_all_locks()
+                raise_level(cluster)
+            check_undo(world, saved[prefix], prefix, data, force=number % 2)
+        for prefix in world.random.sample(PREFIXES, 3):
+            for text in (export(cluster, prefix, "--at", revision), export(cluster, prefix, "--backup", backup), ctl(cluster, "dump", backup, prefix).stdout):
+                assert parse(text) == saved[prefix]
+        world.end_all_locks()
+        check_other_formats(world, saved[""])
+        check_undo(world, saved[""], *files[0], force=True)
+        ctl(cluster, "upgrade-http", "--yes")
+        check_undo(world, saved[""], *files[0], force=True)
+
+        world.end_all_locks()
+        ctl(cluster, "delete", "-p", "--yes", "")
+        load(cluster, old_export)
+        flagged = {name: key for name, key in saved[""].items() if key.flags or converted}
+        assert state(cluster) == {name: key.value for name, key in saved[""].items()} and flagged.items() <= parse(export(cluster, "")).items()
+        ctl(cluster, "delete", "-p", "--yes", "")
+        ask_all(cluster.socket, ctl(cluster, "dump", backup).stdout.splitlines(keepends=True))
+        world.keys = saved[""]
+        world.check()
+
+        assert ctl(cluster, "dump", "--revisions", backup).stdout == at_backup
+        with Unstarted(env, n_members=1) as restored:
+            ctl(restored, "restore", "--data", restored.data(1), backup)
+            restored.members[1].start()
+            restored.wait_leader()
+            assert parse(export(restored, "")) == saved[""]
+            lasting = {line for line in at_backup.splitlines() if line.split()[1] == b"put" or line.split()[2] == b"-m"}  # A bridge's lease ends soon.
+            assert lasting <= set(exact_state(restored).splitlines())
