@@ -423,6 +423,11 @@ static inline void timeouts_start(struct engine *engine, struct request *request
 {
 	uint64_t begin_ms = request->arrived_ms < engine->now_ms ? timeouts_begin_ms(engine, request) : engine->now_ms;
 	request->aged = begin_ms < engine->now_ms;
+	/* A holder's read can alternate between waiting for a renewal and being resent. All its attempts share two timeouts. */
+	if (request->reads_lock && request->resend) {
+		begin_ms = min_u64(engine->now_ms, request->arrived_ms + timeout_of(engine, request));
+		request->aged = false;
+	}
 	deadlines_set(&engine->deadlines, &request->deadline, begin_ms + timeout_of(engine, request));
 }
 

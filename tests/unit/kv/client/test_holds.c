@@ -83,6 +83,12 @@ static void on_lost(void *owner, const struct line_problem *why)
 	((struct client *)owner)->lost = true;
 }
 
+static size_t capacity_of(const void *owner)
+{
+	(void)owner;
+	return KV_VALUE_SIZE_MAX;
+}
+
 static void on_leased(void *arg, uint64_t lease)
 {
 	((struct world *)arg)->remembered = lease;
@@ -91,7 +97,7 @@ static void on_leased(void *arg, uint64_t lease)
 static void start(struct world *world)
 {
 	const struct engine_options options = {.events = {.leased = on_leased, .arg = world},
-					       .streams = {.answered = on_answered, .lost = on_lost},
+					       .streams = {.answered = on_answered, .lost = on_lost, .capacity = capacity_of},
 					       .pool = &world->pool,
 					       .configured = &(struct kv_membership){.count = 0},
 					       .former_lease = world->remembered,
@@ -654,6 +660,56 @@ static void without_members_a_client_gets_a_reply_in_time(void **state)
 	teardown(&world);
 }
 
+static void a_holders_read_that_waits_for_renewals_ends_within_two_timeouts(void **state)
+{
+	const struct request_call call = {.kind = REQUEST_READ, .type = KV_REQUEST_GET, .key = {(const uint8_t *)"k", 1}};
+	struct world world;
+
+	(void)state;
+	setup(&world);
+	ask(&world, 0, "k", "v", 0);
+	settle(&world);
+	struct engine *engine = world.engine;
+	uint64_t sent_ms = world.now_ms += LEASE_MS - LEASE_GUARANTEED_MS;
+	assert_true(stream_submit(world.clients[0].stream, &call, &key_space_all, sent_ms, sent_ms));
+	struct request *read = world.clients[0].stream->head;
+
+	/* The reply comes when the lease is too old to accept it. A renewal then lets the bridge send the read again. */
+	engine->now_ms = world.now_ms += TIMEOUT_MS - 1;
+	reads_withdraw(engine, read);
+	read->answer = ANSWER_VALUE;
+	request_finish(engine, read, NULL, 0);
+	pass(&world, TIMEOUT_MS - 1);
+	retry_record_success(retry_state_of(engine, read), world.now_ms);
+	streams_tick(engine);
+	assert_true(read->in_session);
+	assert_int_equal(read->deadline.ms, sent_ms + (2 * (uint64_t)TIMEOUT_MS));
+	teardown(&world);
+}
+
+static void a_release_that_overtakes_a_reply_does_not_make_a_client_wait(void **state)
+{
+	struct kv_step step = {.operation = KV_STEP_SET, .key = (const uint8_t *)"k", .key_size = 1};
+	struct world world;
+
+	(void)state;
+	setup(&world);
+	(void)run(&world.bench, step);
+	ask(&world, 0, "k", "v", 60000);
+	turn(&world);
+	execute(&world); /* opens the lease */
+	turn(&world);
+	step.attributes.lock_index = 1;
+	on_change(key_k(&world),
+		  &(struct kv_event){
+			  .kind = KV_EVENT_PUT, .key_size = 1, .index = world.bench.index + 2, .details.attributes = step.attributes});
+	execute(&world); /* The put fails in the entry before the release. */
+	(void)run(&world.bench, step);
+	settle(&world);
+	assert_int_equal(world.clients[0].answer, ANSWER_OK);
+	teardown(&world);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -679,6 +735,8 @@ int main(void)
 		cmocka_unit_test(a_lock_in_a_new_cluster_is_left_alone),
 		cmocka_unit_test(a_client_changes_the_value_of_what_it_holds),
 		cmocka_unit_test(without_members_a_client_gets_a_reply_in_time),
+		cmocka_unit_test(a_holders_read_that_waits_for_renewals_ends_within_two_timeouts),
+		cmocka_unit_test(a_release_that_overtakes_a_reply_does_not_make_a_client_wait),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
