@@ -141,6 +141,16 @@ const struct model_change *model_changes(const struct model *model, size_t *ret_
 	return model->changes;
 }
 
+bool model_has_put(const struct model *model, uint64_t index, uint64_t value)
+{
+	for (size_t k = model->n_changes; k > 0 && model->changes[k - 1].index >= index; k--) {
+		const struct model_change *change = &model->changes[k - 1];
+		if (change->index == index && change->kind == KV_EVENT_PUT && change->value == value)
+			return true;
+	}
+	return false;
+}
+
 void model_set(struct model *model, struct model_key *key, uint64_t revision, const uint8_t *value, uint32_t value_size,
 	       uint64_t deadline, struct kv_details details)
 {

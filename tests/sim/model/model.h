@@ -51,6 +51,8 @@ void model_apply(struct model *model, uint64_t index, uint64_t time_ms, const ui
 		 struct model_effect *ret_effect);
 /* All changes since the beginning, in order. Valid until the next model_apply. */
 const struct model_change *model_changes(const struct model *model, size_t *ret_n);
+/* Returns true if the entry at `index` has given some key a value with this hash. */
+bool model_has_put(const struct model *model, uint64_t index, uint64_t value);
 uint64_t model_sessions(const struct model *model);
 uint64_t model_keys(const struct model *model);
 uint64_t model_revision(struct model *model, const uint8_t *name, uint16_t size); /* 0: there is no such key */

@@ -225,6 +225,8 @@ void sim_operator_check_value(struct sim *sim, unsigned member, uint64_t revisio
 		revision <= checks->modelled ? &sim_committed(checks, revision)->effect : NULL;
 	if (effect != NULL && effect->changed && effect->results != 0)
 		return; /* a transaction writes several */
+	if (effect != NULL && !effect->changed && model_has_put(checks->model, revision, model_hash(value, size)))
+		return; /* The end of a lease has detached the key. */
 	if (effect == NULL || !effect->changed || effect->revision != revision ||
 	    effect->value != model_hash(value, size))
 		sim_fail(sim, "member %u shows a value of revision %" PRIu64 " that this entry did not write",
