@@ -1,10 +1,12 @@
 """Upgrades a cluster with HTTP gateways from 0.6, in the order of docs/upgrading.md."""
 
 import dataclasses
+import json
 import os
 
 import manual
 from cluster import wait_for
+from gateway import RESERVED
 from releases import release
 
 
@@ -34,3 +36,14 @@ def convert(cluster):
     command, = (line.split() for line in manual.commands("upgrading", "Convert HTTP sessions and locks") if "upgrade-http" in line)
     result = cluster.raftctl(*command[1:])
     assert result.returncode == 0 and b"now use leases" in result.stdout, result
+
+
+def wait_renewal(cluster, session):
+    """Waits until the session's client has renewed the lease that it has become."""
+    seen = []
+
+    def has_grown():
+        seen.append(json.loads(cluster.raftctl("lease", "show", "--json", f"{RESERVED}session/{session}").stdout)["left_ms"])
+        return seen[-1] > min(seen)
+
+    wait_for(has_grown, 60, "a renewal", interval=0.5)

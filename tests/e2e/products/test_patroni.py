@@ -17,6 +17,7 @@ import pytest
 import manual
 from cluster import Cluster, Process, Skip, wait_for
 from hosts import CLIENT_PORT, PEER_PORT, HostsCluster
+from http_upgrade import convert, old_environment, upgrade_hosts
 from other_products import isolated, must, run, running
 
 TIMEOUT_S = 90
@@ -72,10 +73,10 @@ class DatabaseHost:
         cluster, socket, token = self.cluster, f"{self.cluster.dir}/{self.name}.sock", pathlib.Path(self.cluster.dir, f"{self.name}.token")
         token.touch(0o600)
         token.write_text(self.token)
-        bridge = Cluster.make_bridge(cluster, f"{self.name}-bridge", cluster.config, socket)
+        self.bridge = Cluster.make_bridge(cluster, f"{self.name}-bridge", cluster.config, socket)
         command = [cluster.program("raft-http"), "--socket", socket, "--token-file", str(token)]
         self.gateway = Process(f"{self.name}-gateway", command, f"{cluster.dir}/{self.name}-gateway.log", lambda it: "is ready" in it.log_since_start())
-        for process in (bridge, self.gateway):
+        for process in (self.bridge, self.gateway):
             process.command = cluster.inside(self.k, process.command)
             cluster.processes.append(process)
             process.start()
@@ -149,6 +150,18 @@ def leader_killed(cluster):
     leader.start()
 
 
+def start_databases(cluster, stack, programs):
+    """Returns the primary and its replica."""
+    os.chmod(cluster.dir, 0o711)
+    first, second = hosts = [DatabaseHost(cluster, k, programs) for k in (1, 2)]
+    stack.enter_context(first.started())
+    first.wait_leader_cycles(1)
+    assert first.sql("CREATE TABLE writes (id serial)") is not None
+    stack.enter_context(second.started())
+    second.wait_replica_of(first)
+    return hosts
+
+
 def check_elections_demote_nobody(cluster, primary):
     started = primary.sql("SELECT pg_postmaster_start_time()")
     with leader_killed(cluster):
@@ -169,13 +182,7 @@ def test_patroni(env):
     """Patroni starts, switches over and fails over. There are never two primaries, and a raft-kv election demotes nobody."""
     programs = postgres_programs()
     with HostsCluster(env) as cluster, contextlib.ExitStack() as stack:
-        os.chmod(cluster.dir, 0o711)
-        first, second = hosts = [DatabaseHost(cluster, k, programs) for k in (1, 2)]
-        stack.enter_context(first.started())
-        first.wait_leader_cycles(1)
-        assert first.sql("CREATE TABLE writes (id serial)") is not None
-        stack.enter_context(second.started())
-        second.wait_replica_of(first)
+        first, second = hosts = start_databases(cluster, stack, programs)
 
         with writing_everywhere(hosts) as accepted:
             check_elections_demote_nobody(cluster, first)
@@ -196,3 +203,17 @@ def test_patroni(env):
         assert primaries == [first.name, second.name, first.name], f"two primaries accepted writes at the same time: {primaries}"
         assert cluster.raftctl("get", "service/shop/leader").stdout.decode() == first.name
         env.note(f"{len(accepted)} writes")
+
+
+def test_patroni_through_the_upgrade(env):
+    """The primary keeps its lock through a rolling upgrade from 0.6, and for longer than its TTL after the conversion."""
+    programs = postgres_programs()
+    with HostsCluster(old_environment(env)) as cluster, contextlib.ExitStack() as stack:
+        first, second = hosts = start_databases(cluster, stack, programs)
+        lock = cluster.raftctl("get", "--json", "service/shop/leader").stdout
+        upgrade_hosts(env, cluster, {host.k: [host.bridge, host.gateway] for host in hosts}, lambda: first.wait_leader_cycles(1))
+        convert(cluster)
+        first.wait_leader_cycles(TIMING["ttl"] // TIMING["loop_wait"] + 2)
+        second.wait_replica_of(first)
+        assert first.count_in_log("demot") == 0
+        assert json.loads(cluster.raftctl("get", "--json", "service/shop/leader").stdout)["revision"] == json.loads(lock)["revision"]

@@ -12,6 +12,8 @@ import manual
 from cluster import Cluster, Skip, free_ports, wait_for, words_ok, words_value
 from conda_programs import conda_program
 from gateway import Gateway, value_of
+from held_socket import held_bridge, hold_port
+from http_upgrade import convert, old_environment, upgrade_hosts, wait_renewal
 from other_products import fetch, isolated, must, real_consul, run, running
 
 
@@ -99,10 +101,12 @@ def test_opentofu(env):
 
 
 class Vault:
-    """One Vault node with its own gateway."""
+    """One Vault node with its own bridge and gateway, whose sockets stay open as under systemd."""
 
     def __init__(self, cluster, name, program):
-        self.gateway = Gateway(cluster, name=f"{name}-gateway")
+        self.bridge, path = held_bridge(cluster, f"{name}-bridge")
+        self.gateway = Gateway(cluster, f"{name}-gateway", path)
+        hold_port(self.gateway)
         self.port, cluster_port = free_ports(2)
         config = pathlib.Path(cluster.dir, f"{name}.hcl")
         text = "\n".join(recipe("Vault", self.gateway, block) for block in (0, 1))
@@ -121,20 +125,26 @@ class Vault:
         wait_for(lambda: fetch(self.port, "GET", "/v1/sys/health", tls=self.tls)[0] == status, 120, f"Vault to be {state}", interval=0.2)
 
 
+def initialise_vault(first, second):
+    """Makes the first node active and the second its standby, and returns the root token."""
+    first.wait_state("uninitialized")
+    created = first.call("PUT", "sys/init", {"secret_shares": 1, "secret_threshold": 1})
+    token = created["root_token"]
+    for node, state in ((first, "active"), (second, "standby")):
+        node.wait_state("sealed")
+        node.call("PUT", "sys/unseal", {"key": created["keys"][0]})
+        node.wait_state(state)
+    first.call("POST", "sys/mounts/secret", {"type": "kv"}, token)
+    return token
+
+
 def test_vault(env):
     """Vault's active node stays active through an election. After it is killed, the standby takes over and has the secrets."""
     program = conda_program("vault")
     with Cluster(env, n_members=3) as cluster:
         first, second = (Vault(cluster, name, program) for name in ("vault-1", "vault-2"))
         with running(cluster, "vault-1", first.command) as active, running(cluster, "vault-2", second.command):
-            first.wait_state("uninitialized")
-            created = first.call("PUT", "sys/init", {"secret_shares": 1, "secret_threshold": 1})
-            token = created["root_token"]
-            for node, state in ((first, "active"), (second, "standby")):
-                node.wait_state("sealed")
-                node.call("PUT", "sys/unseal", {"key": created["keys"][0]})
-                node.wait_state(state)
-            first.call("POST", "sys/mounts/secret", {"type": "kv"}, token)
+            token = initialise_vault(first, second)
             first.call("PUT", "secret/before", {"password": "one"}, token)
             kill_leader(cluster)
             first.call("PUT", "secret/after", {"password": "two"}, token)
@@ -148,6 +158,29 @@ def test_vault(env):
             assert [second.call("GET", f"secret/{name}", token=token)["data"]["password"] for name in ("before", "after")] == ["one", "two"]
             second.call("DELETE", "secret/before", token=token)
             assert second.call("LIST", "secret", token=token)["data"]["keys"] == ["after"]
+
+
+def test_vault_through_the_upgrade(env):
+    """Vault's active node keeps its session through a rolling upgrade from 0.6 and the conversion. It can then hand over to the standby."""
+    program = conda_program("vault")
+    with Cluster(old_environment(env), n_members=3) as cluster:
+        first, second = (Vault(cluster, name, program) for name in ("vault-1", "vault-2"))
+        with running(cluster, "vault-1", first.command) as active, running(cluster, "vault-2", second.command):
+            token = initialise_vault(first, second)
+            lock = first.gateway.get("vault/core/lock")
+
+            def check_still_active():
+                first.call("PUT", "secret/a", {"password": "one"}, token)
+                assert second.gateway.get("vault/core/lock") == lock and "leadership lost" not in active.log_since_start()
+
+            upgrade_hosts(env, cluster, {k: [node.bridge, node.gateway.process] for k, node in ((1, first), (2, second))}, check_still_active)
+            convert(cluster)
+            check_still_active()
+            wait_renewal(cluster, lock["Session"])
+            check_still_active()
+            active.stop()
+            second.wait_state("active")
+            assert second.call("GET", "secret/a", token=token)["data"]["password"] == "one"
 
 
 def test_traefik(env):
