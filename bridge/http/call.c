@@ -112,11 +112,12 @@ static void switch_encoding(struct http_call *call)
 	call->n_switches++;
 	call->is_fenced = false;
 	call->problem = (struct http_problem){0};
-	call->plan = (struct http_plan){0};
-	if (call->read != NULL)
+	if (call->read != NULL) {
 		call->read(call);
-	else
+	} else {
+		call->plan = (struct http_plan){0};
 		endpoints_serve(call);
+	}
 }
 
 void call_reject(struct http_call *call, struct http_problem problem)

@@ -13,7 +13,7 @@ struct http_encoding {
 	void (*write_read)(struct evbuffer *out, const struct http_entry *entry);
 	/* Stores a line of their reply in the entry, which then points to the line's value. */
 	void (*add_line)(struct arena *arena, struct http_entry *entry, const struct link_line *line);
-	/* Writes the request for an evaluated plan. It has only conditions if `writes` is false. */
+	/* Writes the rest of the `txn` for an evaluated plan. It has only conditions if `writes` is false. */
 	void (*write_commit)(struct evbuffer *out, struct http_plan *plan, bool writes);
 };
 

@@ -119,14 +119,28 @@ static void reply_transaction(struct http_call *call)
 {
 	if (call_rejected(call, call->problem))
 		return;
+	if (call->read != NULL)
+		call_add_consistency_headers(call);
 	encode_transaction(call_output(call), &call->plan, call->revision);
 	call_reply(call, call->plan.failed ? 409 : 200, JSON_TYPE);
 }
 
+static void run_transaction(struct http_call *call)
+{
+	transaction_run(call, reply_transaction);
+}
+
 static void put_transaction(struct http_call *call)
 {
-	if (!call_rejected(call, decode_transaction(&call->arena, call_body(call), &call->plan)))
-		transaction_run(call, reply_transaction);
+	bool only_reads = true;
+	if (call_rejected(call, decode_transaction(&call->arena, call_body(call), &call->plan)))
+		return;
+	for (unsigned k = 0; k < call->plan.n_operations; k++)
+		only_reads &= verb_only_reads(call->plan.operations[k].verb);
+	if (only_reads)
+		call_start_read(call, run_transaction);
+	else
+		run_transaction(call);
 }
 
 /* /v1/session ------------------------------------------------------------------------------------------ */

@@ -8,7 +8,7 @@
 #include <limits.h>
 
 /* The condition is true, but makes a store that has not been converted reject the transaction. */
-#define FENCED_TXN "txn unleased " ANCHOR_PREFIX
+#define FENCE " unleased " ANCHOR_PREFIX
 
 void leases_read_key(struct arena *arena, struct http_entry *entry, const struct link_line *line)
 {
@@ -157,7 +157,7 @@ static void write_commit(struct evbuffer *out, struct http_plan *plan, bool writ
 	const struct http_operation *clear = writes ? find_clear(plan) : NULL;
 	const struct http_entry *end = plan->entries + plan->n_entries;
 	bool may_be_blind = writes && plan->n_entries <= PLAN_SMALL_ENTRIES_MAX && plan_count_trees(plan) == 0;
-	append_text(out, FENCED_TXN);
+	append_text(out, FENCE);
 	write_tree_conditions(out, plan, clear);
 	for (const struct http_entry *entry = plan->entries; entry < end; entry++)
 		if (clear == NULL || entry->named || entry->released)
@@ -179,7 +179,7 @@ static void write_commit(struct evbuffer *out, struct http_plan *plan, bool writ
 
 void leases_write_put(struct evbuffer *out, const struct http_operation *operation)
 {
-	evbuffer_add_printf(out, FENCED_TXN " update -f %" PRIu64 " --", operation->flags);
+	evbuffer_add_printf(out, "txn" FENCE " update -f %" PRIu64 " --", operation->flags);
 	write_word(out, operation->key);
 	write_word(out, operation->value);
 	append_text(out, "\n");

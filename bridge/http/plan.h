@@ -37,6 +37,11 @@ static inline bool verb_returns_values(enum http_verb verb)
 	return verb == VERB_GET || verb == VERB_GET_OR_EMPTY || verb == VERB_GET_TREE;
 }
 
+static inline bool verb_only_reads(enum http_verb verb)
+{
+	return verb_returns_values(verb) || verb == VERB_CHECK_INDEX || verb == VERB_CHECK_SESSION || verb == VERB_CHECK_NOT_EXISTS;
+}
+
 static inline bool verb_has_prefix(enum http_verb verb)
 {
 	return verb == VERB_GET_TREE || verb == VERB_DELETE_TREE;

@@ -202,7 +202,6 @@ static void write_commit(struct evbuffer *out, struct http_plan *plan, bool writ
 	if (writes && plan->action >= PLAN_SESSION_RENEW)
 		session_changed = update_session(plan);
 	update_lifetimes(plan);
-	append_text(out, "txn");
 	if (plan->action != PLAN_SESSION_NONE)
 		write_check(out, SESSION_PREFIX, session->id, session->revision);
 	for (unsigned k = 0; k < plan->n_entries; k++) {

@@ -48,6 +48,16 @@ static void on_commit_reply(struct http_call *call, void *context, const struct 
 	call->done(call);
 }
 
+static void commit(struct http_call *call, bool writes)
+{
+	enum lane_id lane = lane_for(&call->plan, writes);
+	struct evbuffer *out =
+		writes ? lane_request(lane, on_commit_reply, call, call) : call_read(call, lane, "txn", on_commit_reply, NULL);
+	if (writes)
+		append_text(out, "txn");
+	call->encoding->write_commit(out, &call->plan, writes);
+}
+
 static void evaluate(struct http_call *call)
 {
 	struct http_plan *plan = &call->plan;
@@ -75,8 +85,7 @@ static void evaluate(struct http_call *call)
 		call->problem = call_memory_problem;
 	/* Several operations that write nothing must still have seen one state, which a transaction of only conditions confirms. */
 	if (call->problem.status == 0 && (writes || ((plan->n_operations > 1 || has_trees) && call->reads_differ)))
-		call->encoding->write_commit(lane_request(lane_for(plan, writes), on_commit_reply, call, writes ? call : NULL), plan,
-					     writes);
+		commit(call, writes);
 	else
 		call->done(call);
 }

@@ -75,15 +75,18 @@ def test_http_lock_delay_follows_only_the_end_of_a_holder(env):
 
 
 def test_http_sessions_survive_an_outage(env):
-    """An outage that is longer than a session and a lock-delay ends neither. Both run out afterwards."""
+    """An outage that is longer than a session and a lock-delay ends neither. Both run out afterwards. Stale reads show the holder."""
     seconds = 12
     with Cluster(env, n_members=3) as cluster, cluster.connect() as client:
         http = Gateway(cluster)
         rival, ended, holder = http.session(), http.session(LockDelay=f"{seconds}s"), brief_session(client, seconds * 1000)
-        assert http.put(f"delayed?acquire={ended}") and http.put(f"held?acquire={holder}") and http.destroy(ended)
+        assert http.put(f"delayed?acquire={ended}") and http.put(f"held?acquire={holder}", "held") and http.destroy(ended)
+        wait_for(lambda: b"held" in cluster.raftctl("get", "--stale", "--id", 3, "held").stdout, 30, "member 3 to have the lock")
         for k in (1, 2):
             cluster.members[k].kill()
         time.sleep(seconds + 1)
+        reply = Gateway(cluster, "fresh").request("PUT", "/v1/txn?stale", [operation("get-tree", "h"), operation("check-session", "held", Session=holder)])
+        assert len(reply.json()["Results"]) == 2 and reply.headers["X-Consul-KnownLeader"] == "false"
         for k in (1, 2):
             cluster.members[k].start()
         assert wait_for(lambda: (reply := http.renew(holder)).status != 500 and reply, 60, "the quorum").status == 200

@@ -136,7 +136,7 @@ static void a_lock_and_its_session_are_written_in_one_checked_transaction(void *
 {
 	(void)state;
 	plan_one(VERB_LOCK, (struct http_entry){0});
-	expect_output("txn if .raft-http/id/" ID " 3 if k 0 if .raft-http/wait/k 0 put -t 21000ms -- k v"
+	expect_output(" if .raft-http/id/" ID " 3 if k 0 if .raft-http/wait/k 0 put -t 21000ms -- k v"
 		      " put -t 22000ms -- .raft-http/meta/k \"0 1 " ID " 20000\" put -t 20000ms -- .raft-http/lock/k " ID
 		      " put -t 20500ms -- .raft-http/wait/k " ID " put -t 20000ms -- .raft-http/id/" ID
 		      " \"20000 500 delete 3 10s host \\\"\\\" k\"\n");
@@ -149,11 +149,11 @@ static void a_put_conflicts_only_with_a_change_of_the_lock(void **state)
 	struct http_entry held = {.revision = 5, .meta_revision = 5, .meta = word_of("0 1 " ID " 0"), .lock_revision = 4};
 	(void)state;
 	plan_one(VERB_SET, (struct http_entry){.revision = 5});
-	expect_output("txn if .raft-http/lock/k 0 put -- k v delete .raft-http/meta/k\n");
+	expect_output(" if .raft-http/lock/k 0 put -- k v delete .raft-http/meta/k\n");
 	plan_one(VERB_SET, (struct http_entry){.revision = 5, .meta_revision = 5, .meta = word_of("7 0")});
-	expect_output("txn if .raft-http/lock/k 0 put -- k v delete .raft-http/meta/k\n");
+	expect_output(" if .raft-http/lock/k 0 put -- k v delete .raft-http/meta/k\n");
 	plan_one(VERB_SET, held);
-	expect_output("txn if .raft-http/lock/k 4 put -- k v put -- .raft-http/meta/k \"0 0 " ID " 0\"\n");
+	expect_output(" if .raft-http/lock/k 4 put -- k v put -- .raft-http/meta/k \"0 0 " ID " 0\"\n");
 	held.lock_revision = 0;
 	plan_one(VERB_UNLOCK, held);
 	expect_output("");
