@@ -89,6 +89,9 @@ static void write_tree_conditions(struct evbuffer *out, const struct http_plan *
 /* An unconditional write needs only that nobody has locked the key meanwhile, so clients that overwrite one key cause no retries. */
 static void write_conditions(struct evbuffer *out, const struct http_entry *entry, bool may_be_blind)
 {
+	/* A tree can contain a leftover side key, for example from an old dump. The store rejects any transaction that names it. */
+	if (kv_http_layout_of(entry->key.data, entry->key.size) == KV_HTTP_SIDE_KEYS)
+		return;
 	if (may_be_blind && (entry->written || entry->removed) && !entry->observed && !entry->was_leased) {
 		append_text(out, " unleased");
 		write_word(out, entry->key);

@@ -2,13 +2,13 @@
 
 import concurrent.futures
 import itertools
-import socket
 import threading
 
 import pytest
 
 from cluster import Cluster, wait_for, words_ok, words_value
 from gateway import ENCODINGS, Gateway, operation, value_of
+from interceptor import COMMIT, Interceptor
 
 
 @pytest.mark.parametrize(**ENCODINGS)
@@ -109,43 +109,6 @@ def test_http_blocking_queries_survive_faults(env):
             words_ok(client.ask("delete", f"{name}/a".encode()))
             bridge.start()
             expect_deletion(name, waiting)
-
-
-COMMIT = (b"txn if ", b"txn unleased ")
-
-
-class Interceptor:
-    """Passes the gateway's requests to the bridge, and lets a test interfere.
-
-    `reply` replaces the reply to writes, after they were executed. `before` is a pair of a request's beginning and a function, which runs once
-    before such a request."""
-
-    def __init__(self, cluster):
-        self.path, self.reply, self.before = f"{cluster.dir}/interceptor.sock", None, None
-        self.requests = []
-        self.listener = socket.create_server(self.path, family=socket.AF_UNIX)
-        threading.Thread(target=self.accept, args=(cluster,), daemon=True).start()
-
-    def accept(self, cluster):
-        while True:
-            threading.Thread(target=self.serve, args=(cluster, self.listener.accept()[0]), daemon=True).start()
-
-    def serve(self, cluster, gateway):
-        with gateway, gateway.makefile("rb") as requests, cluster.connect() as bridge:
-            for request in requests:
-                if self.before is not None and request.startswith(self.before[0]):
-                    action, self.before = self.before[1], None
-                    action()
-                self.requests.append(request)
-                bridge.send(request)
-                lines = [bridge.receive_line()]
-                while lines[-1].startswith(b"KEY "):
-                    lines.append(bridge.receive_line())
-                if self.reply is not None and request.startswith(COMMIT):
-                    lines = [self.reply]
-                if lines == [b""]:
-                    return
-                gateway.sendall(b"".join(line.rstrip(b"\n") + b"\n" for line in lines))
 
 
 @pytest.mark.parametrize(**ENCODINGS)

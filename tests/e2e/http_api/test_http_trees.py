@@ -13,6 +13,7 @@ def test_http_tree_verbs(env):
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
         http = Gateway(cluster)
         session = http.session()
+        words_ok(client.ask("put", b".raft-http/meta/u", b"1 0"))  # A dump of 0.6 has such keys, which no transaction may name.
         assert http.put("t/b?flags=2", "b") and http.put(f"t/c?acquire={session}", "c") and http.put("u", "u")
 
         def results(*operations):

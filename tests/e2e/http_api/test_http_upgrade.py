@@ -1,8 +1,9 @@
 """Gateways of 0.6 and of this release, before and after `raftctl upgrade-http`."""
 
-from cluster import Cluster
+from cluster import Cluster, wait_for
 from gateway import Gateway, operation, reserved_keys
 from http_upgrade import convert, old_environment, restart_upgraded, upgrade_hosts
+from interceptor import COMMIT, Interceptor
 
 
 def check_working_together(first, second):
@@ -56,3 +57,31 @@ def test_http_upgrade_with_old_and_new_gateways(env):
         assert new.destroy(holder) and new.get("k/leader") is None and new.put(f"k/leader?acquire={rival}") is False
         reply = waiting[1].reply()
         assert reply.status == 404 or reply.json() == before[0]
+
+
+def test_http_encoding_changes_under_a_gateway(env):
+    """The conversion comes between two pages of a list, and between the read and the commit of a lock. A restore then undoes it."""
+    with Cluster(old_environment(env), n_members=1) as cluster:
+        upgrade_hosts(env, cluster, {1: [cluster.bridge]}, lambda: None)
+        interceptor = Interceptor(cluster)
+        http, direct = Gateway(cluster, socket=interceptor.path), Gateway(cluster, "direct")
+        session = direct.session()
+        assert all(direct.put(f"k/{k}?acquire={session}", b"x" * 200000) for k in range(2))
+        assert cluster.raftctl("backup", f"{cluster.dir}/backup").returncode == 0
+
+        def acquire_during_the_conversion():
+            interceptor.before = (COMMIT, lambda: convert(cluster))
+            assert http.put(f"late?acquire={session}")
+
+        interceptor.before = (b"scan -a", acquire_during_the_conversion)
+        assert [entry.get("Session") for entry in http.read("k/?recurse").json()] == [session] * 2
+        assert direct.get("late")["Session"] == session and interceptor.before is None
+
+        http.process.stop()
+        cluster.members[1].stop()
+        cluster.wipe(1)
+        assert cluster.raftctl("--id", 1, "restore", "--data", cluster.data(1), f"{cluster.dir}/backup").returncode == 0
+        cluster.members[1].start()
+        cluster.restart_bridge()
+        wait_for(lambda: direct.request("GET", "/v1/status/leader").json(), 60, "the restored cluster")
+        assert direct.put("k/0", "plain") and direct.get("k/0")["Session"] == session and direct.get("late") is None
