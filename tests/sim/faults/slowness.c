@@ -9,7 +9,7 @@
  *   distance    the same, and a round trip takes 0.6 of the shortest timeout    600 ms
  *   disks       a sync takes 1.5 times the longest timeout      3 s
  */
-#include "tests/sim/faults/fault_steps.h"
+#include "tests/sim/faults/ending.h"
 
 #include <inttypes.h>
 
@@ -20,23 +20,9 @@
 #define RETURN_TIMEOUTS 900U /* the time allowed for a snapshot and the log after it */
 #define DECAY_TIMEOUTS 120U
 
-static uint64_t timeout_us(const struct sim *sim)
-{
-	return sim->plan.election_min_us + sim->plan.election_spread_us;
-}
-
 uint64_t sim_backoff_max_us(const struct sim *sim)
 {
-	return sim->plan.backoff != 0 || sim->plan.slowness != SIM_SLOWNESS_NONE ? BACKOFF_TIMEOUTS * timeout_us(sim) : 0;
-}
-
-static void await(struct sim *sim, bool (*holds)(const struct sim *sim), unsigned n_timeouts, const char *what)
-{
-	for (unsigned k = 0; !holds(sim); k++) {
-		if (k == n_timeouts)
-			sim_fail(sim, "liveness: %s, slowness %" PRIu64, what, sim->plan.slowness);
-		sim_run_for(sim, timeout_us(sim));
-	}
+	return sim->plan.backoff != 0 || sim->plan.slowness != SIM_SLOWNESS_NONE ? BACKOFF_TIMEOUTS * ending_timeout_us(sim) : 0;
 }
 
 static bool has_usual_timeouts(const struct sim *sim)
@@ -50,38 +36,7 @@ static bool has_usual_timeouts(const struct sim *sim)
 
 void sim_await_usual_timeouts(struct sim *sim)
 {
-	await(sim, has_usual_timeouts, DECAY_TIMEOUTS, "the election timeouts stay extended");
-}
-
-static const struct raft_status *leader_status(const struct sim *sim)
-{
-	unsigned leader = sim_fault_leader(sim);
-	return leader < sim_members(sim) ? &sim->members[leader].replica->status : NULL;
-}
-
-static bool has_committed_all(const struct sim *sim)
-{
-	const struct raft_status *status = leader_status(sim);
-	return status != NULL && status->commit == status->last_index && status->durable_index == status->last_index;
-}
-
-static bool is_settled(const struct sim *sim)
-{
-	return has_committed_all(sim) && sim_members_behind(sim) == 0;
-}
-
-/* The slowness must be the only fault. A quorum must remain without the leader, and the run's own delays must leave the heartbeats a
- * margin. */
-static bool is_ready_for_test(const struct sim *sim)
-{
-	const struct sim_plan *plan = &sim->plan;
-	unsigned n_up = 0;
-	for (unsigned k = 0; k < sim_members(sim); k++)
-		n_up += sim->members[k].up && ((sim->committed.voters >> k) & 1) != 0;
-	if (!is_settled(sim) || n_up < (unsigned)__builtin_popcount(sim->committed.voters) / 2 + 2)
-		return false;
-	return (plan->slowness == SIM_SLOWNESS_DISKS || leader_status(sim)->level >= RAFT_LEVEL_CONTROL) &&
-	       (2 * plan->heartbeat_us) + (2 * plan->delay_spread_us) < plan->election_min_us;
+	ending_await(sim, has_usual_timeouts, DECAY_TIMEOUTS, "the election timeouts stay extended");
 }
 
 static void slow_down(struct sim *sim)
@@ -89,11 +44,11 @@ static void slow_down(struct sim *sim)
 	if (sim->plan.slowness == SIM_SLOWNESS_DISTANCE)
 		sim_network_slow(sim, UINT64_MAX, (sim->plan.election_min_us * 3 / 10) - (sim->plan.delay_spread_us / 2));
 	if (sim->plan.slowness != SIM_SLOWNESS_DISKS) {
-		sim_network_limit(sim, ENTRY_SIZE * UINT64_C(1000000) / (2 * timeout_us(sim)));
+		sim_network_limit(sim, ENTRY_SIZE * UINT64_C(1000000) / (2 * ending_timeout_us(sim)));
 		return;
 	}
 	for (unsigned k = 0; k < sim_members(sim); k++) {
-		sim->members[k].disk_faults.slow_us = timeout_us(sim) * 3 / 2;
+		sim->members[k].disk_faults.slow_us = ending_timeout_us(sim) * 3 / 2;
 		sim->members[k].disk_faults.slow_until_us = UINT64_MAX / 2;
 	}
 }
@@ -109,25 +64,27 @@ static void speed_up(struct sim *sim)
 static void write_entries(struct sim *sim, unsigned n_timeouts)
 {
 	sim_client_burst(sim, sim_fault_leader(sim), 2, ENTRY_SIZE);
-	await(sim, has_committed_all, n_timeouts, "a write is not committed");
+	ending_await(sim, ending_is_committed, n_timeouts, "a write is not committed");
 }
 
 void sim_slowness(struct sim *sim)
 {
-	if (sim->plan.slowness == SIM_SLOWNESS_NONE || !is_ready_for_test(sim))
+	if (sim->plan.slowness == SIM_SLOWNESS_NONE || !ending_can_begin(sim))
+		return;
+	if (sim->plan.slowness != SIM_SLOWNESS_DISKS && ending_leader(sim)->level < RAFT_LEVEL_CONTROL)
 		return;
 	unsigned leader = sim_fault_leader(sim);
-	uint64_t term = leader_status(sim)->hard_state.term;
+	uint64_t term = ending_leader(sim)->hard_state.term;
 	sim_note(sim, "slowness %" PRIu64, sim->plan.slowness);
 	sim->counts.slow_endings++;
 	slow_down(sim);
 	for (unsigned k = 0; k < 3; k++)
 		write_entries(sim, WRITE_TIMEOUTS);
-	if (leader_status(sim)->hard_state.term != term)
+	if (ending_leader(sim)->hard_state.term != term)
 		sim_fail(sim, "liveness: slowness %" PRIu64 " has deposed a working leader", sim->plan.slowness);
 
 	sim_member_crash(sim, leader, SIM_KILL);
-	await(sim, has_committed_all, ELECT_TIMEOUTS, "no leader lasts");
+	ending_await(sim, ending_is_committed, ELECT_TIMEOUTS, "no leader lasts");
 	/* Two snapshots let the leader compact its log, so that in half of the runs the member that returns needs one. */
 	for (unsigned k = 0; k < 3; k++) {
 		write_entries(sim, ELECT_TIMEOUTS);
@@ -135,9 +92,9 @@ void sim_slowness(struct sim *sim)
 			sim_member_snapshot(sim, sim_fault_leader(sim));
 	}
 	sim_member_start(sim, leader);
-	await(sim, is_settled, RETURN_TIMEOUTS, "a member does not catch up");
+	ending_await(sim, ending_is_settled, RETURN_TIMEOUTS, "a member does not catch up");
 
 	speed_up(sim);
 	sim_await_usual_timeouts(sim);
-	await(sim, is_settled, ELECT_TIMEOUTS, "the cluster does not settle");
+	ending_await(sim, ending_is_settled, ELECT_TIMEOUTS, "the cluster does not settle");
 }
