@@ -165,7 +165,10 @@ void raft_on_election_timeout(struct raft *core)
 		/* The connection to the leader closed, which is no proof that its lease is over. */
 		core->election_deadline_us =
 			core->promise.until_us + raft_random_below(core, raft_quick_us(core) / 4 + 1);
-	} else if (core->disk_stalled || !raft_hard_durable(core) || raft_failover_repeat(core)) {
+	} else if (core->disk_stalled || !raft_hard_durable(core)) {
+		raft_reset_election_timer(core);
+		raft_failover_retry(core);
+	} else if (raft_failover_repeat(core)) {
 		raft_reset_election_timer(core);
 	} else {
 		pre_campaign(core);
@@ -294,7 +297,7 @@ static void tally(struct raft *core)
 	} else if (core->role == RAFT_CANDIDATE && refused > 0) {
 		retry_soon(core);
 	} else if (refused > 0) {
-		raft_failover_rejected(core);
+		raft_failover_retry(core);
 	}
 }
 

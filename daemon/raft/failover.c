@@ -29,27 +29,34 @@ static void give_up_leader(struct raft *core)
 
 void raft_failover_leader_closed(struct raft *core)
 {
-	core->failover = (struct raft_failover){.leader = core->leader, .closed_us = core->now_us};
+	core->failover = (struct raft_failover){.leader = core->leader, .term = core->hard.term, .closed_us = core->now_us};
 	give_up_leader(core);
 }
 
-/* An AppendEntries that is received just after the connection closed was sent before, and does not show that the leader is alive. */
+static bool is_failing_over(const struct raft *core)
+{
+	return core->failover.leader != RAFT_NO_MEMBER && core->now_us - core->failover.closed_us < core->options.election_timeout_min_us;
+}
+
+/* An AppendEntries that is received after the connection closed may have waited in a queue. It shows that its sender is alive only if
+ * the sender accepts connections again, or when an election timeout has passed. */
 void raft_failover_leader_heard(struct raft *core)
 {
-	if (core->failover.leader == core->leader && core->now_us - core->failover.closed_us < raft_quick_us(core))
+	if (is_failing_over(core) && core->failover.term == core->hard.term && !core->failover.has_reconnected)
 		give_up_leader(core);
 	else
 		core->failover.leader = RAFT_NO_MEMBER;
 }
 
-static bool is_failing_over(const struct raft *core)
-{
-	return core->role == RAFT_PRE_CANDIDATE && core->failover.leader != RAFT_NO_MEMBER &&
-	       core->now_us - core->failover.closed_us < core->options.election_timeout_min_us;
-}
-
-/* The voter that rejected the pre-vote may not have seen the leader's connection close yet, so it is asked again soon. */
-void raft_failover_rejected(struct raft *core)
+/*
+ * This member may be the only one that can win, so during a failover it tries again soon after every setback:
+ *
+ *   - A voter has rejected the pre-vote, perhaps because it had not seen the leader's connection close yet.
+ *   - A candidate's higher term has ended the pre-vote. That candidate loses if this member has received the old leader's last entries
+ *     in the meantime. If it gets this member's vote instead, the vote restarts the timer.
+ *   - The pre-vote could not begin, because such a term was not durable yet.
+ */
+void raft_failover_retry(struct raft *core)
 {
 	if (is_failing_over(core))
 		campaign_within(core, raft_quick_us(core) / 4, raft_quick_us(core) / 4);
@@ -66,7 +73,7 @@ static void ask_again(struct raft_peer *peer)
 /* Repeats the pre-vote of a failover, and keeps the votes that were granted. Returns false if there is no such pre-vote. */
 bool raft_failover_repeat(struct raft *core)
 {
-	if (!is_failing_over(core))
+	if (core->role != RAFT_PRE_CANDIDATE || !is_failing_over(core))
 		return false;
 	for (unsigned i = 0; i < core->n_peers; i++)
 		ask_again(&core->peers[i]);
@@ -74,8 +81,9 @@ bool raft_failover_repeat(struct raft *core)
 }
 
 /* A pre-vote request that was sent before the connection existed is lost. */
-void raft_failover_peer_up(const struct raft *core, struct raft_peer *peer)
+void raft_failover_peer_up(struct raft *core, struct raft_peer *peer)
 {
+	core->failover.has_reconnected |= peer->id == core->failover.leader;
 	if (core->role == RAFT_PRE_CANDIDATE)
 		ask_again(peer);
 }

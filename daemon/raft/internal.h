@@ -157,7 +157,8 @@ struct raft_backoff {
 /* The leader's connection has closed (failover.c). */
 struct raft_failover {
 	uint64_t leader; /* RAFT_NO_MEMBER: a leader was heard since */
-	uint64_t closed_us;
+	uint64_t term, closed_us;
+	bool has_reconnected;
 };
 
 struct raft_transfer {
@@ -329,9 +330,9 @@ void raft_reads_fail(struct raft *core);
 void raft_failover_start(struct raft *core);
 void raft_failover_leader_closed(struct raft *core);
 void raft_failover_leader_heard(struct raft *core);
-void raft_failover_rejected(struct raft *core);
+void raft_failover_retry(struct raft *core);
 bool raft_failover_repeat(struct raft *core);
-void raft_failover_peer_up(const struct raft *core, struct raft_peer *peer);
+void raft_failover_peer_up(struct raft *core, struct raft_peer *peer);
 
 /* transfer.c */
 int raft_transfer_check(const struct raft *core, uint64_t target) __attribute__((warn_unused_result));

@@ -159,6 +159,7 @@ static void apply_message(struct raft *core, const struct raft_message *message)
 	if (message->term > core->hard.term && raft_adopts_term(core, message)) {
 		raft_trace(core, RAFT_TRACE_TERM, message->term, message->from);
 		raft_become_follower(core, message->term);
+		raft_failover_retry(core);
 	}
 	switch (message->type) {
 	case RAFT_MESSAGE_VOTE_REQUEST:

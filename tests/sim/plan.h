@@ -77,6 +77,7 @@
 	X(copy_on_write, 0, 1, 1, 300000)                                                                              \
 	X(epilogue, 0, 1, 7, 600000)                                                                                   \
 	X(backoff, 0, 1, 1, 300000)                                                                                    \
+	X(failovers, 0, 1, 1000, 0)                                                                                    \
 	X(slowness, 0, 1, 3, 400000)                                                                                   \
 	X(hosts, 0, 1, 3, 500000)
 

@@ -236,6 +236,8 @@ uint64_t sim_backoff_max_us(const struct sim *sim);
 void sim_await_usual_timeouts(struct sim *sim);
 void sim_slowness(struct sim *sim);
 
+void sim_failovers(struct sim *sim); /* faults/failovers.c */
+
 /* Faults: faults.c. The first returns 1, or 0 when the state of the world left it nothing to do. */
 int sim_fault_run(struct sim *sim, const struct sim_fault *fault);
 void sim_fault_event(struct sim *sim, const struct sim_event *event); /* SIM_FAULT: a fault goes on or ends */
