@@ -46,6 +46,7 @@ static const struct {
 	{"leader", "24f9f3bab9144dd09e32a4d60cc0a1cd"},
 	{"follower", "5dbe2b1f20054fa4993cae8fe408bab6"},
 	{"step-down", "6890e8650c964b439813489185a2a7a0"},
+	{"replication-stalled", "a137bbaa469c454794db959f78e75b8c"},
 	{"term", "987d7cca1b4d4a49a90cb9517c8ffe0e"},
 	{"transfer", "f49687384694455ea4465cc4f1dd4543"},
 	{"transfer-aborted", "70d57ec57f3b4dd6986799a7ee8ba418"},

@@ -123,6 +123,7 @@ enum transport_use {
 /* A server refuses connections while the process has this many descriptors, so that a quarter of memory_max is left for frames. */
 #define TRANSPORT_DESCRIPTORS_MAX(memory_max) ((memory_max) / 4 * 3 / TRANSPORT_CONNECTION_BYTES)
 #define TRANSPORT_RECEIVED_FRAMES 16U /* libzmq's receive queue at both ends of a client's connection; it reads one frame more */
+#define TRANSPORT_BLOCKED_MS 10000U /* a connection is closed when none of its bytes has been acknowledged for this long */
 #define TRANSPORT_MESSAGE_SIZE 256u
 
 /* The keys are all zero for a transport without keys. */

@@ -16,6 +16,7 @@ void raft_on_peer_down(struct raft *core, uint64_t id)
 	if (core->leader == id) {
 		raft_failover_leader_closed(core);
 	} else if (core->role == RAFT_LEADER && raft_peer_replicates(peer)) {
+		raft_stall_record_close(core, peer);
 		raft_progress_disconnected(&peer->progress);
 		if (core->transfer.target == id)
 			raft_transfer_abort(core);

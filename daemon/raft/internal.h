@@ -44,6 +44,12 @@ struct raft_loss {
 	uint64_t count;	      /* the number of losses, which survives a reset of the progress */
 };
 
+/* Whether entries get lost on the way to a follower (stall.c). */
+struct raft_stall {
+	uint64_t progress_us; /* when the follower last acknowledged a new entry, or had all of them */
+	uint64_t until_us;    /* it counts as stalled until this time */
+};
+
 /* How quickly a follower stores entries (catch_up.c). */
 struct raft_catch_up {
 	uint64_t target, start_us; /* the last index and the time when the current catch-up round began, or 0 before the first */
@@ -73,6 +79,7 @@ struct raft_peer {
 	uint64_t leave_us; /* leaving: when the log no longer goes to it; UINT64_MAX: its removal is not committed */
 	struct raft_rtt rtt;
 	struct raft_loss loss;
+	struct raft_stall stall;
 	struct raft_catch_up catch_up;
 
 	/* While this member campaigns. */
@@ -373,6 +380,11 @@ void raft_on_vote_reply(struct raft *core, struct raft_peer *peer, const struct 
 void raft_on_own_vote_durable(struct raft *core);
 void raft_flush_votes(struct raft *core, struct raft_peer *peer);
 void raft_on_timeout_now(struct raft *core, const struct raft_message *message);
+
+/* stall.c */
+void raft_stall_record_ack(const struct raft *core, struct raft_peer *peer, uint64_t match);
+void raft_stall_record_close(const struct raft *core, struct raft_peer *peer);
+bool raft_stall_step_down(struct raft *core);
 
 /* leader.c */
 void raft_lead(struct raft *core, unsigned n_votes);

@@ -49,6 +49,7 @@ void raft_reset_progress(struct raft *core, struct raft_peer *peer, uint64_t nex
 	peer->heartbeat_due = false;
 	peer->rtt = (struct raft_rtt){0};
 	peer->loss.match_round = 0;
+	peer->stall = (struct raft_stall){.progress_us = core->now_us};
 	peer->catch_up = (struct raft_catch_up){0};
 }
 
@@ -158,6 +159,7 @@ static void on_reject(struct raft *core, struct raft_peer *peer, const struct ra
 
 static void on_accept(struct raft *core, struct raft_peer *peer, const struct raft_message *message)
 {
+	raft_stall_record_ack(core, peer, message->append_reply.match);
 	raft_loss_record_ack(core, peer, message->append_reply.match);
 	raft_progress_acknowledged(&peer->progress, message->append_reply.match);
 	if (peer->progress.state == RAFT_PROGRESS_SNAPSHOT)
@@ -269,6 +271,8 @@ void raft_leader_tick(struct raft *core)
 		raft_become_follower(core, core->hard.term);
 		return;
 	}
+	if (raft_stall_step_down(core))
+		return;
 	if (core->transfer.target != RAFT_NO_MEMBER && core->now_us >= core->transfer.deadline_us)
 		raft_transfer_abort(core);
 	raft_reads_tick(core);

@@ -84,6 +84,7 @@ struct raft_options {
 	uint64_t election_timeout_min_us; /* > heartbeat_us; also the window of leader stickiness */
 	uint64_t election_timeout_max_us; /* > election_timeout_min_us */
 	uint64_t backoff_max_us;	  /* slowness doubles both timeouts until the longer one reaches this (timing.c); 0: never */
+	uint64_t stall_us;		  /* half the time after which the transport closes a blocked connection (stall.c); 0: it never does */
 	uint32_t batch_bytes_max;	  /* entries in one message, in bytes; one entry always fits */
 	uint32_t window_bytes_max;	  /* unacknowledged entries on their way to one follower */
 	uint32_t bulk_bytes;		  /* more unacknowledged entries than this may delay a heartbeat (heartbeat.c); 0: none do */
@@ -226,6 +227,7 @@ enum raft_trace_type {
 	RAFT_TRACE_SNAPSHOT_NEEDED,  /* a peer needs what the log no longer has: a = peer, b = base index */
 	RAFT_TRACE_LOST,	     /* a peer no longer holds what it had acknowledged: a = the index, b = peer */
 	RAFT_TRACE_RESET,	     /* the log begins anew after a snapshot: a = its index, b = its term */
+	RAFT_TRACE_STALLED,	     /* the leader cannot replicate, and steps down: a = term, b = the number of stalled voters */
 };
 
 struct raft_trace {

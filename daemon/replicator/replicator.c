@@ -231,6 +231,7 @@ static void make_options(const struct config *config, uint64_t id, struct replic
 		.election_timeout_min_us = (uint64_t)config->election_timeout_min_ms * 1000u,
 		.election_timeout_max_us = (uint64_t)config->election_timeout_max_ms * 1000u,
 		.backoff_max_us = BACKOFF_MAX_US,
+		.stall_us = (uint64_t)TRANSPORT_BLOCKED_MS * 1000u / 2,
 		.batch_bytes_max = BATCH_BYTES_MAX,
 		.window_bytes_max = WINDOW_BYTES_MAX,
 		.bulk_bytes = BULK_BYTES,

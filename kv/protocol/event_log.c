@@ -24,6 +24,7 @@ static const struct {
 	{"leader-unreachable", OWN},
 	{"no-leader", SHARED},
 	{"leader-missing", OWN},
+	{"replication-stalled", OWN},
 	/* Events about the disk and memory */
 	{"data-deleted", OWN},
 	{"disk-full", OWN},

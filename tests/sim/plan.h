@@ -77,6 +77,7 @@
 	X(copy_on_write, 0, 1, 1, 300000)                                                                              \
 	X(epilogue, 0, 1, 7, 600000)                                                                                   \
 	X(backoff, 0, 1, 1, 300000)                                                                                    \
+	X(black_hole, 0, 1, 4, 500000)                                                                                 \
 	X(failovers, 0, 1, 1000, 0)                                                                                    \
 	X(slowness, 0, 1, 3, 400000)                                                                                   \
 	X(hosts, 0, 1, 3, 500000)
@@ -187,6 +188,15 @@ enum sim_slowness_kind {
 	SIM_SLOWNESS_BANDWIDTH,
 	SIM_SLOWNESS_DISTANCE,
 	SIM_SLOWNESS_DISKS,
+};
+
+/* Where large packets are dropped at the end of a run: faults/black_hole.c. */
+enum sim_black_hole_kind {
+	SIM_BLACK_HOLE_NONE,
+	SIM_BLACK_HOLE_LEADER,	 /* at the leader's host */
+	SIM_BLACK_HOLE_FOLLOWER, /* at another voter's host */
+	SIM_BLACK_HOLE_LINK,	 /* between the leader and another voter */
+	SIM_BLACK_HOLE_NO_SPARE, /* at the leader's host, while the other running voters are no quorum */
 };
 
 /* What an operator does after the run: epilogue.c. */

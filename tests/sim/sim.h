@@ -27,6 +27,7 @@
 #define SIM_VALUE_MAX 8192u
 #define SIM_COMMAND_MAX 8448u	/* a value with key and header */
 #define SIM_SMALL_BYTES 512u /* so many bytes take no time on a slow link; simulated entries are far smaller than real ones */
+#define SIM_PACKET_BYTES 400u /* a larger frame is lost on a link that drops large packets */
 #define SIM_PROPOSAL_MAX 32768u /* commands of one proposal */
 #define SIM_SECTOR 512u
 #define SIM_CLUSTER 77u
@@ -236,6 +237,10 @@ uint64_t sim_backoff_max_us(const struct sim *sim);
 void sim_await_usual_timeouts(struct sim *sim);
 void sim_slowness(struct sim *sim);
 
+/* Links that drop large packets: faults/black_hole.c */
+uint64_t sim_blocked_us(const struct sim *sim); /* the time after which a blocked connection is closed */
+void sim_black_hole(struct sim *sim);
+
 void sim_failovers(struct sim *sim); /* faults/failovers.c */
 
 /* Faults: faults.c. The first returns 1, or 0 when the state of the world left it nothing to do. */
@@ -298,6 +303,7 @@ void sim_network_put(struct sim *sim, unsigned from, unsigned to, const uint8_t 
  * have changed what it means. */
 bool sim_network_deliver(struct sim *sim, unsigned from, uint64_t key, unsigned to, const uint8_t *data, size_t len);
 void sim_network_limit(struct sim *sim, uint64_t bytes_per_s); /* of every connection; 0: no limit */
+void sim_network_drop_large(struct sim *sim, uint64_t links); /* on these links, and on no others */
 void sim_network_heal(struct sim *sim);				     /* all links */
 void sim_network_replay(struct sim *sim, struct sim_random *random); /* frames of long ago */
 void sim_network_member_starts(struct sim *sim, unsigned member);

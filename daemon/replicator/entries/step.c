@@ -236,6 +236,9 @@ static const struct trace_line {
 			     "again; check its disk"},
 	[RAFT_TRACE_RESET] = {LOG_NOTICE, "log-reset", A, NONE,
 			      "discarded the log; it continues after the snapshot of entry %ju, term %ju"},
+	[RAFT_TRACE_STALLED] = {LOG_ERR, "replication-stalled", NONE, NONE,
+				"giving up the leadership of term %ju: %ju voters reply to heartbeats, but the connections that carry "
+				"their entries time out. Check whether this host's network drops large packets (MTU)"},
 };
 
 static void report_role(struct replicator *replica, uint64_t index, uint64_t n_voters)
@@ -269,7 +272,8 @@ static void trace(struct replicator *replica, enum raft_trace_type type, uint64_
 		replica->counted.elections++;
 	} else if (type == RAFT_TRACE_STEP_DOWN && a == b) {
 		line.level = LOG_WARNING;
-		line.format = "stepped down as leader of term %ju: no quorum responds, the disk hangs, or this member is no longer a voter";
+		line.format = "stepped down as leader of term %ju: no quorum responds or gets its entries, the disk hangs, or this member "
+			      "is no longer a voter";
 	}
 	replica_log_about(replica, ABOUT(numbers[line.entry], numbers[line.peer]), line.level, line.name, line.format, a, b);
 	if (type == RAFT_TRACE_CONFIG)

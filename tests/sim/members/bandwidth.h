@@ -8,8 +8,9 @@
 #include "tests/sim/sim.h"
 
 struct sim_connection {
-	uint64_t idle_us;    /* when the newest frame has left the queue */
-	uint64_t arrives_us; /* when the newest frame arrives */
+	uint64_t idle_us;	   /* when the newest frame has left the queue */
+	uint64_t arrives_us;	   /* when the newest frame arrives */
+	uint64_t blocked_until_us; /* a lost packet blocks the connection until it has been closed and opened again */
 	struct sim_payload {
 		uint64_t stream;     /* the term of entries, or the index of a snapshot */
 		uint64_t first, end; /* the indexes or offsets that the frame holds */

@@ -39,6 +39,7 @@ struct raft_options sim_raft_options(const struct sim *sim, unsigned member)
 				     .election_timeout_max_us =
 					     sim->plan.election_min_us + sim->plan.election_spread_us,
 				     .backoff_max_us = sim_backoff_max_us(sim),
+				     .stall_us = sim_blocked_us(sim) / 2,
 				     .batch_bytes_max = (uint32_t)sim->plan.batch_bytes,
 				     .window_bytes_max = (uint32_t)sim->plan.window_bytes,
 				     .bulk_bytes = SIM_SMALL_BYTES,

@@ -34,6 +34,7 @@ struct sim_network {
 	struct sim_frame archive[ARCHIVE_MAX];		       /* frames of any time, to be sent again */
 	struct sim_connection connections[SIM_MEMBERS_MAX][SIM_MEMBERS_MAX][2]; /* in the calm: main and control, from row to column */
 	uint64_t bytes_per_s;
+	uint64_t black_holes; /* the links that drop large packets */
 };
 
 struct sim_arrival {
@@ -107,6 +108,11 @@ void sim_network_slow(struct sim *sim, uint64_t links, uint64_t more_us)
 void sim_network_limit(struct sim *sim, uint64_t bytes_per_s)
 {
 	sim->network->bytes_per_s = bytes_per_s;
+}
+
+void sim_network_drop_large(struct sim *sim, uint64_t links)
+{
+	sim->network->black_holes = links;
 }
 
 /* What transports say about connections ---------------------------------------------------------------- */
@@ -253,11 +259,28 @@ static void put_garbage(struct sim *sim, const struct sim_frame *frame)
 	put(sim, &garbage, draw_delay(sim));
 }
 
+/* TCP retransmits a dropped packet in vain, and delivers nothing that follows it, until it gives the connection up. */
+static bool is_blocked(struct sim *sim, const struct sim_frame *frame)
+{
+	struct sim_connection *connection = &sim->network->connections[frame->from][frame->to][frame->control];
+	if (sim->now_us < connection->blocked_until_us)
+		return true;
+	if (frame->len <= SIM_PACKET_BYTES || !is_in(sim->network->black_holes, frame->from, frame->to))
+		return false;
+	uint64_t closes_us = sim_blocked_us(sim), opens_us = closes_us + 2 * draw_delay(sim);
+	connection->blocked_until_us = sim->now_us + opens_us;
+	sim_network_peer_event(sim, frame->from, frame->to, false, closes_us);
+	sim_network_peer_event(sim, frame->from, frame->to, true, opens_us);
+	return true;
+}
+
 /* Everything that may happen to a frame on its way. */
 static void transmit(struct sim *sim, const struct sim_frame *frame)
 {
 	const struct sim_plan *plan = &sim->plan;
 	struct sim_random *random = &sim->random_network;
+	if (is_blocked(sim, frame))
+		return;
 	if (sim->calm) {
 		put(sim, frame, draw_delay(sim));
 		return;
