@@ -252,6 +252,8 @@ void raft_on_vote_request(struct raft *core, struct raft_peer *peer, const struc
 		grant(core, peer->id);
 	else if (!pre_vote)
 		raft_trace(core, RAFT_TRACE_VOTE_REFUSED, message->term, peer->id);
+	else if (!log_is_up_to_date(core, message))
+		raft_failover_peer_is_behind(core, peer);
 	peer->vote_reply.due = true;
 	peer->vote_reply.granted = granted;
 	peer->vote_reply.pre_vote = pre_vote;

@@ -87,3 +87,11 @@ void raft_failover_peer_up(struct raft *core, struct raft_peer *peer)
 	if (core->role == RAFT_PRE_CANDIDATE)
 		ask_again(peer);
 }
+
+/* The peer's request shows that it knows no leader, can reach this member now, and needs a candidate with a longer log. Its reply to this
+ * member's pre-vote may have been sent before its connection existed. Only the longer log asks again, so the two never loop. */
+void raft_failover_peer_is_behind(const struct raft *core, struct raft_peer *peer)
+{
+	if (core->role == RAFT_PRE_CANDIDATE)
+		ask_again(peer);
+}

@@ -285,6 +285,8 @@ static void test_false_hint_of_a_dead_leader_does_no_harm(void **state)
 	rc_elect(&c, 1);
 	term = c.nodes[1].status.hard_state.term;
 	(void)rc_peer_down(&c, 2, 1);
+	rc_run_us(&c, 20 * RC_MS);
+	(void)rc_step(&c, 2, &(struct raft_event){.type = RAFT_EVENT_PEER_UP, .peer = 1});
 	rc_run_us(&c, 2000 * RC_MS);
 	assert_int_equal(c.nodes[2].traces[RAFT_TRACE_PRE_CANDIDATE], 1);
 	assert_int_equal(rc_leader(&c), 1);

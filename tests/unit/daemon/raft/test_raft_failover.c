@@ -71,6 +71,17 @@ static void test_a_new_connection_gets_the_open_pre_vote(void **state)
 	assert_int_equal(rc_count(&c, 2, 3, RAFT_MESSAGE_VOTE_REQUEST), 1);
 }
 
+static void test_a_candidate_that_cannot_win_is_asked_again(void **state)
+{
+	(void)state;
+	rc_crash(&c, 1, 0);
+	assert_int_equal(rc_timeout(&c, 2), RAFT_OK);
+	rc_lose(&c, 2, 0, 0);
+	assert_int_equal(rc_timeout(&c, 3), RAFT_OK);
+	rc_settle(&c);
+	assert_int_equal(rc_leader(&c), 2);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -78,6 +89,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_late_append_does_not_revive_a_closed_leader, begin, end),
 		cmocka_unit_test_setup_teardown(test_a_wrong_hint_deposes_nobody, begin, end),
 		cmocka_unit_test_setup_teardown(test_a_new_connection_gets_the_open_pre_vote, begin, end),
+		cmocka_unit_test_setup_teardown(test_a_candidate_that_cannot_win_is_asked_again, begin, end),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
