@@ -21,7 +21,7 @@
  * a round trip of 5 ms. The limit for uncommitted entries bounds a leader's memory when the quorum is slow. */
 #define BATCH_BYTES_MAX (512u * 1024u)
 #define BULK_BYTES (16u * 1024u) /* takes 66 ms at 2 Mbit/s */
-#define BACKOFF_MAX_US 15000000u /* the first write to a new segment waits for four syncs, which may take 3 s each */
+#define BACKOFF_MAX_US 16000000u /* the first write to a new segment waits for five syncs, which may take 3 s each */
 #define WINDOW_BYTES_MAX (8u * 1024u * 1024u)
 #define UNCOMMITTED_BYTES_MAX (64u * 1024u * 1024u)
 

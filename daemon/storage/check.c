@@ -338,6 +338,7 @@ static int walk_files(struct walk *walk)
 		case FILE_TEMPORARY:
 			note(walk, file->name, file->size, "was not finished; the next start removes it");
 			break;
+		case FILE_MARKER:
 		case FILE_SPARE:
 			break;
 		}
@@ -349,6 +350,9 @@ static int walk_files(struct walk *walk)
 	}
 	if (r == 0 && files->n_segments == 0)
 		miss_segments(walk);
+	char missing[DISK_NAME_MAX + 1];
+	if (r == 0 && recovery_lacks_newest(files, walk->identity.incarnation, missing))
+		damage(walk, missing, 0, RECOVERY_LACKS_NEWEST);
 	if (r == 0 && walk->has_identity && walk->base_index > newest.index)
 		damage(walk, files->items[0].name, 0,
 		       "the log begins after the newest valid snapshot: entries are missing");

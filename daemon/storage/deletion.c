@@ -39,8 +39,8 @@ bool deletion_check(struct storage *storage)
 		return true;
 	if (storage->disk->ops->is_missing == NULL)
 		return false;
-	/* Recovery cannot tell that the newest segment is missing, and the member would vote with a shorter log. A file of zeros under that
-	 * name makes the next start treat the directory as corrupt. If it cannot be created, the directory itself is most likely gone. */
+	/* The marker of the newest segment may have been deleted too. A file of zeros under the segment's name still makes the next
+	 * start treat the directory as corrupt. If it cannot be created, the directory itself is most likely gone. */
 	if (find_missing_segment(storage, name))
 		(void)storage->disk->ops->leave_stub(storage->disk, name);
 	else if (!lacks_snapshots(storage, name))

@@ -47,8 +47,8 @@ enum snapshot_output_kind { SNAPSHOT_WRITTEN, SNAPSHOT_RECEIVED, SNAPSHOT_OUTPUT
 
 #define SETTLE_US 100000u /* an idle log gets a record behind its last entries after this long */
 
-/* A log write and its two companions when it begins a segment. */
-_Static_assert(3 * RECORDS_UNDER_WAY_MAX + BACKGROUND_JOBS_MAX <= DISK_JOBS_MAX, "all jobs fit into the disk's worker queues");
+/* A log write and its three companions when it begins a segment. */
+_Static_assert(4 * RECORDS_UNDER_WAY_MAX + BACKGROUND_JOBS_MAX <= DISK_JOBS_MAX, "all jobs fit into the disk's worker queues");
 
 struct storage_segment {
 	uint64_t sequence;
@@ -60,6 +60,7 @@ struct storage_segment {
 enum flight_kind {
 	FLIGHT_HEADER, /* a segment's header, written while the file is still a spare */
 	FLIGHT_NAME,   /* the rename that makes the spare a segment */
+	FLIGHT_MARKER, /* the rename of the marker, which records that the segment exists */
 	FLIGHT_RECORD,
 };
 
@@ -198,6 +199,7 @@ struct storage {
 	struct storage_segment *segments; /* oldest first, sequences without a gap; the last one is written to */
 	size_t n_segments;
 	size_t segments_capacity;
+	bool has_marker; /* see recovery_newest.c; false only if the disk had no space for it */
 	struct storage_retired *retired; /* no longer part of the log, still to be recycled */
 	size_t n_retired;
 	size_t retired_capacity;
@@ -259,6 +261,8 @@ static inline uint64_t storage_record_max(const struct storage *storage)
 /* segments.c */
 void segments_name(char *ret_name, uint64_t sequence);
 void segments_spare_name(char *ret_name, uint32_t number);
+void segments_marker_name(char *ret_name, uint64_t incarnation, uint64_t sequence);
+bool segments_parse_marker(const char *name, uint64_t *ret_incarnation, uint64_t *ret_sequence);
 bool segments_parse_name(const char *name, uint64_t *ret_sequence);
 bool segments_parse_spare(const char *name, uint32_t *ret_number);
 int segments_reserve(struct storage *storage) __attribute__((warn_unused_result));

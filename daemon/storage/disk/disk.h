@@ -27,7 +27,7 @@
 	".tmp" /* of files that are not finished, or removed; left behind by a crash, to be removed */
 #define DISK_RESERVE_NAME "reserve-%u"
 #define DISK_RESERVES 4u  /* numbered from 0 */
-#define DISK_JOBS_MAX 20u /* submitted and not yet taken back, both lanes together */
+#define DISK_JOBS_MAX 22u /* submitted and not yet taken back, both lanes together */
 
 enum disk_lane {
 	DISK_LANE_LOG,	      /* the synced log writes: nothing else may wait in this lane */

@@ -269,6 +269,7 @@ void flush_flight_done(struct storage *storage, const struct disk_completion *co
 	}
 	switch (flight.kind) {
 	case FLIGHT_HEADER:
+	case FLIGHT_MARKER:
 		break;
 	case FLIGHT_NAME:
 		for (size_t i = storage->n_segments; i-- > 0;)

@@ -17,6 +17,7 @@
 
 #define SEGMENT_PREFIX "segment-"
 #define SPARE_PREFIX "spare-"
+#define MARKER_PREFIX "newest-"
 
 void segments_name(char *ret_name, uint64_t sequence)
 {
@@ -26,6 +27,11 @@ void segments_name(char *ret_name, uint64_t sequence)
 void segments_spare_name(char *ret_name, uint32_t number)
 {
 	(void)snprintf(ret_name, DISK_NAME_MAX + 1, SPARE_PREFIX "%" PRIu32, number);
+}
+
+void segments_marker_name(char *ret_name, uint64_t incarnation, uint64_t sequence)
+{
+	(void)snprintf(ret_name, DISK_NAME_MAX + 1, MARKER_PREFIX "%016" PRIx64 "-%016" PRIx64, incarnation, sequence);
 }
 
 /* Only the spelling that we write ourselves: parse, spell, compare. */
@@ -55,6 +61,21 @@ bool segments_parse_spare(const char *name, uint32_t *ret_number)
 	return true;
 }
 
+bool segments_parse_marker(const char *name, uint64_t *ret_incarnation, uint64_t *ret_sequence)
+{
+	char again[DISK_NAME_MAX + 1], *end = NULL;
+	if (strncmp(name, MARKER_PREFIX, strlen(MARKER_PREFIX)) != 0)
+		return false;
+	uint64_t incarnation = strtoull(name + strlen(MARKER_PREFIX), &end, 16);
+	uint64_t sequence = *end == '-' ? strtoull(end + 1, NULL, 16) : 0;
+	segments_marker_name(again, incarnation, sequence);
+	if (strcmp(name, again) != 0)
+		return false;
+	*ret_incarnation = incarnation;
+	*ret_sequence = sequence;
+	return true;
+}
+
 int segments_reserve(struct storage *storage)
 {
 	if (storage->n_segments < storage->segments_capacity)
@@ -81,7 +102,18 @@ static bool is_tight(struct storage *storage)
 	return storage->disk->ops->free_bytes(storage->disk) < snapshot_bytes + 2 * (uint64_t)storage->options.segment_size;
 }
 
-/* Header and name are two jobs of the LOG lane, in front of the segment's first record: each is synced before the next
+static int advance_marker(struct storage *storage, uint64_t sequence)
+{
+	struct disk_job job = {.type = DISK_JOB_RENAME, .lane = DISK_LANE_LOG};
+	segments_marker_name(job.name, storage->identity.incarnation, sequence - 1);
+	segments_marker_name(job.new_name, storage->identity.incarnation, sequence);
+	int r = flush_submit_job(storage, &job);
+	if (r == 0)
+		(void)flush_add_flight(storage, FLIGHT_MARKER, job.ticket);
+	return r;
+}
+
+/* Header, name and marker are jobs of the LOG lane, in front of the segment's first record: each is synced before the next
  * begins, and if one fails the disk refuses the rest. */
 int segments_roll(struct storage *storage)
 {
@@ -137,7 +169,7 @@ int segments_roll(struct storage *storage)
 	storage->checksum = checksum;
 	storage->roll_wanted = false;
 	storage->is_tight = is_tight(storage);
-	return 0;
+	return storage->has_marker ? advance_marker(storage, segment.sequence) : 0;
 }
 
 /* Recycling ----------------------------------------------------------------------------------------- */

@@ -91,6 +91,8 @@ static void visit_file(void *arg, const char *name, uint64_t size)
 	uint32_t spare = 0;
 	if (segments_parse_name(name, &file.number)) {
 		file.kind = FILE_SEGMENT;
+	} else if (segments_parse_marker(name, &file.incarnation, &file.number)) {
+		file.kind = FILE_MARKER;
 	} else if (segments_parse_spare(name, &spare)) {
 		file.kind = FILE_SPARE;
 		file.number = spare;
@@ -186,6 +188,8 @@ static int recover_segments(struct recovery *recovery)
 		before = file;
 	}
 	if (r == 0)
+		r = recovery_check_newest(recovery);
+	if (r == 0)
 		r = recovery_judge_snapshots(recovery);
 	if (r == 0)
 		r = recovery_read_again(recovery);
@@ -242,12 +246,14 @@ int recovery_run(struct storage *storage, struct storage_state *ret_state, char 
 		r = recovery_read_snapshots(&recovery);
 	if (r == 0)
 		r = check_gaps(&recovery);
-	if (r == 0 && !ret_state->blank)
-		r = recover_segments(&recovery);
+	if (r == 0)
+		r = ret_state->blank ? recovery_check_newest(&recovery) : recover_segments(&recovery);
 	if (r == 0 && !storage->options.read_only)
 		r = recovery_adopt_files(&recovery);
 	if (r == 0 && ret_state->blank && !storage->options.read_only)
 		r = recovery_create_log(&recovery);
+	if (r == 0 && !storage->options.read_only)
+		r = recovery_mark_newest(&recovery);
 	if (r == 0 && !storage->options.read_only)
 		reserve_recover(storage);
 	if (r == 0)

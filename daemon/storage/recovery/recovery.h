@@ -8,11 +8,12 @@
 
 #include "daemon/storage/internal.h"
 
-enum file_kind { FILE_SEGMENT, FILE_SNAPSHOT, FILE_PART, FILE_SPARE, FILE_TEMPORARY };
+enum file_kind { FILE_SEGMENT, FILE_MARKER, FILE_SNAPSHOT, FILE_PART, FILE_SPARE, FILE_TEMPORARY };
 
 struct file {
 	enum file_kind kind;
 	uint64_t number; /* sequence, index of the snapshot, or number of the spare */
+	uint64_t incarnation; /* the one that a marker names */
 	uint64_t size;
 	bool unreadable; /* a snapshot that counts as damaged because the disk cannot read a part of it */
 	char name[DISK_NAME_MAX + 1];
@@ -109,6 +110,14 @@ int recovery_open_segment(struct recovery *recovery, const struct file *file, co
 	__attribute__((warn_unused_result));
 int recovery_scan_segment(struct recovery *recovery, const struct file *file, bool last)
 	__attribute__((warn_unused_result));
+
+/* recovery_newest.c */
+#define RECOVERY_LACKS_NEWEST "is missing, although the log had reached it: acknowledged entries may be lost"
+/* Returns true and sets ret_name if the marker names a segment after the last one that exists. */
+bool recovery_lacks_newest(const struct files *files, uint64_t incarnation, char *ret_name);
+int recovery_check_newest(struct recovery *recovery) __attribute__((warn_unused_result));
+/* Creates or updates the marker. The name of the newest segment must be durable. */
+int recovery_mark_newest(struct recovery *recovery) __attribute__((warn_unused_result));
 
 /* recovery_snapshots.c */
 /* Verifies the snapshots, before the log is read … */

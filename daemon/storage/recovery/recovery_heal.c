@@ -34,13 +34,14 @@ static int set_aside(struct recovery *recovery, const struct file *file)
 	return recovery_run_job(recovery, &job);
 }
 
-/* Segments up to number end, and with them all snapshots if there is nothing behind. */
+/* Segments up to number end, and with them the marker and all snapshots if there is nothing behind. */
 static int set_aside_until(struct recovery *recovery, uint64_t end, bool snapshots)
 {
 	int r = 0;
 	for (size_t i = 0; i < recovery->files.count && r == 0; i++) {
 		const struct file *file = &recovery->files.items[i];
-		if ((file->kind == FILE_SEGMENT && file->number <= end) || (file->kind == FILE_SNAPSHOT && snapshots))
+		if ((file->kind == FILE_SEGMENT && file->number <= end) ||
+		    ((file->kind == FILE_MARKER || file->kind == FILE_SNAPSHOT) && snapshots))
 			r = set_aside(recovery, file);
 	}
 	return r;

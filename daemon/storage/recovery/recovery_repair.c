@@ -120,7 +120,7 @@ int recovery_adopt_files(struct recovery *recovery)
 {
 	for (size_t i = recovery->files.n_segments; i < recovery->files.count; i++) {
 		const struct file *file = &recovery->files.items[i];
-		bool kept = file->kind == FILE_SNAPSHOT;
+		bool kept = file->kind == FILE_SNAPSHOT || file->kind == FILE_MARKER;
 		int r = 0;
 		if (file->kind == FILE_SPARE) {
 			kept = adopt_spare(recovery->storage, file);

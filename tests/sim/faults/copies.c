@@ -297,6 +297,7 @@ int sim_operator_copy(struct sim *sim, unsigned number, uint64_t seed)
 	try(&experiment, &original, sim_copy_leave_rotten_snapshot);
 	try(&experiment, &original, sim_copy_end_before_rotten_snapshot);
 	try(&experiment, &original, sim_copy_leave_snapshots);
+	try(&experiment, &original, sim_copy_lose_newest_segments);
 	free(whole.entries);
 	copy_fini(&opening);
 	copy_fini(&original);

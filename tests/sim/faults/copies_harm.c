@@ -291,6 +291,22 @@ bool sim_copy_lose_newest_header(struct experiment *experiment)
 	return true;
 }
 
+/* A segment without a record holds nothing that was acknowledged, and a full disk may have had no space for the marker. */
+bool sim_copy_lose_newest_segments(struct experiment *experiment)
+{
+	struct found found;
+	find_segments(&experiment->copy, &found);
+	if (found.n == 0 || !next_record(found.files[found.n - 1], &(uint64_t){0}, &(struct format_record){0}) ||
+	    sim_lacked_room(experiment->sim))
+		return false;
+	for (uint64_t n_kept = below(experiment, found.n); found.n > n_kept; find_segments(&experiment->copy, &found))
+		copy_remove(&experiment->copy, found.files[found.n - 1]->name);
+	experiment->what = "without its newest segments";
+	experiment->expected = STORAGE_E_CORRUPT;
+	experiment->is_damaged = experiment->may_die = true;
+	return true;
+}
+
 /* Of its log only that segment is left, whose records are gone, as if none of them had ever been written; and of its snapshots these,
  * older: if not NULL, of which the newest does not verify. */
 static void leave_rotten_snapshot(struct experiment *experiment, struct copy_file *segment, struct copy_file *older,

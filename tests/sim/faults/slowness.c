@@ -14,7 +14,7 @@
 #include <inttypes.h>
 
 #define ENTRY_SIZE 4096U
-#define BACKOFF_TIMEOUTS 7U  /* the ratio of the product's limit to its default timeout */
+#define BACKOFF_TIMEOUTS 8U  /* the ratio of the product's limit to its default timeout */
 #define WRITE_TIMEOUTS 20U   /* the time allowed for a write while there is a leader */
 #define ELECT_TIMEOUTS 150U  /* the time allowed for an election and a write */
 #define RETURN_TIMEOUTS 900U /* the time allowed for a snapshot and the log after it */

@@ -17,11 +17,13 @@ static bool has_segment(const struct platter *platter, bool aside)
 	return false;
 }
 
-static bool has_snapshot(const struct platter *platter)
+/* Returns true if a snapshot or a marker shows that there was a log. */
+static bool has_remains(const struct platter *platter)
 {
 	uint64_t index;
 	for (size_t k = 0; k < platter->n_files; k++)
-		if (sim_snapshot_parse_name(platter->files[k]->name, &index))
+		if (sim_snapshot_parse_name(platter->files[k]->name, &index) ||
+		    (strncmp(platter->files[k]->name, "newest-", strlen("newest-")) == 0 && !sim_disk_is_aside(platter->files[k]->name)))
 			return true;
 	return false;
 }
@@ -53,7 +55,7 @@ static void note_aside(struct sim_disk *disk)
 	if (has_segment(&disk->platter, false))
 		return;
 	bool unreadable = has_unreadable(&disk->platter);
-	disk->damaged = has_snapshot(&disk->platter) || unreadable;
+	disk->damaged = has_remains(&disk->platter) || unreadable;
 	sim_durable_wipe(disk->sim, disk->member); /* again for the snapshots that follow */
 	if (member->incarnation == 0)
 		return;
@@ -188,7 +190,7 @@ static int execute_stream(struct sim_disk *disk, const struct disk_job *job)
 		return 0;
 	}
 	disk->sim->counts.streams_refused++;
-	if (file != NULL)
+	if (file != NULL && job->size > 0)
 		platter_stream(file, job->offset, job->buf, sim_random_below(&disk->sim->random_disk, job->size));
 	return -ENOSPC;
 }

@@ -274,7 +274,7 @@ static void leader_whose_disk_gets_on_slowly_stays(void **state)
 	struct replica_cluster *cluster = founded(3);
 	unsigned leader = cluster_leader(cluster);
 	(void)state;
-	cluster_node(cluster, leader)->log_step_ms = 50;
+	cluster_node(cluster, leader)->log_step_ms = 35; /* a new segment and its first record take eight steps */
 	assert_int_equal(cluster_propose(cluster, leader, 64, 32 * 1024), 0);
 	uint64_t last = cluster_status(cluster, leader).last_index;
 	unsigned waits_ms = 0;

@@ -196,8 +196,9 @@ static void snapshots_alone_are_damage(void **state)
 	(void)checked(f, &findings, 0);
 	memory_disk_delete(f->disk, "segment-0000000000000001");
 	struct storage_check check = checked(f, &findings, STORAGE_E_CORRUPT);
-	assert_int_equal(findings.n, 1);
+	assert_int_equal(findings.n, 2);
 	expect(&findings, 0, "snapshot-0000000000000002 offset 0: exists without any segment");
+	expect(&findings, 1, "segment-0000000000000001 offset 0: is missing");
 	assert_int_equal(check.last_index, 0);
 	assert_int_equal(open_log(f), STORAGE_E_CORRUPT);
 }
