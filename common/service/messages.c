@@ -109,6 +109,7 @@ static const struct {
 	{"founded", "36e285ebeaa14920ade9415474a54017"},
 	{"member-missing", "715c11c1e9044b0395ace1d03c73d971"},
 	{"no-bootstrap", "3b6f0d5c8e1a4f7db2c94a60e57d18f3"},
+	{"log-conflict", "feb1b69d689e459eaf37a8faea7a2771"},
 	{"duplicate-member", "7ad627fab8ad438c94e3afdb3693587a"},
 	{"other-founding", "7024067ca3c04ef1bfd7af4979a6c292"},
 	{"former-data", "ef2e7bd7a8a84e6bb5a4c1d1a0f3b9c6"},

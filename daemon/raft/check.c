@@ -51,10 +51,14 @@ static bool check_entries(const struct raft_message *message)
 static bool contradicts_committed(const struct raft *core, const struct raft_message *message)
 {
 	uint64_t prev = message->append.prev_index;
-	uint32_t known;
+	uint32_t n = message->append.n_entries, known;
+	uint64_t last_term = n > 0 ? message->append.entries[n - 1].term : message->append.prev_term;
 
 	if (prev > core->commit)
 		return false;
+	/* The terms of compacted entries are unknown, but none was higher than that of the base. */
+	if (prev + n < core->log.base_index && last_term > raft_log_term_at(&core->log, core->log.base_index))
+		return true;
 	if (prev >= core->log.base_index && raft_log_term_at(&core->log, prev) != message->append.prev_term)
 		return true;
 	known = raft_count_known(&core->log, message);
@@ -207,4 +211,9 @@ bool raft_contradicts(const struct raft *core, const struct raft_message *messag
 		return true;
 	/* Two foundings from one backup have the same entries up to the first configuration. */
 	return contradicts_committed(core, message) || !check_configs(core, message);
+}
+
+bool raft_contradicts_committed(const struct raft *core, const struct raft_message *message)
+{
+	return raft_contradicts(core, message) && contradicts_committed(core, message);
 }

@@ -397,6 +397,8 @@ void raft_get_own_status(const struct raft *core, struct raft_status *ret_status
 /* After RAFT_E_INVALID for it: the message is a leader's and well formed. But another one leads in that term, or its log contradicts what is
  * committed here: it is of a cluster that was founded apart from this one. */
 bool raft_contradicts(const struct raft *core, const struct raft_message *message);
+/* Returns true only for the second case: the leader lacks an entry that is committed here. */
+bool raft_contradicts_committed(const struct raft *core, const struct raft_message *message);
 
 /* What raft_step would say now to that RAFT_EVENT_SNAPSHOT_INSTALLED: whoever has to load it first, which takes time, asks before
  * and again afterwards. If it would take it and knows the snapshot's entry by its term (raft_term_at), nothing is to be loaded. */

@@ -367,7 +367,13 @@ struct replica_installing {
 struct replica_inbound {
 	struct replica_claim far_term; /* a leader sends a very high term to this member, which has no data */
 	uint64_t far_term_logged_us;
-	struct replica_claim contradiction; /* a leader of this cluster contradicts committed entries */
+	struct replica_claim contradiction; /* a leader of this cluster contradicts the known leader or membership */
+};
+
+struct replica_conflict {
+	struct replica_claim claim; /* a leader of this cluster contradicts committed entries */
+	uint64_t commit;	    /* the claim holds only while this is the commit index */
+	uint64_t logged_us;
 };
 
 struct replica_warnings {
@@ -464,6 +470,7 @@ struct replicator {
 	struct replica_sending sending;
 	struct replica_taking taking;
 	/* The state of the group "turn" */
+	struct replica_conflict conflict;
 	struct replica_inbound inbound;
 	struct replica_slowness slowness;
 	struct replica_warnings warnings;

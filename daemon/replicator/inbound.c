@@ -146,13 +146,17 @@ static void on_rejected_message(struct replicator *replica, const struct replica
 	const struct wire_message *wire = &frame->wire;
 
 	replica->counted.bad_frames++;
-	if (result == RAFT_E_INVALID && raft_contradicts(replica->core, message) &&
+	bool is_conflict = result == RAFT_E_INVALID && raft_contradicts_committed(replica->core, message);
+	if (is_conflict)
+		replica_record_conflict(replica, wire->from);
+	if (result == RAFT_E_INVALID && !is_conflict && raft_contradicts(replica->core, message) &&
 	    replica_is_repeated(replica, &replica->inbound.contradiction, wire->from))
-		replica_log_lasting(replica, ABOUT_PEER(wire->from), LOG_CRIT, "bad-message",
-				    "member %ju leads this cluster with entries that contradict committed ones: data directories were "
-				    "copied or rolled back, or a member is faulty. Stop the member that the others do not follow, move its "
-				    "data directory aside and start it again",
-				    wire->from);
+		replica_log_lasting(
+			replica, ABOUT_PEER(wire->from), LOG_CRIT, "bad-message",
+			"member %ju leads this cluster in another leader's term, or with an impossible membership: data "
+			"directories were copied or rolled back, or a member is faulty. Take a backup of each member before you "
+			"change anything",
+			wire->from);
 	else if (result == RAFT_E_INVALID)
 		log_impossible(replica, wire->from);
 	else if (replica_is_due(replica, &replica->inbound.far_term_logged_us, FAR_TERM_LOG_US))
@@ -255,6 +259,8 @@ static void dispatch(struct replicator *replica, const struct transport_event *a
 	if (frame.sender != SENDER_OTHER_CLUSTER && replica_is_control_type(wire->type))
 		replica_note_connection(replica, frame.peer, arrived);
 	enum verdict verdict = verdicts[frame.sender][types[wire->type].purpose];
+	if (verdict == ACCEPT && replica_conflict_ignores(replica, wire->type))
+		verdict = DROP;
 	/* A new directory with a higher term cannot follow this leader, so it can rejoin only if this leader steps down. */
 	bool deposes = wire->type == WIRE_APPEND_REPLY && replica_leads(replica) && wire->term > replica_term(replica);
 	if (verdict == ACCEPT || (verdict == PROBE && deposes)) {

@@ -27,6 +27,7 @@ static void (*const turn[])(struct replicator *replica) = {
 	replica_tick,
 	replica_tick_slowness,
 	replica_tick_warnings,
+	replica_tick_conflict,
 	replica_tick_membership,
 	replica_tick_level,
 	replica_tick_space,

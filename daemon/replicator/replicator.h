@@ -297,6 +297,7 @@ struct replicator_metrics {
 	uint64_t election_timeout_us;	     /* the shortest one in effect: election_timeout_min_ms, or a multiple after slowness */
 	bool slow_disk, slow_cpu, slow_link; /* what was slower than the election timeout within the last 30 s */
 	bool other_cluster_key; /* connections to the peer port keep expecting another cluster key; they are not authenticated */
+	uint64_t conflict_index;	     /* the commit index while REPLICATOR_CHECK_LOG fails; otherwise 0 */
 };
 
 /* A leader's beat: see replicator_get_beats. */
@@ -473,6 +474,7 @@ enum replicator_check {
 	REPLICATOR_CHECK_FOUNDING = 32, /* fails: it yields, or knows only the leader of another cluster with the same name */
 	REPLICATOR_CHECK_ROOM = 64,	/* fails: its disk is full, and it takes no new entries */
 	REPLICATOR_CHECK_HEARD = 128,	/* fails: its leader gets no answers from it */
+	REPLICATOR_CHECK_LOG = 256,	/* fails: its leader lacks entries that it has committed; keep its data */
 };
 /* The checks that fail; 0: the member is ready. */
 uint64_t replicator_failed_checks(const struct replicator *replicator);

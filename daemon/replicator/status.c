@@ -171,7 +171,9 @@ uint64_t replicator_failed_checks(const struct replicator *replica)
 		failed |= REPLICATOR_CHECK_MEMBER;
 	if (replica->status.leader == RAFT_NO_MEMBER)
 		failed |= REPLICATOR_CHECK_LEADER;
-	if (committed - replica->applied > LAG_MAX)
+	if (replica_conflict_index(replica) != 0)
+		failed |= REPLICATOR_CHECK_LOG;
+	else if (committed - replica->applied > LAG_MAX)
 		failed |= REPLICATOR_CHECK_APPLIED;
 	if (replica_is_suspended(replica) || (replica->status.leader == RAFT_NO_MEMBER && replica_believes(replica, &replica->other_leader)))
 		failed |= REPLICATOR_CHECK_FOUNDING;
@@ -234,6 +236,7 @@ void replicator_get_metrics(const struct replicator *replica, struct replicator_
 	metrics.slow_link = replica_is_slow(replica, REPLICA_SLOW_LINK);
 	metrics.other_cluster_key = replica->transport->ops->is_mistaken_for_other != NULL &&
 				    replica->transport->ops->is_mistaken_for_other(replica->transport);
+	metrics.conflict_index = replica_conflict_index(replica);
 	metrics.submitted_bytes = replica->submitted.commands.bytes;
 	metrics.submitted_bytes_max = replica->options.raft.uncommitted_bytes_max;
 	metrics.submitted_reads = replica->submitted.reads.requests.count;

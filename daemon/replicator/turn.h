@@ -31,6 +31,16 @@ bool replica_is_unheard(const struct replicator *replica);
 /* The id of a member that runs as two processes, or 0. */
 uint64_t replica_duplicate(const struct replicator *replica);
 
+/* conflict.c ------------------------------------------------------------------------------------------- */
+
+/* Records that the leader has sent an AppendEntries which contradicts a committed entry. */
+void replica_record_conflict(struct replicator *replica, uint64_t leader);
+/* Returns this member's commit index while the alarm is raised, and otherwise 0. */
+uint64_t replica_conflict_index(const struct replicator *replica);
+/* Returns true if frames of this type must be ignored, to protect entries that the leader may lack. */
+bool replica_conflict_ignores(const struct replicator *replica, uint8_t type);
+void replica_tick_conflict(struct replicator *replica);
+
 /* slowness.c ------------------------------------------------------------------------------------------- */
 
 void replica_tick_slowness(struct replicator *replica);

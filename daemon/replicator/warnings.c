@@ -144,7 +144,8 @@ static void report_follower(struct replicator *replica, const struct raft_status
 							  : "has lacked committed entries",
 				  missing_us / 1000000u,
 				  is_silent ? ""
-					    : "Its disk may be slow or full, the link may be slow, or large packets may get lost (MTU). ",
+					    : "Unless 'raftctl health' names another cause, its disk may be slow or full, the link may be "
+					      "slow, or large packets may get lost (MTU). ",
 				  describe_margin(replica, status));
 	}
 	if (follower->warned_term != 0 && is_up_to_date(replica, progress) && !lacks_due_entry(replica, progress, follower) &&

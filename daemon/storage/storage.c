@@ -141,6 +141,11 @@ struct storage *storage_free(struct storage *storage)
 
 /* Queuing ------------------------------------------------------------------------------------------- */
 
+void storage_set_commit(struct storage *storage, uint64_t commit)
+{
+	storage->commit = commit;
+}
+
 void storage_raise_level(struct storage *storage, uint32_t level)
 {
 	raft_assert(level <= storage_level_max(storage));

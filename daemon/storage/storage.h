@@ -112,6 +112,10 @@ struct storage *storage_free(struct storage *storage);
  * says so and changes nothing. Never goes back. */
 void storage_raise_level(struct storage *storage, uint32_t level);
 
+/* Sets the commit hint of the next record, without causing one. The record that an idle log gets then says that its last entries are
+ * committed. The entries up to `commit` must have been queued. */
+void storage_set_commit(struct storage *storage, uint64_t commit);
+
 /* The owner cannot use what was found, opened on trial: it has the disk back, as before storage_open, and may open it anew with
  * other options. No storage_process came before, and no reader is left. */
 struct disk *storage_give_back(struct storage *storage) __attribute__((warn_unused_result));

@@ -53,7 +53,7 @@ uint64_t page_failed_checks(const struct page_member *member)
 {
 	uint64_t failed = kv_status_failed_checks(&member->status);
 	const struct kv_follower *seen = member->replication;
-	if (seen == NULL)
+	if (seen == NULL || (failed & KV_CHECK_LOG) != 0) /* the leader mistakes a conflict for lag */
 		return failed;
 	if (seen->state == KV_FOLLOWER_SILENT)
 		return failed | KV_CHECK_HEARD;

@@ -55,6 +55,7 @@ static const struct {
 	{"member-too-old", SHARED},
 	{"far-term", SHARED},
 	{"lost-entries", SHARED},
+	{"log-conflict", OWN},
 	{"diverged", SHARED},
 	{"connections-refused", OWN},
 	{"open-to-network", OWN},

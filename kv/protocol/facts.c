@@ -89,7 +89,8 @@ uint64_t kv_status_unknown_checks(const struct kv_member_status *status)
 	if (!kv_status_has(status, KV_FACT_failed_checks))
 		return KV_CHECKS_READY & ~(uint64_t)KV_CHECK_LEADER;
 	return (kv_status_has(status, KV_FACT_leader_changes) ? 0u : KV_CHECK_FOUNDING | KV_CHECK_ROOM) |
-	       (kv_status_has(status, KV_FACT_missing_followers) ? 0u : KV_CHECK_HEARD);
+	       (kv_status_has(status, KV_FACT_missing_followers) ? 0u : KV_CHECK_HEARD) |
+	       (kv_status_has(status, KV_FACT_conflict_index) ? 0u : KV_CHECK_LOG);
 }
 
 const char *kv_alarm_name(uint64_t alarm)

@@ -54,7 +54,8 @@ uint64_t kv_version_number(const char *text);
 	CHECK(FOUNDING, "founding: all members have the same cluster ID",                                                                  \
 	      "founding: another cluster has the same name (split brain); the journal says what to do")                                    \
 	CHECK(ROOM, "disk space: enough for the log", "disk space: none, or the data was deleted; this member accepts no new entries")     \
-	CHECK(HEARD, "replication: the leader receives its replies", "replication: its replies do not reach the leader")
+	CHECK(HEARD, "replication: the leader receives its replies", "replication: its replies do not reach the leader")                   \
+	CHECK(LOG, "log: no conflict with the leader", "log: the leader contradicts entries that this member has committed")
 
 /* The alarms that need an operator's action, each with a name for programs and a text for people. Add new alarms at the end, because a
  * row's position is its bit in kv_member_status.alarms. */
@@ -79,7 +80,9 @@ uint64_t kv_version_number(const char *text);
 	ALARM(OTHER_CLUSTER, "other_cluster", "a member of another cluster with the same name is running; the journal says where")         \
 	ALARM(DISPLACED, "displaced", "this member's address in raft.conf differs from the one in its log; the journal says what to do")   \
 	ALARM(OTHER_CLUSTER_KEY, "other_cluster_key",                                                                                      \
-	      "members with another cluster key keep connecting: if this host was reinstalled, it runs a second cluster; see raft-kv(7)")
+	      "members with another cluster key keep connecting: if this host was reinstalled, it runs a second cluster; see raft-kv(7)")  \
+	ALARM(LOG_CONFLICT, "log_conflict",                                                                                                \
+	      "it has acknowledged writes that the leader lacks: keep this copy, and do not restart it; raft-kv(7) has the steps")
 
 #define KV_CHECK_POSITION(name, succeeds, fails) KV_CHECK_POSITION_##name,
 #define KV_CHECK_BIT(name, succeeds, fails) KV_CHECK_##name = 1 << KV_CHECK_POSITION_##name,

@@ -18,6 +18,7 @@ SAME_BIT(APPLIED);
 SAME_BIT(FOUNDING);
 SAME_BIT(ROOM);
 SAME_BIT(HEARD);
+SAME_BIT(LOG);
 
 static void observe(void *arg, int level, const char *event, const struct service_fields *fields, const char *text)
 {
@@ -77,6 +78,7 @@ static uint64_t alarms(const struct health *health, const struct replicator_metr
 	       (health->access->n_open_endpoints > 0 ? KV_ALARM_OPEN_TO_NETWORK : 0) |
 	       (metrics->slow_disk ? KV_ALARM_SLOW_DISK : 0) | (metrics->slow_cpu ? KV_ALARM_SLOW_CPU : 0) |
 	       (metrics->slow_link ? KV_ALARM_SLOW_LINK : 0) | (metrics->other_cluster_key ? KV_ALARM_OTHER_CLUSTER_KEY : 0) |
+	       (metrics->conflict_index != 0 ? KV_ALARM_LOG_CONFLICT : 0) |
 	       (member->status.other_founding != 0 ? KV_ALARM_OTHER_CLUSTER : 0) | (member->status.displaced ? KV_ALARM_DISPLACED : 0) |
 	       (metrics->snapshot_no_room ? KV_ALARM_SNAPSHOT_NO_ROOM : 0);
 }

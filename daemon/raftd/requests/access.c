@@ -361,10 +361,11 @@ static bool may_ask_early(const struct access *access, struct client *client, co
 	case KV_REQUEST_LOG:
 	case KV_REQUEST_BACKUP:
 	case KV_REQUEST_SNAPSHOT:
-		if (access->member->status.leader != 0)
+		if (access->member->status.leader != 0 &&
+		    (replicator_failed_checks(access->member->replicator) & REPLICATOR_CHECK_LOG) == 0)
 			break;
 		(void)snprintf(text, sizeof(text),
-			       "it has heard no leader since its start, so it cannot know which keys were removed. On its "
+			       "it has caught up with no leader since its start, so it cannot know which keys were removed. On its "
 			       "host, 'dump' and 'backup' work with --key /etc/raft/private/member-%" PRIu64 ".key",
 			       access->member->own->id);
 		client_refuse(client, item->id, text);

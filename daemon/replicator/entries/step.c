@@ -318,6 +318,7 @@ int replica_step(struct replicator *replica, const struct raft_event *event, con
 	replica_stop_on_error(replica, result);
 	if (result != 0)
 		return result;
+	storage_set_commit(replica->storage, update.commit);
 	if (update.write.truncate_from != 0 || update.write.reset_index != 0)
 		replica->followed_config_index = UINT64_MAX; /* the same index may hold another configuration now */
 	replica->is_removed |= update.removed;

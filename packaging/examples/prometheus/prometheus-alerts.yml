@@ -20,6 +20,13 @@ groups:
           summary: "No member reports a leader: the cluster accepts no writes, or all metrics are lost"
           description: "Start the members that are down, and check the network between the hosts."
 
+      - alert: RaftLogConflict
+        expr: raftkv_log_conflict_index{job="raft-kv"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has acknowledged writes that the leader lacks"
+          description: "Keep this member's data, and do not restart it. See log_conflict in raft-kv(7)."
+
       - alert: RaftMemberNotHeard
         expr: raftkv_peer_silent{job="raft-kv"} == 1
         for: 1m

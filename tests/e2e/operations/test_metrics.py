@@ -104,6 +104,7 @@ def test_alerts_for_prometheus(env):
         "RaftAlarm": ({"severity": "warning", "job": "raft-kv", "instance": "a", "alarm": "disk_full"}, "a: alarm disk_full"),
         "RaftMemberNotHeard": ({"severity": "warning", "job": "raft-kv", "instance": "a", "peer": "2"}, "The leader gets no replies from member 2"),
         "RaftHttpOutage": ({"severity": "critical", "job": "raft-kv-http", "instance": "a"}, "The HTTP gateway a cannot reach a quorum"),
+        "RaftLogConflict": ({"severity": "critical", "job": "raft-kv", "instance": "a"}, "a has acknowledged writes that the leader lacks"),
         "RaftNoLeader": ({"severity": "critical", "job": "raft-kv"}, re.search(r'summary: "(No member reports.*)"', text)[1]),
     }
     expected = []
@@ -114,6 +115,7 @@ def test_alerts_for_prometheus(env):
     figures = {'up{job="raft-kv",instance="c"}': "0x40", 'raftkv_alarm{job="raft-kv",instance="a",alarm="disk_full"}': "1x40"}
     figures['raftkv_peer_silent{job="raft-kv",instance="a",peer="2"}'] = "1x40"
     figures['raftkv_http_outage{job="raft-kv-http",instance="a"}'] = "1x40"
+    figures['raftkv_log_conflict_index{job="raft-kv",instance="a"}'] = "27x40"
     series = [{"series": name, "values": values} for name, values in figures.items()]
     with tempfile.NamedTemporaryFile("w", suffix=".yml", encoding="utf-8") as file:
         json.dump({"rule_files": [rules], "tests": [{"interval": "15s", "input_series": series, "alert_rule_test": expected}]}, file)

@@ -7,6 +7,7 @@ import contextlib
 import dataclasses
 import os
 import pathlib
+import pathlib
 import select
 import subprocess
 import tempfile
@@ -409,6 +410,32 @@ def test_return_to_0_2_0_after_a_day(env):
         cluster.wait_agreement()
         assert len({cluster.dump(k) for k in cluster.ids}) == 1
         env.note(f"{load.history.check(env)}; longest burst {load.longest():.2f} s")
+
+
+def test_the_marker_of_the_newest_segment_survives_a_return_to_0_6_0(env):
+    """0.6 ignores the marker. After it has added segments, or begun a new log, the outdated marker is updated and not taken for a loss."""
+    with Mixed(env, release(env, "0.6.0"), env.bin, n_members=1, raft={"segment_size": "4MiB", "feature_level_max": 6}) as cluster:
+        member, data = cluster.members[1], pathlib.Path(cluster.data(1))
+
+        def run(programs, n_values):
+            cluster.use(member, programs)
+            member.start()
+            cluster.wait_leader()
+            with cluster.connect() as client:
+                for _ in range(n_values):
+                    words_ok(client.ask("put", "key", "x" * 1000000))
+            member.stop()
+            (marker,) = data.glob("newest-*")
+            return int(marker.name[-16:], 16), int(max(data.glob("segment-*")).name[-16:], 16)
+
+        member.stop()
+        assert run(cluster.new, 5) == (2, 2)
+        assert run(cluster.old, 5) == (2, 3)
+        assert run(cluster.new, 0) == (3, 3)
+        for file in [*data.glob("segment-*"), *data.glob("snapshot-*")]:
+            file.unlink()
+        assert run(cluster.old, 0) == (3, 1)
+        assert run(cluster.new, 0) == (1, 1)
 
 
 @pytest.mark.long

@@ -102,11 +102,11 @@ static void the_leader_warns_if_no_follower_gets_large_frames(void **state)
 	assert_int_equal(seen_by(cluster, 1, 2).state, REPLICATOR_FOLLOWER_CURRENT);
 	cluster_run_ms(cluster, 20000);
 	assert_int_equal(seen_by(cluster, 1, 2).state, REPLICATOR_FOLLOWER_BEHIND);
-	assert_int_equal(
-		count(cluster, 1,
-		      "replies to heartbeats, but has acknowledged no entry for 5 s. Its disk may be slow or full, the link may be "
-		      "slow, or large packets may get lost (MTU). Writes wait until a quorum is up to date"),
-		2);
+	assert_int_equal(count(cluster, 1,
+			       "replies to heartbeats, but has acknowledged no entry for 5 s. Unless 'raftctl health' names another cause, "
+			       "its disk may be slow or full, the link may be "
+			       "slow, or large packets may get lost (MTU). Writes wait until a quorum is up to date"),
+			 2);
 	assert_int_equal(count(cluster, 1, "follower-back"), 0);
 	cluster_node(cluster, 2)->frame_size_max = cluster_node(cluster, 3)->frame_size_max = 0;
 	cluster_run_ms(cluster, 20000);

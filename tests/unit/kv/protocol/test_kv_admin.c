@@ -287,9 +287,9 @@ static void checks_that_a_member_is_too_old_for_are_unknown(void **state)
 	assert_int_equal(kv_status_failed_checks(&status), 0);
 	assert_int_equal(kv_status_unknown_checks(&status) | KV_CHECK_LEADER, KV_CHECKS_READY);
 	status.n_fields = KV_FACT_leased_reads + 1; /* 0.2 */
-	assert_int_equal(kv_status_unknown_checks(&status), KV_CHECK_FOUNDING | KV_CHECK_ROOM | KV_CHECK_HEARD);
+	assert_int_equal(kv_status_unknown_checks(&status), KV_CHECK_FOUNDING | KV_CHECK_ROOM | KV_CHECK_HEARD | KV_CHECK_LOG);
 	status.n_fields = KV_FACT_timed_reads_us + 1; /* 0.4 */
-	assert_int_equal(kv_status_unknown_checks(&status), KV_CHECK_HEARD);
+	assert_int_equal(kv_status_unknown_checks(&status), KV_CHECK_HEARD | KV_CHECK_LOG);
 	status.n_fields = KV_FACTS;
 	assert_int_equal(kv_status_unknown_checks(&status), 0);
 }
