@@ -20,7 +20,9 @@ static void apply(struct kv_store *store, uint64_t index, const struct kv_comman
 	raft_assert(bytes != NULL);
 	kv_command_encode(command, bytes);
 	struct kv_reply reply = kv_store_apply(store, index, 1000, bytes, size);
-	raft_assert(reply.status != KV_BAD_COMMAND);
+	struct kv_command decoded;
+	raft_assert(kv_command_decode(bytes, size, &decoded) == KV_DECODE_OK);
+	raft_assert(reply.status != KV_BAD_COMMAND || decoded.http_layouts != 0);
 	if (reply.results != NULL)
 		raft_assert(kv_results_decode(reply.results, reply.results_size, &results));
 	free(bytes);
@@ -52,6 +54,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	apply(store, 4, &command);
 	apply(store, 5, &command);
 	apply(store, 6, &(struct kv_command){.operation = KV_EXPIRE});
+	apply(store, 7, &(struct kv_command){.operation = KV_CONVERT_HTTP});
 	kv_store_check(store);
 	kv_store_free(store);
 	return 0;

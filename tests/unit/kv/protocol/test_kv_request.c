@@ -660,7 +660,7 @@ static void dump_page_round_trips_and_refuses_the_rest(void **state)
 	torment(try_dump_page, golden, sizeof(golden), sizeof(golden));
 	memcpy(longer, golden, sizeof(golden));
 	assert_false(try_copy(try_dump_page, longer, sizeof(longer)));
-	longer[16] = 16; /* an unknown flag */
+	longer[16] = 4; /* an unknown flag */
 	assert_false(try_copy(try_dump_page, longer, sizeof(golden)));
 }
 
