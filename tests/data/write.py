@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Writes sample data with one release into tests/data/VERSION. Tests check that every later version can open these data.
 
-    tests/data/write.py VERSION PROGRAMS
+    python3 tests/data/write.py VERSION PROGRAMS
 
 PROGRAMS is a folder with raftd, raft-bridge and raftctl of that release (tests/e2e/releases builds it). Run this once per release.
+A VERSION such as 0.6-http also has the sessions, locks and flags of that release's raft-http.
 """
 
 import json
@@ -18,9 +19,11 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "e2e/lib"))
 
 from cluster import Cluster, wait_for  # noqa: E402
+from gateway import Gateway  # noqa: E402
 from kvclient import Connection  # noqa: E402
 
 SMALL = {"segment_size": "4MiB"}
+SOCKETS = {"app": {"prefix": "app/", "path": "{dir}/app.sock"}}
 
 
 def ask(client, *words):
@@ -54,15 +57,43 @@ def write_requests_of_0_3(client, name):
     ask(client, "txn", "get", name + b"/large", "get", name + b"/a", "put", name + b"/a", b"3")
 
 
+def write_http(cluster, name, socket, level):
+    """Writes flags, a lock of each behaviour, and a running lock-delay through a gateway on that socket."""
+    gateway = Gateway(cluster, f"{name}-{pathlib.Path(socket).stem}", socket)
+    assert gateway.put(f"{name}/http/flags?flags={2**64 - 1}", "flagged")
+    for key, behaviour in (("release", "release"), ("delete", "delete"), ("ended", "release")):
+        session = gateway.session(Name=key, Behavior=behaviour, TTL="24h", LockDelay="60s")
+        assert gateway.put(f"{name}/http/{key}?acquire={session}&flags=7", session)
+    assert gateway.request("PUT", f"/v1/session/destroy/{session}").json()
+    gateway.process.stop()
+    if level == 6:
+        # These sessions expire by the date, so they would not outlast their time in the repository. A new TTL changes no revision.
+        with Connection(socket) as client:
+            for key in [f"{name}/http/delete", *(line[2] for line in ask(client, "scan", "-k", ".raft-http/")[:-1])]:
+                if client.ask("ttl", key)[2] != b"never":
+                    ask(client, "expire", key, "876000h")
+
+
+def write_leases(client, name):
+    for lease, ttl in ((name + b"/lease/long", "49h"), (name + b"/lease/endless", "never")):
+        ask(client, "lease", "grant", "-d", "5s", lease, ttl)
+        for mode in (b"delete", b"detach", b"linger"):
+            ask(client, "put", "-l", lease, "-m", mode, "-o", "holder", "-f", 3, lease + b"/" + mode, mode)
+    ask(client, "txn", "inspect", name + b"/lease/long", "lease", "renew", name + b"/lease/long")
+
+
 def write(cluster, version):
-    level = {"0.1": None, "0.2": 2, "0.3": 3, "0.4": 4, "0.5": 5}.get(version, 6)
-    new = level is not None and level >= 3
+    level = int(version.removesuffix("-http").split(".")[1])
+    new = level >= 3
     holders = []
     if new:
         wait_for(lambda: cluster.status()["feature_level"] >= level, 20, "the level to rise")
     for name in (b"before", b"after"):
         with Connection(cluster.socket) as client:
             write_keys(client, name)
+            if version.endswith("-http"):
+                for socket in (cluster.socket, f"{cluster.dir}/app.sock"):
+                    write_http(cluster, name.decode(), socket, level)
             if new and level >= 5:
                 with Connection(cluster.socket) as redis:
                     redis.send(b"PUBLISH news hello\r\n")
@@ -74,6 +105,8 @@ def write(cluster, version):
                 holder = Connection(cluster.socket)
                 ask(holder, "hold", name + b"/held/soon", b"by a client")
                 holders.append(holder)
+            if level >= 7:
+                write_leases(client, name)
         if name == b"before":
             assert cluster.raftctl("snapshot", "--id", 1).returncode == 0
             wait_for(lambda: "snapshot" in " ".join(p.name for p in pathlib.Path(cluster.data(1)).iterdir()), 20, "a snapshot")
@@ -86,7 +119,7 @@ def main():
     folder = HERE / version
     folder.mkdir(exist_ok=True)
     env = types.SimpleNamespace(bin=programs, san_bin=None, keep=False, logs=[], note=print)
-    with Cluster(env, n_members=1, raft=SMALL, name="stored", keys=False) as cluster:
+    with Cluster(env, n_members=1, raft=SMALL, name="stored", keys=False, sockets=SOCKETS if version.endswith("-http") else None) as cluster:
         cluster.wait_voters([1])
         write(cluster, version)
         (folder / "backup").unlink(missing_ok=True)

@@ -2,12 +2,15 @@
 
 import json
 import pathlib
+import re
 import tarfile
 
 import pytest
 from cluster import Cluster, wait_for
+from gateway import Gateway, value_of
 
 STORED = sorted(path.parent for path in (pathlib.Path(__file__).resolve().parents[2] / "data").glob("*/state.json"))
+SOCKETS = {"app": {"prefix": "app/", "path": "{dir}/app.sock"}}
 
 
 class Stored(Cluster):
@@ -27,6 +30,41 @@ def lasting(dump):
     return [line for line in dump.splitlines() if b"/soon " not in line]
 
 
+def read_http(gateways):
+    return [gateway.request("GET", f"/v1/{path}").json() for gateway in gateways for path in ("session/list", "kv/before/http/?recurse", "kv/after/http/?recurse")]
+
+
+def expect_locks(gateway, folder):
+    """Checks what write_http in tests/data/write.py has stored. The value of a lock is the ID of its session."""
+    rival = gateway.session()
+    assert gateway.get(f"{folder}/flags")["Flags"] == 2**64 - 1
+    assert "Session" not in gateway.get(f"{folder}/ended") and gateway.put(f"{folder}/ended?acquire={rival}") is False
+    for behaviour in ("release", "delete"):
+        key = f"{folder}/{behaviour}"
+        entry = gateway.get(key)
+        assert (entry["Flags"], entry["LockIndex"], entry["Session"]) == (7, 1, value_of(entry).decode())
+        assert gateway.renew(entry["Session"]).json()[0]["Name"] == behaviour and gateway.put(f"{key}?acquire={rival}") is False
+        assert gateway.destroy(entry["Session"]) and gateway.put(f"{key}?acquire={rival}") is False
+    assert gateway.get(f"{folder}/delete") is None and "Session" not in gateway.get(f"{folder}/release")
+
+
+def expect_http(cluster, has_side_keys):
+    """Side keys stay until the operator converts them, and clients see no difference afterwards."""
+    wait_for(lambda: cluster.status()["feature_level"] >= 7, 20, "the feature level to rise")
+    gateways = [Gateway(cluster), Gateway(cluster, "app", f"{cluster.dir}/app.sock")]
+    before = read_http(gateways)
+    assert [len(entries) for entries in before] == [4] * 6
+    assert (cluster.raftctl("upgrade-http").returncode != 0) == has_side_keys
+    health = cluster.raftctl("health")
+    assert health.returncode == 0 and (b"raftctl upgrade-http" in health.stdout) == has_side_keys, health
+    assert cluster.raftctl("upgrade-http", "--yes").returncode == 0
+    assert b"upgrade-http" not in cluster.raftctl("health").stdout
+    assert read_http(gateways) == before and not re.search(rb"raft-http/(id|meta|lock|wait)/", cluster.dump(1))
+    for gateway in gateways:
+        for folder in ("before/http", "after/http"):
+            expect_locks(gateway, folder)
+
+
 def expect_state(cluster, folder):
     """Checks that keys, values and TTLs match the saved dump.
     If no key has expired, also compares the state hash, which covers sessions."""
@@ -40,6 +78,8 @@ def expect_state(cluster, folder):
     with cluster.connect() as client:
         assert client.ask("get", b"before/02")[2] == b"compared"
         assert int(client.ask("put", b"new", b"1")[1]) > state["applied"]
+    if folder.name.endswith("-http"):
+        expect_http(cluster, has_side_keys=folder.name == "0.6-http")
 
 
 @pytest.mark.quick
@@ -47,7 +87,7 @@ def test_directories_of_all_versions_open(env):
     """Each version's data directory opens. It comes from a killed member, and has a snapshot and later log entries."""
     assert len(STORED) >= 3, f"{STORED}"
     for folder in STORED:
-        with Stored(env, n_members=1, name="stored") as cluster:
+        with Stored(env, n_members=1, name="stored", sockets=SOCKETS) as cluster:
             with tarfile.open(folder / "directory.tar.xz") as archive:
                 archive.extractall(cluster.data(1), filter="data")
             checked = cluster.raftctl("check", "--data", cluster.data(1))
@@ -59,7 +99,7 @@ def test_directories_of_all_versions_open(env):
 def test_backups_of_all_versions_are_restored(env):
     """Each version's backup can be restored into an empty directory, and starts a new cluster."""
     for folder in STORED:
-        with Stored(env, n_members=1, name="stored") as cluster:
+        with Stored(env, n_members=1, name="stored", sockets=SOCKETS) as cluster:
             restored = cluster.raftctl("restore", "--id", 1, "--data", cluster.data(1), folder / "backup")
             assert restored.returncode == 0, f"{folder.name}: {restored}"
             expect_state(cluster, folder)

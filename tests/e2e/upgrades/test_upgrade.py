@@ -294,7 +294,7 @@ def upgrade_under_load(env, version, level):
             assert load.lost_connections() == lost
             if cluster.newest_level() > level:
                 cluster.members[2].stop()
-                refusal = f"was written at feature level {cluster.newest_level()}", f"knows levels up to {level}"
+                refusal = f"was written at feature level {cluster.newest_level()}", f"levels up to {level}"
                 cluster.refuses_to_start(2, old, 78, *refusal)
                 cluster.use(cluster.members[2], env.bin)
                 cluster.members[2].start()
@@ -321,6 +321,11 @@ def test_0_4_0_is_upgraded_under_load(env):
 def test_0_5_0_is_upgraded_under_load(env):
     """No request fails and no copy differs. A member can go back until the level rises."""
     upgrade_under_load(env, "0.5.0", 5)
+
+
+def test_0_6_0_is_upgraded_under_load(env):
+    """No request fails and no copy differs. A member can go back until the level rises."""
+    upgrade_under_load(env, "0.6.0", 6)
 
 
 def test_messages_while_0_4_0_is_upgraded(env):
@@ -479,7 +484,7 @@ def test_later_release_is_an_upgrade_like_any_other(env):
 
 def test_settings_have_the_release_that_brought_them(env):
     """raftd --check-release accepts exactly the settings that the raftd of that release lists."""
-    for number in range(1, 6):
+    for number in range(1, 7):
         old = dataclasses.replace(env, bin=release(env, f"0.{number}.0"))
         for section in ("cluster", "member 1", "raft", "bridge", "socket a"):
             keys = sorted(keys_of(env, section))

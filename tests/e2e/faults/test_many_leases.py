@@ -1,0 +1,64 @@
+"""Work on tens of thousands of leases at once must not cost the leader its role."""
+
+import pytest
+
+from cluster import Cluster, cpu_seconds, wait_for
+from kvclient import ask_all
+
+LEASES = 30000
+BATCH = 100
+
+
+def write_all(cluster, count, steps_of):
+    lines = [b"txn" + "".join(" " + steps_of(k) for k in range(first, first + BATCH)).encode() + b"\n" for first in range(0, count, BATCH)]
+    assert {reply[0] for reply in ask_all(cluster.socket, lines, connections=1, depth=8)} == {b"OK"}
+
+
+def old_session(k):
+    """A session of raft-http 0.6 that lives for three seconds, with one lock and a lock-delay of one second."""
+    session = f"{k:036}"
+    return (f'put .raft-http/id/{session} "3000 1000 release 0 10s node name k/{k}" put k/{k} value put .raft-http/meta/k/{k} "0 1 {session} 0" '
+            f"put .raft-http/lock/k/{k} {session} put .raft-http/wait/k/{k} {session}")
+
+
+def raise_level(cluster):
+    del cluster.settings["raft"]["feature_level_max"]
+    cluster.write_config()
+    for k in cluster.ids:
+        assert cluster.raftctl("reload", "--id", k).returncode == 0
+    wait_for(lambda: cluster.status()["feature_level"] >= 7, 30, "the feature level to rise")
+
+
+@pytest.mark.alone
+def test_converting_and_ending_30000_leases_causes_no_election(env):
+    """The conversion gives all sessions the same life, so they also end in the same instant."""
+    with Cluster(env, n_members=3, raft={"feature_level_max": 6}) as cluster, cluster.connect() as client:
+        write_all(cluster, LEASES, old_session)
+        early = cluster.raftctl("upgrade-http", "--yes")
+        assert early.returncode != 0 and b"below feature level 7" in early.stderr, early
+        raise_level(cluster)
+        cluster.wait_agreement()
+        leader = cluster.wait_leader()
+        term, pid = cluster.member_status()[leader]["term"], cluster.members[leader].pid
+        began = cpu_seconds(pid)
+        assert cluster.raftctl("upgrade-http", "--yes").returncode == 0
+        converted = cpu_seconds(pid)
+        wait_for(lambda: client.ask("count", ".raft-http/")[2] == b"0", 60, "all leases and lock-delays to end", interval=0.2)
+        env.note(f"CPU time of the leader: conversion {converted - began:.3f} s, end of the leases {cpu_seconds(pid) - converted:.3f} s")
+        for member in cluster.wait_agreement():
+            assert [member[name] for name in ("term", "keys", "leased_keys", "expired_keys")] == [term, LEASES, 0, 2 * LEASES], member
+
+
+def test_a_full_store_is_converted_and_releases_its_locks(env):
+    """The conversion, a renewal, a release and a revocation all pass while a new lease is rejected."""
+    with Cluster(env, n_members=1, raft={"feature_level_max": 6}) as cluster, cluster.connect() as client:
+        write_all(cluster, BATCH, lambda k: old_session(k).replace('"3000 ', '"3000000 ') + f" put filler/{k} " + "x" * 9000)
+        assert client.ask("put", "filler", b"x" * 500000)[0] == b"OK"
+        cluster.settings["raft"]["store_max"] = "1MiB"
+        raise_level(cluster)
+        assert cluster.raftctl("upgrade-http", "--yes").returncode == 0
+        session = f".raft-http/session/{0:036}"
+        assert client.ask("lease", "grant", "new", "1h")[:2] == [b"ERR", b"store_full"]
+        assert client.ask("lease", "renew", session)[0] == b"TTL"
+        assert client.ask("txn", "owned", "k/0", session, "put", "-i", 1, "k/0", "value")[0] == b"OK"
+        assert client.ask("lease", "revoke", session)[0] == b"OK"
