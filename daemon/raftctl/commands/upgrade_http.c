@@ -14,6 +14,11 @@ static int convert(struct ctl *ctl)
 		return code;
 	if (ctl->answer.answer != KV_ANSWER_OK)
 		return ctl_rejected(ctl);
+	if (ctl->answer.number > KV_CONVERTED_KEYS_MAX)
+		return ctl_fail(CTL_FAILED,
+				"nothing was changed, because the gateways have more than %u reserved keys, mostly one for each key with "
+				"flags. Export and delete some of those keys over HTTP, and import them after the conversion",
+				KV_CONVERTED_KEYS_MAX);
 	if (ctl->answer.status != KV_OK)
 		return ctl_fail(CTL_FAILED,
 				"nothing was changed, because the sessions, running lock-delays and client leases together exceed the "

@@ -30,7 +30,7 @@ struct conversion {
 	uint64_t time_ms;
 	struct byte_span prefix; /* the prefix of the socket whose keys are being read */
 	struct kv_tree roots;	 /* The keys of this tree are the prefixes that have side keys, each followed by KV_HTTP_ROOT. */
-	uint64_t side_keys, leases, converted;
+	uint64_t side_keys, leases;
 };
 
 /* Reading side keys ------------------------------------------------------------------------------------- */
@@ -133,7 +133,7 @@ static void survey(struct conversion *conversion)
 
 	conversion->store->effort += conversion->store->keys / SURVEYED_KEYS_PER_EFFORT;
 	kv_tree_seek(conversion->store->tree.root, NULL, 0, &path);
-	for (bool more = kv_path_settle(&path); more; more = kv_path_next(&path)) {
+	for (bool more = kv_path_settle(&path); more && conversion->side_keys <= KV_CONVERTED_KEYS_MAX; more = kv_path_next(&path)) {
 		const struct kv_record *record = kv_path_record(&path);
 		const uint8_t *key = conversion->prefix.bytes = kv_record_key(record);
 
@@ -289,7 +289,7 @@ static const struct kv_record *advance(const struct kv_store *store, size_t fold
 	return record;
 }
 
-static void convert_folder(struct conversion *conversion, enum kv_http_folder folder,
+static void convert_folder(const struct conversion *conversion, enum kv_http_folder folder,
 			   bool (*convert)(const struct conversion *conversion, struct byte_span name, const struct kv_record *side))
 {
 	struct kv_store *store = conversion->store;
@@ -306,7 +306,6 @@ static void convert_folder(struct conversion *conversion, enum kv_http_folder fo
 		report(store, KV_EVENT_DELETE, &key);
 		kv_tree_seek(store->tree.root, key.bytes, key.size, &path);
 		kv_store_remove(store, &path);
-		conversion->converted++;
 	}
 }
 
@@ -334,12 +333,12 @@ struct kv_reply kv_http_convert(struct kv_store *store, uint64_t time_ms)
 	if (store->http_converted)
 		return (struct kv_reply){.status = KV_OK};
 	survey(&conversion);
-	if (kv_leases_can_grant(&store->leases, conversion.leases)) {
+	if (conversion.side_keys <= KV_CONVERTED_KEYS_MAX && kv_leases_can_grant(&store->leases, conversion.leases)) {
 		if (conversion.side_keys > REPORTED_KEYS_MAX)
 			kv_changes_begin_after(&store->changes, store->applied);
 		convert_prefixes(&conversion);
 		store->http_converted = store->extended = true;
 	}
 	kv_node_unref(conversion.roots.root);
-	return (struct kv_reply){.status = store->http_converted ? KV_OK : KV_NOT_FOUND, .revision = conversion.converted};
+	return (struct kv_reply){.status = store->http_converted ? KV_OK : KV_NOT_FOUND, .revision = conversion.side_keys};
 }

@@ -117,6 +117,22 @@ static void nothing_changes_if_the_leases_do_not_fit(void **state)
 	bench_free(&bench);
 }
 
+static void nothing_changes_if_there_are_too_many_side_keys(void **state)
+{
+	struct bench bench = bench_new();
+	char key[32];
+
+	(void)state;
+	for (unsigned k = 0; k <= KV_CONVERTED_KEYS_MAX; k++) {
+		(void)snprintf(key, sizeof key, ".raft-http/meta/%07u", k);
+		put(&bench, key, "1 0");
+	}
+	uint64_t hash = kv_store_hash(bench.store);
+	assert_int_equal(convert(&bench), KV_NOT_FOUND);
+	assert_int_equal(kv_store_hash(bench.store), hash);
+	kv_store_free(bench.store);
+}
+
 static void the_wrong_layout_fails_as_a_whole(void **state)
 {
 	struct bench bench = bench_new();
@@ -170,6 +186,7 @@ int main(void)
 		cmocka_unit_test(pending_releases_are_completed_and_broken_locks_dropped),
 		cmocka_unit_test(values_that_no_gateway_wrote_are_kept),
 		cmocka_unit_test(nothing_changes_if_the_leases_do_not_fit),
+		cmocka_unit_test(nothing_changes_if_there_are_too_many_side_keys),
 		cmocka_unit_test(the_wrong_layout_fails_as_a_whole),
 		cmocka_unit_test(a_retry_across_the_conversion_gets_its_first_reply),
 	};
