@@ -3,7 +3,7 @@
 import json
 import pathlib
 import re
-import tarfile
+import subprocess
 
 import pytest
 from cluster import Cluster, wait_for
@@ -88,8 +88,7 @@ def test_directories_of_all_versions_open(env):
     assert len(STORED) >= 3, f"{STORED}"
     for folder in STORED:
         with Stored(env, n_members=1, name="stored", sockets=SOCKETS) as cluster:
-            with tarfile.open(folder / "directory.tar.xz") as archive:
-                archive.extractall(cluster.data(1), filter="data")
+            subprocess.run(["tar", "--no-same-owner", "-xf", folder / "directory.tar.xz", "-C", cluster.data(1)], check=True)
             checked = cluster.raftctl("check", "--data", cluster.data(1))
             assert checked.returncode == 0, f"{folder.name}: {checked}"
             expect_state(cluster, folder)
