@@ -212,7 +212,7 @@ def test_the_manual_brings_a_deleted_key_back(env):
 
 def test_a_restored_cluster_takes_all_requests_before_the_others_start(env):
     """Only the first member of three runs after a restore, and clients lock keys. feature_level_max still holds the level back."""
-    with Cluster(env, n_members=1) as cluster:
+    with Cluster(env, n_members=1, raft={"feature_level_max": 3}) as cluster:
         fill(cluster, 10)
         file = f"{cluster.dir}/backup"
         done(cluster.raftctl("backup", file))
