@@ -13,13 +13,15 @@ MEMBERS = (1, 2, 3)  # Member N runs on host N.
 CLIENT_HOST = 4  # This host has only a bridge.
 BRIDGES = (*MEMBERS, CLIENT_HOST)
 GATEWAYS = (1, 2, CLIENT_HOST)
+APP_PREFIX = "app/"  # Each bridge has a second socket, for an application that is confined to this prefix.
+APP_GATEWAY = 3  # The gateway of this host uses the application's socket.
 SPARE_HOST = 5  # This host has the files and keys of a member that was never added. Faults start foreign clusters there.
 SPARE_MEMBER = 4
 RAFTCTL_TIMEOUT_S = 120
 
 
 class Deployment(Launcher):
-    """Host N keeps everything in the folder hostN. Only the paths of data and sockets differ from what `raftctl init` wrote."""
+    """Host N keeps everything in the folder hostN. Only the sockets and the path of the data differ from what `raftctl init` wrote."""
 
     def __init__(self, programs, tools, directory, network):
         super().__init__(programs, pathlib.Path(directory))
@@ -37,6 +39,9 @@ class Deployment(Launcher):
 
     def socket(self, host):
         return str(self.folder(host) / "kv.sock")
+
+    def app_socket(self, host):
+        return str(self.folder(host) / "app.sock")
 
     def http_socket(self, host):
         return str(self.folder(host) / "http.sock")
@@ -61,16 +66,18 @@ class Deployment(Launcher):
         for host in BRIDGES:
             self.bridges[host] = self.new_bridge(f"bridge-{host}", host, self.folder(host))
             self.bridges[host].start()
-        for host in GATEWAYS:
+        for host in (*GATEWAYS, APP_GATEWAY):
+            socket = self.app_socket(host) if host == APP_GATEWAY else self.socket(host)
             # The gateway listens on a Unix socket, because the clients run outside the host's network namespace.
-            self.gateways[host] = Gateway(self, f"gateway-{host}", self.socket(host), self.http_socket(host), self.network[host].inside()).process
+            self.gateways[host] = Gateway(self, f"gateway-{host}", socket, self.http_socket(host), self.network[host].inside()).process
 
     def install(self, host):
         """Moves the files that `raftctl init` made for a host to that host, and points data and socket into its folder."""
         if host != 1:
             (self.config(1).parent / "hosts" / address(host)).rename(self.config(host).parent)
-        paths = {"[raft]": f"data_root = {self.folder(host)}/data", "[bridge]": f"socket = {self.socket(host)}"}
-        lines = [line for line in self.config(host).read_text().splitlines() if not line.startswith(("data_root =", "socket ="))]
+        paths = {"[raft]": f"data_root = {self.folder(host)}/data", "[bridge]": f"socket = {self.socket(host)}",
+                 "[socket app]": f"prefix = {APP_PREFIX}\npath = {self.app_socket(host)}"}
+        lines = [line for line in self.config(host).read_text().splitlines() if not line.startswith(("data_root =", "socket =", "prefix =", "path ="))]
         lines += [section for section in paths if section not in lines]
         self.config(host).write_text("".join(f"{line}\n{paths[line]}\n" if line in paths else f"{line}\n" for line in lines))
 

@@ -8,8 +8,8 @@ import shutil
 import signal
 import typing
 
-from deployment import BRIDGES, CLIENT_HOST, GATEWAYS, MEMBERS, SPARE_HOST, SPARE_MEMBER, Deployment
-from hosts import address
+from deployment import BRIDGES, CLIENT_HOST, MEMBERS, SPARE_HOST, SPARE_MEMBER, Deployment
+from hosts import LARGE_PACKETS, address
 from protocols import Failed, LineClient
 from registers import FILLER
 from workload import Workload
@@ -38,8 +38,8 @@ class Scene:
         host = self.rng.choice(BRIDGES)
         return self.rng.choice([host, self.workload.jobs.running_host() or host])
 
-    def role(self, member):
-        return f"{'leader' if member == self.leader else 'follower'} {member}"
+    def role(self, host):
+        return f"{'leader' if host == self.leader else 'follower' if host in MEMBERS else 'host'} {host}"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -100,11 +100,22 @@ def kill_leader(scene):
         yield scene.role(scene.leader)
 
 
-@fault((0.5, 7), "process", short=True)
+@fault((0.5, 7), "process")
 def kill_quorum(scene):
     members = sorted({scene.any_follower(), *scene.rng.choice([[scene.leader], MEMBERS])})
     with killed(*(scene.deployment.members[member] for member in members)):
         yield ", ".join(map(scene.role, members))
+
+
+@fault((21, 40), short=True)
+def long_outage(scene):
+    """There is no quorum for longer than any lease or session lasts."""
+    members = sorted({scene.any_follower(), *scene.rng.choice([[scene.leader], MEMBERS, set(MEMBERS) - {scene.leader}])})
+    processes, network = [scene.deployment.members[member] for member in members], scene.deployment.network
+    links = {link for member in members for link in network.links([member], MEMBERS)}
+    how, outage = scene.rng.choice([("paused", paused(*processes)), ("cut off", network.dropping(links)), ("killed", killed(*processes))])
+    with scene.workload.keeping_locks(random.Random(scene.rng.random())), outage:
+        yield f"{', '.join(map(scene.role, members))} are {how}"
 
 
 @fault((0.2, 3), "process")
@@ -116,7 +127,7 @@ def kill_bridge(scene):
 
 @fault((0.2, 3), "process", short=True)
 def kill_gateway(scene):
-    host = scene.rng.choice(GATEWAYS)
+    host = scene.rng.choice(sorted(scene.deployment.gateways))
     with killed(scene.deployment.gateways[host]):
         yield f"host {host}"
 
@@ -217,6 +228,41 @@ def one_way_partition(scene):
     host, deaf = scene.any_member(), scene.rng.random() < 0.5
     with scene.deployment.network.dropping([(other, host) if deaf else (host, other) for other in BRIDGES if other != host]):
         yield f"{scene.role(host)} cannot {'receive' if deaf else 'send'}"
+
+
+# Lost large packets, as behind a tunnel with a wrong MTU. The other hosts must serve while these faults last.
+
+
+@contextlib.contextmanager
+def without_large_packets(scene, links, affected):
+    with scene.deployment.network.dropping(links, LARGE_PACKETS):
+        yield
+        scene.workload.put_watched_large_value(scene.leader)  # It reaches the leader without crossing a link.
+        scene.workload.check_large_writes([host for host in BRIDGES if host not in affected])
+
+
+@fault((0, 4), imports=False, short=True)
+def leader_sends_no_large_packets(scene):
+    """The leader's heartbeats still arrive, so it has to step down by itself."""
+    with without_large_packets(scene, [(scene.leader, host) for host in BRIDGES if host != scene.leader], [scene.leader]):
+        yield scene.role(scene.leader)
+
+
+@fault((2, 20))
+def host_loses_large_packets(scene):
+    host = scene.rng.choice([scene.leader, scene.any_follower(), CLIENT_HOST])
+    with without_large_packets(scene, scene.deployment.network.links([host]), [host]):
+        yield scene.role(host)
+
+
+@fault((2, 20))
+def link_loses_large_packets(scene):
+    one = scene.any_member()
+    other = scene.rng.choice([host for host in BRIDGES if host != one])
+    there, back = (one, other), (other, one)
+    links = scene.rng.choice([[there], [back], [there, back]])
+    with without_large_packets(scene, links, [one, other]):
+        yield " and ".join(f"from {scene.role(sender)} to {scene.role(receiver)}" for sender, receiver in links)
 
 
 # Slowness. The cluster must make progress while these faults last.

@@ -1,4 +1,4 @@
-"""Clients of the HTTP gateway: reads and writes with the methods of protocols.py, locks with sessions, and a blocking query."""
+"""Clients of the HTTP gateway: reads and writes with the methods of protocols.py, and a blocking query."""
 
 import base64
 import http.client
@@ -6,20 +6,11 @@ import json
 import re
 import select
 import socket
-import time
 
-from locks import READ_INTERVAL_S, ClientLocks, Tenure
-from protocols import REPLY_TIMEOUT_S, Disconnected, Failed, Rejected, Unknown
+from protocols import REPLY_TIMEOUT_S, Disconnected, LeaseEnded, Rejected, Unknown
 
-LOCK = b"locks/http"
 FOLLOWED = b"followed"
 EXCUSED_ERRORS = r"\((no_quorum|busy|unknown|lost|no_bridge)\)$"
-SESSION_TTL_S = 10
-TRUST_S = 2 * SESSION_TTL_S - 1  # A session lasts for twice its TTL, and Patroni relies on that.
-
-
-class SessionExpired(Rejected):
-    """A request named a session that no longer exists."""
 
 
 class HttpClient:
@@ -68,7 +59,7 @@ class HttpClient:
             self.close()
             raise Disconnected(repr(error)) from error
         if body.startswith(b"invalid session"):
-            raise SessionExpired(body.decode())
+            raise LeaseEnded(body.decode())
         if reply.status not in (200, 404):
             message = f"{reply.status} {body.decode().strip()}"
             assert reply.status == 500 and re.search(EXCUSED_ERRORS, message), f"unexpected error reply: {message}"
@@ -88,46 +79,6 @@ class HttpClient:
 
     def cas(self, key, revision, value):
         return ["ok" if self.ask("PUT", f"kv/{key.decode()}?cas={revision}", value) else "mismatch"]
-
-    def create_session(self, behavior):
-        return self.ask("PUT", "session/create", json.dumps({"TTL": f"{SESSION_TTL_S}s", "LockDelay": "0s", "Behavior": behavior}))["ID"]
-
-
-class SessionLocks(ClientLocks):
-    """The holders use different gateways. A holder that cannot renew its session keeps working until the session may have expired."""
-
-    def hold_for_a_while(self, name, client, rng):
-        holder = f"{name}-{next(self.numbers)}"
-        renewed = self.clock()
-        session = client.create_session(rng.choice(["release", "delete"]))
-        try:
-            if client.ask("PUT", f"kv/{LOCK.decode()}?acquire={session}", holder):
-                self.work(client, session, holder, renewed, rng.uniform(0.1, 1.5))
-                if rng.random() < 0.5:
-                    client.ask("PUT", f"kv/{LOCK.decode()}?release={session}")
-        except SessionExpired:
-            assert self.clock() >= renewed + TRUST_S, f"the session of {holder} expired {self.clock() - renewed:.1f} s after its creation"
-        finally:
-            client.ask("PUT", f"session/destroy/{session}")
-
-    def work(self, client, session, holder, renewed, seconds):
-        start, token = self.clock(), None
-        while (asked := self.clock()) < renewed + TRUST_S:
-            try:
-                alive, (value, revision) = client.ask("PUT", f"session/renew/{session}"), client.get(LOCK)
-            except Failed:
-                time.sleep(READ_INTERVAL_S)
-                continue
-            if not alive or value != holder.encode():
-                age = self.clock() - renewed
-                assert age >= TRUST_S, f"{holder} lost its lock {age:.1f} s after a renewal; the key has {value}"
-                break
-            renewed, token = asked, token or revision
-            if asked > start + seconds:
-                break
-            time.sleep(READ_INTERVAL_S)
-        if token is not None:
-            self.tenures.append(Tenure(start, min(self.clock(), renewed + TRUST_S), token, holder))
 
 
 class Follower:

@@ -1,125 +1,153 @@
-"""Clients and jobs that compete for locks, and the checks that no two of them ever believe that they hold the same one."""
+"""Holders of all kinds compete for a few locks beside an operator's imports. No two may ever believe that they hold the same one."""
 
 import collections
+import contextlib
 import itertools
-import subprocess
-import time
 
-from protocols import Disconnected, Failed
+from deployment import APP_PREFIX, MEMBERS
+from protocols import Failed, LeaseEnded, Rejected
 
-LOCK = b"locks/client"
-JOB_LOCK = "locks/job"
-TRUST_S = 5  # The manual lets a holder work until it has not found its key for this long.
-READ_INTERVAL_S = 0.2
-JOB_STOP_TIMEOUT_S = 60
-Tenure = collections.namedtuple("Tenure", "start end token holder")
-# A job appends its name to a shared file ten times a second until its stop file exists. The order of the lines shows any overlap.
-JOB = 'until echo "$0" >>"$1/ticks"; [ -e "$1/$0.stop" ]; do sleep 0.1; done'
+KEYS = "lock-a", "lock-b", "lock-c"
+RENEW_INTERVAL_S = 0.2
+MEAN_ABANDONED_S = 0.15  # Holders abandon their locks so rarely that this much waiting falls on each one.
 
 
-class ClientLocks:
-    """Records the time during which each client may believe that it holds the lock. That can be longer than its key exists."""
+class Claim:
+    """The time from `start` to `end` during which a holder may believe that it holds a key. That can be longer than the key exists."""
 
-    def __init__(self, clock):
-        self.clock = clock
-        self.numbers = itertools.count()
-        self.tenures = []
+    def __init__(self, clock, holder, key, name):
+        self.clock, self.holder, self.key, self.name = clock, holder, key, name
+        self.renewed = clock()  # This is when the last successful renewal was sent.
+        self.start = self.end = self.token = self.early_loss = None
 
-    def hold_for_a_while(self, name, client, rng):
-        holder = f"{name}-{next(self.numbers)}"
+    @property
+    def deadline(self):
+        return self.renewed + self.holder.trust_s
+
+    def acquire(self):
         try:
-            asked = self.clock()
-            token = client.hold(LOCK, holder.encode(), 1000)
-            if token is not None:
-                start = self.clock()
-                end = self.work(client, holder.encode(), asked, start + rng.uniform(0.1, 1.5))
-                if end > start:
-                    self.tenures.append(Tenure(start, end, token, holder))
-                if client.connection is not None:
-                    client.release(LOCK)
-        except Failed:
-            client.close()  # The outcome may be unknown, and only closing is certain to release the lock.
+            if not self.holder.acquire(self.key, self.name):
+                raise Rejected(f"{self.key} is held")
+        except LeaseEnded:
+            assert self.clock() >= self.deadline, f"{self.name} expired {self.clock() - self.renewed:.2f} s after its creation"
             raise
+        self.start = self.end = self.clock()
 
-    def work(self, client, value, found, until):
-        """Reads the key until the work is done or the lock is lost. Returns the last moment at which the client could trust the lock."""
-        trusted = found
-        while (asked := self.clock()) < found + TRUST_S:
-            try:
-                if client.get(LOCK, timeout=found + TRUST_S - asked)[0] != value:
-                    break
-                found = asked
-            except Disconnected:
-                break
-            except Failed:
-                pass
-            except TimeoutError:
-                if client.is_silent():
-                    trusted = found + TRUST_S
-                break
-            trusted = asked
-            if found > until:
-                return trusted
-            time.sleep(READ_INTERVAL_S)
-        client.close()
-        return trusted
+    def believes(self):
+        """Extends the claim up to now, as far as the manual allows. Returns True if it still lasts."""
+        now = self.clock()
+        if not self.holder.was_told():
+            self.end = min(now, self.deadline)
+        return self.end == now
 
-    def check(self):
-        tenures = sorted(self.tenures)
-        for first, second in zip(tenures, tenures[1:]):
-            assert first.end <= second.start, (
-                f"two clients held the lock: {first.holder} from {first.start:.2f} to {first.end:.2f} s, and {second.holder} from {second.start:.2f} s")
-            assert first.token < second.token, f"the fencing token went from {first.token} ({first.holder}) to {second.token} ({second.holder})"
-
-
-class Jobs:
-    """Runs jobs under `raftctl lock`. Some ignore SIGTERM, and some keep running while their bridge restarts."""
-
-    def __init__(self, deployment):
-        self.deployment = deployment
-        self.dir = deployment.dir / "jobs"
-        self.dir.mkdir()
-        (self.dir / "ticks").touch()
-        self.numbers = itertools.count()
-        self.endless = False  # A fault sets this to keep the running job from finishing.
-
-    def ticks(self):
-        return (self.dir / "ticks").read_text().split()
-
-    def last_tick(self):
-        with open(self.dir / "ticks", "rb") as file:
-            file.seek(max(0, file.seek(0, 2) - 100))
-            return (file.read().decode().split() or [None])[-1]
-
-    def running_host(self):
-        """Returns the host of the job that ran last."""
-        name = self.last_tick()
-        return name and int(name.split("-")[0].removeprefix("host"))
-
-    def run_one(self, host, rng, stopping):
-        name = f"host{host}-{next(self.numbers)}"
-        options = ["--keep-running"] if rng.random() < 0.7 else []
-        script = rng.choice(["", "trap '' TERM; "]) + JOB
-        command = self.deployment.raftctl_command(host, "lock", *options, JOB_LOCK, "--", "sh", "-c", script, name, self.dir)
-        with open(self.deployment.dir / f"jobs-{host}.log", "ab", buffering=0) as log:
-            log.write(f"-- soak: {name} {' '.join(options)}\n".encode())
-            process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
-        seconds_left = rng.uniform(1, 4)
-        while process.poll() is None and (seconds_left > 0 or self.endless) and not stopping.wait(0.2):
-            seconds_left -= 0.2 if self.last_tick() == name else 0
-        (self.dir / f"{name}.stop").touch()
-        if stopping.is_set():
-            process.terminate()
+    def renew(self):
+        """Returns False if the lock is lost. A renewal that succeeds after the deadline shows that the lock was held all the time."""
+        sent = self.clock()
+        self.believes()
         try:
-            process.wait(JOB_STOP_TIMEOUT_S)
-        finally:
-            process.kill()
+            value = self.holder.renew()
+        except LeaseEnded as error:
+            return self.lose(error)
+        if value != self.name.encode():
+            return self.lose(f"its value is {value}")
+        self.renewed, self.token = sent, self.token or self.holder.token
+        self.believes()
+        return True
+
+    def lose(self, reason):
+        if self.believes():
+            self.early_loss = f"{self} lost {self.key} {self.end - self.renewed:.2f} s after a renewal: {reason}"
+        return False
+
+    def __str__(self):
+        return f"{self.name} ({self.start:.3f} to {self.end:.3f} s)"
+
+
+class Locks:
+    def __init__(self, clock, stopping):
+        self.clock, self.stopping = clock, stopping
+        self.numbers = itertools.count()
+        self.claims = []
+        self.reserved = False  # While this is set, the contenders take no new locks.
+
+    def acquire(self, holder):
+        """Returns a claim to one of the keys, or raises Failed."""
+        claim = Claim(self.clock, holder, holder.rng.choice(KEYS), f"{holder.name}-{next(self.numbers)}")
+        try:
+            claim.acquire()
+        except Failed:
+            self.release(holder)
+            raise
+        self.claims.append(claim)
+        return claim
+
+    def release(self, holder, explicitly=False):
+        """If this fails, the lock is left to expire."""
+        with contextlib.suppress(Failed):
+            holder.release(explicitly)
+
+    def compete(self, holder):
+        if self.reserved:
+            return
+        claim, rng = self.acquire(holder), holder.rng
+        if not self.work(claim, claim.start + rng.uniform(0.1, 1.5)):
+            self.release(holder)
+        elif rng.random() < MEAN_ABANDONED_S / holder.trust_s:
+            self.stopping.wait(claim.deadline - self.clock())
+            claim.believes()
+            holder.client.close()
+        else:
+            self.release(holder, explicitly=rng.random() < 0.5)
+
+    def work(self, claim, until):
+        """Renews the claim, also throughout an outage. Returns True if it still held the lock at this time."""
+        while not self.stopping.is_set():
+            with contextlib.suppress(Failed):
+                if not claim.renew():
+                    break
+                if claim.renewed >= until:
+                    return True
+            self.stopping.wait(RENEW_INTERVAL_S)
+        return False
+
+    def count(self):
+        """Returns the number of claims for each key and for each kind of holder."""
+        return dict(collections.Counter(name for claim in list(self.claims) for name in (claim.key, claim.holder.kind)))
 
     def check(self):
-        """Returns the number of jobs that have run."""
-        order = [name for name, _ in itertools.groupby(self.ticks())]
-        seen = set()
-        for previous, name in zip([None, *order], order):
-            assert name not in seen, f"two jobs ran under one lock: {name} was still running after {previous} had started"
-            seen.add(name)
-        return len(order)
+        for key in KEYS:
+            # A claim is empty if the reply to its acquisition came after its deadline.
+            claims = sorted((claim for claim in list(self.claims) if claim.key == key and claim.end > claim.start), key=lambda claim: claim.start)
+            for first, second in itertools.pairwise(claims):
+                assert first.end <= second.start, f"two clients held {key}: {first} and {second}"
+            for first, second in itertools.pairwise(claim for claim in claims if claim.token):
+                assert first.token < second.token, f"the fencing token of {key} went from {first.token} for {first} to {second.token} for {second}"
+        for claim in list(self.claims):
+            assert not claim.early_loss, claim.early_loss
+
+
+class Editor:
+    """Exports the prefix of the locks, and imports the file with a changed setting after the locks have changed hands."""
+
+    kind = "import"
+
+    def __init__(self, deployment, stopping):
+        self.deployment, self.stopping = deployment, stopping
+        self.n_imports = 0
+
+    def raftctl(self, host, *words):
+        result = self.deployment.raftctl(host, *words)
+        assert result.returncode >= 0, f"raftctl crashed: {result}"
+        if result.returncode != 0:
+            with open(self.deployment.dir / "editor.log", "a", encoding="utf-8") as log:
+                log.write(f"{words[0]} exited with {result.returncode}: {result.stderr}")
+            raise Failed(result.stderr)
+        return result.stdout
+
+    def export_and_import(self, rng):
+        host, path = rng.choice(MEMBERS), self.deployment.dir / "export.txt"
+        self.raftctl(host, "put", f"{APP_PREFIX}setting", "unedited")
+        path.write_text(self.raftctl(host, "export", APP_PREFIX).replace("unedited", "edited"), encoding="utf-8")
+        self.stopping.wait(rng.uniform(0, 2))
+        self.raftctl(host, "import", *rng.choice([[], ["--delete", APP_PREFIX]]), path)
+        self.n_imports += 1

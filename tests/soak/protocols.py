@@ -17,6 +17,10 @@ class Rejected(Failed):
     """Nothing was written."""
 
 
+class LeaseEnded(Rejected):
+    """A request named a lease or a session that no longer exists."""
+
+
 class Unknown(Failed):
     """The write may have been executed, or may be executed later."""
 
@@ -30,7 +34,7 @@ class Compacted(Failed):
 
 
 ERRORS = {
-    b"no_quorum": Rejected, b"busy": Rejected, b"unknown": Unknown, b"lost": Disconnected, b"compacted": Compacted,
+    b"no_quorum": Rejected, b"busy": Rejected, b"unknown": Unknown, b"lost": Disconnected, b"compacted": Compacted, b"no_lease": LeaseEnded,
     b"NOMAJORITY": Rejected, b"OVERLOADED": Rejected, b"UNKNOWN": Unknown, b"LOST": Disconnected, b"COMPACTED": Compacted,
 }
 

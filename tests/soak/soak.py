@@ -29,7 +29,7 @@ from faults import FAULTS, Scene
 from hosts import DelayedNetwork, need_programs
 from imports import SHAPES
 from protocols import Failed
-from workload import Workload
+from workload import CONTENDERS, Workload
 
 SHORT_FAULT_S = 2.5  # In the short run, no fault lasts longer than this, or than its own minimum.
 ROUND_TRIP_MS = 0.5
@@ -41,7 +41,7 @@ class Soak:
         self.options = options
         self.began = time.monotonic()
         self.deployment = Deployment(options.bin, options.tools, directory, network)
-        self.workload = Workload(self.deployment, options.seed, self.clock)
+        self.workload = Workload(self.deployment, options.seed, self.clock, options.contenders)
         self.round = 0
         self.stage = "the start"
 
@@ -164,6 +164,7 @@ def parse_options():
     parser.add_argument("--minutes", type=float, default=10, help="no new fault starts after this time; default: %(default)s")
     parser.add_argument("--seed", type=int, default=random.randrange(1, 10**6), help="chooses faults and load; default: a new one")
     parser.add_argument("--faults", help="only these, separated by commas: " + ", ".join(FAULTS))
+    parser.add_argument("--contenders", nargs="+", choices=CONTENDERS, default=CONTENDERS, help="who uses the contested locks; default: all")
     parser.add_argument("--first-round", type=int, default=1, metavar="N", help="skip the rounds before this one")
     parser.add_argument("--short", action="store_true", help="the run for CI: some brief faults, once each; skipped without root")
     parser.add_argument("--keep", action="store_true", help="keep logs and data after a success, too")
@@ -171,6 +172,8 @@ def parse_options():
     options.tools = options.tools or options.bin
     if not options.minutes > 0 or options.first_round < 1:
         parser.error("--minutes and --first-round must be above 0")
+    if set(options.contenders) == {"import"}:
+        parser.error("--contenders needs a kind of holder beside import")
     names = (options.faults or "").lower().replace("_", "-").replace(",", " ").split()
     for name in names:
         if name not in FAULTS:
@@ -191,7 +194,7 @@ def main():
         network = DelayedNetwork(options.tools, ROUND_TRIP_MS)
         need_programs("tc", "nft")
     except Skip as reason:
-        print(f"{'skipped' if options.short else 'soak'}: {reason}")
+        print(f"{'SKIPPED soak' if options.short else 'soak'}: {reason}")
         return 0 if options.short else 2
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)

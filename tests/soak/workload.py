@@ -9,11 +9,13 @@ import time
 import traceback
 
 import ledger
-from deployment import BRIDGES, CLIENT_HOST, GATEWAYS
+from deployment import APP_GATEWAY, APP_PREFIX, BRIDGES, CLIENT_HOST, GATEWAYS
 from history import History
-from http_clients import FOLLOWED, Follower, HttpClient, SessionLocks
+from holders import Hold, Lease, Session
+from http_clients import FOLLOWED, Follower, HttpClient
 from imports import Importer
-from locks import ClientLocks, Jobs
+from jobs import Jobs
+from locks import KEYS, Editor, Locks
 from protocols import PROTOCOLS, Failed, LineClient
 from registers import FILLER, RegisterClient
 
@@ -21,22 +23,23 @@ from registers import FILLER, RegisterClient
 RECOVERY_TIMEOUT_S = 60
 SLOW_TIMEOUT_S = 180
 CHECKER_TIMEOUT_S = 600
+CONTENDERS = Hold.kind, Lease.kind, Session.kind, Editor.kind
 
 
 class Workload:
-    def __init__(self, deployment, seed, clock):
-        self.deployment, self.seed = deployment, seed
+    def __init__(self, deployment, seed, clock, contenders):
+        self.deployment, self.seed, self.contenders = deployment, seed, contenders
+        self.stopping = threading.Event()
         self.history = History()
         self.ledger = ledger.Ledger(clock)
         self.watchers = [ledger.Watcher(f"the watcher on host {host}", self.client(host, host)) for host in BRIDGES]
-        self.locks = ClientLocks(clock)
-        self.session_locks = SessionLocks(clock)
+        self.locks = Locks(clock, self.stopping)
+        self.editor = Editor(deployment, self.stopping)
         self.followers = [Follower(f"the blocking query on host {host}", self.http_client(host)) for host in GATEWAYS]
         self.jobs = Jobs(deployment)
         self.importers = {host: Importer(host, deployment.socket(host)) for host in BRIDGES}
         self.threads, self.imports = [], []
         self.failures = []
-        self.stopping = threading.Event()
         self.large_values = threading.Lock()  # A client holds this while it transfers a large value.
 
     def client(self, host, protocol=0):
@@ -58,15 +61,59 @@ class Workload:
             self.repeat(f"reader-{host}", 0.08, RegisterClient(self.history, self.rng(f"reader-{host}")).small_read, self.client(host, host))
             self.repeat(f"ledger-{host}", 0.2, self.ledger.append, self.client(host, host + 1))
             self.repeat(f"watcher-{host}", 0, watcher.poll)
-            self.repeat(f"locks-{host}", 0.3, self.locks.hold_for_a_while, f"host{host}", self.client(host, host // 2), self.rng(f"locks-{host}"))
             self.repeat(f"jobs-{host}", 0.5, self.jobs.run_one, host, self.rng(f"jobs-{host}"), self.stopping)
         for host, follower in zip(GATEWAYS, self.followers):
             name = f"http-{host}"
             self.repeat(f"{name}-registers", 0.15, RegisterClient(self.history, self.rng(name)).small_operation, self.http_client(host))
             self.repeat(f"{name}-ledger", 0.3, self.ledger.append, self.http_client(host))
             self.repeat(f"{name}-follower", 0, follower.poll)
-            self.repeat(f"{name}-locks", 0.3, self.session_locks.hold_for_a_while, name, self.http_client(host), self.rng(f"{name}-locks"))
         self.repeat("large-values", 0.3, self.large_operation, RegisterClient(self.history, self.rng("large-values")))
+        self.start_contenders()
+
+    def start_contenders(self):
+        """Each kind of holder runs on every host, and uses the main socket on some and the application's socket on others."""
+        for host in BRIDGES:
+            path, prefix = (self.deployment.app_socket(host), "") if host % 2 else (self.deployment.socket(host), APP_PREFIX)
+            self.compete(host, Hold, PROTOCOLS[host // 2 % len(PROTOCOLS)](path), prefix)
+            self.compete(host, Lease, LineClient(path), prefix)
+            self.compete(host, Session, self.http_client(host), "" if host == APP_GATEWAY else APP_PREFIX)
+        if Editor.kind in self.contenders:
+            self.repeat("editor", 0.5, self.editor.export_and_import, self.rng("editor"))
+
+    def compete(self, host, holder_class, client, prefix):
+        if holder_class.kind in self.contenders:
+            name = f"{holder_class.kind}-host{host}"
+            self.repeat(name, 0.4, self.locks.compete, holder_class(name, client, prefix, self.rng(name)))
+
+    @contextlib.contextmanager
+    def keeping_locks(self, rng):
+        """A lease and a session each take a contested lock. They renew nothing during the block, and must still have their locks after it."""
+        with self.client(rng.choice(BRIDGES)) as line, self.http_client(rng.choice(GATEWAYS)) as http:
+            both = Lease("lease-survivor", line, APP_PREFIX, rng, [2 * Session.ttl_s]), Session("session-survivor", http, APP_PREFIX, rng)
+            claims = []
+
+            def renew():
+                for claim in claims:
+                    assert claim.renew(), f"{claim.name} lost its lock, although its time does not run without a quorum"
+
+            def acquire(holder):
+                renew()
+                if holder.kind == Lease.kind:  # An import can bring a lock back as a plain key, which only a session can acquire.
+                    for key in KEYS:
+                        line.expect("OK MISMATCH", "txn", "unleased", APP_PREFIX + key, "delete", APP_PREFIX + key)
+                return self.locks.acquire(holder)
+
+            self.locks.reserved = True
+            for holder in both:
+                if holder.kind in self.contenders:
+                    claims.append(self.retry(f"{holder.name} got no lock", functools.partial(acquire, holder)))
+            self.locks.reserved = False
+            self.sleep(0.5)  # The contenders take the remaining lock.
+            self.retry("a lock could not be renewed", renew)
+            yield
+            self.retry("a lock could not be renewed", renew)
+            for claim in claims:
+                self.locks.release(claim.holder)
 
     def large_operation(self, registers):
         rng = registers.rng
@@ -159,6 +206,12 @@ class Workload:
         if not slow:
             self.check_gateways()
 
+    def check_large_writes(self, hosts):
+        """Checks that these bridges serve writes that need full-size packets."""
+        for host in hosts:
+            with self.client(host) as client:
+                self.retry(f"bridge {host} acknowledged no large write", lambda: client.put(b"large-probe", FILLER[:100_000]))
+
     def check_gateways(self):
         """Checks that every gateway serves writes and reads, and that a change ends its blocking query."""
         for host in GATEWAYS:
@@ -178,21 +231,21 @@ class Workload:
             for importer in self.importers.values():
                 self.retry("an import could not be read", functools.partial(importer.check, client))
         self.locks.check()
-        self.session_locks.check()
         self.jobs.check()
 
     def check_locks_change_hands(self):
-        """Checks that no fault has left the contended locks with a holder that is gone."""
+        """Checks that no fault has left the contended locks with a holder that is gone, and that each kind of contender gets its turn."""
 
         def counts():
-            return {"client": len(self.locks.tenures), "HTTP session": len(self.session_locks.tenures), "job": self.jobs.check()}
+            turns = self.locks.count() | {Editor.kind: self.editor.n_imports, "job": self.jobs.check()}
+            return {name: turns.get(name, 0) for name in (*self.contenders, *KEYS, "job")}
 
         before = counts()
 
         def attempt():
             for kind, count in counts().items():
                 if count == before[kind]:
-                    raise Failed(f"no {kind} got it")
+                    raise Failed(f"nothing has happened for {kind}")
 
         self.retry("a lock did not change hands", attempt)
 
@@ -204,7 +257,9 @@ class Workload:
             for importer in self.importers.values():
                 self.retry("an import could not be read", functools.partial(importer.check, client, everything=True))
         writes = len(self.ledger.acknowledged) + sum(importer.n_acknowledged for importer in self.importers.values())
-        holders = f"{len(self.locks.tenures)} lock holders and {len(self.session_locks.tenures)} over HTTP"
+        counts = self.locks.count()
+        holders = ", ".join(f"{counts.get(each.kind, 0)} {each.kind}" for each in (Hold, Lease, Session))
+        holders = f"lock holders ({holders}) beside {self.editor.n_imports} imported files"
         return f"{writes} acknowledged writes, {holders}, {self.jobs.check()} jobs; history: {self.check_history()}"
 
     def check_history(self):
