@@ -2,6 +2,7 @@
 
 #include "common/base/assert.h"
 #include "common/base/clock.h"
+#include "common/base/minmax.h"
 #include "common/service/service.h"
 #include "kv/client/base/memory.h"
 
@@ -13,6 +14,8 @@
 #include <syslog.h>
 #include <unistd.h>
 
+/* A late reply may have waited behind others while the quorum was lost, so it counts as if it had arrived after this time. */
+#define CONFIRMATION_DELAY_MAX_MS 1000u
 #define NO_REPLY_TEXT "no quorum replied through raft-bridge in time"
 
 struct lane_request {
@@ -20,6 +23,7 @@ struct lane_request {
 	lane_handler handler;
 	struct http_call *call;
 	void *context;
+	uint64_t sent_ms;
 };
 
 struct link_lane {
@@ -178,7 +182,7 @@ static void on_lane_line(struct bridge_link *link, const struct link_line *line)
 		STAILQ_NEXT(request, next) = NULL;
 		lane->silent_since_ms = clock_ms(CLOCK_BOOTTIME);
 		if (line->kind != LINK_ERROR && lane != &lanes[LANE_STALE])
-			confirmed_ms = lane->silent_since_ms;
+			confirmed_ms = max_u64(confirmed_ms, min_u64(lane->silent_since_ms, request->sent_ms + CONFIRMATION_DELAY_MAX_MS));
 	}
 	while (request != NULL) {
 		struct lane_request ended = *request;
@@ -193,9 +197,9 @@ struct evbuffer *lane_request(enum lane_id id, lane_handler handler, struct http
 	struct link_lane *lane = &lanes[id];
 	struct lane_request *request = memory_get(sizeof *request);
 	raft_assert(request != NULL);
-	*request = (struct lane_request){.handler = handler, .call = call, .context = context};
+	*request = (struct lane_request){.handler = handler, .call = call, .context = context, .sent_ms = clock_ms(CLOCK_BOOTTIME)};
 	if (STAILQ_EMPTY(&lane->requests))
-		lane->silent_since_ms = clock_ms(CLOCK_BOOTTIME);
+		lane->silent_since_ms = request->sent_ms;
 	STAILQ_INSERT_TAIL(&lane->requests, request, next);
 	return link_output(&lane->link);
 }

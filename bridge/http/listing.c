@@ -278,7 +278,9 @@ static void advance(struct http_call *call)
 	bool is_complete = true, is_behind = attempt->caught_up < call->revision;
 	for (unsigned k = 0; k < attempt->n_parts; k++)
 		is_complete &= attempt->parts[k].is_complete;
-	attempt->must_restart |= is_complete && !is_behind && attempt->n_doubtful > 0 && call->n_attempts < ATTEMPTS_MAX;
+	/* Catching up needs a quorum, so a stale listing first tries to get all its pages at one revision. */
+	bool is_inexact = is_behind ? call->is_stale : is_complete && attempt->n_doubtful > 0;
+	attempt->must_restart |= is_inexact && call->n_attempts < ATTEMPTS_MAX;
 	if (attempt->must_restart && call->n_attempts >= ATTEMPTS_MAX && call->problem.status == 0)
 		call->problem = (struct http_problem){500, "the members compact their logs faster than this list is read; try again later"};
 	if (call->problem.status != 0 || attempt->must_restart) {

@@ -1,13 +1,15 @@
 """Lists of raft-http that need several pages."""
 
 import contextlib
+import itertools
 import random
 import socket
 import threading
 import urllib.parse
 
-from cluster import Cluster, words_ok
-from gateway import Gateway, operation, value_of
+import pytest
+from cluster import Cluster, wait_for, words_ok
+from gateway import ENCODINGS, SIDE_KEYS, Gateway, operation, value_of
 
 
 class Relay:
@@ -80,9 +82,10 @@ def test_http_folders_skip_subfolders(env):
         assert http.read(f"!?keys&separator=/&index={reply.index}").json() != reply.json(), "the next query corrects a doubtful subfolder"
 
 
-def test_http_lists_under_writes(env):
+@pytest.mark.parametrize(**ENCODINGS)
+def test_http_lists_under_writes(env, raft):
     """Keys, flags and locks change before every page. Each list is exactly the state at its index."""
-    with Cluster(env, n_members=1) as cluster:
+    with Cluster(env, n_members=1, raft=raft) as cluster:
         relay = Relay(cluster)
         http, writer = Gateway(cluster, socket=relay.path), Gateway(cluster, "writer")
         session, rng, state, history = writer.session(LockDelay="0s"), random.Random(1), {}, {}
@@ -105,3 +108,21 @@ def test_http_lists_under_writes(env):
             is_exact = listed == history[max(index for index in history if index <= reply.index)]
             assert is_exact, [(key, value[:9], *rest) for key, (value, *rest) in listed]
         assert len(history) >= 30
+
+
+def test_http_list_during_the_conversion(env):
+    """A list shows a lock as held, although the side keys are converted between its pages."""
+    with Cluster(env, n_members=1, raft=SIDE_KEYS) as cluster:
+        relay = Relay(cluster)
+        http = Gateway(cluster, socket=relay.path)
+        session = http.session()
+        assert all(http.put(f"p/{k}?acquire={session}", b"x" * 300000) for k in range(8))
+        cluster.members[1].stop()
+        del cluster.settings["raft"]["feature_level_max"]
+        cluster.write_config()
+        cluster.members[1].start()
+        wait_for(lambda: http.read("none").status == 404, 30, "the member")
+        pages = itertools.count()
+        relay.before_page = lambda: next(pages) == 7 and wait_for(lambda: cluster.raftctl("upgrade-http", "--yes").returncode == 0, 30, "the conversion")
+        assert [entry.get("Session") for entry in http.read("p/?recurse").json()] == [session] * 8
+        assert next(pages) > 7

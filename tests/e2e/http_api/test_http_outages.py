@@ -2,8 +2,9 @@
 
 import select
 
+import pytest
 from cluster import Cluster, wait_for, words_ok
-from gateway import Gateway
+from gateway import ENCODINGS, Gateway, operation
 
 
 def park(http, *paths):
@@ -47,15 +48,18 @@ def test_http_holder_is_told_of_an_outage(env):
         assert healthy.put("other") and undisturbed.reply().status == 200
 
 
-def test_http_without_a_quorum(env):
+@pytest.mark.parametrize(**ENCODINGS)
+def test_http_without_a_quorum(env, raft):
     """Blocking queries fail without a quorum. Stale reads succeed, say that they are stale, and can wait for the next change."""
-    with Cluster(env, n_members=2) as cluster:
+    with Cluster(env, n_members=2, raft=raft) as cluster:
         cluster.wait_voters(cluster.ids)
         http = Gateway(cluster)
         session = http.session()
-        assert http.put(f"app/lock?acquire={session}&flags=7", "1") and http.put("app/sub/a")
+        assert http.put(f"app/lock?acquire={session}&flags=7", "1") and all(http.put(f"app/sub/{k}", b"x" * 200000) for k in range(3))
         paths = ("kv/app/?recurse&", "kv/app/?keys&separator=/&", "kv/app/lock?", "kv/none?", "kv/app//lock?", f"session/info/{session}?", "session/list?")
-        before = [http.request("GET", f"/v1/{path}stale") for path in paths]
+        requests = [("GET", f"/v1/{path}stale") for path in paths]
+        requests.append(("PUT", "/v1/txn?stale", [operation("get", "app/lock"), operation("get", "app/sub/1")]))
+        before = [http.request(*request) for request in requests]
         wait_for(lambda: http.read("app/lock?stale").headers["X-Consul-KnownLeader"] == "true", 30, "a confirmed read")
         strict, lenient = park(http, "kv/app/lock?", "kv/app/lock?stale&")
         follower = cluster.members[cluster.followers(cluster.wait_leader())[0]]
@@ -68,14 +72,17 @@ def test_http_without_a_quorum(env):
                 assert int(reply.headers["X-Consul-LastContact"]) > 0
 
         def read_all():
-            for pending, expected in zip([http.send("GET", f"/v1/{path}stale") for path in paths], before):
+            for pending, expected in zip([http.send(*request) for request in requests], before):
                 expect_stale(pending.reply(), expected)
 
         read_all()  # The gateway does not know of the outage yet.
-        for reply in (http.read("app/lock"), strict.reply(), http.read("app/lock?stale&consistent"), http.request("PUT", "/v1/kv/a?stale")):
+        for reply in (http.read("app/lock"), strict.reply(), http.read("app/lock?stale&consistent"),
+                      http.request("PUT", "/v1/txn?stale", [operation("delete", "a")])):
             assert reply.status == 500 and b"get -s" not in reply.body and b"'status'" not in reply.body, reply
         expect_stale(lenient.reply(), before[2])
         read_all()
+        assert b"\nraftkv_http_outage 1\n" in http.request("GET", "/metrics").body
+        expect_stale(Gateway(cluster, "new").read("app/?recurse&stale"), before[0])  # It must find out the encoding without a quorum.
 
         patient, = park(http, "kv/app/new?stale&")
         assert not select.select([patient], [], [], 0.5)[0]
