@@ -86,11 +86,19 @@ static bool parse_line(uint8_t *text, size_t size, struct link_line *ret)
 	return false;
 }
 
+/* A handler may close its link, and even free it. libevent keeps the stream until its callback returns, but clears the argument. */
+static bool is_open(struct bufferevent *stream)
+{
+	void *link = NULL;
+	bufferevent_getcb(stream, NULL, NULL, NULL, &link);
+	return link != NULL;
+}
+
 static void on_input(struct bufferevent *stream, void *arg)
 {
 	struct bridge_link *link = arg;
 	struct evbuffer *input = bufferevent_get_input(stream);
-	while (link->stream == stream) { /* The handler may close the link. libevent keeps the stream until this callback returns. */
+	while (is_open(stream)) {
 		struct evbuffer_ptr from;
 		struct link_line line;
 		evbuffer_ptr_set(input, &from, link->scanned, EVBUFFER_PTR_SET);
