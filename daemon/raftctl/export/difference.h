@@ -1,7 +1,7 @@
 /*
  * The changes that import and edit make. difference.c compares a file with the store, and difference_write.c writes the result.
  *
- * Every write is conditional on the revision and the TTL that were compared, so it cannot hit a lock that a client takes in between.
+ * Every write is conditional, so it cannot hit a lock that a client takes after the comparison.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_DIFFERENCE_H
 #define RAFT_KV_DAEMON_RAFTCTL_EXPORT_DIFFERENCE_H
@@ -33,9 +33,11 @@ struct difference {
 	int (*compare)(struct difference *difference, const struct file_key *wanted, const struct stored_key *old);
 	/* Is called after all keys were compared, and can prevent the writing with an error. */
 	int (*review)(struct difference *difference);
+	/* Returns true if the change is wanted whatever others have written, unless the key has got a lease. If this is NULL and a key
+	 * keeps changing, the other keys are not written either, as far as one transaction can ensure that. */
+	bool (*overrides_writes)(const struct difference *difference, const struct change *change);
 	void *arg;
 	bool keeps_old_values;
-	bool is_all_or_nothing; /* If a key keeps changing, the others are not written either, as far as one transaction can ensure that. */
 
 	struct change *changes;
 	size_t n_changes, capacity;

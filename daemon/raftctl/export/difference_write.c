@@ -13,6 +13,9 @@
 
 struct change_batch {
 	const struct difference *difference;
+	/* The last attempt of an import has no checks and the weakest safe conditions, so that a busy key does not prevent a repair. */
+	bool insists;
+	bool has_checks;
 	/* The position runs over the changes twice, first for the puts and then for the deletions, so that an interrupted import has
 	 * deleted nothing before its replacement exists. */
 	size_t position;
@@ -65,6 +68,10 @@ static size_t steps_of(struct change_batch *batch, const struct change *change, 
 	const struct difference *difference = batch->difference;
 	const struct file_key *wanted = &change->wanted;
 	steps[0] = conditional_step(change, change_deletes(change) ? KV_STEP_DELETE : KV_STEP_PUT);
+	if (batch->insists && !difference->source.has_side_keys && difference->overrides_writes(difference, change)) {
+		steps[0].condition = KV_IF_UNLEASED;
+		steps[0].revision = steps[0].wanted_deadline = 0;
+	}
 	steps[0].deadline = wanted->deadline;
 	steps[0].time = wanted->time;
 	steps[0].argument = wanted->value.data;
@@ -106,17 +113,24 @@ static bool batch_next(struct change_batch *batch)
 	return batch->n_changes > 0;
 }
 
-static void add_checks_if_they_fit(struct change_batch *batch)
+/* Returns true if one transaction has space for all changes and their checks. */
+static bool checks_fit(const struct difference *difference)
 {
-	size_t size = batch->size;
+	struct change_batch *batch = batch_new(difference);
+	size_t size = batch_next(batch) ? batch->size : 0;
 	for (size_t k = 0; k < batch->n_steps; k++)
 		if (batch->changes[k] != NULL) {
 			const struct kv_step check = conditional_step(batch->changes[k], KV_STEP_CHECK);
 			size += kv_step_size(&check);
 		}
-	if (batch->n_changes < count_writes(batch->difference) || batch->n_steps + batch->n_changes > KV_STEPS_MAX ||
-	    size > KV_STEPS_SIZE_MAX)
-		return;
+	bool fits = batch->n_changes == count_writes(difference) && batch->n_steps + batch->n_changes <= KV_STEPS_MAX &&
+		    size <= KV_STEPS_SIZE_MAX;
+	batch_free(batch);
+	return fits;
+}
+
+static void add_checks(struct change_batch *batch)
+{
 	memmove(batch->steps + batch->n_changes, batch->steps, batch->n_steps * sizeof *batch->steps);
 	for (size_t k = 0, n = 0; k < batch->n_steps; k++)
 		if (batch->changes[k] != NULL)
@@ -155,7 +169,7 @@ static void receive_outcome(void *arg, const struct answer *answer)
 	batch->in_doubt = !kv_results_decode(answer->data, answer->size, &results);
 	for (size_t k = 0; !batch->in_doubt && k < batch->n_steps && kv_results_next(&results, &result); k++) {
 		batch->in_doubt = result.status == KV_STEP_LIMIT;
-		if (result.status == KV_STEP_MISMATCH && batch->steps[0].operation == KV_STEP_CHECK) {
+		if (result.status == KV_STEP_MISMATCH && batch->has_checks) {
 			batch->check_failed = true;
 		} else if (result.status == KV_STEP_MISMATCH && batch->changes[k] != NULL) {
 			batch->changes[k]->kind = CHANGE_CONFLICT;
@@ -177,13 +191,13 @@ static int submit(struct ctl *ctl, struct change_batch *batch)
 	return code != CTL_OK ? code : batch->code;
 }
 
-static int write_batches(struct difference *difference, struct change_batch *batch, bool checks_first)
+static int write_batches(struct difference *difference, struct change_batch *batch)
 {
 	size_t n_sent = 0, n_all = count_writes(difference);
 	int code = ctl_connect(difference->ctl, 0);
 	while (code == CTL_OK && batch_next(batch)) {
-		if (checks_first)
-			add_checks_if_they_fit(batch);
+		if (batch->has_checks)
+			add_checks(batch);
 		progress_show("keys written", n_sent, n_all);
 		code = submit(difference->ctl, batch);
 		n_sent += code == CTL_OK ? batch->n_changes : 0;
@@ -197,10 +211,10 @@ static int write_batches(struct difference *difference, struct change_batch *bat
 	if (code != CTL_OK && !difference->ctl->wrote)
 		ctl_note("nothing was changed");
 	else if (code != CTL_OK && batch->in_doubt)
-		ctl_note("%zu of %zu changes were written, and perhaps %zu more. Import the file again to finish", n_written, n_all,
+		ctl_note("%zu of %zu changes were written, and perhaps %zu more. Run the same command again to finish", n_written, n_all,
 			 batch->n_changes);
 	else if (code != CTL_OK)
-		ctl_note("%zu of %zu changes were written. Import the file again to finish", n_written, n_all);
+		ctl_note("%zu of %zu changes were written. Run the same command again to finish", n_written, n_all);
 	return code;
 }
 
@@ -212,8 +226,10 @@ int difference_apply(struct difference *difference)
 			return code;
 		difference_warn_if_large(difference);
 		struct change_batch *batch = batch_new(difference);
-		/* The last attempt has no checks, so that one busy key cannot prevent the repair of all others. */
-		code = write_batches(difference, batch, tries < TRIES || difference->is_all_or_nothing);
+		bool can_repeat = checks_fit(difference);
+		batch->insists = (tries == TRIES || !can_repeat) && difference->overrides_writes != NULL;
+		batch->has_checks = can_repeat && !batch->insists;
+		code = write_batches(difference, batch);
 		bool check_failed = batch->check_failed;
 		batch_free(batch);
 		if (!check_failed)

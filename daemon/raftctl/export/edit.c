@@ -218,8 +218,7 @@ int ctl_edit(struct ctl *ctl)
 						   .compare = compare_key,
 						   .review = reject_conflicts,
 						   .arg = &edit,
-						   .keeps_old_values = true,
-						   .is_all_or_nothing = true}};
+						   .keeps_old_values = true}};
 	if (ctl->options.id != 0)
 		return ctl_fail(CTL_USAGE, "edit writes through the leader. Leave out --id");
 	int code = ctl_check_prefix(ctl->arguments[0]);

@@ -43,6 +43,8 @@ static bool was_exported(const struct difference *difference, const struct file_
 static bool may_harm_lock(const struct difference *difference, const struct file_key *wanted, const struct file_key *old)
 {
 	const struct key_file *file = difference->file;
+	if (difference->ctl->options.force)
+		return false;
 	if (old->flags == SEMAPHORE_FLAGS)
 		return !was_exported(difference, old, wanted != NULL);
 	if (old->deadline == KV_DEADLINE_NONE)
@@ -52,6 +54,17 @@ static bool may_harm_lock(const struct difference *difference, const struct file
 	if (wanted->deadline != KV_DEADLINE_AT) /* No export writes a lock like this, unless its format has no TTLs. */
 		return !file->has_ttls;
 	return file_key_same_data(wanted, old) || !was_exported(difference, old, true); /* A renewal changes only the expiry time. */
+}
+
+/* Such a change would be written even if the key had a new value with a TTL. */
+static bool overrides_writes(const struct difference *difference, const struct change *change)
+{
+	const struct file_key rewritten = {.key = change->wanted.key,
+					   .value = word_of_text(""),
+					   .flags = change->old.revision != 0 ? change->old.flags : change->wanted.flags,
+					   .revision = UINT64_MAX,
+					   .deadline = KV_DEADLINE_AT};
+	return !may_harm_lock(difference, change_deletes(change) ? NULL : &change->wanted, &rewritten);
 }
 
 static int compare_key(struct difference *difference, const struct file_key *line, const struct stored_key *old)
@@ -73,7 +86,7 @@ static int compare_key(struct difference *difference, const struct file_key *lin
 		return key_file_reject(file, line, "a client holds this key as a lock. Remove the key from the file, or stop the client");
 	if (old->is_held)
 		return line == NULL && old->is_ephemeral ? CTL_OK : difference_add(difference, CHANGE_HELD, line, old);
-	bool is_spared = !difference->ctl->options.force && may_harm_lock(difference, line, &old->content);
+	bool is_spared = may_harm_lock(difference, line, &old->content);
 	return difference_add(difference, is_spared ? CHANGE_MAY_BE_LOCK : CHANGE_WRITE, line, old);
 }
 
@@ -208,7 +221,7 @@ int ctl_import(struct ctl *ctl)
 					       .review = find_later_changes,
 					       .arg = &import,
 					       .keeps_old_values = options->dry_run,
-					       .is_all_or_nothing = options->if_unchanged}};
+					       .overrides_writes = options->if_unchanged ? NULL : overrides_writes}};
 	if (options->id != 0)
 		return ctl_fail(CTL_USAGE, "import writes through the leader. Leave out --id");
 	if ((prefix != NULL && ctl_check_prefix(prefix) != CTL_OK) || ctl_check_prefix(added) != CTL_OK ||

@@ -75,3 +75,13 @@ def test_import_names_later_changes(env):
         wait_for(is_compacted, 30, "the compaction", interval=0.2)
         assert b"log no longer shows" in load(cluster, text, "--if-unchanged", code=NEGATIVE).stderr
         assert b"log no longer shows" in load(cluster, text).stderr and b"c/deleted" in state(cluster)
+
+
+def test_import_resets_a_busy_counter(env):
+    """A key that changes between every comparison and its write still gets the file's value."""
+    with Cluster(env, n_members=1) as cluster, start(cluster), cluster.connect() as client, concurrent.futures.ThreadPoolExecutor() as pool:
+        count = redis(client, "INCR", "counter")
+        result = pool.submit(load, cluster, b"put counter -1000000000")
+        while not result.done():
+            count = redis(client, "INCR", "counter")
+        assert b"1 changed" in result.result().stdout and int(redis(client, "GET", "counter")) < 0, count
