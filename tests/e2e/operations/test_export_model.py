@@ -12,7 +12,7 @@ import urllib.parse
 import pytest
 from cluster import Cluster, wait_for, words_ok
 from exports import b64, ctl, load, put, redis, start, state
-from gateway import RESERVED, Gateway
+from gateway import RESERVED, SIDE_KEYS, Gateway
 from kvclient import ask_all, split
 from membership_commands import Unstarted
 
@@ -183,10 +183,8 @@ def raise_level(cluster):
 def test_nothing_is_lost_on_the_way(env, encoding, seed):
     """Exports, dumps and backups show the model's keys, imports restore them without touching a lock, and files survive the conversion."""
     converted = encoding == "leases"
-    with Cluster(env, n_members=1, sockets=SOCKETS, raft={} if converted else {"feature_level_max": 6}) as cluster, contextlib.ExitStack() as stack:
+    with Cluster(env, n_members=1, sockets=SOCKETS, raft={} if converted else SIDE_KEYS) as cluster, contextlib.ExitStack() as stack:
         world, backup = World(cluster, stack, encoding + seed, converted), f"{cluster.dir}/backup"
-        if converted:
-            ctl(cluster, "upgrade-http", "--yes")
         world.write_randomly(120)
         revision, world.keys[b"last"] = put(cluster, "last", "x"), Key(b"x")
         world.check()

@@ -10,7 +10,7 @@ from exports import FAILED, USAGE, b64, ctl, load, put, start, state
 
 def test_import_of_consul_and_etcd(env):
     """The JSON of `consul kv export`, `etcdctl get -w json` and `raftctl scan` is read, and what cannot be kept is named."""
-    consul = [{"key": "c/a", "flags": 2**64 - 1, "value": b64(b"\x00\xff")}, {"key": "c/dir/", "flags": 0, "value": ""}]
+    consul = [{"key": "c/a", "flags": 2**64 - 1, "value": b64(b"\x00\xff")}, {"key": "c/dir/", "flags": 0.0, "value": ""}]
     kvs = [{"key": b64(b"e/\x00"), "version": 1, "value": b64(b"1")}, {"key": b64(b"e/empty")}, {"key": b64(b"e/up"), "value": "", "lease": 7}]
     with Cluster(env, n_members=1) as cluster, start(cluster):
         ctl(cluster, "import", "-", data=b"\xef\xbb\xbf" + json.dumps(consul, indent=1).encode())
@@ -45,6 +45,7 @@ MISTAKES = [
     ("put a 1\nput b 😀".encode("utf-16")[:-2], "line 2: the file is truncated"),
     ("put a 1\n".encode("utf-32"), "UTF-32"),
     (b"meta.json" + bytes(600), "binary"),
+    (b"# raftctl export of c at revision 1\nput c 25", "seems truncated"),
     (b"put -f -1 a 1", "the flags after -f"),
     (b'A="b c"', "--format env"),
     (b'{"header":{"title":"Shop"},"port":1}', "--format json"),

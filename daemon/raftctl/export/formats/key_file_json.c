@@ -75,11 +75,13 @@ static int check_fields(const struct key_file *file, const struct file_key *wher
 	return CTL_OK;
 }
 
-/* The number may be in quotes. A missing field leaves *ret unchanged. */
+/* The number may be in quotes, or end in ".0". A missing field leaves *ret unchanged. */
 static int read_number(const struct key_file *file, const struct file_key *where, json_t *object, const char *name, uint64_t *ret)
 {
 	const json_t *value = field(object, name);
 	struct line_word text = json_document_text(file, value);
+	if (text.size > 2 && memcmp(text.data + text.size - 2, ".0", 2) == 0)
+		text.size -= 2;
 	if (value == NULL || line_read_u64(&text, ret))
 		return CTL_OK;
 	return key_file_reject(file, where, "\"%s\" must be a whole number from 0 to 18446744073709551615", name);
@@ -216,7 +218,7 @@ static int open_export(struct json_parser *parser, json_t *root)
 	int code = check_fields(file, NULL, root, NAMES("keys", "revision", "cluster", "prefix", "prefix_base64"));
 	if (code == CTL_OK && field(root, "prefix") != NULL)
 		code = read_exact_bytes(file, NULL, root, "prefix", &file->origin.prefix);
-	if (code == CTL_OK && file->origin.prefix.size > 0 && !(file->is_export && parser->lists_flags))
+	if (code == CTL_OK && file->origin.prefix.size > 0 && !parser->lists_flags)
 		return key_file_reject(file, NULL, "\"prefix\" only describes an export. To add a prefix to the keys, use --prefix");
 	return code == CTL_OK ? read_number(file, NULL, root, "revision", &file->origin.revision) : code;
 }

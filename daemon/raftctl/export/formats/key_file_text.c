@@ -153,6 +153,9 @@ static int parse_comment(struct text_parser *parser, uint8_t *text, size_t len, 
 	parser->lists_flags = skip_phrase(text, &at, "of cluster");
 	if (parser->lists_flags && !is_closed(file, text + len))
 		return reject_truncated(file);
+	if (!parser->lists_flags && file->text[file->size - 1] != '\n')
+		return key_file_reject(file, NULL,
+				       "the export seems truncated, because its last line has no line break. If it is complete, add one");
 	if (parser->lists_flags)
 		origin.cluster = strtoull((const char *)text + at, NULL, 16);
 	if (!file->is_export || origin.revision < file->origin.revision)
