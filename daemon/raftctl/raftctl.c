@@ -262,7 +262,7 @@ static bool option_exists(const struct ctl_command *command, const struct option
 {
 	const char *name = command != NULL ? command->name : "";
 	for (const struct option_row *other = option_rows; row->name != NULL && other < option_rows + N_OPTIONS; other++)
-		if (other->only != NULL && strcmp(other->only, name) == 0 && strcmp(other->name, row->name) == 0)
+		if (other->only != NULL && other->name != NULL && strcmp(other->only, name) == 0 && strcmp(other->name, row->name) == 0)
 			return other == row;
 	return row->only == NULL;
 }

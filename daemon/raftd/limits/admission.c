@@ -1,5 +1,6 @@
 #include "daemon/raftd/limits/admission.h"
 
+#include "common/base/assert.h"
 #include "common/base/hash.h"
 #include "common/base/minmax.h"
 #include "kv/store/ring.h"
@@ -68,17 +69,18 @@ bool admission_is_too_large(const struct admission_limit *limit, const struct kv
 
 /* Decides whether a write is accepted, must wait, or is rejected because it does not fit. `any` is the memory to reserve for the write,
  * which is the most that it can add to the store, whatever the earlier writes in flight do. */
-static enum admission_verdict decide(const struct admission *admission, const struct admission_limit *limit, const struct kv_store *store,
-				     const struct kv_command *command, const struct kv_growth *any)
+static enum admission_verdict decide(const struct admission *admission, const struct admission *earlier,
+				     const struct admission_limit *limit, const struct kv_store *store, const struct kv_command *command,
+				     const struct kv_growth *any)
 {
-	const struct kv_growth reserved = reserved_in(admission), earlier = any->imports ? reserved_in(limit->whole) : reserved;
+	const struct kv_growth reserved = reserved_in(admission), in_flight = reserved_in(earlier);
 
 	if (fits(limit, true, reserved.bytes, any->bytes) || kv_store_has_applied(store, command))
 		return ADMISSION_ACCEPT;
 	struct kv_growth now = kv_command_growth(store, command, limit->prefix, limit->prefix_size);
 	if (!fits(limit, now.enlarges, 0, now.bytes))
 		return ADMISSION_FULL;
-	if (fits(limit, now.enlarges, reserved.bytes, any->bytes) || is_nothing(&earlier))
+	if (fits(limit, now.enlarges, reserved.bytes, any->bytes) || is_nothing(&in_flight))
 		return ADMISSION_ACCEPT;
 	/* A write that does not grow the current store is safe to accept. If an earlier write in flight shrinks the same key, the later
 	 * write only uses the freed memory again, and has reserved it. The write must still wait while a KV_STEP_MOVE is in flight, because
@@ -97,6 +99,7 @@ enum admission_verdict admission_check(struct admission *admission, const struct
 	struct kv_growth any = kv_command_growth_after(store, reserved_in(admission).largest, command, limit->prefix, limit->prefix_size);
 	struct admission *earlier = any.imports ? limit->whole : admission; /* The command depends on these writes in flight. */
 
+	raft_assert(earlier != NULL);
 	if (any.imports)
 		any = kv_command_growth_after(store, reserved_in(earlier).largest, command, limit->prefix, limit->prefix_size);
 	if (limit->kept_replies + admission->unapplied++ >= KV_KEPT_REPLIES_MAX &&
@@ -106,7 +109,7 @@ enum admission_verdict admission_check(struct admission *admission, const struct
 		return ADMISSION_ACCEPT;
 	if (must_yield(admission, command, now_us) || must_yield(earlier, command, now_us))
 		return ADMISSION_WAIT;
-	enum admission_verdict verdict = decide(admission, limit, store, command, &any);
+	enum admission_verdict verdict = decide(admission, earlier, limit, store, command, &any);
 	if (verdict == ADMISSION_WAIT)
 		return postpone(earlier, command, now_us);
 	admission->priority_until_us = earlier->priority_until_us = 0;
