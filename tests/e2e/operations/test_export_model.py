@@ -99,6 +99,9 @@ class World:
         for name, key in self.keys.items():
             if key.holder == "hold":
                 words_ok(self.line.ask("release", "--", name))
+            elif key.holder in self.sessions:  # With side keys, the next read completes the release, and would remove a later TTL.
+                http, path = self.route(name)
+                assert "Session" not in (http.get(path) or {})
         if self.has_leases:
             self.line.ask("lease", "revoke", "anchor")
         self.keys, self.sessions = self.durable(), {}
