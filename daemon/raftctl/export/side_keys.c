@@ -231,21 +231,32 @@ static struct kv_step meta_step(const struct file_key *key, size_t root_size, st
 	return step;
 }
 
+/* Returns the new number of roots. */
+static size_t add_root(size_t root_sizes[SIDE_KEYS_STEPS_MAX], size_t n, size_t root_size)
+{
+	for (size_t k = 0; k < n; k++)
+		if (root_sizes[k] == root_size)
+			return n;
+	if (n < SIDE_KEYS_STEPS_MAX)
+		root_sizes[n++] = root_size;
+	return n;
+}
+
 size_t side_keys_steps(const struct side_keys *side_keys, const struct kv_applications *applications, const struct file_key *key,
 		       struct key_file *memory, struct kv_step steps[SIDE_KEYS_STEPS_MAX])
 {
-	size_t n = 0;
-	for (size_t k = find_first(side_keys, key->key); n < SIDE_KEYS_STEPS_MAX && describes(side_keys, k, key->key); k++)
+	size_t root_sizes[SIDE_KEYS_STEPS_MAX], n = 0;
+	for (size_t k = find_first(side_keys, key->key); describes(side_keys, k, key->key); k++)
 		if (!side_keys->all[k].is_lock)
-			steps[n++] = meta_step(key, side_keys->all[k].root_size, memory);
-	if (n > 0 || key->flags == 0 || !side_keys_fit(key->key))
-		return n;
-	/* Nothing says which gateway serves this key, so each possible one gets the flags. */
-	steps[n++] = meta_step(key, 0, memory);
-	for (unsigned k = 0; n < SIDE_KEYS_STEPS_MAX && k < applications->n; k++) {
-		const struct line_word root = word_of_text(applications->rows[k].prefix);
-		if (root.size > 0 && key_has_prefix(key->key.data, key->key.size, root))
-			steps[n++] = meta_step(key, root.size, memory);
+			n = add_root(root_sizes, n, side_keys->all[k].root_size);
+	/* Not even a meta key proves which gateway serves the key, because an import may have written it. So each one gets the flags. */
+	if (key->flags != 0 && side_keys_fit(key->key)) {
+		n = add_root(root_sizes, n, 0);
+		for (unsigned k = 0; k < applications->n; k++)
+			if (key_has_prefix(key->key.data, key->key.size, word_of_text(applications->rows[k].prefix)))
+				n = add_root(root_sizes, n, strlen(applications->rows[k].prefix));
 	}
+	for (size_t k = 0; k < n; k++)
+		steps[k] = meta_step(key, root_sizes[k], memory);
 	return n;
 }

@@ -181,7 +181,7 @@ def raise_level(cluster):
     ctl(cluster, "delete", "probe")
 
 
-@pytest.mark.parametrize("seed", os.environ.get("EXPORT_SEEDS", "1").split())
+@pytest.mark.parametrize("seed", os.environ.get("EXPORT_SEEDS", "5").split())
 @pytest.mark.parametrize("encoding", ["side_keys", "leases"])
 def test_nothing_is_lost_on_the_way(env, encoding, seed):
     """Exports, dumps and backups show the model's keys, imports restore them without touching a lock, and files survive the conversion."""
