@@ -2,6 +2,7 @@
 #include "kv/client/line/line_protocol.h"
 
 #include "common/base/assert.h"
+#include "kv/client/base/line_details.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -46,6 +47,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		for (unsigned k = 0; k < line.n_words; k++)
 			check_word(&line.words[k]);
 	if (size > 0) {
+		uint8_t pairs[LINE_DETAILS_SIZE_MAX];
+		struct kv_details details;
+		memcpy(copy, data, size);
+		if (line_split_details(copy, size, &line, &details))
+			raft_assert(line_write_details(pairs, &details) <= sizeof pairs);
 		memcpy(copy, data, size);
 		check_word(&whole);
 	}

@@ -8,6 +8,7 @@ import time
 
 import manual
 from cluster import Cluster, wait_for
+from gateway import Gateway
 from kvclient import Connection, ask_all
 from membership_commands import done
 from unprivileged_user import User
@@ -103,6 +104,10 @@ def test_transactions_with_leases_are_atomic(env):
         expect(client, 'txn put -l a "get" -l put -t 1h -f b', "KEY # -l a", "OK #")
         expect(client, "put -l c", "OK #")
         expect(client, "scan -x -- -", "KEY # -f b", "KEY # -l c", "OK #")
+        expect(client, "lease grant large 1h", "OK #")
+        fill(cluster, b"put -l large many/%04d v", 1001)
+        expect(client, "txn lease revoke large", "OK #")
+        wait_gone(client, "many/1000")
         for request, cause in [("lease grant 60", "NAME TTL"), ("lease grant l 50h", "49h"), ("lease grant l 0", "more than 0"),
                                ("lease grant -d 61 l 5", "60s"), ("put -l l l v", "key of its own"), ("put -m detach k v", "add -l"),
                                ("put -l l -m anchor k v", "the mode"), ("put -f -1 k v", "the flags"), ('put -l "" k v', "empty"),
@@ -227,4 +232,21 @@ def test_raftctl_shows_leases_and_breaks_locks(env):
         assert header.split() == rows[0]
         done(cluster.raftctl(*command.replace("932", str(token)).split()[1:]))
         expect(client, None, "ERR lost .*")
+        gateway = Gateway(cluster)
+        session = gateway.session(TTL="1h")
+        assert gateway.put(f"leader?acquire={session}")
+        (lock,) = read(cluster.raftctl, "locks")
+        assert (lock["kind"], lock["holder"], lock["lease"]) == ("session", session, f".raft-http/session/{session}")
+        done(cluster.raftctl("lease", "revoke", lock["lease"]))
         assert read(cluster.raftctl, "locks") == []
+
+
+def test_leases_below_their_feature_level(env):
+    """At level 6 the new writes fail with the cause and write nothing, and raftctl locks says which locks it cannot list."""
+    with Cluster(env, n_members=1, raft={"feature_level_max": 6}) as cluster, cluster.connect() as client:
+        wait_for(lambda: client.ask("hold held me")[0] == b"OK", 30, "the feature level to rise")
+        for request in "lease grant k 5", "put -f 1 k v", "txn put k v clear x":
+            expect(client, request, "ERR unknown_command .*feature_level_max.*")
+        expect(client, "get k", "NOT_FOUND")
+        result = cluster.raftctl("locks")
+        assert b"held" in done(result) and b"upgrade-http" in result.stderr

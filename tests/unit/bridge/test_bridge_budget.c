@@ -113,7 +113,7 @@ static const struct shape {
 	{"cheap", "set", .first = {{"n"}, {"1"}}, .copies = 1000, .beyond = BEYOND_CHEAP},
 
 	/* Keys and values */
-	{"largest-word", "put hold set setnx append getset raft.hold delifeq", .first = {LONGEST_KEY, LARGEST_WORD}},
+	{"largest-word", "put update hold set setnx append getset raft.hold delifeq", .first = {LONGEST_KEY, LARGEST_WORD}},
 	{"value", "cas setex psetex setrange raft.cas", .first = {{"k"}, {"1"}, LARGEST_WORD}},
 	{"compare", "delex", .first = {LONGEST_KEY, {"ifeq"}, LARGEST_WORD}},
 	{"number", "incr decr", .first = {{"n", KV_KEY_SIZE_MAX}}},
@@ -124,6 +124,10 @@ static const struct shape {
 	{"most-keys", "msetex", .first = {{"4000"}}, .then = {{"#"}, {"v"}}, .times = 4000},
 	{"gets", "txn raft.txn", .then = {{"get"}, {"#"}}, .times = KV_STEPS_MAX},
 	{"puts", "txn raft.txn", .then = {{"put"}, {"#"}, {"v"}}, .times = KV_STEPS_MAX},
+	{"grant", "lease", .first = {{"grant"}, {"-v"}, LARGEST_WORD, {"l", KV_KEY_SIZE_MAX}, {"never"}}},
+	{"renew", "lease", .first = {{"renew"}, {"l", KV_KEY_SIZE_MAX}}},
+	{"leases", "txn", .then = {{"lease"}, {"renew"}, {"#"}}, .times = 128},
+	{"prefixes", "txn", .then = {{"clear"}, {"#x", 1000}}, .times = 128},
 	{"missing", "object|freq", .first = {{"none"}}},
 	{"prefix", "delete", .first = {{"-p"}, {"none"}}},
 	{"most-commands", "exec discard reset", .copies = 1, .prepare = queue_most_commands},
@@ -141,6 +145,7 @@ static const struct shape {
 
 	/* Ranges and watches */
 	{"all-keys", "scan count keys raft.scan", .first = {{""}}, .copies = 2},
+	{"details", "scan", .first = {{"-x"}, {""}}, .copies = 2},
 	{"page", "range", .first = {{"p"}, {"q"}}, .copies = 2},
 	{"page", "scan", .first = {{"0"}, {"match"}, {"*?", 1020}, {"count"}, {"100000"}}},
 	{"page", "keys", .first = {{"*[a-p]", 1020}}},
