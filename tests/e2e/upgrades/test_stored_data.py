@@ -69,7 +69,7 @@ def expect_state(cluster, folder):
     """Checks that keys, values and TTLs match the saved dump.
     If no key has expired, also compares the state hash, which covers sessions."""
     cluster.begin()
-    wait_for(lambda: b"/soon " not in cluster.dump(1), 20, "keys to be removed whose deadline passed long ago")
+    wait_for(lambda: b"/soon " not in cluster.dump(1), 20, "keys to be removed whose deadline passed long ago", interval=0.25)
     written = (folder / "dump").read_bytes()
     assert lasting(cluster.dump(1)) == lasting(written)
     state = json.loads((folder / "state.json").read_text(encoding="ascii"))
