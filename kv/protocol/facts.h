@@ -55,7 +55,7 @@ uint64_t kv_version_number(const char *text);
 	      "founding: another cluster has the same name (split brain); the journal says what to do")                                    \
 	CHECK(ROOM, "disk space: enough for the log", "disk space: none, or the data was deleted; this member accepts no new entries")     \
 	CHECK(HEARD, "replication: the leader receives its replies", "replication: its replies do not reach the leader")                   \
-	CHECK(LOG, "log: no conflict with the leader", "log: the leader contradicts entries that this member has committed")
+	CHECK(LOG, "log: consistent with the leader's", "log: the leader contradicts entries that this member has committed")
 
 /* The alarms that need an operator's action, each with a name for programs and a text for people. Add new alarms at the end, because a
  * row's position is its bit in kv_member_status.alarms. */
