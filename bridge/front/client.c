@@ -111,7 +111,7 @@ static void client_free(struct bridge_client *client)
 	memory_free(client);
 }
 
-bool client_new(struct bridge_clients *clients, struct socket_listener *listener, int fd)
+bool client_new(struct bridge_clients *clients, struct socket_listener *listener, int fd, struct kv_user user)
 {
 	struct bridge_client *client = memory_zero(1, sizeof *client);
 	if (client != NULL)
@@ -120,6 +120,7 @@ bool client_new(struct bridge_clients *clients, struct socket_listener *listener
 		memory_free(client);
 		return false;
 	}
+	client->user = user;
 	client->clients = clients;
 	client->listener = listener;
 	client->is_new = !listener->redis;
@@ -326,8 +327,13 @@ static void on_ready(void *owner)
 	client_continue(owner, ((struct bridge_client *)owner)->clients->now_ms);
 }
 
+static struct kv_user get_user(const void *owner)
+{
+	return ((const struct bridge_client *)owner)->user;
+}
+
 const struct stream_events clients_stream_events = {
-	.answered = on_answered, .changed = on_changed, .lost = on_lost, .capacity = get_capacity, .ready = on_ready};
+	.answered = on_answered, .changed = on_changed, .lost = on_lost, .capacity = get_capacity, .ready = on_ready, .user = get_user};
 
 /* The bridge's own replies ----------------------------------------------------------------------------- */
 

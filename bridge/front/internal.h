@@ -49,6 +49,7 @@ struct bridge_client {
 	struct bridge_clients *clients;
 	struct socket_listener *listener; /* the socket that accepted this connection */
 	struct stream *stream;
+	struct kv_user user;
 	struct codec_state codec_state;
 	struct event event;
 	int fd;
@@ -174,7 +175,7 @@ void client_notify_stop(struct bridge_clients *clients);
 
 /* client.c */
 /* Creates a client for an accepted connection. Returns false if out of memory, and then leaves `fd` open. */
-bool client_new(struct bridge_clients *clients, struct socket_listener *listener, int fd);
+bool client_new(struct bridge_clients *clients, struct socket_listener *listener, int fd, struct kv_user user);
 void client_mark_ready(struct bridge_client *client);
 void client_mark_dirty(struct bridge_client *client);
 /* Sets the events for which the socket is polled: EV_READ, EV_WRITE, both or neither. With neither, a client that holds or watches keys

@@ -350,6 +350,18 @@ void client_limit_silence(const struct bridge_client *client)
 		set_option(client->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, limit_ms);
 }
 
+_Static_assert(CONFIG_NAME_MAX <= KV_APPLICATION_SIZE_MAX, "an author has space for the name of any socket");
+
+/* The kernel knows the uid of a client on a Unix socket, but not on TCP. */
+static struct kv_user identify_user(const struct socket_listener *listener, int fd)
+{
+	struct ucred peer = {0};
+	socklen_t size = sizeof peer;
+	const char *name = listener->space.name;
+	bool has_uid = !listener->redis && getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0;
+	return (struct kv_user){.application = name, .application_size = (uint8_t)strlen(name), .uid = peer.uid, .has_uid = has_uid};
+}
+
 static void accept_client(struct bridge_clients *clients, struct socket_listener *listener, int fd)
 {
 	if (listener->rejection[0] != '\0') {
@@ -370,7 +382,7 @@ static void accept_client(struct bridge_clients *clients, struct socket_listener
 	} else {
 		if (listener->redis)
 			set_tcp_options(fd);
-		if (!client_new(clients, listener, fd))
+		if (!client_new(clients, listener, fd, identify_user(listener, fd)))
 			close(fd);
 	}
 }

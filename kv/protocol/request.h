@@ -92,7 +92,9 @@ enum kv_request_type {
 #define KV_READ_LEVEL 3u /* feature level from which members answer READ and RANGE */
 #define KV_LEADER_ORDERS_READS 1u /* in `status` of the answer to KV_REQUEST_LEADER: the member knows KV_GET_ORDERED */
 #define KV_LEADER_LIMITS_REPLIES 2u /* in the same place: the member knows KV_REQUEST_REPLY_LIMIT */
-#define KV_LEADER_HAS_DETAILS 4u /* in the same place: the member knows KV_WATCH_DETAILS and KV_RANGE_DETAILS */
+/* In the same place: the member accepts KV_WATCH_DETAILS, KV_RANGE_DETAILS and commands with an author, at any feature level. No further
+ * flag fits, because kv_reply_decode of all releases rejects a status above KV_RESULTS_GONE. */
+#define KV_LEADER_KNOWS_LEVEL_7 4u
 /* From release 0.6 on, the data of that answer begin with the cluster's identity (u64), which may be 0. The next byte is 1 if the member
  * refuses reads and writes because of another cluster with the same name. */
 #define KV_LEADER_AT_YIELDS 8u

@@ -15,6 +15,7 @@
 #include <string.h>
 #include <sys/random.h>
 #include <syslog.h>
+#include <unistd.h>
 
 /* The timeouts for reaching local and remote members must each cover four round trips: three to connect, and one for the reply. */
 #define CONNECT_LOCAL_US 500000u
@@ -60,6 +61,12 @@ static size_t get_capacity(const void *owner)
 	return SIZE_MAX;
 }
 
+static struct kv_user get_user(const void *owner)
+{
+	(void)owner;
+	return (struct kv_user){.uid = geteuid(), .has_uid = true};
+}
+
 /* Opening and closing -------------------------------------------------------------------------------- */
 
 /* Returns true if connections to this endpoint never leave the host. */
@@ -75,7 +82,7 @@ static bool is_local(const char *endpoint)
 static int start_engine(struct links *links, const struct kv_membership *members)
 {
 	struct engine_options options = {.events = {.log = on_log, .replied = on_replied, .arg = links},
-					 .streams = {.answered = on_answered, .capacity = get_capacity},
+					 .streams = {.answered = on_answered, .capacity = get_capacity, .user = get_user},
 					 .pool = &links->pool,
 					 .cluster = kv_cluster_id(links->config->cluster_name),
 					 .configured = members,

@@ -6,6 +6,7 @@
 #include "daemon/raftctl/raftctl.h"
 
 #include "common/metrics/json.h"
+#include "daemon/raftctl/export/authors.h"
 #include "daemon/raftctl/export/replay.h"
 #include "daemon/raftctl/export/state_reader.h"
 #include "daemon/raftctl/progress.h"
@@ -17,9 +18,17 @@ struct history {
 	struct replay replay;
 	struct line_word key; /* With -p, this is a prefix. */
 	struct json json;
-	uint64_t time_ms; /* The entry that was just applied has this time. */
+	uint64_t time_ms;	   /* The entry that was just applied has this time. */
+	struct kv_command command; /* That entry holds this command. */
+	struct key_view keys;
 	bool has_printed;
 };
+
+/* An expiry has no author, even if it was a client's write that came across the expired key. */
+static bool is_by_client(const struct history *history, const struct kv_event *event)
+{
+	return event->kind != KV_EVENT_EXPIRE && kv_clients_may_send(history->command.operation);
+}
 
 /* Returns the key's expiry after the entry, or 0. */
 static uint64_t expiry_of(const struct history *history, const struct kv_event *event)
@@ -50,6 +59,10 @@ static void print_json(struct history *history, const char *name, const struct k
 		json_null(json, "value");
 	json_u64_or_null(json, "expires_ms", expires_ms != 0 && event->kind != KV_EVENT_DELETE && event->kind != KV_EVENT_EXPIRE,
 			 expires_ms);
+	if (is_by_client(history, event))
+		authors_write_json(history->keys.list, history->command.author, json);
+	else
+		json_null(json, "author");
 	json_end_object(json);
 }
 
@@ -63,6 +76,8 @@ static void print_text(const struct history *history, const char *name, const st
 		uint64_t expires_ms = expiry_of(history, event);
 		printf(" %s", expires_ms != 0 ? date_format(expires_ms).text : "never");
 	}
+	if (is_by_client(history, event))
+		authors_print_text(history->keys.list, history->command.author);
 	(void)putchar('\n');
 }
 
@@ -91,6 +106,8 @@ static void print_changes(void *arg, const struct kv_log_item *entry)
 {
 	struct history *history = arg;
 	struct kv_changes_reader reader;
+	if (kv_command_decode(entry->data, entry->size, &history->command) != KV_DECODE_OK)
+		return; /* A malformed command has changed nothing. */
 	history->time_ms = entry->time_ms;
 	kv_changes_read(history->replay.store, entry->index - 1, &reader);
 	(void)kv_changes_visit(&reader, entry->index, entry->data, entry->size, print_event, history);
@@ -133,7 +150,10 @@ int ctl_history(struct ctl *ctl)
 	if (code == CTL_OK)
 		code = replay_open(ctl, &history.replay);
 	if (code == CTL_OK)
+		code = authors_fetch_keys(ctl, history.replay.member, &history.keys);
+	if (code == CTL_OK)
 		code = print_history(&history);
+	key_view_fini(&history.keys);
 	kv_store_free(history.replay.store);
 	return code;
 }

@@ -89,7 +89,7 @@ static void take_item(struct requests *requests, struct client *client, const st
 {
 	switch (item->type) {
 	case KV_REQUEST_COMMAND:
-		writes_receive(requests->writes, client, item);
+		writes_receive(requests->writes, client, requests->access->caller_line, item);
 		break;
 	case KV_REQUEST_CONVERT_HTTP:
 		writes_receive_conversion(requests->writes, client, item);

@@ -123,6 +123,7 @@ static void propose_accepted(struct writes *writes)
 	if (n == 0)
 		return;
 	writes->frame.n_accepted = 0;
+	writes->frame.entries_size = 0;
 	int r = writes->frame.rejection = replicator_propose(writes->member->replicator, writes->accepted, n, ticket);
 	if (r == 0) {
 		timing_begin(&writes->timing, ticket);
@@ -209,7 +210,18 @@ static bool admit(struct writes *writes, const struct kv_command *command, bool 
 	return verdict == ADMISSION_ACCEPT;
 }
 
-void writes_receive(struct writes *writes, struct client *client, const struct kv_frame_item *item)
+static void add_entry(struct writes *writes, const struct kv_command *command, const uint8_t *request, const struct key_line *sender)
+{
+	static const uint8_t no_credential[KV_FINGERPRINT_SIZE];
+	struct writes_frame *frame = &writes->frame;
+	uint8_t *entry = writes->entries + frame->entries_size;
+	size_t size = kv_command_make_entry(command, request, writes->member->status.level,
+					    sender != NULL ? sender->key.bytes : no_credential, entry);
+	frame->entries_size += size;
+	writes->accepted[frame->n_accepted++] = (struct replicator_command){entry, (uint32_t)size};
+}
+
+void writes_receive(struct writes *writes, struct client *client, const struct key_line *sender, const struct kv_frame_item *item)
 {
 	const struct member *member = writes->member;
 	struct writes_frame *frame = &writes->frame;
@@ -218,7 +230,7 @@ void writes_receive(struct writes *writes, struct client *client, const struct k
 	/* Reject malformed commands, commands that only the leader may create, and commands above the cluster's feature level, which older
 	 * members cannot decode. */
 	if (kv_command_decode(item->body, item->size, &command) != KV_DECODE_OK || !kv_clients_may_send(command.operation) ||
-	    member->status.level < kv_command_level(&command)) {
+	    member->status.level < kv_command_request_level(&command)) {
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
 		return;
 	}
@@ -226,6 +238,8 @@ void writes_receive(struct writes *writes, struct client *client, const struct k
 		frame->now_us = clock_us(CLOCK_MONOTONIC);
 		frame->store_limit = admission_store_limit(member->store, writes->limit->store_max);
 	}
+	if (frame->entries_size + item->size + KV_AUTHOR_HEADER_SIZE > sizeof writes->entries)
+		propose_accepted(writes);
 	bool leads = member->status.role == RAFT_LEADER; /* on a follower, replicator_propose rejects the write */
 	if (leads && command.n_steps > 1 && frame->operation_visits >= FRAME_VISITS_MAX && frame->rejection == 0) {
 		propose_accepted(writes);
@@ -253,7 +267,7 @@ void writes_receive(struct writes *writes, struct client *client, const struct k
 		writes->outcomes[client_answer_result(client, item->id, frame->rejection)]++;
 		return;
 	}
-	writes->accepted[frame->n_accepted++] = (struct replicator_command){item->body, item->size};
+	add_entry(writes, &command, item->body, sender);
 	if (frame->n_accepted == WRITES_AT_ONCE)
 		propose_accepted(writes);
 }

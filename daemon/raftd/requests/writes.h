@@ -39,17 +39,19 @@ struct writes {
 		int rejection;
 		uint64_t operation_visits; /* the number of times that transaction operations of this frame were decoded */
 		uint32_t n_accepted;	   /* number of queued proposals that were not passed to the replicator yet */
+		size_t entries_size;	   /* the bytes of `entries` that these proposals use */
 	} frame;
 	struct replicator_command accepted[WRITES_AT_ONCE];
+	uint8_t entries[KV_COMMAND_SIZE_MAX]; /* the bytes of the accepted commands, with their authors */
 };
 
 /* Returns false if out of memory. */
 bool writes_init(struct writes *writes, struct member *member, const struct limit *limit);
 void writes_fini(struct writes *writes);
 
-/* Accepts or rejects a KV_REQUEST_COMMAND. The frame must stay valid until writes_end_frame, which proposes the accepted writes
- * together. */
-void writes_receive(struct writes *writes, struct client *client, const struct kv_frame_item *item);
+/* Accepts or rejects a KV_REQUEST_COMMAND. `sender` is the client's credential, or NULL if the port has none. writes_end_frame
+ * proposes the accepted writes together. */
+void writes_receive(struct writes *writes, struct client *client, const struct key_line *sender, const struct kv_frame_item *item);
 void writes_end_frame(struct writes *writes);
 void writes_receive_time_step(struct writes *writes, struct client *client, const struct kv_frame_item *item);
 void writes_receive_conversion(struct writes *writes, struct client *client, const struct kv_frame_item *item);

@@ -79,6 +79,8 @@ struct stream_events {
 	size_t (*capacity)(const void *owner);
 	/* Called when stream_accepts may have become true. May be NULL. */
 	void (*ready)(void *owner);
+	/* Returns the author of the stream's writes. The application's name must outlive the engine. May be NULL. */
+	struct kv_user (*user)(const void *owner);
 };
 
 struct engine_options {

@@ -177,8 +177,12 @@ static void submit(struct held_key *key, enum own_kind kind, struct kv_step step
 	step.flags |= KV_STEP_VALUE;
 	key->write = (struct own_write){.kind = kind, .key = key, .lease = step.lease};
 	const struct request_call call = {.kind = REQUEST_WRITE, .operation = KV_TRANSACTION, .steps = &step, .n_steps = 1};
-	if (own_write_submit(key->holds->engine, &key->write, &call))
+	const struct hold *client = kind == OWN_DROP ? key->releaser : key->acquirer;
+	if (own_write_submit(key->holds->engine, &key->write, &call)) {
+		if (client != NULL)
+			key->write.request->user = stream_user(client->owner);
 		return;
+	}
 	key->acquirer = NULL;
 	held_key_mark(key);
 }

@@ -55,6 +55,8 @@ struct stream {
 	bool output_was_full : 1; /* The stream's next request was held back, because the connection's output buffer was full. */
 };
 
+struct kv_user stream_user(const struct stream *stream);
+
 /* The streams that wait to send their next request. */
 struct streams {
 	struct stream_list resumed;   /* streams that got a reply, and may now be able to send */
@@ -114,7 +116,7 @@ struct members {
 	uint64_t passed_over_id; /* the id of a member whose claims to lead are ignored, or 0 */
 	bool orders_reads;	 /* the leader supports the read flag KV_GET_ORDERED */
 	bool limits_replies;	 /* the leader supports KV_REQUEST_REPLY_LIMIT */
-	bool has_details;	 /* the leader supports KV_WATCH_DETAILS and KV_RANGE_DETAILS */
+	bool knows_level_7;	 /* the leader supports KV_WATCH_DETAILS, KV_RANGE_DETAILS and commands with an author */
 	/* A newly found leader has not reported the membership yet. Writes and watches wait for that report, because only the report shows
 	 * whether the cluster was bootstrapped again and has forgotten their session and their positions. */
 	bool unconfirmed;

@@ -292,7 +292,7 @@ static void follow_leader(struct engine *engine, unsigned k, const struct kv_ans
 	members->poll_pause_ms = POLL_MS_MIN;
 	members->orders_reads = (claim->status & KV_LEADER_ORDERS_READS) != 0;
 	members->limits_replies = (claim->status & KV_LEADER_LIMITS_REPLIES) != 0;
-	members->has_details = (claim->status & KV_LEADER_HAS_DETAILS) != 0;
+	members->knows_level_7 = (claim->status & KV_LEADER_KNOWS_LEVEL_7) != 0;
 	members->unconfirmed = !engine->options.only_configured;
 	members->wanted = true;
 	members->asked_ms = 0;		 /* ask at once, because writes wait for the membership */

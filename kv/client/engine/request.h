@@ -42,6 +42,7 @@ struct request {
 	};
 	/* the timer for the request's timeout; it runs while the request waits for capacity in the session, and again while it is there */
 	struct deadline deadline;
+	struct kv_user user; /* This is a copy, because a write can outlive its stream. */
 	uint64_t arrived_ms;
 	uint64_t sent_ms;  /* when the latest copy was sent */
 	uint64_t expected; /* for cas, the expected revision; for a hold, the time to wait for the key, in ms */

@@ -104,12 +104,10 @@ bool session_add(struct engine *engine, struct session *session, unsigned leader
 	if (session->id == 0)
 		return add_register(engine, session, leader);
 	uint64_t id = id_of(session, ID_WRITE) | (window->epoch & 0xfff) << ID_EPOCH_SHIFT;
-	struct kv_command command = {.session = session->id, .acknowledged = window->head, .nonce = nonce_of(session)};
+	uint8_t author[KV_AUTHOR_SIZE_MAX];
+	struct kv_command command = {.session = session->id, .acknowledged = window->head, .nonce = nonce_of(session), .author = author};
 	while ((write = window_next(window)) != NULL) {
 		struct request *request = request_of_write(write);
-		uint8_t *body = members_add(engine, leader, id | write->sequence, KV_REQUEST_COMMAND, write->size);
-		if (body == NULL)
-			return false;
 		command.operation = request->operation;
 		command.sequence = write->sequence;
 		command.expected = request->expected;
@@ -117,6 +115,12 @@ bool session_add(struct engine *engine, struct session *session, unsigned leader
 		command.key_size = request->operation == KV_NOTHING ? 0 : request->key_size;
 		command.value = request->bytes + request->key_size;
 		command.value_size = request->value_size;
+		command.author_size = kv_author_encode(&request->user, author);
+		if (!engine->members.knows_level_7 || !kv_command_takes_author(&command, command.author_size))
+			command.author_size = 0;
+		uint8_t *body = members_add(engine, leader, id | write->sequence, KV_REQUEST_COMMAND, write->size + command.author_size);
+		if (body == NULL)
+			return false;
 		kv_command_encode(&command, body);
 		window_sent(window, write);
 		request->sent_ms = engine->now_ms;

@@ -292,6 +292,12 @@ static void choose_session(struct stream *stream, struct request *request, const
 	request->session = stream->session;
 }
 
+struct kv_user stream_user(const struct stream *stream)
+{
+	const struct stream_events *events = &stream->engine->options.streams;
+	return events->user != NULL ? events->user(stream->owner) : (struct kv_user){.has_uid = false};
+}
+
 bool stream_submit(struct stream *stream, const struct request_call *call, const struct key_space *space, uint64_t read_ms, uint64_t now_ms)
 {
 	struct request *request = request_new(stream->engine->options.pool, call, space);
@@ -300,6 +306,8 @@ bool stream_submit(struct stream *stream, const struct request_call *call, const
 		return false;
 	stream->engine->now_ms = now_ms;
 	request->arrived_ms = read_ms;
+	if (request->kind == REQUEST_WRITE)
+		request->user = stream_user(stream);
 	request->follows_write = stream->n_writes_sent > 0;
 	if (request->kind == REQUEST_WRITE || request->kind == REQUEST_HOLD)
 		choose_session(stream, request, space);

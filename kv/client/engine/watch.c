@@ -437,7 +437,7 @@ static bool give_up(struct watches *watches, struct watch *watch)
 /* An older leader would reject a request for details. Omitting them loses no attributes, because its cluster has none yet. */
 static bool asks_details(const struct watches *watches, const struct watch *watch)
 {
-	return watch->wants_details && watches->engine->members.has_details;
+	return watch->wants_details && watches->engine->members.knows_level_7;
 }
 
 static bool ask_keys(struct watches *watches, const struct watch *watch, unsigned member, uint64_t id)
@@ -678,7 +678,7 @@ static void send_stream(struct watches *watches, unsigned member, bool waits)
 	else
 		watch.flags = KV_WATCH_NOW;
 	watch.flags |= watch_messages_flag(watches, watches->message_watch);
-	watch.flags |= watches->engine->members.has_details ? KV_WATCH_DETAILS : 0;
+	watch.flags |= watches->engine->members.knows_level_7 ? KV_WATCH_DETAILS : 0;
 	for (unsigned k = 0; k < watch.n_prefixes; k++)
 		watch.prefixes[k] = (struct kv_watch_prefix){stream->cover.prefix[k], stream->cover.size[k]};
 	uint64_t id = watch_next_id(watches, WATCH_STREAM_SLOT);

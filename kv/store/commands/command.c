@@ -52,17 +52,24 @@ bool kv_clients_may_send(uint8_t operation)
 	return commands[operation].from_clients;
 }
 
-unsigned kv_command_level(const struct kv_command *command)
+unsigned kv_command_request_level(const struct kv_command *command)
 {
 	uint64_t level = max_u64(commands[command->operation].level, command->steps_level);
 
 	return (unsigned)max_u64(level, command->nonce != 0 ? KV_COMMAND_LEVEL_NONCE : RAFT_LEVEL_MIN);
 }
 
+unsigned kv_command_level(const struct kv_command *command)
+{
+	return (unsigned)max_u64(kv_command_request_level(command), command->author_size > 0 ? KV_COMMAND_LEVEL_AUTHOR : RAFT_LEVEL_MIN);
+}
+
 static uint8_t version_of(const struct kv_command *command)
 {
-	if (kv_command_level(command) >= KV_COMMAND_LEVEL_LEASE)
-		return (uint8_t)kv_command_level(command);
+	unsigned level = kv_command_level(command);
+
+	if (level >= KV_COMMAND_LEVEL_LEASE)
+		return (uint8_t)level;
 	if (commands[command->operation].level == KV_COMMAND_VERSION_TRANSACTION)
 		return KV_COMMAND_VERSION_TRANSACTION;
 	return command->nonce != 0 ? KV_COMMAND_VERSION_NONCE : KV_COMMAND_VERSION;
@@ -73,9 +80,40 @@ static uint32_t value_size_max(uint8_t operation)
 	return operation == KV_TRANSACTION ? KV_STEPS_SIZE_MAX : KV_VALUE_SIZE_MAX;
 }
 
-size_t kv_command_size(const struct kv_command *command)
+static size_t author_offset(const struct kv_command *command)
 {
 	return (size_t)KV_COMMAND_HEADER_SIZE + command->key_size + command->value_size;
+}
+
+size_t kv_command_size(const struct kv_command *command)
+{
+	return author_offset(command) + command->author_size;
+}
+
+bool kv_command_takes_author(const struct kv_command *command, size_t author_size)
+{
+	uint8_t operation = command->operation;
+
+	return (operation == KV_PUT || operation == KV_DELETE || operation == KV_CAS || operation == KV_TRANSACTION) &&
+	       author_offset(command) + author_size <= KV_COMMAND_SIZE_MAX;
+}
+
+size_t kv_command_make_entry(const struct kv_command *command, const uint8_t *request, unsigned level,
+			     const uint8_t fingerprint[KV_FINGERPRINT_SIZE], uint8_t *entry)
+{
+	struct kv_command logged = *command;
+	uint8_t *author = entry + author_offset(command);
+
+	memcpy(entry, request, kv_command_size(command));
+	if (level < KV_COMMAND_LEVEL_AUTHOR)
+		logged.author_size = 0;
+	else if (logged.author_size == 0 && kv_command_takes_author(command, KV_AUTHOR_HEADER_SIZE))
+		logged.author_size = kv_author_encode(&(struct kv_user){.has_uid = false}, author);
+	if (logged.author_size > 0)
+		memcpy(author, fingerprint, KV_FINGERPRINT_SIZE);
+	if (logged.author_size != command->author_size)
+		entry[OFFSET_VERSION] = version_of(&logged);
+	return kv_command_size(&logged);
 }
 
 void kv_command_encode(const struct kv_command *command, uint8_t *buf)
@@ -98,6 +136,7 @@ void kv_command_encode(const struct kv_command *command, uint8_t *buf)
 	put_le64(buf + OFFSET_NONCE, command->nonce);
 	put_bytes(buf + KV_COMMAND_HEADER_SIZE, command->key, command->key_size);
 	put_bytes(buf + KV_COMMAND_HEADER_SIZE + command->key_size, command->value, command->value_size);
+	put_bytes(buf + author_offset(command), command->author, command->author_size);
 }
 
 /* Returns true if the command has exactly the fields that its operation uses. A command with an unused field set is malformed. */
@@ -142,6 +181,16 @@ static bool value_fits_operation(struct kv_command *command)
 	return true;
 }
 
+/* Returns false if the bytes after the value are neither empty nor an author that the command may have. */
+static bool decode_author(const uint8_t *rest, size_t size, struct kv_command *command)
+{
+	if (size == 0)
+		return true;
+	command->author = rest;
+	command->author_size = (uint8_t)size;
+	return kv_author_is_valid(rest, size) && kv_command_takes_author(command, size);
+}
+
 int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_command)
 {
 	struct kv_command command;
@@ -165,11 +214,11 @@ int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_com
 	if (kv_operation_name(command.operation) == NULL || command.key_size > KV_KEY_SIZE_MAX ||
 	    command.value_size > value_size_max(command.operation))
 		return KV_DECODE_FORMAT;
-	if (len != kv_command_size(&command))
+	if (len < author_offset(&command) || !decode_author(buf + author_offset(&command), len - author_offset(&command), &command))
 		return KV_DECODE_SHORT;
 	command.key = buf + KV_COMMAND_HEADER_SIZE;
 	command.value = command.key + command.key_size;
-	raft_assert(command.value + command.value_size == buf + len);
+	raft_assert(command.value + command.value_size + command.author_size == buf + len);
 	if (!parts_fit_operation(&command) || !value_fits_operation(&command) || version_of(&command) != buf[OFFSET_VERSION])
 		return KV_DECODE_FORMAT;
 	*ret_command = command;

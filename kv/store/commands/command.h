@@ -1,7 +1,7 @@
 /*
  * Encodes and decodes the store's commands. Each log entry holds one command. The functions have no side effects.
  *
- * A command is a little-endian header of 48 bytes, followed by the key and the value:
+ * A command is a little-endian header of 48 bytes, followed by the key, the value and optionally the author (author.h):
  *
  *   offset size field
  *   0      1    version: 1, 2 if the command has a nonce, 3 for KV_TRANSACTION and KV_EXPIRE; from 4 on the feature level that it needs
@@ -19,6 +19,7 @@
 #ifndef RAFT_KV_KV_STORE_COMMANDS_COMMAND_H
 #define RAFT_KV_KV_STORE_COMMANDS_COMMAND_H
 
+#include "kv/store/commands/author.h"
 #include "kv/store/limits.h"
 
 #include "common/base/entry.h"
@@ -35,6 +36,7 @@
 #define KV_COMMAND_LEVEL_LEASE 4u      /* minimum feature level for KV_LEASE and for steps that use leases */
 #define KV_COMMAND_LEVEL_MESSAGE 5u    /* minimum feature level for KV_STEP_PUBLISH, KV_STEP_KEYS, KV_IF_ABOVE and KV_STEP_THEN */
 #define KV_COMMAND_LEVEL_ATTRIBUTES 7u /* minimum feature level for client leases, attributes and KV_CONVERT_HTTP */
+#define KV_COMMAND_LEVEL_AUTHOR 7u     /* minimum feature level for commands with an author */
 #define KV_COMMAND_HEADER_SIZE 48u
 #define KV_COMMAND_SIZE_MAX RAFT_ENTRY_SIZE_MAX
 
@@ -77,8 +79,10 @@ struct kv_command {
 	uint64_t nonce;
 	const uint8_t *key; /* not owned */
 	uint16_t key_size;
-	const uint8_t *value; /* not owned */
+	const uint8_t *value;  /* not owned */
+	const uint8_t *author; /* not owned */
 	uint32_t value_size;
+	uint8_t author_size; /* 0: the command has no author */
 	/* The decoder sets these fields for a transaction, and the encoder ignores them. */
 	uint8_t steps_level;  /* the feature level that the steps need */
 	uint8_t http_layouts; /* the union of kv_http_layout_of() over all keys */
@@ -96,6 +100,8 @@ enum kv_decode_result {
 
 /* Returns the minimum feature level at which the command may be written to the log. Older members cannot decode it. */
 unsigned kv_command_level(const struct kv_command *command);
+/* The same without the author. From this level on, a leader accepts the command from a client. */
+unsigned kv_command_request_level(const struct kv_command *command);
 /* The value of a KV_LEASE command is the lease's duration in ms, as a u32. */
 #define KV_LEASE_VALUE_SIZE 4u
 uint32_t kv_command_lease_ms(const struct kv_command *command);
@@ -103,6 +109,13 @@ size_t kv_command_size(const struct kv_command *command);
 void kv_command_encode(const struct kv_command *command, uint8_t *buf);		      /* `buf` must hold kv_command_size() bytes */
 int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_command) /* the key and value point into `buf` */
 	__attribute__((warn_unused_result));
+
+/* Returns true if the command's operation can have an author, and an entry has space for one of this size. */
+bool kv_command_takes_author(const struct kv_command *command, size_t author_size);
+/* Turns a client's request, which was decoded into `command`, into the entry for a log of this feature level. The entry's author has this
+ * fingerprint, or is removed if the level has none. Returns the size, which exceeds the request's by at most KV_AUTHOR_HEADER_SIZE. */
+size_t kv_command_make_entry(const struct kv_command *command, const uint8_t *request, unsigned level,
+			     const uint8_t fingerprint[KV_FINGERPRINT_SIZE], uint8_t *entry);
 
 /* Finds the key of an encoded command, or of a transaction's first step, without validating the rest. Returns false if there is no key. */
 bool kv_command_peek_key(const uint8_t *buf, size_t len, const uint8_t **ret_key, uint16_t *ret_size);

@@ -107,7 +107,7 @@ def test_history_and_undo(env):
         ctl(cluster, "delete", "--dry-run", "cfg/a", code=USAGE)
         ctl(cluster, "delete", "-p", "cfg/")
         result = ctl(cluster, "history", "-p", "cfg/")
-        changes = [line.decode().split(" ", 4) for line in result.stdout.splitlines()]
+        changes = [line.decode().partition(" by ")[0].split(" ", 4) for line in result.stdout.splitlines()]
         assert [" ".join(words[2:4]) for words in changes] == [
             "put cfg/a", "ttl cfg/a", "put cfg/ab", "expire cfg/ab", "put cfg/b", "delete cfg/a", "delete cfg/b"], result
         assert (int(changes[0][0]), changes[0][4], changes[4][4]) == (first, "one", '"two words"') and b"revision 0" in result.stderr, result
@@ -149,7 +149,7 @@ def test_history_after_compaction(env):
         assert b"on the host of a running member" in ctl(cluster, "history", "cfg/a", config=elsewhere, code=FAILED).stderr
         for options, config in (([], None), (["--backup", backup], elsewhere)):
             result = ctl(cluster, "history", *options, "cfg/a", config=config)
-            assert re.fullmatch(rb"%d \S+ put cfg/a new\n" % changed, result.stdout) and b"reaches back to revision" in result.stderr, result
+            assert re.fullmatch(rb"%d \S+ put cfg/a new by .*\n" % changed, result.stdout) and b"reaches back to revision" in result.stderr, result
             assert ctl(cluster, "export", *options, "--at", changed - 1, "cfg/", config=config).stdout.endswith(b"\nput cfg/a older\n# end of export\n")
         assert b"only to revision %d " % oldest in ctl(cluster, "export", "--at", oldest - 1, "cfg/", code=NEGATIVE).stderr
         assert b"does not continue" in ctl(cluster, "history", "--backup", old_backup, "cfg/a", code=FAILED).stderr

@@ -5,6 +5,7 @@ The programs of earlier releases are built from the history, those of a later on
 
 import contextlib
 import dataclasses
+import json
 import os
 import pathlib
 import pathlib
@@ -575,6 +576,28 @@ def test_the_largest_frames_pass_to_and_from_0_4_0(env):
 def test_the_largest_frames_pass_to_and_from_0_5_0(env):
     """The same with 0.5.0."""
     exchange_largest_frames(env, "0.5.0")
+
+
+def test_authors_while_0_6_0_is_upgraded(env):
+    """A new bridge writes through old and new leaders, and no author reaches an old member. At level 7 even an old raftctl leaves its credential."""
+    with Mixed(env, release(env, "0.6.0"), env.bin, n_members=2) as cluster:
+        cluster.wait_voters(cluster.ids)
+        cluster.replace(1, cluster.new)
+        cluster.bridge.stop()
+        cluster.use(cluster.bridge, cluster.new)
+        cluster.bridge.start()
+        with cluster.connect() as client:
+            for leader in (1, 2, 1):
+                cluster.lead(leader)
+                words_ok(client.ask("put", b"key", b"mixed"))
+            cluster.compare_copies()
+            cluster.replace(2, cluster.new)
+            cluster.wait_level(cluster.newest_level())
+            words_ok(client.ask("put", b"key", b"new"))
+        assert cluster.tool(cluster.old, "put", "key", "old").returncode == 0
+        authors = [change["author"] for change in json.loads(cluster.tool(cluster.new, "history", "--json", "key").stdout)["changes"]]
+        assert [(bool(author["credential"]), author["uid"]) for author in authors] == [(False, None)] * 3 + [(True, os.geteuid()), (True, None)]
+        assert cluster.tool(cluster.new, "history", "key").stdout.count(b" mixed by unknown\n") == 3
 
 
 def test_tools_say_which_version_is_too_old(env):

@@ -330,7 +330,7 @@ static bool is_unknown(const struct sim *sim, unsigned member, const struct repl
 	struct kv_command command;
 	if (request->type == KV_REQUEST_COMMAND)
 		return kv_command_decode(request->bytes, request->size, &command) != KV_DECODE_OK ||
-		       status->level < kv_command_level(&command);
+		       status->level < kv_command_request_level(&command) || program < kv_command_level(&command);
 	if (request->type == KV_REQUEST_WATCH && (request->flags & KV_WATCH_DETAILS) != 0)
 		return program < KV_COMMAND_LEVEL_ATTRIBUTES;
 	if (request->type == KV_REQUEST_WATCH)
@@ -349,7 +349,7 @@ static void reply_to_member_query(struct host *host, unsigned member, const stru
 		unsigned program = sim_level_of_program(host->sim, member);
 		answer = answers_leader(status, host->sim->hosts->page);
 		if (program < KV_COMMAND_LEVEL_ATTRIBUTES)
-			answer.status &= (uint8_t)~KV_LEADER_HAS_DETAILS;
+			answer.status &= (uint8_t)~KV_LEADER_KNOWS_LEVEL_7;
 		if (program < RAFT_LEVEL_ORIGIN) { /* Older programs do not name their cluster. */
 			answer.status = program >= HOST_LEVEL_ORDERS_READS ? KV_LEADER_ORDERS_READS : 0;
 			answer.size = 0;
@@ -371,6 +371,7 @@ static void reply_to_member_query(struct host *host, unsigned member, const stru
 /* The commands to propose and the reads to confirm, collected from one request frame. */
 struct batch {
 	struct replicator_command commands[PROPOSAL_MAX];
+	uint8_t *entries[PROPOSAL_MAX]; /* the allocated bytes of the commands */
 	uint32_t n_commands;
 	uint64_t read_ticket;
 	bool reads;
@@ -383,7 +384,21 @@ static void propose(struct host *host, unsigned member, struct batch *batch)
 	host->sim->hosts->rejected_growth = host->sim->counts.growth_refused;
 	if (batch->n_commands > 0)
 		sim_member_write(host->sim, member, first, batch->commands, batch->n_commands);
-	batch->n_commands = 0;
+	while (batch->n_commands > 0)
+		free(batch->entries[--batch->n_commands]);
+}
+
+/* Adds or removes the command's author, as raftd does. */
+static void add_command(const struct host *host, struct batch *batch, const struct host_item *request, unsigned level)
+{
+	const uint8_t fingerprint[KV_FINGERPRINT_SIZE] = {(uint8_t)(host->number + 1)};
+	uint8_t *entry = malloc(request->size + KV_AUTHOR_HEADER_SIZE);
+	struct kv_command command;
+	int r = kv_command_decode(request->bytes, request->size, &command);
+	raft_assert(entry != NULL && r == KV_DECODE_OK);
+	size_t size = kv_command_make_entry(&command, request->bytes, level, fingerprint, entry);
+	batch->entries[batch->n_commands] = entry;
+	batch->commands[batch->n_commands++] = (struct replicator_command){entry, (uint32_t)size};
 }
 
 /* Drops the bridge's older long-poll watch requests, because a member keeps only one per bridge. */
@@ -397,7 +412,7 @@ static void drop_other_waits(struct host_link *link, const struct host_item *req
 	}
 }
 
-static void handle_request(struct host *host, unsigned member, struct batch *batch, struct host_item *request, const uint8_t *body)
+static void handle_request(struct host *host, unsigned member, struct batch *batch, struct host_item *request)
 {
 	struct replicator_status status;
 	replicator_get_status(host->sim->members[member].replica, &status, sizeof status);
@@ -413,7 +428,7 @@ static void handle_request(struct host *host, unsigned member, struct batch *bat
 		reject(host, member, request, status.role == RAFT_LEADER ? KV_ANSWER_BUSY : KV_ANSWER_NOT_LEADER);
 	} else if (request->type == KV_REQUEST_COMMAND) {
 		request->ticket = sim_ticket_write(SIM_HOST_CLIENT + host->number, ++host->ticket);
-		batch->commands[batch->n_commands++] = (struct replicator_command){body, (uint32_t)request->size};
+		add_command(host, batch, request, status.level);
 	} else if (is_wait(request) || (request->flags & KV_GET_STALE) != 0) {
 		request->confirmed = true;
 		if (is_wait(request))
@@ -461,7 +476,7 @@ static void handle_requests(struct host *host, unsigned member, const struct hos
 		request->id = item.id;
 		request->type = item.type;
 		request->flags = flags_of(&item);
-		handle_request(host, member, &batch, request, item.body);
+		handle_request(host, member, &batch, request);
 		if (batch.n_commands == PROPOSAL_MAX)
 			propose(host, member, &batch);
 	}

@@ -141,7 +141,8 @@ void host_connect(struct host *host, struct host_socket *socket)
 	socket->open = true;
 	socket->broken = false;
 	socket->capacity = (size_t)64 * 1024 << host_below(host, 3);
-	bool made = client_new(host->clients, host->clients->options.sockets->listeners, (int)(socket - host->sockets));
+	const struct kv_user user = {.application = "sim", .application_size = (uint8_t)(host->number % 4), .has_uid = true};
+	bool made = client_new(host->clients, host->clients->options.sockets->listeners, (int)(socket - host->sockets), user);
 	raft_assert(made);
 	socket->client = TAILQ_LAST(&host->clients->all, client_queue);
 }

@@ -461,7 +461,7 @@ static void count_iterations(const char *kind)
 
 static void connect_client(void)
 {
-	raft_assert(client_new(world.clients, world.clients->options.sockets->listeners, 0));
+	raft_assert(client_new(world.clients, world.clients->options.sockets->listeners, 0, (struct kv_user){0}));
 	world.client = TAILQ_LAST(&world.clients->all, client_queue);
 	world.input.len = 0;
 	memset(world.reply, 0, sizeof world.reply);

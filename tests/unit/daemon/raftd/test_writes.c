@@ -71,7 +71,7 @@ static void take_transaction(struct writes *writes, struct client *client, uint6
 	const struct kv_command command = {.operation = KV_TRANSACTION, .value = bytes, .value_size = (uint32_t)size};
 	kv_command_encode(&command, body);
 	free(bytes);
-	writes_receive(writes, client, &(struct kv_frame_item){.id = id, .body = body, .size = (uint32_t)kv_command_size(&command)});
+	writes_receive(writes, client, NULL, &(struct kv_frame_item){.id = id, .body = body, .size = (uint32_t)kv_command_size(&command)});
 }
 
 /* Expects that the client's only replies are "busy" for the requests from first_id to last_id. */
