@@ -95,3 +95,11 @@ void raft_failover_peer_is_behind(const struct raft *core, struct raft_peer *pee
 	if (core->role == RAFT_PRE_CANDIDATE)
 		ask_again(peer);
 }
+
+/* A leader that asks for votes in a later term has stepped down, as it does when a rival's campaign overlaps its own. Its followers need
+ * not protect it any longer. Their lease grants still hold. */
+void raft_failover_vote_requested(struct raft *core, const struct raft_message *request)
+{
+	if (request->from == core->leader && request->term > core->hard.term)
+		core->following.sticky = false;
+}

@@ -341,6 +341,7 @@ void raft_failover_retry(struct raft *core);
 bool raft_failover_repeat(struct raft *core);
 void raft_failover_peer_up(struct raft *core, struct raft_peer *peer);
 void raft_failover_peer_is_behind(const struct raft *core, struct raft_peer *peer);
+void raft_failover_vote_requested(struct raft *core, const struct raft_message *request);
 
 /* transfer.c */
 int raft_transfer_check(const struct raft *core, uint64_t target) __attribute__((warn_unused_result));

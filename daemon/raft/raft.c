@@ -156,6 +156,8 @@ static void apply_message(struct raft *core, const struct raft_message *message)
 	if (!peer)
 		peer = raft_add_stranger(core, message->from);
 	peer->last_contact_us = core->now_us;
+	if (message->type == RAFT_MESSAGE_VOTE_REQUEST)
+		raft_failover_vote_requested(core, message);
 	if (message->term > core->hard.term && raft_adopts_term(core, message)) {
 		raft_trace(core, RAFT_TRACE_TERM, message->term, message->from);
 		raft_become_follower(core, message->term);
