@@ -26,7 +26,7 @@ void encode_string(struct evbuffer *out, struct line_word text)
 	append_text(out, "\"");
 }
 
-static void encode_base64(struct evbuffer *out, struct line_word value)
+void encode_base64(struct evbuffer *out, struct line_word value)
 {
 	struct evbuffer_iovec space;
 	size_t size = BASE64_LENGTH(value.size) + 2;

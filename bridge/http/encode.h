@@ -6,6 +6,7 @@
 
 /* Bytes that are not valid UTF-8 become U+FFFD. */
 void encode_string(struct evbuffer *out, struct line_word text);
+void encode_base64(struct evbuffer *out, struct line_word value);
 void encode_entry(struct evbuffer *out, const struct http_entry *entry);
 void encode_session(struct evbuffer *out, const struct http_session *session);
 /* Writes the results or the errors of a transaction. `revision` is the one that its written keys have got. */

@@ -108,17 +108,6 @@ static void apply_line(struct http_call *call, struct listing_part *part, const 
 
 /* Pages and changes ------------------------------------------------------------------------------------ */
 
-/* Writes the smallest key that is greater than all keys with the prefix. Returns its size, or 0 if there is none. */
-static size_t prefix_end(struct line_word prefix, uint8_t *ret)
-{
-	while (prefix.size > 0 && prefix.data[prefix.size - 1] == UINT8_MAX)
-		prefix.size--;
-	put_bytes(ret, prefix.data, prefix.size);
-	if (prefix.size > 0)
-		ret[prefix.size - 1]++;
-	return prefix.size;
-}
-
 /* Returns false if no key can follow. */
 static bool move_cursor(const struct listing *listing, struct listing_part *part, struct line_word last)
 {

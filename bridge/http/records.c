@@ -14,6 +14,16 @@ size_t reserved_folder_size(struct line_word key)
 	return folder != KV_HTTP_NO_FOLDER ? prefix_size + strlen(kv_http_folder_name(folder)) : 0;
 }
 
+size_t prefix_end(struct line_word prefix, uint8_t *ret)
+{
+	while (prefix.size > 0 && prefix.data[prefix.size - 1] == UINT8_MAX)
+		prefix.size--;
+	put_bytes(ret, prefix.data, prefix.size);
+	if (prefix.size > 0)
+		ret[prefix.size - 1]++;
+	return prefix.size;
+}
+
 void append_text(struct evbuffer *out, const char *text)
 {
 	evbuffer_add(out, text, strlen(text));

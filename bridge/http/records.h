@@ -69,6 +69,9 @@ static inline bool key_is_reserved(struct line_word key)
 	return reserved_folder_size(key) > 0;
 }
 
+/* Writes the smallest key that is greater than all keys with the prefix. Returns its size, or 0 if there is none. */
+size_t prefix_end(struct line_word prefix, uint8_t *ret);
+
 /* Each write_ function appends a space and one word to a request of the line protocol. */
 void write_word(struct evbuffer *out, struct line_word word);
 void write_number(struct evbuffer *out, uint64_t number);
