@@ -39,7 +39,12 @@ void line_read_put_option(struct parser *parser, struct kv_step *step, struct li
 	struct kv_attributes *attributes = &step->attributes;
 	switch (option.data[1]) {
 	case 't':
-		reject_if(parser, line_read_ttl(&argument, &step->deadline, &step->time));
+		if (line_word_is(&argument, "keep")) {
+			step->deadline = KV_DEADLINE_KEEP;
+			step->time = 0;
+		} else {
+			reject_if(parser, line_read_ttl(&argument, &step->deadline, &step->time));
+		}
 		return; /* A TTL alone needs no KV_STEP_SET, which older members lack. */
 	case 'f':
 		if (!line_read_u64(&argument, &attributes->flags))
@@ -73,6 +78,8 @@ void line_read_put_option(struct parser *parser, struct kv_step *step, struct li
 void line_add_put(struct parser *parser, struct kv_step step, struct line_word key, struct line_word value, enum form form)
 {
 	struct kv_attributes *attributes = &step.attributes;
+	if (step.deadline == KV_DEADLINE_KEEP && step.operation != KV_STEP_PUT)
+		reject_if(parser, "-t keep changes only the value; use it with put, and without other options");
 	if (step.anchor_size == 0) {
 		if (attributes->attachment != KV_ATTACH_NONE || attributes->holder_size > 0)
 			reject_if(parser, "-m and -o are only for a key under a lease; add -l LEASE");
