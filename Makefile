@@ -130,7 +130,7 @@ $(OUT)/%.a:
 	@rm -f $@
 	@$(AR) qcs $@ $^
 
-# Texts that are compiled into the programs as C strings: the sample configuration, the journal's catalogue and the web page.
+# Texts that are compiled into the programs as C strings: the sample configuration, the journal's catalogue and the web pages.
 # $(call embed,NAME,TEXT FILE,C FILE THAT INCLUDES IT)
 define embed
 GENERATED += $(OUT)/generated/$(1).inc
@@ -142,6 +142,8 @@ endef
 $(eval $(call embed,raft_conf,packaging/raft.conf,daemon/raftctl/setup/conf_file.c))
 $(eval $(call embed,raft_catalog,systemd/raft.catalog,kv/dashboard/catalogue.c))
 $(foreach f,index.html page.css page.js icon.svg,$(eval $(call embed,page_$(subst .,_,$(f)),kv/dashboard/$(f),kv/dashboard/files.c)))
+UI_FILES := $(wildcard $(addprefix bridge/http/ui/page/*.,html css js)) kv/dashboard/page.css kv/dashboard/icon.svg
+$(foreach f,$(UI_FILES),$(eval $(call embed,ui_$(subst .,_,$(notdir $(f))),$(f),bridge/http/ui/files.c)))
 
 -include $(shell find $(OUT)/obj -name '*.d' 2>/dev/null)
 .SECONDARY:

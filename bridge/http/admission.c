@@ -1,5 +1,7 @@
 #include "bridge/http/admission.h"
 
+#include "bridge/http/ui/ui.h"
+
 #include <arpa/inet.h>
 #include <strings.h>
 
@@ -61,6 +63,27 @@ static struct line_word find_header(const struct http_call *call, const char *na
 	return value != NULL ? word_of(value) : (struct line_word){0};
 }
 
+/* A page cannot forge either header. Sec-Fetch-Site decides if the browser sends it, because it stays right behind a proxy. */
+static bool is_same_origin(struct http_call *call, const char *host)
+{
+	struct line_word site = find_header(call, "Sec-Fetch-Site"), origin = find_header(call, "Origin");
+	if (site.data != NULL)
+		return line_word_is(&site, "same-origin");
+	return origin.data == NULL || (host != NULL && word_equals(origin, arena_join(&call->arena, "http://", word_of(host))));
+}
+
+/* A browser reaches a Unix socket only through a tunnel or a proxy, where the socket's permissions protect nothing. */
+static struct http_problem check_browser(struct http_call *call, const char *host)
+{
+	if (!is_same_origin(call, host))
+		return (struct http_problem){403, "Permission denied: web browsers are served only through the page /ui/"};
+	if (own_token.size == 0)
+		return (struct http_problem){403, "Permission denied: browsers need a token, but this gateway has none; use --token-file"};
+	if (call->target.token.data != NULL)
+		return (struct http_problem){403, "Permission denied: a browser must send the token in a header, and not in the URL"};
+	return check_token(find_header(call, "X-Consul-Token"), find_header(call, "Authorization"), (struct line_word){0});
+}
+
 struct http_problem admission_check(struct http_call *call, bool is_tcp)
 {
 	const char *uri = evhttp_request_get_uri(call->request), *host = (const char *)find_header(call, "Host").data;
@@ -72,11 +95,15 @@ struct http_problem admission_check(struct http_call *call, bool is_tcp)
 	struct http_problem problem = decode_target(&call->arena, uri, &call->target);
 	if (problem.status != 0)
 		return problem;
-	if (find_header(call, "Origin").data != NULL || find_header(call, "Sec-Fetch-Site").data != NULL)
-		return (struct http_problem){403, "Permission denied: requests from web browsers are not served"};
-	if (is_tcp && host != NULL && !is_own_host(host))
+	bool is_browser = find_header(call, "Origin").data != NULL || find_header(call, "Sec-Fetch-Site").data != NULL ||
+			  word_begins(call->target.path, word_of("/ui/"));
+	if ((is_tcp || is_browser) && host != NULL && !is_own_host(host))
 		return (struct http_problem){
 			403, "Permission denied: the Host header must be localhost or an IP address; a proxy must replace it"};
+	if (ui_is_file(call->target.path))
+		return (struct http_problem){0};
+	if (is_browser)
+		return check_browser(call, host);
 	/* The token would give a monitoring system access to all keys. */
 	if (line_word_is(&call->target.path, "/metrics"))
 		return (struct http_problem){0};

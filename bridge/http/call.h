@@ -40,6 +40,7 @@ struct http_call {
 	struct listing *listing;
 	const struct key_set *names; /* This is the outcome of LISTING_NAMES. It is valid only during the call of `done`. */
 	struct tree_delete *tree;
+	call_step after_entries; /* ui_read_entries continues here. */
 
 	/* These fields belong to a read, which is repeated after a wait, or as a stale read. */
 	call_step read;

@@ -106,6 +106,10 @@ static struct http_problem decode_option(struct http_target *target, const struc
 		target->token = value;
 	else if (line_word_is(name, "dc"))
 		target->datacenter = value;
+	else if (line_word_is(name, "key"))
+		target->key = value;
+	else if (line_word_is(name, "from"))
+		target->from = value;
 	else if (line_word_is(name, "separator"))
 		target->separator = value;
 	else if (line_word_is(name, "acquire"))
@@ -131,7 +135,7 @@ struct http_problem decode_target(struct arena *arena, const char *uri, struct h
 {
 	static const char escape[] = "the URL has a % without two hexadecimal digits; write a percent sign as %25";
 	size_t size = strcspn(uri, "?");
-	*ret = (struct http_target){0};
+	*ret = (struct http_target){.key = word_of(""), .from = word_of("")};
 	if (!decode_percent(arena, uri, size, false, &ret->path))
 		return bad(escape);
 	for (uri += size; *uri != '\0'; uri += size) {

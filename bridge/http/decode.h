@@ -18,6 +18,7 @@ struct http_problem {
 /* The path and the options of a request, percent-decoded. The data of a word are NULL if the option is missing. */
 struct http_target {
 	struct line_word path, token, separator, acquire, release, datacenter;
+	struct line_word key, from; /* Only the key browser uses these options. They are empty if they are missing. */
 	bool recurse, keys, raw, consistent, stale, has_cas;
 	uint64_t cas, flags, index, wait_ms;
 };

@@ -3,6 +3,7 @@
 
 #include "bridge/http/encode.h"
 #include "bridge/http/metrics.h"
+#include "bridge/http/ui/ui.h"
 #include "common/base/assert.h"
 
 #include <inttypes.h>
@@ -301,6 +302,12 @@ static const struct {
 	{"/v1/agent/self", .get = get_agent},
 	{"/v1/status/leader", .get = get_leader},
 	{"/metrics", .get = http_metrics_serve},
+	{UI_API "access", .put = ui_probe_access},
+	{UI_API "key", .get = ui_get_key, .put = ui_save_key, .delete = ui_delete_key},
+	{UI_API "folder", .get = ui_list_folder},
+	{UI_API "count", .get = ui_count_folder},
+	{UI_API "delete-batch", .put = ui_delete_batch},
+	{UI_API "sessions", .get = ui_list_sessions},
 };
 
 bool endpoints_set_datacenter(const char *name)

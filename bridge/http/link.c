@@ -60,8 +60,8 @@ static bool parse_line(uint8_t *text, size_t size, struct link_line *ret)
 	static const struct {
 		const char *name;
 		enum link_line_kind kind;
-	} kinds[] = {{"KEY", LINK_KEY}, {"OK", LINK_OK},   {"MORE", LINK_MORE},	    {"COUNT", LINK_COUNT},  {"MISMATCH", LINK_MISMATCH},
-		     {"AT", LINK_AT},	{"PUT", LINK_PUT}, {"DELETE", LINK_DELETE}, {"EXPIRE", LINK_DELETE}};
+	} kinds[] = {{"KEY", LINK_KEY}, {"OK", LINK_OK},   {"MORE", LINK_MORE},	    {"COUNT", LINK_COUNT},   {"MISMATCH", LINK_MISMATCH},
+		     {"AT", LINK_AT},	{"PUT", LINK_PUT}, {"DELETE", LINK_DELETE}, {"EXPIRE", LINK_DELETE}, {"TTL", LINK_TTL}};
 	struct line line;
 	size_t at = strlen("ERR ");
 	*ret = (struct link_line){.kind = LINK_ERROR};
@@ -70,7 +70,14 @@ static bool parse_line(uint8_t *text, size_t size, struct link_line *ret)
 		ret->value = (struct line_word){text + at + valid, size - at - valid};
 		return valid;
 	}
-	if (!line_split_details(text, size, &line, &ret->details) || !line_read_u64(&line.words[1], &ret->revision))
+	if (!line_split_details(text, size, &line, &ret->details))
+		return false;
+	if (line_word_is(&line.words[0], "NOT_FOUND") || line_word_is(&line.words[0], "LEASED")) { /* These lines have no revision. */
+		ret->kind = line_word_is(&line.words[0], "LEASED") ? LINK_KEY : LINK_NOT_FOUND;
+		ret->key = line.words[1];
+		return ret->key.size <= KV_KEY_SIZE_MAX;
+	}
+	if (!line_read_u64(&line.words[1], &ret->revision))
 		return false;
 	/* A store that was never written has the revision 0, but 0 is not a valid index. No key has the revision 1, because a write needs a
 	 * session, which is opened by an earlier entry. */

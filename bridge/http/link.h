@@ -13,6 +13,8 @@ enum link_line_kind {
 	LINK_MORE,
 	LINK_COUNT,
 	LINK_MISMATCH,
+	LINK_TTL, /* The key of the line is the remaining time. */
+	LINK_NOT_FOUND,
 	LINK_AT,
 	LINK_PUT,
 	LINK_DELETE, /* A watch reports a DELETE or an EXPIRE. */

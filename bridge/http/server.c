@@ -2,6 +2,7 @@
 
 #include "bridge/http/admission.h"
 #include "bridge/http/connection.h"
+#include "bridge/http/ui/ui.h"
 #include "common/base/assert.h"
 #include "common/service/service.h"
 
@@ -37,6 +38,8 @@ static void on_request(struct evhttp_request *request, void *arg)
 		evhttp_add_header(evhttp_request_get_output_headers(request), "Connection", "close");
 	if (problem.status != 0)
 		call_reject(call, problem);
+	else if (ui_is_file(call->target.path))
+		ui_serve_file(call);
 	else
 		endpoints_serve(call);
 }

@@ -227,6 +227,8 @@ def test_run_local_prints_curl_commands_that_work(env):
             commands = re.findall(r"over HTTP: +(curl .*)", local.output())
             replies = [subprocess.run(command, shell=True, cwd="/", capture_output=True, timeout=60, check=True).stdout.strip() for command in commands]
             assert replies == [b"true", b"world"], f"{replies} {local.output()}"
+            page, token = re.search(r"browse the keys: +(\S+)#token=(\S+)", local.output()).groups()
+            assert b"names" in subprocess.check_output(["curl", "-fsSH", f"X-Consul-Token: {token}", f"{page}api/folder"], timeout=60)
             assert words_value(local.ask("get", b"hello"))[1] == b"world"
 
 

@@ -1,0 +1,61 @@
+// Requests to the gateway, and the options in URLs. Keys and values are byte strings, which have one character for each byte.
+import { toArray } from "./text.js";
+
+const GIVE_UP_MS = 30000;
+
+const percent = (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")}`;
+
+// URLSearchParams would corrupt keys that are not UTF-8, and tokens with a plus sign.
+export function encodeOptions(options) {
+	const given = Object.entries(options).filter(([, value]) => value);
+	return given.map(([name, value]) => `${name}=${value.replace(/[^\w./-]/g, percent)}`).join("&");
+}
+
+export function decodeOptions(text) {
+	const decode = (value) => value.replace(/%([0-9a-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
+	return Object.fromEntries([...text.matchAll(/(\w+)=([^&]*)/g)].map(([, name, value]) => [name, decode(value)]));
+}
+
+export const getToken = () => sessionStorage.getItem("token");
+export const setToken = (token) => sessionStorage.setItem("token", token.trim());
+
+// The gateway does not accept this page or its token.
+export class AccessError extends Error {}
+
+async function send(method, name, options, bytes) {
+	if (!/^[!-~]{1,256}$/.test(getToken())) throw new AccessError("A token has 16 to 256 ASCII characters without spaces.");
+	let response, text;
+	try {
+		response = await fetch(`api/${name}?${encodeOptions(options)}`, {
+			method,
+			body: bytes && toArray(bytes),
+			headers: { "X-Consul-Token": getToken() },
+			cache: "no-store",
+			credentials: "omit",
+			redirect: "error",
+			signal: AbortSignal.timeout(GIVE_UP_MS),
+		});
+		text = (await response.text()).trim();
+	} catch {
+		const advice = method === "GET" ? "Check raft-http and your tunnel." : "The change may or may not have been made.";
+		throw new Error(`The gateway does not reply. ${advice}`);
+	}
+	if (response.ok) return { result: JSON.parse(text), stale: response.headers.get("X-Consul-KnownLeader") === "false" };
+	if (text.startsWith("Permission denied")) throw new AccessError(`${text}.`);
+	if (text.endsWith("(no_quorum)")) throw new Error("There is no quorum. Run raftctl health on a host of the cluster.");
+	throw new Error(text ? `${text[0].toUpperCase()}${text.slice(1)}.` : `The request failed with the status ${response.status}.`);
+}
+
+export async function read(name, options) {
+	const { result, stale } = await send("GET", name, options);
+	return { ...result, stale };
+}
+
+export async function write(method, name, options, bytes) {
+	return (await send(method, name, options, bytes)).result;
+}
+
+export async function readKey(key, options) {
+	const entry = await read("key", { key, ...options });
+	return { ...entry, key, value: atob(entry.value), exists: entry.revision !== "0" };
+}

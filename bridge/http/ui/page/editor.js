@@ -1,0 +1,127 @@
+// The dialog that creates or edits a key. The typed text stays until it is saved, or the user agrees to discard it.
+import { readKey, write } from "./api.js";
+import { byId, element, setChildren, setText } from "./dom.js";
+import { counted, difference, displayName, editable, hexDump, restoreLineEnds, toBytes, toText } from "./text.js";
+
+const CONTEXT_LINES = 2;
+const SHOWN_LINES_MAX = 5000;
+const VALUE_SIZE_MAX = 512 * 1024;
+const ABSENT = { revision: "0", value: "" };
+
+// `base` is the stored entry that saving replaces. A new key has a `folder` instead of a `key`.
+let draft = null;
+
+const baseText = () => toText(draft.base.value) || "";
+const isDirty = () => byId("editor").open && byId("text").value !== draft.initialText;
+
+function differenceRows() {
+	const lines = difference(baseText(), byId("text").value);
+	const isShown = (k) => lines.slice(Math.max(0, k - CONTEXT_LINES), k + CONTEXT_LINES + 1).some((line) => line.sign !== " ");
+	const remark = (text) => element("span", { className: "soft" }, text);
+	const rows = [];
+	for (const [k, { sign, text }] of lines.entries()) {
+		if (rows.length === SHOWN_LINES_MAX) return [...rows, remark(`… and ${counted(lines.length - k, "more line")}`)];
+		if (isShown(k)) rows.push(element({ "+": "ins", "-": "del", " ": "span" }[sign], {}, `${sign} ${text}`));
+		else if (k > 0 && isShown(k - 1)) rows.push(remark("…"));
+	}
+	return rows.length > 0 ? rows : [remark(lines.length > 0 ? "Nothing has changed." : "The value is empty.")];
+}
+
+function setReviewed(isReviewed) {
+	draft.isReviewed = isReviewed;
+	setChildren("difference", isReviewed ? differenceRows() : []);
+	setText("save", !isReviewed ? "Review changes" : byId("stored-field").hidden ? "Save" : "Replace the stored version");
+}
+
+function setBase(base) {
+	draft.base = base;
+	byId("stored-field").hidden = true;
+	setText("editor-problem", "");
+	setReviewed(false);
+}
+
+function showConflict(stored) {
+	const cause = !stored.exists ? "Somebody has deleted this key" : draft.base.exists ? "Somebody has changed this key" : "This key exists";
+	draft.base = stored;
+	byId("stored").value = editable(toText(stored.value) ?? `A binary value:\n${hexDump(stored.value)}`);
+	byId("stored-field").hidden = !stored.exists;
+	setText("editor-problem", `${cause}, so nothing was saved. Check the changes below before you save again.`);
+	setReviewed(true);
+	byId("text").focus(); // A repeated Enter must not overwrite the other version.
+}
+
+// The folder's name may be shown with escapes, so its own bytes are used.
+function typedKey() {
+	const name = byId("name").value;
+	const folder = displayName(draft.folder);
+	return name.startsWith(folder) ? draft.folder + toBytes(name.slice(folder.length)) : toBytes(name);
+}
+
+async function save() {
+	const key = draft.key || typedKey();
+	const value = toBytes(restoreLineEnds(baseText(), byId("text").value));
+	if (value.length > VALUE_SIZE_MAX) throw new Error(`The value has ${counted(value.length, "byte")}, but the limit is 512 KiB.`);
+	if (!(await write("PUT", "key", { key, cas: draft.base.revision }, value))) {
+		const stored = await readKey(key);
+		// An earlier attempt whose reply was lost may have stored the same value.
+		if (!stored.exists || stored.value !== value) return showConflict(stored);
+	}
+	byId("editor").close();
+	draft.onSaved(key);
+}
+
+function setSaving(isSaving) {
+	draft.isSaving = byId("text").readOnly = byId("name").readOnly = byId("cancel-edit").disabled = isSaving;
+	if (isSaving) setText("save", "Saving …");
+	else setReviewed(true);
+}
+
+async function submit(event) {
+	event.preventDefault();
+	if (draft.isSaving) return;
+	if (!draft.isReviewed) return setReviewed(true);
+	setText("editor-problem", "");
+	setSaving(true);
+	await save().catch((error) => setText("editor-problem", error.message));
+	setSaving(false);
+}
+
+function cancel(event) {
+	event.preventDefault();
+	if (!draft.isSaving && (!isDirty() || confirm("Discard your changes?"))) byId("editor").close();
+}
+
+function open(title, base, fields) {
+	draft = fields;
+	setBase(base);
+	setText("editor-title", title);
+	byId("text").value = draft.initialText = editable(baseText());
+	byId("name-field").hidden = !(byId("name").required = !draft.key);
+	byId("editor").showModal();
+}
+
+export function editKey(entry, onSaved) {
+	open(`Edit ${displayName(entry.key)}`, entry, { key: entry.key, onSaved });
+}
+
+export function createKey(folder, onSaved) {
+	byId("name").value = displayName(folder);
+	open("New key", ABSENT, { folder, onSaved });
+}
+
+byId("editor-form").addEventListener("submit", submit);
+byId("text").addEventListener("input", () => setReviewed(false));
+byId("name").addEventListener("input", () => setBase(ABSENT));
+byId("cancel-edit").addEventListener("click", cancel);
+byId("editor").addEventListener("cancel", cancel);
+byId("editor").addEventListener("keydown", (event) => {
+	// Browsers do not let a page prevent the `cancel` of a second Escape.
+	if (event.key === "Escape" && !event.isComposing) cancel(event);
+	if (event.key === "Enter" && (event.ctrlKey || event.metaKey) && !event.repeat) {
+		event.preventDefault();
+		byId("editor-form").requestSubmit();
+	}
+});
+addEventListener("beforeunload", (event) => {
+	if (isDirty()) event.preventDefault();
+});

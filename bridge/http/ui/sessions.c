@@ -1,0 +1,143 @@
+/* Lists one page of sessions, with the keys that each of them holds. */
+#include "bridge/http/ui/ui.h"
+
+#include "bridge/http/encode.h"
+
+#define PAGE_SESSIONS 25u
+
+struct session_row {
+	struct session_page *page;
+	struct http_session session; /* The reads replace its keys with those that it holds now. */
+	bool has_more_keys;
+};
+
+struct session_page {
+	struct session_row rows[PAGE_SESSIONS];
+	unsigned n_rows;
+	struct line_word next;
+};
+
+/* With side keys, a session's record can list keys that it has lost, so each one is read. */
+struct listed_lock {
+	struct session_row *row;
+	struct http_entry entry;
+};
+
+static void encode_row(struct evbuffer *out, const struct session_row *row)
+{
+	append_text(out, "{\"session\":");
+	encode_session(out, &row->session);
+	append_text(out, ",\"locks\":[");
+	for (unsigned k = 0; k < row->session.n_keys; k++) {
+		append_text(out, k > 0 ? "," : "");
+		encode_base64(out, row->session.keys[k]);
+	}
+	append_text(out, row->has_more_keys ? "],\"more\":true}" : "]}");
+}
+
+static void end_request(struct http_call *call, const struct session_page *page, const struct link_line *line)
+{
+	(void)call_record_error(call, line, false);
+	if (--call->n_pending > 0 || call_rejected(call, call->problem))
+		return;
+	append_text(call_output(call), "{\"sessions\":[");
+	for (unsigned k = 0; k < page->n_rows; k++) {
+		append_text(call_output(call), k > 0 ? "," : "");
+		encode_row(call_output(call), &page->rows[k]);
+	}
+	append_text(call_output(call), "]");
+	ui_reply_page(call, page->next);
+}
+
+static void add_lock(struct http_call *call, struct session_row *row, struct line_word key)
+{
+	if (row->session.n_keys < SESSION_KEYS_MAX)
+		row->session.keys[row->session.n_keys++] = call_keep(call, key);
+	else
+		row->has_more_keys = true;
+}
+
+static void on_leased_line(struct http_call *call, void *context, const struct link_line *line)
+{
+	struct session_row *row = context;
+	row->has_more_keys |= line->kind == LINK_MORE;
+	if (line->kind != LINK_KEY)
+		end_request(call, row->page, line);
+	else if (!key_is_reserved(line->key))
+		add_lock(call, row, line->key);
+}
+
+static void on_listed_line(struct http_call *call, void *context, const struct link_line *line)
+{
+	struct listed_lock *lock = context;
+	struct link_line kept = *line;
+	kept.value = key_is_reserved(line->key) ? call_keep(call, line->value) : word_of("");
+	side_key_encoding.add_line(&call->scratch, &lock->entry, &kept);
+	if (line->kind == LINK_KEY)
+		return;
+	if (entry_is_held_by(&lock->entry, lock->row->session.id))
+		add_lock(call, lock->row, lock->entry.key);
+	end_request(call, lock->row->page, line);
+}
+
+static void request_locks(struct http_call *call, struct session_row *row)
+{
+	unsigned n_listed = row->session.n_keys;
+	row->session.n_keys = 0;
+	if (call->is_stale) /* One member's copy cannot tell who holds a lock. */
+		return;
+	if (call->encoding == &lease_encoding) {
+		struct evbuffer *out = call_read(call, LANE_LISTS, "lease keys --", on_leased_line, row);
+		write_key(out, ANCHOR_PREFIX, row->session.id);
+		append_text(out, "\n");
+		call->n_pending++;
+		return;
+	}
+	for (unsigned k = 0; k < n_listed; k++) {
+		struct listed_lock *lock = arena_get(&call->scratch, sizeof *lock);
+		*lock = (struct listed_lock){.row = row, .entry.key = row->session.keys[k]};
+		struct evbuffer *out = call_read(call, LANE_LISTS, "txn", on_listed_line, lock);
+		side_key_encoding.write_read(out, &lock->entry);
+		append_text(out, "\n");
+		call->n_pending++;
+	}
+}
+
+static void on_session_line(struct http_call *call, void *context, const struct link_line *line)
+{
+	struct session_page *page = context;
+	size_t prefix_size = strlen(call->encoding->session_prefix);
+	if (line->kind == LINK_MORE)
+		page->next = arena_copy(&call->scratch, word_after(line->key, prefix_size));
+	if (line->kind != LINK_KEY) {
+		end_request(call, page, line);
+	} else if (page->n_rows < PAGE_SESSIONS) {
+		struct session_row *row = &page->rows[page->n_rows];
+		struct line_word id = arena_copy(&call->scratch, word_after(line->key, prefix_size));
+		if (!session_parse(&call->scratch, id, line->value, line->revision, &row->session))
+			return;
+		row->page = page;
+		page->n_rows++;
+		request_locks(call, row);
+	}
+}
+
+/* The option `key` is a prefix of the IDs, and `from` is the last ID of the previous page. */
+void ui_list_sessions(struct http_call *call)
+{
+	if (call->target.key.size > SESSION_ID_SIZE || call->target.from.size > SESSION_ID_SIZE) {
+		call_reject(call, (struct http_problem){400, "the ID of a session has 36 characters"});
+		return;
+	}
+	struct evbuffer *out = call_read(call, LANE_LISTS, "scan", on_session_line, arena_get(&call->scratch, sizeof(struct session_page)));
+	call->n_pending++;
+	append_text(out, call->encoding == &lease_encoding ? " -x" : ""); /* An older cluster has no fence, but rejects this option. */
+	if (call->target.from.size > 0) {
+		append_text(out, " -a");
+		write_key(out, call->encoding->session_prefix, call->target.from);
+	}
+	append_text(out, " --");
+	write_key(out, call->encoding->session_prefix, call->target.key);
+	write_number(out, PAGE_SESSIONS);
+	append_text(out, "\n");
+}

@@ -1,0 +1,43 @@
+/* The key browser: its static files, and the private API that they use. README.md in this folder describes that API. */
+#ifndef RAFT_KV_BRIDGE_HTTP_UI_UI_H
+#define RAFT_KV_BRIDGE_HTTP_UI_UI_H
+
+#include "bridge/http/call.h"
+
+#define UI_API "/ui/api/"
+
+/* files.c */
+bool ui_is_file(struct line_word path);
+void ui_serve_file(struct http_call *call);
+
+/* folder.c */
+void ui_list_folder(struct http_call *call);
+void ui_count_folder(struct http_call *call);
+
+/* key.c */
+void ui_get_key(struct http_call *call);
+/* Reads the keys of the plan's operations into its entries, and finds their leases in either encoding. It replies by itself if that fails.
+ */
+void ui_read_entries(struct http_call *call, call_step done);
+void ui_read_entry(struct http_call *call, call_step done); /* Works alike for the one key of the request. */
+
+/* writes.c */
+void ui_probe_access(struct http_call *call);
+void ui_save_key(struct http_call *call);
+void ui_delete_key(struct http_call *call);
+void ui_delete_batch(struct http_call *call);
+
+/* sessions.c */
+void ui_list_sessions(struct http_call *call);
+
+static inline bool ui_is_locked(const struct http_entry *entry)
+{
+	return entry->leased || entry->holder.size > 0;
+}
+
+/* Ends a `range` request for the keys with the prefix, beginning at `from` if that is one of them. It is in folder.c. */
+void ui_write_range(struct evbuffer *out, struct line_word prefix, struct line_word from, unsigned limit);
+/* Ends the JSON object of a page with the key at which the next page begins, which is empty after the last, and replies. */
+void ui_reply_page(struct http_call *call, struct line_word next);
+
+#endif

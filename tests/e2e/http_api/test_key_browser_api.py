@@ -1,0 +1,135 @@
+"""The endpoints of the key browser, without a browser."""
+
+import base64
+import time
+import urllib.parse
+
+import pytest
+from cluster import Cluster, wait_for, words_error, words_ok
+from gateway import ENCODINGS, RESERVED, SIDE_KEYS, Gateway
+from http_upgrade import convert
+
+
+def api(http, method, name, body=None, **options):
+    return http.request(method, f"/ui/api/{name}?{urllib.parse.urlencode(options)}", body)
+
+
+def pages(http, method, name, **options):
+    while options.get("from") != b"":
+        page = api(http, method, name, **options).json()
+        options["from"] = base64.b64decode(page["next"])
+        yield page
+
+
+def decoded(names):
+    return [base64.b64decode(name).decode() for name in names]
+
+
+def entry_of(http, key):
+    return api(http, "GET", "key", key=key).json()
+
+
+def fill(client, keys):
+    for first in range(0, len(keys), 2000):
+        words_ok(client.ask("txn", *(f"put {key} v" for key in keys[first:first + 2000])))
+
+
+def assert_locked(http, key):
+    entry = entry_of(http, key)
+    assert entry["locked"] and [api(http, method, "key", key=key, cas=entry["revision"]).status for method in ("PUT", "DELETE")] == [409, 409]
+
+
+@pytest.mark.quick
+def test_admission(env):
+    """Only the files need no token. A browser needs the same origin, a local host name and the token in a header, also on a Unix socket."""
+    with Cluster(env, n_members=1) as cluster:
+        http = Gateway(cluster)
+        local = Gateway(cluster, "local", path=f"{cluster.dir}/local.sock", options=["--token-file", http.token_file])
+        tokenless = Gateway(cluster, "tokenless", path=f"{cluster.dir}/tokenless.sock")
+        host, token = {"Host": "localhost:8500"}, {"X-Consul-Token": http.token}
+        own = host | {"Origin": "http://localhost:8500"}
+        for gateway in (http, local, tokenless):
+            assert "default-src 'none'" in gateway.request("GET", "/ui/", headers=host).headers["Content-Security-Policy"]
+            for path, headers in (("/ui/", {"Host": "other.example"}), ("/ui/api/folder", host), ("/ui/../v1/kv/?keys", host), ("/metrics", own)):
+                assert gateway.request("GET", path, headers=headers).status == 403, path
+            for path in ("/ui/api/folder", "/v1/session/list"):
+                assert gateway.request("GET", path, headers=own | token).status == (403 if gateway is tokenless else 200)
+                assert gateway.request("GET", f"{path}?token={http.token}", headers=own).status == 403
+                for wrong in ({"X-Consul-Token": ""}, {"Origin": "http://localhost:8501"}, {"Origin": "null"}, {"Sec-Fetch-Site": "same-site"},
+                              {"Host": "other.example", "Origin": "http://other.example"}):
+                    assert gateway.request("GET", path, headers=own | token | wrong).status == 403, wrong
+        for method, name in (("GET", "folder"), ("GET", "key"), ("GET", "count"), ("PUT", "key"), ("DELETE", "key"), ("PUT", "delete-batch")):
+            assert [api(http, method, name, key=key).status for key in (f"{RESERVED}x", "k" * 3000)] == [403, 400]
+        for method, name in (("GET", "folder"), ("GET", "sessions"), ("PUT", "delete-batch")):
+            assert api(http, method, name, key="k", **{"from": "k" * 3000}).status == 400
+
+
+@pytest.mark.parametrize(**ENCODINGS)
+def test_writes(env, raft):
+    """Saving compares the revision, and keeps flags and TTL. No write touches a locked key, or one that changed after the count."""
+    with Cluster(env, n_members=1, raft=raft) as cluster, cluster.connect() as client:
+        http = Gateway(cluster)
+        assert api(http, "PUT", "key", "", key="-t").json() and not api(http, "PUT", "key", "", key="-t").json()
+        assert http.put("a/conf?flags=7", "old") and api(http, "PUT", "access").json()
+        revision = words_ok(client.ask("expire", b"a/conf", "1h"))
+        assert api(http, "PUT", "key", "new", key="a/conf", cas=revision).json()
+        assert not any(api(http, method, "key", key="a/conf", cas=revision).json() for method in ("PUT", "DELETE"))
+        entry = entry_of(http, "a/conf")
+        assert (decoded([entry["value"]]), entry["flags"]) == (["new"], "7") and 3000000 < int(entry["ttl"]) <= 3600000
+        assert api(http, "DELETE", "key", key="a/conf", cas=entry["revision"]).json() and entry_of(http, "a/conf")["revision"] == "0"
+        words_error(client.ask("put", "-t", "keep", "-f", 1, b"k", b"v"), "bad_request")
+
+        sessions = [http.session() for _ in range(27)]
+        assert all(http.put(f"{key}?acquire={sessions[0]}") for key in ("a/lock", "broken"))
+        words_ok(client.ask("put", b"broken", b"v"))
+        assert_locked(http, "a/lock")
+        listed = [(row["session"]["ID"], decoded(row["locks"])) for page in pages(http, "GET", "sessions") for row in page["sessions"]]
+        assert listed == [(session, ["a/lock"] if session == sessions[0] else []) for session in sorted(sessions)]
+
+        fill(client, [f"a/{k}" for k in range(130)])
+        counted = api(http, "GET", "count", key="a/").json()
+        assert counted["count"] == 131 and http.put("a/7", "changed") and http.put("a/late")
+        assert sum(page["deleted"] for page in pages(http, "PUT", "delete-batch", key="a/", index=counted["revision"])) == 129
+        assert http.read("?keys").json() == ["-t", "a/7", "a/late", "a/lock", "broken"]
+        assert decoded(api(http, "GET", "folder").json()["names"]) == ["-t", "a/", "broken"]
+
+
+def test_other_protocols(env):
+    """Leases, held keys and flags of the line protocol are respected before and after the conversion from side keys."""
+    with Cluster(env, n_members=1, raft=SIDE_KEYS) as cluster, cluster.connect() as client:
+        http = Gateway(cluster)
+        assert http.put(f"a/lock?acquire={http.session()}")
+        cluster.members[1].stop()
+        cluster.settings["raft"].clear()
+        cluster.write_config()
+        cluster.members[1].start()
+        wait_for(lambda: client.ask("put", "-f", 9, b"conf", b"v")[0] == b"OK", 60, "feature level 7", interval=0.1)
+        for request in ("lease grant a/lease 1h", "put -l a/lease a/leased v", "hold -t 60 a/held v"):
+            words_ok(client.ask(request))
+        for is_converted in (False, True):
+            if is_converted:
+                convert(cluster)
+            assert api(http, "PUT", "delete-batch", key="a/", index=2**60).json()["deleted"] == 0
+            for key in ("a/lock", "a/lease", "a/leased", "a/held"):
+                assert_locked(http, key)
+            assert api(http, "PUT", "key", "new", key="conf", cas=entry_of(http, "conf")["revision"]).json() and entry_of(http, "conf")["flags"] == "9"
+
+
+def bytes_read(process):
+    with open(f"/proc/{process.pid}/io", encoding="ascii") as file:
+        return int(file.readline().split()[1])
+
+
+def test_large_folders(env):
+    """A page in or above a folder of 100,000 keys reads only a few of them, and the pages of a folder have each name once."""
+    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
+        http = Gateway(cluster)
+        fill(client, [f"big/{k:06}" for k in range(100000)])
+        mixed = [f"mixed/{k}" for k in range(150)] + [f"mixed/{k}/" for k in range(0, 150, 2)]
+        fill(client, mixed + [f"mixed/{k}/{n}" for k in range(0, 150, 10) for n in range(k)])
+        assert [name for page in pages(http, "GET", "folder", key="mixed/") for name in decoded(page["names"])] == sorted(mixed)
+        for folder, count in (("", 2), ("big/", 100), ("mixed/10/", 11)):
+            before, began = bytes_read(http.process), time.monotonic()
+            assert len(api(http, "GET", "folder", key=folder).json()["names"]) == count
+            env.note(f"'{folder}' in {1000 * (time.monotonic() - began):.1f} ms")
+            assert 0 < bytes_read(http.process) - before < 20000
