@@ -177,7 +177,8 @@ static int check_intent(const struct import *import)
 {
 	const struct ctl_options *options = &import->ctl->options;
 	bool has_key = false;
-	if (import->file.size == 0 && !options->yes)
+	bool is_blank = strspn((const char *)import->file.text, " \t\n") == import->file.size;
+	if (is_blank && !options->yes)
 		return ctl_fail(CTL_USAGE, "%s is empty, as after an export that failed. If that is intended, add --yes",
 				import->file.name);
 	if (options->delete_prefix == NULL || options->yes || options->dry_run)

@@ -32,6 +32,8 @@ MISTAKES = [
     (b"put a 1\n\nput b two words\n", "line 3: there are too many words"),
     (b"put a 1\r\nput b issue #5\r\n", "line 2: there are too many words"),
     (b"", "is empty"),
+    (b"\n", "is empty"),
+    (" \r\n".encode("utf-16"), "is empty"),
     (b"put a 1\nput b\n", "line 2: the key or the value is missing"),
     (b"put a 1\nb = 2\n", "line 2: a line must be put"),
     (b"put a 1\nput b 1\nput a 2\n", "line 3: line 1 has the same key"),
