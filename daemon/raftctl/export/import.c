@@ -35,7 +35,7 @@ static bool was_exported(const struct difference *difference, const struct file_
 {
 	const struct export_origin *origin = &difference->file->origin;
 	return is_own_export(difference) && old->revision <= origin->revision &&
-	       (has_line || (origin->prefix.data != NULL && key_has_prefix(old->key.data, old->key.size, origin->prefix)));
+	       (origin->prefix.data != NULL ? key_has_prefix(old->key.data, old->key.size, origin->prefix) : has_line);
 }
 
 /* The store cannot tell a Redis lock from another key with a TTL. So such a key is changed only if the file shows that the user means it.

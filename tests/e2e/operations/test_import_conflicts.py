@@ -85,3 +85,14 @@ def test_import_resets_a_busy_counter(env):
         while not result.done():
             count = redis(client, "INCR", "counter")
         assert b"1 changed" in result.result().stdout and int(redis(client, "GET", "counter")) < 0, count
+
+
+def test_import_spares_a_lock_outside_the_exported_prefix(env):
+    """An export whose keys were renamed never showed the Redis lock that has one of the new names."""
+    with Cluster(env, n_members=1) as cluster, start(cluster):
+        load(cluster, b"put -t 1h live/lock holder\nput -t 1h test/lock other\nput test/size 1")
+        for options in ((), ("--json",)):
+            renamed = ctl(cluster, "export", *options, "test/").stdout.replace(b"test/lock", b"live/lock").replace(b"test/size", b"live/size")
+            result = load(cluster, renamed)
+            assert state(cluster, "live/") == {b"live/lock": b"holder", b"live/size": b"1"}
+            assert named_keys(result) == ["live/lock"]
