@@ -60,13 +60,13 @@ def shows_journal(test):
     """A failure comes with what the machine's journal has said since the test began."""
 
     @functools.wraps(test)
-    def run(env):
+    def run(**fixtures):
         began = time.time()
         try:
-            test(env)
+            test(**fixtures)
         except Exception:
             if booted.cache_info().currsize:
-                env.logs.append(booted().journal_text(f"--since=@{began:.3f}", "--output=short-precise")[-12000:])
+                print(booted().journal_text(f"--since=@{began:.3f}", "--output=short-precise")[-12000:])
             raise
 
     return run

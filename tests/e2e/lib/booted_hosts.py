@@ -144,12 +144,13 @@ def shows_journals(test):
     """A decorator that attaches the journals of members and bridges to a test failure."""
 
     @functools.wraps(test)
-    def run(env):
+    def run(**fixtures):
         try:
-            test(env)
+            test(**fixtures)
         except Exception:
             if booted.cache_info().currsize:
-                env.logs += [host.run("journalctl", "-u", "raft*", "--lines=40", check=False).stdout for host in booted()]
+                for host in booted():
+                    print(host.run("journalctl", "-u", "raft*", "--lines=40", check=False).stdout)
             raise
 
     return run
