@@ -16,7 +16,8 @@ PKGCONF  ?= pkg-config
 comma    := ,
 ifneq ($(SAN),)
 OUT      := $(BUILD)/san-$(subst $(comma),-,$(SAN))
-SANFLAGS := -O1 -g1 -fsanitize=$(SAN) -fno-sanitize-recover=all -fno-omit-frame-pointer
+# Sanitizers make gcc warn about correct code, so warnings are left to the other builds.
+SANFLAGS := -O1 -g1 -w -fsanitize=$(SAN) -fno-sanitize-recover=all -fno-omit-frame-pointer
 else
 OUT      := $(BUILD)
 SANFLAGS :=
