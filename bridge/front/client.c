@@ -183,8 +183,7 @@ static void shed_largest(struct bridge_clients *clients)
 	uint64_t before = clients->shed;
 	struct bridge_client *client;
 	for (size_t threshold = OUTPUT_BYTES_MAX; threshold > 0 && sum_of(clients) > SHED_MAX; threshold /= 2) {
-		TAILQ_FOREACH(client, &clients->all, all)
-		{
+		TAILQ_FOREACH (client, &clients->all, all) {
 			if (!client->dead && !client->writing && size_of(client) >= threshold && sum_of(clients) > SHED_MAX)
 				shed(client);
 		}

@@ -176,8 +176,7 @@ static void follow_demand(struct bridge_clients *clients, const struct resp_dema
 static void close_subscribers(struct bridge_clients *clients)
 {
 	struct bridge_client *client;
-	TAILQ_FOREACH(client, &clients->all, all)
-	{
+	TAILQ_FOREACH (client, &clients->all, all) {
 		if (!resp_end_subscriptions(clients->resp, &client->codec_state))
 			continue;
 		client->quitting = true;

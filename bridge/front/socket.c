@@ -159,8 +159,7 @@ static void on_drain_timer(evutil_socket_t fd, short what, void *arg)
 	struct bridge_client *client;
 	(void)fd;
 	(void)what;
-	TAILQ_FOREACH(client, &clients->all, all)
-	{
+	TAILQ_FOREACH (client, &clients->all, all) {
 		if (client->closing && !client->dead && has_read_all(client))
 			client_kill(client);
 	}
@@ -205,8 +204,7 @@ void clients_stop(struct bridge_clients *clients)
 	if (event_assign(timer, clients->options.base, -1, EV_PERSIST, on_drain_timer, clients) == 0)
 		(void)event_add(timer, &interval);
 	engine_stop(clients->options.engine, clock_now_ms());
-	TAILQ_FOREACH(client, &clients->all, all)
-	{
+	TAILQ_FOREACH (client, &clients->all, all) {
 		if (stream_watches(client->stream))
 			stream_end_watch(client->stream);
 		client_socket_leave(client);
@@ -217,8 +215,7 @@ void clients_stop_reading(struct bridge_clients *clients)
 {
 	struct bridge_client *client;
 	raft_assert(clients->stopping);
-	TAILQ_FOREACH(client, &clients->all, all)
-	{
+	TAILQ_FOREACH (client, &clients->all, all) {
 		if (client->closing)
 			client_kill(client); /* the client has not read its last replies in time */
 		else if (!client->leaving && !client->dead)

@@ -85,12 +85,11 @@ static void on_watch_line(struct bridge_link *link, const struct link_line *line
 		if (watch->is_prefix ? key_is_reserved(line->key) != key_is_reserved(watch->key) : line->key.size != watch->key.size)
 			return;
 		watch->changed = max_u64(watch->changed, line->revision);
-		LIST_FOREACH(subscription, &watch->subscriptions, in_watch)
-		if (line->revision > subscription->after)
-			wake(subscription->waiter, true);
+		LIST_FOREACH (subscription, &watch->subscriptions, in_watch)
+			if (line->revision > subscription->after)
+				wake(subscription->waiter, true);
 	} else if (line->kind == LINK_ERROR ? !line_word_is(&line->key, "no_quorum") : watch->n_closed > OUTAGE_AFTER_MS / RECONNECT_MS) {
-		LIST_FOREACH(subscription, &watch->subscriptions, in_watch)
-		{
+		LIST_FOREACH (subscription, &watch->subscriptions, in_watch) {
 			if (line_word_is(&line->key, "compacted"))
 				subscription->waiter->call->history_is_lost = true;
 			else
@@ -135,10 +134,10 @@ static struct shared_watch *get_watch(struct line_word key, bool is_prefix, uint
 {
 	struct watch_bucket *bucket = &buckets[hash_bytes(key.data, key.size) % BUCKETS];
 	struct shared_watch *watch;
-	LIST_FOREACH(watch, bucket, in_bucket)
-	if (!watch->has_ended && watch->is_prefix == is_prefix && word_equals(watch->key, key) &&
-	    (watch->start <= after || watch->changed > after))
-		return watch;
+	LIST_FOREACH (watch, bucket, in_bucket)
+		if (!watch->has_ended && watch->is_prefix == is_prefix && word_equals(watch->key, key) &&
+		    (watch->start <= after || watch->changed > after))
+			return watch;
 	if (n_watches == n_watches_max)
 		return NULL;
 	watch = memory_zero(1, sizeof *watch + key.size);
@@ -323,8 +322,8 @@ void blocking_stop(void)
 {
 	struct waiter *waiter;
 	stopping = true;
-	LIST_FOREACH(waiter, &waiters, in_all)
-	wake(waiter, false);
+	LIST_FOREACH (waiter, &waiters, in_all)
+		wake(waiter, false);
 }
 
 void blocking_init(struct event_base *base, unsigned watches_max)

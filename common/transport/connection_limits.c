@@ -309,8 +309,7 @@ static void mark_requested(struct accepted *accepted, const struct hang_up_reque
 {
 	struct accepted_connection *connection;
 
-	TAILQ_FOREACH(connection, &accepted->connections, link)
-	{
+	TAILQ_FOREACH (connection, &accepted->connections, link) {
 		const struct slot *slot = find_slot(accepted, connection);
 		if (slot == NULL || atomic_load(&slot->connection) != request->connection ||
 		    has_sent_within(connection, request->stalled_ms))
@@ -335,8 +334,7 @@ static uint64_t limit_unauthenticated(struct accepted *accepted)
 	uint64_t n = 0;
 	struct accepted_connection *connection;
 
-	TAILQ_FOREACH(connection, &accepted->connections, link)
-	{
+	TAILQ_FOREACH (connection, &accepted->connections, link) {
 		if (now_ms >= connection->since_ms + UNAUTHENTICATED_MS || find_slot(accepted, connection) != NULL)
 			connection->is_unauthenticated = false;
 		if (connection->is_unauthenticated && !connection->to_close && n++ >= max) {
@@ -363,16 +361,14 @@ static void limit_bytes(struct accepted *accepted, bool only_unauthenticated, ui
 	struct accepted_connection *connection;
 	uint64_t sum = 0;
 
-	TAILQ_FOREACH(connection, &accepted->connections, link)
-	{
+	TAILQ_FOREACH (connection, &accepted->connections, link) {
 		if (connection->to_close || (only_unauthenticated && !connection->is_unauthenticated))
 			continue;
 		connection->held_bytes = count_held(accepted, connection);
 		sum += connection->held_bytes;
 	}
 	for (uint64_t large = sum > max ? sum : 0; large > 0 && sum > target; large /= 2) {
-		TAILQ_FOREACH(connection, &accepted->connections, link)
-		{
+		TAILQ_FOREACH (connection, &accepted->connections, link) {
 			if (connection->to_close || (only_unauthenticated && !connection->is_unauthenticated) ||
 			    connection->held_bytes < large || sum <= target)
 				continue;
@@ -410,8 +406,8 @@ static void limit_memory(struct accepted *accepted)
 	if (accepted->uncounted_growth < COUNT_GROWTH_BYTES)
 		return;
 	accepted->uncounted_growth = 0;
-	TAILQ_FOREACH(connection, &accepted->connections, link)
-	budget -= connection->to_close ? 0 : min_u64(budget, TRANSPORT_CONNECTION_BYTES);
+	TAILQ_FOREACH (connection, &accepted->connections, link)
+		budget -= connection->to_close ? 0 : min_u64(budget, TRANSPORT_CONNECTION_BYTES);
 	/* A quarter of the budget stays free for bytes that arrive while this thread waits for a CPU. */
 	limit_bytes(accepted, false, budget / 4 * 3, budget / 2,
 		    "the client memory limit is reached, and this connection has the most bytes queued");

@@ -232,8 +232,7 @@ void resp_client_list(struct resp_call *call)
 	check_filter(call, ids);
 	if (resp_has_failed(call))
 		return;
-	TAILQ_FOREACH(client, &call->resp->clients, entry)
-	{
+	TAILQ_FOREACH (client, &call->resp->clients, entry) {
 		if (client->codec_state->space == call->client->codec_state->space && is_listed(call, ids, client))
 			output_add(&output, text, describe(call, client, text));
 	}

@@ -52,8 +52,7 @@ void resp_feed_monitors(const struct resp_call *call)
 	struct resp_client *client;
 	if ((call->command->flags & (RESP_NO_AUTH | RESP_ADMIN)) != 0)
 		return;
-	TAILQ_FOREACH(client, &resp->monitors, monitor)
-	{
+	TAILQ_FOREACH (client, &resp->monitors, monitor) {
 		if (!key_space_is_same(client->codec_state->space, call->client->codec_state->space))
 			continue;
 		if (resp->message.len == 0)

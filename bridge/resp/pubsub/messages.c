@@ -75,8 +75,7 @@ static bool deliver_to_topic(struct delivery *delivery, const struct resp_topic 
 	const struct resp_subscription *one;
 	if ((topic->source == RESP_FROM_CHANGES) != delivery->is_change)
 		return true;
-	TAILQ_FOREACH(one, &topic->subscriptions, of_topic)
-	{
+	TAILQ_FOREACH (one, &topic->subscriptions, of_topic) {
 		if (topic->rank == position->rank && one->number <= position->subscription) {
 			skip(delivery);
 			continue;
@@ -104,8 +103,7 @@ static bool deliver_to_patterns(struct delivery *delivery, size_t size)
 	const struct resp_topic *topic;
 	uint64_t hash = hash_bytes(delivery->channel.data, size);
 	delivery->cost_ns += 50;
-	LIST_FOREACH(topic, &delivery->resp->topics.tables->starts[hash % RESP_START_BUCKETS], of_kind)
-	{
+	LIST_FOREACH (topic, &delivery->resp->topics.tables->starts[hash % RESP_START_BUCKETS], of_kind) {
 		if (topic->rank < position->rank || topic->start_hash != hash || topic->audience != delivery->audience) {
 			skip(delivery);
 			continue;
@@ -351,8 +349,7 @@ static void deliver_first(struct resp *resp, struct delivery *delivery)
 		keep_local(delivery, queued.muted_from);
 		deliver_message(delivery, event->value, event->value_size);
 	} else {
-		STAILQ_FOREACH(delivery->audience, &resp->topics.audiences, entry)
-		{
+		STAILQ_FOREACH (delivery->audience, &resp->topics.audiences, entry) {
 			deliver_to_audience(delivery, event);
 		}
 	}

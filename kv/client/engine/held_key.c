@@ -130,8 +130,7 @@ void held_key_reopen_watch(struct held_key *key)
 struct held_key *held_key_find(const struct holds *holds, const uint8_t *bytes, size_t size)
 {
 	struct held_key *key;
-	LIST_FOREACH(key, &holds->buckets[hash_bytes(bytes, size) % HOLDS_BUCKETS], bucket)
-	{
+	LIST_FOREACH (key, &holds->buckets[hash_bytes(bytes, size) % HOLDS_BUCKETS], bucket) {
 		if (key->size == size && memcmp(key->bytes, bytes, size) == 0)
 			return key;
 	}

@@ -25,8 +25,7 @@ static void lose_lease(struct holds *holds, const struct line_problem *why)
 {
 	struct held_key *key;
 	lease_abandon(&holds->engine->lease);
-	TAILQ_FOREACH(key, &holds->keys, all)
-	{
+	TAILQ_FOREACH (key, &holds->keys, all) {
 		if (key->holder != NULL)
 			hold_lose(key->holder, why);
 		held_key_retry(key);
@@ -37,8 +36,7 @@ static void lose_lease(struct holds *holds, const struct line_problem *why)
 static void reject_all(struct holds *holds, const struct line_problem *problem)
 {
 	struct held_key *key;
-	TAILQ_FOREACH(key, &holds->keys, all)
-	{
+	TAILQ_FOREACH (key, &holds->keys, all) {
 		while (!TAILQ_EMPTY(&key->waiting))
 			hold_fail(TAILQ_FIRST(&key->waiting), problem);
 		while (!TAILQ_EMPTY(&key->inquiring))

@@ -110,8 +110,8 @@ static bool awaits_connections(const struct engine *engine)
 	const struct kv_member_status *newest = find_newest(&engine->status);
 	const struct request *request;
 	bool needs_all = newest == NULL;
-	TAILQ_FOREACH(request, &engine->status.requests, entry)
-	needs_all |= request->type != STATUS_CALL_ENCODED;
+	TAILQ_FOREACH (request, &engine->status.requests, entry)
+		needs_all |= request->type != STATUS_CALL_ENCODED;
 	unsigned n_known = 0;
 	bool is_connecting = false;
 	for (unsigned k = 0; k < RAFT_MEMBERS_MAX; k++) {

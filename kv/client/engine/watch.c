@@ -1020,8 +1020,8 @@ struct watches_stats watches_get_stats(const struct watches *watches)
 {
 	struct watches_stats stats = watches->stats;
 	const struct watch *watch;
-	TAILQ_FOREACH(watch, &watches->behind, in_list)
-	stats.behind++;
+	TAILQ_FOREACH (watch, &watches->behind, in_list)
+		stats.behind++;
 	for (unsigned k = 0; k < WATCH_READS_MAX; k++)
 		stats.behind += watches->reads[k].watch != NULL;
 	stats.reach_seconds = watches->rate > 0 ? stats.reach_entries * 1000 / watches->rate : 0;
