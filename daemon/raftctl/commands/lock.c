@@ -2,12 +2,12 @@
  * raftctl lock: runs a job (job.h) while holding a lock, which is an ephemeral key. Without a command, raftctl holds the lock until it gets
  * a signal.
  *
- * raftctl is a client of the bridge on this host. The bridge removes the key when the connection ends (kv/client/engine/holds.c). After a
- * restart of the bridge, raftctl acquires the lock again with the same value and gets a new fencing token. The job knows only its first
- * token, so the job is terminated then, unless --keep-running is given.
+ * raftctl is a client of the bridge on this host. The bridge removes the key when the connection ends (kv/client/engine/locks/holds.c).
+ * After a restart of the bridge, raftctl acquires the lock again with the same value and gets a new fencing token. The job knows only its
+ * first token, so the job is terminated then, unless --keep-running is given.
  *
  * After a read has found the key, no other host can acquire the lock for seven seconds, even if the bridge or the network fails
- * (kv/client/engine/lease.h). raftctl reads the key twice a second, and each successful read extends the job's deadlines.
+ * (kv/client/engine/locks/lease.h). raftctl reads the key twice a second, and each successful read extends the job's deadlines.
  */
 #include "daemon/raftctl/raftctl.h"
 

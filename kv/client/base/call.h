@@ -22,7 +22,7 @@ enum request_kind {
 	REQUEST_STATUS, /* a status query, which is sent to every member */
 	REQUEST_WATCH,	/* reports changes of keys until the connection sends its next request */
 	REQUEST_LOCAL,	/* a request that the bridge handles by itself: help, ping, quit, or an invalid request */
-	/* with operation KV_PUT, acquires a key as the connection's lock; with KV_DELETE, releases the lock (engine/holds.c) */
+	/* with operation KV_PUT, acquires a key as the connection's lock; with KV_DELETE, releases the lock (engine/locks/holds.c) */
 	REQUEST_HOLD,
 };
 

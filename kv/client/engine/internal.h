@@ -5,7 +5,7 @@
  *
  *     engine.c                          has engine_tick, and passes replies and cluster events to the parts below
  *     stream.c                          dispatches each request of a connection, when the ordering rules allow it
- *     holds.c  lease.c  own_write.c     implement locks (holds_internal.h names more files), their lease, and the writes for both
+ *     locks/                            implements locks (see holds_internal.h), their lease, and the writes for both
  *     session.c  reads.c  status.c      send requests, and interpret the replies
  *     answers.c                         delivers the replies of a connection in order
  *     queues.c  watch.c                 hold the requests that wait to be sent, and the watches
@@ -19,7 +19,7 @@
 
 #include "kv/client/engine/byte_window.h"
 #include "kv/client/engine/engine.h"
-#include "kv/client/engine/lease.h"
+#include "kv/client/engine/locks/lease.h"
 #include "kv/client/engine/request.h"
 #include "common/base/entry.h"
 
@@ -549,7 +549,7 @@ uint64_t watches_due_ms(const struct watches *watches);
 bool watches_want_leader(const struct watches *watches);
 struct watches_stats watches_get_stats(const struct watches *watches);
 
-/* holds.c --------------------------------------------------------------------------------------------- */
+/* locks/holds.c --------------------------------------------------------------------------------------- */
 
 struct holds *holds_new(struct engine *engine); /* Returns NULL if out of memory. */
 void holds_free(struct holds *holds);		/* accepts NULL */

@@ -1,13 +1,13 @@
 /*
- * Tests locks that clients hold through the bridge (kv/client/engine/holds.c): the replies, their order, and the removal of abandoned keys.
- * The writes go to a real store. The test replaces the bridge's session and watches with fakes.
+ * Tests locks that clients hold through the bridge (kv/client/engine/locks/holds.c): the replies, their order, and the removal of abandoned
+ * keys. The writes go to a real store. The test replaces the bridge's session and watches with fakes.
  */
 #define session_submit take_write
 #define session_fail fail_write
 #define watch_open open_fake_watch
 #define watch_close close_fake_watch
-#include "kv/client/engine/held_key.c"
-#include "kv/client/engine/own_write.c"
+#include "kv/client/engine/locks/held_key.c"
+#include "kv/client/engine/locks/own_write.c"
 
 #include "tests/unit/kv/store/kv_steps.h"
 

@@ -11,7 +11,7 @@
  * Clients of one bridge get a key in the order in which they asked. After a restart of the bridge, a client gets its key back if it asks
  * with the same value. holds_internal.h has the state, and names the other files.
  */
-#include "kv/client/engine/holds_internal.h"
+#include "kv/client/engine/locks/holds_internal.h"
 
 #define HOLDS_BYTES_MAX ((size_t)64 * 1024 * 1024) /* the limit for the total size of the keys and values of all holds */
 #define REOPEN_MS 1000U /* the interval between attempts to reopen the watches of keys that have lost their watch */

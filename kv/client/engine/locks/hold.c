@@ -1,5 +1,5 @@
 /* Queues and answers one client's request for a lock. */
-#include "kv/client/engine/holds_internal.h"
+#include "kv/client/engine/locks/holds_internal.h"
 
 #include "common/base/bytes.h"
 

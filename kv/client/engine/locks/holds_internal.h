@@ -6,8 +6,8 @@
  *     held_key.c   has the state machine of one key, which decides the key's next write
  *     hold.c       queues and answers one client's request for a key
  */
-#ifndef RAFT_KV_KV_CLIENT_ENGINE_HOLDS_INTERNAL_H
-#define RAFT_KV_KV_CLIENT_ENGINE_HOLDS_INTERNAL_H
+#ifndef RAFT_KV_KV_CLIENT_ENGINE_LOCKS_HOLDS_INTERNAL_H
+#define RAFT_KV_KV_CLIENT_ENGINE_LOCKS_HOLDS_INTERNAL_H
 
 #include "kv/client/engine/internal.h"
 

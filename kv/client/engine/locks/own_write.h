@@ -2,8 +2,8 @@
  * The engine's internal writes, for locks and their lease. They take effect at most once and have no timeout, so the engine always learns
  * their outcome.
  */
-#ifndef RAFT_KV_KV_CLIENT_ENGINE_OWN_WRITE_H
-#define RAFT_KV_KV_CLIENT_ENGINE_OWN_WRITE_H
+#ifndef RAFT_KV_KV_CLIENT_ENGINE_LOCKS_OWN_WRITE_H
+#define RAFT_KV_KV_CLIENT_ENGINE_LOCKS_OWN_WRITE_H
 
 #include "kv/client/engine/request.h"
 

@@ -1,5 +1,5 @@
 /* See lease.h. */
-#include "kv/client/engine/lease.h"
+#include "kv/client/engine/locks/lease.h"
 
 #include "common/base/bytes.h"
 #include "kv/client/engine/internal.h"

@@ -4,7 +4,7 @@
  * Reading order: held_key_proceed decides what a key needs next, held_key_written handles the outcome of a write, and on_change handles a
  * watch event.
  */
-#include "kv/client/engine/holds_internal.h"
+#include "kv/client/engine/locks/holds_internal.h"
 
 #include "common/base/hash.h"
 

@@ -1,5 +1,5 @@
 /* See own_write.h. */
-#include "kv/client/engine/own_write.h"
+#include "kv/client/engine/locks/own_write.h"
 
 #include "kv/client/base/key_space.h"
 #include "kv/client/engine/internal.h"

@@ -10,10 +10,10 @@
  *
  * The last two seconds allow for clock drift, and for a jump of the cluster's time, which shortens a lease by at most one second.
  */
-#ifndef RAFT_KV_KV_CLIENT_ENGINE_LEASE_H
-#define RAFT_KV_KV_CLIENT_ENGINE_LEASE_H
+#ifndef RAFT_KV_KV_CLIENT_ENGINE_LOCKS_LEASE_H
+#define RAFT_KV_KV_CLIENT_ENGINE_LOCKS_LEASE_H
 
-#include "kv/client/engine/own_write.h"
+#include "kv/client/engine/locks/own_write.h"
 
 #define LEASE_MS 10000U
 #define LEASE_RENEW_MS 1000U
