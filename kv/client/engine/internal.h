@@ -8,7 +8,7 @@
  *     locks/                            implements locks (see holds_internal.h), their lease, and the writes for both
  *     session.c  reads.c  status.c      send requests, and interpret the replies
  *     answers.c                         delivers the replies of a connection in order
- *     queues.c  watch.c                 hold the requests that wait to be sent, and the watches
+ *     queues.c  watches/                hold the requests that wait to be sent, and the watches
  *     timeouts.c  loss.c                decide when a request fails, and when it is resent
  *     stuck.c                           detects that requests keep failing
  *     members.c  window.c  request.c    track the members and the leader, the sequence numbers of writes, and a single request
@@ -538,7 +538,7 @@ void status_submit(struct engine *engine, struct request *request);
 void status_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer);
 void status_tick(struct engine *engine);
 
-/* watch.c --------------------------------------------------------------------------------------------- */
+/* watches/watches.c ----------------------------------------------------------------------------------- */
 
 struct watches *watches_new(struct engine *engine); /* Returns NULL if out of memory. */
 void watches_reply(struct watches *watches, unsigned member, uint64_t id, const struct kv_answer_body *answer);

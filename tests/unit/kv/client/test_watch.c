@@ -1,8 +1,8 @@
 /*
- * Tests the bridge's watches (kv/client/engine/watch.c) against members that lag, compact their logs and change leader. Each subscriber
+ * Tests the bridge's watches (kv/client/engine/watches/) against members that lag, compact their logs and change leader. Each subscriber
  * must get every change of its keys once and in order, or an error.
  */
-#include "kv/client/engine/watch.c"
+#include "kv/client/engine/watches/following.c"
 #include "daemon/raftd/requests/watches.c"
 
 #include "kv/store/store.h"
@@ -588,7 +588,7 @@ static void few_prefixes_cover_all(void **state)
 	for (unsigned k = 0; k < 1000; k++) {
 		size_t size = (size_t)snprintf(name, sizeof name, "%s/service-%u", k % 2 == 0 ? "blue" : "green", k);
 		assert_non_null(watch_open(watches, &(struct watch_options){.prefix = (const uint8_t *)name, .prefix_size = size}, 1));
-		choose_cover(watches);
+		watch_cover_choose(watches);
 		assert_true(cover->n <= KV_WATCH_PREFIXES_MAX && cover->n > 0);
 		assert_true(watch_cover_has(cover, (const uint8_t *)name, size));
 	}

@@ -1,0 +1,291 @@
+/*
+ * All watches that are up to date share one request, which the leader answers as soon as there is a change. Once a second, and after a
+ * watch was opened, the bridge also asks for a "confirmation": a reply that the leader has checked with a quorum. Only a confirmation
+ * proves that there were no further changes. Both requests continue at the same position, so the first page of changes counts and makes the
+ * other request obsolete. A large page is not sent twice, because the confirmation limits the size of its reply.
+ */
+#include "kv/client/engine/watches/internal.h"
+
+#include "common/base/hash.h"
+
+#define WATCH_AT_MS 5000u     /* a subscriber that gets no changes is notified of the current log index at this interval */
+#define WATCH_RENEW_MS 30000u /* the waiting request is replaced at this interval, because a member forgets it after a minute */
+#define RATE_MS 60000u
+/* The most bytes that one reply from the leader may deliver to all subscribers together. More would stall the bridge. */
+#define DELIVERED_BYTES_MAX (64u * 1024u * 1024u)
+/* A subscriber is notified of the current log index whenever that has advanced by 1/REACH_PARTS of the leader's change history. */
+#define REACH_PARTS 4u
+
+static void send_stream(struct watches *watches, unsigned member, bool waits)
+{
+	struct watch_stream *stream = &watches->stream;
+	struct kv_watch watch = {.flags = waits ? KV_WATCH_WAIT : 0, .n_prefixes = stream->cover.n};
+	if (stream->known)
+		watch.position = stream->position;
+	else
+		watch.flags = KV_WATCH_NOW;
+	watch.flags |= watch_messages_flag(watches, watches->message_watch);
+	watch.flags |= watches->engine->members.knows_level_7 ? KV_WATCH_DETAILS : 0;
+	for (unsigned k = 0; k < watch.n_prefixes; k++)
+		watch.prefixes[k] = (struct kv_watch_prefix){stream->cover.prefix[k], stream->cover.size[k]};
+	uint64_t id = watch_next_id(watches, WATCH_STREAM_SLOT);
+	if (!waits && stream->wait.id != 0)
+		members_limit_replies(watches->engine, member, BYTE_WINDOW_SHARE);
+	if (!watch_ask_changes(watches, &watch, member, id)) {
+		stream->retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
+		return;
+	}
+	*(waits ? &stream->wait : &stream->confirmation) = (struct watch_request){
+		.id = id, .sent_ms = watches->engine->now_ms, .asks_messages = (watch.flags & KV_WATCH_MESSAGES) != 0};
+	stream->wait_is_outdated &= !waits;
+	stream->serial += !waits;
+}
+
+void watch_stream_tick(struct watches *watches)
+{
+	struct watch_stream *stream = &watches->stream;
+	uint64_t now_ms = watches->engine->now_ms;
+	int leader = members_leader(watches->engine);
+	watch_cover_choose(watches);
+	if (leader == MEMBERS_NONE || now_ms < stream->retry_ms)
+		return;
+	if (stream->confirmation.id != 0 && !loss_check(watches->engine, (unsigned)leader, stream->confirmation.sent_ms))
+		return;
+	const struct watch *newest = TAILQ_LAST(&watches->starting, watch_queue);
+	bool confirm = !stream->known || stream->confirmation.id != 0 || now_ms >= stream->confirmed_ms + WATCH_CONFIRM_MS ||
+		       (newest != NULL && newest->serial > stream->serial);
+	if (confirm || stream->wait.id == 0)
+		send_stream(watches, (unsigned)leader, !confirm);
+}
+
+uint64_t watch_stream_due_ms(const struct watches *watches)
+{
+	const struct watch_stream *stream = &watches->stream;
+	uint64_t due = stream->wait.id != 0 ? stream->confirmed_ms + WATCH_CONFIRM_MS : 0;
+	if (stream->confirmation.id != 0)
+		due = loss_due_ms(watches->engine, stream->confirmation.sent_ms);
+	return max_u64(due, stream->retry_ms);
+}
+
+/* Replies to the shared request ----------------------------------------------------------------------- */
+
+/* Stops serving the watch from the request that all up-to-date watches share. It will catch up from the members' logs. */
+static void start_catching_up(struct watches *watches, struct watch *watch)
+{
+	if (watch->position.after <= watches->stream.position.after)
+		watch->position = watches->stream.position;
+	watch_unlist(watches, watch);
+	watch->state = WATCH_CATCHING_UP;
+}
+
+/* Returns true if delivering the event would take the total for this reply above DELIVERED_BYTES_MAX. Subscribers without a has_capacity
+ * callback are exempt, because they buffer nothing. */
+static bool is_too_much(const struct watches *watches, const struct watch *watch, const struct kv_event *event)
+{
+	return watch->events->has_capacity != NULL &&
+	       watches->stream.delivered_bytes + event->key_size + event->value_size > DELIVERED_BYTES_MAX;
+}
+
+static void deliver_to_follower(struct watches *watches, struct watch *watch, const struct kv_event *event)
+{
+	if (watch->state != WATCH_FOLLOWING || event->index <= watch->position.after)
+		return;
+	if (!watch->is_touched && !watch_has_capacity(watch)) {
+		start_catching_up(watches, watch);
+		return;
+	}
+	if (!watch->is_touched && is_too_much(watches, watch, event)) {
+		start_catching_up(watches, watch);
+		/* the watch starts catching up at once, because its subscriber has capacity for more changes */
+		watch_enlist(watches, watch, WATCH_CATCHING_UP);
+		return;
+	}
+	if (!watch->is_touched)
+		TAILQ_INSERT_TAIL(&watches->touched, watch, in_touched);
+	watch->is_touched = true;
+	watches->stream.delivered_bytes += event->key_size + event->value_size;
+	watch_deliver(watches, watch, event);
+}
+
+static void dispatch_event(struct watches *watches, const struct kv_event *event)
+{
+	if (event->kind == KV_EVENT_MESSAGE) {
+		if (watches->message_watch != NULL)
+			deliver_to_follower(watches, watches->message_watch, event);
+		return;
+	}
+	for (size_t size = 0; size <= event->key_size; size++) {
+		if (watches->of_size[size] == 0)
+			continue;
+		struct watch *watch = LIST_FIRST(&watches->buckets[hash_bytes(event->key, size) % WATCH_BUCKETS]);
+		for (; watch != NULL; watch = LIST_NEXT(watch, in_bucket))
+			if (watch->size == size && memcmp(watch->prefix, event->key, size) == 0)
+				deliver_to_follower(watches, watch, event);
+	}
+}
+
+/* Notifies the watches that got changes of the log index that they have reached. If the page ends inside a log entry, they are notified
+ * after a later page. */
+static void notify_touched(struct watches *watches)
+{
+	const struct kv_watch_position *position = &watches->stream.position;
+	struct watch *watch;
+	while (position->skip == 0 && (watch = TAILQ_FIRST(&watches->touched)) != NULL) {
+		TAILQ_REMOVE(&watches->touched, watch, in_touched);
+		watch->is_touched = false;
+		watch_notify_progress(watches, watch, position->after);
+	}
+}
+
+/* Reports the current log index to watches that got no changes for a while. Call this only after the leader has confirmed that no change
+ * was missed. */
+static void notify_idle(struct watches *watches)
+{
+	uint64_t after = watches->stream.position.after;
+	uint64_t reach = watches->stats.reach_entries / REACH_PARTS;
+	struct watch *watch;
+	while ((watch = TAILQ_FIRST(&watches->following)) != NULL && watch->at_ms < watches->engine->now_ms &&
+	       (watches->engine->now_ms >= watch->at_ms + WATCH_AT_MS || after > watch->at_index + reach))
+		watch_notify_progress(watches, watch, after > watch->position.after ? after : watch->position.after);
+}
+
+/* Starts the watches that wait for a quorum-confirmed reply, which has now arrived. A watch that was opened after the reply was requested
+ * keeps waiting. */
+static void start_watches(struct watches *watches, uint64_t applied)
+{
+	/* The error for a watch that asks to start beyond the store's newest revision. Such a position cannot come from this cluster,
+	 * because the newest revision was read after the watch was opened. */
+	static const struct line_problem ahead = {.error = LINE_E_COMPACTED,
+						  .text = "your revision is newer than the store's, so the cluster may have been "
+							  "bootstrapped again; start over with 'watch -i' or 'scan'"};
+	struct watch *watch;
+	while ((watch = TAILQ_FIRST(&watches->starting)) != NULL && watch->serial <= watches->stream.serial) {
+		if (watch->has_after && watch->position.after > applied) {
+			watch_end(watches, watch, &ahead);
+			continue;
+		}
+		if (!watch->has_after)
+			watch->position.after = applied;
+		if (watch->listing != NULL)
+			watch_enlist(watches, watch, WATCH_LISTING);
+		else
+			watch_continue(watches, watch);
+	}
+}
+
+/* Makes every watch catch up from the members' logs by itself, because the leader no longer has the changes that come next. */
+static void lose_history(struct watches *watches)
+{
+	struct watch *watch;
+	while ((watch = TAILQ_FIRST(&watches->following)) != NULL) {
+		start_catching_up(watches, watch);
+		watch_enlist(watches, watch, WATCH_CATCHING_UP);
+	}
+	while ((watch = TAILQ_FIRST(&watches->touched)) != NULL) {
+		TAILQ_REMOVE(&watches->touched, watch, in_touched);
+		watch->is_touched = false;
+	}
+	watches->stream.known = false;
+	watch_stream_drop_requests(&watches->stream);
+}
+
+static void record_rate(struct watches *watches, uint64_t begin)
+{
+	uint64_t after = watches->stream.position.after;
+	watches->stats.reach_entries = after > begin ? after - begin : 0;
+	if (watches->rate_ms != 0 && watches->engine->now_ms < watches->rate_ms + RATE_MS)
+		return;
+	if (watches->rate_ms != 0 && after > watches->rate_index)
+		watches->rate = (after - watches->rate_index) * 1000000 / (watches->engine->now_ms - watches->rate_ms);
+	watches->rate_ms = watches->engine->now_ms;
+	watches->rate_index = after;
+}
+
+static bool is_before(struct kv_watch_position a, struct kv_watch_position b)
+{
+	return a.after < b.after || (a.after == b.after && a.skip < b.skip);
+}
+
+static void handle_page(struct watches *watches, struct kv_watch_page page, uint64_t applied, bool waited)
+{
+	struct watch_stream *stream = &watches->stream;
+	struct kv_event event;
+	/* The position was committed before this confirmation was requested, so a leader that has less has lost committed entries. */
+	if (!waited && stream->known && applied < stream->position.after) {
+		members_record_rollback(watches->engine, stream->position.after, applied);
+		return;
+	}
+	if (waited && is_before(page.position, stream->position))
+		return; /* a confirmation has shown since that the entries of this page have no changes */
+	if (stream->known && page.begin > page.position.after) {
+		lose_history(watches);
+		return;
+	}
+	/* The waiting request stays valid after a confirmation without changes, because its page will begin after that confirmation's. */
+	if (waited && stream->confirmation.id != 0)
+		watch_stream_drop_requests(stream);
+	else if (page.count > 0 || stream->wait_is_outdated || watches->engine->now_ms >= stream->wait.sent_ms + WATCH_RENEW_MS)
+		stream->wait.id = 0;
+	stream->delivered_bytes = 0;
+	while (kv_watch_event_decode(&page, &event))
+		dispatch_event(watches, &event);
+	stream->position = page.position;
+	stream->known = true;
+	record_rate(watches, page.begin);
+	notify_touched(watches);
+	if (waited)
+		return;
+	stream->confirmed_ms = watches->engine->now_ms;
+	start_watches(watches, applied);
+	if (page.position.skip == 0 && page.position.after >= applied)
+		notify_idle(watches);
+}
+
+static void end_unknown(struct watches *watches)
+{
+	struct watch *watch;
+	while ((watch = TAILQ_FIRST(&watches->starting)) != NULL)
+		watch_end(watches, watch, &watch_unknown_request);
+}
+
+void watch_stream_handle_reply(struct watches *watches, struct watch_request *request, unsigned member, const struct kv_answer_body *answer)
+{
+	struct watch_stream *stream = &watches->stream;
+	struct kv_watch_page page;
+	request->id = 0;
+	if (request == &stream->confirmation)
+		stream->confirmed_ms = 0; /* handle_page sets the time again if the reply is a valid confirmation */
+	switch ((enum kv_answer)answer->answer) {
+	case KV_ANSWER_OK:
+		if (kv_watch_page_decode(answer->data, answer->size, &page)) {
+			handle_page(watches, page, answer->number, request == &stream->wait);
+			return;
+		}
+		break;
+	case KV_ANSWER_NOT_LEADER:
+	case KV_ANSWER_LOST:
+	case KV_ANSWER_UNKNOWN:
+		members_demote(watches->engine, member);
+		return;
+	/* The leader's release is too old for this request. Running watches stay open, and continue under a later leader. */
+	case KV_ANSWER_BAD_REQUEST:
+	case KV_ANSWER_REFUSED:
+		if (request->asks_messages) {
+			stream->leader_is_old = true;
+			stream->confirmed_ms = 0; /* makes the bridge ask the leader again at once, without KV_WATCH_MESSAGES */
+			return;
+		}
+		end_unknown(watches);
+		stream->retry_ms = watches->engine->now_ms + WATCH_CONFIRM_MS;
+		return;
+	case KV_ANSWER_BUSY:
+		if (answer->status == KV_BUSY_TOO_LARGE)
+			stream->wait.id = 0; /* the waiting request was lost, or its page would have arrived before this reply */
+		break;
+	case KV_ANSWER_NOT_READY:
+	case KV_ANSWER_NOT_FOUND:
+	case KV_ANSWER_DISK_FULL:
+		break;
+	}
+	stream->retry_ms = watches->engine->now_ms + WATCH_RETRY_MS;
+}

@@ -1,0 +1,97 @@
+/* The entry points through which the engine passes replies, timers and cluster events to the watches. */
+#include "kv/client/engine/watches/internal.h"
+
+struct watches *watches_new(struct engine *engine)
+{
+	struct watches *watches = memory_zero(1, sizeof *watches);
+	if (watches == NULL)
+		return NULL;
+	watches->engine = engine;
+	TAILQ_INIT(&watches->starting);
+	TAILQ_INIT(&watches->following);
+	TAILQ_INIT(&watches->behind);
+	TAILQ_INIT(&watches->touched);
+	return watches;
+}
+
+void watches_reply(struct watches *watches, unsigned member, uint64_t id, const struct kv_answer_body *answer)
+{
+	unsigned slot = (unsigned)(id & 0xff);
+	struct watch_stream *stream = &watches->stream;
+	byte_window_delivered(&watches->engine->reads.linear.bytes, answer->size, watches->engine->now_ms);
+	if (id == stream->wait.id || id == stream->confirmation.id)
+		watch_stream_handle_reply(watches, id == stream->wait.id ? &stream->wait : &stream->confirmation, member, answer);
+	else if (slot < WATCH_READS_MAX && watches->reads[slot].watch != NULL && watches->reads[slot].id == id)
+		watch_catch_up_handle_reply(watches, &watches->reads[slot], answer);
+}
+
+void watches_follow_leader(struct watches *watches)
+{
+	watch_stream_drop_requests(&watches->stream);
+	watches->stream.leader_is_old = false;
+	for (unsigned k = 0; k < WATCH_READS_MAX; k++)
+		if (watches->reads[k].watch != NULL)
+			watch_resume(watches, watch_end_read(&watches->reads[k]));
+}
+
+/* Ends the watches, because their log positions mean nothing in the new log. Watches that have no position yet are kept. */
+void watches_forget(struct watches *watches)
+{
+	static const struct line_problem replaced = {
+		.error = LINE_E_COMPACTED,
+		.text = "the cluster was bootstrapped again, restored, recovered or rolled back; start over with 'watch -i' or 'scan'"};
+	watches->stream.known = false;
+	watch_stream_drop_requests(&watches->stream);
+	watches->rate_ms = 0;
+	for (struct watch *next, *watch = LIST_FIRST(&watches->all); watch != NULL; watch = next) {
+		next = LIST_NEXT(watch, in_all);
+		if (watch->state != WATCH_STARTING || watch->has_after)
+			watch_end(watches, watch, &replaced);
+	}
+}
+
+void watches_tick(struct watches *watches)
+{
+	static const struct line_problem late = {
+		.error = LINE_E_NO_QUORUM,
+		.text = "no leader with a quorum replied within request_timeout_ms; check 'status' and try again"};
+	struct watch *watch;
+	while ((watch = TAILQ_FIRST(&watches->starting)) != NULL &&
+	       watches->engine->now_ms >= watch->opened_ms + watches->engine->options.timeout_ms)
+		watch_end(watches, watch, &late);
+	if (watches->stats.watches == 0 || watches->engine->members.unconfirmed)
+		return;
+	watch_stream_tick(watches);
+	watch_catch_up_tick(watches);
+}
+
+uint64_t watches_due_ms(const struct watches *watches)
+{
+	const struct watch *first = TAILQ_FIRST(&watches->starting);
+	if (watches->stats.watches == 0)
+		return UINT64_MAX;
+	uint64_t due = first != NULL ? first->opened_ms + watches->engine->options.timeout_ms : UINT64_MAX;
+	/* Waiting for the leader and for its report of the membership needs no timer, because a reply wakes the engine. */
+	if (!watches->engine->members.unconfirmed)
+		due = min_u64(due, watch_catch_up_due_ms(watches));
+	if (!watches->engine->members.unconfirmed && members_leader(watches->engine) != MEMBERS_NONE)
+		due = min_u64(due, watch_stream_due_ms(watches));
+	return max_u64(due, watches->engine->now_ms + 1);
+}
+
+bool watches_want_leader(const struct watches *watches)
+{
+	return watches->stats.watches > 0;
+}
+
+struct watches_stats watches_get_stats(const struct watches *watches)
+{
+	struct watches_stats stats = watches->stats;
+	const struct watch *watch;
+	TAILQ_FOREACH (watch, &watches->behind, in_list)
+		stats.behind++;
+	for (unsigned k = 0; k < WATCH_READS_MAX; k++)
+		stats.behind += watches->reads[k].watch != NULL;
+	stats.reach_seconds = watches->rate > 0 ? stats.reach_entries * 1000 / watches->rate : 0;
+	return stats;
+}
