@@ -135,7 +135,7 @@ tidy: $(GENERATED)
 # Fuzzing needs clang. `fuzz` keeps its corpus for the next run, and `fuzz-short` starts from nothing with a fixed seed.
 FUZZ_SECONDS ?= 20
 FUZZERS := $(patsubst tests/fuzz/%.c,$(BUILD)/fuzz/%,$(FUZZ))
-FUZZED  := $(filter-out kv/dashboard/% kv/client/links/%,$(KV)) $(call sources,common/config common/keys bridge/resp) \
+FUZZED  := $(filter-out kv/dashboard/% kv/status/% kv/client/links/%,$(KV)) $(call sources,common/config common/keys bridge/resp) \
            daemon/replicator/wire.c tests/unit/bridge/resp/resp_world.c
 FUZZ_OPTIONS = -max_len=65536 -verbosity=0 -artifact_prefix=$(BUILD)/fuzz/
 .PHONY: fuzzers fuzz fuzz-short

@@ -2,7 +2,7 @@
 #include "daemon/raftctl/raftctl.h"
 
 #include "common/base/assert.h"
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 
 void ctl_print_word(FILE *file, const uint8_t *data, size_t size)
 {

@@ -6,7 +6,7 @@
 #define RAFT_KV_KV_DASHBOARD_PAGE_H
 
 #include "common/metrics/endpoint.h"
-#include "kv/dashboard/members.h"
+#include "kv/status/status.h"
 #include "kv/protocol/event_log.h"
 
 struct page_state {

@@ -7,7 +7,7 @@
 
 #include "daemon/raftctl/raftctl.h"
 #include "common/base/role.h"
-#include "kv/dashboard/members.h"
+#include "kv/status/status.h"
 #include "kv/protocol/replication.h"
 
 struct ctl_replication {

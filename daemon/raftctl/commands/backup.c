@@ -11,7 +11,7 @@
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 #include "kv/protocol/backup.h"
 #include "kv/store/snapshots/snapshot_stream.h"
 

@@ -10,7 +10,7 @@
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/commands/quotas.h"
 #include "daemon/raftctl/terminal.h"
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -8,7 +8,7 @@
 #include "daemon/raftctl/export/dates.h"
 #include "daemon/raftctl/files.h"
 #include "daemon/raftctl/terminal.h"
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 #include "kv/client/base/line_details.h"
 #include "kv/store/store.h"
 

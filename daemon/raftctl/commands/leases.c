@@ -2,7 +2,7 @@
 #include "daemon/raftctl/raftctl.h"
 
 #include "common/base/clock.h"
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 #include "daemon/raftctl/cluster/line_client.h"
 #include "daemon/raftctl/terminal.h"
 #include "kv/client/base/line_details.h"

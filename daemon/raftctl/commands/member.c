@@ -7,7 +7,7 @@
 
 #include "daemon/raftctl/cluster/survey.h"
 #include "common/base/clock.h"
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 #include "kv/protocol/admin.h"
 
 #include <inttypes.h>

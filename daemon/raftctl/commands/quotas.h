@@ -6,7 +6,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_COMMANDS_QUOTAS_H
 
 #include "daemon/raftctl/cluster/survey.h"
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 
 /* Asks the members that replied to the survey for their quotas. Reports the quotas that differ between the members or from this host's
  * raft.conf, and those that are full. Prints text if `json` is NULL. */

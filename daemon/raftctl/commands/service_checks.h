@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_COMMANDS_SERVICE_CHECKS_H
 #define RAFT_KV_DAEMON_RAFTCTL_COMMANDS_SERVICE_CHECKS_H
 
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/raftctl.h"
 

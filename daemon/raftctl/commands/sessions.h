@@ -2,7 +2,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTCTL_COMMANDS_SESSIONS_H
 #define RAFT_KV_DAEMON_RAFTCTL_COMMANDS_SESSIONS_H
 
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 #include "daemon/raftctl/cluster/survey.h"
 
 /* Reports the first sessions without a TTL that hold a lock. Prints text if `json` is NULL. */

@@ -7,7 +7,7 @@
 
 #include "kv/client/base/line.h"
 #include "daemon/raftctl/cluster/bridge_connection.h"
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 
 #include <ctype.h>
 #include <errno.h>

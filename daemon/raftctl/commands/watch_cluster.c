@@ -12,7 +12,7 @@
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/base/role.h"
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 #include "kv/dashboard/catalogue.h"
 #include "kv/protocol/event_log.h"
 

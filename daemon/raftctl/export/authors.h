@@ -6,7 +6,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_EXPORT_AUTHORS_H
 
 #include "common/keys/view.h"
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 #include "daemon/raftctl/raftctl.h"
 
 /* Asks the member for its credentials. ret->list is NULL if it has none. The caller calls key_view_fini in any case. */

@@ -7,7 +7,7 @@
 #include "daemon/raftctl/raftctl.h"
 
 #include "common/base/clock.h"
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 #include "daemon/raftctl/export/replay.h"
 #include "daemon/raftctl/export/stored_key.h"
 #include "daemon/raftctl/progress.h"

@@ -5,7 +5,7 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 #include "daemon/raftctl/export/authors.h"
 #include "daemon/raftctl/export/replay.h"
 #include "daemon/raftctl/export/state_reader.h"

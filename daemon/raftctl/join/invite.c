@@ -5,7 +5,7 @@
 #include "daemon/raftctl/join/join.h"
 
 #include "common/base/minmax.h"
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 #include "common/transport/curve.h"
 #include "daemon/raftctl/export/dates.h"
 #include "daemon/raftctl/setup/init.h"

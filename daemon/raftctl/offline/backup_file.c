@@ -2,7 +2,7 @@
 #include "daemon/raftctl/offline/backup_file.h"
 
 #include "common/base/hash.h"
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 #include "daemon/raftctl/raftctl.h"
 #include "kv/store/snapshots/snapshot_stream.h"
 

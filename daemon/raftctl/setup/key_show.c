@@ -3,7 +3,7 @@
 
 #include "daemon/raftctl/setup/keyfiles.h"
 #include "common/base/minmax.h"
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 #include "common/base/minmax.h"
 
 #include <dirent.h>

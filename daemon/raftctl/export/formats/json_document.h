@@ -1,7 +1,7 @@
 /*
  * Parses JSON with jansson, and adds what jansson does not keep: the exact text of numbers, and the lines of entries.
  *
- * common/metrics/json.h has functions named json_string and json_null, like jansson, so users of this header must not call those two.
+ * common/json/json.h has functions named json_string and json_null, like jansson, so users of this header must not call those two.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_EXPORT_FORMATS_JSON_DOCUMENT_H
 #define RAFT_KV_DAEMON_RAFTCTL_EXPORT_FORMATS_JSON_DOCUMENT_H

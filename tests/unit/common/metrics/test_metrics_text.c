@@ -1,7 +1,7 @@
 /* Prometheus' text format: escaping, numbers, histograms, what happens at the end of the buffer, and that equal input gives
  * equal bytes. */
 #include "common/base/clock.h"
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 #include "common/metrics/process.h"
 #include "common/metrics/text.h"
 

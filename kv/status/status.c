@@ -1,4 +1,4 @@
-#include "kv/dashboard/members.h"
+#include "kv/status/status.h"
 
 #include "common/base/entry.h"
 #include "common/base/minmax.h"

@@ -2,10 +2,10 @@
  * Formats the members of a cluster as JSON, for `raftctl status --json` and for the web page. raftctl(1) describes the format. This code
  * must not depend on how the members were queried.
  */
-#ifndef RAFT_KV_KV_DASHBOARD_MEMBERS_H
-#define RAFT_KV_KV_DASHBOARD_MEMBERS_H
+#ifndef RAFT_KV_KV_STATUS_STATUS_H
+#define RAFT_KV_KV_STATUS_STATUS_H
 
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 #include "kv/protocol/applications.h"
 #include "kv/protocol/facts.h"
 #include "kv/protocol/replication.h"

@@ -2,8 +2,8 @@
  * Writes one JSON document (RFC 8259) to a file: commas, escapes and nothing else. The caller calls begin and end in
  * pairs; keys are NULL inside an array.
  */
-#ifndef RAFT_KV_METRICS_JSON_H
-#define RAFT_KV_METRICS_JSON_H
+#ifndef RAFT_KV_COMMON_JSON_JSON_H
+#define RAFT_KV_COMMON_JSON_JSON_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,7 +1,7 @@
 /*
  * Writes one JSON document; see json.h. Errors of the file are the caller's to look for (ferror), once.
  */
-#include "common/metrics/json.h"
+#include "common/json/json.h"
 
 #include "common/base/base64.h"
 
