@@ -282,7 +282,7 @@ static void update_own_files(struct ctl *ctl)
 	hosts_find(&file, &host_list);
 	if (file.bootstrap != 0 && (host_list.n > 1 || ctl->options.client))
 		return;
-	const struct conf_edit edit = {.membership = &ctl->membership, .cluster_lines = file.bootstrap != 0 ? JOIN_CLUSTER_LINES : NULL};
+	const struct conf_edit edit = {.membership = &ctl->membership, .cluster_lines = file.bootstrap != 0 ? START_CLUSTER_LINES : NULL};
 	int code = conf_edit_file(path, &edit, &text, &changes);
 	if (code == CTL_OK && (changes.len > 0 || edit.cluster_lines != NULL))
 		code = conf_write(path, &text, &file);

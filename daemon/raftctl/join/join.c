@@ -152,7 +152,7 @@ static int choose_address(struct join *join)
 static int make_config(struct join *join, struct kv_membership members, bool writes)
 {
 	const char *path = join->previous.config_path;
-	const struct conf_edit edit = {.membership = &members, .new_name = join->token.cluster_name, .cluster_lines = JOIN_CLUSTER_LINES};
+	const struct conf_edit edit = {.membership = &members, .new_name = join->token.cluster_name, .cluster_lines = START_CLUSTER_LINES};
 	struct file_text text = {0};
 	if (join->own.id != 0 && kv_membership_find(&members, join->own.id) == NULL) {
 		if (members.count == KV_MEMBERS_MAX)
@@ -419,7 +419,7 @@ int ctl_join(struct ctl *ctl)
 	if (ctl->options.id != 0 || ctl->options.key_path != NULL)
 		return ctl_fail(CTL_USAGE, "join takes neither --id nor --key. The token says which member this host runs");
 	if (!ctl->options.timeout_given)
-		ctl->options.timeout_ms = JOIN_TIMEOUT_MS;
+		ctl->options.timeout_ms = START_TIMEOUT_MS;
 	int code = read_token(ctl->arguments[0], &join.token);
 	if (code != CTL_OK)
 		return code;

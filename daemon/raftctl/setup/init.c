@@ -5,8 +5,8 @@
 #include "daemon/raftctl/setup/init.h"
 
 #include "common/base/assert.h"
-#include "daemon/raftctl/join/join.h"
 #include "daemon/raftctl/setup/previous.h"
+#include "daemon/raftctl/setup/start.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -172,7 +172,7 @@ static int write_new(const struct ctl *ctl, struct host_files *files, struct pre
 static int start_new(struct ctl *ctl, struct host_files *files, struct previous_setup *previous, const struct layout *layout,
 		     const struct kv_membership *membership)
 {
-	const struct conf_edit edit = {.membership = membership, .new_name = layout->name, .cluster_lines = JOIN_CLUSTER_LINES};
+	const struct conf_edit edit = {.membership = membership, .new_name = layout->name, .cluster_lines = START_CLUSTER_LINES};
 	const struct kv_member *wanted = &membership->members[0];
 	const struct config_member *found = config_find_member(&previous->config, wanted->id);
 	if (layout->n != 1 || layout->here)

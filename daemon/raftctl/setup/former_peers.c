@@ -2,7 +2,7 @@
  * Keeps a reinstalled host from creating a second cluster. Such a host has no trace of its cluster, but the other members keep connecting
  * to its peer port. raftctl listens there with a throwaway key, so their handshakes fail in a recognisable way, and no frame is exchanged.
  */
-#include "daemon/raftctl/join/join.h"
+#include "daemon/raftctl/setup/start.h"
 
 #include "common/base/clock.h"
 #include "common/keys/guard.h"

@@ -1,5 +1,5 @@
 /* Starts the programs of this host, and creates the cluster for `raftctl init --start`. */
-#include "daemon/raftctl/join/join.h"
+#include "daemon/raftctl/setup/start.h"
 
 #include "common/base/clock.h"
 #include "daemon/raftctl/setup/hosts.h"
@@ -94,7 +94,7 @@ int start_cluster(struct ctl *ctl)
 	struct kv_member_status status = {0};
 	(void)setvbuf(stdout, NULL, _IOLBF, 0);
 	if (!ctl->options.timeout_given)
-		ctl->options.timeout_ms = JOIN_TIMEOUT_MS;
+		ctl->options.timeout_ms = START_TIMEOUT_MS;
 	if (ctl_read_config(ctl) != CTL_OK)
 		return CTL_USAGE;
 	ctl->known = ctl->config;

@@ -1,0 +1,31 @@
+/* Starts a host's programs, for `raftctl init --start` and `raftctl join`. All functions print their errors, and return an exit status. */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SETUP_START_H
+#define RAFT_KV_DAEMON_RAFTCTL_SETUP_START_H
+
+#include "daemon/raftctl/raftctl.h"
+
+#define START_TIMEOUT_MS 30000U		       /* the default of --timeout, for each step of init --start and join */
+#define START_CLUSTER_LINES "bootstrap = no\n" /* Both commands write this into [cluster]. */
+
+/* Starting the programs of this host (start.c) -------------------------------------------------------- */
+
+/* Returns an error unless this host could listen on these endpoints. */
+int start_check_endpoints(const char *peer, const char *client) __attribute__((warn_unused_result));
+/* Makes a running bridge load the new files. */
+int start_renew_bridge(const struct ctl *ctl) __attribute__((warn_unused_result));
+/* Disables the unit of a member that has left the cluster. */
+int start_disable_member(const struct ctl *ctl, uint64_t id) __attribute__((warn_unused_result));
+/* Enables and starts the bridge, and the member unless `id` is 0. The units use only the default raft.conf, so for another file this
+ * function prints the commands. */
+int start_units(const struct ctl *ctl, uint64_t id) __attribute__((warn_unused_result));
+/* Returns true if authorized_keys is a copy from a cluster's log, or has the keys of members other than `id`. That outlasts the data. */
+bool start_was_bootstrapped(const struct ctl *ctl, uint64_t id);
+/* Starts the first member in raft.conf, and creates the cluster unless this host has done so before. */
+int start_cluster(struct ctl *ctl) __attribute__((warn_unused_result));
+
+/* Recognising a reinstalled host (former_peers.c) ----------------------------------------------------- */
+
+/* Listens at this peer endpoint for three seconds, and returns an error if a member of an existing cluster connects. */
+int former_peers_check(const char *endpoint) __attribute__((warn_unused_result));
+
+#endif
