@@ -1,4 +1,4 @@
-/* See monitor.h. common/metrics/README.md lists the names; a test compares the two. */
+/* See monitor.h. docs/metrics.md lists the names; a test compares the two. */
 #include "bridge/monitor.h"
 
 #include "kv/client/links/member_connections.h"

@@ -1,6 +1,6 @@
 /*
  * See monitor.h. Facts that are one number for the whole member come from kv/protocol/facts.def. This file has the other metrics: numbers with
- * labels, histograms, and what only monitoring needs. The names are also in common/metrics/README.md; a test compares the two.
+ * labels, histograms, and what only monitoring needs. The names are also in docs/metrics.md; a test compares the two.
  */
 #include "daemon/raftd/operations/monitor.h"
 
