@@ -55,12 +55,23 @@ void call_start_read(struct http_call *call, call_step read)
 	read(call);
 }
 
+bool call_is_urgent(const struct http_call *call)
+{
+	return call->read != NULL && (call->target.index != 0 || call->target.consistent);
+}
+
+static enum lane_id read_lane(const struct http_call *call, enum lane_id usual)
+{
+	if (call->allows_stale)
+		return call->is_stale ? LANE_STALE : LANE_MAY_BE_STALE;
+	if (call_is_urgent(call) && usual != LANE_SESSIONS)
+		return usual == LANE_LISTS ? LANE_URGENT_LISTS : LANE_URGENT_READS;
+	return usual;
+}
+
 struct evbuffer *call_read(struct http_call *call, enum lane_id id, const char *command, lane_handler handler, void *context)
 {
-	struct evbuffer *out = lane_request(call->is_stale	 ? LANE_STALE
-					    : call->allows_stale ? LANE_MAY_BE_STALE
-								 : id,
-					    handler, call, context);
+	struct evbuffer *out = lane_request(read_lane(call, id), handler, call, context);
 	append_text(out, command);
 	append_text(out, call->is_stale ? " -s" : "");
 	return out;

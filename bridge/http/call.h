@@ -57,7 +57,10 @@ struct line_word call_body(struct http_call *call);
 struct evbuffer *call_output(struct http_call *call);
 /* Serves a request that only reads, and may therefore be repeated. */
 void call_start_read(struct http_call *call, call_step read);
-/* Works like lane_request for a read, and writes its command. For ?stale it chooses another lane, and adds -s if necessary. */
+/* Returns true for the reads with which clients watch their locks. An outage ends them, however long the bridge would wait. */
+bool call_is_urgent(const struct http_call *call);
+/* Works like lane_request for a read, and writes its command. It chooses another lane for an urgent read and for ?stale, and adds -s if
+ * necessary. */
 struct evbuffer *call_read(struct http_call *call, enum lane_id id, const char *command, lane_handler handler, void *context);
 void call_add_consistency_headers(struct http_call *call);
 void call_reply(struct http_call *call, int status, const char *content_type);

@@ -1,5 +1,7 @@
 #include "bridge/http/catch_up.h"
 
+#include "bridge/http/call.h"
+
 /* Each watch needs a connection, and the bridge reads no more pages of changes than this at once. */
 #define RUNNING_MAX 8u
 
@@ -49,9 +51,13 @@ void catch_up_start(struct list_catch_up *catch_up)
 	open_watches();
 }
 
-void catch_up_report_outage(void)
+void catch_up_report_outage(bool only_urgent)
 {
 	struct link_line line = link_no_quorum();
-	while (!TAILQ_EMPTY(&queue))
-		finish(TAILQ_FIRST(&queue), &line);
+	for (struct list_catch_up *catch_up = TAILQ_FIRST(&queue), *next; catch_up != NULL; catch_up = next) {
+		next = TAILQ_NEXT(catch_up, in_queue);
+		if (!only_urgent || call_is_urgent(catch_up->call))
+			finish(catch_up, &line);
+	}
+	open_watches();
 }

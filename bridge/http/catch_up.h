@@ -21,6 +21,6 @@ struct list_catch_up {
 
 /* The handler gets each LINK_PUT and LINK_DELETE, and then one LINK_AT or an error. The structure must stay valid until then. */
 void catch_up_start(struct list_catch_up *catch_up);
-void catch_up_report_outage(void); /* Ends all of them with an error, because a running watch is silent without a quorum. */
+void catch_up_report_outage(bool only_urgent); /* Ends them with an error, because a running watch is silent without a quorum. */
 
 #endif

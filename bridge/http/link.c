@@ -72,6 +72,10 @@ static bool parse_line(uint8_t *text, size_t size, struct link_line *ret)
 	}
 	if (!line_split_details(text, size, &line, &ret->details))
 		return false;
+	if (line_word_is(&line.words[0], "PONG")) {
+		ret->kind = LINK_PONG;
+		return true;
+	}
 	if (line_word_is(&line.words[0], "NOT_FOUND") || line_word_is(&line.words[0], "LEASED")) { /* These lines have no revision. */
 		ret->kind = line_word_is(&line.words[0], "LEASED") ? LINK_KEY : LINK_NOT_FOUND;
 		ret->key = line.words[1];
@@ -169,11 +173,16 @@ uint64_t lanes_confirmed_ms(void)
 	return confirmed_ms;
 }
 
+bool lane_is_idle(enum lane_id id)
+{
+	return STAILQ_EMPTY(&lanes[id].requests);
+}
+
 void lane_expire(enum lane_id id, uint64_t after_ms)
 {
 	struct link_lane *lane = &lanes[id];
-	bool only_reads = id == LANE_READS || id == LANE_LISTS || id == LANE_MAY_BE_STALE || id == LANE_STALE;
-	if (!STAILQ_EMPTY(&lane->requests) && clock_ms(CLOCK_BOOTTIME) >= lane->silent_since_ms + after_ms)
+	bool only_reads = id != LANE_WRITES && id != LANE_LARGE_WRITES && id != LANE_SESSIONS;
+	if (!lane_is_idle(id) && clock_ms(CLOCK_BOOTTIME) >= lane->silent_since_ms + after_ms)
 		fail(&lane->link, only_reads ? "no_quorum" : "unknown", NO_REPLY_TEXT);
 }
 
@@ -196,7 +205,7 @@ static void on_lane_line(struct bridge_link *link, const struct link_line *line)
 		STAILQ_REMOVE_HEAD(&lane->requests, next);
 		STAILQ_NEXT(request, next) = NULL;
 		lane->silent_since_ms = clock_ms(CLOCK_BOOTTIME);
-		if (line->kind != LINK_ERROR && lane != &lanes[LANE_STALE])
+		if (line->kind != LINK_ERROR && line->kind != LINK_PONG && lane != &lanes[LANE_STALE])
 			confirmed_ms = max_u64(confirmed_ms, min_u64(lane->silent_since_ms, request->sent_ms + CONFIRMATION_DELAY_MAX_MS));
 	}
 	while (request != NULL) {

@@ -15,6 +15,7 @@ enum link_line_kind {
 	LINK_MISMATCH,
 	LINK_TTL, /* The key of the line is the remaining time. */
 	LINK_NOT_FOUND,
+	LINK_PONG,
 	LINK_AT,
 	LINK_PUT,
 	LINK_DELETE, /* A watch reports a DELETE or an EXPIRE. */
@@ -48,12 +49,15 @@ struct link_line link_no_quorum(void); /* Returns the line that ends a read for 
 enum lane_id {
 	LANE_READS,
 	LANE_LISTS,
+	LANE_URGENT_READS, /* These two lanes replace the first two if call_is_urgent. */
+	LANE_URGENT_LISTS,
 	LANE_WRITES,
 	LANE_LARGE_WRITES,
 	LANE_SESSIONS,
 	LANE_MAY_BE_STALE, /* These linearizable reads are given up early, and repeated on LANE_STALE. */
 	LANE_STALE,
 	LANE_PROBES,
+	LANE_PINGS,
 	LANE_COUNT,
 };
 
@@ -62,6 +66,7 @@ typedef void (*lane_handler)(struct http_call *call, void *context, const struct
 
 /* Returns the buffer to which the caller must append one request. The handler gets each line of the reply, or else LINK_CLOSED. */
 struct evbuffer *lane_request(enum lane_id id, lane_handler handler, struct http_call *call, void *context);
+bool lane_is_idle(enum lane_id id);
 /* Closes the lane, and so fails its requests, if they have waited this long without any reply. */
 void lane_expire(enum lane_id id, uint64_t after_ms);
 /* Returns the CLOCK_BOOTTIME of the latest reply that needed a quorum, or else of the gateway's start. */

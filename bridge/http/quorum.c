@@ -20,12 +20,17 @@ static struct {
 	uint64_t monitored_ms; /* Silence before this time proves nothing, because nobody asked. */
 	uint64_t outage_ms;    /* This is the time of the last reply before the outage, or 0 if there is no outage. */
 	uint64_t n_outages;
-	bool is_probing;
+	uint64_t failed_ms; /* This is the last time at which the bridge gave up a probe, or was found to be down or hung. */
 } quorum;
 
 uint64_t quorum_silence_ms(void)
 {
 	return clock_ms(CLOCK_BOOTTIME) - lanes_confirmed_ms();
+}
+
+bool quorum_is_recent(void)
+{
+	return quorum_silence_ms() < PROBE_AFTER_MS;
 }
 
 bool quorum_is_lost(void)
@@ -42,13 +47,22 @@ static void on_probe_line(struct http_call *call, void *context, const struct li
 {
 	(void)call;
 	(void)context;
-	quorum.is_probing = line->kind == LINK_KEY;
+	if (line->kind == LINK_ERROR || line->kind == LINK_CLOSED)
+		quorum.failed_ms = clock_ms(CLOCK_BOOTTIME);
 }
 
+/* While the bridge still waits for a probe, the cluster may only be slow, and the operator has allowed for that with request_timeout_ms.
+ * Lock holders cannot wait that long, so their requests end in any case. */
 static void end_waiting_requests(void)
 {
+	bool may_be_slow = quorum.failed_ms < lanes_confirmed_ms();
 	blocking_report_outage();
-	catch_up_report_outage();
+	catch_up_report_outage(may_be_slow);
+	lane_expire(LANE_URGENT_READS, OUTAGE_READ_MS);
+	lane_expire(LANE_URGENT_LISTS, OUTAGE_READ_MS);
+	lane_expire(LANE_SESSIONS, OUTAGE_AFTER_MS);
+	if (may_be_slow)
+		return;
 	for (enum lane_id id = 0; id < LANE_COUNT; id++)
 		lane_expire(id, id == LANE_READS || id == LANE_LISTS ? OUTAGE_READ_MS : OUTAGE_AFTER_MS);
 }
@@ -71,15 +85,17 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 		quorum.outage_ms = silent_since_ms;
 		quorum.n_outages++;
 	}
+	lane_expire(LANE_PINGS, OUTAGE_AFTER_MS - PROBE_AFTER_MS);
 	if (quorum_is_lost())
 		end_waiting_requests();
 	lane_expire(LANE_MAY_BE_STALE, STALE_AFTER_MS);
-	if (quorum_silence_ms() < PROBE_AFTER_MS) {
+	if (quorum_is_recent()) {
 		if (calls_count() == 0)
 			event_del(quorum.tick);
-	} else if (!quorum.is_probing) {
-		quorum.is_probing = true;
+	} else if (lane_is_idle(LANE_PROBES)) {
 		append_text(lane_request(LANE_PROBES, on_probe_line, NULL, NULL), "txn get " RESERVED_PREFIX "\n");
+	} else if (lane_is_idle(LANE_PINGS)) {
+		append_text(lane_request(LANE_PINGS, on_probe_line, NULL, NULL), "ping\n");
 	}
 }
 

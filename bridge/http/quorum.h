@@ -13,6 +13,7 @@
 void quorum_init(struct event_base *base);
 /* Monitors the quorum until no call is left and the quorum has replied. An idle gateway sends nothing. */
 void quorum_monitor(void);
+bool quorum_is_recent(void); /* Returns true if a quorum has replied within the last second. */
 bool quorum_is_lost(void);
 uint64_t quorum_silence_ms(void); /* This is the time since the last reply from a quorum, or since the gateway started. */
 uint64_t quorum_outages_count(void);

@@ -1,6 +1,8 @@
 /* Runs a plan with optimistic concurrency: it reads the session, then the keys, and then commits if none of them has changed. */
 #include "bridge/http/call.h"
 
+#include "bridge/http/quorum.h"
+
 /* An attempt fails only because another write has succeeded, so this limit is reached only under extreme contention. */
 #define ATTEMPTS_MAX 200u
 #define UNTIL_CONVERTED " until the operator has completed the upgrade of this cluster"
@@ -217,8 +219,9 @@ void transaction_run(struct http_call *call, call_step done)
 
 void transaction_put(struct http_call *call, call_step done)
 {
-	/* An encoding is first tried with a read, because a write that the store rejects delays the other writes of the bridge. */
-	if (call->plan.operations->verb != VERB_SET || call->encoding != &lease_encoding || call->n_switches > 0) {
+	/* An encoding is first tried with a read, because a write that the store rejects delays the other writes of the bridge. So is a
+	 * quorum that has been silent, because a failed read proves that nothing was written, while a failed write leaves that in doubt. */
+	if (call->plan.operations->verb != VERB_SET || call->encoding != &lease_encoding || call->n_switches > 0 || !quorum_is_recent()) {
 		transaction_run(call, done);
 		return;
 	}

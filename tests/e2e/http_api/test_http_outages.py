@@ -1,6 +1,7 @@
 """What waiting requests and stale reads of raft-http do in an election, in an outage, and after the history was lost."""
 
 import select
+import time
 
 import pytest
 from cluster import Cluster, wait_for, words_ok
@@ -46,6 +47,38 @@ def test_http_holder_is_told_of_an_outage(env):
             wait_for(lambda: "a quorum replies again" in http.process.log_since_start(), 30, "the end of the outage")
             assert http.get(name) and http.process.log_since_start().count("no quorum has replied") == 1
         assert healthy.put("other") and undisturbed.reply().status == 200
+
+
+def test_http_honours_a_long_request_timeout(env):
+    """While the cluster is slow, only the requests that guard a lock fail before request_timeout_ms is over."""
+    with Cluster(env, n_members=1, bridge={"request_timeout_ms": 80000}) as cluster:
+        http = Gateway(cluster)
+        session = http.session()
+        assert http.put(f"lock?acquire={session}")
+        urgent = park(http, "kv/lock?")
+        cluster.members[1].pause()
+        requests = [("PUT", "/v1/kv/small"), ("PUT", "/v1/kv/large", b"x" * 200000), ("GET", "/v1/kv/lock"), ("GET", "/v1/kv/?recurse")]
+        patient = [http.send(*request) for request in requests]
+        urgent.append(http.send("PUT", f"/v1/session/renew/{session}"))
+        assert [pending.reply().status for pending in urgent] == [500, 500]
+        patient += [http.send(*request) for request in requests]
+        for query in ("consistent", "index=1", "recurse&consistent"):
+            assert http.read(f"lock?{query}").status == 500
+        cluster.members[1].resume()
+        assert [pending.reply().status for pending in patient] == [200] * len(patient)
+
+
+def test_http_put_to_a_silent_cluster_is_not_executed(env):
+    """A plain put is not left in doubt if no quorum has replied for a second, although the bridge still knows a leader."""
+    with Cluster(env, n_members=1, bridge={"request_timeout_ms": 1500}) as cluster:
+        http = Gateway(cluster)
+        wait_for(lambda: http.request("PUT", "/v1/kv/key", "old").status == 200, 30, "the first put")
+        time.sleep(1.1)  # Any request that showed the silence would end it.
+        cluster.members[1].pause()
+        reply = http.request("PUT", "/v1/kv/key", "new")
+        cluster.members[1].resume()
+        assert (reply.status, reply.headers["X-Raft-Outcome"]) == (500, "not-executed"), reply
+        wait_for(lambda: http.read("key?raw").body == b"old", 30, "the old value")
 
 
 @pytest.mark.parametrize(**ENCODINGS)
