@@ -17,7 +17,7 @@ static void client_continue(struct bridge_client *client, uint64_t now_ms);
 
 void client_mark_ready(struct bridge_client *client)
 {
-	if (client->dead || client->is_ready)
+	if (client_is_dead(client) || client->is_ready)
 		return;
 	client->is_ready = true;
 	TAILQ_INSERT_TAIL(&client->clients->ready, client, ready);
@@ -37,7 +37,7 @@ void client_watch(struct bridge_client *client, short what)
 {
 	if ((what & (EV_READ | EV_WRITE)) == 0)
 		what = stream_watches(client->stream) || stream_holds(client->stream) ? WATCH_GONE : 0;
-	if (client->watched == what || client->dead)
+	if (client->watched == what || client_is_dead(client))
 		return;
 	bool done = client_socket_watch(client, what);
 	client->watched = done ? what : 0;
@@ -45,13 +45,21 @@ void client_watch(struct bridge_client *client, short what)
 		client_kill(client);
 }
 
+void client_quit(struct bridge_client *client)
+{
+	if (client->state == CLIENT_SERVING)
+		client->state = CLIENT_QUITTING;
+	else if (client->state == CLIENT_DROPPED)
+		client->state = CLIENT_CLOSED;
+}
+
 void client_kill(struct bridge_client *client)
 {
-	if (client->dead)
+	if (client_is_dead(client))
 		return;
 	(void)client_socket_watch(client, 0);
 	client->watched = 0;
-	client->dead = true;
+	client->state = client->state == CLIENT_SERVING ? CLIENT_DROPPED : CLIENT_CLOSED;
 	client_mark_dirty(client);
 }
 
@@ -59,22 +67,23 @@ void client_kill(struct bridge_client *client)
  * client holds. The requests after that wait are dropped, because they may rely on the lock. */
 static void end_if_abandoned(struct bridge_client *client)
 {
-	bool only_watches = stream_watches(client->stream) && client->eof && client->in.len == 0;
-	if (client->gone && (only_watches || stream_queues_for_key(client->stream)))
+	bool only_watches = stream_watches(client->stream) && client_input_has_ended(client) && client->in.len == 0;
+	if (client->peer != PEER_CONNECTED && (only_watches || stream_queues_for_key(client->stream)))
 		client_kill(client);
 }
 
 void client_disconnected(struct bridge_client *client)
 {
-	client->gone = true;
+	if (client->peer == PEER_CONNECTED)
+		client->peer = PEER_GONE;
 	end_if_abandoned(client);
 }
 
 bool client_is_finished(const struct bridge_client *client)
 {
-	if (client->closing || client->out.len > 0 || !stream_is_idle(client->stream))
+	if (client->state == CLIENT_CLOSING || client->out.len > 0 || !stream_is_idle(client->stream))
 		return false;
-	return client->quitting || (client->eof && client->in.len == 0);
+	return client->state == CLIENT_QUITTING || (client_input_has_ended(client) && client->in.len == 0);
 }
 
 static void release_input(struct bridge_client *client)
@@ -184,7 +193,7 @@ static void shed_largest(struct bridge_clients *clients)
 	struct bridge_client *client;
 	for (size_t threshold = OUTPUT_BYTES_MAX; threshold > 0 && sum_of(clients) > SHED_MAX; threshold /= 2) {
 		TAILQ_FOREACH (client, &clients->all, all) {
-			if (!client->dead && !client->writing && size_of(client) >= threshold && sum_of(clients) > SHED_MAX)
+			if (!client_is_dead(client) && !client->writing && size_of(client) >= threshold && sum_of(clients) > SHED_MAX)
 				shed(client);
 		}
 	}
@@ -251,7 +260,7 @@ static size_t get_capacity(const void *owner)
 static bool begin_output(struct bridge_client *client, struct output *ret_output)
 {
 	*ret_output = (struct output){.pool = client->clients->options.pool, .buffer = &client->out};
-	client->writing = !client->dead && !client->closing;
+	client->writing = client->state < CLIENT_CLOSING;
 	return client->writing;
 }
 
@@ -292,7 +301,7 @@ static void on_answered(void *owner, const struct answer *answer)
 	if (!ends || !client->clients->stopping)
 		emit(client, answer);
 	if (ends) {
-		client->quitting = true;
+		client_quit(client);
 		client_mark_dirty(client);
 	}
 	if (answer->request_kind == REQUEST_HOLD)
@@ -316,9 +325,9 @@ static void on_lost(void *owner, const struct line_problem *why)
 {
 	struct bridge_client *client = owner;
 	/* Notify the client that it has lost a lock, unless it has quit and already got its last reply. */
-	if (!client->quitting || !stream_is_idle(client->stream))
+	if (client->state == CLIENT_SERVING || !stream_is_idle(client->stream))
 		emit(client, &(struct answer){.request_kind = REQUEST_LOCAL, .kind = ANSWER_PROBLEM, .problem = why});
-	client->quitting = true;
+	client_quit(client);
 }
 
 static void on_ready(void *owner)
@@ -361,7 +370,7 @@ static void reject(struct bridge_client *client, uint8_t form, struct line_probl
 void client_push(struct bridge_client *client, const void *data, size_t size)
 {
 	const struct answer message = local_text(data, size);
-	if (client->dead || client->out.len <= client_output_max(client) + CLIENT_UNREAD_MAX) {
+	if (client_is_dead(client) || client->out.len <= client_output_max(client) + CLIENT_UNREAD_MAX) {
 		emit(client, &message);
 		return;
 	}
@@ -378,7 +387,7 @@ static void client_write(struct bridge_client *client)
 {
 	struct buffer *out = &client->out;
 	bool was_full = stream_buffered_bytes(client->stream) >= get_capacity(client);
-	raft_assert(!client->dead);
+	raft_assert(!client_is_dead(client));
 	while (out->len > 0) {
 		ssize_t n = client_socket_send(client, out->bytes + out->at, out->len);
 		if (n < 0 && errno == EINTR)
@@ -387,7 +396,7 @@ static void client_write(struct bridge_client *client)
 			break;
 		if (n < 0 && (errno == EPIPE || errno == ECONNRESET)) {
 			client_disconnected(client);
-			client->discards_output = true;
+			client->peer = PEER_UNREACHABLE;
 			n = out->len; /* only the output is discarded */
 		}
 		if (n <= 0) {
@@ -405,7 +414,7 @@ static void client_write(struct bridge_client *client)
 	client_watch(client, (short)(reads | (out->len > 0 ? EV_WRITE : 0)));
 	if (out->len == 0)
 		release_output(client);
-	if (client->in.len > 0 || ((client->watched & EV_READ) == 0 && !client->eof))
+	if (client->in.len > 0 || ((client->watched & EV_READ) == 0 && !client_input_has_ended(client)))
 		client_mark_ready(client);
 }
 
@@ -413,7 +422,7 @@ static void client_write(struct bridge_client *client)
 
 static bool is_blocked(const struct bridge_client *client)
 {
-	return client->dead || client->quitting || (client->waits && !stream_is_idle(client->stream)) || !stream_accepts(client->stream);
+	return client->state != CLIENT_SERVING || (client->waits && !stream_is_idle(client->stream)) || !stream_accepts(client->stream);
 }
 
 static void handle_call(struct bridge_client *client, struct request_call *call, uint64_t now_ms)
@@ -428,7 +437,7 @@ static void handle_call(struct bridge_client *client, struct request_call *call,
 		reject(client, call->form, problem);
 		return;
 	}
-	if (client->discards_output && (call->kind == REQUEST_READ || call->kind == REQUEST_STALE)) {
+	if (client->peer == PEER_UNREACHABLE && (call->kind == REQUEST_READ || call->kind == REQUEST_STALE)) {
 		/* A read has no effect, so the members need not serve the backlog of a client that will never see the values. */
 		reject(client, call->form, (struct line_problem){.error = LINE_E_BUSY, .text = "gone"});
 		return;
@@ -487,7 +496,7 @@ static size_t consume(struct bridge_client *client, uint8_t *bytes, size_t len, 
 			break;
 		}
 		if (input.last) {
-			client->quitting = true;
+			client_quit(client);
 			client_mark_dirty(client);
 		}
 	}
@@ -589,7 +598,7 @@ static void handle_end(struct bridge_client *client, ssize_t n)
 {
 	if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR))
 		return;
-	client->eof = true;
+	client->input = client->input == INPUT_OPEN ? INPUT_ENDED : INPUT_STOPPED;
 	if (n < 0 || client_leaves_at_end(client))
 		client_disconnected(client);
 	client_watch(client, client->watched & EV_WRITE);
@@ -604,7 +613,7 @@ static bool client_may_read_ahead(const struct bridge_client *client)
 	 * avoids many tiny reads. */
 	size_t max = client->input_blocked ? CLIENT_AHEAD_MAX / 2 : CLIENT_AHEAD_MAX;
 	bool keeps = client->codec_state.codec->writes_first && client->in.len < max;
-	return client->out.len > 0 && !client->eof && (keeps || client->quitting);
+	return client->out.len > 0 && !client_input_has_ended(client) && (keeps || client->state == CLIENT_QUITTING);
 }
 
 /* Raises the client's limit for unread replies. Otherwise a client that reads only after sending its last request would deadlock with the
@@ -631,7 +640,7 @@ static bool read_ahead(struct bridge_client *client)
 		raise_output_limit(client);
 		return false;
 	}
-	if (client->quitting) {
+	if (client->state == CLIENT_QUITTING) {
 		release_input(client); /* after QUIT, all input is discarded */
 	} else {
 		if (clients->input_bytes >= INPUT_BYTES_AHEAD) {
@@ -651,7 +660,7 @@ static bool read_ahead(struct bridge_client *client)
 		if (in->len == 0)
 			release_input(client);
 		handle_end(client, n);
-	} else if (!client->quitting) {
+	} else if (client->state == CLIENT_SERVING) {
 		in->len += (uint32_t)n;
 		client->partial = client->late = false;
 	}
@@ -666,7 +675,7 @@ static void clients_resume_read_ahead(struct bridge_clients *clients)
 	clients->lacked_output = lacks_output;
 	clients->lacked_input &= lacks_input;
 	for (struct bridge_client *client = TAILQ_FIRST(&clients->all); has_ended && client != NULL; client = TAILQ_NEXT(client, all)) {
-		if (client->dead || client->out.len == 0)
+		if (client_is_dead(client) || client->out.len == 0)
 			continue;
 		client_mark_ready(client);
 		if (client_may_read_ahead(client))
@@ -677,7 +686,7 @@ static void clients_resume_read_ahead(struct bridge_clients *clients)
 void client_readable(struct bridge_client *client)
 {
 	struct bridge_clients *clients = client->clients;
-	if (client->dead || client->eof)
+	if (client_is_dead(client) || client_input_has_ended(client))
 		return;
 	if (is_blocked(client)) {
 		/* Record when the client's input arrived. During a cluster outage, the timeouts of its requests count from that time, so
@@ -738,7 +747,7 @@ static void finish_input(struct bridge_client *client)
 /* Continues a connection: first the requests in its stream, then the input in its buffer. */
 static void client_continue(struct bridge_client *client, uint64_t now_ms)
 {
-	if (client->dead)
+	if (client_is_dead(client))
 		return;
 	if (client->drained) {
 		client->read_ms = now_ms;
@@ -748,12 +757,13 @@ static void client_continue(struct bridge_client *client, uint64_t now_ms)
 	stream_resume(client->stream);
 	if (client->in.len > 0)
 		consume_own(client, now_ms);
-	if (client->eof)
+	if (client_input_has_ended(client))
 		finish_input(client);
 	end_if_abandoned(client);
 	/* The socket is polled even if the client is blocked, because the bridge must notice the disconnect of a client that watches or
 	 * holds a key. */
-	client_watch(client, is_blocked(client) || client->eof ? client->watched : (short)((client->watched & EV_WRITE) | EV_READ));
+	client_watch(client, is_blocked(client) || client_input_has_ended(client) ? client->watched
+										  : (short)((client->watched & EV_WRITE) | EV_READ));
 	if (client_is_finished(client))
 		client_mark_dirty(client);
 }
@@ -848,11 +858,11 @@ void clients_flush(struct bridge_clients *clients)
 {
 	struct bridge_client *client;
 	while ((client = STAILQ_FIRST(&clients->dirty)) != NULL) {
-		if (!client->dead)
+		if (!client_is_dead(client))
 			client_write(client);
 		if (clients->stopping)
 			client_socket_leave(client);
-		if (client->dead || client_is_finished(client)) {
+		if (client_is_dead(client) || client_is_finished(client)) {
 			client_free(client);
 			continue;
 		}

@@ -179,7 +179,7 @@ static void close_subscribers(struct bridge_clients *clients)
 	TAILQ_FOREACH (client, &clients->all, all) {
 		if (!resp_end_subscriptions(clients->resp, &client->codec_state))
 			continue;
-		client->quitting = true;
+		client_quit(client);
 		client_mark_dirty(client);
 	}
 }

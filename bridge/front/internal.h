@@ -41,6 +41,32 @@
  * ends its watch. */
 #define WATCH_GONE EV_ET
 
+/* The life of a connection. The state only advances, and may skip steps. */
+enum client_state {
+	CLIENT_SERVING,
+	CLIENT_QUITTING, /* No further request is served. The connection ends when the earlier ones are answered. */
+	CLIENT_CLOSING,	 /* A stopping bridge has shut down the output, and waits for the client to read its last replies. */
+	/* In the last two states the connection is dead, and is freed at the end of this event loop iteration. */
+	CLIENT_DROPPED, /* It died while it was serving, so the client gets a connection reset if input is unread. */
+	CLIENT_CLOSED,	/* It was quitting or closing, so unread input is discarded, and the client can read its last reply. */
+};
+
+/* The reading side of a connection. The client and a stopping bridge can each end it, in either order. Requests that the bridge has
+ * already read are served in all of these states. */
+enum client_input {
+	INPUT_OPEN,
+	INPUT_ENDED,	/* The bridge has read the end of the input. */
+	INPUT_STOPPING, /* A stopping bridge has shut down the input, and reads what the client had sent before. */
+	INPUT_STOPPED,	/* A stopping bridge reads no more. */
+};
+
+/* What the bridge knows about the other end of a connection. This state only advances, too. */
+enum client_peer {
+	PEER_CONNECTED,
+	PEER_GONE,	  /* The client has disconnected. The requests that it sent before are still executed. */
+	PEER_UNREACHABLE, /* A send has failed as well, so replies are discarded, and reads are not executed. */
+};
+
 /* Keep this struct small, because there may be many thousands of idle connections. */
 struct bridge_client {
 	TAILQ_ENTRY(bridge_client) all;
@@ -53,19 +79,15 @@ struct bridge_client {
 	struct codec_state codec_state;
 	struct event event;
 	int fd;
-	short watched;	 /* the events for which the socket is polled: a mask of EV_READ and EV_WRITE, or WATCH_GONE */
+	short watched; /* the events for which the socket is polled: a mask of EV_READ and EV_WRITE, or WATCH_GONE */
+	enum client_state state : 3;
+	enum client_input input : 2;
+	enum client_peer peer : 2;
 	bool is_new : 1; /* the client's protocol is not known yet */
 	bool is_ready : 1;
 	bool is_dirty : 1;
-	bool eof : 1;		  /* the bridge reads no more input from this connection */
-	bool gone : 1;		  /* the client has disconnected; the requests that it sent before are still executed */
-	bool discards_output : 1; /* the client can no longer receive, so its replies are discarded */
-	bool quitting : 1;	  /* the bridge serves no more requests of this connection */
-	bool partial : 1;	  /* the input buffer contains only an incomplete request */
-	bool waits : 1;		  /* the next request is parsed only after all earlier requests are answered */
-	bool leaving : 1;	  /* the bridge is stopping, and accepts no further input from this client */
-	bool closing : 1;	  /* the bridge is stopping, and waits for the client to read its last replies */
-	bool dead : 1;		  /* the client will be freed at the end of this event loop iteration */
+	bool partial : 1; /* the input buffer contains only an incomplete request */
+	bool waits : 1;	  /* the next request is parsed only after all earlier requests are answered */
 	/* Input arrived while the connection was blocked, and is still in the socket. Reading that input must not update read_ms, because
 	 * read_ms already holds the input's arrival time. */
 	bool late : 1;
@@ -120,7 +142,6 @@ struct bridge_clients {
 	struct line_protocol line;
 	struct resp *resp;
 	struct notify notify;
-	/* limits the journal lines about rejected requests, by remembering each pair of user and socket that was logged recently */
 };
 
 /* listen.c */
@@ -181,6 +202,8 @@ void client_mark_dirty(struct bridge_client *client);
 /* Sets the events for which the socket is polled: EV_READ, EV_WRITE, both or neither. With neither, a client that holds or watches keys
  * is still polled for disconnection. */
 void client_watch(struct bridge_client *client, short what);
+/* Serves no further request of the connection, which ends after the replies to the earlier ones. */
+void client_quit(struct bridge_client *client);
 /* Marks the client to be freed at the end of the event loop iteration, because its connection is broken or memory for its replies is
  * short. */
 void client_kill(struct bridge_client *client);
@@ -190,6 +213,16 @@ bool client_is_finished(const struct bridge_client *client);
 void client_readable(struct bridge_client *client);
 /* Writes an unrequested message between two replies. Closes the connection if too many messages are unread. */
 void client_push(struct bridge_client *client, const void *data, size_t size);
+
+static inline bool client_is_dead(const struct bridge_client *client)
+{
+	return client->state >= CLIENT_DROPPED;
+}
+
+static inline bool client_input_has_ended(const struct bridge_client *client)
+{
+	return client->input == INPUT_ENDED || client->input == INPUT_STOPPED;
+}
 
 /* Returns true if the bridge treats the end of this client's input as a disconnection. As in Redis, it does so for a TCP client, because
  * TCP cannot tell a close from a half-close. */

@@ -42,7 +42,7 @@ static void on_client(evutil_socket_t fd, short what, void *arg)
 {
 	struct bridge_client *client = arg;
 	raft_assert(client->fd == fd);
-	if (client->closing) {
+	if (client->state == CLIENT_CLOSING) {
 		drop_chunk(client);
 		return;
 	}
@@ -100,7 +100,7 @@ void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE])
 
 void client_socket_close(struct bridge_client *client)
 {
-	if (client->quitting || client->closing)
+	if (client->state == CLIENT_CLOSED)
 		client_drop_input(client->clients, client->fd);
 	close(client->fd);
 }
@@ -126,7 +126,7 @@ void client_log_rejection(int fd, const char *name, const char *why)
  * client's later sends fail with EPIPE, so the client knows that those requests are not executed. */
 static void end_input(struct bridge_client *client)
 {
-	client->leaving = true;
+	client->input = client->input == INPUT_ENDED ? INPUT_STOPPED : INPUT_STOPPING;
 	if (shutdown(client->fd, SHUT_RD) < 0)
 		client_kill(client); /* the client has already left */
 }
@@ -146,7 +146,7 @@ static bool has_read_all(const struct bridge_client *client)
  * react to a failed write by dropping unread replies and sending those requests again. */
 static void begin_close(struct bridge_client *client)
 {
-	client->leaving = client->closing = true;
+	client->state = CLIENT_CLOSING;
 	if (shutdown(client->fd, SHUT_WR) < 0 || has_read_all(client))
 		client_kill(client);
 	else
@@ -160,7 +160,7 @@ static void on_drain_timer(evutil_socket_t fd, short what, void *arg)
 	(void)fd;
 	(void)what;
 	TAILQ_FOREACH (client, &clients->all, all) {
-		if (client->closing && !client->dead && has_read_all(client))
+		if (client->state == CLIENT_CLOSING && has_read_all(client))
 			client_kill(client);
 	}
 }
@@ -170,13 +170,13 @@ static void on_drain_timer(evutil_socket_t fd, short what, void *arg)
 void client_socket_leave(struct bridge_client *client)
 {
 	int unread = 0;
-	if (client->dead)
+	if (client->state >= CLIENT_CLOSING)
 		return;
 	if (!client->codec_state.codec->ends_quietly) {
-		if (!client->leaving)
+		if (client->input < INPUT_STOPPING)
 			end_input(client);
-	} else if (client->leaving) {
-		if (!client->quitting && client_is_finished(client))
+	} else if (client->input >= INPUT_STOPPING) {
+		if (client->state == CLIENT_SERVING && client_is_finished(client))
 			begin_close(client); /* the bridge has stopped reading from this client, and has answered all its requests */
 	} else if (!client_is_finished(client) && stream_is_idle(client->stream) && client->in.len == 0 && client->out.len == 0 &&
 		   ioctl(client->fd, FIONREAD, &unread) == 0 && unread == 0) {
@@ -187,7 +187,7 @@ void client_socket_leave(struct bridge_client *client)
 /* Stops reading from a client that is never idle. The requests that were already read are answered. */
 static void stop_reading(struct bridge_client *client)
 {
-	client->leaving = client->eof = true;
+	client->input = INPUT_STOPPED;
 	client_watch(client, client->watched & EV_WRITE);
 	client_mark_ready(client);
 }
@@ -216,9 +216,9 @@ void clients_stop_reading(struct bridge_clients *clients)
 	struct bridge_client *client;
 	raft_assert(clients->stopping);
 	TAILQ_FOREACH (client, &clients->all, all) {
-		if (client->closing)
+		if (client->state == CLIENT_CLOSING)
 			client_kill(client); /* the client has not read its last replies in time */
-		else if (!client->leaving && !client->dead)
+		else if (client->input < INPUT_STOPPING && !client_is_dead(client))
 			stop_reading(client);
 	}
 }

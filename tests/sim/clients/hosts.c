@@ -108,7 +108,7 @@ void client_socket_close(struct bridge_client *client)
 {
 	struct host_socket *socket = &current->sockets[client->fd];
 	bool has_requests = socket->requests.len + client->in.len > 0;
-	if (has_requests && client->fd < (int)HOST_PROGRAMS && !socket->broken && !client->quitting && current->clients_run)
+	if (has_requests && client->fd < (int)HOST_PROGRAMS && !socket->broken && client->state == CLIENT_DROPPED && current->clients_run)
 		sim_fail(current->sim, "host %u drops requests that program %d sent before it left", current->number, client->fd);
 	socket->client = NULL;
 }
@@ -294,7 +294,7 @@ static void inject_faults(struct host *host)
 static bool poll_socket(struct host_socket *socket)
 {
 	struct bridge_client *client = socket->client;
-	if (client == NULL || client->dead)
+	if (client == NULL || client_is_dead(client))
 		return false;
 	if (client->out.len > OUTPUT_MAX)
 		sim_fail(current->sim, "a bridge keeps %u bytes of replies for one program", client->out.len);
