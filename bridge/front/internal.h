@@ -1,6 +1,18 @@
 /*
- * Declarations that the files of front/ share. Only socket.c, socket_file.c and listen.c make system calls, so the simulator can run the
- * other files.
+ * Declarations that the files of front/ share. Calls go one way, from top to bottom. Only the files with a star make system calls, so the
+ * simulator can run the others.
+ *
+ *     clients.c                           resumes and flushes the connections in each event loop iteration
+ *     stop.c*                             ends the connections when the bridge stops
+ *     listen.c*  too_many.c*              accept connections, or reject them
+ *     socket_events.c*  stream_events.c   handle the callbacks of libevent and of the engine
+ *     subscribers.c  gather.c             deliver events to Redis subscribers, and collect requests for one frame
+ *     input.c                             reads and buffers input
+ *     requests.c  codecs.c                parse it, and pass the requests to the engine
+ *     output.c                            formats, buffers and writes the replies
+ *     memory_limit.c                      closes the largest connections when memory is short
+ *     client.c                            creates and frees a connection, and changes its state
+ *     socket.c*  socket_file.c*           wrap the system calls
  */
 #ifndef RAFT_KV_BRIDGE_FRONT_INTERNAL_H
 #define RAFT_KV_BRIDGE_FRONT_INTERNAL_H
@@ -120,6 +132,7 @@ struct notify {
 
 struct bridge_clients {
 	struct clients_options options;
+	event_callback_fn on_socket_event; /* libevent calls this with the client whose socket is ready */
 	struct client_queue all;
 	struct client_queue ready;
 	STAILQ_HEAD(, bridge_client) dirty;
@@ -146,14 +159,15 @@ struct bridge_clients {
 
 /* listen.c */
 void sockets_stop(struct sockets *sockets); /* stops accepting connections */
-/* Sets a TCP timeout while the client holds a lock, so that the bridge soon notices if the client's host dies. */
-void client_limit_silence(const struct bridge_client *client);
 
 /* socket_file.c */
 void socket_file_record(struct socket_file *file, int fd);
 enum socket_file_state socket_file_check(const struct socket_file *file);
 
 /* socket.c */
+void client_set_tcp_options(int fd);
+/* Sets a TCP timeout while the client holds a lock, so that the bridge soon notices if the client's host dies. */
+void client_limit_silence(const struct bridge_client *client);
 /* Sets the events for which the client's socket is polled. `what` is a mask of EV_READ and EV_WRITE, or WATCH_GONE. Returns false if out
  * of memory. */
 bool client_socket_watch(struct bridge_client *client, short what);
@@ -163,8 +177,6 @@ ssize_t client_socket_send(struct bridge_client *client, const uint8_t *bytes, s
 /* Formats a TCP address as Redis does. Leaves the text unchanged for other sockets. */
 void client_socket_address(int fd, bool is_peer, char text[RESP_ADDRESS_SIZE]);
 void client_socket_close(struct bridge_client *client);
-/* Ends the client's connection as soon as its protocol allows. Called while the bridge is stopping. */
-void client_socket_leave(struct bridge_client *client);
 /* Discards unread input before a close. Otherwise the client gets a connection reset, and nc then drops the replies that it has not read
  * yet. */
 void client_drop_input(struct bridge_clients *clients, int fd);
@@ -188,11 +200,58 @@ void client_reject_too_many(struct bridge_clients *clients, const struct socket_
 bool codecs_start(struct bridge_clients *clients); /* Returns false if out of memory. */
 /* Works like codec.read for a client that is_new, and chooses its codec as soon as the input shows the protocol. */
 int codecs_read_first(struct bridge_client *client, uint8_t *bytes, size_t len, struct codec_input *ret_input);
+
+/* stop.c */
+/* Ends the client's connection as soon as its protocol allows. Called while the bridge is stopping. */
+void client_socket_leave(struct bridge_client *client);
+
+/* socket_events.c */
+void client_on_socket_event(evutil_socket_t fd, short what, void *arg);
+
+/* subscribers.c */
 /* Delivers events to subscribed Redis clients. Call it in each event loop iteration, after the requests are served. */
 void client_notify_tick(struct bridge_clients *clients, uint64_t now_ms);
 /* Returns true if the next event loop iteration has events to deliver to subscribers. */
 bool client_notify_pending(const struct bridge_clients *clients);
 void client_notify_stop(struct bridge_clients *clients);
+
+/* input.c */
+/* Resumes the connections with unread replies when a shortage of memory has ended. They may have more replies and input again. */
+void clients_resume_read_ahead(struct bridge_clients *clients);
+/* Continues a connection: first the requests in its stream, then the input in its buffer. */
+void client_continue(struct bridge_client *client, uint64_t now_ms);
+void client_readable(struct bridge_client *client);
+
+/* requests.c */
+bool client_is_blocked(const struct bridge_client *client);
+/* Handles complete requests until the client is blocked or has used up its budget for this event loop iteration. Returns the number of
+ * bytes consumed. */
+size_t client_consume(struct bridge_client *client, uint8_t *bytes, size_t len, uint64_t now_ms);
+
+/* output.c */
+size_t client_output_capacity(const void *owner);
+/* Writes a reply to the output. A text that the bridge made itself is copied unchanged; the codec formats every other reply. */
+void client_emit(struct bridge_client *client, const struct answer *answer);
+void client_emit_change(void *owner, uint8_t form, const struct kv_event *event, uint64_t at);
+/* Replies to a request with a text that its codec has already formatted. */
+void client_answer_text(struct bridge_client *client, const void *data, size_t size);
+/* Replies to a request with an error. `form` tells the codec how to format the reply, and is 0 if the request was rejected during parsing.
+ */
+void client_reject(struct bridge_client *client, uint8_t form, struct line_problem problem);
+/* Writes as much output as the socket accepts. */
+void client_write(struct bridge_client *client);
+/* Writes an unrequested message between two replies. Closes the connection if too many messages are unread. */
+void client_push(struct bridge_client *client, const void *data, size_t size);
+
+/* memory_limit.c */
+/* Ends a connection to save memory. Its output buffer is freed at once, and its other memory at the end of the event loop iteration. */
+void client_shed(struct bridge_client *client);
+/* Adds the growth of the output buffer to the total; `before` is its previous capacity. This may close connections, including this
+ * client's. */
+void client_count_growth(struct bridge_client *client, size_t before);
+/* Closes the largest connections if the bridge's total memory exceeds its limit. Each pass closes the connections above a size
+ * threshold, and then halves the threshold. */
+void clients_limit_memory(struct bridge_clients *clients);
 
 /* client.c */
 /* Creates a client for an accepted connection. Returns false if out of memory, and then leaves `fd` open. */
@@ -210,9 +269,15 @@ void client_kill(struct bridge_client *client);
 /* Records that the client has closed its connection. Its keys are released when the requests that it has sent are done. */
 void client_disconnected(struct bridge_client *client);
 bool client_is_finished(const struct bridge_client *client);
-void client_readable(struct bridge_client *client);
-/* Writes an unrequested message between two replies. Closes the connection if too many messages are unread. */
-void client_push(struct bridge_client *client, const void *data, size_t size);
+/* Ends the connection of a client that has left if it would wait indefinitely: in its last request, a watch, or for a key that another
+ * client holds. The requests after that wait are dropped, because they may rely on the lock. */
+void client_end_if_abandoned(struct bridge_client *client);
+/* Most Redis clients write a whole pipeline before they read the first reply. If the bridge stopped reading, both sides would wait forever.
+ * So the bridge reads such requests ahead and buffers them. Requests after QUIT are dropped. */
+bool client_may_read_ahead(const struct bridge_client *client);
+void client_release_input(struct bridge_client *client);
+void client_release_output(struct bridge_client *client);
+void client_free(struct bridge_client *client);
 
 static inline bool client_is_dead(const struct bridge_client *client)
 {

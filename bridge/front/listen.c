@@ -9,7 +9,6 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -22,9 +21,6 @@
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define MAIN_UNIT "raft-bridge.socket"
 #define ACCEPTS_PER_ITERATION 64u
-#define PROBE_AFTER_S 15 /* TCP keepalive: the idle time before the first probe */
-#define PROBE_INTERVAL_S 5
-#define PROBES 3
 #define CHECK_FILES_S 2 /* the interval between checks whether the socket files still exist */
 #define OPEN_PAUSE_S 1	/* the interval between attempts to open the address redis_listen */
 /* Accepting pauses this long when descriptors or memory are short. The listening socket stays readable, so the loop would otherwise
@@ -323,33 +319,6 @@ static void reject(struct bridge_clients *clients, int fd, const char *text)
 	close(fd);
 }
 
-/* Sets a socket option. Errors are ignored, because the connection also works without the option. */
-static void set_option(int fd, int level, int option, int value)
-{
-	(void)setsockopt(fd, level, option, &value, sizeof value);
-}
-
-/* Disables Nagle's algorithm, so that short replies are sent at once. Enables keepalive probes, which detect a dead client host after
- * half a minute. */
-static void set_tcp_options(int fd)
-{
-	set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-	set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, PROBE_AFTER_S);
-	set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, PROBE_INTERVAL_S);
-	set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, PROBES);
-	set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
-}
-
-/* Sets TCP_USER_TIMEOUT while the client holds a lock, and clears it otherwise. Keepalive alone can miss a dead client host, because the
- * kernel sends no probes while sent data is unacknowledged. The option is not always set, because it also disconnects live clients that do
- * not read. */
-void client_limit_silence(const struct bridge_client *client)
-{
-	int limit_ms = stream_holds(client->stream) ? (PROBE_AFTER_S + PROBE_INTERVAL_S * PROBES) * 1000 : 0;
-	if (client->listener->redis)
-		set_option(client->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, limit_ms);
-}
-
 _Static_assert(CONFIG_NAME_MAX <= KV_APPLICATION_SIZE_MAX, "an author has space for the name of any socket");
 
 /* The kernel knows the uid of a client on a Unix socket, but not on TCP. */
@@ -381,7 +350,7 @@ static void accept_client(struct bridge_clients *clients, struct socket_listener
 		client_reject_too_many(clients, listener, fd, false);
 	} else {
 		if (listener->redis)
-			set_tcp_options(fd);
+			client_set_tcp_options(fd);
 		if (!client_new(clients, listener, fd, identify_user(listener, fd)))
 			close(fd);
 	}
@@ -473,6 +442,7 @@ static void on_check_files(evutil_socket_t fd, short what, void *arg)
 
 bool sockets_serve(struct bridge_clients *clients)
 {
+	clients->on_socket_event = client_on_socket_event;
 	struct sockets *sockets = clients->options.sockets;
 	bool serves = event_assign(&sockets->accept_retry, clients->options.base, -1, 0, on_accept_retry, clients) == 0 &&
 		      event_assign(&sockets->open_retry, clients->options.base, -1, 0, on_open_retry, clients) == 0 &&
