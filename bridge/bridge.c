@@ -269,8 +269,7 @@ static void add_name(char text[NAMES_MAX], const char *name)
 static void note_difference(void *arg, const char *name)
 {
 	struct changes *changes = arg;
-	if (strcmp(name, "[raft] log_level") == 0 || strcmp(name, "[cluster] keyed_ports") == 0 ||
-	    (starts_with(name, "[member ") && (strstr(name, "] client") != NULL || name[strlen(name) - 1] == ']')))
+	if (config_reloads(CONFIG_BRIDGE, name))
 		add_name(changes->now, name);
 	else if (starts_with(name, "[bridge]") || starts_with(name, "[socket ") || starts_with(name, "[cluster]"))
 		add_name(changes->later, name);
@@ -280,10 +279,7 @@ static void take_over(const char *path, struct config *config, const struct conf
 {
 	struct changes changes = {0};
 	config_compare(config, fresh, note_difference, &changes);
-	config->log_level = fresh->log_level;
-	config->keyed_ports = fresh->keyed_ports;
-	config->n_members = fresh->n_members;
-	memcpy(config->members, fresh->members, sizeof config->members);
+	config_reload(CONFIG_BRIDGE, config, fresh);
 	service_set_level((int)config->log_level);
 	if (changes.now[0] != '\0')
 		service_log(LOG_NOTICE, "reloaded", "%s: reloaded %s", path, changes.now);

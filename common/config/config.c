@@ -26,8 +26,6 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#define DATA_ROOT_DEFAULT "/var/lib/raft"
-
 /* A configuration on its way: complete only when mistakes.count stays 0. */
 struct reading {
 	struct config_mistakes mistakes;
@@ -262,7 +260,7 @@ static void check_present(struct reading *reading, const char *section, const ch
 
 static void set_data(struct reading *reading, struct config_member *member, const char *section)
 {
-	const char *root = DATA_ROOT_DEFAULT;
+	const char *root = schema_default(SCHEMA_RAFT, "data_root");
 	const struct scan_item *item = find_item(&reading->scan, reading->scan.n_items, "raft", "data_root");
 
 	if (line_of(reading, section, "data") != 0)

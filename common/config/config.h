@@ -4,7 +4,7 @@
  * iniparser parses; everything it is known to get wrong is caught before or after it: a
  * pre-scan finds unknown, duplicate and malformed lines with their numbers, and numbers, durations, sizes and
  * endpoints are parsed here. Every mistake is reported as `file:line: [section] key: what is wrong, what is
- * allowed`, all of them and not only the first. schema.c has the settings with their limits and defaults.
+ * allowed`, all of them and not only the first. settings.def has the settings with their limits and defaults.
  *
  * What this must not know: Raft, ZeroMQ, how the values are used. Includes nothing else of this project but
  * entry.h for the limit on members.
@@ -133,6 +133,13 @@ int config_check_release(const char *path, unsigned release, void (*report)(void
 /* Reports every key whose value differs, as "[raft] log_level", and every member that only one of them has, as "[member 4]". */
 void config_compare(const struct config *a, const struct config *b, void (*report)(void *arg, const char *name),
 		    void *arg);
+
+enum config_program { CONFIG_RAFTD = 1, CONFIG_BRIDGE = 2 };
+/* Returns true if the running program can apply a difference that config_compare has reported as `name`. */
+bool config_reloads(enum config_program program, const char *name);
+/* Copies the settings that the program reloads from `fresh`. Sections of members and sockets come and go, so they are replaced as a whole
+ * if the program reloads any of their keys. */
+void config_reload(enum config_program program, struct config *config, const struct config *fresh);
 
 /* The member with this id, or NULL. */
 const struct config_member *config_find_member(const struct config *config, uint64_t id);

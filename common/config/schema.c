@@ -1,5 +1,5 @@
 /*
- * See schema.h. A new key is one line in the table, its default in schema_set_defaults, and its field in config.h.
+ * See schema.h. A new setting is one row in settings.def, and its field in config.h.
  */
 #include "common/config/schema.h"
 
@@ -17,6 +17,7 @@ enum field_kind {
 	FIELD_PATH,
 	FIELD_SOCKET_PATH,
 	FIELD_NUMBER, /* uint32_t */
+	FIELD_TIMING, /* uint32_t; it stays 0 if the file omits it, because timing.c chooses the defaults together */
 	FIELD_OCTAL,  /* uint32_t */
 	FIELD_SIZE32,
 	FIELD_SIZE64,
@@ -37,8 +38,10 @@ struct schema_field {
 	enum schema_section section;
 	const char *key;
 	unsigned release; /* N: version 0.N was the first to know the key in this section */
+	const char *default_value;
+	unsigned reloaded_by; /* bits of enum config_program */
 	enum field_kind kind;
-	size_t offset; /* in struct config, or in the struct of the member or socket */
+	size_t offset, size; /* in struct config, or in the struct of the member or socket */
 	uint64_t min, max;
 	const char *allowed; /* NULL: the parser of the kind says what is wrong */
 };
@@ -50,68 +53,15 @@ struct schema_field {
 #define ADDRESS_ONLY 1	      /* max of a FIELD_LISTEN that cannot be a path */
 #define SEGMENT_MULTIPLE 4096u
 
-#define IN_CONFIG(member) offsetof(struct config, member)
-#define IN_MEMBER(member) offsetof(struct config_member, member)
-#define IN_SOCKET(member) offsetof(struct config_socket, member)
+#define IN_STRUCT(type, member) offsetof(type, member), sizeof(((type *)NULL)->member)
+#define IN_CONFIG(member) IN_STRUCT(struct config, member)
+#define IN_MEMBER(member) IN_STRUCT(struct config_member, member)
+#define IN_SOCKET(member) IN_STRUCT(struct config_socket, member)
+#define NO_FIELD 0, 0
+#define RESTART 0
 
 static const struct schema_field fields[] = {
-	{SCHEMA_CLUSTER, "name", 1, FIELD_NAME, IN_CONFIG(cluster_name), 0, 0,
-	 "1 to 64 letters, digits, '-', '_' or '.'"},
-	{SCHEMA_CLUSTER, "keyed_ports", 3, FIELD_PORTS, IN_CONFIG(keyed_ports), 0, 0, NULL},
-	{SCHEMA_CLUSTER, "bootstrap", 6, FIELD_SWITCH, IN_CONFIG(bootstrap), 0, 0, "yes or no"},
-	{SCHEMA_MEMBER, "peer", 1, FIELD_ENDPOINT, IN_MEMBER(peer), 0, 0, NULL},
-	{SCHEMA_MEMBER, "client", 1, FIELD_ENDPOINT, IN_MEMBER(client), 0, 0, NULL},
-	{SCHEMA_MEMBER, "data", 1, FIELD_PATH, IN_MEMBER(data), 0, CONFIG_PATH_MAX, NULL},
-	{SCHEMA_MEMBER, "metrics_listen", 1, FIELD_LISTEN, IN_MEMBER(metrics), 0, 0, NULL},
-	{SCHEMA_MEMBER, "also_peer", 3, FIELD_ENDPOINT, IN_MEMBER(also_peer), 0, 0, NULL},
-	{SCHEMA_MEMBER, "also_client", 3, FIELD_ENDPOINT, IN_MEMBER(also_client), 0, 0, NULL},
-	{SCHEMA_MEMBER, "listen", 6, FIELD_ADDRESS, IN_MEMBER(listen), 0, 0, NULL},
-	{SCHEMA_RAFT, "data_root", 1, FIELD_PATH, 0, 0, CONFIG_PATH_MAX - 20, NULL}, /* room for "/" and an id */
-	{SCHEMA_RAFT, "heartbeat_ms", 1, FIELD_NUMBER, IN_CONFIG(heartbeat_ms), 1, 10000,
-	 "a whole number from 1 to 10000 (milliseconds)"},
-	{SCHEMA_RAFT, "election_timeout_min_ms", 1, FIELD_NUMBER, IN_CONFIG(election_timeout_min_ms), 2, TIMEOUT_MS_MAX,
-	 "a whole number from 2 to 600000 (milliseconds), more than heartbeat_ms"},
-	{SCHEMA_RAFT, "election_timeout_max_ms", 1, FIELD_NUMBER, IN_CONFIG(election_timeout_max_ms), 3, TIMEOUT_MS_MAX,
-	 "a whole number from 3 to 600000 (milliseconds), more than election_timeout_min_ms"},
-	{SCHEMA_RAFT, "read_mode", 2, FIELD_READ_MODE, IN_CONFIG(read_mode), 0, 0, "index or lease"},
-	{SCHEMA_RAFT, "clock_drift_percent", 2, FIELD_NUMBER, IN_CONFIG(clock_drift_percent), 1, 25,
-	 "a whole number from 1 to 25 (percent)"},
-	{SCHEMA_RAFT, "segment_size", 1, FIELD_SIZE32, IN_CONFIG(segment_size), 4 * MIB, GIB,
-	 "a size from 4MiB to 1GiB, a multiple of 4096 bytes, written like 4194304, 4096KiB, 16MiB or 1GiB"},
-	{SCHEMA_RAFT, "log_cache_size", 1, FIELD_SIZE64, IN_CONFIG(log_cache_size), MIB, 64 * GIB,
-	 "a size from 1MiB to 64GiB, written like 1048576, 1024KiB, 32MiB or 1GiB"},
-	{SCHEMA_RAFT, "snapshot_log_size", 1, FIELD_SIZE64, IN_CONFIG(snapshot_log_size), 64 * KIB, 64 * GIB,
-	 "a size from 64KiB to 64GiB, written like 65536, 64KiB, 32MiB or 1GiB"},
-	{SCHEMA_RAFT, "snapshot_log_percent", 1, FIELD_NUMBER, IN_CONFIG(snapshot_log_percent), 10, 10000,
-	 "a whole number from 10 to 10000 (percent)"},
-	{SCHEMA_RAFT, "store_max", 3, FIELD_SIZE64, IN_CONFIG(store_max), MIB, 65536 * GIB,
-	 "a size from 1MiB to 65536GiB, written like 1048576, 512MiB or 4GiB"},
-	{SCHEMA_RAFT, "feature_level_max", 3, FIELD_NUMBER, IN_CONFIG(feature_level_max), RAFT_LEVEL_MIN,
-	 RAFT_LEVEL_MAX, "a feature level that this version supports: a whole number of at least 1, see 'raftctl status'"},
-	{SCHEMA_RAFT, "log_level", 1, FIELD_LEVEL, IN_CONFIG(log_level), 0, 0, "error, warning, notice, info or debug"},
-	{SCHEMA_RAFT, "metrics_listen", 1, FIELD_LISTEN, 0, 0, 0, NULL}, /* config.c gives it to the members */
-	{SCHEMA_RAFT, "local_sockets", 4, FIELD_LOCAL_SOCKETS, IN_CONFIG(local_sockets), 0, 0, NULL},
-	{SCHEMA_BRIDGE, "socket", 1, FIELD_SOCKET_PATH, IN_CONFIG(bridge_socket), 0, 0, NULL},
-	{SCHEMA_BRIDGE, "socket_mode", 1, FIELD_OCTAL, IN_CONFIG(bridge_socket_mode), 0, 0777,
-	 "an octal number from 0 to 0777, like 0660"},
-	{SCHEMA_BRIDGE, "request_timeout_ms", 1, FIELD_NUMBER, IN_CONFIG(request_timeout_ms), 10, 3600000,
-	 "a whole number from 10 to 3600000 (milliseconds)"},
-	{SCHEMA_BRIDGE, "redis_timeout_ms", 6, FIELD_NUMBER, IN_CONFIG(redis_timeout_ms), 10, 3600000,
-	 "a whole number from 10 to 3600000 (milliseconds)"},
-	{SCHEMA_BRIDGE, "connections_max", 1, FIELD_NUMBER, IN_CONFIG(connections_max), 1, 1000000,
-	 "a whole number from 1 to 1000000"},
-	{SCHEMA_BRIDGE, "metrics_listen", 1, FIELD_LISTEN, IN_CONFIG(bridge_metrics), 0, 0, NULL},
-	{SCHEMA_BRIDGE, "redis_listen", 3, FIELD_LISTEN, IN_CONFIG(redis_listen), 0, ADDRESS_ONLY, NULL},
-	{SCHEMA_BRIDGE, "redis_flush", 3, FIELD_SWITCH, IN_CONFIG(redis_flush), 0, 0, "yes or no"},
-	{SCHEMA_SOCKET, "prefix", 3, FIELD_PREFIX, IN_SOCKET(prefix), 0, 0, NULL},
-	{SCHEMA_SOCKET, "access", 3, FIELD_ACCESS, IN_SOCKET(access), 0, 0, "read or write"},
-	{SCHEMA_SOCKET, "max", 5, FIELD_SIZE64, IN_SOCKET(max), 64 * KIB, 65536 * GIB,
-	 "a size from 64KiB to 65536GiB, written like 65536, 64MiB or 4GiB"},
-	{SCHEMA_SOCKET, "connections_max", 3, FIELD_NUMBER, IN_SOCKET(connections_max), 1, 1000000,
-	 "a whole number from 1 to 1000000"},
-	{SCHEMA_SOCKET, "path", 3, FIELD_SOCKET_PATH, IN_SOCKET(path), 0, 0, NULL},
-	{SCHEMA_SOCKET, "mode", 3, FIELD_OCTAL, IN_SOCKET(mode), 0, 0777, "an octal number from 0 to 0777, like 0660"},
-	{SCHEMA_SOCKET, "redis_flush", 4, FIELD_SWITCH, IN_SOCKET(redis_flush), 0, 0, "yes or no"},
+#include "common/config/settings.def"
 };
 
 static bool is_part(enum schema_section section)
@@ -190,7 +140,7 @@ static bool set_number(const struct schema_field *field, const char *value, void
 	raft_assert(field->min <= field->max);
 	if (field->kind == FIELD_OCTAL)
 		return config_parse_octal(value, (uint32_t)field->max, target);
-	if (field->kind == FIELD_NUMBER)
+	if (field->kind == FIELD_NUMBER || field->kind == FIELD_TIMING)
 		valid = config_parse_u64(value, field->min, field->max, &number);
 	else
 		valid = config_parse_size(value, field->min, field->max, &number);
@@ -270,6 +220,7 @@ static const char *set_field(const struct schema_field *field, const char *value
 	case FIELD_SOCKET_PATH:
 		return set_text(value, config_check_socket_path(value), target);
 	case FIELD_NUMBER:
+	case FIELD_TIMING:
 	case FIELD_OCTAL:
 	case FIELD_SIZE32:
 	case FIELD_SIZE64:
@@ -316,7 +267,7 @@ bool schema_set(const struct schema_field *field, const char *value, struct conf
 /* They have no place of their own: the members' keys follow from them. */
 static bool is_derived(const struct schema_field *field)
 {
-	return field->section == SCHEMA_RAFT && (field->kind == FIELD_PATH || field->kind == FIELD_LISTEN);
+	return field->size == 0;
 }
 
 static bool is_same_listen(const struct config_listen *a, const struct config_listen *b)
@@ -334,6 +285,7 @@ static bool is_same(const struct schema_field *field, const void *a, const void 
 {
 	switch (field->kind) {
 	case FIELD_NUMBER:
+	case FIELD_TIMING:
 	case FIELD_OCTAL:
 	case FIELD_SIZE32:
 	case FIELD_SWITCH:
@@ -379,35 +331,74 @@ void schema_compare(const char *name, const void *a, const void *b, void (*repor
 	}
 }
 
+/* Returns true if the program reloads the key, or with NULL any key of the section. */
+static bool reloads(enum config_program program, enum schema_section section, const char *key)
+{
+	for (const struct schema_field *field = fields; field < fields + sizeof(fields) / sizeof(fields[0]); field++)
+		if (field->section == section && (field->reloaded_by & program) != 0 && (key == NULL || strcmp(field->key, key) == 0))
+			return true;
+	return false;
+}
+
+bool config_reloads(enum config_program program, const char *name)
+{
+	char section[2 * CONFIG_NAME_MAX];
+	const char *end = strchr(name, ']');
+
+	raft_assert(name[0] == '[' && end != NULL);
+	(void)snprintf(section, sizeof(section), "%.*s", (int)(end - name - 1), name + 1);
+	return reloads(program, schema_read_heading(section).section, end[1] == ' ' ? end + 2 : NULL);
+}
+
+void config_reload(enum config_program program, struct config *config, const struct config *fresh)
+{
+	for (const struct schema_field *field = fields; field < fields + sizeof(fields) / sizeof(fields[0]); field++)
+		if ((field->reloaded_by & program) != 0 && !is_part(field->section))
+			memcpy((char *)config + field->offset, (const char *)fresh + field->offset, field->size);
+	if (reloads(program, SCHEMA_MEMBER, NULL)) {
+		config->n_members = fresh->n_members;
+		memcpy(config->members, fresh->members, sizeof(config->members));
+	}
+	if (reloads(program, SCHEMA_SOCKET, NULL)) {
+		config->n_sockets = fresh->n_sockets;
+		memcpy(config->sockets, fresh->sockets, sizeof(config->sockets));
+	}
+}
+
+const char *schema_default(enum schema_section section, const char *key)
+{
+	const struct schema_field *field = schema_find_field(section, key);
+
+	raft_assert(field != NULL && field->default_value != NULL);
+	return field->default_value;
+}
+
+/* `values` is the struct that has the fields of the section. */
+static void set_defaults(enum schema_section section, void *values)
+{
+	for (const struct schema_field *field = fields; field < fields + sizeof(fields) / sizeof(fields[0]); field++) {
+		raft_assert(field->section != SCHEMA_MEMBER || field->default_value == NULL); /* Members inherit from [raft] instead. */
+		if (field->section != section || field->default_value == NULL || field->kind == FIELD_TIMING)
+			continue;
+		const char *why = set_field(field, field->default_value, values, (char *)values + field->offset);
+		raft_assert(why == NULL);
+	}
+}
+
 void schema_set_defaults(struct config *config)
 {
-	static const char socket[] = "/run/raft/kv.sock";
-
 	raft_assert(config != NULL);
-	_Static_assert(sizeof(socket) - 1 <= CONFIG_SOCKET_PATH_MAX, "the default must be allowed");
 	memset(config, 0, sizeof(*config));
-	config->bootstrap = 1;
-	config->read_mode = CONFIG_READ_INDEX;
-	config->clock_drift_percent = 10;
-	config->segment_size = 16 * MIB;
-	config->log_cache_size = 16 * MIB;
-	config->snapshot_log_size = 128 * MIB;
-	config->snapshot_log_percent = 100;
-	config->log_level = CONFIG_LOG_INFO;
-	memcpy(config->bridge_socket, socket, sizeof(socket));
-	config->bridge_socket_mode = 0660;
-	config->request_timeout_ms = 5000;
-	config->redis_timeout_ms = 1500;
-	config->connections_max = 16384;
+	set_defaults(SCHEMA_CLUSTER, config);
+	set_defaults(SCHEMA_RAFT, config);
+	set_defaults(SCHEMA_BRIDGE, config);
 }
 
 void schema_set_socket_defaults(struct config_socket *socket, const char *name)
 {
 	raft_assert(config_parse_name(name));
-	*socket = (struct config_socket){.access = CONFIG_ACCESS_WRITE,
-					 .connections_max = 1000000,
-					 .mode = 0660,
-					 .redis_flush = CONFIG_AS_IN_BRIDGE};
+	*socket = (struct config_socket){.redis_flush = CONFIG_AS_IN_BRIDGE};
+	set_defaults(SCHEMA_SOCKET, socket);
 	memcpy(socket->name, name, strlen(name) + 1);
 	int n = snprintf(socket->path, sizeof(socket->path), "/run/raft/%s.sock", name);
 	raft_assert(n > 0 && (size_t)n < sizeof(socket->path));

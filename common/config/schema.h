@@ -49,6 +49,9 @@ bool schema_set(const struct schema_field *field, const char *value, struct conf
 void schema_compare(const char *name, const void *a, const void *b, void (*report)(void *arg, const char *name),
 		    void *arg);
 
+/* Returns the default of a setting that has one, as the file would give it. */
+const char *schema_default(enum schema_section section, const char *key);
+
 /* The values of keys that are not given. */
 void schema_set_defaults(struct config *config);
 void schema_set_socket_defaults(struct config_socket *socket, const char *name);

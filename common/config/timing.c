@@ -1,11 +1,21 @@
 #include "common/config/timing.h"
 
+#include "common/base/assert.h"
+#include "common/config/schema.h"
+
 struct intervals {
 	uint32_t heartbeat_ms, min_ms, max_ms;
 };
 
-static const struct intervals defaults = {100, 1000, 2000};
 static const struct intervals defaults_of_0_5 = {50, 150, 300};
+
+static uint32_t default_of(const char *key)
+{
+	uint64_t ms = 0;
+	bool is_valid = config_parse_u64(schema_default(SCHEMA_RAFT, key), 1, UINT32_MAX, &ms);
+	raft_assert(is_valid);
+	return (uint32_t)ms;
+}
 
 static struct intervals fill(const struct config *config, const struct intervals *missing)
 {
@@ -18,6 +28,8 @@ static struct intervals fill(const struct config *config, const struct intervals
 
 void config_complete_timing(struct config *config)
 {
+	const struct intervals defaults = {default_of("heartbeat_ms"), default_of("election_timeout_min_ms"),
+					   default_of("election_timeout_max_ms")};
 	bool sets_any = config->heartbeat_ms != 0 || config->election_timeout_min_ms != 0 || config->election_timeout_max_ms != 0;
 	struct intervals old = fill(config, &defaults_of_0_5);
 	/* A file that sets some of the values, and that release 0.5 accepted, keeps the timing that it had there. */

@@ -9,10 +9,6 @@
 #include <sys/stat.h>
 #include <syslog.h>
 
-/* A running member can change these settings. Changes of other settings are only reported. */
-static const char *const reloadable[] = {"[raft] log_level", "[raft] snapshot_log_size", "[raft] snapshot_log_percent", "[raft] store_max",
-					 "[raft] feature_level_max"};
-
 /* The messages that a reload collects. */
 struct report {
 	const struct member *member;
@@ -39,17 +35,10 @@ static bool is_socket(const char *name)
 	return strncmp(name, "[socket ", strlen("[socket ")) == 0;
 }
 
-/* Returns true if the setting is a socket's name, key prefix or quota. These are the only socket settings that members use. */
-static bool is_application_setting(const char *name)
-{
-	const char *key = strchr(name, ']');
-	return is_socket(name) && (strcmp(key, "]") == 0 || strcmp(key, "] prefix") == 0 || strcmp(key, "] max") == 0);
-}
-
-/* Returns true for settings that only raft-bridge reads. */
+/* Returns true for settings that only raft-bridge reads. Members reload all of a socket's settings that they use. */
 static bool is_for_bridge(const char *name)
 {
-	return strncmp(name, "[bridge]", strlen("[bridge]")) == 0 || (is_socket(name) && !is_application_setting(name));
+	return strncmp(name, "[bridge]", strlen("[bridge]")) == 0 || (is_socket(name) && !config_reloads(CONFIG_RAFTD, name));
 }
 
 /* Returns true for settings that this member uses. The [member] sections of other members are excluded, because their addresses come
@@ -71,9 +60,7 @@ static void classify_change(void *arg, const char *name)
 	if (is_for_bridge(name) || (bootstrapped && !is_ours(report->member, name)))
 		return;
 	now = !is_ours(report->member, name); /* other members' addresses can be reloaded until the cluster has bootstrapped */
-	now |= is_application_setting(name);
-	for (size_t k = 0; k < sizeof reloadable / sizeof reloadable[0]; k++)
-		now |= strcmp(name, reloadable[k]) == 0;
+	now |= config_reloads(CONFIG_RAFTD, name);
 	if (now && report->text[0] == '\0')
 		(void)snprintf(report->text, RELOAD_TEXT_SIZE, "reloaded %s", name);
 	else if (now)
@@ -98,13 +85,7 @@ static void apply_addresses(struct reload *reload, const struct config *config)
 
 static void apply_settings(struct reload *reload, const struct config *config)
 {
-	reload->member->config->log_level = config->log_level;
-	reload->member->config->snapshot_log_size = config->snapshot_log_size;
-	reload->member->config->snapshot_log_percent = config->snapshot_log_percent;
-	reload->member->config->store_max = config->store_max;
-	reload->member->config->feature_level_max = config->feature_level_max;
-	reload->member->config->n_sockets = config->n_sockets;
-	memcpy(reload->member->config->sockets, config->sockets, sizeof config->sockets);
+	config_reload(CONFIG_RAFTD, reload->member->config, config);
 	if (!applications_configure(reload->applications, reload->member->config))
 		service_log(LOG_ERR, "reload-failed", "the quotas were not reloaded: out of memory");
 	limit_configure(reload->limit);
