@@ -1,0 +1,52 @@
+"""The manual agrees with the table of settings, common/config/settings.def."""
+
+import collections
+import pathlib
+import re
+
+import manual
+import pytest
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+
+pytestmark = pytest.mark.quick
+
+Setting = collections.namedtuple("Setting", "section key release default reloaded_by")
+HEADINGS = {"CLUSTER": "[cluster]", "MEMBER": "[member N]", "RAFT": "[raft]", "BRIDGE": "[bridge]", "SOCKET": "[socket NAME]"}
+
+
+def read_settings():
+    text = (ROOT / "common/config/settings.def").read_text(encoding="utf-8")
+    rows = re.findall(r'^\{SCHEMA_(\w+), "(\w+)", (\d+), (?:NULL|"(.*?)"), ([^,]+),', text, re.M)
+    assert len(rows) == text.count("{SCHEMA_") > 0
+    return [Setting(HEADINGS[section], *rest) for section, *rest in rows]
+
+
+def test_rollback_table():
+    """The rollback table has every setting that came after the first release, under the release that introduced it."""
+    table = manual.section("upgrading", "Settings that older releases reject")
+    listed = set()
+    for release, cell in re.findall(r"^\| 0\.(\d+) \|(.*)", table, re.M):
+        for part in cell.split(";"):
+            section, *keys = re.findall(r"`(.*?)`", part)
+            listed |= {(section, key, release) for key in keys}
+    assert listed == {(row.section, row.key, row.release) for row in read_settings() if row.release != "1"}
+
+
+def test_reloaded_settings():
+    """raft.conf(5) names exactly the settings that each program reloads."""
+    text = " ".join(manual.section("raft.conf", "Description").split())
+    for program, words in ("CONFIG_RAFTD", "applies changes to"), ("CONFIG_BRIDGE", "of the bridge applies"):
+        sentence = re.search(rf"{words}(.*?)\.", text)[1]
+        assert set(re.findall(r"`(\w+)`", sentence)) == {row.key for row in read_settings() if program in row.reloaded_by}
+
+
+def test_defaults():
+    """raft.conf(5) states the default of each setting that has a fixed one."""
+    for row in read_settings():
+        if not row.default:
+            continue
+        section = manual.section("raft.conf", f"Section {row.section}")
+        entry = " ".join(section.split(f"### `{row.key} = ")[1].split("\n###")[0].split()).replace("`", "")
+        value = re.escape(row.default)
+        assert re.search(rf"default is {value}\b|\b{value},? \(?the default", entry), row
