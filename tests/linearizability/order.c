@@ -202,12 +202,25 @@ static bool can_be_gone(const struct search *search, uint32_t id)
 	return cell->value == 0 || cell->due <= search->front->return_time;
 }
 
+/* Returns true if the store's changes from index `n_changes` on leave a key in the range of `need` with a TTL that may have passed. */
+static bool lets_key_expire(const struct search *search, const struct lin_need *need, size_t n_changes)
+{
+	for (size_t k = n_changes; k < search->store.n_changes; k++) {
+		uint32_t id = search->store.changes[k].id;
+		if (id >= need->first && id < need->after && search->store.cells[id].value != 0 && can_be_gone(search, id))
+			return true;
+	}
+	return false;
+}
+
 /* Returns true if the store's changes from index `n_changes` on help to satisfy `need`. */
 static bool meets(const struct search *search, const struct lin_need *need, size_t n_changes)
 {
 	if (need->kind == LIN_NEED_FEWER || need->kind == LIN_NEED_MORE) {
 		uint64_t count = lin_store_count(&search->store, need->first, need->after);
-		return need->kind == LIN_NEED_FEWER ? count < need->value : count > need->value;
+		if (need->kind == LIN_NEED_MORE)
+			return count > need->value;
+		return count < need->value || lets_key_expire(search, need, n_changes);
 	}
 	for (size_t k = n_changes; k < search->store.n_changes; k++) {
 		uint32_t id = search->store.changes[k].id;

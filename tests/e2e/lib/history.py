@@ -125,7 +125,7 @@ class History:
 
     def check(self, env):
         """Fails with the checker's explanation, keeping the file; returns the figures that it printed."""
-        path = os.path.join(os.path.abspath(env.bin), f"history-{os.getpid()}.txt")
+        path = os.path.join(os.path.abspath(env.bin), f"history-{os.getpid()}-{time.monotonic_ns()}.txt")
         self.write(path)
         result = subprocess.run(
             [os.path.join(env.bin, "raft-linearizability"), path],
