@@ -178,7 +178,7 @@ def compile_with_release(directory, commit, source, *options):
     """Compiles with the header of that commit, and links with the library that is installed in the directory."""
     tree = f"{directory}/{commit}"
     os.makedirs(tree, exist_ok=True)
-    subprocess.run(["tar", "-x", "-C", tree], input=git("archive", commit, "daemon", "packaging/examples/counter"), check=True)
+    subprocess.run(["tar", "-x", "-C", tree], input=git("archive", commit, "*.h", "packaging/examples/counter"), check=True)
     program, libraries = f"{tree}/{pathlib.Path(source).stem}", f"{directory}/usr/lib"
     command = ["cc", "-Wall", "-Werror", f"-I{tree}", f"-I{tree}/daemon", *options, os.path.join(tree, source), "-o", program]
     result = subprocess.run([*command, f"-L{libraries}", "-lreplicator", f"-Wl,-rpath,{libraries}"], capture_output=True, text=True, check=False)
