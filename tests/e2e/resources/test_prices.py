@@ -1,10 +1,9 @@
 """Sends every request that a member knows, with its most expensive arguments, to a raftd that runs under callgrind.
 
 The instructions of whole event loop iterations are compared with the units of work that the member has counted. No clock is involved.
-PRICES=1 prints the table.
+`run.py -rP prices` prints the table.
 """
 
-import os
 import re
 import shutil
 import statistics
@@ -30,6 +29,9 @@ STALE = 1
 DEADLINE_AFTER = 3
 IF_OTHER_DIGEST = 9
 WITH_VALUE = 1
+ANCHOR_ATTRIBUTES = struct.pack("<16xIHB37x", 3_600_000, 15_000, 4)
+LOCK_ATTRIBUTES = struct.pack("<QQ6xBB36s", 1, 1, 2, 36, b"h" * 36)
+STEP_LEVELS = {"publish": 5, "keys": 5, "grant": 7, "set": 7, "inspect": 7, "renew": 7, "revoke": 7}
 
 
 def constants(header, enum):
@@ -42,9 +44,9 @@ OPERATIONS = constants("kv/store/commands/transaction.h", "kv_step_operation")
 REQUESTS = constants("kv/protocol/request.h", "kv_request_type")
 
 
-def step(operation, key, argument=b"", numbers=(), condition=0, deadline=0, flags=0):
-    head = struct.pack("<BBBBH2xII", OPERATIONS[operation], condition, deadline, flags, len(key), 0, len(argument))
-    return head + struct.pack(f"<{len(numbers)}q", *numbers) + key + argument
+def step(operation, key, argument=b"", numbers=(), condition=0, deadline=0, flags=0, anchor=b"", attributes=b""):
+    head = struct.pack("<BBBBHHII", OPERATIONS[operation], condition, deadline, flags, len(key), len(anchor), 0, len(argument))
+    return head + struct.pack(f"<{len(numbers)}q", *numbers) + key + argument + anchor + attributes
 
 
 def command(operation, key=b"", value=b"", version=1):
@@ -79,6 +81,11 @@ def small_steps():
         "publish": [{"key": key, "argument": b"x"} for key in keys],
         "keys": [{"key": key[:3], "numbers": [0]} for key in keys],
         "clear": [{"key": b"m" + key, "numbers": [1000]} for key in keys],
+        "grant": [{"key": b"a" + key, "attributes": ANCHOR_ATTRIBUTES} for key in keys],
+        "set": [{"key": key, "argument": b"1", "anchor": b"a" + key, "attributes": LOCK_ATTRIBUTES} for key in keys],
+        "inspect": [{"key": key, "flags": WITH_VALUE} for key in keys],
+        "renew": [{"key": b"a" + key} for key in keys],
+        "revoke": [{"key": b"a" + key} for key in keys],
         "delete": [{"key": key, "flags": WITH_VALUE} for key in keys],
     }
 
@@ -116,6 +123,7 @@ def cases():
     yield "transfer", "transfer", [[bytes(8)] * 20] * 10
     yield "bootstrap", "bootstrap", [[b""] * 20] * 10
     yield "step time", "step_time", [[struct.pack("<q8x", 1)] * 20] * 10
+    yield "convert again", "convert_http", [[b""] * 20] * 10
     yield "remove a member", "change", [[struct.pack("<B7xQ8x", 2, 9)] * 20] * 10
     yield "usage", "usage", [[usage_report()]] * 20
     yield "applications", "applications", [[b""]] * 20
@@ -139,7 +147,7 @@ def cases():
     assert steps.keys() == OPERATIONS.keys()
     yield "read steps", "read", [[struct.pack("<B7x", 0) + b"".join(steps["size"])]] * 4
     for name, encoded in steps.items():
-        yield f"steps {name}", "command", [[transaction(encoded, 5 if name in ("publish", "keys") else 3)]] * 3
+        yield f"steps {name}", "command", [[transaction(encoded, STEP_LEVELS.get(name, 3))]] * 3
     yield "read digests", "read", [[struct.pack("<B7x", 0) + step("size", b"large", numbers=[0], condition=IF_OTHER_DIGEST) * 64]] * 2
     yield "copy large values", "command", [[transaction([step("copy", b"copy", b"large")] * 21)]] * 2
     yield "overwrite large values", "command", [[transaction([step("overwrite", b"large", b"x", [5])] * 32)]] * 2
@@ -228,8 +236,7 @@ def test_every_request_keeps_its_price_and_the_budget_of_a_turn(env):
         member.connection.close()
     assert seen == REQUESTS.keys() - {"reply_limit"}  # That request only sets a number, and gets no reply.
     median = statistics.median(per_unit.values())
-    if "PRICES" in os.environ:
-        print("\n".join(lines))
+    print("\n".join(lines))
     env.note(f"{len(per_unit)} cases, instructions a unit: median {median:.0f}, most {max(per_unit.values())}")
     too_expensive = [name for name, count in per_unit.items() if count > MEDIANS_MAX * median]
     assert not too_expensive and not too_long, "\n".join([f"above their price: {too_expensive}; above the budget: {too_long}", *lines])
