@@ -6,6 +6,7 @@ import re
 import subprocess
 import time
 
+import pytest
 import manual
 from cluster import Cluster, wait_for
 from gateway import Gateway
@@ -47,6 +48,7 @@ def fill(cluster, request, count):
     assert {reply[0] for reply in ask_all(cluster.socket, [request % n + b"\n" for n in range(count)])} == {b"OK"}
 
 
+@pytest.mark.quick
 def test_life_of_a_lease(env):
     """A lease is granted, used, inspected and revoked, also under an application's prefix, and watchers see the details."""
     with with_leases(env, sockets=SOCKETS) as (cluster, main), cluster.connect() as watcher:
@@ -116,6 +118,7 @@ def test_transactions_with_leases_are_atomic(env):
             expect(client, request, f"ERR (?:bad_request|too_big) .*{cause}.*")
 
 
+@pytest.mark.quick
 def test_a_leased_key_has_one_holder(env):
     """hold, leases and Redis exclude each other, and a waiting hold gets a lock that is deleted, released or detached."""
     with with_leases(env) as (cluster, client), Connection(cluster.add_bridge("second")[1]) as rival, cluster.connect() as redis:

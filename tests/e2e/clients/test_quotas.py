@@ -183,6 +183,7 @@ def test_operators_see_what_each_application_uses(env):
         wait_for(lambda: not any(row["connections"] for row in cluster.status()["applications"]), 20, "the connections to be gone")
 
 
+@pytest.mark.quick
 def test_a_quota_holds_against_copies_from_outside(env):
     """A pipeline on the main socket cannot exceed a quota by enlarging a key elsewhere, and then copying or renaming it into the prefix."""
     with Cluster(env, n_members=1, sockets=SOCKETS) as cluster:

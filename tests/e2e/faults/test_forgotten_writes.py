@@ -4,6 +4,7 @@ import os
 import pathlib
 import shutil
 
+import pytest
 from cluster import Cluster, wait_for, words_value
 from membership_commands import done, refused
 
@@ -19,6 +20,7 @@ def get(cluster):
         return words_value(client.ask("get", "key"))[1]
 
 
+@pytest.mark.quick
 def test_newest_segment_deleted_while_stopped(env):
     """A member without its newest log file quarantines the rest and copies the data again, instead of voting with a shorter log."""
     with Cluster(env, n_members=3, raft={"segment_size": "4MiB"}) as cluster:

@@ -5,6 +5,7 @@ import pathlib
 import shutil
 import subprocess
 
+import pytest
 from cluster import Cluster, wait_for, words_ok
 from kvclient import join
 import redis_server  # This import adds tests/redis to sys.path for the next import.
@@ -63,6 +64,7 @@ def check_that_all_waiters_wake(cluster, lose_writes):
         assert watcher.texts(1) == ["PUT config new"]
 
 
+@pytest.mark.quick
 def test_a_rollback_wakes_all_waiting_clients(env):
     """When the member returns with an older copy of its disk, watches, subscriptions and locks end, and waiters get the freed locks."""
     with Cluster(env, n_members=1) as cluster:

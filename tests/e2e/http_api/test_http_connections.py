@@ -4,6 +4,7 @@ import contextlib
 import re
 import socket
 
+import pytest
 from cluster import Cluster, Skip, wait_for, words_ok
 from gateway import Gateway
 from scrape import Metrics, dial
@@ -29,6 +30,7 @@ def statuses(replies):
     return [int(status) for status in re.findall(rb"HTTP/1.1 (\d+) ", replies)]
 
 
+@pytest.mark.quick
 def test_http_forms_of_requests(env):
     """A half-close cuts no reply. Absolute targets, chunk extensions and pipelining work, and a large body works with each form of the token."""
     with Cluster(env, n_members=1) as cluster:

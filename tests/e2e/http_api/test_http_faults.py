@@ -112,6 +112,7 @@ def test_http_blocking_queries_survive_faults(env):
 
 
 @pytest.mark.parametrize(**ENCODINGS)
+@pytest.mark.quick
 def test_http_changes_between_read_and_commit(env, raft):
     """A request takes account of what another gateway writes between its reads, or between its reads and its commit."""
     with Cluster(env, n_members=1, raft=raft) as cluster:

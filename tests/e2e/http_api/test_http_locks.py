@@ -2,12 +2,14 @@
 
 import time
 
+import pytest
 from cluster import Cluster, wait_for, words_ok
 from gateway import RESERVED, Gateway, brief_session, operation, reserved_keys, value_of
 
 APPLICATION = {"app": {"prefix": "app/", "path": "{dir}/app.sock"}}
 
 
+@pytest.mark.quick
 def test_http_lock_against_other_holders(env):
     """A key has one holder, whether the rival uses another socket, `hold` or a lease."""
     with Cluster(env, n_members=1, sockets=APPLICATION) as cluster, cluster.connect() as client, cluster.connect() as job:

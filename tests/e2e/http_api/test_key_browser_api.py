@@ -65,6 +65,7 @@ def test_admission(env):
 
 
 @pytest.mark.parametrize(**ENCODINGS)
+@pytest.mark.quick
 def test_writes(env, raft):
     """Saving compares the revision, and keeps flags and TTL. No write touches a locked key, or one that changed after the count."""
     with Cluster(env, n_members=1, raft=raft) as cluster, cluster.connect() as client:

@@ -3,6 +3,7 @@
 import json
 import os
 
+import pytest
 from cluster import Cluster, wait_for, words_ok
 from fresh_hosts import FreshHosts
 from gateway import Gateway
@@ -13,6 +14,7 @@ from unprivileged_user import NOBODY, User
 assert redis_server
 
 
+@pytest.mark.quick
 def test_history_names_the_application_and_the_user(env):
     """Writes of all protocols, of locks and of raftctl have their credential, socket and uid. An expiry has no author."""
     me = os.geteuid()

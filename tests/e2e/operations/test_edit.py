@@ -6,6 +6,7 @@ import pty
 import shlex
 import subprocess
 
+import pytest
 from cluster import Cluster, words_ok
 from exports import FAILED, NEGATIVE, USAGE, ctl, load, named_keys, put, start, state
 
@@ -30,6 +31,7 @@ class Editor:
         return text
 
 
+@pytest.mark.quick
 def test_edit_writes_only_what_the_user_changed(env):
     """Colleagues' changes to other keys, locks, flags and renewed TTLs survive an edit, and the temporary file is removed."""
     with Cluster(env, n_members=1) as cluster, start(cluster) as client:

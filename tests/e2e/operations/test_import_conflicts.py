@@ -4,12 +4,14 @@ import concurrent.futures
 import json
 import re
 
+import pytest
 from cluster import Cluster, wait_for
 from exports import NEGATIVE, USAGE, b64, ctl, load, named_keys, put, redis, start, state
 
 SEMAPHORE_FLAGS = 16210313421097356768
 
 
+@pytest.mark.quick
 def test_import_spares_redis_locks_and_semaphores(env):
     """No kind of file changes a Redis lock that was renewed, passed on or newly taken. An edited line and --force still count."""
     with Cluster(env, n_members=1) as cluster, start(cluster), cluster.connect() as client:

@@ -6,6 +6,7 @@ import shlex
 import shutil
 import subprocess
 
+import pytest
 from cluster import Cluster
 from key_folder import Folder, folder
 from keyed_cluster import WithKeys
@@ -41,6 +42,7 @@ def run_with_mount(env, source, target, config, *words):
     return subprocess.run(offline(command), capture_output=True, text=True, timeout=30, check=False)
 
 
+@pytest.mark.quick
 def test_init_replaces_the_sample_and_can_be_repeated(env):
     """The package's sample needs no --force, and the same arguments change nothing the second time, even with --force."""
     with folder(env) as here:
@@ -108,6 +110,7 @@ def test_init_keeps_sockets_comments_and_links(env):
         assert (here.path / "raft.conf").is_symlink() and managed.read_text(encoding="utf-8") == old and not here.authorized.exists()
 
 
+@pytest.mark.quick
 def test_init_rejects_a_mounted_configuration_first(env):
     """A raft.conf that is a mount point is reported before any credential is replaced."""
     with folder(env) as here:
