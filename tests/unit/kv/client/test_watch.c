@@ -578,6 +578,23 @@ static void a_large_value_is_delivered_to_few_at_once(void **state)
 	free(world);
 }
 
+static void the_number_of_watches_is_limited(void **state)
+{
+	const struct watch_options options = {.prefix = (const uint8_t *)"k", .prefix_size = 1};
+	struct engine *engine = calloc(1, sizeof *engine);
+	struct watches *watches = watches_new(engine);
+	(void)state;
+	for (unsigned k = 0; k < WATCHES_MAX; k++)
+		assert_non_null(watch_open(watches, &options, 1));
+	assert_null(watch_open(watches, &options, 1));
+	(void)watch_close(watches, LIST_FIRST(&watches->all));
+	assert_non_null(watch_open(watches, &options, 1));
+	while (!LIST_EMPTY(&watches->all))
+		(void)watch_close(watches, LIST_FIRST(&watches->all));
+	memory_free(watches);
+	free(engine);
+}
+
 static void few_prefixes_cover_all(void **state)
 {
 	struct engine *engine = calloc(1, sizeof *engine);
@@ -607,6 +624,7 @@ int main(void)
 		cmocka_unit_test(every_change_is_delivered_once_and_in_order),
 		cmocka_unit_test(a_new_bootstrap_ends_running_watches),
 		cmocka_unit_test(a_large_value_is_delivered_to_few_at_once),
+		cmocka_unit_test(the_number_of_watches_is_limited),
 		cmocka_unit_test(few_prefixes_cover_all),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,93 @@
+"""Checks the limits and the finer rules of docs/export.md."""
+
+import datetime
+import json
+import os
+
+from cluster import Cluster, free_ports, wait_for
+from exports import USAGE, ctl, load, named_keys, put, start, state
+from protocol_clients import PATIENT, Line, Redis
+from unprivileged_user import User
+
+
+def history(cluster, prefix):
+    return json.loads(ctl(cluster, "history", "--json", "-p", prefix).stdout)["changes"]
+
+
+def puts(prefix, count, value=b"v"):
+    return b"".join(b"put %s/%04d %s\n" % (prefix, k, value) for k in range(count))
+
+
+def test_the_limits_of_an_import(env):
+    """4,096 keys are one transaction, and a larger import deletes last. It names 100 reverted keys, and rejects a file above 1 GiB."""
+    with Cluster(env, n_members=1) as cluster, start(cluster):
+        assert b"not atomic" not in load(cluster, puts(b"a", 4096)).stderr
+        assert len({change["revision"] for change in history(cluster, "a/")}) == 1
+        put(cluster, "b/!first", "v")
+        assert b"not atomic" in load(cluster, puts(b"b", 4096), "--delete", "b/").stderr
+        assert history(cluster, "b/")[-1]["event"] == "delete"
+
+        text = ctl(cluster, "export", "a/0").stdout
+        load(cluster, puts(b"a", 150, b"later"))
+        for options, count in (["--dry-run"], 150), ([], 100):
+            assert sum(key.startswith("a/") for key in named_keys(load(cluster, text, *options))) == count
+
+        with open(f"{cluster.dir}/sparse", "wb") as file:
+            file.truncate(2**30 + 1)
+        assert b"1 GiB" in ctl(cluster, "import", file.name, code=USAGE).stderr
+
+
+def test_what_an_import_keeps(env):
+    """A relative TTL overwrites a key with a TTL, but a newer export behind an older one does not. Formats without flags keep them."""
+    with Cluster(env, n_members=1) as cluster, start(cluster) as client:
+        older = ctl(cluster, "export", "t/").stdout
+        put(cluster, "-t", "1h", "t/lock", "holder")
+        edited = ctl(cluster, "export", "t/").stdout.replace(b"holder", b"edited")
+        for text in older + edited, edited + older:
+            assert named_keys(load(cluster, text)) == ["t/lock"] and state(cluster) == {b"t/lock": b"holder"}
+        for text, value in (edited, b"edited"), (b"put -t 2h t/lock relative", b"relative"):
+            load(cluster, text)
+            assert state(cluster) == {b"t/lock": value}
+
+        put(cluster, "--flags", 7, "f/k", "0")
+        for name, text in ("env", b"k=env"), ("json", b'{"k": "json", "object": {}, "array": []}'):
+            load(cluster, text, "--format", name, "--prefix", "f/")
+            assert client.ask("inspect f/k")[3:] == [name.encode(), b"flags", b"7"] and len(state(cluster, "f/")) == 1
+
+
+def test_exports_need_a_credential(env):
+    """A user who may use the bridge's socket can neither export nor import keys, nor read their history."""
+    with Cluster(env, n_members=1) as cluster, start(cluster):
+        put(cluster, "k", "secret")
+        user = User(cluster)
+        for words in ("export", "k"), ("history", "k"), ("edit", "k"), ("import", "-"):
+            result = user.run(*words, data=b"put k changed\n")
+            assert result.returncode != 0 and b"root" in result.stderr and not result.stdout, result
+        assert user.run("get", "k").stdout == b"secret"
+
+
+def test_what_the_history_knows(env):
+    """TCP clients and disconnects have no uid, a lease's end is an expiry, times are local, and a restore begins a new history."""
+    (port,) = free_ports(1)
+    with Cluster(env, n_members=1, bridge=PATIENT | {"redis_listen": f"tcp://127.0.0.1:{port}"}) as cluster, start(cluster) as client:
+        with Redis(("127.0.0.1", port)) as redis, Line(cluster.socket) as holder:
+            redis.put("tcp", "v")
+            assert holder.hold("held", "v")
+        client.ask("txn lease grant anchor 100ms put -l anchor leased v")
+        wait_for(lambda: cluster.member_status()[1]["keys"] == 1, 30, "the lock and the lease to end", interval=0.1)
+        (written,), (_, deleted), (_, expired) = (history(cluster, key) for key in ("tcp", "held", "leased"))
+        assert written["author"]["uid"] is None and (deleted["event"], deleted["author"]["uid"]) == ("delete", None)
+        assert (expired["event"], expired["author"]) == ("expire", None)
+
+        local = datetime.datetime.fromtimestamp(expired["time_ms"] / 1000, datetime.timezone(datetime.timedelta(hours=-5)))
+        point = local.replace(tzinfo=None).isoformat(" ", "milliseconds")
+        assert b"put tcp v" in ctl(cluster, "export", "--at", point, "tcp", env=os.environ | {"TZ": "EST5"}).stdout
+
+        ctl(cluster, "backup", f"{cluster.dir}/backup")
+        cluster.members[1].stop()
+        cluster.wipe(1)
+        ctl(cluster, "restore", "--data", cluster.data(1), f"{cluster.dir}/backup")
+        cluster.members[1].start()
+        cluster.wait_leader()
+        put(cluster, "tcp", "restored")
+        assert [change["value"] for change in history(cluster, "")] == ["restored"]
