@@ -124,6 +124,25 @@ def test_editing(env, page):
         assert http.read("?keys").json() == ["app/sub/lock", "apple"]
 
 
+def test_warnings(env, page):
+    """The page shows spaces that tell keys apart, names the size limit before an edit, and warns before an expired key becomes permanent."""
+    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
+        for key in (" ", "a", "a ", "a b", "a\u00a0b"):
+            words_ok(client.ask("put", "-t", "1h", key.encode(), b"old"))
+        words_ok(client.ask("put", b"large", b"x" * (512 * 1024 + 1)))
+        visit(page, Gateway(cluster), "key=large")
+        page.expect("#rows a", [r"\u{20}", "a", r"a\u{20}", "a b", r"a\u{a0}b", "large"])
+        page.expect("#key-note", "512 KiB")
+        page.expect("#key button:disabled", ["Edit"])
+        page.press("a")
+        page.press("Edit")
+        words_ok(client.ask("delete", b"a"))
+        page.type("er", TAB, ENTER, ENTER)
+        page.expect("#editor-problem", "without a TTL")
+        page.press("Save")
+        page.expect("#value", ["older"])
+
+
 def test_line_ends_and_differences(env, page):
     """For all short texts, the difference contains both versions, and restoring the line ends changes no typed line."""
     with Cluster(env, n_members=1) as cluster:

@@ -1,11 +1,10 @@
 // The dialog that creates or edits a key. The typed text stays until it is saved, or the user agrees to discard it.
 import { readKey, write } from "./api.js";
 import { byId, element, setChildren, setText } from "./dom.js";
-import { counted, difference, displayName, editable, hexDump, restoreLineEnds, toBytes, toText } from "./text.js";
+import { VALUE_SIZE_MAX, counted, difference, displayName, editable, hexDump, restoreLineEnds, toBytes, toText } from "./text.js";
 
 const CONTEXT_LINES = 2;
 const SHOWN_LINES_MAX = 5000;
-const VALUE_SIZE_MAX = 512 * 1024;
 const ABSENT = { revision: "0", value: "" };
 
 // `base` is the stored entry that saving replaces. A new key has a `folder` instead of a `key`.
@@ -41,11 +40,12 @@ function setBase(base) {
 }
 
 function showConflict(stored) {
-	const cause = !stored.exists ? "Somebody has deleted this key" : draft.base.exists ? "Somebody has changed this key" : "This key exists";
+	const cause = !stored.exists ? "This key has expired or was deleted" : draft.base.exists ? "Somebody has changed this key" : "This key exists";
+	const advice = stored.exists ? "Check the changes below before you save again." : "Saving again creates it without a TTL or flags.";
 	draft.base = stored;
 	byId("stored").value = editable(toText(stored.value) ?? `A binary value:\n${hexDump(stored.value)}`);
 	byId("stored-field").hidden = !stored.exists;
-	setText("editor-problem", `${cause}, so nothing was saved. Check the changes below before you save again.`);
+	setText("editor-problem", `${cause}, so nothing was saved. ${advice}`);
 	setReviewed(true);
 	byId("text").focus(); // A repeated Enter must not overwrite the other version.
 }

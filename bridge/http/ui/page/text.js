@@ -1,5 +1,6 @@
 // Converts between byte strings and text, and compares texts. Nothing here touches the page.
 
+export const VALUE_SIZE_MAX = 512 * 1024; // The gateway saves no more, but other protocols do.
 const JSON_DEPTH_MAX = 32;
 const DIFF_CELLS_MAX = 16e6;
 const DUMP_BYTES = 256;
@@ -24,11 +25,11 @@ function decode(bytes) {
 // Returns null for a binary value.
 export const toText = (bytes) => (/[\x00-\x08\x0e-\x1f]/.test(bytes) ? null : decode(bytes));
 
-// Invisible characters are escaped, because they could make one key look like another.
+// Invisible characters, unusual spaces, and spaces at either end of a name are escaped, because they could make one key look like another.
 export function displayName(bytes) {
 	const text = decode(bytes);
-	if (text === null) return bytes.replace(/[^ -~]/g, (byte) => `\\x${hex(byte)}`);
-	return text.replace(/[\p{Cc}\p{Cf}]/gu, (character) => `\\u{${hex(character)}}`);
+	if (text === null) return bytes.replace(/[^!-~]/g, (byte) => `\\x${hex(byte)}`);
+	return text.replace(/[\p{Cc}\p{Cf}]|[^\S ]|^ | $/gu, (character) => `\\u{${hex(character)}}`);
 }
 
 export function hexDump(bytes) {

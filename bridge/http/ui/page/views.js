@@ -1,6 +1,6 @@
 // Shows a folder, a key and the sessions. A place is what the address names: view, folder, filter, from and key.
 import { byId, element, link, setChildren, setText } from "./dom.js";
-import { counted, displayName, folderOf, hexDump, indentJson, toText } from "./text.js";
+import { VALUE_SIZE_MAX, counted, displayName, folderOf, hexDump, indentJson, toText } from "./text.js";
 
 const previousPages = new Map(); // The store scans only forwards, so the way back is remembered.
 let shownValue = {};
@@ -98,6 +98,7 @@ function factsOf(entry) {
 function noteOn(entry) {
 	if (!entry.exists) return "This key does not exist.";
 	if (entry.locked) return "This key is locked, so it cannot be changed here.";
+	if (entry.value.length > VALUE_SIZE_MAX) return "A value above 512 KiB cannot be edited here.";
 	return shownValue.kind === "binary" ? "A binary value cannot be edited here." : "";
 }
 
@@ -110,5 +111,5 @@ export function showKey(entry) {
 	setText("key-note", entry ? noteOn(entry) : "");
 	byId("download").disabled = !entry?.exists;
 	byId("delete").disabled = !entry?.exists || entry.locked;
-	byId("edit").disabled = byId("delete").disabled || shownValue.kind === "binary";
+	byId("edit").disabled = byId("delete").disabled || shownValue.kind === "binary" || bytes.length > VALUE_SIZE_MAX;
 }
