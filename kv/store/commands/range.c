@@ -84,7 +84,7 @@ static bool decode_trailer(const uint8_t *data, size_t size, size_t items_size, 
 				     (flags & ITEM_FLAG_LEASE) != 0 ? &item->lease : NULL,
 				     (flags & ITEM_FLAG_LEASE_LEFT) != 0 ? &item->lease_left_ms : NULL};
 
-	if ((flags & ~ITEM_FLAGS) != 0 || size > items_size)
+	if ((flags & ~ITEM_FLAGS) != 0)
 		return false;
 	for (unsigned i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
 		if (numbers[i] == NULL)
@@ -105,24 +105,29 @@ static bool decode_trailer(const uint8_t *data, size_t size, size_t items_size, 
 bool kv_item_decode(const uint8_t **items, size_t *items_size, struct kv_item *ret_item)
 {
 	const uint8_t *data = *items;
-	struct kv_item item;
 
 	if (*items_size < ITEM_OFFSET_KEY)
 		return false;
-	item = (struct kv_item){
-		.revision = get_le64(data + ITEM_OFFSET_REVISION),
-		.value_size = get_le32(data + ITEM_OFFSET_VALUE_SIZE),
-		.key_size = get_le16(data + ITEM_OFFSET_KEY_SIZE),
-	};
-	if (item.key_size == 0 || item.key_size > KV_KEY_SIZE_MAX || item.value_size > KV_VALUE_SIZE_MAX)
+	uint32_t value_size = get_le32(data + ITEM_OFFSET_VALUE_SIZE);
+	uint16_t key_size = get_le16(data + ITEM_OFFSET_KEY_SIZE);
+	size_t size = KV_ITEM_SIZE(key_size, value_size);
+	if (key_size == 0 || key_size > KV_KEY_SIZE_MAX || value_size > KV_VALUE_SIZE_MAX || size > *items_size)
 		return false;
-	if (!decode_trailer(data, KV_ITEM_SIZE(item.key_size, item.value_size), *items_size, &item))
-		return false;
-	item.key = data + ITEM_OFFSET_KEY;
-	item.value = item.key + item.key_size;
-	*items += kv_item_size(&item);
-	*items_size -= kv_item_size(&item);
-	*ret_item = item;
+	/* Each field is assigned, because gcc clears a compound literal of this size with a slow string instruction. */
+	ret_item->key = data + ITEM_OFFSET_KEY;
+	ret_item->key_size = key_size;
+	ret_item->value = ret_item->key + key_size;
+	ret_item->value_size = value_size;
+	ret_item->revision = get_le64(data + ITEM_OFFSET_REVISION);
+	ret_item->deadline = ret_item->lease = ret_item->lease_left_ms = 0;
+	ret_item->attributes = (struct kv_attributes){0};
+	if (get_le16(data + ITEM_OFFSET_FLAGS) != 0) {
+		if (!decode_trailer(data, size, *items_size, ret_item))
+			return false;
+		size = kv_item_size(ret_item);
+	}
+	*items += size;
+	*items_size -= size;
 	return true;
 }
 
