@@ -16,6 +16,8 @@
 
 /* A late reply may have waited behind others while the quorum was lost, so it counts as if it had arrived after this time. */
 #define CONFIRMATION_DELAY_MAX_MS 1000u
+#define LIBEVENT_READ_MAX 4096u
+#define READ_AHEAD_SIZE (60u * 1024u)
 #define NO_REPLY_TEXT "no quorum replied through raft-bridge in time"
 
 struct lane_request {
@@ -105,10 +107,25 @@ static bool is_open(struct bufferevent *stream)
 	return link != NULL;
 }
 
+/* libevent reads at most LIBEVENT_READ_MAX bytes in an event loop iteration, which would split a batch of replies into many small ones. */
+static void read_ahead(struct bufferevent *stream, struct evbuffer *input)
+{
+	static uint8_t bytes[READ_AHEAD_SIZE];
+	if (evbuffer_get_length(input) < LIBEVENT_READ_MAX)
+		return;
+	ssize_t n = recv(bufferevent_getfd(stream), bytes, sizeof bytes, 0);
+	if (n <= 0) /* If the connection has ended, libevent's next read reports that. */
+		return;
+	evbuffer_unfreeze(input, 0);
+	evbuffer_add(input, bytes, (size_t)n);
+	evbuffer_freeze(input, 0);
+}
+
 static void on_input(struct bufferevent *stream, void *arg)
 {
 	struct bridge_link *link = arg;
 	struct evbuffer *input = bufferevent_get_input(stream);
+	read_ahead(stream, input);
 	while (is_open(stream)) {
 		struct evbuffer_ptr from;
 		struct link_line line;
