@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Measures raft-http beside Consul: puts and consistent gets, and the memory and wake-up latency of many blocking queries.
+"""Measures raft-http beside Consul: puts, consistent gets, a contended lock, long lists, and the cost of many blocking queries.
 
-wrk makes the load, and the two stores take turns. Consul gets its load directly at its leader, which is its best case, and does not encrypt.
+wrk makes the puts and gets, and the two stores take turns. Consul gets its load directly at its leader, which is its best case, and does not encrypt.
 """
 import contextlib
 import json
@@ -20,6 +20,7 @@ import script
 from cluster import Skip, cpu_seconds, end_with_parent, free_ports, process_field
 from conda_programs import conda_program
 from gateway import Gateway
+from http_scenarios import fill, handovers_per_second, list_ms
 from other_products import consul_settings, fetch, isolated
 from script import Failure
 from stores import RaftKv
@@ -96,6 +97,26 @@ def measure_loads(options, stores):
     return results
 
 
+def measure_scenarios(options, stores):
+    """Returns {scenario: {store: the median of the rounds}}."""
+    n_clients, n_keys = options.contenders, options.listed_keys
+    scenarios = {f"lock with {n_clients} clients, handovers/s": lambda store: handovers_per_second(store, n_clients, options.duration),
+                 f"list of {n_keys:,} keys and values, ms": lambda store: list_ms(store, "listed/?recurse", n_keys),
+                 f"list of {n_keys:,} keys, ms": lambda store: list_ms(store, "listed/?keys", n_keys)}
+    for store in stores:
+        fill(store, "listed/", n_keys, options.value_size)
+        wait_idle(store)
+    print()
+    table = script.Table(("scenario", "<40"), ("store", "<10"), ("median", ">10", "{:,.1f}"), ("   rounds", ""))
+    results = {}
+    for name, run in scenarios.items():
+        rounds = [[run(store) for store in stores] for _ in range(options.rounds)]
+        for store, figures in zip(stores, zip(*rounds)):
+            median = results.setdefault(name, {})[store.name] = statistics.median(figures)
+            table.line(name, store.name, median, "   " + " ".join(f"{figure:,.1f}" for figure in figures))
+    return results
+
+
 def wait_idle(store):
     """Waits until the servers have processed all queries. A query that blocks has no reply that would show it."""
     for _ in range(60):
@@ -108,10 +129,7 @@ def wait_idle(store):
 
 def measure_blocking(options, store):
     """Holds many blocking queries. The wake-up latency runs from sending a put until all waiters of its key have their reply."""
-    for first in range(0, options.watched_keys, 64):  # The keys must exist, because Consul wakes the waiters of all missing keys together.
-        batch = [{"KV": {"Verb": "set", "Key": f"waiting/{k:06}"}} for k in range(first, first + 64)]
-        if fetch(store.port, "PUT", "/v1/txn", batch, {"X-Consul-Token": store.token})[0] != 200:
-            raise Failure(f"{store.name}: the watched keys could not be written")
+    fill(store, "waiting/", options.watched_keys)  # The keys must exist, because Consul wakes the waiters of all missing keys together.
     index = fetch(store.port, "GET", "/v1/kv/?keys&separator=/", None, {"X-Consul-Token": store.token})[2]["X-Consul-Index"]
     before = [process_field(pid, "VmRSS") for pid in store.pids]
     headers = f"HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Consul-Token: {store.token}\r\n"
@@ -161,19 +179,25 @@ def measure(options):
             own = f" (raft-http has {row['rss_after'][0] / 2**20:.0f} MiB in all)" if isinstance(store, RaftHttp) else ""
             print(f"{store.name:<10}all processes grew by {growth:.0f} MiB{own}; "
                   f"wake-up: median {row['wake_up_p50_ms']:.1f} ms, slowest {row['wake_up_max_ms']:.1f} ms", flush=True)
+        # The lists come last, because the blocking queries would reuse their memory and seem to need less.
+        results["scenarios"] = measure_scenarios(options, stores)
     return results
 
 
 def parse_options():
     parser = script.make_parser(__doc__, members=3, rounds=3, keys=1000, value_size=256, duration=4)
     parser.add_argument("--connections", type=int, default=64)
+    parser.add_argument("--contenders", type=int, default=8, help="clients of the contended lock")
+    parser.add_argument("--listed-keys", type=int, default=10000)
     parser.add_argument("--queries", type=int, default=10000, help="blocking queries")
     parser.add_argument("--watched-keys", type=int, default=5000, help="keys of the blocking queries; 10,000 need a limit of 30,000 open files")
     parser.add_argument("--consul", type=os.path.abspath, help="the consul program; default: the one from conda-forge, through micromamba")
     options = script.parse(parser)
     options.watched_keys = min(options.watched_keys, options.queries)
-    if min(options.watched_keys, options.connections, options.keys, options.duration) < 1:
-        parser.error("--queries, --watched-keys, --connections, --keys and --duration must be at least 1")
+    if min(options.watched_keys, options.connections, options.keys, options.listed_keys, options.duration) < 1:
+        parser.error("--queries, --watched-keys, --connections, --keys, --listed-keys and --duration must be at least 1")
+    if options.contenders < 2:
+        parser.error("--contenders must be at least 2")
     return options
 
 

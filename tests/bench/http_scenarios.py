@@ -1,0 +1,87 @@
+"""The loads of http_gateway.py that wrk cannot make: a contended lock, and a long list. Both check the replies that they time."""
+import base64
+import concurrent.futures
+import contextlib
+import http.client
+import itertools
+import json
+import secrets
+import statistics
+import threading
+import time
+
+from script import Failure
+
+TRANSACTION_SIZE = 64
+LISTS_IN_A_ROUND = 5
+
+
+class Client:
+    """A persistent connection to a store."""
+
+    def __init__(self, store):
+        self.store = store
+        self.connection = http.client.HTTPConnection("127.0.0.1", store.port, timeout=30)
+
+    def close(self):
+        self.connection.close()
+
+    def request(self, method, path, body=None):
+        self.connection.request(method, f"/v1/{path}", body and json.dumps(body).encode(), {"X-Consul-Token": self.store.token})
+        reply = self.connection.getresponse()
+        if reply.status != 200:
+            raise Failure(f"{self.store.name}: {method} {path} failed with {reply.status}: {reply.read(300)!r}")
+        return reply.read()
+
+    def json(self, method, path, body=None):
+        return json.loads(self.request(method, path, body))
+
+
+def fill(store, prefix, n_keys, value_size=0):
+    value = base64.b64encode(b"x" * value_size).decode()
+    operations = [{"KV": {"Verb": "set", "Key": f"{prefix}{k:06}", "Value": value}} for k in range(n_keys)]
+    with contextlib.closing(Client(store)) as client:
+        for first in range(0, n_keys, TRANSACTION_SIZE):
+            client.request("PUT", "txn", operations[first:first + TRANSACTION_SIZE])
+
+
+def list_ms(store, query, n_keys):
+    """Returns the median time until the last byte of a list has arrived."""
+    times = []
+    with contextlib.closing(Client(store)) as client:
+        for _ in range(LISTS_IN_A_ROUND):
+            began = time.monotonic()
+            body = client.request("GET", f"kv/{query}&consistent")
+            times.append((time.monotonic() - began) * 1000)
+            if len(json.loads(body)) != n_keys:
+                raise Failure(f"{store.name}: the list {query} does not have {n_keys} keys")
+    return statistics.median(times)
+
+
+def handovers_per_second(store, n_clients, seconds):
+    """Each client waits with blocking queries until the lock is free, acquires it, and releases it at once.
+
+    An acquisition counts only if the previous holder was another client."""
+    path, holders, start = f"kv/locks/{secrets.token_hex(4)}", [], threading.Barrier(n_clients)
+
+    def contend(session):
+        with contextlib.closing(Client(store)) as client:
+            start.wait()
+            index, end = 0, time.monotonic() + seconds
+            while time.monotonic() < end:
+                entry, = client.json("GET", f"{path}?consistent&index={index}&wait=1s")
+                index = entry["ModifyIndex"]
+                if not entry.get("Session") and client.json("PUT", f"{path}?acquire={session}"):
+                    holders.append(session)
+                    if not client.json("PUT", f"{path}?release={session}"):
+                        raise Failure(f"{store.name}: a holder has lost the lock")
+
+    with contextlib.closing(Client(store)) as client, concurrent.futures.ThreadPoolExecutor(n_clients) as pool:
+        client.request("PUT", path)
+        sessions = [client.json("PUT", "session/create", {"TTL": "1h"})["ID"] for _ in range(n_clients)]
+        began = time.monotonic()
+        list(pool.map(contend, sessions))
+        elapsed = time.monotonic() - began
+        for session in sessions:
+            client.request("PUT", f"session/destroy/{session}")
+    return sum(earlier != later for earlier, later in itertools.pairwise(holders)) / elapsed
