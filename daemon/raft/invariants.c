@@ -72,6 +72,7 @@ void raft_get_own_status(const struct raft *core, struct raft_status *ret_status
 	status->transferring = leads && core->transfer.target != RAFT_NO_MEMBER;
 	status->lease_us = raft_leads_alone(core) ? 0 : raft_lease_until(core);
 	status->promise_us = core->promise.until_us;
+	status->term_start = leads ? core->term_start : 0;
 	status->term_committed = leads && core->commit >= core->term_start;
 	get_membership(core, status);
 }

@@ -379,6 +379,7 @@ struct raft_status {
 	bool transferring;
 	uint64_t lease_us;     /* leader: until when its lease lasts at least; 0: it has none */
 	uint64_t promise_us;   /* until when this member helps nobody to become leader; 0: nothing was promised */
+	uint64_t term_start;   /* leader: the index of the no-op of its term */
 	bool term_committed;   /* leader: the no-op of its term is committed, so reads are possible */
 	uint64_t config_index; /* of the entry that holds the configuration in force; 0: none does */
 	bool config_pending;   /* it is not known to be committed */

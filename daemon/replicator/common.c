@@ -49,6 +49,21 @@ void replica_wake(struct replicator *replica)
 	replica_arm_timer(replica, 0);
 }
 
+int replica_save_file(struct replicator *replica, const char *name, const uint8_t *bytes, size_t size)
+{
+	static const enum disk_job_type jobs[] = {DISK_JOB_STREAM, DISK_JOB_SYNC, DISK_JOB_RENAME};
+	struct disk_job job = {.lane = DISK_LANE_BACKGROUND, .size = size, .buf = bytes};
+	int r = 0;
+
+	(void)snprintf(job.name, sizeof job.name, "%s" DISK_TEMPORARY_SUFFIX, name);
+	(void)snprintf(job.new_name, sizeof job.new_name, "%s", name);
+	for (size_t k = 0; r == 0 && k < sizeof jobs / sizeof *jobs; k++) {
+		job.type = jobs[k];
+		r = replica->disk->ops->run(replica->disk, &job);
+	}
+	return r;
+}
+
 bool replica_is_due(const struct replicator *replica, uint64_t *last_us, uint64_t interval_us)
 {
 	if (*last_us != 0 && replica->now_us < *last_us + interval_us)

@@ -372,8 +372,9 @@ struct replica_inbound {
 
 struct replica_conflict {
 	struct replica_claim claim; /* a leader of this cluster contradicts committed entries */
-	uint64_t commit;	    /* the claim holds only while this is the commit index */
+	uint64_t commit;	    /* the claim holds until the commit index exceeds this */
 	uint64_t logged_us;
+	bool is_saved;
 };
 
 struct replica_warnings {
@@ -527,6 +528,8 @@ static inline uint64_t span_us(uint64_t from_us, uint64_t to_us)
 	return to_us > from_us ? to_us - from_us : 0;
 }
 
+/* Replaces a file in the data directory atomically. This blocks, so it is only for a member that has stopped serving. */
+int replica_save_file(struct replicator *replica, const char *name, const uint8_t *bytes, size_t size);
 /* A rate limit. Returns true and sets *last_us to now if the interval has passed, or if *last_us is 0. */
 bool replica_is_due(const struct replicator *replica, uint64_t *last_us, uint64_t interval_us);
 /* Records a frame that makes the claim. Returns true once, when such frames have kept arriving for certain_us. */

@@ -259,6 +259,8 @@ static void dispatch(struct replicator *replica, const struct transport_event *a
 	if (frame.sender != SENDER_OTHER_CLUSTER && replica_is_control_type(wire->type))
 		replica_note_connection(replica, frame.peer, arrived);
 	enum verdict verdict = verdicts[frame.sender][types[wire->type].purpose];
+	if (verdict == ACCEPT)
+		replica_detect_conflict(replica, &frame);
 	if (verdict == ACCEPT && replica_conflict_ignores(replica, wire->type))
 		verdict = DROP;
 	/* A new directory with a higher term cannot follow this leader, so it can rejoin only if this leader steps down. */

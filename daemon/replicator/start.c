@@ -252,6 +252,8 @@ static int start(struct replicator *replica, char *message)
 		r = start_core(replica, &state, &recovered, message);
 	if (r == 0)
 		r = replica_fence_start(replica, message);
+	if (r == 0)
+		r = replica_conflict_start(replica, message);
 	if (r != 0)
 		return r;
 	log_recovery(replica, &state);

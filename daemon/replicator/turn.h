@@ -33,6 +33,12 @@ uint64_t replica_duplicate(const struct replicator *replica);
 
 /* conflict.c ------------------------------------------------------------------------------------------- */
 
+#define REPLICA_CONFLICT_FILE "conflict"
+
+/* Raises the alarm again if an earlier run has saved it. */
+int replica_conflict_start(struct replicator *replica, char *message);
+/* Checks a frame for the contradictions that the core cannot see. */
+void replica_detect_conflict(struct replicator *replica, const struct replica_frame *frame);
 /* Records that the leader has sent an AppendEntries which contradicts a committed entry. */
 void replica_record_conflict(struct replicator *replica, uint64_t leader);
 /* Returns this member's commit index while the alarm is raised, and otherwise 0. */

@@ -377,6 +377,10 @@ INLINE void code_body(struct codec *codec, struct wire_message *m)
 		code_u64(codec, &m->snapshot_offer.index);
 		code_u64(codec, &m->snapshot_offer.term);
 		code_u64(codec, &m->snapshot_offer.size);
+		if (codec->mode == READ ? codec->at < codec->len : m->snapshot_offer.term_start != 0) {
+			code_u64(codec, &m->snapshot_offer.term_start);
+			require(codec, m->snapshot_offer.term_start != 0, WIRE_E_FORMAT);
+		}
 		return;
 	case WIRE_SNAPSHOT_REQUEST:
 		code_u64(codec, &m->snapshot_request.index);

@@ -81,8 +81,7 @@ uint64_t kv_version_number(const char *text);
 	ALARM(DISPLACED, "displaced", "this member's address in raft.conf differs from the one in its log; the journal says what to do")   \
 	ALARM(OTHER_CLUSTER_KEY, "other_cluster_key",                                                                                      \
 	      "members with another cluster key keep connecting: if this host was reinstalled, it runs a second cluster; see raft-kv(7)")  \
-	ALARM(LOG_CONFLICT, "log_conflict",                                                                                                \
-	      "it has acknowledged writes that the leader lacks: keep this copy, and do not restart it; raft-kv(7) has the steps")
+	ALARM(LOG_CONFLICT, "log_conflict", "it has acknowledged writes that the leader lacks: keep this copy; raft-kv(7) has the steps")
 
 #define KV_CHECK_POSITION(name, succeeds, fails) KV_CHECK_POSITION_##name,
 #define KV_CHECK_BIT(name, succeeds, fails) KV_CHECK_##name = 1 << KV_CHECK_POSITION_##name,

@@ -277,6 +277,7 @@ void sim_platter_drop_away(struct disk *platter);
 bool sim_platter_rot_promise(struct disk *platter,
 			     struct sim_random *random); /* its file; false: there is none to hit */
 bool sim_platter_promise_rotten(const struct disk *platter);
+void sim_platter_remove(struct disk *platter, const char *name); /* if the file exists */
 void sim_platter_drop_promise(struct disk *platter); /* the file is removed */
 void sim_platter_calm(struct disk *platter);	     /* what a stall holds up ends soon */
 bool sim_platter_damaged(const struct disk *platter);

@@ -330,8 +330,8 @@ static int give_to_owner(const char *directory)
  * give_to_owner changes the owner of all files. An unreadable directory passes, because opening it reports the error. */
 static int check_nothing_foreign(const char *directory)
 {
-	static const char *const ours[] = {"lock",	"lost+found", "promise",  "fenced",   "segment-",
-					   "snapshot-", "spare-",     "removed-", "reserve-", "newest-"};
+	static const char *const ours[] = {"lock",   "lost+found", "promise",  "fenced",  "segment-", "snapshot-",
+					   "spare-", "removed-",   "reserve-", "newest-", "conflict"};
 	const struct dirent *entry;
 	int code = CTL_OK;
 	DIR *dir = opendir(directory);

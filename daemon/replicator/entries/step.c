@@ -199,6 +199,7 @@ static void replica_offer_snapshots(struct replicator *replica, const uint64_t *
 		wire.snapshot_offer.index = newest.index;
 		wire.snapshot_offer.term = newest.term;
 		wire.snapshot_offer.size = newest.file_bytes;
+		wire.snapshot_offer.term_start = replica->level >= RAFT_LEVEL_TERM_START ? replica->status.term_start : 0;
 		replica_send_wire(replica, &wire);
 	}
 }

@@ -46,31 +46,13 @@ int replica_fence_start(struct replicator *replica, char *message)
 	return 0;
 }
 
-/* The member may block on the disk here, because it no longer serves any client. */
-static int save(struct replicator *replica)
-{
-	static const enum disk_job_type jobs[] = {DISK_JOB_STREAM, DISK_JOB_SYNC, DISK_JOB_RENAME};
-	uint8_t bytes[FENCE_FILE_SIZE];
-	struct disk_job job = {.lane = DISK_LANE_BACKGROUND,
-			       .name = FENCE_FILE DISK_TEMPORARY_SUFFIX,
-			       .new_name = FENCE_FILE,
-			       .size = sizeof bytes,
-			       .buf = bytes};
-	int r = 0;
-
-	put_le64(bytes, replica->incarnation);
-	for (size_t k = 0; r == 0 && k < sizeof jobs / sizeof *jobs; k++) {
-		job.type = jobs[k];
-		r = replica->disk->ops->run(replica->disk, &job);
-	}
-	return r;
-}
-
 void replica_tick_fence(struct replicator *replica)
 {
 	if (!replica->is_fenced || replica->fence.is_saved || !replica_is_due(replica, &replica->fence.save_tried_us, SAVE_RETRY_US))
 		return;
-	int r = save(replica);
+	uint8_t bytes[FENCE_FILE_SIZE];
+	put_le64(bytes, replica->incarnation);
+	int r = replica_save_file(replica, FENCE_FILE, bytes, sizeof bytes);
 	replica->fence.is_saved = r == 0;
 	if (r != 0)
 		replica_log_lasting(replica, ABOUT_NOTHING, LOG_ERR, "former-data",

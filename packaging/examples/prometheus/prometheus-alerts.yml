@@ -25,7 +25,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has acknowledged writes that the leader lacks"
-          description: "Keep this member's data, and do not restart it. See log_conflict in raft-kv(7)."
+          description: "Keep this member's data. See log_conflict in raft-kv(7)."
 
       - alert: RaftMemberNotHeard
         expr: raftkv_peer_silent{job="raft-kv"} == 1

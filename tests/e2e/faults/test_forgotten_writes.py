@@ -1,12 +1,11 @@
 """Tests a member that loses acknowledged writes while it is stopped, and then starts together with a member that never had them."""
 
-import os
+import json
 import pathlib
-import shutil
 
 import pytest
 from cluster import Cluster, wait_for, words_value
-from membership_commands import done, refused
+from manual_hosts import World, carry_out, procedure
 
 
 def put(cluster, value):
@@ -46,40 +45,49 @@ def test_newest_segment_deleted_while_stopped(env):
         wait_for(lambda: (cluster.voters() or before).get(2, before[2]) != before[2], 60, "the member to rejoin as new")
 
 
-def test_disk_rolled_back(env):
-    """The member with the only copy of acknowledged writes raises an alarm that says to keep it, and its backup has these writes."""
-    # A needless election would let the two histories use the same term.
-    with Cluster(env, n_members=3, raft={"election_timeout_min_ms": 3000, "election_timeout_max_ms": 6000}) as cluster:
-        cluster.wait_voters([1, 2, 3])
-        put(cluster, "old")
-        cluster.wait_agreement()
-        kept = cluster.wait_leader()
-        reverted, absent = cluster.followers(kept)
-        cluster.members[reverted].stop()
-        shutil.copytree(cluster.data(reverted), f"{cluster.dir}/disk-snapshot")
-        cluster.members[reverted].start()
-        cluster.wait_agreement()
-        cluster.members[absent].stop()
-        for _ in range(3):  # Each record of the log says that the earlier ones are committed.
-            put(cluster, "new")
-        cluster.members[reverted].kill()
-        cluster.members[kept].kill()
-        shutil.rmtree(cluster.data(reverted))
-        os.rename(f"{cluster.dir}/disk-snapshot", cluster.data(reverted))
-        cluster.members[reverted].start()
-        cluster.members[absent].start()
-        assert get(cluster) == b"old"
+def run_until_done(host, line):
+    wait_for(lambda: host.attempt(line).returncode == 0, 60, line, interval=0.1)
 
-        cluster.members[kept].start()
-        wait_for(lambda: "Keep this member's copy" in cluster.members[kept].log_since_start(), 60, "the alarm")
-        health = cluster.raftctl("health")
-        assert health.returncode == 1 and health.stdout.count(b"[-]log:") == 1 and b"too far behind" not in health.stdout, health
-        status = cluster.member_status()[kept]
+
+def fork_history(world):
+    """Members 1 and 2 acknowledge a write. Then the disk of member 2 is rolled back, and it serves together with member 3."""
+    wait_for(lambda: world[1].keys()["in_log"], 60, "the credentials to reach the log", interval=0.1)
+    run_until_done(world[1], "raftctl put key old")
+    for k in (2, 3):
+        run_until_done(world[k], f"raftctl --id {k} get -s key")
+    world[2].run("systemctl stop raft@2 && cp -a /var/lib/raft/2 /var/lib/raft/earlier && systemctl start raft@2")
+    world.wait_healthy()
+    world[3].member.stop()
+    for _ in range(8):  # Each record of the log says that the earlier ones are committed.
+        run_until_done(world[1], "raftctl put key new")
+    world[2].member.kill()
+    world[1].member.kill()
+    world[2].run("rm -r /var/lib/raft/2 && mv /var/lib/raft/earlier /var/lib/raft/2 && systemctl start raft@2")
+    world[3].member.start()
+    run_until_done(world[2], "raftctl put later 1")
+
+
+def test_disk_rolled_back(env):
+    """The member with the only copy of acknowledged writes raises an alarm that survives a restart. The manual's steps bring the writes back."""
+    with World(env, "segment_size = 4MiB\nelection_timeout_min_ms = 3000\nelection_timeout_max_ms = 6000\n") as world:
+        fork_history(world)
+        kept = world[1]
+        kept.member.start()
+        wait_for(lambda: "Keep this member's copy" in kept.member.log_since_start(), 60, "the alarm")
+        with world.network.partitioned([1]):
+            kept.run("systemctl restart raft@1")
+            wait_for(lambda: "Keep this member's copy" in kept.member.log_since_start(), 20, "the alarm without a leader")
+        health = kept.attempt("raftctl health")
+        assert health.returncode == 1 and health.stdout.count("[-]log:") == 1 and "too far behind" not in health.stdout, health
+        status = json.loads(kept.attempt("raftctl status --json").stdout)["members"][0]
         assert "log_conflict" in status["alarms"] and status["conflict_index"] == status["commit"], status
-        refused(cluster.raftctl("--id", kept, "backup", f"{cluster.dir}/kept"), f"--key /etc/raft/private/member-{kept}.key")
-        done(cluster.raftctl("--id", kept, "--key", f"{cluster.dir}/private/member-{kept}.key", "backup", f"{cluster.dir}/kept"))
-        done(cluster.raftctl("backup", f"{cluster.dir}/leader"))
-        assert cluster.raftctl("dump", f"{cluster.dir}/kept").stdout == b"put key new\n"
-        assert cluster.raftctl("dump", f"{cluster.dir}/leader").stdout == b"put key old\n"
-        for member in cluster.members.values():
-            member.kill()
+
+        *_, kept_dump, leader_dump, _, log = (kept.run(line if line.startswith("systemctl") else f"cd /run; {line}")
+                                              for line in procedure("troubleshooting", "`[-]log`, `[!]log_conflict`"))
+        assert (kept_dump, leader_dump) == ("put key new\n", "put key old\nput later 1\n") and "new" in log, log
+        *put_aside, _, restore, start = procedure("backup", "Restore a backup")
+        for k in (1, 2, 3):
+            carry_out(world, [line.replace("1", str(k)) for line in [*put_aside, "mkdir /var/lib/raft/1"]], [k] * 4)
+        carry_out(world, [restore.replace("FILE", "/run/kept.backup"), start, "systemctl start raft@2", "systemctl start raft@3"], [1, 1, 2, 3])
+        world.wait_healthy()
+        assert world[3].run("raftctl get key").strip() == "new"

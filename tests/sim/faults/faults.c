@@ -558,9 +558,11 @@ static void calm_member(struct sim *sim, unsigned number)
 	sim_clock_set_wall(sim, number, 0);
 	member->no_connections_until_us = 0;
 	sim_platter_calm(member->disk_files);
-	/* Repeated forged frames can raise an alarm that keeps a member from installing a snapshot until its operator restarts it. */
+	/* Repeated forged frames can raise an alarm that keeps a member from installing a snapshot until its operator removes it. */
 	if (member->up && replica_conflict_index(member->replica) != 0)
 		sim_member_crash(sim, number, SIM_KILL);
+	if (!member->up)
+		sim_platter_remove(member->disk_files, REPLICA_CONFLICT_FILE);
 	/* Somebody made it a member before it started for the first time, and was about to start it: no later than now. */
 	bool is_due = member->absent && !member->removed && ((sim->committed.members >> number) & 1) != 0;
 	if (!member->up && !member->lost && (is_due || sim_fault_is_present(sim, number)))

@@ -351,11 +351,20 @@ bool sim_platter_promise_rotten(const struct disk *base)
 	return ((const struct sim_disk *)base)->promise_rotten;
 }
 
+void sim_platter_remove(struct disk *base, const char *name)
+{
+	struct sim_disk *disk = (struct sim_disk *)base;
+	struct platter_file *file = platter_find(&disk->platter, name);
+	if (file == NULL)
+		return;
+	platter_remove(&disk->platter, file);
+	sim_disk_sync_names(disk);
+}
+
 void sim_platter_drop_promise(struct disk *base)
 {
 	struct sim_disk *disk = (struct sim_disk *)base;
-	platter_remove(&disk->platter, platter_find(&disk->platter, PROMISE_FILE));
-	sim_disk_sync_names(disk);
+	sim_platter_remove(base, PROMISE_FILE);
 	disk->promise_rotten = false;
 }
 

@@ -107,6 +107,10 @@ static void test_offer(void **state)
 	message.snapshot_offer.term = 8;
 	message.snapshot_offer.size = 123456789;
 	assert_same(&frame, &message);
+	add(&frame, 900, 8);
+	seal(&frame);
+	message.snapshot_offer.term_start = 900;
+	assert_same(&frame, &message);
 	free(frame.at);
 }
 
