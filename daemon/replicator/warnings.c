@@ -237,7 +237,9 @@ void replica_note_connection(struct replicator *replica, struct replica_peer *pe
 	for (unsigned k = 0; k < REPLICA_INCOMING_MAX && used->number != arrived->connection; k++)
 		if (all[k].number == arrived->connection || all[k].seen_us < used->seen_us)
 			used = &all[k];
-	if (used->number != arrived->connection) {
+	/* A pause does not count as overlap. An empty member greets on its control connection, and uses it again only when it has the
+	 * snapshot. */
+	if (used->number != arrived->connection || replica->now_us >= used->seen_us + OVERLAP_US) {
 		*used = (struct replica_incoming){.number = arrived->connection, .since_us = replica->now_us};
 		(void)snprintf(used->address, sizeof used->address, "%s", arrived->address);
 	}

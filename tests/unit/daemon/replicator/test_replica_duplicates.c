@@ -39,11 +39,24 @@ static void a_member_that_connects_again_is_one(void **state)
 	cluster_free(cluster);
 }
 
+/* An empty member greets on both connections, and uses the control connection only when its snapshot has told it the feature level. */
+static void a_member_that_joins_slowly_is_one(void **state)
+{
+	struct replica_cluster *cluster = cluster_led_by_first(3);
+	(void)state;
+	send_over(cluster, (const uint64_t[]){7, 8}, 2, 100);
+	send_over(cluster, (const uint64_t[]){7}, 1, 6000);
+	send_over(cluster, (const uint64_t[]){8}, 1, 6000);
+	assert_false(cluster_journal_has(cluster, 1, "duplicate-member"));
+	cluster_free(cluster);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(two_processes_as_one_member_are_named),
 		cmocka_unit_test(a_member_that_connects_again_is_one),
+		cmocka_unit_test(a_member_that_joins_slowly_is_one),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
