@@ -283,6 +283,14 @@ static void trace(struct replicator *replica, enum raft_trace_type type, uint64_
 
 /* One step -------------------------------------------------------------------------------------------- */
 
+/* All members have agreed to a new feature level, but followers tell only the leader when their feature_level_max is lifted. */
+static void forget_lower_levels(struct replicator *replica)
+{
+	for (unsigned k = 0; k < REPLICA_PEERS_MAX; k++)
+		if (replica->peers[k].level < replica->level)
+			replica->peers[k].level = 0;
+}
+
 void replica_follow_core(struct replicator *replica)
 {
 	uint64_t index;
@@ -293,6 +301,7 @@ void replica_follow_core(struct replicator *replica)
 		raft_assert(replica->status.level <= replica->options.level_max);
 		replica->level = replica->status.level;
 		replica->level_check_us = replica->now_us;
+		forget_lower_levels(replica);
 		storage_raise_level(replica->storage, replica->level);
 	}
 	/* Take the cluster identity only from a committed configuration. An uncommitted one may be truncated, and the next leader may
