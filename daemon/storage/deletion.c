@@ -3,6 +3,7 @@
  *
  * Writes to a deleted file succeed, but do not survive a restart. The member must not exit either, because its memory may hold the only
  * copy of the data. So the storage freezes: it rejects entries as on a full disk, and no job is started or completed any more.
+ * Files without data are simply created again.
  */
 #include "daemon/storage/internal.h"
 
@@ -49,12 +50,39 @@ bool deletion_check(struct storage *storage)
 	return true;
 }
 
+static bool is_missing(const struct storage *storage, const char *name)
+{
+	return storage->disk->ops->is_missing != NULL && storage->disk->ops->is_missing(storage->disk, name);
+}
+
+void deletion_forget_spares(struct storage *storage)
+{
+	char name[DISK_NAME_MAX + 1];
+	unsigned n_kept = 0;
+	for (unsigned k = 0; k < storage->n_spares; k++) {
+		segments_spare_name(name, storage->spares[k]);
+		if (!is_missing(storage, name))
+			storage->spares[n_kept++] = storage->spares[k];
+	}
+	storage->n_spares = n_kept;
+}
+
+/* A job in flight may be about to rename the marker. A log that is never idle gets its marker back with the next segment. */
+static void restore_marker(struct storage *storage)
+{
+	struct disk_job job = {.type = DISK_JOB_STREAM, .lane = DISK_LANE_BACKGROUND, .buf = (const uint8_t *)""};
+	segments_marker_name(job.name, storage->identity.incarnation, storage_newest_segment(storage)->sequence);
+	if (storage->has_marker && storage->n_flights == 0 && storage->error == 0 && is_missing(storage, job.name))
+		(void)storage->disk->ops->run(storage->disk, &job); /* The next poll tries again. */
+}
+
 void deletion_poll(struct storage *storage)
 {
 	if (storage->now_us < storage->deletion_check_us)
 		return;
 	storage->deletion_check_us = storage->now_us + CHECK_INTERVAL_US;
-	(void)deletion_check(storage);
+	if (!deletion_check(storage))
+		restore_marker(storage);
 }
 
 const char *storage_deleted_file(const struct storage *storage)

@@ -277,6 +277,7 @@ void segments_background_done(struct storage *storage, const struct storage_back
 bool background_submit(struct storage *storage, const struct storage_background *background, struct disk_job *job);
 
 /* deletion.c */
+void deletion_forget_spares(struct storage *storage); /* drops the preallocated files that were deleted, so that new ones are made */
 bool deletion_check(struct storage *storage); /* returns true if a needed file was deleted */
 void deletion_poll(struct storage *storage);  /* checks at most once a second */
 

@@ -61,6 +61,7 @@ struct disk_job {
 	uint64_t size;		/* PREPARE: of the file; WRITE, STREAM: bytes in buf */
 	const uint8_t *buf;	/* WRITE, STREAM: unchanged and alive until the completion was taken */
 	uint64_t unwritten_max; /* STREAM */
+	bool is_empty;		/* RENAME: the file has no contents, so it is created again if somebody has deleted it */
 	bool drops_cache;	/* STREAM: the file's full pages leave the page cache, up to the end of this piece */
 };
 

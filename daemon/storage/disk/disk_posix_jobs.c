@@ -243,6 +243,16 @@ static int execute_sync(struct posix_disk *disk, struct lane *lane, const struct
 	return fsync(fd) < 0 ? -errno : 0;
 }
 
+/* A lack of space is no error here, because deletion.c tries again. */
+static int create_empty(struct posix_disk *disk, const struct lane *lane, const char *name)
+{
+	int fd = open_file(disk, lane, name, O_WRONLY | O_CREAT);
+	if (fd < 0)
+		return without_quota(fd) == -ENOSPC ? 0 : fd;
+	disk_posix_close_fd(&fd);
+	return sync_directory(disk);
+}
+
 static int execute(struct posix_disk *disk, struct lane *lane, const struct disk_job *job)
 {
 	int r = 0;
@@ -253,6 +263,8 @@ static int execute(struct posix_disk *disk, struct lane *lane, const struct disk
 		return execute_prepare(disk, lane, job);
 	case DISK_JOB_RENAME:
 		r = renameat(disk->directory, job->name, disk->directory, job->new_name);
+		if (r < 0 && errno == ENOENT && job->is_empty)
+			return create_empty(disk, lane, job->new_name);
 		break;
 	case DISK_JOB_REMOVE:
 		r = disk_posix_remove(disk, job->name);

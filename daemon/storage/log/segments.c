@@ -104,7 +104,7 @@ static bool is_tight(struct storage *storage)
 
 static int advance_marker(struct storage *storage, uint64_t sequence)
 {
-	struct disk_job job = {.type = DISK_JOB_RENAME, .lane = DISK_LANE_LOG};
+	struct disk_job job = {.type = DISK_JOB_RENAME, .lane = DISK_LANE_LOG, .is_empty = true};
 	segments_marker_name(job.name, storage->identity.incarnation, sequence - 1);
 	segments_marker_name(job.new_name, storage->identity.incarnation, sequence);
 	int r = flush_submit_job(storage, &job);
@@ -117,6 +117,7 @@ static int advance_marker(struct storage *storage, uint64_t sequence)
  * begins, and if one fails the disk refuses the rest. */
 int segments_roll(struct storage *storage)
 {
+	deletion_forget_spares(storage);
 	if (storage->n_spares == 0)
 		return -EAGAIN;
 	if (segments_reserve(storage) < 0)

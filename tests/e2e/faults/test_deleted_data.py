@@ -82,3 +82,21 @@ def test_newest_log_file_deleted(env):
         cluster.members[1].stop()
         check = cluster.raftctl("check", "--data", cluster.data(1))
         assert check.returncode == 1 and f"DAMAGED {segments[-1].name}".encode() in check.stdout, check
+
+
+def test_files_without_data_deleted(env):
+    """A member whose marker of the newest log file and preallocated files are deleted creates them again, and keeps serving."""
+    with Cluster(env, n_members=1, raft={"segment_size": "4MiB"}) as cluster, cluster.connect() as connection:
+        data = pathlib.Path(cluster.data(1))
+
+        def delete(pattern):
+            for path in wait_for(lambda: list(data.glob(pattern)), 20, pattern):
+                path.unlink()
+
+        for pattern in ("newest-*", "spare-?"):
+            delete(pattern)
+            for _ in range(5):
+                words_ok(connection.ask("put", "key", "x" * 1000000))
+        delete("newest-*")
+        (marker,) = wait_for(lambda: list(data.glob("newest-*")), 20, "an idle member to create the marker")
+        assert marker.name[-16:] == max(data.glob("segment-*")).name[-16:]
