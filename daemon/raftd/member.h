@@ -30,11 +30,12 @@ struct member {
 	struct replicator *replicator;
 	/* member_refresh updates this copy of the replicator's status in each event loop iteration, and for operators' requests. */
 	struct replicator_status status;
-	struct kv_store *store;	   /* the store is replaced by a new object when a snapshot is installed, so this pointer changes */
-	bool has_data;		   /* cached result of member_has_data */
-	bool transfers_leadership; /* the process is stopping, and exits once it has transferred the leadership */
-	uint64_t work;		   /* work done in this event loop iteration that kv_store_effort does not count */
-	uint64_t effort_before;	   /* value of kv_store_effort when this event loop iteration began */
+	struct kv_store *store;		   /* the store is replaced by a new object when a snapshot is installed, so this pointer changes */
+	bool has_data;			   /* cached result of member_has_data */
+	bool transfers_leadership;	   /* the process is stopping, and exits once it has transferred the leadership */
+	uint64_t work;			   /* work done in this event loop iteration that kv_store_effort does not count */
+	uint64_t effort_before;		   /* value of kv_store_effort when this event loop iteration began */
+	uint64_t next_blocked_transfer_us; /* KV_REQUEST_BLOCKED causes no leadership transfer before this time */
 };
 
 static inline uint64_t member_iteration_work(const struct member *member)

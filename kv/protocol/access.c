@@ -43,6 +43,8 @@ static const struct {
 	[KV_REQUEST_USAGE] = {"report the usage of applications", USERS},
 	[KV_REQUEST_APPLICATIONS] = {"see the applications", ALL},
 	[KV_REQUEST_REPLY_LIMIT] = {"read", ALL},
+	[KV_REQUEST_ECHO] = {"test the connection", USERS},
+	[KV_REQUEST_BLOCKED] = {"report a blocked connection", USERS},
 	[KV_REQUEST_INVITATIONS] = {"see the invitations", OPERATORS},
 	[KV_REQUEST_CHANGE_INVITATIONS] = {"invite a host", OPERATORS},
 	/* An invitation may do nothing else, so it is not part of ALL. */

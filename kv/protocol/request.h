@@ -85,7 +85,12 @@ enum kv_request_type {
 	KV_REQUEST_TRADE = 33,
 	KV_REQUEST_CLUSTER_KEY = 34, /* body: empty. Reply to a member that has just joined: KV_ANSWER_OK with the private cluster key */
 	KV_REQUEST_CONVERT_HTTP = 35, /* body: empty. Reply: that of the command KV_CONVERT_HTTP, or KV_ANSWER_REFUSED with a text */
+	KV_REQUEST_ECHO = 40, /* body: KV_ECHO_SIZE bytes. Reply: KV_ANSWER_OK with the same bytes */
+	/* body: member u64. The sender can exchange large packets with that member, but not with this leader. Reply: as for
+	 * KV_REQUEST_TRANSFER, or KV_ANSWER_BUSY if this member has recently followed such a report. */
+	KV_REQUEST_BLOCKED = 41,
 };
+#define KV_ECHO_SIZE 16384u /* more than a jumbo frame */
 #define KV_REPLY_LIMIT_BODY_SIZE 8u
 #define KV_REPLY_ALWAYS_FITS 1024u /* data up to this size are sent even beyond a KV_REQUEST_REPLY_LIMIT */
 #define KV_BUSY_TOO_LARGE 1u

@@ -7,6 +7,7 @@
 #include "kv/protocol/admin.h"
 
 #include <string.h>
+#include <syslog.h>
 
 #define LOG_PAGE_ENTRIES_MAX 4096u
 #define STREAM_BYTES_PER_WORK 256u /* for a backup; tiny keys cost the most per byte */
@@ -131,6 +132,37 @@ static bool take_transfer(const struct admin *admin, struct client *client, cons
 	if (!kv_transfer_decode(item->body, item->size, &target))
 		return false;
 	client_answer_result(client, item->id, replicator_transfer(admin->member->replicator, target));
+	return true;
+}
+
+static bool answer_echo(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
+{
+	(void)admin;
+	if (item->size != KV_ECHO_SIZE)
+		return false;
+	uint8_t *data = client_answer_data(client, item->id, item->size);
+	if (data != NULL)
+		memcpy(data, item->body, item->size);
+	return true;
+}
+
+/* The interval limits the harm if bridges disagree about the best leader. kv/client/engine/blocked.c sends these reports. */
+static bool receive_blocked(const struct admin *admin, struct client *client, const struct kv_frame_item *item)
+{
+	static const uint64_t interval_us = 30000000;
+	struct member *member = admin->member;
+	uint64_t target, now_us = clock_us(CLOCK_MONOTONIC);
+	if (!kv_transfer_decode(item->body, item->size, &target) || target == 0 || target == member->status.id)
+		return false;
+	int r = now_us < member->next_blocked_transfer_us ? REPLICATOR_E_BUSY : replicator_transfer(member->replicator, target);
+	if (r == 0) {
+		member->next_blocked_transfer_us = now_us + interval_us;
+		service_log_lasting(LOG_WARNING, "leader-unreachable", NULL,
+				    "a bridge can exchange large packets with member %ju, but not with this leader: transferring "
+				    "leadership. Check whether this host's network drops large packets (MTU)",
+				    target);
+	}
+	client_answer_result(client, item->id, r);
 	return true;
 }
 
@@ -287,6 +319,8 @@ void admin_receive(const struct admin *admin, struct client *client, const struc
 		[KV_REQUEST_APPLICATIONS] = answer_applications,
 		[KV_REQUEST_USAGE] = take_usage,
 		[KV_REQUEST_TRANSFER] = take_transfer,
+		[KV_REQUEST_ECHO] = answer_echo,
+		[KV_REQUEST_BLOCKED] = receive_blocked,
 		[KV_REQUEST_CHANGE] = take_change,
 		[KV_REQUEST_BOOTSTRAP] = take_bootstrap_or_snapshot,
 		[KV_REQUEST_SNAPSHOT] = take_bootstrap_or_snapshot,

@@ -84,6 +84,8 @@ static void handle_changes(struct engine *engine)
 void engine_link(struct engine *engine, unsigned member, enum engine_link link, uint64_t now_ms)
 {
 	engine->now_ms = now_ms;
+	if (link == ENGINE_LINK_DOWN)
+		blocked_record_close(engine, member);
 	members_link(engine, member, link);
 	handle_changes(engine);
 }
@@ -103,6 +105,8 @@ static void handle_reply(struct engine *engine, unsigned member, const struct kv
 		reads_reply(engine, member, item->id, &answer);
 	else if (type == ID_WATCH)
 		watches_reply(engine->watches, member, item->id, &answer);
+	else if (item->id == request_id(ID_PROBE, BLOCKED_ECHO_ID))
+		blocked_record_echo(engine, member, &answer);
 	else if (type == ID_PROBE)
 		loss_reply(engine, member, item->id, &answer);
 	else if (type == ID_STATUS)
@@ -232,6 +236,7 @@ void engine_tick(struct engine *engine, uint64_t now_ms)
 	members_tick(engine, wants_leader(engine));
 	handle_changes(engine);
 	stuck_tick(engine);
+	blocked_tick(engine);
 }
 
 void engine_gather(struct engine *engine, bool gathers)

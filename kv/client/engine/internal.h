@@ -11,6 +11,7 @@
  *     queues.c  watches/                hold the requests that wait to be sent, and the watches
  *     timeouts.c  loss.c                decide when a request fails, and when it is resent
  *     stuck.c                           detects that requests keep failing
+ *     blocked.c                         asks for another leader if large packets do not reach this one
  *     members.c  window.c  request.c    track the members and the leader, the sequence numbers of writes, and a single request
  *     cluster_id.c                      chooses among clusters that have the same name
  */
@@ -74,13 +75,14 @@ struct member_link {
 	uint64_t id; /* The id is 0 if this array element is unused. */
 	char endpoint[KV_ENDPOINT_MAX + 1];
 	struct kv_frame frame; /* requests that were added and not sent yet */
-	uint64_t sent_ms;    /* The time since which the bridge has waited for a reply from this member, or 0 if no reply is outstanding. */
-	uint64_t heard_ms;   /* when the member's last frame arrived */
-	uint64_t asked_ms;   /* when the last leader query was sent to the member */
-	uint64_t probed_ms;  /* when loss.c last sent a probe */
-	uint64_t flushed_ms; /* the requests that were sent before this time and are still unanswered are lost */
-	unsigned unanswered; /* the number of leader queries since the member last replied to one */
-	uint64_t follows;    /* the id of the leader according to this member's last reply, or 0 if there is none */
+	uint64_t sent_ms;   /* The time since which the bridge has waited for a reply from this member, or 0 if no reply is outstanding. */
+	uint64_t heard_ms;  /* when the member's last frame arrived */
+	uint64_t asked_ms;  /* when the last leader query was sent to the member */
+	uint64_t probed_ms; /* when loss.c last sent a probe */
+	uint64_t probing_since_ms;    /* when the oldest unanswered probe was sent, or 0 */
+	uint64_t flushed_ms;	      /* the requests that were sent before this time and are still unanswered are lost */
+	unsigned unanswered;	      /* the number of leader queries since the member last replied to one */
+	uint64_t follows;	      /* the id of the leader according to this member's last reply, or 0 if there is none */
 	uint64_t lacks_data_until_ms; /* stale reads avoid the member until then, because it has not received the cluster's data yet */
 	uint64_t connection;	      /* the number of times that a connection to the member was established */
 	bool up;
@@ -261,6 +263,10 @@ struct engine {
 	struct members members;
 	struct status status;
 	struct stuck stuck;
+	struct blocked {
+		uint64_t term;		   /* the term of the leader whose connection was blocked */
+		uint32_t untested, echoed; /* a bit for each member that is to get a large request, and for each that has echoed it */
+	} blocked;
 	char unreachable[2][384]; /* error texts for "the leader cannot be reached": [0] for reads, [1] for writes */
 	struct deadlines deadlines;
 	struct client_reads reads;
@@ -378,6 +384,15 @@ void engine_log(const struct engine *engine, struct engine_log_entry entry, cons
 /* Call this when the request has timed out. */
 void stuck_record_failure(struct engine *engine, const struct request *request, struct retry_state *retry);
 void stuck_tick(struct engine *engine);
+
+/* blocked.c ------------------------------------------------------------------------------------------- */
+
+#define BLOCKED_ECHO_ID ID_REST_MASK /* the id of an echo request has the type ID_PROBE, and this in place of a time */
+
+/* Call this when a connection has closed, before the member is demoted. */
+void blocked_record_close(struct engine *engine, unsigned member);
+void blocked_record_echo(struct engine *engine, unsigned member, const struct kv_answer_body *answer);
+void blocked_tick(struct engine *engine);
 
 /* loss.c ---------------------------------------------------------------------------------------------- */
 

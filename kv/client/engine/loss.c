@@ -18,8 +18,12 @@ static void send_probe(struct engine *engine, unsigned member)
 	uint8_t *body = members_add(engine, member, request_id(ID_PROBE, engine->now_ms), KV_REQUEST_GET, KV_GET_BODY_SIZE(sizeof key));
 	if (body != NULL)
 		kv_get_encode(body, engine->members.leader == (int)member ? flags : KV_GET_STALE, key, sizeof key);
-	if (members_send(engine, member))
-		engine->members.all[member].probed_ms = engine->now_ms;
+	if (!members_send(engine, member))
+		return;
+	struct member_link *link = &engine->members.all[member];
+	link->probed_ms = engine->now_ms;
+	if (link->probing_since_ms == 0)
+		link->probing_since_ms = engine->now_ms;
 }
 
 bool loss_check(struct engine *engine, unsigned member, uint64_t sent_ms)
@@ -43,6 +47,7 @@ uint64_t loss_due_ms(const struct engine *engine, uint64_t sent_ms)
 void loss_reply(struct engine *engine, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
 	struct member_link *link = &engine->members.all[member];
+	link->probing_since_ms = 0;
 	/* A rejection proves nothing, because the member sends it at once. */
 	if (answer->answer == KV_ANSWER_OK || answer->answer == KV_ANSWER_NOT_FOUND)
 		link->flushed_ms = max_u64(link->flushed_ms, id & ID_REST_MASK);

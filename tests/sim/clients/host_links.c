@@ -328,6 +328,8 @@ static bool is_unknown(const struct sim *sim, unsigned member, const struct repl
 {
 	unsigned program = sim_level_of_program(sim, member);
 	struct kv_command command;
+	if (request->type == KV_REQUEST_ECHO) /* These links never drop a frame for its size. */
+		return true;
 	if (request->type == KV_REQUEST_COMMAND)
 		return kv_command_decode(request->bytes, request->size, &command) != KV_DECODE_OK ||
 		       status->level < kv_command_request_level(&command) || program < kv_command_level(&command);
