@@ -158,6 +158,12 @@ uint64_t replicator_oldest_write_age_us(const struct replicator *replica)
 	return storage_oldest_write_age_us(replica->storage);
 }
 
+/* True if this member has a snapshot from before it lost its data directory, but not yet the entry that records the new one. */
+static bool names_lost_directory(const struct replicator *replica)
+{
+	return !replica->status.member && replica_find_member(replica, replica->status.id) != NULL;
+}
+
 uint64_t replicator_failed_checks(const struct replicator *replica)
 {
 	uint64_t failed = 0;
@@ -173,7 +179,7 @@ uint64_t replicator_failed_checks(const struct replicator *replica)
 		failed |= REPLICATOR_CHECK_LEADER;
 	if (replica_conflict_index(replica) != 0)
 		failed |= REPLICATOR_CHECK_LOG;
-	else if (committed - replica->applied > LAG_MAX)
+	else if (committed - replica->applied > LAG_MAX || names_lost_directory(replica))
 		failed |= REPLICATOR_CHECK_APPLIED;
 	if (replica_is_suspended(replica) || (replica->status.leader == RAFT_NO_MEMBER && replica_believes(replica, &replica->other_leader)))
 		failed |= REPLICATOR_CHECK_FOUNDING;

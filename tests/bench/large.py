@@ -112,7 +112,7 @@ def measure_snapshots(store, options, figures):
     busy = load.result()
     figures |= {"snapshot_alone_seconds": alone, "snapshot_busy_seconds": max(times), "calm_p99_us": calm["all"]["p99_us"],
                 "snapshot_p99_us": busy["all"]["p99_us"]}
-    say("snapshot alone; the slowest of " + f"{len(times)} under load", f"{alone:.2f} s; {max(times):.2f} s", "2 s")
+    say("snapshot alone; the slowest of " + f"{len(times)} under load", f"{alone:.2f} s; {max(times):.2f} s", per_million(options, 2))
     ratio = busy["all"]["p99_us"] / calm["all"]["p99_us"]
     say("p99 of 16 connections, without and with snapshots all the time",
         f"{calm['all']['p99_us'] / 1e3:.2f}, {busy['all']['p99_us'] / 1e3:.2f} ms: {ratio:.2f} x", "2 x")

@@ -52,14 +52,19 @@ class Members(RaftKv):
 
     def join_empty(self, k, leader, lag_max=0):
         """Restarts member k with an empty data directory. Returns the seconds until the member is a voter and has caught up."""
+        def listed():
+            return next(member for member in json.loads(self.expect("member", "list", "--json"))["members"] if member["id"] == k)
+
+        def has_joined():
+            if any(name.endswith(".part") for name in os.listdir(self.data(k))):
+                return False  # Running raftctl would take CPU time from the transfer.
+            member = listed()
+            return member["role"] == "voter" and member["incarnation"] != lost and self.has_applied(k, leader, lag_max)
+
+        lost = listed()["incarnation"]
         self.members[k].stop()
         self.wipe(k)
-
-        def is_voter():
-            listed = json.loads(self.expect("member", "list", "--json"))["members"]
-            return any(member["id"] == k and member["role"] == "voter" for member in listed)
-
-        return self.start_member(k, lambda: self.has_applied(k, leader, lag_max) and is_voter(), "the empty member")
+        return self.start_member(k, has_joined, "the empty member")
 
     # Snapshots ---------------------------------------------------------------------------------------
 

@@ -8,6 +8,8 @@
 
 /* Copies the status, the feature level and the cluster identity from the core. */
 void replica_follow_core(struct replicator *replica);
+/* Offers the leader's newest snapshot to these members, at most once in a heartbeat interval. */
+void replica_offer_snapshots(struct replicator *replica, const uint64_t *peers, size_t n_peers);
 /*
  * Passes one event to the core with the current time, and carries out the result. `entries` are the event's new entries, or NULL. Returns
  * the core's result or a negative errno. A disk error also stops the member.

@@ -182,7 +182,7 @@ static void replica_send(struct replicator *replica, const struct raft_message *
 		replica_send_wire(replica, &wire);
 }
 
-static void replica_offer_snapshots(struct replicator *replica, const uint64_t *peers, size_t n_peers)
+void replica_offer_snapshots(struct replicator *replica, const uint64_t *peers, size_t n_peers)
 {
 	struct storage_snapshot_info newest;
 	/* If the snapshot that precedes the log is corrupted, nothing is offered until a new one exists. */
@@ -245,7 +245,7 @@ static const struct trace_line {
 static void report_role(struct replicator *replica, uint64_t index, uint64_t n_voters)
 {
 	const struct raft_config_member *self = replica_find_member(replica, replica->options.raft.id);
-	unsigned role = self != NULL ? (unsigned)self->role : 0;
+	unsigned role = self != NULL && replica->status.member ? (unsigned)self->role : 0;
 	struct replica_about about = {.index = index};
 
 	if (role != replica->steps.logged_role && role == REPLICATOR_VOTER && n_voters > 1)

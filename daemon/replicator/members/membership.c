@@ -152,7 +152,12 @@ void replica_probe_directory(struct replicator *replica, const struct replica_fr
 	/* A peer that restarted with an earlier directory may follow this leader already, and then sends a hello only in reply to one. */
 	replica_greet(replica, peer);
 	bool configured_is_in_use = peer->named_us > 0 && replica->now_us < peer->named_us + timeout_us;
-	if (!is_expected(peer, wire, replica_term(replica)) || configured_is_in_use)
+	if (!is_expected(peer, wire, replica_term(replica)))
+		return;
+	/* An empty log needs the snapshot in any case, and a snapshot gives no vote. So its transfer need not wait for the decision. */
+	if (wire->append_reply.rejected && wire->append_reply.conflict_index == 1 && replica->status.base_index > 0)
+		replica_offer_snapshots(replica, &peer->id, 1);
+	if (configured_is_in_use)
 		return;
 	/* The peer may have gone back to the configured directory while its reply was in flight. */
 	if (peer->named_us >= peer->returned.numbered_us || replica->now_us >= peer->returned.numbered_us + timeout_us) {
