@@ -24,7 +24,7 @@ N_STEPS = N_SESSIONS = N_LEASES = 4096
 N_APPLICATIONS = 64
 REFUSALS = {2: "not leader", 4: "busy", 5: "not ready", 6: "bad request", 7: "full"}
 # A single member cannot transfer its leadership, and a client without a credential cannot redeem an invitation.
-EXPECTED_REFUSALS = {"transfer": {"bad request"}, "trade": {"bad request"}, "too many steps in a frame": {"busy"}}
+EXPECTED_REFUSALS = {"transfer": {"bad request"}, "blocked": {"bad request"}, "trade": {"bad request"}, "too many steps in a frame": {"busy"}}
 STALE = 1
 DEADLINE_AFTER = 3
 IF_OTHER_DIGEST = 9
@@ -121,6 +121,8 @@ def cases():
     yield "story", "story", [[bytes(8)] * 20] * 10
     yield "replication", "replication", [[b""] * 20] * 10
     yield "transfer", "transfer", [[bytes(8)] * 20] * 10
+    yield "blocked", "blocked", [[struct.pack("<Q", 2)] * 20] * 10
+    yield "echo", "echo", [[bytes(16384)] * 5] * 10
     yield "bootstrap", "bootstrap", [[b""] * 20] * 10
     yield "step time", "step_time", [[struct.pack("<q8x", 1)] * 20] * 10
     yield "convert again", "convert_http", [[b""] * 20] * 10
