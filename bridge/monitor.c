@@ -345,7 +345,7 @@ static bool write_state(void *arg, struct metrics_text *text)
 {
 	struct monitor *monitor = arg;
 	struct overview *overview = &monitor->overview;
-	struct page_member members[RAFT_MEMBERS_MAX];
+	struct status_member members[RAFT_MEMBERS_MAX];
 	struct page_state state = {.cluster = monitor->sources.config->cluster_name,
 				   .members = members,
 				   .applications = &overview->applications,
@@ -360,7 +360,7 @@ static bool write_state(void *arg, struct metrics_text *text)
 		struct engine_member known = engine_get_member(monitor->sources.engine, k, state.now_ms);
 		if (member->id == 0 || member->id != known.id)
 			continue;
-		members[state.n_members++] = (struct page_member){.id = member->id,
+		members[state.n_members++] = (struct status_member){.id = member->id,
 								  .client = known.endpoint,
 								  .reachable = member->has_status,
 								  .has_status = member->has_status,

@@ -11,7 +11,7 @@
 
 static void write_led_by(struct json *json, const struct page_state *state, uint64_t time_ms)
 {
-	const struct kv_member_status *informed = page_find_informed(state->members, state->n_members);
+	const struct kv_member_status *informed = status_find_informed(state->members, state->n_members);
 	if (informed == NULL) {
 		json_null(json, "led_by");
 		return;
@@ -31,7 +31,7 @@ struct problem {
 	const char *advice;
 };
 
-static void write_problem(struct json *json, const struct page_member *member, const struct problem *problem)
+static void write_problem(struct json *json, const struct status_member *member, const struct problem *problem)
 {
 	json_begin_object(json, NULL);
 	json_u64(json, "member", member->id);
@@ -42,7 +42,7 @@ static void write_problem(struct json *json, const struct page_member *member, c
 }
 
 /* Almost every alarm has a journal event of the same name, with dashes instead of underscores. That event supplies the advice. */
-static void write_alarm(struct json *json, const struct page_member *member, uint64_t alarm)
+static void write_alarm(struct json *json, const struct status_member *member, uint64_t alarm)
 {
 	struct kv_logged_event event = {.member = member->id};
 	struct catalogue_entry entry;
@@ -73,7 +73,7 @@ static void advise_start(uint64_t id, char *text, size_t size)
 			       id);
 }
 
-static void write_unreachable(struct json *json, const struct page_member *member)
+static void write_unreachable(struct json *json, const struct status_member *member)
 {
 	char advice[256];
 	advise_start(member->id, advice, sizeof advice);
@@ -82,12 +82,12 @@ static void write_unreachable(struct json *json, const struct page_member *membe
 
 static void write_problems(struct json *json, const struct page_state *state)
 {
-	bool led = page_find_informed(state->members, state->n_members) != NULL;
+	bool led = status_find_informed(state->members, state->n_members) != NULL;
 	json_begin_array(json, "problems");
 	for (unsigned k = 0; k < state->n_members; k++) {
-		const struct page_member *member = &state->members[k];
+		const struct status_member *member = &state->members[k];
 		uint64_t alarms = member->has_status ? member->status.alarms : 0;
-		uint64_t failed = member->has_status && alarms == 0 ? page_failed_checks(member) : 0;
+		uint64_t failed = member->has_status && alarms == 0 ? status_failed_checks(member) : 0;
 		if (!led) /* The page reports a missing leader once, not for each member. */
 			failed &= ~(uint64_t)KV_CHECK_LEADER;
 		if (!member->reachable)
@@ -127,8 +127,8 @@ static void write_state(struct json *json, const struct page_state *state)
 	json_string(json, "version", RAFT_KV_VERSION);
 	json_u64_or_null(json, "seen_by", state->member != 0, state->member);
 	write_led_by(json, state, time_ms);
-	page_write_members(json, state->cluster, state->members, state->n_members);
-	page_write_applications(json, state->applications);
+	status_write_members(json, state->cluster, state->members, state->n_members);
+	status_write_applications(json, state->applications);
 	write_problems(json, state);
 	json_begin_array(json, "events");
 	for (uint32_t k = state->event_log->count; k > 0; k--) {

@@ -12,7 +12,7 @@
 struct page_state {
 	uint64_t member; /* id of the member that serves the page; 0 if a bridge serves it */
 	const char *cluster;
-	const struct page_member *members;
+	const struct status_member *members;
 	unsigned n_members;
 	const struct kv_applications *applications;
 	const struct kv_event_log *event_log;

@@ -8,7 +8,7 @@
 
 /* Values derived from the members' status --------------------------------------------------------------- */
 
-uint64_t page_term(const struct page_member *members, unsigned n)
+uint64_t status_term(const struct status_member *members, unsigned n)
 {
 	uint64_t term = 0;
 	for (unsigned k = 0; k < n; k++)
@@ -17,18 +17,18 @@ uint64_t page_term(const struct page_member *members, unsigned n)
 	return term;
 }
 
-const struct kv_member_status *page_leader(const struct page_member *members, unsigned n)
+const struct kv_member_status *status_leader(const struct status_member *members, unsigned n)
 {
-	uint64_t term = page_term(members, n);
+	uint64_t term = status_term(members, n);
 	for (unsigned k = 0; k < n; k++)
 		if (members[k].has_status && members[k].status.role == RAFT_LEADER && members[k].status.term == term)
 			return &members[k].status;
 	return NULL;
 }
 
-enum page_copies page_compare_copies(const struct page_member *members, unsigned n)
+enum status_copies status_compare_copies(const struct status_member *members, unsigned n)
 {
-	enum page_copies result = PAGE_COPIES_AGREE;
+	enum status_copies result = STATUS_COPIES_AGREE;
 	for (unsigned a = 0; a < n; a++) {
 		for (unsigned b = a + 1; b < n; b++) {
 			const struct kv_member_status *x = &members[a].status;
@@ -36,20 +36,20 @@ enum page_copies page_compare_copies(const struct page_member *members, unsigned
 			if (!members[a].has_status || !members[b].has_status)
 				continue;
 			if (x->applied == y->applied && x->state_hash != y->state_hash)
-				return PAGE_COPIES_DIFFER;
+				return STATUS_COPIES_DIFFER;
 			if (x->applied != y->applied)
-				result = PAGE_COPIES_INCOMPARABLE;
+				result = STATUS_COPIES_INCOMPARABLE;
 		}
 	}
 	return result;
 }
 
-uint64_t page_lag(const struct kv_member_status *status, const struct kv_member_status *leader)
+uint64_t status_lag(const struct kv_member_status *status, const struct kv_member_status *leader)
 {
 	return leader->commit > status->applied ? leader->commit - status->applied : 0;
 }
 
-uint64_t page_failed_checks(const struct page_member *member)
+uint64_t status_failed_checks(const struct status_member *member)
 {
 	uint64_t failed = kv_status_failed_checks(&member->status);
 	const struct kv_follower *seen = member->replication;
@@ -63,42 +63,42 @@ uint64_t page_failed_checks(const struct page_member *member)
 	return seen->match > 0 ? failed & ~(uint64_t)KV_CHECK_HEARD : failed;
 }
 
-uint64_t page_unknown_checks(const struct page_member *member)
+uint64_t status_unknown_checks(const struct status_member *member)
 {
 	bool is_heard_known = member->replication != NULL || member->status.role == RAFT_LEADER;
-	return kv_status_unknown_checks(&member->status) & ~page_failed_checks(member) & ~(is_heard_known ? (uint64_t)KV_CHECK_HEARD : 0);
+	return kv_status_unknown_checks(&member->status) & ~status_failed_checks(member) & ~(is_heard_known ? (uint64_t)KV_CHECK_HEARD : 0);
 }
 
-enum page_verdict page_evaluate(const struct page_member *member, uint64_t checks)
+enum status_verdict status_evaluate(const struct status_member *member, uint64_t checks)
 {
-	if (!member->has_status || (page_failed_checks(member) & checks) != 0)
-		return PAGE_FAILS;
-	return kv_status_has(&member->status, KV_FACT_failed_checks) ? PAGE_PASSES : PAGE_UNKNOWN;
+	if (!member->has_status || (status_failed_checks(member) & checks) != 0)
+		return STATUS_FAILS;
+	return kv_status_has(&member->status, KV_FACT_failed_checks) ? STATUS_PASSES : STATUS_UNKNOWN;
 }
 
-const struct kv_member_status *page_find_informed(const struct page_member *members, unsigned n)
+const struct kv_member_status *status_find_informed(const struct status_member *members, unsigned n)
 {
-	const struct kv_member_status *found = page_leader(members, n);
-	uint64_t term = page_term(members, n);
+	const struct kv_member_status *found = status_leader(members, n);
+	uint64_t term = status_term(members, n);
 	for (unsigned k = 0; k < n && found == NULL; k++)
 		if (members[k].has_status && members[k].status.leader != 0 && members[k].status.term == term)
 			found = &members[k].status;
 	return found;
 }
 
-static bool is_healthy(const struct page_member *member)
+static bool is_healthy(const struct status_member *member)
 {
 	if (member->has_status)
-		return (page_failed_checks(member) & ~(uint64_t)KV_CHECK_LEADER) == 0;
+		return (status_failed_checks(member) & ~(uint64_t)KV_CHECK_LEADER) == 0;
 	return member->replication == NULL || member->replication->state == KV_FOLLOWER_CURRENT;
 }
 
-struct page_quorum page_count_quorum(const struct page_member *members, unsigned n)
+struct status_quorum status_count_quorum(const struct status_member *members, unsigned n)
 {
-	const struct kv_member_status *informed = page_find_informed(members, n);
+	const struct kv_member_status *informed = status_find_informed(members, n);
 	const struct kv_member_status *newest = informed;
-	struct page_quorum quorum = {.tolerated = -1};
-	for (const struct page_member *member = members; member < members + n; member++) {
+	struct status_quorum quorum = {.tolerated = -1};
+	for (const struct status_member *member = members; member < members + n; member++) {
 		bool votes = member->reachable && (member->has_status ? member->status.role != RAFT_LEARNER : member->is_voter);
 		quorum.reachable += votes;
 		quorum.healthy += votes && is_healthy(member);
@@ -114,22 +114,22 @@ struct page_quorum page_count_quorum(const struct page_member *members, unsigned
 	return quorum;
 }
 
-uint64_t page_level(const struct kv_member_status *status)
+uint64_t status_level(const struct kv_member_status *status)
 {
 	return status->feature_level != 0 ? status->feature_level : RAFT_LEVEL_MIN;
 }
 
-uint64_t page_level_known(const struct kv_member_status *status)
+uint64_t status_level_known(const struct kv_member_status *status)
 {
 	return status->feature_level_known != 0 ? status->feature_level_known : RAFT_LEVEL_MIN;
 }
 
-void page_format_version(char text[PAGE_VERSION_SIZE], uint64_t version)
+void status_format_version(char text[STATUS_VERSION_SIZE], uint64_t version)
 {
 	if (version == 0)
-		(void)snprintf(text, PAGE_VERSION_SIZE, "0.1");
+		(void)snprintf(text, STATUS_VERSION_SIZE, "0.1");
 	else
-		(void)snprintf(text, PAGE_VERSION_SIZE, "%u.%u.%u", (unsigned)(version >> 32 & UINT16_MAX),
+		(void)snprintf(text, STATUS_VERSION_SIZE, "%u.%u.%u", (unsigned)(version >> 32 & UINT16_MAX),
 			       (unsigned)(version >> 16 & UINT16_MAX), (unsigned)(version & UINT16_MAX));
 }
 
@@ -154,12 +154,12 @@ static void write_status_fields(struct json *json, const struct kv_member_status
 	}
 }
 
-void page_write_verdict(struct json *json, const char *key, enum page_verdict verdict)
+void status_write_verdict(struct json *json, const char *key, enum status_verdict verdict)
 {
-	if (verdict == PAGE_UNKNOWN)
+	if (verdict == STATUS_UNKNOWN)
 		json_null(json, key);
 	else
-		json_bool(json, key, verdict == PAGE_PASSES);
+		json_bool(json, key, verdict == STATUS_PASSES);
 }
 
 static void write_replication(struct json *json, const struct kv_follower *seen)
@@ -177,28 +177,28 @@ static void write_replication(struct json *json, const struct kv_follower *seen)
 	json_end_object(json);
 }
 
-static void write_status(struct json *json, const struct page_member *member, const struct kv_member_status *leader)
+static void write_status(struct json *json, const struct status_member *member, const struct kv_member_status *leader)
 {
 	const struct kv_member_status *status = &member->status;
-	char version[PAGE_VERSION_SIZE];
-	page_format_version(version, status->version);
+	char version[STATUS_VERSION_SIZE];
+	status_format_version(version, status->version);
 	json_string(json, "version", version);
 	json_string(json, "role", raft_role_name(status->role));
 	json_u64_or_null(json, "follows", status->leader != 0, status->leader);
-	json_u64_or_null(json, "lag", leader != NULL, leader != NULL ? page_lag(status, leader) : 0);
+	json_u64_or_null(json, "lag", leader != NULL, leader != NULL ? status_lag(status, leader) : 0);
 	json_string(json, "read_mode", status->lease != 0 ? "lease" : "index");
-	json_u64(json, "feature_level", page_level(status));
-	json_u64(json, "feature_level_known", page_level_known(status));
+	json_u64(json, "feature_level", status_level(status));
+	json_u64(json, "feature_level_known", status_level_known(status));
 	write_status_fields(json, status);
 	json_milli(json, "uptime_seconds", status->uptime_ms);
-	page_write_verdict(json, "ready", page_evaluate(member, UINT64_MAX));
+	status_write_verdict(json, "ready", status_evaluate(member, UINT64_MAX));
 	json_begin_array(json, "alarms");
 	for (uint64_t alarms = status->alarms; alarms != 0; alarms &= alarms - 1)
 		json_string(json, NULL, kv_alarm_name(alarms & -alarms));
 	json_end_array(json);
 }
 
-static void write_member(struct json *json, const struct page_member *member, const struct kv_member_status *leader)
+static void write_member(struct json *json, const struct status_member *member, const struct kv_member_status *leader)
 {
 	json_begin_object(json, NULL);
 	json_u64(json, "id", member->id);
@@ -209,34 +209,34 @@ static void write_member(struct json *json, const struct page_member *member, co
 	} else {
 		json_null(json, "role");
 		if (member->reachable)
-			json_u64_or_null(json, "lag", member->lag != PAGE_LAG_UNKNOWN, member->lag);
+			json_u64_or_null(json, "lag", member->lag != STATUS_LAG_UNKNOWN, member->lag);
 	}
 	write_replication(json, member->replication);
 	json_end_object(json);
 }
 
-void page_write_members(struct json *json, const char *cluster, const struct page_member *members, unsigned n)
+void status_write_members(struct json *json, const char *cluster, const struct status_member *members, unsigned n)
 {
-	const struct kv_member_status *leader = page_leader(members, n);
-	enum page_copies copies = page_compare_copies(members, n);
-	const struct page_quorum quorum = page_count_quorum(members, n);
+	const struct kv_member_status *leader = status_leader(members, n);
+	enum status_copies copies = status_compare_copies(members, n);
+	const struct status_quorum quorum = status_count_quorum(members, n);
 	json_string(json, "cluster", cluster);
 	json_u64_or_null(json, "leader", leader != NULL, leader != NULL ? leader->id : 0);
-	json_u64(json, "term", page_term(members, n));
-	json_u64_or_null(json, "feature_level", leader != NULL, leader != NULL ? page_level(leader) : 0);
+	json_u64(json, "term", status_term(members, n));
+	json_u64_or_null(json, "feature_level", leader != NULL, leader != NULL ? status_level(leader) : 0);
 	json_u64_or_null(json, "voters", quorum.voters > 0, quorum.voters);
 	json_u64_or_null(json, "failures_tolerated", quorum.tolerated >= 0, (uint64_t)quorum.tolerated);
-	if (copies == PAGE_COPIES_INCOMPARABLE)
+	if (copies == STATUS_COPIES_INCOMPARABLE)
 		json_null(json, "copies_agree");
 	else
-		json_bool(json, "copies_agree", copies == PAGE_COPIES_AGREE);
+		json_bool(json, "copies_agree", copies == STATUS_COPIES_AGREE);
 	json_begin_array(json, "members");
 	for (unsigned k = 0; k < n; k++)
 		write_member(json, &members[k], leader);
 	json_end_array(json);
 }
 
-void page_write_applications(struct json *json, const struct kv_applications *applications)
+void status_write_applications(struct json *json, const struct kv_applications *applications)
 {
 	json_begin_array(json, "applications");
 	for (unsigned k = 0; k < applications->n; k++) {

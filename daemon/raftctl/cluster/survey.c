@@ -20,7 +20,7 @@ void survey_ask(struct links *links, unsigned n_members, uint64_t connect_us, ui
 	*ret = (struct survey){.n = links->n, .n_members = n_members};
 	links_ask_all(links, KV_REQUEST_STATUS, connect_us, answer_us);
 	for (const struct link *link; (link = links_next_answer(links)) != NULL;) {
-		struct page_member *member = &ret->members[link - links->links];
+		struct status_member *member = &ret->members[link - links->links];
 		uint64_t now_us = clock_us(CLOCK_MONOTONIC);
 		member->reachable = member->has_status = kv_status_decode(link->answer.data, link->answer.size, &member->status);
 		if (survey_reachable(ret) == n_members)
@@ -85,7 +85,7 @@ int survey_take(struct ctl *ctl, struct survey *ret)
 	survey_ask(links, id != 0 ? 1 : ctl->config.n_members, min_u64(timeout_us, links->connect_us),
 		   min_u64(timeout_us, links->connect_us + REPLY_US), ret);
 	(void)links_report_refusal(links);
-	ret->leader = page_leader(ret->members, ret->n_members);
+	ret->leader = status_leader(ret->members, ret->n_members);
 	uint64_t leader_id = ret->leader != NULL ? ret->leader->id : id != 0 ? ret->members[0].status.leader : 0;
 	ctl_ask_replication(ctl, ctl->options.live ? 0 : leader_id, &ret->replication);
 	for (unsigned k = 0; k < ret->n_members; k++)
@@ -119,7 +119,7 @@ int ctl_check_neighbours(const struct ctl *ctl, uint64_t id, const struct neighb
 {
 	static struct config others;
 	struct survey survey;
-	const struct page_member *newest = NULL;
+	const struct status_member *newest = NULL;
 	const char *text = advice->text;
 	others = ctl->config;
 	others.n_members = 0;
@@ -129,7 +129,7 @@ int ctl_check_neighbours(const struct ctl *ctl, uint64_t id, const struct neighb
 	if (others.n_members == 0 || ctl->options.force)
 		return CTL_OK;
 	int code = survey_others(&ctl->access, &others, &survey);
-	for (const struct page_member *member = survey.members; member < survey.members + survey.n; member++) {
+	for (const struct status_member *member = survey.members; member < survey.members + survey.n; member++) {
 		if (!member->has_status || (member->status.term == 0 && member->status.last == 0))
 			continue; /* A member without a term and without entries has no data. */
 		if (member->status.leader != 0 && advice->with_leader != NULL)

@@ -25,7 +25,7 @@ const struct kv_follower *ctl_heard_since(const struct ctl_replication *replicat
 struct survey {
 	/* The first n_members of the n entries are the cluster's members. Further entries appear only in raft.conf. */
 	unsigned n, n_members;
-	struct page_member members[RAFT_MEMBERS_MAX];
+	struct status_member members[RAFT_MEMBERS_MAX];
 	bool refuses[RAFT_MEMBERS_MAX]; /* The member rejects this host's credentials, and `refusals` has the reason. */
 	enum transport_refusal refusals[RAFT_MEMBERS_MAX];
 	/* Only survey_take fills the remaining fields. */

@@ -36,7 +36,7 @@ struct health_command {
 static void check_members(struct ctl *ctl, struct health_command *health)
 {
 	for (unsigned k = 0; k < health->survey.n_members; k++) {
-		const struct page_member *member = &health->survey.members[k];
+		const struct status_member *member = &health->survey.members[k];
 		const struct kv_member *listed = kv_membership_find(&ctl->membership, member->id);
 		char *why = health->next_start_problem[k];
 		health->joining[k] = listed != NULL && listed->role == KV_MEMBER_JOINING;
@@ -46,11 +46,11 @@ static void check_members(struct ctl *ctl, struct health_command *health)
 	}
 }
 
-static enum page_verdict evaluate(const struct health_command *health, unsigned k)
+static enum status_verdict evaluate(const struct health_command *health, unsigned k)
 {
 	if (health->joining[k] || health->next_start_problem[k][0] != '\0')
-		return PAGE_FAILS;
-	return page_evaluate(&health->survey.members[k], health->checks);
+		return STATUS_FAILS;
+	return status_evaluate(&health->survey.members[k], health->checks);
 }
 
 /* Returns the name of a check, which is its text before the colon, such as "disk". */
@@ -61,14 +61,14 @@ static const char *name_check(uint64_t check, char ret[NAME_SIZE])
 	return ret;
 }
 
-static void print_checks(const struct page_member *member, uint64_t checks)
+static void print_checks(const struct status_member *member, uint64_t checks)
 {
-	char name[NAME_SIZE], version[PAGE_VERSION_SIZE];
-	page_format_version(version, member->status.version);
+	char name[NAME_SIZE], version[STATUS_VERSION_SIZE];
+	status_format_version(version, member->status.version);
 	for (; checks != 0; checks &= checks - 1) {
 		uint64_t check = checks & -checks;
-		bool failed = (page_failed_checks(member) & check) != 0;
-		if ((page_unknown_checks(member) & check) != 0)
+		bool failed = (status_failed_checks(member) & check) != 0;
+		if ((status_unknown_checks(member) & check) != 0)
 			printf("  [?]%s: unknown, version %s does not report it\n", name_check(check, name), version);
 		else
 			printf("  [%c]%s\n", failed ? '-' : '+', kv_check_text(check, failed));
@@ -90,10 +90,10 @@ static bool is_http_upgrade_pending(const struct survey *survey)
 
 static void print_text(const struct health_command *health)
 {
-	static const char *const verdicts[] = {[PAGE_FAILS] = "not ", [PAGE_UNKNOWN] = "unknown whether ", [PAGE_PASSES] = ""};
+	static const char *const verdicts[] = {[STATUS_FAILS] = "not ", [STATUS_UNKNOWN] = "unknown whether ", [STATUS_PASSES] = ""};
 	const struct survey *survey = &health->survey;
 	for (unsigned k = 0; k < survey->n; k++) {
-		const struct page_member *member = &survey->members[k];
+		const struct status_member *member = &survey->members[k];
 		if (!survey_shows(survey, k))
 			continue;
 		if (!member->has_status) {
@@ -127,16 +127,16 @@ static void write_json(const struct health_command *health, struct json *json)
 	uint64_t checks = health->checks;
 	json_begin_array(json, "members");
 	for (unsigned k = 0; k < survey->n; k++) {
-		const struct page_member *member = &survey->members[k];
-		uint64_t failed = member->has_status ? page_failed_checks(member) & checks : 0;
-		uint64_t unknown = member->has_status ? page_unknown_checks(member) & checks : 0;
+		const struct status_member *member = &survey->members[k];
+		uint64_t failed = member->has_status ? status_failed_checks(member) & checks : 0;
+		uint64_t unknown = member->has_status ? status_unknown_checks(member) & checks : 0;
 		char name[NAME_SIZE];
 		if (!survey_shows(survey, k))
 			continue;
 		json_begin_object(json, NULL);
 		json_u64(json, "id", member->id);
 		json_bool(json, "reachable", survey->members[k].has_status);
-		page_write_verdict(json, health->healthy_word, evaluate(health, k));
+		status_write_verdict(json, health->healthy_word, evaluate(health, k));
 		json_begin_array(json, "failed");
 		for (uint64_t check = 1; check <= checks; check <<= 1)
 			if ((failed & check) != 0)
@@ -204,6 +204,6 @@ int ctl_health(struct ctl *ctl)
 			sessions_report(ctl, survey, NULL);
 	}
 	for (unsigned k = 0; k < survey->n; k++)
-		is_healthy &= !survey_shows(survey, k) || evaluate(&health, k) == PAGE_PASSES;
+		is_healthy &= !survey_shows(survey, k) || evaluate(&health, k) == STATUS_PASSES;
 	return survey_reachable(survey) == 0 ? CTL_UNREACHABLE : is_healthy ? CTL_OK : CTL_NEGATIVE;
 }

@@ -30,7 +30,7 @@ static void gather(struct ctl *ctl, const struct survey *survey, struct sources 
 		kv_applications_add(&sources->all[0].applications, socket->name, socket->prefix)->max = socket->max;
 	}
 	for (unsigned k = 0; k < survey->n_members; k++) {
-		const struct page_member *member = &survey->members[k];
+		const struct status_member *member = &survey->members[k];
 		struct source *source = &sources->all[sources->n];
 		if (!member->has_status)
 			continue;

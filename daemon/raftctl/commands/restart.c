@@ -84,7 +84,7 @@ static int find_units(struct restart *restart)
 
 /* Describes a member for rolling.h. ctl->membership has its role from the time when raftctl started. Its status shows whether it has gained
  * or lost its vote since then. If no member replied at the start, all members in raft.conf count as voters. */
-static struct rolling_member describe(const struct ctl *ctl, const struct page_member *member)
+static struct rolling_member describe(const struct ctl *ctl, const struct status_member *member)
 {
 	const struct kv_member *listed = kv_membership_find(&ctl->membership, member->id);
 	const struct kv_member_status *status = &member->status;

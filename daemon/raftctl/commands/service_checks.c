@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-uint64_t service_rejects_writes(const struct page_member *member)
+uint64_t service_rejects_writes(const struct status_member *member)
 {
 	uint64_t alarms = member->has_status ? member->status.alarms & (KV_ALARM_STORE_FULL | KV_ALARM_DISK_FULL) : 0;
 	return alarms & -alarms;

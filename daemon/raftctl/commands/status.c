@@ -30,9 +30,9 @@ static void print_level(const struct survey *survey, uint64_t level)
 	bool is_old[RAFT_MEMBERS_MAX] = {0}, is_missing[RAFT_MEMBERS_MAX] = {0}, holds[RAFT_MEMBERS_MAX] = {0};
 	bool could_rise = false;
 	for (unsigned k = 0; k < survey->n_members; k++) {
-		const struct page_member *member = &survey->members[k];
+		const struct status_member *member = &survey->members[k];
 		is_missing[k] = !member->has_status;
-		is_old[k] = member->has_status && page_level_known(&member->status) <= level;
+		is_old[k] = member->has_status && status_level_known(&member->status) <= level;
 		holds[k] = member->has_status && member->status.feature_level_held != 0 && member->status.feature_level_held <= level;
 		could_rise |= member->has_status && !is_old[k];
 	}
@@ -85,12 +85,12 @@ static void print_member(const struct kv_member_status *status, const struct kv_
 	char rss[TEXT_SIZE];
 	char disk[TEXT_SIZE];
 	char behind[TEXT_SIZE] = "-";
-	char version[PAGE_VERSION_SIZE];
-	page_format_version(version, status->version);
+	char version[STATUS_VERSION_SIZE];
+	status_format_version(version, status->version);
 	format_bytes(rss, status->rss_bytes);
 	format_bytes(disk, status->disk_bytes);
 	if (leader != NULL)
-		(void)snprintf(behind, sizeof behind, "%" PRIu64, page_lag(status, leader));
+		(void)snprintf(behind, sizeof behind, "%" PRIu64, status_lag(status, leader));
 	printf("%6" PRIu64 "  %-13s %8s %6" PRIu64 " %*" PRIu64 " %*" PRIu64 " %*" PRIu64 " %8s %10" PRIu64 " %10s %10s %8s %8" PRIu64
 	       "  %016" PRIx64 "\n",
 	       status->id, raft_role_name(status->role), version, status->term, width, status->snapshot_index, width, status->commit, width,
@@ -129,7 +129,7 @@ static void print_warnings(const struct survey *survey)
 	const char *before = "\n"; /* An empty line precedes the first warning. */
 	for (unsigned k = 0; k < survey->n; k++) {
 		const struct kv_member_status *status = &survey->members[k].status;
-		uint64_t failed = survey->members[k].has_status ? page_failed_checks(&survey->members[k]) : 0;
+		uint64_t failed = survey->members[k].has_status ? status_failed_checks(&survey->members[k]) : 0;
 		uint64_t alarms = survey->members[k].has_status ? status->alarms : 0;
 		/* A running member outside the cluster was removed, was not added yet, or has data from before a recovery. */
 		if (k >= survey->n_members && survey_shows(survey, k)) {
@@ -213,8 +213,8 @@ static void print_applications(const struct kv_applications *applications)
 /* Prints the leader, or why none is shown. "No leader" is reserved for members that have data and know of no leader. */
 static void print_headline(const struct config *config, const struct survey *survey)
 {
-	const struct kv_member_status *informed = page_find_informed(survey->members, survey->n_members);
-	uint64_t term = page_term(survey->members, survey->n_members);
+	const struct kv_member_status *informed = status_find_informed(survey->members, survey->n_members);
+	uint64_t term = status_term(survey->members, survey->n_members);
 	unsigned n_reachable = survey_reachable(survey);
 	bool is_unheard[RAFT_MEMBERS_MAX] = {0};
 	printf("cluster %s: ", config->cluster_name);
@@ -232,14 +232,14 @@ static void print_headline(const struct config *config, const struct survey *sur
 		printf("no leader in term %" PRIu64, term);
 	printf(", %u of %u members reachable", n_reachable, survey->n_members);
 	for (unsigned k = 0; k < survey->n_members; k++)
-		is_unheard[k] = survey->members[k].has_status && (page_failed_checks(&survey->members[k]) & KV_CHECK_HEARD) != 0;
+		is_unheard[k] = survey->members[k].has_status && (status_failed_checks(&survey->members[k]) & KV_CHECK_HEARD) != 0;
 	print_ids(survey, ", but the leader does not hear member", is_unheard);
 	printf("\n");
 }
 
 static void print_tolerance(const struct survey *survey)
 {
-	const struct page_quorum quorum = page_count_quorum(survey->members, survey->n_members);
+	const struct status_quorum quorum = status_count_quorum(survey->members, survey->n_members);
 	if (quorum.tolerated < 0)
 		return;
 	if (quorum.voters < 3)
@@ -259,13 +259,13 @@ static void print_table(const struct config *config, const struct survey *survey
 	print_headline(config, survey);
 	print_tolerance(survey);
 	if (leader != NULL)
-		print_level(survey, page_level(leader));
+		print_level(survey, status_level(leader));
 	print_clocks(survey);
 	print_timeouts(survey, config->election_timeout_min_ms);
 	printf("\n%6s  %-13s %8s %6s %*s %*s %*s %8s %10s %10s %10s %8s %8s  %s\n", "member", "role", "version", "term", width, "snapshot",
 	       width, "commit", width, "applied", "lag", "keys", "disk", "rss", "uptime", "pid", "state");
 	for (unsigned k = 0; k < survey->n; k++) {
-		const struct page_member *member = &survey->members[k];
+		const struct status_member *member = &survey->members[k];
 		if (member->has_status)
 			print_member(&member->status, k < survey->n_members ? leader : NULL, width);
 		else if (k < survey->n_members)
@@ -277,10 +277,10 @@ static void print_table(const struct config *config, const struct survey *survey
 	if (leader != NULL)
 		print_lease(leader);
 	unsigned n = survey_reachable(survey);
-	switch (page_compare_copies(survey->members, survey->n_members)) {
+	switch (status_compare_copies(survey->members, survey->n_members)) {
 	/* Agreement is reported only with a leader and at least two replies. Without a leader the members may have no data, and a single
 	 * copy proves nothing. */
-	case PAGE_COPIES_AGREE:
+	case STATUS_COPIES_AGREE:
 		if (leader == NULL || n < 2)
 			break;
 		if (n == survey->n_members)
@@ -288,11 +288,11 @@ static void print_table(const struct config *config, const struct survey *survey
 		else
 			printf("\n%u of %u copies were compared, and agree\n", n, survey->n_members);
 		break;
-	case PAGE_COPIES_INCOMPARABLE:
+	case STATUS_COPIES_INCOMPARABLE:
 		printf("\nthe members are at different entries, which is normal while clients write. To compare their copies: raftctl "
 		       "verify\n");
 		break;
-	case PAGE_COPIES_DIFFER:
+	case STATUS_COPIES_DIFFER:
 		printf("\nCOPIES DIFFER: members with the same entries have different data. See: raftctl verify\n");
 		break;
 	}
@@ -312,8 +312,8 @@ static void advise(const struct ctl *ctl, const struct survey *survey)
 		       "  raftctl init --from-cluster tcp://HOST:%u\n"
 		       "Members also ignore a host whose raft.conf has another name in [cluster].\n",
 		       port_of_clients(&ctl->config));
-	const struct page_quorum quorum = page_count_quorum(survey->members, survey->n_members);
-	bool has_leader = page_find_informed(survey->members, survey->n_members) != NULL;
+	const struct status_quorum quorum = status_count_quorum(survey->members, survey->n_members);
+	bool has_leader = status_find_informed(survey->members, survey->n_members) != NULL;
 	if (has_leader && survey->leader == NULL)
 		printf("\nthe other members follow a leader that this host cannot ask. If this lasts, check the firewall of the leader's\n"
 		       "client port, and the credentials of this host.\n");
@@ -351,8 +351,8 @@ int ctl_status(struct ctl *ctl)
 	ask_applications(ctl, survey.leader, &applications);
 	if (ctl->options.json) {
 		struct json json = ctl_json_begin();
-		page_write_members(&json, ctl->config.cluster_name, survey.members, survey.n_members);
-		page_write_applications(&json, &applications);
+		status_write_members(&json, ctl->config.cluster_name, survey.members, survey.n_members);
+		status_write_applications(&json, &applications);
 		ctl_json_end(&json);
 	} else {
 		print_table(&ctl->config, &survey, &applications);
@@ -361,6 +361,6 @@ int ctl_status(struct ctl *ctl)
 		advise(ctl, &survey);
 	if (survey_reachable(&survey) == 0)
 		return CTL_UNREACHABLE;
-	bool differ = page_compare_copies(survey.members, survey.n_members) == PAGE_COPIES_DIFFER;
+	bool differ = status_compare_copies(survey.members, survey.n_members) == STATUS_COPIES_DIFFER;
 	return differ || (ctl->options.id == 0 && survey.leader == NULL) ? CTL_NEGATIVE : CTL_OK;
 }

@@ -37,7 +37,7 @@ static bool print_clocks(const struct survey *survey)
 	bool are_right = true;
 	printf("\n%6s  %10s  %s\n", "member", "clock", "host");
 	for (unsigned k = 0; k < survey->n_members; k++) {
-		const struct page_member *member = &survey->members[k];
+		const struct status_member *member = &survey->members[k];
 		bool is_known = member->has_status && member->status.time_known != 0;
 		bool is_wrong = is_known && (member->status.alarms & KV_ALARM_HOST_CLOCK) != 0;
 		printf("%6" PRIu64 "  %10s  %s%s\n", member->id,
@@ -68,7 +68,7 @@ static void print_effect(const struct kv_member_status *leader, bool moves_deadl
 /* Returns the reason why the leader does not know the quorum's time, or NULL if the leader knows it. */
 static const char *find_obstacle(const struct kv_member_status *leader)
 {
-	if (page_level(leader) < RAFT_LEVEL_MAJORITY_TIME)
+	if (status_level(leader) < RAFT_LEVEL_MAJORITY_TIME)
 		return "the cluster time follows the clocks of a quorum only from feature level 5 on; see 'raftctl status'";
 	if (leader->majority_heard == 0)
 		return "the leader does not know the clocks of a quorum of the members. Start the others. If they are gone for good, "

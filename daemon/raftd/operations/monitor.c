@@ -360,29 +360,29 @@ static const struct replicator_peer_status *find_peer(const struct replicator_st
 	return NULL;
 }
 
-static void describe_peer(const struct replicator_status *status, struct page_member *member)
+static void describe_peer(const struct replicator_status *status, struct status_member *member)
 {
 	const struct replicator_peer_status *peer = find_peer(status, member->id);
 	bool is_silent = member->replication != NULL && member->replication->state == KV_FOLLOWER_SILENT;
 	member->reachable = peer != NULL && peer->connected && !is_silent;
-	member->lag = PAGE_LAG_UNKNOWN;
+	member->lag = STATUS_LAG_UNKNOWN;
 	if (peer != NULL && status->role == RAFT_LEADER)
 		member->lag = status->last_index > peer->match ? status->last_index - peer->match : 0;
 }
 
 /* Lists the cluster's members, or the members in raft.conf before the cluster is founded. */
 static unsigned list_members(const struct health *health, struct replicator_membership *membership,
-			     struct page_member members[RAFT_MEMBERS_MAX])
+			     struct status_member members[RAFT_MEMBERS_MAX])
 {
 	const struct config *config = health->member->config;
 	unsigned n = 0;
 	replicator_get_membership(health->member->replicator, membership);
 	for (; n < membership->n_members; n++)
-		members[n] = (struct page_member){.id = membership->members[n].id,
+		members[n] = (struct status_member){.id = membership->members[n].id,
 						  .client = membership->members[n].client,
 						  .is_voter = membership->members[n].role == REPLICATOR_VOTER};
 	for (; membership->n_members == 0 && n < config->n_members; n++)
-		members[n] = (struct page_member){.id = config->members[n].id, .client = config->members[n].client};
+		members[n] = (struct status_member){.id = config->members[n].id, .client = config->members[n].client};
 	return n;
 }
 
@@ -394,7 +394,7 @@ static bool write_state(void *arg, struct metrics_text *text)
 	struct replicator_membership membership;
 	struct kv_member_status facts;
 	struct kv_replication replication;
-	struct page_member members[RAFT_MEMBERS_MAX];
+	struct status_member members[RAFT_MEMBERS_MAX];
 	struct kv_applications applications;
 	unsigned n = list_members(health, &membership, members);
 	struct page_state state = {.member = health->member->own->id,

@@ -59,7 +59,7 @@ static void test_no_entry_is_cut(void **state)
 static struct kv_event_log event_log;
 static char buffer[METRICS_TEXT_MAX];
 
-static const char *write_page(const struct page_member *members, unsigned n, size_t capacity)
+static const char *write_page(const struct status_member *members, unsigned n, size_t capacity)
 {
 	static const struct kv_applications none;
 	struct page_state page = {
@@ -74,7 +74,7 @@ static const char *write_page(const struct page_member *members, unsigned n, siz
 
 static void test_the_document_escapes_all_text_and_has_a_limit(void **state)
 {
-	struct page_member member = {.id = 1, .client = "<script>\"\\\n\001\xff", .reachable = true, .has_status = true};
+	struct status_member member = {.id = 1, .client = "<script>\"\\\n\001\xff", .reachable = true, .has_status = true};
 	struct kv_logged_event event = {.name = "leader", .member = 1, .at_ms = 500, .text = "</script><b>\t\""};
 	(void)state;
 	member.status =
@@ -92,7 +92,7 @@ static void test_the_document_escapes_all_text_and_has_a_limit(void **state)
 
 static void test_the_advice_fits_the_way_that_the_program_was_started(void **state)
 {
-	const struct page_member member = {.id = 3, .client = ""};
+	const struct status_member member = {.id = 3, .client = ""};
 	char pid[32];
 	(void)state;
 	assert_int_equal(setenv("SYSTEMD_EXEC_PID", "0", 1), 0); /* The variable was inherited from another process. */
