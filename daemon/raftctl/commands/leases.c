@@ -4,6 +4,7 @@
 #include "common/base/clock.h"
 #include "common/json/json.h"
 #include "daemon/raftctl/cluster/line_client.h"
+#include "daemon/raftctl/export/formats/key_file.h"
 #include "daemon/raftctl/terminal.h"
 #include "kv/client/base/line_details.h"
 #include "kv/store/http/layout.h"
@@ -52,9 +53,15 @@ static uint64_t reply_number(const struct lease_client *client, unsigned word)
 	return line_read_u64(&client->reply.words[word], &number) ? number : KV_LEASE_ENDLESS;
 }
 
+static struct quoted_key quote_argument(const struct lease_client *client, int number)
+{
+	return key_quote(word_of_text(client->ctl->arguments[number]));
+}
+
 static int no_lease(const struct lease_client *client)
 {
-	return ctl_fail(CTL_NEGATIVE, "there is no lease %s: it has expired, was revoked, or never existed", client->ctl->arguments[1]);
+	return ctl_fail(CTL_NEGATIVE, "there is no lease %s: it has expired, was revoked, or never existed",
+			quote_argument(client, 1).text);
 }
 
 static int parse_reply(struct lease_client *client, char *text)
@@ -158,24 +165,39 @@ static int run_change(struct lease_client *client, const char *command)
 	if (code != CTL_OK)
 		return code;
 	if (reply_is(client, "MISMATCH"))
-		return ctl_fail(CTL_NEGATIVE, "%s exists already, as a lease or as a key. Choose another name", ctl->arguments[1]);
+		return ctl_fail(CTL_NEGATIVE, "%s exists already, as a lease or as a key. Choose another name",
+				quote_argument(client, 1).text);
 	if (reply_is(client, "HELD"))
-		return ctl_fail(CTL_HELD, "%s exists, and this lease does not hold it. See 'raftctl locks'", ctl->arguments[2]);
+		return ctl_fail(CTL_HELD, "%s exists, and this lease does not hold it. See 'raftctl locks'",
+				quote_argument(client, 2).text);
 	printf(ctl->options.json ? "{\"revision\":%" PRIu64 "}\n" : "OK %" PRIu64 "\n", reply_number(client, WORD_REVISION));
+	return CTL_OK;
+}
+
+/* The first call sets *id. The anchor's revision does not identify a lease, because its value can be changed. */
+static int check_same_lease(struct lease_client *client, uint64_t *id)
+{
+	int code = ask(client, "inspect");
+	if (code != CTL_OK)
+		return code;
+	if (client->details.attributes.attachment != KV_ATTACH_ANCHOR)
+		return no_lease(client);
+	if (*id != 0 && *id != client->details.lease)
+		return ctl_fail(CTL_NEGATIVE, "the lease has ended, and a new one has its name");
+	*id = client->details.lease;
 	return CTL_OK;
 }
 
 static int run_keep_alive(struct lease_client *client, const char *command)
 {
-	uint64_t granted = 0;
+	uint64_t id = 0;
 	client->line.may_write = false; /* A renewal with an unknown outcome needs no check before it is repeated. */
 	for (;;) {
 		uint64_t sent_ms = clock_us(CLOCK_MONOTONIC) / 1000, pause_ms = CONNECTION_RETRY_US / 1000;
-		int code = ask(client, command);
+		int code = check_same_lease(client, &id);
+		if (code == CTL_OK)
+			code = ask(client, command);
 		if (code == CTL_OK) {
-			if (granted != 0 && granted != reply_number(client, WORD_REVISION))
-				return ctl_fail(CTL_NEGATIVE, "the lease has ended, and a new one has its name");
-			granted = reply_number(client, WORD_REVISION);
 			pause_ms = reply_number(client, WORD_REVISION + 1) / RENEWALS_PER_TTL;
 			pause_ms = pause_ms < RENEWAL_PAUSE_MAX_MS ? pause_ms : RENEWAL_PAUSE_MAX_MS;
 		} else if (code != CTL_TIMEOUT && code != CTL_UNREACHABLE) {
