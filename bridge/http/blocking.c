@@ -34,7 +34,7 @@ struct subscription {
 struct waiter {
 	LIST_ENTRY(waiter) in_all;
 	struct http_call *call;
-	struct subscription keys, locks;
+	struct subscription keys, others;
 	struct event *timer;  /* Every wait ends in this event, so waking a query never changes a list. */
 	struct event *hangup; /* evhttp does not read from a connection whose request is being served, and would not notice its end. */
 };
@@ -194,7 +194,7 @@ static void on_wait_end(evutil_socket_t fd, short what, void *arg)
 	(void)fd;
 	(void)what;
 	unsubscribe(&waiter->keys);
-	unsubscribe(&waiter->locks);
+	unsubscribe(&waiter->others);
 	LIST_REMOVE(waiter, in_all);
 	n_waiters--;
 	event_free(waiter->timer);
@@ -245,7 +245,10 @@ static void blocking_wait(struct http_call *call, const struct blocking_query *q
 	if (query->has_locks) {
 		uint8_t name[sizeof LOCK_PREFIX + KV_KEY_SIZE_MAX] = LOCK_PREFIX;
 		put_bytes(name + strlen(LOCK_PREFIX), query->key.data, query->key.size);
-		subscribe(waiter, &waiter->locks, (struct line_word){name, strlen(LOCK_PREFIX) + query->key.size}, query);
+		subscribe(waiter, &waiter->others, (struct line_word){name, strlen(LOCK_PREFIX) + query->key.size}, query);
+	} else if (line_word_is(&query->key, side_key_encoding.session_prefix)) {
+		/* If there are no sessions, the conversion changes nothing in their old folder. */
+		subscribe(waiter, &waiter->others, word_of(lease_encoding.session_prefix), query);
 	}
 }
 

@@ -46,7 +46,7 @@ void key_set_put(struct key_set *set, const struct link_line *line, size_t name_
 	*key = (struct listed_key){.name = {key->bytes, name_size},
 				   .revision = line->revision,
 				   .flags = attributes->flags,
-				   .lock_index = attributes->lock_index,
+				   .lock_index = kv_lock_index(attributes),
 				   .holder_size = attributes->holder_size,
 				   .value_size = (uint32_t)value_size,
 				   .key_size = (uint16_t)line->key.size};

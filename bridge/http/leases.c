@@ -18,7 +18,8 @@ void leases_read_key(struct arena *arena, struct http_entry *entry, const struct
 	entry->exists = line->revision != 0;
 	entry->leased = entry->was_leased = line->details.lease != 0;
 	entry->flags = attributes->flags;
-	entry->lock_index = attributes->lock_index;
+	entry->lock_index = kv_lock_index(attributes);
+	entry->is_lock = attributes->lock_index != 0;
 	if (attributes->holder_size > 0)
 		entry->holder = arena_copy(arena, (struct line_word){attributes->holder, attributes->holder_size});
 }
@@ -27,23 +28,18 @@ static void write_read(struct evbuffer *out, const struct http_entry *entry)
 {
 	append_text(out, " inspect");
 	write_word(out, entry->key);
-	if (entry->wanted) {
-		append_text(out, " inspect");
-		write_key(out, LAST_HOLDER_PREFIX, entry->key);
-	}
 }
 
 static void add_line(struct arena *arena, struct http_entry *entry, const struct link_line *line)
 {
-	if (line->kind != LINK_KEY || line->revision == 0)
-		return;
-	if (line->key.size == entry->key.size) {
+	if (line->kind == LINK_KEY && line->revision != 0)
 		leases_read_key(arena, entry, line);
-		return;
-	}
-	/* While the last holder's session lives, the delay has not begun. If the lock is free, it was broken, which causes no delay. */
-	entry->delay_revision = line->revision;
-	entry->delayed = line->details.lease != 0 && line->details.lease_left_ms != KV_LEASE_ENDLESS;
+}
+
+void leases_write_undelayed(struct evbuffer *out, const struct http_entry *entry)
+{
+	append_text(out, " undelayed");
+	write_word(out, entry->key);
 }
 
 /* Trees ------------------------------------------------------------------------------------------------ */
@@ -98,8 +94,8 @@ static void write_conditions(struct evbuffer *out, const struct http_entry *entr
 	} else {
 		write_check(out, "", entry->key, entry->revision);
 	}
-	if (entry->wanted)
-		write_check(out, LAST_HOLDER_PREFIX, entry->key, entry->delay_revision);
+	if (entry->wanted && !entry->delayed)
+		leases_write_undelayed(out, entry);
 }
 
 static void write_attachment(struct evbuffer *out, const struct http_session *session, const char *mode)
@@ -111,8 +107,9 @@ static void write_attachment(struct evbuffer *out, const struct http_session *se
 /* `update` keeps the holder without naming its session, which may belong to another socket. */
 static void write_value(struct evbuffer *out, const struct http_entry *entry, const struct http_session *session)
 {
-	evbuffer_add_printf(out, " %s -f %" PRIu64 " -i %" PRIu64, entry->leased && !entry->acquired ? "update" : "put", entry->flags,
-			    entry->lock_index);
+	evbuffer_add_printf(out, " %s -f %" PRIu64, entry->leased && !entry->acquired ? "update" : "put", entry->flags);
+	if (entry->is_lock)
+		evbuffer_add_printf(out, " -i %" PRIu64, entry->lock_index);
 	if (entry->acquired) {
 		write_attachment(out, session, session->deletes ? "delete" : "detach");
 		append_text(out, " -o");

@@ -11,5 +11,7 @@
 void leases_read_key(struct arena *arena, struct http_entry *entry, const struct link_line *line);
 /* Writes the request for a VERB_SET whose result nobody needs. The store evaluates it, so the key is not read first. */
 void leases_write_put(struct evbuffer *out, const struct http_operation *operation);
+/* Writes the condition that no lock-delay is running for the key, under any gateway's prefix. */
+void leases_write_undelayed(struct evbuffer *out, const struct http_entry *entry);
 
 #endif

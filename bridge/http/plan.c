@@ -83,7 +83,7 @@ void entry_remove(struct http_entry *entry)
 {
 	clear_holder(entry);
 	entry->removed = entry->revision != 0;
-	entry->exists = entry->written = entry->unchanged = false;
+	entry->exists = entry->is_lock = entry->written = entry->unchanged = false;
 	entry->flags = entry->lock_index = 0;
 }
 
@@ -118,7 +118,7 @@ static const char *acquire(struct http_plan *plan, struct http_entry *entry)
 		return plan_too_many_locks;
 	entry->holder = session->id;
 	entry->lock_index++;
-	entry->acquired = entry->written = true;
+	entry->is_lock = entry->acquired = entry->written = true;
 	return NULL;
 }
 

@@ -127,6 +127,24 @@ static void on_entry_line(struct http_call *call, void *context, const struct li
 		evaluate(call);
 }
 
+static void on_delay_line(struct http_call *call, void *context, const struct link_line *line)
+{
+	struct http_entry *entry = context;
+	entry->delayed = line->kind == LINK_MISMATCH;
+	if (!entry->delayed)
+		transaction_record_read(call, line);
+	if (--call->n_pending == 0)
+		evaluate(call);
+}
+
+static void read_delay(struct http_call *call, struct http_entry *entry)
+{
+	struct evbuffer *out = call_read(call, lane_for(&call->plan, false), "txn", on_delay_line, entry);
+	leases_write_undelayed(out, entry);
+	append_text(out, "\n");
+	call->n_pending++;
+}
+
 /* Each key has a request of its own, because one transaction returns at most 1 MiB. */
 static void read_keys(struct http_call *call)
 {
@@ -139,6 +157,8 @@ static void read_keys(struct http_call *call)
 		call->encoding->write_read(out, entry);
 		write_fence(out, call);
 		call->n_pending++;
+		if (entry->wanted && call->encoding == &lease_encoding)
+			read_delay(call, entry);
 	}
 	if (call->n_pending == 0)
 		evaluate(call);

@@ -62,6 +62,8 @@ bool resp_write_failure(struct resp_writer *writer, uint8_t form, const struct k
 							    : "ERR increment or decrement would overflow");
 	else if (result->status == KV_STEP_VALUE_SIZE)
 		resp_put_error(writer, RESP_VALUE_TOO_LONG);
+	else if (kv_result_is_leased(result))
+		resp_put_error(writer, "ERR " KV_KEY_IS_LEASED_TEXT);
 	else
 		return false;
 	return true;

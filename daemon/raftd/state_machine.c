@@ -30,6 +30,7 @@ static void apply(void *arg, uint64_t index, uint64_t time_ms, const uint8_t *da
 {
 	struct machine *machine = arg;
 	record_state_hash(machine, index);
+	kv_store_on_progress(machine->member->store, service_watchdog_ping); /* A snapshot may have replaced the store. */
 	struct kv_reply reply = kv_store_apply(machine->member->store, index, time_ms, data, size);
 	if (ticket != 0)
 		writes_applied(machine->writes, ticket, &reply);

@@ -34,6 +34,20 @@ static inline bool kv_attributes_exist(const struct kv_attributes *attributes)
 	return attributes->flags != 0 || attributes->lock_index != 0 || attributes->attachment != KV_ATTACH_NONE;
 }
 
+/* A key is a lock if its field lock_index is not 0. So a lock whose index was reset to 0 stores this value instead. */
+#define KV_LOCK_INDEX_ZERO UINT64_MAX
+
+/* Returns the lock index as clients see it. */
+static inline uint64_t kv_lock_index(const struct kv_attributes *attributes)
+{
+	return attributes->lock_index != KV_LOCK_INDEX_ZERO ? attributes->lock_index : 0;
+}
+
+static inline void kv_set_lock_index(struct kv_attributes *attributes, uint64_t index)
+{
+	attributes->lock_index = index != 0 ? index : KV_LOCK_INDEX_ZERO;
+}
+
 #define KV_ATTRIBUTES_SIZE 60u
 void kv_attributes_encode(const struct kv_attributes *attributes, uint8_t *buf);
 /* Returns false if the bytes are invalid. The holder points into `bytes`. */

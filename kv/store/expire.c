@@ -2,6 +2,7 @@
 #include "kv/store/state.h"
 
 #include "common/base/assert.h"
+#include "kv/store/http/lock_delay.h"
 
 #define LEASES_PER_EFFORT 64u /* scanning and compacting this number of leases is one unit of work */
 
@@ -25,6 +26,19 @@ static void detach_key(struct kv_store *store, struct kv_path *path, const struc
 	kv_store_write_reported(store, path, key->bytes, key->size, &content);
 }
 
+static void release_key(struct kv_store *store, struct kv_path *path, const struct kv_due_key *key)
+{
+	struct kv_attributes attributes = kv_record_attributes(kv_path_record(path));
+	uint64_t lease = kv_record_lease(kv_path_record(path));
+
+	if (attributes.attachment == KV_ATTACH_DETACH)
+		detach_key(store, path, key);
+	else
+		expire_key(store, path, key);
+	if (attributes.holder_size > 0 && kv_lease_kind(lease) == KV_LEASE_OF_CLIENT)
+		kv_lock_delay_start(store, key->bytes, key->size, lease);
+}
+
 /* Removes the keys that `index` lists from `first` to `last`, in order. Returns false if the limits of the entry leave some of them. */
 static bool remove_keys(struct kv_store *store, const struct kv_deadlines *index, uint64_t first, uint64_t last, struct kv_removal *removal)
 {
@@ -45,8 +59,8 @@ static bool remove_keys(struct kv_store *store, const struct kv_deadlines *index
 			removal->keys++;
 			removal->bytes += kv_record_value_size(kv_path_record(&path));
 			kv_store_count_effort(store, KV_EFFORT_KEY_WEIGHT * key->size);
-			if (index == &store->leases.keys && kv_record_attributes(kv_path_record(&path)).attachment == KV_ATTACH_DETACH)
-				detach_key(store, &path, key);
+			if (index == &store->leases.keys)
+				release_key(store, &path, key);
 			else
 				expire_key(store, &path, key);
 		}

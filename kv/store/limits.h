@@ -37,10 +37,6 @@
 #define KV_LEASE_DELAY_MAX_MS 60000u
 #define KV_LEASE_TIME_MAX (UINT64_C(1) << 62)
 
-/* One entry converts all side keys of HTTP gateways. With many more, it could outlast systemd's watchdog on every member, at every start.
- */
-#define KV_CONVERTED_KEYS_MAX 2000000u
-
 /* Revisions are stored in 56 bits, which lasts for two centuries at ten million entries per second. */
 #define KV_REVISION_MAX ((UINT64_C(1) << 56) - 1)
 

@@ -40,6 +40,7 @@ struct kv_store {
 	uint64_t expired, transactions; /* statistics since this process started; not replicated */
 	struct kv_changes changes;	/* change history for watchers; not replicated */
 	struct kv_guesses guesses;	/* the tree positions of the keys that were last prefetched; not replicated */
+	void (*on_progress)(void);
 };
 
 struct kv_snapshot {

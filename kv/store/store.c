@@ -63,6 +63,11 @@ struct kv_store *kv_store_free(struct kv_store *store)
 	return NULL;
 }
 
+void kv_store_on_progress(struct kv_store *store, void (*on_progress)(void))
+{
+	store->on_progress = on_progress;
+}
+
 /* Applying --------------------------------------------------------------------------------------------- */
 
 /* Charges the work for adding a key to the deadline and lease indexes, or for removing it from them. */

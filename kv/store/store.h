@@ -70,6 +70,9 @@ struct kv_expected {
 void kv_store_expect_keys(struct kv_store *store, const struct kv_expected *keys, unsigned n);
 void kv_store_expect(struct kv_store *store, const struct kv_expected *commands, unsigned n);
 
+/* Sets a function that the store calls every few milliseconds while it applies KV_CONVERT_HTTP, the only command without a bound. */
+void kv_store_on_progress(struct kv_store *store, void (*on_progress)(void));
+
 /* Runs the steps of a transaction that writes nothing, on the state as it is. The store changes only the memory of the results, which are
  * valid until the next call or kv_store_apply. KV_BAD_COMMAND: these are no steps, one of them writes, or they use the wrong
  * HTTP layout. */

@@ -56,7 +56,7 @@ static void write_item(struct dump_command *dump, const struct kv_item *item)
 	if (attributes->flags != 0)
 		(void)fprintf(dump->file, " -f %llu", (unsigned long long)attributes->flags);
 	if (attributes->lock_index != 0)
-		(void)fprintf(dump->file, " -i %llu", (unsigned long long)attributes->lock_index);
+		(void)fprintf(dump->file, " -i %llu", (unsigned long long)kv_lock_index(attributes));
 	ctl_add_word(dump->file, item->key, item->key_size);
 	ctl_add_word(dump->file, item->value, item->value_size);
 	(void)fputc('\n', dump->file);

@@ -191,7 +191,7 @@ static void write_details(struct json *json, const struct kv_item *item)
 	if (attributes->flags != 0)
 		json_u64(json, "flags", attributes->flags);
 	if (attributes->lock_index != 0)
-		json_u64(json, "lock_index", attributes->lock_index);
+		json_u64(json, "lock_index", kv_lock_index(attributes));
 	if (attributes->holder_size > 0)
 		json_bytes(json, "holder", attributes->holder, attributes->holder_size);
 	if (item->lease == 0)

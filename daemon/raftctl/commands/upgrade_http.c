@@ -5,20 +5,17 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#define TIMEOUT_PER_KEY_US 20u
+
 /* The request may be repeated after a change of leader, because a second conversion changes nothing. */
-static int convert(struct ctl *ctl)
+static int convert(struct ctl *ctl, uint64_t n_keys)
 {
-	ctl->deadline_us = ctl_deadline_us(ctl);
+	ctl->deadline_us = ctl_deadline_us(ctl) + (n_keys * TIMEOUT_PER_KEY_US);
 	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_CONVERT_HTTP, .write = true, .handles_rejection = true});
 	if (code != CTL_OK)
 		return code;
 	if (ctl->answer.answer != KV_ANSWER_OK)
 		return ctl_rejected(ctl);
-	if (ctl->answer.number > KV_CONVERTED_KEYS_MAX)
-		return ctl_fail(CTL_FAILED,
-				"nothing was changed, because the gateways have more than %u reserved keys, mostly one for each key with "
-				"flags. Export and delete some of those keys over HTTP, and import them after the conversion",
-				KV_CONVERTED_KEYS_MAX);
 	if (ctl->answer.status != KV_OK)
 		return ctl_fail(CTL_FAILED,
 				"nothing was changed, because the sessions, running lock-delays and client leases together exceed the "
@@ -47,7 +44,7 @@ int ctl_upgrade_http(struct ctl *ctl)
 		return CTL_OK;
 	}
 	if (ctl->options.yes)
-		return convert(ctl);
+		return convert(ctl, survey.leader->keys);
 	printf("This converts all HTTP sessions, locks and flags, and cannot be undone. Locks keep their holders.\n"
 	       "Every raft-http, and the bridge that it uses, must already run 0.7 or later; an older one fails afterwards.\n"
 	       "Requests wait while the members examine all %" PRIu64 " keys.\n",

@@ -47,7 +47,10 @@ size_t line_write_details(uint8_t buf[LINE_DETAILS_SIZE_MAX], const struct kv_de
 {
 	const struct kv_attributes *attributes = &details->attributes;
 	uint8_t *at = write_unless_zero(buf, " flags ", attributes->flags);
-	at = write_unless_zero(at, " lock_index ", attributes->lock_index);
+	if (attributes->lock_index != 0) {
+		at = write_text(at, " lock_index ");
+		at += line_write_u64(at, kv_lock_index(attributes));
+	}
 	if (attributes->holder_size > 0) {
 		at = write_text(at, " holder ");
 		at += line_write_word(at, attributes->holder, attributes->holder_size);
@@ -82,7 +85,7 @@ static bool read_detail(const struct line_word *name, const struct line_word *va
 	if (line_word_is(name, "flags"))
 		attributes->flags = number;
 	else if (line_word_is(name, "lock_index"))
-		attributes->lock_index = number;
+		kv_set_lock_index(attributes, number);
 	else if (line_word_is(name, "lease"))
 		details->lease = number;
 	else if (line_word_is(name, "ttl"))

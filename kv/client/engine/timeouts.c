@@ -1,6 +1,8 @@
 /* Decides when rejected requests are retried, when they fail, and which error their clients get. */
 #include "kv/client/engine/internal.h"
 
+#include "kv/store/http/layout.h"
+
 #include <stdio.h>
 
 #define BACKOFF_MS_MIN 5U /* the first backoff after a member has replied "try again" */
@@ -49,6 +51,15 @@ static struct line_problem problem(enum line_error error, const char *text)
 	return (struct line_problem){.error = error, .text = text};
 }
 
+/* The members give the same answer to a request above their feature level as to one for the wrong layout of HTTP gateways. */
+static const char *unsupported_text(const struct request *request)
+{
+	if (memmem(request->bytes, request->key_size + request->payload_size, KV_HTTP_ROOT, strlen(KV_HTTP_ROOT)) != NULL)
+		return "keys in " KV_HTTP_ROOT " are reserved for HTTP gateways, and this cluster does not use that folder; nothing was "
+		       "written. Choose another key, or finish the upgrade of all members and gateways";
+	return "not all members support this request, or feature_level_max disables it; nothing was written. See 'raftctl status'";
+}
+
 struct line_problem failure_of(struct engine *engine, const struct request *request, uint8_t cause)
 {
 	bool writes = request->kind == REQUEST_WRITE;
@@ -70,8 +81,7 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
 	if (cause == KV_ANSWER_REFUSED)
 		return problem(LINE_E_DENIED, engine->sessions.denied);
 	if (cause == KV_ANSWER_BAD_REQUEST && (writes ? request->operation >= KV_TRANSACTION : request->type != KV_REQUEST_GET))
-		return problem(LINE_E_UNKNOWN_COMMAND, "not all members support this request, or feature_level_max disables it; nothing "
-						       "was written. See 'raftctl status'");
+		return problem(LINE_E_UNKNOWN_COMMAND, unsupported_text(request));
 	if (cause == KV_ANSWER_BAD_REQUEST)
 		return problem(LINE_E_INTERNAL,
 			       "the members rejected the request as malformed; this is a bug in raft-kv. Please report it");

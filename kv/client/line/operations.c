@@ -51,8 +51,9 @@ void line_read_put_option(struct parser *parser, struct kv_step *step, struct li
 			reject_if(parser, "the flags must be a decimal number from 0 to 2^64-1");
 		break;
 	case 'i':
-		if (!line_read_u64(&argument, &attributes->lock_index))
-			reject_if(parser, "the lock index must be a decimal number from 0 to 2^64-1");
+		if (!line_read_u64(&argument, &attributes->lock_index) || attributes->lock_index == KV_LOCK_INDEX_ZERO)
+			reject_if(parser, "the lock index must be a decimal number from 0 to 2^64-2");
+		kv_set_lock_index(attributes, attributes->lock_index);
 		break;
 	case 'l':
 		if (argument.size == 0)
@@ -83,6 +84,8 @@ void line_add_put(struct parser *parser, struct kv_step step, struct line_word k
 	if (step.anchor_size == 0) {
 		if (attributes->attachment != KV_ATTACH_NONE || attributes->holder_size > 0)
 			reject_if(parser, "-m and -o are only for a key under a lease; add -l LEASE");
+	} else if (step.deadline != KV_DEADLINE_NONE) {
+		reject_if(parser, "a key that belongs to a lease has no TTL of its own; use either -l or -t");
 	} else if (line_compare(&key, &(struct line_word){step.anchor, step.anchor_size}) == 0) {
 		reject_if(parser, "the name of a lease is a key of its own; choose a different key or a different name");
 	} else if (attributes->attachment == KV_ATTACH_NONE) {

@@ -136,15 +136,16 @@ static struct line_guards guards_of(const struct answer *answer)
 	return guards;
 }
 
-/* Returns why an operation of a `txn` has not had its whole effect, or NULL if it has. The guards leave only causes that lie in the
- * transaction itself. */
+/* Returns why an operation of a `txn` has not had its whole effect, or NULL if it has. */
 static const char *why_skipped(const struct kv_step *step, const struct kv_result *result)
 {
 	if (result->status == KV_STEP_LIMIT)
 		return " not executed; all other operations were. A transaction changes at most 64 MiB of values, old and new, and "
 		       "returns at most 1 MiB; use several transactions\n";
+	if (kv_result_is_leased(result))
+		return " not executed, unlike all other operations: " KV_KEY_IS_LEASED_TEXT "\n";
 	if (result->status == KV_STEP_NO_LEASE || result->status == KV_STEP_MISMATCH)
-		return " not executed; all other operations were. An earlier operation has ended the lease or taken its name\n";
+		return " not executed; all other operations were. It depends on an operation that exceeded the size limits\n";
 	if (result->more && step->operation == KV_STEP_CLEAR)
 		return " not completed; all other operations were. A transaction removes at most 1000 keys and 16 MiB by prefix or by "
 		       "lease; "
@@ -234,7 +235,9 @@ static void put_failed_check(const struct codec_state *codec_state, struct outpu
 /* Writes the reply to a request whose only operation has failed. */
 static void put_failed_operation(struct output *output, enum form form, const struct kv_result *result)
 {
-	if (form == FORM_LOCK) {
+	if (kv_result_is_leased(result)) {
+		put_error(output, LINE_E_BAD_REQUEST, KV_KEY_IS_LEASED_TEXT "; nothing was written");
+	} else if (form == FORM_LOCK) {
 		put_number(output, "HELD ", result->revision, ' ');
 		put_word(output, result->value, result->value_size, '\n');
 	} else if (form == FORM_WRITE && result->status == KV_STEP_NO_LEASE) {

@@ -120,6 +120,7 @@ static const struct operation_syntax operations[] = {
 	{"unleased", read_check, KV_IF_UNLEASED, "usage: unleased KEY"},
 	{"owned", read_check, KV_IF_ATTACHED, "usage: owned KEY LEASE"},
 	{"available", read_check, KV_IF_AVAILABLE, "usage: available KEY LEASE"},
+	{"undelayed", read_check, KV_IF_UNDELAYED, "usage: undelayed KEY"},
 	{"atmost", read_check, KV_IF_AT_MOST, "usage: atmost PREFIX NUMBER"},
 };
 
@@ -177,12 +178,61 @@ static void guard_operation(struct txn_parser *txn, const struct kv_step *step)
 		add_guard(txn, KV_IF_AT_MOST, step->key, step->key_size);
 }
 
+enum name_state { NAME_FREE, NAME_OF_LEASE, NAME_OF_KEY };
+
+static bool is_name(struct line_word name, const uint8_t *key, size_t size)
+{
+	return size == name.size && memcmp(name.data, key, size) == 0;
+}
+
+/* Applies an operation to the state of a lease's name. Returns why the store would skip that operation, or NULL. */
+static const char *follow_name(struct line_word name, const struct kv_step *step, enum name_state *state)
+{
+	uint8_t operation = step->operation;
+	bool is_named = operation == KV_STEP_CLEAR
+				? step->key_size == 0 || (step->key_size <= name.size && memcmp(name.data, step->key, step->key_size) == 0)
+				: is_name(name, step->key, step->key_size);
+	bool needs_lease =
+		is_named ? operation == KV_STEP_RENEW || operation == KV_STEP_REVOKE : is_name(name, step->anchor, step->anchor_size);
+	if (needs_lease && *state != NAME_OF_LEASE)
+		return "an earlier operation ends this lease; nothing was written";
+	if (!is_named)
+		return NULL;
+	if (operation == KV_STEP_GRANT && *state != NAME_FREE)
+		return "an earlier operation uses the name of this lease; nothing was written";
+	if (operation == KV_STEP_EXPIRE && step->deadline != KV_DEADLINE_NONE && *state == NAME_OF_LEASE)
+		return KV_KEY_IS_LEASED_TEXT "; nothing was written";
+	if (operation == KV_STEP_GRANT)
+		*state = NAME_OF_LEASE;
+	else if (operation == KV_STEP_REVOKE || operation == KV_STEP_DELETE || operation == KV_STEP_CLEAR)
+		*state = NAME_FREE;
+	else if (operation == KV_STEP_SET || (operation == KV_STEP_PUT && (step->deadline != KV_DEADLINE_KEEP || *state == NAME_FREE)))
+		*state = NAME_OF_KEY;
+	return NULL;
+}
+
+/* A guard holds only when the transaction begins. This rejects a transaction that invalidates the guard itself. */
+static void check_guard(const struct txn_parser *txn, const struct guard *guard)
+{
+	struct parser *parser = txn->parser;
+	enum name_state state = guard->condition == KV_IF_ALIVE ? NAME_OF_LEASE : NAME_FREE;
+	parser->input->work += (uint32_t)(parser->call->n_steps * 2 * (guard->key.size + GUARD_OVERHEAD) / GUARD_BYTES_PER_WORK);
+	for (size_t k = txn->n_checks; k < parser->call->n_steps && !parser->failed; k++) {
+		reject_if(parser, follow_name(guard->key, &parser->call->steps[k], &state));
+		if (parser->failed)
+			parser->input->problem.step = (uint16_t)(k + 1);
+	}
+}
+
 /* Inserts the guards between the client's conditions and its operations. */
 static void insert_guards(const struct txn_parser *txn)
 {
 	struct parser *parser = txn->parser;
 	struct line_protocol *protocol = parser->protocol;
 	size_t n_operations = parser->call->n_steps - txn->n_checks;
+	for (unsigned k = 0; k < txn->n_guards; k++)
+		if (txn->guards[k].condition != KV_IF_AT_MOST)
+			check_guard(txn, &txn->guards[k]);
 	for (unsigned k = 0; k < txn->n_guards; k++)
 		line_add_step(parser, guard_step(&txn->guards[k]), txn->guards[k].key, FORM_STEPS); /* This only grows the array. */
 	if (parser->failed)

@@ -61,7 +61,7 @@ enum kv_operation {
 	 */
 	KV_MOVE_DEADLINES = 9,
 	/* Converts the side keys of HTTP gateways (http/layout.h). The reply's revision is their number. The reply is KV_NOT_FOUND, and
-	 * nothing changes, if they exceed KV_CONVERTED_KEYS_MAX or need more client leases than are free. Only the leader proposes this
+	 * nothing changes, if they need more client leases than are free. Only the leader proposes this
 	 * command. */
 	KV_CONVERT_HTTP = 10,
 };

@@ -4,6 +4,7 @@
 #include "kv/store/anchor.h"
 #include "kv/store/commands/number.h"
 #include "kv/store/commands/range.h"
+#include "kv/store/http/lock_delay.h"
 
 static bool value_equals(const struct kv_record *record, const struct kv_step *step, uint32_t size)
 {
@@ -65,12 +66,16 @@ static bool holds_for(const struct kv_store *store, const struct kv_record *reco
 		return kv_anchor_lease(store, record) != 0;
 	case KV_IF_UNLEASED:
 		return kv_record_lease(record) == 0;
+	case KV_IF_PERMANENT:
+		return kv_record_lease(record) == 0 && !kv_record_has_deadline(record);
 	case KV_IF_ATTACHED:
 		return is_attached(store, record, step);
 	case KV_IF_AVAILABLE:
 		return kv_record_lease(record) == 0 || is_attached(store, record, step);
 	case KV_IF_LOCKABLE:
 		return kv_record_is_released(record) || is_attached(store, record, step);
+	case KV_IF_UNDELAYED:
+		return !kv_lock_delay_runs(store, step->key, step->key_size);
 	case KV_IF_AT_MOST:
 		return has_few_keys(store, step);
 	}
@@ -89,10 +94,13 @@ static bool holds_for_absent(const struct kv_store *store, const struct kv_step 
 	case KV_IF_UNLEASED:
 	case KV_IF_AVAILABLE:
 	case KV_IF_LOCKABLE:
+	case KV_IF_PERMANENT:
 		return true;
 	case KV_IF_REVISION:
 	case KV_IF_UNCHANGED:
 		return step->revision == 0 && step->wanted_deadline == 0;
+	case KV_IF_UNDELAYED:
+		return !kv_lock_delay_runs(store, step->key, step->key_size);
 	case KV_IF_AT_MOST:
 		return has_few_keys(store, step);
 	case KV_IF_PRESENT:

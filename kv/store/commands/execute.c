@@ -13,6 +13,7 @@
 #include "kv/store/commands/number.h"
 #include "kv/store/commands/range.h"
 #include "kv/store/http/layout.h"
+#include "kv/store/http/lock_delay.h"
 #include "kv/store/state.h"
 
 #include <stdlib.h>
@@ -107,6 +108,8 @@ static uint8_t test_condition(struct step_execution *operation)
 	}
 	if (kv_condition_type(operation->step->condition)->on_prefix)
 		store->effort += KV_RANGE_COUNT_EFFORT;
+	if ((operation->step->condition & ~KV_OR_ABSENT) == KV_IF_UNDELAYED)
+		store->effort += kv_lock_delay_effort(operation->step->key_size);
 	return kv_condition_holds(store, operation->record, operation->step) ? KV_STEP_OK : KV_STEP_MISMATCH;
 }
 
@@ -235,6 +238,12 @@ static void write_value(struct step_execution *operation, const uint8_t *value, 
 }
 
 /* The operations. Each function returns the step's status. ---------------------------------------------------- */
+
+static uint8_t fail_as_leased(struct step_execution *operation, uint8_t status)
+{
+	operation->result.number = KV_KEY_IS_LEASED;
+	return return_old_value(operation) ? status : KV_STEP_LIMIT;
+}
 
 static uint8_t execute_check(struct step_execution *operation)
 {
@@ -441,6 +450,8 @@ static uint8_t execute_expire(struct step_execution *operation)
 	old = old_deadline(operation);
 	deadline = new_deadline(operation, old);
 	operation->result.number = (int64_t)old;
+	if (deadline != 0 && old_attributes(operation).attachment != KV_ATTACH_NONE)
+		return fail_as_leased(operation, KV_STEP_MISMATCH);
 	if (!deadline_rules_hold(operation->step, old, deadline))
 		return return_old_value(operation) ? KV_STEP_MISMATCH : KV_STEP_LIMIT;
 	if (!may_touch(operation->execution, old_size(operation)) || !return_old_value(operation))
@@ -466,6 +477,8 @@ static uint8_t execute_copy(struct step_execution *operation)
 
 	if (other == operation->record)
 		return KV_STEP_OK; /* source and destination are the same key */
+	if (step->operation == KV_STEP_MOVE && kv_record_attributes(other).attachment != KV_ATTACH_NONE)
+		return fail_as_leased(operation, KV_STEP_NOT_FOUND);
 	if (!may_touch(execution, (uint64_t)old_size(operation) + 2 * (uint64_t)kv_record_value_size(other)))
 		return KV_STEP_LIMIT;
 	write_key(operation, &(struct kv_content){.value = kv_record_value(other),
@@ -663,6 +676,10 @@ static uint8_t execute_set(struct step_execution *operation)
 		content.attributes.holder = old.holder;
 		content.attributes.holder_size = old.holder_size;
 	}
+	if (content.lease != 0 && step->deadline != KV_DEADLINE_NONE)
+		return fail_as_leased(operation, KV_STEP_MISMATCH);
+	if ((step->flags & KV_SET_KEEP_HOLDER) != 0 && old.lock_index != 0)
+		kv_set_lock_index(&content.attributes, step->attributes.lock_index);
 	return store_argument(operation, &content);
 }
 

@@ -37,6 +37,8 @@ static const struct kv_condition_type conditions[] = {
 	[KV_IF_AVAILABLE] = {.level = 7, .has_anchor = true},
 	[KV_IF_LOCKABLE] = {.level = 7, .has_anchor = true},
 	[KV_IF_AT_MOST] = {.level = 7, .has_revision = true, .on_prefix = true},
+	[KV_IF_PERMANENT] = {.level = 7},
+	[KV_IF_UNDELAYED] = {.level = 7},
 };
 const unsigned kv_condition_count = sizeof conditions / sizeof conditions[0];
 

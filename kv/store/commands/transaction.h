@@ -78,6 +78,8 @@ enum kv_condition {
 	KV_IF_AVAILABLE = 15,	/* KV_IF_UNLEASED or KV_IF_ATTACHED holds */
 	KV_IF_LOCKABLE = 16,	/* the key does not exist, is a released lock (see KV_LOCK_RELEASED), or KV_IF_ATTACHED holds */
 	KV_IF_AT_MOST = 17,	/* at most `revision` keys have this key as prefix, and they take at most KV_REMOVED_SIZE_MAX bytes */
+	KV_IF_PERMANENT = 18,	/* the key has neither a lease nor a TTL, or does not exist */
+	KV_IF_UNDELAYED = 19,	/* no lock-delay of an HTTP session is running for the key (http/lock_delay.h) */
 };
 #define KV_OR_ABSENT 0x80u /* OR this into a condition to make it also hold for a missing key */
 
@@ -116,7 +118,8 @@ enum kv_deadline {
 #define KV_LOCK_RELEASED (-1) /* The key has a lock index but no lease, so it was locked and is free now. */
 /* Skips this step with KV_STEP_MISMATCH if the previous step ended with that status. This lets one condition guard several steps. */
 #define KV_STEP_THEN 64u
-/* A SET without an attachment keeps the client lease and the holder of a key that has KV_ATTACH_DELETE or KV_ATTACH_DETACH. */
+/* A SET without an attachment keeps the client lease and the holder of a key that has KV_ATTACH_DELETE or KV_ATTACH_DETACH.
+ * A lock also stays a lock, even if the step has no lock index. */
 #define KV_SET_KEEP_HOLDER 2u
 /* A SET that would change neither the value, nor the attributes, nor the lease keeps the revision, and only sets the TTL. */
 #define KV_SET_IF_CHANGED 4u
@@ -189,6 +192,14 @@ enum kv_step_status {
 	KV_STEP_TOO_MANY_LEASES = 8,
 };
 
+/*
+ * Only its lease limits the life of an anchor, or of a key under a client lease, because a renewal promises that time. A step that would
+ * give such a key a TTL fails with KV_STEP_MISMATCH, and a MOVE of it with KV_STEP_NOT_FOUND. Both have this result.number. It is not a
+ * status, because bridges of 0.6 send these steps too, and reject a status that they do not know.
+ */
+#define KV_KEY_IS_LEASED (-2)
+#define KV_KEY_IS_LEASED_TEXT "the key belongs to a lease, so it cannot get a TTL or another name"
+
 /* The result of one step. Successful checks produce no result. If a check fails, its result is the transaction's only result. */
 struct kv_result {
 	uint8_t status;	      /* enum kv_step_status */
@@ -201,6 +212,11 @@ struct kv_result {
 	bool has_details; /* an INSPECT has found its key; the encoded details follow the value, and count as returned bytes */
 	struct kv_details details;
 };
+
+static inline bool kv_result_is_leased(const struct kv_result *result)
+{
+	return result->status != KV_STEP_OK && result->number == KV_KEY_IS_LEASED;
+}
 
 #define KV_RESULTS_HEADER_SIZE 8u
 #define KV_RESULT_HEADER_SIZE 24u

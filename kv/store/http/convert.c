@@ -14,6 +14,7 @@
 /* The events of more side keys could exceed the memory of the change history, so watchers must then read the keys again. */
 #define REPORTED_KEYS_MAX 10000u
 #define SURVEYED_KEYS_PER_EFFORT 8u
+#define EFFORT_PER_PROGRESS 4096u
 
 struct byte_span {
 	const uint8_t *bytes;
@@ -30,8 +31,20 @@ struct conversion {
 	uint64_t time_ms;
 	struct byte_span prefix; /* the prefix of the socket whose keys are being read */
 	struct kv_tree roots;	 /* The keys of this tree are the prefixes that have side keys, each followed by KV_HTTP_ROOT. */
-	uint64_t side_keys, leases;
+	uint64_t surveyed, side_keys, leases;
+	uint64_t reported_effort;
 };
+
+/* The work grows with the store. If a watchdog ended it, every member would fail at this entry again after each start. */
+static void report_progress(struct conversion *conversion)
+{
+	const struct kv_store *store = conversion->store;
+
+	if (store->on_progress == NULL || store->effort - conversion->reported_effort < EFFORT_PER_PROGRESS)
+		return;
+	conversion->reported_effort = store->effort;
+	store->on_progress();
+}
 
 /* Reading side keys ------------------------------------------------------------------------------------- */
 
@@ -107,6 +120,7 @@ static bool parse_meta(struct byte_span text, struct kv_attributes *ret_attribut
 		return false;
 	struct byte_span holder = next_word(&text);
 	if (holder.size == SESSION_ID_SIZE && next_number(&text, &life_ms)) {
+		kv_set_lock_index(ret_attributes, ret_attributes->lock_index);
 		ret_attributes->holder = holder.bytes;
 		ret_attributes->holder_size = SESSION_ID_SIZE;
 		ret_attributes->attachment = life_ms != 0 ? KV_ATTACH_DELETE : KV_ATTACH_DETACH;
@@ -131,13 +145,14 @@ static void survey(struct conversion *conversion)
 {
 	struct kv_path path, root;
 
-	conversion->store->effort += conversion->store->keys / SURVEYED_KEYS_PER_EFFORT;
 	kv_tree_seek(conversion->store->tree.root, NULL, 0, &path);
-	for (bool more = kv_path_settle(&path); more && conversion->side_keys <= KV_CONVERTED_KEYS_MAX; more = kv_path_next(&path)) {
+	for (bool more = kv_path_settle(&path); more; more = kv_path_next(&path)) {
 		const struct kv_record *record = kv_path_record(&path);
 		const uint8_t *key = conversion->prefix.bytes = kv_record_key(record);
 
 		kv_path_prefetch_ahead(&path);
+		conversion->store->effort += ++conversion->surveyed % SURVEYED_KEYS_PER_EFFORT == 0;
+		report_progress(conversion);
 		enum kv_http_folder folder = kv_http_folder_of(key, kv_record_key_size(record), &conversion->prefix.size);
 		if (folder > KV_HTTP_LOCK)
 			continue;
@@ -234,8 +249,8 @@ static bool convert_meta(const struct conversion *conversion, struct byte_span n
 		complete_release(store, &path, &key, &content);
 		return true;
 	}
-	/* The gateway has set this TTL, and no renewal would extend it any more. */
-	if (attributes.attachment == KV_ATTACH_DELETE && content.deadline != 0) {
+	/* A key under a client lease has no TTL, because no renewal would extend it. */
+	if (content.lease != 0 && content.deadline != 0) {
 		content.deadline = 0;
 		report(store, KV_EVENT_TIMELESS, &key);
 	}
@@ -289,7 +304,7 @@ static const struct kv_record *advance(const struct kv_store *store, size_t fold
 	return record;
 }
 
-static void convert_folder(const struct conversion *conversion, enum kv_http_folder folder,
+static void convert_folder(struct conversion *conversion, enum kv_http_folder folder,
 			   bool (*convert)(const struct conversion *conversion, struct byte_span name, const struct kv_record *side))
 {
 	struct kv_store *store = conversion->store;
@@ -301,6 +316,7 @@ static void convert_folder(const struct conversion *conversion, enum kv_http_fol
 	size_t folder_size = key.size;
 	while ((side = advance(store, folder_size, &key)) != NULL) {
 		kv_store_count_effort(store, KV_EFFORT_KEY_WEIGHT * key.size);
+		report_progress(conversion);
 		if (!convert(conversion, (struct byte_span){key.bytes + folder_size, key.size - folder_size}, side))
 			continue;
 		report(store, KV_EVENT_DELETE, &key);
@@ -328,12 +344,12 @@ static void convert_prefixes(struct conversion *conversion)
 
 struct kv_reply kv_http_convert(struct kv_store *store, uint64_t time_ms)
 {
-	struct conversion conversion = {.store = store, .time_ms = time_ms};
+	struct conversion conversion = {.store = store, .time_ms = time_ms, .reported_effort = store->effort};
 
 	if (store->http_converted)
 		return (struct kv_reply){.status = KV_OK};
 	survey(&conversion);
-	if (conversion.side_keys <= KV_CONVERTED_KEYS_MAX && kv_leases_can_grant(&store->leases, conversion.leases)) {
+	if (kv_leases_can_grant(&store->leases, conversion.leases)) {
 		if (conversion.side_keys > REPORTED_KEYS_MAX)
 			kv_changes_begin_after(&store->changes, store->applied);
 		convert_prefixes(&conversion);

@@ -102,7 +102,14 @@ def test_transactions_with_leases_are_atomic(env):
         expect(client, "delete tree/0", "OK #")
         expect(client, "txn owned get l available none l unleased tree/1 clear tree/ put tree/new 1", "OK #")
         expect(client, "count tree/", "COUNT # 1")
-        expect(client, "txn if none 0 lease revoke l put -l l k v", "ERR partial step 3: .*ended the lease.*")
+        for end in "lease revoke l", "delete l", "put l 1", "update l 1", 'clear ""':
+            for use in "put -l l k v", "lease renew l", "lease revoke l":
+                expect(client, f"txn if none 0 {end} {use} put trace 1", "ERR bad_request step 3: .*ends this lease.*")
+        for request in "put n 1 lease grant n 5", "lease grant n 5 lease grant n 5", "lease renew l lease grant l 5", "lease grant n 5 expire n 1":
+            expect(client, f"txn {request} put trace 1", "ERR bad_request step 2: .*")
+        expect(client, "get trace", "NOT_FOUND")
+        expect(client, "txn put -t keep l note lease revoke l lease grant l 1h put -l l k v lease revoke l", "OK #")
+        expect(client, "put -t 5 x/.raft-http/meta/a 1", "ERR unknown_command .*reserved for HTTP gateways.*")
         expect(client, 'txn put -l a "get" -l put -t 1h -f b', "KEY # -l a", "OK #")
         expect(client, "put -l c", "OK #")
         expect(client, "scan -x -- -", "KEY # -f b", "KEY # -l c", "OK #")
@@ -148,13 +155,37 @@ def test_a_leased_key_has_one_holder(env):
 
         leased = " flags 9 lease # mode delete left #"
         for command, key, details in [("INCR n", "n", leased), ("APPEND n 0", "n", leased), ("SET n 2 KEEPTTL", "n", leased),
-                                      ("EXPIRE n 600", "n", leased), ("SET n 2", "n", ""), ("COPY n c", "c", " flags 9"),
-                                      ("RENAME n r", "r", " flags 9")]:
+                                      ("PERSIST n", "n", leased), ("SET n 2", "n", ""), ("COPY n c", "c", " flags 9")]:
             expect(client, "put -l other -f 9 n 1", "OK #")
             expect(redis, command, "[+:].*")
             expect(client, f"inspect {key}", f"KEY # {key} #{details}")
         expect(redis, "DEL other", ":1")
         wait_gone(client, "k")
+
+
+def test_only_its_lease_limits_the_life_of_a_key(env):
+    """No request gives an anchor or a leased key a TTL, or renames it. After any write that replaces an anchor, a renewal fails."""
+    with with_leases(env, bridge={"redis_flush": "yes"}) as (cluster, client), cluster.connect() as redis:
+        expect(client, "txn lease grant -v 1 -d 1 l 1h put -l l a 1 put -l l -m detach b 1 put -l l -m linger c 1", "OK #")
+        for key in "labc":
+            for request in f"expire {key} 600", f"expire {key} @4000000000000", f"txn expire {key} 600":
+                expect(client, request, "ERR (?:bad_request|partial) .*belongs to a lease.*")
+            for command in "EXPIRE %s 600", "PEXPIREAT %s 4000000000000 NX", "GETEX %s EX 600", "RENAME %s new", "RENAMENX %s new":
+                expect(redis, command % key, "-ERR .*belongs to a lease.*")
+            expect(client, f"expire {key} never", "OK #")
+        for request in "put -l l -t 600 a 2", "update -t 600 a 2", "update -t 600 b 1", "txn put trace 1 put -t 600 -l l a 2":
+            expect(client, request, "ERR bad_request .*belongs to a lease.*")
+        assert b"belongs to a lease" in cluster.raftctl("expire", "l", "600").stderr
+        for key in "labc":
+            expect(client, f"ttl {key}", "TTL # never")
+        expect(client, 'count ""', "COUNT # 4")
+        expect(client, "put -t 600 timed 1", "OK #")
+        for command in "SET l 1 EX 600", "SETEX l 600 1", "COPY timed l REPLACE", "RENAME timed l", "UNLINK l", "FLUSHDB":
+            expect(redis, command, "[+:].*")
+            expect(client, "lease renew l", "NOT_FOUND")
+            wait_gone(client, "a")
+            client.ask("delete l")
+            expect(client, "txn lease grant l 1h put -l l a 1", "OK #")
 
 
 def test_a_lease_survives_an_outage(env):
@@ -178,6 +209,27 @@ def test_a_lease_survives_an_outage(env):
                 assert b"there is no lease kept" in keeper.communicate(timeout=60)[1] and keeper.returncode == 1
             finally:
                 keeper.kill()
+
+
+def test_keep_alive_follows_one_lease(env):
+    """keep-alive continues after the anchor's value has changed, and stops at a new lease of the same name."""
+    with with_leases(env) as (cluster, client):
+        def wait_renewal():
+            seen = []
+            wait_for(lambda: seen.extend(expect(client, "lease ttl l", r"TTL \d+ #")) or seen[-1] > min(seen) + 100, 60, "a renewal", interval=0.1)
+
+        expect(client, "lease grant l 9", "OK #")
+        with subprocess.Popen(cluster.raftctl_command("lease", "keep-alive", "l"), stderr=subprocess.PIPE) as keeper:
+            try:
+                wait_renewal()
+                expect(client, "put -t keep l note", "OK #")
+                wait_renewal()
+                wait_renewal()
+                expect(client, "txn lease revoke l lease grant l 1h", "OK #")
+                assert b"a new one has its name" in keeper.communicate(timeout=60)[1]
+            finally:
+                keeper.kill()
+        assert b'"\\x1b"' in cluster.raftctl("lease", "show", "\x1b").stderr
 
 
 def test_a_backup_keeps_leases(env):

@@ -36,6 +36,36 @@ def test_http_lock_against_other_holders(env):
         words_ok(job.receive())
 
 
+def test_a_free_http_lock_can_be_taken_after_plain_writes(env):
+    """A write without a session resets LockIndex, before or after the release. The key still is a lock for `hold` and `lease lock`."""
+    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
+        http = Gateway(cluster)
+        words_ok(client.ask("lease grant lease 1h"))
+        steps = {"put": lambda: http.put(key, "x"), "set": lambda: http.txn(operation("set", key, b"y")).status == 200,
+                 "release": lambda: http.put(f"{key}?release={session}"), "destroy": lambda: http.destroy(session)}
+        for order in "put-destroy", "put-release", "set-release", "release-put", "destroy-set-put":
+            for take in "hold", "lease lock lease":
+                key, session = f"{order}-{take[0]}", http.session()
+                assert http.put(f"{key}?acquire={session}") and all(steps[step]() for step in order.split("-"))
+                assert http.get(key)["LockIndex"] == http.read(f"{key}?recurse").json()[0]["LockIndex"] == 0
+                words_ok(client.ask(f"{take} {key} mine"))
+        session = http.session()
+        assert http.put(f"data?acquire={session}") and http.txn(operation("delete", "data"), operation("set", "data")).status == 200
+        assert http.put("data", "1") and client.ask("hold data mine")[0] == b"HELD"
+
+
+def test_http_lock_delay_binds_every_prefix(env):
+    """The lock-delay of a key stops the sessions of all gateways that can reach the key."""
+    with Cluster(env, n_members=1, sockets=APPLICATION) as cluster:
+        sides = (Gateway(cluster), "app/"), (Gateway(cluster, "app", f"{cluster.dir}/app.sock"), "")
+        for (one, prefix), (other, other_prefix) in sides, sides[::-1]:
+            for behaviour in "release", "delete":
+                holder, rival = one.session(LockDelay="60s", Behavior=behaviour), other.session()
+                assert one.put(f"{prefix}{holder}?acquire={holder}") and one.destroy(holder)
+                assert other.put(f"{other_prefix}{holder}?acquire={rival}") is False
+                assert other.put(f"{other_prefix}{holder}x?acquire={rival}")
+
+
 def test_http_session_without_a_ttl(env):
     """It holds any number of keys, health lists it, and revoking its lease frees them after the lock-delay. Reads write nothing."""
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
@@ -66,11 +96,11 @@ def test_http_lock_delay_follows_only_the_end_of_a_holder(env):
     with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
         http = Gateway(cluster)
         first, second = http.session(LockDelay="60s"), http.session(LockDelay="0s")
-        assert all(http.put(f"{key}?acquire={first}") for key in ("released", "deleted", "tree/a", "broken", "kept"))
+        assert all(http.put(f"{key}?acquire={first}") for key in ("released", "deleted", "tree/a", "broken", "removed", "replaced", "kept"))
         assert http.put(f"released?release={first}") and http.delete("deleted") and http.delete("tree/?recurse")
-        words_ok(client.ask("delete", b"broken"))
+        words_ok(client.ask("txn delete broken delete removed put replaced 1"))
         assert http.put(f"broken?acquire={second}") and http.destroy(first)
-        assert all(http.put(f"{key}?acquire={second}") for key in ("released", "deleted", "tree/a"))
+        assert all(http.put(f"{key}?acquire={second}") for key in ("released", "deleted", "tree/a", "removed", "replaced"))
         assert http.put("kept", "1") and http.delete("kept") and http.put("kept") and http.delete("?recurse")
         assert http.put(f"kept?acquire={second}") is False
         assert reserved_keys(client) == ["last/kept", f"session/{second}"]

@@ -1,9 +1,11 @@
 """Gateways of 0.6 and of this release, before and after `raftctl upgrade-http`."""
 
 from cluster import Cluster, wait_for
-from gateway import Gateway, operation, reserved_keys
+from gateway import SIDE_KEYS, Gateway, operation, reserved_keys
 from http_upgrade import convert, old_environment, restart_upgraded, upgrade_hosts
 from interceptor import COMMIT, Interceptor
+from kvclient import ask_all
+from managed_cluster import ManagedCluster
 
 
 def check_working_together(first, second):
@@ -85,3 +87,24 @@ def test_http_encoding_changes_under_a_gateway(env):
         cluster.restart_bridge()
         wait_for(lambda: direct.request("GET", "/v1/status/leader").json(), 60, "the restored cluster")
         assert direct.put("k/0", "plain") and direct.get("k/0")["Session"] == session and direct.get("late") is None
+
+
+def test_a_conversion_without_sessions(env):
+    """A member pings the watchdog while it converts many bytes, and a blocking list of sessions then sees the first new session."""
+    with ManagedCluster(env, n_members=1, raft=SIDE_KEYS) as cluster:
+        http, member = Gateway(cluster), cluster.members[1]
+        replies = ask_all(cluster.socket, [b'txn put %d %s put .raft-http/meta/%d "7 0"\n' % (k, b"v" * 500000, k) for k in range(40)])
+        assert {reply[0] for reply in replies} == {b"OK"}
+        del cluster.settings["raft"]["feature_level_max"]
+        cluster.write_config()
+        member.stop()
+        member.command = [word for word in member.command if "WATCHDOG_USEC" not in str(word)]  # The timer then sends no pings.
+        member.start()
+        wait_for(lambda: cluster.status()["feature_level"] >= 7, 60, "feature level 7", interval=0.1)
+        waiting = http.send("GET", f"/v1/session/list?index={http.request('GET', '/v1/session/list').index}")
+        wait_for(lambda: b"blocking_queries 1" in http.request("GET", "/metrics").body, 30, "the query to wait")
+        n_pings = len(cluster.managers[1].find("WATCHDOG"))
+        convert(cluster)
+        session = http.session()
+        assert [entry["ID"] for entry in waiting.reply().json()] == [session] and http.get("39")["Flags"] == 7
+        wait_for(lambda: len(cluster.managers[1].find("WATCHDOG")) > n_pings + 1, 30, "the pings")

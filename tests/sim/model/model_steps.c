@@ -107,6 +107,10 @@ static bool holds(struct model *model, const struct model_key *key, const struct
 		return model_details(key).lease == 0 || is_owned(model, key, step);
 	case KV_IF_LOCKABLE:
 		return !there || is_released(key) || is_owned(model, key, step);
+	case KV_IF_PERMANENT:
+		return !there || (key->lease == 0 && key->deadline == 0);
+	case KV_IF_UNDELAYED:
+		return true; /* The simulator has no HTTP gateways. */
 	case KV_IF_AT_MOST:
 		return count_prefix(model, step) <= step->revision;
 	}
@@ -149,6 +153,8 @@ static bool details_after(struct model *model, const struct kv_step *step, const
 		ret->attributes.flags = step->attributes.flags;
 		ret->attributes.lock_index = step->attributes.lock_index;
 	}
+	if ((step->flags & KV_SET_KEEP_HOLDER) != 0 && old.attributes.lock_index != 0 && ret->attributes.lock_index == 0)
+		ret->attributes.lock_index = KV_LOCK_INDEX_ZERO;
 	if (step->attributes.attachment == KV_ATTACH_NONE)
 		return true;
 	ret->lease = model_named_lease(model, step->anchor, step->anchor_size);
@@ -169,6 +175,10 @@ static uint8_t run_put(struct run *run, const struct kv_step *step, struct model
 		result->has_value = false;
 		result->value_size = 0;
 		return step->operation == KV_STEP_PUT ? KV_STEP_NOT_FOUND : KV_STEP_NO_LEASE;
+	}
+	if (deadline != 0 && !model_is_bridge_lease(details.lease)) {
+		result->number = KV_KEY_IS_LEASED;
+		return KV_STEP_MISMATCH;
 	}
 	if (step->deadline >= KV_DEADLINE_AT && deadline <= run->time_ms) {
 		if (key->revision > 0)
@@ -229,6 +239,10 @@ static uint8_t run_expire(struct run *run, const struct kv_step *step, struct mo
 {
 	uint64_t old = key->deadline, deadline = expiry_after(run, step, old);
 	bool later = old != 0 && (deadline == 0 || deadline > old), earlier = deadline != 0 && (old == 0 || deadline < old);
+	if (deadline != 0 && !model_is_bridge_lease(key->lease)) {
+		result->number = KV_KEY_IS_LEASED;
+		return KV_STEP_MISMATCH;
+	}
 	result->number = (int64_t)old;
 	if (((step->flags & KV_STEP_IF_NO_DEADLINE) != 0 && old != 0) || ((step->flags & KV_STEP_IF_DEADLINE) != 0 && old == 0) ||
 	    ((step->flags & KV_STEP_IF_LATER) != 0 && !later) || ((step->flags & KV_STEP_IF_EARLIER) != 0 && !earlier))
@@ -283,12 +297,16 @@ static uint8_t run_write_at(struct run *run, const struct kv_step *step, struct 
 }
 
 /* Executes COPY or MOVE. The caller has already looked up both keys, so model_find() will not reallocate the array. */
-static uint8_t run_copy(struct run *run, const struct kv_step *step)
+static uint8_t run_copy(struct run *run, const struct kv_step *step, struct kv_result *result)
 {
 	struct model_key *from = model_find(run->model, step->argument, (uint16_t)step->argument_size);
 	struct model_key *to = model_find(run->model, step->key, step->key_size);
 	if (from == to)
 		return KV_STEP_OK;
+	if (step->operation == KV_STEP_MOVE && !model_is_bridge_lease(from->lease)) {
+		result->number = KV_KEY_IS_LEASED;
+		return KV_STEP_NOT_FOUND;
+	}
 	model_set(run->model, to, run->index, from->bytes, from->value_size, from->deadline,
 		  (struct kv_details){.attributes.flags = from->attributes.flags});
 	if (step->operation == KV_STEP_MOVE)
@@ -427,7 +445,7 @@ static uint8_t run_condition_held(struct run *run, const struct kv_step *step, s
 		return run_write_at(run, step, key, result);
 	case KV_STEP_COPY:
 	case KV_STEP_MOVE:
-		return run_copy(run, step);
+		return run_copy(run, step, result);
 	default:
 		return key->revision > 0 ? run_on_existing_key(run, step, key, result) : KV_STEP_NOT_FOUND;
 	}

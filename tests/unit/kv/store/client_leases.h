@@ -42,8 +42,8 @@ static inline const char *describe(struct bench *bench, const char *key)
 	if (result.status == KV_STEP_NOT_FOUND)
 		return "";
 	(void)snprintf(text, sizeof text, "%.*s %ju %ju %s:%.*s", (int)result.value_size, result.value, attributes->flags,
-		       attributes->lock_index, result.details.lease != 0 ? modes[attributes->attachment] : "free", attributes->holder_size,
-		       attributes->holder);
+		       kv_lock_index(attributes), result.details.lease != 0 ? modes[attributes->attachment] : "free",
+		       attributes->holder_size, attributes->holder);
 	return text;
 }
 

@@ -61,17 +61,15 @@ static void keys_are_deleted_detached_or_linger_however_the_lease_ends(void **st
 	struct bench bench = bench_new();
 
 	(void)state;
-	const struct kv_step ends[] = {STEP(KV_STEP_GET, "s"),
-				       STEP(KV_STEP_REVOKE, "s"),
-				       STEP(KV_STEP_DELETE, "s"),
-				       STEP(KV_STEP_MOVE, "moved", ARGUMENT("s")),
-				       STEP(KV_STEP_CLEAR, "s", .first = 1),
-				       STEP(KV_STEP_PUT, "s")};
+	const struct kv_step ends[] = {STEP(KV_STEP_GET, "s"), STEP(KV_STEP_REVOKE, "s"), STEP(KV_STEP_DELETE, "s"),
+				       STEP(KV_STEP_CLEAR, "s", .first = 1), STEP(KV_STEP_PUT, "s")};
 	for (unsigned k = 0; k < sizeof ends / sizeof ends[0]; k++) {
 		succeed(&bench, GRANT("s", 5000, 2000));
 		succeed(&bench, LOCK("a", "s", DELETE));
 		succeed(&bench, LOCK("b", "s", DETACH));
 		succeed(&bench, LOCK("c", "s", LINGER));
+		assert_int_equal(run(&bench, STEP(KV_STEP_MOVE, "moved", ARGUMENT("s"))).number, KV_KEY_IS_LEASED);
+		assert_int_equal(run(&bench, STEP(KV_STEP_EXPIRE, "s", .deadline = KV_DEADLINE_AFTER, .time = 9)).number, KV_KEY_IS_LEASED);
 		restart(&bench);
 		pass_time(&bench, 4999);
 		assert_string_equal(describe(&bench, "a"), "v 7 2 delete:me");
@@ -154,11 +152,11 @@ static void each_write_has_its_rule_for_attributes(void **state)
 		{STEP(KV_STEP_PUT, "k", ARGUMENT("w")), "w 0 0 free:"},
 		{STEP(KV_STEP_PUT, "k", ARGUMENT("w"), .deadline = KV_DEADLINE_KEEP), "w 7 2 detach:me"},
 		{STEP(KV_STEP_APPEND, "k", ARGUMENT("w")), "vw 7 2 detach:me"},
-		{STEP(KV_STEP_EXPIRE, "k", .deadline = KV_DEADLINE_AFTER, .time = 9), "v 7 2 detach:me"},
+		{STEP(KV_STEP_EXPIRE, "k"), "v 7 2 detach:me"},
 		{STEP(KV_STEP_SET, "k", ARGUMENT("w"), .attributes.flags = 1), "w 1 0 free:"},
 		{STEP(KV_STEP_SET, "k", ARGUMENT("www"), .flags = KV_SET_KEEP_HOLDER), "www 0 0 detach:me"},
 		{STEP(KV_STEP_COPY, "copy", ARGUMENT("k")), "v 7 0 free:"},
-		{STEP(KV_STEP_MOVE, "moved", ARGUMENT("k")), "v 7 0 free:"},
+		{STEP(KV_STEP_MOVE, "moved", ARGUMENT("copy")), "v 7 0 free:"},
 	};
 	succeed(&bench, GRANT("s", 0, 0));
 	for (unsigned k = 0; k < sizeof cases / sizeof cases[0]; k++) {
@@ -179,18 +177,19 @@ static void conditions_tell_all_kinds_of_holders_apart(void **state)
 	struct bench bench = bench_new();
 
 	(void)state;
-	static const char *const keys[] = {"absent", "plain", "released", "mine", "theirs", "held", "t"};
-	static const char *const holds[] = {[KV_IF_ALIVE] = "0000001",	   [KV_IF_UNLEASED] = "1110000", [KV_IF_ATTACHED] = "0001000",
-					    [KV_IF_AVAILABLE] = "1111000", [KV_IF_LOCKABLE] = "1011000", [KV_IF_AT_MOST] = "1000000"};
+	static const char *const keys[] = {"absent", "timed", "released", "mine", "theirs", "held", "t"};
+	static const char *const holds[] = {
+		[KV_IF_ALIVE] = "0000001",    [KV_IF_UNLEASED] = "1110000", [KV_IF_ATTACHED] = "0001000", [KV_IF_AVAILABLE] = "1111000",
+		[KV_IF_LOCKABLE] = "1011000", [KV_IF_AT_MOST] = "1000000",  [KV_IF_PERMANENT] = "1010000"};
 	succeed(&bench, GRANT("s", 0, 0));
 	succeed(&bench, GRANT("t", 0, 0));
 	uint64_t bridge = bridge_lease(&bench, 0).revision, client = inspect(&bench, "s").details.lease;
-	put(&bench, "plain", "");
+	succeed(&bench, STEP(KV_STEP_PUT, "timed", .deadline = KV_DEADLINE_AFTER, .time = 1000));
 	succeed(&bench, STEP(KV_STEP_SET, "released", .attributes.lock_index = 1));
 	succeed(&bench, LOCK("mine", "s", DELETE));
 	succeed(&bench, LOCK("theirs", "t", DETACH));
 	succeed(&bench, STEP(KV_STEP_PUT, "held", .flags = KV_STEP_LEASE, .lease = bridge));
-	for (unsigned condition = KV_IF_ALIVE; condition <= KV_IF_AT_MOST; condition++) {
+	for (unsigned condition = KV_IF_ALIVE; condition <= KV_IF_PERMANENT; condition++) {
 		const char *anchor = kv_condition_type((uint8_t)condition)->has_anchor ? "s" : "";
 
 		for (unsigned k = 0; k < sizeof keys / sizeof keys[0]; k++)

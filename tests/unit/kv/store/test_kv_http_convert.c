@@ -51,7 +51,7 @@ static void held_keys_keep_their_holder_and_lose_the_ttl_of_the_gateway(void **s
 	assert_int_equal(inspect(&bench, ROOT "session/" LIVE).revision, 1);
 	pass_time(&bench, 3000);
 	assert_string_equal(describe(&bench, "app/k"), "");
-	assert_string_equal(describe(&bench, ROOT "last//k"), LIVE " 0 0 linger:");
+	assert_string_equal(describe(&bench, ROOT "last//k"), LIVE " 1 0 linger:");
 	pass_time(&bench, 1);
 	assert_int_equal(run(&bench, STEP(KV_STEP_KEYS, "")).number, 0);
 	bench_free(&bench);
@@ -117,20 +117,19 @@ static void nothing_changes_if_the_leases_do_not_fit(void **state)
 	bench_free(&bench);
 }
 
-static void nothing_changes_if_there_are_too_many_side_keys(void **state)
+static void a_lock_loses_any_ttl_and_stays_a_lock_without_an_index(void **state)
 {
 	struct bench bench = bench_new();
-	char key[32];
 
 	(void)state;
-	for (unsigned k = 0; k <= KV_CONVERTED_KEYS_MAX; k++) {
-		(void)snprintf(key, sizeof key, ".raft-http/meta/%07u", k);
-		put(&bench, key, "1 0");
-	}
-	uint64_t hash = kv_store_hash(bench.store);
-	assert_int_equal(convert(&bench), KV_NOT_FOUND);
-	assert_int_equal(kv_store_hash(bench.store), hash);
-	kv_store_free(bench.store);
+	succeed(&bench, PUT(ROOT "id/" LIVE, "20000 0 release 0 10s node name /k", 500));
+	write_with_meta(&bench, "/k", "0 0 " LIVE " 0", 1500);
+	succeed(&bench, PUT(ROOT "lock//k", LIVE, 500));
+	assert_int_equal(convert(&bench), KV_OK);
+	assert_int_equal(inspect(&bench, "app/k").number, 0);
+	pass_time(&bench, 20000);
+	assert_int_not_equal(inspect(&bench, "app/k").details.attributes.lock_index, 0);
+	bench_free(&bench);
 }
 
 static void the_wrong_layout_fails_as_a_whole(void **state)
@@ -186,7 +185,7 @@ int main(void)
 		cmocka_unit_test(pending_releases_are_completed_and_broken_locks_dropped),
 		cmocka_unit_test(values_that_no_gateway_wrote_are_kept),
 		cmocka_unit_test(nothing_changes_if_the_leases_do_not_fit),
-		cmocka_unit_test(nothing_changes_if_there_are_too_many_side_keys),
+		cmocka_unit_test(a_lock_loses_any_ttl_and_stays_a_lock_without_an_index),
 		cmocka_unit_test(the_wrong_layout_fails_as_a_whole),
 		cmocka_unit_test(a_retry_across_the_conversion_gets_its_first_reply),
 	};
