@@ -149,16 +149,17 @@ static const struct ctl_command commands[] = {
 	 "transaction if they fit. '-' is standard input. --dry-run only prints the difference.\n"
 	 "--delete also removes the keys with this prefix that the file lacks, and needs --yes\n"
 	 "if the file lacks them all. --if-unchanged refuses to revert changes made after the export.\n"
-	 "--force also changes keys with a TTL that may be Redis locks. --prefix is put before each\n"
+	 "--force also changes keys with a TTL, which may be Redis locks. --prefix is put before each\n"
 	 "key. --format env reads a .env file, and --format json a nested object.",
 	 1, 1, 0, ctl_import},
 	{"edit", "[--yes] PREFIX",
 	 "Opens the keys with the prefix in $EDITOR, shows the difference, and asks unless --yes is\n"
 	 "given. It writes only your changes, and only if nobody else has changed those keys.",
 	 1, 1, TAKES_KEY, ctl_edit},
-	{"history", "[--backup FILE] [--json] (KEY | -p PREFIX)",
+	{"history", "[--backup FILE] [--json] [--no-authors] (KEY | -p PREFIX)",
 	 "Prints the changes of a key or a prefix with their revision, time and value, as far back\n"
-	 "as the log reaches. --backup works as it does for export.",
+	 "as the log reaches. --backup works as it does for export. Each line ends with the author,\n"
+	 "unless --no-authors is given.",
 	 1, 1, TAKES_KEY, ctl_history},
 	{"member",
 	 "list [--json] | add [--learner] ID PEER CLIENT | remove ID | promote ID |\n"

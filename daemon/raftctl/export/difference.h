@@ -21,6 +21,7 @@ struct change {
 	struct file_key wanted; /* For a deletion, only the key is set. */
 	struct file_key old;	/* The revision is 0 for a new key. The value has data only with keeps_old_values. */
 	enum change_kind kind;
+	bool is_edit; /* The user wrote the line of this CHANGE_MAY_BE_LOCK. */
 };
 
 struct difference {
@@ -33,7 +34,7 @@ struct difference {
 	int (*compare)(struct difference *difference, const struct file_key *wanted, const struct stored_key *old);
 	/* Is called after all keys were compared, and can prevent the writing with an error. */
 	int (*review)(struct difference *difference);
-	/* Returns true if the change is wanted whatever others have written, unless the key has got a lease. If this is NULL and a key
+	/* Returns true if the change is wanted whatever others have written, unless the key has become a lock. If this is NULL and a key
 	 * keeps changing, the other keys are not written either, as far as one transaction can ensure that. */
 	bool (*overrides_writes)(const struct difference *difference, const struct change *change);
 	void *arg;

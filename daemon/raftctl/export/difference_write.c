@@ -69,7 +69,7 @@ static size_t steps_of(struct change_batch *batch, const struct change *change, 
 	const struct file_key *wanted = &change->wanted;
 	steps[0] = conditional_step(change, change_deletes(change) ? KV_STEP_DELETE : KV_STEP_PUT);
 	if (batch->insists && !difference->source.has_side_keys && difference->overrides_writes(difference, change)) {
-		steps[0].condition = KV_IF_UNLEASED;
+		steps[0].condition = difference->ctl->options.force ? KV_IF_UNLEASED : KV_IF_PERMANENT;
 		steps[0].revision = steps[0].wanted_deadline = 0;
 	}
 	steps[0].deadline = wanted->deadline;

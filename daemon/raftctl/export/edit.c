@@ -57,7 +57,7 @@ static int write_original(struct edit_command *edit)
 	(void)fputs("# A line is put [-t TTL] [-f FLAGS] KEY VALUE. Quote values with spaces. Remove a line to delete its key.\n", file);
 	for (size_t k = 0; k < edit->original.n_keys; k++)
 		key_file_write_line(file, &edit->original.keys[k]);
-	key_file_write_end(file);
+	key_file_write_end(file, &edit->original.origin);
 	bool has_failed = ferror(file) != 0;
 	if (fclose(file) == 0 && !has_failed)
 		return CTL_OK;

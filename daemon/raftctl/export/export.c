@@ -18,6 +18,7 @@
 
 struct export_command {
 	struct ctl *ctl;
+	struct export_origin origin;
 	struct line_word prefix;
 	FILE *file;
 	uint64_t n_keys;
@@ -42,7 +43,8 @@ static int begin_output(struct export_command *command, const struct state_sourc
 		json_bytes(&json, "prefix", command->prefix.data, command->prefix.size);
 		json_begin_array(&json, "keys");
 	} else {
-		key_file_write_header(file, &(struct export_origin){command->prefix, source->revision, source->cluster});
+		command->origin = (struct export_origin){command->prefix, source->revision, source->cluster};
+		key_file_write_header(file, &command->origin);
 	}
 	return CTL_OK;
 }
@@ -81,7 +83,7 @@ static int print_output(const struct export_command *command)
 	if (command->ctl->options.json)
 		(void)fputs("\n]}\n", command->file);
 	else
-		key_file_write_end(command->file);
+		key_file_write_end(command->file, &command->origin);
 	if (fflush(command->file) != 0 || ferror(command->file) != 0 || fseek(command->file, 0, SEEK_SET) != 0)
 		return fail_temporary_file();
 	for (size_t size; (size = fread(block, 1, sizeof block, command->file)) > 0 && fwrite(block, 1, size, stdout) == size;)

@@ -76,7 +76,7 @@ static void print_text(const struct history *history, const char *name, const st
 		uint64_t expires_ms = expiry_of(history, event);
 		printf(" %s", expires_ms != 0 ? date_format(expires_ms).text : "never");
 	}
-	if (is_by_client(history, event))
+	if (is_by_client(history, event) && !history->replay.ctl->options.no_authors)
 		authors_print_text(history->keys.list, history->command.author);
 	(void)putchar('\n');
 }

@@ -30,41 +30,30 @@ static bool is_own_export(const struct difference *difference)
 	       (file->origin.cluster == 0 || file->origin.cluster == difference->source.cluster);
 }
 
-/* Returns true if the export showed this version of the key, so that any difference is the user's edit. */
-static bool was_exported(const struct difference *difference, const struct file_key *old, bool has_line)
+/* The store cannot tell a Redis lock from another key with a TTL, and no file can prove that a key is not one. */
+static bool may_be_lock(const struct difference *difference, const struct file_key *key)
 {
-	const struct export_origin *origin = &difference->file->origin;
-	return is_own_export(difference) && old->revision <= origin->revision &&
-	       (origin->prefix.data != NULL ? key_has_prefix(old->key.data, old->key.size, origin->prefix) : has_line);
+	return !difference->ctl->options.force && (key->deadline == KV_DEADLINE_AT || key->flags == SEMAPHORE_FLAGS);
 }
 
-/* The store cannot tell a Redis lock from another key with a TTL. So such a key is changed only if the file shows that the user means it.
- */
-static bool may_harm_lock(const struct difference *difference, const struct file_key *wanted, const struct file_key *old)
+/* A key that this cluster has exported and no longer has may be a lock that its holder has released. */
+static bool may_revive_lock(const struct difference *difference, const struct file_key *line)
 {
-	const struct key_file *file = difference->file;
-	if (difference->ctl->options.force)
-		return false;
-	if (old->flags == SEMAPHORE_FLAGS)
-		return !was_exported(difference, old, wanted != NULL);
-	if (old->deadline == KV_DEADLINE_NONE)
-		return false;
-	if (wanted == NULL) /* An empty file needs --yes, and then asks to clear the prefix. */
-		return file->size > 0 && !was_exported(difference, old, false);
-	if (wanted->deadline != KV_DEADLINE_AT) /* No export writes a lock like this, unless its format has no TTLs. */
-		return !file->has_ttls;
-	return file_key_same_data(wanted, old) || !was_exported(difference, old, true); /* A renewal changes only the expiry time. */
+	return is_own_export(difference) && difference->file->origin.cluster != 0 && may_be_lock(difference, line);
 }
 
-/* Such a change would be written even if the key had a new value with a TTL. */
 static bool overrides_writes(const struct difference *difference, const struct change *change)
 {
-	const struct file_key rewritten = {.key = change->wanted.key,
-					   .value = word_of_text(""),
-					   .flags = change->old.revision != 0 ? change->old.flags : change->wanted.flags,
-					   .revision = UINT64_MAX,
-					   .deadline = KV_DEADLINE_AT};
-	return !may_harm_lock(difference, change_deletes(change) ? NULL : &change->wanted, &rewritten);
+	return difference->ctl->options.force || change->wanted.flags != SEMAPHORE_FLAGS;
+}
+
+/* Returns true if the user wrote the line. An export or a dump differs from a lock that has changed since, but that is not a failure. */
+static bool is_users_line(const struct difference *difference, const struct file_key *line, const struct file_key *old)
+{
+	const struct key_file *file = difference->file;
+	if (!file->is_export)
+		return file->has_ttls && line->deadline != KV_DEADLINE_AT && old->deadline == KV_DEADLINE_AT;
+	return is_own_export(difference) && old->revision <= file->origin.revision && !file_key_same_data(line, old);
 }
 
 static int compare_key(struct difference *difference, const struct file_key *line, const struct stored_key *old)
@@ -74,7 +63,7 @@ static int compare_key(struct difference *difference, const struct file_key *lin
 	if (line != NULL && line->is_skipped)
 		return CTL_OK;
 	if (old == NULL)
-		return difference_add(difference, CHANGE_WRITE, line, NULL);
+		return difference_add(difference, may_revive_lock(difference, line) ? CHANGE_MAY_BE_LOCK : CHANGE_WRITE, line, NULL);
 	if (line != NULL) {
 		wanted = *line;
 		wanted.flags = line->has_flags ? line->flags : old->content.flags;
@@ -86,8 +75,11 @@ static int compare_key(struct difference *difference, const struct file_key *lin
 		return key_file_reject(file, line, "a client holds this key as a lock. Remove the key from the file, or stop the client");
 	if (old->is_held)
 		return line == NULL && old->is_ephemeral ? CTL_OK : difference_add(difference, CHANGE_HELD, line, old);
-	bool is_spared = may_harm_lock(difference, line, &old->content);
-	return difference_add(difference, is_spared ? CHANGE_MAY_BE_LOCK : CHANGE_WRITE, line, old);
+	bool is_spared = may_be_lock(difference, &old->content);
+	int code = difference_add(difference, is_spared ? CHANGE_MAY_BE_LOCK : CHANGE_WRITE, line, old);
+	if (code == CTL_OK && is_spared && line != NULL)
+		difference->changes[difference->n_changes - 1].is_edit = is_users_line(difference, line, &old->content);
+	return code;
 }
 
 static int find_later_changes(struct difference *difference)
@@ -139,6 +131,14 @@ static int run_dry(struct import *import)
 	return CTL_OK;
 }
 
+static bool skips_edit(const struct difference *difference)
+{
+	for (size_t k = 0; k < difference->n_changes; k++)
+		if (difference->changes[k].is_edit)
+			return true;
+	return false;
+}
+
 static int run(struct import *import)
 {
 	struct difference *difference = &import->difference;
@@ -148,6 +148,8 @@ static int run(struct import *import)
 		print_notes(import);
 	if (code != CTL_OK)
 		return code;
+	if (skips_edit(difference))
+		return ctl_fail(CTL_NEGATIVE, "all keys were imported except those named above. If they are not locks, add --force");
 	for (size_t k = 0; k < import->file.n_keys; k++)
 		n_keys += !import->file.keys[k].is_skipped;
 	printf("OK revision %" PRIu64 ", %zu added, %zu changed, %zu deleted, %zu unchanged\n", difference->source.revision,

@@ -36,6 +36,7 @@ def test_history_names_the_application_and_the_user(env):
         lines = cluster.raftctl("history", "billing/key").stdout.decode().splitlines()
         assert lines[1].endswith(" expire billing/key") and ' "by uid=7" by ' in lines[6]
         assert lines[2].endswith(f" credential={authors[2]['credential']} application=billing uid={me}")
+        assert cluster.raftctl("history", "--no-authors", "billing/key").stdout.endswith(b" delete billing/key\n")
 
 
 def test_history_names_the_host(env):

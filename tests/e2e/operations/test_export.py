@@ -30,11 +30,11 @@ def test_export_and_import_round_trip(env):
             text = ctl(cluster, "export", *form, "").stdout
             assert b"cfg/lock" not in text and str(expiry).encode() in text, text
             assert b"0 added, 0 changed, 0 deleted, 6 unchanged" in ctl(cluster, "import", "--delete", "cfg/", "-", data=text).stdout
-            assert b"5 deleted" in ctl(cluster, "import", "--delete", "cfg/", "--yes", "-").stdout
+            assert b"5 deleted" in ctl(cluster, "import", "--delete", "cfg/", "--yes", "--force", "-").stdout
             assert state(cluster, "cfg/") == {b"cfg/lock": b"me"}
-            ctl(cluster, "import", "-", data=text)
+            ctl(cluster, "import", "--force", "-", data=text)
             assert state(cluster) == before
-            assert ctl(cluster, "export", *form, "").stdout.splitlines()[1:] == text.splitlines()[1:]
+            assert ctl(cluster, "export", *form, "").stdout.splitlines()[1:-1] == text.splitlines()[1:-1]
         assert ctl(cluster, "export", "-").stdout.splitlines()[1:-1] == [b"put -t -t"]
         assert b"line 2: a client holds this key" in ctl(cluster, "import", "-", data=b"put n 1\nput cfg/lock x", code=USAGE).stderr
         assert state(cluster) == before
@@ -48,12 +48,12 @@ def test_import_of_an_edited_file(env):
         lines = ["\ufeff# settings", "", "put cfg/same 1  # as before", "\tPUT\tcfg/old\t\"a\tb\" ", "put cfg/color #fff", "put cfg/ttl 4",
                  "put -t @1000000000000 x expired", "hold cfg/lock me"]
         for end in ("\n", "\r\n", "\r"):
-            result = ctl(cluster, "import", "-", "--dry-run", "--delete", "cfg/", data=end.join(lines).encode())
+            result = ctl(cluster, "import", "-", "--dry-run", "--force", "--delete", "cfg/", data=end.join(lines).encode())
             assert re.sub(rb"@\d{13}", b"@T", result.stdout).splitlines() == [
                 b"+put cfg/color #fff", b"-put cfg/gone 3", b"-put cfg/old 2", b'+put cfg/old "a\\tb"', b"-put -t @T cfg/ttl 4", b"+put cfg/ttl 4"], result
             assert b"already expired: 1, the first in line 7" in result.stderr and b"1 to add, 2 to change, 1 to delete" in result.stderr, result
         assert state(cluster) == before
-        revision = ctl(cluster, "import", "--delete", "cfg/", "-", data="\r\n".join(lines).encode()).stdout.split()[2].rstrip(b",")
+        revision = ctl(cluster, "import", "--force", "--delete", "cfg/", "-", data="\r\n".join(lines).encode()).stdout.split()[2].rstrip(b",")
         assert state(cluster) == {b"a": b"0", b"cfg/same": b"1", b"cfg/old": b"a\tb", b"cfg/color": b"#fff", b"cfg/ttl": b"4", b"cfh": b"5", b"x": b"6"}
         changes = [line.split() for line in ctl(cluster, "history", "-p", "").stdout.splitlines()]
         assert [words[3] for words in changes if words[0] == revision] == [b"cfg/color", b"cfg/old", b"cfg/ttl", b"cfg/gone"], changes
@@ -102,7 +102,7 @@ def test_history_and_undo(env):
         put(cluster, "-t", "1ms", "cfg/ab", "brief")
         wait_for(lambda: b"cfg/ab" not in state(cluster), 10, "the key to expire")
         good = put(cluster, "cfg/b", "two words")
-        before = ctl(cluster, "export", "cfg/").stdout.splitlines()[1:]
+        before = ctl(cluster, "export", "cfg/").stdout.splitlines()[1:-1]
         assert ctl(cluster, "delete", "-p", "--dry-run", "cfg/").stdout == b"cfg/a\ncfg/b\n" and len(state(cluster)) == 2
         ctl(cluster, "delete", "--dry-run", "cfg/a", code=USAGE)
         ctl(cluster, "delete", "-p", "cfg/")
@@ -117,9 +117,9 @@ def test_history_and_undo(env):
         assert abs(one[0]["time_ms"] / 1000 - time.time()) < 600
         for point in (good, changes[4][1], changes[4][1].replace("T", " ").replace("Z", "+00:00"), f"@{one[2]['time_ms'] - 1}"):
             text = ctl(cluster, "export", "--at", point, "cfg/").stdout
-            assert text.splitlines()[1:] == before, (point, text)
-        ctl(cluster, "import", "--delete", "cfg/", "-", data=text)
-        assert ctl(cluster, "export", "cfg/").stdout.splitlines()[1:] == before
+            assert text.splitlines()[1:-1] == before, (point, text)
+        ctl(cluster, "import", "--force", "--delete", "cfg/", "-", data=text)
+        assert ctl(cluster, "export", "cfg/").stdout.splitlines()[1:-1] == before
         assert ctl(cluster, "export", "--at", "1h ago", "cfg/").stdout.splitlines()[1:-1] == []
         for point, message in (("1790000000", "newest revision"), ("@1790000000", "append 000"), ("2999-01-01", "time zone"),
                                ("yesterday", "write a revision"), ("2026-02-30", "write a revision")):
@@ -150,10 +150,10 @@ def test_history_after_compaction(env):
         for options, config in (([], None), (["--backup", backup], elsewhere)):
             result = ctl(cluster, "history", *options, "cfg/a", config=config)
             assert re.fullmatch(rb"%d \S+ put cfg/a new by .*\n" % changed, result.stdout) and b"reaches back to revision" in result.stderr, result
-            assert ctl(cluster, "export", *options, "--at", changed - 1, "cfg/", config=config).stdout.endswith(b"\nput cfg/a older\n# end of export\n")
+            assert ctl(cluster, "export", *options, "--at", changed - 1, "cfg/", config=config).stdout.splitlines()[1:-1] == [b"put cfg/a older"]
         assert b"only to revision %d " % oldest in ctl(cluster, "export", "--at", oldest - 1, "cfg/", code=NEGATIVE).stderr
         assert b"does not continue" in ctl(cluster, "history", "--backup", old_backup, "cfg/a", code=FAILED).stderr
-        assert ctl(cluster, "export", "--backup", old_backup, "cfg/").stdout.endswith(b"\nput cfg/a oldest\n# end of export\n")
+        assert ctl(cluster, "export", "--backup", old_backup, "cfg/").stdout.splitlines()[1:-1] == [b"put cfg/a oldest"]
         os.truncate(backup, 2**43)  # The file is sparse.
         assert b"are available here" in ctl(cluster, "history", "--backup", backup, "cfg/a", code=FAILED).stderr
 

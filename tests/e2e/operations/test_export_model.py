@@ -19,7 +19,7 @@ from membership_commands import Unstarted
 APPLICATION = b"app:"
 SOCKETS = {"app": {"prefix": APPLICATION.decode(), "path": "{dir}/app.sock"}}
 PREFIXES = ["", "a", "app:", "app:x/", "cfg/", "-"]
-ODD_WORDS = [b"-t", b"-f", b"-i", b"--", b"#", b"# end of export", b'"', b"\\", b" ", b"\r\n", b"\xef\xbb\xbf", "é😀".encode(), b"\xc2\x85", b"\0"]
+ODD_WORDS = [b"-t", b"-f", b"-i", b"--", b"#", b"# raftctl export of", b'"', b"\\", b" ", b"\r\n", b"\xef\xbb\xbf", "é😀".encode(), b"\xc2\x85", b"\0"]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -153,9 +153,9 @@ def check_undo(world, saved, prefix, data, force):
     load(world.cluster, data, "--delete", prefix, "--yes", *["--force"] * force)
 
     def stays(name, key):
-        may_be_lock = key.expiry and (name not in saved or saved[name].expiry)
-        return key.holder or not name.startswith(prefix.encode()) or (may_be_lock and not force)
-    world.keys = saved | {name: key for name, key in world.keys.items() if stays(name, key)}
+        return key.holder or not name.startswith(prefix.encode()) or (key.expiry and not force)
+    restored = {name: key for name, key in saved.items() if force or not key.expiry or name in world.keys}
+    world.keys = restored | {name: key for name, key in world.keys.items() if stays(name, key)}
     world.check()
 
 

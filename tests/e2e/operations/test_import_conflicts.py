@@ -13,7 +13,7 @@ SEMAPHORE_FLAGS = 16210313421097356768
 
 @pytest.mark.quick
 def test_import_spares_redis_locks_and_semaphores(env):
-    """No kind of file changes a Redis lock that was renewed, passed on or newly taken. An edited line and --force still count."""
+    """No kind of file changes a Redis lock that was renewed, passed on or newly taken. Only --force does."""
     with Cluster(env, n_members=1) as cluster, start(cluster), cluster.connect() as client:
         load(cluster, b"put s/colour red\nput -t 1h s/sale 10\nput -t 1h s/removed 1\nput -f %d s/.lock first" % SEMAPHORE_FLAGS)
         for key in ("s/renewed", "s/passed", "sibling"):
@@ -29,10 +29,17 @@ def test_import_spares_redis_locks_and_semaphores(env):
         foreign = re.sub(rb"revision \d+ of cluster \w+", b"revision %d of cluster 1" % put(cluster, "x", "x"), text)
         for data in (*files, foreign):
             assert b"0 added, 0 changed, 0 deleted" in load(cluster, data, "--delete", "s").stdout, data
-        result = load(cluster, re.sub(rb".*s/removed 1\n", b"", text.replace(b"sale 10", b"sale 20")), "--delete", "s/")
-        assert b"1 changed, 1 deleted" in result.stdout and named_keys(result) == ["s/.lock", "s/new", "s/passed", "s/renewed"]
+        result = load(cluster, re.sub(rb".*s/removed 1\n", b"", text.replace(b"sale 10", b"sale 20")), "--delete", "s/", code=NEGATIVE)
+        assert named_keys(result) == ["s/.lock", "s/new", "s/passed", "s/removed", "s/renewed", "s/sale"]
+        for line in b"put s/new mine", b"put -t 1h s/new mine", b"put s/new second":
+            assert named_keys(load(cluster, line, code=NEGATIVE)) == ["s/new"]
+        assert b"0 deleted" in load(cluster, b"", "--delete", "s/new", "--yes").stdout
+        assert redis(client, "GET", "s/new") == b"second" and redis(client, "TTL", "s/new") != b":-1"
+        assert redis(client, "DEL", "s/passed") == b":1"
+        for data in text, files[5]:
+            assert "s/passed" in named_keys(load(cluster, data)) and not state(cluster, "s/passed")
         load(cluster, text, "--delete", "s/", "--force")
-        assert ctl(cluster, "export", "s/").stdout.splitlines()[1:] == text.splitlines()[1:]
+        assert ctl(cluster, "export", "s/").stdout.splitlines()[1:-1] == text.splitlines()[1:-1]
 
 
 def test_import_does_not_overwrite_a_lock_that_is_taken_meanwhile(env):
@@ -40,7 +47,7 @@ def test_import_does_not_overwrite_a_lock_that_is_taken_meanwhile(env):
     def import_repeatedly():
         for number in range(24):
             filler = b"".join(b"put k/%d %d\n" % (k, number) for k in range(2100 if number % 2 else 1))
-            result = load(cluster, filler + b"put -t @4000000000000 lock imported", code=None)
+            result = load(cluster, filler + (b"put lock imported" if number % 3 else b"put -t @4000000000000 lock imported"), code=None)
             assert result.returncode == 0 or (result.returncode == NEGATIVE and named_keys(result) == ["lock"]), result
             assert state(cluster, "k/0") == {b"k/0": b"%d" % number}
 
@@ -62,8 +69,8 @@ def test_import_names_later_changes(env):
             assert b"1 to add, 1 to change, 1 to delete" in load(cluster, text, "--if-unchanged", "--delete", "c/", "--dry-run").stderr
             ctl(cluster, "txn", "put", "c/password", "new", "put", "c/added", "1", "delete", "c/deleted", "expire", "c/timed", "1h")
             before, later = state(cluster), ["c/added", "c/deleted", "c/password", "c/timed"]
-            assert named_keys(load(cluster, text, "--if-unchanged", "--delete", "c/", code=NEGATIVE)) == later and state(cluster) == before
-            assert named_keys(load(cluster, text, "--delete", "c/")) == later and state(cluster)[b"c/password"] == b"old"
+            assert named_keys(load(cluster, text, "--if-unchanged", "--force", "--delete", "c/", code=NEGATIVE)) == later and state(cluster) == before
+            assert named_keys(load(cluster, text, "--force", "--delete", "c/")) == later and state(cluster)[b"c/password"] == b"old"
         assert b"needs an export" in load(cluster, b"put c/colour green", "--if-unchanged", code=USAGE).stderr
 
         text = ctl(cluster, "export", "c/").stdout
@@ -94,7 +101,7 @@ def test_import_spares_a_lock_outside_the_exported_prefix(env):
     with Cluster(env, n_members=1) as cluster, start(cluster):
         load(cluster, b"put -t 1h live/lock holder\nput -t 1h test/lock other\nput test/size 1")
         for options in ((), ("--json",)):
-            renamed = ctl(cluster, "export", *options, "test/").stdout.replace(b"test/lock", b"live/lock").replace(b"test/size", b"live/size")
-            result = load(cluster, renamed)
+            renamed = ctl(cluster, "export", *options, "test/").stdout.replace(b"test/", b"live/")
+            result = load(cluster, renamed, code=NEGATIVE)
             assert state(cluster, "live/") == {b"live/lock": b"holder", b"live/size": b"1"}
             assert named_keys(result) == ["live/lock"]

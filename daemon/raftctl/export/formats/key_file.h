@@ -74,7 +74,7 @@ int key_file_parse_env(struct key_file *file) __attribute__((warn_unused_result)
 /* An export in the text format is a header, a line for each key, and a closing line. */
 void key_file_write_header(FILE *out, const struct export_origin *origin);
 void key_file_write_line(FILE *out, const struct file_key *key);
-void key_file_write_end(FILE *out);
+void key_file_write_end(FILE *out, const struct export_origin *origin);
 
 static inline bool file_key_same_data(const struct file_key *a, const struct file_key *b)
 {

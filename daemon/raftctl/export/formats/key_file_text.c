@@ -2,8 +2,9 @@
  * The text format of export and import: one `put [-t TTL] [-f FLAGS] KEY VALUE` per line, quoted as in the line protocol, and comments
  * after #. `raftctl dump` writes the same lines, and `hold` lines for locks, which an import skips unless the key outlives its holder.
  *
- * The header of an export announces a closing line, so that a truncated file is noticed. Version 0.6 ended the header after the revision,
- * and wrote neither flags nor a closing line.
+ * An export ends with a closing line, so that a truncated file is noticed. That line repeats the header, so a filter such as grep keeps
+ * both or neither, and their order does not matter. Version 0.6 ended the header after the revision, and wrote neither flags nor a closing
+ * line.
  */
 #include "common/base/minmax.h"
 #include "daemon/raftctl/export/formats/encoding.h"
@@ -14,7 +15,7 @@
 #include <strings.h>
 
 #define HEADER "# raftctl export of"
-#define CLOSING_LINE "# end of export"
+#define CLOSING_WORD "(end)"
 
 struct text_parser {
 	struct key_file *file;
@@ -22,17 +23,21 @@ struct text_parser {
 	size_t n_locks;
 };
 
-void key_file_write_header(FILE *out, const struct export_origin *origin)
+static void write_origin(FILE *out, const struct export_origin *origin, const char *suffix)
 {
 	(void)fputs(HEADER, out);
 	ctl_add_word(out, origin->prefix.data, origin->prefix.size);
-	(void)fprintf(out, " at revision %" PRIu64 " of cluster %016" PRIx64 " (ends with a closing line)\n", origin->revision,
-		      origin->cluster);
+	(void)fprintf(out, " at revision %" PRIu64 " of cluster %016" PRIx64 "%s\n", origin->revision, origin->cluster, suffix);
 }
 
-void key_file_write_end(FILE *out)
+void key_file_write_header(FILE *out, const struct export_origin *origin)
 {
-	(void)fputs(CLOSING_LINE "\n", out);
+	write_origin(out, origin, "");
+}
+
+void key_file_write_end(FILE *out, const struct export_origin *origin)
+{
+	write_origin(out, origin, " " CLOSING_WORD);
 }
 
 void key_file_write_line(FILE *out, const struct file_key *key)
@@ -119,49 +124,75 @@ static bool skip_phrase(const uint8_t *text, size_t *at, const char *phrase)
 	return true;
 }
 
-/* Returns true if a closing line follows before the next header does. */
-static bool is_closed(const struct key_file *file, const uint8_t *from)
+/* Concatenated files have several byte-order marks. */
+static size_t skip_indentation(const uint8_t *text, size_t len)
 {
-	for (; (from = memchr(from, '\n', (size_t)(file->text + file->size - from))) != NULL; from++) {
-		if (skip_phrase(from, &(size_t){1}, CLOSING_LINE))
-			return true;
-		if (skip_phrase(from, &(size_t){1}, HEADER))
-			return false;
-	}
-	return false;
+	size_t at = len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+	return at + strspn((const char *)text + at, " \t");
 }
 
-static int reject_truncated(const struct key_file *file)
+static size_t line_length(const struct key_file *file, size_t start)
 {
-	return key_file_reject(file, NULL,
-			       "the export is truncated: its closing line \"" CLOSING_LINE
-			       "\" is missing. Export or copy it again. If you shortened it on purpose, add that line");
+	const uint8_t *end = memchr(file->text + start, '\n', file->size - start);
+	return (end != NULL ? (size_t)(end - file->text) : file->size) - start;
+}
+
+enum marker { MARKER_NONE, MARKER_OLD_HEADER, MARKER_HEADER, MARKER_CLOSING, MARKERS };
+
+/* Recognises a header or a closing line, and reads its revision and cluster. It works on a copy, because words are decoded in place. */
+static enum marker read_marker(const uint8_t *line, size_t len, struct export_origin *ret_origin)
+{
+	uint8_t text[2 * LINE_QUOTED_SIZE_MAX(KV_KEY_SIZE_MAX)];
+	struct line_word word = {0};
+	size_t at = skip_indentation(line, len);
+	char *end;
+	if (len >= sizeof text || !skip_phrase(line, &at, HEADER))
+		return MARKER_NONE;
+	memcpy(text, line, len);
+	text[len] = '\0';
+	replace_tabs_outside_quotes(text, len);
+	if (line_next_word(text, len, &at, &word) != LINE_OK || !skip_phrase(text, &at, "at revision") ||
+	    line_next_word(text, len, &at, &word) != LINE_OK || !line_read_u64(&word, &ret_origin->revision))
+		return MARKER_NONE;
+	if (!skip_phrase(text, &at, "of cluster"))
+		return MARKER_OLD_HEADER;
+	ret_origin->cluster = strtoull((const char *)text + at, &end, 16);
+	return skip_phrase((const uint8_t *)end, &(size_t){0}, CLOSING_WORD) ? MARKER_CLOSING : MARKER_HEADER;
+}
+
+/* This check comes first, because a line that was cut would otherwise be reported as a syntax error. */
+static int check_complete(const struct key_file *file)
+{
+	size_t counts[MARKERS] = {0}, last = 0, len = 0;
+	for (size_t start = 0; start < file->size; start += len + 1) {
+		last = start;
+		len = line_length(file, start);
+		counts[read_marker(file->text + start, len, &(struct export_origin){0})]++;
+	}
+	bool ends_in_header = len == file->size && memcmp(file->text, HEADER, min_u64(len, strlen(HEADER))) == 0;
+	if (ends_in_header || counts[MARKER_HEADER] > counts[MARKER_CLOSING])
+		return key_file_reject(file, NULL,
+				       "the export is truncated: its closing line, which ends with " CLOSING_WORD
+				       ", is missing. Export or copy it again. If you shortened it on purpose, remove its first line too");
+	/* Version 0.6 began each further line with "put", so any other last line is the user's. */
+	if (counts[MARKER_OLD_HEADER] > 0 && last + len == file->size && file->text[last] == 'p')
+		return key_file_reject(file, NULL,
+				       "the export seems truncated, because its last line has no line break. If it is complete, add one");
+	return CTL_OK;
 }
 
 /* Concatenated exports count as being as old as the oldest one. */
-static int parse_comment(struct text_parser *parser, uint8_t *text, size_t len, size_t at)
+static void parse_comment(struct text_parser *parser, const uint8_t *text, size_t len)
 {
 	struct key_file *file = parser->file;
 	struct export_origin origin = {0};
-	struct line_word revision = {0};
-	if (len == file->size && memcmp(text, HEADER, min_u64(len, strlen(HEADER))) == 0)
-		return reject_truncated(file);
-	if (!skip_phrase(text, &at, HEADER) || line_next_word(text, len, &at, &origin.prefix) != LINE_OK ||
-	    !skip_phrase(text, &at, "at revision") || line_next_word(text, len, &at, &revision) != LINE_OK ||
-	    !line_read_u64(&revision, &origin.revision))
-		return CTL_OK;
-	parser->lists_flags = skip_phrase(text, &at, "of cluster");
-	if (parser->lists_flags && !is_closed(file, text + len))
-		return reject_truncated(file);
-	if (!parser->lists_flags && file->text[file->size - 1] != '\n')
-		return key_file_reject(file, NULL,
-				       "the export seems truncated, because its last line has no line break. If it is complete, add one");
-	if (parser->lists_flags)
-		origin.cluster = strtoull((const char *)text + at, NULL, 16);
+	enum marker marker = read_marker(text, len, &origin);
+	if (marker == MARKER_NONE)
+		return;
+	parser->lists_flags = marker != MARKER_OLD_HEADER;
 	if (!file->is_export || origin.revision < file->origin.revision)
 		file->origin = origin;
 	file->is_export = true;
-	return CTL_OK;
 }
 
 static int parse_line(struct text_parser *parser, uint8_t *text, size_t len, uint32_t number)
@@ -169,14 +200,12 @@ static int parse_line(struct text_parser *parser, uint8_t *text, size_t len, uin
 	struct key_file *file = parser->file;
 	struct file_key key = {.line = number};
 	struct line_word command;
-	size_t at = len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0; /* Concatenated files have several byte-order marks. */
-	replace_tabs_outside_quotes(text, len);
-	while (at < len && text[at] == ' ')
-		at++;
-	if (at == len)
+	size_t at = skip_indentation(text, len);
+	if (at == len || text[at] == '#') {
+		parse_comment(parser, text, len);
 		return CTL_OK;
-	if (text[at] == '#')
-		return parse_comment(parser, text, len, at);
+	}
+	replace_tabs_outside_quotes(text, len);
 	/* An export escapes all bytes that are not UTF-8, so such bytes show that an editor has saved the file in another encoding. */
 	if (!encoding_is_utf8(text, len))
 		return key_file_reject(file, &key,
@@ -206,13 +235,12 @@ static int parse_line(struct text_parser *parser, uint8_t *text, size_t len, uin
 int key_file_parse_text(struct key_file *file)
 {
 	struct text_parser parser = {.file = file};
-	int code = CTL_OK;
+	int code = check_complete(file);
 	uint32_t number = 1;
 	file->has_ttls = true;
 	for (size_t start = 0, len; code == CTL_OK && start < file->size; start += len + 1) {
-		uint8_t *text = file->text + start, *end = memchr(text, '\n', file->size - start);
-		len = end != NULL ? (size_t)(end - text) : file->size - start;
-		code = parse_line(&parser, text, len, number++);
+		len = line_length(file, start);
+		code = parse_line(&parser, file->text + start, len, number++);
 	}
 	if (code == CTL_OK && parser.n_locks > 0)
 		ctl_note("skipping locks (hold lines), which belong to their clients: %zu", parser.n_locks);
