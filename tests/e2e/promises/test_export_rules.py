@@ -38,7 +38,7 @@ def test_the_limits_of_an_import(env):
 
 
 def test_what_an_import_keeps(env):
-    """A relative TTL overwrites a key with a TTL, but a newer export behind an older one does not. Formats without flags keep them."""
+    """Only --force overwrites a key with a TTL. Formats without flags keep them."""
     with Cluster(env, n_members=1) as cluster, start(cluster) as client:
         older = ctl(cluster, "export", "t/").stdout
         put(cluster, "-t", "1h", "t/lock", "holder")
@@ -46,7 +46,7 @@ def test_what_an_import_keeps(env):
         for text in older + edited, edited + older:
             assert named_keys(load(cluster, text)) == ["t/lock"] and state(cluster) == {b"t/lock": b"holder"}
         for text, value in (edited, b"edited"), (b"put -t 2h t/lock relative", b"relative"):
-            load(cluster, text)
+            load(cluster, text, "--force")
             assert state(cluster) == {b"t/lock": value}
 
         put(cluster, "--flags", 7, "f/k", "0")

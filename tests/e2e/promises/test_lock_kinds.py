@@ -75,7 +75,7 @@ def test_released_locks(env):
         with Contender(cluster, "next", cluster.socket) as successor:
             assert [kind for kind in KINDS if successor.acquire(kind, kind)] == kinds
             assert {former.line.get(key) for key in kinds} == {b"next"}
-            assert not any(successor.acquire(kind, key) for kind in kinds for key in ("rewritten", "plain"))
+            assert not any(successor.acquire(kind, "plain") for kind in kinds) and successor.acquire("lease", "rewritten")
             successor.line.call("lease revoke next")
         wait_for(lambda: not any(map(former.line.get, kinds)), 30, "the locks to be deleted")
 
