@@ -184,6 +184,7 @@ help:
 	@echo '  make bench WATCHERS=1         Measures how soon a change reaches 1,000 watchers, and compares with etcd.'
 	@echo '  make bench DISTURBED=1        Measures the added latency during snapshots, joins, expiry and scans.'
 	@echo '  make bench FAILOVER=1         Measures how long clients wait for a new leader.'
+	@echo '  make bench FLEET=1            Measures what 20 and 200 bridges cost the leader, and how soon they recover from failures.'
 	@echo '  make bench BUSY=1             Counts leader changes and failed requests of raft-kv and etcd beside CPU and disk hogs.'
 	@echo '  make bench REDIS=1            Runs redis-benchmark on raft-kv and redis-server, and the same loads over the line protocol.'
 	@echo '  make bench HTTP=1             Measures puts, gets and blocking queries through raft-http, and compares with Consul.'

@@ -10,18 +10,20 @@ import curve
 MEMBER_IDS = range(1, 16)
 
 
+def write_private_key(path):
+    """Writes a new private key, and returns its public key as text."""
+    public, private = (base64.b64encode(key).decode() for key in curve.new_pair())
+    path.touch(0o600)
+    path.write_text(f"{private}\n", encoding="ascii")
+    return public
+
+
 def write_keys(directory):
     """Writes authorized_keys and private/ into the directory of a raft.conf."""
     owners = [("cluster", "cluster"), ("client", "bridge"), ("operator", "operator")]
     owners += [(f"member {k}", f"member-{k}") for k in MEMBER_IDS]
-    lines = []
     os.mkdir(f"{directory}/private", 0o700)
-    for role, name in owners:
-        public, private = (base64.b64encode(key).decode() for key in curve.new_pair())
-        path = pathlib.Path(directory, "private", f"{name}.key")
-        path.touch(0o600)
-        path.write_text(f"{private}\n", encoding="ascii")
-        lines.append(f"{role} {public} {name}\n")
+    lines = [f"{role} {write_private_key(pathlib.Path(directory, 'private', f'{name}.key'))} {name}\n" for role, name in owners]
     pathlib.Path(directory, "authorized_keys").write_text("".join(lines), encoding="ascii")
 
 
