@@ -11,6 +11,7 @@
 #include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/sockios.h>
 #include <linux/tcp.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -28,7 +29,7 @@
 
 #define MONITOR_EVENTS (ZMQ_EVENT_ACCEPTED | ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL)
 
-/* A connection counts as unauthenticated while it has sent no frame and is young enough to be in its handshake. */
+/* A connection counts as unauthenticated for at most this time, by which libzmq has ended its handshake. */
 #define UNAUTHENTICATED_MS (ZMQ_HANDSHAKE_MS + 1000)
 #define UNAUTHENTICATED_MAX 512U
 #define UNAUTHENTICATED_FRAMES 2U /* the unauthenticated connections may together send this many frames' worth of bytes */
@@ -36,6 +37,10 @@
 #define UNAUTHENTICATED_COUNT_MS 2
 /* An upper bound for the size of a handshake. A connection that holds less is never closed for its bytes. */
 #define HANDSHAKE_BYTES 2048U
+/* ZMTP fixes these sizes. With keys, the server writes its greeting and WELCOME, and then READY or an ERROR of 12 bytes. Even a READY
+ * without properties is longer than that. Without keys, each end writes its greeting and a READY with the socket type and no identity. */
+#define KEYED_READY_BYTES (64U + 170U + 32U)
+#define PLAIN_READY_BYTES (64U + 43U)
 
 #define CHECK_CPU_MS 8		      /* the CPU time of the process between two checks of its resident memory */
 #define COUNT_GROWTH_BYTES (4U << 20) /* the growth of resident memory between two counts of all connections' bytes */
@@ -50,6 +55,7 @@ struct accepted_connection {
 	int fd;		 /* libzmq may close this descriptor at any time, and its number may then be reused */
 	uint64_t cookie; /* the kernel's unique id of the socket */
 	uint64_t since_ms;
+	uint64_t check_ms;   /* when to check again whether its handshake has ended */
 	uint64_t held_bytes; /* the bytes that had arrived but not reached the owner, at the last count */
 	bool is_unauthenticated;
 	bool to_close;
@@ -66,12 +72,12 @@ struct slot {
 	uint64_t drained_epoch; /* from this epoch on, no frame of an ended connection with this descriptor is left in the queues */
 };
 
-/* The owner's request to close a connection. */
 /* Handshakes with another cluster key count once they have recurred for OTHER_KEY_AFTER_MS, because a rotation of the key causes a few.
  * They count until none has come for OTHER_KEY_QUIET_MS. */
 #define OTHER_KEY_AFTER_MS 2000U
 #define OTHER_KEY_QUIET_MS 10000U
 
+/* The owner's request to close a connection. */
 struct hang_up_request {
 	uint64_t connection;
 	uint64_t stalled_ms; /* see accepted_hang_up */
@@ -326,6 +332,31 @@ static void mark_requested(struct accepted *accepted, const struct hang_up_reque
 
 /* The rules ------------------------------------------------------------------------------------------------ */
 
+/* Returns true if a TCP connection has completed its handshake. libzmq's event for that does not name the connection, and no frame need
+ * follow, because a bridge sends nothing to a follower. */
+static bool has_shaken_hands(const struct accepted_connection *connection)
+{
+	struct tcp_info info = tcp_info_of(connection);
+	int unacknowledged = 0;
+
+	/* An acknowledgement between the two calls can only make the sum too small. */
+	if (info.tcpi_bytes_received < PLAIN_READY_BYTES || ioctl(connection->fd, SIOCOUTQ, &unacknowledged) < 0)
+		return false;
+	uint64_t written = info.tcpi_bytes_acked + (unsigned)unacknowledged;
+	return written >= KEYED_READY_BYTES || (written == PLAIN_READY_BYTES && info.tcpi_bytes_received == PLAIN_READY_BYTES);
+}
+
+static bool is_authenticated(struct accepted *accepted, struct accepted_connection *connection, uint64_t now_ms, bool is_surplus)
+{
+	if (now_ms >= connection->since_ms + UNAUTHENTICATED_MS || find_slot(accepted, connection) != NULL)
+		return true;
+	if (!is_surplus && now_ms < connection->check_ms)
+		return false;
+	/* The interval doubles, so that a connection that never authenticates costs few system calls. */
+	connection->check_ms = now_ms + max_u64(now_ms - connection->since_ms, UNAUTHENTICATED_COUNT_MS);
+	return has_shaken_hands(connection);
+}
+
 /* Marks the oldest unauthenticated connections beyond their limit for closing. Returns the number of those that remain. */
 static uint64_t limit_unauthenticated(struct accepted *accepted)
 {
@@ -335,7 +366,7 @@ static uint64_t limit_unauthenticated(struct accepted *accepted)
 	struct accepted_connection *connection;
 
 	TAILQ_FOREACH (connection, &accepted->connections, link) {
-		if (now_ms >= connection->since_ms + UNAUTHENTICATED_MS || find_slot(accepted, connection) != NULL)
+		if (connection->is_unauthenticated && is_authenticated(accepted, connection, now_ms, n >= max))
 			connection->is_unauthenticated = false;
 		if (connection->is_unauthenticated && !connection->to_close && n++ >= max) {
 			connection->to_close = true;
