@@ -64,6 +64,11 @@ int zmq_context_set_guard(struct zmq_context *context, struct key_guard *guard)
 
 /* Settings --------------------------------------------------------------------------------------------- */
 
+#define RECONNECT_MS_MIN 20
+#define RECONNECT_MS_MAX 50
+#define BACKOFF_MS_MIN 100
+#define BACKOFF_MS_MAX 500
+
 struct int_option {
 	int name;
 	int value;
@@ -73,8 +78,6 @@ struct int_option {
 static const struct int_option fixed_options[] = {
 	{ZMQ_IPV6, 1},
 	{ZMQ_BACKLOG, 2048},
-	{ZMQ_RECONNECT_IVL, 20},
-	{ZMQ_RECONNECT_IVL_MAX, 50},
 	{ZMQ_CONNECT_TIMEOUT, 3000},
 	{ZMQ_HANDSHAKE_IVL, ZMQ_HANDSHAKE_MS},
 	{ZMQ_TCP_MAXRT, TRANSPORT_BLOCKED_MS},
@@ -103,6 +106,10 @@ int zmq_set_options(void *handle, const struct zmq_socket_options *options)
 	raft_assert(handle != NULL);
 	for (size_t k = 0; k < sizeof(fixed_options) / sizeof(fixed_options[0]) && r == 0; k++)
 		r = zmq_set_int(handle, fixed_options[k].name, fixed_options[k].value);
+	if (r == 0)
+		r = zmq_set_int(handle, ZMQ_RECONNECT_IVL, options->backs_off ? BACKOFF_MS_MIN : RECONNECT_MS_MIN);
+	if (r == 0)
+		r = zmq_set_int(handle, ZMQ_RECONNECT_IVL_MAX, options->backs_off ? BACKOFF_MS_MAX : RECONNECT_MS_MAX);
 	if (r == 0)
 		r = zmq_set_int(handle, ZMQ_SNDHWM, options->send_queue_frames);
 	if (r == 0)

@@ -42,6 +42,7 @@ struct zmq_socket_options {
 	int64_t frame_size_max;	  /* of a received frame, after decryption */
 	bool immediate;		  /* queue only to established connections */
 	bool monitor;		  /* DEALER only: report when the connection is ready for use, and when it is lost */
+	bool backs_off;		  /* DEALER only: it reconnects less often, because many hosts do so at once */
 	bool keyed;		  /* connections to the endpoint are encrypted, and both ends prove their keys */
 	uint64_t memory_max;	  /* ROUTER only: see transport_options */
 };

@@ -473,6 +473,8 @@ static int open_dealer(struct zmq_transport *transport, struct peer *peer, unsig
 	options.kind = ZMQ_SOCKET_DEALER;
 	options.immediate = true; /* frames for a member that is away are stale when it comes back */
 	options.monitor = true;
+	/* A client with a control connection is a bridge, of which a cluster may have hundreds. */
+	options.backs_off = transport->use == TRANSPORT_CLIENT && transport->n_channels == CHANNELS;
 	options.keyed = is_keyed(transport, peer->endpoint);
 	int r = zmq_socket_open(transport->context, &options, peer->endpoint, &peer->dealers[channel]);
 	if (r < 0)

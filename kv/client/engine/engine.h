@@ -43,6 +43,8 @@ struct engine_links {
 	 * -ENOKEY means that this host has no credential. */
 	int (*connect)(void *arg, unsigned member, uint64_t id, const char *endpoint);
 	void (*disconnect)(void *arg, unsigned member);
+	/* Skips the pause before the next attempt to reconnect, because the member is known to run. This callback may be NULL. */
+	void (*connect_now)(void *arg, unsigned member);
 	/* Sends a frame to the member. Returns 0, or a negative errno if nothing was sent. */
 	int (*send)(void *arg, unsigned member, const uint8_t *frame, size_t size);
 	/* Sends a frame through the control connection, on which small frames do not wait behind those of `send` and their replies. This

@@ -362,6 +362,16 @@ static bool choose_cluster(struct engine *engine, const struct member_link *memb
 	return false;
 }
 
+/* Reconnects at once to a member that has won an election. The leader of the known term is ignored, because its followers still name it for
+ * a moment after it has died. */
+static void connect_to_new_leader(struct engine *engine, uint64_t id, uint64_t term)
+{
+	const struct engine_links *links = &engine->options.links;
+	const struct member_link *leader = find_member(engine, id);
+	if (leader != NULL && !leader->up && term > engine->members.term && links->connect_now != NULL)
+		links->connect_now(links->arg, (unsigned)(leader - engine->members.all));
+}
+
 /* Handles a member's reply to KV_REQUEST_LEADER. */
 static void handle_claim(struct engine *engine, unsigned k, const struct kv_answer_body *answer)
 {
@@ -371,6 +381,7 @@ static void handle_claim(struct engine *engine, unsigned k, const struct kv_answ
 		return;
 	member->unanswered = 0;
 	member->follows = answer->answer == KV_ANSWER_NOT_LEADER ? answer->number : 0;
+	connect_to_new_leader(engine, member->follows, answer->term);
 	member->has_claim = true;
 	member->claim = cluster_claim_decode(answer);
 	bool is_usable = engine->options.only_configured || choose_cluster(engine, member, answer->answer == KV_ANSWER_OK);

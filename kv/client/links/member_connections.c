@@ -140,6 +140,12 @@ static void on_disconnect(void *arg, unsigned member)
 	connections->all[member].id = 0;
 }
 
+static void on_connect_now(void *arg, unsigned member)
+{
+	struct member_connections *connections = arg;
+	connections->transport->ops->connect_now(connections->transport, connections->all[member].id);
+}
+
 static int send_frame(struct member_connections *connections, unsigned member, bool is_control, const uint8_t *frame, size_t size)
 {
 	const struct transport_ops *ops = connections->transport->ops;
@@ -176,8 +182,12 @@ static int on_send_control(void *arg, unsigned member, const uint8_t *frame, siz
 
 struct engine_links member_connections_links(struct member_connections *connections)
 {
-	return (struct engine_links){
-		.connect = on_connect, .disconnect = on_disconnect, .send = on_send, .send_control = on_send_control, .arg = connections};
+	return (struct engine_links){.connect = on_connect,
+				     .disconnect = on_disconnect,
+				     .connect_now = on_connect_now,
+				     .send = on_send,
+				     .send_control = on_send_control,
+				     .arg = connections};
 }
 
 /* Receiving -------------------------------------------------------------------------------------------- */

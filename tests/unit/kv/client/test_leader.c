@@ -127,6 +127,26 @@ static void a_stopped_member_is_asked_rarely(void **state)
 	assert_int_equal(n_sent[2], 3 + 2);
 }
 
+static void on_connect_now(void *arg, unsigned member)
+{
+	*(unsigned *)arg |= 1U << member;
+}
+
+static void only_a_new_leader_is_reconnected_at_once(void **state)
+{
+	struct engine *engine = *state;
+	unsigned hurried = 0;
+	engine->options.links.connect_now = on_connect_now;
+	engine->options.links.arg = &hurried;
+	assert_true(claim(engine, 2, 5, 100));
+	engine_link(engine, 2, ENGINE_LINK_DOWN, 100);
+	members_reply(engine, 0, ID_LEADER, &(struct kv_answer_body){.answer = KV_ANSWER_NOT_LEADER, .number = 3, .term = 5});
+	members_reply(engine, 0, ID_LEADER, &(struct kv_answer_body){.answer = KV_ANSWER_NOT_LEADER, .number = 2, .term = 6});
+	assert_int_equal(hurried, 0);
+	members_reply(engine, 0, ID_LEADER, &(struct kv_answer_body){.answer = KV_ANSWER_NOT_LEADER, .number = 3, .term = 7});
+	assert_int_equal(hurried, 1U << 2);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -134,6 +154,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_paused_leader_is_not_believed_until_no_other_member_led_for_a_second, setup, teardown),
 		cmocka_unit_test_setup_teardown(polls_become_rarer_until_something_changes, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_stopped_member_is_asked_rarely, setup, teardown),
+		cmocka_unit_test_setup_teardown(only_a_new_leader_is_reconnected_at_once, setup, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
