@@ -54,6 +54,7 @@ struct server {
 	struct health health;
 	struct member_monitor monitor;
 	struct admin admin;
+	struct callers callers;
 	struct requests requests;
 
 	struct event_base *base;
@@ -290,7 +291,9 @@ static bool server_join_parts(struct server *server)
 				       .applications = &writes->applications,
 				       .reload = &server->reload,
 				       .health = &server->health};
+	callers_init(&server->callers);
 	server->requests = (struct requests){.member = member,
+					     .callers = &server->callers,
 					     .clients = clients,
 					     .access = access,
 					     .writes = writes,

@@ -8,12 +8,13 @@
 #define RAFT_KV_DAEMON_RAFTD_LIMITS_APPLICATIONS_H
 
 #include "daemon/raftd/limits/admission.h"
+#include "daemon/raftd/limits/bridges.h"
 
 #include "common/config/config.h"
 #include "kv/protocol/applications.h"
 
 /* Usage reports are kept for this many bridges. With more bridges, the oldest report is dropped. */
-#define APPLICATIONS_BRIDGES_MAX 128U
+#define APPLICATIONS_BRIDGES_MAX BRIDGES_MAX
 
 struct quota {
 	char name[CONFIG_NAME_MAX + 1];

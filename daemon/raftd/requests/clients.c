@@ -62,24 +62,32 @@ uint64_t clients_memory_max(const struct clients *clients)
 
 struct client *clients_find(struct clients *clients, uint64_t connection)
 {
-	struct client *empty = NULL;
-	for (unsigned k = 0; k < clients->n_slots; k++) {
-		struct client *client = &clients->slots[k];
-		if (client->all != NULL && client->connection == connection)
+	struct client *client;
+	LIST_FOREACH(client, &clients->buckets[client_bucket(connection)], bucket_link)
+		if (client->connection == connection)
 			return client;
-		if (client->all == NULL && empty == NULL)
-			empty = client;
-	}
-	if (empty == NULL && clients->n_slots == CLIENTS_MAX)
+	while (clients->first_free < clients->n_slots && clients->slots[clients->first_free].all != NULL)
+		clients->first_free++;
+	if (clients->first_free == CLIENTS_MAX)
 		return NULL;
-	if (empty == NULL)
-		empty = &clients->slots[clients->n_slots++];
+	if (clients->first_free == clients->n_slots)
+		clients->n_slots++;
+	struct client *empty = &clients->slots[clients->first_free];
 	*empty = (struct client){.all = clients,
 				 .connection = connection,
 				 .read_round = empty->read_round,
 				 .last_size = empty->last_size};
 	STAILQ_INIT(&empty->unwritten);
+	LIST_INSERT_HEAD(&clients->buckets[client_bucket(connection)], empty, bucket_link);
 	return empty;
+}
+
+static void free_slot(struct clients *clients, unsigned k)
+{
+	LIST_REMOVE(&clients->slots[k], bucket_link);
+	clients->slots[k].all = NULL;
+	if (k < clients->first_free)
+		clients->first_free = k;
 }
 
 unsigned clients_count(const struct clients *clients)
@@ -205,7 +213,7 @@ uint64_t clients_tend(struct clients *clients)
 		else if (client->kept > BUDGET_LITTLE && !STAILQ_EMPTY(&client->unwritten))
 			wait_us = min_u64(wait_us, WRITTEN_US);
 		else if (client->waiting == 0 && client->kept == 0)
-			client->all = NULL;
+			free_slot(clients, k);
 	}
 	while (clients->n_slots > 0 && clients->slots[clients->n_slots - 1].all == NULL)
 		clients->n_slots--;

@@ -7,6 +7,7 @@
 #ifndef RAFT_KV_CLIENTS_H
 #define RAFT_KV_CLIENTS_H
 
+#include "daemon/raftd/limits/bridges.h"
 #include "daemon/raftd/limits/budget.h"
 #include "daemon/raftd/member.h"
 #include "common/metrics/text.h"
@@ -15,11 +16,11 @@
 
 #include <sys/queue.h>
 
-#define CLIENTS_MAX 1024u	     /* clients that are remembered at the same time; frames of further clients are dropped */
 #define CLIENTS_WAITING_MAX 1000000u /* limit of pending writes, and of pending reads; further requests are answered "busy" */
 
 struct client {
 	struct clients *all; /* NULL: the slot is free */
+	LIST_ENTRY(client) bucket_link;
 	uint64_t connection;
 	bool blocked;	    /* the client's send queue was full at the last attempt, so the frame is kept and gets no large replies */
 	bool gone;	    /* the connection had ended at the last attempt */
@@ -43,6 +44,8 @@ struct clients {
 	uint64_t dropped_frames;		  /* replies dropped because the client is gone or does not read */
 	uint64_t refused_connections;		  /* the count when refused connections were last logged */
 	unsigned n_slots;			  /* all slots from this index on are free */
+	unsigned first_free;			  /* all slots before this index are in use */
+	LIST_HEAD(, client) buckets[CLIENT_BUCKETS];
 	struct client slots[CLIENTS_MAX];
 };
 

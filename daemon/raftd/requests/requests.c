@@ -9,47 +9,11 @@
 #define FRAME_WORK 16u	      /* fixed work for each frame, added to the work for its bytes */
 #define SMALL_ANSWER_WORK 32u /* work for a short reply, such as the status or the membership */
 
-#define HERE_US 11000000u /* a client counts as present for two of a bridge's intervals between membership queries */
-#define LOST_US 2000000u  /* a client that keeps asking for the leader for this long cannot reach it */
-#define AGAIN_US 2000000u /* after a longer pause between queries, the client is assumed to have reached a leader */
-
-/* Returns the connection's slot. A new connection replaces the caller that has been silent longest. */
-static struct caller *find_caller(struct requests *requests, uint64_t connection)
-{
-	struct caller *oldest = &requests->callers[0];
-	for (unsigned k = 0; k < CALLERS_MAX; k++) {
-		struct caller *caller = &requests->callers[k];
-		if (caller->last_us != 0 && caller->connection == connection)
-			return caller;
-		if (caller->last_us < oldest->last_us)
-			oldest = caller;
-	}
-	*oldest = (struct caller){.connection = connection};
-	return oldest;
-}
-
-/* Counts the clients that reach this member, and those that cannot reach the leader. The replicator uses the counts to transfer
- * leadership to a member that more clients reach. Bridges ask the leader for the membership every few seconds. A bridge that cannot
- * connect to the leader asks all other members who leads, at least once a second. */
 static void note_caller(struct requests *requests, uint64_t connection, bool asks_leader)
 {
-	uint64_t now_us = clock_us(CLOCK_MONOTONIC), leader = requests->member->status.leader;
-	unsigned n_here = 0, n_lost = 0;
-	for (unsigned k = 0; k < CALLERS_MAX && (leader == 0 || leader != requests->callers_leader); k++)
-		requests->callers[k].asks_since_us = 0; /* no client has been told of the current leader yet */
-	requests->callers_leader = leader;
-	struct caller *caller = find_caller(requests, connection);
-	caller->last_us = now_us;
-	if (asks_leader && (caller->asks_since_us == 0 || now_us > caller->asked_us + AGAIN_US))
-		caller->asks_since_us = now_us;
-	if (asks_leader)
-		caller->asked_us = now_us;
-	for (caller = requests->callers; caller < requests->callers + CALLERS_MAX; caller++) {
-		n_here += caller->last_us != 0 && now_us < caller->last_us + HERE_US;
-		n_lost += caller->asks_since_us != 0 && now_us < caller->asked_us + AGAIN_US &&
-			  now_us >= caller->asks_since_us + LOST_US;
-	}
-	replicator_set_clients(requests->member->replicator, n_here, n_lost);
+	struct callers *callers = requests->callers;
+	callers_record(callers, connection, asks_leader, requests->member->status.leader, clock_us(CLOCK_MONOTONIC));
+	replicator_set_clients(requests->member->replicator, callers->n_present, callers->n_lost);
 }
 
 /* Returns the work for a request that is answered immediately. Returns 0 for a queued request, whose work is counted when it runs. */

@@ -112,9 +112,15 @@ size_t changes_write_page(const struct changes_source *source, const struct kv_w
 
 /* Requests that wait ----------------------------------------------------------------------------------- */
 
+static bool is_idle(const struct changes_wait *wait)
+{
+	return wait->searched && !wait->found;
+}
+
 static void remove_wait(struct changes_waits *waits, unsigned number)
 {
 	struct changes_wait *wait = waits->waits[number];
+	waits->n_idle -= is_idle(wait);
 	budget_free(waits->budget, &wait->charged, wait);
 	waits->waits[number] = waits->waits[--waits->n];
 	if (waits->n == 0)
@@ -130,12 +136,22 @@ static void remove_stale_waits(struct changes_waits *waits, uint64_t client, uin
 	}
 }
 
+static void remove_oldest_wait(struct changes_waits *waits)
+{
+	unsigned oldest = 0;
+	for (unsigned k = 1; k < waits->n; k++)
+		if (waits->waits[k]->since_us < waits->waits[oldest]->since_us)
+			oldest = k;
+	remove_wait(waits, oldest);
+}
+
 bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, const uint8_t *body, size_t size, uint64_t now_us)
 {
 	remove_stale_waits(waits, client, now_us);
+	if (waits->n == CHANGES_WAITS_MAX)
+		remove_oldest_wait(waits);
 	uint64_t charged = 0;
-	struct changes_wait *wait =
-		waits->n < CHANGES_WAITS_MAX ? budget_alloc(waits->budget, &charged, BUDGET_REQUEST, sizeof *wait + size) : NULL;
+	struct changes_wait *wait = budget_alloc(waits->budget, &charged, BUDGET_REQUEST, sizeof *wait + size);
 	if (wait == NULL)
 		return false;
 	*wait = (struct changes_wait){.client = client, .id = id, .since_us = now_us, .charged = charged};
@@ -151,8 +167,7 @@ bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, con
 struct search {
 	struct changes_waits *waits;
 	struct kv_changes_reader reader;
-	unsigned missing; /* number of waiting requests for which no matching change has been found yet */
-	uint32_t passed;  /* number of changes of the current entry that were visited so far */
+	uint32_t passed; /* number of changes of the current entry that were visited so far */
 	uint64_t comparisons, comparisons_max;
 };
 
@@ -169,13 +184,13 @@ static bool search_event(void *arg, const struct kv_event *event)
 		search->comparisons += wait->comparisons;
 		/* Skip a request whose position is already past this entry. Such a request arrived while the search had not yet reached
 		 * the last applied entry. */
-		if (!wait->searched || wait->found || event->index <= wait->watch.position.after || !kv_watch_wants(&wait->watch, event))
+		if (!is_idle(wait) || event->index <= wait->watch.position.after || !kv_watch_wants(&wait->watch, event))
 			continue;
 		wait->found = true;
 		wait->watch.position = (struct kv_watch_position){.after = event->index - 1};
-		search->missing--;
+		waits->n_idle--;
 	}
-	return search->missing > 0 && search->comparisons < search->comparisons_max;
+	return waits->n_idle > 0 && search->comparisons < search->comparisons_max;
 }
 
 static bool search_entry(void *arg, uint64_t index, const uint8_t *command, size_t size)
@@ -196,24 +211,23 @@ static bool search_new_entries(struct changes_waits *waits, const struct changes
 {
 	struct search search = {.waits = waits, .comparisons_max = comparisons_max(source)};
 	uint64_t begin = kv_changes_begin(source->store);
-	for (unsigned k = 0; k < waits->n; k++)
-		search.missing += waits->waits[k]->searched && !waits->waits[k]->found;
 	/* Log entries cannot be searched for changes once an installed snapshot has replaced them. The reply to each watch request tells
 	 * its client about the missing entries. */
 	bool lost = waits->searched < begin || waits->searched < source->first_index - 1;
-	if (search.missing > 0 && !lost && waits->searched < source->applied) {
+	if (waits->n_idle > 0 && !lost && waits->searched < source->applied) {
 		kv_changes_read(source->store, waits->searched, &search.reader);
 		lost = !read_entries(source, waits->searched, search_entry, &search);
 		count_work(source, search.comparisons);
 	}
-	if (search.missing > 0 && !lost)
+	if (waits->n_idle > 0 && !lost)
 		return waits->searched < source->applied;
 	/* If the shared search of the log could not finish, each watch request that is still without a match reads the log by itself,
 	 * from the entry where the shared search ended. */
 	for (unsigned k = 0; k < waits->n && waits->searched < source->applied; k++) {
 		struct changes_wait *wait = waits->waits[k];
-		if (wait->searched && !wait->found && wait->watch.position.after < waits->searched)
+		if (is_idle(wait) && wait->watch.position.after < waits->searched)
 			wait->watch.position = (struct kv_watch_position){.after = waits->searched};
+		waits->n_idle -= is_idle(wait);
 		wait->found |= wait->searched;
 	}
 	waits->searched = source->applied;
@@ -227,7 +241,7 @@ static uint64_t visit_wait(struct changes_waits *waits, unsigned number, const s
 {
 	struct changes_wait *wait = waits->waits[number];
 	struct page page;
-	if ((wait->searched && !wait->found) || source->applied < wait->ahead_of)
+	if (is_idle(wait) || source->applied < wait->ahead_of)
 		return 0;
 	if (!write_page(source, &wait->watch, data, &page))
 		return page.comparisons; /* the log cannot be read now; retry in the next iteration */
@@ -237,6 +251,7 @@ static uint64_t visit_wait(struct changes_waits *waits, unsigned number, const s
 	if (page.writer.page.count == 0 && position->after >= source->applied) {
 		wait->searched = position->after == source->applied && position->skip == 0;
 		wait->found = false;
+		waits->n_idle += is_idle(wait);
 		if (wait->searched)
 			wait->watch.position = *position;
 		else
@@ -251,6 +266,10 @@ static uint64_t visit_wait(struct changes_waits *waits, unsigned number, const s
 bool changes_wake(struct changes_waits *waits, const struct changes_source *source, uint8_t *data, changes_reply *reply, void *arg)
 {
 	bool more = search_new_entries(waits, source);
+	if (waits->n_idle == waits->n) {
+		waits->unvisited = 0;
+		return more;
+	}
 	/* Visit the requests from last to first. Resume where the previous call stopped, so that no request starves. */
 	bool resumes = waits->unvisited > 0 && waits->unvisited < waits->n;
 	unsigned k = resumes ? waits->unvisited : waits->n;

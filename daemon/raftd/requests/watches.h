@@ -10,6 +10,7 @@
 #ifndef RAFT_KV_DAEMON_RAFTD_REQUESTS_WATCHES_H
 #define RAFT_KV_DAEMON_RAFTD_REQUESTS_WATCHES_H
 
+#include "daemon/raftd/limits/bridges.h"
 #include "daemon/raftd/limits/budget.h"
 #include "common/base/entry.h"
 #include "kv/store/store.h"
@@ -42,7 +43,7 @@ struct changes_source {
 size_t changes_write_page(const struct changes_source *source, const struct kv_watch *watch, uint8_t *data);
 
 /* This many watch requests (KV_WATCH_WAIT) can wait. Each client has at most one. */
-#define CHANGES_WAITS_MAX 1024u
+#define CHANGES_WAITS_MAX BRIDGES_MAX
 /* A request that has waited this long is dropped, because a live client would have repeated it by then. */
 #define CHANGES_FORGOTTEN_US 60000000u
 
@@ -53,14 +54,15 @@ struct changes_waits {
 	struct budget *budget;
 	struct changes_wait *waits[CHANGES_WAITS_MAX];
 	unsigned n;
+	unsigned n_idle;	  /* the requests that only a new change can wake; an iteration without changes does not visit them */
 	uint64_t searched;	  /* index of the last log entry that was checked against the waiting requests */
 	uint32_t searched_events; /* how many changes of the log entry after `searched` were already checked against the waiting requests */
 	/* The last changes_wake skipped this many requests at the start of `waits`, because it reached its work limit. */
 	unsigned unvisited;
 };
 
-/* Adds a valid KV_WATCH_WAIT request, replacing the client's previous request. Returns false if too many requests wait or memory runs
- * out. */
+/* Adds a valid KV_WATCH_WAIT request, replacing the client's previous request. If too many wait, it replaces the oldest, whose
+ * client has probably gone. A live bridge still gets its changes by its confirmation every second. Returns false if memory runs out. */
 bool changes_wait(struct changes_waits *waits, uint64_t client, uint64_t id, const uint8_t *body, size_t size, uint64_t now_us);
 
 /* This callback sends the reply to a waiting request. The request is removed afterwards. */

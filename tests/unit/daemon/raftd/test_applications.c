@@ -121,10 +121,10 @@ static void the_last_report_of_each_bridge_counts_for_a_while(void **state)
 	applications_list(&applications, store, 7 * SECOND_US, &list);
 	assert_true(list.n == 2 && list.rows[1].connections == 2);
 
-	for (uint64_t bridge = 100; bridge < 1000; bridge++)
+	for (uint64_t bridge = 100; bridge < 2000; bridge++)
 		assert_true(report(&applications, bridge, "shop", 8 * SECOND_US + bridge));
 	applications_list(&applications, store, 9 * SECOND_US, &list);
-	assert_int_equal(list.rows[1].connections, 2 * APPLICATIONS_BRIDGES_MAX);
+	assert_int_equal(list.rows[1].connections, 2 * BRIDGES_MAX);
 	applications_fini(&applications);
 	kv_store_free(store);
 }

@@ -121,11 +121,13 @@ static void many_watchers_take_many_short_calls(void **state)
 	for (unsigned k = 0; k < KV_WATCH_PREFIXES_MAX; k++)
 		watch.prefixes[k] = (struct kv_watch_prefix){(const uint8_t *)"w", 1};
 	kv_watch_encode(body, &watch);
-	for (unsigned k = 0; k < CHANGES_WAITS_MAX; k++) {
-		assert_true(changes_wait(&waits, k + 1, k, body, kv_watch_size(&watch), 0));
+	/* All bridges restart once, so their new requests must displace those of their old connections. */
+	for (unsigned k = 0; k < 2 * CHANGES_WAITS_MAX; k++) {
+		assert_true(changes_wait(&waits, k + 1, k < CHANGES_WAITS_MAX ? 0 : k - CHANGES_WAITS_MAX, body, kv_watch_size(&watch), k));
+		while (changes_wake(&waits, &source, data, count_answer, answers))
+			;
+		assert_int_equal(waits.n_idle, waits.n);
 	}
-	while (changes_wake(&waits, &source, data, count_answer, answers))
-		;
 	for (unsigned k = 1; k <= ENTRIES_MAX; k++)
 		append_pair(&member, "a", k < ENTRIES_MAX ? "b" : "w");
 	source = source_of(&member, ENTRIES_MAX);

@@ -1,0 +1,94 @@
+"""Tests that a cluster serves many client hosts. Where the number matters, plain connections stand in for the bridges."""
+
+import contextlib
+import socket
+import time
+
+import pytest
+
+import zmtp
+from client_hosts import ClientHosts
+from cluster import Cluster, Skip, wait_for
+from scrape import Metrics
+
+REQUEST_GET, REQUEST_LEADER = 2, 7  # from kv/protocol/request.h
+
+
+def request(cluster, kind, body=b""):
+    return zmtp.client_frame(zmtp.load_xxh3(), cluster.name, [(1, kind, body)])
+
+
+@contextlib.contextmanager
+def connections_to(cluster, k, count):
+    if cluster.env.files < 2 * count:
+        raise Skip(f"only {cluster.env.files} descriptors are allowed")
+    with contextlib.ExitStack() as stack:
+        yield [stack.enter_context(cluster.dial(k)) for _ in range(count)]
+
+
+def ask_for_leader(cluster, connections):
+    frame = request(cluster, REQUEST_LEADER)
+    for connection in connections:
+        connection.send(frame)
+    for connection in connections:
+        assert b"RKVC" in connection.receive()
+
+
+@pytest.mark.quick
+def test_a_fleet_keeps_its_locks_and_watches_through_a_failover(env):
+    """Ten bridges with their own credentials keep their locks and watches when the leader is killed."""
+    cluster = Cluster(env, n_members=3)
+    fleet = ClientHosts(cluster, 10)
+    cluster.processes += fleet.bridges
+    with cluster:
+        fleet.start()
+        cluster.members[cluster.wait_leader()].kill()
+        fleet.write_everywhere()
+        fleet.broadcast()
+        assert fleet.count_lost_locks() == 0
+
+
+def test_a_bridge_of_a_fleet_reconnects_sparingly(env):
+    """Each of a bridge's two connections to a failed member is attempted at most ten times a second. A busy machine only lowers that rate."""
+    with Cluster(env, n_members=1) as cluster:
+        cluster.members[1].kill()
+        began = time.monotonic()
+        with socket.create_server(("127.0.0.1", int(cluster.endpoints[1][1].rpartition(":")[2]))) as port:
+            port.settimeout(30)
+            for attempts in range(1, 31):
+                port.accept()[0].close()
+                assert attempts <= 6 + 20 * (time.monotonic() - began)
+
+
+@pytest.mark.parametrize("keys", [True, False])
+def test_idle_connections_of_a_fleet_are_no_unfinished_handshakes(env, keys):
+    """Bridges send nothing to a follower. It keeps more of their connections than the 512 that may be in their handshake."""
+    with Cluster(env, n_members=1, keys=keys) as cluster, connections_to(cluster, 1, 600) as connections:
+        ask_for_leader(cluster, connections)
+
+
+def test_all_connections_of_a_fleet_can_wait_at_once(env):
+    """The 1,200 connections of 600 bridges each have a read waiting for the quorum, and each gets its reply."""
+    raft = {"metrics_listen": "{dir}/%i.metrics", "election_timeout_min_ms": 20000, "election_timeout_max_ms": 40000}
+    with Cluster(env, n_members=2, raft=raft) as cluster:
+        leader = cluster.wait_leader()
+        follower = cluster.members[cluster.followers(leader)[0]]
+        get = request(cluster, REQUEST_GET, bytes(8) + b"key")
+        with connections_to(cluster, leader, 1200) as connections:
+            follower.pause()
+            for connection in connections:
+                connection.send(get)
+            wait_for(lambda: Metrics(f"{cluster.dir}/{leader}.metrics").value("raftkv_queue_items", queue="clients") >= len(connections),
+                     20, "all reads to wait", interval=0.1)
+            follower.resume()
+            for connection in connections:
+                assert b"RKVC" in connection.receive()
+        cluster.members[leader].kill()  # A clean stop would try to transfer leadership for two of these long timeouts.
+
+
+def test_leadership_moves_to_the_member_that_a_fleet_reaches(env):
+    """200 clients keep asking a follower for the leader, as bridges do if a firewall hides the leader. That follower takes over."""
+    with Cluster(env, n_members=3) as cluster:
+        follower = cluster.followers(cluster.wait_leader())[0]
+        with connections_to(cluster, follower, 200) as connections:
+            wait_for(lambda: ask_for_leader(cluster, connections) or cluster.leader() == follower, 45, "the transfer", interval=0.3)
