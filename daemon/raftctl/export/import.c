@@ -39,7 +39,7 @@ static bool may_be_lock(const struct difference *difference, const struct file_k
 /* A key that this cluster has exported and no longer has may be a lock that its holder has released. */
 static bool may_revive_lock(const struct difference *difference, const struct file_key *line)
 {
-	return is_own_export(difference) && difference->file->origin.cluster != 0 && may_be_lock(difference, line);
+	return line != NULL && is_own_export(difference) && difference->file->origin.cluster != 0 && may_be_lock(difference, line);
 }
 
 static bool overrides_writes(const struct difference *difference, const struct change *change)
