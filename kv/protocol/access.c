@@ -42,6 +42,8 @@ static const struct {
 	[KV_REQUEST_CHANGE_KEYS] = {"change the credentials", OPERATORS | KV_CALLER_MEMBER | KV_CALLER_ITSELF},
 	[KV_REQUEST_USAGE] = {"report the usage of applications", USERS},
 	[KV_REQUEST_APPLICATIONS] = {"see the applications", ALL},
+	[KV_REQUEST_APP_TABLE] = {"see the applications", ALL},
+	[KV_REQUEST_SET_APPS] = {"change the applications", OPERATORS},
 	[KV_REQUEST_REPLY_LIMIT] = {"read", ALL},
 	[KV_REQUEST_ECHO] = {"test the connection", USERS},
 	[KV_REQUEST_BLOCKED] = {"report a blocked connection", USERS},

@@ -1,6 +1,6 @@
 /*
  * Encodes the resource usage of applications, for KV_REQUEST_USAGE and for the reply to KV_REQUEST_APPLICATIONS. An application is a
- * tenant, which a [socket NAME] section of raft.conf defines.
+ * tenant, which `raftctl app` or a [socket NAME] section of raft.conf defines.
  *
  * A row holds max, bytes, keys, connections and requests_per_s as u64. The name (72 bytes) and the prefix (256 bytes) follow, both padded
  * with zeros.

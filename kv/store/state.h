@@ -4,6 +4,7 @@
 #ifndef RAFT_KV_KV_STORE_STATE_H
 #define RAFT_KV_KV_STORE_STATE_H
 
+#include "kv/store/apps.h"
 #include "kv/store/changes.h"
 #include "kv/store/deadlines.h"
 #include "kv/store/lease.h"
@@ -22,6 +23,7 @@ struct kv_store {
 	struct kv_sessions sessions;
 	struct kv_deadlines deadlines;
 	struct kv_leases leases;
+	struct kv_apps *apps;	  /* NULL until the first application is defined */
 	struct kv_buffer results; /* encoded results of the last transaction */
 	struct kv_buffer value;	  /* scratch space in which APPEND and OVERWRITE build the new value */
 	uint64_t hash;		  /* sum of the hashes of all records; sessions and leases are hashed separately */
@@ -53,6 +55,8 @@ struct kv_snapshot {
 	uint64_t deadlines;    /* number of keys with a TTL */
 	struct kv_shift shift;
 	struct kv_leases leases; /* a copy of the lease table, without the index of keys by lease */
+	uint8_t *apps;		 /* the encoded table of applications, or NULL if it is empty */
+	uint32_t apps_size;
 	bool extended, http_converted;
 	bool has_nonces;		/* at least one session has a nonce */
 	bool has_transactions;		/* at least one cached reply belongs to a transaction */
@@ -65,7 +69,10 @@ struct kv_snapshot {
 static inline void kv_store_count(struct kv_store *store, const struct kv_record *record)
 {
 	store->keys++;
-	store->attributed += kv_record_has_attributes(record);
+	if (kv_record_has_attributes(record)) {
+		store->attributed++;
+		kv_apps_count(store->apps, record, 1);
+	}
 	store->key_bytes += kv_record_key_size(record);
 	store->value_bytes += kv_record_value_size(record);
 	store->hash += kv_record_hash(record);

@@ -56,6 +56,7 @@ struct kv_store *kv_store_free(struct kv_store *store)
 		kv_deadlines_fini(&store->deadlines);
 		kv_changes_fini(&store->changes);
 		kv_leases_fini(&store->leases);
+		free(store->apps);
 		free(store->results.bytes);
 		free(store->value.bytes);
 		free(store);
@@ -100,7 +101,10 @@ static void discount(struct kv_store *store, const struct kv_record *record)
 	store->effort += kv_record_value_size(record) / KV_EFFORT_BYTES;
 	store->replaced += kv_record_memory(record);
 	store->keys--;
-	store->attributed -= kv_record_has_attributes(record);
+	if (kv_record_has_attributes(record)) {
+		store->attributed--;
+		kv_apps_count(store->apps, record, -1);
+	}
 	store->key_bytes -= kv_record_key_size(record);
 	store->value_bytes -= kv_record_value_size(record);
 	store->hash -= kv_record_hash(record);
@@ -218,6 +222,8 @@ static struct kv_reply apply_operation(struct kv_store *store, uint64_t index, u
 		return kv_store_transact(store, index, time_ms, command);
 	case KV_CONVERT_HTTP:
 		return kv_http_convert(store, time_ms);
+	case KV_SET_APPS:
+		return kv_apps_apply(store, command);
 	case KV_EXPIRE:
 		kv_store_expire(store, time_ms);
 		return (struct kv_reply){.status = KV_OK};
@@ -314,7 +320,7 @@ uint64_t kv_store_hash(const struct kv_store *store)
 	put_le64(extension, store->leases.granted);
 	put_le64(extension + 8, store->http_converted);
 	if (store->extended)
-		hash += hash_seeded(extension, sizeof(extension), EXTENSION_HASH_SEED);
+		hash += hash_seeded(extension, sizeof(extension), EXTENSION_HASH_SEED) + kv_store_apps(store)->version;
 
 	put_le64(shift, (uint64_t)store->deadlines.shift.ms);
 	return hash + (store->deadlines.shift.exists ? hash_seeded(shift, sizeof(shift), SHIFT_HASH_SEED) : 0);
@@ -423,5 +429,6 @@ void kv_store_check(const struct kv_store *store)
 	kv_tree_check(&store->deadlines.tree);
 	kv_sessions_check(&store->sessions);
 	kv_leases_check(&store->leases);
+	kv_apps_check(store);
 	check_totals(store);
 }

@@ -15,6 +15,7 @@
 #ifndef RAFT_KV_KV_STORE_STORE_H
 #define RAFT_KV_KV_STORE_STORE_H
 
+#include "kv/store/app_table.h"
 #include "kv/store/attributes.h"
 #include "kv/store/commands/command.h"
 
@@ -96,6 +97,9 @@ struct kv_value {
 	uint64_t revision;
 };
 bool kv_store_get(const struct kv_store *store, const uint8_t *key, size_t key_size, struct kv_value *ret_value);
+
+/* Returns the table of applications, which is valid until the next kv_store_apply. */
+const struct kv_app_table *kv_store_apps(const struct kv_store *store);
 
 /* 64-bit hash of the whole state (keys, values, revisions, sessions), kept incrementally (set hash: XXH3 of each
  * element, summed), independent of the order of operations that led there. */

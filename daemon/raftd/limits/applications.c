@@ -14,40 +14,74 @@
 _Static_assert(CONFIG_SOCKETS_MAX <= KV_APPLICATIONS_MAX && CONFIG_NAME_MAX < KV_APPLICATION_NAME_SIZE &&
 		       CONFIG_PREFIX_MAX < KV_APPLICATION_PREFIX_SIZE,
 	       "the sockets of raft.conf fit the rows");
+_Static_assert(KV_APP_NAME_MAX <= CONFIG_NAME_MAX && KV_APP_PREFIX_MAX <= CONFIG_PREFIX_MAX, "the rows of the table fit the quotas");
 
 /* Quotas ----------------------------------------------------------------------------------------------- */
 
-/* Sets up a socket's storage quota. A quota that existed in `before` keeps its reservations. Under a new quota, writes must wait until
- * the writes in flight are applied, because it is unknown how much those add. */
-static void set_quota(struct quota *quota, const struct config_socket *socket, const struct applications *before)
+static struct quota *find_quota(struct quota *quotas, unsigned n, const char *name, const char *prefix)
 {
-	quota->admission.inherited = UINT64_MAX; /* writes under a new quota wait at least until the next applications_update */
-	for (unsigned k = 0; k < before->n_quotas; k++)
-		if (strcmp(before->quotas[k].name, socket->name) == 0 && strcmp(before->quotas[k].prefix, socket->prefix) == 0)
-			*quota = before->quotas[k];
-	memcpy(quota->name, socket->name, sizeof quota->name);
-	memcpy(quota->prefix, socket->prefix, sizeof quota->prefix);
+	for (unsigned k = 0; k < n; k++)
+		if (strcmp(quotas[k].name, name) == 0 && strcmp(quotas[k].prefix, prefix) == 0)
+			return &quotas[k];
+	return NULL;
+}
+
+/* Appends a quota unless `max` is 0, or lowers the one with the same name and prefix. A quota that existed in `before` keeps its
+ * reservations. Under a new quota, writes must wait until the writes in flight are applied, because it is unknown how much those add. */
+static void add_quota(struct quota *quotas, unsigned *n, const char *name, const char *prefix, uint64_t max,
+		      const struct applications *before)
+{
+	const struct quota *old = find_quota(before->quotas, before->n_quotas, name, prefix);
+	struct quota *quota = find_quota(quotas, *n, name, prefix);
+	if (max == 0 || (quota != NULL && quota->limit.max <= max))
+		return;
+	if (quota == NULL)
+		quota = &quotas[(*n)++];
+	*quota = old != NULL ? *old : (struct quota){.admission.inherited = UINT64_MAX};
+	memcpy(quota->name, name, strlen(name) + 1);
+	memcpy(quota->prefix, prefix, strlen(prefix) + 1);
 	quota->counted_at = 0;
 	quota->limit = (struct admission_limit){.prefix = (const uint8_t *)quota->prefix,
 						.prefix_size = strlen(quota->prefix),
-						.max = socket->max,
-						.counters_margin = socket->max / COUNTERS_PARTS};
+						.max = max,
+						.counters_margin = max / COUNTERS_PARTS};
 }
 
-bool applications_configure(struct applications *applications, const struct config *config)
+static bool load_quotas(struct applications *applications, const struct config *config, const struct kv_app_table *table)
 {
-	struct quota *quotas = calloc(config->n_sockets + 1, sizeof *quotas);
+	struct quota *quotas = calloc(table->n + config->n_sockets + 1, sizeof *quotas);
 	unsigned n = 0;
 	if (quotas == NULL)
 		return false;
+	for (unsigned k = 0; k < table->n; k++)
+		add_quota(quotas, &n, table->rows[k].name, table->rows[k].prefix, table->rows[k].quota, applications);
 	for (unsigned k = 0; k < config->n_sockets; k++)
-		if (config->sockets[k].max != 0)
-			set_quota(&quotas[n++], &config->sockets[k], applications);
+		add_quota(quotas, &n, config->sockets[k].name, config->sockets[k].prefix, config->sockets[k].max, applications);
 	free(applications->quotas);
 	applications->config = config;
 	applications->quotas = quotas;
 	applications->n_quotas = n;
 	return true;
+}
+
+bool applications_configure(struct applications *applications, const struct config *config)
+{
+	return load_quotas(applications, config, &applications->table);
+}
+
+void applications_follow(struct applications *applications, const struct kv_app_table *table)
+{
+	if (table->version != applications->table.version && load_quotas(applications, applications->config, table))
+		applications->table = *table;
+}
+
+uint64_t applications_rejected(const struct applications *applications, const char *name)
+{
+	uint64_t rejected = 0;
+	for (unsigned k = 0; k < applications->n_quotas; k++)
+		if (strcmp(applications->quotas[k].name, name) == 0)
+			rejected += applications->quotas[k].rejected;
+	return rejected;
 }
 
 void applications_fini(struct applications *applications)
@@ -147,14 +181,18 @@ void applications_list(const struct applications *applications, const struct kv_
 {
 	const struct config *config = applications->config;
 	ret_list->n = 0;
+	for (unsigned k = 0; k < applications->table.n; k++)
+		(void)kv_applications_add(ret_list, applications->table.rows[k].name, applications->table.rows[k].prefix);
 	for (unsigned k = 0; k < config->n_sockets; k++)
-		kv_applications_add(ret_list, config->sockets[k].name, config->sockets[k].prefix)->max = config->sockets[k].max;
+		(void)kv_applications_add(ret_list, config->sockets[k].name, config->sockets[k].prefix);
 	for (unsigned k = 0; k < APPLICATIONS_BRIDGES_MAX; k++)
 		if (now_us < applications->reports[k].until_us)
 			add_report(ret_list, &applications->reports[k]);
 	for (unsigned k = 0; k < ret_list->n; k++) {
 		struct kv_application *row = &ret_list->rows[k];
 		struct kv_usage usage = kv_prefix_usage(store, (const uint8_t *)row->prefix, strlen(row->prefix));
+		const struct quota *quota = find_quota(applications->quotas, applications->n_quotas, row->name, row->prefix);
+		row->max = quota != NULL ? quota->limit.max : 0;
 		row->bytes = usage.bytes;
 		row->keys = usage.keys;
 	}

@@ -1,6 +1,7 @@
 /*
- * Tracks the cluster's applications (tenants): their quotas from raft.conf, and the connection and request counts that bridges report. A
- * quota is an admission limit (admission.h) for the keys with one prefix. Only the leader's raft.conf takes effect.
+ * Tracks the cluster's applications (tenants): their quotas, and the connection and request counts that bridges report. A
+ * quota is an admission limit (admission.h) for the keys with one prefix. Quotas come from the store's table and from the leader's
+ * raft.conf, and all of them apply.
  *
  * This module must not depend on clients, sockets or the event loop.
  */
@@ -37,6 +38,7 @@ struct usage_report {
 /* Zero-initialise. */
 struct applications {
 	const struct config *config;
+	struct kv_app_table table; /* the table from which the quotas were made */
 	struct quota *quotas;
 	unsigned n_quotas;
 	struct usage_report reports[APPLICATIONS_BRIDGES_MAX];
@@ -45,6 +47,10 @@ struct applications {
 /* Loads the applications' quotas from *config. Call this function at startup, and after the sockets in *config have changed. If memory runs
  * out, it keeps the old quotas and returns false. */
 bool applications_configure(struct applications *applications, const struct config *config) __attribute__((warn_unused_result));
+/* Loads the quotas of the store's table if it has changed. If memory runs out, the next call tries again. */
+void applications_follow(struct applications *applications, const struct kv_app_table *table);
+/* Returns the number of writes that the quotas with this name have rejected. */
+uint64_t applications_rejected(const struct applications *applications, const char *name);
 void applications_fini(struct applications *applications);
 
 /* Calls admission_update for each quota. */
@@ -61,7 +67,7 @@ enum admission_verdict applications_check(struct applications *applications, str
 /* Stores the body of a KV_REQUEST_USAGE, replacing the bridge's previous report. Returns false if the body is malformed or memory runs
  * out. */
 bool applications_receive_report(struct applications *applications, uint64_t bridge, const uint8_t *body, size_t size, uint64_t now_us);
-/* Lists the applications of raft.conf, followed by those that bridges report but raft.conf lacks. */
+/* Lists the applications of the table, of raft.conf and of the reports, in this order. Each name appears once, as far as it fits. */
 void applications_list(const struct applications *applications, const struct kv_store *store, uint64_t now_us,
 		       struct kv_applications *ret_list);
 

@@ -283,13 +283,15 @@ static void render_applications(const struct view *view)
 	for (unsigned k = 0; k < list.n; k++)
 		labelled(view, "socket", list.rows[k].name, list.rows[k].keys);
 	begin(view, METRICS_GAUGE, "raftkv_application_limit_bytes",
-	      "Quota for raftkv_application_bytes, which is max in raft.conf.");
-	for (unsigned k = 0; k < applications->n_quotas; k++)
-		labelled(view, "socket", applications->quotas[k].name, applications->quotas[k].limit.max);
+	      "Quota for raftkv_application_bytes, from 'raftctl app' or max in raft.conf.");
+	for (unsigned k = 0; k < list.n; k++)
+		if (list.rows[k].max != 0)
+			labelled(view, "socket", list.rows[k].name, list.rows[k].max);
 	begin(view, METRICS_COUNTER, "raftkv_application_refused_total",
 	      "Writes that were rejected because of the quota of a socket.");
-	for (unsigned k = 0; k < applications->n_quotas; k++)
-		labelled(view, "socket", applications->quotas[k].name, applications->quotas[k].rejected);
+	for (unsigned k = 0; k < list.n; k++)
+		if (list.rows[k].max != 0)
+			labelled(view, "socket", list.rows[k].name, applications_rejected(applications, list.rows[k].name));
 }
 
 static void render_timings(const struct view *view)

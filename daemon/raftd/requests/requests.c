@@ -32,6 +32,8 @@ static uint64_t price_at_once(const struct kv_frame_item *item)
 		return 1;
 	case KV_REQUEST_APPLICATIONS:
 		return WORK_BUDGET / 2; /* the reply adds up the reports of all bridges */
+	case KV_REQUEST_SET_APPS:
+		return WORK_BUDGET / 2; /* every byte of the table is validated */
 	case KV_REQUEST_DUMP:
 	case KV_REQUEST_LOG:
 	case KV_REQUEST_BACKUP:
@@ -57,6 +59,12 @@ static void take_item(struct requests *requests, struct client *client, const st
 		break;
 	case KV_REQUEST_CONVERT_HTTP:
 		writes_receive_conversion(requests->writes, client, item);
+		break;
+	case KV_REQUEST_SET_APPS:
+		writes_receive_apps(requests->writes, client, item);
+		break;
+	case KV_REQUEST_APP_TABLE:
+		writes_answer_apps(requests->writes, client, item);
 		break;
 	case KV_REQUEST_STEP_TIME:
 		writes_receive_time_step(requests->writes, client, item);

@@ -307,39 +307,74 @@ static int propose_expiry(struct writes *writes, const struct proposal *proposal
 	return propose_own(writes, proposal, (struct replicator_command){bytes, sizeof bytes}, step.step_ms);
 }
 
-/* The conversion bypasses admission control, because a full store must be able to finish its upgrade. */
-static int propose_conversion(struct writes *writes, const struct proposal *proposal)
+static struct replicator_command encode_conversion(uint8_t bytes[KV_COMMAND_HEADER_SIZE])
 {
-	uint8_t bytes[KV_COMMAND_HEADER_SIZE];
 	kv_command_encode(&(struct kv_command){.operation = KV_CONVERT_HTTP}, bytes);
-	return propose_own(writes, proposal, (struct replicator_command){bytes, sizeof bytes}, 0);
+	return (struct replicator_command){bytes, KV_COMMAND_HEADER_SIZE};
+}
+
+/* Proposes a command of feature level 7 for an operator. It bypasses admission control, because a full store must be able to finish its
+ * upgrade, and to get new quotas. */
+static void propose_for_operator(struct writes *writes, struct client *client, uint64_t id, struct replicator_command command)
+{
+	const struct replicator_status *status = &writes->member->status;
+	if (status->role == RAFT_LEADER && status->level < KV_COMMAND_LEVEL_ATTRIBUTES) {
+		client_refuse(client, id, "the cluster is below feature level 7; upgrade all members first, and remove feature_level_max");
+		return;
+	}
+	propose_accepted(writes); /* Proposals must reach the replicator in ticket order. */
+	int r = status->role == RAFT_LEADER ? propose_own(writes, &(struct proposal){.client = client, .id = id}, command, 0)
+					    : REPLICATOR_E_NOT_LEADER;
+	if (r != 0)
+		client_answer_result(client, id, r);
 }
 
 void writes_receive_conversion(struct writes *writes, struct client *client, const struct kv_frame_item *item)
 {
-	const struct replicator_status *status = &writes->member->status;
-	if (item->size != 0) {
+	uint8_t bytes[KV_COMMAND_HEADER_SIZE];
+	if (item->size != 0)
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
+	else
+		propose_for_operator(writes, client, item->id, encode_conversion(bytes));
+}
+
+void writes_receive_apps(struct writes *writes, struct client *client, const struct kv_frame_item *item)
+{
+	struct kv_command command;
+	if (kv_command_decode(item->body, item->size, &command) != KV_DECODE_OK || command.operation != KV_SET_APPS)
+		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
+	else
+		propose_for_operator(writes, client, item->id, (struct replicator_command){item->body, item->size});
+}
+
+void writes_answer_apps(const struct writes *writes, struct client *client, const struct kv_frame_item *item)
+{
+	const struct replicator_status *status = &writes->member->status;
+	const struct kv_app_table *table = kv_store_apps(writes->member->store);
+	struct kv_answer_body answer = {.answer = KV_ANSWER_OK, .number = table->version, .data = clients_page()};
+	if (status->role != RAFT_LEADER) {
+		client_answer_result(client, item->id, REPLICATOR_E_NOT_LEADER);
 		return;
 	}
-	if (status->role == RAFT_LEADER && status->level < KV_COMMAND_LEVEL_ATTRIBUTES) {
-		client_refuse(client, item->id, "the cluster is below feature level 7; upgrade all members first");
+	if (writes->admission.term != status->term || writes->admission.inherited != 0) {
+		client_answer_plain(client, item->id, KV_ANSWER_NOT_READY, 0);
 		return;
 	}
-	propose_accepted(writes); /* Proposals must reach the replicator in ticket order. */
-	int r = status->role == RAFT_LEADER ? propose_conversion(writes, &(struct proposal){.client = client, .id = item->id})
-					    : REPLICATOR_E_NOT_LEADER;
-	if (r != 0)
-		client_answer_result(client, item->id, r);
+	if (item->size != sizeof table->version || get_le64(item->body) != table->version) {
+		kv_app_table_encode(table, clients_page());
+		answer.size = kv_app_table_size(table);
+	}
+	client_answer(client, item->id, answer);
 }
 
 /* Returns true if it has proposed the conversion. */
 static bool convert_new_cluster(struct writes *writes, uint64_t term)
 {
+	uint8_t bytes[KV_COMMAND_HEADER_SIZE];
 	if (term != writes->term)
 		writes->conversion_due = term != 0 && new_cluster_needs_conversion(writes->member);
 	writes->term = term;
-	if (!writes->conversion_due || propose_conversion(writes, &(struct proposal){.client = NULL}) != 0)
+	if (!writes->conversion_due || propose_own(writes, &(struct proposal){.client = NULL}, encode_conversion(bytes), 0) != 0)
 		return false;
 	writes->conversion_due = false;
 	return true;
@@ -351,6 +386,7 @@ uint64_t writes_tick(struct writes *writes)
 	const struct replicator_status *status = &member->status;
 	uint64_t term = status->role == RAFT_LEADER ? status->term : 0;
 	admission_update(&writes->admission, term, status->last_index, status->applied);
+	applications_follow(&writes->applications, kv_store_apps(member->store));
 	applications_update(&writes->applications, term, status->last_index, status->applied);
 	if (convert_new_cluster(writes, term))
 		return 0;

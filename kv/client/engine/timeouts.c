@@ -90,7 +90,7 @@ struct line_problem failure_of(struct engine *engine, const struct request *requ
 					    "other members, or see 'raftctl time'");
 	if (cause == CAUSE_STORE_FULL && request->full == FULL_QUOTA)
 		return problem(LINE_E_QUOTA, "the write exceeds the quota of this application; nothing was written. Delete keys, or raise "
-					     "max in its [socket] section of raft.conf");
+					     "the quota with 'raftctl app set', or max in its [socket] section of raft.conf");
 	if (cause == CAUSE_STORE_FULL)
 		return problem(LINE_E_STORE_FULL, "the store has reached its memory limit; nothing was written. Delete "
 						  "keys, or raise store_max in raft.conf");

@@ -219,8 +219,8 @@ static void put_failed_check(const struct codec_state *codec_state, struct outpu
 	const struct line_guards guards = guards_of(answer);
 	if (result->status == KV_STEP_TOO_MANY_LEASES)
 		put_error(output, LINE_E_STORE_FULL,
-			  "the cluster has 32768 client leases, which is the limit; nothing was written. Revoke some, or let keys share a "
-			  "lease");
+			  "the cluster has 32768 client leases or the application has 8192, which are the limits; nothing was written. "
+			  "Revoke some, or let keys share a lease");
 	else if (answer->form == FORM_LOCK)
 		put_no_lease(output);
 	else if (check.condition == KV_IF_AT_MOST && guards.n > 0 && result->number >= guards.first)

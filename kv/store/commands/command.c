@@ -8,6 +8,7 @@
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
+#include "kv/store/app_table.h"
 #include "kv/store/commands/transaction.h"
 
 enum {
@@ -40,6 +41,7 @@ static const struct {
 	[KV_LEASE] = {"lease", 4, true},
 	[KV_MOVE_DEADLINES] = {"move-deadlines", 5, false},
 	[KV_CONVERT_HTTP] = {"convert-http", 7, false},
+	[KV_SET_APPS] = {"set-applications", KV_COMMAND_LEVEL_APPS, false},
 };
 
 const char *kv_operation_name(uint8_t operation)
@@ -160,6 +162,9 @@ static bool parts_fit_operation(const struct kv_command *command)
 		return command->key_size == 0 && command->value_size == 0 &&
 		       (command->expected != 0) == (command->operation == KV_MOVE_DEADLINES) && command->session == 0 &&
 		       command->sequence == 0 && command->acknowledged == 0 && command->nonce == 0;
+	case KV_SET_APPS:
+		return command->key_size == 0 && command->session == 0 && command->sequence == 0 && command->acknowledged == 0 &&
+		       command->nonce == 0 && kv_app_table_is_valid(command->value, command->value_size);
 	case KV_LEASE:
 		return command->key_size == 0 && command->value_size == KV_LEASE_VALUE_SIZE;
 	}

@@ -37,6 +37,7 @@
 #define KV_COMMAND_LEVEL_MESSAGE 5u    /* minimum feature level for KV_STEP_PUBLISH, KV_STEP_KEYS, KV_IF_ABOVE and KV_STEP_THEN */
 #define KV_COMMAND_LEVEL_ATTRIBUTES 7u /* minimum feature level for client leases, attributes and KV_CONVERT_HTTP */
 #define KV_COMMAND_LEVEL_AUTHOR 7u     /* minimum feature level for commands with an author */
+#define KV_COMMAND_LEVEL_APPS 7u       /* minimum feature level for KV_SET_APPS */
 #define KV_COMMAND_HEADER_SIZE 48u
 #define KV_COMMAND_SIZE_MAX RAFT_ENTRY_SIZE_MAX
 
@@ -64,6 +65,9 @@ enum kv_operation {
 	 * nothing changes, if they need more client leases than are free. Only the leader proposes this
 	 * command. */
 	KV_CONVERT_HTTP = 10,
+	/* Replaces the table of applications (app_table.h) by the value. The reply is KV_CAS_MISMATCH unless `expected` is the version of
+	 * the current table. The leader accepts this command only from operators. */
+	KV_SET_APPS = 11,
 };
 const char *kv_operation_name(uint8_t operation); /* returns NULL for an unknown operation */
 bool kv_clients_may_send(uint8_t operation);

@@ -779,16 +779,23 @@ static bool execute_steps(struct execution *execution, struct kv_steps steps)
 	return true;
 }
 
-/* Appends the result for the first GRANT that does not fit. */
-static void reject_grants(struct kv_store *store, struct kv_steps steps)
+/* If a GRANT exceeds the leases of the cluster or of an application, appends its result and returns false. */
+static bool check_grants(struct kv_store *store, struct kv_steps steps)
 {
 	struct kv_result result = {.status = KV_STEP_TOO_MANY_LEASES};
+	struct kv_app_anchors anchors = kv_apps_anchors(store);
 	struct kv_step step;
 
-	for (unsigned n_grants = 0; kv_steps_next(&steps, &step); result.number++)
-		if (step.operation == KV_STEP_GRANT && !kv_leases_can_grant(&store->leases, ++n_grants))
-			break;
-	kv_result_encode(&result, extend(&store->results, KV_RESULT_HEADER_SIZE));
+	for (unsigned n_grants = 0; kv_steps_next(&steps, &step); result.number++) {
+		if (step.operation != KV_STEP_GRANT)
+			continue;
+		store->effort += kv_store_apps(store)->n / KV_APPS_PER_EFFORT;
+		if (!kv_leases_can_grant(&store->leases, ++n_grants) || !kv_apps_reserve_lease(store, &anchors, step.key, step.key_size)) {
+			kv_result_encode(&result, extend(&store->results, KV_RESULT_HEADER_SIZE));
+			return false;
+		}
+	}
+	return true;
 }
 
 struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64_t time_ms, const struct kv_command *command)
@@ -801,9 +808,7 @@ struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64
 	store->changes.command_value_size = command->value_size;
 	store->results.size = 0;
 	put_le64(extend(&store->results, KV_RESULTS_HEADER_SIZE), time_ms);
-	if (!kv_leases_can_grant(&store->leases, command->n_grants))
-		reject_grants(store, steps);
-	else if (execute_steps(&execution, steps))
+	if ((command->n_grants == 0 || check_grants(store, steps)) && execute_steps(&execution, steps))
 		reply.status = KV_DONE;
 	store->changes.command_value_size = 0;
 	store->changes.command_value = NULL;

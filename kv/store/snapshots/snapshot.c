@@ -24,6 +24,16 @@ static bool copy_leases(const struct kv_leases *leases, struct kv_leases *ret_co
 	return ret_copy->slots != NULL;
 }
 
+/* Returns false if out of memory. */
+static bool copy_apps(const struct kv_app_table *table, struct kv_snapshot *snapshot)
+{
+	snapshot->apps_size = kv_app_table_size(table);
+	snapshot->apps = table->n > 0 ? malloc(snapshot->apps_size) : NULL;
+	if (snapshot->apps != NULL)
+		kv_app_table_encode(table, snapshot->apps);
+	return table->n == 0 || snapshot->apps != NULL;
+}
+
 struct kv_snapshot *kv_store_snapshot(struct kv_store *store)
 {
 	uint32_t count = store->sessions.count;
@@ -31,7 +41,8 @@ struct kv_snapshot *kv_store_snapshot(struct kv_store *store)
 
 	if (snapshot == NULL)
 		return NULL;
-	if (!copy_leases(&store->leases, &snapshot->leases)) {
+	if (!copy_apps(kv_store_apps(store), snapshot) || !copy_leases(&store->leases, &snapshot->leases)) {
+		free(snapshot->apps);
 		free(snapshot);
 		return NULL;
 	}
@@ -67,6 +78,7 @@ struct kv_snapshot *kv_snapshot_free(struct kv_snapshot *snapshot)
 		kv_node_unref(snapshot->root);
 		kv_result_cache_fini(&snapshot->results);
 		kv_leases_fini(&snapshot->leases);
+		free(snapshot->apps);
 		for (uint32_t i = 0; i < snapshot->session_count; i++)
 			kv_ring_unref(snapshot->sessions[i].ring);
 		free(snapshot);

@@ -13,7 +13,7 @@
 #define KV_SNAPSHOT_VERSION_LEASES 4u	    /* adds leases */
 /* Version 5 adds the total time by which KV_MOVE_DEADLINES has moved the expiry times. Its lease table may be empty. */
 #define KV_SNAPSHOT_VERSION_SHIFT 5u
-#define KV_SNAPSHOT_VERSION_ATTRIBUTES 6u /* adds client leases, attributes and the HTTP layout */
+#define KV_SNAPSHOT_VERSION_ATTRIBUTES 6u /* adds client leases, attributes, applications and the HTTP layout */
 
 enum {
 	KV_SNAPSHOT_OFFSET_MAGIC = 0,
@@ -49,7 +49,7 @@ enum {
 	KV_SNAPSHOT_LEASES_SIZE_SHIFT = 32,
 	KV_SNAPSHOT_LEASES_OFFSET_GRANTED = 32, /* present from version 6 on, like the next two */
 	KV_SNAPSHOT_LEASES_OFFSET_FLAGS = 40,
-	KV_SNAPSHOT_LEASES_OFFSET_TABLE_SIZE = 44, /* reserved for the size of a table of applications after the leases */
+	KV_SNAPSHOT_LEASES_OFFSET_APPS_SIZE = 44, /* the size of the table of applications, which follows the leases */
 	KV_SNAPSHOT_LEASES_SIZE_ATTRIBUTES = 48,
 	KV_SNAPSHOT_FLAG_SHIFT = 1,
 	KV_SNAPSHOT_FLAG_HTTP_CONVERTED = 2,
@@ -84,6 +84,7 @@ enum kv_snapshot_part {
 	KV_SNAPSHOT_RESULTS_BYTES,
 	KV_SNAPSHOT_LEASES,
 	KV_SNAPSHOT_LEASE,
+	KV_SNAPSHOT_APPS,
 	KV_SNAPSHOT_RECORD,
 	KV_SNAPSHOT_RECORD_BYTES, /* a record's key and value; only the loader uses this state, after it has read their sizes */
 	KV_SNAPSHOT_END,

@@ -50,13 +50,14 @@ struct kv_store_loader {
 	uint64_t key_memory, memory_max;
 	bool only_measures;
 	uint32_t leases_left;
+	uint32_t apps_size; /* the size of the table of applications, until it has been read */
 	uint64_t live_anchors;
 	bool leases_read;
 	struct due_list {
 		struct kv_due *due;
 		size_t n, capacity;
-	} deadlines, leased; /* the keys that have a TTL, and the keys that have a lease */
-	uint8_t buf[KV_SNAPSHOT_REPLIES_AT_ONCE * KV_SNAPSHOT_REPLY_SIZE];
+	} deadlines, leased;		    /* the keys that have a TTL, and the keys that have a lease */
+	uint8_t buf[KV_APP_TABLE_SIZE_MAX]; /* The table is the largest part, except for records and results. */
 };
 
 const char *kv_load_result_name(int result)
@@ -80,9 +81,10 @@ const char *kv_load_result_name(int result)
 		[KV_LOAD_APPLIED] = "it belongs to another log index",
 		[KV_LOAD_RESULTS] = "the cached results of a transaction are invalid",
 		[KV_LOAD_LEASE] = "a lease is invalid",
+		[KV_LOAD_APPS] = "the table of applications is invalid",
 	};
 
-	_Static_assert(sizeof(names) / sizeof(names[0]) == KV_LOAD_LEASE + 1, "each has a name");
+	_Static_assert(sizeof(names) / sizeof(names[0]) == KV_LOAD_APPS + 1, "each has a name");
 	return result >= 0 && (size_t)result < sizeof(names) / sizeof(names[0]) ? names[result] : NULL;
 }
 
@@ -120,6 +122,8 @@ static void expect_next_item(struct kv_store_loader *loader)
 		expect_item(loader, KV_SNAPSHOT_LEASES, kv_snapshot_leases_size(loader->version));
 	else if (loader->leases_left > 0)
 		expect_item(loader, KV_SNAPSHOT_LEASE, KV_SNAPSHOT_LEASE_SIZE);
+	else if (loader->apps_size > 0)
+		expect_item(loader, KV_SNAPSHOT_APPS, loader->apps_size);
 	else if (loader->keys_left > 0)
 		expect_item(loader, KV_SNAPSHOT_RECORD, KV_RECORD_IMAGE_OFFSET_KEY);
 	else
@@ -296,8 +300,9 @@ static int load_extension(struct kv_store_loader *loader)
 	store->http_converted = (flags & KV_SNAPSHOT_FLAG_HTTP_CONVERTED) != 0;
 	store->deadlines.shift.exists = (flags & KV_SNAPSHOT_FLAG_SHIFT) != 0;
 	store->leases.granted = get_le64(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_GRANTED);
-	if (get_le32(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_TABLE_SIZE) != 0)
-		return KV_LOAD_VERSION;
+	loader->apps_size = get_le32(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_APPS_SIZE);
+	if (loader->apps_size > KV_APP_TABLE_SIZE_MAX)
+		return KV_LOAD_APPS;
 	if (flags > (KV_SNAPSHOT_FLAG_SHIFT | KV_SNAPSHOT_FLAG_HTTP_CONVERTED) ||
 	    (!store->deadlines.shift.exists && get_le64(loader->buf + KV_SNAPSHOT_LEASES_OFFSET_SHIFT) != 0))
 		return KV_LOAD_RESERVED;
@@ -342,6 +347,17 @@ static int load_lease(struct kv_store_loader *loader)
 	    !kv_leases_restore(&loader->store->leases, &lease))
 		return KV_LOAD_LEASE;
 	loader->leases_left--;
+	expect_next_item(loader);
+	return KV_LOAD_OK;
+}
+
+static int load_apps(struct kv_store_loader *loader)
+{
+	if (!kv_app_table_is_valid(loader->buf, loader->apps_size))
+		return KV_LOAD_APPS;
+	if (!kv_apps_replace(loader->store, loader->buf, loader->apps_size))
+		return KV_LOAD_MEMORY;
+	loader->apps_size = 0;
 	expect_next_item(loader);
 	return KV_LOAD_OK;
 }
@@ -468,6 +484,8 @@ static int load_part(struct kv_store_loader *loader)
 		return load_leases(loader);
 	case KV_SNAPSHOT_LEASE:
 		return load_lease(loader);
+	case KV_SNAPSHOT_APPS:
+		return load_apps(loader);
 	case KV_SNAPSHOT_RECORD:
 		return load_record(loader);
 	case KV_SNAPSHOT_RECORD_BYTES:

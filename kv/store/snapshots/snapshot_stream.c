@@ -86,7 +86,7 @@ uint64_t kv_snapshot_stream_size(const struct kv_snapshot *snapshot)
 	return KV_SNAPSHOT_HEADER_SIZE + (uint64_t)snapshot->session_count * session_size(snapshot) +
 	       snapshot->kept_replies * KV_SNAPSHOT_REPLY_SIZE + (uint64_t)snapshot->results.count * KV_SNAPSHOT_RESULTS_OFFSET_BYTES +
 	       snapshot->results.bytes + leases_header_size(snapshot) + (uint64_t)snapshot->leases.count * KV_SNAPSHOT_LEASE_SIZE +
-	       snapshot->record_bytes + KV_SNAPSHOT_END_SIZE;
+	       snapshot->apps_size + snapshot->record_bytes + KV_SNAPSHOT_END_SIZE;
 }
 
 /* Each write_*() function encodes one part, which may be empty, and selects the next part. ------------------ */
@@ -205,11 +205,9 @@ static void write_leases(struct kv_snapshot_stream *stream)
 	put_le32(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_FLAGS,
 		 (stream->snapshot->shift.exists ? KV_SNAPSHOT_FLAG_SHIFT : 0) |
 			 (stream->snapshot->http_converted ? KV_SNAPSHOT_FLAG_HTTP_CONVERTED : 0));
-	put_le32(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_TABLE_SIZE, 0);
+	put_le32(stream->buf + KV_SNAPSHOT_LEASES_OFFSET_APPS_SIZE, stream->snapshot->apps_size);
 	span_from_buf(stream, leases_header_size(stream->snapshot));
-	stream->next = KV_SNAPSHOT_LEASE;
-	if (leases->count == 0)
-		begin_records(stream);
+	stream->next = leases->count > 0 ? KV_SNAPSHOT_LEASE : KV_SNAPSHOT_APPS;
 }
 
 static void write_lease(struct kv_snapshot_stream *stream)
@@ -221,7 +219,14 @@ static void write_lease(struct kv_snapshot_stream *stream)
 	put_le64(stream->buf + KV_SNAPSHOT_LEASE_OFFSET_ENDS, lease->ends);
 	span_from_buf(stream, KV_SNAPSHOT_LEASE_SIZE);
 	if (stream->lease == leases->count)
-		begin_records(stream);
+		stream->next = KV_SNAPSHOT_APPS;
+}
+
+static void write_apps(struct kv_snapshot_stream *stream)
+{
+	stream->span = stream->snapshot->apps;
+	stream->span_size = stream->snapshot->apps_size;
+	begin_records(stream);
 }
 
 static void write_record(struct kv_snapshot_stream *stream)
@@ -262,6 +267,9 @@ static void write_next(struct kv_snapshot_stream *stream)
 		return;
 	case KV_SNAPSHOT_LEASE:
 		write_lease(stream);
+		return;
+	case KV_SNAPSHOT_APPS:
+		write_apps(stream);
 		return;
 	case KV_SNAPSHOT_RECORD:
 		write_record(stream);

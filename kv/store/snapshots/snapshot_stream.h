@@ -43,6 +43,7 @@ enum kv_load_result {
 	KV_LOAD_APPLIED = 15, /* of another entry than kv_store_load_between allows */
 	KV_LOAD_RESULTS = 16, /* kept results: out of order, too many, not needed, or none that a transaction has */
 	KV_LOAD_LEASE = 17,   /* a lease that no entry has made, or the lease of a key does not exist */
+	KV_LOAD_APPS = 18,    /* the table of applications is invalid */
 };
 const char *kv_load_result_name(int result); /* "checksum" …, or NULL */
 

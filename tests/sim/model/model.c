@@ -357,7 +357,8 @@ static void model_operate(struct model *model, uint64_t index, uint64_t time_ms,
 		model_lease(model, index, command, effect);
 		return;
 	case KV_CONVERT_HTTP:
-		abort(); /* No simulated leader proposes it. */
+	case KV_SET_APPS:
+		abort(); /* No simulated leader proposes these. */
 	}
 }
 

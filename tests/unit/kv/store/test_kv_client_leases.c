@@ -302,7 +302,7 @@ static void snapshots_that_no_store_writes_are_rejected(void **state)
 		{LEASES + 32, 0, KV_LOAD_LEASE},    /* a lease that was never granted */
 		{LEASES + 40, 4, KV_LOAD_RESERVED},
 		{LEASES + 40, 2, KV_LOAD_HASH}, /* the other HTTP layout */
-		{LEASES + 44, 1, KV_LOAD_VERSION},
+		{LEASES + 44, 1, KV_LOAD_APPS},
 		{LEASE, 7, KV_LOAD_LEASE},
 		{LEASE + 8, 0, KV_LOAD_LEASE},
 		{ATTRIBUTES + 19, 255, KV_LOAD_RECORD},

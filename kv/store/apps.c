@@ -1,0 +1,93 @@
+#include "kv/store/apps.h"
+
+#include "common/base/assert.h"
+#include "kv/store/state.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define TABLE_EFFORT 256U /* the work to allocate, validate and decode a full table */
+
+const struct kv_app_table *kv_store_apps(const struct kv_store *store)
+{
+	static const struct kv_app_table empty;
+
+	return store->apps != NULL ? &store->apps->table : &empty;
+}
+
+/* Returns false if one of the key's applications is beyond its limit afterwards. */
+static bool count_anchor(const struct kv_app_table *table, struct kv_app_anchors *anchors, const uint8_t *key, size_t key_size, int change)
+{
+	bool fits = true;
+
+	for (unsigned k = 0; k < table->n; k++) {
+		const struct kv_app *app = &table->rows[k];
+		size_t size = strlen(app->prefix);
+
+		if (app->read_only || size == 0 || size > key_size || memcmp(key, app->prefix, size) != 0)
+			continue;
+		anchors->of_row[k] = (uint32_t)((int)anchors->of_row[k] + change);
+		fits &= anchors->of_row[k] <= KV_APP_LEASES_MAX;
+	}
+	return fits;
+}
+
+static struct kv_app_anchors count_all_anchors(const struct kv_store *store)
+{
+	struct kv_app_anchors anchors = {{0}};
+	struct kv_due_key keys[KV_DUE_KEYS_MAX];
+
+	for (uint32_t k = 0; k < store->leases.count; k++) {
+		uint64_t lease = store->leases.slots[k].id;
+
+		if (kv_lease_kind(lease) == KV_LEASE_OF_CLIENT &&
+		    kv_deadlines_list(&store->leases.keys, KV_ANCHOR_ID(lease), KV_ANCHOR_ID(lease), keys) > 0)
+			(void)count_anchor(kv_store_apps(store), &anchors, keys[0].bytes, keys[0].size, 1);
+	}
+	return anchors;
+}
+
+bool kv_apps_replace(struct kv_store *store, const uint8_t *bytes, size_t size)
+{
+	if (store->apps == NULL)
+		store->apps = calloc(1, sizeof *store->apps);
+	if (store->apps == NULL || !kv_app_table_decode(bytes, size, &store->apps->table))
+		return false;
+	store->apps->anchors = count_all_anchors(store);
+	store->extended = true;
+	return true;
+}
+
+struct kv_reply kv_apps_apply(struct kv_store *store, const struct kv_command *command)
+{
+	if (command->expected != kv_store_apps(store)->version)
+		return (struct kv_reply){.status = KV_CAS_MISMATCH};
+	bool has_memory = kv_apps_replace(store, command->value, command->value_size);
+	raft_assert(has_memory);
+	store->effort += TABLE_EFFORT + (uint64_t)store->leases.count * (1 + store->apps->table.n / KV_APPS_PER_EFFORT);
+	return (struct kv_reply){.status = KV_OK, .revision = store->applied};
+}
+
+void kv_apps_count(struct kv_apps *apps, const struct kv_record *record, int change)
+{
+	if (apps != NULL && kv_record_attributes(record).attachment == KV_ATTACH_ANCHOR)
+		(void)count_anchor(&apps->table, &apps->anchors, kv_record_key(record), kv_record_key_size(record), change);
+}
+
+struct kv_app_anchors kv_apps_anchors(const struct kv_store *store)
+{
+	return store->apps != NULL ? store->apps->anchors : (struct kv_app_anchors){{0}};
+}
+
+bool kv_apps_reserve_lease(const struct kv_store *store, struct kv_app_anchors *anchors, const uint8_t *key, size_t key_size)
+{
+	return count_anchor(kv_store_apps(store), anchors, key, key_size, 1);
+}
+
+void kv_apps_check(const struct kv_store *store)
+{
+	if (store->apps == NULL)
+		return;
+	const struct kv_app_anchors counted = count_all_anchors(store);
+	raft_assert(memcmp(&counted, &store->apps->anchors, sizeof counted) == 0);
+}
