@@ -6,6 +6,7 @@
  * members go to their requests), then let those go on that waited, then send to the members, then write to the clients.
  * While turns follow each other without a pause, a few of them send together (front/gather.c).
  */
+#include "bridge/front/app_socket.h"
 #include "bridge/front/client.h"
 #include "kv/client/links/membership.h"
 #include "kv/client/links/member_connections.h"
@@ -43,6 +44,7 @@ struct bridge {
 	struct kv_membership configured_at_start; /* the members of the file that led this process to its cluster */
 	const char *config_path;
 	const char *socket_path; /* NULL: the one in the configuration */
+	const char *app_socket_path; /* NULL: only systemd can provide the socket for applications */
 	bool checks_config;
 	struct sockets sockets;
 	struct event_base *base;
@@ -67,13 +69,15 @@ struct bridge {
 
 static void print_usage(FILE *file)
 {
-	fputs("usage: raft-bridge --config FILE [--socket PATH]\n"
+	fputs("usage: raft-bridge --config FILE [--socket PATH] [--app-socket PATH]\n"
 	      "       raft-bridge --check-config --config FILE\n"
 	      "\n"
 	      "The local proxy of raft-kv. It serves the line protocol and the Redis protocol; see raft-bridge(8).\n"
 	      "\n"
 	      "  -c, --config FILE   the configuration of the cluster, raft.conf(5)\n"
 	      "  -s, --socket PATH   listen here instead of at [bridge] socket; under systemd the socket unit decides\n"
+	      "      --app-socket PATH\n"
+	      "                      without systemd, listen here for the applications of 'raftctl app'\n"
 	      "      --check-config  report every error in the configuration, and exit\n"
 	      "  -h, --help          show these options\n"
 	      "      --version       show the version\n",
@@ -86,7 +90,8 @@ static int parse_options(int argc, char **argv, struct bridge *bridge)
 	static const struct option longs[] = {
 		{"config", required_argument, NULL, 'c'}, {"socket", required_argument, NULL, 's'},
 		{"check-config", no_argument, NULL, 'k'}, {"help", no_argument, NULL, 'h'},
-		{"version", no_argument, NULL, 'v'},	  {NULL, 0, NULL, 0},
+		{"version", no_argument, NULL, 'v'},	  {"app-socket", required_argument, NULL, 'a'},
+		{NULL, 0, NULL, 0},
 	};
 	int c;
 	while ((c = getopt_long(argc, argv, "c:s:h", longs, NULL)) != -1) {
@@ -96,6 +101,9 @@ static int parse_options(int argc, char **argv, struct bridge *bridge)
 			break;
 		case 's':
 			bridge->socket_path = optarg;
+			break;
+		case 'a':
+			bridge->app_socket_path = optarg;
 			break;
 		case 'k':
 			bridge->checks_config = true;
@@ -165,7 +173,8 @@ static void on_note(void *arg, const struct engine_log_entry *note)
 static void on_replied(void *arg, unsigned member, uint64_t id, const struct kv_answer_body *answer)
 {
 	struct bridge *bridge = arg;
-	monitor_reply(bridge->monitor, member, id, answer, bridge->now_ms);
+	if (!app_socket_reply(bridge->sockets.apps, id, answer))
+		monitor_reply(bridge->monitor, member, id, answer, bridge->now_ms);
 }
 
 static void on_chose_cluster(void *arg, const struct cluster_ids *ids)
@@ -407,7 +416,7 @@ static int bridge_start(struct bridge *bridge)
 	uint64_t random[2];
 	if (getrandom(random, sizeof random, 0) != sizeof random)
 		return -EIO;
-	int r = sockets_open(&bridge->sockets, &bridge->config, socket_path, bridge->config_path);
+	int r = sockets_open(&bridge->sockets, &bridge->config, socket_path, bridge->app_socket_path, bridge->config_path);
 	if (r < 0)
 		return r;
 	uint32_t connections_max = fit_descriptors(bridge->config.connections_max);
@@ -494,6 +503,7 @@ static bool bridge_turn(struct bridge *bridge)
 		bridge->hurry_ms = UINT64_MAX;
 		clients_stop_reading(bridge->clients);
 	}
+	set_timer(bridge, app_socket_tick(bridge->sockets.apps, bridge->now_ms));
 	clients_resume(bridge->clients, bridge->now_ms);
 	engine_tick(bridge->engine, bridge->now_ms);
 	clients_flush(bridge->clients);

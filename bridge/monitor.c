@@ -43,8 +43,8 @@ struct overview {
 
 struct usage {
 	uint64_t due_ms;
+	uint64_t wake_ms; /* This is due_ms, or UINT64_MAX while the bridge has no applications. */
 	uint64_t counted_ms;
-	uint64_t requests[KV_APPLICATIONS_MAX]; /* each application's number of requests at the time counted_ms */
 	/* A member whose release does not support usage reports gets no report until this time. The bridge then tries again, because the
 	 * member may have been upgraded. */
 	uint64_t skip_until_ms[RAFT_MEMBERS_MAX];
@@ -109,7 +109,7 @@ static void render_sockets(const struct bridge_clients *clients, struct metrics_
 {
 	struct kv_applications applications;
 	uint64_t requests[KV_APPLICATIONS_MAX];
-	clients_list_applications(clients, &applications, requests);
+	clients_list_applications(clients, false, &applications, requests);
 	metrics_family(text, FAMILY(GAUGE, "socket_connections",
 				    "Client connections to each socket that has a section in raft.conf."));
 	for (unsigned k = 0; k < applications.n; k++)
@@ -374,7 +374,7 @@ static bool write_state(void *arg, struct metrics_text *text)
 /* Reports to the members ------------------------------------------------------------------------------ */
 
 /* Tells all members how many connections and requests each application has on this host. The members add up the numbers of all hosts for
- * operators. Nothing runs if the bridge has no application socket, and nothing is sent while no application is connected. */
+ * operators. No timer runs while the bridge has no application, and nothing is sent while no application is connected. */
 static void report_usage(struct monitor *monitor, uint64_t now_ms)
 {
 	struct usage *usage = &monitor->usage;
@@ -383,15 +383,15 @@ static void report_usage(struct monitor *monitor, uint64_t now_ms)
 	uint8_t body[KV_APPLICATIONS_MAX * KV_APPLICATION_SIZE];
 	uint64_t span_ms = now_ms > usage->counted_ms ? now_ms - usage->counted_ms : 1;
 	bool used = false;
-	clients_list_applications(monitor->sources.clients, &applications, requests);
+	clients_list_applications(monitor->sources.clients, true, &applications, requests);
 	for (unsigned k = 0; k < applications.n; k++) {
 		struct kv_application *row = &applications.rows[k];
-		row->requests_per_s = ((requests[k] - usage->requests[k]) * 1000 + span_ms - 1) / span_ms;
-		usage->requests[k] = requests[k];
+		row->requests_per_s = (requests[k] * 1000 + span_ms - 1) / span_ms;
 		used |= row->connections > 0 || row->requests_per_s > 0;
 	}
 	usage->counted_ms = now_ms;
-	usage->due_ms = applications.n > 0 ? now_ms + KV_USAGE_EVERY_MS : UINT64_MAX;
+	usage->due_ms = now_ms + KV_USAGE_EVERY_MS;
+	usage->wake_ms = applications.n > 0 ? usage->due_ms : UINT64_MAX;
 	kv_applications_encode(body, &applications);
 	for (unsigned k = 0; used && k < RAFT_MEMBERS_MAX; k++)
 		/* A failure is ignored, because the next report follows soon. */
@@ -421,14 +421,14 @@ uint64_t monitor_end_turn(struct monitor *monitor, uint64_t begin_us, uint64_t n
 	if (now_ms >= monitor->usage.due_ms)
 		report_usage(monitor, now_ms);
 	if (!monitor->serves)
-		return monitor->usage.due_ms;
+		return monitor->usage.wake_ms;
 	if (overview_is_complete(monitor, now_ms))
 		metrics_endpoint_resume(monitor->endpoint);
 	if (now_ms >= monitor->asks_ms) {
 		monitor->asks_ms = now_ms + ASK_MS;
 		engine_probe(monitor->sources.engine, now_ms);
 	}
-	uint64_t us = clock_us(CLOCK_MONOTONIC) - begin_us, due_ms = min_u64(monitor->asks_ms, monitor->usage.due_ms);
+	uint64_t us = clock_us(CLOCK_MONOTONIC) - begin_us, due_ms = min_u64(monitor->asks_ms, monitor->usage.wake_ms);
 	metrics_count(&monitor->turns, us);
 	monitor->turn_us_max = max_u64(monitor->turn_us_max, us);
 	return monitor->overview.deadline_ms != 0 ? min_u64(due_ms, monitor->overview.deadline_ms) : due_ms;

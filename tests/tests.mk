@@ -18,7 +18,7 @@ SOURCES          = $(COMMON) $(KV) $(REPLICATOR) $(RAFTD) $(RAFTCTL) $(BRIDGE) $
 all: $(OUT)/raft-sim $(OUT)/raft-linearizability
 
 # The bridge without its system calls, and the parts of raftd that need no server. The simulator and the unit tests link them.
-$(OUT)/libfront.a: $(call obj,$(filter-out %/socket.c %/socket_events.c %/socket_file.c %/stop.c %/listen.c %/too_many.c,$(call sources,bridge/front bridge/resp)))
+$(OUT)/libfront.a: $(call obj,$(filter-out %/socket.c %/socket_events.c %/socket_file.c %/stop.c %/listen.c %/admit.c bridge/front/app_%.c,$(call sources,bridge/front bridge/resp)))
 $(OUT)/libshared.a: $(call obj,$(addprefix daemon/raftd/,limits/admission.c operations/answers.c requests/watches.c requests/expiry.c))
 $(OUT)/liblinearizability.a: $(call obj,$(LINEARIZABILITY))
 $(OUT)/libunit.a: $(call obj,$(FIXTURES) $(addprefix daemon/raftctl/,commands/compare.c commands/rolling.c join/token.c terminal.c))

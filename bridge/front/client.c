@@ -28,7 +28,7 @@ void client_watch(struct bridge_client *client, short what)
 {
 	if ((what & (EV_READ | EV_WRITE)) == 0)
 		what = stream_watches(client->stream) || stream_holds(client->stream) ? WATCH_GONE : 0;
-	if (client->watched == what || client_is_dead(client))
+	if (client->watched == what || client->state >= CLIENT_REVOKED)
 		return;
 	bool done = client_socket_watch(client, what);
 	client->watched = done ? what : 0;
@@ -54,6 +54,14 @@ void client_kill(struct bridge_client *client)
 	client_mark_dirty(client);
 }
 
+void client_revoke(struct bridge_client *client)
+{
+	(void)client_socket_watch(client, 0);
+	client->watched = 0;
+	client->state = CLIENT_REVOKED;
+	client_release_output(client);
+}
+
 void client_end_if_abandoned(struct bridge_client *client)
 {
 	bool only_watches = stream_watches(client->stream) && client_input_has_ended(client) && client->in.len == 0;
@@ -70,7 +78,7 @@ void client_disconnected(struct bridge_client *client)
 
 bool client_is_finished(const struct bridge_client *client)
 {
-	if (client->state == CLIENT_CLOSING || client->out.len > 0 || !stream_is_idle(client->stream))
+	if (client->state == CLIENT_CLOSING || client->state == CLIENT_REVOKED || client->out.len > 0 || !stream_is_idle(client->stream))
 		return false;
 	return client->state == CLIENT_QUITTING || (client_input_has_ended(client) && client->in.len == 0);
 }

@@ -17,6 +17,7 @@
 #include <event2/event_struct.h>
 #include <sys/un.h>
 
+struct app_socket;
 struct bridge_clients;
 
 /* The listening sockets, which systemd passes or raft.conf describes ---------------------------------- */
@@ -41,11 +42,13 @@ struct socket_listener {
 	const char *path;	  /* the socket file that sockets_close removes; NULL if this process made none */
 	struct socket_file file;
 	bool redis;	     /* this is the TCP socket, which serves only the Redis protocol */
+	bool by_group;	     /* the client's group selects its application (app_socket.h) */
 	bool may_flush;	     /* FLUSHALL and FLUSHDB are allowed */
 	char rejection[200]; /* if not "", every client gets this error and is disconnected */
 	struct event event;
 	uint32_t n_connections;
 	uint64_t requests; /* requests since the start, not counting those that the bridge handles itself */
+	uint64_t reported; /* the value of `requests` at the last usage report */
 };
 
 struct sockets {
@@ -53,6 +56,7 @@ struct sockets {
 	char redis_password[REDIS_PASSWORD_MAX + 1]; /* This is "" if no password is set. */
 	const struct config *config;
 	const char *config_path;
+	struct app_socket *apps; /* sockets_serve creates this */
 	struct event accept_retry;
 	struct event open_retry;  /* a timer that retries opening the address redis_listen */
 	struct event check_files; /* a timer that checks whether the socket files still exist */
@@ -60,9 +64,10 @@ struct sockets {
 	struct socket_listener listeners[SOCKETS_MAX];
 };
 
-/* `path` names the main socket, for a start without systemd. The password file is found relative to `config_path`. Both paths and the
- * configuration must outlive the sockets. Returns 0, or logs and returns a negative errno; sockets_close must be called in both cases. */
-int sockets_open(struct sockets *sockets, const struct config *config, const char *path, const char *config_path)
+/* Without systemd, `path` names the main socket, and `app_path` the applications' socket or NULL. The password file is found relative to
+ * `config_path`. The paths and the configuration must outlive the sockets. Returns 0, or logs and returns a negative errno; sockets_close
+ * must be called in both cases. */
+int sockets_open(struct sockets *sockets, const struct config *config, const char *path, const char *app_path, const char *config_path)
 	__attribute__((warn_unused_result));
 bool sockets_serve(struct bridge_clients *clients); /* Begins to accept connections. Returns false if out of memory. */
 void sockets_close(struct sockets *sockets);	    /* Closes the listening sockets. Call this after event_base_free. */
@@ -108,8 +113,9 @@ struct clients_stats {
 };
 const struct resp_rejection *clients_get_rejections(const struct bridge_clients *clients, uint32_t *ret_n);
 struct clients_stats clients_get_stats(const struct bridge_clients *clients);
-/* Lists the sockets that have a section in raft.conf, always in the same order: name, prefix, connections, and requests since the start. */
-void clients_list_applications(const struct bridge_clients *clients, struct kv_applications *ret_applications,
+/* Lists this host's applications with name, prefix and connections, and their requests since the start. With `for_report`, only the
+ * requests since the last such call count. */
+void clients_list_applications(const struct bridge_clients *clients, bool for_report, struct kv_applications *ret_applications,
 			       uint64_t ret_requests[KV_APPLICATIONS_MAX]);
 
 /* Resumes serving the connections that had to wait. Call it in each event loop iteration, before the engine runs. */

@@ -4,7 +4,9 @@
  *
  *     clients.c                           resumes and flushes the connections in each event loop iteration
  *     stop.c*                             ends the connections when the bridge stops
- *     listen.c*  too_many.c*              accept connections, or reject them
+ *     listen.c*                           accepts connections
+ *     app_socket.c*  app_groups.c*        find the application of a client at the shared socket, and follow the cluster's table
+ *     admit.c*                            admits a connection within the limits, or rejects it
  *     socket_events.c*  stream_events.c   handle the callbacks of libevent and of the engine
  *     subscribers.c  gather.c             deliver events to Redis subscribers, and collect requests for one frame
  *     input.c                             reads and buffers input
@@ -58,6 +60,7 @@ enum client_state {
 	CLIENT_SERVING,
 	CLIENT_QUITTING, /* No further request is served. The connection ends when the earlier ones are answered. */
 	CLIENT_CLOSING,	 /* A stopping bridge has shut down the output, and waits for the client to read its last replies. */
+	CLIENT_REVOKED,	 /* Its application has lost its rights. The socket is ignored, and the connection only keeps its locks. */
 	/* In the last two states the connection is dead, and is freed at the end of this event loop iteration. */
 	CLIENT_DROPPED, /* It died while it was serving, so the client gets a connection reset if input is unread. */
 	CLIENT_CLOSED,	/* It was quitting or closing, so unread input is discarded, and the client can read its last reply. */
@@ -130,6 +133,19 @@ struct notify {
 	bool waits; /* delivery waits until the clients have read some of their output */
 };
 
+/* The error for a rejected connection, in both protocols. */
+struct client_rejection {
+	const char *line, *redis;
+};
+
+/* A rejected connection whose protocol is not known yet. It uses one of the descriptors that the bridge reserves for itself, so connections
+ * beyond REJECTED_MAX are answered at once. */
+struct rejected_client {
+	struct bridge_clients *clients;
+	const struct client_rejection *rejection; /* NULL: the slot is free */
+};
+#define REJECTED_MAX 16u
+
 struct bridge_clients {
 	struct clients_options options;
 	event_callback_fn on_socket_event; /* libevent calls this with the client whose socket is ready */
@@ -145,7 +161,8 @@ struct bridge_clients {
 	uint32_t gathered_work; /* the work of the iterations whose requests are not sent yet */
 	size_t input_bytes;
 	size_t output_bytes;
-	unsigned n_rejecting;		  /* connections beyond the limit whose protocol is not known yet */
+	struct rejected_client rejected[REJECTED_MAX];
+	uint32_t n_undecided;		  /* connections that wait for the table of applications; `n` does not count them */
 	bool lacked_input, lacked_output; /* clients may be waiting because INPUT_BYTES_AHEAD, or OUTPUT_BYTES_SCARCE, was reached */
 	/* The bytes still held by connections that were closed because memory is short. These bytes are freed at the end of this event loop
 	 * iteration. */
@@ -192,9 +209,11 @@ void gather_add_reply_work(struct bridge_clients *clients);
 /* Returns true while requests are held back. The event loop must not sleep then. */
 bool gather_pending(const struct bridge_clients *clients);
 
-/* too_many.c */
-/* Sends the error for too many connections, and closes `fd`. With `lacks_descriptors`, the cause is the limit of open files. */
-void client_reject_too_many(struct bridge_clients *clients, const struct socket_listener *listener, int fd, bool lacks_descriptors);
+/* admit.c. Both functions take over `fd`. */
+void client_admit(struct bridge_clients *clients, struct socket_listener *listener, int fd);
+/* Rejects a connection on a Unix socket. `rejection` must be static. */
+void client_turn_away(struct bridge_clients *clients, int fd, const struct client_rejection *rejection);
+extern const struct client_rejection client_too_many;
 
 /* codecs.c */
 bool codecs_start(struct bridge_clients *clients); /* Returns false if out of memory. */
@@ -266,6 +285,8 @@ void client_quit(struct bridge_client *client);
 /* Marks the client to be freed at the end of the event loop iteration, because its connection is broken or memory for its replies is
  * short. */
 void client_kill(struct bridge_client *client);
+/* Stops serving a live client, but keeps its locks until client_kill. */
+void client_revoke(struct bridge_client *client);
 /* Records that the client has closed its connection. Its keys are released when the requests that it has sent are done. */
 void client_disconnected(struct bridge_client *client);
 bool client_is_finished(const struct bridge_client *client);

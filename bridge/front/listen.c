@@ -1,6 +1,7 @@
 /* Opens the listening sockets, and accepts the clients' connections. */
 #include "bridge/front/internal.h"
 
+#include "bridge/front/app_socket.h"
 #include "common/base/assert.h"
 #include "common/base/unix_socket.h"
 #include "common/keys/keys.h"
@@ -20,6 +21,7 @@
 #define NO_PASSWORD "#no-file" /* the credential that raft-bridge.service passes when there is no password file */
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define MAIN_UNIT "raft-bridge.socket"
+#define APP_SOCKET_NAME "@applications" /* FileDescriptorName= of raft-app.socket */
 #define ACCEPTS_PER_ITERATION 64u
 #define CHECK_FILES_S 2 /* the interval between checks whether the socket files still exist */
 #define OPEN_PAUSE_S 1	/* the interval between attempts to open the address redis_listen */
@@ -222,13 +224,18 @@ static bool is_main(const struct config *config, const char *name, unsigned n_pa
 
 static void adopt_passed(struct sockets *sockets, const struct config *config, const struct service_socket *passed, unsigned n_passed)
 {
+	unsigned n_others = 0;
+	for (unsigned k = 0; k < n_passed; k++)
+		n_others += strcmp(passed[k].name, APP_SOCKET_NAME) != 0;
 	for (unsigned k = 0; k < n_passed; k++) {
 		const char *name = passed[k].name;
 		const struct config_socket *socket = find_socket(config, name);
 		struct socket_listener *listener = add_listener(sockets, config, passed[k].fd, NULL);
 		if (socket != NULL) {
 			restrict_listener(listener, socket);
-		} else if (!is_main(config, name, n_passed)) {
+		} else if (strcmp(name, APP_SOCKET_NAME) == 0) {
+			listener->by_group = true;
+		} else if (!is_main(config, name, n_others)) {
 			(void)snprintf(listener->rejection, sizeof listener->rejection,
 				       "ERR denied raft.conf has no section [socket %s] for this socket; add it and restart "
 				       "the bridge\n",
@@ -240,7 +247,7 @@ static void adopt_passed(struct sockets *sockets, const struct config *config, c
 	}
 }
 
-static int open_own(struct sockets *sockets, const struct config *config, const char *path)
+static int open_own(struct sockets *sockets, const struct config *config, const char *path, const char *app_path)
 {
 	int fd = listen_at(path, (mode_t)config->bridge_socket_mode);
 	if (fd < 0)
@@ -253,10 +260,16 @@ static int open_own(struct sockets *sockets, const struct config *config, const 
 			return fd;
 		restrict_listener(add_listener(sockets, config, fd, socket->path), socket);
 	}
+	if (app_path == NULL)
+		return 0;
+	fd = listen_at(app_path, 0666);
+	if (fd < 0)
+		return fd;
+	add_listener(sockets, config, fd, app_path)->by_group = true;
 	return 0;
 }
 
-int sockets_open(struct sockets *sockets, const struct config *config, const char *path, const char *config_path)
+int sockets_open(struct sockets *sockets, const struct config *config, const char *path, const char *app_path, const char *config_path)
 {
 	struct service_socket passed[SOCKETS_MAX];
 	_Static_assert(CONFIG_SOCKETS_MAX < SOCKETS_MAX, "the array also holds the main socket");
@@ -268,7 +281,7 @@ int sockets_open(struct sockets *sockets, const struct config *config, const cha
 		return n;
 	if (n > 0)
 		adopt_passed(sockets, config, passed, (unsigned)n);
-	int r = n == 0 ? open_own(sockets, config, path) : 0;
+	int r = n == 0 ? open_own(sockets, config, path, app_path) : 0;
 	if (r == 0 && config->redis_listen.port != 0) /* if this socket cannot be opened, the others are still served */
 		add_listener(sockets, config, redis_listen_open(sockets), NULL)->redis = true;
 	return r;
@@ -284,6 +297,8 @@ void sockets_close(struct sockets *sockets)
 			close(sockets->listeners[k].fd);
 	}
 	sockets->n = 0;
+	app_socket_free(sockets->apps);
+	sockets->apps = NULL;
 }
 
 /* Accepting ------------------------------------------------------------------------------------------- */
@@ -312,50 +327,6 @@ static void pause_accepting(struct bridge_clients *clients, int error)
 	event_add(&clients->options.sockets->accept_retry, &pause);
 }
 
-static void reject(struct bridge_clients *clients, int fd, const char *text)
-{
-	(void)send(fd, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT); /* errors are ignored, because the connection is closed anyway */
-	client_drop_input(clients, fd);
-	close(fd);
-}
-
-_Static_assert(CONFIG_NAME_MAX <= KV_APPLICATION_SIZE_MAX, "an author has space for the name of any socket");
-
-/* The kernel knows the uid of a client on a Unix socket, but not on TCP. */
-static struct kv_user identify_user(const struct socket_listener *listener, int fd)
-{
-	struct ucred peer = {0};
-	socklen_t size = sizeof peer;
-	const char *name = listener->space.name;
-	bool has_uid = !listener->redis && getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0;
-	return (struct kv_user){.application = name, .application_size = (uint8_t)strlen(name), .uid = peer.uid, .has_uid = has_uid};
-}
-
-static void accept_client(struct bridge_clients *clients, struct socket_listener *listener, int fd)
-{
-	if (listener->rejection[0] != '\0') {
-		client_log_rejection(fd, "", "raft.conf has no section for its socket");
-		reject(clients, fd, listener->rejection);
-	} else if (clients->n >= clients->options.connections_max) {
-		bool lacks_descriptors = clients->options.connections_max < clients->options.config->connections_max;
-		service_log_lasting(LOG_WARNING, "too-many-connections", NULL, "rejected a connection: %u are open, which is %s",
-				    clients->options.connections_max,
-				    lacks_descriptors ? "all that the limit of open files allows; raise LimitNOFILE= or ulimit -n"
-						      : "connections_max");
-		client_reject_too_many(clients, listener, fd, lacks_descriptors);
-	} else if (listener->n_connections >= listener->connections_max) {
-		service_log_lasting(LOG_WARNING, "too-many-connections", NULL,
-				    "rejected a connection: %u are open, which is connections_max of [socket %s]",
-				    listener->connections_max, listener->space.name);
-		client_reject_too_many(clients, listener, fd, false);
-	} else {
-		if (listener->redis)
-			client_set_tcp_options(fd);
-		if (!client_new(clients, listener, fd, identify_user(listener, fd)))
-			close(fd);
-	}
-}
-
 static void on_listener(evutil_socket_t listen_fd, short what, void *arg)
 {
 	struct bridge_clients *clients = arg;
@@ -372,7 +343,10 @@ static void on_listener(evutil_socket_t listen_fd, short what, void *arg)
 				pause_accepting(clients, errno);
 			return;
 		}
-		accept_client(clients, listener, fd);
+		if (listener->by_group)
+			app_socket_accept(clients->options.sockets->apps, fd);
+		else
+			client_admit(clients, listener, fd);
 	}
 }
 
@@ -444,7 +418,9 @@ bool sockets_serve(struct bridge_clients *clients)
 {
 	clients->on_socket_event = client_on_socket_event;
 	struct sockets *sockets = clients->options.sockets;
-	bool serves = event_assign(&sockets->accept_retry, clients->options.base, -1, 0, on_accept_retry, clients) == 0 &&
+	sockets->apps = app_socket_new(clients);
+	bool serves = sockets->apps != NULL &&
+		      event_assign(&sockets->accept_retry, clients->options.base, -1, 0, on_accept_retry, clients) == 0 &&
 		      event_assign(&sockets->open_retry, clients->options.base, -1, 0, on_open_retry, clients) == 0 &&
 		      event_assign(&sockets->check_files, clients->options.base, -1, EV_PERSIST, on_check_files, clients) == 0 &&
 		      event_add(&sockets->check_files, &(struct timeval){.tv_sec = CHECK_FILES_S}) == 0;
@@ -453,22 +429,32 @@ bool sockets_serve(struct bridge_clients *clients)
 	return serves;
 }
 
+static void add_usage(struct socket_listener *listener, bool for_report, struct kv_applications *applications,
+		      uint64_t requests[KV_APPLICATIONS_MAX])
+{
+	const struct key_space *space = &listener->space;
+	const char *prefix = space->prefix_size > 0 ? (const char *)space->prefix : "";
+	struct kv_application *row = space->name[0] != '\0' ? kv_applications_add(applications, space->name, prefix) : NULL;
+	if (row == NULL)
+		return;
+	row->connections += listener->n_connections;
+	requests[row - applications->rows] += listener->requests - (for_report ? listener->reported : 0);
+	if (for_report)
+		listener->reported = listener->requests;
+}
+
 /* Sockets with the same name are added up, because a socket unit with several ListenStream= lines gives one tenant several sockets. */
-void clients_list_applications(const struct bridge_clients *clients, struct kv_applications *ret_applications,
+void clients_list_applications(const struct bridge_clients *clients, bool for_report, struct kv_applications *ret_applications,
 			       uint64_t ret_requests[KV_APPLICATIONS_MAX])
 {
+	struct sockets *sockets = clients->options.sockets;
 	ret_applications->n = 0;
 	memset(ret_requests, 0, KV_APPLICATIONS_MAX * sizeof *ret_requests);
-	for (unsigned k = 0; k < clients->options.sockets->n; k++) {
-		const struct socket_listener *listener = &clients->options.sockets->listeners[k];
-		const struct key_space *space = &listener->space;
-		const char *prefix = space->prefix_size > 0 ? (const char *)space->prefix : "";
-		struct kv_application *row = space->name[0] != '\0' ? kv_applications_add(ret_applications, space->name, prefix) : NULL;
-		if (row == NULL)
-			continue;
-		row->connections += listener->n_connections;
-		ret_requests[row - ret_applications->rows] += listener->requests;
-	}
+	for (unsigned k = 0; k < sockets->n; k++)
+		add_usage(&sockets->listeners[k], for_report, ret_applications, ret_requests);
+	for (struct local_app *app = app_socket_first(sockets->apps); app != NULL; app = app->next)
+		if (app->is_defined)
+			add_usage(&app->listener, for_report, ret_applications, ret_requests);
 }
 
 void sockets_stop(struct sockets *sockets)

@@ -101,6 +101,7 @@ static const struct {
 	{"refused-handshake", "9993427eb8f340f192cc372266c710b7"},
 	{"refused-request", "75aac483369c426b857cfa3604c8968c"},
 	{"refused-user", "2f5a348162e64db2ad01da574c13c662"},
+	{"application-revoked", "09b149123cc94b5f92edd943252fd179"},
 	{"open-to-network", "c66f9852f55049159fb275f3bdf9b14d"},
 	{"refused-by-member", "2e057f3572b2444fbcd5635c167859dd"},
 	{"keys-changed", "896648c3edc54709bba1423c37528f62"},
