@@ -29,3 +29,15 @@ void ctl_json_end(struct json *json)
 	json_end_object(json);
 	(void)putchar('\n');
 }
+
+void ctl_format_bytes(char text[CTL_BYTES_TEXT_SIZE], uint64_t bytes)
+{
+	static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB"};
+	double value = (double)bytes;
+	size_t unit = 0;
+	while (value >= 1024 && unit + 1 < sizeof units / sizeof units[0]) {
+		value /= 1024;
+		unit++;
+	}
+	(void)snprintf(text, CTL_BYTES_TEXT_SIZE, unit == 0 ? "%.0f %s" : "%.1f %s", value, units[unit]);
+}

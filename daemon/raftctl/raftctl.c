@@ -57,6 +57,7 @@ static const struct option_row option_rows[N_OPTIONS] = {
 #define ASKS_BRIDGE 16u
 #define MAY_ASK_BRIDGE 32u /* The command uses the bridge if the user has no credential. */
 #define MAY_READ_FILE 64u  /* With arguments, the command reads a backup and needs neither a member nor raft.conf. */
+#define OPTIONS_LAST 128u  /* Options may follow the arguments of a subcommand, none of which begins with a dash. */
 
 struct ctl_command {
 	const char *name;
@@ -161,6 +162,16 @@ static const struct ctl_command commands[] = {
 	 "as the log reaches. --backup works as it does for export. Each line ends with the author,\n"
 	 "unless --no-authors is given.",
 	 1, 1, TAKES_KEY, ctl_history},
+	{"app",
+	 "add NAME [--prefix PREFIX] [--quota SIZE] [--access MODE] [--connections N] |\n"
+	 "         set NAME [--quota SIZE] [--access MODE] [--connections N] | remove NAME |\n"
+	 "         list [--json] | grant NAME WHO | revoke NAME WHO | http NAME [PORT] | token NAME",
+	 "Manages the cluster's applications, each of which sees only the keys with its prefix, by\n"
+	 "default NAME/. MODE is read or write, and 'none' lifts a limit. 'remove' keeps the keys.\n"
+	 "The other subcommands change this host. 'grant' gives access to WHO, a user or UNIT.service.\n"
+	 "'http' starts the application's own HTTP gateway, or stops it if PORT is 'off'. 'token' only\n"
+	 "creates that gateway's token. With --json, each change says whether it has changed anything.",
+	 1, 3, HAS_VERB | OPTIONS_LAST | HANDLES_CONFIG, ctl_app},
 	{"member",
 	 "list [--json] | add [--learner] ID PEER CLIENT | remove ID | promote ID |\n"
 	 "         replace OLD-ID ID PEER CLIENT | move ID PEER CLIENT",
@@ -252,6 +263,7 @@ static const struct {
 	{"status", "Inspect the cluster"},
 	{"get", "Read and write keys"},
 	{"export", "Export, import and undo"},
+	{"app", "Separate applications"},
 	{"member", "Change the members"},
 	{"restart", "Restart and reload"},
 	{"init", "Create a cluster and its credentials"},
@@ -494,6 +506,20 @@ static int check_output(int code)
 	return code;
 }
 
+static int run_on_socket(struct ctl *ctl, const struct ctl_command *command)
+{
+	if ((command->flags & (ASKS_BRIDGE | MAY_ASK_BRIDGE)) == 0 && command->run != ctl_status)
+		return ctl_fail(CTL_USAGE, "%s does not work through a socket of the bridge. Leave out --socket, and run it as root",
+				command->name);
+	if (ctl->options.id != 0 || ctl->options.key_path != NULL)
+		return ctl_fail(CTL_USAGE, "--id and --key are for connections to the members, and cannot be used with --socket");
+	if (ctl->options.socket_path[0] == '\0')
+		return ctl_fail(CTL_USAGE, "--socket needs a path, but it is empty");
+	ctl->command = command->name;
+	ctl->asks_bridge = true;
+	return (command->flags & ASKS_BRIDGE) != 0 ? command->run(ctl) : check_output(command->run(ctl));
+}
+
 static int run_command(struct ctl *ctl, const struct ctl_command *command, const bool given[N_OPTIONS])
 {
 	if (check_options(command, given) != CTL_OK)
@@ -506,6 +532,8 @@ static int run_command(struct ctl *ctl, const struct ctl_command *command, const
 				"'restore', use 'raftctl backup FILE', 'check FILE' and 'restore'");
 	if (ctl->n_arguments > command->arguments_max)
 		return usage(command, "unexpected argument ", ctl->arguments[command->arguments_max]);
+	if (ctl->options.socket_path != NULL)
+		return run_on_socket(ctl, command);
 	if ((command->flags & HANDLES_CONFIG) != 0 || ((command->flags & ASKS_BRIDGE) != 0 && !given[ROW_config_path]))
 		return command->run(ctl);
 	if ((command->flags & MAY_READ_FILE) != 0 && ctl->n_arguments > 0)
@@ -537,7 +565,9 @@ static int run_command(struct ctl *ctl, const struct ctl_command *command, const
 static int parse_last_options(const struct ctl_command *command, struct ctl *ctl, bool given[N_OPTIONS])
 {
 	int n = (command->flags & TAKES_KEY) != 0 ? command->arguments_min : command->arguments_max;
-	if (command->arguments_max == INT_MAX || (command->flags & HAS_VERB) != 0)
+	if ((command->flags & OPTIONS_LAST) != 0)
+		n = 1;
+	else if (command->arguments_max == INT_MAX || (command->flags & HAS_VERB) != 0)
 		return CTL_OK;
 	while (n < ctl->n_arguments && ctl->arguments[n][0] != '-')
 		n++;

@@ -103,6 +103,8 @@ struct json;
  * `size` is at most KV_VALUE_SIZE_MAX. */
 void ctl_print_word(FILE *file, const uint8_t *data, size_t size);
 void ctl_add_word(FILE *file, const void *data, size_t size); /* writes a space, and then the word */
+#define CTL_BYTES_TEXT_SIZE 16U
+void ctl_format_bytes(char text[CTL_BYTES_TEXT_SIZE], uint64_t bytes); /* writes a size such as "1.5 MiB" */
 /* These two functions enclose a JSON object that is one line on stdout. */
 struct json ctl_json_begin(void);
 void ctl_json_end(struct json *json);
@@ -127,6 +129,7 @@ int ctl_export(struct ctl *ctl);
 int ctl_import(struct ctl *ctl);
 int ctl_edit(struct ctl *ctl);
 int ctl_history(struct ctl *ctl);
+int ctl_app(struct ctl *ctl);
 int ctl_member(struct ctl *ctl);
 int ctl_bootstrap(struct ctl *ctl);
 int ctl_snapshot(struct ctl *ctl);
@@ -145,7 +148,7 @@ int ctl_join(struct ctl *ctl);
 /* Waits until the leader hears from the member, or has not heard from it for ten seconds. */
 int ctl_member_is_gone(struct ctl *ctl, const struct kv_member *member, bool *ret_gone) __attribute__((warn_unused_result));
 
-/* Returns true if the members require a credential, and this user may not read the key files of this host. */
+/* Returns true if --socket is given, or if the members require a credential and this user may not read the key files of this host. */
 bool ctl_needs_bridge(struct ctl *ctl);
 
 /* Prints an error and returns CTL_USAGE if the key is empty or too long. */

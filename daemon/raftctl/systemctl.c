@@ -15,10 +15,10 @@
 
 #define ARGUMENTS_MAX 16u
 
-/* Starts systemctl with its stdout in the file `output`. Returns 0 or a positive errno. */
-static int spawn_systemctl(const char *const *arguments, int output, pid_t *ret_pid)
+/* Starts the program with its stdout in the file `output`. Returns 0 or a positive errno. */
+static int spawn_program(const char *program, const char *const *arguments, int output, pid_t *ret_pid)
 {
-	char *argv[ARGUMENTS_MAX + 2] = {(char[]){"systemctl"}};
+	char *argv[ARGUMENTS_MAX + 2] = {(char *)(uintptr_t)program};
 	posix_spawn_file_actions_t actions;
 	for (size_t k = 0; arguments[k] != NULL; k++) {
 		raft_assert(k < ARGUMENTS_MAX);
@@ -31,16 +31,16 @@ static int spawn_systemctl(const char *const *arguments, int output, pid_t *ret_
 	if (r == 0)
 		r = posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0);
 	if (r == 0)
-		r = posix_spawnp(ret_pid, "systemctl", &actions, NULL, argv, environ);
+		r = posix_spawnp(ret_pid, program, &actions, NULL, argv, environ);
 	(void)posix_spawn_file_actions_destroy(&actions);
 	return r;
 }
 
-int ctl_systemctl(const char *const *arguments, uint64_t deadline_us, char *ret_output, size_t size)
+int ctl_run_program(const char *program, const char *const *arguments, uint64_t deadline_us, char *ret_output, size_t size)
 {
 	pid_t pid = 0, ended = 0;
-	int status = 0, output = memfd_create("systemctl", MFD_CLOEXEC);
-	int r = output < 0 ? errno : spawn_systemctl(arguments, output, &pid);
+	int status = 0, output = memfd_create("output", MFD_CLOEXEC);
+	int r = output < 0 ? errno : spawn_program(program, arguments, output, &pid);
 	while (r == 0 && (ended = waitpid(pid, &status, WNOHANG)) == 0 && ctl_pause(deadline_us))
 		;
 	if (ended < 0)
@@ -50,11 +50,16 @@ int ctl_systemctl(const char *const *arguments, uint64_t deadline_us, char *ret_
 	if (output >= 0)
 		(void)close(output);
 	if (r != 0)
-		return ctl_fail(CTL_FAILED, "cannot run systemctl: %s", strerror(r));
+		return ctl_fail(CTL_FAILED, "cannot run %s: %s", program, strerror(r));
 	if (ended == 0) {
 		(void)kill(pid, SIGTERM);
 		(void)waitpid(pid, NULL, 0);
 		return CTL_TIMEOUT;
 	}
-	return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "systemctl %s has failed", arguments[0]);
+	return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "%s %s has failed", program, arguments[0]);
+}
+
+int ctl_systemctl(const char *const *arguments, uint64_t deadline_us, char *ret_output, size_t size)
+{
+	return ctl_run_program("systemctl", arguments, deadline_us, ret_output, size);
 }

@@ -10,5 +10,7 @@
 /* Runs systemctl with a NULL-terminated list of arguments, and stores its stdout as a string. CTL_FAILED: the error was printed.
  * CTL_TIMEOUT: systemctl was ended at the deadline, but systemd continues the job. */
 int ctl_systemctl(const char *const *arguments, uint64_t deadline_us, char *ret_output, size_t size);
+/* Does the same for another program. */
+int ctl_run_program(const char *program, const char *const *arguments, uint64_t deadline_us, char *ret_output, size_t size);
 
 #endif

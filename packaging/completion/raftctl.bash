@@ -77,6 +77,15 @@ _raftctl() {
 		return
 	fi
 	case "$command $verb" in
+	'app set' | 'app remove' | 'app grant' | 'app revoke' | 'app http' | 'app token')
+		if [[ $prev == "$verb" ]]; then
+			local names
+			names=$("${words[0]}" --config "$config" --timeout 500 app list 2>/dev/null | sed '1d; s/ .*//')
+			mapfile -t COMPREPLY < <(compgen -W "$names" -- "$cur")
+		elif [[ $verb == grant || $verb == revoke ]]; then
+			mapfile -t COMPREPLY < <(compgen -u -- "$cur")
+		fi
+		;;
 	'key new') [[ $prev == "$verb" ]] && mapfile -t COMPREPLY < <(compgen -W 'bridge cluster member operator' -- "$cur") ;;
 	'key add') [[ $prev == "$verb" ]] && mapfile -t COMPREPLY < <(compgen -W 'client cluster member operator' -- "$cur") ;;
 	'key remove')

@@ -66,6 +66,10 @@ _raftctl() {
 		(backup|dump|import|join|restore) _files ;;
 		(*) compadd -a verbs ;;
 		esac
+	elif [[ "$command $verb" == app\ (set|remove|grant|revoke|http|token) && ${words[CURRENT - 1]} == $verb ]]; then
+		compadd -- ${(f)"$($words[1] --config $config --timeout 500 app list 2>/dev/null | sed '1d; s/ .*//')"}
+	elif [[ "$command $verb" == app\ (grant|revoke) ]]; then
+		_users
 	elif [[ $command == key && ${words[CURRENT - 1]} == member ]]; then
 		compadd -a ids
 	elif [[ "$command $verb" == "key new" && ${words[CURRENT - 1]} == new ]]; then

@@ -36,6 +36,7 @@ BuildRequires:  libcmocka-devel
 %endif
 Requires:       libevent >= 2.1.12
 Requires:       systemd
+Requires:       shadow-utils
 %if 0%{!?sysusers_create_compat:1}
 Requires(pre):  shadow-utils
 %endif
@@ -176,12 +177,14 @@ fi
 %preun http
 if [ $1 -eq 0 ] && [ -d /run/systemd/system ]; then
   systemctl --no-reload disable --now raft-http.socket raft-http.service || :
+  systemctl stop 'raft-http@*.socket' 'raft-http@*.service' || :
+  systemctl --no-reload disable raft-http@.socket || :
 fi
 
 %postun http
 if [ $1 -ge 1 ] && [ -d /run/systemd/system ]; then
   systemctl daemon-reload || :
-  systemctl try-restart raft-http.service || :
+  systemctl try-restart raft-http.service 'raft-http@*.service' || :
 fi
 
 %post -n libreplicator0 -p /sbin/ldconfig
@@ -197,6 +200,7 @@ fi
 %{_sbindir}/raft-bridge
 %{_unitdir}/raft.target
 %{_unitdir}/raft@.service
+%{_unitdir}/raft-app.socket
 %{_unitdir}/raft-backup*
 %{_unitdir}/raft-bridge.*
 %{_unitdir}/raft-clock.service
@@ -220,7 +224,7 @@ fi
 
 %files http
 %{_sbindir}/raft-http
-%{_unitdir}/raft-http.*
+%{_unitdir}/raft-http*
 %{_mandir}/man8/raft-http.8*
 
 %files -n libreplicator0

@@ -18,6 +18,7 @@ import types
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "e2e/lib"))
 
+from applications import app  # noqa: E402
 from cluster import Cluster, wait_for  # noqa: E402
 from gateway import Gateway  # noqa: E402
 from kvclient import Connection  # noqa: E402
@@ -94,6 +95,9 @@ def write(cluster, version):
             if version.endswith("-http"):
                 for socket in (cluster.socket, f"{cluster.dir}/app.sock"):
                     write_http(cluster, name.decode(), socket, level)
+            if level >= 7:
+                access = "read" if name == b"before" else "write"
+                app(cluster, "add", name.decode(), "--quota", "1GiB", "--access", access, "--connections", 7)
             if new and level >= 5:
                 with Connection(cluster.socket) as redis:
                     redis.send(b"PUBLISH news hello\r\n")

@@ -19,13 +19,15 @@
 
 #define READ_SIZE 65536u
 
-bool connection_open(struct bridge_connection *connection, const char *config_path)
+bool connection_open(struct bridge_connection *connection, const struct ctl_options *options)
 {
 	static struct config config;
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	if (connection->fd >= 0)
 		return true;
-	const char *path = config_read(config_path, &config, ctl_ignore_error, NULL) == 0 ? config.bridge_socket : "/run/raft/kv.sock";
+	const char *path = options->socket_path;
+	if (path == NULL)
+		path = config_read(options->config_path, &config, ctl_ignore_error, NULL) == 0 ? config.bridge_socket : "/run/raft/kv.sock";
 	if (strlen(path) >= sizeof address.sun_path) {
 		(void)snprintf(connection->error_text, sizeof connection->error_text, "the path of the socket is too long");
 		return false;
@@ -38,9 +40,10 @@ bool connection_open(struct bridge_connection *connection, const char *config_pa
 	}
 	connection->last_errno = errno;
 	(void)snprintf(connection->error_text, sizeof connection->error_text, "cannot connect to %.110s: %s%s", path, strerror(errno),
-		       errno == EACCES ? ". Run raftctl as root. Users in the group raft-client can run it, too, and can "
-					 "read and write all data. For the socket of one application, see raft-bridge(8)"
-				       : "");
+		       errno == EACCES
+			       ? ". Run raftctl as root. Users in the group raft-client can run it, too, and can "
+				 "read and write all data. For one application, add --socket /run/raft/app/kv.sock; see raft-bridge(8)"
+			       : "");
 	if (fd >= 0)
 		(void)close(fd);
 	return false;

@@ -1,6 +1,6 @@
 /*
  * A connection to the bridge on this host. It speaks the line protocol, with one request at a time. `raftctl lock` and `raftctl watch`
- * always use the bridge. Other commands use the bridge only if the user has no credential.
+ * always use the bridge. Other commands use the bridge only with --socket, or if the user has no credential.
  */
 #ifndef RAFT_KV_DAEMON_RAFTCTL_CLUSTER_BRIDGE_CONNECTION_H
 #define RAFT_KV_DAEMON_RAFTCTL_CLUSTER_BRIDGE_CONNECTION_H
@@ -15,14 +15,16 @@ static inline bool begins(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
+struct ctl_options;
+
 struct bridge_connection {
 	int fd; /* -1: not connected */
 	char error_text[384];
 	int last_errno; /* the errno of the last failure; 0 if the bridge closed the connection */
 };
 
-/* Connects to the bridge's socket that raft.conf names. Also returns true if the connection is already open. */
-bool connection_open(struct bridge_connection *connection, const char *config_path);
+/* Connects to the bridge's socket that --socket or raft.conf names. Also returns true if the connection is already open. */
+bool connection_open(struct bridge_connection *connection, const struct ctl_options *options);
 void connection_close(struct bridge_connection *connection);
 /* Sets the timeout for sending and receiving. After a timeout the connection counts as broken. 0 means no timeout. */
 void connection_limit(const struct bridge_connection *connection, uint64_t ms);

@@ -10,6 +10,8 @@
 bool ctl_needs_bridge(struct ctl *ctl)
 {
 	static const char *const names[] = {"private/operator.key", "private/bridge.key"};
+	if (ctl->options.socket_path != NULL)
+		return true;
 	if (ctl->options.key_path != NULL || ctl_read_access(ctl))
 		return false;
 	for (size_t k = 0; k < sizeof names / sizeof names[0]; k++)
@@ -79,7 +81,7 @@ static char *ask_bridge(struct line_client *client, const struct file_text *requ
 	char *line;
 	do {
 		connection_close(&client->connection);
-		if (!connection_open(&client->connection, options->config_path))
+		if (!connection_open(&client->connection, options))
 			return line_client_give_up(client, ctl_fail(without_bridge, "%s", client->connection.error_text));
 		/* Without --timeout, raftctl waits longer so that the bridge times out first. Only the bridge's reply can say whether a
 		 * write took effect. */

@@ -63,7 +63,7 @@ static bool probe_cluster(struct lock *lock)
 {
 	struct bridge_connection probe = {.fd = -1};
 	const char *reply = NULL;
-	if (connection_open(&probe, lock->ctl->options.config_path)) {
+	if (connection_open(&probe, &lock->ctl->options)) {
 		connection_limit(&probe, lock->ctl->options.timeout_ms);
 		reply = connection_send(&probe, "get", lock->key, NULL) ? connection_read(&probe) : NULL;
 		connection_close(&probe);
@@ -95,7 +95,7 @@ static bool await_reply(struct lock *lock)
 static int try_acquire(struct lock *lock, const char *wait, char **ret_reply)
 {
 	char request[64];
-	if (!connection_open(&lock->connection, lock->ctl->options.config_path))
+	if (!connection_open(&lock->connection, &lock->ctl->options))
 		return CTL_UNREACHABLE;
 	(void)snprintf(request, sizeof request, wait != NULL ? "hold -w %s --" : "hold --", wait);
 	bool is_first = lock->token == 0; /* Later attempts have the job's deadline as the timeout of their connection. */
@@ -209,7 +209,7 @@ static bool reacquire(struct lock *lock, uint64_t end_ms)
 	lock->read_in_flight = false;
 	connection_close(&lock->connection);
 	for (; ms_until(end_ms) > 0; (void)usleep(CONNECTION_RETRY_US)) {
-		if (!connection_open(&lock->connection, lock->ctl->options.config_path))
+		if (!connection_open(&lock->connection, &lock->ctl->options))
 			continue;
 		/* The connection must outlive the job even if raftctl gives up on it, because its end would release the lock. */
 		job_guard(&lock->job, lock->connection.fd);

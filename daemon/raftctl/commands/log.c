@@ -101,12 +101,23 @@ static void print_transaction(struct log_view *view, const struct kv_command *co
 	}
 }
 
+static void print_applications(const struct kv_command *command)
+{
+	struct kv_app_table table = {0};
+	(void)kv_app_table_decode(command->value, command->value_size, &table); /* kv_command_decode has validated it. */
+	printf("- %s", kv_operation_name(command->operation));
+	for (unsigned k = 0; k < table.n; k++)
+		printf(" %s", table.rows[k].name);
+}
+
 static void print_command(struct log_view *view, const struct kv_command *command)
 {
 	if (command->operation == KV_REGISTER)
 		printf("- register %016" PRIx64, command->expected);
 	else if (command->operation == KV_EXPIRE || command->operation == KV_CONVERT_HTTP)
 		printf("- %s", kv_operation_name(command->operation));
+	else if (command->operation == KV_SET_APPS)
+		print_applications(command);
 	else if (command->operation == KV_MOVE_DEADLINES)
 		printf("- move-deadlines %+" PRId64 "ms", (int64_t)command->expected);
 	else

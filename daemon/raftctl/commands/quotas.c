@@ -20,7 +20,25 @@ struct sources {
 	unsigned n;
 	struct source all[1 + RAFT_MEMBERS_MAX];
 	const struct source *leader; /* NULL: no leader has replied */
+	struct kv_app_table table;
 };
+
+/* Returns the quota that the cluster's table has under this name, or 0. */
+static uint64_t replicated_quota(const struct sources *sources, const char *name)
+{
+	const struct kv_app *app = kv_app_table_find(&sources->table, name);
+	return app != NULL ? app->quota : 0;
+}
+
+static void fetch_table(struct ctl *ctl, const struct survey *survey, struct sources *sources)
+{
+	if (survey->leader == NULL || survey->leader->feature_level < KV_COMMAND_LEVEL_APPS)
+		return;
+	const struct kv_answer_body *answer =
+		links_ask_one(&ctl->links, survey->leader->id, KV_REQUEST_APP_TABLE, ctl->options.timeout_ms * UINT64_C(1000));
+	if (answer != NULL)
+		(void)kv_app_table_decode(answer->data, answer->size, &sources->table); /* After an error the table stays empty. */
+}
 
 static void gather(struct ctl *ctl, const struct survey *survey, struct sources *sources)
 {
@@ -97,6 +115,9 @@ static void report_differences(const struct sources *sources, struct json *json)
 	for (const struct source *source = sources->all; source < sources->all + sources->n; source++) {
 		for (unsigned k = 0; k < source->applications.n; k++) {
 			const struct kv_application *quota = &source->applications.rows[k];
+			uint64_t replicated = replicated_quota(sources, quota->name);
+			if (replicated != 0 && replicated <= quota->max)
+				continue; /* Every leader enforces this quota or a lower one. */
 			unsigned n = find_reference(sources, quota->name) == quota ? list_others(sources, quota, ids) : 0;
 			if (n > 0 && json != NULL)
 				json_string(json, NULL, quota->name);
@@ -115,6 +136,10 @@ static void report_full(const struct sources *sources, struct json *json)
 		uint64_t percent = quota != NULL ? usage->bytes * 100 / quota->max : 0;
 		if (percent >= FULL_PERCENT && json != NULL)
 			json_string(json, NULL, usage->name);
+		else if (percent >= FULL_PERCENT && replicated_quota(sources, usage->name) == quota->max)
+			printf("quotas: [!]full: %s uses %" PRIu64
+			       " %% of its quota; delete keys, or run 'raftctl app set %s --quota SIZE'\n",
+			       usage->name, percent, usage->name);
 		else if (percent >= FULL_PERCENT)
 			printf("quotas: [!]full: %s uses %" PRIu64
 			       " %% of its quota; delete keys, or raise max in [socket %s] on all members\n",
@@ -127,6 +152,7 @@ void quotas_report(struct ctl *ctl, const struct survey *survey, struct json *js
 	static struct sources sources; /* too large for the stack */
 	memset(&sources, 0, sizeof sources);
 	gather(ctl, survey, &sources);
+	fetch_table(ctl, survey, &sources);
 	if (json == NULL) {
 		report_differences(&sources, NULL);
 		report_full(&sources, NULL);

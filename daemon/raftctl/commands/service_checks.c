@@ -19,7 +19,7 @@ static const char *ask_bridge(const struct ctl *ctl)
 	static const char request[] = "health\n";
 	static const char stuck[] = "STUCK ";
 	struct bridge_connection connection = {.fd = -1};
-	if (!connection_open(&connection, ctl->options.config_path))
+	if (!connection_open(&connection, &ctl->options))
 		return NULL;
 	connection_limit(&connection, ctl->options.timeout_ms);
 	const char *answer = connection_write(&connection, request, strlen(request)) ? connection_read(&connection) : NULL;

@@ -56,18 +56,6 @@ static void ask_applications(struct ctl *ctl, const struct kv_member_status *lea
 		ret->n = 0;
 }
 
-static void format_bytes(char text[TEXT_SIZE], uint64_t bytes)
-{
-	static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB"};
-	double value = (double)bytes;
-	size_t unit = 0;
-	while (value >= 1024 && unit + 1 < sizeof units / sizeof units[0]) {
-		value /= 1024;
-		unit++;
-	}
-	(void)snprintf(text, TEXT_SIZE, unit == 0 ? "%.0f %s" : "%.1f %s", value, units[unit]);
-}
-
 /* Returns the width of the columns that show log indexes. After a restore, an index has 13 digits. */
 static int index_width(const struct survey *survey)
 {
@@ -87,8 +75,8 @@ static void print_member(const struct kv_member_status *status, const struct kv_
 	char behind[TEXT_SIZE] = "-";
 	char version[STATUS_VERSION_SIZE];
 	status_format_version(version, status->version);
-	format_bytes(rss, status->rss_bytes);
-	format_bytes(disk, status->disk_bytes);
+	ctl_format_bytes(rss, status->rss_bytes);
+	ctl_format_bytes(disk, status->disk_bytes);
 	if (leader != NULL)
 		(void)snprintf(behind, sizeof behind, "%" PRIu64, status_lag(status, leader));
 	printf("%6" PRIu64 "  %-13s %8s %6" PRIu64 " %*" PRIu64 " %*" PRIu64 " %*" PRIu64 " %8s %10" PRIu64 " %10s %10s %8s %8" PRIu64
@@ -202,9 +190,9 @@ static void print_applications(const struct kv_applications *applications)
 		const struct kv_application *row = &applications->rows[k];
 		char bytes[TEXT_SIZE];
 		char max[TEXT_SIZE] = "-";
-		format_bytes(bytes, row->bytes);
+		ctl_format_bytes(bytes, row->bytes);
 		if (row->max != 0)
-			format_bytes(max, row->max);
+			ctl_format_bytes(max, row->max);
 		printf("%-20s %10" PRIu64 " %10s %10s %12" PRIu64 " %11" PRIu64 "  %s\n", row->name, row->keys, bytes, max,
 		       row->connections, row->requests_per_s, row->prefix[0] != '\0' ? row->prefix : "*");
 	}

@@ -143,10 +143,10 @@ int ctl_watch_keys(struct ctl *ctl)
 {
 	struct watch_command changes = {.connection = {.fd = -1}, .as_json = ctl->options.json};
 	int code = CTL_UNREACHABLE;
-	if (!connection_open(&changes.connection, ctl->options.config_path))
+	if (!connection_open(&changes.connection, &ctl->options))
 		return ctl_fail(CTL_UNREACHABLE, "%s", changes.connection.error_text);
 	while (code == CTL_UNREACHABLE) {
-		if (connection_open(&changes.connection, ctl->options.config_path)) {
+		if (connection_open(&changes.connection, &ctl->options)) {
 			code = watch_on_connection(&changes, ctl);
 			connection_close(&changes.connection);
 		} else {

@@ -432,8 +432,9 @@ def check_rpm_scripts_of_the_gateway(directory, package):
         status, calls, _, said = scripts.run(directory / "beside")
         assert (status, calls) == (0, []) and "raft-http.socket is disabled" in said, said
     assert scripts.run(preun, "1")[:2] == (0, [])
-    assert stops_or_restarts(scripts.run(postun, "1")[1]) == ["systemctl try-restart raft-http.service"]
-    assert scripts.run(preun, "0")[:2] == (0, ["systemctl --no-reload disable --now raft-http.socket raft-http.service"])
+    assert stops_or_restarts(scripts.run(postun, "1")[1]) == ["systemctl try-restart raft-http.service raft-http@*.service"]
+    assert scripts.run(preun, "0")[:2] == (0, ["systemctl --no-reload disable --now raft-http.socket raft-http.service",
+                                               "systemctl stop raft-http@*.socket raft-http@*.service", "systemctl --no-reload disable raft-http@.socket"])
 
 
 @pytest.mark.long

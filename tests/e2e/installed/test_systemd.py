@@ -283,6 +283,68 @@ def test_the_http_gateway():
 
 
 @shows_journal
+def test_an_application_is_set_up_as_the_manual_says():
+    """A user, a service and a gateway get access while other clients stay connected. Repeating a command changes nothing."""
+    machine = healthy()
+    (setup, put), (gateway, get), (removal,) = (manual.blocks(manual.section("applications", heading)) for heading in
+                                                ("Add an application", "Give an application an HTTP gateway", "Change or remove an application"))
+    token = "/etc/raft/tokens/billing.token"
+
+    def run_as(user, script):
+        return machine.run("runuser", "-u", user, "--", "sh", "-ec", script, check=False)
+
+    def app(*words):
+        result = machine.run("raftctl", "app", *words, "--json", check=False)
+        return json.loads(result.stdout)["changed"] if result.returncode == 0 else result.stderr
+
+    def curl(token_file, port="8501"):
+        script = get.replace(token, str(machine.path(token_file))).replace("8501", port)
+        return subprocess.run(["nsenter", "-t", str(machine.pid), "--net", "sh", "-ec", script], capture_output=True, text=True, timeout=60, check=False).stdout
+
+    # The bridge of an older release runs without the applications' socket, and an upgrade restarts it.
+    machine.run("sh", "-ec", "systemctl start raft-bridge; systemctl stop raft-app.socket; systemctl try-restart raft-bridge; useradd carol")
+    machine.path("/run/systemd/system/invoices.service").write_text(f"[Service]\nType=oneshot\nDynamicUser=yes\nExecStart={put}\n", encoding="ascii")
+    assert "package raft-kv-http" in app("http", "billing")
+    install(machine, package("raft-kv-http"))
+    try:
+        with connect(machine) as bystander:
+            assert bystander.ask("hold", b"bystander", b"1")[0] == b"OK"
+            machine.run("sh", "-ec", f"{setup}\n{gateway}")
+            assert run_as("carol", put).returncode == 0 and "belongs to no application" in run_as("nobody", put).stderr
+            machine.run("sg", "raft-app-billing", put)
+            assert curl(token) == "hello" != curl("/etc/raft/private/http.token")
+            assert [run_as(user, f"cat {token}").returncode for user in ("carol", "nobody")] == [0, 1]
+            assert app("grant", "billing", "carol") is app("http", "billing", "8501") is False
+            assert "choose another port" in app("http", "billing", "8500")
+            assert app("http", "billing", "8502") is True and curl(token, "8502") == "hello"
+            for verb, works in (("grant", True), ("revoke", False)):
+                assert [app(verb, "billing", "invoices.service") for _ in range(2)] == [True, False]
+                assert (machine.systemctl("start", "invoices", check=False).returncode == 0) == works
+            assert "no unit" in app("grant", "billing", "typo.service") and "no user" in app("grant", "billing", "typo")
+            assert "no application mail" in app("grant", "mail", "carol")
+            assert app("add", "mail") is True and "only one" in app("grant", "mail", "carol")
+            machine.systemctl("enable", "--now", "raft-http@mail")
+            assert bystander.ask("get", b"billing/greeting")[2] == b"hello"
+        verify = machine.run("systemd-analyze", "verify", "--man=no", "raft-app.socket", "raft-http@billing.socket", "raft-http@billing.service")
+        assert verify.stdout + verify.stderr == ""
+        machine.run("systemd-analyze", "security", "--threshold=6", "raft-http@billing.service")
+
+        pid = machine.show("raft-http@billing.service", "MainPID")
+        install(machine, package("raft-kv-http"))
+        assert machine.show("raft-http@billing.service", "MainPID") != pid
+        machine.run("sh", "-ec", "systemctl stop raft-bridge.socket raft-app.socket; systemctl start raft-bridge.socket")
+        wait_for(lambda: machine.show("raft-app.socket", "ActiveState") == "active", 30, "the applications' socket")
+        assert curl(token, "8502") == "hello"
+        assert app("http", "billing", "off") is True and not machine.path(token).exists()
+        machine.run("sh", "-ec", f"{removal}\nraftctl app remove mail")
+        assert "belongs to no application" in run_as("carol", put).stderr
+    finally:
+        machine.run("sh", "-c", "systemctl reset-failed invoices; rm /run/systemd/system/invoices.service; userdel carol; dpkg --purge raft-kv-http")
+    assert machine.run("find", "/etc", "-name", "raft-http@*", "-o", "-name", "*.token").stdout == ""
+    assert machine.show("raft-http@mail.service", "ActiveState") == "inactive"
+
+
+@shows_journal
 def test_the_gateway_leaves_a_taken_port_alone():
     """Beside a program on port 8500, or a Consul that starts at boot, the socket stays disabled until the manual's steps hand the port over."""
     machine = installed()

@@ -7,7 +7,6 @@ import socket
 import subprocess
 import threading
 
-import manual
 from cluster import Cluster, wait_for, words_ok
 from held_socket import held_bridge
 from unprivileged_user import User
@@ -148,18 +147,18 @@ def test_a_user_is_told_about_the_socket(env):
 
 
 def test_a_user_of_one_application(env):
-    """With the example configuration of raft-bridge(8), raftctl uses an application's socket and sees only that application's keys."""
+    """With --socket or a configuration that names it, raftctl uses an application's socket and sees only that application's keys."""
     with Cluster(env, n_members=1, sockets={"billing": {"prefix": "billing/", "path": "{dir}/billing.sock", "mode": "0666"}}) as cluster:
         fill(cluster)
         user = User(cluster)
-        example = manual.blocks(manual.section("raft-bridge", "A socket for one application"))[-1] + "\n"
+        example = "[cluster]\nname = shop\nkeyed_ports = all\n[member 1]\npeer = tcp://127.0.0.1:7401\nclient = tcp://127.0.0.1:7501\n"
         with open(f"{user.dir}/raft.conf", "w", encoding="ascii") as file:
-            file.write(example.replace("name = shop", "name = shop\nkeyed_ports = all").replace("/run/raft", cluster.dir))
+            file.write(f"{example}[bridge]\nsocket = {cluster.dir}/billing.sock\n")
         assert user.run("put", "a", "1").returncode == 0
         assert [(item["key"], item["value"]) for item in json.loads(user.run("scan", "--json", "").stdout)] == [("a", "1")]
         assert user.run("lock", "job", "--", "sh", "-c", "echo $RAFT_LOCK_KEY").stdout == b"job\n"
         assert user.run("watch", "-i", "--count", 1, "").stdout.split()[::2] == [b"PUT", b"a"]
-        assert operator(cluster, "get", "billing/a").stdout == b"1"
+        assert operator(cluster, "get", "billing/a").stdout == operator(cluster, "--socket", f"{cluster.dir}/billing.sock", "get", "a").stdout == b"1"
 
 
 def test_scripts_do_not_see_a_restart_of_the_bridge(env):

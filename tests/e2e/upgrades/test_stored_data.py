@@ -6,6 +6,7 @@ import re
 import subprocess
 
 import pytest
+from applications import listed
 from cluster import Cluster, wait_for
 from gateway import Gateway, value_of
 
@@ -78,6 +79,8 @@ def expect_state(cluster, folder):
     with cluster.connect() as client:
         assert client.ask("get", b"before/02")[2] == b"compared"
         assert int(client.ask("put", b"new", b"1")[1]) > state["applied"]
+    rows = [(row["prefix"], row["access"], row["quota"], row["connections_max"]) for row in listed(cluster).values()]
+    assert rows == ([("after/", "write", 2**30, 7), ("before/", "read", 2**30, 7)] if folder.name >= "0.7" else [])
     if folder.name.endswith("-http"):
         expect_http(cluster, has_side_keys=folder.name == "0.6-http")
 

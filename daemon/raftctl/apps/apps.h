@@ -1,0 +1,45 @@
+/* `raftctl app`. table.c changes the cluster's table, access.c and gateway.c change this host, and app.c chooses between them. */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_APPS_APPS_H
+#define RAFT_KV_DAEMON_RAFTCTL_APPS_APPS_H
+
+#include "daemon/raftctl/files.h"
+#include "daemon/raftctl/raftctl.h"
+
+#define APP_SOCKET_FOLDER "/run/raft/app/"
+#define APP_SOCKET_PATH APP_SOCKET_FOLDER "kv.sock"
+
+struct app_command {
+	struct ctl *ctl;
+	const char *name;     /* a valid name of an application */
+	const char *argument; /* the word after the name, or NULL */
+	bool changed;
+};
+
+/* Each subcommand prints its result, and returns an exit status. */
+int app_add(struct app_command *command);
+int app_set(struct app_command *command);
+int app_remove(struct app_command *command);
+int app_list(struct app_command *command);
+int app_grant(struct app_command *command);
+int app_revoke(struct app_command *command);
+int app_http(struct app_command *command);
+int app_token(struct app_command *command);
+
+/* Prints an error unless the cluster has the application. */
+int app_check_exists(const struct app_command *command) __attribute__((warn_unused_result));
+/* Prints the result of a successful change: the text, or with --json the name and whether anything has changed. Returns CTL_OK. */
+int app_report(const struct app_command *command, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* host.c. These functions print their errors, return an exit status, and set command->changed if they change a file. */
+
+struct path app_group(const char *name);
+/* Creates the application's group if it is missing. */
+int app_ensure_group(struct app_command *command) __attribute__((warn_unused_result));
+/* Runs a program with a NULL-terminated list of arguments, and discards its output. */
+int app_run(const char *program, const char *const *arguments);
+/* Returns the text of the drop-in that `raftctl app` keeps for the unit, or "". */
+struct path app_read_drop_in(const char *unit);
+/* Gives that drop-in the text, or removes it if the text is "", and makes systemd read it. */
+int app_write_drop_in(struct app_command *command, const char *unit, const char *text);
+
+#endif

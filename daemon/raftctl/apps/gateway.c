@@ -1,0 +1,131 @@
+/* `raftctl app http` and `app token` set up an application's own HTTP gateway, the unit raft-http@NAME. */
+#include "daemon/raftctl/apps/apps.h"
+
+#include <errno.h>
+#include <grp.h>
+#include <netinet/in.h>
+#include <string.h>
+#include <sys/random.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define TOKEN_FOLDER CTL_CONFIG_FOLDER "tokens/"
+#define TOKEN_BYTES 24U
+
+/* The token -------------------------------------------------------------------------------------------- */
+
+static struct path token_path(const char *name)
+{
+	return path_format(TOKEN_FOLDER "%s.token", name);
+}
+
+static int give_to_group(void *arg, const char *path)
+{
+	const struct app_command *command = arg;
+	const struct group *group = getgrnam(app_group(command->name).text);
+	if (group == NULL || chown(path, 0, group->gr_gid) < 0)
+		return ctl_fail(CTL_FAILED, "cannot give the token to the group %s", app_group(command->name).text);
+	return CTL_OK;
+}
+
+static int ensure_token(struct app_command *command)
+{
+	const struct path path = token_path(command->name);
+	uint8_t random[TOKEN_BYTES];
+	char token[2 * TOKEN_BYTES + 1];
+	int code = app_ensure_group(command);
+	if (code != CTL_OK)
+		return code;
+	if (path_exists(path))
+		return CTL_OK;
+	if (getrandom(random, sizeof random, 0) != sizeof random)
+		return ctl_fail(CTL_FAILED, "cannot get random bytes: %s", strerror(errno));
+	for (size_t k = 0; k < sizeof random; k++)
+		(void)snprintf(token + 2 * k, 3, "%02X", random[k]);
+	token[sizeof token - 1] = '\n';
+	if (file_make_directory(TOKEN_FOLDER, 0755) != CTL_OK)
+		return CTL_FAILED;
+	command->changed = true;
+	file_remove_unfinished(path.text);
+	return file_write(&(struct new_file){.path = path.text, .mode = 0640, .check = give_to_group, .arg = command},
+			  &(struct file_text){token, sizeof token});
+}
+
+int app_token(struct app_command *command)
+{
+	int code = ensure_token(command);
+	return code == CTL_OK ? app_report(command, "the token of %s is in %s", command->name, token_path(command->name).text) : code;
+}
+
+/* The units -------------------------------------------------------------------------------------------- */
+
+static bool is_enabled(const char *unit)
+{
+	return path_exists(path_format("/etc/systemd/system/sockets.target.wants/%s", unit));
+}
+
+/* At boot, an enabled socket would take the port from the program that has it now. */
+static int check_port_is_free(uint16_t port)
+{
+	const struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	int code = CTL_OK, fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) < 0 ||
+	    bind(fd, (const struct sockaddr *)&address, sizeof address) < 0)
+		code = ctl_fail(CTL_FAILED, "cannot listen at 127.0.0.1:%u: %s. Nothing was changed; choose another port", port,
+				strerror(errno));
+	if (fd >= 0)
+		(void)close(fd);
+	return code;
+}
+
+static int set_port(struct app_command *command, const char *unit, uint16_t port)
+{
+	const struct path text =
+		path_format("# 'raftctl app http' wrote this file.\n[Socket]\nNoDelay=yes\nListenStream=127.0.0.1:%u\n", port);
+	if (strcmp(app_read_drop_in(unit).text, text.text) == 0)
+		return CTL_OK;
+	int code = check_port_is_free(port);
+	if (code == CTL_OK)
+		code = app_run("systemctl", (const char *[]){"stop", unit, NULL}); /* This stops the gateway, too. */
+	return code == CTL_OK ? app_write_drop_in(command, unit, text.text) : code;
+}
+
+static int turn_on(struct app_command *command, const char *unit, uint16_t port)
+{
+	const struct path socket_path = path_format(APP_SOCKET_FOLDER "%s.http.sock", command->name);
+	int code = app_check_exists(command);
+	if (code == CTL_OK && port != 0)
+		code = set_port(command, unit, port);
+	command->changed |= !is_enabled(unit) || !path_exists(socket_path);
+	if (code == CTL_OK)
+		code = app_run("systemctl", (const char *[]){"enable", "--quiet", "--now", unit, NULL});
+	if (code != CTL_OK)
+		return code;
+	const struct path address = port != 0 ? path_format("http://127.0.0.1:%u", port) : path_format("unix://%s", socket_path.text);
+	return app_report(command, "%s has a gateway at %s, and its token is in %s", command->name, address.text,
+			  token_path(command->name).text);
+}
+
+static int turn_off(struct app_command *command, const char *unit)
+{
+	const struct path token = token_path(command->name);
+	command->changed = is_enabled(unit) || path_exists(token);
+	int code = app_run("systemctl", (const char *[]){"disable", "--quiet", "--now", unit, NULL});
+	if (code == CTL_OK)
+		code = app_write_drop_in(command, unit, "");
+	if (code == CTL_OK && unlink(token.text) < 0 && errno != ENOENT)
+		code = ctl_fail(CTL_FAILED, "cannot delete %s: %s", token.text, strerror(errno));
+	return code == CTL_OK ? app_report(command, "%s has no gateway and no token on this host", command->name) : code;
+}
+
+int app_http(struct app_command *command)
+{
+	const struct path unit = path_format("raft-http@%s.socket", command->name);
+	bool is_off = command->argument != NULL && strcmp(command->argument, "off") == 0;
+	uint64_t port = 0;
+	if (command->argument != NULL && !is_off && !config_parse_u64(command->argument, 1, UINT16_MAX, &port))
+		return ctl_fail(CTL_USAGE, "the port must be a number from 1 to 65535, or 'off'. The gateway listens only on 127.0.0.1");
+	if (app_run("systemctl", (const char *[]){"cat", unit.text, NULL}) != CTL_OK)
+		return ctl_fail(CTL_FAILED, "a gateway needs systemd and the package raft-kv-http");
+	return is_off ? turn_off(command, unit.text) : turn_on(command, unit.text, (uint16_t)port);
+}

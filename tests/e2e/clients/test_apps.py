@@ -1,0 +1,196 @@
+"""Tests `raftctl app`, and the socket that its applications share."""
+
+import concurrent.futures
+import contextlib
+import json
+import select
+
+import pytest
+from applications import UID, AppCluster, app, listed
+from cluster import Cluster, words_error, words_ok, words_value
+from gateway import Gateway
+from kvclient import Connection
+from scrape import exchange
+
+LARGE = b"v" * 100_000
+
+
+def fails(cluster, code, text, *words):
+    result = cluster.raftctl(*words)
+    assert result.returncode == code and text in result.stderr.decode(), result
+
+
+def expect_quota(cluster):
+    with cluster.connect() as client:
+        words_error(client.ask("put", b"billing/large", LARGE), "quota")
+        words_ok(client.ask("put", b"free/large", LARGE))
+
+
+def first_reply(client, request):
+    """The bridge may have rejected the connection before the request is sent."""
+    with client:
+        with contextlib.suppress(BrokenPipeError):
+            client.send(request)
+        return client.receive_line()
+
+
+@pytest.mark.quick
+def test_an_application_outlives_its_leader_and_its_cluster(env):
+    """The quota holds after a failover, after a restore, and under a leader that got the table in a snapshot."""
+    with Cluster(env, n_members=3, bridge={"request_timeout_ms": 25000}) as cluster:
+        assert app(cluster, "add", "billing", "--quota", "64KiB") == {"name": "billing", "changed": True}
+        expect_quota(cluster)
+        leader = cluster.wait_leader()
+        cluster.members[leader].kill()
+        cluster.wait_leader(other_than=leader)
+        expect_quota(cluster)
+        before, backup = listed(cluster), f"{cluster.dir}/backup"
+        assert cluster.raftctl("backup", backup).returncode == 0
+        assert cluster.raftctl("dump", backup).stdout == b"put free/large %s\n" % LARGE
+
+        for k in cluster.followers(leader):
+            cluster.members[k].kill()
+        for k in cluster.ids:
+            cluster.wipe(k)
+        assert cluster.raftctl("restore", "--data", cluster.data(1), backup).returncode == 0
+        for member in cluster.members.values():
+            member.start()
+        cluster.wait_voters(cluster.ids)
+        cluster.wait("member 3 to lead", lambda: cluster.raftctl("transfer", 3).returncode == 0)
+        cluster.restart_bridge()
+        assert listed(cluster) == before
+        expect_quota(cluster)
+        cluster.wait_agreement()
+
+
+def test_app_commands_can_be_repeated_and_run_in_parallel(env):
+    """Only an operator changes applications, only at feature level 7, and wrong input changes nothing."""
+    with Cluster(env, n_members=1, raft={"feature_level_max": 6}) as cluster:
+        fails(cluster, 4, "below feature level 7", "app", "add", "billing")
+        cluster.members[1].stop()
+        cluster.settings["raft"].clear()
+        cluster.write_config()
+        cluster.members[1].start()
+        cluster.wait("the feature level to rise", lambda: (cluster.status().get("feature_level") or 0) >= 7)
+        for words in (("add", "billing", "--quota", "1MiB"), ("set", "billing", "--access", "read", "--connections", 5), ("add", "gone"), ("remove", "gone")):
+            assert [app(cluster, *words)["changed"] for _ in range(2)] == [True, False]
+        assert b"set-applications billing gone\n" in cluster.raftctl("log", "--id", 1).stdout
+
+        fails(cluster, 4, "change the applications", "--key", f"{cluster.dir}/private/bridge.key", "app", "remove", "billing")
+        fails(cluster, 4, "other settings", "app", "add", "billing")
+        fails(cluster, 4, "cannot change", "app", "set", "billing", "--prefix", "other/")
+        fails(cluster, 1, "no application gone", "app", "set", "gone", "--quota", "none")
+        fails(cluster, 2, "Write: raftctl app remove NAME", "app", "remove", "billing", "--quota", "none")
+        fails(cluster, 2, "Leave out --socket", "--socket", cluster.socket, "app", "list")
+        for name in ("", "Billing", "a/b", "x" * 21):
+            fails(cluster, 2, "lowercase letters", "app", "add", name)
+        for option, values in {"--quota": ("64MB", "1KiB"), "--prefix": ("", "a/*", "a\r", "p" * 256), "--access": ("ro",), "--connections": (0,)}.items():
+            for value in values:
+                fails(cluster, 2, f"{option} must be", "app", "add", "new", option, value)
+        expected = {"name": "billing", "prefix": "billing/", "access": "read", "quota": 2**20, "connections_max": 5, "keys": 0, "bytes": 0, "connections": 0}
+        assert listed(cluster) == {"billing": expected}
+
+        fails(cluster, 0, "shares keys with billing", "app", "add", "everything", "--prefix", "*")
+        with concurrent.futures.ThreadPoolExecutor(6) as pool:
+            assert all(pool.map(lambda k: app(cluster, "add", f"app-{k}")["changed"], range(62)))
+        assert len(listed(cluster)) == 64
+        fails(cluster, 4, "64 applications", "app", "add", "beyond")
+
+
+def test_an_application_is_confined_in_every_protocol(env):
+    """A new application works at once: lines, Redis, HTTP and raftctl, with locks, leases, history and export. Others are rejected."""
+    with AppCluster(env, n_members=1, bridge={"connections_max": 40}) as cluster, cluster.connect() as root:
+        words_ok(root.ask("put", b"secret", b"1"))
+        assert b"no application for the group" in first_reply(cluster.connect_as("billing"), b"get secret\n")
+        app(cluster, "add", "billing", "--quota", "64KiB")
+        with cluster.connect_as("billing") as billing:
+            assert billing.ask("get", b"secret") == [b"NOT_FOUND"]
+            words_ok(billing.ask("put", b"line", b"1"))
+            words_ok(billing.ask("hold", b"held", b"1"))
+            words_error(billing.ask("put", b"large", LARGE), "quota")
+            assert first_reply(cluster.connect_as("billing"), b"SET redis 1\r\n").startswith(b"+OK")
+            gateway = Gateway(cluster, socket=cluster.app_socket, wrapper=cluster.in_group("billing"))
+            assert gateway.get("secret") is None and gateway.put(f"http?acquire={gateway.session()}", b"1")
+            for words in (("lease", "grant", "lease", "1h"), ("put", "-l", "lease", "leased", "1"), ("lock", "free", "--", "true"), ("watch", "-i", "--count", "1", "")):
+                assert cluster.raftctl_as("billing", *words).returncode == 0, words
+            assert cluster.raftctl_as("billing", "lock", "--wait", "0", "held", "--", "true").returncode == 75
+            locks = cluster.raftctl("locks").stdout
+            assert all(key in locks for key in (b"billing/held", b"billing/http", b"billing/leased")), locks
+            exported = cluster.raftctl("export", "billing/").stdout
+            assert b"billing/line" in exported and b"billing/redis" in exported and b"billing/held" not in exported
+            history = cluster.raftctl("history", "--json", "billing/line").stdout
+            assert b'"application":"billing"' in history and b'"uid":%d' % UID in history, history
+
+            app(cluster, "add", "report", "--prefix", "billing/", "--access", "read", "--connections", 1)
+            with cluster.connect_as("billing", primary="report") as report:
+                assert words_value(report.ask("get", b"line"))[1] == b"1"
+                words_error(report.ask("delete", b"line"), "denied")
+                assert b"--connections" in first_reply(cluster.connect_as("report"), b"ping\n")
+                cluster.wait("the usage report", lambda: listed(cluster)["report"]["connections"] == 1, interval=0.5)
+            assert b"several applications" in first_reply(cluster.connect_as("billing", "report"), b"ping\n")
+            cluster.wait("an error for Redis", lambda: first_reply(cluster.connect_as(), b"GET line\r\n").startswith(b"-NOPERM "))
+            fails(cluster, 4, "belongs to no application", "--socket", cluster.app_socket, "get", "secret")
+            outsiders = [cluster.connect_as() for _ in range(100)]
+            words_value(cluster.ask_as("billing", "get", b"line"))
+            assert all(first_reply(outsider, b"get secret\n").startswith(b"ERR denied ") for outsider in outsiders)
+            words_ok(billing.ask("release", b"held"))
+
+
+def test_an_application_that_loses_rights_is_disconnected(env):
+    """Its watches end, and its locks outlast its connections. Other applications and a [socket] section of the same name are unaffected."""
+    sockets = {"gone": {"prefix": "old/", "path": "{dir}/gone.sock"}}
+    with AppCluster(env, n_members=1, sockets=sockets) as cluster, contextlib.ExitStack() as stack:
+        for name in ("gone", "frozen", "stays"):
+            app(cluster, "add", name)
+        holder, watcher, frozen, stays = (stack.enter_context(cluster.connect_as(name)) for name in ("gone", "gone", "frozen", "stays"))
+        rival, section = stack.enter_context(cluster.connect()), stack.enter_context(Connection(f"{cluster.dir}/gone.sock"))
+        words_ok(holder.ask("hold", b"lock", b"1"))
+        assert watcher.ask("watch", b"k")[0] == b"AT"
+        words_ok(frozen.ask("put", b"k", b"1"))
+        rival.send(b"hold -w 60 gone/lock 2\n")
+        app(cluster, "set", "stays", "--quota", "1MiB")
+        app(cluster, "set", "frozen", "--access", "read")
+        app(cluster, "remove", "gone")
+        assert holder.receive_line() is None and frozen.receive_line() is None
+        holder.close()
+        assert all(line.startswith(b"AT ") for line in iter(watcher.receive_line, None))
+        words_ok(stays.ask("put", b"k", b"1"))
+        words_ok(section.ask("put", b"k", b"old"))
+        assert not select.select([rival.socket], [], [], 0.5)[0], "the lock was released while its holder could still rely on it"
+        words_error(cluster.ask_as("frozen", "put", b"k", b"2"), "denied")
+        assert first_reply(cluster.connect_as("gone"), b"get k\n").startswith(b"ERR denied ")
+        app(cluster, "add", "gone", "--prefix", "old/")
+        assert words_value(cluster.ask_as("gone", "get", b"k"))[1] == b"old"
+        words_ok(rival.receive())
+
+
+def test_applications_in_an_outage(env):
+    """A bridge keeps its table without a quorum. A restarted bridge has none, and says so until a leader is back."""
+    with AppCluster(env, n_members=2, bridge={"request_timeout_ms": 3000}) as cluster:
+        app(cluster, "add", "billing")
+        cluster.wait("a write", lambda: cluster.ask_as("billing", "put", b"k", b"1")[0] == b"OK")
+        cluster.wait_agreement()
+        leader = cluster.members[cluster.wait_leader()]
+        leader.kill()
+        assert words_value(cluster.ask_as("billing", "get", "-s", b"k"))[1] == b"1"
+        cluster.restart_bridge()
+        words_error(cluster.ask_as("billing", "get", "-s", b"k"), "no_quorum")
+        leader.start()
+        cluster.wait("a read", lambda: cluster.ask_as("billing", "get", b"k")[0] == b"VALUE", timeout=60)
+
+
+def test_an_application_and_a_section_both_limit_a_prefix(env):
+    """The lower quota applies, and health and the metrics show it once."""
+    sockets = {"billing": {"prefix": "billing/", "max": "128KiB", "path": "{dir}/billing.sock"}}
+    with Cluster(env, n_members=1, sockets=sockets, raft={"metrics_listen": "{dir}/%i.metrics"}) as cluster, Connection(f"{cluster.dir}/billing.sock") as client:
+        app(cluster, "add", "billing", "--quota", "1MiB")
+        words_ok(client.ask("put", b"a", LARGE))
+        words_error(client.ask("put", b"b", LARGE), "quota")
+        app(cluster, "set", "billing", "--quota", "64KiB")
+        words_error(client.ask("put", b"b", b"small"), "quota")
+        assert json.loads(cluster.raftctl("health", "--json").stdout)["quotas_differ"] == []
+        assert b"raftctl app set billing --quota" in cluster.raftctl("health").stdout
+        metrics = exchange(f"{cluster.dir}/1.metrics", "/metrics")[2].splitlines()
+        assert [line.split()[-1] for line in metrics if line.startswith("raftkv_application_limit_bytes")] == ["65536"]
+        app(cluster, "set", "billing", "--quota", "none")
+        words_ok(client.ask("put", b"b", b"small"))
