@@ -1,6 +1,7 @@
 #include "bridge/state_directory.h"
 
 #include "common/service/service.h"
+#include "kv/client/links/saved_members.h"
 #include "kv/protocol/request.h"
 
 #include <errno.h>
@@ -13,7 +14,6 @@
 #include <syslog.h>
 #include <unistd.h>
 
-#define FILE_SIZE_MAX 16384u /* This is enough for two lists of 15 members with the longest endpoints. */
 #define PATH_SIZE 4096u
 
 /* Builds the path of a file in $STATE_DIRECTORY. Returns false if there is no such directory. */
@@ -27,103 +27,46 @@ static bool find_path(const char *name, char path[PATH_SIZE])
 
 /* The file that lists the members -------------------------------------------------------------------- */
 
-/* The items of the file. Releases before 0.6 write and read only the first. */
-enum item { ITEM_MEMBERS, ITEM_CONFIGURED };
-
-/* Decodes the file that lists the cluster's members. The file holds a reply frame, so a wrong checksum or cluster id reveals an unusable
- * file. */
-static bool decode(const char *cluster_name, const uint8_t *data, size_t size, enum item which, struct kv_membership *ret)
-{
-	struct kv_frame_reader reader;
-	struct kv_frame_item item;
-	return kv_frame_read(data, size, KV_FRAME_REPLIES, kv_cluster_id(cluster_name), &reader) == KV_FRAME_OK &&
-	       kv_frame_next(&reader, &item) && (which == ITEM_MEMBERS || kv_frame_next(&reader, &item)) &&
-	       kv_membership_decode(item.body, item.size, ret) && ret->count > 0;
-}
-
-static bool read_item(const char *cluster_name, enum item which, struct kv_membership *ret_membership)
-{
-	uint64_t data[FILE_SIZE_MAX / sizeof(uint64_t)];
-	char path[PATH_SIZE];
-	if (!find_path("members", path))
-		return false;
-	FILE *file = fopen(path, "rb");
-	if (file == NULL)
-		return false;
-	size_t size = fread(data, 1, sizeof data, file);
-	(void)fclose(file);
-	if (decode(cluster_name, (const uint8_t *)data, size, which, ret_membership))
-		return true;
-	if (which == ITEM_MEMBERS)
-		service_log(LOG_NOTICE, "memory-ignored", "ignored %s: it is corrupt, or does not belong to the cluster %s", path,
-			    cluster_name);
-	return false;
-}
-
 bool state_read_members(const char *cluster_name, struct kv_membership *ret_membership)
 {
-	return read_item(cluster_name, ITEM_MEMBERS, ret_membership);
+	struct saved_members saved;
+	char path[PATH_SIZE];
+	int r = find_path(SAVED_MEMBERS_NAME, path) ? saved_members_read(path, cluster_name, &saved) : -ENOENT;
+	if (r == 0)
+		*ret_membership = saved.membership;
+	if (r == -EBADMSG)
+		service_log(LOG_NOTICE, "memory-ignored", "ignored %s: it is corrupt, or does not belong to the cluster %s", path,
+			    cluster_name);
+	return r == 0;
 }
 
 bool state_members_are_outdated(const char *cluster_name, const struct kv_membership *configured)
 {
-	struct kv_membership before;
-	if (!read_item(cluster_name, ITEM_CONFIGURED, &before))
-		return false;
-	for (uint32_t k = 0; k < before.count && before.count == configured->count; k++)
-		if (before.members[k].id != configured->members[k].id ||
-		    strcmp(before.members[k].client, configured->members[k].client) != 0)
-			return true;
-	return before.count != configured->count;
+	struct saved_members saved;
+	char path[PATH_SIZE];
+	return find_path(SAVED_MEMBERS_NAME, path) && saved_members_read(path, cluster_name, &saved) == 0 &&
+	       saved_members_are_outdated(&saved, configured);
 }
 
 bool state_members_are_newer(const char *file)
 {
 	char path[PATH_SIZE];
 	struct stat own, other;
-	if (!find_path("members", path) || stat(path, &own) != 0 || stat(file, &other) != 0)
+	if (!find_path(SAVED_MEMBERS_NAME, path) || stat(path, &own) != 0 || stat(file, &other) != 0)
 		return false;
 	return own.st_mtim.tv_sec != other.st_ctim.tv_sec ? own.st_mtim.tv_sec > other.st_ctim.tv_sec
 							  : own.st_mtim.tv_nsec > other.st_ctim.tv_nsec;
 }
 
-static bool write_file(const char *path, const struct kv_frame *frame)
-{
-	FILE *file = fopen(path, "wb");
-	if (file == NULL)
-		return false;
-	bool written = fwrite(frame->buf, 1, frame->len, file) == frame->len;
-	return fclose(file) == 0 && written;
-}
-
-static bool add_item(struct kv_frame *frame, const struct kv_membership *membership)
-{
-	uint8_t *body = kv_frame_add(frame, 0, KV_REQUEST_MEMBERS, (uint32_t)kv_membership_size(membership));
-	if (body != NULL)
-		kv_membership_encode(body, membership);
-	return body != NULL;
-}
-
-/* The file is not synced, because clients would wait for the disk. A file that a power failure truncated is detected and ignored. */
 void state_write_members(const char *cluster_name, const struct kv_membership *membership, const struct kv_membership *configured)
 {
-	struct kv_frame frame = {0};
-	char path[PATH_SIZE], fresh[PATH_SIZE];
-	if (!find_path("members", path) || !find_path("members.new", fresh))
-		return;
-	struct kv_membership listed = *configured;
-	for (uint32_t k = 0; k < listed.count; k++)
-		listed.members[k].role = KV_MEMBER_VOTER; /* The encoding needs a role, and the configuration file has none. */
-	kv_frame_begin(&frame);
-	if (add_item(&frame, membership) && add_item(&frame, &listed)) {
-		kv_frame_finish(&frame, KV_FRAME_REPLIES, kv_cluster_id(cluster_name));
-		if (!write_file(fresh, &frame) || rename(fresh, path) < 0)
-			service_log_lasting(
-				LOG_WARNING, "memory-failed", NULL,
-				"cannot write %s: %s; after a restart the bridge will know only the members in the configuration file",
-				path, strerror(errno));
-	}
-	kv_frame_free(&frame);
+	const struct saved_members saved = {.membership = *membership, .configured = *configured};
+	char path[PATH_SIZE];
+	int r = find_path(SAVED_MEMBERS_NAME, path) ? saved_members_write(path, cluster_name, &saved) : 0;
+	if (r < 0)
+		service_log_lasting(LOG_WARNING, "memory-failed", NULL,
+				    "cannot write %s: %s; after a restart the bridge will know only the members in the configuration file",
+				    path, strerror(-r));
 }
 
 /* The file "cluster" has one hexadecimal number a line: the hash of the name, the cluster's id, and the ids of the clusters left. */

@@ -15,8 +15,7 @@
 
 /* Reads the saved members. Returns false if the file is missing, corrupt, or from another cluster. */
 bool state_read_members(const char *cluster_name, struct kv_membership *ret_membership);
-/* Returns true if the members were saved while the configuration file had other addresses than `configured`. The host may then be a clone,
- * and the saved members may be those of the original cluster. */
+/* Applies saved_members_are_outdated to the saved members, if there are any. */
 bool state_members_are_outdated(const char *cluster_name, const struct kv_membership *configured);
 /* Returns true if the members were saved after `file` was last changed or copied here. */
 bool state_members_are_newer(const char *file);
