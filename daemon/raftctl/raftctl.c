@@ -555,7 +555,7 @@ static int run_command(struct ctl *ctl, const struct ctl_command *command, const
 		ctl_discover(ctl, CTL_LIST_NEWEST);
 	ctl->deadline_us = ctl_deadline_us(ctl);
 	if (ctl->options.id != 0 && config_find_member(&ctl->known, ctl->options.id) == NULL)
-		return ctl_fail(CTL_USAGE, "there is no member %llu in the cluster or in %s. See 'raftctl member list'",
+		return ctl_fail(CTL_USAGE, "there is no member %llu in the cluster or at an address in %s. See 'raftctl member list'",
 				(unsigned long long)ctl->options.id, ctl->options.config_path);
 	return check_output(command->run(ctl));
 }

@@ -5,6 +5,7 @@
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
+#include "daemon/raftd/operations/members_file.h"
 #include "daemon/raftd/operations/monitor.h"
 #include "daemon/raftd/requests/requests.h"
 
@@ -51,6 +52,7 @@ struct server {
 	struct reads reads;
 	struct machine machine;
 	struct reload reload;
+	struct members_file members_file;
 	struct health health;
 	struct member_monitor monitor;
 	struct admin admin;
@@ -145,6 +147,7 @@ static uint64_t server_turn(struct server *server)
 		return NO_TIMER;
 	}
 	reload_tick(&server->reload);
+	members_file_tick(&server->members_file);
 	access_tend(&server->access);
 	uint64_t wait_us = manager_tick(&server->manager);
 	wait_us = min_u64(wait_us, writes_tick(&server->writes));
@@ -267,6 +270,7 @@ static bool server_join_parts(struct server *server)
 	struct reads *reads = &server->reads;
 	server->manager.member = member;
 	limit_init(limit, member);
+	members_file_init(&server->members_file, member);
 	clients_init(clients, member, limit->fast_bytes);
 	*access = (struct access){.member = member, .clients = clients};
 	reads_init(reads, member, clients, writes);

@@ -1,5 +1,6 @@
 /* What a replica tells about itself: status, membership, entries of its log. It changes nothing. */
 #include "common/base/minmax.h"
+#include "daemon/replicator/config_index.h"
 #include "daemon/replicator/untagged.h"
 #include "daemon/replicator/entries/entries.h"
 #include "daemon/replicator/members/members.h"
@@ -269,6 +270,11 @@ int replicator_read_log(struct replicator *replica, uint64_t first_index, struct
 		if (ret_entries[k].type == RAFT_ENTRY_SUBMITTED)
 			ret_entries[k] = raft_entry_untagged(ret_entries[k]);
 	return r > 0 ? -EIO : r;
+}
+
+uint64_t replica_config_index(const struct replicator *replica)
+{
+	return replica->status.config_index;
 }
 
 void replicator_get_membership(const struct replicator *replica, struct replicator_membership *ret_membership)

@@ -2,10 +2,11 @@
  * Finds out who the members are, sends a command's requests to them through the engine, and explains why no reply came.
  *
  * The cluster's log decides who the members are, and raft.conf may be outdated. So raftctl asks the members in raft.conf for the current
- * list. If no member responds in time, raftctl uses the list in raft.conf.
+ * list. If none responds in time, raftctl asks the members that this host has saved, and failing that uses the list in raft.conf.
  */
 #include "daemon/raftctl/raftctl.h"
 
+#include "daemon/raftctl/cluster/saved.h"
 #include "kv/client/links/membership.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
@@ -138,17 +139,48 @@ static void ask_for_members(struct ctl *ctl, bool first_will_do)
 		for (unsigned j = 0; answered[k] && (!has_leader || is_displaced[k]) && j < ctl->config.n_members; j++)
 			if (ctl->config.members[j].id == file.members[k].id)
 				ctl->config.members[j] = file.members[k];
+}
+
+/* Returns true if another member has taken over the address of member `id`, as a replacement does. */
+static bool is_replaced(struct ctl *ctl, uint64_t id)
+{
+	struct kv_member_status status;
+	if (ctl_connect(ctl, id) != CTL_OK)
+		return false;
+	const struct kv_answer_body *answer = links_ask_one(&ctl->links, id, KV_REQUEST_STATUS, ctl->links.connect_us);
+	bool replaced = answer != NULL && kv_status_decode(answer->data, answer->size, &status) && status.id != id;
+	links_close(&ctl->links);
+	return replaced;
+}
+
+static void list_known_members(struct ctl *ctl, const struct config *file)
+{
 	ctl->known = ctl->config;
-	for (unsigned k = 0; k < file.n_members && ctl->known.n_members < RAFT_MEMBERS_MAX; k++)
-		if (config_find_member(&ctl->config, file.members[k].id) == NULL)
-			ctl->known.members[ctl->known.n_members++] = file.members[k];
+	for (unsigned k = 0; k < file->n_members && ctl->known.n_members < RAFT_MEMBERS_MAX; k++) {
+		uint64_t id = file->members[k].id;
+		if (config_find_member(&ctl->config, id) != NULL)
+			continue;
+		ctl->known.members[ctl->known.n_members++] = file->members[k];
+		if (id == ctl->options.id && is_replaced(ctl, id))
+			ctl->known.n_members--;
+	}
 }
 
 void ctl_discover(struct ctl *ctl, enum ctl_list which)
 {
-	ctl->known = ctl->config;
-	if (ctl_read_access(ctl) && ctl_connect(ctl, 0) == CTL_OK)
-		ask_for_members(ctl, which == CTL_LIST_FIRST);
+	static struct config file;
+	struct kv_membership found;
+	ctl->known = file = ctl->config;
+	if (!ctl_read_access(ctl) || ctl_connect(ctl, 0) != CTL_OK)
+		return;
+	ask_for_members(ctl, which == CTL_LIST_FIRST);
+	if (ctl->membership.count == 0 && ctl_ask_saved_members(ctl, &found)) {
+		links_close(&ctl->links);
+		membership_to_config(&found, &ctl->config);
+		if (ctl_connect(ctl, 0) == CTL_OK)
+			ask_for_members(ctl, which == CTL_LIST_FIRST);
+	}
+	list_known_members(ctl, &file);
 }
 
 /* Requests ------------------------------------------------------------------------------------------- */

@@ -75,6 +75,17 @@ const struct kv_follower *ctl_heard_since(const struct ctl_replication *replicat
 	return heard ? row : NULL;
 }
 
+/* A member that has taken over another one's address must not be shown under that one's id. */
+static void drop_replies_of_others(struct survey *survey)
+{
+	for (unsigned k = 0; k < survey->n; k++) {
+		struct status_member *member = &survey->members[k];
+		survey->is_other[k] = member->has_status && member->status.id != member->id;
+		if (survey->is_other[k])
+			*member = (struct status_member){.id = member->id, .client = member->client};
+	}
+}
+
 int survey_take(struct ctl *ctl, struct survey *ret)
 {
 	struct links *links = &ctl->links;
@@ -85,6 +96,7 @@ int survey_take(struct ctl *ctl, struct survey *ret)
 	survey_ask(links, id != 0 ? 1 : ctl->config.n_members, min_u64(timeout_us, links->connect_us),
 		   min_u64(timeout_us, links->connect_us + REPLY_US), ret);
 	(void)links_report_refusal(links);
+	drop_replies_of_others(ret);
 	ret->leader = status_leader(ret->members, ret->n_members);
 	uint64_t leader_id = ret->leader != NULL ? ret->leader->id : id != 0 ? ret->members[0].status.leader : 0;
 	ctl_ask_replication(ctl, ctl->options.live ? 0 : leader_id, &ret->replication);
@@ -105,6 +117,8 @@ unsigned survey_reachable(const struct survey *survey)
 
 const char *survey_explain_absence(const struct survey *survey, unsigned link)
 {
+	if (survey->is_other[link])
+		return "unreachable, because another member replies";
 	return survey->refuses[link] ? "is running, but rejects the credentials of this host," : "unreachable";
 }
 

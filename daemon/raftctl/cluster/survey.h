@@ -29,6 +29,7 @@ struct survey {
 	bool refuses[RAFT_MEMBERS_MAX]; /* The member rejects this host's credentials, and `refusals` has the reason. */
 	enum transport_refusal refusals[RAFT_MEMBERS_MAX];
 	/* Only survey_take fills the remaining fields. */
+	bool is_other[RAFT_MEMBERS_MAX];       /* Another member replies at this one's address. */
 	const struct kv_member_status *leader; /* NULL: no member that replied is the leader */
 	struct ctl_replication replication;    /* members[k].replication points into this table. */
 };

@@ -7,6 +7,7 @@
 #include "daemon/raftctl/raftctl.h"
 
 #include "daemon/raftctl/offline/backup_file.h"
+#include "daemon/raftctl/offline/restore_files.h"
 #include "daemon/raftctl/offline/data_directory.h"
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
@@ -197,6 +198,7 @@ static int backup_file(struct ctl *ctl, const char *path, struct kv_backup_heade
 	}
 	print_result(stdout, ret_header, path);
 	report_stored(ctl, ret_header);
+	restore_files_compare(ctl);
 	return CTL_OK;
 }
 
@@ -247,6 +249,7 @@ static int backup_stream(struct ctl *ctl, FILE *to, const char *path)
 		return code;
 	print_result(stderr, &header, path);
 	report_stored(ctl, &header);
+	restore_files_compare(ctl);
 	return CTL_OK;
 }
 

@@ -117,8 +117,8 @@ static void print_text(const struct health_command *health)
 	if (health->keys == KEY_LISTS_DIFFER)
 		puts("access keys: [!]differ: the members accept different credentials; 'raftctl key show' prints the differences");
 	if (health->keys == KEY_LISTS_COPY_OUTDATED)
-		puts("access keys: [!]outdated copy: a restore would use the outdated authorized_keys of this host; run 'raftctl key "
-		     "save'");
+		puts("access keys: [!]outdated copy: a restore would accept revoked keys from this host's authorized_keys; run "
+		     "'raftctl init --from-cluster'");
 }
 
 static void write_json(const struct health_command *health, struct json *json)

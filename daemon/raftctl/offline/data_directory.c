@@ -7,6 +7,7 @@
 #include "common/base/minmax.h"
 #include "daemon/raft/snapshot_meta.h"
 #include "daemon/storage/snapshots/snapshots.h"
+#include "kv/client/links/saved_members.h"
 #include "kv/store/snapshots/snapshot_stream.h"
 
 #include <dirent.h>
@@ -331,7 +332,7 @@ static int give_to_owner(const char *directory)
 static int check_nothing_foreign(const char *directory)
 {
 	static const char *const ours[] = {"lock",   "lost+found", "promise",  "fenced",  "segment-", "snapshot-",
-					   "spare-", "removed-",   "reserve-", "newest-", "conflict"};
+					   "spare-", "removed-",   "reserve-", "newest-", "conflict", SAVED_MEMBERS_NAME};
 	const struct dirent *entry;
 	int code = CTL_OK;
 	DIR *dir = opendir(directory);

@@ -9,6 +9,7 @@
 #include "daemon/raftctl/offline/data_directory.h"
 #include "daemon/raftctl/cluster/survey.h"
 #include "daemon/raftctl/offline/backup_file.h"
+#include "daemon/raftctl/offline/restore_files.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -49,6 +50,8 @@ int ctl_restore(struct ctl *ctl)
 		return CTL_USAGE;
 	int code = ctl_check_neighbours(ctl, id, &advice);
 	if (code == CTL_OK)
+		code = restore_files_check(ctl);
+	if (code == CTL_OK)
 		code = ctl_read_backup(ctl->arguments[0], &header, &store);
 	if (code == CTL_OK && kv_store_level(store) > RAFT_LEVEL_MAX)
 		code = ctl_fail(CTL_FAILED,
@@ -69,8 +72,10 @@ int ctl_restore(struct ctl *ctl)
 					  .others_join = true};
 	code = ctl_data_create(ctl, ctl->options.data, &data, store);
 	kv_store_free(store);
-	if (code == CTL_OK)
-		printf("OK revision %" PRIu64 ", %" PRIu64 " keys. Start member %" PRIu64 ", then the others with empty data directories\n",
-		       header.applied, stats.keys, id);
+	if (code != CTL_OK)
+		return code;
+	restore_files_check_keys(ctl);
+	printf("OK revision %" PRIu64 ", %" PRIu64 " keys. Start member %" PRIu64 ", then the others with empty data directories\n",
+	       header.applied, stats.keys, id);
 	return code;
 }

@@ -93,6 +93,16 @@ static void ask_members(struct key_list *list)
 	}
 }
 
+static bool has_revoked_key(const struct key_list *list)
+{
+	for (size_t k = 0; k < keyring_size(list->file); k++) {
+		const struct key_line *line = keyring_at(list->file, k);
+		if (!keyring_has(list->ring, &line->key, line->role, line->member))
+			return true;
+	}
+	return false;
+}
+
 enum key_lists key_lists_compare(struct ctl *ctl)
 {
 	struct key_list list = {0};
@@ -104,7 +114,7 @@ enum key_lists key_lists_compare(struct ctl *ctl)
 	else if (list.in_log && key_path(ctl->options.config_path, "authorized_keys", list.file_path) != NULL &&
 		 keyring_read(list.file_path, &list.file, ctl_ignore_error, NULL) == 0 && keyfiles_has_members(list.file) &&
 		 keyring_digest(list.file) != keyring_digest(list.ring))
-		result = KEY_LISTS_COPY_OUTDATED;
+		result = has_revoked_key(&list) ? KEY_LISTS_COPY_OUTDATED : KEY_LISTS_COPY_INCOMPLETE;
 	key_list_close(&list);
 	return result;
 }

@@ -69,8 +69,9 @@ int key_list_refresh(struct ctl *ctl) __attribute__((warn_unused_result));
 
 enum key_lists {
 	KEY_LISTS_AGREE,
-	KEY_LISTS_DIFFER,	 /* The members read their lists from files, and those files differ. */
-	KEY_LISTS_COPY_OUTDATED, /* This host's authorized_keys differs from the list in the log. */
+	KEY_LISTS_DIFFER,	   /* The members read their lists from files, and those files differ. */
+	KEY_LISTS_COPY_OUTDATED,   /* This host's authorized_keys has a key that the list in the log has lost. */
+	KEY_LISTS_COPY_INCOMPLETE, /* It only lacks newer keys, as after every join. */
 };
 /* Compares the lists of all members that are already connected. */
 enum key_lists key_lists_compare(struct ctl *ctl);
