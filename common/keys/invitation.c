@@ -42,6 +42,14 @@ bool keyring_has_invitations(const struct keyring *ring)
 	return false;
 }
 
+unsigned keyring_invitation_level(const struct keyring *ring)
+{
+	for (size_t k = 0; k < keyring_size(ring); k++)
+		if (keyring_at(ring, k)->extra_uses > 0)
+			return INVITATION_USES_LEVEL;
+	return INVITATION_LEVEL;
+}
+
 /* The trade ------------------------------------------------------------------------------------------------ */
 
 enum key_role key_trade_role(unsigned index)
@@ -108,6 +116,15 @@ static bool has_all_keys(const struct keyring *list, const struct key_line *invi
 	return true;
 }
 
+/* An invitation with several uses stays open, so a host's repetition is recognised by its key and its name. It must not cost a second use.
+ */
+static bool has_admitted_client(const struct keyring *list, const struct key_trade *trade)
+{
+	const struct key_line *line = keyring_find(list, &trade->keys[TRADE_CLIENT_KEY]);
+
+	return line != NULL && line->role == KEY_CLIENT && strcmp(line->comment, trade->host) == 0;
+}
+
 /* Fills the empty `next`. Returns as keyring_add does. A key of zeros is rejected, because no member could decode a list with it. */
 static int add_traded(struct keyring *next, const struct keyring *list, const struct key_line *invitation, const struct key_trade *trade,
 		      uint64_t now_s)
@@ -116,8 +133,12 @@ static int add_traded(struct keyring *next, const struct keyring *list, const st
 	struct key_line used = *invitation;
 	int r = 0;
 
-	memcpy(used.host, trade->host, sizeof(used.host));
-	used.expires_s = now_s + INVITATION_USED_S;
+	if (used.extra_uses > 0) {
+		used.extra_uses--;
+	} else {
+		memcpy(used.host, trade->host, sizeof(used.host));
+		used.expires_s = now_s + INVITATION_USED_S;
+	}
 	for (size_t k = 0; r == 0 && k < keyring_size(list); k++)
 		r = keyring_add(next, keyring_at(list, k) == invitation ? &used : keyring_at(list, k));
 	for (unsigned k = 0; r == 0 && k < key_trade_count(invitation->role); k++) {
@@ -133,6 +154,8 @@ enum key_trade_result key_trade_apply(const struct keyring *list, const struct k
 	raft_assert(key_role_is_invitation(invitation->role) && keyring_find(list, &invitation->key) == invitation);
 	if (invitation_is_used(invitation))
 		return has_all_keys(list, invitation, trade) ? KEY_TRADE_E_REPEATED : KEY_TRADE_E_USED;
+	if (invitation->role == KEY_CLIENT_INVITATION && has_admitted_client(list, trade))
+		return KEY_TRADE_E_REPEATED;
 	if (now_s >= invitation->expires_s)
 		return KEY_TRADE_E_EXPIRED;
 	if (invitation->member != 0 && keyring_count(list, KEY_MEMBER, invitation->member) > 0)

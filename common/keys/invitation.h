@@ -1,15 +1,17 @@
 /*
- * Invitations are one-time keys in the cluster's list. A new host connects with one, and trades it for a place in the list for its own
+ * Invitations are short-lived keys in the cluster's list. A new host connects with one, and trades it for a place in the list for its own
  * keys. README.md has the rules and the formats.
  *
- * An invitation is a key_line. Its `comment` is a note for operators, and its `host` is empty until a host has used it.
+ * An invitation is a key_line. Its `comment` is a note for operators, and its `host` is empty until its last use.
  */
 #ifndef RAFT_KV_COMMON_KEYS_INVITATION_H
 #define RAFT_KV_COMMON_KEYS_INVITATION_H
 
 #include "common/keys/keys.h"
 
-#define INVITATION_LEVEL 6u /* the first feature level whose lists can have invitations */
+#define INVITATION_LEVEL 6u	 /* the first feature level whose lists can have invitations */
+#define INVITATION_USES_LEVEL 7u /* the first at which a client invitation can admit several hosts */
+#define INVITATION_USES_MAX 1000u
 /* A used invitation stays in the list for a day. Its host can repeat an interrupted join, and another host learns who has used it. */
 #define INVITATION_USED_S 86400u
 
@@ -27,6 +29,8 @@ struct invitation_id invitation_id(const struct key *public_key);
 /* Returns a copy of `ring` whose invitations are those of `source`, or that has none if `source` is NULL. Returns NULL if out of memory. */
 struct keyring *keyring_with_invitations_of(const struct keyring *ring, const struct keyring *source);
 bool keyring_has_invitations(const struct keyring *ring);
+/* Returns the feature level that a list with invitations needs. */
+unsigned keyring_invitation_level(const struct keyring *ring);
 
 /* The public keys that a new host wants in the list. A client invitation admits only the first one. */
 enum { TRADE_CLIENT_KEY, TRADE_MEMBER_KEY, TRADE_OPERATOR_KEY, TRADE_KEYS };

@@ -63,7 +63,8 @@ struct key_line {
 		uint64_t added_s;   /* when the key was added, in seconds since 1970; 0: not known */
 		uint64_t expires_s; /* when an invitation expires, in seconds since 1970 */
 	};
-	unsigned line; /* line number in authorized_keys; 0: not read from a file */
+	uint32_t extra_uses; /* how many hosts a client invitation admits after the next one */
+	unsigned line;	     /* line number in authorized_keys; 0: not read from a file */
 };
 
 #define KEYRING_CLUSTER_KEYS_MAX 2u			/* Two cluster keys are valid during a key rotation. */

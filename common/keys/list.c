@@ -2,6 +2,7 @@
 #include "common/keys/keys_internal.h"
 
 #include "common/base/hash.h"
+#include "common/keys/invitation.h"
 
 #include <errno.h>
 #include <string.h>
@@ -55,7 +56,7 @@ void keyring_encode(const struct keyring *ring, uint8_t *buf)
 		buf[AT_NAME_LEN] = (uint8_t)name_len;
 		buf[AT_HOST_LEN] = (uint8_t)host_len;
 		memcpy(buf + AT_KEY, line->key.bytes, KEY_SIZE);
-		put_le64(buf + AT_MEMBER, line->member);
+		put_le64(buf + AT_MEMBER, line->role == KEY_CLIENT_INVITATION ? line->extra_uses : line->member);
 		put_le64(buf + AT_ADDED, line->added_s);
 		memcpy(buf + LINE_SIZE, line->comment, name_len);
 		memcpy(buf + LINE_SIZE + name_len, line->host, host_len);
@@ -93,6 +94,10 @@ static size_t decode_line(const uint8_t *bytes, size_t len, struct key_line *ret
 	*ret = (struct key_line){
 		.role = (enum key_role)(role - role_bytes), .member = get_le64(bytes + AT_MEMBER), .added_s = get_le64(bytes + AT_ADDED)};
 	memcpy(ret->key.bytes, bytes + AT_KEY, KEY_SIZE);
+	if (ret->role == KEY_CLIENT_INVITATION && ret->member < INVITATION_USES_MAX) {
+		ret->extra_uses = (uint32_t)ret->member;
+		ret->member = 0;
+	}
 	bool valid = len - LINE_SIZE >= name_len + host_len && key_role_has_member(ret->role) == (ret->member != 0) &&
 		     ret->member <= INT64_MAX && !key_equal(&ret->key, &zero) && decode_text(bytes + LINE_SIZE, name_len, ret->comment) &&
 		     decode_text(bytes + LINE_SIZE + name_len, host_len, ret->host);

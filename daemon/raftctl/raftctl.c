@@ -6,6 +6,7 @@
  */
 #include "daemon/raftctl/raftctl.h"
 
+#include "common/keys/invitation.h"
 #include "daemon/raftctl/join/token.h"
 #include "kv/store/limits.h"
 
@@ -200,9 +201,12 @@ static const struct ctl_command commands[] = {
 	 "--add generates the files for another client host, or for the host of new member N.\n"
 	 "--keys generates credentials for an existing raft.conf; add --rolling if the cluster runs.",
 	 0, RAFT_MEMBERS_MAX, HANDLES_CONFIG, ctl_init},
-	{"invite", "[--client | --replace N] [--ttl TTL] [--json] | --list [--json] | --revoke ID",
+	{"invite",
+	 "[--client [--uses N] | --replace N] [--ttl TTL] [--json] |\n"
+	 "         --list [--json] | --revoke ID",
 	 "Prints the command with which a new host joins the cluster. Its token works once, and\n"
-	 "expires after an hour or after TTL. --client invites a host with only a bridge.\n"
+	 "expires after an hour or after TTL. --client invites a host with only a bridge, or\n"
+	 "with --uses up to N such hosts.\n"
 	 "--replace first removes the dead member N, and revokes the keys of its host.\n"
 	 "--list shows the invitations, and --revoke withdraws one.",
 	 0, 0, HANDLES_CONFIG, ctl_invite},

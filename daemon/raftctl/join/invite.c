@@ -131,6 +131,7 @@ static void add_json_fields(struct json *json, const struct key_line *line)
 	json_string(json, "id", invitation_id(&line->key).text);
 	json_string(json, "role", line->member != 0 ? "member" : "client");
 	json_u64_or_null(json, "member", line->member != 0, line->member);
+	json_u64(json, "uses_left", invitation_is_used(line) ? 0 : line->extra_uses + 1);
 	if (invitation_is_used(line)) {
 		json_null(json, "expires");
 		json_string(json, "used_by", line->host);
@@ -147,7 +148,8 @@ static void print_row(const struct key_line *line)
 	if (invitation_is_used(line))
 		printf("used by %s\n", line->host);
 	else
-		printf("expires in %s\n", ctl_span((line->expires_s - min_u64(line->expires_s, (uint64_t)time(NULL))) * 1000U).text);
+		printf("%sexpires in %s\n", line->extra_uses > 0 ? path_format("%u uses left, ", line->extra_uses + 1).text : "",
+		       ctl_span((line->expires_s - min_u64(line->expires_s, (uint64_t)time(NULL))) * 1000U).text);
 }
 
 static int list_invitations(const struct invite *invite)
@@ -237,6 +239,23 @@ static int check_members(const struct ctl *ctl)
 	return CTL_OK;
 }
 
+/* A leader of an older release could not decode the list, and would give no reason. */
+static int check_level_for_uses(struct ctl *ctl)
+{
+	struct kv_member_status status;
+	int code = ctl_ask_status(ctl, &status);
+	if (code == CTL_OK && status.feature_level < INVITATION_USES_LEVEL)
+		return ctl_fail(CTL_FAILED, "--uses needs feature level %u. See 'raftctl status'", INVITATION_USES_LEVEL);
+	return code;
+}
+
+static struct path describe_invited(const struct key_line *line)
+{
+	if (line->member != 0)
+		return path_format("member %" PRIu64 " once", line->member);
+	return line->extra_uses > 0 ? path_format("%u client hosts", line->extra_uses + 1) : path_format("a client host once");
+}
+
 static void print_token(const struct invite *invite, const struct key *secret, uint64_t ttl_ms)
 {
 	const struct ctl *ctl = invite->ctl;
@@ -258,8 +277,8 @@ static void print_token(const struct invite *invite, const struct key *secret, u
 		json_string(&json, "token", text);
 		ctl_json_end(&json);
 	} else {
-		ctl_note("invitation %s admits %s once, within %s. %s. Run this on the new host:", invitation_id(&line->key).text,
-			 line->member != 0 ? path_format("member %" PRIu64, line->member).text : "a client host", ctl_span(ttl_ms).text,
+		ctl_note("invitation %s admits %s, within %s. %s. Run this on the new host:", invitation_id(&line->key).text,
+			 describe_invited(line).text, ctl_span(ttl_ms).text,
 			 line->member != 0 ? "Keep it as secret as root's password" : "Its holder can read and write all data");
 		printf("raftctl join %s\n", text);
 	}
@@ -301,6 +320,8 @@ static int add_invitation(struct invite *invite, uint64_t ttl_ms)
 	int code = ctl_ask_membership(ctl, &ctl->membership);
 	if (code == CTL_OK)
 		code = check_members(ctl);
+	if (code == CTL_OK && ctl->options.uses > 1)
+		code = check_level_for_uses(ctl);
 	if (code == CTL_OK && !ctl->options.client)
 		code = choose_id(invite); /* A wrong --id is reported before a member is removed. */
 	if (code == CTL_OK && ctl->options.replace != 0)
@@ -309,6 +330,7 @@ static int add_invitation(struct invite *invite, uint64_t ttl_ms)
 		code = keyfiles_make_pair(&pair);
 	invite->line = (struct key_line){.role = ctl->options.client ? KEY_CLIENT_INVITATION : KEY_MEMBER_INVITATION,
 					 .key = pair.public_key,
+					 .extra_uses = ctl->options.uses > 1 ? (uint32_t)ctl->options.uses - 1 : 0,
 					 .expires_s = (uint64_t)time(NULL) + (ttl_ms / 1000U)};
 	if (code == CTL_OK)
 		code = change_list(invite, true);
@@ -327,6 +349,8 @@ static int check_options(const struct ctl_options *options)
 	bool adds = !options->list_invitations && options->revoke == NULL;
 	if (options->client + (options->replace != 0) + options->list_invitations + (options->revoke != NULL) > 1)
 		return ctl_fail(CTL_USAGE, "--client, --replace, --list and --revoke cannot be combined");
+	if (options->uses != 0 && !options->client)
+		return ctl_fail(CTL_USAGE, "--uses needs --client, because the token of a member is for one id");
 	if ((options->ttl != NULL && !adds) || (options->id != 0 && (!adds || options->client)))
 		return ctl_fail(CTL_USAGE, "--ttl is only for a new invitation, and --id only for that of a member");
 	return CTL_OK;

@@ -402,7 +402,7 @@ static int check_change(struct replicator *replica, const struct raft_config *co
 {
 	struct key_stamp base = keyring_stamp(next), now = keyring_stamp(replica->keys.list);
 	int r = 0;
-	unsigned level = keyring_has_invitations(next) ? INVITATION_LEVEL : RAFT_LEVEL_KEYS;
+	unsigned level = keyring_has_invitations(next) ? keyring_invitation_level(next) : RAFT_LEVEL_KEYS;
 	if (config->identity == 0 || config->level < level)
 		(void)snprintf(why, KEY_WHY_SIZE, "the cluster is at feature level %u, and this needs level %u", config->level, level);
 	else if (keyring_encoded_size(next) > KEYRING_BYTES_MAX)

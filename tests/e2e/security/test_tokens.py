@@ -47,7 +47,7 @@ def test_bad_tokens(env):
         hosts[3].expect("join", token)
         new.fails(4, "already used by 10.0.0.3", "join", token)
         listed = json.loads(first.expect("invite", "--list", "--json"))["invitations"]
-        assert listed == [{"id": used["id"], "role": "client", "member": None, "expires": None, "used_by": "10.0.0.3"}]
+        assert listed == [{"id": used["id"], "role": "client", "member": None, "uses_left": 0, "expires": None, "used_by": "10.0.0.3"}]
         first.expect("key", "remove", "10.0.0.3")
         hosts[3].fails(4, "already used by 10.0.0.3", "join", token)
 
