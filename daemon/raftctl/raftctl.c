@@ -190,7 +190,7 @@ static const struct ctl_command commands[] = {
 	 ctl_reload},
 	{"snapshot", "--id N", "Makes member N write a snapshot now.", 0, 0, 0, ctl_snapshot},
 	{"init",
-	 "[--name NAME] [--force] (N | HOST…) | --from-cluster [ENDPOINT] |\n"
+	 "[--json] [--name NAME] [--force] (N | HOST…) | --from-cluster [ENDPOINT] |\n"
 	 "         --start [--name NAME] [--ignore-peers] HOST |\n"
 	 "         --add HOST… | --add --id N HOST | --keys [--rolling]",
 	 "Writes raft.conf and the credentials of a new cluster, with N members on this host or one\n"
@@ -199,7 +199,8 @@ static const struct ctl_command commands[] = {
 	 "It fails if members of an existing cluster connect here, unless --ignore-peers is given.\n"
 	 "--from-cluster updates the members in raft.conf, and asks the member at ENDPOINT if given.\n"
 	 "--add generates the files for another client host, or for the host of new member N.\n"
-	 "--keys generates credentials for an existing raft.conf; add --rolling if the cluster runs.",
+	 "--keys generates credentials for an existing raft.conf; add --rolling if the cluster runs.\n"
+	 "--json says whether anything was changed.",
 	 0, RAFT_MEMBERS_MAX, HANDLES_CONFIG, ctl_init},
 	{"invite",
 	 "[--client [--uses N] | --replace N] [--ttl TTL] [--json] |\n"
@@ -210,10 +211,11 @@ static const struct ctl_command commands[] = {
 	 "--replace first removes the dead member N, and revokes the keys of its host.\n"
 	 "--list shows the invitations, and --revoke withdraws one.",
 	 0, 0, HANDLES_CONFIG, ctl_invite},
-	{"join", "[--force] (TOKEN | FILE | -) [ADDRESS]",
+	{"join", "[--force] [--json] (TOKEN | FILE | -) [ADDRESS]",
 	 "Makes this host a member or a client host of the token's cluster, and starts its units.\n"
 	 "ADDRESS is this host's address, by default the one from which it reaches the cluster.\n"
-	 "--force replaces another cluster's files. An interrupted join can be repeated.",
+	 "--force replaces another cluster's files. The command can be repeated, also with a new\n"
+	 "token, and --json says whether it has changed anything.",
 	 1, 2, HANDLES_CONFIG, ctl_join},
 	{"key",
 	 "new ROLE [NAME] | show [--json] | add ROLE KEY [NAME] [on HOST] |\n"

@@ -37,7 +37,8 @@ struct ctl {
 	char **arguments;
 	struct links links;
 	uint64_t deadline_us; /* Requests to the members fail at this time. */
-	bool wrote; /* An earlier request has already modified the cluster, so error messages must not say "Nothing was changed". */
+	bool wrote;   /* An earlier request has already modified the cluster, so error messages must not say "Nothing was changed". */
+	bool changed; /* init or join has changed a file, a unit or the membership. */
 	/* The result of the last successful ctl_ask. answer.data is valid until the next request. */
 	struct kv_answer_body answer;
 	uint64_t answerer_id;
@@ -108,6 +109,8 @@ void ctl_format_bytes(char text[CTL_BYTES_TEXT_SIZE], uint64_t bytes); /* writes
 /* These two functions enclose a JSON object that is one line on stdout. */
 struct json ctl_json_begin(void);
 void ctl_json_end(struct json *json);
+/* Runs init or join. With --json their text goes to stderr, and after a success stdout gets ctl->changed. */
+int ctl_run_reporting_change(struct ctl *ctl, int (*run)(struct ctl *ctl));
 
 /* The commands --------------------------------------------------------------------------------------- */
 

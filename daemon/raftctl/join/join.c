@@ -105,6 +105,18 @@ static bool has_files_of_cluster(const struct join *join)
 	return has_key;
 }
 
+/* A replaced member on this host never learns of the revocation, and is then the only one that accepts the host's keys. */
+static bool is_revoked(struct ctl *ctl)
+{
+	struct links *links = &ctl->links;
+	if (ctl->membership.count == 0)
+		return links_count_refused(links) > 0;
+	if (ctl_connect(ctl, 0) != CTL_OK)
+		return false;
+	links_ask_all(links, KV_REQUEST_LEADER, links->connect_us, links->connect_us);
+	return links_next_answer(links) == NULL && links_count_refused(links) > 0 && links_count_up(links) <= 1;
+}
+
 /* Connects with the files of this host. Fails silently with CTL_NEGATIVE if the cluster has revoked their keys. */
 static int connect_with_files(struct ctl *ctl)
 {
@@ -112,7 +124,7 @@ static int connect_with_files(struct ctl *ctl)
 		return CTL_USAGE;
 	ctl->membership.count = 0;
 	ctl_discover(ctl, CTL_LIST_NEWEST);
-	if (ctl->membership.count == 0 && links_count_refused(&ctl->links) > 0)
+	if (is_revoked(ctl))
 		return CTL_NEGATIVE;
 	ctl->deadline_us = ctl_deadline_us(ctl);
 	return ctl_ask_membership(ctl, &ctl->membership);
@@ -121,9 +133,7 @@ static int connect_with_files(struct ctl *ctl)
 /* Returns true if the host's present files are for this other member of the same cluster. */
 static bool is_previous_member(const struct join *join, uint64_t id)
 {
-	const struct path key = path_beside(join->previous.config_path, path_format("private/%s", keyfiles_name(KEY_MEMBER, id).text).text);
-	return join->is_same_cluster && id != join->token.member &&
-	       (path_exists(key) || path_exists(path_format("%s.encrypted", key.text)));
+	return join->is_same_cluster && id != join->token.member && previous_has_key(join->previous.config_path, KEY_MEMBER, id);
 }
 
 /* Checking this host ---------------------------------------------------------------------------------- */
@@ -145,7 +155,16 @@ static int choose_address(struct join *join)
 	(void)snprintf(join->own.client, sizeof join->own.client, format, host, config_port_of(join->token.endpoints[0]));
 	if (!key_trade_is_host(host) || !config_parse_endpoint(join->own.peer, &why) || endpoint_host_is_loopback(host))
 		return ctl_fail(CTL_USAGE, "other hosts cannot reach this one at %s. Write its address after the token", host);
-	return join->own.id != 0 ? start_check_endpoints(join->own.peer, join->own.client) : CTL_OK;
+	return CTL_OK;
+}
+
+/* A host that returns after its replacement still runs the old member. The leader admits a host only at an address that no member has, so a
+ * successful trade proves that this member has left, and may be stopped. */
+static bool replaces_running_member(const struct join *join)
+{
+	const struct config_member *running = join->previous.running;
+	return running != NULL && join->own.id != 0 && is_previous_member(join, running->id) &&
+	       strcmp(running->peer, join->own.peer) == 0 && hosts_is_usual(join->previous.config_path);
 }
 
 /* Checks or writes a raft.conf with these members and the new one. */
@@ -198,10 +217,13 @@ static int check_host(struct join *join)
 		previous->kind = PREVIOUS_SAMPLE;
 	/* The files of the same cluster are outdated, and those of an interrupted join are a mixture. Neither needs --force. */
 	bool is_harmless = previous->running == NULL && (join->is_same_cluster || (join->keys.were_saved && previous->with_data == NULL));
-	int code = previous_check(previous, join->ctl->options.force || is_harmless);
+	int code = choose_address(join);
+	if (code != CTL_OK || replaces_running_member(join))
+		return code;
+	code = previous_check(previous, join->ctl->options.force || is_harmless);
 	if (code == CTL_OK)
 		code = check_previous_members(join);
-	return code == CTL_OK ? choose_address(join) : code;
+	return code == CTL_OK && join->own.id != 0 ? start_check_endpoints(join->own.peer, join->own.client) : code;
 }
 
 /* The members are not known yet, so the trial has only this host. */
@@ -282,10 +304,11 @@ static int compare_clocks(struct ctl *ctl)
 static int install_files(struct join *join, const struct key_pair *cluster, const struct keyring *list)
 {
 	struct previous_setup *previous = &join->previous;
-	int code = CTL_OK;
-	for (unsigned k = 0; code == CTL_OK && k < previous->config.n_members; k++)
-		if (is_previous_member(join, previous->config.members[k].id))
-			code = start_disable_member(join->ctl, previous->config.members[k].id);
+	int code = start_disable_previous(previous);
+	if (code == CTL_OK && replaces_running_member(join)) {
+		code = start_stop_member(previous->running->id);
+		previous->running = NULL;
+	}
 	if (join->is_same_cluster)
 		previous->with_data = NULL; /* The data of a replaced member need no warning. */
 	if (code == CTL_OK && !host_keys_are_in_place(&join->keys))
@@ -344,11 +367,12 @@ static int get_admitted(struct join *join)
 		host_keys_discard(keys);
 	if (code != CTL_OK)
 		return code;
+	ctl->changed = true;
 	printf("Cluster %s has admitted this host as %s.\n", join->token.cluster_name, join->trade.host);
 	code = fetch_and_install(join);
 	if (code != CTL_OK)
 		return ctl_fail((enum ctl_exit)code, "the join is not finished. Run the same command again within a day");
-	code = start_renew_bridge(ctl);
+	code = start_renew_bridge(ctl, !join->is_same_cluster);
 	if (code == CTL_OK)
 		host_keys_discard(keys);
 	return code;
@@ -360,9 +384,31 @@ static int get_admitted(struct join *join)
 static bool is_installed(const struct join *join)
 {
 	uint64_t id = join->token.member;
-	const struct path key = path_format("private/%s", keyfiles_name(id != 0 ? KEY_MEMBER : KEY_CLIENT, id).text);
-	return join->is_same_cluster && !join->keys.were_saved && path_exists(path_beside(join->previous.config_path, key.text)) &&
+	return join->is_same_cluster && !join->keys.were_saved &&
+	       previous_has_key(join->previous.config_path, id != 0 ? KEY_MEMBER : KEY_CLIENT, id) &&
 	       (id == 0 || config_find_member(&join->previous.config, id) != NULL);
+}
+
+/* Returns CTL_NEGATIVE unless this host has joined already. If it did so with another token, *id becomes the member that it runs. A copy of
+ * a member's host has that member's key but not its address, and so has not joined. */
+static int connect_if_joined(struct join *join, uint64_t *id)
+{
+	const struct config *config = &join->previous.config;
+	if (is_installed(join))
+		return connect_with_files(join->ctl);
+	for (unsigned k = 0; k < config->n_members && !join->keys.were_saved; k++) {
+		const struct config_member *member = &config->members[k];
+		if (!is_previous_member(join, member->id) || !hosts_has_member(member))
+			continue;
+		int code = connect_with_files(join->ctl);
+		if (code != CTL_OK)
+			return join->ctl->options.force ? CTL_NEGATIVE : code;
+		if (kv_membership_find(&join->ctl->membership, member->id) != NULL) {
+			*id = member->id;
+			return CTL_OK;
+		}
+	}
+	return CTL_NEGATIVE;
 }
 
 /* The member is added before it starts, so one that has data and is not in the cluster was removed on purpose. */
@@ -383,7 +429,8 @@ static int start_member(struct ctl *ctl, const struct config_member *own)
 		code = start_units(ctl, own->id);
 	if (code != CTL_OK)
 		return code;
-	printf("Member %" PRIu64 " copies the data.\n", own->id);
+	if (ctl->changed)
+		printf("Member %" PRIu64 " copies the data.\n", own->id);
 	ctl_discover(ctl, CTL_LIST_NEWEST);
 	return join_catch_up(ctl, own);
 }
@@ -394,7 +441,8 @@ static int join_cluster(struct join *join)
 	previous_inspect(ctl->options.config_path, &join->previous);
 	join->is_same_cluster = has_files_of_cluster(join);
 	join->written = join->previous.config;
-	int code = is_installed(join) ? connect_with_files(ctl) : CTL_NEGATIVE;
+	uint64_t id = join->token.member;
+	int code = connect_if_joined(join, &id);
 	if (code == CTL_OK) {
 		host_keys_discard(&join->keys); /* An earlier run may have been killed while it did this. */
 		printf("This host has credentials for cluster %s already, and does not use the token.\n", join->token.cluster_name);
@@ -403,15 +451,15 @@ static int join_cluster(struct join *join)
 		(void)links_report_refusal(&ctl->links);
 	if (code != CTL_OK)
 		return code;
-	if (join->token.member != 0)
-		return start_member(ctl, config_find_member(&join->written, join->token.member));
+	if (id != 0)
+		return start_member(ctl, config_find_member(&join->written, id));
 	code = start_units(ctl, 0);
 	if (code == CTL_OK)
 		printf("Clients on this host can connect to %s.\n", join->written.bridge_socket);
 	return code;
 }
 
-int ctl_join(struct ctl *ctl)
+static int run_join(struct ctl *ctl)
 {
 	static struct join join;
 	join.ctl = ctl;
@@ -429,6 +477,13 @@ int ctl_join(struct ctl *ctl)
 		code = join_cluster(&join);
 	if (lock >= 0)
 		(void)close(lock);
+	if (code == CTL_OK && !ctl->changed)
+		puts("Nothing was changed.");
 	explicit_bzero(&join, sizeof join);
 	return code;
+}
+
+int ctl_join(struct ctl *ctl)
+{
+	return ctl_run_reporting_change(ctl, run_join);
 }

@@ -39,6 +39,7 @@ static int change_membership(struct ctl *ctl, const struct kv_change *change)
 			return code;
 		if (!ctl->membership.committed)
 			continue;
+		ctl->changed = true;
 		code = ctl_ask(ctl, &query);
 		if (code != CTL_OK)
 			return code;

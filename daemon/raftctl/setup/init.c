@@ -154,7 +154,7 @@ static void print_unchanged(const struct previous_setup *previous, bool force)
 		printf("To replace the credentials of all hosts, stop the members and run: raftctl init --keys --force\n");
 }
 
-static int write_new(const struct ctl *ctl, struct host_files *files, struct previous_setup *previous, const struct conf_edit *edit)
+static int write_new(struct ctl *ctl, struct host_files *files, struct previous_setup *previous, const struct conf_edit *edit)
 {
 	int code = previous_check(previous, ctl->options.force);
 	if (code == CTL_OK)
@@ -163,9 +163,21 @@ static int write_new(const struct ctl *ctl, struct host_files *files, struct pre
 		code = conf_check(files->config_path, &files->conf, &files->config);
 	if (code == CTL_OK)
 		code = previous_save(previous);
+	ctl->changed = true;
 	files->cluster_name = edit->new_name;
 	files->replace = ctl->options.force || previous->kind == PREVIOUS_SAMPLE;
 	return code == CTL_OK ? host_files_install(files, files->replace) : code;
+}
+
+/* Returns the id of this host's member at `peer` if the host is set up for this cluster, or else 0. A replaced first host has a new id. */
+static uint64_t find_own_member(const struct previous_setup *previous, const char *name, const char *peer)
+{
+	const struct config *config = &previous->config;
+	for (unsigned k = 0; k < config->n_members && strcmp(config->cluster_name, name) == 0; k++)
+		if (strcmp(config->members[k].peer, peer) == 0 && hosts_has_member(&config->members[k]) &&
+		    previous_has_credentials(previous))
+			return config->members[k].id;
+	return 0;
 }
 
 /* init --start. A repeated run compares only this host's member, because others may have joined since. */
@@ -177,8 +189,8 @@ static int start_new(struct ctl *ctl, struct host_files *files, struct previous_
 	const struct config_member *found = config_find_member(&previous->config, wanted->id);
 	if (layout->n != 1 || layout->here)
 		return ctl_fail(CTL_USAGE, "--start takes one argument, the address of this host. The other hosts join with a token");
-	bool is_repeated = found != NULL && strcmp(previous->config.cluster_name, layout->name) == 0 &&
-			   strcmp(found->peer, wanted->peer) == 0 && hosts_has_member(found) && previous_has_credentials(previous);
+	uint64_t own_id = find_own_member(previous, layout->name, wanted->peer);
+	bool is_repeated = own_id != 0;
 	int code = is_repeated ? CTL_OK : previous_check(previous, ctl->options.force);
 	if (!is_repeated && code == CTL_OK && found != NULL && directory_has_files(found->data))
 		return ctl_fail(CTL_FAILED,
@@ -186,12 +198,14 @@ static int start_new(struct ctl *ctl, struct host_files *files, struct previous_
 				found->data);
 	if (!is_repeated && code == CTL_OK)
 		code = start_check_endpoints(wanted->peer, wanted->client);
-	if (code == CTL_OK && !ctl->options.ignore_peers && !(is_repeated && start_was_bootstrapped(ctl, wanted->id)))
+	if (code == CTL_OK && !ctl->options.ignore_peers && !(is_repeated && start_was_bootstrapped(ctl, own_id)))
 		code = former_peers_check(wanted->peer);
 	if (!is_repeated && code == CTL_OK)
 		code = write_new(ctl, files, previous, &edit);
+	if (!is_repeated && code == CTL_OK)
+		code = start_disable_previous(previous);
 	previous_print_undo(previous);
-	return code == CTL_OK ? start_cluster(ctl) : code;
+	return code == CTL_OK ? start_cluster(ctl, is_repeated ? own_id : wanted->id) : code;
 }
 
 static int init_new(struct ctl *ctl, struct host_files *files)
@@ -301,6 +315,7 @@ static int init_from_cluster(struct ctl *ctl, struct file_text *conf)
 	const struct conf_edit edit = {.membership = &membership, .drop_keyed_ports = is_all_keyed(ctl, &membership)};
 	code = conf_edit_file(target, &edit, conf, &changes);
 	bool is_changed = changes.len > 0;
+	ctl->changed = is_changed;
 	if (code == CTL_OK && is_changed)
 		code = conf_write(target, conf, &ctl->config);
 	if (code == CTL_OK)
@@ -312,7 +327,7 @@ static int init_from_cluster(struct ctl *ctl, struct file_text *conf)
 	return code == CTL_OK ? key_list_refresh(ctl) : code;
 }
 
-int ctl_init(struct ctl *ctl)
+static int run_init(struct ctl *ctl)
 {
 	static struct host_files files;
 	const struct ctl_options *options = &ctl->options;
@@ -325,10 +340,16 @@ int ctl_init(struct ctl *ctl)
 		return ctl_fail(CTL_USAGE, "init needs the number of members on this host, or the address of each host");
 	files = (struct host_files){
 		.config_path = options->config_path, .cluster_name = ctl->config.cluster_name, .replace = options->force};
+	ctl->changed = options->keys || options->add;
 	int code = options->keys	   ? ctl_init_keys(ctl, &files)
 		   : options->add	   ? ctl_init_add(ctl, &files)
 		   : options->from_cluster ? init_from_cluster(ctl, &files.conf)
 					   : init_new(ctl, &files);
 	free(files.conf.bytes);
 	return code;
+}
+
+int ctl_init(struct ctl *ctl)
+{
+	return ctl_run_reporting_change(ctl, run_init);
 }

@@ -285,14 +285,23 @@ int key_list_save_from_data(const struct ctl *ctl, const char *directory, uint64
 	return code;
 }
 
+/* Every invitation raises the version of the list, which alone is no reason to rewrite the file. */
+static bool is_copy_current(const struct key_list *list)
+{
+	return version_of(list->file) > 0 && keyring_stamp(list->file).identity == keyring_stamp(list->ring).identity &&
+	       keyring_digest(list->file) == keyring_digest(list->ring);
+}
+
 int key_list_refresh(struct ctl *ctl)
 {
 	static struct key_list list;
 	if (!path_exists(path_beside(ctl->options.config_path, "authorized_keys")))
 		return CTL_OK;
+	bool changed = false;
 	int code = key_list_open(ctl, &list);
-	if (code == CTL_OK)
-		code = key_list_save(&list, NULL);
+	if (code == CTL_OK && !is_copy_current(&list))
+		code = key_list_save(&list, &changed);
+	ctl->changed |= changed;
 	key_list_close(&list);
 	return code;
 }

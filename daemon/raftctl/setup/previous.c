@@ -30,7 +30,7 @@ static bool is_locked(const char *directory)
 	return locked;
 }
 
-static bool has_private_key(const char *config_path, enum key_role role, uint64_t member)
+bool previous_has_key(const char *config_path, enum key_role role, uint64_t member)
 {
 	const struct path name = keyfiles_name(role, member);
 	return path_exists(path_beside(config_path, path_format("private/%s", name.text).text)) ||
@@ -85,12 +85,12 @@ void previous_inspect(const char *config_path, struct previous_setup *ret)
 bool previous_has_credentials(const struct previous_setup *previous)
 {
 	struct keyring *ring = read_authorized(previous->config_path);
-	bool complete = ring != NULL && has_private_key(previous->config_path, KEY_CLIENT, 0);
+	bool complete = ring != NULL && previous_has_key(previous->config_path, KEY_CLIENT, 0);
 	(void)keyring_free(ring);
 	for (unsigned k = 0; complete && k < previous->config.n_members; k++) {
 		const struct config_member *member = &previous->config.members[k];
-		complete = !hosts_has_member(member) || (has_private_key(previous->config_path, KEY_MEMBER, member->id) &&
-							 has_private_key(previous->config_path, KEY_CLUSTER, 0));
+		complete = !hosts_has_member(member) || (previous_has_key(previous->config_path, KEY_MEMBER, member->id) &&
+							 previous_has_key(previous->config_path, KEY_CLUSTER, 0));
 	}
 	return complete;
 }

@@ -7,6 +7,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_SETUP_PREVIOUS_H
 
 #include "common/config/config.h"
+#include "common/keys/keys.h"
 #include "daemon/raftctl/files.h"
 
 enum previous_kind {
@@ -30,6 +31,9 @@ struct previous_setup {
 
 /* Reads the host's setup. It changes nothing. */
 void previous_inspect(const char *config_path, struct previous_setup *ret);
+
+/* Returns true if this host has the private key of this role, in plain or encrypted form. */
+bool previous_has_key(const char *config_path, enum key_role role, uint64_t member);
 
 /* Returns true if authorized_keys is valid, and this host has the private keys of its bridge and its members. */
 bool previous_has_credentials(const struct previous_setup *previous);

@@ -2,13 +2,20 @@
 #include "daemon/raftctl/setup/start.h"
 
 #include "common/base/clock.h"
+#include "daemon/raftctl/cluster/saved.h"
 #include "daemon/raftctl/setup/hosts.h"
 #include "daemon/raftctl/setup/key_list.h"
 #include "daemon/raftctl/setup/keyfiles.h"
 #include "daemon/raftctl/systemctl.h"
+#include "kv/client/links/saved_members.h"
 
 #include <inttypes.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
+#define ENABLED_MEMBERS_FOLDER "/etc/systemd/system/raft.target.wants/"
+#define UNIT_STATES_SIZE 512U
 #define SYSTEMCTL_US 240000000U /* A member may wait for the network and for the clock before it starts. */
 
 int start_check_endpoints(const char *peer, const char *client)
@@ -33,21 +40,61 @@ static int run_systemctl(const char *const *arguments)
 		       : ctl_fail(CTL_FAILED, "the units did not start. See: journalctl -e -u 'raft*'. Then run the same command again");
 }
 
-int start_renew_bridge(const struct ctl *ctl)
+int start_renew_bridge(const struct ctl *ctl, bool is_other_cluster)
 {
 	if (!hosts_is_usual(ctl->options.config_path))
 		return CTL_OK;
+	if (is_other_cluster) {
+		/* The bridge would otherwise wait ten seconds for its previous cluster, if that has the same name. */
+		(void)unlink(CTL_BRIDGE_STATE_FOLDER "cluster");
+		(void)unlink(CTL_BRIDGE_STATE_FOLDER SAVED_MEMBERS_NAME);
+	}
 	return run_systemctl((const char *[]){"try-restart", "raft-bridge.service", NULL});
 }
 
-int start_disable_member(const struct ctl *ctl, uint64_t id)
+int start_disable_previous(const struct previous_setup *previous)
 {
-	const struct path unit = path_format("raft@%" PRIu64, id);
-	return hosts_is_usual(ctl->options.config_path) ? run_systemctl((const char *[]){"--quiet", "disable", unit.text, NULL}) : CTL_OK;
+	int code = CTL_OK;
+	if (!hosts_is_usual(previous->config_path))
+		return CTL_OK;
+	for (unsigned k = 0; code == CTL_OK && k < previous->config.n_members; k++) {
+		const struct path unit = path_format("raft@%" PRIu64, previous->config.members[k].id);
+		if (lstat(path_format(ENABLED_MEMBERS_FOLDER "%s.service", unit.text).text, &(struct stat){0}) != 0)
+			continue;
+		code = run_systemctl((const char *[]){"--quiet", "disable", unit.text, NULL});
+		if (code == CTL_OK)
+			printf("Disabled %s, which belongs to the previous files.\n", unit.text);
+	}
+	return code;
 }
 
-int start_units(const struct ctl *ctl, uint64_t id)
+int start_stop_member(uint64_t id)
 {
+	return run_systemctl((const char *[]){"stop", path_format("raft@%" PRIu64, id).text, NULL});
+}
+
+/* `member` is the member's unit, or NULL on a client host. */
+static int show_units(const char *member, char ret[UNIT_STATES_SIZE])
+{
+	const char *const arguments[] = {
+		"show", "--property=UnitFileState,ActiveState", "raft-bridge.socket", "raft-bridge.service", member, "raft.target", NULL};
+	return ctl_systemctl(arguments, clock_us(CLOCK_MONOTONIC) + SYSTEMCTL_US, ret, UNIT_STATES_SIZE);
+}
+
+static int enable_units(const char *member)
+{
+	/* Members start at boot only through the target, which a preset or `make install` may have left disabled. */
+	int code = run_systemctl((const char *[]){"--quiet", "enable", "--now", "raft-bridge.socket", member, "raft.target", NULL});
+	/* Only a running bridge learns the members that join later. It needs them when the members in its raft.conf are down. */
+	if (code == CTL_OK)
+		code = run_systemctl((const char *[]){"--quiet", "add-wants", "multi-user.target", "raft-bridge.service", NULL});
+	return code == CTL_OK ? run_systemctl((const char *[]){"start", "raft-bridge.service", NULL}) : code;
+}
+
+int start_units(struct ctl *ctl, uint64_t id)
+{
+	char before[UNIT_STATES_SIZE];
+	char after[UNIT_STATES_SIZE];
 	const struct path unit = path_format("raft@%" PRIu64, id);
 	if (!hosts_is_usual(ctl->options.config_path)) {
 		const struct path config = path_quote(ctl->options.config_path);
@@ -57,9 +104,14 @@ int start_units(const struct ctl *ctl, uint64_t id)
 		printf("     raft-bridge --config %s\n", config.text);
 		return CTL_OK;
 	}
-	int code = run_systemctl((const char *[]){"--quiet", "enable", "--now", "raft-bridge.socket", id != 0 ? unit.text : NULL, NULL});
-	/* Only a running bridge learns the members that join later. It needs them when the members in its raft.conf are down. */
-	return code == CTL_OK ? run_systemctl((const char *[]){"start", "raft-bridge.service", NULL}) : code;
+	const char *member = id != 0 ? unit.text : NULL;
+	int code = show_units(member, before);
+	if (code == CTL_OK)
+		code = enable_units(member);
+	if (code == CTL_OK)
+		code = show_units(member, after);
+	ctl->changed |= code == CTL_OK && strcmp(before, after) != 0;
+	return code;
 }
 
 /* init --start ---------------------------------------------------------------------------------------- */
@@ -89,7 +141,7 @@ static int await_member(struct ctl *ctl, uint64_t id, struct kv_member_status *r
 	return ctl_fail(CTL_UNREACHABLE, "member %" PRIu64 " does not answer. Start it, then run the same command again", id);
 }
 
-int start_cluster(struct ctl *ctl)
+int start_cluster(struct ctl *ctl, uint64_t id)
 {
 	struct kv_member_status status = {0};
 	(void)setvbuf(stdout, NULL, _IOLBF, 0);
@@ -98,9 +150,9 @@ int start_cluster(struct ctl *ctl)
 	if (ctl_read_config(ctl) != CTL_OK)
 		return CTL_USAGE;
 	ctl->known = ctl->config;
-	uint64_t id = ctl->config.members[0].id;
 	bool is_new = !start_was_bootstrapped(ctl, id);
-	int code = is_new ? start_renew_bridge(ctl) : CTL_OK;
+	ctl->changed |= is_new;
+	int code = is_new ? start_renew_bridge(ctl, true) : CTL_OK;
 	if (code == CTL_OK)
 		code = start_units(ctl, id);
 	if (code == CTL_OK)
@@ -113,7 +165,8 @@ int start_cluster(struct ctl *ctl)
 				"\"Replace a lost disk\" or \"Restore a backup\" in raft-kv(7)",
 				ctl->config.cluster_name, id);
 	if (!is_new) {
-		printf("Member %" PRIu64 " of cluster %s runs. Nothing was changed.\n", id, ctl->config.cluster_name);
+		printf("Member %" PRIu64 " of cluster %s runs.%s\n", id, ctl->config.cluster_name,
+		       ctl->changed ? "" : " Nothing was changed.");
 		return CTL_OK;
 	}
 	if (status.term == 0 && ctl->config.bootstrap == 0)

@@ -3,6 +3,7 @@
 #define RAFT_KV_DAEMON_RAFTCTL_SETUP_START_H
 
 #include "daemon/raftctl/raftctl.h"
+#include "daemon/raftctl/setup/previous.h"
 
 #define START_TIMEOUT_MS 30000U		       /* the default of --timeout, for each step of init --start and join */
 #define START_CLUSTER_LINES "bootstrap = no\n" /* Both commands write this into [cluster]. */
@@ -11,17 +12,19 @@
 
 /* Returns an error unless this host could listen on these endpoints. */
 int start_check_endpoints(const char *peer, const char *client) __attribute__((warn_unused_result));
-/* Makes a running bridge load the new files. */
-int start_renew_bridge(const struct ctl *ctl) __attribute__((warn_unused_result));
-/* Disables the unit of a member that has left the cluster. */
-int start_disable_member(const struct ctl *ctl, uint64_t id) __attribute__((warn_unused_result));
+/* Makes a running bridge load the new files. For another cluster, it also forgets the previous one. */
+int start_renew_bridge(const struct ctl *ctl, bool is_other_cluster) __attribute__((warn_unused_result));
+/* Disables the units of the members that this host has in its previous raft.conf. They could not start with the new files. */
+int start_disable_previous(const struct previous_setup *previous) __attribute__((warn_unused_result));
+/* Stops the unit of a member that has left the cluster. */
+int start_stop_member(uint64_t id) __attribute__((warn_unused_result));
 /* Enables and starts the bridge, and the member unless `id` is 0. The units use only the default raft.conf, so for another file this
  * function prints the commands. */
-int start_units(const struct ctl *ctl, uint64_t id) __attribute__((warn_unused_result));
+int start_units(struct ctl *ctl, uint64_t id) __attribute__((warn_unused_result));
 /* Returns true if authorized_keys is a copy from a cluster's log, or has the keys of members other than `id`. That outlasts the data. */
 bool start_was_bootstrapped(const struct ctl *ctl, uint64_t id);
-/* Starts the first member in raft.conf, and creates the cluster unless this host has done so before. */
-int start_cluster(struct ctl *ctl) __attribute__((warn_unused_result));
+/* Starts this member of raft.conf, and creates the cluster unless this host has done so before. */
+int start_cluster(struct ctl *ctl, uint64_t id) __attribute__((warn_unused_result));
 
 /* Recognising a reinstalled host (former_peers.c) ----------------------------------------------------- */
 

@@ -26,16 +26,27 @@ start() {
 	setsid flock -n -F "/run/$name.pid" sh -c 'echo $$ >"/run/$0.pid"; exec "$@"' "$name" "$@" >>"/run/$name.log" 2>&1 </dev/null &
 	until [ -s "/run/$name.pid" ]; do sleep 0.01; done
 }
-if [ "$1" = try-restart ]; then
-	flock -n /run/bridge.pid true && exit
-	kill "$(cat /run/bridge.pid)"
-	flock /run/bridge.pid truncate -s 0 /run/bridge.pid
-fi
-[ "$2" = disable ] && exit
+stop() {
+	flock -n "/run/$1.pid" true && exit
+	kill "$(cat "/run/$1.pid")"
+	flock "/run/$1.pid" truncate -s 0 "/run/$1.pid"
+}
+enabled=/etc/systemd/system/raft.target.wants
+mkdir -p $enabled /var/lib/raft-bridge
+[ "$1" = --quiet ] && shift
+case $1 in
+try-restart) stop bridge ;;
+stop) stop "$2"; exit ;;
+disable) exec rm "$enabled/$2.service" ;;
+show) ls $enabled; cat /run/*.pid 2>/dev/null; exit 0 ;;
+add-wants) exit ;;
+esac
 for unit; do
 	case $unit in
-	raft@*) start "$unit" raftd --config /etc/raft/raft.conf --id "${unit#raft@}" ;;
-	raft-bridge.service) start bridge raft-bridge --config /etc/raft/raft.conf ;;
+	raft@*)
+		[ "$1" = enable ] && touch "$enabled/$unit.service"
+		start "$unit" raftd --config /etc/raft/raft.conf --id "${unit#raft@}" ;;
+	raft-bridge.service) start bridge env STATE_DIRECTORY=/var/lib/raft-bridge raft-bridge --config /etc/raft/raft.conf ;;
 	esac
 done
 """
@@ -61,8 +72,8 @@ class Host(HostWithFiles):
 
     def install(self):
         """Leaves the files that the package leaves. The data directories of the first members stand in for StateDirectory=."""
-        for folder in ("etc/raft", "var/lib/raft"):
-            shutil.rmtree(self.root / folder)
+        for folder in ("etc/raft", "var/lib/raft", "var/lib/raft-bridge"):
+            shutil.rmtree(self.root / folder, ignore_errors=True)
             (self.root / folder).mkdir()
         for k in range(1, 10):
             self.path(f"/var/lib/raft/{k}").mkdir()
@@ -95,6 +106,13 @@ class Host(HostWithFiles):
     def invite(self, *options):
         """Returns the invitation with its token."""
         return json.loads(self.expect("invite", "--json", *options))
+
+    def changes(self, command, *words):
+        """Runs init or join, and returns whether it reports a change."""
+        return json.loads(self.expect(command, "--json", *words))["changed"]
+
+    def enabled_members(self):
+        return self.run("ls", "/etc/systemd/system/raft.target.wants").stdout.split()
 
     def roles(self):
         return {member["id"]: member["role"] for member in json.loads(self.expect("member", "list", "--json"))["members"]}

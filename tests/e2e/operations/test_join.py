@@ -70,6 +70,8 @@ def test_an_emptied_first_host_creates_no_cluster(env):
         first.fails(4, "No second cluster was created", "init", "--name", "shop", "--start", first.address)
         wait_for(lambda: "waits for a leader" in first.log("raft@1"), 30, "the member's advice")
         assert first.log("raft@1").count("became leader") == 1
+        first.kill("bridge")
+        empty(first.path("/var/lib/raft-bridge"))
         first.fails(1, "with bootstrap = no they wait for a leader", "status")
 
         first.expect("init", "--from-cluster", "tcp://10.0.0.2:7501")
@@ -167,6 +169,8 @@ def test_a_reinstalled_first_host_creates_no_cluster(env):
         empty(first.path("/var/lib/raft/1"))
         first.expect("join", "--force", hosts[2].invite("--replace", 1)["token"])
         assert "db3" in first.expect("get", "primary") and "other_cluster_key" not in first.raftctl("health").stdout
+        assert first.enabled_members() == ["raft@4.service"]
+        assert not first.changes(*provision, "--force", first.address)
 
 
 def test_a_host_that_is_in_use(env):
@@ -205,7 +209,7 @@ def test_replace_at_the_same_address(env):
         assert len(old_keys) == 4
         third.kill()
         third.shell("ip address add 10.0.0.33/24 dev eth0")
-        third.fails(4, "this host has member 3", "join", first.invite("--id", 8)["token"], "10.0.0.33")
+        third.fails(2, "member 3 has joined with the address", "join", first.invite("--id", 8)["token"], "10.0.0.33")
         earlier = base64.b64encode(os.urandom(32)).decode()
         first.expect("key", "add", "member", 7, earlier, "10.0.0.3")  # The host had another member once.
         old_keys.add(earlier)

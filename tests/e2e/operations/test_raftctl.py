@@ -317,7 +317,7 @@ def test_init_writes_a_configuration(env):
         written = lines()
         for line in ("peer = tcp://10.0.0.1:7401", "client = tcp://10.0.0.2:7501", "peer = tcp://10.0.0.1:7402"):
             assert line in written, f"no {line}"
-        for wrong in (["16"], ["0"], [], ["--name", "two words", "3"], ["a b"], ["--json", "3"]):
+        for wrong in (["16"], ["0"], [], ["--name", "two words", "3"], ["a b"], ["--values", "3"]):
             assert init("--force", *wrong).returncode == USAGE and lines() == written, f"{wrong}"
         assert sorted(name.split("-")[0] for name in os.listdir(directory)) == ["authorized_keys", "hosts", "private", "raft.conf", "replaced", "replaced"]
         with open(f"{path}.new", "w", encoding="ascii") as file:
