@@ -1,4 +1,4 @@
-"""Runs the README's trial and its installation word for word, on three booted hosts that have only the package."""
+"""Runs the README's trial, its installation and the manual's playbook word for word, on three booted hosts that have only the package."""
 
 import re
 
@@ -6,6 +6,8 @@ import pytest
 import manual
 from booted_hosts import boot_hosts, is_healthy, on_each, printed_steps
 from cluster import wait_for
+from installed_package import install, package
+from playbook import run_playbook
 
 pytestmark = pytest.mark.xdist_group("packages")
 
@@ -23,8 +25,33 @@ def try_five_members(host):
     wait_for(host.writes, 60, "a write")
 
 
+def reinstall(host):
+    host.run("dpkg", "--purge", "raft-kv")
+    assert not run(host, "find /etc/systemd/system -name 'raft*' -type l")
+    install(host, package())
+
+
+def provision_twice(hosts):
+    """The second run comes after a reboot, so it would report a change if a unit had not started by itself."""
+    [playbook] = manual.blocks(manual.section("installation", "Provision with Ansible"))
+    groups = {"raft_members": hosts[:2], "raft_clients": hosts[2:]}
+    checksums = "find /etc/raft -type f | sort | xargs md5sum"
+    hosts[1].systemctl("disable", "raft.target")
+    changes = run_playbook(playbook, groups)
+    assert all(changes[host.name] > 0 for host in hosts), changes
+    files = [run(host, checksums) for host in hosts]
+    on_each(hosts[1:], lambda host: (host.cut_power(), host.boot(), host.plug()))
+    wait_for(lambda: hosts[0].raftctl("health", check=False).count(": ready") == 2, 60, "two members that are ready", interval=0.2)
+    assert run_playbook(playbook, groups) == {host.name: 0 for host in hosts}
+    assert [run(host, checksums) for host in hosts] == files
+    assert "expires" not in hosts[0].raftctl("invite", "--list")
+    for host in hosts:
+        wait_for(host.writes, 60, f"a write on {host.name}")
+
+
 def test_trial_and_installation(env):
-    """Two hosts try five members, and clean up as join and the manual advise. Then three hosts form a cluster, and survive a power cut."""
+    """Two hosts try five members, and clean up as join and the manual advise. Then three hosts form a cluster, and survive a power cut.
+    After a purge, the Ansible playbook sets them up again, and its second run changes nothing."""
     hosts = boot_hosts(own_disks=False)
     try:
         first, second, third = hosts
@@ -50,6 +77,11 @@ def test_trial_and_installation(env):
         on_each([second, third], lambda host: (host.boot(), host.plug()))
         for host in (second, third):
             wait_for(host.writes, 60, f"a write on {host.name} after the power cut")
+
+        first.boot()
+        first.plug()
+        on_each(hosts, reinstall)
+        provision_twice(hosts)
     except Exception:
         env.logs += [host.run("journalctl", "-u", "raft*", "--lines=40", check=False).stdout for host in hosts]
         raise
