@@ -8,6 +8,7 @@ import tempfile
 
 import pytest
 from cluster import raise_file_limit, share_ports
+from machine import end_of_run
 
 FULL_TEST_TIMEOUT_S = 3600
 
@@ -62,6 +63,12 @@ def env(pytestconfig):
         full=option.full,
         keep=option.keep,
     )
+
+
+@pytest.fixture(scope="session", autouse=True)
+def shared_machines():
+    with end_of_run:
+        yield
 
 
 def pytest_configure(config):

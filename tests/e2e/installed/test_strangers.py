@@ -1,7 +1,6 @@
 """Tests access control on three hosts that are set up as README.md says.
 The outsiders are a host without a key, a host with a client's or a member's key, and a local user of a member's host."""
 
-import atexit
 import functools
 import json
 import re
@@ -11,7 +10,7 @@ import pytest
 import curve
 import zmtp
 from cluster import Skip, wait_for, words_ok
-from machine import base_tree
+from machine import base_tree, end_of_run
 from booted_hosts import Host, booted, follow, healthy, printed_steps, shows_journals
 from installed_package import install, package
 
@@ -34,7 +33,7 @@ def fourth():
     """Returns a fourth host on the same network, with the package installed and the keys that the installation created."""
     booted()
     host = Host(base_tree(package()), booted()[0].network, 4)
-    atexit.register(host.stop)
+    end_of_run.callback(host.stop)
     host.boot()
     host.plug()
     install(host, package())

@@ -4,7 +4,6 @@ One machine for all tests here, with five members; they run in the order of the 
 alone, a test finds the machine booted and the package installed as well.
 """
 
-import atexit
 import functools
 import json
 import pathlib
@@ -17,7 +16,7 @@ import time
 import pytest
 import manual
 from cluster import Skip, wait_for
-from machine import Machine, base_tree, check_host, repack, seconds_since
+from machine import Machine, base_tree, check_host, end_of_run, repack, seconds_since
 from package_builds import ROOT
 from installed_package import Load, SOCKET, connect, install, package
 
@@ -34,7 +33,7 @@ CATCH_UP_S = 60
 def booted():
     check_host()
     machine = Machine(base_tree(package()))
-    atexit.register(machine.stop)
+    end_of_run.callback(machine.stop)
     machine.boot()
     return machine
 

@@ -1,6 +1,5 @@
 """Boots three hosts with the package installed, and runs the steps of the manual on them."""
 
-import atexit
 import concurrent.futures
 import functools
 import re
@@ -10,7 +9,7 @@ import manual
 from cluster import wait_for
 from hosts import MANUAL_SUBNET, Network, NetworkNamespace
 from kvclient import Connection
-from machine import Machine, base_tree, check_host
+from machine import Machine, base_tree, check_host, end_of_run
 from installed_package import SOCKET, install, package
 
 DISK_MIB = 128
@@ -75,12 +74,12 @@ def boot_hosts(own_disks):
     """Returns three new hosts on which the package was just installed."""
     check_host()
     network = Network(MANUAL_SUBNET)
-    atexit.register(network.close)
+    end_of_run.callback(network.close)
     base = base_tree(package())
 
     def make(k):
         host = Host(base, network, k, own_disks)
-        atexit.register(host.stop)
+        end_of_run.callback(host.stop)
         host.boot()
         host.plug()
         install(host, package())

@@ -5,6 +5,7 @@ The base system is made once by mmdebstrap, from the mirrors and the release tha
 with nsenter. Needs root.
 """
 
+import contextlib
 import fcntl
 import hashlib
 import json
@@ -26,6 +27,8 @@ STOP_TIMEOUT_S = 60
 # Whatever the package needs comes from its own Depends.
 BASE_PACKAGES = ["systemd-sysv", "dbus", "init-system-helpers", "netcat-openbsd"]
 PROGRAMS = ["mmdebstrap", "systemd-nspawn", "nsenter", "apt-get", "dpkg-deb"]
+# Stops the machines that tests share. An exit handler would not do, because xdist kills a worker that is slow to exit.
+end_of_run = contextlib.ExitStack()
 
 
 def check_host():
