@@ -89,8 +89,8 @@ enum kv_request_type {
 	/* body: member u64. The sender can exchange large packets with that member, but not with this leader. Reply: as for
 	 * KV_REQUEST_TRANSFER, or KV_ANSWER_BUSY if this member has recently followed such a report. */
 	KV_REQUEST_BLOCKED = 41,
-	/* body: empty, or the version u64 that the client has. Reply of the leader: KV_ANSWER_OK with the version as number, and the table of
-	 * applications (app_table.h) as data unless the client has it. */
+	/* body: the version u64 that the client has for a linearizable read, or empty for a stale one. Reply: KV_ANSWER_OK with the version
+	 * as number, and the table of applications (app_table.h) as data unless the client has it. */
 	KV_REQUEST_APP_TABLE = 44,
 	KV_REQUEST_SET_APPS = 45, /* body: the command KV_SET_APPS. Reply: that of the command, or KV_ANSWER_REFUSED with a text */
 };

@@ -23,7 +23,9 @@ static int find_cluster(struct ctl *ctl)
 
 static int fetch_table(struct ctl *ctl, struct kv_app_table *ret_table)
 {
-	int code = ctl_ask(ctl, &(struct ctl_query){.type = KV_REQUEST_APP_TABLE, .handles_rejection = true});
+	static const uint8_t version[sizeof ret_table->version]; /* This is the version of the empty table. */
+	const struct ctl_query query = {.type = KV_REQUEST_APP_TABLE, .body = version, .size = sizeof version, .handles_rejection = true};
+	int code = ctl_ask(ctl, &query);
 	if (code != CTL_OK)
 		return code;
 	if (ctl->answer.answer != KV_ANSWER_OK) /* Every credential may ask, so only an older release rejects the query. */

@@ -14,7 +14,7 @@ _Static_assert(KV_WATCH_DATA_SIZE_MAX <= CLIENTS_PAGE_SIZE && KV_RANGE_DATA_SIZE
 /* One read of a frame. In batch.items, each read_item is followed by its bytes. */
 struct read_item {
 	uint64_t id;
-	const uint8_t *bytes; /* the key of a get, the operations of a transaction, or the whole body of a range or watch request */
+	const uint8_t *bytes; /* the key of a get, the operations of a transaction, or the whole body of another request */
 	size_t size;
 	uint8_t type; /* enum kv_request_type */
 };
@@ -153,13 +153,25 @@ static struct kv_answer_body read_changes(struct member *member, const struct re
 				       .size = (uint32_t)size};
 }
 
+static struct kv_answer_body read_apps(const struct member *member, const struct read_item *item)
+{
+	const struct kv_app_table *table = kv_store_apps(member->store);
+	struct kv_answer_body answer = {.answer = KV_ANSWER_OK, .number = table->version, .data = clients_page()};
+	if (item->size == 0 || get_le64(item->bytes) != table->version) {
+		kv_app_table_encode(table, clients_page());
+		answer.size = kv_app_table_size(table);
+	}
+	return answer;
+}
+
 /* Returns false if the reply would exceed the limit of the batch. The client then gets only the size, and retries. */
 static bool serve_item(struct member *member, struct batch *batch, const struct read_item *item)
 {
 	struct kv_answer_body answer = item->type == KV_REQUEST_GET	? read_key(member, item)
 				       : item->type == KV_REQUEST_READ	? read_transaction(member, item)
 				       : item->type == KV_REQUEST_RANGE ? read_range(member, item)
-									: read_changes(member, item);
+				       : item->type == KV_REQUEST_WATCH ? read_changes(member, item)
+									: read_apps(member, item);
 	const struct kv_answer_body too_large = {.answer = KV_ANSWER_BUSY, .status = KV_BUSY_TOO_LARGE, .number = answer.size};
 	bool fits = answer.size <= max_u64(batch->reply_bytes, KV_REPLY_ALWAYS_FITS);
 	if (fits)
@@ -325,6 +337,9 @@ static enum read_kind decode_read(const struct member *member, const struct kv_f
 	} else if (item->type == KV_REQUEST_WATCH) {
 		valid = kv_watch_decode(item->body, item->size, &watch) && (watch.flags & KV_WATCH_WAIT) == 0;
 		flags = valid ? watch.flags : 0;
+	} else if (item->type == KV_REQUEST_APP_TABLE) {
+		valid = item->size == 0 || item->size == sizeof(uint64_t);
+		flags = item->size == 0 ? KV_GET_STALE : 0;
 	} else if (member->status.level < KV_READ_LEVEL) {
 		/* Members of older versions support only gets, so other reads are rejected until the feature level has risen. */
 	} else if (item->type == KV_REQUEST_READ) {

@@ -38,7 +38,7 @@ struct reads {
 void reads_init(struct reads *reads, struct member *member, struct clients *clients, const struct writes *writes);
 void reads_fini(struct reads *reads);
 
-/* Accepts a KV_REQUEST_GET, _READ, _RANGE, _WATCH or _REPLY_LIMIT. Reads are only counted here, and reads_end_frame starts them. */
+/* Accepts a KV_REQUEST_GET, _READ, _RANGE, _WATCH, _APP_TABLE or _REPLY_LIMIT. Reads are only counted; reads_end_frame starts them. */
 void reads_receive(struct reads *reads, struct client *client, const struct kv_frame_item *item);
 /* Starts the reads of the current frame. `reader` must point at the frame's first item. */
 void reads_end_frame(struct reads *reads, struct client *client, const struct kv_frame_reader *reader);

@@ -24,6 +24,7 @@ static uint64_t price_at_once(const struct kv_frame_item *item)
 	case KV_REQUEST_GET:
 	case KV_REQUEST_READ:
 	case KV_REQUEST_RANGE:
+	case KV_REQUEST_APP_TABLE:
 	case KV_REQUEST_REPLY_LIMIT:
 		return 0;
 	case KV_REQUEST_WATCH:
@@ -63,9 +64,6 @@ static void take_item(struct requests *requests, struct client *client, const st
 	case KV_REQUEST_SET_APPS:
 		writes_receive_apps(requests->writes, client, item);
 		break;
-	case KV_REQUEST_APP_TABLE:
-		writes_answer_apps(requests->writes, client, item);
-		break;
 	case KV_REQUEST_STEP_TIME:
 		writes_receive_time_step(requests->writes, client, item);
 		break;
@@ -73,6 +71,7 @@ static void take_item(struct requests *requests, struct client *client, const st
 	case KV_REQUEST_READ:
 	case KV_REQUEST_RANGE:
 	case KV_REQUEST_WATCH:
+	case KV_REQUEST_APP_TABLE:
 	case KV_REQUEST_REPLY_LIMIT:
 		reads_receive(requests->reads, client, item);
 		break;

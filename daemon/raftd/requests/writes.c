@@ -347,26 +347,6 @@ void writes_receive_apps(struct writes *writes, struct client *client, const str
 		propose_for_operator(writes, client, item->id, (struct replicator_command){item->body, item->size});
 }
 
-void writes_answer_apps(const struct writes *writes, struct client *client, const struct kv_frame_item *item)
-{
-	const struct replicator_status *status = &writes->member->status;
-	const struct kv_app_table *table = kv_store_apps(writes->member->store);
-	struct kv_answer_body answer = {.answer = KV_ANSWER_OK, .number = table->version, .data = clients_page()};
-	if (status->role != RAFT_LEADER) {
-		client_answer_result(client, item->id, REPLICATOR_E_NOT_LEADER);
-		return;
-	}
-	if (writes->admission.term != status->term || writes->admission.inherited != 0) {
-		client_answer_plain(client, item->id, KV_ANSWER_NOT_READY, 0);
-		return;
-	}
-	if (item->size != sizeof table->version || get_le64(item->body) != table->version) {
-		kv_app_table_encode(table, clients_page());
-		answer.size = kv_app_table_size(table);
-	}
-	client_answer(client, item->id, answer);
-}
-
 /* Returns true if it has proposed the conversion. */
 static bool convert_new_cluster(struct writes *writes, uint64_t term)
 {

@@ -57,9 +57,6 @@ void writes_receive_time_step(struct writes *writes, struct client *client, cons
 void writes_receive_conversion(struct writes *writes, struct client *client, const struct kv_frame_item *item);
 /* Handles KV_REQUEST_SET_APPS. */
 void writes_receive_apps(struct writes *writes, struct client *client, const struct kv_frame_item *item);
-/* Handles KV_REQUEST_APP_TABLE. A new leader replies only after it has applied the entries of earlier terms, because an older table would
- * make bridges disconnect the clients of a new application. */
-void writes_answer_apps(const struct writes *writes, struct client *client, const struct kv_frame_item *item);
 
 /* For each proposed ticket, either writes_applied or writes_dropped is called exactly once. */
 void writes_applied(struct writes *writes, uint64_t ticket, const struct kv_reply *reply);

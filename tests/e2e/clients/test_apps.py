@@ -6,6 +6,7 @@ import json
 import select
 
 import pytest
+import zmtp
 from applications import UID, AppCluster, app, listed
 from cluster import Cluster, words_error, words_ok, words_value
 from gateway import Gateway
@@ -13,6 +14,7 @@ from kvclient import Connection
 from scrape import exchange
 
 LARGE = b"v" * 100_000
+REQUEST_APP_TABLE = 44
 
 
 def fails(cluster, code, text, *words):
@@ -177,6 +179,25 @@ def test_applications_in_an_outage(env):
         words_error(cluster.ask_as("billing", "get", "-s", b"k"), "no_quorum")
         leader.start()
         cluster.wait("a read", lambda: cluster.ask_as("billing", "get", b"k")[0] == b"VALUE", timeout=60)
+
+
+def test_only_a_leader_with_a_quorum_sends_the_applications(env):
+    """A leader that is cut off may have a successor already, so its table could readmit an application that was removed."""
+    with Cluster(env, n_members=2) as cluster:
+        cluster.wait_voters(cluster.ids)
+        app(cluster, "add", "billing")
+
+        def sends_table(k):
+            with cluster.dial(k) as connection:
+                connection.send(zmtp.client_frame(xxh3, cluster.name, [(1, REQUEST_APP_TABLE, bytes(8))]))
+                return b"billing/" in connection.receive()
+
+        xxh3 = zmtp.load_xxh3()
+        leader = cluster.wait("the table", lambda: next(filter(sends_table, cluster.ids), None))
+        follower = cluster.members[cluster.followers(leader)[0]]
+        follower.pause()
+        assert not sends_table(leader)
+        follower.resume()
 
 
 def test_an_application_and_a_section_both_limit_a_prefix(env):
