@@ -45,8 +45,9 @@ struct app_socket {
 	struct local_app *first;
 	STAILQ_HEAD(, waiting_client) waiting;
 	uint64_t asked, answered; /* the numbers of the last query that was sent, and of the last that was answered */
-	uint64_t ask_ms;
-	uint64_t release_ms; /* the time at which revoked clients are freed, or UINT64_MAX */
+	uint64_t ask_ms;	  /* the earliest time of the next query */
+	uint64_t poll_ms;	  /* the time at which the table needs a query although no client waits */
+	uint64_t release_ms;	  /* the time at which revoked clients are freed, or UINT64_MAX */
 	uint64_t enforced_version;
 	struct kv_app_table table;
 };
@@ -259,8 +260,10 @@ bool app_socket_reply(struct app_socket *apps, uint64_t id, const struct kv_answ
 {
 	if ((uint8_t)id != KV_REQUEST_APP_TABLE)
 		return false;
-	if (id >> 8 > apps->answered && receive_table(&apps->table, answer))
+	if (id >> 8 > apps->answered && receive_table(&apps->table, answer)) {
 		apps->answered = id >> 8;
+		apps->poll_ms = apps->ask_ms + POLL_MS - RETRY_MS;
+	}
 	return true;
 }
 
@@ -275,7 +278,7 @@ uint64_t app_socket_tick(struct app_socket *apps, uint64_t now_ms)
 	bool has_waiting = !STAILQ_EMPTY(&apps->waiting);
 	if (!has_waiting && apps->table.n == 0)
 		return due_ms;
-	uint64_t ask_ms = apps->ask_ms + (has_waiting || apps->answered < apps->asked ? 0 : POLL_MS - RETRY_MS);
+	uint64_t ask_ms = has_waiting ? apps->ask_ms : max_u64(apps->ask_ms, apps->poll_ms);
 	if (now_ms < ask_ms)
 		return min_u64(due_ms, ask_ms);
 	ask_leader(apps, now_ms);

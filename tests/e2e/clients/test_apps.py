@@ -4,14 +4,16 @@ import concurrent.futures
 import contextlib
 import json
 import select
+import time
 
 import pytest
 import zmtp
 from applications import UID, AppCluster, app, listed
 from cluster import Cluster, words_error, words_ok, words_value
 from gateway import Gateway
+from hosts import HostsCluster
 from kvclient import Connection
-from scrape import exchange
+from scrape import Metrics, exchange
 
 LARGE = b"v" * 100_000
 REQUEST_APP_TABLE = 44
@@ -198,6 +200,27 @@ def test_only_a_leader_with_a_quorum_sends_the_applications(env):
         follower.pause()
         assert not sends_table(leader)
         follower.resume()
+
+
+def test_a_distant_bridge_pauses_between_queries_for_applications(env):
+    """A reply ends the retries even if it arrives after the next retry was sent."""
+
+    class DistantCluster(HostsCluster, AppCluster):
+        pass
+
+    with DistantCluster(env, n_members=1, bridge_host=2, round_trip_ms=400, raft={"metrics_listen": "{dir}/%i.metrics"}) as cluster:
+        app(cluster, "add", "billing")
+        cluster.wait("a read", lambda: first_reply(cluster.connect_as("billing"), b"get k\n").startswith(b"NOT_FOUND"))
+
+        def count_reads():
+            return Metrics(f"{cluster.dir}/1.metrics").value("raftkv_reads_total", outcome="answered")
+
+        def is_quiet():
+            before = count_reads()
+            time.sleep(2)
+            return count_reads() == before > 2
+
+        cluster.wait("a pause between queries", is_quiet, timeout=30)
 
 
 def test_an_application_and_a_section_both_limit_a_prefix(env):
