@@ -90,8 +90,10 @@ const char *kv_load_result_name(int result)
 
 bool kv_snapshot_is_unused(const uint8_t *bytes, size_t size)
 {
+	/* Even one application makes the stream longer than that of a new store. */
 	return size >= KV_SNAPSHOT_HEADER_SIZE && get_le64(bytes + KV_SNAPSHOT_OFFSET_KEYS) == 0 &&
-	       get_le32(bytes + KV_SNAPSHOT_OFFSET_SESSIONS) == 0;
+	       get_le32(bytes + KV_SNAPSHOT_OFFSET_SESSIONS) == 0 &&
+	       size <= KV_SNAPSHOT_HEADER_SIZE + KV_SNAPSHOT_LEASES_SIZE_ATTRIBUTES + KV_SNAPSHOT_END_SIZE;
 }
 
 /* Choosing the next part to read -------------------------------------------------------------------------- */

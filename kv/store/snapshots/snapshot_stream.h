@@ -47,7 +47,7 @@ enum kv_load_result {
 };
 const char *kv_load_result_name(int result); /* "checksum" …, or NULL */
 
-/* Returns true if the first bytes of a stream show neither keys nor sessions, so that no client has written to the store. */
+/* Returns true if the first page of a stream shows no keys, sessions or applications, so that nobody has written to the store. */
 bool kv_snapshot_is_unused(const uint8_t *bytes, size_t size);
 
 struct kv_store_loader;

@@ -98,6 +98,7 @@ def test_app_commands_can_be_repeated_and_run_in_parallel(env):
         with concurrent.futures.ThreadPoolExecutor(6) as pool:
             assert all(pool.map(lambda k: app(cluster, "add", f"app-{k}")["changed"], range(62)))
         assert len(listed(cluster)) == 64
+        assert cluster.raftctl("backup", f"{cluster.dir}/backup").returncode == 0, "applications are worth a backup even without keys"
         fails(cluster, 4, "64 applications", "app", "add", "beyond")
 
 
