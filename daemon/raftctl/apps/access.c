@@ -155,6 +155,19 @@ static int revoke_service(struct app_command *command)
 
 /* The subcommands -------------------------------------------------------------------------------------- */
 
+/* After an upgrade from 0.6, the socket stays closed until the bridge starts again. systemd refuses to open it for a running bridge. */
+static int open_socket(struct app_command *command)
+{
+	if (path_exists(path_format(APP_SOCKET_PATH)) || !path_exists(path_format("/run/systemd/system")))
+		return CTL_OK;
+	command->changed = true;
+	if (app_run("systemctl", (const char *[]){"start", "raft-app.socket", NULL}) == CTL_OK)
+		return CTL_OK;
+	return ctl_fail(CTL_FAILED,
+			"the grant is saved, but " APP_SOCKET_PATH " is closed. To open it, run 'systemctl restart raft-bridge', "
+			"which disconnects the clients on this host");
+}
+
 int app_grant(struct app_command *command)
 {
 	const char *who = command->argument;
@@ -163,6 +176,8 @@ int app_grant(struct app_command *command)
 		code = app_check_exists(command);
 	if (code == CTL_OK)
 		code = is_service(who) ? grant_service(command) : grant_user(command);
+	if (code == CTL_OK)
+		code = open_socket(command);
 	if (code != CTL_OK)
 		return code;
 	return app_report(command, "%s can use %s at " APP_SOCKET_PATH " from the next %s", who, command->name,

@@ -335,6 +335,11 @@ def test_an_application_is_set_up_as_the_manual_says():
         wait_for(lambda: machine.show("raft-app.socket", "ActiveState") == "active", 30, "the applications' socket")
         assert curl(token, "8502") == "hello"
         assert app("http", "billing", "off") is True and not machine.path(token).exists()
+        # An upgrade leaves the applications' socket closed if it has not restarted the bridge.
+        machine.systemctl("stop", "raft-app.socket")
+        assert "systemctl restart raft-bridge" in str(app("grant", "billing", "carol"))
+        machine.systemctl("stop", "raft-bridge.service")
+        assert app("grant", "billing", "carol") is True and run_as("carol", put).returncode == 0
         machine.run("sh", "-ec", f"{removal}\nraftctl app remove mail")
         assert "belongs to no application" in run_as("carol", put).stderr
     finally:
