@@ -331,7 +331,7 @@ static void test_renderings_are_shared_and_bounded(void **state)
 	assert_in_range(fixture->renderings, 1, METRICS_CONNECTIONS_MAX);
 	while (event_base_get_num_events(fixture->base, EVENT_BASE_COUNT_ADDED) > 1)
 		(void)event_base_loop(fixture->base, EVLOOP_ONCE); /* until the cache is forgotten */
-	fixture->lines = 1000000;
+	fixture->lines = METRICS_TEXT_MAX / (unsigned)strlen(family.name);
 	expect(fixture, request, "HTTP/1.1 500 ", "do not fit into memory");
 	fixture->lines = 1;
 	expect(fixture, request, "HTTP/1.1 200 ", "raftkv_things 0\n");
