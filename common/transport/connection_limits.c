@@ -346,34 +346,48 @@ static bool has_shaken_hands(const struct accepted_connection *connection)
 	return written >= KEYED_READY_BYTES || (written == PLAIN_READY_BYTES && info.tcpi_bytes_received == PLAIN_READY_BYTES);
 }
 
-static bool is_authenticated(struct accepted *accepted, struct accepted_connection *connection, uint64_t now_ms, bool is_surplus)
+static bool is_authenticated(struct accepted *accepted, struct accepted_connection *connection, uint64_t now_ms)
 {
 	if (now_ms >= connection->since_ms + UNAUTHENTICATED_MS || find_slot(accepted, connection) != NULL)
 		return true;
-	if (!is_surplus && now_ms < connection->check_ms)
+	if (now_ms < connection->check_ms)
 		return false;
 	/* The interval doubles, so that a connection that never authenticates costs few system calls. */
 	connection->check_ms = now_ms + max_u64(now_ms - connection->since_ms, UNAUTHENTICATED_COUNT_MS);
 	return has_shaken_hands(connection);
 }
 
-/* Marks the oldest unauthenticated connections beyond their limit for closing. Returns the number of those that remain. */
+/*
+ * Marks the unauthenticated connections beyond their limit for closing, and returns the number of those that remain. The newest stay, so
+ * that silent connections lock nobody out. The oldest stay too, or the retries of many distant bridges would evict each other for ever.
+ */
 static uint64_t limit_unauthenticated(struct accepted *accepted)
 {
 	uint64_t max = min_u64(descriptor_limit() / 4, UNAUTHENTICATED_MAX);
+	uint64_t n_newest = max - (max / 4);
 	uint64_t now_ms = clock_ms(CLOCK_MONOTONIC);
 	uint64_t n = 0;
 	struct accepted_connection *connection;
+	struct accepted_connection *surplus = NULL;
 
 	TAILQ_FOREACH (connection, &accepted->connections, link) {
-		if (connection->is_unauthenticated && is_authenticated(accepted, connection, now_ms, n >= max))
+		if (connection->is_unauthenticated && is_authenticated(accepted, connection, now_ms))
 			connection->is_unauthenticated = false;
-		if (connection->is_unauthenticated && !connection->to_close && n++ >= max) {
-			connection->to_close = true;
-			report(accepted, connection, "too many connections to that port are waiting for their handshake");
+		if (connection->is_unauthenticated && !connection->to_close && n++ == n_newest)
+			surplus = connection;
+	}
+	for (; surplus != NULL && n > max; surplus = TAILQ_NEXT(surplus, link)) {
+		if (!surplus->is_unauthenticated || surplus->to_close)
+			continue;
+		n--;
+		if (has_shaken_hands(surplus)) {
+			surplus->is_unauthenticated = false;
+		} else {
+			surplus->to_close = true;
+			report(accepted, surplus, "too many connections to that port are waiting for their handshake");
 		}
 	}
-	return min_u64(n, max);
+	return n;
 }
 
 /* Returns the bytes of a TCP connection that wait in libzmq or in the kernel. Returns 0 for a Unix socket, for which the kernel has no

@@ -6,6 +6,8 @@ import time
 
 import pytest
 
+import access_keys
+import curve
 import zmtp
 from client_hosts import ClientHosts
 from cluster import Cluster, Skip, wait_for
@@ -65,6 +67,24 @@ def test_idle_connections_of_a_fleet_are_no_unfinished_handshakes(env, keys):
     """Bridges send nothing to a follower. It keeps more of their connections than the 512 that may be in their handshake."""
     with Cluster(env, n_members=1, keys=keys) as cluster, connections_to(cluster, 1, 600) as connections:
         ask_for_leader(cluster, connections)
+
+
+def test_some_handshakes_of_a_distant_fleet_always_finish(env):
+    """A slow handshake survives more than 512 newer ones. Otherwise the retries of distant bridges would evict each other for ever."""
+    if env.files < 2400:
+        raise Skip(f"only {env.files} descriptors are allowed")
+    with Cluster(env, n_members=1) as cluster, contextlib.ExitStack() as stack:
+        endpoint = cluster.endpoints[1][1]
+
+        class Overtaken(curve.Connection):
+            def shake_hands(self):
+                for _ in range(600):
+                    stack.enter_context(zmtp.connect(endpoint))
+                wait_for(lambda: "are waiting for their handshake" in cluster.members[1].log_since_start(), 30, "an eviction")
+                super().shake_hands()
+
+        with Overtaken(endpoint, access_keys.curve_client(cluster.dir, "operator"), 30) as connection:
+            ask_for_leader(cluster, [connection])
 
 
 def test_all_connections_of_a_fleet_can_wait_at_once(env):

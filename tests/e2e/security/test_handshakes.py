@@ -44,7 +44,7 @@ def assert_serves(cluster):
 
 
 def test_unfinished_handshakes_are_few(env):
-    """With 1,500 unfinished handshakes at each port, a member drops the oldest, and clients and members can still connect."""
+    """With 1,500 unfinished handshakes at each port, a member drops the surplus, and clients and members can still connect."""
     need_descriptors(env)
     with Cluster(env, n_members=3) as cluster, contextlib.ExitStack() as stack:
         member, other, absent = cluster.members.values()
