@@ -379,6 +379,7 @@ static void server_close(struct server *server)
 		if (server->events[k] != NULL)
 			event_free(server->events[k]);
 	monitor_close(&server->monitor);
+	members_file_fini(&server->members_file);
 	replicator_free(server->member.replicator);
 	reads_fini(&server->reads);
 	writes_fini(&server->writes);

@@ -1,6 +1,8 @@
 /* See members_file.h. */
 #include "daemon/raftd/operations/members_file.h"
 
+#include "common/base/clock.h"
+#include "common/base/thread.h"
 #include "daemon/raftd/operations/answers.h"
 #include "daemon/replicator/config_index.h"
 #include "kv/client/links/membership.h"
@@ -9,10 +11,14 @@
 #include <string.h>
 #include <syslog.h>
 
+#define RETRY_US 5000000U
+
 void members_file_init(struct members_file *file, const struct member *member)
 {
 	*file = (struct members_file){.member = member};
 	membership_from_config(member->config, &file->saved.configured);
+	(void)snprintf(file->path, sizeof file->path, "%s/" SAVED_MEMBERS_NAME, member->own->data);
+	(void)snprintf(file->cluster_name, sizeof file->cluster_name, "%s", member->config->cluster_name);
 }
 
 static bool is_same(const struct kv_membership *a, const struct kv_membership *b)
@@ -20,31 +26,63 @@ static bool is_same(const struct kv_membership *a, const struct kv_membership *b
 	bool same = a->count == b->count;
 	for (uint32_t k = 0; same && k < a->count; k++)
 		same = a->members[k].id == b->members[k].id && a->members[k].incarnation == b->members[k].incarnation &&
-		       strcmp(a->members[k].client, b->members[k].client) == 0;
+		       strcmp(a->members[k].client, b->members[k].client) == 0 && strcmp(a->members[k].peer, b->members[k].peer) == 0;
 	return same;
 }
 
-/* The write blocks the event loop, so it is skipped if only the roles, the credentials or the feature level have changed. */
-static void save(struct members_file *file)
+static void *write_file(void *arg)
 {
-	const struct member *member = file->member;
+	struct members_file *file = arg;
+	file->result = saved_members_write(file->path, file->cluster_name, &file->saved);
+	atomic_store(&file->is_written, true);
+	return NULL;
+}
+
+static void record_result(struct members_file *file, int r)
+{
+	file->retry_us = r < 0 ? clock_us(CLOCK_MONOTONIC) + RETRY_US : 0;
+	if (r < 0)
+		service_log_lasting(LOG_WARNING, "memory-failed", NULL,
+				    "cannot write %s: %s; raftctl may not find the others while this member is down", file->path,
+				    strerror(-r));
+}
+
+/* The write is skipped if only the roles, the credentials or the feature level have changed. */
+static void begin_write(struct members_file *file)
+{
 	const struct kv_membership before = file->saved.membership;
 	struct replicator_membership membership;
-	char path[CONFIG_PATH_MAX + sizeof "/" SAVED_MEMBERS_NAME];
-	replicator_get_membership(member->replicator, &membership);
+	replicator_get_membership(file->member->replicator, &membership);
 	answers_membership(&membership, &file->saved.membership);
-	if (is_same(&before, &file->saved.membership))
+	if (file->retry_us == 0 && is_same(&before, &file->saved.membership))
 		return;
-	(void)snprintf(path, sizeof path, "%s/" SAVED_MEMBERS_NAME, member->own->data);
-	int r = saved_members_write(path, member->config->cluster_name, &file->saved);
-	if (r < 0)
-		service_log(LOG_WARNING, "memory-failed", "cannot write %s: %s; raftctl may not find the others while this member is down",
-			    path, strerror(-r));
+	atomic_store(&file->is_written, false);
+	int r = thread_start(&file->writer, "raft-members", write_file, file);
+	file->has_writer = r == 0;
+	record_result(file, r);
+}
+
+static void end_write(struct members_file *file)
+{
+	(void)pthread_join(file->writer, NULL); /* This cannot fail for a thread that was started. */
+	file->has_writer = false;
+	record_result(file, file->result);
 }
 
 /* A displaced member may be a clone, whose log has the addresses of the original cluster. */
 void members_file_tick(struct members_file *file)
 {
-	if (!file->member->status.displaced && replica_config_index(file->member->replicator) != file->saved.membership.index)
-		save(file);
+	if (file->has_writer && atomic_load(&file->is_written))
+		end_write(file);
+	if (file->has_writer || file->member->status.displaced)
+		return;
+	if (replica_config_index(file->member->replicator) != file->saved.membership.index ||
+	    (file->retry_us != 0 && clock_us(CLOCK_MONOTONIC) >= file->retry_us))
+		begin_write(file);
+}
+
+void members_file_fini(struct members_file *file)
+{
+	if (file->has_writer)
+		end_write(file);
 }

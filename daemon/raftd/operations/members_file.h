@@ -5,12 +5,25 @@
 #include "daemon/raftd/member.h"
 #include "kv/client/links/saved_members.h"
 
+#include <pthread.h>
+#include <stdatomic.h>
+
 struct members_file {
 	const struct member *member;
+	uint64_t retry_us; /* when a failed write is repeated, or 0 */
+	pthread_t writer;  /* Each write has a thread, so that a slow disk delays no heartbeat. */
+	bool has_writer;
+	atomic_bool is_written;
+	/* The remaining fields belong to the writer while it exists. */
 	struct saved_members saved;
+	char path[CONFIG_PATH_MAX + sizeof "/" SAVED_MEMBERS_NAME];
+	char cluster_name[CONFIG_NAME_MAX + 1];
+	int result;
 };
 
 void members_file_init(struct members_file *file, const struct member *member);
 void members_file_tick(struct members_file *file);
+/* Waits for a write in progress. Call this while the data directory is still locked. */
+void members_file_fini(struct members_file *file);
 
 #endif

@@ -51,7 +51,11 @@ static int replace_file(const char *path, const struct kv_frame *frame)
 	if (file == NULL)
 		return -errno;
 	bool written = fwrite(frame->buf, 1, frame->len, file) == frame->len;
-	return fclose(file) == 0 && written && rename(fresh, path) == 0 ? 0 : -errno;
+	if (fclose(file) == 0 && written && rename(fresh, path) == 0)
+		return 0;
+	int r = -errno;
+	(void)remove(fresh);
+	return r;
 }
 
 int saved_members_write(const char *path, const char *cluster_name, const struct saved_members *saved)

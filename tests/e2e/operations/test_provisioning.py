@@ -2,9 +2,11 @@
 
 import concurrent.futures
 import json
+import os
+import pathlib
 import shutil
 
-from cluster import wait_for
+from cluster import Cluster, wait_for
 from fresh_hosts import FreshHosts
 
 CONFIG = "/etc/raft/raft.conf"
@@ -113,6 +115,26 @@ def test_joining_again_and_after_a_replacement(env):
         assert [member["id"] for member in json.loads(third.expect("status", "--json"))["members"]] == [1, 3, 4]
         third.fails(2, "there is no member 2", "--id", 2, "health")
         assert third.changes("init", "--from-cluster") and "access keys" not in health(third)
+
+
+def test_saving_the_members_blocks_nothing(env):
+    """A member serves while the write of its file `members` hangs, and repeats a write that has failed."""
+    with Cluster(env, n_members=1) as cluster:
+        member, saved = cluster.members[1], pathlib.Path(cluster.data(1), "members")
+        wait_for(saved.exists, 30, "the file")
+        member.stop()
+        fresh = saved.with_suffix(".new")
+        saved.unlink()
+        saved.mkdir()  # The rename fails.
+        os.mkfifo(fresh)  # The write waits for a reader.
+        member.start()
+        wait_for(lambda: cluster.raftctl("put", "key", "value").returncode == 0, 20, "a write")
+        fresh.read_bytes()
+        wait_for(lambda: f"cannot write {saved}" in member.log_since_start(), 30, "the warning")
+        assert not fresh.is_fifo()
+        saved.rmdir()
+        wait_for(saved.is_file, 30, "the next attempt")
+        assert cluster.endpoints[1][1].encode() in saved.read_bytes()
 
 
 def test_a_token_for_several_client_hosts(env):
