@@ -188,6 +188,11 @@ static int make_config(struct join *join, struct kv_membership members, bool wri
 	return code;
 }
 
+static int report_unknown_membership(uint64_t id)
+{
+	return ctl_fail(CTL_FAILED, "cannot tell whether member %" PRIu64 " of this host has left the cluster. If so, add --force", id);
+}
+
 /* A member that is only stopped still counts for the quorum, and could never start again without its key. */
 static int check_previous_members(struct join *join)
 {
@@ -202,8 +207,7 @@ static int check_previous_members(struct join *join)
 					"token with 'raftctl invite --replace %" PRIu64 "' on another host",
 					id, id);
 		if (code != CTL_OK && code != CTL_NEGATIVE)
-			return ctl_fail(CTL_FAILED,
-					"cannot tell whether member %" PRIu64 " of this host has left the cluster. If so, add --force", id);
+			return report_unknown_membership(id);
 	}
 	return CTL_OK;
 }
@@ -217,12 +221,14 @@ static int check_host(struct join *join)
 		previous->kind = PREVIOUS_SAMPLE;
 	/* The files of the same cluster are outdated, and those of an interrupted join are a mixture. Neither needs --force. */
 	bool is_harmless = previous->running == NULL && (join->is_same_cluster || (join->keys.were_saved && previous->with_data == NULL));
-	int code = choose_address(join);
-	if (code != CTL_OK || replaces_running_member(join))
-		return code;
-	code = previous_check(previous, join->ctl->options.force || is_harmless);
+	int address_code = choose_address(join);
+	if (address_code == CTL_OK && replaces_running_member(join))
+		return CTL_OK;
+	int code = previous_check(previous, join->ctl->options.force || is_harmless);
 	if (code == CTL_OK)
 		code = check_previous_members(join);
+	if (code == CTL_OK)
+		code = address_code;
 	return code == CTL_OK && join->own.id != 0 ? start_check_endpoints(join->own.peer, join->own.client) : code;
 }
 
@@ -389,11 +395,29 @@ static bool is_installed(const struct join *join)
 	       (id == 0 || config_find_member(&join->previous.config, id) != NULL);
 }
 
+static bool names_other_address(const struct ctl *ctl, const struct config_member *own)
+{
+	char host[ENDPOINT_TEXT_SIZE];
+	endpoint_get_host(own->peer, host);
+	return ctl->n_arguments == 2 && strcmp(ctl->arguments[1], host) != 0;
+}
+
+static int report_other_address(enum ctl_exit code, const struct config_member *own)
+{
+	char host[ENDPOINT_TEXT_SIZE];
+	endpoint_get_host(own->peer, host);
+	return ctl_fail(code,
+			"member %" PRIu64 " has joined with the address %s. To correct it, follow \"Change the address of a host\" in "
+			"raft-kv(7), then run this command again",
+			own->id, host);
+}
+
 /* Returns CTL_NEGATIVE unless this host has joined already. If it did so with another token, *id becomes the member that it runs. A copy of
  * a member's host has that member's key but not its address, and so has not joined. */
 static int connect_if_joined(struct join *join, uint64_t *id)
 {
 	const struct config *config = &join->previous.config;
+	bool force = join->ctl->options.force;
 	if (is_installed(join))
 		return connect_with_files(join->ctl);
 	for (unsigned k = 0; k < config->n_members && !join->keys.were_saved; k++) {
@@ -402,11 +426,13 @@ static int connect_if_joined(struct join *join, uint64_t *id)
 			continue;
 		int code = connect_with_files(join->ctl);
 		if (code != CTL_OK)
-			return join->ctl->options.force ? CTL_NEGATIVE : code;
-		if (kv_membership_find(&join->ctl->membership, member->id) != NULL) {
-			*id = member->id;
-			return CTL_OK;
-		}
+			return force || code == CTL_NEGATIVE ? CTL_NEGATIVE : report_unknown_membership(member->id);
+		if (kv_membership_find(&join->ctl->membership, member->id) == NULL)
+			continue;
+		if (names_other_address(join->ctl, member))
+			return force ? CTL_NEGATIVE : report_other_address(CTL_FAILED, member);
+		*id = member->id;
+		return CTL_OK;
 	}
 	return CTL_NEGATIVE;
 }
@@ -414,14 +440,8 @@ static int connect_if_joined(struct join *join, uint64_t *id)
 /* The member is added before it starts, so one that has data and is not in the cluster was removed on purpose. */
 static int start_member(struct ctl *ctl, const struct config_member *own)
 {
-	char host[ENDPOINT_TEXT_SIZE];
-	endpoint_get_host(own->peer, host);
-	if (ctl->n_arguments == 2 && strcmp(ctl->arguments[1], host) != 0)
-		return ctl_fail(CTL_USAGE,
-				"member %" PRIu64
-				" has joined with the address %s. To correct it, follow \"Change the address of a host\" in "
-				"raft-kv(7), then run this command again",
-				own->id, host);
+	if (names_other_address(ctl, own))
+		return report_other_address(CTL_USAGE, own);
 	if (kv_membership_find(&ctl->membership, own->id) == NULL && directory_has_files(own->data))
 		return ctl_fail(CTL_FAILED, "the token was already used for member %" PRIu64 ", which has been removed since", own->id);
 	int code = join_add_learner(ctl, own);

@@ -209,7 +209,7 @@ def test_replace_at_the_same_address(env):
         assert len(old_keys) == 4
         third.kill()
         third.shell("ip address add 10.0.0.33/24 dev eth0")
-        third.fails(2, "member 3 has joined with the address", "join", first.invite("--id", 8)["token"], "10.0.0.33")
+        third.fails(4, "member 3 has joined with the address", "join", first.invite("--id", 8)["token"], "10.0.0.33")
         earlier = base64.b64encode(os.urandom(32)).decode()
         first.expect("key", "add", "member", 7, earlier, "10.0.0.3")  # The host had another member once.
         old_keys.add(earlier)

@@ -117,6 +117,19 @@ def test_joining_again_and_after_a_replacement(env):
         assert third.changes("init", "--from-cluster") and "access keys" not in health(third)
 
 
+def test_a_join_that_fails_on_a_members_host(env):
+    """The exit codes are those of release 0.6. With --force, another address asks for a new member."""
+    with FreshHosts(env) as hosts:
+        first = hosts.form(1)
+        token = first.invite()["token"]
+        first.fails(4, "has joined with the address 10.0.0.1", "join", token, "10.0.0.11")
+        first.fails(2, "does not have the address", "join", "--force", token, "10.0.0.11")
+        hosts[2].expect("init", "--name", "other", hosts[2].address)
+        hosts[2].fails(4, "--force", "join", token, "127.0.0.1")
+        first.kill()
+        first.fails(4, "cannot tell whether member 1", "--timeout", 500, "join", token)
+
+
 def test_saving_the_members_blocks_nothing(env):
     """A member serves while the write of its file `members` hangs, and repeats a write that has failed."""
     with Cluster(env, n_members=1) as cluster:
