@@ -4,6 +4,7 @@ import concurrent.futures
 import json
 import os
 import pathlib
+import re
 import shutil
 
 from cluster import Cluster, wait_for
@@ -112,7 +113,7 @@ def test_joining_again_and_after_a_replacement(env):
             assert join.result() and second.enabled_members() == ["raft@4.service"]
 
         assert "'raftctl init --from-cluster'" in health(third)
-        assert [member["id"] for member in json.loads(third.expect("status", "--json"))["members"]] == [1, 3, 4]
+        assert re.findall(r"(?m)^ +(\d+)  ", third.expect("status")) == ["1", "3", "4"]
         third.fails(2, "there is no member 2", "--id", 2, "health")
         assert third.changes("init", "--from-cluster") and "access keys" not in health(third)
 
