@@ -70,7 +70,7 @@ def restore_drill(env, moved):
             assert wait_for(lambda: value_of(cluster, b"paid"), 30, "a leader") == b"yes"
         words_ok(client.ask("put", b"later", b"yes"))
         drill.stop()
-        assert all(b"paid" in cluster.dump(k) for k in (2, 3))
+        wait_for(lambda: all(b"paid" in cluster.raftctl("dump", "--id", k).stdout for k in (2, 3)), 30, "the data of the restarted members")
 
 
 def test_restore_drill_on_a_spare_host(env):
