@@ -62,6 +62,7 @@ static void write_file(const struct folder *folder, const char *name, const char
 {
 	char path[256];
 	(void)snprintf(path, sizeof path, "%s/%s", folder->path, name);
+	(void)unlink(path); /* Only root could overwrite a read-only file. */
 	FILE *file = fopen(path, "w");
 	assert_non_null(file);
 	assert_int_equal(fwrite(bytes, 1, len, file), len);
