@@ -188,7 +188,9 @@ def test_http_session_expiry(env, raft):
     sockets = {"reader": {"prefix": "*", "access": "read", "path": "{dir}/reader.sock"}}
     with Cluster(env, n_members=1, raft=raft, sockets=sockets) as cluster, cluster.connect() as client:
         http, reader = Gateway(cluster), Gateway(cluster, "reader", f"{cluster.dir}/reader.sock")
-        releases, deletes, unwatched, next_holder = http.session(LockDelay="60s"), http.session(Behavior="delete", LockDelay="1s"), http.session(), http.session()
+        ttl = "10m" if raft == SIDE_KEYS else "10s"  # Nothing can shorten a lease, so the test waits for its end.
+        releases, deletes = http.session(TTL=ttl, LockDelay="60s"), http.session(TTL=ttl, Behavior="delete", LockDelay="1s")
+        unwatched, next_holder = http.session(TTL=ttl), http.session()
         assert http.put(f"r/a?acquire={releases}&flags=5", "kept") and http.put(f"d/a?acquire={deletes}") and http.put(f"u?acquire={unwatched}")
         if raft == SIDE_KEYS:
             for session in (releases, deletes, unwatched):
@@ -197,9 +199,8 @@ def test_http_session_expiry(env, raft):
         def expire(session):
             if raft == SIDE_KEYS:
                 assert http.renew(session).status == 200
-            else:
-                words_ok(client.ask("expire", f"{RESERVED}session/{session}".encode(), "200ms"))
 
+        index = reader.read("u").index
         paths = ("/v1/kv/r/a?", "/v1/kv/r/?recurse&", "/v1/kv/d/a?", f"/v1/session/info/{releases}?")
         before = [http.request("GET", path).index for path in paths]
         waiting = [http.send("GET", f"{path}index={index}") for path, index in zip(paths, before)]
@@ -214,7 +215,6 @@ def test_http_session_expiry(env, raft):
         assert http.put(f"r/a?acquire={next_holder}") is False
         wait_for(lambda: http.put(f"d/a?acquire={next_holder}"), 30, "the lock-delay to end", interval=0.1)
 
-        index = reader.read("u").index
         expire(unwatched)
         wait_for(lambda: client.ask("get", f"{RESERVED}lock/u".encode()) == [b"NOT_FOUND"], 30, "the lock to expire")
         reply = reader.read(f"u?index={index}")
