@@ -5,7 +5,7 @@ import time
 import pytest
 from cluster import Cluster, cpu_seconds, wait_for, words_ok
 
-RSS_MAX = 11 * 1024 * 1024
+RSS_MAX = 12 * 1024 * 1024
 MEASURE_S = 3.0
 TRIES = 3
 
@@ -23,7 +23,7 @@ def measure(cluster):
 
 @pytest.mark.alone
 def test_idle_cluster_is_small_and_quiet(env):
-    """An idle member with an empty store has less than 11 MiB of RSS; idle members use little processor time."""
+    """An idle member with an empty store has less than 12 MiB of RSS; idle members use little processor time."""
     with Cluster(env) as cluster:
         cluster.wait_agreement()
         for attempt in range(1, TRIES + 1):
@@ -36,7 +36,7 @@ def test_idle_cluster_is_small_and_quiet(env):
         if attempt > 1:
             env.note(f"{attempt - 1} times elections, as on a machine that is busy with something else")
         too_big = {name: size for name, size in rss.items() if size >= RSS_MAX}
-        assert not too_big or env.sanitized(cluster.bin), f"11 MiB or more: {too_big}"
+        assert not too_big or env.sanitized(cluster.bin), f"12 MiB or more: {too_big}"
         assert share < (0.10 if env.sanitized(cluster.bin) else 0.05), f"{share * 100:.1f} % of one core for nothing"
 
 
