@@ -16,6 +16,7 @@ from cluster import Cluster, Process, Skip, free_ports, wait_for, words_ok
 from gateway import ENCODINGS, SIDE_KEYS, Gateway, operation
 
 TOKEN = "0123456789abcdef"
+LAZY_LINKS = 3  # The gateway opens its links for blocking reads, quorum probes and pings when it first needs them, and keeps them.
 
 
 def run(env, *arguments, **options):
@@ -31,6 +32,10 @@ def exchange(port, request):
 
 def descriptors(process):
     return len(os.listdir(f"/proc/{process.pid}/fd"))
+
+
+def gauge(http, name):
+    return int(re.search(rf"\nraftkv_http_{name} (\d+)\n", http.request("GET", "/metrics").body.decode())[1])
 
 
 @pytest.mark.quick
@@ -142,14 +147,15 @@ def test_http_connection_limits(env):
         indexes = [http.read(str(k)).index for k in range(11)]
         at_rest = descriptors(http.process)
         waiting = [http.send("GET", f"/v1/kv/{k}?index={indexes[k]}") for k in range(10)]  # A locked key needs two watches.
-        wait_for(lambda: descriptors(http.process) >= at_rest + 29, 30, "the watches")
+        wait_for(lambda: gauge(http, "watches") == 20, 30, "the watches")
         reply = http.read(f"10?index={indexes[10]}")
         assert reply.status == 429 and b"blocking queries" in reply.body, reply
         idle = [socket.create_connection(("127.0.0.1", http.port), timeout=30) for _ in range(32)]
         assert idle[-1].recv(4096).startswith(b"HTTP/1.1 429") and not select.select(idle[:28] + waiting, [], [], 0)[0]
         for connection in idle + [pending.connection for pending in waiting]:
             connection.close()
-        wait_for(lambda: descriptors(http.process) <= at_rest, 30, "connections and watches to end")
+        wait_for(lambda: descriptors(http.process) <= at_rest + LAZY_LINKS, 30, "connections and watches to end")
+        wait_for(lambda: gauge(http, "watches") == 0 and gauge(http, "connections") == 1, 30, "the gateway to forget them")
         assert http.read(f"10?index={indexes[10]}&wait=1ms").status == 200
 
 
