@@ -123,8 +123,9 @@ def test_compose(env):
         wait_for(pathlib.Path(api).exists, 30, "podman's socket")
 
         def ask(line, *options):
-            command = ["run", "--rm", "-i", "--network=none", "--user=1000:1000", "--volume=kv_socket:/run/raft", *options, IMAGE]
-            return engine.podman(*command, "nc", "-N", "-U", "/run/raft/kv.sock", input=line + "\n", check=False)
+            # The request is an argument, because podman drops the remaining output of a container that exits without reading its input.
+            command = ["run", "--rm", "--network=none", "--user=1000:1000", "--volume=kv_socket:/run/raft", *options, IMAGE]
+            return engine.podman(*command, "sh", "-c", 'echo "$0" | nc -N -U /run/raft/kv.sock', line, check=False)
 
         def up():
             engine.compose("up", "-d")
