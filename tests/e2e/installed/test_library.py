@@ -244,4 +244,4 @@ def test_banks_in_c_and_python(env):
         command = [python, ROOT / "packaging/debian/tests/bank", pathlib.Path(directory, EXAMPLE).parent]
         result = subprocess.run(command, env=environ, capture_output=True, text=True, timeout=200, check=False)
         assert result.returncode == 0, result.stderr
-        return result.stdout.strip()
+        env.note(result.stdout.strip())
