@@ -41,6 +41,15 @@ static bool has_new_address(const struct config *config, const struct kv_members
 	return false;
 }
 
+bool ctl_make_saved_config(const struct ctl *ctl, struct kv_membership *ret_saved, struct config *ret_config)
+{
+	if (!ctl_read_saved_members(ctl, ret_saved) || !has_new_address(&ctl->config, ret_saved))
+		return false;
+	*ret_config = ctl->config;
+	membership_to_config(ret_saved, ret_config);
+	return true;
+}
+
 /* An incarnation is the random id of a data directory. A cluster that was bootstrapped, restored or recovered separately shares none. */
 static bool is_same_cluster(const struct kv_membership *saved, const struct kv_membership *reported)
 {
@@ -58,11 +67,7 @@ bool ctl_ask_saved_members(const struct ctl *ctl, struct kv_membership *ret)
 	struct kv_membership saved;
 	struct links links;
 	bool found = false;
-	if (!ctl_read_saved_members(ctl, &saved) || !has_new_address(&ctl->config, &saved))
-		return false;
-	config = ctl->config;
-	membership_to_config(&saved, &config);
-	if (ctl_open(ctl, &config, 0, &links) != CTL_OK)
+	if (!ctl_make_saved_config(ctl, &saved, &config) || ctl_open(ctl, &config, 0, &links) != CTL_OK)
 		return false;
 	links_ask_all(&links, KV_REQUEST_MEMBERS, links.connect_us, links.connect_us);
 	for (const struct link *link; !found && (link = links_next_answer(&links)) != NULL;)

@@ -1,6 +1,7 @@
 /* See survey.h. */
 #include "daemon/raftctl/cluster/survey.h"
 
+#include "daemon/raftctl/cluster/saved.h"
 #include "kv/client/links/member_connections.h"
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
@@ -129,17 +130,17 @@ bool survey_shows(const struct survey *survey, unsigned link)
 
 /* Finding running members with the data of a former cluster ------------------------------------------ */
 
-int ctl_check_neighbours(const struct ctl *ctl, uint64_t id, const struct neighbour_advice *advice)
+static int check_members(const struct ctl *ctl, const struct config *config, uint64_t id, const struct neighbour_advice *advice)
 {
 	static struct config others;
 	struct survey survey;
 	const struct status_member *newest = NULL;
 	const char *text = advice->text;
-	others = ctl->config;
+	others = *config;
 	others.n_members = 0;
-	for (unsigned k = 0; k < ctl->config.n_members; k++)
-		if (ctl->config.members[k].id != id)
-			others.members[others.n_members++] = ctl->config.members[k];
+	for (unsigned k = 0; k < config->n_members; k++)
+		if (config->members[k].id != id)
+			others.members[others.n_members++] = config->members[k];
 	if (others.n_members == 0 || ctl->options.force)
 		return CTL_OK;
 	int code = survey_others(&ctl->access, &others, &survey);
@@ -157,4 +158,13 @@ int ctl_check_neighbours(const struct ctl *ctl, uint64_t id, const struct neighb
 		text = advice->far_ahead;
 	return ctl_fail(CTL_FAILED, "member %" PRIu64 " at %s is running and has data of cluster %s. %s", newest->id, newest->client,
 			ctl->config.cluster_name, text);
+}
+
+/* After joins, raft.conf may name only this host's member, so the saved members are asked too. */
+int ctl_check_neighbours(const struct ctl *ctl, uint64_t id, const struct neighbour_advice *advice)
+{
+	static struct config config;
+	struct kv_membership saved;
+	int code = check_members(ctl, &ctl->config, id, advice);
+	return code == CTL_OK && ctl_make_saved_config(ctl, &saved, &config) ? check_members(ctl, &config, id, advice) : code;
 }

@@ -91,6 +91,21 @@ def test_a_restore_with_outdated_files(env):
         assert health(first).count(": ready") == 3 and hosts[9].expect("get", "kept") == "yes"
 
 
+def test_no_second_cluster_beside_members_that_the_file_lacks(env):
+    """recover, restore and bootstrap notice running members that joined after this host's raft.conf was written."""
+    with FreshHosts(env) as hosts:
+        first = form_in_parallel(hosts)
+        first.expect("backup", "/run/backup")
+        first.kill("raft@*")
+        running = "is running and has data"
+        first.fails(4, running, "--id", 1, "recover", "--data", "/var/lib/raft/1", "--yes")
+        shutil.move(first.path("/var/lib/raft/1"), first.path("/var/lib/raft/old"))
+        first.path("/var/lib/raft/1").mkdir()
+        first.fails(4, running, "--id", 1, "restore", "--data", "/var/lib/raft/1", "/run/backup")
+        first.run("systemctl", "start", "raft@1")
+        first.fails(4, running, "--id", 1, "bootstrap")
+
+
 def test_joining_again_and_after_a_replacement(env):
     """A new token changes nothing on a member's host, unless that member was replaced. status then shows the replacement once."""
     with FreshHosts(env) as hosts:
