@@ -76,10 +76,12 @@ static size_t steps_of(struct change_batch *batch, const struct change *change, 
 	steps[0].time = wanted->time;
 	steps[0].argument = wanted->value.data;
 	steps[0].argument_size = (uint32_t)wanted->value.size;
-	if (wanted->flags != 0 && (difference->source.level >= KV_COMMAND_LEVEL_ATTRIBUTES || !difference->source.has_side_keys)) {
-		steps[0].operation = KV_STEP_SET;
+	if (difference->source.level >= KV_COMMAND_LEVEL_ATTRIBUTES || !difference->source.has_side_keys) {
 		steps[0].attributes.flags = wanted->flags;
+		steps[0].attributes.lock_index = wanted->is_lock ? KV_LOCK_INDEX_ZERO : 0;
 	}
+	if (kv_attributes_exist(&steps[0].attributes))
+		steps[0].operation = KV_STEP_SET;
 	if (!difference->source.has_side_keys)
 		return 1;
 	return 1 + side_keys_steps(&difference->side_keys, &difference->applications, wanted, &batch->memory, steps + 1);

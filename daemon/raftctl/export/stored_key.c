@@ -12,7 +12,8 @@ struct stored_key stored_key_of(const struct kv_item *item, const struct side_ke
 					       .flags = side.flags != 0 ? side.flags : item->attributes.flags,
 					       .revision = item->revision,
 					       .deadline = item->deadline != 0 ? KV_DEADLINE_AT : KV_DEADLINE_NONE,
-					       .time = item->deadline},
+					       .time = item->deadline,
+					       .is_lock = item->attributes.lock_index != 0},
 				   .is_held = is_reserved || side.is_held || item->lease != 0,
 				   .is_ephemeral = is_reserved || side.is_ephemeral || ends_with_lease};
 }

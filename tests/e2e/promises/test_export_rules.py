@@ -6,6 +6,7 @@ import os
 
 from cluster import Cluster, free_ports, wait_for
 from exports import USAGE, ctl, load, named_keys, put, start, state
+from gateway import Gateway
 from protocol_clients import PATIENT, Line, Redis
 from unprivileged_user import User
 
@@ -53,6 +54,30 @@ def test_what_an_import_keeps(env):
         for name, text in ("env", b"k=env"), ("json", b'{"k": "json", "object": {}, "array": []}'):
             load(cluster, text, "--format", name, "--prefix", "f/")
             assert client.ask("inspect f/k")[3:] == [name.encode(), b"flags", b"7"] and len(state(cluster, "f/")) == 1
+
+
+def test_an_import_leaves_a_free_lock_free(env):
+    """A session's key that is brought back, reverted or edited is a released lock. As a plain key it would block `hold` for ever."""
+    with Cluster(env, n_members=1, bridge=PATIENT) as cluster, start(cluster) as client:
+        http = Gateway(cluster)
+        session = http.session()
+        assert http.put(f"lock?acquire={session}", "first") and ctl(cluster, "backup", f"{cluster.dir}/backup")
+        files = [ctl(cluster, *words, "lock").stdout for words in (["export"], ["export", "--json"], ["dump", f"{cluster.dir}/backup"])]
+        files.append(cluster.dump(1))
+        assert http.destroy(session)
+
+        def check_free(value):
+            assert state(cluster, "lock") == {b"lock": value} and client.ask("hold lock mine")[0] == client.ask("release lock")[0] == b"OK"
+
+        ctl(cluster, "edit", "--yes", "lock", env=os.environ | {"EDITOR": "sed -i s/first/edited/"})
+        check_free(b"edited")
+        for data in files:
+            for before in "delete lock", "put -i 2 lock second":
+                client.ask(before)
+                load(cluster, data)
+                check_free(b"first")
+        load(cluster, b"put lock data")
+        assert client.ask("hold lock mine")[0] == b"HELD"
 
 
 def test_exports_need_a_credential(env):

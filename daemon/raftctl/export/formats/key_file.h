@@ -17,6 +17,7 @@ struct file_key {
 	uint32_t entry;	   /* The position in a JSON array, from 1, because JSON often is a single line. 0: the file has no entries. */
 	uint8_t deadline;
 	bool has_flags;	 /* Without this, an import keeps the flags that the key has in the store. */
+	bool is_lock;	 /* The key has a lock index, so `hold` and `lease lock` can take it while it has no holder. */
 	bool is_skipped; /* An import neither writes nor deletes the key. */
 };
 

@@ -1,8 +1,8 @@
 /*
  * Parses the JSON formats that list keys:
  *
- *     raftctl export --json   {"revision", "cluster", "prefix", "keys": [{"key", "value", "expires_ms", "flags"}]}, with "key_base64" or
- *                             "value_base64" for bytes that are not UTF-8
+ *     raftctl export --json   {"revision", "cluster", "prefix", "keys": [{"key", "value", "expires_ms", "flags", "lock_index"}]}, with
+ *                             "key_base64" or "value_base64" for bytes that are not UTF-8
  *     raftctl scan --json     [{"key", "revision", "value"}], likewise
  *     consul kv export        [{"key", "flags", "value"}], with the value in base64; a reply of the HTTP API has more fields
  *     etcdctl get -w json     {"header", "kvs": [{"key", "value", "lease"}], "count"}, with key and value in base64
@@ -22,7 +22,7 @@
 enum json_format { FORMAT_RAFTCTL, FORMAT_CONSUL, FORMAT_ETCD };
 
 static const char *const *const entry_fields[] = {
-	[FORMAT_RAFTCTL] = NAMES("key", "value", "expires_ms", "flags", "key_base64", "value_base64", "revision"),
+	[FORMAT_RAFTCTL] = NAMES("key", "value", "expires_ms", "flags", "lock_index", "key_base64", "value_base64", "revision"),
 	[FORMAT_CONSUL] = NAMES("key", "value", "flags", "CreateIndex", "ModifyIndex", "LockIndex", "Session", "namespace", "partition"),
 	[FORMAT_ETCD] = NAMES("key", "value", "lease", "create_revision", "mod_revision", "version"),
 };
@@ -132,6 +132,9 @@ static int read_own_entry(struct key_file *file, json_t *entry, struct file_key 
 	int code = read_exact_bytes(file, key, entry, "key", &key->key);
 	if (code == CTL_OK)
 		code = read_exact_bytes(file, key, entry, "value", &key->value);
+	if (code == CTL_OK)
+		code = read_number(file, key, entry, "lock_index", &(uint64_t){0});
+	key->is_lock = field(entry, "lock_index") != NULL;
 	return code == CTL_OK && expiry != NULL ? read_expiry(file, expiry, key) : code;
 }
 

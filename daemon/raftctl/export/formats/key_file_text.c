@@ -1,6 +1,7 @@
 /*
- * The text format of export and import: one `put [-t TTL] [-f FLAGS] KEY VALUE` per line, quoted as in the line protocol, and comments
- * after #. `raftctl dump` writes the same lines, and `hold` lines for locks, which an import skips unless the key outlives its holder.
+ * The text format of export and import: one `put [-t TTL] [-f FLAGS] [-i 0] KEY VALUE` per line, quoted as in the line protocol, and
+ * comments after #. `raftctl dump` writes the same lines, and `hold` lines for locks, which an import skips unless the key outlives its
+ * holder.
  *
  * An export ends with a closing line, so that a truncated file is noticed. That line repeats the header, so a filter such as grep keeps
  * both or neither, and their order does not matter. Version 0.6 ended the header after the revision, and wrote neither flags nor a closing
@@ -47,6 +48,8 @@ void key_file_write_line(FILE *out, const struct file_key *key)
 		(void)fprintf(out, key->deadline == KV_DEADLINE_AT ? " -t @%" PRIu64 : " -t %" PRIu64 "ms", key->time);
 	if (key->flags != 0)
 		(void)fprintf(out, " -f %" PRIu64, key->flags);
+	if (key->is_lock)
+		(void)fputs(" -i 0", out);
 	ctl_add_word(out, key->key.data, key->key.size);
 	ctl_add_word(out, key->value.data, key->value.size);
 	(void)fputc('\n', out);
@@ -98,9 +101,10 @@ static const char *parse_put(uint8_t *text, size_t len, size_t at, bool is_lock,
 		} else if (line_word_is(&key->key, "-f") && !key->has_flags) {
 			key->has_flags = line_read_u64(&key->value, &key->flags);
 			problem = key->has_flags ? NULL : "the flags after -f must be a whole number from 0 to 18446744073709551615";
-		} else if ((line_word_is(&key->key, "-i") && line_read_u64(&key->value, &(uint64_t){0})) ||
-			   (is_lock && line_word_is(&key->key, "-o"))) {
-			continue; /* A dump has the lock index and the holder, which an import resets as every plain put does. */
+		} else if (line_word_is(&key->key, "-i") && line_read_u64(&key->value, &(uint64_t){0})) {
+			key->is_lock = true; /* A dump has the real index, which an import resets as a put through HTTP does. */
+		} else if (is_lock && line_word_is(&key->key, "-o")) {
+			continue; /* An import brings no holder back. */
 		} else if (text[at] == '#' && (at + 1 == len || text[at + 1] == ' ')) {
 			break; /* A comment needs that space, so that a value like `issue #5` without quotes is not cut off silently. */
 		} else {
