@@ -175,6 +175,12 @@ static struct line_word error_text(const struct http_call *call, const struct li
 		return word_of("the write exceeds the quota of this application; delete keys, or ask the operator to raise it");
 	if (line_word_is(&line->key, "store_full"))
 		return word_of("the store is full; delete keys, or destroy sessions that are no longer needed");
+	if (line_word_is(&line->key, "busy"))
+		return word_of("the cluster is overloaded or slow, or too few members run to set a TTL; try again later");
+	if (line_word_is(&line->key, "disk_full"))
+		return word_of("the leader's disk is full, or its data was deleted; tell the operator, and try again later");
+	if (line_word_is(&line->key, "too_big") && word_begins(line->value, word_of("clear ")))
+		return word_of("the tree has grown beyond 1000 keys or 16 MiB; use DELETE with ?recurse");
 	if (call->is_fenced || (call->n_switches > 0 && line_word_is(&line->key, "bad_request")))
 		return word_of("the bridge or a member is too old for this request; use another host, or ask the operator to upgrade it");
 	return line->value;

@@ -168,6 +168,21 @@ def test_http_trees_change_before_the_commit(env):
         assert len(other.request("GET", "/v1/session/list").json()) == 2
 
 
+def test_http_advice_suits_its_clients(env):
+    """The bridge's errors advise commands and settings that an HTTP client does not have, so the gateway replaces their texts."""
+    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
+        interceptor = Interceptor(cluster)
+        http = Gateway(cluster, socket=interceptor.path)
+        assert http.put("t/first")
+        interceptor.before = (COMMIT, lambda: [words_ok(client.ask("put", b"t/%d" % k, b"v" * 2**20)) for k in range(17)])
+        reply = http.txn(operation("delete-tree", "t/"))
+        assert reply.status == 413 and b"?recurse" in reply.body and b"delete -p" not in reply.body, reply
+        for code in (b"no_quorum", b"busy", b"disk_full", b"store_full", b"quota"):
+            interceptor.reply = b"ERR %s see 'raftctl health'" % code
+            reply = http.txn(operation("set", "a", code))
+            assert reply.status == 500 and reply.body.endswith(b"(%s)\n" % code) and b"raftctl" not in reply.body, reply
+
+
 def test_http_unknown_outcomes(env):
     """A write that was executed but not acknowledged is reported as unknown. One that was never sent is reported as not executed."""
     with Cluster(env, n_members=3, bridge={"request_timeout_ms": 1500}) as cluster:
