@@ -82,6 +82,17 @@ def test_http_folders_skip_subfolders(env):
         assert http.read(f"!?keys&separator=/&index={reply.index}").json() != reply.json(), "the next query corrects a doubtful subfolder"
 
 
+def test_http_folder_of_vault_leases(env):
+    """A Vault node that becomes active lists its leases, and seals itself if that fails. One folder can have all 200,000 of them."""
+    with Cluster(env, n_members=1) as cluster, cluster.connect() as client:
+        http, top = Gateway(cluster), "vault/sys/expire/id/"
+        leases = [f"{top}auth/approle/login/h{k:064x}" for k in range(200000)]
+        fill(client, [key.encode() for key in leases])
+        assert http.read(f"{top}?keys&separator=/").json() == [f"{top}auth/"]
+        is_complete = http.read(f"{top}auth/approle/login/?keys&separator=/").json() == leases
+        assert is_complete
+
+
 @pytest.mark.parametrize(**ENCODINGS)
 def test_http_lists_under_writes(env, raft):
     """Keys, flags and locks change before every page. Each list is exactly the state at its index."""
