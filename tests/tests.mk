@@ -6,7 +6,7 @@ FUZZ            := $(wildcard tests/fuzz/fuzz_*.c)
 UNIT_SOURCES    := $(call sources,tests/unit)
 UNIT            := $(foreach f,$(UNIT_SOURCES),$(if $(filter test_%,$(notdir $(f))),$(f)))
 FIXTURES        := $(filter-out $(UNIT),$(UNIT_SOURCES))
-SOURCES          = $(COMMON) $(KV) $(REPLICATOR) $(RAFTD) $(RAFTCTL) $(BRIDGE) $(HTTP) $(SIM) $(UNIT_SOURCES) $(FUZZ) \
+SOURCES          = $(COMMON) $(KV) $(REPLICATOR) $(RAFTD) $(RAFTCTL) $(BRIDGE) $(GATEWAY) $(SIM) $(UNIT_SOURCES) $(FUZZ) \
                    $(call sources,tests/bench tests/linearizability tests/soak)
 
 .PHONY: check check-all check-on tests unit unit-quick unit-slow sanitized unit-sanitized with-clang \
