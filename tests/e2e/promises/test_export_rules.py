@@ -4,8 +4,9 @@ import datetime
 import json
 import os
 
+from applications import app
 from cluster import Cluster, free_ports, wait_for
-from exports import USAGE, ctl, load, named_keys, put, start, state
+from exports import FAILED, USAGE, ctl, load, named_keys, put, start, state
 from gateway import Gateway
 from protocol_clients import PATIENT, Line, Redis
 from unprivileged_user import User
@@ -78,6 +79,18 @@ def test_an_import_leaves_a_free_lock_free(env):
                 check_free(b"first")
         load(cluster, b"put lock data")
         assert client.ask("hold lock mine")[0] == b"HELD"
+
+
+def test_an_import_that_fails_halfway_can_be_repeated(env):
+    """An import that exceeds a quota in its second transaction says how far it got, has deleted nothing, and is completed by another run."""
+    data = puts(b"shop", 9000, b"v" * 60)
+    with Cluster(env, n_members=1) as cluster, start(cluster):
+        app(cluster, "add", "shop", "--quota", "700KiB")
+        put(cluster, "shop/old", "v")
+        stderr = load(cluster, data, "--delete", "shop/", code=FAILED).stderr
+        assert b"quota" in stderr and b"4096 of 9001 changes were written" in stderr and state(cluster, "shop/old")
+        app(cluster, "set", "shop", "--quota", "7MiB")
+        assert b"4904 added, 0 changed, 1 deleted, 4096 unchanged" in load(cluster, data, "--delete", "shop/").stdout
 
 
 def test_exports_need_a_credential(env):
