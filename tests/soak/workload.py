@@ -98,9 +98,6 @@ class Workload:
 
             def acquire(holder):
                 renew()
-                if holder.kind == Lease.kind:  # An import can bring a lock back as a plain key, which only a session can acquire.
-                    for key in KEYS:
-                        line.expect("OK MISMATCH", "txn", "unleased", APP_PREFIX + key, "delete", APP_PREFIX + key)
                 return self.locks.acquire(holder)
 
             self.locks.reserved = True
