@@ -296,12 +296,15 @@ static struct tcp_info tcp_info_of(const struct accepted_connection *connection)
 	return info;
 }
 
-/* Returns true if the kernel has sent data on a TCP connection within the last `ms`. It keeps sending as long as the other end reads. */
-static bool has_sent_within(const struct accepted_connection *connection, uint64_t ms)
+/* Returns true if data waits in the kernel, which has sent none over TCP within the last `ms`. It keeps sending as long as the other end
+ * reads. If no data waits there, the delay is in libzmq's thread, and the other end is not at fault. */
+static bool is_stalled(const struct accepted_connection *connection, uint64_t ms)
 {
-	struct tcp_info info = tcp_info_of(connection);
+	int waiting = 0;
 
-	return info.tcpi_state != 0 && info.tcpi_last_data_sent < ms;
+	(void)ioctl(connection->fd, SIOCOUTQ, &waiting); /* `waiting` stays 0 if the connection has ended */
+	struct tcp_info info = tcp_info_of(connection);
+	return waiting > 0 && (info.tcpi_state == 0 || info.tcpi_last_data_sent >= ms);
 }
 
 /* Returns true if the slot's last frame may have come from an earlier connection with the same descriptor. libzmq names only the descriptor
@@ -318,7 +321,7 @@ static void mark_requested(struct accepted *accepted, const struct hang_up_reque
 	TAILQ_FOREACH (connection, &accepted->connections, link) {
 		const struct slot *slot = find_slot(accepted, connection);
 		if (slot == NULL || atomic_load(&slot->connection) != request->connection ||
-		    has_sent_within(connection, request->stalled_ms))
+		    (request->stalled_ms > 0 && !is_stalled(connection, request->stalled_ms)))
 			continue;
 		/* A connection that is reported as stalled still holds replies, so it has not ended. */
 		if (request->stalled_ms == 0 && may_be_inherited(slot))

@@ -525,6 +525,29 @@ static void test_hanging_up_spares_the_next_connection_with_the_descriptor(void 
 	pair_close(&pair);
 }
 
+/* On a busy host, a reply can wait for libzmq's thread while the client has read everything that was written. */
+static void test_a_connection_with_nothing_to_read_is_not_stalled(void **state)
+{
+	(void)state;
+	struct pair pair;
+	uint8_t byte;
+	pair_open(&pair);
+	int fd = raw_connect(pair.port);
+	assert_true(raw_handshake(fd, NULL, 0));
+	assert_true(raw_frame(fd, 0, "waiting", 7));
+	struct zmq_identity waiting = assert_takes(pair.router, "waiting");
+	assert_false(wait_readable(fd, 50));
+	accepted_hang_up(zmq_socket_accepted(pair.router), zmq_identity_number(&waiting), 1);
+
+	/* Connections are closed in order, so the end of this one shows that the first request is done. */
+	assert_int_equal(send_text(pair.dealer, NULL, "next"), 0);
+	hang_up(pair.router, assert_takes(pair.router, "next"));
+	assert_int_equal(wait_link(pair.dealer), ZMQ_LINK_DOWN);
+	assert_true(recv(fd, &byte, 1, MSG_DONTWAIT) < 0 && errno == EAGAIN);
+	close(fd);
+	pair_close(&pair);
+}
+
 static void test_an_answer_reaches_the_asker_or_fails_with_unreachable(void **state)
 {
 	(void)state;
@@ -679,6 +702,7 @@ int main(void)
 		cmocka_unit_test(test_nobody_there_means_no_queue_when_immediate),
 		cmocka_unit_test(test_hanging_up_spares_the_next_user_of_the_descriptor),
 		cmocka_unit_test(test_hanging_up_spares_the_next_connection_with_the_descriptor),
+		cmocka_unit_test(test_a_connection_with_nothing_to_read_is_not_stalled),
 		cmocka_unit_test(test_an_answer_reaches_the_asker_or_fails_with_unreachable),
 		cmocka_unit_test(test_links_go_down_and_up_with_the_other_side),
 		cmocka_unit_test(test_something_else_on_the_port_is_no_link),
