@@ -3,6 +3,7 @@
 import datetime
 import json
 import os
+import resource
 
 from applications import app
 from cluster import Cluster, free_ports, wait_for
@@ -129,3 +130,35 @@ def test_what_the_history_knows(env):
         cluster.wait_leader()
         put(cluster, "tcp", "restored")
         assert [change["value"] for change in history(cluster, "")] == ["restored"]
+
+
+def test_a_recovery_begins_a_new_history(env):
+    """The keys survive a recovery, but neither their earlier changes nor their earlier states can be read."""
+    with Cluster(env, n_members=1) as cluster, start(cluster):
+        first = put(cluster, "k/old", "first")
+        put(cluster, "k/old", "second")
+        assert len(history(cluster, "k/")) == 2
+        cluster.members[1].stop()
+        ctl(cluster, "--id", 1, "recover", "--data", cluster.data(1), "--yes")
+        cluster.members[1].start()
+        cluster.wait_leader()
+        put(cluster, "k/new", "third")
+        assert [change["value"] for change in history(cluster, "k/")] == ["third"] and state(cluster)[b"k/old"] == b"second"
+        result = ctl(cluster, "export", "--at", first, "k/", code=None)
+        assert result.returncode != 0 and not result.stdout, result
+
+
+def test_a_replay_stops_when_its_copy_outgrows_memory(env):
+    """A store that is small today passes the first check, so the replay itself must notice that it was too large in the past."""
+    def limit_memory():
+        resource.setrlimit(resource.RLIMIT_AS, (64 << 20, 64 << 20))
+
+    with Cluster(env, n_members=1) as cluster, start(cluster) as client:
+        small = put(cluster, "k", "v")
+        for k in range(48):
+            assert client.ask("put", f"large/{k}", b"v" * 10**6)[0] == b"OK"
+        assert b"--backup FILE" in ctl(cluster, "export", "--at", small, "k", code=FAILED, preexec_fn=limit_memory).stderr
+        for k in range(48):
+            client.ask("delete", f"large/{k}")
+        assert b"put k v" in ctl(cluster, "export", "--at", small, "k", preexec_fn=limit_memory).stdout
+        assert b"--backup FILE" in ctl(cluster, "history", "k", code=FAILED, preexec_fn=limit_memory).stderr

@@ -58,3 +58,22 @@ def test_a_watch_has_no_gap(env, watch):
             assert read_until(events, last)[0] == expected
             assert read_until(events, last)[0] == []
             assert Metrics(f"{cluster.dir}/metrics").value("raftkv_bridge_changes_reach_entries") >= last - position
+
+
+def test_a_watch_without_progress_ends_with_zero(env):
+    """The next request and a stop of the bridge end a watch with `OK 0` if it has had no `AT`, and otherwise with the last one."""
+    with Cluster(env, n_members=1, bridge=PATIENT) as cluster, Line(cluster.socket) as early, Line(cluster.socket) as late:
+        late.put("w/k", "v")
+        revision = late.revision("w/k")
+        early.send(b"watch w/\n")
+        last = early.receive()
+        assert last[0] == b"AT"
+        cluster.members[1].kill()
+        # No member has confirmed this position, so the bridge cannot send an `AT` from what it already knows.
+        late.send(b"watch w/ %d\n" % (revision + 1000) * 2)
+        assert late.receive() == [b"OK", b"0"]
+        cluster.bridge.stop()
+        assert late.receive() == [b"OK", b"0"]
+        while (line := early.receive())[0] == b"AT":
+            last = line
+        assert line == [b"OK", last[1]]
