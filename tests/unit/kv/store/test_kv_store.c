@@ -160,7 +160,7 @@ static void biggest_keys_and_values_go_in_and_come_back(void **state)
 	struct log log = log_new();
 	uint8_t *value = malloc(KV_VALUE_SIZE_MAX);
 	uint8_t key[KV_KEY_SIZE_MAX];
-	struct kv_value got;
+	struct kv_value got = {0};
 
 	(void)state;
 	assert_non_null(value);
@@ -566,7 +566,7 @@ static void snapshot_of_an_empty_store_is_empty(void **state)
 static void writing_without_snapshots_copies_no_value(void **state)
 {
 	struct log log = log_new();
-	struct kv_value before, after;
+	struct kv_value before = {0}, after = {0};
 
 	(void)state;
 	(void)put_text(&log, "a", "1234");
@@ -705,7 +705,7 @@ static void outdated_guesses_change_no_result(void **state)
 	static char value[512 * 1024];
 	char keys[KV_EXPECTED_MAX][8], key[8];
 	struct kv_expected expected[KV_EXPECTED_MAX];
-	struct kv_value found;
+	struct kv_value found = {0};
 	struct log log = log_new();
 
 	(void)state;
