@@ -443,6 +443,14 @@ static int find_other_end(int fd)
 	return -1;
 }
 
+/* A background thread handles hang-up requests in order. So once it has disconnected the dealer, it has handled all earlier requests. */
+static void wait_for_earlier_hang_ups(struct pair *pair)
+{
+	assert_int_equal(send_text(pair->dealer, NULL, "next"), 0);
+	hang_up(pair->router, assert_takes(pair->router, "next"));
+	assert_int_equal(wait_link(pair->dealer), ZMQ_LINK_DOWN);
+}
+
 /* The connection of a frame has ended, and the program has a socket of its own under that number. */
 static void hang_up_after_the_end(bool frame_is_read_first)
 {
@@ -468,10 +476,7 @@ static void hang_up_after_the_end(bool frame_is_read_first)
 		ended = assert_takes(pair.router, "last");
 	hang_up(pair.router, ended);
 
-	/* Connections are closed in order, so the end of this one shows that the first request is done. */
-	assert_int_equal(send_text(pair.dealer, NULL, "next"), 0);
-	hang_up(pair.router, assert_takes(pair.router, "next"));
-	assert_int_equal(wait_link(pair.dealer), ZMQ_LINK_DOWN);
+	wait_for_earlier_hang_ups(&pair);
 
 	assert_int_equal(send(accepted, "x", 1, MSG_NOSIGNAL), 1);
 	close(accepted);
@@ -508,10 +513,7 @@ static void test_hanging_up_spares_the_next_connection_with_the_descriptor(void 
 	assert_int_equal(find_other_end(second), accepted);
 	hang_up(pair.router, assert_takes(pair.router, "last"));
 
-	/* Connections are closed in order, so the end of this one shows that the first request is done. */
-	assert_int_equal(send_text(pair.dealer, NULL, "next"), 0);
-	hang_up(pair.router, assert_takes(pair.router, "next"));
-	assert_int_equal(wait_link(pair.dealer), ZMQ_LINK_DOWN);
+	wait_for_earlier_hang_ups(&pair);
 	uint8_t byte;
 	assert_true(recv(second, &byte, 1, MSG_DONTWAIT) < 0 && errno == EAGAIN);
 
@@ -525,7 +527,7 @@ static void test_hanging_up_spares_the_next_connection_with_the_descriptor(void 
 	pair_close(&pair);
 }
 
-/* On a busy host, a reply can wait for libzmq's thread while the client has read everything that was written. */
+/* A client must not be disconnected as a slow reader when the server's own I/O thread is late with its reply. */
 static void test_a_connection_with_nothing_to_read_is_not_stalled(void **state)
 {
 	(void)state;
@@ -539,10 +541,7 @@ static void test_a_connection_with_nothing_to_read_is_not_stalled(void **state)
 	assert_false(wait_readable(fd, 50));
 	accepted_hang_up(zmq_socket_accepted(pair.router), zmq_identity_number(&waiting), 1);
 
-	/* Connections are closed in order, so the end of this one shows that the first request is done. */
-	assert_int_equal(send_text(pair.dealer, NULL, "next"), 0);
-	hang_up(pair.router, assert_takes(pair.router, "next"));
-	assert_int_equal(wait_link(pair.dealer), ZMQ_LINK_DOWN);
+	wait_for_earlier_hang_ups(&pair);
 	assert_true(recv(fd, &byte, 1, MSG_DONTWAIT) < 0 && errno == EAGAIN);
 	close(fd);
 	pair_close(&pair);
