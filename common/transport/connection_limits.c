@@ -296,15 +296,16 @@ static struct tcp_info tcp_info_of(const struct accepted_connection *connection)
 	return info;
 }
 
-/* Returns true if data waits in the kernel, which has sent none over TCP within the last `ms`. It keeps sending as long as the other end
- * reads. If no data waits there, the delay is in libzmq's thread, and the other end is not at fault. */
+/* Returns true if the peer has stopped reading: the socket's send queue is not empty, and TCP has sent nothing for `ms`. A Unix socket has
+ * no such timestamp, so only its queue counts. An empty queue means that our own I/O thread is behind, and not the peer. */
 static bool is_stalled(const struct accepted_connection *connection, uint64_t ms)
 {
-	int waiting = 0;
+	int queued_bytes = 0;
 
-	(void)ioctl(connection->fd, SIOCOUTQ, &waiting); /* `waiting` stays 0 if the connection has ended */
+	if (ioctl(connection->fd, SIOCOUTQ, &queued_bytes) < 0 || queued_bytes == 0)
+		return false;
 	struct tcp_info info = tcp_info_of(connection);
-	return waiting > 0 && (info.tcpi_state == 0 || info.tcpi_last_data_sent >= ms);
+	return info.tcpi_state == 0 || info.tcpi_last_data_sent >= ms;
 }
 
 /* Returns true if the slot's last frame may have come from an earlier connection with the same descriptor. libzmq names only the descriptor

@@ -39,8 +39,8 @@ void accepted_record_empty(struct accepted *accepted);
 
 /*
  * Asks the thread to close a connection from which a frame has arrived. The request may be lost, or dropped because the connection's
- * descriptor was just reused, so repeat it after the next frame. If stalled_ms is not 0, the connection stays open if no data waits in
- * its socket, or if it uses TCP and has accepted data within that time, and a closed connection is reported.
+ * descriptor was just reused, so repeat it after the next frame. If stalled_ms is not 0, the connection is closed and reported only if
+ * it is stalled, as transport_close_if_stalled defines it.
  */
 void accepted_hang_up(struct accepted *accepted, uint64_t connection, uint64_t stalled_ms);
 

@@ -150,7 +150,7 @@ void transport_set_keys(struct transport *transport, const struct transport_keys
  * is refused, and at the latest in close. With keys, libzmq then keeps an encrypted copy until it takes the connection's next frame.
  * False: no memory. */
 bool transport_lend(struct transport *transport, uint8_t *data, size_t len, atomic_bool *returned);
-/* Closes an accepted connection soon if data waits in its socket, unless it uses TCP and has taken data within stalled_ms.
+/* Closes an accepted connection soon if it is stalled: its send queue is not empty and, with TCP, nothing was sent for stalled_ms.
  * TRANSPORT_OVERFULL reports it. The request may be lost, and can be repeated. The other end may connect again. */
 void transport_close_if_stalled(struct transport *transport, uint64_t connection, uint64_t stalled_ms);
 /* Connections that a server has refused for lack of descriptors. */
