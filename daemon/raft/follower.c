@@ -79,6 +79,14 @@ static void store(struct raft *core, const struct raft_message *message)
 		raft_adopt_config(core);
 }
 
+/* A rejection waits while a new term is synced. Heartbeats that overtake entries are accepted meanwhile, and must not replace it, because
+ * the leader would then send no entries for an election timeout. Only the entry that was missing makes it obsolete. */
+static void drop_obsolete_rejection(struct raft_following *following)
+{
+	if (following->reply == RAFT_REPLY_REJECT && following->verified >= following->reject_prev_index)
+		following->reply = RAFT_REPLY_NONE;
+}
+
 static void accept(struct raft *core, const struct raft_message *message, bool new_round)
 {
 	struct raft_following *following = &core->following;
@@ -92,6 +100,9 @@ static void accept(struct raft *core, const struct raft_message *message, bool n
 	commit = message->append.commit < following->verified ? message->append.commit : following->verified;
 	core->commit = max_u64(core->commit, commit);
 	raft_assert(core->commit <= core->log.last_index);
+	drop_obsolete_rejection(following);
+	if (following->reply == RAFT_REPLY_REJECT)
+		return;
 	if (message->append.n_entries == 0 || new_round || acknowledged(core) >= following->verified)
 		following->reply = RAFT_REPLY_ACCEPT;
 }
