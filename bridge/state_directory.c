@@ -1,11 +1,11 @@
 #include "bridge/state_directory.h"
 
+#include "common/files/atomic_file.h"
 #include "common/service/service.h"
 #include "kv/client/links/saved_members.h"
 #include "kv/protocol/request.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -93,38 +93,24 @@ struct cluster_ids state_read_cluster(const char *cluster_name)
 	return ids;
 }
 
-static bool write_ids(const char *path, const char *cluster_name, const struct cluster_ids *ids)
+static int write_ids(const char *path, const char *cluster_name, const struct cluster_ids *ids)
 {
-	FILE *file = fopen(path, "we");
-	if (file == NULL)
-		return false;
-	(void)fprintf(file, "%016" PRIx64 "\n%016" PRIx64 "\n", kv_cluster_id(cluster_name), ids->own);
+	char text[(2 + CLUSTER_IDS_LEFT_MAX) * sizeof "0123456789abcdef\n"];
+	size_t size = (size_t)snprintf(text, sizeof text, "%016" PRIx64 "\n%016" PRIx64 "\n", kv_cluster_id(cluster_name), ids->own);
 	for (unsigned k = 0; k < CLUSTER_IDS_LEFT_MAX && ids->left[k] != 0; k++)
-		(void)fprintf(file, "%016" PRIx64 "\n", ids->left[k]);
-	bool written = fflush(file) == 0 && ferror(file) == 0 && fsync(fileno(file)) == 0;
-	return fclose(file) == 0 && written;
-}
-
-static bool sync_directory(void)
-{
-	char path[PATH_SIZE];
-	int fd = find_path(".", path) ? open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
-	bool synced = fd >= 0 && fsync(fd) == 0;
-	if (fd >= 0)
-		(void)close(fd);
-	return synced;
+		size += (size_t)snprintf(text + size, sizeof text - size, "%016" PRIx64 "\n", ids->left[k]);
+	return atomic_file_replace(path, &(struct atomic_file){.bytes = text, .size = size, .durable = true});
 }
 
 /* The file is synced, because a bridge that forgot it could return to older data. It is written only once for each cluster. */
 void state_write_cluster(const char *cluster_name, const struct cluster_ids *ids)
 {
-	char path[PATH_SIZE], fresh[PATH_SIZE];
-	if (!find_path("cluster", path) || !find_path("cluster.new", fresh))
-		return;
-	if (!write_ids(fresh, cluster_name, ids) || rename(fresh, path) < 0 || !sync_directory())
+	char path[PATH_SIZE];
+	int r = find_path("cluster", path) ? write_ids(path, cluster_name, ids) : 0;
+	if (r < 0)
 		service_log_lasting(LOG_WARNING, "memory-failed", NULL,
 				    "cannot write %s: %s; after a restart the bridge may use another cluster with the same name", path,
-				    strerror(errno));
+				    strerror(-r));
 }
 
 /* The file "lease" has one line with the hash of the cluster's name and the lease's id. */

@@ -23,13 +23,19 @@ static inline const char *base64_digits(enum base64_alphabet alphabet)
 static inline char *base64_encode(enum base64_alphabet alphabet, const uint8_t *data, size_t size, char *text)
 {
 	const char *digits = base64_digits(alphabet);
-	for (size_t at = 0; at < size; at += 3) {
-		size_t left = size - at;
-		unsigned bits = (unsigned)data[at] << 16 | (left > 1 ? (unsigned)data[at + 1] << 8 : 0) | (left > 2 ? data[at + 2] : 0);
+	for (; size >= 3; size -= 3, data += 3) {
+		unsigned bits = (unsigned)data[0] << 16 | (unsigned)data[1] << 8 | data[2];
 		*text++ = digits[bits >> 18];
 		*text++ = digits[bits >> 12 & 63];
-		*text++ = left > 1 ? digits[bits >> 6 & 63] : '=';
-		*text++ = left > 2 ? digits[bits & 63] : '=';
+		*text++ = digits[bits >> 6 & 63];
+		*text++ = digits[bits & 63];
+	}
+	if (size > 0) {
+		unsigned bits = (unsigned)data[0] << 16 | (size > 1 ? (unsigned)data[1] << 8 : 0);
+		*text++ = digits[bits >> 18];
+		*text++ = digits[bits >> 12 & 63];
+		*text++ = size > 1 ? digits[bits >> 6 & 63] : '=';
+		*text++ = '=';
 	}
 	return text;
 }

@@ -1,116 +1,178 @@
 /*
- * Writes one JSON document; see json.h. Errors of the file are the caller's to look for (ferror), once.
+ * Writes one JSON document; see writer.h. Errors of the file are the caller's to look for (ferror), once.
  */
 #include "common/json/json.h"
 
 #include "common/base/base64.h"
+#include "common/base/minmax.h"
+#include "common/base/utf8.h"
 
 #include <inttypes.h>
 #include <string.h>
 
-/* Bytes of the UTF-8 sequence at text, 0 if it is none (overlong forms and surrogates included). */
-static unsigned utf8_length(const uint8_t *text, size_t size)
+#define NUMBER_SIZE_MAX 32u
+#define BASE64_CHUNK_SIZE 768u /* A multiple of three needs no padding. */
+
+static inline void put(struct json *json, const void *data, size_t size)
 {
-	uint8_t c = text[0];
-	if (c < 0x80)
-		return 1;
-	unsigned n = c >= 0xc2 && c <= 0xdf ? 2 : (c & 0xf0) == 0xe0 ? 3 : c >= 0xf0 && c <= 0xf4 ? 4 : 0;
-	for (unsigned k = 1; k < n; k++)
-		if (k == size || (text[k] & 0xc0) != 0x80)
-			return 0;
-	if ((c == 0xe0 && text[1] < 0xa0) || (c == 0xed && text[1] > 0x9f) || (c == 0xf0 && text[1] < 0x90) ||
-	    (c == 0xf4 && text[1] > 0x8f))
-		return 0;
-	return n;
+	if (json->file != NULL) {
+		(void)fwrite(data, 1, size, json->file);
+		return;
+	}
+	if (json->capacity - json->used < size)
+		json->flush(json, size);
+	char *to = json->window + json->used;
+	json->used += size;
+	memcpy(to, data, size);
 }
 
-/* Returns false if a byte was replaced. */
-static bool write_string(FILE *file, const uint8_t *text, size_t size)
+/* Writes a character that is not plain ASCII, or U+FFFD for a byte that begins none. Returns the number of bytes that it has consumed. */
+static size_t write_special(struct json *json, const uint8_t *text, size_t size)
 {
-	bool is_exact = true;
-	(void)fputc('"', file);
-	for (size_t at = 0; at < size;) {
-		unsigned n = utf8_length(text + at, size - at);
-		if (n == 0)
-			(void)fputs("\\ufffd", file);
-		else if (text[at] == '"' || text[at] == '\\')
-			(void)fprintf(file, "\\%c", text[at]);
-		else if (text[at] < 0x20 || text[at] == 0x7f)
-			(void)fprintf(file, "\\u%04x", text[at]);
-		else
-			(void)fwrite(text + at, 1, n, file);
-		is_exact &= n > 0;
-		at += n == 0 ? 1 : n;
+	static const char digits[] = "0123456789abcdef";
+	size_t length = utf8_length(text, size);
+	if (length == 0) {
+		put(json, "\\ufffd", 6);
+		return 1;
 	}
-	(void)fputc('"', file);
-	return is_exact;
+	uint8_t last = text[length - 1];
+	if (utf8_is_control(text))
+		put(json, (char[]){'\\', 'u', '0', '0', digits[last >> 4], digits[last & 15]}, 6);
+	else if (last == '"' || last == '\\')
+		put(json, (uint8_t[]){'\\', last}, 2);
+	else
+		put(json, text, length);
+	return length;
+}
+
+static void write_string(struct json *json, const uint8_t *text, size_t size)
+{
+	static const bool is_plain[256] = {[' ' ... '!'] = true, ['#' ... '['] = true, [']' ... '~'] = true};
+	put(json, "\"", 1);
+	for (size_t at = 0; at < size;) {
+		size_t start = at;
+		while (at < size && is_plain[text[at]])
+			at++;
+		if (at > start)
+			put(json, text + start, at - start);
+		else
+			at += write_special(json, text + at, size - at);
+	}
+	put(json, "\"", 1);
+}
+
+static void write_base64(struct json *json, const uint8_t *data, size_t size)
+{
+	put(json, "\"", 1);
+	for (size_t at = 0; at < size; at += BASE64_CHUNK_SIZE) {
+		char text[BASE64_LENGTH(BASE64_CHUNK_SIZE)];
+		const char *end = base64_encode(BASE64_STANDARD, data + at, min_u64(size - at, BASE64_CHUNK_SIZE), text);
+		put(json, text, (size_t)(end - text));
+	}
+	put(json, "\"", 1);
 }
 
 static void begin_element(struct json *json, const char *key)
 {
 	if (json->comma)
-		(void)fputc(',', json->file);
-	json->comma = true;
+		put(json, ",", 1);
 	if (key == NULL)
 		return;
-	(void)write_string(json->file, (const uint8_t *)key, strlen(key));
-	(void)fputc(':', json->file);
+	write_string(json, (const uint8_t *)key, strlen(key));
+	put(json, ":", 1);
+}
+
+static void end_element(struct json *json)
+{
+	json->comma = true;
+	if (json->depth == 0 && json->file == NULL)
+		json->flush(json, 0);
+}
+
+static void write_literal(struct json *json, const char *key, const char *text, size_t size)
+{
+	begin_element(json, key);
+	put(json, text, size);
+	end_element(json);
+}
+
+static void begin_container(struct json *json, const char *key, char bracket)
+{
+	begin_element(json, key);
+	put(json, &bracket, 1);
+	json->depth++;
+	json->comma = false;
+}
+
+static void end_container(struct json *json, char bracket)
+{
+	put(json, &bracket, 1);
+	json->depth--;
+	end_element(json);
 }
 
 void json_begin_object(struct json *json, const char *key)
 {
-	begin_element(json, key);
-	(void)fputc('{', json->file);
-	json->comma = false;
+	begin_container(json, key, '{');
 }
 
 void json_end_object(struct json *json)
 {
-	(void)fputc('}', json->file);
-	json->comma = true;
+	end_container(json, '}');
 }
 
 void json_begin_array(struct json *json, const char *key)
 {
-	begin_element(json, key);
-	(void)fputc('[', json->file);
-	json->comma = false;
+	begin_container(json, key, '[');
 }
 
 void json_end_array(struct json *json)
 {
-	(void)fputc(']', json->file);
-	json->comma = true;
+	end_container(json, ']');
 }
 
+/* Long lists have several numbers for each key, and printf would take a tenth of their time. */
 void json_u64(struct json *json, const char *key, uint64_t value)
 {
-	begin_element(json, key);
-	(void)fprintf(json->file, "%" PRIu64, value);
+	char text[NUMBER_SIZE_MAX];
+	size_t at = sizeof text;
+	do {
+		text[--at] = (char)('0' + value % 10);
+		value /= 10;
+	} while (value > 0);
+	write_literal(json, key, text + at, sizeof text - at);
+}
+
+void json_u64_string(struct json *json, const char *key, uint64_t value)
+{
+	char text[NUMBER_SIZE_MAX];
+	(void)snprintf(text, sizeof text, "%" PRIu64, value);
+	json_string(json, key, text);
 }
 
 void json_i64(struct json *json, const char *key, int64_t value)
 {
-	begin_element(json, key);
-	(void)fprintf(json->file, "%" PRId64, value);
+	char text[NUMBER_SIZE_MAX];
+	(void)snprintf(text, sizeof text, "%" PRId64, value);
+	write_literal(json, key, text, strlen(text));
 }
 
 void json_milli(struct json *json, const char *key, uint64_t thousandths)
 {
-	begin_element(json, key);
-	(void)fprintf(json->file, "%" PRIu64 ".%03u", thousandths / 1000u, (unsigned)(thousandths % 1000u));
+	char text[NUMBER_SIZE_MAX];
+	(void)snprintf(text, sizeof text, "%" PRIu64 ".%03u", thousandths / 1000u, (unsigned)(thousandths % 1000u));
+	write_literal(json, key, text, strlen(text));
 }
 
 void json_bool(struct json *json, const char *key, bool value)
 {
-	begin_element(json, key);
-	(void)fputs(value ? "true" : "false", json->file);
+	const char *text = value ? "true" : "false";
+	write_literal(json, key, text, strlen(text));
 }
 
-void json_null(struct json *json, const char *key)
+void json_none(struct json *json, const char *key)
 {
-	begin_element(json, key);
-	(void)fputs("null", json->file);
+	write_literal(json, key, "null", strlen("null"));
 }
 
 void json_u64_or_null(struct json *json, const char *key, bool is_known, uint64_t value)
@@ -123,26 +185,31 @@ void json_u64_or_null(struct json *json, const char *key, bool is_known, uint64_
 
 void json_hex(struct json *json, const char *key, uint64_t value)
 {
-	begin_element(json, key);
-	(void)fprintf(json->file, "\"%016" PRIx64 "\"", value);
+	char text[NUMBER_SIZE_MAX];
+	(void)snprintf(text, sizeof text, "%016" PRIx64, value);
+	json_string(json, key, text);
 }
 
-void json_string(struct json *json, const char *key, const char *text)
+void json_text(struct json *json, const char *key, const void *data, size_t size)
 {
 	begin_element(json, key);
-	(void)write_string(json->file, (const uint8_t *)text, strlen(text));
+	write_string(json, data, size);
+	end_element(json);
+}
+
+void json_base64(struct json *json, const char *key, const uint8_t *data, size_t size)
+{
+	begin_element(json, key);
+	write_base64(json, data, size);
+	end_element(json);
 }
 
 void json_bytes(struct json *json, const char *key, const uint8_t *data, size_t size)
 {
-	begin_element(json, key);
-	if (write_string(json->file, data, size))
+	json_text(json, key, data, size);
+	if (utf8_is_valid(data, size))
 		return;
-	(void)fprintf(json->file, ",\"%s_base64\":\"", key);
-	for (size_t at = 0; at < size; at += 3) {
-		char text[4];
-		base64_encode(BASE64_STANDARD, data + at, size - at < 3 ? size - at : 3, text);
-		(void)fwrite(text, 1, sizeof text, json->file);
-	}
-	(void)fputc('"', json->file);
+	char exact_key[64];
+	(void)snprintf(exact_key, sizeof exact_key, "%s_base64", key);
+	json_base64(json, exact_key, data, size);
 }

@@ -134,6 +134,11 @@ struct key_stamp keyring_decode_stamp(const uint8_t *bytes, size_t len);
 /* Builds the path of the file `name` in the directory of the configuration file. Returns ret, or NULL if the path is too long. */
 char *key_path(const char *config_path, const char *name, char ret[KEY_PATH_SIZE]);
 
+/* A message about a missing systemd credential ends with this sentence, because the sandbox hides whether its file exists. */
+#define KEY_LOAD_CREDENTIAL_ADVICE                                                                                                         \
+	". If the file exists and a restart does not help, 'systemctl cat' shows whether a drop-in resets LoadCredential=, as in LXC "     \
+	"and Incus. Repeat the unit's lines in a later drop-in; see \"Credentials in a container\" in raft-kv-troubleshooting(7)"
+
 /* Reads a private key. `name` is "cluster.key", "member-1.key", "bridge.key", "operator.key", or a path that contains '/'.
  *
  * A file of this name in $CREDENTIALS_DIRECTORY takes precedence, even if it is empty. Otherwise private/NAME next to the configuration

@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <zmq.h>
 
@@ -49,8 +50,8 @@ static int load_pair(const char *config_path, const char *name, struct key *ret_
 
 	if (r == -ENOENT) {
 		(void)snprintf(ret_why, KEY_WHY_SIZE,
-			       "there is no private key %s for %.1000s; raft-kv(7), \"Credentials\", says how to get one", name,
-			       config_path);
+			       "there is no private key %s for %.900s; raft-kv-security(7), \"Credentials\", says how to get one%s", name,
+			       config_path, getenv("CREDENTIALS_DIRECTORY") != NULL ? KEY_LOAD_CREDENTIAL_ADVICE : "");
 		return -ENOKEY;
 	}
 	if (r == 0)

@@ -285,7 +285,7 @@ const char *endpoint_explain(int error)
 	case -EACCES:
 		return "permission denied: a port below 1024, or a directory of another user";
 	case -ENOKEY:
-		return "its port uses keys, and this host has none; see raft-kv(7), \"Credentials\"";
+		return "its port uses keys, and this host has none; see raft-kv-security(7), \"Credentials\"";
 	default:
 		return strerror(-error);
 	}
