@@ -66,7 +66,7 @@ uint64_t kv_version_number(const char *text);
 	ALARM(STORE_FULL, "store_full", "the store has reached store_max: writes that add to it are rejected")                             \
 	ALARM(DUPLICATE_MEMBER, "duplicate_member", "two processes run as one member: stop the copy; the journal says where")              \
 	ALARM(OPEN_TO_NETWORK, "open_to_network",                                                                                          \
-	      "other hosts can read and write everything without a key; raft-kv(7), \"Credentials\", has the steps")                       \
+	      "other hosts can read and write everything without a key; raft-kv-security(7), \"Credentials\", has the steps")              \
 	ALARM(SNAPSHOT_NO_ROOM, "snapshot_no_room",                                                                                        \
 	      "the disk has no space for a snapshot, so the log grows until the disk is full; free some space")                            \
 	ALARM(CLUSTER_TIME, "cluster_time", "the cluster's time differs from the hosts' clocks; 'raftctl time' says what to do")           \
@@ -80,8 +80,10 @@ uint64_t kv_version_number(const char *text);
 	ALARM(OTHER_CLUSTER, "other_cluster", "a member of another cluster with the same name is running; the journal says where")         \
 	ALARM(DISPLACED, "displaced", "this member's address in raft.conf differs from the one in its log; the journal says what to do")   \
 	ALARM(OTHER_CLUSTER_KEY, "other_cluster_key",                                                                                      \
-	      "members with another cluster key keep connecting: if this host was reinstalled, it runs a second cluster; see raft-kv(7)")  \
-	ALARM(LOG_CONFLICT, "log_conflict", "it has acknowledged writes that the leader lacks: keep this copy; raft-kv(7) has the steps")
+	      "members with another cluster key keep connecting: if this host was reinstalled, it runs a second cluster; see "             \
+	      "raft-kv-troubleshooting(7)")                                                                                                \
+	ALARM(LOG_CONFLICT, "log_conflict",                                                                                                \
+	      "it has acknowledged writes that the leader lacks: keep this copy; raft-kv-troubleshooting(7) has the steps")
 
 #define KV_CHECK_POSITION(name, succeeds, fails) KV_CHECK_POSITION_##name,
 #define KV_CHECK_BIT(name, succeeds, fails) KV_CHECK_##name = 1 << KV_CHECK_POSITION_##name,

@@ -15,6 +15,15 @@ uint64_t kv_anchor_find(const struct kv_store *store, const uint8_t *key, size_t
 	return kv_anchor_lease(store, kv_tree_find(store->tree.root, key, key_size));
 }
 
+const struct kv_record *kv_anchor_of(const struct kv_store *store, uint64_t lease)
+{
+	struct kv_due_key keys[KV_DUE_KEYS_MAX];
+
+	if (kv_deadlines_list(&store->leases.keys, KV_ANCHOR_ID(lease), KV_ANCHOR_ID(lease), keys) == 0)
+		return NULL;
+	return kv_tree_find(store->tree.root, keys[0].bytes, keys[0].size);
+}
+
 void kv_anchor_attach(const struct kv_store *store, uint64_t lease, struct kv_content *content)
 {
 	struct kv_attributes *attributes = &content->attributes;
@@ -37,6 +46,15 @@ void kv_anchor_drop(struct kv_store *store, const struct kv_record *record)
 	(void)kv_leases_renew(&store->leases, lease, 0);
 	(void)kv_leases_renew(&store->leases, delay, lingers ? kv_record_attributes(record).delay_ms : 0);
 	store->effort++;
+}
+
+bool kv_record_is_orphaned(const struct kv_store *store, const struct kv_record *record)
+{
+	uint64_t lease = kv_record_lease(record);
+
+	if (kv_lease_kind(lease) == KV_LEASE_OF_DELAY)
+		lease = KV_DELAYED_ID(lease);
+	return lease != 0 && !kv_leases_has(&store->leases, lease);
 }
 
 uint64_t kv_record_index_id(const struct kv_record *record)

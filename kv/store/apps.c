@@ -84,6 +84,28 @@ bool kv_apps_reserve_lease(const struct kv_store *store, struct kv_app_anchors *
 	return count_anchor(kv_store_apps(store), anchors, key, key_size, 1);
 }
 
+static void keep_higher(struct kv_app_leases *top, uint32_t owner, uint32_t count)
+{
+	if (count > top->count)
+		*top = (struct kv_app_leases){.owner = owner, .count = count};
+}
+
+struct kv_app_leases kv_store_top_app_leases(const struct kv_store *store)
+{
+	const struct kv_app_table *table = kv_store_apps(store);
+	const struct kv_app_anchors anchors = kv_apps_anchors(store);
+	const struct kv_lease_owners *owners = &store->leases.owners;
+	struct kv_app_leases top = {0};
+
+	for (unsigned k = 0; k < table->n; k++)
+		keep_higher(&top, kv_lease_owner_id(table->rows[k].name, strlen(table->rows[k].name)), anchors.of_row[k]);
+	for (uint32_t k = 0; k < owners->n; k++) {
+		keep_higher(&top, owners->rows[k].id, owners->rows[k].counts[KV_OWNED_LIVE]);
+		keep_higher(&top, owners->rows[k].id, owners->rows[k].counts[KV_OWNED_ENDING]);
+	}
+	return top;
+}
+
 void kv_apps_check(const struct kv_store *store)
 {
 	if (store->apps == NULL)

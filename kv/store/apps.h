@@ -1,6 +1,6 @@
 /*
  * The store's copy of the table of applications, and the limit for each application's client leases. A lease counts for every application
- * that may write its anchor, except for those without a prefix.
+ * that may write its anchor, except for those without a prefix. It also counts for its owner (lease_owners.h).
  */
 #ifndef RAFT_KV_KV_STORE_APPS_H
 #define RAFT_KV_KV_STORE_APPS_H

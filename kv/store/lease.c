@@ -16,6 +16,7 @@
 /* The hashes of leases have their own seeds, so that they differ from the hashes of records and sessions with identical bytes. */
 #define HASH_SEED 2u
 #define TIME_HASH_SEED 3u
+#define OWNER_HASH_SEED 6u
 
 static const uint32_t count_max[KV_LEASE_KINDS] = {
 	[KV_LEASE_OF_BRIDGE] = KV_LEASES_MAX,
@@ -26,6 +27,7 @@ static const uint32_t count_max[KV_LEASE_KINDS] = {
 void kv_leases_fini(struct kv_leases *leases)
 {
 	free(leases->slots);
+	kv_lease_owners_fini(&leases->owners);
 	kv_deadlines_fini(&leases->keys);
 	*leases = (struct kv_leases){.count = 0};
 }
@@ -53,12 +55,13 @@ static struct kv_lease *find(const struct kv_leases *leases, uint64_t id)
 	return slot < leases->count && leases->slots[slot].id == id ? &leases->slots[slot] : NULL;
 }
 
-void kv_leases_advance(struct kv_leases *leases, uint64_t time_ms)
+void kv_leases_advance(struct kv_leases *leases, uint64_t time_ms, bool is_stalled)
 {
 	uint64_t elapsed_ms = time_ms > leases->time_ms ? time_ms - leases->time_ms : 0;
 
 	raft_assert(leases->count > 0);
-	leases->now += elapsed_ms < KV_LEASE_STEP_MAX_MS ? elapsed_ms : KV_LEASE_STEP_MAX_MS;
+	if (!is_stalled)
+		leases->now += elapsed_ms < KV_LEASE_STEP_MAX_MS ? elapsed_ms : KV_LEASE_STEP_MAX_MS;
 	leases->time_ms = time_ms;
 }
 
@@ -69,6 +72,8 @@ bool kv_leases_reserve(struct kv_leases *leases, uint32_t count)
 
 	if (count <= leases->capacity)
 		return true;
+	if (!kv_lease_owners_reserve(&leases->owners))
+		return false;
 	while (capacity < count)
 		capacity *= 2;
 	slots = realloc(leases->slots, capacity * sizeof(*slots));
@@ -94,12 +99,23 @@ static uint64_t hash_pair(uint64_t first, uint64_t second, uint64_t seed)
 	return hash_seeded(bytes, sizeof(bytes), seed);
 }
 
+static enum kv_owned_state owned_state(const struct kv_lease *lease)
+{
+	if (kv_lease_kind(lease->id) == KV_LEASE_OF_CLIENT)
+		return lease->ends != 0 ? KV_OWNED_LIVE : KV_OWNED_ENDING;
+	return lease->ends == KV_LEASE_ENDLESS ? KV_OWNED_UNUSED : KV_OWNED_ENDING;
+}
+
 static void count_lease(struct kv_leases *leases, const struct kv_lease *lease)
 {
 	leases->of_kind[kv_lease_kind(lease->id)]++;
 	leases->ended += lease->ends == 0;
 	leases->endless += lease->ends == KV_LEASE_ENDLESS;
 	leases->hash += hash_pair(lease->id, lease->ends, HASH_SEED);
+	if (lease->owner != 0) {
+		leases->hash += hash_pair(lease->id, lease->owner, OWNER_HASH_SEED);
+		kv_lease_owners_add(&leases->owners, lease->owner, owned_state(lease));
+	}
 	if (lease->ends != 0)
 		record_expiry(leases, lease->ends);
 }
@@ -110,6 +126,10 @@ static void discount_lease(struct kv_leases *leases, const struct kv_lease *leas
 	leases->ended -= lease->ends == 0;
 	leases->endless -= lease->ends == KV_LEASE_ENDLESS;
 	leases->hash -= hash_pair(lease->id, lease->ends, HASH_SEED);
+	if (lease->owner != 0) {
+		leases->hash -= hash_pair(lease->id, lease->owner, OWNER_HASH_SEED);
+		kv_lease_owners_remove(&leases->owners, lease->owner, owned_state(lease));
+	}
 }
 
 static void set_end(struct kv_leases *leases, struct kv_lease *lease, uint64_t ends)
@@ -120,7 +140,7 @@ static void set_end(struct kv_leases *leases, struct kv_lease *lease, uint64_t e
 }
 
 /* The lease is endless if `lasts_ms` is 0. */
-static void insert(struct kv_leases *leases, uint64_t id, uint64_t time_ms, uint64_t lasts_ms)
+static void insert(struct kv_leases *leases, uint64_t id, uint64_t time_ms, uint64_t lasts_ms, uint32_t owner)
 {
 	bool reserved = kv_leases_reserve(leases, leases->count + 1);
 	uint32_t slot = slot_of(leases, id);
@@ -132,7 +152,7 @@ static void insert(struct kv_leases *leases, uint64_t id, uint64_t time_ms, uint
 		leases->soonest = UINT64_MAX;
 	}
 	memmove(&leases->slots[slot + 1], &leases->slots[slot], (leases->count - slot) * sizeof(leases->slots[0]));
-	leases->slots[slot] = (struct kv_lease){.id = id, .ends = lasts_ms > 0 ? leases->now + lasts_ms : KV_LEASE_ENDLESS};
+	leases->slots[slot] = (struct kv_lease){.id = id, .ends = lasts_ms > 0 ? leases->now + lasts_ms : KV_LEASE_ENDLESS, .owner = owner};
 	leases->count++;
 	count_lease(leases, &leases->slots[slot]);
 }
@@ -147,7 +167,7 @@ bool kv_leases_open(struct kv_leases *leases, uint64_t index, uint64_t time_ms, 
 	raft_assert(lasts_ms > 0);
 	if (!fit(leases, KV_LEASE_OF_BRIDGE, 1))
 		return false;
-	insert(leases, index, time_ms, lasts_ms);
+	insert(leases, index, time_ms, lasts_ms, 0);
 	return true;
 }
 
@@ -156,14 +176,16 @@ bool kv_leases_can_grant(const struct kv_leases *leases, uint64_t count)
 	return fit(leases, KV_LEASE_OF_CLIENT, count) && fit(leases, KV_LEASE_OF_DELAY, count);
 }
 
-uint64_t kv_leases_grant(struct kv_leases *leases, uint64_t time_ms, uint64_t lasts_ms, bool has_delay)
+uint64_t kv_leases_grant(struct kv_leases *leases, uint64_t time_ms, uint64_t lasts_ms, bool has_delay, uint32_t owner)
 {
 	uint64_t id = KV_CLIENT_LEASE_BASE + KV_CLIENT_LEASE_STRIDE * ++leases->granted;
 
-	raft_assert(kv_leases_can_grant(leases, 1));
-	insert(leases, id, time_ms, lasts_ms);
+	raft_assert(fit(leases, KV_LEASE_OF_CLIENT, 1) && fit(leases, KV_LEASE_OF_DELAY, has_delay));
+	if (!kv_lease_owners_can_add(&leases->owners, owner))
+		owner = 0;
+	insert(leases, id, time_ms, lasts_ms, owner);
 	if (has_delay)
-		insert(leases, KV_DELAY_ID(id), time_ms, 0);
+		insert(leases, KV_DELAY_ID(id), time_ms, 0, owner);
 	return id;
 }
 
@@ -268,7 +290,9 @@ uint64_t kv_leases_hash(const struct kv_leases *leases)
 static bool is_possible(const struct kv_leases *leases, const struct kv_lease *lease)
 {
 	if (kv_lease_kind(lease->id) == KV_LEASE_OF_BRIDGE)
-		return lease->id != 0 && lease->ends <= leases->now + KV_LEASE_MAX_MS;
+		return lease->id != 0 && lease->owner == 0 && lease->ends <= leases->now + KV_LEASE_MAX_MS;
+	if (lease->owner != 0 && !kv_lease_owners_can_add(&leases->owners, lease->owner))
+		return false;
 	uint64_t number = (lease->id - KV_CLIENT_LEASE_BASE) / KV_CLIENT_LEASE_STRIDE;
 	if (number == 0 || number > leases->granted || lease->id % KV_CLIENT_LEASE_STRIDE > KV_DELAY_ID(0))
 		return false;
@@ -290,7 +314,8 @@ bool kv_leases_restore(struct kv_leases *leases, const struct kv_lease *lease)
 
 void kv_leases_check(const struct kv_leases *leases)
 {
-	struct kv_leases totals = {.count = 0};
+	struct kv_lease_owner owners[KV_LEASE_OWNERS_MAX];
+	struct kv_leases totals = {.owners.rows = owners};
 
 	for (uint32_t i = 0; i < leases->count; i++) {
 		raft_assert(i == 0 || leases->slots[i - 1].id < leases->slots[i].id);
@@ -299,6 +324,10 @@ void kv_leases_check(const struct kv_leases *leases)
 	}
 	raft_assert(totals.ended == leases->ended && totals.endless == leases->endless && totals.hash == leases->hash);
 	raft_assert(memcmp(totals.of_kind, leases->of_kind, sizeof totals.of_kind) == 0);
+	raft_assert(totals.owners.n == leases->owners.n);
+	for (uint32_t k = 0; k < totals.owners.n; k++)
+		for (enum kv_owned_state state = 0; state < KV_OWNED_STATES; state++)
+			raft_assert(owners[k].counts[state] == kv_lease_owners_count(&leases->owners, owners[k].id, state));
 	raft_assert(leases->count > 0 || leases->keys.count == 0);
 	kv_tree_check(&leases->keys.tree);
 }

@@ -1,9 +1,10 @@
 /*
  * Leases tie keys to the life of a bridge or a client. When a lease ends, the keys attached to it are removed.
  *
- * Leases expire by "lease time". It advances with the timestamps of log entries, but by at most one second per entry. So an outage costs a
- * lease only one second, and no member's clock decides when a lease ends. While a lease can expire, the leader writes at least one entry
- * per second (daemon/raftd/requests/expiry.h). KV_EXPIRE ends the expired leases, and removes their keys in batches.
+ * Leases expire by "lease time". It advances with the timestamps of log entries, but by at most one second per entry, and not at all with
+ * stalled entries (daemon/raftd/requests/stall.h). So an outage hardly ages a lease, and no member's clock decides when a lease ends. While
+ * a lease can expire, the leader writes at least one entry per second (daemon/raftd/requests/expiry.h). KV_EXPIRE ends the expired leases,
+ * and removes their keys in batches.
  *
  * Without leases there is no lease time, so hashes and snapshots stay compatible with versions that lack leases.
  *
@@ -13,6 +14,7 @@
 #define RAFT_KV_KV_STORE_LEASE_H
 
 #include "kv/store/deadlines.h"
+#include "kv/store/lease_owners.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -30,6 +32,7 @@
 #define KV_CLIENT_LEASE_STRIDE 4u
 #define KV_ANCHOR_ID(lease) ((lease)-1)
 #define KV_DELAY_ID(lease) ((lease) + 1)
+#define KV_DELAYED_ID(delay) ((delay)-1)
 
 enum kv_lease_kind { KV_LEASE_OF_BRIDGE, KV_LEASE_OF_CLIENT, KV_LEASE_OF_DELAY, KV_LEASE_KINDS };
 
@@ -42,7 +45,8 @@ static inline enum kv_lease_kind kv_lease_kind(uint64_t id)
 
 struct kv_lease {
 	uint64_t id;
-	uint64_t ends; /* expiry in lease time, or KV_LEASE_ENDLESS; 0 if the lease has ended but is not yet removed */
+	uint64_t ends;	/* expiry in lease time, or KV_LEASE_ENDLESS; 0 if the lease has ended but is not yet removed */
+	uint32_t owner; /* 0: none */
 };
 
 struct kv_leases {
@@ -50,6 +54,7 @@ struct kv_leases {
 	uint32_t count, capacity;
 	uint32_t of_kind[KV_LEASE_KINDS];
 	uint32_t endless;
+	struct kv_lease_owners owners;
 	uint64_t granted;	  /* number of client leases that were ever granted */
 	uint64_t hash;		  /* sum of the hashes of the slots */
 	uint32_t ended;		  /* number of leases that have ended but are not yet removed */
@@ -62,12 +67,12 @@ struct kv_leases {
 void kv_leases_fini(struct kv_leases *leases);
 
 /* Advances lease time for an entry with the timestamp `time_ms`. Call this only while a lease exists. */
-void kv_leases_advance(struct kv_leases *leases, uint64_t time_ms);
+void kv_leases_advance(struct kv_leases *leases, uint64_t time_ms, bool is_stalled);
 /* Opens a bridge's lease with the new id `index`. Returns false if KV_LEASES_MAX of them exist. */
 bool kv_leases_open(struct kv_leases *leases, uint64_t index, uint64_t time_ms, uint64_t lasts_ms);
 bool kv_leases_can_grant(const struct kv_leases *leases, uint64_t count);
 /* Opens a client lease, which must fit, and returns its id. The lease is endless if `lasts_ms` is 0. */
-uint64_t kv_leases_grant(struct kv_leases *leases, uint64_t time_ms, uint64_t lasts_ms, bool has_delay);
+uint64_t kv_leases_grant(struct kv_leases *leases, uint64_t time_ms, uint64_t lasts_ms, bool has_delay, uint32_t owner);
 /* Makes the lease expire `lasts_ms` from now, or ends it if that is 0. Returns false if the lease is unknown or has ended. */
 bool kv_leases_renew(struct kv_leases *leases, uint64_t id, uint64_t lasts_ms);
 bool kv_leases_contains(const struct kv_leases *leases, uint64_t id);
@@ -94,8 +99,8 @@ uint64_t kv_leases_hash(const struct kv_leases *leases); /* returns 0 if there a
 
 /* Grows the table to hold `count` leases. Returns false if out of memory. */
 bool kv_leases_reserve(struct kv_leases *leases, uint32_t count);
-/* Appends a lease loaded from a snapshot, into space from kv_leases_reserve(). Returns false if its id is out of order or its expiry is
- * impossible. */
+/* Appends a lease loaded from a snapshot, into space from kv_leases_reserve(). Returns false if its id is out of order, or its expiry or
+ * owner is impossible. */
 bool kv_leases_restore(struct kv_leases *leases, const struct kv_lease *lease);
 
 /* Asserts that the table is sorted and its counters are correct. Used by tests. */

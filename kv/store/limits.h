@@ -31,7 +31,7 @@
 #define KV_LEASE_MAX_MS 3600000u
 /* Each snapshot copies the table of leases, and each KV_EXPIRE may scan it. */
 #define KV_CLIENT_LEASES_MAX 32768u
-#define KV_APP_LEASES_MAX 8192u				/* the client leases of one application */
+#define KV_APP_LEASES_MAX 8192u				/* for the live leases of one application, and for its ending ones */
 #define KV_LEASE_DELAYS_MAX (2u * KV_CLIENT_LEASES_MAX) /* A delay outlives its lease, so there can be more delays than leases. */
 /* An HTTP session lives for twice its TTL of up to 24 hours, and has a lock-delay of up to a minute. */
 #define KV_CLIENT_LEASE_MAX_MS (49u * 3600000u)

@@ -58,6 +58,7 @@ struct kv_snapshot {
 	uint8_t *apps;		 /* the encoded table of applications, or NULL if it is empty */
 	uint32_t apps_size;
 	bool extended, http_converted;
+	bool has_lease_owners;
 	bool has_nonces;		/* at least one session has a nonce */
 	bool has_transactions;		/* at least one cached reply belongs to a transaction */
 	struct kv_result_cache results; /* the snapshot owns one reference to this tree */

@@ -249,9 +249,10 @@ struct kv_reply kv_store_apply(struct kv_store *store, uint64_t index, uint64_t 
 	raft_assert(index <= KV_REVISION_MAX);
 	store->applied = index;
 	store->effort++;
+	bool is_valid = kv_command_decode(command, size, &decoded) == KV_DECODE_OK;
 	if (store->leases.count > 0)
-		kv_leases_advance(&store->leases, time_ms);
-	if (kv_command_decode(command, size, &decoded) != KV_DECODE_OK)
+		kv_leases_advance(&store->leases, time_ms, is_valid && decoded.is_stalled);
+	if (!is_valid)
 		return (struct kv_reply){.status = KV_BAD_COMMAND};
 	store->effort += KV_EFFORT_KEY_WEIGHT * (uint64_t)decoded.key_size / KV_EFFORT_BYTES;
 	/* A command without a session is not deduplicated, so a retry may take effect twice. */
@@ -354,6 +355,8 @@ unsigned kv_store_level(const struct kv_store *store)
 {
 	bool newer = store->deadlines.count > 0;
 
+	if (store->leases.owners.n > 0)
+		return KV_COMMAND_LEVEL_MARK;
 	if (store->extended)
 		return KV_COMMAND_LEVEL_ATTRIBUTES;
 	if (store->deadlines.shift.exists)
@@ -381,6 +384,7 @@ void kv_store_stats(const struct kv_store *store, struct kv_stats *ret_stats)
 		.deadlines = store->deadlines.count,
 		.leases = store->leases.of_kind[KV_LEASE_OF_BRIDGE],
 		.client_leases = store->leases.of_kind[KV_LEASE_OF_CLIENT],
+		.lease_delays = store->leases.of_kind[KV_LEASE_OF_DELAY],
 		.http_converted = store->http_converted,
 		.leased = store->leases.keys.count,
 		.applied = store->applied,

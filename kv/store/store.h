@@ -101,6 +101,13 @@ bool kv_store_get(const struct kv_store *store, const uint8_t *key, size_t key_s
 /* Returns the table of applications, which is valid until the next kv_store_apply. */
 const struct kv_app_table *kv_store_apps(const struct kv_store *store);
 
+struct kv_app_leases {
+	uint32_t owner; /* kv_lease_owner_id of the application's name */
+	uint32_t count;
+};
+/* Returns the application that is closest to KV_APP_LEASES_MAX, or zeros. */
+struct kv_app_leases kv_store_top_app_leases(const struct kv_store *store);
+
 /* 64-bit hash of the whole state (keys, values, revisions, sessions), kept incrementally (set hash: XXH3 of each
  * element, summed), independent of the order of operations that led there. */
 uint64_t kv_store_hash(const struct kv_store *store);
@@ -117,7 +124,7 @@ struct kv_stats {
 	uint64_t applied;      /* index of the last applied entry */
 	uint64_t expired;      /* keys that were removed at their deadline or with their lease, since the start */
 	uint64_t transactions; /* applied, since the start */
-	uint64_t client_leases;
+	uint64_t client_leases, lease_delays;
 	uint64_t http_converted; /* 1 or 0 */
 };
 void kv_store_stats(const struct kv_store *store, struct kv_stats *ret_stats);

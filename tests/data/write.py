@@ -18,7 +18,7 @@ import types
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "e2e/lib"))
 
-from applications import app  # noqa: E402
+from operating.applications import app  # noqa: E402
 from cluster import Cluster, wait_for  # noqa: E402
 from gateway import Gateway  # noqa: E402
 from kvclient import Connection  # noqa: E402
@@ -83,6 +83,17 @@ def write_leases(client, name):
     ask(client, "txn", "inspect", name + b"/lease/long", "lease", "renew", name + b"/lease/long")
 
 
+def write_holder_rules(client, name):
+    """Makes the writes whose effect differs between the feature levels 7 and 8."""
+    anchor, ended = name + b"/rules/endless", name + b"/rules/gone"
+    ask(client, "lease", "grant", "-d", "5s", anchor, "never")
+    ask(client, "put", "-l", anchor, "-m", "linger", anchor + b"/linger", "1")
+    ask(client, "update", anchor + b"/linger", "2")
+    ask(client, "update", anchor, b"")
+    ask(client, "txn", "lease", "grant", ended, "1h", "put", "-l", ended, ended + b"/a", "1", "put", "-l", ended, ended + b"/b", "1")
+    ask(client, "txn", "delete", ended, "update", ended + b"/a", "2", "put", "-t", "keep", ended + b"/b", "2")
+
+
 def write(cluster, version):
     level = int(version.removesuffix("-http").split(".")[1])
     new = level >= 3
@@ -110,6 +121,7 @@ def write(cluster, version):
                 ask(holder, "hold", name + b"/held/soon", b"by a client")
                 holders.append(holder)
             if level >= 7:
+                write_holder_rules(client, name)
                 write_leases(client, name)
         if name == b"before":
             assert cluster.raftctl("snapshot", "--id", 1).returncode == 0

@@ -60,7 +60,7 @@
 	X(election_spread_us, 150000, 20000, 600000, 300000)                                                           \
 	X(apply_entries, 0, 1, 40, 300000)                                                                             \
 	X(snapshot_hold, 0, 20, 2000, 300000)                                                                          \
-	X(level, 7, 1, 6, 600000)                                                                                      \
+	X(level, 8, 1, 7, 600000)                                                                                      \
 	X(level_spread, 0, 1, 4, 500000)                                                                               \
 	X(level_held, 0, 1, 4, 250000)                                                                                 \
 	X(trial, 0, 1, 8, 500000)                                                                                      \
@@ -80,6 +80,7 @@
 	X(black_hole, 0, 1, 4, 500000)                                                                                 \
 	X(failovers, 0, 1, 1000, 0)                                                                                    \
 	X(slowness, 0, 1, 3, 400000)                                                                                   \
+	X(sick_disks, 0, 1, 7, 500000)                                                                                 \
 	X(hosts, 0, 1, 3, 500000)
 
 /*

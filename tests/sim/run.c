@@ -379,6 +379,7 @@ void sim_run(const struct sim_plan *plan, struct sim_result *result, bool trace)
 	sim_failovers(sim);
 	sim_black_hole(sim);
 	sim_slowness(sim);
+	sim_sick_disks(sim);
 	sim_history_check(sim);
 	sim_epilogue(sim);
 	if (sim->counts.operations <= operations)

@@ -9,6 +9,7 @@
 #include "daemon/raftd/limits/admission.h"
 #include "daemon/raftd/requests/watches.h"
 #include "daemon/raftd/requests/expiry.h"
+#include "daemon/raftd/requests/stall.h"
 #include "daemon/replicator/members/members.h"
 #include "daemon/replicator/turn.h"
 #include "kv/store/commands/command.h"
@@ -125,6 +126,7 @@ struct sim_member {
 	struct budget account;
 	struct changes_waits waits; /* watchers that it is to answer */
 	struct admission admission; /* what the writes that it accepted may add */
+	struct stall stall;
 	struct expiry expiry;	    /* of keys whose deadline has passed */
 	uint64_t effort;	    /* kv_store_effort when its turn began */
 	uint64_t wake_us;	    /* of its own clock */
@@ -241,6 +243,7 @@ void sim_slowness(struct sim *sim);
 uint64_t sim_blocked_us(const struct sim *sim); /* the time after which a blocked connection is closed */
 void sim_black_hole(struct sim *sim);
 
+void sim_sick_disks(struct sim *sim); /* faults/sick_disks.c */
 void sim_failovers(struct sim *sim); /* faults/failovers.c */
 
 /* Faults: faults.c. The first returns 1, or 0 when the state of the world left it nothing to do. */
@@ -366,7 +369,7 @@ struct raft_options sim_raft_options(const struct sim *sim, unsigned member);
 struct storage_options sim_storage_options(const struct sim *sim, unsigned member);
 
 /* Feature levels of programs: levels.c */
-#define SIM_LEVEL_MAX 7u
+#define SIM_LEVEL_MAX 8u
 unsigned sim_level_at_first(const struct sim_plan *plan, unsigned member);
 /* At which the member holds the cluster, as raft.conf may ask for; 0: it does not. */
 unsigned sim_level_held(const struct sim *sim, unsigned member);

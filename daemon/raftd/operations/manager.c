@@ -236,7 +236,7 @@ static void watch_leader(struct manager *manager)
 			LOG_WARNING, "no-leader", &fields,
 			"no leader for %u s, although enough voters are connected. Run 'raftctl health'. A member "
 			"that lost its data cannot vote until it has copied them again; if most members lost "
-			"theirs, see \"Recover from quorum loss\" in raft-kv(7). If this machine is a clone, the "
+			"theirs, see \"Recover from quorum loss\" in raft-kv-recovery(7). If this machine is a clone, the "
 			"replies go to the original, so stop this member",
 			NO_LEADER_US / 1000000u);
 }

@@ -112,7 +112,7 @@ void access_warn(const struct access *access)
 	if (access->n_open_endpoints > 0)
 		service_log(LOG_WARNING, "open-to-network",
 			    "every user of every host that reaches %s can read and write everything: no credentials are required there. "
-			    "raft-kv(7), \"Credentials\", has the steps that close it",
+			    "raft-kv-security(7), \"Credentials\", has the steps that close it",
 			    access->open_endpoints);
 }
 

@@ -217,6 +217,7 @@ static void add_entry(struct writes *writes, const struct kv_command *command, c
 	uint8_t *entry = writes->entries + frame->entries_size;
 	size_t size = kv_command_make_entry(command, request, writes->member->status.level,
 					    sender != NULL ? sender->key.bytes : no_credential, entry);
+	kv_command_mark(entry, writes->member->status.level, frame->is_stalled);
 	frame->entries_size += size;
 	writes->accepted[frame->n_accepted++] = (struct replicator_command){entry, (uint32_t)size};
 }
@@ -230,12 +231,13 @@ void writes_receive(struct writes *writes, struct client *client, const struct k
 	/* Reject malformed commands, commands that only the leader may create, and commands above the cluster's feature level, which older
 	 * members cannot decode. */
 	if (kv_command_decode(item->body, item->size, &command) != KV_DECODE_OK || !kv_clients_may_send(command.operation) ||
-	    member->status.level < kv_command_request_level(&command)) {
+	    command.is_marked || member->status.level < kv_command_request_level(&command)) {
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
 		return;
 	}
 	if (frame->now_us == 0) {
 		frame->now_us = clock_us(CLOCK_MONOTONIC);
+		frame->is_stalled = stall_check(&writes->stall, &member->status, frame->now_us);
 		frame->store_limit = admission_store_limit(member->store, writes->limit->store_max);
 	}
 	if (frame->entries_size + item->size + KV_AUTHOR_HEADER_SIZE > sizeof writes->entries)
@@ -303,7 +305,9 @@ static int propose_own(struct writes *writes, const struct proposal *proposal, s
 static int propose_expiry(struct writes *writes, const struct proposal *proposal, struct kv_time_step step)
 {
 	uint8_t bytes[EXPIRY_COMMAND_SIZE];
+	const struct replicator_status *status = &writes->member->status;
 	expiry_encode(step.moves_deadlines ? step.step_ms : 0, bytes);
+	kv_command_mark(bytes, status->level, stall_check(&writes->stall, status, clock_us(CLOCK_MONOTONIC)));
 	return propose_own(writes, proposal, (struct replicator_command){bytes, sizeof bytes}, step.step_ms);
 }
 
@@ -341,7 +345,7 @@ void writes_receive_conversion(struct writes *writes, struct client *client, con
 void writes_receive_apps(struct writes *writes, struct client *client, const struct kv_frame_item *item)
 {
 	struct kv_command command;
-	if (kv_command_decode(item->body, item->size, &command) != KV_DECODE_OK || command.operation != KV_SET_APPS)
+	if (kv_command_decode(item->body, item->size, &command) != KV_DECODE_OK || command.operation != KV_SET_APPS || command.is_marked)
 		client_answer_plain(client, item->id, KV_ANSWER_BAD_REQUEST, 0);
 	else
 		propose_for_operator(writes, client, item->id, (struct replicator_command){item->body, item->size});

@@ -8,6 +8,7 @@
 #include "daemon/raftd/limits/applications.h"
 #include "daemon/raftd/requests/clients.h"
 #include "daemon/raftd/requests/expiry.h"
+#include "daemon/raftd/requests/stall.h"
 #include "daemon/raftd/limits/memory_limit.h"
 #include "common/base/pending.h"
 
@@ -20,6 +21,7 @@ struct writes {
 	struct admission admission;
 	struct applications applications;
 	struct expiry expiry;
+	struct stall stall;
 	uint64_t term; /* the term in which this member led at the last tick, or 0 */
 	bool conversion_due;
 	struct pending_queue proposals; /* a queue of struct proposal, in the order of their tickets (request ids) */
@@ -32,6 +34,7 @@ struct writes {
 	struct writes_frame {
 		uint64_t now_us; /* the time of the current frame's first write; 0: the frame has had no write yet */
 		struct admission_limit store_limit;
+		bool is_stalled;
 		/* A write with a session was rejected. The frame's later writes with a session are then rejected too, to keep the writes in
 		 * order. */
 		bool out_of_order;

@@ -75,7 +75,7 @@ static void report(struct replicator *replica, const struct replica_frame *frame
 	else
 		replica_log_about(replica, ABOUT_PEER(wire->from), LOG_CRIT, "other-founding",
 				  "member %ju at %s belongs to another cluster with the same name and different data. %s. If the other "
-				  "cluster is a test, stop it. Otherwise see \"Recover from split brain\" in raft-kv(7)",
+				  "cluster is a test, stop it. Otherwise see \"Recover from split brain\" in raft-kv-recovery(7)",
 				  wire->from, address,
 				  replica_is_suspended(replica) ? "This cluster has never had a quorum of its configured members, so it "
 								  "rejects writes and reads while it hears from the other leader"

@@ -1,6 +1,6 @@
 /*
  * The author of a write, which `raftctl history` shows. It follows the value of a put, delete, cas or transaction (command.h). The store
- * ignores it, so it exists only in the log.
+ * uses only the application, as the owner of the leases that a transaction grants (kv/store/lease_owners.h).
  *
  *   offset size field
  *   0      9    fingerprint: the beginning of the sender's public key; zero if the port has no credentials

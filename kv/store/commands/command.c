@@ -22,6 +22,7 @@ enum {
 	OFFSET_EXPECTED = 32,
 	OFFSET_NONCE = 40,
 	NONCE_SIZE = 8,
+	VERSION_STALLED = KV_COMMAND_LEVEL_MARK + 128,
 };
 _Static_assert(OFFSET_NONCE + NONCE_SIZE == KV_COMMAND_HEADER_SIZE, "the header is as long as command.h says");
 _Static_assert(KV_KEY_SIZE_MAX <= UINT16_MAX, "a key's size fits its field");
@@ -63,6 +64,8 @@ unsigned kv_command_request_level(const struct kv_command *command)
 
 unsigned kv_command_level(const struct kv_command *command)
 {
+	if (command->is_marked)
+		return KV_COMMAND_LEVEL_MARK;
 	return (unsigned)max_u64(kv_command_request_level(command), command->author_size > 0 ? KV_COMMAND_LEVEL_AUTHOR : RAFT_LEVEL_MIN);
 }
 
@@ -70,6 +73,8 @@ static uint8_t version_of(const struct kv_command *command)
 {
 	unsigned level = kv_command_level(command);
 
+	if (command->is_stalled)
+		return VERSION_STALLED;
 	if (level >= KV_COMMAND_LEVEL_LEASE)
 		return (uint8_t)level;
 	if (commands[command->operation].level == KV_COMMAND_VERSION_TRANSACTION)
@@ -116,6 +121,16 @@ size_t kv_command_make_entry(const struct kv_command *command, const uint8_t *re
 	if (logged.author_size != command->author_size)
 		entry[OFFSET_VERSION] = version_of(&logged);
 	return kv_command_size(&logged);
+}
+
+void kv_command_mark(uint8_t *entry, unsigned level, bool is_stalled)
+{
+	if (level < KV_COMMAND_LEVEL_MARK)
+		return;
+	if (is_stalled)
+		entry[OFFSET_VERSION] = VERSION_STALLED;
+	else if (entry[OFFSET_OPERATION] == KV_TRANSACTION)
+		entry[OFFSET_VERSION] = KV_COMMAND_LEVEL_MARK;
 }
 
 void kv_command_encode(const struct kv_command *command, uint8_t *buf)
@@ -202,7 +217,8 @@ int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_com
 
 	if (len < 1)
 		return KV_DECODE_SHORT;
-	if (buf[OFFSET_VERSION] < KV_COMMAND_VERSION || buf[OFFSET_VERSION] > KV_COMMAND_VERSION_MAX)
+	uint8_t version = buf[OFFSET_VERSION];
+	if (version < KV_COMMAND_VERSION || (version > KV_COMMAND_VERSION_MAX && version != VERSION_STALLED))
 		return KV_DECODE_VERSION;
 	if (len < KV_COMMAND_HEADER_SIZE)
 		return KV_DECODE_SHORT;
@@ -215,6 +231,8 @@ int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_com
 		.nonce = get_le64(buf + OFFSET_NONCE),
 		.key_size = get_le16(buf + OFFSET_KEY_SIZE),
 		.value_size = get_le32(buf + OFFSET_VALUE_SIZE),
+		.is_marked = version >= KV_COMMAND_LEVEL_MARK,
+		.is_stalled = version == VERSION_STALLED,
 	};
 	if (kv_operation_name(command.operation) == NULL || command.key_size > KV_KEY_SIZE_MAX ||
 	    command.value_size > value_size_max(command.operation))
@@ -224,7 +242,7 @@ int kv_command_decode(const uint8_t *buf, size_t len, struct kv_command *ret_com
 	command.key = buf + KV_COMMAND_HEADER_SIZE;
 	command.value = command.key + command.key_size;
 	raft_assert(command.value + command.value_size + command.author_size == buf + len);
-	if (!parts_fit_operation(&command) || !value_fits_operation(&command) || version_of(&command) != buf[OFFSET_VERSION])
+	if (!parts_fit_operation(&command) || !value_fits_operation(&command) || version_of(&command) != version)
 		return KV_DECODE_FORMAT;
 	*ret_command = command;
 	return KV_DECODE_OK;

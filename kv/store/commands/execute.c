@@ -10,6 +10,7 @@
 #include "common/base/bytes.h"
 #include "kv/store/anchor.h"
 #include "kv/store/commands/condition.h"
+#include "kv/store/commands/grant_limits.h"
 #include "kv/store/commands/number.h"
 #include "kv/store/commands/range.h"
 #include "kv/store/http/layout.h"
@@ -24,6 +25,7 @@
 /* The state of a transaction while it executes. */
 struct execution {
 	struct kv_store *store;
+	const struct kv_command *command;
 	uint64_t index;		   /* the transaction's log index, which becomes the revision of the keys that it writes */
 	uint64_t time_ms;	   /* the current time, taken from the log entry */
 	uint64_t returned;	   /* value bytes returned so far, limited by KV_RETURNED_SIZE_MAX */
@@ -39,6 +41,7 @@ struct step_execution {
 	struct kv_path path;
 	struct kv_record *record;	/* the record of the step's key; NULL if the key does not exist */
 	const struct kv_record *source; /* the record that a KV_ARGUMENT_SOURCE names */
+	uint64_t unlocked_lease;	/* the ended client lease whose lock the step's write releases, or 0 */
 	struct kv_result result;
 };
 
@@ -173,6 +176,8 @@ static void write_key(struct step_execution *operation, const struct kv_content 
 	record_change(operation, KV_EVENT_PUT, content);
 	kv_store_write(operation->execution->store, &operation->path, step->key, step->key_size, content);
 	operation->result.revision = content->revision;
+	if (operation->unlocked_lease != 0)
+		kv_lock_delay_start(operation->execution->store, step->key, step->key_size, operation->unlocked_lease);
 }
 
 static void drop_key(struct step_execution *operation)
@@ -224,17 +229,41 @@ static struct kv_attributes old_attributes(const struct step_execution *operatio
 	return operation->record != NULL ? kv_record_attributes(operation->record) : (struct kv_attributes){.flags = 0};
 }
 
-/* Writes a computed value, and keeps the key's TTL, lease and attributes. */
+static bool leaves_ended_lease(const struct step_execution *operation)
+{
+	const struct execution *execution = operation->execution;
+
+	return old_lease(operation) != 0 && execution->command->is_marked && kv_record_is_orphaned(execution->store, operation->record);
+}
+
+/* Gives `content` the key's lease and attributes. Every write that keeps the holder uses this. A lease that has ended is not kept, because
+ * it would delete the new value. The write then releases the key, as KV_EXPIRE would have done. */
+static void keep_holder(struct step_execution *operation, struct kv_content *content)
+{
+	const struct kv_attributes old = old_attributes(operation);
+
+	content->lease = old_lease(operation);
+	content->attributes = old;
+	if (!leaves_ended_lease(operation))
+		return;
+	if (old.holder_size > 0 && kv_lease_kind(content->lease) == KV_LEASE_OF_CLIENT)
+		operation->unlocked_lease = content->lease;
+	content->lease = 0;
+	content->attributes = (struct kv_attributes){.flags = old.flags, .lock_index = old.lock_index};
+}
+
+/* Writes a computed value, and keeps the key's TTL and holder. */
 static void write_value(struct step_execution *operation, const uint8_t *value, uint32_t value_size)
 {
-	write_key(operation, &(struct kv_content){
-				     .value = value,
-				     .value_size = value_size,
-				     .revision = operation->execution->index,
-				     .deadline = old_deadline(operation),
-				     .lease = old_lease(operation),
-				     .attributes = old_attributes(operation),
-			     });
+	struct kv_content content = {
+		.value = value,
+		.value_size = value_size,
+		.revision = operation->execution->index,
+		.deadline = old_deadline(operation),
+	};
+
+	keep_holder(operation, &content);
+	write_key(operation, &content);
 }
 
 /* The operations. Each function returns the step's status. ---------------------------------------------------- */
@@ -291,13 +320,17 @@ static uint8_t execute_part(struct step_execution *operation)
 	return return_value(operation, part, part_size) ? KV_STEP_OK : KV_STEP_LIMIT;
 }
 
+static bool has_value(const struct step_execution *operation, const uint8_t *value, uint32_t size)
+{
+	return operation->record != NULL && old_size(operation) == size && memcmp(kv_record_value(operation->record), value, size) == 0;
+}
+
 static bool is_stored(const struct step_execution *operation, const struct kv_content *content)
 {
 	struct kv_attributes attributes = old_attributes(operation);
 
-	return operation->record != NULL && old_lease(operation) == content->lease &&
-	       kv_attributes_equal(&attributes, &content->attributes) && old_size(operation) == content->value_size &&
-	       memcmp(kv_record_value(operation->record), content->value, content->value_size) == 0;
+	return old_lease(operation) == content->lease && kv_attributes_equal(&attributes, &content->attributes) &&
+	       has_value(operation, content->value, content->value_size);
 }
 
 /* Stores the argument of a PUT or SET, with the lease and the attributes of `content`. */
@@ -334,8 +367,7 @@ static uint8_t execute_put(struct step_execution *operation)
 		if (kv_lease_kind(step->lease) != KV_LEASE_OF_BRIDGE || !kv_leases_has(&operation->execution->store->leases, step->lease))
 			return KV_STEP_NOT_FOUND;
 	} else if (step->deadline == KV_DEADLINE_KEEP) {
-		content.lease = old_lease(operation);
-		content.attributes = old_attributes(operation);
+		keep_holder(operation, &content);
 	}
 	return store_argument(operation, &content);
 }
@@ -462,7 +494,10 @@ static uint8_t execute_expire(struct step_execution *operation)
 		return KV_STEP_OK;
 	}
 	operation->result.number = (int64_t)deadline;
-	if (deadline != old)
+	/* Removing the TTL is also how HTTP gateways write an unchanged value, so it follows the rule of keep_holder. */
+	if (deadline == 0 && old == 0 && leaves_ended_lease(operation))
+		write_value(operation, kv_record_value(record), old_size(operation));
+	else if (deadline != old)
 		write_deadline(operation, deadline);
 	return KV_STEP_OK;
 }
@@ -621,8 +656,8 @@ static uint8_t execute_grant(struct step_execution *operation)
 		return KV_STEP_MISMATCH;
 	if (!may_touch(execution, step->argument_size))
 		return KV_STEP_LIMIT;
-	content.lease =
-		kv_leases_grant(&execution->store->leases, execution->time_ms, step->attributes.ttl_ms, step->attributes.delay_ms > 0);
+	content.lease = kv_leases_grant(&execution->store->leases, execution->time_ms, step->attributes.ttl_ms,
+					step->attributes.delay_ms > 0, kv_grant_owner(execution->command));
 	write_key(operation, &content);
 	return KV_STEP_OK;
 }
@@ -657,6 +692,27 @@ static uint8_t execute_revoke(struct step_execution *operation)
 	return KV_STEP_OK;
 }
 
+/* Returns true if a SET stores the value, the flags and the lock index that the key has, and no TTL. */
+static bool puts_back(const struct step_execution *operation)
+{
+	const struct kv_step *step = operation->step;
+	const struct kv_attributes old = old_attributes(operation);
+
+	return step->deadline == KV_DEADLINE_NONE && step->attributes.flags == old.flags &&
+	       kv_lock_index(&step->attributes) == kv_lock_index(&old) && has_value(operation, step->argument, step->argument_size);
+}
+
+static bool set_keeps_holder(const struct step_execution *operation)
+{
+	uint8_t attachment = old_attributes(operation).attachment;
+
+	if ((operation->step->flags & KV_SET_KEEP_HOLDER) == 0 || old_lease(operation) == 0)
+		return false;
+	if (attachment == KV_ATTACH_DELETE || attachment == KV_ATTACH_DETACH)
+		return true;
+	return operation->execution->command->is_marked && (attachment == KV_ATTACH_LINGER || puts_back(operation));
+}
+
 static uint8_t execute_set(struct step_execution *operation)
 {
 	const struct kv_store *store = operation->execution->store;
@@ -670,11 +726,10 @@ static uint8_t execute_set(struct step_execution *operation)
 		if (lease == 0)
 			return KV_STEP_NO_LEASE;
 		kv_anchor_attach(store, lease, &content);
-	} else if ((step->flags & KV_SET_KEEP_HOLDER) != 0 && (old.attachment == KV_ATTACH_DELETE || old.attachment == KV_ATTACH_DETACH)) {
-		content.lease = old_lease(operation);
-		content.attributes.attachment = old.attachment;
-		content.attributes.holder = old.holder;
-		content.attributes.holder_size = old.holder_size;
+	} else if (set_keeps_holder(operation)) {
+		keep_holder(operation, &content);
+		content.attributes.flags = step->attributes.flags;
+		content.attributes.lock_index = step->attributes.lock_index;
 	}
 	if (content.lease != 0 && step->deadline != KV_DEADLINE_NONE)
 		return fail_as_leased(operation, KV_STEP_MISMATCH);
@@ -780,27 +835,19 @@ static bool execute_steps(struct execution *execution, struct kv_steps steps)
 }
 
 /* If a GRANT exceeds the leases of the cluster or of an application, appends its result and returns false. */
-static bool check_grants(struct kv_store *store, struct kv_steps steps)
+static bool check_grants(struct kv_store *store, const struct kv_command *command)
 {
-	struct kv_result result = {.status = KV_STEP_TOO_MANY_LEASES};
-	struct kv_app_anchors anchors = kv_apps_anchors(store);
-	struct kv_step step;
+	struct kv_result result;
 
-	for (unsigned n_grants = 0; kv_steps_next(&steps, &step); result.number++) {
-		if (step.operation != KV_STEP_GRANT)
-			continue;
-		store->effort += kv_store_apps(store)->n / KV_APPS_PER_EFFORT;
-		if (!kv_leases_can_grant(&store->leases, ++n_grants) || !kv_apps_reserve_lease(store, &anchors, step.key, step.key_size)) {
-			kv_result_encode(&result, extend(&store->results, KV_RESULT_HEADER_SIZE));
-			return false;
-		}
-	}
-	return true;
+	if (command->n_grants == 0 || kv_grants_fit(store, command, &result))
+		return true;
+	kv_result_encode(&result, extend(&store->results, KV_RESULT_HEADER_SIZE));
+	return false;
 }
 
 struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64_t time_ms, const struct kv_command *command)
 {
-	struct execution execution = {.store = store, .index = index, .time_ms = time_ms};
+	struct execution execution = {.store = store, .command = command, .index = index, .time_ms = time_ms};
 	const struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
 	struct kv_reply reply = {.status = KV_CHECK_FAILED, .revision = index};
 
@@ -808,7 +855,7 @@ struct kv_reply kv_store_transact(struct kv_store *store, uint64_t index, uint64
 	store->changes.command_value_size = command->value_size;
 	store->results.size = 0;
 	put_le64(extend(&store->results, KV_RESULTS_HEADER_SIZE), time_ms);
-	if ((command->n_grants == 0 || check_grants(store, steps)) && execute_steps(&execution, steps))
+	if (check_grants(store, command) && execute_steps(&execution, steps))
 		reply.status = KV_DONE;
 	store->changes.command_value_size = 0;
 	store->changes.command_value = NULL;

@@ -43,6 +43,7 @@ struct kv_step_type {
 	uint8_t deadlines;   /* one bit for each allowed enum kv_deadline, besides KV_DEADLINE_NONE */
 	uint8_t attachments; /* one bit for each allowed enum kv_attachment; 0 if the step has no attributes */
 	bool may_have_anchor;
+	bool on_lease;	 /* The operation can read or end the lease that its key shares with other keys. */
 	uint8_t numbers; /* 1 if the operation uses `first`, and 2 if it also uses `last` */
 };
 

@@ -54,6 +54,15 @@ const char *kv_step_name(uint8_t operation)
 	return type != NULL ? type->name : NULL;
 }
 
+bool kv_step_is_on_one_key(const struct kv_step *step)
+{
+	const struct kv_step_type *type = kv_step_type(step->operation);
+	bool tests_others = kv_condition_type(step->condition)->on_prefix || (step->condition & ~KV_OR_ABSENT) == KV_IF_UNDELAYED;
+	bool names_others = type->target != KV_TARGET_KEY || type->argument == KV_ARGUMENT_SOURCE || step->anchor_size > 0;
+
+	return !tests_others && !names_others && !type->on_lease;
+}
+
 bool kv_step_argument_is_key(const struct kv_step *step)
 {
 	enum kv_argument argument = kv_step_type(step->operation)->argument;

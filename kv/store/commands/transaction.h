@@ -111,15 +111,15 @@ enum kv_deadline {
  * Makes a PUT attach the key to a bridge's `lease`, so that the key is removed when that lease ends. If the PUT's condition fails,
  * result.number is the key's current lease, KV_LOCK_RELEASED, or 0.
  *
- * Without this flag, a step that keeps the key's TTL also keeps its lease and attributes, and any other PUT clears them. A copied key has
- * no lease.
+ * Without this flag, a step that keeps the key's TTL also keeps its live lease and attributes, and any other PUT clears them. A copied key
+ * has no lease.
  */
 #define KV_STEP_LEASE 32u
 #define KV_LOCK_RELEASED (-1) /* The key has a lock index but no lease, so it was locked and is free now. */
 /* Skips this step with KV_STEP_MISMATCH if the previous step ended with that status. This lets one condition guard several steps. */
 #define KV_STEP_THEN 64u
-/* A SET without an attachment keeps the client lease and the holder of a key that has KV_ATTACH_DELETE or KV_ATTACH_DETACH.
- * A lock also stays a lock, even if the step has no lock index. */
+/* A SET without an attachment keeps the key's live client lease and its holder. An anchor or a held key keeps its lease only if nothing
+ * changes. A lock also stays a lock, even if the step has no lock index. kv/README.md has the older rule for unmarked entries. */
 #define KV_SET_KEEP_HOLDER 2u
 /* A SET that would change neither the value, nor the attributes, nor the lease keeps the revision, and only sets the TTL. */
 #define KV_SET_IF_CHANGED 4u
@@ -147,6 +147,8 @@ struct kv_step {
 };
 
 bool kv_step_argument_is_key(const struct kv_step *step);
+/* Returns false if the step can read or change what a step on another key sees. */
+bool kv_step_is_on_one_key(const struct kv_step *step);
 
 #define KV_STEP_HEADER_SIZE 16u
 size_t kv_step_size(const struct kv_step *step);
@@ -190,6 +192,15 @@ enum kv_step_status {
 	KV_STEP_NO_LEASE = 7,	/* the key or the anchor that should name a lease is not the anchor of a live lease */
 	/* The leases that the transaction may grant do not all fit. It fails as if the first such GRANT were a failed check. */
 	KV_STEP_TOO_MANY_LEASES = 8,
+};
+
+/* With KV_STEP_TOO_MANY_LEASES, result.revision names the limit. It is KV_LIMIT_NONE below feature level 8. */
+enum kv_lease_limit {
+	KV_LIMIT_NONE = 0,
+	KV_LIMIT_LEASES = 1,
+	KV_LIMIT_DELAYS = 2,
+	KV_LIMIT_APP_LEASES = 3,
+	KV_LIMIT_APP_ENDING = 4,
 };
 
 /*

@@ -191,7 +191,7 @@ static bool put_anchor(const struct conversion *conversion, enum kv_http_folder 
 
 	if (!kv_leases_can_grant(leases, 1))
 		return false;
-	content->lease = kv_leases_grant(leases, conversion->time_ms, content->attributes.ttl_ms, content->attributes.delay_ms > 0);
+	content->lease = kv_leases_grant(leases, conversion->time_ms, content->attributes.ttl_ms, content->attributes.delay_ms > 0, 0);
 	put(conversion, folder, name, content);
 	return true;
 }

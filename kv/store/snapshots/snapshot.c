@@ -55,6 +55,7 @@ struct kv_snapshot *kv_store_snapshot(struct kv_store *store)
 	snapshot->record_bytes = store->keys * KV_RECORD_IMAGE_OFFSET_KEY + store->key_bytes + store->value_bytes +
 				 (store->deadlines.count + store->leases.keys.count) * KV_RECORD_NUMBER_SIZE +
 				 store->attributed * KV_ATTRIBUTES_SIZE;
+	snapshot->has_lease_owners = store->leases.owners.n > 0;
 	snapshot->extended = store->extended;
 	snapshot->http_converted = store->http_converted;
 	snapshot->kept_replies = store->sessions.replies;

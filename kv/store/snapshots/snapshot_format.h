@@ -14,6 +14,7 @@
 /* Version 5 adds the total time by which KV_MOVE_DEADLINES has moved the expiry times. Its lease table may be empty. */
 #define KV_SNAPSHOT_VERSION_SHIFT 5u
 #define KV_SNAPSHOT_VERSION_ATTRIBUTES 6u /* adds client leases, attributes, applications and the HTTP layout */
+#define KV_SNAPSHOT_VERSION_OWNERS 7u	  /* adds the owners of leases */
 
 enum {
 	KV_SNAPSHOT_OFFSET_MAGIC = 0,
@@ -56,6 +57,8 @@ enum {
 	KV_SNAPSHOT_LEASE_OFFSET_ID = 0,
 	KV_SNAPSHOT_LEASE_OFFSET_ENDS = 8,
 	KV_SNAPSHOT_LEASE_SIZE = 16,
+	KV_SNAPSHOT_LEASE_OFFSET_OWNER = 16, /* present from version 7 on */
+	KV_SNAPSHOT_LEASE_SIZE_OWNER = 20,
 
 	KV_SNAPSHOT_END_OFFSET_HASH = 0,
 	KV_SNAPSHOT_END_OFFSET_CHECKSUM = 8,
@@ -73,6 +76,11 @@ static inline size_t kv_snapshot_leases_size(uint16_t version)
 	if (version == KV_SNAPSHOT_VERSION_SHIFT)
 		return KV_SNAPSHOT_LEASES_SIZE_SHIFT;
 	return version == KV_SNAPSHOT_VERSION_LEASES ? KV_SNAPSHOT_LEASES_SIZE : 0;
+}
+
+static inline size_t kv_snapshot_lease_size(uint16_t version)
+{
+	return version >= KV_SNAPSHOT_VERSION_OWNERS ? KV_SNAPSHOT_LEASE_SIZE_OWNER : KV_SNAPSHOT_LEASE_SIZE;
 }
 
 /* The sections of a serialized snapshot, used as states by the writer and the loader. */

@@ -123,7 +123,7 @@ static void expect_next_item(struct kv_store_loader *loader)
 	else if (loader->version >= KV_SNAPSHOT_VERSION_LEASES && !loader->leases_read)
 		expect_item(loader, KV_SNAPSHOT_LEASES, kv_snapshot_leases_size(loader->version));
 	else if (loader->leases_left > 0)
-		expect_item(loader, KV_SNAPSHOT_LEASE, KV_SNAPSHOT_LEASE_SIZE);
+		expect_item(loader, KV_SNAPSHOT_LEASE, kv_snapshot_lease_size(loader->version));
 	else if (loader->apps_size > 0)
 		expect_item(loader, KV_SNAPSHOT_APPS, loader->apps_size);
 	else if (loader->keys_left > 0)
@@ -145,7 +145,7 @@ static int load_header(struct kv_store_loader *loader)
 	if (memcmp(bytes + KV_SNAPSHOT_OFFSET_MAGIC, KV_SNAPSHOT_MAGIC, strlen(KV_SNAPSHOT_MAGIC)) != 0)
 		return KV_LOAD_MAGIC;
 	uint16_t version = get_le16(bytes + KV_SNAPSHOT_OFFSET_VERSION);
-	if (version < KV_SNAPSHOT_VERSION || version > KV_SNAPSHOT_VERSION_ATTRIBUTES)
+	if (version < KV_SNAPSHOT_VERSION || version > KV_SNAPSHOT_VERSION_OWNERS)
 		return KV_LOAD_VERSION;
 	if (get_le16(bytes + KV_SNAPSHOT_OFFSET_RESERVED) != 0 || (version < KV_SNAPSHOT_VERSION_TRANSACTIONS && results != 0))
 		return KV_LOAD_RESERVED;
@@ -342,9 +342,11 @@ static int load_leases(struct kv_store_loader *loader)
 
 static int load_lease(struct kv_store_loader *loader)
 {
-	const struct kv_lease lease = {.id = get_le64(loader->buf + KV_SNAPSHOT_LEASE_OFFSET_ID),
-				       .ends = get_le64(loader->buf + KV_SNAPSHOT_LEASE_OFFSET_ENDS)};
+	struct kv_lease lease = {.id = get_le64(loader->buf + KV_SNAPSHOT_LEASE_OFFSET_ID),
+				 .ends = get_le64(loader->buf + KV_SNAPSHOT_LEASE_OFFSET_ENDS)};
 
+	if (loader->version >= KV_SNAPSHOT_VERSION_OWNERS)
+		lease.owner = get_le32(loader->buf + KV_SNAPSHOT_LEASE_OFFSET_OWNER);
 	if ((kv_lease_kind(lease.id) == KV_LEASE_OF_BRIDGE && lease.id > loader->store->applied) ||
 	    !kv_leases_restore(&loader->store->leases, &lease))
 		return KV_LOAD_LEASE;
@@ -461,6 +463,8 @@ static int load_end(struct kv_store_loader *loader)
 {
 	if (get_le64(loader->buf + KV_SNAPSHOT_END_OFFSET_CHECKSUM) != XXH3_64bits_digest(loader->checksum))
 		return KV_LOAD_CHECKSUM;
+	if (loader->version == KV_SNAPSHOT_VERSION_OWNERS && loader->store->leases.owners.n == 0)
+		return KV_LOAD_LEASE;
 	if (loader->live_anchors != kv_leases_live_clients(&loader->store->leases))
 		return KV_LOAD_LEASE;
 	if (get_le64(loader->buf + KV_SNAPSHOT_END_OFFSET_HASH) != kv_store_hash(loader->store))

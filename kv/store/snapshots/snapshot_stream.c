@@ -60,6 +60,8 @@ struct kv_snapshot_stream *kv_snapshot_stream_free(struct kv_snapshot_stream *st
 
 static uint16_t version_of(const struct kv_snapshot *snapshot)
 {
+	if (snapshot->has_lease_owners)
+		return KV_SNAPSHOT_VERSION_OWNERS;
 	if (snapshot->extended)
 		return KV_SNAPSHOT_VERSION_ATTRIBUTES;
 	if (snapshot->shift.exists)
@@ -85,8 +87,9 @@ uint64_t kv_snapshot_stream_size(const struct kv_snapshot *snapshot)
 {
 	return KV_SNAPSHOT_HEADER_SIZE + (uint64_t)snapshot->session_count * session_size(snapshot) +
 	       snapshot->kept_replies * KV_SNAPSHOT_REPLY_SIZE + (uint64_t)snapshot->results.count * KV_SNAPSHOT_RESULTS_OFFSET_BYTES +
-	       snapshot->results.bytes + leases_header_size(snapshot) + (uint64_t)snapshot->leases.count * KV_SNAPSHOT_LEASE_SIZE +
-	       snapshot->apps_size + snapshot->record_bytes + KV_SNAPSHOT_END_SIZE;
+	       snapshot->results.bytes + leases_header_size(snapshot) +
+	       (uint64_t)snapshot->leases.count * kv_snapshot_lease_size(version_of(snapshot)) + snapshot->apps_size +
+	       snapshot->record_bytes + KV_SNAPSHOT_END_SIZE;
 }
 
 /* Each write_*() function encodes one part, which may be empty, and selects the next part. ------------------ */
@@ -217,7 +220,8 @@ static void write_lease(struct kv_snapshot_stream *stream)
 
 	put_le64(stream->buf + KV_SNAPSHOT_LEASE_OFFSET_ID, lease->id);
 	put_le64(stream->buf + KV_SNAPSHOT_LEASE_OFFSET_ENDS, lease->ends);
-	span_from_buf(stream, KV_SNAPSHOT_LEASE_SIZE);
+	put_le32(stream->buf + KV_SNAPSHOT_LEASE_OFFSET_OWNER, lease->owner);
+	span_from_buf(stream, kv_snapshot_lease_size(version_of(stream->snapshot)));
 	if (stream->lease == leases->count)
 		stream->next = KV_SNAPSHOT_APPS;
 }

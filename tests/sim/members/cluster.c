@@ -322,7 +322,7 @@ static void propose_expiry(struct sim *sim, unsigned number)
 		return;
 	}
 	expiry_encode(0, bytes);
-	int r = replicator_propose(member->replica, &command, 1, sim_ticket_expiry());
+	int r = sim_member_propose(sim, number, &command, 1, sim_ticket_expiry());
 	expiry_proposed(&member->expiry, r, time_ms);
 	if (r == 0)
 		sim_check_write_taken(sim, number);
@@ -403,6 +403,7 @@ static void release(struct sim_member *member)
 	member->spoilt = false;
 	member->doom.armed = false;
 	member->expiry = (struct expiry){0};
+	member->stall = (struct stall){0};
 	member->admission = (struct admission){0};
 }
 

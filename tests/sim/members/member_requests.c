@@ -3,7 +3,10 @@
 #include "tests/sim/members/cluster_internal.h"
 #include "tests/sim/members/machine.h"
 
+#include "common/base/assert.h"
 #include "kv/store/commands/range.h"
+
+#include <stdlib.h>
 
 #define EMPTY_STORE_BYTES 5600u /* about kv_store_memory of a store without keys, and its margin */
 
@@ -151,6 +154,31 @@ static void check_rejection(struct sim *sim, unsigned number, int why)
 	sim->members[number].refused_for_room = true;
 }
 
+int sim_member_propose(struct sim *sim, unsigned number, const struct replicator_command *commands, uint32_t n, uint64_t first_ticket)
+{
+	struct sim_member *member = &sim->members[number];
+	struct replicator_status status;
+	struct kv_command decoded;
+	replicator_get_status(member->replica, &status, sizeof status);
+	bool is_stalled = stall_check(&member->stall, &status, sim_clock_us(sim, number));
+	size_t size = n * sizeof *commands;
+	for (uint32_t k = 0; k < n; k++)
+		size += commands[k].size;
+	raft_assert(size > 0);
+	struct replicator_command *marked = malloc(size);
+	raft_assert(marked != NULL);
+	uint8_t *entry = (uint8_t *)(marked + n);
+	for (uint32_t k = 0; k < n; entry += commands[k++].size) {
+		put_bytes(entry, commands[k].data, commands[k].size);
+		if (kv_command_decode(entry, commands[k].size, &decoded) == KV_DECODE_OK)
+			kv_command_mark(entry, status.level, is_stalled);
+		marked[k] = (struct replicator_command){entry, commands[k].size};
+	}
+	int r = replicator_propose(member->replica, marked, n, first_ticket);
+	free(marked);
+	return r;
+}
+
 void sim_member_write(struct sim *sim, unsigned number, uint64_t first_ticket, const struct replicator_command *commands, uint32_t n)
 {
 	struct sim_member *member = &sim->members[number];
@@ -165,7 +193,7 @@ void sim_member_write(struct sim *sim, unsigned number, uint64_t first_ticket, c
 		return;
 	}
 	if (admitted > 0)
-		r = replicator_propose(member->replica, commands, admitted, first_ticket);
+		r = sim_member_propose(sim, number, commands, admitted, first_ticket);
 	if (r == 0 && admitted > 0) {
 		sim_check_write_taken(sim, number);
 		sim_progress_asked(sim, number, first_ticket, admitted);

@@ -368,9 +368,10 @@ void model_apply(struct model *model, uint64_t index, uint64_t time_ms, const ui
 	struct kv_command command;
 	struct model_effect effect = {.reply = {.status = KV_BAD_COMMAND}};
 	*ret_effect = effect;
-	model_pass(model, time_ms);
+	bool is_valid = kv_command_decode(data, size, &command) == KV_DECODE_OK;
+	model_pass(model, time_ms, is_valid && command.is_stalled);
 	model->index = index;
-	if (kv_command_decode(data, size, &command) != KV_DECODE_OK)
+	if (!is_valid)
 		return;
 	effect.session = command.session;
 	effect.sequence = command.sequence;

@@ -58,7 +58,7 @@ void model_expire(struct model *model, uint64_t time_ms);
 void model_move_deadlines(struct model *model, int64_t step_ms);
 
 /* model_leases.c */
-void model_pass(struct model *model, uint64_t time_ms); /* advances the lease clock; called for every applied entry */
+void model_pass(struct model *model, uint64_t time_ms, bool is_stalled); /* advances the lease clock; called for every applied entry */
 void model_lease(struct model *model, uint64_t index, const struct kv_command *command, struct model_effect *effect);
 bool model_is_bridge_lease(uint64_t id);
 struct model_lease *model_live_lease(struct model *model, uint64_t id); /* returns NULL if the lease is unknown or has ended */

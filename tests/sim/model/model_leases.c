@@ -8,9 +8,9 @@
 #define FIRST_CLIENT_ID (UINT64_C(1) << 62)
 #define IDS_PER_GRANT 4U
 
-void model_pass(struct model *model, uint64_t time_ms)
+void model_pass(struct model *model, uint64_t time_ms, bool is_stalled)
 {
-	if (time_ms > model->last_ms)
+	if (time_ms > model->last_ms && !is_stalled)
 		model->lease_now += time_ms - model->last_ms < 1000 ? time_ms - model->last_ms : 1000;
 	model->last_ms = time_ms;
 }

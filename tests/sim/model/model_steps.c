@@ -24,6 +24,7 @@ struct run {
 	size_t size;
 	uint64_t removed;
 	uint8_t last_status;
+	bool is_marked;
 };
 
 static bool equals(const struct model_key *key, const uint8_t *bytes, uint32_t size)
@@ -138,17 +139,40 @@ static uint64_t expiry_after(const struct run *run, const struct kv_step *step, 
 	return from + step->time;
 }
 
-/* Finds the lease and the attributes that a PUT or a SET gives to the key. Returns false if the step names a lease that is not alive. */
-static bool details_after(struct model *model, const struct kv_step *step, const struct model_key *key, struct kv_details *ret)
+/* Returns what a write that keeps the holder leaves of the key's details. A delay has the id after that of its lease. */
+static struct kv_details kept_details(const struct run *run, const struct model_key *key)
 {
 	const struct kv_details old = model_details(key);
-	bool has_client_lease = old.attributes.attachment == KV_ATTACH_DELETE || old.attributes.attachment == KV_ATTACH_DETACH;
+	uint64_t lease = old.attributes.attachment == KV_ATTACH_LINGER ? old.lease - 1 : old.lease;
+	if (!run->is_marked || model_live_lease(run->model, lease) != NULL)
+		return old;
+	return (struct kv_details){.attributes = {.flags = old.attributes.flags, .lock_index = old.attributes.lock_index}};
+}
+
+static bool update_keeps_lease(const struct run *run, const struct kv_step *step, const struct model_key *key)
+{
+	const struct kv_attributes old = model_details(key).attributes;
+	if (key->revision == 0 || step->attributes.attachment != KV_ATTACH_NONE)
+		return false;
+	if (!run->is_marked)
+		return old.attachment == KV_ATTACH_DELETE || old.attachment == KV_ATTACH_DETACH;
+	if (old.attachment != KV_ATTACH_ANCHOR && old.attachment != KV_ATTACH_NONE)
+		return true;
+	return equals(key, step->argument, step->argument_size) && step->deadline == KV_DEADLINE_NONE &&
+	       old.flags == step->attributes.flags && kv_lock_index(&old) == kv_lock_index(&step->attributes);
+}
+
+/* Finds the lease and the attributes that a PUT or a SET gives to the key. Returns false if the step names a lease that is not alive. */
+static bool details_after(const struct run *run, const struct kv_step *step, const struct model_key *key, struct kv_details *ret)
+{
+	struct model *model = run->model;
+	const struct kv_details old = kept_details(run, key);
 	*ret = (struct kv_details){.attributes = step->attributes, .lease = step->lease};
 	if ((step->flags & KV_STEP_LEASE) != 0)
 		return model_is_bridge_lease(step->lease) && model_live_lease(model, step->lease) != NULL;
 	if (step->deadline == KV_DEADLINE_KEEP)
 		*ret = old;
-	if ((step->flags & KV_SET_KEEP_HOLDER) != 0 && has_client_lease) {
+	if ((step->flags & KV_SET_KEEP_HOLDER) != 0 && update_keeps_lease(run, step, key)) {
 		*ret = old;
 		ret->attributes.flags = step->attributes.flags;
 		ret->attributes.lock_index = step->attributes.lock_index;
@@ -171,7 +195,7 @@ static uint8_t run_put(struct run *run, const struct kv_step *step, struct model
 {
 	uint64_t deadline = expiry_after(run, step, key->revision > 0 ? key->deadline : 0);
 	struct kv_details old = model_details(key), details;
-	if (!details_after(run->model, step, key, &details)) {
+	if (!details_after(run, step, key, &details)) {
 		result->has_value = false;
 		result->value_size = 0;
 		return step->operation == KV_STEP_PUT ? KV_STEP_NOT_FOUND : KV_STEP_NO_LEASE;
@@ -251,6 +275,8 @@ static uint8_t run_expire(struct run *run, const struct kv_step *step, struct mo
 	result->number = passed ? 0 : (int64_t)deadline;
 	if (passed)
 		model_remove(run->model, key, KV_EVENT_DELETE);
+	else if (deadline == 0 && old == 0 && kept_details(run, key).lease != key->lease)
+		model_set(run->model, key, run->index, key->bytes, key->value_size, 0, kept_details(run, key));
 	else
 		model_set_deadline(run->model, key, deadline);
 	return KV_STEP_OK;
@@ -272,7 +298,7 @@ static uint8_t run_add(struct run *run, const struct kv_step *step, struct model
 	result->number = number + step->first; /* the sum cannot overflow, because simulated clients use small numbers */
 	int size = snprintf(text, sizeof text, "%" PRId64, result->number);
 	model_set(run->model, key, run->index, (const uint8_t *)text, (uint32_t)size, key->revision > 0 ? key->deadline : 0,
-		  model_details(key));
+		  kept_details(run, key));
 	return KV_STEP_OK;
 }
 
@@ -291,7 +317,8 @@ static uint8_t run_write_at(struct run *run, const struct kv_step *step, struct 
 	if (step->argument_size > 0)
 		memcpy(value + place, step->argument, step->argument_size);
 	result->number = end > size ? end : size;
-	model_set(run->model, key, run->index, value, (uint32_t)result->number, key->revision > 0 ? key->deadline : 0, model_details(key));
+	model_set(run->model, key, run->index, value, (uint32_t)result->number, key->revision > 0 ? key->deadline : 0,
+		  kept_details(run, key));
 	free(value);
 	return KV_STEP_OK;
 }
@@ -419,7 +446,8 @@ __extension__ static uint8_t run_add_decimal(struct run *run, const struct kv_st
 	if (sum < 0)
 		*--begin = '-';
 	copy_to_result(run, result, begin, (uint32_t)(end - begin));
-	model_set(run->model, key, run->index, begin, (uint32_t)(end - begin), key->revision > 0 ? key->deadline : 0, model_details(key));
+	model_set(run->model, key, run->index, begin, (uint32_t)(end - begin), key->revision > 0 ? key->deadline : 0,
+		  kept_details(run, key));
 	return KV_STEP_OK;
 }
 
@@ -541,7 +569,11 @@ static void record_seen(struct model_seen *seen, const struct kv_step *step, con
 
 void model_transact(struct model *model, uint64_t index, uint64_t time_ms, const struct kv_command *command, struct model_effect *effect)
 {
-	struct run run = {.model = model, .index = index, .time_ms = time_ms, .results = malloc(KV_RESULTS_SIZE_MAX)};
+	struct run run = {.model = model,
+			  .index = index,
+			  .time_ms = time_ms,
+			  .is_marked = command->is_marked,
+			  .results = malloc(KV_RESULTS_SIZE_MAX)};
 	struct kv_steps steps = {.cursor = command->value, .size = command->value_size};
 	struct kv_step step;
 	raft_assert(run.results != NULL);

@@ -208,6 +208,29 @@ static void campaign_beside_replacement(struct process *former, struct process *
 		world->processes[k].is_mute = false;
 }
 
+/* An empty member follows the first leader that reaches it. Returns true if that was a leader of the old cluster. */
+static bool joins_old_cluster(const struct process *empty)
+{
+	struct world *world = empty->world;
+	for (uint64_t end_us = world->now_us + WAIT_LIMIT_US; world->now_us < end_us; world_run(world, POLL_US))
+		if (process_status(empty).last_index > 0)
+			return process_status(empty).last_index < RAFT_RECOVERY_GAP;
+	sim_fail(world->sim, "epilogue: member %" PRIu64 " stays empty after it was added to a recovered cluster", empty->id);
+}
+
+/* The manual says to stop old members that are not fenced. This operator does so only after they have recruited a member, and then empties
+ * that member again. */
+static void repair_split_brain(struct process *recruited)
+{
+	struct world *world = recruited->world;
+	sim_note(world->sim, "epilogue: the old cluster has recruited member %" PRIu64, recruited->id);
+	for (struct process *process = world->processes; process < world->processes + world->n_processes; process++)
+		if (process->is_former || process == recruited)
+			process_stop(process);
+	copy_fini(&recruited->directory);
+	process_start(recruited);
+}
+
 static void recover(struct world *world)
 {
 	struct process *survivor = any_process(world), *outlived = NULL, *replacement = NULL;
@@ -247,7 +270,8 @@ static void recover(struct world *world)
 		world_start_all(world);
 		serve_beside(survivor);
 	}
-	if (has_origin && !moves) {
+	bool is_fenced = has_origin && !moves;
+	if (is_fenced) {
 		expect_rejections(world);
 		restart_fenced(survivor);
 	}
@@ -256,6 +280,8 @@ static void recover(struct world *world)
 			continue;
 		struct process *process = replace(old, flip_coin(world));
 		change(world, REPLICATOR_ADD, old->id);
+		if (!is_fenced && joins_old_cluster(process))
+			repair_split_brain(process);
 		(void)world_await_leader(world, 0, "after a member was added to a recovered cluster");
 		if (old->replica != NULL) {
 			outlived = old;

@@ -1,0 +1,24 @@
+/*
+ * Detects that the leader cannot commit, as when the disks of a quorum are full or hang. It still appends entries then, and each would
+ * later age the leases, although their holders got no replies and so could not renew. The leader therefore marks these entries as stalled
+ * (kv_command_mark). Rejecting the writes instead would also reject renewals on disks that are merely slow.
+ *
+ * A stall costs a lease at most three seconds: one for its first entry, STALL_AFTER_US, and one for the first entry after it. The
+ * simulator's members use this module too.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTD_REQUESTS_STALL_H
+#define RAFT_KV_DAEMON_RAFTD_REQUESTS_STALL_H
+
+#include "daemon/replicator/replicator.h"
+
+#define STALL_AFTER_US 1000000U
+
+struct stall {
+	uint64_t commit;
+	uint64_t since_us; /* the time of the first proposal at this commit index */
+};
+
+/* Call this before each proposal. Returns true if entries have been pending for STALL_AFTER_US, and none has been committed. */
+bool stall_check(struct stall *stall, const struct replicator_status *status, uint64_t now_us);
+
+#endif
