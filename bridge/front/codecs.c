@@ -87,6 +87,7 @@ bool codecs_start(struct bridge_clients *clients)
 				       .password = clients->options.sockets->redis_password};
 	line_protocol_init(&clients->line);
 	clients->line.is_redis_name = resp_is_command;
+	clients->line.cluster_name = clients->options.config->cluster_name;
 	clients->resp = resp_new(&options);
 	return clients->resp != NULL;
 }

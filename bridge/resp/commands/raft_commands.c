@@ -1,6 +1,6 @@
 /*
- * The RAFT.* commands offer features that Redis lacks. A key's revision is the index of the log entry that wrote it (see raft-kv(7)). A
- * conditional command replies with an array that begins with 1 on success, or 0 if nothing was done.
+ * The RAFT.* commands offer features that Redis lacks. A key's revision is the index of the log entry that wrote it (see
+ * raft-kv-line-protocol(7)). A conditional command replies with an array that begins with 1 on success, or 0 if nothing was done.
  */
 #include "bridge/resp/internal.h"
 

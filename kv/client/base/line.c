@@ -2,6 +2,8 @@
 
 #include "common/base/assert.h"
 #include "common/base/bytes.h"
+#include "common/base/minmax.h"
+#include "common/base/utf8.h"
 
 #define TTL_DAYS_MAX UINT64_C(36500)
 
@@ -134,16 +136,36 @@ static size_t decode_escape(const uint8_t *text, size_t len, size_t at, uint8_t 
 	return 4;
 }
 
-/* Returns true if the eight bytes at p contain no quote and no backslash. */
-static inline bool eight_are_literal(const uint8_t *p)
+static inline bool none_marked(signed_block marks)
 {
-	const uint64_t ones = UINT64_MAX / 255;
-	uint64_t x;
-	memcpy(&x, p, sizeof x);
-	uint64_t quote = x ^ (ones * '"');
-	uint64_t backslash = x ^ (ones * '\\');
-	uint64_t hit = ((quote - ones) & ~quote) | ((backslash - ones) & ~backslash);
-	return (hit & (ones * 0x80)) == 0;
+	return (get_le64((const uint8_t *)&marks) | get_le64((const uint8_t *)&marks + 8)) == 0;
+}
+
+/* Decodes one block of a quoted word, if it has no escape but \" and no closing quote. That is the usual case in JSON, where a branch for
+ * each quote would often be mispredicted. At least one byte must follow the block. */
+static inline bool decode_block(uint8_t *text, size_t *from, size_t *to)
+{
+	block bytes, following;
+	memcpy(&bytes, text + *from, sizeof bytes);
+	memcpy(&following, text + *from + 1, sizeof following);
+	signed_block backslashes = bytes == '\\';
+	if (!none_marked(backslashes ^ (following == '"')))
+		return false;
+	if (none_marked(backslashes)) {
+		memcpy(text + *to, &bytes, sizeof bytes);
+		*to += sizeof bytes;
+	} else {
+		const uint8_t *in = text + *from;
+#pragma GCC unroll 16
+		for (size_t k = 0; k < sizeof bytes; k++) {
+			uint8_t byte = in[k];
+			text[*to] = byte;
+			*to += byte != '\\';
+		}
+	}
+	bool ends_inside_escape = bytes[sizeof bytes - 1] == '\\'; /* The next block then begins with that backslash. */
+	*from += sizeof bytes - ends_inside_escape;
+	return true;
 }
 
 static int __attribute__((noinline)) split_quoted(uint8_t *text, size_t len, size_t *at, struct line_word *ret_word)
@@ -152,22 +174,16 @@ static int __attribute__((noinline)) split_quoted(uint8_t *text, size_t len, siz
 	size_t to = from;
 	raft_assert(*at < len && text[*at] == '"');
 	while (from < len && text[from] != '"') {
-		if (len - from >= 8 && eight_are_literal(text + from)) {
-			memmove(text + to, text + from, 8);
-			to += 8;
-			from += 8;
+		if (len - from > sizeof(block) && decode_block(text, &from, &to))
 			continue;
+		for (size_t end = min_u64(from + sizeof(block), len); from < end && text[from] != '"';) {
+			uint8_t byte = text[from];
+			size_t size = byte == '\\' ? decode_escape(text, len, from, &byte) : 1;
+			if (size == 0)
+				return from + 1 == len ? LINE_UNTERMINATED : LINE_ESCAPE;
+			text[to++] = byte;
+			from += size;
 		}
-		while (from < len && text[from] != '"' && text[from] != '\\')
-			text[to++] = text[from++];
-		if (from == len || text[from] == '"')
-			break;
-		uint8_t byte;
-		size_t size = decode_escape(text, len, from, &byte);
-		if (size == 0)
-			return from + 1 == len ? LINE_UNTERMINATED : LINE_ESCAPE;
-		text[to++] = byte;
-		from += size;
 	}
 	if (from == len)
 		return LINE_UNTERMINATED;
@@ -268,33 +284,11 @@ const char *line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, u
 
 /* Writing words --------------------------------------------------------------------------------------- */
 
-/* Returns the length of the well-formed multi-byte UTF-8 sequence at `data`, or 0 if there is none (Unicode 15, table 3-7). The control
- * characters U+0080 to U+009F also give 0, because a terminal would act on them. */
-size_t line_utf8_length(const uint8_t *data, size_t size)
+/* Returns the length of the multi-byte character at `data`, or 0 if there is none, or if a terminal would act on it. */
+static size_t printable_utf8_length(const uint8_t *data, size_t size)
 {
-	uint8_t low = 0x80, high = 0xbf;
-	size_t length;
-	raft_assert(size > 0);
-	if (data[0] >= 0xc2 && data[0] <= 0xdf) {
-		length = 2;
-		low = data[0] == 0xc2 ? 0xa0 : low;
-	} else if (data[0] >= 0xe0 && data[0] <= 0xef) {
-		length = 3;
-		low = data[0] == 0xe0 ? 0xa0 : low;
-		high = data[0] == 0xed ? 0x9f : high;
-	} else if (data[0] >= 0xf0 && data[0] <= 0xf4) {
-		length = 4;
-		low = data[0] == 0xf0 ? 0x90 : low;
-		high = data[0] == 0xf4 ? 0x8f : high;
-	} else {
-		return 0;
-	}
-	if (size < length || data[1] < low || data[1] > high)
-		return 0;
-	for (size_t k = 2; k < length; k++)
-		if (data[k] < 0x80 || data[k] > 0xbf)
-			return 0;
-	return length;
+	size_t length = utf8_length(data, size);
+	return length > 1 && !utf8_is_control(data) ? length : 0;
 }
 
 bool line_is_plain(const uint8_t *data, size_t size)
@@ -302,7 +296,7 @@ bool line_is_plain(const uint8_t *data, size_t size)
 	size_t at = skip_usual(data, size, 0);
 	while (at < size && (at = skip_plain(data, size, at, '~')) < size) {
 		do {
-			size_t length = line_utf8_length(data + at, size - at);
+			size_t length = printable_utf8_length(data + at, size - at);
 			if (length == 0)
 				return false;
 			at += length;
@@ -312,15 +306,17 @@ bool line_is_plain(const uint8_t *data, size_t size)
 }
 
 /* Writes one byte of a quoted word to `buf`, escaped if necessary. Returns the length written, which is at most 4. */
-static size_t write_byte(uint8_t *buf, uint8_t byte)
+static inline size_t write_byte(uint8_t *buf, uint8_t byte)
 {
 	static const uint8_t digits[] = "0123456789abcdef";
+	if (byte >= ' ' && byte < 0x7f) {
+		bool is_escaped = byte == '"' || byte == '\\';
+		buf[0] = '\\';
+		buf[is_escaped] = byte;
+		return 1u + is_escaped;
+	}
 	uint8_t letter = 0;
 	switch (byte) {
-	case '"':
-	case '\\':
-		letter = byte;
-		break;
 	case '\n':
 		letter = 'n';
 		break;
@@ -331,10 +327,7 @@ static size_t write_byte(uint8_t *buf, uint8_t byte)
 		letter = 't';
 		break;
 	default:
-		if (byte >= ' ' && byte < 0x7f) {
-			buf[0] = byte;
-			return 1;
-		}
+		break;
 	}
 	buf[0] = '\\';
 	buf[1] = letter != 0 ? letter : 'x';
@@ -345,23 +338,53 @@ static size_t write_byte(uint8_t *buf, uint8_t byte)
 	return 4;
 }
 
+/* Writes one block of a quoted word without a branch for each byte, if it has only printable ASCII and no backslash. Returns the length
+ * of the text, or else 0. If `buf` is NULL, nothing is written. */
+static inline size_t write_block(uint8_t *buf, const uint8_t *data)
+{
+	block bytes;
+	memcpy(&bytes, data, sizeof bytes);
+	if (!none_marked(((signed_block)(bytes + 1) <= ' ') | (bytes == '\\')))
+		return 0;
+	uint8_t unused[2 * sizeof bytes], *start = buf != NULL ? buf : unused;
+	if (none_marked(bytes == '"')) {
+		memcpy(start, data, sizeof bytes);
+		return sizeof bytes;
+	}
+	size_t n_quotes = 0;
+	memset(start, '\\', sizeof unused);
+#pragma GCC unroll 16
+	for (size_t k = 0; k < sizeof bytes; k++) {
+		n_quotes += data[k] == '"';
+		start[k + n_quotes] = data[k];
+	}
+	return sizeof bytes + n_quotes;
+}
+
 /* Writes `data` with escapes, as the text between a word's quotes, and returns that text's length. If `buf` is NULL, nothing is written. */
-static size_t write_quoted(uint8_t *buf, const uint8_t *data, size_t size)
+static inline __attribute__((always_inline)) size_t write_quoted(uint8_t *buf, const uint8_t *data, size_t size)
 {
 	uint8_t scratch[4];
 	size_t written = 0;
-	size_t at = 0;
-	while (at < size) {
-		size_t length = data[at] >= 0x80 ? line_utf8_length(data + at, size - at) : 0;
+	for (size_t at = 0; at < size;) {
+		/* write_block overwrites the space of two blocks, so that much text must remain. */
+		size_t length = size - at >= 2 * sizeof(block) ? write_block(buf != NULL ? buf + written : NULL, data + at) : 0;
 		if (length > 0) {
-			if (buf != NULL)
-				memcpy(buf + written, data + at, length);
 			written += length;
-			at += length;
+			at += sizeof(block);
 			continue;
 		}
-		written += write_byte(buf != NULL ? buf + written : scratch, data[at]);
-		at++;
+		for (size_t end = min_u64(at + sizeof(block), size); at < end;) {
+			uint8_t *out = buf != NULL ? buf + written : scratch;
+			length = data[at] >= 0x80 ? printable_utf8_length(data + at, size - at) : 0;
+			if (length == 0) {
+				written += write_byte(out, data[at++]);
+				continue;
+			}
+			memcpy(out, data + at, length);
+			written += length;
+			at += length;
+		}
 	}
 	return written;
 }

@@ -1,4 +1,4 @@
-/* The words of the line protocol: splitting, quoting, numbers, times and errors. raft-kv(7) is the specification. Pure. */
+/* The words of the line protocol: splitting, quoting, numbers, times and errors. raft-kv-line-protocol(7) is the specification. Pure. */
 #ifndef RAFT_KV_LINE_H
 #define RAFT_KV_LINE_H
 
@@ -88,8 +88,6 @@ struct line_problem {
 /* Reads 30, 30s, 500ms, 10m, 2h or 7d as KV_DEADLINE_AFTER, and @MILLISECONDS since 1970 as KV_DEADLINE_AT. Returns what is wrong, or NULL. */
 const char *line_read_ttl(const struct line_word *word, uint8_t *ret_deadline, uint64_t *ret_time);
 
-/* Returns the length of the printable multi-byte UTF-8 character at `data`, or 0. */
-size_t line_utf8_length(const uint8_t *data, size_t size);
 /* True when the word can be written without quotes. */
 bool line_is_plain(const uint8_t *data, size_t size);
 /* How long the word is when written, quotes and escapes included where they are needed. */

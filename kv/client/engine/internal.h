@@ -11,6 +11,7 @@
  *     queues.c  watches/                hold the requests that wait to be sent, and the watches
  *     timeouts.c  loss.c                decide when a request fails, and when it is resent
  *     stuck.c                           detects that requests keep failing
+ *     old_gateway.c                     detects an HTTP gateway that is too old
  *     blocked.c                         asks for another leader if large packets do not reach this one
  *     members.c  window.c  request.c    track the members and the leader, the sequence numbers of writes, and a single request
  *     cluster_id.c                      chooses among clusters that have the same name
@@ -53,7 +54,9 @@ struct stream {
 	bool has_session : 1;
 	bool rewound : 1;   /* The stream's next request has to be resent, and must wait until all earlier requests are answered. */
 	bool exclusive : 1; /* The stream's later requests must wait, because a REQUEST_HOLD or a repeating KV_STEP_CLEAR is unanswered. */
-	bool output_was_full : 1; /* The stream's next request was held back, because the connection's output buffer was full. */
+	bool output_was_full : 1;    /* The stream's next request was held back, because the connection's output buffer was full. */
+	bool uses_old_layout : 1;    /* A request for the keys of raft-http 0.6 was rejected (old_gateway.c). */
+	uint16_t old_layout_since_s; /* the time of that rejection, which wraps around */
 };
 
 struct kv_user stream_user(const struct stream *stream);
@@ -263,6 +266,7 @@ struct engine {
 	struct members members;
 	struct status status;
 	struct stuck stuck;
+	uint64_t old_gateway_until_ms; /* `health` reports an old gateway until this time. */
 	struct blocked {
 		uint64_t term;		   /* the term of the leader whose connection was blocked */
 		uint32_t untested, echoed; /* a bit for each member that is to get a large request, and for each that has echoed it */
@@ -384,6 +388,13 @@ void engine_log(const struct engine *engine, struct engine_log_entry entry, cons
 /* Call this when the request has timed out. */
 void stuck_record_failure(struct engine *engine, const struct request *request, struct retry_state *retry);
 void stuck_tick(struct engine *engine);
+
+/* old_gateway.c --------------------------------------------------------------------------------------- */
+
+/* Call this when the members have rejected a request as invalid. */
+void old_gateway_record_rejection(struct engine *engine, const struct request *request);
+/* Call this for each new request while stream->uses_old_layout is set. */
+void old_gateway_record_request(struct stream *stream, const struct request *request);
 
 /* blocked.c ------------------------------------------------------------------------------------------- */
 

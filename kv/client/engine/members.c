@@ -169,6 +169,7 @@ void members_link(struct engine *engine, unsigned k, enum engine_link link)
 	member->connection++;
 	member->rejected = false;
 	member->sent_ms = 0;
+	member->unanswered = 0;
 	if (members->leader == MEMBERS_NONE) { /* without a leader, ask all members again at once */
 		members->polled_ms = 0;
 		members->poll_pause_ms = POLL_MS_MIN;
@@ -377,11 +378,16 @@ static void handle_claim(struct engine *engine, unsigned k, const struct kv_answ
 {
 	struct members *members = &engine->members;
 	struct member_link *member = &members->all[k];
+	/* The control connection can carry a reply before the link is up. The member cannot serve yet, but it is alive and knows who leads.
+	 */
+	member->unanswered = 0;
+	if (answer->answer == KV_ANSWER_OK)
+		connect_to_new_leader(engine, member->id, answer->term);
+	else if (answer->answer == KV_ANSWER_NOT_LEADER)
+		connect_to_new_leader(engine, answer->number, answer->term);
 	if (!member->up || member->id == members->passed_over_id)
 		return;
-	member->unanswered = 0;
 	member->follows = answer->answer == KV_ANSWER_NOT_LEADER ? answer->number : 0;
-	connect_to_new_leader(engine, member->follows, answer->term);
 	member->has_claim = true;
 	member->claim = cluster_claim_decode(answer);
 	bool is_usable = engine->options.only_configured || choose_cluster(engine, member, answer->answer == KV_ANSWER_OK);

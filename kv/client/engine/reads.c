@@ -227,6 +227,7 @@ void reads_reply(struct engine *engine, unsigned member, uint64_t id, const stru
 	} else if (is_invalid) {
 		reads_clear_in_flight(engine, reads_queue_of(engine, request), request);
 		reads_withdraw(engine, request);
+		old_gateway_record_rejection(engine, request);
 		request_fail(engine, request, failure_of(engine, request, KV_ANSWER_BAD_REQUEST));
 	} else {
 		retry_read(engine, request, answer->answer);

@@ -85,8 +85,7 @@ static uint32_t hash_keys(const struct request *request)
 	while (kv_steps_next(&steps, &step)) {
 		uint32_t before = hash;
 		hash = hash_key(step.key, step.key_size);
-		if ((before != 0 && before != hash) ||
-		    step.operation >= KV_STEP_COPY) /* Operations from KV_STEP_COPY upwards touch other keys besides step.key. */
+		if ((before != 0 && before != hash) || !kv_step_is_on_one_key(&step))
 			return MANY_KEYS;
 	}
 	return hash != 0 ? hash : MANY_KEYS;

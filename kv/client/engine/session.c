@@ -389,6 +389,7 @@ static void reject_for_good(struct engine *engine, struct request *request, uint
 		engine->sessions.muted_until_ms = engine->now_ms + MUTED_MS;
 		return;
 	}
+	old_gateway_record_rejection(engine, request);
 	request_fail(engine, request, in_doubt ? accepted_before : failure_of(engine, request, KV_ANSWER_BAD_REQUEST));
 	request->write.abandoned = request->write.abandoned || in_doubt;
 	replace_with_noop(engine, request);

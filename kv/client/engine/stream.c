@@ -306,6 +306,8 @@ bool stream_submit(struct stream *stream, const struct request_call *call, const
 		return false;
 	stream->engine->now_ms = now_ms;
 	request->arrived_ms = read_ms;
+	if (stream->uses_old_layout)
+		old_gateway_record_request(stream, request);
 	if (request->kind == REQUEST_WRITE)
 		request->user = stream_user(stream);
 	request->follows_write = stream->n_writes_sent > 0;

@@ -1,7 +1,8 @@
-/* The codec of the line protocol. commands.def has the commands, and raft-kv(7) is the specification. */
+/* The codec of the line protocol. commands.def has the commands, and raft-kv-line-protocol(7) is the specification. */
 #include "kv/client/line/line_protocol.h"
 
 #include "common/base/assert.h"
+#include "kv/client/base/key_space.h"
 #include "kv/client/line/operations.h"
 #include "kv/client/line/txn.h"
 #include "kv/protocol/request.h"
@@ -328,6 +329,25 @@ static void parse_ping(struct parser *parser)
 	answer_text(parser, "PONG\n");
 }
 
+static void parse_whoami(struct parser *parser)
+{
+	const struct key_space *space = parser->space;
+	const char *cluster = parser->protocol->cluster_name != NULL ? parser->protocol->cluster_name : "";
+	const struct line_word words[] = {{(const uint8_t *)"IDENTITY", strlen("IDENTITY")},
+					  {(const uint8_t *)cluster, strlen(cluster)},
+					  {(const uint8_t *)space->name, strlen(space->name)},
+					  {space->prefix, space->prefix_size}};
+	uint8_t *reply = parser->protocol->identity;
+	size_t size = 0;
+	for (size_t k = 0; k < sizeof words / sizeof *words; k++) {
+		raft_assert(size + line_written_size(words[k].data, words[k].size) + sizeof "\n" <= sizeof parser->protocol->identity);
+		size += line_write_word(reply + size, words[k].data, words[k].size);
+		reply[size++] = ' ';
+	}
+	memcpy(reply + size - 1, "\n", sizeof "\n");
+	answer_text(parser, (const char *)reply);
+}
+
 static void parse_quit(struct parser *parser)
 {
 	need_end(parser);
@@ -391,9 +411,14 @@ static bool is_typographic(const uint8_t *text, size_t len)
 	return false;
 }
 
-static int read_line(struct line_protocol *protocol, uint8_t *text, size_t len, struct codec_input *ret_input)
+static int read_line(const struct codec_state *codec_state, uint8_t *text, size_t len, struct codec_input *ret_input)
 {
-	struct parser parser = {.protocol = protocol, .text = text, .len = len, .input = ret_input, .call = &ret_input->call};
+	struct parser parser = {.protocol = codec_state->codec->arg,
+				.space = codec_state->space,
+				.text = text,
+				.len = len,
+				.input = ret_input,
+				.call = &ret_input->call};
 	if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) /* some editors begin a file with a byte order mark */
 		parser.at = 3;
 	if (len > parser.at && text[len - 1] == '\r')
@@ -429,7 +454,7 @@ static int read_input(struct codec_state *codec_state, uint8_t *bytes, size_t le
 	}
 	if (newline == NULL)
 		return CODEC_MORE;
-	return skipped ? CODEC_EMPTY : read_line(codec_state->codec->arg, bytes, size, ret_input);
+	return skipped ? CODEC_EMPTY : read_line(codec_state, bytes, size, ret_input);
 }
 
 static void skip(struct codec_state *codec_state, uint8_t *bytes, size_t len)

@@ -15,6 +15,7 @@ struct line_protocol {
 	struct client_codec codec;
 	/* Recognises Redis commands, so that an error message can give a hint. May be NULL. */
 	bool (*is_redis_name)(const uint8_t *word, size_t size, bool is_partial);
+	const char *cluster_name; /* It may be NULL. */
 
 	/* The most recently parsed request points into the remaining fields of this struct. */
 	struct kv_step *steps;
@@ -22,6 +23,7 @@ struct line_protocol {
 	struct line_guards guards;
 	struct kv_range range;
 	uint8_t range_end[KV_KEY_SIZE_MAX];
+	uint8_t identity[5 * KV_KEY_SIZE_MAX]; /* It has space for two names and a prefix in which every byte is escaped. */
 };
 
 void line_protocol_init(struct line_protocol *protocol);

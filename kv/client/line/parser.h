@@ -6,14 +6,16 @@
 
 _Static_assert(KV_KEY_SIZE_MAX == 1024 && KV_VALUE_SIZE_MAX == 1048576 && LINE_SIZE_MAX == 4198464 && KV_STEPS_MAX == 4096 &&
 		       KV_STEPS_SIZE_MAX >= 1048576 && KV_TOUCHED_SIZE_MAX == 64 * 1048576 && KV_RETURNED_SIZE_MAX >= 1048576 &&
-		       KV_HOLDER_SIZE_MAX == 36 && KV_CLIENT_LEASES_MAX == 32768 && KV_CLIENT_LEASE_MAX_MS == 49 * 3600000 &&
-		       KV_LEASE_DELAY_MAX_MS == 60000 && KV_REMOVED_KEYS_MAX == 1000,
+		       KV_HOLDER_SIZE_MAX == 36 && KV_CLIENT_LEASES_MAX == 32768 && KV_APP_LEASES_MAX == 8192 &&
+		       KV_LEASE_DELAYS_MAX == 65536 && KV_CLIENT_LEASE_MAX_MS == 49 * 3600000 && KV_LEASE_DELAY_MAX_MS == 60000 &&
+		       KV_REMOVED_KEYS_MAX == 1000,
 	       "the texts in this folder name the limits");
 
 /* Only the first error in a line is reported. After it the parser returns no more words, so the commands' functions need not check each
  * call. */
 struct parser {
 	struct line_protocol *protocol;
+	const struct key_space *space;
 	uint8_t *text;
 	size_t len, at;
 	const char *usage; /* the usage text of the command or operation that is being parsed */

@@ -26,18 +26,23 @@ static inline void put_number(struct output *output, const char *text, uint64_t 
 	output_use(output, size);
 }
 
+/* Up to this size, reserving space for the longest quoting is cheaper than measuring a word. It still fits into the smallest buffer. */
+#define UNMEASURED_SIZE_MAX 400U
+
 /* Writes a word, quoted if necessary, and then the character `after`. */
 static void put_word(struct output *output, const uint8_t *data, size_t size, char after)
 {
 	bool plain = line_is_plain(data, size);
-	size_t written = plain ? size : line_written_size(data, size);
+	size_t written = size;
+	if (!plain)
+		written = size <= UNMEASURED_SIZE_MAX ? LINE_QUOTED_SIZE_MAX(size) : line_written_size(data, size);
 	uint8_t *buf = output_reserve(output, written + 1);
 	if (buf == NULL)
 		return;
 	if (plain)
 		put_bytes(buf, data, size);
 	else
-		(void)line_write_word(buf, data, size);
+		written = line_write_word(buf, data, size);
 	buf[written] = (uint8_t)after;
 	output_use(output, written + 1);
 }
@@ -212,15 +217,35 @@ static void put_no_lease(struct output *output)
 	put_error(output, LINE_E_NO_LEASE, "the lease has expired, was revoked, or never existed; nothing was written. Grant a new lease");
 }
 
+/* HTTP gateways recognise these texts by the word "leases", and pass them on. */
+static const char *lease_limit_text(uint64_t limit)
+{
+	switch (limit) {
+	case KV_LIMIT_LEASES:
+		return "the cluster has 32768 client leases and sessions, which is the limit; nothing was written. End those that are no "
+		       "longer needed";
+	case KV_LIMIT_DELAYS:
+		return "the cluster has 65536 lock-delays of leases and sessions, which is the limit; nothing was written. Try again in a "
+		       "minute, or use no delay";
+	case KV_LIMIT_APP_LEASES:
+		return "the application has 8192 leases and sessions, which is the limit; nothing was written. End those that are no "
+		       "longer needed";
+	case KV_LIMIT_APP_ENDING:
+		return "the application has 8192 ended leases and sessions that await their lock-delay or removal, which is the limit; "
+		       "nothing was written. Try again in a minute";
+	default:
+		return "the cluster has 32768 client leases or the application has 8192, which are the limits; nothing was written. "
+		       "Revoke some, or let keys share a lease";
+	}
+}
+
 static void put_failed_check(const struct codec_state *codec_state, struct output *output, const struct answer *answer,
 			     const struct kv_result *result)
 {
 	const struct kv_step check = answer_step(answer, result->number);
 	const struct line_guards guards = guards_of(answer);
 	if (result->status == KV_STEP_TOO_MANY_LEASES)
-		put_error(output, LINE_E_STORE_FULL,
-			  "the cluster has 32768 client leases or the application has 8192, which are the limits; nothing was written. "
-			  "Revoke some, or let keys share a lease");
+		put_error(output, LINE_E_STORE_FULL, lease_limit_text(result->revision));
 	else if (answer->form == FORM_LOCK)
 		put_no_lease(output);
 	else if (check.condition == KV_IF_AT_MOST && guards.n > 0 && result->number >= guards.first)

@@ -24,8 +24,8 @@ static void record_missing(struct client_credentials *access, const char *config
 	/* Under systemd, the program sees only the copies of key files that systemd made when it started the program. */
 	else if (getenv("CREDENTIALS_DIRECTORY") != NULL)
 		(void)snprintf(access->why, sizeof access->why,
-			       "%.1000s/%s was missing when this program started. If the file exists now, restart the "
-			       "program. Otherwise run as root: raftctl key new %.*s",
+			       "%.900s/%s was missing when this program started. If the file exists now, restart the "
+			       "program. Otherwise run 'raftctl key new %.*s' as root" KEY_LOAD_CREDENTIAL_ADVICE,
 			       folder, name, (int)strcspn(name, "."), name);
 	else
 		(void)snprintf(access->why, sizeof access->why,
@@ -103,7 +103,7 @@ const char *access_explain(const struct client_credentials *access, enum transpo
 		(void)snprintf(
 			ret, ACCESS_TEXT_SIZE,
 			access->keys.n_cluster_keys == 0
-				? "it requires a credential, but this host has none for the port. See raft-kv(7), \"Credentials\""
+				? "it requires a credential, but this host has none for the port. See raft-kv-security(7), \"Credentials\""
 				: "that host was reinstalled, only one side uses credentials on this port, or the cluster key has changed. "
 				  "Compare keyed_ports in raft.conf and the 'cluster' lines in authorized_keys on both hosts");
 		break;

@@ -1,10 +1,10 @@
 /* See saved_members.h. The file is a reply frame with one item for each of the two lists. */
 #include "kv/client/links/saved_members.h"
 
+#include "common/files/atomic_file.h"
 #include "kv/protocol/request.h"
 
 #include <errno.h>
-#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -42,22 +42,6 @@ static bool add_item(struct kv_frame *frame, const struct kv_membership *members
 	return body != NULL;
 }
 
-static int replace_file(const char *path, const struct kv_frame *frame)
-{
-	char fresh[PATH_MAX];
-	if ((size_t)snprintf(fresh, sizeof fresh, "%s.new", path) >= sizeof fresh)
-		return -ENAMETOOLONG;
-	FILE *file = fopen(fresh, "we");
-	if (file == NULL)
-		return -errno;
-	bool written = fwrite(frame->buf, 1, frame->len, file) == frame->len;
-	if (fclose(file) == 0 && written && rename(fresh, path) == 0)
-		return 0;
-	int r = -errno;
-	(void)remove(fresh);
-	return r;
-}
-
 int saved_members_write(const char *path, const char *cluster_name, const struct saved_members *saved)
 {
 	struct kv_frame frame = {0};
@@ -68,7 +52,7 @@ int saved_members_write(const char *path, const char *cluster_name, const struct
 	kv_frame_begin(&frame);
 	if (add_item(&frame, &saved->membership) && add_item(&frame, &listed)) {
 		kv_frame_finish(&frame, KV_FRAME_REPLIES, kv_cluster_id(cluster_name));
-		r = replace_file(path, &frame);
+		r = atomic_file_replace(path, &(struct atomic_file){.bytes = frame.buf, .size = frame.len});
 	}
 	kv_frame_free(&frame);
 	return r;

@@ -59,8 +59,10 @@ void holds_written(struct holds *holds, const struct request *request, const uin
 	static const struct line_problem ended = {
 		.error = LINE_E_LOST,
 		.text = "the key's lease has expired, because this host did not renew it for 10 s; another client may hold the key"};
+	_Static_assert(KV_LEASES_MAX == 4096, "the text names the limit");
 	static const struct line_problem too_many = {
-		.error = LINE_E_BUSY, .text = "the cluster has too many client leases; the key was not acquired. Try again later"};
+		.error = LINE_E_BUSY,
+		.text = "the cluster has 4096 leases of bridges, which is the limit; the key was not acquired. Try again later"};
 	const struct own_outcome outcome = own_write_finish(request, data, size);
 	const struct own_write *write = request->own;
 	if (write->key != NULL) {

@@ -147,6 +147,46 @@ static void only_a_new_leader_is_reconnected_at_once(void **state)
 	assert_int_equal(hurried, 1U << 2);
 }
 
+/* A member's control connection can carry queries long before its other connection is up. */
+static void a_member_is_asked_as_soon_as_its_link_is_up(void **state)
+{
+	struct engine *engine = *state;
+	engine_link(engine, 3, ENGINE_LINK_DOWN, 10000);
+	for (uint64_t now_ms = 10000; now_ms < 10200; now_ms++)
+		engine_tick(engine, now_ms);
+	assert_int_equal(n_sent[3], UNANSWERED_MAX);
+	engine_link(engine, 3, ENGINE_LINK_UP, 10200);
+	engine_tick(engine, 10200);
+	assert_int_equal(n_sent[3], UNANSWERED_MAX + 1);
+}
+
+static void an_ignored_reply_still_counts_as_a_reply(void **state)
+{
+	struct engine *engine = *state;
+	engine_want_leader(engine, 1);
+	engine_link(engine, 3, ENGINE_LINK_DOWN, 10000);
+	for (uint64_t now_ms = 10000; now_ms < 10500; now_ms++) {
+		engine_tick(engine, now_ms);
+		for (unsigned k = 0; k < MEMBERS; k++)
+			assert_false(refuse(engine, k, 1, now_ms));
+	}
+	assert_int_equal(n_sent[0], n_sent[1]);
+	assert_int_equal(n_sent[3], n_sent[1]);
+}
+
+static void a_half_connected_member_can_name_the_new_leader(void **state)
+{
+	struct engine *engine = *state;
+	unsigned hurried = 0;
+	engine->options.links.connect_now = on_connect_now;
+	engine->options.links.arg = &hurried;
+	for (unsigned k = 0; k < MEMBERS; k++)
+		engine_link(engine, k, ENGINE_LINK_DOWN, 100);
+	assert_false(claim(engine, 1, 5, 100));
+	members_reply(engine, 0, ID_LEADER, &(struct kv_answer_body){.answer = KV_ANSWER_NOT_LEADER, .number = 3, .term = 6});
+	assert_int_equal(hurried, 1U << 1 | 1U << 2);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -155,6 +195,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(polls_become_rarer_until_something_changes, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_stopped_member_is_asked_rarely, setup, teardown),
 		cmocka_unit_test_setup_teardown(only_a_new_leader_is_reconnected_at_once, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_member_is_asked_as_soon_as_its_link_is_up, setup, teardown),
+		cmocka_unit_test_setup_teardown(an_ignored_reply_still_counts_as_a_reply, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_half_connected_member_can_name_the_new_leader, setup, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
 /* The line protocol: grammar, quoting, limits. */
+#include "kv/client/base/key_space.h"
 #include "kv/client/line/line_protocol.h"
 
 #include "kv/protocol/request.h"
@@ -174,6 +175,32 @@ static void expect_written(const char *data, size_t size, const char *expected)
 	assert_memory_equal(buf, expected, n);
 }
 
+/* Quoting works on blocks of bytes, so escapes must work in any mixture and at any offset. */
+static void blocks_are_quoted_like_single_bytes(void **state)
+{
+	static const char *const parts[][2] = {{"a", "a"}, {"\"", "\\\""}, {" ", " "}, {"\\", "\\\\"}, {"\n", "\\n"},
+					       {"\x7f", "\\x7f"}, {"\xff", "\\xff"}, {"\xe2\x82\xac", "\xe2\x82\xac"}};
+	unsigned seed = 1;
+	(void)state;
+	for (unsigned n = 0; n < 20000; n++) {
+		char data[512] = " ", expected[512] = "\" ", *data_end = data + 1, *end = expected + 2;
+		uint8_t written[sizeof expected] = {0};
+		for (unsigned k = 0; k < n % 101; k++) {
+			unsigned choices = rand_r(&seed) % 8 == 0 ? 8 : 1 + n % 4, part = (unsigned)rand_r(&seed) % choices;
+			data_end = stpcpy(data_end, parts[part][0]);
+			end = stpcpy(end, parts[part][1]);
+		}
+		*end = '"';
+		size_t size = line_write_word(written, (const uint8_t *)data, strlen(data));
+		assert_memory_equal(written, expected, sizeof expected);
+		expect_round_trip((const uint8_t *)data, strlen(data));
+		struct line line;
+		memset(written + size, ' ', 20); /* The closing quote is now inside a block. */
+		assert_int_equal(line_split(written, size + 20, &line), LINE_OK);
+		assert_true(line.n_words == 1 && line_word_is(&line.words[0], data));
+	}
+}
+
 static void words_are_quoted_only_when_needed(void **state)
 {
 	(void)state;
@@ -266,7 +293,7 @@ static const struct line_problem *const problem = &input.problem;
 /* Adds the newline: the text has room for it. */
 static int parse_bytes(uint8_t *text, size_t len)
 {
-	struct codec_state speaker = {.codec = &protocol.codec};
+	struct codec_state speaker = {.codec = &protocol.codec, .space = &key_space_all};
 	text[len] = '\n';
 	input = (struct codec_input){0};
 	return protocol.codec.read(&speaker, text, len + 1, &input);
@@ -537,6 +564,7 @@ int main(void)
 		cmocka_unit_test(a_nul_in_a_line_is_a_control_character),
 		cmocka_unit_test(every_byte_survives_quoting),
 		cmocka_unit_test(random_words_survive_quoting),
+		cmocka_unit_test(blocks_are_quoted_like_single_bytes),
 		cmocka_unit_test(words_are_quoted_only_when_needed),
 		cmocka_unit_test(every_byte_counts_wherever_it_stands),
 		cmocka_unit_test(ill_formed_utf8_is_escaped),
