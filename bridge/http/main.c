@@ -1,8 +1,15 @@
-/* raft-http: the options, the token, the listening sockets and the event loop. docs/raft-http.md is the manual. */
-#include "bridge/http/call.h"
-#include "bridge/http/metrics.h"
-#include "bridge/http/quorum.h"
-#include "bridge/http/server.h"
+/* raft-http: the options, the listening sockets and the event loop. docs/raft-http.md is the manual. */
+#include "bridge/http/discovery/api.h"
+#include "bridge/http/kv/api.h"
+#include "bridge/http/server/identity.h"
+#include "bridge/http/server/server.h"
+#include "bridge/http/server/tokens.h"
+#include "bridge/http/session/api.h"
+#include "bridge/http/status/api.h"
+#include "bridge/http/status/metrics.h"
+#include "bridge/http/store/blocking.h"
+#include "bridge/http/store/start.h"
+#include "bridge/http/ui/api.h"
 #include "common/base/assert.h"
 #include "common/base/minmax.h"
 #include "common/base/unix_socket.h"
@@ -10,9 +17,7 @@
 #include "kv/client/base/memory.h"
 
 #include <arpa/inet.h>
-#include <ctype.h>
 #include <getopt.h>
-#include <limits.h>
 #include <signal.h>
 #include <sys/resource.h>
 #include <sysexits.h>
@@ -22,10 +27,10 @@
 #define WATCHES_MAX 12000u /* Each watch is one of the bridge's connections, of which it has 16,384 by default. */
 #define SPARE_DESCRIPTORS 32u
 #define DESCRIPTOR_MEMORY (16u * 1024u) /* With this much for each, idle connections and watches leave most memory to requests. */
-#define TOKEN_SIZE_MIN 16u
-#define TOKEN_SIZE_MAX 256u
 #define STOP_TICK_MS 50
 #define STOP_TICKS_MAX 200u
+
+static const struct http_api *const apis[] = {&key_value_api, &session_api, &status_api, &discovery_api, &ui_api, NULL};
 
 union socket_address {
 	struct sockaddr any;
@@ -35,25 +40,26 @@ union socket_address {
 };
 
 static struct {
-	const char *bridge_path, *listen, *token_path;
+	const char *bridge_path, *agent_path, *listen, *token_path;
 	union socket_address address;
 	int address_size;
-	struct line_word token;
 	struct event_base *base;
 	struct event *terminate, *interrupt, *stop_tick, *watchdog;
 	char names[SERVER_LISTENERS_MAX][sizeof(struct sockaddr_un) + 8];
 	unsigned n_stop_ticks;
 	bool owns_socket_file;
-} gateway = {.bridge_path = "/run/raft/kv.sock", .listen = "127.0.0.1:8500"};
+} gateway = {.listen = "127.0.0.1:8500"};
 
-/* Options and the token -------------------------------------------------------------------------------- */
+/* Options ---------------------------------------------------------------------------------------------- */
 
-static const char usage[] = "Usage: raft-http [--socket PATH] [--listen ADDRESS] [--token-file FILE] [--datacenter NAME]\n"
-			    "Serves raft-kv over HTTP, for programs that use the KV, session and transaction API of Consul.\n\n"
+static const char usage[] = "Usage: raft-http [OPTION...]\n"
+			    "Serves raft-kv over HTTP, for programs that use the keys, sessions and services of Consul.\n\n"
 			    "  --socket PATH      the socket of raft-bridge (default /run/raft/kv.sock)\n"
+			    "  --agent PATH       the socket of raft-agent (without --socket: /run/raft/agent.sock)\n"
 			    "  --listen ADDRESS   a loopback address and a port, or unix:PATH (default 127.0.0.1:8500)\n"
-			    "  --token-file FILE  the token that clients must send; required on TCP\n"
+			    "  --token-file FILE  the tokens that clients may send, one a line; required on TCP\n"
 			    "  --datacenter NAME  the name that clients may give as dc; others are then rejected\n"
+			    "  --node NAME        this host's name, as raft-agent has it (default: the host name)\n"
 			    "  --help, --version\n\n"
 			    "See raft-http(8).\n";
 
@@ -77,11 +83,28 @@ static bool parse_address(const char *text)
 	       (address->any.sa_family == AF_INET ? address->ipv4.sin_port : address->ipv6.sin6_port) != 0;
 }
 
+static bool is_socket_path(const char *path)
+{
+	return path != NULL && path[0] != '\0' && strlen(path) < sizeof gateway.address.local.sun_path;
+}
+
+/* Another socket may belong to another cluster, or confine the token to a prefix. Its gateway gets an agent only on request. */
+static void set_default_paths(void)
+{
+	if (gateway.bridge_path != NULL)
+		return;
+	gateway.bridge_path = "/run/raft/kv.sock";
+	if (gateway.agent_path == NULL)
+		gateway.agent_path = "/run/raft/agent.sock";
+}
+
 /* Returns the exit status, or -1 if the program is to run. */
 static int parse_options(int argc, char **argv)
 {
 	static const struct option options[] = {
 		{"socket", required_argument, NULL, 's'},
+		{"agent", required_argument, NULL, 'a'},
+		{"node", required_argument, NULL, 'n'},
 		{"listen", required_argument, NULL, 'l'},
 		{"token-file", required_argument, NULL, 't'},
 		{"datacenter", required_argument, NULL, 'd'},
@@ -89,15 +112,20 @@ static int parse_options(int argc, char **argv)
 		{"version", no_argument, NULL, 'v'},
 		{0},
 	};
+	const char *node = NULL;
 	for (int c; (c = getopt_long(argc, argv, "h", options, NULL)) != -1;) {
 		if (c == 's') {
 			gateway.bridge_path = optarg;
+		} else if (c == 'a') {
+			gateway.agent_path = optarg;
+		} else if (c == 'n') {
+			node = optarg;
 		} else if (c == 'l') {
 			gateway.listen = optarg;
 		} else if (c == 't') {
 			gateway.token_path = optarg;
 		} else if (c == 'd') {
-			if (!endpoints_set_datacenter(optarg)) {
+			if (!identity_set_datacenter(optarg)) {
 				fprintf(stderr, "raft-http: --datacenter needs 1 to 64 lowercase letters, digits, '-' or '_'\n");
 				return EX_USAGE;
 			}
@@ -106,60 +134,21 @@ static int parse_options(int argc, char **argv)
 			return c == '?' ? EX_USAGE : 0;
 		}
 	}
+	set_default_paths();
 	if (optind < argc)
 		fprintf(stderr, "raft-http: '%s' is not an option; try --help\n", argv[optind]);
 	else if (!parse_address(gateway.listen))
 		fprintf(stderr, "raft-http: --listen needs an address like 127.0.0.1:8500, [::1]:8500 or unix:PATH, not '%s'\n",
 			gateway.listen);
-	else if (gateway.bridge_path[0] == '\0' || strlen(gateway.bridge_path) >= sizeof gateway.address.local.sun_path)
+	else if (node != NULL && !identity_set_node(node))
+		fprintf(stderr, "raft-http: --node needs a name of 1 to 253 bytes\n");
+	else if (gateway.agent_path != NULL && !is_socket_path(gateway.agent_path))
+		fprintf(stderr, "raft-http: the path of --agent must have 1 to 107 bytes\n");
+	else if (!is_socket_path(gateway.bridge_path))
 		fprintf(stderr, "raft-http: the path of --socket must have 1 to 107 bytes\n");
 	else
 		return -1;
 	return EX_USAGE;
-}
-
-static bool read_token(void)
-{
-	static uint8_t bytes[4 * TOKEN_SIZE_MAX];
-	char credential[PATH_MAX];
-	const char *path = gateway.token_path, *directory = getenv("CREDENTIALS_DIRECTORY");
-	if (path == NULL && directory == NULL)
-		return true;
-	if (path == NULL) {
-		(void)snprintf(credential, sizeof credential, "%s/token", directory);
-		path = credential;
-	}
-	FILE *file = fopen(path, "re");
-	if (file == NULL && errno == ENOENT && gateway.token_path == NULL)
-		return true;
-	struct line_word token = {bytes, file != NULL ? fread(bytes, 1, sizeof bytes, file) : 0};
-	int error = file == NULL || ferror(file) ? errno : 0;
-	if (file != NULL)
-		(void)fclose(file);
-	if (error != 0) {
-		service_log(LOG_ERR, "start-failed", "cannot read the token from %s: %s", path, strerror(error));
-		return false;
-	}
-	if (token.size >= 2 && (bytes[0] >= 0xfe || bytes[0] == 0 || bytes[1] == 0)) {
-		service_log(LOG_ERR, "start-failed", "%s is UTF-16 or binary; save the token of 16 to 256 characters as ASCII or UTF-8",
-			    path);
-		return false;
-	}
-	token = word_after(token, word_begins(token, word_of("\xef\xbb\xbf")) ? 3 : 0);
-	while (token.size > 0 && isspace(token.data[0]))
-		token = word_after(token, 1);
-	while (token.size > 0 && isspace(token.data[token.size - 1]))
-		token.size--;
-	bool valid = token.size >= TOKEN_SIZE_MIN && token.size <= TOKEN_SIZE_MAX;
-	for (size_t k = 0; k < token.size; k++)
-		valid &= isgraph(token.data[k]) != 0;
-	if (!valid)
-		service_log(LOG_ERR, "start-failed",
-			    "%s must contain one token of 16 to 256 ASCII characters without spaces; make one with: head -c 24 "
-			    "/dev/urandom | base64",
-			    path);
-	gateway.token = token;
-	return valid;
 }
 
 /* Listening sockets ------------------------------------------------------------------------------------ */
@@ -171,7 +160,7 @@ static bool check_address(const union socket_address *address, unsigned k)
 	bool is_loopback = false;
 	if (address->any.sa_family == AF_UNIX) {
 		(void)snprintf(name, sizeof gateway.names[k], "unix:%.107s", address->local.sun_path);
-		if (address->local.sun_path[0] != '\0' || gateway.token.size > 0)
+		if (address->local.sun_path[0] != '\0' || tokens_exist())
 			return true;
 		is_loopback = true; /* An abstract socket has no permissions, so it needs a token as a port does. */
 	} else if (address->any.sa_family == AF_INET) {
@@ -188,12 +177,13 @@ static bool check_address(const union socket_address *address, unsigned k)
 			    "%s is not a loopback address, and raft-http does not encrypt; listen on 127.0.0.1, and put a TLS proxy in "
 			    "front for remote clients",
 			    name);
-	else if (gateway.token.size == 0)
+	else if (!tokens_exist())
 		service_log(LOG_ERR, "start-failed",
 			    "every local user can connect to %s, so a token is required; pass --token-file FILE or the systemd credential "
-			    "'token'",
+			    "'token'. If the unit has that, a drop-in may reset LoadCredential=, as in LXC and Incus; see "
+			    "\"Credentials in a container\" in raft-kv-troubleshooting(7)",
 			    name);
-	return is_loopback && gateway.token.size > 0;
+	return is_loopback && tokens_exist();
 }
 
 /* Returns the listening socket for --listen, or a negative errno. */
@@ -258,10 +248,11 @@ static void on_signal(evutil_socket_t number, short what, void *arg)
 		event_base_loopbreak(gateway.base);
 		return;
 	}
-	service_log(LOG_NOTICE, "stopping", "stopping on signal %d; finishing %u requests", (int)number, calls_count());
+	service_log(LOG_NOTICE, "stopping", "stopping on signal %d; finishing %u requests", (int)number, http_calls_count());
 	service_notify_stopping();
 	server_stop_accepting();
 	blocking_stop();
+	discovery_stop();
 	event_add(gateway.stop_tick, &(struct timeval){.tv_usec = STOP_TICK_MS * 1000});
 }
 
@@ -323,17 +314,17 @@ int main(int argc, char **argv)
 		return status;
 	service_init("raft-http", 0, LOG_INFO);
 	signal(SIGPIPE, SIG_IGN);
-	if (!read_token())
+	if (!tokens_read(gateway.token_path))
 		return EX_CONFIG;
 	budget_init();
 	uint64_t n_descriptors = min_u64(raise_descriptor_limit(), budget_total() / DESCRIPTOR_MEMORY);
 	unsigned connections_max = (unsigned)min_u64(n_descriptors / 3 * 2, CONNECTIONS_MAX);
 	start_loop();
 	http_metrics_init();
-	quorum_init(gateway.base);
-	links_init(gateway.base, gateway.bridge_path);
-	blocking_init(gateway.base, (unsigned)min_u64(n_descriptors - connections_max, WATCHES_MAX));
-	server_init(gateway.base, gateway.token, connections_max);
+	store_access_start(gateway.base, gateway.bridge_path, (unsigned)min_u64(n_descriptors - connections_max, WATCHES_MAX));
+	discovery_init(gateway.base, gateway.agent_path, connections_max / 4);
+	router_init(apis);
+	server_init(gateway.base, connections_max);
 	status = start_listening();
 	if (status == 0) {
 		service_log(LOG_NOTICE, "started",

@@ -2,11 +2,16 @@
  * Feeds arbitrary bytes to the decoders of raft-http: as a request target, a transaction, a session, and the records of the store. They
  * must not crash. Whatever they accept must give valid JSON, and exactly one well-formed request to the bridge.
  */
-#include "bridge/http/decode.h"
-#include "bridge/http/encode.h"
-#include "bridge/http/preview.h"
-#include "bridge/http/side_keys.h"
+#include "bridge/http/kv/decode.h"
+#include "bridge/http/kv/encode.h"
+#include "bridge/http/model/read_options.h"
+#include "bridge/http/model/validation.h"
+#include "bridge/http/server/preview.h"
+#include "bridge/http/session/codec.h"
+#include "bridge/http/side_keys/side_keys.h"
 #include "common/base/assert.h"
+#include "common/base/duration.h"
+#include "common/json/buffer.h"
 
 #include <jansson.h>
 
@@ -32,6 +37,12 @@ static void check_request(struct evbuffer *out)
 	evbuffer_drain(out, size);
 }
 
+static void add_key(struct arena *arena, struct http_entry *entry, const char *folder, uint64_t revision, struct line_word value)
+{
+	struct link_line line = {.kind = LINK_KEY, .revision = revision, .key = arena_join(arena, folder, entry->key), .value = value};
+	side_key_encoding.add_line(arena, entry, &line);
+}
+
 /* Every key of the plan exists, and has `meta` as its meta record. */
 static void run_plan(struct arena *arena, struct evbuffer *out, struct http_plan *plan, struct line_word meta)
 {
@@ -39,17 +50,18 @@ static void run_plan(struct arena *arena, struct evbuffer *out, struct http_plan
 	plan_begin_entries(arena, plan);
 	plan_list_entries(plan);
 	for (struct http_entry *entry = plan->entries; entry < plan->entries + plan->n_entries; entry++) {
-		entry->revision = entry->meta_revision = 1;
-		entry->lock_revision = meta.size % 2;
-		entry->meta = meta;
-		entry_interpret(arena, entry);
+		add_key(arena, entry, "", 1, word_of(""));
+		add_key(arena, entry, RESERVED_PREFIX "meta/", 1, meta);
+		add_key(arena, entry, RESERVED_PREFIX "lock/", meta.size % 2, word_of(""));
+		side_key_encoding.add_line(arena, entry, &(struct link_line){.kind = LINK_OK});
 	}
 	bool writes = plan_evaluate(arena, plan);
 	lease_encoding.write_commit(out, plan, writes);
 	check_request(out);
 	side_key_encoding.write_commit(out, plan, writes);
 	check_request(out);
-	encode_transaction(out, plan, 2);
+	struct json json = json_to_buffer(out);
+	encode_transaction(&json, plan, 2);
 	check_json(out);
 }
 
@@ -77,12 +89,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	uint64_t ms;
 
 	run_preview(&arena, input);
-	(void)decode_duration(input, &ms);
-	if (decode_target(&arena, (const char *)arena_copy(&arena, input).data, &target).status == 0) {
-		struct http_operation put = {.verb = VERB_SET, .key = target.path, .value = input, .flags = target.flags};
+	(void)duration_parse(data, size, &ms);
+	if (target_decode(&arena, (const char *)arena_copy(&arena, input).data, &target).status == 0) {
+		struct key_options options;
+		(void)decode_key_options(&target, &options);
+		(void)read_options_decode(&target, &(struct read_options){0});
+		struct http_operation put = {.verb = VERB_SET, .key = target.path, .value = input, .flags = options.flags};
 		struct http_plan plan = {.operations = &put, .n_operations = 1};
 		if (check_operation(&plan, &put).status == 0)
-			run_plan(&arena, out, &plan, target.token);
+			run_plan(&arena, out, &plan, target_option(&target, "token"));
 	}
 
 	struct http_plan plan = {0};
@@ -93,7 +108,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	plan = (struct http_plan){.action = PLAN_SESSION_CREATE, .session.id = id};
 	if (decode_session(&arena, input, &plan.session).status == 0 || session_parse(&arena, id, input, 1, &plan.session)) {
-		encode_session(out, &plan.session);
+		struct json json = json_to_buffer(out);
+		encode_session(&json, NULL, &plan.session);
 		check_json(out);
 		run_plan(&arena, out, &plan, input);
 	}

@@ -1,4 +1,5 @@
 /* Arbitrary bytes as a line: no crash, and every word that is read survives being written and read again. */
+#include "kv/client/base/key_space.h"
 #include "kv/client/line/line_protocol.h"
 
 #include "common/base/assert.h"
@@ -57,7 +58,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	}
 	line_protocol_init(&protocol);
 	copy[size] = '\n';
-	if (protocol.codec.read(&(struct codec_state){.codec = &protocol.codec}, copy, size + 1, &input) == CODEC_CALL) {
+	if (protocol.codec.read(&(struct codec_state){.codec = &protocol.codec, .space = &key_space_all}, copy, size + 1, &input) == CODEC_CALL) {
 		const struct request_call *call = &input.call;
 		raft_assert(call->key.size <= KV_KEY_SIZE_MAX && call->value.size <= KV_VALUE_SIZE_MAX);
 		raft_assert(call->range == NULL ||

@@ -39,6 +39,15 @@ static const char editor_js[] =
 static const char deletion_js[] =
 #include "ui_deletion_js.inc"
 	;
+static const char identity_js[] =
+#include "ui_identity_js.inc"
+	;
+static const char search_js[] =
+#include "ui_search_js.inc"
+	;
+static const char services_js[] =
+#include "ui_services_js.inc"
+	;
 static const char main_js[] =
 #include "ui_main_js.inc"
 	;
@@ -56,6 +65,9 @@ static const struct ui_file {
 	{"/ui/views.js", SCRIPT_TYPE, views_js},
 	{"/ui/editor.js", SCRIPT_TYPE, editor_js},
 	{"/ui/deletion.js", SCRIPT_TYPE, deletion_js},
+	{"/ui/identity.js", SCRIPT_TYPE, identity_js},
+	{"/ui/search.js", SCRIPT_TYPE, search_js},
+	{"/ui/services.js", SCRIPT_TYPE, services_js},
 	{"/ui/main.js", SCRIPT_TYPE, main_js},
 };
 
@@ -69,26 +81,25 @@ static const struct ui_file *find_file(struct line_word path)
 
 bool ui_is_file(struct line_word path)
 {
-	return word_begins(path, word_of("/ui")) && (line_word_is(&path, "/ui") || find_file(path) != NULL);
+	bool is_redirected = line_word_is(&path, "/") || line_word_is(&path, "/ui");
+	return is_redirected || (word_begins(path, word_of("/ui/")) && find_file(path) != NULL);
 }
 
 void ui_serve_file(struct http_call *call)
 {
 	const struct ui_file *file = find_file(call->target.path);
-	struct evkeyvalq *headers = evhttp_request_get_output_headers(call->request);
-	enum evhttp_cmd_type method = evhttp_request_get_command(call->request);
-	if (method != EVHTTP_REQ_GET && method != EVHTTP_REQ_HEAD) {
-		evhttp_add_header(headers, "Allow", "GET, HEAD");
-		call_reject(call, (struct http_problem){405, "the files of the key browser can only be read"});
+	if (call->method != EVHTTP_REQ_GET && call->method != EVHTTP_REQ_HEAD) {
+		http_add_header(call, "Allow", "GET, HEAD");
+		http_reject(call, (struct http_problem){405, "the files of the key browser can only be read"});
 	} else if (file == NULL) {
-		evhttp_add_header(headers, "Location", "ui/");
-		call_reply(call, 301, "text/plain");
+		http_add_header(call, "Location", "ui/");
+		http_reply(call, 301, "text/plain");
 	} else {
-		evhttp_add_header(headers, "Content-Security-Policy", policy);
-		evhttp_add_header(headers, "Cross-Origin-Opener-Policy", "same-origin");
-		evhttp_add_header(headers, "Cache-Control", "no-cache");
+		http_add_header(call, "Content-Security-Policy", policy);
+		http_add_header(call, "Cross-Origin-Opener-Policy", "same-origin");
+		http_add_header(call, "Cache-Control", "no-cache");
 		/* The file is not copied, because clients without the token could otherwise fill the memory with unread replies. */
-		evbuffer_add_reference(call_output(call), file->text, strlen(file->text), NULL, NULL);
-		call_reply(call, 200, file->type);
+		evbuffer_add_reference(http_output(call), file->text, strlen(file->text), NULL, NULL);
+		http_reply(call, 200, file->type);
 	}
 }

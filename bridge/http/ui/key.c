@@ -1,24 +1,24 @@
 /* Reads keys together with what Consul's API does not show: their TTL, and the locks of other protocols. */
 #include "bridge/http/ui/ui.h"
 
-#include "bridge/http/encode.h"
+#include "bridge/http/model/validation.h"
+#include "bridge/http/store/transaction.h"
+#include "common/json/json.h"
 
-#include <inttypes.h>
-
-static void finish_read(struct http_call *call)
+static void finish_read(struct store_call *call)
 {
 	if (!call_rejected(call, call->problem))
-		call->after_entries(call);
+		ui_request_of(call)->after_entries(call);
 }
 
-static void on_details_line(struct http_call *call, void *context, const struct link_line *line)
+static void on_details_line(struct store_call *call, void *context, const struct link_line *line)
 {
 	struct http_entry *entry = context;
 	if (line->kind == LINK_KEY) {
 		if (word_equals(line->key, entry->key) && line->revision == entry->revision && kv_details_exist(&line->details)) {
 			struct link_line with_value = *line;
 			with_value.value = entry->value;
-			leases_read_key(&call->scratch, entry, &with_value);
+			entry_read_details(&call->scratch, entry, &with_value);
 		}
 		return;
 	}
@@ -29,10 +29,10 @@ static void on_details_line(struct http_call *call, void *context, const struct 
 		finish_read(call);
 }
 
-/* The encoding with side keys reads no details, although clients of other protocols can already use leases and flags. */
-static void read_details(struct http_call *call)
+/* An encoding without leases reads no details, although clients of other protocols can already use leases and flags. */
+static void read_details(struct store_call *call)
 {
-	for (unsigned k = 0; call->problem.status == 0 && call->encoding == &side_key_encoding && k < call->plan.n_entries; k++) {
+	for (unsigned k = 0; call->problem.status == 0 && !call->encoding->has_leases && k < call->plan.n_entries; k++) {
 		struct http_entry *entry = &call->plan.entries[k];
 		if (!entry->exists || ui_is_locked(entry))
 			continue;
@@ -45,38 +45,37 @@ static void read_details(struct http_call *call)
 		finish_read(call);
 }
 
-void ui_read_entries(struct http_call *call, call_step done)
+void ui_read_entries(struct store_call *call, store_step done)
 {
-	call->after_entries = done;
+	ui_request_of(call)->after_entries = done;
 	transaction_run(call, read_details);
 }
 
-void ui_read_entry(struct http_call *call, call_step done)
+void ui_read_entry(struct store_call *call, store_step done)
 {
-	struct http_operation *operation = arena_get(&call->arena, sizeof *operation);
-	*operation = (struct http_operation){.verb = VERB_GET, .key = call->target.key};
-	call->plan = (struct http_plan){.operations = operation, .n_operations = 1};
-	if (!call_rejected(call, check_key(operation->key, false)))
+	(void)call_plan_one(call, VERB_GET, call->key);
+	if (!call_rejected(call, check_key(call->key, false)))
 		ui_read_entries(call, done);
 }
 
-/* Numbers are sent as strings, because JavaScript rounds those above 2^53. */
-static void reply_key(struct http_call *call, struct line_word ttl)
+static void reply_key(struct store_call *call, struct line_word ttl)
 {
 	const struct http_entry *entry = call->plan.entries;
-	struct evbuffer *out = call_output(call);
-	evbuffer_add_printf(out, "{\"revision\":\"%" PRIu64 "\",\"flags\":\"%" PRIu64 "\",\"locked\":%s,\"holder\":",
-			    entry->exists ? entry->revision : 0, entry->flags, ui_is_locked(entry) ? "true" : "false");
-	encode_string(out, entry->holder);
-	append_text(out, ",\"ttl\":");
-	encode_string(out, ttl);
-	append_text(out, ",\"value\":");
-	encode_base64(out, entry->exists ? entry->value : word_of(""));
+	struct json json = http_json(call->http);
+	json_begin_object(&json, NULL);
+	json_u64_string(&json, "revision", entry->exists ? entry->revision : 0);
+	json_u64_string(&json, "at", call->revision);
+	json_u64_string(&json, "flags", entry->flags);
+	json_bool(&json, "locked", ui_is_locked(entry));
+	json_text(&json, "holder", entry->holder.data, entry->holder.size);
+	json_text(&json, "ttl", ttl.data, ttl.size);
+	json_base64(&json, "value", entry->value.data, entry->exists ? entry->value.size : 0);
+	json_end_object(&json);
 	call_add_consistency_headers(call);
-	call_reply_json(call, "}");
+	http_reply_json(call->http);
 }
 
-static void on_ttl_line(struct http_call *call, void *context, const struct link_line *line)
+static void on_ttl_line(struct store_call *call, void *context, const struct link_line *line)
 {
 	(void)context;
 	if (call_record_error(call, line, false))
@@ -85,18 +84,18 @@ static void on_ttl_line(struct http_call *call, void *context, const struct link
 		reply_key(call, line->key);
 }
 
-static void read_ttl(struct http_call *call)
+static void read_ttl(struct store_call *call)
 {
 	if (!call->plan.entries->exists || call->is_stale) { /* The request `ttl` needs a quorum. */
 		reply_key(call, word_of(""));
 		return;
 	}
 	struct evbuffer *out = call_read(call, LANE_READS, "ttl --", on_ttl_line, NULL);
-	write_word(out, call->target.key);
+	write_word(out, call->key);
 	append_text(out, "\n");
 }
 
-void ui_get_key(struct http_call *call)
+void ui_get_key(struct store_call *call)
 {
 	ui_read_entry(call, read_ttl);
 }

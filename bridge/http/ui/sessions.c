@@ -1,7 +1,8 @@
 /* Lists one page of sessions, with the keys that each of them holds. */
 #include "bridge/http/ui/ui.h"
 
-#include "bridge/http/encode.h"
+#include "bridge/http/session/codec.h"
+#include "common/json/json.h"
 
 #define PAGE_SESSIONS 25u
 
@@ -17,39 +18,40 @@ struct session_page {
 	struct line_word next;
 };
 
-/* With side keys, a session's record can list keys that it has lost, so each one is read. */
+/* Without leases, a session's record can list keys that it has lost, so each one is read. */
 struct listed_lock {
 	struct session_row *row;
 	struct http_entry entry;
 };
 
-static void encode_row(struct evbuffer *out, const struct session_row *row)
+static void encode_row(struct json *json, const struct session_row *row)
 {
-	append_text(out, "{\"session\":");
-	encode_session(out, &row->session);
-	append_text(out, ",\"locks\":[");
-	for (unsigned k = 0; k < row->session.n_keys; k++) {
-		append_text(out, k > 0 ? "," : "");
-		encode_base64(out, row->session.keys[k]);
-	}
-	append_text(out, row->has_more_keys ? "],\"more\":true}" : "]}");
+	json_begin_object(json, NULL);
+	encode_session(json, "session", &row->session);
+	json_begin_array(json, "locks");
+	for (unsigned k = 0; k < row->session.n_keys; k++)
+		json_base64(json, NULL, row->session.keys[k].data, row->session.keys[k].size);
+	json_end_array(json);
+	if (row->has_more_keys)
+		json_bool(json, "more", true);
+	json_end_object(json);
 }
 
-static void end_request(struct http_call *call, const struct session_page *page, const struct link_line *line)
+static void end_request(struct store_call *call, const struct session_page *page, const struct link_line *line)
 {
 	(void)call_record_error(call, line, false);
 	if (--call->n_pending > 0 || call_rejected(call, call->problem))
 		return;
-	append_text(call_output(call), "{\"sessions\":[");
-	for (unsigned k = 0; k < page->n_rows; k++) {
-		append_text(call_output(call), k > 0 ? "," : "");
-		encode_row(call_output(call), &page->rows[k]);
-	}
-	append_text(call_output(call), "]");
-	ui_reply_page(call, page->next);
+	struct json json = http_json(call->http);
+	json_begin_object(&json, NULL);
+	json_begin_array(&json, "sessions");
+	for (unsigned k = 0; k < page->n_rows; k++)
+		encode_row(&json, &page->rows[k]);
+	json_end_array(&json);
+	ui_reply_page(call, &json, page->next);
 }
 
-static void add_lock(struct http_call *call, struct session_row *row, struct line_word key)
+static void add_lock(struct store_call *call, struct session_row *row, struct line_word key)
 {
 	if (row->session.n_keys < SESSION_KEYS_MAX)
 		row->session.keys[row->session.n_keys++] = call_keep(call, key);
@@ -57,7 +59,7 @@ static void add_lock(struct http_call *call, struct session_row *row, struct lin
 		row->has_more_keys = true;
 }
 
-static void on_leased_line(struct http_call *call, void *context, const struct link_line *line)
+static void on_leased_line(struct store_call *call, void *context, const struct link_line *line)
 {
 	struct session_row *row = context;
 	row->has_more_keys |= line->kind == LINK_MORE;
@@ -67,12 +69,12 @@ static void on_leased_line(struct http_call *call, void *context, const struct l
 		add_lock(call, row, line->key);
 }
 
-static void on_listed_line(struct http_call *call, void *context, const struct link_line *line)
+static void on_listed_line(struct store_call *call, void *context, const struct link_line *line)
 {
 	struct listed_lock *lock = context;
 	struct link_line kept = *line;
 	kept.value = key_is_reserved(line->key) ? call_keep(call, line->value) : word_of("");
-	side_key_encoding.add_line(&call->scratch, &lock->entry, &kept);
+	call->encoding->add_line(&call->scratch, &lock->entry, &kept);
 	if (line->kind == LINK_KEY)
 		return;
 	if (entry_is_held_by(&lock->entry, lock->row->session.id))
@@ -80,15 +82,15 @@ static void on_listed_line(struct http_call *call, void *context, const struct l
 	end_request(call, lock->row->page, line);
 }
 
-static void request_locks(struct http_call *call, struct session_row *row)
+static void request_locks(struct store_call *call, struct session_row *row)
 {
 	unsigned n_listed = row->session.n_keys;
 	row->session.n_keys = 0;
 	if (call->is_stale) /* One member's copy cannot tell who holds a lock. */
 		return;
-	if (call->encoding == &lease_encoding) {
+	if (call->encoding->has_leases) {
 		struct evbuffer *out = call_read(call, LANE_LISTS, "lease keys --", on_leased_line, row);
-		write_key(out, ANCHOR_PREFIX, row->session.id);
+		write_key(out, call->encoding->session_prefix, row->session.id);
 		append_text(out, "\n");
 		call->n_pending++;
 		return;
@@ -97,13 +99,13 @@ static void request_locks(struct http_call *call, struct session_row *row)
 		struct listed_lock *lock = arena_get(&call->scratch, sizeof *lock);
 		*lock = (struct listed_lock){.row = row, .entry.key = row->session.keys[k]};
 		struct evbuffer *out = call_read(call, LANE_LISTS, "txn", on_listed_line, lock);
-		side_key_encoding.write_read(out, &lock->entry);
+		call->encoding->write_read(out, &lock->entry);
 		append_text(out, "\n");
 		call->n_pending++;
 	}
 }
 
-static void on_session_line(struct http_call *call, void *context, const struct link_line *line)
+static void on_session_line(struct store_call *call, void *context, const struct link_line *line)
 {
 	struct session_page *page = context;
 	size_t prefix_size = strlen(call->encoding->session_prefix);
@@ -123,21 +125,21 @@ static void on_session_line(struct http_call *call, void *context, const struct 
 }
 
 /* The option `key` is a prefix of the IDs, and `from` is the last ID of the previous page. */
-void ui_list_sessions(struct http_call *call)
+void ui_list_sessions(struct store_call *call)
 {
-	if (call->target.key.size > SESSION_ID_SIZE || call->target.from.size > SESSION_ID_SIZE) {
+	if (call->key.size > SESSION_ID_SIZE || ui_request_of(call)->from.size > SESSION_ID_SIZE) {
 		call_reject(call, (struct http_problem){400, "the ID of a session has 36 characters"});
 		return;
 	}
 	struct evbuffer *out = call_read(call, LANE_LISTS, "scan", on_session_line, arena_get(&call->scratch, sizeof(struct session_page)));
 	call->n_pending++;
-	append_text(out, call->encoding == &lease_encoding ? " -x" : ""); /* An older cluster has no fence, but rejects this option. */
-	if (call->target.from.size > 0) {
+	append_text(out, call->encoding->has_leases ? " -x" : ""); /* An older cluster has no fence, but rejects this option. */
+	if (ui_request_of(call)->from.size > 0) {
 		append_text(out, " -a");
-		write_key(out, call->encoding->session_prefix, call->target.from);
+		write_key(out, call->encoding->session_prefix, ui_request_of(call)->from);
 	}
 	append_text(out, " --");
-	write_key(out, call->encoding->session_prefix, call->target.key);
+	write_key(out, call->encoding->session_prefix, call->key);
 	write_number(out, PAGE_SESSIONS);
 	append_text(out, "\n");
 }

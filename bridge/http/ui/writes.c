@@ -2,8 +2,12 @@
  */
 #include "bridge/http/ui/ui.h"
 
+#include "bridge/http/model/validation.h"
+#include "common/json/json.h"
+#include "kv/store/commands/range.h"
+
 /* The store rejects the transaction if it has been converted to the other encoding since the read. */
-static struct evbuffer *begin_commit(struct http_call *call, enum lane_id lane, lane_handler handler)
+static struct evbuffer *begin_commit(struct store_call *call, enum lane_id lane, lane_handler handler)
 {
 	struct evbuffer *out = lane_request(lane, handler, call, NULL);
 	append_text(out, "txn");
@@ -11,62 +15,62 @@ static struct evbuffer *begin_commit(struct http_call *call, enum lane_id lane, 
 	return out;
 }
 
-static void write_removal(struct evbuffer *out, const struct http_entry *entry)
+static void write_removal(const struct store_call *call, struct evbuffer *out, const struct http_entry *entry)
 {
 	write_delete(out, "", entry->key);
-	if (entry->meta_revision != 0)
-		write_delete(out, META_PREFIX, entry->key);
+	if (call->encoding->write_companions != NULL)
+		call->encoding->write_companions(out, entry, true);
 }
 
 /* Access ----------------------------------------------------------------------------------------------- */
 
-static void on_probe_line(struct http_call *call, void *context, const struct link_line *line)
+static void on_probe_line(struct store_call *call, void *context, const struct link_line *line)
 {
 	(void)context;
 	if (line->kind == LINK_ERROR && line_word_is(&line->key, "denied"))
-		call_reply_json(call, "false");
+		http_reply_bool(call->http, false);
 	else if (call_record_error(call, line, false))
 		call_reject(call, call->problem);
 	else
-		call_reply_json(call, "true");
+		http_reply_bool(call->http, true);
 }
 
 /* Only a write shows whether the bridge allows writes. This one changes nothing, because no key has the revision 1. */
-void ui_probe_access(struct http_call *call)
+void ui_probe_access(struct store_call *call)
 {
 	append_text(lane_request(LANE_WRITES, on_probe_line, call, NULL), "txn if " RESERVED_PREFIX " 1 delete " RESERVED_PREFIX "\n");
 }
 
 /* One key ---------------------------------------------------------------------------------------------- */
 
-static void on_key_committed(struct http_call *call, void *context, const struct link_line *line)
+static void on_key_committed(struct store_call *call, void *context, const struct link_line *line)
 {
 	(void)context;
 	if (call_record_error(call, line, true))
 		call_reject(call, call->problem);
 	else
-		call_reply_json(call, line->kind == LINK_OK ? "true" : "false");
+		http_reply_bool(call->http, line->kind == LINK_OK);
 }
 
 /* Returns the transaction with its conditions. If the key must not be changed, it replies and returns NULL. */
-static struct evbuffer *begin_key_commit(struct http_call *call)
+static struct evbuffer *begin_key_commit(struct store_call *call)
 {
 	const struct http_entry *entry = call->plan.entries;
 	if (ui_is_locked(entry)) {
 		call_reject(call, (struct http_problem){409, "the key is locked, so it cannot be changed until its holder releases it"});
 		return NULL;
 	}
-	if (entry->revision != call->target.cas) {
-		call_reply_json(call, "false");
+	if (entry->revision != ui_request_of(call)->cas) {
+		http_reply_bool(call->http, false);
 		return NULL;
 	}
 	struct evbuffer *out =
-		begin_commit(call, call_body(call).size > SMALL_SIZE_MAX ? LANE_LARGE_WRITES : LANE_WRITES, on_key_committed);
+		begin_commit(call, http_body(call->http).size > SMALL_SIZE_MAX ? LANE_LARGE_WRITES : LANE_WRITES, on_key_committed);
 	write_check(out, "", entry->key, entry->revision);
 	return out;
 }
 
-static void commit_value(struct http_call *call)
+static void commit_value(struct store_call *call)
 {
 	const struct http_entry *entry = call->plan.entries;
 	struct evbuffer *out = begin_key_commit(call);
@@ -74,39 +78,36 @@ static void commit_value(struct http_call *call)
 		return;
 	append_text(out, " put -t keep --");
 	write_word(out, entry->key);
-	write_word(out, call_body(call));
-	if (entry->exists && entry->meta_revision == entry->revision) { /* A meta key counts only while it has its key's revision. */
-		append_text(out, " put --");
-		write_key(out, META_PREFIX, entry->key);
-		write_word(out, entry->meta);
-	}
+	write_word(out, http_body(call->http));
+	if (call->encoding->write_companions != NULL)
+		call->encoding->write_companions(out, entry, false);
 	append_text(out, "\n");
 }
 
-void ui_save_key(struct http_call *call)
+void ui_save_key(struct store_call *call)
 {
-	struct http_operation save = {.verb = VERB_CAS, .key = call->target.key, .value = call_body(call)};
+	struct http_operation save = {.verb = VERB_CAS, .key = call->key, .value = http_body(call->http)};
 	if (!call_rejected(call, check_operation(&call->plan, &save)))
 		ui_read_entry(call, commit_value);
 }
 
-static void commit_removal(struct http_call *call)
+static void commit_removal(struct store_call *call)
 {
 	struct evbuffer *out = begin_key_commit(call);
 	if (out == NULL)
 		return;
-	write_removal(out, call->plan.entries);
+	write_removal(call, out, call->plan.entries);
 	append_text(out, "\n");
 }
 
-void ui_delete_key(struct http_call *call)
+void ui_delete_key(struct store_call *call)
 {
 	ui_read_entry(call, commit_removal);
 }
 
-/* A batch of a folder. call->key is the key at which the next batch begins. ---------------------------- */
+/* A batch of a folder ---------------------------------------------------------------------------------- */
 
-static void on_batch_committed(struct http_call *call, void *context, const struct link_line *line)
+static void on_batch_committed(struct store_call *call, void *context, const struct link_line *line)
 {
 	(void)context;
 	if (call_record_error(call, line, true)) {
@@ -114,53 +115,56 @@ static void on_batch_committed(struct http_call *call, void *context, const stru
 	} else if (line->kind == LINK_MISMATCH && !key_is_reserved(line->key)) {
 		ui_delete_batch(call); /* The key that has changed is not part of the next attempt, so the attempts end. */
 	} else {
-		evbuffer_add_printf(call_output(call), "{\"deleted\":%u", line->kind == LINK_OK ? call->plan.n_entries : 0);
-		ui_reply_page(call, call->key);
+		struct json json = http_json(call->http);
+		json_begin_object(&json, NULL);
+		json_u64(&json, "deleted", line->kind == LINK_OK ? call->plan.n_entries : 0);
+		ui_reply_page(call, &json, ui_request_of(call)->next);
 	}
 }
 
-static void commit_batch(struct http_call *call)
+static void commit_batch(struct store_call *call)
 {
 	struct http_entry *entries = call->plan.entries;
 	unsigned n = 0;
 	for (unsigned k = 0; k < call->plan.n_entries; k++)
-		if (entries[k].exists && entries[k].revision <= call->target.index && !ui_is_locked(&entries[k]))
+		if (entries[k].exists && entries[k].revision <= call->options.index && !ui_is_locked(&entries[k]))
 			entries[n++] = entries[k];
 	call->plan.n_entries = n;
 	struct evbuffer *out = begin_commit(call, LANE_WRITES, on_batch_committed);
 	for (unsigned k = 0; k < n; k++)
 		write_check(out, "", entries[k].key, entries[k].revision);
 	for (unsigned k = 0; k < n; k++)
-		write_removal(out, &entries[k]);
+		write_removal(call, out, &entries[k]);
 	append_text(out, "\n");
 }
 
-static void on_batch_line(struct http_call *call, void *context, const struct link_line *line)
+static void on_batch_line(struct store_call *call, void *context, const struct link_line *line)
 {
 	struct http_plan *plan = &call->plan;
 	(void)context;
 	if (line->kind == LINK_KEY) {
-		if (!key_is_reserved(line->key) && line->revision <= call->target.index && plan->n_operations < PLAN_SMALL_ENTRIES_MAX)
+		if (!key_is_reserved(line->key) && line->revision <= call->options.index && plan->n_operations < PLAN_SMALL_ENTRIES_MAX)
 			plan->operations[plan->n_operations++] =
-				(struct http_operation){.verb = VERB_GET, .key = arena_copy(&call->arena, line->key)};
+				(struct http_operation){.verb = VERB_GET, .key = arena_copy(&call->http->arena, line->key)};
 	} else if (call_record_error(call, line, false)) {
 		call_reject(call, call->problem);
 	} else {
 		uint8_t end[KV_KEY_SIZE_MAX];
 		struct line_word next = line->kind == LINK_MORE ? line->key : word_of("");
 		if (key_is_reserved(next))
-			next = (struct line_word){end, prefix_end((struct line_word){next.data, reserved_folder_size(next)}, end)};
-		call->key = arena_copy(&call->arena, next);
+			next = (struct line_word){end, kv_prefix_end(next.data, reserved_folder_size(next), end)};
+		ui_request_of(call)->next = arena_copy(&call->http->arena, next);
 		ui_read_entries(call, commit_batch);
 	}
 }
 
-void ui_delete_batch(struct http_call *call)
+void ui_delete_batch(struct store_call *call)
 {
-	if (call_rejected(call, check_key(call->target.key, false)) || call_rejected(call, check_key(call->target.from, true)))
+	if (call_rejected(call, check_key(call->key, false)) || call_rejected(call, check_key(ui_request_of(call)->from, true)))
 		return;
-	call->plan = (struct http_plan){.operations = arena_get(&call->arena, PLAN_SMALL_ENTRIES_MAX * sizeof(struct http_operation))};
+	call->plan =
+		(struct http_plan){.operations = arena_get(&call->http->arena, PLAN_SMALL_ENTRIES_MAX * sizeof(struct http_operation))};
 	struct evbuffer *out = lane_request(LANE_LISTS, on_batch_line, call, NULL);
 	append_text(out, "range -k");
-	ui_write_range(out, call->target.key, call->target.from, PLAN_SMALL_ENTRIES_MAX);
+	ui_write_range(out, call->key, ui_request_of(call)->from, PLAN_SMALL_ENTRIES_MAX);
 }

@@ -22,24 +22,26 @@ export const setToken = (token) => sessionStorage.setItem("token", token.trim())
 // The gateway does not accept this page or its token.
 export class AccessError extends Error {}
 
-async function send(method, name, options, bytes) {
+async function send(method, path, options, bytes) {
+	if (!getToken()) throw new AccessError("The gateway no longer accepts your token. Copy any text that you need, and sign in again.");
 	if (!/^[!-~]{1,256}$/.test(getToken())) throw new AccessError("A token has 16 to 256 ASCII characters without spaces.");
 	let response, text;
 	try {
-		response = await fetch(`api/${name}?${encodeOptions(options)}`, {
+		response = await fetch(`${path}?${encodeOptions(options)}`, {
 			method,
 			body: bytes && toArray(bytes),
 			headers: { "X-Consul-Token": getToken() },
 			cache: "no-store",
-			credentials: "omit",
 			redirect: "error",
 			signal: AbortSignal.timeout(GIVE_UP_MS),
 		});
 		text = (await response.text()).trim();
 	} catch {
-		const advice = method === "GET" ? "Check raft-http and your tunnel." : "The change may or may not have been made.";
+		const advice = method === "GET" ? "Check raft-http, and your tunnel or your proxy's login." : "The change may or may not have been made.";
 		throw new Error(`The gateway does not reply. ${advice}`);
 	}
+	if (response.headers.get("Content-Type")?.startsWith("text/html"))
+		throw new Error(`A proxy replied in place of the gateway, with the status ${response.status}. If it has a login, reload the page.`);
 	if (response.ok) return { result: JSON.parse(text), stale: response.headers.get("X-Consul-KnownLeader") === "false" };
 	if (text.startsWith("Permission denied")) throw new AccessError(`${text}.`);
 	if (text.endsWith("(no_quorum)")) throw new Error("There is no quorum. Run raftctl health on a host of the cluster.");
@@ -47,12 +49,17 @@ async function send(method, name, options, bytes) {
 }
 
 export async function read(name, options) {
-	const { result, stale } = await send("GET", name, options);
+	const { result, stale } = await send("GET", `api/${name}`, options);
 	return { ...result, stale };
 }
 
+export async function readInstances() {
+	const { result, stale } = await send("GET", "../v1/raft/services", { stale: "1" });
+	return { instances: result, stale };
+}
+
 export async function write(method, name, options, bytes) {
-	return (await send(method, name, options, bytes)).result;
+	return (await send(method, `api/${name}`, options, bytes)).result;
 }
 
 export async function readKey(key, options) {

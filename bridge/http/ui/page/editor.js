@@ -1,7 +1,9 @@
 // The dialog that creates or edits a key. The typed text stays until it is saved, or the user agrees to discard it.
 import { readKey, write } from "./api.js";
 import { byId, element, setChildren, setText } from "./dom.js";
-import { VALUE_SIZE_MAX, counted, difference, displayName, editable, hexDump, restoreLineEnds, toBytes, toText } from "./text.js";
+import {
+	VALUE_SIZE_MAX, counted, difference, displayName, editable, hexDump, indentJson, isJsonDocument, jsonError, restoreLineEnds, toBytes, toText,
+} from "./text.js";
 
 const CONTEXT_LINES = 2;
 const SHOWN_LINES_MAX = 5000;
@@ -13,8 +15,16 @@ let draft = null;
 const baseText = () => toText(draft.base.value) || "";
 const isDirty = () => byId("editor").open && byId("text").value !== draft.initialText;
 
+// JSON on one line is compared in its indented form, unless that would hide the whole change.
+function comparedTexts() {
+	const texts = [baseText(), byId("text").value];
+	if (texts[0].trim().includes("\n") || !isJsonDocument(texts[0])) return texts;
+	const indented = texts.map(indentJson);
+	return indented[0] === indented[1] ? texts : indented;
+}
+
 function differenceRows() {
-	const lines = difference(baseText(), byId("text").value);
+	const lines = difference(...comparedTexts());
 	const isShown = (k) => lines.slice(Math.max(0, k - CONTEXT_LINES), k + CONTEXT_LINES + 1).some((line) => line.sign !== " ");
 	const remark = (text) => element("span", { className: "soft" }, text);
 	const rows = [];
@@ -29,7 +39,11 @@ function differenceRows() {
 function setReviewed(isReviewed) {
 	draft.isReviewed = isReviewed;
 	setChildren("difference", isReviewed ? differenceRows() : []);
-	setText("save", !isReviewed ? "Review changes" : byId("stored-field").hidden ? "Save" : "Replace the stored version");
+	const error = isReviewed && isJsonDocument(baseText()) ? jsonError(byId("text").value) : "";
+	setText("json-warning", error && `The stored value is JSON, but your version is not: ${error}.`);
+	if (!isReviewed) setText("save", "Review changes");
+	else if (!byId("stored-field").hidden) setText("save", "Replace the stored version");
+	else setText("save", error ? "Save anyway" : "Save");
 }
 
 function setBase(base) {

@@ -1,14 +1,33 @@
 // Follows the address, and reads what it names every second while the page is visible.
-import { AccessError, decodeOptions, getToken, read, readKey, setToken, write } from "./api.js";
+import { AccessError, decodeOptions, getToken, read, readInstances, readKey, setToken, write } from "./api.js";
 import { deleteFolder, deleteKey } from "./deletion.js";
-import { addressOf, byId, element, setChildren, setText } from "./dom.js";
+import { addressOf, byId, element, setText } from "./dom.js";
 import { createKey, editKey } from "./editor.js";
+import { readIdentity, setTitle, showIdentity } from "./identity.js";
+import { forgetSearch, search } from "./search.js";
+import { showInstances } from "./services.js";
 import { displayName, folderOf, toArray, toBytes } from "./text.js";
 import { showFolder, showKey, showPlace, showSessions } from "./views.js";
 
 const POLL_MS = 1000;
+const LIVE_MS = 5000; // A reply counts as live for this long.
 const DOWNLOAD_MS = 60000;
 const NO_QUORUM = "There is no quorum, or it replies slowly. You see one member's copy, which may be outdated. Changes need a quorum.";
+const OLD_COPY = "This host's agent has no contact with a quorum. You see its last copy, which may be outdated.";
+const NO_REPLY = "Waiting for the gateway. What you see may be outdated.";
+
+function readFolder(where, onProgress) {
+	return where.filter ? search(where, onProgress) : read("folder", { key: where.folder, from: where.from, stale: "1" });
+}
+
+const readSessions = (where) => read("sessions", { key: where.filter, from: where.from, stale: "1" });
+const CATALOG = { read: readInstances, show: showInstances, staleText: OLD_COPY };
+const VIEWS = {
+	"": { read: readFolder, show: showFolder, staleText: NO_QUORUM },
+	sessions: { read: readSessions, show: showSessions, staleText: NO_QUORUM },
+	services: CATALOG,
+	hosts: CATALOG,
+};
 
 let place = {};
 let entry = null;
@@ -16,18 +35,26 @@ let isWritable = null; // It is null until the gateway has told.
 let isProbing = false;
 let generation = 0; // Replies to the reads of an earlier generation are dropped.
 let timer = 0;
+let repliedAt = Date.now(); // Unlike timers, this clock also runs while the computer sleeps.
 
 function showAccess() {
 	byId("sign-in").hidden = Boolean(getToken());
 	byId("main").hidden = byId("tabs").hidden = !getToken();
-	for (const id of ["new", "edit", "delete"]) byId(id).hidden = !isWritable;
+	for (const id of ["new", "edit", "delete"]) byId(id).hidden = !isWritable || place.view !== "";
 	byId("delete-folder").hidden = !isWritable || !place.folder;
 	if (!getToken()) byId("token").focus();
 }
 
 function showProblem(text) {
 	setText("problem", text);
-	setText("state", text ? "Not live" : isWritable === false ? "Read-only" : "Live");
+	byId("main").classList.toggle("old", text !== "");
+	if (text || byId("search-note").textContent) setText("state", "Not live");
+	else setText("state", isWritable === false ? "Read-only" : "Live");
+}
+
+function checkAge() {
+	const isOld = getToken() && Date.now() - repliedAt > LIVE_MS;
+	if (isOld && !byId("problem").textContent) showProblem(NO_REPLY);
 }
 
 async function probeAccess() {
@@ -42,24 +69,31 @@ async function probeAccess() {
 async function refresh() {
 	const own = ++generation;
 	clearTimeout(timer);
+	checkAge();
 	if (!getToken() || document.hidden) return;
-	const hasSessions = place.view === "sessions";
+	const view = VIEWS[place.view];
+	const onProgress = () => {
+		if (own === generation) setText("search-note", "Searching …");
+		return own === generation;
+	};
 	try {
-		const [page, found] = await Promise.all([
-			read(hasSessions ? "sessions" : "folder", { key: place.folder + place.filter, from: place.from, stale: "1" }),
+		const [page, found, identity] = await Promise.all([
+			view.read(place, onProgress),
 			place.key ? readKey(place.key, { stale: "1" }) : null,
+			readIdentity(),
 		]);
 		if (own !== generation) return;
-		(hasSessions ? showSessions : showFolder)(place, page);
+		repliedAt = Date.now();
+		showIdentity(identity);
+		setTitle(displayName(place.key || place.folder) || byId("path").textContent);
+		view.show(place, page);
 		showKey((entry = found));
-		showProblem(page.stale || found?.stale ? NO_QUORUM : "");
-		byId("main").classList.remove("old");
+		showProblem(page.stale || found?.stale ? view.staleText : "");
 		probeAccess();
 	} catch (error) {
 		if (own !== generation) return;
 		if (error instanceof AccessError) signIn("");
 		showProblem(error.message);
-		byId("main").classList.add("old");
 	}
 	timer = setTimeout(refresh, POLL_MS);
 }
@@ -68,13 +102,16 @@ function followAddress() {
 	const { token, view = "", key = "", folder = folderOf(key), filter = "", from = "" } = decodeOptions(location.hash);
 	const before = place;
 	// A typed folder may lack its slash, and deleting it must not reach the keys of its siblings.
-	place = { view, folder: folder === folderOf(folder) ? folder : `${folder}/`, filter, from, key };
+	place = { view: Object.hasOwn(VIEWS, view) ? view : "", folder: folder === folderOf(folder) ? folder : `${folder}/`, filter, from, key };
 	if (token !== undefined) {
 		setToken(token);
 		history.replaceState(null, "", addressOf(place));
 	}
 	const isOtherList = ["view", "folder", "from"].some((name) => place[name] !== before[name]);
-	if (isOtherList || !getToken()) for (const id of ["rows", "pages"]) setChildren(id, []);
+	if (isOtherList || !getToken()) {
+		for (const id of ["rows", "pages", "search-note"]) setText(id, "");
+		forgetSearch();
+	}
 	showKey((entry = null));
 	showPlace(place);
 	showAccess();
@@ -95,6 +132,9 @@ function signIn(token) {
 	setToken(token);
 	byId("token").value = "";
 	isWritable = null;
+	repliedAt = Date.now();
+	showIdentity();
+	setTitle("");
 	setText("problem", "");
 	navigate();
 }
@@ -122,6 +162,13 @@ byId("filter").addEventListener("input", () => {
 	history.replaceState(null, "", addressOf(place));
 	refresh();
 });
+byId("filter").addEventListener("keydown", (event) => {
+	if (event.key !== "Enter") return;
+	forgetSearch();
+	refresh();
+});
+for (const id of ["editor", "deletion"]) byId(id).addEventListener("close", forgetSearch);
+setInterval(checkAge, POLL_MS);
 document.addEventListener("visibilitychange", refresh);
 addEventListener("hashchange", navigate);
 followAddress();

@@ -32,22 +32,35 @@ export function displayName(bytes) {
 	return text.replace(/[\p{Cc}\p{Cf}]|[^\S ]|^ | $/gu, (character) => `\\u{${hex(character)}}`);
 }
 
+// Quotes a prefix for bash and zsh. An argument cannot contain NUL, so the prefix ends before it.
+export function shellWord(bytes) {
+	const [prefix] = bytes.split("\0");
+	if (/^[\w./-]+$/.test(prefix)) return prefix;
+	return `$'${prefix.replace(/[^\w./ :-]/g, (byte) => `\\x${hex(byte)}`)}'`;
+}
+
 export function hexDump(bytes) {
 	const rows = bytes.slice(0, DUMP_BYTES).match(/.{1,16}/gs);
 	return rows.map((row) => [...row].map(hex).join(" ")).join("\n") + (bytes.length > DUMP_BYTES ? "\n…" : "");
 }
 
-// Returns null unless the text is a JSON object or array. Only spaces change: JSON.stringify would round numbers and reorder members.
-export function indentJson(text) {
-	if (!/^\s*[[{]/.test(text)) return null;
+// Returns why the text is not JSON, or "" if it is.
+export function jsonError(text) {
 	try {
 		JSON.parse(text.trim());
-	} catch {
-		return null;
+		return "";
+	} catch (error) {
+		return error.message;
 	}
+}
+
+export const isJsonDocument = (text) => /^\s*[[{]/.test(text) && !jsonError(text);
+
+// Only spaces change: JSON.stringify would round numbers and reorder members. The text may have syntax errors.
+export function indentJson(text) {
 	let depth = 0;
-	const newLine = (change) => `\n${"  ".repeat(Math.min((depth += change), JSON_DEPTH_MAX))}`;
-	return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|\[\s*\]|\{\s*\}|[[\]{},:]|\s+/g, (token) => {
+	const newLine = (change) => `\n${"  ".repeat(Math.max(0, Math.min((depth += change), JSON_DEPTH_MAX)))}`;
+	return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"?|\[\s*\]|\{\s*\}|[[\]{},:]|\s+/g, (token) => {
 		if (token === "[" || token === "{") return token + newLine(1);
 		if (token === "]" || token === "}") return newLine(-1) + token;
 		if (token === ",") return token + newLine(0);

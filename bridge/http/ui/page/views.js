@@ -1,6 +1,6 @@
 // Shows a folder, a key and the sessions. A place is what the address names: view, folder, filter, from and key.
 import { byId, element, link, setChildren, setText } from "./dom.js";
-import { VALUE_SIZE_MAX, counted, displayName, folderOf, hexDump, indentJson, toText } from "./text.js";
+import { VALUE_SIZE_MAX, counted, displayName, folderOf, hexDump, indentJson, isJsonDocument, toText } from "./text.js";
 
 const previousPages = new Map(); // The store scans only forwards, so the way back is remembered.
 let shownValue = {};
@@ -14,18 +14,16 @@ function duration(ms) {
 }
 
 export function showPlace(place) {
-	const hasSessions = place.view === "sessions";
-	const path = [hasSessions ? link({ view: "sessions" }, "Sessions") : link({}, "Keys")];
+	const tab = byId(`${place.view || "keys"}-tab`);
+	const path = [link({ view: place.view }, tab.textContent)];
 	let folder = "";
 	for (const name of place.folder.match(/[^/]*\//g) || []) {
 		folder += name;
 		path.push(element("span", { className: "soft" }, " / "), link({ folder }, displayName(name.slice(0, -1)) || '""'));
 	}
 	setChildren("path", path);
-	document.title = `${displayName(place.key || place.folder) || path[0].textContent} · raft-kv`;
-	byId("keys-tab").ariaCurrent = !hasSessions;
-	byId("sessions-tab").ariaCurrent = hasSessions;
-	byId("tools").hidden = hasSessions;
+	for (const other of byId("tabs").querySelectorAll("a")) other.ariaCurrent = other === tab;
+	byId("tools").hidden = place.view === "sessions";
 	byId("filter").value = toText(place.filter) || "";
 	byId("key").hidden = !place.key;
 	byId("main").classList.toggle("has-key", place.key !== "");
@@ -52,7 +50,8 @@ export function showFolder(place, page) {
 		if (name.endsWith("/") && name !== place.folder) return element("li", {}, link({ folder: name }, text, { className: "folder" }));
 		return element("li", {}, link({ ...place, key: name }, text, { ariaCurrent: name === place.key }));
 	});
-	showPage(place, rows, atob(page.next), place.filter ? "No key begins with this prefix." : "There are no keys here.");
+	showPage(place, rows, atob(page.next), place.filter ? "No name in this folder or its subfolders contains this text." : "There are no keys here.");
+	setText("search-note", page.began ? `This search ran at ${page.began.toLocaleTimeString()}. Press Enter to repeat it.` : "");
 }
 
 export function showSessions(place, page) {
@@ -76,8 +75,7 @@ export function showSessions(place, page) {
 function describeValue(bytes) {
 	const text = toText(bytes);
 	if (text === null) return { bytes, kind: "binary", text: hexDump(bytes) };
-	const json = indentJson(text);
-	return { bytes, kind: json ? "JSON" : "text", text: json || text };
+	return isJsonDocument(text) ? { bytes, kind: "JSON", text: indentJson(text) } : { bytes, kind: "text", text };
 }
 
 function holderOf(entry) {
@@ -85,11 +83,16 @@ function holderOf(entry) {
 	return entry.holder || (entry.locked ? "a lease or a connection; see raftctl locks" : "none");
 }
 
+function ttlOf(entry) {
+	if (entry.ttl === "never") return entry.locked ? "depends on its holder" : "none";
+	return entry.ttl ? duration(Number(entry.ttl)) : "unknown";
+}
+
 function factsOf(entry) {
 	return [
 		fact("Revision", entry.revision),
 		fact("Value", `${shownValue.kind}, ${counted(entry.value.length, "byte")}`),
-		fact("TTL", entry.ttl === "never" ? "none" : entry.ttl ? duration(Number(entry.ttl)) : "unknown"),
+		fact("TTL", ttlOf(entry)),
 		fact("Flags", entry.flags),
 		fact("Lock holder", holderOf(entry)),
 	];

@@ -1,7 +1,12 @@
 /* The pure parts of raft-http: its decoders, its records, and the transactions that a plan makes. */
-#include "bridge/http/decode.h"
-#include "bridge/http/encode.h"
-#include "bridge/http/side_keys.h"
+#include "bridge/http/kv/decode.h"
+#include "bridge/http/model/read_options.h"
+#include "bridge/http/model/validation.h"
+#include "bridge/http/session/codec.h"
+#include "bridge/http/side_keys/side_keys.h"
+#include "common/base/duration.h"
+#include "common/json/buffer.h"
+#include "common/json/json.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -33,27 +38,42 @@ static void durations_are_read_as_go_writes_them(void **state)
 	uint64_t ms = 0;
 	(void)state;
 	for (size_t k = 0; k < sizeof good / sizeof *good; k++) {
-		assert_true(decode_duration(word_of(good[k].text), &ms));
+		assert_true(duration_parse(good[k].text, strlen(good[k].text), &ms));
 		assert_int_equal(ms, good[k].ms);
 	}
 	for (size_t k = 0; k < sizeof wrong / sizeof *wrong; k++)
-		assert_false(decode_duration(word_of(wrong[k]), &ms));
+		assert_false(duration_parse(wrong[k], strlen(wrong[k]), &ms));
+}
+
+struct decoded_target {
+	struct http_target target;
+	struct key_options key;
+	struct read_options read;
+};
+
+static int decode_uri(const char *uri, struct decoded_target *ret)
+{
+	*ret = (struct decoded_target){0};
+	int status = target_decode(&arena, uri, &ret->target).status;
+	if (status == 0)
+		status = decode_key_options(&ret->target, &ret->key).status;
+	return status != 0 ? status : read_options_decode(&ret->target, &ret->read).status;
 }
 
 static void a_target_is_split_before_it_is_decoded(void **state)
 {
 	static const char *const wrong[] = {"/%", "/%4", "/?a=%g0", "/?cas", "/?flags=-1", "/?index=18446744073709551616", "/?ns=a"};
-	struct http_target target;
+	struct decoded_target got;
 	(void)state;
-	assert_int_equal(decode_target(&arena, "/a%3Fb+%00?recurse&&=&separator=%26+&cas=0&wait=2h&acquire=", &target).status, 0);
-	assert_true(word_equals(target.path, (struct line_word){(const uint8_t *)"/a?b+", 6}));
-	assert_true(line_word_is(&target.separator, "& "));
-	assert_true(target.recurse && target.has_cas && !target.keys && target.acquire.data != NULL && target.release.data == NULL);
-	assert_int_equal(target.wait_ms, 600000);
-	assert_int_equal(decode_target(&arena, "/?", &target).status, 0);
-	assert_int_equal(target.wait_ms, 300000);
+	assert_int_equal(decode_uri("/a%3Fb+%00?recurse&&=&separator=%26+&cas=0&wait=2h&acquire=", &got), 0);
+	assert_true(word_equals(got.target.path, (struct line_word){(const uint8_t *)"/a?b+", 6}));
+	assert_true(line_word_is(&got.key.separator, "& "));
+	assert_true(got.key.recurse && got.key.has_cas && !got.key.keys && got.key.acquire.data != NULL && got.key.release.data == NULL);
+	assert_int_equal(got.read.wait_ms, 600000);
+	assert_int_equal(decode_uri("/?", &got), 0);
+	assert_int_equal(got.read.wait_ms, 300000);
 	for (size_t k = 0; k < sizeof wrong / sizeof *wrong; k++)
-		assert_int_equal(decode_target(&arena, wrong[k], &target).status, 400);
+		assert_int_equal(decode_uri(wrong[k], &got), 400);
 }
 
 static int decode_set(const char *fields, struct http_operation *ret)
@@ -108,12 +128,24 @@ static void a_lock_delay_is_a_duration_seconds_or_nanoseconds(void **state)
 static void any_key_becomes_valid_json(void **state)
 {
 	(void)state;
-	encode_string(out, word_of("a\"\\\n\xc3\xa4\xc2\x85\xff\xc3"));
-	expect_output("\"a\\u0022\\u005c\\u000a\xc3\xa4\\u0085\\ufffd\\ufffd\"");
+	struct json json = json_to_buffer(out);
+	json_string(&json, NULL, "a\"\\\n\xc3\xa4\xc2\x85\xff\xc3");
+	expect_output("\"a\\\"\\\\\\u000a\xc3\xa4\\u0085\\ufffd\\ufffd\"");
+}
+
+struct stored_keys {
+	uint64_t revision, meta_revision, lock_revision, delay_revision;
+	struct line_word meta;
+};
+
+static void add_key(struct http_entry *entry, const char *folder, uint64_t revision, struct line_word value)
+{
+	struct link_line line = {.kind = LINK_KEY, .revision = revision, .key = arena_join(&arena, folder, entry->key), .value = value};
+	side_key_encoding.add_line(&arena, entry, &line);
 }
 
 /* Evaluates one operation on the key k. The session's behaviour is "delete", and its record lists k. */
-static void plan_one(enum http_verb verb, struct http_entry stored)
+static void plan_one(enum http_verb verb, struct stored_keys stored)
 {
 	struct http_operation operation = {.verb = verb, .key = word_of("k"), .value = word_of("v"), .session = word_of(ID)};
 	struct http_plan plan = {.operations = &operation, .n_operations = 1, .held_max = 1};
@@ -123,10 +155,11 @@ static void plan_one(enum http_verb verb, struct http_entry stored)
 	plan_begin_entries(&arena, &plan);
 	plan_list_entries(&plan);
 	assert_int_equal(plan.n_entries, 1);
-	stored.key = operation.key;
-	stored.named = true;
-	plan.entries[0] = stored;
-	entry_interpret(&arena, plan.entries);
+	add_key(plan.entries, "", stored.revision, word_of(""));
+	add_key(plan.entries, ".raft-http/meta/", stored.meta_revision, stored.meta);
+	add_key(plan.entries, ".raft-http/lock/", stored.lock_revision, word_of(""));
+	add_key(plan.entries, ".raft-http/wait/", stored.delay_revision, word_of(""));
+	side_key_encoding.add_line(&arena, plan.entries, &(struct link_line){.kind = LINK_OK});
 	if (plan_evaluate(&arena, &plan))
 		side_key_encoding.write_commit(out, &plan, true);
 }
@@ -135,22 +168,22 @@ static void plan_one(enum http_verb verb, struct http_entry stored)
 static void a_lock_and_its_session_are_written_in_one_checked_transaction(void **state)
 {
 	(void)state;
-	plan_one(VERB_LOCK, (struct http_entry){0});
+	plan_one(VERB_LOCK, (struct stored_keys){0});
 	expect_output(" if .raft-http/id/" ID " 3 if k 0 if .raft-http/wait/k 0 put -t 21000ms -- k v"
 		      " put -t 22000ms -- .raft-http/meta/k \"0 1 " ID " 20000\" put -t 20000ms -- .raft-http/lock/k " ID
 		      " put -t 20500ms -- .raft-http/wait/k " ID " put -t 20000ms -- .raft-http/id/" ID
 		      " \"20000 500 delete 3 10s host \\\"\\\" k\"\n");
-	plan_one(VERB_LOCK, (struct http_entry){.delay_revision = 4});
+	plan_one(VERB_LOCK, (struct stored_keys){.delay_revision = 4});
 	expect_output("");
 }
 
 static void a_put_conflicts_only_with_a_change_of_the_lock(void **state)
 {
-	struct http_entry held = {.revision = 5, .meta_revision = 5, .meta = word_of("0 1 " ID " 0"), .lock_revision = 4};
+	struct stored_keys held = {.revision = 5, .meta_revision = 5, .meta = word_of("0 1 " ID " 0"), .lock_revision = 4};
 	(void)state;
-	plan_one(VERB_SET, (struct http_entry){.revision = 5});
+	plan_one(VERB_SET, (struct stored_keys){.revision = 5});
 	expect_output(" if .raft-http/lock/k 0 put -- k v delete .raft-http/meta/k\n");
-	plan_one(VERB_SET, (struct http_entry){.revision = 5, .meta_revision = 5, .meta = word_of("7 0")});
+	plan_one(VERB_SET, (struct stored_keys){.revision = 5, .meta_revision = 5, .meta = word_of("7 0")});
 	expect_output(" if .raft-http/lock/k 0 put -- k v delete .raft-http/meta/k\n");
 	plan_one(VERB_SET, held);
 	expect_output(" if .raft-http/lock/k 4 put -- k v put -- .raft-http/meta/k \"0 0 " ID " 0\"\n");

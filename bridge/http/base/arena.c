@@ -1,0 +1,42 @@
+#include "bridge/http/base/arena.h"
+
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "kv/client/base/memory.h"
+
+struct arena_block {
+	struct arena_block *next;
+	max_align_t bytes[];
+};
+
+void *arena_get(struct arena *arena, size_t size)
+{
+	struct arena_block *block = memory_zero(1, sizeof *block + size);
+	raft_assert(block != NULL);
+	block->next = arena->blocks;
+	arena->blocks = block;
+	return block->bytes;
+}
+
+struct line_word arena_join(struct arena *arena, const char *prefix, struct line_word word)
+{
+	size_t size = strlen(prefix);
+	uint8_t *copy = arena_get(arena, size + word.size + 1);
+	put_bytes(copy, (const uint8_t *)prefix, size);
+	put_bytes(copy + size, word.data, word.size);
+	return (struct line_word){copy, size + word.size};
+}
+
+struct line_word arena_copy(struct arena *arena, struct line_word word)
+{
+	return arena_join(arena, "", word);
+}
+
+void arena_release(struct arena *arena)
+{
+	while (arena->blocks != NULL) {
+		struct arena_block *block = arena->blocks;
+		arena->blocks = block->next;
+		memory_free(block);
+	}
+}

@@ -1,0 +1,17 @@
+/* An arena owns allocations that are freed together. Its memory counts in memory_used(), and a failed allocation ends the process. */
+#ifndef RAFT_KV_BRIDGE_HTTP_BASE_ARENA_H
+#define RAFT_KV_BRIDGE_HTTP_BASE_ARENA_H
+
+#include "bridge/link/words.h"
+
+struct arena {
+	struct arena_block *blocks;
+};
+
+void *arena_get(struct arena *arena, size_t size); /* The memory is zeroed. */
+/* The copy is followed by a zero byte, which its size does not count. */
+struct line_word arena_copy(struct arena *arena, struct line_word word);
+struct line_word arena_join(struct arena *arena, const char *prefix, struct line_word word);
+void arena_release(struct arena *arena);
+
+#endif

@@ -1,0 +1,238 @@
+#include "bridge/http/discovery/api.h"
+
+#include "common/base/assert.h"
+#include "common/base/duration.h"
+#include "common/base/minmax.h"
+
+#include <errno.h>
+#include <event2/bufferevent.h>
+#include <event2/event.h>
+#include <stdlib.h>
+#include <sys/queue.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#define BODY_SIZE_MAX 65536u
+#define WAIT_MAX_MS (10u * 60000u)
+#define REPLY_TIMEOUT_S 10
+#define ATTEMPTS_MAX 2u
+
+/* A relay is one call with its own connection to the agent. It lives in the call's arena. */
+struct relay {
+	LIST_ENTRY(relay) in_waiting;
+	struct http_call *call;
+	struct bufferevent *stream;
+	unsigned n_attempts;
+	bool must_not_wait;
+};
+
+static struct {
+	struct event_base *base;
+	struct sockaddr_un address;
+	LIST_HEAD(, relay) waiting;
+	unsigned n_waiting, waits_max;
+	bool stopping;
+} relays = {.address.sun_family = AF_UNIX};
+
+static const struct http_problem no_agent = {501, "services need raft-agent on this host; install the package raft-kv-agent, and start it. "
+						  "A gateway with the option --socket also needs --agent"};
+static const struct http_problem no_reply = {503, "raft-agent does not reply; see 'systemctl status raft-agent'"};
+
+static void send_request(struct relay *relay);
+
+/* Returns false if the reply is incomplete. Otherwise the call has ended. */
+static bool pass_reply(struct http_call *call, struct evbuffer *input)
+{
+	static const char length_header[] = "\r\nContent-Length: ";
+	ssize_t head_size = evbuffer_search(input, "\r\n\r\n", 4, NULL).pos;
+	if (head_size < (ssize_t)strlen("HTTP/1.0 200"))
+		return false;
+	char *head = arena_get(&call->arena, (size_t)head_size + 5), *rest;
+	evbuffer_remove(input, head, (size_t)head_size + 4);
+	size_t size = evbuffer_get_length(input);
+	const char *length = strstr(head, length_header);
+	if (length == NULL || strtoull(length + strlen(length_header), NULL, 10) != size)
+		return false;
+	int status = (int)strtol(head + strlen("HTTP/1.0 "), NULL, 10);
+	for (char *line = strtok_r(head, "\r\n", &rest); line != NULL; line = strtok_r(NULL, "\r\n", &rest)) {
+		const char *name = strsep(&line, ":");
+		if (line != NULL && (word_begins(word_of(name), word_of("X-Consul-")) || strcmp(name, "Allow") == 0))
+			http_add_header(call, name, line + strspn(line, " "));
+	}
+	if (status == 200) {
+		evbuffer_add_buffer(http_output(call), input);
+		http_reply(call, 200, size > 0 ? JSON_TYPE : "text/plain"); /* Some clients would parse an empty body as JSON. */
+	} else {
+		char *text = arena_get(&call->arena, size + 1);
+		evbuffer_remove(input, text, size);
+		text[strcspn(text, "\n")] = '\0';
+		http_reject(call, (struct http_problem){status, text});
+	}
+	return true;
+}
+
+static void on_input(struct bufferevent *stream, void *arg)
+{
+	struct relay *relay = arg;
+	size_t size = evbuffer_get_length(bufferevent_get_input(stream));
+	if (size > SMALL_SIZE_MAX && budget_is_short(size))
+		http_reject(relay->call, budget_memory_problem);
+}
+
+/* The agent answers a blocking query at once when its input ends. */
+static void on_sent(struct bufferevent *stream, void *arg)
+{
+	const struct relay *relay = arg;
+	if (relay->must_not_wait && evbuffer_get_length(bufferevent_get_output(stream)) == 0)
+		(void)shutdown(bufferevent_getfd(stream), SHUT_WR);
+}
+
+static void end_wait(void *arg)
+{
+	struct relay *relay = arg;
+	relay->must_not_wait = true;
+	on_sent(relay->stream, relay);
+}
+
+/* Under /v1/agent/service/ and /v1/agent/check/, old clients also write with GET. */
+static bool may_write(const struct http_call *call)
+{
+	return call->method == EVHTTP_REQ_PUT || route_matches("/v1/agent/service/deregister/", call->target.path) ||
+	       route_matches("/v1/agent/check/", call->target.path);
+}
+
+static void on_closed(struct bufferevent *stream, short what, void *arg)
+{
+	struct relay *relay = arg;
+	if (pass_reply(relay->call, bufferevent_get_input(stream)))
+		return;
+	relay->call->in_doubt = may_write(relay->call);
+	/* All requests are idempotent, and systemd keeps the agent's socket open, so a second attempt hides a restart. */
+	if ((what & BEV_EVENT_TIMEOUT) != 0 || relay->n_attempts == ATTEMPTS_MAX) {
+		http_reject(relay->call, no_reply);
+		return;
+	}
+	bufferevent_free(stream);
+	relay->stream = NULL;
+	send_request(relay);
+}
+
+/* Returns a connected socket, or a negative errno. */
+static int connect_agent(void)
+{
+	if (relays.address.sun_path[0] == '\0')
+		return -ENOENT;
+	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	if (fd < 0)
+		return -errno;
+	if (connect(fd, (const struct sockaddr *)&relays.address, sizeof relays.address) == 0)
+		return fd;
+	int error = errno;
+	(void)close(fd);
+	return -error;
+}
+
+static struct timeval reply_timeout(const struct http_call *call)
+{
+	struct line_word wait = target_option(&call->target, "wait");
+	uint64_t wait_ms = 0;
+	if (wait.size == 0 || !duration_parse(wait.data, wait.size, &wait_ms) || wait_ms == 0)
+		wait_ms = WAIT_MAX_MS;
+	return (struct timeval){.tv_sec = REPLY_TIMEOUT_S + (call->waited ? (time_t)(min_u64(wait_ms, WAIT_MAX_MS) / 1000) : 0)};
+}
+
+static void send_request(struct relay *relay)
+{
+	struct http_call *call = relay->call;
+	int fd = connect_agent();
+	if (fd < 0) {
+		http_reject(call, fd == -ENOENT && relay->n_attempts == 0 ? no_agent : no_reply);
+		return;
+	}
+	relay->n_attempts++;
+	relay->stream = bufferevent_socket_new(relays.base, fd, BEV_OPT_CLOSE_ON_FREE);
+	raft_assert(relay->stream != NULL);
+	const char *uri = evhttp_request_get_uri(call->request);
+	if (strncasecmp(uri, "http://", strlen("http://")) == 0)
+		uri = strchrnul(uri + strlen("http://"), '/');
+	struct line_word body = call->method == EVHTTP_REQ_PUT ? http_body(call) : word_of("");
+	evbuffer_add_printf(bufferevent_get_output(relay->stream), "%s %s HTTP/1.0\r\nContent-Length: %zu\r\n\r\n",
+			    call->method == EVHTTP_REQ_PUT ? "PUT" : "GET", uri, body.size);
+	if (body.size > 0)
+		bufferevent_write(relay->stream, body.data, body.size);
+	struct timeval timeout = reply_timeout(call);
+	bufferevent_set_timeouts(relay->stream, &timeout, NULL);
+	bufferevent_setcb(relay->stream, on_input, on_sent, on_closed, relay);
+	bufferevent_enable(relay->stream, EV_READ);
+}
+
+static void on_call_end(void *arg)
+{
+	struct relay *relay = arg;
+	if (relay->stream != NULL)
+		bufferevent_free(relay->stream);
+	if (relay->call->waited) {
+		LIST_REMOVE(relay, in_waiting);
+		relays.n_waiting--;
+	}
+}
+
+static void start_relay(struct http_call *call)
+{
+	struct relay *relay = arena_get(&call->arena, sizeof *relay);
+	relay->call = call;
+	call->state = relay;
+	call->on_end = on_call_end;
+	if (call->waited) {
+		LIST_INSERT_HEAD(&relays.waiting, relay, in_waiting);
+		relays.n_waiting++;
+		relay->must_not_wait = relays.stopping || !http_watch_hangup(call, end_wait, relay);
+	}
+	send_request(relay);
+}
+
+static bool is_discovery_path(struct line_word path)
+{
+	static const char *const prefixes[] = {"/v1/catalog/",		"/v1/health/",	   "/v1/raft/",
+					       "/v1/agent/service",	"/v1/agent/check", "/v1/agent/health/",
+					       "/v1/agent/maintenance", "/v1/agent/reload"};
+	for (size_t k = 0; k < sizeof prefixes / sizeof *prefixes; k++)
+		if (word_begins(path, word_of(prefixes[k])))
+			return true;
+	return false;
+}
+
+static bool serve(struct http_call *call)
+{
+	if (!is_discovery_path(call->target.path))
+		return false;
+	call->waited = target_has(&call->target, "index");
+	if (call->method != EVHTTP_REQ_GET && call->method != EVHTTP_REQ_PUT) {
+		http_add_header(call, "Allow", "GET, PUT");
+		http_reject(call, (struct http_problem){405, "this endpoint does not have this method; writes use PUT (curl -X PUT)"});
+	} else if (http_body(call).size > BODY_SIZE_MAX) {
+		http_reject(call, (struct http_problem){413, "the request is too large: the limit for services and checks is 65536 bytes"});
+	} else if (call->waited && relays.n_waiting >= relays.waits_max) {
+		http_reject(call, (struct http_problem){429, "there are too many blocking queries; try again later"});
+	} else {
+		start_relay(call);
+	}
+	return true;
+}
+
+const struct http_api discovery_api = {.serve = serve};
+
+void discovery_init(struct event_base *base, const char *agent_path, unsigned waits_max)
+{
+	relays.base = base;
+	relays.waits_max = waits_max;
+	(void)snprintf(relays.address.sun_path, sizeof relays.address.sun_path, "%s", agent_path != NULL ? agent_path : "");
+}
+
+void discovery_stop(void)
+{
+	struct relay *relay;
+	relays.stopping = true;
+	LIST_FOREACH (relay, &relays.waiting, in_waiting)
+		end_wait(relay);
+}

@@ -1,0 +1,196 @@
+/*
+ * The encoding of feature level 7. A session is a lease of the store, and the flags, the lock index and the holder are attributes of the
+ * key. A lock with a lock-delay also has a key under LAST_HOLDER_PREFIX, which the store keeps for that time after the lease has ended.
+ */
+#include "bridge/http/model/encoding.h"
+
+#include <inttypes.h>
+#include <limits.h>
+
+#define ANCHOR_PREFIX RESERVED_PREFIX "session/"
+#define LAST_HOLDER_PREFIX RESERVED_PREFIX "last/"
+/* The condition is true, but makes a store that has not been converted reject the transaction. */
+#define FENCE " unleased " ANCHOR_PREFIX
+
+static void write_read(struct evbuffer *out, const struct http_entry *entry)
+{
+	append_text(out, " inspect");
+	write_word(out, entry->key);
+}
+
+static void add_line(struct arena *arena, struct http_entry *entry, const struct link_line *line)
+{
+	if (line->kind == LINK_KEY && line->revision != 0)
+		entry_read_details(arena, entry, line);
+}
+
+static void write_undelayed(struct evbuffer *out, const struct http_entry *entry)
+{
+	append_text(out, " undelayed");
+	write_word(out, entry->key);
+}
+
+static bool read_session(struct arena *arena, struct http_session *session, const struct link_line *line)
+{
+	if (line->details.lease_left_ms == 0)
+		return true;
+	bool is_session = session_parse(arena, session->id, line->value, line->revision, session);
+	session->n_keys = 0; /* The record of a converted session still lists the keys that it had. */
+	return is_session && line->details.attributes.attachment == KV_ATTACH_ANCHOR;
+}
+
+/* Trees ------------------------------------------------------------------------------------------------ */
+
+/* Returns the delete-tree that can be left to the store's `clear`, or NULL. That needs no conditions on the keys, so their writers cause no
+ * retries. But it would also delete reserved keys, and its limits apply to the whole transaction. */
+static const struct http_operation *find_clear(const struct http_plan *plan)
+{
+	const struct http_operation *tree = plan->operations;
+	if (plan_count_trees(plan) != 1)
+		return NULL;
+	while (!verb_has_prefix(tree->verb))
+		tree++;
+	for (unsigned k = 0; k < plan->n_entries; k++)
+		if (key_is_reserved(plan->entries[k].key))
+			return NULL;
+	return tree->verb == VERB_DELETE_TREE && !word_begins(word_of(RESERVED_PREFIX), tree->key) ? tree : NULL;
+}
+
+static unsigned count_stored(const struct http_plan *plan, struct line_word prefix)
+{
+	unsigned n = 0;
+	for (unsigned k = 0; k < plan->n_entries; k++)
+		n += plan->entries[k].revision != 0 && word_begins(plan->entries[k].key, prefix);
+	return n;
+}
+
+/* A tree is unchanged if each key that was read has kept its revision, and there are no more keys than these. */
+static void write_tree_conditions(struct evbuffer *out, const struct http_plan *plan, const struct http_operation *clear)
+{
+	for (unsigned k = 0; k < plan->n_operations; k++) {
+		const struct http_operation *operation = &plan->operations[k];
+		if (!verb_has_prefix(operation->verb))
+			continue;
+		append_text(out, " atmost");
+		write_word(out, operation->key);
+		write_number(out, operation == clear ? TREE_KEYS_MAX : count_stored(plan, operation->key));
+	}
+}
+
+/* Keys and sessions ------------------------------------------------------------------------------------ */
+
+/* An unconditional write needs only that nobody has locked the key meanwhile, so clients that overwrite one key cause no retries. */
+static void write_conditions(struct evbuffer *out, const struct http_entry *entry, bool may_be_blind)
+{
+	/* A tree can contain a leftover side key, for example from an old dump. The store rejects any transaction that names it. */
+	if (kv_http_layout_of(entry->key.data, entry->key.size) == KV_HTTP_SIDE_KEYS)
+		return;
+	if (may_be_blind && (entry->written || entry->removed) && !entry->observed && !entry->was_leased) {
+		append_text(out, " unleased");
+		write_word(out, entry->key);
+	} else {
+		write_check(out, "", entry->key, entry->revision);
+	}
+	if (entry->wanted && !entry->delayed)
+		write_undelayed(out, entry);
+}
+
+static void write_attachment(struct evbuffer *out, const struct http_session *session, const char *mode)
+{
+	evbuffer_add_printf(out, " -m %s -l", mode);
+	write_key(out, ANCHOR_PREFIX, session->id);
+}
+
+/* `update` keeps the holder without naming its session, which may belong to another socket. */
+static void write_value(struct evbuffer *out, const struct http_entry *entry, const struct http_session *session)
+{
+	evbuffer_add_printf(out, " %s -f %" PRIu64, entry->leased && !entry->acquired ? "update" : "put", entry->flags);
+	if (entry->is_lock)
+		evbuffer_add_printf(out, " -i %" PRIu64, entry->lock_index);
+	if (entry->acquired) {
+		write_attachment(out, session, session->deletes ? "delete" : "detach");
+		append_text(out, " -o");
+		write_word(out, session->id);
+	}
+	append_text(out, " --");
+	write_word(out, entry->key);
+	write_word(out, entry->value);
+}
+
+static void write_entry(struct evbuffer *out, const struct http_entry *entry, const struct http_session *session, bool is_cleared)
+{
+	if (entry->written)
+		write_value(out, entry, session);
+	else if (entry->removed && !is_cleared)
+		write_delete(out, "", entry->key);
+	else if (entry->unchanged)
+		write_expire(out, "", entry->key, 0);
+
+	if (entry->acquired && session->delay_ms != 0) {
+		append_text(out, " put");
+		write_attachment(out, session, "linger");
+		append_text(out, " --");
+		write_key(out, LAST_HOLDER_PREFIX, entry->key);
+		write_word(out, session->id);
+	} else if ((entry->acquired || entry->released) && key_fits_companions(entry->key)) {
+		write_delete(out, LAST_HOLDER_PREFIX, entry->key);
+	}
+}
+
+static void write_grant(struct evbuffer *out, const struct http_session *session)
+{
+	append_text(out, " lease grant -v");
+	write_session(out, session);
+	if (session->delay_ms != 0)
+		evbuffer_add_printf(out, " -d %" PRIu64 "ms", session->delay_ms);
+	append_text(out, " --");
+	write_key(out, ANCHOR_PREFIX, session->id);
+	write_ttl(out, session->life_ms);
+}
+
+/* The session needs no condition here, because the bridge fails a transaction that names a lease which has ended. */
+static void write_commit(struct evbuffer *out, struct http_plan *plan, bool writes)
+{
+	const struct http_operation *clear = writes ? find_clear(plan) : NULL;
+	const struct http_entry *end = plan->entries + plan->n_entries;
+	bool may_be_blind = writes && plan->n_entries <= PLAN_SMALL_ENTRIES_MAX && plan_count_trees(plan) == 0;
+	append_text(out, FENCE);
+	write_tree_conditions(out, plan, clear);
+	for (const struct http_entry *entry = plan->entries; entry < end; entry++)
+		if (clear == NULL || entry->named || entry->released)
+			write_conditions(out, entry, may_be_blind);
+	if (clear != NULL) {
+		append_text(out, " clear");
+		write_word(out, clear->key);
+	}
+	for (const struct http_entry *entry = plan->entries; writes && entry < end; entry++)
+		write_entry(out, entry, &plan->session, clear != NULL && word_begins(entry->key, clear->key));
+	if (writes && plan->action == PLAN_SESSION_CREATE) {
+		write_grant(out, &plan->session);
+	} else if (writes && plan->action != PLAN_SESSION_NONE) {
+		append_text(out, plan->action == PLAN_SESSION_RENEW ? " lease renew --" : " lease revoke --");
+		write_key(out, ANCHOR_PREFIX, plan->session.id);
+	}
+	append_text(out, "\n");
+}
+
+static void write_put(struct evbuffer *out, const struct http_operation *operation)
+{
+	evbuffer_add_printf(out, "txn" FENCE " update -f %" PRIu64 " --", operation->flags);
+	write_word(out, operation->key);
+	write_word(out, operation->value);
+	append_text(out, "\n");
+}
+
+const struct http_encoding lease_encoding = {
+	.session_prefix = ANCHOR_PREFIX,
+	.held_max = UINT_MAX,
+	.has_leases = true,
+	.read_operation = " inspect",
+	.write_read = write_read,
+	.add_line = add_line,
+	.read_session = read_session,
+	.write_commit = write_commit,
+	.write_put = write_put,
+	.write_undelayed = write_undelayed,
+};

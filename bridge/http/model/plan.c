@@ -1,0 +1,212 @@
+#include "bridge/http/model/plan.h"
+
+#include <stdlib.h>
+
+const char plan_invalid_session[] = "invalid session: it has expired, was destroyed, or never existed";
+const char plan_too_many_locks[] = "the session holds 128 keys, which is the limit; use another session";
+
+static struct http_entry *find_entry(const struct http_plan *plan, struct line_word key)
+{
+	for (unsigned k = 0; k < plan->n_entries; k++)
+		if (word_equals(plan->entries[k].key, key))
+			return &plan->entries[k];
+	return NULL;
+}
+
+unsigned plan_count_trees(const struct http_plan *plan)
+{
+	unsigned n = 0;
+	for (unsigned k = 0; k < plan->n_operations; k++)
+		n += verb_has_prefix(plan->operations[k].verb);
+	return n;
+}
+
+void plan_begin_entries(struct arena *arena, struct http_plan *plan)
+{
+	unsigned n = plan->n_operations + plan->session.n_keys + (plan_count_trees(plan) > 0 ? TREE_KEYS_MAX : 0);
+	plan->entries = arena_get(arena, n * sizeof *plan->entries);
+	plan->n_entries = 0;
+}
+
+struct http_entry *plan_reset_entry(struct http_plan *plan, struct line_word key)
+{
+	struct http_entry *entry = find_entry(plan, key);
+	if (entry == NULL)
+		entry = &plan->entries[plan->n_entries++];
+	*entry = (struct http_entry){.key = key};
+	return entry;
+}
+
+static int compare_entries(const void *a, const void *b)
+{
+	return line_compare(&((const struct http_entry *)a)->key, &((const struct http_entry *)b)->key);
+}
+
+void plan_list_entries(struct http_plan *plan)
+{
+	for (unsigned k = 0; plan->action != PLAN_SESSION_READ && k < plan->session.n_keys; k++)
+		(void)plan_reset_entry(plan, plan->session.keys[k]);
+	for (unsigned k = 0; k < plan->n_operations; k++)
+		if (!verb_has_prefix(plan->operations[k].verb))
+			plan_reset_entry(plan, plan->operations[k].key)->named = true;
+	for (unsigned k = 0; k < plan->n_operations; k++)
+		if (plan->operations[k].verb == VERB_LOCK)
+			find_entry(plan, plan->operations[k].key)->wanted = true;
+	qsort(plan->entries, plan->n_entries, sizeof *plan->entries, compare_entries);
+}
+
+/* Operations ------------------------------------------------------------------------------------------- */
+
+static void set_value(struct http_entry *entry, const struct http_operation *operation)
+{
+	/* As in Consul, a write that names no session resets the lock index. */
+	uint64_t lock_index = operation->verb == VERB_SET || operation->verb == VERB_CAS ? 0 : entry->lock_index;
+	if (entry->exists && !entry->expired && entry->flags == operation->flags && entry->lock_index == lock_index &&
+	    word_equals(entry->value, operation->value))
+		entry->unchanged = true;
+	else
+		entry->written = true;
+	entry->exists = true;
+	entry->value = operation->value;
+	entry->flags = operation->flags;
+	entry->lock_index = lock_index;
+}
+
+static void clear_holder(struct http_entry *entry)
+{
+	entry->released |= entry->holder.size > 0;
+	entry->holder = (struct line_word){0};
+	entry->acquired = entry->leased = false;
+}
+
+void entry_remove(struct http_entry *entry)
+{
+	clear_holder(entry);
+	entry->removed = entry->revision != 0;
+	entry->exists = entry->is_lock = entry->written = entry->unchanged = false;
+	entry->flags = entry->lock_index = 0;
+}
+
+/* A write in the same transaction has given the key a revision that no client can know yet. */
+static bool has_index(const struct http_entry *entry, uint64_t index)
+{
+	return entry->exists && !entry->written && entry->revision == index;
+}
+
+static unsigned count_held(const struct http_plan *plan)
+{
+	unsigned n = 0;
+	for (unsigned k = 0; k < plan->n_entries; k++)
+		n += entry_is_held_by(&plan->entries[k], plan->session.id);
+	return n;
+}
+
+static const char *acquire(struct http_plan *plan, struct http_entry *entry)
+{
+	const struct http_session *session = &plan->session;
+	if (session->revision == 0)
+		return plan_invalid_session;
+	if (entry_is_held_by(entry, session->id))
+		return NULL;
+	if (entry->holder.size > 0)
+		return "another session holds the key";
+	if (entry->leased)
+		return "a client of another protocol holds the key";
+	if (entry->delayed)
+		return "the lock-delay of the previous holder is still running";
+	if (count_held(plan) == plan->held_max)
+		return plan_too_many_locks;
+	entry->holder = session->id;
+	entry->lock_index++;
+	entry->is_lock = entry->acquired = entry->written = true;
+	return NULL;
+}
+
+/* Returns NULL, or the reason why the operation fails. */
+static const char *apply(struct http_plan *plan, struct http_entry *entry, const struct http_operation *operation)
+{
+	static const char absent[] = "the key does not exist", stale[] = "the index is stale",
+			  other[] = "the session does not hold the key";
+	const char *error = NULL;
+	entry->observed |= operation->verb != VERB_SET && operation->verb != VERB_DELETE && operation->verb != VERB_DELETE_TREE;
+	switch (operation->verb) {
+	case VERB_GET:
+		return entry->exists ? NULL : absent;
+	case VERB_GET_OR_EMPTY:
+	case VERB_GET_TREE:
+		return NULL;
+	case VERB_CHECK_INDEX:
+		return !entry->exists ? absent : has_index(entry, operation->index) ? NULL : stale;
+	case VERB_CHECK_SESSION:
+		return !entry->exists ? absent : word_equals(entry->holder, operation->session) ? NULL : other;
+	case VERB_CHECK_NOT_EXISTS:
+		return entry->exists ? "the key exists" : NULL;
+	case VERB_DELETE_CAS:
+	case VERB_DELETE_TREE:
+	case VERB_DELETE:
+		if (operation->verb == VERB_DELETE_CAS && entry->exists && !has_index(entry, operation->index))
+			return stale;
+		entry_remove(entry);
+		return NULL;
+	case VERB_CAS:
+		if (operation->index == 0 ? entry->exists : !has_index(entry, operation->index))
+			return stale;
+		break;
+	case VERB_LOCK:
+		error = acquire(plan, entry);
+		break;
+	case VERB_UNLOCK:
+		if (!entry_is_held_by(entry, operation->session))
+			return other;
+		clear_holder(entry);
+		entry->written = true;
+		break;
+	case VERB_SET:
+		break;
+	}
+	if (error == NULL)
+		set_value(entry, operation);
+	return error;
+}
+
+static bool applies_to(const struct http_operation *operation, const struct http_entry *entry)
+{
+	if (verb_has_prefix(operation->verb))
+		return word_begins(entry->key, operation->key) && !key_is_reserved(entry->key);
+	return word_equals(entry->key, operation->key);
+}
+
+/* Returns true if the operation writes. */
+static bool evaluate_operation(struct arena *arena, struct http_plan *plan, struct http_operation *operation)
+{
+	bool writes = false;
+	unsigned n = 0;
+	for (unsigned k = 0; k < plan->n_entries; k++)
+		n += applies_to(operation, &plan->entries[k]);
+	operation->results = arena_get(arena, n * sizeof *operation->results);
+	operation->n_results = 0;
+	for (struct http_entry *entry = plan->entries; entry < plan->entries + plan->n_entries; entry++) {
+		if (!applies_to(operation, entry))
+			continue;
+		operation->error = apply(plan, entry, operation);
+		writes |= entry->written || entry->removed || entry->unchanged;
+		if (!entry->exists && operation->verb != VERB_GET_OR_EMPTY)
+			continue;
+		struct http_entry *result = &operation->results[operation->n_results++];
+		*result = entry->exists ? *entry : (struct http_entry){.key = entry->key};
+		if (!verb_returns_values(operation->verb))
+			result->value.size = 0;
+	}
+	return writes;
+}
+
+bool plan_evaluate(struct arena *arena, struct http_plan *plan)
+{
+	bool writes = plan->action == PLAN_SESSION_CREATE;
+	plan->failed = false;
+	for (unsigned k = 0; k < plan->n_operations; k++) {
+		writes |= evaluate_operation(arena, plan, &plan->operations[k]);
+		plan->failed |= plan->operations[k].error != NULL;
+	}
+	return !plan->failed && (writes || (plan->action >= PLAN_SESSION_RENEW && plan->session.revision != 0));
+}

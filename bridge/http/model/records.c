@@ -1,0 +1,89 @@
+#include "bridge/http/model/records.h"
+
+#include "common/base/assert.h"
+
+#include <inttypes.h>
+
+size_t reserved_folder_size(struct line_word key)
+{
+	size_t prefix_size = 0;
+	if (word_begins(key, word_of(RESERVED_PREFIX)))
+		return strlen(RESERVED_PREFIX);
+	enum kv_http_folder folder = kv_http_folder_of(key.data, key.size, &prefix_size);
+	return folder != KV_HTTP_NO_FOLDER ? prefix_size + strlen(kv_http_folder_name(folder)) : 0;
+}
+
+void entry_read_details(struct arena *arena, struct http_entry *entry, const struct link_line *line)
+{
+	const struct kv_attributes *attributes = &line->details.attributes;
+	entry->revision = line->revision;
+	entry->value = line->value;
+	entry->exists = line->revision != 0;
+	entry->leased = entry->was_leased = line->details.lease != 0;
+	entry->flags = attributes->flags;
+	entry->lock_index = kv_lock_index(attributes);
+	entry->is_lock = attributes->lock_index != 0;
+	if (attributes->holder_size > 0)
+		entry->holder = arena_copy(arena, (struct line_word){attributes->holder, attributes->holder_size});
+}
+
+struct record_reader read_record(struct arena *arena, struct line_word value)
+{
+	return (struct record_reader){.text = (uint8_t *)arena_copy(arena, value).data, .size = value.size};
+}
+
+struct line_word read_word(struct record_reader *reader)
+{
+	struct line_word word = {0};
+	if (reader->failed || line_next_word(reader->text, reader->size, &reader->at, &word) != LINE_OK || word.data == NULL)
+		reader->failed = true;
+	return word;
+}
+
+uint64_t read_number(struct record_reader *reader)
+{
+	struct line_word word = read_word(reader);
+	uint64_t number = 0;
+	reader->failed |= !line_read_u64(&word, &number);
+	return number;
+}
+
+/* A session record is LIFE_MS DELAY_MS BEHAVIOUR CREATE_INDEX TTL NODE NAME KEY... The first record of a session cannot know its own
+ * revision, and has 0 as CREATE_INDEX. */
+void write_session(struct evbuffer *out, const struct http_session *session)
+{
+	struct evbuffer *record = evbuffer_new();
+	raft_assert(record != NULL);
+	evbuffer_add_printf(record, "%" PRIu64 " %" PRIu64 " %s %" PRIu64, session->life_ms, session->delay_ms,
+			    session->deletes ? "delete" : "release", session->create_index);
+	write_word(record, session->ttl);
+	write_word(record, session->node);
+	write_word(record, session->name);
+	for (unsigned k = 0; k < session->n_keys; k++)
+		write_word(record, session->keys[k]);
+	write_word(out, (struct line_word){evbuffer_pullup(record, -1), evbuffer_get_length(record)});
+	evbuffer_free(record);
+}
+
+bool session_parse(struct arena *arena, struct line_word id, struct line_word value, uint64_t revision, struct http_session *ret)
+{
+	struct record_reader reader = read_record(arena, value);
+	struct http_session session = {.id = id, .revision = revision};
+	session.life_ms = read_number(&reader);
+	session.delay_ms = read_number(&reader);
+	session.deletes = word_equals(read_word(&reader), word_of("delete"));
+	session.create_index = read_number(&reader);
+	session.create_index = session.create_index != 0 ? session.create_index : revision;
+	session.ttl = read_word(&reader);
+	session.node = read_word(&reader);
+	session.name = read_word(&reader);
+	session.keys = arena_get(arena, SESSION_KEYS_MAX * sizeof *session.keys);
+	while (!reader.failed && reader.at < reader.size && session.n_keys < SESSION_KEYS_MAX) {
+		struct line_word key = read_word(&reader);
+		reader.failed |= key.size == 0 || !key_fits_companions(key);
+		session.keys[session.n_keys++] = key;
+	}
+	if (!reader.failed)
+		*ret = session;
+	return !reader.failed;
+}

@@ -1,0 +1,90 @@
+/* Keys and sessions as the gateway sees them, and the records in which they are stored. */
+#ifndef RAFT_KV_BRIDGE_HTTP_MODEL_RECORDS_H
+#define RAFT_KV_BRIDGE_HTTP_MODEL_RECORDS_H
+
+#include "bridge/http/base/arena.h"
+#include "bridge/link/link.h"
+#include "kv/store/http/layout.h"
+
+#define RESERVED_PREFIX KV_HTTP_ROOT
+#define COMPANION_PREFIX_SIZE 16u /* A reserved key that belongs to a client's key is this much longer. */
+
+#define SESSION_ID_SIZE 36u
+#define SESSION_KEYS_MAX 128u /* With side keys, a renewal of all these keys must fit into one transaction. */
+
+/* A client's key. */
+struct http_entry {
+	/* These fields are what the store returned. The revision is 0 if the key does not exist. */
+	struct line_word key, value;
+	uint64_t revision;
+	struct companion_state *companions; /* This is private to the encoding. */
+
+	/* The encoding derives these fields, and the operations of a plan change them. */
+	bool exists;
+	bool expired;		 /* The holder's session has ended, but the key has not been rewritten or deleted yet. */
+	bool leased, was_leased; /* The key belongs to a lease, which need not be a session's. A plan changes only the first field. */
+	bool is_lock;		 /* The key has been locked, so `hold` may take it once it is free. */
+	bool delayed;		 /* The lock-delay of the previous holder is running. */
+	uint64_t flags, lock_index;
+	struct line_word holder; /* The ID of the session that holds the key is empty if there is none. */
+
+	/* These fields record what a plan has done with the key. */
+	bool named;    /* An operation names the key. The other entries of a plan come from a tree or the session's list. */
+	bool wanted;   /* An operation locks the key, so its lock-delay must be read. */
+	bool observed; /* The outcome of an operation depends on the key's state. */
+	bool written, removed, acquired, released;
+	bool unchanged; /* A write has stored what the key had already. */
+};
+
+struct http_session {
+	struct line_word id, name, node;
+	struct line_word ttl;	    /* The TTL is kept as the client wrote it. */
+	uint64_t life_ms, delay_ms; /* The lifetime is 0 for a session without a TTL. */
+	bool deletes;		    /* The session's behaviour is "delete" and not "release". */
+	uint64_t revision, create_index;
+	/* With side keys, the list has every key that the session holds. It can also have keys that the session has lost since its last
+	 * renewal. */
+	struct line_word *keys;
+	unsigned n_keys;
+};
+
+/* Fills in the entry, except for its name, from a line with details. The entry then points to the line's value. */
+void entry_read_details(struct arena *arena, struct http_entry *entry, const struct link_line *line);
+
+static inline bool entry_is_held_by(const struct http_entry *entry, struct line_word session)
+{
+	return entry->holder.size > 0 && word_equals(entry->holder, session);
+}
+
+/* The longest keys leave no space for the prefix of a companion, so they can have only a plain value. */
+static inline bool key_fits_companions(struct line_word key)
+{
+	return key.size + COMPANION_PREFIX_SIZE <= KV_KEY_SIZE_MAX;
+}
+
+/* Returns the size of the key up to the end of its reserved folder, or 0 if it is a client's key. The folder can be that of a gateway on
+ * another socket. */
+size_t reserved_folder_size(struct line_word key);
+
+static inline bool key_is_reserved(struct line_word key)
+{
+	return reserved_folder_size(key) > 0;
+}
+
+/* A record is a sequence of words in the quoting of the line protocol. Readers ignore words that a later release may append to a meta
+ * record. */
+struct record_reader {
+	uint8_t *text;
+	size_t size, at;
+	bool failed;
+};
+
+struct record_reader read_record(struct arena *arena, struct line_word value);
+struct line_word read_word(struct record_reader *reader);
+uint64_t read_number(struct record_reader *reader);
+
+void write_session(struct evbuffer *out, const struct http_session *session); /* Appends the record as one word. */
+/* Returns false if `value` is not the record of a session. */
+bool session_parse(struct arena *arena, struct line_word id, struct line_word value, uint64_t revision, struct http_session *ret);
+
+#endif

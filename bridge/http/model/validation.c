@@ -1,0 +1,47 @@
+#include "bridge/http/model/validation.h"
+
+struct http_problem check_namespace(struct line_word name)
+{
+	if (name.size > 0 && !line_word_is(&name, "default"))
+		return bad_request("namespaces and partitions are not supported; use a key prefix");
+	return NO_PROBLEM;
+}
+
+bool is_session_id(struct line_word id)
+{
+	for (size_t k = 0; k < id.size; k++)
+		if (id.data[k] != '-' && line_hex_digit(id.data[k]) < 0)
+			return false;
+	return id.size == SESSION_ID_SIZE;
+}
+
+struct http_problem check_key(struct line_word key, bool is_prefix)
+{
+	if (key.size == 0 && !is_prefix)
+		return bad_request("Missing key name");
+	if (key.size > KV_KEY_SIZE_MAX)
+		return bad_request("the key is longer than 1024 bytes");
+	if (key_is_reserved(key))
+		return (struct http_problem){403, "keys under " RESERVED_PREFIX " are reserved for sessions, locks and flags"};
+	return NO_PROBLEM;
+}
+
+struct http_problem check_operation(struct http_plan *plan, const struct http_operation *operation)
+{
+	bool locks = operation->verb == VERB_LOCK;
+	/* OpenTofu splits its state into chunks only if the text has the words "too large". */
+	if (operation->value.size > HTTP_VALUE_SIZE_MAX)
+		return (struct http_problem){413, "the value is too large: the limit is 524288 bytes"};
+	if (locks && !is_session_id(operation->session))
+		return (struct http_problem){500, plan_invalid_session};
+	if (locks && plan->action == PLAN_SESSION_RENEW && !word_equals(plan->session.id, operation->session))
+		return bad_request("all lock operations of a transaction must use the same session");
+	if (locks) {
+		plan->action = PLAN_SESSION_RENEW;
+		plan->session.id = operation->session;
+	}
+	struct http_problem problem = check_key(operation->key, verb_has_prefix(operation->verb));
+	if (problem.status == 0 && (locks || operation->flags != 0) && !key_fits_companions(operation->key))
+		return bad_request("a key with flags or a lock has at most 1008 bytes");
+	return problem;
+}

@@ -1,0 +1,270 @@
+#include "bridge/http/server/connection.h"
+
+#include "bridge/http/server/admission.h"
+#include "bridge/http/server/counters.h"
+#include "common/base/assert.h"
+#include "common/service/service.h"
+#include "kv/client/base/memory.h"
+
+#include <event2/bufferevent.h>
+#include <event2/event.h>
+#include <stdlib.h>
+#include <sys/queue.h>
+#include <syslog.h>
+
+/* Every endpoint accepts much less. But the text of evhttp's own 413 cannot be changed, and OpenTofu, which first sends its whole state,
+ * splits it only after a reply with the words "too large". */
+#define BODY_SIZE_MAX (32u * 1024u * 1024u)
+#define IDLE_MAX_S 120 /* This is longer than the 90 s after which Go's clients close an idle connection themselves. */
+/* evhttp makes three allocations for each header, so a byte of very short headers takes this much memory. */
+#define HEAD_BYTE_COST 64u
+#define CONNECTION_BUCKETS 4096u
+
+struct client_connection {
+	LIST_ENTRY(client_connection) in_bucket;
+	TAILQ_ENTRY(client_connection) in_unauthenticated;
+	struct bufferevent *stream;
+	bool awaits_reply; /* The gateway has got a request, so the next reply is not one of evhttp's own. */
+	bool is_rejected;  /* The connection has had its last reply, and its input is dropped. */
+
+	/* These fields describe the request that is arriving. */
+	struct request_preview preview;
+	struct http_problem token_problem;
+	size_t received;
+	size_t charged; /* This counts against the budget for requests that have not shown the token. */
+};
+
+static struct {
+	LIST_HEAD(connection_bucket, client_connection) buckets[CONNECTION_BUCKETS];
+	TAILQ_HEAD(, client_connection) unauthenticated; /* These connections are charged. The one that has stalled longest is first. */
+	unsigned count, limit;
+	size_t charged, unsent_size;
+} connections;
+
+static struct connection_bucket *bucket_of(struct bufferevent *stream)
+{
+	return &connections.buckets[(unsigned)bufferevent_getfd(stream) % CONNECTION_BUCKETS];
+}
+
+/* Sends a 403 or a 429 past evhttp, which cannot reply before it has the whole request. */
+static void send_rejection(struct bufferevent *stream, struct http_problem problem)
+{
+	char text[512];
+	(void)snprintf(text, sizeof text,
+		       "HTTP/1.1 %d %s\r\nConnection: close\r\nX-Raft-Outcome: not-executed\r\nContent-Length: %zu\r\n\r\n%s\n",
+		       problem.status, problem.status == 403 ? "Forbidden" : "Too Many Requests", strlen(problem.text) + 1, problem.text);
+	(void)send(bufferevent_getfd(stream), text, strlen(text), MSG_NOSIGNAL);
+	counters_add_reply(problem.status);
+}
+
+/* Unfinished requests ---------------------------------------------------------------------------------- */
+
+static void reject(struct client_connection *connection, struct http_problem problem)
+{
+	if (!connection->is_rejected) {
+		send_rejection(connection->stream, problem);
+		http_log_rejection(problem);
+	}
+	connection->is_rejected = true;
+	(void)shutdown(bufferevent_getfd(connection->stream), SHUT_WR);
+}
+
+/* evhttp frees the connection and its request after the running callback has returned. */
+static void close_soon(struct client_connection *connection)
+{
+	bufferevent_disable(connection->stream, EV_READ);
+	bufferevent_trigger_event(connection->stream, BEV_EVENT_READING | BEV_EVENT_EOF, BEV_TRIG_DEFER_CALLBACKS);
+}
+
+static void charge(struct client_connection *connection, size_t size)
+{
+	if (connection->charged > 0)
+		TAILQ_REMOVE(&connections.unauthenticated, connection, in_unauthenticated);
+	connections.charged += size - connection->charged;
+	connection->charged = size;
+	if (size > 0)
+		TAILQ_INSERT_TAIL(&connections.unauthenticated, connection, in_unauthenticated);
+}
+
+static void evict_stalled_requests(void)
+{
+	while (connections.charged > budget_unauthenticated_max()) {
+		struct client_connection *oldest = TAILQ_FIRST(&connections.unauthenticated);
+		charge(oldest, 0);
+		reject(oldest, (struct http_problem){429, "too many unfinished requests have not sent the token; try again"});
+		close_soon(oldest);
+	}
+}
+
+/* Passes the last `size` bytes of the input to the preview. */
+static void preview_input(struct client_connection *connection, struct evbuffer *input, size_t size)
+{
+	struct request_preview *preview = &connection->preview;
+	struct evbuffer_ptr at;
+	struct evbuffer_iovec part;
+	connection->received += size;
+	if (preview->state == PREVIEW_DONE || size == 0)
+		return;
+	/* Finding the end of a long buffer takes time, and the inside of a chunk need not be seen. */
+	if (preview->state == PREVIEW_CHUNK_DATA && size < preview->chunk_size) {
+		preview->chunk_size -= size;
+		return;
+	}
+	bool was_in_head = preview->state == PREVIEW_HEAD;
+	evbuffer_ptr_set(input, &at, evbuffer_get_length(input) - size, EVBUFFER_PTR_SET);
+	for (; size > 0 && evbuffer_peek(input, -1, &at, &part, 1) > 0; size -= part.iov_len) {
+		preview_feed(preview, part.iov_base, part.iov_len);
+		evbuffer_ptr_set(input, &at, part.iov_len, EVBUFFER_PTR_ADD);
+	}
+	if (was_in_head && preview->state != PREVIEW_HEAD)
+		connection->token_problem = admission_check_early(preview);
+}
+
+/* This callback sees new input before evhttp does. */
+static void on_input_changed(struct evbuffer *input, const struct evbuffer_cb_info *change, void *arg)
+{
+	struct client_connection *connection = arg;
+	if (change->n_added == 0)
+		return;
+	preview_input(connection, input, change->n_added);
+	bool has_token = connection->preview.state != PREVIEW_HEAD && connection->token_problem.status == 0;
+	if (connection->is_rejected) {
+		/* Many clients read their reply only after they have sent everything, so the connection stays open for that long. */
+		if (connection->received > 2 * BODY_SIZE_MAX)
+			close_soon(connection);
+	} else if (connection->token_problem.status != 0 && connection->received > HEADERS_SIZE_MAX + SMALL_SIZE_MAX) {
+		reject(connection, connection->token_problem);
+	} else if (budget_is_short(connection->received)) {
+		reject(connection, budget_memory_problem);
+		close_soon(connection);
+	} else {
+		charge(connection, has_token ? 0 : connection->received * HEAD_BYTE_COST);
+		evict_stalled_requests();
+	}
+	if (connection->is_rejected)
+		evbuffer_drain(input, evbuffer_get_length(input));
+}
+
+void connection_end_request(struct evhttp_request *request)
+{
+	struct bufferevent *stream = evhttp_connection_get_bufferevent(evhttp_request_get_connection(request));
+	struct evbuffer *input = bufferevent_get_input(stream);
+	struct client_connection *connection = LIST_FIRST(bucket_of(stream));
+	while (connection->stream != stream)
+		connection = LIST_NEXT(connection, in_bucket);
+	charge(connection, 0);
+	preview_reset(&connection->preview);
+	connection->token_problem = NO_PROBLEM;
+	connection->received = 0;
+	connection->awaits_reply = true;
+	preview_input(connection, input, evbuffer_get_length(input)); /* These bytes belong to the next request. */
+}
+
+/* Replies ---------------------------------------------------------------------------------------------- */
+
+/* evhttp rejects malformed and oversized requests itself, and they show only in its output. */
+static void record_own_reply(struct evbuffer *output)
+{
+	char line[sizeof "HTTP/1.1 400"] = "";
+	const uint8_t *bytes = evbuffer_pullup(output, sizeof line - 1);
+	if (bytes != NULL)
+		memcpy(line, bytes, sizeof line - 1);
+	int status = (int)strtol(line + strlen("HTTP/1.1 "), NULL, 10);
+	if (status < 400)
+		return;
+	counters_add_reply(status);
+	http_log_rejection((struct http_problem){status, "it is not valid HTTP without TLS, or its headers or its body are too large"});
+}
+
+static void on_output_changed(struct evbuffer *output, const struct evbuffer_cb_info *change, void *arg)
+{
+	struct client_connection *connection = arg;
+	connections.unsent_size += change->n_added - change->n_deleted;
+	if (change->orig_size > 0 || change->n_added == 0)
+		return;
+	if (!connection->awaits_reply)
+		record_own_reply(output);
+	connection->awaits_reply = false;
+}
+
+/* Opening and closing ---------------------------------------------------------------------------------- */
+
+static void on_closed(struct evhttp_connection *http, void *arg)
+{
+	struct client_connection *connection = arg;
+	struct evbuffer *output = bufferevent_get_output(connection->stream);
+	(void)http;
+	evbuffer_remove_cb(bufferevent_get_input(connection->stream), on_input_changed, connection);
+	evbuffer_remove_cb(output, on_output_changed, connection);
+	connections.unsent_size -= evbuffer_get_length(output);
+	connections.count--;
+	charge(connection, 0);
+	preview_reset(&connection->preview);
+	LIST_REMOVE(connection, in_bucket);
+	memory_free(connection);
+}
+
+/* libevent 2.1 has no callback for a new connection. This one runs after evhttp has set the stream up and before its first read, and finds
+ * the connection in the argument of the stream's callbacks. */
+static void on_ready(evutil_socket_t fd, short what, void *stream)
+{
+	void *http = NULL;
+	(void)fd;
+	(void)what;
+	bufferevent_getcb(stream, NULL, NULL, NULL, &http);
+	if (http != NULL && connections.count == connections.limit) {
+		service_log_lasting(LOG_WARNING, "http-connections", NULL, "rejected a connection, because %u are open", connections.count);
+		send_rejection(stream, (struct http_problem){429, "there are too many connections"});
+		evhttp_connection_free(http);
+	} else if (http != NULL) {
+		struct client_connection *connection = memory_zero(1, sizeof *connection);
+		raft_assert(connection != NULL);
+		connection->stream = stream;
+		connections.count++;
+		LIST_INSERT_HEAD(bucket_of(stream), connection, in_bucket);
+		evbuffer_add_cb(bufferevent_get_input(stream), on_input_changed, connection);
+		evbuffer_add_cb(bufferevent_get_output(stream), on_output_changed, connection);
+		evhttp_connection_set_closecb(http, on_closed, connection);
+	}
+	bufferevent_decref(stream);
+}
+
+static struct bufferevent *on_accept(struct event_base *base, void *arg)
+{
+	struct bufferevent *stream = bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE);
+	(void)arg;
+	raft_assert(stream != NULL);
+	bufferevent_set_max_single_write(stream, JSON_SIZE_MAX);
+	bufferevent_incref(stream);
+	event_base_once(base, -1, EV_TIMEOUT, on_ready, stream, NULL);
+	return stream;
+}
+
+void connections_manage(struct evhttp *http)
+{
+	evhttp_set_max_headers_size(http, HEADERS_SIZE_MAX);
+	evhttp_set_max_body_size(http, BODY_SIZE_MAX);
+	evhttp_set_timeout(http, IDLE_MAX_S);
+	evhttp_set_bevcb(http, on_accept, NULL);
+}
+
+unsigned connections_count(void)
+{
+	return connections.count;
+}
+
+unsigned connections_limit(void)
+{
+	return connections.limit;
+}
+
+bool connections_have_output(void)
+{
+	return connections.unsent_size > 0;
+}
+
+void connections_init(unsigned connections_max)
+{
+	connections.limit = connections_max;
+	TAILQ_INIT(&connections.unauthenticated);
+}

@@ -1,0 +1,114 @@
+#include "bridge/http/server/tokens.h"
+
+#include "common/service/service.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <syslog.h>
+
+#define TOKENS_MAX 64u
+#define TOKEN_SIZE_MIN 16u
+#define TOKEN_SIZE_MAX 256u
+#define FILE_SIZE_MAX (32u * 1024u)
+#define TOKEN_ADVICE "a token of 16 to 256 ASCII characters without spaces; make one with: head -c 24 /dev/urandom | base64"
+
+static struct line_word tokens[TOKENS_MAX];
+static unsigned n_tokens;
+
+static struct line_word trim(struct line_word text)
+{
+	while (text.size > 0 && isspace(text.data[0]))
+		text = word_after(text, 1);
+	while (text.size > 0 && isspace(text.data[text.size - 1]))
+		text.size--;
+	return text;
+}
+
+static bool is_valid(struct line_word token)
+{
+	for (size_t k = 0; k < token.size; k++)
+		if (!isgraph(token.data[k]))
+			return false;
+	return token.size >= TOKEN_SIZE_MIN && token.size <= TOKEN_SIZE_MAX;
+}
+
+static bool parse_lines(const char *path, struct line_word text)
+{
+	bool is_one_token = is_valid(trim(text)); /* Older releases allowed a token that begins with '#'. */
+	for (unsigned number = 1; text.size > 0; number++) {
+		const uint8_t *newline = memchr(text.data, '\n', text.size);
+		size_t size = newline != NULL ? (size_t)(newline - text.data) + 1 : text.size;
+		struct line_word line = trim((struct line_word){text.data, size});
+		text = word_after(text, size);
+		if (line.size == 0 || (line.data[0] == '#' && !is_one_token))
+			continue;
+		if (!is_valid(line)) {
+			service_log(LOG_ERR, "start-failed", "line %u of %s must be " TOKEN_ADVICE, number, path);
+			return false;
+		}
+		if (n_tokens == TOKENS_MAX) {
+			service_log(LOG_ERR, "start-failed", "%s has more than %u tokens; remove unused ones", path, TOKENS_MAX);
+			return false;
+		}
+		tokens[n_tokens++] = line;
+	}
+	if (n_tokens == 0)
+		service_log(LOG_ERR, "start-failed", "%s must contain " TOKEN_ADVICE, path);
+	return n_tokens > 0;
+}
+
+static bool read_file(const char *path, bool may_be_missing)
+{
+	static uint8_t bytes[FILE_SIZE_MAX + 1];
+	FILE *file = fopen(path, "re");
+	if (file == NULL && errno == ENOENT && may_be_missing)
+		return true;
+	struct line_word text = {bytes, file != NULL ? fread(bytes, 1, sizeof bytes, file) : 0};
+	int error = file == NULL || ferror(file) ? errno : 0;
+	if (file != NULL)
+		(void)fclose(file);
+	bool is_utf16 = text.size >= 2 && (bytes[0] >= 0xfe || bytes[0] == 0 || bytes[1] == 0);
+	if (error != 0)
+		service_log(LOG_ERR, "start-failed", "cannot read the token from %s: %s", path, strerror(error));
+	else if (is_utf16)
+		service_log(LOG_ERR, "start-failed", "%s is UTF-16 or binary; save the tokens as ASCII or UTF-8", path);
+	else if (text.size > FILE_SIZE_MAX)
+		service_log(LOG_ERR, "start-failed", "%s is larger than %u KiB, which is the limit for tokens", path, FILE_SIZE_MAX / 1024);
+	else
+		return parse_lines(path, word_after(text, word_begins(text, word_of("\xef\xbb\xbf")) ? 3 : 0));
+	return false;
+}
+
+bool tokens_read(const char *path)
+{
+	char credential[PATH_MAX];
+	const char *directory = getenv("CREDENTIALS_DIRECTORY");
+	if (path != NULL)
+		return read_file(path, false);
+	if (directory == NULL)
+		return true;
+	(void)snprintf(credential, sizeof credential, "%s/token", directory);
+	return read_file(credential, true);
+}
+
+bool tokens_exist(void)
+{
+	return n_tokens > 0;
+}
+
+bool tokens_contain(struct line_word given)
+{
+	bool is_found = false;
+	if (given.size > TOKEN_SIZE_MAX)
+		return false;
+	for (const struct line_word *token = tokens; token < tokens + n_tokens; token++) {
+		unsigned difference = given.size != token->size;
+		for (size_t k = 0; k < given.size; k++)
+			difference |= given.data[k] ^ token->data[k % token->size];
+		is_found |= difference == 0;
+	}
+	return is_found;
+}

@@ -1,0 +1,145 @@
+#include "bridge/http/session/api.h"
+
+#include "bridge/http/model/validation.h"
+#include "bridge/http/server/identity.h"
+#include "bridge/http/session/codec.h"
+#include "bridge/http/store/blocking.h"
+#include "bridge/http/store/listing.h"
+#include "bridge/http/store/routes.h"
+#include "bridge/http/store/transaction.h"
+#include "common/base/assert.h"
+#include "common/json/json.h"
+
+#include <sys/random.h>
+
+static struct line_word new_session_id(struct arena *arena)
+{
+	uint8_t random[SESSION_ID_SIZE], *id = arena_get(arena, SESSION_ID_SIZE);
+	ssize_t n = getrandom(random, sizeof random, 0);
+	raft_assert(n == sizeof random);
+	for (unsigned k = 0; k < SESSION_ID_SIZE; k++)
+		id[k] = k == 8 || k == 13 || k == 18 || k == 23 ? '-' : (uint8_t) "0123456789abcdef"[random[k] % 16];
+	return (struct line_word){id, SESSION_ID_SIZE};
+}
+
+static void reply_created(struct store_call *call)
+{
+	if (call_rejected(call, call->problem))
+		return;
+	struct json json = http_json(call->http);
+	json_begin_object(&json, NULL);
+	json_text(&json, "ID", call->plan.session.id.data, call->plan.session.id.size);
+	json_end_object(&json);
+	http_reply_json(call->http);
+}
+
+static void create_session(struct store_call *call)
+{
+	call->plan.action = PLAN_SESSION_CREATE;
+	call->plan.session = (struct http_session){.id = new_session_id(&call->http->arena), .node = word_of(identity_node())};
+	if (!call_rejected(call, decode_session(&call->http->arena, http_body(call->http), &call->plan.session)))
+		transaction_run(call, reply_created);
+}
+
+static void run_on_session(struct store_call *call, enum plan_session_action action, store_step done)
+{
+	call->plan.action = action;
+	call->plan.session.id = call->key;
+	if (is_session_id(call->key))
+		transaction_run(call, done);
+	else
+		call_reject(call,
+			    (struct http_problem){400, "the path must end with the ID of a session, as session/create has returned it"});
+}
+
+static void send_session(struct store_call *call)
+{
+	struct json json = http_json(call->http);
+	json_begin_array(&json, NULL);
+	if (call->plan.session.revision != 0)
+		encode_session(&json, NULL, &call->plan.session);
+	json_end_array(&json);
+	http_reply_json(call->http);
+}
+
+static void reply_renewed(struct store_call *call)
+{
+	if (call_rejected(call, call->problem))
+		return;
+	if (call->plan.session.revision == 0)
+		call_reject(call, (struct http_problem){404, "Session not found: it has expired, was destroyed, or never existed"});
+	else
+		send_session(call);
+}
+
+static void renew_session(struct store_call *call)
+{
+	run_on_session(call, PLAN_SESSION_RENEW, reply_renewed);
+}
+
+static void reply_destroyed(struct store_call *call)
+{
+	if (!call_rejected(call, call->problem))
+		http_reply_bool(call->http, true);
+}
+
+static void destroy_session(struct store_call *call)
+{
+	run_on_session(call, PLAN_SESSION_DESTROY, reply_destroyed);
+}
+
+static void reply_session(struct store_call *call)
+{
+	struct line_word key = arena_join(&call->http->arena, call->encoding->session_prefix, call->key);
+	if (!call_rejected(call, call->problem) && !blocking_defers(call, (struct blocking_query){.key = key}, call->plan.session.revision))
+		send_session(call);
+}
+
+static void get_session(struct store_call *call)
+{
+	run_on_session(call, PLAN_SESSION_READ, reply_session);
+}
+
+/* call->key is the node whose sessions are wanted, or empty for all. */
+static void reply_sessions(struct store_call *call)
+{
+	if (call_rejected(call, call->problem) ||
+	    blocking_defers(call, (struct blocking_query){.key = word_of(call->encoding->session_prefix), .is_prefix = true}, 0))
+		return;
+	struct json json = http_json(call->http);
+	json_begin_array(&json, NULL);
+	for (unsigned k = 0; k < call->plan.n_entries; k++) {
+		const struct http_entry *entry = &call->plan.entries[k];
+		struct http_session session;
+		struct arena arena = {0};
+		if (session_parse(&arena, word_after(entry->key, strlen(call->encoding->session_prefix)), entry->value, entry->revision,
+				  &session) &&
+		    (call->key.size == 0 || word_equals(session.node, call->key)))
+			encode_session(&json, NULL, &session);
+		arena_release(&arena);
+	}
+	json_end_array(&json);
+	http_reply_json(call->http);
+}
+
+static void list_sessions(struct store_call *call)
+{
+	listing_run_values(call, word_of(call->encoding->session_prefix), reply_sessions);
+}
+
+static const struct store_route routes[] = {
+	{"/v1/session/create", .put = create_session},
+	{"/v1/session/renew/", .put = renew_session},
+	{"/v1/session/destroy/", .put = destroy_session},
+	{"/v1/session/info/", .get = get_session},
+	{"/v1/session/list", .get = list_sessions},
+	{"/v1/session/node/", .get = list_sessions},
+	{0},
+};
+
+static bool serve(struct http_call *http)
+{
+	return store_routes_serve(http, routes, NULL);
+}
+
+const struct http_api session_api = {.serve = serve};

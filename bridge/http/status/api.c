@@ -1,0 +1,64 @@
+#include "bridge/http/status/api.h"
+
+#include "bridge/http/server/identity.h"
+#include "bridge/http/status/metrics.h"
+#include "bridge/http/store/routes.h"
+#include "common/json/json.h"
+
+static void get_agent(struct store_call *call)
+{
+	struct json json = http_json(call->http);
+	json_begin_object(&json, NULL);
+	json_begin_object(&json, "Config");
+	json_string(&json, "Datacenter", identity_datacenter());
+	json_string(&json, "NodeName", identity_node());
+	json_end_object(&json);
+	json_begin_object(&json, "Member");
+	json_string(&json, "Name", identity_node());
+	json_end_object(&json);
+	json_begin_object(&json, "Meta");
+	json_string(&json, "raft-kv", RAFT_KV_VERSION);
+	json_end_object(&json);
+	json_end_object(&json);
+	http_reply_json(call->http);
+}
+
+/* The members do not speak HTTP, so the address at which a client reaches the leader is that of this gateway. */
+static void on_leader_line(struct store_call *call, void *context, const struct link_line *line)
+{
+	(void)context;
+	if (line->kind == LINK_KEY)
+		return;
+	if (!line_word_is(&line->key, "no_quorum") && call_record_error(call, line, false)) {
+		call_reject(call, call->problem);
+		return;
+	}
+	struct json json = http_json(call->http);
+	json_string(&json, NULL, line->kind == LINK_OK ? call->http->address : "");
+	http_reply_json(call->http);
+}
+
+static void get_leader(struct store_call *call)
+{
+	append_text(lane_request(LANE_READS, on_leader_line, call, NULL), "txn get " RESERVED_PREFIX "\n");
+}
+
+static enum http_audience audience(struct line_word path)
+{
+	return line_word_is(&path, "/metrics") ? AUDIENCE_MONITORING : AUDIENCE_CLIENTS;
+}
+
+/* A scrape counts as a use of the store, so that an otherwise idle gateway detects an outage. */
+static const struct store_route routes[] = {
+	{"/v1/agent/self", .get = get_agent},
+	{"/v1/status/leader", .get = get_leader},
+	{"/metrics", .get = http_metrics_serve},
+	{0},
+};
+
+static bool serve(struct http_call *http)
+{
+	return store_routes_serve(http, routes, NULL);
+}
+
+const struct http_api status_api = {.serve = serve, .audience = audience};

@@ -1,0 +1,189 @@
+#include "bridge/http/store/call.h"
+
+#include "bridge/http/side_keys/side_keys.h"
+#include "bridge/http/store/quorum.h"
+#include "common/base/assert.h"
+
+#define SWITCHES_MAX 2u
+
+static uint64_t n_stale_calls;
+/* New calls try this encoding first. It begins as the one that bridges and members of every release understand. */
+static const struct http_encoding *latest_encoding = &side_key_encoding;
+
+static void on_end(void *state)
+{
+	struct store_call *call = state;
+	if (call->n_switches > 0 && call->problem.status == 0)
+		latest_encoding = call->encoding;
+	n_stale_calls += call->is_stale && call->problem.status == 0;
+	arena_release(&call->scratch);
+	quorum_remove_call();
+}
+
+struct store_call *call_new(struct http_call *http)
+{
+	struct store_call *call = arena_get(&http->arena, sizeof *call);
+	raft_assert(http->on_end == NULL);
+	call->http = http;
+	call->encoding = latest_encoding;
+	http->on_end = on_end;
+	http->state = call;
+	quorum_add_call();
+	return call;
+}
+
+uint64_t calls_stale_count(void)
+{
+	return n_stale_calls;
+}
+
+struct http_operation *call_plan_one(struct store_call *call, enum http_verb verb, struct line_word key)
+{
+	struct http_operation *operation = arena_get(&call->http->arena, sizeof *operation);
+	*operation = (struct http_operation){.verb = verb, .key = key};
+	call->plan = (struct http_plan){.operations = operation, .n_operations = 1};
+	return operation;
+}
+
+void call_start_read(struct store_call *call, store_step read)
+{
+	call->read = read;
+	call->allows_stale = call->options.stale && !call->options.consistent;
+	call->is_stale = call->allows_stale && quorum_is_lost();
+	read(call);
+}
+
+bool call_is_urgent(const struct store_call *call)
+{
+	return call->read != NULL && (call->options.index != 0 || call->options.consistent);
+}
+
+static enum lane_id read_lane(const struct store_call *call, enum lane_id usual)
+{
+	if (call->allows_stale)
+		return call->is_stale ? LANE_STALE : LANE_MAY_BE_STALE;
+	if (call_is_urgent(call) && usual != LANE_SESSION_READS)
+		return usual == LANE_LISTS ? LANE_URGENT_LISTS : LANE_URGENT_READS;
+	return usual;
+}
+
+struct evbuffer *call_read(struct store_call *call, enum lane_id id, const char *command, lane_handler handler, void *context)
+{
+	struct evbuffer *out = lane_request(read_lane(call, id), handler, call, context);
+	append_text(out, command);
+	append_text(out, call->is_stale ? " -s" : "");
+	return out;
+}
+
+void call_add_consistency_headers(struct store_call *call)
+{
+	http_add_header(call->http, "X-Consul-KnownLeader", call->is_stale ? "false" : "true");
+	http_add_number_header(call->http, "X-Consul-LastContact", call->is_stale ? quorum_silence_ms() : 0);
+	http_add_header(call->http, "X-Consul-Effective-Consistency", call->is_stale ? "stale" : "consistent");
+}
+
+static void switch_encoding(struct store_call *call)
+{
+	call->encoding = call->encoding == &lease_encoding ? &side_key_encoding : &lease_encoding;
+	call->n_switches++;
+	call->is_fenced = false;
+	call->problem = NO_PROBLEM;
+	if (call->read != NULL) {
+		call->read(call);
+	} else {
+		call->plan = (struct http_plan){0};
+		call->serve(call);
+	}
+}
+
+void call_reject(struct store_call *call, struct http_problem problem)
+{
+	if (call->is_fenced && call->n_switches < SWITCHES_MAX) {
+		switch_encoding(call);
+		return;
+	}
+	if (call->lacks_quorum && call->allows_stale && !call->is_stale) {
+		call->is_stale = true;
+		call->lacks_quorum = false;
+		call->problem = NO_PROBLEM;
+		call->read(call);
+		return;
+	}
+	http_reject(call->http, problem);
+}
+
+bool call_rejected(struct store_call *call, struct http_problem problem)
+{
+	if (problem.status != 0)
+		call_reject(call, problem);
+	return problem.status != 0;
+}
+
+static bool names_lease_limit(struct line_word text)
+{
+	return text.size > 0 && memmem(text.data, text.size, "leases", strlen("leases")) != NULL;
+}
+
+/* The bridge's texts for these errors give advice in terms of the line protocol or of raft.conf. */
+static struct line_word error_text(const struct store_call *call, const struct link_line *line)
+{
+	if (line_word_is(&line->key, "no_quorum"))
+		return word_of(call->is_stale
+				       ? "no member replied in time; try again later, or use another host"
+				       : "no leader with a quorum replied in time; try again later. A read with ?stale needs no quorum");
+	if (line_word_is(&line->key, "quota"))
+		return word_of("the write exceeds the quota of this application; delete keys, or ask the operator to raise it");
+	if (line_word_is(&line->key, "store_full") && !names_lease_limit(line->value))
+		return word_of("the store is full; delete keys, or destroy sessions that are no longer needed");
+	if (line_word_is(&line->key, "busy"))
+		return word_of("the cluster is overloaded or slow, or too few members run to set a TTL; try again later");
+	if (line_word_is(&line->key, "disk_full"))
+		return word_of("the leader's disk is full, or its data was deleted; tell the operator, and try again later");
+	if (line_word_is(&line->key, "too_big") && word_begins(line->value, word_of("clear ")))
+		return word_of("the tree has grown beyond 1000 keys or 16 MiB; use DELETE with ?recurse");
+	if (call->is_fenced || (call->n_switches > 0 && line_word_is(&line->key, "bad_request")))
+		return word_of("the bridge or a member is too old for this request; use another host, or ask the operator to upgrade it");
+	return line->value;
+}
+
+bool call_record_error(struct store_call *call, const struct link_line *line, bool is_write)
+{
+	/* These codes promise that nothing was written. Any other code, also one of a later release, leaves a write in doubt. */
+	static const struct {
+		const char *code;
+		int status;
+	} definite[] = {{"denied", 403}, {"too_big", 413},   {"no_quorum", 500},  {"busy", 500},	{"disk_full", 500},
+			{"quota", 500},	 {"no_bridge", 500}, {"store_full", 500}, {"bad_request", 500}, {"unknown_command", 500}};
+	if (line->kind != LINK_ERROR && line->kind != LINK_CLOSED)
+		return false;
+	if (call->problem.status != 0)
+		return true;
+	int status = 0;
+	for (size_t k = 0; k < sizeof definite / sizeof *definite; k++)
+		if (line_word_is(&line->key, definite[k].code))
+			status = definite[k].status;
+	call->http->in_doubt |= is_write && status == 0;
+	call->is_fenced = line_word_is(&line->key, "unknown_command");
+	call->lacks_quorum = line_word_is(&line->key, "no_quorum");
+	struct line_word cause = error_text(call, line);
+	char text[512];
+	(void)snprintf(text, sizeof text, "%s%.*s (%.*s)", status == 413 ? "the request is too large: " : "", (int)cause.size, cause.data,
+		       (int)line->key.size, line->key.data);
+	call->problem = (struct http_problem){status != 0 ? status : 500, (const char *)arena_copy(&call->http->arena, word_of(text)).data};
+	return true;
+}
+
+void call_record_read(struct store_call *call, const struct link_line *line)
+{
+	if (call_record_error(call, line, false))
+		return;
+	call->reads_differ |= call->revision != 0 && call->revision != line->revision;
+	call->revision = line->revision;
+}
+
+struct line_word call_keep(struct store_call *call, struct line_word word)
+{
+	if (call->problem.status == 0 && budget_is_short(word.size))
+		call->problem = budget_memory_problem;
+	return call->problem.status == 0 ? arena_copy(&call->scratch, word) : (struct line_word){0};
+}

@@ -1,0 +1,26 @@
+/* Reads the changes under a prefix between two revisions, with a short-lived watch. */
+#ifndef RAFT_KV_BRIDGE_HTTP_STORE_CATCH_UP_H
+#define RAFT_KV_BRIDGE_HTTP_STORE_CATCH_UP_H
+
+#include "bridge/http/store/lanes.h"
+
+#include <sys/queue.h>
+
+struct list_catch_up {
+	struct bridge_link link; /* It comes first, so that the link's handler finds this structure. */
+	TAILQ_ENTRY(list_catch_up) in_queue;
+
+	/* The caller sets these fields. */
+	struct line_word prefix;
+	bool has_details;
+	uint64_t after, until;
+	lane_handler handler;
+	struct store_call *call;
+	void *context;
+};
+
+/* The handler gets each LINK_PUT and LINK_DELETE, and then one LINK_AT or an error. The structure must stay valid until then. */
+void catch_up_start(struct list_catch_up *catch_up);
+void catch_up_report_outage(bool only_urgent); /* Ends them with an error, because a running watch is silent without a quorum. */
+
+#endif

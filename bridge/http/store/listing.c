@@ -1,0 +1,383 @@
+/*
+ * The pages of a scan can have different revisions. The listing then catches up: it applies all changes between its oldest page and its
+ * newest one, which gives exactly the state at the newest.
+ *
+ * A list of names with a separator keeps one key of each subfolder as the proof that it exists, and skips the others.
+ */
+#include "bridge/http/store/listing.h"
+
+#include "bridge/http/store/catch_up.h"
+#include "bridge/http/store/transaction.h"
+#include "common/base/assert.h"
+#include "common/base/bytes.h"
+#include "common/base/minmax.h"
+#include "kv/store/commands/range.h"
+
+#define ATTEMPTS_MAX 8u
+#define CATCH_UP_PAGES 16u /* A long listing catches up this often, so it needs only recent history. */
+/* A page that runs into a large subfolder is wasted from there on. So its length follows the number of names on the previous page. */
+#define FOLDER_PAGE_MIN 64u
+#define FOLDER_PAGE_GROWTH 8u
+
+#define PART_KEYS 0u /* The other parts are the encoding's listed folders. */
+
+struct listing_part {
+	struct key_set keys;
+	struct list_catch_up catch_up;
+	struct line_word prefix;
+	bool has_values, has_details, is_complete;
+	unsigned n_page_names;
+	/* The next page begins after the cursor, or at it if a subfolder was skipped. */
+	bool has_skipped;
+	size_t cursor_size;
+	uint8_t cursor[KV_KEY_SIZE_MAX];
+};
+
+/* The state of one attempt, which lives in the scratch arena. */
+struct listing_attempt {
+	unsigned n_parts, n_pages;
+	uint64_t first_revision; /* This is the revision of the oldest page. */
+	uint64_t caught_up;	 /* The keys have all changes up to this revision. */
+	unsigned n_doubtful;	 /* This many subfolders have lost the key that stood for them. */
+	bool has_changes, must_restart;
+	struct listing_part parts[];
+};
+
+enum listing_content { LISTING_NAMES, LISTING_VALUES, LISTING_ENTRIES };
+
+struct listing {
+	struct line_word prefix, separator;
+	enum listing_content content;
+	store_step meanwhile;
+	struct listing_attempt *attempt;
+};
+
+static void advance(struct store_call *call);
+
+/* Collecting keys -------------------------------------------------------------------------------------- */
+
+/* Returns the size of the key up to the end of the first separator after the prefix, or 0 if the key is in no subfolder. */
+static size_t subfolder_size(const struct listing *listing, struct line_word key)
+{
+	struct line_word separator = listing->separator, rest = word_after(key, min_u64(listing->prefix.size, key.size));
+	const uint8_t *found = separator.size > 0 ? memmem(rest.data, rest.size, separator.data, separator.size) : NULL;
+	return found != NULL ? (size_t)(found - key.data) + separator.size : 0;
+}
+
+static bool is_hidden(const struct listing_part *part, struct line_word key)
+{
+	return key_is_reserved(key) && !key_is_reserved(part->prefix);
+}
+
+static void check_size(struct store_call *call)
+{
+	const struct listing_attempt *attempt = call->listing->attempt;
+	size_t size = 0;
+	for (unsigned k = 0; k < attempt->n_parts; k++)
+		size += attempt->parts[k].keys.size;
+	if (call->listing->content != LISTING_NAMES)
+		size += attempt->parts[PART_KEYS].keys.n_keys * sizeof(struct http_entry);
+	if (size > budget_list_max())
+		call->problem = budget_list_problem();
+	else if (budget_is_short(size))
+		call->problem = budget_memory_problem;
+}
+
+/* Applies a LINK_KEY, LINK_PUT or LINK_DELETE. */
+static void apply_line(struct store_call *call, struct listing_part *part, const struct link_line *line)
+{
+	const struct listing *listing = call->listing;
+	if (call->problem.status != 0 || is_hidden(part, line->key))
+		return;
+	listing->attempt->has_changes |= line->kind != LINK_KEY;
+	size_t folder_size = subfolder_size(listing, line->key);
+	struct line_word name = {line->key.data, folder_size > 0 ? folder_size : line->key.size};
+	struct listed_key *known = folder_size > 0 || line->kind == LINK_DELETE ? key_set_find(&part->keys, name) : NULL;
+	if (line->kind != LINK_DELETE) {
+		if (known != NULL && !known->is_deleted)
+			return;
+		listing->attempt->n_doubtful -= known != NULL;
+		part->n_page_names += line->kind == LINK_KEY;
+		key_set_put(&part->keys, line, name.size, part->has_values);
+		check_size(call);
+	} else if (known != NULL && folder_size == 0) {
+		key_set_remove(&part->keys, known);
+	} else if (known != NULL && !known->is_deleted && word_equals((struct line_word){known->bytes, known->key_size}, line->key)) {
+		known->is_deleted = true;
+		listing->attempt->n_doubtful++;
+	}
+}
+
+/* Pages and changes ------------------------------------------------------------------------------------ */
+
+/* Returns false if no key can follow. */
+static bool move_cursor(const struct listing *listing, struct listing_part *part, struct line_word last)
+{
+	size_t skipped_size = subfolder_size(listing, last);
+	if (is_hidden(part, last))
+		skipped_size = reserved_folder_size(last);
+	part->has_skipped = skipped_size > 0;
+	put_bytes(part->cursor, last.data, last.size);
+	part->cursor_size = part->has_skipped ? kv_prefix_end(last.data, skipped_size, part->cursor) : last.size;
+	return part->cursor_size > 0 && word_begins((struct line_word){part->cursor, part->cursor_size}, part->prefix);
+}
+
+/* Handles the lines of both pages and catch-ups. */
+static void on_line(struct store_call *call, void *context, const struct link_line *line)
+{
+	struct listing_attempt *attempt = call->listing->attempt;
+	struct listing_part *part = context;
+	if (line->kind == LINK_KEY || line->kind == LINK_PUT || line->kind == LINK_DELETE) {
+		apply_line(call, part, line);
+		return;
+	}
+	if (line->kind == LINK_ERROR && line_word_is(&line->key, "compacted")) {
+		attempt->must_restart = true;
+	} else if (!call_record_error(call, line, false) && line->kind != LINK_AT) {
+		part->is_complete = line->kind != LINK_MORE || !move_cursor(call->listing, part, line->key);
+		attempt->first_revision = min_u64(attempt->first_revision, line->revision);
+		attempt->caught_up = min_u64(attempt->caught_up, line->revision);
+		call->revision = max_u64(call->revision, line->revision);
+	}
+	if (--call->n_pending == 0)
+		advance(call);
+}
+
+static void request_page(struct store_call *call, struct listing_part *part)
+{
+	uint8_t end[KV_KEY_SIZE_MAX];
+	struct line_word cursor = {part->cursor, part->cursor_size};
+	struct evbuffer *out = call_read(call, LANE_LISTS, part->has_skipped ? "range" : "scan", on_line, part);
+	append_text(out, part->has_values ? "" : " -k");
+	append_text(out, part->has_details ? " -x" : "");
+	if (!part->has_skipped && cursor.size > 0) {
+		append_text(out, " -a");
+		write_word(out, cursor);
+	}
+	append_text(out, " --");
+	write_word(out, part->has_skipped ? cursor : part->prefix);
+	if (part->has_skipped)
+		write_word(out, (struct line_word){end, kv_prefix_end(part->prefix.data, part->prefix.size, end)});
+	if (call->listing->separator.size > 0)
+		write_number(out, max_u64(FOLDER_PAGE_MIN, (uint64_t)FOLDER_PAGE_GROWTH * part->n_page_names));
+	append_text(out, "\n");
+	part->n_page_names = 0;
+	call->listing->attempt->n_pages++;
+	call->n_pending++;
+}
+
+static void on_fence_line(struct store_call *call, void *context, const struct link_line *line)
+{
+	(void)context;
+	(void)call_record_error(call, line, false);
+	if (line->kind != LINK_KEY && --call->n_pending == 0)
+		advance(call);
+}
+
+/* The store rejects this read unless it has the call's encoding. It follows each round of pages, because a conversion in the middle of a
+ * listing deletes the side keys, and the locks would then appear to be free. */
+static void request_fence(struct store_call *call)
+{
+	evbuffer_add_printf(call_read(call, LANE_LISTS, "scan", on_fence_line, NULL), " -k%s %s 1\n",
+			    call->encoding->has_leases ? " -x" : "", call->encoding->session_prefix);
+	call->n_pending++;
+}
+
+static void request_pages(struct store_call *call)
+{
+	struct listing_attempt *attempt = call->listing->attempt;
+	/* The parts are requested together, so the leader usually reads a small listing at one revision. */
+	for (unsigned k = 0; k < attempt->n_parts; k++)
+		if (!attempt->parts[k].is_complete)
+			request_page(call, &attempt->parts[k]);
+	if (call->listing->content != LISTING_NAMES)
+		request_fence(call);
+	if (call->listing->meanwhile != NULL && attempt->parts[PART_KEYS].keys.n_keys > 0) {
+		lanes_flush();
+		call->listing->meanwhile(call);
+	}
+}
+
+static void request_changes(struct store_call *call)
+{
+	struct listing_attempt *attempt = call->listing->attempt;
+	for (struct listing_part *part = attempt->parts; part < attempt->parts + attempt->n_parts; part++) {
+		part->catch_up = (struct list_catch_up){.prefix = part->prefix,
+							.has_details = part->has_details,
+							.after = attempt->caught_up,
+							.until = call->revision,
+							.handler = on_line,
+							.call = call,
+							.context = part};
+		catch_up_start(&part->catch_up);
+		call->n_pending++;
+	}
+	attempt->caught_up = call->revision;
+	attempt->n_pages = 0;
+}
+
+/* The result ------------------------------------------------------------------------------------------- */
+
+static void add_companions(struct store_call *call, struct http_entry *entry)
+{
+	const struct listing_attempt *attempt = call->listing->attempt;
+	for (unsigned k = 1; k < attempt->n_parts; k++) {
+		uint8_t name[2 * KV_KEY_SIZE_MAX];
+		struct line_word folder = word_of(call->encoding->listed_folders[k - 1].prefix);
+		put_bytes(name, folder.data, folder.size);
+		put_bytes(name + folder.size, entry->key.data, entry->key.size);
+		const struct listed_key *key =
+			key_set_find(&attempt->parts[k].keys, (struct line_word){name, folder.size + entry->key.size});
+		if (key == NULL)
+			continue;
+		struct link_line line = {.kind = LINK_KEY,
+					 .revision = key->revision,
+					 .key = key->name,
+					 .value = arena_copy(&call->scratch, listed_value(key))};
+		call->encoding->add_line(&call->scratch, entry, &line);
+	}
+	if (entry->companions != NULL)
+		call->encoding->add_line(&call->scratch, entry, &(struct link_line){.kind = LINK_OK});
+}
+
+static void fill_entry(struct http_entry *entry, const struct listed_key *key)
+{
+	entry->exists = true;
+	entry->key = key->name;
+	entry->value = listed_value(key);
+	entry->revision = key->revision;
+	entry->flags = key->flags;
+	entry->lock_index = key->lock_index;
+	entry->holder = listed_holder(key);
+}
+
+static void add_entry(void *arg, const struct listed_key *key)
+{
+	struct store_call *call = arg;
+	struct http_entry *entry = &call->plan.entries[call->plan.n_entries++];
+	fill_entry(entry, key);
+	add_companions(call, entry);
+}
+
+bool listing_is_revised(const struct store_call *call)
+{
+	const struct listing_attempt *attempt = call->listing->attempt;
+	return call->n_attempts > 1 || attempt->has_changes || attempt->n_parts > 1;
+}
+
+bool listing_predict(const struct store_call *call, unsigned index, struct http_entry *ret)
+{
+	const struct key_set *keys = &call->listing->attempt->parts[PART_KEYS].keys;
+	if (listing_is_revised(call) || index >= keys->n_scanned)
+		return false;
+	*ret = (struct http_entry){0};
+	fill_entry(ret, keys->scanned[index]);
+	return true;
+}
+
+static void clear_keys(struct listing_attempt *attempt)
+{
+	for (unsigned k = 0; k < attempt->n_parts; k++)
+		key_set_clear(&attempt->parts[k].keys);
+}
+
+/* The result points into the keys. `done` may free the call, so they are released through a copy of the set. */
+static void finish(struct store_call *call)
+{
+	struct listing_attempt *attempt = call->listing->attempt;
+	struct key_set keys = attempt->parts[PART_KEYS].keys;
+	if (call->listing->content == LISTING_NAMES) {
+		/* A doubtful subfolder is listed, but with an index from before the deletion, so the next blocking query returns at once.
+		 */
+		if (attempt->n_doubtful > 0)
+			call->revision = attempt->first_revision;
+		call->done(call);
+		key_set_clear(&keys);
+		return;
+	}
+	call->plan.entries = arena_get(&call->scratch, keys.n_keys * sizeof *call->plan.entries);
+	key_set_visit(&keys, add_entry, call);
+	attempt->parts[PART_KEYS].keys = (struct key_set){0};
+	clear_keys(attempt);
+	if (!transaction_complete_expiry(call))
+		call->done(call);
+	key_set_clear(&keys);
+}
+
+/* Takes the next step, when no request is outstanding. */
+static void advance(struct store_call *call)
+{
+	struct listing_attempt *attempt = call->listing->attempt;
+	bool is_complete = true, is_behind = attempt->caught_up < call->revision;
+	for (unsigned k = 0; k < attempt->n_parts; k++)
+		is_complete &= attempt->parts[k].is_complete;
+	/* Catching up needs a quorum, so a stale listing first tries to get all its pages at one revision. */
+	bool is_inexact = is_behind ? call->is_stale : is_complete && attempt->n_doubtful > 0;
+	attempt->must_restart |= is_inexact && call->n_attempts < ATTEMPTS_MAX;
+	if (attempt->must_restart && call->n_attempts >= ATTEMPTS_MAX && call->problem.status == 0)
+		call->problem = (struct http_problem){500, "the members compact their logs faster than this list is read; try again later"};
+	if (call->problem.status != 0 || attempt->must_restart) {
+		clear_keys(attempt);
+		(call->problem.status != 0 ? call->done : call->retry)(call);
+	} else if (is_behind && (is_complete || attempt->n_pages >= CATCH_UP_PAGES)) {
+		request_changes(call);
+	} else if (is_complete) {
+		finish(call);
+	} else {
+		request_pages(call);
+	}
+}
+
+static void start_attempt(struct store_call *call)
+{
+	struct listing *listing = call->listing;
+	bool has_entries = listing->content == LISTING_ENTRIES;
+	unsigned n_parts = 1 + (has_entries && key_fits_companions(listing->prefix) ? call->encoding->n_listed_folders : 0);
+	arena_release(&call->scratch);
+	struct listing_attempt *attempt = listing->attempt = arena_get(&call->scratch, sizeof *attempt + n_parts * sizeof *attempt->parts);
+	attempt->n_parts = n_parts;
+	attempt->first_revision = attempt->caught_up = UINT64_MAX;
+	attempt->parts[PART_KEYS].prefix = listing->prefix;
+	attempt->parts[PART_KEYS].has_values = listing->content != LISTING_NAMES;
+	attempt->parts[PART_KEYS].has_details = has_entries && call->encoding->has_leases;
+	for (unsigned k = 1; k < n_parts; k++) {
+		const struct companion_folder *folder = &call->encoding->listed_folders[k - 1];
+		attempt->parts[k].prefix = arena_join(&call->scratch, folder->prefix, listing->prefix);
+		attempt->parts[k].has_values = folder->has_values;
+	}
+	call->plan.n_entries = 0;
+	call->revision = 0;
+	call->n_attempts++;
+	advance(call);
+}
+
+static void start(struct store_call *call, struct listing listing, store_step done)
+{
+	call->listing = arena_get(&call->http->arena, sizeof *call->listing);
+	*call->listing = listing;
+	call->done = done;
+	call->retry = start_attempt;
+	call->n_attempts = 0;
+	start_attempt(call);
+}
+
+void listing_run_values(struct store_call *call, struct line_word prefix, store_step done)
+{
+	start(call, (struct listing){.prefix = prefix, .content = LISTING_VALUES}, done);
+}
+
+void listing_run_entries(struct store_call *call, struct line_word prefix, store_step meanwhile, store_step done)
+{
+	start(call, (struct listing){.prefix = prefix, .content = LISTING_ENTRIES, .meanwhile = meanwhile}, done);
+}
+
+void listing_run_names(struct store_call *call, struct line_word prefix, struct line_word separator, store_step done)
+{
+	start(call, (struct listing){.prefix = prefix, .separator = separator, .content = LISTING_NAMES}, done);
+}
+
+const struct key_set *listing_names(const struct store_call *call)
+{
+	raft_assert(call->listing->content == LISTING_NAMES);
+	return &call->listing->attempt->parts[PART_KEYS].keys;
+}

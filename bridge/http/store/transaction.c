@@ -1,0 +1,233 @@
+#include "bridge/http/store/transaction.h"
+
+#include "bridge/http/store/quorum.h"
+#include "bridge/http/store/tree_read.h"
+
+/* An attempt fails only because another write has succeeded, so this limit is reached only under extreme contention. */
+#define ATTEMPTS_MAX 200u
+
+const char transaction_contended[] = "other clients keep changing these keys; try again";
+
+static enum lane_id lane_for(const struct http_plan *plan, bool writes)
+{
+	size_t size = 0;
+	for (unsigned k = 0; k < plan->n_operations; k++)
+		size += plan->operations[k].value.size;
+	if (plan->n_operations == 0)
+		return writes ? LANE_SESSIONS : LANE_SESSION_READS;
+	return !writes ? LANE_READS : size > SMALL_SIZE_MAX ? LANE_LARGE_WRITES : LANE_WRITES;
+}
+
+static void on_expiry_reply(struct store_call *call, void *context, const struct link_line *line)
+{
+	(void)context;
+	call->expiry_failed |= line->kind != LINK_OK && line->kind != LINK_MISMATCH;
+	if (--call->n_pending == 0)
+		call->retry(call);
+}
+
+bool transaction_complete_expiry(struct store_call *call)
+{
+	for (unsigned k = 0; !call->expiry_failed && !call->is_stale && k < call->plan.n_entries; k++) {
+		if (!call->plan.entries[k].expired)
+			continue;
+		call->encoding->write_expiry(lane_request(LANE_WRITES, on_expiry_reply, call, NULL), &call->plan.entries[k]);
+		call->n_pending++;
+	}
+	return call->n_pending > 0;
+}
+
+/* `context` is not NULL if the request writes. */
+static void on_commit_reply(struct store_call *call, void *context, const struct link_line *line)
+{
+	if (line->kind == LINK_MISMATCH) {
+		call->retry(call);
+		return;
+	}
+	if (!call_record_error(call, line, context != NULL))
+		call->revision = line->revision;
+	call->done(call);
+}
+
+static void commit(struct store_call *call, bool writes)
+{
+	enum lane_id lane = lane_for(&call->plan, writes);
+	struct evbuffer *out =
+		writes ? lane_request(lane, on_commit_reply, call, call) : call_read(call, lane, "txn", on_commit_reply, NULL);
+	if (writes)
+		append_text(out, "txn");
+	call->encoding->write_commit(out, &call->plan, writes);
+}
+
+static void evaluate(struct store_call *call)
+{
+	struct http_plan *plan = &call->plan;
+	if (call->problem.status != 0) {
+		call->done(call);
+		return;
+	}
+	size_t stored_size = 0, reply_size = 0;
+	for (unsigned k = 0; k < plan->n_entries; k++)
+		stored_size += plan->entries[k].value.size;
+	if (transaction_complete_expiry(call))
+		return;
+	plan->held_max = call->encoding->held_max;
+	bool writes = plan_evaluate(&call->scratch, plan);
+	for (unsigned k = 0; k < plan->n_operations; k++) {
+		const struct http_operation *operation = &plan->operations[k];
+		for (unsigned n = 0; n < operation->n_results; n++)
+			reply_size += operation->results[n].key.size + operation->results[n].value.size;
+	}
+	bool has_trees = plan_count_trees(plan) > 0;
+	stored_size += has_trees ? TREE_SIZE_MAX : 0; /* A tree can grow to this size before the commit. */
+	if (stored_size > PLAN_SIZE_MAX || reply_size > PLAN_SIZE_MAX)
+		call->problem = (struct http_problem){413, "the values of these keys are too large together: the limit is 60 MiB"};
+	else if (budget_is_short(reply_size))
+		call->problem = budget_memory_problem;
+	/* Several operations that write nothing must still have seen one state, which a transaction of only conditions confirms. */
+	if (call->problem.status == 0 && (writes || ((plan->n_operations > 1 || has_trees) && call->reads_differ)))
+		commit(call, writes);
+	else
+		call->done(call);
+}
+
+/* Ends a reading `txn` with an operation that the store rejects unless it has the call's encoding. It adds one line to the reply. */
+static void write_fence(struct evbuffer *out, const struct store_call *call)
+{
+	append_text(out, call->encoding->read_operation);
+	write_word(out, word_of(call->encoding->session_prefix));
+	append_text(out, "\n");
+}
+
+static bool is_fence_line(const struct store_call *call, const struct link_line *line)
+{
+	return line->kind == LINK_KEY && line_word_is(&line->key, call->encoding->session_prefix);
+}
+
+static void on_entry_line(struct store_call *call, void *context, const struct link_line *line)
+{
+	if (is_fence_line(call, line))
+		return;
+	struct link_line kept = *line;
+	kept.value = call_keep(call, line->value);
+	call->encoding->add_line(&call->scratch, context, &kept);
+	if (line->kind == LINK_KEY)
+		return;
+	call_record_read(call, line);
+	if (--call->n_pending == 0)
+		evaluate(call);
+}
+
+static void on_delay_line(struct store_call *call, void *context, const struct link_line *line)
+{
+	struct http_entry *entry = context;
+	entry->delayed = line->kind == LINK_MISMATCH;
+	if (!entry->delayed)
+		call_record_read(call, line);
+	if (--call->n_pending == 0)
+		evaluate(call);
+}
+
+static void read_delay(struct store_call *call, struct http_entry *entry)
+{
+	struct evbuffer *out = call_read(call, lane_for(&call->plan, false), "txn", on_delay_line, entry);
+	call->encoding->write_undelayed(out, entry);
+	append_text(out, "\n");
+	call->n_pending++;
+}
+
+/* Each key has a request of its own, because one transaction returns at most 1 MiB. */
+static void read_keys(struct store_call *call)
+{
+	struct http_plan *plan = &call->plan;
+	plan_list_entries(plan);
+	for (struct http_entry *entry = plan->entries; call->problem.status == 0 && entry < plan->entries + plan->n_entries; entry++) {
+		if (entry->exists) /* It was read with a tree. */
+			continue;
+		struct evbuffer *out = call_read(call, lane_for(plan, false), "txn", on_entry_line, entry);
+		call->encoding->write_read(out, entry);
+		write_fence(out, call);
+		call->n_pending++;
+		if (entry->wanted && call->encoding->write_undelayed != NULL)
+			read_delay(call, entry);
+	}
+	if (call->n_pending == 0)
+		evaluate(call);
+}
+
+static void read_entries(struct store_call *call)
+{
+	plan_begin_entries(&call->scratch, &call->plan);
+	tree_read_run(call, read_keys);
+}
+
+static void read_session_record(struct store_call *call, const struct link_line *line)
+{
+	if (line->revision == 0 || is_fence_line(call, line))
+		return;
+	if (!call->encoding->read_session(&call->scratch, &call->plan.session, line))
+		call->problem = (struct http_problem){500, "invalid session: its record was overwritten; create a new session"};
+}
+
+static void on_session_line(struct store_call *call, void *context, const struct link_line *line)
+{
+	const struct http_plan *plan = &call->plan;
+	(void)context;
+	if (line->kind == LINK_KEY) {
+		read_session_record(call, line);
+		return;
+	}
+	if (plan->action != PLAN_SESSION_NONE || line->kind != LINK_OK)
+		call_record_read(call, line);
+	if (call->problem.status == 0 && call->encoding->check_plan != NULL)
+		call->problem = call->encoding->check_plan(plan);
+	read_entries(call);
+}
+
+/* A plan that creates a session or has trees makes this read too, because it must know that its encoding is the store's. */
+static void read_session(struct store_call *call)
+{
+	struct http_plan *plan = &call->plan;
+	struct evbuffer *out = call_read(call, lane_for(plan, false), "txn", on_session_line, NULL);
+	if (plan->action != PLAN_SESSION_CREATE)
+		plan->session = (struct http_session){.id = plan->session.id};
+	append_text(out, call->encoding->read_operation);
+	write_key(out, call->encoding->session_prefix, plan->session.id);
+	append_text(out, "\n");
+}
+
+static void attempt(struct store_call *call)
+{
+	arena_release(&call->scratch);
+	call->revision = 0;
+	call->reads_differ = false;
+	if (call->n_attempts++ == ATTEMPTS_MAX) {
+		call->problem = (struct http_problem){500, transaction_contended};
+		call->done(call);
+	} else if (call->plan.action == PLAN_SESSION_NONE && plan_count_trees(&call->plan) == 0) {
+		read_entries(call);
+	} else {
+		read_session(call);
+	}
+}
+
+void transaction_run(struct store_call *call, store_step done)
+{
+	call->done = done;
+	call->retry = attempt;
+	call->n_attempts = 0;
+	attempt(call);
+}
+
+void transaction_put(struct store_call *call, store_step done)
+{
+	/* An encoding is first tried with a read, because a write that the store rejects delays the other writes of the bridge. So is a
+	 * quorum that has been silent, because a failed read proves that nothing was written, while a failed write leaves that in doubt. */
+	if (call->plan.operations->verb != VERB_SET || call->encoding->write_put == NULL || call->n_switches > 0 || !quorum_is_recent()) {
+		transaction_run(call, done);
+		return;
+	}
+	call->done = done;
+	call->retry = attempt;
+	call->encoding->write_put(lane_request(lane_for(&call->plan, true), on_commit_reply, call, call), call->plan.operations);
+}

@@ -1,0 +1,67 @@
+/* Reads the keys under the prefixes of get-tree and delete-tree. The pages need not be of one revision, because the commit checks them. */
+#include "bridge/http/store/tree_read.h"
+
+#define KEY_OVERHEAD_MAX 128u /* The store counts at most this much for a key, beside its name and value. */
+
+struct tree_read {
+	store_step done;
+	unsigned operation; /* This is the index of the operation whose prefix is being read. */
+	unsigned n_keys;
+	size_t size;
+};
+
+static void request_page(struct store_call *call, struct tree_read *tree, struct line_word after);
+
+static void add_key(struct store_call *call, struct tree_read *tree, const struct link_line *line)
+{
+	tree->size += line->key.size + line->value.size + KEY_OVERHEAD_MAX;
+	if (++tree->n_keys > TREE_KEYS_MAX || tree->size > TREE_SIZE_MAX) {
+		call->problem =
+			(struct http_problem){413, "the trees of this transaction are too large: the limit is 1000 keys and 16 MiB; "
+						   "use GET or DELETE with ?recurse"};
+		return;
+	}
+	struct http_entry *entry = plan_reset_entry(&call->plan, arena_copy(&call->scratch, line->key));
+	entry_read_details(&call->scratch, entry, line);
+	entry->value = call_keep(call, line->value);
+}
+
+static void on_page_line(struct store_call *call, void *context, const struct link_line *line)
+{
+	struct tree_read *tree = context;
+	if (line->kind == LINK_KEY) {
+		add_key(call, tree, line);
+		return;
+	}
+	call_record_read(call, line);
+	tree->operation += line->kind != LINK_MORE;
+	request_page(call, tree, line->kind == LINK_MORE ? line->key : (struct line_word){0});
+}
+
+static void request_page(struct store_call *call, struct tree_read *tree, struct line_word after)
+{
+	const struct http_plan *plan = &call->plan;
+	while (tree->operation < plan->n_operations && !verb_has_prefix(plan->operations[tree->operation].verb))
+		tree->operation++;
+	if (tree->operation == plan->n_operations || call->problem.status != 0) {
+		tree->done(call);
+		return;
+	}
+	struct evbuffer *out = call_read(call, LANE_LISTS, "scan", on_page_line, tree);
+	append_text(out, " -x");
+	if (after.size > 0) {
+		append_text(out, " -a");
+		write_word(out, after);
+	}
+	append_text(out, " --");
+	write_word(out, plan->operations[tree->operation].key);
+	write_number(out, TREE_KEYS_MAX + 1 - tree->n_keys);
+	append_text(out, "\n");
+}
+
+void tree_read_run(struct store_call *call, store_step done)
+{
+	struct tree_read *tree = arena_get(&call->scratch, sizeof *tree);
+	tree->done = done;
+	request_page(call, tree, (struct line_word){0});
+}

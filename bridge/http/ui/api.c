@@ -1,0 +1,53 @@
+#include "bridge/http/ui/api.h"
+
+#include "bridge/http/store/routes.h"
+#include "bridge/http/ui/ui.h"
+
+#define UI_API "/ui/api/"
+
+static struct line_word option_or_empty(const struct http_target *target, const char *name)
+{
+	return target_has(target, name) ? target_option(target, name) : word_of("");
+}
+
+static struct http_problem prepare(struct store_call *call)
+{
+	const struct http_target *target = &call->http->target;
+	struct ui_request *request = call->state = arena_get(&call->http->arena, sizeof *request);
+	call->key = option_or_empty(target, "key");
+	request->from = option_or_empty(target, "from");
+	request->text = option_or_empty(target, "text");
+	if (!target_number(target, "cas", &request->cas))
+		return bad_request("cas must be a revision, or 0 for a key that must not exist");
+	return NO_PROBLEM;
+}
+
+static enum http_audience audience(struct line_word path)
+{
+	if (ui_is_file(path))
+		return AUDIENCE_PUBLIC;
+	return word_begins(path, word_of("/ui/")) ? AUDIENCE_BROWSERS : AUDIENCE_CLIENTS;
+}
+
+static const struct store_route routes[] = {
+	{UI_API "access", .put = ui_probe_access},
+	{UI_API "key", .get = ui_get_key, .put = ui_save_key, .delete = ui_delete_key},
+	{UI_API "folder", .get = ui_list_folder},
+	{UI_API "search", .get = ui_search},
+	{UI_API "identity", .get = ui_get_identity},
+	{UI_API "count", .get = ui_count_folder},
+	{UI_API "delete-batch", .put = ui_delete_batch},
+	{UI_API "sessions", .get = ui_list_sessions},
+	{0},
+};
+
+static bool serve(struct http_call *http)
+{
+	if (ui_is_file(http->target.path)) {
+		ui_serve_file(http);
+		return true;
+	}
+	return store_routes_serve(http, routes, prepare);
+}
+
+const struct http_api ui_api = {.serve = serve, .audience = audience};

@@ -1,0 +1,24 @@
+/* Asks the bridge which cluster and application the page shows. That needs no quorum. */
+#include "bridge/http/ui/ui.h"
+
+#include "common/json/json.h"
+
+/* An older bridge cannot tell, and then the names are empty. The page's other requests report any other error. */
+static void on_line(struct store_call *call, void *context, const struct link_line *line)
+{
+	const struct link_line unknown = {.key = word_of(""), .value = word_of(""), .prefix = word_of("")};
+	const struct link_line *identity = line->kind == LINK_IDENTITY ? line : &unknown;
+	struct json json = http_json(call->http);
+	(void)context;
+	json_begin_object(&json, NULL);
+	json_text(&json, "cluster", identity->key.data, identity->key.size);
+	json_text(&json, "application", identity->value.data, identity->value.size);
+	json_base64(&json, "prefix", identity->prefix.data, identity->prefix.size);
+	json_end_object(&json);
+	http_reply_json(call->http);
+}
+
+void ui_get_identity(struct store_call *call)
+{
+	append_text(lane_request(LANE_STALE, on_line, call, NULL), "whoami\n");
+}

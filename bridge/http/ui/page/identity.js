@@ -1,0 +1,20 @@
+// Says which cluster and application the page shows. Through a tunnel, all of them have the same address.
+import { read } from "./api.js";
+import { setText } from "./dom.js";
+
+const UNKNOWN = { cluster: "", application: "", prefix: "" };
+let identity = UNKNOWN;
+
+// Returns null if the bridge has not told, as one of 0.7 cannot.
+export const storePrefix = () => (identity.cluster ? atob(identity.prefix) : null);
+export const readIdentity = () => read("identity", { stale: "1" });
+
+export function showIdentity(found = UNKNOWN) {
+	identity = found;
+	const parts = ["cluster", "application"].filter((kind) => identity[kind]).map((kind) => `${kind} ${identity[kind]}`);
+	setText("identity", parts.join(", "));
+}
+
+export function setTitle(subject) {
+	document.title = [subject, identity.application, identity.cluster, "raft-kv"].filter(Boolean).join(" · ");
+}
