@@ -1,0 +1,34 @@
+/* A call is one request to the agent, from its arrival to its reply. */
+#ifndef RAFT_KV_BRIDGE_AGENT_API_CALL_H
+#define RAFT_KV_BRIDGE_AGENT_API_CALL_H
+
+#include "bridge/agent/api/callers.h"
+#include "bridge/http/base/target.h"
+#include "common/json/buffer.h"
+
+#include <event2/http.h>
+
+struct api_call {
+	struct evhttp_request *request;
+	int fd;
+	struct api_caller *caller;
+	struct arena arena;
+	struct http_target target;
+	const char *subject; /* This is the rest of the path after the route: a name, an ID or a state. */
+	uint64_t index, wait_ms;
+	uint64_t maintenance_version; /* The reply to a drain waits until this is saved. */
+};
+
+struct api_call *api_call_new(struct evhttp_request *request);
+const char *api_option(const struct api_call *call, const char *name); /* A missing option is empty. */
+bool api_parse_flag(struct line_word text, bool *ret);		       /* An option without a value is true. */
+bool api_flag(const struct api_call *call, const char *name);	       /* A missing option is false. */
+struct evbuffer *api_output(struct api_call *call);
+void api_add_header(struct api_call *call, const char *name, const char *value);
+void api_add_number_header(struct api_call *call, const char *name, uint64_t value);
+
+/* A call ends with one of these functions, which frees it. */
+void api_reply(struct api_call *call);
+void api_reject(struct api_call *call, int status, const char *format, ...) __attribute__((format(printf, 3, 4)));
+
+#endif

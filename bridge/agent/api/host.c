@@ -1,0 +1,265 @@
+#include "bridge/agent/api/host.h"
+
+#include "bridge/agent/agent.h"
+#include "bridge/agent/api/encode.h"
+#include "bridge/agent/local/files.h"
+#include "bridge/agent/local/registry.h"
+#include "bridge/agent/local/saved_maintenance.h"
+#include "bridge/agent/monitor.h"
+#include "kv/catalog/fields.h"
+
+#include <errno.h>
+
+#define SAVE_POLL_US 10000
+
+/* Reading ---------------------------------------------------------------------------------------------- */
+
+void host_get_status(struct api_call *call)
+{
+	json_t *status = agent_status();
+	char *text = must_have(json_dumps(status, JSON_COMPACT));
+	append_text(api_output(call), text);
+	free(text);
+	json_decref(status);
+	api_reply(call);
+}
+
+/* Returns NULL for the entry of the host itself. */
+static const struct instance *instance_of(const struct local_service *service)
+{
+	return service->key != NULL ? copy_instance(agent.copy, service->key) : NULL;
+}
+
+void host_list_services(struct api_call *call)
+{
+	struct json json = json_to_buffer(api_output(call));
+	struct instance_list all = copy_instances(agent.copy);
+	json_begin_object(&json, NULL);
+	for (size_t k = 0; k < all.count; k++)
+		if (all.items[k]->is_local)
+			encode_service(&json, all.items[k]->id, all.items[k]);
+	json_end_object(&json);
+	api_reply(call);
+}
+
+void host_get_service(struct api_call *call)
+{
+	const struct local_service *service = registry_find(call->subject);
+	if (service == NULL) {
+		api_reject(call, 404, "this host has no service with this ID");
+		return;
+	}
+	struct json json = json_to_buffer(api_output(call));
+	encode_service(&json, NULL, instance_of(service));
+	api_reply(call);
+}
+
+/* Unlike the copy, the registry has the note of the latest heartbeat, and the checks of a host without services. */
+static void write_checks(struct json *json, const struct local_service *service)
+{
+	const struct instance *instance = instance_of(service);
+	for (unsigned k = 0; k < service->n_checks; k++) {
+		const struct local_check *local = service->checks[k];
+		const struct instance_check check = {.id = local->definition.id,
+						     .name = local->definition.name,
+						     .type = check_kind_name(local->definition.kind),
+						     .notes = local->definition.notes,
+						     .output = local->output,
+						     .status = local->status};
+		encode_check(json, check.id, agent.node, instance, &check);
+	}
+	const char *reason = registry_maintenance(service->definition.id);
+	if (reason == NULL)
+		return;
+	char id[DEFINITION_ID_SIZE_MAX + 32];
+	(void)snprintf(id, sizeof id, "%s%s", instance != NULL ? SERVICE_MAINTENANCE_PREFIX : NODE_MAINTENANCE_ID, service->definition.id);
+	const struct instance_check check = {.id = id,
+					     .name = instance != NULL ? SERVICE_MAINTENANCE_NAME : NODE_MAINTENANCE_NAME,
+					     .type = MAINTENANCE_TYPE,
+					     .notes = reason,
+					     .output = reason,
+					     .status = CHECK_CRITICAL};
+	encode_check(json, id, agent.node, instance, &check);
+}
+
+void host_list_checks(struct api_call *call)
+{
+	struct json json = json_to_buffer(api_output(call));
+	json_begin_object(&json, NULL);
+	for (const struct local_service *service = registry_first(); service != NULL; service = TAILQ_NEXT(service, entry))
+		write_checks(&json, service);
+	json_end_object(&json);
+	api_reply(call);
+}
+
+/* Changing --------------------------------------------------------------------------------------------- */
+
+/* An unknown ID gets 500, as in Consul 1.7. After that status for a heartbeat, clients register again. */
+static void reply_outcome(struct api_call *call, int r, const struct definition_problem *problem)
+{
+	if (r == 0)
+		api_reply(call);
+	else if (r == -EPERM)
+		api_reject(call, 403, "Permission denied: %s", problem->text);
+	else
+		api_reject(call, r == -EINVAL || r == -EDQUOT ? 400 : 500, "%s", problem->text);
+}
+
+static void serve_body(struct api_call *call, int (*apply)(const struct api_call *call, json_t *json, struct definition_problem *problem))
+{
+	struct evbuffer *body = evhttp_request_get_input_buffer(call->request);
+	struct definition_problem problem;
+	json_t *json = NULL;
+	int r = definition_load((const char *)evbuffer_pullup(body, -1), evbuffer_get_length(body), &json, &problem);
+	if (r == 0)
+		r = apply(call, json, &problem);
+	json_decref(json);
+	reply_outcome(call, r, &problem);
+}
+
+static int register_service(const struct api_call *call, json_t *json, struct definition_problem *problem)
+{
+	const char *caller = call->caller->name;
+	struct service_definition service;
+	int r = definition_parse_service(json, &service, problem);
+	if (r < 0)
+		return r;
+	r = caller_check_service(caller, service.name);
+	if (r == -EPERM)
+		definition_fail(problem, r, "this application may not register this name; run 'raftctl service allow %s %s' on this host",
+				caller, service.name);
+	else if (r < 0)
+		definition_fail(problem, r, "raft-agent cannot read %s/%s.allow: %s", agent.services_folder, caller, strerror(-r));
+	else
+		r = registry_register(caller, &service, api_flag(call, "replace-existing-checks"), problem);
+	definition_release_service(&service);
+	return r;
+}
+
+void host_register_service(struct api_call *call)
+{
+	serve_body(call, register_service);
+}
+
+void host_deregister_service(struct api_call *call)
+{
+	struct definition_problem problem;
+	int r = registry_deregister(call->caller->name, call->subject, &problem);
+	reply_outcome(call, r == -ENOENT ? 0 : r, &problem);
+}
+
+static int register_check(const struct api_call *call, json_t *json, struct definition_problem *problem)
+{
+	struct check_definition check;
+	int r = definition_parse_check(json, &check, problem);
+	if (r < 0)
+		return r;
+	r = registry_register_check(call->caller->name, &check, problem);
+	definition_release_check(&check);
+	return r;
+}
+
+void host_register_check(struct api_call *call)
+{
+	serve_body(call, register_check);
+}
+
+void host_deregister_check(struct api_call *call)
+{
+	struct definition_problem problem;
+	int r = registry_deregister_check(call->caller->name, call->subject, &problem);
+	if (r == -ENOENT &&
+	    (strcmp(call->subject, NODE_MAINTENANCE_ID) == 0 || word_begins(word_of(call->subject), word_of(SERVICE_MAINTENANCE_PREFIX))))
+		r = definition_fail(&problem, -EINVAL, "maintenance cannot be deregistered; end it with ?enable=false");
+	reply_outcome(call, r == -ENOENT ? 0 : r, &problem);
+}
+
+static int update_check(const struct api_call *call, json_t *json, struct definition_problem *problem)
+{
+	static const char *const known[] = {"status", "output", NULL};
+	struct field_reader reader = fields_open(json, "an update", known, problem);
+	enum check_status status = CHECK_CRITICAL;
+	fields_require(&reader, check_parse_status(fields_text(&reader, "status"), &status),
+		       "'status' must be passing, warning or critical");
+	const char *output = fields_text(&reader, "output");
+	int r = reader.error < 0 ? reader.error : registry_update_ttl(call->caller->name, call->subject, status, output, problem);
+	json_decref(reader.json);
+	return r;
+}
+
+void host_update_check(struct api_call *call)
+{
+	serve_body(call, update_check);
+}
+
+static void set_check_status(struct api_call *call, enum check_status status)
+{
+	struct definition_problem problem;
+	reply_outcome(call, registry_update_ttl(call->caller->name, call->subject, status, api_option(call, "note"), &problem), &problem);
+}
+
+void host_pass_check(struct api_call *call)
+{
+	set_check_status(call, CHECK_PASSING);
+}
+
+void host_warn_check(struct api_call *call)
+{
+	set_check_status(call, CHECK_WARNING);
+}
+
+void host_fail_check(struct api_call *call)
+{
+	set_check_status(call, CHECK_CRITICAL);
+}
+
+static void reply_when_saved(EVENT_ARGUMENTS)
+{
+	struct api_call *call = arg;
+	struct definition_problem problem;
+	int r = saved_maintenance_result(call->maintenance_version, &problem);
+	if (r == -EINPROGRESS)
+		event_base_once(agent.base, -1, EV_TIMEOUT, reply_when_saved, call, &(struct timeval){.tv_usec = SAVE_POLL_US});
+	else
+		reply_outcome(call, r, &problem);
+}
+
+/* The route for the whole host has an empty subject, which is REGISTRY_NODE. */
+void host_set_maintenance(struct api_call *call)
+{
+	struct definition_problem problem;
+	if (api_option(call, "enable")[0] == '\0') {
+		api_reject(call, 400, "the option enable must be true or false");
+		return;
+	}
+	const char *reason = api_flag(call, "enable") ? api_option(call, "reason") : NULL;
+	int r = registry_set_maintenance(call->caller->name, call->subject, reason, &problem);
+	call->maintenance_version = saved_maintenance_version();
+	if (r == 0)
+		reply_when_saved(-1, 0, call);
+	else if (r == -ENOENT)
+		api_reject(call, 404, "%s", problem.text);
+	else
+		reply_outcome(call, r, &problem);
+}
+
+int host_reread_folder(struct definition_problem *problem)
+{
+	int r = 0;
+	service_files_reload();
+	for (struct local_service *service = registry_first(), *next; r == 0 && service != NULL; service = next) {
+		next = TAILQ_NEXT(service, entry);
+		if (caller_check_service(service->owner, service->definition.name) == -EPERM)
+			r = registry_remove(service, problem);
+	}
+	return r;
+}
+
+void host_reload(struct api_call *call)
+{
+	struct definition_problem problem;
+	if (call->caller->name[0] != '\0')
+		api_reject(call, 403, "Permission denied: an application may not reload raft-agent");
+	else
+		reply_outcome(call, host_reread_folder(&problem), &problem);
+}

@@ -1,0 +1,200 @@
+/*
+ * A result keeps its index for as long as its text is the same, so no view needs a rule for the changes that concern it. A new index is
+ * the time in microseconds, and so also grows across restarts. A call waits only if it has exactly the current index. Forgetting a query,
+ * or setting the clock back, therefore costs a client one early reply, and never a missed change.
+ */
+#include "bridge/agent/api/queries.h"
+
+#include "bridge/agent/agent.h"
+#include "bridge/agent/api/name_hash.h"
+#include "bridge/agent/store/follower.h"
+#include "common/base/assert.h"
+#include "common/base/clock.h"
+#include "common/base/hash.h"
+#include "common/base/minmax.h"
+
+#define BUCKETS 1024u
+#define IDLE_QUERIES_MAX 8192u
+/* A view of all services is expensive, and every change may concern it. It collects the changes of this time. */
+#define GATHER_ALL_MS 100u
+
+struct catalog_waiter {
+	LIST_ENTRY(catalog_waiter) in_query;
+	struct catalog_query *query;
+	struct api_call *call;
+	struct event *end; /* The wait is over, or the client has closed its side of the connection. */
+};
+
+/* All calls for the same result share a query. */
+struct catalog_query {
+	LIST_ENTRY(catalog_query) in_bucket;
+	TAILQ_ENTRY(catalog_query) in_idle;
+	LIST_HEAD(, catalog_waiter) waiters;
+	struct event *refresh; /* It exists while there are waiters. Otherwise the query is in the idle list. */
+	api_view view;
+	uint64_t service_hash, request_hash, result_hash, index;
+};
+
+static LIST_HEAD(, catalog_query) buckets[BUCKETS]; /* The service selects the bucket. */
+static TAILQ_HEAD(, catalog_query) idle = TAILQ_HEAD_INITIALIZER(idle);
+static unsigned n_idle;
+static uint64_t last_index;
+
+static uint64_t hash_request(const struct api_call *call)
+{
+	const struct http_target *target = &call->target;
+	uint64_t hash = hash_seeded(target->path.data, target->path.size, api_flag(call, "passing"));
+	for (unsigned k = 0; k < target->n_options; k++)
+		if (line_word_is(&target->options[k].name, "tag") && target->options[k].value.size > 0)
+			hash = hash_seeded(target->options[k].value.data, target->options[k].value.size, hash);
+	return hash;
+}
+
+static void enter_idle(struct catalog_query *query)
+{
+	TAILQ_INSERT_TAIL(&idle, query, in_idle);
+	n_idle++;
+}
+
+static void leave_idle(struct catalog_query *query)
+{
+	TAILQ_REMOVE(&idle, query, in_idle);
+	n_idle--;
+}
+
+static struct catalog_query *get_query(const struct api_call *call, api_view view, const char *service)
+{
+	const struct catalog_query wanted = {.view = view, .service_hash = hash_name(service), .request_hash = hash_request(call)};
+	struct catalog_query *query;
+	LIST_FOREACH (query, &buckets[wanted.service_hash % BUCKETS], in_bucket)
+		if (query->request_hash == wanted.request_hash)
+			return query;
+	if (n_idle >= IDLE_QUERIES_MAX) {
+		query = TAILQ_FIRST(&idle);
+		leave_idle(query);
+		LIST_REMOVE(query, in_bucket);
+	} else {
+		query = must_have(malloc(sizeof *query));
+	}
+	*query = wanted;
+	LIST_INSERT_HEAD(&buckets[wanted.service_hash % BUCKETS], query, in_bucket);
+	enter_idle(query);
+	return query;
+}
+
+static void send_result(struct api_call *call, const struct catalog_query *query, struct evbuffer *result)
+{
+	const char *problem = follower_problem();
+	if (problem != NULL && api_flag(call, "consistent")) {
+		api_reject(call, 500, "the option consistent needs a current copy of the catalog, but %s", problem);
+		return;
+	}
+	api_add_number_header(call, "X-Consul-Index", query->index);
+	api_add_number_header(call, "X-Consul-LastContact", problem != NULL ? follower_age_ms() : 0);
+	api_add_header(call, "X-Consul-KnownLeader", problem != NULL ? "false" : "true");
+	api_add_header(call, "X-Consul-Effective-Consistency", "stale");
+	int r = evbuffer_add_buffer_reference(api_output(call), result);
+	raft_assert(r == 0);
+	api_reply(call);
+}
+
+/* Returns the call, which still needs its reply. */
+static struct api_call *end_wait(struct catalog_waiter *waiter)
+{
+	struct catalog_query *query = waiter->query;
+	event_free(waiter->end);
+	LIST_REMOVE(waiter, in_query);
+	if (LIST_EMPTY(&query->waiters)) {
+		event_free(query->refresh);
+		query->refresh = NULL;
+		enter_idle(query);
+	}
+	return waiter->call;
+}
+
+/* Returns the current result, which the caller frees. If it has changed, all waiters get it. */
+static struct evbuffer *evaluate(struct catalog_query *query, const struct api_call *call)
+{
+	struct evbuffer *result = must_have(evbuffer_new());
+	struct json json = json_to_buffer(result);
+	query->view(&json, call);
+	const uint8_t *text = must_have(evbuffer_pullup(result, -1));
+	uint64_t hash = hash_bytes(text, evbuffer_get_length(result));
+	if (query->index == 0 || hash != query->result_hash) {
+		query->result_hash = hash;
+		query->index = last_index = max_u64(last_index + 1, clock_us(CLOCK_REALTIME));
+		while (!LIST_EMPTY(&query->waiters))
+			send_result(end_wait(LIST_FIRST(&query->waiters)), query, result);
+	}
+	return result;
+}
+
+static void on_refresh(EVENT_ARGUMENTS)
+{
+	struct catalog_query *query = arg;
+	evbuffer_free(evaluate(query, LIST_FIRST(&query->waiters)->call));
+}
+
+static void on_wait_end(EVENT_ARGUMENTS)
+{
+	struct catalog_waiter *waiter = arg;
+	struct api_call *call = end_wait(waiter);
+	struct evbuffer *result = evaluate(waiter->query, call);
+	send_result(call, waiter->query, result);
+	evbuffer_free(result);
+}
+
+static void begin_wait(struct api_call *call, struct catalog_query *query)
+{
+	/* The other connections remain for registrations and heartbeats. */
+	if (call->caller->n_connections > call->caller->connections_max / 2) {
+		api_reject(call, 429, "there are too many blocking queries; try again later");
+		return;
+	}
+	if (LIST_EMPTY(&query->waiters)) {
+		leave_idle(query);
+		query->refresh = evtimer_new(agent.base, on_refresh, query);
+	}
+	struct catalog_waiter *waiter = arena_get(&call->arena, sizeof *waiter);
+	*waiter =
+		(struct catalog_waiter){.query = query, .call = call, .end = event_new(agent.base, call->fd, EV_READ, on_wait_end, waiter)};
+	raft_assert(query->refresh != NULL && waiter->end != NULL);
+	LIST_INSERT_HEAD(&query->waiters, waiter, in_query);
+	agent_set_timer(waiter->end, call->wait_ms);
+}
+
+void query_serve(struct api_call *call, api_view view, const char *service)
+{
+	if (!copy_is_known(agent.copy)) {
+		api_reject(call, 503, "raft-agent has not been able to read the catalog yet; run 'raftctl health'");
+		return;
+	}
+	struct catalog_query *query = get_query(call, view, service);
+	/* A query with waiters follows the changes already. */
+	if (call->index == query->index && !LIST_EMPTY(&query->waiters)) {
+		begin_wait(call, query);
+		return;
+	}
+	struct evbuffer *result = evaluate(query, call);
+	if (call->index == query->index)
+		begin_wait(call, query);
+	else
+		send_result(call, query, result);
+	evbuffer_free(result);
+}
+
+static void schedule_refresh(const char *service, uint64_t delay_ms)
+{
+	uint64_t hash = hash_name(service);
+	struct catalog_query *query;
+	LIST_FOREACH (query, &buckets[hash % BUCKETS], in_bucket)
+		if (query->service_hash == hash && query->refresh != NULL && !evtimer_pending(query->refresh, NULL))
+			agent_set_timer(query->refresh, delay_ms);
+}
+
+void queries_observe(void *arg, const struct instance *before, const struct instance *after)
+{
+	(void)arg;
+	schedule_refresh(after != NULL ? after->name : before->name, 0);
+	schedule_refresh(QUERY_ALL_SERVICES, GATHER_ALL_MS);
+}

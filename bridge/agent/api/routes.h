@@ -1,0 +1,9 @@
+/* Finds the route of a call, checks its options, and serves it. */
+#ifndef RAFT_KV_BRIDGE_AGENT_API_ROUTES_H
+#define RAFT_KV_BRIDGE_AGENT_API_ROUTES_H
+
+#include "bridge/agent/api/call.h"
+
+void api_route(struct api_call *call);
+
+#endif

@@ -1,0 +1,227 @@
+#include "bridge/agent/api/views.h"
+
+#include "bridge/agent/agent.h"
+#include "bridge/agent/api/encode.h"
+#include "common/base/assert.h"
+
+/* Clients expect this check on every node. It always passes, because a dead host leaves the catalog. */
+static const struct instance_check host_check = {
+	.id = NODE_CHECK_ID, .name = "Host is in the catalog", .type = "", .notes = "", .output = "", .status = CHECK_PASSING};
+
+static bool is_visible(const struct catalog_node *node)
+{
+	return node != NULL && (node->is_local || node->n_instances > 0);
+}
+
+/* Returns the instances of the service that the call selects. The caller frees the array. */
+static const struct instance **select_instances(const struct api_call *call, size_t *ret_count)
+{
+	struct instance_list service = copy_service(agent.copy, call->subject);
+	const struct instance **selected = must_have(malloc((service.count + 1) * sizeof(void *)));
+	const char **tags = must_have(calloc(call->target.n_options + 1, sizeof(void *)));
+	unsigned n_tags = 0;
+	for (unsigned k = 0; k < call->target.n_options; k++) {
+		const struct http_option *option = &call->target.options[k];
+		if (line_word_is(&option->name, "tag") && option->value.size > 0)
+			tags[n_tags++] = (const char *)option->value.data;
+	}
+	*ret_count = copy_select(service, tags, n_tags, api_flag(call, "passing") ? CHECK_PASSING : CHECK_CRITICAL, selected);
+	free(tags);
+	return selected;
+}
+
+/* Returns true if the text was not in the set, which is a JSON object. */
+static bool add_to_set(json_t *set, const char *text)
+{
+	size_t size = json_object_size(set);
+	int r = json_object_set_new_nocheck(set, text, json_true());
+	raft_assert(r == 0);
+	return json_object_size(set) > size;
+}
+
+/* /v1/catalog ------------------------------------------------------------------------------------------ */
+
+void view_datacenters(struct json *json, const struct api_call *call)
+{
+	(void)call;
+	json_begin_array(json, NULL);
+	encode_text(json, NULL, agent.datacenter);
+	json_end_array(json);
+}
+
+void view_nodes(struct json *json, const struct api_call *call)
+{
+	const struct catalog_node *node;
+	(void)call;
+	json_begin_array(json, NULL);
+	for (size_t k = 0; (node = copy_node_at(agent.copy, k)) != NULL; k++)
+		if (is_visible(node))
+			encode_node(json, NULL, node->name, node->address);
+	json_end_array(json);
+}
+
+void view_node(struct json *json, const struct api_call *call)
+{
+	const struct catalog_node *node = copy_node(agent.copy, call->subject);
+	struct instance_list all = copy_instances(agent.copy);
+	if (!is_visible(node)) {
+		json_none(json, NULL);
+		return;
+	}
+	json_begin_object(json, NULL);
+	encode_node(json, "Node", node->name, node->address);
+	json_begin_object(json, "Services");
+	for (size_t k = 0; k < all.count; k++)
+		if (strcasecmp(all.items[k]->node, node->name) == 0)
+			encode_service(json, all.items[k]->id, all.items[k]);
+	json_end_object(json);
+	json_end_object(json);
+}
+
+void view_services(struct json *json, const struct api_call *call)
+{
+	struct instance_list all = copy_instances(agent.copy);
+	(void)call;
+	json_begin_object(json, NULL);
+	for (size_t k = 0; k < all.count;) {
+		const char *name = all.items[k]->name;
+		json_t *tags = json_object();
+		json_begin_array(json, name);
+		for (; k < all.count && strcasecmp(all.items[k]->name, name) == 0; k++)
+			for (unsigned j = 0; j < all.items[k]->n_tags; j++)
+				if (add_to_set(tags, all.items[k]->tags[j]))
+					encode_text(json, NULL, all.items[k]->tags[j]);
+		json_end_array(json);
+		json_decref(tags);
+	}
+	json_end_object(json);
+}
+
+void view_service(struct json *json, const struct api_call *call)
+{
+	size_t count;
+	const struct instance **selected = select_instances(call, &count);
+	json_begin_array(json, NULL);
+	for (size_t k = 0; k < count; k++)
+		encode_catalog_entry(json, selected[k]);
+	json_end_array(json);
+	free(selected);
+}
+
+/* /v1/health ------------------------------------------------------------------------------------------- */
+
+static bool is_in_state(const struct instance_check *check, const char *state)
+{
+	return strcasecmp(state, "any") == 0 || strcasecmp(state, check_status_name(check->status)) == 0;
+}
+
+static void write_checks(struct json *json, const struct instance *instance, const char *state, bool includes_node)
+{
+	for (unsigned k = 0; k < instance->n_checks; k++) {
+		const struct instance_check *check = &instance->checks[k];
+		if (is_in_state(check, state) && (includes_node || !check->is_of_node))
+			encode_check(json, NULL, instance->node, check->is_of_node ? NULL : instance, check);
+	}
+}
+
+void view_service_health(struct json *json, const struct api_call *call)
+{
+	size_t count;
+	const struct instance **selected = select_instances(call, &count);
+	json_begin_array(json, NULL);
+	for (size_t k = 0; k < count; k++) {
+		const struct instance *instance = selected[k];
+		json_begin_object(json, NULL);
+		encode_node(json, "Node", instance->node, instance->node_address);
+		encode_service(json, "Service", instance);
+		json_begin_array(json, "Checks");
+		encode_check(json, NULL, instance->node, NULL, &host_check);
+		write_checks(json, instance, "any", true);
+		json_end_array(json);
+		json_end_object(json);
+	}
+	json_end_array(json);
+	free(selected);
+}
+
+void view_service_checks(struct json *json, const struct api_call *call)
+{
+	size_t count;
+	const struct instance **selected = select_instances(call, &count);
+	json_begin_array(json, NULL);
+	for (size_t k = 0; k < count; k++)
+		write_checks(json, selected[k], "any", false);
+	json_end_array(json);
+	free(selected);
+}
+
+/* A name of NULL selects all nodes. Every instance carries the checks of its node, so only the first one contributes them. */
+static void write_checks_of_nodes(struct json *json, const char *name, const char *state)
+{
+	const struct catalog_node *node;
+	struct instance_list all = copy_instances(agent.copy);
+	json_t *seen_nodes = json_object();
+	json_begin_array(json, NULL);
+	for (size_t k = 0; is_in_state(&host_check, state) && (node = copy_node_at(agent.copy, k)) != NULL; k++)
+		if (is_visible(node) && (name == NULL || strcasecmp(node->name, name) == 0))
+			encode_check(json, NULL, node->name, NULL, &host_check);
+	for (size_t k = 0; k < all.count; k++)
+		if (name == NULL || strcasecmp(all.items[k]->node, name) == 0)
+			write_checks(json, all.items[k], state, add_to_set(seen_nodes, all.items[k]->node));
+	json_end_array(json);
+	json_decref(seen_nodes);
+}
+
+void view_node_checks(struct json *json, const struct api_call *call)
+{
+	write_checks_of_nodes(json, call->subject, "any");
+}
+
+void view_checks_in_state(struct json *json, const struct api_call *call)
+{
+	write_checks_of_nodes(json, NULL, call->subject);
+}
+
+/* /v1/raft/services ------------------------------------------------------------------------------------ */
+
+static bool is_maintenance(const struct instance_check *check)
+{
+	return check != NULL && strcmp(check->type, MAINTENANCE_TYPE) == 0;
+}
+
+/* Returns the check that explains the status, or NULL if the instance passes. Maintenance explains other failures too. */
+static const struct instance_check *find_cause(const struct instance *instance)
+{
+	const struct instance_check *cause = NULL;
+	for (unsigned k = 0; k < instance->n_checks && instance->status != CHECK_PASSING; k++)
+		if (is_maintenance(&instance->checks[k]) || (cause == NULL && instance->checks[k].status == instance->status))
+			cause = &instance->checks[k];
+	return cause;
+}
+
+void view_summary(struct json *json, const struct api_call *call)
+{
+	struct instance_list all = copy_instances(agent.copy);
+	(void)call;
+	json_begin_array(json, NULL);
+	for (size_t k = 0; k < all.count; k++) {
+		const struct instance *instance = all.items[k];
+		const struct instance_check *cause = find_cause(instance);
+		const char *reason = "";
+		if (cause != NULL)
+			reason = cause->output[0] != '\0' ? cause->output : cause->name;
+		json_begin_object(json, NULL);
+		encode_text(json, "name", instance->name);
+		encode_text(json, "id", instance->id);
+		encode_text(json, "node", instance->node);
+		encode_text(json, "address", instance->address[0] != '\0' ? instance->address : instance->node_address);
+		json_u64(json, "port", instance->port);
+		encode_tags(json, "tags", instance);
+		encode_text(json, "status", check_status_name(instance->status));
+		json_bool(json, "drained", is_maintenance(cause));
+		json_bool(json, "confirmed", instance->is_local || instance->is_confirmed);
+		encode_text(json, "reason", reason);
+		json_end_object(json);
+	}
+	json_end_array(json);
+}

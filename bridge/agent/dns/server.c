@@ -1,0 +1,137 @@
+#include "bridge/agent/dns/server.h"
+
+#include "bridge/agent/address.h"
+#include "bridge/agent/agent.h"
+#include "bridge/agent/dns/answer.h"
+#include "common/service/service.h"
+
+#include <errno.h>
+#include <event2/bufferevent.h>
+#include <ldns/ldns.h>
+#include <netinet/tcp.h>
+#include <sys/queue.h>
+#include <syslog.h>
+
+#define QUERY_SIZE_MAX 4096u
+#define DATAGRAMS_PER_ITERATION 32u
+#define CONNECTIONS_MAX 128u
+#define IDLE_SECONDS 10
+
+struct dns_connection {
+	TAILQ_ENTRY(dns_connection) entry;
+	struct bufferevent *stream;
+};
+
+static struct {
+	TAILQ_HEAD(, dns_connection) connections; /* The one that has not asked for the longest time comes first. */
+	unsigned n_connections;
+	uint64_t n_replies[LDNS_RCODE_MASK + 1];
+	uint8_t reply[DNS_MESSAGE_SIZE_MAX];
+} server = {.connections = TAILQ_HEAD_INITIALIZER(server.connections)};
+
+static size_t answer(const uint8_t *query, size_t size, bool is_tcp)
+{
+	struct dns_zone zone = {.copy = agent.copy, .datacenter = agent.datacenter, .seed = (unsigned)random()};
+	size_t reply_size = dns_answer(&zone, query, size, is_tcp, server.reply);
+	if (reply_size > 0)
+		server.n_replies[LDNS_RCODE_WIRE(server.reply)]++;
+	return reply_size;
+}
+
+static void on_datagrams(EVENT_ARGUMENTS)
+{
+	for (unsigned k = 0; k < DATAGRAMS_PER_ITERATION; k++) {
+		uint8_t query[QUERY_SIZE_MAX];
+		union ip_socket_address client;
+		socklen_t client_size = sizeof client;
+		ssize_t size = recvfrom(fd, query, sizeof query, 0, &client.any, &client_size);
+		if (size < 0)
+			return;
+		size_t reply_size = answer(query, (size_t)size, false);
+		if (reply_size > 0)
+			(void)sendto(fd, server.reply, reply_size, 0, &client.any, client_size); /* The client asks again. */
+	}
+}
+
+void dns_serve_udp(int fd)
+{
+	event_add(must_have(event_new(agent.base, fd, EV_READ | EV_PERSIST, on_datagrams, NULL)), NULL);
+}
+
+static void close_connection(struct dns_connection *connection)
+{
+	TAILQ_REMOVE(&server.connections, connection, entry);
+	server.n_connections--;
+	bufferevent_free(connection->stream);
+	free(connection);
+}
+
+/* A connection reads only while it has no reply to send. That bounds its memory, and gives it one query in an event loop iteration. */
+static void serve_connection(struct bufferevent *stream, void *arg)
+{
+	struct dns_connection *connection = arg;
+	struct evbuffer *input = bufferevent_get_input(stream);
+	uint8_t query[2 + QUERY_SIZE_MAX];
+	size_t size = evbuffer_copyout(input, query, 2) == 2 ? ldns_read_uint16(query) : 0;
+	if (size <= QUERY_SIZE_MAX && evbuffer_get_length(input) < 2 + size) {
+		bufferevent_enable(stream, EV_READ);
+		return;
+	}
+	size_t reply_size = size <= QUERY_SIZE_MAX && evbuffer_remove(input, query, 2 + size) > 0 ? answer(query + 2, size, true) : 0;
+	if (reply_size == 0) {
+		close_connection(connection);
+		return;
+	}
+	bufferevent_disable(stream, EV_READ);
+	bufferevent_write(stream, &(uint16_t){htons((uint16_t)reply_size)}, 2);
+	bufferevent_write(stream, server.reply, reply_size);
+	TAILQ_REMOVE(&server.connections, connection, entry);
+	TAILQ_INSERT_TAIL(&server.connections, connection, entry);
+}
+
+static void on_connection_event(struct bufferevent *stream, short what, void *arg)
+{
+	(void)stream;
+	(void)what;
+	close_connection(arg);
+}
+
+static void resume_accepting(EVENT_ARGUMENTS)
+{
+	event_add(arg, NULL);
+}
+
+static void on_connection(EVENT_ARGUMENTS)
+{
+	static const struct timeval idle = {.tv_sec = IDLE_SECONDS};
+	int client = accept4(fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
+	if (client < 0 && errno != EAGAIN && errno != ECONNABORTED) {
+		service_log_lasting(LOG_WARNING, "accept-failed", NULL, "cannot accept a DNS connection: %s", strerror(errno));
+		event_del(arg);
+		event_base_once(agent.base, -1, EV_TIMEOUT, resume_accepting, arg, &(struct timeval){.tv_sec = 1});
+	}
+	if (client < 0)
+		return;
+	if (server.n_connections == CONNECTIONS_MAX)
+		close_connection(TAILQ_FIRST(&server.connections));
+	(void)setsockopt(client, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+	struct dns_connection *connection = must_have(calloc(1, sizeof *connection));
+	connection->stream = must_have(bufferevent_socket_new(agent.base, client, BEV_OPT_CLOSE_ON_FREE));
+	bufferevent_setcb(connection->stream, serve_connection, serve_connection, on_connection_event, connection);
+	bufferevent_set_timeouts(connection->stream, &idle, &idle);
+	bufferevent_enable(connection->stream, EV_READ);
+	TAILQ_INSERT_TAIL(&server.connections, connection, entry);
+	server.n_connections++;
+}
+
+void dns_serve_tcp(int fd)
+{
+	event_add(must_have(event_new(agent.base, fd, EV_READ | EV_PERSIST, on_connection, event_self_cbarg())), NULL);
+}
+
+void dns_write_metrics(struct metrics_text *text)
+{
+	metrics_family(text, &(struct metrics_family){"raftkv_agent_dns_replies_total", METRICS_COUNTER, "DNS replies, by their code."});
+	for (int code = LDNS_RCODE_NOERROR; code <= LDNS_RCODE_REFUSED; code++)
+		metrics_value(text, METRICS_LABEL("code", ldns_lookup_by_id(ldns_rcodes, code)->name), server.n_replies[code]);
+}

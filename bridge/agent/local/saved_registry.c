@@ -1,0 +1,110 @@
+#include "bridge/agent/local/saved_registry.h"
+
+#include "bridge/agent/agent.h"
+#include "bridge/agent/local/check.h"
+#include "common/files/atomic_file.h"
+#include "common/service/service.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <syslog.h>
+#include <unistd.h>
+
+#define SERVICE_SUFFIX ".service.json"
+
+static const char *service_path(char path[PATH_MAX], uint64_t number)
+{
+	(void)snprintf(path, PATH_MAX, "%s/%ju" SERVICE_SUFFIX, agent.runtime_folder, (uintmax_t)number);
+	return path;
+}
+
+static int fail(const char *path, int error, struct definition_problem *problem)
+{
+	definition_fail(problem, 0, "cannot write %s: %s", path, strerror(error));
+	service_log(LOG_WARNING, "agent-state", "%s", problem->text);
+	return -EIO;
+}
+
+static int write_json(const char *path, const json_t *json, struct definition_problem *problem)
+{
+	char *text = must_have(json_dumps(json, JSON_COMPACT));
+	int r = atomic_file_replace(path, &(struct atomic_file){.bytes = text, .size = strlen(text), .mode = 0600});
+	free(text);
+	return r < 0 ? fail(path, -r, problem) : 0;
+}
+
+int saved_service_write(const struct local_service *service, struct definition_problem *problem)
+{
+	char path[PATH_MAX];
+	json_t *checks = json_array();
+	for (unsigned k = 0; k < service->n_checks; k++) {
+		const struct local_check *check = service->checks[k];
+		json_array_append_new(checks, json_pack("{sO ss ss}", "check", check->definition.json, "status",
+							check_status_name(check->status), "output", check->output));
+	}
+	json_t *json = json_pack("{ss ss sO* so}", "owner", service->owner, "file", service->file, "service", service->definition.json,
+				 "checks", checks);
+	int r = write_json(service_path(path, service->number), json, problem);
+	json_decref(json);
+	return r;
+}
+
+int saved_service_delete(const struct local_service *service, struct definition_problem *problem)
+{
+	char path[PATH_MAX];
+	return unlink(service_path(path, service->number)) < 0 && errno != ENOENT ? fail(path, errno, problem) : 0;
+}
+
+/* A TTL starts anew, because no heartbeat could arrive while the agent was down. */
+static bool read_check(json_t *json, struct local_service *service)
+{
+	struct definition_problem problem;
+	struct check_definition definition;
+	enum check_status status;
+	const char *status_name, *output;
+	if (service->n_checks == DEFINITION_CHECKS_MAX || json_unpack(json, "{ss ss}", "status", &status_name, "output", &output) < 0 ||
+	    !check_parse_status(status_name, &status) || definition_parse_check(json_object_get(json, "check"), &definition, &problem) < 0)
+		return false;
+	struct local_check *check = local_check_new(&definition, NULL);
+	check->status = status;
+	definition_copy_text(check->output, sizeof check->output, output);
+	service->checks[service->n_checks++] = check;
+	definition_release_check(&definition);
+	return true;
+}
+
+static bool read_service(json_t *json, uint64_t number, void (*restore)(const struct local_service *saved))
+{
+	struct definition_problem problem;
+	struct local_service service = {.definition = registry_first()->definition, .number = number};
+	json_t *checks, *definition = json_object_get(json, "service");
+	if (json_unpack(json, "{ss ss so}", "owner", &service.owner, "file", &service.file, "checks", &checks) < 0)
+		return false;
+	bool is_valid = definition == NULL || definition_parse_service(definition, &service.definition, &problem) == 0;
+	for (size_t k = 0; is_valid && k < json_array_size(checks); k++)
+		is_valid = read_check(json_array_get(checks, k), &service);
+	if (is_valid)
+		restore(&service);
+	while (!is_valid && service.n_checks > 0)
+		local_check_free(service.checks[--service.n_checks]);
+	definition_release_service(&service.definition);
+	return is_valid;
+}
+
+void saved_services_read(void (*restore)(const struct local_service *saved))
+{
+	struct dirent **entries = NULL;
+	int count = scandir(agent.runtime_folder, &entries, NULL, versionsort);
+	for (int k = 0; k < count; k++) {
+		char path[PATH_MAX], *suffix;
+		uint64_t number = strtoull(entries[k]->d_name, &suffix, 10);
+		if (strcmp(suffix, SERVICE_SUFFIX) == 0) {
+			json_t *json = json_load_file(service_path(path, number), 0, NULL);
+			if (!read_service(json, number, restore))
+				service_log(LOG_WARNING, "agent-state", "%s is unreadable or corrupt, so its registration is lost", path);
+			json_decref(json);
+		}
+		free(entries[k]);
+	}
+	free(entries);
+}

@@ -1,0 +1,25 @@
+/* Sends requests to this host's raft-agent, which serves HTTP on the Unix socket agent.sock beside the bridge's socket. */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SERVICES_AGENT_CLIENT_H
+#define RAFT_KV_DAEMON_RAFTCTL_SERVICES_AGENT_CLIENT_H
+
+#include "daemon/raftctl/files.h"
+#include "daemon/raftctl/raftctl.h"
+
+#include <jansson.h>
+
+#define AGENT_GET_STATUS "GET /v1/raft/agent"
+#define AGENT_GET_OWN_SERVICES "GET /v1/agent/services"
+#define AGENT_GET_OWN_CHECKS "GET /v1/agent/checks"
+#define AGENT_RELOAD "PUT /v1/agent/reload"
+
+/* `request` is a method and a path. If the reply matters, *ret gets its JSON, which the caller releases. Returns an exit status, and
+ * describes a failure in *why. */
+int agent_request(const struct ctl *ctl, const char *request, json_t **ret, struct path *why);
+/* Works like agent_request, but prints the failure. */
+int agent_ask(const struct ctl *ctl, const char *request, json_t **ret);
+/* Escapes a text for a URL. */
+struct path agent_escape(const char *text);
+/* Returns a string of a reply, or "". */
+const char *agent_text(const json_t *object, const char *key);
+
+#endif

@@ -1,0 +1,73 @@
+/* See change.h. */
+#include "daemon/raftctl/services/change.h"
+
+#include "kv/catalog/definition.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+struct path services_path(const struct ctl *ctl, const char *file)
+{
+	return path_format("%sservices/%s", path_folder(ctl->options.config_path).text, file);
+}
+
+bool services_is_name(const char *name)
+{
+	for (const char *c = name; *c != '\0'; c++)
+		if (!isalnum((uint8_t)*c) && *c != '-' && *c != '_')
+			return false;
+	return isalnum((uint8_t)name[0]) && strlen(name) <= DEFINITION_NAME_SIZE_MAX;
+}
+
+int services_check_name(const char *name)
+{
+	if (services_is_name(name))
+		return CTL_OK;
+	return ctl_fail(CTL_USAGE, "'%.100s' is not a name: use up to %u letters, digits, '-' and '_', and begin with a letter or digit",
+			name, DEFINITION_NAME_SIZE_MAX);
+}
+
+int services_read_file(const char *path, struct file_text *ret)
+{
+	bool is_missing = access(path, F_OK) < 0 && errno == ENOENT;
+	if (!is_missing)
+		return file_read(path, (size_t)DEFINITION_TEXT_SIZE_MAX, ret);
+	file_text_close(file_text_open(ret));
+	return CTL_OK;
+}
+
+int services_set_file(struct ctl *ctl, const char *path, const char *text)
+{
+	struct file_text before = {0};
+	int code = services_read_file(path, &before);
+	bool differs = code == CTL_OK && strcmp(before.bytes, text) != 0;
+	free(before.bytes);
+	if (!differs)
+		return code;
+	ctl->changed = true;
+	if (text[0] == '\0')
+		return unlink(path) == 0 ? CTL_OK : ctl_fail(CTL_FAILED, "cannot delete %s: %s", path, strerror(errno));
+	if (!path_exists(path_folder(path)) && file_make_directory(path_folder(path).text, 0755) != CTL_OK)
+		return CTL_FAILED;
+	file_remove_unfinished(path);
+	return file_write(&(struct new_file){.path = path, .mode = 0644, .replace = true}, &(struct file_text){(char *)text, strlen(text)});
+}
+
+int services_report(const struct ctl *ctl, json_t *fields, const char *format, ...)
+{
+	if (json_object_set_new(fields, "changed", json_boolean(ctl->changed)) < 0)
+		return ctl_out_of_memory();
+	va_list arguments;
+	va_start(arguments, format);
+	if (ctl->options.json)
+		(void)json_dumpf(fields, stdout, JSON_COMPACT);
+	else
+		vprintf(format, arguments);
+	va_end(arguments);
+	(void)putchar('\n');
+	json_decref(fields);
+	return CTL_OK;
+}

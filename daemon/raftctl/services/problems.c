@@ -1,0 +1,75 @@
+/* Reports what is wrong with this host's agent. The health of the instances is not the store's, and is left to `service list`. */
+#include "daemon/raftctl/services/change.h"
+#include "daemon/raftctl/services/services.h"
+
+#include "common/json/writer.h"
+
+static void add_problem(json_t *problems, const char *check, const char *text)
+{
+	if (text[0] != '\0')
+		(void)json_array_append_new(problems, json_pack("{ss so}", "check", check, "text", json_string_nocheck(text)));
+}
+
+/* Returns an array of objects with `check` and `text`. */
+static json_t *find_problems(const struct ctl *ctl)
+{
+	json_t *problems = json_array(), *status = NULL, *reason;
+	const char *file;
+	struct path why;
+	int code = agent_request(ctl, AGENT_GET_STATUS, &status, &why);
+	const struct path folder = services_path(ctl, "");
+	if (code == CTL_UNREACHABLE && directory_has_files(folder.text))
+		add_problem(problems, "not published", path_format("%s has files, but raftctl %s", folder.text, why.text).text);
+	/* The agent rejects an operator who has a credential, but is in none of its groups. That is no problem of the agent. */
+	if (code == CTL_TIMEOUT)
+		add_problem(problems, "stuck", why.text);
+	add_problem(problems, "old copy", agent_text(status, "copy_problem"));
+	add_problem(problems, "not published", agent_text(status, "publish_problem"));
+	add_problem(problems, "units", agent_text(status, "units_problem"));
+	json_object_foreach (json_object_get(status, "rejected_files"), file, reason)
+		add_problem(problems, "definition", path_format("%s%s: %s", folder.text, file, json_string_value(reason)).text);
+	json_decref(status);
+	return problems;
+}
+
+static void print_problems(FILE *file, const json_t *problems)
+{
+	const json_t *problem;
+	size_t k;
+	json_array_foreach (problems, k, problem)
+		(void)fprintf(file, "agent on this host: [-]%s: %s\n", agent_text(problem, "check"), agent_text(problem, "text"));
+}
+
+static void write_problems(struct json *json, const json_t *problems)
+{
+	json_t *problem, *value;
+	const char *key;
+	size_t k;
+	json_begin_array(json, "agent_problems");
+	json_array_foreach (problems, k, problem) {
+		json_begin_object(json, NULL);
+		json_object_foreach (problem, key, value)
+			json_text(json, key, json_string_value(value), json_string_length(value));
+		json_end_object(json);
+	}
+	json_end_array(json);
+}
+
+bool services_report_health(const struct ctl *ctl, struct json *json)
+{
+	json_t *problems = find_problems(ctl);
+	bool is_healthy = json_array_size(problems) == 0;
+	if (json == NULL)
+		print_problems(stdout, problems);
+	else if (!is_healthy)
+		write_problems(json, problems);
+	json_decref(problems);
+	return is_healthy;
+}
+
+void services_warn(const struct ctl *ctl)
+{
+	json_t *problems = find_problems(ctl);
+	print_problems(stderr, problems);
+	json_decref(problems);
+}

@@ -1,0 +1,19 @@
+/* The subcommands of `raftctl service`, and the agent's part of `raftctl health`. */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_SERVICES_SERVICES_H
+#define RAFT_KV_DAEMON_RAFTCTL_SERVICES_SERVICES_H
+
+#include "daemon/raftctl/raftctl.h"
+
+int ctl_service_add(struct ctl *ctl);
+int ctl_service_remove(struct ctl *ctl);
+int ctl_service_drain(struct ctl *ctl);
+int ctl_service_allow(struct ctl *ctl);
+int ctl_service_list(struct ctl *ctl);
+int ctl_service_resolver(struct ctl *ctl);
+
+/* Reports the problems of this host's agent: into `json`, or as text if that is NULL. Returns true if there are none. */
+bool services_report_health(const struct ctl *ctl, struct json *json);
+/* Prints the same problems on stderr. */
+void services_warn(const struct ctl *ctl);
+
+#endif

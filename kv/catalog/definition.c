@@ -1,0 +1,435 @@
+#include "kv/catalog/definition.h"
+
+#include "common/base/minmax.h"
+#include "kv/catalog/fields.h"
+#include "kv/catalog/names.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <string.h>
+
+#define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+#define TOKEN_CHARACTERS ALPHANUMERIC "!#$%&'*+-.^_`|~"
+#define CHECK_SIZE_MAX 4096u
+#define UNIT_SIZE_MAX 247u
+#define INTERVAL_MIN_MS 1000u
+#define TIMEOUT_DEFAULT_MS 10000u
+#define DEREGISTER_MIN_MS 60000u
+
+const char *check_status_name(enum check_status status)
+{
+	static const char *const names[] = {[CHECK_PASSING] = "passing", [CHECK_WARNING] = "warning", [CHECK_CRITICAL] = "critical"};
+	return names[status];
+}
+
+const char *check_kind_name(enum check_kind kind)
+{
+	static const char *const names[] = {[CHECK_UNIT] = "unit", [CHECK_TCP] = "tcp", [CHECK_HTTP] = "http", [CHECK_TTL] = "ttl"};
+	return names[kind];
+}
+
+bool check_parse_status(const char *text, enum check_status *ret)
+{
+	for (enum check_status status = CHECK_PASSING; status <= CHECK_CRITICAL; status++) {
+		if (strcmp(text, check_status_name(status)) == 0) {
+			*ret = status;
+			return true;
+		}
+	}
+	return false;
+}
+
+static bool consists_of(const char *text, const char *characters, size_t size_max)
+{
+	size_t size = strspn(text, characters);
+	return size > 0 && size <= size_max && text[size] == '\0';
+}
+
+bool definition_is_name(const char *text)
+{
+	return consists_of(text, ALPHANUMERIC "-_.:#@", DEFINITION_NAME_SIZE_MAX);
+}
+
+bool definition_is_host(const char *text)
+{
+	for (const char *label = text; *label != '\0';) {
+		size_t size = strcspn(label, ".");
+		if (size == 0 || size > DEFINITION_NAME_SIZE_MAX)
+			return false;
+		label += size + (label[size] == '.');
+	}
+	return consists_of(text, ALPHANUMERIC "-_.", DEFINITION_HOST_SIZE_MAX);
+}
+
+static bool is_optional_address(const char *text)
+{
+	struct in6_addr address;
+	if (consists_of(text, "0123456789.", SIZE_MAX))
+		return inet_pton(AF_INET, text, &address) == 1;
+	return text[0] == '\0' || definition_is_host(text) || inet_pton(AF_INET6, text, &address) == 1;
+}
+
+/* Checks ----------------------------------------------------------------------------------------------- */
+
+bool check_parse_endpoint(const struct check_definition *check, struct check_endpoint *ret)
+{
+	bool is_http = check->kind == CHECK_HTTP;
+	const char *scheme = is_http ? "http://" : "";
+	if (strncasecmp(check->target, scheme, strlen(scheme)) != 0 || text_has_control(check->target) ||
+	    strchr(check->target, ' ') != NULL)
+		return false;
+	const char *host = check->target + strlen(scheme);
+	bool has_brackets = host[0] == '[';
+	host += has_brackets;
+	size_t size = strcspn(host, has_brackets ? "]" : ":/?");
+	if (size >= sizeof ret->host || (has_brackets && host[size] != ']'))
+		return false;
+	const char *rest = host + size + has_brackets;
+	unsigned long port = is_http ? 80 : 0;
+	if (rest[0] == ':') {
+		port = strtoul(rest + 1, NULL, 10);
+		rest += 1 + strspn(rest + 1, "0123456789");
+	}
+	*ret = (struct check_endpoint){.port = (uint16_t)port, .path = rest};
+	memcpy(ret->host, host, size);
+	bool has_path = is_http && (rest[0] == '/' || rest[0] == '?');
+	return port > 0 && port <= UINT16_MAX && (has_path || rest[0] == '\0') && is_optional_address(ret->host);
+}
+
+/* As with systemctl, a name without a type means a service. */
+static void read_unit(struct field_reader *reader, struct check_definition *check)
+{
+	static const char *const types[] = {".service", ".socket", ".target", ".mount", ".automount", ".timer",
+					    ".path",	".scope",  ".slice",  ".swap",	".device"};
+	const char *name = fields_text(reader, "unit"), *suffix = strrchr(name, '.');
+	bool has_type = false;
+	for (size_t k = 0; suffix != NULL && k < sizeof types / sizeof *types; k++)
+		has_type |= strcmp(suffix, types[k]) == 0;
+	if (!has_type)
+		json_object_set_new(reader->json, "unit", json_sprintf("%s.service", name));
+	check->target = fields_text(reader, "unit");
+	fields_require(reader, consists_of(check->target, ALPHANUMERIC ":-_.\\@", UNIT_SIZE_MAX),
+		       "'%.64s' is not the name of a systemd unit", check->target);
+}
+
+static void read_probe(struct field_reader *reader, struct check_definition *check)
+{
+	struct check_endpoint endpoint;
+	const char *kind = check_kind_name(check->kind), *name;
+	json_t *values;
+	check->target = fields_text(reader, kind);
+	fields_require(reader, strncasecmp(check->target, "https:", 6) != 0,
+		       "'http' does not support https; use a plain port or a 'tcp' check");
+	fields_require(reader, check_parse_endpoint(check, &endpoint), "'%s' must look like %s", kind,
+		       check->kind == CHECK_HTTP ? "http://localhost:8080/health" : "localhost:8080");
+	fields_require(reader, check->interval_ms > 0, "a check with '%s' needs an 'interval', such as \"10s\"", kind);
+	check->interval_ms = max_u64(check->interval_ms, INTERVAL_MIN_MS);
+	check->timeout_ms = check->timeout_ms > 0 ? check->timeout_ms : TIMEOUT_DEFAULT_MS;
+	check->method = fields_has(reader, "method") ? fields_text(reader, "method") : "GET";
+	fields_require(reader, consists_of(check->method, ALPHANUMERIC, 16), "'method' must be a method of HTTP, such as GET");
+	check->header = fields_get(reader, "header", JSON_OBJECT);
+	json_object_foreach (check->header, name, values) {
+		bool is_valid = consists_of(name, TOKEN_CHARACTERS, SIZE_MAX) && json_is_array(values);
+		for (size_t k = 0; k < json_array_size(values); k++) {
+			const char *value = json_string_value(json_array_get(values, k));
+			is_valid &= value != NULL && !text_has_control(value);
+		}
+		fields_require(reader, is_valid, "'header' must look like {\"Name\": [\"value\"]}, without control characters");
+	}
+}
+
+static void reject_fields_of_other_kinds(struct field_reader *reader, const struct check_definition *check)
+{
+	static const char *const of_http[] = {"method", "header", "tls_skip_verify", "disable_redirects"};
+	const char *field = NULL;
+	bool is_probe = check->kind == CHECK_TCP || check->kind == CHECK_HTTP;
+	if (!is_probe && (check->interval_ms > 0 || check->timeout_ms > 0)) /* Clients send "0s" for none. */
+		field = check->interval_ms > 0 ? "interval" : "timeout";
+	for (size_t k = 0; k < sizeof of_http / sizeof *of_http; k++)
+		if (check->kind != CHECK_HTTP && fields_has(reader, of_http[k]))
+			field = of_http[k];
+	if (field != NULL)
+		fields_require(reader, false, "the field '%s' does not apply to a check with '%s'", field, check_kind_name(check->kind));
+}
+
+static void read_kind(struct field_reader *reader, struct check_definition *check)
+{
+	unsigned n_kinds = 0;
+	check->interval_ms = fields_duration_ms(reader, "interval");
+	check->timeout_ms = fields_duration_ms(reader, "timeout");
+	check->ttl_ms = fields_duration_ms(reader, "ttl");
+	for (enum check_kind kind = CHECK_UNIT; kind <= CHECK_TTL; kind++) {
+		if (kind == CHECK_TTL ? check->ttl_ms > 0 : fields_has(reader, check_kind_name(kind))) {
+			check->kind = kind;
+			n_kinds++;
+		}
+	}
+	fields_require(reader, n_kinds == 1, "a check needs exactly one of 'unit', 'tcp', 'http' and 'ttl'");
+	reject_fields_of_other_kinds(reader, check);
+	if (check->kind == CHECK_UNIT)
+		read_unit(reader, check);
+	else if (check->kind != CHECK_TTL)
+		read_probe(reader, check);
+}
+
+static struct field_reader open_check(json_t *json, struct definition_problem *problem)
+{
+	/* The last two fields turn off what checks never do. */
+	static const char *const known[] = {"id",
+					    "check_id",
+					    "name",
+					    "notes",
+					    "service_id",
+					    "status",
+					    "unit",
+					    "tcp",
+					    "http",
+					    "ttl",
+					    "method",
+					    "header",
+					    "interval",
+					    "timeout",
+					    "deregister_critical_service_after",
+					    "tls_skip_verify",
+					    "disable_redirects",
+					    NULL};
+	struct field_reader reader = fields_open(json, "a check", known, problem);
+	fields_default(&reader, "id", fields_text(&reader, "check_id"));
+	return reader;
+}
+
+static int finish_check(struct field_reader *reader, struct check_definition *ret)
+{
+	struct check_definition check = {.json = reader->json, .target = "", .method = "", .initial_status = CHECK_CRITICAL};
+	check.name = fields_text(reader, "name");
+	fields_require(reader, check.name[0] != '\0', "a check needs a 'name'");
+	fields_default(reader, "id", check.name);
+	check.id = fields_id(reader, "id");
+	bool is_reserved = strcmp(check.id, NODE_CHECK_ID) == 0 || strcmp(check.id, NODE_MAINTENANCE_ID) == 0 ||
+			   strncmp(check.id, SERVICE_MAINTENANCE_PREFIX, strlen(SERVICE_MAINTENANCE_PREFIX)) == 0;
+	fields_require(reader, !is_reserved, "the check ID '%.64s' is reserved for the agent", check.id);
+	check.service_id = fields_id(reader, "service_id");
+	check.notes = fields_text(reader, "notes");
+	fields_require(reader, !fields_has(reader, "status") || check_parse_status(fields_text(reader, "status"), &check.initial_status),
+		       "'status' must be passing, warning or critical");
+	check.deregister_after_ms = fields_duration_ms(reader, "deregister_critical_service_after");
+	if (check.deregister_after_ms > 0)
+		check.deregister_after_ms = max_u64(check.deregister_after_ms, DEREGISTER_MIN_MS);
+	read_kind(reader, &check);
+	fields_require(reader, json_dumpb(check.json, NULL, 0, JSON_COMPACT) <= CHECK_SIZE_MAX, "a check may have at most %u bytes",
+		       CHECK_SIZE_MAX);
+	if (reader->error == 0)
+		*ret = check;
+	else
+		definition_release_check(&check);
+	return reader->error;
+}
+
+int definition_parse_check(json_t *json, struct check_definition *ret, struct definition_problem *problem)
+{
+	struct field_reader reader = open_check(json, problem);
+	return finish_check(&reader, ret);
+}
+
+void definition_release_check(struct check_definition *check)
+{
+	json_decref(check->json);
+}
+
+/* Services --------------------------------------------------------------------------------------------- */
+
+/* `number` is 0 for a service's only check, and otherwise counts from 1. */
+static int add_check(struct service_definition *service, json_t *json, size_t number, struct definition_problem *problem)
+{
+	char text[DEFINITION_ID_SIZE_MAX + 32];
+	struct field_reader reader = open_check(json, problem);
+	if (reader.error == 0 && json_object_size(reader.json) == 0) {
+		json_decref(reader.json);
+		return 0;
+	}
+	if (number == 0)
+		(void)snprintf(text, sizeof text, "service:%s", service->id);
+	else
+		(void)snprintf(text, sizeof text, "service:%s:%zu", service->id, number);
+	fields_default(&reader, "id", text);
+	(void)snprintf(text, sizeof text, "Service '%s' check", service->name);
+	fields_default(&reader, "name", text);
+	json_object_set_new(reader.json, "service_id", json_string(service->id));
+	const char *id = fields_text(&reader, "id");
+	for (unsigned k = 0; k < service->n_checks; k++)
+		fields_require(&reader, strcmp(service->checks[k].id, id) != 0, "two checks have the ID '%s'", id);
+	int r = finish_check(&reader, &service->checks[service->n_checks]);
+	service->n_checks += r == 0;
+	return r;
+}
+
+/* Removes the fields `one` and `many`, and returns a new array with the objects of both. */
+static json_t *take_list(struct field_reader *reader, const char *one, const char *many)
+{
+	json_t *list = json_array();
+	json_array_append(list, fields_get(reader, one, JSON_OBJECT));
+	json_array_extend(list, fields_get(reader, many, JSON_ARRAY));
+	json_object_del(reader->json, one);
+	json_object_del(reader->json, many);
+	return list;
+}
+
+static void read_checks(struct field_reader *reader, struct service_definition *service)
+{
+	json_t *checks = take_list(reader, "check", "checks");
+	size_t count = json_array_size(checks);
+	fields_require(reader, count <= DEFINITION_CHECKS_MAX, "a service may have at most %u checks", DEFINITION_CHECKS_MAX);
+	for (size_t k = 0; k < count && reader->error == 0; k++)
+		reader->error = add_check(service, json_array_get(checks, k), count > 1 ? k + 1 : 0, reader->problem);
+	json_decref(checks);
+}
+
+static void read_labels(struct field_reader *reader, struct service_definition *service)
+{
+	const char *name;
+	json_t *value;
+	service->tags = fields_get(reader, "tags", JSON_ARRAY);
+	fields_require(reader, json_array_size(service->tags) <= DEFINITION_TAGS_MAX, "a service may have at most %u tags",
+		       DEFINITION_TAGS_MAX);
+	for (size_t k = 0; k < json_array_size(service->tags); k++)
+		fields_require(reader, json_is_string(json_array_get(service->tags, k)), "'tags' must contain only strings");
+	service->meta = fields_get(reader, "meta", JSON_OBJECT);
+	fields_require(reader, json_object_size(service->meta) <= DEFINITION_META_MAX, "'meta' may have at most %u entries",
+		       DEFINITION_META_MAX);
+	json_object_foreach (service->meta, name, value)
+		fields_require(reader, json_is_string(value), "'%.64s' in 'meta' must be a string", name);
+}
+
+static void read_weights(struct field_reader *reader, struct service_definition *service)
+{
+	static const char *const known[] = {"passing", "warning", NULL};
+	json_t *json = fields_get(reader, "weights", JSON_OBJECT);
+	if (json == NULL)
+		return;
+	struct field_reader weights = fields_open(json, "'weights'", known, reader->problem);
+	if (json_object_size(weights.json) > 0) {
+		service->passing_weight = (uint16_t)max_u64(fields_u16(&weights, "passing"), 1);
+		service->warning_weight = fields_u16(&weights, "warning");
+	}
+	reader->error = weights.error;
+	json_decref(weights.json);
+}
+
+static void read_tagged_addresses(struct field_reader *reader, struct service_definition *service)
+{
+	static const char *const known[] = {"address", "port", NULL};
+	json_t *given = fields_get(reader, "tagged_addresses", JSON_OBJECT), *value;
+	const char *name;
+	fields_require(reader, json_object_size(given) <= DEFINITION_TAGGED_ADDRESSES_MAX, "'tagged_addresses' may have at most %u entries",
+		       DEFINITION_TAGGED_ADDRESSES_MAX);
+	if (given == NULL)
+		return;
+	service->tagged_addresses = json_object();
+	json_object_foreach (given, name, value) {
+		if (reader->error < 0)
+			break;
+		struct field_reader entry = fields_open(value, "a tagged address", known, reader->problem);
+		const char *address = fields_text(&entry, "address");
+		fields_require(&entry, address[0] != '\0' && is_optional_address(address),
+			       "the tagged address '%.64s' needs an 'address' that is an IP address or host name, without a port", name);
+		(void)fields_u16(&entry, "port");
+		reader->error = entry.error;
+		json_object_set_new(service->tagged_addresses, name, entry.json);
+	}
+	json_object_set_new(reader->json, "tagged_addresses", service->tagged_addresses);
+}
+
+int definition_parse_service(json_t *json, struct service_definition *ret, struct definition_problem *problem)
+{
+	static const char *const known[] = {
+		"id",	 "name",   "address", "port", "tags", "meta", "weights", "enable_tag_override", "tagged_addresses",
+		"check", "checks", NULL};
+	struct field_reader reader = fields_open(json, "a service", known, problem);
+	struct service_definition service = {.json = reader.json, .passing_weight = 1, .warning_weight = 1};
+	service.name = fields_text(&reader, "name");
+	fields_require(&reader, definition_is_name(service.name),
+		       "a service needs a 'name' of 1 to %u letters, digits and dashes, not '%.80s'", DEFINITION_NAME_SIZE_MAX,
+		       service.name);
+	fields_default(&reader, "id", service.name);
+	fields_require(&reader, json_dumpb(reader.json, NULL, 0, JSON_COMPACT) <= DEFINITION_SIZE_MAX,
+		       "a service may have at most %u bytes", DEFINITION_SIZE_MAX);
+	service.id = fields_id(&reader, "id");
+	service.address = fields_text(&reader, "address");
+	bool is_wildcard = strcmp(service.address, "0.0.0.0") == 0 || strcmp(service.address, "::") == 0;
+	fields_require(&reader, is_optional_address(service.address) && !is_wildcard,
+		       "'address' must be the IP address or host name to which clients connect, without a port, not '%.80s'",
+		       service.address);
+	service.port = fields_u16(&reader, "port");
+	service.enable_tag_override = fields_get(&reader, "enable_tag_override", JSON_TRUE) != NULL;
+	read_labels(&reader, &service);
+	read_weights(&reader, &service);
+	read_tagged_addresses(&reader, &service);
+	read_checks(&reader, &service);
+	if (reader.error == 0)
+		*ret = service;
+	else
+		definition_release_service(&service);
+	return reader.error;
+}
+
+void definition_release_service(struct service_definition *service)
+{
+	for (unsigned k = 0; k < service->n_checks; k++)
+		definition_release_check(&service->checks[k]);
+	json_decref(service->json);
+}
+
+/* Texts and files -------------------------------------------------------------------------------------- */
+
+int definition_load(const char *text, size_t size, json_t **ret_json, struct definition_problem *problem)
+{
+	json_error_t error;
+	if (size == 0)
+		return definition_fail(problem, -EINVAL, "the definition is empty");
+	if (size > DEFINITION_TEXT_SIZE_MAX)
+		return definition_fail(problem, -EFBIG, "the definition is larger than %u bytes", DEFINITION_TEXT_SIZE_MAX);
+	if (memchr(text, '\0', size) != NULL)
+		return definition_fail(problem, -EINVAL, "the definition is UTF-16 or binary; save it as UTF-8");
+	size_t mark = size >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+	json_t *json = json_loadb(text + mark, size - mark, JSON_REJECT_DUPLICATES, &error);
+	if (json == NULL && json_error_code(&error) == json_error_invalid_utf8)
+		return definition_fail(problem, -EINVAL, "line %d has another encoding; save the definition as UTF-8", error.line);
+	if (json == NULL)
+		return definition_fail(problem, -EINVAL, "line %d is not valid JSON: %s", error.line, error.text);
+	*ret_json = json;
+	return 0;
+}
+
+static int list_services(json_t *json, json_t **ret_services, struct definition_problem *problem)
+{
+	static const char *const known[] = {"service", "services", NULL};
+	if (json_object_get(json, "name") != NULL || json_object_get(json, "Name") != NULL) {
+		*ret_services = json_pack("[O]", json);
+		return 0;
+	}
+	struct field_reader reader = fields_open(json, "a file of services", known, problem);
+	json_t *services = take_list(&reader, "service", "services");
+	if (reader.error == 0)
+		*ret_services = services;
+	else
+		json_decref(services);
+	json_decref(reader.json);
+	return reader.error;
+}
+
+int definition_read_file(const char *path, json_t **ret_services, struct definition_problem *problem)
+{
+	json_t *json = NULL;
+	char *text = malloc(DEFINITION_TEXT_SIZE_MAX + 1);
+	FILE *file = text != NULL ? fopen(path, "re") : NULL;
+	size_t size = file != NULL ? fread(text, 1, DEFINITION_TEXT_SIZE_MAX + 1, file) : 0;
+	int r = file == NULL || ferror(file) ? definition_fail(problem, -errno, "cannot read the file: %s", strerror(errno))
+					     : definition_load(text, size, &json, problem);
+	if (file != NULL)
+		(void)fclose(file);
+	free(text);
+	if (r == 0)
+		r = list_services(json, ret_services, problem);
+	json_decref(json);
+	return r;
+}

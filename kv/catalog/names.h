@@ -1,0 +1,15 @@
+/* Names that raft-agent writes and raftctl recognises. */
+#ifndef RAFT_KV_KV_CATALOG_NAMES_H
+#define RAFT_KV_KV_CATALOG_NAMES_H
+
+#include "kv/store/http/layout.h"
+
+#define CATALOG_PREFIX KV_HTTP_ROOT "catalog/"
+#define CATALOG_NOT_CHECKED "not checked yet" /* the output of a check before its first result */
+
+/* The IDs of the checks that the agent itself reports. */
+#define SERVICE_MAINTENANCE_PREFIX "_service_maintenance:"
+#define NODE_MAINTENANCE_ID "_node_maintenance"
+#define NODE_CHECK_ID "serfHealth"
+
+#endif

@@ -1,0 +1,155 @@
+"""raft-agent as a DNS server."""
+
+import contextlib
+import random
+import shutil
+import socket
+import subprocess
+
+import pytest
+from agent import Agent
+from cluster import Skip, wait_for
+from store_clients import dns_client
+
+pytestmark = pytest.mark.cluster(n_members=1)
+
+
+def define_many(agent, count):
+    addresses = [f"127.1.{k // 250}.{k % 250 + 1}" for k in range(count)]
+    agent.write("many", {"services": [{"name": "web", "id": address, "address": address, "port": 80} for address in addresses]})
+    agent.wait_resolves("web", addresses)
+    return sorted(addresses)
+
+
+def program(name):
+    if not shutil.which(name):
+        raise Skip(f"{name} is not installed")
+    return name
+
+
+@pytest.mark.quick
+def test_names(cluster, agent):
+    """Another host's healthy instances resolve under each of Consul's names."""
+    other = Agent(cluster, "Db2.example", "127.0.0.2")
+    other.write("all", {"services": [
+        {"name": "Web", "id": "a", "port": 80, "tags": ["Blue", "v1.2"]},
+        {"name": "web", "id": "b", "port": 81, "weights": {"passing": 9, "warning": 3}, "check": {"ttl": "1h", "status": "warning"}},
+        {"name": "web", "id": "c", "port": 82, "address": "::1"},
+        {"name": "web", "id": "d", "port": 83, "address": "127.0.0.4", "tags": ["red"], "check": {"ttl": "1h"}},
+        {"name": "web-mail", "port": 25, "address": "mail.example"},
+    ]})
+    agent.wait_resolves("web-mail", ["mail.example"])
+    node, own = "Db2.example.node.dc1.consul", f"{1:032x}.addr.dc1.consul"
+    expected = {
+        ("web", "A"): ["127.0.0.2"], ("web", "AAAA"): ["::1"], ("web", "ANY"): ["127.0.0.2", "::1"],
+        ("blue.web.service.dc1.consul", "A"): ["127.0.0.2"], ("v1.2.web", "A"): ["127.0.0.2"],
+        ("_web._tcp", "SRV"): [(1, 80, node), (1, 82, own), (3, 81, node)], ("_web._blue", "SRV"): [(1, 80, node)],
+        ("web-mail", "SRV"): [(1, 25, "mail.example")], (node, "A"): ["127.0.0.2"], (own, "AAAA"): ["::1"],
+        ("host1.node.consul", "A"): ["127.0.0.1"],
+    }
+    assert {question: agent.resolve(*question) for question in expected} == expected
+    assert agent.query("web.service.consul", "SRV").additional == [(node, "A", "127.0.0.2"), (own, "AAAA", "::1")]
+    assert agent.query("wEb.SERVICE.consuL", tcp=True).answers == [("wEb.SERVICE.consuL", "A", "127.0.0.2")]
+
+    codes = {"red.web.service.consul": "NXDOMAIN", "we.service.consul": "NXDOMAIN", "web.service.dc2.consul": "NXDOMAIN",
+             "7f.addr.consul": "NXDOMAIN", "blue.web.service.consul": "NOERROR", "service.consul": "NOERROR"}
+    for name, code in codes.items():
+        reply = agent.query(name, "AAAA")
+        assert (reply.code, reply.answers, [record[:2] for record in reply.authority]) == (code, [], [("consul", "SOA")]), name
+    assert agent.query("web.service.notconsul").code == agent.query("consul", "AXFR", tcp=True).code == "REFUSED"
+
+
+def test_large_answers(agent):
+    """An answer has the whole records that fit, and says if more exist. Addresses are shuffled, and SRV records are stable."""
+    addresses = define_many(agent, 600)
+    for edns, size in (None, 512), (100, 512), (1232, 1232):
+        for kind in "A", "SRV":
+            first, second = (agent.query("web.service.consul", kind, edns) for _ in range(2))
+            assert first.truncated and size - 64 < first.size <= size
+            assert (first.answers == second.answers) == (kind == "SRV")
+    whole = agent.query("web.service.consul", "SRV", tcp=True)
+    targets = {record.name: record.value for record in whole.additional}
+    assert not whole.truncated and sorted(targets[record.value[2]] for record in whole.answers) == addresses
+
+
+def test_dig(agent):
+    """dig gets all of 60 instances over UDP, over TCP, and by changing to TCP or to our version of EDNS."""
+    addresses = define_many(agent, 60)
+
+    def dig(*words):
+        return subprocess.check_output([program("dig"), "@127.0.0.1", "-p", str(agent.port), *words], text=True)
+
+    for option in "+ignore", "+tcp", "+noedns", "+edns=1", "+dnssec":
+        assert sorted(line for line in dig("web.service.consul", "+short", option).splitlines() if line[0] != ";") == addresses
+    assert "flags: qr aa rd; QUERY: 1, ANSWER: 60, AUTHORITY: 0, ADDITIONAL: 61" in dig("web.service.consul", "SRV")
+    assert "consul. 0 IN SOA ns.consul. hostmaster.consul. 1 3600 600 86400 0" in " ".join(dig("none.service.consul").split())
+
+
+def test_haproxy(cluster, agent):
+    """HAProxy fills a server template with 60 instances, and drops those that go."""
+    addresses = define_many(agent, 60)
+    (agent.dir / "haproxy.cfg").write_text(f"""
+global
+    maxconn 100
+    stats socket {agent.dir}/stats
+resolvers agent
+    nameserver local 127.0.0.1:{agent.port}
+    accepted_payload_size 8192
+listen web
+    bind {agent.dir}/front
+    server-template web 70 _web._tcp.service.consul resolvers agent resolve-prefer ipv4 init-addr none
+""")
+    haproxy = cluster.launch("haproxy", [program("haproxy"), "-db", "-f", agent.dir / "haproxy.cfg"])
+
+    def servers():
+        with contextlib.suppress(FileNotFoundError, ConnectionError), socket.socket(socket.AF_UNIX) as stats:
+            stats.connect(f"{agent.dir}/stats")
+            stats.sendall(b"show servers state\n")
+            rows = [line.split() for line in stats.makefile() if " web " in line]
+            return sorted(row[4] for row in rows if row[5] == "2")
+
+    wait_for(lambda: servers() == addresses, 60, "HAProxy to have 60 servers", interval=0.2)
+    addresses = define_many(agent, 55)
+    wait_for(lambda: servers() == addresses, 60, "HAProxy to have 55 servers", interval=0.2)
+    haproxy.kill()
+
+
+@pytest.mark.cluster(n_members=1, sanitized=True)
+def test_malformed_queries(agent):
+    """A truncated or garbled query gets a well-formed reply, and a reply or a fragment gets none."""
+    addresses = define_many(agent, 3)
+    query, rng = dns_client.encode("_web._tcp.service.consul", "SRV", 1232), random.Random(1)
+    assert dns_client.ask(agent.port, query[:20]).code == "FORMERR"
+    assert agent.query(".".join(["x" * 63] * 3 + ["y" * 46, "service.consul"])).code == "NXDOMAIN"
+    for _ in range(2000):
+        garbled = bytearray(query[: rng.choice([len(query), rng.randint(12, len(query))])])
+        garbled[rng.randrange(len(garbled))] = rng.randrange(256)
+        garbled[2] &= 0x7F
+        dns_client.ask(agent.port, garbled)
+    with socket.socket(type=socket.SOCK_DGRAM) as client:
+        for message in b"", query[:11], b"\0\0\x80" + query[3:], query:
+            client.sendto(message, ("127.0.0.1", agent.port))
+        assert client.recv(2) == query[:2]
+    assert agent.resolve("web") == addresses
+
+
+def test_slow_clients(agent):
+    """Clients that send half a query or read nothing keep nobody out, and pipelined queries are all answered."""
+    addresses = define_many(agent, 600)
+    query = dns_client.framed(dns_client.encode("web.service.consul", "SRV"))
+    with contextlib.ExitStack() as stack:
+
+        def send(data):
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", agent.port), 30))
+            connection.sendall(data)
+            return connection
+
+        halves = [send(query[:9]) for _ in range(200)]
+        send(query * 1000)
+        pipelined = send(query * 3)
+        pipelined.shutdown(socket.SHUT_WR)
+        stream = pipelined.makefile("rb")
+        assert [len(dns_client.read_framed(stream).answers) for _ in range(3)] == [600] * 3 and stream.read() == b""
+        assert agent.resolve("web") == addresses
+        halves[-1].sendall(query[9:])
+        assert len(dns_client.read_framed(halves[-1].makefile("rb")).answers) == 600

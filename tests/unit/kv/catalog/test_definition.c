@@ -1,0 +1,125 @@
+/* The parser of service definitions. The texts use single quotes for JSON's double ones. */
+#include "kv/catalog/definition.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+static struct definition_problem problem;
+
+static int parse(const char *fields, struct service_definition *ret)
+{
+	char text[1024];
+	json_t *json = NULL;
+	(void)snprintf(text, sizeof text, "{'name':'web',%s}", fields);
+	for (char *quote; (quote = strchr(text, '\'')) != NULL;)
+		*quote = '"';
+	assert_int_equal(definition_load(text, strlen(text), &json, &problem), 0);
+	int r = definition_parse_service(json, ret, &problem);
+	json_decref(json);
+	return r;
+}
+
+static void all_spellings_and_defaults_apply(void **state)
+{
+	struct service_definition service;
+	(void)state;
+	assert_int_equal(parse("'ID':'pg/p1','enabletagoverride':true,'Proxy':{},'Kind':'','Check':null,'Checks':["
+			       "{'HTTP':'http://[::1]:8008/master','interval':'10ms','DeregisterCriticalServiceAfter':'150.0s'},"
+			       "{'unit':'php8.2-fpm','Interval':'0s','Timeout':0,'Header':{},'Method':'','TLSSkipVerify':false},"
+			       "{'CheckID':'beat','ttl':5000000000,'status':'warning'}]",
+			       &service),
+			 0);
+	assert_true(service.enable_tag_override);
+	assert_int_equal(service.n_checks, 3);
+	assert_string_equal(service.checks[0].id, "service:pg/p1:1");
+	assert_int_equal(service.checks[0].interval_ms, 1000);
+	assert_int_equal(service.checks[0].deregister_after_ms, 150000);
+	assert_int_equal(service.checks[0].initial_status, CHECK_CRITICAL);
+	assert_string_equal(service.checks[1].target, "php8.2-fpm.service");
+	assert_string_equal(service.checks[2].id, "beat");
+	assert_int_equal(service.checks[2].ttl_ms, 5000);
+	for (unsigned k = 0; k < service.n_checks; k++) { /* The agent saves the normalised form. */
+		struct check_definition again;
+		assert_int_equal(definition_parse_check(service.checks[k].json, &again, &problem), 0);
+		assert_true(json_equal(again.json, service.checks[k].json));
+		definition_release_check(&again);
+	}
+	definition_release_service(&service);
+}
+
+static void a_rejection_names_its_cause(void **state)
+{
+	static const char *const cases[][2] = {
+		{"'Name':'other'", "'name' twice"},
+		{"'connect':{'sidecar_service':{}}", "'connect'"},
+		{"'port':'80'", "without quotes"},
+		{"'port':65536", "'port'"},
+		{"'tags':'a'", "'tags' must be an array"},
+		{"'tags':[1]", "'tags'"},
+		{"'meta':{'version':2}", "'version'"},
+		{"'weights':{'critical':2}", "'critical'"},
+		{"'tagged_addresses':{'wan':'10.0.0.1'}", "a tagged address must be"},
+		{"'tagged_addresses':{'wan':{'port':80}}", "'wan' needs an 'address'"},
+		{"'tagged_addresses':{'wan':{'address':'10.0.0.1:80'}}", "'wan' needs an 'address'"},
+		{"'tagged_addresses':{'wan':{'address':'a','port':65536}}", "'port'"},
+		{"'tagged_addresses':{'wan':{'address':'a','zone':'b'}}", "'zone'"},
+		{"'tagged_addresses':{'a':1,'b':1,'c':1,'d':1,'e':1,'f':1,'g':1,'h':1,'i':1}", "at most 8"},
+		{"'id':'a\\nb'", "'a b'"},
+		{"'address':'127.0.0.1:80'", "'address'"},
+		{"'address':'127.0.0.256'", "'address'"},
+		{"'address':'0.0.0.0'", "'address'"},
+		{"'address':'a..b'", "'address'"},
+		{"'checks':['x']", "a check must be"},
+		{"'checks':[{},{},{},{},{},{},{},{},{}]", "at most 8"},
+		{"'checks':[{'id':'a','ttl':'1s'},{'id':'a','ttl':'1s'}]", "two checks"},
+		{"'check':{'id':'serfHealth','ttl':'1s'}", "reserved"},
+		{"'check':{'id':'_node_maintenance','ttl':'1s'}", "reserved"},
+		{"'check':{'id':'_service_maintenance:db','ttl':'1s'}", "reserved"},
+		{"'check':{'grpc':':80'}", "'grpc'"},
+		{"'check':{'ttl':10}", "with a unit"},
+		{"'check':{'ttl':-1}", "with a unit"},
+		{"'check':{'ttl':'1s','unit':'a'}", "exactly one"},
+		{"'check':{'ttl':'1s','status':'up'}", "'status'"},
+		{"'check':{'unit':'a b'}", "systemd unit"},
+		{"'check':{'tcp':':80','interval':'1s','header':{'A':['b']}}", "'header' does not apply"},
+		{"'check':{'tcp':':80','interval':'1s','method':'GET'}", "'method' does not apply"},
+		{"'check':{'ttl':'1s','tls_skip_verify':true}", "'tls_skip_verify' does not apply"},
+		{"'check':{'unit':'a','disable_redirects':true}", "'disable_redirects' does not apply"},
+		{"'check':{'unit':'a','interval':'1s'}", "'interval' does not apply"},
+		{"'check':{'ttl':'1s','timeout':'1s'}", "'timeout' does not apply"},
+		{"'check':{'tcp':':80'}", "'interval'"},
+		{"'check':{'tcp':'localhost'}", "must look like"},
+		{"'check':{'tcp':'[::1:80'}", "must look like"},
+		{"'check':{'http':'https://localhost'}", "https"},
+		{"'check':{'http':'http://localhost/a\\r\\nb'}", "must look like"},
+		{"'check':{'http':'http://:80','interval':'1s','header':{'A':['b\\nc']}}", "'header'"},
+	};
+	struct service_definition service;
+	(void)state;
+	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++)
+		if (parse(cases[k][0], &service) == 0 || strstr(problem.text, cases[k][1]) == NULL)
+			fail_msg("%s gave: %s", cases[k][0], problem.text);
+}
+
+static void a_copied_text_fits_when_escaped(void **state)
+{
+	char text[6];
+	(void)state;
+	definition_copy_text(text, sizeof text, "\"\\\"");
+	assert_string_equal(text, "\"\\");
+	definition_copy_text(text, sizeof text, "\n\xffää");
+	assert_string_equal(text, "  ä");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(all_spellings_and_defaults_apply),
+		cmocka_unit_test(a_rejection_names_its_cause),
+		cmocka_unit_test(a_copied_text_fits_when_escaped),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
