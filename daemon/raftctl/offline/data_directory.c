@@ -6,6 +6,7 @@
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "daemon/raft/snapshot_meta.h"
+#include "daemon/raftctl/offline/end_leases.h"
 #include "daemon/storage/snapshots/snapshots.h"
 #include "kv/client/links/saved_members.h"
 #include "kv/store/snapshots/snapshot_stream.h"
@@ -378,6 +379,8 @@ int ctl_data_create(const struct ctl *ctl, const char *directory, const struct c
 		return ctl_fail(CTL_FAILED, "%s is not empty: it has the data of a member, up to entry %" PRIu64 ". Use an empty directory",
 				directory, state.last_index);
 	}
+	/* This can wait, so it follows all checks. Meanwhile, the directory's lock keeps the member from starting. */
+	end_inherited_leases(store, data->index, !ctl->options.no_wait);
 	r = write_state(ctl, data, state.incarnation, storage, store);
 	storage_free(storage);
 	if (r == 0)

@@ -134,6 +134,7 @@ static void warn(const struct recovered *recovered, const char *directory)
 		      "  - The new cluster has one member, %" PRIu64 ", and all entries up to %" PRIu64 ".\n"
 		      "  - Acknowledged writes that had not reached this member are LOST.\n"
 		      "  - Entries after %" PRIu64 " may never have been committed. They count as committed from now on.\n"
+		      "  - Leases and sessions with a TTL end, and lose their locks.\n"
 		      "  - Keys will expire by the clock of this host alone. Check its date before you start the member.\n"
 		      "  - The other members cannot keep their data. They stop serving when they reach this member at its\n"
 		      "    present address. Move their data directories aside. Then add them with 'raftctl member add'.\n",
@@ -151,7 +152,7 @@ static int check_neighbours(const struct ctl *ctl, const struct ctl_new_data *da
 			     "add'. If it is only a test, stop it",
 		.with_leader = "The cluster has a leader, so it must not be recovered. Start this member, and it will rejoin the others",
 		.text = "If it is one of the surviving members, stop it too, and recover the one with the newest "
-			"entry; see \"Recover from quorum loss\" in raft-kv(7). --force skips this check"};
+			"entry; see \"Recover from quorum loss\" in raft-kv-recovery(7). --force skips this check"};
 	return ctl_check_neighbours(ctl, data->id, &advice);
 }
 

@@ -35,7 +35,8 @@ static uint64_t choose_time_ms(const struct kv_backup_header *header, const stru
 
 static const struct neighbour_advice advice = {
 	.text = "If the backup is to replace this cluster, first stop all members and move their data directories aside; see \"Restore "
-		"a backup\" in raft-kv(7). If you need only some keys from the backup, run 'raftctl dump FILE'. A second cluster needs "
+		"a backup\" in raft-kv-recovery(7). If you need only some keys from the backup, run 'raftctl dump FILE'. A second cluster "
+		"needs "
 		"its own configuration file (--config) with another cluster name. --force skips this check"};
 
 int ctl_restore(struct ctl *ctl)

@@ -1,0 +1,14 @@
+/*
+ * Ends the client leases that a restored or recovered cluster inherits. Their clients live in another history: one may have given up a lock
+ * that this state still shows, and another may hold one that this state lacks. So no renewal must succeed, and the new cluster must not
+ * start while a client can still rely on its last renewal. Endless leases stay, because their keys can be data.
+ */
+#ifndef RAFT_KV_DAEMON_RAFTCTL_OFFLINE_END_LEASES_H
+#define RAFT_KV_DAEMON_RAFTCTL_OFFLINE_END_LEASES_H
+
+#include "kv/store/store.h"
+
+/* Reports the leases on stderr, and sleeps for up to a minute if `waits` is set. The new cluster's log begins after `index`. */
+void end_inherited_leases(struct kv_store *store, uint64_t index, bool waits);
+
+#endif
